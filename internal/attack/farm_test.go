@@ -36,6 +36,10 @@ type farm struct {
 	socket   string // of the proxy
 }
 
+// asUsersRun has programs collect garbage as they do by default. With what "make test" sets they would take twice the
+// memory, and the tests bound that.
+var asUsersRun = []string{"GOGC=100"}
+
 // our is the farm that all tests attack.
 var our = new(farm)
 
@@ -84,8 +88,9 @@ func (f *farm) start(dir string) (err error) {
 		servers = append(servers, s.Listen.String())
 	}
 	f.socket = filepath.Join(f.dir, "scache")
-	f.proxy = &procs.Process{Name: "proxy", Command: []string{filepath.Join(f.bin, "dc_client"), "-listen",
-		"UNIX:" + f.socket, "-server", strings.Join(servers, ","), "-certs", filepath.Join(f.dir, "ca", "web1")}}
+	f.proxy = &procs.Process{Name: "proxy", Env: asUsersRun, Command: []string{filepath.Join(f.bin, "dc_client"),
+		"-listen", "UNIX:" + f.socket, "-server", strings.Join(servers, ","),
+		"-certs", filepath.Join(f.dir, "ca", "web1")}}
 	if err := f.proxy.Start(); err != nil {
 		return err
 	}
@@ -119,7 +124,7 @@ func (f *farm) startNodes() (err error) {
 
 // nodes are three nodes that are to be one cluster, and their admin listeners over IP and TLS. None of them runs.
 func (f *farm) nodes(dir string) (servers []*procs.Server, tcp, tls []string, err error) {
-	cfg := procs.Config{Program: []string{filepath.Join(f.bin, "dc_server")}, Dir: dir}
+	cfg := procs.Config{Program: []string{filepath.Join(f.bin, "dc_server")}, Dir: dir, Env: asUsersRun}
 	var members []string
 	for i := range 3 {
 		s, err := procs.NewServer(cfg, fmt.Sprintf("n%d", i+1))
