@@ -2,7 +2,7 @@
 //
 // Operations wait in two lanes, so that small ones don't wait for all the large ones that came before. An entry has
 // operations of one lane, in the order in which they came. Whatever arrives while earlier entries are under way goes
-// into the next one.
+// into the next one, which also waits a moment for callers that come back (comeback.go).
 //
 // A large entry is under way by itself. After it, small operations that have waited meanwhile go first, for as long as
 // that entry took. So a small operation waits for one large entry, and either lane has half of the time if it needs it.
@@ -77,6 +77,7 @@ type Batcher struct {
 	alone        bool // one of them is large: no other is sent
 	turn         turn
 	pause        time.Time // no entry is sent until then; see Leave
+	comeback     comeback
 	closed       bool
 
 	noRoom atomic.Bool
@@ -106,6 +107,7 @@ func New(opts Options) *Batcher {
 		kick:  make(chan struct{}, 1),
 		done:  make(chan struct{}),
 	}
+	b.comeback.wake = b.nudge
 	go b.run()
 	return b
 }
@@ -287,14 +289,15 @@ func (b *Batcher) take() (x *batch, late []*Queued, closed bool) {
 	}
 	if x != nil {
 		b.flying++
+		b.comeback.end(now)
 		b.alone = x.lane == &b.large
 	}
 	return x, late, false
 }
 
-// next is the lane from which an entry may be sent now, nil if there is none. Beside another entry only one that is
-// worth it is sent, of a third of the bound: an entry costs the nodes as much as dozens of operations, and small ones
-// would take the time from each other. Called with mu held.
+// next is the lane from which an entry may be sent now, nil if there is none. Beside another entry only a full one is
+// sent: an entry costs the nodes as much as dozens of operations, and small ones would take the time from each other.
+// Called with mu held.
 func (b *Batcher) next(now time.Time) *lane {
 	small := b.small.First()
 	switch {
@@ -305,10 +308,13 @@ func (b *Batcher) next(now time.Time) *lane {
 			return nil
 		}
 		return &b.large
-	case small != nil && (b.flying == 0 || b.small.bytes >= b.small.limit/3):
-		return &b.small
+	case small == nil:
+		return nil
+	case b.small.bytes >= b.small.limit:
+	case b.flying > 0, b.large.First() == nil && b.comeback.holds(now, b.small.count):
+		return nil
 	}
-	return nil
+	return &b.small
 }
 
 // await tells an entry's waiters what became of it.
@@ -328,6 +334,9 @@ func (b *Batcher) await(wait func() ([]entry.Result, error), x *batch) {
 	}
 	if x.lane == &b.large {
 		b.alone, b.turn = false, turn{b.pause, b.pause.Add(min(took, mostTurn))}
+	}
+	if x.lane == &b.small && b.flying == 0 {
+		b.comeback.expect(now, took, x.count, b.small.count)
 	}
 	x.lane.pace.done(x.began, now)
 	more := b.next(now) != nil

@@ -141,7 +141,7 @@ func TestEntriesEndTogether(t *testing.T) {
 	testutil.Returns(t, "the second operation", c.all.Wait)
 }
 
-// Beside an entry that is under way a small one is not sent before it has grown.
+// Beside an entry that is under way another is not sent before it is full.
 func TestSmallBatchesWait(t *testing.T) {
 	g := newGate(100)
 	g.let = make(chan struct{})
@@ -157,14 +157,14 @@ func TestSmallBatchesWait(t *testing.T) {
 		t.Fatalf("%d operations are sent beside an entry that is under way", x.count)
 	}
 	n := 3
-	for ; n < limit/3/entry.Size(1, 0)+4; n++ {
+	for ; n < limit/entry.Size(1, 0)+4; n++ {
 		b.Submit(removal("the others"), c.waiter())
 	}
-	for flying := 0; flying < 2; {
+	testutil.Eventually(t, "a full entry is sent", func() bool {
 		b.mu.Lock()
-		flying = b.flying
-		b.mu.Unlock()
-	}
+		defer b.mu.Unlock()
+		return b.flying == 2
+	})
 	close(g.let)
 	c.all.Wait()
 	h, _, err := entry.ParseHeader(<-g.entered)
