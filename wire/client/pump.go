@@ -45,7 +45,7 @@ func (c *Conn) enqueue(k *call, payload []byte) (uint32, error) {
 	c.queue.add(k)
 	switch {
 	case c.writer.Busy():
-	case c.owed == 0: // the first in a while, with which none can share a write: no other goroutine need wake for it
+	case c.owed == 0 && len(c.batch) <= 1: // requests come one by one: no other goroutine need wake for this one
 		c.running.Add(1) // FlushNow releases the lock: Close may be called and the reader end meanwhile
 		if !c.writer.FlushNow() || c.err != nil {
 			c.running.Go(c.write)
