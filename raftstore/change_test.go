@@ -32,6 +32,20 @@ func TestChangeWithoutRoom(t *testing.T) {
 	})
 }
 
+// So it is in a batch, which leaves its changes out then.
+func TestBatchWithoutRoom(t *testing.T) {
+	t.Parallel()
+	s, err := Open(Config{Dir: t.TempDir(), Name: "n1"})
+	testutil.OK(t, err)
+	defer s.Close()
+	rs := []*store.Request{{Op: store.Put, ID: []byte("one")}, {Op: store.Erase, ID: []byte("other")}}
+	testutil.Eventually(t, "a batch is refused", func() bool { // the node looks at its disk again and again
+		s.node.Load().Batcher.NoRoom(true)
+		results := s.Batch(t.Context(), rs)
+		return results[0].Err == store.ErrAlone && results[1].Err == store.ErrAlone
+	})
+}
+
 // No node could read a log entry that empties a database twice.
 func TestDatabaseIsEmptiedOnce(t *testing.T) {
 	t.Parallel()

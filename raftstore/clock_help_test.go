@@ -36,6 +36,11 @@ func Idle(s *Store, d time.Duration) {
 	n.Clock.Reach(n.Clock.Read() + uint64(d.Milliseconds()))
 }
 
+// Agreed has a leader hear now, and not at its next question, what its own clock says.
+func Agreed(s *Store) {
+	s.node.Load().Clock.Agree(uint64(s.cfg.wallClock().UnixMilli()), time.Now())
+}
+
 // LastStamp is the log's time as of the last entry.
 func LastStamp(s *Store) time.Time {
 	stamp, _ := s.node.Load().State.Clock()

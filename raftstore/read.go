@@ -24,29 +24,61 @@ var _ interface {
 
 // Get returns a session's data; see [store.Store]. What it sees is Config.Reads' choice.
 func (s *Store) Get(ctx context.Context, id []byte) (data []byte, err error) {
-	if err := wire.CheckID(id); err != nil {
-		return nil, err
-	}
-	d, _, err := s.read(ctx, replica.Query{In: state.Sessions, ID: id, Data: true})
-	if err != nil {
-		return nil, err
-	}
-	return s.sealing.Open(state.Sessions, id, &d)
+	result := s.readOne(ctx, &store.Request{Op: store.Get, ID: id})
+	return result.Data, result.Err
 }
 
 // Have says whether there is a session; see [store.Store]. What it sees is Config.Reads' choice.
 func (s *Store) Have(ctx context.Context, id []byte) error {
-	if err := wire.CheckID(id); err != nil {
-		return err
+	return s.readOne(ctx, &store.Request{Op: store.Have, ID: id}).Err
+}
+
+// readOne carries out a Get, a Have or a Load.
+func (s *Store) readOne(ctx context.Context, r *store.Request) store.Result {
+	q, err := queryOf(r)
+	if err != nil {
+		return store.Result{Err: err}
 	}
-	_, _, err := s.read(ctx, replica.Query{In: state.Sessions, ID: id, Data: false})
-	return err
+	d, now, err := s.read(ctx, q)
+	if err != nil {
+		return store.Result{Err: err}
+	}
+	return s.readResult(r, &d, now)
+}
+
+// queryOf is what a Get, a Have or a Load looks for. The error is NotOK if nothing can have that id.
+func queryOf(r *store.Request) (q replica.Query, err error) {
+	if r.Op != store.Load {
+		return replica.Query{In: state.Sessions, ID: r.ID, Data: r.Op == store.Get}, wire.CheckID(r.ID)
+	}
+	if wire.CheckKey(r.ID) != nil {
+		err = wire.NotOK
+	}
+	return replica.Query{In: state.Records, ID: r.ID, Data: !r.Brief}, err
+}
+
+// readResult is the result of a Get, a Have or a Load that has found an item at about now.
+func (s *Store) readResult(r *store.Request, d *state.Data, now uint64) (result store.Result) {
+	switch {
+	case r.Op == store.Get:
+		result.Data, result.Err = s.sealing.Open(state.Sessions, r.ID, d)
+	case r.Op == store.Have:
+	case d.Type != wire.TypeString:
+		result.Err = wire.OtherType
+	default:
+		record := s.record(d, now)
+		result = store.Result{Version: record.Version, Timeout: record.Timeout, Flags: record.Flags}
+		if !r.Brief {
+			result.Data, result.Err = s.sealing.Open(state.Records, r.ID, d)
+		}
+	}
+	return result
 }
 
 // NonBlocking implements [store.NonBlocking]: reads do not wait on a node that is its cluster's only voter, or that
 // answers from its own state.
 func (s *Store) NonBlocking(op store.Op) bool {
-	if op != store.Get && op != store.Have && op != store.Load {
+	if !op.Reads() {
 		return false
 	}
 	n := s.node.Load()

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/raftstore/internal/level"
-	"github.com/distcache/distcache/raftstore/internal/replica"
 	"github.com/distcache/distcache/raftstore/internal/state"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -20,21 +19,7 @@ var _ interface {
 
 // Load returns a record; see [store.Records]. What it sees is Config.Reads' choice.
 func (s *Store) Load(ctx context.Context, key []byte, value bool) (wire.Record, error) {
-	if wire.CheckKey(key) != nil {
-		return wire.Record{}, wire.NotOK
-	}
-	d, now, err := s.read(ctx, replica.Query{In: state.Records, ID: key, Data: value})
-	switch {
-	case err != nil:
-		return wire.Record{}, err
-	case d.Type != wire.TypeString:
-		return wire.Record{}, wire.OtherType
-	}
-	r := s.record(&d, now)
-	if value {
-		r.Value, err = s.sealing.Open(state.Records, key, &d)
-	}
-	return r, err
+	return store.Func(s.readOne).Load(ctx, key, value)
 }
 
 // record is a record without its value, as of about now.

@@ -144,8 +144,28 @@ func (h *clientHistory) do(p *process, id int, o linear.Op, size int, patience t
 	defer cancel()
 	data := h.data(&o, size)
 	o.Call = h.s.now()
-	err := o.Do(ctx, p, simKey(id), data)
+	err := o.Do(ctx, p.asked(size), simKey(id), data)
 	return h.note(id, o, err)
+}
+
+// asked is the process as a listener asks it: by some numbers, a request is in a batch between two others.
+func (p *process) asked(number int) store.Records {
+	if number%5 >= 2 {
+		return p
+	}
+	return store.Func(func(ctx context.Context, r *store.Request) store.Result {
+		if p.Batches(r) {
+			op := store.Have
+			if r.Op.Changes() {
+				op = store.Remove
+			}
+			rs := []*store.Request{{Op: op, ID: []byte("before")}, r, {Op: op, ID: []byte("behind")}}
+			if result := p.Batch(ctx, rs)[1]; result.Err != store.ErrAlone {
+				return result
+			}
+		}
+		return store.Do(ctx, p, r)
+	})
 }
 
 // data is what a call stores, if it does.

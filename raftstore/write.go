@@ -130,21 +130,9 @@ const maxTogetherBytes = 128 << 10
 
 // Change changes sessions and records in order, with one log entry; see [store.Sequencer].
 func (s *Store) Change(ctx context.Context, rs []*store.Request) []store.Result {
-	ops := make([]entry.Op, 0, min(len(rs), peers.MaxTogether))
-	bytes := 0
-	for _, r := range rs[:cap(ops)] {
-		op, err := operation(r)
-		if err != nil && len(ops) == 0 {
-			return []store.Result{{Err: err}}
-		}
-		bytes += entry.Size(len(op.ID), len(op.Data))
-		if err != nil || len(ops) > 0 && bytes > min(maxTogetherBytes, s.cfg.BatchBytes) {
-			break
-		}
-		ops = append(ops, op)
-		if op.Keep && s.sealing.HasKey() { // it may have to be sealed again: nothing may be done behind it
-			break
-		}
+	ops, err := s.operations(rs)
+	if len(ops) == 0 {
+		return []store.Result{{Err: err}}
 	}
 	done, err := s.writeAll(ctx, ops)
 	if errors.Is(err, errFull) { // for those that store something
@@ -153,10 +141,34 @@ func (s *Store) Change(ctx context.Context, rs []*store.Request) []store.Result 
 	}
 	results := make([]store.Result, len(ops))
 	for i := range results {
-		results[i].Err = err
-		if i < len(done) {
-			results[i] = store.Result{Version: done[i].Version, Err: errorOf(done[i].Status)}
-		}
+		results[i] = resultOf(done, i, err)
 	}
 	return results
+}
+
+// operations are the first of these changes, as far as they may go into one log entry as a whole. An error is what is
+// wrong with the next change.
+func (s *Store) operations(rs []*store.Request) ([]entry.Op, error) {
+	ops := make([]entry.Op, 0, min(len(rs), peers.MaxTogether))
+	bytes := 0
+	for _, r := range rs[:cap(ops)] {
+		op, err := operation(r)
+		bytes += entry.Size(len(op.ID), len(op.Data))
+		if err != nil || len(ops) > 0 && bytes > min(maxTogetherBytes, s.cfg.BatchBytes) {
+			return ops, err
+		}
+		ops = append(ops, op)
+		if op.Keep && s.sealing.HasKey() { // it may have to be sealed again: nothing may be done behind it
+			break
+		}
+	}
+	return ops, nil
+}
+
+// resultOf is that of operation i, by what writeAll has returned.
+func resultOf(done []entry.Result, i int, err error) store.Result {
+	if i >= len(done) {
+		return store.Result{Err: err}
+	}
+	return store.Result{Version: done[i].Version, Err: errorOf(done[i].Status)}
 }

@@ -2,7 +2,6 @@ package rawconn
 
 import (
 	"io"
-	"runtime"
 	"sync"
 	"time"
 )
@@ -60,16 +59,6 @@ func (w *Writer) Claim() bool {
 // Flush writes until there is nothing to write, unless another goroutine writes.
 func (w *Writer) Flush() {
 	if w.Claim() {
-		w.Resume()
-	}
-}
-
-// Gather is Flush, but first lets other goroutines run: they may add to the first write.
-func (w *Writer) Gather() {
-	if w.Claim() {
-		w.mu.Unlock()
-		runtime.Gosched()
-		w.mu.Lock()
 		w.Resume()
 	}
 }

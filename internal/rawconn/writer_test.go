@@ -97,7 +97,9 @@ func TestWriter(t *testing.T) {
 			case 0:
 				k.w.Flush()
 			case 1:
-				k.w.Gather()
+				if k.w.Claim() {
+					k.w.Resume()
+				}
 			case 2:
 				o.mu.Lock()
 				o.room = n

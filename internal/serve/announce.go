@@ -27,7 +27,7 @@ func (s *Server) Announce(ctx context.Context) {
 			c.encode(c.out.room(0), a, 0)
 		}
 		c.mu.Unlock()
-		c.flushNow()
+		c.flushSoon(false)
 	}
 	for c := range told {
 		select {

@@ -50,6 +50,9 @@ type Call struct {
 	// Longer is how much more time than RequestTimeout the request has: it waits for what another client does. Set it
 	// before Begin.
 	Longer time.Duration
+	// Batch is the kind of batch, from 1 to BatchKinds, in which a [Batched] is carried out; 0: none. Set it before
+	// Begin.
+	Batch uint8
 
 	c       *Conn
 	request Request
@@ -139,7 +142,11 @@ func (c *Conn) Begin(r Request, key uint64) {
 		tail.after, k.patient = k, s.cfg.Ordered && !tail.answered
 	}
 	c.mu.Unlock()
-	if tail == nil {
+	switch {
+	case tail != nil:
+	case k.Batch > 0:
+		c.hold(k)
+	default:
 		k.begin()
 	}
 }
@@ -339,11 +346,7 @@ func (k *Call) finish(a Answer) {
 	if after != nil {
 		after.begin()
 	}
-	if s.cfg.Inline {
-		c.flushNow()
-	} else {
-		c.flushTogether()
-	}
+	c.flushSoon(!s.cfg.Inline)
 }
 
 // arm has the timer fire when something is due, or before. The caller holds mu.

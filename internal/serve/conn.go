@@ -67,13 +67,14 @@ type Conn struct {
 	s       *Server
 	nc      net.Conn
 	session Session
-	in      inbox         // used by the reading goroutine only
-	shared  bool          // workers have used this connection, so mu is needed; used by the reading goroutine only
-	forMany bool          // see ForMany; used by the reading goroutine only
-	gone    chan struct{} // closed when the connection has ended
-	over    atomic.Bool   // see Over
-	taken   atomic.Uint64 // requests
-	caller  string        // for Callers, under the server's lock
+	in      inbox             // used by the reading goroutine only
+	shared  bool              // workers have used this connection, so mu is needed; used by the reading goroutine only
+	forMany bool              // see ForMany; used by the reading goroutine only
+	batches [BatchKinds]batch // requests that are not begun yet; used by the reading goroutine only
+	gone    chan struct{}     // closed when the connection has ended
+	over    atomic.Bool       // see Over
+	taken   atomic.Uint64     // requests
+	caller  string            // for Callers, under the server's lock
 
 	mu     sync.Mutex
 	room   sync.Cond // the reader waits here until calls or out shrink
@@ -131,6 +132,7 @@ func (c *Conn) run() {
 		return
 	}
 	err = c.serve()
+	c.release()
 	c.in.drop(c)
 	c.end(err)
 }
@@ -307,6 +309,7 @@ func (c *Conn) awaitUntil(ok func() bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for c.broken == nil && !ok() {
+		c.release()
 		if c.out.buf != nil && !c.writer.Busy() {
 			c.push()
 			continue

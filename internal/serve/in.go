@@ -9,8 +9,9 @@ import (
 )
 
 const (
-	readBuffer = 4096 // bytes of memory that every connection has for what arrives
-	lastLooks  = 16   // how many reads a stopping server makes for bytes that had arrived: a peer may go on sending
+	readBuffer = 4096     // bytes of memory that every connection has for what arrives
+	busyBuffer = 32 << 10 // what a connection keeps whose requests have filled that; see mayKeep
+	lastLooks  = 16       // how many reads a stopping server makes for bytes that had arrived: a peer may go on sending
 )
 
 var readBuffers = sync.Pool{New: func() any { return new([readBuffer]byte) }}
@@ -56,8 +57,10 @@ func (in *inbox) read(c *Conn) error {
 // makeRoom makes room for more in buf.
 func (in *inbox) makeRoom(c *Conn) error {
 	switch {
+	case in.small != nil && in.to == readBuffer && c.s.mayKeep(busyBuffer):
+		in.move(c, busyBuffer)
 	case in.from == in.to:
-		if in.small == nil {
+		if in.small == nil && (in.large != busyBuffer || !c.s.mayKeep(0)) {
 			in.drop(c)
 			in.small = readBuffers.Get().(*[readBuffer]byte)
 			in.buf = in.small[:]
@@ -81,12 +84,23 @@ func (in *inbox) grow(c *Conn) error {
 	if s.counters.unfinished.Load()+int64(size-in.large) > int64(s.cfg.MaxHeld) && size > s.share(s.cfg.MaxHeld) {
 		return errTooMany
 	}
+	in.move(c, size)
+	return nil
+}
+
+// move puts what has not been taken into memory of another size.
+func (in *inbox) move(c *Conn, size int) {
 	grown := make([]byte, size)
 	to := copy(grown, in.bytes())
 	in.drop(c)
 	in.buf, in.to, in.large = grown, to, size
-	s.counters.unfinished.Add(int64(size))
-	return nil
+	c.s.counters.unfinished.Add(int64(size))
+}
+
+// mayKeep tells whether connections may have so many bytes more than they need, to take many requests with one read.
+// Most of MaxHeld stays for messages that don't fit.
+func (s *Server) mayKeep(more int) bool {
+	return s.cfg.MaxMessage >= busyBuffer && s.counters.unfinished.Load()+int64(more) <= int64(s.cfg.MaxHeld/16)
 }
 
 // drop gives back the memory, with what is in it.

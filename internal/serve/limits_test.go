@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -658,4 +659,19 @@ func TestSmallAnswerPassesLarge(t *testing.T) {
 			t.Errorf("the small answer came after %v", took)
 		}
 	})
+}
+
+// Connections that send much at once keep more memory for it, but little all together.
+func TestBusyConnectionsKeepLittle(t *testing.T) {
+	const connections, keeping = 10, 3
+	i := start(t, kinds[0], Limits{MaxHeld: 16 * keeping * busyBuffer})
+	lines := slices.Repeat([]string{strings.Repeat("x", 100)}, 100)
+	for range connections {
+		p := i.dial(t)
+		p.send("say " + strings.Join(lines, "\nsay "))
+		p.want(lines...)
+	}
+	if n := i.counters.unfinished.Load(); n != keeping*busyBuffer {
+		t.Errorf("%d bytes are kept, want %d", n, keeping*busyBuffer)
+	}
 }

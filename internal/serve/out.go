@@ -3,6 +3,7 @@ package serve
 import (
 	"errors"
 	"os"
+	"runtime"
 	"time"
 
 	"github.com/distcache/distcache/internal/fair"
@@ -164,6 +165,7 @@ func (c *Conn) flush() error {
 // before they read the first answer: then the goroutine must go on reading, and not wait for them. Nor does it wait
 // until a proxy has taken a large answer.
 func (c *Conn) push() {
+	c.release()
 	switch {
 	case !c.s.cfg.Ordered && (!c.forMany || c.out.size < flushSize):
 		c.writer.Flush()
@@ -173,33 +175,30 @@ func (c *Conn) push() {
 	}
 }
 
-// flushTogether is flush, for a worker. While other workers carry out requests of the connection, it first lets those
-// run that can: a store often has many answers at the same moment, which then go out in one write.
-func (c *Conn) flushTogether() {
+// flushSoon has answers written; mayWait says that the caller may wait for the client. While other requests of the
+// connection are under way, a worker writes: a store often has many answers at the same moment, which then go out in
+// one write.
+func (c *Conn) flushSoon(mayWait bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
 	case c.out.buf == nil: // another goroutine has written it
 	case c.calls.open > 0:
-		c.writer.Gather()
-	default:
+		if c.writer.Claim() {
+			c.s.workers.run(rest{c})
+		}
+	case mayWait:
 		c.writer.Flush()
-	}
-}
-
-// flushNow writes what the kernel takes without waiting, and leaves the rest to a worker.
-func (c *Conn) flushNow() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.writer.FlushNow() {
+	case !c.writer.FlushNow():
 		c.s.workers.run(rest{c})
 	}
 }
 
-// A rest is the task of writing what flushNow could not write, and what was added since.
+// A rest is the task of writing a connection's answers, for which the writer has been claimed.
 type rest struct{ c *Conn }
 
 func (r rest) run() {
+	runtime.Gosched() // others that can run may add to the first write
 	r.c.mu.Lock()
 	defer r.c.mu.Unlock()
 	r.c.writer.Resume()

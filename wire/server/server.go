@@ -51,6 +51,7 @@ type Server struct {
 	prompt   store.NonBlocking // the store, if it is one
 	async    store.AsyncStore  // the same
 	inOrder  store.Sequencer   // the same
+	batcher  store.Batcher     // the same, unless it is async
 	seed     maphash.Seed
 	answers  answers
 	progress atomic.Pointer[progress]
@@ -80,6 +81,9 @@ func New(cfg Config) (*Server, error) {
 	s.prompt, _ = cfg.Store.(store.NonBlocking)
 	s.async, _ = cfg.Store.(store.AsyncStore)
 	s.inOrder, _ = cfg.Store.(store.Sequencer)
+	if s.async == nil {
+		s.batcher, _ = cfg.Store.(store.Batcher)
+	}
 	s.registrar, _ = cfg.Store.(store.Registrar)
 	s.keyspace, _ = cfg.Store.(store.Keyspace)
 	var err error

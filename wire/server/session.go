@@ -1,7 +1,6 @@
 package server
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"hash/maphash"
@@ -159,6 +158,7 @@ func (n *session) begin(r store.Request, key uint64) {
 	w := &request{reply: n.now, Request: r}
 	kept := w.Keep(r.ID, r.Data)
 	w.ID, w.Data = kept[:len(r.ID)], kept[len(r.ID):]
+	w.Batch = w.batchKind()
 	n.conn.Begin(w, key)
 }
 
@@ -167,20 +167,7 @@ type request struct {
 	serve.Call
 	store.Request
 	reply
-	behind []*request // which are carried out together with this one, in order
-}
-
-// Join implements [serve.Joiner]: changes can be carried out together, and reads that ask for the same.
-func (r *request) Join(next serve.Request) bool {
-	n := next.(*request)
-	together := r.s.inOrder != nil && n.Request.Op.Changes() && n.id.Client == r.id.Client
-	if !r.Request.Op.Changes() {
-		together = r.s.async == nil && n.Request.Op == r.Request.Op && n.Brief == r.Brief && bytes.Equal(n.ID, r.ID)
-	}
-	if together {
-		r.behind = append(r.behind, n)
-	}
-	return together
+	behind []serve.Request // which are carried out together with this one, in order
 }
 
 // Do implements [serve.Request].
@@ -196,31 +183,8 @@ func (r *request) Do(ctx context.Context) {
 		r.behind = nil // if there is no room for the answer, r is carried out again
 		result := store.Do(ctx, s.cfg.Store, &r.Request)
 		for ok := r.done(result); ok && len(same) > 0; same = same[1:] {
-			ok = same[0].done(result)
+			ok = same[0].(*request).done(result)
 		}
-	}
-}
-
-// changeAll carries out the request and those behind it.
-func (r *request) changeAll(ctx context.Context) {
-	all := append([]*request{r}, r.behind...)
-	asked, ids := make([]*store.Request, len(all)), make([]wire.Identity, len(all))
-	for i, one := range all {
-		asked[i], ids[i] = &one.Request, one.id
-	}
-	for len(all) > 0 && ctx.Err() == nil {
-		in := ctx
-		if r.id.Client != 0 {
-			in = store.Once(ctx, ids...)
-		}
-		results := r.s.inOrder.Change(in, asked)
-		for i, result := range results {
-			all[i].Done(result)
-		}
-		all, asked, ids = all[len(results):], asked[len(results):], ids[len(results):]
-	}
-	for _, overdue := range all {
-		overdue.Done(store.Result{Err: wire.Disconnected})
 	}
 }
 

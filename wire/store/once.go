@@ -18,8 +18,8 @@ type Registrar interface {
 type onceKey struct{}
 
 // Once returns a context for a call that writes, of a [Registrar]: it asks for the write under this identity. Of
-// several requests, for [Sequencer], each has its own. If the store does not know the client any more, the call returns
-// [wire.UnknownClient], and has done nothing.
+// several requests, for [Sequencer] or [Batcher], each has its own. If the store does not know the client any more, the
+// call returns [wire.UnknownClient], and has done nothing.
 func Once(ctx context.Context, ids ...wire.Identity) context.Context {
 	return context.WithValue(ctx, onceKey{}, ids)
 }

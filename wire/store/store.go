@@ -2,12 +2,13 @@
 // operation code of any protocol, and [Memory], the store that keeps sessions in this process only.
 //
 // Other stores are raftstore's, which is replicated, and proxy's, which asks servers. Optional interfaces say what else
-// a store can do: [Records], which is shared state, [NonBlocking], [AsyncStore], [Sequencer], [Readier] and
-// [Counter].
+// a store can do: [Records], which is shared state, [NonBlocking], [AsyncStore], [Sequencer], [Batcher],
+// [Readier] and [Counter].
 package store
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/distcache/distcache/wire"
@@ -55,6 +56,9 @@ const (
 
 // Changes tells whether the operation stores or deletes one session or record.
 func (op Op) Changes() bool { return op == Add || op == Remove || op == Put || op == Erase }
+
+// Reads tells whether the operation looks for one session or record.
+func (op Op) Reads() bool { return op == Get || op == Have || op == Load }
 
 // A Request is a call of a method of [Store] or [Records] as a value.
 type Request struct {
@@ -155,6 +159,21 @@ type Sequencer interface {
 	Store
 	Change(ctx context.Context, rs []*Request) []Result
 }
+
+// A Batcher is a [Store] that carries out requests on different ids for about the cost of one. A listener hands it those
+// that have arrived together.
+type Batcher interface {
+	Store
+	// Batches tells whether a request may be in a batch. Only reads and changes may: see [Op.Reads] and [Op.Changes]. It
+	// must be quick.
+	Batches(r *Request) bool
+	// Batch carries out such requests, all reads or all changes, in any order, and returns a result for each. What
+	// [Store] says of its methods holds for Batch too.
+	Batch(ctx context.Context, rs []*Request) []Result
+}
+
+// ErrAlone is the result of a request that a [Batcher] has left out. The caller asks for it again, by itself.
+var ErrAlone = errors.New("not carried out in a batch")
 
 // A Completion is told how a request ended. Done does not wait for the client, so it may be called where waiting would
 // hold up others.

@@ -1,0 +1,130 @@
+package raftstore_test
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testcluster"
+	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// inBatch carries requests out as a listener does, and tells how many the batch has left out.
+func inBatch(t *testing.T, s *raftstore.Store, rs ...*store.Request) (results []store.Result, left int) {
+	t.Helper()
+	results = s.Batch(ctxFor(t, patience), rs)
+	for i, r := range rs {
+		if !s.Batches(r) {
+			t.Fatalf("request %d may not be in a batch", i)
+		}
+		if results[i].Err == store.ErrAlone {
+			results[i] = store.Do(ctxFor(t, patience), s, r)
+			left++
+		}
+	}
+	return results, left
+}
+
+func wantErrors(t *testing.T, results []store.Result, want ...error) {
+	t.Helper()
+	for i := range want {
+		if results[i].Err != want[i] {
+			t.Errorf("request %d: %v, want %v", i, results[i].Err, want[i])
+		}
+	}
+}
+
+// Each request of a batch has its own result, on every node.
+func TestBatch(t *testing.T) {
+	plainAndSealed(t, func(t *testing.T, change func(*raftstore.Config)) {
+		c := testcluster.Start(t, 3, change)
+		testutil.OK(t, c.Leader().Add(t.Context(), id(0), data(0), time.Hour))
+		for i, n := range c.Running() {
+			key := fmt.Append(nil, "key ", i)
+			changed, left := inBatch(t, n.Store,
+				&store.Request{Op: store.Add, ID: id(0), Data: data(1), Timeout: time.Hour},
+				&store.Request{Op: store.Put, ID: key, Data: data(i), Flags: 5, Timeout: time.Hour},
+				&store.Request{Op: store.Remove, ID: id(100)},
+				&store.Request{Op: store.Add, ID: id(1 + i), Data: data(i), Timeout: time.Hour},
+				&store.Request{Op: store.Add, ID: id(101)}, // and so the next one is left out too
+				&store.Request{Op: store.Erase, ID: []byte("missing")})
+			wantErrors(t, changed, wire.MatchingSession, nil, wire.NotOK, nil, wire.DataRange, wire.NotOK)
+			if left != 2 {
+				t.Errorf("%d changes were left out", left)
+			}
+			for _, reader := range c.Nodes {
+				testutil.Eventually(t, "a node that has all entries answers a whole batch", func() bool {
+					read, left := inBatch(t, reader.Store,
+						&store.Request{Op: store.Have, ID: id(100)},
+						&store.Request{Op: store.Get, ID: id(1 + i)},
+						&store.Request{Op: store.Get, ID: make([]byte, wire.MaxID+1)},
+						&store.Request{Op: store.Load, ID: key},
+						&store.Request{Op: store.Have, ID: id(0)})
+					wantErrors(t, read, wire.NotOK, nil, wire.NotOK, nil, nil)
+					if r := read[3]; !bytes.Equal(read[1].Data, data(i)) || !bytes.Equal(r.Data, data(i)) ||
+						r.Version != changed[1].Version || r.Flags != 5 || r.Timeout == 0 {
+						t.Errorf("%s has read something else than was stored", reader.Config.Name)
+					}
+					return left == 0
+				})
+			}
+		}
+	})
+}
+
+// A node that is cut off answers no read of a batch from what it has.
+func TestBatchWithoutMajority(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, 3)
+	testutil.OK(t, c.Leader().Add(t.Context(), id(0), data(0), time.Hour))
+	c.Agree()
+	for _, n := range c.Nodes {
+		n.Isolate()
+	}
+	for _, n := range c.Nodes {
+		rs := []*store.Request{{Op: store.Get, ID: id(0)}, {Op: store.Have, ID: id(1)}}
+		for _, r := range n.Batch(ctxFor(t, 50*time.Millisecond), rs) {
+			if r.Err != wire.Disconnected && r.Err != store.ErrAlone {
+				t.Errorf("%s: %v", n.Config.Name, r.Err)
+			}
+		}
+	}
+}
+
+// A batch holds few large values at a time.
+func TestBatchOfLargeValues(t *testing.T) {
+	t.Parallel()
+	s := testcluster.Start(t, 1).Leader().Store
+	var rs []*store.Request
+	for i := range 10 {
+		_, err := s.Put(t.Context(), id(i), wire.Record{Value: make([]byte, 200_000)}, wire.Condition{})
+		testutil.OK(t, err)
+		rs = append(rs, &store.Request{Op: store.Load, ID: id(i)})
+	}
+	if _, left := inBatch(t, s, rs...); left != 8 {
+		t.Errorf("%d values were left out", left)
+	}
+}
+
+// Data that were sealed just before the clock jumped are sealed again, wherever they are in a batch.
+func TestBatchIsSealedAgain(t *testing.T) {
+	t.Parallel()
+	var clock raftstore.WallClock
+	s := testcluster.Start(t, 1, newKeyring(t, time.Hour).give, clock.Of).Leader().Store
+	jumps := 0
+	testutil.Eventually(t, "the clock jumps between sealing and storing", func() bool {
+		jumps++
+		testutil.OK(t, s.Add(t.Context(), id(3*jumps), data(0), time.Minute))
+		clock.Set(time.Duration(jumps) * 3 * time.Hour)
+		raftstore.Agreed(s)
+		results, left := inBatch(t, s,
+			&store.Request{Op: store.Add, ID: id(3*jumps + 1), Data: data(1), Timeout: time.Hour},
+			&store.Request{Op: store.Add, ID: id(3*jumps + 2), Data: data(2), Timeout: time.Hour})
+		wantErrors(t, results, nil, nil)
+		return left > 0
+	})
+}

@@ -1,0 +1,184 @@
+package server_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/fair"
+	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/server"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// batching is a gateStore that is a Batcher. It takes no id that begins with "apart", and leaves out those that begin
+// with "left".
+type batching struct {
+	*gateStore
+
+	mu      sync.Mutex
+	batches []string // the ids of each, with their numbers if they have identities
+}
+
+func (s *batching) Batches(r *store.Request) bool { return !strings.HasPrefix(string(r.ID), "apart") }
+
+func (s *batching) Register(context.Context) (uint64, error) { return 1, nil }
+
+func (s *batching) Batch(ctx context.Context, rs []*store.Request) (results []store.Result) {
+	var ids []string
+	for _, r := range rs {
+		ids = append(ids, string(r.ID))
+	}
+	for i, id := range store.Identities(ctx) {
+		ids[i] += fmt.Sprint("#", id.Number)
+	}
+	s.mu.Lock()
+	s.batches = append(s.batches, strings.Join(ids, " "))
+	s.mu.Unlock()
+	for _, r := range rs {
+		result := store.Result{Err: store.ErrAlone}
+		if !strings.HasPrefix(string(r.ID), "left") {
+			result = store.Do(ctx, s, r)
+		}
+		results = append(results, result)
+	}
+	return results
+}
+
+func (s *batching) seen() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Sorted(slices.Values(s.batches))
+}
+
+// withRecords has a listener take the operations of class 1 too, of which ONCE is one.
+type withRecords struct {
+	*batching
+	onlyRecords
+}
+
+type onlyRecords interface {
+	Load(context.Context, []byte, bool) (wire.Record, error)
+	Put(context.Context, []byte, wire.Record, wire.Condition) (uint64, error)
+	Erase(context.Context, []byte, wire.Condition) error
+	Clear(context.Context) error
+}
+
+func startBatching(t *testing.T, limits server.Limits, gated ...string) (*batching, *instance) {
+	s := &batching{gateStore: newGateStore(t, gated...)}
+	return s, start(t, "unix", server.Config{Store: withRecords{s, newMemory(t)}, Limits: limits})
+}
+
+// answers reads so many answers, and gives them by their uids.
+func (c *client) answers(n int) map[uint32]string {
+	c.t.Helper()
+	c.r = wire.NewReader(c.Conn, wire.Responses.WithState())
+	all := make(map[uint32]string)
+	for range n {
+		m := c.recv()
+		all[m.UID] = string(m.Payload)
+	}
+	return all
+}
+
+// Of what arrives together, reads, changes, and changes with identities are a batch each. A request waits for an
+// earlier one with its id, and what a batch leaves out is carried out all the same.
+func TestBatches(t *testing.T) {
+	s, i := startBatching(t, server.Limits{RequestTimeout: patience}, "a")
+	testutil.OK(t, s.Store.Add(t.Context(), []byte("there"), []byte("its data"), time.Hour))
+	once := func(number uint64, id string) []byte {
+		identity := wire.Identity{Client: 1, Number: number, Lowest: 1}
+		return append(wire.AppendOnce(nil, identity, wire.OpAdd), add(id, "data", time.Hour)...)
+	}
+	const ok, notOK = "\x00", "\x01"
+	asked := []struct {
+		op      wire.Op
+		payload []byte
+		answer  string
+	}{
+		{wire.OpAdd, add("a", "data of a", time.Hour), ok},
+		{wire.OpGet, []byte("there"), "its data"},
+		{wire.OpOnce, once(7, "x"), ok},
+		{wire.OpAdd, add("left", "data", time.Hour), ok},
+		{wire.OpGet, []byte("a"), "data of a"},
+		{wire.OpAdd, add("apart", "data", time.Hour), ok},
+		{wire.OpHave, []byte("missing"), notOK},
+		{wire.OpRemove, []byte("gone"), notOK},
+		{wire.OpOnce, once(8, "y"), ok},
+	}
+	var all []byte
+	for uid, r := range asked {
+		all = append(all, request(uint32(uid), r.op, r.payload)...)
+	}
+	c := i.dial(t)
+	c.write(all)
+	i.until(t, "only the changes wait, and the GET behind one", func(s server.Stats) bool {
+		return s.Requests() == 5 && s.InFlight == 4
+	})
+	close(s.gates["a"])
+	for uid, got := range c.answers(len(asked)) {
+		if want := asked[uid].answer; got != want {
+			t.Errorf("request %d: %q, want %q", uid, got, want)
+		}
+	}
+	if got, want := s.seen(), []string{"a left gone", "there missing", "x#7 y#8"}; !slices.Equal(got, want) {
+		t.Errorf("batches %q, want %q", got, want)
+	}
+}
+
+// A batch does not wait for the rest of a message, nor for room on its connection, and is carried out when the
+// connection breaks behind it.
+func TestBatchesWaitForNothing(t *testing.T) {
+	two := slices.Concat(request(1, wire.OpHave, []byte("a")), request(2, wire.OpHave, []byte("b")))
+	for name, behind := range map[string][]byte{
+		"half a message": request(3, wire.OpHave, []byte("c"))[:10],
+		"no room":        request(3, wire.OpHave, []byte("c")),
+		"nonsense":       []byte("\x00nonsense"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, i := startBatching(t, server.Limits{RequestTimeout: 2 * patience, MessageTimeout: 2 * patience,
+				MaxInFlight: map[bool]int{true: 2}[name == "no room"]})
+			c := i.dial(t)
+			c.write(slices.Concat(two, behind))
+			if got := c.answers(2); got[1] != "\x01" || got[2] != "\x01" {
+				t.Errorf("answers %q and %q", got[1], got[2])
+			}
+		})
+	}
+}
+
+// No batch is so large that it would wait among large requests.
+func TestBatchesAreSmall(t *testing.T) {
+	s, i := startBatching(t, server.Limits{RequestTimeout: patience})
+	const n, size = 200, 1000
+	var all []byte
+	for uid := range n {
+		all = append(all, request(uint32(uid), wire.OpAdd, add(fmt.Sprint(uid), strings.Repeat("x", size), time.Hour))...)
+	}
+	c := i.dial(t)
+	c.write(all)
+	c.answers(n)
+	most := 0
+	for _, b := range s.seen() {
+		most = max(most, len(strings.Fields(b)))
+	}
+	if most*size > fair.Large || most*size < fair.Large/2 {
+		t.Errorf("the largest batch has %d requests of %d bytes", most, size)
+	}
+}
+
+// The requests of a batch that hangs are answered at their deadline, and the store is told.
+func TestBatchIsOverdue(t *testing.T) {
+	_, i := startBatching(t, server.Limits{RequestTimeout: 50 * time.Millisecond}, "a")
+	c := i.dial(t)
+	c.write(slices.Concat(request(1, wire.OpHave, []byte("a")), request(2, wire.OpHave, []byte("b"))))
+	if got := c.answers(2); got[1] != "\x02" || got[2] != "\x02" {
+		t.Errorf("answers %q and %q", got[1], got[2])
+	}
+	i.until(t, "nothing is under way", func(s server.Stats) bool { return s.InFlight == 0 })
+}
