@@ -190,7 +190,7 @@ func (p *Proxy) setState(l *link, s State) {
 	p.register()
 }
 
-// rechoose chooses again, since time has gone by: a server may have been ready for long enough now.
+// rechoose chooses again, since time has gone by or a server has given advice: another may be the best now.
 func (p *Proxy) rechoose() {
 	p.mu.Lock()
 	moved := p.choose()
@@ -227,7 +227,9 @@ func (p *Proxy) choose() (moved []*call) {
 		cur = nil
 	}
 	best, hopeless := p.bestReady(cur, now), p.hopeless(now)
-	if best == nil && !hopeless {
+	if best != nil {
+		best = p.advised(best, cur, now)
+	} else if !hopeless {
 		best = p.bestWaiting(cur)
 	}
 	switch {
@@ -238,6 +240,8 @@ func (p *Proxy) choose() (moved []*call) {
 		p.current.Store(best.link)
 		if cur != nil && cur.u.state == Waiting {
 			p.demote(cur.u)
+		}
+		if cur != nil && !cur.u.doubtedAt.IsZero() { // as it is of every server that is waiting
 			moved = cur.takeRepeatable()
 		}
 	case p.current.Swap(nil) == nil:

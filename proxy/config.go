@@ -25,6 +25,9 @@ const (
 type Config struct {
 	// Servers are asked, in order of preference.
 	Servers []Server
+	// KeepOrder has the proxy stay with the most preferred server that answers. By default it goes to that server's
+	// leader, if that is among Servers.
+	KeepOrder bool
 	// Timeout is the longest a request may take. How long a server may be silent, and how often it is probed, follow
 	// from Timeout: with the default of 3 s, a silent server is left after about 1 s.
 	Timeout time.Duration

@@ -21,7 +21,12 @@
 // ping at once, so a server that does not is frozen or cut off. A question is a HAVE of a random id: to answer it, a
 // server needs what it needs for clients' requests.
 //
-// [Proxy.SetServers] changes them while requests are under way, and [Names] does so when a host's name leads elsewhere.
+// About once a second the proxy also asks each server whom it had better ask
+// ([github.com/distcache/distcache/wire.WhomToAsk]). If the server that would be used names another that is ready, that
+// one is used: a node names its leader, which answers without asking on.
+//
+// [Proxy.SetServers] changes the servers while requests are under way, and [Names] does so when a host's name leads
+// elsewhere.
 //
 // # Leaving a server
 //

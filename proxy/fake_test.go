@@ -37,7 +37,8 @@ type fake struct {
 	deafTo int // connections up to this one get no answers
 	made   int // connections
 
-	open atomic.Int32 // connections
+	open  atomic.Int32               // connections
+	guide atomic.Pointer[wire.Guide] // nil: it has none
 }
 
 // A verdict is what a fake does with a request.
@@ -149,7 +150,7 @@ func (f *fake) answer(c *fakeConn) {
 		thawed, decide, deaf := f.thawed, f.decide, c.n <= f.deafTo
 		id, _, _, _ := parse(m)
 		switch {
-		case m.Op == wire.OpRegister:
+		case m.Op == wire.OpRegister, string(id) == wire.WhomToAsk:
 		case len(m.Payload) == 0:
 			f.pings++
 		case string(id) == wire.Farewell:
@@ -165,7 +166,9 @@ func (f *fake) answer(c *fakeConn) {
 			c.reply(m, []byte{byte(wire.NotOK), wire.StateOpsNow})
 		case m.Op == wire.OpRegister:
 			c.reply(m, f.done.register())
-		case len(m.Payload) == 0, string(m.Payload) == wire.Farewell:
+		case string(id) == wire.WhomToAsk && f.guide.Load() != nil:
+			c.reply(m, wire.AppendGuide(nil, *f.guide.Load()))
+		case len(m.Payload) == 0, string(id) == wire.Farewell, string(id) == wire.WhomToAsk:
 			c.reply(m, []byte{byte(wire.NotOK)})
 		case decide == nil:
 			c.reply(m, f.carryOut(m))

@@ -17,6 +17,9 @@ type link struct {
 
 	good, bad atomic.Uint64 // answers; Disconnected is a bad one
 
+	guide atomic.Pointer[wire.Guide] // what the server has said last; nil: nothing
+	mute  atomic.Bool                // the server has been asked for that, and has not said
+
 	state    atomic.Bool   // the server takes requests for shared state
 	asking   chan struct{} // holds an element while the server is asked about that
 	deniedAt time.Time     // when the server last did not say that it does; for who asks

@@ -142,6 +142,7 @@ type watch struct {
 	good, bad uint64     // the link's counts at the last check
 	goodAt    time.Time  // when a question or a client's request was last answered well
 	refusedAt time.Time  // when the question was asked that was last answered badly
+	guidedAt  time.Time  // when askWhom has asked last
 	asked     time.Time  // when the question under way was asked; zero without one
 	question  uint32     // the uid of that question
 	replies   chan error // to questions
@@ -188,6 +189,9 @@ func (w *watch) check(now time.Time) (next *link, done bool) {
 	if good > w.good {
 		w.goodAt = now
 		w.p.setState(w.l, Ready)
+		if now.Sub(w.guidedAt) >= w.p.bounds.interval {
+			w.askWhom(now)
+		}
 	}
 	if bad > w.bad {
 		w.p.doubt(w.l)
@@ -248,6 +252,7 @@ func (w *watch) replied(err error) {
 	case err == nil || err == wire.NotOK:
 		w.goodAt = time.Now()
 		w.p.setState(w.l, Ready)
+		w.askWhom(w.goodAt)
 	case w.l.conn.Err() != nil: // watch learns of it from conn.Done
 	case errors.Is(err, wire.ErrCorrupt):
 		w.l.conn.Abort(err)

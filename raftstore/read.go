@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/boltfile"
 	"github.com/distcache/distcache/raftstore/internal/peernet"
 	"github.com/distcache/distcache/raftstore/internal/replica"
+	"github.com/distcache/distcache/raftstore/internal/serverid"
 	"github.com/distcache/distcache/raftstore/internal/state"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -20,6 +22,7 @@ var _ interface {
 	store.Store
 	store.NonBlocking
 	store.Counter
+	store.Guide
 } = (*Store)(nil)
 
 // Get returns a session's data; see [store.Store]. What it sees is Config.Reads' choice.
@@ -86,6 +89,18 @@ func (s *Store) NonBlocking(op store.Op) bool {
 		return !n.lacks()
 	}
 	return n.Leads() && (s.cfg.Reads == ReadLeader || n.Raft.SoleVoter())
+}
+
+// WhomToAsk implements [store.Guide]: the leader answers writes sooner, and reads too while there are writes. A node that
+// answers reads from its own state keeps its clients. Config.Reads is part of the names, so that no client is sent to
+// a node that promises less.
+func (s *Store) WhomToAsk() (self, better string) {
+	n := s.node.Load()
+	name := func(id serverid.ID) string { return fmt.Sprint(id, " ", int(s.cfg.Reads)) }
+	if leader, ok := n.Raft.Leader(); ok && s.cfg.Reads != ReadLocal {
+		return name(n.ID), name(leader.ID)
+	}
+	return name(n.ID), ""
 }
 
 // An inquiry is a read of this node's clients. Its functions keep the answer. They are no interface's, so that the

@@ -32,7 +32,8 @@ type options struct {
 	listen     []wire.Address
 	front      *frontend.Options
 	servers    []wire.Address // in order of preference
-	sockUser   int            // who may listen at a server's unix socket besides; -1: nobody
+	keepOrder  bool
+	sockUser   int // who may listen at a server's unix socket besides; -1: nobody
 	retry      time.Duration
 	idle       time.Duration
 	timeout    time.Duration
@@ -72,6 +73,8 @@ func (o *options) flags() *config.Set {
 	set.Addresses(&o.servers, "server", "a dc_server to ask; for several, in order of preference, "+
 		"repeat the flag or put commas between the addresses; a name with several addresses is as many servers; "+
 		"read again from the -config file at SIGHUP; needed", "connect")
+	set.Bool(&o.keepOrder, "keep-order", "stay with the first server that answers; by default its cluster's leader is "+
+		"asked, if that is among the servers")
 	set.Millis(&o.retry, time.Millisecond, time.Hour, "retry",
 		"the longest wait between two attempts to connect to a server")
 

@@ -164,7 +164,8 @@ func (s *service) open(ctx context.Context) (err error) {
 	s.names.Server = func(a wire.Address) proxy.Server { return proxy.At(a, s.opts.sockUser) }
 	looked, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
-	cfg := proxy.Config{Servers: s.names.Servers(looked), Timeout: s.opts.timeout, Retry: s.opts.retry, Logger: s.log}
+	cfg := proxy.Config{Servers: s.names.Servers(looked), KeepOrder: s.opts.keepOrder, Timeout: s.opts.timeout,
+		Retry: s.opts.retry, Logger: s.log}
 	if s.proxy, err = proxy.New(cfg); err != nil {
 		return err
 	}

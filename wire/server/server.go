@@ -59,6 +59,7 @@ type Server struct {
 
 	registrar store.Registrar // the store, if it is one
 	keyspace  store.Keyspace  // the same
+	guiding   store.Guide     // the same
 }
 
 // New makes a server. It fails when the configuration makes no sense, and starts nothing.
@@ -86,6 +87,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	s.registrar, _ = cfg.Store.(store.Registrar)
 	s.keyspace, _ = cfg.Store.(store.Keyspace)
+	s.guiding, _ = cfg.Store.(store.Guide)
 	var err error
 	s.Server, err = serve.New(serve.Config{
 		Open:       func(c *serve.Conn) serve.Session { return &session{s: s, conn: c, now: reply{s: s}} },

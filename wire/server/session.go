@@ -80,6 +80,10 @@ func (n *session) Next(b []byte) (taken int, err error) {
 		n.conn.Answer(abilities{s, m.UID, n.now.arrival})
 		return taken, nil
 	}
+	if m.Op == wire.OpHave && s.guiding != nil && string(m.Payload) == wire.WhomToAsk {
+		n.conn.Answer(s.guide(m.UID))
+		return taken, nil
+	}
 	if err = n.handle(&m); err == nil {
 		return taken, nil
 	}

@@ -3,7 +3,7 @@
 //
 // Other stores are raftstore's, which is replicated, and proxy's, which asks servers. Optional interfaces say what else
 // a store can do: [Records], which is shared state, [NonBlocking], [AsyncStore], [Sequencer], [Batcher],
-// [Readier] and [Counter].
+// [Guide], [Readier] and [Counter].
 package store
 
 import (
@@ -174,6 +174,14 @@ type Batcher interface {
 
 // ErrAlone is the result of a request that a [Batcher] has left out. The caller asks for it again, by itself.
 var ErrAlone = errors.New("not carried out in a batch")
+
+// A Guide is a [Store] that is one of several with the same data, of which one answers sooner than the others. A
+// listener tells the proxies that ask.
+type Guide interface {
+	// WhomToAsk names this store, and another that gives the same answers sooner, "" if it knows of none. No two stores
+	// anywhere have the same name. The answer comes from memory.
+	WhomToAsk() (self, better string)
+}
 
 // A Completion is told how a request ended. Done does not wait for the client, so it may be called where waiting would
 // hold up others.

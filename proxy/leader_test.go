@@ -1,0 +1,117 @@
+package proxy_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/proxy"
+	"github.com/distcache/distcache/wire"
+)
+
+// elect has these servers say that one leads them.
+func elect(leader *fake, servers ...*fake) {
+	for _, f := range servers {
+		g := wire.Guide{Self: uint64(f.name[0])}
+		if f != leader {
+			g.Better = uint64(leader.name[0])
+		}
+		f.guide.Store(&g)
+	}
+}
+
+// led runs a test in a world of so many servers, once prepare has said who leads and the proxy has heard of it.
+func led(t *testing.T, n int, cfg proxy.Config, prepare func(servers []*fake), test func(t *testing.T, w *world)) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, n)
+		prepare(w.servers)
+		w.open(cfg)
+		w.Settle(t.Context())
+		synctest.Wait()
+		test(t, w)
+	})
+}
+
+func lastLeads(servers []*fake) { elect(servers[len(servers)-1], servers...) }
+
+// The proxy asks the leader, and follows when another leads, whether it is busy or not.
+func TestLeaderIsAsked(t *testing.T) {
+	for _, pause := range []time.Duration{10 * time.Millisecond, 1500 * time.Millisecond} {
+		led(t, 3, proxy.Config{}, lastLeads, func(t *testing.T, w *world) {
+			w.wantUsed("c")
+			for _, next := range []int{1, 0, 2} {
+				elect(w.servers[next], w.servers...)
+				for range 1500 * time.Millisecond / pause {
+					w.want(wire.NotOK, wire.OpHave, "id")
+					time.Sleep(pause)
+				}
+				w.wantUsed(w.servers[next].name)
+			}
+			if s := w.Status(); s.Again+s.Refused+s.Unknown > 0 {
+				t.Errorf("%+v", s)
+			}
+		})
+	}
+}
+
+// The order counts where no leader can be used in the first server's stead.
+func TestOrderCounts(t *testing.T) {
+	stranger := &fake{name: "z"}
+	for name, c := range map[string]struct {
+		cfg     proxy.Config
+		prepare func([]*fake)
+	}{
+		"it is to be kept":              {proxy.Config{KeepOrder: true}, lastLeads},
+		"the leader is down":            {prepare: func(s []*fake) { lastLeads(s); s[2].stop() }},
+		"the first is older":            {prepare: func(s []*fake) { lastLeads(s[1:]) }},
+		"others are of another cluster": {prepare: func(s []*fake) { elect(stranger, s[0]); lastLeads(s[1:]) }},
+		"the leader does not answer": {prepare: func(s []*fake) {
+			lastLeads(s)
+			s[2].set(func(wire.Op, []byte) verdict { return refuse })
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			led(t, 3, c.cfg, c.prepare, func(t *testing.T, w *world) {
+				time.Sleep(time.Minute)
+				w.wantUsed("a")
+			})
+		})
+	}
+}
+
+// A write under way at a leader that is gone is carried out as soon as there is another: sooner than the proxy
+// would give up a silent server.
+func TestLeaderIsGone(t *testing.T) {
+	const election = 700 * time.Millisecond
+	for name, end := range map[string]func(*fake){"killed": (*fake).stop, "frozen": (*fake).freeze} {
+		t.Run(name, func(t *testing.T) {
+			led(t, 3, proxy.Config{}, lastLeads, func(t *testing.T, w *world) {
+				elected := make(chan struct{})
+				for _, f := range w.servers[:2] {
+					f.set(func(wire.Op, []byte) verdict { <-elected; return serve })
+				}
+				end(w.servers[2])
+				write := w.begin(wire.OpAdd, "id")
+				time.Sleep(election)
+				lastLeads(w.servers[:2])
+				close(elected)
+				(<-write).want(t, nil, election)
+				time.Sleep(2 * time.Second)
+				w.wantUsed("b")
+			})
+		})
+	}
+}
+
+// A leader that is no longer one of the servers is given up like any other.
+func TestLeaderIsUnwanted(t *testing.T) {
+	led(t, 3, proxy.Config{}, lastLeads, func(t *testing.T, w *world) {
+		testutil.OK(t, w.SetServers([]proxy.Server{w.servers[0].server(), w.servers[1].server()}))
+		time.Sleep(time.Second)
+		w.wantUsed("a")
+		if n := w.servers[2].open.Load(); n > 0 {
+			t.Errorf("%d connections to the leader", n)
+		}
+	})
+}
