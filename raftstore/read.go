@@ -91,9 +91,9 @@ func (s *Store) NonBlocking(op store.Op) bool {
 	return n.Leads() && (s.cfg.Reads == ReadLeader || n.Raft.SoleVoter())
 }
 
-// WhomToAsk implements [store.Guide]: the leader answers writes sooner, and reads too while there are writes. A node that
-// answers reads from its own state keeps its clients. Config.Reads is part of the names, so that no client is sent to
-// a node that promises less.
+// WhomToAsk implements [store.Guide]: the leader answers writes sooner, and reads too while there are writes. A node
+// that answers reads from its own state keeps its clients. Config.Reads is part of the names, so that no client is sent
+// to a node that promises less.
 func (s *Store) WhomToAsk() (self, better string) {
 	n := s.node.Load()
 	name := func(id serverid.ID) string { return fmt.Sprint(id, " ", int(s.cfg.Reads)) }

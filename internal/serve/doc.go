@@ -28,10 +28,11 @@
 //
 // # Who runs what
 //
-// One goroutine, a worker, reads a connection and calls Session.Next. Another worker carries a request out. With
-// [Config.Inline], for stores that call back, the goroutine that begins a request carries it out, and the request ends
-// on the goroutine that the store calls back. Answers of a burst go out in one write. There is no writing goroutine: a
-// goroutine that finds the connection free to write also writes the answers of the others.
+// One goroutine, a worker, reads a connection and calls Session.Next. Another worker carries a request out, or several
+// that have arrived together ([Batched]). With [Config.Inline], for stores that call back, the goroutine that begins a
+// request carries it out, and the request ends on the goroutine that the store calls back. No goroutine is kept for
+// writing: the one that ends a connection's last open request writes the answer. While others are open a worker does,
+// and takes along all answers that are ready by then.
 //
 // # Whose memory
 //

@@ -158,7 +158,8 @@ func TestBatchesAreSmall(t *testing.T) {
 	const n, size = 200, 1000
 	var all []byte
 	for uid := range n {
-		all = append(all, request(uint32(uid), wire.OpAdd, add(fmt.Sprint(uid), strings.Repeat("x", size), time.Hour))...)
+		payload := add(fmt.Sprint(uid), strings.Repeat("x", size), time.Hour)
+		all = append(all, request(uint32(uid), wire.OpAdd, payload)...)
 	}
 	c := i.dial(t)
 	c.write(all)

@@ -38,6 +38,7 @@
 //
 // A request that the store answers from memory ([store.NonBlocking]) is carried out by the goroutine that reads the
 // connection. One that the store only begins ([store.AsyncStore]) is answered by whoever learns of its end. Any other
-// is handed to a worker. Answers go out when they are ready, in any order. Requests for one session id are carried out
-// one after the other, in the order in which they came.
+// is handed to a worker; those that arrive together share one, if the store is a [store.Batcher]. Answers go out when
+// they are ready, in any order. Requests for one session id are carried out one after the other, in the order in which
+// they came.
 package server

@@ -160,12 +160,12 @@ type Sequencer interface {
 	Change(ctx context.Context, rs []*Request) []Result
 }
 
-// A Batcher is a [Store] that carries out requests on different ids for about the cost of one. A listener hands it those
-// that have arrived together.
+// A Batcher is a [Store] that carries out requests on different ids for about the cost of one. A listener hands it
+// those that have arrived together.
 type Batcher interface {
 	Store
-	// Batches tells whether a request may be in a batch. Only reads and changes may: see [Op.Reads] and [Op.Changes]. It
-	// must be quick.
+	// Batches tells whether a request may be in a batch. Only reads and changes may: see [Op.Reads] and [Op.Changes].
+	// It must be quick.
 	Batches(r *Request) bool
 	// Batch carries out such requests, all reads or all changes, in any order, and returns a result for each. What
 	// [Store] says of its methods holds for Batch too.
