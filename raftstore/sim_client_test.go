@@ -144,7 +144,11 @@ func (h *clientHistory) do(p *process, id int, o linear.Op, size int, patience t
 	defer cancel()
 	data := h.data(&o, size)
 	o.Call = h.s.now()
+	rings := p.addedRings()
 	err := o.Do(ctx, p.asked(size), simKey(id), data)
+	if o.Kind == wire.OpGet && err == wire.NotOK && rings < int(h.s.rings.Load()) {
+		err = wire.Disconnected // says nothing: others may have sealed it with a ring that this node has yet to get
+	}
 	return h.note(id, o, err)
 }
 

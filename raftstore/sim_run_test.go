@@ -32,13 +32,14 @@ type sim struct {
 	nodes    []*simNode
 	lives    int
 	logBytes int64
-	maxBytes int64  // of sessions and records; 0: no limit
-	sealKey  string // the file with all rings; empty: data are not sealed
-	forgot   int    // how often a node has lost what it promised
-	moves    int    // to new addresses
-	quiet    bool   // without clients
-	void     bool   // what was done is more than the store promises to stand
-	starved  bool   // the machine was too busy for the nodes to find together
+	maxBytes int64        // of sessions and records; 0: no limit
+	sealKey  string       // the file with all rings; empty: data are not sealed
+	rings    atomic.Int32 // that were added to that file
+	forgot   int          // how often a node has lost what it promised
+	moves    int          // to new addresses
+	quiet    bool         // without clients
+	void     bool         // what was done is more than the store promises to stand
+	starved  bool         // the machine was too busy for the nodes to find together
 	pulse    *pulse
 	slower   time.Duration // how many times as long everything takes
 	patience time.Duration // until all answer, when nothing is wrong any more

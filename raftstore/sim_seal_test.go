@@ -3,6 +3,7 @@ package raftstore
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/distcache/distcache/raftstore/internal/backup"
@@ -43,11 +44,15 @@ func (s *sim) rekey() {
 	if _, err := AddSealRing(s.sealKey, time.Hour); err != nil { // there are as many as there may be
 		return
 	}
+	s.rings.Add(1)
 	s.say("another ring")
 	for _, n := range s.nodes {
 		s.later(s.some()/2, func() { s.say("%s gets the rings", n.name); n.copyKey() })
 	}
 }
+
+// addedRings is how many of the rings that rekey has added the process has.
+func (p *process) addedRings() int { return max(0, len(strings.Fields(p.sealing.Rings()))-1) }
 
 // opened is what a session or a string in a backup is for the clients of a node.
 func (p *process) opened(x *backup.Record) ([]byte, error) {
