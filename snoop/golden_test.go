@@ -98,6 +98,7 @@ func TestGolden(t *testing.T) {
 		{"state", "state", Config{Format: Text, Stats: true}},
 		{"state-json", "state", Config{Format: JSON}},
 		{"state-data", "state", Config{Format: Text, Data: true, Ops: []wire.Op{wire.OpLoad, wire.OpErase}}},
+		{"proxy", "proxy", Config{Format: Text}},
 		{"malformed", "malformed", Config{Format: Text, Stats: true}},
 		{"malformed-data", "malformed", Config{Format: Text, Data: true, Quiet: true}},
 		{"malformed-json", "malformed", Config{Format: JSON}},

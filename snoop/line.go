@@ -175,7 +175,11 @@ func (l *exchanged) readAnswer(m *message) error {
 		l.readLaterAnswer(m)
 		return nil
 	}
-	r, err := client.Decode(l.op, m.payload)
+	payload := m.payload
+	if l.op == wire.OpHave && l.id.size > wire.MaxID { // a question about the server, such as wire.Farewell
+		payload = payload[:min(1, len(payload))]
+	}
+	r, err := client.Decode(l.op, payload)
 	if err != nil {
 		return err
 	}

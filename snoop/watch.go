@@ -108,7 +108,7 @@ func (w *watch) found(dir direction, m *message, at time.Time) error {
 		l.Event = "answer"
 		a := w.requests.answer(m.UID, m.Op)
 		if a != nil {
-			l.op = a.write
+			l.op, l.id = a.write, a.id
 		}
 		if err := l.readAnswer(m); err != nil {
 			return err
@@ -116,7 +116,7 @@ func (w *watch) found(dir direction, m *message, at time.Time) error {
 		if a == nil {
 			shown = len(w.cfg.IDPrefix) == 0 && w.picked(m.Op, nil)
 		} else {
-			l.asked, l.known, l.id, l.latency, shown = true, true, a.id, at.Sub(a.at), a.shown
+			l.asked, l.known, l.latency, shown = true, true, at.Sub(a.at), a.shown
 		}
 		w.tally.answer(l)
 	}

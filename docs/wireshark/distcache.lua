@@ -96,7 +96,7 @@ local function readSession(m, tvb)
 			m.status = 2 -- the original proxy has no server
 		elseif m.operation == 1 and (size > 1 or tvb(0, 1):uint() > 2) then
 			m.status, m.from, m.data = 0, 0, size
-		elseif size == 1 then
+		elseif size == 1 or m.aboutServer then
 			m.status = tvb(0, 1):uint()
 		else
 			return false
@@ -105,6 +105,7 @@ local function readSession(m, tvb)
 	end
 	if m.operation ~= 0 then
 		m.id = id(tvb, 0, size)
+		m.aboutServer = m.operation == 3 and size > 64 -- a HAVE of no session: the answer may say more than a status
 		return true
 	end
 	if size < 8 then return false end
@@ -225,6 +226,7 @@ local function match(m, pinfo, at)
 	local request = m.answer and asked[place]
 	if request then
 		m.id, m.request, m.latency = request.id, request.frame, (pinfo.abs_ts - request.time) * 1000
+		m.aboutServer = request.of.aboutServer
 		if m.operation == once then
 			m.class, m.operation, m.name = request.of.class, request.of.operation, request.of.name
 		end

@@ -18,7 +18,7 @@ import (
 func TestWireshark(t *testing.T) {
 	needs(t, "tshark")
 	t.Parallel()
-	for name, golden := range map[string]string{"conversation": "text", "state": "state"} {
+	for name, golden := range map[string]string{"conversation": "text", "state": "state", "proxy": "proxy"} {
 		t.Run(name, func(t *testing.T) {
 			dir := filepath.Join("..", "..", "snoop", "testdata")
 			record, err := os.ReadFile(filepath.Join(dir, name+".rec"))
