@@ -65,8 +65,9 @@ func Start(t testing.TB, n int, change ...func(*raftstore.Config)) *Cluster {
 		names = append(names, m.Name)
 	}
 	c.Leader()
-	for _, n := range c.Running() { // each node must know all voters
+	for _, n := range c.Running() { // each node must know all voters, and have applied its own promotion
 		n.Voters(names...)
+		testutil.Eventually(t, "it has joined", func() bool { return n.Status().Role != raftstore.RoleJoining })
 	}
 	return c
 }
