@@ -3,6 +3,8 @@
 package raftstore
 
 import (
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -62,6 +64,11 @@ func TestSimMutants(t *testing.T) {
 			})
 		})
 	}
+}
+
+// broke tells whether a rule was broken.
+func (s *sim) broke(rule string) bool {
+	return !s.void && slices.ContainsFunc(s.fails, func(f string) bool { return strings.HasPrefix(f, rule+":") })
 }
 
 // simulate runs the schedules of the first seeds, several at a time, until done is true of one or there were so many.
