@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/mutant"
 	"github.com/distcache/distcache/internal/testutil"
-	"github.com/distcache/distcache/raftstore/internal/mutant"
 )
 
 // mutantPatience is how long the simulation may take to find that a mechanism is missing.

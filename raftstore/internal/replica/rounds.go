@@ -5,8 +5,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/distcache/distcache/internal/mutant"
 	"github.com/distcache/distcache/raftstore/internal/batch"
-	"github.com/distcache/distcache/raftstore/internal/mutant"
 )
 
 // A ReadIndex is what a read has to see: what was applied up to a log entry, but for what has expired by a time, of the

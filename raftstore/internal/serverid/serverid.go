@@ -11,8 +11,8 @@ import (
 	"encoding/hex"
 	"strings"
 
+	"github.com/distcache/distcache/internal/mutant"
 	"github.com/distcache/distcache/internal/name"
-	"github.com/distcache/distcache/raftstore/internal/mutant"
 )
 
 // An ID is a Raft server ID. No server has the zero value.

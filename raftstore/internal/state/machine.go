@@ -13,10 +13,10 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/distcache/distcache/internal/mutant"
 	"github.com/distcache/distcache/raftstore/internal/boltfile"
 	"github.com/distcache/distcache/raftstore/internal/entry"
 	"github.com/distcache/distcache/raftstore/internal/files"
-	"github.com/distcache/distcache/raftstore/internal/mutant"
 	"github.com/distcache/distcache/raftstore/internal/seal"
 	"github.com/distcache/distcache/wire"
 )
