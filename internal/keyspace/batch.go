@@ -5,7 +5,6 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/distcache/distcache/wire"
@@ -359,36 +358,3 @@ func (c *commit) stored(version uint64) {
 
 // unseen is a version that no record has, for a record that another work replaces before anybody else has seen it.
 func unseen() uint64 { return rand.Uint64() | 1<<63 }
-
-func (b *batch) count() (all [wire.Databases]store.Count, err error) {
-	if b.failed != nil {
-		return all, b.failed
-	}
-	if all, err = b.e.count(b.ctx); err != ErrOld { // which others than the store's may pass over
-		b.failed = err
-	}
-	return all, err
-}
-
-func (b *batch) scan(db uint8, cursor uint64, count int, prefix string) (found []store.Found, next uint64, err error) {
-	if b.failed != nil {
-		return nil, 0, b.failed
-	}
-	if !b.emptied[db] {
-		if found, next, b.failed = b.e.scan(b.ctx, db, cursor, count, prefix); b.failed != nil {
-			return nil, 0, b.failed
-		}
-	}
-	found = slices.DeleteFunc(found, func(f store.Found) bool {
-		e := b.find(store.Name{DB: db, Key: f.Key})
-		return store.IsOwn([]byte(f.Key)) || e != nil && e.changed
-	})
-	if next == 0 {
-		for _, e := range b.list {
-			if e.name.DB == db && e.changed && e.now != nil && strings.HasPrefix(e.name.Key, prefix) {
-				found = append(found, store.Found{Key: e.name.Key, Type: e.now.Type})
-			}
-		}
-	}
-	return found, next, nil
-}

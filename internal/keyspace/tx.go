@@ -117,11 +117,3 @@ func (t *Tx) watched() error {
 	}
 	return nil
 }
-
-// Scan goes through the keys of a database, as [store.Keyspace] does. It knows of the changes of the Tx.
-func (t *Tx) Scan(db uint8, cursor uint64, count int, prefix string) (found []store.Found, next uint64, err error) {
-	return t.b.scan(db, cursor, count, prefix)
-}
-
-// Count counts the records of all databases, without the changes of the Tx.
-func (t *Tx) Count() ([wire.Databases]store.Count, error) { return t.b.count() }
