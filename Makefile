@@ -158,7 +158,7 @@ bench-failover: ## kill the leader of three nodes FAILOVERS (100) times, bolt an
 soak: ## SOAK_COUNT (200) schedules of faults on real nodes (SOAK_SEED=n repeats one), kills for SOAK (10m), tests COUNT (3) times
 	SOAK_COUNT=$(SOAK_COUNT) SOAK_SEED=$(SOAK_SEED) $(GO) test -v -count 1 -run '^TestSchedules' -timeout 24h ./cmd/dc_server
 	DISTCACHE_SOAK=$(SOAK) $(GO) test -race -v -count 1 -run '^TestSoak$$' -timeout 24h ./cmd/dc_server
-	DISTCACHE_LONG=1 $(GO) test -race -count $(COUNT) -timeout 2h ./...
+	SOAK_COUNT= DISTCACHE_LONG=1 $(GO) test -race -count $(COUNT) -timeout 2h ./...
 
 attack: ## attack the built programs with forged bytes, floods and certificates that count for nothing, and show what that costs
 	DISTCACHE_ATTACK=1 $(GO) test -v -count 1 ./internal/attack
