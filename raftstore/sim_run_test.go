@@ -27,6 +27,7 @@ type sim struct {
 	fabric   *fabric
 	watch    *watch
 	history  *clientHistory
+	verdicts *linear.Tally // shared by all schedules of a run
 	accounts linear.Accounts
 	counter  simCounter
 	nodes    []*simNode
@@ -153,7 +154,7 @@ func runSim(t *testing.T, seed uint64, kinds []string, late time.Duration, verbo
 	defer os.RemoveAll(dir)
 	s := &sim{seed: seed, dir: dir, late: late, verbose: verbose, pulse: p, began: time.Now(),
 		rng:    rand.New(rand.NewPCG(seed, 0)),
-		fabric: newFabric(seed), faults: map[string]int{}}
+		fabric: newFabric(seed), faults: map[string]int{}, verdicts: &total.verdicts}
 	if s.slower = p.slower(); late > simLate { // others' tests run beside
 		s.slower = simBusy
 	}

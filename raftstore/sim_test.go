@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/distcache/distcache/internal/linear"
 	"github.com/distcache/distcache/internal/testutil"
 )
 
@@ -70,6 +71,7 @@ type simCount struct {
 	faults          map[string]int
 	calls, answered int64
 	moves           int // between accounts
+	verdicts        linear.Tally
 }
 
 func TestSim(t *testing.T) {
@@ -128,6 +130,8 @@ func TestSim(t *testing.T) {
 		"%d calls, %d answered, %d moves between accounts; faults: %s",
 		total.schedules, took.Round(time.Second), total.failed, total.starved, float64(total.schedules)/took.Seconds(),
 		(cpuTime()-cpu).Seconds()/float64(n), total.calls, total.answered, total.moves, total.list())
+	t.Log(&total.verdicts)
+	testutil.OK(t, total.verdicts.Err())
 }
 
 func (c *simCount) list() string {

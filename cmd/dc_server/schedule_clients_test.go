@@ -197,11 +197,11 @@ func (h *history) readAll(ctx context.Context, t *testing.T) {
 }
 
 // check tells of each id whose story can't be true, and of accounts.
-func (h *history) check(broken func(what string, ops []linear.Op)) (calls, unknown int) {
+func (h *history) check(verdicts *linear.Tally, broken func(what string, ops []linear.Op)) (calls, unknown int) {
 	byID := map[int][]linear.Op{}
 	for id, ops := range h.ops {
 		byID[id] = ops
-		if what := linear.Verdict(ops, scheduleEarly, scheduleLate); what != "" {
+		if what := linear.Verdict(ops, scheduleEarly, scheduleLate); verdicts.Count(what) {
 			broken(what, ops)
 		}
 		for _, o := range ops {

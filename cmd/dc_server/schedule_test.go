@@ -42,9 +42,12 @@ func TestSchedules(t *testing.T) {
 	if err != nil {
 		first = uint64(time.Now().Unix())
 	}
+	var verdicts linear.Tally
 	for i := range uint64(count) {
-		t.Run(strconv.FormatUint(first+i, 10), func(t *testing.T) { runSchedule(t, first+i) })
+		t.Run(strconv.FormatUint(first+i, 10), func(t *testing.T) { runSchedule(t, first+i, &verdicts) })
 	}
+	t.Log(&verdicts)
+	testutil.OK(t, verdicts.Err())
 }
 
 // A schedule is a cluster with its clients, to which things happen.
@@ -58,7 +61,7 @@ type schedule struct {
 	history *history
 }
 
-func runSchedule(t *testing.T, seed uint64) {
+func runSchedule(t *testing.T, seed uint64, verdicts *linear.Tally) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	cfg := processes(t)
@@ -83,7 +86,7 @@ func runSchedule(t *testing.T, seed uint64) {
 	}
 	stop()
 	s.history.readAll(ctx, t)
-	calls, unknown := s.history.check(func(what string, ops []linear.Op) {
+	calls, unknown := s.history.check(verdicts, func(what string, ops []linear.Op) {
 		t.Errorf("seed %d (%s): %s:%s", seed, strings.Join(done, " "), what, linear.Story(ops))
 	})
 	t.Logf("%d calls, %d of unknown outcome; %d moves between accounts", calls, unknown, s.history.accounts.Moves())

@@ -1,5 +1,6 @@
-// Package linear tells whether what clients were told about one id can be true of a store that is linearizable and
-// whose sessions and records expire. Tests record the calls, each an [Op], and ask [Verdict].
+// Package linear checks histories of client calls for linearizability. [Verdict] checks the calls on one session or
+// record, each an [Op], against a model of a store with expiry. [Search] takes any other model. A check has three
+// results: a pass, a violation, or [Unknown]. A test counts them in a [Tally].
 package linear
 
 import (
@@ -102,20 +103,23 @@ type bounds struct {
 	undead bool          // a session may be returned at any time after its end
 }
 
-// A checker looks for an order of the calls on one id in which each had its effect at one moment between its call and
-// its return (Wing and Gong's search, with the states that were found to lead nowhere remembered). A session ends at a
-// moment of its own, by its timeout, counted from the moment at which its ADD had its effect.
+// A checker is the sequential model of one id. A session expires after its timeout, counted from the instant at which
+// its ADD took effect.
 type checker struct {
 	bounds
-	ops  []Op // by call
-	dead map[position]bool
+	ops []Op // sorted by Call
 }
 
-const maxOps = 256
-
-type position struct {
-	done [maxOps / 64]uint64
+// A state is the model's state after some of the calls.
+type state struct {
 	item
+	listed string // a bitmap of the calls with a List that have taken effect
+
+	// If the last call was optional, afterOptional is set and previous is the item before that call.
+	afterOptional bool
+	previous      item
+
+	finished bool // every call with a known outcome has taken effect
 }
 
 // An item is the session or the record that is there, or was until it expired.
@@ -127,13 +131,8 @@ type item struct {
 
 var none = item{at: -1, ends: -1}
 
-func (p position) has(i int) bool { return p.done[i/64]&(1<<(i%64)) != 0 }
-
-func (p position) with(i int, x item) position {
-	p.done[i/64] |= 1 << (i % 64)
-	p.item = x
-	return p
-}
+// optional reports whether a prepared call may take effect at any time after it began, or never.
+func (o Op) optional() bool { return o.Ret == never }
 
 // prepare sorts the calls, and leaves out those that say nothing. An ADD or a STORE of unknown outcome that was seen
 // had its effect before.
@@ -167,70 +166,64 @@ func prepare(ops []Op) []Op {
 	return kept
 }
 
-// linearizable tells whether there is an order for these calls. It gives up, and says there is, when there are too
-// many.
-func linearizable(ops []Op, b bounds) bool {
-	if len(ops) > maxOps {
-		return true
+// check searches for a linearization of ops.
+func check(ops []Op, b bounds) string {
+	c := &checker{bounds: b, ops: prepare(ops)}
+	var spans []Span
+	var end time.Duration
+	for _, o := range c.ops {
+		spans = append(spans, Span{o.Call, o.Ret})
+		if !o.optional() {
+			end = max(end, o.Ret)
+		}
 	}
-	c := &checker{bounds: b, ops: ops, dead: map[position]bool{}}
-	return c.search(position{item: none})
+	// Porcupine orders every call. The optional calls that never took effect go after this final marker.
+	spans = append(spans, Span{end + 1, end + 1})
+	return Search(spans, state{item: none, listed: string(make([]byte, len(ops)/8+1))}, c.next)
 }
 
-// search tries all orders of what is left. It may give up after very many.
-func (c *checker) search(p position) bool {
-	if c.dead[p] || len(c.dead) > 1<<19 {
-		return len(c.dead) > 1<<19
+// next returns the states that call i can lead to from s.
+//
+// Each optional call would double the search space, so next accepts one only directly before a call that depends on
+// it. That loses no linearization: in any other place, the optional call can be postponed or left out.
+func (c *checker) next(s state, i int) (states []state) {
+	if s.finished || i == len(c.ops) {
+		return []state{{finished: true}}
 	}
-	for {
-		earliest, open := never, 0
-		for i := range c.ops {
-			if !p.has(i) {
-				if !c.ops[i].Unknown {
-					open++
-				}
-				earliest = min(earliest, c.ops[i].Ret)
-			}
-		}
-		if open == 0 {
-			return true
-		}
-		free := false
-		for i, o := range c.ops {
-			if o.Call > earliest {
-				break
-			}
-			if p.has(i) || c.waits(p, i) {
-				continue
-			}
-			if o.Unknown || o.Kind == wire.OpClear { // which may be needed later
-				continue
-			}
-			if x, ok := c.step(p.item, i); ok && x == p.item { // it takes nothing from the others
-				p, free = p.with(i, x), true
-				break
-			}
-		}
-		if free {
-			continue
-		}
-		for i, o := range c.ops {
-			if o.Call > earliest {
-				break
-			}
-			if p.has(i) || c.waits(p, i) {
-				continue
-			}
-			if x, ok := c.step(p.item, i); ok && c.search(p.with(i, x)) {
-				return true
-			}
-			if x, ok := c.keep(p.item, i); ok && c.search(p.with(i, x)) {
-				return true
-			}
-		}
-		c.dead[p] = true
-		return false
+	if c.waits(s, i) {
+		return nil
 	}
+	o, listed := c.ops[i], s.listed
+	if o.List != 0 {
+		bits := []byte(listed)
+		bits[i/8] |= 1 << (i % 8)
+		listed = string(bits)
+	}
+	var without []item // the outcomes if the optional call had not taken effect
+	if s.afterOptional {
+		without = c.outcomes(s.previous, i)
+	}
+	for _, x := range c.outcomes(s.item, i) {
+		switch {
+		case slices.Contains(without, x), x == s.item && slices.Contains(without, s.previous):
+		case !o.optional():
+			states = append(states, state{item: x, listed: listed})
+		case x != s.item:
+			states = append(states, state{item: x, listed: listed, afterOptional: true, previous: s.item})
+		}
+	}
+	return states
+}
+
+// outcomes returns the items that call i can leave in place of x.
+func (c *checker) outcomes(x item, i int) (items []item) {
+	if y, ok := c.step(x, i); ok {
+		items = append(items, y)
+	}
+	if y, ok := c.keep(x, i); ok {
+		items = append(items, y)
+	}
+	return items
 }
 
 // since is from when the timeout of an ADD or a STORE counts: a moment between the two.
@@ -259,10 +252,10 @@ func (c *checker) gone(x item, o Op) bool {
 }
 
 // waits tells whether a call comes behind another of its list that has not had its effect yet.
-func (c *checker) waits(p position, i int) bool {
+func (c *checker) waits(s state, i int) bool {
 	o := c.ops[i]
 	for j := i - 1; o.List != 0 && j >= 0 && c.ops[j].Call == o.Call; j-- {
-		if c.ops[j].List == o.List && !c.ops[j].Unknown && !p.has(j) {
+		if c.ops[j].List == o.List && !c.ops[j].Unknown && s.listed[j/8]&(1<<(j%8)) == 0 {
 			return true
 		}
 	}
@@ -317,20 +310,21 @@ var verdicts = []struct {
 	}},
 }
 
-// Verdict is what is wrong with the calls on one id, empty if nothing is.
+// Verdict checks the calls on one id. It returns [OK], [Unknown], or the name of the violation. A session may expire
+// up to early before its timeout, and may be returned up to late after its timeout.
 func Verdict(ops []Op, early, late time.Duration) string {
 	b := bounds{early: early, late: late}
-	if linearizable(prepare(ops), b) {
-		return ""
+	if verdict := check(ops, b); verdict != NotLinearizable {
+		return verdict
 	}
 	for _, v := range verdicts {
 		b, ops := b, slices.Clone(ops)
 		v.with(&b, ops)
-		if linearizable(prepare(ops), b) {
+		if check(ops, b) == OK {
 			return v.what
 		}
 	}
-	return "not linearizable"
+	return NotLinearizable
 }
 
 // Story is the calls on an id, one a line.
