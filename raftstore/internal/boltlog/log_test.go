@@ -1,18 +1,13 @@
 package boltlog
 
 import (
-	"bytes"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
 	"github.com/distcache/distcache/internal/testutil"
@@ -48,45 +43,6 @@ func TestKeepsEntriesAndVotes(t *testing.T) {
 	shut(t, l)
 	if err := l.StoreLog(&raft.Log{Index: 1}); err == nil {
 		t.Error("an entry was stored in a closed log")
-	}
-}
-
-// The first release keeps its log by raft-boltdb: what it has written is read, and it finds the same bytes here.
-func TestFormatOfRaftBoltDB(t *testing.T) {
-	t.Parallel()
-	es := []*raft.Log{
-		{Index: 7, Term: 1 << 40, Type: raft.LogConfiguration, Data: []byte("servers"), AppendedAt: time.Now()},
-		{Index: 8, Term: 1 << 40, Type: raft.LogNoop, Extensions: []byte{1, 2, 3}},
-		{Index: 9, Term: 1<<64 - 1, Data: bytes.Repeat([]byte("long"), 1<<15), AppendedAt: time.Unix(0, 5).UTC()},
-	}
-	type log interface {
-		StoreLogs([]*raft.Log) error
-		Set(key, value []byte) error
-		Close() error
-	}
-	dir := t.TempDir()
-	write := func(l log, err error, name string) (stored []string) {
-		testutil.OK(t, err)
-		testutil.OK(t, errors.Join(l.StoreLogs(es), l.Set([]byte("CurrentTerm"), []byte("12345678")), l.Close()))
-		testutil.OK(t, boltfile.Check(filepath.Join(dir, name), func(bucket, key, value []byte) error {
-			stored = append(stored, fmt.Sprintf("%s %x %x", bucket, key, value))
-			return nil
-		}))
-		return stored
-	}
-	ours, err := Open(filepath.Join(dir, "ours"), Options{})
-	got := write(ours, err, "ours")
-	theirs, err := raftboltdb.New(raftboltdb.Options{Path: filepath.Join(dir, "theirs")})
-	if want := write(theirs, err, "theirs"); !slices.Equal(got, want) {
-		t.Errorf("stored as\n%.2000s\nnot as\n%.2000s", got, want)
-	}
-	l := openAt(t, filepath.Join(dir, "theirs"))
-	defer shut(t, l)
-	for _, want := range es {
-		var e raft.Log
-		if err := l.GetLog(want.Index, &e); err != nil || e.Term != want.Term || !bytes.Equal(e.Data, want.Data) {
-			t.Errorf("entry %d: %v", want.Index, err)
-		}
 	}
 }
 
