@@ -52,7 +52,7 @@ func TestDatabaseIsEmptiedOnce(t *testing.T) {
 	s, err := Open(Config{Dir: t.TempDir(), Name: "n1"})
 	testutil.OK(t, err)
 	defer s.Close()
-	testutil.Eventually(t, "databases are known", s.knowsDatabases)
+	testutil.Until(t, s.Ready)
 	empty := wire.Part{Do: wire.DoEmpty, DB: 1}
 	if _, err := s.Commit(t.Context(), []wire.Part{empty, empty}); err != wire.Corrupt {
 		t.Errorf("got %v", err)

@@ -21,7 +21,7 @@ func TestKeptExpiryOfADeletedRecord(t *testing.T) {
 	s, err := Open(cfg)
 	testutil.OK(t, err)
 	defer s.Close()
-	testutil.Eventually(t, "the node knows databases", s.knowsDatabases)
+	testutil.Until(t, s.Ready)
 	ctx, key := t.Context(), []byte("key")
 	next := wire.Record{Value: []byte("next"), Timeout: time.Minute, KeepExpiry: true}
 	put, err := operation(store.PutRequest(key, &next, wire.Condition{}))

@@ -306,26 +306,78 @@ func (q *lookupAll) large(n *node) bool {
 // time. The error is ErrNoLeader when no leader was found in time, that of ctx when the caller gave up, or why the
 // store has ended.
 func (s *Store) current(ctx context.Context) (n *node, now uint64, err error) {
-	err = s.retry(ctx, func(present *node) error {
+	n, at, err := s.catchUp(ctx)
+	if err == wire.Disconnected {
+		err = s.noLeader(ctx)
+	}
+	return n, at.Time, err
+}
+
+// noLeader returns the reason why a wait for the leader has ended without a result: see current.
+func (s *Store) noLeader(ctx context.Context) error {
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return ctx.Err()
+	}
+	return cmp.Or(s.Err(), ErrNoLeader)
+}
+
+// catchUp obtains a read index, and returns the present node once it has applied the log up to that index.
+func (s *Store) catchUp(ctx context.Context) (n *node, at replica.ReadIndex, err error) {
+	err = s.retry(ctx, func(present *node) (err error) {
 		n = present
-		if n.Leads() {
-			now = n.Clock.Read()
-			return n.Confirm(ctx)
-		}
-		at, err := n.LeadersIndex(ctx)
-		if err != nil {
+		if at, err = n.readIndex(ctx); err != nil {
 			return err
 		}
-		now = at.Time
 		return n.reach(ctx, at.Index)
 	})
-	if err == wire.Disconnected {
-		err = cmp.Or(s.Err(), ErrNoLeader)
-		if errors.Is(ctx.Err(), context.Canceled) {
-			err = ctx.Err()
-		}
+	return n, at, err
+}
+
+// readIndex returns the leader's read index, whether this node is the leader or not.
+func (n *node) readIndex(ctx context.Context) (replica.ReadIndex, error) {
+	if n.Leads() {
+		return n.ReadIndex(ctx)
 	}
-	return n, now, err
+	return n.LeadersIndex(ctx)
+}
+
+// readsLocally reports whether n may answer any read from its own state, without asking the leader.
+func (s *Store) readsLocally(n *node) bool { return s.cfg.Reads == ReadLocal && !n.lacks() }
+
+// view calls read, once, with this node's state and the log's time. It serves the reads that can't be forwarded to the
+// leader, such as scans. Unless Config.Reads is ReadLocal, the read is linearizable. The error is read's, or
+// wire.Disconnected.
+func (s *Store) view(ctx context.Context, read func(n *node, now uint64) error) error {
+	if n := s.node.Load(); s.readsLocally(n) {
+		return read(n, n.Clock.Read())
+	}
+	n, at, err := s.catchUp(ctx)
+	if err != nil {
+		return wire.Disconnected
+	}
+	if err := read(n, at.Time); err != nil {
+		return err
+	}
+	seen, _ := n.State.Applied()
+	if seen == at.Index || n.Leads() {
+		return nil
+	}
+	// A follower can apply an entry before the leader does. Hold the result until the leader has applied everything
+	// that read may have seen. Otherwise a later read at the leader could return older data.
+	err = s.retry(ctx, func(present *node) error {
+		if present != n { // this node has switched clusters
+			return wire.Disconnected
+		}
+		at, err := n.readIndex(ctx)
+		if err == nil && at.Index < seen {
+			return errRetry
+		}
+		return err
+	})
+	if err != nil {
+		return wire.Disconnected
+	}
+	return nil
 }
 
 // reach waits until this node has applied a log entry.

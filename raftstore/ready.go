@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
+	"github.com/distcache/distcache/internal/mutant"
 	"github.com/distcache/distcache/raftstore/internal/replica"
 	"github.com/distcache/distcache/raftstore/internal/wait"
 	"github.com/distcache/distcache/wire/store"
@@ -14,7 +16,7 @@ import (
 //
 // A node is ready when it has applied what its leader had applied when it was asked, which is all that had been
 // acknowledged by then. The node's own commit index says nothing of that: the node may be about to hear of thousands of
-// entries, or may refuse them.
+// entries, or may refuse them. A ready node also knows the cluster's level: see level.go.
 //
 // CheckReady asks the leader. The node does so by itself as well, once a second, and all the time while it is not
 // ready. Everything that tells whether a node is ready, or how far it is behind, goes by what came of that: its
@@ -65,8 +67,17 @@ func (n *node) unready() error {
 	if n.lacks() {
 		return &unready{store.ErrBehind, n.catchesUp()}
 	}
+	if !n.knowsLevel() {
+		return errLevelUnknown
+	}
 	return nil
 }
+
+// errLevelUnknown is why a node that has caught up is not ready yet.
+var errLevelUnknown = &unready{store.ErrBehind, "waiting for the leader to set the cluster's level"}
+
+// knowsLevel reports whether a node that has caught up knows the level at which the cluster is going to serve.
+func (n *node) knowsLevel() bool { return n.member.LevelSettled() || mutant.OwnLevel }
 
 func (n *node) catchesUp() string {
 	if n.standing.Load().index == 0 {
@@ -85,8 +96,8 @@ func (s *Store) Ready() error {
 }
 
 // CheckReady returns nil if this node can answer its clients: it leads, or it has what the leader had when that was
-// asked. It waits for a leader, and for log entries that the node lacks, until ctx is done. Then, or at once if waiting
-// can't help, it returns why the node is not ready: an error as Ready has it.
+// asked, and it knows the cluster's level. It waits for a leader, for missing log entries and for the level until ctx
+// is done. Then, or at once if waiting can't help, it returns why the node is not ready: an error as Ready has it.
 func (s *Store) CheckReady(ctx context.Context) error {
 	n, at := s.node.Load(), replica.ReadIndex{}
 	err := s.retry(ctx, func(now *node) (err error) {
@@ -109,8 +120,16 @@ func (s *Store) CheckReady(ctx context.Context) error {
 		return &unready{store.ErrBehind, n.catchesUp()}
 	}
 	n.stand(func(s *standing) { s.lacks, s.err = false, nil })
+	for !n.knowsLevel() {
+		if !wait.For(ctx, levelPoll) || n.Context.Err() != nil {
+			return errLevelUnknown
+		}
+	}
 	return nil
 }
+
+// levelPoll is how often CheckReady checks whether the cluster's level is known.
+const levelPoll = 5 * time.Millisecond
 
 // leaderless says why no leader answers this node.
 func (s *Store) leaderless() error {
@@ -145,7 +164,7 @@ func (s *Store) watchStanding(n *node) {
 		err := s.CheckReady(ctx)
 		cancel()
 		next := s.cfg.timing.replica.Clock
-		if err != nil {
+		if err != nil && err != errLevelUnknown { // unready checks the level itself
 			next /= 10
 			n.stand(func(s *standing) { s.err, s.lacks = err, s.lacks || errors.Is(err, store.ErrBehind) })
 		}

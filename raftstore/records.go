@@ -48,14 +48,11 @@ func (s *Store) RecordKeys(ctx context.Context, prefix []byte, most int) ([][]by
 	return n.State.List(state.Records, prefix, now, most)
 }
 
-// knowsDatabases tells whether all nodes know databases, types and changes of several records.
-func (s *Store) knowsDatabases() bool { return s.node.Load().State.Level() >= level.KeyspaceFirst }
-
 // Read gives records as they were at one moment after the call; see [store.Keyspace]. What it sees is Config.Reads'
 // choice.
 func (s *Store) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
-	if !s.knowsDatabases() {
-		return nil, wire.UnknownRequest
+	if err := s.requireLevelToRead(ctx, level.KeyspaceFirst); err != nil {
+		return nil, err
 	}
 	if len(names) > wire.MaxParts {
 		return nil, wire.DataRange
@@ -105,11 +102,14 @@ func (s *Store) Scan(ctx context.Context, db uint8, cursor uint64, count int, pr
 	if db >= wire.Databases {
 		return nil, 0, wire.IDRange
 	}
-	n, now, err := s.withRecords(ctx)
-	if err != nil {
+	if err := s.requireLevelToRead(ctx, level.KeyspaceFirst); err != nil {
 		return nil, 0, err
 	}
-	if found, next, err = n.State.Scan(state.Database(db), cursor, count, prefix, now); err != nil {
+	err = s.view(ctx, func(n *node, now uint64) (err error) {
+		found, next, err = n.State.Scan(state.Database(db), cursor, count, prefix, now)
+		return err
+	})
+	if err != nil {
 		return nil, 0, wire.Disconnected
 	}
 	return found, next, nil
@@ -117,24 +117,12 @@ func (s *Store) Scan(ctx context.Context, db uint8, cursor uint64, count int, pr
 
 // Count counts the records of each database; see [store.Keyspace]. What it sees is Config.Reads' choice.
 func (s *Store) Count(ctx context.Context) (all [wire.Databases]store.Count, err error) {
-	n, now, err := s.withRecords(ctx)
-	if err != nil {
+	if err := s.requireLevelToRead(ctx, level.KeyspaceFirst); err != nil {
 		return all, err
 	}
-	return n.State.Counts(now), nil
-}
-
-// withRecords gives a node whose state has every write that was acknowledged before the call, and the log's time.
-func (s *Store) withRecords(ctx context.Context) (n *node, now uint64, err error) {
-	if !s.knowsDatabases() {
-		return nil, 0, wire.UnknownRequest
-	}
-	if s.cfg.Reads == ReadLocal {
-		n = s.node.Load()
-		return n, n.Clock.Read(), nil
-	}
-	if n, now, err = s.current(ctx); err != nil {
-		err = wire.Disconnected
-	}
-	return n, now, err
+	err = s.view(ctx, func(n *node, now uint64) error {
+		all = n.State.Counts(now)
+		return nil
+	})
+	return all, err
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/distcache/distcache/raftstore/internal/backup"
 	"github.com/distcache/distcache/raftstore/internal/entry"
+	"github.com/distcache/distcache/raftstore/internal/level"
 	"github.com/distcache/distcache/raftstore/internal/restore"
 	"github.com/distcache/distcache/wire"
 )
@@ -28,14 +29,28 @@ func (s *Store) FlushSessions(ctx context.Context) (dropped int, err error) {
 
 // FlushRecords drops all records of all databases, and leaves the sessions; see FlushSessions.
 func (s *Store) FlushRecords(ctx context.Context) (dropped int, err error) {
+	ctx, cancel := s.here(ctx)
+	defer cancel()
+	databases, err := s.hasDatabases(ctx)
+	if err != nil {
+		return 0, err
+	}
 	op := entry.Op{Kind: entry.ClearRecords}
-	if s.knowsDatabases() {
+	if databases {
 		op.Kind = entry.Change
 		for db := range uint8(wire.Databases) {
 			op.Data = entry.AppendPart(op.Data, &entry.Part{Part: wire.Part{Do: wire.DoEmpty, DB: db}})
 		}
 	}
 	return restore.Log(s.writeHere).Replace(ctx, op)
+}
+
+// hasDatabases reports whether the cluster's level has databases and types. Like every step of a flush or a restore, it
+// times out if there is no leader.
+func (s *Store) hasDatabases(ctx context.Context) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, restore.StepTimeout)
+	defer cancel()
+	return s.hasLevel(ctx, level.KeyspaceFirst)
 }
 
 // Restored tells what a Restore did.
@@ -70,7 +85,11 @@ func (s *Store) Restore(ctx context.Context, from io.Reader, discard bool) (done
 			return done, fmt.Errorf("%w: the cluster has %s: %w", ErrRefused, n.contents(), ErrOccupied)
 		}
 	}
-	o := restore.Options{Log: s.writeHere, Sealing: s.sealing, Databases: s.knowsDatabases(),
+	databases, err := s.hasDatabases(ctx)
+	if err != nil {
+		return done, err
+	}
+	o := restore.Options{Log: s.writeHere, Sealing: s.sealing, Databases: databases,
 		Ahead: s.node.Load().ahead(), Sessions: s.cfg.Sessions, MaxBytes: s.cfg.MaxBytes}
 	done.Read, done.Sessions, err = o.Run(ctx, r, discard)
 	return done, err

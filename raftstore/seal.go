@@ -7,6 +7,7 @@ import (
 
 	"github.com/distcache/distcache/raftstore/internal/entry"
 	"github.com/distcache/distcache/raftstore/internal/errs"
+	"github.com/distcache/distcache/raftstore/internal/level"
 	"github.com/distcache/distcache/raftstore/internal/replica"
 	"github.com/distcache/distcache/raftstore/internal/seal"
 	"github.com/distcache/distcache/raftstore/internal/sealing"
@@ -59,7 +60,11 @@ func (s *Store) goOn(ctx context.Context) error {
 func (s *Store) sealAnew(ctx context.Context, name state.Name) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.timing.cluster.Change)
 	defer cancel()
-	if !s.knowsDatabases() {
+	databases, err := s.hasLevel(ctx, level.KeyspaceFirst)
+	if err != nil {
+		return err
+	}
+	if !databases {
 		key := name.ID // of a string of database 0
 		r, err := s.Load(ctx, key, true)
 		if err != nil {

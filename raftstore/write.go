@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/raftstore/internal/entry"
+	"github.com/distcache/distcache/raftstore/internal/level"
 	"github.com/distcache/distcache/raftstore/internal/peers"
 	"github.com/distcache/distcache/raftstore/internal/seal"
 	"github.com/distcache/distcache/wire"
@@ -78,8 +79,8 @@ func (s *Store) Clear(ctx context.Context) error {
 // there is no room, it returns [store.ErrFull]. Databases are emptied before records are stored, in whatever order the
 // parts come.
 func (s *Store) Commit(ctx context.Context, parts []wire.Part) (version uint64, err error) {
-	if !s.knowsDatabases() {
-		return 0, wire.UnknownRequest
+	if err := s.requireLevel(ctx, level.KeyspaceFirst); err != nil {
+		return 0, err
 	}
 	if len(parts) == 0 || len(parts) > wire.MaxParts {
 		return 0, wire.DataRange

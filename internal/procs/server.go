@@ -130,7 +130,8 @@ func leader(ctx context.Context, servers []*Server) *Server {
 		if err != nil {
 			return nil
 		}
-		if st.Role == raftstore.RoleLeader {
+		rising := st.Level < st.ReadsLevel && st.LevelHeld == "" // a leader is not ready until it has raised the level
+		if st.Role == raftstore.RoleLeader && !rising {
 			found = s
 		}
 		for _, o := range servers {

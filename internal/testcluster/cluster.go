@@ -194,6 +194,9 @@ func (c *Cluster) Leader() *Node {
 		if newest.Term == 0 {
 			return errors.New("no leader")
 		}
+		if newest.Level < newest.ReadsLevel && newest.LevelHeld == "" {
+			return fmt.Errorf("%s leads, and has yet to raise the level", newest.Node)
+		}
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		if err := leader.Have(ctx, []byte("no such session")); err != wire.NotOK {

@@ -20,14 +20,21 @@ import (
 // levelSooner is how many times as often the members are asked after a change of leadership.
 const levelSooner = 16
 
+// silentLooks is for how many times Timing.Level a node waits for members that do not answer, before it accepts that
+// the level stays as it is.
+const silentLooks = 3
+
 // levels has the leader raise the cluster's level when all members read a greater one: see package level. Every node
 // looks, so that each can say what the level waits for.
 type levels struct {
 	*admission
-	held atomic.Pointer[HeldLevel]
+	held    atomic.Pointer[HeldLevel]
+	settled atomic.Bool // this node has stopped waiting for the level to rise
 
 	leader  serverid.ID // at the last look
 	changed time.Time   // since when
+	led     time.Time   // when this node first knew a leader; zero until then
+	term    uint64      // the last term in which this node has looked as the leader
 }
 
 // A HeldLevel says why a cluster's level could be greater and is not.
@@ -35,10 +42,34 @@ type HeldLevel struct {
 	Why   string // which member does what
 	Reads bool   // a member reads no more
 	Since time.Time
+
+	lasting bool // a member holds the level or reads no more; otherwise members are only silent
 }
 
 // HeldLevel is nil while nothing holds the cluster's level.
 func (m *Member) HeldLevel() *HeldLevel { return m.levels.held.Load() }
+
+// LevelSettled reports whether this node has no reason to expect that the cluster's level is about to rise. That is so
+// when the node's state has the newest level, when a member prevents a rise, or when the node has waited long enough.
+// Once true, the result stays true.
+func (m *Member) LevelSettled() bool {
+	return m.levels.settled.Load() || m.State.Level() >= level.Newest
+}
+
+// limitWait settles the level if the cluster has had a leader for a while and the level has not risen. The wait is
+// short if members are silent. It is longer if this node sees no obstacle, though the leader may see one.
+func (l *levels) limitWait() {
+	if !l.hasLeader() {
+		return
+	}
+	if l.led.IsZero() {
+		l.led = time.Now()
+	}
+	waited := time.Since(l.led)
+	if waited >= l.Timing.Change || l.held.Load() != nil && waited >= silentLooks*l.Timing.Level {
+		l.settled.Store(true)
+	}
+}
 
 // Every is the time between two looks while this node reads more than the cluster's level.
 func (l *levels) Every() time.Duration {
@@ -49,6 +80,10 @@ func (l *levels) Every() time.Duration {
 	if now := l.Raft.LeaderID(); now != l.leader {
 		l.leader, l.changed = now, time.Now()
 	}
+	l.limitWait()
+	if l.Leads() && l.term != l.Raft.Term() { // requests are waiting for the new leader to raise the level
+		return time.Millisecond
+	}
 	return min(max(time.Since(l.changed), l.Timing.Level/levelSooner), l.Timing.Level)
 }
 
@@ -58,7 +93,14 @@ func (l *levels) Look(all members.Answers) {
 	if old := l.held.Load(); held != nil && held.Reads && old != nil && old.Reads {
 		held.Since = old.Since
 	}
-	if l.held.Store(held); held == nil && l.Leads() {
+	l.held.Store(held)
+	if held != nil && held.lasting {
+		l.settled.Store(true)
+	}
+	if !l.Leads() {
+		return
+	}
+	if l.term = l.Raft.Term(); held == nil {
 		l.raise(all.Members(), next)
 	}
 }
@@ -67,7 +109,7 @@ func (l *levels) Look(all members.Answers) {
 func (l *levels) common(all members.Answers) (next int, held *HeldLevel) {
 	now := l.State.Level()
 	var why []string
-	old := false
+	old, holds := false, false
 	next = level.Newest
 	for _, m := range all {
 		h := m.Hello
@@ -78,7 +120,7 @@ func (l *levels) common(all members.Answers) (next int, held *HeldLevel) {
 		case h == nil || !h.Knows(): // it tells members only what it reads
 			why = append(why, m.ID.Name()+" does not answer")
 		case h.HoldsLevel:
-			why = append(why, m.ID.Name()+" holds it")
+			why, holds = append(why, m.ID.Name()+" holds it"), true
 		case h.Reads() <= now:
 			why, old = append(why, fmt.Sprintf("%s reads %d", m.ID.Name(), h.Reads())), true
 		default:
@@ -89,7 +131,7 @@ func (l *levels) common(all members.Answers) (next int, held *HeldLevel) {
 		return next, nil
 	}
 	slices.Sort(why)
-	return now, &HeldLevel{strings.Join(why, ", "), old, time.Now()}
+	return now, &HeldLevel{Why: strings.Join(why, ", "), Reads: old, Since: time.Now(), lasting: old || holds}
 }
 
 // raise has the next log entry bring the cluster to a level, which these members read. Nobody is taken in meanwhile.

@@ -147,14 +147,18 @@ func (p *Peers) Term(ctx context.Context, to peernet.Peer, answered func(uint64,
 // ReadIndex asks the leader how far a node must have come to answer the reads that wait for this.
 func (p *Peers) ReadIndex(ctx context.Context, leader peernet.Peer, proof replica.TermProof) (replica.ReadIndex,
 	error) {
-	body, err := p.do(ctx, leader, OpIndex, proof.Append(nil))
+	body, err := p.do(ctx, leader, OpIndex, append(proof.Append(nil), wantLevel))
 	if err != nil {
 		return replica.ReadIndex{}, err
 	}
-	if len(body) != 16 {
+	if len(body) != 16 && len(body) != 17 {
 		return replica.ReadIndex{}, wire.ErrCorrupt
 	}
-	return replica.ReadIndex{Index: binary.BigEndian.Uint64(body), Time: binary.BigEndian.Uint64(body[8:])}, nil
+	at := replica.ReadIndex{Index: binary.BigEndian.Uint64(body), Time: binary.BigEndian.Uint64(body[8:])}
+	if len(body) > 16 {
+		at.Level = int(body[16])
+	}
+	return at, nil
 }
 
 // Clock asks a node what time it is. The answer is taken for that of the moment at which it arrives: its clock says no

@@ -18,7 +18,7 @@ import (
 //	OpWrite      operations, as package entry has them, for one log entry      of each: u8 status, u64 version
 //	OpRead       term proof, query                                             what was found
 //	OpTerm       nothing                                                       u64 term
-//	OpIndex      term proof                                                    u64 read index, u64 log time
+//	OpIndex      term proof, [wantLevel]                                       u64 read index, u64 log time, [u8 level]
 //	OpHello      JSON hello                                                    JSON hello
 //	OpJoin…      JSON                                                          JSON
 //	OpGranted…   JSON                                                          JSON
@@ -50,6 +50,10 @@ const (
 
 	opCount = iota
 )
+
+// wantLevel is an optional last byte of an OpIndex request. It asks the leader to add the cluster's level to the
+// response. It needs no level of its own: a leader that does not know the byte ignores it, and omits the level.
+const wantLevel = 1
 
 // Codes of answers that are no statuses of the protocol.
 const (

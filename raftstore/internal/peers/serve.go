@@ -172,7 +172,7 @@ func (r *request) forLeader() bool {
 
 // write submits operations that another node has taken from its clients, under the identities that came with them.
 func (r *request) write(payload []byte) {
-	ops, err := parseWrite(payload, r.n.State.Level())
+	ops, err := parseWrite(payload, r.n.Level()) // a follower may have applied a new level before this node
 	if err != nil {
 		r.answer(nil, err)
 		return
@@ -207,7 +207,11 @@ func (r *request) read(payload []byte) {
 	proof, rest, ok := replica.ParseTermProof(payload)
 	var changes []state.Name
 	readAt := func(at replica.ReadIndex) (body []byte, err error) {
-		return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, at.Index), at.Time), nil
+		body = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, at.Index), at.Time)
+		if len(rest) > 0 && rest[0] == wantLevel {
+			body = append(body, byte(at.Level))
+		}
+		return body, nil
 	}
 	if ok && r.op == OpIndex {
 		if at, proven := r.n.ProvenIndex(proof); proven {

@@ -11,7 +11,10 @@ import (
 
 // A ReadIndex is what a read has to see: what was applied up to a log entry, but for what has expired by a time, of the
 // leader's log clock.
-type ReadIndex struct{ Index, Time uint64 }
+type ReadIndex struct {
+	Index, Time uint64
+	Level       int // the cluster's level, as of Index or later; 0 if the leader's release does not report it
+}
 
 // ReadIndex is what a node must have reached to answer a read that arrived before the call. The leader gives it to a
 // follower. Whatever the leader's own reads wait for, the follower's may be linearizable.
@@ -25,7 +28,7 @@ func (n *Replica) ReadIndex(ctx context.Context) (ReadIndex, error) {
 // readNow is the read index of a leader that has made sure that it leads.
 func (n *Replica) readNow() ReadIndex {
 	index, _ := n.State.Applied()
-	return ReadIndex{index, n.Clock.Read()}
+	return ReadIndex{Index: index, Time: n.Clock.Read(), Level: n.State.Level()}
 }
 
 // roundPatience is how long one round of questions may take.

@@ -38,17 +38,19 @@ var (
 )
 
 const (
-	pieceSize = 32 << 10         // of a backup in a log operation, or one record that is larger
-	writers   = 64               // log operations under way at once
-	patience  = 30 * time.Second // for each of them, so that a restore ends when there is no leader
+	pieceSize = 32 << 10 // of a backup in a log operation, or one record that is larger
+	writers   = 64       // log operations under way at once
 )
+
+// StepTimeout limits each log operation of a restore or a flush, so that it ends when there is no leader.
+const StepTimeout = 30 * time.Second
 
 // A Log has the leader carry out an operation, as one that concerns the whole cluster.
 type Log func(context.Context, entry.Op) (uint64, error)
 
 // Replace carries out a Replace or a Clear, and returns how many items were restored or deleted.
 func (l Log) Replace(ctx context.Context, op entry.Op) (n int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, StepTimeout)
 	defer cancel()
 	count, err := l(ctx, op)
 	switch err {
@@ -65,7 +67,7 @@ func (l Log) Replace(ctx context.Context, op entry.Op) (n int, err error) {
 // stage adds records to those of a restore. Without records, stage begins a restore. What another restore has staged is
 // discarded.
 func (l Log) stage(ctx context.Context, id, records []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, StepTimeout)
 	defer cancel()
 	_, err := l(ctx, entry.Op{Kind: entry.Stage, ID: id, Data: records})
 	switch err {

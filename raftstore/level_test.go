@@ -1,0 +1,169 @@
+package raftstore_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testcluster"
+	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/internal/level"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// blockedTimeout is the timeout of a request that must not be answered. A slow machine can't make such a request fail.
+const blockedTimeout = 50 * time.Millisecond
+
+// keyspaceRequests are the client requests that depend on level.KeyspaceFirst.
+var keyspaceRequests = map[string]func(context.Context, *raftstore.Store) error{
+	"Read": func(ctx context.Context, s *raftstore.Store) error {
+		_, err := s.Read(ctx, []store.Name{{DB: 1, Key: "a"}}, store.Values)
+		return err
+	},
+	"Commit": func(ctx context.Context, s *raftstore.Store) error {
+		_, err := s.Commit(ctx, []wire.Part{putting(2, "b", "text", wire.Condition{})})
+		return err
+	},
+	"Scan": func(ctx context.Context, s *raftstore.Store) error {
+		_, _, err := s.Scan(ctx, 1, 0, 10, nil)
+		return err
+	},
+	"Count": func(ctx context.Context, s *raftstore.Store) error {
+		_, err := s.Count(ctx)
+		return err
+	},
+}
+
+// wantKeyspace checks that n answers all keyspaceRequests with want.
+func wantKeyspace(t *testing.T, n *testcluster.Node, timeout time.Duration, want error) {
+	t.Helper()
+	for name, request := range keyspaceRequests {
+		if err := request(ctxFor(t, timeout), n.Store); err != want {
+			t.Errorf("%s at %s: %v, want %v", name, n.Config.Name, err, want)
+		}
+	}
+}
+
+// startWithGates starts three nodes that each have a gate before the state machine, and waits until all are ready.
+func startWithGates(t *testing.T, change func(*raftstore.Config)) (*testcluster.Cluster, map[string]*raftstore.Gate) {
+	t.Helper()
+	gates := make(map[string]*raftstore.Gate)
+	c := testcluster.Start(t, 3, change, func(cfg *raftstore.Config) {
+		gates[cfg.Name] = new(raftstore.Gate)
+		gates[cfg.Name].Watch(cfg)
+	})
+	for _, n := range c.Running() {
+		testutil.Until(t, n.Ready)
+	}
+	return c, gates
+}
+
+// A follower that has not applied the cluster's new level does not act on the old level in its own state.
+func TestLaggingNodeDoesNotUseItsOwnLevel(t *testing.T) {
+	t.Parallel()
+	c, gates := startWithGates(t, func(cfg *raftstore.Config) { cfg.HoldLevel = cfg.Name == "n1" })
+	holder, leader, lagging := c.Nodes["n1"], c.Nodes["n2"], c.Nodes["n3"]
+	testutil.Until(t, func() error { return leader.Transfer(ctxFor(t, patience), "n2") })
+	wantKeyspace(t, lagging, patience, wire.UnknownRequest)
+
+	func() {
+		gates["n3"].Lock()
+		defer gates["n3"].Unlock()
+		// The leader confirms a low level even though the follower can't catch up.
+		add(t, leader.Store, 1)
+		wantKeyspace(t, lagging, patience, wire.UnknownRequest)
+
+		holder.Config.HoldLevel = false
+		holder.Restart()
+		testutil.Eventually(t, "the level has risen", func() bool { return leader.Status().Level == level.Newest })
+		_, err := leader.Commit(ctxFor(t, patience), []wire.Part{putting(1, "a", "text", wire.Condition{})})
+		testutil.OK(t, err)
+
+		wantKeyspace(t, lagging, blockedTimeout, wire.Disconnected)
+		if _, err := lagging.FlushRecords(ctxFor(t, blockedTimeout)); err == nil {
+			t.Error("FlushRecords succeeded at a level that has only database 0")
+		}
+	}()
+	wantKeyspace(t, lagging, patience, nil)
+}
+
+// A new node is ready only when its level has risen, and requests that arrive earlier wait for that.
+func TestNewNodeWaitsForItsLevel(t *testing.T) {
+	t.Parallel()
+	for name, request := range map[string]func(*raftstore.Store) error{
+		"Ready":      (*raftstore.Store).Ready,
+		"CheckReady": func(s *raftstore.Store) error { return s.CheckReady(ctxFor(t, patience)) },
+		"Commit":     func(s *raftstore.Store) error { return keyspaceRequests["Commit"](ctxFor(t, patience), s) },
+	} {
+		n := testcluster.New(t).Add("n1", func(*raftstore.Config) {})
+		n.Start()
+		testutil.Until(t, func() error {
+			err := request(n.Store)
+			if err == wire.UnknownRequest {
+				t.Fatalf("%s was refused before the level had risen", name)
+			}
+			return err
+		})
+		if got := n.Status().Level; got != level.Newest {
+			t.Errorf("%s succeeded at level %d", name, got)
+		}
+	}
+}
+
+// An unreachable member keeps the level from rising. That delays the readiness of other nodes only for a limited time.
+func TestReadyWhileASilentMemberHoldsTheLevel(t *testing.T) {
+	t.Parallel()
+	c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { cfg.HoldLevel = cfg.Name == "n1" })
+	c.Nodes["n1"].Stop()
+	n := c.Nodes["n2"]
+	n.Restart()
+	testutil.OK(t, n.CheckReady(ctxFor(t, patience)))
+	wantKeyspace(t, n, patience, wire.UnknownRequest)
+}
+
+// A follower does not scan or count a write that the leader has yet to apply: the next read could miss that write.
+func TestFollowerDoesNotScanAheadOfTheLeader(t *testing.T) {
+	t.Parallel()
+	c, gates := startWithGates(t, func(*raftstore.Config) {})
+	leader := c.Leader()
+	follower, gate := c.Others(leader)[0], gates[leader.Config.Name]
+	add(t, leader.Store, 1) // opens the leader's client session
+	written := make(chan error, 1)
+	func() {
+		gate.Lock()
+		defer gate.Unlock()
+		go func() { written <- keyspaceRequests["Commit"](ctxFor(t, patience), leader.Store) }()
+		testutil.Eventually(t, "the follower has the record", func() bool { return follower.Status().Records == 1 })
+		for _, name := range []string{"Scan", "Count"} {
+			err := keyspaceRequests[name](ctxFor(t, blockedTimeout), follower.Store)
+			if err != wire.Disconnected && follower.Status().Leader == leader.Config.Name {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+	}()
+	testutil.OK(t, <-written)
+	wantKeyspace(t, follower, patience, nil)
+}
+
+// With ReadLocal, a node that is catching up does not scan or count its own incomplete state.
+func TestLocalScanWaitsUntilCaughtUp(t *testing.T) {
+	t.Parallel()
+	c, gates := startWithGates(t, func(cfg *raftstore.Config) { cfg.Reads = raftstore.ReadLocal })
+	away := c.Followers()[0]
+	away.Stop()
+	testutil.OK(t, keyspaceRequests["Commit"](ctxFor(t, patience), c.Leader().Store))
+	func() {
+		gates[away.Config.Name].Lock()
+		defer gates[away.Config.Name].Unlock()
+		away.Start()
+		if _, err := away.Count(ctxFor(t, blockedTimeout)); !errors.Is(err, wire.Disconnected) {
+			t.Errorf("Count while catching up: %v", err)
+		}
+	}()
+	if counts, err := away.Count(ctxFor(t, patience)); err != nil || counts[2].Records != 1 {
+		t.Errorf("Count: %+v, %v", counts[2], err)
+	}
+}
