@@ -17,6 +17,9 @@ import (
 //	                                                      expiry, u64 the mean ms that these have left
 //
 // On one connection they take place in any order with what is under way beside them.
+//
+// A SCAN with the count 2^31-1 returns up to 4 MiB of keys, read atomically. Package internal/virtualkey describes the
+// reserved key through which READ and CHANGE access the version of a database's set of keys.
 const (
 	OpRead Op = Op(ClassState)<<8 + StateOps + iota
 	OpChange

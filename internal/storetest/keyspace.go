@@ -25,6 +25,8 @@ func Keyspace(t *testing.T, clients ...store.Keyspace) {
 	t.Run("Types", func(t *testing.T) { types(t, clients[0]) })
 	t.Run("Large", func(t *testing.T) { large(t, clients[0]) })
 	t.Run("Scan", func(t *testing.T) { scan(t, clients) })
+	t.Run("ScanAll", func(t *testing.T) { scanAll(t, clients) })
+	t.Run("KeySet", func(t *testing.T) { keySet(t, clients) })
 	empty(t, clients[0])
 }
 

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/distcache/distcache/internal/scanorder"
 	"github.com/distcache/distcache/internal/serve"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -127,7 +128,7 @@ func (r *later) read(ctx context.Context) (answer []byte, err error) {
 	return answer, nil
 }
 
-// maxFound is how many keys a SCAN gives, or little more.
+// maxFound limits the count of a SCAN, unless it is scanorder.All.
 const maxFound = 4096
 
 // scan carries out a SCAN.
@@ -136,7 +137,10 @@ func (r *later) scan(ctx context.Context) (answer []byte, err error) {
 	if err != nil || db >= wire.Databases || len(prefix) > wire.MaxKey {
 		return nil, wire.Corrupt
 	}
-	found, next, err := r.s.keyspace.Scan(ctx, db, cursor, int(min(count, maxFound)), prefix)
+	if count != scanorder.All {
+		count = min(count, maxFound)
+	}
+	found, next, err := r.s.keyspace.Scan(ctx, db, cursor, int(count), prefix)
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/linked"
+	"github.com/distcache/distcache/internal/scanorder"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -25,27 +26,17 @@ type table struct {
 }
 
 const (
-	placeBits = 48 // more than 53 bits of a cursor would be lost on the way to some clients
+	placeBits = scanorder.CursorBits
 	tableBits = 6
 	innerBits = placeBits - tableBits
 )
-
-// placeOf is the place of a key: FNV-1a, of which the last bits are spread over all.
-func placeOf(key string) uint64 {
-	h := uint64(14695981039346656037)
-	for i := range len(key) {
-		h = (h ^ uint64(key[i])) * 1099511628211
-	}
-	h = (h ^ h>>32) * 0x9e3779b97f4a7c15
-	return h >> (64 - placeBits)
-}
 
 func (t *table) bucket(place uint64) *linked.List[item, *item] {
 	return &t.buckets[place>>(innerBits-t.bits)&(1<<t.bits-1)]
 }
 
 func (d *database) add(x *item) {
-	x.place = placeOf(x.id)
+	x.place = scanorder.Position(x.id)
 	t := &d.tables[x.place>>innerBits]
 	if t.records >= len(t.buckets) {
 		t.grow()
@@ -87,40 +78,35 @@ func (t *table) grow() {
 	}
 }
 
-// each calls f for the records behind a cursor, whole buckets, until there were count of them or many buckets were
-// empty. It returns the cursor of what follows, 0 at the end.
-func (d *database) each(cursor uint64, count int, f func(*item)) (next uint64) {
+// scan returns the keys of one step, and the next cursor, or 0 at the end. It examines whole buckets until it has seen
+// count records or has reached a limit.
+func (d *database) scan(cursor uint64, count int, prefix string, now time.Duration) (found []Found, next uint64) {
 	const end = 1 << placeBits
-	for empty := 0; cursor < end && count > 0 && empty < 1000; {
+	emptyLeft := 1000 // empty buckets that the step may still examine
+	if count == scanorder.All {
+		emptyLeft = 16 * scanorder.MaxExamined
+	}
+	count = min(max(count, 1), scanorder.MaxExamined)
+	for size := 0; cursor < end && count > 0 && emptyLeft > 0 && size < scanorder.MaxBytes; {
 		t := &d.tables[cursor>>innerBits]
-		width := innerBits - t.bits
-		found := 0
-		if len(t.buckets) > 0 {
+		if len(t.buckets) == 0 || t.bucket(cursor).First() == nil {
+			emptyLeft--
+		} else {
 			b := t.bucket(cursor)
 			for x := b.First(); x != nil; x = b.Next(x) {
-				f(x)
-				found++
+				if count--; x.expiry > now && strings.HasPrefix(x.id, prefix) {
+					found = append(found, Found{Key: x.id, Type: x.kind})
+					size += scanorder.Cost(len(x.id))
+				}
 			}
 		}
-		if count -= found; found == 0 {
-			empty++
-		}
+		width := innerBits - t.bits
 		cursor = (cursor>>width + 1) << width
 	}
 	if cursor >= end {
-		return 0
+		return found, 0
 	}
-	return cursor
-}
-
-// scan finds the keys of a step.
-func (d *database) scan(cursor uint64, count int, prefix string, now time.Duration) (found []Found, next uint64) {
-	next = d.each(cursor, max(count, 1), func(x *item) {
-		if x.expiry > now && strings.HasPrefix(x.id, prefix) {
-			found = append(found, Found{Key: x.id, Type: x.kind})
-		}
-	})
-	return found, next
+	return found, cursor
 }
 
 // count is what Count says of the database.

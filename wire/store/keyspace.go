@@ -28,7 +28,8 @@ type Keyspace interface {
 	Commit(ctx context.Context, parts []wire.Part) (version uint64, err error)
 	// Scan goes through the keys of a database that have the prefix, beginning with cursor 0. next is the cursor of the
 	// following step, 0 after the last. A step gives about count keys, also none or more. A key that is there from the
-	// first step to the last is given, whichever nodes answer the steps; one may be given twice.
+	// first step to the last is given, whichever nodes answer the steps; one may be given twice. Each step is read
+	// atomically. A count of math.MaxInt32 asks for as many keys as the store can return in one step.
 	Scan(ctx context.Context, db uint8, cursor uint64, count int, prefix []byte) (found []Found, next uint64, err error)
 	// Count counts the records of each database.
 	Count(ctx context.Context) ([wire.Databases]Count, error)

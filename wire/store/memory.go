@@ -24,11 +24,12 @@ type Memory struct {
 	items          map[name]*item
 	queues         [2]expiryQueue // of sessions, of records
 	databases      [wire.Databases]database
-	last           uint64 // the seq that was given last
-	expired        uint64 // items dropped when they expired
-	evicted        uint64 // items dropped before, because of the limit
-	evictedRecords uint64 // how many of these were records
-	bytes          uint64 // of ids, keys and data
+	keySets        [wire.Databases]uint64 // how often a write has created or deleted a key; see keySet
+	last           uint64                 // the seq that was given last
+	expired        uint64                 // items dropped when they expired
+	evicted        uint64                 // items dropped before, because of the limit
+	evictedRecords uint64                 // how many of these were records
+	bytes          uint64                 // of ids, keys and data
 	timer          *time.Timer
 	wake           time.Duration // when the timer fires; 0 when it is not set
 	closed         bool
@@ -166,6 +167,8 @@ func (m *Memory) replace(x *item, timeout, now time.Duration) {
 			x.expiry = old.expiry
 		}
 		m.drop(old)
+	} else {
+		m.keySetChanged(x.name)
 	}
 	m.items[x.name] = x
 	m.bytes += x.size()
@@ -235,6 +238,7 @@ func (m *Memory) remove(n name, c wire.Condition) error {
 		return err
 	}
 	m.drop(x)
+	m.keySetChanged(n)
 	return nil
 }
 
@@ -263,6 +267,7 @@ func (m *Memory) empty(db uint8) {
 	}
 	heap.Init(&m.queues[1])
 	m.databases[db] = database{}
+	m.keySets[db]++
 }
 
 // Have implements [Store].

@@ -3,12 +3,17 @@ package store
 import (
 	"container/heap"
 	"context"
+	"slices"
 
+	"github.com/distcache/distcache/internal/virtualkey"
 	"github.com/distcache/distcache/wire"
 )
 
 // Read implements [Keyspace].
 func (m *Memory) Read(_ context.Context, names []Name, how How) ([]wire.Record, error) {
+	if slices.ContainsFunc(names, func(n Name) bool { return n.Key == virtualkey.KeySet }) {
+		m.Len() // drops expired records, which must not be counted
+	}
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if m.closed {
@@ -16,6 +21,10 @@ func (m *Memory) Read(_ context.Context, names []Name, how How) ([]wire.Record, 
 	}
 	all, now, size := make([]wire.Record, len(names)), m.now(), 0
 	for i, n := range names {
+		if n.Key == virtualkey.KeySet {
+			all[i] = m.keySet(n.DB)
+			continue
+		}
 		x, err := m.live(name{n.DB + 1, n.Key})
 		if err != nil {
 			continue
@@ -31,6 +40,19 @@ func (m *Memory) Read(_ context.Context, names []Name, how How) ([]wire.Record, 
 	return all, nil
 }
 
+// keySet returns the virtual record [virtualkey.KeySet] of a database. Its version counts from the store's start time
+// in nanoseconds, so that it does not match a version that a client has read before a restart.
+func (m *Memory) keySet(db uint8) wire.Record {
+	return wire.Record{Version: uint64(m.start.UnixNano()) + m.keySets[db], Flags: uint32(m.databases[db].records)}
+}
+
+// keySetChanged records that a write has created or deleted the item n.
+func (m *Memory) keySetChanged(n name) {
+	if n.record() {
+		m.keySets[n.space-1]++
+	}
+}
+
 // Commit implements [Keyspace]. What it stores is not dropped for the limit.
 func (m *Memory) Commit(_ context.Context, parts []wire.Part) (version uint64, err error) {
 	m.mu.Lock()
@@ -42,6 +64,12 @@ func (m *Memory) Commit(_ context.Context, parts []wire.Part) (version uint64, e
 	for i := range parts {
 		p := &parts[i]
 		if p.Do == wire.DoEmpty {
+			continue
+		}
+		if p.Do == wire.DoCheck && string(p.Key) == virtualkey.KeySet {
+			if p.If.Check(m.keySet(p.DB).Version) != nil {
+				return 0, wire.OtherVersion
+			}
 			continue
 		}
 		if m.check(name{p.DB + 1, string(p.Key)}, p.If, now) != nil {
@@ -63,6 +91,7 @@ func (m *Memory) Commit(_ context.Context, parts []wire.Part) (version uint64, e
 		case wire.DoErase:
 			if old := m.items[name{p.DB + 1, string(p.Key)}]; old != nil {
 				m.drop(old)
+				m.keySetChanged(old.name)
 			}
 		case wire.DoStore:
 			x, timeout := itemOf(p.DB, p.Key, &p.Record)

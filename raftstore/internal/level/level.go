@@ -19,11 +19,14 @@ const (
 	// KeyspaceFirst: databases, types, and an operation that changes several records; requests of peers for these;
 	// versions are left out where the log passes a recovery.
 	KeyspaceFirst = 10
+	// KeySetVersions: each database has a version of its set of keys, which the state file stores and on which a commit
+	// can depend. See package virtualkey.
+	KeySetVersions = 11
 
 	// First is the level of the first release, and the least of any cluster. Members that say nothing read no more.
 	First = 9
 	// Newest is the greatest level that this build reads.
-	Newest = KeyspaceFirst + next
+	Newest = KeySetVersions + next
 )
 
 // ErrLater matches the error for what a later version of the program has written. Nothing is wrong with it.

@@ -34,6 +34,7 @@ func (m *Machine) changeAll(op *entry.Op, h entry.Header) entry.Result {
 		case wire.DoErase:
 			if s, r := m.recordOf(&p); r != 0 {
 				m.drop(s, r)
+				m.keySetChanged(at)
 			}
 		}
 	}
@@ -52,6 +53,12 @@ func (m *Machine) mayChange(data []byte, n *need) wire.Status {
 		if p.Do == wire.DoEmpty {
 			if s := m.c.spaces[Database(p.DB)]; s != nil {
 				n.replaced = append(n.replaced, held{s, 0})
+			}
+			continue
+		}
+		if p.Do == wire.DoCheck && m.isKeySet(p.Key) {
+			if p.If.Check(m.keySetVersion(p.DB)) != nil {
+				return wire.OtherVersion
 			}
 			continue
 		}
@@ -123,5 +130,9 @@ func (m *Machine) storePart(s *space, p *entry.Part) (version uint64) {
 	}
 	expiry := m.partExpiry(p, s, old)
 	x := item{record: true, sealed: p.Sealed, flags: p.Flags, kind: p.Type, id: p.Key, data: p.Value}
-	return versionOf(m.store(s, old, x, expiry))
+	version = versionOf(m.store(s, old, x, expiry))
+	if old == 0 {
+		m.keySetChanged(Database(p.DB))
+	}
+	return version
 }

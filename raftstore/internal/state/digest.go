@@ -3,6 +3,8 @@ package state
 import (
 	"encoding/binary"
 	"hash/fnv"
+
+	"github.com/distcache/distcache/raftstore/internal/level"
 )
 
 // Digest is a hash of the machine's state without the sessions' data: machines that have applied the same entries
@@ -29,6 +31,10 @@ func (m *Machine) Digest() (applied, digest uint64) {
 	add()
 	b = append(append(b[:0], 'd'), m.c.generations.encodeDatabases()...)
 	add()
+	if m.c.level >= level.KeySetVersions { // below it, the digest must equal that of earlier releases
+		b = append(append(b[:0], 'k'), m.c.keySets.encode()...)
+		add()
+	}
 	for id, o := range m.c.clientSessions.byID {
 		if m.c.clientSessions.old(o) {
 			continue // forgotten, whether or not it has been swept

@@ -44,6 +44,7 @@ type flushSet struct {
 	index          uint64
 	generations    []byte // nil: there is one only
 	databases      []byte // with generations, from level.KeyspaceFirst on
+	keySets        []byte // from level.KeySetVersions on
 	format         []byte // to be written; nil: the file has the right one
 }
 
@@ -163,6 +164,9 @@ func (m *Machine) take() *flushSet {
 		if m.c.level >= level.KeyspaceFirst {
 			set.databases = append([]byte{}, m.c.generations.encodeDatabases()...)
 		}
+	}
+	if m.c.level >= level.KeySetVersions {
+		set.keySets = m.c.keySets.encode()
 	}
 	for id, o := range m.c.clientSessions.byID {
 		if o.dirty {
@@ -312,6 +316,11 @@ func (set *flushSet) commitMeta(meta *bbolt.Bucket) error {
 	}
 	if set.databases != nil {
 		if err := putMeta(meta, databasesKey, set.databases); err != nil {
+			return err
+		}
+	}
+	if set.keySets != nil {
+		if err := putMeta(meta, keySetsKey, set.keySets); err != nil {
 			return err
 		}
 	}

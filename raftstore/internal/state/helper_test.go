@@ -169,6 +169,7 @@ func dump(t testing.TB, m *Machine) string {
 	}
 	lines = append(lines, fmt.Sprintf("generations %x %x", m.c.generations.encode(), m.c.generations.encodeDatabases()))
 	lines = append(lines, fmt.Sprint(m.c.applied, m.c.appliedTerm, m.c.stamp, m.c.seq, m.c.clientSessions.clock))
+	lines = append(lines, fmt.Sprint("key sets ", m.c.keySets))
 	type name struct {
 		in Space
 		id string
@@ -220,7 +221,7 @@ func (g *generator) entry() (entry.Header, []entry.Op) {
 	default:
 		g.stamp += uint64(g.r.IntN(20))
 	}
-	h := entry.Header{Stamp: g.stamp, Version: level.KeyspaceFirst}
+	h := entry.Header{Stamp: g.stamp, Version: level.KeySetVersions}
 	if g.r.IntN(3) > 0 {
 		h.Capacity = 30
 	}

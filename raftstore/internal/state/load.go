@@ -23,6 +23,7 @@ type contents struct {
 	format         int // of the file, as an element of formats
 	level          int
 	rings          ringNumbers
+	keySets        keySetChanges
 	generations
 }
 
@@ -113,6 +114,8 @@ func (l *loader) meta(key, value []byte) error {
 		return l.generations.decode(value)
 	case bytes.Equal(key, databasesKey):
 		return l.generations.decodeDatabases(value)
+	case bytes.Equal(key, keySetsKey):
+		return l.keySets.decode(value)
 	case len(key) == clientSessionKeySize && key[0] == 'o':
 		o, ok := decodeClientSession(value)
 		if !ok || o.heard > l.clientSessions.clock {

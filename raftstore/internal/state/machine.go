@@ -302,13 +302,14 @@ func (m *Machine) apply(op *entry.Op, h entry.Header) entry.Result {
 
 // change stores or deletes an item if the operation's condition holds.
 func (m *Machine) change(op *entry.Op, h entry.Header) entry.Result {
-	s, stores, cond := m.c.spaces[Sessions], op.Kind == entry.Add, op.If
+	in, stores, cond := Sessions, op.Kind == entry.Add, op.If
 	if stores {
 		cond.If = wire.IfAbsent
 	}
 	if op.OnRecord() {
-		s, stores = m.c.spaces[Records], op.Kind == entry.Store
+		in, stores = Records, op.Kind == entry.Store
 	}
+	s := m.c.spaces[in]
 	found := m.current(s, op.ID)
 	if found == 0 {
 		if !stores || cond.If == wire.IfPresent || cond.If == wire.IfVersion {
@@ -339,12 +340,16 @@ func (m *Machine) change(op *entry.Op, h entry.Header) entry.Result {
 	}
 	if !stores {
 		m.drop(s, found)
+		m.keySetChanged(in)
 		return entry.Result{}
 	}
 	if op.Kind == entry.Store {
 		m.passVersions()
 	}
 	r := entry.Result{Version: m.add(s, found, op, expiry)}
+	if found == 0 {
+		m.keySetChanged(in)
+	}
 	if op.Kind == entry.Add {
 		r.Version = 0 // which nobody needs
 	}

@@ -87,6 +87,7 @@ type finding struct {
 	lost     uint64 // see cache.get
 	db       *bbolt.DB
 	err      error // of the machine
+	virtual  bool  // the record is computed, and has no data
 }
 
 func (f *finding) data() Data {

@@ -35,6 +35,10 @@ func (m *Machine) locateAll(found []finding, names []Name, now uint64) (ending b
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for i, name := range names {
+		if name.In != Sessions && m.isKeySet(name.ID) {
+			found[i] = m.locateKeySet(name.In)
+			continue
+		}
 		found[i] = m.locateLocked(name.In, name.ID, now)
 		ending = ending || found[i].seq == 0 && m.live(m.c.spaces[name.In], name.ID, 0) != 0
 	}
@@ -49,7 +53,7 @@ func (m *Machine) fetchAll(found []finding, data bool, most int) (all []Data, go
 		if f.seq == 0 {
 			continue
 		}
-		if *d = f.data(); !data {
+		if *d = f.data(); !data || f.virtual {
 			continue
 		}
 		if most -= int(f.size); most < 0 && len(found) > 1 {

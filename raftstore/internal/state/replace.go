@@ -105,6 +105,7 @@ func (m *Machine) clear(at Space) (dropped int) {
 func (m *Machine) put(at Space, s *space) {
 	old := m.c.spaces[at]
 	m.c.spaces[at] = s
+	m.keySetChanged(at)
 	if old != nil {
 		m.bury(old)
 	}

@@ -5,6 +5,7 @@ import (
 	"math/bits"
 	"time"
 
+	"github.com/distcache/distcache/internal/scanorder"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -41,19 +42,6 @@ func newScanOrder() *scanOrder {
 	return o
 }
 
-// scanHash is FNV-1a with the last bits spread over all. Its first bits are what Scan's cursor has.
-func scanHash(id []byte) uint64 {
-	h := uint64(14695981039346656037)
-	for _, c := range id {
-		h = (h ^ uint64(c)) * 1099511628211
-	}
-	h ^= h >> 33
-	h *= 0xff51afd7ed558ccd
-	h ^= h >> 33
-	h *= 0xc4ceb9fe1a85ec53
-	return h ^ h>>33
-}
-
 func (o *scanOrder) at(r ref) *scanLink { return &o.links[(r-1)/chunkSize][(r-1)%chunkSize] }
 
 func (o *scanOrder) table(hash uint64) *scanTable { return &o.tables[hash>>(64-scanTableBits)] }
@@ -69,7 +57,7 @@ func (o *scanOrder) insert(x *index, r ref, id []byte) {
 	for int(r) > len(o.links)*chunkSize {
 		o.links = append(o.links, new([chunkSize]scanLink))
 	}
-	hash := scanHash(id)
+	hash := scanorder.Hash(id)
 	t := o.table(hash)
 	if t.n >= len(t.buckets) {
 		o.grow(x, t)
@@ -95,14 +83,14 @@ func (o *scanOrder) grow(x *index, t *scanTable) {
 	for _, r := range old {
 		for r != 0 {
 			next := o.at(r).next
-			o.push(&t.buckets[t.number(scanHash(x.appendID(buf[:0], r)))], r)
+			o.push(&t.buckets[t.number(scanorder.Hash(x.appendID(buf[:0], r)))], r)
 			r = next
 		}
 	}
 }
 
 func (o *scanOrder) remove(r ref, id []byte) {
-	hash := scanHash(id)
+	hash := scanorder.Hash(id)
 	t := o.table(hash)
 	t.n--
 	l := *o.at(r)
@@ -117,18 +105,20 @@ func (o *scanOrder) remove(r ref, id []byte) {
 }
 
 const (
-	// cursorBits is how many bits of the hash a cursor has: JavaScript's clients lose more than 53.
-	cursorBits = 48
-	// scanMost bounds the records that a step of a scan looks at, but for those of the last bucket.
+	// scanMost limits the records that an ordinary step examines, apart from those in its last bucket.
 	scanMost = 10_000
 	// emptyBuckets is how many buckets without a record take as long as one with some.
 	emptyBuckets = 64
 )
 
-// scan calls f for about so many records, from a cursor on, and returns the next one's, 0 at the end.
-func (x *index) scan(cursor uint64, count int, f func(*session, []byte)) (next uint64) {
-	o, from := x.scans, cursor<<(64-cursorBits)
+// scan calls f for about count records, starting at cursor, and returns the next cursor, or 0 at the end. If f returns
+// false, scan stops after the current bucket.
+func (x *index) scan(cursor uint64, count int, f func(*session, []byte) bool) (next uint64) {
+	o, from := x.scans, cursor<<(64-scanorder.CursorBits)
 	left := emptyBuckets * min(max(count, 1), scanMost)
+	if count == scanorder.All {
+		left = emptyBuckets * scanorder.MaxExamined
+	}
 	var buf [wire.MaxKey]byte
 	for i := from >> (64 - scanTableBits); i < scanTables; i++ {
 		t := &o.tables[i]
@@ -139,16 +129,18 @@ func (x *index) scan(cursor uint64, count int, f func(*session, []byte)) (next u
 		for ; b < len(t.buckets); b++ {
 			first := i<<(64-scanTableBits) | uint64(b)<<(64-scanTableBits-t.bits())
 			if left <= 0 {
-				return first >> (64 - cursorBits)
+				return first >> (64 - scanorder.CursorBits)
 			}
 			left--
 			for r := t.buckets[b]; r != 0; r = o.at(r).next {
 				id := x.appendID(buf[:0], r)
-				if first < from && scanHash(id) < from { // another node has smaller buckets, and gave these
+				if first < from && scanorder.Hash(id) < from { // another node has smaller buckets, and gave these
 					continue
 				}
-				f(x.at(r), id)
 				left -= emptyBuckets
+				if !f(x.at(r), id) {
+					left = 0
+				}
 			}
 		}
 	}
@@ -166,10 +158,13 @@ func (m *Machine) Scan(in Space, cursor uint64, count int, prefix []byte, now ui
 		return nil, 0, m.err
 	}
 	now = max(now, m.c.stamp)
-	next = s.index.scan(cursor, count, func(r *session, key []byte) {
+	size := 0
+	next = s.index.scan(cursor, count, func(r *session, key []byte) bool {
 		if r.expiry > now && bytes.HasPrefix(key, prefix) {
 			found = append(found, store.Found{Key: string(key), Type: r.kind})
+			size += scanorder.Cost(len(key))
 		}
+		return size < scanorder.MaxBytes
 	})
 	return found, next, nil
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/scanorder"
 	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore/internal/entry"
 	"github.com/distcache/distcache/wire"
@@ -33,9 +34,10 @@ func TestScanGoesOnElsewhere(t *testing.T) {
 				if steps%2 == 1 {
 					x = there
 				}
-				cursor = x.scan(cursor, count, func(_ *session, key []byte) {
+				cursor = x.scan(cursor, count, func(_ *session, key []byte) bool {
 					seen[string(key)] = true
 					n++
+					return true
 				})
 				longest = max(longest, n)
 				if steps%16 == 0 && size > 100 {
@@ -46,7 +48,7 @@ func TestScanGoesOnElsewhere(t *testing.T) {
 				for steps%16 == 8 && here.at(here.next()).expiry == 5 {
 					here.remove(here.next())
 				}
-				if steps > 100*size+1 || cursor >= 1<<cursorBits {
+				if steps > 100*size+1 || cursor >= 1<<scanorder.CursorBits {
 					t.Fatalf("%d records by %d: step %d gives %x", size, count, steps, cursor)
 				}
 			}
@@ -100,7 +102,7 @@ func BenchmarkScan(b *testing.B) {
 	for _, count := range []int{10, 1000} {
 		b.Run(fmt.Sprint(count), func(b *testing.B) {
 			for cursor := uint64(0); b.Loop(); {
-				cursor = x.scan(cursor, count, func(*session, []byte) {})
+				cursor = x.scan(cursor, count, func(*session, []byte) bool { return true })
 			}
 		})
 	}

@@ -1,0 +1,53 @@
+package state
+
+import (
+	"github.com/distcache/distcache/internal/virtualkey"
+	"github.com/distcache/distcache/raftstore/internal/level"
+	"github.com/distcache/distcache/wire"
+)
+
+// keySetChanges holds one number per database that grows whenever a write creates or deletes a key. It provides the
+// version of the virtual record [virtualkey.KeySet]. All numbers are 0 below level.KeySetVersions, because the state
+// files of earlier levels do not store them.
+type keySetChanges [wire.Databases]uint64
+
+// keySetsKey is the key of the keySetChanges in the meta bucket.
+var keySetsKey = []byte("key sets")
+
+func (k *keySetChanges) encode() []byte { return appendIntegers(nil, k[:]...) }
+
+func (k *keySetChanges) decode(b []byte) error {
+	var to [wire.Databases]*uint64
+	for db := range k {
+		to[db] = &k[db]
+	}
+	return integers(keySetsKey, b, to[:]...)
+}
+
+// keySetChanged records that a write has created or deleted a key in a namespace.
+func (m *Machine) keySetChanged(in Space) {
+	if in == Sessions || m.c.level < level.KeySetVersions {
+		return
+	}
+	// The sequence number jumps after a recovery or a restore. Following it ensures that a version from a lost part of
+	// the log is not used again for a different set of keys.
+	last := &m.c.keySets[in.DB()]
+	*last = max(*last+1, m.c.seq)
+}
+
+// isKeySet reports whether key names the virtual record of a database's key set at the current level.
+func (m *Machine) isKeySet(key []byte) bool {
+	return string(key) == virtualkey.KeySet && m.c.level >= level.KeySetVersions
+}
+
+// keySetVersion returns the version of a database's key set. It is never 0, which would mean that the record is absent.
+func (m *Machine) keySetVersion(db uint8) uint64 { return versionOf(m.c.keySets[db] + 1) }
+
+// locateKeySet returns the virtual record of a database's key set.
+func (m *Machine) locateKeySet(in Space) finding {
+	f := finding{metadata: metadata{expiry: never, seq: m.keySetVersion(in.DB())}, virtual: true}
+	if s := m.c.spaces[in]; s != nil {
+		f.flags = uint32(s.index.len())
+	}
+	return f
+}

@@ -1,0 +1,79 @@
+package state
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/distcache/distcache/internal/scanorder"
+	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/virtualkey"
+	"github.com/distcache/distcache/raftstore/internal/entry"
+	"github.com/distcache/distcache/raftstore/internal/level"
+	"github.com/distcache/distcache/wire"
+)
+
+// keySetOf returns the version of the key set of database 0, or 0 if its virtual record is absent.
+func keySetOf(t *testing.T, m *Machine) uint64 {
+	t.Helper()
+	all, _, err := m.GetAll([]Name{{Records, []byte(virtualkey.KeySet)}}, true, 1, 0)
+	testutil.OK(t, err)
+	return all[0].Version
+}
+
+// Below its level the virtual record is absent, as it is on the nodes of an earlier release. Writes from that time must
+// not affect the version, because a node that has restarted does not remember them.
+func TestKeySetVersionStartsAtItsLevel(t *testing.T) {
+	m := newMachine(t, still)
+	do(t, m, entry.Header{Stamp: 1, Version: level.KeyspaceFirst}, storing("a", wire.Condition{}))
+	if v := keySetOf(t, m); v != 0 {
+		t.Errorf("version %d at level %d", v, m.Level())
+	}
+	other := newMachine(t, still)
+	testutil.OK(t, restore(other, streamed(t, m)))
+	do(t, m, entry.Header{Stamp: 2, Version: level.KeySetVersions})
+	do(t, other, entry.Header{Stamp: 2, Version: level.KeySetVersions})
+	if a, b := keySetOf(t, m), keySetOf(t, other); a == 0 || a != b {
+		t.Errorf("the versions are %d and %d, want the same one above 0", a, b)
+	}
+}
+
+func TestKeySetVersionIsInFileAndSnapshot(t *testing.T) {
+	m := newMachine(t, still)
+	do(t, m, entry.Header{Stamp: 1, Version: level.KeySetVersions}, storing("a", wire.Condition{}))
+	want := keySetOf(t, m)
+	m = reopen(t, m)
+	other := newMachine(t, still)
+	testutil.OK(t, restore(other, streamed(t, m)))
+	if a, b := keySetOf(t, m), keySetOf(t, other); a != want || b != want {
+		t.Errorf("version %d after a restart and %d from a snapshot, want %d", a, b, want)
+	}
+}
+
+// A recovery may lose the end of the log. A client may still hold a version from that part.
+func TestKeySetVersionIsNotReusedAfterRecovery(t *testing.T) {
+	h := entry.Header{Stamp: 1, Version: level.KeySetVersions}
+	lost, recovered := newMachine(t, still), newMachine(t, still)
+	do(t, lost, h, storing("a", wire.Condition{}))
+	testutil.OK(t, recovered.LeaveOut(1, 1))
+	do(t, recovered, h, storing("b", wire.Condition{}))
+	if v := keySetOf(t, lost); v == keySetOf(t, recovered) {
+		t.Errorf("two different sets of keys have version %d", v)
+	}
+}
+
+func TestScanAllFitsIntoOneResponse(t *testing.T) {
+	m := newMachine(t, still)
+	keys := scanorder.MaxBytes/wire.MaxKey + 1000
+	for i := range keys {
+		key := fmt.Appendf(nil, "%0*d", wire.MaxKey, i)
+		m.c.spaces[Records].index.insert(key, metadata{expiry: never, seq: uint64(i + 1)}, 0)
+	}
+	first, next, err := m.Scan(Records, 0, scanorder.All, nil, 0)
+	if err != nil || next == 0 || len(first)*(2+wire.MaxKey) > wire.MaxLaterPayload {
+		t.Fatalf("the first step returned %d keys, cursor %d, error %v", len(first), next, err)
+	}
+	rest, next, err := m.Scan(Records, next, scanorder.All, nil, 0)
+	if err != nil || next != 0 || len(first)+len(rest) != keys {
+		t.Errorf("two steps returned %d of %d keys, cursor %d, error %v", len(first)+len(rest), keys, next, err)
+	}
+}
