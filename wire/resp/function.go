@@ -113,13 +113,16 @@ func (c *call) storeFunctions(libraries []*script.Library) error {
 	return c.tx.Put(functionsName, &wire.Record{Type: wire.TypeHash, Value: value})
 }
 
-// keepFunctions finds the functions' record, which is stored again when all others are deleted; nil if there is none.
+// keepFunctions returns the record of the functions, which a flush of their database stores again, or nil if there is
+// none. The record joins the read set even if it is absent, so that a concurrent FUNCTION LOAD is not flushed.
 func (c *call) keepFunctions() (*wire.Record, error) {
-	if c.transaction == nil { // a store that changes records one by one can't make sure that there still is none
-		r, err := c.s.engine.Load(c.tx.Context(), functionsName)
-		if err != nil || r.Version == 0 {
-			return nil, err
-		}
+	if err := c.tx.Fetch([]store.Name{functionsName}, true); err != nil {
+		return nil, err
+	}
+	// A store of the first release has no functions, and refuses a flush that depends on a read. For a transaction that
+	// refusal is wanted: its commands then run one by one, in order.
+	if !c.tx.Atomic() && c.transaction == nil {
+		return nil, nil
 	}
 	return c.tx.Get(functionsName)
 }

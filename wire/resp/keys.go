@@ -236,9 +236,12 @@ func (c *call) flush() error {
 	case !c.s.cfg.AllowFlush:
 		return noFlush
 	}
-	functions, err := c.keepFunctions()
-	if err != nil {
-		return err
+	var functions *wire.Record
+	if c.db == functionsName.DB || c.is("flushall") {
+		var err error
+		if functions, err = c.keepFunctions(); err != nil {
+			return err
+		}
 	}
 	for db := range uint8(wire.Databases) {
 		if db == c.db || c.is("flushall") {

@@ -5,14 +5,14 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/distcache/distcache/internal/scanorder"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
 
 const (
-	fewKeys    = 10    // how many SCAN looks at unless it is told otherwise
-	manyKeys   = 10000 // how many at most, whatever it is told
-	cursorBits = 48
+	fewKeys  = 10    // how many SCAN looks at unless it is told otherwise
+	manyKeys = 10000 // how many at most, whatever it is told
 )
 
 // scanOptions are those of SCAN, and of HSCAN and its kin, which have no types.
@@ -57,7 +57,7 @@ func (c *call) scan() error {
 	if err != nil {
 		return err
 	}
-	found, next, err := c.tx.Scan(c.db, cursor, int(min(o.count, manyKeys)), prefixOf(o.pattern))
+	found, next, err := c.scanStep(cursor, int(min(o.count, manyKeys)), prefixOf(o.pattern))
 	if err != nil {
 		return err
 	}
@@ -79,14 +79,24 @@ func (c *call) scan() error {
 	return nil
 }
 
-// keysLike carries out KEYS PATTERN.
+// scanStep returns one step of a scan of the selected database. Inside a transaction or script, it makes the commit
+// depend on the set of keys.
+func (c *call) scanStep(cursor uint64, count int, prefix string) (found []store.Found, next uint64, err error) {
+	if inScript := c.inner != nil; inScript || c.transaction != nil {
+		return c.tx.Scan(c.db, cursor, count, prefix)
+	}
+	return c.tx.ScanAlone(c.db, cursor, count, prefix)
+}
+
+// keysLike runs KEYS PATTERN. It asks for all keys in one atomic step, and needs more steps only if the database
+// exceeds the limits in package scanorder.
 func (c *call) keysLike() error {
 	pattern := string(c.args[1])
 	var all []string
 	seen := make(map[string]struct{})
 	size := 0
 	for cursor := uint64(0); ; {
-		found, next, err := c.tx.Scan(c.db, cursor, manyKeys, prefixOf(pattern))
+		found, next, err := c.scanStep(cursor, scanorder.All, prefixOf(pattern))
 		if err != nil {
 			return err
 		}
@@ -121,9 +131,9 @@ func (c *call) keysLike() error {
 func (c *call) randomKey() error {
 	const enough = 64
 	var all []store.Found
-	from := rand.Uint64N(1 << cursorBits)
+	from := rand.Uint64N(1 << scanorder.CursorBits)
 	for cursor, wrapped := from, false; len(all) < enough && (!wrapped || cursor < from); {
-		found, next, err := c.tx.Scan(c.db, cursor, enough, "")
+		found, next, err := c.scanStep(cursor, enough, "")
 		if err != nil {
 			return err
 		}
@@ -133,6 +143,12 @@ func (c *call) randomKey() error {
 				break
 			}
 			wrapped = true
+		}
+	}
+	if len(all) == 0 { // a key that was renamed between the steps may have been missed
+		var err error
+		if all, _, err = c.scanStep(0, scanorder.All, ""); err != nil {
+			return err
 		}
 	}
 	if len(all) == 0 {
@@ -145,8 +161,8 @@ func (c *call) randomKey() error {
 
 // dbSize carries out DBSIZE.
 func (c *call) dbSize() error {
-	counts, err := c.count()
-	c.number(int64(counts[c.db].Records))
+	size, err := c.tx.Size(c.db, functionsName)
+	c.number(int64(size))
 	return err
 }
 
