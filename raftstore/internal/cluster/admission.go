@@ -14,13 +14,14 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/peers"
 	"github.com/distcache/distcache/raftstore/internal/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/serverid"
+	"github.com/distcache/distcache/raftstore/internal/wait"
 	"github.com/distcache/distcache/wire"
 )
 
 // An admission carries out, on the leader, what it is asked for about the membership.
 type admission struct {
 	*Options
-	configuration sync.Mutex // held while the membership is changed
+	configuration wait.Mutex // held while the membership is changed
 	grants        grants
 
 	vetted sync.Map                  // nodes whose requests are being looked into, by name

@@ -85,13 +85,21 @@ func (m *Member) MayJoin(ctx context.Context, addresses []string) error {
 	// A cluster that is electing a leader, or has just taken another node in, will answer in a moment.
 	ctx, cancel := context.WithTimeout(ctx, m.Timing.Dry)
 	defer cancel()
+	var previous error
 	for {
 		// The node will have another ID when it joins.
 		next := serverid.New(m.Name, serverid.NewIncarnation())
 		err := m.ask(ctx, addresses, request{ID: next, Dry: true})
-		if err == nil || errors.Is(err, errs.ErrRefused) || !wait.News(ctx, nil) {
+		if err == nil || errors.Is(err, errs.ErrRefused) {
 			return err
 		}
+		if ctx.Err() != nil && previous != nil {
+			return previous // it says what is wrong, while the last attempt was only cut short
+		}
+		if !wait.News(ctx, nil) {
+			return err
+		}
+		previous = err
 	}
 }
 

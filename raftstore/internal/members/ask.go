@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/distcache/distcache/raftstore/internal/peernet"
@@ -51,7 +52,8 @@ func (a *Asker) Greet(ctx context.Context, to peernet.Peer) (h Hello, err error)
 // explain adds to an error what is wrong, most likely, where something takes connections and does not answer a node.
 func (a *Asker) explain(err error) error {
 	switch {
-	case !errors.Is(err, client.ErrLost) && !errors.Is(err, client.ErrNotSent) && !errors.Is(err, client.ErrTimeout):
+	case !errors.Is(err, client.ErrLost) && !errors.Is(err, client.ErrNotSent) && !errors.Is(err, client.ErrTimeout) &&
+		!errors.Is(err, syscall.EPIPE) && !errors.Is(err, syscall.ECONNRESET): // closed before the greeting was sent
 		return err
 	case !a.Secure:
 		return fmt.Errorf("%w: it may not be a node's peer port, or has certificates while this node has none", err)

@@ -210,19 +210,24 @@ func (n *Node) watchLeader() {
 		}
 		last = leader
 		if leader.Address == "" {
-			wait(ctx, changed, 0)
+			sleep(ctx, changed, 0)
 			continue
 		}
 		ended, err := n.opts.Connect(ctx, leader)
 		switch {
 		case errors.Is(err, syscall.ECONNREFUSED):
 			n.replaceLeader(ctx, leader)
-			wait(ctx, changed, n.opts.Timing.Redial)
+			sleep(ctx, changed, n.opts.Timing.Redial)
 		case err != nil: // not refused, but a reset connection may be the last that a dying process accepted
-			wait(ctx, changed, n.opts.Timing.Redial)
+			sleep(ctx, changed, n.opts.Timing.Redial)
 		default:
+			connected := time.Now()
 			select {
 			case <-ended:
+				// A peer that accepts connections and closes them at once must not cause a busy loop.
+				if pause := n.opts.Timing.Redial - time.Since(connected); pause > 0 {
+					sleep(ctx, changed, pause)
+				}
 			case <-changed:
 			case <-ctx.Done():
 			}
@@ -230,8 +235,8 @@ func (n *Node) watchLeader() {
 	}
 }
 
-// wait waits until changed is ready or ctx ends, for at most d unless d is 0.
-func wait(ctx context.Context, changed <-chan struct{}, d time.Duration) {
+// sleep waits until changed is ready or ctx ends, for at most d unless d is 0.
+func sleep(ctx context.Context, changed <-chan struct{}, d time.Duration) {
 	var after <-chan time.Time
 	if d > 0 {
 		t := time.NewTimer(d)
@@ -263,7 +268,7 @@ func (n *Node) replaceLeader(ctx context.Context, lost peernet.Peer) {
 	n.health.lost(gone)
 	for pause := time.Duration(turn) * n.opts.Timing.Stagger; ; pause = time.Duration(1+turn) * n.opts.Timing.Stagger {
 		if pause > 0 {
-			wait(ctx, n.health.skip, pause)
+			sleep(ctx, n.health.skip, pause)
 		}
 		if leader := n.LeaderID(); ctx.Err() != nil || leader != "" && !n.health.isGone(leader) {
 			return

@@ -17,6 +17,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/raftlog"
 	"github.com/distcache/distcache/raftstore/internal/serverid"
 	"github.com/distcache/distcache/raftstore/internal/snapstore"
+	"github.com/distcache/distcache/raftstore/internal/wait"
 )
 
 // Raft settings that users can't change. In a burst of one entry more than peernet.MaxEntries, the last entry would
@@ -108,7 +109,7 @@ type Node struct {
 	leaderAt atomic.Pointer[knownLeader] // see Leader
 	newest   atomic.Pointer[newLeader]   // see following
 	observations
-	taking sync.RWMutex    // held for reading while Raft is handed an entry, for writing by HandOver
+	taking wait.Mutex      // held while Raft is handed an entry, and by HandOver
 	unfit  *ratelog.Logger // of requests that were refused by fits
 
 	trimAsked chan trimRequest

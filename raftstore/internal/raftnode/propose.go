@@ -26,8 +26,8 @@ var (
 //
 // The entries behind, a few at most, follow the entry in the log and are stored together with it. Nobody hears of them.
 func (n *Node) Propose(data []byte, behind ...[]byte) (wait func() ([]entry.Result, error)) {
-	n.taking.RLock()
-	defer n.taking.RUnlock()
+	n.taking.Lock()
+	defer n.taking.Unlock()
 	term := n.Term()
 	if !n.leadsIn(term) {
 		return func() ([]entry.Result, error) { return nil, ErrNotProposed }

@@ -55,6 +55,7 @@ type Replica struct {
 	indexes   *readBatch    // of a follower: how far must it have come to answer?
 	joined    atomic.Bool   // a voter by a configuration that it has applied; see HasJoined
 	raised    atomic.Uint64 // a raisedLevel
+	results   sync.Pool     // of *result; not global, since a channel must stay in its synctest bubble
 
 	cancel    context.CancelFunc // ends Context
 	ending    sync.Mutex         // held while Context ends, and by who adds to wg what Close has to wait for

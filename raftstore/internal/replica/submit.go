@@ -2,7 +2,6 @@ package replica
 
 import (
 	"context"
-	"sync"
 
 	"github.com/distcache/distcache/raftstore/internal/batch"
 	"github.com/distcache/distcache/raftstore/internal/entry"
@@ -17,17 +16,20 @@ func (n *Replica) Write(ctx context.Context, ops []entry.Op) ([]entry.Result, er
 			return nil, ctx.Err()
 		}
 	}
-	r := resultPool.Get().(*result)
+	r, ok := n.results.Get().(*result)
+	if !ok {
+		r = newResult()
+	}
 	p := n.Batcher.Submit(ops, r.hear)
 	select {
 	case err := <-r.done:
 		list := r.list
-		resultPool.Put(r)
+		n.results.Put(r)
 		n.Turns.Wrote(n.ID, ops)
 		return list, err
 	case <-ctx.Done():
 		if p != nil && n.Batcher.Withdraw(p) {
-			resultPool.Put(r)
+			n.results.Put(r)
 		}
 		return nil, ctx.Err() // otherwise r stays with the batcher
 	}
@@ -40,11 +42,11 @@ type result struct {
 	hear batch.Waiter
 }
 
-var resultPool = sync.Pool{New: func() any {
+func newResult() *result {
 	r := &result{done: make(chan error, 1)}
 	r.hear = func(list []entry.Result, err error) {
 		r.list = list
 		r.done <- err
 	}
 	return r
-}}
+}
