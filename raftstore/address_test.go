@@ -34,8 +34,9 @@ func at(t *testing.T, c *testcluster.Cluster) {
 
 // A node at an address where it knows another voter to be does not take itself for that one: it would elect itself with
 // two votes of three, and have entries in its log that no other has in the same term.
-func TestAloneAtAnothersAddress(t *testing.T) {
-	t.Parallel()
+func TestAloneAtAnothersAddress(t *testing.T) { testutil.Bubble(t, testAloneAtAnothersAddress) }
+
+func testAloneAtAnothersAddress(t *testing.T) {
 	said := make(map[string]*testlog.Buffer)
 	c := testcluster.Start(t, 3, func(cfg *raftstore.Config) {
 		said[cfg.Name] = new(testlog.Buffer)
@@ -69,8 +70,9 @@ func TestAloneAtAnothersAddress(t *testing.T) {
 }
 
 // Two nodes have exchanged their addresses.
-func TestExchangedAddresses(t *testing.T) {
-	t.Parallel()
+func TestExchangedAddresses(t *testing.T) { testutil.Bubble(t, testExchangedAddresses) }
+
+func testExchangedAddresses(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	add(t, c.Leader().Store, 1)
 	nodes := c.Running()
@@ -90,8 +92,9 @@ func TestExchangedAddresses(t *testing.T) {
 }
 
 // Two nodes have exchanged their addresses and are all that is left: neither can ask a third.
-func TestTwoExchangedAddresses(t *testing.T) {
-	t.Parallel()
+func TestTwoExchangedAddresses(t *testing.T) { testutil.Bubble(t, testTwoExchangedAddresses) }
+
+func testTwoExchangedAddresses(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	nodes := c.Running()
 	add(t, c.Leader().Store, 1)
@@ -112,8 +115,9 @@ func TestTwoExchangedAddresses(t *testing.T) {
 }
 
 // A node was at the address of another, which was down, and is back at its own, as that other is.
-func TestAddressIsGivenBack(t *testing.T) {
-	t.Parallel()
+func TestAddressIsGivenBack(t *testing.T) { testutil.Bubble(t, testAddressIsGivenBack) }
+
+func testAddressIsGivenBack(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	l := c.Leader()
 	a, b := c.Others(l)[0], c.Others(l)[1]
@@ -136,8 +140,9 @@ func TestAddressIsGivenBack(t *testing.T) {
 
 // A node that says that it is where another member is, and is not, is not believed. When it leads, nobody finds it
 // there: it hands over.
-func TestAddressOfSomebodyElse(t *testing.T) {
-	t.Parallel()
+func TestAddressOfSomebodyElse(t *testing.T) { testutil.Bubble(t, testAddressOfSomebodyElse) }
+
+func testAddressOfSomebodyElse(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	add(t, c.Leader().Store, 1)
 	n, other := c.Running()[0], c.Running()[1]
@@ -161,8 +166,9 @@ func TestAddressOfSomebodyElse(t *testing.T) {
 
 // A node was down while another one was at its address, and all others have moved since. It comes back where it was:
 // the others look for it nowhere, and it knows none of their addresses to be theirs.
-func TestBackWhereNobodyLooks(t *testing.T) {
-	t.Parallel()
+func TestBackWhereNobodyLooks(t *testing.T) { testutil.Bubble(t, testBackWhereNobodyLooks) }
+
+func testBackWhereNobodyLooks(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	add(t, c.Leader().Store, 1)
 	nodes := c.Running()
@@ -220,8 +226,9 @@ func moveAll(t *testing.T, nodes []*testcluster.Node) {
 }
 
 // All nodes come back at new addresses, as containers do. The list of the cluster says where they are.
-func TestAllMove(t *testing.T) {
-	t.Parallel()
+func TestAllMove(t *testing.T) { testutil.Bubble(t, testAllMove) }
+
+func testAllMove(t *testing.T) {
 	c := testcluster.Start(t, 5)
 	add(t, c.Leader().Store, 1)
 	c.Agree()
@@ -243,8 +250,9 @@ func TestAllMove(t *testing.T) {
 }
 
 // All move when a new node has just been taken in, and has not been sent anything yet.
-func TestAllMoveWhileOneJoins(t *testing.T) {
-	t.Parallel()
+func TestAllMoveWhileOneJoins(t *testing.T) { testutil.Bubble(t, testAllMoveWhileOneJoins) }
+
+func testAllMoveWhileOneJoins(t *testing.T) {
 	l := newLinks()
 	c := testcluster.Start(t, 3, l.through)
 	add(t, c.Leader().Store, 1)

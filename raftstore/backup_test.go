@@ -68,8 +68,9 @@ func empty(t *testing.T, c *testcluster.Cluster) {
 	}
 }
 
-func TestBackupAndRestore(t *testing.T) {
-	t.Parallel()
+func TestBackupAndRestore(t *testing.T) { testutil.Bubble(t, testBackupAndRestore) }
+
+func testBackupAndRestore(t *testing.T) {
 	from := testcluster.Start(t, 3)
 	b := fill(t, from)
 	info, err := raftstore.ReadBackup(bytes.NewReader(b), nil)
@@ -135,8 +136,9 @@ func (h *halfway) Read(p []byte) (int, error) {
 }
 
 // TestRestoreInterrupted: whatever ends it, there is nothing of it; and a leader that is lost does not end it.
-func TestRestoreInterrupted(t *testing.T) {
-	t.Parallel()
+func TestRestoreInterrupted(t *testing.T) { testutil.Bubble(t, testRestoreInterrupted) }
+
+func testRestoreInterrupted(t *testing.T) {
 	b := fill(t, testcluster.Start(t, 1))
 	c := testcluster.Start(t, 3)
 	through := c.Followers()[0]
@@ -185,8 +187,9 @@ func TestRestoreInterrupted(t *testing.T) {
 
 // TestRestoreOvertaken: of two at the same time the later one is carried out; one that finds sessions that were added
 // meanwhile is not; nor is one after all sessions were dropped.
-func TestRestoreOvertaken(t *testing.T) {
-	t.Parallel()
+func TestRestoreOvertaken(t *testing.T) { testutil.Bubble(t, testRestoreOvertaken) }
+
+func testRestoreOvertaken(t *testing.T) {
 	c := testcluster.Start(t, 1)
 	b := fill(t, c)
 	n := c.Nodes["n1"]
@@ -230,8 +233,9 @@ func givenUp(t *testing.T, c *testcluster.Cluster, sessions int) {
 
 // TestFlush: once it is answered, no node has a session, and each takes new ones. Records stay: they are logins and
 // locks of programs. They can be dropped by themselves.
-func TestFlush(t *testing.T) {
-	t.Parallel()
+func TestFlush(t *testing.T) { testutil.Bubble(t, testFlush) }
+
+func testFlush(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	fill(t, c)
 	login := []byte("login")
@@ -274,8 +278,9 @@ func TestFlush(t *testing.T) {
 }
 
 // TestBackupOfSealed: the data stay sealed, and can be restored only where the same keys are.
-func TestBackupOfSealed(t *testing.T) {
-	t.Parallel()
+func TestBackupOfSealed(t *testing.T) { testutil.Bubble(t, testBackupOfSealed) }
+
+func testBackupOfSealed(t *testing.T) {
 	k := newKeyring(t, time.Hour)
 	b := fill(t, testcluster.Start(t, 1, k.give))
 	if bytes.Contains(b, large(1)[:20]) || !bytes.Contains(b, id(1)) {
@@ -311,14 +316,14 @@ func TestBackupOfSealed(t *testing.T) {
 // TestRestoreOfAnotherTime: the clocks of the cluster that made the backup were a month ahead. Its sessions live for a
 // week, sealed or not, and its records for as long as it says.
 func TestRestoreOfAnotherTime(t *testing.T) {
-	var b bytes.Buffer
-	w, err := backup.NewWriter(&b, backup.Header{})
-	testutil.OK(t, err)
-	later := uint64(time.Now().Add(30 * 24 * time.Hour).UnixMilli())
-	testutil.OK(t, w.Add(&backup.Record{Expiry: later, ID: id(1), Data: []byte("session")}))
-	testutil.OK(t, w.Add(&backup.Record{State: true, Expiry: later, ID: id(1), Data: []byte("record")}))
-	testutil.OK(t, w.Close())
 	plainAndSealed(t, func(t *testing.T, change func(*raftstore.Config)) {
+		var b bytes.Buffer
+		w, err := backup.NewWriter(&b, backup.Header{})
+		testutil.OK(t, err)
+		later := uint64(time.Now().Add(30 * 24 * time.Hour).UnixMilli())
+		testutil.OK(t, w.Add(&backup.Record{Expiry: later, ID: id(1), Data: []byte("session")}))
+		testutil.OK(t, w.Add(&backup.Record{State: true, Expiry: later, ID: id(1), Data: []byte("record")}))
+		testutil.OK(t, w.Close())
 		n := testcluster.Start(t, 1, change).Nodes["n1"]
 		if _, err := n.Restore(t.Context(), bytes.NewReader(b.Bytes()), false); err != nil {
 			t.Fatal(err)
@@ -336,7 +341,10 @@ func TestRestoreOfAnotherTime(t *testing.T) {
 // What is restored has as much time left as it would have had, however far the log's time was ahead of the clocks where
 // the backup was made, or is where it is restored.
 func TestRestoreFromAnotherLogsTime(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testRestoreFromAnotherLogsTime)
+}
+
+func testRestoreFromAnotherLogsTime(t *testing.T) {
 	c := testcluster.New(t)
 	alone := func(*raftstore.Config) {}
 	right, ahead := c.Add("right", alone), c.Add("ahead", alone)
@@ -370,8 +378,9 @@ func TestRestoreFromAnotherLogsTime(t *testing.T) {
 }
 
 // TestRestoreOverTheLimits: what would be evicted at once is not restored. What has expired does not count.
-func TestRestoreOverTheLimits(t *testing.T) {
-	t.Parallel()
+func TestRestoreOverTheLimits(t *testing.T) { testutil.Bubble(t, testRestoreOverTheLimits) }
+
+func testRestoreOverTheLimits(t *testing.T) {
 	n := testcluster.Start(t, 1, func(cfg *raftstore.Config) { cfg.Sessions, cfg.MaxBytes = 200, 4<<20 }).Nodes["n1"]
 	for _, try := range []struct {
 		live, expired, size int
@@ -407,7 +416,10 @@ func TestRestoreOverTheLimits(t *testing.T) {
 
 // A restore that is over the limits is refused as soon as that is known, and does not end another that has begun since.
 func TestRestoreOverTheLimitsEndsNoOther(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testRestoreOverTheLimitsEndsNoOther)
+}
+
+func testRestoreOverTheLimitsEndsNoOther(t *testing.T) {
 	n := testcluster.Start(t, 1, func(cfg *raftstore.Config) { cfg.Sessions = 200 }).Nodes["n1"]
 	of := func(sessions int) []byte {
 		var b bytes.Buffer
@@ -443,8 +455,9 @@ func TestRestoreOverTheLimitsEndsNoOther(t *testing.T) {
 }
 
 // TestRestoreBesideRecords: a cluster with records only is not empty, and says so before it takes anything in.
-func TestRestoreBesideRecords(t *testing.T) {
-	t.Parallel()
+func TestRestoreBesideRecords(t *testing.T) { testutil.Bubble(t, testRestoreBesideRecords) }
+
+func testRestoreBesideRecords(t *testing.T) {
 	n := testcluster.Start(t, 1).Nodes["n1"]
 	b := backupOf(t, n)
 	_, err := n.Put(t.Context(), []byte("key"), wire.Record{}, wire.Condition{})
@@ -456,8 +469,9 @@ func TestRestoreBesideRecords(t *testing.T) {
 }
 
 // Without a leader, a call says whether its caller gave up, the store has ended, or the leader was not found in time.
-func TestSessionsWithoutLeader(t *testing.T) {
-	t.Parallel()
+func TestSessionsWithoutLeader(t *testing.T) { testutil.Bubble(t, testSessionsWithoutLeader) }
+
+func testSessionsWithoutLeader(t *testing.T) {
 	var members []raftstore.Node
 	for _, name := range []string{"n1", "n2", "n3"} {
 		members = append(members, raftstore.Node{Name: name, Address: testcluster.FreeAddress(t)})
@@ -490,8 +504,9 @@ func TestSessionsWithoutLeader(t *testing.T) {
 	want(t.Context(), raftstore.ErrClosed)
 }
 
-func TestSessions(t *testing.T) {
-	t.Parallel()
+func TestSessions(t *testing.T) { testutil.Bubble(t, testSessions) }
+
+func testSessions(t *testing.T) {
 	n := testcluster.Start(t, 1).Nodes["n1"]
 	for _, id := range []string{"a1", "a2", "a3", "b1"} {
 		testutil.OK(t, n.Add(t.Context(), []byte(id), []byte("data"), time.Hour))

@@ -77,8 +77,9 @@ func TestBatch(t *testing.T) {
 }
 
 // A node that is cut off answers no read of a batch from what it has.
-func TestBatchWithoutMajority(t *testing.T) {
-	t.Parallel()
+func TestBatchWithoutMajority(t *testing.T) { testutil.Bubble(t, testBatchWithoutMajority) }
+
+func testBatchWithoutMajority(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	testutil.OK(t, c.Leader().Add(t.Context(), id(0), data(0), time.Hour))
 	c.Agree()
@@ -96,8 +97,9 @@ func TestBatchWithoutMajority(t *testing.T) {
 }
 
 // A batch holds few large values at a time.
-func TestBatchOfLargeValues(t *testing.T) {
-	t.Parallel()
+func TestBatchOfLargeValues(t *testing.T) { testutil.Bubble(t, testBatchOfLargeValues) }
+
+func testBatchOfLargeValues(t *testing.T) {
 	s := testcluster.Start(t, 1).Leader().Store
 	var rs []*store.Request
 	for i := range 10 {
@@ -111,8 +113,9 @@ func TestBatchOfLargeValues(t *testing.T) {
 }
 
 // Data that were sealed just before the clock jumped are sealed again, wherever they are in a batch.
-func TestBatchIsSealedAgain(t *testing.T) {
-	t.Parallel()
+func TestBatchIsSealedAgain(t *testing.T) { testutil.Bubble(t, testBatchIsSealedAgain) }
+
+func testBatchIsSealedAgain(t *testing.T) {
 	var clock raftstore.WallClock
 	s := testcluster.Start(t, 1, newKeyring(t, time.Hour).give, clock.Of).Leader().Store
 	jumps := 0

@@ -11,7 +11,10 @@ import (
 
 // A leader reads about as much of its log as it sends to a follower that is behind, however large the entries are.
 func TestLargeEntriesForAFollowerThatIsBehind(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testLargeEntriesForAFollowerThatIsBehind)
+}
+
+func testLargeEntriesForAFollowerThatIsBehind(t *testing.T) {
 	c := testcluster.Start(t, 3, raftstore.WatchDisk)
 	behind := c.Followers()[0]
 	behind.Stop()

@@ -11,20 +11,6 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// despiteLoad runs a test of what nodes do while others answer in time. On a busy machine they may not: then the test
-// runs once more, with a longer heartbeat timeout.
-func despiteLoad(t *testing.T, test func(slow func(*raftstore.Config)) error) {
-	t.Helper()
-	var err error
-	for _, heartbeat := range []time.Duration{time.Second, 4 * time.Second, 16 * time.Second} {
-		if err = test(func(cfg *raftstore.Config) { cfg.Heartbeat = heartbeat }); err == nil {
-			return
-		}
-		t.Logf("with a heartbeat timeout of %v: %v", heartbeat, err)
-	}
-	t.Error(err)
-}
-
 // leadsOn reads from the leader for as long as two leases last, after which a leader that hears from too few has
 // stepped down, and wants it to have led in the same term all the time.
 func leadsOn(t *testing.T, leader *testcluster.Node, term uint64) error {
@@ -43,44 +29,43 @@ func leadsOn(t *testing.T, leader *testcluster.Node, term uint64) error {
 
 // Followers whose disks take long still follow, and their leader leads on.
 func TestFollowersWaitForTheirDisks(t *testing.T) {
-	t.Parallel()
-	despiteLoad(t, func(slow func(*raftstore.Config)) error {
-		leader, others := quiet(t, slow)
-		add(t, leader.Store, 1)
-		term := leader.Status().Term
-		hang := make(chan struct{})
-		release := sync.OnceFunc(func() { close(hang) })
-		defer release()
-		var disks []*raftstore.Disk
-		for _, n := range others {
-			disks = append(disks, n.OnDisk(func() error { <-hang; return nil }))
-		}
-		added := make(chan error, 1)
-		go func() { added <- leader.Add(ctxFor(t, patience), id(2), data(2), time.Hour) }()
-		for _, d := range disks {
-			<-d.Reached()
-		}
-		err := leadsOn(t, leader, term)
-		release()
-		testutil.OK(t, <-added)
-		return err
-	})
+	testutil.Bubble(t, testFollowersWaitForTheirDisks)
+}
+
+func testFollowersWaitForTheirDisks(t *testing.T) {
+	leader, others := quiet(t, func(cfg *raftstore.Config) { cfg.Heartbeat = time.Second })
+	add(t, leader.Store, 1)
+	term := leader.Status().Term
+	hang := make(chan struct{})
+	release := sync.OnceFunc(func() { close(hang) })
+	defer release()
+	var disks []*raftstore.Disk
+	for _, n := range others {
+		disks = append(disks, n.OnDisk(func() error { <-hang; return nil }))
+	}
+	added := make(chan error, 1)
+	go func() { added <- leader.Add(ctxFor(t, patience), id(2), data(2), time.Hour) }()
+	for _, d := range disks {
+		<-d.Reached()
+	}
+	err := leadsOn(t, leader, term)
+	release()
+	testutil.OK(t, <-added)
+	testutil.OK(t, err)
 }
 
 // A node that is being sent a snapshot follows its leader, which leads on when the third node is lost.
-func TestReceiverFollows(t *testing.T) {
-	t.Parallel()
-	despiteLoad(t, func(slow func(*raftstore.Config)) error {
-		c, leader, stays, away := withAway(t, raftstore.LogBolt, slow)
-		defer c.Stop()
-		add(t, leader.Store, 1)
-		away.Stop()
-		left := leader.Status().LastIndex
-		bulk(t, leader, 4<<20)
-		trimmed(t, left, leader, stays)
-		term := leader.Status().Term
-		receiving(t, away, 3_000_000) // on each connection: the leader's questions take less
-		stays.Stop()
-		return leadsOn(t, leader, term)
-	})
+func TestReceiverFollows(t *testing.T) { testutil.Bubble(t, testReceiverFollows) }
+
+func testReceiverFollows(t *testing.T) {
+	_, leader, stays, away := withAway(t, raftstore.LogBolt)
+	add(t, leader.Store, 1)
+	away.Stop()
+	left := leader.Status().LastIndex
+	bulk(t, leader, 4<<20)
+	trimmed(t, left, leader, stays)
+	term := leader.Status().Term
+	receiving(t, away, 3_000_000) // on each connection: the leader's questions take less
+	stays.Stop()
+	testutil.OK(t, leadsOn(t, leader, term))
 }

@@ -11,8 +11,9 @@ import (
 )
 
 // Who asks for what can't be done now can tell that another time may be better.
-func TestCompactBusy(t *testing.T) {
-	t.Parallel()
+func TestCompactBusy(t *testing.T) { testutil.Bubble(t, testCompactBusy) }
+
+func testCompactBusy(t *testing.T) {
 	s := alone(t)
 	_, r, err := s.node.Load().State.Stream() // as to another node
 	testutil.OK(t, err)
@@ -34,8 +35,9 @@ func TestCompactBusy(t *testing.T) {
 }
 
 // The members are those that the node could ask.
-func TestMembersOfEnded(t *testing.T) {
-	t.Parallel()
+func TestMembersOfEnded(t *testing.T) { testutil.Bubble(t, testMembersOfEnded) }
+
+func testMembersOfEnded(t *testing.T) {
 	s := alone(t)
 	if list, err := s.Members(t.Context()); err != nil || len(list) != 1 {
 		t.Errorf("%v, %v", list, err)

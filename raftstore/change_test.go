@@ -10,8 +10,9 @@ import (
 
 // Where there is no room on the disks, what deletes something is carried out all the same, also behind what can't be
 // stored.
-func TestChangeWithoutRoom(t *testing.T) {
-	t.Parallel()
+func TestChangeWithoutRoom(t *testing.T) { testutil.Bubble(t, testChangeWithoutRoom) }
+
+func testChangeWithoutRoom(t *testing.T) {
 	s, err := Open(Config{Dir: t.TempDir(), Name: "n1"})
 	testutil.OK(t, err)
 	defer s.Close()
@@ -33,8 +34,9 @@ func TestChangeWithoutRoom(t *testing.T) {
 }
 
 // So it is in a batch, which leaves its changes out then.
-func TestBatchWithoutRoom(t *testing.T) {
-	t.Parallel()
+func TestBatchWithoutRoom(t *testing.T) { testutil.Bubble(t, testBatchWithoutRoom) }
+
+func testBatchWithoutRoom(t *testing.T) {
 	s, err := Open(Config{Dir: t.TempDir(), Name: "n1"})
 	testutil.OK(t, err)
 	defer s.Close()
@@ -47,8 +49,9 @@ func TestBatchWithoutRoom(t *testing.T) {
 }
 
 // No node could read a log entry that empties a database twice.
-func TestDatabaseIsEmptiedOnce(t *testing.T) {
-	t.Parallel()
+func TestDatabaseIsEmptiedOnce(t *testing.T) { testutil.Bubble(t, testDatabaseIsEmptiedOnce) }
+
+func testDatabaseIsEmptiedOnce(t *testing.T) {
 	s, err := Open(Config{Dir: t.TempDir(), Name: "n1"})
 	testutil.OK(t, err)
 	defer s.Close()

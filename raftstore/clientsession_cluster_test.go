@@ -18,7 +18,10 @@ const forgotten = 11 * time.Minute
 // A request of a node that is suspended for so long that its client session is forgotten, and asks again then, is not
 // carried out a second time. What is asked after that is.
 func TestSuspendedNodeAsksNotTwice(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testSuspendedNodeAsksNotTwice)
+}
+
+func testSuspendedNodeAsksNotTwice(t *testing.T) {
 	leader, others := quiet(t, func(cfg *raftstore.Config) { cfg.DiskTimeout = 2 * patience })
 	node := others[0]
 	add(t, node.Store, 1) // which opens its client session
@@ -49,8 +52,9 @@ func TestSuspendedNodeAsksNotTwice(t *testing.T) {
 }
 
 // Nodes that were idle for longer than their client sessions are remembered serve the next writes, the leader too.
-func TestIdleForLong(t *testing.T) {
-	t.Parallel()
+func TestIdleForLong(t *testing.T) { testutil.Bubble(t, testIdleForLong) }
+
+func testIdleForLong(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	leader := c.Leader()
 	for i, n := range c.Running() {

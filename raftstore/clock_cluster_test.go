@@ -30,7 +30,10 @@ func expires(t *testing.T, s *raftstore.Store, i int) {
 // The log's time goes on after a leader's clock was ahead and has gone back, also with another leader, and when all
 // have started again.
 func TestTimeGoesOnWhenAClockWentBack(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testTimeGoesOnWhenAClockWentBack)
+}
+
+func testTimeGoesOnWhenAClockWentBack(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	add(t, c.Leader().Store, 1)
 	raftstore.JumpAhead(t, c.Leader().Store, 30*time.Minute)
@@ -50,7 +53,10 @@ func TestTimeGoesOnWhenAClockWentBack(t *testing.T) {
 
 // Sessions expire after a leader that has given the last stamp of all, and where all start again.
 func TestTimeGoesOnAfterTheLastStamp(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testTimeGoesOnAfterTheLastStamp)
+}
+
+func testTimeGoesOnAfterTheLastStamp(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	leader := c.Leader()
 	raftstore.Stamp(t, leader.Store, entry.LastStamp)
@@ -72,8 +78,9 @@ func TestTimeGoesOnAfterTheLastStamp(t *testing.T) {
 
 // While the log's time is ahead of the clocks, the log is told of it now and then: when all nodes start again, nothing
 // else remembers.
-func TestTimeAheadIsInTheLog(t *testing.T) {
-	t.Parallel()
+func TestTimeAheadIsInTheLog(t *testing.T) { testutil.Bubble(t, testTimeAheadIsInTheLog) }
+
+func testTimeAheadIsInTheLog(t *testing.T) {
 	n := testcluster.New(t).Add("n1", func(*raftstore.Config) {})
 	n.Start()
 	add(t, n.Store, 1)
@@ -119,8 +126,7 @@ func TestOneClockIsWrong(t *testing.T) {
 		"ahead":  {time.Hour, " is 1h0m0s ahead"},
 		"behind": {-time.Hour, " is 1h0m0s behind"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		testutil.RunBubble(t, name, func(t *testing.T) {
 			cluster, clocks := timed(t)
 			leader := cluster.Leader()
 			testutil.OK(t, leader.Add(ctxFor(t, patience), id(1), data(1), 30*time.Minute))
@@ -153,7 +159,10 @@ func TestOneClockIsWrong(t *testing.T) {
 
 // A cluster that begins with one wrong clock, and starts again with it, goes by the others'.
 func TestWrongClockFromTheBeginning(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testWrongClockFromTheBeginning)
+}
+
+func testWrongClockFromTheBeginning(t *testing.T) {
 	for _, off := range []time.Duration{-time.Hour, time.Hour} {
 		wrong := new(raftstore.WallClock)
 		wrong.Set(off)
@@ -177,8 +186,9 @@ func TestWrongClockFromTheBeginning(t *testing.T) {
 }
 
 // Where two of three clocks agree that time has gone forward, it has. So it is on a node that stands alone.
-func TestTimeFollowsTheClocks(t *testing.T) {
-	t.Parallel()
+func TestTimeFollowsTheClocks(t *testing.T) { testutil.Bubble(t, testTimeFollowsTheClocks) }
+
+func testTimeFollowsTheClocks(t *testing.T) {
 	c, clocks := timed(t)
 	add(t, c.Leader().Store, 1)
 	for _, name := range []string{"n1", "n2"} {

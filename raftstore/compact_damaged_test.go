@@ -12,7 +12,10 @@ import (
 // Compact reads the log to find how much of it to keep. An entry that the disk has changed is no matter of its own: the
 // node is neither ended by that nor kept from closing.
 func TestCompactPassesAChangedEntry(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testCompactPassesAChangedEntry)
+}
+
+func testCompactPassesAChangedEntry(t *testing.T) {
 	cfg := raftstore.Config{Dir: t.TempDir(), Name: "n1"}
 	s, err := raftstore.Open(cfg)
 	testutil.OK(t, err)

@@ -13,7 +13,10 @@ import (
 
 // A Compact that waits for Raft, which a disk holds up, does not keep the node from closing.
 func TestCloseEndsCompactOnHungDisk(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testCloseEndsCompactOnHungDisk)
+}
+
+func testCloseEndsCompactOnHungDisk(t *testing.T) {
 	cfg := Config{Dir: t.TempDir(), Name: "n1"}
 	WatchDisk(&cfg)
 	s, err := Open(cfg)

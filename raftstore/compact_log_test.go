@@ -10,8 +10,9 @@ import (
 
 // The file of a bolt log keeps its size while the node serves. It is smaller after the next start, if most of it is
 // free.
-func TestLogIsCompactedAtTheStart(t *testing.T) {
-	t.Parallel()
+func TestLogIsCompactedAtTheStart(t *testing.T) { testutil.Bubble(t, testLogIsCompactedAtTheStart) }
+
+func testLogIsCompactedAtTheStart(t *testing.T) {
 	cfg := raftstore.Config{Dir: t.TempDir(), Name: "n1"}
 	s, err := raftstore.Open(cfg)
 	testutil.OK(t, err)

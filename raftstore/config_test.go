@@ -95,8 +95,9 @@ func TestPeersNeedCertificates(t *testing.T) {
 }
 
 // A directory is all that a single node needs. Without a name the node keeps the one that it has.
-func TestDirIsEnough(t *testing.T) {
-	t.Parallel()
+func TestDirIsEnough(t *testing.T) { testutil.Bubble(t, testDirIsEnough) }
+
+func testDirIsEnough(t *testing.T) {
 	cfg := raftstore.Config{Dir: t.TempDir(), Name: "n7"}
 	for range 2 {
 		s, err := raftstore.Open(cfg)

@@ -17,7 +17,10 @@ import (
 // An entry of which the disk has changed so much that it can't be decoded is an error that names the file and what to
 // do, whichever of the entries it is.
 func TestOpenRefusesAnEntryThatIsNone(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testOpenRefusesAnEntryThatIsNone)
+}
+
+func testOpenRefusesAnEntryThatIsNone(t *testing.T) {
 	dir := t.TempDir()
 	cfg := raftstore.Config{Dir: dir, Name: "n1"}
 	s, err := raftstore.Open(cfg)

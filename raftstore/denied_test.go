@@ -14,8 +14,9 @@ import (
 
 // A member that the others shut out by name has no part in the cluster any more, whatever its certificate says. It can
 // be removed as one that is down. The log tells of it once.
-func TestDeniedNode(t *testing.T) {
-	t.Parallel()
+func TestDeniedNode(t *testing.T) { testutil.Bubble(t, testDeniedNode) }
+
+func testDeniedNode(t *testing.T) {
 	a := newAuthority(t)
 	c := testcluster.Start(t, 3, a.secure)
 	n1, n2, n3 := c.Nodes["n1"], c.Nodes["n2"], c.Nodes["n3"]

@@ -1,6 +1,7 @@
 package raftstore_test
 
 import (
+	"context"
 	"net"
 	"strings"
 	"testing"
@@ -14,11 +15,14 @@ import (
 )
 
 // A stranger is the network of a leader of some other cluster, which takes a node for one of its own.
-type stranger struct{ net.Listener }
+type stranger struct {
+	net.Listener
+	network testutil.Network
+}
 
-func (stranger) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+func (s stranger) Dial(target raft.ServerAddress, _ time.Duration) (net.Conn, error) {
 	to, address, _ := strings.Cut(string(target), "=")
-	c, err := net.DialTimeout("tcp", address, timeout)
+	c, err := s.network.Dial(context.Background(), address)
 	if err != nil {
 		return nil, err
 	}
@@ -36,9 +40,10 @@ func (stranger) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn
 // that it knows there.
 func appendTo(t *testing.T, n *testcluster.Node, id raft.ServerID) error {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	network := testutil.NetworkOf(t)
+	l, err := network.Listen("127.0.0.1:0")
 	testutil.OK(t, err)
-	transport := peernet.NewTransport("other", raft.NewNetworkTransport(stranger{l}, 1, 5*time.Second, nil),
+	transport := peernet.NewTransport("other", raft.NewNetworkTransport(stranger{l, network}, 1, 5*time.Second, nil),
 		peernet.Hooks{})
 	defer transport.Close()
 	self := raft.ServerAddress(l.Addr().String())
@@ -57,8 +62,9 @@ func appendTo(t *testing.T, n *testcluster.Node, id raft.ServerID) error {
 
 // A cluster may go on calling at the address of a member that was removed, or that came back with an empty directory
 // and stands alone now: it must not take that node over.
-func TestLoneNodeIsNotTakenOver(t *testing.T) {
-	t.Parallel()
+func TestLoneNodeIsNotTakenOver(t *testing.T) { testutil.Bubble(t, testLoneNodeIsNotTakenOver) }
+
+func testLoneNodeIsNotTakenOver(t *testing.T) {
 	c := testcluster.New(t)
 	n := lone(t, c, "n1")
 	c.Leader()
@@ -80,7 +86,10 @@ func TestLoneNodeIsNotTakenOver(t *testing.T) {
 
 // A node that stood alone and took others in becomes one among them, whose leader may be another.
 func TestLoneNodeFollowsWhomItTookIn(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testLoneNodeFollowsWhomItTookIn)
+}
+
+func testLoneNodeFollowsWhomItTookIn(t *testing.T) {
 	c := testcluster.New(t)
 	n1, n2 := lone(t, c, "n1"), lone(t, c, "n2")
 	joins(t, n2, n1, false)

@@ -11,7 +11,10 @@ import (
 // A node that has voted for a candidate waits for it to lead: it promises nobody else its vote, who would depose that
 // leader at once.
 func TestVoterWaitsForItsCandidate(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testVoterWaitsForItsCandidate)
+}
+
+func testVoterWaitsForItsCandidate(t *testing.T) {
 	h := &history{stamp: 1000}
 	h.members("n1", "n2", "n3")
 	h.command(adding(1, 1, "one"))

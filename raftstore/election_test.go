@@ -49,8 +49,7 @@ func TestVoteForOneNotKnownToVote(t *testing.T) {
 		"a nonvoter, shorter log":   {nonvoter, "n2", 2, false},
 		"not known, with as little": {both, "n2", 2, false},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		testutil.RunBubble(t, name, func(t *testing.T) {
 			h := &history{stamp: 1000}
 			h.append(raft.LogConfiguration, raft.EncodeConfiguration(c.known))
 			h.command(adding(1, 1, "one"))
@@ -69,7 +68,10 @@ func TestVoteForOneNotKnownToVote(t *testing.T) {
 // A node that was removed and does not know it is given no vote while there is a leader, whatever its log, and ends no
 // term by asking.
 func TestNoVoteWhileThereIsALeader(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testNoVoteWhileThereIsALeader)
+}
+
+func testNoVoteWhileThereIsALeader(t *testing.T) {
 	h := &history{stamp: 1000}
 	h.members("n1", "n3")
 	h.command(adding(1, 1, "one"))
@@ -96,8 +98,7 @@ func TestNoVoteWhileThereIsALeader(t *testing.T) {
 func TestVotesAreKeptByID(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []LogKind{LogBolt, LogWAL} {
-		t.Run(kind.String(), func(t *testing.T) {
-			t.Parallel()
+		testutil.RunBubble(t, kind.String(), func(t *testing.T) {
 			h := &history{stamp: 1000}
 			h.members("n1", "n2", "n3")
 			h.command(adding(1, 1, "one"))
@@ -126,8 +127,9 @@ func TestVotesAreKeptByID(t *testing.T) {
 
 // Raft stores a vote under the request's address. With another member's there, two members could get this node's vote
 // in one term.
-func TestNoVoteInAnotherName(t *testing.T) {
-	t.Parallel()
+func TestNoVoteInAnotherName(t *testing.T) { testutil.Bubble(t, testNoVoteInAnotherName) }
+
+func testNoVoteInAnotherName(t *testing.T) {
 	h := &history{stamp: 1000}
 	h.members("n1", "n2", "n3")
 	f := newFollower(t, h, LogBolt)
@@ -147,8 +149,9 @@ func TestNoVoteInAnotherName(t *testing.T) {
 }
 
 // Only the leader has this node take over.
-func TestWhoHandsOver(t *testing.T) {
-	t.Parallel()
+func TestWhoHandsOver(t *testing.T) { testutil.Bubble(t, testWhoHandsOver) }
+
+func testWhoHandsOver(t *testing.T) {
 	h := &history{stamp: 1000}
 	h.members("n1", "n2", "n3")
 	f := newFollower(t, h, LogBolt)

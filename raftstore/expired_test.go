@@ -15,8 +15,7 @@ import (
 func TestExpiredWhileTheDiskHangs(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []raftstore.ReadMode{raftstore.ReadLinearizable, raftstore.ReadLeader, raftstore.ReadLocal} {
-		t.Run(mode.String(), func(t *testing.T) {
-			t.Parallel()
+		testutil.RunBubble(t, mode.String(), func(t *testing.T) {
 			leader, others := quiet(t, func(cfg *raftstore.Config) { cfg.DiskTimeout, cfg.Reads = 2*patience, mode })
 			all := append(others, leader)
 			for i, n := range all { // which opens client sessions
@@ -52,8 +51,9 @@ func TestExpiredWhileTheDiskHangs(t *testing.T) {
 
 // Sessions that have expired while a node was down are dropped piece by piece. Until that is done, they keep the node
 // neither from joining a cluster nor from a restore.
-func TestManyHaveExpired(t *testing.T) {
-	t.Parallel()
+func TestManyHaveExpired(t *testing.T) { testutil.Bubble(t, testManyHaveExpired) }
+
+func testManyHaveExpired(t *testing.T) {
 	c := testcluster.New(t)
 	n1, n2 := lone(t, c, "n1"), lone(t, c, "n2")
 	sessions := func(n int, life time.Duration) *bytes.Buffer {

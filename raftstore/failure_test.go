@@ -11,8 +11,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-func TestMinorityIsDisconnected(t *testing.T) {
-	t.Parallel()
+func TestMinorityIsDisconnected(t *testing.T) { testutil.Bubble(t, testMinorityIsDisconnected) }
+
+func testMinorityIsDisconnected(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	add(t, c.Leader().Store, 1)
 	last := c.Followers()[0]
@@ -35,7 +36,10 @@ func TestMinorityIsDisconnected(t *testing.T) {
 
 // A leader that is cut off must not answer a read from its state once the others may have gone on without it.
 func TestIsolatedLeaderDoesNotAnswer(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testIsolatedLeaderDoesNotAnswer)
+}
+
+func testIsolatedLeaderDoesNotAnswer(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	old := c.Leader()
 	add(t, old.Store, 1)
@@ -100,8 +104,9 @@ func testWritesSurviveChangesOfLeader(t *testing.T, kind raftstore.LogKind) {
 	c.Agree()
 }
 
-func TestExpiry(t *testing.T) {
-	t.Parallel()
+func TestExpiry(t *testing.T) { testutil.Bubble(t, testExpiry) }
+
+func testExpiry(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	n := c.Followers()[0]
 	testutil.OK(t, n.Add(ctxFor(t, patience), id(1), data(1), 300*time.Millisecond))
@@ -113,8 +118,9 @@ func TestExpiry(t *testing.T) {
 	missing(t, n.Store, 1)
 }
 
-func TestExpiryAcrossRestart(t *testing.T) {
-	t.Parallel()
+func TestExpiryAcrossRestart(t *testing.T) { testutil.Bubble(t, testExpiryAcrossRestart) }
+
+func testExpiryAcrossRestart(t *testing.T) {
 	c := testcluster.New(t)
 	n := c.Add("one", func(*raftstore.Config) {})
 	n.Start()
@@ -130,8 +136,9 @@ func TestExpiryAcrossRestart(t *testing.T) {
 	})
 }
 
-func TestLimit(t *testing.T) {
-	t.Parallel()
+func TestLimit(t *testing.T) { testutil.Bubble(t, testLimit) }
+
+func testLimit(t *testing.T) {
 	const limit, total = 100, 500
 	c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { cfg.Sessions = limit })
 	n := c.Followers()[0]

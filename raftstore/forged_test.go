@@ -1,6 +1,7 @@
 package raftstore_test
 
 import (
+	"context"
 	"net"
 	"strings"
 	"testing"
@@ -23,11 +24,12 @@ type forger struct {
 // greeted opens connections that begin as those of the node with an ID do.
 type greeted struct {
 	net.Listener
+	network      testutil.Network
 	from, to, at string
 }
 
 func (g greeted) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
-	c, err := net.Dial("tcp", g.at)
+	c, err := g.network.Dial(context.Background(), g.at)
 	if err != nil {
 		return nil, err
 	}
@@ -41,10 +43,11 @@ func (g greeted) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
 
 func forge(t *testing.T, from string, to *testcluster.Node) *forger {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	network := testutil.NetworkOf(t)
+	l, err := network.Listen("127.0.0.1:0")
 	testutil.OK(t, err)
 	tr := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: greeted{l, from, to.ID(), to.Config.Peer}, MaxPool: 1, Timeout: 5 * time.Second})
+		Stream: greeted{l, network, from, to.ID(), to.Config.Peer}, MaxPool: 1, Timeout: 5 * time.Second})
 	t.Cleanup(func() { tr.Close() })
 	return &forger{tr, raft.ServerID(from)}
 }
@@ -62,8 +65,9 @@ func stamped(stamp uint64) []byte {
 
 // A member that has gone mad, or somebody who speaks for one, takes no other node with it: what can't be read is not
 // stored, and what is committed is not replaced.
-func TestForgedEntries(t *testing.T) {
-	t.Parallel()
+func TestForgedEntries(t *testing.T) { testutil.Bubble(t, testForgedEntries) }
+
+func testForgedEntries(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	leader := c.Leader()
 	followers := c.Others(leader)
@@ -136,8 +140,9 @@ func TestForgedEntries(t *testing.T) {
 
 // A leader that was deposed hears so from whoever has the newer term, also when it sends an entry in the place of one
 // that is committed there: otherwise it would go on for ever.
-func TestDeposedLeaderHears(t *testing.T) {
-	t.Parallel()
+func TestDeposedLeaderHears(t *testing.T) { testutil.Bubble(t, testDeposedLeaderHears) }
+
+func testDeposedLeaderHears(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	add(t, c.Leader().Store, 1)
 	testutil.OK(t, c.Leader().Transfer(t.Context(), "")) // so that there was a term before
@@ -157,8 +162,9 @@ func TestDeposedLeaderHears(t *testing.T) {
 
 // A node that is no member does not take a leader's place, nor are clients' sessions forwarded to it by a node that
 // has no leader and follows it.
-func TestForgedLeader(t *testing.T) {
-	t.Parallel()
+func TestForgedLeader(t *testing.T) { testutil.Bubble(t, testForgedLeader) }
+
+func testForgedLeader(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	leader := c.Leader()
 	follower := c.Others(leader)[0]

@@ -15,7 +15,10 @@ import (
 // A first start names each node that it waits for, with the error: in its status at once, and in the log when it takes
 // long.
 func TestFirstStartNamesWhoIsMissing(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testFirstStartNamesWhoIsMissing)
+}
+
+func testFirstStartNamesWhoIsMissing(t *testing.T) {
 	_, nodes := listed(t, 3)
 	log := new(testlog.Buffer)
 	nodes[0].Config.Logger = slog.New(slog.NewTextHandler(log, nil))
@@ -47,7 +50,10 @@ func TestFirstStartNamesWhoIsMissing(t *testing.T) {
 // That a node has another -cluster list is what its operator has to know: that a majority is waited for does not take
 // its place, nor alternate with it in the log.
 func TestAnotherClusterListIsTheReasonGiven(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testAnotherClusterListIsTheReasonGiven)
+}
+
+func testAnotherClusterListIsTheReasonGiven(t *testing.T) {
 	c := testcluster.New(t)
 	list := make([]raftstore.Node, 3)
 	for i := range list {

@@ -39,8 +39,9 @@ func promised(t *testing.T, n *testcluster.Node, founder string) {
 }
 
 // A majority of the list founds the cluster, and the others join it when they come.
-func TestMajorityFounds(t *testing.T) {
-	t.Parallel()
+func TestMajorityFounds(t *testing.T) { testutil.Bubble(t, testMajorityFounds) }
+
+func testMajorityFounds(t *testing.T) {
 	c, nodes := listed(t, 3)
 	nodes[1].Start()
 	nodes[2].Start()
@@ -53,8 +54,9 @@ func TestMajorityFounds(t *testing.T) {
 
 // A node keeps its promise while its founder is up, and gives it to one only; started again, it still does. When the
 // founder is gone for good it founds the cluster with others, as another server.
-func TestFounderIsGone(t *testing.T) {
-	t.Parallel()
+func TestFounderIsGone(t *testing.T) { testutil.Bubble(t, testFounderIsGone) }
+
+func testFounderIsGone(t *testing.T) {
 	c, nodes := listed(t, 3)
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
 	n2.Start()
@@ -83,8 +85,9 @@ func TestFounderIsGone(t *testing.T) {
 
 // The founder was given votes, and has lost its directory before anybody had its first entry. Nobody needs the votes
 // any more when all nodes are up and have no log.
-func TestElectedFounderIsGone(t *testing.T) {
-	t.Parallel()
+func TestElectedFounderIsGone(t *testing.T) { testutil.Bubble(t, testElectedFounderIsGone) }
+
+func testElectedFounderIsGone(t *testing.T) {
 	c, nodes := listed(t, 3)
 	for _, n := range nodes[1:] {
 		n.Start()
@@ -104,8 +107,9 @@ func TestElectedFounderIsGone(t *testing.T) {
 
 // One of five has promised itself to a founder, and hears nothing more of it. That one may have begun the cluster with
 // another, as two of three voters can: so the first does not found a second cluster with the last two of the list.
-func TestFounderMayHaveBegun(t *testing.T) {
-	t.Parallel()
+func TestFounderMayHaveBegun(t *testing.T) { testutil.Bubble(t, testFounderMayHaveBegun) }
+
+func testFounderMayHaveBegun(t *testing.T) {
 	c, nodes := listed(t, 5)
 	nodes[1].Start()
 	was := nodes[1].ID()
@@ -125,8 +129,9 @@ func TestFounderMayHaveBegun(t *testing.T) {
 
 // The founder has written the cluster's first entry and stopped before anybody had it. The others go on without it, and
 // it joins them.
-func TestFounderComesTooLate(t *testing.T) {
-	t.Parallel()
+func TestFounderComesTooLate(t *testing.T) { testutil.Bubble(t, testFounderComesTooLate) }
+
+func testFounderComesTooLate(t *testing.T) {
 	c, nodes := listed(t, 3)
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
 	n1.Start()
@@ -146,8 +151,9 @@ func TestFounderComesTooLate(t *testing.T) {
 }
 
 // The founder has written the first entry, and too few of the voters in it are left. It founds the cluster anew.
-func TestFoundingIsHopeless(t *testing.T) {
-	t.Parallel()
+func TestFoundingIsHopeless(t *testing.T) { testutil.Bubble(t, testFoundingIsHopeless) }
+
+func testFoundingIsHopeless(t *testing.T) {
 	c, nodes := listed(t, 3)
 	nodes[0].Start()
 	testutil.OK(t, nodes[0].Found("n2/0badf00d"))
@@ -163,8 +169,9 @@ func TestFoundingIsHopeless(t *testing.T) {
 }
 
 // What a node has promised is not forgotten with its log, nor before it has one.
-func TestPromiseWithoutALog(t *testing.T) {
-	t.Parallel()
+func TestPromiseWithoutALog(t *testing.T) { testutil.Bubble(t, testPromiseWithoutALog) }
+
+func testPromiseWithoutALog(t *testing.T) {
 	_, nodes := listed(t, 3)
 	n := nodes[1]
 	n.Start()
@@ -180,8 +187,7 @@ func TestPromiseWithoutALog(t *testing.T) {
 func TestMutualJoin(t *testing.T) {
 	t.Parallel()
 	for i := range 5 {
-		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			t.Parallel()
+		testutil.RunBubble(t, fmt.Sprint(i), func(t *testing.T) {
 			c := testcluster.New(t)
 			n1, n2 := lone(t, c, "n1"), lone(t, c, "n2")
 			testcluster.Eventually(t, func() error { return errors.Join(leads(n1), leads(n2)) })
@@ -215,8 +221,7 @@ func TestMutualJoin(t *testing.T) {
 func TestJoinedWhileJoining(t *testing.T) {
 	t.Parallel()
 	for i := range 5 {
-		t.Run(fmt.Sprint(i), func(t *testing.T) {
-			t.Parallel()
+		testutil.RunBubble(t, fmt.Sprint(i), func(t *testing.T) {
 			c := testcluster.New(t)
 			n1, n2, n3 := lone(t, c, "n1"), lone(t, c, "n2"), lone(t, c, "n3")
 			testcluster.Eventually(t, func() error { return errors.Join(leads(n1), leads(n2), leads(n3)) })
@@ -238,8 +243,9 @@ func TestJoinedWhileJoining(t *testing.T) {
 
 // Members have exchanged addresses since the -cluster list was written. A node that lost its disk finds them with that
 // list.
-func TestWipedNodeHasAnOldList(t *testing.T) {
-	t.Parallel()
+func TestWipedNodeHasAnOldList(t *testing.T) { testutil.Bubble(t, testWipedNodeHasAnOldList) }
+
+func testWipedNodeHasAnOldList(t *testing.T) {
 	c, nodes := listed(t, 3)
 	c.Start()
 	c.Leader().Voters("n1", "n2", "n3")

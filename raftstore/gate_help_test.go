@@ -1,17 +1,17 @@
 package raftstore
 
 import (
-	"sync"
 	"sync/atomic"
 
 	"github.com/distcache/distcache/raftstore/internal/entry"
 	"github.com/distcache/distcache/raftstore/internal/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/state"
+	"github.com/distcache/distcache/raftstore/internal/wait"
 )
 
 // A Gate holds up a node's state machine while it is locked.
 type Gate struct {
-	sync.Mutex
+	wait.Mutex
 	applied atomic.Uint64
 }
 

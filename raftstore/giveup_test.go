@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testcluster"
+	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 )
@@ -27,8 +28,7 @@ func quiet(t *testing.T, opts ...func(*raftstore.Config)) (leader *testcluster.N
 func TestLeaderGivesUpWithItsDisk(t *testing.T) {
 	t.Parallel()
 	for name, broken := range map[string]bool{"an error": true, "hung": false} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		testutil.RunBubble(t, name, func(t *testing.T) {
 			leader, others := quiet(t, func(cfg *raftstore.Config) { cfg.DiskTimeout = 5 * time.Second })
 			release := make(chan struct{})
 			disk := leader.OnDisk(func() error {
@@ -62,8 +62,9 @@ func TestLeaderGivesUpWithItsDisk(t *testing.T) {
 }
 
 // A node that leads, and has noted another term in which it did, comes to serve all the same.
-func TestLeadsInANewerTerm(t *testing.T) {
-	t.Parallel()
+func TestLeadsInANewerTerm(t *testing.T) { testutil.Bubble(t, testLeadsInANewerTerm) }
+
+func testLeadsInANewerTerm(t *testing.T) {
 	c := testcluster.New(t)
 	n := c.Add("n1", func(*raftstore.Config) {})
 	n.Start()

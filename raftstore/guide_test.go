@@ -21,16 +21,19 @@ func listening(t *testing.T, n *testcluster.Node, cfg server.Config) proxy.Serve
 	cfg.Store = n.Store
 	s, err := server.New(cfg)
 	testutil.OK(t, err)
-	l := testutil.Listen(t, "unix")
+	network := testutil.NetworkOf(t)
+	l, err := network.Listen("127.0.0.1:0")
+	testutil.OK(t, err)
 	testutil.Serve(t, l, s)
 	return proxy.Server{Name: n.Config.Name, Dial: func(ctx context.Context) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", l.Addr().String())
+		return network.Dial(ctx, l.Addr().String())
 	}}
 }
 
 // A proxy finds the leader, and the next one.
-func TestProxyFindsTheLeader(t *testing.T) {
-	t.Parallel()
+func TestProxyFindsTheLeader(t *testing.T) { testutil.Bubble(t, testProxyFindsTheLeader) }
+
+func testProxyFindsTheLeader(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	var servers []proxy.Server
 	for _, n := range append(c.Followers(), c.Leader()) {
@@ -53,8 +56,9 @@ func TestProxyFindsTheLeader(t *testing.T) {
 }
 
 // A follower sends its clients only to a leader that would give them the same answers.
-func TestWhomToAsk(t *testing.T) {
-	t.Parallel()
+func TestWhomToAsk(t *testing.T) { testutil.Bubble(t, testWhomToAsk) }
+
+func testWhomToAsk(t *testing.T) {
 	guideOf := func(n *testcluster.Node, cfg server.Config) wire.Guide {
 		nc, err := listening(t, n, cfg).Dial(t.Context())
 		testutil.OK(t, err)

@@ -10,8 +10,9 @@ import (
 )
 
 // A leader hands over while it waits for its disk, and its clients need not wait for that disk either.
-func TestSlowLeaderHandsOver(t *testing.T) {
-	t.Parallel()
+func TestSlowLeaderHandsOver(t *testing.T) { testutil.Bubble(t, testSlowLeaderHandsOver) }
+
+func testSlowLeaderHandsOver(t *testing.T) {
 	leader, others := quiet(t, func(cfg *raftstore.Config) { cfg.DiskTimeout = patience })
 	add(t, leader.Store, 1)
 	release := make(chan struct{})
@@ -32,12 +33,17 @@ func TestSlowLeaderHandsOver(t *testing.T) {
 }
 
 // Leadership that a follower was told to have handed over, to whichever node, does not come back.
-func TestTransferDoesNotComeBack(t *testing.T) {
-	t.Parallel()
+func TestTransferDoesNotComeBack(t *testing.T) { testutil.Bubble(t, testTransferDoesNotComeBack) }
+
+func testTransferDoesNotComeBack(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	for range 10 {
 		before := c.Leader()
-		testutil.OK(t, c.Others(before)[0].Transfer(ctxFor(t, patience), ""))
+		follower := c.Others(before)[0]
+		testutil.Eventually(t, "the follower knows the leader", func() bool {
+			return follower.Status().Leader == before.Config.Name
+		})
+		testutil.OK(t, follower.Transfer(ctxFor(t, patience), ""))
 		if c.Leader() == before {
 			t.Fatalf("%s leads again", before.Config.Name)
 		}
@@ -46,8 +52,9 @@ func TestTransferDoesNotComeBack(t *testing.T) {
 
 // A leader that is written to hands over at the first attempt, also to the node that asks for it, which drops its
 // connection to the leader then. A few more terms may pass on a busy machine.
-func TestHandOverUnderLoad(t *testing.T) {
-	t.Parallel()
+func TestHandOverUnderLoad(t *testing.T) { testutil.Bubble(t, testHandOverUnderLoad) }
+
+func testHandOverUnderLoad(t *testing.T) {
 	const times = 20
 	c := testcluster.Start(t, 3)
 	leader := c.Leader()

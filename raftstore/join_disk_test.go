@@ -12,8 +12,9 @@ import (
 )
 
 // A node that can't note that it was admitted, or that it gives up what it has, ends: its disk has failed.
-func TestJoinOnAFailingDisk(t *testing.T) {
-	t.Parallel()
+func TestJoinOnAFailingDisk(t *testing.T) { testutil.Bubble(t, testJoinOnAFailingDisk) }
+
+func testJoinOnAFailingDisk(t *testing.T) {
 	c := testcluster.New(t)
 	first := testcluster.FreeAddress(t)
 	start := func(name, peer string, join ...string) *testcluster.Node {

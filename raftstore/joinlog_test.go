@@ -7,12 +7,16 @@ import (
 
 	"github.com/distcache/distcache/internal/testcluster"
 	"github.com/distcache/distcache/internal/testlog"
+	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
 
 // A node that asks to join again and again does not fill the leader's log.
 func TestRefusedJoinerIsLoggedOnce(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testRefusedJoinerIsLoggedOnce)
+}
+
+func testRefusedJoinerIsLoggedOnce(t *testing.T) {
 	var log testlog.Buffer
 	c := testcluster.New(t)
 	n1 := lone(t, c, "n1", func(cfg *raftstore.Config) { cfg.Logger = slog.New(slog.NewTextHandler(&log, nil)) })

@@ -39,8 +39,9 @@ func joiner(t *testing.T, f func()) (first, second *Store) {
 
 // A write that a node takes when it is about to join a cluster is there afterwards, or was not acknowledged. Here the
 // request has found the node serving before, and goes on late.
-func TestLateWriteIsNotLostByJoin(t *testing.T) {
-	t.Parallel()
+func TestLateWriteIsNotLostByJoin(t *testing.T) { testutil.Bubble(t, testLateWriteIsNotLostByJoin) }
+
+func testLateWriteIsNotLostByJoin(t *testing.T) {
 	var second *Store
 	var late func()
 	first, second := joiner(t, func() { late() })
@@ -87,8 +88,7 @@ func TestFlushDoesNotFollowAJoin(t *testing.T) {
 		"clear":    (*Store).Clear,
 	}
 	for name, flush := range flushes {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		testutil.RunBubble(t, name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
 			defer cancel()
 			var second *Store

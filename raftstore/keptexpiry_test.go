@@ -14,7 +14,10 @@ import (
 // A value that is to keep a record's expiry is sealed for the time that the record has left. If the record is deleted
 // just then, the value gets its own timeout: it does not stay for ever, as the record would have.
 func TestKeptExpiryOfADeletedRecord(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testKeptExpiryOfADeletedRecord)
+}
+
+func testKeptExpiryOfADeletedRecord(t *testing.T) {
 	cfg := Config{Dir: t.TempDir(), Name: "n1", Seal: filepath.Join(t.TempDir(), "seal.key")}
 	_, err := CreateSealKey(cfg.Seal, time.Hour)
 	testutil.OK(t, err)

@@ -23,7 +23,9 @@ func putting(db uint8, key, value string, c wire.Condition) wire.Part {
 
 func version(v uint64) wire.Condition { return wire.Condition{If: wire.IfVersion, Version: v} }
 
-func TestKeyspaceOnEveryNode(t *testing.T) {
+func TestKeyspaceOnEveryNode(t *testing.T) { testutil.Bubble(t, testKeyspaceOnEveryNode) }
+
+func testKeyspaceOnEveryNode(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	c.Newest()
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
@@ -62,7 +64,9 @@ func TestKeyspaceOnEveryNode(t *testing.T) {
 }
 
 // Several large values are given up to a bound, one always.
-func TestReadLeavesOut(t *testing.T) {
+func TestReadLeavesOut(t *testing.T) { testutil.Bubble(t, testReadLeavesOut) }
+
+func testReadLeavesOut(t *testing.T) {
 	c := testcluster.Start(t, 1)
 	c.Newest()
 	ctx := t.Context()
@@ -85,7 +89,9 @@ func TestReadLeavesOut(t *testing.T) {
 
 // A cluster in which a member reads no more than the first release knows no databases, and loses nothing by being
 // asked.
-func TestKeyspaceWaitsForItsLevel(t *testing.T) {
+func TestKeyspaceWaitsForItsLevel(t *testing.T) { testutil.Bubble(t, testKeyspaceWaitsForItsLevel) }
+
+func testKeyspaceWaitsForItsLevel(t *testing.T) {
 	c := testcluster.Start(t, 1, func(c *raftstore.Config) { c.HoldLevel = true })
 	n := c.Leader()
 	_, err := n.Commit(t.Context(), []wire.Part{putting(0, "a", "text", wire.Condition{})})
@@ -99,8 +105,9 @@ func TestKeyspaceWaitsForItsLevel(t *testing.T) {
 }
 
 // A backup has databases and types. A cluster that does not know them yet refuses it, and is as it was.
-func TestBackupOfDatabases(t *testing.T) {
-	t.Parallel()
+func TestBackupOfDatabases(t *testing.T) { testutil.Bubble(t, testBackupOfDatabases) }
+
+func testBackupOfDatabases(t *testing.T) {
 	c := testcluster.Start(t, 1)
 	c.Newest()
 	n := c.Leader()

@@ -13,7 +13,10 @@ import (
 
 // A large value that a node has does not come from the leader, which only says whether it is the present one.
 func TestLargeValuesStayWhereTheyAre(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testLargeValuesStayWhereTheyAre)
+}
+
+func testLargeValuesStayWhereTheyAre(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	c.Newest()
 	follower, key := c.Followers()[0], []byte("k")

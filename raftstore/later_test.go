@@ -6,14 +6,16 @@ import (
 	"net"
 	"testing"
 
+	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore/internal/peers"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 )
 
 // A request of a later version is refused, and the connection goes on.
-func TestLaterPeerRequest(t *testing.T) {
-	t.Parallel()
+func TestLaterPeerRequest(t *testing.T) { testutil.Bubble(t, testLaterPeerRequest) }
+
+func testLaterPeerRequest(t *testing.T) {
 	s := alone(t)
 	ours, theirs := net.Pipe()
 	go s.peerPort.Serve(theirs, s.node.Load().ID, "")

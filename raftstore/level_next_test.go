@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/testcluster"
+	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/raftstore/internal/level"
 )
@@ -29,8 +30,9 @@ func levels(t *testing.T, c *testcluster.Cluster, want int) {
 }
 
 // The level rises by itself when all members read more, unless one of them holds it. It stays when all start again.
-func TestLevelRises(t *testing.T) {
-	t.Parallel()
+func TestLevelRises(t *testing.T) { testutil.Bubble(t, testLevelRises) }
+
+func testLevelRises(t *testing.T) {
 	c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { cfg.HoldLevel = cfg.Name == "n2" })
 	n2 := c.Leader()
 	for _, n := range c.Running() {

@@ -27,7 +27,10 @@ func wipe(t *testing.T, n, through *testcluster.Node) {
 // A node that was wiped is taken in again, and has nothing of the log yet. It is another server than the voter of its
 // name, and has no vote to give to one that was removed.
 func TestWipedNodeHasNoVoteOfTheOldOne(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testWipedNodeHasNoVoteOfTheOldOne)
+}
+
+func testWipedNodeHasNoVoteOfTheOldOne(t *testing.T) {
 	l := newLinks()
 	said := new(testlog.Buffer)
 	c := testcluster.Start(t, 3, l.through, func(cfg *raftstore.Config) {
@@ -82,7 +85,10 @@ func TestWipedNodeHasNoVoteOfTheOldOne(t *testing.T) {
 
 // A node that was wiped is joining, in its own eyes too, until it votes.
 func TestWipedNodeIsJoiningUntilItVotes(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testWipedNodeIsJoiningUntilItVotes)
+}
+
+func testWipedNodeIsJoiningUntilItVotes(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	leader := c.Leader()
 	wiped := c.Others(leader)[0]
@@ -157,8 +163,9 @@ func TestRestoredFromAnOlderCopy(t *testing.T) {
 
 // A node that was taken in again has its cluster's log, and is no voter yet: it is joining, not a follower, and not
 // ready.
-func TestNonvoterIsJoining(t *testing.T) {
-	t.Parallel()
+func TestNonvoterIsJoining(t *testing.T) { testutil.Bubble(t, testNonvoterIsJoining) }
+
+func testNonvoterIsJoining(t *testing.T) {
 	l := newLinks()
 	c := testcluster.Start(t, 3, l.through)
 	leader := c.Leader()

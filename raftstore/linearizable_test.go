@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testcluster"
+	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 )
@@ -201,8 +202,9 @@ func (h *history) acked() (sum int64) {
 
 // A read sees every write that was acknowledged before it began, on whichever node, while a cluster grows from one node
 // and shrinks to one again, and while others come to lead and those that led don't know.
-func TestReadsAreLinearizable(t *testing.T) {
-	t.Parallel()
+func TestReadsAreLinearizable(t *testing.T) { testutil.Bubble(t, testReadsAreLinearizable) }
+
+func testReadsAreLinearizable(t *testing.T) {
 	c, l, h := testcluster.New(t), newLinks(), newHistory(t)
 	first := lone(t, c, "n1", l.through)
 	h.begin(first)

@@ -17,10 +17,7 @@ import (
 func bothLogs(t *testing.T, f func(*testing.T, raftstore.LogKind)) {
 	t.Parallel()
 	for _, kind := range []raftstore.LogKind{raftstore.LogBolt, raftstore.LogWAL} {
-		t.Run(kind.String(), func(t *testing.T) {
-			t.Parallel()
-			f(t, kind)
-		})
+		testutil.RunBubble(t, kind.String(), func(t *testing.T) { f(t, kind) })
 	}
 }
 
@@ -77,8 +74,9 @@ func TestConvertNoNodesLog(t *testing.T) {
 }
 
 // Nodes whose logs are of different kinds are one cluster; a log is converted node by node.
-func TestMixedKinds(t *testing.T) {
-	t.Parallel()
+func TestMixedKinds(t *testing.T) { testutil.Bubble(t, testMixedKinds) }
+
+func testMixedKinds(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	for i, n := range c.Running() {
 		n.Stop()
@@ -96,8 +94,9 @@ func TestMixedKinds(t *testing.T) {
 }
 
 // What is damaged is named, with no panic.
-func TestDamagedWAL(t *testing.T) {
-	t.Parallel()
+func TestDamagedWAL(t *testing.T) { testutil.Bubble(t, testDamagedWAL) }
+
+func testDamagedWAL(t *testing.T) {
 	n := used(t, raftstore.LogWAL)
 	for what, damage := range map[string]func(path string) error{
 		"cut short": func(path string) error { return os.Truncate(path, 100) },
@@ -124,8 +123,9 @@ func TestDamagedWAL(t *testing.T) {
 }
 
 // A node that gives up its state to join gives up its log of either kind.
-func TestDiscardWAL(t *testing.T) {
-	t.Parallel()
+func TestDiscardWAL(t *testing.T) { testutil.Bubble(t, testDiscardWAL) }
+
+func testDiscardWAL(t *testing.T) {
 	c := testcluster.New(t)
 	n1 := lone(t, c, "n1")
 	n2 := lone(t, c, "n2", func(cfg *raftstore.Config) { cfg.RaftLog = raftstore.LogWAL })

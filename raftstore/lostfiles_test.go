@@ -34,7 +34,7 @@ func contents(t *testing.T, dir string) map[string]string {
 func TestLostLogIsRefused(t *testing.T) { bothLogs(t, testLostLogIsRefused) }
 
 func testLostLogIsRefused(t *testing.T, kind raftstore.LogKind) {
-	cfg := raftstore.Config{Dir: t.TempDir(), Name: "n1", RaftLog: kind}
+	cfg := raftstore.Config{Dir: t.TempDir(), Name: "n1", RaftLog: kind, Network: testutil.NetworkOf(t)}
 	s, err := raftstore.Open(cfg)
 	testutil.OK(t, err)
 	add(t, s, 1)
@@ -73,8 +73,9 @@ func testLostLogIsRefused(t *testing.T, kind raftstore.LogKind) {
 }
 
 // A log that begins where the state file ends no more is refused; a state file that was not there is not left behind.
-func TestLostStateIsRefused(t *testing.T) {
-	t.Parallel()
+func TestLostStateIsRefused(t *testing.T) { testutil.Bubble(t, testLostStateIsRefused) }
+
+func testLostStateIsRefused(t *testing.T) {
 	cfg := raftstore.Config{Dir: t.TempDir(), Name: "n1"}
 	s, err := raftstore.Open(cfg)
 	testutil.OK(t, err)

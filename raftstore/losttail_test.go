@@ -15,8 +15,9 @@ import (
 
 // A disk that has lost the end of a log that it had synced leaves zeros, which in files that are only appended to are
 // room for more. The state file has the entries all the same: the node does not start, and can be recovered.
-func TestLostEndOfLog(t *testing.T) {
-	t.Parallel()
+func TestLostEndOfLog(t *testing.T) { testutil.Bubble(t, testLostEndOfLog) }
+
+func testLostEndOfLog(t *testing.T) {
 	cfg := raftstore.Config{Dir: t.TempDir(), Name: "n1", RaftLog: raftstore.LogWAL}
 	s, err := raftstore.Open(cfg)
 	testutil.OK(t, err)

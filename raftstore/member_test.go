@@ -33,7 +33,10 @@ func joins(t *testing.T, n, to *testcluster.Node, discard bool) {
 }
 
 func TestLoneNodesBecomeOneCluster(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testLoneNodesBecomeOneCluster)
+}
+
+func testLoneNodesBecomeOneCluster(t *testing.T) {
 	c := testcluster.New(t)
 	n1, n2, n3 := lone(t, c, "n1"), lone(t, c, "n2"), lone(t, c, "n3")
 	add(t, n1.Store, 1)
@@ -59,8 +62,9 @@ func TestLoneNodesBecomeOneCluster(t *testing.T) {
 	found(t, n3.Store, 1)
 }
 
-func TestJoinRefusals(t *testing.T) {
-	t.Parallel()
+func TestJoinRefusals(t *testing.T) { testutil.Bubble(t, testJoinRefusals) }
+
+func testJoinRefusals(t *testing.T) {
 	c := testcluster.New(t)
 	n1, n2 := lone(t, c, "n1"), lone(t, c, "n2")
 	c.Leader()
@@ -87,8 +91,9 @@ func TestJoinRefusals(t *testing.T) {
 }
 
 // A second process with the settings of one that is a member, on another machine, must not take that one's place.
-func TestTwinOfAMember(t *testing.T) {
-	t.Parallel()
+func TestTwinOfAMember(t *testing.T) { testutil.Bubble(t, testTwinOfAMember) }
+
+func testTwinOfAMember(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	leader := c.Leader()
 	member := c.Others(leader)[0]
@@ -109,8 +114,9 @@ func TestTwinOfAMember(t *testing.T) {
 
 // A copy of a member's machine, with an address of its own and nothing in its directory, does not take the member's
 // place while that is started again, nor the leader's that can't reach itself.
-func TestCopyOfAMember(t *testing.T) {
-	t.Parallel()
+func TestCopyOfAMember(t *testing.T) { testutil.Bubble(t, testCopyOfAMember) }
+
+func testCopyOfAMember(t *testing.T) {
 	c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { cfg.Network = noMirror{cfg.Network, cfg.Peer} })
 	leader := c.Leader()
 	member := c.Others(leader)[0]
@@ -160,8 +166,9 @@ func (n noMirror) Dial(ctx context.Context, address string) (net.Conn, error) {
 
 // A leader that has just been cut off takes a node in, and another one is elected without knowing of that. The node was
 // not removed: it joins.
-func TestAdmissionIsNotCommitted(t *testing.T) {
-	t.Parallel()
+func TestAdmissionIsNotCommitted(t *testing.T) { testutil.Bubble(t, testAdmissionIsNotCommitted) }
+
+func testAdmissionIsNotCommitted(t *testing.T) {
 	l := newLinks()
 	c := testcluster.Start(t, 3, l.through, func(cfg *raftstore.Config) {
 		if cfg.Name == "n1" {
@@ -188,8 +195,9 @@ func TestAdmissionIsNotCommitted(t *testing.T) {
 	add(t, n4.Store, 1)
 }
 
-func TestFourthJoinsAndLeaves(t *testing.T) {
-	t.Parallel()
+func TestFourthJoinsAndLeaves(t *testing.T) { testutil.Bubble(t, testFourthJoinsAndLeaves) }
+
+func testFourthJoinsAndLeaves(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	first := c.Leader()
 	add(t, first.Store, 1)
@@ -221,8 +229,9 @@ func TestFourthJoinsAndLeaves(t *testing.T) {
 	found(t, n4.Store, 1)
 }
 
-func TestRemoveDeadNode(t *testing.T) {
-	t.Parallel()
+func TestRemoveDeadNode(t *testing.T) { testutil.Bubble(t, testRemoveDeadNode) }
+
+func testRemoveDeadNode(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	add(t, c.Leader().Store, 1)
 	dead := c.Followers()[0]
@@ -253,8 +262,9 @@ func TestRemoveDeadNode(t *testing.T) {
 	found(t, dead.Store, 1)
 }
 
-func TestRemoveRunningNode(t *testing.T) {
-	t.Parallel()
+func TestRemoveRunningNode(t *testing.T) { testutil.Bubble(t, testRemoveRunningNode) }
+
+func testRemoveRunningNode(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	leader := c.Leader()
 	gone, other := c.Others(leader)[0], c.Others(leader)[1]
@@ -278,8 +288,9 @@ func TestRemoveRunningNode(t *testing.T) {
 }
 
 // A node that lost its disk must not come back as the voter it was: it would have forgotten what it acknowledged.
-func TestWipedNodeJoinsAgain(t *testing.T) {
-	t.Parallel()
+func TestWipedNodeJoinsAgain(t *testing.T) { testutil.Bubble(t, testWipedNodeJoinsAgain) }
+
+func testWipedNodeJoinsAgain(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	for i := range 20 {
 		add(t, c.Leader().Store, i)
@@ -304,8 +315,9 @@ func TestWipedNodeJoinsAgain(t *testing.T) {
 	}
 }
 
-func TestNewAddress(t *testing.T) {
-	t.Parallel()
+func TestNewAddress(t *testing.T) { testutil.Bubble(t, testNewAddress) }
+
+func testNewAddress(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	add(t, c.Leader().Store, 1)
 	moved := c.Followers()[0]
@@ -322,8 +334,9 @@ func TestNewAddress(t *testing.T) {
 	c.Agree()
 }
 
-func TestLoneNodeGetsAPeerPort(t *testing.T) {
-	t.Parallel()
+func TestLoneNodeGetsAPeerPort(t *testing.T) { testutil.Bubble(t, testLoneNodeGetsAPeerPort) }
+
+func testLoneNodeGetsAPeerPort(t *testing.T) {
 	c := testcluster.New(t)
 	n1 := c.Add("n1", func(*raftstore.Config) {})
 	n1.Start()
@@ -336,8 +349,9 @@ func TestLoneNodeGetsAPeerPort(t *testing.T) {
 	found(t, n2.Store, 1)
 }
 
-func TestLeaveBeforeJoining(t *testing.T) {
-	t.Parallel()
+func TestLeaveBeforeJoining(t *testing.T) { testutil.Bubble(t, testLeaveBeforeJoining) }
+
+func testLeaveBeforeJoining(t *testing.T) {
 	c := testcluster.New(t)
 	n := lone(t, c, "n1", func(cfg *raftstore.Config) { cfg.Join = []string{testcluster.FreeAddress(t)} })
 	err := n.Leave(ctxFor(t, 5*time.Second), nil)
@@ -346,8 +360,9 @@ func TestLeaveBeforeJoining(t *testing.T) {
 	}
 }
 
-func TestMemberNeedsItsPeerPort(t *testing.T) {
-	t.Parallel()
+func TestMemberNeedsItsPeerPort(t *testing.T) { testutil.Bubble(t, testMemberNeedsItsPeerPort) }
+
+func testMemberNeedsItsPeerPort(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	n := c.Followers()[0]
 	n.Stop()
@@ -363,8 +378,9 @@ func TestMemberNeedsItsPeerPort(t *testing.T) {
 }
 
 // A cluster calls a node by an address that is another cluster's now. That one must not notice.
-func TestAddressOfAnotherCluster(t *testing.T) {
-	t.Parallel()
+func TestAddressOfAnotherCluster(t *testing.T) { testutil.Bubble(t, testAddressOfAnotherCluster) }
+
+func testAddressOfAnotherCluster(t *testing.T) {
 	a := testcluster.Start(t, 3)
 	add(t, a.Leader().Store, 1)
 	gone := a.Followers()[0]
@@ -391,8 +407,9 @@ func TestAddressOfAnotherCluster(t *testing.T) {
 }
 
 // A node that waits to be taken in asks nobody for a change, and says in one line what it waits for.
-func TestChangesBeforeJoining(t *testing.T) {
-	t.Parallel()
+func TestChangesBeforeJoining(t *testing.T) { testutil.Bubble(t, testChangesBeforeJoining) }
+
+func testChangesBeforeJoining(t *testing.T) {
 	c := testcluster.New(t)
 	n := lone(t, c, "n1", func(cfg *raftstore.Config) {
 		cfg.Join = []string{testcluster.FreeAddress(t), testcluster.FreeAddress(t)}
@@ -415,8 +432,9 @@ func TestChangesBeforeJoining(t *testing.T) {
 }
 
 // Without a leader a change is given up long before its caller would.
-func TestChangesWithoutALeader(t *testing.T) {
-	t.Parallel()
+func TestChangesWithoutALeader(t *testing.T) { testutil.Bubble(t, testChangesWithoutALeader) }
+
+func testChangesWithoutALeader(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	left := c.Nodes["n1"]
 	c.Stop()

@@ -2,33 +2,31 @@ package raftstore_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/distcache/distcache/internal/testcluster"
 	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
 
-// written has so many sessions added while one node leads, and gives what that node has counted.
-func written(t *testing.T, c *testcluster.Cluster, n int) (leader *testcluster.Node, m raftstore.Metrics) {
-	t.Helper()
-	for first := 0; ; first += n {
-		leader = c.Leader()
-		began := leader.Status()
-		for i := range n {
-			add(t, leader.Store, first+i)
-		}
-		m = leader.Metrics()
-		if st := leader.Status(); began.Role == raftstore.RoleLeader && st.Role == began.Role && st.Term == began.Term {
-			return leader, m
-		}
-	}
+func TestMetricsCountWhatANodeDoes(t *testing.T) {
+	testutil.Bubble(t, testMetricsCountWhatANodeDoes)
 }
 
-func TestMetricsCountWhatANodeDoes(t *testing.T) {
-	t.Parallel()
-	c := testcluster.Start(t, 3)
+func testMetricsCountWhatANodeDoes(t *testing.T) {
+	gates := map[string]*raftstore.Gate{"n1": {}, "n2": {}, "n3": {}}
+	c := testcluster.Start(t, 3, raftstore.WatchDisk, func(cfg *raftstore.Config) { gates[cfg.Name].Watch(cfg) })
 	const n = 20
-	leader, m := written(t, c, n)
+	leader := c.Leader()
+	// On the fake clock, writing and applying an entry take time only if they wait.
+	leader.OnDisk(func() error { time.Sleep(time.Millisecond); return nil })
+	gate := gates[leader.Config.Name]
+	gate.Lock()
+	time.AfterFunc(10*time.Millisecond, gate.Unlock)
+	for i := range n {
+		add(t, leader.Store, i)
+	}
+	m := leader.Metrics()
 	if m.Voters != 3 || m.Nonvoters != 0 {
 		t.Errorf("%d voters and %d nonvoters", m.Voters, m.Nonvoters)
 	}

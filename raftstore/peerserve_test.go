@@ -17,23 +17,30 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
+// listening is a network whose listener is open already, so that no other process can take its port.
+type listening struct {
+	Network
+	listener net.Listener
+}
+
+func (n listening) Listen(string) (net.Listener, error) { return n.listener, nil }
+
 // alone opens a node that stands alone, with a peer port.
 func alone(t *testing.T, change ...func(*Config)) *Store {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	network := testutil.NetworkOf(t)
+	l, err := network.Listen("127.0.0.1:0")
 	testutil.OK(t, err)
-	address := l.Addr().String()
-	l.Close()
-	cfg := Config{Dir: t.TempDir(), Name: "n1", Peer: address, DiskReserve: -1}
+	t.Cleanup(func() { l.Close() })
+	cfg := Config{Dir: t.TempDir(), Name: "n1", Peer: l.Addr().String(), DiskReserve: -1,
+		Network: listening{network, l}}
 	for _, f := range change {
 		f(&cfg)
 	}
 	s, err := Open(cfg)
 	testutil.OK(t, err)
 	t.Cleanup(func() { s.Close() })
-	for n := s.node.Load(); !n.Leads(); {
-		<-n.Raft.LeaderChanged()
-	}
+	testutil.Eventually(t, "the node leads", s.Leads)
 	return s
 }
 
@@ -77,7 +84,9 @@ func holding(t *testing.T) (s *Store, begun <-chan struct{}, let chan<- struct{}
 }
 
 // When a connection has been served its reads have ended, and none is at work on a state that is about to be closed.
-func TestServeWaitsForReads(t *testing.T) {
+func TestServeWaitsForReads(t *testing.T) { testutil.Bubble(t, testServeWaitsForReads) }
+
+func testServeWaitsForReads(t *testing.T) {
 	s, begun, let := holding(t)
 	conn, done := served(t, s)
 	for _, q := range []struct {
@@ -141,7 +150,9 @@ func TestCloseWaitsForMembership(t *testing.T) {
 }
 
 // Those who ask about membership can't have any number of questions under way.
-func TestMembershipIsBounded(t *testing.T) {
+func TestMembershipIsBounded(t *testing.T) { testutil.Bubble(t, testMembershipIsBounded) }
+
+func testMembershipIsBounded(t *testing.T) {
 	h, s, conn := heldMove(t) // one, for which the others wait
 	codes := make(chan byte, 2*peers.MaxMemberQuestions)
 	for range 2*peers.MaxMemberQuestions - 1 {
@@ -166,8 +177,9 @@ func TestMembershipIsBounded(t *testing.T) {
 }
 
 // A read that carries more than an id is not kept. Of the first byte, 1 is for a record and 2 for the data.
-func TestReadOfNoID(t *testing.T) {
-	t.Parallel()
+func TestReadOfNoID(t *testing.T) { testutil.Bubble(t, testReadOfNoID) }
+
+func testReadOfNoID(t *testing.T) {
 	s, _, let := holding(t)
 	defer close(let)
 	conn, _ := served(t, s)

@@ -13,8 +13,9 @@ import (
 )
 
 // While a voter that answers does not have the last promotion in its log, no other node becomes a voter.
-func TestOnePromotionAtATime(t *testing.T) {
-	t.Parallel()
+func TestOnePromotionAtATime(t *testing.T) { testutil.Bubble(t, testOnePromotionAtATime) }
+
+func testOnePromotionAtATime(t *testing.T) {
 	c, links, log := testcluster.New(t), newLinks(), new(testlog.Buffer)
 	shared := func(cfg *raftstore.Config) {
 		links.through(cfg)

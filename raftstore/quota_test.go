@@ -18,8 +18,9 @@ import (
 
 // A file system that has plenty of room may have a quota that leaves none: new sessions are refused, as on a disk that
 // is nearly full, before the log can't be written.
-func TestQuota(t *testing.T) {
-	t.Parallel()
+func TestQuota(t *testing.T) { testutil.Bubble(t, testQuota) }
+
+func testQuota(t *testing.T) {
 	var said lines
 	var quota atomic.Bool
 	quota.Store(true)

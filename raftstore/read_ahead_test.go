@@ -5,13 +5,15 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testcluster"
+	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 )
 
 // A follower may have applied an entry before the leader has. What it answers must not be taken back by the leader.
-func TestFollowerIsAhead(t *testing.T) {
-	t.Parallel()
+func TestFollowerIsAhead(t *testing.T) { testutil.Bubble(t, testFollowerIsAhead) }
+
+func testFollowerIsAhead(t *testing.T) {
 	gates := make(map[string]*raftstore.Gate)
 	for _, name := range []string{"n1", "n2", "n3"} {
 		gates[name] = new(raftstore.Gate)

@@ -15,7 +15,10 @@ import (
 // a leader that is set to save the round, when both are cut off, a new leader has been elected, and the old one has not
 // noticed.
 func TestLinearizableBehindAnotherMode(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testLinearizableBehindAnotherMode)
+}
+
+func testLinearizableBehindAnotherMode(t *testing.T) {
 	l := newLinks()
 	c := testcluster.Start(t, 5, l.through, func(cfg *raftstore.Config) {
 		cfg.Heartbeat = 3 * time.Second // the old leader has as long to notice

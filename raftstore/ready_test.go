@@ -55,8 +55,9 @@ func behind(t *testing.T, n *testcluster.Node) error {
 }
 
 // A node that was away is ready when it has what it missed, and not before. Until then the leader answers its reads.
-func TestReadyWhenCaughtUp(t *testing.T) {
-	t.Parallel()
+func TestReadyWhenCaughtUp(t *testing.T) { testutil.Bubble(t, testReadyWhenCaughtUp) }
+
+func testReadyWhenCaughtUp(t *testing.T) {
 	c, away, gate := gatedCluster(t)
 	away.Stop()
 	add(t, c.Leader().Store, 1)
@@ -77,7 +78,10 @@ func TestReadyWhenCaughtUp(t *testing.T) {
 // A follower that does not apply what its leader sends is not ready any more. If nobody can answer for it either, it
 // does not say that there is no such session.
 func TestNotReadyWhileItAppliesNothing(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testNotReadyWhileItAppliesNothing)
+}
+
+func testNotReadyWhileItAppliesNothing(t *testing.T) {
 	c, stuck, gate := gatedCluster(t)
 	testutil.OK(t, stuck.CheckReady(ctxFor(t, patience)))
 	gate.Lock()
@@ -100,8 +104,9 @@ func TestNotReadyWhileItAppliesNothing(t *testing.T) {
 }
 
 // A leader that nobody follows any more is not ready, and its followers are when they have elected another.
-func TestNotReadyWithoutAMajority(t *testing.T) {
-	t.Parallel()
+func TestNotReadyWithoutAMajority(t *testing.T) { testutil.Bubble(t, testNotReadyWithoutAMajority) }
+
+func testNotReadyWithoutAMajority(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	old := c.Leader()
 	testutil.OK(t, old.CheckReady(ctxFor(t, patience)))
@@ -121,8 +126,9 @@ func TestNotReadyWithoutAMajority(t *testing.T) {
 }
 
 // What a new node says while it begins is a whole sentence, and nothing holds it up once it serves.
-func TestReasonOfANewNode(t *testing.T) {
-	t.Parallel()
+func TestReasonOfANewNode(t *testing.T) { testutil.Bubble(t, testReasonOfANewNode) }
+
+func testReasonOfANewNode(t *testing.T) {
 	for range 10 {
 		s, err := raftstore.Open(raftstore.Config{Dir: t.TempDir(), Name: "n1"})
 		testutil.OK(t, err)

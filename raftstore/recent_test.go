@@ -10,8 +10,9 @@ import (
 )
 
 // Members hear how busy a node is.
-func TestRecentReachesTheMembers(t *testing.T) {
-	t.Parallel()
+func TestRecentReachesTheMembers(t *testing.T) { testutil.Bubble(t, testRecentReachesTheMembers) }
+
+func testRecentReachesTheMembers(t *testing.T) {
 	c := testcluster.Start(t, 2)
 	busy, other := c.Followers()[0], c.Leader()
 	busy.SetRecent(&raftstore.Recent{LogSync: 0.04})
@@ -42,8 +43,9 @@ func (b blocked) Write(p []byte) (int, error) {
 }
 
 // A node says that it writes a backup for as long as it does.
-func TestBackupIsUnderWay(t *testing.T) {
-	t.Parallel()
+func TestBackupIsUnderWay(t *testing.T) { testutil.Bubble(t, testBackupIsUnderWay) }
+
+func testBackupIsUnderWay(t *testing.T) {
 	s, err := raftstore.Open(raftstore.Config{Dir: t.TempDir(), Name: "n1"})
 	testutil.OK(t, err)
 	defer s.Close()

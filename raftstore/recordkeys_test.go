@@ -10,8 +10,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-func TestRecordKeys(t *testing.T) {
-	t.Parallel()
+func TestRecordKeys(t *testing.T) { testutil.Bubble(t, testRecordKeys) }
+
+func testRecordKeys(t *testing.T) {
 	s, err := raftstore.Open(raftstore.Config{Name: "n1", Dir: t.TempDir()})
 	testutil.OK(t, err)
 	defer s.Close()

@@ -38,8 +38,9 @@ func TestRecords(t *testing.T) {
 
 // TestUnknownCondition: a program that embeds a node and asks for what does not exist is refused. No node could read
 // such a log entry.
-func TestUnknownCondition(t *testing.T) {
-	t.Parallel()
+func TestUnknownCondition(t *testing.T) { testutil.Bubble(t, testUnknownCondition) }
+
+func testUnknownCondition(t *testing.T) {
 	n := testcluster.Start(t, 1).Nodes["n1"]
 	c := wire.Condition{If: wire.IfVersion + 1}
 	if _, err := n.Put(ctxFor(t, patience), []byte("k"), wire.Record{}, c); err != wire.Corrupt {
@@ -54,8 +55,9 @@ func TestUnknownCondition(t *testing.T) {
 }
 
 // A node that has just joined, and knows nothing of the log's time yet, tells how long a record has left.
-func TestTimeLeftAtNewNode(t *testing.T) {
-	t.Parallel()
+func TestTimeLeftAtNewNode(t *testing.T) { testutil.Bubble(t, testTimeLeftAtNewNode) }
+
+func testTimeLeftAtNewNode(t *testing.T) {
 	c := testcluster.Start(t, 1, func(cfg *raftstore.Config) { cfg.Cluster = nil })
 	key := []byte("k")
 	_, err := c.Nodes["n1"].Put(ctxFor(t, patience), key, wire.Record{Timeout: time.Hour}, wire.Condition{})
@@ -78,8 +80,9 @@ func TestTimeLeftAtNewNode(t *testing.T) {
 }
 
 // A lock is refused where records without an expiry have all the room: it would be gone at once, and two could hold it.
-func TestNoRoomForALock(t *testing.T) {
-	t.Parallel()
+func TestNoRoomForALock(t *testing.T) { testutil.Bubble(t, testNoRoomForALock) }
+
+func testNoRoomForALock(t *testing.T) {
 	s, err := raftstore.Open(raftstore.Config{Dir: t.TempDir(), Name: "n1", Sessions: 2})
 	testutil.OK(t, err)
 	defer s.Close()

@@ -28,8 +28,9 @@ func recovered(t *testing.T, n *testcluster.Node, members ...raftstore.Node) raf
 
 // Two of three nodes lose their directories. The third goes on with all that it had, the others join it, and one that
 // comes back with its old directory finds out that it has no part in the cluster.
-func TestRecoverFromOne(t *testing.T) {
-	t.Parallel()
+func TestRecoverFromOne(t *testing.T) { testutil.Bubble(t, testRecoverFromOne) }
+
+func testRecoverFromOne(t *testing.T) {
 	c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { cfg.Heartbeat = time.Second })
 	for i := range 5 {
 		add(t, c.Leader().Store, i)
@@ -88,8 +89,9 @@ func TestRecoverFromOne(t *testing.T) {
 // Three of five nodes are lost. One of the two that are left was a leader that nobody heard any more, and has many
 // entries that were never committed; the other has what was acknowledged after that. The cluster goes on with both,
 // from the latter.
-func TestRecoverFromTwo(t *testing.T) {
-	t.Parallel()
+func TestRecoverFromTwo(t *testing.T) { testutil.Bubble(t, testRecoverFromTwo) }
+
+func testRecoverFromTwo(t *testing.T) {
 	c := testcluster.Start(t, 5, func(cfg *raftstore.Config) { cfg.InFlight, cfg.BatchBytes = 100, 1 })
 	old := c.Leader()
 	add(t, old.Store, 1)
@@ -148,8 +150,9 @@ func TestRecoverFromTwo(t *testing.T) {
 }
 
 // A leader that has gone mad may have removed a node, which has the removal in its log.
-func TestRecoverRemoved(t *testing.T) {
-	t.Parallel()
+func TestRecoverRemoved(t *testing.T) { testutil.Bubble(t, testRecoverRemoved) }
+
+func testRecoverRemoved(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	leader := c.Leader()
 	gone := c.Others(leader)[0]
@@ -167,8 +170,9 @@ func TestRecoverRemoved(t *testing.T) {
 }
 
 // A node that has just been made, and was never taken into a cluster, has nothing to recover.
-func TestRecoverNothing(t *testing.T) {
-	t.Parallel()
+func TestRecoverNothing(t *testing.T) { testutil.Bubble(t, testRecoverNothing) }
+
+func testRecoverNothing(t *testing.T) {
 	c := testcluster.New(t)
 	n := lone(t, c, "n1", func(cfg *raftstore.Config) { cfg.Join = []string{testcluster.FreeAddress(t)} })
 	n.Stop()
@@ -178,8 +182,9 @@ func TestRecoverNothing(t *testing.T) {
 }
 
 // A node is recovered by mistake, while the others are a majority. They go on when they hear of it, and say so.
-func TestRecoverByMistake(t *testing.T) {
-	t.Parallel()
+func TestRecoverByMistake(t *testing.T) { testutil.Bubble(t, testRecoverByMistake) }
+
+func testRecoverByMistake(t *testing.T) {
 	said := new(testlog.Buffer)
 	c := testcluster.Start(t, 3, func(cfg *raftstore.Config) {
 		cfg.Heartbeat = time.Second

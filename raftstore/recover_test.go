@@ -172,7 +172,7 @@ func TestStateBehindSnapshotIsRefused(t *testing.T) {
 	for name, spoil := range map[string]func(torn){
 		"state of before its own snapshot": func(d torn) { d.write(datadir.StateFile, old) },
 		"no state": func(d torn) {
-			testutil.OK(t, os.Remove(d.path(datadir.StateFile)))
+			testutil.OK(d.t, os.Remove(d.path(datadir.StateFile)))
 		},
 		"received state lost": func(d torn) {
 			d.received()
@@ -192,11 +192,11 @@ func TestStateBehindSnapshotIsRefused(t *testing.T) {
 		},
 		"record lost": func(d torn) {
 			d.noted()
-			testutil.OK(t, os.Remove(d.path(recordFile)))
+			testutil.OK(d.t, os.Remove(d.path(recordFile)))
 		},
 		"record damaged": func(d torn) { d.write(recordFile, []byte("{")) },
 	} {
-		t.Run(name, func(t *testing.T) {
+		testutil.RunBubble(t, name, func(t *testing.T) {
 			f := newFollower(t, h, LogBolt)
 			f.append(1, aheadOwn)
 			f.holds(aheadOwn)

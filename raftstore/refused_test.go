@@ -12,7 +12,10 @@ import (
 // A follower's connections to the leader are refused, as by a firewall, while the leader reaches that follower and the
 // other one. That is no proof that the leader's process is gone: nobody is elected, and all writes are taken.
 func TestRefusedConnectionsAreNoDeath(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testRefusedConnectionsAreNoDeath)
+}
+
+func testRefusedConnectionsAreNoDeath(t *testing.T) {
 	l := newLinks()
 	c := testcluster.Start(t, 3, l.through)
 	leader := c.Leader()

@@ -66,8 +66,9 @@ func TestWritesAreDoneOnce(t *testing.T) {
 }
 
 // A client that was forgotten hears so, and nothing is done in its name.
-func TestForgottenClient(t *testing.T) {
-	t.Parallel()
+func TestForgottenClient(t *testing.T) { testutil.Bubble(t, testForgottenClient) }
+
+func testForgottenClient(t *testing.T) {
 	c := testcluster.Start(t, 1)
 	n := c.Leader()
 	client, err := n.Register(ctxFor(t, patience))
@@ -86,8 +87,9 @@ func TestForgottenClient(t *testing.T) {
 }
 
 // Nodes need client sessions themselves: their clients can't open all that there may be.
-func TestManyClientsRegister(t *testing.T) {
-	t.Parallel()
+func TestManyClientsRegister(t *testing.T) { testutil.Bubble(t, testManyClientsRegister) }
+
+func testManyClientsRegister(t *testing.T) {
 	n := testcluster.Start(t, 1).Leader()
 	for range 1000 {
 		if _, err := n.Register(ctxFor(t, patience)); err == wire.Full {

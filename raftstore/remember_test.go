@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"context"
-	"io"
 	"os"
 	"path/filepath"
 	"testing"
@@ -24,10 +23,14 @@ func TestHungIdentity(t *testing.T) {
 	defer cancel()
 	testutil.OK(t, s.Add(ctx, []byte("id"), []byte("data"), time.Hour))
 	pipe := filepath.Join(s.cfg.Dir, datadir.IdentityFile+".new")
-	testutil.OK(t, unix.Mkfifo(pipe, 0o600))
 	begun, remembered := make(chan struct{}), make(chan error, 1)
 	go func() {
-		remembered <- s.dir.Change(func(*datadir.Identity) { close(begun) }) // until somebody reads
+		remembered <- s.dir.Change(func(*datadir.Identity) { // blocks until the FIFO has a reader
+			if err := unix.Mkfifo(pipe, 0o600); err != nil { // no other write of node.json is in progress now
+				t.Error(err)
+			}
+			close(begun)
+		})
 	}()
 	<-begun
 	done := make(chan struct{})
@@ -48,9 +51,8 @@ func TestHungIdentity(t *testing.T) {
 	}
 	f, err := os.Open(pipe)
 	testutil.OK(t, err)
-	go io.Copy(io.Discard, f)
+	defer f.Close() // last, since the node may write node.json again until it is closed
 	<-remembered
-	f.Close()
 	<-done
 	s.Close()
 }

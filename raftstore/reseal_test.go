@@ -19,8 +19,9 @@ import (
 
 // Records outlive rings of keys: those in the clear are sealed when sealing is turned on, and those under an older ring
 // are sealed with the new one. When the status says that none needs the old ring, it can be dropped.
-func TestRingIsNeededNoMore(t *testing.T) {
-	t.Parallel()
+func TestRingIsNeededNoMore(t *testing.T) { testutil.Bubble(t, testRingIsNeededNoMore) }
+
+func testRingIsNeededNoMore(t *testing.T) {
 	k := newKeyring(t, time.Hour)
 	c := testcluster.Start(t, 3)
 	timeouts := map[string]time.Duration{"for ever": 0, "a month": 30 * 24 * time.Hour, "an hour": time.Hour}
@@ -85,8 +86,9 @@ func TestRingIsNeededNoMore(t *testing.T) {
 }
 
 // Records stay under the old ring while a member is away: it may not have the new one.
-func TestRecordsAreNotSealedAnew(t *testing.T) {
-	t.Parallel()
+func TestRecordsAreNotSealedAnew(t *testing.T) { testutil.Bubble(t, testRecordsAreNotSealedAnew) }
+
+func testRecordsAreNotSealedAnew(t *testing.T) {
 	k := newKeyring(t, time.Hour)
 	c := testcluster.Start(t, 3, k.give)
 	_, err := c.Leader().Put(ctxFor(t, patience), []byte("login"), wire.Record{Value: []byte("1")}, wire.Condition{})
@@ -119,7 +121,10 @@ func TestRecordsAreNotSealedAnew(t *testing.T) {
 
 // Records in the clear stay so where sealing them would have some of them dropped.
 func TestRecordsWithoutRoomToBeSealed(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testRecordsWithoutRoomToBeSealed)
+}
+
+func testRecordsWithoutRoomToBeSealed(t *testing.T) {
 	log := new(testlog.Buffer)
 	n := testcluster.Start(t, 1, func(cfg *raftstore.Config) {
 		cfg.MaxBytes, cfg.Logger = 4<<20, slog.New(slog.NewTextHandler(log, nil))
@@ -153,8 +158,9 @@ func TestRecordsWithoutRoomToBeSealed(t *testing.T) {
 
 // A node that lacks the ring of a record does not say that the record is not there, nor try for long to change it: that
 // is an error. A session is not there, so that its client makes a full handshake. The log says why, once.
-func TestRecordOfAnotherRing(t *testing.T) {
-	t.Parallel()
+func TestRecordOfAnotherRing(t *testing.T) { testutil.Bubble(t, testRecordOfAnotherRing) }
+
+func testRecordOfAnotherRing(t *testing.T) {
 	c := testcluster.Start(t, 3, newKeyring(t, time.Hour).give)
 	key := []byte("login")
 	_, err := c.Leader().Put(ctxFor(t, patience), key, wire.Record{Value: []byte("1")}, wire.Condition{})
@@ -186,7 +192,10 @@ func TestRecordOfAnotherRing(t *testing.T) {
 
 // A record may expire later than any that is stored now: a backup has it, of a cluster whose clock was ahead.
 func TestRecordOfALaterTimeIsSealedAnew(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testRecordOfALaterTimeIsSealedAnew)
+}
+
+func testRecordOfALaterTimeIsSealedAnew(t *testing.T) {
 	k := newKeyring(t, time.Hour)
 	n := testcluster.Start(t, 1, k.give).Leader()
 	var b bytes.Buffer

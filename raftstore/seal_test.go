@@ -40,15 +40,8 @@ func (k keyring) give(cfg *raftstore.Config) {
 // plainAndSealed runs a test for nodes that keep data in the clear, and for nodes that seal them.
 func plainAndSealed(t *testing.T, f func(t *testing.T, change func(*raftstore.Config))) {
 	t.Parallel()
-	for name, change := range map[string]func(*raftstore.Config){
-		"plain":  func(*raftstore.Config) {},
-		"sealed": newKeyring(t, time.Hour).give,
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			f(t, change)
-		})
-	}
+	testutil.RunBubble(t, "plain", func(t *testing.T) { f(t, func(*raftstore.Config) {}) })
+	testutil.RunBubble(t, "sealed", func(t *testing.T) { f(t, newKeyring(t, time.Hour).give) })
 }
 
 // holds tells which files below a directory have some bytes in them.
@@ -109,8 +102,9 @@ func TestSealed(t *testing.T) {
 }
 
 // The largest session with the shortest id, sealed, gets through every node.
-func TestLargestSealed(t *testing.T) {
-	t.Parallel()
+func TestLargestSealed(t *testing.T) { testutil.Bubble(t, testLargestSealed) }
+
+func testLargestSealed(t *testing.T) {
 	c := testcluster.Start(t, 3, newKeyring(t, time.Hour).give)
 	large := bytes.Repeat([]byte("x"), wire.MaxData)
 	for i, n := range c.Running() {
@@ -130,8 +124,9 @@ func TestLargestSealed(t *testing.T) {
 
 // Sealing is turned on and off by restarts. What was stored before stays readable; without the key, sealed sessions are
 // not there, and everything else is.
-func TestSealingIsTurnedOn(t *testing.T) {
-	t.Parallel()
+func TestSealingIsTurnedOn(t *testing.T) { testutil.Bubble(t, testSealingIsTurnedOn) }
+
+func testSealingIsTurnedOn(t *testing.T) {
 	k := newKeyring(t, time.Hour)
 	c := testcluster.Start(t, 3)
 	add(t, c.Leader().Store, 1)

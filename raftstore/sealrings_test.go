@@ -50,8 +50,9 @@ func reload(t *testing.T, n *testcluster.Node, key string) {
 
 // A ring that was made where the clock was days ahead does not seal while there is another. Alone it can't, and ADDs
 // fail at once. The node names it.
-func TestRingFromAClockAhead(t *testing.T) {
-	t.Parallel()
+func TestRingFromAClockAhead(t *testing.T) { testutil.Bubble(t, testRingFromAClockAhead) }
+
+func testRingFromAClockAhead(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "seal.key")
 	early, err := seal.Create(path, time.Hour, time.Now().Add(72*time.Hour))
 	testutil.OK(t, err)
@@ -85,8 +86,9 @@ func TestRingFromAClockAhead(t *testing.T) {
 
 // A ring that is added to one key file after the other seals when all nodes have it. Until then, and after that, each
 // node reads what any other has taken.
-func TestRingSealsWhenAllHaveIt(t *testing.T) {
-	t.Parallel()
+func TestRingSealsWhenAllHaveIt(t *testing.T) { testutil.Bubble(t, testRingSealsWhenAllHaveIt) }
+
+func testRingSealsWhenAllHaveIt(t *testing.T) {
 	k := newKeyring(t, time.Hour)
 	c := testcluster.Start(t, 3, k.give)
 	next := 0
@@ -136,7 +138,10 @@ func TestRingSealsWhenAllHaveIt(t *testing.T) {
 // While sealing is turned on by restarting one node after the other, no session is a miss anywhere. When all have the
 // key, sessions are sealed, and stay so if a node is started without it.
 func TestSealingBeginsWhenAllHaveAKey(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testSealingBeginsWhenAllHaveAKey)
+}
+
+func testSealingBeginsWhenAllHaveAKey(t *testing.T) {
 	k := newKeyring(t, time.Hour)
 	c := testcluster.Start(t, 3)
 	next := 0
@@ -185,27 +190,28 @@ func TestSealingBeginsWhenAllHaveAKey(t *testing.T) {
 // A node whose key does not fit that of the cluster is not taken in, and both sides say why.
 func TestJoinNeedsTheSealKey(t *testing.T) {
 	t.Parallel()
-	k, other := newKeyring(t, time.Hour), newKeyring(t, time.Hour)
 	for name, c := range map[string]struct {
-		cluster, joiner func(*raftstore.Config)
+		cluster, joiner string // the name of each one's seal key; empty for none
 		want            string
 	}{
-		"no key":      {k.give, func(*raftstore.Config) {}, "n4 has no seal key, and n1 has one"},
-		"another key": {k.give, other.give, "n4 has another seal key than n1"},
-		"the reverse": {func(*raftstore.Config) {}, k.give, "n1 has no seal key, and n4 has one"},
+		"no key":      {"a", "", "n4 has no seal key, and n1 has one"},
+		"another key": {"a", "b", "n4 has another seal key than n1"},
+		"the reverse": {"", "a", "n1 has no seal key, and n4 has one"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		testutil.RunBubble(t, name, func(t *testing.T) {
+			give := map[string]func(*raftstore.Config){
+				"": func(*raftstore.Config) {}, "a": newKeyring(t, time.Hour).give, "b": newKeyring(t, time.Hour).give,
+			}
 			cluster := testcluster.New(t)
 			first := cluster.Add("n1", func(cfg *raftstore.Config) {
 				cfg.Peer = testcluster.FreeAddress(t)
-				c.cluster(cfg)
+				give[c.cluster](cfg)
 			})
 			first.Start()
 			cluster.Leader()
 			joiner := cluster.Add("n4", func(cfg *raftstore.Config) {
 				cfg.Peer = testcluster.FreeAddress(t)
-				c.joiner(cfg)
+				give[c.joiner](cfg)
 			})
 			joiner.Start()
 			testcluster.Eventually(t, func() error {
@@ -231,7 +237,7 @@ func TestJoinNeedsTheSealKey(t *testing.T) {
 			}
 			joiner.Stop()
 			joiner.Config.Seal = ""
-			c.cluster(&joiner.Config)
+			give[c.cluster](&joiner.Config)
 			joiner.Start()
 			joiner.Voters("n1", "n4")
 		})
@@ -239,8 +245,9 @@ func TestJoinNeedsTheSealKey(t *testing.T) {
 }
 
 // A cluster is founded by nodes whose keys fit. The others wait, and say why.
-func TestFoundingNeedsTheSealKey(t *testing.T) {
-	t.Parallel()
+func TestFoundingNeedsTheSealKey(t *testing.T) { testutil.Bubble(t, testFoundingNeedsTheSealKey) }
+
+func testFoundingNeedsTheSealKey(t *testing.T) {
 	k := newKeyring(t, time.Hour)
 	c := testcluster.New(t)
 	var list []raftstore.Node
@@ -270,8 +277,9 @@ func TestFoundingNeedsTheSealKey(t *testing.T) {
 }
 
 // A member whose key is another than that of the others votes, and does not go on leading.
-func TestLeaderWithAnotherSealKey(t *testing.T) {
-	t.Parallel()
+func TestLeaderWithAnotherSealKey(t *testing.T) { testutil.Bubble(t, testLeaderWithAnotherSealKey) }
+
+func testLeaderWithAnotherSealKey(t *testing.T) {
 	k, other := newKeyring(t, time.Hour), newKeyring(t, time.Hour)
 	c := testcluster.Start(t, 3, k.give)
 	odd := c.Leader()
@@ -291,29 +299,29 @@ func TestLeaderWithAnotherSealKey(t *testing.T) {
 // A node that seals joins a cluster in which not all members have a key yet: it leaves sessions in the clear there, as
 // the others do, and has nobody begin to seal.
 func TestSealingNodeJoinsWhereSomeHaveNoKey(t *testing.T) {
-	t.Parallel()
-	despiteLoad(t, func(slow func(*raftstore.Config)) error {
-		k := newKeyring(t, time.Hour)
-		c := testcluster.Start(t, 2, slow)
-		defer c.Stop()
-		first := c.Nodes["n1"]
-		first.Stop()
-		k.give(&first.Config)
-		first.Start()
-		testcluster.Eventually(t, func() error { return first.Transfer(ctxFor(t, patience), "n1") })
-		joiner := lone(t, c, "n3", k.give)
-		sealsWith(t, joiner, ringsOf(t, k.path)[0])
-		joins(t, joiner, first, false)
-		var err error
-		for i := range 5 {
-			add(t, joiner.Store, i)
-			err = errors.Join(err, c.Nodes["n2"].Have(ctxFor(t, patience), id(i)))
+	testutil.Bubble(t, testSealingNodeJoinsWhereSomeHaveNoKey)
+}
+
+func testSealingNodeJoinsWhereSomeHaveNoKey(t *testing.T) {
+	k := newKeyring(t, time.Hour)
+	c := testcluster.Start(t, 2)
+	first := c.Nodes["n1"]
+	first.Stop()
+	k.give(&first.Config)
+	first.Start()
+	testcluster.Eventually(t, func() error { return first.Transfer(ctxFor(t, patience), "n1") })
+	joiner := lone(t, c, "n3", k.give)
+	sealsWith(t, joiner, ringsOf(t, k.path)[0])
+	joins(t, joiner, first, false)
+	var err error
+	for i := range 5 {
+		add(t, joiner.Store, i)
+		err = errors.Join(err, c.Nodes["n2"].Have(ctxFor(t, patience), id(i)))
+	}
+	for _, n := range c.Running() {
+		if ring := n.Status().SealsWith; ring != "" {
+			err = errors.Join(err, fmt.Errorf("%s seals with %s", n.Config.Name, ring))
 		}
-		for _, n := range c.Running() {
-			if ring := n.Status().SealsWith; ring != "" { // it does while the node without a key does not answer
-				err = errors.Join(err, fmt.Errorf("%s seals with %s", n.Config.Name, ring))
-			}
-		}
-		return err
-	})
+	}
+	testutil.OK(t, err)
 }

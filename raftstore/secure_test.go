@@ -67,8 +67,9 @@ func TestCertificatesOfAnother(t *testing.T) {
 
 // A certificate of the cluster is not enough to join: the name must be granted, once, to any member. What has been a
 // member comes back with an empty disk.
-func TestJoiningNeedsAGrant(t *testing.T) {
-	t.Parallel()
+func TestJoiningNeedsAGrant(t *testing.T) { testutil.Bubble(t, testJoiningNeedsAGrant) }
+
+func testJoiningNeedsAGrant(t *testing.T) {
 	a := newAuthority(t)
 	c := testcluster.Start(t, 3, a.secure)
 	for i := range 5 {
@@ -98,8 +99,9 @@ func TestJoiningNeedsAGrant(t *testing.T) {
 
 // Whoever has no certificate of a node of the cluster learns nothing at a peer port and changes nothing. The node's log
 // says in a sentence why.
-func TestStrangersAtThePeerPort(t *testing.T) {
-	t.Parallel()
+func TestStrangersAtThePeerPort(t *testing.T) { testutil.Bubble(t, testStrangersAtThePeerPort) }
+
+func testStrangersAtThePeerPort(t *testing.T) {
 	a, other := newAuthority(t), newAuthority(t)
 	log := new(testutil.Buffer)
 	c := testcluster.Start(t, 3, a.secure, logging(log))
@@ -134,7 +136,7 @@ func TestStrangersAtThePeerPort(t *testing.T) {
 		{"with another cluster's certificate", blind(other.issue(tlsconf.Node, "n2")), "of another CA"},
 		{"with another node's name", secured(a.issue(tlsconf.Node, "n2")), "certificate is another node's"},
 	} {
-		nc, err := net.Dial("tcp", n1.Config.Peer)
+		nc, err := testutil.NetworkOf(t).Dial(t.Context(), n1.Config.Peer)
 		testutil.OK(t, err)
 		nc.SetDeadline(time.Now().Add(patience))
 		w := s.wrap(nc)
@@ -152,14 +154,15 @@ func TestStrangersAtThePeerPort(t *testing.T) {
 }
 
 // A member speaks for itself only: with its own certificate it can't make requests, or send Raft's, in another's name.
-func TestMemberSpeaksForItself(t *testing.T) {
-	t.Parallel()
+func TestMemberSpeaksForItself(t *testing.T) { testutil.Bubble(t, testMemberSpeaksForItself) }
+
+func testMemberSpeaksForItself(t *testing.T) {
 	a := newAuthority(t)
 	log := new(testutil.Buffer)
 	c := testcluster.Start(t, 3, a.secure, logging(log))
 	n1, n2, n3 := c.Nodes["n1"], c.Nodes["n2"], c.Nodes["n3"]
 	as := func(name string, greeting string) error {
-		nc, err := net.Dial("tcp", n1.Config.Peer)
+		nc, err := testutil.NetworkOf(t).Dial(t.Context(), n1.Config.Peer)
 		testutil.OK(t, err)
 		defer nc.Close()
 		nc.SetDeadline(time.Now().Add(patience))

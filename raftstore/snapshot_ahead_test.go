@@ -203,9 +203,6 @@ func TestRecoverFromContentAhead(t *testing.T) {
 func eachLog(t *testing.T, f func(*testing.T, LogKind)) {
 	t.Parallel()
 	for _, kind := range raftlog.Kinds {
-		t.Run(kind.String(), func(t *testing.T) {
-			t.Parallel()
-			f(t, kind)
-		})
+		testutil.RunBubble(t, kind.String(), func(t *testing.T) { f(t, kind) })
 	}
 }

@@ -3,13 +3,15 @@ package raftstore_test
 import (
 	"testing"
 
+	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
 
 // A snapshot is broken off in the middle, once because the follower is started again, and once because the leader is
 // cut off. The next leader sends its own.
-func TestBrokenOffSnapshot(t *testing.T) {
-	t.Parallel()
+func TestBrokenOffSnapshot(t *testing.T) { testutil.Bubble(t, testBrokenOffSnapshot) }
+
+func testBrokenOffSnapshot(t *testing.T) {
 	c, leader, stays, away := withAway(t, raftstore.LogWAL)
 	bulk(t, leader, 1<<20)
 	w := load(t, stays)

@@ -54,8 +54,9 @@ func testAwayLongerThanTheLog(t *testing.T, kind raftstore.LogKind) {
 }
 
 // A leader sends a snapshot while it is written to, and takes snapshots, and rewrites its files.
-func TestLeaderIsBusyWhileItSends(t *testing.T) {
-	t.Parallel()
+func TestLeaderIsBusyWhileItSends(t *testing.T) { testutil.Bubble(t, testLeaderIsBusyWhileItSends) }
+
+func testLeaderIsBusyWhileItSends(t *testing.T) {
 	c, leader, stays, away := withAway(t, raftstore.LogBolt)
 	bulk(t, leader, 1<<20)
 	w := load(t, leader, stays)
@@ -81,8 +82,9 @@ func TestLeaderIsBusyWhileItSends(t *testing.T) {
 }
 
 // Leadership is not handed to a node that is being sent a snapshot: until it has all of it, nobody could write.
-func TestTransferToReceiver(t *testing.T) {
-	t.Parallel()
+func TestTransferToReceiver(t *testing.T) { testutil.Bubble(t, testTransferToReceiver) }
+
+func testTransferToReceiver(t *testing.T) {
 	_, leader, stays, away := withAway(t, raftstore.LogBolt)
 	away.Stop()
 	left := leader.Status().LastIndex

@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"bytes"
-	"fmt"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -77,7 +76,10 @@ func (f *follower) ends(last, term uint64) {
 // A leader says how far the log is committed before it has compared all of a follower's log with its own: what it has
 // not compared is not committed by that.
 func TestCommittedBeyondWhatWasCompared(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testCommittedBeyondWhatWasCompared)
+}
+
+func testCommittedBeyondWhatWasCompared(t *testing.T) {
 	h := conflictHistory()
 	f := newFollower(t, h, LogBolt)
 	f.strays(aheadOwn + 3)
@@ -96,23 +98,23 @@ func TestSnapshotOverConflictingEntries(t *testing.T) {
 		content := stream(t, h.state(t, aheadContent))
 		for _, to := range []uint64{aheadIndex - 1, aheadIndex, aheadIndex + 2, aheadIndex + 200} {
 			for _, again := range []bool{false, true} {
-				t.Run(fmt.Sprintf("up to %d, started again: %v", to, again), func(t *testing.T) {
-					f := newFollower(t, h, kind)
-					f.strays(to)
-					f.install(aheadIndex, content)
-					if again {
-						f.restart()
-					}
-					f.append(aheadIndex+1, aheadIndex)
-					f.knows(aheadIndex)
-					f.append(aheadIndex+1, aheadIndex+2)
-					f.agrees(aheadIndex+2, historyTerm)
-					f.append(aheadIndex+3, h.last())
-					f.holds(h.last())
-					f.knows(h.last())
-					f.agrees(h.last(), historyTerm)
-					f.endures()
-				})
+				t.Logf("up to %d, started again: %v", to, again)
+				f := newFollower(t, h, kind)
+				f.strays(to)
+				f.install(aheadIndex, content)
+				if again {
+					f.restart()
+				}
+				f.append(aheadIndex+1, aheadIndex)
+				f.knows(aheadIndex)
+				f.append(aheadIndex+1, aheadIndex+2)
+				f.agrees(aheadIndex+2, historyTerm)
+				f.append(aheadIndex+3, h.last())
+				f.holds(h.last())
+				f.knows(h.last())
+				f.agrees(h.last(), historyTerm)
+				f.endures()
+				f.stop()
 			}
 		}
 	})
@@ -145,22 +147,22 @@ func TestCrashOverConflictingEntries(t *testing.T) {
 				if (i+j)%testutil.Times(3, 1) != 0 {
 					continue // "make soak" has each step with each end of the log
 				}
-				t.Run(fmt.Sprintf("up to %d, %s", to, step.name), func(t *testing.T) {
-					f := newFollower(t, h, kind)
-					f.strays(to)
-					f.stop()
-					step.leave(torn{f, content})
-					f.start()
-					if !step.counts || step.noted {
-						f.install(aheadIndex, content)
-					}
-					f.knows(aheadIndex)
-					f.append(aheadIndex+1, aheadIndex+2)
-					f.agrees(aheadIndex+2, historyTerm)
-					f.append(aheadIndex+3, h.last())
-					f.holds(h.last())
-					f.endures()
-				})
+				t.Logf("up to %d, %s", to, step.name)
+				f := newFollower(t, h, kind)
+				f.strays(to)
+				f.stop()
+				step.leave(torn{f, content})
+				f.start()
+				if !step.counts || step.noted {
+					f.install(aheadIndex, content)
+				}
+				f.knows(aheadIndex)
+				f.append(aheadIndex+1, aheadIndex+2)
+				f.agrees(aheadIndex+2, historyTerm)
+				f.append(aheadIndex+3, h.last())
+				f.holds(h.last())
+				f.endures()
+				f.stop()
 			}
 		}
 	})

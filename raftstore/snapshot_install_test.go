@@ -15,8 +15,9 @@ import (
 
 // A node's own snapshot counts only when its state file holds it: the process may die the moment after, the log
 // trimmed.
-func TestOwnSnapshotIsOnDisk(t *testing.T) {
-	t.Parallel()
+func TestOwnSnapshotIsOnDisk(t *testing.T) { testutil.Bubble(t, testOwnSnapshotIsOnDisk) }
+
+func testOwnSnapshotIsOnDisk(t *testing.T) {
 	h := aheadHistory()
 	f := newFollower(t, h, LogBolt)
 	f.append(1, 1)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/testcluster"
+	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -13,8 +14,7 @@ import (
 func TestMembersChangeWhileAway(t *testing.T) {
 	t.Parallel()
 	for name, before := range map[string]bool{"before the snapshot": true, "after": false} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		testutil.RunBubble(t, name, func(t *testing.T) {
 			c, leader, stays, away := withAway(t, raftstore.LogBolt)
 			w := load(t, leader)
 			away.Stop()
@@ -46,8 +46,9 @@ func TestMembersChangeWhileAway(t *testing.T) {
 }
 
 // A node that was removed while it was away finds that out, though the log that says so is gone.
-func TestRemovedWhileAway(t *testing.T) {
-	t.Parallel()
+func TestRemovedWhileAway(t *testing.T) { testutil.Bubble(t, testRemovedWhileAway) }
+
+func testRemovedWhileAway(t *testing.T) {
 	_, leader, stays, away := withAway(t, raftstore.LogBolt)
 	w := load(t, leader)
 	away.Stop()
@@ -64,8 +65,9 @@ func TestRemovedWhileAway(t *testing.T) {
 
 // A new node is started again while it is sent the snapshot, which does not have it among the members yet, and the
 // leader changes. It becomes a voter all the same.
-func TestJoinerIsStartedAgain(t *testing.T) {
-	t.Parallel()
+func TestJoinerIsStartedAgain(t *testing.T) { testutil.Bubble(t, testJoinerIsStartedAgain) }
+
+func testJoinerIsStartedAgain(t *testing.T) {
 	c, leader, stays, away := withAway(t, raftstore.LogBolt)
 	bulk(t, leader, 1<<20)
 	w := load(t, stays)

@@ -169,7 +169,7 @@ func (f *follower) sender(name string) *peernet.Transport {
 func peerPort(t testing.TB, name string) (*peernet.Mux, *peernet.Layer) {
 	t.Helper()
 	mux, err := peernet.Listen("127.0.0.1:0", peernet.Options{
-		Network: peernet.TCP{},
+		Network: testutil.NetworkOf(t),
 		Logger:  slog.New(slog.DiscardHandler),
 		Serve:   func(nc net.Conn, _, _ serverid.ID) { nc.Close() },
 	})

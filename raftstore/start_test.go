@@ -2,7 +2,6 @@ package raftstore_test
 
 import (
 	"errors"
-	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -42,9 +41,10 @@ func TestWrongPeerLeavesNoIdentity(t *testing.T) {
 }
 
 // Who gives another of a node's addresses to join through is told which it should be.
-func TestJoinThroughAnotherPort(t *testing.T) {
-	t.Parallel()
-	clients, err := net.Listen("tcp", "127.0.0.1:0")
+func TestJoinThroughAnotherPort(t *testing.T) { testutil.Bubble(t, testJoinThroughAnotherPort) }
+
+func testJoinThroughAnotherPort(t *testing.T) {
+	clients, err := testutil.NetworkOf(t).Listen("127.0.0.1:0")
 	testutil.OK(t, err)
 	defer clients.Close()
 	go func() {
@@ -56,16 +56,11 @@ func TestJoinThroughAnotherPort(t *testing.T) {
 			nc.Close()
 		}
 	}()
-	s, err := raftstore.Open(raftstore.Config{Dir: t.TempDir(), Name: "n1", Peer: testcluster.FreeAddress(t)})
-	testutil.OK(t, err)
-	defer s.Close()
-	testutil.Until(t, func() error { // on a busy machine the time may be up before the port has answered
-		err := s.Join(t.Context(), []string{clients.Addr().String()}, false)
-		if err == nil || !strings.Contains(err.Error(), "it may not be a node's peer port") {
-			return fmt.Errorf("got %v", err)
-		}
-		return nil
-	})
+	n := lone(t, testcluster.New(t), "n1")
+	err = n.Join(t.Context(), []string{clients.Addr().String()}, false)
+	if err == nil || !strings.Contains(err.Error(), "it may not be a node's peer port") {
+		t.Errorf("got %v", err)
+	}
 }
 
 func TestValidate(t *testing.T) {

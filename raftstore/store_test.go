@@ -61,8 +61,9 @@ func missing(t testing.TB, s *raftstore.Store, i int) {
 	}
 }
 
-func TestSingleNode(t *testing.T) {
-	t.Parallel()
+func TestSingleNode(t *testing.T) { testutil.Bubble(t, testSingleNode) }
+
+func testSingleNode(t *testing.T) {
 	c := testcluster.New(t)
 	n := c.Add("one", func(*raftstore.Config) {})
 	n.Start()
@@ -82,8 +83,9 @@ func TestSingleNode(t *testing.T) {
 	testutil.OK(t, n.Have(ctxFor(t, patience), id(1)))
 }
 
-func TestStaticCluster(t *testing.T) {
-	t.Parallel()
+func TestStaticCluster(t *testing.T) { testutil.Bubble(t, testStaticCluster) }
+
+func testStaticCluster(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	i := 0
 	for _, n := range c.Running() {
@@ -104,8 +106,9 @@ func TestStaticCluster(t *testing.T) {
 	}
 }
 
-func TestGrowByJoin(t *testing.T) {
-	t.Parallel()
+func TestGrowByJoin(t *testing.T) { testutil.Bubble(t, testGrowByJoin) }
+
+func testGrowByJoin(t *testing.T) {
 	c := testcluster.New(t)
 	a1 := testcluster.FreeAddress(t)
 	n1 := c.Add("n1", func(cfg *raftstore.Config) { cfg.Peer = a1 })

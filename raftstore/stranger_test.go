@@ -32,7 +32,10 @@ func estranged(n *testcluster.Node, change ...func(*raftstore.Config)) {
 // A node without a leader asks the others whether it is still a member. What the leader of another cluster thinks of
 // that counts for nothing, although a member was at its address before.
 func TestAnotherClusterDoesNotRemoveMembers(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testAnotherClusterDoesNotRemoveMembers)
+}
+
+func testAnotherClusterDoesNotRemoveMembers(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	nodes := c.Running()
 	lost, other, last := nodes[0], nodes[1], nodes[2]
@@ -57,7 +60,10 @@ func TestAnotherClusterDoesNotRemoveMembers(t *testing.T) {
 
 // A node may take another cluster's leader for its own, for as long as it has not heard otherwise.
 func TestAnotherClustersLeaderAnswersNothing(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testAnotherClustersLeaderAnswersNothing)
+}
+
+func testAnotherClustersLeaderAnswersNothing(t *testing.T) {
 	c := testcluster.New(t)
 	ours, theirs := lone(t, c, "n1"), lone(t, c, "n2")
 	for _, n := range []*testcluster.Node{ours, theirs} {
@@ -83,7 +89,10 @@ func TestAnotherClustersLeaderAnswersNothing(t *testing.T) {
 // A voter that lost its files, and was started without its cluster, is another node, whatever its name and term: a
 // leader that was deposed by the vote of the old one may not take the new one's word for it that nobody was elected.
 func TestAnotherNodeInAVotersPlace(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testAnotherNodeInAVotersPlace)
+}
+
+func testAnotherNodeInAVotersPlace(t *testing.T) {
 	c, l := testcluster.New(t), newLinks()
 	slow := func(cfg *raftstore.Config) { cfg.Heartbeat = 10 * time.Second } // nothing happens by itself
 	blind := func(cfg *raftstore.Config) { cfg.Heartbeat = patience }

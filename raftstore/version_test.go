@@ -15,8 +15,9 @@ import (
 )
 
 // A directory of an earlier build is refused before anything in it is changed, with what it is and what to do.
-func TestEarlierStateIsRefused(t *testing.T) {
-	t.Parallel()
+func TestEarlierStateIsRefused(t *testing.T) { testutil.Bubble(t, testEarlierStateIsRefused) }
+
+func testEarlierStateIsRefused(t *testing.T) {
 	n := testcluster.New(t).Add("one", func(*raftstore.Config) {})
 	n.Start()
 	add(t, n.Store, 1)
@@ -42,8 +43,9 @@ func TestEarlierStateIsRefused(t *testing.T) {
 }
 
 // Nodes tell each other which version they are, and since when, so that one sees a rolling upgrade to its end.
-func TestMembersTellTheirVersions(t *testing.T) {
-	t.Parallel()
+func TestMembersTellTheirVersions(t *testing.T) { testutil.Bubble(t, testMembersTellTheirVersions) }
+
+func testMembersTellTheirVersions(t *testing.T) {
 	c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { cfg.Version = "version of " + cfg.Name })
 	for _, n := range c.Running() {
 		s := n.Status()

@@ -1,5 +1,8 @@
 // Package testcluster runs a raftstore cluster inside a test. A test starts the nodes together or adds them one by one,
 // stops and restarts them, cuts them off from each other, and compares their states.
+//
+// Run cluster tests in [testutil.Bubble]: the nodes then use its fake clock and in-memory network. Outside a bubble,
+// as in benchmarks, they use TCP on the loopback.
 package testcluster
 
 import (
@@ -14,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/memnet"
 	"github.com/distcache/distcache/internal/procs"
 	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore"
@@ -38,7 +42,7 @@ type Node struct {
 // New makes an empty cluster.
 func New(t testing.TB) *Cluster {
 	t.Helper()
-	c := &Cluster{t: t, dir: t.TempDir(), fabric: newFabric(), Nodes: map[string]*Node{}}
+	c := &Cluster{t: t, dir: t.TempDir(), fabric: newFabric(testutil.NetworkOf(t)), Nodes: map[string]*Node{}}
 	t.Cleanup(func() { c.Stop() })
 	return c
 }
@@ -99,9 +103,15 @@ func (c *Cluster) logger(name string) *slog.Logger {
 	return slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug})).With("node", name)
 }
 
-// FreeAddress finds a loopback address that nothing listens on.
+// FreeAddress returns a loopback address on the test's network that nothing listens on.
 func FreeAddress(t testing.TB) string {
 	t.Helper()
+	if network, ok := testutil.NetworkOf(t).(*memnet.Network); ok {
+		l, err := network.Listen("127.0.0.1:0")
+		testutil.OK(t, err)
+		defer l.Close()
+		return l.Addr().String()
+	}
 	free, err := procs.FreeAddresses(1)
 	testutil.OK(t, err)
 	return free[0]

@@ -85,7 +85,12 @@ func (h *Hold) wait(c *conn) {
 
 // closedThere tells whether the other end has closed the connection.
 func closedThere(c net.Conn) (closed bool) {
-	raw, err := c.(*net.TCPConn).SyscallConn()
+	tcp, ok := c.(*net.TCPConn)
+	if !ok { // in memnet, even an empty write fails once the other end is closed
+		_, err := c.Write(nil)
+		return err != nil
+	}
+	raw, err := tcp.SyscallConn()
 	if err != nil {
 		return true
 	}

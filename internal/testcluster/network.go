@@ -5,9 +5,11 @@ import (
 	"errors"
 	"net"
 	"sync"
+
+	"github.com/distcache/distcache/internal/testutil"
 )
 
-// A Network is one node's network: TCP on the loopback, from which the node can be cut off. It implements
+// A Network is one node's view of the test's network, from which the node can be cut off. It implements
 // raftstore.Network.
 type Network struct {
 	fabric *fabric
@@ -16,6 +18,8 @@ type Network struct {
 
 // fabric knows which node listens where, who is cut off, and every open connection.
 type fabric struct {
+	network testutil.Network
+
 	mu    sync.Mutex
 	owner map[string]string // address to node
 	cut   map[string]bool   // nodes that reach nobody
@@ -23,16 +27,16 @@ type fabric struct {
 	holds map[string]*Hold // by receiving node
 }
 
-func newFabric() *fabric {
-	return &fabric{owner: map[string]string{}, cut: map[string]bool{}, conns: map[*conn]struct{}{},
-		holds: map[string]*Hold{}}
+func newFabric(network testutil.Network) *fabric {
+	return &fabric{network: network, owner: map[string]string{}, cut: map[string]bool{},
+		conns: map[*conn]struct{}{}, holds: map[string]*Hold{}}
 }
 
 var errCut = errors.New("network partition")
 
 // Listen listens on the address and notes that it is this node's.
 func (n Network) Listen(address string) (net.Listener, error) {
-	l, err := net.Listen("tcp", address)
+	l, err := n.fabric.network.Listen(address)
 	if err != nil {
 		return nil, err
 	}
@@ -52,8 +56,7 @@ func (n Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	if cut {
 		return nil, errCut
 	}
-	var d net.Dialer
-	nc, err := d.DialContext(ctx, "tcp", address)
+	nc, err := f.network.Dial(ctx, address)
 	if err != nil {
 		return nil, err
 	}

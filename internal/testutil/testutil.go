@@ -1,6 +1,6 @@
 // Package testutil is what tests of several packages share: waiting for what must come to be, files to compare with,
-// listeners and servers that end with the test, and daemons that run inside it. It imports nothing of ours but wire, so
-// that any package's tests can use it.
+// listeners and servers that end with the test, and daemons that run inside it. It imports nothing of ours but wire and
+// memnet, so that any package's tests can use it.
 package testutil
 
 import (
