@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/testutil"
@@ -68,17 +69,6 @@ func testLateWriteIsNotLostByJoin(t *testing.T) {
 	}
 }
 
-// noticed tells when somebody waits for a context's end.
-type noticed struct {
-	context.Context
-	waits func()
-}
-
-func (c noticed) Done() <-chan struct{} {
-	c.waits()
-	return c.Context.Done()
-}
-
 // What concerns all sessions or records of a cluster does not reach the cluster that the node joins meanwhile.
 func TestFlushDoesNotFollowAJoin(t *testing.T) {
 	t.Parallel()
@@ -94,11 +84,8 @@ func TestFlushDoesNotFollowAJoin(t *testing.T) {
 			var second *Store
 			flushed := make(chan error, 1)
 			first, second := joiner(t, func() {
-				waits := make(chan struct{})
-				go func() {
-					flushed <- flush(second, noticed{ctx, sync.OnceFunc(func() { close(waits) })})
-				}()
-				<-waits
+				go func() { flushed <- flush(second, ctx) }()
+				synctest.Wait() // until the flush has begun
 			})
 			testutil.OK(t, first.Add(ctx, []byte("theirs"), []byte("data"), time.Hour))
 			_, err := first.Put(ctx, []byte("theirs"), wire.Record{Value: []byte("data")}, wire.Condition{})
