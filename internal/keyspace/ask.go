@@ -3,52 +3,45 @@ package keyspace
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
 
-// What the engine asks of the store. Each function has the store of the first release in mind, which old.go knows.
+// The engine's requests to the store. When the store does not know a request, the engine falls back to the requests of
+// the first release (old.go). That answer is never cached: the next request may reach an upgraded cluster.
 
-// oldPause is for how long a store that did not know a request is not asked for the like.
-const oldPause = time.Second
+// isUnknownRequest reports whether the store refused a request because it does not know it. Nothing has changed then.
+func isUnknownRequest(err error) bool { return errors.Is(err, wire.UnknownRequest) }
 
-// isOld tells whether the store only knows strings of database 0.
-func (e *Engine) isOld() bool {
-	until := e.oldUntil.Load()
-	return e.keyspace == nil || until != 0 && time.Now().UnixNano() < until
-}
-
-// learnAge takes note if the store did not know a request. Then it has to be asked in another way.
-func (e *Engine) learnAge(err error) (old bool) {
-	if err != wire.UnknownRequest && !errors.Is(err, wire.UnknownRequest) {
-		return false
-	}
-	e.oldUntil.Store(time.Now().Add(oldPause).UnixNano())
-	return true
-}
-
-func (e *Engine) read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
-	if !e.isOld() {
-		if records, err := e.keyspace.Read(ctx, names, how); !e.learnAge(err) {
+// fetch reads records from the store. The fallback reads each record at a different instant, so a batch of several
+// commands gets ErrOld instead.
+func (b *batch) fetch(names []store.Name, how store.How) ([]wire.Record, error) {
+	if b.e.keyspace != nil {
+		if records, err := b.e.keyspace.Read(b.ctx, names, how); !isUnknownRequest(err) {
 			return records, err
 		}
 	}
-	return e.readOld(ctx, names, how)
+	b.oldStore = true
+	if b.shared && len(names) > 1 {
+		return nil, ErrOld
+	}
+	return b.e.readOld(b.ctx, names, how)
 }
 
 // Load reads one record. It has version 0 if there is none.
 func (e *Engine) Load(ctx context.Context, n store.Name) (wire.Record, error) {
-	records, err := e.read(ctx, []store.Name{n}, store.Values)
+	b := batch{e: e, ctx: ctx}
+	records, err := b.fetch([]store.Name{n}, store.Values)
 	if err != nil {
 		return wire.Record{}, err
 	}
 	return records[0], nil
 }
 
-// commit has the store change records. The error is errAgain if a condition did not hold.
-func (e *Engine) commit(ctx context.Context, c *commit) error {
+// send submits a commit to the store. It returns errAgain if a condition did not hold.
+func (b *batch) send(c *commit) error {
+	e, ctx := b.e, b.ctx
 	if len(c.parts) == 1 {
 		if r, ok := request(&c.parts[0]); ok {
 			version, err := e.one(ctx, r)
@@ -58,7 +51,7 @@ func (e *Engine) commit(ctx context.Context, c *commit) error {
 			return err
 		}
 	}
-	if !e.isOld() {
+	if e.keyspace != nil {
 		version, err := e.keyspace.Commit(ctx, c.parts)
 		switch {
 		case err == nil:
@@ -68,9 +61,12 @@ func (e *Engine) commit(ctx context.Context, c *commit) error {
 			return errAgain
 		case errors.Is(err, wire.Full):
 			return store.ErrFull
-		case !e.learnAge(err):
+		case !isUnknownRequest(err):
 			return err
 		}
+	}
+	if b.shared { // The fallback is neither atomic nor ordered.
+		return ErrOld
 	}
 	return e.commitOld(ctx, c)
 }
@@ -106,8 +102,8 @@ func (e *Engine) one(ctx context.Context, r *store.Request) (version uint64, err
 
 func (e *Engine) scan(ctx context.Context, db uint8, cursor uint64, count int, prefix string) (found []store.Found,
 	next uint64, err error) {
-	if !e.isOld() {
-		if found, next, err = e.keyspace.Scan(ctx, db, cursor, count, []byte(prefix)); !e.learnAge(err) {
+	if e.keyspace != nil {
+		if found, next, err = e.keyspace.Scan(ctx, db, cursor, count, []byte(prefix)); !isUnknownRequest(err) {
 			return found, next, err
 		}
 	}
@@ -115,8 +111,8 @@ func (e *Engine) scan(ctx context.Context, db uint8, cursor uint64, count int, p
 }
 
 func (e *Engine) count(ctx context.Context) (all [wire.Databases]store.Count, err error) {
-	if !e.isOld() {
-		if all, err = e.keyspace.Count(ctx); !e.learnAge(err) {
+	if e.keyspace != nil {
+		if all, err = e.keyspace.Count(ctx); !isUnknownRequest(err) {
 			return all, err
 		}
 	}

@@ -3,7 +3,6 @@ package keyspace
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -16,11 +15,16 @@ var errAgain = errors.New("a record has changed meanwhile")
 
 // A batch has the records that works see and change which share a commit.
 type batch struct {
-	e    *Engine
-	ctx  context.Context
-	how  store.How
-	list []*entry
-	many map[store.Name]*entry // the same, when there are many
+	e     *Engine
+	ctx   context.Context
+	retry retrier // lasts from one attempt to the next
+	list  []*entry
+	many  map[store.Name]*entry // the same, when there are many
+
+	started  time.Time // when the first work of this attempt began to run
+	shared   bool      // the batch has several commands, so it must be atomic or not happen at all
+	oldStore bool      // a read has fallen back to the requests of the first release
+	late     bool      // a work that has run arrived after the batch's first read
 
 	emptied [wire.Databases]bool
 	moments int   // how often records were read: at different moments
@@ -48,7 +52,7 @@ type entry struct {
 
 func (b *batch) free() {
 	b.e.room.Give(b.held)
-	*b = batch{e: b.e, ctx: b.ctx, how: b.how}
+	*b = batch{e: b.e, ctx: b.ctx, retry: b.retry}
 }
 
 // find finds what is known of a record, nil if that is nothing.
@@ -101,10 +105,10 @@ func (b *batch) begin(all []*Work) {
 			names = append(names, n)
 		}
 	}
-	if turns := b.how & store.ToChange; turns != 0 && len(others) > 0 {
-		b.how &^= turns
+	if b.retry.takeTurn && len(others) > 0 {
+		b.retry.takeTurn = false
 		b.read(others, how)
-		b.how |= turns
+		b.retry.takeTurn = true
 	} else {
 		names = append(slices.Clip(names), others...)
 	}
@@ -136,7 +140,10 @@ func (b *batch) get(n store.Name, value bool) (*wire.Record, error) {
 // read reads the records that are not known yet, or without their values. The error is that for which all ends.
 func (b *batch) read(names []store.Name, how store.How) error {
 	ask, again := names, false
-	turn := b.how & store.ToChange // not for what is known: this node would wait until its own turn is over
+	turn := store.How(0)
+	if b.retry.takeTurn {
+		turn = store.ToChange
+	}
 	if len(b.list) > 0 || len(names) > 1 {
 		ask = nil
 		for _, n := range names {
@@ -144,7 +151,7 @@ func (b *batch) read(names []store.Name, how store.How) error {
 			if !e.changed && (!e.known || how&store.Values != 0 && !e.whole) {
 				ask = append(ask, n)
 				again = again || !e.known
-				if e.known {
+				if e.known { // This node has the turn already, and would wait for itself.
 					turn = 0
 				}
 			}
@@ -159,7 +166,7 @@ func (b *batch) read(names []store.Name, how store.How) error {
 	for b.failed == nil && len(ask) > 0 {
 		some := ask[:min(len(ask), wire.MaxParts)]
 		ask = ask[len(some):]
-		records, err := b.e.read(b.ctx, some, how|turn)
+		records, err := b.fetch(some, how|turn)
 		if err != nil {
 			b.failed = err
 			break
@@ -236,125 +243,3 @@ func (b *batch) restore(was *entry) {
 		}
 	}
 }
-
-// A commit has what a batch changes.
-type commit struct {
-	parts   []wire.Part
-	entries []*entry // of the parts, nil for an emptied database
-	changes int      // parts that do not only check
-	plain   bool     // there is no condition
-	size    int
-}
-
-func (c *commit) add(p wire.Part, e *entry) {
-	const overhead = 32
-	c.parts, c.entries = append(c.parts, p), append(c.entries, e)
-	c.size += overhead + len(p.Key) + len(p.Value)
-	c.plain = c.plain && p.If.If == wire.Always
-	if p.Do != wire.DoCheck {
-		c.changes++
-	}
-}
-
-func (b *batch) changes() commit {
-	c := commit{plain: true}
-	for db, emptied := range b.emptied {
-		if emptied {
-			c.add(wire.Part{Do: wire.DoEmpty, DB: uint8(db)}, nil)
-		}
-	}
-	for _, e := range b.list {
-		p := wire.Part{Do: wire.DoCheck, DB: e.name.DB}
-		if e.needed {
-			p.If = wire.Condition{If: wire.IfAbsent}
-			if e.version != 0 {
-				p.If = wire.Condition{If: wire.IfVersion, Version: e.version}
-			}
-		}
-		switch {
-		case !e.changed:
-		case e.now != nil:
-			p.Do, p.Record = wire.DoStore, *e.now
-			p.KeepExpiry = e.needed && e.version != 0 && p.Timeout == e.left
-		case b.emptied[e.name.DB], e.known && e.version == 0:
-		default:
-			p.Do = wire.DoErase
-		}
-		if p.Do != wire.DoCheck || e.needed {
-			p.Key = []byte(e.name.Key)
-			c.add(p, e)
-		}
-	}
-	return c
-}
-
-// commit has the store change all records, if those that were gone by are still the same. alone says that there is one
-// work.
-func (b *batch) commit(alone bool) error {
-	c := b.changes()
-	switch {
-	case c.changes == 0 && (b.moments < 2 || len(c.parts) < 2 || len(c.parts) > wire.MaxParts || b.e.isOld()):
-		return nil
-	case c.changes == 0:
-		return b.confirm(&c)
-	case len(c.parts) > wire.MaxParts || c.size > wire.MaxChange:
-		if !c.plain || !alone {
-			return ErrLarge
-		}
-		return b.pieces(&c)
-	}
-	return b.e.commit(b.ctx, &c)
-}
-
-// confirm has what was read at several moments compared with what the store has now: if that is the same, it was so at
-// one moment.
-func (b *batch) confirm(c *commit) error {
-	names := make([]store.Name, len(c.parts))
-	for i := range names {
-		names[i] = c.entries[i].name
-	}
-	now, err := b.e.read(b.ctx, names, 0)
-	if err != nil {
-		return err
-	}
-	for i, r := range now {
-		if r.Version != c.entries[i].version {
-			return errAgain
-		}
-	}
-	return nil
-}
-
-// pieces commits what is too large for one commit, and has no condition, in several. Clients send thousands of records
-// in what they call a transaction only to save time.
-func (b *batch) pieces(c *commit) error {
-	for from := 0; from < len(c.parts); {
-		piece := commit{plain: true}
-		for ; from < len(c.parts) && len(piece.parts) < wire.MaxParts; from++ {
-			if p := c.parts[from]; piece.size+len(p.Value) < wire.MaxChange/2 || len(piece.parts) == 0 {
-				piece.add(p, c.entries[from])
-				continue
-			}
-			break
-		}
-		if err := b.e.commit(b.ctx, &piece); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// stored tells the works which versions their records have.
-func (c *commit) stored(version uint64) {
-	for i := len(c.parts) - 1; i >= 0; i-- {
-		if c.parts[i].Do == wire.DoStore {
-			if w := c.entries[i].by; w.Version>>63 != 0 { // the last of its records
-				w.Version = version
-			}
-			version--
-		}
-	}
-}
-
-// unseen is a version that no record has, for a record that another work replaces before anybody else has seen it.
-func unseen() uint64 { return rand.Uint64() | 1<<63 }

@@ -187,7 +187,7 @@ func (b *batch) readStored(names []store.Name) (all []wire.Record, err error) {
 		if b.failed != nil {
 			break
 		}
-		records, err := b.e.read(b.ctx, chunk, 0)
+		records, err := b.fetch(chunk, 0)
 		if errors.Is(err, ErrOld) && chunk[0].DB != 0 { // a store of the first release has only database 0
 			records, err = make([]wire.Record, len(chunk)), nil
 		}
@@ -199,4 +199,4 @@ func (b *batch) readStored(names []store.Name) (all []wire.Record, err error) {
 
 // Atomic reports whether the store can commit changes to several records atomically, as far as the reads so far have
 // shown. A store of the first release cannot.
-func (t *Tx) Atomic() bool { return !t.b.e.isOld() }
+func (t *Tx) Atomic() bool { return !t.b.oldStore }

@@ -3,6 +3,7 @@ package keyspace
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -63,7 +64,12 @@ func (e *Engine) commitOld(ctx context.Context, c *commit) error {
 	rest := requests[conditions:]
 	errs := make([]error, len(rest))
 	e.Each(len(rest), func(i int) { _, errs[i] = e.one(ctx, rest[i]) })
-	return errors.Join(errs...)
+	err := errors.Join(errs...)
+	notRefused := func(err error) bool { return !errors.Is(err, store.ErrFull) }
+	if err != nil && len(requests) > 1 && (conditions > 0 || slices.ContainsFunc(errs, notRefused)) {
+		return wire.Disconnected // Some requests may have been applied (invariant 6).
+	}
+	return err
 }
 
 func (e *Engine) countOld() (all [wire.Databases]store.Count, err error) {

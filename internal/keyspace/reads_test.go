@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"github.com/distcache/distcache/internal/keyspace"
 	"github.com/distcache/distcache/internal/testutil"
@@ -50,7 +51,9 @@ func (s *turned) Read(ctx context.Context, names []store.Name, how store.How) ([
 
 // Who has the turn to change a record does not ask for another one to read its value: that would begin when this one is
 // over, and somebody else's may come between them.
-func TestOneTurn(t *testing.T) {
+func TestOneTurn(t *testing.T) { synctest.Test(t, testOneTurn) }
+
+func testOneTurn(t *testing.T) {
 	_, c := newEngine(t)
 	s := &turned{counting: c}
 	e := keyspace.New(s, 64<<20, nil)

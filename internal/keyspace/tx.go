@@ -22,7 +22,8 @@ type Tx struct {
 func (t *Tx) Context() context.Context { return t.b.ctx }
 
 // Get returns a record, nil if there is none. It must not be written to, nor its value: copy the struct, change the
-// copy, and give that to Put.
+// copy, and give that to Put. A record that the batch has written has a provisional version, which is replaced in place
+// by the real version when the batch commits.
 func (t *Tx) Get(n store.Name) (*wire.Record, error) { return t.b.get(n, true) }
 
 // Look is Get for one who needs no value: there may be none in the record.
@@ -50,7 +51,6 @@ func (t *Tx) Put(n store.Name, r *wire.Record) error {
 			next.Value = bytes.Clone(r.Value)
 		}
 		next.Version = unseen()
-		t.w.Version = next.Version
 		t.b.made += len(r.Value)
 		r = &next
 	}

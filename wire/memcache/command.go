@@ -132,7 +132,9 @@ func (o *order) settle(r store.Result) outcome {
 // carryOut has the engine do what takes more than one request. It returns when that is done.
 func (o *order) carryOut(ctx context.Context, e *keyspace.Engine) (out outcome) {
 	name := store.Name{Key: string(o.key)}
+	var stored *wire.Record
 	w := &keyspace.Work{Names: []store.Name{name}, Writes: true, Run: func(tx *keyspace.Tx) error {
+		stored = nil
 		old, err := tx.Get(name)
 		if err != nil {
 			return err
@@ -143,10 +145,15 @@ func (o *order) carryOut(ctx context.Context, e *keyspace.Engine) (out outcome) 
 		if out.Timeout == atOnce {
 			return tx.Put(name, nil)
 		}
-		return tx.Put(name, &out.Record)
+		if err = tx.Put(name, &out.Record); err == nil {
+			stored, err = tx.Get(name)
+		}
+		return err
 	}}
-	err := e.Do(ctx, w)
-	out.Version, out.err = w.Version, err
+	out.err = e.Do(ctx, w)
+	if out.Version = 0; out.err == nil && stored != nil {
+		out.Version = stored.Version
+	}
 	return out
 }
 

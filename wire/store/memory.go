@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/linked"
+	"github.com/distcache/distcache/internal/reservation"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -19,6 +20,8 @@ import (
 type Memory struct {
 	limit int
 	start time.Time // all times are counted from start, on the monotonic clock
+
+	reservations reservation.Table
 
 	mu             sync.RWMutex
 	items          map[name]*item
@@ -83,8 +86,9 @@ func NewMemory(limit int) *Memory {
 	return &Memory{limit: limit, start: time.Now(), items: make(map[name]*item)}
 }
 
-// NonBlocking is true: no call has to wait.
-func (m *Memory) NonBlocking(Op) bool { return true }
+// NonBlocking reports whether op can be answered without waiting. Only changes of records ever wait: while a
+// transaction that kept losing conflicts has reserved records.
+func (m *Memory) NonBlocking(op Op) bool { return op != Put && op != Erase || m.reservations.Empty() }
 
 // Add implements [Store]. At the limit, the session that expires soonest is dropped, even if that is the new one.
 func (m *Memory) Add(_ context.Context, id, data []byte, timeout time.Duration) error {
@@ -97,8 +101,13 @@ func (m *Memory) Add(_ context.Context, id, data []byte, timeout time.Duration) 
 }
 
 // Put implements [Records].
-func (m *Memory) Put(_ context.Context, key []byte, r wire.Record, c wire.Condition) (version uint64, err error) {
+func (m *Memory) Put(ctx context.Context, key []byte, r wire.Record, c wire.Condition) (version uint64, err error) {
 	if err := wire.CheckStore(key, &r); err != nil {
+		return 0, err
+	}
+	delay, err := m.awaitReservations(ctx, wire.Part{Key: key})
+	defer delay.Done()
+	if err != nil {
 		return 0, err
 	}
 	x, timeout := itemOf(0, key, &r)
@@ -223,7 +232,12 @@ func (m *Memory) Remove(_ context.Context, id []byte) error {
 }
 
 // Erase implements [Records].
-func (m *Memory) Erase(_ context.Context, key []byte, c wire.Condition) error {
+func (m *Memory) Erase(ctx context.Context, key []byte, c wire.Condition) error {
+	delay, err := m.awaitReservations(ctx, wire.Part{Key: key})
+	defer delay.Done()
+	if err != nil {
+		return err
+	}
 	return m.remove(name{1, string(key)}, c)
 }
 

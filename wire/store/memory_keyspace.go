@@ -10,7 +10,10 @@ import (
 )
 
 // Read implements [Keyspace].
-func (m *Memory) Read(_ context.Context, names []Name, how How) ([]wire.Record, error) {
+func (m *Memory) Read(ctx context.Context, names []Name, how How) ([]wire.Record, error) {
+	if how&ToChange != 0 {
+		m.reserve(ctx, names)
+	}
 	if slices.ContainsFunc(names, func(n Name) bool { return n.Key == virtualkey.KeySet }) {
 		m.Len() // drops expired records, which must not be counted
 	}
@@ -54,7 +57,12 @@ func (m *Memory) keySetChanged(n name) {
 }
 
 // Commit implements [Keyspace]. What it stores is not dropped for the limit.
-func (m *Memory) Commit(_ context.Context, parts []wire.Part) (version uint64, err error) {
+func (m *Memory) Commit(ctx context.Context, parts []wire.Part) (version uint64, err error) {
+	delay, err := m.awaitReservations(ctx, parts...)
+	defer delay.Done()
+	if err != nil {
+		return 0, err
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.closed {

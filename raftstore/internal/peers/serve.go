@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/ratelog"
+	"github.com/distcache/distcache/internal/reservation"
 	"github.com/distcache/distcache/internal/serve"
 	"github.com/distcache/distcache/raftstore/internal/batch"
 	"github.com/distcache/distcache/raftstore/internal/entry"
@@ -183,18 +184,27 @@ func (r *request) write(payload []byte) {
 		r.answer(nil, batch.ErrRetry)
 		return
 	}
+	if delay := r.n.Turns.Delay(ops); delay != nil {
+		r.Waits = true
+		r.do = func(ctx context.Context) {
+			_ = delay.Wait(ctx) // Reservations only affect timing, so the write goes ahead in any case.
+			r.submit(ops, delay)
+		}
+		return
+	}
 	over := r.n.Turns.Others(r.from, ops)
 	r.Waits = over != nil
 	r.do = func(context.Context) {
 		if over != nil {
 			<-over // soon: a turn does not last long
 		}
-		r.submit(ops)
+		r.submit(ops, nil)
 	}
 }
 
-func (r *request) submit(ops []entry.Op) {
+func (r *request) submit(ops []entry.Op, delay *reservation.Delay) {
 	r.n.Batcher.Submit(ops, func(results []entry.Result, err error) {
+		delay.Done()
 		r.n.Turns.Wrote(r.from, ops) // or was refused: others may go on
 		r.answer(appendResults(nil, results), err)
 		r.Finish()

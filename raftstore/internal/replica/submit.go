@@ -9,6 +9,11 @@ import (
 
 // Write hands operations to this node's batcher and waits for their results.
 func (n *Replica) Write(ctx context.Context, ops []entry.Op) ([]entry.Result, error) {
+	delay := n.Turns.Delay(ops)
+	defer delay.Done()
+	if err := delay.Wait(ctx); err != nil {
+		return nil, err
+	}
 	if over := n.Turns.Others(n.ID, ops); over != nil {
 		select {
 		case <-over:

@@ -5,6 +5,9 @@
 // through. So whoever was too late says with the next read that a change follows (store.ToChange). The leader answers
 // such reads in the order in which they came, each when the change that follows the one before has been made.
 //
+// A turn is short, and writes without a condition ignore it. A transaction for which that is not enough asks for a
+// reservation (package reservation), which the leader also keeps here.
+//
 // Turns decide who is quick, not who is right: the conditions do that. So a turn may end early or be forgotten.
 package turns
 
@@ -17,6 +20,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/distcache/distcache/internal/reservation"
 	"github.com/distcache/distcache/raftstore/internal/entry"
 	"github.com/distcache/distcache/raftstore/internal/serverid"
 	"github.com/distcache/distcache/raftstore/internal/state"
@@ -42,6 +46,8 @@ type Turns struct {
 
 	count atomic.Int64 // of records in lines
 
+	reservations reservation.Table
+
 	mu    sync.Mutex
 	lines map[recordName][]*turn // the first one may have its turn
 }
@@ -63,8 +69,12 @@ type turn struct {
 	over   chan struct{} // closed when it has ended
 }
 
-// Take waits until it is a node's turn to change these records.
+// Take waits until it is a node's turn to change these records. If names include a reservation marker, Take acquires or
+// releases that reservation instead.
 func (t *Turns) Take(ctx context.Context, by serverid.ID, names []state.Name) {
+	if t.reserve(ctx, names) {
+		return
+	}
 	mine := t.join(by, names)
 	if mine == nil {
 		return

@@ -1,0 +1,37 @@
+package store
+
+import (
+	"context"
+	"slices"
+
+	"github.com/distcache/distcache/internal/reservation"
+	"github.com/distcache/distcache/wire"
+)
+
+// reserve takes or releases the reservation that the names of a Read with ToChange ask for, if any.
+func (m *Memory) reserve(ctx context.Context, names []Name) {
+	m.reservations.Request(ctx, func(yield func(reservation.Name) bool) {
+		for _, n := range names {
+			if !yield(reservation.Name(n)) {
+				return
+			}
+		}
+	})
+}
+
+// awaitReservations waits until no other transaction has reserved a record of parts. The caller calls Done on the
+// result after its write, also if there is an error.
+func (m *Memory) awaitReservations(ctx context.Context, parts ...wire.Part) (*reservation.Delay, error) {
+	if m.reservations.Empty() {
+		return nil, nil
+	}
+	names := make([]reservation.Name, len(parts))
+	for i := range parts {
+		names[i] = reservation.Name{DB: parts[i].DB, Key: string(parts[i].Key)}
+	}
+	delay := m.reservations.Delay(slices.Values(names))
+	if delay.Wait(ctx) != nil {
+		return delay, wire.Disconnected
+	}
+	return delay, nil
+}
