@@ -5,6 +5,8 @@
 // A server that predates a virtual record, or a cluster that has not reached its level, reports it as absent.
 package virtualkey
 
+import "github.com/distcache/distcache/wire"
+
 // KeySet is the key of the virtual record that describes the set of keys in its database.
 //
 //   - Its version changes whenever a write creates or deletes a key, and never returns to an earlier value. It does not
@@ -15,3 +17,9 @@ package virtualkey
 //
 // The key starts with store.OwnPrefix, so Redis and memcached clients cannot name it.
 const KeySet = "\x00distcache\x00key-set"
+
+// ChangesKeySet reports whether the action do changes the set of keys, given whether its record exists. Such a write
+// waits while another transaction has reserved KeySet. Writes that only overwrite records do not.
+func ChangesKeySet(do wire.Do, exists bool) bool {
+	return do == wire.DoEmpty || do == wire.DoStore && !exists || do == wire.DoErase && exists
+}

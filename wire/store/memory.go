@@ -105,7 +105,7 @@ func (m *Memory) Put(ctx context.Context, key []byte, r wire.Record, c wire.Cond
 	if err := wire.CheckStore(key, &r); err != nil {
 		return 0, err
 	}
-	delay, err := m.awaitReservations(ctx, wire.Part{Key: key})
+	delay, err := m.awaitReservations(ctx, wire.Part{Do: wire.DoStore, Key: key})
 	defer delay.Done()
 	if err != nil {
 		return 0, err
@@ -233,7 +233,7 @@ func (m *Memory) Remove(_ context.Context, id []byte) error {
 
 // Erase implements [Records].
 func (m *Memory) Erase(ctx context.Context, key []byte, c wire.Condition) error {
-	delay, err := m.awaitReservations(ctx, wire.Part{Key: key})
+	delay, err := m.awaitReservations(ctx, wire.Part{Do: wire.DoErase, Key: key})
 	defer delay.Done()
 	if err != nil {
 		return err

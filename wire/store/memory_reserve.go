@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/distcache/distcache/internal/reservation"
+	"github.com/distcache/distcache/internal/virtualkey"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -19,16 +20,22 @@ func (m *Memory) reserve(ctx context.Context, names []Name) {
 	})
 }
 
-// awaitReservations waits until no other transaction has reserved a record of parts. The caller calls Done on the
-// result after its write, also if there is an error.
+// awaitReservations waits until no other transaction has reserved a record of parts, or a key set that parts
+// would change. The caller calls Done on the result after its write, also if there is an error.
 func (m *Memory) awaitReservations(ctx context.Context, parts ...wire.Part) (*reservation.Delay, error) {
 	if m.reservations.Empty() {
 		return nil, nil
 	}
-	names := make([]reservation.Name, len(parts))
+	names := make([]reservation.Name, 0, len(parts))
+	m.mu.RLock()
 	for i := range parts {
-		names[i] = reservation.Name{DB: parts[i].DB, Key: string(parts[i].Key)}
+		db, key := parts[i].DB, string(parts[i].Key)
+		names = append(names, reservation.Name{DB: db, Key: key})
+		if _, err := m.live(name{db + 1, key}); virtualkey.ChangesKeySet(parts[i].Do, err == nil) {
+			names = append(names, reservation.Name{DB: db, Key: virtualkey.KeySet})
+		}
 	}
+	m.mu.RUnlock()
 	delay := m.reservations.Delay(slices.Values(names))
 	if delay.Wait(ctx) != nil {
 		return delay, wire.Disconnected

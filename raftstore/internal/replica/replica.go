@@ -138,6 +138,10 @@ func Open(ctx context.Context, cfg Settings, id datadir.Identity, layer *peernet
 		Limit: cfg.BatchBytes, InFlight: cfg.InFlight, Waiting: cfg.Waiting, LogBytes: cfg.LogBytes,
 	})
 	n.Turns.Settle = n.Batcher.Settle
+	n.Turns.Exists = func(in state.Space, key []byte) bool {
+		_, exists, _ := n.State.Have(in, key, 0) // a failed state machine also fails the write
+		return exists
+	}
 	n.reads = newReadBatch(func(ctx context.Context) (ReadIndex, error) { return ReadIndex{}, n.stillLeads(ctx) })
 	n.indexes = newReadBatch(n.askIndex)
 	n.wg.Go(leadership{n}.run)

@@ -43,6 +43,9 @@ type Turns struct {
 	// Settle, if not nil, waits until the changes that have come are carried out. A turn that follows no other begins
 	// with that: otherwise a change that came before, without a turn, could come between its read and its change.
 	Settle func(context.Context)
+	// Exists, if not nil, reports whether a record exists. Without it, reserving a key set does not delay the writes
+	// that create or delete keys.
+	Exists func(in state.Space, key []byte) bool
 
 	count atomic.Int64 // of records in lines
 

@@ -1,0 +1,96 @@
+package raftstore_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/keyspace"
+	"github.com/distcache/distcache/internal/scanorder"
+	"github.com/distcache/distcache/internal/testcluster"
+	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// A transaction that lists and counts keys commits although another client creates and deletes keys far more often than
+// the transaction can run. Writes that only overwrite a record are not held back for it.
+func TestKeySetReaderDoesNotStarve(t *testing.T) {
+	t.Run("memory", func(t *testing.T) {
+		testutil.Bubble(t, func(t *testing.T) {
+			m := store.NewMemory(0)
+			defer m.Close()
+			readKeySetBesideWriter(t, m, m)
+		})
+	})
+	t.Run("raft", func(t *testing.T) {
+		testutil.Bubble(t, func(t *testing.T) {
+			c := testcluster.Start(t, 3)
+			c.Newest()
+			readKeySetBesideWriter(t, c.Followers()[0].Store, c.Leader().Store)
+			readKeySetBesideWriter(t, c.Leader().Store, c.Followers()[0].Store)
+		})
+	})
+}
+
+func readKeySetBesideWriter(t *testing.T, reader, writer store.Keyspace) {
+	ctx := t.Context()
+	put := func(key []byte) error {
+		_, err := writer.Put(ctx, key, wire.Record{}, wire.Condition{})
+		return err
+	}
+	commit := func(do wire.Do, key []byte) error {
+		_, err := writer.Commit(ctx, []wire.Part{{Do: do, Key: key}})
+		return err
+	}
+	testutil.OK(t, put([]byte("existing")))
+
+	const runTime = 50 * time.Millisecond
+	work := &keyspace.Work{Writes: true, Run: func(tx *keyspace.Tx) error {
+		found, _, err := tx.Scan(0, 0, scanorder.All, "")
+		if err != nil {
+			return err
+		}
+		time.Sleep(runTime)
+		// If this write waited for the reservation, the reservation would expire and the work would never commit.
+		if err := put([]byte("existing")); err != nil {
+			return err
+		}
+		size, err := tx.Size(0, store.Name{Key: "hidden"})
+		if err == nil && int(size) != len(found) {
+			return fmt.Errorf("the transaction listed %d keys and counted %d", len(found), size)
+		}
+		return errors.Join(err, tx.Put(store.Name{DB: 1, Key: "result"}, &wire.Record{}))
+	}}
+
+	// Each kind of write gets its own round, so that one that waits cannot hide one that does not.
+	const keys = 40
+	for _, round := range []struct {
+		name  string
+		write func(key []byte) error
+	}{
+		{"Put", put},
+		{"Erase", func(key []byte) error { return writer.Erase(ctx, key, wire.Condition{}) }},
+		{"Commit that creates", func(key []byte) error { return commit(wire.DoStore, key) }},
+		{"Commit that deletes", func(key []byte) error { return commit(wire.DoErase, key) }},
+	} {
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			for i := range keys {
+				if err := round.write(fmt.Append(nil, "key", i)); err != nil {
+					t.Errorf("%s: %v", round.name, err)
+				}
+				time.Sleep(runTime / 3)
+			}
+		})
+		whileWriting, cancel := context.WithTimeout(ctx, (keys-10)*runTime/3)
+		if err := keyspace.New(reader, 64<<20, nil).Do(whileWriting, work); err != nil {
+			t.Errorf("beside %s: %v", round.name, err)
+		}
+		cancel()
+		wg.Wait()
+	}
+}
