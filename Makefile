@@ -175,8 +175,8 @@ sim: ## whole clusters in one process with faults, for SIM (10m); SIM_SEED=n rep
 sim-mutants: ## show that "make sim" finds each of the safety mechanisms that a build can be without
 	$(GO) test -tags mutants -v -count 1 -run '^TestSimMutants$$' -timeout 1h ./raftstore
 
-upgrade: ## clusters that become another version node by node under load: the first release to this one, this to a next one
-	DISTCACHE_UPGRADE=1 $(GO) test -v -count 1 -run '^TestUpgrades$$' -timeout 15m ./internal/release
+upgrade: ## clusters that become another version node by node under load: each release to this one, this to a next one
+	DISTCACHE_UPGRADE=1 $(GO) test -v -count 1 -run '^TestUpgrades$$' -timeout 30m ./internal/release
 
 record: ## record the files, names and Go API of COMMIT, a release: later builds are held to them
 	DISTCACHE_RECORD=$(COMMIT) $(GO) test -v -count 1 -run '^TestRecord$$' -timeout 15m ./internal/release

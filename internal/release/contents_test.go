@@ -25,6 +25,7 @@ type contents struct {
 		Sessions []string `json:"sessions"` // IDs
 		Records  []string `json:"records"`  // keys
 	} `json:"absent"`
+	Keyspace *keyspace `json:"keyspace,omitempty"` // nil for the first release
 }
 
 type session struct {
@@ -196,5 +197,17 @@ func (c *contents) missing(ctx context.Context, in store.Records, restored bool)
 			bad("record %s, which was erased: %v", key, err)
 		}
 	}
+	if c.Keyspace != nil {
+		wrong = append(wrong, c.Keyspace.check(ctx, in))
+	}
 	return errors.Join(wrong...)
+}
+
+// items returns the number of sessions and records.
+func (c *contents) items() int {
+	n := len(c.Sessions) + len(c.Records)
+	if c.Keyspace != nil {
+		n += c.Keyspace.Records
+	}
+	return n
 }

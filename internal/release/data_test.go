@@ -141,7 +141,7 @@ func TestBackups(t *testing.T) {
 		defer backup.Close()
 		info, err := raftstore.ReadBackup(backup, nil)
 		n := nodeIn(t, dir, "new")
-		if err != nil || int(info.Sessions) != len(n.held.Sessions)+len(n.held.Records) {
+		if err != nil || int(info.Sessions) != n.held.items() {
 			t.Errorf("the backup has %+v, %v", info, err)
 		}
 		s := n.open(t)

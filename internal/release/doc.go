@@ -3,7 +3,7 @@
 //
 // testdata has a directory for each recorded release, named after its commit:
 //
-//	*.tar.bz2  data directories and backups, as contents_test.go fills them
+//	*.tar.bz2  data directories and backups, as contents_test.go and keyspace_test.go fill them
 //	names      flags, settings, routes, JSON fields, metrics and exit statuses
 //	api        the exported Go API
 //

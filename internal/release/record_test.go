@@ -3,15 +3,18 @@ package release
 import (
 	"context"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/distcache/distcache/internal/procs"
 	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire/client"
 )
 
@@ -116,6 +119,47 @@ func (r recorder) config(dir string) procs.Config {
 	return procs.Config{Program: []string{filepath.Join(r.bin, "dc_server")}, Dir: dir}
 }
 
+// newestLevel waits until a server is at the newest level that it reads, and returns that level. The first release
+// reports 0.
+func (r recorder) newestLevel(s *procs.Server) int {
+	r.t.Helper()
+	var st raftstore.Status
+	testutil.Until(r.t, func() (err error) {
+		if st, err = s.Status(r.t.Context()); err == nil && st.Level != st.ReadsLevel {
+			err = fmt.Errorf("%s is at level %d, which is held by %q", s.Name, st.Level, st.LevelHeld)
+		}
+		return err
+	})
+	return st.Level
+}
+
+// hasKeyspace reports whether a server's release has databases, types and transactions.
+func (r recorder) hasKeyspace(s *procs.Server) bool { return r.newestLevel(s) > raftstore.FirstLevel }
+
+// redisFlags returns the flags that make a server listen for Redis clients, and that address.
+func (r recorder) redisFlags() (flags []string, address string) {
+	r.t.Helper()
+	free, err := procs.FreeAddresses(1)
+	testutil.OK(r.t, err)
+	return []string{"-redis", "IP:" + free[0]}, free[0]
+}
+
+// fill writes the rest of the contents through a server, whose Redis front end listens at redis.
+func (r recorder) fill(held *contents, s *procs.Server, redis string) {
+	r.t.Helper()
+	ctx, c := r.t.Context(), r.connect(s)
+	testutil.OK(r.t, held.fill(ctx, c))
+	if !r.hasKeyspace(s) {
+		return
+	}
+	r.admin(s.Dir, "-connect", "UNIX:admin.sock", "tickets", "create", ticketSet)
+	nc, err := net.Dial("tcp", redis)
+	testutil.OK(r.t, err)
+	defer nc.Close()
+	held.Keyspace, err = fillKeyspace(ctx, newRedisConn(nc), c)
+	testutil.OK(r.t, err)
+}
+
 // key makes a seal key if there is to be one, and gives the flags for it.
 func (r recorder) key(dir, name, seal string) []string {
 	flags := []string{"-disk-reserve", "0"}
@@ -137,14 +181,15 @@ func (r recorder) one(log, seal string) {
 	ctx, dir := r.t.Context(), r.t.TempDir()
 	s, err := procs.NewServer(r.config(dir), "one")
 	testutil.OK(r.t, err)
-	s.Flags(append(r.key(dir, "key", seal), "-raft-log", log, "-allow-flush")...)
+	flags, redis := r.redisFlags()
+	s.Flags(slices.Concat(r.key(dir, "key", seal), flags, []string{"-raft-log", log, "-allow-flush"})...)
 	r.start(s)
 	c, held, socket := r.connect(s), contents{}, "UNIX:"+filepath.Join(s.Dir, "admin.sock")
 	testutil.OK(r.t, held.begin(ctx, c))
 	r.admin(dir, "-connect", socket, "backup", "first.backup")
 	r.admin(dir, "-connect", socket, "flush", "sessions", "-yes")
 	r.admin(dir, "-connect", socket, "restore", "first.backup")
-	testutil.OK(r.t, held.fill(ctx, c))
+	r.fill(&held, s, redis)
 	testutil.OK(r.t, held.missing(ctx, c, false))
 	testutil.OK(r.t, held.write(filepath.Join(dir, contentsFile)))
 	if log == "bolt" {
@@ -168,19 +213,19 @@ func (r recorder) three(seal string) {
 	for _, s := range servers {
 		list = append(list, s.Name+"="+s.Peer)
 	}
+	redisFlags, redis := r.redisFlags()
 	for i, s := range servers {
-		log := "bolt"
+		flags := append(r.key(dir, "key-"+s.Name, seal), "-allow-flush", "-cluster", strings.Join(list, ","))
 		if i == 1 {
-			log = "wal"
+			flags = slices.Concat(flags, redisFlags, []string{"-raft-log", "wal"})
 		}
-		s.Flags(append(r.key(dir, "key-"+s.Name, seal), "-raft-log", log, "-allow-flush", "-cluster",
-			strings.Join(list, ","))...)
+		s.Flags(flags...)
 	}
 	r.start(servers...)
 	held := contents{}
 	testutil.OK(r.t, held.begin(ctx, r.connect(servers[0])))
 	servers[2].Kill()
-	testutil.OK(r.t, held.fill(ctx, r.connect(servers[1])))
+	r.fill(&held, servers[1], redis)
 	testutil.OK(r.t, held.missing(ctx, r.connect(servers[0]), false))
 	testutil.OK(r.t, held.write(filepath.Join(dir, contentsFile)))
 	for _, s := range servers {

@@ -9,22 +9,20 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/distcache/distcache/internal/procs"
 	"github.com/distcache/distcache/internal/testutil"
-	"github.com/distcache/distcache/loadtest"
-	"github.com/distcache/distcache/wire"
-	"github.com/distcache/distcache/wire/client"
 )
 
-// first is the commit of the first release.
-const first = "6861b53"
-
-// mostGap is how long no request may be answered while nodes are upgraded, on a machine that does much else.
-const mostGap = 5 * time.Second
+// The commits of the releases.
+const (
+	first  = "6861b53"
+	second = "e655d4b5"
+)
 
 // A cluster becomes another version node by node, while clients write through dc_client: nothing is lost, and no
 // request fails. The next version is this one with the tag "next", which changes every format once all nodes run it.
@@ -34,16 +32,18 @@ func TestUpgrades(t *testing.T) {
 	}
 	now := build(t, filepath.Join("..", ".."), "now")
 	next := build(t, filepath.Join("..", ".."), "next", "-tags", "next")
-	t.Run("first to now", func(t *testing.T) { // skipped in a clone without history
-		before := build(t, sourceOf(t, first), first)
-		t.Run("bolt", func(t *testing.T) { upgrade(t, before, now, "bolt", false) })
-		t.Run("wal, sealed, with certificates", func(t *testing.T) { upgrade(t, before, now, "wal", true) })
-	})
+	for _, release := range []string{first, second} {
+		t.Run(release+" to now", func(t *testing.T) { // skipped in a clone without history
+			before := build(t, sourceOf(t, release), release)
+			t.Run("bolt", func(t *testing.T) { upgrade(t, before, now, "bolt", false) })
+			t.Run("wal, sealed, with certificates", func(t *testing.T) { upgrade(t, before, now, "wal", true) })
+		})
+	}
 	t.Run("now to next", func(t *testing.T) {
 		t.Run("bolt, sealed, with certificates", func(t *testing.T) {
-			refused(t, now, upgrade(t, now, next, "bolt", true, risen))
+			refused(t, now, upgrade(t, now, next, "bolt", true))
 		})
-		t.Run("wal", func(t *testing.T) { refused(t, now, upgrade(t, now, next, "wal", false, risen, comesLate)) })
+		t.Run("wal", func(t *testing.T) { refused(t, now, upgrade(t, now, next, "wal", false, comesLate)) })
 	})
 }
 
@@ -67,7 +67,8 @@ func (f *fleet) configure(dir, log string, secure bool) (at []string) {
 		f.admin(dir, "certs", "new", "ca", "client", "web1")
 	}
 	for _, s := range f.servers {
-		flags := []string{"-disk-reserve", "0", "-raft-log", log, "-cluster", strings.Join(list, ",")}
+		flags := []string{"-disk-reserve", "0", "-raft-log", log, "-cluster", strings.Join(list, ","),
+			"-timeout", requestTimeout.String()}
 		reach := s.Listen.String()
 		if secure {
 			f.admin(dir, "certs", "new", "ca", "node", s.Name, "127.0.0.1")
@@ -105,8 +106,9 @@ func (f *fleet) begin(bin string, s *procs.Server) {
 	})
 }
 
-// lead has each node lead for a while.
-func (f *fleet) lead() {
+// lead has each node lead until the clients have made progress.
+func (l *load) lead() {
+	f := l.fleet
 	f.t.Helper()
 	for _, s := range f.servers {
 		testutil.Until(f.t, func() error {
@@ -121,21 +123,15 @@ func (f *fleet) lead() {
 			}
 			return err
 		})
-		time.Sleep(500 * time.Millisecond) // with clients at work
+		l.progress()
 	}
 }
 
-// risen waits until the cluster is at the next level.
-func risen(f *fleet) {
+// risen waits until all nodes are at the newest level that they read.
+func (f *fleet) risen() {
 	f.t.Helper()
 	for _, s := range f.servers {
-		testutil.Until(f.t, func() error {
-			st, err := s.Status(f.ctx)
-			if err == nil && st.Level != st.ReadsLevel {
-				err = fmt.Errorf("%s is at level %d, which is held by %q", s.Name, st.Level, st.LevelHeld)
-			}
-			return err
-		})
+		f.newestLevel(s)
 	}
 }
 
@@ -166,19 +162,16 @@ func comesLate(f *fleet) {
 // upgrade takes a cluster from one version to another, and does with it what follows. It returns the cluster, which is
 // stopped.
 func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(*fleet)) *fleet {
-	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	t.Cleanup(cancel)
 	dir := t.TempDir()
 	f := &fleet{recorder: recorder{t: t, bin: before}, ctx: ctx}
 	var err error
 	f.servers, err = procs.NewCluster(f.config(dir), 3)
 	testutil.OK(t, err)
-	free, err := procs.FreeAddresses(1)
-	testutil.OK(t, err)
-	proxy := &procs.Process{Name: "proxy", Command: []string{filepath.Join(before, "dc_client"),
-		"-listen", "IP:" + free[0], "-server", strings.Join(f.configure(dir, log, secure), ",")}}
+	proxyFlags := []string{"-server", strings.Join(f.configure(dir, log, secure), ",")}
 	if secure {
-		proxy.Command = append(proxy.Command, "-certs", filepath.Join(dir, "ca", "web1"))
+		proxyFlags = append(proxyFlags, "-certs", filepath.Join(dir, "ca", "web1"))
 	}
 	defer func() {
 		for _, s := range f.servers {
@@ -186,60 +179,28 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 				t.Logf("%s said:\n%s", s.Name, s.Log())
 			}
 		}
-		if proxy.Kill(); t.Failed() {
-			t.Logf("dc_client said:\n%s", proxy.Log())
-		}
 	}()
 	f.start(f.servers...)
-	testutil.OK(t, proxy.Start())
-	at := testutil.Address(t, "IP:"+free[0])
-	testutil.Until(t, func() error {
-		c, err := client.Dial(at.String())
-		if err == nil {
-			err = c.Close()
-		}
-		return err
-	})
-	ledger, err := loadtest.NewLedger(loadtest.LedgerConfig{Addresses: []wire.Address{at}, Writers: 4})
-	testutil.OK(t, err)
-	writing, stop := context.WithCancel(ctx)
-	written := make(chan error, 1)
-	go func() { written <- ledger.Run(writing) }()
-	testutil.Eventually(t, "the proxy serves", func() bool { return ledger.Counts().Added > 100 })
-	step := func(what string, do func()) {
-		t.Helper()
-		ledger.ResetGap()
-		do()
-		gap := ledger.LongestGap()
-		t.Logf("%s: the longest time without an answer was %v", what, gap.Round(time.Millisecond))
-		if gap > mostGap {
-			t.Errorf("%s: no request was answered for %v", what, gap)
-		}
-	}
+	f.risen()
+	l := f.startLoad(after, proxyFlags)
 	n1, n2, n3 := f.servers[0], f.servers[1], f.servers[2]
-	step("n1 is upgraded, goes back, and forth again", func() {
+	l.step("n1 is upgraded, goes back, and forth again", func() {
 		f.become(after, n1)
-		f.lead()
+		l.lead()
 		f.become(before, n1)
 		f.become(after, n1)
 	})
-	step("n2 is upgraded", func() { f.become(after, n2) })
-	step("each leads", f.lead)
-	step("n3 loses its disk, and joins as before", func() {
+	l.step("n2 is upgraded", func() { f.become(after, n2) })
+	l.step("each leads", l.lead)
+	l.step("n3 loses its disk, and joins as before", func() {
 		testutil.OK(t, n3.Stop())
 		testutil.OK(t, os.RemoveAll(n3.Dir))
 		f.begin(before, n3)
 	})
-	step("n3 is upgraded", func() { f.become(after, n3) })
-	step("each leads", f.lead)
-	if c := ledger.Counts(); c.Unknown+c.NotSent > 0 || c.Added == 0 { // before the last requests are broken off
-		t.Errorf("requests failed: %+v", c)
-	}
-	stop()
-	testutil.OK(t, <-written)
-	for _, s := range f.servers {
-		testutil.OK(t, ledger.Verify(ctx, s.Listen))
-	}
+	l.step("n3 is upgraded", func() { f.become(after, n3) })
+	l.step("the level rises", f.risen)
+	l.step("each leads", l.lead)
+	l.finish()
 	for _, do := range then {
 		do(f)
 	}
@@ -286,7 +247,8 @@ func refused(t *testing.T, bin string, f *fleet) {
 	path := filepath.Join(n1.Dir, "node.json")
 	b, err := os.ReadFile(path)
 	testutil.OK(t, err)
-	testutil.OK(t, os.WriteFile(path, []byte(strings.Replace(string(b), `"format": 10`, `"format": 2`, 1)), 0o600))
+	b = regexp.MustCompile(`"format": \d+`).ReplaceAll(b, []byte(`"format": 2`))
+	testutil.OK(t, os.WriteFile(path, b, 0o600))
 	try("state file", serve...)
 	try("recover by the state file", "dc_admin", "recover", "-data", n1.Dir)
 	testutil.OK(t, os.Remove(filepath.Join(n1.Dir, "state.db")))
