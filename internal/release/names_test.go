@@ -169,6 +169,11 @@ func (n *namer) serve(source string) {
 	held := contents{}
 	testutil.OK(t, held.fill(ctx, c))
 
+	testutil.Eventually(t, "the status has the recent figures", func() bool {
+		st, err := s.Status(ctx)
+		return err == nil && (st.Recent != nil || st.ReadsLevel == 0) // the first release has neither
+	})
+
 	node := filepath.Join(s.Dir, "admin.sock")
 	for name, socket := range map[string]string{"dc_server": node, "dc_client": proxyAdmin} {
 		_, page := testutil.Page(t, "unix", socket, "/metrics")
