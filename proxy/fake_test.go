@@ -34,8 +34,9 @@ type fake struct {
 	dials  []time.Time
 	asked  []wire.Op // what clients asked, pings and questions left out
 	pings  int
-	deafTo int // connections up to this one get no answers
-	made   int // connections
+	curt   bool // it closes the connection instead of answering wire.Farewell
+	deafTo int  // connections up to this one get no answers
+	made   int  // connections
 
 	open  atomic.Int32               // connections
 	guide atomic.Pointer[wire.Guide] // nil: it has none
@@ -54,7 +55,11 @@ const (
 	twoBytes
 	wrongOp
 	garbage
+	rejected // see reject
 )
+
+// reject is the verdict to respond with status, without carrying the request out or looking up its identity.
+func reject(status wire.Status) verdict { return rejected + verdict(status) }
 
 type fakeConn struct {
 	net.Conn
@@ -147,7 +152,7 @@ func (f *fake) answer(c *fakeConn) {
 	defer c.Close()
 	for m := range c.queue {
 		f.mu.Lock()
-		thawed, decide, deaf := f.thawed, f.decide, c.n <= f.deafTo
+		thawed, decide, deaf, curt := f.thawed, f.decide, c.n <= f.deafTo, f.curt
 		id, _, _, _ := parse(m)
 		switch {
 		case m.Op == wire.OpRegister, string(id) == wire.WhomToAsk:
@@ -162,6 +167,8 @@ func (f *fake) answer(c *fakeConn) {
 		<-thawed
 		switch {
 		case deaf:
+		case curt && string(m.Payload) == wire.Farewell:
+			return
 		case f.done != nil && string(m.Payload) == wire.Farewell:
 			c.reply(m, []byte{byte(wire.NotOK), wire.StateOpsNow})
 		case m.Op == wire.OpRegister:
@@ -183,7 +190,7 @@ const questionLen = 32
 
 func (f *fake) follow(c *fakeConn, m wire.Message, decide func(wire.Op, []byte) verdict) {
 	id, _, _, _ := parse(m)
-	switch decide(opOf(m), id) {
+	switch v := decide(opOf(m), id); v {
 	case serve:
 		c.reply(m, f.carryOut(m))
 	case hang:
@@ -210,6 +217,9 @@ func (f *fake) follow(c *fakeConn, m wire.Message, decide func(wire.Op, []byte) 
 		c.turn <- struct{}{}
 		defer func() { <-c.turn }()
 		c.Write(bytes.Repeat([]byte("HTTP/1.1 "), 100))
+	case drop:
+	default:
+		c.reply(m, []byte{byte(v - rejected)})
 	}
 }
 

@@ -320,7 +320,7 @@ func (c *Client) try(ctx context.Context, op wire.Op, payload []byte) (answer []
 	}
 	if op.Index() == wire.ClientOps { // one that the server may not know, and then closes the connection
 		if err = conn.Learn(ctx); err != nil {
-			return nil, nil, err
+			return nil, conn, err
 		}
 	}
 	answer, err = conn.Do(ctx, op, payload)

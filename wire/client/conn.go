@@ -52,8 +52,8 @@ type Conn struct {
 	midway       atomic.Bool   // through an answer
 	done         chan struct{} // closed when the connection is lost
 	leaving      chan struct{} // closed when the server has said that it is about to stop
-	told         chan struct{} // closed when the server has answered AskFarewell, or can't
-	asked        sync.Once     // whether it is, by AskFarewell
+	told         chan struct{} // closed when the server has answered AskFarewell
+	asked        atomic.Bool   // the request of AskFarewell has been started
 	stateOps     atomic.Int32  // 1 more than StateOps; 0: the server has not said
 	running      sync.WaitGroup
 	calls        sync.Pool // of *call; not shared between connections
@@ -150,6 +150,11 @@ func (c *Conn) Start(op wire.Op, payload []byte, fn func(payload []byte, err err
 	default:
 		return 0, errBusy
 	}
+	return c.start(op, payload, fn)
+}
+
+// start is Start for a caller that has checked the request and taken a slot.
+func (c *Conn) start(op wire.Op, payload []byte, fn func(payload []byte, err error)) (uid uint32, err error) {
 	k := c.newCall(op)
 	k.fn = fn
 	if uid, err = c.enqueue(k, payload); err != nil {
@@ -180,35 +185,60 @@ func (c *Conn) Abort(err error) { c.fail(err) }
 func (c *Conn) Done() <-chan struct{} { return c.done }
 
 // AskFarewell asks the server to say when it is about to stop. Then the channel is closed: the server still answers
-// what it is asked, for a moment, but the next requests are better sent elsewhere. The server is asked by the first
-// call only; all return the same channel.
+// what it is asked, for a moment, but the next requests are better sent elsewhere. The server is asked only once, by
+// the first call that does not find too many requests in flight. All calls return the same channel.
 func (c *Conn) AskFarewell() <-chan struct{} {
-	c.asked.Do(func() {
-		uid, err := c.Start(wire.OpHave, []byte(wire.Farewell), func(answer []byte, err error) {
-			if err == nil && len(answer) == 2 {
-				c.stateOps.Store(1 + int32(answer[1]))
-			}
-			close(c.told)
-		})
-		if err != nil {
-			close(c.told)
-			return
+	if !c.asked.Load() {
+		select {
+		case c.slots <- struct{}{}:
+			c.askFarewell()
+		default:
 		}
-		c.mu.Lock()
-		c.farewell = uid
-		c.mu.Unlock()
-	})
+	}
 	return c.leaving
 }
 
-// Learn asks the server as AskFarewell does, and waits for what it says of itself: see StateOps.
+// askFarewell sends the request of AskFarewell, unless it has been sent. The caller has taken a slot for it.
+func (c *Conn) askFarewell() {
+	if c.asked.Swap(true) {
+		<-c.slots
+		return
+	}
+	uid, err := c.start(wire.OpHave, []byte(wire.Farewell), func(answer []byte, err error) {
+		if err != nil { // the connection is lost
+			return
+		}
+		if len(answer) == 2 {
+			c.stateOps.Store(1 + int32(answer[1]))
+		}
+		close(c.told)
+	})
+	if err == nil {
+		c.mu.Lock()
+		c.farewell = uid
+		c.mu.Unlock()
+	}
+}
+
+// Learn asks the server as AskFarewell does, and waits for what it says of itself: see StateOps. It returns nil only if
+// the server has responded, so that a server that says nothing of itself is known to be of the first release. If the
+// connection is lost first, the error matches ErrNotSent.
 func (c *Conn) Learn(ctx context.Context) error {
-	c.AskFarewell()
-	select {
-	case <-c.told:
-		return nil
-	case <-ctx.Done():
-		return gaveUp(ctx, false)
+	for {
+		var slots chan<- struct{} // nil once the request has been started
+		if !c.asked.Load() {
+			slots = c.slots
+		}
+		select {
+		case slots <- struct{}{}:
+			c.askFarewell()
+		case <-c.told:
+			return nil
+		case <-c.done:
+			return c.notSent()
+		case <-ctx.Done():
+			return gaveUp(ctx, false)
+		}
 	}
 }
 

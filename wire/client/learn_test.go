@@ -1,0 +1,47 @@
+package client
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+
+	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/wire"
+)
+
+// A server that could not answer is not taken for one of the first release.
+func TestLearnOnLostConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, p := pair(t, ConnConfig{})
+		go func() {
+			p.request()
+			p.nc.Close()
+		}()
+		if err := c.Learn(t.Context()); !errors.Is(err, ErrNotSent) {
+			t.Errorf("Learn: %v", err)
+		}
+	})
+}
+
+// If too many requests are in flight, Learn waits for its turn.
+func TestLearnOnBusyConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, p := pair(t, ConnConfig{MaxInFlight: 1})
+		_, err := c.Start(wire.OpHave, []byte("id"), func([]byte, error) {})
+		testutil.OK(t, err)
+		first := p.request()
+		c.AskFarewell()
+		learned := make(chan error, 1)
+		go func() { learned <- c.Learn(t.Context()) }()
+		synctest.Wait()
+		if len(learned) > 0 {
+			t.Fatalf("Learn returned %v without asking", <-learned)
+		}
+		p.answer(first, "\x01")
+		p.answer(p.request(), string([]byte{byte(wire.NotOK), wire.StateOpsNow}))
+		testutil.OK(t, <-learned)
+		if n, said := c.StateOps(); !said || n != wire.StateOpsNow {
+			t.Errorf("StateOps: %d, %v", n, said)
+		}
+	})
+}
