@@ -6,6 +6,7 @@ import (
 
 	"github.com/distcache/distcache/internal/clientsession"
 	"github.com/distcache/distcache/internal/linked"
+	"github.com/distcache/distcache/internal/mutant"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/store"
@@ -36,8 +37,9 @@ type call struct {
 	linked.Links[call] // in the link's wheel, under link.mu
 }
 
-// mayRepeat tells whether the request may be sent twice, as it was sent: reads, and writes under an identity.
-func (c *call) mayRepeat() bool { return c.once || client.IsRead(c.op) }
+// mayRepeatOn reports whether the request may be sent again on l. A read may. A write may if it was sent with an
+// identity, and l's server deduplicates writes.
+func (c *call) mayRepeatOn(l *link) bool { return client.IsRead(c.op) || c.once && l.takesOnce() }
 
 // end ends the call with a status, without data.
 func (c *call) end(status error) { c.finish(store.Result{Err: status}) }
@@ -50,7 +52,7 @@ func (c *call) finish(r store.Result) {
 	c.done.Done(r)
 }
 
-// refuse ends a call for which there is no server.
+// refuse ends a call that no server can answer, or whose outcome stays unknown.
 func (c *call) refuse() {
 	if c.doubtful {
 		c.p.unknown.Add(1)
@@ -133,6 +135,9 @@ func (c *call) answer(l *link, payload []byte) {
 		c.end(result.Err)
 	case c.once && result.Err == wire.UnknownClient:
 		c.forgotten()
+	case c.doubtful && !isRecorded(c.op, result.Err) && !mutant.ForgetUnknown:
+		l.good.Add(1)
+		c.refuse()
 	case result.Err == wire.Full:
 		l.good.Add(1)
 		c.end(store.ErrFull)

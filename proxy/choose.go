@@ -128,7 +128,7 @@ func (p *Proxy) replace(old, l *link) {
 		p.current.Store(l)
 	}
 	u.link = l
-	moved := append(old.takeRepeatable(), p.choose()...)
+	moved := append(old.takeRepeatable(l), p.choose()...)
 	p.mu.Unlock()
 	p.wg.Go(func() { u.retire(old) })
 	p.resend(moved)
@@ -242,7 +242,7 @@ func (p *Proxy) choose() (moved []*call) {
 			p.demote(cur.u)
 		}
 		if cur != nil && !cur.u.doubtedAt.IsZero() { // as it is of every server that is waiting
-			moved = cur.takeRepeatable()
+			moved = cur.takeRepeatable(best.link)
 		}
 	case p.current.Swap(nil) == nil:
 	case hopeless && cur != nil:

@@ -42,7 +42,8 @@
 // [github.com/distcache/distcache/wire.OpOnce]). A write under way without one may have been carried out, and is
 // answered [github.com/distcache/distcache/wire.Disconnected], unless the connection is still there and the answer
 // comes in time: servers of the first release know no identities, nor do those that keep sessions in memory only.
-// Without any server, everything is answered Disconnected, at once.
+// A resent write that the next server refuses, for instance because its disk is full, is answered Disconnected too: the
+// first attempt may have been applied. Without any server, everything is answered Disconnected, at once.
 //
 // A server that is preferred to the one in use is used again when it is ready; requests under way on the other server
 // end there. Each time that a server has to be left soon after that, the proxy waits longer before it is used again.

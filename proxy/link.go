@@ -123,8 +123,10 @@ func (l *link) inFlight() int {
 	return l.calls.count
 }
 
-// takeRepeatable takes back the calls that may be sent elsewhere.
-func (l *link) takeRepeatable() []*call { return l.takeBack((*call).mayRepeat) }
+// takeRepeatable takes back the calls that may be sent again on next. The others keep waiting for l's server.
+func (l *link) takeRepeatable(next *link) []*call {
+	return l.takeBack(func(c *call) bool { return c.mayRepeatOn(next) })
+}
 
 // takeAll takes back all calls.
 func (l *link) takeAll() []*call { return l.takeBack(func(*call) bool { return true }) }

@@ -8,6 +8,28 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
+// Exactly-once writes
+//
+// The proxy gives each write an identity, and the cluster records the result under it (Raft thesis, section 6.3). A
+// write is doubtful once an attempt has an unknown outcome: that attempt may have been applied, or may still be. The
+// invariants for a doubtful write are:
+//
+//  1. It is resent only under the same identity, and only to a server that deduplicates writes.
+//  2. Its client gets either a result from the cluster's state machine, or wire.Disconnected. A server's refusal says
+//     nothing about the earlier attempt, and is never passed on.
+
+// isRecorded reports whether err, a server's response to the write op, can only have come from the state machine, which
+// first looks up the write's identity. Other responses may be refusals that were made before that lookup.
+func isRecorded(op wire.Op, err error) bool {
+	switch err {
+	case nil, wire.MatchingSession, wire.OtherVersion:
+		return true
+	case wire.NotOK: // to other writes, it can also mean "no room" or "flushing is not allowed"
+		return op == wire.OpRemove || op == wire.OpErase
+	}
+	return false
+}
+
 // takesOnce tells whether the server carries out a write once, however often it is asked for.
 func (l *link) takesOnce() bool {
 	n, _ := l.conn.StateOps()

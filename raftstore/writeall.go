@@ -85,14 +85,7 @@ func (r *request) try(ctx context.Context, n *node) (err error) {
 	}
 	results, err := r.ask(ctx, n, r.ops)
 	if err != nil {
-		r.lost = r.lost || errors.Is(err, errLost)
-		switch {
-		case errors.Is(err, errFull):
-			return r.noRoom()
-		case batch.Hopeless(ctx, err):
-			return wire.Disconnected
-		}
-		return err
+		return r.failed(ctx, err)
 	}
 	last := len(results) - 1
 	if s := results[last].Status; s == state.SealAgain || s != wire.OK && keptExpiryIsGone(s, &r.plain[last]) {
@@ -103,6 +96,19 @@ func (r *request) try(ctx context.Context, n *node) (err error) {
 	}
 	r.done = append(r.done, results...)
 	return nil
+}
+
+// failed returns what try returns after an attempt has failed with err, so that it has no results. If any attempt may
+// have been applied, a refusal becomes wire.Disconnected: it was made without looking up the request's identity.
+func (r *request) failed(ctx context.Context, err error) error {
+	r.lost = r.lost || errors.Is(err, errLost)
+	switch {
+	case errors.Is(err, errFull):
+		return r.noRoom()
+	case batch.Hopeless(ctx, err), r.lost && !errors.Is(err, errRetry):
+		return wire.Disconnected
+	}
+	return err
 }
 
 // number gives the operations their identities, in this node's client session.
