@@ -14,8 +14,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// blockedTimeout is the timeout of a request that must not be answered. A slow machine can't make such a request fail.
-const blockedTimeout = 50 * time.Millisecond
+// blockedTimeout is the timeout of a request that must not be answered.
+const blockedTimeout = time.Second
 
 // keyspaceRequests are the client requests that depend on level.KeyspaceFirst.
 var keyspaceRequests = map[string]func(context.Context, *raftstore.Store) error{
@@ -63,7 +63,10 @@ func startWithGates(t *testing.T, change func(*raftstore.Config)) (*testcluster.
 
 // A follower that has not applied the cluster's new level does not act on the old level in its own state.
 func TestLaggingNodeDoesNotUseItsOwnLevel(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testLaggingNodeDoesNotUseItsOwnLevel)
+}
+
+func testLaggingNodeDoesNotUseItsOwnLevel(t *testing.T) {
 	c, gates := startWithGates(t, func(cfg *raftstore.Config) { cfg.HoldLevel = cfg.Name == "n1" })
 	holder, leader, lagging := c.Nodes["n1"], c.Nodes["n2"], c.Nodes["n3"]
 	testutil.Until(t, func() error { return leader.Transfer(ctxFor(t, patience), "n2") })
@@ -92,7 +95,10 @@ func TestLaggingNodeDoesNotUseItsOwnLevel(t *testing.T) {
 
 // A new node is ready only when its level has risen, and requests that arrive earlier wait for that.
 func TestNewNodeWaitsForItsLevel(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testNewNodeWaitsForItsLevel)
+}
+
+func testNewNodeWaitsForItsLevel(t *testing.T) {
 	for name, request := range map[string]func(*raftstore.Store) error{
 		"Ready":      (*raftstore.Store).Ready,
 		"CheckReady": func(s *raftstore.Store) error { return s.CheckReady(ctxFor(t, patience)) },
@@ -115,7 +121,10 @@ func TestNewNodeWaitsForItsLevel(t *testing.T) {
 
 // An unreachable member keeps the level from rising. That delays the readiness of other nodes only for a limited time.
 func TestReadyWhileASilentMemberHoldsTheLevel(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testReadyWhileASilentMemberHoldsTheLevel)
+}
+
+func testReadyWhileASilentMemberHoldsTheLevel(t *testing.T) {
 	c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { cfg.HoldLevel = cfg.Name == "n1" })
 	c.Nodes["n1"].Stop()
 	n := c.Nodes["n2"]
@@ -126,7 +135,10 @@ func TestReadyWhileASilentMemberHoldsTheLevel(t *testing.T) {
 
 // A follower does not scan or count a write that the leader has yet to apply: the next read could miss that write.
 func TestFollowerDoesNotScanAheadOfTheLeader(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testFollowerDoesNotScanAheadOfTheLeader)
+}
+
+func testFollowerDoesNotScanAheadOfTheLeader(t *testing.T) {
 	c, gates := startWithGates(t, func(*raftstore.Config) {})
 	leader := c.Leader()
 	follower, gate := c.Others(leader)[0], gates[leader.Config.Name]
@@ -138,8 +150,7 @@ func TestFollowerDoesNotScanAheadOfTheLeader(t *testing.T) {
 		go func() { written <- keyspaceRequests["Commit"](ctxFor(t, patience), leader.Store) }()
 		testutil.Eventually(t, "the follower has the record", func() bool { return follower.Status().Records == 1 })
 		for _, name := range []string{"Scan", "Count"} {
-			err := keyspaceRequests[name](ctxFor(t, blockedTimeout), follower.Store)
-			if err != wire.Disconnected && follower.Status().Leader == leader.Config.Name {
+			if err := keyspaceRequests[name](ctxFor(t, blockedTimeout), follower.Store); err != wire.Disconnected {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
@@ -150,7 +161,10 @@ func TestFollowerDoesNotScanAheadOfTheLeader(t *testing.T) {
 
 // With ReadLocal, a node that is catching up does not scan or count its own incomplete state.
 func TestLocalScanWaitsUntilCaughtUp(t *testing.T) {
-	t.Parallel()
+	testutil.Bubble(t, testLocalScanWaitsUntilCaughtUp)
+}
+
+func testLocalScanWaitsUntilCaughtUp(t *testing.T) {
 	c, gates := startWithGates(t, func(cfg *raftstore.Config) { cfg.Reads = raftstore.ReadLocal })
 	away := c.Followers()[0]
 	away.Stop()

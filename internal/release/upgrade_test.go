@@ -32,13 +32,18 @@ func TestUpgrades(t *testing.T) {
 	}
 	now := build(t, filepath.Join("..", ".."), "now")
 	next := build(t, filepath.Join("..", ".."), "next", "-tags", "next")
-	for _, release := range []string{first, second} {
-		t.Run(release+" to now", func(t *testing.T) { // skipped in a clone without history
-			before := build(t, sourceOf(t, release), release)
-			t.Run("bolt", func(t *testing.T) { upgrade(t, before, now, "bolt", false) })
-			t.Run("wal, sealed, with certificates", func(t *testing.T) { upgrade(t, before, now, "wal", true) })
+	t.Run("first to now", func(t *testing.T) { // skipped in a clone without history
+		before := build(t, sourceOf(t, first), first)
+		t.Run("bolt", func(t *testing.T) { upgrade(t, before, now, "bolt", false) })
+		t.Run("wal, sealed, with certificates", func(t *testing.T) { upgrade(t, before, now, "wal", true) })
+	})
+	t.Run("second to now", func(t *testing.T) { // the second release recognizes later formats
+		before := build(t, sourceOf(t, second), second)
+		t.Run("bolt", func(t *testing.T) { refused(t, before, upgrade(t, before, now, "bolt", false, comesLate)) })
+		t.Run("wal, sealed, with certificates", func(t *testing.T) {
+			refused(t, before, upgrade(t, before, now, "wal", true))
 		})
-	}
+	})
 	t.Run("now to next", func(t *testing.T) {
 		t.Run("bolt, sealed, with certificates", func(t *testing.T) {
 			refused(t, now, upgrade(t, now, next, "bolt", true))
