@@ -58,6 +58,7 @@ func (in *inbox) read(c *Conn) error {
 func (in *inbox) makeRoom(c *Conn) error {
 	switch {
 	case in.small != nil && in.to == readBuffer && c.s.mayKeep(busyBuffer):
+		c.s.counters.unfinished.Add(busyBuffer)
 		in.move(c, busyBuffer)
 	case in.from == in.to:
 		if in.small == nil && (in.large != busyBuffer || !c.s.mayKeep(0)) {
@@ -81,20 +82,26 @@ func (in *inbox) grow(c *Conn) error {
 	if size <= len(in.buf) {
 		return brokenError{errTooLong}
 	}
-	if s.counters.unfinished.Load()+int64(size-in.large) > int64(s.cfg.MaxHeld) && size > s.share(s.cfg.MaxHeld) {
-		return errTooMany
+	for { // reserve by compare-and-swap, since other connections grow concurrently
+		before := s.counters.unfinished.Load()
+		after := before + int64(size-in.large)
+		if after > int64(s.cfg.MaxHeld) && size > s.share(s.cfg.MaxHeld) {
+			return errTooMany
+		}
+		if s.counters.unfinished.CompareAndSwap(before, after) {
+			in.move(c, size)
+			return nil
+		}
 	}
-	in.move(c, size)
-	return nil
 }
 
-// move puts what has not been taken into memory of another size.
+// move puts what has not been taken into memory of another size. The caller has counted the difference in size.
 func (in *inbox) move(c *Conn, size int) {
 	grown := make([]byte, size)
 	to := copy(grown, in.bytes())
+	in.large = 0 // so that drop leaves the count alone
 	in.drop(c)
 	in.buf, in.to, in.large = grown, to, size
-	c.s.counters.unfinished.Add(int64(size))
 }
 
 // mayKeep tells whether connections may have so many bytes more than they need, to take many requests with one read.

@@ -186,6 +186,11 @@ func TestLongMessage(t *testing.T) {
 
 // What messages take that are not finished is bounded for all connections together: those that have most are closed.
 func TestUnfinishedMessages(t *testing.T) {
+	t.Run("one by one", func(t *testing.T) { unfinishedMessages(t, false) })
+	t.Run("concurrently", func(t *testing.T) { unfinishedMessages(t, true) })
+}
+
+func unfinishedMessages(t *testing.T, concurrently bool) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit = 1 << 20
 		cfg := newLines().config()
@@ -199,12 +204,16 @@ func TestUnfinishedMessages(t *testing.T) {
 		}
 		for _, nc := range all {
 			go nc.Write(append([]byte("say "), make([]byte, maxLine/2)...))
+			if !concurrently {
+				synctest.Wait()
+			}
 		}
 		synctest.Wait()
 		if n := s.counters.unfinished.Load(); n > limit {
 			t.Errorf("%d bytes are held", n)
 		}
-		if n := s.Stats().Stalled; n == 0 || n == 8 {
+		// Connections that reach the limit at the same moment may all be closed.
+		if n := s.Stats().Stalled; n == 0 || n == 8 && !concurrently {
 			t.Errorf("%d connections were closed", n)
 		}
 	})
