@@ -7,6 +7,8 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +18,20 @@ import (
 	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
+
+// withoutRaceDetector runs a test that changes a member's address, in a bubble. Under the race detector it skips the
+// test, because hashicorp/raft has a harmless data race there: see package raftnode. "make test" runs the tests that
+// have "Address" in their names a second time, without the race detector.
+func withoutRaceDetector(t *testing.T, test func(*testing.T)) {
+	if !strings.Contains(t.Name(), "Address") {
+		t.Fatal(`the name of this test must contain "Address", or "make test" never runs it`)
+	}
+	raced := debug.BuildSetting{Key: "-race", Value: "true"}
+	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, raced) {
+		t.Skip("hashicorp/raft has a data race when a member's address changes")
+	}
+	testutil.Bubble(t, test)
+}
 
 // exchange has two stopped nodes take each other's address.
 func exchange(a, b *testcluster.Node) {
@@ -34,7 +50,7 @@ func at(t *testing.T, c *testcluster.Cluster) {
 
 // A node at an address where it knows another voter to be does not take itself for that one: it would elect itself with
 // two votes of three, and have entries in its log that no other has in the same term.
-func TestAloneAtAnothersAddress(t *testing.T) { testutil.Bubble(t, testAloneAtAnothersAddress) }
+func TestAloneAtAnothersAddress(t *testing.T) { withoutRaceDetector(t, testAloneAtAnothersAddress) }
 
 func testAloneAtAnothersAddress(t *testing.T) {
 	said := make(map[string]*testlog.Buffer)
@@ -70,7 +86,7 @@ func testAloneAtAnothersAddress(t *testing.T) {
 }
 
 // Two nodes have exchanged their addresses.
-func TestExchangedAddresses(t *testing.T) { testutil.Bubble(t, testExchangedAddresses) }
+func TestExchangedAddresses(t *testing.T) { withoutRaceDetector(t, testExchangedAddresses) }
 
 func testExchangedAddresses(t *testing.T) {
 	c := testcluster.Start(t, 3)
@@ -92,7 +108,7 @@ func testExchangedAddresses(t *testing.T) {
 }
 
 // Two nodes have exchanged their addresses and are all that is left: neither can ask a third.
-func TestTwoExchangedAddresses(t *testing.T) { testutil.Bubble(t, testTwoExchangedAddresses) }
+func TestTwoExchangedAddresses(t *testing.T) { withoutRaceDetector(t, testTwoExchangedAddresses) }
 
 func testTwoExchangedAddresses(t *testing.T) {
 	c := testcluster.Start(t, 3)
@@ -115,7 +131,7 @@ func testTwoExchangedAddresses(t *testing.T) {
 }
 
 // A node was at the address of another, which was down, and is back at its own, as that other is.
-func TestAddressIsGivenBack(t *testing.T) { testutil.Bubble(t, testAddressIsGivenBack) }
+func TestAddressIsGivenBack(t *testing.T) { withoutRaceDetector(t, testAddressIsGivenBack) }
 
 func testAddressIsGivenBack(t *testing.T) {
 	c := testcluster.Start(t, 3)
@@ -140,7 +156,7 @@ func testAddressIsGivenBack(t *testing.T) {
 
 // A node that says that it is where another member is, and is not, is not believed. When it leads, nobody finds it
 // there: it hands over.
-func TestAddressOfSomebodyElse(t *testing.T) { testutil.Bubble(t, testAddressOfSomebodyElse) }
+func TestAddressOfSomebodyElse(t *testing.T) { withoutRaceDetector(t, testAddressOfSomebodyElse) }
 
 func testAddressOfSomebodyElse(t *testing.T) {
 	c := testcluster.Start(t, 3)
@@ -166,9 +182,11 @@ func testAddressOfSomebodyElse(t *testing.T) {
 
 // A node was down while another one was at its address, and all others have moved since. It comes back where it was:
 // the others look for it nowhere, and it knows none of their addresses to be theirs.
-func TestBackWhereNobodyLooks(t *testing.T) { testutil.Bubble(t, testBackWhereNobodyLooks) }
+func TestBackAtAnAddressWhereNobodyLooks(t *testing.T) {
+	withoutRaceDetector(t, testBackAtAnAddressWhereNobodyLooks)
+}
 
-func testBackWhereNobodyLooks(t *testing.T) {
+func testBackAtAnAddressWhereNobodyLooks(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	add(t, c.Leader().Store, 1)
 	nodes := c.Running()
@@ -226,9 +244,9 @@ func moveAll(t *testing.T, nodes []*testcluster.Node) {
 }
 
 // All nodes come back at new addresses, as containers do. The list of the cluster says where they are.
-func TestAllMove(t *testing.T) { testutil.Bubble(t, testAllMove) }
+func TestAllAddressesChange(t *testing.T) { withoutRaceDetector(t, testAllAddressesChange) }
 
-func testAllMove(t *testing.T) {
+func testAllAddressesChange(t *testing.T) {
 	c := testcluster.Start(t, 5)
 	add(t, c.Leader().Store, 1)
 	c.Agree()
@@ -250,9 +268,11 @@ func testAllMove(t *testing.T) {
 }
 
 // All move when a new node has just been taken in, and has not been sent anything yet.
-func TestAllMoveWhileOneJoins(t *testing.T) { testutil.Bubble(t, testAllMoveWhileOneJoins) }
+func TestAllAddressesChangeWhileOneJoins(t *testing.T) {
+	withoutRaceDetector(t, testAllAddressesChangeWhileOneJoins)
+}
 
-func testAllMoveWhileOneJoins(t *testing.T) {
+func testAllAddressesChangeWhileOneJoins(t *testing.T) {
 	l := newLinks()
 	c := testcluster.Start(t, 3, l.through)
 	add(t, c.Leader().Store, 1)

@@ -243,9 +243,9 @@ func TestJoinedWhileJoining(t *testing.T) {
 
 // Members have exchanged addresses since the -cluster list was written. A node that lost its disk finds them with that
 // list.
-func TestWipedNodeHasAnOldList(t *testing.T) { testutil.Bubble(t, testWipedNodeHasAnOldList) }
+func TestWipedNodeHasOldAddresses(t *testing.T) { withoutRaceDetector(t, testWipedNodeHasOldAddresses) }
 
-func testWipedNodeHasAnOldList(t *testing.T) {
+func testWipedNodeHasOldAddresses(t *testing.T) {
 	c, nodes := listed(t, 3)
 	c.Start()
 	c.Leader().Voters("n1", "n2", "n3")

@@ -315,7 +315,7 @@ func testWipedNodeJoinsAgain(t *testing.T) {
 	}
 }
 
-func TestNewAddress(t *testing.T) { testutil.Bubble(t, testNewAddress) }
+func TestNewAddress(t *testing.T) { withoutRaceDetector(t, testNewAddress) }
 
 func testNewAddress(t *testing.T) {
 	c := testcluster.Start(t, 3)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/distcache/distcache/internal/memnet"
 	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore/internal/peernet"
 )
@@ -15,9 +16,7 @@ import (
 // A node that can't start ends with the reason, also while other nodes' Raft connects to it.
 func TestStartFailsWhileOthersConnect(t *testing.T) {
 	t.Parallel()
-	l := testutil.Listen(t, "tcp")
-	cfg := Config{Dir: t.TempDir(), Name: "n1", Peer: l.Addr().String()}
-	l.Close()
+	cfg := Config{Dir: t.TempDir(), Name: "n1", Peer: "127.0.0.1:7001", Network: new(memnet.Network)}
 	s, err := Open(cfg)
 	testutil.OK(t, err)
 	id := s.dir.Identity().ID()

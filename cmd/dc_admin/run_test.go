@@ -214,18 +214,15 @@ func TestAdminOfDcClient(t *testing.T) {
 }
 
 func TestNoAnswer(t *testing.T) {
-	held := make(chan net.Conn, 10)
-	listener(t, func(c net.Conn) { held <- c })
+	listener(t, func(c net.Conn) { context.AfterFunc(t.Context(), func() { c.Close() }) })
 	got := fails(t, run(t.Context(), []string{"leave", "-timeout", "20ms"}, io.Discard, io.Discard))
 	if !strings.Contains(got, "no answer within 20ms\nThe change may still take place") {
 		t.Errorf("got %s", got)
 	}
-	(<-held).Close()
 	got = fails(t, run(t.Context(), []string{"status", "-timeout", "20ms"}, io.Discard, io.Discard))
 	if !strings.HasSuffix(got, "no answer within 20ms\n") {
 		t.Errorf("got %s", got)
 	}
-	(<-held).Close()
 }
 
 // The node goes on with what its operator no longer waits for, and whoever asks for more is refused meanwhile.

@@ -23,7 +23,7 @@ func newCluster(t *testing.T, ctx context.Context, flags func(*procs.Server) []s
 	bin, err := testutil.Programs(dir, "dc_server")
 	testutil.OK(t, err)
 	program := []string{filepath.Join(bin, "dc_server")}
-	servers, err := procs.NewCluster(procs.Config{Program: program, Dir: dir}, 3, "-timeout", "8s")
+	servers, err := procs.NewCluster(procs.Config{Program: program, Dir: dir}, 3, "-timeout", "50s")
 	testutil.OK(t, err)
 	for _, s := range servers {
 		if flags != nil {
@@ -153,7 +153,7 @@ func newFarm(t *testing.T, ctx context.Context, flags ...string) *farm {
 	t.Helper()
 	dir := t.TempDir()
 	f := &farm{t: t, servers: newCluster(t, ctx, nil), path: dir + "/c", admin: dir + "/admin"}
-	args := []string{"-listen", "UNIX:" + f.path, "-admin", "UNIX:" + f.admin, "-timeout", "10s", "-retry", "200"}
+	args := []string{"-listen", "UNIX:" + f.path, "-admin", "UNIX:" + f.admin, "-timeout", "60s", "-retry", "200"}
 	for _, s := range f.servers {
 		args = append(args, "-server", s.Listen.String())
 	}

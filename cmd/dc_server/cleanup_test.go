@@ -42,9 +42,9 @@ func TestCleanup(t *testing.T) {
 	servers[2].Kill()
 	voters(2)
 	leader := serving(t, ctx, servers[:2]...)
-	if !strings.Contains(leader.Log(), "was removed") {
-		t.Error("the log does not say what happened")
-	}
+	testutil.Eventually(t, "the log says that a node was removed", func() bool {
+		return strings.Contains(servers[0].Log()+servers[1].Log(), "was removed")
+	})
 	add(leader, "id")
 	testutil.OK(t, servers[2].Start()) // the two voters that it knows of answer: it waits for no silent one
 	died(t, ctx, servers[2], 3, "this node was removed from its cluster")

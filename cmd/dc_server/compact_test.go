@@ -14,8 +14,8 @@ import (
 var compactCrashes = testutil.Times(3, 6)
 
 // compactAlways has the servers compact their files one after the other, again and again, whether they are up or not.
-// The returned function ends that and tells how often it was done.
-func compactAlways(ctx context.Context, servers []*procs.Server) (stop func() int64) {
+// The returned function waits until at least n compactions are done, and then ends that.
+func compactAlways(t *testing.T, ctx context.Context, servers []*procs.Server) (stop func(n int)) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	var done atomic.Int64
@@ -36,10 +36,11 @@ func compactAlways(ctx context.Context, servers []*procs.Server) (stop func() in
 			}
 		})
 	}
-	return func() int64 {
-		cancel()
-		wg.Wait()
-		return done.Load()
+	return func(n int) {
+		t.Helper()
+		defer wg.Wait()
+		defer cancel()
+		testutil.Eventually(t, "enough compactions", func() bool { return done.Load() >= int64(n) })
 	}
 }
 
@@ -49,7 +50,7 @@ func TestKillWhileCompacting(t *testing.T) {
 	ctx, servers := cluster(t)
 	ledger, stop := load(t, ctx, servers)
 	acknowledged(t, ledger, 100)
-	compacted := compactAlways(ctx, servers)
+	compacted := compactAlways(t, ctx, servers)
 	for i := range compactCrashes {
 		s := servers[i%len(servers)]
 		s.Kill()
@@ -59,9 +60,7 @@ func TestKillWhileCompacting(t *testing.T) {
 	}
 	restart(t, servers)
 	acknowledged(t, ledger, 100)
-	if n := compacted(); n < int64(compactCrashes) {
-		t.Errorf("compacted %d times only", n)
-	}
+	compacted(compactCrashes)
 	stop()
 	verify(t, ctx, ledger, servers...)
 	c := ledger.Counts()
@@ -77,7 +76,7 @@ func TestStopWhileCompacting(t *testing.T) {
 	servers := []*procs.Server{s}
 	startAll(t, servers)
 	ledger, stop := load(t, ctx, servers)
-	compacted := compactAlways(ctx, servers)
+	compacted := compactAlways(t, ctx, servers)
 	for range 3 {
 		acknowledged(t, ledger, 200)
 		testutil.OK(t, s.Stop())
@@ -85,8 +84,6 @@ func TestStopWhileCompacting(t *testing.T) {
 	}
 	acknowledged(t, ledger, 1)
 	stop()
-	if compacted() == 0 {
-		t.Error("nothing was compacted")
-	}
+	compacted(1)
 	verify(t, ctx, ledger, s)
 }

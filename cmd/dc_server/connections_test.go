@@ -25,7 +25,7 @@ func TestMoreConnectionsThanFiles(t *testing.T) {
 	testutil.OK(t, err)
 	at, err := procs.FreeAddresses(2)
 	testutil.OK(t, err)
-	s.Flags("-memcached", "IP:"+at[0], "-redis", "IP:"+at[1])
+	s.Flags("-memcached", "IP:"+at[0], "-redis", "IP:"+at[1], "-timeout", long)
 	startAll(t, []*procs.Server{s})
 	serving(t, ctx, s)
 	own := connect(t, s)

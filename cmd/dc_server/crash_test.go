@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -73,6 +74,18 @@ func cluster(t *testing.T, flags ...string) (context.Context, []*procs.Server) {
 	t.Helper()
 	ctx := bounded(t)
 	return ctx, newCluster(t, ctx, processes(t), 3, flags...)
+}
+
+// steadyCluster is like cluster, for tests that need the leader to stay the leader. Long timeouts keep a busy machine
+// from causing an election. A leader that is killed is still replaced at once, because its port refuses connections.
+func steadyCluster(t *testing.T, flags ...string) (context.Context, []*procs.Server) {
+	t.Helper()
+	return cluster(t, steady(flags...)...)
+}
+
+// steady returns flags followed by the flags of a steadyCluster.
+func steady(flags ...string) []string {
+	return append(slices.Clip(flags), "-heartbeat", "10s", "-slow-disk", "9s")
 }
 
 func newCluster(t *testing.T, ctx context.Context, cfg procs.Config, n int, flags ...string) []*procs.Server {

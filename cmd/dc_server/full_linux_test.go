@@ -67,7 +67,7 @@ func TestDiskFull(t *testing.T) {
 // that.
 func TestLeadersDiskFull(t *testing.T) {
 	t.Parallel()
-	ctx, servers := cluster(t, "-timeout", long)
+	ctx, servers := steadyCluster(t, "-timeout", long)
 	leader := serving(t, ctx, servers...)
 	fi, err := os.Stat(filepath.Join(leader.Dir, "raft.db"))
 	testutil.OK(t, err)

@@ -14,7 +14,7 @@ import (
 // limit.
 func TestMaxBytes(t *testing.T) {
 	t.Parallel()
-	ctx, servers := cluster(t, "-timeout", long, "-max-bytes", "6MiB")
+	ctx, servers := steadyCluster(t, "-timeout", long, "-max-bytes", "6MiB")
 	data := bytes.Repeat([]byte("0123456789"), 3000)
 	const all = 300
 	addMany(t, ctx, servers[0], all, data)

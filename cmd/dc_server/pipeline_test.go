@@ -49,7 +49,7 @@ func pipeline(t *testing.T, ctx context.Context, s *procs.Server, pairs int) (fa
 // entry, through every node.
 func TestDeepPipelineOnOneID(t *testing.T) {
 	t.Parallel()
-	ctx, servers := cluster(t, "-timeout", long)
+	ctx, servers := steadyCluster(t, "-timeout", long)
 	leader := serving(t, ctx, servers...)
 	for _, s := range servers {
 		before, err := leader.Status(ctx)

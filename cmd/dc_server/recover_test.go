@@ -24,7 +24,7 @@ func TestRecoverUnderLoad(t *testing.T) {
 
 func recoverUnderLoad(t *testing.T, kind string) {
 	t.Parallel()
-	ctx, servers := cluster(t, "-timeout", "1s", "-raft-log", kind)
+	ctx, servers := steadyCluster(t, "-timeout", "1s", "-raft-log", kind)
 	ledger, stop := load(t, ctx, servers)
 	acknowledged(t, ledger, 300)
 	left := serving(t, ctx, servers...)
@@ -68,7 +68,7 @@ func recoverUnderLoad(t *testing.T, kind string) {
 	backup, err := managing(t, left).Backup(ctx)
 	testutil.OK(t, err)
 	defer backup.Close()
-	_, others := cluster(t, "-timeout", long, "-raft-log", kind)
+	_, others := steadyCluster(t, "-timeout", long, "-raft-log", kind)
 	restored, err := managing(t, others[0]).Restore(ctx, backup, false)
 	if err != nil || restored.Read == 0 {
 		t.Fatalf("%+v, %v", restored, err)

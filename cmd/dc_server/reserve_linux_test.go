@@ -56,7 +56,7 @@ func nearlyFullDisks(t *testing.T, flags ...string) {
 	ctx := bounded(t)
 	cfg := processes(t)
 	disks := smallDisks(t, cfg, 160<<20, "n1", "n2", "n3")
-	servers := newCluster(t, ctx, cfg, 3, append(flags, "-timeout", long)...)
+	servers := newCluster(t, ctx, cfg, 3, steady(append(flags, "-timeout", long)...)...)
 	leader := serving(t, ctx, servers...)
 	var free []func()
 	for _, disk := range disks {
@@ -66,11 +66,11 @@ func nearlyFullDisks(t *testing.T, flags ...string) {
 	stored := fill(t, ctx, servers[0], "first", data)
 	t.Logf("%d sessions stored", stored)
 	warned(t, ctx, leader)
-	if !slices.ContainsFunc(servers, func(s *procs.Server) bool { // another one may lead by now
-		return strings.Contains(s.Log(), "new sessions are refused")
-	}) {
-		t.Errorf("the leader's log does not say that it refuses sessions")
-	}
+	testutil.Eventually(t, "a leader logs that it refuses sessions", func() bool { // another node may lead by now
+		return slices.ContainsFunc(servers, func(s *procs.Server) bool {
+			return strings.Contains(s.Log(), "new sessions are refused")
+		})
+	})
 	remaining := stored
 	goesOn := func(when string) {
 		t.Helper()
@@ -129,7 +129,7 @@ func TestLeadersDiskNearlyFull(t *testing.T) {
 	ctx := bounded(t)
 	cfg := processes(t)
 	disks := smallDisks(t, cfg, 100<<20, "n1", "n2", "n3")
-	servers := newCluster(t, ctx, cfg, 3, "-timeout", long)
+	servers := newCluster(t, ctx, cfg, 3, steady("-timeout", long)...)
 	leader := serving(t, ctx, servers...)
 	for i, s := range servers {
 		if s == leader {
@@ -160,7 +160,10 @@ func warned(t *testing.T, ctx context.Context, s *procs.Server) {
 	})
 	a := s.Admin()
 	defer a.Close()
-	if why, err := a.Ready(ctx); why != "" || err != nil {
-		t.Errorf("%s is not ready: %s, %v", s.Name, why, err)
-	}
+	testutil.Until(t, func() error { // it is not ready for a moment while leadership is handed over
+		if why, err := a.Ready(ctx); why != "" || err != nil {
+			return fmt.Errorf("%s is not ready: %s, %v", s.Name, why, err)
+		}
+		return nil
+	})
 }

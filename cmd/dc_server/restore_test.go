@@ -16,7 +16,7 @@ import (
 // none.
 func TestKillWhileRestoring(t *testing.T) {
 	t.Parallel()
-	ctx, servers := cluster(t, "-timeout", long)
+	ctx, servers := steadyCluster(t, "-timeout", long)
 	const many = 500
 	addMany(t, ctx, servers[0], many, make([]byte, 2000))
 	from, err := managing(t, servers[1]).Backup(ctx)

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/distcache/distcache/internal/admin"
 	"github.com/distcache/distcache/internal/config"
@@ -114,7 +113,7 @@ func adminOf(t *testing.T, socket string) *admin.Client {
 
 // refuses runs a dc_server that must not start, and returns its error.
 func refuses(t *testing.T, args ...string) error {
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second) // in case it does start
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience) // in case it does start
 	defer cancel()
 	return run(ctx, args, io.Discard, io.Discard)
 }

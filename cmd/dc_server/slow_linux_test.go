@@ -16,7 +16,7 @@ func TestSlowDiskHandsOver(t *testing.T) {
 	cfg := processes(t)
 	disk, slow := testutil.SlowDisk(t, 200<<20, 400*time.Millisecond)
 	onDisk(t, cfg, disk, "n1")
-	servers := newCluster(t, ctx, cfg, 3, "-timeout", long, "-slow-disk", "200ms")
+	servers := newCluster(t, ctx, cfg, 3, "-timeout", long, "-slow-disk", "200ms", "-heartbeat", "10s")
 	a := servers[0].Admin()
 	defer a.Close()
 	testutil.OK(t, a.Transfer(ctx, "n1"))

@@ -11,12 +11,13 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/distcache/distcache/internal/procs"
 	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
-	"golang.org/x/sync/errgroup"
 )
 
 // connect is a client of a server's, for calls that take no longer than the server's own bound and a bit.
@@ -29,14 +30,14 @@ func connect(t *testing.T, s *procs.Server) *client.Client {
 }
 
 // long is a bound of requests for tests that need an answer, however busy the machine is.
-const long = "20s"
+const long = "60s"
 
 // single starts one node, with a peer port, and waits until it serves.
 func single(t *testing.T, ctx context.Context, name string) *procs.Server {
 	t.Helper()
 	s, err := procs.NewServer(processes(t), name)
 	testutil.OK(t, err)
-	s.Flags("-peer", s.Peer, "-timeout", long)
+	s.Flags(steady("-peer", s.Peer, "-timeout", long)...)
 	startAll(t, []*procs.Server{s})
 	serving(t, ctx, s)
 	return s

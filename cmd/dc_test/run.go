@@ -98,6 +98,9 @@ func (o *options) explainNone(ctx context.Context) error {
 	return err
 }
 
+// runBench is replaced by tests.
+var runBench = loadtest.RunBench
+
 func bench(ctx context.Context, o *options, stdout, stderr io.Writer) error {
 	cfg := loadtest.BenchConfig{
 		Addresses:  o.connect,
@@ -126,7 +129,7 @@ func bench(ctx context.Context, o *options, stdout, stderr io.Writer) error {
 	if line != nil {
 		cfg.Live = line.show
 	}
-	result, err := loadtest.RunBench(ctx, cfg)
+	result, err := runBench(ctx, cfg)
 	line.clear()
 	switch {
 	case err != nil && ctx.Err() != nil:

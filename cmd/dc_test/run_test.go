@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -15,14 +16,42 @@ import (
 	"github.com/distcache/distcache/internal/config"
 	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/loadtest"
+	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/server"
 	"github.com/distcache/distcache/wire/store"
 )
 
+// answers counts the answers of all servers that serve has started.
+var answers atomic.Int64
+
+// benchByCount makes the benchmarks of a test end after a number of answers instead of after -duration, in which a busy
+// machine may not answer at all.
+func benchByCount(t *testing.T) {
+	t.Cleanup(func() { runBench = loadtest.RunBench })
+	runBench = func(ctx context.Context, cfg loadtest.BenchConfig) (*loadtest.Result, error) {
+		b, err := loadtest.NewBench(ctx, cfg)
+		if err != nil {
+			return nil, err
+		}
+		b.Duration, b.RequestTimeout = testutil.Patience, testutil.Patience
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		enough := answers.Load() + 1000
+		go func() {
+			defer cancel()
+			for ctx.Err() == nil && answers.Load() < enough {
+				time.Sleep(time.Millisecond)
+			}
+		}()
+		return b.Run(ctx)
+	}
+}
+
 // serve runs a server on a unix socket until the test ends.
 func serve(t *testing.T, store store.Store) (address string) {
 	t.Helper()
-	s, err := server.New(server.Config{Store: store})
+	s, err := server.New(server.Config{Store: store, Limits: server.Limits{RequestTimeout: testutil.Patience},
+		Observe: func(wire.Op, wire.Status, time.Duration) { answers.Add(1) }})
 	testutil.OK(t, err)
 	l := testutil.Listen(t, "unix")
 	testutil.Serve(t, l, s)
@@ -73,6 +102,7 @@ func TestWrongServer(t *testing.T) {
 }
 
 func TestBench(t *testing.T) {
+	benchByCount(t)
 	address := serve(t, memory(t))
 	status, out, errs := call(t.Context(), "-bench", "-connect", address+","+address, "-workers", "2", "-pipeline", "3",
 		"-duration", "150ms", "-sessions", "20", "-size", "10-100")
@@ -114,6 +144,7 @@ func (n *noting) Add(ctx context.Context, id, data []byte, timeout time.Duration
 
 // A timeout that is asked for is that of the preloaded sessions too; unless one is, these outlive the benchmark.
 func TestBenchTimeout(t *testing.T) {
+	benchByCount(t)
 	for _, try := range []struct {
 		args              []string
 		shortest, longest time.Duration
@@ -145,6 +176,7 @@ func TestBenchWithoutServer(t *testing.T) {
 
 // A report is there when the load is over, whole, readable by all, and alone.
 func TestReport(t *testing.T) {
+	benchByCount(t)
 	address, dir := serve(t, memory(t)), t.TempDir()
 	path := filepath.Join(dir, "report.html")
 	testutil.OK(t, os.WriteFile(path, []byte("an old one"), 0o600))

@@ -6,7 +6,6 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/distcache/distcache/internal/testutil"
 )
@@ -24,10 +23,7 @@ func Dial(t testing.TB, addr string) Client {
 	if strings.Contains(addr, "/") {
 		network = "unix"
 	}
-	nc, err := net.Dial(network, addr)
-	testutil.OK(t, err)
-	nc.SetDeadline(time.Now().Add(testutil.Patience))
-	t.Cleanup(func() { nc.Close() })
+	nc := testutil.Dial(t, network, addr)
 	return Client{t, nc}
 }
 

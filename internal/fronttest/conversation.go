@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/distcache/distcache/internal/testutil"
 )
 
 var record = flag.Bool("record", false,
@@ -33,8 +35,27 @@ type Conversation struct {
 // A Partner has a conversation with a server, and returns the answer: lines, each with its end.
 type Partner func(t *testing.T, c *Conversation) string
 
-// Compare has all conversations of a file with our server, once with each of ours, and with the other program; theirs
-// is nil if that is not installed. Then our server is held to what the other program has answered before. Each reason
+// Recorded runs a test that calls [Compare]. Some answers contain a TTL, so the test runs on the fake clock of a
+// [testutil.Bubble]. With the flag -record it runs on the real clock, because it talks to the other program.
+func Recorded(t *testing.T, test func(*testing.T)) {
+	if *record {
+		test(t)
+		return
+	}
+	testutil.Bubble(t, func(t *testing.T) {
+		time.Sleep(time.Until(recordedAt))
+		test(t)
+	})
+}
+
+// recordedAt is about when the conversations were recorded. Some have absolute times that must be past or future.
+var recordedAt = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// Recording reports whether the flag -record is set. Only then does [Compare] need the other program.
+func Recording() bool { return *record }
+
+// Compare holds every conversation of a file with each of ours, and compares the answers with the recorded answers of
+// the other program. With the flag -record it first records them anew from theirs, unless theirs is nil. Each reason
 // for a difference must stand in docs.
 func Compare(t *testing.T, file, docs string, theirs Partner, ours ...Partner) {
 	t.Helper()
@@ -45,13 +66,8 @@ func Compare(t *testing.T, file, docs string, theirs Partner, ours ...Partner) {
 		if testing.Short() && veryLong.MatchString(strings.Join(c.Send, "")) {
 			continue // see [testutil.Large]
 		}
-		if theirs != nil {
-			got := answer(t, c, theirs, c.theirs)
-			if *record {
-				c.theirs = got
-			} else if got != c.theirs {
-				t.Errorf("%s: the other program answers\n%s\nand not as it did before\n%s", c.Name, got, c.theirs)
-			}
+		if *record && theirs != nil {
+			c.theirs = theirs(t, c)
 		}
 		if *record && c.reason != "" {
 			c.ours = ours[0](t, c)
@@ -67,7 +83,7 @@ func Compare(t *testing.T, file, docs string, theirs Partner, ours ...Partner) {
 			}
 		}
 		for i, our := range ours {
-			if got := answer(t, c, our, want); got != want {
+			if got := our(t, c); got != want {
 				t.Errorf("%s (partner %d)\n%s\ngot\n%s\nwant\n%s", c.Name, i, strings.Join(c.Send, "\n"), got, want)
 			}
 		}
@@ -75,18 +91,6 @@ func Compare(t *testing.T, file, docs string, theirs Partner, ours ...Partner) {
 	if *record {
 		write(t, file, all)
 	}
-}
-
-// answer holds a conversation. Some answers tell a time, to which a busy machine adds: one that took long, and is not
-// what is wanted, is asked for again.
-func answer(t *testing.T, c *Conversation, with Partner, want string) (got string) {
-	for range 10 {
-		began := time.Now()
-		if got = with(t, c); got == want || time.Since(began) < time.Second/5 {
-			break
-		}
-	}
-	return got
 }
 
 // Read reads a file's conversations.

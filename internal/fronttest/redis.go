@@ -48,9 +48,13 @@ func Redis(addr, password string, slowly bool) Partner {
 	}
 }
 
-// RealRedis has conversations with redis-server, which has this password. It is nil if that is not installed.
+// RealRedis has conversations with redis-server, which has this password. It is nil without the flag -record,
+// or if redis-server is not installed.
 func RealRedis(t *testing.T, password string) Partner {
 	t.Helper()
+	if !Recording() {
+		return nil
+	}
 	addr := RedisServer(t, "--requirepass", password)
 	if addr == "" {
 		return nil

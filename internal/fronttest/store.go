@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -137,6 +138,12 @@ type async struct{ *Slow }
 
 func (a async) Start(r *store.Request, deadline time.Time, done store.Completion) {
 	callBack(a.Slow, r, deadline, done)
+}
+
+// SlowlyInBubble is like [Slowly], for a test of timeouts: each store runs in a [testutil.Bubble].
+func SlowlyInBubble(t *testing.T, test func(t *testing.T, s *Slow, as store.Records)) {
+	testutil.RunBubble(t, "waiting", func(t *testing.T) { s := NewSlow(t); test(t, s, s) })
+	testutil.RunBubble(t, "async", func(t *testing.T) { s := NewSlow(t); test(t, s, async{s}) })
 }
 
 // Slowly runs a test with a store that waits, and with one that calls back. as is what a server is to serve.

@@ -10,15 +10,16 @@ import (
 	"github.com/distcache/distcache/internal/testutil"
 )
 
-// TestLikeRedis has the same scripts run by this package and by redis-server, if that is installed. Each line of a
-// conversation is a script, with the keys a and b and the arguments 1 and x. Without redis-server, answers are held to
-// what it has answered before.
+// TestLikeRedis compares the results of scripts with the recorded answers of redis-server. Each line of a conversation
+// is a script, with the keys a and b and the arguments 1 and x.
 func TestLikeRedis(t *testing.T) {
 	end := strings.Repeat("end", 27) // stands behind each answer
 	var theirs fronttest.Partner
-	if addr := fronttest.Start(t, "redis-server", func(port string) []string {
-		return []string{"--bind", "127.0.0.1", "--port", port, "--save", ""}
-	}); addr != "" {
+	addr := ""
+	if fronttest.Recording() {
+		addr = fronttest.RedisServer(t)
+	}
+	if addr != "" {
 		theirs = func(t *testing.T, c *fronttest.Conversation) string {
 			p := fronttest.Dial(t, addr)
 			p.Send(fronttest.Command("FLUSHALL"))
@@ -58,9 +59,6 @@ func TestLikeRedis(t *testing.T) {
 			return string(answer)
 		})
 	})
-	if theirs == nil {
-		t.Skip("compared with recorded answers only: redis-server 7.0.15 is not installed")
-	}
 }
 
 // said has all scripts of a conversation run, and gives their answers.

@@ -157,6 +157,13 @@ type instance struct {
 // kinds are what start knows: a server with workers or one that is inline, on a unix socket or over TCP.
 var kinds = []string{"unix", "tcp", "unix inline", "tcp inline"}
 
+// eachInBubble is like each, for a test of timeouts: it runs on a fake clock and an in-memory network.
+func eachInBubble(t *testing.T, test func(t *testing.T, kind string)) {
+	for _, kind := range kinds {
+		testutil.RunBubble(t, kind, func(t *testing.T) { test(t, kind) })
+	}
+}
+
 // each runs a test with each kind of server.
 func each(t *testing.T, test func(t *testing.T, kind string)) {
 	for _, kind := range kinds {
@@ -168,6 +175,9 @@ func start(t *testing.T, kind string, limits Limits) *instance {
 	t.Helper()
 	network, _, inline := strings.Cut(kind, " ")
 	i := &instance{lines: newLines(), log: new(testlog.Buffer)}
+	if limits.RequestTimeout == 0 {
+		limits.RequestTimeout = patience // the default would expire on a busy machine
+	}
 	cfg := i.config()
 	cfg.Inline, cfg.Limits, cfg.Logger = inline, limits, slog.New(slog.NewTextHandler(i.log, nil))
 	var err error
@@ -193,10 +203,7 @@ func (i *instance) until(t testing.TB, what string, ok func(Stats) bool) {
 
 func (i *instance) dial(t *testing.T) *peer {
 	t.Helper()
-	nc, err := net.Dial(i.addr.Network(), i.addr.String())
-	testutil.OK(t, err)
-	nc.SetDeadline(time.Now().Add(patience))
-	t.Cleanup(func() { nc.Close() })
+	nc := testutil.Dial(t, i.addr.Network(), i.addr.String())
 	return &peer{t, nc}
 }
 

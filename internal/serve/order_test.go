@@ -111,7 +111,7 @@ func TestPipelineIsReadLater(t *testing.T) {
 
 // Drain waits for the answers to all requests before.
 func TestDrain(t *testing.T) {
-	each(t, func(t *testing.T, kind string) {
+	eachInBubble(t, func(t *testing.T, kind string) {
 		i, p := dialed(t, kind, Limits{})
 		p.send("do a", "do b", "drain", "do c", "say d")
 		jobs := i.next(2)
@@ -129,7 +129,7 @@ func TestDrain(t *testing.T) {
 
 // A request whose time is up is answered as failed, in its place; what comes of it later is dropped.
 func TestOverdue(t *testing.T) {
-	each(t, func(t *testing.T, kind string) {
+	eachInBubble(t, func(t *testing.T, kind string) {
 		i, p := dialed(t, kind, Limits{RequestTimeout: 50 * time.Millisecond})
 		p.send("do a", "do b", "do a", "say c")
 		jobs := i.next(2)
@@ -147,7 +147,7 @@ func TestOverdue(t *testing.T) {
 
 // Shutdown answers all that has arrived, in order, and closes the connection.
 func TestShutdownInOrder(t *testing.T) {
-	each(t, func(t *testing.T, kind string) {
+	eachInBubble(t, func(t *testing.T, kind string) {
 		i, p := dialed(t, kind, Limits{})
 		p.send("do a", "do b", "say c")
 		jobs := i.next(2)

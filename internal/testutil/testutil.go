@@ -5,6 +5,7 @@ package testutil
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/distcache/distcache/internal/memnet"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -126,9 +128,16 @@ func ShortDir(t testing.TB) string {
 	return dir
 }
 
-// Listen listens at an address until the test ends; for "unix" and "tcp" alone, at a new socket or a free port.
+// Listen listens at an address until the test ends; for "unix" and "tcp" alone, at a new socket or a free port. In a
+// [Bubble] it listens on a free port of the in-memory network instead.
 func Listen(t testing.TB, network string, at ...string) net.Listener {
 	t.Helper()
+	if memory, ok := NetworkOf(t).(*memnet.Network); ok {
+		l, err := memory.Listen("127.0.0.1:0")
+		OK(t, err)
+		t.Cleanup(func() { l.Close() })
+		return l
+	}
 	switch {
 	case len(at) > 0:
 	case network == "unix":
@@ -140,6 +149,20 @@ func Listen(t testing.TB, network string, at ...string) net.Listener {
 	OK(t, err)
 	t.Cleanup(func() { l.Close() })
 	return l
+}
+
+// Dial connects to an address of [Listen] until the test ends. The connection's deadline is [Patience].
+func Dial(t testing.TB, network, address string) net.Conn {
+	t.Helper()
+	dial := new(net.Dialer).DialContext
+	if memory, ok := NetworkOf(t).(*memnet.Network); ok {
+		dial = memory.DialContext
+	}
+	nc, err := dial(context.Background(), network, address)
+	OK(t, err)
+	nc.SetDeadline(time.Now().Add(Patience))
+	t.Cleanup(func() { nc.Close() })
+	return nc
 }
 
 // Serve has a server serve a listener until the test ends, or until it is closed.

@@ -10,38 +10,38 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestLikeMemcached has the same said to our server and to memcached, if that is installed. Without it, our server is
-// held to what memcached has answered before.
+// TestLikeMemcached compares our server's answers with the recorded answers of memcached.
 func TestLikeMemcached(t *testing.T) {
+	codecs := map[string]fronttest.Codec{
+		"text": fronttest.Text{}, "meta": fronttest.Text{}, "binary": fronttest.Binary{},
+	}
+	for name, codec := range codecs {
+		t.Run(name, func(t *testing.T) {
+			fronttest.Recorded(t, func(t *testing.T) { likeMemcached(t, "testdata/"+name+".txt", codec) })
+		})
+	}
+}
+
+func likeMemcached(t *testing.T, file string, codec fronttest.Codec) {
 	docs, err := os.ReadFile("../../docs/frontends.md")
 	testutil.OK(t, err)
 	m := store.NewMemory(0)
 	t.Cleanup(func() { m.Close() })
-	var ours []string
-	for _, s := range fronttest.Wrap(m) {
+	var ours []fronttest.Partner
+	for i, s := range fronttest.Wrap(m) {
 		_, addr := startAt(t, memcache.Config{AllowFlush: true, Store: s}, "unix")
-		ours = append(ours, addr)
+		if i == 0 {
+			ours = append(ours, fronttest.Memcached(addr, codec, true))
+		}
+		ours = append(ours, fronttest.Memcached(addr, codec, false))
 	}
-	real := fronttest.Start(t, "memcached", func(port string) []string {
-		return []string{"-u", "nobody", "-l", "127.0.0.1", "-U", "0", "-t", "1", "-p", port}
-	})
-	for _, file := range []struct {
-		name  string
-		codec fronttest.Codec
-	}{{"text", fronttest.Text{}}, {"meta", fronttest.Text{}}, {"binary", fronttest.Binary{}}} {
-		t.Run(file.name, func(t *testing.T) {
-			partners := []fronttest.Partner{fronttest.Memcached(ours[0], file.codec, true)}
-			for _, addr := range ours {
-				partners = append(partners, fronttest.Memcached(addr, file.codec, false))
-			}
-			var theirs fronttest.Partner
-			if real != "" {
-				theirs = fronttest.Memcached(real, file.codec, false)
-			}
-			fronttest.Compare(t, "testdata/"+file.name+".txt", string(docs), theirs, partners...)
-		})
+	var theirs fronttest.Partner
+	if fronttest.Recording() {
+		if addr := fronttest.Start(t, "memcached", func(port string) []string {
+			return []string{"-u", "nobody", "-l", "127.0.0.1", "-U", "0", "-t", "1", "-p", port}
+		}); addr != "" {
+			theirs = fronttest.Memcached(addr, codec, false)
+		}
 	}
-	if real == "" {
-		t.Skip("compared with recorded answers only: memcached 1.6.18 is not installed")
-	}
+	fronttest.Compare(t, file, string(docs), theirs, ours...)
 }

@@ -90,7 +90,7 @@ func TestFailures(t *testing.T) {
 		{"binary, quiet, with the key", get("\x0d") + noop, "\x81\x0d" + binary + noopAnswer},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
+			fronttest.SlowlyInBubble(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
 				var log testlog.Buffer
 				cfg := memcache.Config{Store: as, AllowFlush: true, Logger: slog.New(slog.NewTextHandler(&log, nil))}
 				cfg.RequestTimeout = 20 * time.Millisecond

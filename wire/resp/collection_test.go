@@ -47,8 +47,10 @@ func BenchmarkSession(b *testing.B) {
 	}
 }
 
-// TestCollectionsLikeRedis holds the commands for collections to what redis-server answers, or has answered before.
-func TestCollectionsLikeRedis(t *testing.T) {
+// TestCollectionsLikeRedis compares the commands for collections with the recorded answers of redis-server.
+func TestCollectionsLikeRedis(t *testing.T) { fronttest.Recorded(t, testCollectionsLikeRedis) }
+
+func testCollectionsLikeRedis(t *testing.T) {
 	docs, err := os.ReadFile("../../docs/frontends.md")
 	testutil.OK(t, err)
 	_, ours := start(t, resp.Config{AllowFlush: true})

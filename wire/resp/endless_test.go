@@ -9,14 +9,16 @@ import (
 	"github.com/distcache/distcache/internal/fronttest"
 	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/wire/resp"
+	"github.com/distcache/distcache/wire/store"
 )
 
-// endless connects to a server with little time for a request. It has a list of many elements that are the same, a
-// large hash that SORT finds by them, and a large string.
-func endless(t *testing.T) fronttest.Client {
-	var cfg resp.Config
-	cfg.RequestTimeout = 400 * time.Millisecond
-	_, addr := start(t, cfg)
+// endless connects to a server with the given request timeout. The server has a list of many equal elements, a large
+// hash that SORT finds by them, and a large string.
+func endless(t *testing.T, timeout time.Duration) fronttest.Client {
+	m := store.NewMemory(0)
+	t.Cleanup(func() { m.Close() })
+	cfg := resp.Config{Store: m}
+	_, addr := start(t, cfg) // a separate server, so that the timeout does not apply to filling the store
 	p := fronttest.Dial(t, addr)
 	list, hash := []string{"RPUSH", "l"}, []string{"HSET", "wa"}
 	for i := range 30000 {
@@ -24,14 +26,16 @@ func endless(t *testing.T) fronttest.Client {
 	}
 	p.Send(command(list...) + command(hash...) + command("SETRANGE", "s", "3000000", "v"))
 	p.Want(":60000\r\n:30000\r\n:3000001\r\n")
-	return p
+	cfg.RequestTimeout = timeout
+	_, addr = start(t, cfg)
+	return fronttest.Dial(t, addr)
 }
 
 // TestLongWork has commands read the same large value again and again, which would take long: they end when there is
 // no more time for them.
 func TestLongWork(t *testing.T) {
 	testutil.Large(t)
-	p := endless(t)
+	p := endless(t, 100*time.Millisecond)
 	for _, ask := range []string{
 		command(strings.Fields("SORT l ALPHA BY w*->f" + strings.Repeat(" GET w*->f", 2))...),
 		command(strings.Fields("BITOP XOR t" + strings.Repeat(" s", 5000))...),
@@ -51,7 +55,7 @@ func TestLongWork(t *testing.T) {
 // TestSortOfMuch has SORT derive so many values that there is no memory for them.
 func TestSortOfMuch(t *testing.T) {
 	testutil.Large(t)
-	p := endless(t)
+	p := endless(t, testutil.Patience)
 	p.Send(command(strings.Fields("SORT l BY none"+strings.Repeat(" GET #", 400))...) +
 		command("SORT", "l", "BY", strings.Repeat("w", 1000)+"*") +
 		command(strings.Fields("SORT l BY none LIMIT 0 1 GET #")...))

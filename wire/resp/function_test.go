@@ -12,8 +12,10 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestFunctionsLikeRedis has libraries loaded and functions called by our server and by redis-server.
-func TestFunctionsLikeRedis(t *testing.T) {
+// TestFunctionsLikeRedis compares libraries and function calls with the recorded answers of redis-server.
+func TestFunctionsLikeRedis(t *testing.T) { fronttest.Recorded(t, testFunctionsLikeRedis) }
+
+func testFunctionsLikeRedis(t *testing.T) {
 	m := store.NewMemory(0)
 	t.Cleanup(func() { m.Close() })
 	_, addr := startAt(t, resp.Config{Store: m, AllowFlush: true}, "unix")

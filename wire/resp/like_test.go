@@ -12,34 +12,27 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestLikeRedis has the same said to our server and to redis-server, if that is installed. Without it, our server is
-// held to what redis-server has answered before.
+// TestLikeRedis compares our server's answers with the recorded answers of redis-server.
 func TestLikeRedis(t *testing.T) {
+	for name, password := range map[string]string{"commands": "", "password": "secret"} {
+		t.Run(name, func(t *testing.T) {
+			fronttest.Recorded(t, func(t *testing.T) { likeRedis(t, "testdata/"+name+".txt", password) })
+		})
+	}
+}
+
+func likeRedis(t *testing.T, file, password string) {
 	docs, err := os.ReadFile("../../docs/frontends.md")
 	testutil.OK(t, err)
 	m := store.NewMemory(0)
 	t.Cleanup(func() { m.Close() })
-	compared := false
-	for _, password := range []string{"", "secret"} {
-		name := "commands"
-		if password != "" {
-			name = "password"
-		}
-		t.Run(name, func(t *testing.T) {
-			// Servers with a store that answers at once, one for which callers wait, and one that calls back.
-			var ours []fronttest.Partner
-			for _, s := range fronttest.Wrap(m) {
-				_, addr := startAt(t, resp.Config{Store: s, AllowFlush: true, Password: password}, "unix")
-				ours = append(ours, fronttest.Redis(addr, password, false), fronttest.Redis(addr, password, true))
-			}
-			theirs := fronttest.RealRedis(t, password)
-			compared = compared || theirs != nil
-			fronttest.Compare(t, "testdata/"+name+".txt", string(docs), theirs, ours...)
-		})
+	// Servers with a store that answers at once, one for which callers wait, and one that calls back.
+	var ours []fronttest.Partner
+	for _, s := range fronttest.Wrap(m) {
+		_, addr := startAt(t, resp.Config{Store: s, AllowFlush: true, Password: password}, "unix")
+		ours = append(ours, fronttest.Redis(addr, password, false), fronttest.Redis(addr, password, true))
 	}
-	if !compared {
-		t.Skip("compared with recorded answers only: redis-server 7.0.15 is not installed")
-	}
+	fronttest.Compare(t, file, string(docs), fronttest.RealRedis(t, password), ours...)
 }
 
 // Users get rights by categories, which have the commands that they have in Redis.

@@ -103,7 +103,7 @@ func TestFailures(t *testing.T) {
 		{"the script", "EVALSHA b70c2384248f88e6b75b9f89241a180f856ad852 1 a b\r\n", noCertain},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
+			fronttest.SlowlyInBubble(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
 				var log testutil.Buffer
 				cfg := resp.Config{Store: as, AllowFlush: true, Logger: slog.New(slog.NewTextHandler(&log, nil))}
 				cfg.RequestTimeout = 20 * time.Millisecond
@@ -159,7 +159,7 @@ func TestFailureInTransaction(t *testing.T) {
 		puts["b"].End <- nil
 		p.Want("+OK\r\n+QUEUED\r\n+QUEUED\r\n" + noCertain)
 	})
-	fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
+	fronttest.SlowlyInBubble(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
 		cfg := resp.Config{Store: as}
 		cfg.RequestTimeout = 20 * time.Millisecond
 		srv, addr := start(t, cfg)

@@ -13,8 +13,10 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestStreamsLikeRedis holds the commands for streams to what redis-server answers, or has answered before.
-func TestStreamsLikeRedis(t *testing.T) {
+// TestStreamsLikeRedis compares the commands for streams with the recorded answers of redis-server.
+func TestStreamsLikeRedis(t *testing.T) { fronttest.Recorded(t, testStreamsLikeRedis) }
+
+func testStreamsLikeRedis(t *testing.T) {
 	docs, err := os.ReadFile("../../docs/frontends.md")
 	testutil.OK(t, err)
 	_, ours := start(t, resp.Config{AllowFlush: true})

@@ -123,17 +123,16 @@ func TestUnblock(t *testing.T) {
 }
 
 // What a client waits for its work does not count as the time that the server takes: BLPOP would always be the slowest.
-func TestWaitingIsNotSlow(t *testing.T) {
+func TestWaitingIsNotSlow(t *testing.T) { testutil.Bubble(t, testWaitingIsNotSlow) }
+
+func testWaitingIsNotSlow(t *testing.T) {
 	const wait = 20 * time.Millisecond
 	times := make(chan time.Duration, 1)
 	_, addr := start(t, resp.Config{Observe: func(_ string, _ wire.Status, took time.Duration) { times <- took }})
 	c := fronttest.Dial(t, addr)
-	testutil.Until(t, func() error { // a busy machine may take as long
-		c.Send(fmt.Sprintf("BLPOP l %v\r\n", wait.Seconds()))
-		c.Want("*-1\r\n")
-		if took := <-times; took >= wait {
-			return fmt.Errorf("it took %v", took)
-		}
-		return nil
-	})
+	c.Send(fmt.Sprintf("BLPOP l %v\r\n", wait.Seconds()))
+	c.Want("*-1\r\n")
+	if took := <-times; took >= wait {
+		t.Errorf("it took %v", took)
+	}
 }

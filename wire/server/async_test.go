@@ -138,7 +138,9 @@ func TestAsyncSlowReader(t *testing.T) {
 }
 
 // The listener does not wait for an AsyncStore past the deadline, and what comes after that is dropped.
-func TestAsyncLate(t *testing.T) {
+func TestAsyncLate(t *testing.T) { testutil.Bubble(t, testAsyncLate) }
+
+func testAsyncLate(t *testing.T) {
 	i, async := startAsync(t, "unix", server.Config{Limits: server.Limits{RequestTimeout: 20 * time.Millisecond}})
 	c := i.dial(t)
 	c.want(wire.Disconnected, wire.OpHave, []byte("a"))

@@ -174,7 +174,9 @@ func TestBatchesAreSmall(t *testing.T) {
 }
 
 // The requests of a batch that hangs are answered at their deadline, and the store is told.
-func TestBatchIsOverdue(t *testing.T) {
+func TestBatchIsOverdue(t *testing.T) { testutil.Bubble(t, testBatchIsOverdue) }
+
+func testBatchIsOverdue(t *testing.T) {
 	_, i := startBatching(t, server.Limits{RequestTimeout: 50 * time.Millisecond}, "a")
 	c := i.dial(t)
 	c.write(slices.Concat(request(1, wire.OpHave, []byte("a")), request(2, wire.OpHave, []byte("b"))))

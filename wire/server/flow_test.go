@@ -311,7 +311,9 @@ func TestOrderUnderLoad(t *testing.T) {
 
 // Past RequestTimeout the answer is Disconnected, whether the store heeds its context or not; a request that waited
 // behind the stuck one is answered at its own time and never reaches the store.
-func TestRequestTimeout(t *testing.T) {
+func TestRequestTimeout(t *testing.T) { testutil.Bubble(t, testRequestTimeout) }
+
+func testRequestTimeout(t *testing.T) {
 	for _, deaf := range []bool{false, true} {
 		store := newGateStore(t, "stuck")
 		store.deaf = deaf

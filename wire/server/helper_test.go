@@ -39,6 +39,9 @@ func start(t testing.TB, network string, cfg server.Config) *instance {
 	if cfg.Store == nil {
 		cfg.Store = newMemory(t)
 	}
+	if cfg.RequestTimeout == 0 {
+		cfg.RequestTimeout = patience // the default would expire on a busy machine
+	}
 	if network == "async" {
 		network, cfg.Store = "unix", starting{cfg.Store}
 	}
@@ -92,10 +95,7 @@ func (i *instance) until(t testing.TB, what string, ok func(server.Stats) bool) 
 
 func (i *instance) dial(t testing.TB) *client {
 	t.Helper()
-	nc, err := net.Dial(i.addr.Network(), i.addr.String())
-	testutil.OK(t, err)
-	nc.SetDeadline(time.Now().Add(patience))
-	t.Cleanup(func() { nc.Close() })
+	nc := testutil.Dial(t, i.addr.Network(), i.addr.String())
 	return &client{t, nc, wire.NewReader(nc, wire.Responses)}
 }
 

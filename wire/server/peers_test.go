@@ -94,7 +94,9 @@ func TestBadInputLogIsLimited(t *testing.T) {
 }
 
 // A peer that stops in the middle of a message is dropped after MessageTimeout; one that stops between two isn't.
-func TestStoppedMidMessage(t *testing.T) {
+func TestStoppedMidMessage(t *testing.T) { testutil.Bubble(t, testStoppedMidMessage) }
+
+func testStoppedMidMessage(t *testing.T) {
 	i := start(t, "tcp", server.Config{Limits: server.Limits{MessageTimeout: 50 * time.Millisecond}})
 	other := i.dial(t)
 	other.want(wire.NotOK, wire.OpHave, []byte("a"))
@@ -153,7 +155,7 @@ func TestNeverReads(t *testing.T) {
 // An idle peer is dropped after IdleTimeout, but not with a request open.
 func TestIdle(t *testing.T) {
 	for _, network := range networks {
-		t.Run(network, func(t *testing.T) {
+		testutil.RunBubble(t, network, func(t *testing.T) {
 			store := newGateStore(t, "a")
 			limits := server.Limits{IdleTimeout: 50 * time.Millisecond}
 			i := start(t, network, server.Config{Store: store, Limits: limits})

@@ -81,7 +81,9 @@ func TestTogether(t *testing.T) {
 }
 
 // Those that are overdue when their turn comes are not carried out, and hold up nothing.
-func TestTogetherOverdue(t *testing.T) {
+func TestTogetherOverdue(t *testing.T) { testutil.Bubble(t, testTogetherOverdue) }
+
+func testTogetherOverdue(t *testing.T) {
 	s, i := startInOrder(t, server.Limits{RequestTimeout: 50 * time.Millisecond})
 	s.deaf = true
 	c := i.dial(t)

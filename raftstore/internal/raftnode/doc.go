@@ -40,5 +40,6 @@
 //     uses keys that a log line has already: logger.go; TestRaftLinesHaveEachKeyOnce.
 //
 // The race detector may report that updateLastAppended reads a peer while startStopReplication writes it: an answer
-// arrives while the leader changes that member's address. Only the ID is used, which stays the same.
+// arrives while the leader changes that member's address. Only the ID is used, which stays the same. Tests that
+// change addresses therefore run without the race detector.
 package raftnode
