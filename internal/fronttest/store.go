@@ -119,6 +119,18 @@ func (s *Slow) Next(n int) map[string]Call {
 	return all
 }
 
+// WantInOrder lets the next calls proceed. They must be for these keys, and each must start after the previous one.
+func (s *Slow) WantInOrder(t *testing.T, keys ...string) {
+	t.Helper()
+	for _, key := range keys {
+		c := <-s.Calls
+		if c.Key != key || len(s.Calls) > 0 {
+			t.Errorf("got a call for %q and %d concurrent calls, want only one for %q", c.Key, len(s.Calls), key)
+		}
+		c.End <- nil
+	}
+}
+
 // AnswerAll ends all calls in the same way until the test has ended.
 func (s *Slow) AnswerAll(t *testing.T, err error) {
 	go func() {

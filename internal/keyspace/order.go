@@ -3,7 +3,10 @@ package keyspace
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
+	"sync"
 
+	"github.com/distcache/distcache/internal/mutant"
 	"github.com/distcache/distcache/internal/serve"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -20,7 +23,16 @@ type Order interface {
 	// Do carries the order out by a Work, and returns when that is done. The order may be carried out again if it has
 	// changed nothing.
 	Do(ctx context.Context)
-	// Size is how many bytes the answer has, or 0 if the order has changed something.
+	// Work returns the order as a work that can share a commit with its neighbours in a pipeline, or nil if the order
+	// must be executed alone. It must be quick and must change nothing. The work may be dropped without being run.
+	Work() *Work
+	// Worked takes the result of that work, in place of Heard or Do.
+	Worked(error)
+	// Writes reports whether the order may change records.
+	Writes() bool
+	// InDoubt reports whether the order has ended without an answer from the store.
+	InDoubt() bool
+	// Size returns the size of the response in bytes, or 0 if it is small.
 	Size() int
 	// Own has the order keep copies of what it has of the client's message, joined: it calls keep once. What it had is
 	// lent until then.
@@ -33,18 +45,22 @@ type Order interface {
 	AppendFailure(dst []byte) []byte
 }
 
-// Carry carries out an order: at once if that takes no waiting, otherwise while the connection goes on, after all
-// orders of the connection with the same sum. The order is lent until Carry returns.
+// Carry executes an order after all earlier orders of the connection: at once if that needs no waiting, and otherwise
+// in the background while the connection is read further. The order is borrowed until Carry returns.
 func Carry[T any, O interface {
 	*T
 	Order
-}](e *Engine, c *serve.Conn, o O, sum uint64) {
+}](e *Engine, c *serve.Conn, o O) {
+	queue := Queue
+	if mutant.UnorderedPipes {
+		queue = rand.Uint64()
+	}
 	r, one := o.Request()
-	if !e.isPrompt(&r, one) || c.MustBegin(sum) {
+	if !e.isPrompt(&r, one) || c.MustBegin(queue) {
 		j := &job[T, O]{e: e, order: *o}
 		O(&j.order).Own(j.Keep)
-		j.Waits = !one
-		c.Begin(j, sum)
+		j.Waits, j.Leads = !one, e.keyspace != nil && !e.memory
+		c.Begin(j, queue)
 		return
 	}
 	ctx := c.NewContext()
@@ -75,15 +91,28 @@ type job[T any, O interface {
 	e     *Engine
 	order T
 	asked store.Request
+
+	// running is held by Do. After HasRoom has returned false, the next call of Do may begin before this one has ended.
+	running sync.Mutex
+
+	work  *Work        // the order as a member of a group; nil until it is needed
+	alone bool         // the order must not be part of a group
+	group []*job[T, O] // this job and the jobs that have joined it; nil if none has
+	names int          // the number of records that the works of group name
 }
 
 // Do implements [serve.Request].
 func (j *job[T, O]) Do(ctx context.Context) {
+	j.running.Lock()
+	defer j.running.Unlock()
+	if j.group != nil && j.doGroup(ctx) {
+		return
+	}
 	o, one := O(&j.order), false
 	switch j.asked, one = o.Request(); {
 	case !one:
-		if o.Do(ctx); j.HasRoom(o.Size()) {
-			j.Finish()
+		if o.Do(ctx); o.Writes() || j.HasRoom(o.Size()) {
+			j.finish()
 		}
 		o.Free()
 	case j.e.async == nil:
@@ -116,8 +145,17 @@ func (j *job[T, O]) readLong() {
 func (j *job[T, O]) heard(result store.Result) {
 	if j.HasRoom(len(result.Data)) {
 		O(&j.order).Heard(result)
-		j.Finish()
+		j.finish()
 	}
+}
+
+// finish ends the job. A write whose outcome is unknown may still be applied, so the commands that wait behind it fail
+// rather than overtake it (invariant 7).
+func (j *job[T, O]) finish() {
+	if o := O(&j.order); o.Writes() && o.InDoubt() {
+		j.FailFollowers()
+	}
+	j.Finish()
 }
 
 // AppendAnswer implements [serve.Answer].
@@ -132,7 +170,7 @@ func (e *Engine) Status(command string, err error, own ...error) error {
 	if err == nil {
 		return nil
 	}
-	for _, is := range append(own, ErrWatched, ErrLarge, ErrMuch, ErrOld, store.ErrFull) {
+	for _, is := range append(own, ErrWatched, ErrAbandoned, ErrLarge, ErrMuch, ErrOld, store.ErrFull) {
 		if errors.Is(err, is) {
 			return is
 		}

@@ -115,6 +115,17 @@ func (s *stream) ReadNow(b []byte) (n int, err error) {
 	return n, err
 }
 
+// PeerClosed reports whether the next read would find the end of the stream or an error. It consumes nothing, does not
+// wait, and may be called concurrently with Read.
+func (s *stream) PeerClosed() (closed bool) {
+	failed := s.raw.Control(func(fd uintptr) {
+		var b [1]byte
+		n, _, err := syscall.Recvfrom(int(fd), b[:], syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
+		closed = err == nil && n == 0 || err == syscall.ECONNRESET
+	})
+	return closed || failed != nil
+}
+
 func readNow(fd uintptr, b []byte) (int, error) {
 	n, errno := read(fd, b)
 	switch {

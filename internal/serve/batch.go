@@ -44,6 +44,19 @@ func (c *Conn) release() {
 	for i := range c.batches {
 		c.batches[i].begin()
 	}
+	if k := c.leader; k != nil {
+		c.leader = nil
+		c.s.workers.run(k)
+	}
+}
+
+// startLeader starts the request that Call.Leads has delayed. Unlike release it may execute the request on the reading
+// goroutine, so the caller must not hold mu.
+func (c *Conn) startLeader() {
+	if k := c.leader; k != nil {
+		c.leader = nil
+		k.begin()
+	}
 }
 
 // begin hands the requests to a worker, and leaves the batch empty.

@@ -53,6 +53,9 @@ type Call struct {
 	// Batch is the kind of batch, from 1 to BatchKinds, in which a [Batched] is carried out; 0: none. Set it before
 	// Begin.
 	Batch uint8
+	// Leads delays the start of a [Joiner] until the requests that have arrived with it are begun, so that they can join
+	// it. Set it before Begin.
+	Leads bool
 
 	c       *Conn
 	request Request
@@ -146,6 +149,9 @@ func (c *Conn) Begin(r Request, key uint64) {
 	case tail != nil:
 	case k.Batch > 0:
 		c.hold(k)
+	case k.Leads:
+		c.release()
+		c.leader = k
 	default:
 		k.begin()
 	}
@@ -165,21 +171,38 @@ func (c *Conn) MustBegin(key uint64) bool {
 	return c.calls.tails[key] != nil || c.out.size >= flushSize
 }
 
+// Crowded reports whether so many responses wait for their clients that every further response needs [Call.HasRoom].
+func (k *Call) Crowded() bool { return k.c.s.crowded() }
+
 // begin has the request carried out: by a worker, or at once with Config.Inline.
 func (k *Call) begin() {
-	if k.c.s.cfg.Inline && !k.Waits {
-		k.run()
+	if k.c.s.cfg.Inline && !k.Waits && !(k.Leads && k.hasFollower()) {
+		k.execute(false)
 	} else {
 		k.c.s.workers.run(k)
 	}
 }
 
-// run carries the request out, unless it became overdue while it waited for another with its key.
-func (k *Call) run() {
-	if k.ctx.Err() == nil {
-		k.request.Do(&k.gather().ctx)
-	} else {
+// hasFollower reports whether a later request waits for k.
+func (k *Call) hasFollower() bool {
+	k.c.mu.Lock()
+	defer k.c.mu.Unlock()
+	return k.after != nil
+}
+
+// run implements task.
+func (k *Call) run() { k.execute(true) }
+
+// execute executes the request, unless it became overdue while it waited for another with its key. Other requests join
+// it only on a worker, because executing several requests may block.
+func (k *Call) execute(onWorker bool) {
+	switch {
+	case k.ctx.Err() != nil:
 		k.finish(failure{k.request})
+	case onWorker:
+		k.request.Do(&k.gather().ctx)
+	default:
+		k.request.Do(&k.ctx)
 	}
 }
 
@@ -199,11 +222,36 @@ func (k *Call) gather() (last *Call) {
 	return last
 }
 
+// Split detaches the requests that have joined behind k. They start in the normal way when k has finished.
+func (k *Call) Split() {
+	k.c.mu.Lock()
+	defer k.c.mu.Unlock()
+	k.split()
+}
+
+// split is Split for a caller that holds mu.
+func (k *Call) split() {
+	for last := k; last.joined; last = last.after {
+		last.joined = false
+		last.after.patient = k.c.s.cfg.Ordered && !last.answered
+	}
+}
+
+// FailFollowers makes the requests that now wait for k fail without being executed. A request calls it before Finish if
+// its write may still take effect later: the requests behind it must not overtake that write.
+func (k *Call) FailFollowers() {
+	k.c.mu.Lock()
+	defer k.c.mu.Unlock()
+	for next := k.after; next != nil; next = next.after {
+		next.ctx.Cancel()
+	}
+}
+
 // start begins the time of a request that has waited: it has at least until deadline. The caller holds mu.
 func (k *Call) start(deadline time.Time) {
 	k.patient = false
 	if deadline.After(k.ctx.deadline) {
-		k.ctx.deadline = deadline
+		k.ctx.setDeadline(deadline)
 	}
 }
 
@@ -227,9 +275,7 @@ func (k *Call) HasRoom(n int) bool {
 	}
 	c.calls.waiting = slices.Insert(c.calls.waiting, at, k)
 	k.patient = c.s.cfg.Ordered
-	for last := k; last.joined; last = last.after {
-		last.joined = false
-	}
+	k.split()
 	c.again()
 	return false
 }

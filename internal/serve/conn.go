@@ -71,8 +71,9 @@ type Conn struct {
 	shared  bool              // workers have used this connection, so mu is needed; used by the reading goroutine only
 	forMany bool              // see ForMany; used by the reading goroutine only
 	batches [BatchKinds]batch // requests that are not begun yet; used by the reading goroutine only
+	leader  *Call             // a request delayed by Call.Leads; used by the reading goroutine only
 	gone    chan struct{}     // closed when the connection has ended
-	over    atomic.Bool       // see Over
+	over    atomic.Bool       // no more requests will be read
 	taken   atomic.Uint64     // requests
 	caller  string            // for Callers, under the server's lock
 
@@ -81,6 +82,7 @@ type Conn struct {
 	calls  calls
 	out    outbox
 	writer rawconn.Writer
+	watch  watch
 	broken error // why no more can be written; nil while more can
 }
 
@@ -91,9 +93,6 @@ func (c *Conn) ForMany() { c.forMany = true }
 
 // Addrs are the client's address and the one that it has connected to.
 func (c *Conn) Addrs() (client, own net.Addr) { return c.nc.RemoteAddr(), c.nc.LocalAddr() }
-
-// Over tells whether no more requests come. The client may be gone, or wait for the answers that are due.
-func (c *Conn) Over() bool { return c.over.Load() }
 
 // Arrival is when the request that Next is given arrived.
 func (c *Conn) Arrival() time.Time { return c.in.arrival }
@@ -170,10 +169,14 @@ func (c *Conn) serve() error {
 		if err != nil {
 			return err
 		}
-		if !took {
-			if err := c.read(); err != nil {
-				return err
-			}
+		switch {
+		case !took:
+			err = c.read()
+		case c.watch.wanted:
+			err = c.watchClient()
+		}
+		if err != nil {
+			return err
 		}
 		if turn%turnMessages == 0 {
 			runtime.Gosched()
@@ -208,6 +211,10 @@ func (c *Conn) take() (bool, error) {
 
 // read writes the answers that are due, and waits until more has arrived.
 func (c *Conn) read() error {
+	if c.leader != nil && c.in.readRest(c) {
+		return nil // The rest of a long pipeline can still join its first request.
+	}
+	c.startLeader()
 	if err := c.flush(); err != nil {
 		return err
 	}

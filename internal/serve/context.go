@@ -21,7 +21,18 @@ type Context struct {
 
 var _ context.Context = (*Context)(nil)
 
-func (c *Context) Deadline() (time.Time, bool) { return c.deadline, true }
+func (c *Context) Deadline() (time.Time, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.deadline, true
+}
+
+// setDeadline moves the deadline of a request that has waited. The caller holds the connection's mu.
+func (c *Context) setDeadline(t time.Time) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.deadline = t
+}
 
 func (c *Context) Value(any) any { return nil }
 

@@ -18,7 +18,7 @@
 // Requests that were begun under one key are carried out one after the other, in the order in which they came; those
 // that wait can be carried out together ([Joiner]). All others are carried out at the same time. Answers go out as they
 // are ready, or with [Config.Ordered] in the order of the requests, for protocols whose answers have no number.
-// [Conn.Drain] waits for all requests before.
+// [Conn.Drain] waits for all earlier requests. [Conn.Suspend] holds back later requests while one blocks.
 //
 // Clients whose answers come in order may send all their requests before they read an answer. So their connections are
 // read on while answers wait to be taken, as far as [Limits].MaxUntaken allows.

@@ -37,7 +37,7 @@ func (in *inbox) read(c *Conn) error {
 	}
 	n, err := c.nc.Read(in.buf[in.to:])
 	if errors.Is(err, os.ErrDeadlineExceeded) && c.s.stopping.Load() && in.looks < lastLooks {
-		if now, ok := c.nc.(interface{ ReadNow([]byte) (int, error) }); ok {
+		if now, ok := c.nc.(nonBlockingReader); ok {
 			in.looks++
 			n, _ = now.ReadNow(in.buf[in.to:])
 		}
@@ -53,6 +53,20 @@ func (in *inbox) read(c *Conn) error {
 	}
 	return err
 }
+
+// readRest reads without waiting if the last read filled the buffer, and reports whether it got more bytes.
+func (in *inbox) readRest(c *Conn) bool {
+	now, ok := c.nc.(nonBlockingReader)
+	if !ok || in.to < len(in.buf) || in.makeRoom(c) != nil {
+		return false
+	}
+	n, _ := now.ReadNow(in.buf[in.to:]) // The next blocking read finds an error again.
+	in.to += n
+	c.s.counters.bytesIn.Add(uint64(n))
+	return n > 0
+}
+
+type nonBlockingReader interface{ ReadNow([]byte) (int, error) }
 
 // makeRoom makes room for more in buf.
 func (in *inbox) makeRoom(c *Conn) error {

@@ -103,6 +103,7 @@ func (c *Conn) answer(k *Call, a Answer) {
 			c.out.add(next.late)
 		}
 	}
+	c.wakeWatcher()
 	c.room.Signal()
 }
 

@@ -240,7 +240,7 @@ func (n *session) takeOther(b []byte, answer short, extras, key int, body int64)
 		}
 		n.now = op{order: order{command: Flush}}
 		n.now.answer, n.now.quiet, n.now.short = (*op).appendBinary, answer.opcode == opFlushQuiet, answer
-		n.flush()
+		n.do()
 		return taken, nil
 	case opStat:
 		n.binaryStats(string(args), answer)

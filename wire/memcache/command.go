@@ -2,7 +2,6 @@ package memcache
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"strconv"
 	"time"
@@ -129,38 +128,59 @@ func (o *order) settle(r store.Result) outcome {
 	return outcome{Record: found, err: r.Err}
 }
 
-// carryOut has the engine do what takes more than one request. It returns when that is done.
-func (o *order) carryOut(ctx context.Context, e *keyspace.Engine) (out outcome) {
-	name := store.Name{Key: string(o.key)}
-	var stored *wire.Record
-	w := &keyspace.Work{Names: []store.Name{name}, Writes: true, Run: func(tx *keyspace.Tx) error {
-		stored = nil
-		old, err := tx.Get(name)
-		if err != nil {
-			return err
-		}
-		if out, err = o.change(old); err != nil {
-			return err
-		}
-		if out.Timeout == atOnce {
-			return tx.Put(name, nil)
-		}
-		if err = tx.Put(name, &out.Record); err == nil {
-			stored, err = tx.Get(name)
-		}
-		return err
-	}}
-	out.err = e.Do(ctx, w)
-	if out.Version = 0; out.err == nil && stored != nil {
-		out.Version = stored.Version
+// isBlind reports whether the order stores its record regardless of what is there.
+func (o *order) isBlind() bool { return o.command == Set && !o.exact && o.timeout != atOnce }
+
+// needsValue reports whether the order reads the value of its record.
+func (o *order) needsValue() bool {
+	switch o.command {
+	case Get:
+		return !o.brief
+	case Set, Add, Replace, CompareAndSet, Delete:
+		return false
 	}
-	return out
+	return true
+}
+
+// run executes the order in a transaction. For an order that is also possible as a single request, the outcome is the
+// same as that of the request. record is the transaction's copy of what was found or stored, if anything.
+func (o *order) run(tx *keyspace.Tx, name store.Name) (out outcome, record *wire.Record, err error) {
+	var old *wire.Record
+	switch {
+	case o.needsValue():
+		old, err = tx.Get(name)
+	case !o.isBlind():
+		old, err = tx.Look(name)
+	}
+	switch {
+	case err != nil:
+		return out, nil, err
+	case o.command == Get && (old == nil || old.Type != wire.TypeString), o.command == Delete && old == nil:
+		return out, nil, wire.NotOK
+	case o.command == Get:
+		return outcome{Record: *old}, old, nil
+	case o.command == Delete:
+		if err := o.condition().Check(old.Version); err != nil {
+			return out, nil, err
+		}
+		return out, nil, tx.Put(name, nil)
+	}
+	if out, err = o.change(old); err != nil {
+		return out, nil, err
+	}
+	if out.Timeout == atOnce {
+		return out, nil, tx.Put(name, nil)
+	}
+	if err = tx.Put(name, &out.Record); err == nil {
+		record, err = tx.Get(name)
+	}
+	return out, record, err
 }
 
 // change makes the new record of an old one, nil if there is none.
 func (o *order) change(old *wire.Record) (out outcome, err error) {
 	c := o.condition()
-	if old != nil && old.Type != wire.TypeString {
+	if _, replaces := o.request(); old != nil && old.Type != wire.TypeString && !replaces {
 		return out, wire.OtherType
 	}
 	if old == nil {

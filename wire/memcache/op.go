@@ -2,7 +2,6 @@ package memcache
 
 import (
 	"context"
-	"hash/maphash"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +17,7 @@ type op struct {
 	outcome
 	form
 	arrival time.Time
+	record  *wire.Record // what a work has found or stored; its version is final after the commit
 }
 
 // A form is how the client wants to hear of the outcome. Only the fields of its protocol are set.
@@ -52,11 +52,11 @@ func (o *op) AppendFailure(dst []byte) []byte {
 
 // An op is a [keyspace.Order].
 
-// do carries out the order in n.now. Keys whose sums are the same are taken for one, which does no harm.
+// do executes the order in n.now, after all earlier orders of the connection.
 func (n *session) do() {
 	o := &n.now
 	o.s, o.arrival, o.most = n.s, n.conn.Arrival(), n.s.cfg.MaxValue
-	keyspace.Carry(n.s.engine, n.conn, o, maphash.Bytes(n.s.seed, o.key))
+	keyspace.Carry(n.s.engine, n.conn, o)
 	n.now = op{}
 }
 
@@ -67,7 +67,43 @@ func (o *op) Request() (store.Request, bool) { return o.order.request() }
 func (o *op) Heard(r store.Result) { o.set(o.settle(r)) }
 
 // Do implements [keyspace.Order].
-func (o *op) Do(ctx context.Context) { o.set(o.carryOut(ctx, o.s.engine)) }
+func (o *op) Do(ctx context.Context) { o.Worked(o.s.engine.Do(ctx, o.newWork())) }
+
+// Work implements [keyspace.Order].
+func (o *op) Work() *keyspace.Work {
+	if o.command == Flush || o.large {
+		return nil
+	}
+	return o.newWork()
+}
+
+// newWork returns a work that executes the order.
+func (o *op) newWork() *keyspace.Work {
+	name := store.Name{Key: string(o.key)}
+	w := &keyspace.Work{Writes: o.Writes(), Brief: !o.needsValue(), Run: func(tx *keyspace.Tx) (err error) {
+		o.outcome, o.record, err = o.run(tx, name)
+		return err
+	}}
+	if !o.isBlind() {
+		w.Names = []store.Name{name}
+	}
+	return w
+}
+
+// Worked implements [keyspace.Order].
+func (o *op) Worked(err error) {
+	out := o.outcome
+	if out.Version, out.err = 0, err; err == nil && o.record != nil {
+		out.Version = o.record.Version
+	}
+	o.set(out)
+}
+
+// Writes implements [keyspace.Order].
+func (o *op) Writes() bool { return o.command != Get }
+
+// InDoubt implements [keyspace.Order].
+func (o *op) InDoubt() bool { return o.outcome.err == wire.Disconnected }
 
 // set takes the outcome. A collection is nothing that memcached's clients can see.
 func (o *op) set(out outcome) {
@@ -78,10 +114,15 @@ func (o *op) set(out outcome) {
 }
 
 // Size implements [keyspace.Order].
-func (o *op) Size() int { return 0 }
+func (o *op) Size() int {
+	if !o.command.gets() {
+		return 0
+	}
+	return len(o.outcome.Value)
+}
 
 // Free implements [keyspace.Order].
-func (o *op) Free() {}
+func (o *op) Free() { o.outcome.Value, o.record = nil, nil }
 
 // Own implements [keyspace.Order].
 func (o *op) Own(keep func(parts ...[]byte) []byte) {

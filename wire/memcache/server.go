@@ -3,7 +3,6 @@ package memcache
 import (
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"log/slog"
 	"time"
 
@@ -46,7 +45,6 @@ type Server struct {
 	*serve.Server
 	cfg     Config
 	engine  *keyspace.Engine
-	seed    maphash.Seed
 	started time.Time
 	answers answers
 }
@@ -62,7 +60,7 @@ func New(cfg Config) (*Server, error) {
 	case cfg.MaxValue < 0 || cfg.MaxValue > wire.MaxValue:
 		return nil, fmt.Errorf("memcache: MaxValue is not from 1 to %d: %d", wire.MaxValue, cfg.MaxValue)
 	}
-	s := &Server{cfg: cfg, seed: maphash.MakeSeed(), started: time.Now()}
+	s := &Server{cfg: cfg, started: time.Now()}
 	_, async := cfg.Store.(store.AsyncStore)
 	var err error
 	s.Server, err = serve.New(serve.Config{

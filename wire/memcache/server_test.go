@@ -15,25 +15,17 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// Requests for different keys overlap in the store, and are answered in order.
+// A store without transactions gets the commands of a pipeline one at a time, in order.
 func TestOrder(t *testing.T) {
 	fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
 		_, addr := start(t, memcache.Config{Store: as})
 		p := fronttest.Dial(t, addr)
 		p.Send("set a 0 0 1\r\nA\r\nset b 0 0 1\r\nB\r\nversion\r\nget a\r\n")
-		puts := s.Next(2)
-		puts["b"].End <- nil
-		puts["a"].End <- nil
-		s.Next(1)["a"].End <- nil
+		s.WantInOrder(t, "a", "b", "a")
 		p.Want("STORED\r\nSTORED\r\nVERSION 1.6.18\r\nVALUE a 0 1\r\nA\r\nEND\r\n")
 
 		p.Send("get a b c a\r\nget b\r\n")
-		loads := s.Next(3)
-		for _, key := range []string{"c", "b", "a"} {
-			loads[key].End <- nil
-		}
-		s.Next(1)["a"].End <- nil
-		s.Next(1)["b"].End <- nil
+		s.WantInOrder(t, "a", "b", "c", "a", "b")
 		p.Want("VALUE a 0 1\r\nA\r\nVALUE b 0 1\r\nB\r\nVALUE a 0 1\r\nA\r\nEND\r\nVALUE b 0 1\r\nB\r\nEND\r\n")
 
 		p.Send("append a 0 0 1\r\n!\r\nget a\r\n")
@@ -127,10 +119,9 @@ func TestFailureAmongSeveral(t *testing.T) {
 		s.Next(1)["a"].End <- nil
 		p.Want("STORED\r\n")
 		p.Send("get a b c\r\nversion\r\n")
-		loads := s.Next(3)
-		loads["b"].End <- wire.Disconnected
-		loads["a"].End <- nil
-		loads["c"].End <- nil
+		s.WantInOrder(t, "a")
+		s.Next(1)["b"].End <- wire.Disconnected
+		s.WantInOrder(t, "c")
 		p.Want("VALUE a 0 1\r\nA\r\nSERVER_ERROR temporary failure\r\nVERSION 1.6.18\r\n")
 	})
 }

@@ -18,7 +18,6 @@ type session struct {
 	keys     keys  // text: of a get, still to be taken
 	unwanted int64 // bytes of a value that was refused, still to come
 	lineEnd  bool  // text: a line's end must follow them
-	alone    bool  // the last request must end before others begin
 	ended    error // the connection ends, and why
 }
 
@@ -39,9 +38,6 @@ func (n *session) Next(b []byte) (taken int, err error) {
 			return 0, n.ended
 		}
 		return 2, nil
-	case n.alone:
-		n.conn.Drain()
-		n.alone = false
 	}
 	if n.take == nil {
 		switch c := b[0]; {
@@ -67,13 +63,6 @@ func (n *session) Next(b []byte) (taken int, err error) {
 
 // foreign is the error for a client that speaks another protocol.
 func foreign(other string) error { return serve.Foreign("memcached's protocol", other) }
-
-// flush deletes all records. Requests before it are carried out before, those behind it after it.
-func (n *session) flush() {
-	n.conn.Drain()
-	n.alone = true
-	n.do()
-}
 
 // quit ends the connection when all requests are answered.
 func (n *session) quit() { n.ended = io.EOF }

@@ -357,7 +357,7 @@ func (n *session) flushAll(args [][]byte) {
 		}
 	}
 	n.now.command = Flush
-	n.flush()
+	n.do()
 }
 
 // appendText appends the answer of the text protocol.

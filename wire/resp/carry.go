@@ -3,33 +3,27 @@ package resp
 import (
 	"context"
 	"errors"
-	"hash/maphash"
 	"time"
 
 	"github.com/distcache/distcache/internal/keyspace"
+	"github.com/distcache/distcache/internal/mutant"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
 
 // A call is a [keyspace.Order].
 
-// begin carries out a command about records. One about a single key waits for those before with the same key, any other
-// for all, and those behind it wait for it.
+// begin executes a command about records, after all earlier commands of the connection.
 func (n *session) begin(c *command, args [][]byte) {
 	o := &n.now
 	o.dialect, o.s, o.n, o.command, o.args, o.db, o.arrival = n.dialect, n.s, n, c, args, n.db, n.conn.Arrival()
 	o.user = n.user
-	var sum uint64
-	if key := c.onlyKey(args); key != nil {
-		sum = maphash.Bytes(n.s.seed, key)
-	} else {
-		n.conn.Drain()
-		n.alone = true
-	}
 	if c.mayWait(args) {
+		n.conn.Drain() // The command's timeout starts when the earlier commands have finished.
 		n.wait(o)
 	} else {
-		keyspace.Carry(n.s.engine, n.conn, o, sum)
+		n.alone = c.direct // WATCH and EXEC change the state with which later commands are parsed.
+		keyspace.Carry(n.s.engine, n.conn, o)
 	}
 	n.now = call{}
 }
@@ -52,6 +46,7 @@ func (c *call) load(r *store.Request) bool {
 
 // Heard implements [keyspace.Order].
 func (c *call) Heard(r store.Result) {
+	c.outcome = wire.OK
 	c.found = wire.Record{Value: r.Data, Flags: r.Flags, Timeout: r.Timeout, Version: r.Version}
 	switch {
 	case r.Err == nil:
@@ -100,8 +95,15 @@ func (c *call) read(ctx context.Context) (err error) {
 	return c.carryOut()
 }
 
-// work carries the command out at one moment.
+// work executes the command as a transaction of its own.
 func (c *call) work(ctx context.Context, names []store.Name) error {
+	err := c.s.engine.Do(ctx, c.newWork(names))
+	c.endWork(err)
+	return err
+}
+
+// newWork returns a work that executes the command, starting with the records of names.
+func (c *call) newWork(names []store.Name) *keyspace.Work {
 	db, w := c.db, &keyspace.Work{Names: names, Writes: c.command.writes, Brief: c.command.brief,
 		Watched: c.watched}
 	if c.transaction != nil {
@@ -110,25 +112,61 @@ func (c *call) work(ctx context.Context, names []store.Name) error {
 	if c.command.functions {
 		w.Reads = []store.Name{functionsName}
 	}
+	if c.waits && !mutant.GoneWaiterPops {
+		w.Abandoned = c.n.conn.Over
+	}
 	w.Run = func(tx *keyspace.Tx) error {
 		c.s.gathered.Give(c.taken)
-		c.tx, c.db, c.out, c.taken = tx, db, c.out[:0], 0
+		c.tx, c.db, c.out, c.taken, c.direct = tx, db, c.out[:0], 0, false
 		c.changed, c.then, c.endings = nil, nil, nil
 		return c.carryOut()
 	}
-	err := c.s.engine.Do(ctx, w)
+	return w
+}
+
+// endWork wakes the clients that wait for what the command has stored.
+func (c *call) endWork(err error) {
 	if c.tx = nil; err == nil {
 		c.s.waiters.changed(c.changed)
 	}
-	return err
 }
+
+// maxGroupedArgs is the most arguments of a command that shares a commit with its neighbours in a pipeline.
+const maxGroupedArgs = 1024
+
+// Work implements [keyspace.Order]. Scripts and the commands that name all their keys can be part of a group.
+func (c *call) Work() *keyspace.Work {
+	if cmd := c.command; cmd.keys == noKeys && cmd.more == nil || cmd.strays || cmd.direct ||
+		len(c.args) > maxGroupedArgs {
+		return nil
+	}
+	w := c.newWork(c.names(nil))
+	run := w.Run
+	w.Run = func(tx *keyspace.Tx) error {
+		err := run(tx)
+		if err == nil && string(c.out) == string(tooMuch) {
+			return keyspace.ErrMuch // There may be enough memory when the command is executed alone.
+		}
+		return err
+	}
+	return w
+}
+
+// Worked implements [keyspace.Order].
+func (c *call) Worked(err error) {
+	c.endWork(err)
+	c.err = c.s.engine.Status(c.command.name, err)
+}
+
+// Writes implements [keyspace.Order].
+func (c *call) Writes() bool { return c.command.writes }
+
+// InDoubt implements [keyspace.Order].
+func (c *call) InDoubt() bool { return c.err == wire.Disconnected }
 
 // Size implements [keyspace.Order].
 func (c *call) Size() int {
-	switch {
-	case c.command.writes:
-		return 0
-	case c.direct:
+	if c.direct {
 		return len(c.found.Value)
 	}
 	return len(c.out)
@@ -174,7 +212,7 @@ func (c *call) AppendAnswer(dst []byte) []byte {
 // Free implements [keyspace.Order].
 func (c *call) Free() {
 	c.s.gathered.Give(c.taken)
-	c.taken, c.out = 0, nil
+	c.taken, c.out, c.tx = 0, nil, nil
 }
 
 // AppendFailure implements [serve.Request].

@@ -105,20 +105,6 @@ func (c *command) keysOf(args [][]byte) (places []int) {
 	return places
 }
 
-// onlyKey is the key of a command that is about a single one, nil for any other.
-func (c *command) onlyKey(args [][]byte) []byte {
-	switch {
-	case c.strays, c.waits != 0:
-	case c.more == nil && c.keys == oneKey:
-		return args[1]
-	case c.more != nil:
-		if places := c.keysOf(args); len(places) == 1 {
-			return args[places[0]]
-		}
-	}
-	return nil
-}
-
 // numbered is command.more for commands that have the number of their keys at a place, and the keys behind it.
 func numbered(at int) func(args [][]byte) []int {
 	return func(args [][]byte) (places []int) {

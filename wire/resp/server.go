@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"hash/maphash"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -60,7 +59,6 @@ type Server struct {
 	engine    *keyspace.Engine
 	table     map[string]*command
 	scripts   *scripts
-	seed      maphash.Seed
 	started   time.Time
 	figures   atomic.Pointer[Stats] // what INFO does not count, since CONFIG RESETSTAT
 	errors    errorCounter
@@ -83,7 +81,7 @@ func New(cfg Config) (*Server, error) {
 	case cfg.MaxValue < 0 || cfg.MaxValue > wire.MaxLongValue:
 		return nil, fmt.Errorf("resp: MaxValue is not from 1 to %d: %d", wire.MaxLongValue, cfg.MaxValue)
 	}
-	s := &Server{cfg: cfg, table: commands(), encodings: newEncodings(), seed: maphash.MakeSeed(), started: time.Now(),
+	s := &Server{cfg: cfg, table: commands(), encodings: newEncodings(), started: time.Now(),
 		users: newUsers(cfg.Password)}
 	_, async := cfg.Store.(store.AsyncStore)
 	var err error

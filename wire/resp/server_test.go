@@ -20,16 +20,13 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// Commands for different keys overlap in the store, and are answered in order.
+// A store without transactions gets the commands of a pipeline one at a time, in order.
 func TestOrder(t *testing.T) {
 	fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
 		_, addr := start(t, resp.Config{Store: as})
 		p := fronttest.Dial(t, addr)
 		p.Send("SET a A\r\nSET b B\r\nPING\r\nGET a\r\n")
-		puts := s.Next(2)
-		puts["b"].End <- nil
-		puts["a"].End <- nil
-		s.Next(1)["a"].End <- nil
+		s.WantInOrder(t, "a", "b", "a")
 		p.Want("+OK\r\n+OK\r\n+PONG\r\n$1\r\nA\r\n")
 
 		p.Send("APPEND a !\r\nGET a\r\n")

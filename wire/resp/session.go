@@ -149,6 +149,9 @@ func (n *session) carryOut(c *command, args [][]byte) {
 		n.refuse(crowded)
 		return
 	}
+	if c.run != nil && strings.Contains(c.name, "|") {
+		n.conn.Drain() // SCRIPT FLUSH, CONFIG SET and the like must not affect earlier commands.
+	}
 	if n.now.room = size; c.run != nil {
 		if answer := c.run(n, args); answer != "" {
 			n.answer(answer)

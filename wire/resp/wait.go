@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/collection"
+	"github.com/distcache/distcache/internal/keyspace"
+	"github.com/distcache/distcache/internal/mutant"
 	"github.com/distcache/distcache/internal/serve"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -155,7 +157,10 @@ func (n *session) wait(o *call) {
 	w.call.Own(w.Keep)
 	w.call.waits = true
 	w.Waits = true
-	n.conn.Begin(w, 0)
+	n.conn.Begin(w, keyspace.Queue)
+	if n.alone = mutant.GoneWaiterPops; !n.alone {
+		n.conn.Suspend()
+	}
 }
 
 // A waiting is a command that is tried until there is something to take.
@@ -185,6 +190,9 @@ func (w *waiting) Do(ctx context.Context) {
 	over.Stop()
 	look.Stop()
 	s.waiters.remove(&w.waiter)
+	if w.err == keyspace.ErrAbandoned {
+		w.err, w.outcome, w.refused = nil, wire.NotOK, stopped
+	}
 	if w.err == nil && w.outcome == wire.NotOK {
 		w.out = append(w.out[:0], w.refused...)
 		if w.refused == "" {
@@ -198,6 +206,9 @@ func (w *waiting) Do(ctx context.Context) {
 // stopped is what a client hears that waits while the server stops, in Redis' words for the like.
 const stopped = words("-UNBLOCKED force unblock from blocking operation, " +
 	"instance state changed (master -> replica?)\r\n")
+
+// backlogged ends the wait of a client that has sent more behind the blocking command than the server buffers.
+const backlogged = words("-UNBLOCKED too much input is queued behind the blocking command\r\n")
 
 // await waits until there may be something to take. The result is false if the time is over, or the client has gone:
 // then nobody would have what is taken.
@@ -217,6 +228,10 @@ func (w *waiting) await(ctx context.Context, over, look <-chan time.Time) bool {
 		}
 		if w.n.conn.Over() || ctx.Err() != nil {
 			w.refused = stopped
+			return false
+		}
+		if w.n.conn.Backlogged() {
+			w.refused = backlogged
 			return false
 		}
 		if again {

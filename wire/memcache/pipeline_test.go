@@ -1,0 +1,67 @@
+package memcache_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/fronttest"
+	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/memcache"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// connect serves s inside a bubble and connects to it.
+func connect(t *testing.T, s store.Records) fronttest.Client {
+	srv, err := memcache.New(memcache.Config{Store: s, AllowFlush: true})
+	testutil.OK(t, err)
+	return fronttest.Host(t, srv)()
+}
+
+// The version that gets returns from a shared commit is the one that was stored.
+func TestVersionFromASharedCommit(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := fronttest.NewRemote(t)
+		c := connect(t, s)
+		c.Send("set a 0 0 1\r\nA\r\nset b 0 0 1\r\nB\r\ngets a\r\n")
+		c.Want("STORED\r\nSTORED\r\nVALUE a 0 1 ")
+		version := c.Line()
+		c.Want("A\r\nEND\r\n")
+		if n := s.Requests.Load(); n != 2 {
+			t.Errorf("%d requests to the store, want one read and one commit", n)
+		}
+		c.Send("cas a 0 0 1 " + version + "\r\nC\r\ncas a 0 0 1 " + version + "\r\nD\r\n")
+		c.Want("STORED\r\nEXISTS\r\n")
+	})
+}
+
+// A random pipeline gets the same responses as its commands one at a time. The key c starts as a Redis list.
+func TestPipelineAnswersLikeSingleCommands(t *testing.T) {
+	formats := []string{"set K 1 0 1\r\n1", "add K 2 0 1\r\n2", "replace K 3 0 1\r\nx", "append K 0 0 1\r\n4",
+		"prepend K 0 0 1\r\n5", "cas K 0 0 1 1\r\n6", "set K 0 -1 1\r\n7", "get K", "get a b c", "delete K", "incr K 1",
+		"decr K 1", "touch K 0", "gat 0 K", "mg K", "mg K s f v", "ms K 1 F9 s\r\n8", "md K", "md K C1", "ma K N0 v"}
+	for seed := range uint64(testutil.Times(20, 500)) {
+		testutil.RunBubble(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
+			rng := rand.New(rand.NewPCG(seed, 0))
+			var pipeline string
+			for range 100 {
+				key := string(rune('a' + rng.IntN(3)))
+				pipeline += strings.Replace(formats[rng.IntN(len(formats))], " K", " "+key, 1) + "\r\n"
+			}
+			run := func(s store.Records, data store.Keyspace) string {
+				_, err := data.Commit(t.Context(), []wire.Part{{Do: wire.DoStore, Key: []byte("c"),
+					Record: wire.Record{Type: wire.TypeList}}})
+				testutil.OK(t, err)
+				c := connect(t, s)
+				c.Send(pipeline + "quit\r\n")
+				return c.Rest()
+			}
+			remote, local := fronttest.NewRemote(t), fronttest.NewRemote(t).Keyspace
+			if got, want := run(remote, remote.Keyspace), run(local, local); got != want {
+				t.Errorf("sent %q\ngot  %q\nwant %q", pipeline, got, want)
+			}
+		})
+	}
+}

@@ -1,0 +1,200 @@
+package resp_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distcache/distcache/internal/fronttest"
+	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// host serves s inside a bubble.
+func host(t *testing.T, s store.Records) (dial func() fronttest.Client) {
+	srv, err := resp.New(resp.Config{Store: s, AllowFlush: true})
+	testutil.OK(t, err)
+	return fronttest.Host(t, srv)
+}
+
+// A slow first write is not overtaken by later commands, whatever their keys.
+func TestPipelineTakesEffectInOrder(t *testing.T) {
+	const release = "return redis.call('DEL', KEYS[1])"
+	for _, second := range []string{command("DEL", "lock"), command("EVAL", release, "1", "lock")} {
+		testutil.RunBubble(t, strings.Fields(second)[2], func(t *testing.T) {
+			s := fronttest.NewRemote(t)
+			c, observer := host(t, s)(), host(t, s.Keyspace)()
+			c.Send("SET lock 1\r\n")
+			c.Want("+OK\r\n")
+			slow := make(chan struct{}, 1)
+			slow <- struct{}{}
+			s.Before = func(write bool) error {
+				if write && len(slow) > 0 {
+					<-slow
+					time.Sleep(time.Second)
+				}
+				return nil
+			}
+			c.Send("SET session new\r\n")
+			time.Sleep(time.Second / 4)
+			c.Send(second)
+			time.Sleep(time.Second / 4)
+			observer.Send("MGET lock session\r\n")
+			observer.Want("*2\r\n$1\r\n1\r\n$-1\r\n")
+			c.Want("+OK\r\n:1\r\n")
+		})
+	}
+}
+
+func TestPipelineSharesRequests(t *testing.T) {
+	for format, want := range map[string]int64{"SET k%d v": 1, "SET k %d": 1, "GET k%d": 1, "INCRBY k %d": 2} {
+		testutil.RunBubble(t, format, func(t *testing.T) {
+			s := fronttest.NewRemote(t)
+			c := host(t, s)()
+			var pipeline string
+			for i := range 100 {
+				pipeline += fmt.Sprintf(format+"\r\n", i)
+			}
+			c.Send(pipeline + "QUIT\r\n")
+			if got := c.Rest(); strings.Count(got, "\n") != 101 || s.Requests.Load() != want {
+				t.Errorf("%d requests to the store, want %d; responses: %q", s.Requests.Load(), want, got)
+			}
+		})
+	}
+}
+
+// The commands that wait behind a write with an unknown outcome are not executed, since that write may still arrive.
+func TestNothingOvertakesAWriteInDoubt(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		s := fronttest.NewRemote(t)
+		s.Before = func(bool) error {
+			if s.Requests.Load() > 1 {
+				return nil
+			}
+			time.Sleep(time.Second)
+			return wire.Disconnected
+		}
+		c := host(t, s)()
+		c.Send("SET session new\r\n")
+		synctest.Wait()
+		c.Send("SET done 1\r\nINCR done\r\n")
+		c.Want(strings.Repeat(noCertain, 3))
+		c.Send("GET done\r\n")
+		c.Want("$-1\r\n")
+	})
+}
+
+// A random pipeline gets the same responses as its commands one at a time, also if the store refuses shared commits or
+// has other clients that cause conflicts.
+func TestPipelineAnswersLikeSingleCommands(t *testing.T) {
+	big := strings.Repeat("x", 400<<10)
+	formats := []string{"SET K V", "SET K V NX", "SET K V XX GET", "SET K 7", "GET K", "DEL K", "DEL K K", "INCR K",
+		"APPEND K V", "MGET K K", "MSET K V K V", "RPUSH K V", "LPOP K", "LRANGE K 0 -1", "RENAME K K", "TYPE K",
+		"EXISTS K K", "PERSIST K", "SELECT 0", "SELECT 1", "DBSIZE", "PING", "SET K BIG", "FLUSHDB", "BLPOP K 0.01",
+		"EVAL redis.call('incr',KEYS[1])return(redis.call('get','a')) 1 K", "EVAL return(redis.call('dbsize')) 0"}
+	for seed := range uint64(testutil.Times(6, 100)) {
+		testutil.RunBubble(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
+			rng := rand.New(rand.NewPCG(seed, 0))
+			var pipeline strings.Builder
+			for range 300 {
+				args := strings.Fields(formats[rng.IntN(len(formats))])
+				for i, arg := range args {
+					switch arg {
+					case "K":
+						args[i] = string(rune('a' + rng.IntN(4)))
+					case "V":
+						args[i] = fmt.Sprint(rng.IntN(100))
+					case "BIG":
+						args[i] = big
+					}
+				}
+				pipeline.WriteString(command(args...))
+			}
+			run := func(s store.Records) string {
+				c := host(t, s)()
+				go c.Write([]byte(pipeline.String() + "QUIT\r\n"))
+				return c.Rest()
+			}
+			remote := fronttest.NewRemote(t)
+			if refusal := []error{nil, store.ErrFull, wire.OtherVersion}[seed%3]; refusal != nil {
+				remote.Keyspace = &refusesGroups{Keyspace: remote.Keyspace, err: refusal}
+			}
+			got, want := run(remote), run(fronttest.NewRemote(t).Keyspace)
+			for i := range max(len(got), len(want)) {
+				if i >= min(len(got), len(want)) || got[i] != want[i] {
+					t.Fatalf("at byte %d: got %.60q, want %.60q", i, got[i:], want[i:])
+				}
+			}
+		})
+	}
+}
+
+// A refusesGroups store fails every second commit that is too long for a single command of the test.
+type refusesGroups struct {
+	store.Keyspace
+	err   error
+	calls int
+}
+
+func (s *refusesGroups) Commit(ctx context.Context, parts []wire.Part) (uint64, error) {
+	if s.calls++; len(parts) > 3 && s.calls%2 == 0 {
+		return 0, s.err
+	}
+	return s.Keyspace.Commit(ctx, parts)
+}
+
+// A client that disconnects while it is blocked takes no item, whatever it sent behind the blocking command.
+func TestDisconnectedClientTakesNoItem(t *testing.T) {
+	for name, behind := range map[string]string{
+		"nothing": "", "a command": "PING\r\n", "half a command": "*1\r\n", "another pop": "RPOP jobs\r\n",
+		"many commands": strings.Repeat("PING\r\n", 100_000),
+	} {
+		testutil.RunBubble(t, name, func(t *testing.T) {
+			dial := host(t, fronttest.NewRemote(t))
+			worker, producer := dial(), dial()
+			worker.Send("BRPOP jobs 0\r\n" + behind)
+			time.Sleep(time.Second)
+			worker.Close()
+			producer.Send("LPUSH jobs job\r\n")
+			producer.Want(":1\r\n")
+			time.Sleep(time.Second)
+			producer.Send("LLEN jobs\r\n")
+			producer.Want(":1\r\n")
+		})
+	}
+	testutil.RunBubble(t, "during the read", func(t *testing.T) {
+		s := fronttest.NewRemote(t)
+		s.Before = func(bool) error { time.Sleep(time.Second); return nil }
+		worker, producer := host(t, s)(), host(t, s.Keyspace)()
+		worker.Send("BRPOP jobs 0\r\n")
+		time.Sleep(time.Second / 2)
+		worker.Close()
+		producer.Send("LPUSH jobs job\r\n")
+		time.Sleep(5 * time.Second)
+		producer.Send("LLEN jobs\r\n")
+		producer.Want(":1\r\n:1\r\n")
+	})
+}
+
+// Commands behind a blocking command run when it has finished. If there are too many to buffer, the wait ends.
+func TestCommandsBehindABlockingCommand(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		dial := host(t, fronttest.NewRemote(t))
+		worker, producer := dial(), dial()
+		worker.Send("BRPOP jobs 0\r\nSET done 1\r\n")
+		time.Sleep(10 * time.Second)
+		producer.Send("GET done\r\nLPUSH jobs job\r\n")
+		producer.Want("$-1\r\n:1\r\n")
+		worker.Want("*2\r\n$4\r\njobs\r\n$3\r\njob\r\n+OK\r\n")
+
+		worker.Send("BRPOP jobs 0\r\n" + strings.Repeat(command("SET", "k", strings.Repeat("x", 1<<20)), 6))
+		worker.Want("-UNBLOCKED too much input is queued behind the blocking command\r\n" +
+			strings.Repeat("+OK\r\n", 6))
+	})
+}
