@@ -52,6 +52,13 @@ var libraries = map[string]*Table{
 	"table":     NewLibrary(tableLibrary),
 }
 
+// The libraries are made read-only here, because environments may be created concurrently.
+func init() {
+	for _, lib := range libraries {
+		lib.fix()
+	}
+}
+
 func stringLibrary() *Table {
 	lib := NewLibrary(stringFunctions)
 	lib.Set("gfind", lib.Get("gmatch")) // its older name
