@@ -12,8 +12,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A Remote is a store that behaves like a proxy's: every request takes a millisecond. It is meant for tests in a
-// [testutil.Bubble].
+// A Remote is a store that behaves like a proxy: each read or write of records takes a millisecond. It is for tests in
+// a [testutil.Bubble].
 type Remote struct {
 	store.Keyspace              // the data; calls through this field take no time
 	Requests       atomic.Int64 // the number of requests so far
@@ -57,6 +57,14 @@ func (r *Remote) Put(ctx context.Context, key []byte, record wire.Record, c wire
 		return 0, err
 	}
 	return r.Keyspace.Put(ctx, key, record, c)
+}
+
+// Erase implements [store.Records].
+func (r *Remote) Erase(ctx context.Context, key []byte, c wire.Condition) error {
+	if err := r.travel(true); err != nil {
+		return err
+	}
+	return r.Keyspace.Erase(ctx, key, c)
 }
 
 // Read implements [store.Keyspace].

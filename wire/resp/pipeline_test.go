@@ -26,7 +26,7 @@ func host(t *testing.T, s store.Records) (dial func() fronttest.Client) {
 // A slow first write is not overtaken by later commands, whatever their keys.
 func TestPipelineTakesEffectInOrder(t *testing.T) {
 	const release = "return redis.call('DEL', KEYS[1])"
-	for _, second := range []string{command("DEL", "lock"), command("EVAL", release, "1", "lock")} {
+	for _, second := range []string{command("PEXPIRE", "lock", "0"), command("EVAL", release, "1", "lock")} {
 		testutil.RunBubble(t, strings.Fields(second)[2], func(t *testing.T) {
 			s := fronttest.NewRemote(t)
 			c, observer := host(t, s)(), host(t, s.Keyspace)()
