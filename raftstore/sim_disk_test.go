@@ -68,7 +68,7 @@ func (d *simDisk) space() (free, size int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.full {
-		return 0, 1 << 30
+		return simReserve / 4, 1 << 30 // below the reserve, with room to drain small values
 	}
 	return 1 << 29, 1 << 30
 }

@@ -76,9 +76,13 @@ func (c Condition) Check(version uint64) error {
 }
 
 // A Record is shared state under a key.
+//
+// The Flags of a string belong to the client. The Flags of a stream count the bytes that consumer groups have ever
+// added to its value, modulo 2^32. A store with a nearly full disk does not count an increase of that number as growth,
+// so that consumers can still read the stream.
 type Record struct {
 	Value   []byte
-	Flags   uint32        // the client's
+	Flags   uint32        // see above
 	Timeout time.Duration // until the record expires; 0: never
 	Version uint64        // never used twice, greater with each change; a STORE ignores it
 	Type    Type          // of the value

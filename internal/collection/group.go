@@ -170,6 +170,18 @@ func (g *Group) Add(id ID, c *Consumer) *Pending {
 	return p
 }
 
+// MaxReadOverhead bounds the bytes that reading as a group adds to a stream's value, apart from the consumer's name and
+// the pending entries: the consumer's header, the last ID read, and three counters.
+const MaxReadOverhead = 7 * binary.MaxVarintLen64
+
+// PendingSize returns an upper bound of the bytes that the entry with this ID adds to the stream's value when it is
+// first delivered at the time now.
+func (g *Group) PendingSize(id ID, now int64) int {
+	var buf [5 * binary.MaxVarintLen64]byte
+	b := binary.AppendUvarint(appendID(buf[:0], id), uint64(len(g.Consumers)))
+	return len(binary.AppendUvarint(binary.AppendUvarint(b, uint64(now)), 1))
+}
+
 // Deliver takes note that a group has read an entry behind its last one.
 func (s *Stream) Deliver(g *Group, id ID) {
 	if g.Read != Unknown && !s.gapsFrom(id) {

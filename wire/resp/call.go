@@ -115,14 +115,19 @@ func (c *call) find(key []byte, value bool) (r *wire.Record, err error) {
 // put stores a record, or deletes it if r is nil. To change one that is there, copy it, and change the copy: then it
 // keeps its expiry.
 func (c *call) put(key []byte, r *wire.Record) error {
+	if r != nil && len(r.Value) > c.s.cfg.MaxValue {
+		return tooLarge
+	}
+	return c.putAnySize(key, r)
+}
+
+// putAnySize is put without the check of Config.MaxValue. The caller has checked the size, or stores an existing value.
+func (c *call) putAnySize(key []byte, r *wire.Record) error {
 	n, err := c.name(key)
 	if err != nil {
 		return err
 	}
 	c.outcome = wire.OK
-	if r != nil && len(r.Value) > c.s.cfg.MaxValue {
-		return tooLarge
-	}
 	if r != nil && (r.Type == wire.TypeList || r.Type == wire.TypeSortedSet || r.Type == wire.TypeStream) {
 		c.changed = append(c.changed, source{n, r.Type})
 	}

@@ -59,14 +59,14 @@ func (c *call) change(h *held, value []byte) error {
 		return nil
 	case value == nil:
 		return c.put(h.key, nil)
-	case len(value) > c.s.cfg.MaxValue:
+	case !c.fitsCollection(h.Type(), h.old, len(value)):
 		return tooGrown
 	case h.old == nil:
 		return c.put(h.key, &wire.Record{Type: h.Type(), Value: value})
 	}
 	next := *h.old
 	next.Value = value
-	return c.put(h.key, &next)
+	return c.putAnySize(h.key, &next)
 }
 
 // replace stores elements in place of whatever a key has, and answers with their number.
@@ -76,7 +76,7 @@ func (c *call) replace(key []byte, kind wire.Type, all []collection.Element) err
 		return c.put(key, nil)
 	}
 	value := collection.Make(kind, all)
-	if len(value) > c.s.cfg.MaxValue {
+	if !c.fitsCollection(kind, nil, len(value)) {
 		return tooGrown
 	}
 	return c.put(key, &wire.Record{Type: kind, Value: value})

@@ -154,7 +154,7 @@ func (c *call) retime(old *wire.Record, left time.Duration) error {
 	}
 	next := *old
 	next.Timeout = left
-	return c.put(c.args[1], &next)
+	return c.putAnySize(c.args[1], &next)
 }
 
 func (c *call) persist() error {

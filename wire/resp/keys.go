@@ -112,7 +112,7 @@ func (c *call) rename() error {
 		if err := c.put(from, nil); err != nil {
 			return err
 		}
-		if err := c.put(to, r); err != nil {
+		if err := c.putAnySize(to, r); err != nil {
 			return err
 		}
 	}
@@ -183,7 +183,7 @@ func (c *call) move() error {
 		return err
 	}
 	c.truth(true)
-	if err := c.put(c.args[1], r); err != nil {
+	if err := c.putAnySize(c.args[1], r); err != nil {
 		return err
 	}
 	c.db = from

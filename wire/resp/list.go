@@ -336,6 +336,9 @@ func (c *call) lmove() error {
 	if err != nil {
 		return err
 	}
+	if target.old != nil && string(source.key) == string(target.key) {
+		target.old = source.old // a rotation does not grow the list, so it fits at any size
+	}
 	c.bulk(all[0].Key)
 	return c.change(target, target.with(toLast, all[0].Key))
 }

@@ -42,6 +42,8 @@ type heldStream struct {
 	*collection.Stream
 	key []byte
 	old *wire.Record
+
+	delivered bool // XREADGROUP has changed the stream
 }
 
 // stream finds a stream.
@@ -54,7 +56,7 @@ func (c *call) stream(key []byte) (*heldStream, error) {
 	if err != nil {
 		return nil, broken
 	}
-	return &heldStream{s, key, r}, nil
+	return &heldStream{Stream: s, key: key, old: r}, nil
 }
 
 // save stores what has become of a stream. wakes tells whether that matters to those who wait for it.
@@ -63,11 +65,15 @@ func (c *call) save(h *heldStream, wakes bool) error {
 	if h.old != nil {
 		next = *h.old
 	}
-	if next.Value = h.Value(); len(next.Value) > c.s.cfg.MaxValue {
+	next.Value = h.Value()
+	switch size := len(next.Value); {
+	case c.command.frees && size <= wire.MaxLongValue: // consumers may use the headroom
+		next.Flags += uint32(max(0, size-len(valueOf(h.old)))) // see wire.Record
+	case !c.fitsCollection(wire.TypeStream, h.old, size):
 		return tooGrown
 	}
 	changed := len(c.changed)
-	err := c.put(h.key, &next)
+	err := c.putAnySize(h.key, &next)
 	if !wakes {
 		c.changed = c.changed[:changed]
 	}

@@ -19,6 +19,9 @@ type reading struct {
 	wait            time.Duration
 	group, consumer []byte
 	noAck           bool
+
+	room   int  // bytes left in the commit of XREADGROUP
+	served bool // XREADGROUP has changed a stream
 }
 
 // readingOf reads [GROUP GROUP CONSUMER] [COUNT COUNT] [BLOCK MS] [NOACK] STREAMS KEY... ID...
@@ -128,6 +131,7 @@ func (c *call) xread() error {
 		}
 	}
 	start, n := len(c.out), 0
+	r.room = wire.MaxChange - len(parts)*wire.StateOverhead
 	for i := 0; i < len(parts) && !c.full; i++ {
 		if c.readPart(&r, &parts[i]) {
 			n++
@@ -144,13 +148,11 @@ func (c *call) xread() error {
 		head = appendHead(head, '*', n)
 	}
 	c.out = slices.Insert(c.out, start, head...)
-	if r.group != nil {
-		for _, p := range parts {
-			if s := streams[string(p.key)]; s != nil {
-				delete(streams, string(p.key))
-				if err := c.save(s, false); err != nil {
-					return err
-				}
+	for _, p := range parts {
+		if p.delivered {
+			p.delivered = false // a stream may be named twice
+			if err := c.save(p.heldStream, false); err != nil {
+				return err
 			}
 		}
 	}
@@ -215,21 +217,30 @@ func (c *call) readPart(r *reading, p *streamPart) bool {
 	if !p.history && p.Top().Compare(p.after) <= 0 {
 		return false
 	}
+	var all []collection.Entry
+	if !p.history {
+		all = p.Range(p.after.Next(), collection.MaxID, r.count, false)
+	}
+	if p.group != nil {
+		if all = r.takeRoom(p, all, c.now()); len(all) == 0 && !p.history {
+			return false
+		}
+	}
 	if !c.three {
 		c.array(2)
 	}
 	c.bulk(p.key)
 	if p.group == nil {
-		c.entries(p.Range(p.after.Next(), collection.MaxID, r.count, false))
+		c.entries(all)
 		return true
 	}
+	p.delivered = true
 	consumer, _ := p.group.Consumer(r.consumer, true)
 	consumer.Seen = c.now()
 	if p.history {
 		c.history(p, consumer, r.count)
 		return true
 	}
-	all := p.Range(p.after.Next(), collection.MaxID, r.count, false)
 	for _, e := range all {
 		p.Deliver(p.group, e.ID)
 		if !r.noAck {
@@ -239,6 +250,33 @@ func (c *call) readPart(r *reading, p *streamPart) bool {
 	}
 	c.entries(all)
 	return true
+}
+
+// takeRoom returns as many of the entries as XREADGROUP can deliver without exceeding the size of a value or of a
+// commit, and subtracts their cost from r.room. The client gets the other entries with its next call. The first stream
+// always yields an entry, so that a stream without any room causes an error and does not look empty.
+func (r *reading) takeRoom(p *streamPart, entries []collection.Entry, now int64) []collection.Entry {
+	size := collection.MaxReadOverhead + len(r.consumer)
+	if !p.delivered {
+		size += len(valueOf(p.old))
+	}
+	limit := min(r.room, wire.MaxLongValue)
+	n := 0
+	for ; n < len(entries); n++ {
+		cost := 0
+		if !r.noAck {
+			cost = p.group.PendingSize(entries[n].ID, now)
+		}
+		if size+cost > limit && (n > 0 || r.served) {
+			break
+		}
+		size += cost
+	}
+	if n > 0 || p.history {
+		r.room -= size
+		r.served = true
+	}
+	return entries[:n]
 }
 
 // history answers with what is pending for a consumer. Entries that have been deleted come without their fields.

@@ -13,7 +13,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -46,11 +45,22 @@ const (
 	easyWait = 500 * time.Millisecond
 	// longestPause is in times of what the entry before took.
 	longestPause = 3
+	// maxDrainPause is the longest pause that enforces [Admission].Rate. It is well below the queue timeout.
+	maxDrainPause = 500 * time.Millisecond
 )
 
 // A Waiter hears, once, what became of its operations: the result of each, or ErrRetry, ErrBusy, ErrLost or ErrFull for
 // all of them. It must not block.
 type Waiter func([]entry.Result, error)
+
+// An Admission decides which operations may store data while disks are nearly full. Its methods must not block, and
+// must not call the Batcher.
+type Admission interface {
+	// Admit reports whether op, which stores data, may be proposed.
+	Admit(op *entry.Op) bool
+	// Rate returns how many bytes per second admitted operations may write. It is positive.
+	Rate() int64
+}
 
 // Options are what [New] builds a Batcher from.
 type Options struct {
@@ -65,6 +75,8 @@ type Options struct {
 	InFlight int    // entries under way at a time
 	Waiting  int    // bytes of operations that may wait; 0: maxWaitingBytes
 	LogBytes int64  // the growth after which the log is cut; the entries under way stay below it
+
+	Admission Admission // nil admits nothing
 }
 
 // A Batcher gathers operations into log entries on the leader. Make one with [New]. All methods may be called at once.
@@ -211,7 +223,8 @@ func (b *Batcher) Withdraw(p *Queued) bool {
 	return true
 }
 
-// NoRoom says whether there is no room on the disks: then whatever would store something is refused with ErrFull.
+// NoRoom sets whether disks are nearly full. While they are, operations that store data fail with ErrFull, unless
+// Options.Admission admits them.
 func (b *Batcher) NoRoom(full bool) { b.noRoom.Store(full) }
 
 // Leave has the batcher leave the nodes time for other entries than new ones: so many bytes a second are written at
@@ -239,9 +252,26 @@ func (b *Batcher) waited(now time.Time) (most time.Duration) {
 	return most
 }
 
-// refuses tells whether one of the operations would store something for which there is no room.
+// refuses reports whether one of the operations would store data for which there is no room.
 func (b *Batcher) refuses(ops []entry.Op) bool {
-	return b.noRoom.Load() && slices.ContainsFunc(ops, func(op entry.Op) bool { return op.Stores() })
+	if !b.noRoom.Load() {
+		return false
+	}
+	for i := range ops {
+		if ops[i].Stores() && (b.opts.Admission == nil || !b.opts.Admission.Admit(&ops[i])) {
+			return true
+		}
+	}
+	return false
+}
+
+// drainPause returns the pause after x that keeps admitted operations within their rate limit.
+func (b *Batcher) drainPause(x *batch, took time.Duration) time.Duration {
+	if x.admitted == 0 || b.opts.Admission == nil {
+		return 0
+	}
+	rate := b.opts.Admission.Rate()
+	return min(time.Duration(x.admitted)*time.Second/time.Duration(rate)-took, maxDrainPause)
 }
 
 func (b *Batcher) nudge() {
@@ -325,7 +355,7 @@ func (b *Batcher) await(wait func() ([]entry.Result, error), x *batch) {
 	b.mu.Lock()
 	now := time.Now() // no earlier: another entry may have ended since, and set the pause
 	b.flying--
-	rest := b.rest(now, len(x.buf), took)
+	rest := max(b.rest(now, len(x.buf), took), b.drainPause(x, took))
 	if until := now.Add(rest); until.After(b.pause) {
 		b.pause = until
 	}

@@ -12,6 +12,7 @@ type batch struct {
 	lane     *lane
 	buf      []byte
 	count    int // of operations
+	admitted int // bytes of the operations that store data although disks are nearly full
 	waiting  []*Queued
 	began    time.Time // when the first of its operations came
 	proposed time.Time
@@ -35,6 +36,9 @@ func (b *Batcher) gather(l *lane, now time.Time) (x *batch, late []*Queued) {
 		}
 		for i := range p.ops {
 			x.buf = entry.AppendOp(x.buf, &p.ops[i])
+			if b.noRoom.Load() && p.ops[i].Stores() {
+				x.admitted += len(p.ops[i].Data)
+			}
 		}
 		x.count += p.count
 		x.waiting = append(x.waiting, p)

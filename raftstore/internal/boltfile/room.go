@@ -19,6 +19,25 @@ func End(path string) (int64, error) {
 	return int64(m.pages) * int64(m.pageSize), err
 }
 
+// Preallocated returns how many bytes are allocated on the disk after the last page of the file, or 0 if that cannot be
+// determined. Unlike free pages, which may be fragmented, that space can take a value of any size.
+func Preallocated(path string) int64 {
+	f, err := os.Open(path)
+	if err != nil {
+		return 0
+	}
+	defer f.Close()
+	m, err := newestMeta(f)
+	if err != nil {
+		return 0
+	}
+	allocated, err := files.Allocated(f)
+	if err != nil {
+		return 0
+	}
+	return max(0, allocated-int64(m.pages)*int64(m.pageSize))
+}
+
 // SetAside sees to it that a file in use can grow by so many bytes however full the disk gets, if there is room for
 // that now: bbolt itself makes a file longer without taking room for it. It returns how much can be written to the file
 // without taking more room on the disk: that, and the pages that are free by the file's statistics.

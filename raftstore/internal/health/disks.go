@@ -18,6 +18,7 @@ import (
 type State struct {
 	Low   bool          // there is less room than the reserve
 	Write time.Duration // what a write to the log takes
+	Drain DrainRoom     // not encoded by Append
 }
 
 // StateSize is the size of what Append appends: u8 1 if Low, else 0; u32 Write in ms.
@@ -34,7 +35,7 @@ func (s State) Append(dst []byte) []byte {
 
 // ParseState reads the StateSize bytes of a state.
 func ParseState(b []byte) State {
-	return State{b[0] == 1, time.Duration(binary.BigEndian.Uint32(b[1:])) * time.Millisecond}
+	return State{Low: b[0] == 1, Write: time.Duration(binary.BigEndian.Uint32(b[1:])) * time.Millisecond}
 }
 
 // Members are those of the cluster, as they said last that they are, and this node's disk as it was measured. Make them

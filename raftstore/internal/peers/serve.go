@@ -153,7 +153,7 @@ func (r *request) take(payload []byte) {
 	case r.op == OpTerm:
 		r.answer(binary.BigEndian.AppendUint64(nil, r.n.Raft.Term()), nil)
 	case r.op == OpClock:
-		r.answer(r.n.AppendClocks(nil, len(payload) > 0), nil)
+		r.answer(r.n.AppendClocks(nil, payload), nil)
 	case !r.forLeader():
 		payload = r.Keep(payload)
 		r.do = func(ctx context.Context) { r.askMember(ctx, payload) }

@@ -10,6 +10,8 @@ import (
 const (
 	trimTick   = time.Second
 	logEntries = 1 << 16 // the most entries between snapshots, and the most that must be kept, however small they are
+	// tightTrimFactor is how many times as often the log's size is checked while the disk is nearly full.
+	tightTrimFactor = 10
 )
 
 // trim takes a snapshot each time that the log has grown by LogBytes. A snapshot costs a flush and a small file, and
@@ -19,6 +21,7 @@ func (n *Node) trim(newest uint64) {
 	defer t.Stop()
 	log := newTail(newest)
 	spared := int64(-1) // where the log ended when it was trimmed for a disk that is nearly full; -1: it was not
+	tight := false
 	for {
 		var asked trimRequest
 		select {
@@ -31,6 +34,13 @@ func (n *Node) trim(newest uint64) {
 		less := int64(0)
 		if n.opts.KeepLess != nil {
 			less = n.opts.KeepLess()
+		}
+		if (less > 0) != tight {
+			if tight = less > 0; tight {
+				t.Reset(n.opts.Timing.Trim / tightTrimFactor)
+			} else {
+				t.Reset(n.opts.Timing.Trim)
+			}
 		}
 		spare := less > 0 && last > log.newest() && (spared < 0 || grown-spared >= less)
 		if asked.done == nil && !spare && !log.due(last, grown, n.opts.LogBytes) {

@@ -146,24 +146,29 @@ func (n clockWatch) warn() {
 
 // A ClockAnswer is what a node says when it is asked for the time: u64 its wall clock and u64 the log's time as it goes
 // on with it, both in ms since 1970; and, if it is asked for that as well, how its disk is: u8 1 if it is nearly full,
-// else 0, and u32 the ms that a write to the log takes.
+// else 0, and u32 the ms that a write to the log takes. A [health.DrainRoom] may follow.
 type ClockAnswer struct {
 	wall, log logtime.Moment
 	disk      health.State
 }
 
-// ClockQuestion asks for the state of the disk as well. Nodes of older versions send nothing, and take no more than the
-// two times.
-var ClockQuestion = []byte{1}
+// ClockQuestion is the payload of this release's request. It says which response the sender can parse: an empty payload
+// asks for the two times, 1 also for the state of the disk, and 2 also for the drain room. Releases that do not know
+// the drain room treat 2 as 1.
+var ClockQuestion = []byte{2}
 
-// AppendClocks gives this node's own answer.
-func (n *Replica) AppendClocks(dst []byte, disk bool) []byte {
+// AppendClocks appends this node's response to question.
+func (n *Replica) AppendClocks(dst, question []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, logtime.Wall(n.settings.WallClock()))
 	dst = binary.BigEndian.AppendUint64(dst, n.Clock.Read())
-	if !disk {
+	if len(question) == 0 {
 		return dst
 	}
-	return n.Health.State().Append(dst)
+	disk := n.Health.State()
+	if dst = disk.Append(dst); question[0] < ClockQuestion[0] {
+		return dst
+	}
+	return disk.Drain.Append(dst)
 }
 
 // ParseClocks reads what a node said at a time.
@@ -172,6 +177,9 @@ func ParseClocks(b []byte, at time.Time) (a ClockAnswer, ok bool) {
 	case 16:
 	case 16 + health.StateSize:
 		a.disk = health.ParseState(b[16:])
+	case 16 + health.StateSize + health.DrainRoomSize:
+		a.disk = health.ParseState(b[16:])
+		a.disk.Drain = health.ParseDrainRoom(b[16+health.StateSize:])
 	default:
 		return a, false
 	}

@@ -14,7 +14,7 @@ func TestParseClocks(t *testing.T) {
 	const noon = 1_700_000_000_000 // ms
 	n := &Replica{settings: Settings{WallClock: time.Now}, ID: "n1", Health: health.New()}
 	n.Clock.Reach(noon)
-	good := n.AppendClocks(nil, false)
+	good := n.AppendClocks(nil, nil)
 	a, ok := ParseClocks(good, time.Now())
 	if !ok || a.log.MS < noon || a.log.MS > noon+60_000 ||
 		time.Since(time.UnixMilli(int64(a.wall.MS))).Abs() > time.Minute {
@@ -22,15 +22,20 @@ func TestParseClocks(t *testing.T) {
 	}
 	n.Health.Measure(1, 2, 0, 0, time.Now())
 	n.Health.Timed(700*time.Millisecond, time.Second, time.Now())
-	if a, ok := ParseClocks(n.AppendClocks(nil, true), time.Now()); !ok || a.disk != n.Health.State() || !a.disk.Low {
+	n.Health.SetDrainRoom(3 << 20)
+	a, ok = ParseClocks(n.AppendClocks(nil, ClockQuestion), time.Now())
+	if !ok || a.disk != n.Health.State() || !a.disk.Low {
 		t.Errorf("with the disk: %+v, %v", a, ok)
+	}
+	if b := n.AppendClocks(nil, []byte{1}); len(b) != 16+health.StateSize {
+		t.Errorf("the previous release cannot parse the response %x", b)
 	}
 	high := bytes.Repeat([]byte{0xff}, 8)
 	for name, b := range map[string][]byte{
 		"nothing":     nil,
 		"cut off":     good[:15],
 		"more":        append(good[:16:16], 'x'),
-		"too much":    append(n.AppendClocks(nil, true), 'x'),
+		"too much":    append(n.AppendClocks(nil, ClockQuestion), 'x'),
 		"a wild wall": append(append([]byte{}, high...), good[8:]...),
 		"a wild log":  append(append([]byte{}, good[:8]...), high...),
 	} {

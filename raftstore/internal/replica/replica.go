@@ -51,6 +51,8 @@ type Replica struct {
 	ask       Questions
 	recovered *recovery.Recovery
 	clocks    *voterClocks
+	admission admission
+	logRoom   atomic.Int64  // bytes that the Raft log can still take, counting its free pages
 	reads     *readBatch    // of a leader: does it still lead?
 	indexes   *readBatch    // of a follower: how far must it have come to answer?
 	joined    atomic.Bool   // a voter by a configuration that it has applied; see HasJoined
@@ -132,10 +134,12 @@ func Open(ctx context.Context, cfg Settings, id datadir.Identity, layer *peernet
 		cfg.Hooks.Started(n.State, n.Raft)
 	}
 
+	n.admission.self, n.admission.records, n.admission.health = n.ID, n.State, n.Health
 	n.Batcher = batch.New(batch.Options{
 		Raft: n.Raft, Stamp: leadership{n}.stamp, Level: n.Level, Observe: cfg.Observer.Batched,
 		Capacity: cfg.Sessions, MaxBytes: uint64(cfg.MaxBytes),
 		Limit: cfg.BatchBytes, InFlight: cfg.InFlight, Waiting: cfg.Waiting, LogBytes: cfg.LogBytes,
+		Admission: &n.admission,
 	})
 	n.Turns.Settle = n.Batcher.Settle
 	n.Turns.Exists = func(in state.Space, key []byte) bool {

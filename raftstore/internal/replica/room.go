@@ -1,19 +1,25 @@
 package replica
 
 import (
+	"cmp"
 	"errors"
+	"path/filepath"
 	"time"
 
 	"github.com/distcache/distcache/internal/size"
+	"github.com/distcache/distcache/raftstore/internal/boltfile"
+	"github.com/distcache/distcache/raftstore/internal/datadir"
 	"github.com/distcache/distcache/raftstore/internal/files"
+	"github.com/distcache/distcache/raftstore/internal/raftlog"
+	"github.com/distcache/distcache/raftstore/internal/walfile"
 )
 
 // How a cluster deals with disks that fill up
 //
 // Equal nodes fill their disks together, and a full disk ends a node. So each node keeps a reserve free
-// (Config.DiskReserve). When the leader has less, or too few voters have as much, the leader refuses what would store
-// something, and carries out everything else. Removals and expiry need room too: they have the reserve. Somebody else
-// may fill the disk to the last byte; for that case a part of the reserve belongs to the node's files already
+// (Config.DiskReserve). When the leader has less, or too few voters have as much, the leader refuses writes that grow
+// the data (admission.go). Deletions, expiry and shrinking writes need room too: they use the reserve. Another program
+// may fill the disk to the last byte; for that case a part of the reserve is preallocated in the node's files
 // (setAside).
 //
 // Nodes tell each other how their disks are when they ask for the time. Package health judges what they say.
@@ -47,7 +53,8 @@ func (n diskWatch) run() {
 		}
 		slow = n.lookAtPace(slow)
 		low = n.lookAtRoom(low)
-		n.Batcher.NoRoom(n.Health.Judge(n.ID, n.Raft.Members(), time.Now()) != "")
+		full := n.Health.Judge(n.ID, n.Raft.Members(), time.Now()) != ""
+		n.Batcher.NoRoom(full)
 		if why := n.Health.Refusing(time.Now()); n.Leads() && (why != "") != refuses {
 			if refuses = why != ""; refuses {
 				n.logger.Error("new sessions are refused until there is room on the disk", "reason", why)
@@ -59,7 +66,7 @@ func (n diskWatch) run() {
 		if free, reserve := n.Health.Space(); free < plenty*reserve {
 			t.Reset(n.settings.Timing.Clock / roomTicks)
 		}
-		if n.Health.Tight() {
+		if n.Health.Tight() || full && n.Leads() {
 			t.Reset(n.settings.Timing.Clock / tightTicks)
 			if n.Leads() && time.Since(asked) > n.settings.Timing.Clock/roomTicks {
 				asked = time.Now()
@@ -88,23 +95,26 @@ func (n diskWatch) lookAtRoom(was bool) (low bool) {
 	if n.settings.DiskReserve < 0 {
 		return false
 	}
-	free, all, err := files.Space(n.settings.Dir)
-	if space := n.settings.Hooks.Space; space != nil {
-		free, all = space()
-	}
+	free, all, err := n.space()
 	if err != nil {
 		n.logger.Debug("the room on the disk is not known", "error", err)
 		return was
 	}
-	reserve := n.settings.DiskReserve
-	if reserve == 0 {
-		reserve = min(defaultReserve, all/smallDisk)
+	byDefault := min(defaultReserve, all/smallDisk)
+	reserve := cmp.Or(n.settings.DiskReserve, byDefault)
+	usable := reserve
+	if reserve > all { // preallocating a part of such a reserve would fill the disk
+		usable = byDefault
 	}
-	log, why := n.Log.SetAside(reserve / setAside)
-	state, stateWhy := n.State.SetAside(reserve / setAside)
-	if why = errors.Join(why, stateWhy); files.Full(why) {
-		free = 0 // a quota may leave less than the file system has
+	log, why := n.Log.SetAside(usable / setAside)
+	state, stateWhy := n.State.SetAside(usable / setAside)
+	if after, _, err := n.space(); err == nil {
+		free = after
 	}
+	if why = errors.Join(why, stateWhy); files.Full(why) && free >= usable/setAside {
+		free = 0 // the file system has the room, so a quota is used up
+	}
+	n.measureDrainRoom(min(usable, defaultReserve), free, log, state)
 	n.Health.Measure(free, reserve, log, state, time.Now())
 	low = n.Health.Trouble(false, time.Now()) != ""
 	switch {
@@ -120,13 +130,41 @@ func (n diskWatch) lookAtRoom(was bool) (low bool) {
 	return low
 }
 
-// keepsLog is how much of the log is kept when the disk is nearly full, 0 when as much as ever.
+// measureDrainRoom records how much room admission control may use on this node. log and state are the results of
+// SetAside, which include free pages.
+func (n diskWatch) measureDrainRoom(reserve, free, log, state int64) {
+	n.admission.reserve.Store(reserve)
+	n.logRoom.Store(free + log)
+	state = min(state, boltfile.Preallocated(filepath.Join(n.settings.Dir, datadir.StateFile)))
+	kept := reserve / deletionShare
+	switch kind := n.settings.RaftLog; {
+	case kind == raftlog.Bolt:
+		log = min(log, boltfile.Preallocated(filepath.Join(n.settings.Dir, kind.File())))
+	case log == 0: // there is no spare segment, and the next segment is allocated at once
+		log = -walfile.SegmentSize
+	default: // deletions have the spare segment, but an entry has to fit into the current segment
+		log = kept + walfile.MaxOverrun
+	}
+	n.Health.SetDrainRoom(drainRoom(free, log, state) - kept)
+}
+
+// space returns the free and the total bytes of the data directory's file system.
+func (n diskWatch) space() (free, all int64, err error) {
+	if space := n.settings.Hooks.Space; space != nil {
+		free, all = space()
+		return free, all, nil
+	}
+	return files.Space(n.settings.Dir)
+}
+
+// keepsLog returns how many bytes of the Raft log to keep while the disk is nearly full, and otherwise 0. The log grows
+// to twice that size before it is trimmed, so the result shrinks with the room that the log has left.
 func (n diskWatch) keepsLog() int64 {
 	if !n.Health.Tight() {
 		return 0
 	}
 	_, reserve := n.Health.Space()
-	return min(n.settings.LogBytes, reserve/4)
+	return min(n.settings.LogBytes, reserve/4, max(n.logRoom.Load()/4, n.admission.reserve.Load()/deletionShare, 1))
 }
 
 // refusing is told that the disk does not take the state file now, and when it does again.

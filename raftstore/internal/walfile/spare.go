@@ -23,6 +23,9 @@ const (
 	overrun     = 16          // the part of a file by which its last write may go over its size
 )
 
+// MaxOverrun is how many bytes are preallocated for the write that goes past the end of a segment.
+const MaxOverrun = SegmentSize / overrun
+
 // SetAside sees to it that the log can grow however full the disk gets: by a file, if the caller wants a quarter of
 // that or more. It returns how much can be written without taking more room on the disk, apart from the file that is
 // written to now. An error is why that is not more.

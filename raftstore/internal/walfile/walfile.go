@@ -29,8 +29,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/files"
 )
 
-// segmentSize is the size of a file. The file is allocated at once, and deleted when all its entries are deleted.
-const segmentSize = 32 << 20
+// SegmentSize is the size of a file. The file is allocated at once, and deleted when all its entries are deleted.
+const SegmentSize = 32 << 20
 
 // ErrDamaged matches the error for a log that is not whole. One whose wal-meta.db is no bbolt file has
 // boltfile.ErrDamaged.
@@ -43,7 +43,7 @@ type Options struct {
 	// it does not follow on the last entry; the log then begins with it. Default: none.
 	Covered func() uint64
 
-	segment int // size of a file; default segmentSize
+	segment int // size of a file; default SegmentSize
 }
 
 // A Log is an open log.
@@ -70,7 +70,7 @@ func Open(dir string, opts Options) (*Log, error) {
 		opts.Covered = func() uint64 { return 0 }
 	}
 	if opts.segment == 0 {
-		opts.segment = segmentSize
+		opts.segment = SegmentSize
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
 		return nil, err

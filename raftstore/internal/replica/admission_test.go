@@ -1,0 +1,134 @@
+package replica
+
+import (
+	"math"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/raftstore/internal/entry"
+	"github.com/distcache/distcache/raftstore/internal/health"
+	"github.com/distcache/distcache/raftstore/internal/logtime"
+	"github.com/distcache/distcache/raftstore/internal/state"
+	"github.com/distcache/distcache/wire"
+)
+
+// fakeRecords is database 0 of a state machine.
+type fakeRecords map[string]state.Data
+
+func (f fakeRecords) Have(in state.Space, id []byte, _ uint64) (state.Data, bool, error) {
+	d, ok := f[string(id)]
+	return d, ok && in == state.Records, nil
+}
+
+const testVersion = 7
+
+// testAdmission returns an admission whose node has room bytes for draining, and three records of 1000 bytes.
+func testAdmission(room int64) *admission {
+	a := &admission{self: "n1/1", health: health.New(), records: fakeRecords{
+		"string": {Size: 1000, Version: testVersion},
+		"list":   {Size: 1000, Version: testVersion, Type: wire.TypeList},
+		"stream": {Size: 1000, Version: testVersion, Type: wire.TypeStream, Flags: math.MaxUint32},
+	}}
+	a.reserve.Store(1000 * deletionShare)
+	a.health.SetDrainRoom(room)
+	return a
+}
+
+// storePart stores size bytes under key. A version other than 0 is its condition.
+func storePart(key string, version uint64, size int) entry.Part {
+	p := wire.Part{Do: wire.DoStore, Key: []byte(key), Record: wire.Record{Value: make([]byte, size)}}
+	if version != 0 {
+		p.If = wire.Condition{If: wire.IfVersion, Version: version}
+	}
+	return entry.Part{Part: p}
+}
+
+// streamPart grows the stream by some bytes, of which consumer groups have added pending bytes.
+func streamPart(bytes int, pending uint32) entry.Part {
+	p := storePart("stream", testVersion, 1000+bytes)
+	p.Type, p.Flags = wire.TypeStream, math.MaxUint32+pending
+	return p
+}
+
+func changeOp(parts ...entry.Part) *entry.Op {
+	op := &entry.Op{Kind: entry.Change}
+	for i := range parts {
+		op.Data = entry.AppendPart(op.Data, &parts[i])
+	}
+	return op
+}
+
+func TestAdmitByGrowth(t *testing.T) {
+	pop := storePart("list", testVersion, 900)
+	erase := entry.Part{Part: wire.Part{Do: wire.DoErase, Key: []byte("list")}}
+	flush := entry.Part{Part: wire.Part{Do: wire.DoEmpty}}
+	reseal := storePart("list", testVersion, 1000)
+	reseal.Reseal = true
+	otherDB := storePart("list", 0, 900)
+	otherDB.DB = 1
+	set := func(size int, c wire.If) *entry.Op {
+		return &entry.Op{Kind: entry.Store, ID: []byte("string"), Data: make([]byte, size),
+			If: wire.Condition{If: c, Version: testVersion}}
+	}
+	for name, tc := range map[string]struct {
+		op   *entry.Op
+		want bool
+	}{
+		"pop":                       {changeOp(pop), true},
+		"push":                      {changeOp(storePart("list", testVersion, 1001)), false},
+		"new key":                   {changeOp(storePart("new", 0, 1)), false},
+		"same key in another DB":    {changeOp(otherDB), false},
+		"move to a new key":         {changeOp(pop, storePart("new", 0, 101)), true},
+		"rename":                    {changeOp(erase, storePart("a longer key", 0, 1000)), true},
+		"pop beside a large store":  {changeOp(pop, storePart("new", 0, 100+moveAllowance)), false},
+		"store after a flush":       {changeOp(flush, storePart("new", 0, 1)), false},
+		"version conflict":          {changeOp(storePart("list", testVersion-1, 2000)), true},
+		"record deleted meanwhile":  {changeOp(storePart("gone", testVersion, 900)), true},
+		"group read":                {changeOp(streamPart(600, 600)), true},
+		"stream append":             {changeOp(streamPart(1, 0)), false},
+		"group read beside append":  {changeOp(streamPart(601, 600)), false},
+		"reseal":                    {changeOp(reseal), false},
+		"shorter string":            {set(999, wire.Always), true},
+		"blind string of same size": {set(1000, wire.Always), false},
+		"touch":                     {set(1000, wire.IfVersion), true},
+		"add of an existing key":    {set(1, wire.IfAbsent), false},
+		"session":                   {&entry.Op{Kind: entry.Add, ID: []byte("string"), Data: []byte{1}}, false},
+	} {
+		if got := testAdmission(1 << 20).Admit(tc.op); got != tc.want {
+			t.Errorf("%s: admitted = %v, want %v", name, got, tc.want)
+		}
+	}
+}
+
+func TestAdmitNeedsRoomOnEveryMember(t *testing.T) {
+	pop, read := changeOp(storePart("list", testVersion, 999)), changeOp(streamPart(1, 1))
+	if testAdmission(1500).Admit(pop) {
+		t.Error("a pop was admitted without room to write it")
+	}
+	a := testAdmission(2500)
+	if !a.Admit(pop) || a.Admit(read) {
+		t.Error("with little room, a pop must be admitted and a group read must not")
+	}
+	report := func(age time.Duration, room health.DrainRoom) {
+		a.health.Heard("n2/1", logtime.Moment{At: time.Now().Add(-age)}, health.State{Low: true, Drain: room})
+	}
+	if report(-time.Hour, health.DrainRoom{Bytes: 1500, Known: true}); a.Admit(pop) { // recent on any machine
+		t.Error("a pop was admitted although a follower has no room for it")
+	}
+	if report(time.Hour, health.DrainRoom{Bytes: 1500, Known: true}); !a.Admit(pop) {
+		t.Error("a follower that is gone blocks a pop")
+	}
+	if report(0, health.DrainRoom{}); !a.Admit(pop) {
+		t.Error("a follower of the previous release blocks a pop")
+	}
+}
+
+func TestDrainRoom(t *testing.T) {
+	for _, tc := range []struct{ free, log, state, want int64 }{
+		{100, 0, 0, 50}, {0, 30, 20, 20}, {10, 90, 20, 30}, {100, 30, 20, 75}, {40, -32, 50, 8},
+	} {
+		if got := drainRoom(tc.free, tc.log, tc.state); got != tc.want {
+			t.Errorf("%+v: got %d", tc, got)
+		}
+	}
+}
