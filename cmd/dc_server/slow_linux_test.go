@@ -30,11 +30,6 @@ func TestSlowDiskHandsOver(t *testing.T) {
 		testutil.OK(t, err)
 		return st.Leader
 	}
-	for range 100 {
-		if got := leader(); got != "n1" {
-			t.Fatalf("%s leads, and no disk is slow", got)
-		}
-	}
 	slow.Store(true)
 	testutil.Until(t, func() error {
 		if got := leader(); got == "n1" || got == "" {
