@@ -87,7 +87,7 @@ func (h *history) until(s *raftstore.Store, f func(i int)) {
 			return
 		case <-s.Done():
 			return
-		case <-time.After(pace / 10):
+		case <-time.After(pace / 2):
 			f(i)
 		}
 	}
