@@ -195,3 +195,27 @@ func TestSlowWorkDoesNotStarve(t *testing.T) {
 		})
 	}
 }
+
+// A slowClear is a store of the first release whose Clear takes a while.
+type slowClear struct{ store.Records }
+
+func (s slowClear) Clear(ctx context.Context) error {
+	time.Sleep(time.Second)
+	return s.Records.Clear(ctx)
+}
+
+// On a store without transactions, a flush does not delete what its own work stores afterwards.
+func TestOldStoreFlushesBeforeItStores(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := store.NewMemory(0)
+		defer m.Close()
+		e := keyspace.New(slowClear{m}, 64<<20, nil)
+		testutil.OK(t, e.Do(t.Context(), &keyspace.Work{Writes: true, Run: func(tx *keyspace.Tx) error {
+			tx.Empty(0)
+			return tx.Put(store.Name{Key: "k"}, &wire.Record{})
+		}}))
+		if _, err := m.Load(t.Context(), []byte("k"), false); err != nil {
+			t.Errorf("the record that was stored after the flush: %v", err)
+		}
+	})
+}

@@ -35,9 +35,10 @@ func (e *Engine) readOld(ctx context.Context, names []store.Name, how store.How)
 	return records, errors.Join(errs...)
 }
 
-// commitOld commits what has one condition at most, on a record that it changes: that goes first.
+// commitOld sends the parts of c as separate requests. At most one of them may be a barrier, which is a change with a
+// condition or a flush. The barrier goes first, and the other requests follow concurrently.
 func (e *Engine) commitOld(ctx context.Context, c *commit) error {
-	requests, conditions := make([]*store.Request, 0, len(c.parts)), 0
+	requests, barriers := make([]*store.Request, 0, len(c.parts)), 0
 	for i := range c.parts {
 		r, ok := request(&c.parts[i])
 		switch {
@@ -47,26 +48,26 @@ func (e *Engine) commitOld(ctx context.Context, c *commit) error {
 			return ErrOld
 		}
 		requests = append(requests, r)
-		if r.If.If != wire.Always {
+		if r.If.If != wire.Always || r.Op == store.Clear {
 			last := len(requests) - 1
 			requests[0], requests[last] = requests[last], requests[0]
-			conditions++
+			barriers++
 		}
 	}
-	if conditions > 1 {
+	if barriers > 1 {
 		return ErrOld
 	}
-	for _, r := range requests[:conditions] {
+	for _, r := range requests[:barriers] {
 		if _, err := e.one(ctx, r); err != nil {
 			return err
 		}
 	}
-	rest := requests[conditions:]
+	rest := requests[barriers:]
 	errs := make([]error, len(rest))
 	e.Each(len(rest), func(i int) { _, errs[i] = e.one(ctx, rest[i]) })
 	err := errors.Join(errs...)
 	notRefused := func(err error) bool { return !errors.Is(err, store.ErrFull) }
-	if err != nil && len(requests) > 1 && (conditions > 0 || slices.ContainsFunc(errs, notRefused)) {
+	if err != nil && len(requests) > 1 && (barriers > 0 || slices.ContainsFunc(errs, notRefused)) {
 		return wire.Disconnected // Some requests may have been applied (invariant 6).
 	}
 	return err
