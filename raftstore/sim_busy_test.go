@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"sync/atomic"
+	"testing"
 	"time"
 )
 
@@ -12,9 +13,9 @@ type pulse struct{ late atomic.Int64 }
 // simTick is how often the pulse beats.
 const simTick = simHeartbeat / 8
 
-// startPulse has a pulse beat until the function that is returned is called. It has beaten for a while already.
-func startPulse() (p *pulse, stop func()) {
-	p = new(pulse)
+// startPulse has a pulse beat until the test ends. It has beaten for a while already.
+func startPulse(t *testing.T) *pulse {
+	p := new(pulse)
 	end, known := make(chan struct{}), make(chan struct{})
 	go func() {
 		for beats := 0; ; beats++ {
@@ -32,7 +33,8 @@ func startPulse() (p *pulse, stop func()) {
 		}
 	}()
 	<-known
-	return p, func() { close(end) }
+	t.Cleanup(func() { close(end) })
+	return p
 }
 
 // slower is how many times as long everything should take, at most simBusy.

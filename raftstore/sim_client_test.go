@@ -241,7 +241,7 @@ func (h *clientHistory) check() {
 	for id := range h.next {
 		ops := h.story(id)
 		what := linear.Verdict(ops, h.s.early, h.s.late)
-		if !h.s.verdicts.Count(what) || what == "session lost" && h.s.maxBytes > 0 {
+		if !h.s.results.Verdicts.Count(what) || what == "session lost" && h.s.maxBytes > 0 {
 			continue
 		}
 		h.s.fail(what, "session %d: %s", id, linear.Story(ops))

@@ -1,9 +1,11 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -35,6 +37,7 @@ var simFaults = map[string]fault{
 	"hangall":  (*sim).hangAll,
 	"fail":     (*sim).failOne,
 	"full":     (*sim).fillSome,
+	"resend":   (*sim).resend,
 	"rekey":    (*sim).rekey,
 	"compact":  (*sim).compactOne,
 	"wipe":     (*sim).wipeOne,
@@ -78,7 +81,7 @@ func simKinds(list string) (kinds []string, err error) {
 
 // plan makes the nodes, and the faults with their times. A schedule has few kinds, several times each: most bugs need
 // no more, and are found sooner.
-func (s *sim) plan(kinds []string) {
+func (s *sim) plan(kinds []string, maxFaults int) {
 	var chosen []string
 	for range 1 + s.rng.IntN(4) {
 		chosen = append(chosen, kinds[s.rng.IntN(len(kinds))])
@@ -106,7 +109,7 @@ func (s *sim) plan(kinds []string) {
 	s.kinds = strings.Join(slices.Compact(slices.Clone(chosen)), " ")
 	s.say("%d nodes, faults of %s", len(s.nodes), s.kinds)
 	at := 20 * time.Millisecond
-	for range 3 + s.rng.IntN(8) {
+	for range min(3+s.rng.IntN(8), cmp.Or(maxFaults, math.MaxInt)) {
 		kind, rng := chosen[s.rng.IntN(len(chosen))], rand.New(rand.NewPCG(s.rng.Uint64(), 0))
 		s.queue = append(s.queue, action{at, func() {
 			s.rng = rng // whatever the ones before have used

@@ -11,44 +11,55 @@ import (
 
 	"github.com/distcache/distcache/internal/mutant"
 	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/workload"
 )
 
-// mutantPatience is how long the simulation may take to find that a mechanism is missing.
-const mutantPatience = 2 * time.Minute
+// mutantSchedules is how many schedules the simulation may take to find that a mechanism is missing.
+const mutantSchedules = 1500
 
 // mutants are the mechanisms that can be missing, each with kinds of faults that it is there for, and the rule that is
 // broken without it. What breaks another rule shows something else.
 var mutants = []struct {
-	name   string
-	on     *bool
-	faults string
-	rule   string
+	name     string
+	on       *bool
+	faults   string
+	workload string
+	rule     string
 }{
-	{"no read round", &mutant.NoReadRound, "lease", "stale read"},
-	{"no deduplication", &mutant.NoResults, "kill,transfer", "not linearizable"},
-	{"votes by address", &mutant.VoteForPlaces, "swap", "two leaders"},
-	{"one server ID for all lives of a name", &mutant.OneLife, "wipe,kill,lease", "another entry"},
-	{"conditions on any version", &mutant.AnyVersion, "transfer", "not linearizable"},
-	{"expiry by stamps only", &mutant.StampsOnly, "hangall", "expired returned"},
+	{"no read round", &mutant.NoReadRound, "lease", "", "stale read"},
+	{"no deduplication", &mutant.NoResults, "kill,transfer", "", "not linearizable"},
+	{"votes by address", &mutant.VoteForPlaces, "swap", "", "two leaders"},
+	{"one server ID for all lives of a name", &mutant.OneLife, "wipe,kill,lease", "", "another entry"},
+	{"conditions on any version", &mutant.AnyVersion, "transfer", "", "not linearizable"},
+	{"expiry by stamps only", &mutant.StampsOnly, "hangall", "", "expired returned"},
+
+	{"old reads are trusted", &mutant.TrustOldReads, "delay", "noop", workload.StaleResponse},
+	{"a joining node trusts its own level", &mutant.OwnLevel, "wipe,join", "append,flush", workload.OldLevel},
+	{"unknown outcomes are forgotten", &mutant.ForgetUnknown, "resend", "append", workload.WrongOutcome},
+	{"disconnected clients pop", &mutant.GoneWaiterPops, "delay", "queue", workload.NotOnce},
+	{"no phantom check", &mutant.NoPhantomCheck, "delay", "seat,dbsize,rename", workload.Phantom},
+	{"shrinking is refused", &mutant.RefuseShrinking, "full", "drain", workload.CannotDrain},
+	{"unordered pipelines", &mutant.UnorderedPipes, "delay", "pipeline", workload.OutOfOrder},
+	{"no reservations", &mutant.NoReservations, "transfer", workload.Starvation, workload.Starved},
 }
 
 // TestSimMutants takes each mechanism away in its turn, and has the simulation find that. With the mechanism, the same
 // schedules break no rule.
 func TestSimMutants(t *testing.T) {
-	pulse, stop := startPulse()
-	defer stop()
 	for _, m := range mutants {
 		t.Run(m.name, func(t *testing.T) {
-			kinds, err := simKinds(m.faults)
-			testutil.OK(t, err)
+			opts := newSimOptions(t, m.faults, m.workload)
+			if m.workload == workload.Starvation { // only the real clock advances while a script runs
+				opts.pulse = startPulse(t)
+			}
 			began := time.Now()
 			var found *sim
 			*m.on = true
-			count := simulate(t, kinds, pulse, 1<<31, func(s *sim) bool {
+			count := simulate(t, opts, mutantSchedules, func(s *sim) bool {
 				if found == nil && s.broke(m.rule) {
 					found = s
 				}
-				return found != nil || time.Since(began) > mutantPatience
+				return found != nil
 			})
 			*m.on = false
 			if found == nil {
@@ -56,7 +67,7 @@ func TestSimMutants(t *testing.T) {
 			}
 			t.Logf("found in %d schedules, %s: seed %d %s", count, time.Since(began).Round(100*time.Millisecond),
 				found.seed, found.broken())
-			simulate(t, kinds, pulse, count, func(s *sim) bool {
+			simulate(t, opts, count, func(s *sim) bool {
 				if s.broken() != "" {
 					t.Errorf("with it, too: seed %d %s", s.seed, s.broken())
 				}
@@ -72,8 +83,8 @@ func (s *sim) broke(rule string) bool {
 }
 
 // simulate runs the schedules of the first seeds, several at a time, until done is true of one or there were so many.
-func simulate(t *testing.T, kinds []string, p *pulse, most int, done func(*sim) bool) (count int) {
-	total := &simCount{faults: map[string]int{}}
+func simulate(t *testing.T, opts simOptions, most int, done func(*sim) bool) (count int) {
+	total := &simCount{}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	ended := false
@@ -85,12 +96,13 @@ func simulate(t *testing.T, kinds []string, p *pulse, most int, done func(*sim) 
 				count++
 				seed := uint64(count)
 				mu.Unlock()
-				s := runSim(t, seed, kinds, simLate, false, p, total)
+				s := runSim(t, seed, opts, total)
 				mu.Lock()
 				ended = done(s) || ended
 			}
 		})
 	}
 	wg.Wait()
+	testutil.OK(t, total.results.Verdicts.Err())
 	return count
 }

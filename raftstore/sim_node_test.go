@@ -26,8 +26,8 @@ import (
 // as much, or more.
 const simHeartbeat = 40 * time.Millisecond
 
-// simBusy is how many times as long everything takes where other tests run beside the simulation: nodes that don't get
-// the processor for a whole heartbeat elect one leader after the other.
+// simBusy is the largest factor by which a simulation on the real clock slows down on a busy machine. Nodes that get no
+// CPU time for a whole heartbeat elect one leader after the other.
 const simBusy = 5
 
 func simTiming(ms time.Duration) timing {
@@ -98,6 +98,8 @@ type process struct {
 	life     *diskLife
 	mu       sync.Mutex
 	machines []*state.Machine
+
+	stopServing func() // closes the front ends
 }
 
 func (n *simNode) dir() string { return filepath.Join(n.s.dir, fmt.Sprintf("%s.%d", n.name, n.gen)) }
@@ -170,6 +172,10 @@ func (n *simNode) start() error {
 		return fmt.Errorf("start %s: %w", p.who, err)
 	}
 	p.Store, p.engine = st, keyspace.New(st, 1<<20, ratelog.New(slog.New(slog.DiscardHandler)))
+	p.stopServing = func() {}
+	if len(n.s.workloads) > 0 {
+		p.stopServing = n.s.serveClients(p.port, st)
+	}
 	n.mu.Lock()
 	n.run = p
 	n.mu.Unlock()
@@ -199,6 +205,7 @@ func (n *simNode) kill(power bool) {
 		n.s.fail("simulation", "kill %s: %v", p.who, err)
 	}
 	p.dir.Close()
+	n.s.ending.Go(p.stopServing)
 	n.s.ending.Go(func() { p.Close() })
 }
 
@@ -213,6 +220,7 @@ func (n *simNode) stop() {
 	n.run = nil
 	n.mu.Unlock()
 	if p != nil {
+		p.stopServing()
 		p.Close()
 		p.port.die(false)
 	}

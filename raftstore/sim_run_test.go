@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/linear"
+	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/workload"
 )
 
 // A sim is one schedule being carried out.
@@ -27,7 +29,7 @@ type sim struct {
 	fabric   *fabric
 	watch    *watch
 	history  *clientHistory
-	verdicts *linear.Tally // shared by all schedules of a run
+	results  *workload.Results // shared by all schedules of a run
 	accounts linear.Accounts
 	counter  simCounter
 	nodes    []*simNode
@@ -51,6 +53,8 @@ type sim struct {
 	faults   map[string]int
 	ending   sync.WaitGroup // of what was killed, and what others were asked for
 	changing sync.WaitGroup // of what was asked for that concerns all ids
+
+	workloads []string // of the Redis clients
 
 	calls, answered atomic.Int64
 
@@ -141,8 +145,17 @@ func (s *sim) drive() {
 }
 
 // runSim carries out the schedule of a seed: see broken.
-func runSim(t *testing.T, seed uint64, kinds []string, late time.Duration, verbose bool, p *pulse,
-	total *simCount) *sim {
+func runSim(t *testing.T, seed uint64, opts simOptions, total *simCount) (s *sim) {
+	if opts.pulse != nil {
+		return runSchedule(t, seed, opts, total)
+	}
+	opts.pulse = new(pulse)                                     // never late
+	opts.workloads = workload.WithoutStarvation(opts.workloads) // no script is slow on the fake clock
+	testutil.SerialBubble(t, func(t *testing.T) { s = runSchedule(t, seed, opts, total) })
+	return s
+}
+
+func runSchedule(t *testing.T, seed uint64, opts simOptions, total *simCount) *sim {
 	base := "/dev/shm"
 	if _, err := os.Stat(base); err != nil {
 		base = t.TempDir()
@@ -152,20 +165,19 @@ func runSim(t *testing.T, seed uint64, kinds []string, late time.Duration, verbo
 		panic(err)
 	}
 	defer os.RemoveAll(dir)
-	s := &sim{seed: seed, dir: dir, late: late, verbose: verbose, pulse: p, began: time.Now(),
+	s := &sim{seed: seed, dir: dir, verbose: opts.verbose, pulse: opts.pulse, began: time.Now(),
 		rng:    rand.New(rand.NewPCG(seed, 0)),
-		fabric: newFabric(seed), faults: map[string]int{}, verdicts: &total.verdicts}
-	if s.slower = p.slower(); late > simLate { // others' tests run beside
-		s.slower = simBusy
-	}
-	s.patience, s.early, s.late = s.slower*simPatience, s.slower*simEarly, max(late, s.slower*simLate)
+		fabric: newFabric(seed), faults: map[string]int{}, results: &total.results}
+	s.slower = s.pulse.slower()
+	s.patience, s.early, s.late = s.slower*simPatience, s.slower*simEarly, s.slower*simLate
 	defer time.AfterFunc(simStuck+3*s.patience, func() {
 		stacks := make([]byte, 1<<22)
 		panic(fmt.Sprintf("seed %d does not end\n%s", seed, stacks[:runtime.Stack(stacks, true)]))
 	}).Stop()
 	s.watch, s.accounts.DB, s.counter.heard = newWatch(s.fail), 1, map[uint64]bool{}
 	s.history = newHistory(s)
-	s.plan(kinds)
+	s.plan(opts.kinds, opts.maxFaults)
+	s.planWorkloads(opts.workloads)
 	s.run()
 	for _, n := range s.nodes {
 		n.kill(false)
@@ -191,6 +203,9 @@ func runSim(t *testing.T, seed uint64, kinds []string, late time.Duration, verbo
 	}
 	if s.broken() != "" {
 		total.failed++
+	}
+	if total.faults == nil {
+		total.faults = map[string]int{}
 	}
 	for k, n := range s.faults {
 		total.faults[k] += n
@@ -238,6 +253,7 @@ func (s *sim) run() {
 			}
 		}
 	}
+	finishRedis := s.startRedis()
 	ctx, cancel := context.WithCancel(context.Background())
 	var clients sync.WaitGroup
 	for i := range simClients {
@@ -256,7 +272,9 @@ func (s *sim) run() {
 	clients.Wait()
 	s.mend()
 	s.changing.Wait()
-	if s.settle("after the faults") {
+	recovered := s.settle("after the faults")
+	finishRedis(recovered)
+	if recovered {
 		s.history.readAll(s.rng, s.members())
 		if s.maxBytes == 0 {
 			s.lookAtAccounts()

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -14,8 +15,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/distcache/distcache/internal/linear"
 	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/workload"
 )
 
 // The simulation: whole clusters in this process, with Raft's times at a tenth or less, on a network, disks and clocks
@@ -24,10 +25,12 @@ import (
 //	make sim SIM=10m                 as many schedules as there is time for: a line for each that fails, then counts
 //	SIM_SEED=7 make sim              one schedule, with what happens to the nodes and what they log
 //	SIM_FAULTS=kill,cut make sim     only these kinds of faults; with a - before it, all but that one
+//	SIM_WORKLOADS=queue,append       only these workloads for the Redis clients; see package internal/workload
+//	SIM_CLOCK=fake                   on the clock of testing/synctest, where computing takes no time
 //	SIM_PARALLEL=8, SIM_COUNT=100    how many run at the same time; how many in all
 //	SIM_STORY=1                      with each that fails: the calls on the id that broke a rule, or nodes' logs
 //
-// "go test" runs those of the first four seeds, two at a time, with the race detector without those in simLeftOut.
+// "go test" runs the few schedules of TestSimShort, on the fake clock.
 // "make sim-mutants" takes safety mechanisms away, and shows that the rules are broken for which each is there.
 //
 // A schedule is the faults with their times, and the calls of the clients: it follows from its seed. How goroutines are
@@ -48,6 +51,7 @@ import (
 //	sim_records_test.go                  their calls on records, with conditions
 //	sim_accounts_test.go                 clients that change several records at once
 //	sim_counter_test.go                  clients that change one record all the time, as commands of Redis do
+//	sim_redis_test.go                    Redis clients of every node and of two proxies
 //	sim_all_test.go                      what concerns all ids: CLEAR, flush, backup and restore
 //	sim_seal_test.go                     keys of which data are sealed, and that change
 //	package internal/linear              whether a story can be true (linearizability, with sessions that expire)
@@ -57,10 +61,30 @@ import (
 // others are up and vote (sim.whole). What fails names a rule: "two leaders", "another entry", "another state", "stale
 // read", "session lost", "expired returned", "not linearizable" (none of these three explains the answers), "version
 // used twice", "over the limit", "backup", "restore", "removed", "does not answer", "start", "ended", "goroutines", or
-// "simulation" for an error of its own.
+// "simulation" for an error of its own. Package internal/workload has the rules of the Redis clients.
 
-// simLateTest takes the place of simLate in "go test", where others' tests run beside: what is promised.
-const simLateTest = time.Second
+// simOptions are the settings that the schedules of a run share.
+type simOptions struct {
+	kinds     []string // of faults
+	workloads []string // for the Redis clients
+	maxFaults int      // per schedule; 0 means no limit
+	verbose   bool
+	pulse     *pulse // measures the load for schedules on the real clock; nil selects the fake clock of synctest
+}
+
+// newSimOptions returns options for the fake clock. Both lists are separated by commas.
+func newSimOptions(t *testing.T, faults, workloads string) simOptions {
+	t.Helper()
+	kinds, err := simKinds(faults)
+	testutil.OK(t, err)
+	opts := simOptions{kinds: kinds, workloads: strings.FieldsFunc(workloads, func(r rune) bool { return r == ',' })}
+	for _, name := range opts.workloads {
+		if !slices.Contains(workload.Names(), name) {
+			t.Fatalf("unknown workload %q: choose from %v", name, workload.Names())
+		}
+	}
+	return opts
+}
 
 // A simCount counts schedules and what happened in them.
 type simCount struct {
@@ -71,7 +95,40 @@ type simCount struct {
 	faults          map[string]int
 	calls, answered int64
 	moves           int // between accounts
-	verdicts        linear.Tally
+	results         workload.Results
+}
+
+// TestSimShort runs a few schedules on the fake clock, where no result depends on the speed or load of the machine.
+func TestSimShort(t *testing.T) {
+	for _, c := range []struct {
+		seed              uint64
+		maxFaults         int
+		faults, workloads string
+	}{
+		{1, 0, simLeftOut, ""},
+		{2, 3, simLeftOut, ""},
+		{3, 0, simLeftOut, ""},
+		{4, 0, simLeftOut, ""},
+		{5, 3, "wipe,join", "append,flush,noop"},
+		{8, 1, "resend", "append,queue,drain"},
+		{7, 3, "transfer,delay", "seat,dbsize,rename,pipeline"},
+	} {
+		t.Run(fmt.Sprint("seed ", c.seed), func(t *testing.T) {
+			t.Parallel()
+			var total simCount
+			opts := newSimOptions(t, c.faults, c.workloads)
+			opts.maxFaults = c.maxFaults
+			s := runSim(t, c.seed, opts, &total)
+			if s.broken() != "" {
+				t.Error(s.broken())
+			}
+			if c.workloads != "" && len(s.workloads) == 0 {
+				t.Error("the schedule has no Redis clients: choose another seed")
+			}
+			t.Log(&total.results)
+			testutil.OK(t, total.results.Verdicts.Err())
+		})
+	}
 }
 
 func TestSim(t *testing.T) {
@@ -79,32 +136,26 @@ func TestSim(t *testing.T) {
 	if os.Getenv("SIM") != "" && err != nil {
 		t.Fatal(err)
 	}
-	count, parallel := envNumber("SIM_COUNT", 4), envNumber("SIM_PARALLEL", 5)
+	count, parallel := envNumber("SIM_COUNT", 0), envNumber("SIM_PARALLEL", 5)
 	first, one := uint64(1), os.Getenv("SIM_SEED") != ""
-	deadline := time.Now().Add(time.Minute)
+	deadline := time.Now().Add(time.Hour)
 	switch {
 	case one:
-		first, count = uint64(envNumber("SIM_SEED", 0)), envNumber("SIM_COUNT", 1)
-		parallel, deadline = 1, time.Now().Add(time.Hour)
+		first, count, parallel = uint64(envNumber("SIM_SEED", 0)), max(count, 1), 1
 	case long > 0:
 		first, deadline = uint64(time.Now().Unix()%1e5)*1e5, time.Now().Add(long)
 		count = envNumber("SIM_COUNT", 1<<31)
-	case os.Getenv("SIM_COUNT") != "":
-		deadline = time.Now().Add(time.Hour)
+	case count == 0:
+		t.Skip("SIM says for how long; make sim sets it")
 	}
-	list, late := os.Getenv("SIM_FAULTS"), simLate
-	if list == "" && !one && long == 0 && os.Getenv("SIM_COUNT") == "" {
-		list, late = simLeftOut, simLateTest
-		// beside other tests, with the race detector: more would starve each other
-		parallel = envNumber("SIM_PARALLEL", 2)
+	workloads := cmp.Or(os.Getenv("SIM_WORKLOADS"), strings.Join(workload.Names(), ","))
+	opts := newSimOptions(t, os.Getenv("SIM_FAULTS"), workloads)
+	if opts.verbose = one; os.Getenv("SIM_CLOCK") != "fake" {
+		opts.pulse = startPulse(t)
 	}
-	kinds, err := simKinds(list)
-	testutil.OK(t, err)
-	total := &simCount{faults: map[string]int{}}
+	total := &simCount{}
 	var begun atomic.Int64
 	var wg sync.WaitGroup
-	pulse, stop := startPulse()
-	defer stop()
 	start, cpu := time.Now(), cpuTime()
 	for range parallel {
 		wg.Go(func() {
@@ -117,7 +168,7 @@ func TestSim(t *testing.T) {
 				if one {
 					seed = first
 				}
-				if broken := runSim(t, seed, kinds, late, one, pulse, total).broken(); broken != "" {
+				if broken := runSim(t, seed, opts, total).broken(); broken != "" {
 					t.Errorf("seed %d %s", seed, broken)
 				}
 			}
@@ -130,8 +181,8 @@ func TestSim(t *testing.T) {
 		"%d calls, %d answered, %d moves between accounts; faults: %s",
 		total.schedules, took.Round(time.Second), total.failed, total.starved, float64(total.schedules)/took.Seconds(),
 		(cpuTime()-cpu).Seconds()/float64(n), total.calls, total.answered, total.moves, total.list())
-	t.Log(&total.verdicts)
-	testutil.OK(t, total.verdicts.Err())
+	t.Log(&total.results)
+	testutil.OK(t, total.results.Verdicts.Err())
 }
 
 func (c *simCount) list() string {

@@ -130,7 +130,8 @@ func (s *schedule) list() {
 		members = append(members, n.Name+"="+n.Peer)
 	}
 	for _, n := range s.servers {
-		n.Flags("-cluster", strings.Join(members, ","), "-raft-log", s.log, "-redis", "UNIX:"+redisSocket(n))
+		n.Flags("-cluster", strings.Join(members, ","), "-raft-log", s.log, "-redis", "UNIX:"+redisSocket(n),
+			"-allow-flush")
 	}
 }
 

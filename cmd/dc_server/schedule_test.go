@@ -14,6 +14,7 @@ import (
 	"github.com/distcache/distcache/internal/linear"
 	"github.com/distcache/distcache/internal/procs"
 	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/workload"
 )
 
 // The environment variables of TestSchedules. make soak sets them.
@@ -32,7 +33,7 @@ const (
 // Three nodes as real processes, while one fault follows the other: what clients are told about each session and record
 // must be true of a store that is linearizable. SOAK_COUNT=1 SOAK_SEED=n repeats a schedule: the same faults in the
 // same order, and clients that choose the same. Odd seeds have logs of kind wal. How the processes are interleaved does
-// not follow from the seed.
+// not follow from the seed. Redis clients run the workloads of package workload, directly and through dc_client.
 func TestSchedules(t *testing.T) {
 	count, err := strconv.Atoi(os.Getenv(scheduleCount))
 	if err != nil {
@@ -42,12 +43,14 @@ func TestSchedules(t *testing.T) {
 	if err != nil {
 		first = uint64(time.Now().Unix())
 	}
-	var verdicts linear.Tally
+	programs, err := testutil.Programs(t.TempDir(), "dc_client")
+	testutil.OK(t, err)
+	var results workload.Results
 	for i := range uint64(count) {
-		t.Run(strconv.FormatUint(first+i, 10), func(t *testing.T) { runSchedule(t, first+i, &verdicts) })
+		t.Run(strconv.FormatUint(first+i, 10), func(t *testing.T) { runSchedule(t, first+i, programs, &results) })
 	}
-	t.Log(&verdicts)
-	testutil.OK(t, verdicts.Err())
+	t.Log(&results)
+	testutil.OK(t, results.Verdicts.Err())
 }
 
 // A schedule is a cluster with its clients, to which things happen.
@@ -61,7 +64,7 @@ type schedule struct {
 	history *history
 }
 
-func runSchedule(t *testing.T, seed uint64, verdicts *linear.Tally) {
+func runSchedule(t *testing.T, seed uint64, programs string, results *workload.Results) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	cfg := processes(t)
@@ -74,7 +77,7 @@ func runSchedule(t *testing.T, seed uint64, verdicts *linear.Tally) {
 	startAll(t, s.servers)
 	s.whole()
 	s.history = newHistory(seed, s.servers)
-	stop := s.history.run()
+	stop, finishRedis := s.history.run(), s.startRedis(programs, results)
 	var done []string
 	for began := time.Now(); time.Since(began) < scheduleTime; {
 		f := faults[s.rng.IntN(len(faults))]
@@ -85,8 +88,9 @@ func runSchedule(t *testing.T, seed uint64, verdicts *linear.Tally) {
 		s.whole()
 	}
 	stop()
+	finishRedis()
 	s.history.readAll(ctx, t)
-	calls, unknown := s.history.check(verdicts, func(what string, ops []linear.Op) {
+	calls, unknown := s.history.check(&results.Verdicts, func(what string, ops []linear.Op) {
 		t.Errorf("seed %d (%s): %s:%s", seed, strings.Join(done, " "), what, linear.Story(ops))
 	})
 	t.Logf("%d calls, %d of unknown outcome; %d moves between accounts", calls, unknown, s.history.accounts.Moves())

@@ -25,6 +25,12 @@ var networks sync.Map
 func Bubble(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	t.Parallel()
+	SerialBubble(t, test)
+}
+
+// SerialBubble is [Bubble] without the call of t.Parallel, so a test may call it more than once.
+func SerialBubble(t *testing.T, test func(*testing.T)) {
+	t.Helper()
 	// hashicorp/raft never completes a future that is in flight when it shuts down, so the goroutine that waits for the
 	// future stays blocked. synctest reports that with a panic after the test has finished.
 	defer func() {

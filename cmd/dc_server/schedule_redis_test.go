@@ -1,0 +1,70 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/distcache/distcache/internal/procs"
+	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/workload"
+	"github.com/distcache/distcache/raftstore"
+)
+
+// startRedis starts dc_client from the directory programs, and runs every Redis workload against it and the nodes.
+// Call finish when the cluster has recovered from the last fault.
+func (s *schedule) startRedis(programs string, results *workload.Results) (finish func()) {
+	cfg := workload.Config{Seed: s.history.seed, Timeout: 5 * time.Second, Pause: 20 * time.Millisecond,
+		Gate: s.history.calls.RLocker(), Results: results,
+		Fail: func(rule, format string, args ...any) {
+			s.t.Errorf("seed %d: %s: %s", s.history.seed, rule, fmt.Sprintf(format, args...))
+		}}
+	var addresses []string
+	for _, n := range s.servers {
+		s.awaitLevel(n)
+		addresses = append(addresses, n.Listen.String())
+		cfg.Endpoints = append(cfg.Endpoints, redisEndpoint(n.Name, redisSocket(n)))
+	}
+	dir := testutil.ShortDir(s.t)
+	socket := filepath.Join(dir, "redis")
+	proxy := &procs.Process{Name: "proxy", Command: []string{filepath.Join(programs, "dc_client"), "-allow-flush",
+		"-server", strings.Join(addresses, ","), "-listen", "UNIX:" + filepath.Join(dir, "own"),
+		"-redis", "UNIX:" + socket}}
+	testutil.OK(s.t, proxy.Start())
+	s.t.Cleanup(proxy.Kill)
+	cfg.Endpoints = append(cfg.Endpoints, redisEndpoint(proxy.Name, socket))
+
+	ctx, cancel := context.WithCancel(s.ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		workload.Run(ctx, cfg, workload.WithoutStarvation(workload.Names())...)
+	}()
+	stop := func() {
+		cancel()
+		<-done
+	}
+	s.t.Cleanup(stop) // in case a fault ends the test
+	return func() {
+		stop()
+		workload.Run(ctx, cfg, workload.Starvation) // one round, since ctx has ended
+		testutil.OK(s.t, proxy.Died())
+	}
+}
+
+// awaitLevel waits until n knows that the new cluster has been raised to this build's level.
+func (s *schedule) awaitLevel(n *procs.Server) {
+	testutil.Eventually(s.t, n.Name+" is at this build's level", func() bool {
+		st, err := n.Status(s.ctx)
+		return err == nil && st.Level > raftstore.FirstLevel && st.Level == st.ReadsLevel
+	})
+}
+
+func redisEndpoint(name, socket string) workload.Endpoint {
+	return workload.Endpoint{Name: name, Dial: func(ctx context.Context) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", socket)
+	}}
+}

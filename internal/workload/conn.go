@@ -1,0 +1,148 @@
+package workload
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// After these errors a request has certainly had no effect. After any other error its outcome is unknown.
+var (
+	errNotSent = errors.New("not sent")
+	errFull    = errors.New("refused for lack of space")
+)
+
+func refused(err error) bool { return errors.Is(err, errNotSent) || errors.Is(err, errFull) }
+
+// A command is a Redis command with its arguments, which are formatted by fmt.Sprint.
+type command []any
+
+// multi wraps commands in a transaction.
+func multi(commands ...command) []command {
+	return append(append([]command{{"MULTI"}}, commands...), command{"EXEC"})
+}
+
+// A reply is a RESP2 value. A null has neither text nor items.
+type reply struct {
+	text  string // of a string or an integer
+	items []reply
+}
+
+// String returns r for a failure message.
+func (r reply) String() string {
+	if r.items != nil {
+		return fmt.Sprint(r.items)
+	}
+	return r.text
+}
+
+// texts returns the strings of an array.
+func (r reply) texts() (all []string) {
+	for _, item := range r.items {
+		all = append(all, item.text)
+	}
+	return all
+}
+
+// do sends commands as one pipeline on a new connection, and returns the last reply and the first error.
+func (c *client) do(e Endpoint, commands ...command) (last reply, err error) {
+	if c.Gate != nil {
+		c.Gate.Lock()
+		defer c.Gate.Unlock()
+	}
+	if c.db != 0 {
+		commands = append([]command{{"SELECT", c.db}}, commands...)
+	}
+	conn, err := c.send(e, commands...)
+	if err != nil {
+		return reply{}, err
+	}
+	defer conn.Close()
+	in := bufio.NewReader(conn)
+	for _, command := range commands {
+		var broken error
+		last, broken = readReply(in, func(message string) { err = cmp.Or(err, c.classify(e, command, message)) })
+		if broken != nil {
+			return reply{}, broken
+		}
+	}
+	return last, err
+}
+
+// send connects to e and writes commands, without reading the replies.
+func (c *client) send(e Endpoint, commands ...command) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), c.Timeout)
+	defer cancel()
+	conn, err := e.Dial(ctx)
+	if err != nil {
+		return nil, errors.Join(errNotSent, err)
+	}
+	var out []byte
+	for _, command := range commands {
+		out = fmt.Appendf(out, "*%d\r\n", len(command))
+		for _, arg := range command {
+			text := fmt.Sprint(arg)
+			out = fmt.Appendf(out, "$%d\r\n%s\r\n", len(text), text)
+		}
+	}
+	_ = conn.SetDeadline(time.Now().Add(c.Timeout))
+	if _, err := conn.Write(out); err != nil {
+		conn.Close()
+		return nil, err
+	}
+	return conn, nil
+}
+
+// classify turns an error response into an error, and reports the responses that break a rule.
+func (c *client) classify(e Endpoint, sent command, message string) error {
+	switch {
+	case strings.HasPrefix(message, "OOM"):
+		return errFull
+	case strings.HasPrefix(message, "ERR no answer from the store"), strings.HasPrefix(message, "UNBLOCKED"),
+		strings.HasPrefix(message, "ERR the script takes too long"):
+	case strings.Contains(message, "NOTYET"):
+		c.Fail(OldLevel, "%s: %v at %s: %s", c.key, sent[0], e.Name, message)
+	default:
+		c.Fail(UnexpectedError, "%s: %v at %s: %s", c.key, sent[0], e.Name, message)
+	}
+	return errors.New(message)
+}
+
+// maxReplyBytes limits the length of a string in a reply.
+const maxReplyBytes = 1 << 20
+
+// readReply reads one value, and calls onError for each error response in it.
+func readReply(in *bufio.Reader, onError func(message string)) (r reply, err error) {
+	line, err := in.ReadSlice('\n')
+	if err != nil {
+		return r, err
+	}
+	kind, text := line[0], strings.TrimSpace(string(line[1:]))
+	n, _ := strconv.Atoi(text)
+	switch {
+	case kind == '+', kind == ':':
+		r.text = text
+	case kind == '-':
+		onError(text)
+	case kind == '*':
+		for ; n > 0 && err == nil; n-- {
+			var item reply
+			item, err = readReply(in, onError)
+			r.items = append(r.items, item)
+		}
+	case kind != '$' || n > maxReplyBytes:
+		onError(fmt.Sprintf("malformed reply of type %q", kind))
+	case n >= 0:
+		data := make([]byte, n+len("\r\n"))
+		_, err = io.ReadFull(in, data)
+		r.text = string(data[:n])
+	}
+	return r, err
+}

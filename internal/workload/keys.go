@@ -1,0 +1,86 @@
+package workload
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"sync/atomic"
+)
+
+// keysDB is the database of the workloads that read the set of keys. The number of its keys never falls.
+const keysDB = 3
+
+// seatScript creates the key ARGV[1]..ARGV[2] unless there is already a key with the prefix ARGV[1].
+const seatScript = "if #redis.call('KEYS', ARGV[1]..'*') > 0 then return 0 end " +
+	"redis.call('SET', ARGV[1]..ARGV[2], 1) return 1"
+
+// seatRound lets several clients compete for one seat with a script that looks for a holder with KEYS.
+func seatRound(c *client) bool {
+	c.db = keysDB
+	var answered, admitted atomic.Int32
+	c.spawn(3, func(c *client, i int) {
+		if got, err := c.do(c.nearby(), command{"EVAL", seatScript, 0, c.key + ":", i}); err == nil {
+			answered.Add(1)
+			if got.text == "1" {
+				admitted.Add(1)
+			}
+		}
+	})()
+	if n := admitted.Load(); n > 1 || n == 0 && answered.Load() == 3 {
+		c.Fail(Phantom, "%s: a script that admits one client admitted %d", c.key, n)
+	}
+	return answered.Load() > 1
+}
+
+// dbsizeRound lets several clients each create a key in a transaction that counts the keys before and after. The
+// database never shrinks, so each transaction must see its own key, and no two can see the same count.
+func dbsizeRound(c *client) bool {
+	c.db = keysDB
+	sizes := make([]int, 3)
+	c.spawn(len(sizes), func(c *client, i int) {
+		key := fmt.Sprint(c.key, ":", i)
+		got, err := c.do(c.nearby(),
+			multi(command{"DBSIZE"}, command{"SET", key, 1}, command{"KEYS", key}, command{"DBSIZE"})...)
+		if err != nil {
+			return
+		}
+		before, _ := strconv.Atoi(got.items[0].text)
+		sizes[i], _ = strconv.Atoi(got.items[3].text)
+		if sizes[i] != before+1 || len(got.items[2].items) != 1 {
+			c.Fail(Phantom, "%s: DBSIZE, SET, KEYS, DBSIZE in a transaction returned %v", key, got.items)
+		}
+	})()
+	sizes = slices.DeleteFunc(sizes, func(n int) bool { return n == 0 })
+	slices.Sort(sizes)
+	if len(slices.Compact(slices.Clone(sizes))) < len(sizes) {
+		c.Fail(Phantom, "%s: transactions that each created a key counted %v keys", c.key, sizes)
+	}
+	return len(sizes) > 1
+}
+
+// renameRound renames a key several times. KEYS must always find it under exactly one name.
+func renameRound(c *client) bool {
+	c.db = keysDB
+	name := func(i int) string { return fmt.Sprint(c.key, ":", i) }
+	if _, err := c.do(c.home, command{"SET", name(0), 1}); err != nil {
+		return false
+	}
+	var answered atomic.Bool
+	stop := c.repeat(2, func(c *client) {
+		e := c.nearby()
+		if got, err := c.do(e, command{"KEYS", c.key + ":*"}); err == nil {
+			answered.Store(true)
+			if len(got.items) != 1 {
+				c.Fail(Phantom, "KEYS at %s beside RENAME returned %v", e.Name, got.texts())
+			}
+		}
+	})
+	for i := range 10 {
+		if _, err := c.do(c.home, command{"RENAME", name(i), name(i + 1)}); err != nil {
+			break
+		}
+		c.pause()
+	}
+	stop()
+	return answered.Load()
+}

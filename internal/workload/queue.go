@@ -1,0 +1,96 @@
+package workload
+
+import (
+	"fmt"
+	"strconv"
+	"sync"
+)
+
+const (
+	queueItems = 6 // per round
+	// A node has noticed a disconnect when it has answered disconnectPings later requests, with pauses between them.
+	disconnectPings = 15
+)
+
+// A ledger records what happened to the items of a queue.
+type ledger struct {
+	mu        sync.Mutex
+	pushed    [queueItems]error
+	delivered []string
+	inDoubt   int // pops with an unknown outcome, each of which may have taken an item
+}
+
+// queueRound checks that every item of a work queue is delivered exactly once while consumers disconnect.
+//
+// A consumer that disconnects during BRPOP can lose an item with any server, so those consumers leave before the first
+// item is pushed. The consumers that disconnect while items flow use BRPOPLPUSH, which keeps the item in another list.
+func queueRound(c *client) bool {
+	queue, taken := c.key+":queue", c.key+":taken"
+	behind := [][]command{nil, {{"PING"}}, {{"LLEN", taken}}, {{"QUIT"}}}[c.rng.IntN(4)]
+	c.abandon(c.home, append([]command{{"BRPOP", queue, 0}}, behind...)...)
+	for range disconnectPings {
+		c.pause()
+		if _, err := c.do(c.home, command{"LLEN", queue}); err != nil {
+			return false
+		}
+	}
+	var l ledger
+	stopConsumers := c.repeat(2, func(c *client) {
+		got, err := c.do(c.nearby(), command{"BRPOP", queue, 5 * c.Pause.Seconds()})
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if err != nil && !refused(err) {
+			l.inDoubt++
+		} else if len(got.items) == 2 {
+			l.delivered = append(l.delivered, got.items[1].text)
+		}
+	})
+	stopQuitter := c.repeat(1, func(c *client) { c.abandon(c.nearby(), command{"BRPOPLPUSH", queue, taken, 0}) })
+	for i := range l.pushed {
+		_, l.pushed[i] = c.do(c.nearby(), command{"LPUSH", queue, i})
+		c.pause()
+	}
+	stopQuitter()
+	stopConsumers()
+	left, ok := c.finalRead(multi(command{"LRANGE", queue, 0, -1}, command{"LRANGE", taken, 0, -1})...)
+	if !ok {
+		return false
+	}
+	for _, list := range left.items {
+		l.delivered = append(l.delivered, list.texts()...)
+	}
+	if rule, err := l.check(); err != nil {
+		c.Fail(rule, "%s, after a consumer at %s sent BRPOP and %v and left: %v", queue, c.home.Name, behind, err)
+	}
+	return true
+}
+
+// abandon sends commands and disconnects after a pause, without reading a reply.
+func (c *client) abandon(e Endpoint, commands ...command) {
+	if conn, err := c.send(e, commands...); err == nil {
+		c.pause()
+		conn.Close()
+	}
+}
+
+// check returns the rule that the ledger breaks and an explanation, or a nil error.
+func (l *ledger) check() (rule string, err error) {
+	copies, lost := map[string]int{}, 0
+	for _, item := range l.delivered {
+		copies[item]++
+	}
+	for i, pushErr := range l.pushed {
+		switch n := copies[strconv.Itoa(i)]; {
+		case n > 1:
+			return NotOnce, fmt.Errorf("item %d was delivered %d times", i, n)
+		case n == 1 && refused(pushErr):
+			return WrongOutcome, fmt.Errorf("item %d was delivered although it was %w", i, pushErr)
+		case n == 0 && pushErr == nil:
+			lost++
+		}
+	}
+	if lost > l.inDoubt {
+		return NotOnce, fmt.Errorf("%d items are lost, and only %d pops have an unknown outcome", lost, l.inDoubt)
+	}
+	return "", nil
+}

@@ -1,0 +1,134 @@
+package workload
+
+import (
+	"errors"
+	"slices"
+	"sync/atomic"
+)
+
+// This file has the workloads in which one client makes all changes that matter, so the right response is known.
+
+const (
+	releaseScript = "if redis.call('GET', KEYS[1]) == ARGV[1] then return redis.call('DEL', KEYS[1]) end return 0"
+	readScript    = "return redis.call('GET', KEYS[1])"
+	slowScript    = "local n = redis.call('GET', KEYS[1]) or 0 for i = 1, 1000000 do n = n + 0 end " +
+		"return redis.call('INCR', KEYS[1])"
+)
+
+// noopRound checks a command that would change nothing if it ran on an old read, so that no commit would validate the
+// read. Other clients keep reads of the same key in flight at the same node, with commands that never change anything.
+func noopRound(c *client) bool {
+	k := c.key
+	cases := []struct {
+		write, probe, noise command
+		want                string
+	}{
+		{command{"SET", k, "v"}, command{"DEL", k}, command{"PERSIST", k}, "1"},
+		{command{"SADD", k, "v"}, command{"SREM", k, "v"}, command{"SREM", k, "other"}, "1"},
+		{command{"LPUSH", k, "v"}, command{"RPOP", k}, command{"LREM", k, 0, "other"}, "v"},
+		{command{"INCR", k}, command{"EXPIRE", k, 1 << 30}, command{"EVAL", releaseScript, 1, k, "other"}, "1"},
+		{command{"SET", k, "v"}, command{"EVAL", readScript, 1, k}, command{"EVAL", readScript, 1, k}, "v"},
+		{command{"SET", k, "mine", "NX"}, command{"EVAL", releaseScript, 1, k, "mine"},
+			command{"EVAL", releaseScript, 1, k, "other"}, "1"},
+	}
+	x := cases[c.rng.IntN(len(cases))]
+	defer c.repeat(2, func(c *client) { _, _ = c.do(c.home, x.noise) })()
+	c.pause()
+	writer := c.anywhere()
+	if _, err := c.do(writer, x.write); err != nil {
+		return false
+	}
+	got, err := c.do(c.home, x.probe)
+	if err == nil && got.text != x.want {
+		c.Fail(StaleResponse, "after %v at %s, %v at %s returned %q, want %q",
+			x.write, writer.Name, x.probe, c.home.Name, got.text, x.want)
+	}
+	return err == nil
+}
+
+// flushRound checks that an acknowledged FLUSHDB has deleted a key. The first release has only database 0, so a node
+// that assumes that release's level would acknowledge the command and do nothing.
+func flushRound(c *client) bool {
+	c.db = 4
+	if _, err := c.do(c.anywhere(), command{"SET", c.key, "v"}); err != nil {
+		return false
+	}
+	if _, err := c.do(c.home, command{"FLUSHDB"}); err != nil {
+		return false
+	}
+	got, err := c.do(c.anywhere(), command{"EXISTS", c.key})
+	if err == nil && got.text != "0" {
+		c.Fail(OldLevel, "%s still exists after FLUSHDB at %s", c.key, c.home.Name)
+	}
+	return err == nil
+}
+
+// drainRound fills a list and a hash, and shrinks them step by step. If the disks fill up meanwhile, the commands that
+// shrink must still be accepted.
+func drainRound(c *client) bool {
+	const steps = 40
+	list, hash := c.key+":list", c.key+":hash"
+	push, set := command{"RPUSH", list}, command{"HSET", hash}
+	for i := range steps {
+		push, set = append(push, i), append(set, i, i)
+	}
+	if _, err := c.do(c.home, push, set); err != nil {
+		return false
+	}
+	answered := false
+	for i := range steps {
+		c.pause()
+		shrink := []command{{"LPOP", list}, {"BRPOP", list, 0.001}, {"LTRIM", list, 1, -1}, {"HDEL", hash, i}}[i%4]
+		e := c.anywhere()
+		_, err := c.do(e, shrink)
+		if errors.Is(err, errFull) {
+			c.Fail(CannotDrain, "%v at %s: %v", shrink, e.Name, err)
+			return true
+		}
+		answered = answered || err == nil
+	}
+	return answered
+}
+
+// pipelineRound writes a session and releases its lock in one pipeline. A client that finds the lock released must
+// find the whole session.
+func pipelineRound(c *client) bool {
+	lock, session := c.key+":lock", c.key+":session"
+	if _, err := c.do(c.anywhere(), command{"SET", lock, "mine"}); err != nil {
+		return false
+	}
+	var early atomic.Bool
+	stop := c.repeat(2, func(c *client) {
+		got, err := c.do(c.nearby(), multi(command{"EXISTS", lock}, command{"HEXISTS", session, "cart"})...)
+		if err == nil && slices.Equal(got.texts(), []string{"0", "0"}) {
+			early.Store(true)
+		}
+	})
+	_, err := c.do(c.home, command{"HSET", session, "visits", 1}, command{"EXPIRE", session, 1 << 30},
+		command{"HSET", session, "cart", 1}, command{"EVAL", releaseScript, 1, lock, "mine"})
+	stop()
+	// If a write to the session failed, the lock may rightly have been released without it.
+	if err == nil && early.Load() {
+		c.Fail(OutOfOrder, "%s was released before the pipeline at %s had written the session", lock, c.home.Name)
+	}
+	return err == nil
+}
+
+// starvationRound runs a slow script while clients of another endpoint keep changing its key. The script has starved
+// if it fails several times in a row, and each time succeeds on a key that nobody else changes.
+func starvationRound(c *client) bool {
+	const attempts = 3
+	others := slices.DeleteFunc(slices.Clone(c.Endpoints), func(e Endpoint) bool { return e.Name == c.home.Name })
+	rival := others[c.rng.IntN(len(others))]
+	defer c.repeat(3, func(c *client) { _, _ = c.do(rival, command{"INCR", c.key}) })()
+	for range attempts {
+		if _, err := c.do(c.home, command{"EVAL", slowScript, 1, c.key + ":quiet"}); err != nil {
+			return false
+		}
+		if _, err := c.do(c.home, command{"EVAL", slowScript, 1, c.key}); err == nil {
+			return true
+		}
+	}
+	c.Fail(Starved, "a script at %s failed %d times beside INCR at %s", c.home.Name, attempts, rival.Name)
+	return true
+}

@@ -1,0 +1,188 @@
+package raftstore
+
+import (
+	"context"
+	"io"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/distcache/distcache/internal/workload"
+	"github.com/distcache/distcache/proxy"
+	"github.com/distcache/distcache/raftstore/internal/level"
+	"github.com/distcache/distcache/wire/resp"
+	wireserver "github.com/distcache/distcache/wire/server"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// The Redis clients of a schedule run the workloads of package workload against every node and two proxies.
+const (
+	simRedisPort, simOwnPort = ":6379", ":9001"
+
+	simWorkloads      = 4           // per schedule, at most
+	simRequestTimeout = time.Second // of the front ends and the proxies
+	simRedisPause     = 4 * time.Millisecond
+)
+
+// simProxies are the machines that run a proxy. The first proxy follows the leader. The second keeps to the order of
+// its servers, and its responses are delayed, so that its reads stay in flight while other clients write.
+var simProxies = []string{"proxy1", "proxy2"}
+
+// deletingFaults are the kinds of faults that delete or replace records, which the workloads would report as lost.
+var deletingFaults = []string{"clear", "backup", "weeks"}
+
+// planWorkloads chooses the schedule's Redis workloads among names, unless the schedule deletes or evicts records.
+func (s *sim) planWorkloads(names []string) {
+	deletes := slices.ContainsFunc(strings.Fields(s.kinds), func(k string) bool {
+		return slices.Contains(deletingFaults, k)
+	})
+	if s.quiet || s.maxBytes > 0 || deletes {
+		return
+	}
+	order := rand.New(rand.NewPCG(s.seed, 'w')).Perm(len(names))
+	for _, i := range order[:min(simWorkloads, len(order))] {
+		s.workloads = append(s.workloads, names[i])
+	}
+	s.say("Redis workloads: %v", s.workloads)
+}
+
+// A frontEnd is a server of one protocol.
+type frontEnd interface {
+	Serve(net.Listener) error
+	io.Closer
+}
+
+// serveClients serves st on a machine, with the Redis protocol and distcache's own, until stop is called.
+func (s *sim) serveClients(at *port, st store.Records) (stop func()) {
+	limits, log := wireserver.Limits{RequestTimeout: s.slower * simRequestTimeout}, s.logger(at.machine)
+	redis := orPanic(resp.New(resp.Config{Store: st, Logger: log, Limits: limits, AllowFlush: true}))
+	own := orPanic(wireserver.New(wireserver.Config{Store: st, Logger: log, Limits: limits, AllowClear: true}))
+	for port, f := range map[string]frontEnd{simRedisPort: redis, simOwnPort: own} {
+		l := orPanic(at.Listen(at.machine + port))
+		s.ending.Go(func() { _ = f.Serve(l) })
+	}
+	return func() {
+		redis.Close()
+		own.Close()
+	}
+}
+
+func orPanic[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// dialer returns a function that connects to address. It does not wait for a machine that does not answer.
+func (p *port) dialer(address string) func(context.Context) (net.Conn, error) {
+	return func(context.Context) (net.Conn, error) {
+		c, lost, err := p.try(address)
+		if lost {
+			err = netError("connect", address, syscall.EHOSTUNREACH)
+		}
+		return c, err
+	}
+}
+
+// startProxy starts the proxy on machine simProxies[i].
+func (s *sim) startProxy(i int) (stop func()) {
+	at, timeout := s.fabric.port(simProxies[i]), s.slower*simRequestTimeout
+	cfg := proxy.Config{KeepOrder: i > 0, Timeout: timeout, Retry: timeout / 20, Logger: s.logger(at.machine)}
+	for _, n := range s.nodes {
+		cfg.Servers = append(cfg.Servers, proxy.Server{Name: n.name, Dial: at.dialer(n.name + simOwnPort)})
+		if i > 0 {
+			slow := &rule{kinds: msgAll, jitter: 3 * simRedisPause}
+			s.fabric.change(n.name, at.machine, func(l *link) { l.rule.Store(slow) })
+		}
+	}
+	p := orPanic(proxy.New(cfg))
+	stopServing := s.serveClients(at, p)
+	return func() {
+		stopServing()
+		p.Close()
+	}
+}
+
+// startRedis starts the proxies and the workloads. Call finish after the faults, and say whether the cluster has
+// recovered.
+func (s *sim) startRedis() (finish func(recovered bool)) {
+	began := s.now()
+	if len(s.workloads) == 0 || !s.until(s.patience, "all nodes know the level", s.atOwnLevel) {
+		return func(bool) {}
+	}
+	for i := range s.queue { // the faults are for the clients, so they wait too
+		s.queue[i].at += s.now() - began
+	}
+	cfg := workload.Config{Seed: s.seed, Timeout: 2 * s.slower * simRequestTimeout, Pause: s.slower * simRedisPause,
+		Results: s.results, Fail: s.fail}
+	clients := s.fabric.port("clients")
+	endpoint := func(machine string) workload.Endpoint {
+		return workload.Endpoint{Name: machine, Dial: clients.dialer(machine + simRedisPort)}
+	}
+	var stops []func()
+	for i, machine := range simProxies {
+		stops, cfg.Endpoints = append(stops, s.startProxy(i)), append(cfg.Endpoints, endpoint(machine))
+	}
+	for _, n := range s.nodes {
+		cfg.Endpoints = append(cfg.Endpoints, endpoint(n.name))
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		workload.Run(ctx, cfg, workload.WithoutStarvation(s.workloads)...)
+	}()
+	return func(recovered bool) {
+		cancel()
+		<-done
+		if recovered && slices.Contains(s.workloads, workload.Starvation) {
+			workload.Run(ctx, cfg, workload.Starvation) // one round, since ctx has ended
+		}
+		for _, stop := range stops {
+			stop()
+		}
+	}
+}
+
+// atOwnLevel reports whether every member knows that the cluster has this build's level.
+func (s *sim) atOwnLevel() bool {
+	return !slices.ContainsFunc(s.members(), func(n *simNode) bool {
+		p := n.running()
+		return p == nil || p.Status().Level < level.Newest
+	})
+}
+
+// resend loses the responses to the proxies while the disks fill up, and then resets the proxies' connections. The
+// proxies resend writes that have been applied to nodes that now refuse new writes.
+func (s *sim) resend() {
+	s.say("responses to the proxies are lost, and all disks fill up")
+	toProxies := func(how func(*link)) {
+		for _, n := range s.nodes {
+			for _, machine := range simProxies {
+				s.fabric.change(n.name, machine, how)
+			}
+		}
+	}
+	fill := func(on bool) {
+		for _, n := range s.nodes {
+			n.disk.fill(on)
+		}
+	}
+	noticed := s.slower * simTiming(time.Millisecond).replica.Clock * 3 / 2
+	toProxies(func(l *link) { l.held.Store(true) })
+	time.Sleep(s.slower * 5 * simRedisPause)
+	fill(true)
+	time.Sleep(noticed)
+	toProxies(func(l *link) { l.refuse.Store(true) }) // resets the open connections
+	toProxies(func(l *link) {
+		l.refuse.Store(false)
+		l.held.Store(false)
+	})
+	time.Sleep(noticed)
+	fill(false)
+	time.Sleep(noticed)
+}
