@@ -75,9 +75,14 @@ func testLaggingNodeDoesNotUseItsOwnLevel(t *testing.T) {
 	func() {
 		gates["n3"].Lock()
 		defer gates["n3"].Unlock()
-		// The leader confirms a low level even though the follower can't catch up.
+		// The leader confirms a low level without the follower having to catch up. Count is the exception, because its
+		// caller falls back to the follower's own count.
 		add(t, leader.Store, 1)
-		wantKeyspace(t, lagging, patience, wire.UnknownRequest)
+		for name, want := range map[string]error{"Read": wire.UnknownRequest, "Count": wire.Disconnected} {
+			if err := keyspaceRequests[name](ctxFor(t, blockedTimeout), lagging.Store); err != want {
+				t.Errorf("%s: %v, want %v", name, err, want)
+			}
+		}
 
 		holder.Config.HoldLevel = false
 		holder.Restart()

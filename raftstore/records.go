@@ -117,12 +117,17 @@ func (s *Store) Scan(ctx context.Context, db uint8, cursor uint64, count int, pr
 
 // Count counts the records of each database; see [store.Keyspace]. What it sees is Config.Reads' choice.
 func (s *Store) Count(ctx context.Context) (all [wire.Databases]store.Count, err error) {
-	if err := s.requireLevelToRead(ctx, level.KeyspaceFirst); err != nil {
+	err = s.requireLevelToRead(ctx, level.KeyspaceFirst)
+	if err != nil && err != wire.UnknownRequest {
 		return all, err
 	}
+	// After UnknownRequest the caller falls back to Len, so this node has to catch up in that case too.
+	refusal := err
 	err = s.view(ctx, func(n *node, now uint64) error {
-		all = n.State.Counts(now)
-		return nil
+		if refusal == nil {
+			all = n.State.Counts(now)
+		}
+		return refusal
 	})
 	return all, err
 }

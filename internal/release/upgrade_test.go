@@ -16,6 +16,7 @@ import (
 
 	"github.com/distcache/distcache/internal/procs"
 	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/wire"
 )
 
 // The commits of the releases.
@@ -197,6 +198,14 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 	})
 	l.step("n2 is upgraded", func() { f.become(after, n2) })
 	l.step("each leads", l.lead)
+	// n3 leads, and its version may not report the level with a read index. n1 must find out the level all the same.
+	var want error
+	if !f.hasKeyspace(n3) {
+		want = wire.UnknownRequest
+	}
+	if _, err := f.connect(n1).Count(ctx); err != want {
+		t.Errorf("COUNT in a cluster of two versions: %v, want %v", err, want)
+	}
 	l.step("n3 loses its disk, and joins as before", func() {
 		testutil.OK(t, n3.Stop())
 		testutil.OK(t, os.RemoveAll(n3.Dir))

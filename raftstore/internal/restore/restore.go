@@ -39,7 +39,7 @@ var (
 
 const (
 	pieceSize = 32 << 10 // of a backup in a log operation, or one record that is larger
-	writers   = 64       // log operations under way at once
+	writers   = 64       // log operations in flight
 )
 
 // StepTimeout limits each log operation of a restore or a flush, so that it ends when there is no leader.
