@@ -18,7 +18,7 @@ import (
 //	OpWrite      operations, as package entry has them, for one log entry      of each: u8 status, u64 version
 //	OpRead       term proof, query                                             what was found
 //	OpTerm       nothing                                                       u64 term
-//	OpIndex      term proof, [wantLevel]                                       u64 read index, u64 log time, [u8 level]
+//	OpIndex      term proof, [wantLevel]                                       u64 index, u64 log time, [u8 level]
 //	OpHello      JSON hello                                                    JSON hello
 //	OpJoin…      JSON                                                          JSON
 //	OpGranted…   JSON                                                          JSON
