@@ -53,8 +53,8 @@ type Call struct {
 	// Batch is the kind of batch, from 1 to BatchKinds, in which a [Batched] is carried out; 0: none. Set it before
 	// Begin.
 	Batch uint8
-	// Leads delays the start of a [Joiner] until the requests that have arrived with it are begun, so that they can join
-	// it. Set it before Begin.
+	// Leads delays the start of a [Joiner] until the requests that have arrived with it are begun, so that they can
+	// join it. Set it before Begin.
 	Leads bool
 
 	c       *Conn
