@@ -25,7 +25,8 @@
 //     batch runs again or gets the error, because its result may depend on changes that were never stored.
 //  6. A work runs again only if its changes were certainly not applied. An unknown outcome is reported as
 //     [wire.Disconnected], and so is a commit that was applied in part.
-//  7. The commands of one connection take effect in the order in which they were sent.
+//  7. The commands of one connection take effect in the order in which they were sent. If the outcome of a write is
+//     unknown, the commands that have already arrived behind it are not executed.
 //  8. A work that keeps losing conflicts eventually gets its records to itself (retry.go).
 //
 // # Exceptions

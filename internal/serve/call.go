@@ -125,7 +125,7 @@ func (c *Conn) Begin(r Request, key uint64) {
 
 	c.mu.Lock()
 	k.ctx.deadline = c.deadline().Add(k.Longer)
-	if c.broken != nil {
+	if c.broken != nil || c.failing.Load() {
 		k.ctx.Cancel()
 	}
 	calls := &c.calls
@@ -237,11 +237,13 @@ func (k *Call) split() {
 	}
 }
 
-// FailFollowers makes the requests that now wait for k fail without being executed. A request calls it before Finish if
-// its write may still take effect later: the requests behind it must not overtake that write.
+// FailFollowers makes the requests that have arrived behind k fail without being executed, including those that are not
+// parsed yet. A request calls it before Finish if its write may still take effect later: the requests behind it must
+// not overtake that write.
 func (k *Call) FailFollowers() {
 	k.c.mu.Lock()
 	defer k.c.mu.Unlock()
+	k.c.failing.Store(true)
 	for next := k.after; next != nil; next = next.after {
 		next.ctx.Cancel()
 	}

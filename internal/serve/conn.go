@@ -74,6 +74,7 @@ type Conn struct {
 	leader  *Call             // a request delayed by Call.Leads; used by the reading goroutine only
 	gone    chan struct{}     // closed when the connection has ended
 	over    atomic.Bool       // no more requests will be read
+	failing atomic.Bool       // requests fail until the buffered input is used up; see Call.FailFollowers
 	taken   atomic.Uint64     // requests
 	caller  string            // for Callers, under the server's lock
 
@@ -219,7 +220,9 @@ func (c *Conn) read() error {
 		return err
 	}
 	if len(c.in.bytes()) == 0 {
-		return c.await()
+		err := c.await()
+		c.failing.Store(false)
+		return err
 	}
 	if !c.in.unfinished {
 		c.in.unfinished, c.in.left = true, c.s.cfg.MessageTimeout

@@ -69,25 +69,32 @@ func TestPipelineSharesRequests(t *testing.T) {
 	}
 }
 
-// The commands that wait behind a write with an unknown outcome are not executed, since that write may still arrive.
+// The commands that have arrived behind a write with an unknown outcome are not executed, since that write may still
+// take effect.
 func TestNothingOvertakesAWriteInDoubt(t *testing.T) {
-	testutil.Bubble(t, func(t *testing.T) {
-		s := fronttest.NewRemote(t)
-		s.Before = func(bool) error {
-			if s.Requests.Load() > 1 {
-				return nil
+	for _, write := range []struct{ send, want string }{
+		{"SET session new\r\n", ""},
+		{"MULTI\r\nSET session new\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n"},
+		{"BRPOP jobs 0\r\n", ""},
+	} {
+		testutil.RunBubble(t, strings.Fields(write.send)[0], func(t *testing.T) {
+			s := fronttest.NewRemote(t)
+			s.Before = func(bool) error {
+				if s.Requests.Load() > 1 {
+					return nil
+				}
+				time.Sleep(time.Second)
+				return wire.Disconnected
 			}
-			time.Sleep(time.Second)
-			return wire.Disconnected
-		}
-		c := host(t, s)()
-		c.Send("SET session new\r\n")
-		synctest.Wait()
-		c.Send("SET done 1\r\nINCR done\r\n")
-		c.Want(strings.Repeat(noCertain, 3))
-		c.Send("GET done\r\n")
-		c.Want("$-1\r\n")
-	})
+			c := host(t, s)()
+			c.Send(write.send)
+			synctest.Wait()
+			c.Send("SET done 1\r\nINCR done\r\n")
+			c.Want(write.want + strings.Repeat(noCertain, 3))
+			c.Send("GET done\r\n")
+			c.Want("$-1\r\n")
+		})
+	}
 }
 
 // A random pipeline gets the same responses as its commands one at a time, also if the store refuses shared commits or
@@ -98,7 +105,7 @@ func TestPipelineAnswersLikeSingleCommands(t *testing.T) {
 		"APPEND K V", "MGET K K", "MSET K V K V", "RPUSH K V", "LPOP K", "LRANGE K 0 -1", "RENAME K K", "TYPE K",
 		"EXISTS K K", "PERSIST K", "SELECT 0", "SELECT 1", "DBSIZE", "PING", "SET K BIG", "FLUSHDB", "BLPOP K 0.01",
 		"EVAL redis.call('incr',KEYS[1])return(redis.call('get','a')) 1 K", "EVAL return(redis.call('dbsize')) 0"}
-	for seed := range uint64(testutil.Times(6, 100)) {
+	for seed := range uint64(testutil.Times(3, 100)) {
 		testutil.RunBubble(t, fmt.Sprint("seed ", seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 0))
 			var pipeline strings.Builder

@@ -199,6 +199,9 @@ func (w *waiting) Do(ctx context.Context) {
 			w.out = w.appendNone(w.out)
 		}
 	}
+	if w.Writes() && w.InDoubt() {
+		w.FailFollowers()
+	}
 	w.Finish()
 	w.Free()
 }
