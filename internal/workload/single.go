@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"sync/atomic"
+	"time"
 )
 
 // This file has the workloads in which one client makes all changes that matter, so the right response is known.
@@ -122,8 +123,10 @@ func starvationRound(c *client) bool {
 	rival := others[c.rng.IntN(len(others))]
 	defer c.repeat(3, func(c *client) { _, _ = c.do(rival, command{"INCR", c.key}) })()
 	for range attempts {
-		if _, err := c.do(c.home, command{"EVAL", slowScript, 1, c.key + ":quiet"}); err != nil {
-			return false
+		began := time.Now()
+		_, err := c.do(c.home, command{"EVAL", slowScript, 1, c.key + ":quiet"})
+		if err != nil || time.Since(began) > c.Timeout/10 {
+			return false // the node is down, or too busy to run the script several times within a timeout
 		}
 		if _, err := c.do(c.home, command{"EVAL", slowScript, 1, c.key}); err == nil {
 			return true
