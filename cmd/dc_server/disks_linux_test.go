@@ -10,13 +10,14 @@ import (
 	"github.com/distcache/distcache/internal/testutil"
 )
 
-// ownDisks gives each of the servers that will be made a small disk of its own, where that can be had.
+// ownDisks gives each of the servers that will be made a small disk of its own, where that can be had. A quarter of
+// the disk is the reserve, and draining a full disk needs a reserve of 64 MiB with -raft-log wal.
 func ownDisks(t *testing.T, cfg procs.Config, servers ...string) (disks []ownDisk) {
 	if os.Geteuid() != 0 {
 		return nil
 	}
 	for _, name := range servers {
-		dir, slow := testutil.SlowDisk(t, 160<<20, 600*time.Millisecond)
+		dir, slow := testutil.SlowDisk(t, 288<<20, 600*time.Millisecond)
 		onDisk(t, cfg, dir, name)
 		disks = append(disks, ownDisk{dir, slow})
 	}
