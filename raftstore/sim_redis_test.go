@@ -110,8 +110,14 @@ func (s *sim) startProxy(i int) (stop func()) {
 // startRedis starts the proxies and the workloads. Call finish after the faults, and say whether the cluster has
 // recovered.
 func (s *sim) startRedis() (finish func(recovered bool)) {
+	if len(s.workloads) == 0 {
+		return func(bool) {}
+	}
 	began := s.now()
-	if len(s.workloads) == 0 || !s.until(s.patience, "all nodes know the level", s.atOwnLevel) {
+	if !s.until(s.patience, "all nodes know the level", s.atOwnLevel) {
+		if s.starved = s.pulse.starves(s.slower); !s.starved {
+			s.fail(workload.OldLevel, "a new cluster has not reached this build's level%s", s.describe())
+		}
 		return func(bool) {}
 	}
 	for i := range s.queue { // the faults are for the clients, so they wait too
