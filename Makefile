@@ -45,7 +45,7 @@ MAN8    := $(wildcard docs/man/*.8)
 UNITS   := $(wildcard docs/systemd/*.service docs/systemd/*.socket)
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall dist run demo demo-secure dist-check test test-raced test-others test-addresses race lint caddy fuzz bench bench-peers bench-short bench-scale bench-failover soak attack interop docs-check sim sim-mutants record upgrade clean
+.PHONY: help build install uninstall dist run demo demo-secure dist-check test test-raced test-others test-unraced race lint caddy fuzz bench bench-peers bench-short bench-scale bench-failover soak attack interop docs-check sim sim-mutants record upgrade clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -104,7 +104,7 @@ test race: export GORACE ?= atexit_sleep_ms=20
 test race: export TMPDIR ?= $(shell .ci/tmpdir)
 test: ## every test, with the race detector where goroutines share memory
 	$(GO) build -ldflags=-w -o $(DISTCACHE_BIN)/ ./cmd/...
-	@$(MAKE) --no-print-directory -k -j 2 test-raced test-others test-addresses
+	@$(MAKE) --no-print-directory -k -j 2 test-raced test-others test-unraced
 
 test-raced:
 	@$(GO) test -race -short $(TESTFLAGS) $(RACED)
@@ -112,9 +112,10 @@ test-raced:
 test-others:
 	@$(GO) test $(TESTFLAGS) $(OTHERS)
 
-# These tests skip themselves under the race detector: hashicorp/raft has a data race when a member's address changes.
-test-addresses:
-	@$(GO) test $(TESTFLAGS) -run Address ./raftstore
+# These tests of raftstore are skipped in test-raced: hashicorp/raft has a data race when a member's address changes, and
+# TestRecords stores large values.
+test-unraced:
+	@$(GO) test $(TESTFLAGS) -run 'Address|^TestRecords$$' ./raftstore
 
 race: ## the tests that "make test" runs without the race detector, with it
 	$(GO) build -ldflags=-w -o $(DISTCACHE_BIN)/ ./cmd/...

@@ -187,6 +187,7 @@ func testSnapshotToFollower(t *testing.T, kind raftstore.LogKind) {
 			testutil.OK(t, leader.Add(ctxFor(t, patience), []byte("big"), big, time.Hour))
 			testutil.OK(t, leader.Remove(ctxFor(t, patience), []byte("big")))
 		}
+		time.Sleep(time.Second) // the size of the log is checked periodically
 		return leader.Status().LogFirst > first+20
 	})
 	away.Start()

@@ -15,6 +15,7 @@ import (
 
 // Records are the same at a node by itself, in the clear, and through each node of a cluster that seals them.
 func TestRecords(t *testing.T) {
+	testutil.Large(t) // "make test" runs it without the race detector
 	t.Parallel()
 	test := func(size int, change func(*raftstore.Config)) func(*testing.T) {
 		return func(t *testing.T) {

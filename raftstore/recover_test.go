@@ -169,6 +169,7 @@ func TestStateBehindSnapshotIsRefused(t *testing.T) {
 	h := aheadHistory()
 	content := stream(t, h.state(t, aheadContent))
 	old := stream(t, h.state(t, aheadOwn-1))
+	h.dump(t, aheadOwn) // fills the cache, which the parallel subtests then only read
 	for name, spoil := range map[string]func(torn){
 		"state of before its own snapshot": func(d torn) { d.write(datadir.StateFile, old) },
 		"no state": func(d torn) {

@@ -53,7 +53,7 @@ func (w *work) run(worker int) {
 		select {
 		case <-w.stop:
 			return
-		case <-time.After(pace):
+		case <-time.After(5 * pace):
 		}
 		k := worker*1_000_000 + i
 		s := w.nodes[i%len(w.nodes)]

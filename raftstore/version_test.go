@@ -18,7 +18,9 @@ import (
 func TestEarlierStateIsRefused(t *testing.T) { testutil.Bubble(t, testEarlierStateIsRefused) }
 
 func testEarlierStateIsRefused(t *testing.T) {
-	n := testcluster.New(t).Add("one", func(*raftstore.Config) {})
+	n := testcluster.New(t).Add("one", func(cfg *raftstore.Config) {
+		cfg.HoldLevel = true // keeps the oldest format, so that the one before it is unsupported
+	})
 	n.Start()
 	add(t, n.Store, 1)
 	n.Stop()

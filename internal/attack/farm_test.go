@@ -52,6 +52,15 @@ func many(n int) int {
 	return n / 4
 }
 
+// onlyWithMakeAttack skips a test unless "make attack" runs it. Such a test saturates the machine, and its result
+// depends on how the victim is scheduled meanwhile.
+func onlyWithMakeAttack(t *testing.T) {
+	t.Helper()
+	if os.Getenv("DISTCACHE_ATTACK") == "" {
+		t.Skip(`this test needs an idle machine: run "make attack"`)
+	}
+}
+
 func TestMain(m *testing.M) { testutil.Around(m, our.start, our.stop) }
 
 func (f *farm) stop() {
@@ -90,7 +99,7 @@ func (f *farm) start(dir string) (err error) {
 	f.socket = filepath.Join(f.dir, "scache")
 	f.proxy = &procs.Process{Name: "proxy", Env: asUsersRun, Command: []string{filepath.Join(f.bin, "dc_client"),
 		"-listen", "UNIX:" + f.socket, "-server", strings.Join(servers, ","),
-		"-certs", filepath.Join(f.dir, "ca", "web1")}}
+		"-certs", filepath.Join(f.dir, "ca", "web1"), "-timeout", "60s"}}
 	if err := f.proxy.Start(); err != nil {
 		return err
 	}
@@ -144,7 +153,8 @@ func (f *farm) nodes(dir string) (servers []*procs.Server, tcp, tls []string, er
 		}
 		tcp, tls = append(tcp, free[0]), append(tls, free[1])
 		s.Flags("-cluster", strings.Join(members, ","), "-certs", filepath.Join(f.dir, "ca", s.Name),
-			"-admin", "IP:"+free[0], "-admin", "TLS:"+free[1])
+			"-admin", "IP:"+free[0], "-admin", "TLS:"+free[1],
+			"-heartbeat", "10s", "-timeout", "60s") // no elections or timeouts merely because the machine is busy
 	}
 	return servers, tcp, tls, nil
 }

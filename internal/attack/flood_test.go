@@ -52,6 +52,7 @@ func flood(t *testing.T, at string) (stop func() int64) {
 
 // Whoever opens connections to the peer port without end does not keep members out.
 func TestFloodOfConnections(t *testing.T) {
+	onlyWithMakeAttack(t)
 	before(t, 100<<20)
 	m, victims := member(t)
 	victim := victims[0]
@@ -106,6 +107,7 @@ func TestHalfOpenHandshakes(t *testing.T) {
 
 // Members that ask and do not read the answers have them kept for a while only.
 func TestUnreadAnswersOfNodes(t *testing.T) {
+	onlyWithMakeAttack(t)
 	before(t, 700<<20)
 	leader, _ := our.leads(t)
 	c := our.client(t, leader)

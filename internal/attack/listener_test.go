@@ -74,6 +74,7 @@ func large(t *testing.T, c *client.Client) []byte {
 
 // Clients that ask and never read have no answers kept for long, at a node and at the proxy.
 func TestClientsThatNeverRead(t *testing.T) {
+	onlyWithMakeAttack(t)
 	before(t, 900<<20)
 	c := our.client(t, our.servers[0])
 	defer c.Close()
@@ -109,6 +110,7 @@ func TestClientsThatNeverRead(t *testing.T) {
 
 // Clients that begin large requests and stop have little of them kept.
 func TestHalfRequests(t *testing.T) {
+	onlyWithMakeAttack(t)
 	before(t, 700<<20)
 	store := wire.AppendMessage(nil, &wire.Message{Op: wire.OpStore, Payload: make([]byte, wire.MaxValue)})
 	for range many(1500) {

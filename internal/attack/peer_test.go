@@ -155,6 +155,7 @@ func TestInventedSessions(t *testing.T) {
 
 // Joins do not make the leader connect to whatever they name, nor say what is there, nor keep the membership's lock.
 func TestJoinsDialNowhere(t *testing.T) {
+	onlyWithMakeAttack(t)
 	before(t, 100<<20)
 	leader, others := our.leads(t)
 	inside := testutil.Listen(t, "tcp") // a service that the attacker can't reach itself

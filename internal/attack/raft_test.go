@@ -224,6 +224,7 @@ func (c *counted) Read(p []byte) (int, error) {
 
 // Connections that begin and say nothing more keep no place that others need.
 func TestManyConnections(t *testing.T) {
+	onlyWithMakeAttack(t)
 	before(t, 150<<20)
 	m, victims := member(t)
 	victim := victims[0]

@@ -370,16 +370,17 @@ func TestWithTLS(t *testing.T) {
 	web := httptest.NewTLSServer(nil)
 	defer web.Close()
 	secure := testutil.Address(t, "TLS:"+web.Listener.Addr().String())
+	patient := WithDialTimeout(testutil.Patience) // loading the system's certificates may take seconds
 	trusting := web.Client().Transport.(*http.Transport).TLSClientConfig
 	for _, connect := range []func(wire.Address, ...Option) (*Client, error){
 		At,
 		func(a wire.Address, opts ...Option) (*Client, error) { return Dial(a.String(), opts...) },
 	} {
-		c, err := connect(secure, WithTLS(trusting))
+		c, err := connect(secure, WithTLS(trusting), patient)
 		testutil.OK(t, err)
 		_ = c.Close()
 		var unknown x509.UnknownAuthorityError
-		if _, err = connect(secure, WithTLS(nil)); !errors.As(err, &unknown) {
+		if _, err = connect(secure, WithTLS(nil), patient); !errors.As(err, &unknown) {
 			t.Errorf("without a configuration: %v", err)
 		}
 		if _, err = connect(secure.WithTLS(new(wire.TLS))); err == nil {
