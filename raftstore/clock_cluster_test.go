@@ -108,12 +108,20 @@ func says(t *testing.T, n *testcluster.Node, want string) {
 	})
 }
 
-// onTime makes sure that a node's time is about right. A minute is for a machine that is busy.
+// onTime checks that a node's time is not ahead, and waits until it is not behind. After a start it may be behind until
+// the leader has heard the other clocks.
 func onTime(t *testing.T, n *testcluster.Node) {
 	t.Helper()
-	if off := time.Since(n.LogTime()); off.Abs() > time.Minute {
-		t.Errorf("the time of %s is off by %v", n.Config.Name, off)
-	}
+	testutil.Until(t, func() error {
+		behind := time.Since(n.LogTime())
+		if behind < -time.Minute {
+			t.Fatalf("the time of %s is ahead by %v", n.Config.Name, -behind)
+		}
+		if behind > time.Minute {
+			return fmt.Errorf("the time of %s is behind by %v", n.Config.Name, behind)
+		}
+		return nil
+	})
 }
 
 // One clock of three that is an hour ahead or behind changes nothing, whoever leads, and all name the node.
