@@ -193,7 +193,8 @@ groups:
           summary: "Something that does not speak distcache connects to {{ $labels.instance }}"
           description: "Its log says from where; dc_snoop shows what."
       - alert: DistcacheCertificateExpires
-        expr: distcache_certificate_days_left < 14
+        # The last quarter of the certificate's lifetime, and at most 14 days.
+        expr: distcache_certificate_days_left < 14 unless distcache_certificate_days_left >= distcache_certificate_lifetime_days / 4
         for: 1h
         labels: {severity: warning}
         annotations:

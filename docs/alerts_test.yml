@@ -103,6 +103,8 @@ tests:
       - {series: 'distcache_frontend_requests_total{job="distcache", instance="n1", protocol="memcached", status="ok"}', values: '0+9x80'}
       - {series: 'distcache_frontend_requests_total{job="distcache", instance="n1", protocol="memcached", status="disconnected"}', values: '0+1x80'}
       - {series: 'distcache_certificate_days_left{job="distcache", instance="n1"}', values: '13.5x300'}
+      - {series: 'distcache_certificate_days_left{job="distcache", instance="n2"}', values: '5x300'}
+      - {series: 'distcache_certificate_lifetime_days{job="distcache", instance="n2"}', values: '6x300'}
     alert_rule_test:
       - eval_time: 10m
         alertname: DistcacheRequestsFail

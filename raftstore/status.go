@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/figures"
+	"github.com/distcache/distcache/internal/tlsconf"
 	"github.com/distcache/distcache/raftstore/internal/datadir"
 	"github.com/distcache/distcache/raftstore/internal/level"
 	"github.com/distcache/distcache/raftstore/internal/logtime"
@@ -93,6 +94,11 @@ type Process struct {
 	Expires     *time.Time `json:"certificate_expires,omitempty"` // with Certificate
 	Insecure    bool       `json:"insecure_peer,omitempty"`       // it talks to other machines without certificates
 
+	// ValidFrom is the start of the certificate's validity. Earlier versions do not report it.
+	ValidFrom time.Time `json:"certificate_valid_from,omitzero"`
+	// CertificateTrouble says why the certificate files on disk were refused. The previous certificate is still in use.
+	CertificateTrouble string `json:"certificate_trouble,omitempty"`
+
 	// the rings of the seal key with their fingerprints, the newest last
 	SealedBy string `json:"sealed_by,omitempty"`
 	// the ring that seals new sessions; empty while they are left in the clear
@@ -163,6 +169,9 @@ func (s *Store) process() Process {
 	}); ok {
 		identity, expires := c.Certificate()
 		p.Certificate, p.Expires = identity, &expires
+	}
+	if n, ok := s.cfg.Security.(tlsconf.Nodes); ok {
+		p.ValidFrom, p.CertificateTrouble = n.NotBefore().UTC(), n.ReloadError()
 	}
 	return p
 }

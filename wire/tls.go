@@ -17,6 +17,8 @@ type TLS struct {
 	// Explain, if not nil, makes errors of handshakes and reads easier to understand. It returns errors that have
 	// nothing to do with TLS as they are.
 	Explain func(error) error
+	// Connected, if not nil, is called with each outgoing connection after its handshake has succeeded.
+	Connected func(*tls.Conn)
 }
 
 // WithTLS returns an address of the form TLS: with t, other addresses unchanged. Addresses that were equal before are
@@ -60,6 +62,9 @@ func (a Address) secured(ctx context.Context, c net.Conn) (net.Conn, error) {
 	}
 	t := tls.Client(c, config)
 	err := t.HandshakeContext(ctx)
+	if err == nil && a.tls.Connected != nil {
+		a.tls.Connected(t)
+	}
 	if err == nil && a.tls.Explain == nil {
 		return t, nil
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path/filepath"
 	"time"
 
 	"github.com/distcache/distcache/internal/config"
@@ -56,7 +57,7 @@ func certs(_ context.Context, c *call) error {
 		if len(rest) > 0 {
 			return config.Usagef("certs show takes one directory, and was given %q too", rest[0])
 		}
-		return c.showCert(dir)
+		return c.showCert(dir, tlsconf.Info{})
 	default:
 		return config.Usagef("certs takes init, new or show, not %q", verb)
 	}
@@ -72,6 +73,10 @@ func (c *call) initCerts(dir string) error {
 
 func (c *call) newCert(dir string, r tlsconf.Request) error {
 	r.Life, r.Force = time.Duration(c.days)*24*time.Hour, c.force
+	previous, _ := tlsconf.Show(filepath.Join(dir, r.Name)) // zero if there is no readable certificate to replace
+	if len(r.Hosts) == 0 {
+		r.Hosts = previous.Hosts
+	}
 	made, err := tlsconf.NewCert(dir, r, time.Now())
 	if errors.Is(err, fs.ErrExist) {
 		return config.Hint(err, "-force replaces it.")
@@ -79,7 +84,7 @@ func (c *call) newCert(dir string, r tlsconf.Request) error {
 	if err != nil {
 		return err
 	}
-	return c.showCert(made)
+	return c.showCert(made, previous)
 }
 
 // A certificate is the JSON output of certs show.
@@ -93,10 +98,15 @@ type certificate struct {
 	Serial    string    `json:"serial"`
 }
 
-func (c *call) showCert(dir string) error {
+// showCert prints the certificate in dir, and warns if peers would refuse it. previous is the certificate that it has
+// replaced, if any.
+func (c *call) showCert(dir string, previous tlsconf.Info) error {
 	info, err := tlsconf.Show(dir)
 	if err != nil {
 		return err
+	}
+	for _, warning := range info.Warnings(previous) {
+		fmt.Fprintf(c.notes, "warning: %s\n", clean(warning))
 	}
 	left := time.Until(info.NotAfter)
 	out := certificate{dir, info.Identity.String(), info.Hosts, info.NotBefore, info.NotAfter, int(left.Hours() / 24),

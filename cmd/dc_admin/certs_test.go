@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -58,4 +59,28 @@ func TestCertsMistakes(t *testing.T) {
 			t.Errorf("%s: %s\nwant %s", args, got, want)
 		}
 	}
+}
+
+// A renewal keeps the hosts, and a certificate that would lock somebody out comes with a warning.
+func TestCertsWarnings(t *testing.T) {
+	dir, other := t.TempDir(), t.TempDir()
+	says(t, "certs", "init", dir)
+	says(t, "certs", "init", other)
+	issue := func(ca, args, wantOut, wantWarning string) {
+		t.Helper()
+		var out, notes strings.Builder
+		testutil.OK(t, run(t.Context(), append([]string{"certs", "new", ca}, strings.Fields(args)...), &out, &notes))
+		if !strings.Contains(out.String(), wantOut) || !strings.Contains(notes.String(), wantWarning) ||
+			wantWarning == "" && notes.Len() > 0 {
+			t.Errorf("%s: printed %q and %q, want %q and %q", args, &out, &notes, wantOut, wantWarning)
+		}
+	}
+	issue(dir, "client web", "for no host", "")
+	issue(dir, "node n1", "for no host", "names no host")
+	issue(dir, "node n1 a.example 10.0.0.1 -force", "for a.example, 10.0.0.1", "")
+	issue(dir, "node n1 -force", "for a.example, 10.0.0.1", "")
+	issue(dir, "node n1 a.example -force", "for a.example, until", "also valid for 10.0.0.1")
+	issue(dir, "client n1 -force", "client/n1", "was for distcache://distcache/node/n1")
+	testutil.OK(t, os.Rename(filepath.Join(dir, "web"), filepath.Join(other, "web")))
+	issue(other, "client web -force", "client/web", "another CA")
 }

@@ -26,7 +26,7 @@ and exits with status 1. Problems are
   a member that does not answer, does not vote or is not ready
   a member with another version than this node's
   a disk that is nearly full or slow
-  a certificate that ends within 14 days
+  a certificate that is about to expire, or a new one that was refused
   a seal key that does not fit the other nodes'
   a peer port that anybody can use
 

@@ -83,6 +83,16 @@ func TestCheck(t *testing.T) {
 			soon := time.Now().Add(73 * time.Hour)
 			f.members[2].Certificate, f.members[2].Expires = "distcache://c/node/n3", &soon
 		}, []string{"n3: its certificate is valid for 3 more days"}},
+		"a short-lived certificate beside one that was not renewed": {func(f *fakeNode) {
+			now := time.Now()
+			for i, age := range []time.Duration{time.Hour, 30 * 24 * time.Hour} {
+				m := &f.members[i+1]
+				m.Certificate, m.ValidFrom, m.Expires = "distcache://c/node/n", now.Add(-age), new(now.Add(73*time.Hour))
+			}
+		}, []string{"n3: its certificate is valid for 3 more days"}},
+		"a refused certificate": {func(f *fakeNode) {
+			f.members[2].CertificateTrouble = "no usage"
+		}, []string{"n3: its new certificate was refused, and the previous one is still in use: no usage"}},
 		"one that has expired": {func(f *fakeNode) {
 			past := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 			f.members[2].Certificate, f.members[2].Expires = "distcache://c/node/n3", &past

@@ -32,7 +32,7 @@ const adminTimeout = 5 * time.Second
 func (s *service) newAdmin(reg *prometheus.Registry) *httpd.Server {
 	upstream.Add(reg, s.proxy.Status)
 	if source := s.opts.tls.Source(); source != nil {
-		metrics.AddCertificate(reg, source.DaysLeft)
+		metrics.AddCertificate(reg, source.DaysLeft, source.LifetimeDays)
 	}
 	if s.tickets != nil {
 		addTicketMetrics(reg, s.tickets)

@@ -36,7 +36,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	if opts.daemon.CheckOnly() {
-		return opts.daemon.Check(program, stdout, stderr, opts.certify)
+		return opts.daemon.Check(program, stdout, stderr, opts.check)
 	}
 	opts.again = func() (*options, error) { return parse(args, io.Discard) }
 	return opts.daemon.Run(ctx, program, stderr, func(ctx context.Context, p *daemon.Process) error {
@@ -119,6 +119,9 @@ func (s *service) start(ctx context.Context, p *daemon.Process) error {
 	return nil
 }
 
+// check checks the certificates, for -check.
+func (o *options) check(log *slog.Logger) error { return cmp.Or(o.certify(log), o.tls.CheckHosts()) }
+
 // certify reads the certificates and gives the addresses what they need.
 func (o *options) certify(log *slog.Logger) error {
 	if err := o.tls.Load(o.daemon.User(), log); err != nil {
@@ -134,6 +137,7 @@ func (o *options) certify(log *slog.Logger) error {
 	config.WarnPlain(log, "-server", o.servers)
 	config.WarnPlain(log, "-listen", o.listen)
 	return cmp.Or(
+		o.tls.CanConnect(o.servers),
 		o.tls.Listening("-listen", o.listen, true, tlsconf.Client, tlsconf.Node, tlsconf.Admin),
 		o.front.Certify(o.tls, o.daemon.User(), log),
 		o.tls.Listening("-admin", o.admin, false, tlsconf.Admin, tlsconf.Node, tlsconf.Monitor))

@@ -18,7 +18,7 @@ import (
 
 // check looks, for -check, at the files that the settings name, and says what a start would make anew.
 func (o *options) check(log *slog.Logger, stdout io.Writer) error {
-	if err := o.certify(log); err != nil || o.memory {
+	if err := cmp.Or(o.certify(log), o.tls.CheckHosts()); err != nil || o.memory {
 		return err
 	}
 	if err := o.checkSeal(); err != nil {

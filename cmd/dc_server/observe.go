@@ -27,7 +27,7 @@ var probeID = []byte("distcache health probe")
 func (s *service) observe(reg *prometheus.Registry) {
 	s.back.register(reg)
 	if source := s.opts.tls.Source(); source != nil {
-		metrics.AddCertificate(reg, source.DaysLeft)
+		metrics.AddCertificate(reg, source.DaysLeft, source.LifetimeDays)
 	}
 	s.admin.Handle("GET /metrics", metrics.Handler(reg))
 	s.sampler = metrics.NewSampler(reg, s.back.recent, s.clients.Callers)

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net/http"
 	"path/filepath"
@@ -130,6 +131,18 @@ func TestAdminOverTLS(t *testing.T) {
 		}
 	}
 	web.CloseIdleConnections()
+}
+
+// -check refuses a certificate that is not valid for the host of a listener.
+func TestCheckCertificateHost(t *testing.T) {
+	t.Parallel()
+	certs := filepath.Join(certificates(t, map[string]tlsconf.Role{"n1": tlsconf.Node}), "n1")
+	for listen, ok := range map[string]bool{"TLS:127.0.0.1:1": true, "TLS:1": true, "TLS:127.0.0.2:1": false} {
+		err := run(t.Context(), []string{"-check", "-memory", "-listen", listen, "-certs", certs}, io.Discard, io.Discard)
+		if (err == nil) != ok || !ok && !strings.Contains(err.Error(), "not for 127.0.0.2") {
+			t.Errorf("%s: %v", listen, err)
+		}
+	}
 }
 
 // New certificates are in use soon after the files have changed. Open connections go on, and no request fails.

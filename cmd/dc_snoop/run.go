@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -23,7 +24,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	if opts.daemon.CheckOnly() {
-		return opts.daemon.Check(program, stdout, stderr, opts.certify)
+		return opts.daemon.Check(program, stdout, stderr, opts.check)
 	}
 	return opts.daemon.Run(ctx, program, stderr, func(ctx context.Context, p *daemon.Process) error {
 		return pass(ctx, opts, p, stdout)
@@ -89,9 +90,15 @@ func pass(ctx context.Context, opts *options, p *daemon.Process, stdout io.Write
 	return err
 }
 
+// check checks the certificates, for -check.
+func (o *options) check(log *slog.Logger) error { return cmp.Or(o.certify(log), o.tls.CheckHosts()) }
+
 // certify reads the certificates and gives the addresses what they need.
 func (o *options) certify(log *slog.Logger) error {
 	if err := o.tls.Load(o.daemon.User(), log); err != nil {
+		return err
+	}
+	if err := o.tls.CanConnect(o.server); err != nil {
 		return err
 	}
 	o.tls.Connecting(o.server)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/figures"
+	"github.com/distcache/distcache/internal/tlsconf"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -29,9 +30,6 @@ const MostLag = 10_000
 
 // upgradeTime is how long a cluster may have nodes of different versions.
 const upgradeTime = time.Hour
-
-// warnDays is for how many days a certificate must be valid.
-const warnDays = 14
 
 // Problems are what is not well with a cluster, as the node with status s sees it. Whether that node itself is ready,
 // its own health check tells.
@@ -92,8 +90,11 @@ func ofMember(m raftstore.Member, s raftstore.Status) (found []figures.Problem) 
 	if m.Lag > MostLag && m.Reason == "" { // of a version that gives no reason
 		add(behind, "%d log entries behind", m.Lag)
 	}
-	if m.Certificate != "" && m.Expires != nil && time.Until(*m.Expires) < warnDays*24*time.Hour {
+	if m.Certificate != "" && m.Expires != nil && time.Until(*m.Expires) < tlsconf.WarningPeriod(m.ValidFrom, *m.Expires) {
 		add(expiring, "its certificate %s", Validity(*m.Expires))
+	}
+	if m.CertificateTrouble != "" {
+		add(expiring, "its new certificate was refused, and the previous one is still in use: %s", m.CertificateTrouble)
 	}
 	if m.DiskTrouble != "" {
 		add(diskTrouble, "%s", m.DiskTrouble)
@@ -157,6 +158,9 @@ func Validity(until time.Time) string {
 	left := time.Until(until)
 	if left < 0 {
 		return "expired on " + until.UTC().Format(time.DateOnly)
+	}
+	if left < 48*time.Hour {
+		return "is valid until " + until.UTC().Format("2006-01-02 15:04 UTC")
 	}
 	return fmt.Sprintf("is valid for %d more days", int(left.Hours()/24))
 }

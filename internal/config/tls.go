@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 
 	"github.com/distcache/distcache/internal/tlsconf"
 	"github.com/distcache/distcache/wire"
@@ -18,6 +19,9 @@ type TLS struct {
 	allow  []string
 	min    string
 	source *tlsconf.Source // nil until Load, and without certificates
+	log    *slog.Logger    // nil until Load
+
+	hostErr error // the first listener whose host the certificate is not valid for
 }
 
 // TLS adds the flags for certificates. Tools that listen have more of them.
@@ -76,7 +80,7 @@ func (t *TLS) Load(user int, log *slog.Logger) error {
 		}
 		return Unusable(flag, err)
 	}
-	t.source = source
+	t.source, t.log = source, log
 	return nil
 }
 
@@ -145,6 +149,7 @@ func (t *TLS) Listening(flag string, addresses []wire.Address, narrowed bool, ro
 		if err := t.source.CanServe(); err != nil {
 			return Unusable(fmt.Sprintf("%s %v", flag, a), err)
 		}
+		t.checkHost(flag, a)
 		opts := tlsconf.ServerOptions{MinVersion: t.version(), Roles: roles}
 		if narrowed {
 			opts.Names = t.allow
@@ -152,6 +157,31 @@ func (t *TLS) Listening(flag string, addresses []wire.Address, narrowed bool, ro
 		addresses[i] = a.WithTLS(&wire.TLS{Config: t.source.Server(opts), Explain: tlsconf.Explain})
 	}
 	return nil
+}
+
+// checkHost warns if the certificate is not valid for a listener's host. The program starts anyway, because clients may
+// reach it through a translated address, or may not verify the host.
+func (t *TLS) checkHost(flag string, a wire.Address) {
+	host := a.Host()
+	if a.AllInterfaces() {
+		host = ""
+	}
+	if err := t.source.CheckHost(host); err != nil {
+		t.log.Warn("clients may refuse the certificate", "flag", flag, "address", a.String(), "error", err,
+			"cure", tlsconf.Cure(err))
+		t.hostErr = cmp.Or(t.hostErr, Unusable(fmt.Sprintf("%s %v", flag, a), err))
+	}
+}
+
+// CheckHosts returns an error, for -check, if Listening has warned about the host of a listener.
+func (t *TLS) CheckHosts() error { return t.hostErr }
+
+// CanConnect returns an error if there is a TLS address among servers, and servers would refuse the certificate.
+func (t *TLS) CanConnect(servers []wire.Address) error {
+	if !slices.ContainsFunc(servers, wire.Address.Secure) {
+		return nil
+	}
+	return Unusable("-certs", t.source.CanConnect())
 }
 
 // Connecting gives addresses to connect to what those of TLS need, after Load. Servers need a certificate of the role
@@ -166,6 +196,6 @@ func (t *TLS) Connecting(addresses []wire.Address) {
 			Host:       cmp.Or(t.server, a.Host()),
 			Roles:      []tlsconf.Role{tlsconf.Node, tlsconf.Client},
 		})
-		addresses[i] = a.WithTLS(&wire.TLS{Config: config, Explain: tlsconf.Explain})
+		addresses[i] = a.WithTLS(&wire.TLS{Config: config, Explain: tlsconf.Explain, Connected: t.source.Track})
 	}
 }

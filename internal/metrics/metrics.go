@@ -99,10 +99,12 @@ func AddSessions(reg prometheus.Registerer, store Sessions, limit uint64) {
 	}))
 }
 
-// AddCertificate registers the metric of a program's certificate.
-func AddCertificate(reg prometheus.Registerer, days func() float64) {
+// AddCertificate registers the metrics of a program's certificate.
+func AddCertificate(reg prometheus.Registerer, daysLeft, lifetimeDays func() float64) {
 	reg.MustRegister(Collector(func(out Out) {
-		out.Gauge("certificate_days_left", "For how many days this program's certificate is valid.", days())
+		out.Gauge("certificate_days_left", "For how many days this program's certificate is valid.", daysLeft())
+		out.Gauge("certificate_lifetime_days", "The whole validity period of this program's certificate, in days.",
+			lifetimeDays())
 	}))
 }
 

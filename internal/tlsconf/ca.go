@@ -1,6 +1,7 @@
 package tlsconf
 
 import (
+	"bytes"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -100,6 +101,10 @@ func NewCert(dir string, r Request, now time.Time) (made string, err error) {
 	if err != nil {
 		return "", err
 	}
+	if now.After(caCertificate.NotAfter) {
+		return "", fmt.Errorf("the CA in %s expired on %s: make a new one with \"dc_admin certs init\"", dir,
+			caCertificate.NotAfter.UTC().Format(time.DateOnly))
+	}
 	id := Identity{caCertificate.Subject.CommonName, r.Role, r.Name}
 	t := &x509.Certificate{
 		Subject:     pkix.Name{CommonName: r.Name, OrganizationalUnit: []string{string(r.Role)}},
@@ -109,7 +114,7 @@ func NewCert(dir string, r Request, now time.Time) (made string, err error) {
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
 	t.URIs = append(t.URIs, id.URI())
-	if r.Role == Node || r.Role == Client { // a machine with dc_client may listen as well
+	if r.Role.serves() { // a machine with dc_client may listen as well
 		t.ExtKeyUsage = append(t.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
 	}
 	for _, h := range r.Hosts {
@@ -198,6 +203,38 @@ type Info struct {
 	Hosts               []string
 	NotBefore, NotAfter time.Time
 	Serial              string
+
+	leaf *x509.Certificate
+}
+
+// Warnings returns the reasons why peers or clients would refuse the certificate. If it replaces another certificate,
+// previous describes that one; otherwise previous is the zero Info.
+func (i Info) Warnings(previous Info) (warnings []string) {
+	add := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
+	if !permits(i.leaf, x509.ExtKeyUsageClientAuth) {
+		add("the certificate lacks the extended key usage clientAuth, so nodes refuse its connections")
+	}
+	if i.Identity.Role == Node && !permits(i.leaf, x509.ExtKeyUsageServerAuth) {
+		add("the certificate lacks the extended key usage serverAuth, so nobody can connect to the node")
+	}
+	if i.Identity.Role == Node && len(i.Hosts) == 0 {
+		add("the certificate names no host, so only other nodes accept it: proxies and clients need the HOST that " +
+			"they connect to")
+	}
+	if previous.leaf == nil {
+		return warnings
+	}
+	if lost := uncovered(i.leaf, previous.Hosts); len(lost) > 0 {
+		add("the previous certificate was also valid for %s: a running server refuses the new one until it is "+
+			"restarted", strings.Join(lost, ", "))
+	}
+	if previous.Identity != i.Identity {
+		add("the previous certificate was for %s", previous.Identity)
+	}
+	if !bytes.Equal(previous.leaf.AuthorityKeyId, i.leaf.AuthorityKeyId) {
+		add("the previous certificate was issued by another CA: machines that trust only that CA refuse the new one")
+	}
+	return warnings
 }
 
 // Reach is the hosts, as a phrase.
@@ -223,7 +260,7 @@ func Show(dir string) (Info, error) {
 	if err != nil {
 		return Info{}, fmt.Errorf("%s: %w", f.Cert, err)
 	}
-	return Info{id, hosts(c), c.NotBefore.UTC(), c.NotAfter.UTC(), fmt.Sprintf("%x", c.SerialNumber)}, nil
+	return Info{id, hosts(c), c.NotBefore.UTC(), c.NotAfter.UTC(), fmt.Sprintf("%x", c.SerialNumber), c}, nil
 }
 
 // hosts are what a certificate's holder is reached by.

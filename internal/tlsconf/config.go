@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -53,7 +52,7 @@ func (s *Source) Server(opts ServerOptions) *tls.Config {
 	}
 	return &tls.Config{
 		MinVersion: opts.MinVersion,
-		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 			m := s.in.Load()
 			if m.cert == nil {
 				return nil, errors.New("this server has no certificate")
@@ -67,7 +66,12 @@ func (s *Source) Server(opts ServerOptions) *tls.Config {
 					if err := m.verify(cs, x509.ExtKeyUsageClientAuth, s.now()); err != nil {
 						return err
 					}
-					return m.allows(cs.PeerCertificates[0], opts.Roles, opts.Names, opts.Denied)
+					if err := m.allows(cs.PeerCertificates[0], opts.Roles, opts.Names, opts.Denied); err != nil {
+						return err
+					}
+					// c is the configuration of this connection alone, and lives as long as the connection.
+					track(s, c, &peerConn{hello.Conn, cs.PeerCertificates, x509.ExtKeyUsageClientAuth}, m)
+					return nil
 				}
 			}
 			return c, nil
@@ -190,7 +194,12 @@ func (n Nodes) Server(ctx context.Context, c net.Conn) (net.Conn, string, error)
 // Client makes the handshake on a connection to the node with a name, or to any node if the name is empty.
 func (n Nodes) Client(ctx context.Context, c net.Conn, want string) (net.Conn, string, error) {
 	opts := ClientOptions{Roles: []Role{Node}, Name: want, Denied: n.Denied}
-	return handshake(ctx, tls.Client(c, n.Source.Client(opts)))
+	t := tls.Client(c, n.Source.Client(opts))
+	secured, name, err := handshake(ctx, t)
+	if err == nil {
+		n.Track(t)
+	}
+	return secured, name, err
 }
 
 // Certificate is whose certificate a node has, and when it expires.
@@ -203,36 +212,4 @@ func handshake(ctx context.Context, c *tls.Conn) (net.Conn, string, error) {
 		return nil, "", err
 	}
 	return c, PeerOf(c).Name, nil
-}
-
-// Check tells whether a source will do for the node with a name.
-func (n Nodes) Check(name string) error {
-	m := n.in.Load()
-	wanted := Identity{m.identity.Cluster, Node, name}
-	switch {
-	case m.cert == nil || m.pool == nil:
-		return cure(errors.New("nodes need a certificate, its key, and the CA's certificate"),
-			"%s makes all three.", wanted.command("HOST"))
-	case m.identity.Role != Node:
-		return cure(fmt.Errorf("nodes need a certificate of the role node, not that of %s", m.identity),
-			"%s makes one.", wanted.command("HOST"))
-	case m.identity.Name != name:
-		return cure(fmt.Errorf("the certificate is that of %s, and this node is called %s", m.identity, name),
-			"-node and the name in the certificate are the same: give -node %s, or this node its own "+
-				"certificate; %s makes one.", m.identity.Name, wanted.command("HOST"))
-	}
-	return nil
-}
-
-// CanServe refuses a certificate that is made for the client's end of connections only.
-func (s *Source) CanServe() error {
-	m := s.in.Load()
-	uses := m.cert.Leaf.ExtKeyUsage
-	if len(uses) == 0 || slices.Contains(uses, x509.ExtKeyUsageServerAuth) || slices.Contains(uses,
-		x509.ExtKeyUsageAny) {
-		return nil
-	}
-	wanted := Identity{m.identity.Cluster, Node, m.identity.Name}
-	return cure(fmt.Errorf("the certificate is that of %s, which no client takes for a server's", m.identity),
-		"A server needs one of the role node, a proxy one of the role client: %s makes one.", wanted.command("HOST"))
 }

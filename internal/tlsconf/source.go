@@ -3,8 +3,9 @@
 //
 // A certificate says who its holder is by a URI, distcache://CLUSTER/ROLE/NAME: see [Identity]. [Load] reads a
 // certificate, its key and the CA's certificate, and gives a [Source]. [Source.Server] and [Source.Client] make
-// configurations that look the files' content up for each handshake, so that new files count for new connections and no
-// connection is dropped. [Explain] makes one sentence of an error of a handshake.
+// configurations that look the files' content up for each handshake, so that new files count for new connections. Open
+// connections are closed only if a new CA no longer vouches for their peers. A reload refuses a certificate that would
+// lock peers out. [Explain] makes one sentence of an error of a handshake.
 //
 // Connections are never resumed: each handshake proves the certificates that are in use.
 package tlsconf
@@ -42,6 +43,7 @@ type material struct {
 	cert     *tls.Certificate // nil without
 	identity Identity         // of cert
 	pool     *x509.CertPool   // nil without
+	readAt   time.Time        // the time at which cert was verified
 }
 
 // A Source is the certificates of one party, as the files have them now. Any number of goroutines may use it.
@@ -50,8 +52,12 @@ type Source struct {
 	log   *slog.Logger
 	now   func() time.Time
 	in    atomic.Pointer[material]
+	conns peerConns
 
-	mu sync.Mutex // of loading
+	refused atomic.Pointer[string] // why the files are not in use; nil if they are
+
+	mu       sync.Mutex    // of loading
+	required []requirement // what a reloaded certificate must meet
 	// seen has the files' stamps at the last reload. It is empty until the files were read as the user that this
 	// process runs as.
 	seen   string
@@ -96,7 +102,7 @@ func (f Files) stamps() string {
 }
 
 func (f Files) read(now time.Time) (*material, error) {
-	m := new(material)
+	m := &material{readAt: now}
 	if f.CA != "" {
 		pem, err := readText(f.CA, f.User)
 		if err != nil {
@@ -229,6 +235,25 @@ func (s *Source) NotAfter() time.Time {
 	return time.Time{}
 }
 
+// NotBefore returns when this party's certificate became valid, or the zero time without a certificate.
+func (s *Source) NotBefore() time.Time {
+	if c := s.in.Load().cert; c != nil {
+		return c.Leaf.NotBefore
+	}
+	return time.Time{}
+}
+
+// LifetimeDays returns the whole validity period of this party's certificate, in days.
+func (s *Source) LifetimeDays() float64 { return s.NotAfter().Sub(s.NotBefore()).Hours() / 24 }
+
+// ReloadError returns why the files on disk were refused, or "" if they are in use.
+func (s *Source) ReloadError() string {
+	if why := s.refused.Load(); why != nil {
+		return *why
+	}
+	return ""
+}
+
 // DaysLeft is for how many days this party's certificate is valid.
 func (s *Source) DaysLeft() float64 { return s.NotAfter().Sub(s.now()).Hours() / 24 }
 
@@ -242,11 +267,17 @@ func (s *Source) Reload() error {
 // reload is called with mu held.
 func (s *Source) reload(stamps string) error {
 	m, err := s.files.read(s.now())
+	if err == nil {
+		err = s.checkReplacement(m)
+	}
 	if err != nil {
 		return err
 	}
-	s.in.Store(m)
+	if old := s.in.Swap(m); !m.pool.Equal(old.pool) {
+		s.closeUntrusted(m)
+	}
 	s.seen, s.failed, s.told = stamps, "", false
+	s.refused.Store(nil)
 	if m.cert != nil {
 		s.log.Info("certificate loaded", "identity", m.identity, "serial", fmt.Sprintf("%x", m.cert.Leaf.SerialNumber),
 			"expires", m.cert.Leaf.NotAfter.UTC().Format(time.RFC3339))
@@ -257,8 +288,12 @@ func (s *Source) reload(stamps string) error {
 // lookEvery is how often Watch looks at the files.
 const lookEvery = 2 * time.Second
 
-// warnDays is for how many days a certificate must be valid not to be warned about.
-const warnDays = 14
+// WarningPeriod returns how long before its expiry a certificate is warned about: a quarter of its lifetime, and at
+// most 14 days. Automatic CAs renew when a third is left or earlier, so a warning means that a renewal has failed. A
+// zero notBefore gives 14 days. docs/alerts.yml has the same rule.
+func WarningPeriod(notBefore, notAfter time.Time) time.Duration {
+	return min(notAfter.Sub(notBefore)/4, 14*24*time.Hour)
+}
 
 // Watch reads the files again when they have changed, until ctx ends, and warns when the certificate is about to
 // expire.
@@ -282,20 +317,22 @@ func (s *Source) look() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	stamps := s.files.stamps()
-	if stamps != s.seen {
+	if stamps != s.seen || s.failed != "" {
 		switch err := s.reload(stamps); {
 		case err == nil:
 		case s.failed != stamps:
 			s.failed, s.told = stamps, false
 		case !s.told:
 			s.told = true
+			s.refused.Store(new(err.Error()))
 			s.log.Warn("the certificate's files can't be used as they are; the certificate before stays in use",
 				"error", err, "cure", Cure(err))
 		}
 	}
-	if left := s.DaysLeft(); s.in.Load().cert != nil && left < warnDays && s.now().Sub(s.warned) > 24*time.Hour {
-		s.warned = s.now()
-		s.log.Warn("the certificate is about to expire", "identity", s.Identity(), "days", int(left), "expires",
+	now, period := s.now(), WarningPeriod(s.NotBefore(), s.NotAfter())
+	if s.in.Load().cert != nil && s.NotAfter().Sub(now) < period && now.Sub(s.warned) > min(period, 24*time.Hour) {
+		s.warned = now
+		s.log.Warn("the certificate is about to expire", "identity", s.Identity(), "days", int(s.DaysLeft()), "expires",
 			s.NotAfter().UTC().Format(time.RFC3339))
 	}
 }

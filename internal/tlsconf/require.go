@@ -1,0 +1,166 @@
+package tlsconf
+
+import (
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+)
+
+// A requirement is a condition that a program's own certificate must meet for one of its uses. It checks next, which
+// is about to replace current. At startup, both are the same.
+type requirement func(current, next *material) error
+
+// require checks the certificate in use, and makes every later reload check the new certificate too.
+func (s *Source) require(r requirement) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	m := s.in.Load()
+	if err := r(m, m); err != nil {
+		return err
+	}
+	s.required = append(s.required, r)
+	return nil
+}
+
+// checkReplacement returns an error if replacing the certificate in use by next would lock anybody out. The caller
+// holds s.mu.
+func (s *Source) checkReplacement(next *material) error {
+	current := s.in.Load()
+	if next.identity.Cluster != current.identity.Cluster {
+		return cure(fmt.Errorf("the new certificate is for the cluster %s, not %s", next.identity.Cluster,
+			current.identity.Cluster), "Install a certificate of this cluster, or restart to change clusters.")
+	}
+	if next.identity.Role == Monitor && current.identity.Role != Monitor {
+		return cure(errors.New("the new certificate has the role monitor, which may only read metrics"),
+			"%s makes one with the right role.", current.identity.command(hosts(current.cert.Leaf)...))
+	}
+	for _, r := range s.required {
+		if err := r(current, next); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+var usageNames = map[x509.ExtKeyUsage]string{
+	x509.ExtKeyUsageClientAuth: "clientAuth",
+	x509.ExtKeyUsageServerAuth: "serverAuth",
+}
+
+// permits reports whether c allows an extended key usage. A certificate that lists no usages allows all of them.
+func permits(c *x509.Certificate, use x509.ExtKeyUsage) bool {
+	return len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) == 0 || slices.Contains(c.ExtKeyUsage, use) ||
+		slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny)
+}
+
+// checkUsage returns an error if peers would refuse the certificate for a usage. They check the whole chain.
+func (m *material) checkUsage(use x509.ExtKeyUsage) error {
+	const remedy = `Ask the CA for a certificate with the extended key usages serverAuth and clientAuth, or make one ` +
+		`with "dc_admin certs new".`
+	if !permits(m.cert.Leaf, use) {
+		return cure(fmt.Errorf("the certificate of %s lacks the extended key usage %s, so peers would refuse it",
+			m.identity, usageNames[use]), remedy)
+	}
+	if m.pool == nil {
+		return nil
+	}
+	if _, err := verify(m.pool, certificates(*m.cert), use, m.readAt); err != nil {
+		return cure(fmt.Errorf("the CA of %s does not allow the extended key usage %s: %w", m.identity,
+			usageNames[use], err), remedy)
+	}
+	return nil
+}
+
+// Check returns an error if the certificate is unfit for the node with the given name. From then on, a reload refuses
+// such a certificate too.
+func (n Nodes) Check(name string) error {
+	return n.require(func(_, m *material) error {
+		wanted := Identity{m.identity.Cluster, Node, name}
+		switch {
+		case m.cert == nil || m.pool == nil:
+			return cure(errors.New("nodes need a certificate, its key, and the CA's certificate"),
+				"%s makes all three.", wanted.command("HOST"))
+		case m.identity.Role != Node:
+			return cure(fmt.Errorf("nodes need a certificate of the role node, not that of %s", m.identity),
+				"%s makes one.", wanted.command("HOST"))
+		case m.identity.Name != name:
+			return cure(fmt.Errorf("the certificate is that of %s, and this node is called %s", m.identity, name),
+				"-node and the name in the certificate are the same: give -node %s, or this node its own "+
+					"certificate; %s makes one.", m.identity.Name, wanted.command("HOST"))
+		}
+		if err := m.checkUsage(x509.ExtKeyUsageServerAuth); err != nil {
+			return err
+		}
+		return m.checkUsage(x509.ExtKeyUsageClientAuth)
+	})
+}
+
+// CanConnect returns an error if servers would refuse the certificate as a client's. From then on, a reload refuses
+// such a certificate too.
+func (s *Source) CanConnect() error {
+	return s.require(func(_, m *material) error {
+		if m.cert == nil {
+			return nil
+		}
+		return m.checkUsage(x509.ExtKeyUsageClientAuth)
+	})
+}
+
+// CanServe returns an error if clients would refuse the certificate as a server's. From then on, a reload refuses
+// such a certificate too, as well as one that drops a host of the certificate in use.
+func (s *Source) CanServe() error {
+	return s.require(func(current, next *material) error {
+		id := next.identity
+		if !id.Role.serves() && (current.identity.Role.serves() || !permits(next.cert.Leaf, x509.ExtKeyUsageServerAuth)) {
+			return cure(fmt.Errorf("the certificate is that of %s, which no client takes for a server's", id),
+				"A server needs one of the role node, a proxy one of the role client: %s makes one.",
+				Identity{id.Cluster, Node, id.Name}.command("HOST"))
+		}
+		if err := next.checkUsage(x509.ExtKeyUsageServerAuth); err != nil {
+			return err
+		}
+		// An expired certificate locks out every client, so fewer hosts are an improvement.
+		old := current.cert.Leaf
+		if lost := uncovered(next.cert.Leaf, hosts(old)); len(lost) > 0 && !next.readAt.After(old.NotAfter) {
+			return cure(fmt.Errorf("the new certificate is not valid for %s, where clients may connect",
+				strings.Join(lost, ", ")),
+				"%s makes one for the same hosts. To drop a host, restart this program.", id.command(hosts(old)...))
+		}
+		return nil
+	})
+}
+
+// serves reports whether clients accept a server with this role.
+func (r Role) serves() bool { return r == Node || r == Client }
+
+// uncovered returns the hosts in list that c is not valid for.
+func uncovered(c *x509.Certificate, list []string) []string {
+	return slices.DeleteFunc(slices.Clone(list), func(host string) bool {
+		return slices.Contains(c.DNSNames, host) || c.VerifyHostname(host) == nil
+	})
+}
+
+// CheckHost returns an error if clients that connect to a listener on host would refuse the certificate. An empty host
+// means all interfaces. A listener on an IP address may be reached by any DNS name of the certificate, and the reverse,
+// so that is not an error.
+func (s *Source) CheckHost(host string) error {
+	m := s.in.Load()
+	leaf := m.cert.Leaf
+	all := hosts(leaf)
+	otherKind := len(leaf.IPAddresses)
+	if net.ParseIP(host) != nil {
+		otherKind = len(leaf.DNSNames)
+	}
+	switch {
+	case len(all) == 0:
+		return cure(errors.New("the certificate names no host, so clients that verify the host refuse it"),
+			"%s makes one for the HOST that clients connect to.", m.identity.command("HOST"))
+	case host != "" && otherKind == 0 && leaf.VerifyHostname(host) != nil:
+		return cure(fmt.Errorf("the certificate is valid for %s, not for %s", strings.Join(all, ", "), host),
+			"%s makes one that includes it.", m.identity.command(append(all, host)...))
+	}
+	return nil
+}
