@@ -69,15 +69,15 @@ const lookupPause = 500 * time.Millisecond
 
 // awaitHost waits until the host in -peer has an address. A container's own name may get one only some time after the
 // container has started.
-func (o *options) awaitHost(ctx context.Context, lookup func(context.Context, string) ([]string, error),
-	log *slog.Logger) error {
+func (o *options) awaitHost(ctx context.Context, lookup lookupFunc, log *slog.Logger) error {
 	host, _, err := net.SplitHostPort(o.Peer)
 	if err != nil || host == "" {
 		return nil // raftstore.Open reports what is wrong with the address
 	}
 	for said := false; ; said = true {
-		_, err := lookup(ctx, host)
+		addresses, err := lookup(ctx, host)
 		if err == nil {
+			o.avoidLoopback(ctx, addresses, lookup, log)
 			return nil
 		}
 		if !said {

@@ -1,0 +1,77 @@
+package main
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/distcache/distcache/wire"
+)
+
+// debianOwnAddress is the address that Debian and Ubuntu give a machine's own name in /etc/hosts.
+const debianOwnAddress = "127.0.1.1"
+
+// peerLookupTimeout bounds the lookups of the other nodes' names at startup.
+const peerLookupTimeout = 2 * time.Second
+
+// A lookupFunc returns the IP addresses of a host.
+type lookupFunc func(ctx context.Context, host string) ([]string, error)
+
+// avoidLoopback handles a node whose own name resolves to a loopback address here, while other machines resolve it to
+// the real address. A listener on that name would be unreachable. With certificates, the node listens on all interfaces
+// instead. Without them it only warns, because that could open the cluster to networks that the operator did not name.
+// addresses are those of the host in -peer.
+func (o *options) avoidLoopback(ctx context.Context, addresses []string, lookup lookupFunc, log *slog.Logger) {
+	host, port, _ := net.SplitHostPort(o.Peer)
+	advertised, _, _ := net.SplitHostPort(o.Advertise)
+	i := slices.IndexFunc(addresses, isLoopback)
+	if i < 0 || isLoopback(host) || !wire.SameHost(host, advertised) {
+		return
+	}
+	others := o.otherHosts()
+	if len(others) == 0 && !slices.Contains(addresses, debianOwnAddress) || anyLocal(ctx, others, lookup) {
+		return // the cluster is meant to run on this machine alone
+	}
+	if !o.tls.Given() {
+		log.Warn("this node's own name resolves to a loopback address, which other machines can't reach: give -peer "+
+			"the machine's real address, or correct /etc/hosts", "host", host, "address", addresses[i])
+		return
+	}
+	log.Info("this node's own name resolves to a loopback address, so the peer port listens on all interfaces",
+		"host", host, "address", addresses[i])
+	o.Peer = ":" + port
+}
+
+// otherHosts returns the hosts of the other nodes in -cluster and -join.
+func (o *options) otherHosts() (hosts []string) {
+	addresses := slices.Clone(o.Join)
+	for _, n := range o.Cluster {
+		addresses = append(addresses, n.Address)
+	}
+	for _, a := range addresses {
+		if host, _, err := net.SplitHostPort(a); err == nil && a != o.Advertise {
+			hosts = append(hosts, host)
+		}
+	}
+	return hosts
+}
+
+// anyLocal reports whether one of hosts resolves to a loopback address.
+func anyLocal(ctx context.Context, hosts []string, lookup lookupFunc) bool {
+	ctx, cancel := context.WithTimeout(ctx, peerLookupTimeout)
+	defer cancel()
+	return slices.ContainsFunc(hosts, func(host string) bool {
+		addresses, _ := lookup(ctx, host) // a name that does not resolve yet is another machine's
+		return slices.ContainsFunc(addresses, isLoopback)
+	})
+}
+
+// isLoopback reports whether host is "localhost" or a loopback IP address.
+func isLoopback(host string) bool {
+	ip, err := netip.ParseAddr(host)
+	return err == nil && ip.IsLoopback() || strings.EqualFold(host, "localhost")
+}
