@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -164,6 +165,54 @@ func TestUserOfCertificates(t *testing.T) {
 			if !regexp.MustCompile(fmt.Sprintf(command, user[1])).Match(guide) {
 				t.Errorf("%s: daemons.md has no %s", unit, command)
 			}
+		}
+	}
+}
+
+// settings returns the values of a key in a unit, in order.
+func settings(t *testing.T, unit, key string) (values []string) {
+	t.Helper()
+	text, err := os.ReadFile(unit)
+	testutil.OK(t, err)
+	for line := range strings.Lines(string(text)) {
+		if value, ok := strings.CutPrefix(strings.TrimSpace(line), key+"="); ok {
+			values = append(values, value)
+		}
+	}
+	return values
+}
+
+// -sockgroup and -tickets-owner call chown. The last filter that covers a system call decides.
+func TestChownIsAllowed(t *testing.T) {
+	for _, unit := range []string{"dc_server.service", "dc_client.service"} {
+		allowed := false
+		for _, filter := range settings(t, unit, "SystemCallFilter") {
+			if regexp.MustCompile(`@(system-service|privileged|chown)\b`).MatchString(filter) {
+				allowed = !strings.HasPrefix(filter, "~")
+			}
+		}
+		if !allowed {
+			t.Errorf("%s forbids chown", unit)
+		}
+	}
+}
+
+// The node can write the directory that the guide names for the seal key, and stopping a service does not delete it.
+func TestSealKeySurvivesRestart(t *testing.T) {
+	guide, err := os.ReadFile("../security.md")
+	testutil.OK(t, err)
+	dir := regexp.MustCompile("`seal /run/(\\w+)/").FindSubmatch(guide)
+	if dir == nil {
+		t.Fatal("security.md names no place for the seal key")
+	}
+	made := strings.Fields(strings.Join(settings(t, "dc_server.service", "RuntimeDirectory"), " "))
+	if !slices.Contains(made, string(dir[1])) ||
+		!slices.Contains(settings(t, "dc_server.service", "RuntimeDirectoryPreserve"), "yes") {
+		t.Errorf("dc_server.service does not keep /run/%s", dir[1])
+	}
+	for _, unit := range []string{"dc_server.service", "dc_client.service"} {
+		if slices.Contains(settings(t, unit, "RemoveIPC"), "yes") {
+			t.Errorf("%s deletes the user's files in /dev/shm", unit)
 		}
 	}
 }
