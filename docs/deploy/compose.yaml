@@ -11,14 +11,18 @@ x-node: &node
   stop_grace_period: 30s
   environment:
     DC_SERVER_LISTEN: TLS:9001
+    DC_SERVER_REDIS: TLS:6379
+    DC_SERVER_ADMIN: IP:9100 # /metrics and the live page; read-only
     DC_SERVER_CERTS: /certs
     DC_SERVER_PEER: :7001
     DC_SERVER_CLUSTER: cache1=cache1:7001,cache2=cache2:7001,cache3=cache3:7001
+  expose: ["9001", "6379", "9100"]
 
 services:
   cache1:
     <<: *node
     command: [-node, cache1]
+    ports: ["127.0.0.1:9100:9100"]
     volumes: ["cache1:/var/lib/distcache", "./certs/cache1:/certs:ro"]
   cache2:
     <<: *node
@@ -29,13 +33,17 @@ services:
     command: [-node, cache3]
     volumes: ["cache3:/var/lib/distcache", "./certs/cache3:/certs:ro"]
 
-  # Web servers mount the volume "socket" too, and use UNIX:/run/distcache/scache.
+  # Web servers mount the volume "socket" too, and use UNIX:/run/distcache/scache. Redis clients use proxy:6379, which
+  # is unencrypted and open to every container on this network.
   proxy:
     image: distcache
     restart: unless-stopped
     entrypoint: [/usr/bin/dc_client]
-    command: [-listen, "UNIX:/run/distcache/scache", -sockperms, "666", -admin, "UNIX:/run/distcache/admin.sock"]
+    command: [-listen, "UNIX:/run/distcache/scache", -sockperms, "666"]
+    ports: ["127.0.0.1:6379:6379", "127.0.0.1:9101:9101"]
     environment:
+      DC_CLIENT_REDIS: IP:6379
+      DC_CLIENT_ADMIN: UNIX:/run/distcache/admin.sock,IP:9101
       DC_CLIENT_CERTS: /certs
       DC_CLIENT_SERVER: TLS:cache1:9001,TLS:cache2:9001,TLS:cache3:9001
       DC_CLIENT_MINTIMEOUT: 300000

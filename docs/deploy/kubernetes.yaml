@@ -12,6 +12,8 @@ spec:
   ports:
     - {name: clients, port: 9001}
     - {name: peers, port: 7001}
+    - {name: redis, port: 6379}
+    - {name: metrics, port: 9100}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -35,6 +37,7 @@ spec:
   template:
     metadata:
       labels: {app: distcache}
+      annotations: {prometheus.io/scrape: "true", prometheus.io/port: "9100"}
     spec:
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
@@ -61,6 +64,8 @@ spec:
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
             - {name: DC_SERVER_LISTEN, value: "TLS:9001"}
+            - {name: DC_SERVER_REDIS, value: "TLS:6379"}
+            - {name: DC_SERVER_ADMIN, value: "IP:9100"} # /metrics and the live page; read-only
             - {name: DC_SERVER_CERTS, value: /certs/$(DC_SERVER_NODE)}
             - {name: DC_SERVER_PEER, value: ":7001"}
             - name: DC_SERVER_CLUSTER
@@ -71,6 +76,8 @@ spec:
           ports:
             - {name: clients, containerPort: 9001}
             - {name: peers, containerPort: 7001}
+            - {name: redis, containerPort: 6379}
+            - {name: metrics, containerPort: 9100}
           # A node opens its state before it answers, which takes time when it has millions of sessions.
           startupProbe:
             exec: {command: [/usr/bin/dc_admin, check, -alive]}

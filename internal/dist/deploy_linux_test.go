@@ -210,6 +210,8 @@ func (f *farm) try() {
 		}
 		for _, c := range nodes {
 			f.well(c, "dc_admin", "check")
+			f.well(proxy, "dc_admin", "check", "-ready", "-connect", "IP:"+c.address+":9100")
+			f.well(proxy, "bash", "-c", "</dev/tcp/"+c.address+"/6379")
 		}
 		f.well(proxy, "dc_test", "-connect", "UNIX:/run/distcache/scache", "-ops", "100", "-mintimeout", "300000")
 	}
