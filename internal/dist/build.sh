@@ -54,7 +54,7 @@ date_all() { find "$1" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +; }
 archive() { # ARCH
 	name=distcache-$VERSION-linux-$1
 	top=$stage/$name
-	mkdir -p "$top/man/man1" "$top/man/man8" "$top/docs"
+	mkdir -p "$top/man/man1" "$top/man/man8"
 	cp -r "$stage/$1" "$top/bin"
 	cp -r "$stage/etc" "$stage/completion" "$top"
 	cp docs/man/*.1 "$top/man/man1"
@@ -62,8 +62,7 @@ archive() { # ARCH
 	mkdir "$top/systemd" "$top/deploy" "$top/deploy/empty"
 	cp docs/systemd/*.service docs/systemd/*.socket "$top/systemd"
 	cp docs/deploy/[!.]* "$top/deploy"
-	cp docs/*.md docs/alerts.yml docs/grafana-dashboard.json "$top/docs"
-	cp README.md CHANGELOG.md LICENSE "$top"
+	internal/dist/docs.sh "$top" docs
 	rm -f "$top"/deploy/*.go
 	chmod -R u=rwX,go=rX "$top"
 	date_all "$top"
@@ -119,7 +118,7 @@ package() { # ARCH
 	debian_changelog | gzip -9n >"$doc/changelog.gz"
 	mkdir -p "$root/usr/share/lintian/overrides"
 	cp $deb/lintian "$root/usr/share/lintian/overrides/distcache"
-	cp README.md CHANGELOG.md docs/*.md docs/alerts.yml docs/grafana-dashboard.json "$doc"
+	internal/dist/docs.sh "$doc" .
 
 	(cd "$root" && find etc -type f | sort | sed 's|^|/|') >"$root/DEBIAN/conffiles"
 	size=$(du -sk --apparent-size --exclude=DEBIAN "$root" | cut -f 1)
