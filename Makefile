@@ -22,6 +22,7 @@ DATA     ?= ./distcache-data
 PREFIX   ?= /usr/local
 DIST     ?= dist
 ARCHS    ?= amd64 arm64
+SYSTEMS  ?= darwin/arm64 freebsd/amd64 linux/386
 INSTALL  ?= install
 
 # Without paths in them, packages that one target has built, or one clone, serve the others.
@@ -45,7 +46,7 @@ MAN8    := $(wildcard docs/man/*.8)
 UNITS   := $(wildcard docs/systemd/*.service docs/systemd/*.socket)
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall dist run demo demo-secure dist-check test test-raced test-others test-unraced race lint caddy fuzz bench bench-peers bench-short bench-scale bench-failover soak attack interop docs-check sim sim-mutants record upgrade clean
+.PHONY: help build install uninstall dist cross run demo demo-secure dist-check test test-raced test-others test-unraced race lint caddy fuzz bench bench-peers bench-short bench-scale bench-failover soak attack interop docs-check sim sim-mutants record upgrade clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -70,6 +71,12 @@ uninstall: ## remove what "make install" with the same PREFIX and DESTDIR put th
 
 dist: ## archives, Debian packages and SHA256SUMS in DIST (dist/), for ARCHS (amd64 arm64), as VERSION
 	@GO='$(GO)' VERSION='$(VERSION)' DIST='$(DIST)' ARCHS='$(ARCHS)' internal/dist/build.sh
+
+cross: ## check that everything compiles for SYSTEMS (darwin/arm64 freebsd/amd64 linux/386); it takes minutes
+	@set -e; for system in $(SYSTEMS); do \
+		echo "$$system"; \
+		CGO_ENABLED=0 GOOS=$${system%/*} GOARCH=$${system#*/} $(GO) build ./...; \
+	done
 
 dist-check: ## install the package in a file system of its own, and try the files for Compose and Kubernetes; as root
 	DISTCACHE_DIST=1 $(GO) test -v -count 1 -timeout 30m ./internal/dist

@@ -17,7 +17,7 @@ import (
 func Idle(t *testing.T, start func(maxConns int) (addr string, refused func() uint64), ask func(Client)) {
 	var files syscall.Rlimit
 	testutil.OK(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files))
-	n := int(min(uint64(testutil.Times(1000, 10000)), files.Cur/2-100))
+	n := int(min(uint64(testutil.Times(1000, 10000)), uint64(files.Cur)/2-100))
 	addr, refused := start(n + 1)
 	var before, after runtime.MemStats
 	runtime.GC()

@@ -86,7 +86,7 @@ func MaxConns(servers int) int {
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
 		return defaultMaxConns
 	}
-	files := int(min(limit.Cur, uint64(2*defaultMaxConns*servers)))
+	files := int(min(uint64(limit.Cur), uint64(2*defaultMaxConns*servers)))
 	return max(1, min(defaultMaxConns, (files-max(32, files/8))/servers))
 }
 

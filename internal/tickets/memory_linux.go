@@ -6,5 +6,5 @@ import "golang.org/x/sys/unix"
 func inMemory(dir string) bool {
 	var st unix.Statfs_t
 	err := unix.Statfs(dir, &st)
-	return err != nil || st.Type == unix.TMPFS_MAGIC || st.Type == unix.RAMFS_MAGIC
+	return err != nil || st.Type == unix.TMPFS_MAGIC || uint32(st.Type) == unix.RAMFS_MAGIC
 }

@@ -148,7 +148,7 @@ func limit(args [][]byte) (most int, err error) {
 		if err != nil {
 			return 0, err
 		}
-		most = int(n)
+		most = int(min(n, math.MaxInt))
 	}
 	return most, nil
 }
@@ -233,8 +233,8 @@ func (c *call) random(kind wire.Type, with string) error {
 		case !isNumber:
 			return notInteger
 		case n == math.MinInt64:
-			return refusal(fmt.Sprintf("value is out of range, value must between %d and %d", -math.MaxInt64,
-				math.MaxInt64))
+			return refusal(fmt.Sprintf("value is out of range, value must between %d and %d",
+				int64(-math.MaxInt64), int64(math.MaxInt64)))
 		case len(c.args) > 3 && !withIt:
 			return syntaxError
 		case withIt && (n < -math.MaxInt64/2 || n > math.MaxInt64/2):

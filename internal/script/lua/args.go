@@ -1,5 +1,7 @@
 package lua
 
+import "math"
+
 // What library functions ask about their arguments. Arguments are counted from 0, and from 1 in errors.
 
 // ArgError says what is wrong with an argument.
@@ -46,15 +48,23 @@ func (t *Thread) NumberArg(args []Value, i int) float64 {
 }
 
 // IntArg gives an argument that is a number, without its fraction. What is too large comes out as some limit.
-func (t *Thread) IntArg(args []Value, i int) int { return toInt(t.NumberArg(args, i)) }
+func (t *Thread) IntArg(args []Value, i int) int {
+	return int(max(-farAway, min(t.int64Arg(args, i), farAway)))
+}
 
-const farAway = 1 << 53 // beyond all lengths; sums of a few are no overflow
+const (
+	maxExact = 1 << 53 // a float64 holds every integer up to this
+	// farAway is beyond all lengths, and the sum of three such values does not overflow an int.
+	farAway = min(maxExact, math.MaxInt/4)
+)
 
-func toInt(f float64) int {
+// int64Arg is [Thread.IntArg] for an argument that is not a length. Its range is the same on 32-bit systems.
+func (t *Thread) int64Arg(args []Value, i int) int64 {
+	f := t.NumberArg(args, i)
 	if f != f {
-		return -farAway
+		return -maxExact
 	}
-	return int(max(-farAway, min(f, farAway)))
+	return int64(max(-maxExact, min(f, maxExact)))
 }
 
 // OptInt is [Thread.IntArg] for an argument that may be missing.

@@ -41,7 +41,7 @@ func mathLibrary() *Table {
 		},
 		"random": mathRandom,
 		"randomseed": func(t *Thread, args []Value) []Value {
-			t.random.seed(int32(t.IntArg(args, 0)))
+			t.random.seed(int32(t.int64Arg(args, 0)))
 			return nil
 		},
 	})
@@ -84,11 +84,11 @@ func mathRandom(t *Thread, args []Value) []Value {
 	if len(args) == 0 {
 		return t.Return(r)
 	}
-	low, high := 1, t.IntArg(args, len(args)-1)
+	low, high := int64(1), t.int64Arg(args, len(args)-1)
 	switch len(args) {
 	case 1:
 	case 2:
-		low = t.IntArg(args, 0)
+		low = t.int64Arg(args, 0)
 	default:
 		t.Fail("wrong number of arguments")
 	}
