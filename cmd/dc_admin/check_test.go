@@ -87,7 +87,8 @@ func TestCheck(t *testing.T) {
 			now := time.Now()
 			for i, age := range []time.Duration{time.Hour, 30 * 24 * time.Hour} {
 				m := &f.members[i+1]
-				m.Certificate, m.ValidFrom, m.Expires = "distcache://c/node/n", now.Add(-age), new(now.Add(73*time.Hour))
+				m.Certificate = "distcache://c/node/" + m.Name
+				m.ValidFrom, m.Expires = now.Add(-age), new(now.Add(73*time.Hour))
 			}
 		}, []string{"n3: its certificate is valid for 3 more days"}},
 		"a refused certificate": {func(f *fakeNode) {

@@ -138,7 +138,8 @@ func TestCheckCertificateHost(t *testing.T) {
 	t.Parallel()
 	certs := filepath.Join(certificates(t, map[string]tlsconf.Role{"n1": tlsconf.Node}), "n1")
 	for listen, ok := range map[string]bool{"TLS:127.0.0.1:1": true, "TLS:1": true, "TLS:127.0.0.2:1": false} {
-		err := run(t.Context(), []string{"-check", "-memory", "-listen", listen, "-certs", certs}, io.Discard, io.Discard)
+		args := []string{"-check", "-memory", "-listen", listen, "-certs", certs}
+		err := run(t.Context(), args, io.Discard, io.Discard)
 		if (err == nil) != ok || !ok && !strings.Contains(err.Error(), "not for 127.0.0.2") {
 			t.Errorf("%s: %v", listen, err)
 		}

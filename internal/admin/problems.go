@@ -90,7 +90,8 @@ func ofMember(m raftstore.Member, s raftstore.Status) (found []figures.Problem) 
 	if m.Lag > MostLag && m.Reason == "" { // of a version that gives no reason
 		add(behind, "%d log entries behind", m.Lag)
 	}
-	if m.Certificate != "" && m.Expires != nil && time.Until(*m.Expires) < tlsconf.WarningPeriod(m.ValidFrom, *m.Expires) {
+	if m.Certificate != "" && m.Expires != nil &&
+		time.Until(*m.Expires) < tlsconf.WarningPeriod(m.ValidFrom, *m.Expires) {
 		add(expiring, "its certificate %s", Validity(*m.Expires))
 	}
 	if m.CertificateTrouble != "" {

@@ -215,7 +215,7 @@ func (i Info) Warnings(previous Info) (warnings []string) {
 		add("the certificate lacks the extended key usage clientAuth, so nodes refuse its connections")
 	}
 	if i.Identity.Role == Node && !permits(i.leaf, x509.ExtKeyUsageServerAuth) {
-		add("the certificate lacks the extended key usage serverAuth, so nobody can connect to the node")
+		add("the certificate lacks the extended key usage serverAuth, so peers and clients refuse the node")
 	}
 	if i.Identity.Role == Node && len(i.Hosts) == 0 {
 		add("the certificate names no host, so only other nodes accept it: proxies and clients need the HOST that " +

@@ -114,7 +114,8 @@ func (s *Source) CanConnect() error {
 func (s *Source) CanServe() error {
 	return s.require(func(current, next *material) error {
 		id := next.identity
-		if !id.Role.serves() && (current.identity.Role.serves() || !permits(next.cert.Leaf, x509.ExtKeyUsageServerAuth)) {
+		hasUsage := permits(next.cert.Leaf, x509.ExtKeyUsageServerAuth)
+		if !id.Role.serves() && (current.identity.Role.serves() || !hasUsage) {
 			return cure(fmt.Errorf("the certificate is that of %s, which no client takes for a server's", id),
 				"A server needs one of the role node, a proxy one of the role client: %s makes one.",
 				Identity{id.Cluster, Node, id.Name}.command("HOST"))
