@@ -27,7 +27,8 @@ func (s *Store) FlushSessions(ctx context.Context) (dropped int, err error) {
 	return restore.Log(s.writeHere).Replace(ctx, entry.Op{Kind: entry.ClearSessions})
 }
 
-// FlushRecords drops all records of all databases, and leaves the sessions; see FlushSessions.
+// FlushRecords drops all records of all databases, and leaves the sessions and the ticket keys; see
+// FlushSessions.
 func (s *Store) FlushRecords(ctx context.Context) (dropped int, err error) {
 	ctx, cancel := s.here(ctx)
 	defer cancel()
@@ -90,7 +91,8 @@ func (s *Store) Restore(ctx context.Context, from io.Reader, discard bool) (done
 		return done, err
 	}
 	o := restore.Options{Log: s.writeHere, Sealing: s.sealing, Databases: databases,
-		Ahead: s.node.Load().ahead(), Sessions: s.cfg.Sessions, MaxBytes: s.cfg.MaxBytes}
+		ProtectsInternal: s.node.Load().State.Level() >= level.InternalRecords,
+		Ahead:            s.node.Load().ahead(), Sessions: s.cfg.Sessions, MaxBytes: s.cfg.MaxBytes}
 	done.Read, done.Sessions, err = o.Run(ctx, r, discard)
 	return done, err
 }
@@ -101,6 +103,9 @@ func (n *node) contents() string {
 	text := fmt.Sprintf("%d sessions", n.State.Len()-records)
 	if records > 0 {
 		text += fmt.Sprintf(" and %d records", records)
+	}
+	if internal := n.State.InternalRecords(); internal > 0 {
+		text += fmt.Sprintf(" and %d internal records (ticket keys, functions)", internal)
 	}
 	return text
 }

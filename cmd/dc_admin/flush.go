@@ -18,7 +18,7 @@ command has succeeded, no client resumes any of them. Each of them makes a full 
 the load of that. Records stay.
 
 "flush records" drops all that programs keep there as in memcached or Redis, such as logins, locks and
-counters. Sessions stay.
+counters. Sessions and ticket keys stay.
 
 -yes says that you mean it; on a terminal it asks.`,
 		flags:   []string{"yes"},

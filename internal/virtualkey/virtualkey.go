@@ -12,7 +12,7 @@ import "github.com/distcache/distcache/wire"
 //   - Its version changes whenever a write creates or deletes a key, and never returns to an earlier value. It does not
 //     change when a record is overwritten, expires or is evicted. A transaction that has listed or counted keys checks
 //     this version to detect phantoms.
-//   - Its flags are the number of records in the database.
+//   - Its flags are the number of records in the database, as the store's Count method has it.
 //   - It has no value and no expiry.
 //
 // The key starts with store.OwnPrefix, so Redis and memcached clients cannot name it.

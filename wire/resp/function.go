@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/distcache/distcache/internal/collection"
+	"github.com/distcache/distcache/internal/internalkey"
 	"github.com/distcache/distcache/internal/script"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -15,7 +16,7 @@ import (
 // of all libraries are one record, a hash by their names: so all nodes call the same functions at one moment, and a
 // call sees them as they are at the moment of its other records. A cluster with nodes of the first release has no
 // hashes, and refuses to load a library.
-var functionsName = store.Name{Key: store.OwnPrefix + "functions"}
+var functionsName = store.Name{Key: internalkey.Functions}
 
 // maxLibraries is how many bytes the texts of all libraries may have. Each call reads them.
 const maxLibraries = 256 << 10

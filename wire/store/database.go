@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/distcache/distcache/internal/internalkey"
 	"github.com/distcache/distcache/internal/linked"
 	"github.com/distcache/distcache/internal/scanorder"
 	"github.com/distcache/distcache/wire"
@@ -13,9 +14,10 @@ import (
 // their keys. A cursor is a place in that order, so it means the same whatever is stored or deleted between two steps.
 type database struct {
 	tables  [1 << tableBits]table // each for a part of all places; they grow one by one, so that no store takes long
-	records int
-	lasting int    // those that never expire
-	ends    uint64 // the sum of the others' expiries in ms
+	all     int                   // records, including internal ones
+	records int                   // those that a flush deletes, and Count counts
+	lasting int                   // those of them that never expire
+	ends    uint64                // the sum of the others' expiries in ms
 }
 
 // A table has a bucket for each of 1<<bits parts of its places.
@@ -43,6 +45,10 @@ func (d *database) add(x *item) {
 	}
 	t.bucket(x.place).Push(x)
 	t.records++
+	d.all++
+	if internalkey.SurvivesFlush(x.id) {
+		return
+	}
 	d.records++
 	if x.expiry == never {
 		d.lasting++
@@ -55,6 +61,10 @@ func (d *database) remove(x *item) {
 	t := &d.tables[x.place>>innerBits]
 	t.bucket(x.place).Remove(x)
 	t.records--
+	d.all--
+	if internalkey.SurvivesFlush(x.id) {
+		return
+	}
 	d.records--
 	if x.expiry == never {
 		d.lasting--

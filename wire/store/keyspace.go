@@ -31,7 +31,7 @@ type Keyspace interface {
 	// first step to the last is given, whichever nodes answer the steps; one may be given twice. Each step is read
 	// atomically. A count of math.MaxInt32 asks for as many keys as the store can return in one step.
 	Scan(ctx context.Context, db uint8, cursor uint64, count int, prefix []byte) (found []Found, next uint64, err error)
-	// Count counts the records of each database.
+	// Count counts the records of each database, without those that a flush keeps: see [OwnPrefix].
 	Count(ctx context.Context) ([wire.Databases]Count, error)
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distcache/distcache/internal/internalkey"
 	"github.com/distcache/distcache/internal/linked"
 	"github.com/distcache/distcache/internal/reservation"
 	"github.com/distcache/distcache/wire"
@@ -25,7 +26,8 @@ type Memory struct {
 
 	mu             sync.RWMutex
 	items          map[name]*item
-	queues         [2]expiryQueue // of sessions, of records
+	queues         [3]expiryQueue // of sessions, of the clients' records, of internal records
+	internal       internalkey.Usage
 	databases      [wire.Databases]database
 	keySets        [wire.Databases]uint64 // how often a write has created or deleted a key; see keySet
 	last           uint64                 // the seq that was given last
@@ -46,6 +48,9 @@ type name struct {
 }
 
 func (n *name) record() bool { return n.space > 0 }
+
+// internal reports whether n names an internal record; see package internalkey.
+func (n *name) internal() bool { return n.record() && internalkey.Is(n.id) }
 
 // An item is a session or a record.
 type item struct {
@@ -134,9 +139,12 @@ func (m *Memory) put(x *item, timeout time.Duration, c wire.Condition) (version 
 	if err := m.check(x.name, c, now); err != nil {
 		return 0, err
 	}
+	if x.internal() && !m.internal.Allows(m.growth(x.name, len(x.data))) {
+		return 0, ErrFull
+	}
 	x.seq = m.version(now)
 	m.replace(x, timeout, now)
-	if m.limit > 0 && len(m.items) > m.limit {
+	for m.overLimit() {
 		goes := m.leastWorth(now)
 		if m.dropOld(goes, now); goes == x && x.record() { // somebody may count on it
 			return 0, ErrFull
@@ -145,6 +153,19 @@ func (m *Memory) put(x *item, timeout time.Duration, c wire.Condition) (version 
 	m.schedule()
 	return x.seq, nil
 }
+
+// growth returns how the store's usage changes when the item n gets a value of size bytes.
+func (m *Memory) growth(n name, size int) internalkey.Usage {
+	if old := m.items[n]; old != nil {
+		return internalkey.Usage{Bytes: size - len(old.data)}
+	}
+	return internalkey.Usage{Records: 1, Bytes: len(n.id) + size}
+}
+
+// clientItems returns the number of sessions and records that count towards the limit.
+func (m *Memory) clientItems() int { return len(m.items) - m.internal.Records }
+
+func (m *Memory) overLimit() bool { return m.limit > 0 && m.clientItems() > m.limit }
 
 // check tells whether a condition holds. It drops an item that has expired.
 func (m *Memory) check(n name, c wire.Condition, now time.Duration) error {
@@ -181,6 +202,9 @@ func (m *Memory) replace(x *item, timeout, now time.Duration) {
 	}
 	m.items[x.name] = x
 	m.bytes += x.size()
+	if x.internal() {
+		m.internal.Add(1, int(x.size()))
+	}
 	if x.record() {
 		m.databases[x.space-1].add(x)
 	} else if x.expiry == never {
@@ -267,8 +291,11 @@ func (m *Memory) Clear(context.Context) error {
 	return nil
 }
 
-// empty deletes the records of a database.
+// empty deletes the records of a database, except the internal records that survive a flush.
 func (m *Memory) empty(db uint8) {
+	if functions := m.items[name{db + 1, internalkey.Functions}]; functions != nil {
+		m.drop(functions)
+	}
 	rest := slices.DeleteFunc(m.queues[1], func(x *item) bool {
 		if x.space == db+1 {
 			m.forget(x)
@@ -280,7 +307,9 @@ func (m *Memory) empty(db uint8) {
 		x.index = i
 	}
 	heap.Init(&m.queues[1])
-	m.databases[db] = database{}
+	if m.databases[db].all == 0 {
+		m.databases[db] = database{} // frees the buckets
+	}
 	m.keySets[db]++
 }
 
@@ -292,12 +321,12 @@ func (m *Memory) Have(_ context.Context, id []byte) error {
 	return err
 }
 
-// Len is the number of live sessions and records.
+// Len is the number of live sessions and records, without internal records.
 func (m *Memory) Len() int {
 	for {
 		m.mu.Lock()
 		more := m.sweep()
-		n := len(m.items)
+		n := m.clientItems()
 		m.mu.Unlock()
 		if !more {
 			return n
@@ -310,9 +339,9 @@ func (m *Memory) Expiring() int {
 	m.Len() // drops what has expired
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	n := len(m.items) - m.lasting
+	n := len(m.queues[0]) - m.lasting
 	for i := range m.databases {
-		n -= m.databases[i].lasting
+		n += m.databases[i].records - m.databases[i].lasting
 	}
 	return n
 }
@@ -326,8 +355,8 @@ func (m *Memory) Close() error {
 		m.timer.Stop()
 	}
 	clear(m.items)
-	m.bytes, m.lasting = 0, 0
-	m.queues = [2]expiryQueue{}
+	m.bytes, m.lasting, m.internal = 0, 0, internalkey.Usage{}
+	m.queues = [3]expiryQueue{}
 	m.databases = [wire.Databases]database{}
 	return nil
 }
@@ -350,7 +379,7 @@ func (m *Memory) live(n name) (*item, error) {
 func (m *Memory) Size() (bytes, limit uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.bytes, 0
+	return m.bytes - uint64(m.internal.Bytes), 0
 }
 
 // Dropped is how many items have been dropped because they expired, and because there were too many.
@@ -389,6 +418,9 @@ func (m *Memory) drop(x *item) {
 func (m *Memory) forget(x *item) {
 	delete(m.items, x.name)
 	m.bytes -= x.size()
+	if x.internal() {
+		m.internal.Add(-1, -int(x.size()))
+	}
 	if x.record() {
 		m.databases[x.space-1].remove(x)
 	} else if x.expiry == never {
@@ -399,6 +431,9 @@ func (m *Memory) forget(x *item) {
 func (x *item) size() uint64 { return uint64(len(x.id) + len(x.data)) }
 
 func (m *Memory) queueOf(x *item) *expiryQueue {
+	if x.internal() {
+		return &m.queues[2]
+	}
 	if x.record() {
 		return &m.queues[1]
 	}
@@ -418,8 +453,11 @@ func (m *Memory) next() (first *item) {
 // leastWorth is the item that goes first at the limit: one that has expired, or a session as long as there is one. A
 // record may be a lock, which somebody counts on, however soon it expires.
 func (m *Memory) leastWorth(now time.Duration) *item {
-	if x := m.next(); x.expiry <= now || len(m.queues[0]) == 0 {
+	if x := m.next(); x.expiry <= now {
 		return x
+	}
+	if len(m.queues[0]) == 0 {
+		return m.queues[1][0]
 	}
 	return m.queues[0][0]
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/distcache/distcache/internal/internalkey"
 	"github.com/distcache/distcache/internal/virtualkey"
 	"github.com/distcache/distcache/wire"
 )
@@ -69,6 +70,7 @@ func (m *Memory) Commit(ctx context.Context, parts []wire.Part) (version uint64,
 		return 0, wire.Disconnected
 	}
 	now, stores := m.now(), 0
+	var internal internalkey.Usage // the growth of the internal records
 	for i := range parts {
 		p := &parts[i]
 		if p.Do == wire.DoEmpty {
@@ -83,11 +85,14 @@ func (m *Memory) Commit(ctx context.Context, parts []wire.Part) (version uint64,
 		if m.check(name{p.DB + 1, string(p.Key)}, p.If, now) != nil {
 			return 0, wire.OtherVersion
 		}
-		if p.Do == wire.DoStore {
+		if p.Do == wire.DoStore && internalkey.Is(p.Key) {
+			growth := m.growth(name{p.DB + 1, string(p.Key)}, len(p.Value))
+			internal.Add(growth.Records, growth.Bytes)
+		} else if p.Do == wire.DoStore {
 			stores++
 		}
 	}
-	if m.limit > 0 && stores > m.limit {
+	if m.limit > 0 && stores > m.limit || !m.internal.Allows(internal) {
 		return 0, ErrFull
 	}
 	var added []*item
@@ -116,13 +121,13 @@ func (m *Memory) Commit(ctx context.Context, parts []wire.Part) (version uint64,
 
 // makeRoom drops items until there are no more than the limit, but none of those that were just added.
 func (m *Memory) makeRoom(added []*item) {
-	if m.limit == 0 || len(m.items) <= m.limit {
+	if !m.overLimit() {
 		return
 	}
 	for _, x := range added {
 		heap.Remove(m.queueOf(x), x.index)
 	}
-	for now := m.now(); len(m.items) > m.limit; {
+	for now := m.now(); m.overLimit(); {
 		m.dropOld(m.leastWorth(now), now)
 	}
 	for _, x := range added {

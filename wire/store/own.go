@@ -1,12 +1,11 @@
 package store
 
-import "bytes"
+import "github.com/distcache/distcache/internal/internalkey"
 
 // OwnPrefix begins the keys of records that distcache's own programs keep, such as the keys of TLS session tickets.
 // Servers of other protocols refuse these keys: their clients may share a machine with whoever must not know them.
-const OwnPrefix = "\x00distcache\x00"
+// Stores never evict these records, do not count them towards their limits, and keep ticket keys when they are flushed.
+const OwnPrefix = internalkey.Prefix
 
 // IsOwn tells whether a key is one of distcache's own programs.
-func IsOwn(key []byte) bool {
-	return len(key) >= len(OwnPrefix) && bytes.HasPrefix(key, []byte(OwnPrefix))
-}
+func IsOwn(key []byte) bool { return internalkey.Is(key) }

@@ -22,7 +22,7 @@ type Records interface {
 	Put(ctx context.Context, key []byte, r wire.Record, c wire.Condition) (version uint64, err error)
 	// Erase deletes a record, or returns NotOK, or OtherVersion if the condition does not hold.
 	Erase(ctx context.Context, key []byte, c wire.Condition) error
-	// Clear deletes all records, and no sessions.
+	// Clear deletes all records, and no sessions. It keeps ticket keys: see [OwnPrefix].
 	Clear(ctx context.Context) error
 }
 

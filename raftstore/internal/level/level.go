@@ -22,6 +22,9 @@ const (
 	// KeySetVersions: each database has a version of its set of keys, which the state file stores and on which a commit
 	// can depend. See package virtualkey.
 	KeySetVersions = 11
+	// InternalRecords: flushes and eviction keep internal records, which do not count towards the limits. See package
+	// internalkey.
+	InternalRecords = 11
 
 	// First is the level of the first release, and the least of any cluster. Members that say nothing read no more.
 	First = 9

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distcache/distcache/internal/internalkey"
 	"github.com/distcache/distcache/internal/size"
 	"github.com/distcache/distcache/raftstore/internal/backup"
 	"github.com/distcache/distcache/raftstore/internal/batch"
@@ -91,6 +92,8 @@ type Options struct {
 	Ahead     int64  // how many ms the log's time is ahead of the clocks, by which a backup goes
 	Sessions  uint64 // the most that are kept, with records; 0: no limit
 	MaxBytes  int64  // the same of their ids and data
+
+	ProtectsInternal bool // internal records do not count towards the limits
 }
 
 // Run has the items of a backup take the place of all others. It returns how many it has read, and how many of them are
@@ -172,7 +175,7 @@ func (o *Options) cut(from *backup.Reader, seals bool, send func([]byte) error) 
 		if err := o.prepare(&one, seals); err != nil {
 			return items, err
 		}
-		if one.Expiry > now {
+		if one.Expiry > now && !(o.ProtectsInternal && one.State && internalkey.Is(one.ID)) {
 			live++
 			bytes += uint64(len(one.ID) + len(one.Data))
 		}

@@ -3,6 +3,7 @@ package state
 import (
 	"time"
 
+	"github.com/distcache/distcache/internal/internalkey"
 	"github.com/distcache/distcache/internal/mutant"
 	"github.com/distcache/distcache/raftstore/internal/entry"
 	"github.com/distcache/distcache/wire"
@@ -15,10 +16,11 @@ func (m *Machine) changeAll(op *entry.Op, h entry.Header) entry.Result {
 	if status := m.mayChange(op.Data, &n); status != wire.OK {
 		return entry.Result{Status: status}
 	}
-	if n.items > 0 && !m.hasRoom(h, &n) {
+	stores := n.items+n.internal.Records > 0
+	if stores && !m.hasRoom(h, &n) {
 		return entry.Result{Status: NotKept}
 	}
-	if n.items > 0 {
+	if stores {
 		m.passVersions()
 	}
 	var dropped int
@@ -26,7 +28,7 @@ func (m *Machine) changeAll(op *entry.Op, h entry.Header) entry.Result {
 	for p := range entry.Parts(op.Data) {
 		switch at := Database(p.DB); p.Do {
 		case wire.DoEmpty:
-			if s := m.c.spaces[at]; s != nil && s.index.len() > 0 { // generations are few
+			if s := m.c.spaces[at]; s != nil && m.c.flushable(s) > 0 { // generations are few
 				dropped += m.clear(at)
 			}
 		case wire.DoStore:
@@ -68,7 +70,7 @@ func (m *Machine) mayChange(data []byte, n *need) wire.Status {
 			return wire.OtherVersion
 		case p.Do == wire.DoCheck:
 			continue
-		case r != 0 && n.empties(s):
+		case r != 0 && n.empties(s) && !(m.c.protects() && internalkey.SurvivesFlush(p.Key)):
 			r = 0
 		case r != 0 && p.Reseal: // takes no more room than it had
 		case r != 0:
@@ -84,9 +86,7 @@ func (m *Machine) mayChange(data []byte, n *need) wire.Status {
 		if r != 0 && p.Reseal {
 			continue
 		}
-		n.items++
-		n.bytes += len(p.Key) + len(p.Value)
-		n.first = min(n.first, expiry)
+		m.require(n, p.Key, p.Value, expiry)
 	}
 	return wire.OK
 }

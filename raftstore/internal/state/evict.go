@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/distcache/distcache/internal/internalkey"
 	"github.com/distcache/distcache/raftstore/internal/entry"
 )
 
@@ -14,7 +15,8 @@ type surplus struct {
 }
 
 func (m *Machine) surplus(h entry.Header, mostItems, mostBytes int) surplus {
-	return surplus{beyond(uint64(m.c.len()), h.Capacity), beyond(m.c.bytes(), h.Bytes), mostItems, mostBytes}
+	items, bytes := m.c.clientUsage()
+	return surplus{beyond(uint64(items), h.Capacity), beyond(bytes, h.Bytes), mostItems, mostBytes}
 }
 
 // beyond is by how much n is over a limit; 0 is no limit.
@@ -51,7 +53,9 @@ func (m *Machine) evict(x surplus) {
 				records++
 			}
 		}
-		x.evicted(1, s.index.at(r).bytes())
+		if !m.c.protected(s, r) { // an expired internal record makes no room
+			x.evicted(1, s.index.at(r).bytes())
+		}
 		m.drop(s, r)
 	}
 	m.countDropped(expired, evicted, records)
@@ -62,6 +66,19 @@ type need struct {
 	items, bytes int
 	first        uint64 // when the first of them expires
 	replaced     []held // what goes: records that are replaced or deleted
+
+	internal internalkey.Usage // the protected records, which items, bytes and first leave out
+}
+
+// require adds a record that is to be stored to n.
+func (m *Machine) require(n *need, key, value []byte, expiry uint64) {
+	if m.c.protects() && internalkey.Is(key) {
+		n.internal.Add(1, len(key)+len(value))
+		return
+	}
+	n.items++
+	n.bytes += len(key) + len(value)
+	n.first = min(n.first, expiry)
 }
 
 // A held is an item in its space. Without a ref, it is all that the space has.
@@ -74,20 +91,28 @@ type held struct {
 func (n *need) empties(s *space) bool { return slices.Contains(n.replaced, held{s, 0}) }
 
 // hasRoom tells whether records would stay: whether the sessions, and the records that expire before the first of them,
-// are enough to evict.
+// are enough to evict. Internal records must fit into their own limits instead.
 func (m *Machine) hasRoom(h entry.Header, n *need) bool {
 	sessions := m.c.spaces[Sessions].index
 	x := m.surplus(h, 2*n.items, 2*n.bytes)
 	x.items += n.items
 	x.bytes += n.bytes
+	growth := n.internal
 	for _, old := range n.replaced {
-		if old.ref == 0 {
-			x.items -= old.index.len()
-			x.bytes -= int(old.index.bytes)
-		} else {
+		switch {
+		case old.ref == 0:
+			protected := m.c.protectedIn(old.space)
+			x.items -= old.index.len() - protected.Records
+			x.bytes -= int(old.index.bytes) - protected.Bytes
+		case m.c.protected(old.space, old.ref):
+			growth.Add(-1, -int(old.index.at(old.ref).bytes()))
+		default:
 			x.items--
 			x.bytes -= int(old.index.at(old.ref).bytes())
 		}
+	}
+	if n.internal.Records > 0 && !m.c.protectedUsage().Allows(growth) {
+		return false
 	}
 	x.evicted(sessions.len(), sessions.bytes)
 	for _, s := range m.c.spaces[Records:] {
@@ -95,19 +120,19 @@ func (m *Machine) hasRoom(h entry.Header, n *need) bool {
 			return true
 		}
 		if s != nil && !n.empties(s) {
-			x.evictUntil(s, n)
+			m.evictUntil(&x, s, n)
 		}
 	}
 	return !x.left()
 }
 
 // evictUntil counts what can be evicted from a space before the records of n.
-func (x *surplus) evictUntil(s *space, n *need) {
+func (m *Machine) evictUntil(x *surplus, s *space, n *need) {
 	for r := range s.index.until(n.first) {
 		if !x.left() {
 			return
 		}
-		if !slices.Contains(n.replaced, held{s, r}) {
+		if !m.c.protected(s, r) && !slices.Contains(n.replaced, held{s, r}) {
 			x.evicted(1, s.index.at(r).bytes())
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"hash/maphash"
 	"iter"
 
+	"github.com/distcache/distcache/internal/internalkey"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -29,6 +30,8 @@ type session struct {
 	size  uint32 // of its data
 	idLen uint8
 	id    [shortID]byte
+
+	internal bool // the item is an internal record
 }
 
 // metadata are what the index knows of an item besides its id.
@@ -70,6 +73,15 @@ type index struct {
 	ending int        // entries with an expiry
 	ends   uint64     // the sum of these, modulo 2^64
 	scans  *scanOrder // nil: nobody scans
+
+	internal internalTotals
+}
+
+// internalTotals are the share of the internal records in the totals of an index.
+type internalTotals struct {
+	internalkey.Usage
+	ending int
+	ends   uint64
 }
 
 // A shard has the sessions whose ids have a hash in common with its number.
@@ -151,8 +163,8 @@ func (x *index) insertAt(s *shard, h uint64, id []byte, a metadata, size int) re
 	r := x.take()
 	e := x.at(r)
 	*e = session{metadata: a, idLen: uint8(len(id)), size: uint32(size)}
-	x.bytes += e.bytes()
-	x.countEnd(a.expiry, 1)
+	e.internal = x.scans != nil && internalkey.Is(id) // only records are scanned; a session may have any id
+	x.count(e, 1)
 	if n := copy(e.id[:], id); n < len(id) {
 		x.long[r] = string(id[n:])
 	}
@@ -171,21 +183,28 @@ func (x *index) insertAt(s *shard, h uint64, id []byte, a metadata, size int) re
 	return r
 }
 
-// countEnd counts an entry that has come, or one that has gone: then by is -1.
-func (x *index) countEnd(expiry uint64, by int) {
-	if expiry != never {
-		x.ending += by
-		x.ends += expiry * uint64(by)
+// count adds an entry to the totals if by is 1, and subtracts it if by is -1.
+func (x *index) count(e *session, by int) {
+	ending, ends := 0, uint64(0)
+	if e.expiry != never {
+		ending, ends = by, e.expiry*uint64(by)
+	}
+	x.bytes += e.bytes() * uint64(by)
+	x.ending += ending
+	x.ends += ends
+	if e.internal {
+		x.internal.Add(by, by*int(e.bytes()))
+		x.internal.ending += ending
+		x.internal.ends += ends
 	}
 }
 
 // replace gives an entry another expiry, data of another size, and whatever else is known of it, but for the id.
 func (x *index) replace(r ref, a metadata, size int) {
 	e := x.at(r)
-	x.countEnd(e.expiry, -1)
-	x.countEnd(a.expiry, 1)
-	e.metadata = a
-	x.resize(r, size)
+	x.count(e, -1)
+	e.metadata, e.size = a, uint32(size)
+	x.count(e, 1)
 	i := int(e.pos)
 	x.down(i)
 	x.up(i)
@@ -194,9 +213,9 @@ func (x *index) replace(r ref, a metadata, size int) {
 // resize notes that a session's data have another size.
 func (x *index) resize(r ref, size int) {
 	e := x.at(r)
-	x.bytes -= e.bytes()
+	x.count(e, -1)
 	e.size = uint32(size)
-	x.bytes += e.bytes()
+	x.count(e, 1)
 }
 
 // take finds a free entry.
@@ -244,8 +263,7 @@ func (x *index) remove(r ref) {
 	}
 	*p = e.next
 	s.n--
-	x.bytes -= e.bytes()
-	x.countEnd(e.expiry, -1)
+	x.count(e, -1)
 	if int(e.idLen) > shortID {
 		delete(x.long, r)
 	}
@@ -266,6 +284,25 @@ func (x *index) next() ref {
 		return 0
 	}
 	return x.order[0]
+}
+
+// nextOfClients is like next, but skips internal records. Its cost grows with the number of internal records that
+// expire before the result.
+func (x *index) nextOfClients() ref { return x.firstOfClients(0) }
+
+// firstOfClients returns the earliest item that is not internal at or below position i of the heap, or 0.
+func (x *index) firstOfClients(i int) ref {
+	if i >= len(x.order) {
+		return 0
+	}
+	if r := x.order[i]; !x.at(r).internal {
+		return r
+	}
+	left, right := x.firstOfClients(2*i+1), x.firstOfClients(2*i+2)
+	if left == 0 || right != 0 && x.at(right).before(x.at(left)) {
+		return right
+	}
+	return left
 }
 
 // until gives the sessions that expire at a time or before, in no order.

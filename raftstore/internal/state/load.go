@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/distcache/distcache/internal/internalkey"
 	"github.com/distcache/distcache/raftstore/internal/boltfile"
 	"github.com/distcache/distcache/raftstore/internal/entry"
 	"github.com/distcache/distcache/raftstore/internal/level"
@@ -174,5 +175,8 @@ func (l *loader) session(key, value []byte) error {
 		kind: x.kind},
 		len(x.data))
 	s.sealedBy[ring]++
+	if x.record && internalkey.Is(x.id) {
+		s.internal[string(x.id)] = makeValue(x)
+	}
 	return nil
 }

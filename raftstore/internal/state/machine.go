@@ -330,7 +330,8 @@ func (m *Machine) change(op *entry.Op, h entry.Header) entry.Result {
 		return entry.Result{Version: m.reseal(s, found, op.ID, op.Data, op.Sealed)}
 	}
 	if op.Kind == entry.Store && expiry > m.c.stamp {
-		n := need{items: 1, bytes: len(op.ID) + len(op.Data), first: expiry}
+		n := need{first: never}
+		m.require(&n, op.ID, op.Data, expiry)
 		if found != 0 {
 			n.replaced = []held{{s, found}}
 		}
@@ -406,6 +407,12 @@ func (m *Machine) add(s *space, old ref, op *entry.Op, expiry uint64) (version u
 // flush write it.
 func (m *Machine) store(s *space, r ref, x item, expiry uint64) (seq uint64) {
 	seq = m.nextSeq(s.generation)
+	m.storeAs(s, r, x, expiry, seq)
+	return seq
+}
+
+// storeAs is store with a given sequence number.
+func (m *Machine) storeAs(s *space, r ref, x item, expiry, seq uint64) {
 	ring := m.c.rings.of(x)
 	next := metadata{expiry: expiry, seq: seq, flags: x.flags, ring: ring, kind: x.kind}
 	if r == 0 {
@@ -414,12 +421,20 @@ func (m *Machine) store(s *space, r ref, x item, expiry uint64) (seq uint64) {
 		m.leave(s, r)
 		s.index.replace(r, next, len(x.data))
 	}
-	s.fresh[r] = makeValue(x)
+	s.setValue(r, x)
 	s.sealedBy[ring]++
 	m.held += len(x.data)
 	m.dirty.adds = append(m.dirty.adds, added{r, seq})
 	m.dirty.bytes += len(x.data)
-	return seq
+}
+
+// setValue keeps the new value of the item r in memory.
+func (s *space) setValue(r ref, x item) {
+	value := makeValue(x)
+	s.fresh[r] = value
+	if s.index.at(r).internal {
+		s.internal[string(x.id)] = value
+	}
 }
 
 // reseal gives a record the same value, sealed anew. Its version and its key in the file stay.
@@ -439,7 +454,7 @@ func (m *Machine) reseal(s *space, r ref, key, data []byte, sealed bool) (versio
 	m.held += more
 	m.dirty.bytes += more
 	now := item{record: true, sealed: sealed, flags: x.flags, kind: x.kind, id: key, data: data}
-	s.fresh[r] = makeValue(now)
+	s.setValue(r, now)
 	s.sealedBy[x.ring]--
 	x.place, x.ring = inMemory, m.c.rings.of(now)
 	s.sealedBy[x.ring]++
@@ -451,6 +466,9 @@ func (m *Machine) reseal(s *space, r ref, key, data []byte, sealed bool) (versio
 func (m *Machine) drop(s *space, r ref) {
 	m.leave(s, r)
 	delete(s.fresh, r)
+	if s.index.at(r).internal {
+		delete(s.internal, string(s.index.appendID(nil, r)))
+	}
 	s.index.remove(r)
 }
 

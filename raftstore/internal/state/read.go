@@ -156,11 +156,13 @@ func (m *Machine) Have(in Space, id []byte, now uint64) (Data, bool, error) {
 	return f.data(), true, nil
 }
 
-// Len is the number of sessions and records, with those that have expired and not been dropped yet.
+// Len is the number of sessions and records, with those that have expired and not been dropped yet. It omits
+// protected internal records.
 func (m *Machine) Len() int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.c.len()
+	n, _ := m.c.clientUsage()
+	return n
 }
 
 // Expiring is how many of what Len counts have an expiry: all sessions, and some records.
@@ -169,7 +171,7 @@ func (m *Machine) Expiring() int {
 	defer m.mu.RUnlock()
 	n := 0
 	for _, s := range m.c.spaces.all {
-		n += s.index.ending
+		n += s.index.ending - m.c.protectedIn(s).ending
 	}
 	return n
 }
@@ -186,14 +188,23 @@ func (m *Machine) Records() (n int, bytes uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	sessions := m.c.spaces[Sessions].index
-	return m.c.len() - sessions.len(), m.c.bytes() - sessions.bytes
+	n, bytes = m.c.clientUsage()
+	return n - sessions.len(), bytes - sessions.bytes
+}
+
+// InternalRecords returns the number of internal records that Len omits.
+func (m *Machine) InternalRecords() int {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.c.protectedUsage().Records
 }
 
 // Bytes is the size of the ids and data of all that Len counts.
 func (m *Machine) Bytes() uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.c.bytes()
+	_, bytes := m.c.clientUsage()
+	return bytes
 }
 
 // Plain is the number of sessions and records whose data are not sealed, with those that a restore has staged, and

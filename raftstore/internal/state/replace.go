@@ -94,11 +94,13 @@ func (m *Machine) applyReplace(op *entry.Op) entry.Result {
 	return entry.Result{Version: uint64(s.len())}
 }
 
-// clear deletes all items of a space.
+// clear deletes the items of a space, except the internal records that survive a flush. It returns how many of the
+// clients' items it has deleted.
 func (m *Machine) clear(at Space) (dropped int) {
-	n := m.c.spaces[at].index.len()
-	m.put(at, m.c.begin(at))
-	return n
+	old, next := m.c.spaces[at], m.c.begin(at)
+	m.copySurvivors(old, next)
+	m.put(at, next)
+	return old.index.len() - m.c.protectedIn(old).Records
 }
 
 // put has a space take the place of another, whose items are over. Both may be nil, for a database.

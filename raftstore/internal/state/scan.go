@@ -158,6 +158,11 @@ func (m *Machine) Scan(in Space, cursor uint64, count int, prefix []byte, now ui
 		return nil, 0, m.err
 	}
 	now = max(now, m.c.stamp)
+	if cursor == 0 {
+		if found, ok := s.scanInternal(string(prefix), now); ok {
+			return found, 0, nil
+		}
+	}
 	size := 0
 	next = s.index.scan(cursor, count, func(r *session, key []byte) bool {
 		if r.expiry > now && bytes.HasPrefix(key, prefix) {
@@ -169,7 +174,8 @@ func (m *Machine) Scan(in Space, cursor uint64, count int, prefix []byte, now ui
 	return found, next, nil
 }
 
-// Counts counts the records of each database, with those that have expired and not been dropped yet.
+// Counts counts the records of each database, with those that have expired and not been dropped yet. It omits
+// the internal records that survive a flush.
 func (m *Machine) Counts(now uint64) (all [wire.Databases]store.Count) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -178,8 +184,9 @@ func (m *Machine) Counts(now uint64) (all [wire.Databases]store.Count) {
 		if s == nil {
 			continue
 		}
-		n.Records, n.Expiring = uint64(s.index.len()), uint64(s.index.ending)
-		if left := int64(s.index.ends - n.Expiring*now); left > 0 {
+		protected := m.c.protectedIn(s)
+		n.Records, n.Expiring = uint64(m.c.flushable(s)), uint64(s.index.ending-protected.ending)
+		if left := int64(s.index.ends - protected.ends - n.Expiring*now); left > 0 {
 			n.Left = time.Duration(uint64(left)/n.Expiring) * time.Millisecond
 		}
 	}

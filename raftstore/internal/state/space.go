@@ -31,10 +31,13 @@ type space struct {
 	index      *index
 	fresh      map[ref][]byte // the values of items that are not in the file yet
 	sealedBy   [256]int       // how many items each ring has sealed, see ringNumbers
+
+	internal map[string][]byte // the values of all internal records, by key; see internal.go
 }
 
 func newSpace(at Space, generation uint64) *space {
-	s := &space{generation: generation, index: newIndex(), fresh: make(map[ref][]byte)}
+	s := &space{generation: generation, index: newIndex(), fresh: make(map[ref][]byte),
+		internal: make(map[string][]byte)}
 	if at != Sessions {
 		s.index.scans = newScanOrder()
 	}
@@ -93,15 +96,15 @@ func (s *spaces) plain() (n int) {
 }
 
 // next gives the item that expires first, 0 if there is none.
-func (s *spaces) next() (in *space, r ref) { return first(s[:]) }
+func (s *spaces) next() (in *space, r ref) { return first(s[:], (*index).next) }
 
-// first gives the item that expires first in these namespaces.
-func first(of []*space) (in *space, r ref) {
+// first gives the item that expires first in these namespaces. next chooses the candidate of each namespace.
+func first(of []*space, next func(*index) ref) (in *space, r ref) {
 	for _, s := range of {
 		if s == nil {
 			continue
 		}
-		if q := s.index.next(); q != 0 && (r == 0 || s.index.at(q).before(in.index.at(r))) {
+		if q := next(s.index); q != 0 && (r == 0 || s.index.at(q).before(in.index.at(r))) {
 			in, r = s, q
 		}
 	}
@@ -110,11 +113,15 @@ func first(of []*space) (in *space, r ref) {
 
 // leastWorth gives the item that goes first when there is no room: a session as long as there is one, whose loss costs
 // a handshake. A record may be a lock, which somebody counts on, however soon it expires.
-func (s *spaces) leastWorth() (in *space, r ref) {
+func (c *contents) leastWorth() (in *space, r ref) {
+	s := &c.spaces
 	if r := s[Sessions].index.next(); r != 0 {
 		return s[Sessions], r
 	}
-	return first(s[Records:])
+	if c.protects() {
+		return first(s[Records:], (*index).nextOfClients)
+	}
+	return first(s[Records:], (*index).next)
 }
 
 // at is the namespace of a generation, if there is one.
@@ -152,6 +159,8 @@ const (
 )
 
 func generationOf(seq uint64) uint64 { return seq >> (64 - generationBits) }
+
+func seqOf(generation, version uint64) uint64 { return generation<<(64-generationBits) | version }
 
 func versionOf(seq uint64) uint64 { return seq << generationBits >> generationBits }
 
@@ -198,7 +207,7 @@ func (m *Machine) reach(term uint64) {
 // nextSeq is the sequence number of the next item of a generation.
 func (m *Machine) nextSeq(generation uint64) uint64 {
 	m.c.seq++
-	return generation<<(64-generationBits) | m.c.seq
+	return seqOf(generation, m.c.seq)
 }
 
 // generations are those in use, as the file has them.

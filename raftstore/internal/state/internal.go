@@ -1,0 +1,95 @@
+package state
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/distcache/distcache/internal/internalkey"
+	"github.com/distcache/distcache/internal/scanorder"
+	"github.com/distcache/distcache/raftstore/internal/level"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// This file implements the rules of package internalkey.
+//
+//  1. Internal records are stored in their database like all other records. Their values also stay in memory, in
+//     space.internal, so that a flush can copy them to the next generation without reading the file.
+//  2. The rules apply from level.InternalRecords on. Below that level internal records are flushed, evicted and counted
+//     like all others, as they are on the nodes of earlier releases.
+
+// protects reports whether the rules for internal records apply at the current level.
+func (c *contents) protects() bool { return c.level >= level.InternalRecords }
+
+// protected reports whether an item is an internal record to which the rules apply.
+func (c *contents) protected(s *space, r ref) bool { return s.index.at(r).internal && c.protects() }
+
+// protectedIn returns the totals of the protected records of a space.
+func (c *contents) protectedIn(s *space) internalTotals {
+	if !c.protects() {
+		return internalTotals{}
+	}
+	return s.index.internal
+}
+
+// protectedUsage returns the number and size of all protected records.
+func (c *contents) protectedUsage() (u internalkey.Usage) {
+	for _, s := range c.spaces {
+		if s != nil {
+			in := c.protectedIn(s)
+			u.Add(in.Records, in.Bytes)
+		}
+	}
+	return u
+}
+
+// clientUsage returns the number and size of the items that count towards the limits.
+func (c *contents) clientUsage() (items int, bytes uint64) {
+	u := c.protectedUsage()
+	return c.len() - u.Records, c.bytes() - uint64(u.Bytes)
+}
+
+// flushable returns the number of items of a space that a flush deletes.
+func (c *contents) flushable(s *space) int {
+	n := s.index.len() - c.protectedIn(s).Records
+	if c.protects() && s.internal[internalkey.Functions] != nil {
+		n++
+	}
+	return n
+}
+
+// copySurvivors copies the records that survive a flush to the next generation of their space. They keep their versions.
+func (m *Machine) copySurvivors(from, to *space) {
+	if !m.c.protects() {
+		return
+	}
+	for _, key := range slices.Sorted(maps.Keys(from.internal)) {
+		if internalkey.SurvivesFlush(key) {
+			x, _ := itemOf(from.internal[key])
+			old := from.index.at(from.index.find(x.id))
+			m.storeAs(to, 0, x, old.expiry, seqOf(to.generation, versionOf(old.seq)))
+		}
+	}
+}
+
+// scanInternal returns all unexpired records of s whose keys start with prefix, without examining the clients' records.
+// It reports false if prefix can match other records than internal ones, or if the keys do not fit into one response.
+func (s *space) scanInternal(prefix string, now uint64) (found []store.Found, ok bool) {
+	if !internalkey.Is(prefix) {
+		return nil, false
+	}
+	size := 0
+	for key := range s.internal {
+		if !strings.HasPrefix(key, prefix) {
+			continue
+		}
+		if size += scanorder.Cost(len(key)); size > scanorder.MaxBytes {
+			return nil, false
+		}
+		if x := s.index.at(s.index.find([]byte(key))); x.expiry > now {
+			found = append(found, store.Found{Key: key, Type: x.kind})
+		}
+	}
+	slices.SortFunc(found, func(a, b store.Found) int { return strings.Compare(a.Key, b.Key) })
+	return found, true
+}

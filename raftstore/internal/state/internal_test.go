@@ -1,0 +1,126 @@
+package state
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/distcache/distcache/internal/internalkey"
+	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/raftstore/internal/entry"
+	"github.com/distcache/distcache/raftstore/internal/level"
+	"github.com/distcache/distcache/wire"
+)
+
+const ticketKey = internalkey.Prefix + "tickets\x00web"
+
+func storingFor(key string, timeout uint64) entry.Op {
+	op := storing(key, wire.Condition{})
+	op.Timeout = timeout
+	return op
+}
+
+func recordIn(t *testing.T, m *Machine, key string) Data {
+	t.Helper()
+	d, _, err := m.Get(Records, []byte(key), 0)
+	testutil.OK(t, err)
+	return d
+}
+
+func TestFlushKeepsInternalRecords(t *testing.T) {
+	empty := entry.AppendPart(nil, &entry.Part{Part: wire.Part{Do: wire.DoEmpty}})
+	for _, version := range []byte{level.KeyspaceFirst, level.InternalRecords} {
+		for _, op := range []entry.Op{{Kind: entry.ClearRecords}, {Kind: entry.Change, Data: empty}} {
+			// The records are from before the upgrade, and one replica has only read them from a snapshot.
+			m, replica := newMachine(t, still), newMachine(t, still)
+			do(t, m, entry.Header{Stamp: 1, Version: level.KeyspaceFirst}, storingFor(ticketKey, 1000),
+				storingFor(internalkey.Functions, 0), storingFor("client", 0))
+			testutil.OK(t, restore(replica, streamed(t, m)))
+			var want Data
+			if version == level.InternalRecords {
+				want = recordIn(t, m, ticketKey)
+			}
+			op.Identity = identity()
+			for _, m := range []*Machine{m, replica} {
+				do(t, m, entry.Header{Stamp: 2, Version: version}, op)
+				m = reopen(t, m)
+				got := recordIn(t, m, ticketKey)
+				if got.Version != want.Version || got.Expiry != want.Expiry || string(got.Bytes) != string(want.Bytes) {
+					t.Errorf("level %d, operation %d: the record is %+v, want %+v", version, op.Kind, got, want)
+				}
+				if recordIn(t, m, "client").Version != 0 || recordIn(t, m, internalkey.Functions).Version != 0 {
+					t.Errorf("level %d, operation %d: the flush has kept too much", version, op.Kind)
+				}
+				if m.Len() != 0 || m.Bytes() != 0 || m.Expiring() != 0 || m.Counts(2)[0].Records != 0 ||
+					m.Counts(2)[0].Expiring != 0 || m.locateKeySet(Records).flags != 0 {
+					t.Errorf("level %d, operation %d: an internal record is counted", version, op.Kind)
+				}
+			}
+		}
+	}
+}
+
+func TestFlushDoesNotReviveInternalRecords(t *testing.T) {
+	m, h := newMachine(t, still), entry.Header{Stamp: 1, Version: level.InternalRecords}
+	do(t, m, h, storingFor(ticketKey, 0), entry.Op{Kind: entry.Erase, Identity: identity(), ID: []byte(ticketKey)},
+		adding(ticketKey, 1000, "a session"), entry.Op{Kind: entry.ClearRecords, Identity: identity()})
+	if recordIn(t, m, ticketKey).Version != 0 || m.Len() != 1 {
+		t.Errorf("the deleted record is back, or the session is not counted: %d items", m.Len())
+	}
+}
+
+func TestEvictionKeepsInternalRecords(t *testing.T) {
+	for _, h := range []entry.Header{{Capacity: 2}, {Bytes: uint64(2 * len("k0value"))}} {
+		for _, h.Version = range []byte{level.KeyspaceFirst, level.InternalRecords} {
+			m := newMachine(t, still)
+			do(t, m, entry.Header{Version: h.Version}, storingFor(ticketKey, 10), storingFor(internalkey.Functions, 0))
+			for i := range 5 {
+				do(t, m, h, storingFor(fmt.Sprint("k", i), 0))
+			}
+			protects := h.Version == level.InternalRecords
+			for key, want := range map[string]bool{
+				ticketKey: protects, internalkey.Functions: protects, "k2": false, "k3": true, "k4": true,
+			} {
+				if got := recordIn(t, m, key).Version != 0; got != want {
+					t.Errorf("%+v: %q exists: %v, want %v", h, key, got, want)
+				}
+			}
+			if !protects {
+				continue
+			}
+			// A full store takes another internal record, and does not count it as room for a client's.
+			got := do(t, m, h, storingFor(ticketKey+"2", 10), storingFor("k5", 20))
+			if got[0] != wire.OK || got[1] != NotKept || m.Len() != 2 {
+				t.Errorf("%+v: statuses %v, %d items", h, got, m.Len())
+			}
+		}
+	}
+}
+
+func TestInternalRecordsAreBounded(t *testing.T) {
+	m, h := newMachine(t, still), entry.Header{Stamp: 1, Version: level.InternalRecords}
+	defer m.Abandon() // the values need not be written
+	value := make([]byte, wire.MaxValue)
+	put := func(i int) wire.Status {
+		op := storingFor(fmt.Sprint(ticketKey, i), 0)
+		op.Data = value
+		return do(t, m, h, op)[0]
+	}
+	fit := internalkey.MaxBytes/wire.MaxValue - 1 // the keys take some room too
+	for i := range fit {
+		testutil.OK(t, put(i).Err())
+	}
+	if added, replaced := put(fit), put(0); added != NotKept || replaced != wire.OK {
+		t.Errorf("at the limit a new record gets %v, and an overwrite %v", added, replaced)
+	}
+}
+
+func TestScanFindsInternalRecordsInOneStep(t *testing.T) {
+	m := newMachine(t, still)
+	var number uint64
+	do(t, m, entry.Header{Stamp: 1}, append(storings(100, &number), storingFor(ticketKey, 0),
+		storingFor(internalkey.Functions, 0))...)
+	found, next, err := m.Scan(Records, 0, 1, []byte(internalkey.Prefix+"tickets"), 1)
+	if err != nil || next != 0 || len(found) != 1 || found[0].Key != ticketKey {
+		t.Errorf("found %v, next cursor %d, error %v", found, next, err)
+	}
+}
