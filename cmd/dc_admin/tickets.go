@@ -160,7 +160,27 @@ func (c *call) showTickets(ctx context.Context, name string) error {
 		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%d\t%s\t%d\n", clean(s.Name), clean(key), age, next, len(s.Keys),
 			spoken(time.Duration(s.Life)*time.Second), len(s.Agents))
 	}
-	return tw.Flush()
+	if err := tw.Flush(); err != nil {
+		return err
+	}
+	for i := range sets {
+		c.showTicketProblems(&sets[i])
+	}
+	return nil
+}
+
+// showTicketProblems prints the first problem that a machine reports with the keys of s, and how many machines have one.
+func (c *call) showTicketProblems(s *admin.TicketSet) {
+	var problems []string
+	for _, a := range s.Agents {
+		if i := slices.IndexFunc(a.Files, func(f tickets.Status) bool { return f.Problem != "" }); i >= 0 {
+			problems = append(problems, a.Host+": "+a.Files[i].Problem)
+		}
+	}
+	if len(problems) > 0 {
+		fmt.Fprintf(c.out, "\n%s: the keys do not reach the servers on %d of %d machines. \"dc_admin tickets %[1]s\" "+
+			"lists them.\n  %[4]s\n", clean(s.Name), len(problems), len(s.Agents), clean(problems[0]))
+	}
 }
 
 func (c *call) showTicketSet(s *admin.TicketSet) error {

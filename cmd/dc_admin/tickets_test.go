@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"log/slog"
 	"regexp"
 	"strings"
 	"testing"
@@ -36,6 +37,17 @@ func (n *keepingNode) RecordKeys(_ context.Context, prefix []byte, _ int) (keys 
 	return keys, nil
 }
 
+// afterPut is a store that calls a function after each Put.
+type afterPut struct {
+	store.Records
+	call func()
+}
+
+func (s afterPut) Put(ctx context.Context, key []byte, r wire.Record, c wire.Condition) (uint64, error) {
+	defer s.call()
+	return s.Records.Put(ctx, key, r, c)
+}
+
 var _ tickets.Lister = (*keepingNode)(nil)
 var _ admin.Node = (*keepingNode)(nil)
 
@@ -62,6 +74,16 @@ func TestTickets(t *testing.T) {
 		"No machine has said"} {
 		if got := says(t, "tickets", "web"); !regexp.MustCompile(want).MatchString(got) {
 			t.Errorf("%s\nhas no %s", got, want)
+		}
+	}
+	agent := tickets.New(tickets.Options{Commands: []string{"echo refused >&2; exit 1"},
+		Targets: []tickets.Target{{Set: "web", Format: &tickets.Formats[0], File: t.TempDir() + "/key"}},
+		Owner:   tickets.Owner{UID: -1, GID: -1, Mode: 0o600}, Logger: slog.New(slog.DiscardHandler)})
+	ctx, stop := context.WithCancel(t.Context())
+	agent.Run(ctx, afterPut{node, stop}) // until it has stored its report
+	for _, args := range [][]string{{"tickets"}, {"tickets", "web"}, {"tickets", "-json"}} {
+		if got := says(t, args...); !strings.Contains(got, "-tickets-run failed: exit status 1: refused") {
+			t.Errorf("%v does not show the failed command:\n%s", args, got)
 		}
 	}
 	says(t, "tickets", "rotate", "web", "-drop-old")

@@ -60,6 +60,7 @@ type Agent struct {
 	mu      sync.Mutex
 	status  []Status // one for each target
 	command string   // why a command failed; empty: none has
+	failure string   // the same without the command's text, which may contain a password and so stays on this machine
 }
 
 // A following is a set of which the cluster is told who has its keys.
@@ -95,7 +96,7 @@ func (a *Agent) following(set string) *following {
 }
 
 // Prepare writes random keys where files are missing: most servers do not start without them, and a file system in
-// memory is empty after a boot.
+// memory is empty after a boot. It also schedules the commands if they have not succeeded with the present files.
 func (a *Agent) Prepare() error {
 	now := a.opts.now()
 	for i := range a.opts.Targets {
@@ -110,6 +111,7 @@ func (a *Agent) Prepare() error {
 				return fmt.Errorf("ticket keys for %s: %w", t.Format.Name, err)
 			}
 		}
+		a.due = a.due || len(a.opts.Commands) > 0 && !a.loaded(t)
 	}
 	return nil
 }
@@ -178,7 +180,9 @@ func (a *Agent) bring(ctx context.Context, i int) (next time.Time) {
 			a.opts.Logger.Info("haproxy was told new ticket keys", "set", t.Set, "keys", taught)
 		}
 	}
-	a.due = a.due || changed
+	if changed { // new keys do not wait for the backoff of an earlier failure
+		a.due, a.retry, a.notTill = true, 0, time.Time{}
+	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	s := &a.status[i]
@@ -200,21 +204,22 @@ func (a *Agent) bring(ctx context.Context, i int) (next time.Time) {
 
 // runCommands runs the commands that make servers read their files. All run again when one has failed.
 func (a *Agent) runCommands(ctx context.Context) {
-	problem := ""
+	problem, failure := "", ""
 	for _, command := range a.opts.Commands {
 		if err := runCommand(ctx, command); err != nil {
-			problem = fmt.Sprintf("%s: %v", command, err)
+			problem, failure = fmt.Sprintf("%s: %v", command, err), err.Error()
 			a.opts.Logger.Error("the command that makes servers take new ticket keys failed; it is tried again",
 				"command", command, "error", err)
 		}
 	}
-	a.due, a.retry = false, 0
-	if problem != "" {
-		a.due, a.retry = true, min(max(2*a.retry, commandRetry), mostRetry)
+	if a.due = problem != ""; a.due {
+		a.retry = min(max(2*a.retry, commandRetry), mostRetry)
 		a.notTill = a.opts.now().Add(a.retry)
+	} else if len(a.opts.Commands) > 0 {
+		a.markLoaded()
 	}
 	a.mu.Lock()
-	a.command = problem
+	a.command, a.failure = problem, failure
 	a.mu.Unlock()
 }
 
@@ -237,9 +242,12 @@ func (a *Agent) tell(ctx context.Context, f *following) {
 	a.mu.Lock()
 	for _, s := range a.status {
 		if s.Set == f.name {
+			if s.Problem == "" && a.failure != "" {
+				s.Problem = "not loaded, -tickets-run failed: " + a.failure
+			}
 			r.Files = append(r.Files, s)
 			fmt.Fprintf(id, "%s\x00%s\x00", host, s.File)
-			said += s.Key + s.Problem + a.command
+			said += s.Key + s.Problem
 		}
 	}
 	a.mu.Unlock()

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/distcache/distcache/internal/testutil"
@@ -104,11 +105,17 @@ func TestAgentPutsASetBack(t *testing.T) {
 	a := newMachine(t, s, &now, "web=raw:keys")
 	until(t, &now, now.Add(time.Minute), a)
 	shared := a.read(t, "keys")
-	testutil.OK(t, s.Clear(t.Context())) // as a program does with FLUSHALL
+	_, err = Rotate(t.Context(), s, "web", true) // the agent's keys have leaked, and it has not seen the new ones
+	testutil.OK(t, err)
+	testutil.OK(t, s.Erase(t.Context(), setKey("web"), wire.Condition{}))
 	until(t, &now, now.Add(2*time.Minute), a)
-	if _, _, err := Load(t.Context(), s, "web"); err != nil || !bytes.Equal(a.read(t, "keys"), shared) {
+	if _, _, err := Load(t.Context(), s, "web"); err != nil {
 		t.Errorf("the set is not back: %v", err)
 	}
+	if bytes.Contains(a.read(t, "keys"), shared[:32]) {
+		t.Error("the leaked keys are back")
+	}
+	shared = a.read(t, "keys")
 
 	testutil.OK(t, Delete(t.Context(), s, "web"))
 	until(t, &now, now.Add(3*time.Minute), a)
@@ -221,6 +228,73 @@ func TestCommands(t *testing.T) {
 	if n := len(a.read(t, "ran")) / 2; n != 2 {
 		t.Errorf("it ran %d times, and not until it did", n)
 	}
+}
+
+func TestFailedCommandIsReportedAndSurvivesRestart(t *testing.T) {
+	s := store.NewMemory(0)
+	defer s.Close()
+	now := time.Now()
+	_, err := Create(t.Context(), s, "web", time.Hour, time.Hour)
+	testutil.OK(t, err)
+	a := newMachine(t, s, &now, "web=nginx:key")
+	ran := filepath.Join(a.dir, "ran")
+	a.opts.Commands = []string{"echo >>" + ran + "; test -e " + ran + ".ok || { echo refused >&2; exit 3; }"}
+	restart := func(wantRuns int, wantProblem string) {
+		t.Helper()
+		again := New(a.opts)
+		testutil.OK(t, again.Prepare())
+		again.step(t.Context())
+		if runs := len(a.read(t, "ran")); runs != wantRuns {
+			t.Errorf("the command has run %d times, want %d", runs, wantRuns)
+		}
+		reports, err := Reports(t.Context(), lister{s}, "web")
+		testutil.OK(t, err)
+		if len(reports) != 1 || reports[0].Files[0].Problem != wantProblem {
+			t.Errorf("the reports are %+v, want the problem %q", reports, wantProblem)
+		}
+	}
+	const problem = "not loaded, -tickets-run failed: exit status 3: refused"
+	restart(1, problem)
+	restart(2, problem)
+	testutil.OK(t, os.WriteFile(ran+".ok", nil, 0o600))
+	restart(3, "")
+	restart(3, "")
+
+	// An agent is stopped after it has written new keys, and before it runs the command.
+	_, err = Rotate(t.Context(), s, "web", true)
+	testutil.OK(t, err)
+	New(a.opts).Begin(t.Context(), s)
+	restart(4, "")
+}
+
+type lister struct{ *store.Memory }
+
+func (l lister) RecordKeys(ctx context.Context, prefix []byte, most int) (keys [][]byte, err error) {
+	found, _, err := l.Scan(ctx, 0, 0, most, prefix)
+	for _, f := range found {
+		keys = append(keys, []byte(f.Key))
+	}
+	return keys, err
+}
+
+func TestAwaitSet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := store.NewMemory(0)
+		defer s.Close()
+		_, err := Create(t.Context(), s, "deleted", time.Hour, time.Hour)
+		testutil.OK(t, err)
+		testutil.OK(t, Delete(t.Context(), s, "deleted"))
+		found := make(chan bool, 1)
+		go func() { found <- AwaitSet(t.Context(), s, time.Minute) }()
+		if time.Sleep(time.Hour); len(found) > 0 {
+			t.Fatal("AwaitSet has returned without a set")
+		}
+		_, err = Create(t.Context(), s, "web", time.Hour, time.Hour)
+		testutil.OK(t, err)
+		if time.Sleep(2 * time.Minute); len(found) == 0 || !<-found {
+			t.Error("AwaitSet has not found the new set")
+		}
+	})
 }
 
 func TestParseTarget(t *testing.T) {

@@ -72,7 +72,7 @@ func (f *Follower) Look(ctx context.Context, s store.Records, now time.Time) (ne
 	}
 	ctx, cancel := context.WithTimeout(ctx, askPatience)
 	defer cancel()
-	set, version, err := f.read(ctx, s)
+	set, version, err := f.read(ctx, s, now)
 	if err == nil && set != nil && set.Rotate(now) != set {
 		set, err = Change(ctx, s, f.name, func(old *Set, _ bool) (*Set, error) {
 			if old == nil {
@@ -117,9 +117,9 @@ func (f *Follower) look() time.Duration {
 	return f.set.Look()
 }
 
-// read asks for the set, which is sent only if it has changed. A set that has gone without having been deleted is put
-// back.
-func (f *Follower) read(ctx context.Context, s store.Records) (*Set, uint64, error) {
+// read asks for the set, which is sent only if it has changed. A set that has gone without having been deleted is created
+// again with new keys: the keys that this Follower knows may have been dropped after a leak.
+func (f *Follower) read(ctx context.Context, s store.Records, now time.Time) (*Set, uint64, error) {
 	if f.set != nil && f.version != 0 {
 		r, err := s.Load(ctx, setKey(f.name), false)
 		if err == nil && r.Version == f.version {
@@ -136,7 +136,7 @@ func (f *Follower) read(ctx context.Context, s store.Records) (*Set, uint64, err
 			case old != nil:
 				return old, nil
 			}
-			return had, nil
+			return had.Renew(now), nil
 		})
 		version = 0
 	}
@@ -147,6 +147,9 @@ func (f *Follower) read(ctx context.Context, s store.Records) (*Set, uint64, err
 func reason(err error) error {
 	if errors.Is(err, wire.Disconnected) {
 		return errors.New("no server answers")
+	}
+	if errors.Is(err, wire.IDRange) {
+		return errors.New("the proxy runs with -private-tickets: connect to a node, or to a proxy without that flag")
 	}
 	return err
 }

@@ -1,7 +1,6 @@
 package tickets
 
 import (
-	"bytes"
 	"encoding/base64"
 	"encoding/binary"
 	"fmt"
@@ -31,7 +30,7 @@ var Formats = []Format{
 	{"dnsdist", "80 bytes a key, for ticketKeyFile", dnsdistKeeps, func(r Ring, _ time.Time) []content {
 		return whole(joined(dnsdistKeys(r), "dnsdist", 80))
 	}},
-	{"envoy", "a resource of SDS in YAML, for session_ticket_keys_sds_secret_config", 0, envoy},
+	{"envoy", "a resource of SDS in JSON, for session_ticket_keys_sds_secret_config", 0, envoy},
 	{"h2o", "YAML, for ssl-session-resumption", 0, h2o},
 	{"haproxy", "three lines, for tls-ticket-keys", 3, func(r Ring, _ time.Time) []content {
 		var b strings.Builder
@@ -175,16 +174,24 @@ func lighttpd(r Ring, now time.Time) []content {
 	return whole(append(b, k.bytes("lighttpd", 80)...))
 }
 
-// envoy writes what a file-based secret discovery service reads.
+// envoy writes what a file-based secret discovery service reads. Envoy parses a file as YAML or as JSON depending on its
+// name, and JSON is valid in both cases.
 func envoy(r Ring, _ time.Time) []content {
-	var b bytes.Buffer
-	b.WriteString("resources:\n- \"@type\": type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret\n" +
-		"  name: session_ticket_keys\n  session_ticket_keys:\n    keys:\n")
+	var keys []string
 	for _, k := range append([]Key{r.Current}, r.decrypting()...) {
-		fmt.Fprintf(&b, "    - inline_bytes: %s\n", base64.StdEncoding.EncodeToString(k.bytes("envoy", 80)))
+		keys = append(keys, `{"inline_bytes": "`+base64.StdEncoding.EncodeToString(k.bytes("envoy", 80))+`"}`)
 	}
-	return whole(b.Bytes())
+	return whole(fmt.Appendf(nil, envoyResource, strings.Join(keys, ",\n    ")))
 }
+
+const envoyResource = `{"resources": [{
+  "@type": "type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.Secret",
+  "name": "session_ticket_keys",
+  "session_ticket_keys": {"keys": [
+    %s
+  ]}
+}]}
+`
 
 // Go gives the keys as Go's SetSessionTicketKeys takes them. They are those of the format raw.
 func (r Ring) Go() (keys [][32]byte) {

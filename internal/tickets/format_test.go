@@ -1,10 +1,35 @@
 package tickets
 
 import (
+	"encoding/json"
 	"slices"
 	"testing"
 	"time"
 )
+
+func TestEnvoyFileIsJSON(t *testing.T) {
+	r, _ := NewSet(time.Hour, time.Hour, epoch).At(epoch)
+	var file struct {
+		Resources []struct {
+			Name   string
+			Secret struct {
+				Keys []struct {
+					Bytes []byte `json:"inline_bytes"`
+				}
+			} `json:"session_ticket_keys"`
+		}
+	}
+	if err := json.Unmarshal(envoy(r, epoch)[0].data, &file); err != nil {
+		t.Fatal(err)
+	}
+	if len(file.Resources) != 1 || file.Resources[0].Name != "session_ticket_keys" {
+		t.Fatal("the file does not have exactly the resource session_ticket_keys")
+	}
+	keys := file.Resources[0].Secret.Keys
+	if len(keys) != 1+len(r.decrypting()) || !slices.Equal(keys[0].Bytes, r.Current.bytes("envoy", 80)) {
+		t.Errorf("the file has %d keys, or the first is not the one that encrypts", len(keys))
+	}
+}
 
 // TestDnsdistKeys loads files as dnsdist does: each key is pushed onto the ones before, and the oldest of five go.
 func TestDnsdistKeys(t *testing.T) {
