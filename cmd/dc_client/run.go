@@ -77,6 +77,7 @@ func (s *service) start(ctx context.Context, p *daemon.Process) error {
 	if err := s.ListenClients(ctx, "clients", "-listen", s.opts.listen); err != nil {
 		return err
 	}
+	listeners := s.Listeners() // so far only those of -listen
 	if err := s.clients.Listen(ctx, s.log); err != nil {
 		return err
 	}
@@ -115,6 +116,7 @@ func (s *service) start(ctx context.Context, p *daemon.Process) error {
 		return err
 	}
 	s.log.Info("started")
+	s.Watch(func(ctx context.Context) { s.watchExposure(ctx, listeners) })
 	s.SayReady(s.ready)
 	return nil
 }
@@ -175,10 +177,11 @@ func (s *service) open(ctx context.Context) (err error) {
 	}
 	reg := metrics.New()
 	err = s.clients.Open(frontend.Config{
-		Store:      s.proxy,
-		Logger:     s.log,
-		Registry:   reg,
-		MinTimeout: s.opts.minTimeout,
+		Store:          s.proxy,
+		Logger:         s.log,
+		Registry:       reg,
+		MinTimeout:     s.opts.minTimeout,
+		PrivateRecords: s.opts.tickets.private,
 		Limits: frontend.Limits{RequestTimeout: s.opts.timeout, IdleTimeout: s.opts.idle,
 			MaxUntaken: s.process.Buffers(), MaxHeld: s.process.Buffers()},
 	})

@@ -23,11 +23,14 @@ type ticketOptions struct {
 	targets  []tickets.Target
 	commands []string
 	owner    tickets.Owner
+	private  bool
 }
 
 func (o *ticketOptions) flags(set *config.Set) {
 	o.owner = tickets.Owner{UID: -1, GID: -1, Mode: 0o600}
 	set.Group("Keys of TLS session tickets, for servers on this machine")
+	set.Bool(&o.private, "private-tickets", "do not let clients of -listen read or change ticket keys and other "+
+		"internal records; set it unless Go programs or Caddy get their keys from this proxy")
 	set.Func("tickets", "NAME=FORMAT:FILE", "NAME=FORMAT:FILE", "",
 		"keep the keys of the cluster's set NAME, which \"dc_admin tickets create\" makes, in this file; may be "+
 			"repeated; FORMAT is "+strings.Join(tickets.FormatNames(), ", ")+"; FILE@SOCKET also tells haproxy new "+

@@ -1,15 +1,95 @@
 package main
 
 import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/internal/tickets"
+	"github.com/distcache/distcache/proxy"
+	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
+
+func TestPrivateTickets(t *testing.T) {
+	t.Parallel()
+	dir := testutil.ShortDir(t)
+	memory := store.NewMemory(0)
+	defer memory.Close()
+	serve(t, dir+"/server", memory)
+	_, err := tickets.Create(t.Context(), memory, "web", time.Hour, time.Hour)
+	testutil.OK(t, err)
+	private := start(t, "-server", "UNIX:"+dir+"/server", "-listen", "UNIX:"+dir+"/private", "-private-tickets",
+		"-redis", "UNIX:"+dir+"/redis", "-allow-flush", "-timeout", "1m")
+	c, key := dial(t, dir+"/private"), []byte(store.OwnPrefix+"tickets\x00web")
+	_, loadErr := c.Load(t.Context(), key, true)
+	_, putErr := c.Put(t.Context(), key, wire.Record{Value: []byte("forged")}, wire.Condition{})
+	for _, err := range []error{loadErr, putErr, c.Erase(t.Context(), key, wire.Condition{})} {
+		if !errors.Is(err, wire.IDRange) {
+			t.Errorf("a request for the ticket keys returns %v", err)
+		}
+	}
+
+	const library = "#!lua name=l\nredis.register_function('f', function() return 7 end)"
+	redis := connect(t, private, "unix", "listening for clients of Redis")
+	say(t, redis, fmt.Sprintf("*3\r\n$8\r\nFUNCTION\r\n$4\r\nLOAD\r\n$%d\r\n%s\r\n", len(library), library),
+		"$1\r\nl\r\n")
+	say(t, redis, "FLUSHALL\r\n", "+OK\r\n")
+	say(t, redis, "DBSIZE\r\n", ":0\r\n")
+	_, _, err = tickets.Load(t.Context(), memory, "web")
+	testutil.OK(t, err)
+
+	chained := start(t, "-server", "UNIX:"+dir+"/private", "-redis", "UNIX:"+dir+"/chained", "-timeout", "1m")
+	redis = connect(t, chained, "unix", "listening for clients of Redis")
+	say(t, redis, "FCALL f 0\r\n", ":7\r\n")
+	say(t, redis, "MULTI\r\nINCR n\r\nDBSIZE\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:1\r\n")
+	say(t, redis, "FUNCTION FLUSH\r\n", "-")
+}
+
+func TestWarningOfExposedTicketKeys(t *testing.T) {
+	t.Parallel()
+	dir := testutil.ShortDir(t)
+	memory := store.NewMemory(0)
+	defer memory.Close()
+	serve(t, dir+"/server", memory)
+	_, err := tickets.Create(t.Context(), memory, "web", time.Hour, time.Hour)
+	testutil.OK(t, err)
+	p, err := proxy.New(proxy.Config{Servers: []proxy.Server{proxy.At(testAddress(t, "UNIX:"+dir+"/server"), -1)}})
+	testutil.OK(t, err)
+	defer p.Close()
+	p.Settle(t.Context())
+	l := testutil.Listen(t, "unix", dir+"/socket")
+	for _, c := range []struct {
+		mode           os.FileMode
+		private, warns bool
+	}{{0o660, false, true}, {0o606, false, true}, {0o755, false, false}, {0o660, true, false}} {
+		testutil.OK(t, os.Chmod(dir+"/socket", c.mode))
+		var log testutil.Buffer
+		s := &service{proxy: p, log: slog.New(slog.NewTextHandler(&log, nil)), opts: &options{
+			listen: []wire.Address{testAddress(t, "UNIX:"+dir+"/socket")}, tickets: ticketOptions{private: c.private}}}
+		s.watchExposure(t.Context(), []net.Listener{l})
+		if got := strings.Contains(log.String(), "-private-tickets"); got != c.warns {
+			t.Errorf("%+v: the log is %q", c, log.String())
+		}
+	}
+	if !openToOthers(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}) {
+		t.Error("the loopback counts as private")
+	}
+}
+
+func testAddress(t *testing.T, text string) wire.Address {
+	t.Helper()
+	at, err := wire.ParseAddress(text)
+	testutil.OK(t, err)
+	return at
+}
 
 // TestTicketKeys has two proxies write the same keys for their machines' servers.
 func TestTicketKeys(t *testing.T) {

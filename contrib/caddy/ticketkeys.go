@@ -6,7 +6,7 @@
 // "dc_admin tickets create web" makes a set of keys, and this part of Caddy's JSON configuration uses it:
 //
 //	"apps": {"tls": {"session_tickets": {"key_source": {
-//		"provider": "distcache", "cache": "UNIX:/run/distcache/scache", "set": "web"
+//		"provider": "distcache", "cache": "UNIX:/run/distcache/tickets", "set": "web"
 //	}}}}
 package caddy
 
@@ -28,7 +28,8 @@ func init() { caddy.RegisterModule(new(TicketKeys)) }
 
 // TicketKeys are the session ticket keys that a distcache cluster keeps for a fleet.
 type TicketKeys struct {
-	// Where dc_client or dc_server listens, such as UNIX:/run/distcache/scache, the default.
+	// Where dc_client or dc_server listens, such as UNIX:/run/distcache/scache, the default. A dc_client with
+	// -private-tickets, which the package's settings have, refuses to give out the keys.
 	Cache string `json:"cache,omitempty"`
 	// The name of the set of keys.
 	Set string `json:"set"`

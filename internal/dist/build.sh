@@ -43,6 +43,8 @@ done
 # The units pass this directory on, but who runs "dc_server -check" in a shell has nobody to do that.
 sed -i 's/^#data /data /' "$stage/etc/dc_server.conf"
 sed -i 's/^#listen /# Under systemd this has no effect: dc_client.socket says where.\n&/' "$stage/etc/dc_client.conf"
+# dc_client.socket is open to the web server's workers, which must not get at the ticket keys.
+sed -i 's/^#private-tickets.*/private-tickets true/' "$stage/etc/dc_client.conf"
 
 for shell in bash zsh; do
 	"$stage/host/dc_admin" completion $shell >"$stage/completion/$shell"

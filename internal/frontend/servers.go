@@ -71,6 +71,8 @@ type Config struct {
 	Logger     *slog.Logger
 	Registry   prometheus.Registerer // takes the servers' metrics
 	MinTimeout time.Duration         // see server.Config
+	// PrivateRecords keeps clients of distcache's own protocol from internal records. The other protocols always do.
+	PrivateRecords bool
 	// Limits are for all servers together as far as they are about the process's files and memory.
 	Limits
 }
@@ -81,7 +83,7 @@ func (s *Servers) Open(cfg Config) (err error) {
 	limits := shared(cfg.Limits, 1+min(1, len(o.memcached))+min(1, len(o.redis)))
 	s.Distcache, err = server.New(server.Config{
 		Store: cfg.Store, Logger: cfg.Logger, Observe: metrics.NewLatency(cfg.Registry).Observe,
-		MinTimeout: cfg.MinTimeout, AllowClear: o.allowFlush, Limits: limits,
+		MinTimeout: cfg.MinTimeout, AllowClear: o.allowFlush, PrivateRecords: cfg.PrivateRecords, Limits: limits,
 	})
 	if err != nil {
 		return err

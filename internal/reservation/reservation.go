@@ -65,6 +65,12 @@ func (m Marker) Name() Name {
 	return Name{Key: markerPrefix + m.token + ":" + strconv.FormatInt(m.lease.Milliseconds(), 10)}
 }
 
+// IsMarker reports whether key is the key of a marker.
+func IsMarker(key string) bool {
+	_, ok := parseMarker(Name{Key: key})
+	return ok
+}
+
 // parseMarker is the inverse of [Marker.Name]. It reports whether n is a marker.
 func parseMarker(n Name) (Marker, bool) {
 	rest, ok := strings.CutPrefix(n.Key, markerPrefix)

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/distcache/distcache/internal/internalkey"
 	"github.com/distcache/distcache/internal/scanorder"
 	"github.com/distcache/distcache/internal/serve"
 	"github.com/distcache/distcache/wire"
@@ -85,6 +86,9 @@ func (r *later) change(ctx context.Context) (version uint64, err error) {
 		if p.Do == wire.DoEmpty && !r.s.cfg.AllowClear {
 			return 0, wire.NotOK
 		}
+		if r.s.private(p.Key) && (p.Do != wire.DoCheck || !r.s.mayRead(p.Key)) {
+			return 0, errPrivate
+		}
 		n := store.Name{DB: p.DB, Key: string(p.Key)}
 		if seen[n] {
 			return 0, wire.Corrupt
@@ -109,6 +113,9 @@ func (r *later) read(ctx context.Context) (answer []byte, err error) {
 		}
 		if n.DB >= wire.Databases || wire.CheckKey(key) != nil {
 			return nil, wire.IDRange
+		}
+		if !r.s.mayRead(key) {
+			return nil, errPrivate
 		}
 		n.Key = string(key)
 		names = append(names, n)
@@ -137,6 +144,9 @@ func (r *later) scan(ctx context.Context) (answer []byte, err error) {
 	if err != nil || db >= wire.Databases || len(prefix) > wire.MaxKey {
 		return nil, wire.Corrupt
 	}
+	if r.s.private(prefix) {
+		return nil, errPrivate
+	}
 	if count != scanorder.All {
 		count = min(count, maxFound)
 	}
@@ -146,7 +156,9 @@ func (r *later) scan(ctx context.Context) (answer []byte, err error) {
 	}
 	answer = binary.BigEndian.AppendUint64(nil, next)
 	for _, f := range found {
-		answer = wire.AppendName(answer, uint8(f.Type), f.Key)
+		if !r.s.cfg.PrivateRecords || !internalkey.Is(f.Key) {
+			answer = wire.AppendName(answer, uint8(f.Type), f.Key)
+		}
 	}
 	return answer, nil
 }

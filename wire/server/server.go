@@ -38,6 +38,9 @@ type Config struct {
 	MinTimeout time.Duration
 	// AllowClear has the server carry out CLEAR, which deletes all records. Otherwise it is answered NotOK.
 	AllowClear bool
+	// PrivateRecords has the server answer IDRange to requests that read or change internal records, such as ticket
+	// keys, and omit them from SCAN: see store.OwnPrefix. The functions of the Redis front end can still be read.
+	PrivateRecords bool
 	// Limits bound what clients may take up. A request past them is answered Disconnected.
 	Limits
 }

@@ -153,6 +153,9 @@ func (s *Server) parse(m *wire.Message) (r store.Request, err error) {
 	default:
 		err = wire.CheckID(r.ID)
 	}
+	if err == nil && (r.Op == store.Load || r.Op == store.Put || r.Op == store.Erase) && s.private(r.ID) {
+		err = errPrivate
+	}
 	return r, err
 }
 

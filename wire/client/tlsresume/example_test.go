@@ -13,7 +13,7 @@ import (
 // A web server resumes what any other with the same set of keys has negotiated. "dc_admin tickets create web" makes the
 // set; dc_client runs on each machine.
 func Example() {
-	cache, err := client.New("UNIX:/run/distcache/scache")
+	cache, err := client.New("UNIX:/run/distcache/tickets") // a dc_client without -private-tickets
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -28,6 +28,8 @@ type Keys struct {
 // stay open until then. While the set is not there, and when its keys' time is over without an answer of the store, the
 // keys are random ones of this process: then it resumes its own sessions only. A nil logger says nothing.
 //
+// Connect the client to a node, or to a dc_client without -private-tickets.
+//
 // [client.Client]: https://pkg.go.dev/github.com/distcache/distcache/wire/client#Client
 func Follow(s store.Records, name string, log *slog.Logger) *Keys {
 	if log == nil {

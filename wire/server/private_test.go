@@ -1,0 +1,51 @@
+package server_test
+
+import (
+	"bytes"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/internalkey"
+	"github.com/distcache/distcache/internal/reservation"
+	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/virtualkey"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/server"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// The requests for single records are tested through dc_client.
+func TestPrivateRecords(t *testing.T) {
+	const secret = store.OwnPrefix + "tickets\x00web"
+	memory := newMemory(t)
+	for _, key := range []string{secret, "public"} {
+		_, err := memory.Put(t.Context(), []byte(key), wire.Record{}, wire.Condition{})
+		testutil.OK(t, err)
+	}
+	c := start(t, "tcp", server.Config{Store: memory, PrivateRecords: true}).dial(t)
+	c.r = wire.NewReader(c, wire.Responses.WithState())
+	part := func(do wire.Do, key string) []byte { return wire.AppendPart(nil, &wire.Part{Do: do, Key: []byte(key)}) }
+
+	c.want(wire.IDRange, wire.OpRead, wire.AppendName(wire.AppendName([]byte{1}, 0, "public"), 0, secret))
+	c.want(wire.IDRange, wire.OpScan, wire.AppendScan(nil, 0, 0, 10, []byte(store.OwnPrefix)))
+	for _, do := range []wire.Do{wire.DoCheck, wire.DoStore, wire.DoErase} {
+		c.want(wire.IDRange, wire.OpChange, append(part(wire.DoStore, "public"), part(do, secret)...))
+	}
+	keys := c.ask(wire.OpScan, wire.AppendScan(nil, 0, 0, 10, nil))
+	if bytes.Contains(keys, []byte(secret)) || !bytes.Contains(keys, []byte("public")) {
+		t.Errorf("SCAN returns %q", keys)
+	}
+
+	// The Redis front end of another proxy reads and checks these records.
+	for _, key := range []string{virtualkey.KeySet, internalkey.Functions, reservation.NewMarker(time.Second).Name().Key} {
+		if status := wire.Status(c.ask(wire.OpRead, wire.AppendName([]byte{1}, 0, key))[0]); status != wire.OK {
+			t.Errorf("READ of %q: %v", key, status)
+		}
+		change := append(part(wire.DoStore, "public"), part(wire.DoCheck, key)...)
+		if status := wire.Status(c.ask(wire.OpChange, change)[0]); status != wire.OK {
+			t.Errorf("CHANGE that checks %q: %v", key, status)
+		}
+		c.want(wire.IDRange, wire.OpChange, part(wire.DoStore, key))
+		c.want(wire.IDRange, wire.OpChange, part(wire.DoErase, key))
+	}
+}
