@@ -169,7 +169,7 @@ func (c *call) showTickets(ctx context.Context, name string) error {
 	return nil
 }
 
-// showTicketProblems prints the first problem that a machine reports with the keys of s, and how many machines have one.
+// showTicketProblems prints how many machines report a problem with the keys of s, and the first problem.
 func (c *call) showTicketProblems(s *admin.TicketSet) {
 	var problems []string
 	for _, a := range s.Agents {

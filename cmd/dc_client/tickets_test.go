@@ -15,6 +15,7 @@ import (
 	"github.com/distcache/distcache/internal/tickets"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/server"
 	"github.com/distcache/distcache/wire/store"
 )
 
@@ -23,8 +24,10 @@ func TestPrivateTickets(t *testing.T) {
 	dir := testutil.ShortDir(t)
 	memory := store.NewMemory(0)
 	defer memory.Close()
-	serve(t, dir+"/server", memory)
-	_, err := tickets.Create(t.Context(), memory, "web", time.Hour, time.Hour)
+	s, err := server.New(server.Config{Store: memory, AllowClear: true})
+	testutil.OK(t, err)
+	testutil.Serve(t, testutil.Listen(t, "unix", dir+"/server"), s)
+	_, err = tickets.Create(t.Context(), memory, "web", time.Hour, time.Hour)
 	testutil.OK(t, err)
 	private := start(t, "-server", "UNIX:"+dir+"/server", "-listen", "UNIX:"+dir+"/private", "-private-tickets",
 		"-redis", "UNIX:"+dir+"/redis", "-allow-flush", "-timeout", "1m")

@@ -7,8 +7,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// These limit one round of AwaitSet. A current node lists all sets in one step. A node of an earlier release has to scan
-// the clients' records too, so the scan continues in the next round.
+// These limit one round of AwaitSet. A current node lists all sets in one step. A node of an earlier release has to
+// scan the clients' records too, so the scan continues in the next round.
 const (
 	searchSteps = 4
 	searchCount = 1000 // records per step

@@ -117,8 +117,8 @@ func (f *Follower) look() time.Duration {
 	return f.set.Look()
 }
 
-// read asks for the set, which is sent only if it has changed. A set that has gone without having been deleted is created
-// again with new keys: the keys that this Follower knows may have been dropped after a leak.
+// read asks for the set, which is sent only if it has changed. A set that has gone without having been deleted is
+// created again with new keys: the keys that this Follower knows may have been dropped after a leak.
 func (f *Follower) read(ctx context.Context, s store.Records, now time.Time) (*Set, uint64, error) {
 	if f.set != nil && f.version != 0 {
 		r, err := s.Load(ctx, setKey(f.name), false)

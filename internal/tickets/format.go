@@ -174,8 +174,8 @@ func lighttpd(r Ring, now time.Time) []content {
 	return whole(append(b, k.bytes("lighttpd", 80)...))
 }
 
-// envoy writes what a file-based secret discovery service reads. Envoy parses a file as YAML or as JSON depending on its
-// name, and JSON is valid in both cases.
+// envoy writes what a file-based secret discovery service reads. Envoy parses a file as YAML or as JSON depending on
+// its name, and JSON is valid in both cases.
 func envoy(r Ring, _ time.Time) []content {
 	var keys []string
 	for _, k := range append([]Key{r.Current}, r.decrypting()...) {

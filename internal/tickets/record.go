@@ -114,7 +114,7 @@ func Rotate(ctx context.Context, s store.Records, name string, dropOld bool) (*S
 }
 
 // deletedFor is how long it is remembered that a set was deleted. Agents create a set again that is only missing,
-// so that the restore of an older backup does not end the resumption of a fleet for good.
+// so that the restore of an older backup does not end the resumption of a fleet permanently.
 const deletedFor = 30 * 24 * time.Hour
 
 // Delete deletes a set. Agents give their servers random keys of their own from then on.

@@ -37,7 +37,8 @@ func TestPrivateRecords(t *testing.T) {
 	}
 
 	// The Redis front end of another proxy reads and checks these records.
-	for _, key := range []string{virtualkey.KeySet, internalkey.Functions, reservation.NewMarker(time.Second).Name().Key} {
+	marker := reservation.NewMarker(time.Second).Name().Key
+	for _, key := range []string{virtualkey.KeySet, internalkey.Functions, marker} {
 		if status := wire.Status(c.ask(wire.OpRead, wire.AppendName([]byte{1}, 0, key))[0]); status != wire.OK {
 			t.Errorf("READ of %q: %v", key, status)
 		}

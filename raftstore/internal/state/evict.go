@@ -70,7 +70,7 @@ type need struct {
 	internal internalkey.Usage // the protected records, which items, bytes and first leave out
 }
 
-// require adds a record that is to be stored to n.
+// require adds the room that one record needs to n.
 func (m *Machine) require(n *need, key, value []byte, expiry uint64) {
 	if m.c.protects() && internalkey.Is(key) {
 		n.internal.Add(1, len(key)+len(value))

@@ -58,7 +58,8 @@ func (c *contents) flushable(s *space) int {
 	return n
 }
 
-// copySurvivors copies the records that survive a flush to the next generation of their space. They keep their versions.
+// copySurvivors copies the records that survive a flush to the next generation of their space. They keep their
+// versions.
 func (m *Machine) copySurvivors(from, to *space) {
 	if !m.c.protects() {
 		return
