@@ -29,7 +29,7 @@ func TestPrivateTickets(t *testing.T) {
 	testutil.Serve(t, testutil.Listen(t, "unix", dir+"/server"), s)
 	_, err = tickets.Create(t.Context(), memory, "web", time.Hour, time.Hour)
 	testutil.OK(t, err)
-	private := start(t, "-server", "UNIX:"+dir+"/server", "-listen", "UNIX:"+dir+"/private", "-private-tickets",
+	private := startReady(t, "-server", "UNIX:"+dir+"/server", "-listen", "UNIX:"+dir+"/private", "-private-tickets",
 		"-redis", "UNIX:"+dir+"/redis", "-allow-flush", "-timeout", "1m")
 	c, key := dial(t, dir+"/private"), []byte(store.OwnPrefix+"tickets\x00web")
 	_, loadErr := c.Load(t.Context(), key, true)
@@ -49,7 +49,7 @@ func TestPrivateTickets(t *testing.T) {
 	_, _, err = tickets.Load(t.Context(), memory, "web")
 	testutil.OK(t, err)
 
-	chained := start(t, "-server", "UNIX:"+dir+"/private", "-redis", "UNIX:"+dir+"/chained", "-timeout", "1m")
+	chained := startReady(t, "-server", "UNIX:"+dir+"/private", "-redis", "UNIX:"+dir+"/chained", "-timeout", "1m")
 	redis = connect(t, chained, "unix", "listening for clients of Redis")
 	say(t, redis, "FCALL f 0\r\n", ":7\r\n")
 	say(t, redis, "MULTI\r\nINCR n\r\nDBSIZE\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:1\r\n")
@@ -85,6 +85,14 @@ func TestWarningOfExposedTicketKeys(t *testing.T) {
 	if !openToOthers(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}) {
 		t.Error("the loopback counts as private")
 	}
+}
+
+// startReady starts dc_client and waits until it is connected to a server.
+func startReady(t *testing.T, args ...string) *process {
+	t.Helper()
+	p := start(t, args...)
+	testutil.Eventually(t, "the proxy is ready", func() bool { return strings.Contains(p.Log.String(), `"ready"`) })
+	return p
 }
 
 func testAddress(t *testing.T, text string) wire.Address {
