@@ -78,7 +78,8 @@ func testJoiningNeedsAGrant(t *testing.T) {
 	join := func(cfg *raftstore.Config) { cfg.Join = []string{c.Nodes["n1"].Config.Peer} }
 	n4 := lone(t, c, "n4", a.secure, join)
 	refused := func() bool {
-		return strings.Contains(n4.Status().Reason, "n4 may not join: it is no member, and nobody has granted it")
+		return strings.Contains(n4.Status().Reason,
+			`n4 may not join: it is not a member and has no grant: run "dc_admin grant n4" on a member`)
 	}
 	testutil.Eventually(t, "it is refused", refused)
 	testutil.OK(t, c.Followers()[0].Grant("n4"))

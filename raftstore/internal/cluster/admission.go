@@ -133,7 +133,8 @@ func (a *admission) admit(ctx context.Context, req *request) (ready func() error
 	}
 	name := req.name()
 	if !a.mayJoin(ctx, name) {
-		return nil, errs.Refuse("%s may not join: it is no member, and nobody has granted it", name)
+		return nil, errs.Refuse("%s may not join: it is not a member and has no grant: run "+
+			"\"dc_admin grant %s\" on a member", name, name)
 	}
 	if err := a.Keys.Refuse(name, req.SealedBy); err != nil {
 		return nil, err
