@@ -15,20 +15,20 @@ import (
 const Takes = "a size such as 512MiB or 2GiB"
 
 // Parse reads a number of bytes, with or without a unit, in capitals or not. MB and M are MiB, as in the settings of
-// memcached, PostgreSQL and systemd.
+// memcached, PostgreSQL and systemd, and so is Mi, as in Kubernetes.
 func Parse(s string) (int64, error) {
 	number := strings.ToLower(written.Units(s))
 	unit := int64(1)
 	if i := strings.IndexFunc(number, unicode.IsLetter); i >= 0 {
 		switch number[i:] {
 		case "b":
-		case "k", "kb", "kib":
+		case "k", "kb", "ki", "kib":
 			unit = 1 << 10
-		case "m", "mb", "mib":
+		case "m", "mb", "mi", "mib":
 			unit = 1 << 20
-		case "g", "gb", "gib":
+		case "g", "gb", "gi", "gib":
 			unit = 1 << 30
-		case "t", "tb", "tib":
+		case "t", "tb", "ti", "tib":
 			unit = 1 << 40
 		default:
 			return 0, fmt.Errorf("not %q", s)
