@@ -134,10 +134,11 @@ type Member struct {
 	Role     Role   `json:"state"`
 	Reason   string `json:"reason,omitempty"` // why it does not serve, when it does not
 	Applied  uint64 `json:"applied_index"`
-	Lag      uint64 `json:"lag"` // log entries behind the leader
-	Sessions int    `json:"sessions"`
-	Error    string `json:"error,omitempty"` // why it is unreachable
-	Doing    string `json:"doing,omitempty"` // see Status
+	Lag      uint64 `json:"lag"`               // log entries behind the leader
+	Sessions int    `json:"sessions"`          // and records
+	Records  int    `json:"records,omitempty"` // of Sessions
+	Error    string `json:"error,omitempty"`   // why it is unreachable
+	Doing    string `json:"doing,omitempty"`   // see Status
 	Term     uint64 `json:"term,omitempty"`
 	// the last entry of its log
 	LastIndex uint64 `json:"last_index,omitempty"`
@@ -337,7 +338,7 @@ func (m *Member) missing(err error, there *members.Hello) {
 
 func (m *Member) fill(st *Status) {
 	m.Role, m.Reason, m.Process = st.Role, st.Reason, st.Process
-	m.Applied, m.Sessions = st.Applied, st.Sessions
+	m.Applied, m.Sessions, m.Records = st.Applied, st.Sessions, st.Records
 	m.ReadsLevel = max(st.ReadsLevel, level.First)
 	m.LastIndex, m.LastTerm = st.LastIndex, st.LastTerm
 	m.Doing, m.Term = st.Doing, st.Term

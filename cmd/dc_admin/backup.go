@@ -8,8 +8,6 @@ import (
 	"os"
 	"time"
 
-	"golang.org/x/term"
-
 	"github.com/distcache/distcache/internal/config"
 	"github.com/distcache/distcache/internal/outfile"
 	"github.com/distcache/distcache/internal/size"
@@ -28,9 +26,8 @@ complete. Its mode is 0600: it has TLS secrets and logins, as the nodes' disks h
 stays so, and is of use only together with the seal key.
 
 With -verify no node is asked. The command reads FILE, and tells what it has and whether it is whole.`,
-		flags:       []string{"verify"},
-		interrupted: "There is no new backup; FILE is as it was.",
-		run:         backup,
+		flags: []string{"verify"},
+		run:   backup,
 	}
 }
 
@@ -42,8 +39,12 @@ func backup(ctx context.Context, c *call) error {
 	if c.verify {
 		return c.verifyBackup(ctx, path)
 	}
-	if f, ok := c.out.(*os.File); path == "-" && ok && term.IsTerminal(int(f.Fd())) {
+	if path == "-" && c.screen != nil {
 		return config.Usagef("standard output is a terminal: give a file, or lead the output into one")
+	}
+	c.interrupted = fmt.Sprintf("There is no new backup; %s is as it was.", clean(path))
+	if path == "-" {
+		c.interrupted = "The backup on standard output is incomplete."
 	}
 	var info raftstore.BackupInfo
 	write := func(to io.Writer) error {
@@ -53,7 +54,7 @@ func backup(ctx context.Context, c *call) error {
 		}
 		defer from.Close()
 		// What is written is read on the way, so that a backup which is not whole never counts as one.
-		read := io.TeeReader(from, to)
+		read := io.TeeReader(from, progressWriter{to, &c.activity})
 		all := c.sessionsThere(ctx)
 		info, err = raftstore.ReadBackup(read, c.progress(func(n uint64) string {
 			return fmt.Sprintf("%d of about %d sessions", n, max(all, n))
@@ -165,7 +166,7 @@ func openBackup(path string) (*os.File, error) {
 
 // readBackup reads a backup to its end.
 func (c *call) readBackup(ctx context.Context, f io.Reader) (raftstore.BackupInfo, error) {
-	info, err := raftstore.ReadBackup(&until{ctx, f}, c.progress(func(n uint64) string {
+	info, err := raftstore.ReadBackup(&until{ctx, watchedReader{f, &c.activity}}, c.progress(func(n uint64) string {
 		return fmt.Sprintf("checking: %d sessions", n)
 	}))
 	c.clearProgress()

@@ -25,7 +25,8 @@ The file of a bolt log shrinks only when the node next starts, if more than half
 output says how much is.`,
 		interrupted: "The node goes on compacting: \"" + program + " status\" says so until it is done. Stopping " +
 			"the node ends this without harm.",
-		run: compact,
+		oneNode: true,
+		run:     compact,
 	}
 }
 
@@ -65,6 +66,9 @@ func (c *call) showProgress(ctx context.Context) (hide func()) {
 		for {
 			if s, err := c.node.Status(ctx); err == nil {
 				fmt.Fprint(c.notes, clearLine, clean(s.Doing))
+				if s.Doing != "" {
+					c.activity.steps.Add(1)
+				}
 			}
 			select {
 			case <-ctx.Done():

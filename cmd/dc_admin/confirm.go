@@ -7,15 +7,12 @@ import (
 	"os"
 	"strings"
 
-	"golang.org/x/term"
-
 	"github.com/distcache/distcache/internal/config"
 )
 
 // person is the terminal on which somebody can be asked; nil if there is none.
 func person(notes io.Writer) io.Reader {
-	f, ok := notes.(*os.File)
-	if !ok || !term.IsTerminal(int(f.Fd())) || !term.IsTerminal(int(os.Stdin.Fd())) {
+	if terminalOf(notes) == nil || terminalOf(os.Stdin) == nil {
 		return nil
 	}
 	return os.Stdin
@@ -27,6 +24,7 @@ func (c *call) confirm(text string) error {
 	if c.yes || c.person == nil {
 		return nil
 	}
+	defer c.activity.pause()()
 	fmt.Fprintf(c.notes, "%s Go on? [y/N] ", text)
 	answer, err := bufio.NewReader(c.person).ReadString('\n')
 	if err != nil {

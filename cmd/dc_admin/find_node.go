@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 
@@ -28,12 +27,15 @@ func findNode(dirs ...string) (at wire.Address, err error) {
 	return wire.ParseAddress(config.AdminAddress(dirs[0]))
 }
 
-// findConnect chooses the node when -connect names none. If that is another than the usual one, the result is what to
-// tell whoever asks it.
-func (o *options) findConnect() (note string, err error) {
-	usual := o.connect
-	if o.connect, err = findNode(config.DataDir(), packagedDir); err != nil || o.connect == usual {
-		return "", err
+// findConnect chooses the node if -connect names none. It returns the address that the operator expects to be used.
+func (o *options) findConnect() (usual wire.Address, err error) {
+	if len(o.connect) > 0 {
+		return o.connect[0], nil
 	}
-	return fmt.Sprintf("%s: asking the node at %v\n", program, o.connect), nil
+	at, err := findNode(config.DataDir(), packagedDir)
+	if err != nil {
+		return usual, err
+	}
+	o.connect = []wire.Address{at}
+	return wire.ParseAddress(config.AdminAddress(config.DataDir()))
 }

@@ -18,6 +18,7 @@ over the cluster's sessions and records. If the node has any of its own it refus
 -discard is given: then those are lost.`,
 		flags:   []string{"discard"},
 		timeout: changeTimeout,
+		oneNode: true,
 		run:     join,
 	}
 }
@@ -25,8 +26,9 @@ over the cluster's sessions and records. If the node has any of its own it refus
 func join(ctx context.Context, c *call) error {
 	var peers []string
 	for _, operand := range c.operands {
-		for _, peer := range config.Words(operand) {
-			if err := config.CheckHostPort(peer, false); err != nil {
+		for _, word := range config.Words(operand) {
+			peer, err := config.ParseHostPort(word, false)
+			if err != nil {
 				return config.Usagef("join takes the peers' HOST:PORT: %w", err)
 			}
 			peers = append(peers, peer)

@@ -12,7 +12,7 @@ func TestJoin(t *testing.T) {
 		says  string
 	}{
 		{[]string{"join", "a:1"}, "join [a:1] discard=false", "This node has joined the cluster of a:1.\n"},
-		{[]string{"join", "a:1,b:2", "c:3", "-discard"}, "join [a:1 b:2 c:3] discard=true",
+		{[]string{"join", "a:1,IP:b:2", "c:3", "-discard"}, "join [a:1 b:2 c:3] discard=true",
 			"This node has joined the cluster of a:1, b:2, c:3.\n"},
 		{[]string{"-discard", "join", "[::1]:1", "-json"}, "join [[::1]:1] discard=true", "{\n  \"ok\": true\n}\n"},
 	} {
@@ -42,9 +42,10 @@ func TestJoinRefused(t *testing.T) {
 
 func TestJoinMistakes(t *testing.T) {
 	mistakes(t, map[string]string{
-		"join":                  "join takes the HOST:PORT of one or more peers of the cluster, such as 10.0.0.1:7001",
-		"join a:1,b":            `join takes the peers' HOST:PORT: "b": missing port in address`,
-		"join :1":               `join takes the peers' HOST:PORT: ":1" names no host`,
-		"join IP:127.0.0.1:700": `join takes the peers' HOST:PORT: "IP:127.0.0.1:700": too many colons in address`,
+		"join":       "join takes the HOST:PORT of one or more peers of the cluster, such as 10.0.0.1:7001",
+		"join a:1,b": `join takes the peers' HOST:PORT: "b": missing port in address`,
+		"join :1":    `join takes the peers' HOST:PORT: ":1" names no host`,
+		"join TLS:127.0.0.1:700": `join takes the peers' HOST:PORT: "TLS:127.0.0.1:700": ` +
+			"the only prefix allowed here is IP:, as in IP:10.0.0.1:7001",
 	})
 }

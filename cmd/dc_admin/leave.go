@@ -17,6 +17,7 @@ on another node.
 On a terminal it asks first, unless -yes is given.`,
 		flags:   []string{"yes"},
 		timeout: changeTimeout,
+		oneNode: true,
 		run:     leave,
 	}
 }

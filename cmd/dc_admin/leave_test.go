@@ -32,14 +32,13 @@ func TestAskedFirst(t *testing.T) {
 		{"", true, true}} {
 		node := &fakeNode{status: aFollower}
 		serve(t, node)
-		opts, _, err := newOptions()
-		testutil.OK(t, err)
+		opts, _ := newOptions()
 		opts.yes = test.yes
 		var notes strings.Builder
 		at := testutil.Address(t, os.Getenv("DC_ADMIN_CONNECT"))
 		c := &call{options: opts, node: admin.NewClient(at.Dial), out: io.Discard, notes: &notes,
 			person: strings.NewReader(test.answer)}
-		err = leave(t.Context(), c)
+		err := leave(t.Context(), c)
 		if (err == nil) != test.done || (node.asked == "leave") != test.done {
 			t.Errorf("%+v: %v, asked to %q", test, err, node.asked)
 		}

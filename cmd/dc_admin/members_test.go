@@ -18,7 +18,8 @@ var threeMembers = []raftstore.Member{
 		Process: raftstore.Process{Version: "1.2.3", Uptime: 3*86400 + 4*3600 + 59}},
 	{Name: "n2", Address: "cache-2.example.net:7001", Voter: true, Role: raftstore.RoleUnreachable,
 		Error: "connection refused"},
-	{Name: "n3", Address: "10.0.0.3:7001", Role: raftstore.RoleFollower, Applied: 120000, Lag: 345, Sessions: 34001},
+	{Name: "n3", Address: "10.0.0.3:7001", Role: raftstore.RoleFollower, Applied: 120000, Lag: 345, Sessions: 34001,
+		Records: 4000},
 }
 
 func TestMembers(t *testing.T) {

@@ -3,8 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"text/tabwriter"
 	"time"
+	"unicode/utf8"
 
 	"github.com/distcache/distcache/internal/admin"
 )
@@ -61,29 +63,25 @@ type proxyGlance struct{ admin.Proxy }
 func (p proxyGlance) from() string { return "dc_client" }
 
 func (p proxyGlance) lines(width int) []string {
-	lines, more := verdict(p.Problems, width)
-	lines = append(lines, "")
-	if r := p.Recent; r != nil {
-		text := fmt.Sprintf("%s requests a second, %s at the median, %s for 1 of 100. Open connections: %d.",
-			short(r.Rate, 1000), span(r.P50), span(r.P99), r.Connections)
-		if r.Busiest != "" {
-			text += fmt.Sprintf(" %.0f%% of the requests come from %s.", 100*r.BusiestPart, clean(r.Busiest))
+	rows, nameWidth := [][]string{{"  SERVER", "STATE", "UNDER WAY"}}, len("SERVER")
+	for _, s := range p.Servers {
+		mark := "  "
+		if s.State != "ready" {
+			mark = "! "
 		}
-		lines = append(append(lines, wrap(text, width)...), "")
+		rows = append(rows, []string{mark + clean(s.Name), serverState(s), strconv.Itoa(s.InFlight)})
+		nameWidth = max(nameWidth, utf8.RuneCountInString(s.Name))
 	}
-	lines = append(lines, columns(width, func(tw *tabwriter.Writer) {
-		fmt.Fprintln(tw, "  SERVER\tSTATE\tUNDER WAY")
-		for _, s := range p.Servers {
-			mark := "  "
-			if s.State != "ready" {
-				mark = "! "
-			}
-			fmt.Fprintf(tw, "%s%s\t%s\t%d\n", mark, clean(s.Name), serverState(s), s.InFlight)
-		}
-	})...)
-	parts := [][]string{more}
-	if p.Recent != nil {
-		parts = append(parts, slowest(p.Recent.Slowest, width))
+	lines := append(headline(p.ServiceState(), width), columns(rows, width, -2-nameWidth, -len("waiting, used"), 9)...)
+	lines = below(lines, problemLines(p.Problems, width))
+	r := p.Recent
+	if r == nil {
+		return lines
 	}
-	return below(lines, parts...)
+	text := fmt.Sprintf("%s requests per second, p50 %s, p99 %s. Open connections: %d.", short(r.Rate, 1000),
+		span(r.P50), span(r.P99), r.Connections)
+	if r.Busiest != "" {
+		text += fmt.Sprintf(" %.0f%% of the requests come from %s.", 100*r.BusiestPart, clean(r.Busiest))
+	}
+	return below(lines, wrap(text, width), slowest(r.Slowest, width, 0))
 }

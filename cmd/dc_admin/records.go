@@ -28,6 +28,9 @@ are shown. memcached's clients have database 0.
   records get cart:17 -db 1      one, and its size; -with-data shows the value
   records delete cart:17 -db 1   delete it
 
+With -with-data, a collection has one line per element: a hash's field and its value, a sorted set's
+member and its score, or the ID of a stream's entry and its fields and values.
+
 A key with other bytes than plain text is shown in quotes, and taken so. Without such a record the exit
 status is 3. The node's log notes who asked, and the beginning of the key.`,
 		flags:   []string{"db", "prefix", "limit", "with-data"},
@@ -62,18 +65,41 @@ func records(ctx context.Context, c *call) error {
 	if err != nil {
 		return absent(err)
 	}
+	return c.printRecord(r)
+}
+
+// printRecord prints r. With -with-data, a collection has one line per element.
+func (c *call) printRecord(r admin.Record) error {
+	elements, isCollection := r.Elements()
 	if c.json {
-		return c.print(r)
+		return c.print(struct {
+			admin.Record
+			Elements []admin.Element `json:"elements,omitempty"`
+		}{r, elements})
 	}
 	tw := tabwriter.NewWriter(c.out, 0, 0, 3, ' ', 0)
 	fmt.Fprintf(tw, "key\t%s\ntype\t%s\nexpires\t%s\n", quoted(r.Key), clean(r.Type), recordExpires(r))
 	if r.Size != nil {
 		fmt.Fprintf(tw, "size\t%s\n", size.Format(int64(*r.Size)))
 	}
-	if c.withData {
+	if c.withData && isCollection {
+		fmt.Fprintf(tw, "elements\t%d\n", len(elements))
+		for _, e := range elements {
+			fmt.Fprintf(tw, "value\t%s\n", elementText(e))
+		}
+	} else if c.withData {
 		fmt.Fprintf(tw, "value\t%s\n", quoted(r.Data))
 	}
 	return tw.Flush()
+}
+
+// elementText returns the parts of e, separated by spaces.
+func elementText(e admin.Element) string {
+	words := []string{e.ID}
+	for _, data := range e.Data {
+		words = append(words, quoted(data))
+	}
+	return strings.TrimSpace(strings.Join(append(words, e.Score), " "))
 }
 
 func (c *call) listRecords(ctx context.Context, db uint8, prefix string) error {

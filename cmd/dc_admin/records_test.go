@@ -1,12 +1,15 @@
 package main
 
 import (
+	"encoding/hex"
 	"encoding/json"
+	"math"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/distcache/distcache/internal/admin"
+	"github.com/distcache/distcache/internal/collection"
 	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -69,5 +72,47 @@ func TestRecords(t *testing.T) {
 	testutil.OK(t, json.Unmarshal([]byte(says(t, "records", "-json")), &list))
 	if len(list.Records) != 2 || list.More {
 		t.Errorf("%+v", list)
+	}
+}
+
+func TestRecordsGetShowsElements(t *testing.T) {
+	m := store.NewMemory(0)
+	defer m.Close()
+	serve(t, admin.Memory{Name: "n1", Sessions: m.Len, Records: m})
+	elements := []collection.Element{{Key: []byte("anna"), Value: []byte("a b"), Score: 1.5},
+		{Key: []byte("\x1b"), Score: math.Inf(1)}}
+	stream, err := collection.OpenStream(nil)
+	testutil.OK(t, err)
+	stream.Add(collection.ID{MS: 5, Seq: 1}, [][]byte{[]byte("anna"), []byte("7")})
+	for _, test := range []struct {
+		kind  wire.Type
+		value []byte // nil: the elements
+		want  string
+	}{
+		{wire.TypeHash, nil, `elements 2 value anna "a b" value "\x1b" ""`},
+		{wire.TypeSet, nil, `elements 2 value anna value "\x1b"`},
+		{wire.TypeList, nil, `elements 2 value anna value "\x1b"`},
+		{wire.TypeSortedSet, nil, `elements 2 value anna 1.5 value "\x1b" +Inf`},
+		{wire.TypeStream, stream.Value(), "elements 1 value 5-1 anna 7"},
+		{wire.TypeHash, []byte("\xffnew"), `B value "\xffnew"`},
+	} {
+		if test.value == nil {
+			test.value = collection.Make(test.kind, elements)
+		}
+		_, err := m.Commit(t.Context(), []wire.Part{{Do: wire.DoStore, Key: []byte("k"),
+			Record: wire.Record{Type: test.kind, Value: test.value}}})
+		testutil.OK(t, err)
+		got := says(t, "records", "get", "k", "-with-data")
+		if !strings.HasSuffix(strings.Join(strings.Fields(got), " "), test.want) {
+			t.Errorf("%v: got\n%swant %s", test.kind, got, test.want)
+		}
+		got = says(t, "records", "get", "k", "-with-data", "-json")
+		if !strings.Contains(got, hex.EncodeToString(test.value)) ||
+			strings.Contains(got, `"elements"`) != strings.HasPrefix(test.want, "elements") {
+			t.Errorf("%v: got %s", test.kind, got)
+		}
+		if got := says(t, "records", "get", "k"); strings.Contains(got, "value") || strings.Contains(got, "elements") {
+			t.Errorf("%v without -with-data: got\n%s", test.kind, got)
+		}
 	}
 }

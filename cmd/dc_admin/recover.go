@@ -41,7 +41,8 @@ func (o *options) addSurvivor(word string) error {
 	if !ok || name == "" {
 		return fmt.Errorf("%q is not NAME=HOST:PORT", word)
 	}
-	if err := config.CheckHostPort(address, false); err != nil {
+	address, err := config.ParseHostPort(address, false)
+	if err != nil {
 		return fmt.Errorf("node %s: %w", name, err)
 	}
 	o.members = append(o.members, raftstore.Node{Name: name, Address: address})

@@ -69,10 +69,11 @@ func (c *call) sent(f *os.File, all int64) io.Reader {
 		}
 		return fmt.Sprintf("%d%% of %s sent", int64(n)*100/all, size.Format(all))
 	})
+	r := watchedReader{f, &c.activity} // it has no Close method, so the HTTP client leaves f open
 	if show == nil {
-		return io.MultiReader(f) // which is not closed by whoever sends it
+		return r
 	}
-	return &counting{r: f, show: show}
+	return &counting{r: r, show: show}
 }
 
 type counting struct {

@@ -1,13 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"os"
 	"slices"
 	"strings"
@@ -46,6 +46,7 @@ type command struct {
 	flags    []string      // besides those that all commands take
 	timeout  time.Duration // 0: none
 	each     bool          // timeout is for each question to the node, not for the whole command
+	oneNode  bool          // it acts on the node that it is sent to, so -connect must name exactly one
 	run      func(ctx context.Context, c *call) error
 	// what the operator is told when dc_admin stops waiting; empty: see goesOn
 	interrupted string
@@ -66,7 +67,7 @@ func commands() []*command {
 		leaveCommand(), removeCommand(),
 		transferCommand(), compactCommand(), backupCommand(), restoreCommand(), flushCommand(), listCommand(),
 		getCommand(), haveCommand(), removeSessionCommand(), recordsCommand(), convertCommand(), recoverCommand(),
-		certsCommand(), sealKeyCommand(), ticketsCommand(), completionCommand()}
+		certsCommand(), sealKeyCommand(), ticketsCommand(), completionCommand(), versionCommand()}
 }
 
 // A call is what a command works with.
@@ -79,11 +80,15 @@ type call struct {
 	terminal bool              // notes go to a terminal
 	person   io.Reader         // on a terminal, who can be asked; nil: nobody
 	explain  func(error) error // adds advice to an error of node
+	screen   *os.File          // is standard output if that is a terminal, and nil otherwise
+	activity activity
+	// interrupted tells the operator what state things are in if dc_admin stops waiting.
+	interrupted string
 }
 
 // options are dc_admin's flags.
 type options struct {
-	connect wire.Address
+	connect []wire.Address
 	tls     *config.TLS
 	json    bool
 	timeout time.Duration
@@ -125,10 +130,7 @@ type sessionOptions struct {
 }
 
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
-	opts, set, err := newOptions()
-	if err != nil {
-		return err
-	}
+	opts, set := newOptions()
 	operands, err := set.Parse(args, stdout)
 	if err != nil {
 		return err
@@ -148,58 +150,82 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	var note string
-	if !set.Given("connect") {
-		if note, err = opts.findConnect(); err != nil {
-			return err
-		}
-	}
-	if err := opts.connect.CheckDial(); err != nil {
-		return config.Usagef("-connect: %w", err)
+	usual, err := opts.findConnect()
+	if err != nil {
+		return err
 	}
 	if err := onlyItsFlags(cmd, set); err != nil {
 		return err
 	}
-	timeout := cmd.timeout
-	if opts.timeout > 0 {
-		timeout = opts.timeout
-	}
-	if timeout > 0 && !cmd.each {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, timeout)
-		defer cancel()
-	}
-	at := []wire.Address{opts.connect}
-	if err := opts.tls.Needed("-connect", at); err != nil {
+	if err := opts.checkConnect(cmd); err != nil {
 		return err
 	}
 	if err := opts.tls.Load(0, slog.New(slog.NewTextHandler(stderr, nil))); err != nil {
 		return err
 	}
-	opts.tls.Connecting(at)
-	say := sync.OnceFunc(func() {
-		if cmd.name != "check" { // which says nothing when all is well
-			fmt.Fprint(stderr, note)
-		}
-	})
-	client := admin.NewClient(func(ctx context.Context) (net.Conn, error) {
-		say()
-		return at[0].Dial(ctx)
-	})
-	defer client.Close()
-	explain := func(err error) error {
+	opts.tls.Connecting(opts.connect)
+	c := &call{options: opts, operands: operands[1:], notes: &lockedWriter{w: stderr}, screen: terminalOf(stdout),
+		terminal: terminalOf(stderr) != nil, person: person(stderr), interrupted: cmd.goesOn()}
+	c.out = watchedWriter{stdout, &c.activity}
+	return suggestWord(cmd, c.operands, c.execute(ctx, cmd, usual))
+}
+
+// execute runs cmd. If it connects to another address than usual, it says so.
+func (c *call) execute(ctx context.Context, cmd *command, usual wire.Address) error {
+	c.timeout = cmp.Or(c.timeout, cmd.timeout)
+	conn := &connector{addresses: c.connect, preferFor: preferenceWait}
+	if c.timeout > 0 {
+		conn.preferFor = min(conn.preferFor, c.timeout/2)
+	}
+	if c.timeout > 0 && !cmd.each {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, c.timeout)
+		defer cancel()
+	}
+	quiet := cmd.name == "check" && !c.terminal // cron mails any output, so check prints nothing but problems
+	var announced sync.Once
+	defer announced.Do(func() {}) // a dial can outlive the command
+	conn.announce = func(at wire.Address) {
+		announced.Do(func() {
+			if at.String() != usual.String() && cmd.name != "check" {
+				fmt.Fprintf(c.notes, "%s: asking the node at %v\n", program, at)
+			}
+		})
+	}
+	c.node = admin.NewClient(conn.dial)
+	defer c.node.Close()
+	c.explain = func(err error) error {
 		if errors.Is(err, admin.ErrNotAdmin) || errors.Is(err, admin.ErrUnreachable) && tlsconf.IsExplained(err) ||
 			tlsprobe.CutOff(err) {
-			if why := tlsprobe.Mismatch(context.WithoutCancel(ctx), opts.connect); why != nil {
+			if why := tlsprobe.Mismatch(context.WithoutCancel(ctx), conn.address()); why != nil {
 				return why
 			}
 		}
-		return explain(err, opts.connect, timeout, cmd.goesOn())
+		return explain(err, conn.address(), c.timeout, c.interrupted)
 	}
-	opts.timeout = timeout
-	f, ok := stderr.(*os.File)
-	return explain(cmd.run(ctx, &call{options: opts, node: client, operands: operands[1:], out: stdout, notes: stderr,
-		terminal: ok && term.IsTerminal(int(f.Fd())), person: person(stderr), explain: explain}))
+	if !quiet {
+		defer c.reportWaits(ctx, conn)()
+	}
+	return c.explain(cmd.run(ctx, c))
+}
+
+// terminalOf returns w if it is a terminal, and nil otherwise.
+func terminalOf(w io.Writer) *os.File {
+	if f, ok := w.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
+		return f
+	}
+	return nil
+}
+
+// suggestWord adds the nearest subcommand to a usage error, if the first operand looks like a mistyped one.
+func suggestWord(cmd *command, operands []string, err error) error {
+	if len(operands) == 0 || !errors.As(err, new(*config.UsageError)) {
+		return err
+	}
+	if nearest := config.Nearest(operands[0], cmd.words); nearest != "" && nearest != operands[0] {
+		return config.Hint(err, "Did you mean \"%s %s %s\"?", program, cmd.name, nearest)
+	}
+	return err
 }
 
 // onlyItsFlags refuses flags that belong to another command.
@@ -225,7 +251,7 @@ func takers() map[string][]string {
 	return by
 }
 
-func newOptions() (*options, *config.Set, error) {
+func newOptions() (*options, *config.Set) {
 	opts := &options{data: config.DataDir(), certOptions: certOptions{"distcache", 365},
 		ringOptions: ringOptions{epoch: time.Hour}, sessionOptions: sessionOptions{limit: 100},
 		ticketOptions: ticketOptions{every: 8 * time.Hour, life: 24 * time.Hour}}
@@ -233,11 +259,9 @@ func newOptions() (*options, *config.Set, error) {
 	set.Help = func(w io.Writer, operands []string) { help(set, w, operands) }
 	set.Offer = offer()
 	set.Group("Flags, before or after the command")
-	if err := set.Address(&opts.connect, config.AdminAddress(config.DataDir()), "connect",
-		"the node's admin listener; if it is not given, and that is not there, the one of a node in "+
-			packagedDir); err != nil {
-		return nil, nil, err
-	}
+	set.Alternatives(&opts.connect, config.AdminAddress(config.DataDir()), "connect",
+		"the node's admin listener, or several with commas between them, of which the first that works is used; if it "+
+			"is not given, and the default is not there, the one of a node in "+packagedDir)
 	set.Bool(&opts.json, "json", "print JSON, for scripts")
 	set.Duration(&opts.timeout, "timeout",
 		"the longest to wait for the node's answer; compact, backup, restore and convert-log wait as long as it takes "+
@@ -283,7 +307,7 @@ func newOptions() (*options, *config.Set, error) {
 	for name := range takers() { // who sets a variable for one command does not have the next one in mind
 		set.Orders(name)
 	}
-	return opts, set, nil
+	return opts, set
 }
 
 func intro() string {
@@ -296,7 +320,7 @@ func intro() string {
 	}
 	config.Columns(&b, rows)
 	fmt.Fprintf(&b, "\n\"%s COMMAND -h\" and \"%[1]s help COMMAND\" describe one command.\n\n", program)
-	b.WriteString("ADDR is UNIX:PATH, TLS:HOST:PORT or IP:HOST:PORT. Over IP only status, members, top and check " +
+	b.WriteString("ADDR is UNIX:PATH, TLS:HOST:PORT or [IP:]HOST:PORT. Over IP only status, members, top and check " +
 		"work, and over TLS with a certificate of the role monitor.")
 	return b.String()
 }
@@ -315,22 +339,24 @@ func help(set *config.Set, w io.Writer, operands []string) {
 
 func find(operands []string) (*command, error) {
 	if len(operands) == 0 {
-		return nil, config.Usagef("a command is needed, one of %s", names())
+		return nil, config.Usagef("a command is needed, one of %s", strings.Join(names(), ", "))
 	}
 	for _, cmd := range commands() {
 		if cmd.name == operands[0] {
 			return cmd, nil
 		}
 	}
-	return nil, config.Usagef("there is no command %q: give one of %s", operands[0], names())
+	if nearest := config.Nearest(operands[0], append(names(), "help")); nearest != "" {
+		return nil, config.Usagef("there is no command %q: did you mean %q?", operands[0], nearest)
+	}
+	return nil, config.Usagef("there is no command %q: give one of %s", operands[0], strings.Join(names(), ", "))
 }
 
-func names() string {
-	var names []string
+func names() (names []string) {
 	for _, cmd := range commands() {
 		names = append(names, cmd.name)
 	}
-	return strings.Join(names, ", ")
+	return names
 }
 
 // explain adds advice to an error of a call. goesOn is what the node still does when no answer came.

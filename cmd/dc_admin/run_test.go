@@ -36,13 +36,17 @@ func mistakes(t *testing.T, lines map[string]string) {
 func TestMistakes(t *testing.T) {
 	const all = "status, members, top, check, join, grant, leave, remove, transfer, compact, backup, " +
 		"restore, flush, list, get, have, remove-session, records, convert-log, recover, certs, seal-key, " +
-		"tickets, completion"
+		"tickets, completion, version"
 	mistakes(t, map[string]string{
-		"":                      "a command is needed, one of " + all,
-		"-json":                 "a command is needed, one of " + all,
-		"stat":                  `there is no command "stat": give one of ` + all,
+		"":                 "a command is needed, one of " + all,
+		"-json":            "a command is needed, one of " + all,
+		"stat":             `there is no command "stat": did you mean "status"?`,
+		"frobnicate":       `there is no command "frobnicate": give one of ` + all,
+		"status -conect x": "unknown flag -conect: did you mean -connect?",
+		"flush recods": "flush takes what it is to drop: sessions or records\n" +
+			`Did you mean "dc_admin flush records"?`,
 		"status -connect IP:9":  `-connect: address "IP:9": it names no host to connect to; it is for listening`,
-		"help stat":             `there is no command "stat": give one of ` + all,
+		"help stat":             `there is no command "stat": did you mean "status"?`,
 		"status now":            `status takes no operands, but was given "now"`,
 		"members all":           `members takes no operands, but was given "all"`,
 		"status -colour":        "unknown flag -colour",

@@ -182,7 +182,11 @@ func TestTopNamesTheCause(t *testing.T) {
 		t.Run(one.name, func(t *testing.T) {
 			leads(one.leader)
 			begins := regexp.MustCompile(one.says)
-			sees := func() bool { return begins.MatchString(strings.Join(strings.Fields(top()), " ")) }
+			sees := func() bool {
+				_, table, _ := strings.Cut(top(), " LAG\n")
+				_, problems, _ := strings.Cut(table, "\n\n")
+				return begins.MatchString(strings.Join(strings.Fields(problems), " "))
+			}
 			defer one.end()
 			one.begin()
 			testutil.Until(t, func() error {

@@ -8,7 +8,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 	"unicode/utf8"
 
@@ -26,15 +25,18 @@ const (
 	// topWidth and topHeight are the size of a terminal that does not tell its own.
 	topWidth, topHeight = 80, 24
 	longestName         = 16
+	longestRequest      = 24
+	headlineHeight      = 2
 )
 
 func topCommand() *command {
 	return &command{
 		name:    "top",
 		summary: "the whole cluster at a glance, once a second",
-		about: `Shows how busy each member was in the last five seconds, those with problems first. On top is the
-likeliest reason why the cluster is slow, or that all is well. It goes on until ^C. With -once or
--json, or when its output is no terminal, it prints this once and ends.
+		about: `Says whether the cluster is serving, and shows how busy each member was in the last five seconds.
+Members with problems are marked with "!". The problems follow, the likeliest cause of slowness first.
+It refreshes until ^C. With -once or -json, or when its output is no terminal, it prints this once and
+ends.
 
 SYNC is how long a sync of the log takes, VOTERS how long the leader waits for a majority's answer,
 BUSY how much of the time of the machine's processors is taken. A dash stands for what is not known
@@ -61,17 +63,17 @@ func top(ctx context.Context, c *call) error {
 	if c.json {
 		return c.print(g)
 	}
-	f, ok := c.out.(*os.File)
-	if c.once || !ok || !term.IsTerminal(int(f.Fd())) {
+	if c.once || c.screen == nil {
 		_, err := io.WriteString(c.out, strings.Join(g.lines(topWidth), "\n")+"\n")
 		return err
 	}
-	return c.refresh(ctx, f, g)
+	defer c.activity.pause()() // the screen says when the node does not respond
+	return c.refresh(ctx, c.screen, g)
 }
 
 // A glance is what top shows: a cluster, or a dc_client. Its JSON is what was answered.
 type glance interface {
-	lines(width int) []string // none longer than width
+	lines(width int) []string // begin with a headline; none is longer than width
 	from() string             // who was asked
 }
 
@@ -111,11 +113,12 @@ func (c *call) refresh(ctx context.Context, f *os.File, g glance) (err error) {
 		}
 		lines := g.lines(width)
 		if why != nil {
-			late := fmt.Sprintf("%s has not answered for %v", g.from(), time.Since(answered).Round(time.Second))
+			late := fmt.Sprintf("%s has not answered for %v. The figures below are out of date.", g.from(),
+				time.Since(answered).Round(time.Second))
 			if !errors.Is(why, context.DeadlineExceeded) {
-				late += ": " + why.Error()
+				late += " (" + why.Error() + ")"
 			}
-			lines = append(append(wrap(clean(late), width), "What it said last:", ""), lines...)
+			copy(lines, headline(late, width))
 		}
 		lines = lines[:min(len(lines), height)]
 		if _, err := io.WriteString(f, home+strings.Join(lines, endLine+"\r\n")+endLine+endPage); err != nil {
@@ -136,15 +139,20 @@ func (c *call) refresh(ctx context.Context, f *os.File, g glance) (err error) {
 	}
 }
 
-// verdict is what a glance begins with: the first problem, and lines for the others.
-func verdict(problems []figures.Problem, width int) (first, more []string) {
+// headline returns text in exactly headlineHeight lines, so that the lines below it never move.
+func headline(text string, width int) []string {
+	return append(wrap(clean(text), width), make([]string, headlineHeight)...)[:headlineHeight]
+}
+
+// problemLines lists problems, or says that there are none.
+func problemLines(problems []figures.Problem, width int) (lines []string) {
 	if len(problems) == 0 {
-		return []string{"All is well."}, nil
+		return []string{"All is well."}
 	}
-	for _, p := range problems[1:] {
-		more = append(more, wrap(inLine(p), width)...)
+	for _, p := range problems {
+		lines = append(lines, wrap(inLine(p), width)...)
 	}
-	return wrap(inLine(problems[0]), width), more
+	return lines
 }
 
 // A clusterGlance is a cluster at a glance.
@@ -153,8 +161,7 @@ type clusterGlance struct{ admin.Overview }
 func (o clusterGlance) from() string { return o.Node }
 
 func (o clusterGlance) lines(width int) []string {
-	lines, more := verdict(o.Problems, width)
-	lines = append(lines, "", clip(whoLeads(o.Overview), width), "")
+	lines := append(headline(o.ServiceState(), width), clip(whoLeads(o.Overview), width), "")
 	lines = append(lines, table(o.Overview, width)...)
 	var work []string
 	for _, m := range o.Members {
@@ -162,7 +169,7 @@ func (o clusterGlance) lines(width int) []string {
 			work = append(work, wrap(clean(m.Name+" is "+m.Doing), width)...)
 		}
 	}
-	return below(lines, work, more, slowest(o.Slowest, width))
+	return below(lines, problemLines(o.Problems, width), work, slowest(o.Slowest, width, nameWidth(o.Overview)))
 }
 
 // below adds parts, each after an empty line.
@@ -185,41 +192,48 @@ func whoLeads(o admin.Overview) string {
 	return fmt.Sprintf("%s leads, in term %d. Seen by %s.", clean(o.Leader), o.Term, clean(o.Node))
 }
 
-// table has a line for each member.
+// table has a line for each member, sorted by name. The widths of its columns depend only on the names.
 func table(o admin.Overview, width int) []string {
-	return columns(width, func(tw *tabwriter.Writer) {
-		fmt.Fprintln(tw, "  NODE\tSTATE\tREQ/S\tHITS\tP50\tP99\tSYNC\tVOTERS\tBUSY\tMEMORY\tLAG")
-		for _, m := range o.Members {
-			mark := "  "
-			if slices.ContainsFunc(o.Problems, func(p figures.Problem) bool { return p.Node == m.Name }) {
-				mark = "! "
-			}
-			fmt.Fprintf(tw, "%s%s\t%s\t%s\n", mark, clip(clean(m.Name), longestName), orDash(string(m.Role)),
-				strings.Join(pace(m), "\t"))
+	rows := [][]string{{"  NODE", "STATE", "REQ/S", "HITS", "P50", "P99", "SYNC", "VOTERS", "BUSY", "MEMORY", "LAG"}}
+	byName := func(a, b raftstore.Member) int { return strings.Compare(a.Name, b.Name) }
+	for _, m := range slices.SortedStableFunc(slices.Values(o.Members), byName) {
+		mark := "  "
+		if slices.ContainsFunc(o.Problems, func(p figures.Problem) bool { return p.Node == m.Name }) {
+			mark = "! "
 		}
-	})
+		rows = append(rows, append([]string{mark + clip(clean(m.Name), longestName), orDash(string(m.Role))},
+			pace(m)...))
+	}
+	return columns(rows, width, -2-nameWidth(o), -len(raftstore.RoleUnreachable), 5, 4, 5, 5, 5, 6, 4, 6, 5)
 }
 
-// slowest is a table of the slowest requests, and of where the time of writes went. It has no empty columns.
-func slowest(all []figures.Slow, width int) []string {
+// nameWidth returns the width of a column of the members' names.
+func nameWidth(o admin.Overview) int {
+	width := len("NODE")
+	for _, m := range o.Members {
+		width = max(width, utf8.RuneCountInString(m.Name))
+	}
+	return min(width, longestName)
+}
+
+// slowest is a table of the slowest requests, and of where the time of writes went. nodeWidth is 0 for a proxy, whose
+// table has only the request and its duration.
+func slowest(all []figures.Slow, width, nodeWidth int) []string {
 	if len(all) == 0 {
 		return nil
 	}
 	rows := [][]string{{"  SLOWEST IN A MINUTE", "NODE", "TOOK", "WAITED", "LOG", "MAJORITY", "APPLIED"}}
 	for _, s := range all {
-		rows = append(rows, []string{"  " + clean(s.Request), orDash(clip(s.Node, longestName)), span(s.Took),
-			span(s.Waited), span(s.Log), span(s.Majority), span(s.Apply)})
+		rows = append(rows, []string{"  " + clip(clean(s.Request), longestRequest), orDash(clip(s.Node, longestName)),
+			span(s.Took), span(s.Waited), span(s.Log), span(s.Majority), span(s.Apply)})
 	}
-	return columns(width, func(tw *tabwriter.Writer) {
-		for _, row := range rows {
-			for i, cell := range row {
-				if slices.ContainsFunc(rows[1:], func(r []string) bool { return r[i] != "-" }) {
-					fmt.Fprint(tw, cell, "\t")
-				}
-			}
-			fmt.Fprintln(tw)
-		}
-	})
+	if nodeWidth > 0 {
+		return columns(rows, width, -2-longestRequest, -nodeWidth, 5, 6, 5, 8, 7)
+	}
+	for i, row := range rows {
+		rows[i] = []string{row[0], row[2]}
+	}
+	return columns(rows, width, -2-longestRequest, 5)
 }
 
 // pace are the cells about how busy a member is.
@@ -255,7 +269,7 @@ func short(v, step float64) string {
 	for v >= step && len(units) > 1 {
 		v, units = v/step, units[1:]
 	}
-	if v >= 100 || v == float64(int(v)) {
+	if v >= 99.95 || v == float64(int(v)) {
 		return fmt.Sprintf("%.0f%s", v, units[0])
 	}
 	return fmt.Sprintf("%.1f%s", v, units[0])
@@ -266,25 +280,27 @@ func span(seconds float64) string {
 	switch {
 	case seconds <= 0:
 		return "-"
-	case seconds < 1e-3:
+	case seconds < 0.9995e-3:
 		return fmt.Sprintf("%.0fus", seconds*1e6)
 	case seconds < 9.95e-3:
 		return fmt.Sprintf("%.1fms", seconds*1e3)
-	case seconds < 1:
+	case seconds < 0.9995:
 		return fmt.Sprintf("%.0fms", seconds*1e3)
+	case seconds < 99.95:
+		return fmt.Sprintf("%.1fs", seconds)
 	}
-	return fmt.Sprintf("%.1fs", seconds)
+	return fmt.Sprintf("%.0fs", seconds)
 }
 
-// columns are the lines of a table, none longer than width.
-func columns(width int, write func(*tabwriter.Writer)) []string {
-	var b strings.Builder
-	tw := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	write(tw)
-	_ = tw.Flush() // a Builder does not fail
-	lines := strings.Split(strings.TrimRight(b.String(), "\n"), "\n")
-	for i := range lines {
-		lines[i] = strings.TrimRight(clip(lines[i], width), " ")
+// columns lays out rows in columns of fixed widths, and cuts each line off at width. As in package fmt, a negative
+// width aligns a column to the left.
+func columns(rows [][]string, width int, widths ...int) (lines []string) {
+	for _, row := range rows {
+		cells := make([]string, len(row))
+		for i, cell := range row {
+			cells[i] = fmt.Sprintf("%*s", widths[i], cell)
+		}
+		lines = append(lines, strings.TrimRight(clip(strings.Join(cells, " "), width), " "))
 	}
 	return lines
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -95,6 +96,30 @@ func TestShortFigures(t *testing.T) {
 	for v, want := range map[float64]string{0: "-", 4e-5: "40us", 2.34e-3: "2.3ms", 0.04: "40ms", 1.5: "1.5s"} {
 		if got := span(v); got != want {
 			t.Errorf("%v s is %s", v, got)
+		}
+	}
+}
+
+// When a member fails and the figures change, every row and column of the table stays where it was.
+func TestTopKeepsItsLayout(t *testing.T) {
+	node := recorded(t)
+	before := clusterGlance{admin.Summarize(node.status, node.members)}.lines(topWidth)
+	for i, m := range node.members {
+		m.Recent.Rate, m.Recent.P99, m.Recent.LogSync = 99_970, 0.9999, 100
+		if m.Name == "n3" {
+			node.members[i] = raftstore.Member{Name: "n3", Voter: true, Role: raftstore.RoleUnreachable,
+				Error: strings.Repeat("long error ", 20)}
+		}
+	}
+	after := clusterGlance{admin.Summarize(node.status, node.members)}.lines(topWidth)
+	if want := "n3 is down. The cluster is serving with 2 of 3 nodes."; after[0] != want {
+		t.Errorf("the first line is %q, want %q", after[0], want)
+	}
+	header := slices.IndexFunc(before, func(line string) bool { return strings.HasPrefix(line, "  NODE") })
+	for i, name := range []string{"NODE", "n1", "n2", "n3"} {
+		was, is := before[header+i], after[header+i]
+		if !strings.HasPrefix(was[2:], name) || !strings.HasPrefix(is[2:], name) || len(is) != len(was) {
+			t.Errorf("the row of %s has moved:\n%s\n%s", name, was, is)
 		}
 	}
 }

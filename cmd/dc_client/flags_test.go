@@ -102,11 +102,15 @@ func TestBadFlags(t *testing.T) {
 		"-server IP:a:1,IP:b:1 -connect IP:a:1": "-server IP:a:1 is given twice",
 		ok + "-listen IP:9 -admin IP:9": "-listen IP:9 and -admin IP:9 are the same place: each needs one of " +
 			"its own",
-		ok + "-retry 0":         `-retry takes a number of milliseconds from 1 to 3600000, not "0"`,
-		ok + "-retry 3600001":   `-retry takes a number of milliseconds from 1 to 3600000, not "3600001"`,
-		ok + "-idle -1":         `-idle takes a number of milliseconds from 0 to 31536000000, not "-1"`,
-		ok + "-timeout 0s":      `-timeout takes a duration above 0 such as 2s or 500ms, not "0s"`,
-		ok + "-mintimeout soon": `-mintimeout takes a number of milliseconds from 0 to 604800000, not "soon"`,
+		ok + "-retry 0": `-retry takes a number of milliseconds from 1 to 3600000, ` +
+			`or a duration such as 5s, not "0"`,
+		ok + "-retry 3600001": `-retry takes a number of milliseconds from 1 to 3600000, ` +
+			`or a duration such as 5s, not "3600001"`,
+		ok + "-idle -1": `-idle takes a number of milliseconds from 0 to 31536000000, ` +
+			`or a duration such as 5s, not "-1"`,
+		ok + "-timeout 0s": `-timeout takes a duration above 0 such as 2s or 500ms, not "0s"`,
+		ok + "-mintimeout soon": `-mintimeout takes a number of milliseconds from 0 to 604800000, ` +
+			`or a duration such as 5s, not "soon"`,
 	} {
 		_, err := parse(strings.Fields(args), io.Discard)
 		if err == nil || err.Error() != want {

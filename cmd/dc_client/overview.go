@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/distcache/distcache/internal/admin"
 	"github.com/distcache/distcache/internal/figures"
 	"github.com/distcache/distcache/internal/httpd"
 	"github.com/distcache/distcache/proxy"
@@ -11,6 +12,7 @@ import (
 
 // An overview is what the page of the admin listener shows of a proxy.
 type overview struct {
+	Summary  string            `json:"summary"`  // says whether the proxy serves clients
 	Problems []figures.Problem `json:"problems"` // what fails clients comes first; empty when all is well
 	Recent   figures.Recent    `json:"recent"`
 	status
@@ -43,5 +45,10 @@ func (s *service) answerOverview(w http.ResponseWriter, r *http.Request) {
 	if o.Command != "" {
 		o.Problems = append(o.Problems, figures.Problem{Kind: ticketKeys, Text: "-tickets-run: " + o.Command})
 	}
+	var p admin.Proxy
+	for _, one := range o.Servers {
+		p.Servers = append(p.Servers, admin.ProxyServer{Name: one.Name, State: one.State.String()})
+	}
+	o.Summary = p.ServiceState()
 	httpd.Answer(w, http.StatusOK, o)
 }

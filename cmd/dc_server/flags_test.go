@@ -153,21 +153,21 @@ func TestBadFlags(t *testing.T) {
 			"or -listen UNIX:/run/distcache.sock; or -memcached, -redis or -sessiond",
 		ok + "word":        `unexpected argument "word": settings are given as -flag value`,
 		ok + "-colour red": "unknown flag -colour",
-		"-listen": "-listen needs a value: it takes an address such as IP:127.0.0.1:9001, IP:9001, " +
+		"-listen": "-listen needs a value: it takes an address such as 127.0.0.1:9001, IP:9001, " +
 			"TLS:host:9001 or UNIX:/path",
 		ok + "-peer 10.0.0.1:1": "-peer: 10.0.0.1:1 can be reached from other machines, and without certificates " +
 			"anybody who reaches it can read and change every session",
 		"-listen TLS:9001": "-listen TLS:9001 needs a certificate: give -certs DIR, a directory that " +
 			"\"dc_admin certs new\" has made",
-		ok + "-timeout 2":            `-timeout takes a duration above 0 such as 2s or 500ms, not "2"`,
-		ok + "-mintimeout 604800001": `-mintimeout takes a number of milliseconds from 0 to 604800000, not "604800001"`,
-		ok + "-mintimeout 1s":        `-mintimeout takes a number of milliseconds from 0 to 604800000, not "1s"`,
-		ok + "-sessions -1":          `-sessions takes a whole number, 0 or more, not "-1"`,
-		ok + "-progress many":        `-progress takes a whole number, 0 or more, not "many"`,
-		ok + "-data=":                `-data takes the path of a directory, not ""`,
-		ok + "-node=":                `-node takes a name, not ""`,
-		ok + "-reads stale":          `-reads takes linearizable, leader or local, not "stale"`,
-		ok + "-raft-log boltdb":      `-raft-log takes bolt or wal, not "boltdb"`,
+		ok + "-timeout 2": `-timeout takes a duration above 0 such as 2s or 500ms, not "2"`,
+		ok + "-mintimeout 604800001": `-mintimeout takes a number of milliseconds from 0 to 604800000, ` +
+			`or a duration such as 5s, not "604800001"`,
+		ok + "-sessions -1":     `-sessions takes a whole number, 0 or more, not "-1"`,
+		ok + "-progress many":   `-progress takes a whole number, 0 or more, not "many"`,
+		ok + "-data=":           `-data takes the path of a directory, not ""`,
+		ok + "-node=":           `-node takes a name, not ""`,
+		ok + "-reads stale":     `-reads takes linearizable, leader or local, not "stale"`,
+		ok + "-raft-log boltdb": `-raft-log takes bolt or wal, not "boltdb"`,
 		ok + "-peer h": `-peer takes HOST:PORT such as 10.0.0.1:7001 or :7001: ` +
 			`"h": missing port in address`,
 		ok + "-peer :7001": "-peer :7001 names no host that others could connect to: give one with " +
@@ -198,8 +198,8 @@ func TestBadFlags(t *testing.T) {
 			"names",
 		ok + "-join h:1 " + names: "-cluster and -join don't go together: a node starts with its cluster, or joins " +
 			"an existing one",
-		ok + "-admin h:1": `-admin takes an address such as IP:127.0.0.1:9001, IP:9001, TLS:host:9001 or ` +
-			`UNIX:/path: address "h:1": ` +
+		ok + "-admin h:x": `-admin takes an address such as 127.0.0.1:9001, IP:9001, TLS:host:9001 or ` +
+			`UNIX:/path: address "h:x": ` +
 			`unknown kind "h": it must begin with IP:, IPv4:, IPv6:, TLS:, UNIX: or FD:`,
 		ok + "-listen IP:9001": "-listen IP:9001 is given twice",
 		ok + "-admin IP:127.0.0.1:9001": "-listen IP:9001 and -admin IP:127.0.0.1:9001 are the same place: each " +

@@ -176,6 +176,7 @@ func (s *service) serve(stdout io.Writer) {
 	s.Watch(s.opts.tls.Watch)
 	s.Watch(daemon.GiveMemoryBack)
 	s.Watch(s.sampler.Run)
+	s.Watch(s.admin.RecordHistory)
 	s.Watch(func(ctx context.Context) { watchEvictions(ctx, s.back.dropped, s.opts.Sessions, s.log) })
 	s.clients.Serve(s.opts.Peer != "") // other nodes may need this one
 	s.ServeAdmins("dc_admin", s.admin.Serve)

@@ -90,7 +90,7 @@ func TestBadFlags(t *testing.T) {
 	const (
 		id       = "-id takes the beginning of a session id or a record's key, in pairs of hex digits: "
 		interval = "-interval takes a number of seconds, or a duration such as 1m30s; 0 is only at the end: not "
-		address  = "takes an address such as IP:127.0.0.1:9001, IP:9001, TLS:host:9001 or UNIX:/path: address "
+		address  = "takes an address such as 127.0.0.1:9001, IP:9001, TLS:host:9001 or UNIX:/path: address "
 		twice    = "-server is given 2 times: dc_snoop passes all connections on to one server; dc_client takes several"
 	)
 	for _, test := range []struct{ args, want string }{

@@ -2,11 +2,11 @@ package main
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/distcache/distcache/internal/config"
+	"github.com/distcache/distcache/internal/size"
 	"github.com/distcache/distcache/loadtest"
 	"github.com/distcache/distcache/wire"
 )
@@ -84,7 +84,7 @@ func newOptions() (*options, *config.Set) {
 	set.List("connect", "ADDR", "an address such as IP:127.0.0.1:9001 or UNIX:/tmp/scache",
 		"the server to test; with commas between them, or repeated, several, over which the workers are spread",
 		func(word string) error {
-			a, err := wire.ParseAddress(word)
+			a, err := config.ParseAddress(word)
 			if err == nil {
 				err = a.CheckDial()
 			}
@@ -100,8 +100,9 @@ func newOptions() (*options, *config.Set) {
 		"ask whether each of these TLS servers resumes what another began; the exit status is 1 if one of them does "+
 			"not",
 		func(word string) error {
-			o.resume = append(o.resume, word)
-			return config.CheckHostPort(word, false)
+			hostPort, err := config.ParseHostPort(word, false)
+			o.resume = append(o.resume, hostPort)
+			return err
 		})
 	set.String(&o.resumeName, "resume-name", "NAME", "a host's name",
 		"the name to ask them for; by default the first HOST that is no IP address")
@@ -109,13 +110,13 @@ func newOptions() (*options, *config.Set) {
 	set.Count(&o.sessions, maxSessions, "sessions",
 		fmt.Sprintf("how many each worker plays with; with -bench, how many are put there to be read by all, %d "+
 			"unless given", benchSessions))
-	set.Count(&o.dataMin, wire.MaxValue, "datamin", "the fewest bytes of data in a session")
-	set.Count(&o.dataMax, wire.MaxValue, "datamax",
+	set.Bytes(&o.dataMin, wire.MaxValue, "datamin", "the fewest bytes of data in a session")
+	set.Bytes(&o.dataMax, wire.MaxValue, "datamax",
 		fmt.Sprintf("the most bytes of data in a session, up to %d, or with -state in a record", wire.MaxAddData))
-	seconds(set, &o.timeout, "timeout", fmt.Sprintf("the time sessions live, in seconds; "+
+	set.Seconds(&o.timeout, wire.MaxTimeout, "timeout", fmt.Sprintf("the time sessions live, in seconds; "+
 		"with -bench %.0f unless given, and for those put there to be read as much longer as -duration",
 		benchTimeout.Seconds()))
-	seconds(set, &o.timeoutVar, "timevar",
+	set.Seconds(&o.timeoutVar, wire.MaxTimeout, "timevar",
 		"by how many seconds that is longer or shorter, at random, but never below 0")
 	set.Group("Checking")
 	set.Bool(&o.state, "state", "check shared state: LOAD, STORE and ERASE on all conditions, of records in the "+
@@ -149,27 +150,14 @@ func newOptions() (*options, *config.Set) {
 	return o, set
 }
 
-// seconds adds a flag that takes a whole number of seconds, as the original tool's do.
-func seconds(set *config.Set, p *time.Duration, name, usage string) {
-	takes := fmt.Sprintf("a number of seconds from 0 to %d", maxSeconds)
-	set.Func(name, "SECS", takes, strconv.FormatInt(int64(*p/time.Second), 10), usage, func(text string) error {
-		n, err := strconv.ParseUint(text, 10, 32)
-		if err != nil || n > maxSeconds {
-			return fmt.Errorf("not %q", text)
-		}
-		*p = time.Duration(n) * time.Second
-		return nil
-	})
-}
-
 func (s *sizes) set(text string) error {
 	low, high, isRange := strings.Cut(text, "-")
 	if !isRange {
 		high = low
 	}
-	var err1, err2 error
-	s.min, err1 = strconv.ParseUint(low, 10, 32)
-	s.max, err2 = strconv.ParseUint(high, 10, 32)
+	least, err1 := size.Parse(low)
+	most, err2 := size.Parse(high)
+	s.min, s.max = uint64(least), uint64(most)
 	if err1 != nil || err2 != nil || s.min < 1 || s.max < s.min || s.max > wire.MaxValue {
 		return fmt.Errorf("not %q", text)
 	}

@@ -314,7 +314,7 @@ func TestMistakes(t *testing.T) {
 		"-bench -size 32729":                   "-size takes at most 32728 with -mix add=10,get=90",
 		"-bench -state":                        "-state is for checking",
 		"-timeout 604801":                      "-timeout takes a number of seconds from 0 to 604800",
-		"-timeout 1s":                          "-timeout takes a number of seconds",
+		"-timeout soon":                        "-timeout takes a number of seconds",
 		"-timeout 604800":                      "-timeout and -timevar together take at most 604800 seconds",
 		"-mix add=1":                           "-mix goes with -bench only",
 		"-report x":                            "-report goes with -bench only",

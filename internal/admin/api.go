@@ -4,6 +4,7 @@
 //	GET  /v1/status                              raftstore.Status
 //	GET  /v1/members                             list of raftstore.Member
 //	GET  /v1/overview                            Overview
+//	GET  /v1/history                             History
 //	POST /v1/join      {"peers", "discard"}      {}
 //	POST /v1/leave     {}                        {}
 //	POST /v1/remove    {"name", "force"}         {}

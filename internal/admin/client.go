@@ -17,10 +17,11 @@ import (
 
 	"github.com/distcache/distcache/internal/httpd"
 	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/wire"
 )
 
-// maxAnswer bounds what a client reads of one answer, in bytes.
-const maxAnswer = 4 << 20
+// maxAnswer bounds what a client reads of one answer, in bytes. The largest record fits, in hex.
+const maxAnswer = 2*wire.MaxLongValue + 1<<20
 
 var (
 	// ErrUnreachable matches the error of a call when no connection could be made.

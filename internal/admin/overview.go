@@ -19,6 +19,7 @@ type Overview struct {
 	Version string `json:"version,omitempty"`
 	Leader  string `json:"leader,omitempty"` // empty while there is none
 	Term    uint64 `json:"term"`
+	Summary string `json:"summary"` // is the result of ServiceState; older nodes omit it
 	// the likeliest reason why the cluster is slow or fails its clients comes first; empty when all is well
 	Problems []figures.Problem  `json:"problems"`
 	Members  []raftstore.Member `json:"members"` // those with problems first
@@ -69,7 +70,7 @@ func Summarize(s raftstore.Status, members []raftstore.Member) Overview {
 			judged[i].DiskSlow = "" // which says less
 		}
 	}
-	o.Slowest = slowest(o.Members)
+	o.Summary, o.Slowest = o.ServiceState(), slowest(o.Members)
 	if s.Role != RoleMemory {
 		o.Problems = append(o.Problems, Problems(s, judged)...)
 	}

@@ -17,6 +17,7 @@ var ErrProxy error = fmt.Errorf("%w: dc_client is there", errOther)
 
 // A Proxy is what a dc_client says of itself.
 type Proxy struct {
+	Summary  string            `json:"summary,omitempty"` // is the result of ServiceState; older proxies omit it
 	Problems []figures.Problem `json:"problems"`
 	Recent   *figures.Recent   `json:"recent,omitempty"` // nil: one of the first release
 	Servers  []ProxyServer     `json:"servers"`          // in order of preference

@@ -37,6 +37,8 @@ type Server struct {
 	serves context.Context // ends the other calls; Shutdown cancels it first
 	stop   context.CancelFunc
 	change sync.Mutex // held during a change of the cluster
+
+	recorder recorder // see RecordHistory
 }
 
 // NewServer returns a Server for node.
@@ -48,6 +50,7 @@ func NewServer(node Node, log *slog.Logger) *Server {
 	s.mux.HandleFunc("GET /v1/status", s.status)
 	s.mux.HandleFunc("GET /v1/members", s.members)
 	s.mux.HandleFunc("GET /v1/overview", s.overview)
+	s.mux.HandleFunc("GET /v1/history", s.history)
 	s.mux.HandleFunc("POST /v1/join", change(s, s.join))
 	s.mux.HandleFunc("POST /v1/leave", change(s, s.leave))
 	s.mux.HandleFunc("POST /v1/remove", change(s, s.remove))

@@ -1,27 +1,75 @@
 package config
 
 import (
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/distcache/distcache/wire"
 )
 
-const takesAddress = "an address such as IP:127.0.0.1:9001, IP:9001, TLS:host:9001 or UNIX:/path"
+const takesAddress = "an address such as 127.0.0.1:9001, IP:9001, TLS:host:9001 or UNIX:/path"
 
-// Address adds a flag that takes one address, and sets its default.
-func (s *Set) Address(p *wire.Address, deflt, name, usage string) (err error) {
-	if *p, err = wire.ParseAddress(deflt); err != nil {
-		return err
+// ParseAddress parses the value of an address flag. It accepts the forms of [wire.ParseAddress], and HOST:PORT as an
+// abbreviation of IP:HOST:PORT.
+func ParseAddress(text string) (wire.Address, error) {
+	if isHostPort(text) {
+		text = "IP:" + text
 	}
-	s.Func(name, "ADDR", takesAddress, deflt, usage, func(text string) error {
-		a, err := wire.ParseAddress(text)
-		if err == nil {
-			*p = a
+	return wire.ParseAddress(text)
+}
+
+// isHostPort reports whether text is HOST:PORT without a prefix. TCP:9001 and the like are taken for a wrong prefix,
+// which gives a clearer error than a failed DNS lookup.
+func isHostPort(text string) bool {
+	host, port, err := net.SplitHostPort(text)
+	return err == nil && port != "" && strings.Trim(port, "0123456789") == "" && !strings.Contains(host, "/") &&
+		!isPrefix(host) && !slices.Contains([]string{"TCP", "UDP", "SSL"}, strings.ToUpper(host))
+}
+
+// isPrefix reports whether word is one of [wire.AddressPrefixes].
+func isPrefix(word string) bool {
+	return slices.ContainsFunc(wire.AddressPrefixes(), func(p string) bool { return strings.EqualFold(p, word) })
+}
+
+// ParseHostPort parses HOST:PORT or IP:HOST:PORT, and returns HOST:PORT. An IPv6 address stands in brackets. With
+// optionalHost it also accepts :PORT and IP:PORT, which mean all interfaces.
+func ParseHostPort(text string, optionalHost bool) (string, error) {
+	hostPort := text
+	switch prefix, rest, _ := strings.Cut(text, ":"); {
+	case strings.EqualFold(prefix, "IP") && strings.Contains(rest, ":"):
+		hostPort = rest
+	case prefix == "IP":
+		hostPort = ":" + rest
+	case isPrefix(prefix) && strings.ContainsAny(rest, ":/"):
+		return "", fmt.Errorf("%q: the only prefix allowed here is IP:, as in IP:10.0.0.1:7001", text)
+	}
+	host, port, err := net.SplitHostPort(hostPort)
+	if err != nil {
+		var addr *net.AddrError
+		if errors.As(err, &addr) {
+			return "", fmt.Errorf("%q: %s", text, addr.Err)
 		}
-		return err
-	})
-	return nil
+		return "", err
+	}
+	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
+		return "", fmt.Errorf("%q: the port is a number from 1 to 65535", text)
+	}
+	if host == "" && !optionalHost {
+		return "", fmt.Errorf("%q names no host", text)
+	}
+	if strings.ContainsAny(host, " \t,=/@") {
+		return "", fmt.Errorf("%q is not a host's name or address", host)
+	}
+	if _, err := netip.ParseAddr(host); err != nil && strings.Contains(host, ":") {
+		return "", fmt.Errorf("%q is not an IPv6 address", host)
+	}
+	return hostPort, nil
 }
 
 // Addresses adds a flag that takes an address and may be repeated, under one name or several. It takes several, with
@@ -29,19 +77,13 @@ func (s *Set) Address(p *wire.Address, deflt, name, usage string) (err error) {
 // address only where another one begins behind them.
 func (s *Set) Addresses(p *[]wire.Address, name, usage string, aliases ...string) {
 	var from source // of those in p
-	add := func(text string) error {
+	add := func(text string) (err error) {
 		if len(*p) > 0 && from != s.source { // under another name
 			return nil
 		}
 		from = s.source
-		for _, word := range addressesIn(text) {
-			a, err := wire.ParseAddress(word)
-			if err != nil {
-				return err
-			}
-			*p = append(*p, a)
-		}
-		return nil
+		*p, err = appendAddresses(*p, text)
+		return err
 	}
 	s.Func(name, "ADDR", takesAddress, "", usage, add)
 	for _, alias := range aliases {
@@ -60,9 +102,47 @@ func addressesIn(text string) (words []string) {
 	for {
 		at := nextAddress.FindStringIndex(text)
 		if at == nil {
-			return append(words, text)
+			return append(words, splitUnprefixed(text)...)
 		}
-		words = append(words, text[:at[0]])
+		words = append(words, splitUnprefixed(text[:at[0]])...)
 		text = strings.TrimSpace(text[at[0]+1:])
 	}
+}
+
+// splitUnprefixed splits an address from the HOST:PORT addresses that follow it. A socket's path may contain commas
+// and spaces, so it ends only at a comma that is followed by HOST:PORT.
+func splitUnprefixed(text string) []string {
+	if prefix, _, _ := strings.Cut(text, ":"); !strings.EqualFold(prefix, "UNIX") {
+		if words := Words(text); len(words) > 0 {
+			return words
+		}
+		return []string{text}
+	}
+	if i := strings.LastIndexByte(text, ','); i >= 0 {
+		if last := strings.TrimSpace(text[i+1:]); isHostPort(last) {
+			return append(splitUnprefixed(text[:i]), last)
+		}
+	}
+	return []string{text}
+}
+
+// Alternatives adds a flag that takes one address or several, separated as with [Set.Addresses]. A repeated flag
+// replaces the earlier value. deflt is for usage only: *p stays empty if the flag is not given.
+func (s *Set) Alternatives(p *[]wire.Address, deflt, name, usage string) {
+	s.Func(name, "ADDR", takesAddress, deflt, usage, func(text string) (err error) {
+		*p, err = appendAddresses(nil, text)
+		return err
+	})
+}
+
+// appendAddresses parses the addresses in text and appends them to list.
+func appendAddresses(list []wire.Address, text string) ([]wire.Address, error) {
+	for _, word := range addressesIn(text) {
+		a, err := ParseAddress(word)
+		if err != nil {
+			return list, err
+		}
+		list = append(list, a)
+	}
+	return list, nil
 }

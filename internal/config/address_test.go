@@ -1,11 +1,11 @@
 package config
 
 import (
+	"fmt"
 	"reflect"
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -21,6 +21,10 @@ func TestAddresses(t *testing.T) {
 			want: []string{"UNIX:/a, b", "IP:9001"}},
 		{name: "with commas", args: []string{"-listen", "IP:a:9001,ip:b:9001, UNIX:/a,b,UNIX:/c"},
 			want: []string{"IP:a:9001", "IP:b:9001", "UNIX:/a,b", "UNIX:/c"}},
+		{name: "without a prefix", args: []string{"-listen", "a:1,[::1]:2 IP:b:3, :4,TLS:5"},
+			want: []string{"IP:a:1", "IP:[::1]:2", "IP:b:3", "IP:4", "TLS:5"}},
+		{name: "without a prefix, after a path", args: []string{"-listen", "UNIX:/a b:1,c,d:2, e:3"},
+			want: []string{"UNIX:/a b:1,c", "IP:d:2", "IP:e:3"}},
 		{name: "environment", env: "IP:9001, UNIX:/a\nUNIX:/b", want: []string{"IP:9001", "UNIX:/a", "UNIX:/b"}},
 		{name: "file", file: "listen IP:9001,IP:9002\nlisten = UNIX:/a\n", want: []string{"IP:9001", "IP:9002",
 			"UNIX:/a"}},
@@ -52,37 +56,27 @@ func TestAddresses(t *testing.T) {
 	}
 }
 
-func TestAddress(t *testing.T) {
-	for _, test := range []struct {
-		args []string
-		want string
-	}{
-		{nil, "UNIX:/default"},
-		{[]string{"-connect", "IP:localhost:1"}, "IP:localhost:1"},
-	} {
-		var at wire.Address
+func TestAddressMistakes(t *testing.T) {
+	for _, text := range []string{"9001", "TCP:9001", "TSL:host:9001", "host:http", "/run/a:1", "::1:9001", ""} {
+		var list []wire.Address
 		set := New("dc_tool", "")
-		testutil.OK(t, set.Address(&at, "UNIX:/default", "connect", "where"))
-		if _, err := set.Parse(test.args, nil); err != nil || at.String() != test.want {
-			t.Errorf("%q: got %v, %v", test.args, at, err)
+		set.Addresses(&list, "listen", "where")
+		_, err := set.Parse([]string{"-listen", text}, nil)
+		if want := fmt.Sprintf("-listen takes %s: address %q", takesAddress, text); err == nil ||
+			!strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%q: got %v, want %s", text, err, want)
 		}
 	}
 }
 
-func TestAddressMistakes(t *testing.T) {
-	const takes = "takes an address such as IP:127.0.0.1:9001, IP:9001, TLS:host:9001 or UNIX:/path: "
-	var at wire.Address
-	var list []wire.Address
-	set := New("dc_tool", "")
-	if err := set.Address(&at, "nowhere", "connect", "where"); err == nil {
-		t.Error("a wrong default is no error")
-	}
-	testutil.OK(t, set.Address(&at, "IP:9001", "connect", "where"))
-	set.Addresses(&list, "listen", "where")
-	for _, flag := range []string{"-connect", "-listen"} {
-		_, err := set.Parse([]string{flag, "9001"}, nil)
-		if err == nil || !strings.HasPrefix(err.Error(), flag+" "+takes) || !strings.Contains(err.Error(), `"9001"`) {
-			t.Errorf("got %v", err)
+func TestParseHostPort(t *testing.T) {
+	for text, want := range map[string]string{ // an empty result is an error
+		"h:1": "h:1", "IP:h:1": "h:1", "ip:10.0.0.1:1": "10.0.0.1:1", "IP:[::1]:1": "[::1]:1", "[::1]:1": "[::1]:1",
+		":1": ":1", "IP:1": ":1", "IP::1": ":1", "tls:1": "tls:1", "ip:1": "ip:1",
+		"TLS:h:1": "", "UNIX:/a": "", "IP:h": "", "IP:h:0": "", "IP:IP:h:1": "", "IP": "",
+	} {
+		if got, err := ParseHostPort(text, true); got != want || (err != nil) != (want == "") {
+			t.Errorf("ParseHostPort(%q) = %q, %v, want %q", text, got, err, want)
 		}
 	}
 }

@@ -264,6 +264,9 @@ func (s *Set) arguments(args []string) (operands []string, ask string, first err
 			ask = name
 		case f == nil:
 			err = fmt.Errorf("unknown flag -%s", name)
+			if nearest := s.nearestFlag(name); nearest != "" {
+				err = fmt.Errorf("%w: did you mean -%s?", err, nearest)
+			}
 		case !has && f.flag:
 			err = s.set(f, "true")
 		case !has && len(args) == 0:

@@ -38,6 +38,8 @@ func (s *Set) readLine(line string, n int) error {
 	name, rest := written.Cut(line)
 	f := s.flags[name]
 	switch {
+	case f == nil && !strings.HasPrefix(name, "-") && s.nearestSetting(name) != "":
+		return fmt.Errorf("there is no setting %q: did you mean %q?", name, s.nearestSetting(name))
 	case f == nil || f.order:
 		return fmt.Errorf("there is no setting %q: a setting is a flag's name without the dash", name)
 	case name == "config":

@@ -3,14 +3,13 @@ package config
 import (
 	"errors"
 	"fmt"
-	"net"
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 	"unicode"
 
+	"github.com/distcache/distcache/internal/size"
 	"github.com/distcache/distcache/internal/written"
 )
 
@@ -179,15 +178,43 @@ func ParseDuration(s string) (time.Duration, error) {
 	return d, nil
 }
 
-// Millis adds a flag that takes a length of time as a number of milliseconds, within a range.
+// Millis adds a flag that takes a number of milliseconds or a duration such as 5s, from least to most.
 func (s *Set) Millis(p *time.Duration, least, most time.Duration, name, usage string) {
-	takes := fmt.Sprintf("a number of milliseconds from %d to %d", least.Milliseconds(), most.Milliseconds())
-	s.Func(name, "MSECS", takes, strconv.FormatInt(p.Milliseconds(), 10), usage,
-		into(p, func(text string) (time.Duration, bool) {
-			n, err := strconv.ParseInt(text, 10, 64)
-			ok := err == nil && n >= least.Milliseconds() && n <= most.Milliseconds()
-			return time.Duration(n) * time.Millisecond, ok
-		}))
+	s.numberOrDuration(p, time.Millisecond, least, most, name, "MSECS", "milliseconds", usage)
+}
+
+// Seconds adds a flag that takes a number of seconds or a duration such as 5m, from 0 to most.
+func (s *Set) Seconds(p *time.Duration, most time.Duration, name, usage string) {
+	s.numberOrDuration(p, time.Second, 0, most, name, "SECS", "seconds", usage)
+}
+
+// numberOrDuration adds a duration flag for which a bare number counts units. The resolution is a millisecond, as in
+// the wire protocol.
+func (s *Set) numberOrDuration(p *time.Duration, unit, least, most time.Duration, name, arg, units, usage string) {
+	takes := fmt.Sprintf("a number of %s from %d to %d, or a duration such as 5s", units, least/unit, most/unit)
+	s.Func(name, arg, takes, strconv.FormatInt(int64(*p/unit), 10), usage, func(text string) error {
+		d, err := ParseDuration(text)
+		if n, notNumber := strconv.ParseInt(text, 10, 64); notNumber == nil && n >= 0 && n <= int64(most/unit) {
+			d, err = time.Duration(n)*unit, nil
+		}
+		if err != nil {
+			return err
+		}
+		if d < least || d > most || d%time.Millisecond != 0 {
+			return ErrTakes
+		}
+		*p = d
+		return nil
+	})
+}
+
+// Bytes adds a flag that takes a number of bytes or a size such as 4Ki, from 1 to most.
+func (s *Set) Bytes(p *uint64, most uint64, name, usage string) {
+	takes := fmt.Sprintf("a whole number from 1 to %d, or a size such as 4Ki", most)
+	s.Func(name, "N", takes, strconv.FormatUint(*p, 10), usage, into(p, func(text string) (uint64, bool) {
+		n, err := size.Parse(text)
+		return uint64(n), err == nil && n >= 1 && uint64(n) <= most
+	}))
 }
 
 // Choice adds a flag that takes one of a few words.
@@ -204,17 +231,18 @@ func (s *Set) HostPort(p *string, optionalHost bool, name, usage string) {
 	if optionalHost {
 		takes += " or :7001"
 	}
-	s.Func(name, "HOST:PORT", takes, *p, usage, func(text string) error {
-		*p = text
-		return CheckHostPort(text, optionalHost)
+	s.Func(name, "HOST:PORT", takes, *p, usage, func(text string) (err error) {
+		*p, err = ParseHostPort(text, optionalHost)
+		return err
 	})
 }
 
 // HostPorts adds a flag that takes one or several HOST:PORT and may be repeated.
 func (s *Set) HostPorts(p *[]string, name, usage string) {
 	s.List(name, "HOST:PORT,…", "HOST:PORT, or several with commas between them", usage, func(word string) error {
-		*p = append(*p, word)
-		return CheckHostPort(word, false)
+		hostPort, err := ParseHostPort(word, false)
+		*p = append(*p, hostPort)
+		return err
 	})
 }
 
@@ -238,29 +266,4 @@ func (s *Set) List(name, arg, takes, usage string, one func(word string) error) 
 // Words splits a list at commas and white space.
 func Words(list string) []string {
 	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
-}
-
-// CheckHostPort says what is wrong with a HOST:PORT, if anything. An IPv6 address stands in brackets.
-func CheckHostPort(s string, optionalHost bool) error {
-	host, port, err := net.SplitHostPort(s)
-	if err != nil {
-		var addr *net.AddrError
-		if errors.As(err, &addr) {
-			return fmt.Errorf("%q: %s", s, addr.Err)
-		}
-		return err
-	}
-	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
-		return fmt.Errorf("%q: the port is a number from 1 to 65535", s)
-	}
-	if host == "" && !optionalHost {
-		return fmt.Errorf("%q names no host", s)
-	}
-	if strings.ContainsAny(host, " \t,=/@") {
-		return fmt.Errorf("%q is not a host's name or address", host)
-	}
-	if _, err := netip.ParseAddr(host); err != nil && strings.Contains(host, ":") {
-		return fmt.Errorf("%q is not an IPv6 address", host)
-	}
-	return nil
 }

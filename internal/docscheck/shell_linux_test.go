@@ -118,8 +118,11 @@ func newShell(t *testing.T, bin string) *shell {
 func (s *shell) run(command string) (printed string, status int) {
 	s.t.Helper()
 	output, status, _ := s.source(command)
-	return strings.ReplaceAll(s.read(output), "\r\n", "\n"), status
+	return waitNotice.ReplaceAllString(strings.ReplaceAll(s.read(output), "\r\n", "\n"), ""), status
 }
+
+// waitNotice matches the line that dc_admin prints when a command is slow. Whether it appears depends on the machine.
+var waitNotice = regexp.MustCompile(`(?m)^dc_admin: still running after .*\n`)
 
 // source has the shell read a script. It returns the file with the output, the status, and the process that was last
 // put into the background.

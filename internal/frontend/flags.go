@@ -63,12 +63,16 @@ func (o *Options) setMaxValue(text string) error {
 const udp = "UDP:"
 
 func (o *Options) addSessiond(word string) error {
-	if len(word) < len(udp) || !strings.EqualFold(word[:len(udp)], udp) {
-		return fmt.Errorf("not %q", word)
+	text := word
+	if len(word) >= len(udp) && strings.EqualFold(word[:len(udp)], udp) {
+		text = "IP:" + word[len(udp):]
 	}
-	at, err := wire.ParseAddress("IP:" + word[len(udp):])
-	if err != nil {
+	at, err := config.ParseAddress(text)
+	if err != nil && text != word {
 		return err
+	}
+	if err != nil || !strings.HasPrefix(at.String(), "IP:") {
+		return fmt.Errorf("not %q", word)
 	}
 	o.sessiond = append(o.sessiond, at)
 	return nil

@@ -38,10 +38,10 @@ func TestFlags(t *testing.T) {
 
 func TestBadFlags(t *testing.T) {
 	for args, want := range map[string]string{
-		"-sessiond IP:9": `-sessiond takes UDP:HOST:PORT, or UDP:PORT for all interfaces: not "IP:9"`,
+		"-sessiond TLS:9": `-sessiond takes UDP:HOST:PORT, or UDP:PORT for all interfaces: not "TLS:9"`,
 		"-sessiond UDP:h:x": `-sessiond takes UDP:HOST:PORT, or UDP:PORT for all interfaces: address "IP:h:x": ` +
 			`port "x" is not a number up to 65535`,
-		"-sessiond UDP:9 -sessiond UDP:127.0.0.1:9": "-sessiond UDP:9 and -sessiond UDP:127.0.0.1:9 are the same " +
+		"-sessiond IP:9 -sessiond 127.0.0.1:9": "-sessiond UDP:9 and -sessiond UDP:127.0.0.1:9 are the same " +
 			"place: each needs one of its own",
 		"-redis IP:1 -max-value 4MiB":      `-max-value takes a size from 1 to 4095KiB such as 64KiB, not "4MiB"`,
 		"-redis IP:1 -max-value 0":         `-max-value takes a size from 1 to 4095KiB such as 64KiB, not "0"`,

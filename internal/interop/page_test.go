@@ -40,11 +40,23 @@ func TestPage(t *testing.T) {
 			t.Errorf("the page has a value that is none:\n%s", page)
 		}
 	}
-	see("as n1 sees it", `n\d leads, in term \d+`, `>n1</th>`, `>n2</th>`, `>n3</th>`, "<polyline ")
+	see("as n1 sees it", `n\d leads, in term \d+`, `>n1</th>`, `>n2</th>`, `>n3</th>`, `<polyline class="c0"`,
+		`<polyline class="c1"`, `<polyline class="c2"`, `>The cluster is serving with 3 of 3 nodes\.<`)
+	// Where each row and column of the nodes' table is.
+	const layout = `[...document.querySelectorAll("#nodes th")].map(th => {
+		const box = th.getBoundingClientRect();
+		return [th.textContent, box.x, box.y];
+	}).join(" ")`
+	before := b.says(layout)
 	b.resize(360, 740)
 	if b.says("document.documentElement.scrollWidth <= innerWidth") != "true" {
 		t.Error("on a small screen the page has to be moved sideways")
 	}
+	b.resize(1280, 900)
 	f.nodes[0].Kill()
-	see("as n[23] sees it", `id="verdict"[^>]*>n1: no answer from it`, `class="wrong"><th scope="row">n1</th>`)
+	see("as n[23] sees it", `id="verdict"[^>]*>n1 is down\. The cluster is serving with 2 of 3 nodes\.`,
+		"<li>n1: no answer from it", `class="wrong"><th [^>]*>n1</th>`)
+	if after := b.says(layout); after != before {
+		t.Errorf("the table has moved from\n%s\nto\n%s", before, after)
+	}
 }

@@ -1,13 +1,14 @@
-// Draws what /v1/overview and /v1/figures answer. Text goes into the page as text only: names and errors come from
-// other machines.
+// Draws what /v1/overview, /v1/history and /v1/figures answer. Text goes into the page as text only: names and errors
+// come from other machines.
 "use strict";
 
 const pause = 1000; // between two questions, in ms
 const patience = 4000; // a node waits up to a second for members that hang
-const historyPause = 10000;
+const historyPause = 5000;
 const ticketsPause = 60000; // keys change after hours
 
 const at = id => document.getElementById(id);
+const isProxy = () => at("who").textContent === "proxy";
 
 function make(name, text, attributes = {}) {
 	const e = document.createElement(name);
@@ -41,25 +42,22 @@ function span(ms) {
 		s < 172800 ? Math.round(s / 3600) + " h" : Math.round(s / 86400) + " days";
 }
 
-// draw fills a table. A column is a name, a function of a row, and whether its texts are long. The first column is the
-// rows' header. A column of which no row has anything is left out.
+// draw fills a table. A column is a name, a function of a row, and optionally a class that sets its width. The first
+// column is the rows' header. Every column is always drawn, so that none moves between refreshes.
 function draw(table, rows, columns, wrong = () => false) {
-	const cells = rows.map(row => columns.map(([, text]) => String(text(row) ?? "")));
-	const used = columns.map((_, i) => i === 0 || cells.some(c => c[i] !== ""));
 	const head = make("tr"), body = make("tbody"), thead = make("thead");
-	columns.forEach(([name], i) => used[i] && head.append(make("th", name, {scope: "col"})));
+	head.append(...columns.map(([name, , width = ""]) => make("th", name, {scope: "col", class: width})));
 	thead.append(head);
-	rows.forEach((row, r) => {
+	for (const row of rows) {
 		const tr = make("tr");
 		if (wrong(row)) tr.className = "wrong";
-		columns.forEach(([name, , long], i) => {
-			if (!used[i]) return;
-			const text = cells[r][i];
-			tr.append(i === 0 ? make("th", text, {scope: "row"}) :
-				make("td", text || "–", {"data-name": name, class: text ? (long ? "long" : "") : "none"}));
-		});
+		tr.append(...columns.map(([name, value, width = ""], i) => {
+			const text = String(value(row) ?? ""); // the title shows a text that is too long for its cell
+			return i === 0 ? make("th", text, {title: text, scope: "row"}) :
+				make("td", text || "–", {title: text, "data-name": name, class: width});
+		}));
 		body.append(tr);
-	});
+	}
 	table.replaceChildren(thead, body);
 }
 
@@ -70,42 +68,45 @@ const requests = [
 	["Failed/s", r => r.failures_per_second ? count(r.failures_per_second) : ""],
 	["p50", r => time(r.p50_seconds)],
 	["p99", r => time(r.p99_seconds)],
-	["Connections", r => count(r.connections)],
+	["Conns", r => count(r.connections)],
 ];
 const busy = [
 	["Log sync", r => time(r.log_sync_seconds)],
 	["Voters' answer", r => time(r.voters_round_seconds)],
-	["Processors", r => percent(r.machine_busy)],
-	["Busiest client", r => r.busiest_client ? busiest(r) : ""],
+	["CPU busy", r => percent(r.machine_busy)],
 	["Memory", r => bytes(r.memory_bytes)],
 ];
 const recent = columns => columns.map(([name, f]) => [name, row => row.recent ? f(row.recent) : ""]);
 
-// members are the columns of the nodes' table. What all nodes have alike is said above it.
-const members = alike => [
-	["Node", m => m.name],
-	["State", m => m.state + (m.voter || m.state === "memory" ? "" : ", no voter")],
+const members = [
+	["Node", m => m.name, "wide"],
+	["State", m => m.state + (m.voter || m.state === "memory" ? "" : ", no voter"), "wide"],
 	...recent([...requests, ...busy]),
+	["Sessions", m => m.error ? "" : count(m.sessions - (m.records ?? 0))],
+	["Records", m => m.error ? "" : count(m.records ?? 0)],
+	["Lag", m => m.error ? "" : count(m.lag)],
+];
+const details = [
+	["Node", m => m.name, "wide"],
+	["Version", m => m.version, "wide"],
+	["Term", m => m.term],
+	["Level", m => m.level],
 	["Disk free", m => bytes(m.disk_bytes_free)],
-	["Sessions", m => m.error ? "" : count(m.sessions)],
-	["Lag", m => m.lag ? count(m.lag) : ""],
-	...alike("term") ? [] : [["Term", m => m.term]],
-	...alike("level") ? [] : [["Level", m => m.level]],
-	...alike("version") ? [] : [["Version", m => m.version]],
 	["Certificate", m => days(m.certificate_expires)],
-	["Under way", m => m.doing, true],
+	["Busiest client", m => m.recent?.busiest_client ? busiest(m.recent) : "", "long"],
+	["Under way", m => m.doing, "long"],
 ];
 const servers = [
-	["Server", s => s.name],
+	["Server", s => s.name, "long"],
 	["State", s => s.state],
 	["For", s => since(s.since)],
 	["Used", s => s.used ? "yes" : "no"],
 	["In flight", s => String(s.in_flight)],
-	["Error", s => s.error, true],
+	["Error", s => s.error, "long"],
 ];
 
 const slowest = [
-	["Request", s => s.request],
+	["Request", s => s.request, "long"],
 	["Node", s => s.node],
 	["Took", s => time(s.seconds)],
 	["Waited for a log entry", s => time(s.waiting_seconds)],
@@ -124,33 +125,37 @@ const sets = [
 	["Key in use for", t => since(t.keys.find(k => k.state === "encrypts")?.from)],
 	["Next key in", t => until(t.keys.find(k => k.state === "next")?.from)],
 	["Machines", t => String(t.agents.length)],
-	["Trouble", t => failures(t).join("; "), true],
+	["Trouble", t => failures(t).join("; "), "long"],
 ];
 const failures = set => set.agents.flatMap(a => a.files.filter(f => f.error).map(f => `${a.host}: ${f.error}`));
 const files = [
-	["File", t => t.file],
+	["File", t => t.file, "long"],
 	["Set", t => t.set],
 	["Keys", t => t.shared ? "the cluster's" : "this machine's own"],
 	["For", t => since(t.since)],
-	["Trouble", t => t.error, true],
+	["Trouble", t => t.error, "long"],
 ];
 function showTickets(rows, columns, wrong) {
 	at("tickets-section").hidden = !rows?.length;
 	if (rows?.length) draw(at("tickets"), rows, columns, wrong);
 }
 
-function say(problems) {
-	const line = p => (p.node ? p.node + ": " : "") + p.text;
-	const verdict = problems.length ? line(problems[0]) : "All is well";
-	if (at("verdict").textContent !== verdict) at("verdict").textContent = verdict; // it is read aloud
-	at("verdict").className = problems.length ? "wrong" : "";
-	at("problems").replaceChildren(...problems.slice(1).map(p => make("li", line(p))));
-	at("more").hidden = problems.length < 2;
+// headline sets the first line. A screen reader reads it aloud whenever it is assigned.
+function headline(text, wrong) {
+	if (at("verdict").textContent !== text) at("verdict").textContent = text;
+	at("verdict").className = wrong ? "wrong" : "";
+}
+
+function showProblems(problems) {
+	const lines = problems.length ? problems.map(p => (p.node ? p.node + ": " : "") + p.text) : ["All is well."];
+	if (at("problems").textContent === lines.join("")) return; // keep the selection and the scroll position
+	at("problems").replaceChildren(...lines.map(line => make("li", line)));
 }
 
 function show(o) {
 	document.body.classList.remove("stale");
-	say(o.problems);
+	headline(o.summary, o.problems.length > 0);
+	showProblems(o.problems);
 	if (o.servers) {
 		at("who").textContent = "proxy";
 		at("whose").textContent = "Servers";
@@ -164,7 +169,7 @@ function show(o) {
 		return;
 	}
 	at("who").textContent = "as " + o.node + " sees it";
-	at("here").textContent = " of " + o.node;
+	at("here").textContent = " on " + o.node;
 	const known = o.members.filter(m => !m.error);
 	const alike = key => known.every(m => m[key] === known[0][key]);
 	const all = [["level", "level "], ["version", "version "]].filter(([key]) => known[0]?.[key] && alike(key));
@@ -172,7 +177,10 @@ function show(o) {
 		o.leader ? `${o.leader} leads, in term ${o.term}` : `There is no leader, in term ${o.term}`) +
 		all.map(([key, name]) => ", " + name + known[0][key]).join("") + ".";
 	document.title = (o.problems.length ? "! " : "") + "distcache " + o.node;
-	draw(at("nodes"), o.members, members(alike), m => o.problems.some(p => p.node === m.name));
+	const byName = [...o.members].sort((a, b) => a.name < b.name ? -1 : 1);
+	draw(at("nodes"), byName, members, m => o.problems.some(p => p.node === m.name));
+	draw(at("details"), byName, details);
+	at("details-section").hidden = false;
 	showSlowest(o.slowest);
 }
 
@@ -203,72 +211,98 @@ async function watch() {
 			return;
 		}
 		document.body.classList.add("stale");
-		at("verdict").className = "wrong";
 		const why = e instanceof TypeError || e.name === "TimeoutError" ? "" : ` (${e.message})`;
-		const text = `No answer from this ${at("who").textContent === "proxy" ? "proxy" : "node"} since ` +
+		const text = `No answer from this ${isProxy() ? "proxy" : "node"} since ` +
 			`${new Date(answered).toLocaleTimeString()}${why}. Below is what it said last.` +
 			(others.length ? " Another node's page follows." : "");
-		if (at("verdict").textContent !== text) at("verdict").textContent = text;
+		headline(text, true);
 	}
 	setTimeout(watch, pause);
 }
 
+const sum = values => values.reduce((a, b) => a + b, 0);
+const highest = values => Math.max(...values), lowest = values => Math.min(...values);
+
+// A chart is a title, the name of its series, its unit, how the nodes' values combine into the cluster's, and
+// optionally the top of its scale.
 const plots = [
-	["Requests a second", "requests_per_second", count],
-	["Failed a second", "failures_per_second", count],
-	["99 of 100 requests within", "p99_seconds", v => time(v) || "–"],
-	["Sync of the log", "log_sync_seconds", v => time(v) || "–"],
-	["Processors busy", "machine_busy", percent, 1],
-	["Memory", "memory_bytes", bytes],
-	["Room on the disk", "disk_bytes_free", bytes],
+	["Requests per second", "requests_per_second", count, sum],
+	["Failures per second", "failures_per_second", count, sum],
+	["Latency, p99", "p99_seconds", time, highest],
+	["Log sync", "log_sync_seconds", time, highest],
+	["CPU busy", "machine_busy", percent, highest, 1],
+	["Memory", "memory_bytes", bytes, highest],
+	["Disk free", "disk_bytes_free", bytes, lowest],
 ];
+const combinedNames = new Map([[sum, "total "], [highest, "highest "], [lowest, "lowest "]]);
 
-// shortest is how many values the width of a plot is for, until there are more.
-const shortest = 30;
+const shortestSpan = 300; // of a chart, in seconds
+const colors = 7; // that page.css defines
+const color = i => "c" + i % colors;
 
-// plot draws values, the newest at the right.
-function plot(name, values, unit, top) {
-	if (values.length === 1) values = [values[0], values[0]]; // a point has no line
-	const most = Math.max(...values), now = unit(values.at(-1));
+// runs splits a series at its gaps, and returns the coordinates of each part.
+function runs(values, point) {
+	const all = [[]];
+	values.forEach((v, i) => v === null ? all.push([]) : all.at(-1).push(point(v, i)));
+	return all.filter(run => run.length).map(run => run.length > 1 ? run : [run[0], run[0]]); // a point has no line
+}
+
+// plot draws one line per node, with the newest values at the right. The chart is steps values wide.
+function plot([name, key, unit, combine, top], nodes, steps) {
+	const series = nodes.map(node => node.series[key] ?? []);
+	const most = highest([0, ...series.map(values => highest(values))]);
+	const latest = series.map(values => values.at(-1) ?? null).filter(v => v !== null);
+	const value = latest.length ? unit(combine(latest)) : "";
+	const now = value ? (nodes.length > 1 ? combinedNames.get(combine) : "") + value : "–";
+	const peak = "peak " + (nodes.length > 1 ? "of a node " : "") + (unit(most) || "–");
 	const figure = make("figure"), caption = make("figcaption", name);
 	caption.append(make("b", now));
-	const space = "http://www.w3.org/2000/svg", svg = document.createElementNS(space, "svg");
-	const line = document.createElementNS(space, "polyline"), steps = Math.max(shortest, values.length), height = 50;
+	const space = "http://www.w3.org/2000/svg", svg = document.createElementNS(space, "svg"), height = 50;
 	svg.setAttribute("viewBox", `0 -2 ${steps - 1} ${height + 4}`);
 	svg.setAttribute("preserveAspectRatio", "none");
 	svg.setAttribute("role", "img");
-	svg.setAttribute("aria-label", `${name}: now ${now}, at most ${unit(most)}`);
-	line.setAttribute("points", values.map((v, i) =>
-		`${steps - values.length + i},${height - height * v / (top || most || 1)}`).join(" "));
-	svg.append(line);
-	figure.append(caption, svg, make("span", "at most " + unit(most), {class: "unit"}));
+	svg.setAttribute("aria-label", `${name}: now ${now}, ${peak}`);
+	series.forEach((values, node) => {
+		const point = (v, i) => `${steps - values.length + i},${height - height * v / (top || most || 1)}`;
+		for (const run of runs(values, point)) {
+			const line = document.createElementNS(space, "polyline");
+			line.setAttribute("class", color(node));
+			line.setAttribute("points", run.join(" "));
+			svg.append(line);
+		}
+	});
+	figure.append(caption, svg, make("span", peak, {class: "unit"}));
 	return figure;
 }
 
+// ownHistory converts the history in /v1/figures to the form of /v1/history.
+const ownHistory = series =>
+	({step_seconds: series.step_seconds, samples: series.memory_bytes.length, nodes: [{name: "this proxy", series}]});
+
 async function draws() {
-	let next = historyPause;
+	let next = pause;
 	try {
 		const f = await ask("v1/figures");
-		const known = plots.filter(([, key]) => f.history[key]?.some(v => v > 0));
-		at("plots").replaceChildren(...known.map(([name, key, unit, top]) => plot(name, f.history[key], unit, top)));
-		if (!known.length) {
-			at("plots").textContent = "The first values come after some seconds.";
-			next = pause;
-		}
-		const minutes = Math.max(shortest, f.history.memory_bytes.length) * f.history.step_seconds / 60;
-		at("when").textContent = minutes >= 60 ? "The last hour" : `The last ${Math.round(minutes)} minutes`;
 		at("protocols-section").hidden = !f.protocols?.length;
 		draw(at("protocols"), f.protocols ?? [], [["Protocol", p => p.protocol], ...requests]);
+		const h = isProxy() ? ownHistory(f.history) : await ask("v1/history");
+		const steps = Math.max(shortestSpan / h.step_seconds, h.samples);
+		const charts = plots.filter(([, key]) => !isProxy() || !["log_sync_seconds", "disk_bytes_free"].includes(key));
+		at("plots").replaceChildren(...charts.map(chart => plot(chart, h.nodes, steps)));
+		at("legend").replaceChildren(...h.samples ? h.nodes.map((n, i) => make("span", n.name, {class: color(i)})) :
+			["The first values come after some seconds."]);
+		const minutes = steps * h.step_seconds / 60;
+		at("when").textContent = minutes >= 60 ? "The last hour" : `The last ${Math.round(minutes)} minutes`;
+		if (h.samples) next = historyPause;
 	} catch { /* watch says it */ }
 	setTimeout(draws, next);
 }
 
 async function tickets() {
 	try {
-		if (at("who").textContent !== "proxy") showTickets(await ask("v1/tickets"), sets, t => failures(t).length);
+		if (!isProxy()) showTickets(await ask("v1/tickets"), sets, t => failures(t).length);
 	} catch { /* without a cluster there are none */ }
 	setTimeout(tickets, ticketsPause);
 }
 
-watch().then(tickets);
-draws();
+watch().then(() => Promise.all([draws(), tickets()]));

@@ -1,5 +1,5 @@
 // Package web is the page of the admin listener: a cluster, or the servers of a proxy, at a glance. Its script draws
-// what GET /v1/overview and GET /v1/figures answer. The page loads nothing from other hosts.
+// what GET /v1/overview, /v1/history and /v1/figures answer. The page loads nothing from other hosts.
 package web
 
 import (

@@ -1,0 +1,133 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/distcache/distcache/internal/admin"
+	"github.com/distcache/distcache/internal/config"
+	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/wire"
+)
+
+// preferenceWait is how long a node that does not respond is preferred to the nodes after it in -connect.
+const preferenceWait = time.Second
+
+// checkConnect refuses the addresses of -connect that cmd cannot use.
+func (o *options) checkConnect(cmd *command) error {
+	for _, at := range o.connect {
+		if err := at.CheckDial(); err != nil {
+			return config.Usagef("-connect: %w", err)
+		}
+		if len(o.connect) > 1 && at.Network() == "fd" {
+			return config.Usagef("-connect: %v is a single connection, and cannot be one of several addresses", at)
+		}
+	}
+	// A fallback would make the wrong node leave, or report another process as healthy.
+	if len(o.connect) > 1 && (cmd.oneNode || o.alive || o.ready) {
+		return config.Usagef("this command applies to one particular node, but -connect has %d addresses: give only "+
+			"that node's address", len(o.connect))
+	}
+	return o.tls.Needed("-connect", o.connect)
+}
+
+// A connector connects to one of the addresses of -connect.
+type connector struct {
+	addresses []wire.Address
+	preferFor time.Duration                // see preferenceWait
+	used      atomic.Pointer[wire.Address] // nil before the first dial
+	// announce is called with the address before each dial.
+	announce func(wire.Address)
+}
+
+// address returns the address that was dialed last, or the first one.
+func (c *connector) address() wire.Address { return *cmp.Or(c.used.Load(), &c.addresses[0]) }
+
+// dial connects to the only address, or to the one that choose selects.
+func (c *connector) dial(ctx context.Context) (conn net.Conn, err error) {
+	at := c.address()
+	c.used.Store(&at)
+	if len(c.addresses) > 1 {
+		chosen, err := c.choose(ctx)
+		if err != nil {
+			return nil, err
+		}
+		c.used.Store(&chosen)
+	}
+	c.announce(c.address())
+	return c.address().Dial(ctx)
+}
+
+// A probe is the result of a status request to one address.
+type probe struct {
+	index     int
+	done      bool
+	hasLeader bool
+	err       error
+}
+
+// choose probes all addresses concurrently. It returns the first address whose node has a leader, or else the first
+// whose node responds. The address that is in use comes first. After c.preferFor, choose no longer waits for a slow
+// node if another one has responded.
+func (c *connector) choose(ctx context.Context) (wire.Address, error) {
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
+	defer cancel()
+	inUse := c.address()
+	order := append([]wire.Address{inUse},
+		slices.DeleteFunc(slices.Clone(c.addresses), func(a wire.Address) bool { return a == inUse })...)
+	results := make(chan probe, len(order))
+	for i, at := range order {
+		go func() {
+			s, err := statusAt(ctx, at)
+			if errors.Is(err, admin.ErrProxy) {
+				err = nil
+			}
+			results <- probe{index: i, done: true, hasLeader: s.Leader != "", err: err}
+		}()
+	}
+	probes, overdue, timer := make([]probe, len(order)), false, time.After(c.preferFor)
+	for pending := len(order); pending > 0; {
+		select {
+		case p := <-results:
+			probes[p.index] = p
+			pending--
+		case <-timer:
+			overdue = true
+		}
+		if i := bestProbe(probes, overdue); i >= 0 {
+			return order[i], nil
+		}
+	}
+	var errs []error
+	for i, p := range probes {
+		errs = append(errs, fmt.Errorf("%v: %w", order[i], p.err))
+	}
+	return wire.Address{}, fmt.Errorf("none of the %d addresses responds:\n%w", len(order), errors.Join(errs...))
+}
+
+// bestProbe returns the index of the node to use, or -1 if there is none yet. It skips unfinished probes only if they
+// are overdue.
+func bestProbe(probes []probe, overdue bool) int {
+	for i, p := range probes {
+		switch {
+		case !p.done && !overdue:
+			return -1
+		case p.done && p.err == nil && p.hasLeader:
+			return i
+		}
+	}
+	return slices.IndexFunc(probes, func(p probe) bool { return p.done && p.err == nil })
+}
+
+// statusAt requests the status of the node at an address, over a connection of its own.
+func statusAt(ctx context.Context, at wire.Address) (raftstore.Status, error) {
+	client := admin.NewClient(at.Dial)
+	defer client.Close()
+	return client.Status(ctx)
+}

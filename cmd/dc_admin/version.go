@@ -1,0 +1,31 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+
+	"github.com/distcache/distcache/internal/config"
+)
+
+func versionCommand() *command {
+	return &command{
+		name:    "version",
+		summary: "the version of dc_admin",
+		about: `Prints the version of this program, as -version does. It does not contact a node. "dc_admin members"
+shows the versions of the nodes.`,
+		run: version,
+	}
+}
+
+func version(_ context.Context, c *call) error {
+	if err := c.none("version"); err != nil {
+		return err
+	}
+	if c.json {
+		return c.print(map[string]string{"version": config.Release(), "go": runtime.Version(), "os": runtime.GOOS,
+			"arch": runtime.GOARCH})
+	}
+	_, err := fmt.Fprintln(c.out, program, config.Version())
+	return err
+}

@@ -1,0 +1,129 @@
+package admin
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/distcache/distcache/raftstore"
+)
+
+const (
+	// historyStep is the time between two samples. It equals the period that a raftstore.Recent covers.
+	historyStep = 5 * time.Second
+	// historyLength is the number of samples in an hour.
+	historyLength = int(time.Hour / historyStep)
+)
+
+// chartSeries are the figures that the history records, by their names in JSON.
+var chartSeries = []struct {
+	name  string
+	value func(*raftstore.Recent) float64
+}{
+	{"requests_per_second", func(r *raftstore.Recent) float64 { return r.Rate }},
+	{"failures_per_second", func(r *raftstore.Recent) float64 { return r.Failed }},
+	{"p99_seconds", func(r *raftstore.Recent) float64 { return r.P99 }},
+	{"log_sync_seconds", func(r *raftstore.Recent) float64 { return r.LogSync }},
+	{"machine_busy", func(r *raftstore.Recent) float64 { return r.Busy }},
+	{"memory_bytes", func(r *raftstore.Recent) float64 { return float64(r.Memory) }},
+	{"disk_bytes_free", func(r *raftstore.Recent) float64 { return float64(r.DiskFree) }},
+}
+
+// A History holds up to an hour of every member's figures, for the page's charts.
+type History struct {
+	Step    int           `json:"step_seconds"` // between two values
+	Samples int           `json:"samples"`      // is the length of every series
+	Nodes   []NodeHistory `json:"nodes"`        // sorted by name
+}
+
+// A NodeHistory holds one member's series by their names. The newest value is last. A value is null if the member did
+// not respond at that time.
+type NodeHistory struct {
+	Name   string                `json:"name"`
+	Series map[string][]*float64 `json:"series"`
+}
+
+// A clusterSample maps each member that responded to its values of chartSeries. It is immutable once recorded.
+type clusterSample map[string][]float64
+
+// A recorder keeps the last historyLength samples.
+type recorder struct {
+	mu      sync.Mutex
+	samples []clusterSample
+}
+
+// RecordHistory samples the figures of all members for GET /v1/history, until ctx is done.
+func (s *Server) RecordHistory(ctx context.Context) {
+	t := time.NewTicker(historyStep)
+	defer t.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-t.C:
+			s.recorder.add(s.sample(ctx))
+		}
+	}
+}
+
+// sample requests the members' current figures.
+func (s *Server) sample(ctx context.Context) clusterSample {
+	ctx, cancel := context.WithTimeout(ctx, historyStep)
+	defer cancel()
+	members, err := s.node.Members(ctx)
+	if err != nil || len(members) == 0 { // there is no cluster, so the history has only this node
+		own := s.node.Status()
+		members = []raftstore.Member{{Name: own.Node, Process: own.Process}}
+	}
+	sample := clusterSample{}
+	for _, m := range members {
+		if m.Recent == nil {
+			continue
+		}
+		values := make([]float64, len(chartSeries))
+		for i, series := range chartSeries {
+			values[i] = series.value(m.Recent)
+		}
+		sample[m.Name] = values
+	}
+	return sample
+}
+
+func (r *recorder) add(sample clusterSample) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.samples) == historyLength {
+		r.samples = slices.Delete(r.samples, 0, 1)
+	}
+	r.samples = append(r.samples, sample)
+}
+
+func (r *recorder) history() History {
+	r.mu.Lock()
+	samples := slices.Clone(r.samples)
+	r.mu.Unlock()
+	all := clusterSample{}
+	for _, sample := range samples {
+		maps.Copy(all, sample)
+	}
+	h := History{Step: int(historyStep.Seconds()), Samples: len(samples), Nodes: []NodeHistory{}}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		node := NodeHistory{Name: name, Series: map[string][]*float64{}}
+		for i, series := range chartSeries {
+			points := make([]*float64, len(samples))
+			for at, sample := range samples {
+				if values := sample[name]; values != nil {
+					points[at] = &values[i]
+				}
+			}
+			node.Series[series.name] = points
+		}
+		h.Nodes = append(h.Nodes, node)
+	}
+	return h
+}
+
+func (s *Server) history(w http.ResponseWriter, _ *http.Request) { answer(w, s.recorder.history()) }

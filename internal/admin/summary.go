@@ -1,0 +1,90 @@
+package admin
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/distcache/distcache/raftstore"
+)
+
+// maxNamed is how many nodes a summary lists by name. Above that it gives their number.
+const maxNamed = 3
+
+// ServiceState says which members are down and whether the cluster serves clients, as o.Node sees it: "n2 is down. The
+// cluster is serving with 2 of 3 nodes."
+func (o Overview) ServiceState() string {
+	if len(o.Members) == 0 {
+		return o.Node + " is not serving: it is not a member of a cluster yet."
+	}
+	if o.Members[0].Role == RoleMemory {
+		return o.Node + " is serving."
+	}
+	var down, notReady []string
+	voters, votersUp, hasLeader := 0, 0, false
+	for _, m := range o.Members {
+		up := m.Role != raftstore.RoleUnreachable
+		hasLeader = hasLeader || m.Role == raftstore.RoleLeader
+		if m.Voter {
+			voters++
+		}
+		if m.Voter && up {
+			votersUp++
+		}
+		if !up {
+			down = append(down, m.Name)
+		} else if m.Reason != "" || m.Role != raftstore.RoleLeader && m.Role != raftstore.RoleFollower {
+			notReady = append(notReady, m.Name)
+		}
+	}
+	text := namesAre(down, "nodes", "down")
+	switch quorum := voters/2 + 1; {
+	case votersUp < quorum:
+		return text + fmt.Sprintf("The cluster is not serving: it needs %d of its %d voters.", quorum, voters)
+	case !hasLeader:
+		return text + "The cluster is not serving: it has no leader."
+	}
+	return text + namesAre(notReady, "nodes", "not ready") +
+		servingWith("cluster", len(o.Members)-len(down)-len(notReady), len(o.Members), "node")
+}
+
+// ServiceState says which servers are down and whether the proxy serves clients.
+func (p Proxy) ServiceState() string {
+	var down, notReady []string
+	for _, s := range p.Servers {
+		switch s.State {
+		case "ready":
+		case "down":
+			down = append(down, s.Name)
+		default:
+			notReady = append(notReady, s.Name)
+		}
+	}
+	return namesAre(down, "servers", "down") + namesAre(notReady, "servers", "not ready") +
+		servingWith("proxy", len(p.Servers)-len(down)-len(notReady), len(p.Servers), "server")
+}
+
+// namesAre returns a sentence such as "n2 and n3 are down. ", or "" if there are no names.
+func namesAre(names []string, plural, state string) string {
+	slices.Sort(names)
+	switch last := len(names) - 1; {
+	case last < 0:
+		return ""
+	case last == 0:
+		return fmt.Sprintf("%s is %s. ", names[0], state)
+	case last < maxNamed:
+		return fmt.Sprintf("%s and %s are %s. ", strings.Join(names[:last], ", "), names[last], state)
+	}
+	return fmt.Sprintf("%d %s are %s. ", len(names), plural, state)
+}
+
+// servingWith returns a sentence such as "The cluster is serving with 2 of 3 nodes."
+func servingWith(service string, ready, all int, unit string) string {
+	switch {
+	case ready == 0:
+		return fmt.Sprintf("The %s is not serving: no %s is ready.", service, unit)
+	case all == 1:
+		return fmt.Sprintf("The %s is serving with its only %s.", service, unit)
+	}
+	return fmt.Sprintf("The %s is serving with %d of %d %ss.", service, ready, all, unit)
+}
