@@ -96,7 +96,7 @@ demo-secure: build ## three nodes and two proxies with certificates and a seal k
 # of the others start whole clusters of them: "make race" has these under it too. Packages in TWICE have tests of large
 # values or long work, which would take ten times as long: they run only without the race detector.
 RACED  = ./raftstore ./raftstore/... ./wire/... ./proxy/... $(addprefix ./internal/,clientsession frontend keyspace rawconn serve turns)
-TWICE  = ./wire/memcache ./wire/resp
+TWICE  = ./wire/memcache ./wire/resp ./wire/server
 OTHERS = $(TWICE) $(filter-out $(shell $(GO) list $(RACED)),$(shell $(GO) list ./...))
 
 # Most tests wait for elections, timeouts or other processes: so more run at the same time than there are processors, and
@@ -120,9 +120,10 @@ test-others:
 	@$(GO) test $(TESTFLAGS) $(OTHERS)
 
 # These tests of raftstore are skipped in test-raced: hashicorp/raft has a data race when a member's address changes, and
-# TestRecords stores large values.
+# the others would take five times as long.
+UNRACED = Address|^TestRecords$$|^TestCrash|OverConflictingEntries|MembersChangeWhileAway
 test-unraced:
-	@$(GO) test $(TESTFLAGS) -run 'Address|^TestRecords$$' ./raftstore
+	@$(GO) test $(TESTFLAGS) -run '$(UNRACED)' ./raftstore
 
 race: ## the tests that "make test" runs without the race detector, with it
 	$(GO) build -ldflags=-w -o $(DISTCACHE_BIN)/ ./cmd/...

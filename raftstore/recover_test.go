@@ -109,6 +109,7 @@ var before = map[string]func(*follower){
 // A node died while it received a snapshot, or installed it. Whatever the step was, the next start finds it as it was
 // before, or with the snapshot, and the leader goes on from there.
 func TestCrashBetweenReceivingAndInstalling(t *testing.T) {
+	testutil.Large(t) // "make test" runs it without the race detector
 	eachLog(t, func(t *testing.T, kind LogKind) {
 		h := aheadHistory()
 		content := stream(t, h.state(t, aheadContent))

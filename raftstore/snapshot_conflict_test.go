@@ -93,6 +93,7 @@ func testCommittedBeyondWhatWasCompared(t *testing.T) {
 // beyond. They go with all that is before them, and the leader's next entries are taken, whether the follower is
 // started again in between or not.
 func TestSnapshotOverConflictingEntries(t *testing.T) {
+	testutil.Large(t) // "make test" runs it without the race detector
 	eachLog(t, func(t *testing.T, kind LogKind) {
 		h := conflictHistory()
 		content := stream(t, h.state(t, aheadContent))
@@ -139,6 +140,7 @@ func TestSnapshotKeepsEntriesThatFollow(t *testing.T) {
 // A node died while it installed a snapshot over entries that were never committed. They are gone after the next start,
 // unless they were left by a version that kept them: then they go with the next snapshot.
 func TestCrashOverConflictingEntries(t *testing.T) {
+	testutil.Large(t) // "make test" runs it without the race detector
 	eachLog(t, func(t *testing.T, kind LogKind) {
 		h := conflictHistory()
 		content := stream(t, h.state(t, aheadContent))

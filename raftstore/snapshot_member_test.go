@@ -12,6 +12,7 @@ import (
 // While a follower is away nodes come and go, before the snapshot that it will be sent is taken, or after. It comes to
 // know the members that there are, and still does when it is started again.
 func TestMembersChangeWhileAway(t *testing.T) {
+	testutil.Large(t) // "make test" runs it without the race detector
 	t.Parallel()
 	for name, before := range map[string]bool{"before the snapshot": true, "after": false} {
 		testutil.RunBubble(t, name, func(t *testing.T) {

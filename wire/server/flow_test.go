@@ -63,6 +63,7 @@ func TestProxyIsReadOn(t *testing.T) {
 // Proxies whose clients ask for many large values at once get them all, however slowly they read, and small answers
 // meanwhile. What waits for them takes little memory.
 func TestManyLargeValues(t *testing.T) {
+	testutil.Large(t)
 	for _, c := range []struct {
 		kind          string
 		proxies, size int
@@ -140,6 +141,7 @@ func manyValues(t *testing.T, kind string, proxies, size int) {
 
 // Requests for one key keep their order also if large answers have to wait until the client takes them.
 func TestLargeValuesInOrder(t *testing.T) {
+	testutil.Large(t)
 	for kind := range 3 {
 		synctest.Test(t, func(t *testing.T) {
 			m := store.NewMemory(0)
