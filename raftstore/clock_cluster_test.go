@@ -109,7 +109,7 @@ func says(t *testing.T, n *testcluster.Node, want string) {
 }
 
 // onTime checks that a node's time is not ahead, and waits until it is not behind. After a start it may be behind until
-// the leader has heard the other clocks.
+// the leader has read the other clocks.
 func onTime(t *testing.T, n *testcluster.Node) {
 	t.Helper()
 	testutil.Until(t, func() error {

@@ -55,7 +55,7 @@ var recordedAt = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 func Recording() bool { return *record }
 
 // Compare holds every conversation of a file with each of ours, and compares the answers with the recorded answers of
-// the other program. With the flag -record it first records them anew from theirs, unless theirs is nil. Each reason
+// the other program. With the flag -record it first records them from theirs, unless theirs is nil. Each reason
 // for a difference must stand in docs.
 func Compare(t *testing.T, file, docs string, theirs Partner, ours ...Partner) {
 	t.Helper()

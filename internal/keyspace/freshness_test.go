@@ -161,7 +161,7 @@ func TestUnknownRequestIsNotCached(t *testing.T) {
 	testutil.OK(t, e.Do(t.Context(), w))
 }
 
-// Slow works finish beside a writer that changes their record more often than they can run, and the writer goes on.
+// Slow works finish beside a writer that changes their record more often than they can run, and the writer resumes.
 func TestSlowWorkDoesNotStarve(t *testing.T) {
 	for _, writes := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {

@@ -7,7 +7,7 @@ package mutant
 // What can be missing.
 const (
 	NoReadRound   = false // a leader answers reads without asking a majority whether it still leads
-	NoResults     = false // a repeated request is carried out again
+	NoResults     = false // a repeated request is applied again
 	VoteForPlaces = false // votes are kept, and leaders compared, by address and not by server ID
 	OneLife       = false // a wiped node comes back under its former ID
 	AnyVersion    = false // a condition on a record's version holds for any
