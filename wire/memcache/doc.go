@@ -17,7 +17,6 @@
 //
 // # Order
 //
-// Answers go out in the order of the requests. The requests themselves are carried out at the same time, unless they
-// are for the same key; flush_all waits for all before, and all that follow wait for it. What else a listener does is
-// in package internal/serve.
+// The requests of a connection take effect, and are answered, in the order in which they were sent. Consecutive
+// requests share a commit where possible: see package internal/keyspace. Package internal/serve describes the listener.
 package memcache

@@ -18,7 +18,6 @@
 //
 // # Order
 //
-// Answers go out in the order of the commands. Commands for one key each are carried out at the same time, unless the
-// key is the same. A command for several keys and a transaction wait for all commands before, and all that follow wait
-// for them. What else a listener does is in package internal/serve.
+// The commands of a connection take effect, and are answered, in the order in which they were sent. Consecutive
+// commands share a commit where possible: see package internal/keyspace. Package internal/serve describes the listener.
 package resp
