@@ -391,13 +391,14 @@ func TestManyUntaken(t *testing.T) {
 			cfg := lines.config()
 			cfg.Ordered, cfg.Inline, cfg.Limits = c.ordered, true, Limits{MaxUntaken: limit}
 			s := served(t, cfg)
+			rng := rand.New(rand.NewPCG(1, 0))
 			carryOut := func(answer string) {
 				for synctest.Wait(); len(lines.begun) > 0; synctest.Wait() {
 					var jobs []*job
 					for range len(lines.begun) {
 						jobs = append(jobs, <-lines.begun)
 					}
-					for _, k := range rand.Perm(len(jobs)) {
+					for _, k := range rng.Perm(len(jobs)) {
 						jobs[k].end(answer)
 					}
 				}
@@ -420,7 +421,13 @@ func TestManyUntaken(t *testing.T) {
 			}
 			answer := strings.Repeat("x", c.size-1)
 			carryOut(answer)
-			if n := s.Stats().Untaken; c.ordered && n < limit/2 || n > limit {
+			most := limit
+			if c.conns > 1 {
+				// When some connections have used up the pool, each of the others is still entitled to its share of
+				// the pool's size, besides the response that is being written.
+				most = 2*s.mostUntaken() + c.conns*max(c.size, 2*flushSize)
+			}
+			if n := int(s.Stats().Untaken); c.ordered && n < limit/2 || n > most {
 				t.Errorf("%+v: %d bytes wait", c, n)
 			}
 			for taken := range all {
