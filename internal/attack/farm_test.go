@@ -219,7 +219,8 @@ var planted = []byte("a session that nobody may see")
 // no process may have had more than some bytes of memory above what it had.
 func before(t *testing.T, more int64) *watch {
 	t.Helper()
-	w := &watch{t: t, members: memberList(t), planted: []byte(t.Name() + " planted")}
+	// The ID is unique, because the cluster outlives a test that -count repeats.
+	w := &watch{t: t, members: memberList(t), planted: fmt.Appendf(nil, "planted %d", time.Now().UnixNano())}
 	c := our.client(t, our.servers[0])
 	defer c.Close()
 	testutil.OK(t, c.Add(t.Context(), w.planted, planted, time.Hour))
