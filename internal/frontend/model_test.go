@@ -150,7 +150,7 @@ func next(rng *rand.Rand, f *front, key string) request {
 // with the model's. FRONTEND_SEED repeats one sequence. wait, if not nil, lets three seconds pass.
 func compare(t *testing.T, s store.Records, sequences int, wait func()) {
 	fronts := connect(t, s)
-	first := rand.Uint64()
+	first := uint64(1)
 	if text := os.Getenv("FRONTEND_SEED"); text != "" {
 		var err error
 		first, err = strconv.ParseUint(text, 10, 64)

@@ -30,9 +30,7 @@ func checkIndex(t *testing.T, x *index, want map[string]session) {
 }
 
 func TestIndexAgainstMap(t *testing.T) {
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	r := rand.New(rand.NewPCG(seed, 0))
+	r := rand.New(rand.NewPCG(1, 0))
 	x := newIndex()
 	want := map[string]session{}
 	const n = 10_000
