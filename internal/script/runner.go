@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"runtime"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -29,9 +28,8 @@ type Runner struct {
 	// Of libraries, while they are loaded and when their functions are called.
 	loading, calling *lua.Environment
 
-	cache cache
-	// running bounds how many scripts compute at a time, so that others have their turns on the processors.
-	running chan struct{}
+	cache     cache
+	scheduler *scheduler
 
 	mu   sync.Mutex
 	long map[*run]struct{} // the runs that have taken more than a moment
@@ -41,10 +39,10 @@ type Runner struct {
 // bytes of memory, and one of them a half.
 func New(version string, memory int) *Runner {
 	r := &Runner{
-		env:     lua.NewEnvironment(libraries(redisLibrary(version)), "KEYS", "ARGV"),
-		limits:  lua.Limits{Steps: maxSteps, Memory: memory / 2, Pool: lua.NewPool(memory)},
-		running: make(chan struct{}, runtime.GOMAXPROCS(0)),
-		long:    make(map[*run]struct{}),
+		env:       lua.NewEnvironment(libraries(redisLibrary(version)), "KEYS", "ARGV"),
+		limits:    lua.Limits{Steps: maxSteps, Memory: memory / 2, Pool: lua.NewPool(memory)},
+		scheduler: newScheduler(),
+		long:      make(map[*run]struct{}),
 	}
 	r.loading, r.calling = newLibraryEnvironments(version)
 	return r
@@ -88,18 +86,22 @@ type run struct {
 	ctx    context.Context
 	began  time.Time
 	until  time.Time
-	looks  int
+	slot   slot
 	killed atomic.Bool
 }
 
-// over tells why a run must end, if it must.
-func (r *run) over() error {
-	if r.looks++; r.looks == 2 {
+// tick is called by the interpreter every thousand steps. It yields to other scripts when the time slice is used up,
+// and returns an error if the run must end.
+func (r *run) tick() error {
+	err := r.slot.tick(r.ctx)
+	if r.slot.ticks == 2 {
 		r.r.mu.Lock()
 		r.r.long[r] = struct{}{}
 		r.r.mu.Unlock()
 	}
 	switch {
+	case err != nil:
+		return err
 	case r.killed.Load():
 		return ErrKilled
 	case !r.until.IsZero() && time.Now().After(r.until), r.ctx.Err() != nil:
@@ -110,7 +112,7 @@ func (r *run) over() error {
 
 // ended forgets a run.
 func (r *run) ended() {
-	if r.looks > 1 {
+	if r.slot.ticks > 1 {
 		r.r.mu.Lock()
 		delete(r.r.long, r)
 		r.r.mu.Unlock()
@@ -191,12 +193,11 @@ func ended(dst []byte, err error, name, source string) ([]byte, error) {
 // carryOut runs a program when it is its turn, for as long as it may take.
 func (r *Runner) carryOut(ctx context.Context, p *lua.Program, host *run, done func(*lua.Thread, lua.Value),
 	variables ...lua.Value) error {
-	select {
-	case r.running <- struct{}{}:
-	case <-ctx.Done():
-		return ErrTime
+	host.slot.scheduler = r.scheduler
+	if err := host.slot.acquire(ctx); err != nil {
+		return err
 	}
-	defer func() { <-r.running }()
+	defer host.slot.release()
 
 	host.r, host.json, host.ctx, host.began = r, jsonDefaults, ctx, time.Now()
 	defer host.ended()
@@ -204,7 +205,7 @@ func (r *Runner) carryOut(ctx context.Context, p *lua.Program, host *run, done f
 		host.until = host.began.Add(deadline.Sub(host.began) * 3 / 4)
 	}
 	limits := r.limits
-	if limits.Over = host.over; host.Patient {
+	if limits.Over = host.tick; host.Patient {
 		limits.Steps = math.MaxInt
 	}
 	return p.Run(limits, host, done, variables...)
@@ -219,9 +220,12 @@ func stringList(all [][]byte) *lua.Table {
 	return lua.NewTable(list...)
 }
 
-// do carries out a command. Meanwhile another script may compute.
+// do executes a command. Meanwhile another script may compute.
 func (r *run) do(args [][]byte) ([]byte, error) {
-	<-r.r.running
-	defer func() { r.r.running <- struct{}{} }()
-	return r.Do(args, r.resp3)
+	r.slot.release()
+	reply, err := r.Do(args, r.resp3)
+	if err != nil {
+		return nil, err
+	}
+	return reply, r.slot.acquire(r.ctx)
 }
