@@ -3,43 +3,42 @@
 package turns
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
 	"time"
 )
 
-// lines is how many things are told apart. Others wait for each other too, which does no harm.
-const lines = 1024
+// maxLocks limits the locks that one update takes. An update of more keys locks only those with the lowest hashes. That
+// is safe, since the locks only avoid conflicts: the conditions of the commit decide.
+const maxLocks = 256
 
 // Turns are those of works of type W. Make them with [New].
-type Turns[W any] struct{ lines [lines]line[W] }
+type Turns[W any] struct{ lines lockTable[W] }
 
-// A line has the works that wait for it, and for no line before it.
+// A line is the lock of one key, with the queue of the updates for which it is the first lock.
 type line[W any] struct {
 	turn    chan struct{} // holds an element while somebody has the turn
 	mu      sync.Mutex
 	waiting []*waiter[W]
+
+	hash  uint64 // of the key
+	users int    // how many calls of Do use the line; guarded by the shard of the lockTable
 }
 
 type waiter[W any] struct {
 	work  W
-	lines []int         // that it needs, in ascending order, which is how all take them
+	lines []*line[W]    // that it needs, in ascending order of their hashes, which is how all take them
 	done  chan struct{} // closed when the work has been carried out
-	few   [2]int        // lines, mostly
+	few   [2]*line[W]   // lines, mostly
 }
 
 // New makes Turns for any number of callers.
-func New[W any]() *Turns[W] {
-	t := new(Turns[W])
-	for i := range t.lines {
-		t.lines[i].turn = make(chan struct{}, 1)
-	}
-	return t
-}
+func New[W any]() *Turns[W] { return new(Turns[W]) }
 
 // Do has a work carried out when nobody else changes the things that it is about, which are given by their hashes. It
-// returns false if ctx ended before that had begun.
+// returns false if ctx ended before that had begun. It may reorder and overwrite things.
 //
 // carryOut is given a function that returns works which are about no other things than these: at first this one, behind
 // it others that wait. Called again, the function adds those that have come since. carryOut returns how many works it
@@ -49,14 +48,13 @@ func (t *Turns[W]) Do(ctx context.Context, things []uint64, work W, carryOut fun
 	spoil func(W)) bool {
 	u := &waiter[W]{work: work, done: make(chan struct{})}
 	u.lines = u.few[:0]
-	for _, h := range things {
-		u.lines = append(u.lines, int(h%lines))
+	slices.Sort(things)
+	things = slices.Compact(things)
+	for _, hash := range things[:min(len(things), maxLocks)] {
+		u.lines = append(u.lines, t.lines.pin(hash))
 	}
-	if len(u.lines) > 1 {
-		slices.Sort(u.lines)
-		u.lines = slices.Compact(u.lines)
-	}
-	first := &t.lines[u.lines[0]]
+	defer t.lines.unpin(u.lines)
+	first := u.lines[0]
 	first.add(u)
 	select {
 	case first.turn <- struct{}{}: // without asking ctx for a channel, which may cost a timer
@@ -72,10 +70,10 @@ func (t *Turns[W]) Do(ctx context.Context, things []uint64, work W, carryOut fun
 	}
 	for i, l := range u.lines[1:] {
 		select {
-		case t.lines[l].turn <- struct{}{}:
+		case l.turn <- struct{}{}:
 		default:
 			select {
-			case t.lines[l].turn <- struct{}{}:
+			case l.turn <- struct{}{}:
 			case <-ctx.Done():
 				t.release(u.lines[:i+1])
 				return false
@@ -103,9 +101,9 @@ func (l *line[W]) wait(ctx context.Context, u *waiter[W]) (turn, done bool) {
 	}
 }
 
-func (t *Turns[W]) release(held []int) {
+func (t *Turns[W]) release(held []*line[W]) {
 	for _, l := range held {
-		<-t.lines[l].turn
+		<-l.turn
 	}
 }
 
@@ -124,12 +122,12 @@ func (t *Turns[W]) use(u *waiter[W], carryOut func(func() []W) int, spoil func(W
 			close(u.done)
 		}
 		for _, u := range slices.Backward(all[n:]) {
-			t.lines[u.lines[0]].giveBack(u)
+			u.lines[0].giveBack(u)
 		}
 	}()
 	n = carryOut(func() []W {
 		for _, l := range u.lines {
-			all = t.lines[l].take(all, u.lines)
+			all = l.take(all, u.lines)
 		}
 		for _, u := range all[len(works):] {
 			works = append(works, u.work)
@@ -145,12 +143,12 @@ func (l *line[W]) add(u *waiter[W]) {
 }
 
 // take takes all out of the line that need no other lines than those that are held.
-func (l *line[W]) take(all []*waiter[W], held []int) []*waiter[W] {
+func (l *line[W]) take(all []*waiter[W], held []*line[W]) []*waiter[W] {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.waiting = slices.DeleteFunc(l.waiting, func(u *waiter[W]) bool {
 		for _, needed := range u.lines {
-			if _, ok := slices.BinarySearch(held, needed); !ok {
+			if _, ok := slices.BinarySearchFunc(held, needed, compareLines); !ok {
 				return false
 			}
 		}
@@ -159,6 +157,8 @@ func (l *line[W]) take(all []*waiter[W], held []int) []*waiter[W] {
 	})
 	return all
 }
+
+func compareLines[W any](a, b *line[W]) int { return cmp.Compare(a.hash, b.hash) }
 
 // giveBack puts one who was taken, and whose work was not carried out, at the front of the line.
 func (l *line[W]) giveBack(u *waiter[W]) {

@@ -1,6 +1,7 @@
 package turns
 
 import (
+	"context"
 	"runtime"
 	"slices"
 	"sync"
@@ -37,4 +38,27 @@ func TestLatecomersShareATurn(t *testing.T) {
 	if calls != 1 {
 		t.Errorf("%d turns for two works", calls)
 	}
+}
+
+// A slow update of many keys delays no update of other keys, however their hashes are distributed.
+func TestOtherKeysDoNotWait(t *testing.T) {
+	turns := New[int]()
+	var many []uint64
+	for hash := range uint64(5000) {
+		many = append(many, hash)
+	}
+	ended, cancel := context.WithCancel(t.Context())
+	cancel() // so that Do fails instead of waiting
+	one := func(func() []int) int { return 1 }
+	turns.Do(t.Context(), many, 1, func(func() []int) int {
+		for hash := uint64(5000); hash < 10_000; hash++ {
+			if !turns.Do(ended, []uint64{hash}, 2, one, nil) {
+				t.Fatalf("the update of key %d had to wait", hash)
+			}
+		}
+		if turns.Do(ended, []uint64{7, 20_000}, 3, one, nil) {
+			t.Error("an update of a locked key did not wait")
+		}
+		return 1
+	}, func(int) {})
 }
