@@ -53,6 +53,12 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has {{ $value }} voters left, and needs all of them"
           description: "Bring the missing nodes back, or replace those that are gone: dc_admin members, dc_admin remove."
+      - alert: DistcacheDiverged
+        expr: max by (job) (distcache_raft_diverged) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "Members of {{ $labels.job }} have different data"
+          description: "dc_admin check names them. A member that differs from a majority has stopped, and its log gives the command that makes it rejoin."
       - alert: DistcacheNodeNotServing
         expr: distcache_raft_role{role=~"joining|removed|stopped"} == 1
         for: 5m

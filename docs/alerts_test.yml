@@ -3,6 +3,23 @@ rule_files: [alerts.yml]
 evaluation_interval: 15s
 
 tests:
+  - name: n3 diverges and stops, and later rejoins
+    interval: 15s
+    input_series:
+      - {series: 'distcache_raft_diverged{job="distcache", instance="n1"}', values: '0x7 1x11 0x20'}
+      - {series: 'distcache_raft_diverged{job="distcache", instance="n2"}', values: '0x7 1x11 0x20'}
+      - {series: 'distcache_raft_diverged{job="distcache", instance="n3"}', values: '0x7 stale'}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: DistcacheDiverged}
+      - eval_time: 3m
+        alertname: DistcacheDiverged
+        exp_alerts:
+          - exp_labels: {severity: critical, job: distcache}
+            exp_annotations:
+              summary: "Members of distcache have different data"
+              description: "dc_admin check names them. A member that differs from a majority has stopped, and its log gives the command that makes it rejoin."
+      - {eval_time: 6m, alertname: DistcacheDiverged}
+
   - name: one of five is down, then a second, a third, and all
     interval: 15s
     input_series:

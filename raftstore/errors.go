@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/distcache/distcache/raftstore/internal/batch"
+	"github.com/distcache/distcache/raftstore/internal/datadir"
 	"github.com/distcache/distcache/raftstore/internal/errs"
 	"github.com/distcache/distcache/raftstore/internal/level"
 	"github.com/distcache/distcache/raftstore/internal/raftlog"
@@ -21,6 +22,9 @@ var (
 	ErrLeft = errs.ErrLeft
 	// ErrRemoved is what Err returns when the cluster has removed this node, and Open for its directory from then on.
 	ErrRemoved = errs.ErrRemoved
+	// ErrDiverged is what Err returns when this node's state differs from that of a majority of its cluster, and Open
+	// for its directory until [Rejoin] or [Recover] is called. It also matches ErrForeign.
+	ErrDiverged = datadir.ErrDiverged
 	// ErrClosed is what Err returns after Close.
 	ErrClosed = errs.ErrClosed
 	// ErrDisk is what Err returns when the log or the state file can't be written, or not in time.

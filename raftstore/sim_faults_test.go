@@ -56,6 +56,10 @@ var simFaults = map[string]fault{
 	"clear":    (*sim).clearRecords,
 	"flush":    (*sim).clearSessions,
 	"backup":   (*sim).backUpAll,
+
+	"rollback1":   func(s *sim) { s.rollBack(1) },
+	"rollback2":   func(s *sim) { s.rollBack(2) },
+	"rollbackall": func(s *sim) { s.rollBack(0) },
 }
 
 // simKinds are the kinds that a list names: all but those with a - before them, if there are only such.
@@ -85,6 +89,11 @@ func (s *sim) plan(kinds []string, maxFaults int) {
 	var chosen []string
 	for range 1 + s.rng.IntN(4) {
 		chosen = append(chosen, kinds[s.rng.IntN(len(kinds))])
+	}
+	if isRollback(chosen[0]) {
+		chosen, maxFaults = chosen[:1], 1
+	} else {
+		chosen = slices.DeleteFunc(chosen, isRollback)
 	}
 	if slices.Contains(chosen, "mutual") {
 		chosen = slices.DeleteFunc(chosen, func(k string) bool { return !slices.Contains(withMutual, k) })

@@ -39,7 +39,7 @@ func (s *sim) planWorkloads(names []string) {
 	deletes := slices.ContainsFunc(strings.Fields(s.kinds), func(k string) bool {
 		return slices.Contains(deletingFaults, k)
 	})
-	if s.quiet || s.maxBytes > 0 || deletes {
+	if s.quiet || s.maxBytes > 0 || deletes || isRollback(s.kinds) {
 		return
 	}
 	order := rand.New(rand.NewPCG(s.seed, 'w')).Perm(len(names))

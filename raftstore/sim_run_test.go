@@ -72,6 +72,9 @@ func (s *sim) now() time.Duration { return time.Since(s.began) }
 
 // fail notes that a rule was broken, the first time that this one was.
 func (s *sim) fail(what, format string, args ...any) {
+	if !s.applies(what) {
+		return
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	text := fmt.Sprintf(format, args...)
@@ -272,6 +275,10 @@ func (s *sim) run() {
 	clients.Wait()
 	s.mend()
 	s.changing.Wait()
+	if isRollback(s.kinds) {
+		s.checkDivergence()
+		return
+	}
 	recovered := s.settle("after the faults")
 	finishRedis(recovered)
 	if recovered {
@@ -281,6 +288,7 @@ func (s *sim) run() {
 		}
 	}
 	s.history.check()
+	s.checkDivergence()
 }
 
 // mend ends all faults that have not ended.

@@ -46,6 +46,7 @@ import (
 //	sim_faults_test.go                   the kinds of faults, by name: a new one is a function in the table there
 //	sim_member_test.go                   those that change the membership, or make a node lose what it has
 //	sim_recover_test.go                  those that concern all nodes: they move, or lose their majority
+//	sim_rollback_test.go                 disks go back to snapshots; these schedules have a rule of their own
 //	sim_scripts_test.go                  several faults in a certain order, as past bugs needed them
 //	sim_client_test.go                   clients, and the story of each id
 //	sim_records_test.go                  their calls on records, with conditions
@@ -117,6 +118,7 @@ func TestSimShort(t *testing.T) {
 			t.Parallel()
 			var total simCount
 			opts := newSimOptions(t, c.faults, c.workloads)
+			opts.kinds = slices.DeleteFunc(opts.kinds, isRollback) // TestRollback has these cases
 			opts.maxFaults = c.maxFaults
 			s := runSim(t, c.seed, opts, &total)
 			if s.broken() != "" {

@@ -73,6 +73,8 @@ type Status struct {
 	LevelHeldSince *time.Time `json:"level_held_since,omitempty"`
 	// which nodes' clocks are more than a second off the median of the voters'
 	Clocks string `json:"clocks,omitempty"`
+	// ConflictTerm is the current term if its leader lacks a log entry that this node has applied, and otherwise 0.
+	ConflictTerm uint64 `json:"conflict_term,omitempty"`
 	Process
 }
 
@@ -120,6 +122,9 @@ type Process struct {
 	DiskTrouble string `json:"disk_trouble,omitempty"`
 	DiskSlow    string `json:"disk_slow,omitempty"` // that writes to the log take long
 
+	// Divergence describes the differences between members' states that this node has found.
+	Divergence string `json:"divergence,omitempty"`
+
 	Recent *Recent `json:"recent,omitempty"` // see Store.SetRecent
 }
 
@@ -156,7 +161,7 @@ func (s *Store) SetRecent(r *Recent) { s.recent.Store(r) }
 
 func (s *Store) process() Process {
 	p := Process{Version: s.cfg.Version, Uptime: int64(time.Since(s.opened).Seconds()), Page: s.cfg.Page,
-		Recent: s.recent.Load()}
+		Recent: s.recent.Load(), Divergence: s.monitor.Findings()}
 	p.ReadsLevel, p.HoldsLevel = level.Newest, s.cfg.HoldLevel
 	if n := s.node.Load(); n != nil {
 		p.Level = n.State.Level()
@@ -208,6 +213,11 @@ func (s *Store) Status() Status {
 		if held.Reads {
 			st.LevelHeldSince = &held.Since
 		}
+	}
+	if c := n.Raft.Conflict(); c != nil && c.Persistent {
+		st.ConflictTerm = c.Term
+		st.Reason = fmt.Sprintf("it has applied log entry %d, which the leader %s does not have", c.Applied,
+			c.Leader.Name())
 	}
 	st.Records, st.RecordsBytes = n.State.Records()
 	st.LastIndex, st.LastTerm = n.Raft.LastEntry()
@@ -266,7 +276,7 @@ func (s *Store) progress(n *node) string {
 	if what == "" && s.backups.Load() > 0 {
 		return "writing a backup"
 	}
-	return what
+	return cmp.Or(what, s.monitor.Progress())
 }
 
 // leaderAt is the leader's peer address, empty when nobody knows it.

@@ -16,6 +16,7 @@ import (
 	"github.com/distcache/distcache/internal/size"
 	"github.com/distcache/distcache/raftstore/internal/boltfile"
 	"github.com/distcache/distcache/raftstore/internal/datadir"
+	"github.com/distcache/distcache/raftstore/internal/divergence"
 	"github.com/distcache/distcache/raftstore/internal/members"
 	"github.com/distcache/distcache/raftstore/internal/peernet"
 	"github.com/distcache/distcache/raftstore/internal/peers"
@@ -41,6 +42,7 @@ type parts struct {
 	peers    *peers.Peers
 	others   *members.Asker
 	sealing  *sealing.Sealing
+	monitor  *divergence.Monitor
 
 	sessions      clientSessions
 	registrations *rate.Limiter // of clients
@@ -89,10 +91,16 @@ func Open(cfg Config) (*Store, error) {
 	s.peers.Failed = s.unreached
 	s.others = &members.Asker{Peers: s.peers, Rings: func() string { return s.sealing.Rings() },
 		Secure: cfg.Security != nil, Timeout: cfg.timing.cluster.Hello}
+	current := func() *replica.Replica { return s.node.Load().Replica }
+	s.monitor = divergence.New(divergence.Options{Replica: current, Others: s.others, Logger: s.log,
+		Interval: cfg.timing.replica.Clock})
 	s.peerPort = peers.NewService(peers.Options{
-		Replica: func() *replica.Replica { return s.node.Load().Replica },
+		Replica: current,
 		Tasks:   &s.wg,
 		Member: func(ctx context.Context, from serverid.ID, op wire.Op, payload []byte) (any, error) {
+			if op == peers.OpCompare {
+				return s.monitor.Answer(from, payload)
+			}
 			return s.node.Load().member.Answer(ctx, from, op, payload)
 		},
 		Logger: cfg.Logger,
@@ -145,6 +153,7 @@ func (s *Store) open() (err error) {
 		return err
 	}
 	s.wg.Go(s.watchDisk)
+	s.wg.Go(s.watchDivergence)
 	return nil
 }
 
@@ -173,8 +182,8 @@ func (s *Store) Close() error {
 	return err
 }
 
-// Done is closed when the store can't go on: its disk failed, it has left or was removed from its cluster, or it was
-// closed. Err says which. A store that ended by itself still has to be closed.
+// Done is closed when the store can't go on: its disk failed, it has left, was removed from or has diverged from its
+// cluster, or it was closed. Err says which. A store that ended by itself still has to be closed.
 func (s *Store) Done() <-chan struct{} { return s.ctx.Done() }
 
 // Err is why the store ended, nil while it has not.

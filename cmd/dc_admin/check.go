@@ -21,6 +21,7 @@ func checkCommand() *command {
 and exits with status 1. Problems are
 
   a cluster without a leader, which has two seconds to elect one
+  members whose data differ
   wrong clocks
   an upgrade that has been unfinished for an hour
   a member that does not answer, does not vote or is not ready

@@ -65,9 +65,10 @@ func (cmd *command) goesOn() string {
 func commands() []*command {
 	return []*command{statusCommand(), membersCommand(), topCommand(), checkCommand(), joinCommand(), grantCommand(),
 		leaveCommand(), removeCommand(),
-		transferCommand(), compactCommand(), backupCommand(), restoreCommand(), flushCommand(), listCommand(),
-		getCommand(), haveCommand(), removeSessionCommand(), recordsCommand(), convertCommand(), recoverCommand(),
-		certsCommand(), sealKeyCommand(), ticketsCommand(), completionCommand(), versionCommand()}
+		transferCommand(), compactCommand(), verifyCommand(), backupCommand(), restoreCommand(), flushCommand(),
+		listCommand(), getCommand(), haveCommand(), removeSessionCommand(), recordsCommand(), convertCommand(),
+		recoverCommand(), rejoinCommand(), certsCommand(), sealKeyCommand(), ticketsCommand(), completionCommand(),
+		versionCommand()}
 }
 
 // A call is what a command works with.
@@ -264,8 +265,8 @@ func newOptions() (*options, *config.Set) {
 			"is not given, and the default is not there, the one of a node in "+packagedDir)
 	set.Bool(&opts.json, "json", "print JSON, for scripts")
 	set.Duration(&opts.timeout, "timeout",
-		"the longest to wait for the node's answer; compact, backup, restore and convert-log wait as long as it takes "+
-			"(default 10s, or 75s for a change of the cluster)")
+		"the longest to wait for the node's answer; compact, verify, backup, restore and convert-log wait as long as "+
+			"it takes (default 10s, or 75s for a change of the cluster)")
 	opts.tls = set.TLS(false)
 	set.Group("Flags of top")
 	set.Bool(&opts.once, "once", "print how things are, and end")
@@ -290,7 +291,7 @@ func newOptions() (*options, *config.Set) {
 	set.Group("Flags of certs")
 	set.String(&opts.name, "name", "CLUSTER", "the name of a cluster", "the cluster's name, in its certificates")
 	set.Count(&opts.days, 825, "days", "for how many days the certificate is valid")
-	set.Group("Flags of convert-log and recover")
+	set.Group("Flags of convert-log, recover and rejoin")
 	set.String(&opts.data, "data", "DIR", "the path of a directory", "the node's data directory")
 	set.Choice(&opts.to, []string{"bolt", "wal"}, "to", "the kind of log to convert to")
 	set.List("members", "NAME=HOST:PORT,…", "NAME=HOST:PORT of each survivor, with commas between them",

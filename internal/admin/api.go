@@ -11,6 +11,7 @@
 //	POST /v1/transfer  {"name"}                  {}
 //	POST /v1/grant     {"name"}                  {}
 //	POST /v1/compact   {}                        raftstore.Compacted
+//	POST /v1/verify    {}                        raftstore.Verification
 //	POST /v1/flush     {"records"}               {"dropped"}
 //	POST /v1/session   {"id", "data"}            raftstore.Session
 //	POST /v1/sessions  {"prefix", "limit", "data"}  SessionList

@@ -37,8 +37,8 @@ const (
 
 // urgency has the kinds of problems in the order of an overview: what stops clients, then what slows them down, then
 // what can wait until the morning.
-var urgency = []string{NoLeader, unreachable, NotReady, notServing, failing, diskTrouble, slowDisk, network, flooded,
-	busy, behind, otherSeal, wrongClock, expiring, earlier, otherBuild, insecure}
+var urgency = []string{diverged, NoLeader, unreachable, NotReady, notServing, failing, diskTrouble, slowDisk, network,
+	flooded, busy, behind, otherSeal, wrongClock, expiring, earlier, otherBuild, insecure}
 
 // From where on a figure is a problem.
 const (

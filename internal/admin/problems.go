@@ -13,6 +13,7 @@ import (
 const (
 	NoLeader    = "no-leader"
 	NotReady    = "not-ready" // the node that was asked
+	diverged    = "diverged"  // members' data differ
 	wrongClock  = "clock"
 	unreachable = "unreachable"
 	notServing  = "state" // a member that does not vote, or has no leader
@@ -86,6 +87,9 @@ func ofMember(m raftstore.Member, s raftstore.Status) (found []figures.Problem) 
 		}
 	default:
 		add(notServing, "it is %s, %s", m.Role, who)
+	}
+	if m.Divergence != "" {
+		add(diverged, "the members' data have diverged: %s", m.Divergence)
 	}
 	if m.Lag > MostLag && m.Reason == "" { // of a version that gives no reason
 		add(behind, "%d log entries behind", m.Lag)

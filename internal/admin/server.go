@@ -57,6 +57,7 @@ func NewServer(node Node, log *slog.Logger) *Server {
 	s.mux.HandleFunc("POST /v1/transfer", change(s, s.transfer))
 	s.mux.HandleFunc("POST /v1/grant", change(s, s.grant))
 	s.mux.HandleFunc("POST /v1/compact", work(s, s.serves, compactTimeout, s.compact))
+	s.mux.HandleFunc("POST /v1/verify", s.verify)
 	s.handleSessions()
 	s.handleTickets()
 	s.handleRecords()

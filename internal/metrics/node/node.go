@@ -48,6 +48,8 @@ func status(out metrics.Out, s raftstore.Status) {
 	out.Gauge("raft_reads_level", "The greatest such version that this node reads.", float64(s.ReadsLevel))
 	out.Truth("raft_level_held", "1 while a member runs a version that keeps the cluster from later formats.",
 		s.LevelHeldSince != nil)
+	out.Truth("raft_diverged", "1 while this node knows of a member whose data differ from another member's.",
+		s.Divergence != "")
 	out.Gauge("records", "How many of the live sessions are records, which clients of memcached and Redis have stored.",
 		float64(s.Records))
 	out.Gauge("records_bytes", "Size of the keys and values of all records.", float64(s.RecordsBytes))

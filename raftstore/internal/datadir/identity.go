@@ -51,6 +51,8 @@ type Identity struct {
 	Discard bool `json:"discard,omitempty"`
 	// Recovered is set when the cluster has been, from what this node had.
 	Recovered *recovery.Recovery `json:"recovered,omitempty"`
+	// Diverged is set when the node has stopped because its state differs from its cluster's.
+	Diverged *Divergence `json:"diverged,omitempty"`
 
 	// later are the fields that this build does not know. They stay in the file.
 	later map[string]json.RawMessage
@@ -133,12 +135,14 @@ func load(dir, name string) (Identity, error) {
 	return id, id.Fits(dir, name)
 }
 
-// Fits refuses another node's directory, and that of a node that is no longer in its cluster.
+// Fits refuses another node's directory, and that of a node that has diverged or is no longer in its cluster.
 func (id Identity) Fits(dir, name string) error {
 	switch {
 	case id.Name != name:
 		return fmt.Errorf("%w: %s belongs to node %s, and this one is called %s", raftlog.ErrForeign, dir, id.Name,
 			name)
+	case id.diverged():
+		return id.Diverged.Err(dir)
 	case id.Phase == PhaseLeft:
 		return Departed(errs.ErrLeft, dir)
 	case id.Phase == PhaseRemoved:

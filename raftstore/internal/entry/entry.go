@@ -210,6 +210,9 @@ func PutHeader(b []byte, h Header) {
 
 func sumOf(b []byte) uint32 { return sum.Of(b[:sumAt], b[bytesAt:]) }
 
+// Checksum returns the CRC-32C of an entry that ParseHeader has accepted.
+func Checksum(b []byte) uint32 { return binary.BigEndian.Uint32(b[sumAt:]) }
+
 // intact tells whether an entry is as PutHeader left it.
 func intact(b []byte) bool {
 	return len(b) >= bytesAt && sumOf(b) == binary.BigEndian.Uint32(b[sumAt:])

@@ -25,6 +25,9 @@ const (
 	// InternalRecords: flushes and eviction keep internal records, which do not count towards the limits. See package
 	// internalkey.
 	InternalRecords = 11
+	// RunningHash: the state file has a running hash of the applied entries, and members compare their states. See
+	// package divergence.
+	RunningHash = 11
 
 	// First is the level of the first release, and the least of any cluster. Members that say nothing read no more.
 	First = 9

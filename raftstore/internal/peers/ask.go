@@ -147,16 +147,19 @@ func (p *Peers) Term(ctx context.Context, to peernet.Peer, answered func(uint64,
 // ReadIndex asks the leader how far a node must have come to answer the reads that wait for this.
 func (p *Peers) ReadIndex(ctx context.Context, leader peernet.Peer, proof replica.TermProof) (replica.ReadIndex,
 	error) {
-	body, err := p.do(ctx, leader, OpIndex, append(proof.Append(nil), wantLevel))
+	body, err := p.do(ctx, leader, OpIndex, append(proof.Append(nil), wantLevel, wantHash))
 	if err != nil {
 		return replica.ReadIndex{}, err
 	}
-	if len(body) != 16 && len(body) != 17 {
+	if len(body) != 16 && len(body) != 17 && len(body) != 25 {
 		return replica.ReadIndex{}, wire.ErrCorrupt
 	}
 	at := replica.ReadIndex{Index: binary.BigEndian.Uint64(body), Time: binary.BigEndian.Uint64(body[8:])}
 	if len(body) > 16 {
 		at.Level = int(body[16])
+	}
+	if len(body) > 17 {
+		at.Hash = binary.BigEndian.Uint64(body[17:])
 	}
 	return at, nil
 }

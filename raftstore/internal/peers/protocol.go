@@ -18,12 +18,14 @@ import (
 //	OpWrite      operations, as package entry has them, for one log entry      of each: u8 status, u64 version
 //	OpRead       term proof, query                                             what was found
 //	OpTerm       nothing                                                       u64 term
-//	OpIndex      term proof, [wantLevel]                                       u64 index, u64 log time, [u8 level]
+//	OpIndex      term proof, [wantLevel, [wantHash]]                           u64 index, u64 log time, [u8 level,
+//	                                                                           [u64 running hash]]
 //	OpHello      JSON hello                                                    JSON hello
 //	OpJoin…      JSON                                                          JSON
 //	OpGranted…   JSON                                                          JSON
 //	OpClock      replica.ClockQuestion, or nothing                             replica.ClockAnswer
 //	OpReadAll    term proof, query about records                                 what was found
+//	OpCompare    JSON, see package divergence                                  JSON
 //
 // A connection says which node it is for (see peernet): whoever else is there now does not answer. Only OpHello and
 // OpJoin, from a node that knows addresses and no IDs, are sent to whichever node is there.
@@ -47,13 +49,17 @@ const (
 	OpClock
 	OpGranted
 	OpReadAll // from level.KeyspaceFirst on
+	OpCompare // from level.RunningHash on
 
 	opCount = iota
 )
 
-// wantLevel is an optional last byte of an OpIndex request. It asks the leader to add the cluster's level to the
+// wantLevel is an optional byte of an OpIndex request. It asks the leader to add the cluster's level to the
 // response. It needs no level of its own: a leader that does not know the byte ignores it, and omits the level.
 const wantLevel = 1
+
+// wantHash may follow wantLevel. It asks the leader to add its running hash, if it has one.
+const wantHash = 2
 
 // Codes of answers that are no statuses of the protocol.
 const (

@@ -220,6 +220,9 @@ func (r *request) read(payload []byte) {
 		body = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, at.Index), at.Time)
 		if len(rest) > 0 && rest[0] == wantLevel {
 			body = append(body, byte(at.Level))
+			if len(rest) > 1 && rest[1] == wantHash && at.Hash != 0 {
+				body = binary.BigEndian.AppendUint64(body, at.Hash)
+			}
 		}
 		return body, nil
 	}

@@ -63,7 +63,11 @@ func (n *Node) admits(rpc raft.RPC) bool {
 		turnDown(rpc, errSender)
 		return false
 	}
-	if err := n.fits(rpc.Command); err != nil {
+	err := n.fits(rpc.Command)
+	if err == nil {
+		err = n.checkApplied(from, rpc.Command)
+	}
+	if err != nil {
 		n.unfit.Warn("a node's Raft request was refused", "from", from, "error", err)
 		turnDown(rpc, errUnfit)
 		return false
@@ -306,9 +310,7 @@ func (n *Node) fitsAppend(req *raft.AppendEntriesRequest) error {
 	if err := n.fitsTerm(req.Term); err != nil {
 		return err
 	}
-	// Raft takes nothing of an older term. Its answer has the sender step down, who must get it.
-	own := n.raft.CurrentTerm()
-	index, term, committed := req.PrevLogEntry, req.PrevLogTerm, n.raft.CommitIndex()
+	index, term := req.PrevLogEntry, req.PrevLogTerm
 	for _, e := range req.Entries {
 		switch {
 		case e == nil:
@@ -318,8 +320,6 @@ func (n *Node) fitsAppend(req *raft.AppendEntriesRequest) error {
 		case e.Term < term || e.Term > req.Term:
 			return fmt.Errorf("%w: entry %d of term %d follows one of term %d, in term %d",
 				errUnfit, e.Index, e.Term, term, req.Term)
-		case req.Term >= own && e.Index <= committed && n.differs(e):
-			return fmt.Errorf("%w: entry %d is committed with another term", errUnfit, e.Index)
 		}
 		if err := readable(e); err != nil {
 			return fmt.Errorf("%w: entry %d: %w", errUnfit, e.Index, err)
@@ -327,12 +327,6 @@ func (n *Node) fitsAppend(req *raft.AppendEntriesRequest) error {
 		index, term = e.Index, e.Term
 	}
 	return nil
-}
-
-// differs tells whether this node's log has an entry of another term in the place of e.
-func (n *Node) differs(e *raft.Log) bool {
-	var own raft.Log
-	return n.logs.GetLog(e.Index, &own) == nil && own.Term != e.Term
 }
 
 // readable tells whether a log entry can be read by whoever will have to.

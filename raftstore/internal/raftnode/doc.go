@@ -34,6 +34,8 @@
 //     "make bench-failover".
 //   - An installed snapshot leaves conflicting entries in the log, and the index and term of the last one in memory
 //     (thesis, figure 5.3): machine.go, and Settle in package raftlog; TestSnapshotOverConflictingEntries in raftstore.
+//   - Raft replaces entries that were applied, if a leader lacks them after disks were rolled back: conflict.go;
+//     TestRollback in raftstore.
 //   - Raft writes an entry to its own disk before it sends it (thesis, section 10.2.1): package raftlog;
 //     TestUnsyncedLeader.
 //   - Raft logs the same message about an unreachable node many times a second, logs ordinary events as errors, and

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -42,6 +43,14 @@ type fsm struct {
 	m       Machine
 	log     *raftlog.Log
 	applied func(took time.Duration) // see Options
+	// last is the machine's last applied entry. The transport reads it here, since it must not wait for the machine.
+	last atomic.Pointer[position]
+}
+
+// noteApplied updates f.last.
+func (f *fsm) noteApplied() {
+	index, term := f.m.Applied()
+	f.last.Store(&position{index, term})
 }
 
 var _ raft.BatchingFSM = &fsm{}
@@ -57,6 +66,7 @@ func (f *fsm) ApplyBatch(ls []*raft.Log) []any {
 	if f.applied != nil {
 		defer func(began time.Time) { f.applied(time.Since(began)) }(time.Now())
 	}
+	defer f.noteApplied()
 	results := make([]any, len(ls))
 	for i, l := range ls {
 		switch l.Type {
@@ -88,6 +98,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	if err := f.m.Install(received.Name()); err != nil {
 		return err
 	}
+	f.noteApplied()
 	if err := f.log.Settle(received.Index, received.Term); err != nil {
 		return err
 	}

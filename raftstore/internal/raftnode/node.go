@@ -101,6 +101,7 @@ type Node struct {
 	log       *slog.Logger
 	raft      *raft.Raft
 	logs      *raftlog.Log
+	fsm       *fsm
 	transport transport
 	peers     *peernet.Transport // the same; nil without a peer port
 	started   atomic.Bool        // n.raft is set
@@ -108,6 +109,7 @@ type Node struct {
 	health   leaderHealth
 	leaderAt atomic.Pointer[knownLeader] // see Leader
 	newest   atomic.Pointer[newLeader]   // see following
+	conflict atomic.Pointer[Conflict]    // see Conflict
 	observations
 	taking wait.Mutex      // held while Raft is handed an entry, and by HandOver
 	unfit  *ratelog.Logger // of requests that were refused by fits
@@ -204,7 +206,9 @@ func (n *Node) startRaft() (err error) {
 	if n.peers != nil {
 		t = ballot{n.peers, &n.health}
 	}
-	n.raft, err = raft.NewRaft(c, &fsm{n.opts.Machine, n.logs, n.opts.Applied}, n.logs, n.logs, n.opts.Snapshots, t)
+	n.fsm = &fsm{m: n.opts.Machine, log: n.logs, applied: n.opts.Applied}
+	n.fsm.noteApplied()
+	n.raft, err = raft.NewRaft(c, n.fsm, n.logs, n.logs, n.opts.Snapshots, t)
 	return err
 }
 

@@ -3,6 +3,7 @@ package replica
 import (
 	"cmp"
 	"context"
+	"math"
 	"time"
 
 	"github.com/distcache/distcache/internal/mutant"
@@ -13,7 +14,8 @@ import (
 // leader's log clock.
 type ReadIndex struct {
 	Index, Time uint64
-	Level       int // the cluster's level, as of Index or later; 0 if the leader's release does not report it
+	Level       int    // the cluster's level, as of Index or later; 0 if the leader's release does not report it
+	Hash        uint64 // is the leader's running hash as of Index, or 0
 }
 
 // ReadIndex is what a node must have reached to answer a read that arrived before the call. The leader gives it to a
@@ -27,8 +29,8 @@ func (n *Replica) ReadIndex(ctx context.Context) (ReadIndex, error) {
 
 // readNow is the read index of a leader that has made sure that it leads.
 func (n *Replica) readNow() ReadIndex {
-	index, _ := n.State.Applied()
-	return ReadIndex{Index: index, Time: n.Clock.Read(), Level: n.State.Level()}
+	at := n.State.Checkpoint(math.MaxUint64)
+	return ReadIndex{Index: at.Index, Hash: at.Hash, Time: n.Clock.Read(), Level: n.State.Level()}
 }
 
 // roundPatience is how long one round of questions may take.
@@ -106,10 +108,11 @@ func (n *Replica) stillLeads(ctx context.Context) error {
 // LeadersIndex asks the leader what a read has to see that arrived before the call. Reads share a question.
 func (n *Replica) LeadersIndex(ctx context.Context) (ReadIndex, error) { return n.indexes.wait(ctx) }
 
-// askIndex asks the leader for its read index.
+// askIndex asks the leader for its read index. A node that is known to differ from its leader gets no read index, so it
+// is not ready and does not answer from its own state.
 func (n *Replica) askIndex(ctx context.Context) (ReadIndex, error) {
 	leader, ok := n.Raft.Leader()
-	if !ok {
+	if !ok || n.Raft.Conflict() != nil {
 		return ReadIndex{}, batch.ErrRetry
 	}
 	bounded, cancel := context.WithTimeout(ctx, 2*n.settings.Timing.Round)
@@ -117,6 +120,10 @@ func (n *Replica) askIndex(ctx context.Context) (ReadIndex, error) {
 	index, err := n.ask.Index(bounded, leader, n.TermProof())
 	if err != nil {
 		return ReadIndex{}, cmp.Or(ctx.Err(), batch.ErrRetry)
+	}
+	own := n.State.Checkpoint(index.Index)
+	if own.Index == index.Index && own.Hash != 0 && index.Hash != 0 && own.Hash != index.Hash {
+		return ReadIndex{}, batch.ErrRetry
 	}
 	return index, nil
 }

@@ -14,38 +14,37 @@ func (m *Machine) Digest() (applied, digest uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var b []byte
-	add := func() {
-		h := fnv.New64a()
-		h.Write(b)
-		digest += h.Sum64()
-	}
 	for s := range m.c.each {
 		for _, r := range s.index.order {
 			x := s.index.at(r)
 			b = s.index.appendID(append(b[:0], 's'), r)
 			b = appendIntegers(b, x.expiry, x.seq, uint64(x.flags)|uint64(x.kind)<<32)
-			add()
+			digest += fnv64(b)
 		}
 	}
-	b = append(append(b[:0], 'g'), m.c.generations.encode()...)
-	add()
-	b = append(append(b[:0], 'd'), m.c.generations.encodeDatabases()...)
-	add()
-	if m.c.level >= level.KeySetVersions { // below it, the digest must equal that of earlier releases
-		b = append(append(b[:0], 'k'), m.c.keySets.encode()...)
-		add()
+	return m.c.applied, digest + m.c.metaDigest()
+}
+
+// metaDigest returns a hash of the replicated state other than the sessions and records.
+func (c *contents) metaDigest() (digest uint64) {
+	digest += fnv64(append([]byte{'g'}, c.generations.encode()...))
+	digest += fnv64(append([]byte{'d'}, c.generations.encodeDatabases()...))
+	if c.level >= level.KeySetVersions { // below it, the digest must equal that of earlier releases
+		digest += fnv64(append([]byte{'k'}, c.keySets.encode()...))
 	}
-	for id, o := range m.c.clientSessions.byID {
-		if m.c.clientSessions.old(o) {
-			continue // forgotten, whether or not it has been swept
+	if c.hash != 0 {
+		digest += fnv64(appendIntegers([]byte{'h'}, c.hash))
+	}
+	for id, o := range c.clientSessions.byID {
+		if !c.clientSessions.old(o) { // an old one is forgotten, whether or not it has been swept
+			digest += fnv64(append(binary.BigEndian.AppendUint64([]byte{'o'}, id), o.encode()...))
 		}
-		b = binary.BigEndian.AppendUint64(append(b[:0], 'o'), id)
-		b = append(b, o.encode()...)
-		add()
 	}
-	b = binary.BigEndian.AppendUint64(append(b[:0], 'c'), m.c.stamp)
-	b = binary.BigEndian.AppendUint64(b, m.c.seq)
-	b = binary.BigEndian.AppendUint64(b, m.c.clientSessions.clock)
-	add()
-	return m.c.applied, digest
+	return digest + fnv64(appendIntegers([]byte{'c'}, c.stamp, c.seq, c.clientSessions.clock))
+}
+
+func fnv64(b []byte) uint64 {
+	h := fnv.New64a()
+	h.Write(b)
+	return h.Sum64()
 }

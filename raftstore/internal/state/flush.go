@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"go.etcd.io/bbolt"
@@ -35,6 +36,7 @@ type added struct {
 
 // A flushSet is one transaction's work, taken out of the machine so that Apply can go on.
 type flushSet struct {
+	order          sync.Mutex // is held while writes and deletes are sorted, and while an audit reads them
 	writes         []write
 	deletes        [][keySize]byte
 	clientSessions map[uint64][]byte
@@ -45,6 +47,7 @@ type flushSet struct {
 	generations    []byte // nil: there is one only
 	databases      []byte // with generations, from level.KeyspaceFirst on
 	keySets        []byte // from level.KeySetVersions on
+	hash           uint64 // is the running hash, or 0
 	format         []byte // to be written; nil: the file has the right one
 }
 
@@ -114,6 +117,7 @@ func (m *Machine) flushLocked() error {
 		return nil
 	}
 	set := m.take()
+	m.inFlight = set
 	m.mu.Unlock()
 
 	began := time.Now()
@@ -128,6 +132,7 @@ func (m *Machine) flushLocked() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	defer m.room.Broadcast()
+	m.inFlight = nil
 	if err != nil {
 		m.err = fmt.Errorf("write state file %s: %w", m.path, err)
 		return m.err
@@ -143,6 +148,7 @@ func (m *Machine) take() *flushSet {
 		clientSessions: make(map[uint64][]byte),
 		dead:           m.c.clientSessions.dead,
 		index:          m.c.applied,
+		hash:           m.c.hash,
 	}
 	format := max(m.c.format, formatOf(m.c.level))
 	for _, a := range m.dirty.adds {
@@ -279,8 +285,10 @@ const (
 
 // commit writes the set in one transaction, in the order of the keys.
 func (set *flushSet) commit(db *bbolt.DB, path string) error {
+	set.order.Lock()
 	slices.SortFunc(set.writes, func(a, b write) int { return bytes.Compare(a.key[:], b.key[:]) })
 	slices.SortFunc(set.deletes, func(a, b [keySize]byte) int { return bytes.Compare(a[:], b[:]) })
+	set.order.Unlock()
 	return boltfile.Update(db, path, func(tx *bbolt.Tx) error {
 		sessions := tx.Bucket(sessionsBucket)
 		sessions.FillPercent = fillPercent
@@ -321,6 +329,11 @@ func (set *flushSet) commitMeta(meta *bbolt.Bucket) error {
 	}
 	if set.keySets != nil {
 		if err := putMeta(meta, keySetsKey, set.keySets); err != nil {
+			return err
+		}
+	}
+	if set.hash != 0 {
+		if err := putMeta(meta, hashKey, appendIntegers(nil, set.hash)); err != nil {
 			return err
 		}
 	}

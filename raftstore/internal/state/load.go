@@ -20,6 +20,7 @@ type contents struct {
 	clientSessions *clientSessions
 	applied        uint64
 	appliedTerm    uint64
+	hash           uint64 // is the running hash; see hash.go
 	stamp, seq     uint64
 	format         int // of the file, as an element of formats
 	level          int
@@ -115,6 +116,8 @@ func (l *loader) meta(key, value []byte) error {
 		return l.generations.decode(value)
 	case bytes.Equal(key, databasesKey):
 		return l.generations.decodeDatabases(value)
+	case bytes.Equal(key, hashKey):
+		return integers(key, value, &l.hash)
 	case bytes.Equal(key, keySetsKey):
 		return l.keySets.decode(value)
 	case len(key) == clientSessionKeySize && key[0] == 'o':

@@ -84,6 +84,10 @@ type Machine struct {
 	buried   int        // generations that were given up
 	err      error      // why nothing more is applied, flushed or read; ErrClosed after Close
 
+	checkpoints []Checkpoint // are the running hashes of recent entries, by ascending index
+	inFlight    *flushSet    // is being written, or nil
+	audit       *Audit       // waits for its log entry, or is nil
+
 	streams   map[*stream]struct{} // under way
 	replacing bool                 // no new ones: the file is about to be replaced
 
@@ -128,6 +132,7 @@ func Open(path string, opts Options) (*Machine, error) {
 		done:     make(chan struct{}),
 	}
 	m.cache = newCache(m.opts.CacheBytes)
+	m.resetCheckpoints()
 	m.room = sync.NewCond(&m.mu)
 	go m.flusher()
 	return m, nil
@@ -200,6 +205,7 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]entry.Result, error)
 		return nil, nil
 	}
 	m.reach(term)
+	before := m.c.level
 	results, err := m.applyEntry(data)
 	if err != nil {
 		// A part of the entry may have been applied in memory. That part must not get into the file.
@@ -208,6 +214,8 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]entry.Result, error)
 		return nil, m.err
 	}
 	m.advance(index, term)
+	m.extendHash(index, term, data, before)
+	m.startAudit()
 	if m.dirty.bytes > m.opts.FlushBytes {
 		notify(m.gathered)
 	}
@@ -269,6 +277,9 @@ func (m *Machine) advance(index, term uint64) {
 func (m *Machine) apply(op *entry.Op, h entry.Header) entry.Result {
 	if op.Kind == entry.Session {
 		return entry.Result{Status: m.c.clientSessions.open(op.Origin)}
+	}
+	if op.Kind == entry.Remove {
+		m.noteRemoval(op.ID)
 	}
 	if op.Plain() {
 		m.plainOps++

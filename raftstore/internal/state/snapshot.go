@@ -36,6 +36,11 @@ func (m *Machine) stream(all bool, write func(*bbolt.Tx, io.Writer) error) (size
 	if err := m.flushUnlessFull(); err != nil && (all || !errors.Is(err, errBehind)) {
 		return 0, nil, err
 	}
+	return m.openStream(write)
+}
+
+// openStream returns what write makes of the file as it is now, and the file's size. Called with mu held.
+func (m *Machine) openStream(write func(*bbolt.Tx, io.Writer) error) (size int64, r io.ReadCloser, err error) {
 	if m.replacing {
 		return 0, nil, errors.New("the state is being replaced")
 	}
@@ -122,6 +127,8 @@ func (m *Machine) Install(received string) error {
 	}
 	m.c, m.dirty, m.held, m.flushed = c, changes{}, 0, c.applied
 	m.swept = nil
+	m.resetCheckpoints()
+	m.abortAudit(errAuditOvertaken)
 	m.cache.clear()
 	return nil
 }

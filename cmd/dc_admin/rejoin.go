@@ -1,0 +1,38 @@
+package main
+
+import (
+	"context"
+
+	"github.com/distcache/distcache/raftstore"
+)
+
+func rejoinCommand() *command {
+	return &command{
+		name:     "rejoin",
+		operands: "-data DIR",
+		summary:  "let a node that has diverged join its cluster again",
+		about: `A node whose data differ from those of a majority stops, and refuses to start. Run this command on
+that node's machine. It moves the node's files into DIR/diverged-ID, and deletes nothing. Then start
+dc_server with its usual settings: the node joins its cluster and receives the cluster's data.
+
+The files that were set aside contain session data. Delete them when you no longer need them. If the
+command is interrupted, run it again. It refuses the directory of a node that has not diverged.`,
+		flags: []string{"data"},
+		run:   rejoin,
+	}
+}
+
+func rejoin(_ context.Context, c *call) error {
+	if err := c.none("rejoin"); err != nil {
+		return err
+	}
+	kept, err := raftstore.Rejoin(c.data)
+	if err != nil {
+		return offline(err, c.data)
+	}
+	if c.json {
+		return c.print(map[string]any{"ok": true, "kept": kept})
+	}
+	return c.done("The node's files are now in %s; delete them when you no longer need them.\n"+
+		"Start dc_server again: the node joins its cluster and receives the cluster's data.", kept)
+}

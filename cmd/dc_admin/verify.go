@@ -1,0 +1,90 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/distcache/distcache/internal/config"
+	"github.com/distcache/distcache/raftstore"
+)
+
+func verifyCommand() *command {
+	return &command{
+		name:    "verify",
+		summary: "compare the contents of all members",
+		about: `Every member reads all sessions and records in its state file, as of the same log index, and computes
+a digest. The cluster goes on serving meanwhile, and each member uses at most half of one CPU.
+
+The exit status is 0 if all members have the same contents. It is 1 if members differ, or if a member
+is down or too far behind; the other members are still compared. The results are
+
+  ok          the member agrees with a majority, or with all members that were verified
+  differs     a majority of the voters has other contents: the member stops
+  undecided   members differ and there is no majority: no member stops, and "check" fails
+  unverified  the member delivered no digest
+
+One verification runs at a time. Interrupting dc_admin cancels it. The cluster must be at level 11.`,
+		interrupted: "The verification is canceled.",
+		run:         verifyMembers,
+	}
+}
+
+func verifyMembers(ctx context.Context, c *call) error {
+	if err := c.none("verify"); err != nil {
+		return err
+	}
+	hide := c.showProgress(ctx)
+	v, err := c.node.Verify(ctx)
+	hide()
+	if err != nil {
+		return err
+	}
+	if c.json {
+		if err := c.print(v); err != nil || v.OK {
+			return err
+		}
+		return config.ErrSaid
+	}
+	table := tabwriter.NewWriter(c.out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "NAME\tRESULT\tITEMS\tDIGEST")
+	for _, m := range v.Members {
+		items := fmt.Sprint(m.Items)
+		if m.Verdict == raftstore.VerdictUnverified {
+			items = "-"
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", clean(m.Name), clean(string(m.Verdict)), items, orDash(m.Digest))
+	}
+	if err := table.Flush(); err != nil {
+		return err
+	}
+	if v.OK {
+		return c.done("All members have the same contents at log index %d.", v.Index)
+	}
+	return verifyFailure(v)
+}
+
+// verifyFailure explains a verification that is not OK.
+func verifyFailure(v raftstore.Verification) error {
+	what, undecided := "not all members were verified", false
+	differ := fmt.Sprintf("the members' contents differ at log index %d", v.Index)
+	var hints []string
+	for _, m := range v.Members {
+		switch m.Verdict {
+		case raftstore.VerdictUnverified:
+			hints = append(hints, clean(m.Name+" was not verified: "+m.Error))
+		case raftstore.VerdictDiffers:
+			what = differ
+			hints = append(hints, clean(m.Name)+" stops. Its log gives the command that makes it rejoin.")
+		case raftstore.VerdictUndecided:
+			what, undecided = differ, true
+		}
+	}
+	if undecided {
+		hints = append(hints, "No majority agrees, so no member stops. Start the members that are down and verify "+
+			"again, or replace the member that you do not trust.")
+	}
+	return config.Hint(errors.New(what), "%s", strings.Join(hints, "\n"))
+}

@@ -1,0 +1,301 @@
+package raftstore_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"go.etcd.io/bbolt"
+
+	"github.com/distcache/distcache/internal/testcluster"
+	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/raftstore/internal/sum"
+)
+
+// A timeline is what a cluster does after a disk snapshot: it restarts, and then stores sessions.
+type timeline struct{ restarts, writes int }
+
+func (tl timeline) run(t *testing.T, c *testcluster.Cluster, nodes []*testcluster.Node, firstID int) {
+	for range tl.restarts {
+		c.Stop()
+		for _, n := range nodes {
+			n.Start()
+		}
+		c.Leader()
+	}
+	for i := range tl.writes {
+		add(t, c.Leader().Store, firstID+i)
+	}
+	c.Agree()
+}
+
+// Two nodes are rolled back and go on. The third node has applied entries that they have lost, and must stop.
+func TestRollback(t *testing.T) {
+	for name, tc := range map[string]struct {
+		lost, kept timeline
+		compact    bool
+		configure  func(*raftstore.Config)
+	}{
+		"later term, longer log":    {lost: timeline{1, 2}, kept: timeline{2, 8}},
+		"later term, shorter log":   {lost: timeline{1, 8}, kept: timeline{2, 0}},
+		"same term, longer log":     {lost: timeline{1, 2}, kept: timeline{1, 8}},
+		"same term, equal length":   {lost: timeline{1, 2}, kept: timeline{1, 2}},
+		"same term, shorter log":    {lost: timeline{1, 8}, kept: timeline{1, 1}},
+		"the third node is elected": {lost: timeline{4, 0}, kept: timeline{1, 8}},
+		"compacted logs":            {lost: timeline{1, 12}, kept: timeline{2, 2}, compact: true},
+		"first level, local reads": {lost: timeline{1, 2}, kept: timeline{2, 8},
+			configure: func(cfg *raftstore.Config) { cfg.HoldLevel, cfg.Reads = true, raftstore.ReadLocal }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testutil.Bubble(t, func(t *testing.T) {
+				c := testcluster.Start(t, 3, func(cfg *raftstore.Config) {
+					if tc.configure != nil {
+						tc.configure(cfg)
+					}
+				})
+				add(t, c.Leader().Store, 0)
+				c.Agree()
+				all, copies := c.Running(), t.TempDir()
+				older, newer := all[:2], all[2]
+				c.Stop()
+				for _, n := range older {
+					testutil.OK(t, os.CopyFS(filepath.Join(copies, n.Config.Name), os.DirFS(n.Config.Dir)))
+				}
+				tc.lost.run(t, c, all, 100)
+				if tc.compact {
+					testutil.OK(t, newer.KeepOfLog(1))
+				}
+				c.Stop()
+				for _, n := range older {
+					testutil.OK(t, os.RemoveAll(n.Config.Dir))
+					testutil.OK(t, os.Rename(filepath.Join(copies, n.Config.Name), n.Config.Dir))
+				}
+				tc.kept.run(t, c, older, 200)
+				if tc.compact {
+					testutil.OK(t, c.Leader().KeepOfLog(1))
+				}
+				newer.Start()
+				stopsAndRejoins(t, c, newer)
+				found(t, newer.Store, 0)
+				missing(t, newer.Store, 100)
+				for i := range tc.kept.writes {
+					found(t, newer.Store, 200+i)
+				}
+			})
+		})
+	}
+}
+
+// stopsAndRejoins checks that n alone stops as diverged and stays down, and that Rejoin brings it back.
+func stopsAndRejoins(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) {
+	t.Helper()
+	testutil.Eventually(t, "the node stops", func() bool { return n.Err() != nil })
+	if err := n.Err(); !errors.Is(err, raftstore.ErrDiverged) ||
+		!strings.Contains(err.Error(), "dc_admin rejoin -data ") {
+		t.Fatalf("the node stops with: %v", err)
+	}
+	if _, err := n.Get(ctxFor(t, time.Second), id(0)); err == nil {
+		t.Error("the stopped node answers a read")
+	}
+	n.Stop()
+	if err := refused(t, n.Config); !errors.Is(err, raftstore.ErrDiverged) || !errors.Is(err, raftstore.ErrForeign) {
+		t.Fatalf("after a restart: %v", err)
+	}
+	for _, other := range c.Running() {
+		testutil.OK(t, other.Err())
+		if st := other.Status(); !other.Config.HoldLevel && !strings.Contains(st.Divergence, n.Config.Name) {
+			t.Errorf("%s reports %q", st.Node, st.Divergence)
+		}
+	}
+	kept, err := raftstore.Rejoin(n.Config.Dir)
+	testutil.OK(t, err)
+	_, err = os.Stat(filepath.Join(kept, "state.db"))
+	testutil.OK(t, err)
+	if _, err := raftstore.Rejoin(n.Config.Dir); !errors.Is(err, raftstore.ErrRefused) {
+		t.Errorf("a second Rejoin: %v", err)
+	}
+	n.Config.Cluster = nil // as for a first node, which has neither Cluster nor Join
+	n.Start()
+	testcluster.Eventually(t, func() error { return n.CheckReady(ctxFor(t, time.Second)) })
+	for _, other := range c.Running() {
+		testutil.Eventually(t, "no difference is reported", func() bool { return other.Status().Divergence == "" })
+	}
+}
+
+// Conflicting entries in the name of the real leader stop nobody, however often they are sent.
+func TestForgedConflictStopsNobody(t *testing.T) { testutil.Bubble(t, testForgedConflictStopsNobody) }
+
+func testForgedConflictStopsNobody(t *testing.T) {
+	c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { cfg.Heartbeat = 500 * time.Millisecond })
+	leader := c.Leader()
+	add(t, leader.Store, 0)
+	c.Agree()
+	term := leader.Status().Term
+	for _, victim := range c.Others(leader) {
+		f := forge(t, leader.ID(), victim)
+		for range 20 {
+			req := &raft.AppendEntriesRequest{RPCHeader: f.header(), Term: term,
+				Entries: []*raft.Log{{Index: 1, Term: term, Type: raft.LogNoop}}}
+			if err := f.AppendEntries("", "", req, new(raft.AppendEntriesResponse)); err == nil {
+				t.Fatal("the entry was not refused")
+			}
+			time.Sleep(100 * time.Millisecond) // on the fake clock
+		}
+	}
+	for _, n := range c.Running() {
+		found(t, n.Store, 0)
+		if st := n.Status(); n.Err() != nil || st.Divergence != "" {
+			t.Errorf("%s: %v, %q", st.Node, n.Err(), st.Divergence)
+		}
+	}
+}
+
+// corrupt changes one byte of session 1 in the state file of n, and corrects the checksum.
+func corrupt(t *testing.T, n *testcluster.Node) {
+	t.Helper()
+	n.Stop()
+	db, err := bbolt.Open(filepath.Join(n.Config.Dir, "state.db"), 0o600, nil)
+	testutil.OK(t, err)
+	testutil.OK(t, db.Update(func(tx *bbolt.Tx) error {
+		b := tx.Bucket([]byte("sessions"))
+		cursor := b.Cursor()
+		for key, record := cursor.First(); key != nil; key, record = cursor.Next() {
+			if value, _ := sum.Cut(bytes.Clone(record), key); bytes.HasSuffix(value, data(1)) {
+				value[len(value)-1] ^= 1
+				return b.Put(bytes.Clone(key), sum.Append(value, key))
+			}
+		}
+		return errors.New("the session is not in the file")
+	}))
+	testutil.OK(t, db.Close())
+	n.Start()
+	testcluster.Eventually(t, func() error { return n.CheckReady(ctxFor(t, time.Second)) })
+}
+
+// verifies runs a verification on n and checks the members' verdicts.
+func verifies(t *testing.T, n *testcluster.Node, want string) {
+	t.Helper()
+	v, err := n.Verify(t.Context())
+	testutil.OK(t, err)
+	var got []string
+	for _, m := range v.Members {
+		got = append(got, string(m.Verdict))
+	}
+	if strings.Join(got, " ") != want || v.OK != (strings.Trim(want, "ok ") == "") {
+		t.Fatalf("got %+v, want %s", v, want)
+	}
+}
+
+func startWithSessions(t *testing.T, size int) *testcluster.Cluster {
+	c := testcluster.Start(t, size)
+	for i := range 3 {
+		add(t, c.Leader().Store, i)
+	}
+	c.Agree()
+	return c
+}
+
+func TestVerifyFindsChangedByte(t *testing.T) {
+	for _, coordinator := range []string{"n1", "n2"} {
+		t.Run("on "+coordinator, func(t *testing.T) {
+			testutil.Bubble(t, func(t *testing.T) {
+				c := startWithSessions(t, 3)
+				corrupt(t, c.Nodes["n2"])
+				verifies(t, c.Nodes[coordinator], "ok differs ok")
+				stopsAndRejoins(t, c, c.Nodes["n2"])
+				found(t, c.Nodes["n2"].Store, 1)
+				c.Leader().Voters("n1", "n2", "n3")
+				verifies(t, c.Nodes[coordinator], "ok ok ok")
+			})
+		})
+	}
+}
+
+func TestVerifyWithoutMajority(t *testing.T) { testutil.Bubble(t, testVerifyWithoutMajority) }
+
+func testVerifyWithoutMajority(t *testing.T) {
+	c := startWithSessions(t, 3)
+	c.Nodes["n3"].Stop()
+	c.Leader()
+	verifies(t, c.Nodes["n1"], "ok ok unverified")
+	corrupt(t, c.Nodes["n2"])
+	verifies(t, c.Nodes["n1"], "undecided undecided unverified")
+	time.Sleep(5 * time.Second) // on the fake clock: several comparisons
+	for _, n := range c.Running() {
+		if st := n.Status(); n.Err() != nil || !strings.Contains(st.Divergence, "contents") {
+			t.Errorf("%s: %v, %q", st.Node, n.Err(), st.Divergence)
+		}
+	}
+}
+
+// Of concurrent verifications under load at least one succeeds, and an interrupted one does not block the next.
+func TestVerifyConcurrently(t *testing.T) { testutil.Bubble(t, testVerifyConcurrently) }
+
+func testVerifyConcurrently(t *testing.T) {
+	c := startWithSessions(t, 3)
+	var wg sync.WaitGroup
+	results := make([]error, 3)
+	for i, n := range c.Running() {
+		wg.Go(func() {
+			for j := range 10 {
+				if err := n.Add(t.Context(), id(100*(i+1)+j), data(j), time.Hour); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+		wg.Go(func() {
+			var v raftstore.Verification
+			if v, results[i] = n.Verify(t.Context()); results[i] == nil && !v.OK {
+				results[i] = fmt.Errorf("got %+v", v)
+			}
+		})
+	}
+	wg.Wait()
+	succeeded := false
+	for _, err := range results {
+		if succeeded = succeeded || err == nil; err != nil && !errors.Is(err, raftstore.ErrRefused) {
+			t.Error(err)
+		}
+	}
+	if !succeeded {
+		t.Errorf("all were refused: %v", results)
+	}
+
+	// The isolated coordinator can't commit the marker, so its verification runs until it is interrupted.
+	n := c.Followers()[0]
+	n.Isolate()
+	ctx, cancel := context.WithCancel(t.Context())
+	wg.Go(func() {
+		if _, err := n.Verify(ctx); !errors.Is(err, context.Canceled) {
+			t.Errorf("interrupted: %v", err)
+		}
+	})
+	testutil.Eventually(t, "it shows progress", func() bool { return strings.Contains(n.Status().Doing, "verifying") })
+	if _, err := n.Verify(t.Context()); !errors.Is(err, raftstore.ErrRefused) {
+		t.Errorf("a second verification: %v", err)
+	}
+	cancel()
+	wg.Wait()
+	n.Heal()
+	testcluster.Eventually(t, func() error { return n.CheckReady(ctxFor(t, time.Second)) })
+	verifies(t, c.Leader(), "ok ok ok")
+}
+
+func TestVerifyNeedsLevel(t *testing.T) { testutil.Bubble(t, testVerifyNeedsLevel) }
+
+func testVerifyNeedsLevel(t *testing.T) {
+	c := testcluster.Start(t, 1, func(cfg *raftstore.Config) { cfg.HoldLevel = true })
+	if _, err := c.Leader().Verify(t.Context()); !errors.Is(err, raftstore.ErrRefused) ||
+		!strings.Contains(err.Error(), "level 11") {
+		t.Errorf("got %v", err)
+	}
+}

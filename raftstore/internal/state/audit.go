@@ -1,0 +1,208 @@
+package state
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"io"
+	"sync/atomic"
+	"time"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/distcache/distcache/raftstore/internal/boltfile"
+	"github.com/distcache/distcache/raftstore/internal/sum"
+)
+
+// An Audit computes a digest of the whole state as of one log entry, while the machine goes on applying entries.
+//
+//  1. The entry is the first that removes the session whose ID is the audit's marker. No such session exists, so the
+//     entry only gives all members a common index.
+//  2. At the end of that entry the machine opens a read transaction on its file and notes the changes that may not be
+//     in the file yet. This takes time in proportion to the unflushed changes, not to the size of the state.
+//  3. The digest covers the unflushed values, and the keys and values in the file that no such change affects. It is a
+//     sum, so it depends neither on the order of the items nor on which of them were flushed.
+type Audit struct {
+	marker  []byte
+	marked  bool          // the entry that is being applied has the marker; guarded by Machine.mu
+	started chan struct{} // closed when the following fields are set
+	index   uint64
+	stream  io.ReadCloser // of auditTotals
+	err     error
+
+	done, total atomic.Uint64 // items
+}
+
+// An AuditResult is what an Audit has found.
+type AuditResult struct {
+	Index  uint64 `json:"index"`
+	Items  uint64 `json:"items"`
+	Digest uint64 `json:"digest"`
+}
+
+// auditTotals are the running totals that the reader of the file reports after each batch.
+type auditTotals struct{ Items, Digest uint64 }
+
+// auditBatchBytes is how much an audit reads between two pauses.
+const auditBatchBytes = 256 << 10
+
+var errAuditOvertaken = errors.New("the node installed a snapshot during the verification")
+
+// NewAudit prepares an audit that starts at the entry that removes the session marker. It replaces an audit that has
+// not started. The caller must call RunAudit.
+func (m *Machine) NewAudit(marker []byte) *Audit {
+	a := &Audit{marker: marker, started: make(chan struct{})}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.abortAudit(ErrBusy)
+	m.audit = a
+	return a
+}
+
+// abortAudit ends an audit that has not started. Called with mu held.
+func (m *Machine) abortAudit(why error) {
+	if a := m.audit; a != nil {
+		m.audit, a.err = nil, why
+		close(a.started)
+	}
+}
+
+// Progress returns the number of items that the audit has read, and the number of all. Both are 0 until it starts.
+func (a *Audit) Progress() (done, total uint64) { return a.done.Load(), a.total.Load() }
+
+// RunAudit waits for the audit's entry and computes the digest. It uses at most half of one CPU.
+func (m *Machine) RunAudit(ctx context.Context, a *Audit) (AuditResult, error) {
+	select {
+	case <-a.started:
+	case <-ctx.Done():
+		m.mu.Lock()
+		if m.audit == a {
+			m.abortAudit(ctx.Err())
+		}
+		m.mu.Unlock()
+	}
+	if a.err != nil {
+		return AuditResult{}, a.err
+	}
+	defer a.stream.Close()
+	var totals auditTotals
+	for ctx.Err() == nil {
+		began := time.Now()
+		switch err := binary.Read(a.stream, binary.BigEndian, &totals); {
+		case err == io.EOF:
+			return AuditResult{Index: a.index, Items: totals.Items, Digest: totals.Digest}, nil
+		case errors.Is(err, io.ErrClosedPipe):
+			return AuditResult{}, errors.New("the state file was closed or replaced during the verification")
+		case err != nil:
+			return AuditResult{}, err
+		}
+		a.done.Store(totals.Items)
+		boltfile.Rest(ctx, 2*time.Since(began)) // the next batch is read during the first half of this pause
+	}
+	return AuditResult{}, ctx.Err()
+}
+
+// noteRemoval marks the audit if id is its marker. Called with mu held.
+func (m *Machine) noteRemoval(id []byte) {
+	if m.audit != nil && bytes.Equal(id, m.audit.marker) {
+		m.audit.marked = true
+	}
+}
+
+// startAudit starts the audit if the entry that was just applied has its marker. Called with mu held.
+func (m *Machine) startAudit() {
+	a := m.audit
+	if a == nil || !a.marked {
+		return
+	}
+	m.audit = nil
+	v := m.newAuditView(a.marker)
+	for s := range m.c.each {
+		a.total.Add(uint64(s.index.len()))
+	}
+	a.index = m.c.applied
+	_, a.stream, a.err = m.openStream(v.digest)
+	close(a.started)
+}
+
+// An auditView is what turns the file into the state as of an audit's entry.
+type auditView struct {
+	salt        []byte
+	meta        uint64          // is the digest of everything but the items
+	generations map[uint64]bool // are those in use
+	stale       [][keySize]byte // are the keys under which the file may have an outdated item
+	unflushed   []write         // may have an item twice
+}
+
+func (m *Machine) newAuditView(salt []byte) *auditView {
+	v := &auditView{salt: salt, meta: m.c.metaDigest(), generations: make(map[uint64]bool)}
+	for s := range m.c.each {
+		v.generations[s.generation] = true
+	}
+	note := func(a added) {
+		if in, s := m.find(a); s != nil {
+			v.unflushed = append(v.unflushed, write{a, sessionKey(s.expiry, s.seq), in.fresh[a.r]})
+		}
+	}
+	v.stale = append(v.stale, m.dirty.deletes...)
+	for _, a := range m.dirty.adds {
+		note(a)
+	}
+	if set := m.inFlight; set != nil { // the read transaction may or may not see this flush
+		set.order.Lock()
+		defer set.order.Unlock()
+		v.stale = append(v.stale, set.deletes...)
+		for _, w := range set.writes {
+			v.stale = append(v.stale, w.key)
+			note(w.added)
+		}
+	}
+	return v
+}
+
+// digest reads all items, and writes the auditTotals to w after each batch.
+func (v *auditView) digest(tx *bbolt.Tx, w io.Writer) error {
+	totals, batch := auditTotals{Digest: v.meta}, 0
+	h, buf := sha256.New(), make([]byte, 0, sha256.Size)
+	add := func(key, value []byte) error {
+		h.Reset()
+		h.Write(v.salt)
+		h.Write(key)
+		h.Write(value)
+		totals.Items++
+		totals.Digest += binary.BigEndian.Uint64(h.Sum(buf))
+		if batch += len(key) + len(value); batch < auditBatchBytes {
+			return nil
+		}
+		batch = 0
+		return binary.Write(w, binary.BigEndian, totals)
+	}
+	skip := make(map[[keySize]byte]bool, len(v.stale)+len(v.unflushed))
+	for i := range v.unflushed {
+		if x := &v.unflushed[i]; !skip[x.key] {
+			skip[x.key] = true
+			if err := add(x.key[:], x.value); err != nil {
+				return err
+			}
+		}
+	}
+	for _, key := range v.stale {
+		skip[key] = true
+	}
+	err := tx.Bucket(sessionsBucket).ForEach(func(key, record []byte) error {
+		if len(key) == keySize &&
+			(skip[[keySize]byte(key)] || !v.generations[generationOf(binary.BigEndian.Uint64(key[8:]))]) {
+			return nil
+		}
+		if value, ok := sum.Cut(record, key); ok {
+			return add(key, value)
+		}
+		return add(key, record) // a damaged record changes the digest too
+	})
+	if err != nil {
+		return err
+	}
+	return binary.Write(w, binary.BigEndian, totals)
+}

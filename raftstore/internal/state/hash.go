@@ -1,0 +1,73 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/distcache/distcache/raftstore/internal/entry"
+	"github.com/distcache/distcache/raftstore/internal/level"
+)
+
+// The running hash identifies the sequence of log entries that a machine has applied. Its invariants are:
+//
+//  1. It starts with the entry that raises the level to level.RunningHash, and covers the index, term and checksum of
+//     every command entry from there on. It therefore depends only on the Raft log.
+//  2. It is flushed in the same transaction as the applied index, so restarts and snapshots preserve it.
+//  3. The value 0 means that there is no hash, and is never compared. A state that is past that entry without a hash
+//     never gets one, because members would start their hashes at different entries.
+
+// hashKey is the key of the running hash in the meta bucket.
+var hashKey = []byte("running hash")
+
+// A Checkpoint is the running hash as of a log index.
+type Checkpoint struct {
+	Index uint64 `json:"index"`
+	Hash  uint64 `json:"hash"`
+}
+
+// keptCheckpoints is the least number of recent entries for which a machine remembers the running hash.
+const keptCheckpoints = 1 << 13
+
+// extendHash adds an entry that was just applied to the running hash. before is the level that preceded the entry.
+func (m *Machine) extendHash(index, term uint64, data []byte, before int) {
+	if m.c.hash == 0 && (before >= level.RunningHash || m.c.level < level.RunningHash) {
+		return
+	}
+	h := m.c.hash
+	for _, x := range [...]uint64{index, term, uint64(len(data))<<32 | uint64(entry.Checksum(data))} {
+		h = mix(h ^ x)
+	}
+	m.c.hash = max(h, 1)
+	if len(m.checkpoints) == 2*keptCheckpoints {
+		m.checkpoints = slices.Delete(m.checkpoints, 0, keptCheckpoints)
+	}
+	m.checkpoints = append(m.checkpoints, Checkpoint{index, m.c.hash})
+}
+
+// mix is the finalizer of SplitMix64. It is a bijection, so two hashes that differ stay different when the same
+// entries are added to both.
+func mix(x uint64) uint64 {
+	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
+	x = (x ^ x>>27) * 0x94d049bb133111eb
+	return x ^ x>>31
+}
+
+// resetCheckpoints starts the list of checkpoints from a state that was just loaded.
+func (m *Machine) resetCheckpoints() { m.checkpoints = []Checkpoint{{m.c.applied, m.c.hash}} }
+
+// Checkpoint returns the running hash as of index, or as of the applied index if that is lower. The hash is 0 if the
+// machine has none for that index.
+func (m *Machine) Checkpoint(index uint64) Checkpoint {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if index >= m.c.applied {
+		return Checkpoint{m.c.applied, m.c.hash}
+	}
+	next, _ := slices.BinarySearchFunc(m.checkpoints, index+1, func(c Checkpoint, index uint64) int {
+		return cmp.Compare(c.Index, index)
+	})
+	if next == 0 {
+		return Checkpoint{Index: index}
+	}
+	return Checkpoint{index, m.checkpoints[next-1].Hash}
+}

@@ -1,0 +1,119 @@
+package state
+
+import (
+	"fmt"
+	"math"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/raftstore/internal/entry"
+	"github.com/distcache/distcache/raftstore/internal/level"
+)
+
+func TestRunningHash(t *testing.T) {
+	var log [][]byte
+	for i, l := range []int{9, 10, 10, 11, 11, 11} {
+		log = append(log, encode(entry.Header{Stamp: uint64(1000 + i), Version: byte(l)}))
+	}
+	apply := func(m *Machine, index int, data []byte) {
+		_, err := m.Apply(uint64(index), 1, data)
+		testutil.OK(t, err)
+	}
+	steady, restarted, other := newMachine(t, still), newMachine(t, still), newMachine(t, still)
+	for i, e := range log {
+		apply(steady, i+1, e)
+		apply(restarted, i+1, e)
+		restarted = reopen(t, restarted)
+		installed := newMachine(t, still)
+		testutil.OK(t, restore(installed, streamed(t, steady)))
+		want := steady.Checkpoint(math.MaxUint64)
+		if (want.Hash != 0) != (e[0] >= level.RunningHash) {
+			t.Errorf("at level %d: %+v", e[0], want)
+		}
+		if a, b := restarted.Checkpoint(want.Index), installed.Checkpoint(want.Index); a != want || b != want {
+			t.Errorf("restarted %+v, installed %+v, want %+v", a, b, want)
+		}
+		if i == 4 {
+			e = encode(entry.Header{Stamp: 1, Version: level.RunningHash})
+		}
+		apply(other, i+1, e)
+	}
+	for index, same := range map[uint64]bool{4: true, 5: false, 6: false} {
+		if a, b := steady.Checkpoint(index), other.Checkpoint(index); a.Hash == 0 || (a == b) != same {
+			t.Errorf("at %d: %+v and %+v", index, a, b)
+		}
+	}
+	if c := restarted.Checkpoint(5); c.Hash != 0 {
+		t.Errorf("a checkpoint from before the restart: %+v", c)
+	}
+}
+
+// An audit's digest depends neither on what has been flushed, nor on what is applied while the audit runs.
+func TestAuditIgnoresFlushes(t *testing.T) {
+	g := newGenerator(1)
+	machines := []*Machine{newMachine(t, still), newMachine(t, still), newMachine(t, still)}
+	index := uint64(0)
+	apply := func(h entry.Header, ops ...entry.Op) {
+		index++
+		for _, m := range machines {
+			_, err := m.Apply(index, 1, encode(h, ops...))
+			testutil.OK(t, err)
+		}
+	}
+	random := func() {
+		for range 5 {
+			h, ops := g.entry()
+			apply(h, ops...)
+		}
+	}
+	items := uint64(0)
+	for round := range 60 {
+		// The first machine never flushes, the second has flushed lately, and the third is in the middle of a flush.
+		random()
+		flush(t, machines[1])
+		m := machines[2]
+		set := m.take()
+		m.inFlight = set
+		if round%2 == 0 {
+			testutil.OK(t, m.commit(set))
+		}
+		random()
+		marker := fmt.Sprint("marker ", round)
+		var audits []*Audit
+		for _, m := range machines {
+			audits = append(audits, m.NewAudit([]byte(marker)))
+		}
+		apply(entry.Header{Stamp: g.stamp}, removing(marker))
+		at := index
+		if round%2 == 1 {
+			testutil.OK(t, m.commit(set))
+		}
+		m.inFlight = nil
+		m.settle(set)
+		random()
+		var want AuditResult
+		for i, m := range machines {
+			got, err := m.RunAudit(t.Context(), audits[i])
+			testutil.OK(t, err)
+			if i == 0 {
+				want = got
+			}
+			if _, total := audits[i].Progress(); got != want || got.Index != at || got.Items != total {
+				t.Fatalf("round %d, machine %d: %+v of %d items, want %+v at %d", round, i, got, total, want, at)
+			}
+		}
+		items += want.Items
+	}
+	if items == 0 {
+		t.Error("the states were all empty")
+	}
+}
+
+// BenchmarkRunningHash measures the cost per log entry, which does not depend on the entry's size.
+func BenchmarkRunningHash(b *testing.B) {
+	m, data := newMachine(b, still), encode(entry.Header{Version: level.RunningHash})
+	m.c.level, m.c.hash = level.RunningHash, 1
+	for index := uint64(1); b.Loop(); index++ {
+		m.extendHash(index, 1, data, level.RunningHash)
+	}
+}

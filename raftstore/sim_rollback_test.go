@@ -1,0 +1,113 @@
+package raftstore
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/distcache/distcache/raftstore/internal/raftnode"
+)
+
+// A rollback loses acknowledged writes, so a schedule with a rollback is not judged by linearizability. Its rule is
+// "diverged silently": in the end all running members have one state, or they report the difference and no state has
+// a majority. In all other schedules, a node that stops as diverged or reports a difference is a failure.
+
+// rollbackRules are the rules that also apply to a schedule with a rollback.
+var rollbackRules = []string{"diverged silently", "ended", "start", "goroutines", "simulation"}
+
+// isRollback reports whether a kind of fault rolls disks back. Such a fault is the only one in its schedule.
+func isRollback(kind string) bool { return strings.HasPrefix(kind, "rollback") }
+
+// rollBack takes disk snapshots of count members at different moments, and later restores all of them at once. The
+// members start again in a random order. A count of 0 means all members.
+func (s *sim) rollBack(count int) {
+	members := s.members()
+	s.rng.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
+	victims := members
+	if count > 0 {
+		victims = members[:count]
+	}
+	for _, n := range victims {
+		s.say("take a disk snapshot of %s", n.name)
+		n.kill(false)
+		n.backUp()
+		n.restart()
+		time.Sleep(s.some())
+	}
+	down := victims
+	if s.rng.IntN(2) == 0 {
+		down = members
+	}
+	for _, n := range down {
+		n.kill(false)
+	}
+	s.say("roll back %s", names(victims))
+	for _, n := range victims {
+		n.restore()
+	}
+	for _, n := range members {
+		n.risky = true // any member may now differ from the majority; it is wiped when it stops
+	}
+	for _, n := range down {
+		s.later(2*s.some(), func() { s.say("start %s", n.name); n.restart() })
+	}
+	s.later(600*time.Millisecond, func() {})
+}
+
+// checkDivergence checks at the end of a schedule what the members report, and after a rollback what they have.
+func (s *sim) checkDivergence() {
+	if !isRollback(s.kinds) {
+		for _, n := range s.members() {
+			if p := n.running(); p != nil && p.Status().Divergence != "" {
+				s.fail("false divergence", "%s: %s", p.who, p.Status().Divergence)
+			}
+		}
+		return
+	}
+	var err error
+	if !s.until(s.patience, "the members agree", func() bool { err = s.silentDivergence(); return err == nil }) &&
+		!s.pulse.starves(s.slower) {
+		s.fail("diverged silently", "%v%s", err, s.describe())
+	}
+}
+
+// silentDivergence returns an error if members that are ready have different states, unless that is reported and no
+// state has a majority.
+func (s *sim) silentDivergence() error {
+	states := map[[2]uint64][]raftnode.Member{}
+	var config []raftnode.Member
+	reported := false
+	for _, n := range s.members() {
+		n.mind()
+		p := n.running()
+		if p == nil {
+			continue
+		}
+		reported = reported || p.Status().Divergence != ""
+		if r := p.node.Load(); p.Ready() == nil {
+			applied, digest := r.State.Digest()
+			key := [2]uint64{applied, digest}
+			states[key], config = append(states[key], raftnode.Member{ID: r.ID}), r.Raft.Members()
+		}
+	}
+	if len(states) <= 1 {
+		return nil
+	}
+	if !reported {
+		return fmt.Errorf("ready members have %d states, and none reports it", len(states))
+	}
+	voters, _ := raftnode.Count(config)
+	for _, holders := range states {
+		if len(holders) > voters/2 {
+			return errors.New("a member that differs from a majority still serves")
+		}
+	}
+	return nil
+}
+
+// applies reports whether a rule applies to this schedule.
+func (s *sim) applies(rule string) bool {
+	return !isRollback(s.kinds) || slices.Contains(rollbackRules, rule)
+}
