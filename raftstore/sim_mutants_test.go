@@ -32,6 +32,7 @@ var mutants = []struct {
 	{"one server ID for all lives of a name", &mutant.OneLife, "wipe,kill,lease", "", "another entry"},
 	{"conditions on any version", &mutant.AnyVersion, "transfer", "", "not linearizable"},
 	{"expiry by stamps only", &mutant.StampsOnly, "hangall", "", "expired returned"},
+	{"no comparison of states", &mutant.NoComparison, "rollback2,rollbackall", "", "diverged silently"},
 
 	{"old reads are trusted", &mutant.TrustOldReads, "delay", "noop", workload.StaleResponse},
 	{"a joining node trusts its own level", &mutant.OwnLevel, "wipe,join", "append,flush", workload.OldLevel},

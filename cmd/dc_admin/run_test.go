@@ -34,8 +34,8 @@ func mistakes(t *testing.T, lines map[string]string) {
 }
 
 func TestMistakes(t *testing.T) {
-	const all = "status, members, top, check, join, grant, leave, remove, transfer, compact, backup, " +
-		"restore, flush, list, get, have, remove-session, records, convert-log, recover, certs, seal-key, " +
+	const all = "status, members, top, check, join, grant, leave, remove, transfer, compact, verify, backup, " +
+		"restore, flush, list, get, have, remove-session, records, convert-log, recover, rejoin, certs, seal-key, " +
 		"tickets, completion, version"
 	mistakes(t, map[string]string{
 		"":                 "a command is needed, one of " + all,

@@ -12,6 +12,7 @@ const (
 	OneLife       = false // a wiped node comes back under its former ID
 	AnyVersion    = false // a condition on a record's version holds for any
 	StampsOnly    = false // a session expires by the stamps of entries only, not by the leader's time
+	NoComparison  = false // applied entries can be replaced, and members do not compare their states
 
 	TrustOldReads   = false // a command that changes nothing is answered from a read made before it arrived
 	OwnLevel        = false // a node that is catching up takes the level of its own state for the cluster's

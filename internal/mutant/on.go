@@ -9,6 +9,7 @@ var (
 	OneLife       bool
 	AnyVersion    bool
 	StampsOnly    bool
+	NoComparison  bool
 
 	TrustOldReads   bool
 	OwnLevel        bool

@@ -23,6 +23,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/distcache/distcache/internal/mutant"
 	"github.com/distcache/distcache/raftstore/internal/level"
 	"github.com/distcache/distcache/raftstore/internal/members"
 	"github.com/distcache/distcache/raftstore/internal/peers"
@@ -100,7 +101,7 @@ func (m *Monitor) compare(n *replica.Replica) (reason string) {
 	applied, _ := n.State.Applied()
 	term := n.Raft.Term() // read after the applied index, and both before the others are asked
 	var all members.Answers
-	if applied > 0 {
+	if applied > 0 && !mutant.NoComparison {
 		all = m.Others.All(n.Context, n)
 	}
 	m.mu.Lock()

@@ -64,7 +64,7 @@ func (n *Node) admits(rpc raft.RPC) bool {
 		return false
 	}
 	err := n.fits(rpc.Command)
-	if err == nil {
+	if err == nil && !mutant.NoComparison {
 		err = n.checkApplied(from, rpc.Command)
 	}
 	if err != nil {

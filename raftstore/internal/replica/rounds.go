@@ -122,7 +122,8 @@ func (n *Replica) askIndex(ctx context.Context) (ReadIndex, error) {
 		return ReadIndex{}, cmp.Or(ctx.Err(), batch.ErrRetry)
 	}
 	own := n.State.Checkpoint(index.Index)
-	if own.Index == index.Index && own.Hash != 0 && index.Hash != 0 && own.Hash != index.Hash {
+	if own.Index == index.Index && own.Hash != 0 && index.Hash != 0 && own.Hash != index.Hash &&
+		!mutant.NoComparison {
 		return ReadIndex{}, batch.ErrRetry
 	}
 	return index, nil
