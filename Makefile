@@ -46,7 +46,7 @@ MAN8    := $(wildcard docs/man/*.8)
 UNITS   := $(wildcard docs/systemd/*.service docs/systemd/*.socket)
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall dist cross run demo demo-secure dist-check test test-raced test-others test-unraced race lint caddy fuzz bench bench-peers bench-short bench-scale bench-failover soak attack interop docs-check sim sim-mutants record upgrade clean
+.PHONY: help build install uninstall dist cross run demo demo-secure dist-check test test-raced test-others test-unraced race lint caddy fuzz bench bench-peers bench-short bench-scale bench-failover soak attack limits interop docs-check sim sim-mutants record upgrade clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -175,6 +175,9 @@ soak: ## SOAK_COUNT (200) schedules of faults on real nodes (SOAK_SEED=n repeats
 
 attack: ## attack the built programs with forged bytes, floods and certificates that count for nothing, and show what that costs
 	DISTCACHE_ATTACK=1 $(GO) test -v -count 1 ./internal/attack
+
+limits: ## send every Redis and memcached command at its largest from 100 clients to processes with -memory-limit 256MiB
+	DISTCACHE_LIMITS=1 $(GO) test -v -count 1 -timeout 1h ./internal/limits
 
 interop: ## programs of others with ours as memcached and Redis, and TLS servers; as root, it installs what is missing
 	DISTCACHE_INTEROP=1 DISTCACHE_INTEROP_WAIT=$(WAIT) $(GO) test -v -count 1 -timeout 15m -parallel 16 ./internal/interop

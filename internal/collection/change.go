@@ -9,6 +9,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
+// MaxOverhead is the most bytes that an element takes in a value besides its key and its value.
+const MaxOverhead = scoreSize + 2*binary.MaxVarintLen32
+
 // Make makes a value of elements, none of which are twice in a set or hash. It returns nil if there are none.
 func Make(kind wire.Type, elements []Element) []byte {
 	c := Collection{kind: kind, b: []byte{version}}
@@ -48,7 +51,7 @@ func (c *Collection) splice(edits []edit) []byte {
 		size -= edits[i].to - edits[i].from
 		for j := range edits[i].with {
 			e := &edits[i].with[j]
-			size += scoreSize + 2*binary.MaxVarintLen32 + len(e.Key) + len(e.Value)
+			size += MaxOverhead + len(e.Key) + len(e.Value)
 		}
 	}
 	value, at := make([]byte, 0, size), 0
@@ -89,17 +92,19 @@ func (c *Collection) Replace(i, j int, others ...Element) []byte {
 
 // Without makes the value without the elements for which drop is true. It returns nil if none are left.
 func (c *Collection) Without(drop func(i int, e Element) bool) []byte {
-	var edits []edit
+	value := append(make([]byte, 0, len(c.b)), version)
 	for i, at := 0, 1; at < len(c.b); i++ {
 		e, next := c.element(at)
-		if drop(i, e) {
-			if last := len(edits) - 1; last >= 0 && edits[last].to == at {
-				edits[last].to = next
-			} else {
-				edits = append(edits, edit{from: at, to: next})
-			}
+		if !drop(i, e) {
+			value = append(value, c.b[at:next]...)
 		}
 		at = next
 	}
-	return c.splice(edits)
+	switch {
+	case len(value) == 1:
+		return nil
+	case len(value) < cap(value)/2:
+		return bytes.Clone(value)
+	}
+	return value
 }

@@ -41,15 +41,18 @@ func Sum(a, b float64) float64 { return number(a + b) }
 
 // Union has the members of all sets. aggregate makes one score of two.
 func Union(sets []Source, aggregate func(a, b float64) float64) []Element {
-	var all []Element
-	places := make(map[string]int)
+	largest := 0
+	for i := range sets {
+		largest = max(largest, sets[i].Len())
+	}
+	all, places := make([]Element, 0, largest), make(map[string]int)
 	for i := range sets {
 		for e := range sets[i].members() {
 			if at, twice := places[string(e.Key)]; twice {
 				all[at].Score = aggregate(all[at].Score, e.Score)
 				continue
 			}
-			if len(sets) > 1 {
+			if i < len(sets)-1 { // No later set can repeat a member of the last one.
 				places[string(e.Key)] = len(all)
 			}
 			all = append(all, e)
@@ -74,9 +77,9 @@ func Intersect(sets []Source, aggregate func(a, b float64) float64, most int) []
 		score float64
 	}
 	// Scores are aggregated in the order of the sets, as rounding may depend on it.
-	members := make(map[string]*found, sets[small].Len())
-	for _, e := range sets[small].All() {
-		members[string(e.Key)] = new(found)
+	members, states := make(map[string]*found, sets[small].Len()), make([]found, sets[small].Len())
+	for i, e := range sets[small].All() {
+		members[string(e.Key)] = &states[i]
 	}
 	for i := range sets {
 		for e := range sets[i].members() {
@@ -89,7 +92,7 @@ func Intersect(sets []Source, aggregate func(a, b float64) float64, most int) []
 			}
 		}
 	}
-	var all []Element
+	all := make([]Element, 0, len(states))
 	for _, e := range sets[small].All() {
 		if f := members[string(e.Key)]; f.sets == len(sets) {
 			if all = append(all, Element{Key: e.Key, Score: f.score}); len(all) == most {
@@ -113,7 +116,7 @@ func Subtract(sets []Source) []Element {
 			}
 		}
 	}
-	var all []Element
+	all := make([]Element, 0, sets[0].Len())
 	for e := range sets[0].members() {
 		if !gone[string(e.Key)] {
 			all = append(all, e)

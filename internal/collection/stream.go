@@ -168,6 +168,13 @@ func OpenStream(value []byte) (*Stream, error) {
 	return s, nil
 }
 
+// GroupsSize returns how many bytes of a stream's value are consumer groups, which OpenStream decodes into new memory.
+func GroupsSize(value []byte) int {
+	r := reader{b: value[min(1, len(value)):]}
+	_, _, _, _ = r.id(), r.id(), r.number(), r.text()
+	return len(r.b)
+}
+
 // Value makes the value.
 func (s *Stream) Value() []byte {
 	value := make([]byte, 0, len(s.entries)+64)

@@ -88,6 +88,8 @@ func (s *Servers) Open(cfg Config) (err error) {
 	if err != nil {
 		return err
 	}
+	memory := serve.NewBudget(cfg.Limits)
+	serve.SetBudget(s.Distcache.Server, memory)
 	metrics.AddServer(cfg.Registry, s.Distcache.Stats)
 	if !o.Given() {
 		return nil
@@ -115,6 +117,12 @@ func (s *Servers) Open(cfg Config) (err error) {
 	}
 	if err != nil {
 		return err
+	}
+	if s.memcached != nil {
+		serve.SetBudget(s.memcached.Server, memory)
+	}
+	if s.redis != nil {
+		serve.SetBudget(s.redis.Server, memory)
 	}
 	cfg.Registry.MustRegister(metrics.Collector(s.collect))
 	return nil

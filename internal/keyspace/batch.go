@@ -1,11 +1,13 @@
 package keyspace
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"time"
 
+	"github.com/distcache/distcache/internal/budget"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -21,17 +23,25 @@ type batch struct {
 	list  []*entry
 	many  map[store.Name]*entry // the same, when there are many
 
-	started  time.Time // when the first work of this attempt began to run
-	shared   bool      // the batch has several commands, so it must be atomic or not happen at all
-	oldStore bool      // a read has fallen back to the requests of the first release
-	late     bool      // a work that has run arrived after the batch's first read
+	started     time.Time // when the first work of this attempt began to run
+	shared      bool      // the batch has several commands, so it must be atomic or not happen at all
+	oldStore    bool      // a read has fallen back to the requests of the first release
+	conditional bool      // a work has depended on a record, so the batch cannot be committed in pieces
+	late        bool      // a work that has run arrived after the batch's first read
 
 	emptied [wire.Databases]bool
 	moments int   // how often records were read: at different moments
-	held    int   // bytes taken of the engine's room
 	made    int   // bytes of the values that the works have made
 	last    bool  // no other work follows that could see the changes of this one
 	failed  error // of the store, or errAgain
+
+	held     int // bytes of the values that were read
+	written  int // bytes of the written values that the entries and the undo log refer to
+	overhead int // bytes of the entries and the undo log
+	charged  int // the sum of charges
+	charges  []charge
+	payer    *budget.Lease // of the work that is running
+	dropped  error         // why the last value was dropped: see reserveMemory
 }
 
 // An entry is a record as the works see it.
@@ -48,11 +58,6 @@ type entry struct {
 	changed bool         // now is what a work has made
 	by      *Work        // the last that did
 	saved   int          // so many entries its Tx.undo had when this one was last saved there
-}
-
-func (b *batch) free() {
-	b.e.room.Give(b.held)
-	*b = batch{e: b.e, ctx: b.ctx, retry: b.retry}
 }
 
 // find finds what is known of a record, nil if that is nothing.
@@ -76,6 +81,7 @@ func (b *batch) entry(n store.Name) *entry {
 	}
 	e := &entry{name: n, changed: b.emptied[n.DB]}
 	b.list = append(b.list, e)
+	b.overhead += entryCost + 2*len(n.Key)
 	if b.many != nil {
 		b.many[n] = e
 	} else if len(b.list) > few {
@@ -91,6 +97,7 @@ func (b *batch) entry(n store.Name) *entry {
 func (b *batch) begin(all []*Work) {
 	how := store.How(0)
 	var names, others []store.Name
+	b.payer = all[0].Memory
 	for i, w := range all {
 		if !w.Brief {
 			how = store.Values
@@ -118,7 +125,13 @@ func (b *batch) begin(all []*Work) {
 }
 
 func (b *batch) get(n store.Name, value bool) (*wire.Record, error) {
-	e := b.entry(n)
+	e := b.find(n)
+	if e == nil {
+		if err := b.reserveMemory(entryCost); err != nil {
+			return nil, err
+		}
+		e = b.entry(n)
+	}
 	if !e.changed {
 		if !e.known || value && !e.whole {
 			how := store.How(0)
@@ -129,15 +142,16 @@ func (b *batch) get(n store.Name, value bool) (*wire.Record, error) {
 				return nil, err
 			}
 			if value && !e.whole {
-				return nil, ErrMuch
+				return nil, cmp.Or(b.dropped, ErrMuch)
 			}
 		}
-		e.needed = true
+		e.needed, b.conditional = true, true
 	}
 	return e.now, b.failed
 }
 
-// read reads the records that are not known yet, or without their values. The error is that for which all ends.
+// read reads the records that are not known yet, or without their values. The error is that for which all ends, or
+// that of reserveMemory.
 func (b *batch) read(names []store.Name, how store.How) error {
 	ask, again := names, false
 	turn := store.How(0)
@@ -147,6 +161,9 @@ func (b *batch) read(names []store.Name, how store.How) error {
 	if len(b.list) > 0 || len(names) > 1 {
 		ask = nil
 		for _, n := range names {
+			if err := b.reserveMemory(0); err != nil {
+				return err
+			}
 			e := b.entry(n)
 			if !e.changed && (!e.known || how&store.Values != 0 && !e.whole) {
 				ask = append(ask, n)
@@ -193,9 +210,6 @@ func compare(a, b store.Name) int {
 	return 0
 }
 
-// maxHeld is how many bytes of values one batch may read.
-const maxHeld = 32 << 20
-
 // learn takes note of a record that was read.
 func (b *batch) learn(e *entry, r *wire.Record, value bool) {
 	if e.known && e.version != r.Version {
@@ -209,7 +223,10 @@ func (b *batch) learn(e *entry, r *wire.Record, value bool) {
 	}
 	n := len(r.Value)
 	if e.whole = value && !r.LeftOut; e.whole && n > 0 {
-		if b.held+n > min(maxHeld, b.e.room.Most/2) || !b.e.room.Take(n, b.held) {
+		if b.dropped = ErrMuch; b.held+n <= maxHeld {
+			b.dropped = b.reserveMemory(n)
+		}
+		if b.dropped != nil {
 			r.Value, e.whole = nil, false
 		} else {
 			b.held += n
@@ -221,9 +238,10 @@ func (b *batch) learn(e *entry, r *wire.Record, value bool) {
 // empty deletes all records of a database.
 func (b *batch) empty(db uint8, t *Tx) {
 	t.undo = append(t.undo, entry{name: store.Name{DB: db}, changed: b.emptied[db]})
+	again := b.emptied[db]
 	b.emptied[db] = true
 	for _, e := range b.list {
-		if e.name.DB == db {
+		if e.name.DB == db && !(again && e.changed && e.now == nil) {
 			t.save(e)
 			e.now, e.changed, e.by = nil, true, t.w
 		}
@@ -233,7 +251,10 @@ func (b *batch) empty(db uint8, t *Tx) {
 // restore takes back a change: an entry as it was, or whether a database was emptied, which has no key.
 func (b *batch) restore(was *entry) {
 	if was.name.Key != "" {
-		*b.entry(was.name) = *was
+		e := b.entry(was.name)
+		b.written -= e.writtenSize()
+		b.overhead -= undoCost
+		*e = *was
 		return
 	}
 	b.emptied[was.name.DB] = was.changed

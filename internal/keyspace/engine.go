@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/distcache/distcache/internal/budget"
 	"github.com/distcache/distcache/internal/ratelog"
 	"github.com/distcache/distcache/internal/turns"
 	"github.com/distcache/distcache/wire"
@@ -44,6 +45,11 @@ type Work struct {
 	// commit. An abandoned work changes nothing and ends with ErrAbandoned.
 	Abandoned func() bool
 
+	// Memory pays for the records that the work reads and writes. If Run returns [budget.ErrBusy], it must have dropped
+	// all that it has charged to Memory: Do then waits for memory and runs the work again. If Memory is nil, the work
+	// uses the engine's own pool.
+	Memory *budget.Lease
+
 	group bool // Run executes the works of several pipelined commands
 	ctx   context.Context
 	err   error
@@ -57,7 +63,7 @@ type Engine struct {
 	async    store.AsyncStore
 	memory   bool // it answers everything from memory
 	log      *ratelog.Logger
-	room     *Room
+	pool     *budget.Pool
 	turns    *turns.Turns[*Work]
 	seed     maphash.Seed
 	helpers  chan struct{}
@@ -66,10 +72,9 @@ type Engine struct {
 	contested [1024]atomic.Int64
 }
 
-// New makes an engine on a store. The values that all works have read together take up to so many bytes. log hears when
-// the store fails.
+// New returns an engine on a store. Works without a lease share a pool of memory bytes. Failures of the store go to log.
 func New(s store.Records, memory int, log *ratelog.Logger) *Engine {
-	e := &Engine{store: s, log: log, room: NewRoom(memory), turns: turns.New[*Work](), seed: maphash.MakeSeed(),
+	e := &Engine{store: s, log: log, pool: budget.NewPool(memory), turns: turns.New[*Work](), seed: maphash.MakeSeed(),
 		helpers: make(chan struct{}, maxHelpers)}
 	e.keyspace, _ = s.(store.Keyspace)
 	e.prompt, _ = s.(store.NonBlocking)
@@ -83,8 +88,26 @@ func New(s store.Records, memory int, log *ratelog.Logger) *Engine {
 func (e *Engine) InMemory() bool { return e.memory }
 
 // Do carries out a work. The error is that of Run, or one of this package, or one of the store: then nobody knows
-// whether the records have changed, unless it is [store.ErrFull].
+// whether the records have changed, unless it is [store.ErrFull] or [budget.ErrBusy].
 func (e *Engine) Do(ctx context.Context, w *Work) error {
+	if w.Memory == nil {
+		lease := e.pool.Lease()
+		w.Memory = &lease
+		defer func() {
+			lease.Release()
+			w.Memory = nil
+		}()
+	}
+	for {
+		// The members of a group wait by themselves.
+		if err := e.try(ctx, w); err != budget.ErrBusy || w.group || w.Memory.Wait(ctx) != nil {
+			return err
+		}
+	}
+}
+
+// try is Do without waiting for memory.
+func (e *Engine) try(ctx context.Context, w *Work) error {
 	w.ctx, w.err = ctx, nil
 	if !w.Writes || len(w.Names) == 0 && len(w.Watched) == 0 {
 		e.execute(func() []*Work { return []*Work{w} })
@@ -140,7 +163,9 @@ func (e *Engine) Each(n int, f func(i int)) {
 
 // Versions finds the versions of records, 0 for those that are not there.
 func (e *Engine) Versions(ctx context.Context, names []store.Name) ([]uint64, error) {
-	b := &batch{e: e, ctx: ctx}
+	lease := e.pool.Lease()
+	defer lease.Release()
+	b := &batch{e: e, ctx: ctx, payer: &lease}
 	defer b.free()
 	if err := b.read(slices.Clone(names), 0); err != nil {
 		return nil, err

@@ -98,6 +98,7 @@ func (b *batch) isFull() bool {
 // are rolled back, but its reads stay in the read set.
 func (b *batch) run(w *Work) {
 	t := &Tx{b: b, w: w}
+	b.payer = w.Memory
 	if w.isAbandoned() {
 		w.err = ErrAbandoned
 	} else if w.err = t.watched(); w.err == nil {

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"sync"
 
+	"github.com/distcache/distcache/internal/budget"
 	"github.com/distcache/distcache/internal/mutant"
 	"github.com/distcache/distcache/internal/serve"
 	"github.com/distcache/distcache/wire"
@@ -38,6 +39,8 @@ type Order interface {
 	// lent until then.
 	Own(keep func(parts ...[]byte) []byte)
 
+	// Lease returns the order's lease on the Work pool, which pays for its response. Free releases it.
+	Lease() *budget.Lease
 	// Free gives up the memory of an answer that was told, or that nobody wants any more, or not yet.
 	Free()
 
@@ -56,22 +59,40 @@ func Carry[T any, O interface {
 		queue = rand.Uint64()
 	}
 	r, one := o.Request()
-	if !e.isPrompt(&r, one) || c.MustBegin(queue) {
-		j := &job[T, O]{e: e, order: *o}
-		O(&j.order).Own(j.Keep)
-		j.Waits, j.Leads = !one, e.keyspace != nil && !e.memory
-		c.Begin(j, queue)
+	if e.isPrompt(&r, one) && !c.MustBegin(queue) && e.answerNow(c, o, &r, one) {
 		return
 	}
+	j := &job[T, O]{e: e, order: *o}
+	O(&j.order).Own(j.Keep)
+	j.Waits, j.Leads = !one, e.keyspace != nil && !e.memory
+	c.Begin(j, queue)
+}
+
+// answerNow executes and answers an order on the connection's goroutine. It reports false if the order has read a value
+// for which there is no memory, and must be executed again.
+func (e *Engine) answerNow(c *serve.Conn, o Order, r *store.Request, one bool) bool {
 	ctx := c.NewContext()
+	defer ctx.Cancel()
+	defer o.Free()
 	if one {
-		o.Heard(store.Do(ctx, e.store, &r))
+		result := store.Do(ctx, e.store, r)
+		if chargeValue(o, &result) != nil {
+			return false
+		}
+		o.Heard(result)
 	} else {
 		o.Do(ctx)
 	}
-	ctx.Cancel()
-	c.Answer(o)
-	o.Free()
+	c.AnswerPrepaid(o, o.Lease().Detach(2*o.Size()))
+	return true
+}
+
+// chargeValue charges the value that a single request has read, and its copy in the response.
+func chargeValue(o Order, result *store.Result) error {
+	if len(result.Data) <= budget.Allowance {
+		return nil
+	}
+	return o.Lease().Grow(2 * len(result.Data))
 }
 
 // isPrompt tells whether the store answers an order from memory.
@@ -111,7 +132,8 @@ func (j *job[T, O]) Do(ctx context.Context) {
 	o, one := O(&j.order), false
 	switch j.asked, one = o.Request(); {
 	case !one:
-		if o.Do(ctx); o.Writes() || j.HasRoom(o.Size()) {
+		o.Do(ctx)
+		if j.prepay(); o.Writes() || j.HasRoom(o.Size()) {
 			j.finish()
 		}
 		o.Free()
@@ -125,28 +147,52 @@ func (j *job[T, O]) Do(ctx context.Context) {
 // Done implements [store.Completion].
 func (j *job[T, O]) Done(result store.Result) {
 	if j.asked.Op == store.Load && errors.Is(result.Err, wire.DataRange) {
-		go j.readLong()
+		go j.readLong(false)
 		return
 	}
 	j.heard(result)
 }
 
-// readLong reads a value that is too long for the answer to a LOAD.
-func (j *job[T, O]) readLong() {
+// readLong reads a value that is too long for the answer to a LOAD, or for which there was no memory. In that case it
+// waits for memory first.
+func (j *job[T, O]) readLong(wait bool) {
 	ctx, cancel := context.WithDeadline(context.Background(), j.Deadline())
 	defer cancel()
+	if o := O(&j.order); wait && o.Lease().Wait(ctx) != nil {
+		j.heard(store.Result{Err: budget.ErrBusy})
+		return
+	}
 	r, err := j.e.Load(ctx, store.Name{Key: string(j.asked.ID)})
-	if err == nil && r.Version == 0 {
+	switch {
+	case err != nil:
+	case r.Version == 0:
 		err = wire.NotOK
+	case r.Type != wire.TypeString:
+		r, err = wire.Record{}, wire.OtherType
 	}
 	j.heard(store.Result{Data: r.Value, Version: r.Version, Timeout: r.Timeout, Flags: r.Flags, Err: err})
 }
 
 func (j *job[T, O]) heard(result store.Result) {
+	o := O(&j.order)
+	switch chargeValue(o, &result) {
+	case budget.ErrBusy:
+		go j.readLong(true)
+		return
+	case budget.ErrTooLarge:
+		result = store.Result{Err: ErrMuch}
+	}
+	j.Prepaid = o.Lease().Detach(2 * len(result.Data))
 	if j.HasRoom(len(result.Data)) {
-		O(&j.order).Heard(result)
+		o.Heard(result)
 		j.finish()
 	}
+}
+
+// prepay passes the memory for the response and its copy to the connection, and releases the rest of the lease.
+func (j *job[T, O]) prepay() {
+	o := O(&j.order)
+	j.Prepaid += o.Lease().Detach(2 * o.Size())
 }
 
 // finish ends the job. A write whose outcome is unknown may still be applied, so the commands that wait behind it fail
@@ -170,7 +216,8 @@ func (e *Engine) Status(command string, err error, own ...error) error {
 	if err == nil {
 		return nil
 	}
-	for _, is := range append(own, ErrWatched, ErrAbandoned, ErrLarge, ErrMuch, ErrOld, store.ErrFull) {
+	for _, is := range append(own, ErrWatched, ErrAbandoned, ErrLarge, ErrMuch, ErrOld, store.ErrFull,
+		budget.ErrBusy) {
 		if errors.Is(err, is) {
 			return is
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/distcache/distcache/internal/budget"
 	"github.com/distcache/distcache/internal/serve"
 )
 
@@ -83,7 +84,7 @@ func combine[T any, O interface {
 	*T
 	Order
 }](jobs []*job[T, O], n *int) *Work {
-	whole := &Work{group: true, Brief: true}
+	whole := &Work{group: true, Brief: true, Memory: jobs[0].work.Memory}
 	for _, j := range jobs {
 		if j.work.Writes {
 			whole.Names = append(whole.Names, j.work.Names...)
@@ -99,7 +100,7 @@ func combine[T any, O interface {
 		b.last = false // Later works see the values that these works store.
 		*n = 0
 		for _, j := range jobs {
-			if b.run(j.work); b.failed != nil || errors.Is(j.work.err, ErrMuch) {
+			if b.run(j.work); b.failed != nil || errors.Is(j.work.err, ErrMuch) || j.work.err == budget.ErrBusy {
 				break
 			}
 			*n++
@@ -110,6 +111,15 @@ func combine[T any, O interface {
 		return b.failed
 	}
 	return whole
+}
+
+// hasRoom is [serve.Call.HasRoom] for the responses of jobs, which have size bytes together.
+func hasRoom[T any, O interface {
+	*T
+	Order
+}](jobs []*job[T, O], size int) bool {
+	jobs[0].prepay()
+	return jobs[0].HasRoom(size)
 }
 
 // finishGroup hands out the results of jobs, which were executed together. err is the error of their commit.
@@ -124,9 +134,10 @@ func finishGroup[T any, O interface {
 		writes, responses = writes || o.Writes(), responses+o.Size()
 	}
 	// Without room for the responses the jobs are executed again later, which is safe only if none of them writes.
-	again := len(jobs) > 0 && !writes && err == nil && !jobs[0].HasRoom(responses)
+	again := len(jobs) > 0 && !writes && err == nil && !hasRoom(jobs, responses)
 	for _, j := range jobs {
 		if !again {
+			j.prepay()
 			j.finish()
 		}
 		O(&j.order).Free()

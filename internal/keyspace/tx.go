@@ -39,13 +39,20 @@ func (t *Tx) Fetch(names []store.Name, values bool) error {
 }
 
 // Put stores a record, or deletes it if r is nil. A record whose Timeout is as Get has returned it keeps its expiry to
-// the millisecond. The Tx keeps r and its value until the work has ended. The error is that of [wire.CheckRecord]: then
-// nothing has changed.
+// the millisecond. The Tx keeps r and its value until the work has ended. The error is that of [wire.CheckRecord],
+// ErrLarge or [budget.ErrBusy]: then nothing has changed.
 func (t *Tx) Put(n store.Name, r *wire.Record) error {
+	size := 0
 	if r != nil {
 		if err := wire.CheckRecord([]byte(n.Key), r); err != nil {
 			return err
 		}
+		size = len(r.Value)
+	}
+	if err := t.reserveWrite(size); err != nil {
+		return err
+	}
+	if r != nil {
 		next := *r
 		if !t.b.last { // other works see the value, for longer than this one may have it
 			next.Value = bytes.Clone(r.Value)
@@ -61,6 +68,23 @@ func (t *Tx) Put(n store.Name, r *wire.Record) error {
 	return nil
 }
 
+// reserveWrite charges a value of size bytes that Put is about to keep.
+func (t *Tx) reserveWrite(size int) error {
+	b := t.b
+	if b.written+size > maxWritten && b.conditional {
+		return ErrLarge
+	}
+	b.written += size
+	err := b.reserveMemory(entryCost + undoCost)
+	if err != nil {
+		b.written -= size
+	}
+	if err == ErrMuch {
+		return ErrLarge
+	}
+	return err
+}
+
 // Empty deletes all records of a database.
 func (t *Tx) Empty(db uint8) { t.b.empty(db, t) }
 
@@ -70,6 +94,7 @@ func (t *Tx) save(e *entry) {
 		e.saved = 0 // by another Tx
 	}
 	t.undo = append(t.undo, *e)
+	t.b.overhead += undoCost
 }
 
 // Mark is a place to which Undo can return, until Undo or Keep is called for it. Marks end in the reverse order.
@@ -83,12 +108,20 @@ func (t *Tx) Mark() int {
 // thousands of times.
 func (t *Tx) Keep() {
 	last, from := len(t.marks)-1, 0
+	mark := t.marks[last]
 	if t.marks = t.marks[:last]; last > 0 {
 		from = t.marks[last-1]
+	}
+	for i := mark; i < len(t.undo); i++ {
+		if was := &t.undo[i]; was.saved > from { // Undo would replace this value by an earlier one.
+			t.b.written -= was.writtenSize()
+			was.now = nil
+		}
 	}
 	for n := len(t.undo) - 1; n >= 0 && t.undo[n].saved > from; n-- {
 		t.b.entry(t.undo[n].name).saved = t.undo[n].saved
 		t.undo = t.undo[:n]
+		t.b.overhead -= undoCost
 	}
 }
 

@@ -54,23 +54,50 @@ var table = crc64.MakeTable(0x95ac9329ac4bc9b5)
 // sum is the CRC-64 that Redis takes, which begins and ends with other bits than Go's.
 func sum(b []byte) uint64 { return ^crc64.Update(math.MaxUint64, table, b) }
 
-// Decode makes a record's type and value, which has up to most bytes, of a payload, which may come from anybody.
-func Decode(payload []byte, most int) (wire.Type, []byte, error) {
+// Decode makes a record's type and value, which has up to most bytes, of a payload, which may come from anybody. It
+// calls reserve before it allocates memory, and returns its error.
+func Decode(payload []byte, most int, reserve func(bytes int) error) (wire.Type, []byte, error) {
 	size := len(payload) - trailer
 	if size < 1 || binary.LittleEndian.Uint16(payload[size:]) > newest ||
 		binary.LittleEndian.Uint64(payload[size+2:]) != sum(payload[:size+2]) {
 		return 0, nil, ErrSum
 	}
-	left := 2 * most // since a packed value may be larger
-	r := &reader{b: payload[1:size:size], left: &left}
+	q := &quota{left: 2 * most, reserve: reserve, factor: memoryFactor(payload[0])} // a packed value may be larger
+	if err := reserve(q.factor * size); err != nil {
+		return 0, nil, err
+	}
+	r := &reader{b: payload[1:size:size], quota: q}
 	kind, value := r.value(payload[0])
 	switch {
-	case left < 0 || len(value) > most:
+	case q.err != nil:
+		return 0, nil, q.err
+	case q.left < 0 || len(value) > most:
 		return 0, nil, ErrLarge
 	case r.broken || len(r.b) > 0 || kind != wire.TypeString && len(value) == 0 || !isSound(kind, value):
 		return 0, nil, ErrFormat
 	}
 	return kind, value, nil
+}
+
+// A quota limits the bytes that the readers of one payload make by decompressing or repeating others.
+type quota struct {
+	left    int // negative: it was too much
+	factor  int // see memoryFactor
+	reserve func(bytes int) error
+	err     error // of reserve
+}
+
+// memoryFactor returns the bytes of memory that decoding takes per uncompressed byte of a payload of this kind.
+func memoryFactor(kind byte) int {
+	switch kind {
+	case plainString:
+		return 1
+	case plainList, ziplistList, quickList, quickList7:
+		return 4
+	case ziplistSorted, packedSorted:
+		return 48
+	}
+	return 16
 }
 
 // isSound tells whether a collection is one, and has nothing twice.
@@ -82,6 +109,9 @@ func isSound(kind wire.Type, value []byte) bool {
 	if kind == wire.TypeList || err != nil {
 		return err == nil
 	}
+	if c.Len() > len(value)/3+256 { // Only 257 keys take fewer than 3 bytes, so some key is there twice.
+		return false
+	}
 	keys := make([][]byte, 0, c.Len()) // a map would take several times the memory
 	for _, e := range c.All() {
 		keys = append(keys, e.Key)
@@ -92,8 +122,8 @@ func isSound(kind wire.Type, value []byte) bool {
 
 // A reader takes a payload apart. What it finds behind the end is empty, and then the payload is broken.
 type reader struct {
-	b      []byte
-	left   *int // bytes that may still be made of others; negative: it was too much
+	b []byte
+	*quota
 	broken bool
 }
 
@@ -212,11 +242,12 @@ func (r *reader) text() []byte {
 
 // spend takes note of bytes that are made of others, and tells whether there may be so many.
 func (r *reader) spend(n uint64) bool {
-	if r.broken || n > uint64(*r.left) {
-		r.broken = true
-		*r.left = -1
+	if r.broken || r.left < 0 || n > uint64(r.left) {
+		r.broken, r.left = true, -1
+	} else if err := r.reserve(r.factor * int(n)); err != nil {
+		r.broken, r.err = true, err
 	} else {
-		*r.left -= int(n)
+		r.left -= int(n)
 	}
 	return !r.broken
 }

@@ -20,7 +20,7 @@ var (
 
 // open makes a reader for the elements of a text.
 func (r *reader) open(p packing) *reader {
-	in := &reader{b: r.text(), left: r.left}
+	in := &reader{b: r.text(), quota: r.quota}
 	in.take(uint64(p.head))
 	if last := len(in.b) - 1; last >= 0 && in.b[last] == 0xff {
 		in.b = in.b[:last]

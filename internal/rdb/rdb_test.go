@@ -98,7 +98,7 @@ func tell(t *testing.T, kind wire.Type, value []byte) string {
 
 func TestPayloads(t *testing.T) {
 	for _, p := range payloads {
-		kind, value, err := Decode([]byte(p.payload), 1000)
+		kind, value, err := Decode([]byte(p.payload), 1000, unlimited)
 		if err != nil {
 			t.Errorf("%s: %v", p.value, err)
 		} else if got := tell(t, kind, value); got != p.value {
@@ -144,7 +144,7 @@ func TestRefused(t *testing.T) {
 		{"more than a value", finish([]byte("\x00\x01ab")), ErrFormat},
 		{"no such type", finish([]byte("\x07\x01a")), ErrFormat},
 	} {
-		if _, _, err := Decode(test.payload, 40); !errors.Is(err, test.want) {
+		if _, _, err := Decode(test.payload, 40, unlimited); !errors.Is(err, test.want) {
 			t.Errorf("%s: %v", test.name, err)
 		}
 	}
@@ -158,7 +158,7 @@ func FuzzDecode(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
 		const most = 1 << 16
-		kind, value, err := Decode(finish(bytes.Clone(body)), most)
+		kind, value, err := Decode(finish(bytes.Clone(body)), most, unlimited)
 		if err != nil {
 			return
 		}
@@ -167,7 +167,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		payload, err := Encode(kind, value)
 		testutil.OK(t, err)
-		kind2, value2, err := Decode(payload, 4*most)
+		kind2, value2, err := Decode(payload, 4*most, unlimited)
 		if err != nil || kind2 != kind || !bytes.Equal(value2, value) {
 			t.Errorf("%v, %v\n%q\nand not %v\n%q\nby %q", err, kind2, value2, kind, value, payload)
 		}
@@ -183,7 +183,7 @@ func TestManyElements(t *testing.T) {
 	payload, err := Encode(wire.TypeSet, value)
 	testutil.OK(t, err)
 	pieces := testing.AllocsPerRun(3, func() {
-		_, got, err := Decode(payload, len(value))
+		_, got, err := Decode(payload, len(value), unlimited)
 		testutil.OK(t, err)
 		if !bytes.Equal(got, value) {
 			t.Error("another value")
@@ -193,3 +193,5 @@ func TestManyElements(t *testing.T) {
 		t.Errorf("%v pieces of memory", pieces)
 	}
 }
+
+func unlimited(int) error { return nil }

@@ -55,7 +55,7 @@ func (r *reader) number() int64 {
 }
 
 func (r *reader) lot(s *collection.Stream) {
-	id := reader{b: r.text(), left: r.left}
+	id := reader{b: r.text(), quota: r.quota}
 	first := id.rawID()
 	in := r.open(listpack)
 	in.number()

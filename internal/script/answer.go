@@ -82,7 +82,9 @@ func (p *parser) value() lua.Value {
 
 func (p *parser) list(length string) *lua.Table {
 	n, _ := strconv.Atoi(length)
-	list := make([]lua.Value, 0, min(n, len(p.rest)/3))
+	n = min(max(n, 0), len(p.rest)/3)
+	p.t.Charge(n * 16)
+	list := make([]lua.Value, 0, n)
 	for range n {
 		list = append(list, p.value())
 	}

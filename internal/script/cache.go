@@ -1,6 +1,7 @@
 package script
 
 import (
+	"cmp"
 	"crypto/sha1"
 	"encoding/hex"
 	"fmt"
@@ -44,8 +45,8 @@ func (r Refusal) Error() string { return string(r) }
 
 func refusal(format string, args ...any) error { return Refusal(fmt.Sprintf(format, args...)) }
 
-// maxTexts is how many bytes the texts of all scripts have that are kept. Compiled, they take some forty times that,
-// and a hundred and ten at most.
+// maxTexts is the most bytes that the texts of all cached scripts may have. Compiled, they take about 40 times as much,
+// and at most 110 times.
 const maxTexts = 1 << 20
 
 // maxScripts is how many scripts are kept.
@@ -56,6 +57,7 @@ const maxScripts = 10_000
 type cache struct {
 	mu    sync.Mutex
 	size  int
+	limit int // for size, if it is less than maxTexts; 0: none
 	bySum *simplelru.LRU[string, *Script]
 }
 
@@ -107,11 +109,22 @@ func (r *Runner) Load(text []byte) (*Script, error) {
 		return s, nil // somebody else was quicker
 	}
 	c.bySum.Add(sum, s)
-	for c.size += s.size; c.size > maxTexts; {
+	for c.size += s.size; c.size > cmp.Or(c.limit, maxTexts); {
 		c.bySum.RemoveOldest()
 	}
 	return s, nil
 }
+
+// LimitCache makes later calls of Load keep the cache of compiled scripts within about size bytes.
+func (r *Runner) LimitCache(size int) {
+	const compiledFactor = 110
+	r.cache.mu.Lock()
+	defer r.cache.mu.Unlock()
+	r.cache.limit = min(max(size/compiledFactor, 2*lua.MaxText), maxTexts)
+}
+
+// MaxText is the most bytes of a script or a library.
+const MaxText = lua.MaxText
 
 // Flush forgets all scripts.
 func (r *Runner) Flush() {

@@ -96,8 +96,8 @@ func isName(s string) bool {
 	return s != "" && strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") == ""
 }
 
-// Compile compiles a library, and finds its functions.
-func (r *Runner) Compile(ctx context.Context, l *Library) error {
+// Compile compiles a library, and finds its functions. reserve is as in [Call].
+func (r *Runner) Compile(ctx context.Context, l *Library, reserve func(bytes int) error) error {
 	const name = "user_function"
 	text := l.Text[strings.IndexByte(l.Text, '\n'):] // lines keep their numbers
 	program, err := r.loading.Compile(name, text)
@@ -109,7 +109,7 @@ func (r *Runner) Compile(ctx context.Context, l *Library) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, loadTime)
 	defer cancel()
-	host := &run{Call: new(Call), registers: true}
+	host := &run{Call: &Call{Reserve: reserve}, registers: true}
 	err = r.carryOut(ctx, program, host, func(*lua.Thread, lua.Value) {})
 	var thrown *lua.Error
 	switch {

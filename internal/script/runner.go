@@ -15,6 +15,9 @@ import (
 // ErrTime is why a script ends that has taken too long.
 var ErrTime = errors.New("the script takes too long")
 
+// ErrMemory is why a script ends that has used too much memory.
+var ErrMemory = lua.ErrMemory
+
 // ErrKilled is why a script ends after [Runner.Kill].
 var ErrKilled error = Refusal("Script killed by user with SCRIPT KILL...")
 
@@ -35,12 +38,12 @@ type Runner struct {
 	long map[*run]struct{} // the runs that have taken more than a moment
 }
 
-// New makes a runner for scripts that see a version of Redis, such as 7.0.15. All that run at a time may use so many
-// bytes of memory, and one of them a half.
+// New returns a runner for scripts that see a version of Redis, such as 7.0.15. A script may allocate at most half of
+// memory bytes; Call.Reserve limits what all scripts use together.
 func New(version string, memory int) *Runner {
 	r := &Runner{
 		env:       lua.NewEnvironment(libraries(redisLibrary(version)), "KEYS", "ARGV"),
-		limits:    lua.Limits{Steps: maxSteps, Memory: memory / 2, Pool: lua.NewPool(memory)},
+		limits:    lua.Limits{Steps: maxSteps, Memory: memory / 2},
 		scheduler: newScheduler(),
 		long:      make(map[*run]struct{}),
 	}
@@ -71,6 +74,9 @@ type Call struct {
 	Do func(args [][]byte, resp3 bool) ([]byte, error)
 	// May tells whether the client may give a command, and whether there is such a command.
 	May func(args [][]byte) (may, known bool)
+	// Reserve, if not nil, is called before the script allocates more than a little memory. An error ends the script, and
+	// is what Run returns.
+	Reserve func(bytes int) error
 }
 
 // A run is what redis' functions know of the script that calls them.
@@ -205,6 +211,7 @@ func (r *Runner) carryOut(ctx context.Context, p *lua.Program, host *run, done f
 		host.until = host.began.Add(deadline.Sub(host.began) * 3 / 4)
 	}
 	limits := r.limits
+	limits.Reserve = host.Reserve
 	if limits.Over = host.tick; host.Patient {
 		limits.Steps = math.MaxInt
 	}

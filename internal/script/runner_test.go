@@ -143,29 +143,19 @@ func TestBounds(t *testing.T) {
 	}
 }
 
-// TestMemoryIsShared has a script use most of the memory while others run.
-func TestMemoryIsShared(t *testing.T) {
-	r := script.New("7.0.15", 16<<20)
-	large, err := r.Load([]byte("local s = ('x'):rep(7e6) redis.call('x') return #s"))
-	testutil.OK(t, err)
-	inner := func() error {
-		_, err := r.Run(t.Context(), large, &script.Call{Do: nothing}, nil)
-		return err
-	}
-	var errs []error
-	_, err = r.Run(t.Context(), large, &script.Call{Do: func([][]byte, bool) ([]byte, error) {
-		_, err := r.Run(t.Context(), large, &script.Call{Do: func([][]byte, bool) ([]byte, error) {
-			errs = append(errs, inner())
-			if got := run(t, r, "return #('x'):rep(1e5)", ""); got != ":100000\r\n" {
-				t.Errorf("a small script answers %q", got)
-			}
-			return nil, nil
-		}}, nil)
-		errs = append(errs, err)
-		return nil, nil
-	}}, nil)
-	if errs = append(errs, err, inner()); !errors.Is(errs[0], lua.ErrBusy) || errors.Join(errs[1:]...) != nil {
-		t.Error(errs)
+// A script reserves large amounts of memory before it allocates them, and cannot catch a refusal.
+func TestReserve(t *testing.T) {
+	r, refused := script.New("7.0.15", 16<<20), errors.New("refused")
+	for text, want := range map[string]error{
+		"return pcall(string.rep, 'x', 7e6)": refused,
+		"return #('x'):rep(1e5)":             nil,
+	} {
+		s, err := r.Load([]byte(text))
+		testutil.OK(t, err)
+		_, err = r.Run(t.Context(), s, &script.Call{Reserve: func(int) error { return refused }}, nil)
+		if !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", text, err, want)
+		}
 	}
 }
 

@@ -24,7 +24,7 @@ func (s *Server) Announce(ctx context.Context) {
 	for c, a := range told {
 		c.mu.Lock()
 		if c.broken == nil {
-			c.encode(c.out.room(0), a, 0)
+			c.encode(c.out.room(0), a, 0, 0)
 		}
 		c.mu.Unlock()
 		c.flushSoon(false)

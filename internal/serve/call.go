@@ -56,6 +56,9 @@ type Call struct {
 	// Leads delays the start of a [Joiner] until the requests that have arrived with it are begun, so that they can
 	// join it. Set it before Begin.
 	Leads bool
+	// Prepaid is the number of bytes of the Work pool that pay for the answer. The request may set it before HasRoom or
+	// Finish, which take the bytes over.
+	Prepaid int
 
 	c       *Conn
 	request Request
@@ -70,6 +73,7 @@ type Call struct {
 	joined   bool    // after is carried out together with this one
 	size     int     // of the answer, once it had to have room; see HasRoom
 	room     int     // bytes that are promised to the answer
+	prepays  bool    // the request pays for its answer, so it needs no promise once the answer is due
 	number   int     // of the request on its connection
 
 	linked.Links[Call] // in calls.list
@@ -95,7 +99,12 @@ type calls struct {
 // Keep copies what a request needs of its message, joined, to memory that is the request's until it is finished. It may
 // be called once, before Begin.
 func (k *Call) Keep(parts ...[]byte) []byte {
+	size := 0
+	for _, p := range parts {
+		size += len(p)
+	}
 	k.kept = getBuffer()
+	*k.kept = slices.Grow(*k.kept, size)
 	for _, p := range parts {
 		*k.kept = append(*k.kept, p...)
 	}
@@ -272,9 +281,11 @@ func (k *Call) HasRoom(n int) bool {
 	}
 	k.size = n
 	at, _ := slices.BinarySearchFunc(c.calls.waiting, k, func(a, b *Call) int { return a.number - b.number })
-	if (at == 0 || n <= smallAnswer) && c.promise(k) {
+	if (at == 0 || n <= smallAnswer) && c.promise(k) || k.Prepaid > 0 && c.isDue(k) {
 		return true
 	}
+	k.prepays = k.Prepaid > 0
+	c.s.refund(&k.Prepaid)
 	c.calls.waiting = slices.Insert(c.calls.waiting, at, k)
 	k.patient = c.s.cfg.Ordered
 	k.split()
@@ -346,7 +357,7 @@ func (c *Conn) again() {
 		switch {
 		case over:
 			k.ctx.Cancel()
-		case !found:
+		case !found && !(due && k.prepays):
 			if due { // other connections have all the room
 				c.arm(time.Now().Add(roomPause))
 			}
@@ -383,7 +394,8 @@ func (k *Call) finish(a Answer) {
 	if after != nil {
 		after.start(deadline)
 	}
-	c.answer(k, a)
+	c.answer(k, a, k.Prepaid)
+	k.Prepaid = 0
 	if k.room > 0 { // there was no answer any more
 		s.counters.untaken.Add(-int64(c.redeem(k)))
 	}
@@ -437,7 +449,7 @@ func (c *Conn) expire() {
 	}
 	for _, k := range due {
 		k.ctx.end(context.DeadlineExceeded)
-		c.answer(k, failure{k.request})
+		c.answer(k, failure{k.request}, 0)
 	}
 	c.again()
 	if c.out.buf != nil && c.writer.Claim() {

@@ -202,6 +202,7 @@ func (c *Conn) take() (bool, error) {
 		return false, nil
 	}
 	c.in.from += n
+	c.in.shrink(c)
 	c.taken.Add(1)
 	if c.in.unfinished {
 		c.in.unfinished = false
@@ -304,7 +305,7 @@ func (c *Conn) mayBegin() int {
 
 // mayOwe tells whether the connection may have more answers that its client has not taken. The caller holds mu.
 func (c *Conn) mayOwe() bool {
-	return !c.s.crowded() || c.out.size <= c.s.share(c.s.mostUntaken())
+	return !c.s.crowded() && c.out.paid == 0 || c.out.size <= c.s.share(c.s.mostUntaken())
 }
 
 // Drain waits until all requests that have been begun are answered. A session calls it from Next, before a request that

@@ -6,6 +6,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/distcache/distcache/internal/budget"
 )
 
 const (
@@ -20,10 +22,12 @@ var readBuffers = sync.Pool{New: func() any { return new([readBuffer]byte) }}
 type inbox struct {
 	small      *[readBuffer]byte // the memory of buf, unless a message needs more
 	large      int               // the size of buf if a message needs more
+	borrowed   int               // bytes of the Input pool that pay for buf; large is 0 then
 	buf        []byte
 	from, to   int
 	arrival    time.Time     // when the last bytes were read
 	unfinished bool          // buf begins with a part of a message, for which there is a deadline
+	starved    bool          // see Conn.Starved
 	left       time.Duration // for the rest of that message, while the server reads
 	looks      int           // the number of such reads so far, up to lastLooks
 }
@@ -32,7 +36,9 @@ func (in *inbox) bytes() []byte { return in.buf[in.from:in.to] }
 
 // read reads more.
 func (in *inbox) read(c *Conn) error {
-	if err := in.makeRoom(c); err != nil {
+	if err := in.makeRoom(c); err == errStarved {
+		return nil
+	} else if err != nil {
 		return err
 	}
 	n, err := c.nc.Read(in.buf[in.to:])
@@ -54,10 +60,11 @@ func (in *inbox) read(c *Conn) error {
 	return err
 }
 
-// readRest reads without waiting if the last read filled the buffer, and reports whether it got more bytes.
+// readRest reads without waiting if the last read filled the buffer, and reports whether it got more bytes. It leaves a
+// large message to read, which may wait for memory.
 func (in *inbox) readRest(c *Conn) bool {
 	now, ok := c.nc.(nonBlockingReader)
-	if !ok || in.to < len(in.buf) || in.makeRoom(c) != nil {
+	if !ok || in.to < len(in.buf) || in.from == 0 && in.to >= budget.Allowance || in.makeRoom(c) != nil {
 		return false
 	}
 	n, _ := now.ReadNow(in.buf[in.to:]) // The next blocking read finds an error again.
@@ -100,7 +107,7 @@ func (in *inbox) grow(c *Conn) error {
 		before := s.counters.unfinished.Load()
 		after := before + int64(size-in.large)
 		if after > int64(s.cfg.MaxHeld) && size > s.share(s.cfg.MaxHeld) {
-			return errTooMany
+			return in.awaitInput(c)
 		}
 		if s.counters.unfinished.CompareAndSwap(before, after) {
 			in.move(c, size)
@@ -130,5 +137,9 @@ func (in *inbox) drop(c *Conn) {
 		readBuffers.Put(in.small)
 	}
 	c.s.counters.unfinished.Add(-int64(in.large))
+	if in.borrowed > 0 {
+		c.s.budget.Input.Give(in.borrowed)
+		in.borrowed = 0
+	}
 	in.small, in.buf, in.from, in.to, in.large = nil, nil, 0, 0, 0
 }

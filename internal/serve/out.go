@@ -27,6 +27,7 @@ type outbox struct {
 	full     []*[]byte // those before them
 	taken    *[]byte   // answers being written
 	size     int       // bytes of answers that are not being written, also of those that wait for an earlier one
+	paid     int       // bytes of answers that count against the Work pool instead of MaxUntaken
 	answered time.Time
 	slow     time.Time // when the reader first found that taken was still being written; zero if it has not
 }
@@ -59,27 +60,13 @@ func (o *outbox) add(answers *[]byte) {
 
 // Answer answers the request that Next has taken. The answer is written with those that follow, and not later than when
 // the reader waits.
-func (c *Conn) Answer(a Answer) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch {
-	case c.broken != nil:
-		a.AppendAnswer(nil) // still called: it may count the answer
-	case c.s.cfg.Ordered && c.calls.list.First() != nil:
-		k := &Call{c: c}
-		c.calls.list.Push(k)
-		c.calls.open++
-		c.answer(k, a)
-	default:
-		c.encode(c.out.room(0), a, 0)
-	}
-	if c.out.size >= flushSize {
-		c.push()
-	}
-}
+func (c *Conn) Answer(a Answer) { c.AnswerPrepaid(a, 0) }
 
 // answer takes the answer to a request that was begun, unless it is answered already. The caller holds mu.
-func (c *Conn) answer(k *Call, a Answer) {
+func (c *Conn) answer(k *Call, a Answer, prepaid int) {
+	if k.answered || c.broken != nil {
+		c.s.refund(&prepaid)
+	}
 	if k.answered {
 		return
 	}
@@ -92,11 +79,11 @@ func (c *Conn) answer(k *Call, a Answer) {
 		c.calls.open--
 	case c.s.cfg.Ordered && list.First() != k:
 		k.late = getAnswers(k.room)
-		c.encode(k.late, a, c.redeem(k))
+		c.encode(k.late, a, c.redeem(k), prepaid)
 	default:
 		list.Remove(k)
 		c.calls.open--
-		c.encode(c.out.room(k.room), a, c.redeem(k))
+		c.encode(c.out.room(k.room), a, c.redeem(k), prepaid)
 		for next := list.First(); next != nil && next.answered; next = list.First() {
 			list.Remove(next)
 			c.calls.open--
@@ -108,8 +95,9 @@ func (c *Conn) answer(k *Call, a Answer) {
 }
 
 // encode appends an answer to buf, to which so many bytes were promised. If there were none, too many bytes wait in the
-// server then, and this connection has more than its share, it gives the connection up. The caller holds mu.
-func (c *Conn) encode(buf *[]byte, a Answer, promised int) {
+// server then, and this connection has more than its share, it gives the connection up, unless the answer is prepaid.
+// The caller holds mu.
+func (c *Conn) encode(buf *[]byte, a Answer, promised, prepaid int) {
 	if c.s.cfg.IdleTimeout > 0 {
 		c.out.answered = time.Now()
 	}
@@ -120,16 +108,15 @@ func (c *Conn) encode(buf *[]byte, a Answer, promised int) {
 	limit := c.s.cfg.MaxUntaken
 	all := c.s.counters.untaken.Add(int64(n - promised))
 	if promised == 0 && all > int64(limit) && c.out.size > c.s.share(limit) {
-		c.s.counters.stalled.Add(1)
-		c.logClosed(errUntaken, "bytes", c.out.size)
-		c.breakOff(errUntaken)
+		if paid := min(prepaid, n); c.keepPaid(paid) {
+			prepaid -= paid
+		} else if c.out.paid == 0 || c.out.size-c.out.paid > c.s.share(limit) {
+			c.s.counters.stalled.Add(1)
+			c.logClosed(errUntaken, "bytes", c.out.size)
+			c.breakOff(errUntaken)
+		}
 	}
-}
-
-// drop gives back the memory of answers that have been written, or never will be.
-func (s *Server) drop(out *[]byte) {
-	s.counters.untaken.Add(-int64(len(*out)))
-	putAnswers(out)
+	c.s.refund(&prepaid)
 }
 
 // mostUntaken is how many bytes of answers may wait before the server makes requests wait. Past MaxUntaken it closes
@@ -225,7 +212,7 @@ func (c source) Take() []byte {
 
 func (c source) Wrote(n int, err error) {
 	c.s.counters.bytesOut.Add(uint64(n))
-	c.s.drop(c.out.taken)
+	c.drop(c.out.taken)
 	c.out.taken, c.out.slow = nil, time.Time{}
 	if errors.Is(err, os.ErrDeadlineExceeded) && c.broken == nil {
 		c.s.counters.stalled.Add(1)
@@ -246,7 +233,7 @@ func (c *Conn) breakOff(err error) {
 	c.broken = err
 	if c.out.buf != nil {
 		for _, buf := range append(c.out.full, c.out.buf) {
-			c.s.drop(buf)
+			c.drop(buf)
 		}
 	}
 	c.out.buf, c.out.full, c.out.size = nil, nil, 0
@@ -255,7 +242,7 @@ func (c *Conn) breakOff(err error) {
 		if k.answered {
 			c.calls.list.Remove(k)
 			c.calls.open--
-			c.s.drop(k.late)
+			c.drop(k.late)
 		}
 		k = next
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/distcache/distcache/internal/budget"
 	"github.com/distcache/distcache/internal/fair"
 	"github.com/distcache/distcache/internal/ratelog"
 	"github.com/distcache/distcache/internal/rawconn"
@@ -53,6 +54,7 @@ type Server struct {
 	cfg      Config
 	workers  workers
 	counters counters
+	budget   *budget.Budget // nil: the Limits are the only bounds
 
 	badPeers, tooMany *ratelog.Logger
 	limited           []limited

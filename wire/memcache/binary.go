@@ -148,7 +148,8 @@ func (n *session) takeBinary(b []byte) (int, error) {
 		return value, nil
 	}
 	large := size > int64(n.s.cfg.MaxValue)
-	if len(b) < value || !large && int64(len(b)-value) < size {
+	partial := !large && int64(len(b)-value) < size
+	if len(b) < value || partial && !n.conn.Starved() {
 		return 0, nil
 	}
 	n.now = op{form: form{answer: (*op).appendBinary, quiet: c.quiet, withKey: c.withKey, short: answer}}
@@ -159,6 +160,11 @@ func (n *session) takeBinary(b []byte) (int, error) {
 	if large {
 		n.unwanted = size
 		n.refuseLarge()
+		return value, nil
+	}
+	if partial {
+		n.unwanted = size
+		n.refuseFor(store.ErrFull)
 		return value, nil
 	}
 	if o.exact && (c.command == Set || c.command == Add || c.command == Replace) {

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/distcache/distcache/internal/budget"
 	"github.com/distcache/distcache/internal/keyspace"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -16,8 +17,11 @@ type op struct {
 	order
 	outcome
 	form
-	arrival time.Time
-	record  *wire.Record // what a work has found or stored; its version is final after the commit
+	arrival  time.Time
+	lease    budget.Lease // on the Work pool
+	requests *budget.Pool
+	admitted int          // bytes of requests that pay for the value
+	record   *wire.Record // what a work has found or stored; its version is final after the commit
 }
 
 // A form is how the client wants to hear of the outcome. Only the fields of its protocol are set.
@@ -40,12 +44,14 @@ type form struct {
 
 // AppendAnswer implements [serve.Answer].
 func (o *op) AppendAnswer(dst []byte) []byte {
+	o.requests.Give(o.admitted)
 	o.s.count(o.command, o.outcome.err, o.arrival)
 	return o.answer(o, dst, &o.outcome)
 }
 
 // AppendFailure implements [serve.Request].
 func (o *op) AppendFailure(dst []byte) []byte {
+	o.requests.Give(o.admitted)
 	o.s.count(o.command, wire.Disconnected, o.arrival)
 	return o.answer(o, dst, &outcome{err: wire.Disconnected})
 }
@@ -56,9 +62,30 @@ func (o *op) AppendFailure(dst []byte) []byte {
 func (n *session) do() {
 	o := &n.now
 	o.s, o.arrival, o.most = n.s, n.conn.Arrival(), n.s.cfg.MaxValue
-	keyspace.Carry(n.s.engine, n.conn, o)
+	o.lease, o.requests = n.conn.Budget().Work.Lease(), n.conn.Budget().Requests
+	if n.admit(o) {
+		keyspace.Carry(n.s.engine, n.conn, o)
+	} else {
+		n.refuseFor(store.ErrFull)
+	}
 	n.now = op{}
 }
+
+// admit waits for the memory for a large value and the store's copy of it, and reports whether it has got it.
+func (n *session) admit(o *op) bool {
+	size := 2 * len(o.value)
+	if size <= budget.Allowance {
+		return true
+	}
+	if n.conn.Admit(o.requests, size) != nil {
+		return false
+	}
+	o.admitted = size
+	return true
+}
+
+// Lease implements [keyspace.Order].
+func (o *op) Lease() *budget.Lease { return &o.lease }
 
 // Request implements [keyspace.Order].
 func (o *op) Request() (store.Request, bool) { return o.order.request() }
@@ -80,10 +107,18 @@ func (o *op) Work() *keyspace.Work {
 // newWork returns a work that executes the order.
 func (o *op) newWork() *keyspace.Work {
 	name := store.Name{Key: string(o.key)}
-	w := &keyspace.Work{Writes: o.Writes(), Brief: !o.needsValue(), Run: func(tx *keyspace.Tx) (err error) {
+	w := &keyspace.Work{Writes: o.Writes(), Brief: !o.needsValue(), Memory: &o.lease}
+	w.Run = func(tx *keyspace.Tx) (err error) {
 		o.outcome, o.record, err = o.run(tx, name)
+		// The response must be paid for even if another work of the batch has read the value.
+		if size := 2 * o.Size(); err == nil && size > o.lease.Used() {
+			err = o.lease.Grow(size - o.lease.Used())
+		}
+		if err == budget.ErrBusy {
+			o.outcome, o.record = outcome{}, nil
+		}
 		return err
-	}}
+	}
 	if !o.isBlind() {
 		w.Names = []store.Name{name}
 	}
@@ -107,8 +142,11 @@ func (o *op) InDoubt() bool { return o.outcome.err == wire.Disconnected }
 
 // set takes the outcome. A collection is nothing that memcached's clients can see.
 func (o *op) set(out outcome) {
-	if out.err = o.s.engine.Status(o.command.String(), out.err, errNumber, errGrown); out.err == wire.OtherType {
+	switch out.err = o.s.engine.Status(o.command.String(), out.err, errNumber, errGrown, budget.ErrTooLarge); out.err {
+	case wire.OtherType:
 		out.err = wire.NotOK
+	case budget.ErrBusy, budget.ErrTooLarge, keyspace.ErrMuch, keyspace.ErrLarge:
+		out.err = store.ErrFull // Nothing has changed.
 	}
 	o.outcome = out
 }
@@ -122,7 +160,10 @@ func (o *op) Size() int {
 }
 
 // Free implements [keyspace.Order].
-func (o *op) Free() { o.outcome.Value, o.record = nil, nil }
+func (o *op) Free() {
+	o.outcome.Value, o.record = nil, nil
+	o.lease.Release()
+}
 
 // Own implements [keyspace.Order].
 func (o *op) Own(keep func(parts ...[]byte) []byte) {

@@ -74,6 +74,7 @@ func New(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("memcache: %w", err)
 	}
+	serve.SetBudget(s.Server, serve.NewBudget(s.Limits()))
 	s.engine = keyspace.New(cfg.Store, s.Limits().MaxUntaken, s.RateLimited("store errors"))
 	return s, nil
 }

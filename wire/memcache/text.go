@@ -284,6 +284,10 @@ func (n *session) value(size int, b []byte) int {
 		n.unwanted, n.lineEnd = int64(size), true
 		n.refuseLarge()
 		return 0
+	case len(b) < size+2 && n.conn.Starved():
+		n.unwanted, n.lineEnd = int64(size), true
+		n.refuseFor(store.ErrFull)
+		return 0
 	case len(b) < size+2:
 		return more
 	case string(b[size:size+2]) != "\r\n":
@@ -308,7 +312,13 @@ func (n *session) refuseLarge() {
 		n.do()
 		return
 	}
-	o.s, o.arrival, o.err = n.s, n.conn.Arrival(), wire.DataRange
+	n.refuseFor(wire.DataRange)
+}
+
+// refuseFor answers the order in n.now with err, without executing it.
+func (n *session) refuseFor(err error) {
+	o := &n.now
+	o.s, o.arrival, o.err = n.s, n.conn.Arrival(), err
 	n.conn.Answer(o)
 }
 

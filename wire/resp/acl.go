@@ -11,18 +11,20 @@ var aclParts = partsOf("acl",
 	&command{name: "whoami", arity: 2, run: func(n *session, _ [][]byte) words {
 		return words(appendBulk(nil, n.user.name))
 	}},
-	&command{name: "users", arity: 2, in: "admin dangerous", run: func(n *session, _ [][]byte) words {
-		return texts(n.s.users.names())
-	}},
-	&command{name: "list", arity: 2, in: "admin dangerous", run: func(n *session, _ [][]byte) words {
-		all := n.s.users.names()
-		for i, name := range all {
-			if r := n.s.users.rightsOf(name); r != nil {
-				all[i] = "user " + name + " " + strings.Join(r.rules(), " ")
+	&command{name: "users", arity: 2, in: "admin dangerous", scratch: usersCost,
+		run: func(n *session, _ [][]byte) words {
+			return texts(n.s.users.names())
+		}},
+	&command{name: "list", arity: 2, in: "admin dangerous", scratch: usersCost,
+		run: func(n *session, _ [][]byte) words {
+			all := n.s.users.names()
+			for i, name := range all {
+				if r := n.s.users.rightsOf(name); r != nil {
+					all[i] = "user " + name + " " + strings.Join(r.rules(), " ")
+				}
 			}
-		}
-		return texts(all)
-	}},
+			return texts(all)
+		}},
 	&command{name: "getuser", arity: 3, in: "admin dangerous", run: (*session).getUser},
 	&command{name: "setuser", arity: -3, in: "admin dangerous", run: (*session).setUser},
 	&command{name: "deluser", arity: -3, in: "admin dangerous", run: (*session).delUser},
@@ -43,6 +45,9 @@ var aclParts = partsOf("acl",
 		"    List all the registered usernames.",
 		"WHOAMI",
 		"    Return the current connection username."))
+
+// usersCost is command.scratch for a list of all users.
+func usersCost(s *Server, _ [][]byte) int { return 4 * maxRules * len(s.users.names()) }
 
 // texts is a list.
 func texts(all []string) words {

@@ -63,6 +63,9 @@ func (c *call) withRoom(old *wire.Record, end int64) ([]byte, error) {
 	if size > int64(c.s.cfg.MaxValue) {
 		return nil, tooLarge
 	}
+	if err := c.reserve(max(int(size), len(value))); err != nil {
+		return nil, err
+	}
 	next := make([]byte, max(size, int64(len(value))))
 	copy(next, value)
 	return next, nil

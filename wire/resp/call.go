@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/distcache/distcache/internal/budget"
 	"github.com/distcache/distcache/internal/keyspace"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -26,10 +27,16 @@ type call struct {
 	tx      *keyspace.Tx
 
 	out     []byte // the answer
-	taken   int    // bytes taken of Server.gathered for it
+	taken   int    // bytes of it that are charged to memory
 	full    bool   // there was no room for all of it
 	outcome wire.Status
 	err     error // why there is no answer
+
+	lease   budget.Lease  // on the Work pool
+	memory  *budget.Lease // the lease of the client's command, which the commands within it share
+	scratch int           // bytes of scratch space that are charged to memory
+	copied  int           // the size of the largest value that the command has reserved copies of
+	starved bool          // other commands hold the memory that this one needs
 
 	direct      bool         // it is one request to the store, and this is what came of it:
 	found       wire.Record  // with a version if it was there
@@ -40,7 +47,7 @@ type call struct {
 	idle        time.Duration // for how long
 	changed     []source      // from which others may wait to take something
 	then        func()        // what the answer means for the session
-	room        int           // bytes taken of Server.queued
+	room        int           // bytes taken of the Requests pool
 	asked       []store.Name  // by scripts when they ran before
 	inner       *session      // of the commands that a script calls
 	past        bool          // the script may go past maxmemory
@@ -108,6 +115,11 @@ func (c *call) find(key []byte, value bool) (r *wire.Record, err error) {
 	}
 	if c.outcome = wire.OK; r == nil {
 		c.outcome = wire.NotOK
+	} else if size := len(r.Value); value && c.command.writes && size > c.copied { // for the changed value
+		if err := c.reserve(2 * (size - c.copied)); err != nil {
+			return nil, err
+		}
+		c.copied = size
 	}
 	return r, nil
 }
@@ -156,21 +168,16 @@ func (c *call) within(cmd *command, args [][]byte, d dialect) (answer []byte, er
 
 // carryOut appends the command's answer. A refusal is an answer too. The error is that of the store.
 func (c *call) carryOut() error {
-	if c.command.do == nil {
-		c.out = append(c.out, c.command.run(c.n, c.args)...)
-		return nil
-	}
 	from, mark, taken := len(c.out), 0, c.taken
 	if c.tx != nil {
 		mark = c.tx.Mark()
 	}
-	c.full, c.outcome = false, wire.OK
-	var err error
-	if !c.direct { // otherwise it has been checked
-		err = c.checkKeys()
-	}
-	if err == nil {
-		err = c.command.do(c)
+	c.full, c.outcome, c.copied = false, wire.OK, 0
+	scratch := c.scratch
+	err := c.handle()
+	c.releaseScratch(scratch)
+	if c.starved {
+		return budget.ErrBusy
 	}
 	if c.full && err == nil {
 		err = tooMuch
@@ -188,12 +195,33 @@ func (c *call) carryOut() error {
 	if c.outcome = wire.DataRange; c.tx != nil {
 		c.tx.Undo(mark)
 	}
-	if !c.direct {
-		c.s.gathered.Give(c.taken - taken)
-		c.taken = taken
+	if c.taken > taken {
+		c.releaseReply(taken)
+		c.out = slices.Clone(c.out[:from])
 	}
 	c.out = append(c.out[:from], refused...)
 	return nil
+}
+
+// handle charges the scratch space that every command needs, and calls the handler.
+func (c *call) handle() error {
+	if c.direct { // The keys have been checked.
+		return c.command.do(c)
+	}
+	if c.command.do == nil {
+		err := c.reserve(c.command.runCost(c.s, c.args))
+		if err == nil {
+			c.out = append(c.out, c.command.run(c.n, c.args)...)
+		}
+		return err
+	}
+	if err := c.reserve(sizeOf(c.args) + argumentWork*len(c.args)); err != nil {
+		return err
+	}
+	if err := c.checkKeys(); err != nil {
+		return err
+	}
+	return c.command.do(c)
 }
 
 // refusalOf tells what the client hears of an error, unless that is the store's.
@@ -266,27 +294,6 @@ func (c *call) truth(b bool) {
 
 // is tells which of several commands with one handler this is.
 func (c *call) is(name string) bool { return c.command.name == name }
-
-// fits takes room for n more bytes of the answer. If there is none, the command is refused when its handler returns;
-// one that can make answers without end should look at c.full meanwhile.
-func (c *call) fits(n int) bool {
-	if c.direct || c.full {
-		return !c.full
-	}
-	n += len(c.out)
-	if n <= littleAnswer || n <= c.taken {
-		return true
-	}
-	if n < 2*c.taken {
-		n = min(2*c.taken, maxAnswer) // so that it is seldom asked for
-	}
-	if n > min(maxAnswer, c.s.gathered.Most/2) || !c.s.gathered.Take(n-c.taken, c.taken) {
-		c.full = true
-		return false
-	}
-	c.taken = n
-	return true
-}
 
 // members is the head of a set with n elements: a list in RESP2.
 func (c *call) members(n int) {

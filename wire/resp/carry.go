@@ -3,8 +3,10 @@ package resp
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
+	"github.com/distcache/distcache/internal/budget"
 	"github.com/distcache/distcache/internal/keyspace"
 	"github.com/distcache/distcache/internal/mutant"
 	"github.com/distcache/distcache/wire"
@@ -17,7 +19,7 @@ import (
 func (n *session) begin(c *command, args [][]byte) {
 	o := &n.now
 	o.dialect, o.s, o.n, o.command, o.args, o.db, o.arrival = n.dialect, n.s, n, c, args, n.db, n.conn.Arrival()
-	o.user = n.user
+	o.user, o.lease = n.user, n.conn.Budget().Work.Lease()
 	if c.mayWait(args) {
 		n.conn.Drain() // The command's timeout starts when the earlier commands have finished.
 		n.wait(o)
@@ -81,18 +83,42 @@ func (c *call) Do(ctx context.Context) {
 
 // read carries out a command that needs one record and no more.
 func (c *call) read(ctx context.Context) (err error) {
-	c.direct = false
+	c.memory = &c.lease
+	for {
+		if err = c.tryRead(ctx); err != budget.ErrBusy {
+			return err
+		}
+		c.found, c.out, c.taken = wire.Record{}, nil, 0
+		if err = c.lease.Wait(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// maxDirectValue is the largest value whose reply and scratch space are small enough not to be charged.
+const maxDirectValue = 4 << 10
+
+// tryRead is read without waiting for memory.
+func (c *call) tryRead(ctx context.Context) (err error) {
+	c.direct, c.starved = false, false
 	if checkKey(c.args[1]) == "" { // otherwise carryOut refuses it
 		c.found, err = c.s.engine.Load(ctx, store.Name{DB: c.db, Key: string(c.args[1])})
 		if err != nil {
 			return err
 		}
-		if !c.command.repeats {
+		if !c.command.repeats && len(c.found.Value) <= maxDirectValue && c.room == 0 {
 			c.direct = true // the answer is made where it goes
 			return nil
 		}
 	}
-	return c.carryOut()
+	if err = c.reserve(len(c.found.Value)); err == nil {
+		err = c.carryOut()
+	} else if err == needsMore {
+		err = keyspace.ErrMuch
+	}
+	c.releaseScratch(0)
+	c.found = wire.Record{}
+	return err
 }
 
 // work executes the command as a transaction of its own.
@@ -105,7 +131,8 @@ func (c *call) work(ctx context.Context, names []store.Name) error {
 // newWork returns a work that executes the command, starting with the records of names.
 func (c *call) newWork(names []store.Name) *keyspace.Work {
 	db, w := c.db, &keyspace.Work{Names: names, Writes: c.command.writes, Brief: c.command.brief,
-		Watched: c.watched}
+		Watched: c.watched, Memory: &c.lease}
+	c.memory = &c.lease
 	if c.transaction != nil {
 		w.Writes = c.transaction.writes
 	}
@@ -116,10 +143,15 @@ func (c *call) newWork(names []store.Name) *keyspace.Work {
 		w.Abandoned = c.n.conn.Over
 	}
 	w.Run = func(tx *keyspace.Tx) error {
-		c.s.gathered.Give(c.taken)
-		c.tx, c.db, c.out, c.taken, c.direct = tx, db, c.out[:0], 0, false
+		c.releaseReply(0)
+		c.tx, c.db, c.out, c.direct, c.starved = tx, db, nil, false, false
 		c.changed, c.then, c.endings = nil, nil, nil
-		return c.carryOut()
+		err := c.carryOut()
+		if err != nil {
+			c.releaseReply(0)
+			c.out, c.tx = nil, nil
+		}
+		return err
 	}
 	return w
 }
@@ -144,7 +176,7 @@ func (c *call) Work() *keyspace.Work {
 	run := w.Run
 	w.Run = func(tx *keyspace.Tx) error {
 		err := run(tx)
-		if err == nil && string(c.out) == string(tooMuch) {
+		if err == nil && (string(c.out) == string(tooMuch) || string(c.out) == string(needsMore)) {
 			return keyspace.ErrMuch // There may be enough memory when the command is executed alone.
 		}
 		return err
@@ -174,7 +206,7 @@ func (c *call) Size() int {
 
 // Own implements [keyspace.Order].
 func (c *call) Own(keep func(parts ...[]byte) []byte) {
-	kept, args := keep(c.args...), c.few[:0]
+	kept, args := keep(c.args...), slices.Grow(c.few[:0], len(c.args))
 	for _, arg := range c.args {
 		args = append(args, kept[:len(arg):len(arg)])
 		kept = kept[len(arg):]
@@ -211,13 +243,13 @@ func (c *call) AppendAnswer(dst []byte) []byte {
 
 // Free implements [keyspace.Order].
 func (c *call) Free() {
-	c.s.gathered.Give(c.taken)
+	c.lease.Release()
 	c.taken, c.out, c.tx = 0, nil, nil
 }
 
 // AppendFailure implements [serve.Request].
 func (c *call) AppendFailure(dst []byte) []byte {
-	c.s.queued.Give(c.room)
+	c.n.conn.Budget().Requests.Give(c.room)
 	c.s.errors.add("ERR")
 	c.s.countOne(c.command, wire.Disconnected, time.Since(c.arrival)) // without endings, which may still change
 	return appendError(dst, c.command, wire.Disconnected)
@@ -225,13 +257,13 @@ func (c *call) AppendFailure(dst []byte) []byte {
 
 // end is called when the command is answered.
 func (c *call) end(outcome wire.Status, answer []byte) {
-	c.s.queued.Give(c.room)
+	c.n.conn.Budget().Requests.Give(c.room)
 	c.s.count(c, outcome, answer)
 }
 
 func outcomeOf(err error) wire.Status {
 	switch err {
-	case keyspace.ErrLarge, keyspace.ErrMuch:
+	case keyspace.ErrLarge, keyspace.ErrMuch, budget.ErrBusy:
 		return wire.DataRange
 	}
 	return wire.Disconnected

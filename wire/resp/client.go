@@ -70,7 +70,11 @@ var clientParts = partsOf("client",
 		return words(appendHead(nil, ':', n.id))
 	}},
 	&command{name: "info", arity: 2, run: func(n *session, _ [][]byte) words { return n.tellOf(n) }},
-	&command{name: "list", arity: -2, in: "admin dangerous", run: (*session).clientList})
+	&command{name: "list", arity: -2, in: "admin dangerous", run: (*session).clientList,
+		scratch: func(s *Server, _ [][]byte) int { return clientLineCost * int(s.Server.Stats().Connections) }})
+
+// clientLineCost is the memory for the copies of one line of CLIENT LIST.
+const clientLineCost = 4 << 10
 
 const maxName = 250 // bytes of what a client says of itself
 

@@ -75,6 +75,19 @@ func (c *call) replace(key []byte, kind wire.Type, all []collection.Element) err
 	if len(all) == 0 {
 		return c.put(key, nil)
 	}
+	size := 0
+	for i := range all {
+		size += len(all[i].Key)
+	}
+	if !c.fitsCollection(kind, nil, size) {
+		return tooGrown
+	}
+	if kind == wire.TypeSortedSet { // Make sorts a copy.
+		size += elementCost * len(all)
+	}
+	if err := c.reserve(size + collection.MaxOverhead*len(all)); err != nil {
+		return err
+	}
 	value := collection.Make(kind, all)
 	if !c.fitsCollection(kind, nil, len(value)) {
 		return tooGrown
@@ -256,12 +269,19 @@ func (c *call) random(kind wire.Type, with string) error {
 		c.bulk(h.Slice(i, i+1)[0].Key)
 		return nil
 	}
-	all := h.Slice(0, h.Len())
 	if n >= 0 {
-		choice := chooser{of: len(all), some: int(min(n, int64(len(all))))}
-		all = slices.DeleteFunc(all, func(collection.Element) bool { return !choice.next() })
-		c.elements(kind, all, withIt, c.three)
+		choice := chooser{of: h.Len(), some: int(min(n, int64(h.Len())))}
+		c.heads(choice.some, withIt, c.three)
+		for _, e := range h.All() {
+			if choice.next() {
+				c.element(kind, e, withIt, c.three)
+			}
+		}
 		return nil
+	}
+	all, err := c.slice(h, 0, h.Len())
+	if err != nil {
+		return err
 	}
 	c.heads(int(-n), withIt, c.three)
 	for range -n { // each of which may have been there before
@@ -319,7 +339,11 @@ func (c *call) scanWithin(kind wire.Type) error {
 		}
 	}
 	m := newMatcher(o.pattern)
-	all := slices.DeleteFunc(h.Slice(0, h.Len()), func(e collection.Element) bool {
+	all, err := c.slice(h, 0, h.Len())
+	if err != nil {
+		return err
+	}
+	all = slices.DeleteFunc(all, func(e collection.Element) bool {
 		return o.pattern != "*" && !m.matches(string(e.Key))
 	})
 	if m.left < 0 {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/distcache/distcache/internal/budget"
 	"github.com/distcache/distcache/internal/rdb"
 	"github.com/distcache/distcache/wire"
 )
@@ -15,12 +16,28 @@ func (c *call) dump() error {
 		c.null()
 		return err
 	}
+	if err := c.reserveDump(r); err != nil {
+		return err
+	}
 	payload, err := rdb.Encode(r.Type, r.Value)
 	if err != nil {
 		return broken
 	}
 	c.bulk(payload)
 	return nil
+}
+
+// reserveDump charges the payload of r, and what it takes to encode it.
+func (c *call) reserveDump(r *wire.Record) error {
+	size := 2 * len(r.Value)
+	if r.Type == wire.TypeStream {
+		s, err := c.stream(c.args[1])
+		if err != nil {
+			return err
+		}
+		size += 6*len(r.Value) + 2*streamItemCost*s.Len()
+	}
+	return c.reserve(size)
 }
 
 // replaces tells whether RESTORE stores whatever was there before.
@@ -77,8 +94,10 @@ func (c *call) restore() error {
 		next.Timeout = left
 	}
 	var err error
-	next.Type, next.Value, err = rdb.Decode(c.args[3], c.s.cfg.MaxValue)
+	next.Type, next.Value, err = rdb.Decode(c.args[3], c.s.cfg.MaxValue, c.reserve)
 	switch {
+	case errors.Is(err, needsMore), errors.Is(err, budget.ErrBusy):
+		return err
 	case errors.Is(err, rdb.ErrLarge):
 		return tooGrown
 	case errors.Is(err, rdb.ErrFormat):

@@ -81,13 +81,16 @@ func all(c *collection.Collection, is func(collection.Element) bool) bool {
 }
 
 // collectionElements are a collection's elements as SORT has them.
-func collectionElements(r *wire.Record) ([][]byte, error) {
-	c, err := collection.Open(r.Type, r.Value)
+func (c *call) collectionElements(r *wire.Record) ([][]byte, error) {
+	elements, err := collection.Open(r.Type, r.Value)
 	if err != nil {
 		return nil, broken
 	}
-	all := make([][]byte, 0, c.Len())
-	for _, e := range c.All() {
+	if err := c.reserve(sliceCost * elements.Len()); err != nil {
+		return nil, err
+	}
+	all := make([][]byte, 0, elements.Len())
+	for _, e := range elements.All() {
 		all = append(all, e.Key)
 	}
 	return all, nil

@@ -90,12 +90,26 @@ func (c *call) functions() (*functions, error) {
 func (c *call) compile(text string) (*script.Library, error) {
 	l, err := script.NewLibrary(text)
 	if err == nil {
-		err = c.s.scripts.Compile(c.tx.Context(), l)
+		err = c.compileLibrary(l)
 	}
 	if err != nil {
 		return nil, refusal(err.Error())
 	}
 	return l, nil
+}
+
+// compileLibrary compiles l, which takes two compilations and a run, within the command's memory.
+func (c *call) compileLibrary(l *script.Library) error {
+	defer c.releaseScratch(c.scratch)
+	if c.reserve(2*compileCost(len(l.Text))) != nil {
+		return script.ErrMemory
+	}
+	return c.s.scripts.Compile(c.tx.Context(), l, func(n int) error {
+		if c.reserve(n) != nil {
+			return script.ErrMemory
+		}
+		return nil
+	})
 }
 
 // storeFunctions replaces all libraries.
@@ -213,7 +227,7 @@ func (c *call) functionLoad() error {
 		c.text(l.Name)
 		return nil
 	}
-	if err := c.s.scripts.Compile(c.tx.Context(), l); err != nil {
+	if err := c.compileLibrary(l); err != nil {
 		return refusal(err.Error())
 	}
 	libraries := slices.Clone(all.libraries)

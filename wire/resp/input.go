@@ -118,6 +118,17 @@ func (in *input) next(b []byte) (taken int, args [][]byte, err error) {
 	return taken, args, nil
 }
 
+// skip abandons the incomplete command, and returns how many of its bytes are taken. The others are skipped as they
+// arrive. The result is false for an inline command, which is short.
+func (in *input) skip() (taken int, ok bool) {
+	if in.left == 0 {
+		return 0, false
+	}
+	taken, in.skipped = in.at, in.left
+	in.clear()
+	return taken, true
+}
+
 // clear forgets the command. It keeps the memory for the next one unless that is much.
 func (in *input) clear() {
 	in.at, in.left, in.spans = 0, 0, in.spans[:0]

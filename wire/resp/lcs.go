@@ -2,7 +2,7 @@ package resp
 
 import "slices"
 
-// maxLCS bounds the work of LCS: so many pairs of bytes are compared at most, which takes some 50 ms and 64 MiB.
+// maxLCS bounds the work of LCS: so many pairs of bytes are compared at most, which takes some 50 ms and 32 MiB.
 const maxLCS = 16 << 20
 
 // A match is a part that two strings have in common: it ends before these places.
@@ -44,6 +44,9 @@ func (c *call) lcs() error {
 	if (len(a)+1)*(len(b)+1) > maxLCS {
 		return words("-ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len\r\n")
 	}
+	if err := c.reserve(2*(len(a)+1)*(len(b)+1) + 2*sliceCost*min(len(a), len(b))); err != nil {
+		return err
+	}
 	common, matches := longestCommon(a, b)
 	switch {
 	case length:
@@ -76,7 +79,7 @@ func (c *call) lcs() error {
 // in one piece in both, from the last to the first.
 func longestCommon(a, b []byte) (common []byte, matches []match) {
 	width := len(b) + 1
-	sizes := make([]uint32, (len(a)+1)*width) // of the longest one of a[:i] and b[:j]
+	sizes := make([]uint16, (len(a)+1)*width) // of the longest one of a[:i] and b[:j], at most the root of maxLCS
 	for i := 1; i <= len(a); i++ {
 		for j := 1; j < width; j++ {
 			if at := i*width + j; a[i-1] == b[j-1] {

@@ -58,7 +58,13 @@ func (c *call) lrange() error {
 	if err != nil {
 		return err
 	}
-	c.elements(wire.TypeList, h.Slice(i, j), false, false)
+	c.array(j - i)
+	for k, e := range h.From(i) {
+		if k == j || c.full {
+			break
+		}
+		c.bulk(e.Key)
+	}
 	return nil
 }
 
@@ -121,7 +127,10 @@ func (c *call) lpos() error {
 	if err != nil {
 		return err
 	}
-	found := h.positions(c.args[2], rank, count, most)
+	found, err := c.positions(h, c.args[2], rank, count, most)
+	if err != nil {
+		return err
+	}
 	switch {
 	case many:
 		c.array(len(found))
@@ -138,31 +147,53 @@ func (c *call) lpos() error {
 
 // positions finds where a list has an element: from the one with that rank on, so many, among the first elements that
 // are looked at. A negative rank means that all this goes from the end. 0 is no bound.
-func (h *held) positions(key []byte, rank, count, most int64) (found []int) {
-	all := h.Slice(0, h.Len())
-	backwards := rank < 0
-	if backwards {
-		rank = -rank
-		slices.Reverse(all)
-	}
-	if most > 0 {
-		all = all[:min(most, int64(len(all)))]
-	}
-	for i, e := range all {
-		if string(e.Key) != string(key) {
-			continue
-		}
-		if rank--; rank > 0 {
-			continue
-		}
+func (c *call) positions(h *held, key []byte, rank, count, most int64) ([]int, error) {
+	backwards, from, to := rank < 0, 0, h.Len()
+	if most > 0 && most < int64(to) {
 		if backwards {
-			i = h.Len() - 1 - i
+			from = to - int(most)
+		} else {
+			to = int(most)
 		}
-		if found = append(found, i); int64(len(found)) == count {
+	}
+	matches := func(yield func(int) bool) {
+		for i, e := range h.From(from) {
+			if i == to || string(e.Key) == string(key) && !yield(i) {
+				return
+			}
+		}
+	}
+	total := int64(0)
+	for range matches {
+		total++
+	}
+	skip := max(rank, -rank) - 1
+	n := max(total-skip, 0)
+	if count > 0 {
+		n = min(n, count)
+	}
+	if n == 0 {
+		return nil, nil
+	}
+	if backwards {
+		skip = total - skip - n
+	}
+	if err := c.reserve(int(n) * 8); err != nil {
+		return nil, err
+	}
+	found := make([]int, 0, n)
+	for i := range matches {
+		if skip--; skip >= 0 {
+			continue
+		}
+		if found = append(found, i); int64(len(found)) == n {
 			break
 		}
 	}
-	return found
+	if backwards {
+		slices.Reverse(found)
+	}
+	return found, nil
 }
 
 // push carries out LPUSH, RPUSH, LPUSHX and RPUSHX KEY ELEMENT...
@@ -203,6 +234,7 @@ func (c *call) lpop() error {
 	}
 	all, err := c.pop(h, n, c.is("rpop"))
 	switch {
+	case err != nil:
 	case h.Len() == 0 && len(c.args) == 3:
 		c.nullArray()
 	case h.Len() == 0:
@@ -277,7 +309,10 @@ func (c *call) lrem() error {
 	if count < 0 {
 		rank, count = -1, max(0, -count) // there is no -count for the least number, which means all too
 	}
-	places := h.positions(c.args[3], rank, count, 0)
+	places, err := c.positions(h, c.args[3], rank, count, 0)
+	if err != nil {
+		return err
+	}
 	if c.number(int64(len(places))); len(places) == 0 {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/distcache/distcache/internal/budget"
 	"github.com/distcache/distcache/internal/keyspace"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -59,7 +60,10 @@ func (c *call) inParts(ctx context.Context, size int) error {
 	c.s.engine.Each(len(parts), func(i int) { errs[i] = some(parts[i]) })
 	c.out = c.out[:0]
 	c.sum(int(sum.Load()))
-	return errors.Join(errs...)
+	if err := errors.Join(errs...); !errors.Is(err, budget.ErrBusy) {
+		return err
+	}
+	return wire.Disconnected // Other parts may have been applied.
 }
 
 // watch1 makes the call depend on the version of the record of a key, if that is watched.
@@ -75,7 +79,8 @@ func (c *call) watch1(watched map[store.Name]uint64, key []byte) {
 
 // part is a call for a part of what this one does.
 func (c *call) part(cmd *command, args [][]byte) *call {
-	return &call{dialect: c.dialect, s: c.s, n: c.n, command: cmd, args: args, db: c.db, arrival: c.arrival}
+	return &call{dialect: c.dialect, s: c.s, n: c.n, command: cmd, args: args, db: c.db, arrival: c.arrival,
+		lease: c.n.conn.Budget().Work.Lease()}
 }
 
 // stepByStep carries out a transaction. The first change of a watched record is on condition of its version, so that

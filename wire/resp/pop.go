@@ -24,7 +24,10 @@ func (c *call) pop(h *held, n int64, last bool) ([]collection.Element, error) {
 	if last {
 		i, j = h.Len()-j, h.Len()
 	}
-	all := h.Slice(i, j)
+	all, err := c.slice(h, i, j)
+	if err != nil {
+		return nil, err
+	}
 	if last {
 		slices.Reverse(all)
 	}

@@ -201,7 +201,10 @@ func (c *call) zrange() error {
 		return err
 	}
 	i, j := limited(&z, h, offset, count)
-	all := h.Slice(i, j)
+	all, err := c.slice(h, i, j)
+	if err != nil {
+		return err
+	}
 	if z.reverse {
 		slices.Reverse(all)
 	}

@@ -3,6 +3,7 @@ package resp
 import (
 	"strconv"
 
+	"github.com/distcache/distcache/internal/budget"
 	"github.com/distcache/distcache/internal/keyspace"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -34,7 +35,6 @@ const (
 	noCertain = "-ERR no answer from the store: the change may still take effect\r\n"
 	tooMuch   = words("-ERR the answer would be too large: ask for fewer keys at a time\r\n")
 	noRoom    = words("-ERR the transaction is too large\r\n")
-	crowded   = words("-ERR too many large commands are under way: try again, or with fewer keys at a time\r\n")
 )
 
 // notYet begins what is refused as long as the store has nodes of the first release. Clients do not pass over it:
@@ -50,6 +50,8 @@ func appendError(dst []byte, c *command, err error) []byte {
 		return append(append(append(dst, "-ERR "...), err.Error()...), "\r\n"...)
 	case err == keyspace.ErrMuch:
 		return append(dst, tooMuch...)
+	case err == budget.ErrBusy:
+		return append(dst, memoryBusy...)
 	case err == store.ErrFull:
 		return append(dst, outOfMemory...)
 	case err == wire.DataRange:

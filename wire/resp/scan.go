@@ -57,6 +57,9 @@ func (c *call) scan() error {
 	if err != nil {
 		return err
 	}
+	if err := c.reserve(int(min(o.count, manyKeys)) * foundCost); err != nil {
+		return err
+	}
 	found, next, err := c.scanStep(cursor, int(min(o.count, manyKeys)), prefixOf(o.pattern))
 	if err != nil {
 		return err
@@ -91,6 +94,9 @@ func (c *call) scanStep(cursor uint64, count int, prefix string) (found []store.
 // keysLike runs KEYS PATTERN. It asks for all keys in one atomic step, and needs more steps only if the database
 // exceeds the limits in package scanorder.
 func (c *call) keysLike() error {
+	if err := c.reserve(maxScanCost); err != nil {
+		return err
+	}
 	pattern := string(c.args[1])
 	var all []string
 	seen := make(map[string]struct{})
@@ -146,7 +152,10 @@ func (c *call) randomKey() error {
 		}
 	}
 	if len(all) == 0 { // a key that was renamed between the steps may have been missed
-		var err error
+		err := c.reserve(maxScanCost)
+		if err != nil {
+			return err
+		}
 		if all, _, err = c.scanStep(0, scanorder.All, ""); err != nil {
 			return err
 		}

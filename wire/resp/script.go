@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/distcache/distcache/internal/keyspace"
 	"github.com/distcache/distcache/internal/script"
 )
 
@@ -73,11 +74,27 @@ func (c *call) script() (*script.Script, error) {
 		}
 		return nil, noSuchScript
 	}
-	s, err := c.s.scripts.Load(c.args[1])
+	if s := c.s.scripts.Find(script.Sum(c.args[1])); s != nil {
+		return s, nil
+	}
+	defer c.releaseScratch(c.scratch)
+	if err := c.reserve(compileCost(len(c.args[1]))); err != nil {
+		return nil, err
+	}
+	s, err := c.n.loadScript(c.args[1])
 	if err != nil {
 		return nil, refusal(err.Error())
 	}
 	return s, nil
+}
+
+// compileCost returns the memory for compiling a text of size bytes.
+func compileCost(size int) int { return compileFactor * min(size, script.MaxText) }
+
+// loadScript compiles a script and caches it. The cache may be a third as large as the Work pool.
+func (n *session) loadScript(text []byte) (*script.Script, error) {
+	n.s.scripts.LimitCache(n.conn.Budget().Work.Limit() / 3)
+	return n.s.scripts.Load(text)
 }
 
 // keyCount is how many keys a script has, the command's second argument.
@@ -135,10 +152,14 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 		return noAuth
 	}
 	reads := !c.command.writes || flags&script.NoWrites != 0
+	if err := c.reserve(sizeOf(c.args)); err != nil { // for KEYS and ARGV
+		return err
+	}
 	var failed error
+	scratch := c.scratch
 	out, err := run(&script.Call{
 		Keys: c.args[3 : 3+keys], Args: c.args[3+keys:], Command: c.args, RESP3: c.three,
-		Patient: c.s.busyAfter() > 0,
+		Patient: c.s.busyAfter() > 0, Reserve: c.reserve,
 		Do: func(args [][]byte, resp3 bool) (answer []byte, err error) {
 			answer, failed = c.fromScript(args, dialect{three: resp3}, reads, rights)
 			return answer, failed
@@ -151,10 +172,13 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 	switch {
 	case failed != nil: // the store
 		return failed
+	case err == needsMore:
+		return refusal(script.ErrMemory.Error() + " script: " + name)
 	case err != nil:
 		return refusal(err.Error() + " script: " + name)
 	}
 	c.out = out
+	c.releaseScratch(scratch) // The script has paid for its reply so far.
 	c.fits(0)
 	return nil
 }
@@ -177,7 +201,7 @@ func (c *call) fromScript(args [][]byte, d dialect, reads bool, r *rights) ([]by
 		refused = "-ERR The user executing the script can't access at least one of the keys mentioned in the " +
 			"command arguments\r\n"
 	default:
-		if err := c.ask(cmd, args); err != nil {
+		if err := c.ask(cmd, args); err != nil && err != keyspace.ErrMuch { // The command itself is refused for that.
 			return nil, err
 		}
 		return c.within(cmd, args, d)
@@ -208,10 +232,13 @@ func (c *call) ask(cmd *command, args [][]byte) error {
 	return c.tx.Fetch(names, !cmd.brief)
 }
 
+// loadCost is command.scratch of SCRIPT LOAD.
+func loadCost(_ *Server, args [][]byte) int { return compileCost(len(args[2])) }
+
 // scriptParts are the parts of SCRIPT.
 var scriptParts = partsOf("script",
-	&command{name: "load", arity: 3, run: func(n *session, args [][]byte) words {
-		s, err := n.s.scripts.Load(args[2])
+	&command{name: "load", arity: 3, scratch: loadCost, run: func(n *session, args [][]byte) words {
+		s, err := n.loadScript(args[2])
 		if err != nil {
 			return refusal(err.Error())
 		}

@@ -65,9 +65,7 @@ type Server struct {
 	memory    atomic.Int64 // what clients have set as maxmemory, or 0
 	clients   clients
 	users     *users
-	replicas  atomic.Int64   // the same as min-replicas-to-write
-	queued    *keyspace.Room // for transactions until they have ended, and for commands with many keys
-	gathered  *keyspace.Room // for answers that are being made
+	replicas  atomic.Int64 // the same as min-replicas-to-write
 	encodings encodings
 	waiters   waiters // for something to take
 }
@@ -96,7 +94,7 @@ func New(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("resp: %w", err)
 	}
-	s.queued, s.gathered = keyspace.NewRoom(s.Limits().MaxHeld), keyspace.NewRoom(s.Limits().MaxUntaken)
+	serve.SetBudget(s.Server, serve.NewBudget(s.Limits()))
 	s.scripts = newScripts(4 * s.Limits().MaxUntaken)
 	s.engine = keyspace.New(cfg.Store, s.Limits().MaxUntaken, s.RateLimited("store errors"))
 	return s, nil

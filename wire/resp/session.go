@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/distcache/distcache/internal/budget"
 	"github.com/distcache/distcache/internal/serve"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -25,13 +26,14 @@ type session struct {
 	queue   *queue
 	watched map[store.Name]uint64 // the versions that records had when they were watched
 	unsure  bool                  // the store has not answered a WATCH
-	held    int                   // bytes taken of Server.queued, for queue and watched
+	held    budget.Lease          // on the Requests pool, for queue and watched
 	ended   error                 // the connection ends, and why
 }
 
 func (s *Server) newSession(c *serve.Conn) *session {
 	n := &session{s: s, conn: c, in: input{maxValue: s.cfg.MaxValue, stranger: s.cfg.Password != ""}}
 	n.opened, n.user = time.Now(), s.users.first
+	n.held = c.Budget().Requests.Lease()
 	n.asked.Store(n.opened.UnixMilli())
 	s.clients.add(n)
 	return n
@@ -59,6 +61,11 @@ func (n *session) Next(b []byte) (taken int, err error) {
 		n.ended = err
 	case len(args) > 0:
 		n.take(args)
+	case taken == 0 && n.conn.Starved():
+		var skipped bool
+		if taken, skipped = n.in.skip(); skipped {
+			n.refuse(memoryBusy)
+		}
 	}
 	if n.ended != nil {
 		return 0, n.ended
@@ -75,17 +82,21 @@ func (n *session) Ended() {
 // refuse answers a command that is not carried out. Nor is the transaction then that it belongs to.
 func (n *session) refuse(w words) {
 	if n.queue != nil {
-		n.queue.refused = true
+		n.queue.refused, n.queue.commands, n.watched = true, nil, nil
+		n.held.Release() // so that other transactions can complete
 	}
 	n.answer(w)
 }
 
 // answer answers a command that has nothing to do with records, or is refused.
-func (n *session) answer(w words) {
+func (n *session) answer(w words) { n.answerPrepaid(w, 0) }
+
+// answerPrepaid is answer for a reply that has prepaid bytes of the Work pool.
+func (n *session) answerPrepaid(w words, prepaid int) {
 	if w[0] == '-' {
 		n.s.errors.add(codeOf([]byte(w)))
 	}
-	n.conn.Answer(w)
+	n.conn.AnswerPrepaid(w, prepaid)
 }
 
 const noAuth = words("-NOAUTH Authentication required.\r\n")
@@ -144,18 +155,24 @@ func (n *session) unfit(c *command) (refused words) {
 }
 
 func (n *session) carryOut(c *command, args [][]byte) {
-	size := c.takes(args)
-	if !n.s.queued.Take(size, 0) {
-		n.refuse(crowded)
-		return
-	}
 	if c.run != nil && strings.Contains(c.name, "|") {
 		n.conn.Drain() // SCRIPT FLUSH, CONFIG SET and the like must not affect earlier commands.
 	}
-	if n.now.room = size; c.run != nil {
+	memory := n.conn.Budget()
+	if c.do == nil {
+		if taken, ok := n.admit(memory.Work, c.runCost(n.s, args)); ok {
+			n.answerPrepaid(c.run(n, args), taken)
+		}
+		return
+	}
+	taken, ok := n.admit(memory.Requests, 2*sizeOf(args)+argumentCost*len(args))
+	if !ok {
+		return
+	}
+	if n.now.room = taken; c.run != nil {
 		if answer := c.run(n, args); answer != "" {
 			n.answer(answer)
-			n.s.queued.Give(n.now.room)
+			memory.Requests.Give(n.now.room)
 			n.now = call{}
 			return
 		}

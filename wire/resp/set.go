@@ -1,6 +1,9 @@
 package resp
 
 import (
+	"slices"
+	"strings"
+
 	"github.com/distcache/distcache/internal/collection"
 	"github.com/distcache/distcache/wire"
 )
@@ -155,7 +158,26 @@ func (c *call) sources(keys [][]byte, types ...wire.Type) ([]collection.Source, 
 		}
 		sets[i] = collection.Source{Collection: h.Collection, Weight: 1}
 	}
-	return sets, nil
+	return sets, c.reserve(c.combineCost(keys, sets))
+}
+
+// combineCost returns the scratch space for combining sets: an index and a list of the members that the result can have.
+func (c *call) combineCost(keys [][]byte, sets []collection.Source) (size int) {
+	cost := func(s collection.Source) int { return s.Size() + s.Len()*(elementCost+indexCost) }
+	switch name := c.command.name; {
+	case strings.Contains(name, "inter"):
+		return cost(slices.MinFunc(sets, func(a, b collection.Source) int { return a.Len() - b.Len() }))
+	case strings.Contains(name, "diff"):
+		return cost(sets[0])
+	}
+	seen := make(map[string]bool)
+	for i, s := range sets {
+		if !seen[string(keys[i])] {
+			seen[string(keys[i])] = true
+			size += cost(s)
+		}
+	}
+	return size
 }
 
 // sinterCard carries out SINTERCARD NUMBER KEY... [LIMIT MOST].

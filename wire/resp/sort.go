@@ -2,9 +2,9 @@ package resp
 
 import (
 	"bytes"
-	"cmp"
 	"math"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 
@@ -81,6 +81,9 @@ func derive(pattern, element []byte) (d derived, ok bool) {
 	if i := bytes.Index(tail, []byte("->")); i >= 0 && i+2 < len(tail) {
 		tail, d.field = tail[:i], tail[i+2:]
 	}
+	if len(head)+len(element)+len(tail) > wire.MaxKey {
+		return d, false
+	}
 	d.key = slices.Concat(head, element, tail)
 	return d, true
 }
@@ -99,7 +102,7 @@ func (c *call) derived(pattern, element []byte) ([]byte, error) {
 	case r == nil || err != nil:
 		return nil, err
 	case d.field == nil && r.Type == wire.TypeString:
-		return append([]byte{}, r.Value...), nil
+		return notNil(r.Value), nil
 	case d.field == nil || r.Type != wire.TypeHash:
 		return nil, nil
 	}
@@ -108,39 +111,81 @@ func (c *call) derived(pattern, element []byte) ([]byte, error) {
 		return nil, broken
 	}
 	if e, _, found := h.Find(d.field); found {
-		return append([]byte{}, e.Value...), nil
+		return notNil(e.Value), nil
 	}
 	return nil, nil
+}
+
+// notNil returns b, or an empty slice if b is nil.
+func notNil(b []byte) []byte {
+	if b == nil {
+		return []byte{}
+	}
+	return b
 }
 
 // derivedCost is how many bytes of memory a derived value takes besides its pattern.
 const derivedCost = 32
 
-// fetch reads what the patterns mean for all elements, together. It takes room for them as for an answer.
+// fetch reads what the patterns mean for all elements, together. They are limited like an answer.
 func (c *call) fetch(patterns [][]byte, elements [][]byte) error {
 	size := 0
 	for _, p := range patterns {
 		size += (len(p) + derivedCost) * len(elements)
 	}
-	if !c.fits(size) {
+	if size > maxAnswer {
 		return tooMuch
 	}
-	var names []store.Name
+	names := make([]store.Name, 0, min(len(elements), wire.MaxParts))
 	for _, p := range patterns {
 		for _, e := range elements {
 			if d, ok := derive(p, e); ok && checkKey(d.key) == "" {
 				names = append(names, store.Name{DB: c.db, Key: string(d.key)})
+			}
+			if len(names) == wire.MaxParts {
+				if err := c.tx.Fetch(names, true); err != nil {
+					return err
+				}
+				names = names[:0]
 			}
 		}
 	}
 	return c.tx.Fetch(names, true)
 }
 
-// An element is one that SORT sorts, by its weight.
-type element struct {
-	value  []byte
-	weight []byte // with ALPHA; nil if there is none
-	number float64
+// A sorter sorts values by their weights, in place.
+type sorter struct {
+	values  [][]byte
+	weights [][]byte  // with ALPHA and BY; an element is nil if there is no weight
+	numbers []float64 // without ALPHA
+	descend bool
+}
+
+func (s *sorter) Len() int { return len(s.values) }
+
+func (s *sorter) Swap(i, j int) {
+	s.values[i], s.values[j] = s.values[j], s.values[i]
+	if s.weights != nil {
+		s.weights[i], s.weights[j] = s.weights[j], s.weights[i]
+	}
+	if s.numbers != nil {
+		s.numbers[i], s.numbers[j] = s.numbers[j], s.numbers[i]
+	}
+}
+
+func (s *sorter) Less(i, j int) bool {
+	if s.descend {
+		i, j = j, i
+	}
+	switch {
+	case s.numbers != nil && s.numbers[i] != s.numbers[j]:
+		return s.numbers[i] < s.numbers[j]
+	case s.weights == nil:
+		return bytes.Compare(s.values[i], s.values[j]) < 0
+	case s.weights[i] == nil || s.weights[j] == nil:
+		return s.weights[j] != nil
+	}
+	return bytes.Compare(s.weights[i], s.weights[j]) < 0
 }
 
 func (c *call) sort() error {
@@ -154,7 +199,7 @@ func (c *call) sort() error {
 	}
 	var values [][]byte
 	if r != nil {
-		if values, err = collectionElements(r); err != nil {
+		if values, err = c.collectionElements(r); err != nil {
 			return err
 		}
 		if s.as && r.Type == wire.TypeSet && (s.store != nil || c.inner != nil) { // always in one order
@@ -183,42 +228,41 @@ func (c *call) sorted(s *sorting, values [][]byte) ([][]byte, error) {
 			return nil, err
 		}
 	}
-	all := make([]element, len(values))
-	for i, v := range values {
-		weight, err := v, error(nil)
+	defer c.releaseScratch(c.scratch)
+	all := &sorter{values: values, descend: s.descend}
+	if !s.alpha {
+		if err := c.reserve(8 * len(values)); err != nil {
+			return nil, err
+		}
+		all.numbers = make([]float64, len(values))
+	} else if s.by != nil {
+		if err := c.reserve(sliceCost * len(values)); err != nil {
+			return nil, err
+		}
+		all.weights = make([][]byte, len(values))
+	}
+	for i, weight := range values {
+		var err error
 		if s.by != nil {
-			if weight, err = c.derived(s.by, v); err != nil {
+			if weight, err = c.derived(s.by, weight); err != nil {
 				return nil, err
 			}
 		}
-		if all[i] = (element{value: v, weight: weight}); s.alpha || weight == nil {
+		if all.weights != nil {
+			all.weights[i] = weight
+		}
+		if s.alpha || weight == nil {
 			continue
 		}
-		text := strings.TrimLeft(string(weight), " \t\n\v\f\r")
-		all[i].number, err = strconv.ParseFloat(text, 64)
-		if err != nil && !math.IsInf(all[i].number, 0) || math.IsNaN(all[i].number) {
+		all.numbers[i], err = strconv.ParseFloat(strings.TrimLeft(string(weight), " \t\n\v\f\r"), 64)
+		if err != nil && !math.IsInf(all.numbers[i], 0) || math.IsNaN(all.numbers[i]) {
 			return nil, words("-ERR One or more scores can't be converted into double\r\n")
 		}
 	}
-	slices.SortStableFunc(all, func(a, b element) (order int) {
-		switch {
-		case !s.alpha:
-			order = cmp.Or(cmp.Compare(a.number, b.number), bytes.Compare(a.value, b.value))
-		case a.weight == nil && b.weight == nil:
-		case a.weight == nil:
-			order = -1
-		case b.weight == nil:
-			order = 1
-		default:
-			order = bytes.Compare(a.weight, b.weight)
-		}
-		if s.descend {
-			return -order
-		}
-		return order
-	})
-	for i := range all {
-		values[i] = all[i].value
+	if all.weights != nil {
+		sort.Stable(all)
+	} else {
+		sort.Sort(all) // Elements that compare equal are identical.
 	}
 	return values, nil
 }
@@ -227,6 +271,9 @@ func (c *call) sorted(s *sorting, values [][]byte) ([][]byte, error) {
 func (c *call) answerSort(s *sorting, values [][]byte) error {
 	if s.gets != nil {
 		if err := c.fetch(s.gets, values); err != nil {
+			return err
+		}
+		if err := c.reserve((sliceCost + replyCopies*len("$-1\r\n")) * len(values) * len(s.gets)); err != nil {
 			return err
 		}
 		all := make([][]byte, 0, len(values)*len(s.gets))
@@ -256,9 +303,19 @@ func (c *call) answerSort(s *sorting, values [][]byte) error {
 	if len(values) == 0 {
 		return c.put(s.store, nil)
 	}
-	elements := make([]collection.Element, len(values))
-	for i, v := range values {
-		elements[i].Key = v
+	size := 1
+	for _, v := range values {
+		if size += 1 + len(v); size > c.s.cfg.MaxValue {
+			return tooLarge
+		}
 	}
-	return c.put(s.store, &wire.Record{Type: wire.TypeList, Value: collection.Make(wire.TypeList, elements)})
+	size += size / 128 // for lengths of several bytes
+	if err := c.reserve(size); err != nil {
+		return err
+	}
+	value := make([]byte, 0, size)
+	for _, v := range values {
+		value = collection.Append(value, v)
+	}
+	return c.put(s.store, &wire.Record{Type: wire.TypeList, Value: value})
 }

@@ -52,6 +52,10 @@ func (c *call) stream(key []byte) (*heldStream, error) {
 	if err != nil {
 		return nil, err
 	}
+	const groupsFactor = 12 // for the decoded groups, and the lists that commands make of their pending entries
+	if err := c.reserve(groupsFactor * collection.GroupsSize(valueOf(r))); err != nil {
+		return nil, err
+	}
 	s, err := collection.OpenStream(valueOf(r))
 	if err != nil {
 		return nil, broken
@@ -210,6 +214,9 @@ func (c *call) xrange() error {
 	case none && s.old != nil:
 		c.nullArray()
 	default:
+		if err := c.reserveEntries(s, count); err != nil {
+			return err
+		}
 		c.entries(s.Range(from, to, count, c.is("xrevrange")))
 	}
 	return nil

@@ -82,6 +82,9 @@ func (c *call) streamInfo() error {
 	c.idField("recorded-first-entry-id", s.First())
 	if len(options) > 0 {
 		c.text("entries")
+		if err := c.reserveEntries(s, count); err != nil {
+			return err
+		}
 		c.entries(s.Range(collection.ID{}, collection.MaxID, count, false))
 		c.text("groups")
 		c.array(len(s.Groups))

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/distcache/distcache/internal/budget"
 	"github.com/distcache/distcache/internal/collection"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -133,6 +134,9 @@ func (c *call) xread() error {
 	start, n := len(c.out), 0
 	r.room = wire.MaxChange - len(parts)*wire.StateOverhead
 	for i := 0; i < len(parts) && !c.full; i++ {
+		if err := c.reserveRead(&r, &parts[i]); err != nil {
+			return err
+		}
 		if c.readPart(&r, &parts[i]) {
 			n++
 		}
@@ -207,6 +211,24 @@ func (c *call) partToRead(r *reading, i int, s *heldStream) (p streamPart, err e
 		p.history = r.group != nil
 	}
 	return p, err
+}
+
+// reserveRead charges the list of the entries that readPart returns, and the pending entries that it adds.
+func (c *call) reserveRead(r *reading, p *streamPart) error {
+	after := p.after
+	if p.group != nil && !p.history {
+		after = p.group.Last
+	}
+	if !p.history && p.Top().Compare(after) <= 0 {
+		return nil
+	}
+	n := int64(p.Len())
+	if r.count > 0 {
+		n = min(n, r.count)
+	} else if n*streamItemCost > budget.Allowance { // Count the entries only if it matters.
+		n -= p.Before(after)
+	}
+	return c.reserve(int(n) * streamItemCost)
 }
 
 // readPart answers with what there is of a part, if there is something.

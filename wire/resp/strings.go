@@ -325,6 +325,9 @@ func (c *call) overwrite(old *wire.Record, at int64, part []byte) error {
 	}
 	before := valueOf(old)
 	size := max(len(before), int(at)+len(part))
+	if err := c.reserve(size); err != nil {
+		return err
+	}
 	value := append(make([]byte, 0, size), before...)[:size]
 	copy(value[at:], part)
 	c.number(int64(size))

@@ -1,6 +1,9 @@
 package resp
 
 import (
+	"math"
+
+	"github.com/distcache/distcache/internal/budget"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -33,12 +36,13 @@ func (n *session) multi([][]byte) words {
 
 // enqueue keeps a command until EXEC.
 func (n *session) enqueue(c *command, args [][]byte) {
-	q, size := n.queue, 0
-	for _, arg := range args {
-		size += len(arg)
+	q, size := n.queue, sizeOf(args)
+	if q.refused { // EXEC will discard the transaction.
+		n.conn.Answer(words("+QUEUED\r\n"))
+		return
 	}
-	if !n.hold(queuedCost + size + 24*len(args) + c.takes(args)) {
-		n.refuse(noRoom)
+	if refused := n.hold(queuedCost + size + sliceCost*len(args) + c.takes(args)); refused != "" {
+		n.refuse(refused)
 		return
 	}
 	kept, all := make([][]byte, len(args)), make([]byte, 0, size)
@@ -50,20 +54,25 @@ func (n *session) enqueue(c *command, args [][]byte) {
 	n.conn.Answer(words("+QUEUED\r\n"))
 }
 
-// hold takes memory for what the session keeps until the end of a transaction.
-func (n *session) hold(size int) bool {
-	if n.held+size > maxQueued || !n.s.queued.Take(size, n.held) {
-		return false
+// hold charges memory that the session keeps until the end of a transaction, or returns a refusal. It does not wait,
+// because the session may hold memory already.
+func (n *session) hold(size int) words {
+	if n.held.Used()+size > maxQueued {
+		return noRoom
 	}
-	n.held += size
-	return true
+	switch n.held.Grow(size) {
+	case budget.ErrBusy:
+		return memoryBusy
+	case budget.ErrTooLarge:
+		return noRoom
+	}
+	return ""
 }
 
 // endTransaction forgets what MULTI and WATCH have begun.
 func (n *session) endTransaction() {
 	n.queue, n.watched, n.unsure = nil, nil, false
-	n.s.queued.Give(n.held)
-	n.held = 0
+	n.held.Release()
 }
 
 func (n *session) discard([][]byte) words {
@@ -111,25 +120,32 @@ func (n *session) prepareExec([][]byte) words {
 	}
 	t := &transaction{steps: make([]step, len(n.queue.commands))}
 	commands := n.queue.commands
-	n.now.watched, n.now.room = n.watched, n.now.room+n.held // the call gives it back
-	n.held = 0
-	n.endTransaction()
+	n.now.watched = n.watched
+	n.queue, n.watched = nil, nil
 	for i, c := range commands {
 		t.steps[i].queued, t.steps[i].dialect, t.writes = c, n.dialect, t.writes || c.writes
 		if c.do != nil {
 			continue
 		}
-		answer := c.run(n, c.args)
-		if size := len(answer); size > smallAnswer {
-			if n.now.room+size > maxQueued || !n.s.queued.Take(size, n.now.room) {
-				answer, size = tooMuch, 0
-			}
-			n.now.room += size
-		}
-		t.steps[i].words = answer
+		t.steps[i].words = n.runQueued(c)
 	}
+	n.now.room += n.held.Detach(math.MaxInt) // the call gives it back
 	n.now.transaction = t
 	return ""
+}
+
+// runQueued executes a queued command that needs no records, and charges its reply to the transaction.
+func (n *session) runQueued(c queued) words {
+	scratch := n.conn.Budget().Work.Lease()
+	defer scratch.Release()
+	if err := scratch.Grow(c.runCost(n.s, c.args)); err != nil {
+		return memoryRefusal(err)
+	}
+	answer := c.run(n, c.args)
+	if len(answer) > smallAnswer && n.hold(replyCopies*len(answer)) != "" {
+		return tooMuch
+	}
+	return answer
 }
 
 // exec carries out EXEC: all commands at one moment. One that is refused has changed nothing, and the others go on.
@@ -139,6 +155,10 @@ func (c *call) exec() error {
 	for i := range t.steps {
 		st := &t.steps[i]
 		if sub.command, sub.args, sub.dialect = st.command, st.args, st.dialect; st.do == nil {
+			sub.fits(len(st.words)) // The command has been executed, so it cannot be refused for the size of its reply.
+			if c.taken = sub.taken; sub.starved {
+				return budget.ErrBusy
+			}
 			sub.out = append(sub.out, st.words...)
 			continue
 		}
@@ -208,8 +228,8 @@ func (n *session) prepareWatch(args [][]byte) words {
 		}
 		size += len(key) + queuedCost
 	}
-	if !n.hold(size) {
-		return noRoom
+	if refused := n.hold(size); refused != "" {
+		return refused
 	}
 	n.unsure = true
 	return ""

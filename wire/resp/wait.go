@@ -103,6 +103,9 @@ func (c *call) popFirst() error {
 			continue
 		}
 		all, err := c.pop(h, 1, c.is("brpop") || c.is("bzpopmax"))
+		if err != nil {
+			return err
+		}
 		if kind == wire.TypeList {
 			c.array(2)
 		} else {
@@ -110,7 +113,7 @@ func (c *call) popFirst() error {
 		}
 		c.bulk(key)
 		c.element(kind, all[0], kind == wire.TypeSortedSet, false)
-		return err
+		return nil
 	}
 	c.nothing()
 	return nil
@@ -124,13 +127,9 @@ const (
 
 // wait begins a command that may wait.
 func (n *session) wait(o *call) {
-	size := 0
-	for _, arg := range o.args {
-		size += len(arg)
-	}
 	var refused words
 	switch {
-	case size > maxWaiting:
+	case sizeOf(o.args) > maxWaiting:
 		refused = "-ERR a command that waits has up to 4 KiB here\r\n"
 	case n.s.waiters.n.Load() >= int64(n.s.Limits().MaxRequests/waitingPart):
 		refused = "-ERR too many clients wait already\r\n"
@@ -184,7 +183,10 @@ func (w *waiting) Do(ctx context.Context) {
 		w.call.Do(try)
 		cancel()
 		tried := time.Now()
-		again = w.err == nil && w.outcome == wire.NotOK && w.await(ctx, over.C, look.C)
+		if again = w.err == nil && w.outcome == wire.NotOK; again {
+			w.Free() // A waiting client holds no memory.
+		}
+		again = again && w.await(ctx, over.C, look.C)
 		w.idle += time.Since(tried)
 	}
 	over.Stop()
@@ -202,6 +204,7 @@ func (w *waiting) Do(ctx context.Context) {
 	if w.Writes() && w.InDoubt() {
 		w.FailFollowers()
 	}
+	w.Prepaid = w.lease.Detach(replyCopies * len(w.out))
 	w.Finish()
 	w.Free()
 }

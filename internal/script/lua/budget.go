@@ -1,41 +1,26 @@
 package lua
 
-import (
-	"errors"
-	"sync/atomic"
-)
+import "errors"
 
 // Limits are what a run may use.
 type Limits struct {
 	Steps  int // rounds of loops, calls, and what longer operations come to
 	Memory int // bytes that it may allocate in all, about
-	// Pool, if not nil, has the memory that all runs may use at a time.
-	Pool *Pool
+	// Reserve, if not nil, is called before the run allocates more than a little memory. An error ends the run.
+	Reserve func(bytes int) error
 	// Over, if not nil, is asked every thousand steps whether the run must end, and why.
 	Over func() error
 }
 
-// A Pool is memory that runs share. Each takes some when it needs more than a little, and gives it back when it is
-// over.
-type Pool struct{ left atomic.Int64 }
-
-// NewPool makes a pool of so many bytes.
-func NewPool(size int) *Pool {
-	p := new(Pool)
-	p.left.Store(int64(size))
-	return p
-}
-
 const (
 	freeMemory = 256 << 10 // bytes that each run may allocate whatever others do
-	portion    = 1 << 20   // bytes that a run takes at a time
+	portion    = 256 << 10 // bytes that a run takes at a time
 )
 
 // Why a run was ended. A program can't catch these.
 var (
 	ErrSteps  = errors.New("the script takes too many steps")
 	ErrMemory = errors.New("the script uses too much memory")
-	ErrBusy   = errors.New("other scripts use all the memory that there is for scripts: try again")
 )
 
 // broken is what is thrown when a run must end.
@@ -51,12 +36,11 @@ type budget struct {
 	untilNow int // steps until the next look
 	memory   int
 	paid     int // of memory, what is there to be used
-	pool     *Pool
-	taken    int // from the pool
+	reserve  func(bytes int) error
 }
 
 func newBudget(l Limits) budget {
-	return budget{over: l.Over, steps: l.Steps, memory: l.Memory, paid: freeMemory, pool: l.Pool}
+	return budget{over: l.Over, steps: l.Steps, memory: l.Memory, paid: freeMemory, reserve: l.Reserve}
 }
 
 // End ends the run with an error, which the program can't catch.
@@ -100,21 +84,12 @@ func (b *budget) Charge(bytes int) {
 
 func (b *budget) takeMore() {
 	n := max(portion, -b.paid)
-	if b.pool != nil {
-		if b.pool.left.Add(int64(-n)) < 0 {
-			b.pool.left.Add(int64(n))
-			panic(broken{ErrBusy})
+	if b.reserve != nil {
+		if err := b.reserve(n); err != nil {
+			panic(broken{err})
 		}
-		b.taken += n
 	}
 	b.paid += n
-}
-
-// giveBack ends what the run has taken of the pool.
-func (b *budget) giveBack() {
-	if b.pool != nil {
-		b.pool.left.Add(int64(b.taken))
-	}
 }
 
 // longString is how many bytes cost a step of their own when they are copied or compared.

@@ -417,7 +417,7 @@ func (e *Environment) Compile(name, src string) (p *Program, err error) {
 }
 
 // Run runs the program, with values for the environment's variables, and hands its result to done. The error is an
-// [*Error] that the program didn't catch, or why the run had to end: [ErrSteps], [ErrMemory], [ErrBusy], or what
+// [*Error] that the program didn't catch, or why the run had to end: [ErrSteps], [ErrMemory], or what
 // Limits.Over says.
 func (p *Program) Run(l Limits, host any, done func(t *Thread, result Value), variables ...Value) (err error) {
 	t := p.env.thread()
@@ -427,7 +427,6 @@ func (p *Program) Run(l Limits, host any, done func(t *Thread, result Value), va
 	}
 	defer func() {
 		t.close()
-		t.giveBack()
 		switch thrown := recover().(type) {
 		case nil:
 			if t.tidy(len(variables)) {

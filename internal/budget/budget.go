@@ -1,0 +1,49 @@
+// Package budget bounds the memory that clients' requests take in a process.
+//
+// Code that is about to allocate a size which a client controls charges it to the request's [Lease] first. If the memory
+// is not free, the request rolls back, gives up all that it has, waits for what it has turned out to need, and runs
+// again. This is the wait-die scheme (Rosenkrantz, Stearns and Lewis, 1978) applied to memory.
+//
+// # Invariants
+//
+//  1. The bytes taken from a [Pool] never exceed its limit.
+//  2. A request never waits for a pool while it holds memory of that pool, and it waits for the pools of a [Budget] only
+//     in the order of their fields. So waiting cannot deadlock.
+//  3. Waiting requests are served oldest first, and a request keeps its age when it runs again. Only small amounts may
+//     overtake an older request. So under overload the oldest request finishes.
+//  4. The first [Allowance] bytes of a lease need no pool. So small requests neither wait nor fail, and touch no shared
+//     state.
+//  5. A wait lasts at most half of the time that the request has left, so that it can still run, or be refused, in time.
+package budget
+
+import "errors"
+
+// Allowance is the memory that each request may use even if the budget is exhausted.
+const Allowance = 64 << 10
+
+var (
+	// ErrBusy means that other requests hold the memory. The same request may succeed later.
+	ErrBusy = errors.New("other requests are using the memory")
+	// ErrTooLarge means that a request needs more memory than the pool has.
+	ErrTooLarge = errors.New("the request needs more memory than the limit allows")
+)
+
+// A Budget is the memory that all front ends of a process share. It is divided by the stages of a request, so that
+// requests which wait for a later stage cannot take the memory that the requests ahead of them need to finish.
+type Budget struct {
+	// Input is for large messages that are still arriving.
+	Input *Pool
+	// Requests is for the arguments of requests that have arrived, including those queued in a transaction.
+	Requests *Pool
+	// Work is for executing requests: values read and written, scratch space, scripts and replies.
+	Work *Pool
+}
+
+// New returns a budget of size bytes.
+func New(size int) *Budget {
+	input, requests := size/10, size/4
+	return &Budget{Input: NewPool(input), Requests: NewPool(requests), Work: NewPool(size - input - requests)}
+}
+
+// Used returns the number of bytes that are taken.
+func (b *Budget) Used() int { return b.Input.Used() + b.Requests.Used() + b.Work.Used() }

@@ -1,0 +1,132 @@
+package budget
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+)
+
+// overtakingShare limits overtaking: a lease of up to limit/overtakingShare bytes need not queue behind older requests.
+const overtakingShare = 64
+
+// A Pool is a number of bytes that concurrent requests share. All methods may be called concurrently.
+type Pool struct {
+	limit int
+
+	mu      sync.Mutex
+	used    int
+	tickets uint64    // the last ticket issued
+	waiters []*waiter // ordered by ticket
+}
+
+type waiter struct {
+	ticket  uint64
+	size    int
+	granted chan struct{}
+}
+
+// NewPool returns a pool of limit bytes.
+func NewPool(limit int) *Pool { return &Pool{limit: limit} }
+
+// Limit returns the size of the pool.
+func (p *Pool) Limit() int { return p.limit }
+
+// Used returns the number of bytes that are taken.
+func (p *Pool) Used() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.used
+}
+
+// Waiting returns the number of requests that wait for memory.
+func (p *Pool) Waiting() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.waiters)
+}
+
+// Lease returns an empty lease on the pool.
+func (p *Pool) Lease() Lease { return Lease{pool: p} }
+
+// Take waits for n bytes, for a caller that holds nothing of the pool. The caller returns them with [Pool.Give]. The
+// error is [ErrBusy] or [ErrTooLarge].
+func (p *Pool) Take(ctx context.Context, n int) error {
+	if n > p.limit {
+		return ErrTooLarge
+	}
+	var ticket uint64
+	if p.try(n, n, &ticket) {
+		return nil
+	}
+	return p.wait(ctx, n, ticket)
+}
+
+// Give returns n bytes that came from [Pool.Take] or [Lease.Detach].
+func (p *Pool) Give(n int) {
+	if n == 0 {
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.used -= n
+	p.grant()
+}
+
+// try takes n bytes without waiting, for a request that will then hold total bytes. It gives the request a ticket if it
+// has none.
+func (p *Pool) try(n, total int, ticket *uint64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if *ticket == 0 {
+		p.tickets++
+		*ticket = p.tickets
+	}
+	behind := len(p.waiters) > 0 && p.waiters[0].ticket < *ticket && total > p.limit/overtakingShare
+	if behind || n > p.limit-p.used {
+		return false
+	}
+	p.used += n
+	return true
+}
+
+// wait takes n bytes once all older waiters have been served.
+func (p *Pool) wait(ctx context.Context, n int, ticket uint64) error {
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+	if ctx.Err() != nil {
+		return ErrBusy
+	}
+	w := &waiter{ticket: ticket, size: n, granted: make(chan struct{})}
+	p.mu.Lock()
+	at, _ := slices.BinarySearchFunc(p.waiters, w, func(a, b *waiter) int { return cmp.Compare(a.ticket, b.ticket) })
+	p.waiters = slices.Insert(p.waiters, at, w)
+	p.grant()
+	p.mu.Unlock()
+	select {
+	case <-w.granted:
+		return nil
+	case <-ctx.Done():
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if at = slices.Index(p.waiters, w); at < 0 { // granted in the meantime
+		return nil
+	}
+	p.waiters = slices.Delete(p.waiters, at, at+1)
+	p.grant()
+	return ErrBusy
+}
+
+// grant serves the oldest waiters for which there is memory. The caller holds mu.
+func (p *Pool) grant() {
+	for len(p.waiters) > 0 && p.waiters[0].size <= p.limit-p.used {
+		p.used += p.waiters[0].size
+		close(p.waiters[0].granted)
+		p.waiters = slices.Delete(p.waiters, 0, 1)
+	}
+}

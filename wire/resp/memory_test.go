@@ -1,0 +1,167 @@
+package resp_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/budget"
+	"github.com/distcache/distcache/internal/fronttest"
+	"github.com/distcache/distcache/internal/serve"
+	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/wire/resp"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// withBudget runs test with a server on each kind of store, and checks that all memory is returned in the end.
+func withBudget(t *testing.T, limits resp.Limits, test func(t *testing.T, b *budget.Budget, addr string)) {
+	m := store.NewMemory(0)
+	defer m.Close()
+	for name, records := range fronttest.Wrap(m) {
+		t.Run(fmt.Sprint(name), func(t *testing.T) {
+			limits.RequestTimeout = testutil.Patience
+			s, err := resp.New(resp.Config{Store: records, AllowFlush: true, Limits: limits})
+			testutil.OK(t, err)
+			b := budget.New(8 << 20)
+			serve.SetBudget(s.Server, b)
+			l := testutil.Listen(t, "unix")
+			testutil.Serve(t, l, s)
+			c := fronttest.Dial(t, l.Addr().String())
+			c.Send("FLUSHALL\r\n")
+			c.Want("+OK\r\n")
+			test(t, b, l.Addr().String())
+			testutil.Eventually(t, "all memory is returned", func() bool { return b.Used() == 0 })
+		})
+	}
+}
+
+// exhaust takes all of a pool, and returns a function that gives it back.
+func exhaust(t *testing.T, p *budget.Pool) (release func()) {
+	testutil.OK(t, p.Take(t.Context(), p.Limit()))
+	return func() { p.Give(p.Limit()) }
+}
+
+// A large command waits for memory and then takes effect once. Small commands are served meanwhile.
+func TestLargeCommandsWaitForMemory(t *testing.T) {
+	value := strings.Repeat("x", 200_000)
+	bulk := "$200000\r\n" + value + "\r\n"
+	withBudget(t, resp.Limits{}, func(t *testing.T, b *budget.Budget, addr string) {
+		large, small := fronttest.Dial(t, addr), fronttest.Dial(t, addr)
+		for _, c := range []struct {
+			pool       *budget.Pool
+			send, want string
+		}{
+			{b.Requests, command("SET", "v", value), "+OK\r\n"},
+			{b.Work, "GET v\r\n", bulk},
+			{b.Work, "MGET v\r\n", "*1\r\n" + bulk},
+			{b.Work, command("ECHO", value), bulk},
+			{b.Work, "BITFIELD_RO v GET u8 0\r\n", "*1\r\n:120\r\n"},
+			{b.Work, "INCR a\r\nSETBIT w 2000000 1\r\nINCR a\r\n", ":1\r\n:0\r\n:2\r\n"},
+			{b.Work, "MULTI\r\nINCR b\r\nAPPEND v y\r\nEXEC\r\n",
+				"+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:200001\r\n"},
+			{b.Work, command("EVAL", "local n = redis.call('INCR', 'c') redis.pcall('STRLEN', 'v') return n", "0"),
+				":1\r\n"},
+			{b.Work, command("EVAL", "return #string.rep('x', 1e6)", "0"), ":1000000\r\n"},
+		} {
+			release := exhaust(t, c.pool)
+			large.Send(c.send)
+			testutil.Eventually(t, "the command waits", func() bool { return c.pool.Waiting() == 1 })
+			small.Send("SET s 1\r\nINCR s\r\nMULTI\r\nGET s\r\nEXEC\r\n" + command("EVAL", "return 1", "0"))
+			small.Want("+OK\r\n:2\r\n+OK\r\n+QUEUED\r\n*1\r\n$1\r\n2\r\n:1\r\n")
+			release()
+			large.Want(c.want)
+		}
+	})
+}
+
+// A command that can never have enough memory is refused and changes nothing.
+func TestCommandsBeyondTheBudget(t *testing.T) {
+	const (
+		needsMore = "-ERR this command needs more memory than the server's -memory-limit allows\r\n"
+		tooLarge  = "-ERR a transaction can change up to 1024 records, with 4 MiB, here\r\n"
+	)
+	withBudget(t, resp.Limits{}, func(t *testing.T, _ *budget.Budget, addr string) {
+		c := fronttest.Dial(t, addr)
+		c.Send(command("SET", "1", strings.Repeat("x", 100_000)) + "RPUSH ids" + strings.Repeat(" 1", 1000) + "\r\n" +
+			"SETRANGE text 4000 x\r\n")
+		c.Want("+OK\r\n:1000\r\n:4001\r\n")
+		for _, test := range [][2]string{
+			{"SORT ids BY nosort GET *\r\n", "-ERR the answer would be too large: ask for fewer keys at a time\r\n"},
+			{"SORT ids GET * STORE k1\r\n", "-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n"},
+			{"LCS text text\r\n", needsMore},
+			{command("EVAL", "for i = 1, 100 do redis.pcall('SETBIT', 'k' .. i, 800000, 1) end", "0"), tooLarge},
+		} {
+			if n := fronttest.Allocated(func() {
+				c.Send(test[0] + "EXISTS k1\r\n")
+				c.Want(test[1] + ":0\r\n")
+			}); n > 50<<20 {
+				t.Errorf("%q allocated %d bytes", test[0], n)
+			}
+		}
+	})
+}
+
+// The earlier versions of a value that a script changes many times are not kept.
+func TestReplacedValuesAreNotCharged(t *testing.T) {
+	withBudget(t, resp.Limits{}, func(t *testing.T, _ *budget.Budget, addr string) {
+		c := fronttest.Dial(t, addr)
+		c.Send(command("RPUSH", "from", strings.Repeat("x", 100_000)) + command("EVAL",
+			"for i = 1, 100 do redis.call('LPUSH', 'from', i) redis.call('LMOVE', 'from', i, 'LEFT', 'LEFT') end", "0"))
+		c.Want(":1\r\n$-1\r\n")
+	})
+}
+
+// A transaction that finds no memory for its queue is discarded.
+func TestQueueWithoutMemory(t *testing.T) {
+	withBudget(t, resp.Limits{}, func(t *testing.T, b *budget.Budget, addr string) {
+		defer exhaust(t, b.Requests)()
+		c := fronttest.Dial(t, addr)
+		c.Send("MULTI\r\nSET a 1\r\n" + command("SET", "b", strings.Repeat("x", 100_000)) +
+			"SET c 1\r\nEXEC\r\nDBSIZE\r\n")
+		c.Want("+OK\r\n+QUEUED\r\n" +
+			"-ERR too many large commands are under way: try again, or with fewer keys at a time\r\n" +
+			"+QUEUED\r\n-EXECABORT Transaction discarded because of previous errors.\r\n:0\r\n")
+	})
+}
+
+// Requests and replies that exceed MaxHeld and MaxUntaken use the budget, and their connections stay open.
+func TestBudgetExtendsConnectionLimits(t *testing.T) {
+	value := strings.Repeat("x", 400_000)
+	limits := resp.Limits{MaxHeld: 100_000, MaxUntaken: 100_000}
+	withBudget(t, limits, func(t *testing.T, b *budget.Budget, addr string) {
+		c := fronttest.Dial(t, addr)
+		c.Send(command("SET", "a", value) + "GETSET a b\r\n")
+		c.Want("+OK\r\n$400000\r\n" + value + "\r\n")
+		gone := fronttest.Dial(t, addr)
+		gone.Send(command("ECHO", value))
+		gone.Close()
+	})
+}
+
+// A command that finds no memory in time is refused, at whichever stage, and the connection goes on.
+func TestRefusalWithoutMemory(t *testing.T) {
+	m := store.NewMemory(0)
+	defer m.Close()
+	s, err := resp.New(resp.Config{Store: m, Limits: resp.Limits{MaxHeld: 100_000, RequestTimeout: time.Millisecond}})
+	testutil.OK(t, err)
+	b := budget.New(64 << 20)
+	serve.SetBudget(s.Server, b)
+	l := testutil.Listen(t, "unix")
+	testutil.Serve(t, l, s)
+	c := fronttest.Dial(t, l.Addr().String())
+	value := strings.Repeat("x", 400_000)
+	for pool, send := range map[*budget.Pool]string{
+		b.Input: command("MSET", "a", "1", "b", value, "c", "2"), b.Requests: command("SET", "a", value),
+		b.Work: command("ECHO", value),
+	} {
+		testutil.Eventually(t, "all memory is returned", func() bool { return b.Used() == 0 })
+		release := exhaust(t, pool)
+		c.Send(send + "PING\r\n")
+		c.Want("-ERR too many large commands are under way: try again, or with fewer keys at a time\r\n+PONG\r\n")
+		release()
+	}
+	if m.Len() != 0 {
+		t.Errorf("%d records were stored", m.Len())
+	}
+}
