@@ -95,7 +95,7 @@ demo-secure: build ## three nodes and two proxies with certificates and a seal k
 # The race detector watches the packages whose goroutines share memory. It makes programs many times as slow, and tests
 # of the others start whole clusters of them: "make race" has these under it too. Packages in TWICE have tests of large
 # values or long work, which would take ten times as long: they run only without the race detector.
-RACED  = ./raftstore ./raftstore/... ./wire/... ./proxy/... $(addprefix ./internal/,clientsession frontend keyspace rawconn serve turns)
+RACED  = ./raftstore ./raftstore/... ./wire/... ./proxy/... $(addprefix ./internal/,budget clientsession frontend keyspace rawconn serve turns)
 TWICE  = ./wire/memcache ./wire/resp ./wire/server
 OTHERS = $(TWICE) $(filter-out $(shell $(GO) list $(RACED)),$(shell $(GO) list ./...))
 

@@ -1,19 +1,20 @@
 // Package budget bounds the memory that clients' requests take in a process.
 //
-// Code that is about to allocate a size which a client controls charges it to the request's [Lease] first. If the memory
-// is not free, the request rolls back, gives up all that it has, waits for what it has turned out to need, and runs
-// again. This is the wait-die scheme (Rosenkrantz, Stearns and Lewis, 1978) applied to memory.
+// Code that is about to allocate a size which a client controls charges it to the request's [Lease] first. If the
+// memory is not free, the request rolls back, gives up all that it has, waits for what it has turned out to need, and
+// runs again. This is the wait-die scheme (Rosenkrantz, Stearns and Lewis, 1978) applied to memory.
 //
 // # Invariants
 //
 //  1. The bytes taken from a [Pool] never exceed its limit.
-//  2. A request never waits for a pool while it holds memory of that pool, and it waits for the pools of a [Budget] only
-//     in the order of their fields. So waiting cannot deadlock.
+//  2. A request never waits for a pool while it holds memory of that pool, and it waits for the pools of a [Budget]
+//     only in the order of their fields. So waiting cannot deadlock.
 //  3. Waiting requests are served oldest first, and a request keeps its age when it runs again. Only small amounts may
 //     overtake an older request. So under overload the oldest request finishes.
 //  4. The first [Allowance] bytes of a lease need no pool. So small requests neither wait nor fail, and touch no shared
 //     state.
-//  5. A wait lasts at most half of the time that the request has left, so that it can still run, or be refused, in time.
+//  5. A wait lasts at most half of the time that the request has left, so that it can still run, or be refused, in
+//     time.
 package budget
 
 import "errors"

@@ -72,7 +72,8 @@ type Engine struct {
 	contested [1024]atomic.Int64
 }
 
-// New returns an engine on a store. Works without a lease share a pool of memory bytes. Failures of the store go to log.
+// New returns an engine on a store. Works without a lease share a pool of memory bytes. Failures of the store go to
+// log.
 func New(s store.Records, memory int, log *ratelog.Logger) *Engine {
 	e := &Engine{store: s, log: log, pool: budget.NewPool(memory), turns: turns.New[*Work](), seed: maphash.MakeSeed(),
 		helpers: make(chan struct{}, maxHelpers)}

@@ -36,8 +36,8 @@ type Order interface {
 	// Size returns the size of the response in bytes, or 0 if it is small.
 	Size() int
 	// Own has the order keep copies of what it has of the client's message, joined: it calls keep once. What it had is
-	// lent until then.
-	Own(keep func(parts ...[]byte) []byte)
+	// lent until then. Own returns the size of any other memory that it has allocated for the message.
+	Own(keep func(parts ...[]byte) []byte) (overhead int)
 
 	// Lease returns the order's lease on the Work pool, which pays for its response. Free releases it.
 	Lease() *budget.Lease
@@ -63,7 +63,7 @@ func Carry[T any, O interface {
 		return
 	}
 	j := &job[T, O]{e: e, order: *o}
-	O(&j.order).Own(j.Keep)
+	j.Overhead = O(&j.order).Own(j.Keep)
 	j.Waits, j.Leads = !one, e.keyspace != nil && !e.memory
 	c.Begin(j, queue)
 }

@@ -238,7 +238,11 @@ func redisLoads() (all []load) {
 			all = append(all, l)
 		}
 	}
-	return all
+	// Each command of this pipeline is small, but its arguments take much more memory than their bytes.
+	const pipelined = 500
+	return append(all, load{protocol: "redis", name: "pipeline", read: readRedis,
+		commands: slices.Repeat([]string{"sadd"}, pipelined),
+		request:  func() string { return strings.Repeat("SADD "+ownKey+strings.Repeat(" a", 150)+"\r\n", pipelined) }})
 }
 
 func encodeRedis(text string) string {

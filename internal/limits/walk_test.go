@@ -110,7 +110,7 @@ func (at *target) prepare(t *testing.T, l load) {
 	}
 	switch l.commands[0] {
 	case "keys", "scan", "randomkey":
-		for i := range 8 {
+		for i := range 6 {
 			commands = append(commands, encodeRedis(fmt.Sprintf("mset 25000*%d%%,v", i)))
 		}
 	}

@@ -74,8 +74,8 @@ type Call struct {
 	Do func(args [][]byte, resp3 bool) ([]byte, error)
 	// May tells whether the client may give a command, and whether there is such a command.
 	May func(args [][]byte) (may, known bool)
-	// Reserve, if not nil, is called before the script allocates more than a little memory. An error ends the script, and
-	// is what Run returns.
+	// Reserve, if not nil, is called before the script allocates more than a little memory. An error ends the script,
+	// and is what Run returns.
 	Reserve func(bytes int) error
 }
 

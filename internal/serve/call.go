@@ -56,6 +56,9 @@ type Call struct {
 	// Leads delays the start of a [Joiner] until the requests that have arrived with it are begun, so that they can
 	// join it. Set it before Begin.
 	Leads bool
+	// Overhead is the memory that the request holds besides the bytes of Keep. It counts toward MaxHeld. Set it before
+	// Begin.
+	Overhead int
 	// Prepaid is the number of bytes of the Work pool that pay for the answer. The request may set it before HasRoom or
 	// Finish, which take the bytes over.
 	Prepaid int
@@ -111,6 +114,9 @@ func (k *Call) Keep(parts ...[]byte) []byte {
 	return *k.kept
 }
 
+// heldSize returns the bytes that the request counts toward MaxHeld.
+func (k *Call) heldSize() int { return len(*k.kept) + k.Overhead }
+
 // Deadline is when the request has to be answered.
 func (k *Call) Deadline() time.Time { return k.ctx.deadline }
 
@@ -141,8 +147,8 @@ func (c *Conn) Begin(r Request, key uint64) {
 	calls.begun++
 	k.number = calls.begun
 	calls.open++
-	calls.held += len(*k.kept)
-	s.counters.held.Add(int64(len(*k.kept)))
+	calls.held += k.heldSize()
+	s.counters.held.Add(int64(k.heldSize()))
 	calls.list.Push(k)
 	c.arm(k.ctx.deadline)
 	if calls.tails == nil {
@@ -377,8 +383,8 @@ func (k *Call) finish(a Answer) {
 	c, s := k.c, k.c.s
 	k.ctx.Cancel()
 	c.mu.Lock()
-	c.calls.held -= len(*k.kept)
-	s.counters.held.Add(-int64(len(*k.kept)))
+	c.calls.held -= k.heldSize()
+	s.counters.held.Add(-int64(k.heldSize()))
 	after := k.after
 	switch {
 	case k.joined:

@@ -37,7 +37,8 @@
 // # Whose memory
 //
 // The bytes that Next is given belong to the Conn, and are only lent: [Call.Keep] copies what a request needs later.
-// Answers are appended to a buffer of the Conn. All this memory is pooled, and counted.
+// Answers are appended to a buffer of the Conn. All this memory is pooled, and counted. A server may also share a
+// budget with others ([SetBudget]), from which large messages, and the requests of its protocol, take their memory.
 //
 // # Bounds
 //

@@ -22,11 +22,14 @@ const maxPaid = 32 << 20
 
 // NewBudget returns the budget for servers that together have the limit MaxUntaken of l.
 func NewBudget(l Limits) *budget.Budget {
-	const factor = 5
+	const (
+		factor = 5
+		least  = 40 << 20 // enough to store and read the largest value
+	)
 	if l.MaxUntaken <= 0 {
 		l.MaxUntaken = defaultMaxUntaken
 	}
-	return budget.New(factor * min(l.MaxUntaken, math.MaxInt/(2*factor)))
+	return budget.New(max(least, factor*min(l.MaxUntaken, math.MaxInt/(2*factor))))
 }
 
 // SetBudget makes s use b, which other servers may share. Call it before s serves. It is not a method, because public
@@ -44,8 +47,8 @@ func (c *Conn) Admit(pool *budget.Pool, n int) error {
 	return pool.Take(ctx, n)
 }
 
-// Starved reports whether there is no memory for the rest of the incomplete request that Next is given. A session should
-// then refuse the request and skip its bytes, if its protocol allows that.
+// Starved reports whether there is no memory for the rest of the incomplete request that Next is given. A session
+// should then refuse the request and skip its bytes, if its protocol allows that.
 func (c *Conn) Starved() bool { return c.in.starved }
 
 // errStarved means that Next must be called again before more is read.
@@ -54,7 +57,7 @@ var errStarved = errors.New("no memory for the message")
 // awaitInput replaces the inbox by one for the largest message, with memory of the Input pool.
 func (in *inbox) awaitInput(c *Conn) error {
 	s := c.s
-	if s.budget == nil {
+	if s.budget == nil || c.watch.reading { // A suspended connection could keep the memory for ever.
 		return errTooMany
 	}
 	wait := s.cfg.MessageTimeout

@@ -166,10 +166,11 @@ func (o *op) Free() {
 }
 
 // Own implements [keyspace.Order].
-func (o *op) Own(keep func(parts ...[]byte) []byte) {
+func (o *op) Own(keep func(parts ...[]byte) []byte) (overhead int) {
 	kept := keep(o.key, o.value, o.name, o.asked)
 	for _, part := range []*[]byte{&o.key, &o.value, &o.name, &o.asked} {
 		size := len(*part)
 		*part, kept = kept[:size:size], kept[size:]
 	}
+	return 0
 }

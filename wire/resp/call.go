@@ -267,8 +267,15 @@ func (c *call) null()           { c.out = c.appendNull(c.out) }
 func (c *call) nullArray()      { c.out = c.appendNone(c.out) }
 func (c *call) text(s string)   { c.bulk([]byte(s)) }
 func (c *call) status(s string) { c.out = append(append(append(c.out, '+'), s...), "\r\n"...) }
-func (c *call) array(n int)     { c.out = appendHead(c.out, '*', n) } // n elements follow
-func (c *call) pairs(n int)     { c.out = c.appendMap(c.out, n) }     // n names follow, each with its value
+
+// array appends the head of a list. n elements follow.
+func (c *call) array(n int) {
+	c.expect(n)
+	c.out = appendHead(c.out, '*', n)
+}
+
+// pairs appends the head of a map. n names follow, each with its value.
+func (c *call) pairs(n int) { c.out = c.appendMap(c.out, n) }
 
 func (c *call) number(n int64) {
 	if c.fits(0) {
@@ -297,6 +304,7 @@ func (c *call) is(name string) bool { return c.command.name == name }
 
 // members is the head of a set with n elements: a list in RESP2.
 func (c *call) members(n int) {
+	c.expect(n)
 	kind := byte('*')
 	if c.three {
 		kind = '~'

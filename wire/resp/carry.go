@@ -205,13 +205,16 @@ func (c *call) Size() int {
 }
 
 // Own implements [keyspace.Order].
-func (c *call) Own(keep func(parts ...[]byte) []byte) {
+func (c *call) Own(keep func(parts ...[]byte) []byte) (overhead int) {
 	kept, args := keep(c.args...), slices.Grow(c.few[:0], len(c.args))
 	for _, arg := range c.args {
 		args = append(args, kept[:len(arg):len(arg)])
 		kept = kept[len(arg):]
 	}
-	c.args = args
+	if c.args = args; len(args) > len(c.few) {
+		overhead = sliceCost * len(args)
+	}
+	return overhead
 }
 
 // AppendAnswer implements [serve.Answer].

@@ -74,7 +74,7 @@ var clientParts = partsOf("client",
 		scratch: func(s *Server, _ [][]byte) int { return clientLineCost * int(s.Server.Stats().Connections) }})
 
 // clientLineCost is the memory for the copies of one line of CLIENT LIST.
-const clientLineCost = 4 << 10
+const clientLineCost = 2 << 10
 
 const maxName = 250 // bytes of what a client says of itself
 

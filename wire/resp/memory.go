@@ -12,8 +12,9 @@ import (
 //  3. carryOut charges scratch space in proportion to the arguments, and find in proportion to the largest value that a
 //     writing command reads. A handler that needs more calls reserve. Scratch space is free again when it returns.
 //  4. The functions that append to the reply call fits.
-//  5. If other commands hold the memory, the whole command, transaction or script is rolled back, waits, and runs again.
-//     No handler can turn that into a reply. Only a need that the budget can never meet refuses a single command.
+//  5. If other commands hold the memory, the whole command, transaction or script is rolled back, waits, and runs
+//     again. No handler can turn that into a reply. Only a need that the budget can never meet refuses a single
+//     command.
 
 const (
 	argumentCost   = 128 // per argument of an admitted command: its slice headers and its name
@@ -22,7 +23,7 @@ const (
 	indexCost      = 56  // per key of a map
 	sliceCost      = 24  // per slice header
 	streamItemCost = 96  // per entry of a stream in a growing slice
-	compileFactor  = 200 // per byte of a script's text, while it is compiled
+	compileFactor  = 128 // per byte of a script's text, while it is compiled
 	foundCost      = 320 // per key that a step of a scan returns
 	// maxScanCost is the memory for the largest step of a scan.
 	maxScanCost = 16 << 20
@@ -139,6 +140,20 @@ func (c *call) fits(n int) bool {
 		c.taken = n
 	}
 	return !c.full
+}
+
+// expect takes the memory for a reply of n typical elements in advance. A command that would run out of memory halfway
+// then waits before it has done the work.
+func (c *call) expect(n int) {
+	const typicalSize = 16
+	if n <= littleAnswer/typicalSize || c.direct || c.full {
+		return
+	}
+	size := replyCopies * typicalSize * min(n, maxAnswer/typicalSize)
+	if c.grow(size) == nil {
+		c.memory.Shrink(size)
+	}
+	c.full = c.starved
 }
 
 // releaseReply cancels the charges for the reply beyond its first keep bytes.

@@ -161,7 +161,8 @@ func (c *call) sources(keys [][]byte, types ...wire.Type) ([]collection.Source, 
 	return sets, c.reserve(c.combineCost(keys, sets))
 }
 
-// combineCost returns the scratch space for combining sets: an index and a list of the members that the result can have.
+// combineCost returns the scratch space for combining sets: an index and a list of the members that the result can
+// have.
 func (c *call) combineCost(keys [][]byte, sets []collection.Source) (size int) {
 	cost := func(s collection.Source) int { return s.Size() + s.Len()*(elementCost+indexCost) }
 	switch name := c.command.name; {

@@ -151,7 +151,7 @@ func (n *session) runQueued(c queued) words {
 // exec carries out EXEC: all commands at one moment. One that is refused has changed nothing, and the others go on.
 func (c *call) exec() error {
 	t, sub := c.transaction, *c // since c may be answered as failed meanwhile
-	sub.array(len(t.steps))
+	sub.out = appendHead(sub.out, '*', len(t.steps))
 	for i := range t.steps {
 		st := &t.steps[i]
 		if sub.command, sub.args, sub.dialect = st.command, st.args, st.dialect; st.do == nil {

@@ -153,7 +153,7 @@ func (n *session) wait(o *call) {
 	if len(w.waiter.sources) == 2 && o.command.keys == twoKeys {
 		w.waiter.sources = w.waiter.sources[:1] // the other one is the target
 	}
-	w.call.Own(w.Keep)
+	w.Overhead = w.call.Own(w.Keep)
 	w.call.waits = true
 	w.Waits = true
 	n.conn.Begin(w, keyspace.Queue)
