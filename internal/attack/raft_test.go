@@ -26,7 +26,13 @@ type mad struct {
 
 // greeting is that of a connection for Raft, to a node with an ID.
 func (m mad) greeting(to string) []byte {
-	return []byte("R" + text(m.id) + text("127.0.0.1:1") + text(to))
+	address := "127.0.0.1:1"
+	for _, s := range our.servers { // a member is refused at any other address than its own
+		if s.Name == m.cert {
+			address = s.Peer
+		}
+	}
+	return []byte("R" + text(m.id) + text(address) + text(to))
 }
 
 // secured connects to a node's peer port and makes the handshake.
