@@ -25,6 +25,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/distcache/distcache/internal/internalkey"
 )
 
 const (
@@ -37,7 +39,7 @@ const (
 	maxNames        = 1 << 16
 
 	// markerPrefix starts with store.OwnPrefix, so clients of the Redis and memcached protocols cannot name a marker.
-	markerPrefix = "\x00distcache\x00reserve\x00"
+	markerPrefix = internalkey.Prefix + "reserve\x00"
 )
 
 // A Name identifies a record. It converts to and from store.Name.

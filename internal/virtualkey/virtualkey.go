@@ -5,7 +5,10 @@
 // A server that predates a virtual record, or a cluster that has not reached its level, reports it as absent.
 package virtualkey
 
-import "github.com/distcache/distcache/wire"
+import (
+	"github.com/distcache/distcache/internal/internalkey"
+	"github.com/distcache/distcache/wire"
+)
 
 // KeySet is the key of the virtual record that describes the set of keys in its database.
 //
@@ -16,7 +19,7 @@ import "github.com/distcache/distcache/wire"
 //   - It has no value and no expiry.
 //
 // The key starts with store.OwnPrefix, so Redis and memcached clients cannot name it.
-const KeySet = "\x00distcache\x00key-set"
+const KeySet = internalkey.Prefix + "key-set"
 
 // ChangesKeySet reports whether the action do changes the set of keys, given whether its record exists. Such a write
 // waits while another transaction has reserved KeySet. Writes that only overwrite records do not.
