@@ -52,6 +52,8 @@ func TestRollback(t *testing.T) {
 		"same term, shorter log":    {lost: timeline{1, 8}, kept: timeline{1, 1}},
 		"the third node is elected": {lost: timeline{4, 0}, kept: timeline{1, 8}},
 		"compacted logs":            {lost: timeline{1, 12}, kept: timeline{2, 2}, compact: true},
+		"snapshot of a later term":  {lost: timeline{1, 2}, kept: timeline{2, 12}, compact: true},
+		"snapshot of the same term": {lost: timeline{1, 2}, kept: timeline{1, 12}, compact: true},
 		"first level, local reads": {lost: timeline{1, 2}, kept: timeline{2, 8},
 			configure: func(cfg *raftstore.Config) { cfg.HoldLevel, cfg.Reads = true, raftstore.ReadLocal }},
 	} {
@@ -81,7 +83,10 @@ func TestRollback(t *testing.T) {
 				}
 				tc.kept.run(t, c, older, 200)
 				if tc.compact {
-					testutil.OK(t, c.Leader().KeepOfLog(1))
+					for _, n := range older {
+						testutil.OK(t, n.KeepOfLog(1))
+					}
+					timeline{restarts: 1}.run(t, c, older, 0) // or the leader sends entries that it has read before
 				}
 				newer.Start()
 				stopsAndRejoins(t, c, newer)

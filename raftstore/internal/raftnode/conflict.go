@@ -17,7 +17,7 @@ import (
 //
 //  1. A request of the current or a later term is refused if it shows that the sender's log lacks an entry that this
 //     node has applied. The reference is the state machine's applied index, which survives a restart and compaction;
-//     Raft's commit index does not.
+//     Raft's commit index does not. The state machine checks the contents of a snapshot: see Node.install.
 //  2. A request of an earlier term proves nothing. Raft rejects it, and the sender steps down.
 //  3. A refusal alone never stops a node: the request may be forged, or the leader may be the node that differs. It is
 //     recorded as a Conflict, and package divergence asks the other members.
@@ -81,8 +81,8 @@ func (n *Node) checkApplied(from serverid.ID, command any) error {
 		n.noteConflict(from, term, applied.index)
 		return fmt.Errorf("%w: this node has applied entry %d of term %d", errConflict, applied.index, applied.term)
 	}
-	if c := n.conflict.Load(); c != nil && c.Leader == from && c.Term == term && last.index >= applied.index &&
-		(base.index <= applied.index || n.holds(base)) {
+	if c := n.conflict.Load(); c != nil && c.Leader == from && c.Term == term && !isSnapshot &&
+		last.index >= applied.index && (base.index <= applied.index || n.holds(base)) {
 		n.conflict.Store(nil)
 	}
 	return nil

@@ -12,7 +12,9 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/boltfile"
 	"github.com/distcache/distcache/raftstore/internal/entry"
 	"github.com/distcache/distcache/raftstore/internal/raftlog"
+	"github.com/distcache/distcache/raftstore/internal/serverid"
 	"github.com/distcache/distcache/raftstore/internal/snapstore"
+	"github.com/distcache/distcache/raftstore/internal/state"
 )
 
 // A Machine is the state machine. Raft calls Apply, Advance and Install from one goroutine, in the order of the log.
@@ -144,6 +146,9 @@ func (n *Node) Snapshot(entries uint64) error {
 func (n *Node) install(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
 	// A snapshot that can't be one is not taken in to its end; the connection ends with it.
 	a := n.peers.Ask(raft.RPC{Command: req, Reader: boltfile.Announced(rpc.Reader, req.Size)})
+	if errors.Is(a.Error, state.ErrOtherHistory) {
+		n.noteConflict(serverid.ID(req.ID), req.Term, n.fsm.last.Load().index)
+	}
 	if resp, ok := a.Response.(*raft.InstallSnapshotResponse); ok && a.Error == nil && resp.Success && n.logs.Stale() {
 		a.Error = n.tellEnd(req)
 	}

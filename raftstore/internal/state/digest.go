@@ -33,7 +33,7 @@ func (c *contents) metaDigest() (digest uint64) {
 		digest += fnv64(append([]byte{'k'}, c.keySets.encode()...))
 	}
 	if c.hash != 0 {
-		digest += fnv64(appendIntegers([]byte{'h'}, c.hash))
+		digest += fnv64(append(appendIntegers([]byte{'h'}, c.hash), c.terms.encode()...))
 	}
 	for id, o := range c.clientSessions.byID {
 		if !c.clientSessions.old(o) { // an old one is forgotten, whether or not it has been swept

@@ -12,7 +12,8 @@
 // One bbolt file with two buckets: sessions, which has all items, keyed by expiry (8 bytes, big-endian ms) and sequence
 // (8 bytes), the value being as value.go has it; and meta: format, applied index and term, last stamp, last sequence,
 // the recorded results of each client session, the clock by which client sessions are forgotten, the version of
-// each database's key set (keyset.go), and the running hash (hash.go). Each record but the format has a checksum.
+// each database's key set (keyset.go), the running hash (hash.go), and the starts of recent terms (terms.go). Each
+// record but the format has a checksum.
 //
 // A namespace is emptied or replaced by one log entry, however much it has: its items have a generation in common, the
 // upper bits of their sequence numbers, and the entry says which generation counts (space.go). Items of others are not

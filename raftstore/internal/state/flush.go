@@ -23,6 +23,7 @@ const fillPercent = 0.9
 // changes are what the next flush has to write.
 type changes struct {
 	any     bool            // the applied index moved
+	terms   bool            // a term has started
 	adds    []added         // some may be gone again
 	deletes [][keySize]byte // keys that are in the file
 	bytes   int             // of the adds' data
@@ -48,6 +49,7 @@ type flushSet struct {
 	databases      []byte // with generations, from level.KeyspaceFirst on
 	keySets        []byte // from level.KeySetVersions on
 	hash           uint64 // is the running hash, or 0
+	terms          []byte // is nil if the list has not changed
 	format         []byte // to be written; nil: the file has the right one
 }
 
@@ -173,6 +175,9 @@ func (m *Machine) take() *flushSet {
 	}
 	if m.c.level >= level.KeySetVersions {
 		set.keySets = m.c.keySets.encode()
+	}
+	if m.dirty.terms {
+		set.terms = m.c.terms.encode()
 	}
 	for id, o := range m.c.clientSessions.byID {
 		if o.dirty {
@@ -334,6 +339,11 @@ func (set *flushSet) commitMeta(meta *bbolt.Bucket) error {
 	}
 	if set.hash != 0 {
 		if err := putMeta(meta, hashKey, appendIntegers(nil, set.hash)); err != nil {
+			return err
+		}
+	}
+	if set.terms != nil {
+		if err := putMeta(meta, termsKey, set.terms); err != nil {
 			return err
 		}
 	}

@@ -38,6 +38,7 @@ func (m *Machine) extendHash(index, term uint64, data []byte, before int) {
 		h = mix(h ^ x)
 	}
 	m.c.hash = max(h, 1)
+	m.noteTerm(index, term)
 	if len(m.checkpoints) == 2*keptCheckpoints {
 		m.checkpoints = slices.Delete(m.checkpoints, 0, keptCheckpoints)
 	}

@@ -21,6 +21,7 @@ type contents struct {
 	applied        uint64
 	appliedTerm    uint64
 	hash           uint64 // is the running hash; see hash.go
+	terms          termStarts
 	stamp, seq     uint64
 	format         int // of the file, as an element of formats
 	level          int
@@ -118,6 +119,8 @@ func (l *loader) meta(key, value []byte) error {
 		return l.generations.decodeDatabases(value)
 	case bytes.Equal(key, hashKey):
 		return integers(key, value, &l.hash)
+	case bytes.Equal(key, termsKey):
+		return l.terms.decode(value)
 	case bytes.Equal(key, keySetsKey):
 		return l.keySets.decode(value)
 	case len(key) == clientSessionKeySize && key[0] == 'o':

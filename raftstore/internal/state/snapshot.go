@@ -154,6 +154,9 @@ func (m *Machine) Check(received string, index uint64) error {
 	if c.applied < index {
 		return fmt.Errorf("state file %s ends at log entry %d, before its snapshot's, %d", received, c.applied, index)
 	}
+	if err := m.checkHistory(&c); err != nil {
+		return err
+	}
 	m.receipt.Store(&receipt{fi, c})
 	return nil
 }

@@ -1,0 +1,76 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
+
+// A snapshot replaces entries without showing them. So the state lists how its recent terms began, and a machine
+// refuses a snapshot whose list shows another history than its own. A node that restarts must be elected again, so two
+// histories that part at a rollback differ in the first entry of some term, even if they use the same term numbers.
+
+// ErrOtherHistory is returned by Check for a state that lacks an entry that this machine has applied.
+var ErrOtherHistory = errors.New("the received state lacks a log entry that this node has applied")
+
+// termsKey is the key of the termStarts in the meta bucket.
+var termsKey = []byte("terms")
+
+// keptTerms is how many terms a state lists.
+const keptTerms = 256
+
+// A termStart is the first command entry of a term that the running hash covers, with the hash after that entry.
+type termStart struct{ term, index, hash uint64 }
+
+// termStarts are the starts of recent terms, the oldest first.
+type termStarts []termStart
+
+// noteTerm lists the entry that was just applied if it is the first of its term.
+func (m *Machine) noteTerm(index, term uint64) {
+	list := m.c.terms
+	if len(list) == 0 || list[len(list)-1].term != term {
+		m.c.terms = append(list[max(0, len(list)+1-keptTerms):], termStart{term, index, m.c.hash})
+		m.dirty.terms = true
+	}
+}
+
+func (ts termStarts) encode() (b []byte) {
+	for _, t := range ts {
+		b = appendIntegers(b, t.term, t.index, t.hash)
+	}
+	return b
+}
+
+func (ts *termStarts) decode(b []byte) error {
+	const size = 3 * 8
+	if len(b) > keptTerms*size {
+		return malformed(termsKey)
+	}
+	for one := range slices.Chunk(b, size) {
+		var t termStart
+		if err := integers(termsKey, one, &t.term, &t.index, &t.hash); err != nil {
+			return err
+		}
+		*ts = append(*ts, t)
+	}
+	return nil
+}
+
+// checkHistory returns an ErrOtherHistory if the received state provably does not continue this machine's.
+func (m *Machine) checkHistory(received *contents) error {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if len(m.c.terms) == 0 || len(received.terms) == 0 {
+		return nil
+	}
+	own := m.c.terms[len(m.c.terms)-1]
+	if own.index < received.terms[0].index || own.index > received.applied { // the list does not cover that entry
+		return nil
+	}
+	i := slices.Index(received.terms, own)
+	// Either the term began differently, or it ended before this machine's last entry.
+	if i < 0 || i+1 < len(received.terms) && own.term == m.c.appliedTerm && received.terms[i+1].index <= m.c.applied {
+		return fmt.Errorf("%w: entry %d of term %d", ErrOtherHistory, m.c.applied, m.c.appliedTerm)
+	}
+	return nil
+}
