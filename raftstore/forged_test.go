@@ -26,6 +26,7 @@ type greeted struct {
 	net.Listener
 	network      testutil.Network
 	from, to, at string
+	announces    string // the sender's address
 }
 
 func (g greeted) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
@@ -34,7 +35,7 @@ func (g greeted) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
 		return nil, err
 	}
 	greeting := []byte{'R'}
-	for _, s := range []string{g.from, "127.0.0.1:1", g.to} {
+	for _, s := range []string{g.from, g.announces, g.to} {
 		greeting = append(append(greeting, byte(len(s))), s...)
 	}
 	_, err = c.Write(greeting)
@@ -46,8 +47,16 @@ func forge(t *testing.T, from string, to *testcluster.Node) *forger {
 	network := testutil.NetworkOf(t)
 	l, err := network.Listen("127.0.0.1:0")
 	testutil.OK(t, err)
+	announces := "127.0.0.1:1"
+	members, err := to.Members(t.Context())
+	testutil.OK(t, err)
+	for _, m := range members { // a member is refused at any other address than its own
+		if strings.HasPrefix(from, m.Name+"/") {
+			announces = m.Address
+		}
+	}
 	tr := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: greeted{l, network, from, to.ID(), to.Config.Peer}, MaxPool: 1, Timeout: 5 * time.Second})
+		Stream: greeted{l, network, from, to.ID(), to.Config.Peer, announces}, MaxPool: 1, Timeout: 5 * time.Second})
 	t.Cleanup(func() { tr.Close() })
 	return &forger{tr, raft.ServerID(from)}
 }

@@ -171,6 +171,10 @@ func (s *Store) Leave(ctx context.Context, leaving func()) error {
 
 // removed ends this node, which its cluster has removed, unless it is leaving, and says itself that it has left.
 func (s *Store) removed(reason string) {
+	if id, n := s.dir.Identity(), s.node.Load(); id.Phase == datadir.PhaseMember && len(id.Join) > 0 {
+		s.wg.Go(func() { s.rejoin(n) }) // it has left to merge; the caller belongs to the node that rejoin closes
+		return
+	}
 	if !s.changing.TryLock() {
 		return
 	}

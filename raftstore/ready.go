@@ -31,7 +31,7 @@ type standing struct {
 
 // An unready is why a node is not ready.
 type unready struct {
-	kind error // store.ErrDown or store.ErrBehind
+	kind error // matches store.ErrDown or store.ErrBehind
 	why  string
 }
 
@@ -70,8 +70,18 @@ func (n *node) unready() error {
 	if !n.knowsLevel() {
 		return errLevelUnknown
 	}
+	return n.split()
+}
+
+// split returns why the node is not ready if the nodes of its list are in two clusters, and otherwise nil.
+func (n *node) split() error {
+	if why := n.member.Split(); why != "" {
+		return &unready{errSplit, why}
+	}
 	return nil
 }
+
+var errSplit = fmt.Errorf("%w: two clusters", store.ErrDown)
 
 // errLevelUnknown is why a node that has caught up is not ready yet.
 var errLevelUnknown = &unready{store.ErrBehind, "waiting for the leader to set the cluster's level"}
@@ -125,7 +135,7 @@ func (s *Store) CheckReady(ctx context.Context) error {
 			return errLevelUnknown
 		}
 	}
-	return nil
+	return n.split()
 }
 
 // levelPoll is how often CheckReady checks whether the cluster's level is known.
@@ -164,7 +174,7 @@ func (s *Store) watchStanding(n *node) {
 		err := s.CheckReady(ctx)
 		cancel()
 		next := s.cfg.timing.replica.Clock
-		if err != nil && err != errLevelUnknown { // unready checks the level itself
+		if err != nil && err != errLevelUnknown && !errors.Is(err, errSplit) { // unready checks these itself
 			next /= 10
 			n.stand(func(s *standing) { s.err, s.lacks = err, s.lacks || errors.Is(err, store.ErrBehind) })
 		}

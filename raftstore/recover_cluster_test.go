@@ -191,6 +191,8 @@ func testRecoverByMistake(t *testing.T) {
 		cfg.Logger = slog.New(slog.NewTextHandler(said, nil))
 	})
 	n1, n2, n3 := c.Nodes["n1"], c.Nodes["n2"], c.Nodes["n3"]
+	add(t, n1.Store, 2) // an empty node would merge with the others
+	c.Agree()
 	n1.Stop()
 	recovered(t, n1)
 	add(t, n2.Store, 1)

@@ -1,6 +1,7 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,6 +88,8 @@ type simNode struct {
 	risky  bool         // its files are older than what it has promised: it may be refused
 	// dismissed is set when a removal of this node was asked for, until it has an empty directory.
 	dismissed bool
+	// outsider is the machine's name if the node is not one of sim.nodes. It has no clients, and the watch ignores it.
+	outsider string
 }
 
 // A process is one run of a node.
@@ -102,7 +105,12 @@ type process struct {
 	stopServing func() // closes the front ends
 }
 
-func (n *simNode) dir() string { return filepath.Join(n.s.dir, fmt.Sprintf("%s.%d", n.name, n.gen)) }
+// machine is the name of the node's machine on the simulated network.
+func (n *simNode) machine() string { return cmp.Or(n.outsider, n.name) }
+
+func (n *simNode) dir() string {
+	return filepath.Join(n.s.dir, fmt.Sprintf("%s.%d", n.machine(), n.gen))
+}
 
 // running is the node's process, nil when it is down.
 func (n *simNode) running() *process {
@@ -117,9 +125,9 @@ func (n *simNode) start() error {
 		return nil
 	}
 	n.s.lives++
-	p := &process{who: fmt.Sprintf("%s.%d", n.name, n.s.lives), port: n.s.fabric.port(n.name),
+	p := &process{who: fmt.Sprintf("%s.%d", n.machine(), n.s.lives), port: n.s.fabric.port(n.machine()),
 		life: &diskLife{d: n.disk}}
-	n.s.fabric.power(n.name)
+	n.s.fabric.power(n.machine())
 	replicas := 0
 	watches := map[*state.Machine]*nodeWatch{}
 	cfg := Config{
@@ -158,6 +166,9 @@ func (n *simNode) start() error {
 			replicas++
 			w := &nodeWatch{w: n.s.watch, who: fmt.Sprintf("%s/%d", p.who, replicas), Machine: m, m: m}
 			watches[m] = w
+			if n.outsider != "" {
+				return m, func(uint64) {}
+			}
 			return w, w.leads
 		},
 		Started: func(m *state.Machine, r *raftnode.Node) {
@@ -173,7 +184,7 @@ func (n *simNode) start() error {
 	}
 	p.Store, p.engine = st, keyspace.New(st, 1<<20, ratelog.New(slog.New(slog.DiscardHandler)))
 	p.stopServing = func() {}
-	if len(n.s.workloads) > 0 {
+	if len(n.s.workloads) > 0 && n.outsider == "" {
 		p.stopServing = n.s.serveClients(p.port, st)
 	}
 	n.mu.Lock()

@@ -14,7 +14,7 @@ func (s *Store) start() error {
 	id := s.dir.Identity()
 	var layer *peernet.Layer
 	if s.mux != nil {
-		layer = s.mux.Layer(peernet.Peer{ID: id.ID(), Address: s.cfg.Advertise})
+		layer = s.mux.HeldLayer(peernet.Peer{ID: id.ID(), Address: s.cfg.Advertise})
 	}
 	ask := replica.Questions{
 		Term:      s.peers.Term,
@@ -64,6 +64,7 @@ func (s *Store) membership(r *replica.Replica) cluster.Options {
 
 		Name:      s.cfg.Name,
 		Address:   s.cfg.address(),
+		Listen:    s.cfg.Peer,
 		Join:      s.cfg.Join,
 		Cleanup:   s.cfg.Cleanup,
 		SlowDisk:  s.cfg.SlowDisk,
@@ -74,6 +75,7 @@ func (s *Store) membership(r *replica.Replica) cluster.Options {
 
 		End:      s.end,
 		Removed:  s.removed,
+		Copy:     s.stopAsCopy,
 		Withdraw: s.withdraw,
 		Joining:  func() bool { return s.underWay() == doesJoin },
 		Lost:     s.majorityLost,
@@ -83,6 +85,13 @@ func (s *Store) membership(r *replica.Replica) cluster.Options {
 			}
 			return Status{}
 		},
+	}
+	o.JoinIfEmpty = s.joinIfEmpty
+	o.LeaveAndJoin = func(addresses []string) error {
+		if n := s.node.Load(); n.Replica == r {
+			return s.leaveAndJoin(n, addresses)
+		}
+		return errRetry
 	}
 	for _, n := range s.cfg.Cluster {
 		o.Cluster = append(o.Cluster, cluster.Listed(n))

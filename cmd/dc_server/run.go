@@ -54,7 +54,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 const statusForGood = 3
 
 func forGood(err error) error {
-	for _, end := range []error{raftstore.ErrRemoved, raftstore.ErrLeft, raftstore.ErrForeign, raftstore.ErrLater} {
+	for _, end := range []error{raftstore.ErrRemoved, raftstore.ErrLeft, raftstore.ErrForeign, raftstore.ErrLater,
+		raftstore.ErrCopy} {
 		if errors.Is(err, end) {
 			return &config.StatusError{Err: err, Status: statusForGood}
 		}

@@ -23,6 +23,7 @@ type admission struct {
 	*Options
 	configuration wait.Mutex // held while the membership is changed
 	grants        grants
+	copies        *copyGuard
 
 	vetted sync.Map                  // nodes whose requests are being looked into, by name
 	agreed atomic.Pointer[agreement] // with the last that was told so
@@ -37,7 +38,7 @@ type agreement struct {
 
 // do carries out a request that only the leader can; batch.ErrRetry on every other node.
 func (a *admission) do(ctx context.Context, op wire.Op, req *request) (out answer, err error) {
-	if op == peers.OpMove {
+	if op == peers.OpMove && !a.Leads() { // a leader records the address instead
 		a.sawMember(req)
 	}
 	if op == peers.OpJoin && a.Joining() {
@@ -91,6 +92,11 @@ func (a *admission) isMember(ctx context.Context, req *request) (out answer, err
 		return out, batch.ErrRetry
 	}
 	m, in := a.Raft.Member(req.ID)
+	if in {
+		if err := a.copies.checkAsker(ctx, m, req.Instance); err != nil {
+			return out, err
+		}
+	}
 	why, _ := a.forgot.Load(req.ID)
 	out.Reason, _ = why.(string)
 	out.Member, out.Address = in, m.Address
@@ -205,9 +211,13 @@ func (a *admission) isGone(ctx context.Context, old raftnode.Member) error {
 	return nil
 }
 
-// answers tells whether a member does.
+// answers reports whether a member answers, at the address that it has announced or at its configured one.
 func (a *admission) answers(ctx context.Context, m raftnode.Member) bool {
-	_, err := a.Others.Greet(ctx, a.Raft.Peer(m))
+	p := a.Raft.Peer(m)
+	_, err := a.Others.Greet(ctx, p)
+	if err != nil && p.Address != m.Address {
+		_, err = a.greetConfigured(ctx, m)
+	}
 	return err == nil
 }
 
@@ -221,6 +231,11 @@ func (a *admission) move(ctx context.Context, req *request) (ready func() error,
 	before, taken := a.Raft.MemberAt(req.Address)
 	if taken || req.ID != a.ID {
 		if err := a.answersAt(ctx, req.ID, req.Address); err != nil {
+			return nil, err
+		}
+	}
+	if m.Address != req.Address {
+		if err := a.copies.checkLeadersMove(ctx, m, req.Address); err != nil {
 			return nil, err
 		}
 	}
@@ -269,6 +284,6 @@ func nowhere(id serverid.ID) string { return "unknown:" + string(id) }
 func (a *admission) sawMember(req *request) {
 	if _, in := a.Raft.Member(req.ID); in && req.ID != a.ID && a.Layer != nil &&
 		peernet.CheckAddress(req.Address) == nil {
-		a.Layer.Seen(peernet.Peer{ID: req.ID, Address: req.Address})
+		a.copies.seen(peernet.Peer{ID: req.ID, Address: req.Address})
 	}
 }

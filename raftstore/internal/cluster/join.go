@@ -82,6 +82,11 @@ func (m *Member) MayJoin(ctx context.Context, addresses []string) error {
 	if a := m.admission.agreed.Load(); a != nil && time.Since(a.when) < m.Timing.Agreement {
 		return errs.Refuse("this node has just agreed to take %s in", a.with)
 	}
+	return m.wouldAdmit(ctx, addresses)
+}
+
+// wouldAdmit asks the cluster at the addresses whether it would admit a new server with this node's name.
+func (m *Member) wouldAdmit(ctx context.Context, addresses []string) error {
 	// A cluster that is electing a leader, or has just taken another node in, will answer in a moment.
 	ctx, cancel := context.WithTimeout(ctx, m.Timing.Dry)
 	defer cancel()

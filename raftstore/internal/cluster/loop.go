@@ -26,9 +26,13 @@ type loop struct {
 // when it has been removed.
 func (l *loop) run() {
 	defer l.noteLevel() // what has risen since the last tick
+	if !l.copies.release() {
+		return
+	}
 	lastLeader := time.Now()
 	for range wait.Ticks(l.Context, l.Timing.Tick) {
 		l.noteLevel()
+		l.copies.noteProgress()
 		applied, _ := l.State.Applied() // first: the log's configuration may change meanwhile
 		self, in := l.Raft.Member(l.ID)
 		// An admission counts when it is committed; a founding, by the first entry, when its cluster has a leader.
@@ -70,7 +74,7 @@ func (l *loop) tellAddress() {
 		l.showUp(ctx)
 		_, err = l.askThrough(ctx, l.otherMembers(), peers.OpMove, req)
 	}
-	if !errors.Is(err, errs.ErrRefused) {
+	if !errors.Is(err, errs.ErrRefused) || l.copies.stopIfRefused(err) {
 		return
 	}
 	l.Bad.WarnOf(err.Error(), "the cluster does not take this node's address", "address", l.Address, "error", err)
@@ -95,7 +99,7 @@ func (l *loop) showUp(ctx context.Context) {
 				return
 			}
 			there := peernet.Peer{ID: h.ID, Address: address}
-			l.Layer.Seen(there)
+			l.copies.seen(there)
 			ctx, cancel := context.WithTimeout(ctx, l.Timing.Hello)
 			defer cancel()
 			// Who does not lead only takes note.

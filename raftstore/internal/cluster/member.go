@@ -15,6 +15,7 @@ import (
 	"github.com/distcache/distcache/internal/ratelog"
 	"github.com/distcache/distcache/raftstore/internal/datadir"
 	"github.com/distcache/distcache/raftstore/internal/members"
+	"github.com/distcache/distcache/raftstore/internal/peernet"
 	"github.com/distcache/distcache/raftstore/internal/peers"
 	"github.com/distcache/distcache/raftstore/internal/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/replica"
@@ -34,6 +35,7 @@ type Options struct {
 
 	Name      string
 	Address   string // of this node, as its cluster knows it
+	Listen    string // the address of its peer port
 	Cluster   []Listed
 	Join      []string
 	Cleanup   time.Duration
@@ -45,6 +47,11 @@ type Options struct {
 
 	End     func(error)         // the node can't go on
 	Removed func(reason string) // the cluster has removed this node
+	Copy    func(reason string) // this node runs on a copy of a member's directory
+	// JoinIfEmpty makes this node, which stands alone, join through the addresses unless it has data.
+	JoinIfEmpty func(addresses []string) error
+	// LeaveAndJoin makes this node leave its cluster, unless that has data, and join through the addresses.
+	LeaveAndJoin func(addresses []string) error
 	// Withdraw makes this node another server, if harmless still says so when Raft takes nothing any more. It is false
 	// when the node is busy with something else.
 	Withdraw func(harmless func() bool) bool
@@ -61,13 +68,17 @@ type Member struct {
 	*Options
 	admission *admission
 	levels    *levels
+	copies    *copyGuard
+	split     *splitWatch
 	reason    reason
 }
 
 // New makes a Member of a replica, which does nothing by itself until Start.
 func New(o Options) *Member {
-	a := &admission{Options: &o}
-	return &Member{Options: &o, admission: a, levels: &levels{admission: a}}
+	a := &admission{Options: &o, copies: newCopyGuard(&o)}
+	m := &Member{Options: &o, admission: a, levels: &levels{admission: a}, copies: a.copies}
+	m.split = &splitWatch{Member: m}
+	return m
 }
 
 // Start has the member do what it does by itself, until the replica stops. another tells that the node has to become
@@ -76,7 +87,7 @@ func (m *Member) Start(watchers ...members.Watcher) (another bool, err error) {
 	m.Go((&loop{Member: m, upkeep: upkeep{admission: m.admission}}).run)
 	m.Go(func() {
 		m.Others.Watch(m.Replica, m.Timing.Tick, append(watchers,
-			&promotion{admission: m.admission}, m.levels, &losses{Member: m, led: time.Now()}))
+			&promotion{admission: m.admission}, m.levels, &losses{Member: m, led: time.Now()}, copyWatch{m}, m.split))
 	})
 	id := m.Dir.Identity()
 	switch servers := m.Raft.Members(); {
@@ -141,6 +152,15 @@ func (o *Options) Names() string {
 
 // hasLeader tells whether this node leads or follows a leader, be it one that its log does not have yet.
 func (o *Options) hasLeader() bool { return o.Raft.LeaderID() != "" }
+
+// leader returns the leader that this node follows, or this node if it leads.
+func (o *Options) leader() (peernet.Peer, bool) {
+	leader, ok := o.Raft.Leader()
+	if !ok && o.Leads() {
+		return peernet.Peer{ID: o.ID, Address: o.Address}, true
+	}
+	return leader, ok
+}
 
 // listed are the addresses of the nodes that start together.
 func (o *Options) listed() (list []string) {

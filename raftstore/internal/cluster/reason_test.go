@@ -16,7 +16,7 @@ func waiting(t *testing.T, phase datadir.Phase) *Member {
 	t.Cleanup(dir.Close)
 	testutil.OK(t, dir.Load("n1"))
 	testutil.OK(t, dir.Change(func(id *datadir.Identity) { id.Phase = phase }))
-	return New(Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)})
+	return &Member{Options: &Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)}}
 }
 
 // What a member gives as its reason may be a megabyte.

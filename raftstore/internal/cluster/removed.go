@@ -20,7 +20,10 @@ const silencePatience = 20
 func (l *loop) checkRemoved() {
 	ctx, cancel := context.WithTimeout(l.Context, 2*l.Timing.Hello)
 	defer cancel()
-	out, err := l.askThrough(ctx, l.otherMembers(), peers.OpMember, request{ID: l.ID})
+	out, err := l.askThrough(ctx, l.otherMembers(), peers.OpMember, request{ID: l.ID, Instance: l.copies.instance})
+	if l.copies.stopIfRefused(err) {
+		return
+	}
 	if err != nil && !errors.Is(err, errs.ErrRefused) {
 		// The others may have moved, or have taken this node's address for another's, and look for it nowhere.
 		l.showUp(l.Context)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/distcache/distcache/raftstore/internal/errs"
 	"github.com/distcache/distcache/raftstore/internal/members"
-	"github.com/distcache/distcache/raftstore/internal/peernet"
 	"github.com/distcache/distcache/raftstore/internal/peers"
 	"github.com/distcache/distcache/raftstore/internal/serverid"
 	"github.com/distcache/distcache/wire"
@@ -26,6 +25,8 @@ type request struct {
 	SealedBy string `json:"sealed_by,omitempty"`
 	// the greatest level that the node reads, with OpJoin
 	ReadsLevel int `json:"reads_level,omitempty"`
+	// Instance is the asker's members.Hello.Instance, with OpMember.
+	Instance string `json:"instance,omitempty"`
 }
 
 // name is that of the node that a request is about.
@@ -73,15 +74,16 @@ func (m *Member) Answer(ctx context.Context, from serverid.ID, op wire.Op, paylo
 // hello is what this node says of itself to another. The status is for members.
 func (m *Member) hello(to serverid.ID) (h members.Hello, err error) {
 	id := m.Dir.Identity()
-	leader, ok := m.Raft.Leader()
-	if !ok && m.Leads() {
-		leader = peernet.Peer{ID: m.ID, Address: m.Address}
+	leader, ok := m.leader()
+	h = members.Hello{ID: id.ID(), Phase: id.Phase, Founder: id.Founder, Founding: m.Options.founding(), Leader: leader,
+		Instance: m.copies.instance}
+	if m.lists(to.Name()) && !m.Raft.Knows(to) {
+		h.Cluster = m.summary()
 	}
-	h = members.Hello{ID: id.ID(), Phase: id.Phase, Founder: id.Founder, Founding: m.Options.founding(), Leader: leader}
 	if id.Recovered != nil {
 		h.Replaced = id.Recovered.Replaced
 	}
-	if !ok && !m.Leads() {
+	if !ok {
 		_, h.Stuck = m.Reason()
 	}
 	h.Status, err = json.Marshal(m.Status(m.Raft.Knows(to)))

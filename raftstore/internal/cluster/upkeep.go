@@ -8,6 +8,7 @@ import (
 
 	"github.com/distcache/distcache/raftstore/internal/batch"
 	"github.com/distcache/distcache/raftstore/internal/peers"
+	"github.com/distcache/distcache/raftstore/internal/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/serverid"
 )
 
@@ -46,12 +47,30 @@ func (u *upkeep) remove(id serverid.ID, because string) bool {
 }
 
 // dropForgetful removes servers that have forgotten what they acknowledged, as if their disks had been lost.
+//
+// One of the last two voters stays. Every quorum then includes this node, which has all committed entries, so the other
+// voter can't do harm, and Raft sends it the entries again.
 func (u *upkeep) dropForgetful() {
 	for id := range u.forgot.Range {
-		if m, in := u.Raft.Member(id.(serverid.ID)); in {
+		m, in := u.Raft.Member(id.(serverid.ID))
+		voters, _ := raftnode.Count(u.Raft.Members())
+		switch {
+		case !in:
+		case !m.Voter || voters > 2:
 			u.remove(m.ID, "has forgotten what it had acknowledged")
+		case u.hasCaughtUp(m):
+			u.forgot.Delete(id)
+			u.Logger.Warn("a member that had lost log entries has them again, and stays as one of the last two voters",
+				"node", m.ID.Name())
 		}
 	}
+}
+
+// hasCaughtUp reports whether a member's log again reaches the last entry that it has acknowledged.
+func (u *upkeep) hasCaughtUp(m raftnode.Member) bool {
+	acked := u.Raft.Acknowledged()[m.ID].Index
+	h, err := u.greetConfigured(u.Context, m)
+	return err == nil && h.LastIndex >= acked
 }
 
 // cleanUp removes a voter that has not answered for Config.Cleanup, if the others are enough without it. There is one

@@ -24,11 +24,24 @@ type Hello struct {
 	Facts  `json:"-"`
 	// Replaced are servers that have no part any more in this node's cluster, which was recovered without them.
 	Replaced []serverid.ID `json:"replaced,omitempty"`
+	// Instance tells processes with the same ID apart: see cluster/copies.go. Earlier releases omit it.
+	Instance string `json:"instance,omitempty"`
+	// Cluster is sent to listed nodes that are not members: see cluster/split.go. Earlier releases omit it.
+	Cluster *Summary `json:"cluster,omitempty"`
+}
+
+// A Summary describes a cluster, so that two clusters can decide which one merges into the other.
+type Summary struct {
+	Empty bool        `json:"empty"` // it has no sessions and no records
+	Size  int         `json:"size"`  // the number of members
+	First serverid.ID `json:"first"` // the lowest ID of a member
 }
 
 // Facts are what other members go by in a node's status. raftstore.Status says more of them.
 type Facts struct {
 	Self        string     `json:"id"` // empty where the node does not know the asker for a member
+	Address     string     `json:"address"`
+	LastTerm    uint64     `json:"last_term"`
 	Applied     uint64     `json:"applied_index"`
 	LastIndex   uint64     `json:"last_index"`
 	ReadsLevel  int        `json:"reads_level"`

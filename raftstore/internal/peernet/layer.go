@@ -2,6 +2,7 @@ package peernet
 
 import (
 	"context"
+	"errors"
 	"net"
 	"slices"
 	"sync"
@@ -24,6 +25,9 @@ type Layer struct {
 
 	owner atomic.Pointer[owner] // nil until Start
 
+	released chan struct{}   // nil unless the Layer was made by HeldLayer; closed by Release
+	accepts  func(Peer) bool // set by Release
+
 	mu    sync.Mutex
 	conns []*accepted
 	seen  map[serverid.ID]sighting
@@ -33,12 +37,44 @@ var _ raft.StreamLayer = (*Layer)(nil)
 
 // Layer makes a new Layer for the Raft instance with this ID and advertised address. The new Layer replaces the former.
 // Its connections wait for Accept.
-func (m *Mux) Layer(self Peer) *Layer {
-	l := &Layer{mux: m, self: self, accepted: make(chan net.Conn), done: make(chan struct{})}
+func (m *Mux) Layer(self Peer) *Layer { return m.newLayer(self, nil) }
+
+// HeldLayer is like Layer, but the new Layer neither opens nor accepts a connection until Release.
+func (m *Mux) HeldLayer(self Peer) *Layer { return m.newLayer(self, make(chan struct{})) }
+
+func (m *Mux) newLayer(self Peer, released chan struct{}) *Layer {
+	l := &Layer{mux: m, self: self, accepted: make(chan net.Conn), done: make(chan struct{}), released: released}
 	m.mu.Lock()
 	m.layer = l
 	m.mu.Unlock()
 	return l
+}
+
+// Release ends the hold of a Layer from HeldLayer, and must be called at most once. From then on, accepts decides about
+// each incoming connection by the sender's ID and announced address. It may block, and any goroutine may call it.
+func (l *Layer) Release(accepts func(Peer) bool) {
+	l.accepts = accepts
+	close(l.released)
+}
+
+// awaitRelease waits while the Layer is held. It reports false if ctx ends or the Layer is closed first.
+func (l *Layer) awaitRelease(ctx context.Context) bool {
+	if l.released == nil {
+		return true
+	}
+	select {
+	case <-l.released:
+		return true
+	case <-l.done:
+	case <-l.mux.ended:
+	case <-ctx.Done():
+	}
+	return false
+}
+
+// admits reports whether Raft may get a connection from a node.
+func (l *Layer) admits(ctx context.Context, from Peer) bool {
+	return l.awaitRelease(ctx) && (l.accepts == nil || l.accepts(from))
 }
 
 // An owner is what a Layer asks the node whose Raft instance it serves.
@@ -111,6 +147,8 @@ func (l *Layer) Close() error {
 // Addr is the address at which other nodes reach this node.
 func (l *Layer) Addr() net.Addr { return address(l.self.Address) }
 
+var errHeld = errors.New("this node is still checking that it is not a copy of another")
+
 // dialTimeout bounds Dial. TCP retransmits a lost packet after one second, then after two, four and so on; a new
 // connection, dialed after dialTimeout, gets through sooner.
 const dialTimeout = 2 * time.Second
@@ -127,6 +165,9 @@ func (l *Layer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, er
 	peer := parseTarget(to)
 	ctx, cancel := context.WithTimeout(context.Background(), min(timeout, dialTimeout))
 	defer cancel()
+	if !l.awaitRelease(ctx) {
+		return nil, errHeld
+	}
 	g := greetingOf{kind: kindRaft, from: l.self, to: peer.ID}
 	if other, ok := l.LastSeen(peer.ID); ok && other != peer.Address {
 		there := Peer{peer.ID, other}

@@ -186,7 +186,7 @@ func (m *Mux) greet(c *accepted) bool {
 	case kind[0] == kindPeer:
 		m.Serve(c.served(), g.from.ID, g.to)
 		return true
-	case layer == nil || g.to == "":
+	case layer == nil || g.to == "" || !layer.admits(ctx, g.from):
 		return false
 	}
 	layer.Seen(g.from)

@@ -1,0 +1,249 @@
+package raftstore_test
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testcluster"
+	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/raftstore"
+)
+
+// copyAll stops a cluster, and returns a second one whose nodes have copies of its directories, new addresses and a
+// list of their own. No node runs.
+func copyAll(t *testing.T, live *testcluster.Cluster) *testcluster.Cluster {
+	t.Helper()
+	live.Agree()
+	nodes, copies := live.Running(), testcluster.New(t)
+	var list []raftstore.Node
+	for _, n := range nodes {
+		list = append(list, raftstore.Node{Name: n.Config.Name, Address: testcluster.FreeAddress(t)})
+	}
+	live.Stop()
+	for i, n := range nodes {
+		c := copies.Add(n.Config.Name, func(cfg *raftstore.Config) { cfg.Peer, cfg.Cluster = list[i].Address, list })
+		testutil.OK(t, os.CopyFS(c.Config.Dir, os.DirFS(n.Config.Dir)))
+	}
+	return copies
+}
+
+// stopsAsCopy waits until a node has stopped because it is a copy, and closes it.
+func stopsAsCopy(t *testing.T, n *testcluster.Node) {
+	t.Helper()
+	testutil.Eventually(t, "the copy of "+n.Config.Name+" stops", func() bool { return n.Err() != nil })
+	if err := n.Err(); !errors.Is(err, raftstore.ErrCopy) || !strings.Contains(err.Error(), "dc_admin recover") {
+		t.Fatalf("the copy of %s stopped with: %v", n.Config.Name, err)
+	}
+	n.Stop()
+}
+
+// unharmed checks that three nodes vote at their own addresses, and have session 2.
+func unharmed(t *testing.T, live *testcluster.Cluster) {
+	t.Helper()
+	live.Leader().Voters("n1", "n2", "n3")
+	at(t, live)
+	for _, n := range live.Running() {
+		testutil.OK(t, n.Err())
+		found(t, n.Store, 2)
+	}
+}
+
+func TestCopiesStop(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		live := testcluster.Start(t, 3)
+		copies := copyAll(t, live)
+		live.Start()
+		add(t, live.Leader().Store, 2)
+		before := live.Leader().Status()
+		for _, change := range []func(cfg *raftstore.Config){
+			func(*raftstore.Config) {},
+			func(cfg *raftstore.Config) { cfg.Cluster = live.Nodes["n1"].Config.Cluster }, // only Peer differs
+			func(cfg *raftstore.Config) { cfg.Cluster = nil },
+		} {
+			for _, n := range copies.Nodes {
+				change(&n.Config)
+			}
+			copies.Start()
+			for _, n := range copies.Running() {
+				stopsAsCopy(t, n)
+			}
+		}
+		unharmed(t, live)
+		if now := live.Leader().Status(); now.Term != before.Term {
+			t.Errorf("the copies caused an election: term %d became %d", before.Term, now.Term)
+		}
+	})
+}
+
+func TestOutdatedCopyStopsWhileOriginalIsDown(t *testing.T) {
+	for _, role := range []string{"follower", "leader"} {
+		t.Run(role, func(t *testing.T) {
+			testutil.Bubble(t, func(t *testing.T) {
+				live := testcluster.Start(t, 3)
+				copies := copyAll(t, live)
+				live.Start()
+				add(t, live.Leader().Store, 2)
+				live.Agree()
+				original := live.Followers()[0]
+				if role == "leader" {
+					original = live.Leader()
+					testutil.OK(t, original.Stepdown(ctxFor(t, patience)))
+					live.Agree()
+				}
+				original.Stop()
+				c := copies.Nodes[original.Config.Name]
+				c.Start()
+				stopsAsCopy(t, c)
+				original.Start()
+				unharmed(t, live)
+			})
+		})
+	}
+}
+
+// A firewall refuses connections to some addresses while it is closed.
+type firewall struct {
+	raftstore.Network
+	closed  *atomic.Bool
+	blocked []string
+}
+
+func (f firewall) Dial(ctx context.Context, address string) (net.Conn, error) {
+	if f.closed.Load() && slices.Contains(f.blocked, address) {
+		return nil, syscall.ECONNREFUSED
+	}
+	return f.Network.Dial(ctx, address)
+}
+
+// A copy that can't reach its original learns from the leader what it is, even if it announces the original's address.
+func TestCopyThatCannotReachItsOriginalStops(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		live := testcluster.Start(t, 3)
+		copies := copyAll(t, live)
+		live.Start()
+		add(t, live.Leader().Store, 2)
+		original := live.Followers()[0].Config
+		c := copies.Nodes[original.Name]
+		var closed atomic.Bool
+		closed.Store(true)
+		c.Config.Network = firewall{c.Config.Network, &closed, []string{original.Peer}}
+		for _, list := range [][]raftstore.Node{c.Config.Cluster, original.Cluster} {
+			c.Config.Cluster = list
+			c.Start()
+			stopsAsCopy(t, c)
+		}
+		unharmed(t, live)
+	})
+}
+
+// Two copies elect a leader in a later term and record their moves. Then they reach the third node's original.
+func TestElectedCopiesReachALiveAddress(t *testing.T) {
+	withoutRaceDetector(t, func(t *testing.T) {
+		live := testcluster.Start(t, 3)
+		copies := copyAll(t, live)
+		live.Start()
+		add(t, live.Leader().Store, 2)
+		var closed atomic.Bool
+		closed.Store(true)
+		var blocked []string
+		for _, n := range live.Running() {
+			blocked = append(blocked, n.Config.Peer)
+		}
+		for _, name := range []string{"n1", "n2"} {
+			c := copies.Nodes[name]
+			c.Config.Network = firewall{c.Config.Network, &closed, blocked}
+			c.Start()
+		}
+		at(t, copies)
+		for copies.Leader().Status().Term <= live.Leader().Status().Term {
+			testutil.OK(t, copies.Leader().Transfer(ctxFor(t, patience), copies.Followers()[0].Config.Name))
+		}
+		add(t, copies.Leader().Store, 3)
+		term := live.Leader().Status().Term
+		closed.Store(false)
+		testutil.Eventually(t, "a copy stops", func() bool {
+			return errors.Is(copies.Nodes["n1"].Err(), raftstore.ErrCopy) ||
+				errors.Is(copies.Nodes["n2"].Err(), raftstore.ErrCopy)
+		})
+		for _, c := range copies.Running() {
+			stopsAsCopy(t, c)
+		}
+		unharmed(t, live)
+		missing(t, live.Nodes["n3"].Store, 3)
+		if now := live.Leader().Status().Term; now != term {
+			t.Errorf("the copies caused an election: term %d became %d", term, now)
+		}
+	})
+}
+
+// After a real move, the directory at the old address is the copy.
+func TestOldAddressComesBackAfterAMove(t *testing.T) {
+	withoutRaceDetector(t, func(t *testing.T) {
+		live := testcluster.Start(t, 3)
+		add(t, live.Leader().Store, 2)
+		live.Agree()
+		moved := live.Followers()[0]
+		moved.Stop()
+		old := testcluster.New(t).Add(moved.Config.Name, func(cfg *raftstore.Config) { cfg.Peer = moved.Config.Peer })
+		testutil.OK(t, os.CopyFS(old.Config.Dir, os.DirFS(moved.Config.Dir)))
+		moved.Config.Peer, moved.Config.Cluster = testcluster.FreeAddress(t), nil
+		moved.Start()
+		at(t, live)
+		old.Start()
+		stopsAsCopy(t, old)
+		unharmed(t, live)
+	})
+}
+
+// The procedure that the copy's error names gives a cluster with the data and without any tie to the first.
+func TestRecoveredCopyAtNewAddressIsIndependent(t *testing.T) {
+	withoutRaceDetector(t, func(t *testing.T) {
+		live := testcluster.Start(t, 3)
+		add(t, live.Leader().Store, 1)
+		copies := copyAll(t, live)
+		live.Start()
+		_, err := raftstore.Recover(t.Context(), copies.Nodes["n1"].Config.Dir, nil, true)
+		testutil.OK(t, err)
+		copies.Nodes["n1"].Start()
+		for _, name := range []string{"n2", "n3"} {
+			testutil.OK(t, os.RemoveAll(copies.Nodes[name].Config.Dir))
+		}
+		copies.Start()
+		copies.Nodes["n1"].Voters("n1", "n2", "n3")
+		add(t, live.Leader().Store, 2)
+		add(t, copies.Leader().Store, 3)
+		found(t, copies.Nodes["n3"].Store, 1)
+		missing(t, copies.Leader().Store, 2)
+		missing(t, live.Leader().Store, 3)
+		unharmed(t, live)
+	})
+}
+
+// The leader does not remove one of the last two voters for a log that has become shorter.
+func TestLastTwoVotersStay(t *testing.T) {
+	testutil.Bubble(t, func(t *testing.T) {
+		c := testcluster.Start(t, 2)
+		leader, follower := c.Leader(), c.Followers()[0]
+		older := t.TempDir()
+		follower.Stop()
+		testutil.OK(t, os.CopyFS(older, os.DirFS(follower.Config.Dir)))
+		follower.Start()
+		add(t, leader.Store, 1)
+		follower.Stop()
+		follower.Config.Dir = older
+		follower.Start()
+		found(t, follower.Store, 1)
+		uptime := follower.Status().Uptime
+		testutil.Eventually(t, "the leader has had time to remove it", func() bool {
+			return follower.Status().Uptime > uptime+2
+		})
+		leader.Voters("n1", "n2")
+	})
+}

@@ -1,0 +1,134 @@
+package raftstore_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testcluster"
+	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/raftstore"
+	"github.com/distcache/distcache/wire"
+)
+
+// oneAndTwo starts n1 alone and without a peer port, and n2 and n3 with a list of all three. They bootstrap a cluster
+// of their own. relist starts n1 again with that list.
+func oneAndTwo(t *testing.T) (c *testcluster.Cluster, relist func()) {
+	c = testcluster.New(t)
+	var list []raftstore.Node
+	for _, name := range []string{"n1", "n2", "n3"} {
+		list = append(list, raftstore.Node{Name: name, Address: testcluster.FreeAddress(t)})
+	}
+	n1 := c.Add("n1", func(*raftstore.Config) {})
+	for _, l := range list[1:] {
+		c.Add(l.Name, func(cfg *raftstore.Config) { cfg.Peer, cfg.Cluster = l.Address, list })
+	}
+	c.Start()
+	for _, n := range c.Running() {
+		testutil.Until(t, n.Ready)
+	}
+	return c, func() {
+		n1.Config.Peer, n1.Config.Cluster = list[0].Address, list
+		n1.Restart()
+	}
+}
+
+// merged waits until the three nodes are one cluster and ready, and checks that each has the sessions.
+func merged(t *testing.T, c *testcluster.Cluster, sessions ...int) {
+	t.Helper()
+	for _, n := range c.Running() {
+		n.Voters("n1", "n2", "n3")
+		testutil.Until(t, n.Ready)
+		for _, i := range sessions {
+			found(t, n.Store, i)
+		}
+	}
+}
+
+// reportsSplit returns nil if a node is not ready because two clusters have data, and names the remedy.
+func reportsSplit(n *testcluster.Node) error {
+	err := n.Ready()
+	if err == nil || !strings.Contains(err.Error(), "both have data") || !strings.Contains(err.Error(), "empty their") {
+		return fmt.Errorf("the readiness of %s is: %v", n.Config.Name, err)
+	}
+	return nil
+}
+
+// These tests have "Address" in their names because n1 gets its first peer address.
+
+func TestListedAddressesMergeIfOneSideIsEmpty(t *testing.T) {
+	for _, written := range []string{"n1", "n2", "nobody"} {
+		t.Run("data on "+written, func(t *testing.T) {
+			withoutRaceDetector(t, func(t *testing.T) {
+				c, relist := oneAndTwo(t)
+				var sessions []int
+				if n := c.Nodes[written]; n != nil {
+					add(t, n.Store, 1)
+					sessions = []int{1}
+				}
+				relist()
+				merged(t, c, sessions...)
+			})
+		})
+	}
+}
+
+func TestListedAddressesWithDataOnBothSides(t *testing.T) {
+	withoutRaceDetector(t, func(t *testing.T) {
+		c, relist := oneAndTwo(t)
+		add(t, c.Nodes["n1"].Store, 1)
+		add(t, c.Nodes["n2"].Store, 2)
+		relist()
+		for _, n := range c.Running() {
+			testutil.Until(t, func() error { return reportsSplit(n) })
+			if n.CheckReady(ctxFor(t, patience)) == nil {
+				t.Errorf("CheckReady of %s succeeds", n.Config.Name)
+			}
+		}
+		found(t, c.Nodes["n3"].Store, 2)
+		for _, n := range c.Others(c.Nodes["n1"]) {
+			n.Stop()
+			testutil.OK(t, os.RemoveAll(n.Config.Dir))
+		}
+		c.Start()
+		merged(t, c, 1)
+	})
+}
+
+// A write that the empty cluster acknowledges while it dissolves stops the merge.
+func TestListedAddressesKeepAWriteDuringTheMerge(t *testing.T) {
+	withoutRaceDetector(t, func(t *testing.T) {
+		c, relist := oneAndTwo(t)
+		add(t, c.Nodes["n1"].Store, 1)
+		last := c.Nodes[c.Nodes["n2"].Status().Leader]
+		relist()
+		last.Voters(last.Config.Name)
+		add(t, last.Store, 2)
+		testutil.Until(t, func() error {
+			if err := c.Nodes["n1"].Have(ctxFor(t, time.Second), id(2)); !errors.Is(err, wire.NotOK) {
+				return err // the write has gone to the merged cluster, or there is no answer yet
+			}
+			return reportsSplit(last)
+		})
+		found(t, last.Store, 2)
+		found(t, c.Nodes["n1"].Store, 1)
+	})
+}
+
+// An empty cluster of three merges into one of its nodes that comes back with the directory that it had alone.
+func TestListedAddressGetsItsOldDirectoryBack(t *testing.T) {
+	withoutRaceDetector(t, func(t *testing.T) {
+		alone := testcluster.New(t).Add("n1", func(*raftstore.Config) {})
+		alone.Start()
+		add(t, alone.Store, 1)
+		alone.Stop()
+		c := testcluster.Start(t, 3)
+		c.Nodes["n1"].Config.Dir = alone.Config.Dir
+		c.Nodes["n1"].Restart()
+		testutil.Until(t, func() error { return c.Nodes["n2"].Have(ctxFor(t, time.Second), id(1)) })
+		merged(t, c, 1)
+	})
+}

@@ -1,0 +1,200 @@
+package raftstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Mistakes of operators: running copies of data directories, and growing from one node to three in any order. Each of
+// these faults holds up the schedule until it is over, so it happens only once in a schedule.
+
+func init() {
+	simFaults["copies"] = (*sim).runCopies
+	simFaults["grow"] = (*sim).grow
+}
+
+// simMayMove is false under the race detector: hashicorp/raft has a data race when a member's address changes.
+const simMayMove = simLeftOut == ""
+
+// newOutsider returns a machine at a new address that is not part of the simulated cluster.
+func (s *sim) newOutsider(name string) *simNode {
+	s.moves++
+	return &simNode{s: s, name: name, outsider: fmt.Sprintf("%s-%d", name, s.moves),
+		address: fmt.Sprintf("10.0.2.%d:7000", s.moves), disk: newSimDisk(s.rng.Uint64())}
+}
+
+// startOutsider starts an outsider, which may have been killed while it opened its files.
+func (s *sim) startOutsider(n *simNode) {
+	var err error
+	s.until(s.patience, "it starts", func() bool { err = n.start(); return !errors.Is(err, ErrInUse) })
+	if err != nil {
+		s.fail("start", "%v", err)
+	}
+}
+
+// await is until for a condition that must come true, unless the machine is too busy.
+func (s *sim) await(rule string, problem func() error) {
+	var err error
+	if !s.until(2*s.patience, rule, func() bool { err = problem(); return err == nil }) && !s.pulse.starves(s.slower) {
+		s.fail(rule, "%v", err)
+	}
+}
+
+// runCopies starts copies of some members' directories at other addresses. They may be behind a firewall at first, and
+// elect a leader if they are a majority. The cluster must keep its members.
+func (s *sim) runCopies() {
+	if s.faults["copies"] > 1 || s.sealKey != "" {
+		return
+	}
+	s.mend()
+	if !s.whole() || !s.located() {
+		return
+	}
+	originals := s.members()
+	s.rng.Shuffle(len(originals), func(i, j int) { originals[i], originals[j] = originals[j], originals[i] })
+	var copies []*simNode
+	var list []Node
+	count := 1 + s.rng.IntN(len(originals))
+	for i, n := range originals {
+		c := s.newOutsider(n.name)
+		list = append(list, Node{c.name, c.address})
+		if i < count {
+			n.kill(false)
+			c.disk.restore(n.disk.image())
+			if err := copyDir(n.dir(), c.dir()); err != nil {
+				s.fail("simulation", "copy of %s: %v", n.name, err)
+			}
+			n.restart()
+			copies = append(copies, c)
+		}
+	}
+	if !s.settle("after the copying") || !s.until(s.patience, "all vote", s.whole) {
+		return
+	}
+	firewall := func(closed bool) {
+		for _, c := range copies {
+			for _, n := range originals {
+				s.fabric.change(c.machine(), n.name, func(l *link) { l.refuse.Store(closed) })
+			}
+		}
+	}
+	isolated := simMayMove && s.rng.IntN(2) == 0
+	s.say("start copies of %s, behind a firewall: %v", names(copies), isolated)
+	firewall(isolated)
+	for _, c := range copies {
+		c.cluster = list
+		s.startOutsider(c)
+		defer c.kill(false)
+	}
+	if isolated {
+		time.Sleep(2 * s.some())
+		firewall(false)
+	}
+	if isolated && count > len(originals)/2 { // they may have forgotten the originals' addresses
+		time.Sleep(2 * simTiming(time.Millisecond*s.slower).cluster.Doubt)
+	} else {
+		s.await("copy runs", func() error {
+			for _, c := range copies {
+				if p := c.running(); p != nil && !errors.Is(p.Err(), ErrCopy) {
+					return fmt.Errorf("%s: %v", p.who, p.Err())
+				}
+			}
+			return nil
+		})
+	}
+	s.await("harmed by a copy", func() error {
+		if !s.whole() || !s.located() {
+			return errors.New(s.describe())
+		}
+		return nil
+	})
+}
+
+// grow starts a single node with a list of three, before, between or after the two new nodes. Clients write at any
+// time, and a node may be killed. The three must become one cluster or report the split, and keep every write.
+func (s *sim) grow() {
+	if s.faults["grow"] > 1 {
+		return
+	}
+	nodes := []*simNode{s.newOutsider("g1"), s.newOutsider("g2"), s.newOutsider("g3")}
+	var list []Node
+	for _, n := range nodes {
+		list = append(list, Node{n.name, n.address})
+		defer n.kill(false)
+	}
+	var written [][]byte
+	write := func(n *simNode) {
+		id := fmt.Appendf(nil, "session %d", s.rng.Uint64())
+		if s.do(n, func(ctx context.Context, p *process) error { return p.Add(ctx, id, id, time.Hour) }) == nil {
+			written = append(written, id)
+		}
+	}
+	old := nodes[0]
+	if simMayMove && s.rng.IntN(3) > 0 {
+		old.address = "" // no peer port
+	}
+	s.startOutsider(old)
+	if s.rng.IntN(4) > 0 {
+		write(old)
+	}
+	if s.rng.IntN(2) == 0 {
+		old.stop()
+	}
+	for _, i := range s.rng.Perm(len(nodes)) {
+		n := nodes[i]
+		s.say("start %s with the list", n.machine())
+		n.stop()
+		n.address, n.cluster = list[i].Address, list
+		s.startOutsider(n)
+		time.Sleep(time.Duration(s.rng.IntN(3)) * s.slower * simTiming(time.Millisecond).cluster.FoundPatience)
+		if s.rng.IntN(4) == 0 {
+			write(n)
+		}
+	}
+	for range s.rng.IntN(4) {
+		time.Sleep(s.some() / 2)
+		if n := nodes[s.rng.IntN(len(nodes))]; s.rng.IntN(2) == 0 {
+			write(n)
+		} else {
+			s.say("kill %s", n.machine())
+			n.kill(false)
+			s.startOutsider(n)
+		}
+	}
+	s.await("split", func() error { return s.grown(nodes, written) })
+}
+
+// grown returns nil if the nodes are one cluster or all report a split, and no written session is lost.
+func (s *sim) grown(nodes []*simNode, written [][]byte) error {
+	var states []string
+	merged, split := 0, 0
+	for _, n := range nodes {
+		p := n.running()
+		if p == nil {
+			return fmt.Errorf("%s is down", n.machine())
+		}
+		members, ready := p.node.Load().Raft.Members(), p.Ready()
+		states = append(states, fmt.Sprintf("%s has the members %v: %v", p.who, members, ready))
+		if ready == nil && len(members) == len(nodes) {
+			merged++
+		} else if ready != nil && strings.Contains(ready.Error(), "both have data") {
+			split++
+		}
+	}
+	if merged < len(nodes) && split < len(nodes) {
+		return errors.New(strings.Join(states, "; "))
+	}
+	for _, id := range written {
+		has := func(n *simNode) bool {
+			return s.do(n, func(ctx context.Context, p *process) error { return p.Have(ctx, id) }) == nil
+		}
+		if !slices.ContainsFunc(nodes, has) {
+			return fmt.Errorf("%s is lost: %s", id, strings.Join(states, "; "))
+		}
+	}
+	return nil
+}
