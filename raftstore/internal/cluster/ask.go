@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -76,6 +77,9 @@ func (m *Member) askThrough(ctx context.Context, others []peernet.Peer, op wire.
 		wg.Go(func() { all[i].Hello, all[i].err = m.Others.Greet(ctx, to) })
 	}
 	wg.Wait()
+	// A server that one cluster has admitted must not ask another: see split.go.
+	admits := func(h heard) bool { return h.Phase == datadir.PhaseMember && h.Leader.ID != "" && h.Knows() }
+	admitted := op == peers.OpJoin && !req.Dry && slices.ContainsFunc(all, admits)
 	var problems []error
 	asked := make(map[peernet.Peer]bool)
 	for i, h := range all {
@@ -83,7 +87,7 @@ func (m *Member) askThrough(ctx context.Context, others []peernet.Peer, op wire.
 		case err != nil:
 		case h.ID == m.ID:
 			err = errs.Refuse("%s is this node's own address", others[i].Address)
-		case asked[h.Leader]:
+		case asked[h.Leader], admitted && !admits(h):
 			continue
 		default:
 			if out, err = m.askLeaderOf(ctx, &h.Hello, op, &req); err == nil {

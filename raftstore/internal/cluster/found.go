@@ -89,17 +89,21 @@ func (s founding) askList(ctx context.Context) (v listAnswers) {
 // found has a new node found its cluster with others, or join it if it was founded before.
 func (s founding) found() {
 	began := time.Now()
-	heard := began // of the founder that this node has promised itself to
+	heard := began  // of the founder that this node has promised itself to
+	absent := began // when no cluster was last found to exist
 	for again := true; again; again = wait.For(s.Context, s.Timing.Found) {
 		if len(s.Raft.Members()) > 0 { // the founder's entry has come
 			return
 		}
 		v, id := s.askList(s.Context), s.Dir.Identity()
 		late := time.Since(began) > s.Timing.FoundPatience
-		if v.exists() && (late || !v.founds(id.Founder)) {
-			s.Logger.Info("the cluster exists: joining it")
-			s.join(s.listed())
-			return
+		if !v.exists() {
+			absent = time.Now()
+		} else if time.Since(absent) > s.Timing.FoundPatience || !v.founds(id.Founder) {
+			if s.joinExisting(v) {
+				return
+			}
+			continue
 		}
 		switch {
 		case id.Founder != "" && id.Founder != s.ID:
@@ -126,6 +130,29 @@ func (s founding) found() {
 		}
 		s.waitsFor(v.reason(late))
 	}
+}
+
+// joinExisting joins a cluster that listed nodes belong to. It reports false if it has to be called again.
+//
+// That cluster may not be the one of this node's founder: see split.go. One server ID must never be in two clusters. So
+// the node makes no promise from now on, and withdraws one that it has made unless the cluster has it as a member.
+func (s founding) joinExisting(v listAnswers) (done bool) {
+	var founder serverid.ID
+	err := s.Dir.ChangeOf(s.ID, func(id *datadir.Identity) { // which waits for a promise that is being recorded
+		s.joins.Store(true)
+		founder = id.Founder
+	})
+	if err != nil {
+		s.End(err)
+		return true
+	}
+	known := slices.ContainsFunc(v.heard, func(l listed) bool { return l.Phase != datadir.PhaseNew && l.Knows() })
+	if founder != "" && founder != s.ID && !known {
+		return s.Withdraw(func() bool { return s.Raft.LastIndex() == 0 })
+	}
+	s.Logger.Info("the cluster exists: joining it")
+	s.join(s.listed())
+	return true
 }
 
 // reason says what a new node waits for. That has no kind, and so is not logged, before it is late.
@@ -229,7 +256,8 @@ func (s founding) promise(req *request) (out answer, err error) {
 	}
 	granted := false
 	err = s.Dir.ChangeOf(s.ID, func(id *datadir.Identity) {
-		if granted = id.Phase == datadir.PhaseNew && (id.Founder == "" || id.Founder == req.ID); granted {
+		granted = id.Phase == datadir.PhaseNew && !s.joins.Load() && (id.Founder == "" || id.Founder == req.ID)
+		if granted {
 			id.Founder = req.ID
 		}
 	})

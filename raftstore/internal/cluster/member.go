@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/distcache/distcache/internal/ratelog"
@@ -71,6 +72,7 @@ type Member struct {
 	copies    *copyGuard
 	split     *splitWatch
 	reason    reason
+	joins     atomic.Bool // this node has found a cluster to join, and takes no part in founding one
 }
 
 // New makes a Member of a replica, which does nothing by itself until Start.

@@ -77,7 +77,7 @@ func (m *Member) hello(to serverid.ID) (h members.Hello, err error) {
 	leader, ok := m.leader()
 	h = members.Hello{ID: id.ID(), Phase: id.Phase, Founder: id.Founder, Founding: m.Options.founding(), Leader: leader,
 		Instance: m.copies.instance}
-	if m.lists(to.Name()) && !m.Raft.Knows(to) {
+	if m.lists(to.Name()) {
 		h.Cluster = m.summary()
 	}
 	if id.Recovered != nil {

@@ -133,7 +133,7 @@ func (w *splitWatch) strangers(all members.Answers) []listed {
 	}
 	wg.Wait()
 	heard = slices.DeleteFunc(heard, func(l listed) bool {
-		return l.Phase != datadir.PhaseMember || l.Founding != w.founding() || l.Leader.ID == "" || l.Knows() ||
+		return l.Phase != datadir.PhaseMember || l.Founding != w.founding() || l.Leader.ID == "" ||
 			w.Raft.Knows(l.ID) || w.Raft.Knows(l.Leader.ID) || l.Cluster == nil && l.Instance != ""
 	})
 	for i := range heard {

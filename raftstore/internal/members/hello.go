@@ -26,7 +26,7 @@ type Hello struct {
 	Replaced []serverid.ID `json:"replaced,omitempty"`
 	// Instance tells processes with the same ID apart: see cluster/copies.go. Earlier releases omit it.
 	Instance string `json:"instance,omitempty"`
-	// Cluster is sent to listed nodes that are not members: see cluster/split.go. Earlier releases omit it.
+	// Cluster is sent to the nodes of the -cluster list: see cluster/split.go. Earlier releases omit it.
 	Cluster *Summary `json:"cluster,omitempty"`
 }
 
