@@ -76,7 +76,7 @@ func (m *Member) hello(to serverid.ID) (h members.Hello, err error) {
 	id := m.Dir.Identity()
 	leader, ok := m.leader()
 	h = members.Hello{ID: id.ID(), Phase: id.Phase, Founder: id.Founder, Founding: m.Options.founding(), Leader: leader,
-		Instance: m.copies.instance}
+		Instance: m.copies.instance, Halted: m.Halted()}
 	if m.lists(to.Name()) {
 		h.Cluster = m.summary()
 	}

@@ -26,6 +26,8 @@ type Hello struct {
 	Replaced []serverid.ID `json:"replaced,omitempty"`
 	// Instance tells processes with the same ID apart: see cluster/copies.go. Earlier releases omit it.
 	Instance string `json:"instance,omitempty"`
+	// Halted is set once the node's Raft server has begun to stop. Earlier releases omit it.
+	Halted bool `json:"halted,omitempty"`
 	// Cluster is sent to the nodes of the -cluster list: see cluster/split.go. Earlier releases omit it.
 	Cluster *Summary `json:"cluster,omitempty"`
 }
