@@ -168,7 +168,9 @@ func (m *Monitor) Answer(from serverid.ID, payload []byte) (any, error) {
 func (m *Monitor) answer(n *replica.Replica, from serverid.ID, q question) (answer, error) {
 	switch {
 	case q.Stopping:
-		m.note(from, byNotice, from.Name()+" has stopped because its data differ from the majority's")
+		if !m.stillRuns(n, from) {
+			m.note(from, byNotice, from.Name()+" has stopped because its data differ from the majority's")
+		}
 	case q.Begin != nil:
 		if err := m.beginAudit(n, from, q.Begin); err != nil {
 			return answer{}, err
@@ -180,6 +182,16 @@ func (m *Monitor) answer(n *replica.Replica, from serverid.ID, q question) (answ
 	}
 	status, _ := m.auditStatus(n)
 	return answer{Checkpoint: n.State.Checkpoint(q.Index), Audit: status}, nil
+}
+
+// stillRuns reports whether a member's Raft server runs. A notice that it stops then came from a copy of its directory.
+func (m *Monitor) stillRuns(n *replica.Replica, id serverid.ID) bool {
+	member, in := n.Raft.Member(id)
+	if !in {
+		return false
+	}
+	h, err := m.Others.Greet(n.Context, n.Raft.Peer(member))
+	return err == nil && !h.Halted
 }
 
 // ask puts a question to a member, which may be this node.
