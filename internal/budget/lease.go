@@ -35,6 +35,18 @@ func (l *Lease) growPool(n int) error {
 	return nil
 }
 
+// Prepare takes the memory for later charges of n bytes, for a request that only estimates its needs. It never waits.
+// The error is [ErrBusy], as for Grow. An estimate that exceeds the pool is ignored.
+func (l *Lease) Prepare(n int) error {
+	switch err := l.Grow(n); err {
+	case nil:
+		l.Shrink(n)
+	case ErrBusy:
+		return err
+	}
+	return nil
+}
+
 // Shrink cancels a charge of n bytes. The memory stays with the lease for later charges.
 func (l *Lease) Shrink(n int) { l.used -= n }
 

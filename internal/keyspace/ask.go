@@ -19,6 +19,11 @@ func isUnknownRequest(err error) bool { return errors.Is(err, wire.UnknownReques
 func (b *batch) fetch(names []store.Name, how store.How) ([]wire.Record, error) {
 	if b.e.keyspace != nil {
 		if records, err := b.e.keyspace.Read(b.ctx, names, how); !isUnknownRequest(err) {
+			for i := range records {
+				if how&store.Values != 0 && !records[i].LeftOut {
+					b.e.noteSize(names[i], len(records[i].Value))
+				}
+			}
 			return records, err
 		}
 	}
@@ -42,6 +47,11 @@ func (e *Engine) Load(ctx context.Context, n store.Name) (wire.Record, error) {
 // send submits a commit to the store. It returns errAgain if a condition did not hold.
 func (b *batch) send(c *commit) error {
 	e, ctx := b.e, b.ctx
+	for _, changed := range c.entries {
+		if changed != nil && changed.changed {
+			e.noteSize(changed.name, changed.writtenSize())
+		}
+	}
 	if len(c.parts) == 1 {
 		if r, ok := request(&c.parts[0]); ok {
 			version, err := e.one(ctx, r)

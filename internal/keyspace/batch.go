@@ -183,6 +183,11 @@ func (b *batch) read(names []store.Name, how store.How) error {
 	for b.failed == nil && len(ask) > 0 {
 		some := ask[:min(len(ask), wire.MaxParts)]
 		ask = ask[len(some):]
+		if how&store.Values != 0 {
+			if err := b.reserveMemory(b.e.readHint(some)); err == budget.ErrBusy {
+				return err
+			}
+		}
 		records, err := b.fetch(some, how|turn)
 		if err != nil {
 			b.failed = err

@@ -68,6 +68,8 @@ type Engine struct {
 	seed     maphash.Seed
 	helpers  chan struct{}
 
+	sizes sizeHints
+
 	// contested has, by the hashes of names, the unix times in ns until which other nodes are taken to change them too.
 	contested [1024]atomic.Int64
 }

@@ -8,9 +8,6 @@ import (
 // The memory of a batch is charged to the leases of its works: each work pays for what the batch grows by while it
 // runs, and the first work pays for the initial read. A batch never waits for memory, because it holds turns. A work
 // that finds none is rolled back, and waits in Engine.Do.
-//
-// A store does not tell the size of a value before it is read. So the result of one read, at most wire.MaxChange bytes,
-// is charged when it arrives, and is dropped at once if that fails.
 
 const (
 	// maxHeld is the most bytes of values that one batch may read.

@@ -68,15 +68,18 @@ func Carry[T any, O interface {
 	c.Begin(j, queue)
 }
 
-// answerNow executes and answers an order on the connection's goroutine. It reports false if the order has read a value
-// for which there is no memory, and must be executed again.
+// answerNow executes and answers an order on the connection's goroutine. It reports false if the order reads a value
+// for which there is no memory, and must wait in the background.
 func (e *Engine) answerNow(c *serve.Conn, o Order, r *store.Request, one bool) bool {
 	ctx := c.NewContext()
 	defer ctx.Cancel()
 	defer o.Free()
 	if one {
+		if e.expectRequest(o.Lease(), r) != nil {
+			return false
+		}
 		result := store.Do(ctx, e.store, r)
-		if chargeValue(o, &result) != nil {
+		if e.chargeResult(o.Lease(), r, &result) != nil {
 			return false
 		}
 		o.Heard(result)
@@ -85,14 +88,6 @@ func (e *Engine) answerNow(c *serve.Conn, o Order, r *store.Request, one bool) b
 	}
 	c.AnswerPrepaid(o, o.Lease().Detach(2*o.Size()))
 	return true
-}
-
-// chargeValue charges the value that a single request has read, and its copy in the response.
-func chargeValue(o Order, result *store.Result) error {
-	if len(result.Data) <= budget.Allowance {
-		return nil
-	}
-	return o.Lease().Grow(2 * len(result.Data))
 }
 
 // isPrompt tells whether the store answers an order from memory.
@@ -137,6 +132,8 @@ func (j *job[T, O]) Do(ctx context.Context) {
 			j.finish()
 		}
 		o.Free()
+	case j.e.expectRequest(o.Lease(), &j.asked) != nil:
+		go j.readLong(true)
 	case j.e.async == nil:
 		j.Done(store.Do(ctx, j.e.store, &j.asked))
 	default:
@@ -147,7 +144,7 @@ func (j *job[T, O]) Do(ctx context.Context) {
 // Done implements [store.Completion].
 func (j *job[T, O]) Done(result store.Result) {
 	if j.asked.Op == store.Load && errors.Is(result.Err, wire.DataRange) {
-		go j.readLong(false)
+		go j.readLong(O(&j.order).Lease().Prepare(2*wire.MaxValue) != nil)
 		return
 	}
 	j.heard(result)
@@ -175,7 +172,7 @@ func (j *job[T, O]) readLong(wait bool) {
 
 func (j *job[T, O]) heard(result store.Result) {
 	o := O(&j.order)
-	switch chargeValue(o, &result) {
+	switch j.e.chargeResult(o.Lease(), &j.asked, &result) {
 	case budget.ErrBusy:
 		go j.readLong(true)
 		return

@@ -44,8 +44,8 @@ type target struct {
 	processes []*procs.Process
 }
 
-// TestWalk sends every case from one client, who must be served, and then from 100. All clients get a reply, some of
-// them a result, and no process exceeds its memory limit by more than half.
+// TestWalk sends every case from one client, who must be served, and then from 100. All clients get a reply, not all
+// are refused, and no process exceeds its memory limit by more than half.
 func TestWalk(t *testing.T) {
 	if os.Getenv("DISTCACHE_LIMITS") == "" {
 		t.Skip("run make limits")
@@ -142,6 +142,7 @@ func (at *target) walk(t *testing.T, l load) {
 	}
 	stop := at.watchMemory()
 	at.prepare(t, l)
+	at.awaitIdle(t)
 	alone, err := send(clients)
 	if err != nil || l.protocol == "redis" && (alone != "") != l.fails || isBusy(alone) {
 		t.Errorf("a single client got %q, %v", alone, err)
@@ -170,14 +171,32 @@ func (at *target) walk(t *testing.T, l load) {
 	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
 		t.Errorf("%d clients got no reply: %v", clients-served-busy-late, errs[i])
 	}
-	if served == 0 {
-		t.Error("no client was served")
+	if busy == clients { // Whether the others finish within their timeout depends on the CPU.
+		t.Error("all clients were refused")
 	}
 	for i, p := range at.processes {
 		testutil.OK(t, p.Died())
 		if peaks[i]<<20 > memoryLimit*3/2 {
 			t.Errorf("%s used %d MiB", p.Name, peaks[i])
 		}
+	}
+}
+
+// awaitIdle waits until the processes have finished the commands that timed out in the last case.
+func (at *target) awaitIdle(t *testing.T) {
+	tick := time.NewTicker(100 * time.Millisecond)
+	defer tick.Stop()
+	for last, deadline := time.Duration(-1), time.Now().Add(replyTime); time.Now().Before(deadline); <-tick.C {
+		var total time.Duration
+		for _, p := range at.processes {
+			u, err := p.Usage()
+			testutil.OK(t, err)
+			total += u.CPU
+		}
+		if total == last {
+			return
+		}
+		last = total
 	}
 }
 

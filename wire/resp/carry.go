@@ -102,8 +102,11 @@ const maxDirectValue = 4 << 10
 func (c *call) tryRead(ctx context.Context) (err error) {
 	c.direct, c.starved = false, false
 	if checkKey(c.args[1]) == "" { // otherwise carryOut refuses it
-		c.found, err = c.s.engine.Load(ctx, store.Name{DB: c.db, Key: string(c.args[1])})
-		if err != nil {
+		name := store.Name{DB: c.db, Key: string(c.args[1])}
+		if err = c.s.engine.Expect(c.memory, name); err != nil {
+			return err
+		}
+		if c.found, err = c.s.engine.Load(ctx, name); err != nil {
 			return err
 		}
 		if !c.command.repeats && len(c.found.Value) <= maxDirectValue && c.room == 0 {

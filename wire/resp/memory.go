@@ -149,11 +149,9 @@ func (c *call) expect(n int) {
 	if n <= littleAnswer/typicalSize || c.direct || c.full {
 		return
 	}
-	size := replyCopies * typicalSize * min(n, maxAnswer/typicalSize)
-	if c.grow(size) == nil {
-		c.memory.Shrink(size)
+	if c.memory.Prepare(replyCopies*typicalSize*min(n, maxAnswer/typicalSize)) != nil {
+		c.starved, c.full = true, true
 	}
-	c.full = c.starved
 }
 
 // releaseReply cancels the charges for the reply beyond its first keep bytes.

@@ -75,6 +75,34 @@ func TestLargeCommandsWaitForMemory(t *testing.T) {
 	})
 }
 
+// A value that is known to be large is not read until there is memory for it.
+func TestMemoryIsTakenBeforeReading(t *testing.T) {
+	m := store.NewMemory(0)
+	defer m.Close()
+	records := &copying{Records: m}
+	s, err := resp.New(resp.Config{Store: records, Limits: resp.Limits{RequestTimeout: testutil.Patience}})
+	testutil.OK(t, err)
+	b := budget.New(8 << 20)
+	serve.SetBudget(s.Server, b)
+	l := testutil.Listen(t, "unix")
+	testutil.Serve(t, l, s)
+	c := fronttest.Dial(t, l.Addr().String())
+	c.Send(command("SET", "a", strings.Repeat("x", 200_000)))
+	c.Want("+OK\r\n")
+	for _, test := range [][2]string{
+		{"STRLEN a", ":200000\r\n"}, {"BITFIELD_RO a GET u8 0", "*1\r\n:120\r\n"}, {"APPEND a x", ":200001\r\n"},
+	} {
+		release, loads := exhaust(t, b.Work), records.loads.Load()
+		c.Send(test[0] + "\r\n")
+		testutil.Eventually(t, "the command waits", func() bool { return b.Work.Waiting() == 1 })
+		if records.loads.Load() != loads {
+			t.Errorf("%s has read the value", test[0])
+		}
+		release()
+		c.Want(test[1])
+	}
+}
+
 // A command that can never have enough memory is refused and changes nothing.
 func TestCommandsBeyondTheBudget(t *testing.T) {
 	const (

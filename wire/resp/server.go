@@ -45,10 +45,11 @@ type Config struct {
 }
 
 const (
-	maxCommand   = 4 << 20  // bytes of a command with all its arguments
-	maxAnswer    = 32 << 20 // bytes of an answer
-	littleAnswer = 64 << 10 // bytes of one for which no room is taken
-	keyCost      = 200      // bytes of memory that it takes to carry out a command, for each key
+	maxCommand      = 4 << 20   // bytes of a command with all its arguments
+	maxAnswer       = 32 << 20  // bytes of an answer
+	littleAnswer    = 64 << 10  // bytes of one for which no room is taken
+	maxScriptMemory = 512 << 20 // bytes that one script may allocate, if the budget has that many
+	keyCost         = 200       // bytes of memory that it takes to carry out a command, for each key
 )
 
 // A Server serves one store on any number of listeners and connections. Make one with [New]. All its methods may be
@@ -95,7 +96,7 @@ func New(cfg Config) (*Server, error) {
 		return nil, fmt.Errorf("resp: %w", err)
 	}
 	serve.SetBudget(s.Server, serve.NewBudget(s.Limits()))
-	s.scripts = newScripts(4 * s.Limits().MaxUntaken)
+	s.scripts = newScripts(2 * maxScriptMemory)
 	s.engine = keyspace.New(cfg.Store, s.Limits().MaxUntaken, s.RateLimited("store errors"))
 	return s, nil
 }
