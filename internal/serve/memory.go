@@ -41,7 +41,10 @@ func (c *Conn) Budget() *budget.Budget { return c.s.budget }
 
 // Admit waits for n bytes of pool for the request that Next is given. The error is that of [budget.Pool.Take].
 func (c *Conn) Admit(pool *budget.Pool, n int) error {
-	c.startLeader() // Earlier requests may hold the memory.
+	// Earlier requests and their responses must not wait too: they may hold the memory. The next read or write finds a
+	// broken connection.
+	c.startLeader()
+	_ = c.flush()
 	ctx := c.NewContext()
 	defer ctx.Cancel()
 	return pool.Take(ctx, n)

@@ -128,12 +128,13 @@ func (n *session) categories(args [][]byte) words {
 	if len(args) > 3 {
 		return badPart(args)
 	}
+	wanted := strings.ToLower(string(args[len(args)-1]))
 	for _, c := range n.s.table {
 		for _, p := range append(slices.Collect(maps.Values(c.parts)), c) {
 			for _, category := range p.categories {
 				all[category] = struct{}{}
 			}
-			if len(args) > 2 && p.isIn(strings.ToLower(string(args[2]))) {
+			if len(args) > 2 && p.isIn(wanted) {
 				some[p.name] = struct{}{}
 			}
 		}
