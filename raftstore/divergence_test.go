@@ -60,6 +60,7 @@ func TestRollback(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			testutil.Bubble(t, func(t *testing.T) {
 				c := testcluster.Start(t, 3, func(cfg *raftstore.Config) {
+					cfg.Heartbeat = 200 * time.Millisecond // fewer ticks of the fake clock per election
 					if tc.configure != nil {
 						tc.configure(cfg)
 					}
