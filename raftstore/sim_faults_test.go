@@ -57,6 +57,8 @@ var simFaults = map[string]fault{
 	"flush":    (*sim).clearSessions,
 	"backup":   (*sim).backUpAll,
 
+	"copies":      (*sim).runCopies,
+	"grow":        (*sim).grow,
 	"rollback1":   func(s *sim) { s.rollBack(1) },
 	"rollback2":   func(s *sim) { s.rollBack(2) },
 	"rollbackall": func(s *sim) { s.rollBack(0) },

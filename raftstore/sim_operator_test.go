@@ -12,11 +12,6 @@ import (
 // Mistakes of operators: running copies of data directories, and growing from one node to three in any order. Each of
 // these faults holds up the schedule until it is over, so it happens only once in a schedule.
 
-func init() {
-	simFaults["copies"] = (*sim).runCopies
-	simFaults["grow"] = (*sim).grow
-}
-
 // simMayMove is false under the race detector: hashicorp/raft has a data race when a member's address changes.
 const simMayMove = simLeftOut == ""
 

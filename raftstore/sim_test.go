@@ -47,6 +47,7 @@ import (
 //	sim_member_test.go                   those that change the membership, or make a node lose what it has
 //	sim_recover_test.go                  those that concern all nodes: they move, or lose their majority
 //	sim_rollback_test.go                 disks go back to snapshots; these schedules have a rule of their own
+//	sim_operator_test.go                 running copies of directories; one node that becomes three
 //	sim_scripts_test.go                  several faults in a certain order, as past bugs needed them
 //	sim_client_test.go                   clients, and the story of each id
 //	sim_records_test.go                  their calls on records, with conditions
@@ -61,8 +62,9 @@ import (
 // A schedule keeps to what the store promises: only one node at a time loses what it had synced, and only when all
 // others are up and vote (sim.whole). What fails names a rule: "two leaders", "another entry", "another state", "stale
 // read", "session lost", "expired returned", "not linearizable" (none of these three explains the answers), "version
-// used twice", "over the limit", "backup", "restore", "removed", "does not answer", "start", "ended", "goroutines", or
-// "simulation" for an error of its own. Package internal/workload has the rules of the Redis clients.
+// used twice", "over the limit", "backup", "restore", "removed", "does not answer", "start", "ended", "goroutines",
+// "copy runs", "harmed by a copy", "split", "diverged silently", "false divergence", or "simulation" for an error of
+// its own. Package internal/workload has the rules of the Redis clients.
 
 // simOptions are the settings that the schedules of a run share.
 type simOptions struct {
