@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testcluster"
-	"github.com/distcache/distcache/internal/testlog"
 	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
@@ -53,9 +52,9 @@ func at(t *testing.T, c *testcluster.Cluster) {
 func TestAloneAtAnothersAddress(t *testing.T) { withoutRaceDetector(t, testAloneAtAnothersAddress) }
 
 func testAloneAtAnothersAddress(t *testing.T) {
-	said := make(map[string]*testlog.Buffer)
+	said := make(map[string]*testutil.Buffer)
 	c := testcluster.Start(t, 3, func(cfg *raftstore.Config) {
-		said[cfg.Name] = new(testlog.Buffer)
+		said[cfg.Name] = new(testutil.Buffer)
 		cfg.Logger = slog.New(slog.NewTextHandler(said[cfg.Name], nil))
 	})
 	add(t, c.Leader().Store, 1)

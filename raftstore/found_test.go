@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/testcluster"
-	"github.com/distcache/distcache/internal/testlog"
 	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
@@ -20,7 +19,7 @@ func TestFirstStartNamesWhoIsMissing(t *testing.T) {
 
 func testFirstStartNamesWhoIsMissing(t *testing.T) {
 	_, nodes := listed(t, 3)
-	log := new(testlog.Buffer)
+	log := new(testutil.Buffer)
 	nodes[0].Config.Logger = slog.New(slog.NewTextHandler(log, nil))
 	nodes[0].Start()
 	missing := func(text string) error {
@@ -59,7 +58,7 @@ func testAnotherClusterListIsTheReasonGiven(t *testing.T) {
 	for i := range list {
 		list[i] = raftstore.Node{Name: fmt.Sprintf("n%d", i+1), Address: testcluster.FreeAddress(t)}
 	}
-	log := new(testlog.Buffer)
+	log := new(testutil.Buffer)
 	add := func(i int, members []raftstore.Node) *testcluster.Node {
 		return c.Add(list[i].Name, func(cfg *raftstore.Config) {
 			cfg.Peer, cfg.Cluster = list[i].Address, members

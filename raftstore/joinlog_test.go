@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/testcluster"
-	"github.com/distcache/distcache/internal/testlog"
 	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
@@ -17,7 +16,7 @@ func TestRefusedJoinerIsLoggedOnce(t *testing.T) {
 }
 
 func testRefusedJoinerIsLoggedOnce(t *testing.T) {
-	var log testlog.Buffer
+	var log testutil.Buffer
 	c := testcluster.New(t)
 	n1 := lone(t, c, "n1", func(cfg *raftstore.Config) { cfg.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 	c.Leader()

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testcluster"
-	"github.com/distcache/distcache/internal/testlog"
 	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
@@ -32,7 +31,7 @@ func TestWipedNodeHasNoVoteOfTheOldOne(t *testing.T) {
 
 func testWipedNodeHasNoVoteOfTheOldOne(t *testing.T) {
 	l := newLinks()
-	said := new(testlog.Buffer)
+	said := new(testutil.Buffer)
 	c := testcluster.Start(t, 3, l.through, func(cfg *raftstore.Config) {
 		if cfg.Name == "n1" {
 			cfg.Logger = slog.New(slog.NewTextHandler(said, nil))
@@ -120,7 +119,7 @@ func testWipedNodeIsJoiningUntilItVotes(t *testing.T) {
 // votes. It counts as lost.
 func TestRestoredFromAnOlderCopy(t *testing.T) {
 	bothLogs(t, func(t *testing.T, kind raftstore.LogKind) {
-		said := new(testlog.Buffer)
+		said := new(testutil.Buffer)
 		c := testcluster.Start(t, 3, func(cfg *raftstore.Config) {
 			// Whoever were elected meanwhile would not know what was acknowledged.
 			cfg.RaftLog, cfg.Heartbeat = kind, 20*time.Second

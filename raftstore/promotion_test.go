@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/testcluster"
-	"github.com/distcache/distcache/internal/testlog"
 	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
@@ -16,7 +15,7 @@ import (
 func TestOnePromotionAtATime(t *testing.T) { testutil.Bubble(t, testOnePromotionAtATime) }
 
 func testOnePromotionAtATime(t *testing.T) {
-	c, links, log := testcluster.New(t), newLinks(), new(testlog.Buffer)
+	c, links, log := testcluster.New(t), newLinks(), new(testutil.Buffer)
 	shared := func(cfg *raftstore.Config) {
 		links.through(cfg)
 		cfg.Logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testcluster"
-	"github.com/distcache/distcache/internal/testlog"
 	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/raftstore/internal/recovery"
@@ -185,7 +184,7 @@ func testRecoverNothing(t *testing.T) {
 func TestRecoverByMistake(t *testing.T) { testutil.Bubble(t, testRecoverByMistake) }
 
 func testRecoverByMistake(t *testing.T) {
-	said := new(testlog.Buffer)
+	said := new(testutil.Buffer)
 	c := testcluster.Start(t, 3, func(cfg *raftstore.Config) {
 		cfg.Heartbeat = time.Second
 		cfg.Logger = slog.New(slog.NewTextHandler(said, nil))

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testcluster"
-	"github.com/distcache/distcache/internal/testlog"
 	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/raftstore/internal/backup"
@@ -125,7 +124,7 @@ func TestRecordsWithoutRoomToBeSealed(t *testing.T) {
 }
 
 func testRecordsWithoutRoomToBeSealed(t *testing.T) {
-	log := new(testlog.Buffer)
+	log := new(testutil.Buffer)
 	n := testcluster.Start(t, 1, func(cfg *raftstore.Config) {
 		cfg.MaxBytes, cfg.Logger = 4<<20, slog.New(slog.NewTextHandler(log, nil))
 	}).Nodes["n1"]
@@ -166,7 +165,7 @@ func testRecordOfAnotherRing(t *testing.T) {
 	_, err := c.Leader().Put(ctxFor(t, patience), key, wire.Record{Value: []byte("1")}, wire.Condition{})
 	testutil.OK(t, err)
 	add(t, c.Leader().Store, 1)
-	n, log := c.Followers()[0], new(testlog.Buffer)
+	n, log := c.Followers()[0], new(testutil.Buffer)
 	n.Stop()
 	n.Config.Seal, n.Config.Logger = "", slog.New(slog.NewTextHandler(log, nil))
 	n.Start()

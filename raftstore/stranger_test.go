@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testcluster"
-	"github.com/distcache/distcache/internal/testlog"
 	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
@@ -43,7 +42,7 @@ func testAnotherClusterDoesNotRemoveMembers(t *testing.T) {
 	c.Agree()
 	was := lost.ID()
 	other.Stop()
-	said := new(testlog.Buffer)
+	said := new(testutil.Buffer)
 	estranged(lost, func(cfg *raftstore.Config) { cfg.Logger = slog.New(slog.NewTextHandler(said, nil)) })
 	if lost.ID() == was {
 		t.Fatal("the new server has the old one's ID")

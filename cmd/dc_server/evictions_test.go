@@ -8,14 +8,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/distcache/distcache/internal/testlog"
+	"github.com/distcache/distcache/internal/testutil"
 )
 
 // Who runs a server hears when sessions begin to be pushed out, and once an hour while they are.
 func TestWarnsOfEvictions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var evicted atomic.Uint64
-		log := new(testlog.Buffer)
+		log := new(testutil.Buffer)
 		dropped := func() (uint64, uint64) { return 7, evicted.Load() }
 		go watchEvictions(t.Context(), dropped, 100, slog.New(slog.NewTextHandler(log, nil)))
 		is := func(after time.Duration, more uint64, warnings int, last string) {

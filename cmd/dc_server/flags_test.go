@@ -314,7 +314,7 @@ func TestUsage(t *testing.T) {
 // The examples in -h, in the manual page and at the top of systemd's unit are settings that would do.
 func TestExamples(t *testing.T) {
 	read := func(path string) string {
-		b, err := os.ReadFile("../../docs/" + path)
+		b, err := os.ReadFile(testutil.SourcePath("docs/" + path))
 		testutil.OK(t, err)
 		return string(b)
 	}

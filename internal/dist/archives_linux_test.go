@@ -36,7 +36,7 @@ func TestArchives(t *testing.T) {
 	if n := bytes.Count(checked, []byte(": OK\n")); n != len(all)-1 {
 		t.Errorf("SHA256SUMS has %d of %d files", n, len(all)-1)
 	}
-	sources, err := filepath.Glob("../../cmd/dc_*")
+	sources, err := filepath.Glob(testutil.SourcePath("cmd/dc_*"))
 	testutil.OK(t, err)
 	for arch, machine := range map[string]elf.Machine{"amd64": elf.EM_X86_64, "arm64": elf.EM_AARCH64} {
 		top := "distcache-" + version + "-linux-" + arch

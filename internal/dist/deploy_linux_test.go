@@ -18,7 +18,7 @@ import (
 	"github.com/distcache/distcache/internal/testutil"
 )
 
-const deploy = "../../docs/deploy/"
+var deploy = testutil.SourcePath("docs/deploy") + "/"
 
 // A farm runs containers as docs/deploy describes them: each has a file system and an address of its own, and knows the
 // others by their names.
@@ -57,7 +57,7 @@ func newFarm(t *testing.T) *farm {
 	}
 	newMachine(t) // or skip
 	f := &farm{t: t, tools: t.TempDir(), certs: filepath.Join(t.TempDir(), "ca")}
-	cmd := exec.Command("go", "build", "-trimpath", "-o", f.tools, "../../cmd/...")
+	cmd := exec.Command("go", "build", "-trimpath", "-o", f.tools, testutil.SourcePath("cmd/..."))
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)

@@ -25,22 +25,22 @@ func TestGuides(t *testing.T) {
 			t.Skipf("the guides' commands need %s, which is not installed", tool)
 		}
 	}
-	guides, err := filepath.Glob("../../docs/*.md")
+	guides, err := filepath.Glob(testutil.SourcePath("docs/*.md"))
 	testutil.OK(t, err)
 	bin := t.TempDir()
 	release := "-X github.com/distcache/distcache/internal/config.release=" + version
-	build := exec.Command("go", "build", "-ldflags", release, "-o", bin, "../../cmd/...")
+	build := exec.Command("go", "build", "-ldflags", release, "-o", bin, testutil.SourcePath("cmd/..."))
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
-	for _, guide := range append(guides, "../../README.md") {
+	for _, guide := range append(guides, testutil.SourcePath("README.md")) {
 		text, err := os.ReadFile(guide)
 		testutil.OK(t, err)
 		steps := parse(string(text))
 		if len(steps) == 0 {
 			continue
 		}
-		name := strings.TrimPrefix(guide, "../../")
+		name := strings.TrimPrefix(guide, testutil.SourcePath(".")+"/")
 		t.Run(name, func(t *testing.T) {
 			r := &reader{shell: newShell(t, bin), guide: name, ids: map[string]string{}}
 			for _, s := range steps {

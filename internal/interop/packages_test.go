@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/distcache/distcache/internal/testutil"
 )
 
 // packages are the Debian packages that have what the tests need: programs, by their names, and files.
@@ -76,8 +78,8 @@ func build() {
 	defer cancel()
 	var all sync.WaitGroup
 	for dir, args := range map[string][]string{
-		"../../loadtest/peers/clients": {"build", "-o", goClients(), "."},
-		"testdata/server":              {"build", "-o", goServer(), "."},
+		testutil.SourcePath("loadtest/peers/clients"): {"build", "-o", goClients(), "."},
+		"testdata/server": {"build", "-o", goServer(), "."},
 	} {
 		all.Go(func() {
 			cmd := exec.CommandContext(ctx, "go", args...)

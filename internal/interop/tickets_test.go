@@ -100,7 +100,7 @@ func (u *unreadable) Load(ctx context.Context, key []byte, value bool) (wire.Rec
 
 // rotate makes a new key for nghttpx with the commands of the documentation.
 func rotate(ctx context.Context, at place) error {
-	docs, err := os.ReadFile("../../docs/frontends.md")
+	docs, err := os.ReadFile(testutil.SourcePath("docs/frontends.md"))
 	if err != nil {
 		return err
 	}

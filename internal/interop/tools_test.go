@@ -104,7 +104,7 @@ func redisBenchmark(t *testing.T, at place) {
 // conversations has the same said to ours and to the originals, byte for byte. The packages of the protocols have the
 // conversations, and docs/frontends.md the reason for each difference.
 func conversations(t *testing.T, at place, client bool) {
-	docs, err := os.ReadFile("../../docs/frontends.md")
+	docs, err := os.ReadFile(testutil.SourcePath("docs/frontends.md"))
 	testutil.OK(t, err)
 	// Without the original, ours is held to what it has answered before.
 	original := func(t *testing.T, program string, flags ...string) string {
@@ -118,7 +118,8 @@ func conversations(t *testing.T, at place, client bool) {
 			if theirs != "" {
 				partner = fronttest.Memcached(theirs, codec, false)
 			}
-			fronttest.Compare(t, fmt.Sprintf("../../wire/memcache/testdata/%s.txt", name), string(docs), partner,
+			fronttest.Compare(t, testutil.SourcePath(fmt.Sprintf("wire/memcache/testdata/%s.txt", name)),
+				string(docs), partner,
 				fronttest.Memcached(at.memcached, codec, false))
 		}
 	})
@@ -128,7 +129,7 @@ func conversations(t *testing.T, at place, client bool) {
 			theirs = fronttest.Redis(real, "", false)
 		}
 		ours := fronttest.Redis(at.redis, "", false)
-		fronttest.Compare(t, "../../wire/resp/testdata/commands.txt", string(docs), theirs,
+		fronttest.Compare(t, testutil.SourcePath("wire/resp/testdata/commands.txt"), string(docs), theirs,
 			func(t *testing.T, c *fronttest.Conversation) string {
 				answer := ours(t, c)
 				if client && c.Name == "DBSIZE" { // a dc_client does not know how much its servers have

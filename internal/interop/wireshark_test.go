@@ -20,14 +20,15 @@ func TestWireshark(t *testing.T) {
 	t.Parallel()
 	for name, golden := range map[string]string{"conversation": "text", "state": "state", "proxy": "proxy"} {
 		t.Run(name, func(t *testing.T) {
-			dir := filepath.Join("..", "..", "snoop", "testdata")
+			dir := testutil.SourcePath("snoop/testdata")
 			record, err := os.ReadFile(filepath.Join(dir, name+".rec"))
 			testutil.OK(t, err)
 			want, err := os.ReadFile(filepath.Join(dir, golden+".golden"))
 			testutil.OK(t, err)
 			file := filepath.Join(t.TempDir(), "capture.pcap")
 			testutil.OK(t, os.WriteFile(file, capture(t, string(record)), 0o600))
-			got := output(t, "tshark", "-r", file, "-X", "lua_script:../../docs/wireshark/distcache.lua",
+			got := output(t, "tshark", "-r", file,
+				"-X", "lua_script:"+testutil.SourcePath("docs/wireshark/distcache.lua"),
 				"-T", "fields", "-E", "aggregator=;", "-e", "distcache.summary")
 			if got, want := messages(got), messages(string(want)); got != want {
 				t.Errorf("tshark says\n%s\nand dc_snoop\n%s", got, want)

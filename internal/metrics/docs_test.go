@@ -89,7 +89,7 @@ func matches(labels map[string]string, matcher []string) bool {
 }
 
 func TestAlertsNameMetricsThatExist(t *testing.T) {
-	b, err := os.ReadFile("../../docs/alerts.yml")
+	b, err := os.ReadFile(testutil.SourcePath("docs/alerts.yml"))
 	testutil.OK(t, err)
 	var file struct {
 		Groups []struct {
@@ -124,7 +124,7 @@ func TestAlertsNameMetricsThatExist(t *testing.T) {
 }
 
 func TestDashboardNamesMetricsThatExist(t *testing.T) {
-	b, err := os.ReadFile("../../docs/grafana-dashboard.json")
+	b, err := os.ReadFile(testutil.SourcePath("docs/grafana-dashboard.json"))
 	testutil.OK(t, err)
 	var board struct {
 		Panels []struct {

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -25,7 +24,7 @@ const (
 // Programs written against a release compile with this build: nothing that its packages export is gone or changed.
 func TestAPI(t *testing.T) {
 	t.Parallel()
-	compare(t, apiFile, apiOf(t, filepath.Join("..", "..")))
+	compare(t, apiFile, apiOf(t, testutil.SourcePath(".")))
 }
 
 // apiOf lists what the packages of a source tree export, a line for each name, as the files in Go's own api directory

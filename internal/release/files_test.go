@@ -77,7 +77,7 @@ func sourceOf(t *testing.T, commit string) (dir string) {
 	}
 	dir = t.TempDir()
 	git := exec.Command("git", "archive", commit)
-	git.Dir, git.Stderr = filepath.Join("..", ".."), os.Stderr // the whole tree, not this folder
+	git.Dir, git.Stderr = testutil.SourcePath("."), os.Stderr // the whole tree, not this folder
 	out, err := git.StdoutPipe()
 	testutil.OK(t, err)
 	testutil.OK(t, git.Start())

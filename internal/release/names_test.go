@@ -31,7 +31,7 @@ func TestNames(t *testing.T) {
 	t.Parallel()
 	bin, err := testutil.Programs(t.TempDir(), "dc_admin", "dc_client", "dc_server", "dc_snoop", "dc_test")
 	testutil.OK(t, err)
-	compare(t, namesFile, namesOf(t, bin, filepath.Join("..", "..")))
+	compare(t, namesFile, namesOf(t, bin, testutil.SourcePath(".")))
 }
 
 // compare reports the lines of a recorded file that are gone or changed.

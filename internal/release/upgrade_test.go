@@ -31,8 +31,8 @@ func TestUpgrades(t *testing.T) {
 	if os.Getenv("DISTCACHE_UPGRADE") == "" {
 		t.Skip("make upgrade runs clusters of several versions")
 	}
-	now := build(t, filepath.Join("..", ".."), "now")
-	next := build(t, filepath.Join("..", ".."), "next", "-tags", "next")
+	now := build(t, testutil.SourcePath("."), "now")
+	next := build(t, testutil.SourcePath("."), "next", "-tags", "next")
 	t.Run("first to now", func(t *testing.T) { // skipped in a clone without history
 		before := build(t, sourceOf(t, first), first)
 		t.Run("bolt", func(t *testing.T) { upgrade(t, before, now, "bolt", false) })

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testlog"
 	"github.com/distcache/distcache/internal/testutil"
 )
 
@@ -151,7 +150,7 @@ type instance struct {
 	*Server
 	*lines
 	addr net.Addr
-	log  *testlog.Buffer
+	log  *testutil.Buffer
 }
 
 // kinds are what start knows: a server with workers or one that is inline, on a unix socket or over TCP.
@@ -174,7 +173,7 @@ func each(t *testing.T, test func(t *testing.T, kind string)) {
 func start(t *testing.T, kind string, limits Limits) *instance {
 	t.Helper()
 	network, _, inline := strings.Cut(kind, " ")
-	i := &instance{lines: newLines(), log: new(testlog.Buffer)}
+	i := &instance{lines: newLines(), log: new(testutil.Buffer)}
 	if limits.RequestTimeout == 0 {
 		limits.RequestTimeout = patience // the default would expire on a busy machine
 	}

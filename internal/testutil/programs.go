@@ -17,12 +17,8 @@ func Programs(dir string, names ...string) (string, error) {
 	if bin := os.Getenv("DISTCACHE_BIN"); bin != "" {
 		return bin, nil
 	}
-	root, err := filepath.Abs("../..") // from the folder of the package whose tests run
-	if err != nil {
-		return "", err
-	}
 	// The sources are looked at so that go test does not take an old result for new programs.
-	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
+	err := filepath.WalkDir(moduleRoot(), func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() && strings.HasPrefix(d.Name(), ".") {
 			return fs.SkipDir
 		}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/fronttest"
-	"github.com/distcache/distcache/internal/testlog"
+	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/memcache"
 	"github.com/distcache/distcache/wire/store"
@@ -83,7 +83,7 @@ func TestFailures(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			fronttest.SlowlyInBubble(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
-				var log testlog.Buffer
+				var log testutil.Buffer
 				cfg := memcache.Config{Store: as, AllowFlush: true, Logger: slog.New(slog.NewTextHandler(&log, nil))}
 				cfg.RequestTimeout = 20 * time.Millisecond
 				_, addr := start(t, cfg)
@@ -95,7 +95,7 @@ func TestFailures(t *testing.T) {
 				}
 			})
 			fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
-				var log testlog.Buffer
+				var log testutil.Buffer
 				cfg := memcache.Config{Store: as, AllowFlush: true, Logger: slog.New(slog.NewTextHandler(&log, nil))}
 				_, addr := start(t, cfg)
 				s.AnswerAll(t, errors.New("disk on fire"))

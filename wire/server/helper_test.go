@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testlog"
 	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/server"
@@ -23,7 +22,7 @@ const patience = time.Minute
 type instance struct {
 	*server.Server
 	addr net.Addr
-	log  *testlog.Buffer
+	log  *testutil.Buffer
 }
 
 // networks are what start knows.
@@ -32,7 +31,7 @@ var networks = []string{"unix", "tcp", "async"}
 // start serves cfg on a unix socket or, for "tcp", on the loopback. "async" is a unix socket before an AsyncStore.
 func start(t testing.TB, network string, cfg server.Config) *instance {
 	t.Helper()
-	log := new(testlog.Buffer)
+	log := new(testutil.Buffer)
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.NewTextHandler(log, nil))
 	}

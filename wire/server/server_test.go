@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testlog"
 	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/server"
@@ -259,7 +258,7 @@ func TestSeveralListeners(t *testing.T) {
 
 // A listener's failure ends Serve, one that passes doesn't, and its end is no failure.
 func TestAcceptErrors(t *testing.T) {
-	var log testlog.Buffer
+	var log testutil.Buffer
 	s, err := server.New(server.Config{Store: newMemory(t), Logger: slog.New(slog.NewTextHandler(&log, nil))})
 	testutil.OK(t, err)
 	defer s.Close()
@@ -280,7 +279,7 @@ func TestProgress(t *testing.T) {
 	i := start(t, "unix", server.Config{})
 	c := i.dial(t)
 	ctx, cancel := context.WithCancel(context.Background())
-	var out testlog.Buffer
+	var out testutil.Buffer
 	done := make(chan error)
 	go func() { done <- i.ReportProgress(ctx, &out, 3) }()
 	n := 0

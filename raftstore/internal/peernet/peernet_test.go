@@ -17,7 +17,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/distcache/distcache/internal/testlog"
 	"github.com/distcache/distcache/internal/testutil"
 	"github.com/distcache/distcache/raftstore/internal/serverid"
 	"github.com/distcache/distcache/wire"
@@ -74,7 +73,7 @@ func dialTo(t *testing.T, m *Mux, first ...byte) net.Conn {
 
 // A client that connects to the peer port by mistake is told so, and the node logs it.
 func TestClientIsToldWhereItIs(t *testing.T) {
-	log := new(testlog.Buffer)
+	log := new(testutil.Buffer)
 	m, err := open(TCP{}, "127.0.0.1:0", slog.New(slog.NewTextHandler(log, nil)), refuseAll)
 	testutil.OK(t, err)
 	t.Cleanup(func() { m.Close() })
@@ -411,7 +410,7 @@ func TestConnectionsAreCalledWhatTheyAre(t *testing.T) {
 		{nil, tlsHandshake, "the other end speaks TLS, and this node has no certificates"},
 		{nil, 'x', "a connection that is not a node's"},
 	} {
-		log := new(testlog.Buffer)
+		log := new(testutil.Buffer)
 		m, err := Listen("127.0.0.1:0", Options{Network: TCP{}, Security: c.security,
 			Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))})
 		testutil.OK(t, err)
@@ -427,7 +426,7 @@ func TestConnectionsAreCalledWhatTheyAre(t *testing.T) {
 
 // Connections can't flood the log.
 func TestLogIsLimited(t *testing.T) {
-	var log testlog.Buffer
+	var log testutil.Buffer
 	m, err := open(TCP{}, "127.0.0.1:0", slog.New(slog.NewTextHandler(&log, nil)), echo)
 	testutil.OK(t, err)
 	defer m.Close()
