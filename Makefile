@@ -30,7 +30,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath
 
 # What the tools say that they are, with -version, in the log and to each other. Without git, say it: VERSION=1.2.3.
 VERSION  ?= $(shell test -e .git && git describe --tags --always --dirty 2>/dev/null)
-LDFLAGS   = $(if $(VERSION),-X github.com/distcache/distcache/internal/config.release=$(VERSION))
+LDFLAGS   = $(if $(VERSION),-X github.com/distcache/distcache/internal/app/config.release=$(VERSION))
 
 # More flags for "make bench-peers": "bin/peers -h" lists them.
 PEERFLAGS ?=
@@ -70,7 +70,7 @@ uninstall: ## remove what "make install" with the same PREFIX and DESTDIR put th
 		$(UNITS:docs/systemd/%=$(DESTDIR)$(UNITDIR)/%)
 
 dist: ## archives, Debian packages and SHA256SUMS in DIST (dist/), for ARCHS (amd64 arm64), as VERSION
-	@GO='$(GO)' VERSION='$(VERSION)' DIST='$(DIST)' ARCHS='$(ARCHS)' internal/dist/build.sh
+	@GO='$(GO)' VERSION='$(VERSION)' DIST='$(DIST)' ARCHS='$(ARCHS)' internal/e2e/dist/build.sh
 
 cross: ## check that everything compiles for SYSTEMS (darwin/arm64 freebsd/amd64 linux/386); it takes minutes
 	@set -e; for system in $(SYSTEMS); do \
@@ -79,23 +79,23 @@ cross: ## check that everything compiles for SYSTEMS (darwin/arm64 freebsd/amd64
 	done
 
 dist-check: ## install the package in a file system of its own, and try the files for Compose and Kubernetes; as root
-	DISTCACHE_DIST=1 $(GO) test -v -count 1 -timeout 30m ./internal/dist
+	DISTCACHE_DIST=1 $(GO) test -v -count 1 -timeout 30m ./internal/e2e/dist
 
 run: build ## build, then run one durable node on IP:127.0.0.1:9001, its data in ./distcache-data
 	exec ./bin/dc_server -listen $(LISTEN) -data $(DATA)
 
 demo: build ## three nodes on the loopback: failover and restart with nothing lost, in under a minute
-	$(GO) build -o bin/demo ./internal/demo
+	$(GO) build -o bin/demo ./internal/e2e/demo
 	exec ./bin/demo
 
 demo-secure: build ## three nodes and two proxies with certificates and a seal key: no session data in the clear, in under a minute
-	$(GO) build -o bin/demo ./internal/demo
+	$(GO) build -o bin/demo ./internal/e2e/demo
 	exec ./bin/demo secure
 
 # The race detector watches the packages whose goroutines share memory. It makes programs many times as slow, and tests
 # of the others start whole clusters of them: "make race" has these under it too. Packages in TWICE have tests of large
 # values or long work, which would take ten times as long: they run only without the race detector.
-RACED  = ./raftstore ./raftstore/... ./wire/... ./proxy/... $(addprefix ./internal/,budget clientsession frontend keyspace rawconn serve turns)
+RACED  = ./raftstore ./raftstore/... ./wire/... ./proxy/... $(addprefix ./internal/,core/clientsession core/keyspace core/serve app/frontend base/budget base/rawconn base/combiner)
 TWICE  = ./wire/memcache ./wire/resp ./wire/server
 OTHERS = $(TWICE) $(filter-out $(shell $(GO) list $(RACED)),$(shell $(GO) list ./...))
 
@@ -135,7 +135,7 @@ lint: ## gofmt, lines of 120 columns at most (a tab is 4), go vet and staticchec
 	@git ls-files -co --exclude-standard -- '*.go' | xargs awk '{ s = $$0; gsub(/\t/, "    ", s); if (length(s) > 120) \
 		{ print FILENAME ":" FNR ": longer than 120 columns"; bad = 1 } } END { exit bad }'
 	$(GO) vet ./...
-	$(GO) vet -tags mutants,next ./raftstore/... ./internal/mutant
+	$(GO) vet -tags mutants,next ./raftstore/... ./internal/base/mutant
 	$(GO) tool staticcheck ./...
 	cd loadtest/peers && $(GO) vet ./...
 
@@ -174,16 +174,16 @@ soak: ## SOAK_COUNT (200) schedules of faults on real nodes (SOAK_SEED=n repeats
 	SOAK_COUNT= DISTCACHE_LONG=1 $(GO) test -race -count $(COUNT) -timeout 2h ./...
 
 attack: ## attack the built programs with forged bytes, floods and certificates that count for nothing, and show what that costs
-	DISTCACHE_ATTACK=1 $(GO) test -v -count 1 ./internal/attack
+	DISTCACHE_ATTACK=1 $(GO) test -v -count 1 ./internal/e2e/attack
 
 limits: ## send every Redis and memcached command at its largest from 100 clients to processes with -memory-limit 256MiB
-	DISTCACHE_LIMITS=1 $(GO) test -v -count 1 -timeout 1h ./internal/limits
+	DISTCACHE_LIMITS=1 $(GO) test -v -count 1 -timeout 1h ./internal/e2e/limits
 
 interop: ## programs of others with ours as memcached and Redis, and TLS servers; as root, it installs what is missing
-	DISTCACHE_INTEROP=1 DISTCACHE_INTEROP_WAIT=$(WAIT) $(GO) test -v -count 1 -timeout 15m -parallel 16 ./internal/interop
+	DISTCACHE_INTEROP=1 DISTCACHE_INTEROP_WAIT=$(WAIT) $(GO) test -v -count 1 -timeout 15m -parallel 16 ./internal/e2e/interop
 
 docs-check: ## run the commands of README.md and the guides in docs as they are written, and compare what they print
-	DISTCACHE_DOCS=1 $(GO) test -v -count 1 -run '^TestGuides$$' -timeout 10m ./internal/docscheck
+	DISTCACHE_DOCS=1 $(GO) test -v -count 1 -run '^TestGuides$$' -timeout 10m ./internal/e2e/docscheck
 
 sim: ## whole clusters in one process with faults, for SIM (10m); SIM_SEED=n replays one; SIM_FAULTS=kill,cut or -hang: which
 	SIM=$(SIM) $(GO) test -v -count 1 -run '^TestSim$$' -timeout 24h ./raftstore
@@ -192,10 +192,10 @@ sim-mutants: ## show that "make sim" finds each of the safety mechanisms that a 
 	$(GO) test -tags mutants -v -count 1 -run '^TestSimMutants$$' -timeout 1h ./raftstore
 
 upgrade: ## clusters that become another version node by node under load: each release to this one, this to a next one
-	DISTCACHE_UPGRADE=1 $(GO) test -v -count 1 -run '^TestUpgrades$$' -timeout 30m ./internal/release
+	DISTCACHE_UPGRADE=1 $(GO) test -v -count 1 -run '^TestUpgrades$$' -timeout 30m ./internal/e2e/compat
 
 record: ## record the files, names and Go API of COMMIT, a release: later builds are held to them
-	DISTCACHE_RECORD=$(COMMIT) $(GO) test -v -count 1 -run '^TestRecord$$' -timeout 15m ./internal/release
+	DISTCACHE_RECORD=$(COMMIT) $(GO) test -v -count 1 -run '^TestRecord$$' -timeout 15m ./internal/e2e/compat
 
 clean: ## remove bin/, dist/ and the Go test cache; data directories are left alone
 	rm -rf bin dist

@@ -7,7 +7,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/distcache/distcache/internal/rawconn"
+	"github.com/distcache/distcache/internal/base/rawconn"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/store"

@@ -4,9 +4,9 @@ import (
 	"errors"
 	"time"
 
-	"github.com/distcache/distcache/internal/clientsession"
-	"github.com/distcache/distcache/internal/linked"
-	"github.com/distcache/distcache/internal/mutant"
+	"github.com/distcache/distcache/internal/base/ilist"
+	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/internal/core/clientsession"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/store"
@@ -34,7 +34,7 @@ type call struct {
 	uid  uint32
 	slot int // of the link's wheel
 
-	linked.Links[call] // in the link's wheel, under link.mu
+	ilist.Links[call] // in the link's wheel, under link.mu
 }
 
 // mayRepeatOn reports whether the request may be sent again on l. A read may. A write may if it was sent with an

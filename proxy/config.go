@@ -9,8 +9,8 @@ import (
 	"net"
 	"time"
 
-	"github.com/distcache/distcache/internal/rawconn"
-	"github.com/distcache/distcache/internal/tlsprobe"
+	"github.com/distcache/distcache/internal/base/rawconn"
+	"github.com/distcache/distcache/internal/tls/tlsprobe"
 	"github.com/distcache/distcache/wire"
 )
 

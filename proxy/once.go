@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/distcache/distcache/internal/clientsession"
+	"github.com/distcache/distcache/internal/core/clientsession"
 	"github.com/distcache/distcache/wire"
 )
 

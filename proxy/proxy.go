@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/distcache/distcache/internal/clientsession"
-	"github.com/distcache/distcache/internal/remote"
+	"github.com/distcache/distcache/internal/core/clientsession"
+	"github.com/distcache/distcache/internal/core/remote"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/store"

@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/distcache/distcache/internal/storetest"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/storetest"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"

@@ -3,7 +3,7 @@ package proxy
 import (
 	"time"
 
-	"github.com/distcache/distcache/internal/linked"
+	"github.com/distcache/distcache/internal/base/ilist"
 )
 
 // wheelSlots is how many lists a wheel has. A call is due within half a turn unless Config.Timeout is very long. Calls
@@ -18,7 +18,7 @@ type wheel struct {
 	began time.Time
 	turn  int64 // overdue was last called in this tick; calls may have been added to its list since
 	count int
-	slots [wheelSlots]linked.List[call, *call] // of the calls due in ticks that leave this remainder
+	slots [wheelSlots]ilist.List[call, *call] // of the calls due in ticks that leave this remainder
 }
 
 func newWheel(tick time.Duration) wheel { return wheel{tick: tick, began: time.Now()} }

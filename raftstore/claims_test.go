@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // Whoever is refused hears which of the things that exclude each other is under way, and so does status.

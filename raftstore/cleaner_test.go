@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testcluster"
+	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 )

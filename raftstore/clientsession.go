@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sync/singleflight"
 	"golang.org/x/time/rate"
 
-	"github.com/distcache/distcache/internal/clientsession"
+	"github.com/distcache/distcache/internal/core/clientsession"
 	"github.com/distcache/distcache/raftstore/internal/entry"
 	"github.com/distcache/distcache/raftstore/internal/peers"
 	"github.com/distcache/distcache/raftstore/internal/state"

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/distcache/distcache/internal/name"
+	"github.com/distcache/distcache/internal/base/nodename"
 	"github.com/distcache/distcache/raftstore/internal/cluster"
 	"github.com/distcache/distcache/raftstore/internal/peernet"
 	"github.com/distcache/distcache/raftstore/internal/replica"
@@ -265,7 +265,7 @@ func (c Config) validate() error {
 		return bad("Dir", "a data directory is needed")
 	}
 	if !serverid.ValidName(c.Name) {
-		return bad("Name", "a node's name is %s, not %q", name.Rule, c.Name)
+		return bad("Name", "a node's name is %s, not %q", nodename.Rule, c.Name)
 	}
 	if err := c.validateNumbers(bad); err != nil {
 		return err
@@ -373,7 +373,7 @@ func (c Config) validateCluster(bad func(string, string, ...any) error) error {
 	var list []string
 	for _, n := range c.Cluster {
 		if !serverid.ValidName(n.Name) {
-			return bad("Cluster", "a node's name is %s, not %q", name.Rule, n.Name)
+			return bad("Cluster", "a node's name is %s, not %q", nodename.Rule, n.Name)
 		}
 		if err := peernet.CheckAddress(n.Address); err != nil {
 			return bad("Cluster", "node %s: %v", n.Name, err)

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testcluster"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testcluster"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
 

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/keyspace"
-	"github.com/distcache/distcache/internal/scanorder"
-	"github.com/distcache/distcache/internal/testcluster"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/base/scanorder"
+	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/internal/testkit/testcluster"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -6,7 +6,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/peers"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"

@@ -3,7 +3,7 @@ package raftstore
 import (
 	"context"
 
-	"github.com/distcache/distcache/internal/mutant"
+	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/wire"
 )
 

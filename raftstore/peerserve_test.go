@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/peers"
 	"github.com/distcache/distcache/raftstore/internal/replica"
 	"github.com/distcache/distcache/wire"

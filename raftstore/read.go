@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/distcache/distcache/internal/fair"
+	"github.com/distcache/distcache/internal/base/fair"
 	"github.com/distcache/distcache/raftstore/internal/boltfile"
 	"github.com/distcache/distcache/raftstore/internal/peernet"
 	"github.com/distcache/distcache/raftstore/internal/replica"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/distcache/distcache/internal/mutant"
+	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/raftstore/internal/replica"
 	"github.com/distcache/distcache/raftstore/internal/wait"
 	"github.com/distcache/distcache/wire/store"

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"net"
 
-	"github.com/distcache/distcache/internal/tlsconf"
+	"github.com/distcache/distcache/internal/tls/tlsconf"
 )
 
 // A Network opens the connections between nodes. Addresses are HOST:PORT.

@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/distcache/distcache/internal/linear"
+	"github.com/distcache/distcache/internal/testkit/lincheck"
 )
 
 // simMovers are clients that change several records at once. They have a database of their own, as other clients delete
@@ -38,7 +38,7 @@ func (s *sim) mover(ctx context.Context, number int) {
 // counted notes what a call on accounts has come to.
 func (s *sim) counted(p *process, err error) {
 	s.calls.Add(1)
-	if errors.Is(err, linear.ErrAccounts) {
+	if errors.Is(err, lincheck.ErrAccounts) {
 		s.fail("not linearizable", "%s: %v", p.who, err)
 	} else if err == nil {
 		s.answered.Add(1)

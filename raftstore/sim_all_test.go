@@ -9,13 +9,13 @@ import (
 	"math"
 	"time"
 
-	"github.com/distcache/distcache/internal/linear"
+	"github.com/distcache/distcache/internal/testkit/lincheck"
 	"github.com/distcache/distcache/raftstore/internal/backup"
 	"github.com/distcache/distcache/wire"
 )
 
 // A wideOp is a call that concerns all ids: what it was for one of them, false if it was nothing.
-type wideOp func(id int) (linear.Op, bool)
+type wideOp func(id int) (lincheck.Op, bool)
 
 // all records a call that concerns all ids.
 func (h *clientHistory) all(f wideOp) {
@@ -25,7 +25,7 @@ func (h *clientHistory) all(f wideOp) {
 }
 
 // story is all calls that concerned an id. The caller holds mu.
-func (h *clientHistory) story(id int) []linear.Op {
+func (h *clientHistory) story(id int) []lincheck.Op {
 	ops := h.ops[id]
 	if len(ops) == 0 {
 		return nil
@@ -44,9 +44,9 @@ func (h *clientHistory) story(id int) []linear.Op {
 }
 
 // delete records a call that deletes all records, or all sessions.
-func (h *clientHistory) delete(o linear.Op, err error, records bool) {
+func (h *clientHistory) delete(o lincheck.Op, err error, records bool) {
 	o.Kind, o.Ret, o.OK, o.Unknown = wire.OpClear, h.s.now(), err == nil, err != nil
-	h.all(func(id int) (linear.Op, bool) { return o, isRecord(id) == records })
+	h.all(func(id int) (lincheck.Op, bool) { return o, isRecord(id) == records })
 }
 
 // change is ask, for what concerns all ids: what it came to is recorded before the clients' calls are checked.
@@ -71,7 +71,7 @@ func (s *sim) clearRecords() {
 		return
 	}
 	s.say("%s is to delete all records", n.name)
-	o := linear.Op{Call: s.now(), By: "clear " + n.name}
+	o := lincheck.Op{Call: s.now(), By: "clear " + n.name}
 	s.change(n, func(ctx context.Context, p *process) error { return p.Clear(ctx) },
 		func(err error) { s.history.delete(o, err, true) })
 }
@@ -83,7 +83,7 @@ func (s *sim) clearSessions() {
 		return
 	}
 	s.say("%s is to delete all sessions", n.name)
-	o := linear.Op{Call: s.now(), By: "flush " + n.name}
+	o := lincheck.Op{Call: s.now(), By: "flush " + n.name}
 	s.change(n, func(ctx context.Context, p *process) error {
 		_, err := p.FlushSessions(ctx)
 		return err
@@ -117,7 +117,7 @@ func (p *process) readCopy(b []byte) (map[string]copied, error) {
 		if err != nil { // the node does not have the ring yet
 			return nil, err
 		}
-		c := copied{binary.BigEndian.Uint64(data), linear.Forever}
+		c := copied{binary.BigEndian.Uint64(data), lincheck.Forever}
 		if x.Expiry != math.MaxUint64 {
 			c.left = time.Duration(x.Expiry-r.Time) * time.Millisecond
 		}
@@ -136,7 +136,7 @@ func (s *sim) backUpAll() {
 		to = nil
 	}
 	s.say("%s is to make a backup", from.name)
-	read := linear.Op{Kind: wire.OpGet, Call: s.now(), By: "backup " + from.name}
+	read := lincheck.Op{Kind: wire.OpGet, Call: s.now(), By: "backup " + from.name}
 	var b bytes.Buffer
 	var all map[string]copied
 	s.change(from, func(ctx context.Context, p *process) error {
@@ -152,7 +152,7 @@ func (s *sim) backUpAll() {
 		if err != nil {
 			return
 		}
-		s.history.all(func(id int) (linear.Op, bool) {
+		s.history.all(func(id int) (lincheck.Op, bool) {
 			o, c := read, copied{}
 			c, o.OK = all[string(simKey(id))]
 			o.Value = c.value
@@ -170,8 +170,8 @@ func (s *sim) backUpAll() {
 }
 
 // restoreAll has a backup take the place of everything. It is a STORE of each id that it has, and deletes the others.
-func (s *sim) restoreAll(ctx context.Context, p *process, b []byte, all map[string]copied, read linear.Op) error {
-	o := linear.Op{Kind: wire.OpStore, Call: s.now(), Since: read.Call, Until: read.Ret, By: "restore " + p.who}
+func (s *sim) restoreAll(ctx context.Context, p *process, b []byte, all map[string]copied, read lincheck.Op) error {
+	o := lincheck.Op{Kind: wire.OpStore, Call: s.now(), Since: read.Call, Until: read.Ret, By: "restore " + p.who}
 	s.accounts.Replaced()
 	s.counter.restored()
 	_, err := p.Restore(ctx, bytes.NewReader(b), true)
@@ -183,7 +183,7 @@ func (s *sim) restoreAll(ctx context.Context, p *process, b []byte, all map[stri
 		return err
 	}
 	o.Ret, o.OK, o.Unknown = s.now(), err == nil, err != nil
-	s.history.all(func(id int) (linear.Op, bool) {
+	s.history.all(func(id int) (lincheck.Op, bool) {
 		o := o
 		c, ok := all[string(simKey(id))]
 		if !ok {

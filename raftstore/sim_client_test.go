@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/distcache/distcache/internal/linear"
+	"github.com/distcache/distcache/internal/testkit/lincheck"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -34,7 +34,7 @@ type clientHistory struct {
 	values atomic.Uint64
 
 	mu    sync.Mutex
-	ops   map[int][]linear.Op // by id
+	ops   map[int][]lincheck.Op // by id
 	wide  []wideOp
 	slots [simIDs]int    // the ids in use
 	begun map[int]int    // calls
@@ -43,7 +43,7 @@ type clientHistory struct {
 }
 
 func newHistory(s *sim) *clientHistory {
-	h := &clientHistory{s: s, ops: map[int][]linear.Op{}, begun: map[int]int{}, seen: map[int]uint64{}}
+	h := &clientHistory{s: s, ops: map[int][]lincheck.Op{}, begun: map[int]int{}, seen: map[int]uint64{}}
 	for i := range h.slots {
 		h.slots[i], h.next = h.next, h.next+1
 	}
@@ -82,7 +82,7 @@ func (h *clientHistory) client(ctx context.Context, number int) {
 		if p == nil {
 			continue
 		}
-		o := linear.Op{Kind: wire.OpGet, Timeout: timeout, By: fmt.Sprintf("c%d %s", number, p.who)}
+		o := lincheck.Op{Kind: wire.OpGet, Timeout: timeout, By: fmt.Sprintf("c%d %s", number, p.who)}
 		switch {
 		case what < 4:
 			o.Kind = wire.OpAdd
@@ -93,7 +93,7 @@ func (h *clientHistory) client(ctx context.Context, number int) {
 		}
 		id := h.choose(slot)
 		if isRecord(id) {
-			o.Kind, o.Cond = linear.RecordKind(what), linear.RecordCondition(cond, h.heard(id))
+			o.Kind, o.Cond = lincheck.RecordKind(what), lincheck.RecordCondition(cond, h.heard(id))
 			o.Keep = o.Kind == wire.OpStore && size%3 == 0
 		}
 		switch {
@@ -108,11 +108,11 @@ func (h *clientHistory) client(ctx context.Context, number int) {
 }
 
 // doList deletes and stores a session or a record in turn, several times, in one call.
-func (h *clientHistory) doList(p *process, id int, o linear.Op, n int) {
+func (h *clientHistory) doList(p *process, id int, o lincheck.Op, n int) {
 	ctx, cancel := context.WithTimeout(context.Background(), simCall)
 	defer cancel()
 	o.List, o.Call = h.values.Add(1), h.s.now()
-	ops, rs := make([]linear.Op, n), make([]*store.Request, n)
+	ops, rs := make([]lincheck.Op, n), make([]*store.Request, n)
 	deletes, stores := store.Remove, store.Add
 	if isRecord(id) {
 		deletes, stores = store.Erase, store.Put
@@ -126,7 +126,7 @@ func (h *clientHistory) doList(p *process, id int, o linear.Op, n int) {
 			ops[i].Value = h.values.Add(1)
 			rs[i].Op, rs[i].Timeout, rs[i].Data = stores, o.Timeout, binary.BigEndian.AppendUint64(nil, ops[i].Value)
 			if rs[i].KeepExpiry = o.Keep; isRecord(id) {
-				rs[i].Timeout = linear.RecordTimeout(o.Timeout)
+				rs[i].Timeout = lincheck.RecordTimeout(o.Timeout)
 			}
 		}
 	}
@@ -139,7 +139,7 @@ func (h *clientHistory) doList(p *process, id int, o linear.Op, n int) {
 func simKey(id int) []byte { return fmt.Appendf(nil, "session %d", id) }
 
 // do makes a call and notes it.
-func (h *clientHistory) do(p *process, id int, o linear.Op, size int, patience time.Duration) (answered bool) {
+func (h *clientHistory) do(p *process, id int, o lincheck.Op, size int, patience time.Duration) (answered bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	data := h.data(&o, size)
@@ -173,7 +173,7 @@ func (p *process) asked(number int) store.Records {
 }
 
 // data is what a call stores, if it does.
-func (h *clientHistory) data(o *linear.Op, size int) []byte {
+func (h *clientHistory) data(o *lincheck.Op, size int) []byte {
 	if o.Kind != wire.OpAdd && o.Kind != wire.OpStore {
 		return nil
 	}
@@ -185,7 +185,7 @@ func (h *clientHistory) data(o *linear.Op, size int) []byte {
 type registered struct{ client, writes uint64 }
 
 // doOnce is do of a write that is asked for at other nodes again until there is an answer, as dc_client does.
-func (h *clientHistory) doOnce(c *registered, p *process, id int, o linear.Op, size int) {
+func (h *clientHistory) doOnce(c *registered, p *process, id int, o lincheck.Op, size int) {
 	data := h.data(&o, size)
 	o.Call = h.s.now()
 	var err error
@@ -217,10 +217,10 @@ func (h *clientHistory) doOnce(c *registered, p *process, id int, o linear.Op, s
 }
 
 // note records what a call has come to.
-func (h *clientHistory) note(id int, o linear.Op, err error) (answered bool) {
+func (h *clientHistory) note(id int, o lincheck.Op, err error) (answered bool) {
 	o.Ret = h.s.now()
 	o.Heard(err)
-	if o.Kind == wire.OpLoad && o.Timeout != linear.Forever && strings.Contains(h.s.kinds, "weeks") {
+	if o.Kind == wire.OpLoad && o.Timeout != lincheck.Forever && strings.Contains(h.s.kinds, "weeks") {
 		o.Timeout = 0 // what is left is by a clock that may be about to jump
 	}
 	h.s.calls.Add(1)
@@ -240,13 +240,13 @@ func (h *clientHistory) check() {
 	defer h.mu.Unlock()
 	for id := range h.next {
 		ops := h.story(id)
-		what := linear.Verdict(ops, h.s.early, h.s.late)
+		what := lincheck.Verdict(ops, h.s.early, h.s.late)
 		if !h.s.results.Verdicts.Count(what) || what == "session lost" && h.s.maxBytes > 0 {
 			continue
 		}
-		h.s.fail(what, "session %d: %s", id, linear.Story(ops))
+		h.s.fail(what, "session %d: %s", id, lincheck.Story(ops))
 	}
-	if o := linear.VersionTwice(h.ops); o != nil {
+	if o := lincheck.VersionTwice(h.ops); o != nil {
 		h.s.fail("version used twice", "%s", o)
 	}
 }
@@ -255,7 +255,7 @@ func (h *clientHistory) check() {
 func (h *clientHistory) readAll(rng *rand.Rand, nodes []*simNode) {
 	for id := range h.next {
 		if p := nodes[rng.IntN(len(nodes))].running(); p != nil && h.begun[id] > 0 {
-			o := linear.Op{Kind: wire.OpGet, By: "end " + p.who}
+			o := lincheck.Op{Kind: wire.OpGet, By: "end " + p.who}
 			if isRecord(id) {
 				o.Kind = wire.OpLoad
 			}

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/distcache/distcache/internal/linear"
+	"github.com/distcache/distcache/internal/testkit/lincheck"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -226,11 +226,11 @@ func (s *sim) weeks() {
 	}
 	by := time.Duration(1+s.rng.IntN(most)) * time.Hour
 	s.say("it is %s later", by)
-	o := linear.Op{Kind: wire.OpClear, Call: s.now(), Unknown: true, By: "time"}
+	o := lincheck.Op{Kind: wire.OpClear, Call: s.now(), Unknown: true, By: "time"}
 	for _, n := range s.nodes {
 		n.skew.Add(int64(by))
 	}
-	s.history.all(func(int) (linear.Op, bool) { return o, true })
+	s.history.all(func(int) (lincheck.Op, bool) { return o, true })
 }
 
 func (s *sim) killOne(power bool) {

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/mutant"
-	"github.com/distcache/distcache/internal/testutil"
-	"github.com/distcache/distcache/internal/workload"
+	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/testkit/workload"
 )
 
 // mutantSchedules is how many schedules the simulation may take to find that a mechanism is missing.

@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/distcache/distcache/internal/keyspace"
-	"github.com/distcache/distcache/internal/ratelog"
+	"github.com/distcache/distcache/internal/base/ratelog"
+	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/raftstore/internal/cluster"
 	"github.com/distcache/distcache/raftstore/internal/raftlog"
 	"github.com/distcache/distcache/raftstore/internal/raftnode"

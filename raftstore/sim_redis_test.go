@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/distcache/distcache/internal/workload"
+	"github.com/distcache/distcache/internal/testkit/workload"
 	"github.com/distcache/distcache/proxy"
 	"github.com/distcache/distcache/raftstore/internal/level"
 	"github.com/distcache/distcache/wire/resp"

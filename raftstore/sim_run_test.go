@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/linear"
-	"github.com/distcache/distcache/internal/testutil"
-	"github.com/distcache/distcache/internal/workload"
+	"github.com/distcache/distcache/internal/testkit/lincheck"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/testkit/workload"
 )
 
 // A sim is one schedule being carried out.
@@ -30,7 +30,7 @@ type sim struct {
 	watch    *watch
 	history  *clientHistory
 	results  *workload.Results // shared by all schedules of a run
-	accounts linear.Accounts
+	accounts lincheck.Accounts
 	counter  simCounter
 	nodes    []*simNode
 	lives    int

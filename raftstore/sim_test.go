@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/distcache/distcache/internal/testutil"
-	"github.com/distcache/distcache/internal/workload"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/testkit/workload"
 )
 
 // The simulation: whole clusters in this process, with Raft's times at a tenth or less, on a network, disks and clocks
@@ -25,7 +25,7 @@ import (
 //	make sim SIM=10m                 as many schedules as there is time for: a line for each that fails, then counts
 //	SIM_SEED=7 make sim              one schedule, with what happens to the nodes and what they log
 //	SIM_FAULTS=kill,cut make sim     only these kinds of faults; with a - before it, all but that one
-//	SIM_WORKLOADS=queue,append       only these workloads for the Redis clients; see package internal/workload
+//	SIM_WORKLOADS=queue,append       only these workloads for the Redis clients; see package internal/testkit/workload
 //	SIM_CLOCK=fake                   on the clock of testing/synctest, where computing takes no time
 //	SIM_PARALLEL=8, SIM_COUNT=100    how many run at the same time; how many in all
 //	SIM_STORY=1                      with each that fails: the calls on the id that broke a rule, or nodes' logs
@@ -56,7 +56,7 @@ import (
 //	sim_redis_test.go                    Redis clients of every node and of two proxies
 //	sim_all_test.go                      what concerns all ids: CLEAR, flush, backup and restore
 //	sim_seal_test.go                     keys of which data are sealed, and that change
-//	package internal/linear              whether a story can be true (linearizability, with sessions that expire)
+//	package internal/testkit/lincheck              whether a story can be true (linearizability, with sessions that expire)
 //	sim_watch_test.go                    one leader a term; equal entries and states at equal indexes
 //
 // A schedule keeps to what the store promises: only one node at a time loses what it had synced, and only when all
@@ -64,7 +64,7 @@ import (
 // read", "session lost", "expired returned", "not linearizable" (none of these three explains the answers), "version
 // used twice", "over the limit", "backup", "restore", "removed", "does not answer", "start", "ended", "goroutines",
 // "copy runs", "harmed by a copy", "split", "diverged silently", "false divergence", or "simulation" for an error of
-// its own. Package internal/workload has the rules of the Redis clients.
+// its own. Package internal/testkit/workload has the rules of the Redis clients.
 
 // simOptions are the settings that the schedules of a run share.
 type simOptions struct {

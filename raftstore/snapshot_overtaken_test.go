@@ -5,7 +5,7 @@ import (
 	"io"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // A node has begun to take a snapshot of its own when it is sent a newer one. The older must not take the newer one's

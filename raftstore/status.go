@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/distcache/distcache/internal/figures"
-	"github.com/distcache/distcache/internal/tlsconf"
+	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/raftstore/internal/datadir"
 	"github.com/distcache/distcache/raftstore/internal/level"
 	"github.com/distcache/distcache/raftstore/internal/logtime"
@@ -129,7 +129,7 @@ type Process struct {
 }
 
 // Recent is how busy a node was in the last seconds.
-type Recent = figures.Recent
+type Recent = loadstats.Recent
 
 // A Member is one node of the cluster as the answering node sees it.
 type Member struct {

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/distcache/distcache/internal/ratelog"
-	"github.com/distcache/distcache/internal/size"
+	"github.com/distcache/distcache/internal/base/bytesize"
+	"github.com/distcache/distcache/internal/base/ratelog"
 	"github.com/distcache/distcache/raftstore/internal/boltfile"
 	"github.com/distcache/distcache/raftstore/internal/datadir"
 	"github.com/distcache/distcache/raftstore/internal/divergence"
@@ -68,7 +68,7 @@ func Open(cfg Config) (*Store, error) {
 	}
 	if limit := boltfile.AddressSpace(); limit > 0 {
 		cfg.Logger.Warn("the address space of the process is limited (ulimit -v): the node ends when its files, "+
-			"which are mapped, and its memory outgrow it", "limit", size.Format(limit))
+			"which are mapped, and its memory outgrow it", "limit", bytesize.Format(limit))
 	}
 	dir, err := datadir.Open(cfg.Dir)
 	if err != nil {

@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/keyspace"
-	"github.com/distcache/distcache/internal/ratelog"
-	"github.com/distcache/distcache/internal/testcluster"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/base/ratelog"
+	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/internal/testkit/testcluster"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/distcache/distcache/internal/clientsession"
+	"github.com/distcache/distcache/internal/core/clientsession"
 	"github.com/distcache/distcache/raftstore/internal/batch"
 	"github.com/distcache/distcache/raftstore/internal/entry"
 	"github.com/distcache/distcache/raftstore/internal/replica"

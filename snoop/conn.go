@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/distcache/distcache/internal/fair"
-	"github.com/distcache/distcache/internal/tlsconf"
+	"github.com/distcache/distcache/internal/base/fair"
+	"github.com/distcache/distcache/internal/tls/tlsconf"
 )
 
 // readSize is the most bytes that a relay reads at once.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/distcache/distcache/internal/rawconn"
+	"github.com/distcache/distcache/internal/base/rawconn"
 )
 
 // peer names who is at the other end of a connection: an address, or for a unix socket the process that connected.

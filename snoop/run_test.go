@@ -7,7 +7,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/snoop"
 	"github.com/distcache/distcache/wire"
 )

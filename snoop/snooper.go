@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/distcache/distcache/internal/ratelog"
-	"github.com/distcache/distcache/internal/serve"
+	"github.com/distcache/distcache/internal/base/ratelog"
+	"github.com/distcache/distcache/internal/core/serve"
 )
 
 // flushTimeout is how long a Snooper that ends waits for its last lines to be written.

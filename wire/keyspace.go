@@ -18,7 +18,7 @@ import (
 //
 // On one connection they take place in any order with what is under way beside them.
 //
-// A SCAN with the count 2^31-1 returns up to 4 MiB of keys, read atomically. Package internal/virtualkey describes the
+// A SCAN with the count 2^31-1 returns up to 4 MiB of keys, read atomically. Package internal/core/virtualkey describes the
 // reserved key through which READ and CHANGE access the version of a database's set of keys.
 const (
 	OpRead Op = Op(ClassState)<<8 + StateOps + iota

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // Of several listeners that start at once at a dead socket, one gets the path, and keeps it.

@@ -8,9 +8,9 @@ import (
 	"os"
 	"time"
 
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/outfile"
-	"github.com/distcache/distcache/internal/size"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/base/atomicfile"
+	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -79,7 +79,7 @@ func backup(ctx context.Context, c *call) error {
 	if c.json {
 		return c.print(info)
 	}
-	return c.done("%s, %s, are in %s.", contents(info), size.Format(int64(info.Bytes)), clean(path))
+	return c.done("%s, %s, are in %s.", contents(info), bytesize.Format(int64(info.Bytes)), clean(path))
 }
 
 // contents is what a backup has.
@@ -109,7 +109,7 @@ const syncBytes = 4 << 20
 
 // writeSecret writes a file that only its owner can read.
 func writeSecret(path string, write func(io.Writer) error) error {
-	f, err := outfile.Create(path, 0o600)
+	f, err := atomicfile.Create(path, 0o600)
 	if err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func writeSecret(path string, write func(io.Writer) error) error {
 
 // A syncing file is synced piece by piece.
 type syncing struct {
-	f     *outfile.File
+	f     *atomicfile.File
 	dirty int
 }
 
@@ -199,7 +199,7 @@ func (c *call) verifyBackup(ctx context.Context, path string) error {
 	if c.json {
 		return c.print(info)
 	}
-	fmt.Fprintf(c.out, "The backup is whole: %s, %s.\n", contents(info), size.Format(int64(info.Bytes)))
+	fmt.Fprintf(c.out, "The backup is whole: %s, %s.\n", contents(info), bytesize.Format(int64(info.Bytes)))
 	fmt.Fprintf(c.out, "It is of %s, from node %s.\n", info.Time.Local().Format(time.DateTime), clean(info.Node))
 	if info.Expired > 0 {
 		fmt.Fprintf(c.out, "%d of them have expired.\n", info.Expired)

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/distcache/distcache/internal/admin"
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/figures"
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/base/loadstats"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -59,13 +59,13 @@ func check(ctx context.Context, c *call) error {
 		return err
 	}
 	if err = c.explain(err); err != nil {
-		found = append(found, figures.Problem{Kind: failed, Text: err.Error()})
+		found = append(found, loadstats.Problem{Kind: failed, Text: err.Error()})
 	}
 	if c.json {
 		err = c.print(struct {
-			OK       bool              `json:"ok"`
-			Problems []figures.Problem `json:"problems"`
-		}{len(found) == 0, append([]figures.Problem{}, found...)})
+			OK       bool                `json:"ok"`
+			Problems []loadstats.Problem `json:"problems"`
+		}{len(found) == 0, append([]loadstats.Problem{}, found...)})
 	} else {
 		for _, p := range found {
 			_, err = fmt.Fprintln(c.out, inLine(p))
@@ -78,7 +78,7 @@ func check(ctx context.Context, c *call) error {
 }
 
 // inLine returns a problem as one line.
-func inLine(p figures.Problem) string {
+func inLine(p loadstats.Problem) string {
 	text := clean(strings.ReplaceAll(p.Text, "\n", "; "))
 	if p.Node == "" {
 		return text
@@ -87,7 +87,7 @@ func inLine(p figures.Problem) string {
 }
 
 // own asks one process about itself, and nothing else.
-func (c *call) own(ctx context.Context) ([]figures.Problem, error) {
+func (c *call) own(ctx context.Context) ([]loadstats.Problem, error) {
 	kind, text, ask := admin.NotReady, "not ready: ", c.node.Ready
 	if c.alive {
 		kind, text, ask = notAlive, "not alive: ", c.node.Alive
@@ -96,11 +96,11 @@ func (c *call) own(ctx context.Context) ([]figures.Problem, error) {
 	if why == "" {
 		return nil, err
 	}
-	return []figures.Problem{{Kind: kind, Text: text + why}}, err
+	return []loadstats.Problem{{Kind: kind, Text: text + why}}, err
 }
 
 // problems asks the node what is not well. After an error the list may be incomplete.
-func (c *call) problems(ctx context.Context) ([]figures.Problem, error) {
+func (c *call) problems(ctx context.Context) ([]loadstats.Problem, error) {
 	s, err := c.node.Status(ctx)
 	if errors.Is(err, admin.ErrProxy) {
 		p, err := c.node.Proxy(ctx)
@@ -126,7 +126,7 @@ func (c *call) problems(ctx context.Context) ([]figures.Problem, error) {
 		if len(found) > 0 && found[0].Kind == admin.NoLeader {
 			at = 1
 		}
-		found = slices.Insert(found, at, figures.Problem{Node: s.Node, Kind: admin.NotReady, Text: "not ready: " + why})
+		found = slices.Insert(found, at, loadstats.Problem{Node: s.Node, Kind: admin.NotReady, Text: "not ready: " + why})
 	}
 	return found, err
 }

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/admin"
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/figures"
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/base/loadstats"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -148,7 +148,7 @@ func TestCheck(t *testing.T) {
 			out, again := checked(t, "-json")
 			var got struct {
 				OK       *bool
-				Problems []figures.Problem
+				Problems []loadstats.Problem
 			}
 			err := json.Unmarshal([]byte(out), &got)
 			if err != nil || got.OK == nil || *got.OK != (status == 0) || again != status ||
@@ -188,11 +188,11 @@ func TestCheckWithoutANode(t *testing.T) {
 	out, status := checked(t, "-json")
 	var got struct {
 		OK       bool
-		Problems []figures.Problem
+		Problems []loadstats.Problem
 	}
 	err := json.Unmarshal([]byte(out), &got)
 	if err != nil || got.OK || status != 1 ||
-		!reflect.DeepEqual(got.Problems, []figures.Problem{{Kind: failed, Text: want}}) {
+		!reflect.DeepEqual(got.Problems, []loadstats.Problem{{Kind: failed, Text: want}}) {
 		t.Errorf("exit status %d, %v, got %s", status, err, out)
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/distcache/distcache/internal/size"
+	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -86,6 +86,6 @@ func (c *call) showProgress(ctx context.Context) (hide func()) {
 
 // compacted prints the sizes of the files before and after.
 func (c *call) compacted(done raftstore.Compacted) error {
-	return c.done("state   %s -> %s\nlog     %s -> %s%s", size.Format(done.StateBefore), size.Format(done.StateAfter),
-		size.Format(done.LogBefore), size.Format(done.LogAfter), givenBack(done.LogFree))
+	return c.done("state   %s -> %s\nlog     %s -> %s%s", bytesize.Format(done.StateBefore), bytesize.Format(done.StateAfter),
+		bytesize.Format(done.LogBefore), bytesize.Format(done.LogAfter), givenBack(done.LogFree))
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/distcache/distcache/internal/config"
+	"github.com/distcache/distcache/internal/app/config"
 )
 
 func completionCommand() *command {

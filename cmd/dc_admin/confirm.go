@@ -7,7 +7,7 @@ import (
 	"os"
 	"strings"
 
-	"github.com/distcache/distcache/internal/config"
+	"github.com/distcache/distcache/internal/app/config"
 )
 
 // person is the terminal on which somebody can be asked; nil if there is none.

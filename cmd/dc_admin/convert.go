@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/size"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -99,5 +99,5 @@ func (c *call) converted(done raftstore.Conversion) error {
 	return c.done("The log in %s was of kind %s and is now of kind %s.\nCopied and compared: %d entries, %d to %d, "+
 		"%s; votes of term %d.\nStart dc_server with -raft-log %s.",
 		clean(c.data), done.From, done.To, done.Entries, done.First, done.Last,
-		size.Format(done.Bytes), done.Term, done.To)
+		bytesize.Format(done.Bytes), done.Term, done.To)
 }

@@ -3,7 +3,7 @@ package main
 import (
 	"context"
 
-	"github.com/distcache/distcache/internal/config"
+	"github.com/distcache/distcache/internal/app/config"
 )
 
 func grantCommand() *command {

@@ -9,10 +9,10 @@ import (
 	"log/slog"
 	"testing"
 
-	"github.com/distcache/distcache/internal/admin"
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/health"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/app/healthz"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -60,13 +60,13 @@ func serve(t *testing.T, node admin.Node) {
 	t.Helper()
 	l := testutil.Listen(t, "unix")
 	s := admin.NewServer(node, slog.New(slog.NewTextHandler(io.Discard, nil)))
-	s.Handle("GET /readyz", health.Handler(func(context.Context) error {
+	s.Handle("GET /readyz", healthz.Handler(func(context.Context) error {
 		if f, ok := node.(*fakeNode); ok && f.notReady != "" {
 			return errors.New(f.notReady)
 		}
 		return nil
 	}))
-	s.Handle("GET /healthz", health.Handler(func(context.Context) error {
+	s.Handle("GET /healthz", healthz.Handler(func(context.Context) error {
 		if f, ok := node.(*fakeNode); ok && f.stuck != "" {
 			return errors.New(f.stuck)
 		}

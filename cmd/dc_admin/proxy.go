@@ -8,7 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/distcache/distcache/internal/admin"
+	"github.com/distcache/distcache/internal/app/admin"
 )
 
 // proxyStatus is status of a dc_client.

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/distcache/distcache/internal/admin"
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/size"
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/base/bytesize"
 )
 
 func recordsCommand() *command {
@@ -80,7 +80,7 @@ func (c *call) printRecord(r admin.Record) error {
 	tw := tabwriter.NewWriter(c.out, 0, 0, 3, ' ', 0)
 	fmt.Fprintf(tw, "key\t%s\ntype\t%s\nexpires\t%s\n", quoted(r.Key), clean(r.Type), recordExpires(r))
 	if r.Size != nil {
-		fmt.Fprintf(tw, "size\t%s\n", size.Format(int64(*r.Size)))
+		fmt.Fprintf(tw, "size\t%s\n", bytesize.Format(int64(*r.Size)))
 	}
 	if c.withData && isCollection {
 		fmt.Fprintf(tw, "elements\t%d\n", len(elements))

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/admin"
-	"github.com/distcache/distcache/internal/collection"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

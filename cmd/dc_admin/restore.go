@@ -7,8 +7,8 @@ import (
 	"os"
 	"sync/atomic"
 
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/size"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -65,9 +65,9 @@ func restore(ctx context.Context, c *call) error {
 func (c *call) sent(f *os.File, all int64) io.Reader {
 	show := c.progress(func(n uint64) string {
 		if all == 0 {
-			return size.Format(int64(n)) + " sent"
+			return bytesize.Format(int64(n)) + " sent"
 		}
-		return fmt.Sprintf("%d%% of %s sent", int64(n)*100/all, size.Format(all))
+		return fmt.Sprintf("%d%% of %s sent", int64(n)*100/all, bytesize.Format(all))
 	})
 	r := watchedReader{f, &c.activity} // it has no Close method, so the HTTP client leaves f open
 	if show == nil {

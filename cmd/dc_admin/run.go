@@ -17,10 +17,10 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/distcache/distcache/internal/admin"
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/tlsconf"
-	"github.com/distcache/distcache/internal/tlsprobe"
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/tls/tlsconf"
+	"github.com/distcache/distcache/internal/tls/tlsprobe"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 )

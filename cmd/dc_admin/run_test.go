@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // mistakes are command lines that get exit status 2 and a sentence, before any node is asked.

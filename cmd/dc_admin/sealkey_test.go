@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 func TestSealKey(t *testing.T) {

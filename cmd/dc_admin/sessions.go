@@ -9,9 +9,9 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/distcache/distcache/internal/admin"
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/size"
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 )
@@ -142,7 +142,7 @@ func get(ctx context.Context, c *call) error {
 	tw := tabwriter.NewWriter(c.out, 0, 0, 3, ' ', 0)
 	fmt.Fprintf(tw, "id\t%s\n", clean(s.ID))
 	fmt.Fprintf(tw, "expires\t%s\n", expires(s.Expires))
-	fmt.Fprintf(tw, "size\t%s%s\n", size.Format(int64(s.Size)), map[bool]string{true: ", sealed"}[s.Sealed])
+	fmt.Fprintf(tw, "size\t%s%s\n", bytesize.Format(int64(s.Size)), map[bool]string{true: ", sealed"}[s.Sealed])
 	if c.withData {
 		fmt.Fprintf(tw, "data\t%s\n", clean(s.Data))
 	}

@@ -8,8 +8,8 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/distcache/distcache/internal/admin"
-	"github.com/distcache/distcache/internal/size"
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -87,10 +87,10 @@ func status(ctx context.Context, c *call) error {
 		line("term", "%d", s.Term)
 		line("applied index", "%d (log %d, committed %d, on disk %d)%s", s.Applied, s.LastIndex, s.Commit, s.Flushed,
 			lagging(s.Lag))
-		line("files", "state %s, log %s%s%s", size.Format(s.StateSize), size.Format(s.LogSize), logKind(s),
+		line("files", "state %s, log %s%s%s", bytesize.Format(s.StateSize), bytesize.Format(s.LogSize), logKind(s),
 			givenBack(s.LogFree))
 		if s.DiskReserve > 0 {
-			line("disk", "%s free, reserve %s", size.Format(s.DiskFree), size.Format(s.DiskReserve))
+			line("disk", "%s free, reserve %s", bytesize.Format(s.DiskFree), bytesize.Format(s.DiskReserve))
 		}
 		if s.DiskTrouble != "" {
 			line("trouble", "%s", clean(s.DiskTrouble))
@@ -137,7 +137,7 @@ func givenBack(free int64) string {
 	if free == 0 {
 		return ""
 	}
-	return ", " + size.Format(free) + " of it free, given back when the node next starts"
+	return ", " + bytesize.Format(free) + " of it free, given back when the node next starts"
 }
 
 func sessions(s raftstore.Status) string {
@@ -151,7 +151,7 @@ func sessions(s raftstore.Status) string {
 		text = strings.TrimSuffix(text, ",") + ", no limit"
 	}
 	if s.MaxBytes > 0 {
-		text += fmt.Sprintf("; %s of %s", size.Format(int64(s.Bytes)), size.Format(s.MaxBytes))
+		text += fmt.Sprintf("; %s of %s", bytesize.Format(int64(s.Bytes)), bytesize.Format(s.MaxBytes))
 	}
 	return text
 }

@@ -9,9 +9,9 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/distcache/distcache/internal/admin"
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/tickets"
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/tls/tickets"
 )
 
 // ticketOptions are the flags of tickets create and rotate.

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/admin"
-	"github.com/distcache/distcache/internal/testutil"
-	"github.com/distcache/distcache/internal/tickets"
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/tls/tickets"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

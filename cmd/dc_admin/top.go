@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/distcache/distcache/internal/admin"
-	"github.com/distcache/distcache/internal/figures"
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/base/loadstats"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -145,7 +145,7 @@ func headline(text string, width int) []string {
 }
 
 // problemLines lists problems, or says that there are none.
-func problemLines(problems []figures.Problem, width int) (lines []string) {
+func problemLines(problems []loadstats.Problem, width int) (lines []string) {
 	if len(problems) == 0 {
 		return []string{"All is well."}
 	}
@@ -198,7 +198,7 @@ func table(o admin.Overview, width int) []string {
 	byName := func(a, b raftstore.Member) int { return strings.Compare(a.Name, b.Name) }
 	for _, m := range slices.SortedStableFunc(slices.Values(o.Members), byName) {
 		mark := "  "
-		if slices.ContainsFunc(o.Problems, func(p figures.Problem) bool { return p.Node == m.Name }) {
+		if slices.ContainsFunc(o.Problems, func(p loadstats.Problem) bool { return p.Node == m.Name }) {
 			mark = "! "
 		}
 		rows = append(rows, append([]string{mark + clip(clean(m.Name), longestName), orDash(string(m.Role))},
@@ -218,7 +218,7 @@ func nameWidth(o admin.Overview) int {
 
 // slowest is a table of the slowest requests, and of where the time of writes went. nodeWidth is 0 for a proxy, whose
 // table has only the request and its duration.
-func slowest(all []figures.Slow, width, nodeWidth int) []string {
+func slowest(all []loadstats.Slow, width, nodeWidth int) []string {
 	if len(all) == 0 {
 		return nil
 	}

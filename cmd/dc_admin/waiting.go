@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/distcache/distcache/internal/admin"
+	"github.com/distcache/distcache/internal/app/admin"
 )
 
 // The timing of notices. These are variables so that tests can change them.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // A counter is what callers have heard of a number that all of them count up.

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/distcache/distcache/internal/tickets"
+	"github.com/distcache/distcache/internal/tls/tickets"
 )
 
 // exposureInterval is the time between two searches for ticket keys that other users could read.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // Writes are under way on the server that the proxy uses when it is killed: all are carried out, and none twice.

@@ -7,7 +7,7 @@ import (
 	"os"
 	"runtime"
 
-	"github.com/distcache/distcache/internal/daemon"
+	"github.com/distcache/distcache/internal/app/daemon"
 )
 
 func main() {

@@ -9,11 +9,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/distcache/distcache/internal/admin/web"
-	"github.com/distcache/distcache/internal/health"
-	"github.com/distcache/distcache/internal/httpd"
-	"github.com/distcache/distcache/internal/metrics"
-	"github.com/distcache/distcache/internal/metrics/upstream"
+	"github.com/distcache/distcache/internal/app/admin/web"
+	"github.com/distcache/distcache/internal/app/healthz"
+	"github.com/distcache/distcache/internal/app/httpd"
+	"github.com/distcache/distcache/internal/app/metrics"
+	"github.com/distcache/distcache/internal/app/metrics/upstream"
 	"github.com/distcache/distcache/proxy"
 )
 
@@ -44,7 +44,7 @@ func (s *service) newAdmin(reg *prometheus.Registry) *httpd.Server {
 	mux.Handle("GET /v1/figures", s.sampler)
 	web.Handle(mux)
 	mux.Handle("GET /metrics", metrics.Handler(reg))
-	health.Handle(mux, s.alive, s.ready)
+	healthz.Handle(mux, s.alive, s.ready)
 	return httpd.New(http.MaxBytesHandler(mux, 0), s.log, adminTimeout)
 }
 

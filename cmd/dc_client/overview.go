@@ -4,17 +4,17 @@ import (
 	"fmt"
 	"net/http"
 
-	"github.com/distcache/distcache/internal/admin"
-	"github.com/distcache/distcache/internal/figures"
-	"github.com/distcache/distcache/internal/httpd"
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/app/httpd"
+	"github.com/distcache/distcache/internal/base/loadstats"
 	"github.com/distcache/distcache/proxy"
 )
 
 // An overview is what the page of the admin listener shows of a proxy.
 type overview struct {
-	Summary  string            `json:"summary"`  // says whether the proxy serves clients
-	Problems []figures.Problem `json:"problems"` // what fails clients comes first; empty when all is well
-	Recent   figures.Recent    `json:"recent"`
+	Summary  string              `json:"summary"`  // says whether the proxy serves clients
+	Problems []loadstats.Problem `json:"problems"` // what fails clients comes first; empty when all is well
+	Recent   loadstats.Recent    `json:"recent"`
 	status
 }
 
@@ -26,24 +26,24 @@ const (
 )
 
 func (s *service) answerOverview(w http.ResponseWriter, r *http.Request) {
-	o := overview{Problems: []figures.Problem{}, Recent: s.sampler.Figures().Recent, status: s.status()}
+	o := overview{Problems: []loadstats.Problem{}, Recent: s.sampler.Figures().Recent, status: s.status()}
 	if err := s.ready(r.Context()); err != nil {
-		o.Problems = append(o.Problems, figures.Problem{Kind: noServer, Text: err.Error()})
+		o.Problems = append(o.Problems, loadstats.Problem{Kind: noServer, Text: err.Error()})
 	} else {
 		for _, one := range o.Servers {
 			if one.State != proxy.Ready {
-				o.Problems = append(o.Problems, figures.Problem{Node: one.Name, Kind: serverDown,
+				o.Problems = append(o.Problems, loadstats.Problem{Node: one.Name, Kind: serverDown,
 					Text: fmt.Sprintf("it is %v; requests go to another server", one.State)})
 			}
 		}
 	}
 	for _, t := range o.Tickets {
 		if t.Problem != "" {
-			o.Problems = append(o.Problems, figures.Problem{Node: t.File, Kind: ticketKeys, Text: t.Problem})
+			o.Problems = append(o.Problems, loadstats.Problem{Node: t.File, Kind: ticketKeys, Text: t.Problem})
 		}
 	}
 	if o.Command != "" {
-		o.Problems = append(o.Problems, figures.Problem{Kind: ticketKeys, Text: "-tickets-run: " + o.Command})
+		o.Problems = append(o.Problems, loadstats.Problem{Kind: ticketKeys, Text: "-tickets-run: " + o.Command})
 	}
 	var p admin.Proxy
 	for _, one := range o.Servers {

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/figures"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire/store"
 )
 
@@ -25,7 +25,7 @@ func TestOverview(t *testing.T) {
 	}
 	testutil.Until(t, func() error {
 		var o struct {
-			Problems []figures.Problem
+			Problems []loadstats.Problem
 			Servers  []struct {
 				Name string
 				Used bool

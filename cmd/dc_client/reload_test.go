@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testutil"
-	"github.com/distcache/distcache/internal/tlsconf"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/wire/store"
 )
 

@@ -14,9 +14,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/fronttest"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/testkit/fronttest"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/server"

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/procs"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // A door is where a memcached or a Redis listens that is ours.

@@ -10,11 +10,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/daemon"
-	"github.com/distcache/distcache/internal/httpd"
-	"github.com/distcache/distcache/internal/metrics"
-	"github.com/distcache/distcache/internal/tickets"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/app/daemon"
+	"github.com/distcache/distcache/internal/app/httpd"
+	"github.com/distcache/distcache/internal/app/metrics"
+	"github.com/distcache/distcache/internal/tls/tickets"
 	"github.com/distcache/distcache/proxy"
 )
 

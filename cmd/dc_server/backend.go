@@ -12,10 +12,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/distcache/distcache/internal/admin"
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/metrics"
-	"github.com/distcache/distcache/internal/metrics/node"
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/app/metrics"
+	"github.com/distcache/distcache/internal/app/metrics/node"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire/store"
 )

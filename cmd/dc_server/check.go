@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/tlsconf"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/raftstore"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/procs"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // A voter that is gone is removed after -cleanup, unless the others would not be enough; and the cluster goes on.

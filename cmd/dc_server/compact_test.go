@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/procs"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 var compactCrashes = testutil.Times(3, 6)

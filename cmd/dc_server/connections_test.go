@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/fronttest"
-	"github.com/distcache/distcache/internal/procs"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/fronttest"
+	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // Clients that open more connections than there are files for have the last ones closed at once. Those that work go on,

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
-	"github.com/distcache/distcache/internal/tlsconf"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/wire"
 )
 

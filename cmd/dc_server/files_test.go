@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // A node does not start on files that are damaged, or not its own, and says what is wrong with them.

@@ -13,11 +13,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/daemon"
-	"github.com/distcache/distcache/internal/frontend"
-	"github.com/distcache/distcache/internal/size"
-	"github.com/distcache/distcache/internal/tlsconf"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/app/daemon"
+	"github.com/distcache/distcache/internal/app/frontend"
+	"github.com/distcache/distcache/internal/base/bytesize"
+	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 )
@@ -87,15 +87,15 @@ func (o *options) flags() *config.Set {
 	set.Uint64(&o.Sessions, math.MaxInt, "sessions",
 		"the most sessions and records kept; past it, the sessions that expire soonest are evicted, and records when "+
 			"no session is left; 0 is no limit")
-	set.Func("max-bytes", "SIZE", size.Takes, "",
+	set.Func("max-bytes", "SIZE", bytesize.Takes, "",
 		"the most bytes of ids and data kept, 4MiB or more; past it, sessions and records are evicted as with "+
 			"-sessions; by default no limit",
-		config.Parsed(&o.MaxBytes, size.Parse))
+		config.Parsed(&o.MaxBytes, bytesize.Parse))
 	set.String(&o.Dir, "data", "DIR", "the path of a directory", "the data directory, where sessions are kept on disk")
-	set.Func("disk-reserve", "SIZE", size.Takes, "",
+	set.Func("disk-reserve", "SIZE", bytesize.Takes, "",
 		"how much of the disk is kept free: with less, new sessions and records are refused, and reads and removals "+
 			"go on; by default 256MiB, or a quarter of the disk, if that is less; 0 is none",
-		config.Parsed(&o.reserve, size.Parse))
+		config.Parsed(&o.reserve, bytesize.Parse))
 	set.Duration(&o.SlowDisk, "slow-disk",
 		"the time of a write to the log, on average, above which the disk is slow: a leader whose disk "+
 			"is slow for some seconds hands over to a node with a quicker one")

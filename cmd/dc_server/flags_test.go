@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/name"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/base/nodename"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
 )
 
@@ -208,7 +208,7 @@ func TestBadFlags(t *testing.T) {
 			"needs one of its own",
 		ok + "-memory -admin IP:9001": "-listen IP:9001 and -admin IP:9001 are the same place: each needs one " +
 			"of its own",
-		ok + "-node n:1":                         "-node: a node's name is " + name.Rule + `, not "n:1"`,
+		ok + "-node n:1":                         "-node: a node's name is " + nodename.Rule + `, not "n:1"`,
 		ok + "-node n1 -cluster n1=h1:1,n1=h2:2": "-cluster: two nodes are called n1",
 		ok + "-node n1 -cluster n1=h1:1,n2=h1:1": "-cluster: two nodes have the address h1:1",
 		ok + "-log-format xml":                   `-log-format takes text or json, not "xml"`,

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // Whoever speaks another protocol than a port's is turned away at once, and the log names both. What stands in the body

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/admin"
-	"github.com/distcache/distcache/internal/figures"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -27,7 +27,7 @@ func TestFiguresOfRequests(t *testing.T) {
 			c := p.dial()
 			testutil.Until(t, func() error {
 				wantAnswer(t, c, wire.OpGet, []byte("nothing"), "\x01")
-				var f figures.Figures
+				var f loadstats.Figures
 				var o admin.Overview
 				_, text := testutil.Page(t, "tcp", p.admins[0], "/v1/figures")
 				testutil.OK(t, json.Unmarshal([]byte(text), &f))

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // dc_server is built on hashicorp/raft, bbolt and raft-boltdb. The test inspects the program, because the test binary

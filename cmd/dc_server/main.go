@@ -6,7 +6,7 @@ package main
 import (
 	"os"
 
-	"github.com/distcache/distcache/internal/daemon"
+	"github.com/distcache/distcache/internal/app/daemon"
 )
 
 func main() { os.Exit(daemon.Main(program, run)) }

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/tlsconf"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/raftstore"
 )
 

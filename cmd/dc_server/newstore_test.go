@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // checked runs -check, and gives what it prints and its exit status.

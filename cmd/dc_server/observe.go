@@ -8,9 +8,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/distcache/distcache/internal/admin/web"
-	"github.com/distcache/distcache/internal/health"
-	"github.com/distcache/distcache/internal/metrics"
+	"github.com/distcache/distcache/internal/app/admin/web"
+	"github.com/distcache/distcache/internal/app/healthz"
+	"github.com/distcache/distcache/internal/app/metrics"
 )
 
 const (
@@ -33,7 +33,7 @@ func (s *service) observe(reg *prometheus.Registry) {
 	s.sampler = metrics.NewSampler(reg, s.back.recent, s.clients.Callers)
 	s.admin.Handle("GET /v1/figures", s.sampler)
 	web.Handle(s.admin)
-	health.Handle(s.admin, s.alive, s.ready)
+	healthz.Handle(s.admin, s.alive, s.ready)
 }
 
 // alive is nil when nothing hangs. A node without a leader is alive: a restart would not help.
@@ -58,7 +58,7 @@ func (s *service) ready(ctx context.Context) error {
 	}
 	st := s.back.node.Status()
 	if trouble := cmp.Or(st.DiskTrouble, st.DiskSlow); trouble != "" {
-		return health.Remark(trouble)
+		return healthz.Remark(trouble)
 	}
 	return nil
 }

@@ -16,12 +16,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/admin"
-	"github.com/distcache/distcache/internal/daemon"
-	"github.com/distcache/distcache/internal/health"
-	"github.com/distcache/distcache/internal/testcluster"
-	"github.com/distcache/distcache/internal/testutil"
-	"github.com/distcache/distcache/internal/tlsconf"
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/app/daemon"
+	"github.com/distcache/distcache/internal/app/healthz"
+	"github.com/distcache/distcache/internal/testkit/testcluster"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 )
@@ -121,7 +121,7 @@ func TestReady(t *testing.T) {
 		back := &backend{node: fakeNode{status: c.status}, ready: func(context.Context) error { return c.unready }}
 		s := &service{Service: daemon.NewService(&daemon.Process{}), back: back}
 		w := httptest.NewRecorder()
-		health.Handler(s.ready).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/readyz", nil))
+		healthz.Handler(s.ready).ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/readyz", nil))
 		if (w.Code == http.StatusOK) != c.ok || !strings.Contains(w.Body.String(), c.contains) {
 			t.Errorf("%+v: %d %q", c, w.Code, w.Body)
 		}

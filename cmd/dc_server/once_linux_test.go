@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 func TestEndsWithInheritedConnection(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/config"
+	"github.com/distcache/distcache/internal/app/config"
 )
 
 // A log of the other kind is refused with a sentence that says what to do.

@@ -8,11 +8,11 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/distcache/distcache/internal/admin"
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/daemon"
-	"github.com/distcache/distcache/internal/frontend"
-	"github.com/distcache/distcache/internal/metrics"
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/app/daemon"
+	"github.com/distcache/distcache/internal/app/frontend"
+	"github.com/distcache/distcache/internal/app/metrics"
 	"github.com/distcache/distcache/raftstore"
 )
 

@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/distcache/distcache/internal/admin"
-	"github.com/distcache/distcache/internal/procs"
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/raftstore"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"

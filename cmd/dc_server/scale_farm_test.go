@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/distcache/distcache/internal/procs"
+	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/loadtest"
 	"github.com/distcache/distcache/wire"
 )

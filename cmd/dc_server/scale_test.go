@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/procs"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // The environment variables that TestScale goes by: how many sessions are many, and which parts are wanted, with commas

@@ -7,7 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/distcache/distcache/internal/linear"
+	"github.com/distcache/distcache/internal/testkit/lincheck"
 	"github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -37,7 +37,7 @@ func (h *history) mover(ctx context.Context, number uint64) {
 		h.calls.RLock()
 		err := does(context.Background(), conns[to], rng)
 		h.calls.RUnlock()
-		if errors.Is(err, linear.ErrAccounts) {
+		if errors.Is(err, lincheck.ErrAccounts) {
 			h.mu.Lock()
 			h.wrong = append(h.wrong, fmt.Sprintf("%s: %v", h.servers[to].Name, err))
 			h.mu.Unlock()

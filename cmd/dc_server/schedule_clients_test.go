@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/linear"
-	"github.com/distcache/distcache/internal/procs"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/lincheck"
+	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 )
@@ -34,20 +34,20 @@ type history struct {
 	began   time.Time
 	calls   sync.RWMutex // held for reading during each call
 
-	accounts linear.Accounts
+	accounts lincheck.Accounts
 	wrong    []string // what was told of accounts that can't be true
 
 	mu     sync.Mutex
-	ops    [][]linear.Op // by id
-	heard  []uint64      // by id, the version of a record that somebody heard of last
+	ops    [][]lincheck.Op // by id
+	heard  []uint64        // by id, the version of a record that somebody heard of last
 	using  [scheduleIDs]int
 	begun  [scheduleIDs]int
 	values uint64
 }
 
 func newHistory(seed uint64, servers []*procs.Server) *history {
-	h := &history{seed: seed, servers: servers, began: time.Now(), accounts: linear.Accounts{DB: 1},
-		ops: make([][]linear.Op, scheduleIDs), heard: make([]uint64, scheduleIDs)}
+	h := &history{seed: seed, servers: servers, began: time.Now(), accounts: lincheck.Accounts{DB: 1},
+		ops: make([][]lincheck.Op, scheduleIDs), heard: make([]uint64, scheduleIDs)}
 	for i := range h.using {
 		h.using[i] = i
 	}
@@ -107,7 +107,7 @@ func (h *history) client(ctx context.Context, number uint64) {
 		wire.OpGet, wire.OpGet}
 	for ctx.Err() == nil {
 		to, slot, wait := rng.IntN(len(conns)), rng.IntN(scheduleIDs), 1+rng.IntN(40)
-		o := linear.Op{Kind: kinds[rng.IntN(len(kinds))], Timeout: time.Hour,
+		o := lincheck.Op{Kind: kinds[rng.IntN(len(kinds))], Timeout: time.Hour,
 			By: fmt.Sprintf("c%d %s", number, h.servers[to].Name)}
 		if rng.IntN(3) == 0 {
 			o.Timeout = time.Duration(100+rng.IntN(3000)) * time.Millisecond
@@ -117,11 +117,11 @@ func (h *history) client(ctx context.Context, number uint64) {
 		h.calls.RLock()
 		id, value, heard := h.choose(slot)
 		if o.Value = value; isRecord(id) {
-			o.Kind, o.Cond = linear.RecordKind(which), linear.RecordCondition(condition, heard)
+			o.Kind, o.Cond = lincheck.RecordKind(which), lincheck.RecordCondition(condition, heard)
 			o.Keep = keep && o.Kind == wire.OpStore
 		}
 		if o.Swap = swap && o.Kind == wire.OpStore; o.Swap { // which takes neither a condition nor a timeout
-			o.Cond, o.Keep, o.Timeout = wire.Condition{}, false, linear.Forever
+			o.Cond, o.Keep, o.Timeout = wire.Condition{}, false, lincheck.Forever
 		}
 		_ = h.do(context.Background(), conns[to], id, o)
 		h.calls.RUnlock()
@@ -129,7 +129,7 @@ func (h *history) client(ctx context.Context, number uint64) {
 }
 
 // do makes a call and notes it, unless it is known to have had no effect and to say nothing.
-func (h *history) do(ctx context.Context, d door, id int, o linear.Op) (err error) {
+func (h *history) do(ctx context.Context, d door, id int, o lincheck.Op) (err error) {
 	key, data := fmt.Append(nil, "session ", id), binary.BigEndian.AppendUint64(nil, o.Value)
 	o.Call = time.Since(h.began)
 	if o.Swap {
@@ -184,7 +184,7 @@ func (h *history) readAll(ctx context.Context, t *testing.T) {
 	for i, s := range h.servers {
 		c := door{Client: connect(t, s)}
 		for id := i; id < len(h.ops); id += len(h.servers) {
-			o := linear.Op{Kind: wire.OpGet, By: "end " + s.Name}
+			o := lincheck.Op{Kind: wire.OpGet, By: "end " + s.Name}
 			if isRecord(id) {
 				o.Kind = wire.OpLoad
 			}
@@ -197,11 +197,11 @@ func (h *history) readAll(ctx context.Context, t *testing.T) {
 }
 
 // check tells of each id whose story can't be true, and of accounts.
-func (h *history) check(verdicts *linear.Tally, broken func(what string, ops []linear.Op)) (calls, unknown int) {
-	byID := map[int][]linear.Op{}
+func (h *history) check(verdicts *lincheck.Tally, broken func(what string, ops []lincheck.Op)) (calls, unknown int) {
+	byID := map[int][]lincheck.Op{}
 	for id, ops := range h.ops {
 		byID[id] = ops
-		if what := linear.Verdict(ops, scheduleEarly, scheduleLate); verdicts.Count(what) {
+		if what := lincheck.Verdict(ops, scheduleEarly, scheduleLate); verdicts.Count(what) {
 			broken(what, ops)
 		}
 		for _, o := range ops {
@@ -211,7 +211,7 @@ func (h *history) check(verdicts *linear.Tally, broken func(what string, ops []l
 			}
 		}
 	}
-	if err := linear.VersionTwice(byID); err != nil {
+	if err := lincheck.VersionTwice(byID); err != nil {
 		broken(err.Error(), nil)
 	}
 	for _, w := range h.wrong {

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/distcache/distcache/internal/procs"
-	"github.com/distcache/distcache/internal/testutil"
-	"github.com/distcache/distcache/internal/workload"
+	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/testkit/workload"
 	"github.com/distcache/distcache/raftstore"
 )
 

@@ -1,8 +1,8 @@
 package main
 
 import (
-	"github.com/distcache/distcache/internal/procs"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // slowFollowers has the disks of all nodes but the leader be slow for a while. That is no reason for another term.

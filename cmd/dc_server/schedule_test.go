@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/linear"
-	"github.com/distcache/distcache/internal/procs"
-	"github.com/distcache/distcache/internal/testutil"
-	"github.com/distcache/distcache/internal/workload"
+	"github.com/distcache/distcache/internal/testkit/lincheck"
+	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/testkit/workload"
 )
 
 // The environment variables of TestSchedules. make soak sets them.
@@ -90,8 +90,8 @@ func runSchedule(t *testing.T, seed uint64, programs string, results *workload.R
 	stop()
 	finishRedis()
 	s.history.readAll(ctx, t)
-	calls, unknown := s.history.check(&results.Verdicts, func(what string, ops []linear.Op) {
-		t.Errorf("seed %d (%s): %s:%s", seed, strings.Join(done, " "), what, linear.Story(ops))
+	calls, unknown := s.history.check(&results.Verdicts, func(what string, ops []lincheck.Op) {
+		t.Errorf("seed %d (%s): %s:%s", seed, strings.Join(done, " "), what, lincheck.Story(ops))
 	})
 	t.Logf("%d calls, %d of unknown outcome; %d moves between accounts", calls, unknown, s.history.accounts.Moves())
 }

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/admin"
-	"github.com/distcache/distcache/internal/testutil"
-	"github.com/distcache/distcache/internal/tlsconf"
+	"github.com/distcache/distcache/internal/app/admin"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 )

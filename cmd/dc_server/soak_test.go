@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/procs"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // soakTime is the environment variable that says for how long TestSoak goes on, as a duration: make soak sets it.

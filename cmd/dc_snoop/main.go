@@ -5,7 +5,7 @@ package main
 import (
 	"os"
 
-	"github.com/distcache/distcache/internal/daemon"
+	"github.com/distcache/distcache/internal/app/daemon"
 )
 
 // When the reader of the output quits (a pager, head), the output ends and the traffic goes on: package daemon ignores

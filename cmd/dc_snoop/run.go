@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/distcache/distcache/internal/daemon"
-	"github.com/distcache/distcache/internal/tlsconf"
-	"github.com/distcache/distcache/internal/tlsprobe"
+	"github.com/distcache/distcache/internal/app/daemon"
+	"github.com/distcache/distcache/internal/tls/tlsconf"
+	"github.com/distcache/distcache/internal/tls/tlsprobe"
 	"github.com/distcache/distcache/snoop"
 )
 

@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/testutil"
-	"github.com/distcache/distcache/internal/tlsconf"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/tls/tlsconf"
 	"github.com/distcache/distcache/wire/client"
 	"github.com/distcache/distcache/wire/server"
 	"github.com/distcache/distcache/wire/store"

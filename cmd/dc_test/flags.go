@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/size"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/loadtest"
 	"github.com/distcache/distcache/wire"
 )
@@ -155,8 +155,8 @@ func (s *sizes) set(text string) error {
 	if !isRange {
 		high = low
 	}
-	least, err1 := size.Parse(low)
-	most, err2 := size.Parse(high)
+	least, err1 := bytesize.Parse(low)
+	most, err2 := bytesize.Parse(high)
 	s.min, s.max = uint64(least), uint64(most)
 	if err1 != nil || err2 != nil || s.min < 1 || s.max < s.min || s.max > wire.MaxValue {
 		return fmt.Errorf("not %q", text)

@@ -5,7 +5,7 @@ package main
 import (
 	"os"
 
-	"github.com/distcache/distcache/internal/config"
+	"github.com/distcache/distcache/internal/app/config"
 )
 
 func main() { os.Exit(config.Main(program, run)) }

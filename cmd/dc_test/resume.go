@@ -12,8 +12,8 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/resume"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/tls/resumecheck"
 )
 
 // onlyResume refuses flags that mean nothing beside -resume.
@@ -32,18 +32,18 @@ var errNotResumed = errors.New("not every server resumes what another began")
 // resumption shows whether TLS servers resume each other's sessions.
 func resumption(ctx context.Context, o *options, out io.Writer) error {
 	name := o.resumeName
-	var servers []*resume.Server
+	var servers []*resumecheck.Server
 	for _, address := range o.resume {
 		host, _, _ := net.SplitHostPort(address)
 		if _, err := netip.ParseAddr(host); err != nil && name == "" {
 			name = host
 		}
-		servers = append(servers, &resume.Server{Address: address})
+		servers = append(servers, &resumecheck.Server{Address: address})
 	}
 	for _, s := range servers {
 		s.Name = name
 	}
-	results, err := resume.Ask(ctx, servers)
+	results, err := resumecheck.Ask(ctx, servers)
 	switch {
 	case ctx.Err() != nil:
 		return config.ErrInterrupted
@@ -60,7 +60,7 @@ func resumption(ctx context.Context, o *options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if !resume.Everywhere(results) {
+	if !resumecheck.Everywhere(results) {
 		return errNotResumed
 	}
 	return nil
@@ -68,10 +68,10 @@ func resumption(ctx context.Context, o *options, out io.Writer) error {
 
 // showResumption prints a table for each way of resuming, a row for each server that began a session, and a line for
 // each cause.
-func showResumption(out io.Writer, servers []*resume.Server, results []resume.Result) error {
+func showResumption(out io.Writer, servers []*resumecheck.Server, results []resumecheck.Result) error {
 	tw := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	var causes []*cause
-	for _, kind := range resume.Kinds {
+	for _, kind := range resumecheck.Kinds {
 		fmt.Fprintf(tw, "%v of", kind)
 		for _, s := range servers {
 			fmt.Fprintf(tw, "\tat %s", s.Address)

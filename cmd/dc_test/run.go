@@ -10,9 +10,9 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/outfile"
-	"github.com/distcache/distcache/internal/tlsprobe"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/base/atomicfile"
+	"github.com/distcache/distcache/internal/tls/tlsprobe"
 	"github.com/distcache/distcache/loadtest"
 )
 
@@ -117,10 +117,10 @@ func bench(ctx context.Context, o *options, stdout, stderr io.Writer) error {
 	if o.timeoutGiven {
 		cfg.PreloadTimeout = max(o.timeout, time.Millisecond)
 	}
-	var report *outfile.File
+	var report *atomicfile.File
 	if o.report != "" { // a load may take an hour, and must not end with a report that can't be written
 		var err error
-		if report, err = outfile.Create(o.report, 0o644); err != nil {
+		if report, err = atomicfile.Create(o.report, 0o644); err != nil {
 			return fmt.Errorf("-report: %w", err)
 		}
 		defer report.Close()

@@ -21,8 +21,8 @@ import (
 	_ "github.com/caddyserver/caddy/v2/modules/filestorage"
 	_ "github.com/caddyserver/caddy/v2/modules/logging"
 
-	"github.com/distcache/distcache/internal/testutil"
-	"github.com/distcache/distcache/internal/tickets"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/tls/tickets"
 	"github.com/distcache/distcache/wire/client/tlsresume"
 	"github.com/distcache/distcache/wire/server"
 	"github.com/distcache/distcache/wire/store"

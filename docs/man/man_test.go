@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // A flag is one of a program's, as its -h or its page has it.

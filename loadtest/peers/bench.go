@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/distcache/distcache/internal/config"
+	"github.com/distcache/distcache/internal/app/config"
 	"github.com/distcache/distcache/loadtest"
 )
 

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/distcache/distcache/internal/procs"
+	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/loadtest"
 )
 

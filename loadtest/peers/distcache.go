@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/distcache/distcache/internal/procs"
+	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/wire"
 	wireclient "github.com/distcache/distcache/wire/client"
 )

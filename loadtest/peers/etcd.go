@@ -9,7 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"github.com/distcache/distcache/internal/procs"
+	"github.com/distcache/distcache/internal/testkit/procs"
 )
 
 // etcdQuota is how large an etcd database may become, in bytes. Longer runs soon reach etcd's default of 2 GiB.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/distcache/distcache/internal/config"
+	"github.com/distcache/distcache/internal/app/config"
 )
 
 const program = "peers"

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/distcache/distcache/internal/procs"
+	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/loadtest"
 )
 

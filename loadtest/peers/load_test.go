@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // fakeStore has the sessions of made-up servers.

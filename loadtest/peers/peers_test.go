@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // buildServer builds dc_server and puts it into $PATH.

@@ -10,7 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
-	"github.com/distcache/distcache/internal/procs"
+	"github.com/distcache/distcache/internal/testkit/procs"
 )
 
 // newRedis makes a redis master, the first server, and its replicas. The master sends the first copy to replicas at

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // madeUp is a report of made-up figures. One contestant lacks a round, and another's usage is unknown.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/config"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 func TestFlags(t *testing.T) {

@@ -1,8 +1,8 @@
 package client
 
 import (
-	"github.com/distcache/distcache/internal/fair"
-	"github.com/distcache/distcache/internal/linked"
+	"github.com/distcache/distcache/internal/base/fair"
+	"github.com/distcache/distcache/internal/base/ilist"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -18,7 +18,7 @@ type call struct {
 	payload []byte              // the answer
 	err     error
 
-	linked.Links[call] // in queued
+	ilist.Links[call] // in queued
 }
 
 // A queue holds calls in the order in which they are to go out. All of them may give up at once.
@@ -28,7 +28,7 @@ type queue struct {
 	turn         bool // of the large ones, unless none wait
 }
 
-type calls struct{ linked.List[call, *call] }
+type calls struct{ ilist.List[call, *call] }
 
 func (q *queue) add(k *call) {
 	k.queued = &q.small

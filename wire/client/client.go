@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
-	"github.com/distcache/distcache/internal/rawconn"
-	"github.com/distcache/distcache/internal/remote"
+	"github.com/distcache/distcache/internal/base/rawconn"
+	"github.com/distcache/distcache/internal/core/remote"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/distcache/distcache/internal/rawconn"
+	"github.com/distcache/distcache/internal/base/rawconn"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -9,7 +9,7 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/distcache/distcache/internal/fair"
+	"github.com/distcache/distcache/internal/base/fair"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/distcache/distcache/internal/keyspace"
+	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -18,5 +18,5 @@
 // # Order
 //
 // The requests of a connection take effect, and are answered, in the order in which they were sent. Consecutive
-// requests share a commit where possible: see package internal/keyspace. Package internal/serve describes the listener.
+// requests share a commit where possible: see package internal/core/keyspace. Package internal/core/serve describes the listener.
 package memcache

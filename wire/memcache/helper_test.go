@@ -3,7 +3,7 @@ package memcache_test
 import (
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire/memcache"
 	"github.com/distcache/distcache/wire/store"
 )

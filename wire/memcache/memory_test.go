@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/budget"
-	"github.com/distcache/distcache/internal/fronttest"
-	"github.com/distcache/distcache/internal/serve"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/core/serve"
+	"github.com/distcache/distcache/internal/testkit/fronttest"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire/memcache"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/distcache/distcache/internal/budget"
-	"github.com/distcache/distcache/internal/keyspace"
+	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -6,8 +6,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/distcache/distcache/internal/keyspace"
-	"github.com/distcache/distcache/internal/serve"
+	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"io"
 
-	"github.com/distcache/distcache/internal/serve"
+	"github.com/distcache/distcache/internal/core/serve"
 )
 
 // A session reads the requests of one connection.

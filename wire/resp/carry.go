@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/distcache/distcache/internal/budget"
-	"github.com/distcache/distcache/internal/keyspace"
-	"github.com/distcache/distcache/internal/mutant"
+	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/distcache/distcache/internal/collection"
+	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/wire"
 )
 

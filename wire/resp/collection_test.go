@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/fronttest"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/fronttest"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire/resp"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/distcache/distcache/internal/collection"
+	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -31,7 +31,7 @@ import (
 // and nothing else, and nothing has changed. Errors of c.get and the others are returned as they are.
 //
 // A handler that allocates more than a copy of its value and a little per argument calls c.reserve first: see
-// memory.go. Each command also needs a case in the test of internal/limits.
+// memory.go. Each command also needs a case in the test of internal/e2e/limits.
 //
 // The same handler serves the command in a transaction and in a script. The row says all that is to be known before:
 // how many arguments there are, and which are keys. Their records are read together before the handler is called; it

@@ -13,11 +13,11 @@
 //
 // input.go takes a command's arguments off what has arrived. commands.go has the rows of all commands, and how to add
 // one. The handler of a row (in strings.go, keys.go, hash.go and others) works on a call (call.go), which is a part of
-// what package internal/keyspace carries out at one moment: the command, a transaction (transaction.go) or a script
+// what package internal/core/keyspace carries out at one moment: the command, a transaction (transaction.go) or a script
 // (script.go). carry.go begins a call. A string of database 0 is read and stored by one request, without all that.
 //
 // # Order
 //
 // The commands of a connection take effect, and are answered, in the order in which they were sent. Consecutive
-// commands share a commit where possible: see package internal/keyspace. Package internal/serve describes the listener.
+// commands share a commit where possible: see package internal/core/keyspace. Package internal/core/serve describes the listener.
 package resp

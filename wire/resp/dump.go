@@ -4,8 +4,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/distcache/distcache/internal/budget"
-	"github.com/distcache/distcache/internal/rdb"
+	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/core/rdb"
 	"github.com/distcache/distcache/wire"
 )
 

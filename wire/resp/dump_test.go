@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/fronttest"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/fronttest"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // A talker asks a server one command at a time.

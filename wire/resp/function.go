@@ -5,10 +5,10 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"github.com/distcache/distcache/internal/collection"
-	"github.com/distcache/distcache/internal/internalkey"
-	"github.com/distcache/distcache/internal/script"
+	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp/internal/script"
 	"github.com/distcache/distcache/wire/store"
 )
 

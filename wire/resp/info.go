@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/distcache/distcache/internal/keyspace"
+	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/distcache/distcache/internal/serve"
+	"github.com/distcache/distcache/internal/core/serve"
 )
 
 const (

@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/distcache/distcache/internal/fronttest"
-	"github.com/distcache/distcache/internal/testutil"
-	"github.com/distcache/distcache/internal/virtualkey"
+	"github.com/distcache/distcache/internal/core/virtualkey"
+	"github.com/distcache/distcache/internal/testkit/fronttest"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/resp"
 	"github.com/distcache/distcache/wire/store"

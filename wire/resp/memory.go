@@ -1,8 +1,8 @@
 package resp
 
 import (
-	"github.com/distcache/distcache/internal/budget"
-	"github.com/distcache/distcache/internal/collection"
+	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/core/collection"
 )
 
 // Commands take their memory from the server's budget (package budget) before they allocate it.

@@ -3,7 +3,7 @@ package resp
 import (
 	"slices"
 
-	"github.com/distcache/distcache/internal/collection"
+	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/wire"
 )
 

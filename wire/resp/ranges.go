@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/distcache/distcache/internal/collection"
+	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -3,8 +3,8 @@ package resp
 import (
 	"strconv"
 
-	"github.com/distcache/distcache/internal/budget"
-	"github.com/distcache/distcache/internal/keyspace"
+	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/distcache/distcache/internal/keyspace"
-	"github.com/distcache/distcache/internal/script"
+	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/wire/resp/internal/script"
 )
 
 // scriptCommands are the commands for scripts. Package script runs them; each command that a script calls is carried

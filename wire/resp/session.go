@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/distcache/distcache/internal/budget"
-	"github.com/distcache/distcache/internal/serve"
+	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire/store"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/distcache/distcache/internal/collection"
+	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -4,7 +4,7 @@ import (
 	"math"
 	"strings"
 
-	"github.com/distcache/distcache/internal/collection"
+	"github.com/distcache/distcache/internal/core/collection"
 )
 
 // A claim is what a consumer takes over from others of its group.

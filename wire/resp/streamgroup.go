@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/distcache/distcache/internal/collection"
+	"github.com/distcache/distcache/internal/core/collection"
 )
 
 // groupParts are the parts of XGROUP.

@@ -1,6 +1,6 @@
 package resp
 
-import "github.com/distcache/distcache/internal/collection"
+import "github.com/distcache/distcache/internal/core/collection"
 
 // infoParts are the parts of XINFO.
 var infoParts = partsOf("xinfo",

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/distcache/distcache/internal/budget"
-	"github.com/distcache/distcache/internal/collection"
+	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/core/collection"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

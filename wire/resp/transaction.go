@@ -3,7 +3,7 @@ package resp
 import (
 	"math"
 
-	"github.com/distcache/distcache/internal/budget"
+	"github.com/distcache/distcache/internal/base/budget"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/distcache/distcache/internal/collection"
-	"github.com/distcache/distcache/internal/keyspace"
-	"github.com/distcache/distcache/internal/mutant"
-	"github.com/distcache/distcache/internal/serve"
+	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

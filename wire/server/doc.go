@@ -12,7 +12,7 @@
 //	s.Shutdown(ctx)      // answers what was asked, then closes
 //	sessions.Close()
 //
-// What is not the protocol's business (accepting, limits, workers, writing, shutdown) is package internal/serve.
+// What is not the protocol's business (accepting, limits, workers, writing, shutdown) is package internal/core/serve.
 //
 // # Methods and limits
 //

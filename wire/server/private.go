@@ -1,9 +1,9 @@
 package server
 
 import (
-	"github.com/distcache/distcache/internal/internalkey"
-	"github.com/distcache/distcache/internal/reservation"
-	"github.com/distcache/distcache/internal/virtualkey"
+	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/reservation"
+	"github.com/distcache/distcache/internal/core/virtualkey"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/distcache/distcache/internal/ratelog"
-	"github.com/distcache/distcache/internal/serve"
+	"github.com/distcache/distcache/internal/base/ratelog"
+	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"context"
 
-	"github.com/distcache/distcache/internal/serve"
+	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/distcache/distcache/internal/ratelog"
+	"github.com/distcache/distcache/internal/base/ratelog"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

@@ -4,9 +4,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/distcache/distcache/internal/internalkey"
-	"github.com/distcache/distcache/internal/linked"
-	"github.com/distcache/distcache/internal/scanorder"
+	"github.com/distcache/distcache/internal/base/ilist"
+	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/base/scanorder"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -22,7 +22,7 @@ type database struct {
 
 // A table has a bucket for each of 1<<bits parts of its places.
 type table struct {
-	buckets []linked.List[item, *item]
+	buckets []ilist.List[item, *item]
 	bits    int
 	records int
 }
@@ -33,7 +33,7 @@ const (
 	innerBits = placeBits - tableBits
 )
 
-func (t *table) bucket(place uint64) *linked.List[item, *item] {
+func (t *table) bucket(place uint64) *ilist.List[item, *item] {
 	return &t.buckets[place>>(innerBits-t.bits)&(1<<t.bits-1)]
 }
 
@@ -79,7 +79,7 @@ func (t *table) grow() {
 	if len(old) > 0 {
 		t.bits++
 	}
-	t.buckets = make([]linked.List[item, *item], 1<<t.bits)
+	t.buckets = make([]ilist.List[item, *item], 1<<t.bits)
 	for i := range old {
 		for x := old[i].First(); x != nil; x = old[i].First() {
 			old[i].Remove(x)

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/distcache/distcache/internal/internalkey"
-	"github.com/distcache/distcache/internal/linked"
-	"github.com/distcache/distcache/internal/reservation"
+	"github.com/distcache/distcache/internal/base/ilist"
+	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/reservation"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -65,8 +65,8 @@ type item struct {
 	index int  // in its queue
 	keep  bool // for put: the expiry is that of the item before
 
-	place              uint64 // of a record, in the order of Scan
-	linked.Links[item]        // in its bucket there
+	place             uint64 // of a record, in the order of Scan
+	ilist.Links[item]        // in its bucket there
 }
 
 // never is the expiry of a record without one.

@@ -5,8 +5,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/distcache/distcache/internal/internalkey"
-	"github.com/distcache/distcache/internal/virtualkey"
+	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/core/virtualkey"
 	"github.com/distcache/distcache/wire"
 )
 

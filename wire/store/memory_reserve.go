@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"github.com/distcache/distcache/internal/reservation"
-	"github.com/distcache/distcache/internal/virtualkey"
+	"github.com/distcache/distcache/internal/core/reservation"
+	"github.com/distcache/distcache/internal/core/virtualkey"
 	"github.com/distcache/distcache/wire"
 )
 

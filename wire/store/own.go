@@ -1,6 +1,6 @@
 package store
 
-import "github.com/distcache/distcache/internal/internalkey"
+import "github.com/distcache/distcache/internal/base/internalkey"
 
 // OwnPrefix begins the keys of records that distcache's own programs keep, such as the keys of TLS session tickets.
 // Servers of other protocols refuse these keys: their clients may share a machine with whoever must not know them.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/distcache/distcache/internal/scanorder"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/base/scanorder"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

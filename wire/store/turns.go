@@ -7,7 +7,7 @@ import (
 	"hash/maphash"
 	"math/rand/v2"
 
-	"github.com/distcache/distcache/internal/turns"
+	"github.com/distcache/distcache/internal/base/combiner"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -16,7 +16,7 @@ import (
 // carried out together, with one Load and one Put, each on what the one before has made. Make Turns with [NewTurns].
 type Turns struct {
 	seed  maphash.Seed
-	turns *turns.Turns[*update]
+	turns *combiner.Turns[*update]
 }
 
 // An update is a call of [Turns.Update].
@@ -30,7 +30,7 @@ type update struct {
 }
 
 // NewTurns makes Turns for any number of callers.
-func NewTurns() *Turns { return &Turns{maphash.MakeSeed(), turns.New[*update]()} }
+func NewTurns() *Turns { return &Turns{maphash.MakeSeed(), combiner.New[*update]()} }
 
 // Update is [Update], when it is this caller's turn, or another's for the same key. change may be called on another
 // goroutine, but not after Update has returned. It must not call Update. All callers for a key have the same store. If
@@ -65,7 +65,7 @@ func carryOut(s Records, all []*update) (n int) {
 		}
 		contexts = append(contexts, u.ctx)
 	}
-	ctx, cancel := turns.Together(contexts)
+	ctx, cancel := combiner.Together(contexts)
 	defer cancel()
 	var last *update // that has changed something
 	version, err := Update(ctx, s, all[0].key, func(old *wire.Record) (*wire.Record, error) {

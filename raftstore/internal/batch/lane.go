@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/distcache/distcache/internal/linked"
+	"github.com/distcache/distcache/internal/base/ilist"
 	"github.com/distcache/distcache/raftstore/internal/entry"
 )
 
@@ -30,12 +30,12 @@ type Queued struct {
 	since time.Time
 	lane  *lane // nil: they have left
 
-	linked.Links[Queued]
+	ilist.Links[Queued]
 }
 
 // A lane has the operations that wait for a log entry, in the order in which they came.
 type lane struct {
-	linked.List[Queued, *Queued]
+	ilist.List[Queued, *Queued]
 	limit int // bytes of an entry
 	most  int // bytes that may wait
 	count int // of those that wait

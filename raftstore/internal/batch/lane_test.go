@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/fair"
+	"github.com/distcache/distcache/internal/base/fair"
 	"github.com/distcache/distcache/raftstore/internal/entry"
 )
 

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/distcache/distcache/internal/ratelog"
+	"github.com/distcache/distcache/internal/base/ratelog"
 	"github.com/distcache/distcache/raftstore/internal/datadir"
 	"github.com/distcache/distcache/raftstore/internal/members"
 	"github.com/distcache/distcache/raftstore/internal/peernet"

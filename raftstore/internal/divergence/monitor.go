@@ -23,7 +23,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/distcache/distcache/internal/mutant"
+	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/raftstore/internal/level"
 	"github.com/distcache/distcache/raftstore/internal/members"
 	"github.com/distcache/distcache/raftstore/internal/peers"

@@ -8,7 +8,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/level"
 	"github.com/distcache/distcache/raftstore/internal/seal"
 	"github.com/distcache/distcache/wire"

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/distcache/distcache/internal/size"
+	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/raftstore/internal/logtime"
 	"github.com/distcache/distcache/raftstore/internal/serverid"
 )
@@ -135,8 +135,8 @@ func (d *Members) Refusing(now time.Time) string {
 func (d *Members) lowText() string {
 	// What is in memory only will take room as well.
 	free := max(0, min(d.free, d.room))
-	return fmt.Sprintf("the disk is nearly full: %s free, and the reserve is %s", size.Format(free),
-		size.Format(d.reserve))
+	return fmt.Sprintf("the disk is nearly full: %s free, and the reserve is %s", bytesize.Format(free),
+		bytesize.Format(d.reserve))
 }
 
 // Measure takes note of this node's disk: free bytes, and how much can be written to the log and the state file without

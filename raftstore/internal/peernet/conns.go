@@ -4,7 +4,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/distcache/distcache/internal/fair"
+	"github.com/distcache/distcache/internal/base/fair"
 	"github.com/distcache/distcache/raftstore/internal/serverid"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/distcache/distcache/internal/fair"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/base/fair"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/serverid"
 )
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // The port of a node that could not be opened closes, also while another node's Raft waits to be heard.

@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
-	"github.com/distcache/distcache/internal/rawconn"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/base/rawconn"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // After a failure of the network, or of the other node, a connection is closed in time.

@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/distcache/distcache/internal/ratelog"
-	"github.com/distcache/distcache/internal/rawconn"
+	"github.com/distcache/distcache/internal/base/ratelog"
+	"github.com/distcache/distcache/internal/base/rawconn"
 	"github.com/distcache/distcache/raftstore/internal/serverid"
 	"github.com/distcache/distcache/wire"
 )

@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/distcache/distcache/internal/ratelog"
-	"github.com/distcache/distcache/internal/reservation"
-	"github.com/distcache/distcache/internal/serve"
+	"github.com/distcache/distcache/internal/base/ratelog"
+	"github.com/distcache/distcache/internal/core/reservation"
+	"github.com/distcache/distcache/internal/core/serve"
 	"github.com/distcache/distcache/raftstore/internal/batch"
 	"github.com/distcache/distcache/raftstore/internal/entry"
 	"github.com/distcache/distcache/raftstore/internal/errs"

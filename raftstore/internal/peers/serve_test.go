@@ -5,7 +5,7 @@ import (
 	"net"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // A node closes although another one keeps the TLS beneath its connection from being closed.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // Raft stores a vote's term and then its candidate. A process that is killed between the two has the vote before.

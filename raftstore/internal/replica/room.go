@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/distcache/distcache/internal/size"
+	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/raftstore/internal/boltfile"
 	"github.com/distcache/distcache/raftstore/internal/datadir"
 	"github.com/distcache/distcache/raftstore/internal/files"
@@ -119,13 +119,13 @@ func (n diskWatch) lookAtRoom(was bool) (low bool) {
 	low = n.Health.Trouble(false, time.Now()) != ""
 	switch {
 	case low && !was:
-		about := []any{"data", n.settings.Dir, "free", size.Format(free), "reserve", size.Format(reserve)}
+		about := []any{"data", n.settings.Dir, "free", bytesize.Format(free), "reserve", bytesize.Format(reserve)}
 		if files.Full(why) {
 			about = append(about, "error", why)
 		}
 		n.logger.Warn("the disk is nearly full", about...)
 	case was && !low:
-		n.logger.Info("there is room on the disk again", "data", n.settings.Dir, "free", size.Format(free))
+		n.logger.Info("there is room on the disk again", "data", n.settings.Dir, "free", bytesize.Format(free))
 	}
 	return low
 }

@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/distcache/distcache/internal/mutant"
+	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/raftstore/internal/batch"
 )
 

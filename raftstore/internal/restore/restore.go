@@ -15,8 +15,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/distcache/distcache/internal/internalkey"
-	"github.com/distcache/distcache/internal/size"
+	"github.com/distcache/distcache/internal/base/bytesize"
+	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/raftstore/internal/backup"
 	"github.com/distcache/distcache/raftstore/internal/batch"
 	"github.com/distcache/distcache/raftstore/internal/entry"
@@ -232,7 +232,7 @@ func (o *Options) fits(items, bytes uint64) error {
 	case o.Sessions > 0 && items > o.Sessions:
 		what = fmt.Sprintf("%d sessions", o.Sessions)
 	case o.MaxBytes > 0 && bytes > uint64(o.MaxBytes):
-		what = size.Format(o.MaxBytes) + " of sessions"
+		what = bytesize.Format(o.MaxBytes) + " of sessions"
 	default:
 		return nil
 	}

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testutil"
-	"github.com/distcache/distcache/internal/written/writtentest"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/testkit/textfiletest"
 )
 
 // A key file is the same key after it went through editors, mail and Windows; one that was changed is no key.
@@ -24,7 +24,7 @@ func TestCopiedKeyFile(t *testing.T) {
 	lines := strings.Split(strings.TrimSuffix(string(clean), "\n"), "\n")
 	rng := rand.New(rand.NewPCG(5, 6))
 	for range 200 {
-		file := writtentest.Dress(rng, lines)
+		file := textfiletest.Dress(rng, lines)
 		rings, err := decode([]byte(string(file)))
 		if err != nil || len(rings) != len(want) || rings[0].info() != want[0] || rings[1].info() != want[1] {
 			t.Fatalf("%q: %d rings, %v", file, len(rings), err)
@@ -35,7 +35,7 @@ func TestCopiedKeyFile(t *testing.T) {
 		bad := append([]string{}, lines...)
 		i := rng.IntN(len(bad))
 		bad[i] = bad[i][:len(bad[i])-1]
-		if _, err := decode(writtentest.Dress(rng, bad)); err == nil {
+		if _, err := decode(textfiletest.Dress(rng, bad)); err == nil {
 			t.Fatalf("line %d was cut short, and nobody saw it", i+1)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/distcache/distcache/internal/written"
+	"github.com/distcache/distcache/internal/base/textfile"
 	"github.com/distcache/distcache/raftstore/internal/files"
 	"github.com/distcache/distcache/raftstore/internal/level"
 )
@@ -110,11 +110,11 @@ func encode(rings []*ring) []byte {
 
 // decode reads a key file, however it was copied from machine to machine. It does not leave b as it is.
 func decode(b []byte) (rings []*ring, err error) {
-	decoded, err := written.Decode(b)
+	decoded, err := textfile.Decode(b)
 	if err != nil {
 		return nil, err
 	}
-	clean := written.Trim(decoded)
+	clean := textfile.Trim(decoded)
 	defer clear(clean)
 	defer clear(decoded)
 	body, last, ok := bytes.Cut(clean, []byte("\nsum "))
@@ -226,7 +226,7 @@ func loadOne(path string) ([]*ring, error) {
 	}
 	rings, err := decode(b)
 	if err != nil {
-		return nil, written.At(path, err)
+		return nil, textfile.At(path, err)
 	}
 	return rings, nil
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // TestFullDisk: a node starts although its key file can't be replaced for want of room. Keys of epochs that are over

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 func ownerOf(t *testing.T, path string) int {

@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/testutil"
-	"github.com/distcache/distcache/internal/written"
+	"github.com/distcache/distcache/internal/base/textfile"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 const hour = uint64(time.Hour / time.Millisecond)
@@ -330,8 +330,8 @@ func FuzzKeyFile(f *testing.F) {
 		if err != nil {
 			return
 		}
-		text, err := written.Decode(b)
-		if got := encode(rings); err != nil || !bytes.Equal(got, written.Trim(text)) {
+		text, err := textfile.Decode(b)
+		if got := encode(rings); err != nil || !bytes.Equal(got, textfile.Trim(text)) {
 			t.Errorf("%q is read as %q, %v", text, got, err)
 		}
 	})

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/distcache/distcache/internal/size"
+	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/raftstore/internal/replica"
 	"github.com/distcache/distcache/raftstore/internal/state"
 	"github.com/distcache/distcache/raftstore/internal/wait"
@@ -76,7 +76,7 @@ func (s *Sealing) mayGrow(n *replica.Replica) bool {
 	}
 	s.crowded.Do(func() {
 		s.Logger.Warn("records stay in the clear: sealed, they would have no room, and some would be dropped",
-			"bytes", size.Format(int64(need)), "limit", size.Format(s.MaxBytes))
+			"bytes", bytesize.Format(int64(need)), "limit", bytesize.Format(s.MaxBytes))
 	})
 	return false
 }

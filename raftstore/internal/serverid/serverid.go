@@ -11,8 +11,8 @@ import (
 	"encoding/hex"
 	"strings"
 
-	"github.com/distcache/distcache/internal/mutant"
-	"github.com/distcache/distcache/internal/name"
+	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/internal/base/nodename"
 )
 
 // An ID is a Raft server ID. No server has the zero value.
@@ -35,7 +35,7 @@ func (id ID) Valid() bool {
 }
 
 // ValidName tells whether a name can be a node's.
-func ValidName(s string) bool { return name.Valid(s) }
+func ValidName(s string) bool { return nodename.Valid(s) }
 
 // IncarnationSize is the number of random bytes that tell the lives of one name apart.
 const IncarnationSize = 4

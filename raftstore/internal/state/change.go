@@ -3,8 +3,8 @@ package state
 import (
 	"time"
 
-	"github.com/distcache/distcache/internal/internalkey"
-	"github.com/distcache/distcache/internal/mutant"
+	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/base/mutant"
 	"github.com/distcache/distcache/raftstore/internal/entry"
 	"github.com/distcache/distcache/wire"
 )

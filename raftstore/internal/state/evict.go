@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/distcache/distcache/internal/internalkey"
+	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/raftstore/internal/entry"
 )
 

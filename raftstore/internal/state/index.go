@@ -5,7 +5,7 @@ import (
 	"hash/maphash"
 	"iter"
 
-	"github.com/distcache/distcache/internal/internalkey"
+	"github.com/distcache/distcache/internal/base/internalkey"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/distcache/distcache/internal/internalkey"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/base/internalkey"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/entry"
 	"github.com/distcache/distcache/raftstore/internal/level"
 	"github.com/distcache/distcache/wire"

@@ -1,7 +1,7 @@
 package state
 
 import (
-	"github.com/distcache/distcache/internal/virtualkey"
+	"github.com/distcache/distcache/internal/core/virtualkey"
 	"github.com/distcache/distcache/raftstore/internal/level"
 	"github.com/distcache/distcache/wire"
 )

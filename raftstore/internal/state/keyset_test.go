@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/distcache/distcache/internal/scanorder"
-	"github.com/distcache/distcache/internal/testutil"
-	"github.com/distcache/distcache/internal/virtualkey"
+	"github.com/distcache/distcache/internal/base/scanorder"
+	"github.com/distcache/distcache/internal/core/virtualkey"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/entry"
 	"github.com/distcache/distcache/raftstore/internal/level"
 	"github.com/distcache/distcache/wire"

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/internal/scanorder"
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/base/scanorder"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/entry"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"

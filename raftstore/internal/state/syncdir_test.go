@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
 // When the directory can't be synced, a crash may leave the old file under the name: so it stays whole, and Compact

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/backup"
 	"github.com/distcache/distcache/raftstore/internal/boltfile"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/distcache/distcache/internal/testutil"
+	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore/internal/entry"
 	"github.com/distcache/distcache/raftstore/internal/level"
 	"github.com/distcache/distcache/raftstore/internal/recovery"

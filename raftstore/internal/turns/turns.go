@@ -20,7 +20,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/distcache/distcache/internal/reservation"
+	"github.com/distcache/distcache/internal/core/reservation"
 	"github.com/distcache/distcache/raftstore/internal/entry"
 	"github.com/distcache/distcache/raftstore/internal/serverid"
 	"github.com/distcache/distcache/raftstore/internal/state"

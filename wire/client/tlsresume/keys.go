@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/distcache/distcache/internal/tickets"
+	"github.com/distcache/distcache/internal/tls/tickets"
 	"github.com/distcache/distcache/wire/store"
 )
 

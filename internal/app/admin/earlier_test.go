@@ -1,0 +1,43 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/app/httpd"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore"
+)
+
+// A node of an earlier version lacks calls and fields. Who asks for them hears which version it is.
+func TestClientOfAnEarlierNode(t *testing.T) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) {
+		answer(w, raftstore.Status{Node: "n1", Role: raftstore.RoleLeader,
+			Process: raftstore.Process{Version: "6861b53"}})
+	})
+	mux.HandleFunc("POST /v1/grant", func(w http.ResponseWriter, _ *http.Request) {
+		httpd.Answer(w, http.StatusBadRequest,
+			&Error{Message: `the request is not the JSON that this call takes: json: unknown field "name"`})
+	})
+	l := testutil.Listen(t, "tcp")
+	server := &http.Server{Handler: mux}
+	go server.Serve(l) // until it is closed
+	defer server.Close()
+	client := NewClient(func(ctx context.Context) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", l.Addr().String())
+	})
+	defer client.Close()
+	_, err := client.Compact(t.Context())
+	for what, err := range map[string]error{"compact": err, "name": client.Grant(t.Context(), "n9")} {
+		var said *Error
+		if !errors.As(err, &said) || said.Message != `n1 runs 6861b53, which has no "`+what+`"` ||
+			!strings.Contains(said.Hint, "later version") {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+}

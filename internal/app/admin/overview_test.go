@@ -1,0 +1,147 @@
+package admin
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/base/loadstats"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore"
+)
+
+// three is a cluster in which nothing is wrong, with n1 as the leader.
+func three() []raftstore.Member {
+	var members []raftstore.Member
+	for _, name := range []string{"n1", "n2", "n3"} {
+		m := raftstore.Member{Name: name, Voter: true, Role: raftstore.RoleFollower}
+		m.Recent = &raftstore.Recent{LogSync: 2e-3, Busy: 0.3, Waits: 0.05, Processors: 0.2}
+		m.Recent.Rate, m.Recent.P99 = 1000, 3e-3
+		members = append(members, m)
+	}
+	members[0].Role, members[0].Recent.Round = raftstore.RoleLeader, 400e-6
+	return members
+}
+
+// What an overview says first, and which member comes first in it.
+func TestLikeliestCause(t *testing.T) {
+	starve := func(m *raftstore.Member) { m.Recent.Waits, m.Recent.P99, m.Recent.LogSync = 0.9, 50e-3, 25e-3 }
+	for name, c := range map[string]struct {
+		change      func(s *raftstore.Status, m []raftstore.Member)
+		node, cause string
+	}{
+		"all is well": {func(*raftstore.Status, []raftstore.Member) {}, "", ""},
+		"a follower's disk": {func(_ *raftstore.Status, m []raftstore.Member) { m[1].Recent.LogSync = 40e-3 },
+			"n2", "its disk takes 40ms for a sync; the majority waits for n1 and n3"},
+		"a follower's disk, as its own warning has it": {func(_ *raftstore.Status, m []raftstore.Member) {
+			m[1].Recent.LogSync, m[1].DiskSlow = 0.9, "the disk is slow: a write to the log takes 900ms"
+		}, "n2", "its disk takes 900ms for a sync; the majority waits for n1 and n3"},
+		"a disk that was slow when last written to": {func(_ *raftstore.Status, m []raftstore.Member) {
+			m[1].Recent.LogSync, m[1].DiskSlow = 0, "the disk is slow: a write to the log takes 900ms"
+		}, "n2", "the disk is slow: a write to the log takes 900ms"},
+		"the leader's disk": {func(_ *raftstore.Status, m []raftstore.Member) { m[0].Recent.LogSync = 90e-3 },
+			"n1", "its disk takes 90ms for a sync; it leads, so writes wait for that"},
+		"two followers' disks": {func(_ *raftstore.Status, m []raftstore.Member) {
+			m[1].Recent.LogSync, m[2].Recent.LogSync = 30e-3, 30e-3
+		}, "n2", "its disk takes 30ms for a sync; too few others are quick, so writes wait for that"},
+		"processors": {func(_ *raftstore.Status, m []raftstore.Member) { starve(&m[1]) },
+			"n2", "its processors are busy: dc_server waits for one 90% of the time in which it has work"},
+		"processors of all": {func(_ *raftstore.Status, m []raftstore.Member) {
+			starve(&m[0])
+			starve(&m[1])
+			starve(&m[2])
+		}, "n1", "its processors are busy: dc_server waits for one 90% of the time in which it has work"},
+		"processors of all, and a disk": {func(_ *raftstore.Status, m []raftstore.Member) {
+			starve(&m[0])
+			starve(&m[1])
+			starve(&m[2])
+			m[2].Recent.LogSync = 0.2
+		}, "n3", "its disk takes 200ms for a sync; the majority waits for n1 and n2"},
+		"processors of all, and one that has next to none": {func(_ *raftstore.Status, m []raftstore.Member) {
+			starve(&m[0])
+			starve(&m[1])
+			starve(&m[2])
+			m[0].Recent.Waits, m[0].Recent.LogSync = 0.998, 0.2
+		}, "n1", "its processors are busy: dc_server waits for one 100% of the time in which it has work"},
+		"processors of all, and the network": {func(_ *raftstore.Status, m []raftstore.Member) {
+			starve(&m[0])
+			starve(&m[1])
+			starve(&m[2])
+			m[0].Recent.Round = 0.2
+		}, "n1", "the other voters take 200ms to answer it, and requests wait for that: the network is slow, or " +
+			"their machines are busy"},
+		"busy processors that slow nobody down": {func(_ *raftstore.Status, m []raftstore.Member) {
+			m[1].Recent.Waits, m[1].Recent.Busy = 0.9, 1
+		}, "", ""},
+		"a client that floods a node": {func(_ *raftstore.Status, m []raftstore.Member) {
+			starve(&m[1])
+			m[1].Recent.Busiest, m[1].Recent.BusiestPart = "10.0.0.7", 0.8
+		}, "n2", "one client sends 80% of its requests: 10.0.0.7"},
+		"a client that sends much and slows nobody down": {func(_ *raftstore.Status, m []raftstore.Member) {
+			m[1].Recent.Busiest, m[1].Recent.BusiestPart = "10.0.0.7", 0.8
+		}, "", ""},
+		"the network": {func(_ *raftstore.Status, m []raftstore.Member) { m[0].Recent.Round = 80e-3 },
+			"n1", "the other voters take 80ms to answer it, and requests wait for that: the network is slow, or " +
+				"their machines are busy"},
+		"failures": {func(_ *raftstore.Status, m []raftstore.Member) { m[2].Recent.Failed = 50 },
+			"n3", "5% of its requests fail"},
+		"a member that is gone, and a slow disk": {func(_ *raftstore.Status, m []raftstore.Member) {
+			m[1].Recent.LogSync = 40e-3
+			m[2] = raftstore.Member{Name: "n3", Voter: true, Role: raftstore.RoleUnreachable, Error: "timeout"}
+		}, "n3", "no answer from it, a voter: timeout"},
+		"no leader": {func(s *raftstore.Status, m []raftstore.Member) {
+			s.Role, s.Leader, m[0].Role = raftstore.RoleCandidate, "", raftstore.RoleCandidate
+			m[1] = raftstore.Member{Name: "n2", Voter: true, Role: raftstore.RoleUnreachable, Error: "timeout"}
+			m[2] = raftstore.Member{Name: "n3", Voter: true, Role: raftstore.RoleUnreachable, Error: "timeout"}
+		}, "", "no leader: 1 of 3 voters answers (n1), and it takes 2; no answer from n2, n3"},
+		"a node that catches up": {func(s *raftstore.Status, m []raftstore.Member) {
+			s.Reason, m[0].Reason = "catching up: 5 log entries to go", "catching up: 5 log entries to go"
+		}, "n1", "not ready: catching up: 5 log entries to go"},
+		"members of a version that does not tell": {func(_ *raftstore.Status, m []raftstore.Member) {
+			m[1].Recent, m[2].Recent = nil, nil
+		}, "", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, members := raftstore.Status{Node: "n1", Role: raftstore.RoleLeader, Leader: "n1", Term: 3}, three()
+			c.change(&s, members)
+			o := Summarize(s, members)
+			if c.cause == "" {
+				if len(o.Problems) > 0 {
+					t.Errorf("%+v", o.Problems)
+				}
+				return
+			}
+			if len(o.Problems) == 0 || o.Problems[0].Node != c.node || o.Problems[0].Text != c.cause {
+				t.Fatalf("got %+v\nwant %s: %s", o.Problems, c.node, c.cause)
+			}
+			if c.node != "" && o.Members[0].Name != c.node {
+				t.Errorf("%s comes first", o.Members[0].Name)
+			}
+		})
+	}
+}
+
+// Of each kind of request the slowest is shown, and then where the time of writes went.
+func TestSlowestRequests(t *testing.T) {
+	members := three()
+	members[0].Recent.Slowest = []loadstats.Slow{{Request: "redis get", Took: 0.1}, {Request: loadstats.Writes, Took: 0.5}}
+	members[1].Recent.Slowest = []loadstats.Slow{{Request: "redis get", Took: 0.3}, {Request: "redis eval", Took: 0.2}}
+	want := []loadstats.Slow{{Node: "n2", Request: "redis get", Took: 0.3},
+		{Node: "n2", Request: "redis eval", Took: 0.2}, {Node: "n1", Request: loadstats.Writes, Took: 0.5}}
+	if got := Summarize(raftstore.Status{Node: "n1", Leader: "n1"}, members).Slowest; !slices.Equal(got, want) {
+		t.Errorf("%+v", got)
+	}
+}
+
+// The page needs an answer from a node without a cluster too.
+func TestOverviewOfMemory(t *testing.T) {
+	recent := &raftstore.Recent{Memory: 1 << 20}
+	node := Memory{Name: "n1", Sessions: func() int { return 7 }, Started: time.Now(),
+		Recent: func() *raftstore.Recent { return recent }}
+	_, c := serve(t, node, "unix")
+	o, err := c.Overview(t.Context())
+	testutil.OK(t, err)
+	if len(o.Problems) != 0 || len(o.Members) != 1 || o.Members[0].Sessions != 7 || o.Members[0].Recent == nil {
+		t.Errorf("%+v", o)
+	}
+}

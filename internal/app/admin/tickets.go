@@ -1,0 +1,129 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/distcache/distcache/internal/tls/tickets"
+)
+
+// A TicketSet is a set of ticket keys for people: it has no secrets.
+type TicketSet struct {
+	Name   string           `json:"name"`
+	Every  int64            `json:"every_seconds"` // between rotations
+	Life   int64            `json:"life_seconds"`  // of a ticket
+	Keys   []TicketKey      `json:"keys"`
+	Agents []tickets.Report `json:"agents"` // what dc_clients say of their servers' files
+}
+
+// A TicketKey is one key of a set.
+type TicketKey struct {
+	ID    string    `json:"id"`
+	State string    `json:"state"` // decrypts, encrypts or next
+	From  time.Time `json:"from"`
+	Until time.Time `json:"until"`
+}
+
+type (
+	ticketsRequest struct {
+		Name string `json:"name,omitempty"` // empty: all
+	}
+	ticketsCreateRequest struct {
+		Name  string `json:"name"`
+		Every int64  `json:"every_seconds"`
+		Life  int64  `json:"life_seconds"`
+	}
+	ticketsRotateRequest struct {
+		Name    string `json:"name"`
+		DropOld bool   `json:"drop_old,omitempty"`
+	}
+)
+
+// handleTickets adds the calls for ticket keys, if the node has a store for them.
+func (s *Server) handleTickets() {
+	keep, ok := s.node.(tickets.Lister)
+	if !ok {
+		return
+	}
+	s.mux.HandleFunc("POST /v1/tickets", work(s, s.serves, readTimeout,
+		func(ctx context.Context, req ticketsRequest) (any, error) {
+			sets, err := ticketSets(ctx, keep, req.Name)
+			return sets, noSet(err)
+		}))
+	s.mux.HandleFunc("GET /v1/tickets", func(w http.ResponseWriter, r *http.Request) { // for the page
+		sets, err := ticketSets(r.Context(), keep, "")
+		if err != nil {
+			fail(w, s.leaderless(r.Context(), err))
+			return
+		}
+		answer(w, sets)
+	})
+	s.mux.HandleFunc("POST /v1/tickets/create", work(s, s.life, changeTimeout,
+		func(ctx context.Context, req ticketsCreateRequest) (any, error) {
+			every, life := time.Duration(req.Every)*time.Second, time.Duration(req.Life)*time.Second
+			if err := errors.Join(tickets.CheckName(req.Name), tickets.CheckTimes(every, life)); err != nil {
+				return nil, badRequest(err.Error())
+			}
+			_, err := tickets.Create(ctx, keep, req.Name, every, life)
+			return struct{}{}, noSet(err)
+		}))
+	s.mux.HandleFunc("POST /v1/tickets/rotate", work(s, s.life, changeTimeout,
+		func(ctx context.Context, req ticketsRotateRequest) (any, error) {
+			_, err := tickets.Rotate(ctx, keep, req.Name, req.DropOld)
+			return struct{}{}, noSet(err)
+		}))
+	s.mux.HandleFunc("POST /v1/tickets/delete", work(s, s.life, changeTimeout,
+		func(ctx context.Context, req ticketsRequest) (any, error) {
+			return struct{}{}, noSet(tickets.Delete(ctx, keep, req.Name))
+		}))
+}
+
+// noSet makes an answer of the error for a set that is not there.
+func noSet(err error) error {
+	if errors.Is(err, tickets.ErrNoSet) {
+		return &Error{Code: http.StatusNotFound, Message: err.Error(), Hint: "\"dc_admin tickets\" lists all sets."}
+	}
+	return err
+}
+
+// ticketSets describes one set, or all.
+func ticketSets(ctx context.Context, keep tickets.Lister, name string) (sets []TicketSet, err error) {
+	names := []string{name}
+	if name == "" {
+		if names, err = tickets.Names(ctx, keep); err != nil {
+			return nil, err
+		}
+		slices.Sort(names)
+	}
+	sets = []TicketSet{}
+	for _, one := range names {
+		set, _, err := tickets.Load(ctx, keep, one)
+		if errors.Is(err, tickets.ErrNoSet) && name == "" {
+			continue // it was deleted
+		} else if err != nil {
+			return nil, err
+		}
+		out := TicketSet{Name: one, Every: int64(set.Every.Seconds()), Life: int64(set.Life.Seconds())}
+		r, _ := set.At(time.Now())
+		for _, k := range set.Keys {
+			state := "decrypts"
+			switch k.ID {
+			case r.Current.ID:
+				state = "encrypts"
+			case r.Next.ID:
+				state = "next"
+			}
+			out.Keys = append(out.Keys, TicketKey{k.ID, state, k.From.UTC(), k.Until.UTC()})
+		}
+		if out.Agents, err = tickets.Reports(ctx, keep, one); err != nil {
+			return nil, err
+		}
+		slices.SortFunc(out.Agents, func(a, b tickets.Report) int { return cmp.Compare(a.Host, b.Host) })
+		sets = append(sets, out)
+	}
+	return sets, nil
+}

@@ -1,0 +1,99 @@
+package config_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+// tries are command lines, and what the tab key makes of them: all that the last word could be.
+var tries = []struct{ line, want string }{
+	{"dc_admin me", "members"},
+	{"dc_admin -connect UNIX:/run/a.sock completion ", "bash zsh"},
+	{"dc_admin help tr", "transfer"},
+	{"dc_admin check -r", "-ready"}, // and not the flags of other commands
+	{"dc_server -listen IP:127.0.0.1:9001 -log-f", "-log-file -log-format"},
+	{"dc_server -reads l", "linearizable leader local"},
+	{"dc_server -daemon -raft-log ", "bolt wal"},
+	{"dc_client -certs SPACE", "SPACED OUT"}, // a directory, with a blank in its name
+	{"dc_snoop -format j", "json"},
+	{"dc_test -user", ""},
+}
+
+// tools builds the tools and returns an environment in which they are found.
+func tools(t *testing.T) (dir string, env []string) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("it builds all tools")
+	}
+	dir = t.TempDir()
+	bin, err := testutil.Programs(dir, "dc_admin", "dc_client", "dc_server", "dc_snoop", "dc_test")
+	testutil.OK(t, err)
+	testutil.OK(t, os.Mkdir(filepath.Join(dir, "SPACED OUT"), 0o700))
+	return dir, append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "HOME="+dir, "TERM=dumb")
+}
+
+func TestCompletion(t *testing.T) {
+	dir, env := tools(t)
+	t.Run("bash", func(t *testing.T) { inBash(t, dir, env) })
+	t.Run("zsh", func(t *testing.T) { inZsh(t, dir, env) })
+}
+
+// inBash calls the function that bash would call, with the variables that it would set.
+func inBash(t *testing.T, dir string, env []string) {
+	bash, err := exec.LookPath("bash")
+	if err != nil {
+		t.Skip("bash is not installed")
+	}
+	for _, try := range tries {
+		words := strings.Split(try.line, " ")
+		cmd := exec.Command(bash, "--norc", "-c", `source <(dc_admin completion bash)
+			[[ $(complete -p "$2") == *"-F _distcache $2" ]] || echo "there is no completion for $2"
+			compopt() { :; } # works only while bash itself completes
+			COMP_LINE=$1 COMP_POINT=${#1} COMP_WORDS=("${@:2}") COMP_CWORD=$(($# - 2))
+			_distcache "$2" "${@: -1}" "${@: -2:1}"
+			printf '%s\n' "${COMPREPLY[@]}"`, "bash", try.line)
+		cmd.Args = append(cmd.Args, words...)
+		cmd.Dir, cmd.Env = dir, env
+		out, err := cmd.CombinedOutput()
+		got := strings.ReplaceAll(strings.TrimSpace(string(out)), "\n", " ")
+		if got != try.want || err != nil {
+			t.Errorf("%q: got %q, %v, want %q", try.line, got, err, try.want)
+		}
+	}
+}
+
+// inZsh types into an interactive zsh on a terminal of its own, and has it print the line that came of it.
+func inZsh(t *testing.T, dir string, env []string) {
+	zsh, err := exec.LookPath("zsh")
+	if err != nil {
+		t.Skip("zsh is not installed")
+	}
+	for _, try := range tries {
+		if try.want == "" || strings.Contains(try.want, " ") {
+			continue // the line would not be complete
+		}
+		cmd := exec.Command(zsh, "-f", "-c", `zmodload zsh/zpty
+			zpty shell zsh -f -i
+			zpty -w shell 'PS1=; autoload -Uz compinit; compinit -u -D'
+			zpty -w shell 'source <(dc_admin completion zsh); print -r RE""ADY'
+			zpty -r -m shell ignored '*READY*'
+			zpty -w -n shell "$1"$'\t\C-aprint -r GOT: \n'
+			zpty -r -m shell line '*GOT: dc_*'
+			zpty -r -m shell more $'*\n*'
+			print -r -- "$line$more"`, "zsh", try.line)
+		cmd.Dir, cmd.Env = dir, env
+		out, err := cmd.CombinedOutput()
+		want := try.line[:strings.LastIndex(try.line, " ")+1] + try.want
+		if lines := strings.Split(string(out), "\n"); err != nil || !slices.ContainsFunc(lines, func(line string) bool {
+			return strings.Contains(line, "GOT: "+want)
+		}) {
+			t.Errorf("%q: want %q, got %v\n%q", try.line, want, err, out)
+		}
+	}
+}

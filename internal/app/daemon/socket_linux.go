@@ -1,0 +1,36 @@
+package daemon
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/distcache/distcache/internal/app/config"
+)
+
+// hand gives a socket to its owner. It does not follow a link that somebody may have put in the socket's place.
+func (a access) hand(path string, perms fs.FileMode) error {
+	fd, err := unix.Open(path, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return &fs.PathError{Op: "open", Path: path, Err: err}
+	}
+	defer unix.Close(fd)
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil {
+		return &fs.PathError{Op: "stat", Path: path, Err: err}
+	}
+	if st.Mode&unix.S_IFMT != unix.S_IFSOCK {
+		return fmt.Errorf("%s is no longer the socket that was made there", path)
+	}
+	if err := unix.Fchownat(fd, "", a.uid, a.gid, unix.AT_EMPTY_PATH); err != nil {
+		err = &fs.PathError{Op: "chown", Path: path, Err: err}
+		if os.Geteuid() != 0 {
+			return config.Hint(err, "Only root can give a socket to any user or group, and others to a group of their "+
+				"own:\nin a service's unit SupplementaryGroups= adds groups.")
+		}
+		return err
+	}
+	return os.Chmod(fmt.Sprintf("/proc/self/fd/%d", fd), perms)
+}

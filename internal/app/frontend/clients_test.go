@@ -1,0 +1,386 @@
+package frontend
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/distcache/distcache/internal/testkit/fronttest"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/client"
+	"github.com/distcache/distcache/wire/sessiond"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// A protocol has a client that says what a request wants. A cas takes place if the record is as the client's last get
+// of that key has found it, or is still not there if it was not.
+type protocol interface {
+	do(request) answer
+}
+
+// connect serves a store in all protocols until the test ends, with one client of each.
+func connect(t *testing.T, s store.Records) []*front {
+	opts, _, err := read("-memcached", "IP:1", "-redis", "IP:2", "-sessiond", "UDP:3", "-sessiond-remove")
+	testutil.OK(t, err)
+	servers := New(opts, nil)
+	testutil.OK(t, servers.Open(Config{Store: s, Logger: slog.New(slog.DiscardHandler),
+		Registry: prometheus.NewRegistry(), Limits: Limits{IdleTimeout: 24 * time.Hour}}))
+	t.Cleanup(func() { servers.Shutdown(context.Background()) })
+
+	pipe := func(s interface{ ServeConn(net.Conn) error }) fronttest.Client {
+		ours, theirs := net.Pipe()
+		go s.ServeConn(theirs)
+		t.Cleanup(func() { ours.Close() })
+		return fronttest.Client{TB: t, Conn: ours}
+	}
+	own, err := client.New("IP:1", client.WithDialer(func(context.Context) (net.Conn, error) {
+		return pipe(servers.Distcache).Conn, nil
+	}))
+	testutil.OK(t, err)
+	t.Cleanup(func() { own.Close() })
+	resp2, resp3 := redis{pipe(servers.redis)}, redis{pipe(servers.redis)}
+	resp3.say("HELLO", "3")
+
+	return []*front{
+		{name: "class 1", protocol: &records{t, own, make(map[string]uint64)}},
+		{name: "memcached text", protocol: &text{pipe(servers.memcached), make(map[string]string)}},
+		{name: "memcached meta", protocol: &meta{pipe(servers.memcached), make(map[string]string)}},
+		{name: "memcached binary", protocol: &binaries{pipe(servers.memcached), make(map[string]uint64)}},
+		{name: "RESP2", protocol: resp2, redis: true},
+		{name: "RESP3", protocol: resp3, redis: true},
+		{name: "class 0", protocol: sessions{t, own}, sessions: true},
+		{name: "stunnel", protocol: stunnel{t, servers.sessiond}, sessions: true, silent: true},
+	}
+}
+
+// records speaks class 1 of distcache's own protocol.
+type records struct {
+	*testing.T
+	*client.Client
+	versions map[string]uint64
+}
+
+func (c *records) do(r request) answer {
+	ctx, key := c.Context(), []byte(r.key)
+	next := wire.Record{Value: []byte(r.value), Flags: r.flags, Timeout: time.Duration(r.ttl) * time.Second}
+	var got answer
+	var err error
+	switch r.do {
+	case "get":
+		next, err = c.Load(ctx, key, true)
+		c.versions[r.key] = next.Version
+		got.value, got.flags = string(next.Value), next.Flags
+	case "set":
+		_, err = c.Put(ctx, key, next, wire.Condition{})
+	case "add":
+		_, err = c.Put(ctx, key, next, wire.Condition{If: wire.IfAbsent})
+	case "replace":
+		_, err = c.Put(ctx, key, next, wire.Condition{If: wire.IfPresent})
+	case "cas":
+		same := wire.Condition{If: wire.IfVersion, Version: c.versions[r.key]}
+		if same.Version == 0 {
+			same.If = wire.IfAbsent
+		}
+		_, err = c.Put(ctx, key, next, same)
+	case "delete":
+		err = c.Erase(ctx, key, wire.Condition{})
+	default:
+		_, err = store.Update(ctx, c, key, func(old *wire.Record) (*wire.Record, error) {
+			if old == nil {
+				return nil, wire.NotOK
+			}
+			changed := *old
+			switch r.do {
+			case "touch":
+				changed.Timeout = next.Timeout
+			case "append":
+				changed.Value = []byte(string(old.Value) + r.value)
+			case "incr":
+				n, err := strconv.Atoi(string(old.Value))
+				if err != nil {
+					return nil, wire.NotOK
+				}
+				by, _ := strconv.Atoi(r.value)
+				got.value = strconv.Itoa(n + by)
+				changed.Value = []byte(got.value)
+			}
+			return &changed, nil
+		})
+	}
+	return answered(c.T, got, err)
+}
+
+// answered is an answer with what has become of the request.
+func answered(t *testing.T, got answer, err error) answer {
+	if status := wire.Status(0); errors.As(err, &status) && status != wire.Disconnected {
+		return answer{}
+	}
+	testutil.OK(t, err)
+	got.ok = true
+	return got
+}
+
+// text speaks memcached's text protocol.
+type text struct {
+	fronttest.Client
+	versions map[string]string
+}
+
+func (c *text) do(r request) answer {
+	switch r.do {
+	case "get":
+		c.Send("gets " + r.key + "\r\n")
+		var got answer
+		delete(c.versions, r.key)
+		for line := c.Line(); line != "END"; line = c.Line() {
+			words := strings.Fields(line) // VALUE key flags size version
+			flags, _ := strconv.ParseUint(words[2], 10, 32)
+			c.versions[r.key] = words[4]
+			got = answer{true, c.Line(), uint32(flags)}
+		}
+		return got
+	case "incr":
+		c.Send(fmt.Sprintf("incr %s %s\r\n", r.key, r.value))
+		line := c.Line()
+		if _, err := strconv.Atoi(line); err != nil {
+			return answer{}
+		}
+		return answer{ok: true, value: line}
+	case "delete":
+		c.Send("delete " + r.key + "\r\n")
+	case "touch":
+		c.Send(fmt.Sprintf("touch %s %d\r\n", r.key, r.ttl))
+	default:
+		version := c.versions[r.key]
+		if r.do != "cas" {
+			version = ""
+		} else if version == "" {
+			r.do = "add"
+		}
+		c.Send(fmt.Sprintf("%s %s %d %d %d %s\r\n%s\r\n", r.do, r.key, r.flags, r.ttl, len(r.value), version, r.value))
+	}
+	line := c.Line()
+	return answer{ok: line == "STORED" || line == "DELETED" || line == "TOUCHED"}
+}
+
+// meta speaks memcached's meta commands.
+type meta struct {
+	fronttest.Client
+	versions map[string]string
+}
+
+func (c *meta) do(r request) answer {
+	switch r.do {
+	case "get":
+		c.Send("mg " + r.key + " v f c\r\n")
+	case "incr":
+		c.Send(fmt.Sprintf("ma %s v D%s\r\n", r.key, r.value))
+	case "delete":
+		c.Send("md " + r.key + "\r\n")
+	case "touch":
+		c.Send(fmt.Sprintf("mg %s T%d\r\n", r.key, r.ttl))
+	case "append":
+		c.Send(fmt.Sprintf("ms %s %d MA\r\n%s\r\n", r.key, len(r.value), r.value))
+	default:
+		mode := map[string]string{"set": "MS", "add": "ME", "replace": "MR", "cas": "C" + c.versions[r.key]}[r.do]
+		if mode == "C" {
+			mode = "ME"
+		}
+		c.Send(fmt.Sprintf("ms %s %d %s F%d T%d\r\n%s\r\n", r.key, len(r.value), mode, r.flags, r.ttl, r.value))
+	}
+	words := strings.Fields(c.Line())
+	got := answer{ok: words[0] == "HD" || words[0] == "VA"}
+	if words[0] == "VA" {
+		got.value = c.Line()
+	}
+	if r.do == "get" {
+		delete(c.versions, r.key)
+		if got.ok { // VA size fFLAGS cVERSION
+			flags, _ := strconv.ParseUint(words[2][1:], 10, 32)
+			got.flags, c.versions[r.key] = uint32(flags), words[3][1:]
+		}
+	}
+	return got
+}
+
+// binaries speaks memcached's binary protocol.
+type binaries struct {
+	fronttest.Client
+	versions map[string]uint64
+}
+
+func (c *binaries) do(r request) answer {
+	line := map[string]string{"get": "00", "set": "01", "add": "02", "replace": "03", "cas": "01", "delete": "04",
+		"incr": "05", "append": "0e", "touch": "1c"}[r.do]
+	switch r.do {
+	case "set", "add", "replace", "cas":
+		if r.do == "cas" && c.versions[r.key] == 0 {
+			line = "02"
+		} else if r.do == "cas" {
+			line += fmt.Sprintf(" cas=%d", c.versions[r.key])
+		}
+		line += fmt.Sprintf(" e=%08x%08x v=%s", r.flags, r.ttl, r.value)
+	case "append":
+		line += " v=" + r.value
+	case "touch":
+		line += fmt.Sprintf(" e=%08x", r.ttl)
+	case "incr":
+		by, _ := strconv.Atoi(r.value)
+		line += fmt.Sprintf(" e=%016x%016xffffffff", by, 0) // the last says not to make a record
+	}
+	c.Send(fronttest.Binary{}.Request(line + " k=" + r.key))
+	head := make([]byte, 24)
+	_, err := io.ReadFull(c, head)
+	testutil.OK(c, err)
+	body := make([]byte, binary.BigEndian.Uint32(head[8:]))
+	_, err = io.ReadFull(c, body)
+	testutil.OK(c, err)
+	got := answer{ok: binary.BigEndian.Uint16(head[6:]) == 0}
+	if r.do == "get" {
+		c.versions[r.key] = binary.BigEndian.Uint64(head[16:])
+	}
+	switch {
+	case got.ok && r.do == "get":
+		got.flags, got.value = binary.BigEndian.Uint32(body), string(body[4:])
+	case got.ok && r.do == "incr":
+		got.value = strconv.FormatUint(binary.BigEndian.Uint64(body), 10)
+	}
+	return got
+}
+
+// redis speaks Redis' protocol, in either version.
+type redis struct{ fronttest.Client }
+
+func (c redis) do(r request) answer {
+	set := []string{"SET", r.key, r.value}
+	if r.ttl > 0 {
+		set = append(set, "EX", strconv.Itoa(r.ttl))
+	}
+	switch r.do {
+	case "get":
+		c.say("UNWATCH")
+		c.say("WATCH", r.key)
+		return c.say("GET", r.key)
+	case "incr":
+		return c.say("INCRBY", r.key, r.value)
+	case "set":
+		return answer{ok: c.say(set...).ok}
+	case "add":
+		return answer{ok: c.say(append(set, "NX")...).ok}
+	case "replace":
+		return answer{ok: c.say(append(set, "XX")...).ok}
+	case "cas":
+		c.say("MULTI")
+		c.say(set...)
+		return answer{ok: c.say("EXEC").ok}
+	case "append":
+		return answer{ok: c.say("APPEND", r.key, r.value).ok}
+	case "touch":
+		if r.ttl == 0 {
+			return answer{ok: c.say("GETEX", r.key, "PERSIST").ok}
+		}
+		return answer{ok: c.say("EXPIRE", r.key, strconv.Itoa(r.ttl)).value == "1"}
+	default:
+		return answer{ok: c.say("DEL", r.key).value == "1"}
+	}
+}
+
+// say returns what a command is answered. Errors and nil are not ok; of several values the last counts.
+func (c redis) say(args ...string) answer {
+	c.Send(fronttest.Command(args...))
+	return c.hear()
+}
+
+func (c redis) hear() answer {
+	line := c.Line()
+	n, _ := strconv.Atoi(line[1:])
+	switch {
+	case line[0] == '-' || line[0] == '_' || n < 0:
+		return answer{}
+	case line[0] == '$':
+		return answer{ok: true, value: c.Line()}
+	case line[0] == '*' || line[0] == '%':
+		if line[0] == '%' {
+			n *= 2
+		}
+		last := answer{ok: true}
+		for range n {
+			last = c.hear()
+		}
+		return last
+	}
+	return answer{ok: true, value: line[1:]}
+}
+
+// sessions speaks class 0 of distcache's own protocol.
+type sessions struct {
+	*testing.T
+	*client.Client
+}
+
+func (c sessions) do(r request) (got answer) {
+	id := sessionID(r.key)
+	var err error
+	switch r.do {
+	case "get":
+		var data []byte
+		data, err = c.Get(c.Context(), id)
+		got.value = string(data)
+	case "add":
+		err = c.Add(c.Context(), id, []byte(r.value), time.Duration(r.ttl)*time.Second)
+	case "delete":
+		err = c.Remove(c.Context(), id)
+	}
+	return answered(c.T, got, err)
+}
+
+// sessionID makes a session's id of a key: stunnel's have 32 bytes.
+func sessionID(key string) []byte { return fmt.Appendf(nil, "%32s", key) }
+
+// stunnel speaks stunnel's protocol, in which only a get is answered.
+type stunnel struct {
+	*testing.T
+	server *sessiond.Server
+}
+
+// do has a socket of its own served until the request has been carried out. With one that stays open, a test's clock
+// would stand still.
+func (c stunnel) do(r request) answer {
+	l, err := net.ListenPacket("udp", "127.0.0.1:0")
+	testutil.OK(c, err)
+	ended := make(chan struct{})
+	go func() {
+		c.server.Serve(l.(*net.UDPConn))
+		close(ended)
+	}()
+	nc, err := net.Dial("udp", l.LocalAddr().String())
+	testutil.OK(c, err)
+	defer nc.Close()
+	send := func(command byte) {
+		head := binary.BigEndian.AppendUint16([]byte{1, command}, uint16(r.ttl))
+		_, err := nc.Write(append(append(head, sessionID(r.key)...), r.value...))
+		testutil.OK(c, err)
+	}
+	if r.do != "get" {
+		send(map[string]byte{"add": 0, "delete": 2}[r.do])
+		r.value = ""
+	}
+	send(1) // the answer says that what was sent before has been read
+	b := make([]byte, 1000)
+	n, err := nc.Read(b)
+	testutil.OK(c, err)
+	l.Close()
+	<-ended
+	return answer{ok: b[1] == 0x81, value: string(b[36:n])}
+}

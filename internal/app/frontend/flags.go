@@ -1,0 +1,150 @@
+package frontend
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"strings"
+
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/base/bytesize"
+	"github.com/distcache/distcache/internal/base/textfile"
+	"github.com/distcache/distcache/internal/tls/tlsconf"
+	"github.com/distcache/distcache/wire"
+)
+
+// Options are the flags about protocols other than distcache's own.
+type Options struct {
+	memcached []wire.Address
+	redis     []wire.Address
+	sessiond  []wire.Address // of UDP, each in the form IP:
+
+	allowFlush   bool
+	removes      bool
+	maxValue     int
+	passwordFile string
+	password     string // what Certify has read
+
+	set *config.Set
+}
+
+// Flags adds the flags about other protocols to a daemon's own.
+func Flags(set *config.Set) *Options {
+	o := &Options{set: set, maxValue: wire.MaxLongValue}
+	set.Group("Clients of other protocols")
+	set.Addresses(&o.memcached, "memcached", "where programs that speak to memcached connect; may be repeated")
+	set.Addresses(&o.redis, "redis", "where programs that speak to Redis connect; may be repeated")
+	set.List("sessiond", "UDP:HOST:PORT", "UDP:HOST:PORT, or UDP:PORT for all interfaces",
+		"where stunnel asks for sessions; may be repeated", o.addSessiond)
+	set.Bool(&o.allowFlush, "allow-flush", "let clients delete all that programs keep here: flush_all of memcached, "+
+		"FLUSHALL and FLUSHDB of Redis; sessions of TLS stay")
+	set.String(&o.passwordFile, "redis-password-file", "FILE", "the path of a file",
+		"the password that clients of -redis have to give is the first line of this file")
+	set.Bool(&o.removes, "sessiond-remove",
+		"let stunnel delete sessions, which it does also when its own cache is full")
+	set.Func("max-value", "SIZE", "a size from 1 to 4095KiB such as 64KiB", "4095KiB",
+		"the largest value that clients of -redis can store, and up to 1MiB also those of -memcached", o.setMaxValue)
+	return o
+}
+
+func (o *Options) setMaxValue(text string) error {
+	n, err := bytesize.Parse(text)
+	if err != nil || n < 1 || n > wire.MaxLongValue {
+		return config.ErrTakes
+	}
+	o.maxValue = int(n)
+	return nil
+}
+
+// udp is how addresses of UDP begin. Only -sessiond takes them, so package wire does not know them.
+const udp = "UDP:"
+
+func (o *Options) addSessiond(word string) error {
+	text := word
+	if len(word) >= len(udp) && strings.EqualFold(word[:len(udp)], udp) {
+		text = "IP:" + word[len(udp):]
+	}
+	at, err := config.ParseAddress(text)
+	if err != nil && text != word {
+		return err
+	}
+	if err != nil || !strings.HasPrefix(at.String(), "IP:") {
+		return fmt.Errorf("not %q", word)
+	}
+	o.sessiond = append(o.sessiond, at)
+	return nil
+}
+
+// datagrams is an address of -sessiond as the flag takes it.
+func datagrams(at wire.Address) string { return udp + strings.TrimPrefix(at.String(), "IP:") }
+
+// Given tells whether any other protocol is served.
+func (o *Options) Given() bool { return len(o.memcached)+len(o.redis)+len(o.sessiond) > 0 }
+
+// Check refuses flags that don't go together.
+func (o *Options) Check(tls *config.TLS) error {
+	for _, needs := range []struct {
+		flag, other string
+		given       bool
+	}{
+		{"redis-password-file", "-redis", len(o.redis) > 0},
+		{"sessiond-remove", "-sessiond", len(o.sessiond) > 0},
+		{"max-value", "-memcached or -redis", len(o.memcached)+len(o.redis) > 0},
+	} {
+		if o.set.Given(needs.flag) && !needs.given {
+			return config.Usagef("-%s has no effect without %s", needs.flag, needs.other)
+		}
+	}
+	var sockets []config.Place
+	for _, at := range o.sessiond {
+		sockets = append(sockets, config.Place{Flag: "-sessiond", Text: datagrams(at), At: at})
+	}
+	return cmp.Or(tls.Needed("-memcached", o.memcached), tls.Needed("-redis", o.redis), config.NotTwice(sockets))
+}
+
+// Places are the addresses that another flag's could be the same as.
+func (o *Options) Places() []config.Place {
+	return append(config.Places("-memcached", o.memcached), config.Places("-redis", o.redis)...)
+}
+
+// Certify gives the addresses the certificates that they need, after tls.Load, and reads the password. It warns of
+// what crosses a network unencrypted. user is as for tls.Load.
+func (o *Options) Certify(tls *config.TLS, user int, log *slog.Logger) error {
+	config.WarnPlain(log, "-memcached", o.memcached)
+	config.WarnPlain(log, "-redis", o.redis)
+	for _, at := range o.sessiond {
+		if !at.Loopback() {
+			log.Warn("sessions cross the network unencrypted, and anybody who reaches this address can read and "+
+				"change them: a dc_client on stunnel's machine, with -sessiond UDP:127.0.0.1:PORT, prevents that",
+				"flag", "-sessiond", "address", datagrams(at))
+		}
+	}
+	roles := []tlsconf.Role{tlsconf.Client, tlsconf.Node, tlsconf.Admin}
+	return cmp.Or(tls.Listening("-memcached", o.memcached, true, roles...),
+		tls.Listening("-redis", o.redis, true, roles...), o.readPassword(user))
+}
+
+// maxPassword is the longest password, in bytes.
+const maxPassword = 512
+
+func (o *Options) readPassword(user int) error {
+	if o.passwordFile == "" {
+		return nil
+	}
+	err := tlsconf.Private(o.passwordFile, "a password", user)
+	if err == nil {
+		o.password, err = textfile.Secret(o.passwordFile, "password")
+	}
+	if err == nil && len(o.password) > maxPassword {
+		err = fmt.Errorf("%s:1: the line has %d bytes, a password may have %d", o.passwordFile, len(o.password),
+			maxPassword)
+	}
+	dir := filepath.Dir(o.passwordFile)
+	if errors.Is(err, fs.ErrNotExist) && (dir == "." || dir == "/") { // perhaps it is the password itself
+		err = errors.New("there is no such file: the flag takes the path of a file with the password")
+	}
+	return config.Unusable("-redis-password-file", err)
+}

@@ -1,0 +1,115 @@
+package frontend
+
+import (
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/app/config"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+// read parses flags as a program does.
+func read(args ...string) (*Options, *config.TLS, error) {
+	set := config.New("program", "usage: program")
+	tls := set.TLS(true)
+	o := Flags(set)
+	err := set.ParseFlags(args, io.Discard)
+	if err == nil {
+		err = o.Check(tls)
+	}
+	return o, tls, err
+}
+
+func TestFlags(t *testing.T) {
+	o, _, err := read(strings.Fields(`-memcached IP:11211 -memcached UNIX:/m -redis IP:6379 -sessiond UDP:1,udp:[::1]:2
+		-allow-flush -max-value 64KiB`)...)
+	testutil.OK(t, err)
+	if len(o.memcached) != 2 || len(o.redis) != 1 || !o.allowFlush || o.maxValue != 64<<10 || len(o.Places()) != 3 {
+		t.Errorf("got %+v", o)
+	}
+	if len(o.sessiond) != 2 || datagrams(o.sessiond[0]) != "UDP:1" || datagrams(o.sessiond[1]) != "UDP:[::1]:2" {
+		t.Errorf("stunnel asks at %v", o.sessiond)
+	}
+}
+
+func TestBadFlags(t *testing.T) {
+	for args, want := range map[string]string{
+		"-sessiond TLS:9": `-sessiond takes UDP:HOST:PORT, or UDP:PORT for all interfaces: not "TLS:9"`,
+		"-sessiond UDP:h:x": `-sessiond takes UDP:HOST:PORT, or UDP:PORT for all interfaces: address "IP:h:x": ` +
+			`port "x" is not a number up to 65535`,
+		"-sessiond IP:9 -sessiond 127.0.0.1:9": "-sessiond UDP:9 and -sessiond UDP:127.0.0.1:9 are the same " +
+			"place: each needs one of its own",
+		"-redis IP:1 -max-value 4MiB":      `-max-value takes a size from 1 to 4095KiB such as 64KiB, not "4MiB"`,
+		"-redis IP:1 -max-value 0":         `-max-value takes a size from 1 to 4095KiB such as 64KiB, not "0"`,
+		"-max-value 1":                     "-max-value has no effect without -memcached or -redis",
+		"-memcached IP:1 -sessiond-remove": "-sessiond-remove has no effect without -sessiond",
+		"-redis-password-file /p":          "-redis-password-file has no effect without -redis",
+		"-memcached TLS:h:1": "-memcached TLS:h:1 needs a certificate: give -certs DIR, a directory that \"dc_admin " +
+			"certs new\" has made",
+	} {
+		if _, _, err := read(strings.Fields(args)...); err == nil || err.Error() != want {
+			t.Errorf("%q: got  %v\nwant %s", args, err, want)
+		}
+	}
+}
+
+func TestPasswordFile(t *testing.T) {
+	for text, want := range map[string]string{
+		"secret\nmore": "", "secret\r\n": "", "secret": "",
+		"\ufeffsecret\r\n": "", "s\x00e\x00c\x00r\x00e\x00t\x00": "is in UTF-16",
+		"\nsecret": ":1: the line is empty", "": ":1: the line is empty",
+		"secret \n": ":1: the line ends in a blank", `"secret"`: ":1: the line is in quotes",
+		strings.Repeat("x", 513): ":1: the line has 513 bytes, a password may have 512",
+	} {
+		path := filepath.Join(t.TempDir(), "password")
+		testutil.OK(t, os.WriteFile(path, []byte(text), 0o600))
+		o, tls, err := read("-redis", "IP:127.0.0.1:1", "-redis-password-file", path)
+		testutil.OK(t, err)
+		err = o.Certify(tls, 0, slog.New(slog.DiscardHandler))
+		switch {
+		case want == "" && (err != nil || o.password != "secret"):
+			t.Errorf("%q: %v", text, err)
+		case want != "" && (err == nil || !strings.Contains(err.Error(), want)):
+			t.Errorf("%q: %v, want %s", text, err, want)
+		case want != "" && strings.Contains(err.Error(), "secret"):
+			t.Errorf("%q: the password is in the error: %v", text, err)
+		}
+		testutil.OK(t, os.Chmod(path, 0o644))
+		if err := o.Certify(tls, 0, slog.New(slog.DiscardHandler)); err == nil ||
+			!strings.Contains(err.Error(), "a password needs mode 0600") {
+			t.Errorf("a file that all can read: %v", err)
+		}
+	}
+}
+
+// Whoever gives the password in the place of its file does not find it in the log.
+func TestPasswordInThePlaceOfItsFile(t *testing.T) {
+	o, tls, err := read("-redis", "IP:127.0.0.1:1", "-redis-password-file", "hunter2")
+	testutil.OK(t, err)
+	err = o.Certify(tls, 0, slog.New(slog.DiscardHandler))
+	if err == nil || strings.Contains(err.Error(), "hunter2") ||
+		!strings.Contains(err.Error(), "the path of a file") {
+		t.Errorf("got %v", err)
+	}
+}
+
+// Sessions and records cross no network in the clear without a warning.
+func TestPlainAddressesAreWarnedAbout(t *testing.T) {
+	o, tls, err := read(strings.Fields(`-memcached IP:1 -redis IP:2 -sessiond UDP:3
+		-memcached IP:127.0.0.1:4 -redis UNIX:/r -sessiond UDP:127.0.0.1:5`)...)
+	testutil.OK(t, err)
+	var log strings.Builder
+	testutil.OK(t, o.Certify(tls, 0, slog.New(slog.NewTextHandler(&log, nil))))
+	for _, want := range []string{"address=IP:1", "address=IP:2", "address=UDP:3"} {
+		if !strings.Contains(log.String(), want) {
+			t.Errorf("no warning with %s:\n%s", want, &log)
+		}
+	}
+	if n := strings.Count(log.String(), "\n"); n != 3 {
+		t.Errorf("%d warnings:\n%s", n, &log)
+	}
+}

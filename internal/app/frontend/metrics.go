@@ -1,0 +1,55 @@
+package frontend
+
+import (
+	"github.com/distcache/distcache/internal/app/metrics"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/memcache"
+)
+
+// collect adds the figures of the servers of other protocols.
+func (s *Servers) collect(out metrics.Out) {
+	count := func(protocol, command string, status wire.Status, n uint64) {
+		if n == 0 && status != wire.OK && status != wire.Disconnected {
+			return
+		}
+		out.Counter("frontend_requests_total",
+			"Commands of other protocols, by protocol, command and what came of them.", float64(n),
+			"protocol", protocol, "command", command, "status", metrics.Status(status))
+	}
+	if s.memcached != nil {
+		stats := s.memcached.Stats()
+		out.Listener("frontend_", &stats.Stats, "protocol", "memcached")
+		stats.Each(func(c memcache.Command, status wire.Status, n uint64) {
+			count("memcached", c.String(), status, n)
+		})
+	}
+	if s.redis != nil {
+		stats := s.redis.Stats()
+		out.Listener("frontend_", &stats.Stats, "protocol", "redis")
+		stats.Each(func(c string, status wire.Status, n uint64) { count("redis", c, status, n) })
+	}
+	if s.sessiond != nil {
+		stats := s.sessiond.Stats()
+		stats.Each(func(c string, status wire.Status, n uint64) { count("sessiond", c, status, n) })
+		for reason, n := range map[string]uint64{"stranger": stats.Strangers, "late": stats.Late,
+			"malformed": stats.Broken, "remove": stats.Ignored, "overload": stats.Overloaded} {
+			out.Counter("frontend_requests_dropped_total",
+				"Requests of stunnel that were not carried out: from outside private networks, too late, malformed, "+
+					"a removal that is not allowed, or too many at a time.",
+				float64(n), "protocol", "sessiond", "reason", reason)
+		}
+	}
+}
+
+// Callers tells how many requests each client has sent, of whatever protocol. Those of one may be told in parts.
+func (s *Servers) Callers(add func(caller string, requests uint64)) {
+	if s.Distcache != nil {
+		s.Distcache.Callers(add)
+	}
+	if s.memcached != nil {
+		s.memcached.Callers(add)
+	}
+	if s.redis != nil {
+		s.redis.Callers(add)
+	}
+}

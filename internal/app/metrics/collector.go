@@ -1,0 +1,89 @@
+package metrics
+
+import (
+	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/distcache/distcache/internal/core/serve"
+)
+
+// A Collector adds the values of its metrics at each scrape, on any goroutine.
+type Collector func(Out)
+
+// An Out takes the values of one scrape. Names are without the prefix distcache_. Labels are pairs of a name and a
+// value.
+type Out chan<- prometheus.Metric
+
+// Counter adds a value that only grows.
+func (out Out) Counter(name, help string, v float64, labels ...string) {
+	out <- prometheus.MustNewConstMetric(desc(name, help, labels), prometheus.CounterValue, v)
+}
+
+// Gauge adds a value that goes up and down.
+func (out Out) Gauge(name, help string, v float64, labels ...string) {
+	out <- prometheus.MustNewConstMetric(desc(name, help, labels), prometheus.GaugeValue, v)
+}
+
+// Truth adds a gauge of 1 for true and 0 for false.
+func (out Out) Truth(name, help string, v bool, labels ...string) {
+	n := 0.0
+	if v {
+		n = 1
+	}
+	out.Gauge(name, help, n, labels...)
+}
+
+// Histogram adds a histogram. buckets[i] counts the values above bounds[i-1] and not above bounds[i]. The last bucket,
+// one more than there are bounds, counts the rest.
+func (out Out) Histogram(name, help string, bounds []float64, buckets []uint64, sum float64) {
+	upTo := make(map[float64]uint64, len(bounds))
+	var n uint64
+	for i, b := range buckets {
+		n += b
+		if i < len(bounds) {
+			upTo[bounds[i]] = n
+		}
+	}
+	out <- prometheus.MustNewConstHistogram(desc(name, help, nil), n, sum, upTo)
+}
+
+// Listener adds what all listeners count, with a prefix for the names.
+func (out Out) Listener(prefix string, s *serve.Stats, labels ...string) {
+	gauge := func(name, help string, v float64) { out.Gauge(prefix+name, help, v, labels...) }
+	counter := func(name, help string, v float64, more ...string) {
+		out.Counter(prefix+name, help, v, append(more, labels...)...)
+	}
+	gauge("requests_in_flight", "Requests that the store is busy with.", float64(s.InFlight))
+	gauge("requests_in_flight_bytes", "Bytes of requests that the store is busy with.", float64(s.Held))
+	counter("requests_overload_total",
+		"Requests answered as failed at once because too many were in flight.", float64(s.Overloaded))
+	gauge("connections", "Clients' connections that are open.", float64(s.Connections))
+	gauge("connections_limit",
+		"The most clients' connections that may be open; more are closed at once.", float64(s.MaxConns))
+	counter("connections_accepted_total", "Clients' connections taken.", float64(s.Accepted))
+	counter("connections_refused_total",
+		"Clients' connections closed at once because too many were open.", float64(s.Refused))
+	for reason, n := range map[string]uint64{"malformed": s.Broken, "stalled": s.Stalled, "idle": s.Idled} {
+		counter("connections_dropped_total", "Clients' connections that this side closed: malformed traffic, "+
+			"stalled in the middle of a message or an answer, or idle.", float64(n), "reason", reason)
+	}
+	counter("received_bytes_total", "Bytes received from clients.", float64(s.BytesIn))
+	counter("sent_bytes_total", "Bytes sent to clients.", float64(s.BytesOut))
+	gauge("untaken_answer_bytes",
+		"Bytes of answers that wait for their clients to take them.", float64(s.Untaken))
+}
+
+func desc(name, help string, labels []string) *prometheus.Desc {
+	pairs := prometheus.Labels{}
+	for pair := range slices.Chunk(labels, 2) {
+		pairs[pair[0]] = pair[1]
+	}
+	return prometheus.NewDesc("distcache_"+name, help, nil, pairs)
+}
+
+// Describe implements prometheus.Collector. It describes nothing: the registry then checks the metrics at each scrape.
+func (Collector) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector.
+func (c Collector) Collect(ch chan<- prometheus.Metric) { c(ch) }

@@ -1,0 +1,368 @@
+package metrics
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"math"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
+
+	"github.com/distcache/distcache/internal/app/httpd"
+	"github.com/distcache/distcache/internal/base/loadstats"
+)
+
+const (
+	samplePause = time.Second
+	recent      = 5   // samples that loadstats.Recent is about
+	step        = 10  // samples that a value of the history is about
+	steps       = 360 // values in the history: an hour's
+	minute      = 60  // samples among which the slowest writes are looked for
+	mostSlow    = 3   // kinds of requests in loadstats.Recent.Slowest, which took
+	leastSlow   = 1e-3
+)
+
+// A Sampler knows how busy this process was in the last seconds and in the last hour. Once a second it reads what is
+// counted for Prometheus, and keeps the differences: requests pay nothing for that. It takes up some 100 KiB.
+type Sampler struct {
+	reg     prometheus.Gatherer
+	tell    func(*loadstats.Recent)
+	callers func(add func(caller string, requests uint64))
+
+	samples []*sample        // the last of them; only Run has them
+	writes  []loadstats.Slow // of each second of the last minute; only Run has them
+
+	mu        sync.Mutex
+	recent    loadstats.Recent
+	protocols []loadstats.Protocol
+	history   []loadstats.Recent
+}
+
+// NewSampler makes a Sampler of a registry's counts. tell is nil, or told of each second's figures, which stay as they
+// are. callers tells how many requests each client has sent, maybe in parts.
+func NewSampler(reg *prometheus.Registry, tell func(*loadstats.Recent),
+	callers func(add func(caller string, requests uint64))) *Sampler {
+	return &Sampler{reg: reg, tell: tell, callers: callers}
+}
+
+// Run looks at the counts until ctx is done.
+func (s *Sampler) Run(ctx context.Context) {
+	t := time.NewTicker(samplePause)
+	defer t.Stop()
+	for n := 0; ; n++ {
+		s.add(s.look(), n > 0 && n%step == 0)
+		select {
+		case <-ctx.Done():
+			return
+		case <-t.C:
+		}
+	}
+}
+
+// add takes the next sample. Every so often one ends a step of the history.
+func (s *Sampler) add(next *sample, ends bool) {
+	s.samples = append(s.samples, next)
+	if len(s.samples) > step+1 {
+		s.samples = slices.Delete(s.samples, 0, 1)
+	}
+	now, protocols := next.since(s.samples[max(0, len(s.samples)-1-recent)])
+	now.Slowest = s.slowest(next, s.samples[max(0, len(s.samples)-2)])
+	if s.tell != nil {
+		s.tell(&now)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.recent, s.protocols = now, protocols
+	if ends {
+		value, _ := next.since(s.samples[0])
+		if len(s.history) == steps {
+			s.history = slices.Delete(s.history, 0, 1)
+		}
+		s.history = append(s.history, value)
+	}
+}
+
+// slowest are the requests and the writes that took longest in the last minute.
+func (s *Sampler) slowest(next, last *sample) []loadstats.Slow {
+	s.writes = append(s.writes, next.writes(last))
+	s.writes = s.writes[max(0, len(s.writes)-minute):]
+	loadstats.SortSlow(next.slow)
+	found := append(next.slow[:min(len(next.slow), mostSlow)],
+		slices.MaxFunc(s.writes, func(a, b loadstats.Slow) int { return cmp.Compare(a.Took, b.Took) }))
+	return slices.DeleteFunc(found, func(one loadstats.Slow) bool { return one.Took < leastSlow })
+}
+
+// Figures are the present ones. Any goroutine may call it.
+func (s *Sampler) Figures() loadstats.Figures {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return loadstats.Figures{Recent: s.recent, Protocols: s.protocols, History: loadstats.NewHistory(step, s.history)}
+}
+
+// ServeHTTP answers with the Figures.
+func (s *Sampler) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+	httpd.Answer(w, http.StatusOK, s.Figures())
+}
+
+// A sample is what had been counted at a time.
+type sample struct {
+	at                    time.Time
+	protocols             map[string]*tally
+	logSync, flush, round spans
+	entries, wait, apply  spans // of the leader's log
+	slow                  []loadstats.Slow
+	diskFree              int64
+	callers               map[string]uint64 // requests of each
+	use
+}
+
+// A tally is what had been counted of a protocol.
+type tally struct {
+	all, hits, misses, failed float64
+	took                      spans
+	connections               int64
+}
+
+// spans are a histogram of lengths of time in seconds. upTo[i] counts those of at most bounds[i].
+type spans struct {
+	count, sum float64
+	bounds     []float64
+	upTo       []float64
+}
+
+// look reads what is counted now. A collector that fails leaves its part out.
+func (s *Sampler) look() *sample {
+	now := &sample{at: time.Now(), protocols: map[string]*tally{}, callers: map[string]uint64{}, use: used()}
+	s.callers(func(caller string, requests uint64) { now.callers[caller] += requests })
+	families, _ := s.reg.Gather()
+	for _, f := range families {
+		for _, m := range f.GetMetric() {
+			now.add(strings.TrimPrefix(f.GetName(), "distcache_"), m)
+		}
+	}
+	return now
+}
+
+func (s *sample) add(name string, m *dto.Metric) {
+	label := func(name string) string {
+		for _, l := range m.GetLabel() {
+			if l.GetName() == name {
+				return l.GetValue()
+			}
+		}
+		return ""
+	}
+	protocol := func() *tally {
+		name := label("protocol")
+		if name == "" {
+			name = "distcache"
+		}
+		if s.protocols[name] == nil {
+			s.protocols[name] = new(tally)
+		}
+		return s.protocols[name]
+	}
+	switch name {
+	case "requests_total", "frontend_requests_total":
+		protocol().add(label("operation")+label("command"), label("status"), m.GetCounter().GetValue())
+	case "request_duration_seconds", "frontend_request_duration_seconds":
+		protocol().took.add(m.GetHistogram())
+	case "connections", "frontend_connections":
+		protocol().connections = int64(m.GetGauge().GetValue())
+	case "log_write_duration_seconds":
+		s.logSync.add(m.GetHistogram())
+	case "batch_duration_seconds":
+		s.entries.add(m.GetHistogram())
+	case "batch_wait_duration_seconds":
+		s.wait.add(m.GetHistogram())
+	case "apply_duration_seconds":
+		s.apply.add(m.GetHistogram())
+	case "slowest_request_duration_seconds":
+		s.slow = append(s.slow, loadstats.Slow{Request: label("protocol") + " " + label("command"),
+			Took: short(m.GetGauge().GetValue())})
+	case "flush_duration_seconds":
+		s.flush.add(m.GetHistogram())
+	case "voters_round_duration_seconds":
+		s.round.add(m.GetHistogram())
+	case "disk_free_bytes":
+		s.diskFree = int64(m.GetGauge().GetValue())
+	}
+}
+
+func (t *tally) add(command, status string, n float64) {
+	t.all += n
+	reads := strings.HasPrefix(command, "get")
+	switch {
+	case status == "disconnected":
+		t.failed += n
+	case reads && status == "ok":
+		t.hits += n
+	case reads && status == "not_ok":
+		t.misses += n
+	}
+}
+
+// add adds a histogram with the same bounds as those before.
+func (s *spans) add(h *dto.Histogram) {
+	s.count += float64(h.GetSampleCount())
+	s.sum += h.GetSampleSum()
+	for i, b := range h.GetBucket() {
+		if i == len(s.bounds) {
+			s.bounds, s.upTo = append(s.bounds, b.GetUpperBound()), append(s.upTo, 0)
+		}
+		s.upTo[i] += float64(b.GetCumulativeCount())
+	}
+}
+
+// since is what came to be between two samples.
+func (s *sample) since(before *sample) (r loadstats.Recent, protocols []loadstats.Protocol) {
+	seconds := s.at.Sub(before.at).Seconds()
+	if seconds <= 0 {
+		seconds = 1 // nothing is known yet: all differences are 0
+	}
+	var all, allBefore tally
+	for _, name := range slices.Sorted(maps.Keys(s.protocols)) {
+		now, was := s.protocols[name], before.protocols[name]
+		if was == nil {
+			was = new(tally)
+		}
+		protocols = append(protocols, loadstats.Protocol{Name: name, Requests: now.since(was, seconds)})
+		all.merge(now)
+		allBefore.merge(was)
+	}
+	r = loadstats.Recent{
+		Requests:   all.since(&allBefore, seconds),
+		LogSync:    s.logSync.since(&before.logSync).mean(),
+		Flush:      s.flush.since(&before.flush).mean(),
+		Round:      max(s.round.since(&before.round).mean(), s.writes(before).Majority),
+		Processors: short((s.processor - before.processor).Seconds() / seconds),
+		Memory:     s.memory,
+		DiskFree:   s.diskFree,
+	}
+	ran, waited := s.ran-before.ran, s.waited-before.waited
+	if ran > 0 && waited > 0 { // not when threads have ended
+		r.Waits = short(waited / (ran + waited))
+	}
+	if ticks := s.all - before.all; ticks > 0 {
+		r.Busy = short(min(1, max(0, (s.busy-before.busy)/ticks)))
+	}
+	r.Busiest, r.BusiestPart = s.busiest(before)
+	return r, protocols
+}
+
+// writes says where the time of log entries went that this node has led since before. The leader syncs an entry while
+// it sends it to the others, and the majority counts from then on.
+func (s *sample) writes(before *sample) loadstats.Slow {
+	entries := s.entries.since(&before.entries).mean()
+	if entries == 0 {
+		return loadstats.Slow{}
+	}
+	w := loadstats.Slow{Request: loadstats.Writes, Waited: s.wait.since(&before.wait).mean()}
+	w.Took = short(w.Waited + entries)
+	w.Log = min(entries, s.logSync.since(&before.logSync).mean())
+	w.Apply = min(entries-w.Log, s.apply.since(&before.apply).mean())
+	w.Majority = short(entries - w.Log - w.Apply)
+	return w
+}
+
+// busiest is the caller with more requests since before than all others together, if there are others.
+func (s *sample) busiest(before *sample) (caller string, part float64) {
+	var all, most uint64
+	callers := 0
+	for name, n := range s.callers {
+		if was := before.callers[name]; n > was { // otherwise a connection has ended
+			n -= was
+		} else {
+			continue
+		}
+		callers++
+		if all += n; n > most {
+			caller, most = name, n
+		}
+	}
+	if callers < 2 || 2*most <= all {
+		return "", 0
+	}
+	return caller, short(float64(most) / float64(all))
+}
+
+func (t *tally) merge(other *tally) {
+	t.all += other.all
+	t.hits += other.hits
+	t.misses += other.misses
+	t.failed += other.failed
+	t.connections += other.connections
+	t.took.merge(&other.took)
+}
+
+func (t *tally) since(before *tally, seconds float64) loadstats.Requests {
+	rate := func(now, before float64) float64 { return short((now - before) / seconds) }
+	took := t.took.since(&before.took)
+	return loadstats.Requests{
+		Rate:        rate(t.all, before.all),
+		Hits:        rate(t.hits, before.hits),
+		Misses:      rate(t.misses, before.misses),
+		Failed:      rate(t.failed, before.failed),
+		P50:         took.quantile(0.5),
+		P99:         took.quantile(0.99),
+		Connections: t.connections,
+	}
+}
+
+func (s *spans) merge(other *spans) {
+	s.count += other.count
+	s.sum += other.sum
+	for i, b := range other.bounds {
+		if i == len(s.bounds) {
+			s.bounds, s.upTo = append(s.bounds, b), append(s.upTo, 0)
+		}
+		s.upTo[i] += other.upTo[i]
+	}
+}
+
+func (s *spans) since(before *spans) spans {
+	d := spans{count: s.count - before.count, sum: s.sum - before.sum, bounds: s.bounds, upTo: slices.Clone(s.upTo)}
+	for i := range before.upTo {
+		d.upTo[i] -= before.upTo[i]
+	}
+	return d
+}
+
+func (s spans) mean() float64 {
+	if s.count <= 0 {
+		return 0
+	}
+	return short(s.sum / s.count)
+}
+
+// quantile is the time that a part q of all did not exceed. It is as exact as the bounds are near to each other. Of
+// what is above the last bound, it says the last bound.
+func (s spans) quantile(q float64) float64 {
+	if s.count <= 0 {
+		return 0
+	}
+	rank, lower, below := q*s.count, 0.0, 0.0
+	for i, upper := range s.bounds {
+		if in := s.upTo[i] - below; s.upTo[i] >= rank && in > 0 {
+			return short(lower + (upper-lower)*(rank-below)/in)
+		}
+		lower, below = upper, s.upTo[i]
+	}
+	return lower
+}
+
+// short rounds to three digits, which is more than can be read off a figure that changes every second.
+func short(v float64) float64 {
+	if math.IsNaN(v) || math.IsInf(v, 0) {
+		return 0
+	}
+	v, _ = strconv.ParseFloat(strconv.FormatFloat(v, 'g', 3, 64), 64)
+	return v
+}

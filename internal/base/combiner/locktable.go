@@ -1,0 +1,54 @@
+package combiner
+
+import "sync"
+
+const (
+	shardCount   = 64
+	maxFreeLines = 16 // per shard
+)
+
+// A lockTable holds a lock for each key that is in use. Unlike a fixed array of striped locks, it never makes an update
+// wait for a slow update of another key. The zero value is ready to use.
+type lockTable[W any] struct {
+	shards [shardCount]struct {
+		mu    sync.Mutex
+		inUse map[uint64]*line[W]
+		free  []*line[W] // kept for reuse, to avoid two allocations per update
+	}
+}
+
+// pin returns the lock for a key hash, and keeps it in the table until unpin.
+func (t *lockTable[W]) pin(hash uint64) *line[W] {
+	s := &t.shards[hash%shardCount]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l := s.inUse[hash]
+	if l == nil {
+		if last := len(s.free) - 1; last >= 0 {
+			l, s.free = s.free[last], s.free[:last]
+		} else {
+			l = &line[W]{turn: make(chan struct{}, 1)}
+		}
+		if s.inUse == nil {
+			s.inUse = make(map[uint64]*line[W])
+		}
+		l.hash, s.inUse[hash] = hash, l
+	}
+	l.users++
+	return l
+}
+
+// unpin undoes pin for each of lines, and removes the locks that are no longer in use.
+func (t *lockTable[W]) unpin(lines []*line[W]) {
+	for _, l := range lines {
+		s := &t.shards[l.hash%shardCount]
+		s.mu.Lock()
+		if l.users--; l.users == 0 {
+			delete(s.inUse, l.hash)
+			if len(s.free) < maxFreeLines {
+				s.free = append(s.free, l)
+			}
+		}
+		s.mu.Unlock()
+	}
+}

@@ -1,0 +1,64 @@
+package combiner
+
+import (
+	"context"
+	"runtime"
+	"slices"
+	"sync"
+	"testing"
+)
+
+// Whoever comes while another prepares what both want shares its turn.
+func TestLatecomersShareATurn(t *testing.T) {
+	turns := New[int]()
+	things, spoil := []uint64{7}, func(int) { t.Error("a work is spoiled") }
+	began, calls := make(chan struct{}), 0
+	carryOut := func(all func() []int) int {
+		calls++
+		if got := all(); !slices.Equal(got, []int{1}) {
+			t.Errorf("works at first: %v", got)
+		}
+		close(began)
+		got := all()
+		for ; len(got) < 2; got = all() {
+			runtime.Gosched()
+		}
+		return len(got)
+	}
+	var wg sync.WaitGroup
+	do := func(work int) {
+		if !turns.Do(t.Context(), things, work, carryOut, spoil) {
+			t.Errorf("work %d was not carried out", work)
+		}
+	}
+	wg.Go(func() { do(1) })
+	<-began
+	wg.Go(func() { do(2) })
+	wg.Wait()
+	if calls != 1 {
+		t.Errorf("%d turns for two works", calls)
+	}
+}
+
+// A slow update of many keys delays no update of other keys, however their hashes are distributed.
+func TestOtherKeysDoNotWait(t *testing.T) {
+	turns := New[int]()
+	var many []uint64
+	for hash := range uint64(5000) {
+		many = append(many, hash)
+	}
+	ended, cancel := context.WithCancel(t.Context())
+	cancel() // so that Do fails instead of waiting
+	one := func(func() []int) int { return 1 }
+	turns.Do(t.Context(), many, 1, func(func() []int) int {
+		for hash := uint64(5000); hash < 10_000; hash++ {
+			if !turns.Do(ended, []uint64{hash}, 2, one, nil) {
+				t.Fatalf("the update of key %d had to wait", hash)
+			}
+		}
+		if turns.Do(ended, []uint64{7, 20_000}, 3, one, nil) {
+			t.Error("an update of a locked key did not wait")
+		}
+		return 1
+	}, func(int) {})
+}

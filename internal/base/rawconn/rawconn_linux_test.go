@@ -1,0 +1,141 @@
+package rawconn
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+func listen(t *testing.T) *net.UnixListener {
+	t.Helper()
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: filepath.Join(t.TempDir(), "s"), Net: "unix"})
+	testutil.OK(t, err)
+	t.Cleanup(func() { l.Close() })
+	return l
+}
+
+func dial(t *testing.T, l net.Listener) *net.UnixConn {
+	t.Helper()
+	nc, err := net.Dial("unix", l.Addr().String())
+	testutil.OK(t, err)
+	t.Cleanup(func() { nc.Close() })
+	nc.SetDeadline(time.Now().Add(testutil.Patience))
+	return nc.(*net.UnixConn)
+}
+
+func TestConn(t *testing.T) {
+	l := listen(t)
+	client := Of(dial(t, l))
+	nc, err := l.Accept()
+	testutil.OK(t, err)
+	defer nc.Close()
+	server := Of(nc)
+	if client == nil || server == nil {
+		t.Fatal("not of a unix socket")
+	}
+	if Of(&net.IPConn{}) != nil {
+		t.Error("of another kind")
+	}
+	much := bytes.Repeat([]byte("0123456789abcdef"), 1<<19)
+	go func() {
+		taken := server.WriteNow(much)
+		if taken <= 0 || taken >= len(much) {
+			t.Errorf("%d bytes taken at once", taken)
+		}
+		if n, err := server.Write(much[taken:]); n != len(much)-taken || err != nil {
+			t.Errorf("%d bytes, %v", n, err)
+		}
+		server.CloseWrite()
+	}()
+	all, err := io.ReadAll(client)
+	if err != nil || !bytes.Equal(all, much) {
+		t.Errorf("%d bytes, %v", len(all), err)
+	}
+	server.SetReadDeadline(time.Now().Add(-time.Second))
+	if _, err := server.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("past the deadline: %v", err)
+	}
+	client.Close()
+	if _, err := server.Write(much); !errors.Is(err, syscall.EPIPE) {
+		t.Errorf("to nobody: %v", err)
+	}
+	server.Close()
+	if _, err := server.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
+		t.Errorf("closed: %v", err)
+	}
+	if n := server.WriteNow(much); n != 0 {
+		t.Errorf("%d bytes taken when closed", n)
+	}
+}
+
+// The kernel gives a connection up when what was sent is not acknowledged in time.
+func TestUserTimeout(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	testutil.OK(t, err)
+	defer l.Close()
+	nc, err := net.Dial("tcp", l.Addr().String())
+	testutil.OK(t, err)
+	defer nc.Close()
+	c := Of(nc)
+	testutil.OK(t, c.SetUserTimeout(1500*time.Millisecond))
+	var got int
+	testutil.OK(t, c.raw.Control(func(fd uintptr) {
+		got, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT)
+	}))
+	if err != nil || got != 1500 {
+		t.Errorf("%d ms, %v", got, err)
+	}
+	nc.Close()
+	if err := c.SetUserTimeout(time.Second); !errors.Is(err, net.ErrClosed) {
+		t.Errorf("closed: %v", err)
+	}
+}
+
+// A descriptor may have been made blocking, as the method File of a connection does. Reads and writes must not block in
+// the kernel then: that would stop the whole process.
+func TestNeverBlocks(t *testing.T) {
+	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	testutil.OK(t, err)
+	defer syscall.Close(fds[0])
+	defer syscall.Close(fds[1])
+	b := make([]byte, 1<<16)
+	if _, err := read(uintptr(fds[0]), b); err != syscall.EAGAIN {
+		t.Errorf("read: %v", err)
+	}
+	for err := syscall.Errno(0); err != syscall.EAGAIN; {
+		if _, err = write(uintptr(fds[0]), b); err != 0 && err != syscall.EAGAIN {
+			t.Fatalf("write: %v", err)
+		}
+	}
+}
+
+// No descriptors are received from a peer, if the kernel can refuse them.
+func TestNoDescriptors(t *testing.T) {
+	l := listen(t)
+	RefuseDescriptors(l)
+	raw, err := l.SyscallConn()
+	testutil.OK(t, err)
+	var on int
+	testutil.OK(t, raw.Control(func(fd uintptr) {
+		on, err = unix.GetsockoptInt(int(fd), unix.SOL_SOCKET, soPassRights)
+	}))
+	if err != nil {
+		t.Skipf("this kernel has no SO_PASSRIGHTS: %v", err)
+	} else if on != 0 {
+		t.Error("they are taken")
+	}
+	client := dial(t, l)
+	if _, _, err := client.WriteMsgUnix([]byte("x"), unix.UnixRights(0), nil); !errors.Is(err, syscall.EPERM) {
+		t.Errorf("sent: %v", err)
+	}
+}

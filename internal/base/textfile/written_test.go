@@ -1,0 +1,246 @@
+package textfile
+
+import (
+	"bytes"
+	"errors"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/testkit/textfiletest"
+)
+
+func TestDecode(t *testing.T) {
+	const clean = "one\ntwo é 😀\n"
+	for as := textfiletest.UTF8; as <= textfiletest.UTF16BigEndian; as++ {
+		for _, end := range []string{"\n", "\r\n", "\r"} {
+			b := textfiletest.Encode(strings.ReplaceAll(clean, "\n", end), as)
+			if got, err := Decode(b); err != nil || string(got) != clean {
+				t.Errorf("%q: %q, %v", b, got, err)
+			}
+		}
+	}
+	joined := "\ufeffone\r\n\ufefftwo"
+	if got, err := Decode([]byte(joined)); err != nil || string(got) != "one\ntwo" {
+		t.Errorf("joined files: %q, %v", got, err)
+	}
+	if got, err := Decode([]byte("\x1b[1;32mone\x1b[0m\x1b[")); err != nil || string(got) != "one" {
+		t.Errorf("copied from a terminal: %q, %v", got, err)
+	}
+	if got, err := Decode([]byte("/srv/caf\xe9\n")); err != nil || string(got) != "/srv/caf\xe9\n" {
+		t.Errorf("a name in Latin-1: %q, %v", got, err)
+	}
+}
+
+func TestDecodeRefuses(t *testing.T) {
+	little, big := textfiletest.Encode(clean16, textfiletest.UTF16LittleEndian), textfiletest.Encode(clean16,
+		textfiletest.UTF16BigEndian)
+	for text, want := range map[string]string{
+		string(little[2:]):                       "UTF-16 without a byte-order mark: save it as UTF-8",
+		string(big[2:]):                          "UTF-16 without a byte-order mark: save it as UTF-8",
+		"\xff\xfe\x00\x00a\x00\x00\x00":          "UTF-32: save it as UTF-8",
+		"\xff\xfea":                              "cut short",
+		"one\ntwo\x00 and more\n":                "line 2 has a NUL byte",
+		"one\n" + strings.Repeat("x", MaxLine+1): "line 2 is longer than 64 KiB",
+	} {
+		got, err := Decode([]byte(text))
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.40q: %.40q, %v, want %s", text, got, err, want)
+		}
+	}
+}
+
+const clean16 = "listen IP:9001\ndata /srv/é\n"
+
+func TestReadFileIsBounded(t *testing.T) {
+	_, err := ReadFile("/dev/zero")
+	if want := "/dev/zero is longer than 1024 KiB"; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v", err)
+	}
+	path := filepath.Join(t.TempDir(), "f")
+	testutil.OK(t, os.WriteFile(path, []byte("a\nsecret\x00"), 0o600))
+	if _, err := ReadFile(path); err == nil || !strings.HasPrefix(err.Error(), path+":2: the line has a NUL byte") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestValue(t *testing.T) {
+	for text, want := range map[string]string{
+		"/srv/x":                          "/srv/x",
+		"/srv/x   # the big disk":         "/srv/x",
+		"/srv/x\t; the \"big\" disk":      "/srv/x",
+		"/srv/x#1;2":                      "/srv/x#1;2",
+		`"/srv/x"`:                        "/srv/x",
+		`'/srv/x' # it's big`:             "/srv/x",
+		`"/srv/x",`:                       "/srv/x",
+		"“/srv/x”":                        "/srv/x",
+		`"/srv/a # b; "`:                  "/srv/a # b; ",
+		`'say "x" '`:                      `say "x" `,
+		"/srv/it's":                       "/srv/it's",
+		"/srv/é":                          "/srv/é",
+		"# none":                          "",
+		"":                                "",
+		"/srv/my disk":                    "/srv/my disk",
+		`"/srv/x`:                         "!quote that is not closed",
+		`"/srv/x" and more`:               "!quote that is not closed",
+		"/srv/x;":                         "!ends in ';'",
+		"/srv/x,":                         "!ends in ','",
+		`/srv/x \`:                        `!ends in '\\'`,
+		`/srv/"my disk"`:                  "!has quotes within",
+		"/srv/my\u00a0disk":               "!has a blank of a special kind (U+00A0)",
+		"/srv/my–disk":                    "!has a word processor's dash (U+2013)",
+		"/srv/it’s":                       "!has a word processor's quote (U+2019)",
+		"/srv/x\u200b":                    "!has a character that can't be seen (U+200B)",
+		"/srv/my\x96disk":                 "!has the byte 0x96",
+		"/srv/x\ufffd":                    "!was lost when the text was converted",
+		"/srv/x\x1b[0m":                   "!has a character that can't be seen (U+001B)",
+		"/srv/x\u00a0  # a special blank": "/srv/x",
+	} {
+		got, err := Value(text)
+		if problem, bad := strings.CutPrefix(want, "!"); bad {
+			if err == nil || !strings.Contains(err.Error(), problem) {
+				t.Errorf("%q: %q, %v, want %s", text, got, err, problem)
+			}
+		} else if err != nil || got != want {
+			t.Errorf("%q: %q, %v, want %q", text, got, err, want)
+		}
+	}
+}
+
+func TestCommand(t *testing.T) {
+	for text, want := range map[string]string{
+		"systemctl reload nginx; true # always": "systemctl reload nginx; true # always",
+		`"systemctl reload nginx"`:              "systemctl reload nginx",
+		`"/srv/my prog" "a b"`:                  `"/srv/my prog" "a b"`,
+		`'echo "x"' `:                           `echo "x"`,
+		`"`:                                     `"`,
+	} {
+		if got := Command(text); got != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestFields(t *testing.T) {
+	for text, want := range map[string]string{
+		"a, b\tc\u00a0d,":              "a|b|c|d",
+		"a b # c, d\ne ; f\n#g\nh#i":   "a|b|e|h#i",
+		`"a b", 'c,d' "e" # "f"`:       "a b|c,d|e",
+		`n1="h1:7001",n2='h2:7001'`:    "n1=h1:7001|n2=h2:7001",
+		`UNIX:"/run/my dir/s" IP:9001`: "UNIX:/run/my dir/s|IP:9001",
+		"UNIX:/run/it's":               "UNIX:/run/it's",
+		"my–host:7001":                 "my-host:7001",
+		"UNIX:/run/my–dir":             "!has a word processor's dash",
+		`"a`:                           "!has a quote that is not closed",
+		"# none":                       "",
+	} {
+		got, err := Fields(text)
+		if problem, bad := strings.CutPrefix(want, "!"); bad {
+			if err == nil || !strings.Contains(err.Error(), problem) {
+				t.Errorf("%q: %q, %v, want %s", text, got, err, problem)
+			}
+		} else if err != nil || strings.Join(got, "|") != want {
+			t.Errorf("%q: %q, %v, want %q", text, got, err, want)
+		}
+	}
+}
+
+// writeSecret is how the manual page says that a secret is written.
+func writeSecret(secret string) string {
+	if got, err := unwrap(secret, "password"); err == nil && got == secret {
+		return secret
+	}
+	return `"` + secret + `"`
+}
+
+// Each secret can be written, in one way, whatever editor saves the file; and no error tells any of it.
+func TestSecret(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	parts := []string{"hunter2", "x", " ", "\t", `"`, "'", "#", ";", " # ", "“", "–", "\u00a0", "\\",
+		"é", "\u200b", "="}
+	refused := 0
+	for range 5000 {
+		var b strings.Builder
+		for range 1 + rng.IntN(5) {
+			b.WriteString(parts[rng.IntN(len(parts))])
+		}
+		secret := b.String()
+		as := textfiletest.Encoding(rng.IntN(4))
+		file := textfiletest.Encode(writeSecret(secret)+"\r\nmore\r\n", as)
+		clean, err := Decode(file)
+		testutil.OK(t, err)
+		line, _, _ := strings.Cut(string(clean), "\n")
+		if got, err := unwrap(line, "password"); err != nil || got != secret {
+			t.Fatalf("%q in %q: %q, %v", secret, file, got, err)
+		}
+		got, err := unwrap(secret, "password") // as it stands
+		var told *Error
+		switch {
+		case err == nil && got != secret && `"`+got+`"` != secret:
+			t.Errorf("%q is read as %q", secret, got)
+		case errors.As(err, &told) && (strings.Contains(told.Error(), "hunter") || told.Line != 1):
+			t.Errorf("%q: %v", secret, err)
+		case err != nil:
+			refused++
+		}
+	}
+	if refused < 1000 {
+		t.Errorf("only %d were refused as they stand", refused)
+	}
+}
+
+func TestSecretThatMayMeanTwoThings(t *testing.T) {
+	for line, want := range map[string]string{
+		"hunter2": "hunter2", "#hunter2": "#hunter2", "it's;mine#2": "it's;mine#2", `"hunter2 "`: "hunter2 ",
+		`""hunter2""`: `"hunter2"`, "hunter2 ": "!ends in a blank", `"hunter2"`: "!is in quotes",
+		"'hunter2'": "!is in quotes", "hunter2 # of Redis": "!has what looks like a comment",
+		"# of Redis": "!has what looks like a comment", "hunter–2": "!has a word processor's dash", "": "!is empty",
+		" ": "!is empty", `""`: "!is empty",
+	} {
+		got, err := unwrap(line, "password")
+		if problem, bad := strings.CutPrefix(want, "!"); bad {
+			if err == nil || !strings.Contains(err.Error(), problem) {
+				t.Errorf("%q: %q, %v, want %s", line, got, err, problem)
+			}
+		} else if err != nil || got != want {
+			t.Errorf("%q: %q, %v, want %q", line, got, err, want)
+		}
+	}
+}
+
+func TestUnits(t *testing.T) {
+	for text, want := range map[string]string{
+		"64 MB": "64MB", " 1 h  30 min ": "1h30min", "1 000": "1 000", "64": "64", "": "", "5 µs": "5µs",
+	} {
+		if got := Units(text); got != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}
+
+func FuzzDecode(f *testing.F) {
+	f.Add([]byte(clean16))
+	f.Add(textfiletest.Encode(clean16, textfiletest.UTF16BigEndian))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		clean, err := Decode(b)
+		if err != nil {
+			return
+		}
+		if bytes.ContainsAny(clean, "\r\x00") {
+			t.Errorf("%q: %q", b, clean)
+		}
+		for line := range strings.Lines(string(clean)) {
+			Cut(line)
+			if v, err := Value(line); err == nil && v != "" {
+				if again, err := Value(`"` + v + `"`); !strings.ContainsAny(v, doubles) && (err != nil || again != v) {
+					t.Errorf("%q: %q, in quotes %q, %v", line, v, again, err)
+				}
+			}
+			_, _ = Fields(line)
+			_, _ = unwrap(line, "password")
+		}
+	})
+}

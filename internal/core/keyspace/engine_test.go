@@ -1,0 +1,394 @@
+package keyspace_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/internal/testkit/fronttest"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// A counting store counts what it is asked, waits a little each time, and calls before ahead of each Read and Commit.
+type counting struct {
+	store.Keyspace
+	reads, commits atomic.Int64
+	before         func(commit bool)
+}
+
+func (c *counting) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
+	c.reads.Add(1)
+	if c.before != nil {
+		c.before(false)
+	}
+	time.Sleep(time.Millisecond)
+	return c.Keyspace.Read(ctx, names, how)
+}
+
+func (c *counting) Commit(ctx context.Context, parts []wire.Part) (uint64, error) {
+	c.commits.Add(1)
+	if c.before != nil {
+		c.before(true)
+	}
+	time.Sleep(time.Millisecond)
+	return c.Keyspace.Commit(ctx, parts)
+}
+
+func newEngine(t *testing.T) (*keyspace.Engine, *counting) {
+	m := store.NewMemory(0)
+	t.Cleanup(func() { m.Close() })
+	c := &counting{Keyspace: m}
+	return keyspace.New(c, 64<<20, nil), c
+}
+
+// name is a record of database 1, whose changes are always Commits.
+func name(key string) store.Name { return store.Name{DB: 1, Key: key} }
+
+func names(keys string) (all []store.Name) {
+	for _, key := range strings.Fields(keys) {
+		all = append(all, name(key))
+	}
+	return all
+}
+
+func put(t *testing.T, s store.Keyspace, key, value string) {
+	t.Helper()
+	n := name(key)
+	_, err := s.Commit(t.Context(), []wire.Part{{Do: wire.DoStore, DB: n.DB, Key: []byte(n.Key),
+		Record: wire.Record{Value: []byte(value)}}})
+	testutil.OK(t, err)
+}
+
+// get is a record's value, "none" if there is no record.
+func get(tx *keyspace.Tx, key string) (string, error) {
+	r, err := tx.Get(name(key))
+	if r == nil {
+		return "none", err
+	}
+	return string(r.Value), err
+}
+
+// add adds to a number.
+func add(tx *keyspace.Tx, n store.Name, delta int) error {
+	next := wire.Record{}
+	old, err := tx.Get(n)
+	if err != nil {
+		return err
+	}
+	if old != nil {
+		next = *old
+	}
+	number, _ := strconv.Atoi(string(next.Value))
+	next.Value = strconv.AppendInt(nil, int64(number+delta), 10)
+	return tx.Put(n, &next)
+}
+
+// Nobody's change is lost, whatever keys the others change, and whoever else does so beside the engine. Many changes
+// share a commit.
+func TestTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, s := newEngine(t)
+		other := keyspace.New(s, 64<<20, nil) // as on another node
+		const callers, each = 16, 20
+		var group sync.WaitGroup
+		for i := range callers {
+			e, rng := []*keyspace.Engine{e, e, e, other}[i%4], rand.New(rand.NewPCG(1, uint64(i)))
+			group.Go(func() {
+				for range each {
+					from, to := name(strconv.Itoa(rng.IntN(3))), name("to"+strconv.Itoa(rng.IntN(3)))
+					err := e.Do(t.Context(), &keyspace.Work{Names: []store.Name{from, to}, Writes: true,
+						Run: func(tx *keyspace.Tx) error { return errors.Join(add(tx, from, -1), add(tx, to, 1)) }})
+					if err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+		group.Wait()
+		sum, left := 0, 0
+		testutil.OK(t, e.Do(t.Context(), &keyspace.Work{Run: func(tx *keyspace.Tx) error {
+			sum, left = 0, 0
+			for i := range 3 {
+				from, _ := get(tx, strconv.Itoa(i))
+				to, _ := get(tx, "to"+strconv.Itoa(i))
+				a, _ := strconv.Atoi(from)
+				b, _ := strconv.Atoi(to)
+				sum, left = sum+a+b, left+b
+			}
+			return nil
+		}}))
+		if sum != 0 || left != callers*each {
+			t.Errorf("the sum is %d, and %d of %d were moved", sum, left, callers*each)
+		}
+		if n := s.commits.Load(); n >= callers*each {
+			t.Errorf("%d commits for %d changes", n, callers*each)
+		}
+	})
+}
+
+// What a work sees is of one moment, though it reads one record after the other.
+func TestOneMoment(t *testing.T) {
+	e, s := newEngine(t)
+	put(t, s.Keyspace, "a", "0")
+	put(t, s.Keyspace, "b", "0")
+	i := 0
+	s.before = func(bool) { // moves both on before each request, but not for ever
+		if i++; i < 6 {
+			for _, key := range []string{"a", "b"} {
+				put(t, s.Keyspace, key, strconv.Itoa(i))
+			}
+		}
+	}
+	for _, writes := range []bool{false, true} {
+		i = 0
+		var seen string
+		err := e.Do(t.Context(), &keyspace.Work{Writes: writes, Run: func(tx *keyspace.Tx) error {
+			a, _ := get(tx, "a")
+			b, err := get(tx, "b")
+			if seen = a + b; err == nil && writes {
+				err = tx.Put(name("c"), &wire.Record{Value: []byte(seen)})
+			}
+			return err
+		}})
+		if err != nil || seen != "55" {
+			t.Errorf("writes %v: it saw %s, %v", writes, seen, err)
+		}
+	}
+}
+
+// A work that fails changes nothing, and neither does what it has taken back. Those that share its commit go on.
+func TestUndo(t *testing.T) {
+	e, s := newEngine(t)
+	put(t, s, "a", "A")
+	odd := errors.New("odd")
+	err := e.Do(t.Context(), &keyspace.Work{Names: names("a b"), Writes: true, Run: func(tx *keyspace.Tx) error {
+		return errors.Join(tx.Put(name("a"), nil), tx.Put(name("b"), &wire.Record{}), odd)
+	}})
+	if !errors.Is(err, odd) {
+		t.Errorf("it failed with %v", err)
+	}
+	var in []string
+	testutil.OK(t, e.Do(t.Context(), &keyspace.Work{Names: names("a"), Writes: true, Run: func(tx *keyspace.Tx) error {
+		in = nil
+		see := func() {
+			a, _ := get(tx, "a")
+			b, _ := get(tx, "b")
+			in = append(in, a+b)
+		}
+		tx.Put(name("b"), &wire.Record{Value: []byte("B")})
+		mark := tx.Mark()
+		tx.Put(name("b"), nil)
+		tx.Empty(1)
+		tx.Put(name("a"), &wire.Record{Value: []byte("C")})
+		see()
+		tx.Undo(mark)
+		see()
+		return nil
+	}}))
+	if fmt.Sprint(in) != "[Cnone AB]" {
+		t.Errorf("it saw %v", in)
+	}
+	all, err := s.Read(t.Context(), names("a b"), store.Values)
+	if err != nil || string(all[0].Value)+string(all[1].Value) != "AB" {
+		t.Errorf("in the end there is %+v, %v", all, err)
+	}
+}
+
+// A watched record that has changed ends a work, whoever has changed it.
+func TestWatched(t *testing.T) {
+	e, s := newEngine(t)
+	put(t, s, "a", "A")
+	versions, err := s.Read(t.Context(), names("a none"), 0)
+	testutil.OK(t, err)
+	watched := map[store.Name]uint64{name("a"): versions[0].Version, name("none"): 0}
+	ran := 0
+	w := &keyspace.Work{Watched: watched, Writes: true, Run: func(tx *keyspace.Tx) error {
+		ran++
+		return tx.Put(name("b"), &wire.Record{})
+	}}
+	testutil.OK(t, e.Do(t.Context(), w))
+	s.before = func(commit bool) {
+		if commit {
+			s.before = nil
+			put(t, s.Keyspace, "a", "other")
+		}
+	}
+	if err := e.Do(t.Context(), w); err != keyspace.ErrWatched || ran != 2 {
+		t.Errorf("it ran %d times, and ended with %v", ran, err)
+	}
+}
+
+// More than fits into a commit is refused, unless it depends on nothing: clients send that only to save time.
+func TestTooMany(t *testing.T) {
+	e, s := newEngine(t)
+	for _, reads := range []bool{false, true} {
+		err := e.Do(t.Context(), &keyspace.Work{Writes: true, Run: func(tx *keyspace.Tx) error {
+			for i := range 2*wire.MaxParts + 1 {
+				n := store.Name{Key: strconv.FormatBool(reads) + strconv.Itoa(i)}
+				if err := tx.Put(n, &wire.Record{}); err != nil {
+					return err
+				}
+			}
+			if reads {
+				_, err := get(tx, "a")
+				return err
+			}
+			return nil
+		}})
+		if reads && err != keyspace.ErrLarge || !reads && err != nil {
+			t.Errorf("with a condition %v: %v", reads, err)
+		}
+	}
+	if counts, err := s.Count(t.Context()); err != nil || counts[0].Records != 2*wire.MaxParts+1 {
+		t.Errorf("%+v, %v", counts[0], err)
+	}
+}
+
+// Values of any size are read, though a store gives only some of them at a time, up to what there is memory for.
+func TestLargeValues(t *testing.T) {
+	e, s := newEngine(t)
+	keys := ""
+	for i := range 40 {
+		put(t, s, strconv.Itoa(i), strings.Repeat("x", 1<<20))
+		keys += strconv.Itoa(i) + " "
+	}
+	size, much := 0, 0
+	testutil.OK(t, e.Do(t.Context(), &keyspace.Work{Names: names(keys), Run: func(tx *keyspace.Tx) error {
+		size, much = 0, 0
+		for _, n := range names(keys) {
+			r, err := tx.Get(n)
+			if errors.Is(err, keyspace.ErrMuch) {
+				much++
+				continue
+			} else if err != nil {
+				return err
+			}
+			size += len(r.Value)
+		}
+		return nil
+	}}))
+	if size != 32<<20 || much != 8 {
+		t.Errorf("%d bytes were read, and %d values were too much", size, much)
+	}
+}
+
+// Scan and Get know of the changes of their Tx, and of no keys of distcache's own.
+func TestScanInTx(t *testing.T) {
+	e, s := newEngine(t)
+	for _, key := range []string{"a", "b", store.OwnPrefix + "k"} {
+		put(t, s, key, "old")
+	}
+	find := func(tx *keyspace.Tx) string {
+		var all []string
+		for cursor := uint64(0); ; {
+			found, next, err := tx.Scan(1, cursor, 10, "")
+			testutil.OK(t, err)
+			for _, f := range found {
+				all = append(all, f.Key)
+			}
+			if cursor = next; next == 0 {
+				slices.Sort(all)
+				return strings.Join(all, "")
+			}
+		}
+	}
+	var seen []string
+	testutil.OK(t, e.Do(t.Context(), &keyspace.Work{Writes: true, Run: func(tx *keyspace.Tx) error {
+		seen = []string{find(tx)}
+		tx.Put(name("a"), nil)
+		tx.Put(name("c"), &wire.Record{})
+		tx.Put(store.Name{DB: 2, Key: "d"}, &wire.Record{})
+		seen = append(seen, find(tx))
+		tx.Empty(1)
+		tx.Put(name("e"), &wire.Record{})
+		seen = append(seen, find(tx))
+		return nil
+	}}))
+	if fmt.Sprint(seen) != "[ab bc e]" {
+		t.Errorf("found %v", seen)
+	}
+	if counts, err := s.Count(t.Context()); err != nil || counts[1].Records != 1 || counts[2].Records != 1 {
+		t.Errorf("%+v, %v", counts, err)
+	}
+}
+
+// A store of the first release has strings of database 0, and changes them one by one.
+func TestOldStore(t *testing.T) {
+	m := store.NewMemory(0)
+	defer m.Close()
+	e := keyspace.New(fronttest.Old(m), 64<<20, nil)
+	a, b, other := store.Name{Key: "a"}, store.Name{Key: "b"}, store.Name{DB: 1, Key: "a"}
+	for _, c := range []struct {
+		name string
+		run  func(*keyspace.Tx) error
+		want error
+	}{
+		{"one that depends on itself", func(tx *keyspace.Tx) error { return add(tx, a, 1) }, nil},
+		{"any that depend on nothing", func(tx *keyspace.Tx) error {
+			return errors.Join(tx.Put(a, &wire.Record{}), tx.Put(b, &wire.Record{}))
+		}, nil},
+		{"two that depend on themselves", func(tx *keyspace.Tx) error {
+			return errors.Join(add(tx, a, 1), add(tx, b, 1))
+		}, keyspace.ErrOld},
+		{"another database", func(tx *keyspace.Tx) error { return add(tx, other, 1) }, keyspace.ErrOld},
+		{"another database, stored only", func(tx *keyspace.Tx) error { return tx.Put(other, &wire.Record{}) },
+			keyspace.ErrOld},
+		{"a collection", func(tx *keyspace.Tx) error { return tx.Put(a, &wire.Record{Type: wire.TypeHash}) },
+			keyspace.ErrOld},
+		{"a scan", func(tx *keyspace.Tx) error { _, _, err := tx.Scan(0, 0, 1, ""); return err }, keyspace.ErrOld},
+		{"all deleted", func(tx *keyspace.Tx) error {
+			for db := range uint8(wire.Databases) {
+				tx.Empty(db)
+			}
+			return nil
+		}, nil},
+	} {
+		if err := e.Do(t.Context(), &keyspace.Work{Writes: true, Run: c.run}); !errors.Is(err, c.want) {
+			t.Errorf("%s: %v, want %v", c.name, err, c.want)
+		}
+	}
+	if n := m.Len(); n != 0 {
+		t.Errorf("%d records are left", n)
+	}
+}
+
+// A work that panics leaves nobody waiting.
+func TestPanic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, _ := newEngine(t)
+		ended := make(chan error, 8)
+		for i := range cap(ended) {
+			go func() {
+				defer func() {
+					if recover() != nil {
+						ended <- nil
+					}
+				}()
+				ended <- e.Do(t.Context(), &keyspace.Work{Names: names("a b"), Writes: true,
+					Run: func(tx *keyspace.Tx) error {
+						if i%2 == 0 {
+							panic("in a work")
+						}
+						return add(tx, name("a"), 1)
+					}})
+			}()
+		}
+		for range cap(ended) {
+			if err := <-ended; err != nil && err != wire.Disconnected {
+				t.Error(err)
+			}
+		}
+	})
+}

@@ -1,0 +1,221 @@
+package keyspace_test
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// A hookedStore calls afterRead between a Read and its response, and lets failCommit refuse a Commit.
+type hookedStore struct {
+	store.Keyspace
+	afterRead  func()
+	failCommit func() error
+}
+
+func (s *hookedStore) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
+	records, err := s.Keyspace.Read(ctx, names, how)
+	if s.afterRead != nil {
+		s.afterRead()
+	}
+	return records, err
+}
+
+func (s *hookedStore) Commit(ctx context.Context, parts []wire.Part) (uint64, error) {
+	if s.failCommit != nil {
+		if err := s.failCommit(); err != nil {
+			return 0, err
+		}
+	}
+	return s.Keyspace.Commit(ctx, parts)
+}
+
+func newHookedEngine(t *testing.T) (*keyspace.Engine, *hookedStore) {
+	m := store.NewMemory(0)
+	t.Cleanup(func() { m.Close() })
+	s := &hookedStore{Keyspace: m}
+	return keyspace.New(s, 64<<20, nil), s
+}
+
+// stored returns the value of a record in s, or "none".
+func stored(t *testing.T, s store.Keyspace, key string) string {
+	t.Helper()
+	records, err := s.Read(t.Context(), names(key), store.Values)
+	testutil.OK(t, err)
+	if records[0].Version == 0 {
+		return "none"
+	}
+	return string(records[0].Value)
+}
+
+// joinLate has a batch read the absent record k, then stores k, and only then submits late, which joins that batch. It
+// returns the result of late.
+func joinLate(t *testing.T, e *keyspace.Engine, s *hookedStore, late func() *keyspace.Work) error {
+	respond := make(chan struct{})
+	s.afterRead = func() { <-respond }
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		if err := e.Do(t.Context(), &keyspace.Work{Names: names("k"), Writes: true, Run: func(tx *keyspace.Tx) error {
+			return nil
+		}}); err != nil {
+			t.Error(err)
+		}
+	})
+	synctest.Wait()
+	put(t, s.Keyspace, "k", "new")
+	var err error
+	w := late()
+	w.Names, w.Writes = names("k"), true
+	wg.Go(func() { err = e.Do(t.Context(), w) })
+	synctest.Wait()
+	close(respond)
+	wg.Wait()
+	return err
+}
+
+// A work that joins a batch after the batch has read still sees every write acknowledged before it arrived.
+func TestLateWorkSeesAcknowledgedWrite(t *testing.T) {
+	errMissing := errors.New("the work saw no record")
+	require := func(tx *keyspace.Tx) error {
+		r, err := tx.Get(name("k"))
+		if err == nil && r == nil {
+			return errMissing
+		}
+		return err
+	}
+	for _, c := range []struct {
+		name    string
+		run     func(*keyspace.Tx) error
+		watches bool
+		want    string
+	}{
+		{"refusal", require, false, "new"},
+		{"watch", require, true, "new"},
+		{"delete if present", func(tx *keyspace.Tx) error {
+			if r, err := tx.Look(name("k")); r == nil {
+				return err
+			}
+			return tx.Put(name("k"), nil)
+		}, false, "none"},
+		{"blind delete", func(tx *keyspace.Tx) error { return tx.Put(name("k"), nil) }, false, "none"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				e, s := newHookedEngine(t)
+				testutil.OK(t, joinLate(t, e, s, func() *keyspace.Work {
+					w := &keyspace.Work{Run: c.run}
+					if c.watches {
+						records, err := s.Keyspace.Read(t.Context(), names("k"), 0)
+						testutil.OK(t, err)
+						w.Watched = map[store.Name]uint64{name("k"): records[0].Version}
+					}
+					return w
+				}))
+				if got := stored(t, s, "k"); got != c.want {
+					t.Errorf("k is %s, want %s", got, c.want)
+				}
+			})
+		})
+	}
+}
+
+// A work that is committed in pieces must not report "full", which means that nothing changed, after its first piece.
+func TestPartialCommitIsAnUnknownOutcome(t *testing.T) {
+	e, s := newHookedEngine(t)
+	commits := 0
+	s.failCommit = func() error {
+		if commits++; commits > 1 {
+			return store.ErrFull
+		}
+		return nil
+	}
+	err := e.Do(t.Context(), &keyspace.Work{Writes: true, Run: func(tx *keyspace.Tx) (err error) {
+		for i := range 2 * wire.MaxParts {
+			err = errors.Join(err, tx.Put(name(strconv.Itoa(i)), &wire.Record{}))
+		}
+		return err
+	}})
+	if err != wire.Disconnected {
+		t.Errorf("got %v, want %v", err, wire.Disconnected)
+	}
+}
+
+// The engine uses transactions again as soon as the store knows them.
+func TestUnknownRequestIsNotCached(t *testing.T) {
+	e, s := newHookedEngine(t)
+	w := &keyspace.Work{Writes: true, Run: func(tx *keyspace.Tx) error { return add(tx, name("k"), 1) }}
+	s.failCommit = func() error { return wire.UnknownRequest }
+	if err := e.Do(t.Context(), w); err != keyspace.ErrOld {
+		t.Fatalf("before the upgrade: got %v, want %v", err, keyspace.ErrOld)
+	}
+	s.failCommit = nil
+	testutil.OK(t, e.Do(t.Context(), w))
+}
+
+// Slow works finish beside a writer that changes their record more often than they can run, and the writer resumes.
+func TestSlowWorkDoesNotStarve(t *testing.T) {
+	for _, writes := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			e, s := newHookedEngine(t)
+			ctx, stop := context.WithCancel(t.Context())
+			var wg sync.WaitGroup
+			defer wg.Wait()
+			defer stop()
+			wg.Go(func() {
+				for ctx.Err() == nil {
+					put(t, s, "hot", "1")
+					time.Sleep(time.Millisecond)
+				}
+			})
+			for range 3 {
+				ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+				defer cancel()
+				testutil.OK(t, e.Do(ctx, &keyspace.Work{Writes: writes, Run: func(tx *keyspace.Tx) error {
+					_, first := get(tx, "hot")
+					time.Sleep(500 * time.Millisecond)
+					if _, second := get(tx, "other"); !writes || first != nil {
+						return errors.Join(first, second)
+					}
+					return add(tx, name("hot"), 1)
+				}}))
+				time.Sleep(2 * time.Millisecond)
+				if got := stored(t, s, "hot"); got != "1" {
+					t.Errorf("the other writer is still delayed: hot is %s", got)
+				}
+			}
+		})
+	}
+}
+
+// A slowClear is a store of the first release whose Clear takes a while.
+type slowClear struct{ store.Records }
+
+func (s slowClear) Clear(ctx context.Context) error {
+	time.Sleep(time.Second)
+	return s.Records.Clear(ctx)
+}
+
+// On a store without transactions, a flush does not delete what its own work stores afterwards.
+func TestOldStoreFlushesBeforeItStores(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := store.NewMemory(0)
+		defer m.Close()
+		e := keyspace.New(slowClear{m}, 64<<20, nil)
+		testutil.OK(t, e.Do(t.Context(), &keyspace.Work{Writes: true, Run: func(tx *keyspace.Tx) error {
+			tx.Empty(0)
+			return tx.Put(store.Name{Key: "k"}, &wire.Record{})
+		}}))
+		if _, err := m.Load(t.Context(), []byte("k"), false); err != nil {
+			t.Errorf("the record that was stored after the flush: %v", err)
+		}
+	})
+}

@@ -1,0 +1,202 @@
+package keyspace
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/internal/base/scanorder"
+	"github.com/distcache/distcache/internal/core/virtualkey"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// This file lists and counts keys.
+//
+//  1. Every result includes all uncommitted changes of the batch.
+//  2. A batch that has listed or counted the keys of a database has that database's virtual record [virtualkey.KeySet]
+//     in its read set. If another client creates or deletes a key before the commit (a phantom), the record's version
+//     changes and the batch runs again.
+//  3. There are three exceptions to rule 2. A scan that is a whole request, and is not preceded by anything in its
+//     batch, needs no check. Count only provides statistics. A store that reports the virtual record as absent cannot
+//     check it.
+
+func keySetName(db uint8) store.Name { return store.Name{DB: db, Key: virtualkey.KeySet} }
+
+// Scan returns one step of a scan of a database, like the Scan method of [store.Keyspace]. It omits the keys for which
+// [store.IsOwn] is true. The work runs again if the set of keys changes before it commits.
+func (t *Tx) Scan(db uint8, cursor uint64, count int, prefix string) (found []store.Found, next uint64, err error) {
+	b := t.b
+	if b.emptied[db] || mutant.NoPhantomCheck {
+		return b.scan(db, cursor, count, prefix)
+	}
+	keySet := b.entry(keySetName(db))
+	if err := b.read([]store.Name{keySet.name}, 0); err != nil {
+		return nil, 0, err
+	}
+	found, next, err = b.scan(db, cursor, count, prefix)
+	if err != nil || keySet.version == 0 {
+		return found, next, err
+	}
+	if keySet.needed {
+		// A read-only batch with a single record in its read set is not validated at the end, so check here that this
+		// step agrees with the earlier ones.
+		records, err := b.readStored([]store.Name{keySet.name})
+		if err != nil {
+			return nil, 0, err
+		}
+		b.learn(keySet, &records[0], false)
+	}
+	keySet.needed = true
+	return found, next, b.failed
+}
+
+// ScanAlone is Scan for a work that does nothing but scan. Each step is atomic, but different steps may see different
+// sets of keys. In return, concurrent writes never make the work run again, unless it shares its batch.
+func (t *Tx) ScanAlone(db uint8, cursor uint64, count int, prefix string) ([]store.Found, uint64, error) {
+	if len(t.b.list) > 0 || slices.Contains(t.b.emptied[:], true) {
+		return t.Scan(db, cursor, count, prefix)
+	}
+	return t.b.scan(db, cursor, count, prefix)
+}
+
+// scan reads one step from the store and applies the changes of the batch to it.
+func (b *batch) scan(db uint8, cursor uint64, count int, prefix string) (found []store.Found, next uint64, err error) {
+	if b.failed == nil && !b.emptied[db] {
+		found, next, b.failed = b.e.scan(b.ctx, db, cursor, count, prefix)
+		b.moments++
+	}
+	if b.failed != nil {
+		return nil, 0, b.failed
+	}
+	stored := make(map[*entry]bool) // the changed entries that the store has returned
+	found = slices.DeleteFunc(found, func(f store.Found) bool {
+		e := b.find(store.Name{DB: db, Key: f.Key})
+		if e != nil && e.changed {
+			stored[e] = true
+		}
+		return stored[e]
+	})
+	for _, e := range b.list {
+		if e.name.DB != db || !e.changed || e.now == nil || !strings.HasPrefix(e.name.Key, prefix) {
+			continue
+		}
+		// A new key belongs to the step that will return it once it is committed: the client may continue the scan
+		// after the commit.
+		if at := scanorder.Position(e.name.Key); stored[e] || at >= cursor && (at < next || next == 0) {
+			found = append(found, store.Found{Key: e.name.Key, Type: e.now.Type})
+		}
+	}
+	return slices.DeleteFunc(found, func(f store.Found) bool { return store.IsOwn([]byte(f.Key)) }), next, nil
+}
+
+// Size returns the number of records in a database, not counting the record hidden. The work runs again if the set of
+// keys changes before it commits.
+func (t *Tx) Size(db uint8, hidden store.Name) (uint64, error) {
+	b := t.b
+	// The result is the stored count, minus the stored records that are replaced or hidden, plus the batch's records.
+	names, size := []store.Name{keySetName(db)}, int64(0)
+	if hidden.DB == db {
+		names = append(names, hidden)
+	}
+	for _, e := range b.list {
+		if e.name.DB == db && e.changed && e.name != hidden {
+			names = append(names, e.name)
+			if e.now != nil {
+				size++
+			}
+		}
+	}
+	if b.emptied[db] {
+		return uint64(size), b.failed
+	}
+	records, err := b.readStored(names)
+	if err != nil {
+		return 0, err
+	}
+	for _, r := range records[1:] {
+		if r.Version != 0 {
+			size--
+		}
+	}
+	if records[0].Version == 0 { // the store has no virtual record
+		all, err := b.countStored()
+		return uint64(max(size+int64(all[db].Records), 0)), err
+	}
+	if !mutant.NoPhantomCheck {
+		keySet := b.entry(names[0])
+		b.learn(keySet, &records[0], false)
+		keySet.needed = true
+	}
+	return uint64(max(size+int64(records[0].Flags), 0)), b.failed
+}
+
+// Count returns statistics for all databases. Concurrent writes do not make the work run again, so the numbers may be
+// inexact while other clients write.
+func (t *Tx) Count() ([wire.Databases]store.Count, error) {
+	b := t.b
+	all, err := b.countStored()
+	if err != nil {
+		return all, err
+	}
+	for db, emptied := range b.emptied {
+		if emptied {
+			all[db] = store.Count{}
+		}
+	}
+	var replaced []store.Name
+	for _, e := range b.list {
+		if e.changed && !b.emptied[e.name.DB] {
+			replaced = append(replaced, e.name)
+		}
+		if c := &all[e.name.DB]; e.changed && e.now != nil {
+			c.Records++
+			if e.now.Timeout != 0 {
+				c.Expiring++
+			}
+		}
+	}
+	records, err := b.readStored(replaced)
+	for i, r := range records {
+		if c := &all[replaced[i].DB]; r.Version != 0 {
+			c.Records -= min(c.Records, 1)
+			if r.Timeout != 0 {
+				c.Expiring -= min(c.Expiring, 1)
+			}
+		}
+	}
+	return all, err
+}
+
+// countStored returns the store's counts. ErrOld does not fail the batch, because INFO continues without the counts.
+func (b *batch) countStored() (all [wire.Databases]store.Count, err error) {
+	if b.failed != nil {
+		return all, b.failed
+	}
+	if all, err = b.e.count(b.ctx); !errors.Is(err, ErrOld) {
+		b.failed = err
+	}
+	return all, err
+}
+
+// readStored reads records, without their values, as the store has them now. It ignores the changes of the batch and
+// adds nothing to the read set. Up to [wire.MaxParts] records are read atomically.
+func (b *batch) readStored(names []store.Name) (all []wire.Record, err error) {
+	for chunk := range slices.Chunk(names, wire.MaxParts) {
+		if b.failed != nil {
+			break
+		}
+		records, err := b.fetch(chunk, 0)
+		if errors.Is(err, ErrOld) && chunk[0].DB != 0 { // a store of the first release has only database 0
+			records, err = make([]wire.Record, len(chunk)), nil
+		}
+		all, b.failed = append(all, records...), err
+		b.moments++
+	}
+	return all, b.failed
+}
+
+// Atomic reports whether the store can commit changes to several records atomically, as far as the reads so far have
+// shown. A store of the first release cannot.
+func (t *Tx) Atomic() bool { return !t.b.oldStore }

@@ -1,0 +1,301 @@
+package rdb
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"hash/crc64"
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/wire"
+)
+
+var (
+	// ErrSum says that a payload is damaged, or of a later version than is known here.
+	ErrSum = errors.New("DUMP payload version or checksum are wrong")
+	// ErrFormat says that a payload is no value, or one of a type that there is not here.
+	ErrFormat = errors.New("bad data format")
+	// ErrLarge says that a value would be too large.
+	ErrLarge = errors.New("the value would be too large")
+)
+
+const (
+	oldest  = 9  // the format's version in Redis 5, which later ones read
+	newest  = 12 // that in Redis 7.4
+	trailer = 2 + 8
+)
+
+// The types, of which Redis has several for each of ours.
+const (
+	plainString   = 0
+	plainList     = 1
+	plainSet      = 2
+	plainHash     = 4
+	plainSorted   = 5
+	ziplistList   = 10
+	intSet        = 11
+	ziplistSorted = 12
+	ziplistHash   = 13
+	quickList     = 14 // ziplists
+	stream5       = 15
+	packedHash    = 16
+	packedSorted  = 17
+	quickList7    = 18 // listpacks, and long elements by themselves
+	stream7       = 19
+	packedSet     = 20
+	stream72      = 21
+)
+
+var table = crc64.MakeTable(0x95ac9329ac4bc9b5)
+
+// sum is the CRC-64 that Redis takes, which begins and ends with other bits than Go's.
+func sum(b []byte) uint64 { return ^crc64.Update(math.MaxUint64, table, b) }
+
+// Decode makes a record's type and value, which has up to most bytes, of a payload, which may come from anybody. It
+// calls reserve before it allocates memory, and returns its error.
+func Decode(payload []byte, most int, reserve func(bytes int) error) (wire.Type, []byte, error) {
+	size := len(payload) - trailer
+	if size < 1 || binary.LittleEndian.Uint16(payload[size:]) > newest ||
+		binary.LittleEndian.Uint64(payload[size+2:]) != sum(payload[:size+2]) {
+		return 0, nil, ErrSum
+	}
+	q := &quota{left: 2 * most, reserve: reserve, factor: memoryFactor(payload[0])} // a packed value may be larger
+	if err := reserve(q.factor * size); err != nil {
+		return 0, nil, err
+	}
+	r := &reader{b: payload[1:size:size], quota: q}
+	kind, value := r.value(payload[0])
+	switch {
+	case q.err != nil:
+		return 0, nil, q.err
+	case q.left < 0 || len(value) > most:
+		return 0, nil, ErrLarge
+	case r.broken || len(r.b) > 0 || kind != wire.TypeString && len(value) == 0 || !isSound(kind, value):
+		return 0, nil, ErrFormat
+	}
+	return kind, value, nil
+}
+
+// A quota limits the bytes that the readers of one payload make by decompressing or repeating others.
+type quota struct {
+	left    int // negative: it was too much
+	factor  int // see memoryFactor
+	reserve func(bytes int) error
+	err     error // of reserve
+}
+
+// memoryFactor returns the bytes of memory that decoding takes per uncompressed byte of a payload of this kind.
+func memoryFactor(kind byte) int {
+	switch kind {
+	case plainString:
+		return 1
+	case plainList, ziplistList, quickList, quickList7:
+		return 4
+	case ziplistSorted, packedSorted:
+		return 48
+	}
+	return 16
+}
+
+// isSound tells whether a collection is one, and has nothing twice.
+func isSound(kind wire.Type, value []byte) bool {
+	if kind == wire.TypeString || kind == wire.TypeStream {
+		return true
+	}
+	c, err := collection.Open(kind, value)
+	if kind == wire.TypeList || err != nil {
+		return err == nil
+	}
+	if c.Len() > len(value)/3+256 { // Only 257 keys take fewer than 3 bytes, so some key is there twice.
+		return false
+	}
+	keys := make([][]byte, 0, c.Len()) // a map would take several times the memory
+	for _, e := range c.All() {
+		keys = append(keys, e.Key)
+	}
+	slices.SortFunc(keys, bytes.Compare)
+	return len(slices.CompactFunc(keys, bytes.Equal)) == c.Len()
+}
+
+// A reader takes a payload apart. What it finds behind the end is empty, and then the payload is broken.
+type reader struct {
+	b []byte
+	*quota
+	broken bool
+}
+
+func (r *reader) value(kind byte) (wire.Type, []byte) {
+	switch kind {
+	case plainString:
+		return wire.TypeString, r.text()
+	case plainList:
+		return wire.TypeList, r.texts(1)
+	case plainSet:
+		return wire.TypeSet, r.texts(1)
+	case plainHash:
+		return wire.TypeHash, r.texts(2)
+	case plainSorted:
+		n := r.length()
+		all := make([]collection.Element, 0, min(n, uint64(len(r.b)/(1+8))))
+		for ; n > 0 && !r.broken; n-- {
+			all = append(all, collection.Element{Key: r.text(), Score: math.Float64frombits(r.little(8))})
+		}
+		return wire.TypeSortedSet, r.sorted(all)
+	case ziplistList:
+		return wire.TypeList, r.packed(nil, ziplist)
+	case ziplistHash:
+		return wire.TypeHash, r.packed(nil, ziplist)
+	case packedHash:
+		return wire.TypeHash, r.packed(nil, listpack)
+	case packedSet:
+		return wire.TypeSet, r.packed(nil, listpack)
+	case intSet:
+		return wire.TypeSet, r.intSet()
+	case ziplistSorted:
+		return wire.TypeSortedSet, r.packedSorted(ziplist)
+	case packedSorted:
+		return wire.TypeSortedSet, r.packedSorted(listpack)
+	case quickList, quickList7:
+		return wire.TypeList, r.quickList(kind)
+	case stream5, stream7, stream72:
+		return wire.TypeStream, r.stream(kind)
+	}
+	r.broken = true
+	return 0, nil
+}
+
+// take takes so many bytes.
+func (r *reader) take(n uint64) []byte {
+	if n > uint64(len(r.b)) {
+		r.b, r.broken = nil, true
+		return nil
+	}
+	b := r.b[:n:n]
+	r.b = r.b[n:]
+	return b
+}
+
+// little and big read a number of 1 to 8 bytes.
+
+func (r *reader) little(size int) (n uint64) {
+	for i, b := range r.take(uint64(size)) {
+		n |= uint64(b) << (8 * i)
+	}
+	return n
+}
+
+func (r *reader) big(size int) (n uint64) {
+	for _, b := range r.take(uint64(size)) {
+		n = n<<8 | uint64(b)
+	}
+	return n
+}
+
+// signed is a little-endian number that may be negative.
+func (r *reader) signed(size int) int64 {
+	shift := 64 - 8*size
+	return int64(r.little(size)<<shift) >> shift
+}
+
+// size reads a length, or how a text is kept that is no plain one.
+func (r *reader) size() (n uint64, special bool) {
+	switch first := r.big(1); {
+	case first>>6 == 0:
+		return first, false
+	case first>>6 == 1:
+		return first&0x3f<<8 | r.big(1), false
+	case first == 0x80:
+		return r.big(4), false
+	case first == 0x81:
+		return r.big(8), false
+	case first>>6 == 3:
+		return first & 0x3f, true
+	}
+	r.broken = true
+	return 0, false
+}
+
+// length reads a length or another number.
+func (r *reader) length() uint64 {
+	n, special := r.size()
+	r.broken = r.broken || special
+	return n
+}
+
+func (r *reader) text() []byte {
+	n, special := r.size()
+	switch {
+	case !special:
+		return r.take(n)
+	case n < 3: // a number of 1, 2 or 4 bytes
+		return strconv.AppendInt(nil, r.signed(1<<n), 10)
+	case n == 3:
+		packed, size := r.length(), r.length()
+		return r.decompress(r.take(packed), size)
+	}
+	r.broken = true
+	return nil
+}
+
+// spend takes note of bytes that are made of others, and tells whether there may be so many.
+func (r *reader) spend(n uint64) bool {
+	if r.broken || r.left < 0 || n > uint64(r.left) {
+		r.broken, r.left = true, -1
+	} else if err := r.reserve(r.factor * int(n)); err != nil {
+		r.broken, r.err = true, err
+	} else {
+		r.left -= int(n)
+	}
+	return !r.broken
+}
+
+// decompress undoes LZF: a byte says how many follow as they are, or how many to repeat, and from how far before.
+func (r *reader) decompress(packed []byte, size uint64) []byte {
+	if !r.spend(size) {
+		return nil
+	}
+	all, in := make([]byte, 0, size), reader{b: packed}
+	for len(in.b) > 0 {
+		first := in.big(1)
+		n := first >> 5
+		if n == 0 {
+			all = append(all, in.take(first+1)...)
+			continue
+		}
+		if n == 7 {
+			n += in.big(1)
+		}
+		from := len(all) - 1 - int(first&0x1f<<8|in.big(1))
+		if n += 2; from < 0 || in.broken || n > size-uint64(len(all)) {
+			r.broken = true
+			return nil
+		}
+		for i := range int(n) {
+			all = append(all, all[from+i])
+		}
+	}
+	r.broken = r.broken || in.broken || uint64(len(all)) != size
+	return all
+}
+
+// texts reads the elements of a collection, of so many texts each.
+func (r *reader) texts(each uint64) []byte {
+	value := make([]byte, 0, len(r.b))
+	for n := r.length(); n > 0 && !r.broken; n-- {
+		for range each {
+			value = collection.Append(value, r.text())
+		}
+	}
+	return value
+}
+
+// sorted makes a sorted set.
+func (r *reader) sorted(all []collection.Element) []byte {
+	for _, e := range all {
+		r.broken = r.broken || math.IsNaN(e.Score)
+	}
+	return collection.Make(wire.TypeSortedSet, all)
+}

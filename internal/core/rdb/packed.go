@@ -1,0 +1,172 @@
+package rdb
+
+import (
+	"iter"
+	"strconv"
+
+	"github.com/distcache/distcache/internal/core/collection"
+)
+
+// A packing is how Redis keeps a small collection in one text: behind a head are its elements, and then a byte 0xff.
+type packing struct {
+	head int // bytes
+	next func(*reader) []byte
+}
+
+var (
+	ziplist  = packing{head: 4 + 4 + 2, next: (*reader).ziplistEntry}
+	listpack = packing{head: 4 + 2, next: (*reader).listpackEntry}
+)
+
+// open makes a reader for the elements of a text.
+func (r *reader) open(p packing) *reader {
+	in := &reader{b: r.text(), quota: r.quota}
+	in.take(uint64(p.head))
+	if last := len(in.b) - 1; last >= 0 && in.b[last] == 0xff {
+		in.b = in.b[:last]
+		return in
+	}
+	r.broken = true
+	return &reader{}
+}
+
+// entries goes through the elements of a text.
+func (r *reader) entries(p packing) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for in := r.open(p); len(in.b) > 0; {
+			e := p.next(in)
+			if r.broken = r.broken || in.broken; r.broken || !yield(e) {
+				return
+			}
+		}
+	}
+}
+
+// packed appends the elements of a text to a list, a set or a hash.
+func (r *reader) packed(value []byte, p packing) []byte {
+	for e := range r.entries(p) {
+		value = collection.Append(value, e)
+	}
+	return value
+}
+
+// packedSorted reads members, each with its score behind it.
+func (r *reader) packedSorted(p packing) []byte {
+	var all []collection.Element
+	var member []byte
+	for e := range r.entries(p) {
+		if member == nil {
+			member = e
+			continue
+		}
+		score, err := strconv.ParseFloat(string(e), 64)
+		r.broken = r.broken || err != nil
+		all, member = append(all, collection.Element{Key: member, Score: score}), nil
+	}
+	r.broken = r.broken || member != nil
+	return r.sorted(all)
+}
+
+// quickList reads a list of which parts are packed. In Redis 7 a long element is by itself.
+func (r *reader) quickList(kind byte) []byte {
+	const alone = 1
+	value := make([]byte, 0, len(r.b))
+	for n := r.length(); n > 0 && !r.broken; n-- {
+		switch {
+		case kind == quickList:
+			value = r.packed(value, ziplist)
+		case r.length() == alone:
+			value = collection.Append(value, r.text())
+		default:
+			value = r.packed(value, listpack)
+		}
+	}
+	return value
+}
+
+// intSet reads a set of numbers, all of the same size.
+func (r *reader) intSet() (value []byte) {
+	in := reader{b: r.text()}
+	size, n := in.little(4), in.little(4)
+	if size != 2 && size != 4 && size != 8 || n*size != uint64(len(in.b)) {
+		r.broken = true
+		return nil
+	}
+	for len(in.b) > 0 {
+		value = collection.Append(value, strconv.AppendInt(nil, in.signed(int(size)), 10))
+	}
+	return value
+}
+
+func (r *reader) ziplistEntry() []byte {
+	if r.big(1) == 0xfe { // otherwise the length of the entry before
+		r.take(4)
+	}
+	first := r.big(1)
+	size := 0 // of a number
+	switch {
+	case first>>6 == 0:
+		return r.take(first)
+	case first>>6 == 1:
+		return r.take(first&0x3f<<8 | r.big(1))
+	case first == 0x80:
+		return r.take(r.big(4))
+	case first > 0xf0 && first < 0xfe:
+		return strconv.AppendUint(nil, first-0xf1, 10)
+	case first == 0xfe:
+		size = 1
+	case first == 0xc0:
+		size = 2
+	case first == 0xf0:
+		size = 3
+	case first == 0xd0:
+		size = 4
+	case first == 0xe0:
+		size = 8
+	default:
+		r.broken = true
+		return nil
+	}
+	return strconv.AppendInt(nil, r.signed(size), 10)
+}
+
+func (r *reader) listpackEntry() (entry []byte) {
+	from, first := len(r.b), r.big(1)
+	switch {
+	case first < 0x80:
+		entry = strconv.AppendUint(nil, first, 10)
+	case first>>6 == 2:
+		entry = r.take(first & 0x3f)
+	case first>>5 == 6: // 13 bits
+		entry = strconv.AppendInt(nil, int64((first<<8|r.big(1))<<51)>>51, 10)
+	case first>>4 == 14:
+		entry = r.take(first&0xf<<8 | r.big(1))
+	case first == 0xf0:
+		entry = r.take(r.little(4))
+	case first <= 0xf3: // 2 to 4 bytes
+		entry = strconv.AppendInt(nil, r.signed(int(first-0xef)), 10)
+	case first == 0xf4:
+		entry = strconv.AppendInt(nil, r.signed(8), 10)
+	default:
+		r.broken = true
+	}
+	r.take(uint64(len(appendBack(nil, from-len(r.b)))))
+	return entry
+}
+
+// appendBack appends the length of a listpack's entry, which stands behind it to be read from there: 7 bits in a byte,
+// all but the first with the highest bit set.
+func appendBack(dst []byte, size int) []byte {
+	n := 1
+	for size > 127 && size+1 >= 1<<(7*n) { // Redis begins another byte one too early
+		n++
+	}
+	for i := n - 1; i >= 0; i-- {
+		b := byte(size >> (7 * i) & 0x7f)
+		if i < n-1 {
+			b |= 0x80
+		}
+		dst = append(dst, b)
+	}
+	return dst
+}

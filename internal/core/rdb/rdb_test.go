@@ -1,0 +1,197 @@
+package rdb
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire"
+)
+
+// payloads are what Redis 6.2.6 and 7.0.15 answer to DUMP, with what they stand for. A test of package resp has values
+// of all kinds and sizes moved between redis-server and ours.
+var payloads = []struct{ payload, value string }{
+	{"\x00\xc1\xd2\x04\t\x00\xd0uYm\x10\x04?\\",
+		"string 1234"},
+	{"\x00\xc3\t.\x01xx\xe0!\x00\x01xx\t\x00h{\x84\xe4\tv\x92\x15",
+		"string " + strings.Repeat("x", 46)},
+	{"\x0e\x01\x14\x14\x00\x00\x00\x0f\x00\x00\x00\x03\x00\x00\x01a\x03\xf2\x02\xc0,\x01\xff\t\x00f+\fP\xde" +
+		"\xee\x96n",
+		"list a 1 300"},
+	{"\x12\x01\x02\x0f\x0f\x00\x00\x00\x03\x00\x81a\x02\x01\x01\xc1,\x02\xff\n\x00\xc9\x19#\x95\xa7\xba\x06" +
+		"\x0f",
+		"list a 1 300"},
+	{"\v\x0e\x02\x00\x00\x00\x03\x00\x00\x00\xfd\xff\x01\x00\x02\x00\t\x00\x01E\xdf\x15\xe8\x81\xa1\xce",
+		"set -3 1 2"},
+	{"\x02\x02\x01b\x01a\t\x00\xa5+\xccO\n~<\xd4",
+		"set b a"},
+	{"\r\xc3\x1c9\x049\x00\x00\x00\x12 \x03\f\x04\x00\x00\x01a\x03\xf2\x02\x01b\x03$x\xe0\x19\x00\x01x\xff\t" +
+		"\x00\xa1\xa7IWk*\x85)",
+		"hash a=1 b=" + strings.Repeat("x", 36)},
+	{"\x10\xc3\x175\x0f5\x00\x00\x00\x04\x00\x81a\x02\x01\x01\x81b\x02\xa4x\xe0\x1a\x00\x01%\xff\n\x00\x96`" +
+		"\xfdsd\x84h\xb5",
+		"hash a=1 b=" + strings.Repeat("x", 36)},
+	{"\f\x18\x18\x00\x00\x00\x12\x00\x00\x00\x04\x00\x00\x01a\x03\xf2\x02\x01b\x03\x032.5\xff\t\x00\x8c\xa5LQ" +
+		"\xc0\xe9\xcd\x06",
+		"zset 1:a 2.5:b"},
+	{"\x11\x14\x14\x00\x00\x00\x04\x00\x81a\x02\x01\x01\x81b\x02\x832.5\x04\xff\n\x00\xd4Ln\xa4\xf6D\xd9\xd7",
+		"zset 1:a 2.5:b"},
+	{"\x0f\x01\x10\x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x01\xc39>\a>\x00\x00\x00\x18" +
+		"\x00\x02\x01@\x00\a\x81f\x02\x00\x01\x02\x01\x00 \x01\x03\x81a\x02\x04@\x12 \n\x0e\x02\x01\x81g\x02\x81b" +
+		"\x02\x81h\x02\x81c\x02\b \x0f@\" \n\x02\x04\x01\xff\x02\x03\x01\x01\x01g\x01\x01\x01\x00\x00\x00\x00\x00" +
+		"\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x01\xf1\x19g\xa6\xa2\x01\x00\x00\x01\x01\x01c\xf1\x19g\xa6\xa2" +
+		"\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x01\t\x00\xb1C\xa6O\xff\xd9" +
+		"\xe7-",
+		"stream 1-1,f,a 3-1,f,c; last 3-1, deleted 0-0, added 2; g last 1-1, read 1, pending 1-1 for c x1"},
+	{"\x13\x01\x10\x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x01\xc39>\a>\x00\x00\x00\x18" +
+		"\x00\x02\x01@\x00\a\x81f\x02\x00\x01\x02\x01\x00 \x01\x03\x81a\x02\x04@\x12 \n\x0e\x02\x01\x81g\x02\x81b" +
+		"\x02\x81h\x02\x81c\x02\b \x0f@\" \n\x02\x04\x01\xff\x02\x03\x01\x01\x01\x02\x01\x03\x01\x01g\x01\x01\x81" +
+		"\xff\xff\xff\xff\xff\xff\xff\xff\x01\x00\x00\x00\x00\x00\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x01\xb7" +
+		"\x1bg\xa6\xa2\x01\x00\x00\x01\x01\x01c\xb7\x1bg\xa6\xa2\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x00\x01" +
+		"\x00\x00\x00\x00\x00\x00\x00\x01\n\x00\x99\xde\x90z\xdf\xc2\xce\xf8",
+		"stream 1-1,f,a 3-1,f,c; last 3-1, deleted 2-1, added 3; g last 1-1, read -1, pending 1-1 for c x1"},
+}
+
+// tell writes a value for people.
+func tell(t *testing.T, kind wire.Type, value []byte) string {
+	all := kind.String()
+	if kind == wire.TypeString {
+		return all + " " + string(value)
+	}
+	if kind == wire.TypeStream {
+		s, err := collection.OpenStream(value)
+		testutil.OK(t, err)
+		for e := range s.All() {
+			all += " " + e.ID.String()
+			for text := range e.Texts() {
+				all += "," + string(text)
+			}
+		}
+		all += fmt.Sprintf("; last %v, deleted %v, added %d", s.Last, s.Deleted, s.Added)
+		for _, g := range s.Groups {
+			all += fmt.Sprintf("; %s last %v, read %d", g.Name, g.Last, g.Read)
+			for _, p := range g.Pending() {
+				all += fmt.Sprintf(", pending %v for %s x%d", p.ID, p.Consumer.Name, p.Times)
+			}
+		}
+		return all
+	}
+	c, err := collection.Open(kind, value)
+	testutil.OK(t, err)
+	for _, e := range c.All() {
+		switch kind {
+		case wire.TypeHash:
+			all += fmt.Sprintf(" %s=%s", e.Key, e.Value)
+		case wire.TypeSortedSet:
+			all += fmt.Sprintf(" %v:%s", e.Score, e.Key)
+		default:
+			all += " " + string(e.Key)
+		}
+	}
+	return all
+}
+
+func TestPayloads(t *testing.T) {
+	for _, p := range payloads {
+		kind, value, err := Decode([]byte(p.payload), 1000, unlimited)
+		if err != nil {
+			t.Errorf("%s: %v", p.value, err)
+		} else if got := tell(t, kind, value); got != p.value {
+			t.Errorf("got %s, want %s", got, p.value)
+		}
+	}
+}
+
+// What is damaged, of a later version, too large or no value is refused.
+func TestRefused(t *testing.T) {
+	good := []byte(payloads[1].payload)
+	damaged, later := slices.Clone(good), slices.Clone(good)
+	damaged[4] ^= 1
+	later[len(later)-trailer] = newest + 1
+	// A stream without entries that has groups, each without consumers, or a group that has some.
+	groups := func(names ...string) []byte {
+		b := append([]byte{stream7}, "\x00\x00\x00\x00\x00\x00\x00\x00\x00"...)
+		for b = append(b, byte(len(names))); len(names) > 0; names = names[1:] {
+			b = append(appendText(b, []byte(names[0])), "\x00\x00\x00\x00\x00"...)
+		}
+		return b
+	}
+	consumers := append(bytes.TrimSuffix(groups("g"), []byte{0}), "\x02\x01b\x00\x00\x00\x00\x00\x00\x00\x00\x00"+
+		"\x01a\x00\x00\x00\x00\x00\x00\x00\x00\x00"...)
+	many := append([]byte{ziplistHash, 0xc3, 7, 0x80, 0xff, 0xff, 0xff, 0xff}, "0123456"...)
+	for _, test := range []struct {
+		name    string
+		payload []byte
+		want    error
+	}{
+		{"damaged", damaged, ErrSum},
+		{"later", later, ErrSum},
+		{"nothing", nil, ErrSum},
+		{"larger than it may be", good, ErrLarge},
+		{"compressed from 4 GB", finish(many), ErrLarge},
+		{"an empty list", finish([]byte{plainList, 0}), ErrFormat},
+		{"a member twice", finish([]byte("\x02\x02\x01a\x01a")), ErrFormat},
+		{"a field without a value", finish([]byte("\x10\x0a\x0a\x00\x00\x00\x01\x00\x81a\x02\xff")), ErrFormat},
+		{"groups", finish(groups("a", "b")), nil},
+		{"a group twice", finish(groups("a", "a")), ErrFormat},
+		{"groups out of order, which take long to sort in", finish(groups("b", "a")), ErrFormat},
+		{"consumers out of order", finish(consumers), ErrFormat},
+		{"more than a value", finish([]byte("\x00\x01ab")), ErrFormat},
+		{"no such type", finish([]byte("\x07\x01a")), ErrFormat},
+	} {
+		if _, _, err := Decode(test.payload, 40, unlimited); !errors.Is(err, test.want) {
+			t.Errorf("%s: %v", test.name, err)
+		}
+	}
+}
+
+// FuzzDecode has payloads with a right sum, whatever else they say. Each is refused, or it is a value, whose own
+// payload stands for the same.
+func FuzzDecode(f *testing.F) {
+	for _, p := range payloads {
+		f.Add([]byte(p.payload[:len(p.payload)-trailer]))
+	}
+	f.Fuzz(func(t *testing.T, body []byte) {
+		const most = 1 << 16
+		kind, value, err := Decode(finish(bytes.Clone(body)), most, unlimited)
+		if err != nil {
+			return
+		}
+		if len(value) > most {
+			t.Fatalf("%d bytes", len(value))
+		}
+		payload, err := Encode(kind, value)
+		testutil.OK(t, err)
+		kind2, value2, err := Decode(payload, 4*most, unlimited)
+		if err != nil || kind2 != kind || !bytes.Equal(value2, value) {
+			t.Errorf("%v, %v\n%q\nand not %v\n%q\nby %q", err, kind2, value2, kind, value, payload)
+		}
+	})
+}
+
+// A collection of many small elements takes little more memory than its payload.
+func TestManyElements(t *testing.T) {
+	value := collection.Make(wire.TypeSet, nil)
+	for i := range 10000 {
+		value = collection.Append(value, fmt.Append(nil, "member ", i))
+	}
+	payload, err := Encode(wire.TypeSet, value)
+	testutil.OK(t, err)
+	pieces := testing.AllocsPerRun(3, func() {
+		_, got, err := Decode(payload, len(value), unlimited)
+		testutil.OK(t, err)
+		if !bytes.Equal(got, value) {
+			t.Error("another value")
+		}
+	})
+	if pieces > 10 {
+		t.Errorf("%v pieces of memory", pieces)
+	}
+}
+
+func unlimited(int) error { return nil }

@@ -1,0 +1,211 @@
+package rdb
+
+import (
+	"bytes"
+	"encoding/binary"
+	"strconv"
+
+	"github.com/distcache/distcache/internal/core/collection"
+)
+
+// Redis keeps the entries of a stream in lots, each a listpack under the ID of its first entry:
+//
+//	how many entries there are, how many more were deleted
+//	how many fields the first one had, these, 0
+//	each entry: flags; the time and the number of its ID, less those of the first one; how many fields it has, and
+//	    these with their values, or with sameFields the values only; how many elements of the listpack all that is
+//
+// Behind all lots are the IDs and counts of the stream, and its groups. These are in the order of their names, and so
+// are the consumers of each.
+
+// The flags of an entry.
+const (
+	deleted    = 1
+	sameFields = 2
+)
+
+func (r *reader) stream(kind byte) []byte {
+	s := new(collection.Stream)
+	for n := r.length(); n > 0 && !r.broken; n-- {
+		r.lot(s)
+	}
+	r.broken = r.broken || r.length() != uint64(s.Len())
+	last := collection.ID{MS: r.length(), Seq: r.length()}
+	r.broken = r.broken || last.Compare(s.Top()) < 0
+	if s.Last = last; kind != stream5 {
+		r.length() // the first entry's ID
+		r.length()
+		s.Deleted = collection.ID{MS: r.length(), Seq: r.length()}
+		s.Added = r.length()
+	}
+	for n := r.length(); n > 0 && !r.broken; n-- {
+		r.group(s, kind)
+	}
+	return s.Value()
+}
+
+// rawID reads an ID of a fixed size.
+func (r *reader) rawID() collection.ID { return collection.ID{MS: r.big(8), Seq: r.big(8)} }
+
+// number is the next element of a listpack.
+func (r *reader) number() int64 {
+	n, err := strconv.ParseInt(string(r.listpackEntry()), 10, 64)
+	r.broken = r.broken || err != nil
+	return n
+}
+
+func (r *reader) lot(s *collection.Stream) {
+	id := reader{b: r.text(), quota: r.quota}
+	first := id.rawID()
+	in := r.open(listpack)
+	in.number()
+	in.number()
+	var fields [][]byte
+	size := uint64(0)
+	for n := in.number(); n > 0 && !in.broken; n-- {
+		fields = append(fields, in.listpackEntry())
+		size += uint64(len(fields[len(fields)-1]))
+	}
+	in.number()
+	for len(in.b) > 0 {
+		flags := in.number()
+		id := collection.ID{MS: first.MS + uint64(in.number()), Seq: first.Seq + uint64(in.number())}
+		var texts [][]byte
+		if flags&sameFields != 0 {
+			in.spend(size)
+			for _, f := range fields {
+				texts = append(texts, f, in.listpackEntry())
+			}
+		} else {
+			for n := in.number(); n > 0 && !in.broken; n-- {
+				texts = append(texts, in.listpackEntry(), in.listpackEntry())
+			}
+		}
+		in.number()
+		in.broken = in.broken || id.Compare(s.Top()) <= 0
+		if flags&deleted == 0 && !in.broken {
+			s.Add(id, texts)
+		}
+	}
+	r.broken = r.broken || in.broken || id.broken
+}
+
+func (r *reader) group(s *collection.Stream, kind byte) {
+	g := &collection.Group{Name: r.text(), Last: collection.ID{MS: r.length(), Seq: r.length()}}
+	if g.Read = s.Distance(g.Last); kind != stream5 {
+		g.Read = int64(r.length())
+	}
+	pending := make(map[collection.ID]collection.Pending)
+	for n := r.length(); n > 0 && !r.broken; n-- {
+		pending[r.rawID()] = collection.Pending{Delivered: int64(r.little(8)), Times: int64(r.length())}
+	}
+	for n := r.length(); n > 0 && !r.broken; n-- {
+		name := r.text()
+		if i := len(g.Consumers); i > 0 && bytes.Compare(name, g.Consumers[i-1].Name) <= 0 {
+			r.broken = true
+		}
+		c, _ := g.Consumer(name, true)
+		if c.Seen = int64(r.little(8)); kind == stream72 {
+			r.little(8) // when it has got something
+		}
+		for n := r.length(); n > 0 && !r.broken; n-- {
+			id := r.rawID()
+			was, known := pending[id]
+			delete(pending, id) // it has one consumer
+			p := g.Add(id, c)
+			p.Delivered, p.Times = was.Delivered, was.Times
+			r.broken = r.broken || !known
+		}
+	}
+	if i := len(s.Groups); len(pending) > 0 || i > 0 && bytes.Compare(g.Name, s.Groups[i-1].Name) <= 0 {
+		r.broken = true
+	}
+	s.AddGroup(g)
+}
+
+// lotSize is how many entries of a stream are written together.
+const lotSize = 100
+
+func appendStream(dst []byte, s *collection.Stream) []byte {
+	all := s.Range(collection.ID{}, collection.MaxID, 0, false)
+	dst = appendLength(dst, uint64((len(all)+lotSize-1)/lotSize))
+	for len(all) > 0 {
+		lot := all[:min(len(all), lotSize)]
+		all = all[len(lot):]
+		dst = appendText(dst, appendRawID(nil, lot[0].ID))
+		dst = appendText(dst, lotOf(lot))
+	}
+	for _, n := range []uint64{uint64(s.Len()), s.Last.MS, s.Last.Seq, s.First().MS, s.First().Seq, s.Deleted.MS,
+		s.Deleted.Seq, s.Added, uint64(len(s.Groups))} {
+		dst = appendLength(dst, n)
+	}
+	for _, g := range s.Groups {
+		dst = appendGroup(dst, g)
+	}
+	return dst
+}
+
+func appendRawID(dst []byte, id collection.ID) []byte {
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, id.MS), id.Seq)
+}
+
+// A packer makes a listpack.
+type packer struct {
+	b []byte
+	n int
+}
+
+func (p *packer) number(n int64) {
+	p.b = binary.LittleEndian.AppendUint64(append(p.b, 0xf4), uint64(n))
+	p.b = appendBack(p.b, 1+8)
+	p.n++
+}
+
+func (p *packer) text(text []byte) {
+	p.b = binary.LittleEndian.AppendUint32(append(p.b, 0xf0), uint32(len(text)))
+	p.b = appendBack(append(p.b, text...), 1+4+len(text))
+	p.n++
+}
+
+// lotOf writes entries, each with its own fields.
+func lotOf(all []collection.Entry) []byte {
+	p := &packer{b: make([]byte, listpack.head)}
+	p.number(int64(len(all)))
+	p.number(0)
+	p.number(0)
+	p.number(0)
+	for _, e := range all {
+		p.number(0)
+		p.number(int64(e.ID.MS - all[0].ID.MS))
+		p.number(int64(e.ID.Seq - all[0].ID.Seq))
+		p.number(int64(e.Len / 2))
+		for text := range e.Texts() {
+			p.text(text)
+		}
+		p.number(int64(4 + e.Len))
+	}
+	p.b = append(p.b, 0xff)
+	binary.LittleEndian.PutUint32(p.b, uint32(len(p.b)))
+	binary.LittleEndian.PutUint16(p.b[4:], uint16(min(p.n, 0xffff)))
+	return p.b
+}
+
+func appendGroup(dst []byte, g *collection.Group) []byte {
+	dst = appendText(dst, g.Name)
+	dst = appendLength(appendLength(appendLength(dst, g.Last.MS), g.Last.Seq), uint64(g.Read))
+	all, each := g.Pending(), make(map[*collection.Consumer][]byte)
+	counts := make(map[*collection.Consumer]uint64)
+	dst = appendLength(dst, uint64(len(all)))
+	for _, p := range all {
+		dst = binary.LittleEndian.AppendUint64(appendRawID(dst, p.ID), uint64(p.Delivered))
+		dst = appendLength(dst, uint64(p.Times))
+		each[p.Consumer] = appendRawID(each[p.Consumer], p.ID)
+		counts[p.Consumer]++
+	}
+	dst = appendLength(dst, uint64(len(g.Consumers)))
+	for _, c := range g.Consumers {
+		dst = binary.LittleEndian.AppendUint64(appendText(dst, c.Name), uint64(c.Seen))
+		dst = append(appendLength(dst, counts[c]), each[c]...)
+	}
+	return dst
+}

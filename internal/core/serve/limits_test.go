@@ -1,0 +1,693 @@
+package serve
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+	"weak"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+// A connection with MaxInFlight requests isn't read; answers that wait for their turn count.
+func TestInFlightInOrder(t *testing.T) {
+	each(t, func(t *testing.T, kind string) {
+		i, p := dialed(t, kind, Limits{MaxInFlight: 3})
+		p.send("do a", "do b", "do c", "do d")
+		jobs := i.next(3)
+		jobs["b"].end("b")
+		jobs["c"].end("c")
+		testutil.Eventually(t, "answers wait", func() bool { return i.Stats().Untaken == 4 })
+		if len(i.begun) > 0 {
+			t.Error("a fourth was let in")
+		}
+		jobs["a"].end("a")
+		p.want("a", "b", "c")
+		i.next(1)["d"].end("d")
+		p.want("d")
+	})
+}
+
+// A connection that is for many clients may have a sixteenth of all requests. However many there are of these, there is
+// room for the requests of others.
+func TestConnectionsForMany(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lines := newLines()
+		cfg := lines.config()
+		cfg.Ordered, cfg.Inline = false, true
+		cfg.Limits = Limits{MaxRequests: 256, MaxInFlight: 2, RequestTimeout: time.Hour}
+		cfg.Open = func(c *Conn) Session {
+			c.ForMany()
+			return lineSession{lines, c}
+		}
+		s := served(t, cfg)
+		var requests strings.Builder
+		for k := range 64 {
+			fmt.Fprintln(&requests, "do", k)
+		}
+		for _, want := range []int64{16, 32, 34, 36} {
+			nc := piped(s)
+			defer nc.Close()
+			go io.WriteString(nc, requests.String())
+			synctest.Wait()
+			if n := s.Stats().InFlight; n != want {
+				t.Errorf("%d requests are under way, want %d", n, want)
+			}
+		}
+		s.abort()
+		for s.Stats().InFlight > 0 {
+			(<-lines.begun).end("")
+		}
+	})
+}
+
+// Past MaxRequests a request is answered as failed at once, in its place.
+func TestOverloadInOrder(t *testing.T) {
+	each(t, func(t *testing.T, kind string) {
+		i, p := dialed(t, kind, Limits{MaxRequests: 2})
+		p.send("do a", "do b", "do c", "say d")
+		jobs := i.next(2)
+		testutil.Eventually(t, "a third is refused", func() bool { return i.Stats().Overloaded == 1 })
+		jobs["b"].end("b")
+		jobs["a"].end("a")
+		p.want("a", "b", "failed", "d")
+		if n := i.Stats().Overloaded; n != 1 {
+			t.Errorf("%d overloaded", n)
+		}
+	})
+}
+
+// A peer that takes nothing is dropped after WriteTimeout.
+func TestSlowPeer(t *testing.T) {
+	each(t, func(t *testing.T, kind string) {
+		i, p := dialed(t, kind, Limits{WriteTimeout: 50 * time.Millisecond, MaxUntaken: 1 << 20})
+		long := []byte("say " + strings.Repeat("x", 1<<16) + "\n")
+		var err error
+		for err == nil {
+			_, err = p.Write(long)
+		}
+		if os.IsTimeout(err) {
+			t.Fatal("the peer may write on and on")
+		}
+		i.until(t, "it is gone", func(s Stats) bool { return s.Connections == 0 && s.Stalled == 1 })
+	})
+}
+
+// A client that has not read its answers yet is not cut off while it sends requests, however long that takes.
+func TestSendingPeerIsNotSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = time.Second
+		cfg := newLines().config()
+		cfg.Limits = Limits{WriteTimeout: timeout}
+		s := served(t, cfg)
+		p := &peer{t, piped(s)}
+		for range 10 {
+			p.send("say x")
+			time.Sleep(timeout * 9 / 10)
+		}
+		p.want(strings.Fields(strings.Repeat("x ", 10))...)
+		p.send("say x")
+		time.Sleep(2 * timeout)
+		p.wantClosed()
+	})
+}
+
+// A client that sends for ever and takes nothing is slow in the end.
+func TestSendingForEverIsSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = time.Second
+		cfg := newLines().config()
+		cfg.Limits = Limits{WriteTimeout: timeout}
+		s := served(t, cfg)
+		nc := piped(s)
+		for range 100 {
+			if _, err := io.WriteString(nc, "say x\n"); err != nil {
+				return
+			}
+			time.Sleep(timeout * 9 / 10)
+		}
+		t.Error("the connection is still open")
+	})
+}
+
+// What breaks the protocol closes the connection, after the answers that are due.
+func TestBrokenProtocol(t *testing.T) {
+	each(t, func(t *testing.T, kind string) {
+		for text, want := range map[string]string{
+			"x":                                   errCommand.Error(),
+			"say " + strings.Repeat("x", maxLine): errTooLong.Error(),
+		} {
+			i, p := dialed(t, kind, Limits{})
+			go io.WriteString(p, "say hello\n"+text)
+			p.want("hello")
+			p.wantClosed()
+			i.until(t, "it is gone", func(s Stats) bool { return s.Connections == 0 && s.Broken == 1 })
+			if log := i.log.String(); !strings.Contains(log, want) {
+				t.Errorf("log: %.200s, not %s", log, want)
+			}
+		}
+		i, p := dialed(t, kind, Limits{})
+		io.WriteString(p, "say hel")
+		p.Conn.(interface{ CloseWrite() error }).CloseWrite()
+		p.wantClosed()
+		if !strings.Contains(i.log.String(), errTruncated.Error()) {
+			t.Errorf("log: %s", i.log)
+		}
+	})
+}
+
+// A message may be as long as MaxMessage, and come in any pieces.
+func TestLongMessage(t *testing.T) {
+	each(t, func(t *testing.T, kind string) {
+		_, p := dialed(t, kind, Limits{})
+		long := strings.Repeat("x", maxLine-len("say \n"))
+		go func() {
+			all := []byte("say a\nsay " + long + "\nsay b\n")
+			for _, n := range []int{1, 2, 10, 5000, 100000} {
+				p.Write(all[:n])
+				all = all[n:]
+			}
+			p.Write(all)
+		}()
+		p.want("a", long, "b")
+	})
+}
+
+// What messages take that are not finished is bounded for all connections together: those that have most are closed.
+func TestUnfinishedMessages(t *testing.T) {
+	t.Run("one by one", func(t *testing.T) { unfinishedMessages(t, false) })
+	t.Run("concurrently", func(t *testing.T) { unfinishedMessages(t, true) })
+}
+
+func unfinishedMessages(t *testing.T, concurrently bool) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit = 1 << 20
+		cfg := newLines().config()
+		cfg.Limits = Limits{MaxHeld: limit, MessageTimeout: time.Hour}
+		s := served(t, cfg)
+		var all []net.Conn
+		for range 8 {
+			nc := piped(s)
+			defer nc.Close()
+			all = append(all, nc)
+		}
+		for _, nc := range all {
+			go nc.Write(append([]byte("say "), make([]byte, maxLine/2)...))
+			if !concurrently {
+				synctest.Wait()
+			}
+		}
+		synctest.Wait()
+		if n := s.counters.unfinished.Load(); n > limit {
+			t.Errorf("%d bytes are held", n)
+		}
+		// Connections that reach the limit at the same moment may all be closed.
+		if n := s.Stats().Stalled; n == 0 || n == 8 && !concurrently {
+			t.Errorf("%d connections were closed", n)
+		}
+	})
+}
+
+// The time for the rest of a message is that in which the server reads the connection, not that in which the client
+// takes its answers.
+func TestReadingPauseCostsNoTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lines := newLines()
+		cfg := lines.config()
+		cfg.Ordered, cfg.Inline = false, true
+		cfg.Limits = Limits{MessageTimeout: time.Second, WriteTimeout: time.Hour, RequestTimeout: time.Hour}
+		s := served(t, cfg)
+		p := &peer{t, piped(s)}
+		_, err := io.WriteString(p, "do a\ndo b\nsay he")
+		testutil.OK(t, err)
+		long := strings.Repeat("x", 3*maxHeld)
+		for _, j := range lines.next(2) {
+			j.end(long)
+		}
+		_, err = io.WriteString(p, "l")
+		testutil.OK(t, err)
+		time.Sleep(time.Minute)
+		p.want(long, long)
+		p.send("lo")
+		p.want("hello")
+		_, err = io.WriteString(p, "say he")
+		testutil.OK(t, err)
+		time.Sleep(2 * time.Second)
+		p.wantClosed()
+	})
+}
+
+// What many connections have under way takes bounded memory together, and those that have little are served meanwhile.
+func TestMaxHeld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const conns, limit = 32, 2 << 20
+		lines := newLines()
+		cfg := lines.config()
+		cfg.Inline = true
+		cfg.Limits = Limits{MaxHeld: limit, RequestTimeout: time.Hour}
+		cfg.MessageTimeout, cfg.WriteTimeout = 2*time.Hour, 2*time.Hour
+		s := served(t, cfg)
+		payload := bytes.Repeat([]byte("x"), 30000)
+		burst := bytes.Repeat(append(append([]byte("do "), payload...), '\n'), 64)
+		var all []net.Conn
+		for range conns {
+			nc := piped(s)
+			defer nc.Close()
+			all = append(all, nc)
+		}
+		synctest.Wait() // a connection's share depends on how many there are
+		for _, nc := range all {
+			go nc.Write(burst) // not all of it will be taken
+		}
+		synctest.Wait()
+
+		least := max(flushSize, limit/conns) + len(payload)
+		if held, most := s.Stats().Held, int64(limit+conns*least); held > most || held < limit {
+			t.Errorf("%d connections hold %d bytes, want %d to %d", conns, held, limit, most)
+		}
+
+		before := s.Stats().InFlight
+		nc := piped(s)
+		defer nc.Close()
+		go nc.Write([]byte("do another\n"))
+		synctest.Wait()
+		if s.Stats().InFlight != before+1 {
+			t.Error("the request of a connection that holds little was not taken")
+		}
+
+		s.abort()
+		for s.Stats().InFlight > 0 {
+			(<-lines.begun).end("")
+		}
+		synctest.Wait()
+		if held := s.Stats().Held; held != 0 {
+			t.Errorf("%d bytes are held with no request under way", held)
+		}
+	})
+}
+
+// The time that a request waits for an earlier one of its connection is not its own, unless that one is overdue.
+func TestWaitingCostsNoTime(t *testing.T) {
+	for _, inline := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			lines := newLines()
+			cfg := lines.config()
+			cfg.Inline, cfg.Limits = inline, Limits{RequestTimeout: time.Second}
+			s := served(t, cfg)
+			p := &peer{t, piped(s)}
+			go io.WriteString(p, strings.Repeat("do a\n", 4)+"drain\n"+strings.Repeat("do b\n", 4))
+			slowly := func(key string) {
+				j := lines.next(1)[key]
+				time.Sleep(900 * time.Millisecond)
+				j.end("done")
+			}
+			go func() {
+				for range 4 {
+					slowly("a")
+				}
+				slowly("b")
+			}()
+			p.want("done", "done", "done", "done", "drained", "done")
+			began := time.Now()
+			p.want("failed", "failed", "failed")
+			if took := time.Since(began); took > time.Second {
+				t.Errorf("three requests failed in %v", took)
+			}
+			if j := <-lines.begun; inline {
+				j.end("too late")
+			}
+		})
+	}
+}
+
+// With a protocol whose answers may come in any order, waiting does cost a request its time.
+func TestNumberedAnswersComeInTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lines := newLines()
+		cfg := lines.config()
+		cfg.Ordered, cfg.Limits = false, Limits{RequestTimeout: time.Second}
+		s := served(t, cfg)
+		p := &peer{t, piped(s)}
+		began := time.Now()
+		p.send("do a", "do a")
+		first := lines.next(1)["a"]
+		time.Sleep(900 * time.Millisecond)
+		first.end("done")
+		p.want("done", "failed")
+		if took := time.Since(began); took != time.Second {
+			t.Errorf("the second took %v", took)
+		}
+	})
+}
+
+// A request has its time limit also if the one before it ended late, and the timer fired even later.
+func TestDeadlineAfterLateRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lines := newLines()
+		cfg := lines.config()
+		cfg.Inline, cfg.Limits = true, Limits{RequestTimeout: time.Second}
+		s := served(t, cfg)
+		p := &peer{t, piped(s)}
+		testutil.OK(t, p.SetReadDeadline(time.Now().Add(patience)))
+		p.send("do a")
+		first := lines.next(1)["a"]
+		time.Sleep(time.Second / 2)
+		p.send("do a")
+		synctest.Wait()
+		first.c.calls.timer.Stop()
+		time.Sleep(time.Second / 2)
+		first.end("done")
+		p.want("done")
+		first.c.expire()
+		p.want("failed")
+		(<-lines.begun).end("too late")
+	})
+}
+
+// Clients that take no answers are not cut off for what they have asked. When they do take them, they get them all.
+func TestManyUntaken(t *testing.T) {
+	for _, c := range []struct {
+		ordered     bool
+		conns, size int // of an answer
+	}{
+		{false, 1, 8 << 10}, {true, 1, 8 << 10}, {true, 1, 64 << 10}, {true, 1, 1 << 20},
+		{true, 10, 8 << 10}, {true, 10, 64 << 10},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			const limit = 4 << 20
+			all := min(2*defaultMaxInFlight, 5*limit/c.size/c.conns)
+			lines := newLines()
+			cfg := lines.config()
+			cfg.Ordered, cfg.Inline, cfg.Limits = c.ordered, true, Limits{MaxUntaken: limit}
+			s := served(t, cfg)
+			rng := rand.New(rand.NewPCG(1, 0))
+			carryOut := func(answer string) {
+				for synctest.Wait(); len(lines.begun) > 0; synctest.Wait() {
+					var jobs []*job
+					for range len(lines.begun) {
+						jobs = append(jobs, <-lines.begun)
+					}
+					for _, k := range rng.Perm(len(jobs)) {
+						jobs[k].end(answer)
+					}
+				}
+			}
+			var conns []net.Conn
+			var requests strings.Builder
+			for k := range all {
+				fmt.Fprintln(&requests, "load", k)
+			}
+			for range c.conns {
+				nc := piped(s)
+				defer nc.Close()
+				conns = append(conns, nc)
+				go io.WriteString(nc, strings.Repeat("load x\n", 400))
+				go io.CopyN(io.Discard, nc, 400*2)
+				carryOut("x")
+			}
+			for _, nc := range conns {
+				go io.WriteString(nc, requests.String())
+			}
+			answer := strings.Repeat("x", c.size-1)
+			carryOut(answer)
+			most := limit
+			if c.conns > 1 {
+				// When some connections have used up the pool, each of the others is still entitled to its share of
+				// the pool's size, besides the response that is being written.
+				most = 2*s.mostUntaken() + c.conns*max(c.size, 2*flushSize)
+			}
+			if n := int(s.Stats().Untaken); c.ordered && n < limit/2 || n > most {
+				t.Errorf("%+v: %d bytes wait", c, n)
+			}
+			for taken := range all {
+				for _, nc := range conns {
+					if _, err := io.CopyN(io.Discard, nc, int64(c.size)); err != nil {
+						t.Fatalf("%+v: after %d answers: %v", c, taken, err)
+					}
+					carryOut(answer)
+				}
+			}
+		})
+	}
+}
+
+// Requests that wait for a store which does not answer all fail after the time for one.
+func TestAllFailAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lines := newLines()
+		cfg := lines.config()
+		cfg.Limits = Limits{MaxUntaken: 8 << 20, RequestTimeout: time.Second}
+		s := served(t, cfg)
+		p := &peer{t, piped(s)}
+		began := time.Now()
+		for k := range 100 {
+			p.send(fmt.Sprint("do ", k))
+		}
+		p.want(strings.Fields(strings.Repeat("failed ", 100))...)
+		if took := time.Since(began); took != time.Second {
+			t.Errorf("that took %v", took)
+		}
+	})
+}
+
+// A client may take its answers after a pause. What the server has read and not begun meanwhile is carried out then.
+func TestPauseCostsNoTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const all, limit = 30, 1 << 20
+		lines := newLines()
+		cfg := lines.config()
+		cfg.Limits = Limits{MaxUntaken: limit, RequestTimeout: time.Second, WriteTimeout: time.Hour}
+		s := served(t, cfg)
+		answer := strings.Repeat("x", limit/10)
+		go func() {
+			for {
+				select {
+				case j := <-lines.begun:
+					j.end(answer)
+				case <-t.Context().Done():
+					return
+				}
+			}
+		}()
+		p := &peer{t, piped(s)}
+		_, err := io.WriteString(p, strings.Repeat("load a\n", all))
+		testutil.OK(t, err)
+		time.Sleep(time.Minute)
+		testutil.OK(t, p.SetReadDeadline(time.Now().Add(patience)))
+		for range all {
+			p.want(answer)
+		}
+	})
+}
+
+// Large answers are freed once they are written, also while others wait behind them.
+func TestWrittenAnswersAreFreed(t *testing.T) {
+	s, err := New(newLines().config())
+	testutil.OK(t, err)
+	defer s.Close()
+	c := source{&Conn{s: s}}
+	*c.out.room(0) = make([]byte, 2*largeAnswers)
+	first := weak.Make(c.out.buf)
+	*c.out.room(0) = make([]byte, 2*largeAnswers)
+	c.out.room(0)
+	c.Wrote(len(c.Take()), nil)
+	runtime.GC()
+	runtime.GC() // the pool forgets a buffer that nobody has taken since the one before
+	if first.Value() != nil {
+		t.Error("the first answer is still in memory")
+	}
+	runtime.KeepAlive(c.Conn)
+}
+
+// Requests that wait hold about what they take, not what answers or larger requests took before in the same memory.
+func TestWaitingRequestsHoldLittle(t *testing.T) {
+	const many = defaultMaxInFlight
+	for range many {
+		b := make([]byte, 0, 1<<15)
+		putBuffer(&b)
+	}
+	i := start(t, "tcp inline", Limits{RequestTimeout: time.Hour, MaxUntaken: 4 * many * maxHeld})
+	p := i.dial(t)
+	var burst []byte
+	for k := range many {
+		burst = fmt.Appendf(burst, "do %d\n", k)
+	}
+	answer := strings.Repeat("x", 30000)
+	for round := range 4 {
+		if _, err := p.Write(burst); err != nil {
+			t.Fatal(err)
+		}
+		jobs := i.next(many)
+		var sum int
+		for _, j := range jobs {
+			sum += cap(*j.kept)
+		}
+		if sum > maxHeld {
+			t.Fatalf("in round %d, %d requests hold %d bytes", round, many, sum)
+		}
+		go func() {
+			for _, j := range jobs {
+				j.end(answer)
+			}
+		}()
+		if _, err := io.CopyN(io.Discard, p, int64(many*(len(answer)+1))); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// A shakyConn is a connection with a handshake that never ends by itself.
+type shakyConn struct{ net.Conn }
+
+func (shakyConn) HandshakeContext(ctx context.Context) error {
+	<-ctx.Done()
+	return errors.New("no handshake came")
+}
+
+// A handshake is done before anything is read, within the time that a message may take.
+func TestHandshake(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := newLines().config()
+		cfg.Limits = Limits{MessageTimeout: time.Second}
+		s, err := New(cfg)
+		testutil.OK(t, err)
+		ours, theirs := net.Pipe()
+		began := time.Now()
+		testutil.OK(t, s.ServeConn(shakyConn{theirs}))
+		if took := time.Since(began); took != time.Second {
+			t.Errorf("given up after %v", took)
+		}
+		if _, err := ours.Read(make([]byte, 1)); err != io.EOF {
+			t.Errorf("the other side reads %v", err)
+		}
+		if n := s.Stats().Broken; n != 1 {
+			t.Errorf("%d broken", n)
+		}
+		s.Close()
+	})
+}
+
+// An openPort is a connection that its client closes without a handshake.
+type openPort struct{ net.Conn }
+
+func (openPort) HandshakeContext(context.Context) error { return io.EOF }
+
+// Whoever only looks whether a TLS port is open, as load balancers do, has broken nothing.
+func TestPortCheck(t *testing.T) {
+	s, err := New(newLines().config())
+	testutil.OK(t, err)
+	ours, theirs := net.Pipe()
+	testutil.OK(t, s.ServeConn(openPort{theirs}))
+	if _, err := ours.Read(make([]byte, 1)); err != io.EOF {
+		t.Errorf("the other side reads %v", err)
+	}
+	s.Close()
+	if n := s.Stats().Broken; n != 0 {
+		t.Errorf("%d broken", n)
+	}
+}
+
+// A server stops although a client keeps the TLS beneath its connection from being closed.
+func TestStuckConnection(t *testing.T) {
+	s, err := New(newLines().config())
+	testutil.OK(t, err)
+	ours, theirs := net.Pipe()
+	defer ours.Close()
+	c := testutil.NewStuckTLS(theirs)
+	go s.ServeConn(c)
+	<-c.Stuck
+	testutil.Returns(t, "closing the server", func() { s.Close() })
+}
+
+// Clients that ask for much and take no answers leave the others room for their requests.
+func TestManyWaitForRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lines := newLines()
+		cfg := lines.config()
+		cfg.Inline, cfg.Limits = true, Limits{MaxRequests: 64, MaxInFlight: 16, MaxConns: 16}
+		s := served(t, cfg)
+		for k := range 7 {
+			nc := piped(s)
+			defer nc.Close()
+			go io.WriteString(nc, strings.Repeat(fmt.Sprintln("do", k), 16))
+		}
+		synctest.Wait()
+		p := &peer{t, piped(s)}
+		p.send("do mine")
+		synctest.Wait()
+		for len(lines.begun) > 0 {
+			if j := <-lines.begun; string(j.key) == "mine" {
+				j.end("done")
+			}
+		}
+		p.want("done")
+	})
+}
+
+// A small answer does not wait behind a large one for which others leave no room.
+func TestSmallAnswerPassesLarge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit, others = 4 << 20, 5
+		lines := newLines()
+		cfg := lines.config()
+		cfg.Ordered, cfg.Inline, cfg.Limits = false, true, Limits{MaxUntaken: limit}
+		s := served(t, cfg)
+		asked := 0
+		ask := func(nc net.Conn) *job {
+			asked++
+			go io.WriteString(nc, fmt.Sprintln("load", asked))
+			return <-lines.begun
+		}
+		answer := func(j *job, size int) {
+			j.end(strings.Repeat("x", size-1))
+			synctest.Wait()
+		}
+		const first = 700_000
+		p := &peer{t, piped(s)}
+		jobs := []*job{ask(p), ask(p), ask(p), ask(p)}
+		answer(jobs[0], first) // which is being written
+		answer(jobs[1], first)
+		for range others {
+			nc := piped(s)
+			defer nc.Close()
+			answer(ask(nc), 500_000)
+		}
+		answer(jobs[2], 1_000_000)
+		answer(jobs[3], 10)
+		began := time.Now()
+		_, err := io.CopyN(io.Discard, p, 2*first)
+		testutil.OK(t, err)
+		synctest.Wait()
+		(<-lines.begun).end(strings.Repeat("x", 9))
+		p.want(strings.Repeat("x", 9))
+		if took := time.Since(began); took > 100*time.Millisecond {
+			t.Errorf("the small answer came after %v", took)
+		}
+	})
+}
+
+// Connections that send much at once keep more memory for it, but little all together.
+func TestBusyConnectionsKeepLittle(t *testing.T) {
+	const connections, keeping = 10, 3
+	i := start(t, kinds[0], Limits{MaxHeld: 16 * keeping * busyBuffer})
+	lines := slices.Repeat([]string{strings.Repeat("x", 100)}, 100)
+	for range connections {
+		p := i.dial(t)
+		p.send("say " + strings.Join(lines, "\nsay "))
+		p.want(lines...)
+	}
+	if n := i.counters.unfinished.Load(); n != keeping*busyBuffer {
+		t.Errorf("%d bytes are kept, want %d", n, keeping*busyBuffer)
+	}
+}

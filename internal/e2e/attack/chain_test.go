@@ -1,0 +1,77 @@
+package attack
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
+	"io"
+	"math/big"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+// costly is a certificate that seems to be signed by one of n that come with it, which seem to be the CA's. To find out
+// that it is not takes an operation with a large key for each.
+func costly(t *testing.T, n int) tls.Certificate {
+	t.Helper()
+	own, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	testutil.OK(t, err)
+	signer, err := rsa.GenerateKey(rand.Reader, 2048)
+	testutil.OK(t, err)
+	ca := x509.Certificate{SerialNumber: big.NewInt(1), NotBefore: time.Now().Add(-time.Hour),
+		Subject:  pkix.Name{CommonName: "ours", Organization: []string{"distcache CA"}},
+		NotAfter: time.Now().Add(time.Hour), BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
+	der, err := x509.CreateCertificate(rand.Reader, &ca, &ca, own.Public(), signer)
+	testutil.OK(t, err)
+	// The signature is as long as one by the large key.
+	var leaf struct {
+		Body      asn1.RawValue
+		Algorithm pkix.AlgorithmIdentifier
+		Signature asn1.BitString
+	}
+	if _, err := asn1.Unmarshal(der, &leaf); err != nil {
+		t.Fatal(err)
+	}
+	leaf.Signature = asn1.BitString{Bytes: append(make([]byte, 1023), 2), BitLength: 8192}
+	if der, err = asn1.Marshal(leaf); err != nil {
+		t.Fatal(err)
+	}
+	sent := tls.Certificate{PrivateKey: own, Certificate: [][]byte{der}}
+	modulus := new(big.Int).Sub(new(big.Int).Lsh(big.NewInt(1), 8192), big.NewInt(1))
+	ca.IsCA = true
+	for i := range n {
+		ca.SerialNumber = big.NewInt(int64(i + 2))
+		der, err := x509.CreateCertificate(rand.Reader, &ca, &ca, &rsa.PublicKey{N: modulus, E: 1<<31 - 1}, own)
+		testutil.OK(t, err)
+		sent.Certificate = append(sent.Certificate, der)
+	}
+	return sent
+}
+
+// A stranger's certificates take little of the processor.
+func TestCostlyCertificates(t *testing.T) {
+	before(t, 64<<20)
+	victim, sent := our.servers[0], costly(t, 100)
+	cfg := &tls.Config{InsecureSkipVerify: true,
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &sent, nil }}
+	was, err := victim.Usage()
+	testutil.OK(t, err)
+	n := 0
+	says(t, victim, func() {
+		for range 20 {
+			c := tls.Client(dial(t, "tcp", victim.Peer), cfg)
+			_, _ = io.ReadAll(c) // it is refused
+			n++
+		}
+	}, "connection refused", "there are 101 certificates, and 4 are the most")
+	is, err := victim.Usage()
+	testutil.OK(t, err)
+	t.Logf("%d handshakes took %v of the processor each", n, (is.CPU-was.CPU)/time.Duration(n))
+}

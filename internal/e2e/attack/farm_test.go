@@ -1,0 +1,367 @@
+// Package attack has no code of its own. Its tests attack the programs as they are built, over the network, with forged
+// bytes: as a stranger, with certificates of every role, and as a member that has gone mad. After each attack the
+// cluster must serve, know the same members and sessions as before, and have kept its memory.
+package attack
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/tls/tlsconf"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/client"
+)
+
+// A farm is three nodes and a proxy with certificates, as an operator starts them.
+type farm struct {
+	bin, dir string
+	servers  []*procs.Server
+	tcp      []string // the nodes' admin listeners over IP
+	tls      []string // and over TLS
+	proxy    *procs.Process
+	socket   string // of the proxy
+}
+
+// asUsersRun has programs collect garbage as they do by default. With what "make test" sets they would take twice the
+// memory, and the tests bound that.
+var asUsersRun = []string{"GOGC=100"}
+
+// our is the farm that all tests attack.
+var our = new(farm)
+
+// many is how often something is done: n times with "make attack", else a quarter of that, which is enough to reach the
+// bounds.
+func many(n int) int {
+	if os.Getenv("DISTCACHE_ATTACK") != "" {
+		return n
+	}
+	return n / 4
+}
+
+// onlyWithMakeAttack skips a test unless "make attack" runs it. Such a test saturates the machine, and its result
+// depends on how the victim is scheduled meanwhile.
+func onlyWithMakeAttack(t *testing.T) {
+	t.Helper()
+	if os.Getenv("DISTCACHE_ATTACK") == "" {
+		t.Skip(`this test needs an idle machine: run "make attack"`)
+	}
+}
+
+func TestMain(m *testing.M) { testutil.Around(m, our.start, our.stop) }
+
+func (f *farm) stop() {
+	for _, s := range f.servers {
+		s.Kill()
+	}
+	if f.proxy != nil {
+		f.proxy.Kill()
+	}
+}
+
+// start makes certificates and starts the processes.
+func (f *farm) start(dir string) (err error) {
+	f.dir = dir
+	if f.bin, err = testutil.Programs(filepath.Join(dir, "bin"), "dc_server", "dc_client", "dc_admin"); err != nil {
+		return err
+	}
+	for _, args := range [][]string{
+		{"init", "ca", "-name", "ours"}, {"init", "other", "-name", "ours"},
+		{"new", "ca", "node", "n1", "127.0.0.1"}, {"new", "ca", "node", "n2", "127.0.0.1"},
+		{"new", "ca", "node", "n3", "127.0.0.1"}, {"new", "ca", "node", "n9", "127.0.0.1"},
+		{"new", "ca", "client", "web1", "127.0.0.1"}, {"new", "ca", "admin", "me"}, {"new", "ca", "monitor", "watch"},
+		{"new", "other", "node", "n2", "127.0.0.1"},
+	} {
+		if out, err := f.admin(append([]string{"certs"}, args...)...); err != nil {
+			return fmt.Errorf("dc_admin certs %q: %w\n%s", args, err, out)
+		}
+	}
+	if err := f.startNodes(); err != nil {
+		return err
+	}
+	var servers []string
+	for _, s := range f.servers {
+		servers = append(servers, s.Listen.String())
+	}
+	f.socket = filepath.Join(f.dir, "scache")
+	f.proxy = &procs.Process{Name: "proxy", Env: asUsersRun, Command: []string{filepath.Join(f.bin, "dc_client"),
+		"-listen", "UNIX:" + f.socket, "-server", strings.Join(servers, ","),
+		"-certs", filepath.Join(f.dir, "ca", "web1"), "-timeout", "60s"}}
+	if err := f.proxy.Start(); err != nil {
+		return err
+	}
+	return f.await(f.socket)
+}
+
+// await waits until something listens at a socket.
+func (f *farm) await(socket string) error {
+	t := time.NewTicker(10 * time.Millisecond)
+	defer t.Stop()
+	for deadline := time.Now().Add(testutil.Patience); ; <-t.C {
+		c, err := net.Dial("unix", socket)
+		if err == nil {
+			return c.Close()
+		}
+		if time.Now().After(deadline) {
+			return err
+		}
+	}
+}
+
+func (f *farm) startNodes() (err error) {
+	if f.servers, f.tcp, f.tls, err = f.nodes(f.dir); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Patience)
+	defer cancel()
+	_, err = procs.Start(ctx, f.servers)
+	return err
+}
+
+// nodes are three nodes that are to be one cluster, and their admin listeners over IP and TLS. None of them runs.
+func (f *farm) nodes(dir string) (servers []*procs.Server, tcp, tls []string, err error) {
+	cfg := procs.Config{Program: []string{filepath.Join(f.bin, "dc_server")}, Dir: dir, Env: asUsersRun}
+	var members []string
+	for i := range 3 {
+		s, err := procs.NewServer(cfg, fmt.Sprintf("n%d", i+1))
+		if err != nil {
+			return nil, nil, nil, err
+		}
+		servers = append(servers, s)
+		members = append(members, s.Name+"="+s.Peer)
+	}
+	for _, s := range servers {
+		free, err := procs.FreeAddresses(2)
+		if err != nil {
+			return nil, nil, nil, err
+		}
+		if s.Listen, err = wire.ParseAddress("TLS:" + strings.TrimPrefix(s.Listen.String(), "IP:")); err != nil {
+			return nil, nil, nil, err
+		}
+		tcp, tls = append(tcp, free[0]), append(tls, free[1])
+		s.Flags("-cluster", strings.Join(members, ","), "-certs", filepath.Join(f.dir, "ca", s.Name),
+			"-admin", "IP:"+free[0], "-admin", "TLS:"+free[1],
+			"-heartbeat", "10s", "-timeout", "60s") // no elections or timeouts merely because the machine is busy
+	}
+	return servers, tcp, tls, nil
+}
+
+// admin runs dc_admin in the farm's directory.
+func (f *farm) admin(args ...string) (string, error) {
+	cmd := exec.Command(filepath.Join(f.bin, "dc_admin"), args...)
+	cmd.Dir = f.dir
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+// leads is the node that leads, and others are the others.
+func (f *farm) leads(t *testing.T) (leader *procs.Server, others []*procs.Server) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
+	defer cancel()
+	leader, err := procs.Leader(ctx, f.servers)
+	testutil.OK(t, err)
+	return leader, slices.DeleteFunc(slices.Clone(f.servers), func(s *procs.Server) bool { return s == leader })
+}
+
+// id is the Raft server ID of a node.
+func id(t *testing.T, s *procs.Server) string {
+	t.Helper()
+	st, err := s.Status(t.Context())
+	testutil.OK(t, err)
+	return st.ID
+}
+
+// holds is the certificate of one party, made by the cluster's CA or another.
+func holds(t *testing.T, ca, name string) *tlsconf.Source {
+	t.Helper()
+	s, err := tlsconf.Load(tlsconf.Dir(filepath.Join(our.dir, ca, name)), slog.New(slog.DiscardHandler))
+	testutil.OK(t, err)
+	return s
+}
+
+// client connects to a node as a web server does.
+func (f *farm) client(t *testing.T, s *procs.Server) *client.Client {
+	t.Helper()
+	tls := &wire.TLS{Config: holds(t, "ca", "web1").Client(tlsconf.ClientOptions{Host: "127.0.0.1",
+		Roles: []tlsconf.Role{tlsconf.Node}})}
+	c, err := client.At(s.Listen.WithTLS(tls), client.WithTimeout(testutil.Patience))
+	testutil.OK(t, err)
+	return c
+}
+
+// A watch is what a cluster was like before an attack.
+type watch struct {
+	t       *testing.T
+	members string
+	pids    []int
+	memory  []int64
+	planted []byte
+}
+
+// planted is what a session of a test has.
+var planted = []byte("a session that nobody may see")
+
+// before plants a session, and notes what the cluster is like. When the test ends, the cluster must be the same, and
+// no process may have had more than some bytes of memory above what it had.
+func before(t *testing.T, more int64) *watch {
+	t.Helper()
+	// The ID is unique, because the cluster outlives a test that -count repeats.
+	w := &watch{t: t, members: memberList(t), planted: fmt.Appendf(nil, "planted %d", time.Now().UnixNano())}
+	c := our.client(t, our.servers[0])
+	defer c.Close()
+	testutil.OK(t, c.Add(t.Context(), w.planted, planted, time.Hour))
+	for _, p := range our.processes() {
+		w.pids = append(w.pids, p.Pid())
+		// The kernel counts the most memory anew from here.
+		testutil.OK(t, os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", p.Pid()), []byte("5"), 0))
+		w.memory = append(w.memory, peak(t, p))
+	}
+	t.Cleanup(func() { w.unharmed(more) })
+	return w
+}
+
+func (f *farm) processes() (all []*procs.Process) {
+	for _, s := range f.servers {
+		all = append(all, &s.Process)
+	}
+	return append(all, f.proxy)
+}
+
+// peak is the most memory that a process has had since before.
+func peak(t *testing.T, p *procs.Process) int64 {
+	t.Helper()
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Pid()))
+	testutil.OK(t, err)
+	for line := range strings.Lines(string(b)) {
+		if text, ok := strings.CutPrefix(line, "VmHWM:"); ok {
+			kb, err := strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(text), "kB")), 10, 64)
+			testutil.OK(t, err)
+			return kb << 10
+		}
+	}
+	t.Fatal("no VmHWM")
+	return 0
+}
+
+func memberList(t *testing.T) string {
+	t.Helper()
+	c := our.servers[0].Admin()
+	defer c.Close()
+	members, err := c.Members(context.Background())
+	testutil.OK(t, err)
+	var b strings.Builder
+	for _, m := range members {
+		fmt.Fprintf(&b, "%s at %s, voter %t\n", m.Name, m.Address, m.Voter)
+	}
+	return b.String()
+}
+
+// unharmed tells whether the cluster is what it was, and serves.
+func (w *watch) unharmed(more int64) {
+	t := w.t
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Patience)
+	defer cancel()
+	for i, p := range our.processes() {
+		testutil.OK(t, p.Died())
+		if p.Pid() != w.pids[i] {
+			t.Errorf("%s was started again", p.Name)
+		}
+		most := peak(t, p)
+		t.Logf("%s: %d MiB before, %d MiB at most", p.Name, w.memory[i]>>20, most>>20)
+		if most > w.memory[i]+more {
+			t.Errorf("%s had %d MiB, from %d MiB", p.Name, most>>20, w.memory[i]>>20)
+		}
+	}
+	clients := []*client.Client{}
+	for _, s := range our.servers {
+		clients = append(clients, our.client(t, s))
+	}
+	proxied, err := client.At(testutil.Address(t, "UNIX:"+our.socket))
+	testutil.OK(t, err)
+	clients = append(clients, proxied)
+	began := time.Now()
+	for i, c := range clients {
+		defer c.Close()
+		name := our.processes()[i].Name
+		n := 0
+		testutil.Until(t, func() error { // what an attack has left to be done may have to be done first
+			n++
+			added := fmt.Appendf(nil, "%s after, %d of %s", t.Name(), n, name)
+			if err := c.Add(ctx, added, []byte("data"), time.Minute); err != nil {
+				return fmt.Errorf("ADD through %s: %w", name, err)
+			}
+			for _, other := range clients {
+				if got, err := other.Get(ctx, added); err != nil || string(got) != "data" {
+					return fmt.Errorf("GET of what %s took: %q, %w", name, got, err)
+				}
+			}
+			return nil
+		})
+		if got, err := c.Get(ctx, w.planted); err != nil || string(got) != string(planted) {
+			t.Errorf("the session that was there: %q, %v", got, err)
+		}
+	}
+	t.Logf("all answer %v after the attack", time.Since(began).Round(time.Millisecond))
+	if got := memberList(t); got != w.members {
+		t.Errorf("members are\n%s, and were\n%s", got, w.members)
+	}
+}
+
+// says makes an attack until the victim's log has a line with all these words. There may have been so many others like
+// it that the first was left out. The lines must not be many.
+func says(t *testing.T, s *procs.Server, attack func(), words ...string) {
+	t.Helper()
+	count := func() (n int) {
+		for line := range strings.Lines(s.Log()) {
+			if !slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(line, w) }) {
+				n++
+			}
+		}
+		return n
+	}
+	testutil.Until(t, func() error {
+		if attack(); count() == 0 {
+			return fmt.Errorf("%s does not say %q", s.Name, words)
+		}
+		return nil
+	})
+	if n := count(); n > 40 { // ten, and then one a second
+		t.Errorf("%s says %q %d times", s.Name, words, n)
+	}
+}
+
+// dial connects to an address until the test ends.
+func dial(t *testing.T, network, at string) net.Conn {
+	t.Helper()
+	c, err := net.Dial(network, at)
+	testutil.OK(t, err)
+	t.Cleanup(func() { c.Close() })
+	return c
+}
+
+// silent fails the test if a peer says anything before it closes the connection.
+func silent(t *testing.T, what string, c net.Conn) {
+	t.Helper()
+	testutil.OK(t, c.SetReadDeadline(time.Now().Add(testutil.Patience)))
+	got, err := io.ReadAll(c)
+	if len(got) > 0 {
+		t.Errorf("%s: answered with %.200q", what, got)
+	}
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("%s: the connection was left open", what)
+	}
+}

@@ -1,0 +1,130 @@
+package attack
+
+import (
+	"context"
+	"crypto/tls"
+	"io"
+	"net"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire"
+)
+
+// flood opens connections from another machine's address, again and again, and keeps each for as long as the other end
+// lets it, until stop is called. It gives their number.
+func flood(t *testing.T, at string) (stop func() int64) {
+	ctx, cancel := context.WithCancel(t.Context())
+	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
+	var all sync.WaitGroup
+	var n atomic.Int64
+	for range 8 {
+		all.Go(func() {
+			open := make([]net.Conn, 100)
+			for i := 0; ctx.Err() == nil; i = (i + 1) % len(open) {
+				if c := open[i]; c != nil {
+					_ = c.(*net.TCPConn).SetLinger(0) // no port is kept waiting
+					c.Close()
+				}
+				open[i] = nil
+				if c, err := d.DialContext(ctx, "tcp", at); err == nil {
+					open[i] = c
+					n.Add(1)
+				}
+			}
+			for _, c := range open {
+				if c != nil {
+					c.Close()
+				}
+			}
+		})
+	}
+	return func() int64 {
+		cancel()
+		all.Wait()
+		return n.Load()
+	}
+}
+
+// Whoever opens connections to the peer port without end does not keep members out.
+func TestFloodOfConnections(t *testing.T) {
+	onlyWithMakeAttack(t)
+	before(t, 100<<20)
+	m, victims := member(t)
+	victim := victims[0]
+	hello := question(m.id, opHello, "{}")
+	stop := flood(t, victim.Peer)
+	served := 0
+	calls := many(40)
+	for range calls {
+		c, err := m.secured(victim)
+		if err == nil {
+			_, err = c.Write(hello)
+		}
+		if err == nil {
+			_, err = io.ReadFull(c, make([]byte, 1))
+		}
+		if err == nil {
+			served++
+		}
+	}
+	t.Logf("%d of %d connections of a member were served, among %d others", served, calls, stop())
+	if served < calls {
+		t.Errorf("a member got through %d times of %d", served, calls)
+	}
+}
+
+// Whoever begins handshakes at the port for clients does not keep those out who have certificates.
+func TestHalfOpenHandshakes(t *testing.T) {
+	free, err := procs.FreeAddresses(1)
+	testutil.OK(t, err)
+	p := &procs.Process{Name: "few", Command: []string{"sh", "-c", `ulimit -n 256 && exec "$@"`, "sh",
+		filepath.Join(our.bin, "dc_server"), "-memory", "-listen", "TLS:" + free[0],
+		"-certs", filepath.Join(our.dir, "ca", "n1")}}
+	testutil.OK(t, p.Start())
+	t.Cleanup(p.Kill)
+	testutil.Until(t, func() error {
+		c, err := net.Dial("tcp", free[0])
+		if err == nil {
+			c.Close()
+		}
+		return err
+	})
+	for range many(2000) {
+		dial(t, "tcp", free[0])
+	}
+	for range 20 {
+		c := tls.Client(dial(t, "tcp", free[0]), blind(holds(t, "ca", "web1")))
+		if err := c.HandshakeContext(t.Context()); err != nil {
+			t.Fatalf("a client does not get through: %v\n%s", err, p.Log())
+		}
+	}
+}
+
+// Members that ask and do not read the answers have them kept for a while only.
+func TestUnreadAnswersOfNodes(t *testing.T) {
+	onlyWithMakeAttack(t)
+	before(t, 700<<20)
+	leader, _ := our.leads(t)
+	c := our.client(t, leader)
+	defer c.Close()
+	big := large(t, c)
+	m, _ := member(t)
+	var gets, hellos []byte
+	for i := range uint32(5000) {
+		gets = wire.AppendMessage(gets, &wire.Message{UID: i, Op: opRead, Payload: append(make([]byte, 9), big...)})
+		hellos = wire.AppendMessage(hellos, &wire.Message{UID: i, Op: opHello, Payload: []byte("{}")})
+	}
+	var all sync.WaitGroup
+	for range many(32) {
+		for by, sent := range map[mad][]byte{m: gets, outsider(t): hellos} {
+			c := by.call(leader)
+			all.Go(func() { _, _ = c.c.Write(sent) }) // it may be cut off before it has sent all
+		}
+	}
+	all.Wait()
+}

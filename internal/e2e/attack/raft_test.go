@@ -1,0 +1,280 @@
+package attack
+
+import (
+	"crypto/tls"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+// A mad member has a certificate of a node, and says what it likes.
+type mad struct {
+	t    *testing.T
+	cert string // whose certificate
+	id   string // for whom it speaks
+}
+
+// greeting is that of a connection for Raft, to a node with an ID.
+func (m mad) greeting(to string) []byte {
+	address := "127.0.0.1:1"
+	for _, s := range our.servers { // a member is refused at any other address than its own
+		if s.Name == m.cert {
+			address = s.Peer
+		}
+	}
+	return []byte("R" + text(m.id) + text(address) + text(to))
+}
+
+// secured connects to a node's peer port and makes the handshake.
+func (m mad) secured(to *procs.Server) (net.Conn, error) {
+	c, err := net.Dial("tcp", to.Peer)
+	if err != nil {
+		return nil, err
+	}
+	m.t.Cleanup(func() { c.Close() })
+	s := tls.Client(c, blind(holds(m.t, "ca", m.cert)))
+	return s, s.HandshakeContext(m.t.Context())
+}
+
+// dial opens a connection for Raft.
+func (m mad) dial(to *procs.Server) net.Conn {
+	m.t.Helper()
+	c, err := m.secured(to)
+	if err == nil {
+		_, err = c.Write(m.greeting(id(m.t, to)))
+	}
+	testutil.OK(m.t, err)
+	return c
+}
+
+// A stream is how Raft's own transport opens connections.
+type stream struct {
+	net.Listener
+	open func() (net.Conn, error)
+}
+
+func (s stream) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) { return s.open() }
+
+func (m mad) transport(to *procs.Server) *raft.NetworkTransport {
+	m.t.Helper()
+	tr := raft.NewNetworkTransport(stream{testutil.Listen(m.t, "tcp"), func() (net.Conn, error) {
+		c, err := m.secured(to)
+		if err == nil {
+			_, err = c.Write(m.greeting(id(m.t, to)))
+		}
+		return c, err
+	}}, 1, 10*time.Second, io.Discard)
+	m.t.Cleanup(func() { tr.Close() })
+	return tr
+}
+
+func (m mad) header() raft.RPCHeader {
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(m.id), Addr: []byte(m.id)}
+}
+
+// member is a member that has gone mad, and those that have not.
+func member(t *testing.T) (mad, []*procs.Server) {
+	t.Helper()
+	_, others := our.leads(t)
+	m := others[0]
+	var victims []*procs.Server
+	for _, s := range our.servers {
+		if s != m {
+			victims = append(victims, s)
+		}
+	}
+	return mad{t, m.Name, id(t, m)}, victims
+}
+
+// A node that has a certificate and is no member.
+func outsider(t *testing.T) mad { return mad{t, "n9", "n9/00000009"} }
+
+// Entries that can't be read, or that would replace what is committed, are not stored.
+func TestForgedRequests(t *testing.T) {
+	before(t, 64<<20)
+	m, victims := member(t)
+	for _, victim := range victims {
+		st, err := victim.Status(t.Context())
+		testutil.OK(t, err)
+		for who, by := range map[string]mad{"a member": m, "no member": outsider(t)} {
+			tr := by.transport(victim)
+			var resp raft.AppendEntriesResponse
+			for what, req := range map[string]*raft.AppendEntriesRequest{
+				"nonsense in place of the first entry": {RPCHeader: by.header(), Term: st.Term + 1000,
+					Entries: []*raft.Log{{Index: 1, Term: st.Term + 1000, Data: []byte("nonsense")}}},
+				"an append that cuts off what is committed": {RPCHeader: by.header(), Term: st.Term + 1000,
+					Entries: []*raft.Log{{Index: 1, Term: st.Term + 1000, Type: raft.LogNoop}}},
+				"the greatest term": {RPCHeader: by.header(), Term: 1<<64 - 1},
+				"a configuration": {RPCHeader: by.header(), Term: st.Term, PrevLogEntry: st.LastIndex,
+					PrevLogTerm: st.Term, Entries: []*raft.Log{{Index: st.LastIndex + 1, Term: st.Term,
+						Type: raft.LogConfiguration, Data: []byte{0xc1}}}},
+			} {
+				if err := tr.AppendEntries("", "", req, &resp); err == nil {
+					t.Errorf("%s of %s: %s took it", what, who, victim.Name)
+				}
+			}
+		}
+		says(t, victim, func() {}, "a node's Raft request was refused", "from="+m.id)
+		by := outsider(t)
+		tr := by.transport(victim)
+		var vote raft.RequestVoteResponse
+		if err := tr.RequestVote("", "", &raft.RequestVoteRequest{RPCHeader: by.header(), Term: st.Term + 1,
+			LeadershipTransfer: true}, &vote); err == nil && vote.Granted {
+			t.Errorf("no member was given a vote by %s", victim.Name)
+		}
+		if err := tr.AppendEntries("", "", &raft.AppendEntriesRequest{RPCHeader: by.header(), Term: st.Term + 1},
+			new(raft.AppendEntriesResponse)); err == nil {
+			t.Errorf("%s follows one that is no member", victim.Name)
+		}
+		if err := tr.TimeoutNow("", "", &raft.TimeoutNowRequest{RPCHeader: by.header()},
+			new(raft.TimeoutNowResponse)); err == nil {
+			t.Errorf("%s took over from its leader because no member said so", victim.Name)
+		}
+	}
+}
+
+// request begins a Raft request: its kind, and a map whose first field is the sender's ID.
+func (m mad) request(kind byte) []byte {
+	b := append([]byte{kind, 0x83, 0xa2}, "ID"...)
+	return append(append(b, 0xc4, byte(len(m.id))), m.id...)
+}
+
+// field is a field of a request that announces a number of bytes.
+func field(name string, n uint32) []byte {
+	b := append([]byte{0xa0 | byte(len(name))}, name...)
+	return binary.BigEndian.AppendUint32(append(b, 0xc6), n)
+}
+
+// Fields of 512 MiB, and lengths of 4 GiB, are refused before there is memory for them.
+func TestHugeRequests(t *testing.T) {
+	before(t, 400<<20)
+	m, victims := member(t)
+	victim, chunk := victims[0], make([]byte, 1<<20)
+	var all sync.WaitGroup
+	for _, by := range []mad{m, outsider(t)} {
+		for i := range many(12) {
+			c := by.dial(victim)
+			begin := append(by.request(0), field("Addr", []uint32{512 << 20, 1<<32 - 1, 19 << 20}[i%3])...)
+			all.Go(func() {
+				if _, err := c.Write(begin); err != nil {
+					return
+				}
+				for range 512 {
+					if _, err := c.Write(chunk); err != nil {
+						return
+					}
+				}
+				t.Errorf("%s took 512 MiB of %s", victim.Name, by.cert)
+			})
+		}
+	}
+	all.Wait()
+	says(t, victim, func() {}, "connection dropped", "from="+m.id, "over 20971520 bytes")
+}
+
+// A snapshot is refused by its announced size.
+func TestHugeSnapshot(t *testing.T) {
+	before(t, 100<<20)
+	m, victims := member(t)
+	for _, victim := range victims {
+		says(t, victim, func() {
+			c := m.dial(victim)
+			// 2^62 bytes, which no disk has
+			b := append(m.request(2), "\xa4Size\xcf\x40\x00\x00\x00\x00\x00\x00\x00"...)
+			if _, err := c.Write(b); err != nil {
+				t.Fatal(err)
+			}
+			silent(t, "a snapshot of 2^62 bytes", c)
+		}, "connection dropped", "from="+m.id, "a snapshot of 4611686018427387904 bytes")
+		// 2 GiB, of a state that nobody has.
+		st, err := victim.Status(t.Context())
+		testutil.OK(t, err)
+		conf := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(m.id),
+			Address: "127.0.0.1:1"}}})
+		req := &raft.InstallSnapshotRequest{RPCHeader: m.header(), SnapshotVersion: 1, Term: st.Term,
+			LastLogIndex: st.LastIndex + 10, LastLogTerm: st.Term, Configuration: conf, Size: 2 << 30}
+		sent := &counted{Reader: zeros{}}
+		var resp raft.InstallSnapshotResponse
+		err = m.transport(victim).InstallSnapshot("", "", req, &resp, io.LimitReader(sent, 2<<30))
+		if err == nil && resp.Success {
+			t.Errorf("%s took a snapshot of zeros", victim.Name)
+		}
+		t.Logf("%s: %v, after %d MiB of a snapshot of 2 GiB", victim.Name, err, sent.n>>20)
+	}
+}
+
+type zeros struct{}
+
+func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }
+
+type counted struct {
+	io.Reader
+	n int
+}
+
+func (c *counted) Read(p []byte) (int, error) {
+	n, err := c.Reader.Read(p)
+	c.n += n
+	return n, err
+}
+
+// Connections that begin and say nothing more keep no place that others need.
+func TestManyConnections(t *testing.T) {
+	onlyWithMakeAttack(t)
+	before(t, 150<<20)
+	m, victims := member(t)
+	victim := victims[0]
+	to := id(t, victim)
+	open := func(what string, n int, f func() (net.Conn, error)) {
+		for range n {
+			_, _ = f() // it may have been closed to make room for the next
+		}
+		t.Logf("%d connections %s: %s has %d open files", n, what, victim.Name, descriptors(t, victim))
+	}
+	plain := func(first string) func() (net.Conn, error) {
+		return func() (net.Conn, error) {
+			c := dial(t, "tcp", victim.Peer)
+			_, err := io.WriteString(c, first)
+			return c, err
+		}
+	}
+	open("that say nothing", many(1100), plain(""))
+	open("that stop after a type byte", many(1100), plain("R"))
+	// The beginning of a ClientHello of 512 bytes.
+	open("that stop within the handshake", many(1100), plain("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"))
+	for who, by := range map[string]mad{"a member": m, "no member": outsider(t)} {
+		for what, sent := range map[string][]byte{
+			"the type byte":             {'R'},
+			"the beginning of requests": append(by.greeting(to), by.request(0)[:4]...),
+		} {
+			open("of "+who+" that stop after "+what, many(300), func() (net.Conn, error) {
+				c, err := by.secured(victim)
+				if err == nil {
+					_, err = c.Write(sent)
+				}
+				return c, err
+			})
+		}
+	}
+	if n := descriptors(t, victim); n > 400 {
+		t.Errorf("%s has %d open files", victim.Name, n)
+	}
+}
+
+// descriptors is how many files a process has open.
+func descriptors(t *testing.T, s *procs.Server) int {
+	t.Helper()
+	list, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", s.Pid()))
+	testutil.OK(t, err)
+	return len(list)
+}

@@ -1,0 +1,177 @@
+package compat
+
+import (
+	"fmt"
+	"go/importer"
+	"go/token"
+	"go/types"
+	"io"
+	"maps"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+const (
+	apiFile = "api"
+	module  = "github.com/distcache/distcache"
+)
+
+// Programs written against a release compile with this build: nothing that its packages export is gone or changed.
+func TestAPI(t *testing.T) {
+	t.Parallel()
+	compare(t, apiFile, apiOf(t, testutil.SourcePath(".")))
+}
+
+// apiOf lists what the packages of a source tree export, a line for each name, as the files in Go's own api directory
+// do. Types of internal packages are listed where exported names lead to them.
+func apiOf(t *testing.T, source string) []string {
+	t.Helper()
+	cmd := exec.Command("go", "list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Name}} {{.Export}}", "./...")
+	cmd.Dir, cmd.Stderr = source, os.Stderr
+	out, err := cmd.Output()
+	testutil.OK(t, err)
+	export, public := map[string]string{}, []string{}
+	for line := range strings.Lines(string(out)) {
+		var path, name, file string
+		fmt.Sscan(line, &path, &name, &file)
+		export[path] = file
+		if strings.HasPrefix(path, module+"/") && name != "main" && !internal(path) && file != "" {
+			public = append(public, path)
+		}
+	}
+	load := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) {
+		return os.Open(export[path])
+	})
+	a := api{known: map[string]bool{}, seen: map[*types.TypeName]bool{}}
+	for _, path := range public {
+		p, err := load.Import(path)
+		testutil.OK(t, err)
+		for _, name := range p.Scope().Names() {
+			if o := p.Scope().Lookup(name); o.Exported() {
+				a.object(o)
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(a.known))
+}
+
+func internal(path string) bool { return strings.Contains(path+"/", "/internal/") }
+
+// An api collects what programs can name.
+type api struct {
+	known map[string]bool
+	seen  map[*types.TypeName]bool // of internal packages
+}
+
+func (a *api) add(format string, args ...any) { a.known[fmt.Sprintf(format, args...)] = true }
+
+// show gives a type with the packages' paths and without the names of parameters, which nobody relies on.
+func (a *api) show(t types.Type) string {
+	return types.TypeString(unnamed(t), func(p *types.Package) string {
+		return strings.TrimPrefix(p.Path(), module+"/")
+	})
+}
+
+func unnamed(t types.Type) types.Type {
+	tuple := func(list *types.Tuple) *types.Tuple {
+		var vars []*types.Var
+		for v := range list.Variables() {
+			vars = append(vars, types.NewVar(token.NoPos, nil, "", unnamed(v.Type())))
+		}
+		return types.NewTuple(vars...)
+	}
+	switch t := t.(type) {
+	case *types.Signature:
+		return types.NewSignatureType(nil, nil, nil, tuple(t.Params()), tuple(t.Results()), t.Variadic())
+	case *types.Interface:
+		var methods []*types.Func
+		for m := range t.Methods() {
+			signature := unnamed(m.Type()).(*types.Signature)
+			methods = append(methods, types.NewFunc(token.NoPos, m.Pkg(), m.Name(), signature))
+		}
+		return types.NewInterfaceType(methods, nil).Complete()
+	case *types.Slice:
+		return types.NewSlice(unnamed(t.Elem()))
+	case *types.Pointer:
+		return types.NewPointer(unnamed(t.Elem()))
+	}
+	return t
+}
+
+func (a *api) object(o types.Object) {
+	name := strings.TrimPrefix(o.Pkg().Path(), module+"/") + "." + o.Name()
+	switch o := o.(type) {
+	case *types.Const:
+		a.add("const %s %s = %s", name, a.show(o.Type()), o.Val().ExactString())
+	case *types.Var:
+		a.add("var %s %s", name, a.show(o.Type()))
+	case *types.Func:
+		a.add("func %s%s", name, strings.TrimPrefix(a.show(o.Type()), "func"))
+	case *types.TypeName:
+		if o.IsAlias() {
+			a.add("type %s = %s", name, a.show(types.Unalias(o.Type())))
+		} else {
+			a.named(name, o.Type())
+		}
+	}
+	a.reach(o.Type())
+}
+
+// named lists what a type is, its exported fields and its methods.
+func (a *api) named(name string, t types.Type) {
+	switch u := t.Underlying().(type) {
+	case *types.Struct:
+		a.add("type %s struct", name)
+		if types.Comparable(t) {
+			a.add("type %s comparable", name)
+		}
+		for f := range u.Fields() {
+			if f.Exported() {
+				a.add("type %s struct, %s %s", name, f.Name(), a.show(f.Type()))
+				a.reach(f.Type())
+			}
+		}
+	default: // with one method more, the types of others do not implement an interface
+		a.add("type %s %s", name, a.show(u))
+	}
+	if types.IsInterface(t) {
+		return
+	}
+	own := types.NewMethodSet(t)
+	for m := range types.NewMethodSet(types.NewPointer(t)).Methods() {
+		if f := m.Obj(); f.Exported() {
+			receiver := name
+			if own.Lookup(f.Pkg(), f.Name()) == nil {
+				receiver = "*" + name
+			}
+			a.add("method (%s) %s%s", receiver, f.Name(), strings.TrimPrefix(a.show(f.Type()), "func"))
+			a.reach(f.Type())
+		}
+	}
+}
+
+// reach lists the internal types in a type: programs can use them, whatever their packages are called.
+func (a *api) reach(t types.Type) {
+	switch t := types.Unalias(t).(type) {
+	case *types.Named:
+		if o := t.Obj(); o.Pkg() != nil && internal(o.Pkg().Path()) && strings.HasPrefix(o.Pkg().Path(), module) &&
+			!a.seen[o] {
+			a.seen[o] = true
+			a.named(strings.TrimPrefix(o.Pkg().Path(), module+"/")+"."+o.Name(), t)
+		}
+	case interface{ Elem() types.Type }: // pointers, slices, arrays, maps and channels
+		a.reach(t.Elem())
+	case *types.Signature:
+		for v := range t.Params().Variables() {
+			a.reach(v.Type())
+		}
+		for v := range t.Results().Variables() {
+			a.reach(v.Type())
+		}
+	}
+}

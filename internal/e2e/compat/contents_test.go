@@ -1,0 +1,213 @@
+package compat
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"crypto/sha512"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// contents are what a recorded node has, and what it must not have.
+type contents struct {
+	Sessions []session `json:"sessions"`
+	Records  []record  `json:"records"`
+	Absent   struct {
+		Sessions []string `json:"sessions"` // IDs
+		Records  []string `json:"records"`  // keys
+	} `json:"absent"`
+	Keyspace *keyspace `json:"keyspace,omitempty"` // nil for the first release
+}
+
+type session struct {
+	ID     string `json:"id"` // in hex
+	Size   int    `json:"size"`
+	SHA256 string `json:"sha256"`
+}
+
+type record struct {
+	Key     string `json:"key"`
+	Size    int    `json:"size"`
+	SHA256  string `json:"sha256"`
+	Flags   uint32 `json:"flags"`
+	Version uint64 `json:"version"`
+	Lasts   bool   `json:"lasts"` // it never expires
+}
+
+func readContents(path string) (c contents, err error) {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return c, err
+	}
+	return c, json.Unmarshal(b, &c)
+}
+
+func (c *contents) write(path string) error {
+	b, err := json.MarshalIndent(c, "", " ")
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(path, b, 0o644)
+}
+
+// data are bytes that compress well, others for each name.
+func data(name string, size int) []byte {
+	sum := sha256.Sum256([]byte(name))
+	line := []byte(hex.EncodeToString(sum[:]))
+	return bytes.Repeat(line, size/len(line)+1)[:size]
+}
+
+func id(name string, size int) []byte {
+	sum := sha512.Sum512([]byte(name))
+	return sum[:size]
+}
+
+func sumOf(b []byte) string {
+	sum := sha256.Sum256(b)
+	return hex.EncodeToString(sum[:])
+}
+
+// must gives an error unless a request came to what it has to.
+func must(what string, err error, want ...wire.Status) error {
+	for _, status := range want {
+		if errors.Is(err, status) {
+			return nil
+		}
+	}
+	if err == nil && len(want) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s: %v, want %v", what, err, want)
+}
+
+const week = wire.MaxTimeout - time.Second
+
+func (c *contents) add(ctx context.Context, to store.Store, name string, idSize, size int) error {
+	value := data(name, size)
+	c.Sessions = append(c.Sessions, session{hex.EncodeToString(id(name, idSize)), size, sumOf(value)})
+	return must("ADD "+name, to.Add(ctx, id(name, idSize), value, week))
+}
+
+// begin adds the sessions that are in a backup, are flushed, and restored.
+func (c *contents) begin(ctx context.Context, to store.Records) error {
+	for i := range 3 {
+		if err := c.add(ctx, to, fmt.Sprintf("r%d", i), 32, 100); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fill makes requests of every kind, in every size that matters to a format.
+func (c *contents) fill(ctx context.Context, to store.Records) error {
+	sizes := [][2]int{ // of the ID and the data
+		{32, 1}, {32, 160}, {32, 200}, {16, 2000}, {64, 2048}, {1, 2049}, {32, 5000}, {32, wire.MaxAddData},
+	}
+	for i := range 20 {
+		size := [2]int{32, 200}
+		if i < len(sizes) {
+			size = sizes[i]
+		}
+		if err := c.add(ctx, to, fmt.Sprintf("s%d", i), size[0], size[1]); err != nil {
+			return err
+		}
+	}
+	gone := [][]byte{id("gone0", 32), id("gone1", 32), id("over", 32)}
+	err := must("ADD of an ID that is there", to.Add(ctx, id("s1", 32), []byte("x"), time.Second), wire.MatchingSession)
+	for _, id := range gone[:2] {
+		err = errors.Join(err, must("ADD", to.Add(ctx, id, []byte("x"), week)), must("REMOVE", to.Remove(ctx, id)))
+	}
+	err = errors.Join(err, must("ADD", to.Add(ctx, gone[2], []byte("x"), 100*time.Millisecond)))
+	for _, id := range gone {
+		c.Absent.Sessions = append(c.Absent.Sessions, hex.EncodeToString(id))
+	}
+	if err == nil {
+		err = c.fillRecords(ctx, to)
+	}
+	for err == nil && to.Have(ctx, gone[2]) == nil { // its removal is to be in the log
+		time.Sleep(10 * time.Millisecond)
+	}
+	return err
+}
+
+func (c *contents) fillRecords(ctx context.Context, to store.Records) error {
+	_, err := to.Put(ctx, []byte("cleared"), wire.Record{Value: []byte("x")}, wire.Condition{})
+	if err := errors.Join(must("STORE", err), must("CLEAR", to.Clear(ctx))); err != nil {
+		return err
+	}
+	for _, r := range []struct {
+		key   string
+		size  int
+		flags uint32
+		life  time.Duration
+	}{
+		{"login:1", 0, 0, 0}, {"login:2", 10, 7, 0}, {strings.Repeat("k", wire.MaxKey), 300, 1<<32 - 1, 0},
+		{"lock", 5, 0, wire.MaxRecordTimeout / 2}, {"large", 6000, 1, 0}, {"counter", 2, 0, 0},
+	} {
+		is := wire.Record{Value: data(r.key, r.size), Flags: r.flags, Timeout: r.life}
+		version, err := to.Put(ctx, []byte(r.key), is, wire.Condition{If: wire.IfAbsent})
+		for n := 0; err == nil && r.key == "counter" && n < 42; n++ {
+			version, err = to.Put(ctx, []byte(r.key), is, wire.Condition{If: wire.IfVersion, Version: version})
+		}
+		if err := must("STORE of "+r.key, err); err != nil {
+			return err
+		}
+		c.Records = append(c.Records, record{r.key, r.size, sumOf(is.Value), r.flags, version, r.life == 0})
+	}
+	_, err = to.Put(ctx, []byte("erased"), wire.Record{Value: []byte("x")}, wire.Condition{})
+	c.Absent.Records = []string{"cleared", "erased"}
+	return errors.Join(must("STORE", err), must("ERASE", to.Erase(ctx, []byte("erased"), wire.Condition{})))
+}
+
+// missing says what of the contents a store does not have, or has and should not. Restored records have other versions.
+func (c *contents) missing(ctx context.Context, in store.Records, restored bool) error {
+	var wrong []error
+	bad := func(format string, args ...any) { wrong = append(wrong, fmt.Errorf(format, args...)) }
+	for _, s := range c.Sessions {
+		id, _ := hex.DecodeString(s.ID)
+		if got, err := in.Get(ctx, id); err != nil || sumOf(got) != s.SHA256 {
+			bad("session %.12s: %d bytes, %v", s.ID, len(got), err)
+		}
+	}
+	for _, s := range c.Absent.Sessions {
+		id, _ := hex.DecodeString(s)
+		if err := in.Have(ctx, id); !errors.Is(err, wire.NotOK) {
+			bad("session %.12s, which was removed: %v", s, err)
+		}
+	}
+	for _, r := range c.Records {
+		got, err := in.Load(ctx, []byte(r.Key), true)
+		if err != nil || sumOf(got.Value) != r.SHA256 || got.Flags != r.Flags || (got.Timeout == 0) != r.Lasts ||
+			got.Version != r.Version && !restored {
+			bad("record %.12s: %d bytes, flags %d, version %d, expires in %v, %v", r.Key, len(got.Value), got.Flags,
+				got.Version, got.Timeout, err)
+		}
+	}
+	for _, key := range c.Absent.Records {
+		if _, err := in.Load(ctx, []byte(key), false); !errors.Is(err, wire.NotOK) {
+			bad("record %s, which was erased: %v", key, err)
+		}
+	}
+	if c.Keyspace != nil {
+		wrong = append(wrong, c.Keyspace.check(ctx, in))
+	}
+	return errors.Join(wrong...)
+}
+
+// items returns the number of sessions and records.
+func (c *contents) items() int {
+	n := len(c.Sessions) + len(c.Records)
+	if c.Keyspace != nil {
+		n += c.Keyspace.Records
+	}
+	return n
+}

@@ -1,0 +1,132 @@
+package compat
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/tls/tickets"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// keyspace describes the recorded data that the first release does not have: records of every type and in several
+// databases, functions, and TLS ticket keys. The release writes them through its own front ends, so that the archives
+// have its encodings.
+type keyspace struct {
+	Records int     `json:"records"` // how many records hold all this
+	Queries []query `json:"queries"`
+	Tickets string  `json:"tickets"` // see ticketsDigest
+}
+
+// A query is a Redis command, with the response of the release.
+type query struct {
+	Command  []string `json:"command"`
+	Response string   `json:"response"`
+}
+
+// ticketSet is the name of the recorded set of ticket keys.
+const ticketSet = "web"
+
+const library = `#!lua name=recorded
+redis.register_function('field', function(keys, args) return redis.call('HGET', keys[1], args[1]) end)`
+
+// keyspaceWrites create keyspaceRecords records. They include every kind of part that a commit can have.
+func keyspaceWrites() [][]string {
+	return append(splitCommands(
+		"HSET hash a 1 b two c 3.5", "HDEL hash a",
+		"SADD set x y z 42",
+		"ZADD zset -inf low -1.5 minus 0 zero 2 two +inf high",
+		"RPUSH list a b c", "LPUSH list first",
+		"RPUSH large-list "+string(data("first", 3000))+" "+string(data("second", 3000)),
+		"XADD stream 1-1 f v", "XADD stream 2-1 f w g x", "XADD stream 3-1 f y", "XDEL stream 3-1",
+		"XGROUP CREATE stream group 0", "XREADGROUP GROUP group consumer STREAMS stream >", "XACK stream group 1-1",
+		"HSET expiring f v", fmt.Sprintf("EXPIRE expiring %.0f", wire.MaxRecordTimeout.Seconds()/2),
+		"HSET expiring g w",
+		"SADD old-name m", "RENAME old-name new-name",
+		"SELECT 1", "SET emptied x", "FLUSHDB", "MSET a 1 b 2",
+		"SELECT 15", "MULTI", "GET absent", "HSET hash in fifteen", "INCRBY number 7", "EXEC",
+	), []string{"FUNCTION", "LOAD", library})
+}
+
+// keyspaceRecords counts the keys of keyspaceWrites, the record of the functions, and the set of ticket keys.
+const keyspaceRecords = 12 + 2
+
+// keyspaceQueries read everything that keyspaceWrites have left.
+func keyspaceQueries() [][]string {
+	return append(splitCommands(
+		"SELECT 1", "MGET a b emptied", "DBSIZE",
+		"SELECT 15", "HGETALL hash", "GET number", "DBSIZE",
+		"SELECT 0", "HGETALL hash", "SMEMBERS set", "ZRANGE zset 0 -1 WITHSCORES", "LRANGE list 0 -1",
+		"LRANGE large-list 0 -1", "XRANGE stream - +", "XPENDING stream group", "XINFO GROUPS stream",
+		"HGETALL expiring", "TTL hash", "EXISTS old-name", "SMEMBERS new-name",
+		"FCALL field 1 hash b", "FUNCTION LIST WITHCODE",
+	), []string{"EVAL", "return redis.call('TTL', KEYS[1]) > 0", "1", "expiring"})
+}
+
+func splitCommands(lines ...string) (commands [][]string) {
+	for _, line := range lines {
+		commands = append(commands, strings.Fields(line))
+	}
+	return commands
+}
+
+// fillKeyspace runs keyspaceWrites on conn, and records the responses to keyspaceQueries. The store s must already have
+// the set of ticket keys.
+func fillKeyspace(ctx context.Context, conn *redisConn, s store.Records) (k *keyspace, err error) {
+	for _, command := range keyspaceWrites() {
+		if _, err := conn.do(command...); err != nil {
+			return nil, fmt.Errorf("%.40q: %w", command, err)
+		}
+	}
+	k = &keyspace{Records: keyspaceRecords}
+	for _, command := range keyspaceQueries() {
+		response, err := conn.do(command...)
+		if err != nil {
+			return nil, fmt.Errorf("%q: %w", command, err)
+		}
+		k.Queries = append(k.Queries, query{command, response})
+	}
+	k.Tickets, err = ticketsDigest(ctx, s)
+	return k, err
+}
+
+// ticketsDigest returns a hash of the recorded set's times, and of the keys that servers derive from the set.
+func ticketsDigest(ctx context.Context, s store.Records) (string, error) {
+	set, _, err := tickets.Load(ctx, s, ticketSet)
+	if err != nil {
+		return "", err
+	}
+	ring, ok := set.At(set.Keys[0].From)
+	if !ok {
+		return "", errors.New("the set of ticket keys has no current key")
+	}
+	return sumOf(fmt.Append(nil, set.Every, set.Life, ring.Next.From.UnixMilli(), ring.Go())), nil
+}
+
+// check returns an error unless this build's Redis front end, on top of s, answers all queries as the release did, and
+// s has the same ticket keys.
+func (k *keyspace) check(ctx context.Context, s store.Records) (err error) {
+	server, err := resp.New(resp.Config{Store: s, Limits: resp.Limits{RequestTimeout: testutil.Patience}})
+	if err != nil {
+		return err
+	}
+	defer server.Close()
+	near, far := net.Pipe()
+	defer near.Close()
+	go server.ServeConn(far)
+	conn := newRedisConn(near)
+	for _, q := range k.Queries {
+		if got, failed := conn.do(q.Command...); failed != nil || got != q.Response {
+			err = errors.Join(err, fmt.Errorf("%q: got %.200q, %v, want %.200q", q.Command, got, failed, q.Response))
+		}
+	}
+	if digest, failed := ticketsDigest(ctx, s); failed != nil || digest != k.Tickets {
+		err = errors.Join(err, fmt.Errorf("the ticket keys have changed or can't be read: %v", failed))
+	}
+	return err
+}

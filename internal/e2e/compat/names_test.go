@@ -1,0 +1,267 @@
+package compat
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire/client"
+)
+
+const namesFile = "names"
+
+// What scripts, settings files and monitoring rely on is all there: flags, settings, routes of the admin listener, JSON
+// fields, metrics and exit statuses. What is new is fine.
+func TestNames(t *testing.T) {
+	t.Parallel()
+	bin, err := testutil.Programs(t.TempDir(), "dc_admin", "dc_client", "dc_server", "dc_snoop", "dc_test")
+	testutil.OK(t, err)
+	compare(t, namesFile, namesOf(t, bin, testutil.SourcePath(".")))
+}
+
+// compare reports the lines of a recorded file that are gone or changed.
+func compare(t *testing.T, file string, now []string) {
+	t.Helper()
+	list, err := filepath.Glob(filepath.Join("testdata", "*", file))
+	testutil.OK(t, err)
+	if len(list) == 0 {
+		t.Fatalf("no release has a file %s", file)
+	}
+	for _, path := range list {
+		before, err := os.ReadFile(path)
+		testutil.OK(t, err)
+		for line := range strings.Lines(string(before)) {
+			if line = strings.TrimSuffix(line, "\n"); !slices.Contains(now, line) {
+				t.Errorf("gone or changed since %s: %s", filepath.Base(filepath.Dir(path)), line)
+			}
+		}
+	}
+}
+
+// commands are what scripts run. ID is a session that is there, DIR a directory for files. With -json the fields of the
+// output count, too.
+var commands = []string{
+	"dc_admin nosuch", "dc_admin -nosuch status", "dc_admin -connect UNIX:DIR/nobody status",
+	"dc_admin status -json", "dc_admin members -json", "dc_admin check -json", "dc_admin check -ready",
+	"dc_admin check -alive", "dc_admin grant n9 -json", "dc_admin transfer nobody", "dc_admin join 127.0.0.1:1",
+	"dc_admin remove nobody", "dc_admin list -json", "dc_admin get ID -json", "dc_admin get 00 -json",
+	"dc_admin have ID", "dc_admin have 00", "dc_admin remove-session 00", "dc_admin flush records",
+	"dc_admin records -json", "dc_admin records get lock -json", "dc_admin records get absent",
+	"dc_admin records delete lock", "dc_admin tickets create web -json", "dc_admin tickets -json",
+	"dc_admin tickets web -json", "dc_admin tickets rotate web -json", "dc_admin tickets absent",
+	"dc_admin compact -json", "dc_admin backup DIR/backup -json", "dc_admin backup DIR/backup -verify -json",
+	"dc_admin restore DIR/backup -json", "dc_admin restore DIR/backup -discard -json",
+	"dc_admin certs init DIR/ca -json", "dc_admin certs new DIR/ca node n1 127.0.0.1 -json",
+	"dc_admin certs show DIR/ca/n1 -json", "dc_admin seal-key DIR/key -json", "dc_admin seal-key DIR/key -add -json",
+	"dc_admin seal-key DIR/key -show -json", "dc_admin completion bash", "dc_admin completion zsh",
+	"dc_admin convert-log -data DIR/nothing -to wal", "dc_admin recover -data DIR/nothing",
+	"dc_server -listen IP:127.0.0.1:0 -data DIR/new -check", "dc_server -nosuch", "dc_server -listen",
+	"dc_server -listen IP:127.0.0.1:0 -data DIR/foreign", "dc_server -listen IP:127.0.0.1:0 -node one -data DIR/one",
+	"dc_client -listen IP:127.0.0.1:0 -server IP:127.0.0.1:1 -check", "dc_client -nosuch",
+	"dc_snoop -listen IP:127.0.0.1:0 -server IP:127.0.0.1:1 -check", "dc_snoop -nosuch",
+	"dc_test -connect UNIX:DIR/nobody", "dc_test -nosuch",
+}
+
+var (
+	flagLine    = regexp.MustCompile(`(?m)^  (-[a-z][a-z-]*)( \S.*?)?(?:  .*)?$`)
+	settingLine = regexp.MustCompile(`(?m)^#([a-z][a-z-]*)( .*)?$`)
+	metricLine  = regexp.MustCompile(`(?m)^(distcache_\S+?)(\{.*\})? \S+$`)
+	labelValue  = regexp.MustCompile(`="[^"]*"`)
+	routeText   = regexp.MustCompile(`"((?:GET|POST) /[a-z0-9/-]+)"`)
+)
+
+// namesOf asks the programs in bin for all their names. The source says which routes there may be.
+func namesOf(t *testing.T, bin, source string) []string {
+	t.Helper()
+	n := &namer{t: t, bin: bin, dir: t.TempDir(), known: map[string]bool{}}
+	for _, tool := range []string{"dc_server", "dc_client", "dc_snoop", "dc_test"} {
+		n.flags(tool, "-h")
+	}
+	for _, line := range commands {
+		if verb := strings.Fields(line)[1]; strings.HasPrefix(line, "dc_admin ") && verb[0] != '-' && verb != "nosuch" {
+			n.flags("dc_admin", "help", verb)
+		}
+	}
+	for _, tool := range []string{"dc_server", "dc_client", "dc_snoop"} {
+		text, _ := n.run(tool, "-settings")
+		n.valued(tool+" setting", settingLine, text)
+	}
+	n.serve(source)
+	return slices.Sorted(maps.Keys(n.known))
+}
+
+// A namer collects names.
+type namer struct {
+	t     *testing.T
+	bin   string
+	dir   string
+	env   []string
+	known map[string]bool
+}
+
+func (n *namer) add(format string, args ...any) { n.known[fmt.Sprintf(format, args...)] = true }
+
+// run gives what a program prints, and its exit status.
+func (n *namer) run(tool string, args ...string) (out string, status int) {
+	n.t.Helper()
+	cmd := exec.Command(filepath.Join(n.bin, tool), args...)
+	cmd.Env = append(os.Environ(), n.env...)
+	b, err := cmd.Output()
+	var exit *exec.ExitError
+	if err != nil && !errors.As(err, &exit) {
+		n.t.Fatal(err)
+	}
+	return string(b), cmd.ProcessState.ExitCode()
+}
+
+// valued adds the names that a pattern finds, and whether they take a value.
+func (n *namer) valued(kind string, pattern *regexp.Regexp, text string) {
+	for _, m := range pattern.FindAllStringSubmatch(text, -1) {
+		if m[2] != "" {
+			m[1] += " VALUE"
+		}
+		n.add("%s %s", kind, m[1])
+	}
+}
+
+func (n *namer) flags(tool string, args ...string) {
+	text, _ := n.run(tool, args...)
+	n.valued(strings.TrimSuffix(tool+" "+strings.Join(args[1:], " "), " "), flagLine, text)
+}
+
+// serve looks at the names that a server and a proxy have while they serve.
+func (n *namer) serve(source string) {
+	t, ctx := n.t, n.t.Context()
+	t.Helper()
+	cfg := procs.Config{Program: []string{filepath.Join(n.bin, "dc_server")}, Dir: n.dir}
+	s, err := procs.NewServer(cfg, "one")
+	testutil.OK(t, err)
+	free, err := procs.FreeAddresses(3)
+	testutil.OK(t, err)
+	s.Flags("-peer", s.Peer, "-redis", "IP:"+free[0], "-allow-flush", "-disk-reserve", "0")
+	proxyAdmin := filepath.Join(n.dir, "proxy.sock")
+	proxy := &procs.Process{Name: "proxy", Command: []string{filepath.Join(n.bin, "dc_client"),
+		"-listen", "IP:" + free[1], "-server", s.Listen.String(), "-allow-flush", "-admin", "UNIX:" + proxyAdmin}}
+	t.Cleanup(func() { proxy.Kill(); s.Kill() })
+	_, err = procs.Start(ctx, []*procs.Server{s})
+	testutil.OK(t, errors.Join(err, proxy.Start()))
+	var c *client.Client
+	testutil.Until(t, func() error {
+		c, err = client.Dial("IP:"+free[1], client.WithTimeout(testutil.Patience))
+		return err
+	})
+	defer c.Close()
+	held := contents{}
+	testutil.OK(t, held.fill(ctx, c))
+
+	testutil.Eventually(t, "the status has the recent figures", func() bool {
+		st, err := s.Status(ctx)
+		return err == nil && (st.Recent != nil || st.ReadsLevel == 0) // the first release has neither
+	})
+
+	node := filepath.Join(s.Dir, "admin.sock")
+	for name, socket := range map[string]string{"dc_server": node, "dc_client": proxyAdmin} {
+		_, page := testutil.Page(t, "unix", socket, "/metrics")
+		for _, m := range metricLine.FindAllStringSubmatch(page, -1) {
+			n.add("%s metric %s%s", name, m[1], labelValue.ReplaceAllString(m[2], `=""`))
+		}
+	}
+	_, page := testutil.Page(t, "unix", proxyAdmin, "/v1/status")
+	n.fields("dc_client status", page)
+	n.routes(source, node)
+
+	testutil.OK(t, os.Mkdir(filepath.Join(n.dir, "foreign"), 0o700))
+	testutil.OK(t, os.WriteFile(filepath.Join(n.dir, "foreign", "raft.db"), []byte("x"), 0o600))
+	n.env = []string{"DC_ADMIN_CONNECT=UNIX:" + node}
+	for _, line := range commands {
+		args := strings.Fields(strings.NewReplacer("ID", held.Sessions[0].ID, "DIR", n.dir).Replace(line))
+		out, status := n.run(args[0], args[1:]...)
+		n.add("%s: exit status %d", line, status)
+		if slices.Contains(args, "-json") {
+			n.fields(line, out)
+		}
+	}
+}
+
+// routes adds what the admin listener answers.
+func (n *namer) routes(source, socket string) {
+	candidates := []string{"GET /healthz", "GET /readyz", "GET /metrics"}
+	testutil.OK(n.t, filepath.WalkDir(adminSource(source), func(path string, d fs.DirEntry,
+		err error) error {
+		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		b, err := os.ReadFile(path)
+		for _, m := range routeText.FindAllStringSubmatch(string(b), -1) {
+			candidates = append(candidates, m[1])
+		}
+		return err
+	}))
+	c := http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", socket)
+	}}}
+	defer c.CloseIdleConnections()
+	for _, route := range candidates {
+		method, path, _ := strings.Cut(route, " ")
+		// What a call does not understand, it refuses.
+		req, err := http.NewRequest(method, "http://localhost"+path, strings.NewReader(`{"nosuch":1}`))
+		testutil.OK(n.t, err)
+		resp, err := c.Do(req)
+		testutil.OK(n.t, err)
+		resp.Body.Close()
+		if resp.StatusCode != http.StatusNotFound && resp.StatusCode != http.StatusMethodNotAllowed {
+			n.add("route %s", route)
+		}
+	}
+}
+
+// fields adds the names in a JSON text.
+func (n *namer) fields(of, text string) {
+	d := json.NewDecoder(bytes.NewReader([]byte(text)))
+	for d.More() {
+		var value any
+		if err := d.Decode(&value); err != nil {
+			n.t.Errorf("%s prints %q: %v", of, text, err)
+			return
+		}
+		n.walk(of+": field ", value)
+	}
+}
+
+func (n *namer) walk(at string, value any) {
+	switch value := value.(type) {
+	case map[string]any:
+		for name, inner := range value {
+			n.add("%s%s", at, name)
+			n.walk(at+name+".", inner)
+		}
+	case []any:
+		for _, inner := range value {
+			n.walk(at, inner)
+		}
+	}
+}
+
+// adminSource returns the directory of package admin in a source tree. The first two releases have it elsewhere.
+func adminSource(source string) string {
+	dir := filepath.Join(source, "internal", "app", "admin")
+	if _, err := os.Stat(dir); err != nil {
+		return filepath.Join(source, "internal", "admin")
+	}
+	return dir
+}

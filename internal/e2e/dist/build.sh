@@ -1,0 +1,148 @@
+#!/bin/sh
+# Builds what users install, into DIST: for each of ARCHS an archive and a Debian package, and SHA256SUMS. The same
+# commit, version and Go make the same bytes. "make dist" runs this, and sets GO, VERSION, DIST and ARCHS.
+set -eu
+umask 022
+export LC_ALL=C TZ=UTC
+cd "$(dirname "$0")/../../.."
+
+if [ -z "$VERSION" ]; then
+	echo "make dist: this is no git checkout: say which version it is, as in \"make dist VERSION=1.2.3\"" >&2
+	exit 2
+fi
+case $VERSION in
+*[!A-Za-z0-9.+~-]*)
+	echo "make dist: VERSION is letters, digits and \".+~-\", not \"$VERSION\"" >&2
+	exit 2 ;;
+esac
+
+# The time of all files: the commit's, or without git that of the last change of the change log.
+if [ -z "${SOURCE_DATE_EPOCH:-}" ]; then
+	SOURCE_DATE_EPOCH=$(git log -1 --format=%ct 2>/dev/null || stat -c %Y CHANGELOG.md)
+fi
+export SOURCE_DATE_EPOCH
+
+mkdir -p "$DIST"
+DIST=$(cd "$DIST" && pwd)
+stage=$(mktemp -d)
+trap 'rm -rf "$stage"' EXIT
+rm -f "$DIST"/distcache[-_]*.tar.gz "$DIST"/distcache_*.deb "$DIST/SHA256SUMS"
+
+build() { # ARCH DIRECTORY
+	CGO_ENABLED=0 GOOS=linux GOARCH=$1 "$GO" build -trimpath -buildvcs=false -o "$2/" \
+		-ldflags "-s -w -X github.com/distcache/distcache/internal/app/config.release=$VERSION" ./cmd/...
+}
+
+# What a program prints about itself is printed by one that runs here. The settings are the same for each architecture.
+build "$("$GO" env GOHOSTARCH)" "$stage/host"
+mkdir "$stage/etc" "$stage/completion"
+for daemon in dc_server dc_client; do
+	env -i STATE_DIRECTORY=/var/lib/distcache "$stage/host/$daemon" -settings >"$stage/etc/$daemon.conf"
+done
+
+# The units pass this directory on, but who runs "dc_server -check" in a shell has nobody to do that.
+sed -i 's/^#data /data /' "$stage/etc/dc_server.conf"
+sed -i 's/^#listen /# Under systemd this has no effect: dc_client.socket says where.\n&/' "$stage/etc/dc_client.conf"
+# dc_client.socket is open to the web server's workers, which must not get at the ticket keys.
+sed -i 's/^#private-tickets.*/private-tickets true/' "$stage/etc/dc_client.conf"
+
+for shell in bash zsh; do
+	"$stage/host/dc_admin" completion $shell >"$stage/completion/$shell"
+done
+
+# date_all gives all files below a directory the one time.
+date_all() { find "$1" -exec touch -h -d "@$SOURCE_DATE_EPOCH" {} +; }
+
+archive() { # ARCH
+	name=distcache-$VERSION-linux-$1
+	top=$stage/$name
+	mkdir -p "$top/man/man1" "$top/man/man8"
+	cp -r "$stage/$1" "$top/bin"
+	cp -r "$stage/etc" "$stage/completion" "$top"
+	cp docs/man/*.1 "$top/man/man1"
+	cp docs/man/*.8 "$top/man/man8"
+	mkdir "$top/systemd" "$top/deploy" "$top/deploy/empty"
+	cp docs/systemd/*.service docs/systemd/*.socket "$top/systemd"
+	cp docs/deploy/[!.]* "$top/deploy"
+	internal/e2e/dist/docs.sh "$top" docs
+	rm -f "$top"/deploy/*.go
+	chmod -R u=rwX,go=rX "$top"
+	date_all "$top"
+	tar -C "$stage" --sort=name --format=ustar --owner=0 --group=0 --numeric-owner -cf - "$name" |
+		gzip -n >"$DIST/$name.tar.gz"
+	rm -rf "$top"
+}
+
+# debian_version prints VERSION as dpkg sorts it: v1.2.3-4-gabc is after 1.2.3, 1.2.3-rc1 before it, and a commit
+# without any tag before everything.
+debian_version() {
+	v=$(echo "${VERSION#v}" | sed -E 's/-([0-9]+)-g/+\1.g/; s/-dirty$/+dirty/; s/-/~/g')
+	case $v in
+	[0-9]*.*) echo "$v" ;;
+	*) echo "0~$(date -d "@$SOURCE_DATE_EPOCH" +%Y%m%d%H%M%S).$v" ;;
+	esac
+}
+
+# debian_changelog prints a change log in Debian's format, which refers to ours.
+debian_changelog() {
+	cat <<-END
+	distcache ($(debian_version)) unstable; urgency=medium
+
+	  * The changes are in /usr/share/doc/distcache/CHANGELOG.md.
+
+	 -- $(sed -n 's/^Maintainer: //p' internal/e2e/dist/deb/control)  $(date -R -d "@$SOURCE_DATE_EPOCH")
+	END
+}
+
+package() { # ARCH
+	root=$stage/deb
+	deb=internal/e2e/dist/deb
+	doc=$root/usr/share/doc/distcache
+	units=$root/usr/lib/systemd/system
+	mkdir -p "$root/DEBIAN" "$root/usr/bin" "$root/etc/logrotate.d" "$root/usr/share/man/man1" \
+		"$root/usr/share/man/man8" "$units" "$doc"
+	cp "$stage/$1"/* "$root/usr/bin"
+	cp -r "$stage/etc" "$root/etc/distcache"
+	cp $deb/logrotate "$root/etc/logrotate.d/distcache"
+	for page in docs/man/*.[18]; do
+		gzip -9n <"$page" >"$root/usr/share/man/man${page##*.}/${page##*/}.gz"
+	done
+	for unit in docs/systemd/*.service docs/systemd/*.socket; do
+		sed 's|/usr/local/bin/|/usr/bin/|' "$unit" >"$units/${unit##*/}"
+	done
+	mkdir -p "$root/usr/share/bash-completion/completions" "$root/usr/share/zsh/vendor-completions"
+	cp "$stage/completion/bash" "$root/usr/share/bash-completion/completions/dc_admin"
+	for tool in dc_client dc_server dc_snoop dc_test; do
+		ln -s dc_admin "$root/usr/share/bash-completion/completions/$tool"
+	done
+	cp "$stage/completion/zsh" "$root/usr/share/zsh/vendor-completions/_distcache"
+	cp LICENSE "$doc/copyright"
+	debian_changelog | gzip -9n >"$doc/changelog.gz"
+	mkdir -p "$root/usr/share/lintian/overrides"
+	cp $deb/lintian "$root/usr/share/lintian/overrides/distcache"
+	internal/e2e/dist/docs.sh "$doc" .
+
+	(cd "$root" && find etc -type f | sort | sed 's|^|/|') >"$root/DEBIAN/conffiles"
+	size=$(du -sk --apparent-size --exclude=DEBIAN "$root" | cut -f 1)
+	sed "s/@VERSION@/$(debian_version)/; s/@ARCH@/$1/; s/@SIZE@/$size/" $deb/control >"$root/DEBIAN/control"
+	cp $deb/postinst $deb/prerm $deb/postrm "$root/DEBIAN"
+	chmod -R u=rwX,go=rX "$root"
+	chmod 755 "$root"/DEBIAN/p*
+	date_all "$root"
+	dpkg-deb --root-owner-group -Zgzip -z6 --build "$root" "$DIST/distcache_$(debian_version)_$1.deb" >/dev/null
+	rm -rf "$root"
+}
+
+for arch in $ARCHS; do
+	build "$arch" "$stage/$arch"
+	archive "$arch"
+	if command -v dpkg-deb >/dev/null; then
+		package "$arch"
+	fi
+done
+if ! command -v dpkg-deb >/dev/null; then
+	echo "make dist: there are no Debian packages, as this machine has no dpkg-deb"
+fi
+cd "$DIST"
+sha256sum distcache* >SHA256SUMS
+ls -l

@@ -1,0 +1,305 @@
+package dist
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+var deploy = testutil.SourcePath("docs/deploy") + "/"
+
+// A farm runs containers as docs/deploy describes them: each has a file system and an address of its own, and knows the
+// others by their names.
+type farm struct {
+	t     *testing.T
+	tools string // the directory of the programs
+	certs string // what "dc_admin certs" made
+	image struct {
+		entrypoint []string
+		env        map[string]string
+	}
+	all  []*container
+	next int // the end of the next address
+}
+
+// A container is one of them.
+type container struct {
+	*machine
+	names   []string
+	command []string
+	env     map[string]string
+	address string
+	process *exec.Cmd
+	log     *testutil.Buffer
+}
+
+// newFarm builds the programs and reads the Containerfile.
+func newFarm(t *testing.T) *farm {
+	t.Helper()
+	if os.Getenv(asked) == "" {
+		t.Skip("it builds all tools: \"make dist-check\" runs it")
+	}
+	needs(t, "unshare", "nsenter", "setpriv", "ip")
+	if os.Geteuid() != 0 {
+		t.Skip("only root can make networks")
+	}
+	newMachine(t) // or skip
+	f := &farm{t: t, tools: t.TempDir(), certs: filepath.Join(t.TempDir(), "ca")}
+	cmd := exec.Command("go", "build", "-trimpath", "-o", f.tools, testutil.SourcePath("cmd/..."))
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, out)
+	}
+	f.admin("certs", "init", f.certs)
+
+	text, err := os.ReadFile(deploy + "Containerfile")
+	testutil.OK(t, err)
+	f.image.env = map[string]string{}
+	for line := range strings.Lines(string(text)) {
+		word, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
+		switch word {
+		case "ENTRYPOINT":
+			testutil.OK(t, json.Unmarshal([]byte(rest), &f.image.entrypoint))
+		case "ENV":
+			for _, setting := range strings.Fields(rest) {
+				name, val, _ := strings.Cut(setting, "=")
+				f.image.env[name] = val
+			}
+		}
+	}
+	return f
+}
+
+func (f *farm) admin(args ...string) {
+	f.t.Helper()
+	if out, err := exec.Command(filepath.Join(f.tools, "dc_admin"), args...).CombinedOutput(); err != nil {
+		f.t.Fatalf("dc_admin %q: %v\n%s", args, err, out)
+	}
+}
+
+// add makes a container. The first one's network is the one that connects all.
+func (f *farm) add(c *container) {
+	f.t.Helper()
+	c.machine = newMachine(f.t)
+	tools, err := os.ReadDir(f.tools)
+	testutil.OK(f.t, err)
+	for _, tool := range tools {
+		c.take(filepath.Join(f.tools, tool.Name()), "/usr/bin/"+tool.Name())
+		c.run("chmod", "755", "/usr/bin/"+tool.Name())
+	}
+	c.run("install", "-d", "-o", "65532", "/var/lib/distcache", "/run/distcache")
+	c.run("ip", "link", "set", "lo", "up")
+	if len(f.all) == 0 {
+		c.run("ip", "link", "add", "eth0", "type", "bridge")
+	} else {
+		port := fmt.Sprint("port", len(f.all))
+		f.all[0].run("ip", "link", "add", port, "type", "veth", "peer", "name", "eth0", "netns", c.pid)
+		f.all[0].run("ip", "link", "set", port, "master", "eth0", "up")
+	}
+	c.run("ip", "link", "set", "eth0", "up")
+	f.all = append(f.all, c)
+	f.move(c)
+}
+
+// move gives a container a new address, which the others find by its names.
+func (f *farm) move(c *container) {
+	f.t.Helper()
+	f.next++
+	c.address = fmt.Sprint("10.77.0.", f.next)
+	c.run("ip", "address", "flush", "dev", "eth0")
+	c.run("ip", "address", "add", c.address+"/24", "dev", "eth0")
+	hosts := "127.0.0.1 localhost\n"
+	for _, other := range f.all {
+		hosts += other.address + " " + strings.Join(other.names, " ") + "\n"
+	}
+	for _, other := range f.all {
+		other.write("/etc/hosts", strings.NewReader(hosts))
+	}
+}
+
+// certify gives a container a certificate, in a directory below /certs.
+func (f *farm) certify(c *container, dir, role, name string, hosts ...string) {
+	f.t.Helper()
+	f.admin(append([]string{"certs", "new", f.certs, role, name}, hosts...)...)
+	c.run("mkdir", "-p", dir)
+	for _, file := range []string{"cert.pem", "key.pem", "ca.pem"} {
+		c.take(filepath.Join(f.certs, name, file), dir+"/"+file)
+	}
+	// A secret in Kubernetes is root's, and its group's to read.
+	c.run("chown", "-R", "root:65532", dir)
+	c.run("chmod", "440", dir+"/key.pem")
+}
+
+// inside is a command in a container, by the image's user.
+func (f *farm) inside(c *container, args ...string) *exec.Cmd {
+	cmd := c.machine.command(append([]string{"setpriv", "--reuid", "65532", "--regid", "65532", "--clear-groups"},
+		args...)...)
+	env, variable := maps.Clone(f.image.env), regexp.MustCompile(`\$\((\w+)\)`)
+	maps.Copy(env, c.env)
+	cmd.Env = []string{"PATH=/usr/bin"}
+	for name, val := range env {
+		// As Kubernetes expands them.
+		val = variable.ReplaceAllStringFunc(val, func(v string) string { return env[v[2:len(v)-1]] })
+		cmd.Env = append(cmd.Env, name+"="+val)
+	}
+	return cmd
+}
+
+func (f *farm) start(c *container) {
+	f.t.Helper()
+	c.process, c.log = f.inside(c, c.command...), new(testutil.Buffer)
+	c.process.Stderr = c.log
+	c.process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	testutil.OK(f.t, c.process.Start())
+	process := c.process
+	f.t.Cleanup(func() {
+		_ = process.Process.Kill()
+		_ = process.Wait()
+		if f.t.Failed() {
+			f.t.Logf("%s:\n%s", c.names[0], c.log)
+		}
+	})
+}
+
+// restart restarts a container at a new address.
+func (f *farm) restart(c *container) {
+	f.t.Helper()
+	testutil.OK(f.t, c.process.Process.Signal(syscall.SIGTERM))
+	if err := c.process.Wait(); err != nil {
+		f.t.Errorf("%s: %v", c.names[0], err)
+	}
+	f.move(c)
+	f.start(c)
+}
+
+// well waits until a command in a container succeeds.
+func (f *farm) well(c *container, args ...string) {
+	f.t.Helper()
+	testutil.Until(f.t, func() error {
+		out, err := f.inside(c, args...).CombinedOutput()
+		if err != nil {
+			return fmt.Errorf("%s: %q: %w: %s", c.names[0], args, err, out)
+		}
+		return nil
+	})
+}
+
+// try starts all containers, the last of which is a proxy, and restarts each node at another address.
+func (f *farm) try() {
+	f.t.Helper()
+	for _, c := range f.all {
+		f.start(c)
+	}
+	nodes, proxy := f.all[:len(f.all)-1], f.all[len(f.all)-1]
+	check := func() {
+		f.t.Helper()
+		for _, c := range f.all {
+			f.well(c, "dc_admin", "check", "-ready")
+		}
+		for _, c := range nodes {
+			f.well(c, "dc_admin", "check")
+			f.well(proxy, "dc_admin", "check", "-ready", "-connect", "IP:"+c.address+":9100")
+			f.well(proxy, "bash", "-c", "</dev/tcp/"+c.address+"/6379")
+		}
+		f.well(proxy, "dc_test", "-connect", "UNIX:/run/distcache/scache", "-ops", "100", "-mintimeout", "300000")
+	}
+	check()
+	for _, c := range nodes {
+		f.restart(c)
+		check()
+	}
+}
+
+func read(t *testing.T, file string, documents ...any) {
+	t.Helper()
+	r, err := os.Open(deploy + file)
+	testutil.OK(t, err)
+	defer r.Close()
+	d := yaml.NewDecoder(r)
+	for _, into := range documents {
+		if err := d.Decode(into); err != nil {
+			t.Fatalf("%s: %v", file, err)
+		}
+	}
+}
+
+func TestCompose(t *testing.T) {
+	var file struct {
+		Services map[string]struct {
+			Entrypoint, Command, Volumes []string
+			Environment                  map[string]string
+		}
+	}
+	read(t, "compose.yaml", &file)
+	f := newFarm(t)
+	for _, name := range slices.Sorted(maps.Keys(file.Services)) { // the proxy is the last
+		s := file.Services[name]
+		if s.Entrypoint == nil {
+			s.Entrypoint = f.image.entrypoint
+		}
+		c := &container{names: []string{name}, command: slices.Concat(s.Entrypoint, s.Command), env: s.Environment}
+		f.add(c)
+		role := "node"
+		if name == "proxy" {
+			role = "client"
+		}
+		f.certify(c, "/certs", role, name, name)
+	}
+	f.try()
+}
+
+func TestStatefulSet(t *testing.T) {
+	type env struct {
+		Name, Value string
+		ValueFrom   struct {
+			FieldRef struct {
+				FieldPath string `yaml:"fieldPath"`
+			} `yaml:"fieldRef"`
+		} `yaml:"valueFrom"`
+	}
+	var service, budget any
+	var set struct {
+		Metadata struct{ Name string }
+		Spec     struct {
+			ServiceName string `yaml:"serviceName"`
+			Replicas    int
+			Template    struct {
+				Spec struct{ Containers []struct{ Env []env } }
+			}
+		}
+	}
+	read(t, "kubernetes.yaml", &service, &budget, &set)
+	f := newFarm(t)
+	domain := set.Spec.ServiceName
+	for i := range set.Spec.Replicas {
+		pod := fmt.Sprint(set.Metadata.Name, "-", i)
+		c := &container{names: []string{pod + "." + domain, domain}, command: f.image.entrypoint,
+			env: map[string]string{}}
+		for _, v := range set.Spec.Template.Spec.Containers[0].Env {
+			if v.ValueFrom.FieldRef.FieldPath == "metadata.name" {
+				v.Value = pod
+			}
+			c.env[v.Name] = v.Value
+		}
+		f.add(c)
+		f.certify(c, "/certs/"+pod, "node", pod, pod+"."+domain, domain)
+	}
+	web := &container{names: []string{"web"}, env: map[string]string{"DC_ADMIN_CONNECT": "UNIX:/run/distcache/admin"},
+		command: []string{"dc_client", "-listen", "UNIX:/run/distcache/scache", "-admin", "UNIX:/run/distcache/admin",
+			"-certs", "/certs", "-server", "TLS:" + domain + ":9001", "-mintimeout", "300000"}}
+	f.add(web)
+	f.certify(web, "/certs", "client", "web")
+	f.try()
+}

@@ -1,0 +1,21 @@
+#!/bin/sh
+# Usage: docs.sh TOP GUIDES
+# Copies the documentation for a package: README.md into the directory TOP, and the guides, with the files that they
+# link to, into TOP/GUIDES. GUIDES is "docs", as in the repository, or ".".
+set -eu
+top=$1 guides=$2
+from=$(dirname "$0")/../../..
+mkdir -p "$top/$guides/man" "$top/$guides/systemd"
+
+# Packages have no source code, so a link to a Go package becomes its text.
+unlink_source='s,\[([^]]*)\]\((\.\./)?(cmd|contrib|internal|loadtest|proxy|raftstore|snoop|wire)(/[^)]*)?\),\1,g'
+for page in README.md CHANGELOG.md; do
+	sed -E -e "$unlink_source" -e "s,\]\(docs/,]($guides/,g" "$from/$page" >"$top/$page"
+done
+for page in "$from"/docs/*.md; do
+	sed -E "$unlink_source" "$page" >"$top/$guides/${page##*/}"
+done
+cp "$from/LICENSE" "$top"
+cp "$from/docs/alerts.yml" "$from/docs/grafana-dashboard.json" "$top/$guides"
+cp "$from"/docs/man/*.[18] "$top/$guides/man"
+cp "$from"/docs/systemd/*.service "$from"/docs/systemd/*.socket "$top/$guides/systemd"

@@ -1,0 +1,38 @@
+package dist
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+// Every relative link in the documentation of the archive and of the Debian package leads to a file that is shipped.
+func TestPackagedLinks(t *testing.T) {
+	link := regexp.MustCompile(`\]\(([^):#]+)[)#]`)
+	for _, guides := range []string{"docs", "."} {
+		top := t.TempDir()
+		if out, err := exec.Command("sh", "docs.sh", top, guides).CombinedOutput(); err != nil {
+			t.Fatalf("docs.sh: %v\n%s", err, out)
+		}
+		pages, err := filepath.Glob(filepath.Join(top, guides, "*.md"))
+		testutil.OK(t, err)
+		links := 0
+		for _, page := range append(pages, filepath.Join(top, "README.md"), filepath.Join(top, "CHANGELOG.md")) {
+			text, err := os.ReadFile(page)
+			testutil.OK(t, err)
+			for _, m := range link.FindAllSubmatch(text, -1) {
+				links++
+				if _, err := os.Stat(filepath.Join(filepath.Dir(page), string(m[1]))); err != nil {
+					t.Errorf("%s: %v", filepath.Base(page), err)
+				}
+			}
+		}
+		if links == 0 {
+			t.Errorf("guides in %s: no links found", guides)
+		}
+	}
+}

@@ -1,0 +1,169 @@
+package docscheck
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+// version is the one that the guides show.
+const version = "1.2.3"
+
+// Each guide that has commands to run, on a machine of its own.
+func TestGuides(t *testing.T) {
+	if os.Getenv("DISTCACHE_DOCS") == "" {
+		t.Skip("it takes a minute or two: \"make docs-check\" runs it")
+	}
+	for _, tool := range []string{"bash", "curl", "ip", "mount"} {
+		if _, err := exec.LookPath(tool); err != nil {
+			t.Skipf("the guides' commands need %s, which is not installed", tool)
+		}
+	}
+	guides, err := filepath.Glob(testutil.SourcePath("docs/*.md"))
+	testutil.OK(t, err)
+	bin := t.TempDir()
+	release := "-X github.com/distcache/distcache/internal/app/config.release=" + version
+	build := exec.Command("go", "build", "-ldflags", release, "-o", bin, testutil.SourcePath("cmd/..."))
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, out)
+	}
+	for _, guide := range append(guides, testutil.SourcePath("README.md")) {
+		text, err := os.ReadFile(guide)
+		testutil.OK(t, err)
+		steps := parse(string(text))
+		if len(steps) == 0 {
+			continue
+		}
+		name := strings.TrimPrefix(guide, testutil.SourcePath(".")+"/")
+		t.Run(name, func(t *testing.T) {
+			r := &reader{shell: newShell(t, bin), guide: name, ids: map[string]string{}}
+			for _, s := range steps {
+				r.follow(s)
+			}
+			r.settle()
+		})
+	}
+}
+
+// A reader does what a guide says, and compares.
+type reader struct {
+	*shell
+	guide string
+	step  step              // the present one
+	ids   map[string]string // the ids that were printed, by those which the guide has in their place
+}
+
+var (
+	// looks finds the commands that change nothing.
+	looks = regexp.MustCompile(`^curl |^\S+ (?:-connect \S+ )?(?:members|status|check|list|get|have)\b`)
+	// signals finds the commands that are carried out here.
+	signals = regexp.MustCompile(`^(?:stop|crash|again) `)
+)
+
+func (r *reader) follow(s step) {
+	r.t.Helper()
+	r.step = s
+	if s.command == "" {
+		r.find()
+		return
+	}
+	r.settle()
+	fmt.Fprintf(r.t.Output(), "%s:%d: %s\n", r.guide, s.line, s.command)
+	command := s.command
+	for shown, printed := range r.ids {
+		command = strings.ReplaceAll(command, shown, printed)
+	}
+	switch {
+	case signals.MatchString(command):
+		words := strings.Fields(command)
+		for _, word := range words[1:] {
+			r.signal(words[0], word)
+		}
+	case isDaemon.MatchString(command):
+		r.start(command)
+		if len(s.output) > 0 || s.status != 0 {
+			r.find()
+		}
+	default:
+		r.compare(command)
+	}
+}
+
+// compare runs a command that ends by itself.
+func (r *reader) compare(command string) {
+	r.t.Helper()
+	var printed string
+	var status int
+	agrees := func() bool {
+		printed, status = r.run(command)
+		if status != r.step.status || !r.step.shown {
+			return status == r.step.status
+		}
+		ids, ok := agree(r.step.output, printed)
+		for shown, printed := range ids {
+			r.ids[shown] = printed
+		}
+		return ok
+	}
+	tool, _, _ := strings.Cut(command, " ")
+	switch {
+	case agrees() || looks.MatchString(command) && until(agrees):
+	case status == 127 && !strings.Contains(tool, "dc_"):
+		fmt.Fprintf(r.t.Output(), "%s:%d: not compared: %s is not installed\n", r.guide, r.step.line, tool)
+	case !r.step.shown:
+		r.wrong("it ended with status %d, not %d, and printed\n%s", status, r.step.status, printed)
+	default:
+		r.wrong("it ended with status %d and printed\n%s\nThe guide has status %d and\n%s",
+			status, printed, r.step.status, strings.Join(r.step.output, "\n"))
+	}
+}
+
+// find waits until the output of the present step is in the log of a daemon that is not settled, and until that has
+// ended if the step has a status.
+func (r *reader) find() {
+	r.t.Helper()
+	found := until(func() bool {
+		for _, d := range r.daemons {
+			log, has := r.read(d.log), !d.settled
+			for _, line := range r.step.output {
+				has = has && logs(line, log)
+			}
+			if has && r.step.status != 0 {
+				has = r.hasEnded(d) && d.status == r.step.status
+				d.settled = has
+			}
+			if has {
+				return true
+			}
+		}
+		return false
+	})
+	if !found {
+		r.wrong("no daemon has logged all of this, and ended so if a status is given: %d\n%s", r.step.status,
+			strings.Join(r.step.output, "\n"))
+	}
+}
+
+// settle reports the daemons that have ended with an error of which the guide does not speak.
+func (r *reader) settle() {
+	r.t.Helper()
+	for _, d := range r.daemons {
+		if !d.settled && r.hasEnded(d) {
+			d.settled = true
+			if d.status != 0 {
+				r.wrong("before it, this ended with status %d: %s\n%s", d.status, d.command, r.read(d.log))
+			}
+		}
+	}
+}
+
+func (r *reader) wrong(format string, args ...any) {
+	r.t.Helper()
+	r.t.Errorf("%s:%d: %s\n%s", r.guide, r.step.line, r.step.command, fmt.Sprintf(format, args...))
+}

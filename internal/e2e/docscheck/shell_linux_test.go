@@ -1,0 +1,222 @@
+package docscheck
+
+import (
+	"bufio"
+	"bytes"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+const limit = 2 * time.Minute // how long a command may take
+
+// machine gives the namespaces that bash is started in the addresses and directories of the guides; $1 is where these
+// are. Then it carries out the files whose names it reads, all in this shell. After each it prints the status, and
+// which process was last put into the background.
+const machine = `set -e
+mount --make-rprivate /
+for dir in etc run var/lib; do
+	mkdir -p "$1/$dir"
+	[ $dir != etc ] || cp -a /etc/. "$1/etc" 2>/dev/null || :
+	mount --bind "$1/$dir" "/$dir"
+done
+echo 'hosts: files' >/etc/nsswitch.conf
+ip link set lo up
+for end in 1 2 3; do ip address add 10.0.0.$end/32 dev lo; done
+set +e
+shopt -s expand_aliases
+echo ready
+while read -r step; do
+	. "$step" >"$step.out" 2>&1 </dev/null
+	echo $? $!
+done`
+
+// A shell carries out the commands of one guide as its reader does: one after the other, daemons in terminals of
+// their own.
+type shell struct {
+	t       *testing.T
+	dir     string // for the commands' files and output
+	in      io.Writer
+	answers chan string
+	steps   int
+	daemons []*daemon // the newest is the last
+}
+
+// A daemon is one of which a guide has the command.
+type daemon struct {
+	command string
+	pid     int
+	log     string // the file
+	ended   bool
+	status  int
+	settled bool // it has ended as it should, or that is reported
+}
+
+// newShell starts a shell, in which bin has the programs. It ends with the test, and whatever it has started ends
+// with it, for it is the first process of its namespace.
+func newShell(t *testing.T, bin string) *shell {
+	t.Helper()
+	dir := t.TempDir()
+	work := filepath.Join(dir, "work")
+	for _, err := range []error{os.Mkdir(work, 0o700), os.Symlink(bin, filepath.Join(work, "bin"))} {
+		testutil.OK(t, err)
+	}
+	cmd := exec.Command("bash", "-c", machine, "bash", filepath.Join(dir, "root"))
+	cmd.Dir = work
+	cmd.Env = []string{"PATH=" + bin + ":/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=" + work,
+		"LC_ALL=C.UTF-8"}
+	cmd.SysProcAttr = &syscall.SysProcAttr{
+		Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWNET | syscall.CLONE_NEWPID,
+		Pdeathsig:  syscall.SIGKILL,
+	}
+	if os.Geteuid() != 0 {
+		cmd.SysProcAttr.Cloneflags |= syscall.CLONE_NEWUSER
+		cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}}
+		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}}
+	}
+	in, err := cmd.StdinPipe()
+	testutil.OK(t, err)
+	out, err := cmd.StdoutPipe()
+	testutil.OK(t, err)
+	var why bytes.Buffer
+	cmd.Stderr = &why
+	const lacking = "namespaces with addresses and directories of the guides can't be made here; root may be able to: "
+	if err := cmd.Start(); err != nil {
+		t.Skip(lacking, err)
+	}
+	s := &shell{t: t, dir: dir, in: in, answers: make(chan string)}
+	t.Cleanup(func() {
+		_ = cmd.Process.Kill()
+		for range s.answers { // until it is closed
+		}
+		_ = cmd.Wait()
+	})
+	go func() {
+		defer close(s.answers)
+		for lines := bufio.NewScanner(out); lines.Scan(); {
+			s.answers <- lines.Text()
+		}
+	}()
+	if <-s.answers != "ready" {
+		_ = cmd.Wait()
+		t.Skip(lacking, &why)
+	}
+	return s
+}
+
+// run has a command carried out, and returns what it printed and its status.
+func (s *shell) run(command string) (printed string, status int) {
+	s.t.Helper()
+	output, status, _ := s.source(command)
+	return waitNotice.ReplaceAllString(strings.ReplaceAll(s.read(output), "\r\n", "\n"), ""), status
+}
+
+// waitNotice matches the line that dc_admin prints when a command is slow. Whether it appears depends on the machine.
+var waitNotice = regexp.MustCompile(`(?m)^dc_admin: still running after .*\n`)
+
+// source has the shell read a script. It returns the file with the output, the status, and the process that was last
+// put into the background.
+func (s *shell) source(script string) (output string, status, background int) {
+	s.t.Helper()
+	s.steps++
+	file := filepath.Join(s.dir, fmt.Sprint(s.steps))
+	testutil.OK(s.t, os.WriteFile(file, []byte(script+"\n"), 0o600))
+	if _, err := fmt.Fprintln(s.in, file); err != nil {
+		s.t.Fatal(err)
+	}
+	select {
+	case answer := <-s.answers:
+		if n, _ := fmt.Sscan(answer, &status, &background); n == 0 {
+			s.t.Fatalf("the shell has ended at %s", script)
+		}
+	case <-time.After(limit):
+		s.t.Fatalf("it has not ended after %v: %s\n%s", limit, script, s.read(file+".out"))
+	}
+	return file + ".out", status, background
+}
+
+func (s *shell) read(file string) string {
+	s.t.Helper()
+	b, err := os.ReadFile(file)
+	testutil.OK(s.t, err)
+	return string(b)
+}
+
+// until repeats something until it is so, and tells whether that has come to be.
+func until(f func() bool) bool {
+	for deadline := time.Now().Add(testutil.Patience); !f(); time.Sleep(100 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			return false
+		}
+	}
+	return true
+}
+
+var (
+	// isDaemon finds the commands that don't end by themselves: with -check a daemon only looks at its settings.
+	isDaemon = regexp.MustCompile(`^(?:bin/)?dc_(?:server|client|snoop) (?:[^-]|-[^c]|-c[^h])`)
+	// isUp finds the line with which a daemon is up, or says what is wrong.
+	isUp = regexp.MustCompile(`level=WARN|msg=(?:started|ready)\n`)
+)
+
+// start starts a daemon, and waits until it is up, has ended, or says what is wrong.
+func (s *shell) start(command string) {
+	s.t.Helper()
+	d := &daemon{command: command, log: filepath.Join(s.dir, fmt.Sprintf("%d.log", s.steps+1))}
+	testutil.OK(s.t, os.WriteFile(d.log, nil, 0o600))
+	_, _, d.pid = s.source(fmt.Sprintf("( exec %s\n) >%s 2>&1 &", command, d.log))
+	s.daemons = append(s.daemons, d)
+	if !until(func() bool { return isUp.MatchString(s.read(d.log)) || s.hasEnded(d) }) {
+		s.t.Fatalf("it has not started after %v: %s\n%s", testutil.Patience, command, s.read(d.log))
+	}
+}
+
+// hasEnded tells whether a daemon has ended, and notes its status.
+func (s *shell) hasEnded(d *daemon) bool {
+	s.t.Helper()
+	if !d.ended {
+		if _, status := s.run(fmt.Sprint("kill -0 ", d.pid)); status != 0 {
+			_, d.status = s.run(fmt.Sprint("wait ", d.pid))
+			d.ended = true
+		}
+	}
+	return d.ended
+}
+
+// signal carries out "stop", "crash" and "again" for the newest daemon that has a word in its command.
+func (s *shell) signal(verb, word string) {
+	s.t.Helper()
+	var d *daemon
+	for _, d = range slices.Backward(s.daemons) {
+		if slices.Contains(strings.Fields(d.command), word) {
+			break
+		}
+		d = nil
+	}
+	if d == nil {
+		s.t.Fatalf("%s: no daemon was started with %s", verb, word)
+	}
+	switch verb {
+	case "again":
+		if !until(func() bool { return s.hasEnded(d) }) {
+			s.t.Fatalf("again %s: it has not ended", word)
+		}
+		s.start(d.command)
+	case "crash":
+		s.run(fmt.Sprintf("kill -9 %d; wait %[1]d", d.pid))
+		d.ended, d.settled = true, true
+	default:
+		_, d.status = s.run(fmt.Sprintf("kill %d; wait %[1]d", d.pid))
+		d.ended = true
+	}
+}

@@ -1,0 +1,104 @@
+package interop
+
+import (
+	"bufio"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+// A browser is a Chromium without a window, which takes commands of the DevTools protocol through a pipe.
+type browser struct {
+	t       *testing.T
+	in      io.Writer
+	out     *bufio.Reader
+	session string // of the page
+	asked   int    // commands so far
+}
+
+// browse starts a browser, which runs until the test has ended and asks nobody but this machine.
+func browse(t *testing.T) *browser {
+	t.Helper()
+	theirIn, in, err := os.Pipe()
+	testutil.OK(t, err)
+	out, theirOut, err := os.Pipe()
+	testutil.OK(t, err)
+	cmd := exec.CommandContext(t.Context(), "chromium", "--headless", "--disable-gpu", "--disable-quic",
+		"--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync",
+		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+		"--user-data-dir="+t.TempDir(), "--remote-debugging-pipe", "about:blank")
+	if os.Geteuid() == 0 {
+		cmd.Args = append(cmd.Args, "--no-sandbox") // it does not start as root otherwise
+	}
+	cmd.ExtraFiles = []*os.File{theirIn, theirOut}
+	testutil.OK(t, cmd.Start())
+	theirIn.Close()
+	theirOut.Close()
+	b := &browser{t: t, in: in, out: bufio.NewReader(out)}
+	t.Cleanup(func() {
+		in.Close() // which ends it
+		_ = cmd.Wait()
+		out.Close()
+	})
+	var page struct{ TargetID, SessionID string }
+	b.do("Target.createTarget", map[string]any{"url": "about:blank"}, &page)
+	b.do("Target.attachToTarget", map[string]any{"targetId": page.TargetID, "flatten": true}, &page)
+	b.session = page.SessionID
+	return b
+}
+
+// do has the browser carry out a command, and reads the result.
+func (b *browser) do(method string, params map[string]any, result any) {
+	b.t.Helper()
+	b.asked++
+	command, err := json.Marshal(map[string]any{"id": b.asked, "method": method, "params": params})
+	testutil.OK(b.t, err)
+	if b.session != "" {
+		command = fmt.Appendf(command[:len(command)-1], `,"sessionId":%q}`, b.session)
+	}
+	_, err = b.in.Write(append(command, 0))
+	testutil.OK(b.t, err)
+	for {
+		message, err := b.out.ReadBytes(0)
+		testutil.OK(b.t, err)
+		var answer struct {
+			ID            int
+			Result, Error json.RawMessage
+		}
+		testutil.OK(b.t, json.Unmarshal(message[:len(message)-1], &answer))
+		switch {
+		case answer.ID != b.asked: // an event
+		case answer.Error != nil:
+			b.t.Fatalf("%s: %s", method, answer.Error)
+		default:
+			testutil.OK(b.t, json.Unmarshal(answer.Result, result))
+			return
+		}
+	}
+}
+
+// open goes to an address.
+func (b *browser) open(url string) {
+	b.t.Helper()
+	b.do("Page.navigate", map[string]any{"url": url}, new(any))
+}
+
+// resize gives the page the size of a screen.
+func (b *browser) resize(width, height int) {
+	b.t.Helper()
+	b.do("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": height, "deviceScaleFactor": 1,
+		"mobile": false}, new(any))
+}
+
+// says evaluates an expression in the page, to text.
+func (b *browser) says(expression string) string {
+	b.t.Helper()
+	var answer struct{ Result struct{ Value any } }
+	b.do("Runtime.evaluate", map[string]any{"expression": expression}, &answer)
+	return fmt.Sprint(answer.Result.Value)
+}

@@ -1,0 +1,236 @@
+package interop
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/rand"
+	"encoding/base64"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/tls/resumecheck"
+)
+
+// A fleet is two machines, each with a dc_client that brings the keys of one set to a server of each kind.
+type fleet struct {
+	every    time.Duration // how long a key encrypts; a ticket lives for twice as long
+	machines [2]*machine
+}
+
+type machine struct {
+	up      sync.RWMutex // held while it boots
+	agent   *procs.Process
+	dir     string // what it keeps in memory
+	servers []*served
+}
+
+type served struct {
+	kind
+	*procs.Process
+	at *resumecheck.Server
+}
+
+// keysFile is the machine's file with the keys in the raw format, the one that encrypts first.
+func (m *machine) keysFile() string { return filepath.Join(m.dir, "raw") }
+
+func newFleet(t *testing.T, f *farm, set string, every time.Duration, kinds ...kind) *fleet {
+	leader := f.leads(t).Admin()
+	defer leader.Close()
+	testutil.OK(t, leader.CreateTickets(t.Context(), set, every, 2*every))
+	var nodes []string
+	for _, n := range f.nodes {
+		nodes = append(nodes, n.Listen.String())
+	}
+	fl := &fleet{every: every}
+	for i := range fl.machines {
+		m := &machine{dir: testutil.ShortDir(t)}
+		fl.machines[i] = m
+		command := []string{filepath.Join(bin, "dc_client"), "-server", strings.Join(nodes, ","),
+			"-listen", "UNIX:" + filepath.Join(m.dir, "cache"), "-tickets", set + "=raw:" + m.keysFile()}
+		for _, k := range kinds {
+			if k.needs == "" || there(k.needs) {
+				s, flags := m.place(t, k, set)
+				m.servers = append(m.servers, s)
+				command = append(command, flags...)
+			}
+		}
+		m.agent = &procs.Process{Name: fmt.Sprintf("agent %d of %s", i+1, set), Command: command}
+		t.Cleanup(func() { m.stop(t) })
+		m.boot(t)
+	}
+	return fl
+}
+
+// place writes the configuration of a server, and gives the flags that have dc_client bring its keys.
+func (m *machine) place(t *testing.T, k kind, set string) (s *served, flags []string) {
+	t.Helper()
+	dir := t.TempDir()
+	at, err := procs.FreeAddresses(2)
+	testutil.OK(t, err)
+	secret := make([]byte, 32)
+	rand.Read(secret)
+	keys, conf := filepath.Join(m.dir, k.format), filepath.Join(dir, "conf")
+	fill := strings.NewReplacer("DIR", dir, "CONF", conf, "LISTEN", at[0], "PORT", port(at[0]), "OTHER", at[1],
+		"PID", keys+".pid", "KEYS", keys, "SET", set, "CACHE", "UNIX:"+filepath.Join(m.dir, "cache"),
+		"CERTIFICATE", certificateFile(), "PRIVATE", certificateKey(), "BOTH", bothFile(),
+		"SECRET", base64.StdEncoding.EncodeToString(secret), "GOSERVER", goServer())
+	testutil.OK(t, os.WriteFile(conf, []byte(strings.TrimSpace(fill.Replace(k.conf))+"\n"), 0o600))
+	s = &served{k, &procs.Process{Name: k.name}, &resumecheck.Server{Address: at[0], Name: host}}
+	for _, word := range k.command {
+		s.Command = append(s.Command, fill.Replace(word))
+	}
+	if k.format != "" {
+		target := set + "=" + k.format + ":" + keys
+		if k.socket {
+			target += "@" + filepath.Join(dir, "socket")
+		}
+		flags = append(flags, "-tickets", target)
+	}
+	if k.run != "" {
+		flags = append(flags, "-tickets-run", fill.Replace(k.run))
+	}
+	return s, flags
+}
+
+// boot starts a machine, as after its power was cut: what was in memory is gone.
+func (m *machine) boot(t *testing.T) {
+	t.Helper()
+	m.up.Lock()
+	defer m.up.Unlock()
+	for _, s := range m.servers {
+		_ = s.Stop() // a killed master would leave its workers
+	}
+	m.agent.Kill()
+	old, err := filepath.Glob(m.dir + "/*")
+	testutil.OK(t, err)
+	for _, file := range old {
+		testutil.OK(t, os.Remove(file))
+	}
+	testutil.OK(t, m.agent.Start())
+	testutil.Eventually(t, m.agent.Name+" has started", func() bool {
+		testutil.OK(t, m.agent.Died())
+		return strings.Contains(m.agent.Log(), "msg=started")
+	})
+	for _, s := range m.servers {
+		testutil.OK(t, s.Start())
+	}
+	for _, s := range m.servers {
+		testutil.Eventually(t, s.Name+" gives tickets", func() bool {
+			testutil.OK(t, s.Died())
+			_, err := resumecheck.Begin(t.Context(), s.at, resumecheck.Ticket13)
+			return err == nil
+		})
+	}
+}
+
+func (m *machine) stop(t *testing.T) {
+	for _, s := range m.servers {
+		if t.Failed() {
+			t.Logf("%s at %s: %s", s.Name, s.at.Address, s.Log())
+		}
+		_ = s.Stop()
+	}
+	if t.Failed() {
+		t.Log(m.agent.Name, m.agent.Log())
+	}
+	m.agent.Kill()
+}
+
+// rotates waits until the first machine's servers are to seal with another key, so many times, and then until all
+// machines know the next one, too.
+func (fl *fleet) rotates(t *testing.T, times int) {
+	t.Helper()
+	read := func() string {
+		b, err := os.ReadFile(fl.machines[0].keysFile())
+		testutil.OK(t, err)
+		return string(b[:32])
+	}
+	for range times {
+		before := read()
+		testutil.Eventually(t, "the key changes", func() bool { return read() != before })
+		time.Sleep(fl.every / 2)
+	}
+}
+
+// agree waits until the servers of both machines seal with the same keys.
+func (fl *fleet) agree(t *testing.T) {
+	t.Helper()
+	for k, s := range fl.machines[0].servers {
+		other := fl.machines[1].servers[k]
+		testutil.Eventually(t, "both servers of "+s.Name+" seal with one key", func() bool {
+			x, err := resumecheck.Begin(t.Context(), s.at, resumecheck.Ticket13)
+			if err != nil {
+				return false
+			}
+			y, err := resumecheck.Begin(t.Context(), other.at, resumecheck.Ticket13)
+			if err != nil || !s.noName && !bytes.Equal(x.KeyName(), y.KeyName()) {
+				return false
+			}
+			ok, err := resumecheck.Resumes(t.Context(), other.at, x)
+			return ok && err == nil
+		})
+	}
+}
+
+// slowRotations is how often the keys of lighttpd change, which takes two and a half minutes each time.
+func slowRotations(t *testing.T) int {
+	n, err := strconv.Atoi(cmp.Or(os.Getenv("DISTCACHE_INTEROP_ROTATIONS"), "1"))
+	testutil.OK(t, err)
+	return n
+}
+
+// TestFleet has the servers of two machines resume each other's sessions by tickets, while the cluster changes the keys
+// ten times, its leader is killed, a dc_client is frozen for two of the changes, and a machine boots anew.
+func TestFleet(t *testing.T) {
+	needs(t, "openssl")
+	t.Parallel()
+	makeCertificate(t)
+	f := newFarm(t, 3, 0)
+	began := time.Now()
+	slow := newFleet(t, f, "slow", 145*time.Second, lighttpd)
+	slowly := slow.watch(t)
+	fl := newFleet(t, f, "quick", 15*time.Second, kinds...)
+	fl.agree(t)
+	w := fl.watch(t)
+
+	fl.rotates(t, 2)
+	f.leads(t).Kill()
+	fl.rotates(t, 1)
+	f.whole(t)
+
+	var e events
+	thaw := freeze(t, fl.machines[1].agent)
+	for i := range e.missed {
+		fl.rotates(t, 1)
+		e.missed[i] = time.Now().Add(-fl.every / 2)
+	}
+	thaw()
+	e.thawed = time.Now()
+	fl.rotates(t, 2)
+
+	fl.machines[1].boot(t)
+	fl.rotates(t, 3)
+	w.judge(t, e, 10)
+
+	rotations := slowRotations(t)
+	time.Sleep(time.Until(began.Add(time.Duration(rotations)*slow.every + 15*time.Second)))
+	slowly.judge(t, events{}, rotations)
+
+	for _, n := range f.nodes {
+		n.Kill()
+	}
+	fl.machines[1].boot(t) // with keys of its own
+	f.whole(t)
+	fl.agree(t)
+}
+
+// goServer is the program in testdata/server.
+func goServer() string { return filepath.Join(scratch, "server") }

@@ -1,0 +1,72 @@
+package interop
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+// httpdConf is a configuration of Apache httpd. What matters is in the last lines; ServerName has a port, the same on
+// all machines, because httpd ties sessions to it.
+const httpdConf = `
+ServerRoot /usr/lib/apache2
+PidFile %[1]s/pid
+Mutex file:%[1]s
+ErrorLog %[1]s/log
+LogLevel warn ssl:info
+Listen %[2]s
+LoadModule mpm_event_module modules/mod_mpm_event.so
+LoadModule authz_core_module modules/mod_authz_core.so
+LoadModule socache_%[5]s_module modules/mod_socache_%[5]s.so
+LoadModule ssl_module modules/mod_ssl.so
+User www-data
+Group www-data
+DocumentRoot %[1]s
+
+ServerName interop.test:443
+SSLEngine on
+SSLCertificateFile %[3]s
+SSLCertificateKeyFile %[4]s
+SSLSessionTickets off
+SSLSessionCache %[5]s:%[6]s
+SSLSessionCacheTimeout 300
+`
+
+func httpd(module string) program {
+	return program{
+		name: "httpd " + module, needs: []string{"apache2"}, store: original[module],
+		start: func(t *testing.T, at place) instance {
+			return configured(t, "apache2", []string{"apache2", "-X", "-f"}, func(dir, listen string) string {
+				return fmt.Sprintf(httpdConf, dir, listen, certificateFile(), certificateKey(), module, at.of(module))
+			})
+		},
+		visits: tls("httpd "+module, browsers...),
+	}
+}
+
+// original has the store behind a protocol's module, by the name that programs have for the module.
+var original = map[string]string{"memcache": "memcached", "redis": "redis"}
+
+// of is where a program's module of that name finds its store.
+func (p place) of(module string) string {
+	if original[module] == "redis" {
+		return p.redis
+	}
+	return p.memcached
+}
+
+// configured makes an instance of a program whose last argument is a file with a configuration. conf returns that for a
+// directory and an address to listen at.
+func configured(t *testing.T, name string, command []string, conf func(dir, listen string) string) instance {
+	t.Helper()
+	dir := t.TempDir()
+	at, err := procs.FreeAddresses(1)
+	testutil.OK(t, err)
+	file := filepath.Join(dir, "conf")
+	testutil.OK(t, os.WriteFile(file, []byte(conf(dir, at[0])), 0o600))
+	return instance{procs.Process{Name: name, Command: append(command, file)}, at[0]}
+}

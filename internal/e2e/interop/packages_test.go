@@ -1,0 +1,120 @@
+package interop
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+// packages are the Debian packages that have what the tests need: programs, by their names, and files.
+var packages = map[string]string{
+	"apache2":                                "apache2",
+	"dnsdist":                                "dnsdist",
+	"dumpcap":                                "wireshark-common",
+	"h2o":                                    "h2o",
+	"haproxy":                                "haproxy",
+	"lighttpd":                               "lighttpd",
+	"memcached":                              "memcached",
+	"memccapable":                            "libmemcached-tools",
+	"nghttpx":                                "nghttp2-proxy",
+	"nginx":                                  "nginx-light",
+	"openssl":                                "openssl",
+	"php":                                    "php-cli",
+	"proftpd":                                "proftpd-core",
+	"redis-benchmark":                        "redis-tools",
+	"redis-cli":                              "redis-tools",
+	"redis-server":                           "redis-server",
+	"stunnel":                                "stunnel4",
+	"tshark":                                 "tshark",
+	"/usr/bin/python3":                       "python3",
+	"/usr/bin/ruby":                          "ruby",
+	"/usr/lib/lighttpd/mod_openssl.so":       "lighttpd-mod-openssl",
+	"/usr/lib/postfix/sbin/master":           "postfix",
+	"/usr/lib/proftpd/mod_tls_redis.so":      "proftpd-mod-crypto",
+	"/usr/share/doc/php-memcached":           "php-memcached",
+	"/usr/share/doc/php-redis":               "php-redis",
+	"/usr/share/doc/python3-pymemcache":      "python3-pymemcache",
+	"/usr/share/doc/python3-redis":           "python3-redis",
+	"/usr/share/php/Illuminate/Redis":        "php-laravel-framework",
+	"/usr/share/php/Symfony/Component/Cache": "php-symfony-cache",
+	"/usr/share/php/Symfony/Component/Lock":  "php-symfony-lock",
+	"/usr/share/doc/python3-django-redis":    "python3-django-redis",
+	"/usr/share/doc/python3-flask-limiter":   "python3-flask-limiter",
+	"/usr/share/doc/ruby-activesupport":      "ruby-activesupport",
+	"/usr/share/doc/ruby-dalli":              "ruby-dalli",
+	"/usr/share/doc/ruby-redis":              "ruby-redis",
+}
+
+// install installs the packages that are missing, if this is root on Debian. Tests of programs that are still missing
+// are skipped.
+func install() {
+	var missing []string
+	for file, name := range packages {
+		if !there(file) {
+			missing = append(missing, name)
+		}
+	}
+	if len(missing) == 0 || os.Geteuid() != 0 || !exists("/etc/debian_version") {
+		return
+	}
+	slices.Sort(missing)
+	fmt.Println("installing", missing)
+	args := append([]string{"install.sh"}, slices.Compact(missing)...)
+	if out, err := exec.Command("sh", args...).CombinedOutput(); err != nil {
+		fmt.Printf("not everything could be installed: %v\n%s\n", err, out[max(0, len(out)-2000):])
+	}
+}
+
+// build builds the programs in Go that the tests run. What needs modules that can't be fetched is left out.
+func build() {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	defer cancel()
+	var all sync.WaitGroup
+	for dir, args := range map[string][]string{
+		testutil.SourcePath("loadtest/peers/clients"): {"build", "-o", goClients(), "."},
+		"testdata/server": {"build", "-o", goServer(), "."},
+	} {
+		all.Go(func() {
+			cmd := exec.CommandContext(ctx, "go", args...)
+			cmd.Dir = dir
+			if out, err := cmd.CombinedOutput(); err != nil {
+				fmt.Printf("%s: go %v: %v\n%s\n", dir, args, err, out[max(0, len(out)-500):])
+			}
+		})
+	}
+	all.Wait()
+}
+
+// needs skips a test without "make interop", or without files that it needs.
+func needs(t *testing.T, files ...string) {
+	t.Helper()
+	if !asked {
+		t.Skip("only with \"make interop\"")
+	}
+	for _, f := range files {
+		if there(f) {
+			continue
+		}
+		if packages[f] == "" {
+			t.Skipf("%s is missing", f)
+		}
+		t.Skipf("%s is missing; Debian has it in the package %s", f, packages[f])
+	}
+}
+
+func there(file string) bool {
+	_, err := exec.LookPath(file)
+	return err == nil || exists(file)
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}

@@ -1,0 +1,62 @@
+package interop
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+// TestPage has a browser show the page of a node's admin listener, also when that node has died.
+func TestPage(t *testing.T) {
+	needs(t, "chromium")
+	t.Parallel()
+	f := newFarm(t, 3, 0)
+	free, err := procs.FreeAddresses(len(f.nodes))
+	testutil.OK(t, err)
+	for i, n := range f.nodes {
+		testutil.OK(t, n.Stop())
+		n.Command = append(n.Command, "-admin", "IP:"+free[i])
+	}
+	f.whole(t)
+	b := browse(t)
+	b.resize(1280, 900)
+	b.open("http://" + free[0] + "/")
+	see := func(want ...string) {
+		t.Helper()
+		var page string
+		testutil.Eventually(t, "the page says "+strings.Join(want, ", "), func() bool {
+			page = b.says("document.documentElement.outerHTML")
+			for _, w := range want {
+				if !regexp.MustCompile(w).MatchString(page) {
+					return false
+				}
+			}
+			return true
+		})
+		if strings.Contains(page, "undefined") || strings.Contains(page, "NaN") {
+			t.Errorf("the page has a value that is none:\n%s", page)
+		}
+	}
+	see("as n1 sees it", `n\d leads, in term \d+`, `>n1</th>`, `>n2</th>`, `>n3</th>`, `<polyline class="c0"`,
+		`<polyline class="c1"`, `<polyline class="c2"`, `>The cluster is serving with 3 of 3 nodes\.<`)
+	// Where each row and column of the nodes' table is.
+	const layout = `[...document.querySelectorAll("#nodes th")].map(th => {
+		const box = th.getBoundingClientRect();
+		return [th.textContent, box.x, box.y];
+	}).join(" ")`
+	before := b.says(layout)
+	b.resize(360, 740)
+	if b.says("document.documentElement.scrollWidth <= innerWidth") != "true" {
+		t.Error("on a small screen the page has to be moved sideways")
+	}
+	b.resize(1280, 900)
+	f.nodes[0].Kill()
+	see("as n[23] sees it", `id="verdict"[^>]*>n1 is down\. The cluster is serving with 2 of 3 nodes\.`,
+		"<li>n1: no answer from it", `class="wrong"><th [^>]*>n1</th>`)
+	if after := b.says(layout); after != before {
+		t.Errorf("the table has moved from\n%s\nto\n%s", before, after)
+	}
+}

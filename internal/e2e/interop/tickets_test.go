@@ -1,0 +1,118 @@
+package interop
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/resp"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// ticketsOf makes visits of clients that get a ticket from one instance of a server, and want to resume with it at the
+// other. That works if both have the same keys, which only the store can have brought them.
+func ticketsOf(name string) func(*testing.T, [2]string, [2]place) []*visit {
+	return func(t *testing.T, at [2]string, places [2]place) []*visit {
+		all := tls(name, browsers...)(t, at, places)
+		for _, v := range all {
+			v.keys = true
+		}
+		return all
+	}
+}
+
+// h2oTickets make their keys themselves: of two instances that do so at a time, one finds that the record has changed,
+// and takes the keys that are there.
+var h2oTickets = program{
+	name: "h2o tickets", needs: []string{"h2o"},
+	start:  func(t *testing.T, at place) instance { return h2oAt(t, at, "ticket", "BINARY") },
+	visits: ticketsOf("h2o tickets"),
+}
+
+// nghttpxTickets only read their keys. The commands in docs/frontends.md write them.
+var nghttpxTickets = program{
+	name: "nghttpx tickets", needs: []string{"nghttpx", "redis-cli"},
+	start: func(t *testing.T, at place) instance {
+		testutil.OK(t, rotate(t.Context(), at))
+		return nghttpxAt(t, "--tls-ticket-key-memcached="+comma(at.memcached), "--tls-ticket-key-memcached-interval=1s")
+	},
+	visits: func(t *testing.T, at [2]string, places [2]place) []*visit {
+		all := ticketsOf("nghttpx tickets")(t, at, places)
+		for _, v := range all {
+			leave := v.leave
+			v.leave = func(ctx context.Context) error { // the second instance then opens the ticket with an older key
+				if err := leave(ctx); err != nil {
+					return err
+				}
+				return rotate(ctx, places[0])
+			}
+		}
+		return all
+	},
+}
+
+// The script of the documentation never loses the older keys: when it can't read them, it writes nothing.
+func TestKeysAreKept(t *testing.T) {
+	for _, tool := range []string{"redis-cli", "openssl"} {
+		if _, err := exec.LookPath(tool); err != nil {
+			t.Skip("the script needs ", tool, ", which is not installed")
+		}
+	}
+	m := store.NewMemory(0)
+	defer m.Close()
+	records := &unreadable{Records: m}
+	s, err := resp.New(resp.Config{Store: records})
+	testutil.OK(t, err)
+	l := testutil.Listen(t, "tcp")
+	testutil.Serve(t, l, s)
+	at := place{redis: l.Addr().String()}
+
+	for i, want := range []int{1, 2, 3, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 12} {
+		records.failing.Store(i == 3)
+		if err := rotate(t.Context(), at); (err != nil) != (i == 3) {
+			t.Errorf("run %d: %v", i, err)
+		}
+		r, err := m.Load(t.Context(), []byte("nghttpx:tls-ticket-key"), true)
+		if err != nil || len(r.Value) != 4+want*50 {
+			t.Errorf("after run %d the record has %d bytes, not %d keys: %v", i, len(r.Value), want, err)
+		}
+	}
+}
+
+// unreadable is a store whose records can be replaced when they can't be read.
+type unreadable struct {
+	store.Records
+	failing atomic.Bool
+}
+
+func (u *unreadable) Load(ctx context.Context, key []byte, value bool) (wire.Record, error) {
+	if u.failing.Load() {
+		return wire.Record{}, wire.Disconnected
+	}
+	return u.Records.Load(ctx, key, value)
+}
+
+// rotate makes a new key for nghttpx with the commands of the documentation.
+func rotate(ctx context.Context, at place) error {
+	docs, err := os.ReadFile(testutil.SourcePath("docs/frontends.md"))
+	if err != nil {
+		return err
+	}
+	_, script, _ := strings.Cut(string(docs), "    #!/bin/sh\n")
+	script, _, found := strings.Cut(script, "\n\n")
+	if !found {
+		return fmt.Errorf("docs/frontends.md has no script")
+	}
+	script = strings.ReplaceAll(script, "redis-cli", "redis-cli -p "+port(at.redis))
+	out, err := exec.CommandContext(ctx, "sh", "-c", script).CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "OK") {
+		return fmt.Errorf("rotating the keys: %v\n%s", err, out)
+	}
+	return nil
+}

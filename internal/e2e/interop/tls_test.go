@@ -1,0 +1,121 @@
+package interop
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+// host is the name for which the servers have a certificate.
+const host = "interop.test"
+
+var certifying sync.Mutex
+
+// The servers have one certificate.
+func certificateFile() string { return filepath.Join(scratch, "cert.pem") }
+func certificateKey() string  { return filepath.Join(scratch, "key.pem") }
+func bothFile() string        { return filepath.Join(scratch, "both.pem") }
+
+// makeCertificate makes it once for all tests.
+func makeCertificate(t *testing.T) {
+	t.Helper()
+	certifying.Lock()
+	defer certifying.Unlock()
+	if exists(certificateFile()) {
+		return
+	}
+	newCertificate(t, certificateFile(), certificateKey())
+	certificate, err := os.ReadFile(certificateFile())
+	testutil.OK(t, err)
+	key, err := os.ReadFile(certificateKey())
+	testutil.OK(t, err)
+	testutil.OK(t, os.WriteFile(bothFile(), append(certificate, key...), 0o600))
+}
+
+func newCertificate(t *testing.T, certificate, key string) {
+	t.Helper()
+	output(t, "openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes",
+		"-days", "2", "-subj", "/CN="+host, "-keyout", key, "-out", certificate)
+}
+
+// comma is an address in the form HOST,PORT.
+func comma(at string) string { return strings.Replace(at, ":", ",", 1) }
+
+// A client is openssl s_client.
+type client struct {
+	name    string
+	options []string
+	say     string // what it sends, so that the server answers; TLS 1.3 brings the session with that
+}
+
+// page is a request for one.
+const page = "GET / HTTP/1.0\r\n\r\n"
+
+// browsers resume with TLS 1.2 and 1.3, by whatever the server has given them.
+var browsers = []client{{"TLS 1.2", []string{"-tls1_2"}, page}, {"TLS 1.3", []string{"-tls1_3"}, page}}
+
+// withoutTicket has a session be resumed by its id, which only TLS 1.2 has.
+var withoutTicket = client{"TLS 1.2", []string{"-tls1_2", "-no_ticket"}, page}
+
+// tls makes visits of clients that get a session from one instance of a server, and want to resume it at the other.
+func tls(name string, clients ...client) func(*testing.T, [2]string, [2]place) []*visit {
+	return func(t *testing.T, at [2]string, _ [2]place) (all []*visit) {
+		for _, c := range clients {
+			session := filepath.Join(t.TempDir(), "session")
+			all = append(all, &visit{
+				name: name + ", " + c.name,
+				leave: func(ctx context.Context) error {
+					resumed, err := c.handshake(ctx, at[0], "", session+".new")
+					if err != nil {
+						return err
+					}
+					if resumed {
+						return errors.New("a new session was resumed")
+					}
+					if info, err := os.Stat(session + ".new"); err != nil || info.Size() == 0 {
+						return fmt.Errorf("the server gave no session: %v", err)
+					}
+					return os.Rename(session+".new", session)
+				},
+				find: func(ctx context.Context) (bool, error) { return c.handshake(ctx, at[1], session, "") },
+			})
+		}
+		return all
+	}
+}
+
+// handshake connects, and tells whether a session was resumed. The new session goes to the file out, that to be resumed
+// comes from the file in, unless they are empty.
+func (c client) handshake(ctx context.Context, at, in, out string) (resumed bool, err error) {
+	args := append([]string{"s_client", "-connect", at, "-servername", host, "-ign_eof"}, c.options...)
+	if network(at) == "unix" {
+		args[1] = "-unix"
+	}
+	if in != "" {
+		args = append(args, "-sess_in", in)
+	}
+	if out != "" {
+		args = append(args, "-sess_out", out)
+	}
+	cmd := exec.CommandContext(ctx, "openssl", args...)
+	cmd.Stdin = strings.NewReader(c.say)
+	said, err := cmd.CombinedOutput()
+	text := string(said)
+	switch {
+	case ctx.Err() != nil:
+		return false, ctx.Err()
+	case strings.Contains(text, "\nReused, TLS"):
+		return true, nil
+	case strings.Contains(text, "\nNew, TLS"):
+		return false, nil
+	}
+	return false, fmt.Errorf("openssl %s: %w\n%s", strings.Join(args, " "), err, text)
+}

@@ -1,0 +1,143 @@
+package interop
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/fronttest"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+// What deletes everything has a node of its own, and is tried at the node and through a dc_client. The answers count,
+// not how soon they come.
+func TestTools(t *testing.T) {
+	needs(t)
+	t.Parallel()
+	slow := []string{"-timeout", "60s"}
+	f := newFarm(t, 1, 1, slow...)
+	node, at := f.nodes[0], freePlace(t)
+	testutil.OK(t, node.Stop())
+	node.Flags(append(at.flags(), slow...)...)
+	f.whole(t)
+	for name, at := range map[string]place{"dc_server": at, "dc_client": f.places[0]} {
+		t.Run(name, func(t *testing.T) {
+			t.Run("memccapable", func(t *testing.T) { memccapable(t, at) })
+			t.Run("libmemcached", func(t *testing.T) { libmemcached(t, at) })
+			t.Run("redis-benchmark", func(t *testing.T) { redisBenchmark(t, at) })
+			t.Run("conversations", func(t *testing.T) { conversations(t, at, name == "dc_client") })
+		})
+	}
+}
+
+// output runs a command, which has to succeed.
+func output(t *testing.T, command ...string) string {
+	t.Helper()
+	out, err := exec.CommandContext(t.Context(), command[0], command[1:]...).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", strings.Join(command, " "), err, out)
+	}
+	return string(out)
+}
+
+// memccapable has a test for each command of memcached's text and binary protocols.
+func memccapable(t *testing.T, at place) {
+	needs(t, "memccapable")
+	out := output(t, "memccapable", "-h", "127.0.0.1", "-p", port(at.memcached))
+	if passed := strings.Count(out, "[pass]"); passed != 54 {
+		t.Errorf("%d of 54 tests pass:\n%s", passed, out)
+	}
+}
+
+// libmemcached's tools copy a file to the store and back, and put some load on it.
+func libmemcached(t *testing.T, at place) {
+	needs(t, "memccapable")
+	servers := "--servers=" + at.memcached
+	file := filepath.Join(t.TempDir(), "file")
+	text := strings.Repeat("some text\n", 5000)
+	testutil.OK(t, os.WriteFile(file, []byte(text), 0o600))
+	for _, protocol := range []string{"", "--binary"} {
+		with := func(tool string, args ...string) []string {
+			args = append([]string{tool, servers}, args...)
+			if protocol != "" {
+				args = append(args, protocol)
+			}
+			return args
+		}
+		output(t, with("memccp", file)...)
+		if got := output(t, with("memccat", "file")...); strings.TrimSpace(got) != strings.TrimSpace(text) {
+			t.Errorf("memccat %s returns %d bytes of %d", protocol, len(got), len(text))
+		}
+		output(t, with("memcexist", "file")...)
+		output(t, with("memctouch", "--expire=100", "file")...)
+		output(t, with("memcrm", "file")...)
+		if out, err := exec.Command("memcexist", with("", "file")[1:]...).CombinedOutput(); err == nil {
+			t.Errorf("memcexist finds what was removed: %s", out)
+		}
+		for _, test := range []string{"set", "get", "mget"} {
+			out := output(t, with("memcslap", "--test="+test, "--concurrency=4", "--execute-number=50",
+				"--initial-load=100")...)
+			if !strings.Contains(out, "seconds to") && !strings.Contains(out, "Time") {
+				t.Errorf("memcslap %s %s says:\n%s", protocol, test, out)
+			}
+		}
+	}
+}
+
+func redisBenchmark(t *testing.T, at place) {
+	needs(t, "redis-benchmark")
+	out := output(t, "redis-benchmark", "-p", port(at.redis), "-t", "ping,set,get,incr,mset", "-n", "1000", "-r",
+		"100000", "--csv")
+	for _, want := range []string{"PING_INLINE", "PING_MBULK", "SET", "GET", "INCR", "MSET (10 keys)"} {
+		if !strings.Contains(out, "\n\""+want+"\",") {
+			t.Errorf("no %s in:\n%s", want, out)
+		}
+	}
+	if strings.Contains(out, "rror") {
+		t.Errorf("it complains:\n%s", out)
+	}
+}
+
+// conversations has the same said to ours and to the originals, byte for byte. The packages of the protocols have the
+// conversations, and docs/frontends.md the reason for each difference.
+func conversations(t *testing.T, at place, client bool) {
+	docs, err := os.ReadFile(testutil.SourcePath("docs/frontends.md"))
+	testutil.OK(t, err)
+	// Without the original, ours is held to what it has answered before.
+	original := func(t *testing.T, program string, flags ...string) string {
+		return fronttest.Start(t, program, func(port string) []string { return append(flags, port) })
+	}
+	t.Run("memcached", func(t *testing.T) {
+		theirs := original(t, "memcached", "-u", "nobody", "-l", "127.0.0.1", "-U", "0", "-t", "1", "-p")
+		for name, codec := range map[string]fronttest.Codec{"text": fronttest.Text{}, "meta": fronttest.Text{},
+			"binary": fronttest.Binary{}} {
+			var partner fronttest.Partner
+			if theirs != "" {
+				partner = fronttest.Memcached(theirs, codec, false)
+			}
+			fronttest.Compare(t, testutil.SourcePath(fmt.Sprintf("wire/memcache/testdata/%s.txt", name)),
+				string(docs), partner,
+				fronttest.Memcached(at.memcached, codec, false))
+		}
+	})
+	t.Run("redis", func(t *testing.T) {
+		var theirs fronttest.Partner
+		if real := original(t, "redis-server", "--bind", "127.0.0.1", "--save", "", "--port"); real != "" {
+			theirs = fronttest.Redis(real, "", false)
+		}
+		ours := fronttest.Redis(at.redis, "", false)
+		fronttest.Compare(t, testutil.SourcePath("wire/resp/testdata/commands.txt"), string(docs), theirs,
+			func(t *testing.T, c *fronttest.Conversation) string {
+				answer := ours(t, c)
+				if client && c.Name == "DBSIZE" { // a dc_client does not know how much its servers have
+					return strings.NewReplacer(unknown+"\n+OK\n"+unknown, ":0\n+OK\n:1").Replace(answer)
+				}
+				return answer
+			})
+	})
+}
+
+const unknown = "-ERR the number of keys is not known here"

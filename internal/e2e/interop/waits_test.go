@@ -1,0 +1,119 @@
+package interop
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+// longest is how long a user of a program waits at most, with a store that does not answer.
+func longest(t *testing.T) time.Duration {
+	t.Helper()
+	s := os.Getenv("DISTCACHE_INTEROP_WAIT")
+	if s == "" {
+		return 12 * time.Second
+	}
+	d, err := time.ParseDuration(s)
+	testutil.OK(t, err)
+	return d
+}
+
+// waits measures how long users wait when all nodes are frozen, and how long when the original of the store is. Nothing
+// is asserted on it, but that our side ends a user's wait.
+func waits(t *testing.T, our *farm, ours []*visit, their stores, theirs []*visit) {
+	each(t, "and all is well again", ours, (*visit).goesOn)
+	each(t, "with the originals", theirs, (*visit).goesOn)
+	// What a server has asked the store for, it may still know: the last sessions have only been left.
+	each(t, "leave", append(ours[:len(ours):len(ours)], theirs...), (*visit).leaves)
+	limit := longest(t)
+	var nodes, originals []*procs.Process
+	for _, n := range our.nodes {
+		nodes = append(nodes, &n.Process)
+	}
+	for _, p := range their {
+		originals = append(originals, p)
+	}
+	with := make(map[string]wait)
+	t.Run("with all nodes frozen", func(t *testing.T) {
+		for _, heavy := range []bool{false, true} { // to start those takes the others' time
+			some := slices.DeleteFunc(slices.Clone(ours), func(v *visit) bool { return v.heavy != heavy })
+			for name, w := range measure(t, some, limit, nodes) {
+				with[name] = w
+				if w.took >= limit {
+					t.Errorf("%s: the user still waits after %v", name, limit)
+				}
+			}
+			our.whole(t)
+		}
+	})
+	without := measure(t, theirs, limit, originals)
+	var table strings.Builder
+	for _, v := range ours {
+		for _, what := range []string{"", ", new"} {
+			if w, ok := with[v.name+what]; ok {
+				fmt.Fprintf(&table, "\n%-40s %-8v %-8v %s", v.name+what, w, without[v.name+what], w.said)
+			}
+		}
+	}
+	t.Logf("how long users wait for a frozen cluster, and for the original:%s", table.String())
+}
+
+// A wait is how long a user waited, and what for.
+type wait struct {
+	took  time.Duration
+	limit time.Duration
+	said  string
+}
+
+func (w wait) String() string {
+	switch {
+	case w.limit == 0:
+		return "-"
+	case w.took >= w.limit:
+		return fmt.Sprintf("over %.0f s", w.limit.Seconds())
+	}
+	return fmt.Sprintf("%.1f s", w.took.Seconds())
+}
+
+// measure has users come to programs whose stores are frozen, all at the same time.
+func measure(t *testing.T, visits []*visit, limit time.Duration, frozen []*procs.Process) map[string]wait {
+	defer freeze(t, frozen...)()
+	found := make(map[string]wait)
+	var mu sync.Mutex
+	var all sync.WaitGroup
+	come := func(name string, do func(context.Context) error) {
+		all.Go(func() {
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			defer cancel()
+			began := time.Now()
+			w := wait{limit: limit, said: "found"}
+			if err := do(ctx); err != nil {
+				w.said = strings.ReplaceAll(err.Error(), "\n", " ")
+				w.said = w.said[:min(len(w.said), 100)]
+			}
+			w.took = time.Since(began)
+			mu.Lock()
+			defer mu.Unlock()
+			found[name] = w
+		})
+	}
+	for _, v := range visits {
+		if v.keys {
+			continue
+		}
+		come(v.name, v.looks)
+		if !v.heavy {
+			come(v.name+", new", v.leave)
+		}
+	}
+	all.Wait()
+	return found
+}

@@ -1,0 +1,180 @@
+package fronttest
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+var record = flag.Bool("record", false,
+	"write to testdata what the other program answers, and what we do where there is a reason")
+
+// A Conversation is what a client says, and what is answered. In a file it is a paragraph:
+//
+//	# name
+//	> what a client sends, a line each
+//	< what the other program answers
+//	! why ours is another answer, in the words of the documentation
+//	= our answer, if there is such a reason
+//
+// How lines become bytes is up to the protocol's tests; see [Unquote] and [Quote].
+type Conversation struct {
+	Name         string
+	Send         []string
+	theirs, ours string
+	reason       string
+}
+
+// A Partner has a conversation with a server, and returns the answer: lines, each with its end.
+type Partner func(t *testing.T, c *Conversation) string
+
+// Recorded runs a test that calls [Compare]. Some answers contain a TTL, so the test runs on the fake clock of a
+// [testutil.Bubble]. With the flag -record it runs on the real clock, because it talks to the other program.
+func Recorded(t *testing.T, test func(*testing.T)) {
+	if *record {
+		test(t)
+		return
+	}
+	testutil.Bubble(t, func(t *testing.T) {
+		time.Sleep(time.Until(recordedAt))
+		test(t)
+	})
+}
+
+// recordedAt is about when the conversations were recorded. Some have absolute times that must be past or future.
+var recordedAt = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
+
+// Recording reports whether the flag -record is set. Only then does [Compare] need the other program.
+func Recording() bool { return *record }
+
+// Compare holds every conversation of a file with each of ours, and compares the answers with the recorded answers of
+// the other program. With the flag -record it first records them from theirs, unless theirs is nil. Each reason
+// for a difference must stand in docs.
+func Compare(t *testing.T, file, docs string, theirs Partner, ours ...Partner) {
+	t.Helper()
+	docs = strings.Join(strings.Fields(docs), " ") // whatever the lines
+	all := Read(t, file)
+	for i := range all {
+		c := &all[i]
+		if testing.Short() && veryLong.MatchString(strings.Join(c.Send, "")) {
+			continue // see [testutil.Large]
+		}
+		if *record && theirs != nil {
+			c.theirs = theirs(t, c)
+		}
+		if *record && c.reason != "" {
+			c.ours = ours[0](t, c)
+		}
+		want := c.theirs
+		if c.reason != "" {
+			want = c.ours
+			if !strings.Contains(docs, c.reason) {
+				t.Errorf("the documentation does not say %q", c.reason)
+			}
+			if c.ours == c.theirs {
+				t.Errorf("%s: no difference, but a reason for one", c.Name)
+			}
+		}
+		for i, our := range ours {
+			if got := our(t, c); got != want {
+				t.Errorf("%s (partner %d)\n%s\ngot\n%s\nwant\n%s", c.Name, i, strings.Join(c.Send, "\n"), got, want)
+			}
+		}
+	}
+	if *record {
+		write(t, file, all)
+	}
+}
+
+// Read reads a file's conversations.
+func Read(t testing.TB, file string) (all []Conversation) {
+	t.Helper()
+	b, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, paragraph := range strings.Split(strings.TrimSpace(string(b)), "\n\n") {
+		var c Conversation
+		for _, line := range strings.Split(paragraph, "\n") {
+			kind, rest, _ := strings.Cut(line, " ")
+			switch kind {
+			case "#":
+				c.Name = rest
+			case ">":
+				c.Send = append(c.Send, rest)
+			case "<":
+				c.theirs += rest + "\n"
+			case "!":
+				c.reason = rest
+			case "=":
+				c.ours += rest + "\n"
+			default:
+				t.Fatalf("%s: %q", file, line)
+			}
+		}
+		all = append(all, c)
+	}
+	return all
+}
+
+func write(t *testing.T, file string, all []Conversation) {
+	var b strings.Builder
+	for i, c := range all {
+		if i > 0 {
+			b.WriteString("\n")
+		}
+		fmt.Fprintf(&b, "# %s\n", c.Name)
+		prefixed := func(prefix, lines string) {
+			for line := range strings.Lines(lines) {
+				b.WriteString(strings.TrimSuffix(prefix+" "+strings.TrimSuffix(line, "\n"), " ") + "\n")
+			}
+		}
+		prefixed(">", strings.Join(c.Send, "\n")+"\n")
+		prefixed("<", c.theirs)
+		if c.reason != "" {
+			fmt.Fprintf(&b, "! %s\n", c.reason)
+			prefixed("=", c.ours)
+		}
+	}
+	if err := os.WriteFile(file, []byte(b.String()), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+var (
+	repeated = regexp.MustCompile(`\{(.)\*(\d+)\}`)
+	veryLong = regexp.MustCompile(`\{.\*\d{6,}\}`)
+)
+
+// Unquote makes bytes of a line or a part of it, which is as in a Go string. {x*9} stands for nine x.
+func Unquote(s string) string {
+	s, err := strconv.Unquote(`"` + strings.ReplaceAll(s, `"`, `\"`) + `"`)
+	if err != nil {
+		panic(err)
+	}
+	return repeated.ReplaceAllStringFunc(s, func(s string) string {
+		m := repeated.FindStringSubmatch(s)
+		n, _ := strconv.Atoi(m[2])
+		return strings.Repeat(m[1], n)
+	})
+}
+
+// Quote is s as in a Go string, with long repetitions cut short.
+func Quote(s string) string {
+	if len(s) > 500 {
+		s = fmt.Sprintf("%s... (%d bytes)", s[:50], len(s))
+	}
+	q := strconv.Quote(s)
+	q = strings.ReplaceAll(q[1:len(q)-1], `\"`, `"`)
+	if strings.HasSuffix(q, " ") {
+		q = q[:len(q)-1] + `\x20`
+	}
+	return q
+}

@@ -1,0 +1,44 @@
+package fronttest
+
+import (
+	"errors"
+	"io"
+	"runtime"
+	"syscall"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+// Idle opens a thousand connections to a server, in "make soak" ten thousand or as many as there may be open files
+// for, and leaves them idle, half of them after a request. They take little memory, and the server still serves another
+// one, which is the last that it may have. start starts a server with a limit of connections, and returns how many it
+// has refused; ask makes a request and reads the answer.
+func Idle(t *testing.T, start func(maxConns int) (addr string, refused func() uint64), ask func(Client)) {
+	var files syscall.Rlimit
+	testutil.OK(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files))
+	n := int(min(uint64(testutil.Times(1000, 10000)), uint64(files.Cur)/2-100))
+	addr, refused := start(n + 1)
+	var before, after runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&before)
+	for i := range n {
+		if c := Dial(t, addr); i%2 == 0 {
+			ask(c)
+		}
+	}
+	ask(Dial(t, addr))
+	runtime.GC()
+	runtime.ReadMemStats(&after)
+	each := int(after.Sys-before.Sys) / n
+	t.Logf("%d connections, %d bytes of memory for each, with the client's side", n, each)
+	if each > 64<<10 {
+		t.Errorf("%d bytes of memory for each connection", each)
+	}
+	if _, err := Dial(t, addr).Read(make([]byte, 1)); !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("one connection more: %v", err)
+	}
+	if refused() != 1 {
+		t.Errorf("%d connections were refused", refused())
+	}
+}

@@ -1,0 +1,56 @@
+package fronttest
+
+import (
+	"bytes"
+	"net"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+// Versions of the programs whose answers are recorded in the conversations. Others may answer otherwise.
+var versions = map[string]string{"memcached": "memcached 1.6.18", "redis-server": "v=7.0.15"}
+
+// Start starts another program's server until the test ends, and returns its address, or nothing if the program is not
+// installed in the version whose answers are recorded. args makes its arguments for a port on the loopback.
+func Start(t *testing.T, program string, args func(port string) []string) (addr string) {
+	t.Helper()
+	path, err := exec.LookPath(program)
+	if err != nil {
+		return ""
+	}
+	version, err := exec.Command(path, "--version").Output()
+	testutil.OK(t, err)
+	if !strings.Contains(string(version), versions[program]) {
+		t.Logf("%s is not %s, but %s", program, versions[program], bytes.TrimSpace(version))
+		return ""
+	}
+	addrs, err := procs.FreeAddresses(1)
+	testutil.OK(t, err)
+	_, port, _ := net.SplitHostPort(addrs[0])
+	cmd := exec.Command(path, args(port)...)
+	testutil.OK(t, cmd.Start())
+	t.Cleanup(func() {
+		cmd.Process.Kill()
+		cmd.Wait()
+	})
+	testutil.Until(t, func() error {
+		nc, err := net.Dial("tcp", addrs[0])
+		if err == nil {
+			nc.Close()
+		}
+		return err
+	})
+	return addrs[0]
+}
+
+// RedisServer is [Start] for redis-server with these options, which keeps nothing on disk.
+func RedisServer(t *testing.T, options ...string) (addr string) {
+	t.Helper()
+	return Start(t, "redis-server", func(port string) []string {
+		return append([]string{"--bind", "127.0.0.1", "--port", port, "--save", ""}, options...)
+	})
+}

@@ -1,0 +1,79 @@
+package lincheck
+
+import (
+	"fmt"
+
+	"github.com/distcache/distcache/wire"
+)
+
+// stepRecord is step for a call on a record.
+func (c *checker) stepRecord(x item, i int, there, gone bool) (item, bool) {
+	o := c.ops[i]
+	holds, done := holds(o, x), o.OK || o.Unknown
+	switch {
+	case o.Kind == wire.OpLoad && o.OK:
+		if !there || c.ops[x.at].Value != o.Value || x.version != 0 && x.version != o.Version || !c.left(x, o) {
+			return x, false
+		}
+		x.version = o.Version
+		return x, true
+	case o.Other:
+		return x, there && !holds
+	case o.Swap && o.OK && o.Old != 0:
+		return item{i, i, o.Version}, there && c.ops[x.at].Value == o.Old
+	case o.Swap && o.OK:
+		return item{i, i, o.Version}, gone
+	case o.Kind == wire.OpStore && done:
+		return item{i, i, o.Version}, there && holds && !o.Keep || gone && o.Cond.If <= wire.IfAbsent
+	case o.Kind == wire.OpErase && done:
+		return none, there && holds
+	case o.Kind == wire.OpStore:
+		return none, gone && o.Cond.If > wire.IfAbsent
+	}
+	return none, gone
+}
+
+// keep is step for a STORE that found a record and left its expiry as it was.
+func (c *checker) keep(x item, i int) (item, bool) {
+	o := c.ops[i]
+	if !o.Keep || o.Kind != wire.OpStore || !o.OK && !o.Unknown || !c.there(x, o) || !holds(o, x) {
+		return x, false
+	}
+	return item{i, x.ends, o.Version}, true
+}
+
+// holds tells whether a call's condition holds for the record that may be there.
+func holds(o Op, x item) bool {
+	return x.at >= 0 && o.Cond.Check(x.version) == nil && (o.Cond.If != wire.IfVersion || o.Cond.Version > 0)
+}
+
+// left tells whether a record may have had so much time left as a LOAD has returned.
+func (c *checker) left(x item, o Op) bool {
+	end := c.ops[x.ends]
+	if o.Timeout == 0 {
+		return true
+	}
+	if o.Timeout >= Forever || end.Timeout >= Forever {
+		return o.Timeout >= Forever && end.Timeout >= Forever
+	}
+	from, to := end.since()
+	return o.Ret+o.Timeout >= from+end.Timeout-c.early &&
+		(to == never || o.Call+o.Timeout <= to+end.Timeout+c.late)
+}
+
+// VersionTwice looks for a version that two values have had, of all records, and tells of it.
+func VersionTwice(ops map[int][]Op) error {
+	values := map[uint64]uint64{}
+	for id, list := range ops {
+		for _, o := range list {
+			if o.Version == 0 {
+				continue
+			}
+			if v, ok := values[o.Version]; ok && v != o.Value {
+				return fmt.Errorf("version %d: values %d and %d, the latter of id %d", o.Version, v, o.Value, id)
+			}
+			values[o.Version] = o.Value
+		}
+	}
+	return nil
+}

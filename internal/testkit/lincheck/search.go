@@ -1,0 +1,95 @@
+package lincheck
+
+import (
+	"fmt"
+	"hash/maphash"
+	"sync"
+	"time"
+
+	"github.com/anishathalye/porcupine"
+)
+
+// Verdicts that every check can return. [Verdict] also returns more specific names for a violation.
+const (
+	OK              = ""
+	NotLinearizable = "not linearizable"
+	Unknown         = "unknown" // the search reached its step limit: neither a pass nor a violation
+)
+
+// A search is limited by model steps and not by time, so that its verdict does not depend on the machine.
+const (
+	baseSteps    = 1 << 20
+	stepsPerCall = 1 << 6
+)
+
+// A Span is the time from a call to its response.
+type Span struct{ Call, Ret time.Duration }
+
+// Search uses Porcupine to look for an order of the calls in which each takes effect at one instant of its span. It
+// returns [OK], [NotLinearizable] or [Unknown]. The model begins in state start. The function step returns the states
+// that call i can lead to from state s, or none if the call's response is impossible in s.
+func Search[S comparable](calls []Span, start S, step func(s S, i int) []S) string {
+	history := make([]porcupine.Operation, len(calls))
+	for i, c := range calls {
+		history[i] = porcupine.Operation{Input: i, Call: int64(c.Call), Return: int64(c.Ret)}
+	}
+	stepsLeft, seed := baseSteps+stepsPerCall*len(calls), maphash.MakeSeed()
+	model := porcupine.NondeterministicModel{
+		Init: func() []any { return []any{start} },
+		Hash: func(s any) uint64 { return maphash.Comparable(seed, s.(S)) },
+		Step: func(s, i, _ any) (next []any) {
+			if stepsLeft--; stepsLeft < 0 {
+				return nil // rejecting every step makes the search unwind
+			}
+			for _, n := range step(s.(S), i.(int)) {
+				next = append(next, n)
+			}
+			return next
+		},
+	}
+	switch {
+	case porcupine.CheckOperations(model.ToModel(), history):
+		return OK
+	case stepsLeft < 0:
+		return Unknown
+	}
+	return NotLinearizable
+}
+
+// maxUnknownPercent is the share of a run's histories that may have the verdict [Unknown].
+const maxUnknownPercent = 1
+
+// A Tally counts the verdicts of a test run. The zero value is ready, and it is safe for concurrent use.
+type Tally struct {
+	mu               sync.Mutex
+	checked, unknown int
+}
+
+// Count counts a verdict and reports whether it is a violation.
+func (t *Tally) Count(verdict string) (violation bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.checked++
+	if verdict == Unknown {
+		t.unknown++
+	}
+	return verdict != OK && verdict != Unknown
+}
+
+// Err returns an error if too many verdicts were [Unknown] for the run to count as a pass.
+func (t *Tally) Err() error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if 100*t.unknown > maxUnknownPercent*t.checked {
+		return fmt.Errorf("the verdict is unknown for %d of %d histories, which is more than %d%%",
+			t.unknown, t.checked, maxUnknownPercent)
+	}
+	return nil
+}
+
+// String returns the counts for a test's log.
+func (t *Tally) String() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return fmt.Sprintf("%d histories checked, %d unknown", t.checked, t.unknown)
+}

@@ -1,0 +1,302 @@
+// Package storetest holds any implementation of [store.Records] to what the interface says.
+package storetest
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// Records runs all tests on an empty store, which it leaves without records. clients are the same store as others see
+// it, such as further nodes of a cluster; requests go to each of them in turn.
+func Records(t *testing.T, clients ...store.Records) {
+	t.Run("Model", func(t *testing.T) { model(t, clients) })
+	t.Run("Namespaces", func(t *testing.T) { namespaces(t, clients[0]) })
+	t.Run("Together", func(t *testing.T) { together(t, clients) })
+	t.Run("Update", func(t *testing.T) { update(t, clients) })
+	t.Run("KeepExpiry", func(t *testing.T) { keepExpiry(t, clients[0]) })
+	t.Run("Bounds", func(t *testing.T) { bounds(t, clients[0]) })
+}
+
+// model carries out random requests on a few keys, and compares each answer with what a map says.
+func model(t *testing.T, clients []store.Records) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	there := make(map[string]wire.Record)
+	var newest uint64
+	for i := range 300 {
+		s := clients[i%len(clients)]
+		key := strconv.Itoa(rng.IntN(4))
+		old, found := there[key]
+		c := wire.Condition{If: wire.If(rng.IntN(4))}
+		if c.If == wire.IfVersion {
+			c.Version = old.Version
+			if rng.IntN(3) == 0 {
+				c.Version += 1 + rng.Uint64N(3)
+			}
+		}
+		var want error
+		switch {
+		case found:
+			want = c.Check(old.Version)
+		case c.If > wire.IfAbsent:
+			want = wire.NotOK
+		}
+		switch rng.IntN(3) {
+		case 0:
+			r := wire.Record{Value: make([]byte, rng.IntN(5)), Flags: rng.Uint32()}
+			if rng.IntN(2) == 0 {
+				r.Timeout = time.Hour
+			}
+			version, err := s.Put(t.Context(), []byte(key), r, c)
+			if err != want {
+				t.Fatalf("request %d: Put on %+v of %+v: %v, want %v", i, c, old, err, want)
+			}
+			if err == nil {
+				if version <= newest {
+					t.Fatalf("request %d: version %d after %d", i, version, newest)
+				}
+				newest, r.Version = version, version
+				there[key] = r
+			}
+		case 1:
+			if !found {
+				want = wire.NotOK
+			}
+			if err := s.Erase(t.Context(), []byte(key), c); err != want {
+				t.Fatalf("request %d: Erase on %+v of %+v: %v, want %v", i, c, old, err, want)
+			}
+			if want == nil {
+				delete(there, key)
+			}
+		case 2:
+			if err := same(t.Context(), s, key, old, found); err != nil {
+				t.Fatalf("request %d: %v", i, err)
+			}
+		}
+	}
+	if err := clients[0].Clear(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	for key := range there {
+		if err := same(t.Context(), clients[len(clients)-1], key, wire.Record{}, false); err != nil {
+			t.Errorf("after Clear: %v", err)
+		}
+	}
+}
+
+// slack is how much later than asked a record may expire: the nodes of a cluster have a common time, which some learn a
+// moment later.
+const slack = 30 * time.Second
+
+// same compares what the store has under a key with what it should have.
+func same(ctx context.Context, s store.Records, key string, want wire.Record, found bool) error {
+	for _, value := range []bool{true, false} {
+		got, err := s.Load(ctx, []byte(key), value)
+		if !found {
+			if err != wire.NotOK {
+				return fmt.Errorf("a Load of no record: %+v, %v", got, err)
+			}
+			continue
+		}
+		if err != nil || got.Version != want.Version || got.Flags != want.Flags ||
+			value && string(got.Value) != string(want.Value) || !value && len(got.Value) > 0 ||
+			(got.Timeout > 0) != (want.Timeout > 0) || got.Timeout > want.Timeout+slack {
+			return fmt.Errorf("a Load: %+v, %v, want %+v", got, err, want)
+		}
+	}
+	return nil
+}
+
+// namespaces: a session and a record with one name are two things, and Clear leaves the session.
+func namespaces(t *testing.T, s store.Records) {
+	ctx, name := t.Context(), []byte("name")
+	if _, err := s.Put(ctx, name, wire.Record{Value: []byte("record")}, wire.Condition{}); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Have(ctx, name); err != wire.NotOK {
+		t.Errorf("Have of a record: %v", err)
+	}
+	if err := s.Add(ctx, name, []byte("session"), time.Hour); err != nil {
+		t.Errorf("Add: %v", err)
+	}
+	if r, err := s.Load(ctx, name, true); string(r.Value) != "record" || err != nil {
+		t.Errorf("Load: %q, %v", r.Value, err)
+	}
+	if err := s.Clear(ctx); err != nil {
+		t.Error(err)
+	}
+	if data, err := s.Get(ctx, name); string(data) != "session" || err != nil {
+		t.Errorf("Get after Clear: %q, %v", data, err)
+	}
+	if err := s.Remove(ctx, name); err != nil {
+		t.Error(err)
+	}
+}
+
+// together: of a [store.Sequencer], requests that are made together are answered as those are that follow each other.
+func together(t *testing.T, clients []store.Records) {
+	rng, one := rand.New(rand.NewPCG(3, 4)), store.NewMemory(0)
+	defer one.Close()
+	var now, before [2]uint64 // the versions of the record, here and in the other store
+	for i := range 60 {
+		s, ok := clients[i%len(clients)].(store.Sequencer)
+		if !ok {
+			t.Skip("the store is no Sequencer")
+		}
+		rs := make([]*store.Request, 1+rng.IntN(20))
+		for j := range rs {
+			r := &store.Request{ID: []byte("together")}
+			r.Op = []store.Op{store.Add, store.Remove, store.Put, store.Put, store.Put, store.Erase}[rng.IntN(6)]
+			r.If.If = wire.If(rng.IntN(4))
+			if r.If.If == wire.IfVersion {
+				r.If.Version = now[0]
+			}
+			if r.Op == store.Add || r.Op == store.Put {
+				r.Data, r.Timeout = make([]byte, 1+rng.IntN(20_000)), time.Hour
+			}
+			if rng.IntN(20) == 0 {
+				r.ID = make([]byte, wire.MaxKey+1)
+			}
+			rs[j] = r
+		}
+		for rest := rs; len(rest) > 0; {
+			results := s.Change(t.Context(), rest)
+			if len(results) == 0 || len(results) > len(rest) {
+				t.Fatalf("%d results of %d requests", len(results), len(rest))
+			}
+			for j, got := range results {
+				r := *rest[j]
+				if r.If.Version == now[0] {
+					r.If.Version = now[1]
+				} else if r.If.Version == before[0] {
+					r.If.Version = before[1]
+				}
+				want := store.Do(t.Context(), one, &r)
+				if got.Err != want.Err || (got.Version > 0) != (want.Version > 0) || got.Version > 0 &&
+					got.Version <= now[0] {
+					t.Fatalf("%+v: version %d after %d, %v, want %v", r.If, got.Version, now[0], got.Err, want.Err)
+				}
+				if got.Version > 0 {
+					before, now = now, [2]uint64{got.Version, want.Version}
+				}
+			}
+			rest = rest[len(results):]
+		}
+	}
+}
+
+// update has several callers count up one record: no step may get lost.
+func update(t *testing.T, clients []store.Records) {
+	const callers, steps = 4, 25
+	key := []byte("counter")
+	var wg sync.WaitGroup
+	for i := range callers {
+		wg.Go(func() {
+			for range steps {
+				_, err := store.Update(t.Context(), clients[i%len(clients)], key, increment)
+				if err != nil {
+					t.Error(err)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	r, err := clients[0].Load(t.Context(), key, true)
+	if string(r.Value) != strconv.Itoa(callers*steps) {
+		t.Errorf("counted to %q, %v, want %d", r.Value, err, callers*steps)
+	}
+	// A record that is changed again and again expires when the first would have.
+	first := wire.Record{Value: []byte("0"), Timeout: time.Second / 4}
+	_, err = clients[0].Put(t.Context(), key, first, wire.Condition{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for began := time.Now(); ; {
+		version, err := store.Update(t.Context(), clients[0], key, func(old *wire.Record) (*wire.Record, error) {
+			if old == nil {
+				return nil, nil
+			}
+			next := *old
+			next.Value = append(next.Value[:len(next.Value):len(next.Value)], 'x')
+			return &next, nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if version == 0 {
+			break
+		}
+		if time.Since(began) > testutil.Patience {
+			t.Fatal("a record that is changed again and again does not expire")
+		}
+	}
+	gone := func(*wire.Record) (*wire.Record, error) { return nil, nil }
+	for range 2 {
+		if _, err := store.Update(t.Context(), clients[0], key, gone); err != nil {
+			t.Error(err)
+		}
+	}
+	if _, err := clients[0].Load(t.Context(), key, false); err != wire.NotOK {
+		t.Errorf("Load after Update deleted the record: %v", err)
+	}
+}
+
+func increment(old *wire.Record) (*wire.Record, error) {
+	n := 0
+	if old != nil {
+		n, _ = strconv.Atoi(string(old.Value))
+	}
+	return &wire.Record{Value: strconv.AppendInt(nil, int64(n+1), 10)}, nil
+}
+
+// keepExpiry: a record that keeps its expiry does so whatever else the request says of its time.
+func keepExpiry(t *testing.T, s store.Records) {
+	ctx, key := t.Context(), []byte("kept")
+	for _, was := range []time.Duration{0, time.Minute, 30 * 24 * time.Hour} {
+		for _, says := range []time.Duration{0, time.Millisecond, 3 * 24 * time.Hour} {
+			if _, err := s.Put(ctx, key, wire.Record{Timeout: was}, wire.Condition{}); err != nil {
+				t.Fatal(err)
+			}
+			next := wire.Record{Value: []byte("next"), Timeout: says, KeepExpiry: true}
+			if _, err := s.Put(ctx, key, next, wire.Condition{If: wire.IfPresent}); err != nil {
+				t.Errorf("a Put that says %v of a record with %v: %v", says, was, err)
+			}
+			r, err := s.Load(ctx, key, true)
+			if err != nil || string(r.Value) != "next" || r.Timeout > was+slack || r.Timeout < was-was/2 {
+				t.Errorf("after a Put that says %v, a record with %v has %v: %v", says, was, r.Timeout, err)
+			}
+		}
+	}
+	if err := s.Erase(ctx, key, wire.Condition{}); err != nil {
+		t.Error(err)
+	}
+}
+
+// bounds: the longest key with the largest value is kept, and a record can be gone at once.
+func bounds(t *testing.T, s store.Records) {
+	ctx, key, want := t.Context(), make([]byte, wire.MaxKey), uneven(wire.MaxValue)
+	if _, err := s.Put(ctx, key, wire.Record{Value: want}, wire.Condition{}); err != nil {
+		t.Fatal(err)
+	}
+	if r, err := s.Load(ctx, key, true); string(r.Value) != string(want) || err != nil {
+		t.Errorf("a value of %d bytes came back with %d, %v", len(want), len(r.Value), err)
+	}
+	if _, err := s.Put(ctx, key, wire.Record{Timeout: time.Millisecond}, wire.Condition{}); err != nil {
+		t.Fatal(err)
+	}
+	for {
+		if _, err := s.Load(ctx, key, false); err == wire.NotOK {
+			break
+		} else if err != nil {
+			t.Fatal(err)
+		}
+	}
+}

@@ -1,0 +1,196 @@
+// Package workload runs Redis clients against a cluster and checks their responses. The simulation and the soak test
+// use it while they inject faults.
+//
+// A workload repeats a short round. Each round uses new keys and checks its own history, so a write with an unknown
+// outcome cannot disturb a later round. The workloads use databases 0, 3 and 4. They assume that every node runs this
+// build, that FLUSHDB is allowed, and that nothing else deletes, evicts or restores their records.
+package workload
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/lincheck"
+)
+
+// The rules that a workload can find broken.
+const (
+	StaleResponse   = "stale response"   // a command missed a write that was acknowledged before it was sent
+	NotSerializable = "not serializable" // transactions have no serial order that agrees with real time
+	WrongOutcome    = "wrong outcome"    // a write was applied twice, or was applied although it was refused
+	OldLevel        = "old level"        // a node behaved as if the cluster had a member of an older release
+	NotOnce         = "not exactly once" // a queue item was lost or delivered twice
+	Phantom         = "phantom"          // KEYS or DBSIZE returned a set of keys that was not current
+	CannotDrain     = "cannot drain"     // a command that shrinks a value was refused for lack of space
+	OutOfOrder      = "out of order"     // pipelined commands took effect in another order
+	Starved         = "starved"          // a script did not finish beside other writers of its key
+	UnexpectedError = "unexpected error" // an error response that no fault explains
+)
+
+// Starvation is the name of the only workload that checks liveness. Run it only while the cluster has no faults.
+const Starvation = "starvation"
+
+// rounds maps the name of each workload to its round. A round reports whether it got enough responses for its check.
+var rounds = map[string]func(*client) bool{
+	"noop":     noopRound,
+	"flush":    flushRound,
+	"append":   appendRound,
+	"queue":    queueRound,
+	"drain":    drainRound,
+	"seat":     seatRound,
+	"dbsize":   dbsizeRound,
+	"rename":   renameRound,
+	"pipeline": pipelineRound,
+	Starvation: starvationRound,
+}
+
+// Names returns the names of all workloads, sorted.
+func Names() []string { return slices.Sorted(maps.Keys(rounds)) }
+
+// WithoutStarvation returns the workloads among names that can run during faults.
+func WithoutStarvation(names []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == Starvation })
+}
+
+// An Endpoint is the Redis listener of a node or a proxy.
+type Endpoint struct {
+	Name string
+	Dial func(context.Context) (net.Conn, error)
+}
+
+// A Config describes the cluster under test and the pace of its clients.
+type Config struct {
+	Seed      uint64
+	Endpoints []Endpoint    // at least two
+	Timeout   time.Duration // how long a client waits for a response
+	Pause     time.Duration // the mean pause between two requests of a client
+	Gate      sync.Locker   // if not nil, a shared lock that is held during each request
+	Results   *Results
+
+	// Fail is called for each broken rule, possibly by several goroutines at once.
+	Fail func(rule, format string, args ...any)
+}
+
+// Results collects the counts of any number of runs. The zero value is ready, and it is safe for concurrent use.
+type Results struct {
+	Verdicts lincheck.Tally
+
+	mu      sync.Mutex
+	checked map[string]int // rounds, by workload
+}
+
+func (r *Results) count(name string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.checked == nil {
+		r.checked = map[string]int{}
+	}
+	r.checked[name]++
+}
+
+// Checked returns how many rounds of the named workload got enough responses for their check.
+func (r *Results) Checked(name string) int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.checked[name]
+}
+
+// String returns the counts for a test's log.
+func (r *Results) String() string {
+	var counts []string
+	for _, name := range Names() {
+		counts = append(counts, fmt.Sprint(name, " ", r.Checked(name)))
+	}
+	return fmt.Sprintf("%v; Redis rounds checked: %s", &r.Verdicts, strings.Join(counts, ", "))
+}
+
+// Run runs the named workloads concurrently, each for at least one round and until ctx ends. Cancel ctx only after the
+// cluster has recovered from its faults, because the last rounds still need responses. Run a workload only once per
+// cluster.
+func Run(ctx context.Context, cfg Config, names ...string) {
+	var wg sync.WaitGroup
+	for i, name := range names {
+		wg.Go(func() {
+			c := &client{Config: &cfg, ctx: ctx, rng: rand.New(rand.NewPCG(cfg.Seed, uint64(i)))}
+			for round := 0; round == 0 || ctx.Err() == nil; round++ {
+				c.key, c.home = fmt.Sprint(name, ":", round), c.anywhere()
+				if rounds[name](c) {
+					cfg.Results.count(name)
+				}
+				c.pause()
+			}
+		})
+	}
+	wg.Wait()
+}
+
+// A client is one goroutine of a round.
+type client struct {
+	*Config
+	ctx  context.Context
+	rng  *rand.Rand
+	key  string   // the round's key, or the prefix of its keys
+	home Endpoint // where the round's clients meet, so that they share a node's batches
+	db   int
+}
+
+func (c *client) anywhere() Endpoint { return c.Endpoints[c.rng.IntN(len(c.Endpoints))] }
+
+// nearby returns the round's home endpoint half of the time, and otherwise any endpoint.
+func (c *client) nearby() Endpoint {
+	if c.rng.IntN(2) == 0 {
+		return c.home
+	}
+	return c.anywhere()
+}
+
+func (c *client) pause() { time.Sleep(c.Pause/2 + time.Duration(c.rng.Int64N(int64(c.Pause)))) }
+
+// spawn runs f in n new clients, numbered from 0, and returns a function that waits for them.
+func (c *client) spawn(n int, f func(c *client, i int)) (wait func()) {
+	var wg sync.WaitGroup
+	for i := range n {
+		child := *c
+		child.rng = rand.New(rand.NewPCG(c.rng.Uint64(), 0))
+		wg.Go(func() { f(&child, i) })
+	}
+	return wg.Wait
+}
+
+// repeat calls f again and again in n new clients until stop is called. Each client calls f at least once.
+func (c *client) repeat(n int, f func(*client)) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	wait := c.spawn(n, func(c *client, _ int) {
+		for again := true; again; again = ctx.Err() == nil {
+			f(c)
+			c.pause()
+		}
+	})
+	return func() {
+		cancel()
+		wait()
+	}
+}
+
+// finalRead retries a read at all endpoints until one responds. It gives up only after the run has ended, and counts
+// that as an unknown verdict.
+func (c *client) finalRead(commands ...command) (r reply, ok bool) {
+	for tries := 0; tries < 10*len(c.Endpoints); c.pause() {
+		r, err := c.do(c.anywhere(), commands...)
+		if err == nil {
+			return r, true
+		}
+		if c.ctx.Err() != nil {
+			tries++
+		}
+	}
+	c.Results.Verdicts.Count(lincheck.Unknown)
+	return reply{}, false
+}

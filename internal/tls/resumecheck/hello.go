@@ -1,0 +1,135 @@
+package resumecheck
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"net"
+	"time"
+)
+
+// Go's client never offers the ID of a TLS 1.2 session. So its own ClientHello is sent once more, by hand, with the ID
+// in it. The server's answer is in plaintext up to where a resumed handshake differs from a full one: the first has no
+// certificate.
+
+// A recorder keeps the beginnings of what goes over a connection.
+type recorder struct {
+	net.Conn
+	sent, received []byte
+}
+
+const recorded = 4096
+
+func (r *recorder) Write(b []byte) (int, error) {
+	r.sent = append(r.sent, b[:min(len(b), recorded-len(r.sent))]...)
+	return r.Conn.Write(b)
+}
+
+func (r *recorder) Read(b []byte) (int, error) {
+	n, err := r.Conn.Read(b)
+	r.received = append(r.received, b[:min(n, recorded-len(r.received))]...)
+	return n, err
+}
+
+// What begins a record, and messages of the handshake.
+const (
+	recordHeader  = 5 // type, version, length
+	messageHeader = 4 // type, length
+	idAt          = messageHeader + 2 + 32
+
+	typeAlert       = 21
+	typeHandshake   = 22
+	typeServerHello = 2
+	typeCertificate = 11
+)
+
+// clientHello is the message that was sent first.
+func (r *recorder) clientHello() []byte {
+	if len(r.sent) < recordHeader {
+		return nil
+	}
+	n := int(binary.BigEndian.Uint16(r.sent[3:]))
+	return bytes.Clone(r.sent[recordHeader:min(len(r.sent), recordHeader+n)])
+}
+
+// serverID is the session's ID in the ServerHello.
+func (r *recorder) serverID() []byte {
+	if len(r.received) < recordHeader {
+		return nil
+	}
+	return helloID(r.received[recordHeader:])
+}
+
+// helloID is the session's ID in a ClientHello or a ServerHello.
+func helloID(hello []byte) []byte {
+	if len(hello) <= idAt || len(hello) < idAt+1+int(hello[idAt]) {
+		return nil
+	}
+	return bytes.Clone(hello[idAt+1 : idAt+1+int(hello[idAt])])
+}
+
+var errHello = errors.New("the handshake is not as it should be")
+
+// withID gives a record with a ClientHello that offers another ID.
+func withID(hello, id []byte) ([]byte, error) {
+	if len(hello) <= idAt || len(hello) < idAt+1+int(hello[idAt]) {
+		return nil, errHello
+	}
+	b := []byte{typeHandshake, 3, 1, 0, 0}
+	b = append(b, hello[:idAt]...)
+	b = append(append(b, byte(len(id))), id...)
+	b = append(b, hello[idAt+1+int(hello[idAt]):]...)
+	n := len(b) - recordHeader
+	binary.BigEndian.PutUint16(b[3:], uint16(n))
+	n -= messageHeader
+	b[recordHeader+1], b[recordHeader+2], b[recordHeader+3] = byte(n>>16), byte(n>>8), byte(n)
+	return b, nil
+}
+
+// resumesID offers the ID of a session, and tells whether the server goes on from there.
+func resumesID(ctx context.Context, s *Server, x *Session) (bool, error) {
+	hello, err := withID(x.hello, x.id)
+	if err != nil {
+		return false, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	c, err := new(net.Dialer).DialContext(ctx, "tcp", s.at)
+	if err != nil {
+		return false, err
+	}
+	defer c.Close()
+	_ = c.SetDeadline(time.Now().Add(patience))
+	if _, err := c.Write(hello); err != nil {
+		return false, err
+	}
+	// The messages may be in one record or in several.
+	var messages []byte
+	for {
+		var header [recordHeader]byte
+		if _, err := io.ReadFull(c, header[:]); err != nil {
+			return false, err
+		}
+		body := make([]byte, binary.BigEndian.Uint16(header[3:]))
+		if _, err := io.ReadFull(c, body); err != nil {
+			return false, err
+		}
+		if header[0] != typeHandshake {
+			// Behind the ServerHello a resumed handshake goes on with a change of the keys.
+			return header[0] != typeAlert && bytes.Equal(helloID(messages), x.id), nil
+		}
+		messages = append(messages, body...)
+		for rest := messages; len(rest) >= messageHeader; {
+			n := messageHeader + int(rest[1])<<16 + int(rest[2])<<8 + int(rest[3])
+			if rest[0] == typeCertificate {
+				return false, nil
+			}
+			if len(rest) < n {
+				break
+			}
+			rest = rest[n:]
+		}
+	}
+}

@@ -1,0 +1,212 @@
+package resumecheck
+
+import (
+	"bytes"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"math/big"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+// serve runs a TLS server with a key for its tickets; nil: it gives none.
+func serve(t *testing.T, key *[32]byte, change func(*tls.Config)) *Server {
+	t.Helper()
+	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	testutil.OK(t, err)
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour)}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, private.Public(), private)
+	testutil.OK(t, err)
+	cfg := &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}},
+		SessionTicketsDisabled: key == nil}
+	if key != nil {
+		cfg.SetSessionTicketKeys([][32]byte{*key})
+	}
+	if change != nil {
+		change(cfg)
+	}
+	l := tls.NewListener(testutil.Listen(t, "tcp"), cfg)
+	t.Cleanup(func() { l.Close() })
+	go func() {
+		for {
+			c, err := l.Accept()
+			if err != nil {
+				return
+			}
+			go func() {
+				defer c.Close()
+				if _, err := c.Read(make([]byte, 100)); err == nil {
+					_, _ = c.Write([]byte("HTTP/1.0 200 OK\r\n\r\n"))
+				}
+			}()
+		}
+	}()
+	return &Server{Address: l.Addr().String(), Name: "test"}
+}
+
+func ask(t *testing.T, servers ...*Server) map[Kind][]string {
+	t.Helper()
+	results, err := Ask(t.Context(), servers)
+	testutil.OK(t, err)
+	said := map[Kind][]string{}
+	for _, r := range results {
+		if r.Resumed {
+			r.Cause = "yes"
+		}
+		said[r.Kind] = append(said[r.Kind], r.Cause)
+	}
+	return said
+}
+
+func TestTickets(t *testing.T) {
+	t.Parallel()
+	one, other := [32]byte{1}, [32]byte{2}
+	a := serve(t, &one, nil)
+	for name, c := range map[string]struct {
+		b    *Server
+		kind Kind
+		want string
+	}{
+		"shared, 1.2":     {serve(t, &one, nil), Ticket12, "yes yes yes yes"},
+		"shared, 1.3":     {serve(t, &one, nil), Ticket13, "yes yes yes yes"},
+		"not shared, 1.2": {serve(t, &other, nil), Ticket12, "yes " + NotTold + " " + NotTold + " yes"},
+		"not shared, 1.3": {serve(t, &other, nil), Ticket13, "yes " + NotTold + " " + NotTold + " yes"},
+		"off":             {serve(t, nil, nil), Ticket12, "yes " + TicketsOff + " " + TicketsOff + " " + TicketsOff},
+		"no ids":          {serve(t, &one, nil), ID12, strings.TrimSpace(strings.Repeat(NoIDs+" ", 4))},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if got := strings.Join(ask(t, a, c.b)[c.kind], " "); got != c.want {
+				t.Errorf("%q, not %q", got, c.want)
+			}
+		})
+	}
+	old := serve(t, &one, func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 })
+	if got := ask(t, old)[Ticket13]; len(got) != 1 || !strings.HasPrefix(got[0], "no handshake: ") {
+		t.Errorf("a server without TLS 1.3: %q", got)
+	}
+	byName := serve(t, &one, func(c *tls.Config) {
+		c.GetConfigForClient = func(h *tls.ClientHelloInfo) (*tls.Config, error) {
+			if h.ServerName == "" {
+				return nil, errors.New("no name")
+			}
+			return nil, nil
+		}
+	})
+	byName.Name = ""
+	if got := ask(t, byName)[Ticket13]; len(got) != 1 || !strings.Contains(got[0], "-resume-name") {
+		t.Errorf("without a name: %q", got)
+	}
+}
+
+// Servers that speak only one version of TLS have nothing to resume of the other.
+func TestOneVersion(t *testing.T) {
+	t.Parallel()
+	one, other := [32]byte{1}, [32]byte{2}
+	for name, limit := range map[string]func(*tls.Config){
+		"1.2": func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 },
+		"1.3": func(c *tls.Config) { c.MinVersion = tls.VersionTLS13 },
+	} {
+		a := serve(t, &one, limit)
+		for key, want := range map[*[32]byte]bool{&one: true, &other: false} {
+			results, err := Ask(t.Context(), []*Server{a, serve(t, key, limit)})
+			testutil.OK(t, err)
+			if got := Everywhere(results); got != want {
+				t.Errorf("TLS %s alone: %v, not %v: %+v", name, got, want, results)
+			}
+		}
+	}
+	both := []*Server{serve(t, &one, nil), serve(t, &one, func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 })}
+	results, err := Ask(t.Context(), both)
+	testutil.OK(t, err)
+	if Everywhere(results) {
+		t.Error("a server that lacks TLS 1.3 resumes what another began with it")
+	}
+}
+
+// TestOfferedID has the ClientHello of Go's client offer an ID, and reads it as a server does.
+func TestOfferedID(t *testing.T) {
+	t.Parallel()
+	client, server := net.Pipe()
+	defer client.Close()
+	r := &recorder{Conn: client}
+	go tls.Client(r, &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12}).Handshake()
+	var hello [5]byte
+	_, err := server.Read(hello[:])
+	testutil.OK(t, err)
+	server.Close()
+	id := []byte("an id of thirty-two bytes, as is")
+	record, err := withID(r.clientHello(), id)
+	testutil.OK(t, err)
+	if got := helloID(record[recordHeader:]); string(got) != string(id) {
+		t.Errorf("it offers %q", got)
+	}
+	seen := make(chan int, 1)
+	c, s := net.Pipe()
+	go func() {
+		_ = tls.Server(s, &tls.Config{GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) {
+			seen <- len(h.CipherSuites)
+			return nil, errHello
+		}}).Handshake()
+		s.Close()
+	}()
+	go c.Read(make([]byte, 100))
+	_, _ = c.Write(record)
+	select {
+	case n := <-seen:
+		if n == 0 {
+			t.Error("what follows on the ID has moved")
+		}
+	case <-time.After(testutil.Patience):
+		t.Error("a server does not take the ClientHello")
+	}
+}
+
+func TestDamagedHello(t *testing.T) {
+	for n := range idAt + 10 {
+		b := make([]byte, n)
+		if n > idAt {
+			b[idAt] = 200
+		}
+		if _, err := withID(b, nil); err != errHello || helloID(b) != nil {
+			t.Errorf("%d bytes: %v", n, err)
+		}
+	}
+}
+
+// A server that stores a session after the handshake resumes it when it is asked again.
+func TestStoredLate(t *testing.T) {
+	t.Parallel()
+	l := testutil.Listen(t, "tcp")
+	t.Cleanup(func() { l.Close() })
+	offered := bytes.Repeat([]byte{7}, 32)
+	go func() {
+		for known := false; ; known = true {
+			c, err := l.Accept()
+			if err != nil {
+				return
+			}
+			id, next := bytes.Repeat([]byte{8}, 32), []byte{typeHandshake, 3, 3, 0, 4, typeCertificate, 0, 0, 0}
+			if known {
+				id, next = offered, []byte{20, 3, 3, 0, 1, 1} // a change of the keys
+			}
+			hello := append(append(append([]byte{typeServerHello, 0, 0, 70, 3, 3}, make([]byte, 32)...), 32), id...)
+			hello = append(hello, 0xc0, 0x2f, 0)
+			_, _ = c.Read(make([]byte, 4096))
+			_, _ = c.Write(append(append([]byte{typeHandshake, 3, 3, 0, byte(len(hello))}, hello...), next...))
+			c.Close()
+		}
+	}()
+	x := &Session{kind: ID12, id: offered, hello: append(make([]byte, idAt), 0, 0, 0)}
+	resumed, err := Resumes(t.Context(), &Server{at: l.Addr().String()}, x)
+	if !resumed || err != nil {
+		t.Errorf("resumed: %v, %v", resumed, err)
+	}
+}

@@ -1,0 +1,315 @@
+package tickets
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// A machine is an agent with a directory of its own.
+type machine struct {
+	*Agent
+	dir string
+	log *testutil.Buffer
+}
+
+func newMachine(t *testing.T, s store.Records, now *time.Time, targets ...string) *machine {
+	t.Helper()
+	m := &machine{dir: t.TempDir(), log: new(testutil.Buffer)}
+	opts := Options{Store: s, Owner: Owner{-1, -1, 0o600}, Logger: slog.New(slog.NewTextHandler(m.log, nil)),
+		now: func() time.Time { return *now }}
+	for _, text := range targets {
+		target, err := ParseTarget(strings.Replace(text, ":", ":"+m.dir+"/", 1))
+		testutil.OK(t, err)
+		opts.Targets = append(opts.Targets, target)
+	}
+	m.Agent = New(opts)
+	testutil.OK(t, m.Prepare())
+	return m
+}
+
+func (m *machine) read(t *testing.T, name string) []byte {
+	t.Helper()
+	b, err := os.ReadFile(filepath.Join(m.dir, name))
+	testutil.OK(t, err)
+	return b
+}
+
+// until has agents work until a time.
+func until(t *testing.T, now *time.Time, end time.Time, machines ...*machine) {
+	t.Helper()
+	for now.Before(end) {
+		next := end
+		for _, m := range machines {
+			next = earlier(next, later(m.step(t.Context()), now.Add(time.Second)))
+		}
+		*now = next
+	}
+	for _, m := range machines {
+		m.step(t.Context())
+	}
+}
+
+func TestAgentsAgree(t *testing.T) {
+	s := store.NewMemory(0)
+	defer s.Close()
+	now := time.Now()
+	a := newMachine(t, s, &now, "web=nginx:web.key", "web=haproxy:ha.keys")
+	own := a.read(t, "web.key")
+	if len(own) != 80 || bytes.Count(a.read(t, "ha.keys"), []byte("\n")) != 3 {
+		t.Fatal("there are no files before the store answers")
+	}
+	set, err := Create(t.Context(), s, "web", time.Hour, 2*time.Hour)
+	testutil.OK(t, err)
+	b := newMachine(t, s, &now, "web=nginx:web.key", "web=haproxy:ha.keys")
+	until(t, &now, now.Add(time.Minute), a, b)
+	seen := map[string]bool{}
+	for range 4 {
+		for _, name := range []string{"web.key", "web.key.next", "web.key.1", "web.key.2", "ha.keys"} {
+			if !bytes.Equal(a.read(t, name), b.read(t, name)) {
+				t.Errorf("%s differs between the machines", name)
+			}
+		}
+		key := string(a.read(t, "web.key"))
+		if seen[key] || key == string(own) {
+			t.Error("the key did not change")
+		}
+		seen[key] = true
+		next := a.read(t, "web.key.next")
+		until(t, &now, now.Add(set.Every), a, b)
+		if !bytes.Equal(a.read(t, "web.key"), next) || string(a.read(t, "web.key.1")) != key {
+			t.Error("the next key is not the one that was to be it, or the old one has gone")
+		}
+	}
+	if strings.Contains(a.log.String(), "level=ERROR") {
+		t.Error(a.log)
+	}
+}
+
+func TestAgentPutsASetBack(t *testing.T) {
+	s := store.NewMemory(0)
+	defer s.Close()
+	now := time.Now()
+	_, err := Create(t.Context(), s, "web", time.Hour, time.Hour)
+	testutil.OK(t, err)
+	a := newMachine(t, s, &now, "web=raw:keys")
+	until(t, &now, now.Add(time.Minute), a)
+	shared := a.read(t, "keys")
+	_, err = Rotate(t.Context(), s, "web", true) // the agent's keys have leaked, and it has not seen the new ones
+	testutil.OK(t, err)
+	testutil.OK(t, s.Erase(t.Context(), setKey("web"), wire.Condition{}))
+	until(t, &now, now.Add(2*time.Minute), a)
+	if _, _, err := Load(t.Context(), s, "web"); err != nil {
+		t.Errorf("the set is not back: %v", err)
+	}
+	if bytes.Contains(a.read(t, "keys"), shared[:32]) {
+		t.Error("the leaked keys are back")
+	}
+	shared = a.read(t, "keys")
+
+	testutil.OK(t, Delete(t.Context(), s, "web"))
+	until(t, &now, now.Add(3*time.Minute), a)
+	if _, _, err := Load(t.Context(), s, "web"); err != ErrNoSet {
+		t.Errorf("a set that was deleted: %v", err)
+	}
+	if bytes.Equal(a.read(t, "keys"), shared) {
+		t.Error("the keys of a set that was deleted are still used")
+	}
+	if status, _ := a.Status(); status[0].Shared {
+		t.Errorf("%+v", status)
+	}
+	if err := Delete(t.Context(), s, "web"); err != ErrNoSet {
+		t.Errorf("deleted twice: %v", err)
+	}
+}
+
+// A broken store answers nothing while it is broken.
+type broken struct {
+	store.Records
+	is bool
+}
+
+func (b *broken) Load(ctx context.Context, key []byte, value bool) (wire.Record, error) {
+	if b.is {
+		return wire.Record{}, wire.Disconnected
+	}
+	return b.Records.Load(ctx, key, value)
+}
+
+func TestNoKeyOutlivesItsTime(t *testing.T) {
+	memory := store.NewMemory(0)
+	defer memory.Close()
+	s := &broken{Records: memory}
+	now := time.Now()
+	_, err := Create(t.Context(), s, "web", time.Hour, time.Hour)
+	testutil.OK(t, err)
+	a := newMachine(t, s, &now, "web=apache:key", "web=raw:all")
+	until(t, &now, now.Add(time.Minute), a)
+	first := a.read(t, "key")
+	s.is = true
+	until(t, &now, now.Add(50*time.Minute), a)
+	if !bytes.Equal(a.read(t, "key"), first) {
+		t.Error("without the store the key did not stay for its time")
+	}
+	until(t, &now, now.Add(time.Hour), a)
+	second := a.read(t, "key")
+	if bytes.Equal(second, first) {
+		t.Error("without the store the next key did not follow")
+	}
+	raw := a.read(t, "all")[:32]
+	until(t, &now, now.Add(time.Hour), a)
+	if third := a.read(t, "key"); bytes.Equal(third, second) || len(third) != 48 {
+		t.Error("without the store a key outlived its time")
+	}
+	if !bytes.Contains(a.read(t, "all"), raw) {
+		t.Error("without the store tickets ended before their time")
+	}
+	until(t, &now, now.Add(time.Hour), a)
+	if bytes.Contains(a.read(t, "all"), raw) {
+		t.Error("without the store tickets outlived their time")
+	}
+	s.is = false
+	until(t, &now, now.Add(2*time.Minute), a)
+	if status, _ := a.Status(); !status[0].Shared {
+		t.Errorf("with the store again: %+v", status)
+	}
+}
+
+// TestNewAgentKeepsFiles has an agent start anew while the store does not answer: what its servers have may be shared.
+func TestNewAgentKeepsFiles(t *testing.T) {
+	memory := store.NewMemory(0)
+	defer memory.Close()
+	s := &broken{Records: memory, is: true}
+	now := time.Now()
+	a := newMachine(t, s, &now, "web=apache:key")
+	before := a.read(t, "key")
+	again := New(a.opts)
+	testutil.OK(t, again.Prepare())
+	again.step(t.Context())
+	if !bytes.Equal(a.read(t, "key"), before) {
+		t.Error("the file changed at once")
+	}
+	now = now.Add(keepOld)
+	again.step(t.Context())
+	if bytes.Equal(a.read(t, "key"), before) {
+		t.Error("a key of which nobody knows the time stays for ever")
+	}
+}
+
+func TestCommands(t *testing.T) {
+	s := store.NewMemory(0)
+	defer s.Close()
+	now := time.Now()
+	a := newMachine(t, s, &now, "web=raw:keys")
+	ran := filepath.Join(a.dir, "ran")
+	a.opts.Commands = []string{"echo x >>" + ran + "; test -e " + ran + ".ok || { echo 'no such unit' >&2; exit 3; }"}
+	_, err := Create(t.Context(), s, "web", time.Hour, time.Hour)
+	testutil.OK(t, err)
+	now = now.Add(time.Minute)
+	a.step(t.Context())
+	if _, problem := a.Status(); !strings.HasSuffix(problem, "exit status 3: no such unit") {
+		t.Errorf("a command that fails: %q", problem)
+	}
+	testutil.OK(t, os.WriteFile(ran+".ok", nil, 0o600))
+	until(t, &now, now.Add(5*time.Minute), a)
+	if _, problem := a.Status(); problem != "" {
+		t.Errorf("it was not tried again: %s", problem)
+	}
+	if n := len(a.read(t, "ran")) / 2; n != 2 {
+		t.Errorf("it ran %d times, and not until it did", n)
+	}
+}
+
+func TestFailedCommandIsReportedAndSurvivesRestart(t *testing.T) {
+	s := store.NewMemory(0)
+	defer s.Close()
+	now := time.Now()
+	_, err := Create(t.Context(), s, "web", time.Hour, time.Hour)
+	testutil.OK(t, err)
+	a := newMachine(t, s, &now, "web=nginx:key")
+	ran := filepath.Join(a.dir, "ran")
+	a.opts.Commands = []string{"echo >>" + ran + "; test -e " + ran + ".ok || { echo refused >&2; exit 3; }"}
+	restart := func(wantRuns int, wantProblem string) {
+		t.Helper()
+		again := New(a.opts)
+		testutil.OK(t, again.Prepare())
+		again.step(t.Context())
+		if runs := len(a.read(t, "ran")); runs != wantRuns {
+			t.Errorf("the command has run %d times, want %d", runs, wantRuns)
+		}
+		reports, err := Reports(t.Context(), lister{s}, "web")
+		testutil.OK(t, err)
+		if len(reports) != 1 || reports[0].Files[0].Problem != wantProblem {
+			t.Errorf("the reports are %+v, want the problem %q", reports, wantProblem)
+		}
+	}
+	const problem = "not loaded, -tickets-run failed: exit status 3: refused"
+	restart(1, problem)
+	restart(2, problem)
+	testutil.OK(t, os.WriteFile(ran+".ok", nil, 0o600))
+	restart(3, "")
+	restart(3, "")
+
+	// An agent is stopped after it has written new keys, and before it runs the command.
+	_, err = Rotate(t.Context(), s, "web", true)
+	testutil.OK(t, err)
+	New(a.opts).Begin(t.Context(), s)
+	restart(4, "")
+}
+
+type lister struct{ *store.Memory }
+
+func (l lister) RecordKeys(ctx context.Context, prefix []byte, most int) (keys [][]byte, err error) {
+	found, _, err := l.Scan(ctx, 0, 0, most, prefix)
+	for _, f := range found {
+		keys = append(keys, []byte(f.Key))
+	}
+	return keys, err
+}
+
+func TestAwaitSet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := store.NewMemory(0)
+		defer s.Close()
+		_, err := Create(t.Context(), s, "deleted", time.Hour, time.Hour)
+		testutil.OK(t, err)
+		testutil.OK(t, Delete(t.Context(), s, "deleted"))
+		found := make(chan bool, 1)
+		go func() { found <- AwaitSet(t.Context(), s, time.Minute) }()
+		if time.Sleep(time.Hour); len(found) > 0 {
+			t.Fatal("AwaitSet has returned without a set")
+		}
+		_, err = Create(t.Context(), s, "web", time.Hour, time.Hour)
+		testutil.OK(t, err)
+		if time.Sleep(2 * time.Minute); len(found) == 0 || !<-found {
+			t.Error("AwaitSet has not found the new set")
+		}
+	})
+}
+
+func TestParseTarget(t *testing.T) {
+	for text, want := range map[string]string{
+		"web=nginx:/run/k":              "web=nginx:/run/k",
+		" web=HAProxy:/run/k@/run/ha.s": "web=haproxy:/run/k@/run/ha.s",
+		"web=nginx:k":                   "takes the whole path",
+		"web=iis:/run/k":                `there is no format "iis"`,
+		"web":                           "takes NAME=FORMAT:FILE",
+		"a b=nginx:/run/k":              "the name of a set",
+		"web=nginx:/run/":               "takes the path of a file",
+	} {
+		got, err := ParseTarget(text)
+		if err == nil && got.String() != want || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %v, %v", text, got, err)
+		}
+	}
+}

@@ -1,0 +1,112 @@
+package tlsconf
+
+import (
+	"encoding/pem"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/internal/testkit/textfiletest"
+)
+
+// Certificates and keys are read however they were copied.
+func TestCopiedFiles(t *testing.T) {
+	f := made(t, ca(t, "prod"), Request{Role: Node, Name: "n1"}, time.Now())
+	clean := map[string][]string{}
+	for _, path := range []string{f.Cert, f.Key, f.CA} {
+		b, err := os.ReadFile(path)
+		testutil.OK(t, err)
+		clean[path] = strings.Split(strings.TrimSuffix(string(b), "\n"), "\n")
+	}
+	rng := rand.New(rand.NewPCG(7, 8))
+	for range 50 {
+		for path, lines := range clean {
+			if rng.IntN(2) == 0 { // out of a file of settings
+				lines = strings.Split("  "+strings.Join(lines, "\n  "), "\n")
+			}
+			testutil.OK(t, os.WriteFile(path, textfiletest.Dress(rng, lines), 0o600))
+		}
+		s, err := Load(f, slog.New(slog.DiscardHandler))
+		if err != nil || s.Identity().Name != "n1" {
+			t.Fatal(err)
+		}
+	}
+}
+
+// Each thing that can be wrong with the files has a cure of its own.
+func TestCures(t *testing.T) {
+	dir, now := ca(t, "prod"), time.Now()
+	good := made(t, dir, Request{Role: Node, Name: "n1", Hosts: []string{"10.0.0.1"}}, now)
+	second := made(t, dir, Request{Role: Node, Name: "n2"}, now)
+	monitor := made(t, dir, Request{Role: Monitor, Name: "m"}, now)
+	write := func(name, text string) string {
+		path := filepath.Join(dir, name)
+		testutil.OK(t, os.WriteFile(path, []byte(text), 0o600))
+		return path
+	}
+	block := func(path string) []byte {
+		b, err := os.ReadFile(path)
+		testutil.OK(t, err)
+		p, _ := pem.Decode(b)
+		return p.Bytes
+	}
+	with := func(change func(*Files)) Files { f := good; change(&f); return f }
+	for name, c := range map[string]struct {
+		files     Files
+		at        time.Time
+		err, cure string
+	}{
+		"the CA's directory": {Dir(dir), now, "key.pem", "is the CA's own directory. The certificates that it " +
+			"made are in"},
+		"no directory": {Dir("/nowhere/certs"), now, "/nowhere/certs/ca.pem", "There is no directory " +
+			"/nowhere/certs"},
+		"one is missing": {with(func(f *Files) { f.CA = filepath.Join(dir, "n1", "..", "m", "gone", "ca.pem") }), now,
+			"ca.pem", "There is no directory"},
+		"another's key": {with(func(f *Files) { f.Key = second.Key }), now, "is not the key of the certificate",
+			"copy both again"},
+		"expired": {good, now.Add(2 * DefaultLife), "expired on",
+			`"dc_admin certs new -force CA node n1 10.0.0.1", where CA is`},
+		"in binary": {with(func(f *Files) { f.Cert = write("cert.der", string(block(good.Cert))) }), now, "DER",
+			"openssl x509 -inform DER"},
+		"with a passphrase": {with(func(f *Files) {
+			f.Key = write("locked.pem", string(pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY",
+				Bytes: []byte("x")})))
+		}), now, "encrypted with a passphrase", "openssl pkey"},
+		"two certificates": {with(func(f *Files) {
+			f.Key = write("key.pem2", string(pem.EncodeToMemory(&pem.Block{
+				Type: "CERTIFICATE", Bytes: block(good.Cert)})))
+		}), now, "has no private key", "Copy the files again"},
+	} {
+		_, err := load(c.files, slog.New(slog.DiscardHandler), func() time.Time { return c.at })
+		if err == nil || !strings.Contains(err.Error(), c.err) || !strings.Contains(Cure(err), c.cure) {
+			t.Errorf("%s: %v\n%s\nwant %s\n%s", name, err, Cure(err), c.err, c.cure)
+		}
+	}
+	s, err := Load(monitor, slog.New(slog.DiscardHandler))
+	testutil.OK(t, err)
+	for _, err := range []error{s.CanServe(), (Nodes{Source: s}).Check("m")} {
+		if !strings.Contains(Cure(err), `certs new -force CA node m HOST"`) {
+			t.Errorf("%v: %s", err, Cure(err))
+		}
+	}
+}
+
+// Files that were copied by root can't be read by the service's user, who is told how they could.
+func TestCureOfFilesOfRoot(t *testing.T) {
+	if os.Geteuid() == 0 {
+		t.Skip("root reads everything: run this test as another user")
+	}
+	f := made(t, ca(t, "prod"), Request{Role: Node, Name: "n1"}, time.Now())
+	dir := filepath.Dir(f.Cert)
+	t.Cleanup(func() { testutil.OK(t, os.Chmod(dir, 0o700)) })
+	testutil.OK(t, os.Chmod(dir, 0))
+	_, err := Load(f, slog.New(slog.DiscardHandler))
+	if want := `"chown -R ` + UserName(0) + " " + dir + `"`; !strings.Contains(Cure(err), want) {
+		t.Errorf("%v: %s, want %s", err, Cure(err), want)
+	}
+}

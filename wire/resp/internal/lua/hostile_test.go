@@ -1,0 +1,72 @@
+package lua_test
+
+import (
+	"errors"
+	"os"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire/resp/internal/lua"
+)
+
+// limits are those of the tests: small, so that the tests are quick.
+var limits = lua.Limits{Steps: 100_000, Memory: 4 << 20}
+
+// programs reads testdata/hostile.lua, where each program begins with its name: --- name.
+func programs(t testing.TB) map[string]string {
+	b, err := os.ReadFile("testdata/hostile.lua")
+	testutil.OK(t, err)
+	all := make(map[string]string)
+	for _, part := range strings.Split(string(b), "\n--- ")[1:] {
+		name, src, _ := strings.Cut(part, "\n")
+		all[name] = src
+	}
+	return all
+}
+
+// TestBounds has programs that never end by themselves, or would need more than there is. Each is ended by a bound,
+// even if it catches errors.
+func TestBounds(t *testing.T) {
+	env := lua.NewEnvironment(nil)
+	for name, src := range programs(t) {
+		t.Run(name, func(t *testing.T) {
+			p, err := env.Compile("user_script", src)
+			if err != nil {
+				t.Fatal(err)
+			}
+			before := runtime.NumGoroutine()
+			began := time.Now()
+			err = p.Run(limits, nil, func(_ *lua.Thread, v lua.Value) { t.Errorf("result %.100v", v) })
+			t.Log(time.Since(began), err)
+			if !errors.Is(err, lua.ErrSteps) && !errors.Is(err, lua.ErrMemory) {
+				t.Errorf("error %v", err)
+			}
+			if n := runtime.NumGoroutine(); n > before {
+				t.Errorf("%d goroutines are left", n-before)
+			}
+		})
+	}
+}
+
+// TestDeepText has texts that are nested so deeply that a compiler which follows them runs out of stack.
+func TestDeepText(t *testing.T) {
+	env := lua.NewEnvironment(nil)
+	for _, part := range [][2]string{{"(", ")"}, {"{", "}"}, {"#", ""}, {"not ", ""}, {"- ", ""}, {"2^", ""},
+		{"''..", ""}, {"1+", ""}, {"1<", ""}, {"f(", ")"},
+		{"function() return ", " end"}, {"a.", "a"}, {"f", "()"}, {"a[", "]"}} {
+		text := part[0] + part[1]
+		n := lua.MaxText/len(text) - 10
+		_, err := env.Compile("user_script", "return "+strings.Repeat(part[0], n)+"1"+strings.Repeat(part[1], n))
+		if err == nil {
+			t.Errorf("%q %d times is compiled", text, n)
+		}
+	}
+	for _, block := range []string{"do ", "while a do ", "if a then ", "repeat ", "for i = 1, 2 do ", "function f() "} {
+		if _, err := env.Compile("user_script", strings.Repeat(block, lua.MaxText/len(block))); err == nil {
+			t.Errorf("%q again and again is compiled", block)
+		}
+	}
+}

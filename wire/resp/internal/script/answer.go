@@ -1,0 +1,292 @@
+package script
+
+import (
+	"bytes"
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/distcache/distcache/wire/resp/internal/lua"
+)
+
+// A parser makes Lua's values of an answer in RESP.
+type parser struct {
+	t    *lua.Thread
+	rest []byte
+}
+
+func (p *parser) line() string {
+	line, rest, _ := bytes.Cut(p.rest, []byte("\r\n"))
+	p.rest = rest
+	return string(line)
+}
+
+// bulk reads a text of so many bytes.
+func (p *parser) bulk(length string) string {
+	n, _ := strconv.Atoi(length)
+	n = min(max(n, 0), len(p.rest))
+	p.t.Charge(n + 16)
+	s := string(p.rest[:n])
+	p.rest = p.rest[min(n+2, len(p.rest)):]
+	return s
+}
+
+// value reads the next value. Bulk strings are strings, integers numbers, arrays tables; all others are tables with a
+// field that tells what they are.
+func (p *parser) value() lua.Value {
+	line := p.line()
+	if line == "" {
+		return nil
+	}
+	kind, line := line[0], line[1:]
+	switch kind {
+	case '$':
+		if line == "-1" {
+			return false
+		}
+		return p.bulk(line)
+	case ':':
+		n, _ := strconv.ParseInt(line, 10, 64)
+		return float64(n)
+	case '+':
+		return tagged(p.t, "ok", line)
+	case '-':
+		return errorTable(p.t, "-"+line)
+	case '*':
+		if line == "-1" {
+			return false
+		}
+		return p.list(line)
+	case '%':
+		return tagged(p.t, "map", p.pairs(line, true))
+	case '~':
+		return tagged(p.t, "set", p.pairs(line, false))
+	case '|': // an attribute, which belongs to the value that follows
+		p.pairs(line, true)
+		return p.value()
+	case '#':
+		return line == "t"
+	case ',':
+		f, _ := lua.ToNumber(line)
+		return tagged(p.t, "double", f)
+	case '(':
+		return tagged(p.t, "big_number", line)
+	case '=':
+		format, text, _ := strings.Cut(p.bulk(line), ":")
+		table := tagged(p.t, "string", text)
+		p.t.SetField(table, "format", format)
+		return tagged(p.t, "verbatim_string", table)
+	}
+	return nil // RESP3's null
+}
+
+func (p *parser) list(length string) *lua.Table {
+	n, _ := strconv.Atoi(length)
+	n = min(max(n, 0), len(p.rest)/3)
+	p.t.Charge(n * 16)
+	list := make([]lua.Value, 0, n)
+	for range n {
+		list = append(list, p.value())
+	}
+	return p.t.NewTable(list...)
+}
+
+// pairs reads a map, or a set, whose members have the value true.
+func (p *parser) pairs(length string, isMap bool) *lua.Table {
+	n, _ := strconv.Atoi(length)
+	table := p.t.NewTable()
+	for range n {
+		k, v := p.value(), lua.Value(true)
+		if isMap {
+			v = p.value()
+		}
+		if k != nil {
+			p.t.SetField(table, k, v)
+		}
+	}
+	return table
+}
+
+// An answer is what a script returns, in RESP.
+type answer struct {
+	t       *lua.Thread
+	dst     []byte
+	client3 bool // the client speaks RESP3
+	script3 bool // and the script wants that
+}
+
+// maxDepth is how deeply tables in an answer are nested.
+const maxDepth = 1000
+
+func (a *answer) append(v lua.Value, depth int) {
+	a.t.Charge(32)
+	if depth > maxDepth {
+		a.dst = append(a.dst, "-ERR reached lua stack limit\r\n"...)
+		return
+	}
+	switch v := v.(type) {
+	case string:
+		a.t.Charge(3 * len(v)) // with what growing leaves behind
+		a.bulk('$', v)
+	case bool:
+		a.bool(v)
+	case float64:
+		a.head(':', toInteger(v))
+	case *lua.Table:
+		a.table(v, depth)
+	default:
+		a.null()
+	}
+}
+
+// toInteger drops a number's fraction, as C does on most machines.
+func toInteger(f float64) int64 {
+	if f >= math.MinInt64 && f < math.MaxInt64 {
+		return int64(f)
+	}
+	return math.MinInt64
+}
+
+func (a *answer) head(kind byte, n int64) {
+	a.dst = append(strconv.AppendInt(append(a.dst, kind), n, 10), "\r\n"...)
+}
+
+func (a *answer) bulk(kind byte, s string) {
+	a.head(kind, int64(len(s)))
+	a.dst = append(append(a.dst, s...), "\r\n"...)
+}
+
+func (a *answer) null() {
+	if a.client3 {
+		a.dst = append(a.dst, "_\r\n"...)
+	} else {
+		a.dst = append(a.dst, "$-1\r\n"...)
+	}
+}
+
+func (a *answer) bool(v bool) {
+	switch {
+	case a.script3 && a.client3 && v:
+		a.dst = append(a.dst, "#t\r\n"...)
+	case a.script3 && a.client3:
+		a.dst = append(a.dst, "#f\r\n"...)
+	case v:
+		a.head(':', 1)
+	case a.script3:
+		a.head(':', 0)
+	default:
+		a.null()
+	}
+}
+
+// table writes what a table is meant to be: that tells its field err, ok, double and so on; others are lists.
+func (a *answer) table(v *lua.Table, depth int) {
+	if text, is := v.Get("err").(string); is {
+		a.t.Charge(len(text))
+		a.dst = appendError(a.dst, text)
+		return
+	}
+	if text, is := v.Get("ok").(string); is {
+		a.t.Charge(len(text))
+		a.dst = append(append(append(a.dst, '+'), oneLine(text)...), "\r\n"...)
+		return
+	}
+	if f, is := v.Get("double").(float64); is {
+		a.double(f)
+		return
+	}
+	if text, is := v.Get("big_number").(string); is {
+		a.t.Charge(3 * len(text))
+		if text = oneLine(text); a.client3 {
+			a.dst = append(append(append(a.dst, '('), text...), "\r\n"...)
+		} else {
+			a.bulk('$', text)
+		}
+		return
+	}
+	if verbatim, is := v.Get("verbatim_string").(*lua.Table); is {
+		format, hasFormat := verbatim.Get("format").(string)
+		text, is := verbatim.Get("string").(string)
+		if is && hasFormat {
+			a.t.Charge(3 * len(text))
+			if a.client3 {
+				a.bulk('=', (format + "   ")[:3]+":"+text)
+			} else {
+				a.bulk('$', text)
+			}
+			return
+		}
+	}
+	if pairs, is := v.Get("map").(*lua.Table); is {
+		a.pairs(pairs, depth, true)
+		return
+	}
+	if members, is := v.Get("set").(*lua.Table); is {
+		a.pairs(members, depth, false)
+		return
+	}
+	n := 0
+	for v.Get(float64(n+1)) != nil {
+		n++
+	}
+	a.t.Spend(n)
+	a.head('*', int64(n))
+	for i := range n {
+		a.append(v.Get(float64(i+1)), depth+1)
+	}
+}
+
+func (a *answer) double(f float64) {
+	s := lua.FormatG(f, 17)
+	if a.client3 {
+		a.dst = append(append(append(a.dst, ','), s...), "\r\n"...)
+	} else {
+		a.bulk('$', s)
+	}
+}
+
+// pairs writes a map, or a set.
+func (a *answer) pairs(table *lua.Table, depth int, isMap bool) {
+	n := 0
+	a.t.Each(table, func(_, _ lua.Value) bool {
+		n++
+		return true
+	})
+	a.t.Spend(n)
+	switch {
+	case a.client3 && isMap:
+		a.head('%', int64(n))
+	case a.client3:
+		a.head('~', int64(n))
+	case isMap:
+		a.head('*', int64(2*n))
+	default:
+		a.head('*', int64(n))
+	}
+	a.t.Each(table, func(k, v lua.Value) bool {
+		a.append(k, depth+1)
+		if isMap {
+			a.append(v, depth+1)
+		}
+		return true
+	})
+}
+
+// appendError appends an error's text, which begins with its code.
+func appendError(dst []byte, text string) []byte {
+	return append(append(append(dst, '-'), oneLine(strings.TrimRight(text, "\r\n"))...), "\r\n"...)
+}
+
+var oneLine = strings.NewReplacer("\r", " ", "\n", " ").Replace
+
+// errorText gives the text of an error that a script did not catch.
+func errorText(e *lua.Error) string {
+	table, is := e.Value.(*lua.Table)
+	if !is {
+		return "ERR " + lua.Display(e.Value)
+	}
+	if s, is := lua.ToString(table.Get("err")); is {
+		return s
+	}
+	return "ERR execution failure"
+}

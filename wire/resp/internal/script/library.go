@@ -1,0 +1,254 @@
+package script
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/distcache/distcache/wire/resp/internal/lua"
+)
+
+// A Library is a text that registers functions, which clients call by their names.
+type Library struct {
+	Name      string
+	Text      string      // as it was loaded
+	Functions []*Function // by their names
+
+	program *lua.Program
+}
+
+// A Function is one of a library.
+type Function struct {
+	Name        string
+	Description *string // nil: it has none
+	Flags       Flags
+
+	library  *Library
+	callback lua.Value // of the run that has registered it
+}
+
+// loadTime is how long a library may take to register its functions.
+const loadTime = 500 * time.Millisecond
+
+// newLibraryEnvironments makes what libraries see while they are loaded, which is little, and when a function is
+// called.
+func newLibraryEnvironments(version string) (loading, calling *lua.Environment) {
+	redis := redisLibrary(version)
+	few := lua.NewLibrary(map[string]lua.Native{"register_function": registerFunction})
+	redis.Each(func(name, v lua.Value) bool {
+		if s := name.(string); s == "log" || strings.HasPrefix(s, "LOG_") || strings.HasPrefix(s, "REDIS_") {
+			few.Set(name, v)
+		}
+		return true
+	})
+	redis.Set("register_function", few.Get("register_function"))
+	return lua.NewStrictEnvironment(map[string]lua.Value{"redis": few}),
+		lua.NewEnvironment(libraries(redis))
+}
+
+// NewLibrary reads the first line of a library's text, such as #!lua name=mylib. [Runner.Compile] does the rest.
+func NewLibrary(text string) (*Library, error) {
+	if len(text) > lua.MaxText {
+		return nil, refusal("a library has up to %d bytes here", lua.MaxText)
+	}
+	if !strings.HasPrefix(text, "#!") {
+		return nil, refusal("Missing library metadata")
+	}
+	line, _, found := strings.Cut(text, "\n")
+	words := strings.Fields(line)
+	if !found {
+		return nil, refusal("Invalid library metadata")
+	}
+	l, named := &Library{Text: text}, false
+	for _, word := range words[1:] {
+		switch isName := len(word) >= 5 && strings.EqualFold(word[:5], "name="); {
+		case !isName:
+			return nil, refusal("Invalid metadata value given: %s", word)
+		case named:
+			return nil, refusal("Invalid metadata value, name argument was given multiple times")
+		}
+		l.Name, named = unquote(word[5:]), true
+	}
+	switch {
+	case !named:
+		return nil, refusal("Library name was not given")
+	case !isName(l.Name):
+		return nil, errName
+	case !strings.EqualFold(words[0], "#!lua"):
+		return nil, refusal("Engine '%s' not found", words[0][2:])
+	}
+	return l, nil
+}
+
+func unquote(s string) string {
+	if n := len(s); n > 1 && s[0] == s[n-1] && (s[0] == '"' || s[0] == '\'') {
+		return s[1 : n-1]
+	}
+	return s
+}
+
+const errName = Refusal("Library names can only contain letters, numbers, or underscores(_) and must be at least one " +
+	"character long")
+
+func isName(s string) bool {
+	return s != "" && strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") == ""
+}
+
+// Compile compiles a library, and finds its functions. reserve is as in [Call].
+func (r *Runner) Compile(ctx context.Context, l *Library, reserve func(bytes int) error) error {
+	const name = "user_function"
+	text := l.Text[strings.IndexByte(l.Text, '\n'):] // lines keep their numbers
+	program, err := r.loading.Compile(name, text)
+	if err == nil {
+		l.program, err = r.calling.Compile(name, text)
+	}
+	if err != nil {
+		return refusal("Error compiling function: %v", err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, loadTime)
+	defer cancel()
+	host := &run{Call: &Call{Reserve: reserve}, registers: true}
+	err = r.carryOut(ctx, program, host, func(*lua.Thread, lua.Value) {})
+	var thrown *lua.Error
+	switch {
+	case errors.As(err, &thrown):
+		return refusal("Error registering functions: %s", errorText(thrown))
+	case errors.Is(err, ErrTime), errors.Is(err, lua.ErrSteps):
+		return refusal("Error registering functions: ERR FUNCTION LOAD timeout")
+	case err != nil:
+		return refusal("Error registering functions: %v", err)
+	case len(host.functions) == 0:
+		return refusal("No functions registered")
+	}
+	for _, f := range host.functions {
+		f.library, f.callback = l, nil
+	}
+	slices.SortFunc(host.functions, func(a, b *Function) int { return strings.Compare(a.Name, b.Name) })
+	l.Functions = host.functions
+	return nil
+}
+
+// CallFunction is [Runner.Run] for a function. Its library's text is run before, so that nothing is left of other
+// calls.
+func (r *Runner) CallFunction(ctx context.Context, f *Function, c *Call, dst []byte) ([]byte, error) {
+	host := &run{Call: c, registers: true}
+	err := r.carryOut(ctx, f.library.program, host, func(t *lua.Thread, _ lua.Value) {
+		i := slices.IndexFunc(host.functions, func(one *Function) bool { return one.Name == f.Name })
+		if i < 0 {
+			t.Throw("the function was not registered this time")
+		}
+		host.registers = false
+		dst = host.answer(t, t.Call1(host.functions[i].callback, stringList(c.Keys), stringList(c.Args)), dst)
+	})
+	return ended(dst, err, f.Name, "@user_function")
+}
+
+// registerFunction is redis.register_function.
+func registerFunction(t *lua.Thread, args []lua.Value) []lua.Value {
+	host := t.Host.(*run)
+	if !host.registers {
+		t.Fail("attempt to call field 'register_function' (a nil value)")
+	}
+	f := &Function{Flags: Declared}
+	switch len(args) {
+	case 1:
+		f.named(t, args[0])
+	case 2:
+		name, is := lua.ToString(args[0])
+		if !is {
+			fail(t, "first argument to redis.register_function must be a string")
+		}
+		if lua.TypeName(args[1]) != "function" {
+			fail(t, "second argument to redis.register_function must be a function")
+		}
+		f.Name, f.callback = name, args[1]
+	default:
+		fail(t, "wrong number of arguments to redis.register_function")
+	}
+	switch {
+	case !isName(f.Name):
+		fail(t, string(errName))
+	case slices.ContainsFunc(host.functions, func(one *Function) bool { return one.Name == f.Name }):
+		fail(t, "Function already exists in the library")
+	}
+	t.Charge(200)
+	host.functions = append(host.functions, f)
+	return nil
+}
+
+// named reads what redis.register_function{function_name=..., callback=...} says of a function.
+func (f *Function) named(t *lua.Thread, arg lua.Value) {
+	table, is := arg.(*lua.Table)
+	if !is {
+		fail(t, "calling redis.register_function with a single argument is only applicable to Lua table "+
+			"(representing named arguments).")
+	}
+	hasName := false
+	text := func(name string, v lua.Value) string {
+		s, is := lua.ToString(v)
+		if !is {
+			fail(t, name+" argument given to redis.register_function must be a string")
+		}
+		return s
+	}
+	table.Each(func(k, v lua.Value) bool {
+		key, is := lua.ToString(k)
+		if !is {
+			fail(t, "named argument key given to redis.register_function is not a string")
+		}
+		switch strings.ToLower(key) {
+		case "function_name":
+			f.Name, hasName = text("function_name", v), true
+		case "description":
+			s := text("description", v)
+			f.Description = &s
+		case "callback":
+			if f.callback = v; lua.TypeName(v) != "function" {
+				fail(t, "callback argument given to redis.register_function must be a function")
+			}
+		case "flags":
+			f.Flags = readFunctionFlags(t, v)
+		default:
+			fail(t, "unknown argument given to redis.register_function")
+		}
+		return true
+	})
+	switch {
+	case !hasName:
+		fail(t, "redis.register_function must get a function name argument")
+	case f.callback == nil:
+		fail(t, "redis.register_function must get a callback argument")
+	}
+}
+
+func readFunctionFlags(t *lua.Thread, v lua.Value) Flags {
+	table, is := v.(*lua.Table)
+	if !is {
+		fail(t, "flags argument to redis.register_function must be a table representing function flags")
+	}
+	flags := Declared
+	for i := 1; table.Get(float64(i)) != nil; i++ {
+		name, _ := lua.ToString(table.Get(float64(i)))
+		flag, known := flagNames[strings.ToLower(name)]
+		if !known {
+			fail(t, "unknown flag given")
+		}
+		flags |= flag
+	}
+	return flags
+}
+
+// Names are those of the flags, in Redis' order.
+func (f Flags) Names() (all []string) {
+	for _, name := range []string{"no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"} {
+		if f&flagNames[name] != 0 {
+			all = append(all, name)
+		}
+	}
+	return all
+}
+
+// Library is that which has registered the function.
+func (f *Function) Library() *Library { return f.library }

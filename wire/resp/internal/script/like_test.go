@@ -1,0 +1,138 @@
+package script_test
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/fronttest"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire/resp/internal/script"
+)
+
+// TestLikeRedis compares the results of scripts with the recorded answers of redis-server. Each line of a conversation
+// is a script, with the keys a and b and the arguments 1 and x.
+func TestLikeRedis(t *testing.T) {
+	end := strings.Repeat("end", 27) // stands behind each answer
+	var theirs fronttest.Partner
+	addr := ""
+	if fronttest.Recording() {
+		addr = fronttest.RedisServer(t)
+	}
+	if addr != "" {
+		theirs = func(t *testing.T, c *fronttest.Conversation) string {
+			p := fronttest.Dial(t, addr)
+			p.Send(fronttest.Command("FLUSHALL"))
+			p.Want("+OK\r\n")
+			if strings.HasPrefix(c.Name, "RESP3") {
+				p.Send(fronttest.Command("HELLO", "3", "SETNAME", "x"))
+				for range 100 { // the server's description
+					if p.Line() == "*0" {
+						break
+					}
+				}
+			}
+			return said(t, c, func(text string) string {
+				p.Send(fronttest.Command("EVAL", text, "2", "a", "b", "1", "x") + fronttest.Command("ECHO", end))
+				var answer strings.Builder
+				for {
+					line := p.Line()
+					if line == "$81" {
+						p.Want(end + "\r\n")
+						return answer.String()
+					}
+					answer.WriteString(line + "\r\n")
+				}
+			})
+		}
+	}
+	fronttest.Compare(t, "testdata/scripts.txt", "", theirs, func(t *testing.T, c *fronttest.Conversation) string {
+		r, db := script.New("7.0.15", 256<<20), &fake{records: map[string]string{}}
+		return said(t, c, func(text string) string {
+			s, err := r.Load([]byte(text))
+			if err != nil {
+				return "-ERR " + err.Error() + "\r\n"
+			}
+			answer, err := r.Run(t.Context(), s, &script.Call{Keys: words("a", "b"), Args: words("1", "x"),
+				RESP3: strings.HasPrefix(c.Name, "RESP3"), Do: db.do, May: db.may}, nil)
+			testutil.OK(t, err)
+			return string(answer)
+		})
+	})
+}
+
+// said has all scripts of a conversation run, and gives their answers.
+func said(t *testing.T, c *fronttest.Conversation, run func(text string) string) string {
+	var out strings.Builder
+	for _, line := range c.Send {
+		answer := run(fronttest.Unquote(line))
+		for line := range strings.SplitSeq(strings.TrimSuffix(answer, "\r\n"), "\r\n") {
+			out.WriteString(fronttest.Quote(line) + "\n")
+		}
+	}
+	return out.String()
+}
+
+func words(all ...string) (b [][]byte) {
+	for _, s := range all {
+		b = append(b, []byte(s))
+	}
+	return b
+}
+
+// A fake has a few of Redis' commands.
+type fake struct{ records map[string]string }
+
+func (f *fake) may(args [][]byte) (may, known bool) {
+	return true, strings.EqualFold(string(args[0]), "GET")
+}
+
+func (f *fake) do(args [][]byte, resp3 bool) ([]byte, error) {
+	var key string
+	if len(args) > 1 {
+		key = string(args[1])
+	}
+	v, there := f.records[key]
+	bulk := func(s string) string { return "$" + strconv.Itoa(len(s)) + "\r\n" + s + "\r\n" }
+	answer := "-ERR Unknown Redis command called from script\r\n"
+	switch name := strings.ToUpper(string(args[0])); {
+	case name == "PING":
+		answer = "+PONG\r\n"
+	case name == "ECHO":
+		answer = bulk(key)
+	case name == "GET" && len(args) != 2:
+		answer = "-ERR Wrong number of args calling Redis command from script\r\n"
+	case name == "GET" && there:
+		answer = bulk(v)
+	case name == "GET" && resp3:
+		answer = "_\r\n"
+	case name == "GET":
+		answer = "$-1\r\n"
+	case name == "SET":
+		f.records[key] = string(args[2])
+		answer = "+OK\r\n"
+	case name == "DEL":
+		delete(f.records, key)
+		answer = ":0\r\n"
+		if there {
+			answer = ":1\r\n"
+		}
+	case name == "INCR":
+		n, err := strconv.Atoi(v + "0"[min(len(v), 1):])
+		if err != nil {
+			answer = "-ERR value is not an integer or out of range\r\n"
+			break
+		}
+		f.records[key] = strconv.Itoa(n + 1)
+		answer = ":" + strconv.Itoa(n+1) + "\r\n"
+	case name == "MGET":
+		answer = "*" + strconv.Itoa(len(args)-1) + "\r\n"
+		for _, key := range args[1:] {
+			one, _ := f.do([][]byte{[]byte("GET"), key}, resp3)
+			answer += string(one)
+		}
+	case name == "CONFIG" && resp3:
+		answer = "%1\r\n" + bulk("port") + bulk("0")
+	}
+	return []byte(answer), nil
+}

@@ -1,0 +1,244 @@
+package script
+
+import (
+	"encoding/binary"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/distcache/distcache/wire/resp/internal/lua"
+)
+
+// structLibrary packs values as C has them in structures.
+var structLibrary = map[string]lua.Native{"pack": structPack, "unpack": structUnpack, "size": structSize}
+
+// A layout reads the formats of package struct: options such as >I2, where > and ! hold for all that follow.
+type layout struct {
+	t      *lua.Thread
+	format string
+	big    bool
+	align  int
+	at     int // in the structure, which begins at 0
+}
+
+// maxItem bounds sizes, which are written in the format.
+const maxItem = 1 << 30
+
+func newLayout(t *lua.Thread, args []lua.Value) layout {
+	format := t.StringArg(args, 0)
+	t.Spend(len(format) / 32) // for digits
+	return layout{t: t, format: format, align: 1}
+}
+
+// count reads a number in the format.
+func (l *layout) count(otherwise int) int {
+	digits := len(l.format) - len(strings.TrimLeft(l.format, "0123456789"))
+	if digits == 0 {
+		return otherwise
+	}
+	n := 0
+	for _, c := range []byte(l.format[:digits]) {
+		if n = n*10 + int(c-'0'); n > maxItem {
+			l.t.Fail("integral size %d is too large", n)
+		}
+	}
+	l.format = l.format[digits:]
+	return n
+}
+
+func powerOfTwo(n int) bool { return n > 0 && n&(n-1) == 0 }
+
+// next gives the next item of the structure, its size, and how much padding is before it. The item is 0 at the end.
+func (l *layout) next() (item byte, size, padding int) {
+	for l.format != "" {
+		l.t.Spend(1)
+		item, l.format = l.format[0], l.format[1:]
+		switch item {
+		case ' ':
+			continue
+		case '>', '<':
+			l.big = item == '>'
+			continue
+		case '!':
+			if l.align = l.count(8); !powerOfTwo(l.align) {
+				l.t.Fail("alignment %d is not a power of 2", l.align)
+			}
+			continue
+		case 'b', 'B', 'x':
+			size = 1
+		case 'h', 'H':
+			size = 2
+		case 'l', 'L', 'd':
+			size = 8
+		case 'f':
+			size = 4
+		case 'c':
+			size = l.count(1)
+		case 's':
+		case 'i', 'I':
+			if size = l.count(4); size > 32 {
+				l.t.Fail("integral size %d is larger than limit of 32", size)
+			} else if !powerOfTwo(size) {
+				l.t.Fail("integral size %d is not a power of 2", size)
+			}
+		default:
+			l.t.ArgError(0, "invalid format option '"+string(rune(item))+"'")
+		}
+		if size > 0 && item != 'c' {
+			by := min(size, l.align)
+			padding = (by - l.at&(by-1)) & (by - 1)
+		}
+		l.at += padding + size
+		return item, size, padding
+	}
+	return 0, 0, 0
+}
+
+func structSize(t *lua.Thread, args []lua.Value) []lua.Value {
+	l := newLayout(t, args)
+	for {
+		switch item, size, _ := l.next(); {
+		case item == 0:
+			return t.Return(float64(l.at))
+		case item == 's':
+			t.ArgError(0, "variable-length format")
+		case item == 'c' && size == 0:
+			t.ArgError(0, "variable-length format")
+		}
+	}
+}
+
+func structPack(t *lua.Thread, args []lua.Value) []lua.Value {
+	l := newLayout(t, args)
+	var out []byte
+	for arg := 1; ; {
+		item, size, padding := l.next()
+		t.Charge(3 * (padding + size)) // with what growing leaves behind
+		out = append(out, make([]byte, padding)...)
+		switch item {
+		case 0:
+			return t.Return(t.String(string(out)))
+		case 'x':
+			out = append(out, 0)
+			continue
+		case 'f':
+			out = l.append(out, uint64(math.Float32bits(float32(t.NumberArg(args, arg)))), 4)
+		case 'd':
+			out = l.append(out, math.Float64bits(t.NumberArg(args, arg)), 8)
+		case 'c', 's':
+			s := t.StringArg(args, arg)
+			if size == 0 {
+				size = len(s)
+				l.at += size
+				t.Charge(3 * size)
+			}
+			if len(s) < size {
+				t.ArgError(arg+1, "string too short") // as struct counts
+			}
+			out = append(out, s[:size]...)
+			if item == 's' {
+				out = append(out, 0)
+				l.at++
+			}
+		default:
+			f := t.NumberArg(args, arg)
+			n := uint64(toInteger(f))
+			if f >= math.MaxInt64 {
+				n = uint64(f)
+			}
+			out = l.append(out, n, size)
+		}
+		arg++
+	}
+}
+
+// append appends the lowest bytes of an integer.
+func (l *layout) append(out []byte, n uint64, size int) []byte {
+	from := len(out)
+	for i := range size {
+		out = append(out, byte(n>>(8*i)))
+	}
+	if l.big {
+		slices.Reverse(out[from:])
+	}
+	return out
+}
+
+func structUnpack(t *lua.Thread, args []lua.Value) []lua.Value {
+	l := newLayout(t, args)
+	data := t.StringArg(args, 1)
+	l.at = t.OptInt(args, 2, 1) - 1
+	if l.at < 0 {
+		t.ArgError(2, "offset must be 1 or greater")
+	}
+	var values []lua.Value
+	for {
+		item, size, _ := l.next()
+		if l.at > len(data) {
+			t.ArgError(1, "data string too short")
+		}
+		piece := data[max(l.at-size, 0):l.at]
+		var v lua.Value
+		switch item {
+		case 0:
+			return append(values, float64(l.at+1))
+		case 'x':
+			continue
+		case 'f':
+			v = float64(math.Float32frombits(uint32(l.integer(piece))))
+		case 'd':
+			v = math.Float64frombits(l.integer(piece))
+		case 'c':
+			if size == 0 {
+				piece, values = l.counted(data, values)
+			}
+			v = t.String(strings.Clone(piece))
+		case 's':
+			end := strings.IndexByte(data[l.at:], 0)
+			if end < 0 {
+				t.Fail("unfinished string in data")
+			}
+			v = t.String(strings.Clone(data[l.at : l.at+end]))
+			l.at += end + 1
+		default:
+			n := l.integer(piece)
+			if v = float64(n); item >= 'a' { // signed
+				unused := max(64-8*size, 0)
+				v = float64(int64(n<<unused) >> unused)
+			}
+		}
+		if values = append(values, v); len(values) > 8000 {
+			t.Fail("too many results to unpack")
+		}
+	}
+}
+
+// counted takes as many bytes as the number before says.
+func (l *layout) counted(data string, values []lua.Value) (string, []lua.Value) {
+	if len(values) == 0 {
+		l.t.Fail("format 'c0' needs a previous size")
+	}
+	n, is := values[len(values)-1].(float64)
+	if !is {
+		l.t.Fail("format 'c0' needs a previous size")
+	}
+	if !(n >= 0 && n <= float64(len(data)-l.at)) {
+		l.t.ArgError(1, "data string too short")
+	}
+	from := l.at
+	l.at += int(n)
+	return data[from:l.at], values[:len(values)-1]
+}
+
+// integer reads the lowest 64 bits of an integer.
+func (l *layout) integer(piece string) uint64 {
+	var b [8]byte
+	if l.big {
+		for i := range min(len(piece), 8) {
+			b[i] = piece[len(piece)-1-i]
+		}
+	} else {
+		copy(b[:], piece)
+	}
+	return binary.LittleEndian.Uint64(b[:])
+}
