@@ -4,10 +4,10 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/distcache/distcache/raftstore/internal/boltfile"
-	"github.com/distcache/distcache/raftstore/internal/raftlog"
 	"github.com/distcache/distcache/raftstore/internal/state"
-	"github.com/distcache/distcache/raftstore/internal/walfile"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
+	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
+	"github.com/distcache/distcache/raftstore/internal/storage/walfile"
 )
 
 // advise says what to do about files that are damaged, or of another version, after what is wrong with them.

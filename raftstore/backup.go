@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/backup"
-	"github.com/distcache/distcache/raftstore/internal/seal"
+	"github.com/distcache/distcache/raftstore/internal/format/backup"
+	"github.com/distcache/distcache/raftstore/internal/format/seal"
 )
 
 var (

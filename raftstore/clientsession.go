@@ -10,8 +10,8 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/distcache/distcache/internal/core/clientsession"
-	"github.com/distcache/distcache/raftstore/internal/entry"
-	"github.com/distcache/distcache/raftstore/internal/peers"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/state"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -75,7 +75,7 @@ func (p *clientSessions) expired(o *clientsession.Session) { p.open.CompareAndSw
 // newRegistrations bounds the client sessions that a node opens for its clients, to half of those that the leader lets
 // it open: the node needs some itself.
 func newRegistrations() *rate.Limiter {
-	return rate.NewLimiter(rate.Every(2*peers.SessionEvery), peers.SessionBurst/2)
+	return rate.NewLimiter(rate.Every(2*peerrpc.SessionEvery), peerrpc.SessionBurst/2)
 }
 
 // Register opens a client session for a client that asks for writes under identities of its own; see

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 
 	"github.com/distcache/distcache/internal/core/clientsession"
-	"github.com/distcache/distcache/raftstore/internal/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
 func TestOrigin(t *testing.T) {

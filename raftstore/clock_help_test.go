@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
 // JumpAhead has the log's time be ahead, as a leader does whose clock is, and which is then put right.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/datadir"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
 // A Compact that waits for Raft, which a disk holds up, does not keep the node from closing.

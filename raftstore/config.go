@@ -11,9 +11,9 @@ import (
 
 	"github.com/distcache/distcache/internal/base/nodename"
 	"github.com/distcache/distcache/raftstore/internal/cluster"
-	"github.com/distcache/distcache/raftstore/internal/peernet"
+	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 	"github.com/distcache/distcache/raftstore/internal/replica"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
-	"github.com/distcache/distcache/raftstore/internal/boltfile"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
 // An entry of which the disk has changed so much that it can't be decoded is an error that names the file and what to

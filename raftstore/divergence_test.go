@@ -18,7 +18,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
-	"github.com/distcache/distcache/raftstore/internal/sum"
+	"github.com/distcache/distcache/raftstore/internal/format/checksum"
 )
 
 // A timeline is what a cluster does after a disk snapshot: it restarts, and then stores sessions.
@@ -175,9 +175,9 @@ func corrupt(t *testing.T, n *testcluster.Node) {
 		b := tx.Bucket([]byte("sessions"))
 		cursor := b.Cursor()
 		for key, record := cursor.First(); key != nil; key, record = cursor.Next() {
-			if value, _ := sum.Cut(bytes.Clone(record), key); bytes.HasSuffix(value, data(1)) {
+			if value, _ := checksum.Cut(bytes.Clone(record), key); bytes.HasSuffix(value, data(1)) {
 				value[len(value)-1] ^= 1
-				return b.Put(bytes.Clone(key), sum.Append(value, key))
+				return b.Put(bytes.Clone(key), checksum.Append(value, key))
 			}
 		}
 		return errors.New("the session is not in the file")

@@ -11,7 +11,7 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/peernet"
+	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
 )
 
 // A stranger is the network of a leader of some other cluster, which takes a node for one of its own.

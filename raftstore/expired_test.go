@@ -8,7 +8,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
-	"github.com/distcache/distcache/raftstore/internal/backup"
+	"github.com/distcache/distcache/raftstore/internal/format/backup"
 )
 
 // What has expired is returned by no node while the leader's disk hangs, so that no entry can say that it has.

@@ -9,16 +9,16 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/distcache/distcache/raftstore/internal/datadir"
-	"github.com/distcache/distcache/raftstore/internal/entry"
-	"github.com/distcache/distcache/raftstore/internal/members"
-	"github.com/distcache/distcache/raftstore/internal/peernet"
-	"github.com/distcache/distcache/raftstore/internal/peers"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/base/wait"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
+	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
+	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 	"github.com/distcache/distcache/raftstore/internal/replica"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
 	"github.com/distcache/distcache/raftstore/internal/state"
-	"github.com/distcache/distcache/raftstore/internal/wait"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -105,13 +105,13 @@ func (s *Store) asked(ctx context.Context, by serverid.ID, op wire.Op, req map[s
 
 // AskToLeave asks the leader to take a server out, as one does that leaves.
 func (s *Store) AskToLeave(ctx context.Context, id string) error {
-	_, err := s.askLeader(ctx, s.node.Load().ID, peers.OpDrop, map[string]string{"id": id, "by": s.ID()})
+	_, err := s.askLeader(ctx, s.node.Load().ID, peerrpc.OpDrop, map[string]string{"id": id, "by": s.ID()})
 	return err
 }
 
 // AskToJoin asks this node, the leader, to take a server in, as one does that joins.
 func (s *Store) AskToJoin(ctx context.Context, id, address string) error {
-	_, err := s.asked(ctx, serverid.ID(id), peers.OpJoin, map[string]string{"id": id, "address": address})
+	_, err := s.asked(ctx, serverid.ID(id), peerrpc.OpJoin, map[string]string{"id": id, "address": address})
 	return err
 }
 
@@ -120,7 +120,7 @@ func (s *Store) ID() string { return string(s.dir.Identity().ID()) }
 
 // RemoveAs asks this node, the leader, to remove a node, as another would.
 func (s *Store) RemoveAs(ctx context.Context, by, name string) error {
-	_, err := s.asked(ctx, serverid.ID(by), peers.OpDrop, map[string]string{"name": name, "by": by})
+	_, err := s.asked(ctx, serverid.ID(by), peerrpc.OpDrop, map[string]string{"name": name, "by": by})
 	return err
 }
 
@@ -139,12 +139,12 @@ func Vote(t *testing.T, s *Store, candidate string) {
 
 // Promise has a new node promise itself to a founder.
 func (s *Store) Promise(ctx context.Context, founder string) (bool, error) {
-	said, err := s.node.Load().member.Answer(ctx, "", peers.OpHello, nil)
+	said, err := s.node.Load().member.Answer(ctx, "", peerrpc.OpHello, nil)
 	if err != nil {
 		return false, err
 	}
-	answer, err := s.asked(ctx, serverid.ID(founder), peers.OpFound, map[string]string{"id": founder,
-		"founding": said.(members.Hello).Founding})
+	answer, err := s.asked(ctx, serverid.ID(founder), peerrpc.OpFound, map[string]string{"id": founder,
+		"founding": said.(probe.Hello).Founding})
 	return answer.Member, err
 }
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/members"
+	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
 )
 
 // What members go by in each other's status has the names that it has there.
@@ -16,13 +16,13 @@ func TestFactsOfAStatus(t *testing.T) {
 	b, err := json.Marshal(Status{ID: "n1/1", Applied: 2, LastIndex: 3, Process: Process{ReadsLevel: 11,
 		HoldsLevel: true, SealedBy: "a:b", SealsWith: "a", SealedSince: &now}})
 	testutil.OK(t, err)
-	var got members.Facts
+	var got probe.Facts
 	testutil.OK(t, json.Unmarshal(b, &got))
 	if got.SealedSince == nil || !got.SealedSince.Equal(now) {
 		t.Errorf("sealed since %v", got.SealedSince)
 	}
 	got.SealedSince = nil
-	if want := (members.Facts{Self: "n1/1", Applied: 2, LastIndex: 3, ReadsLevel: 11, HoldsLevel: true, SealedBy: "a:b",
+	if want := (probe.Facts{Self: "n1/1", Applied: 2, LastIndex: 3, ReadsLevel: 11, HoldsLevel: true, SealedBy: "a:b",
 		SealsWith: "a"}); got != want {
 		t.Errorf("%+v, not %+v", got, want)
 	}

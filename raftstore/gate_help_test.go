@@ -3,10 +3,10 @@ package raftstore
 import (
 	"sync/atomic"
 
-	"github.com/distcache/distcache/raftstore/internal/entry"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/base/wait"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/state"
-	"github.com/distcache/distcache/raftstore/internal/wait"
 )
 
 // A Gate holds up a node's state machine while it is locked.

@@ -5,9 +5,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/distcache/distcache/raftstore/internal/datadir"
-	"github.com/distcache/distcache/raftstore/internal/entry"
-	"github.com/distcache/distcache/raftstore/internal/wait"
+	"github.com/distcache/distcache/raftstore/internal/base/wait"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
 // Join has this node, which stands alone, join the cluster that the nodes at the peer addresses belong to. It gives up

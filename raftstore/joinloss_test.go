@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/peers"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 )
@@ -19,15 +19,15 @@ func testLaterPeerRequest(t *testing.T) {
 	s := alone(t)
 	ours, theirs := net.Pipe()
 	go s.peerPort.Serve(theirs, s.node.Load().ID, "")
-	rules := peers.Responses
+	rules := peerrpc.Responses
 	rules.Later = true
 	conn := client.NewConn(ours, client.ConnConfig{Rules: rules})
 	defer conn.Close()
 	answer, err := conn.Do(t.Context(), wire.ClassPeer.Op(0xff), []byte("?"))
-	if err != nil || len(answer) < 2 || answer[0] != peers.CodeUnknown {
+	if err != nil || len(answer) < 2 || answer[0] != peerrpc.CodeUnknown {
 		t.Errorf("answered %q, %v", answer, err)
 	}
-	answer, err = conn.Do(t.Context(), peers.OpTerm, nil)
+	answer, err = conn.Do(t.Context(), peerrpc.OpTerm, nil)
 	if want := binary.BigEndian.AppendUint64([]byte{byte(wire.OK)}, s.node.Load().Raft.Term()); err != nil ||
 		!bytes.Equal(answer, want) {
 		t.Errorf("then its term was answered with %x, %v, want %x", answer, err, want)

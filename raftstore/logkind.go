@@ -1,6 +1,6 @@
 package raftstore
 
-import "github.com/distcache/distcache/raftstore/internal/raftlog"
+import "github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 
 // A LogKind says in what kind of files a node keeps its Raft log and its votes. Nodes of one cluster may differ in it.
 type LogKind = raftlog.Kind

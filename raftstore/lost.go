@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/distcache/distcache/raftstore/internal/members"
+	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
 )
 
 // A MajorityLoss is why members can't elect a leader ever again: so many voters have lost their directories that the
@@ -72,7 +72,7 @@ func and(names []string) string {
 }
 
 // majorityLost says why there can be no leader any more, for nodes that want to join; empty if there can.
-func (s *Store) majorityLost(all members.Answers) string {
+func (s *Store) majorityLost(all probe.Answers) string {
 	if loss := MajorityLost(s.membersOf(all)); loss != nil {
 		return loss.String()
 	}

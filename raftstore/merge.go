@@ -3,7 +3,7 @@ package raftstore
 import (
 	"context"
 
-	"github.com/distcache/distcache/raftstore/internal/datadir"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
 // The steps by which a node of an empty cluster moves to another cluster of its list: see cluster/split.go.

@@ -4,8 +4,8 @@ import (
 	"sync/atomic"
 
 	"github.com/distcache/distcache/raftstore/internal/cluster"
-	"github.com/distcache/distcache/raftstore/internal/logtime"
 	"github.com/distcache/distcache/raftstore/internal/replica"
+	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
 )
 
 // A node is a replica, its place in its cluster, and how it stands to the leader as far as is known. A Store has one,

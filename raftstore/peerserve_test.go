@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/peers"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
 	"github.com/distcache/distcache/raftstore/internal/replica"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
@@ -53,7 +53,7 @@ func served(t *testing.T, s *Store) (conn *client.Conn, done <-chan struct{}) {
 		s.peerPort.Serve(theirs, s.node.Load().ID, "")
 		close(c)
 	}()
-	conn = client.NewConn(ours, client.ConnConfig{Rules: peers.Responses, MaxInFlight: 1 << 10})
+	conn = client.NewConn(ours, client.ConnConfig{Rules: peerrpc.Responses, MaxInFlight: 1 << 10})
 	t.Cleanup(func() {
 		conn.Close()
 		<-c
@@ -92,13 +92,13 @@ func testServeWaitsForReads(t *testing.T) {
 	for _, q := range []struct {
 		op   wire.Op
 		more string
-	}{{peers.OpIndex, ""}, {peers.OpRead, "\x00id"}} {
+	}{{peerrpc.OpIndex, ""}, {peerrpc.OpRead, "\x00id"}} {
 		if _, err := conn.Start(q.op, append(unproven(), q.more...), func([]byte, error) {}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	<-begun
-	if _, err := conn.Do(t.Context(), peers.OpTerm, nil); err != nil { // by whose answer the store has taken both reads
+	if _, err := conn.Do(t.Context(), peerrpc.OpTerm, nil); err != nil { // by whose answer the store has taken both reads
 		t.Fatal(err)
 	}
 	conn.Close()
@@ -127,7 +127,7 @@ func heldMove(t *testing.T) (h holdLog, s *Store, conn *client.Conn) {
 	s = alone(t, func(cfg *Config) { cfg.Logger = slog.New(h) })
 	conn, _ = served(t, s)
 	move := fmt.Appendf(nil, `{"id":%q,"address":%q}`, s.dir.Identity().ID(), s.cfg.Advertise)
-	_, err := conn.Start(peers.OpMove, move, func([]byte, error) {})
+	_, err := conn.Start(peerrpc.OpMove, move, func([]byte, error) {})
 	testutil.OK(t, err)
 	<-h.asked
 	return h, s, conn
@@ -154,24 +154,24 @@ func TestMembershipIsBounded(t *testing.T) { testutil.Bubble(t, testMembershipIs
 
 func testMembershipIsBounded(t *testing.T) {
 	h, s, conn := heldMove(t) // one, for which the others wait
-	codes := make(chan byte, 2*peers.MaxMemberQuestions)
-	for range 2*peers.MaxMemberQuestions - 1 {
-		_, err := conn.Start(peers.OpMember, []byte(`{"id":"`+s.node.Load().ID+`"}`), func(b []byte, err error) {
+	codes := make(chan byte, 2*peerrpc.MaxMemberQuestions)
+	for range 2*peerrpc.MaxMemberQuestions - 1 {
+		_, err := conn.Start(peerrpc.OpMember, []byte(`{"id":"`+s.node.Load().ID+`"}`), func(b []byte, err error) {
 			if err != nil || len(b) == 0 {
 				t.Errorf("%x, %v", b, err)
-				b = []byte{peers.CodeFailed}
+				b = []byte{peerrpc.CodeFailed}
 			}
 			codes <- b[0]
 		})
 		testutil.OK(t, err)
 	}
-	for range peers.MaxMemberQuestions {
-		if code := <-codes; code != peers.CodeRetry {
+	for range peerrpc.MaxMemberQuestions {
+		if code := <-codes; code != peerrpc.CodeRetry {
 			t.Errorf("one too many was answered with %d", code)
 		}
 	}
 	h.let <- struct{}{}
-	for range peers.MaxMemberQuestions - 1 {
+	for range peerrpc.MaxMemberQuestions - 1 {
 		<-codes
 	}
 }
@@ -187,8 +187,8 @@ func testReadOfNoID(t *testing.T) {
 	defer cancel()
 	for what, most := range map[byte]int{0: wire.MaxID, 2: wire.MaxID, 1: wire.MaxKey} {
 		for _, n := range []int{0, most + 1, wire.MaxPayload} {
-			answer, err := conn.Do(ctx, peers.OpRead, append(append(unproven(), what), make([]byte, n)...))
-			if err != nil || answer[0] != peers.CodeFailed {
+			answer, err := conn.Do(ctx, peerrpc.OpRead, append(append(unproven(), what), make([]byte, n)...))
+			if err != nil || answer[0] != peerrpc.CodeFailed {
 				t.Errorf("question %d with an id of %d bytes: %x, %v", what, n, answer, err)
 			}
 		}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/raftlog"
+	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -9,11 +9,11 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/fair"
-	"github.com/distcache/distcache/raftstore/internal/boltfile"
-	"github.com/distcache/distcache/raftstore/internal/peernet"
+	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 	"github.com/distcache/distcache/raftstore/internal/replica"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
 	"github.com/distcache/distcache/raftstore/internal/state"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )

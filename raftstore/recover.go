@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/datadir"
-	"github.com/distcache/distcache/raftstore/internal/survivors"
+	"github.com/distcache/distcache/raftstore/internal/cluster/recoverer"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
 // A Recovery is what a node has from which Recover can have its cluster go on.
@@ -23,7 +23,7 @@ type Recovery struct {
 }
 
 // ErrNoHistory is the reason for which a cluster can't be recovered from a node.
-var ErrNoHistory = survivors.ErrNoHistory
+var ErrNoHistory = recoverer.ErrNoHistory
 
 // Recover has a cluster that has lost its majority for good go on from what one node has, whose data directory this is
 // and which does not run. All entries in the node's log count as committed from then on. The node is another server,
@@ -52,11 +52,11 @@ func Recover(ctx context.Context, dir string, members []Node, do bool) (Recovery
 }
 
 // recoverDir is Recover in a directory that is locked. open is for the log; nil: raftlog.OpenFiles.
-func recoverDir(ctx context.Context, dir string, members []Node, do bool, open survivors.OpenFiles) (Recovery, error) {
-	list := make([]survivors.Member, len(members))
+func recoverDir(ctx context.Context, dir string, members []Node, do bool, open recoverer.OpenFiles) (Recovery, error) {
+	list := make([]recoverer.Member, len(members))
 	for i, m := range members {
-		list[i] = survivors.Member(m)
+		list[i] = recoverer.Member(m)
 	}
-	found, err := survivors.Recover(ctx, dir, list, do, open)
+	found, err := recoverer.Recover(ctx, dir, list, do, open)
 	return Recovery(found), err
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testcluster"
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
-	"github.com/distcache/distcache/raftstore/internal/recovery"
+	"github.com/distcache/distcache/raftstore/internal/format/recovery"
 )
 
 // recovered recovers a stopped node, and gives what it had.

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/datadir"
-	"github.com/distcache/distcache/raftstore/internal/snapstore"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
+	"github.com/distcache/distcache/raftstore/internal/storage/snapstore"
 )
 
 // A torn is the directory of a node that died while it received a snapshot, or installed it.

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/datadir"
-	"github.com/distcache/distcache/raftstore/internal/peers"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
 // A disk that takes long to take node.json holds up nobody who asks what the node knows, nor its end.
@@ -37,7 +37,7 @@ func TestHungIdentity(t *testing.T) {
 	go func() {
 		defer close(done)
 		s.Status()
-		s.node.Load().member.Answer(ctx, "", peers.OpHello, nil)
+		s.node.Load().member.Answer(ctx, "", peerrpc.OpHello, nil)
 		s.end(ErrDisk)
 		<-s.Done()
 		if err := s.Err(); err != ErrDisk {

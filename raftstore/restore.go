@@ -6,10 +6,10 @@ import (
 	"io"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/backup"
-	"github.com/distcache/distcache/raftstore/internal/entry"
-	"github.com/distcache/distcache/raftstore/internal/level"
-	"github.com/distcache/distcache/raftstore/internal/restore"
+	"github.com/distcache/distcache/raftstore/internal/cluster/restore"
+	"github.com/distcache/distcache/raftstore/internal/format/backup"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/wire"
 )
 

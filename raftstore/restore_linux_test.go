@@ -9,8 +9,8 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
 	"github.com/distcache/distcache/raftstore"
-	"github.com/distcache/distcache/raftstore/internal/backup"
-	"github.com/distcache/distcache/raftstore/internal/files"
+	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
+	"github.com/distcache/distcache/raftstore/internal/format/backup"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -24,7 +24,7 @@ type tap struct {
 
 func (r tap) Read(b []byte) (int, error) {
 	testutil.Eventually(r.t, "the node knows how much room there is", func() bool {
-		free, _, err := files.Space(r.dir)
+		free, _, err := fsutil.Space(r.dir)
 		return err == nil && r.s.Status().DiskFree < free+2<<20
 	})
 	return r.Reader.Read(b)

@@ -5,12 +5,12 @@ import (
 	"crypto/rand"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/entry"
-	"github.com/distcache/distcache/raftstore/internal/errs"
-	"github.com/distcache/distcache/raftstore/internal/level"
+	"github.com/distcache/distcache/raftstore/internal/base/errs"
+	"github.com/distcache/distcache/raftstore/internal/cluster/sealer"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
+	"github.com/distcache/distcache/raftstore/internal/format/seal"
 	"github.com/distcache/distcache/raftstore/internal/replica"
-	"github.com/distcache/distcache/raftstore/internal/seal"
-	"github.com/distcache/distcache/raftstore/internal/sealing"
 	"github.com/distcache/distcache/raftstore/internal/state"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
@@ -21,7 +21,7 @@ var ErrOtherSeal = errs.ErrOtherSeal
 
 // openSealing reads the seal key, if there is one.
 func (s *Store) openSealing() (err error) {
-	s.sealing, err = sealing.New(sealing.Options{
+	s.sealing, err = sealer.New(sealer.Options{
 		Name:      s.cfg.Name,
 		KeyFile:   s.cfg.Seal,
 		Dir:       s.dir,

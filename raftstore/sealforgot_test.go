@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/seal"
+	"github.com/distcache/distcache/raftstore/internal/format/seal"
 	"github.com/distcache/distcache/raftstore/internal/state"
 )
 

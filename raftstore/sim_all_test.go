@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/lincheck"
-	"github.com/distcache/distcache/raftstore/internal/backup"
+	"github.com/distcache/distcache/raftstore/internal/format/backup"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/distcache/distcache/raftstore/internal/files"
-	"github.com/distcache/distcache/raftstore/internal/raftlog"
+	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
+	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
 var errPower = errors.New("the process is gone")
@@ -106,7 +106,7 @@ func (d *simDisk) restore(i diskImage) {
 
 // open gives a process the disk.
 func (d *simDisk) open(life *diskLife, path string) (raftlog.Files, error) {
-	there, err := files.Exists(path)
+	there, err := fsutil.Exists(path)
 	if err != nil {
 		return nil, err
 	}

@@ -17,10 +17,10 @@ import (
 	"github.com/distcache/distcache/internal/base/ratelog"
 	"github.com/distcache/distcache/internal/core/keyspace"
 	"github.com/distcache/distcache/raftstore/internal/cluster"
-	"github.com/distcache/distcache/raftstore/internal/raftlog"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/replica"
 	"github.com/distcache/distcache/raftstore/internal/state"
+	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
 // simHeartbeat is Config.Heartbeat of simulated nodes: a tenth of what it is by default. All other times are shorter by

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/raftlog"
+	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
 // moveAll starts all members at new addresses at once, with a new list of the cluster, the same on all.

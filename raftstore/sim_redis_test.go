@@ -12,7 +12,7 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/workload"
 	"github.com/distcache/distcache/proxy"
-	"github.com/distcache/distcache/raftstore/internal/level"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/wire/resp"
 	wireserver "github.com/distcache/distcache/wire/server"
 	"github.com/distcache/distcache/wire/store"

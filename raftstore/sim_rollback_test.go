@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 )
 
 // A rollback loses acknowledged writes, so a schedule with a rollback is not judged by linearizability. Its rule is

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/datadir"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
 // until waits for something, and holds up all that is planned meanwhile.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/backup"
+	"github.com/distcache/distcache/raftstore/internal/format/backup"
 	"github.com/distcache/distcache/raftstore/internal/state"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/distcache/distcache/raftstore/internal/entry"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/raftstore/internal/state"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing/iotest"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 )
 
 // A node's own snapshot counts only when its state file holds it: the process may die the moment after, the log

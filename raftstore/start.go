@@ -4,9 +4,9 @@ import (
 	"fmt"
 
 	"github.com/distcache/distcache/raftstore/internal/cluster"
-	"github.com/distcache/distcache/raftstore/internal/peernet"
+	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 	"github.com/distcache/distcache/raftstore/internal/replica"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
 )
 
 // start opens a node on the files in the data directory, and has it take its place in its cluster.

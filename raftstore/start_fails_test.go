@@ -10,7 +10,7 @@ import (
 
 	"github.com/distcache/distcache/internal/testkit/memnet"
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/peernet"
+	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
 )
 
 // A node that can't start ends with the reason, also while other nodes' Raft connects to it.

@@ -11,13 +11,13 @@ import (
 
 	"github.com/distcache/distcache/internal/base/loadstats"
 	"github.com/distcache/distcache/internal/tls/tlsconf"
-	"github.com/distcache/distcache/raftstore/internal/datadir"
-	"github.com/distcache/distcache/raftstore/internal/level"
-	"github.com/distcache/distcache/raftstore/internal/logtime"
-	"github.com/distcache/distcache/raftstore/internal/members"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
-	"github.com/distcache/distcache/raftstore/internal/seal"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
+	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
+	"github.com/distcache/distcache/raftstore/internal/format/seal"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
+	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
 // A Role is what a node is doing in its cluster.
@@ -303,7 +303,7 @@ func (s *Store) Members(ctx context.Context) ([]Member, error) {
 }
 
 // membersOf are the members as they have answered.
-func (s *Store) membersOf(answers members.Answers) []Member {
+func (s *Store) membersOf(answers probe.Answers) []Member {
 	all := make([]Member, len(answers))
 	for i, a := range answers {
 		m := &all[i]
@@ -334,7 +334,7 @@ func (s *Store) membersOf(answers members.Answers) []Member {
 }
 
 // missing says why a member does not answer: err, unless another node is in its place.
-func (m *Member) missing(err error, there *members.Hello) {
+func (m *Member) missing(err error, there *probe.Hello) {
 	m.Role, m.Error = RoleUnreachable, err.Error()
 	switch {
 	case there == nil:

@@ -14,15 +14,15 @@ import (
 
 	"github.com/distcache/distcache/internal/base/bytesize"
 	"github.com/distcache/distcache/internal/base/ratelog"
-	"github.com/distcache/distcache/raftstore/internal/boltfile"
-	"github.com/distcache/distcache/raftstore/internal/datadir"
-	"github.com/distcache/distcache/raftstore/internal/divergence"
-	"github.com/distcache/distcache/raftstore/internal/members"
-	"github.com/distcache/distcache/raftstore/internal/peernet"
-	"github.com/distcache/distcache/raftstore/internal/peers"
+	"github.com/distcache/distcache/raftstore/internal/cluster/divergence"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
+	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
+	"github.com/distcache/distcache/raftstore/internal/cluster/sealer"
+	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 	"github.com/distcache/distcache/raftstore/internal/replica"
-	"github.com/distcache/distcache/raftstore/internal/sealing"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -38,10 +38,10 @@ type parts struct {
 	opened   time.Time
 	dir      *datadir.Dir
 	mux      *peernet.Mux // nil without a peer port
-	peerPort *peers.Service
-	peers    *peers.Peers
-	others   *members.Asker
-	sealing  *sealing.Sealing
+	peerPort *peerrpc.Service
+	peers    *peerrpc.Peers
+	others   *probe.Asker
+	sealing  *sealer.Sealing
 	monitor  *divergence.Monitor
 
 	sessions      clientSessions
@@ -87,18 +87,18 @@ func Open(cfg Config) (*Store, error) {
 		registrations: newRegistrations(),
 	}}
 	s.ctx, s.end = context.WithCancelCause(context.Background())
-	s.peers = peers.New(cfg.Network, cfg.Security, func() serverid.ID { return s.dir.Identity().ID() })
+	s.peers = peerrpc.New(cfg.Network, cfg.Security, func() serverid.ID { return s.dir.Identity().ID() })
 	s.peers.Failed = s.unreached
-	s.others = &members.Asker{Peers: s.peers, Rings: func() string { return s.sealing.Rings() },
+	s.others = &probe.Asker{Peers: s.peers, Rings: func() string { return s.sealing.Rings() },
 		Secure: cfg.Security != nil, Timeout: cfg.timing.cluster.Hello}
 	current := func() *replica.Replica { return s.node.Load().Replica }
 	s.monitor = divergence.New(divergence.Options{Replica: current, Others: s.others, Logger: s.log,
 		Interval: cfg.timing.replica.Clock})
-	s.peerPort = peers.NewService(peers.Options{
+	s.peerPort = peerrpc.NewService(peerrpc.Options{
 		Replica: current,
 		Tasks:   &s.wg,
 		Member: func(ctx context.Context, from serverid.ID, op wire.Op, payload []byte) (any, error) {
-			if op == peers.OpCompare {
+			if op == peerrpc.OpCompare {
 				return s.monitor.Answer(from, payload)
 			}
 			return s.node.Load().member.Answer(ctx, from, op, payload)

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/entry"
-	"github.com/distcache/distcache/raftstore/internal/level"
-	"github.com/distcache/distcache/raftstore/internal/peers"
-	"github.com/distcache/distcache/raftstore/internal/seal"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
+	"github.com/distcache/distcache/raftstore/internal/format/seal"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"
 )
@@ -125,7 +125,7 @@ func (s *Store) commit(ctx context.Context, parts []entry.Part) (version uint64,
 	return s.write(ctx, entry.Op{Kind: entry.Change, Data: data})
 }
 
-// maxTogetherBytes bounds the operations that go into one log entry as a whole, as peers.MaxTogether does. One
+// maxTogetherBytes bounds the operations that go into one log entry as a whole, as peerrpc.MaxTogether does. One
 // operation may be larger.
 const maxTogetherBytes = 128 << 10
 
@@ -150,7 +150,7 @@ func (s *Store) Change(ctx context.Context, rs []*store.Request) []store.Result 
 // operations are the first of these changes, as far as they may go into one log entry as a whole. An error is what is
 // wrong with the next change.
 func (s *Store) operations(rs []*store.Request) ([]entry.Op, error) {
-	ops := make([]entry.Op, 0, min(len(rs), peers.MaxTogether))
+	ops := make([]entry.Op, 0, min(len(rs), peerrpc.MaxTogether))
 	bytes := 0
 	for _, r := range rs[:cap(ops)] {
 		op, err := operation(r)

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/distcache/distcache/raftstore/internal/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -23,7 +23,7 @@ func question(from string, op wire.Op, payload string) []byte {
 	return wire.AppendMessage([]byte("p"+text(from)+text("")), &wire.Message{Op: op, Payload: []byte(payload)})
 }
 
-// Operations of peer requests; see package raftstore/internal/peers.
+// Operations of peer requests; see package raftstore/internal/cluster/peerrpc.
 var (
 	opWrite    = wire.ClassPeer.Op(0)
 	opRead     = wire.ClassPeer.Op(1)

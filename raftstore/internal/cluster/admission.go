@@ -8,13 +8,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/batch"
-	"github.com/distcache/distcache/raftstore/internal/errs"
-	"github.com/distcache/distcache/raftstore/internal/peernet"
-	"github.com/distcache/distcache/raftstore/internal/peers"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
-	"github.com/distcache/distcache/raftstore/internal/wait"
+	"github.com/distcache/distcache/raftstore/internal/base/errs"
+	"github.com/distcache/distcache/raftstore/internal/base/wait"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
+	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
+	"github.com/distcache/distcache/raftstore/internal/replica/batch"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -38,16 +38,16 @@ type agreement struct {
 
 // do carries out a request that only the leader can; batch.ErrRetry on every other node.
 func (a *admission) do(ctx context.Context, op wire.Op, req *request) (out answer, err error) {
-	if op == peers.OpMove && !a.Leads() { // a leader records the address instead
+	if op == peerrpc.OpMove && !a.Leads() { // a leader records the address instead
 		a.sawMember(req)
 	}
-	if op == peers.OpJoin && a.Joining() {
+	if op == peerrpc.OpJoin && a.Joining() {
 		return out, errs.Refuse("node %s is joining a cluster itself", a.Name)
 	}
 	if !a.Leads() {
 		return out, batch.ErrRetry
 	}
-	if op == peers.OpMember {
+	if op == peerrpc.OpMember {
 		a.decided()
 		return a.isMember(ctx, req)
 	}
@@ -67,14 +67,14 @@ func (a *admission) do(ctx context.Context, op wire.Op, req *request) (out answe
 		return out, batch.ErrRetry
 	}
 	if _, in := a.Raft.Member(req.By); !in && req.By != "" && req.By != req.ID &&
-		(op == peers.OpDrop || op == peers.OpTransfer) {
+		(op == peerrpc.OpDrop || op == peerrpc.OpTransfer) {
 		return out, errs.Refuse("%s, which was asked for it, is not a member any more", req.By.Name())
 	}
 	err = ready()
 	if errors.Is(err, raftnode.ErrNotLeader) {
 		err = batch.ErrRetry
 	}
-	if err == nil && op != peers.OpTransfer && !req.Dry {
+	if err == nil && op != peerrpc.OpTransfer && !req.Dry {
 		a.Logger.Info("membership", "request", opNames[op], "node", req.name(), "id", req.ID, "address", req.Address)
 	}
 	return out, err
@@ -107,9 +107,9 @@ func (a *admission) isMember(ctx context.Context, req *request) (out answer, err
 // membership as it was when vet was called. One request of a node is looked into at a time.
 func (a *admission) vet(ctx context.Context, op wire.Op, req *request) (ready func() error, err error) {
 	switch op {
-	case peers.OpDrop:
+	case peerrpc.OpDrop:
 		return a.drop(ctx, req)
-	case peers.OpTransfer:
+	case peerrpc.OpTransfer:
 		return a.transfer(ctx, req.Name)
 	}
 	if _, busy := a.vetted.LoadOrStore(req.name(), true); busy {
@@ -117,9 +117,9 @@ func (a *admission) vet(ctx context.Context, op wire.Op, req *request) (ready fu
 	}
 	defer a.vetted.Delete(req.name())
 	switch op {
-	case peers.OpJoin:
+	case peerrpc.OpJoin:
 		return a.admit(ctx, req)
-	case peers.OpMove:
+	case peerrpc.OpMove:
 		return a.move(ctx, req)
 	}
 	return nil, errors.New("unknown request")

@@ -8,15 +8,15 @@ import (
 	"sync"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/batch"
-	"github.com/distcache/distcache/raftstore/internal/datadir"
-	"github.com/distcache/distcache/raftstore/internal/errs"
-	"github.com/distcache/distcache/raftstore/internal/members"
-	"github.com/distcache/distcache/raftstore/internal/peernet"
-	"github.com/distcache/distcache/raftstore/internal/peers"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
-	"github.com/distcache/distcache/raftstore/internal/wait"
+	"github.com/distcache/distcache/raftstore/internal/base/errs"
+	"github.com/distcache/distcache/raftstore/internal/base/wait"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
+	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
+	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
+	"github.com/distcache/distcache/raftstore/internal/replica/batch"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -36,7 +36,7 @@ func (m *Member) askLeader(ctx context.Context, op wire.Op, req request) (out an
 		news := m.Raft.LeaderChanged()
 		if now := m.Raft.LeaderID(); asked == "" {
 			asked = now
-		} else if op == peers.OpTransfer && req.Name == "" && now != "" && now != asked {
+		} else if op == peerrpc.OpTransfer && req.Name == "" && now != "" && now != asked {
 			return out, nil // it has handed over, and its answer was lost; the new leader would hand back
 		}
 		if m.Leads() {
@@ -68,7 +68,7 @@ func (m *Member) askLeader(ctx context.Context, op wire.Op, req request) (out an
 func (m *Member) askThrough(ctx context.Context, others []peernet.Peer, op wire.Op, req request) (out answer,
 	err error) {
 	type heard struct {
-		members.Hello
+		probe.Hello
 		err error
 	}
 	all := make([]heard, len(others))
@@ -79,7 +79,7 @@ func (m *Member) askThrough(ctx context.Context, others []peernet.Peer, op wire.
 	wg.Wait()
 	// A server that one cluster has admitted must not ask another: see split.go.
 	admits := func(h heard) bool { return h.Phase == datadir.PhaseMember && h.Leader.ID != "" && h.Knows() }
-	admitted := op == peers.OpJoin && !req.Dry && slices.ContainsFunc(all, admits)
+	admitted := op == peerrpc.OpJoin && !req.Dry && slices.ContainsFunc(all, admits)
 	var problems []error
 	asked := make(map[peernet.Peer]bool)
 	for i, h := range all {
@@ -109,7 +109,7 @@ func (m *Member) askThrough(ctx context.Context, others []peernet.Peer, op wire.
 var errNotMember = errors.New("the node there is not a member of a cluster")
 
 // askLeaderOf has the leader do something that another node knows.
-func (m *Member) askLeaderOf(ctx context.Context, h *members.Hello, op wire.Op, req *request) (out answer, err error) {
+func (m *Member) askLeaderOf(ctx context.Context, h *probe.Hello, op wire.Op, req *request) (out answer, err error) {
 	switch {
 	case h.Phase == datadir.PhaseNew:
 		return out, errNotMember

@@ -11,13 +11,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/batch"
-	"github.com/distcache/distcache/raftstore/internal/errs"
-	"github.com/distcache/distcache/raftstore/internal/members"
-	"github.com/distcache/distcache/raftstore/internal/peernet"
-	"github.com/distcache/distcache/raftstore/internal/peers"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
+	"github.com/distcache/distcache/raftstore/internal/base/errs"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
+	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
+	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
+	"github.com/distcache/distcache/raftstore/internal/replica/batch"
 )
 
 // Copies of a data directory
@@ -106,9 +106,9 @@ func stillAnswers(m raftnode.Member) string {
 }
 
 // greetConfigured greets a member at its address in the configuration.
-func (o *Options) greetConfigured(ctx context.Context, m raftnode.Member) (members.Hello, error) {
+func (o *Options) greetConfigured(ctx context.Context, m raftnode.Member) (probe.Hello, error) {
 	if m.Address == nowhere(m.ID) || peernet.CheckAddress(m.Address) != nil {
-		return members.Hello{}, errors.New("the member has no address")
+		return probe.Hello{}, errors.New("the member has no address")
 	}
 	return o.Others.Greet(ctx, peernet.Peer{ID: m.ID, Address: m.Address})
 }
@@ -160,7 +160,7 @@ func (g *copyGuard) checkAsker(ctx context.Context, m raftnode.Member, instance 
 
 // checkMove applies rules 2 and 3 to a process that claims to be the member m at another address. It returns that
 // process's hello, or nil if the process also answers at the configured address.
-func (g *copyGuard) checkMove(ctx context.Context, m raftnode.Member, address string) (*members.Hello, error) {
+func (g *copyGuard) checkMove(ctx context.Context, m raftnode.Member, address string) (*probe.Hello, error) {
 	if m.ID == g.ID {
 		if address != g.Address {
 			return nil, refuseCopy("%s", stillAnswers(m))
@@ -276,11 +276,11 @@ func (g *copyGuard) noteStored(id serverid.ID, index uint64) {
 // A copyWatch repeats the checks while the node runs, because an original may be unreachable at first.
 type copyWatch struct{ *Member }
 
-// Every implements [members.Watcher].
+// Every implements [probe.Watcher].
 func (w copyWatch) Every() time.Duration { return w.Timing.Doubt }
 
-// Look implements [members.Watcher].
-func (w copyWatch) Look(all members.Answers) {
+// Look implements [probe.Watcher].
+func (w copyWatch) Look(all probe.Answers) {
 	g := w.copies
 	if g.stopIfCopy() {
 		return
@@ -296,7 +296,7 @@ func (w copyWatch) Look(all members.Answers) {
 		if !g.moved() || own.ID == "" || m.Hello.Leader.ID == "" || m.Hello.Leader == own {
 			continue
 		}
-		_, err := w.askLeaderOf(w.Context, m.Hello, peers.OpMember, &request{ID: w.ID, Instance: g.instance})
+		_, err := w.askLeaderOf(w.Context, m.Hello, peerrpc.OpMember, &request{ID: w.ID, Instance: g.instance})
 		if reason, ok := copyReason(err); ok && g.answersAtOrigin() {
 			w.Copy(reason)
 			return

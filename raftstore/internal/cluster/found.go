@@ -10,15 +10,15 @@ import (
 	"strings"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/batch"
-	"github.com/distcache/distcache/raftstore/internal/datadir"
-	"github.com/distcache/distcache/raftstore/internal/errs"
-	"github.com/distcache/distcache/raftstore/internal/members"
-	"github.com/distcache/distcache/raftstore/internal/peernet"
-	"github.com/distcache/distcache/raftstore/internal/peers"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
-	"github.com/distcache/distcache/raftstore/internal/wait"
+	"github.com/distcache/distcache/raftstore/internal/base/errs"
+	"github.com/distcache/distcache/raftstore/internal/base/wait"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
+	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
+	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
+	"github.com/distcache/distcache/raftstore/internal/replica/batch"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
 // How a cluster is founded
@@ -44,7 +44,7 @@ type founding struct{ *Member }
 
 // A listed is what a node of the -cluster list says of itself.
 type listed struct {
-	members.Hello
+	probe.Hello
 	Address string
 }
 
@@ -239,7 +239,7 @@ func (s founding) promised(ctx context.Context, l listed, founder serverid.ID) (
 	defer cancel()
 	var out answer
 	req := request{ID: founder, Founding: s.founding(), SealedBy: s.Keys.Rings()}
-	err := s.Peers.Call(ctx, peernet.Peer{ID: l.ID, Address: l.Address}, peers.OpFound, req, &out)
+	err := s.Peers.Call(ctx, peernet.Peer{ID: l.ID, Address: l.Address}, peerrpc.OpFound, req, &out)
 	return err == nil && out.Member, err
 }
 

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/errs"
-	"github.com/distcache/distcache/raftstore/internal/peers"
+	"github.com/distcache/distcache/raftstore/internal/base/errs"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
 )
 
 // grantLife is how long a node may wait with joining after a Grant.
@@ -81,7 +81,7 @@ func (a *admission) granted(ctx context.Context, req request) (found bool) {
 		}
 		ctx, cancel := context.WithTimeout(ctx, a.Timing.Hello)
 		var out answer
-		err := a.Peers.Call(ctx, a.Raft.Peer(m), peers.OpGranted, req, &out)
+		err := a.Peers.Call(ctx, a.Raft.Peer(m), peerrpc.OpGranted, req, &out)
 		cancel()
 		found = found || err == nil && out.Member
 	}

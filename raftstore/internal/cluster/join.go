@@ -5,14 +5,14 @@ import (
 	"errors"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/datadir"
-	"github.com/distcache/distcache/raftstore/internal/errs"
-	"github.com/distcache/distcache/raftstore/internal/level"
-	"github.com/distcache/distcache/raftstore/internal/peernet"
-	"github.com/distcache/distcache/raftstore/internal/peers"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
-	"github.com/distcache/distcache/raftstore/internal/wait"
+	"github.com/distcache/distcache/raftstore/internal/base/errs"
+	"github.com/distcache/distcache/raftstore/internal/base/wait"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
+	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
 // join has a cluster take this empty node in, trying its members until one does.
@@ -62,7 +62,7 @@ func (m *Member) ask(ctx context.Context, addresses []string, req request) error
 		return errors.New("no address to join through but this node's own")
 	}
 	req.Address, req.SealedBy, req.ReadsLevel = m.Address, m.Keys.Rings(), level.Newest
-	_, err := m.askThrough(ctx, through, peers.OpJoin, req)
+	_, err := m.askThrough(ctx, through, peerrpc.OpJoin, req)
 	return err
 }
 
@@ -130,7 +130,7 @@ func (o *Options) belongs() error {
 
 // Leave has the leader take this node out of the cluster.
 func (m *Member) Leave(ctx context.Context) error {
-	_, err := m.askLeader(ctx, peers.OpDrop, request{ID: m.ID})
+	_, err := m.askLeader(ctx, peerrpc.OpDrop, request{ID: m.ID})
 	return err
 }
 
@@ -157,7 +157,7 @@ func (m *Member) Remove(ctx context.Context, name string) error {
 	if other, ok := m.Raft.Named(name); ok { // asked again, the leader knows that this one is gone
 		req = request{ID: other.ID}
 	}
-	_, err := m.askLeader(ctx, peers.OpDrop, req)
+	_, err := m.askLeader(ctx, peerrpc.OpDrop, req)
 	return err
 }
 
@@ -166,7 +166,7 @@ func (m *Member) Transfer(ctx context.Context, name string) error {
 	if err := m.belongs(); err != nil {
 		return err
 	}
-	_, err := m.askLeader(ctx, peers.OpTransfer, request{Name: name})
+	_, err := m.askLeader(ctx, peerrpc.OpTransfer, request{Name: name})
 	return err
 }
 

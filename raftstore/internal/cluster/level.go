@@ -7,14 +7,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/datadir"
-	"github.com/distcache/distcache/raftstore/internal/errs"
-	"github.com/distcache/distcache/raftstore/internal/files"
-	"github.com/distcache/distcache/raftstore/internal/level"
-	"github.com/distcache/distcache/raftstore/internal/members"
-	"github.com/distcache/distcache/raftstore/internal/peernet"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
+	"github.com/distcache/distcache/raftstore/internal/base/errs"
+	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
+	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
+	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
 // levelSooner is how many times as often the members are asked after a change of leadership.
@@ -88,7 +88,7 @@ func (l *levels) Every() time.Duration {
 }
 
 // Look raises the level if nothing is in the way.
-func (l *levels) Look(all members.Answers) {
+func (l *levels) Look(all probe.Answers) {
 	next, held := l.common(all)
 	if old := l.held.Load(); held != nil && held.Reads && old != nil && old.Reads {
 		held.Since = old.Since
@@ -106,7 +106,7 @@ func (l *levels) Look(all members.Answers) {
 }
 
 // common gives the greatest level that all members read, or what is in the way of a greater one than now.
-func (l *levels) common(all members.Answers) (next int, held *HeldLevel) {
+func (l *levels) common(all probe.Answers) (next int, held *HeldLevel) {
 	now := l.State.Level()
 	var why []string
 	old, holds := false, false
@@ -114,7 +114,7 @@ func (l *levels) common(all members.Answers) (next int, held *HeldLevel) {
 	for _, m := range all {
 		h := m.Hello
 		if m.ID == l.ID {
-			h = &members.Hello{Facts: members.Facts{Self: l.Name, ReadsLevel: level.Newest, HoldsLevel: l.HoldLevel}}
+			h = &probe.Hello{Facts: probe.Facts{Self: l.Name, ReadsLevel: level.Newest, HoldsLevel: l.HoldLevel}}
 		}
 		switch {
 		case h == nil || !h.Knows(): // it tells members only what it reads
@@ -152,7 +152,7 @@ func (m *Member) noteLevel() {
 		return
 	}
 	err := m.Dir.ChangeOf(m.ID, func(id *datadir.Identity) { id.Format = format })
-	if err != nil && !files.Full(err) {
+	if err != nil && !fsutil.Full(err) {
 		m.End(err)
 	}
 }

@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/datadir"
-	"github.com/distcache/distcache/raftstore/internal/errs"
-	"github.com/distcache/distcache/raftstore/internal/peernet"
-	"github.com/distcache/distcache/raftstore/internal/peers"
-	"github.com/distcache/distcache/raftstore/internal/wait"
+	"github.com/distcache/distcache/raftstore/internal/base/errs"
+	"github.com/distcache/distcache/raftstore/internal/base/wait"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
+	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
 // A loop is the membership loop: what every node does by itself about its place in its cluster.
@@ -69,10 +69,10 @@ func (l *loop) tellAddress() {
 	req := request{ID: l.ID, Address: l.Address}
 	var err error
 	if _, ok := l.Raft.Leader(); ok || l.Leads() {
-		_, err = l.askLeader(ctx, peers.OpMove, req)
+		_, err = l.askLeader(ctx, peerrpc.OpMove, req)
 	} else {
 		l.showUp(ctx)
-		_, err = l.askThrough(ctx, l.otherMembers(), peers.OpMove, req)
+		_, err = l.askThrough(ctx, l.otherMembers(), peerrpc.OpMove, req)
 	}
 	if !errors.Is(err, errs.ErrRefused) || l.copies.stopIfRefused(err) {
 		return
@@ -103,7 +103,7 @@ func (l *loop) showUp(ctx context.Context) {
 			ctx, cancel := context.WithTimeout(ctx, l.Timing.Hello)
 			defer cancel()
 			// Who does not lead only takes note.
-			_ = l.Peers.Call(ctx, there, peers.OpMove, request{ID: l.ID, Address: l.Address}, nil)
+			_ = l.Peers.Call(ctx, there, peerrpc.OpMove, request{ID: l.ID, Address: l.Address}, nil)
 		})
 	}
 	wg.Wait()

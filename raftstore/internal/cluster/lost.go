@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/members"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
+	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
 // replacedPatience is for how many times Timing.Doubt a node is without a leader before it believes that its cluster
@@ -25,7 +25,7 @@ type losses struct {
 func (l *losses) Every() time.Duration { return l.Timing.Doubt }
 
 // Look asks who is in the places of members that do not answer.
-func (l *losses) Look(all members.Answers) {
+func (l *losses) Look(all probe.Answers) {
 	if l.hasLeader() {
 		l.led = time.Now()
 	}
@@ -53,9 +53,9 @@ func (l *losses) Look(all members.Answers) {
 //
 // A majority that has a leader goes on: it has what was acknowledged, and neither a recovery by mistake nor a member
 // that has gone mad may end it. Nor may they while it elects another leader.
-func replaced(self serverid.ID, all members.Answers, by *members.Hello) bool {
+func replaced(self serverid.ID, all probe.Answers, by *probe.Hello) bool {
 	return by != nil && slices.Contains(by.Replaced, self) &&
-		slices.ContainsFunc(all, func(m members.Answer) bool { return m.ID.Name() == by.Name() })
+		slices.ContainsFunc(all, func(m probe.Answer) bool { return m.ID.Name() == by.Name() })
 }
 
 func (l *losses) sayTwoClusters(other string) {

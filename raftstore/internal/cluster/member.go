@@ -14,22 +14,22 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/ratelog"
-	"github.com/distcache/distcache/raftstore/internal/datadir"
-	"github.com/distcache/distcache/raftstore/internal/members"
-	"github.com/distcache/distcache/raftstore/internal/peernet"
-	"github.com/distcache/distcache/raftstore/internal/peers"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
+	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
+	"github.com/distcache/distcache/raftstore/internal/cluster/sealer"
+	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/replica"
-	"github.com/distcache/distcache/raftstore/internal/sealing"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
 // Options are what a Member needs. Of those settings that have the same names, raftstore.Config says more.
 type Options struct {
 	*replica.Replica
 	Dir    *datadir.Dir
-	Peers  *peers.Peers
-	Others *members.Asker
-	Keys   *sealing.Sealing
+	Peers  *peerrpc.Peers
+	Others *probe.Asker
+	Keys   *sealer.Sealing
 	Logger *slog.Logger
 	Bad    *ratelog.Logger // of what the peer port hears
 	Tasks  *sync.WaitGroup // has what may end the replica, which would wait for itself
@@ -56,9 +56,9 @@ type Options struct {
 	// Withdraw makes this node another server, if harmless still says so when Raft takes nothing any more. It is false
 	// when the node is busy with something else.
 	Withdraw func(harmless func() bool) bool
-	Joining  func() bool                  // the replica is about to be given up, to join another cluster
-	Status   func(member bool) any        // raftstore.Status for another node
-	Lost     func(members.Answers) string // why there can be no leader any more; empty if there can
+	Joining  func() bool                // the replica is about to be given up, to join another cluster
+	Status   func(member bool) any      // raftstore.Status for another node
+	Lost     func(probe.Answers) string // why there can be no leader any more; empty if there can
 }
 
 // A Listed is a node of a cluster that starts together.
@@ -85,7 +85,7 @@ func New(o Options) *Member {
 
 // Start has the member do what it does by itself, until the replica stops. another tells that the node has to become
 // another server first: it was started differently before, and may be one of its cluster's voters then.
-func (m *Member) Start(watchers ...members.Watcher) (another bool, err error) {
+func (m *Member) Start(watchers ...probe.Watcher) (another bool, err error) {
 	m.Go((&loop{Member: m, upkeep: upkeep{admission: m.admission}}).run)
 	m.Go(func() {
 		m.Others.Watch(m.Replica, m.Timing.Tick, append(watchers,

@@ -3,9 +3,9 @@ package cluster
 import (
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/datadir"
-	"github.com/distcache/distcache/raftstore/internal/members"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
 // A promotion has the leader make a voter of each nonvoter that has what the leader had applied before. One at a time,
@@ -29,7 +29,7 @@ func (p *promotion) Every() time.Duration {
 }
 
 // Look makes one of them a voter.
-func (p *promotion) Look(all members.Answers) {
+func (p *promotion) Look(all probe.Answers) {
 	before := p.before
 	p.before, _ = p.State.Applied()
 	for _, m := range all {
@@ -50,7 +50,7 @@ func (p *promotion) Look(all members.Answers) {
 }
 
 // lacking names a voter whose log does not have the last promotion.
-func (p *promotion) lacking(all members.Answers) string {
+func (p *promotion) lacking(all probe.Answers) string {
 	for _, m := range all {
 		if p.last == 0 || !m.Voter || m.ID == p.ID {
 			continue

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/distcache/distcache/raftstore/internal/datadir"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
 // A reason is why a node has not been taken into a cluster yet, or has no leader.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/datadir"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
 // waiting is a member whose node has just come to a phase.

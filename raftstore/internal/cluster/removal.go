@@ -5,10 +5,10 @@ import (
 	"context"
 	"strings"
 
-	"github.com/distcache/distcache/raftstore/internal/batch"
-	"github.com/distcache/distcache/raftstore/internal/errs"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
+	"github.com/distcache/distcache/raftstore/internal/base/errs"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
+	"github.com/distcache/distcache/raftstore/internal/replica/batch"
 )
 
 // drop takes a member out of the cluster. A leader that is to go hands over first.

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/errs"
-	"github.com/distcache/distcache/raftstore/internal/members"
-	"github.com/distcache/distcache/raftstore/internal/peers"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
+	"github.com/distcache/distcache/raftstore/internal/base/errs"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
+	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
 // silencePatience is for how many times Timing.Doubt a removal waits for voters that do not answer.
@@ -20,7 +20,7 @@ const silencePatience = 20
 func (l *loop) checkRemoved() {
 	ctx, cancel := context.WithTimeout(l.Context, 2*l.Timing.Hello)
 	defer cancel()
-	out, err := l.askThrough(ctx, l.otherMembers(), peers.OpMember, request{ID: l.ID, Instance: l.copies.instance})
+	out, err := l.askThrough(ctx, l.otherMembers(), peerrpc.OpMember, request{ID: l.ID, Instance: l.copies.instance})
 	if l.copies.stopIfRefused(err) {
 		return
 	}
@@ -55,7 +55,7 @@ func (l *loop) checkRemoved() {
 // agreeOnLeader tells whether more nodes name one leader than contradict: one that has gone mad could say that it
 // leads. Who takes no part in the cluster any more knows of no leader, and does not contradict: the status, which is
 // for members, is missing in what such a node and this one say to each other.
-func agreeOnLeader(all members.Answers) bool {
+func agreeOnLeader(all probe.Answers) bool {
 	names := make(map[serverid.ID]int)
 	var leader serverid.ID
 	for _, m := range all {
@@ -84,7 +84,7 @@ func agreeOnLeader(all members.Answers) bool {
 // Voters that are silent may have been removed too, or be lost, and would never confirm what is true. After a minute
 // nobody waits for them any more. If one that has gone mad is the only other node which answers for so long, the
 // cluster has no majority without it, and has to be recovered in any case: Recover takes a node that was removed.
-func (l *loop) confirmed(all members.Answers) bool {
+func (l *loop) confirmed(all probe.Answers) bool {
 	if l.removedSince.IsZero() {
 		l.removedSince = time.Now()
 	}
@@ -96,7 +96,7 @@ func (l *loop) confirmed(all members.Answers) bool {
 
 // mostConfirm tells whether most voters say that the node self is no member. For a voter that has lost its disk, the
 // node of that name does which is in its place. self does not count.
-func mostConfirm(self serverid.ID, all members.Answers) bool {
+func mostConfirm(self serverid.ID, all probe.Answers) bool {
 	voters, confirm := 0, 0
 	for _, m := range all {
 		if m.ID == self || !m.Voter {

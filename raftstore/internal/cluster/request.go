@@ -6,10 +6,10 @@ import (
 	"errors"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/errs"
-	"github.com/distcache/distcache/raftstore/internal/members"
-	"github.com/distcache/distcache/raftstore/internal/peers"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
+	"github.com/distcache/distcache/raftstore/internal/base/errs"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
+	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -25,7 +25,7 @@ type request struct {
 	SealedBy string `json:"sealed_by,omitempty"`
 	// the greatest level that the node reads, with OpJoin
 	ReadsLevel int `json:"reads_level,omitempty"`
-	// Instance is the asker's members.Hello.Instance, with OpMember.
+	// Instance is the asker's probe.Hello.Instance, with OpMember.
 	Instance string `json:"instance,omitempty"`
 }
 
@@ -45,7 +45,7 @@ type answer struct {
 
 // Answer answers another node. It may wait for Raft.
 func (m *Member) Answer(ctx context.Context, from serverid.ID, op wire.Op, payload []byte) (any, error) {
-	if op == peers.OpHello {
+	if op == peerrpc.OpHello {
 		return m.hello(from)
 	}
 	var req request
@@ -58,24 +58,24 @@ func (m *Member) Answer(ctx context.Context, from serverid.ID, op wire.Op, paylo
 		return nil, errs.Refuse("the request is in the name of another node")
 	}
 	switch op {
-	case peers.OpFound:
+	case peerrpc.OpFound:
 		if !m.lists(from.Name()) { // its certificate is not enough
 			m.Bad.WarnOf(from.Name(), "peer port: request refused: to found a cluster, by a node that is not in its "+
 				"list", "from", from)
 			return nil, errs.Refuse("%s is not in the list of the cluster's nodes", from.Name())
 		}
 		return founding{m}.promise(&req)
-	case peers.OpGranted:
+	case peerrpc.OpGranted:
 		return answer{Member: m.admission.grants.has(req.Name, !req.Dry, time.Now())}, nil
 	}
 	return m.admission.do(ctx, op, &req)
 }
 
 // hello is what this node says of itself to another. The status is for members.
-func (m *Member) hello(to serverid.ID) (h members.Hello, err error) {
+func (m *Member) hello(to serverid.ID) (h probe.Hello, err error) {
 	id := m.Dir.Identity()
 	leader, ok := m.leader()
-	h = members.Hello{ID: id.ID(), Phase: id.Phase, Founder: id.Founder, Founding: m.Options.founding(), Leader: leader,
+	h = probe.Hello{ID: id.ID(), Phase: id.Phase, Founder: id.Founder, Founding: m.Options.founding(), Leader: leader,
 		Instance: m.copies.instance, Halted: m.Halted()}
 	if m.lists(to.Name()) {
 		h.Cluster = m.summary()
@@ -92,16 +92,16 @@ func (m *Member) hello(to serverid.ID) (h members.Hello, err error) {
 
 // opNames are for the log.
 var opNames = map[wire.Op]string{
-	peers.OpJoin: "join", peers.OpMove: "move", peers.OpDrop: "remove", peers.OpTransfer: "transfer",
-	peers.OpMember: "ask whether it is a member", peers.OpFound: "found", peers.OpGranted: "ask for a grant",
+	peerrpc.OpJoin: "join", peerrpc.OpMove: "move", peerrpc.OpDrop: "remove", peerrpc.OpTransfer: "transfer",
+	peerrpc.OpMember: "ask whether it is a member", peerrpc.OpFound: "found", peerrpc.OpGranted: "ask for a grant",
 }
 
 // inOwnName tells whether a request about a node comes from that node, or from the node in whose name it is made.
 func (r *request) inOwnName(from serverid.ID, op wire.Op) bool {
 	switch op {
-	case peers.OpJoin, peers.OpMove, peers.OpMember: // a node has another ID when it joins
+	case peerrpc.OpJoin, peerrpc.OpMove, peerrpc.OpMember: // a node has another ID when it joins
 		return r.ID.Name() == from.Name()
-	case peers.OpFound:
+	case peerrpc.OpFound:
 		return r.ID == from
 	}
 	return r.By == from

@@ -4,17 +4,17 @@ import (
 	"encoding/json"
 	"testing"
 
-	"github.com/distcache/distcache/raftstore/internal/datadir"
-	"github.com/distcache/distcache/raftstore/internal/members"
-	"github.com/distcache/distcache/raftstore/internal/peernet"
-	"github.com/distcache/distcache/raftstore/internal/peers"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
+	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
+	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 	"github.com/distcache/distcache/wire"
 )
 
 // FuzzMemberRequest reads what another node may ask about membership.
 func FuzzMemberRequest(f *testing.F) {
-	f.Add(byte(peers.OpJoin&0xff), []byte(`{"id":"n2/00000001","address":"127.0.0.1:1"}`))
+	f.Add(byte(peerrpc.OpJoin&0xff), []byte(`{"id":"n2/00000001","address":"127.0.0.1:1"}`))
 	f.Fuzz(func(t *testing.T, number byte, b []byte) {
 		var req request
 		if json.Unmarshal(b, &req) == nil {
@@ -32,7 +32,7 @@ func TestRequestAsSent(t *testing.T) {
 			SealedBy: "r", ReadsLevel: 9},
 		`{"member":true,"address":"h:1","reason":"r"}`: answer{true, "h:1", "r"},
 		`{"id":"n1/1","phase":"new","founder":"n2/2","founding":"f","leader":{"ID":"n3/3","Address":"h:3"},` +
-			`"stuck":"s","status":{"id":"n1/1"},"replaced":["n4/4"]}`: members.Hello{ID: "n1/1",
+			`"stuck":"s","status":{"id":"n1/1"},"replaced":["n4/4"]}`: probe.Hello{ID: "n1/1",
 			Phase: datadir.PhaseNew, Founder: "n2/2", Founding: "f", Stuck: "s",
 			Leader: peernet.Peer{ID: "n3/3", Address: "h:3"}, Status: []byte(`{"id":"n1/1"}`),
 			Replaced: []serverid.ID{"n4/4"}},

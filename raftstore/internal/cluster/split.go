@@ -10,10 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/datadir"
-	"github.com/distcache/distcache/raftstore/internal/members"
-	"github.com/distcache/distcache/raftstore/internal/peernet"
-	"github.com/distcache/distcache/raftstore/internal/peers"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
+	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
+	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
 // Two clusters on one list
@@ -47,12 +47,12 @@ func (m *Member) Split() string {
 }
 
 // summary describes this node's cluster. It returns nil while the node does not know the cluster's state.
-func (o *Options) summary() *members.Summary {
+func (o *Options) summary() *probe.Summary {
 	all := o.Raft.Members()
 	if len(all) == 0 || !o.Leads() && (!o.HasJoined() || !o.hasLeader() || o.Raft.LeaderID() == o.ID) {
 		return nil
 	}
-	s := &members.Summary{Empty: !o.State.Live(0), Size: len(all), First: all[0].ID}
+	s := &probe.Summary{Empty: !o.State.Live(0), Size: len(all), First: all[0].ID}
 	for _, m := range all {
 		s.First = min(s.First, m.ID)
 	}
@@ -60,7 +60,7 @@ func (o *Options) summary() *members.Summary {
 }
 
 // compareClusters orders clusters by their right to remain: those with data first, then the larger ones.
-func compareClusters(a, b *members.Summary) int {
+func compareClusters(a, b *probe.Summary) int {
 	switch {
 	case a.Empty == b.Empty:
 		return cmp.Or(cmp.Compare(b.Size, a.Size), cmp.Compare(a.First, b.First))
@@ -70,7 +70,7 @@ func compareClusters(a, b *members.Summary) int {
 	return -1
 }
 
-// Every implements [members.Watcher].
+// Every implements [probe.Watcher].
 func (w *splitWatch) Every() time.Duration {
 	if len(w.Cluster) < 2 || w.summary() == nil {
 		return 0
@@ -83,8 +83,8 @@ func (w *splitWatch) Every() time.Duration {
 	return w.Timing.Doubt
 }
 
-// Look implements [members.Watcher].
-func (w *splitWatch) Look(all members.Answers) {
+// Look implements [probe.Watcher].
+func (w *splitWatch) Look(all probe.Answers) {
 	others := w.strangers(all)
 	own := w.summary()
 	if own == nil {
@@ -117,11 +117,11 @@ func (w *splitWatch) Look(all members.Answers) {
 }
 
 // strangers returns the nodes that have this node's list, and are members of another cluster that has a leader.
-func (w *splitWatch) strangers(all members.Answers) []listed {
+func (w *splitWatch) strangers(all probe.Answers) []listed {
 	heard := make([]listed, len(w.Cluster))
 	var wg sync.WaitGroup
 	for i, l := range w.Cluster {
-		answered := func(m members.Answer) bool { return m.Err == nil && m.ID.Name() == l.Name }
+		answered := func(m probe.Answer) bool { return m.Err == nil && m.ID.Name() == l.Name }
 		if l.Name == w.Name || slices.ContainsFunc(all, answered) {
 			continue
 		}
@@ -138,7 +138,7 @@ func (w *splitWatch) strangers(all members.Answers) []listed {
 	})
 	for i := range heard {
 		if heard[i].Cluster == nil { // an earlier release, which may have data
-			heard[i].Cluster = new(members.Summary)
+			heard[i].Cluster = new(probe.Summary)
 		}
 	}
 	return heard
@@ -195,7 +195,7 @@ func (w *splitWatch) merge(others []listed) {
 func (w *splitWatch) removeStrangers(ctx context.Context, others []listed) error {
 	for _, l := range others {
 		if m, in := w.Raft.Named(l.Name()); in && m.Address == l.Address && !w.admission.answers(ctx, m) {
-			if _, err := w.admission.do(ctx, peers.OpDrop, &request{ID: m.ID}); err != nil {
+			if _, err := w.admission.do(ctx, peerrpc.OpDrop, &request{ID: m.ID}); err != nil {
 				return err
 			}
 		}
@@ -211,7 +211,7 @@ func (w *splitWatch) cancelMerge() {
 	}
 	ctx, cancel := context.WithTimeout(w.Context, w.Timing.Change)
 	defer cancel()
-	if out, err := w.askLeader(ctx, peers.OpMember, request{ID: w.ID}); err != nil || !out.Member {
+	if out, err := w.askLeader(ctx, peerrpc.OpMember, request{ID: w.ID}); err != nil || !out.Member {
 		return
 	}
 	if err := w.Dir.ChangeOf(w.ID, func(id *datadir.Identity) { id.Join = nil }); err != nil {

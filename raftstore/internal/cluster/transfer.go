@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/errs"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
-	"github.com/distcache/distcache/raftstore/internal/wait"
+	"github.com/distcache/distcache/raftstore/internal/base/errs"
+	"github.com/distcache/distcache/raftstore/internal/base/wait"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 )
 
 // transfer hands leadership to the named voter, or to whichever answers and has most of the log, one with a quick disk

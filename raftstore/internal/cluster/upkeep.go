@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/batch"
-	"github.com/distcache/distcache/raftstore/internal/peers"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
+	"github.com/distcache/distcache/raftstore/internal/replica/batch"
 )
 
 const (
@@ -38,7 +38,7 @@ func (u *upkeep) all() {
 func (u *upkeep) remove(id serverid.ID, because string) bool {
 	ctx, cancel := context.WithTimeout(u.Context, u.Timing.Change)
 	defer cancel()
-	_, err := u.do(ctx, peers.OpDrop, &request{ID: id})
+	_, err := u.do(ctx, peerrpc.OpDrop, &request{ID: id})
 	if err != nil && !errors.Is(err, batch.ErrRetry) {
 		u.Bad.WarnOf(id.Name()+": "+err.Error(), "a member that "+because+" is not removed", "node", id.Name(), "error",
 			err)
@@ -106,7 +106,7 @@ func (u *upkeep) yield() {
 	ctx, cancel := context.WithTimeout(u.Context, u.Timing.Change)
 	defer cancel()
 	u.yields = time.Now().Add(yieldPause)
-	if _, err := u.do(ctx, peers.OpTransfer, &request{Name: to.Name()}); err != nil {
+	if _, err := u.do(ctx, peerrpc.OpTransfer, &request{Name: to.Name()}); err != nil {
 		u.yields = time.Now().Add(yieldRetry)
 		u.Logger.Warn("leadership was not handed over", "to", to.Name(), "error", err)
 	}

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/mutant"
-	"github.com/distcache/distcache/raftstore/internal/entry"
-	"github.com/distcache/distcache/raftstore/internal/health"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
+	"github.com/distcache/distcache/raftstore/internal/replica/memberhealth"
 	"github.com/distcache/distcache/raftstore/internal/state"
 	"github.com/distcache/distcache/wire"
 )
@@ -56,7 +56,7 @@ type recordIndex interface {
 type admission struct {
 	self    serverid.ID
 	records recordIndex
-	health  *health.Members
+	health  *memberhealth.Members
 	reserve atomic.Int64 // the part of this node's reserve that draining relies on; 0 if it has no reserve
 }
 

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/entry"
-	"github.com/distcache/distcache/raftstore/internal/health"
-	"github.com/distcache/distcache/raftstore/internal/logtime"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
+	"github.com/distcache/distcache/raftstore/internal/replica/memberhealth"
 	"github.com/distcache/distcache/raftstore/internal/state"
 	"github.com/distcache/distcache/wire"
 )
@@ -24,7 +24,7 @@ const testVersion = 7
 
 // testAdmission returns an admission whose node has room bytes for draining, and three records of 1000 bytes.
 func testAdmission(room int64) *admission {
-	a := &admission{self: "n1/1", health: health.New(), records: fakeRecords{
+	a := &admission{self: "n1/1", health: memberhealth.New(), records: fakeRecords{
 		"string": {Size: 1000, Version: testVersion},
 		"list":   {Size: 1000, Version: testVersion, Type: wire.TypeList},
 		"stream": {Size: 1000, Version: testVersion, Type: wire.TypeStream, Flags: math.MaxUint32},
@@ -109,16 +109,16 @@ func TestAdmitNeedsRoomOnEveryMember(t *testing.T) {
 	if !a.Admit(pop) || a.Admit(read) {
 		t.Error("with little room, a pop must be admitted and a group read must not")
 	}
-	report := func(age time.Duration, room health.DrainRoom) {
-		a.health.Heard("n2/1", logtime.Moment{At: time.Now().Add(-age)}, health.State{Low: true, Drain: room})
+	report := func(age time.Duration, room memberhealth.DrainRoom) {
+		a.health.Heard("n2/1", logtime.Moment{At: time.Now().Add(-age)}, memberhealth.State{Low: true, Drain: room})
 	}
-	if report(-time.Hour, health.DrainRoom{Bytes: 1500, Known: true}); a.Admit(pop) { // recent on any machine
+	if report(-time.Hour, memberhealth.DrainRoom{Bytes: 1500, Known: true}); a.Admit(pop) { // recent on any machine
 		t.Error("a pop was admitted although a follower has no room for it")
 	}
-	if report(time.Hour, health.DrainRoom{Bytes: 1500, Known: true}); !a.Admit(pop) {
+	if report(time.Hour, memberhealth.DrainRoom{Bytes: 1500, Known: true}); !a.Admit(pop) {
 		t.Error("a follower that is gone blocks a pop")
 	}
-	if report(0, health.DrainRoom{}); !a.Admit(pop) {
+	if report(0, memberhealth.DrainRoom{}); !a.Admit(pop) {
 		t.Error("a follower of the previous release blocks a pop")
 	}
 }

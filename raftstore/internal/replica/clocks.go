@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/entry"
-	"github.com/distcache/distcache/raftstore/internal/health"
-	"github.com/distcache/distcache/raftstore/internal/logtime"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
+	"github.com/distcache/distcache/raftstore/internal/replica/memberhealth"
 )
 
 const (
@@ -146,10 +146,10 @@ func (n clockWatch) warn() {
 
 // A ClockAnswer is what a node says when it is asked for the time: u64 its wall clock and u64 the log's time as it goes
 // on with it, both in ms since 1970; and, if it is asked for that as well, how its disk is: u8 1 if it is nearly full,
-// else 0, and u32 the ms that a write to the log takes. A [health.DrainRoom] may follow.
+// else 0, and u32 the ms that a write to the log takes. A [memberhealth.DrainRoom] may follow.
 type ClockAnswer struct {
 	wall, log logtime.Moment
-	disk      health.State
+	disk      memberhealth.State
 }
 
 // ClockQuestion is the payload of this release's request. It says which response the sender can parse: an empty payload
@@ -175,11 +175,11 @@ func (n *Replica) AppendClocks(dst, question []byte) []byte {
 func ParseClocks(b []byte, at time.Time) (a ClockAnswer, ok bool) {
 	switch len(b) {
 	case 16:
-	case 16 + health.StateSize:
-		a.disk = health.ParseState(b[16:])
-	case 16 + health.StateSize + health.DrainRoomSize:
-		a.disk = health.ParseState(b[16:])
-		a.disk.Drain = health.ParseDrainRoom(b[16+health.StateSize:])
+	case 16 + memberhealth.StateSize:
+		a.disk = memberhealth.ParseState(b[16:])
+	case 16 + memberhealth.StateSize + memberhealth.DrainRoomSize:
+		a.disk = memberhealth.ParseState(b[16:])
+		a.disk.Drain = memberhealth.ParseDrainRoom(b[16+memberhealth.StateSize:])
 	default:
 		return a, false
 	}

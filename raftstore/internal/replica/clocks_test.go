@@ -5,14 +5,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/entry"
-	"github.com/distcache/distcache/raftstore/internal/health"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/replica/memberhealth"
 )
 
 // What a node says of its clocks is bounded, whoever it is.
 func TestParseClocks(t *testing.T) {
 	const noon = 1_700_000_000_000 // ms
-	n := &Replica{settings: Settings{WallClock: time.Now}, ID: "n1", Health: health.New()}
+	n := &Replica{settings: Settings{WallClock: time.Now}, ID: "n1", Health: memberhealth.New()}
 	n.Clock.Reach(noon)
 	good := n.AppendClocks(nil, nil)
 	a, ok := ParseClocks(good, time.Now())
@@ -27,7 +27,7 @@ func TestParseClocks(t *testing.T) {
 	if !ok || a.disk != n.Health.State() || !a.disk.Low {
 		t.Errorf("with the disk: %+v, %v", a, ok)
 	}
-	if b := n.AppendClocks(nil, []byte{1}); len(b) != 16+health.StateSize {
+	if b := n.AppendClocks(nil, []byte{1}); len(b) != 16+memberhealth.StateSize {
 		t.Errorf("the previous release cannot parse the response %x", b)
 	}
 	high := bytes.Repeat([]byte{0xff}, 8)
@@ -48,7 +48,7 @@ func TestParseClocks(t *testing.T) {
 func FuzzParseClocks(f *testing.F) {
 	f.Add(make([]byte, 16))
 	f.Add(bytes.Repeat([]byte{0xff}, 16))
-	f.Add(make([]byte, 16+health.StateSize))
+	f.Add(make([]byte, 16+memberhealth.StateSize))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if a, ok := ParseClocks(b, time.Now()); ok && (max(a.wall.MS, a.log.MS) > entry.LastStamp) {
 			t.Errorf("%x is %+v", b, a)

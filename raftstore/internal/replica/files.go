@@ -8,21 +8,21 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/distcache/distcache/raftstore/internal/datadir"
-	"github.com/distcache/distcache/raftstore/internal/entry"
-	"github.com/distcache/distcache/raftstore/internal/files"
-	"github.com/distcache/distcache/raftstore/internal/level"
-	"github.com/distcache/distcache/raftstore/internal/raftlog"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
-	"github.com/distcache/distcache/raftstore/internal/snapstore"
+	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/raftstore/internal/state"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
+	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
+	"github.com/distcache/distcache/raftstore/internal/storage/snapstore"
 )
 
 // openFiles opens the state file and the log at the same time: both are checked to the last byte, which takes a while.
 func (n *Replica) openFiles(snapshots *snapstore.Store, fail func(error)) error {
 	// What was renamed last may have its name in memory only.
 	for _, dir := range []string{n.settings.Dir, filepath.Join(n.settings.Dir, datadir.SnapshotDir)} {
-		if err := files.SyncDir(dir); err != nil {
+		if err := fsutil.SyncDir(dir); err != nil {
 			return fmt.Errorf("data directory: %w", err)
 		}
 	}

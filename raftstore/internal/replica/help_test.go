@@ -9,12 +9,12 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/datadir"
-	"github.com/distcache/distcache/raftstore/internal/entry"
-	"github.com/distcache/distcache/raftstore/internal/logtime"
-	"github.com/distcache/distcache/raftstore/internal/peernet"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
+	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
+	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
 func testSettings(t *testing.T) Settings {

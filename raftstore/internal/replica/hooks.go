@@ -1,9 +1,9 @@
 package replica
 
 import (
-	"github.com/distcache/distcache/raftstore/internal/raftlog"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 	"github.com/distcache/distcache/raftstore/internal/state"
+	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
 // Hooks are what a simulated node has in the place of its machine's own, or watches. Each may be nil.

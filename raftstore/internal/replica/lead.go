@@ -3,9 +3,9 @@ package replica
 import (
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/entry"
-	"github.com/distcache/distcache/raftstore/internal/logtime"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
 )
 
 // A leadership has a node do what a leader does by itself. A new leader proposes an entry of its own term, and serves

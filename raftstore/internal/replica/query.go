@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"errors"
 
-	"github.com/distcache/distcache/raftstore/internal/batch"
+	"github.com/distcache/distcache/raftstore/internal/replica/batch"
 	"github.com/distcache/distcache/raftstore/internal/state"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/store"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"github.com/distcache/distcache/raftstore/internal/batch"
+	"github.com/distcache/distcache/raftstore/internal/replica/batch"
 )
 
 // A readBatch lets reads share the answer to one question. One round is under way at a time, and serves the reads that

@@ -15,19 +15,19 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/distcache/distcache/raftstore/internal/batch"
-	"github.com/distcache/distcache/raftstore/internal/datadir"
-	"github.com/distcache/distcache/raftstore/internal/files"
-	"github.com/distcache/distcache/raftstore/internal/health"
-	"github.com/distcache/distcache/raftstore/internal/logtime"
-	"github.com/distcache/distcache/raftstore/internal/peernet"
-	"github.com/distcache/distcache/raftstore/internal/raftlog"
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
-	"github.com/distcache/distcache/raftstore/internal/recovery"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
-	"github.com/distcache/distcache/raftstore/internal/snapstore"
+	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
+	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/recovery"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
+	"github.com/distcache/distcache/raftstore/internal/replica/batch"
+	"github.com/distcache/distcache/raftstore/internal/replica/contention"
+	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
+	"github.com/distcache/distcache/raftstore/internal/replica/memberhealth"
 	"github.com/distcache/distcache/raftstore/internal/state"
-	"github.com/distcache/distcache/raftstore/internal/turns"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
+	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
+	"github.com/distcache/distcache/raftstore/internal/storage/snapstore"
 )
 
 // A Replica is one life of one Raft server: Raft, its log, the state machine and the batcher over one set of files. Any
@@ -38,9 +38,9 @@ type Replica struct {
 	Log     *raftlog.Log
 	State   *state.Machine
 	Batcher *batch.Batcher
-	Turns   turns.Turns
+	Turns   contention.Turns
 	Clock   logtime.Clock
-	Health  *health.Members
+	Health  *memberhealth.Members
 	Layer   *peernet.Layer // nil without a peer port
 	// Serving is the last term in which this replica has led and applied an entry of its own; see Leads.
 	Serving atomic.Uint64
@@ -71,7 +71,7 @@ type Replica struct {
 // is still to be closed. layer is nil for a node without a peer port. fail is called when the replica can't go on.
 func Open(ctx context.Context, cfg Settings, id datadir.Identity, layer *peernet.Layer, ask Questions,
 	fail func(error)) (_ *Replica, err error) {
-	n := &Replica{ID: id.ID(), Health: health.New(), Layer: layer,
+	n := &Replica{ID: id.ID(), Health: memberhealth.New(), Layer: layer,
 		settings: cfg, logger: cfg.Logger, ask: ask, recovered: id.Recovered, clocks: newVoterClocks()}
 	n.Context, n.cancel = context.WithCancel(ctx)
 	undo := []func(){n.cancel}
@@ -88,7 +88,7 @@ func Open(ctx context.Context, cfg Settings, id datadir.Identity, layer *peernet
 			return nil, cfg.adviseForeign(err)
 		}
 	}
-	there, err := files.Exists(filepath.Join(cfg.Dir, datadir.StateFile))
+	there, err := fsutil.Exists(filepath.Join(cfg.Dir, datadir.StateFile))
 	if err != nil {
 		return nil, fmt.Errorf("state file: %w", err)
 	}
@@ -186,7 +186,7 @@ func (n *Replica) raftOptions(snapshots *snapstore.Store, fail func(error)) raft
 // maxSnapshot is the size of the largest snapshot that a node receives. What is there stays there until the snapshot is
 // complete.
 func maxSnapshot(dir string) int64 {
-	free, err := files.Free(dir)
+	free, err := fsutil.Free(dir)
 	if err != nil {
 		return 0
 	}

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/bytesize"
-	"github.com/distcache/distcache/raftstore/internal/boltfile"
-	"github.com/distcache/distcache/raftstore/internal/datadir"
-	"github.com/distcache/distcache/raftstore/internal/files"
-	"github.com/distcache/distcache/raftstore/internal/raftlog"
-	"github.com/distcache/distcache/raftstore/internal/walfile"
+	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
+	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
+	"github.com/distcache/distcache/raftstore/internal/storage/walfile"
 )
 
 // How a cluster deals with disks that fill up
@@ -111,7 +111,7 @@ func (n diskWatch) lookAtRoom(was bool) (low bool) {
 	if after, _, err := n.space(); err == nil {
 		free = after
 	}
-	if why = errors.Join(why, stateWhy); files.Full(why) && free >= usable/setAside {
+	if why = errors.Join(why, stateWhy); fsutil.Full(why) && free >= usable/setAside {
 		free = 0 // the file system has the room, so a quota is used up
 	}
 	n.measureDrainRoom(min(usable, defaultReserve), free, log, state)
@@ -120,7 +120,7 @@ func (n diskWatch) lookAtRoom(was bool) (low bool) {
 	switch {
 	case low && !was:
 		about := []any{"data", n.settings.Dir, "free", bytesize.Format(free), "reserve", bytesize.Format(reserve)}
-		if files.Full(why) {
+		if fsutil.Full(why) {
 			about = append(about, "error", why)
 		}
 		n.logger.Warn("the disk is nearly full", about...)
@@ -154,7 +154,7 @@ func (n diskWatch) space() (free, all int64, err error) {
 		free, all = space()
 		return free, all, nil
 	}
-	return files.Space(n.settings.Dir)
+	return fsutil.Space(n.settings.Dir)
 }
 
 // keepsLog returns how many bytes of the Raft log to keep while the disk is nearly full, and otherwise 0. The log grows
@@ -172,7 +172,7 @@ func (n diskWatch) refusing(err error) {
 	switch {
 	case err == nil:
 		n.logger.Info("the state file is written again")
-	case files.Full(err):
+	case fsutil.Full(err):
 		n.logger.Error("the disk is full: what changes is in the log, and goes to the state file when there is room",
 			"error", err)
 	default:

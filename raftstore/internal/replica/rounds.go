@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/distcache/distcache/internal/base/mutant"
-	"github.com/distcache/distcache/raftstore/internal/batch"
+	"github.com/distcache/distcache/raftstore/internal/replica/batch"
 )
 
 // A ReadIndex is what a read has to see: what was applied up to a log entry, but for what has expired by a time, of the

@@ -3,8 +3,8 @@ package replica
 import (
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
 // How a member catches up while much is written

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
 // A member that lacks much is given time until it has caught up. One that keeps up, does not answer, or can't gain is

@@ -3,8 +3,8 @@ package replica
 import (
 	"context"
 
-	"github.com/distcache/distcache/raftstore/internal/batch"
-	"github.com/distcache/distcache/raftstore/internal/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/replica/batch"
 )
 
 // Write hands operations to this node's batcher and waits for their results.

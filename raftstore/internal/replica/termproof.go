@@ -3,8 +3,8 @@ package replica
 import (
 	"encoding/binary"
 
-	"github.com/distcache/distcache/raftstore/internal/raftnode"
-	"github.com/distcache/distcache/raftstore/internal/serverid"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
 // A TermProof is what a follower sends with its request for a read index, or for a read: its term and its server ID.

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/distcache/distcache/raftstore/internal/serverid"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
 // A follower of three and the leader are a majority, if the follower is who it says it is and has seen no later term.

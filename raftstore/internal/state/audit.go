@@ -12,8 +12,8 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/distcache/distcache/raftstore/internal/boltfile"
-	"github.com/distcache/distcache/raftstore/internal/sum"
+	"github.com/distcache/distcache/raftstore/internal/format/checksum"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
 // An Audit computes a digest of the whole state as of one log entry, while the machine goes on applying entries.
@@ -196,7 +196,7 @@ func (v *auditView) digest(tx *bbolt.Tx, w io.Writer) error {
 			(skip[[keySize]byte(key)] || !v.generations[generationOf(binary.BigEndian.Uint64(key[8:]))]) {
 			return nil
 		}
-		if value, ok := sum.Cut(record, key); ok {
+		if value, ok := checksum.Cut(record, key); ok {
 			return add(key, value)
 		}
 		return add(key, record) // a damaged record changes the digest too

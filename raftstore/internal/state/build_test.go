@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
 // A file of many times what is put into the index at a time reads as it was written, long ids included.

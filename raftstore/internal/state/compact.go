@@ -10,8 +10,8 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/distcache/distcache/raftstore/internal/boltfile"
-	"github.com/distcache/distcache/raftstore/internal/files"
+	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
 var (
@@ -110,7 +110,7 @@ func (c *compaction) end() {
 
 // run makes the copy and replaces the file by it, at a moment when no flush changes either.
 func (c *compaction) run(ctx context.Context) (err error) {
-	if err := errors.Join(ctx.Err(), files.Remove(c.path)); err != nil {
+	if err := errors.Join(ctx.Err(), fsutil.Remove(c.path)); err != nil {
 		return err
 	}
 	if c.to, err = openFile(c.path, true); err != nil {
@@ -121,7 +121,7 @@ func (c *compaction) run(ctx context.Context) (err error) {
 		c.m.journal = nil
 		c.m.flushMu.Unlock()
 		if err != nil {
-			err = errors.Join(err, c.to.Close(), files.Remove(c.path))
+			err = errors.Join(err, c.to.Close(), fsutil.Remove(c.path))
 		}
 	}()
 	if err := c.copySessions(ctx); err != nil {
@@ -149,7 +149,7 @@ func (c *compaction) swap(ctx context.Context) error {
 	if err := c.rename(ctx); err != nil {
 		return err
 	}
-	err := files.SyncDir(filepath.Dir(m.path))
+	err := fsutil.SyncDir(filepath.Dir(m.path))
 	if err == nil {
 		return nil
 	}

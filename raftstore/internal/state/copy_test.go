@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
 // sessionsIn are the sessions that a file has.

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
-	"github.com/distcache/distcache/raftstore/internal/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
 // A surplus is by how much the limits of an entry are exceeded, and how much of that is evicted at once.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
 // unreadable makes sure that nothing is said of a session any more, be it there or not, in memory or on disk.

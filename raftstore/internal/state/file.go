@@ -8,8 +8,8 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/distcache/distcache/raftstore/internal/boltfile"
-	"github.com/distcache/distcache/raftstore/internal/level"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
 // ErrForeign matches the error for a state file that this program did not write, or can't read.

@@ -11,9 +11,9 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/distcache/distcache/raftstore/internal/boltfile"
-	"github.com/distcache/distcache/raftstore/internal/files"
-	"github.com/distcache/distcache/raftstore/internal/level"
+	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
 // fillPercent is how full bbolt leaves a page it splits. Keys come nearly in order, so pages are rarely inserted into
@@ -240,7 +240,7 @@ func (m *Machine) commit(set *flushSet) error {
 		if err == nil {
 			err = set.commit(m.db, m.path)
 		}
-		if !files.Refused(err) {
+		if !fsutil.Refused(err) {
 			if told {
 				m.noteFull(nil)
 			}

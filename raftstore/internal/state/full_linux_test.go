@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/backup"
+	"github.com/distcache/distcache/raftstore/internal/format/backup"
 )
 
 // What a full disk does not take stays in memory, where it can be read, removed and added to, and is written when there

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/boltfile"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
 // FuzzStateFile gives the check of a state file, which another node may have sent, what was changed in one. The check

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/distcache/distcache/raftstore/internal/entry"
-	"github.com/distcache/distcache/raftstore/internal/level"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
 )
 
 // The running hash identifies the sequence of log entries that a machine has applied. Its invariants are:

@@ -2,7 +2,7 @@ package state
 
 import (
 	"github.com/distcache/distcache/internal/core/virtualkey"
-	"github.com/distcache/distcache/raftstore/internal/level"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/distcache/distcache/raftstore/internal/backup"
-	"github.com/distcache/distcache/raftstore/internal/sum"
+	"github.com/distcache/distcache/raftstore/internal/format/backup"
+	"github.com/distcache/distcache/raftstore/internal/format/checksum"
 )
 
 // List gives the ids of items that begin with a prefix and have not expired by now, in no order and at most so many.
@@ -50,7 +50,7 @@ func generationsIn(meta *bbolt.Bucket) (g generations, err error) {
 		if record == nil { // nothing was ever replaced, or there is database 0 only
 			continue
 		}
-		v, ok := sum.Cut(record, of.key)
+		v, ok := checksum.Cut(record, of.key)
 		if !ok {
 			return g, errMeta
 		}
@@ -72,7 +72,7 @@ func (m *Machine) Backup(now uint64, ahead int64, h backup.Header) (io.ReadClose
 		if err != nil {
 			return err
 		}
-		if v, ok := sum.Cut(meta.Get(appliedKey), appliedKey); ok {
+		if v, ok := checksum.Cut(meta.Get(appliedKey), appliedKey); ok {
 			h.Index = binary.BigEndian.Uint64(v)
 		}
 		b, err := backup.NewWriter(w, h)

@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"github.com/distcache/distcache/internal/base/internalkey"
-	"github.com/distcache/distcache/raftstore/internal/boltfile"
-	"github.com/distcache/distcache/raftstore/internal/entry"
-	"github.com/distcache/distcache/raftstore/internal/level"
-	"github.com/distcache/distcache/raftstore/internal/sum"
+	"github.com/distcache/distcache/raftstore/internal/format/checksum"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
 // contents are the content of a state file without the sessions' data.
@@ -97,7 +97,7 @@ func (l *loader) format(value []byte) error {
 }
 
 func (l *loader) meta(key, value []byte) error {
-	value, ok := sum.Cut(value, key)
+	value, ok := checksum.Cut(value, key)
 	switch {
 	case !ok:
 		return errMeta

@@ -14,10 +14,10 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/distcache/distcache/internal/base/mutant"
-	"github.com/distcache/distcache/raftstore/internal/boltfile"
-	"github.com/distcache/distcache/raftstore/internal/entry"
-	"github.com/distcache/distcache/raftstore/internal/files"
-	"github.com/distcache/distcache/raftstore/internal/seal"
+	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/seal"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -107,7 +107,7 @@ type Machine struct {
 
 // Open opens the state file at path, or creates it, reads it, and starts the flusher.
 func Open(path string, opts Options) (*Machine, error) {
-	if err := files.Remove(path + compactSuffix); err != nil { // a crash has left it
+	if err := fsutil.Remove(path + compactSuffix); err != nil { // a crash has left it
 		return nil, err
 	}
 	c, empty, err := read(path)

@@ -15,8 +15,8 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/entry"
-	"github.com/distcache/distcache/raftstore/internal/level"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -9,8 +9,8 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/distcache/distcache/internal/base/mutant"
-	"github.com/distcache/distcache/raftstore/internal/boltfile"
-	"github.com/distcache/distcache/raftstore/internal/sum"
+	"github.com/distcache/distcache/raftstore/internal/format/checksum"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -133,7 +133,7 @@ func readItem(db *bbolt.DB, key [keySize]byte) (x item, value []byte, err error)
 		if record == nil {
 			return nil
 		}
-		v, ok := sum.Cut(record, key[:])
+		v, ok := checksum.Cut(record, key[:])
 		if ok {
 			v = bytes.Clone(v)
 			x, ok = itemOf(v)

@@ -3,7 +3,7 @@ package state
 import (
 	"slices"
 
-	"github.com/distcache/distcache/raftstore/internal/seal"
+	"github.com/distcache/distcache/raftstore/internal/format/seal"
 )
 
 // ringNumbers gives the rings of keys with which items are sealed a number from 1 on, so that the index needs a byte

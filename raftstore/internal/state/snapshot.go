@@ -10,8 +10,8 @@ import (
 	"go.etcd.io/bbolt"
 	"golang.org/x/sys/unix"
 
-	"github.com/distcache/distcache/raftstore/internal/boltfile"
-	"github.com/distcache/distcache/raftstore/internal/files"
+	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
 // Stream flushes the state, and returns the size and the bytes of the file from one read transaction: a whole state
@@ -187,7 +187,7 @@ func (m *Machine) replace(received string) error {
 	if err := os.Rename(received, m.path); err != nil {
 		return err
 	}
-	if err := files.SyncDir(filepath.Dir(m.path)); err != nil {
+	if err := fsutil.SyncDir(filepath.Dir(m.path)); err != nil {
 		return err
 	}
 	db, err := openFile(m.path, false)

@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/distcache/distcache/raftstore/internal/level"
-	"github.com/distcache/distcache/raftstore/internal/recovery"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
+	"github.com/distcache/distcache/raftstore/internal/format/recovery"
 	"github.com/distcache/distcache/wire"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/boltfile"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
 // The same with a disk that can't read: a snapshot for another node and the next start, which don't read mapped memory

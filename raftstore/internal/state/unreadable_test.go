@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/distcache/distcache/internal/testkit/testutil"
-	"github.com/distcache/distcache/raftstore/internal/backup"
-	"github.com/distcache/distcache/raftstore/internal/boltfile"
+	"github.com/distcache/distcache/raftstore/internal/format/backup"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
 // A block of the state file that the disk can't read costs the sessions in it, and whoever needs the whole file hears

@@ -6,7 +6,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/distcache/distcache/raftstore/internal/sum"
+	"github.com/distcache/distcache/raftstore/internal/format/checksum"
 	"github.com/distcache/distcache/wire"
 )
 
@@ -35,7 +35,7 @@ type item struct {
 
 // makeValue makes the value of an item, with room for the checksum, which recordOf adds.
 func makeValue(x item) []byte {
-	v := make([]byte, 0, 2+recordHead+len(x.id)+len(x.data)+sum.Size)
+	v := make([]byte, 0, 2+recordHead+len(x.id)+len(x.data)+checksum.Size)
 	switch {
 	case !x.record:
 		v = append(v, byte(len(x.id)))
@@ -90,12 +90,12 @@ func dataOf(v []byte) []byte {
 
 // recordOf makes the record of a value that makeValue made. Other goroutines may read the value meanwhile.
 func recordOf(key [keySize]byte, value []byte) []byte {
-	return sum.Append(value, key[:])
+	return checksum.Append(value, key[:])
 }
 
 // readRecord reads a record, as recordOf made it. ok is false if it is not as it was written.
 func readRecord(key, record []byte) (x item, ok bool) {
-	v, ok := sum.Cut(record, key)
+	v, ok := checksum.Cut(record, key)
 	if !ok {
 		return x, false
 	}
@@ -104,5 +104,5 @@ func readRecord(key, record []byte) (x item, ok bool) {
 
 // putMeta stores a record of the meta bucket.
 func putMeta(meta *bbolt.Bucket, key, value []byte) error {
-	return meta.Put(key, sum.Append(slices.Clip(value), key))
+	return meta.Put(key, checksum.Append(slices.Clip(value), key))
 }

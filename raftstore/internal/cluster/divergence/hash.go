@@ -1,0 +1,82 @@
+package divergence
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
+	"github.com/distcache/distcache/raftstore/internal/replica"
+	"github.com/distcache/distcache/raftstore/internal/state"
+)
+
+// compareStates compares this node's running hash, and its digest from the latest verification, with those of the
+// answering members. It returns why this node must stop, or "".
+func (m *Monitor) compareStates(n *replica.Replica, all, answering []raftnode.Member) (reason string) {
+	answers := m.askAll(n.Context, n, answering, question{Index: n.State.Checkpoint(math.MaxUint64).Index})
+	if reason := m.compareDigests(n, all, answers); reason != "" {
+		return reason
+	}
+	var first state.Checkpoint // is this node's hash at the lowest index at which a member differs
+	for id, a := range answers {
+		own := n.State.Checkpoint(a.Checkpoint.Index)
+		switch {
+		case own.Index != a.Checkpoint.Index || own.Hash == 0 || a.Checkpoint.Hash == 0: // not comparable
+		case own.Hash == a.Checkpoint.Hash:
+			m.note(id, byHash, "")
+		default:
+			m.note(id, byHash, difference("running hashes", n.ID, id, own.Index))
+			if first.Index == 0 || own.Index < first.Index {
+				first = own
+			}
+		}
+	}
+	if first.Index == 0 {
+		return ""
+	}
+	// Members that are behind have answered for different indexes. Ask again for an index that all of them have.
+	hashes := make(map[serverid.ID]uint64)
+	for id, a := range m.askAll(n.Context, n, answering, question{Index: first.Index}) {
+		if a.Checkpoint.Index == first.Index && a.Checkpoint.Hash != 0 {
+			hashes[id] = a.Checkpoint.Hash
+		}
+	}
+	if hash, holders := quorumValue(all, hashes); holders != nil && hash != first.Hash {
+		return fmt.Sprintf("up to log index %d it has applied other entries than the majority (%s)", first.Index,
+			names(holders))
+	}
+	return ""
+}
+
+// compareDigests compares the results of the latest verification. It waits until the verification has ended, so that
+// the coordinator has this node's result before this node stops.
+func (m *Monitor) compareDigests(n *replica.Replica, all []raftnode.Member, answers map[serverid.ID]answer) string {
+	own, ended := m.auditStatus(n)
+	if !ended || own.Result == nil {
+		return ""
+	}
+	digests := make(map[serverid.ID]uint64)
+	for id, a := range answers {
+		if r := a.Audit.Result; r != nil && bytes.Equal(a.Audit.Marker, own.Marker) && r.Index == own.Result.Index {
+			digests[id] = r.Digest
+		}
+	}
+	m.noteDigests(n.ID, *own.Result, digests)
+	if digest, holders := quorumValue(all, digests); holders != nil && digest != own.Result.Digest {
+		return fmt.Sprintf("dc_admin verify found that its contents at log index %d differ from those of the majority "+
+			"(%s)", own.Result.Index, names(holders))
+	}
+	return ""
+}
+
+// noteDigests records which members' digests differ from this node's own.
+func (m *Monitor) noteDigests(self serverid.ID, own state.AuditResult, digests map[serverid.ID]uint64) {
+	for id, digest := range digests {
+		text := ""
+		if digest != own.Digest {
+			text = difference("contents", self, id, own.Index)
+		}
+		m.note(id, byContents, text)
+	}
+}

@@ -1,0 +1,262 @@
+// Package divergence finds members whose state differs from that of the others, as etcd's corruption check does.
+//
+// There are three kinds of evidence: a leader whose log lacks an entry that a member has applied (leader.go), different
+// running hashes at one log index (hash.go), and different digests of the contents at one log index (verify.go).
+//
+//  1. A node stops only by its own decision, from answers to questions that it has asked itself. No request stops it.
+//  2. A node stops only if a majority of the voters, not counting itself, contradicts it. Members whose hashes or
+//     digests differ from each other do not add up to a majority.
+//  3. Without such a majority nobody stops, and the members that see the difference report it.
+//  4. A reported difference stays until the member agrees again or is no longer a member, even if it does not answer.
+//  5. Nothing is written to the Raft log, except for one entry per verification.
+package divergence
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/distcache/distcache/internal/base/mutant"
+	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
+	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
+	"github.com/distcache/distcache/raftstore/internal/replica"
+	"github.com/distcache/distcache/raftstore/internal/state"
+)
+
+// Options are what a Monitor needs.
+type Options struct {
+	Replica  func() *replica.Replica // returns the node's current replica
+	Others   *probe.Asker
+	Logger   *slog.Logger
+	Interval time.Duration // is the time between two comparisons
+}
+
+// A Monitor compares a node with the other members. It is safe for concurrent use.
+type Monitor struct {
+	Options
+	wake      chan struct{} // asks for a comparison now
+	shortTerm uint64        // is the term of a leader whose log was too short in the last comparison; for Run only
+
+	mu       sync.Mutex
+	findings map[finding]string
+	audit    *audit // is this node's part in the latest verification, or nil
+	progress string // describes the verification that this node coordinates
+}
+
+// A finding identifies a reported difference.
+type finding struct {
+	member serverid.ID
+	kind   evidence
+}
+
+type evidence int
+
+const (
+	byLog evidence = iota
+	byHash
+	byContents
+	byNotice // the member has said that it stops
+)
+
+// New returns a Monitor that answers other members. It asks them only while Run runs.
+func New(o Options) *Monitor {
+	return &Monitor{Options: o, wake: make(chan struct{}, 1), findings: make(map[finding]string)}
+}
+
+// Run compares this node with the other members, periodically and when the leader changes. It returns the replica and
+// the reason when a majority contradicts this node, and nil when ctx is done.
+func (m *Monitor) Run(ctx context.Context) (diverged *replica.Replica, reason string) {
+	for {
+		n := m.Replica()
+		news, pause := n.Raft.LeaderChanged(), m.Interval
+		if reason := m.compare(n); reason != "" && !n.Halted() {
+			return n, reason
+		}
+		if m.shortTerm != 0 || n.Raft.Conflict() != nil {
+			pause /= 4
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ""
+		case <-news:
+		case <-m.wake:
+		case <-time.After(pause):
+		}
+	}
+}
+
+// compare runs one comparison. It returns why this node must stop, or "".
+func (m *Monitor) compare(n *replica.Replica) (reason string) {
+	m.expireAudit()
+	applied, _ := n.State.Applied()
+	term := n.Raft.Term() // read after the applied index, and both before the others are asked
+	var all probe.Answers
+	if applied > 0 && !mutant.NoComparison {
+		all = m.Others.All(n.Context, n)
+	}
+	m.mu.Lock()
+	maps.DeleteFunc(m.findings, func(f finding, _ string) bool {
+		return !slices.ContainsFunc(all, func(a probe.Answer) bool { return a.ID == f.member })
+	})
+	m.mu.Unlock()
+	if reason := m.compareLogs(n, all, applied, term); reason != "" || n.State.Level() < level.RunningHash {
+		return reason
+	}
+	var answering []raftnode.Member
+	for _, a := range all {
+		if a.Hello != nil && a.Hello.Knows() {
+			answering = append(answering, a.Member)
+		}
+	}
+	return m.compareStates(n, all.Members(), answering)
+}
+
+// note records a difference, or clears it if text is empty.
+func (m *Monitor) note(member serverid.ID, kind evidence, text string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	f := finding{member, kind}
+	if text == "" {
+		delete(m.findings, f)
+	} else if m.findings[f] == "" {
+		m.findings[f] = text
+		m.Logger.Error("the members' data have diverged", "finding", text)
+	}
+}
+
+// Findings describes the differences that this node knows of. It returns "" if there are none.
+func (m *Monitor) Findings() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return strings.Join(slices.Sorted(maps.Values(m.findings)), "; ")
+}
+
+// A question is the payload of peerrpc.OpCompare. Exactly one field is set.
+type question struct {
+	Index    uint64 `json:"index,omitempty"`    // asks for the running hash as of this index
+	Begin    []byte `json:"begin,omitempty"`    // prepares the verification with this marker
+	Poll     []byte `json:"poll,omitempty"`     // asks how far that verification is
+	End      []byte `json:"end,omitempty"`      // ends that verification
+	Stopping bool   `json:"stopping,omitempty"` // says that the sender stops because it has diverged
+}
+
+// An answer is the response to a question.
+type answer struct {
+	Checkpoint state.Checkpoint `json:"checkpoint"`
+	Audit      auditStatus      `json:"audit"`
+}
+
+// Answer responds to a member's peerrpc.OpCompare request.
+func (m *Monitor) Answer(from serverid.ID, payload []byte) (any, error) {
+	var q question
+	if err := json.Unmarshal(payload, &q); err != nil {
+		return nil, errors.New("malformed request")
+	}
+	return m.answer(m.Replica(), from, q)
+}
+
+func (m *Monitor) answer(n *replica.Replica, from serverid.ID, q question) (answer, error) {
+	switch {
+	case q.Stopping:
+		if !m.stillRuns(n, from) {
+			m.note(from, byNotice, from.Name()+" has stopped because its data differ from the majority's")
+		}
+	case q.Begin != nil:
+		if err := m.beginAudit(n, from, q.Begin); err != nil {
+			return answer{}, err
+		}
+	case q.Poll != nil:
+		m.renewAudit(q.Poll)
+	case q.End != nil:
+		m.endAudit(q.End)
+	}
+	status, _ := m.auditStatus(n)
+	return answer{Checkpoint: n.State.Checkpoint(q.Index), Audit: status}, nil
+}
+
+// stillRuns reports whether a member's Raft server runs. A notice that it stops then came from a copy of its directory.
+func (m *Monitor) stillRuns(n *replica.Replica, id serverid.ID) bool {
+	member, in := n.Raft.Member(id)
+	if !in {
+		return false
+	}
+	h, err := m.Others.Greet(n.Context, n.Raft.Peer(member))
+	return err == nil && !h.Halted
+}
+
+// ask puts a question to a member, which may be this node.
+func (m *Monitor) ask(ctx context.Context, n *replica.Replica, to raftnode.Member, q question) (a answer, err error) {
+	if to.ID == n.ID {
+		return m.answer(n, n.ID, q)
+	}
+	ctx, cancel := context.WithTimeout(ctx, m.Others.Timeout)
+	defer cancel()
+	err = m.Others.Peers.Call(ctx, n.Raft.Peer(to), peerrpc.OpCompare, q, &a)
+	return a, err
+}
+
+// askAll puts a question to several members concurrently, and returns the answers of those that respond.
+func (m *Monitor) askAll(ctx context.Context, n *replica.Replica, to []raftnode.Member,
+	q question) map[serverid.ID]answer {
+	answers := make(map[serverid.ID]answer)
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for _, member := range to {
+		wg.Go(func() {
+			if a, err := m.ask(ctx, n, member, q); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				answers[member.ID] = a
+			}
+		})
+	}
+	wg.Wait()
+	return answers
+}
+
+// Announce tells the other members that this node stops as diverged, so that they can report it afterwards.
+func (m *Monitor) Announce(ctx context.Context, n *replica.Replica, others []raftnode.Member) {
+	if n.State.Level() >= level.RunningHash {
+		m.askAll(ctx, n, others, question{Stopping: true})
+	}
+}
+
+// quorumValue returns the value that a majority of the voters has, and the members that have it. The list is empty if
+// there is no such value.
+func quorumValue(all []raftnode.Member, values map[serverid.ID]uint64) (value uint64, holders []serverid.ID) {
+	groups := make(map[uint64][]serverid.ID)
+	for id, v := range values {
+		groups[v] = append(groups[v], id)
+	}
+	for v, ids := range groups {
+		if raftnode.Majority(all, ids...) {
+			return v, ids
+		}
+	}
+	return 0, nil
+}
+
+// names lists members for a message.
+func names(ids []serverid.ID) string {
+	list := make([]string, len(ids))
+	for i, id := range ids {
+		list[i] = id.Name()
+	}
+	slices.Sort(list)
+	return strings.Join(list, ", ")
+}
+
+// difference describes that two members differ.
+func difference(what string, a, b serverid.ID, index uint64) string {
+	return fmt.Sprintf("the %s of %s and %s differ at log index %d", what, a.Name(), b.Name(), index)
+}

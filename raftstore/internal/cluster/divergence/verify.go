@@ -1,0 +1,192 @@
+package divergence
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/distcache/distcache/raftstore/internal/base/errs"
+	"github.com/distcache/distcache/raftstore/internal/base/wait"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
+	"github.com/distcache/distcache/raftstore/internal/replica"
+	"github.com/distcache/distcache/raftstore/internal/state"
+)
+
+const (
+	pollInterval = 100 * time.Millisecond
+	// markTimeout is how long the coordinator waits for the marker to be committed. It is shorter than auditLease.
+	markTimeout = 10 * time.Second
+	// stallTimeout is how long the coordinator waits for a member that makes no progress.
+	stallTimeout = 30 * time.Second
+)
+
+// A Verdict is the result of a verification for one member.
+type Verdict string
+
+// The verdicts.
+const (
+	Agrees     Verdict = "ok"         // a majority has the same contents, or all members that were verified have
+	Differs    Verdict = "differs"    // a majority has other contents
+	Undecided  Verdict = "undecided"  // members differ, and no contents have a majority
+	Unverified Verdict = "unverified" // the member has delivered no digest
+)
+
+// A Report is the result of a verification.
+type Report struct {
+	OK      bool           `json:"ok"`    // all members were verified and have the same contents
+	Index   uint64         `json:"index"` // is the log index at which the members were compared
+	Members []MemberReport `json:"members"`
+}
+
+// A MemberReport is one member's part of a Report.
+type MemberReport struct {
+	Name    string  `json:"name"`
+	Verdict Verdict `json:"result"`
+	Items   uint64  `json:"items"`            // counts sessions and records, including internal records
+	Digest  string  `json:"digest,omitempty"` // is comparable only within one report
+	Error   string  `json:"error,omitempty"`  // says why the member is unverified
+}
+
+// A participant is a member as the coordinator of a verification sees it.
+type participant struct {
+	raftnode.Member
+	auditStatus
+	advanced time.Time // is when the member last made progress
+}
+
+// Verify compares the contents of all members at one log index. mark must commit a log entry that removes the session
+// with the given ID. Verify returns an errs.ErrRefused while another verification runs.
+func (m *Monitor) Verify(ctx context.Context, n *replica.Replica, mark func(context.Context, []byte) error) (Report,
+	error) {
+	marker := make([]byte, markerSize)
+	rand.Read(marker)
+	all := n.Raft.Members()
+	slices.SortFunc(all, func(a, b raftnode.Member) int { return cmp.Compare(a.ID, b.ID) })
+	var begun []raftnode.Member
+	defer func() { m.askAll(context.WithoutCancel(ctx), n, begun, question{End: marker}) }()
+
+	// All coordinators ask in the same order, so the first member decides between concurrent verifications.
+	parts := make([]participant, len(all))
+	for i, member := range all {
+		parts[i] = participant{Member: member, advanced: time.Now()}
+		_, err := m.ask(ctx, n, member, question{Begin: marker})
+		if errors.Is(err, errs.ErrRefused) {
+			return Report{}, fmt.Errorf("%s: %w", member.ID.Name(), err)
+		}
+		begun = append(begun, member) // a request that has failed may still have arrived
+		if err != nil {
+			parts[i].Error = err.Error()
+		}
+	}
+	defer m.setProgress("")
+	m.setProgress("verifying the members' contents")
+	marking, cancel := context.WithTimeout(ctx, markTimeout)
+	defer cancel()
+	if err := mark(marking, marker); err != nil {
+		return Report{}, cmp.Or(ctx.Err(), err)
+	}
+	for m.poll(ctx, n, marker, parts) {
+		if !wait.For(ctx, pollInterval) {
+			break
+		}
+	}
+	if ctx.Err() != nil {
+		return Report{}, ctx.Err()
+	}
+	return m.report(n, all, parts), nil
+}
+
+// poll updates the participants that have not finished, and reports whether any are left.
+func (m *Monitor) poll(ctx context.Context, n *replica.Replica, marker []byte, parts []participant) (running bool) {
+	var asked []raftnode.Member
+	for _, p := range parts {
+		if p.Error == "" { // also those that have finished, to renew their leases
+			asked = append(asked, p.Member)
+		}
+	}
+	answers := m.askAll(ctx, n, asked, question{Poll: marker})
+	percent := uint64(100)
+	for i := range parts {
+		p := &parts[i]
+		if p.Error != "" || p.Result != nil {
+			continue
+		}
+		switch a, ok := answers[p.ID]; {
+		case ok && !bytes.Equal(a.Audit.Marker, marker):
+			p.Error = "the node restarted during the verification"
+		case ok && (a.Audit.Done != p.Done || a.Audit.Result != nil || a.Audit.Error != ""):
+			p.auditStatus, p.advanced = a.Audit, time.Now()
+		case time.Since(p.advanced) > stallTimeout:
+			p.Error = fmt.Sprintf("no progress for %v: the node is down or far behind", stallTimeout)
+		}
+		if p.Error == "" && p.Result == nil {
+			running, percent = true, min(percent, 100*p.Done/max(p.Total, 1))
+		}
+	}
+	m.setProgress(fmt.Sprintf("verifying the members' contents: %d%% done", percent))
+	return running
+}
+
+// report compares the participants' results, and records the differences from this node's result.
+func (m *Monitor) report(n *replica.Replica, all []raftnode.Member, parts []participant) Report {
+	// A retried marker can be in the log twice. A member that has skipped the first entry has a later index.
+	var r Report
+	for _, p := range parts {
+		if p.Result != nil && (r.Index == 0 || p.Result.Index < r.Index) {
+			r.Index = p.Result.Index
+		}
+	}
+	digests, distinct := make(map[serverid.ID]uint64), make(map[uint64]bool)
+	var own *state.AuditResult
+	for _, p := range parts {
+		if p.Result != nil && p.Result.Index == r.Index {
+			digests[p.ID], distinct[p.Result.Digest] = p.Result.Digest, true
+			if p.ID == n.ID {
+				own = p.Result
+			}
+		}
+	}
+	if own != nil {
+		m.noteDigests(n.ID, *own, digests)
+	}
+	_, majority := quorumValue(all, digests)
+	r.OK = len(digests) == len(parts) && len(distinct) == 1
+	for _, p := range parts {
+		one := MemberReport{Name: p.ID.Name(), Verdict: Unverified}
+		digest, verified := digests[p.ID]
+		switch {
+		case !verified:
+			one.Error = cmp.Or(p.Error, "the node skipped the log entry at which the others were compared")
+		case len(distinct) == 1 || slices.Contains(majority, p.ID):
+			one.Verdict = Agrees
+		case majority != nil:
+			one.Verdict = Differs
+		default:
+			one.Verdict = Undecided
+		}
+		if verified {
+			one.Items, one.Digest = p.Result.Items, fmt.Sprintf("%016x", digest)
+		}
+		r.Members = append(r.Members, one)
+	}
+	return r
+}
+
+func (m *Monitor) setProgress(text string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.progress = text
+}
+
+// Progress describes the verification that this node coordinates. It returns "" if there is none.
+func (m *Monitor) Progress() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.progress
+}

@@ -1,0 +1,215 @@
+package peerrpc
+
+import (
+	"encoding/binary"
+	"time"
+
+	"github.com/distcache/distcache/raftstore/internal/format/backup"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
+	"github.com/distcache/distcache/raftstore/internal/replica"
+	"github.com/distcache/distcache/raftstore/internal/state"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// The bits of a query's first byte.
+const (
+	asksRecord = 1 << iota
+	asksData
+)
+
+// appendQuery gives a query as it is sent: a byte of bits; the id.
+func appendQuery(dst []byte, q replica.Query) []byte {
+	what := byte(0)
+	if q.In == state.Records {
+		what |= asksRecord
+	}
+	if q.Data {
+		what |= asksData
+	}
+	return append(append(dst, what), q.ID...)
+}
+
+func parseQuery(b []byte) (q replica.Query, ok bool) {
+	if len(b) < 1 {
+		return q, false
+	}
+	q.ID, q.Data = b[1:], b[0]&asksData != 0
+	if b[0]&asksRecord != 0 {
+		q.In = state.Records
+		return q, wire.CheckKey(q.ID) == nil
+	}
+	return q, wire.CheckID(q.ID) == nil
+}
+
+const foundSize = 8 + 1 + 8 + 8 + 4
+
+// appendFound gives what a query has found as it is sent: u64, the log's time now; u8, 1 if the data are sealed,
+// plus type*16; u64 expiry; u64 version; u32 flags; the data.
+func appendFound(dst []byte, now uint64, d *state.Data) []byte {
+	form := byte(d.Type) << 4
+	if d.Sealed {
+		form |= 1
+	}
+	dst = append(binary.BigEndian.AppendUint64(dst, now), form)
+	dst = binary.BigEndian.AppendUint64(dst, d.Expiry)
+	dst = binary.BigEndian.AppendUint64(dst, d.Version)
+	return append(binary.BigEndian.AppendUint32(dst, d.Flags), d.Bytes...)
+}
+
+func parseFound(b []byte) (d state.Data, now uint64, err error) {
+	if len(b) < foundSize {
+		return d, 0, wire.ErrCorrupt
+	}
+	return state.Data{
+		Sealed:  b[8]&1 != 0,
+		Type:    wire.Type(b[8] >> 4),
+		Expiry:  binary.BigEndian.Uint64(b[9:]),
+		Version: binary.BigEndian.Uint64(b[17:]),
+		Flags:   binary.BigEndian.Uint32(b[25:]),
+		Bytes:   b[foundSize:],
+	}, binary.BigEndian.Uint64(b), nil
+}
+
+// appendQueryAll gives a QueryAll as it is sent: a byte of bits; the names of the records as a READ has them.
+func appendQueryAll(dst []byte, q replica.QueryAll) []byte {
+	dst = append(dst, byte(q.How))
+	for _, n := range q.Names {
+		dst = wire.AppendName(dst, n.In.DB(), n.ID)
+	}
+	return dst
+}
+
+func parseQueryAll(b []byte) (q replica.QueryAll, ok bool) {
+	if len(b) < 1 {
+		return q, false
+	}
+	q.How, b = store.How(b[0]), b[1:]
+	for len(b) > 0 {
+		db, key, rest, err := wire.ParseName(b)
+		if err != nil || db >= wire.Databases || wire.CheckKey(key) != nil || len(q.Names) == wire.MaxParts {
+			return q, false
+		}
+		q.Names, b = append(q.Names, state.Name{In: state.Database(db), ID: key}), rest
+	}
+	return q, len(q.Names) > 0
+}
+
+// The bits of the first byte of a record that a QueryAll has found.
+const (
+	foundRecord = 1 << iota
+	foundSealed
+	foundWithout // the value was left out
+)
+
+const foundAllSize = 1 + 1 + 8 + 8 + 4 + 4
+
+// appendFoundAll gives what a QueryAll has found as it is sent: u64, the log's time now; for each record a byte of
+// bits, u8 type, u64 expiry, u64 version, u32 flags, u32 length and the value.
+func appendFoundAll(dst []byte, now uint64, all []state.Data) []byte {
+	dst = binary.BigEndian.AppendUint64(dst, now)
+	for i := range all {
+		d := &all[i]
+		what := byte(0)
+		if d.Version > 0 {
+			what |= foundRecord
+		}
+		if d.Sealed {
+			what |= foundSealed
+		}
+		if d.LeftOut {
+			what |= foundWithout
+		}
+		dst = binary.BigEndian.AppendUint64(append(dst, what, byte(d.Type)), d.Expiry)
+		dst = binary.BigEndian.AppendUint64(dst, d.Version)
+		dst = binary.BigEndian.AppendUint32(dst, d.Flags)
+		dst = binary.BigEndian.AppendUint32(dst, uint32(len(d.Bytes)))
+		dst = append(dst, d.Bytes...)
+	}
+	return dst
+}
+
+// parseFoundAll reads what a QueryAll of n records has found.
+func parseFoundAll(b []byte, n int) (all []state.Data, now uint64, err error) {
+	if len(b) < 8+n*foundAllSize {
+		return nil, 0, wire.ErrCorrupt
+	}
+	now, b = binary.BigEndian.Uint64(b), b[8:]
+	all = make([]state.Data, n)
+	for i := range all {
+		if len(b) < foundAllSize {
+			return nil, 0, wire.ErrCorrupt
+		}
+		size := uint64(binary.BigEndian.Uint32(b[22:]))
+		if size > uint64(len(b)-foundAllSize) {
+			return nil, 0, wire.ErrCorrupt
+		}
+		end := foundAllSize + int(size)
+		if b[0]&foundRecord != 0 {
+			all[i] = state.Data{
+				Sealed:  b[0]&foundSealed != 0,
+				LeftOut: b[0]&foundWithout != 0,
+				Type:    wire.Type(b[1]),
+				Expiry:  binary.BigEndian.Uint64(b[2:]),
+				Version: binary.BigEndian.Uint64(b[10:]),
+				Flags:   binary.BigEndian.Uint32(b[18:]),
+				Bytes:   b[foundAllSize:end:end],
+			}
+		}
+		b = b[end:]
+	}
+	if len(b) > 0 {
+		return nil, 0, wire.ErrCorrupt
+	}
+	return all, now, nil
+}
+
+// resultSize is the length of an operation's result in the answer to an OpWrite.
+const resultSize = 1 + 8
+
+func appendResults(dst []byte, results []entry.Result) []byte {
+	for _, r := range results {
+		dst = binary.BigEndian.AppendUint64(append(dst, byte(r.Status)), r.Version)
+	}
+	return dst
+}
+
+// parseResults reads the results of n operations.
+func parseResults(b []byte, n int) ([]entry.Result, error) {
+	if len(b) != n*resultSize {
+		return nil, wire.ErrCorrupt
+	}
+	results := make([]entry.Result, n)
+	for i := range results {
+		r := b[i*resultSize:]
+		results[i] = entry.Result{Status: wire.Status(r[0]), Version: binary.BigEndian.Uint64(r[1:])}
+	}
+	return results, nil
+}
+
+// MaxTogether bounds the operations that go to the leader in one message, and into one log entry as a whole.
+const MaxTogether = 1024
+
+// parseWrite reads the operations that another node sends, and holds them to the bounds of what clients may ask for.
+// Only those that change one session or record come together. The level is the cluster's.
+func parseWrite(b []byte, now int) (ops []entry.Op, err error) {
+	for more := true; more; more = len(b) > 0 {
+		var op entry.Op
+		b, err = entry.NextOp(b, &op)
+		if err != nil || op.Counter-op.Low >= state.MaxWindow || len(ops) == MaxTogether {
+			return nil, wire.Corrupt
+		}
+		if now < level.KeyspaceFirst && (op.Kind == entry.Change || op.Kind == entry.Stage && backup.Later(op.Data)) {
+			return nil, wire.Corrupt
+		}
+		if op.Kind == entry.Add && op.Timeout > uint64(wire.MaxTimeout/time.Millisecond) {
+			return nil, wire.TimeoutRange
+		}
+		ops = append(ops, op)
+		if len(b)+len(ops) > 1 && op.Kind != entry.Add && op.Kind != entry.Remove && !op.OnRecord() {
+			return nil, wire.Corrupt
+		}
+	}
+	return ops, nil
+}

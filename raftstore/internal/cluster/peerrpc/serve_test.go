@@ -1,0 +1,20 @@
+package peerrpc
+
+import (
+	"log/slog"
+	"net"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+// A node closes although another one keeps the TLS beneath its connection from being closed.
+func TestCloseWithStuckConnection(t *testing.T) {
+	s := NewService(Options{Logger: slog.New(slog.DiscardHandler)})
+	ours, theirs := net.Pipe()
+	defer ours.Close()
+	c := testutil.NewStuckTLS(theirs)
+	go s.Serve(c, "n2/00000002", "")
+	<-c.Stuck
+	testutil.Returns(t, "closing the service", s.Close)
+}

@@ -1,0 +1,287 @@
+// Package recoverer has a cluster that has lost its majority go on from what its surviving members have. Package
+// recovery says why that is safe.
+package recoverer
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"math"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/distcache/distcache/raftstore/internal/base/errs"
+	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/recovery"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
+	"github.com/distcache/distcache/raftstore/internal/replica"
+	"github.com/distcache/distcache/raftstore/internal/state"
+	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
+	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
+	"github.com/distcache/distcache/raftstore/internal/storage/snapstore"
+)
+
+// ErrNoHistory is the reason for which a cluster can't be recovered from a node.
+var ErrNoHistory = errors.New("this node has no history of a cluster")
+
+// A Member is one that the cluster goes on with.
+type Member struct{ Name, Address string }
+
+// Found is what a node has, and what becomes of it.
+type Found struct {
+	Node      string
+	ID        string   // the node's, which the new one replaces
+	Before    []string // the members of the cluster, by name
+	Members   []string // those that it goes on with
+	LastIndex uint64
+	LastTerm  uint64
+	Time      time.Time // of the last entry that has one
+	Sessions  int       // at that time
+	Removed   bool      // the node was removed from its cluster
+	Done      bool      // false: Recover has only looked
+}
+
+// OpenFiles opens a log's files; nil is raftlog.OpenFiles.
+type OpenFiles = func(string, raftlog.Options) (raftlog.Files, error)
+
+// Recover looks at the directory of a node, which is locked, and makes the node a survivor if do is true. The cluster
+// goes on with these members, or with the node alone if there are none.
+func Recover(ctx context.Context, dir string, members []Member, do bool, open OpenFiles) (found Found, err error) {
+	id, err := datadir.Read(dir)
+	if err != nil {
+		return found, err
+	}
+	if id.Phase == datadir.PhaseLeft {
+		return found, errs.ErrLeft
+	}
+	var r *recovery.Recovery
+	var refused error
+	s, err := inspect(ctx, dir, id, open, func(s *remains, m *state.Machine, log *raftlog.Log) error {
+		if r, refused = s.recovered(id, members); refused != nil || !do {
+			return nil
+		}
+		if len(r.Members) > 1 { // see package recovery
+			return log.ReachTerm(recovery.FirstTerm(s.term))
+		}
+		// The log ends here. Whoever joins gets the state, since its versions do not follow from the log any more.
+		r.Ahead = s.last + 1
+		return m.LeaveOut(r.Ahead, s.term)
+	})
+	if err != nil {
+		return found, err
+	}
+	found = Found{Node: id.Name, ID: string(id.ID()), LastIndex: s.last, LastTerm: s.term, Sessions: s.sessions,
+		Time: time.UnixMilli(int64(s.stamp)), Removed: id.Phase == datadir.PhaseRemoved}
+	for _, m := range s.members {
+		found.Before = append(found.Before, serverid.ID(m.ID).Name())
+	}
+	if refused != nil {
+		return found, refused
+	}
+	for _, m := range r.Members {
+		found.Members = append(found.Members, serverid.ID(m.ID).Name())
+		if name, incarnation, _ := strings.Cut(string(m.ID), "/"); name == id.Name {
+			id.Incarnation = incarnation
+		}
+	}
+	id.Phase, id.Recovered, id.Founder, id.Join = datadir.PhaseMember, r, "", nil
+	if !do {
+		return found, nil
+	}
+	if err := id.Save(dir); err != nil { // from here on it is the recovered node
+		return found, err
+	}
+	found.Done = true
+	return found, nil
+}
+
+// remains are what a node's files have, with everything in its log carried out.
+type remains struct {
+	owner      serverid.ID   // of the log
+	members    []raft.Server // by the newest configuration that has the node
+	last, term uint64        // of the last entry
+	stamp      uint64
+	sessions   int
+	ahead      uint64 // last, if the log ends before it
+}
+
+// inspect reads a node's files. It changes them no more than the node's next start would, unless end does, which is
+// given the state with everything in the log carried out, and the log.
+func inspect(ctx context.Context, dir string, id datadir.Identity, open OpenFiles,
+	end func(*remains, *state.Machine, *raftlog.Log) error) (r remains, err error) {
+	kind, err := raftlog.KindOf(dir)
+	if err != nil && id.Fresh() {
+		return r, ErrNoHistory
+	}
+	if err != nil {
+		return r, err
+	}
+	snapshots, err := snapstore.Open(filepath.Join(dir, datadir.SnapshotDir), nil)
+	if err != nil {
+		return r, fmt.Errorf("snapshots: %w", err)
+	}
+	snapshots.Recovered(id.Recovered)
+	log, err := raftlog.Open(raftlog.Options{Dir: dir, Kind: kind, Self: id.ID(), Recovered: id.Recovered, Look: true,
+		Covered: snapshots.Newest, OpenFiles: open})
+	if err != nil {
+		return r, err
+	}
+	defer func() { err = errors.Join(err, log.Close()) }()
+	// What the log has is not committed yet: nothing of it may get into the file.
+	m, err := state.Open(filepath.Join(dir, datadir.StateFile), state.Options{FlushInterval: math.MaxInt64,
+		FlushBytes: math.MaxInt, HoldBytes: math.MaxInt})
+	if err != nil {
+		return r, err
+	}
+	defer func() { err = errors.Join(err, m.Abandon()) }()
+	if err := replica.RecoverState(m, log, snapshots); err != nil {
+		return r, err
+	}
+	if err := replica.CheckFiles(m, log, kind, snapshots, id.Phase == datadir.PhaseMember); err != nil {
+		return r, err
+	}
+	if r.owner, err = log.Owner(); err != nil {
+		return r, err
+	}
+	if r.owner != id.ID() && !id.Recovered.Continues(r.owner) {
+		return r, fmt.Errorf("%w: the %s in it is the log of %s, and node.json is that of %s", raftlog.ErrForeign,
+			kind.File(), r.owner, id.ID())
+	}
+	list, err := snapshots.List()
+	if err != nil {
+		return r, err
+	}
+	for _, s := range list {
+		r.last, r.term, r.members = s.Index, s.Term, s.Configuration.Servers
+	}
+	if err := r.replay(ctx, m, log, id.ID()); err != nil {
+		return r, err
+	}
+	if applied, term := m.Applied(); applied > r.last {
+		r.last, r.term, r.ahead = applied, term, applied
+	}
+	r.stamp, _ = m.Clock()
+	r.sessions = m.Len()
+	if len(r.members) == 0 {
+		return r, ErrNoHistory
+	}
+	return r, end(&r, m, log)
+}
+
+// replay carries out the log's entries after the newest snapshot.
+func (r *remains) replay(ctx context.Context, m *state.Machine, log *raftlog.Log, self serverid.ID) error {
+	first, last, err := log.After(r.last)
+	if err != nil {
+		return err
+	}
+	for i := first; i <= last; i++ {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		var e raft.Log
+		if err := log.GetLog(i, &e); err != nil {
+			return fmt.Errorf("raft log: entry %d: %w", i, err)
+		}
+		switch e.Type {
+		case raft.LogCommand:
+			if _, err := m.Apply(e.Index, e.Term, e.Data); err != nil {
+				return err
+			}
+		case raft.LogConfiguration:
+			servers := raft.DecodeConfiguration(e.Data).Servers
+			if slices.ContainsFunc(servers, func(m raft.Server) bool { return m.ID == raft.ServerID(self) }) {
+				r.members = servers
+			}
+		}
+		r.last, r.term = e.Index, e.Term
+	}
+	return nil
+}
+
+// recovered is what becomes of the node when its cluster goes on with these members, or it alone.
+func (r *remains) recovered(id datadir.Identity, members []Member) (*recovery.Recovery, error) {
+	own := slices.IndexFunc(r.members, func(m raft.Server) bool { return m.ID == raft.ServerID(id.ID()) })
+	if own < 0 {
+		return nil, ErrNoHistory
+	}
+	rec := &recovery.Recovery{From: r.owner, Term: r.term, Ahead: r.ahead}
+	if len(members) == 0 {
+		self := serverid.New(id.Name, serverid.NewIncarnation())
+		rec.Members = []raft.Server{{ID: raft.ServerID(self), Address: r.members[own].Address}}
+	} else if err := r.checkSurvivors(id, members); err != nil {
+		return nil, err
+	} else {
+		rec.Members = r.survivors(members)
+	}
+	if id.Recovered != nil { // before
+		rec.Replaced = id.Recovered.Replaced
+	}
+	for _, m := range r.members {
+		if !slices.ContainsFunc(rec.Members, func(k raft.Server) bool {
+			return serverid.ID(k.ID).Name() == serverid.ID(m.ID).Name()
+		}) {
+			rec.Replaced = append(rec.Replaced, serverid.ID(m.ID))
+		}
+	}
+	rec.Replaced = rec.Replaced[max(0, len(rec.Replaced)-raftnode.MaxMembers):]
+	return rec, nil
+}
+
+func (r *remains) checkSurvivors(id datadir.Identity, members []Member) error {
+	names, addresses := map[string]bool{}, map[string]bool{}
+	for _, m := range members {
+		if err := peernet.CheckAddress(m.Address); err != nil {
+			return errs.Refuse("%s: %v", m.Name, err)
+		}
+		if _, ok := r.named(m.Name); !ok {
+			return errs.Refuse("%s has never heard of a member %s: let it join with an empty directory", id.Name,
+				m.Name)
+		}
+		if names[m.Name] || addresses[m.Address] {
+			return errs.Refuse("%s, or its address %s, is given twice", m.Name, m.Address)
+		}
+		names[m.Name], addresses[m.Address] = true, true
+	}
+	switch {
+	case !names[id.Name]:
+		return errs.Refuse("this node, %s, is not among the members", id.Name)
+	case len(members) > recovery.MostMembers:
+		return errs.Refuse("a cluster goes on with %d survivors at most, for more could outvote the one that has the "+
+			"most: give those whose last entries are the latest, and let the others join with empty directories",
+			recovery.MostMembers)
+	}
+	return nil
+}
+
+func (r *remains) named(name string) (raft.Server, bool) {
+	i := slices.IndexFunc(r.members, func(m raft.Server) bool { return serverid.ID(m.ID).Name() == name })
+	if i < 0 {
+		return raft.Server{}, false
+	}
+	return r.members[i], true
+}
+
+// survivors are the members that a cluster goes on with. Each survivor comes to the same IDs by itself: they follow
+// from the list and from the IDs before.
+func (r *remains) survivors(members []Member) (list []raft.Server) {
+	members = slices.Clone(members)
+	slices.SortFunc(members, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
+	var all strings.Builder
+	for _, m := range members {
+		before, _ := r.named(m.Name)
+		fmt.Fprintf(&all, "%s=%s,", before.ID, m.Address)
+	}
+	for _, m := range members {
+		sum := sha256.Sum256([]byte(m.Name + ":" + all.String()))
+		id := serverid.New(m.Name, hex.EncodeToString(sum[:serverid.IncarnationSize]))
+		list = append(list, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(m.Address)})
+	}
+	return list
+}

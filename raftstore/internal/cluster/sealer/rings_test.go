@@ -1,0 +1,77 @@
+package sealer
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestChooseRing(t *testing.T) {
+	heard := func(rings ...string) (v memberKeys) {
+		v.voters, v.votes = 3, true
+		for _, r := range rings {
+			v.heard = append(v.heard, member{name: "n", voter: true, rings: parseRings(r)})
+			v.keyless = v.keyless || r == ""
+		}
+		return v
+	}
+	seals := func(v memberKeys) memberKeys { v.seals = true; return v }
+	for name, c := range map[string]struct {
+		v       memberKeys
+		own     string
+		want    string
+		outside bool
+	}{
+		"all have it":               {heard("a", "a"), "a", "a", false},
+		"one has no key":            {heard("a", ""), "a", "", false},
+		"one has no key any more":   {seals(heard("a", "")), "a", "a", false},
+		"new here":                  {heard("a", "a"), "a b", "a", false},
+		"new on two":                {heard("a b", "a"), "a b", "a", false},
+		"new on all":                {heard("a b", "a b"), "a b", "b", false},
+		"new on those that answer":  {heard("a b"), "a b", "b", false},
+		"the old dropped by others": {heard("b", "b"), "a b", "b", false},
+		"not new here":              {heard("a b", "a b"), "a", "a", false},
+		"another than the others":   {heard("a", "a"), "c", "c", true},
+		"without a key":             {heard("a", "a"), "", "", true},
+		"all different":             {heard("a", "b"), "c", "c", false},
+		"one of two alike":          {heard("a", "b"), "a", "a", false},
+	} {
+		if got := c.v.choose(parseRings(c.own), nil); got != c.want {
+			t.Errorf("%s: seals with %q, want %q", name, got, c.want)
+		}
+		if got := c.v.choose(parseRings(c.own+" early"), ringSet{"early"}); got != c.want && c.own != "" {
+			t.Errorf("%s, and one that is early: seals with %q, want %q", name, got, c.want)
+		}
+		if got := c.v.outside(parseRings(c.own)) != ""; got != c.outside {
+			t.Errorf("%s: outside: %v", name, got)
+		}
+	}
+}
+
+// Old rings are needed while a member does not answer, or lacks the ring that seals.
+func TestCommonRing(t *testing.T) {
+	v := memberKeys{others: 2, heard: []member{{rings: ringSet{"a", "b"}}}}
+	if v.common("a") {
+		t.Error("one of two answers, and both are said to have it")
+	}
+	v.heard = append(v.heard, member{rings: ringSet{"a"}})
+	if !v.common("a") || v.common("b") {
+		t.Errorf("both have a: %v, b: %v", v.common("a"), v.common("b"))
+	}
+}
+
+// TestMadMemberSaysTooMuch: what a member may answer is a megabyte, and all members' rings are compared each second.
+func TestMadMemberSaysTooMuch(t *testing.T) {
+	t.Parallel()
+	var b strings.Builder
+	for i := range 1 << 17 {
+		fmt.Fprintf(&b, "%x ", i)
+	}
+	v := memberKeys{voters: 3, votes: true}
+	for _, name := range []string{"n2", "n3"} {
+		v.heard = append(v.heard, member{name: name, voter: true, rings: parseRings(b.String())})
+	}
+	if in := v.outside(ringSet{"own"}); in != "" {
+		t.Errorf("%s is believed to have a ring", in)
+	}
+}

@@ -1,0 +1,265 @@
+// Package backup is the format of a backup: sessions with the time at which they expire, as one stream of bytes. What a
+// disk or a connection has changed or cut off is found.
+//
+// A backup is the line "distcache backup 1", or from the second level on the level in the place of 1 (see package
+// level), and blocks behind it, integers big-endian:
+//
+//	offset size field
+//	0      4    length of the content
+//	4      4    CRC-32C of the block's number, from 0, in 8 bytes, of the kind and the content
+//	8      1    kind
+//	9      …    content
+//
+//	kind     content
+//	1 about  a Header in JSON; the first block, and only that
+//	2 data   records; see [Record]
+//	3 end    the number of records in 8 bytes, and the CRC-32C of the whole backup before this block; the last block
+//
+// Log entries that restore sessions have the same records.
+package backup
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/distcache/distcache/raftstore/internal/format/checksum"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
+)
+
+const (
+	title    = "distcache backup "
+	version  = 1
+	maxTitle = len(title) + 4 // with a number and the end of the line
+)
+
+const (
+	blockAbout = 1
+	blockData  = 2
+	blockEnd   = 3
+)
+
+const (
+	blockHeader = 9
+	blockBytes  = 64 << 10 // of records, with which a block is complete
+	maxBlock    = 4 << 20  // the longest content that is read
+	endSize     = 8 + checksum.Size
+)
+
+var (
+	// ErrForeign matches the error for what is no backup, or one of another version.
+	ErrForeign = errors.New("not a backup that this program can read")
+	// ErrDamaged matches the error for a backup that is not as it was written.
+	ErrDamaged = errors.New("the backup is damaged")
+)
+
+// A Header tells where a backup comes from.
+type Header struct {
+	Time    uint64 `json:"time"`    // of the clocks, ms since 1970
+	Index   uint64 `json:"index"`   // of the last log entry in it
+	Node    string `json:"node"`    // that made it
+	Version string `json:"version"` // of the program
+	Level   int    `json:"-"`       // the cluster's
+}
+
+// A Writer writes a backup. What it writes is complete when Close has returned nil.
+type Writer struct {
+	w      io.Writer
+	blocks uint64
+	count  uint64
+	sum    uint32 // of all that was written
+	buf    []byte // a block in the making
+}
+
+// NewWriter begins a backup.
+func NewWriter(w io.Writer, h Header) (*Writer, error) {
+	b := &Writer{w: w}
+	number := version
+	if h.Level > level.First {
+		number = h.Level
+	}
+	if err := b.write(fmt.Appendln(nil, title+strconv.Itoa(number))); err != nil {
+		return nil, err
+	}
+	about, err := json.Marshal(h)
+	if err != nil {
+		return nil, err
+	}
+	b.begin()
+	b.buf = append(b.buf, about...)
+	return b, b.end(blockAbout)
+}
+
+func (w *Writer) write(b []byte) error {
+	w.sum = checksum.Continue(w.sum, b)
+	_, err := w.w.Write(b)
+	return err
+}
+
+func (w *Writer) begin() { w.buf = append(w.buf[:0], make([]byte, blockHeader)...) }
+
+// end writes the block, and begins the next.
+func (w *Writer) end(kind byte) error {
+	binary.BigEndian.PutUint32(w.buf, uint32(len(w.buf)-blockHeader))
+	w.buf[8] = kind
+	binary.BigEndian.PutUint32(w.buf[4:], blockSum(w.blocks, w.buf[8:]))
+	w.blocks++
+	err := w.write(w.buf)
+	w.begin()
+	return err
+}
+
+func blockSum(number uint64, content []byte) uint32 {
+	return checksum.Of(binary.BigEndian.AppendUint64(nil, number), content)
+}
+
+// Add adds a session.
+func (w *Writer) Add(r *Record) error {
+	w.buf = r.Append(w.buf)
+	w.count++
+	if len(w.buf) < blockBytes {
+		return nil
+	}
+	return w.end(blockData)
+}
+
+// Close ends the backup. It does not close the writer below.
+func (w *Writer) Close() error {
+	if len(w.buf) > blockHeader {
+		if err := w.end(blockData); err != nil {
+			return err
+		}
+	}
+	w.buf = binary.BigEndian.AppendUint64(w.buf, w.count)
+	w.buf = binary.BigEndian.AppendUint32(w.buf, w.sum)
+	return w.end(blockEnd)
+}
+
+// A Reader reads a backup. What it has given counts only when Next has returned io.EOF.
+type Reader struct {
+	Header
+	r      *bufio.Reader
+	blocks uint64
+	count  uint64
+	sum    uint32 // of all that was read
+	before uint32 // of all before the last block
+	buf    []byte
+	left   []byte // of the records in buf
+	ended  bool
+}
+
+// NewReader reads the beginning of a backup.
+func NewReader(r io.Reader) (*Reader, error) {
+	b := &Reader{r: bufio.NewReaderSize(r, blockBytes)}
+	line, err := b.r.Peek(maxTitle)
+	if err != nil && !cutOff(err) {
+		return nil, err
+	}
+	line = line[:bytes.IndexByte(line, '\n')+1]
+	is, ours := strings.CutPrefix(strings.TrimSuffix(string(line), "\n"), title)
+	number, err := strconv.Atoi(is)
+	if !ours || err != nil || number != version && number <= level.First {
+		return nil, fmt.Errorf("%w: it does not begin like one", ErrForeign)
+	}
+	if err := level.Check(number, level.Newest); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrForeign, err)
+	}
+	b.sum = checksum.Of(line)
+	if _, err := b.r.Discard(len(line)); err != nil {
+		return nil, err
+	}
+	kind, about, err := b.block()
+	if err != nil {
+		return nil, err
+	}
+	if kind != blockAbout || json.Unmarshal(about, &b.Header) != nil {
+		return nil, fmt.Errorf("%w: it does not say where it comes from", ErrDamaged)
+	}
+	return b, nil
+}
+
+func cutOff(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) }
+
+// block reads the next block. The content is valid until the next call.
+func (r *Reader) block() (kind byte, content []byte, err error) {
+	if cap(r.buf) < blockHeader {
+		r.buf = make([]byte, blockHeader, blockHeader+2*blockBytes)
+	}
+	if err := r.read(r.buf[:blockHeader]); err != nil {
+		return 0, nil, err
+	}
+	n := binary.BigEndian.Uint32(r.buf)
+	if n > maxBlock {
+		return 0, nil, fmt.Errorf("%w: block %d has %d bytes", ErrDamaged, r.blocks, n)
+	}
+	if size := blockHeader + int(n); cap(r.buf) < size {
+		r.buf = append(make([]byte, 0, size), r.buf[:blockHeader]...)
+	}
+	r.buf = r.buf[:blockHeader+int(n)]
+	if err := r.read(r.buf[blockHeader:]); err != nil {
+		return 0, nil, err
+	}
+	if blockSum(r.blocks, r.buf[8:]) != binary.BigEndian.Uint32(r.buf[4:]) {
+		return 0, nil, fmt.Errorf("%w: block %d is not as it was written", ErrDamaged, r.blocks)
+	}
+	r.blocks++
+	r.before, r.sum = r.sum, checksum.Continue(r.sum, r.buf)
+	return r.buf[8], r.buf[blockHeader:], nil
+}
+
+func (r *Reader) read(b []byte) error {
+	_, err := io.ReadFull(r.r, b)
+	if cutOff(err) {
+		return fmt.Errorf("%w: it is cut off after %d sessions", ErrDamaged, r.count)
+	}
+	return err
+}
+
+// Next reads the next session into s, whose bytes are valid until the next call. At the end, when all was as it was
+// written, the error is io.EOF.
+func (r *Reader) Next(s *Record) error {
+	for len(r.left) == 0 {
+		if r.ended {
+			return io.EOF
+		}
+		kind, content, err := r.block()
+		switch {
+		case err != nil:
+			return err
+		case kind == blockData:
+			r.left = content
+		case kind == blockEnd:
+			return r.end(content)
+		default:
+			return fmt.Errorf("%w: block %d is of an unknown kind", ErrDamaged, r.blocks-1)
+		}
+	}
+	rest, err := s.Next(r.left)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrForeign, err)
+	}
+	r.left = rest
+	r.count++
+	return nil
+}
+
+func (r *Reader) end(content []byte) error {
+	if len(content) != endSize || binary.BigEndian.Uint64(content) != r.count ||
+		binary.BigEndian.Uint32(content[8:]) != r.before {
+		return fmt.Errorf("%w: its end does not fit the rest", ErrDamaged)
+	}
+	if _, err := r.r.ReadByte(); err != io.EOF {
+		if err == nil {
+			err = fmt.Errorf("%w: it goes on after its end", ErrDamaged)
+		}
+		return err
+	}
+	r.ended = true
+	return io.EOF
+}

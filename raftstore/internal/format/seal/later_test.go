@@ -1,0 +1,39 @@
+package seal
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore/internal/format/level"
+)
+
+// The key file of a later version is not damaged, and stays as it is.
+func TestLaterKeyFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "key")
+	_, err := Create(path, DefaultEpoch, time.Now())
+	testutil.OK(t, err)
+	b, err := os.ReadFile(path)
+	testutil.OK(t, err)
+	b = bytes.Replace(b, []byte("seal key 1"), []byte("seal key 2"), 1)
+	b = b[:bytes.LastIndex(b, []byte("sum "))]
+	sum := sha256.Sum256(b)
+	b = append(b, "sum "+base64.StdEncoding.EncodeToString(sum[:12])+"\n"...)
+	testutil.OK(t, os.WriteFile(path, b, 0o600))
+	_, open := Open(path)
+	_, add := Add(path, DefaultEpoch, time.Now())
+	for what, err := range map[string]error{"open": open, "add": add} {
+		if !errors.Is(err, level.ErrLater) {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	if now, err := os.ReadFile(path); err != nil || !bytes.Equal(now, b) {
+		t.Errorf("the file has changed: %v", err)
+	}
+}

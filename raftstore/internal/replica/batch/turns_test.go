@@ -1,0 +1,160 @@
+package batch
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+)
+
+// Small operations don't wait for all the large ones that others have sent, and are not refused because of them. The
+// large ones go on, each client's in their order, and are refused only if there are more than can be carried out.
+func TestSmallBesideLarge(t *testing.T) {
+	const lasts, each = 5 * time.Second, 30 * time.Millisecond // the time that a large entry takes
+	for _, clients := range []int{24, 200} {
+		synctest.Test(t, func(t *testing.T) {
+			var took time.Duration // by the entry that was proposed last
+			l := &slowLeader{took: func() time.Duration { return took }}
+			last := make(map[string]uint64)
+			opts := small(nil, 64<<10, 1)
+			opts.LogBytes = 0
+			opts.Raft = proposer(func(data []byte) func() ([]entry.Result, error) {
+				took = each
+				if len(data) < 32<<10 {
+					took /= 10
+				}
+				h, ops, err := entry.ParseHeader(data)
+				testutil.OK(t, err)
+				for range h.Count {
+					var op entry.Op
+					ops, err = entry.NextOp(ops, &op)
+					testutil.OK(t, err)
+					if last[string(op.ID)] >= op.Counter {
+						t.Errorf("operation %d of %s is overtaken", op.Counter, op.ID)
+					}
+					last[string(op.ID)] = op.Counter
+				}
+				return l.Propose(data)
+			})
+			b := New(opts)
+			var wg sync.WaitGroup
+			write := func(o *outcome, id string, data []byte, pause time.Duration) {
+				for began, n := time.Now(), uint64(1); time.Since(began) < lasts; n++ {
+					sent, done := time.Now(), make(chan error, 1)
+					op := entry.Op{Kind: entry.Store, ID: []byte(id), Data: data, Identity: entry.Identity{Counter: n}}
+					b.Submit([]entry.Op{op}, func(_ []entry.Result, err error) { done <- err })
+					switch err := <-done; {
+					case err != nil:
+						o.refused++
+					case time.Since(sent) > 3*each:
+						o.late++
+					default:
+						o.answered++
+					}
+					time.Sleep(pause)
+				}
+			}
+			few, many := make([]outcome, 64), make([]outcome, clients)
+			for i := range many {
+				wg.Go(func() { write(&many[i], fmt.Sprint("large", i), make([]byte, 60<<10), 10*time.Millisecond) })
+			}
+			for i := range few {
+				pause := time.Duration(i+1) * time.Millisecond
+				wg.Go(func() { write(&few[i], fmt.Sprint("small", i), []byte("data"), pause) })
+			}
+			wg.Wait()
+			closeInTime(t, b)
+			if o := sum(few); o.refused+o.late > 0 || o.answered == 0 {
+				t.Errorf("small operations beside %d clients with large ones: %+v", clients, o)
+			}
+			o, can := sum(many), int(lasts/each)
+			if o.answered+o.late < can/2 || clients*int(each) < int(mostWait) && o.refused > 0 {
+				t.Errorf("large operations of %d clients: %+v; %d could be carried out", clients, o, can)
+			}
+		})
+	}
+}
+
+func sum(all []outcome) (o outcome) {
+	for _, one := range all {
+		o.answered += one.answered
+		o.refused += one.refused
+		o.late += one.late
+	}
+	return o
+}
+
+// A restore leaves others who write their turns, and takes all of the time when nobody does.
+func TestRestoreTakesTurns(t *testing.T) {
+	for _, others := range []bool{true, false} {
+		const took, lasts = 10 * time.Millisecond, 2 * time.Second
+		restoring := 0
+		synctest.Test(t, func(t *testing.T) {
+			last := make(chan struct{}, 1) // holds an element while an entry is carried out
+			b := New(small(nil, 1<<10, 2))
+			b.opts.Raft = proposer(func(data []byte) func() ([]entry.Result, error) {
+				h, ops, err := entry.ParseHeader(data)
+				testutil.OK(t, err)
+				kinds := make(map[bool]int)
+				for range h.Count {
+					var op entry.Op
+					ops, err = entry.NextOp(ops, &op)
+					testutil.OK(t, err)
+					kinds[op.Kind == entry.Stage]++
+				}
+				if len(kinds) > 1 {
+					t.Errorf("an entry restores sessions and has %d operations of others", kinds[false])
+				}
+				if kinds[true] > 0 {
+					restoring++
+				}
+				return func() ([]entry.Result, error) {
+					last <- struct{}{}
+					time.Sleep(took)
+					<-last
+					return make([]entry.Result, h.Count), nil
+				}
+			})
+			end := time.Now().Add(lasts)
+			repeat := func(op entry.Op, pause time.Duration) {
+				for time.Now().Before(end) {
+					done := make(chan error, 1)
+					b.Submit([]entry.Op{op}, func(_ []entry.Result, err error) { done <- err })
+					testutil.OK(t, <-done)
+					time.Sleep(pause)
+				}
+			}
+			for range 8 {
+				go repeat(entry.Op{Kind: entry.Stage, ID: []byte("restore")}, 0)
+			}
+			if others {
+				go repeat(entry.Op{Kind: entry.Remove, ID: []byte("session")}, time.Millisecond)
+			}
+			time.Sleep(lasts + time.Second)
+			closeInTime(t, b)
+		})
+		most := int(lasts / took)
+		if got := restoring; others && (got < most/4 || got > most*3/4) || !others && got < most-2 {
+			t.Errorf("%d of at most %d entries restore sessions, while others write: %v", got, most, others)
+		}
+	}
+}
+
+// After a large entry that took long, since the process was stopped, others don't wait for as long.
+func TestTurnsAreShort(t *testing.T) {
+	b := New(small(newGate(10), 1<<10, 2))
+	defer closeInTime(t, b)
+	b.await(func() ([]entry.Result, error) { return nil, nil },
+		&batch{lane: &b.large, proposed: time.Now().Add(-time.Hour)})
+	if left := time.Until(b.turn.ends); left > mostTurn {
+		t.Errorf("small operations go first for %v", left)
+	}
+}
+
+type proposer func([]byte) func() ([]entry.Result, error)
+
+func (p proposer) Propose(data []byte, _ ...[]byte) func() ([]entry.Result, error) { return p(data) }

@@ -1,0 +1,65 @@
+package contention
+
+import (
+	"context"
+	"slices"
+
+	"github.com/distcache/distcache/internal/core/reservation"
+	"github.com/distcache/distcache/internal/core/virtualkey"
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/state"
+	"github.com/distcache/distcache/wire"
+)
+
+// reserve acquires or releases a reservation. It reports false if names have no reservation marker.
+func (t *Turns) reserve(ctx context.Context, names []state.Name) bool {
+	marked, granted := t.reservations.Request(ctx, func(yield func(reservation.Name) bool) {
+		for _, n := range names {
+			if !yield(reservation.Name{DB: n.In.DB(), Key: string(n.ID)}) {
+				return
+			}
+		}
+	})
+	if granted && t.Settle != nil {
+		t.Settle(ctx) // The holder's read must see the writes that were submitted before the reservation.
+	}
+	return marked
+}
+
+// Delay returns the reservations that ops have to wait for, or nil. See [reservation.Table.Delay].
+func (t *Turns) Delay(ops []entry.Op) *reservation.Delay {
+	if t.reservations.Empty() {
+		return nil
+	}
+	names := t.changedKeySets(ops)
+	for n := range recordsOf(ops) {
+		names = append(names, reservation.Name{DB: n.in.DB(), Key: n.key})
+	}
+	return t.reservations.Delay(slices.Values(names))
+}
+
+// changedKeySets returns the virtual records of the key sets that ops would change if they were applied now.
+func (t *Turns) changedKeySets(ops []entry.Op) (names []reservation.Name) {
+	var changed [wire.Databases]bool
+	note := func(do wire.Do, db uint8, key []byte) {
+		if !changed[db] && t.Exists != nil && virtualkey.ChangesKeySet(do, t.Exists(state.Database(db), key)) {
+			changed[db] = true
+			names = append(names, reservation.Name{DB: db, Key: virtualkey.KeySet})
+		}
+	}
+	for i := range ops {
+		switch op := &ops[i]; op.Kind {
+		case entry.Store:
+			note(wire.DoStore, 0, op.ID)
+		case entry.Erase:
+			note(wire.DoErase, 0, op.ID)
+		case entry.ClearRecords:
+			note(wire.DoEmpty, 0, nil)
+		case entry.Change:
+			for p := range entry.Parts(op.Data) {
+				note(p.Do, p.DB, p.Key)
+			}
+		}
+	}
+	return names
+}

@@ -1,0 +1,128 @@
+package contention
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/distcache/distcache/raftstore/internal/format/entry"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
+	"github.com/distcache/distcache/raftstore/internal/state"
+	"github.com/distcache/distcache/wire"
+)
+
+func namesOf(keys ...string) (names []state.Name) {
+	for _, k := range keys {
+		names = append(names, state.Name{In: state.Records, ID: []byte(k)})
+	}
+	return names
+}
+
+func putIf(key string, c wire.If) []entry.Op {
+	return []entry.Op{{Kind: entry.Store, ID: []byte(key), If: wire.Condition{If: c}}}
+}
+
+func TestTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var x Turns
+		var mu sync.Mutex
+		got := make(map[serverid.ID]time.Duration) // when each got its turn
+		has := func() map[serverid.ID]time.Duration {
+			synctest.Wait()
+			mu.Lock()
+			defer mu.Unlock()
+			return maps.Clone(got)
+		}
+		begun := time.Now()
+		take := func(ctx context.Context, by serverid.ID, keys ...string) {
+			go func() {
+				x.Take(ctx, by, namesOf(keys...))
+				mu.Lock()
+				defer mu.Unlock()
+				got[by] = time.Since(begun)
+			}()
+			has()
+		}
+		gone, leave := context.WithCancel(t.Context())
+		take(t.Context(), "a", "1", "2", "1")
+		take(gone, "gone", "2", "3")
+		take(t.Context(), "b", "2")
+		take(t.Context(), "c", "3", "1")
+		take(t.Context(), "d", "4")
+		if len(has()) != 2 || x.count.Load() != 8 {
+			t.Fatalf("turns %v, %d records", has(), x.count.Load())
+		}
+		leave()
+		if x.Others("b", putIf("2", wire.IfVersion)) == nil || x.Others("b", putIf("2", wire.Always)) != nil ||
+			x.Others("a", putIf("2", wire.IfVersion)) != nil || x.Others("a", putIf("5", wire.IfVersion)) != nil {
+			t.Error("a change waits, or does not, for the wrong turn")
+		}
+		time.Sleep(turnTime / 2)
+		x.Wrote("b", putIf("2", wire.IfVersion)) // out of turn
+		if len(has()) != 3 {
+			t.Errorf("somebody else has ended a turn: %v", has())
+		}
+		over := x.Others("c", putIf("1", wire.IfVersion))
+		x.Wrote("a", putIf("1", wire.IfVersion)) // which is all that a changes
+		<-over
+		if has()["b"] != turnTime/2 || has()["c"] != turnTime/2 {
+			t.Errorf("after the first change: %v", has())
+		}
+		take(t.Context(), "e", "1", "2", "3", "4")
+		time.Sleep(2 * turnTime)
+		if has()["e"] != turnTime/2*3 {
+			t.Errorf("nobody changes anything: %v", has())
+		}
+		time.Sleep(turnTime)
+		if x.count.Load() != 0 || len(x.lines) != 0 {
+			t.Errorf("%d records are left in %d lines", x.count.Load(), len(x.lines))
+		}
+	})
+}
+
+// A turn lasts while its change is carried out, and begins when the changes that came before have been, however long
+// both take.
+func TestSlowChanges(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const slow = 3 * turnTime
+		x := Turns{Settle: func(context.Context) { time.Sleep(slow) }}
+		begun := time.Now()
+		x.Take(t.Context(), "a", namesOf("1"))
+		if took := time.Since(begun); took != slow {
+			t.Errorf("the turn began after %v", took)
+		}
+		next := make(chan time.Duration)
+		go func() {
+			x.Take(t.Context(), "b", namesOf("1"))
+			next <- time.Since(begun)
+		}()
+		time.Sleep(turnTime / 2)
+		x.Others("a", putIf("1", wire.IfVersion))
+		time.Sleep(slow)
+		x.Wrote("a", putIf("1", wire.IfVersion))
+		if at := <-next; at != 2*slow+turnTime/2 {
+			t.Errorf("the next turn began after %v", at)
+		}
+	})
+}
+
+// A turn does not last for ever because changes come, none of which is carried out.
+func TestChangesThatOnlyCome(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var x Turns
+		x.Take(t.Context(), "a", namesOf("1"))
+		over := x.Others("b", putIf("1", wire.IfVersion))
+		for range 4 {
+			x.Others("a", putIf("1", wire.IfVersion))
+			time.Sleep(changeTime / 2)
+		}
+		select {
+		case <-over:
+		default:
+			t.Error("the turn is not over")
+		}
+	})
+}

@@ -1,0 +1,50 @@
+package memberhealth
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
+	"github.com/distcache/distcache/raftstore/internal/format/serverid"
+	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
+)
+
+// Median is the median of the voters' clocks, of an even number the lower of the two in the middle; so one wrong
+// clock of three takes the time nowhere, and of two the lesser counts. It needs a majority of the voters, lest a leader
+// with a wrong clock that reaches nobody goes by that alone.
+func (d *Members) Median(servers []raftnode.Member, now time.Time) (median uint64, offsets []logtime.Offset, ok bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	voters := 0
+	var clocks []uint64
+	says := make(map[serverid.ID]uint64, len(servers))
+	for _, s := range servers {
+		if s.Voter {
+			voters++
+		}
+		clock := d.reports[s.ID].clock
+		if now.Sub(clock.At) > logtime.AgreedFor {
+			continue
+		}
+		says[s.ID] = clock.On(now)
+		if s.Voter {
+			clocks = append(clocks, says[s.ID])
+		}
+	}
+	maps.DeleteFunc(d.reports, func(id serverid.ID, _ report) bool {
+		return !slices.ContainsFunc(servers, func(m raftnode.Member) bool { return m.ID == id })
+	})
+	if len(clocks) <= voters/2 {
+		return 0, nil, false
+	}
+	slices.Sort(clocks)
+	median = clocks[(len(clocks)-1)/2]
+	for id, ms := range says {
+		offsets = append(offsets, logtime.Offset{Node: id.Name(),
+			Offset: time.Duration(int64(ms)-int64(median)) * time.Millisecond})
+	}
+	slices.SortFunc(offsets, func(a, b logtime.Offset) int { return cmp.Compare(a.Node, b.Node) })
+	return median, offsets, true
+}

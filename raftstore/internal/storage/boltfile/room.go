@@ -1,0 +1,66 @@
+package boltfile
+
+import (
+	"os"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
+)
+
+// End is where the last page of a file ends. The file may be in use.
+func End(path string) (int64, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	m, err := newestMeta(f)
+	return int64(m.pages) * int64(m.pageSize), err
+}
+
+// Preallocated returns how many bytes are allocated on the disk after the last page of the file, or 0 if that cannot be
+// determined. Unlike free pages, which may be fragmented, that space can take a value of any size.
+func Preallocated(path string) int64 {
+	f, err := os.Open(path)
+	if err != nil {
+		return 0
+	}
+	defer f.Close()
+	m, err := newestMeta(f)
+	if err != nil {
+		return 0
+	}
+	allocated, err := fsutil.Allocated(f)
+	if err != nil {
+		return 0
+	}
+	return max(0, allocated-int64(m.pages)*int64(m.pageSize))
+}
+
+// SetAside sees to it that a file in use can grow by so many bytes however full the disk gets, if there is room for
+// that now: bbolt itself makes a file longer without taking room for it. It returns how much can be written to the file
+// without taking more room on the disk: that, and the pages that are free by the file's statistics.
+func SetAside(path string, bytes int64, of bbolt.Stats) (room int64, err error) {
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return 0, err
+	}
+	defer f.Close()
+	m, err := newestMeta(f)
+	if err != nil {
+		return 0, err
+	}
+	end, free := int64(m.pages)*int64(m.pageSize), int64(of.FreePageN+of.PendingPageN)*int64(m.pageSize)
+	allocated, err := fsutil.Allocated(f)
+	if err != nil {
+		return free, err
+	}
+	if behind := allocated - end; behind >= bytes-bytes/4 {
+		return free + behind, nil
+	}
+	if err := fsutil.Allocate(f, end, bytes); err != nil {
+		return free + max(0, allocated-end), err
+	}
+	return free + bytes, nil
+}

@@ -1,0 +1,117 @@
+package raftlog
+
+import (
+	"errors"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
+)
+
+// failing is a log whose disk fails once, and takes everything before and after.
+type failing struct {
+	memoryLog
+	err error
+}
+
+func (f *failing) once() error {
+	defer func() { f.err = nil }()
+	return f.err
+}
+
+func (f *failing) StoreLogs(es []*raft.Log) error {
+	return errors.Join(f.once(), f.memoryLog.StoreLogs(es))
+}
+
+func (f *failing) DeleteRange(first, last uint64) error {
+	return errors.Join(f.once(), f.memoryLog.DeleteRange(first, last))
+}
+
+// After a write that has failed nobody knows what is on the disk: nothing more is written, and the node ends.
+func TestNothingAfterAFailedWrite(t *testing.T) {
+	f := &failing{memoryLog: newMemoryLog()}
+	failed := 0
+	l := over(t, f, Options{Fail: func(error) { failed++ }})
+	testutil.OK(t, l.StoreLogs(entries(1, 5)))
+	f.err = syscall.EIO
+	for range 2 {
+		if err := l.StoreLogs(entries(6, 7)); !errors.Is(err, syscall.EIO) || !errors.Is(err, ErrDisk) {
+			t.Errorf("StoreLogs: %v", err)
+		}
+	}
+	if last, err := f.LastIndex(); last != 7 || err != nil || failed != 1 {
+		t.Errorf("the log ends at %d, %v; the node was ended %d times", last, err, failed)
+	}
+}
+
+// A log whose end could not be deleted is not tried again either; its front may stay until there is room.
+func TestFailedDelete(t *testing.T) {
+	f := &failing{memoryLog: newMemoryLog()}
+	failed := 0
+	l := over(t, f, Options{Fail: func(error) { failed++ }})
+	testutil.OK(t, l.StoreLogs(entries(1, 9)))
+	f.err = syscall.ENOSPC
+	if err := l.DeleteRange(1, 3); !errors.Is(err, syscall.ENOSPC) || failed != 0 {
+		t.Errorf("the front: %v; the node was ended %d times", err, failed)
+	}
+	testutil.OK(t, l.DeleteRange(1, 3))
+	f.err = syscall.EIO
+	for range 2 {
+		if err := l.DeleteRange(8, 9); !errors.Is(err, syscall.EIO) || !errors.Is(err, ErrDisk) || failed != 1 {
+			t.Errorf("the end: %v; the node was ended %d times", err, failed)
+		}
+	}
+}
+
+// An entry whose place is used again while it is read was deleted: that is no damage.
+func TestDeletedWhileRead(t *testing.T) {
+	f := &overwritten{memoryLog: newMemoryLog()}
+	l := over(t, f, Options{Fail: func(err error) { t.Error("the node ends:", err) }})
+	testutil.OK(t, l.disk.StoreLogs(entries(1, 9)))
+	f.over = true
+	if err := l.disk.GetLog(3, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
+		t.Errorf("got %v", err)
+	}
+}
+
+type overwritten struct {
+	memoryLog
+	over bool
+}
+
+func (f *overwritten) GetLog(index uint64, e *raft.Log) error {
+	if f.over {
+		err := f.DeleteRange(1, 5)
+		*e = raft.Log{}
+		return err
+	}
+	return f.memoryLog.GetLog(index, e)
+}
+
+// A block of the log that the disk can't read ends the node with a sentence that names it, whoever needs the block. To
+// mapped memory, a file that was cut short is the same.
+func TestUnreadableLog(t *testing.T) {
+	for what, use := range map[string]func(*disk) error{
+		"an entry": func(d *disk) error { return d.GetLog(500, new(raft.Log)) },
+		"a write":  func(d *disk) error { return d.StoreLogs(entries(1001, 1001)) },
+		"a vote":   func(d *disk) error { return d.Set([]byte("key"), []byte("value")) },
+	} {
+		var failed error
+		l, err := Open(Options{Dir: t.TempDir(), Fail: func(err error) { failed = err }})
+		testutil.OK(t, err)
+		testutil.OK(t, l.StoreLogs(entries(1, 1000)))
+		testutil.OK(t, os.Truncate(l.disk.path, 8<<10)) // the meta records are left
+		err = use(l.disk)
+		var block *boltfile.UnreadableError
+		if !errors.As(err, &block) || !errors.Is(err, ErrDisk) || !errors.Is(failed, ErrDisk) || block.At < 8<<10 ||
+			!strings.Contains(err.Error(), l.disk.path) {
+			t.Errorf("%s: %v; the node ends: %v", what, err, failed)
+		}
+		_ = l.Close()
+	}
+}

@@ -1,0 +1,96 @@
+package walfile
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"os"
+	"path/filepath"
+
+	"github.com/hashicorp/raft-wal/metadb"
+	"github.com/hashicorp/raft-wal/segment"
+	"github.com/hashicorp/raft-wal/types"
+	"go.etcd.io/bbolt"
+
+	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
+	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
+)
+
+// maxSegments is the number of files from which on a log is long.
+const maxSegments = 3
+
+// Long tells whether the log has so many files that it should not be opened again while others wait: Open reads them.
+func (l *Log) Long() (bool, error) {
+	segments, err := filepath.Glob(filepath.Join(l.dir, "*.wal"))
+	return len(segments) > maxSegments, err
+}
+
+// Finish makes the last file of the log in dir, which must not be open, one that is not appended to any more: the next
+// Open begins another. So the file is deleted as soon as its entries are, where otherwise it would have to be full
+// first. It ends with an index then, as after the write that fills a file; a crash leaves it with the index or without.
+func Finish(dir string) error {
+	path := filepath.Join(dir, metadb.FileName)
+	db, err := boltfile.Open(path)
+	if err != nil {
+		return err
+	}
+	var state types.PersistentState
+	err = boltfile.View(db, func(tx *bbolt.Tx) error {
+		meta := tx.Bucket([]byte(metadb.MetaBucket))
+		if meta == nil || meta.Get([]byte(metadb.MetaKey)) == nil {
+			return nil // a new log
+		}
+		return json.Unmarshal(meta.Get([]byte(metadb.MetaKey)), &state)
+	})
+	if err = errors.Join(err, db.Close()); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	if len(state.Segments) == 0 {
+		return nil
+	}
+	tail := state.Segments[len(state.Segments)-1]
+	path = filepath.Join(dir, segment.FileName(tail))
+	if err := finish(path, tail); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return nil
+}
+
+func finish(path string, si types.SegmentInfo) error {
+	b, _, err := readFile(path)
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	s, err := scanSegment(b, si)
+	if err != nil || s.entries == 0 || s.index > 0 {
+		return err
+	}
+	return fsutil.WriteAt(path, indexWrite(b[:s.end]), int64(s.end))
+}
+
+// indexWrite is a write of an index of all entries in a file, whose content ends with a commit.
+func indexWrite(b []byte) []byte {
+	var offsets []byte
+	for at := headerSize; at < len(b); {
+		n := int(binary.LittleEndian.Uint32(b[at+4:]))
+		switch b[at] {
+		case entryFrame:
+			offsets = binary.LittleEndian.AppendUint32(offsets, uint32(at))
+		case commitFrame:
+			n = 0
+		}
+		at += frameSize + (n+frameSize-1)/frameSize*frameSize
+	}
+	w := binary.LittleEndian.AppendUint32([]byte{indexFrame, 0, 0, 0}, uint32(len(offsets)))
+	w = append(w, offsets...)
+	for len(w)%frameSize > 0 {
+		w = append(w, 0)
+	}
+	sum := crc32.Checksum(w, castagnoli)
+	return binary.LittleEndian.AppendUint32(append(w, commitFrame, 0, 0, 0), sum)
+}
