@@ -42,7 +42,7 @@ func backup(ctx context.Context, c *call) error {
 	if path == "-" && c.screen != nil {
 		return config.Usagef("standard output is a terminal: give a file, or lead the output into one")
 	}
-	c.interrupted = fmt.Sprintf("There is no new backup; %s is as it was.", clean(path))
+	c.interrupted = fmt.Sprintf("There is no new backup; %s is as it was.", sanitize(path))
 	if path == "-" {
 		c.interrupted = "The backup on standard output is incomplete."
 	}
@@ -55,8 +55,8 @@ func backup(ctx context.Context, c *call) error {
 		defer from.Close()
 		// What is written is read on the way, so that a backup which is not whole never counts as one.
 		read := io.TeeReader(from, progressWriter{to, &c.activity})
-		all := c.sessionsThere(ctx)
-		info, err = raftstore.ReadBackup(read, c.progress(func(n uint64) string {
+		all := c.sessionCount(ctx)
+		info, err = raftstore.ReadBackup(read, c.progressPrinter(func(n uint64) string {
 			return fmt.Sprintf("%d of about %d sessions", n, max(all, n))
 		}))
 		c.clearProgress()
@@ -70,23 +70,25 @@ func backup(ctx context.Context, c *call) error {
 		if err := write(c.out); err != nil {
 			return err
 		}
-		fmt.Fprintln(c.notes, contents(info))
+		fmt.Fprintln(c.stderr, backupContents(info))
 		return nil
 	}
 	if err := writeSecret(path, write); err != nil {
 		return err
 	}
 	if c.json {
-		return c.print(info)
+		return c.printJSON(info)
 	}
-	return c.done("%s, %s, are in %s.", contents(info), bytesize.Format(int64(info.Bytes)), clean(path))
+	return c.printSuccess("%s, %s, are in %s.", backupContents(info), bytesize.Format(int64(info.Bytes)), sanitize(path))
 }
 
 // contents is what a backup has.
-func contents(b raftstore.BackupInfo) string { return counted(b.Sessions-b.Records, b.Records) }
+func backupContents(b raftstore.BackupInfo) string {
+	return formatCounts(b.Sessions-b.Records, b.Records)
+}
 
 // counted is how many sessions there are, and how many records if there are any.
-func counted(sessions, records uint64) string {
+func formatCounts(sessions, records uint64) string {
 	text := fmt.Sprintf("%d sessions", sessions)
 	if records > 0 {
 		text += fmt.Sprintf(" and %d records", records)
@@ -94,8 +96,8 @@ func counted(sessions, records uint64) string {
 	return text
 }
 
-// sessionsThere is how many sessions the node has, 0 if it does not say.
-func (c *call) sessionsThere(ctx context.Context) uint64 {
+// sessionCount is how many sessions the node has, 0 if it does not say.
+func (c *call) sessionCount(ctx context.Context) uint64 {
 	s, err := c.node.Status(ctx)
 	if err != nil {
 		return 0
@@ -114,19 +116,19 @@ func writeSecret(path string, write func(io.Writer) error) error {
 		return err
 	}
 	defer f.Close()
-	if err := write(&syncing{f: f}); err != nil {
+	if err := write(&syncingWriter{f: f}); err != nil {
 		return err
 	}
 	return f.Commit()
 }
 
 // A syncing file is synced piece by piece.
-type syncing struct {
+type syncingWriter struct {
 	f     *atomicfile.File
 	dirty int
 }
 
-func (s *syncing) Write(b []byte) (int, error) {
+func (s *syncingWriter) Write(b []byte) (int, error) {
 	n, err := s.f.Write(b)
 	if s.dirty += n; err == nil && s.dirty >= syncBytes {
 		s.dirty = 0
@@ -135,24 +137,24 @@ func (s *syncing) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// progress gives a function that shows on a terminal how far something is, at most every progressPause. It is nil if
+// progress gives a function that shows on a terminal how far something is, at most every progressInterval. It is nil if
 // the notes go elsewhere.
-func (c *call) progress(text func(uint64) string) func(uint64) {
+func (c *call) progressPrinter(text func(uint64) string) func(uint64) {
 	if !c.terminal {
 		return nil
 	}
 	var last time.Time
 	return func(n uint64) {
-		if now := time.Now(); now.Sub(last) >= progressPause {
+		if now := time.Now(); now.Sub(last) >= progressInterval {
 			last = now
-			fmt.Fprint(c.notes, clearLine, text(n))
+			fmt.Fprint(c.stderr, clearLine, text(n))
 		}
 	}
 }
 
 func (c *call) clearProgress() {
 	if c.terminal {
-		fmt.Fprint(c.notes, clearLine)
+		fmt.Fprint(c.stderr, clearLine)
 	}
 }
 
@@ -166,7 +168,7 @@ func openBackup(path string) (*os.File, error) {
 
 // readBackup reads a backup to its end.
 func (c *call) readBackup(ctx context.Context, f io.Reader) (raftstore.BackupInfo, error) {
-	info, err := raftstore.ReadBackup(&until{ctx, watchedReader{f, &c.activity}}, c.progress(func(n uint64) string {
+	info, err := raftstore.ReadBackup(&contextReader{ctx, watchedReader{f, &c.activity}}, c.progressPrinter(func(n uint64) string {
 		return fmt.Sprintf("checking: %d sessions", n)
 	}))
 	c.clearProgress()
@@ -174,12 +176,12 @@ func (c *call) readBackup(ctx context.Context, f io.Reader) (raftstore.BackupInf
 }
 
 // until is a reader that ends with a context.
-type until struct {
+type contextReader struct {
 	ctx context.Context
 	r   io.Reader
 }
 
-func (u *until) Read(b []byte) (int, error) {
+func (u *contextReader) Read(b []byte) (int, error) {
 	if err := u.ctx.Err(); err != nil {
 		return 0, err
 	}
@@ -194,13 +196,13 @@ func (c *call) verifyBackup(ctx context.Context, path string) error {
 	defer f.Close()
 	info, err := c.readBackup(ctx, f)
 	if err != nil {
-		return fmt.Errorf("%s: %w", clean(path), err)
+		return fmt.Errorf("%s: %w", sanitize(path), err)
 	}
 	if c.json {
-		return c.print(info)
+		return c.printJSON(info)
 	}
-	fmt.Fprintf(c.out, "The backup is whole: %s, %s.\n", contents(info), bytesize.Format(int64(info.Bytes)))
-	fmt.Fprintf(c.out, "It is of %s, from node %s.\n", info.Time.Local().Format(time.DateTime), clean(info.Node))
+	fmt.Fprintf(c.out, "The backup is whole: %s, %s.\n", backupContents(info), bytesize.Format(int64(info.Bytes)))
+	fmt.Fprintf(c.out, "It is of %s, from node %s.\n", info.Time.Local().Format(time.DateTime), sanitize(info.Node))
 	if info.Expired > 0 {
 		fmt.Fprintf(c.out, "%d of them have expired.\n", info.Expired)
 	}

@@ -14,10 +14,10 @@ import (
 
 func certsCommand() *command {
 	return &command{
-		name:     "certs",
-		operands: "init|new|show DIR ...",
-		words:    []string{"init", "new", "show"},
-		summary:  "make certificates for TLS, without a server",
+		name:        "certs",
+		operands:    "init|new|show DIR ...",
+		subcommands: []string{"init", "new", "show"},
+		summary:     "make certificates for TLS, without a server",
 		about: `"certs init DIR" makes a small CA in a directory, for one cluster, which -name names. Keep that
 directory where nobody else reads it, best on a machine that is neither a node nor a web server.
 
@@ -67,8 +67,8 @@ func (c *call) initCerts(dir string) error {
 	if err := tlsconf.InitCA(dir, c.name, time.Now()); err != nil {
 		return err
 	}
-	return c.done("%s is the CA of the cluster %s. Its key, ca-key.pem, makes members and admins: keep it to yourself.",
-		clean(dir), c.name)
+	return c.printSuccess("%s is the CA of the cluster %s. Its key, ca-key.pem, makes members and admins: keep it to yourself.",
+		sanitize(dir), c.name)
 }
 
 func (c *call) newCert(dir string, r tlsconf.Request) error {
@@ -106,18 +106,18 @@ func (c *call) showCert(dir string, previous tlsconf.Info) error {
 		return err
 	}
 	for _, warning := range info.Warnings(previous) {
-		fmt.Fprintf(c.notes, "warning: %s\n", clean(warning))
+		fmt.Fprintf(c.stderr, "warning: %s\n", sanitize(warning))
 	}
 	left := time.Until(info.NotAfter)
 	out := certificate{dir, info.Identity.String(), info.Hosts, info.NotBefore, info.NotAfter, int(left.Hours() / 24),
 		info.Serial}
 	if c.json {
-		return c.print(out)
+		return c.printJSON(out)
 	}
 	until := fmt.Sprintf("until %s (%d days)", out.NotAfter.Format(time.DateOnly), out.Days)
 	if left < 0 {
 		until = "expired on " + out.NotAfter.Format(time.DateOnly)
 	}
-	_, err = fmt.Fprintf(c.out, "%s: %s, for %s, %s\n", clean(dir), out.Identity, info.Reach(), until)
+	_, err = fmt.Fprintf(c.out, "%s: %s, for %s, %s\n", sanitize(dir), out.Identity, info.Reach(), until)
 	return err
 }

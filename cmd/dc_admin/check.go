@@ -42,33 +42,33 @@ A dc_client can be asked as well: -connect takes its -admin address.`,
 
 // The kinds of problems that only check finds; package admin has the others.
 const (
-	failed   = "error"     // the node that was asked does not answer, or answers with an error
-	notAlive = "not-alive" // the node that was asked, with -alive
+	kindError    = "error"     // the node that was asked does not answer, or answers with an error
+	kindNotAlive = "not-alive" // the node that was asked, with -alive
 )
 
 func check(ctx context.Context, c *call) error {
-	if err := c.none("check"); err != nil {
+	if err := c.checkNoOperands("check"); err != nil {
 		return err
 	}
-	ask := c.problems
+	ask := c.checkCluster
 	if c.alive || c.ready {
-		ask = c.own
+		ask = c.checkProcess
 	}
 	found, err := ask(ctx)
 	if errors.Is(err, context.Canceled) {
 		return err
 	}
 	if err = c.explain(err); err != nil {
-		found = append(found, loadstats.Problem{Kind: failed, Text: err.Error()})
+		found = append(found, loadstats.Problem{Kind: kindError, Text: err.Error()})
 	}
 	if c.json {
-		err = c.print(struct {
+		err = c.printJSON(struct {
 			OK       bool                `json:"ok"`
 			Problems []loadstats.Problem `json:"problems"`
 		}{len(found) == 0, append([]loadstats.Problem{}, found...)})
 	} else {
 		for _, p := range found {
-			_, err = fmt.Fprintln(c.out, inLine(p))
+			_, err = fmt.Fprintln(c.out, problemLine(p))
 		}
 	}
 	if err == nil && len(found) > 0 {
@@ -77,20 +77,20 @@ func check(ctx context.Context, c *call) error {
 	return err
 }
 
-// inLine returns a problem as one line.
-func inLine(p loadstats.Problem) string {
-	text := clean(strings.ReplaceAll(p.Text, "\n", "; "))
+// problemLine returns a problem as one line.
+func problemLine(p loadstats.Problem) string {
+	text := sanitize(strings.ReplaceAll(p.Text, "\n", "; "))
 	if p.Node == "" {
 		return text
 	}
-	return clean(p.Node) + ": " + text
+	return sanitize(p.Node) + ": " + text
 }
 
 // own asks one process about itself, and nothing else.
-func (c *call) own(ctx context.Context) ([]loadstats.Problem, error) {
+func (c *call) checkProcess(ctx context.Context) ([]loadstats.Problem, error) {
 	kind, text, ask := admin.NotReady, "not ready: ", c.node.Ready
 	if c.alive {
-		kind, text, ask = notAlive, "not alive: ", c.node.Alive
+		kind, text, ask = kindNotAlive, "not alive: ", c.node.Alive
 	}
 	why, err := ask(ctx)
 	if why == "" {
@@ -100,13 +100,13 @@ func (c *call) own(ctx context.Context) ([]loadstats.Problem, error) {
 }
 
 // problems asks the node what is not well. After an error the list may be incomplete.
-func (c *call) problems(ctx context.Context) ([]loadstats.Problem, error) {
+func (c *call) checkCluster(ctx context.Context) ([]loadstats.Problem, error) {
 	s, err := c.node.Status(ctx)
 	if errors.Is(err, admin.ErrProxy) {
 		p, err := c.node.Proxy(ctx)
 		return p.Problems, err
 	}
-	if err == nil && admin.Leaderless(s) && c.newLeader(ctx, "") != "" {
+	if err == nil && admin.Leaderless(s) && c.waitForNewLeader(ctx, "") != "" {
 		s, err = c.node.Status(ctx)
 	}
 	var members []raftstore.Member

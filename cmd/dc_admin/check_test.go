@@ -18,7 +18,7 @@ import (
 )
 
 // checked is what check prints, and its exit status; on stderr is nothing.
-func checked(t *testing.T, args ...string) (out string, status int) {
+func runCheck(t *testing.T, args ...string) (out string, status int) {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
 	err := run(t.Context(), append([]string{"check"}, args...), &stdout, &stderr)
@@ -30,12 +30,12 @@ func checked(t *testing.T, args ...string) (out string, status int) {
 }
 
 // well is a cluster in which all is well, as n2 sees it.
-func well() *fakeNode {
-	f := &fakeNode{status: aFollower}
+func healthyNode() *fakeNode {
+	f := &fakeNode{status: followerStatus}
 	for i, name := range []string{"n1", "n2", "n3"} {
 		m := raftstore.Member{Name: name, Voter: true, Role: raftstore.RoleFollower, Lag: uint64(i)}
-		m.Process = aFollower.Process
-		if name == aFollower.Leader {
+		m.Process = followerStatus.Process
+		if name == followerStatus.Leader {
 			m.Role = raftstore.RoleLeader
 		}
 		f.members = append(f.members, m)
@@ -50,7 +50,7 @@ func TestCheck(t *testing.T) {
 	}{
 		"well": {func(*fakeNode) {}, nil},
 		"some entries on the way": {func(f *fakeNode) {
-			f.members[2].Lag = admin.MostLag
+			f.members[2].Lag = admin.MaxLag
 		}, nil},
 		"another uptime": {func(f *fakeNode) {
 			f.members[2].Uptime = 1
@@ -62,7 +62,7 @@ func TestCheck(t *testing.T) {
 			f.status.Clocks = "n3 is 1h0m0s ahead"
 		}, []string{"clocks: n3 is 1h0m0s ahead"}},
 		"lag": {func(f *fakeNode) {
-			f.members[2].Lag = admin.MostLag + 1
+			f.members[2].Lag = admin.MaxLag + 1
 		}, []string{"n3: 10001 log entries behind"}},
 		"another version": {func(f *fakeNode) {
 			f.members[0].Version = "1.2.2"
@@ -126,7 +126,7 @@ func TestCheck(t *testing.T) {
 			"n3: no answer from it, a voter: no answer; in time",
 		}},
 		"all of one": {func(f *fakeNode) {
-			f.members[2] = raftstore.Member{Name: "n3", Role: raftstore.RoleStopped, Lag: admin.MostLag + 1}
+			f.members[2] = raftstore.Member{Name: "n3", Role: raftstore.RoleStopped, Lag: admin.MaxLag + 1}
 		}, []string{
 			"n3: it is stopped, not a voter",
 			"n3: 10001 log entries behind",
@@ -134,10 +134,10 @@ func TestCheck(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := well()
+			f := healthyNode()
 			try.spoil(f)
 			serve(t, f)
-			out, status := checked(t)
+			out, status := runCheck(t)
 			var lines []string
 			if out != "" {
 				lines = strings.Split(strings.TrimSuffix(out, "\n"), "\n")
@@ -145,7 +145,7 @@ func TestCheck(t *testing.T) {
 			if !slices.Equal(lines, try.want) || (status == 0) != (try.want == nil) || status > 1 {
 				t.Errorf("exit status %d, got\n%s\nwant\n%s", status, out, strings.Join(try.want, "\n"))
 			}
-			out, again := checked(t, "-json")
+			out, again := runCheck(t, "-json")
 			var got struct {
 				OK       *bool
 				Problems []loadstats.Problem
@@ -162,18 +162,18 @@ func TestCheck(t *testing.T) {
 // A node in memory has no cluster.
 func TestCheckMemory(t *testing.T) {
 	serve(t, admin.Memory{Name: "n1", Sessions: func() int { return 0 }})
-	if out, status := checked(t); out != "" || status != 0 {
+	if out, status := runCheck(t); out != "" || status != 0 {
 		t.Errorf("exit status %d, got %s", status, out)
 	}
 }
 
 // An election may take a moment.
 func TestCheckWaitsForAnElection(t *testing.T) {
-	f := well()
-	e := &electing{fakeNode: *f, next: "n3", done: true, left: 3}
+	f := healthyNode()
+	e := &electingNode{fakeNode: *f, next: "n3", done: true, left: 3}
 	e.status.Role = raftstore.RoleCandidate
 	serve(t, e)
-	if out, status := checked(t); out != "" || status != 0 {
+	if out, status := runCheck(t); out != "" || status != 0 {
 		t.Errorf("exit status %d, got %s", status, out)
 	}
 }
@@ -182,17 +182,17 @@ func TestCheckWaitsForAnElection(t *testing.T) {
 func TestCheckWithoutANode(t *testing.T) {
 	t.Setenv("DC_ADMIN_CONNECT", "UNIX:/nobody/listens")
 	const want = "cannot connect: dial unix /nobody/listens: connect: no such file or directory"
-	if out, status := checked(t); out != want+"\n" || status != 1 {
+	if out, status := runCheck(t); out != want+"\n" || status != 1 {
 		t.Errorf("exit status %d, got %s", status, out)
 	}
-	out, status := checked(t, "-json")
+	out, status := runCheck(t, "-json")
 	var got struct {
 		OK       bool
 		Problems []loadstats.Problem
 	}
 	err := json.Unmarshal([]byte(out), &got)
 	if err != nil || got.OK || status != 1 ||
-		!reflect.DeepEqual(got.Problems, []loadstats.Problem{{Kind: failed, Text: want}}) {
+		!reflect.DeepEqual(got.Problems, []loadstats.Problem{{Kind: kindError, Text: want}}) {
 		t.Errorf("exit status %d, %v, got %s", status, err, out)
 	}
 }
@@ -200,15 +200,15 @@ func TestCheckWithoutANode(t *testing.T) {
 func TestCheckInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	serve(t, well())
-	if got := fails(t, run(ctx, []string{"check"}, io.Discard, io.Discard)); got != "dc_admin: interrupted\n" {
+	serve(t, healthyNode())
+	if got := errorOutput(t, run(ctx, []string{"check"}, io.Discard, io.Discard)); got != "dc_admin: interrupted\n" {
 		t.Errorf("got %s", got)
 	}
 }
 
 // What containers ask is about one process: another node's trouble is no reason to restart this one.
 func TestCheckOneProcess(t *testing.T) {
-	f := well()
+	f := healthyNode()
 	f.members[2].Role = raftstore.RoleUnreachable
 	serve(t, f)
 	for _, try := range []struct {
@@ -222,12 +222,12 @@ func TestCheckOneProcess(t *testing.T) {
 		{flag: "-alive", stuck: "a lock", want: "not alive: a lock\n", status: 1},
 	} {
 		f.notReady, f.stuck = try.notReady, try.stuck
-		if out, status := checked(t, try.flag); out != try.want || status != try.status {
+		if out, status := runCheck(t, try.flag); out != try.want || status != try.status {
 			t.Errorf("%+v: status %d, %q", try, status, out)
 		}
 	}
 	t.Setenv("DC_ADMIN_CONNECT", "UNIX:/nonexistent/socket")
-	if out, status := checked(t, "-alive"); status != 1 || !strings.Contains(out, "cannot connect") {
+	if out, status := runCheck(t, "-alive"); status != 1 || !strings.Contains(out, "cannot connect") {
 		t.Errorf("nobody there: status %d, %q", status, out)
 	}
 }

@@ -31,7 +31,7 @@ output says how much is.`,
 }
 
 func compact(ctx context.Context, c *call) error {
-	if err := c.none("compact"); err != nil {
+	if err := c.checkNoOperands("compact"); err != nil {
 		return err
 	}
 	hide := c.showProgress(ctx)
@@ -41,13 +41,13 @@ func compact(ctx context.Context, c *call) error {
 		return err
 	}
 	if c.json {
-		return c.print(done)
+		return c.printJSON(done)
 	}
-	return c.compacted(done)
+	return c.printCompacted(done)
 }
 
 const (
-	progressPause = 500 * time.Millisecond
+	progressInterval = 500 * time.Millisecond
 	// clearLine moves to the start of the terminal's line and erases it.
 	clearLine = "\r\x1b[K"
 )
@@ -61,11 +61,11 @@ func (c *call) showProgress(ctx context.Context) (hide func()) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		t := time.NewTicker(progressPause)
+		t := time.NewTicker(progressInterval)
 		defer t.Stop()
 		for {
 			if s, err := c.node.Status(ctx); err == nil {
-				fmt.Fprint(c.notes, clearLine, clean(s.Doing))
+				fmt.Fprint(c.stderr, clearLine, sanitize(s.Doing))
 				if s.Doing != "" {
 					c.activity.steps.Add(1)
 				}
@@ -80,12 +80,12 @@ func (c *call) showProgress(ctx context.Context) (hide func()) {
 	return func() {
 		cancel()
 		<-ended
-		fmt.Fprint(c.notes, clearLine)
+		fmt.Fprint(c.stderr, clearLine)
 	}
 }
 
 // compacted prints the sizes of the files before and after.
-func (c *call) compacted(done raftstore.Compacted) error {
-	return c.done("state   %s -> %s\nlog     %s -> %s%s", bytesize.Format(done.StateBefore), bytesize.Format(done.StateAfter),
-		bytesize.Format(done.LogBefore), bytesize.Format(done.LogAfter), givenBack(done.LogFree))
+func (c *call) printCompacted(done raftstore.Compacted) error {
+	return c.printSuccess("state   %s -> %s\nlog     %s -> %s%s", bytesize.Format(done.StateBefore), bytesize.Format(done.StateAfter),
+		bytesize.Format(done.LogBefore), bytesize.Format(done.LogAfter), freeSpaceSuffix(done.LogFree))
 }

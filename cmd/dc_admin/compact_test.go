@@ -18,13 +18,13 @@ func TestCompact(t *testing.T) {
 	node := &fakeNode{compacted: raftstore.Compacted{
 		StateBefore: 1 << 30, StateAfter: 20 << 10, LogBefore: 1200 << 20, LogAfter: 80 << 20}}
 	serve(t, node)
-	got := says(t, "compact")
-	if got != "state   1.0 GiB -> 20.0 KiB\nlog     1.2 GiB -> 80.0 MiB\n" || node.asked != "compact" {
-		t.Errorf("said %q, asked to %s", got, node.asked)
+	got := mustRun(t, "compact")
+	if got != "state   1.0 GiB -> 20.0 KiB\nlog     1.2 GiB -> 80.0 MiB\n" || node.lastCall != "compact" {
+		t.Errorf("said %q, asked to %s", got, node.lastCall)
 	}
 	node.compacted.LogAfter, node.compacted.LogFree = node.compacted.LogBefore, 1120<<20
 	bolt := "log     1.2 GiB -> 1.2 GiB, 1.1 GiB of it free, given back when the node next starts\n"
-	if got := says(t, "compact"); !strings.HasSuffix(got, bolt) {
+	if got := mustRun(t, "compact"); !strings.HasSuffix(got, bolt) {
 		t.Errorf("said %q", got)
 	}
 	want := `{
@@ -35,7 +35,7 @@ func TestCompact(t *testing.T) {
   "log_bytes_free": 1174405120
 }
 `
-	if got := says(t, "compact", "-json"); got != want {
+	if got := mustRun(t, "compact", "-json"); got != want {
 		t.Errorf("said %s", got)
 	}
 }
@@ -43,14 +43,14 @@ func TestCompact(t *testing.T) {
 // On a terminal it is shown how far the node is, until it is done.
 func TestCompactShowsProgress(t *testing.T) {
 	half := make(chan struct{})
-	node := &compacting{fakeNode: fakeNode{status: aFollower}, half: half}
+	node := &compactingNode{fakeNode: fakeNode{status: followerStatus}, half: half}
 	serve(t, node)
 	at, err := wire.ParseAddress(os.Getenv("DC_ADMIN_CONNECT"))
 	testutil.OK(t, err)
 	client := admin.NewClient(at.Dial)
 	defer client.Close()
 	var out, notes bytes.Buffer
-	c := &call{options: new(options), node: client, out: &out, notes: &notes, terminal: true}
+	c := &call{options: new(options), node: client, out: &out, stderr: &notes, terminal: true}
 	testutil.OK(t, compact(t.Context(), c))
 	const shown = "\r\x1b[Kcompacting its files: 50% of the sessions are copied"
 	if got := notes.String(); !strings.HasPrefix(got, shown) || strings.ReplaceAll(got, shown, "") != "\r\x1b[K" {
@@ -62,13 +62,13 @@ func TestCompactShowsProgress(t *testing.T) {
 }
 
 // compacting is a node that compacts until it has been asked twice how far it is: the first answer is shown by then.
-type compacting struct {
+type compactingNode struct {
 	fakeNode
 	half  chan struct{}
 	asked atomic.Int32
 }
 
-func (c *compacting) Status() raftstore.Status {
+func (c *compactingNode) Status() raftstore.Status {
 	if c.asked.Add(1) == 2 {
 		close(c.half)
 	}
@@ -77,11 +77,11 @@ func (c *compacting) Status() raftstore.Status {
 	return s
 }
 
-func (c *compacting) Compact(ctx context.Context) (raftstore.Compacted, error) {
+func (c *compactingNode) Compact(ctx context.Context) (raftstore.Compacted, error) {
 	<-c.half
 	return c.fakeNode.Compact(ctx)
 }
 
-func TestCompactMistakes(t *testing.T) {
-	mistakes(t, map[string]string{"compact n1": `compact takes no operands, but was given "n1"`})
+func TestCompactUsageErrors(t *testing.T) {
+	checkUsageErrors(t, map[string]string{"compact n1": `compact takes no operands, but was given "n1"`})
 }

@@ -9,10 +9,10 @@ import (
 
 func completionCommand() *command {
 	return &command{
-		name:     "completion",
-		operands: "bash|zsh",
-		words:    config.Shells(),
-		summary:  "what has a shell complete the command lines of all five tools",
+		name:        "completion",
+		operands:    "bash|zsh",
+		subcommands: config.Shells(),
+		summary:     "what has a shell complete the command lines of all five tools",
 		about: `Prints functions for a shell, which then completes commands, flags and many of their values when
 you press the tab key. For the running shell:
   source <(dc_admin completion bash)
@@ -31,7 +31,7 @@ bash reads the first when dc_admin is completed; for the other tools, link their
 }
 
 // offer is what a shell can complete.
-func offer() config.Offer {
+func completionOffer() config.Offer {
 	return config.Offer{
 		Operands: func(before []string) (words []string) {
 			if len(before) == 0 || len(before) == 1 && before[0] == "help" {
@@ -40,14 +40,14 @@ func offer() config.Offer {
 				}
 				return words
 			}
-			if cmd, err := find(before); err == nil && len(before) == 1 {
-				return cmd.words
+			if cmd, err := findCommand(before); err == nil && len(before) == 1 {
+				return cmd.subcommands
 			}
 			return nil
 		},
 		Refuses: func(operands []string, flag string) bool {
-			cmd, err := find(operands)
-			by := takers()[flag]
+			cmd, err := findCommand(operands)
+			by := commandsByFlag()[flag]
 			return err == nil && len(by) > 0 && !slices.Contains(by, cmd.name)
 		},
 	}

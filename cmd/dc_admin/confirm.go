@@ -11,7 +11,7 @@ import (
 )
 
 // person is the terminal on which somebody can be asked; nil if there is none.
-func person(notes io.Writer) io.Reader {
+func terminalInput(notes io.Writer) io.Reader {
 	if terminalOf(notes) == nil || terminalOf(os.Stdin) == nil {
 		return nil
 	}
@@ -21,14 +21,14 @@ func person(notes io.Writer) io.Reader {
 // confirm asks on the terminal whether to do what the text says, unless -yes was given. Without a terminal it asks
 // nobody.
 func (c *call) confirm(text string) error {
-	if c.yes || c.person == nil {
+	if c.yes || c.promptInput == nil {
 		return nil
 	}
 	defer c.activity.pause()()
-	fmt.Fprintf(c.notes, "%s Go on? [y/N] ", text)
-	answer, err := bufio.NewReader(c.person).ReadString('\n')
+	fmt.Fprintf(c.stderr, "%s Go on? [y/N] ", text)
+	answer, err := bufio.NewReader(c.promptInput).ReadString('\n')
 	if err != nil {
-		fmt.Fprintln(c.notes)
+		fmt.Fprintln(c.stderr)
 	}
 	switch strings.ToLower(strings.TrimSpace(answer)) {
 	case "y", "yes":

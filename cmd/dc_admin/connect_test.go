@@ -16,22 +16,22 @@ import (
 
 func TestSeveralAddresses(t *testing.T) {
 	dead, alsoDead := "UNIX:"+filepath.Join(t.TempDir(), "a"), "UNIX:"+filepath.Join(t.TempDir(), "b")
-	serve(t, &fakeNode{status: aFollower})
+	serve(t, &fakeNode{status: followerStatus})
 	live := os.Getenv("DC_ADMIN_CONNECT")
-	code, out, notes := exits(t, "status", "-timeout", "1h", "-connect", dead+","+live)
-	if code != 0 || !strings.Contains(out, aFollower.Node) || notes != "dc_admin: asking the node at "+live+"\n" {
+	code, out, notes := runWithStatus(t, "status", "-timeout", "1h", "-connect", dead+","+live)
+	if code != 0 || !strings.Contains(out, followerStatus.Node) || notes != "dc_admin: asking the node at "+live+"\n" {
 		t.Errorf("exit status %d, output %q, notes %q", code, out, notes)
 	}
-	code, _, notes = exits(t, "status", "-timeout", "1h", "-connect", dead+","+alsoDead)
+	code, _, notes = runWithStatus(t, "status", "-timeout", "1h", "-connect", dead+","+alsoDead)
 	if code != 1 || !strings.Contains(notes, dead) || !strings.Contains(notes, alsoDead) {
 		t.Errorf("without a live node: exit status %d, notes %q", code, notes)
 	}
 	// A repeated -connect replaces the earlier one.
-	if code, _, notes = exits(t, "status", "-timeout", "1h", "-connect", live, "-connect", dead); code != 1 {
+	if code, _, notes = runWithStatus(t, "status", "-timeout", "1h", "-connect", live, "-connect", dead); code != 1 {
 		t.Errorf("with -connect twice: exit status %d, notes %q", code, notes)
 	}
 
-	listener(t, func(c net.Conn) { context.AfterFunc(t.Context(), func() { c.Close() }) })
+	serveRaw(t, func(c net.Conn) { context.AfterFunc(t.Context(), func() { c.Close() }) })
 	conn := connector{addresses: []wire.Address{testutil.Address(t, os.Getenv("DC_ADMIN_CONNECT")),
 		testutil.Address(t, live)}}
 	if at, err := conn.choose(t.Context()); err != nil || at.String() != live {
@@ -67,14 +67,14 @@ func TestNoFallbackForCommandsOfOneNode(t *testing.T) {
 		lines[command+" -connect UNIX:/nonexistent/a,UNIX:/nonexistent/b"] = "this command applies to one particular " +
 			"node, but -connect has 2 addresses: give only that node's address"
 	}
-	mistakes(t, lines)
+	checkUsageErrors(t, lines)
 }
 
 func TestVersion(t *testing.T) {
-	if got := says(t, "version"); got != helps(t, "-version") {
+	if got := mustRun(t, "version"); got != runHelp(t, "-version") {
 		t.Errorf("got %q", got)
 	}
-	if got := says(t, "version", "-json"); !strings.Contains(got, `"version": "`+config.Release()+`"`) {
+	if got := mustRun(t, "version", "-json"); !strings.Contains(got, `"version": "`+config.Release()+`"`) {
 		t.Errorf("got %s", got)
 	}
 }

@@ -27,7 +27,7 @@ the same command again finishes the conversion. Convert the nodes of a cluster o
 }
 
 func convertLog(ctx context.Context, c *call) error {
-	if err := c.none("convert-log"); err != nil {
+	if err := c.checkNoOperands("convert-log"); err != nil {
 		return err
 	}
 	if c.to == "" {
@@ -42,16 +42,16 @@ func convertLog(ctx context.Context, c *call) error {
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return config.Hint(errors.New("interrupted"), "Nothing is lost: the log is still of kind %s.", done.From)
 	case err != nil:
-		return offline(err, c.data)
+		return explainOfflineError(err, c.data)
 	}
-	return c.converted(done)
+	return c.printConversion(done)
 }
 
 // offline adds advice to an error of a command that works on the data directory of a stopped node.
-func offline(err error, dir string) error {
+func explainOfflineError(err error, dir string) error {
 	switch {
-	case errors.Is(err, raftstore.ErrForeign) && !there(dir):
-		return config.Hint(fmt.Errorf("there is no directory %s", clean(dir)),
+	case errors.Is(err, raftstore.ErrForeign) && !pathExists(dir):
+		return config.Hint(fmt.Errorf("there is no directory %s", sanitize(dir)),
 			"-data names the node's data directory: the same as dc_server's -data.")
 	case errors.Is(err, os.ErrPermission):
 		return config.Hint(err, "The data directory belongs to the user that dc_server runs as. Run dc_admin as that "+
@@ -62,7 +62,7 @@ func offline(err error, dir string) error {
 	return err
 }
 
-func there(dir string) bool {
+func pathExists(dir string) bool {
 	_, err := os.Stat(dir)
 	return !errors.Is(err, os.ErrNotExist)
 }
@@ -79,25 +79,25 @@ type conversion struct {
 }
 
 // converted prints the result of a conversion.
-func (c *call) converted(done raftstore.Conversion) error {
+func (c *call) printConversion(done raftstore.Conversion) error {
 	if c.json {
 		from := done.From
 		if !done.Done {
 			from = done.To
 		}
-		return c.print(conversion{true, from.String(), done.To.String(), done.Entries, done.First, done.Last,
+		return c.printJSON(conversion{true, from.String(), done.To.String(), done.Entries, done.First, done.Last,
 			done.Bytes})
 	}
 	if !done.Done {
-		return c.done("The log in %s is of kind %s already.", clean(c.data), done.To)
+		return c.printSuccess("The log in %s is of kind %s already.", sanitize(c.data), done.To)
 	}
 	if done.Entries == 0 {
-		return c.done("The log in %s, which has no entries, was of kind %s and is now of kind %s.\nStart dc_server "+
+		return c.printSuccess("The log in %s, which has no entries, was of kind %s and is now of kind %s.\nStart dc_server "+
 			"with -raft-log %s.",
-			clean(c.data), done.From, done.To, done.To)
+			sanitize(c.data), done.From, done.To, done.To)
 	}
-	return c.done("The log in %s was of kind %s and is now of kind %s.\nCopied and compared: %d entries, %d to %d, "+
+	return c.printSuccess("The log in %s was of kind %s and is now of kind %s.\nCopied and compared: %d entries, %d to %d, "+
 		"%s; votes of term %d.\nStart dc_server with -raft-log %s.",
-		clean(c.data), done.From, done.To, done.Entries, done.First, done.Last,
+		sanitize(c.data), done.From, done.To, done.Entries, done.First, done.Last,
 		bytesize.Format(done.Bytes), done.Term, done.To)
 }

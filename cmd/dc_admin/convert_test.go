@@ -14,8 +14,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// aNode makes the data directory of a node that has stored a session, and returns the store that has it open.
-func aNode(t *testing.T) (string, *raftstore.Store) {
+// openTestNode makes the data directory of a node that has stored a session, and returns the store that has it open.
+func openTestNode(t *testing.T) (string, *raftstore.Store) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
 	s, err := raftstore.Open(raftstore.Config{Dir: dir, Name: "n1"})
@@ -28,8 +28,8 @@ func aNode(t *testing.T) (string, *raftstore.Store) {
 }
 
 func TestConvertLog(t *testing.T) {
-	dir, s := aNode(t)
-	got := fails(t, run(t.Context(), []string{"convert-log", "-data", dir, "-to", "wal"}, nil, io.Discard))
+	dir, s := openTestNode(t)
+	got := errorOutput(t, run(t.Context(), []string{"convert-log", "-data", dir, "-to", "wal"}, nil, io.Discard))
 	want := "dc_admin: data directory is in use by another process: " + dir +
 		"\nStop its dc_server first.\n"
 	if got != want {
@@ -45,7 +45,7 @@ func TestConvertLog(t *testing.T) {
 		{"bolt", "raft.db", "The log in DIR was of kind wal and is now of kind bolt.\nCopied and compared: LAST " +
 			"entries, 1 to LAST, "},
 	} {
-		got := says(t, "-data", dir, "convert-log", "-to", step.to)
+		got := mustRun(t, "-data", dir, "convert-log", "-to", step.to)
 		want := strings.NewReplacer("DIR", dir, "LAST", fmt.Sprint(last)).Replace(step.want)
 		if !strings.HasPrefix(got, want) {
 			t.Errorf("to %s: got\n%s", step.to, got)
@@ -60,17 +60,17 @@ func TestConvertLog(t *testing.T) {
 	}
 }
 
-func TestConvertLogNowhere(t *testing.T) {
+func TestConvertLogEmptyDirectory(t *testing.T) {
 	dir := t.TempDir()
-	got := fails(t, run(t.Context(), []string{"convert-log", "-data", dir, "-to", "wal"}, nil, io.Discard))
+	got := errorOutput(t, run(t.Context(), []string{"convert-log", "-data", dir, "-to", "wal"}, nil, io.Discard))
 	if want := "dc_admin: data directory does not fit: " + dir + " is no node's: it has no node.json\n"; got != want {
 		t.Errorf("got %s", got)
 	}
 }
 
-func TestConvertLogOfNoDirectory(t *testing.T) {
+func TestConvertLogMissingDirectory(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "none")
-	got := fails(t, run(t.Context(), []string{"convert-log", "-data", dir, "-to", "wal"}, nil, io.Discard))
+	got := errorOutput(t, run(t.Context(), []string{"convert-log", "-data", dir, "-to", "wal"}, nil, io.Discard))
 	if want := "dc_admin: there is no directory " + dir + "\n-data names the node's data directory: the same as " +
 		"dc_server's -data.\n"; got != want {
 		t.Errorf("got %s", got)
@@ -78,30 +78,30 @@ func TestConvertLogOfNoDirectory(t *testing.T) {
 }
 
 func TestConvertLogJSON(t *testing.T) {
-	dir, s := aNode(t)
+	dir, s := openTestNode(t)
 	s.Close()
 	for _, want := range []string{`"from": "bolt",` + "\n  " + `"to": "wal",`,
 		`"from": "wal",` + "\n  " + `"to": "wal",` + "\n  " + `"entries": 0,`} {
-		if got := says(t, "-data", dir, "convert-log", "-to", "wal", "-json"); !strings.Contains(got, `"ok": true`) ||
+		if got := mustRun(t, "-data", dir, "convert-log", "-to", "wal", "-json"); !strings.Contains(got, `"ok": true`) ||
 			!strings.Contains(got, want) {
 			t.Errorf("got %s", got)
 		}
 	}
 }
 
-func TestConvertLogGivenUp(t *testing.T) {
-	dir, s := aNode(t)
+func TestConvertLogCanceled(t *testing.T) {
+	dir, s := openTestNode(t)
 	s.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	got := fails(t, run(ctx, []string{"convert-log", "-data", dir, "-to", "wal"}, nil, io.Discard))
+	got := errorOutput(t, run(ctx, []string{"convert-log", "-data", dir, "-to", "wal"}, nil, io.Discard))
 	if want := "dc_admin: interrupted\nNothing is lost: the log is still of kind bolt.\n"; got != want {
 		t.Errorf("got %s", got)
 	}
 }
 
-func TestConvertLogMistakes(t *testing.T) {
-	mistakes(t, map[string]string{
+func TestConvertLogUsageErrors(t *testing.T) {
+	checkUsageErrors(t, map[string]string{
 		"convert-log":             "convert-log needs -to, the kind of log to convert to: bolt or wal",
 		"convert-log wal":         `convert-log takes no operands, but was given "wal"`,
 		"convert-log -to boltdb":  `-to takes bolt or wal, not "boltdb"`,

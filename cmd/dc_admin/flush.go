@@ -9,10 +9,10 @@ import (
 
 func flushCommand() *command {
 	return &command{
-		name:     "flush",
-		operands: "sessions|records -yes",
-		words:    []string{"sessions", "records"},
-		summary:  "drop all TLS sessions, or all records, on all nodes",
+		name:        "flush",
+		operands:    "sessions|records -yes",
+		subcommands: []string{"sessions", "records"},
+		summary:     "drop all TLS sessions, or all records, on all nodes",
 		about: `"flush sessions" drops all TLS sessions of the cluster at once, as after a key was leaked: when the
 command has succeeded, no client resumes any of them. Each of them makes a full handshake, so expect
 the load of that. Records stay.
@@ -43,7 +43,7 @@ func flush(ctx context.Context, c *call) error {
 		if records {
 			does = fmt.Sprintf("flush records drops all %d records, such as logins and locks", s.Records)
 		}
-		if c.person == nil {
+		if c.promptInput == nil {
 			return config.Usagef("%s: -yes says that you mean it", does)
 		}
 		if err := c.confirm(does + "."); err != nil {
@@ -55,7 +55,7 @@ func flush(ctx context.Context, c *call) error {
 		return err
 	}
 	if c.json {
-		return c.print(map[string]int{what: n})
+		return c.printJSON(map[string]int{what: n})
 	}
-	return c.done("All %d %s are dropped.", n, what)
+	return c.printSuccess("All %d %s are dropped.", n, what)
 }

@@ -27,5 +27,5 @@ func grant(ctx context.Context, c *call) error {
 	if err := c.node.Grant(ctx, c.operands[0]); err != nil {
 		return err
 	}
-	return c.done("%s may join, once, within an hour.", clean(c.operands[0]))
+	return c.printSuccess("%s may join, once, within an hour.", sanitize(c.operands[0]))
 }

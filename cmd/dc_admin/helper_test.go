@@ -18,10 +18,10 @@ import (
 
 // A fakeNode is a node at the other end of the admin socket. It notes the changes it is asked for.
 type fakeNode struct {
-	status  raftstore.Status
-	members []raftstore.Member
-	err     error
-	asked   string
+	status   raftstore.Status
+	members  []raftstore.Member
+	err      error
+	lastCall string
 
 	noLeader bool   // changes fail for that
 	notReady string // why it does not serve
@@ -35,20 +35,20 @@ type fakeNode struct {
 func (f *fakeNode) Status() raftstore.Status                            { return f.status }
 func (f *fakeNode) Members(context.Context) ([]raftstore.Member, error) { return f.members, f.err }
 func (f *fakeNode) Join(_ context.Context, peers []string, discard bool) error {
-	return f.note("join %v discard=%v", peers, discard)
+	return f.recordCall("join %v discard=%v", peers, discard)
 }
-func (f *fakeNode) Leave(context.Context) error                  { return f.note("leave") }
-func (f *fakeNode) RemoveNode(_ context.Context, n string) error { return f.note("remove %s", n) }
-func (f *fakeNode) Transfer(_ context.Context, n string) error   { return f.note("transfer %q", n) }
+func (f *fakeNode) Leave(context.Context) error                  { return f.recordCall("leave") }
+func (f *fakeNode) RemoveNode(_ context.Context, n string) error { return f.recordCall("remove %s", n) }
+func (f *fakeNode) Transfer(_ context.Context, n string) error   { return f.recordCall("transfer %q", n) }
 
-func (f *fakeNode) Grant(n string) error { return f.note("grant %s", n) }
+func (f *fakeNode) Grant(n string) error { return f.recordCall("grant %s", n) }
 
 func (f *fakeNode) Compact(context.Context) (raftstore.Compacted, error) {
-	return f.compacted, f.note("compact")
+	return f.compacted, f.recordCall("compact")
 }
 
-func (f *fakeNode) note(format string, args ...any) error {
-	f.asked = fmt.Sprintf(format, args...)
+func (f *fakeNode) recordCall(format string, args ...any) error {
+	f.lastCall = fmt.Sprintf(format, args...)
 	if f.noLeader {
 		return raftstore.ErrNoLeader
 	}
@@ -86,7 +86,7 @@ func serve(t *testing.T, node admin.Node) {
 }
 
 // says runs dc_admin and returns what it prints.
-func says(t *testing.T, args ...string) string {
+func mustRun(t *testing.T, args ...string) string {
 	t.Helper()
 	var out bytes.Buffer
 	if err := run(t.Context(), args, &out, io.Discard); err != nil {
@@ -96,7 +96,7 @@ func says(t *testing.T, args ...string) string {
 }
 
 // fails returns what people read of an error, which there must be.
-func fails(t *testing.T, err error) string {
+func errorOutput(t *testing.T, err error) string {
 	t.Helper()
 	var stderr bytes.Buffer
 	if config.Exit(program, err, &stderr) == 0 {

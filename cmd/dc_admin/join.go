@@ -40,5 +40,5 @@ func join(ctx context.Context, c *call) error {
 	if err := c.node.Join(ctx, peers, c.discard); err != nil {
 		return err
 	}
-	return c.done("This node has joined the cluster of %s.", strings.Join(peers, ", "))
+	return c.printSuccess("This node has joined the cluster of %s.", strings.Join(peers, ", "))
 }

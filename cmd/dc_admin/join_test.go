@@ -18,11 +18,11 @@ func TestJoin(t *testing.T) {
 	} {
 		node := new(fakeNode)
 		serve(t, node)
-		if got := says(t, test.args...); got != test.says {
+		if got := mustRun(t, test.args...); got != test.says {
 			t.Errorf("%q: got %q", test.args, got)
 		}
-		if node.asked != test.asked {
-			t.Errorf("%q: asked to %s", test.args, node.asked)
+		if node.lastCall != test.asked {
+			t.Errorf("%q: asked to %s", test.args, node.lastCall)
 		}
 	}
 }
@@ -35,13 +35,13 @@ func (ownSessions) Hint() string  { return "With -discard it gives them up." }
 func TestJoinRefused(t *testing.T) {
 	serve(t, &fakeNode{err: ownSessions{}})
 	want := "dc_admin: this node has 3 sessions of its own\nWith -discard it gives them up.\n"
-	if got := fails(t, run(t.Context(), []string{"join", "a:1"}, nil, io.Discard)); got != want {
+	if got := errorOutput(t, run(t.Context(), []string{"join", "a:1"}, nil, io.Discard)); got != want {
 		t.Errorf("got %s", got)
 	}
 }
 
-func TestJoinMistakes(t *testing.T) {
-	mistakes(t, map[string]string{
+func TestJoinUsageErrors(t *testing.T) {
+	checkUsageErrors(t, map[string]string{
 		"join":       "join takes the HOST:PORT of one or more peers of the cluster, such as 10.0.0.1:7001",
 		"join a:1,b": `join takes the peers' HOST:PORT: "b": missing port in address`,
 		"join :1":    `join takes the peers' HOST:PORT: ":1" names no host`,

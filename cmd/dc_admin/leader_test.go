@@ -10,21 +10,21 @@ import (
 )
 
 // What people see of a cluster without a leader begins with that.
-func TestNoLeaderIsSaidFirst(t *testing.T) {
-	lost := aFollower
+func TestNoLeaderIsPrintedFirst(t *testing.T) {
+	lost := followerStatus
 	lost.Role, lost.Leader, lost.LeaderAt = raftstore.RoleCandidate, "", ""
 	node := &fakeNode{status: lost, members: []raftstore.Member{
 		{Name: "n1", Address: "10.0.0.1:7001", Voter: true, Role: raftstore.RoleUnreachable, Error: "refused"},
 		{Name: "n2", Address: "10.0.0.2:7001", Voter: true, Role: raftstore.RoleCandidate},
 	}}
 	serve(t, node)
-	testutil.Golden(t, "members-leaderless.golden", says(t, "members"))
-	testutil.Golden(t, "status-leaderless.golden", says(t, "status"))
+	testutil.Golden(t, "members-leaderless.golden", mustRun(t, "members"))
+	testutil.Golden(t, "status-leaderless.golden", mustRun(t, "status"))
 
 	node.status = raftstore.Status{Node: "n1", Role: raftstore.RoleJoining, Reason: "waiting for n2 (refused)"}
 	node.members = nil
-	testutil.Golden(t, "members-joining.golden", says(t, "members"))
-	testutil.Golden(t, "status-joining.golden", says(t, "status"))
+	testutil.Golden(t, "members-joining.golden", mustRun(t, "members"))
+	testutil.Golden(t, "status-joining.golden", mustRun(t, "status"))
 }
 
 // Who asks for a change while there is no leader is told at once what the answer waits for, and in the end why there
@@ -40,17 +40,17 @@ func TestNoLeader(t *testing.T) {
 	serve(t, node)
 	const why = "1 of 2 voters answers (n1), and it takes 2; no answer from n2\n"
 	for _, change := range [][]string{{"leave"}, {"remove", "n2"}, {"transfer"}, {"transfer", "n2"}} {
-		node.noLeader, node.asked = true, ""
+		node.noLeader, node.lastCall = true, ""
 		var notes bytes.Buffer
 		err := run(t.Context(), change, io.Discard, &notes)
 		if got, want := notes.String(), "dc_admin: waiting for the cluster to have a leader: "+why; got != want ||
-			node.asked == "" {
-			t.Errorf("%s: asked to %q, noted\n%s, want\n%s", change, node.asked, got, want)
+			node.lastCall == "" {
+			t.Errorf("%s: asked to %q, noted\n%s, want\n%s", change, node.lastCall, got, want)
 		}
 		want := "dc_admin: the cluster has no leader: " + why +
 			"A change needs a leader, and a leader a majority of the voters: start those that are down, or see what " +
 			"is between them.\n"
-		if got := fails(t, err); got != want {
+		if got := errorOutput(t, err); got != want {
 			t.Errorf("%s: got\n%s, want\n%s", change, got, want)
 		}
 	}

@@ -23,23 +23,23 @@ On a terminal it asks first, unless -yes is given.`,
 }
 
 func leave(ctx context.Context, c *call) error {
-	if err := c.none("leave"); err != nil {
+	if err := c.checkNoOperands("leave"); err != nil {
 		return err
 	}
-	if c.person != nil {
+	if c.promptInput != nil {
 		s, err := c.node.Status(ctx)
 		if err != nil {
 			return err
 		}
-		err = c.confirm(fmt.Sprintf("This takes %s, which is %s, out of its cluster and stops it.", clean(s.Node),
-			state(s)))
+		err = c.confirm(fmt.Sprintf("This takes %s, which is %s, out of its cluster and stops it.", sanitize(s.Node),
+			formatState(s)))
 		if err != nil {
 			return err
 		}
 	}
-	c.awaitsLeader(ctx)
+	c.warnIfLeaderless(ctx)
 	if err := c.node.Leave(ctx); err != nil {
 		return err
 	}
-	return c.done("This node has left its cluster, and is stopping.")
+	return c.printSuccess("This node has left its cluster, and is stopping.")
 }

@@ -15,32 +15,32 @@ func TestLeave(t *testing.T) {
 	for _, args := range [][]string{{"leave"}, {"leave", "-yes"}} {
 		node := new(fakeNode)
 		serve(t, node)
-		got := says(t, args...)
-		if got != "This node has left its cluster, and is stopping.\n" || node.asked != "leave" {
-			t.Errorf("said %q, asked to %s", got, node.asked)
+		got := mustRun(t, args...)
+		if got != "This node has left its cluster, and is stopping.\n" || node.lastCall != "leave" {
+			t.Errorf("said %q, asked to %s", got, node.lastCall)
 		}
 	}
 }
 
 // On a terminal the node leaves, and sessions are dropped, after a yes only.
-func TestAskedFirst(t *testing.T) {
+func TestLeaveAsksForConfirmation(t *testing.T) {
 	for _, test := range []struct {
 		answer string
 		yes    bool
 		done   bool
 	}{{"y\n", false, true}, {"Yes\n", false, true}, {"n\n", false, false}, {"\n", false, false}, {"", false, false},
 		{"", true, true}} {
-		node := &fakeNode{status: aFollower}
+		node := &fakeNode{status: followerStatus}
 		serve(t, node)
 		opts, _ := newOptions()
 		opts.yes = test.yes
 		var notes strings.Builder
 		at := testutil.Address(t, os.Getenv("DC_ADMIN_CONNECT"))
-		c := &call{options: opts, node: admin.NewClient(at.Dial), out: io.Discard, notes: &notes,
-			person: strings.NewReader(test.answer)}
+		c := &call{options: opts, node: admin.NewClient(at.Dial), out: io.Discard, stderr: &notes,
+			promptInput: strings.NewReader(test.answer)}
 		err := leave(t.Context(), c)
-		if (err == nil) != test.done || (node.asked == "leave") != test.done {
-			t.Errorf("%+v: %v, asked to %q", test, err, node.asked)
+		if (err == nil) != test.done || (node.lastCall == "leave") != test.done {
+			t.Errorf("%+v: %v, asked to %q", test, err, node.lastCall)
 		}
 		asked := strings.Contains(notes.String(), "This takes n2, which is follower, voter, out")
 		if asked == test.yes {
@@ -49,6 +49,6 @@ func TestAskedFirst(t *testing.T) {
 	}
 }
 
-func TestLeaveMistakes(t *testing.T) {
-	mistakes(t, map[string]string{"leave n1": `leave takes no operands, but was given "n1"`})
+func TestLeaveUsageErrors(t *testing.T) {
+	checkUsageErrors(t, map[string]string{"leave n1": `leave takes no operands, but was given "n1"`})
 }

@@ -27,7 +27,7 @@ func TestCheckOfLevels(t *testing.T) {
 				"runs there\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := well()
+			f := healthyNode()
 			for i, set := range try.members {
 				set(&f.members[i].Process)
 			}
@@ -37,7 +37,7 @@ func TestCheckOfLevels(t *testing.T) {
 				f.status.LevelHeld, f.status.LevelHeldSince = "n1 reads 9", &since
 			}
 			serve(t, f)
-			if out, status := checked(t); out != try.want || (status == 0) != (try.want == "") {
+			if out, status := runCheck(t); out != try.want || (status == 0) != (try.want == "") {
 				t.Errorf("exit status %d, got\n%swant\n%s", status, out, try.want)
 			}
 		})

@@ -22,7 +22,7 @@ answer, or does not serve.`,
 }
 
 func members(ctx context.Context, c *call) error {
-	if err := c.none("members"); err != nil {
+	if err := c.checkNoOperands("members"); err != nil {
 		return err
 	}
 	list, err := c.node.Members(ctx)
@@ -33,19 +33,19 @@ func members(ctx context.Context, c *call) error {
 		if list == nil {
 			list = []raftstore.Member{}
 		}
-		return c.print(list)
+		return c.printJSON(list)
 	}
 	s, err := c.node.Status(ctx)
 	if err != nil {
 		return err
 	}
-	c.saysNoLeader(s, list)
+	c.printNoLeader(s, list)
 	tw := tabwriter.NewWriter(c.out, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(tw, "NAME\tADDRESS\tVOTER\tSTATE\tAPPLIED\tLAG\tSESSIONS\tVERSION\tUPTIME\tRECORDS")
 	for _, m := range list {
 		voter, up := "no", "-"
 		if m.Version != "" {
-			up = uptime(m.Uptime)
+			up = formatSeconds(m.Uptime)
 		}
 		known := fmt.Sprintf("%d\t%d\t%d\t%s\t%s\t%d", m.Applied, m.Lag, m.Sessions-m.Records, orDash(m.Version), up,
 			m.Records)
@@ -55,7 +55,7 @@ func members(ctx context.Context, c *call) error {
 		if m.Error != "" || m.Role == raftstore.RoleUnreachable {
 			known = "-\t-\t-\t-\t-\t-"
 		}
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\n", clean(m.Name), orDash(m.Address), voter, orDash(string(m.Role)), known)
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\n", sanitize(m.Name), orDash(m.Address), voter, orDash(string(m.Role)), known)
 	}
 	if err := tw.Flush(); err != nil {
 		return err
@@ -63,7 +63,7 @@ func members(ctx context.Context, c *call) error {
 	gap := "\n"
 	for _, m := range list {
 		if why := cmp.Or(m.Error, m.Reason); why != "" {
-			fmt.Fprintf(c.out, "%s%s: %s\n", gap, clean(m.Name), clean(why))
+			fmt.Fprintf(c.out, "%s%s: %s\n", gap, sanitize(m.Name), sanitize(why))
 			gap = ""
 		}
 	}

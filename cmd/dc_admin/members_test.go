@@ -23,15 +23,15 @@ var threeMembers = []raftstore.Member{
 }
 
 func TestMembers(t *testing.T) {
-	serve(t, &fakeNode{status: aFollower, members: threeMembers})
-	testutil.Golden(t, "members.golden", says(t, "members"))
+	serve(t, &fakeNode{status: followerStatus, members: threeMembers})
+	testutil.Golden(t, "members.golden", mustRun(t, "members"))
 }
 
 func TestMembersJSON(t *testing.T) {
 	for _, want := range [][]raftstore.Member{threeMembers, {}} {
 		serve(t, &fakeNode{members: want})
 		var got []raftstore.Member
-		if err := json.Unmarshal([]byte(says(t, "-json", "members")), &got); err != nil ||
+		if err := json.Unmarshal([]byte(mustRun(t, "-json", "members")), &got); err != nil ||
 			!reflect.DeepEqual(got, want) {
 			t.Errorf("got %+v, %v", got, err)
 		}
@@ -40,17 +40,17 @@ func TestMembersJSON(t *testing.T) {
 
 func TestMembersOfMemory(t *testing.T) {
 	serve(t, admin.Memory{Name: "n1", Sessions: func() int { return 0 }})
-	testutil.Golden(t, "members-memory.golden", fails(t, run(t.Context(), []string{"members"}, nil, io.Discard)))
+	testutil.Golden(t, "members-memory.golden", errorOutput(t, run(t.Context(), []string{"members"}, nil, io.Discard)))
 }
 
-// TestNotReadyIsSaid has a member catch up: members and check say so, in the member's own words.
-func TestNotReadyIsSaid(t *testing.T) {
+// TestNotReadyReasonIsShown has a member catch up: members and check say so, in the member's own words.
+func TestNotReadyReasonIsShown(t *testing.T) {
 	const why = "catching up: 531 log entries to go"
 	node := &fakeNode{status: raftstore.Status{Node: "n1", Role: raftstore.RoleLeader, Leader: "n1", Voter: true},
 		members: []raftstore.Member{{Name: "n1", Voter: true, Role: raftstore.RoleLeader},
 			{Name: "n2", Voter: true, Role: raftstore.RoleFollower, Lag: 531, Reason: why}}}
 	serve(t, node)
-	if got := says(t, "members"); !strings.HasSuffix(got, "\n\nn2: "+why+"\n") {
+	if got := mustRun(t, "members"); !strings.HasSuffix(got, "\n\nn2: "+why+"\n") {
 		t.Error(got)
 	}
 	var out bytes.Buffer

@@ -16,10 +16,10 @@ import (
 
 func recordsCommand() *command {
 	return &command{
-		name:     "records",
-		operands: "[get KEY | delete KEY] [-db N] [-prefix P]",
-		words:    []string{"get", "delete"},
-		summary:  "what programs keep here that speak to memcached or Redis",
+		name:        "records",
+		operands:    "[get KEY | delete KEY] [-db N] [-prefix P]",
+		subcommands: []string{"get", "delete"},
+		summary:     "what programs keep here that speak to memcached or Redis",
 		about: `Lists the records of a database: their keys, types, and when they expire. Of more than -limit, some
 are shown. memcached's clients have database 0.
 
@@ -42,28 +42,28 @@ status is 3. The node's log notes who asked, and the beginning of the key.`,
 func records(ctx context.Context, c *call) error {
 	db := uint8(c.db)
 	if len(c.operands) == 0 {
-		prefix, err := unquoted(c.prefix)
+		prefix, err := unquoteKey(c.prefix)
 		if err != nil {
 			return err
 		}
 		return c.listRecords(ctx, db, prefix)
 	}
-	if len(c.operands) != 2 || !slices.Contains(recordsCommand().words, c.operands[0]) {
+	if len(c.operands) != 2 || !slices.Contains(recordsCommand().subcommands, c.operands[0]) {
 		return config.Usagef("records takes nothing, or get or delete and a key")
 	}
-	key, err := unquoted(c.operands[1])
+	key, err := unquoteKey(c.operands[1])
 	if err != nil {
 		return err
 	}
 	if c.operands[0] == "delete" {
 		if err := c.node.DeleteRecord(ctx, db, key); err != nil {
-			return absent(err)
+			return withNotFoundStatus(err)
 		}
-		return c.done("The record is deleted.")
+		return c.printSuccess("The record is deleted.")
 	}
 	r, err := c.node.Record(ctx, db, key, c.withData)
 	if err != nil {
-		return absent(err)
+		return withNotFoundStatus(err)
 	}
 	return c.printRecord(r)
 }
@@ -72,13 +72,13 @@ func records(ctx context.Context, c *call) error {
 func (c *call) printRecord(r admin.Record) error {
 	elements, isCollection := r.Elements()
 	if c.json {
-		return c.print(struct {
+		return c.printJSON(struct {
 			admin.Record
 			Elements []admin.Element `json:"elements,omitempty"`
 		}{r, elements})
 	}
 	tw := tabwriter.NewWriter(c.out, 0, 0, 3, ' ', 0)
-	fmt.Fprintf(tw, "key\t%s\ntype\t%s\nexpires\t%s\n", quoted(r.Key), clean(r.Type), recordExpires(r))
+	fmt.Fprintf(tw, "key\t%s\ntype\t%s\nexpires\t%s\n", quoteHex(r.Key), sanitize(r.Type), recordExpires(r))
 	if r.Size != nil {
 		fmt.Fprintf(tw, "size\t%s\n", bytesize.Format(int64(*r.Size)))
 	}
@@ -88,7 +88,7 @@ func (c *call) printRecord(r admin.Record) error {
 			fmt.Fprintf(tw, "value\t%s\n", elementText(e))
 		}
 	} else if c.withData {
-		fmt.Fprintf(tw, "value\t%s\n", quoted(r.Data))
+		fmt.Fprintf(tw, "value\t%s\n", quoteHex(r.Data))
 	}
 	return tw.Flush()
 }
@@ -97,7 +97,7 @@ func (c *call) printRecord(r admin.Record) error {
 func elementText(e admin.Element) string {
 	words := []string{e.ID}
 	for _, data := range e.Data {
-		words = append(words, quoted(data))
+		words = append(words, quoteHex(data))
 	}
 	return strings.TrimSpace(strings.Join(append(words, e.Score), " "))
 }
@@ -108,18 +108,18 @@ func (c *call) listRecords(ctx context.Context, db uint8, prefix string) error {
 		return err
 	}
 	if c.json {
-		return c.print(found)
+		return c.printJSON(found)
 	}
 	tw := tabwriter.NewWriter(c.out, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(tw, "KEY\tTYPE\tEXPIRES")
 	for _, r := range found.Records {
-		fmt.Fprintf(tw, "%s\t%s\t%s\n", quoted(r.Key), clean(r.Type), recordExpires(r))
+		fmt.Fprintf(tw, "%s\t%s\t%s\n", quoteHex(r.Key), sanitize(r.Type), recordExpires(r))
 	}
 	if err := tw.Flush(); err != nil {
 		return err
 	}
 	if found.More {
-		fmt.Fprintf(c.notes, "There are more than these %d.\n", len(found.Records))
+		fmt.Fprintf(c.stderr, "There are more than these %d.\n", len(found.Records))
 	}
 	return nil
 }
@@ -128,14 +128,14 @@ func recordExpires(r admin.Record) string {
 	if r.Expires == nil {
 		return "never"
 	}
-	return expires(*r.Expires)
+	return formatExpiry(*r.Expires)
 }
 
 // quoted gives bytes in hex as text: as they are if that is plain, otherwise in quotes, as Go and JSON have them.
-func quoted(digits string) string {
+func quoteHex(digits string) string {
 	b, err := hex.DecodeString(digits)
 	if err != nil {
-		return clean(digits)
+		return sanitize(digits)
 	}
 	text := string(b)
 	if q := strconv.QuoteToASCII(text); text == "" || q != `"`+text+`"` || strings.ContainsRune(text, ' ') {
@@ -145,7 +145,7 @@ func quoted(digits string) string {
 }
 
 // unquoted reads what quoted has made.
-func unquoted(text string) (string, error) {
+func unquoteKey(text string) (string, error) {
 	if !strings.HasPrefix(text, `"`) {
 		return text, nil
 	}

@@ -45,14 +45,14 @@ func TestRecords(t *testing.T) {
 		{"records get user:1 -with-data", 0, []string{`value     "a secret"`}, nil},
 		{`records get "a\x00\x1b[31m" -with-data`, 0, []string{`value     "\xff"`}, nil},
 		{`records get "a`, 2, []string{"no text in quotes"}, nil},
-		{"records get user:1 -db 1", noSession, []string{"there is no such record"}, nil},
+		{"records get user:1 -db 1", exitNotFound, []string{"there is no such record"}, nil},
 		{"records get \x00distcache\x00tickets", 1, []string{"distcache's own"}, []string{"keys"}},
 		{"records delete user:1", 0, []string{"deleted"}, nil},
-		{"records delete user:1", noSession, []string{"there is no such record"}, nil},
+		{"records delete user:1", exitNotFound, []string{"there is no such record"}, nil},
 		{"records user:1", 2, []string{"get or delete and a key"}, nil},
 		{"records -db 16", 2, []string{"from 0 to 15"}, nil},
 	} {
-		code, out, notes := exits(t, strings.Fields(test.args)...)
+		code, out, notes := runWithStatus(t, strings.Fields(test.args)...)
 		out += notes
 		if code != test.code {
 			t.Errorf("%s: exit status %d\n%s", test.args, code, out)
@@ -69,7 +69,7 @@ func TestRecords(t *testing.T) {
 		}
 	}
 	var list admin.RecordList
-	testutil.OK(t, json.Unmarshal([]byte(says(t, "records", "-json")), &list))
+	testutil.OK(t, json.Unmarshal([]byte(mustRun(t, "records", "-json")), &list))
 	if len(list.Records) != 2 || list.More {
 		t.Errorf("%+v", list)
 	}
@@ -102,16 +102,16 @@ func TestRecordsGetShowsElements(t *testing.T) {
 		_, err := m.Commit(t.Context(), []wire.Part{{Do: wire.DoStore, Key: []byte("k"),
 			Record: wire.Record{Type: test.kind, Value: test.value}}})
 		testutil.OK(t, err)
-		got := says(t, "records", "get", "k", "-with-data")
+		got := mustRun(t, "records", "get", "k", "-with-data")
 		if !strings.HasSuffix(strings.Join(strings.Fields(got), " "), test.want) {
 			t.Errorf("%v: got\n%swant %s", test.kind, got, test.want)
 		}
-		got = says(t, "records", "get", "k", "-with-data", "-json")
+		got = mustRun(t, "records", "get", "k", "-with-data", "-json")
 		if !strings.Contains(got, hex.EncodeToString(test.value)) ||
 			strings.Contains(got, `"elements"`) != strings.HasPrefix(test.want, "elements") {
 			t.Errorf("%v: got %s", test.kind, got)
 		}
-		if got := says(t, "records", "get", "k"); strings.Contains(got, "value") || strings.Contains(got, "elements") {
+		if got := mustRun(t, "records", "get", "k"); strings.Contains(got, "value") || strings.Contains(got, "elements") {
 			t.Errorf("%v without -with-data: got\n%s", test.kind, got)
 		}
 	}

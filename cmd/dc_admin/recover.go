@@ -50,7 +50,7 @@ func (o *options) addSurvivor(word string) error {
 }
 
 func recoverNode(ctx context.Context, c *call) error {
-	if err := c.none("recover"); err != nil {
+	if err := c.checkNoOperands("recover"); err != nil {
 		return err
 	}
 	found, err := raftstore.Recover(ctx, c.data, c.members, c.yes)
@@ -59,31 +59,31 @@ func recoverNode(ctx context.Context, c *call) error {
 		return config.Hint(err, "Recover the cluster from a node that was a member of it: \"%s status\" shows what "+
 			"one has.", program)
 	case errors.Is(err, raftstore.ErrLeft):
-		return config.Hint(err, "Its cluster went on without it. To join again, empty %s and start it.", clean(c.data))
+		return config.Hint(err, "Its cluster went on without it. To join again, empty %s and start it.", sanitize(c.data))
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return errors.New("interrupted: nothing was changed")
 	case err != nil:
-		return offline(err, c.data)
+		return explainOfflineError(err, c.data)
 	}
 	if c.json {
-		if err := c.print(found); err != nil || found.Done {
+		if err := c.printJSON(found); err != nil || found.Done {
 			return err
 		}
 		return config.ErrSaid
 	}
 	if !found.Done {
-		fmt.Fprintln(c.out, wouldRecover(found))
+		fmt.Fprintln(c.out, describeDryRun(found))
 		return config.Hint(errors.New("nothing was changed"), "Run it again with -yes to go on from there.")
 	}
-	return c.done("%s", recovered(found))
+	return c.printSuccess("%s", describeRecovery(found))
 }
 
-// wouldRecover says what a node has, and what would become of it.
-func wouldRecover(r raftstore.Recovery) string {
+// describeDryRun says what a node has, and what would become of it.
+func describeDryRun(r raftstore.Recovery) string {
 	left := slices.DeleteFunc(slices.Clone(r.Before), func(n string) bool { return slices.Contains(r.Members, n) })
 	text := fmt.Sprintf("%s (%s) was a member of a cluster of %s.\nIt has %d sessions and records, up to log entry "+
 		"%d of term %d, of %s.\n", r.Node, r.ID, strings.Join(r.Before, ", "), r.Sessions, r.LastIndex, r.LastTerm,
-		when(r.Time))
+		formatTimeAgo(r.Time))
 	text += "What was acknowledged after that entry is lost: sessions added since will be missing, and those removed " +
 		"since\nwill be there again until they expire."
 	if r.Removed {
@@ -96,7 +96,7 @@ func wouldRecover(r raftstore.Recovery) string {
 	return text
 }
 
-func recovered(r raftstore.Recovery) string {
+func describeRecovery(r raftstore.Recovery) string {
 	if len(r.Members) > 1 {
 		return fmt.Sprintf("%s goes on with %d sessions and records, up to log entry %d of term %d, in a cluster "+
 			"of %s.\n"+
@@ -108,7 +108,7 @@ func recovered(r raftstore.Recovery) string {
 }
 
 // when says when something was, and how long ago.
-func when(t time.Time) string {
+func formatTimeAgo(t time.Time) string {
 	ago := max(0, time.Since(t))
-	return fmt.Sprintf("%s, %s ago", t.Format(time.DateTime), uptime(int64(ago.Seconds())))
+	return fmt.Sprintf("%s, %s ago", t.Format(time.DateTime), formatSeconds(int64(ago.Seconds())))
 }

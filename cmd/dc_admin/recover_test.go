@@ -11,8 +11,8 @@ import (
 )
 
 func TestRecover(t *testing.T) {
-	dir, s := aNode(t)
-	if got, want := fails(t, run(t.Context(), []string{"recover", "-data", dir}, io.Discard, io.Discard)),
+	dir, s := openTestNode(t)
+	if got, want := errorOutput(t, run(t.Context(), []string{"recover", "-data", dir}, io.Discard, io.Discard)),
 		"dc_admin: data directory is in use by another process: "+dir+"\nStop its dc_server first.\n"; got != want {
 		t.Errorf("while it runs: %s", got)
 	}
@@ -27,17 +27,17 @@ func TestRecover(t *testing.T) {
 		{nil, "nothing was changed\nRun it again with -yes"},
 	} {
 		err := run(t.Context(), append([]string{"recover", "-data", dir}, try.args...), io.Discard, io.Discard)
-		if got := fails(t, err); !regexp.MustCompile(regexp.QuoteMeta(try.want)).MatchString(got) {
+		if got := errorOutput(t, err); !regexp.MustCompile(regexp.QuoteMeta(try.want)).MatchString(got) {
 			t.Errorf("%q: got %s", try.args, got)
 		}
 	}
 	want := `^n1 goes on with 1 sessions and records, as the only member of its cluster.\n`
-	if got := says(t, "recover", "-data", dir, "-yes"); !regexp.MustCompile(want).MatchString(got) {
+	if got := mustRun(t, "recover", "-data", dir, "-yes"); !regexp.MustCompile(want).MatchString(got) {
 		t.Errorf("got %s", got)
 	}
 	// once more, before it was ever started
 	var r raftstore.Recovery
-	if err := json.Unmarshal([]byte(says(t, "recover", "-data", dir, "-yes", "-json")), &r); err != nil || !r.Done ||
+	if err := json.Unmarshal([]byte(mustRun(t, "recover", "-data", dir, "-yes", "-json")), &r); err != nil || !r.Done ||
 		r.Sessions != 1 {
 		t.Errorf("got %+v, %v", r, err)
 	}

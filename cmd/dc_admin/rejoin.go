@@ -23,16 +23,16 @@ command is interrupted, run it again. It refuses the directory of a node that ha
 }
 
 func rejoin(_ context.Context, c *call) error {
-	if err := c.none("rejoin"); err != nil {
+	if err := c.checkNoOperands("rejoin"); err != nil {
 		return err
 	}
 	kept, err := raftstore.Rejoin(c.data)
 	if err != nil {
-		return offline(err, c.data)
+		return explainOfflineError(err, c.data)
 	}
 	if c.json {
-		return c.print(map[string]any{"ok": true, "kept": kept})
+		return c.printJSON(map[string]any{"ok": true, "kept": kept})
 	}
-	return c.done("The node's files are now in %s; delete them when you no longer need them.\n"+
+	return c.printSuccess("The node's files are now in %s; delete them when you no longer need them.\n"+
 		"Start dc_server again: the node joins its cluster and receives the cluster's data.", kept)
 }

@@ -25,9 +25,9 @@ func remove(ctx context.Context, c *call) error {
 	if len(c.operands) != 1 || c.operands[0] == "" {
 		return config.Usagef("remove takes the name of one node, as \"%s members\" shows it", program)
 	}
-	c.awaitsLeader(ctx)
+	c.warnIfLeaderless(ctx)
 	if err := c.node.RemoveNode(ctx, c.operands[0], c.force); err != nil {
 		return err
 	}
-	return c.done("%s is no longer in the cluster.", clean(c.operands[0]))
+	return c.printSuccess("%s is no longer in the cluster.", sanitize(c.operands[0]))
 }

@@ -47,54 +47,54 @@ func restore(ctx context.Context, c *call) error {
 	if fi, err := f.Stat(); err == nil && fi.Mode().IsRegular() {
 		all = fi.Size()
 		if _, err := c.readBackup(ctx, f); err != nil {
-			return fmt.Errorf("%s: %w", clean(path), err)
+			return fmt.Errorf("%s: %w", sanitize(path), err)
 		}
 		if _, err := f.Seek(0, io.SeekStart); err != nil {
 			return err
 		}
 	}
-	done, err := c.node.Restore(ctx, c.sent(f, all), c.discard)
+	done, err := c.node.Restore(ctx, c.uploadReader(f, all), c.discard)
 	c.clearProgress()
 	if err != nil {
 		return err
 	}
-	return c.restored(ctx, done)
+	return c.printRestored(ctx, done)
 }
 
 // sent shows how much of a file has been read.
-func (c *call) sent(f *os.File, all int64) io.Reader {
-	show := c.progress(func(n uint64) string {
-		if all == 0 {
+func (c *call) uploadReader(f *os.File, size int64) io.Reader {
+	show := c.progressPrinter(func(n uint64) string {
+		if size == 0 {
 			return bytesize.Format(int64(n)) + " sent"
 		}
-		return fmt.Sprintf("%d%% of %s sent", int64(n)*100/all, bytesize.Format(all))
+		return fmt.Sprintf("%d%% of %s sent", int64(n)*100/size, bytesize.Format(size))
 	})
 	r := watchedReader{f, &c.activity} // it has no Close method, so the HTTP client leaves f open
 	if show == nil {
 		return r
 	}
-	return &counting{r: r, show: show}
+	return &countingReader{r: r, show: show}
 }
 
-type counting struct {
+type countingReader struct {
 	r    io.Reader
 	n    atomic.Uint64
 	show func(uint64)
 }
 
-func (c *counting) Read(b []byte) (int, error) {
+func (c *countingReader) Read(b []byte) (int, error) {
 	n, err := c.r.Read(b)
 	c.show(c.n.Add(uint64(n)))
 	return n, err
 }
 
-func (c *call) restored(ctx context.Context, done raftstore.Restored) error {
+func (c *call) printRestored(ctx context.Context, done raftstore.Restored) error {
 	if c.json {
-		return c.print(done)
+		return c.printJSON(done)
 	}
 	there := fmt.Sprintf("%d sessions and records", done.Sessions)
 	if s, err := c.node.Status(ctx); err == nil && s.Records <= done.Sessions {
-		there = counted(uint64(done.Sessions-s.Records), uint64(s.Records))
+		there = formatCounts(uint64(done.Sessions-s.Records), uint64(s.Records))
 	}
-	return c.done("%s are there. %d of the backup had expired.", there, done.Read-uint64(done.Sessions))
+	return c.printSuccess("%s are there. %d of the backup had expired.", there, done.Read-uint64(done.Sessions))
 }

@@ -33,28 +33,28 @@ const (
 	changeTimeout = 75 * time.Second
 )
 
-// laterStatus is the exit status for files that a later version has written, as dc_server's.
-const laterStatus = 3
+// exitNewerFormat is the exit status for files that a later version has written, as dc_server's.
+const exitNewerFormat = 3
 
 // A command is one of dc_admin's commands.
 type command struct {
-	name     string
-	operands string        // for usage
-	words    []string      // that the first operand can be, for completion in a shell
-	summary  string        // a phrase, for the list of commands
-	about    string        // for the command's own help
-	flags    []string      // besides those that all commands take
-	timeout  time.Duration // 0: none
-	each     bool          // timeout is for each question to the node, not for the whole command
-	oneNode  bool          // it acts on the node that it is sent to, so -connect must name exactly one
-	run      func(ctx context.Context, c *call) error
+	name              string
+	operands          string        // for usage
+	subcommands       []string      // that the first operand can be, for completion in a shell
+	summary           string        // a phrase, for the list of commands
+	about             string        // for the command's own help
+	flags             []string      // besides those that all commands take
+	timeout           time.Duration // 0: none
+	timeoutPerRequest bool          // timeout is for each question to the node, not for the whole command
+	oneNode           bool          // it acts on the node that it is sent to, so -connect must name exactly one
+	run               func(ctx context.Context, c *call) error
 	// what the operator is told when dc_admin stops waiting; empty: see goesOn
 	interrupted string
 }
 
 // goesOn tells the operator what the node does when dc_admin stops waiting for its answer. It is empty for a command
 // that changes nothing.
-func (cmd *command) goesOn() string {
+func (cmd *command) interruptHint() string {
 	if cmd.interrupted == "" && cmd.timeout == changeTimeout {
 		return fmt.Sprintf("The change may still take place: \"%s members\" shows whether it did.", program)
 	}
@@ -74,15 +74,15 @@ func commands() []*command {
 // A call is what a command works with.
 type call struct {
 	*options
-	node     *admin.Client
-	operands []string
-	out      io.Writer
-	notes    io.Writer         // progress and warnings, for people
-	terminal bool              // notes go to a terminal
-	person   io.Reader         // on a terminal, who can be asked; nil: nobody
-	explain  func(error) error // adds advice to an error of node
-	screen   *os.File          // is standard output if that is a terminal, and nil otherwise
-	activity activity
+	node        *admin.Client
+	operands    []string
+	out         io.Writer
+	stderr      io.Writer         // progress and warnings, for people
+	terminal    bool              // notes go to a terminal
+	promptInput io.Reader         // on a terminal, who can be asked; nil: nobody
+	explain     func(error) error // adds advice to an error of node
+	screen      *os.File          // is standard output if that is a terminal, and nil otherwise
+	activity    activity
 	// interrupted tells the operator what state things are in if dc_admin stops waiting.
 	interrupted string
 }
@@ -141,13 +141,13 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	}
 	if len(operands) > 0 && operands[0] == "help" {
 		if len(operands) > 1 {
-			if _, err := find(operands[1:]); err != nil {
+			if _, err := findCommand(operands[1:]); err != nil {
 				return err
 			}
 		}
 		return set.PrintHelp(stdout, operands[1:])
 	}
-	cmd, err := find(operands)
+	cmd, err := findCommand(operands)
 	if err != nil {
 		return err
 	}
@@ -155,7 +155,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if err := onlyItsFlags(cmd, set); err != nil {
+	if err := checkCommandFlags(cmd, set); err != nil {
 		return err
 	}
 	if err := opts.checkConnect(cmd); err != nil {
@@ -165,8 +165,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	opts.tls.Connecting(opts.connect)
-	c := &call{options: opts, operands: operands[1:], notes: &lockedWriter{w: stderr}, screen: terminalOf(stdout),
-		terminal: terminalOf(stderr) != nil, person: person(stderr), interrupted: cmd.goesOn()}
+	c := &call{options: opts, operands: operands[1:], stderr: &lockedWriter{w: stderr}, screen: terminalOf(stdout),
+		terminal: terminalOf(stderr) != nil, promptInput: terminalInput(stderr), interrupted: cmd.interruptHint()}
 	c.out = watchedWriter{stdout, &c.activity}
 	return suggestWord(cmd, c.operands, c.execute(ctx, cmd, usual))
 }
@@ -178,7 +178,7 @@ func (c *call) execute(ctx context.Context, cmd *command, usual wire.Address) er
 	if c.timeout > 0 {
 		conn.preferFor = min(conn.preferFor, c.timeout/2)
 	}
-	if c.timeout > 0 && !cmd.each {
+	if c.timeout > 0 && !cmd.timeoutPerRequest {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, c.timeout)
 		defer cancel()
@@ -189,7 +189,7 @@ func (c *call) execute(ctx context.Context, cmd *command, usual wire.Address) er
 	conn.announce = func(at wire.Address) {
 		announced.Do(func() {
 			if at.String() != usual.String() && cmd.name != "check" {
-				fmt.Fprintf(c.notes, "%s: asking the node at %v\n", program, at)
+				fmt.Fprintf(c.stderr, "%s: asking the node at %v\n", program, at)
 			}
 		})
 	}
@@ -223,15 +223,15 @@ func suggestWord(cmd *command, operands []string, err error) error {
 	if len(operands) == 0 || !errors.As(err, new(*config.UsageError)) {
 		return err
 	}
-	if nearest := config.Nearest(operands[0], cmd.words); nearest != "" && nearest != operands[0] {
+	if nearest := config.Nearest(operands[0], cmd.subcommands); nearest != "" && nearest != operands[0] {
 		return config.Hint(err, "Did you mean \"%s %s %s\"?", program, cmd.name, nearest)
 	}
 	return err
 }
 
-// onlyItsFlags refuses flags that belong to another command.
-func onlyItsFlags(cmd *command, set *config.Set) error {
-	for name, by := range takers() {
+// checkCommandFlags refuses flags that belong to another command.
+func checkCommandFlags(cmd *command, set *config.Set) error {
+	for name, by := range commandsByFlag() {
 		if set.Given(name) && !slices.Contains(by, cmd.name) {
 			last := len(by) - 1
 			return config.Usagef("-%s goes with %s only", name,
@@ -242,7 +242,7 @@ func onlyItsFlags(cmd *command, set *config.Set) error {
 }
 
 // takers are the commands that take a flag, for each flag that not all take.
-func takers() map[string][]string {
+func commandsByFlag() map[string][]string {
 	by := map[string][]string{}
 	for _, cmd := range commands() {
 		for _, name := range cmd.flags {
@@ -258,7 +258,7 @@ func newOptions() (*options, *config.Set) {
 		ticketOptions: ticketOptions{every: 8 * time.Hour, life: 24 * time.Hour}}
 	set := config.New(program, intro())
 	set.Help = func(w io.Writer, operands []string) { help(set, w, operands) }
-	set.Offer = offer()
+	set.Offer = completionOffer()
 	set.Group("Flags, before or after the command")
 	set.Alternatives(&opts.connect, config.AdminAddress(config.DataDir()), "connect",
 		"the node's admin listener, or several with commas between them, of which the first that works is used; if it "+
@@ -305,7 +305,7 @@ func newOptions() (*options, *config.Set) {
 	set.Duration(&opts.every, "every", "how long a key encrypts, 10s to 720h")
 	set.Duration(&opts.life, "life", "how long a ticket resumes, up to 168h; as long as the servers' settings say")
 	set.Bool(&opts.dropOld, "drop-old", "end all tickets that were made before")
-	for name := range takers() { // who sets a variable for one command does not have the next one in mind
+	for name := range commandsByFlag() { // who sets a variable for one command does not have the next one in mind
 		set.Orders(name)
 	}
 	return opts, set
@@ -328,7 +328,7 @@ func intro() string {
 
 // help prints the usage of the command that the operands name, or of dc_admin as a whole.
 func help(set *config.Set, w io.Writer, operands []string) {
-	cmd, err := find(operands)
+	cmd, err := findCommand(operands)
 	if err != nil {
 		set.Usage(w)
 		return
@@ -338,22 +338,22 @@ func help(set *config.Set, w io.Writer, operands []string) {
 	set.Flags(w, append([]string{"connect", "json", "timeout", "certs"}, cmd.flags...)...)
 }
 
-func find(operands []string) (*command, error) {
+func findCommand(operands []string) (*command, error) {
 	if len(operands) == 0 {
-		return nil, config.Usagef("a command is needed, one of %s", strings.Join(names(), ", "))
+		return nil, config.Usagef("a command is needed, one of %s", strings.Join(commandNames(), ", "))
 	}
 	for _, cmd := range commands() {
 		if cmd.name == operands[0] {
 			return cmd, nil
 		}
 	}
-	if nearest := config.Nearest(operands[0], append(names(), "help")); nearest != "" {
+	if nearest := config.Nearest(operands[0], append(commandNames(), "help")); nearest != "" {
 		return nil, config.Usagef("there is no command %q: did you mean %q?", operands[0], nearest)
 	}
-	return nil, config.Usagef("there is no command %q: give one of %s", operands[0], strings.Join(names(), ", "))
+	return nil, config.Usagef("there is no command %q: give one of %s", operands[0], strings.Join(commandNames(), ", "))
 }
 
-func names() (names []string) {
+func commandNames() (names []string) {
 	for _, cmd := range commands() {
 		names = append(names, cmd.name)
 	}
@@ -361,8 +361,8 @@ func names() (names []string) {
 }
 
 // explain adds advice to an error of a call. goesOn is what the node still does when no answer came.
-func explain(err error, at wire.Address, timeout time.Duration, goesOn string) error {
-	var said *admin.Error
+func explain(err error, at wire.Address, timeout time.Duration, interruptHint string) error {
+	var nodeErr *admin.Error
 	var status *config.StatusError
 	switch {
 	case err == nil:
@@ -370,16 +370,16 @@ func explain(err error, at wire.Address, timeout time.Duration, goesOn string) e
 	case errors.As(err, &status):
 		return err
 	case errors.Is(err, raftstore.ErrLater):
-		return &config.StatusError{Err: err, Status: laterStatus}
-	case errors.As(err, &said):
-		if said.Hint != "" {
-			return config.Hint(said, "%s", said.Hint)
+		return &config.StatusError{Err: err, Status: exitNewerFormat}
+	case errors.As(err, &nodeErr):
+		if nodeErr.Hint != "" {
+			return config.Hint(nodeErr, "%s", nodeErr.Hint)
 		}
-		return said
-	case errors.Is(err, context.Canceled) && goesOn == "":
+		return nodeErr
+	case errors.Is(err, context.Canceled) && interruptHint == "":
 		return errors.New("interrupted")
 	case errors.Is(err, context.Canceled):
-		return config.Hint(errors.New("interrupted"), "%s", goesOn)
+		return config.Hint(errors.New("interrupted"), "%s", interruptHint)
 	case tlsconf.IsExplained(err):
 		return config.Hint(err, "-certs takes the directory with this machine's certificate: \"dc_admin certs show "+
 			"DIR\" shows it.")
@@ -402,16 +402,16 @@ func explain(err error, at wire.Address, timeout time.Duration, goesOn string) e
 		return config.Hint(fmt.Errorf("%v: %w", at, err), "%s", hint)
 	case errors.Is(err, context.DeadlineExceeded):
 		late := fmt.Errorf("%v: no answer within %v", at, timeout)
-		if goesOn == "" {
+		if interruptHint == "" {
 			return late
 		}
-		return config.Hint(late, "%s", goesOn)
+		return config.Hint(late, "%s", interruptHint)
 	}
 	return err
 }
 
 // none refuses operands of a command that takes none.
-func (c *call) none(name string) error {
+func (c *call) checkNoOperands(name string) error {
 	if len(c.operands) > 0 {
 		return config.Usagef("%s takes no operands, but was given %q", name, c.operands[0])
 	}
@@ -419,23 +419,23 @@ func (c *call) none(name string) error {
 }
 
 // done reports that a change was made.
-func (c *call) done(format string, args ...any) error {
+func (c *call) printSuccess(format string, args ...any) error {
 	if c.json {
-		return c.print(map[string]bool{"ok": true})
+		return c.printJSON(map[string]bool{"ok": true})
 	}
 	_, err := fmt.Fprintf(c.out, format+"\n", args...)
 	return err
 }
 
 // print writes v as JSON.
-func (c *call) print(v any) error {
+func (c *call) printJSON(v any) error {
 	enc := json.NewEncoder(c.out)
 	enc.SetIndent("", "  ")
 	return enc.Encode(v)
 }
 
 // clean replaces unprintable characters. Text from another node must not break a table or control the terminal.
-func clean(s string) string {
+func sanitize(s string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {
 			return r
@@ -449,5 +449,5 @@ func orDash(s string) string {
 	if s == "" {
 		return "-"
 	}
-	return clean(s)
+	return sanitize(s)
 }

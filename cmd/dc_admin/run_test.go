@@ -18,13 +18,13 @@ import (
 )
 
 // mistakes are command lines that get exit status 2 and a sentence, before any node is asked.
-func mistakes(t *testing.T, lines map[string]string) {
+func checkUsageErrors(t *testing.T, lines map[string]string) {
 	t.Helper()
 	t.Setenv("DC_ADMIN_CONNECT", "UNIX:"+filepath.Join(t.TempDir(), "nobody"))
 	for line, want := range lines {
 		err := run(t.Context(), strings.Fields(line), io.Discard, io.Discard)
 		want = "dc_admin: " + want + "\n\"dc_admin -h\" explains its use.\n"
-		if got := fails(t, err); got != want {
+		if got := errorOutput(t, err); got != want {
 			t.Errorf("%q: got  %s\nwant %s", line, got, want)
 		}
 		if code := config.Exit(program, err, io.Discard); code != 2 {
@@ -33,11 +33,11 @@ func mistakes(t *testing.T, lines map[string]string) {
 	}
 }
 
-func TestMistakes(t *testing.T) {
+func TestUsageErrors(t *testing.T) {
 	const all = "status, members, top, check, join, grant, leave, remove, transfer, compact, verify, backup, " +
 		"restore, flush, list, get, have, remove-session, records, convert-log, recover, rejoin, certs, seal-key, " +
 		"tickets, completion, version"
-	mistakes(t, map[string]string{
+	checkUsageErrors(t, map[string]string{
 		"":                 "a command is needed, one of " + all,
 		"-json":            "a command is needed, one of " + all,
 		"stat":             `there is no command "stat": did you mean "status"?`,
@@ -59,16 +59,16 @@ func TestMistakes(t *testing.T) {
 
 // The environment has settings for all commands. What one command is to do stands on its command line: a variable that
 // was forgotten would make a check of each backup.
-func TestNoOrdersFromTheEnvironment(t *testing.T) {
-	for name := range takers() {
+func TestCommandFlagsIgnoreEnvironment(t *testing.T) {
+	for name := range commandsByFlag() {
 		t.Setenv("DC_ADMIN_"+strings.ToUpper(strings.ReplaceAll(name, "-", "_")), "1")
 	}
 	t.Setenv("DC_ADMIN_JSON", "true")
-	serve(t, &fakeNode{status: aFollower})
+	serve(t, &fakeNode{status: followerStatus})
 	var out, notes bytes.Buffer
 	testutil.OK(t, run(t.Context(), []string{"status"}, &out, &notes))
-	if said := strings.Count(notes.String(), "is ignored"); said != len(takers()) {
-		t.Errorf("%d of %d variables are said to be ignored:\n%s", said, len(takers()), &notes)
+	if said := strings.Count(notes.String(), "is ignored"); said != len(commandsByFlag()) {
+		t.Errorf("%d of %d variables are said to be ignored:\n%s", said, len(commandsByFlag()), &notes)
 	}
 	if !strings.HasPrefix(out.String(), "{") {
 		t.Errorf("not in JSON: %s", &out)
@@ -77,25 +77,25 @@ func TestNoOrdersFromTheEnvironment(t *testing.T) {
 
 func TestHelp(t *testing.T) {
 	t.Setenv("STATE_DIRECTORY", "")
-	testutil.Golden(t, "help.golden", helps(t, "-h"))
+	testutil.Golden(t, "help.golden", runHelp(t, "-h"))
 	for _, cmd := range commands() {
 		name := cmd.name
-		got := helps(t, name, "-h")
+		got := runHelp(t, name, "-h")
 		testutil.Golden(t, "help-"+name+".golden", got)
 		for _, args := range [][]string{{"-?", name, "word"}, {"help", name}, {"help", name, "-json"}} {
-			if again := helps(t, args...); again != got {
+			if again := runHelp(t, args...); again != got {
 				t.Errorf("%q gives other help than -h after %s", args, name)
 			}
 		}
 	}
-	if helps(t, "help") != helps(t, "-h") {
+	if runHelp(t, "help") != runHelp(t, "-h") {
 		t.Error("help gives other help than -h")
 	}
 }
 
 func TestUnknownVariable(t *testing.T) {
 	t.Setenv("DC_ADMIN_CONECT", "UNIX:/x")
-	serve(t, &fakeNode{status: aFollower})
+	serve(t, &fakeNode{status: followerStatus})
 	var notes bytes.Buffer
 	testutil.OK(t, run(t.Context(), []string{"status"}, io.Discard, &notes))
 	if !strings.Contains(notes.String(), "DC_ADMIN_CONECT") {
@@ -103,7 +103,7 @@ func TestUnknownVariable(t *testing.T) {
 	}
 }
 
-func helps(t *testing.T, args ...string) string {
+func runHelp(t *testing.T, args ...string) string {
 	t.Helper()
 	var out bytes.Buffer
 	if err := run(t.Context(), args, &out, io.Discard); !errors.Is(err, config.ErrDone) {
@@ -116,7 +116,7 @@ func TestUnreachable(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("STATE_DIRECTORY", dir)
 	err := run(t.Context(), []string{"status"}, io.Discard, io.Discard)
-	got := strings.ReplaceAll(fails(t, err), dir, "/var/lib/distcache")
+	got := strings.ReplaceAll(errorOutput(t, err), dir, "/var/lib/distcache")
 	testutil.Golden(t, "unreachable.golden", got)
 	if code := config.Exit(program, err, io.Discard); code != 1 {
 		t.Errorf("exit status %d", code)
@@ -124,7 +124,7 @@ func TestUnreachable(t *testing.T) {
 }
 
 // listener takes connections and does with each what it is told.
-func listener(t *testing.T, serve func(net.Conn)) {
+func serveRaw(t *testing.T, serve func(net.Conn)) {
 	t.Helper()
 	l := testutil.Listen(t, "unix")
 	go func() {
@@ -140,8 +140,8 @@ func listener(t *testing.T, serve func(net.Conn)) {
 }
 
 func TestNoAdminListener(t *testing.T) {
-	listener(t, func(c net.Conn) { c.Close() })
-	got := fails(t, run(t.Context(), []string{"status"}, io.Discard, io.Discard))
+	serveRaw(t, func(c net.Conn) { c.Close() })
+	got := errorOutput(t, run(t.Context(), []string{"status"}, io.Discard, io.Discard))
 	if !strings.Contains(got, "not answered by an admin listener") || !strings.Contains(got,
 		"-connect takes the -admin address of a dc_server") {
 		t.Errorf("got %s", got)
@@ -149,21 +149,21 @@ func TestNoAdminListener(t *testing.T) {
 }
 
 // A node that is stopped or killed under a change is no reason to look for another address only.
-func TestNodeEndsBeforeItAnswers(t *testing.T) {
-	listener(t, func(c net.Conn) {
+func TestNodeExitsBeforeResponding(t *testing.T) {
+	serveRaw(t, func(c net.Conn) {
 		_, _ = http.ReadRequest(bufio.NewReader(c))
 		c.Close()
 	})
-	got := fails(t, run(t.Context(), []string{"compact"}, io.Discard, io.Discard))
+	got := errorOutput(t, run(t.Context(), []string{"compact"}, io.Discard, io.Discard))
 	if !strings.Contains(got, "dc_server ended before it answered") {
 		t.Errorf("got %s", got)
 	}
-	listener(t, func(c net.Conn) {
+	serveRaw(t, func(c net.Conn) {
 		_, _ = http.ReadRequest(bufio.NewReader(c))
 		_, _ = io.WriteString(c, "SSH-2.0-none\r\n")
 		c.Close()
 	})
-	if got := fails(t, run(t.Context(), []string{"compact"}, io.Discard, io.Discard)); strings.Contains(got, "ended") {
+	if got := errorOutput(t, run(t.Context(), []string{"compact"}, io.Discard, io.Discard)); strings.Contains(got, "ended") {
 		t.Errorf("with another service there: %s", got)
 	}
 }
@@ -171,7 +171,7 @@ func TestNodeEndsBeforeItAnswers(t *testing.T) {
 // A dc_client answers some commands. To all others it is told apart from a dc_server.
 func TestAdminOfDcClient(t *testing.T) {
 	answers := map[string]string{}
-	listener(t, func(c net.Conn) {
+	serveRaw(t, func(c net.Conn) {
 		defer c.Close()
 		r, err := http.ReadRequest(bufio.NewReader(c))
 		if err == nil {
@@ -190,19 +190,19 @@ func TestAdminOfDcClient(t *testing.T) {
 		`{"name":"IP:b:9001","state":"down","error":"refused","since":"2024-05-06T07:08:09Z"}],"refused":3}`
 	answers["/v1/status"] = "{" + servers
 	for _, args := range []string{"members", "join a:1", "leave", "remove n1", "transfer", "compact"} {
-		got := fails(t, run(t.Context(), strings.Fields(args), io.Discard, io.Discard))
+		got := errorOutput(t, run(t.Context(), strings.Fields(args), io.Discard, io.Discard))
 		if !strings.Contains(got, "not answered by an admin listener of dc_server: dc_client is there") ||
 			!strings.Contains(got, "It answers status, top and check.") {
 			t.Errorf("%q: got %s", args, got)
 		}
 	}
 	for _, first := range []bool{true, false} { // the first release has no overview
-		if out, status := checked(t); status != map[bool]int{true: 0, false: 1}[first] ||
+		if out, status := runCheck(t); status != map[bool]int{true: 0, false: 1}[first] ||
 			!first && out != "IP:b:9001: it is down\n" {
 			t.Errorf("check: exit status %d, got %s", status, out)
 		}
 		for _, command := range []string{"status", "top"} {
-			got := says(t, command)
+			got := mustRun(t, command)
 			for _, want := range []string{"IP:a:9001", "ready, used", "IP:b:9001", "down"} {
 				if !strings.Contains(got, want) {
 					t.Errorf("%s does not say %q:\n%s", command, want, got)
@@ -217,13 +217,13 @@ func TestAdminOfDcClient(t *testing.T) {
 	}
 }
 
-func TestNoAnswer(t *testing.T) {
-	listener(t, func(c net.Conn) { context.AfterFunc(t.Context(), func() { c.Close() }) })
-	got := fails(t, run(t.Context(), []string{"leave", "-timeout", "20ms"}, io.Discard, io.Discard))
+func TestResponseTimeout(t *testing.T) {
+	serveRaw(t, func(c net.Conn) { context.AfterFunc(t.Context(), func() { c.Close() }) })
+	got := errorOutput(t, run(t.Context(), []string{"leave", "-timeout", "20ms"}, io.Discard, io.Discard))
 	if !strings.Contains(got, "no answer within 20ms\nThe change may still take place") {
 		t.Errorf("got %s", got)
 	}
-	got = fails(t, run(t.Context(), []string{"status", "-timeout", "20ms"}, io.Discard, io.Discard))
+	got = errorOutput(t, run(t.Context(), []string{"status", "-timeout", "20ms"}, io.Discard, io.Discard))
 	if !strings.HasSuffix(got, "no answer within 20ms\n") {
 		t.Errorf("got %s", got)
 	}
@@ -235,13 +235,13 @@ func TestCompactInterrupted(t *testing.T) {
 		"no answer within 20ms": {"compact", "-timeout", "20ms"}} {
 		ctx, cancel := context.WithCancel(t.Context())
 		held := make(chan net.Conn, 10)
-		listener(t, func(c net.Conn) {
+		serveRaw(t, func(c net.Conn) {
 			held <- c
 			if name == "interrupted" {
 				cancel()
 			}
 		})
-		got := fails(t, run(ctx, args, io.Discard, io.Discard))
+		got := errorOutput(t, run(ctx, args, io.Discard, io.Discard))
 		if !strings.Contains(got, name+"\nThe node goes on compacting: \"dc_admin status\" says so until it is done.") {
 			t.Errorf("%q: got %s", args, got)
 		}
@@ -257,13 +257,13 @@ func TestCompactInterrupted(t *testing.T) {
 func TestInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	held := make(chan net.Conn, 10)
-	listener(t, func(c net.Conn) {
+	serveRaw(t, func(c net.Conn) {
 		held <- c
 		cancel()
 	})
 	want := "dc_admin: interrupted\nThe change may still take place: \"dc_admin members\" shows " +
 		"whether it did.\n"
-	if got := fails(t, run(ctx, []string{"leave"}, io.Discard, io.Discard)); got != want {
+	if got := errorOutput(t, run(ctx, []string{"leave"}, io.Discard, io.Discard)); got != want {
 		t.Errorf("got %s", got)
 	}
 	(<-held).Close()

@@ -85,7 +85,7 @@ func (c *call) showRings(path string) error {
 		list = append(list, sealRing{r.ID.String(), r.Fingerprint, r.Epoch.Seconds(), r.Until, i == len(rings)-1})
 	}
 	if c.json {
-		return c.print(list)
+		return c.printJSON(list)
 	}
 	tw := tabwriter.NewWriter(c.out, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(tw, "RING\tFINGERPRINT\tEPOCH\tUNTIL\t")

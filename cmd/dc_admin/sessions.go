@@ -16,19 +16,19 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// noSession is the exit status when there is no such session.
-const noSession = 3
+// exitNotFound is the exit status when there is no such session.
+const exitNotFound = 3
 
 // absent gives the error for a session that is not there its exit status.
-func absent(err error) error {
-	var said *admin.Error
-	if errors.As(err, &said) && said.Code == http.StatusNotFound {
-		return &config.StatusError{Err: said, Status: noSession}
+func withNotFoundStatus(err error) error {
+	var nodeErr *admin.Error
+	if errors.As(err, &nodeErr) && nodeErr.Code == http.StatusNotFound {
+		return &config.StatusError{Err: nodeErr, Status: exitNotFound}
 	}
 	return err
 }
 
-const audited = `The node's log notes who asked, and the beginning of the id.`
+const auditNote = `The node's log notes who asked, and the beginning of the id.`
 
 func getCommand() *command {
 	return &command{
@@ -38,7 +38,7 @@ func getCommand() *command {
 		about: `Shows when the session with that id expires, and the size of its data, whichever node has taken it. The
 id is in hex, as OpenSSL shows it, or the text itself with -raw. The data, which are TLS secrets, are
 shown in hex only with -with-data. Without such a session the exit status is 3.
-` + audited,
+` + auditNote,
 		flags:   []string{"raw", "with-data"},
 		timeout: readTimeout,
 		run:     get,
@@ -52,15 +52,15 @@ func haveCommand() *command {
 		summary:  "whether there is a session, for scripts",
 		about: `Prints nothing and exits with status 0 if there is a session with that id. Otherwise the exit status is
 3. The id is in hex, or the text itself with -raw.
-` + audited,
+` + auditNote,
 		flags:   []string{"raw"},
 		timeout: readTimeout,
 		run: func(ctx context.Context, c *call) error {
-			id, err := c.id("have")
+			id, err := c.sessionID("have")
 			if err == nil {
 				_, err = c.node.Session(ctx, id, false)
 			}
-			return absent(err)
+			return withNotFoundStatus(err)
 		},
 	}
 }
@@ -72,18 +72,18 @@ func removeSessionCommand() *command {
 		summary:  "remove one session",
 		about: `Removes the session with that id, so that no client resumes it. The id is in hex, or the text itself
 with -raw. Without such a session the exit status is 3. ("remove" is for nodes.)
-` + audited,
+` + auditNote,
 		flags:   []string{"raw"},
 		timeout: changeTimeout,
 		run: func(ctx context.Context, c *call) error {
-			id, err := c.id("remove-session")
+			id, err := c.sessionID("remove-session")
 			if err == nil {
 				err = c.node.RemoveSession(ctx, id)
 			}
 			if err != nil {
-				return absent(err)
+				return withNotFoundStatus(err)
 			}
-			return c.done("The session is removed.")
+			return c.printSuccess("The session is removed.")
 		},
 	}
 }
@@ -96,7 +96,7 @@ func listCommand() *command {
 		about: `Shows sessions whose ids begin with a prefix, in hex or as text with -raw: the id in hex, the time at
 which the session expires, and the size of its data. Of more than -limit, some are shown. The data,
 which are TLS secrets, are shown in hex only with -with-data, and for 50 sessions at most.
-` + audited,
+` + auditNote,
 		flags:   []string{"prefix", "limit", "raw", "with-data"},
 		timeout: readTimeout,
 		run:     list,
@@ -104,11 +104,11 @@ which are TLS secrets, are shown in hex only with -with-data, and for 50 session
 }
 
 // id is the only operand.
-func (c *call) id(command string) ([]byte, error) {
+func (c *call) sessionID(command string) ([]byte, error) {
 	if len(c.operands) != 1 {
 		return nil, config.Usagef("%s takes the id of one session", command)
 	}
-	id, err := c.bytes(c.operands[0])
+	id, err := c.parseID(c.operands[0])
 	if err == nil && wire.CheckID(id) != nil {
 		err = config.Usagef("an id has 1 to %d bytes, not %d", wire.MaxID, len(id))
 	}
@@ -116,7 +116,7 @@ func (c *call) id(command string) ([]byte, error) {
 }
 
 // bytes reads an id or its beginning.
-func (c *call) bytes(text string) ([]byte, error) {
+func (c *call) parseID(text string) ([]byte, error) {
 	if c.raw {
 		return []byte(text), nil
 	}
@@ -128,37 +128,37 @@ func (c *call) bytes(text string) ([]byte, error) {
 }
 
 func get(ctx context.Context, c *call) error {
-	id, err := c.id("get")
+	id, err := c.sessionID("get")
 	if err != nil {
 		return err
 	}
 	s, err := c.node.Session(ctx, id, c.withData)
 	if err != nil {
-		return absent(err)
+		return withNotFoundStatus(err)
 	}
 	if c.json {
-		return c.print(s)
+		return c.printJSON(s)
 	}
 	tw := tabwriter.NewWriter(c.out, 0, 0, 3, ' ', 0)
-	fmt.Fprintf(tw, "id\t%s\n", clean(s.ID))
-	fmt.Fprintf(tw, "expires\t%s\n", expires(s.Expires))
+	fmt.Fprintf(tw, "id\t%s\n", sanitize(s.ID))
+	fmt.Fprintf(tw, "expires\t%s\n", formatExpiry(s.Expires))
 	fmt.Fprintf(tw, "size\t%s%s\n", bytesize.Format(int64(s.Size)), map[bool]string{true: ", sealed"}[s.Sealed])
 	if c.withData {
-		fmt.Fprintf(tw, "data\t%s\n", clean(s.Data))
+		fmt.Fprintf(tw, "data\t%s\n", sanitize(s.Data))
 	}
 	return tw.Flush()
 }
 
 // expires is when a session or record does, and how long that is from now by this machine's clock.
-func expires(at time.Time) string {
-	return at.Local().Format(time.DateTime) + ", in " + uptime(int64(max(0, time.Until(at).Seconds())))
+func formatExpiry(at time.Time) string {
+	return at.Local().Format(time.DateTime) + ", in " + formatSeconds(int64(max(0, time.Until(at).Seconds())))
 }
 
 func list(ctx context.Context, c *call) error {
-	if err := c.none("list"); err != nil {
+	if err := c.checkNoOperands("list"); err != nil {
 		return err
 	}
-	prefix, err := c.bytes(c.prefix)
+	prefix, err := c.parseID(c.prefix)
 	if err != nil {
 		return err
 	}
@@ -172,7 +172,7 @@ func list(ctx context.Context, c *call) error {
 	}
 	if c.json {
 		found.Sessions = append([]raftstore.Session{}, found.Sessions...)
-		return c.print(found)
+		return c.printJSON(found)
 	}
 	tw := tabwriter.NewWriter(c.out, 0, 0, 3, ' ', 0)
 	fmt.Fprint(tw, "ID\tEXPIRES\tSIZE")
@@ -181,9 +181,9 @@ func list(ctx context.Context, c *call) error {
 	}
 	fmt.Fprintln(tw)
 	for _, s := range found.Sessions {
-		fmt.Fprintf(tw, "%s\t%s\t%d", clean(s.ID), expires(s.Expires), s.Size)
+		fmt.Fprintf(tw, "%s\t%s\t%d", sanitize(s.ID), formatExpiry(s.Expires), s.Size)
 		if c.withData {
-			fmt.Fprintf(tw, "\t%s", clean(s.Data))
+			fmt.Fprintf(tw, "\t%s", sanitize(s.Data))
 		}
 		fmt.Fprintln(tw)
 	}
@@ -191,7 +191,7 @@ func list(ctx context.Context, c *call) error {
 		return err
 	}
 	if found.More {
-		fmt.Fprintf(c.notes, "There are more than these %d.\n", len(found.Sessions))
+		fmt.Fprintf(c.stderr, "There are more than these %d.\n", len(found.Sessions))
 	}
 	return nil
 }

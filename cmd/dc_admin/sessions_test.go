@@ -40,7 +40,7 @@ type sessionNode struct {
 func (n sessionNode) Status() raftstore.Status { return n.store.Status() }
 
 // exits runs dc_admin and returns its exit status, and what it prints.
-func exits(t *testing.T, args ...string) (code int, out, notes string) {
+func runWithStatus(t *testing.T, args ...string) (code int, out, notes string) {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
 	code = config.Exit(program, run(t.Context(), args, &stdout, &stderr), &stderr)
@@ -69,7 +69,7 @@ func TestSessions(t *testing.T) {
 		{"remove-session -raw alpha", 3, "", "dc_admin: there is no such session\n"},
 		{"list -json -prefix ff", 0, `"sessions": []`, ""},
 	} {
-		code, out, notes := exits(t, strings.Fields(test.args)...)
+		code, out, notes := runWithStatus(t, strings.Fields(test.args)...)
 		if code != test.code || !strings.Contains(out, test.out) || notes != test.notes {
 			t.Errorf("%s: exit status %d, printed %q and %q", test.args, code, out, notes)
 		}
@@ -83,7 +83,7 @@ func TestBackupAndRestore(t *testing.T) {
 	s := withSessions(t, "alpha", "beta")
 	dir := t.TempDir()
 	file := filepath.Join(dir, "backup")
-	if got := says(t, "backup", file); !strings.HasPrefix(got, "2 sessions, 42 B, are in ") {
+	if got := mustRun(t, "backup", file); !strings.HasPrefix(got, "2 sessions, 42 B, are in ") {
 		t.Errorf("said %q", got)
 	}
 	if fi, err := os.Stat(file); err != nil || fi.Mode() != 0o600 {
@@ -92,16 +92,16 @@ func TestBackupAndRestore(t *testing.T) {
 	whole, err := os.ReadFile(file)
 	testutil.OK(t, err)
 	piped := filepath.Join(dir, "piped")
-	testutil.OK(t, os.WriteFile(piped, []byte(says(t, "backup", "-")), 0o600))
+	testutil.OK(t, os.WriteFile(piped, []byte(mustRun(t, "backup", "-")), 0o600))
 	for _, file := range []string{file, piped} {
-		got := says(t, "backup", "-verify", file)
+		got := mustRun(t, "backup", "-verify", file)
 		if !strings.HasPrefix(got, "The backup is whole: 2 sessions, 42 B.\n") {
 			t.Errorf("of %s it said %q", file, got)
 		}
 	}
 	refused := func(file, part string) {
 		t.Helper()
-		if code, _, notes := exits(t, "restore", file); code != 1 || !strings.Contains(notes, part) || s.Len() != 2 {
+		if code, _, notes := runWithStatus(t, "restore", file); code != 1 || !strings.Contains(notes, part) || s.Len() != 2 {
 			t.Errorf("exit status %d, %d sessions, said %q", code, s.Len(), notes)
 		}
 	}
@@ -111,18 +111,18 @@ func TestBackupAndRestore(t *testing.T) {
 	refused(cut, "cut: the backup is damaged: it is cut off after 2 sessions")
 	refused(filepath.Join(dir, "none"), "no such file")
 
-	if code, _, notes := exits(t, "flush", "sessions"); code != 2 || !strings.Contains(notes, "drops all 2 TLS") {
+	if code, _, notes := runWithStatus(t, "flush", "sessions"); code != 2 || !strings.Contains(notes, "drops all 2 TLS") {
 		t.Errorf("exit status %d, said %q", code, notes)
 	}
 
-	if got := says(t, "flush", "sessions", "-yes"); got != "All 2 sessions are dropped.\n" || s.Len() != 0 {
+	if got := mustRun(t, "flush", "sessions", "-yes"); got != "All 2 sessions are dropped.\n" || s.Len() != 0 {
 		t.Errorf("said %q, %d sessions are left", got, s.Len())
 	}
 	want := "2 sessions are there. 0 of the backup had expired.\n"
-	if got := says(t, "restore", file); got != want || s.Len() != 2 {
+	if got := mustRun(t, "restore", file); got != want || s.Len() != 2 {
 		t.Errorf("said %q, %d sessions", got, s.Len())
 	}
-	if got := says(t, "restore", file, "-discard"); got != want {
+	if got := mustRun(t, "restore", file, "-discard"); got != want {
 		t.Errorf("said %q", got)
 	}
 }
@@ -136,35 +136,35 @@ func TestFlush(t *testing.T) {
 	}
 	put()
 	file := filepath.Join(t.TempDir(), "backup")
-	if got := says(t, "backup", file); !strings.HasPrefix(got, "2 sessions and 1 records, 47 B, are in ") {
+	if got := mustRun(t, "backup", file); !strings.HasPrefix(got, "2 sessions and 1 records, 47 B, are in ") {
 		t.Errorf("said %q", got)
 	}
-	if _, _, notes := exits(t, "restore", file); !strings.Contains(notes, "has 2 sessions and 1 records: a restore") {
+	if _, _, notes := runWithStatus(t, "restore", file); !strings.Contains(notes, "has 2 sessions and 1 records: a restore") {
 		t.Errorf("said %q", notes)
 	}
-	if code, _, notes := exits(t, "flush", "records"); code != 2 || !strings.Contains(notes, "drops all 1 records") {
+	if code, _, notes := runWithStatus(t, "flush", "records"); code != 2 || !strings.Contains(notes, "drops all 1 records") {
 		t.Errorf("exit status %d, said %q", code, notes)
 	}
-	if got := says(t, "flush", "records", "-yes", "-json"); got != "{\n  \"records\": 1\n}\n" || s.Len() != 2 {
+	if got := mustRun(t, "flush", "records", "-yes", "-json"); got != "{\n  \"records\": 1\n}\n" || s.Len() != 2 {
 		t.Errorf("said %q, %d are left", got, s.Len())
 	}
 	put()
-	if got := says(t, "flush", "sessions", "-yes"); got != "All 2 sessions are dropped.\n" || s.Len() != 1 {
+	if got := mustRun(t, "flush", "sessions", "-yes"); got != "All 2 sessions are dropped.\n" || s.Len() != 1 {
 		t.Errorf("said %q, %d are left", got, s.Len())
 	}
 	want := "2 sessions and 1 records are there. 0 of the backup had expired.\n"
-	if got := says(t, "restore", file, "-discard"); got != want {
+	if got := mustRun(t, "restore", file, "-discard"); got != want {
 		t.Errorf("said %q", got)
 	}
 }
 
 // breaking is a node that ends in the middle of a backup.
-type breaking struct {
+type truncatingStore struct {
 	*raftstore.Store
 	after int64
 }
 
-func (b breaking) Backup(ctx context.Context, w io.Writer) error {
+func (b truncatingStore) Backup(ctx context.Context, w io.Writer) error {
 	r, out := io.Pipe()
 	go func() { out.CloseWithError(b.Store.Backup(ctx, out)) }()
 	defer r.Close()
@@ -174,14 +174,14 @@ func (b breaking) Backup(ctx context.Context, w io.Writer) error {
 	return io.ErrClosedPipe
 }
 
-// TestBackupThatBreaks: the file from before stays, and nothing beside it.
-func TestBackupThatBreaks(t *testing.T) {
+// TestTruncatedBackup: the file from before stays, and nothing beside it.
+func TestTruncatedBackup(t *testing.T) {
 	s := withSessions(t, "alpha")
-	serve(t, &fakeNode{Sessions: breaking{s, 150}})
+	serve(t, &fakeNode{Sessions: truncatingStore{s, 150}})
 	dir := t.TempDir()
 	file := filepath.Join(dir, "backup")
 	testutil.OK(t, os.WriteFile(file, []byte("the one before"), 0o600))
-	if code, _, notes := exits(t, "backup", file); code != 1 || !strings.Contains(notes, "the node ended before") {
+	if code, _, notes := runWithStatus(t, "backup", file); code != 1 || !strings.Contains(notes, "the node ended before") {
 		t.Errorf("exit status %d, said %q", code, notes)
 	}
 	if b, err := os.ReadFile(file); err != nil || string(b) != "the one before" {
@@ -200,9 +200,9 @@ func TestBackupToALink(t *testing.T) {
 	testutil.OK(t, os.WriteFile(file, []byte("the one before"), 0o644))
 	testutil.OK(t, os.Symlink(file, link))
 	testutil.OK(t, syscall.Mkfifo(pipe, 0o600))
-	says(t, "backup", link)
-	says(t, "backup", "-verify", file)
-	if code, _, notes := exits(t, "backup", pipe); code != 1 || !strings.Contains(notes, "is not a regular file") {
+	mustRun(t, "backup", link)
+	mustRun(t, "backup", "-verify", file)
+	if code, _, notes := runWithStatus(t, "backup", pipe); code != 1 || !strings.Contains(notes, "is not a regular file") {
 		t.Errorf("exit status %d, said %q", code, notes)
 	}
 	for path, want := range map[string]os.FileMode{file: 0, link: os.ModeSymlink, pipe: os.ModeNamedPipe} {
@@ -212,9 +212,9 @@ func TestBackupToALink(t *testing.T) {
 	}
 }
 
-func TestSessionMistakes(t *testing.T) {
+func TestSessionUsageErrors(t *testing.T) {
 	const notHex = "an id is given in hex, two digits for each byte; -raw takes it as it is"
-	mistakes(t, map[string]string{
+	checkUsageErrors(t, map[string]string{
 		"backup":                               "backup takes one file, or - for standard output",
 		"restore":                              "restore takes one file, or - for standard input",
 		"get":                                  "get takes the id of one session",

@@ -26,7 +26,7 @@ what work for dc_admin is under way, and whose clocks are wrong.`,
 }
 
 func status(ctx context.Context, c *call) error {
-	if err := c.none("status"); err != nil {
+	if err := c.checkNoOperands("status"); err != nil {
 		return err
 	}
 	s, err := c.node.Status(ctx)
@@ -37,110 +37,110 @@ func status(ctx context.Context, c *call) error {
 		return err
 	}
 	if c.json {
-		return c.print(s)
+		return c.printJSON(s)
 	}
 	if admin.Leaderless(s) {
 		list, _ := c.node.Members(ctx) // WhyNoLeader says less without a list
-		c.saysNoLeader(s, list)
+		c.printNoLeader(s, list)
 		if raftstore.MajorityLost(list) != nil {
 			s.Reason = "" // which is that
 		}
 	}
 	tw := tabwriter.NewWriter(c.out, 0, 0, 3, ' ', 0)
 	line := func(name, format string, args ...any) { fmt.Fprintf(tw, name+"\t"+format+"\n", args...) }
-	line("node", "%s", clean(s.Node))
+	line("node", "%s", sanitize(s.Node))
 	if s.ID != "" {
-		line("id", "%s", clean(s.ID))
+		line("id", "%s", sanitize(s.ID))
 	}
-	line("state", "%s", state(s))
+	line("state", "%s", formatState(s))
 	if s.Reason != "" {
-		line("reason", "%s", clean(s.Reason))
+		line("reason", "%s", sanitize(s.Reason))
 	}
 	if s.Doing != "" {
-		line("under way", "%s", clean(s.Doing))
+		line("under way", "%s", sanitize(s.Doing))
 	}
 	if s.Version != "" { // a node of an older version reports neither
-		line("version", "%s, up %s", clean(s.Version), uptime(s.Uptime))
+		line("version", "%s, up %s", sanitize(s.Version), formatSeconds(s.Uptime))
 	}
 	if s.Certificate != "" && s.Expires != nil {
-		line("certificate", "%s, %s", clean(s.Certificate), strings.TrimPrefix(admin.Validity(*s.Expires), "is valid "))
+		line("certificate", "%s, %s", sanitize(s.Certificate), strings.TrimPrefix(admin.Validity(*s.Expires), "is valid "))
 	}
 	if s.Insecure {
 		line("peer port", "without certificates: whoever reaches it can read and change every session")
 	}
-	line("sessions", "%s", sessions(s))
-	if what := sealing(s); what != "" {
+	line("sessions", "%s", formatUsage(s))
+	if what := formatSealing(s); what != "" {
 		line("sealing", "%s", what)
 	}
 	if what := olderRings(s); what != "" {
 		line("older rings", "%s", what)
 	}
 	if s.SealTrouble != "" {
-		line("seal key", "%s", clean(s.SealTrouble))
+		line("seal key", "%s", sanitize(s.SealTrouble))
 	}
 	if s.Role != admin.RoleMemory {
-		if what := clean(admin.Level(s)); what != "" {
+		if what := sanitize(admin.Level(s)); what != "" {
 			line("level", "%s", what)
 		}
 		line("address", "%s", orDash(s.Address))
-		line("leader", "%s", leader(s))
+		line("leader", "%s", formatLeader(s))
 		line("term", "%d", s.Term)
 		line("applied index", "%d (log %d, committed %d, on disk %d)%s", s.Applied, s.LastIndex, s.Commit, s.Flushed,
-			lagging(s.Lag))
-		line("files", "state %s, log %s%s%s", bytesize.Format(s.StateSize), bytesize.Format(s.LogSize), logKind(s),
-			givenBack(s.LogFree))
+			lagSuffix(s.Lag))
+		line("files", "state %s, log %s%s%s", bytesize.Format(s.StateSize), bytesize.Format(s.LogSize), logKindSuffix(s),
+			freeSpaceSuffix(s.LogFree))
 		if s.DiskReserve > 0 {
 			line("disk", "%s free, reserve %s", bytesize.Format(s.DiskFree), bytesize.Format(s.DiskReserve))
 		}
 		if s.DiskTrouble != "" {
-			line("trouble", "%s", clean(s.DiskTrouble))
+			line("trouble", "%s", sanitize(s.DiskTrouble))
 		}
 		if s.DiskSlow != "" {
-			line("trouble", "%s", clean(s.DiskSlow))
+			line("trouble", "%s", sanitize(s.DiskSlow))
 		}
 		line("reads", "%s", orDash(s.Reads))
 		if s.Clocks != "" {
-			line("clocks", "%s", clean(s.Clocks))
+			line("clocks", "%s", sanitize(s.Clocks))
 		}
 	}
 	return tw.Flush()
 }
 
 // lagging says how far a node is behind its leader, to follow the applied index.
-func lagging(lag uint64) string {
+func lagSuffix(lag uint64) string {
 	if lag == 0 {
 		return ""
 	}
 	return fmt.Sprintf(", %d behind the leader", lag)
 }
 
-func state(s raftstore.Status) string {
+func formatState(s raftstore.Status) string {
 	switch {
 	case s.Role == admin.RoleMemory:
 		return "keeps sessions in memory only"
 	case s.Voter:
-		return clean(string(s.Role)) + ", voter"
+		return sanitize(string(s.Role)) + ", voter"
 	}
-	return clean(string(s.Role)) + ", not a voter"
+	return sanitize(string(s.Role)) + ", not a voter"
 }
 
-// logKind names the kind of log, to follow the log's size.
-func logKind(s raftstore.Status) string {
+// logKindSuffix names the kind of log, to follow the log's size.
+func logKindSuffix(s raftstore.Status) string {
 	if s.LogKind == "" {
 		return "" // a node of an older version
 	}
-	return " (" + clean(s.LogKind) + ")"
+	return " (" + sanitize(s.LogKind) + ")"
 }
 
-// givenBack says how much of the log's file is free, to follow the log's size.
-func givenBack(free int64) string {
+// freeSpaceSuffix says how much of the log's file is free, to follow the log's size.
+func freeSpaceSuffix(free int64) string {
 	if free == 0 {
 		return ""
 	}
 	return ", " + bytesize.Format(free) + " of it free, given back when the node next starts"
 }
 
-func sessions(s raftstore.Status) string {
+func formatUsage(s raftstore.Status) string {
 	text := fmt.Sprint(s.Sessions)
 	if s.Records > 0 {
 		text = fmt.Sprintf("%d, and %d records,", s.Sessions-s.Records, s.Records)
@@ -157,20 +157,20 @@ func sessions(s raftstore.Status) string {
 }
 
 // sealing says whether session data are encrypted; empty without a key.
-func sealing(s raftstore.Status) string {
+func formatSealing(s raftstore.Status) string {
 	switch {
 	case s.SealedBy == "":
 		return ""
 	case s.SealsWith == "":
 		return "not yet: new sessions are in the clear until all members have a seal key"
 	case s.Plain > 0:
-		return fmt.Sprintf("with ring %s; %d sessions and records from before are in the clear", clean(s.SealsWith),
+		return fmt.Sprintf("with ring %s; %d sessions and records from before are in the clear", sanitize(s.SealsWith),
 			s.Plain)
 	case s.SealedSince == nil:
 		return fmt.Sprintf("with ring %s; this node's files may still have session data in the clear",
-			clean(s.SealsWith))
+			sanitize(s.SealsWith))
 	}
-	return fmt.Sprintf("with ring %s; all files sealed since %s", clean(s.SealsWith),
+	return fmt.Sprintf("with ring %s; all files sealed since %s", sanitize(s.SealsWith),
 		s.SealedSince.Format(time.RFC3339))
 }
 
@@ -192,18 +192,18 @@ func olderRings(s raftstore.Status) string {
 	return ""
 }
 
-func leader(s raftstore.Status) string {
+func formatLeader(s raftstore.Status) string {
 	switch {
 	case s.Leader == "" && s.LeaderAt == "":
 		return "none"
 	case s.LeaderAt == "":
-		return clean(s.Leader)
+		return sanitize(s.Leader)
 	}
-	return orDash(s.Leader) + " at " + clean(s.LeaderAt)
+	return orDash(s.Leader) + " at " + sanitize(s.LeaderAt)
 }
 
 // uptime formats a length of time in its two largest units.
-func uptime(seconds int64) string {
+func formatSeconds(seconds int64) string {
 	switch {
 	case seconds < 60:
 		return fmt.Sprintf("%ds", seconds)

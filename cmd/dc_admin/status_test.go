@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-var aFollower = raftstore.Status{
+var followerStatus = raftstore.Status{
 	Node: "n2", ID: "n2/3f9c0a51", Address: "10.0.0.2:7001", Role: raftstore.RoleFollower, Voter: true,
 	Leader: "n1", LeaderAt: "10.0.0.1:7001", Term: 7,
 	LastIndex: 120345, Commit: 120345, Applied: 120344, Flushed: 120100,
@@ -23,17 +23,17 @@ func TestStatus(t *testing.T) {
 		Node: "n1", Role: raftstore.RoleLeader, Voter: true, Leader: "n1", Term: 2,
 		LastIndex: 4, Commit: 4, Applied: 4, Sessions: 1, StateSize: 1000, LogSize: 32 << 10, Reads: "local",
 	}
-	lost := aFollower
+	lost := followerStatus
 	lost.Role, lost.Voter, lost.Leader, lost.LeaderAt = raftstore.RoleRemoved, false, "", ""
 	lost.Reason = "this node was removed from its cluster\x1b[31m\nby n1"
-	busy := aFollower
+	busy := followerStatus
 	busy.Doing = "compacting its files"
 	busy.LogKind, busy.LogFree = "bolt", 1000000
 	busy.Clocks = "n3 is 1h0m0s ahead"
 	busy.Bytes, busy.MaxBytes, busy.Records = 30<<20, 8<<30, 567
 	busy.DiskFree, busy.DiskReserve = 200<<20, 256<<20
 	busy.DiskTrouble = "the disk is nearly full: 200.0 MiB free, and the reserve is 256.0 MiB"
-	turning, sealed := aFollower, aFollower
+	turning, sealed := followerStatus, followerStatus
 	turning.SealedBy = "1b7f3c5a9d2e4f60:7d1f"
 	turning.SealTrouble = "n3 has no seal key, and n2 has one: n3 needs a copy of that key file"
 	sealed.SealedBy, sealed.SealsWith, sealed.Plain = turning.SealedBy, "1b7f3c5a9d2e4f60", 12
@@ -52,23 +52,23 @@ func TestStatus(t *testing.T) {
 		"status-newring":  &fakeNode{status: newer},
 		"status-sealed":   &fakeNode{status: sealed},
 		"status-busy":     &fakeNode{status: busy},
-		"status-follower": &fakeNode{status: aFollower},
+		"status-follower": &fakeNode{status: followerStatus},
 		"status-alone":    &fakeNode{status: alone},
 		"status-removed":  &fakeNode{status: lost},
 		"status-memory":   admin.Memory{Name: "n1", Limit: 500, Sessions: func() int { return 17 }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			serve(t, node)
-			testutil.Golden(t, name+".golden", says(t, "status"))
+			testutil.Golden(t, name+".golden", mustRun(t, "status"))
 		})
 	}
 }
 
 func TestStatusJSON(t *testing.T) {
-	serve(t, &fakeNode{status: aFollower})
+	serve(t, &fakeNode{status: followerStatus})
 	for _, args := range [][]string{{"status", "-json"}, {"-json", "status"}} {
 		var got raftstore.Status
-		if err := json.Unmarshal([]byte(says(t, args...)), &got); err != nil || got != aFollower {
+		if err := json.Unmarshal([]byte(mustRun(t, args...)), &got); err != nil || got != followerStatus {
 			t.Errorf("%q: got %+v, %v", args, got, err)
 		}
 	}
@@ -79,7 +79,7 @@ func TestUptime(t *testing.T) {
 		0: "0s", 59: "59s", 60: "1m0s", 3599: "59m59s", 3600: "1h0m", 86399: "23h59m", 86400: "1d0h",
 		360 * 86400: "360d0h",
 	} {
-		if got := uptime(n); got != want {
+		if got := formatSeconds(n); got != want {
 			t.Errorf("%d: got %s, want %s", n, got, want)
 		}
 	}

@@ -23,10 +23,10 @@ type ticketOptions struct {
 
 func ticketsCommand() *command {
 	return &command{
-		name:     "tickets",
-		operands: "[NAME | create NAME | rotate NAME | delete NAME]",
-		words:    []string{"create", "rotate", "delete"},
-		summary:  "keys of TLS session tickets, which servers share",
+		name:        "tickets",
+		operands:    "[NAME | create NAME | rotate NAME | delete NAME]",
+		subcommands: []string{"create", "rotate", "delete"},
+		summary:     "keys of TLS session tickets, which servers share",
 		about: `With the same keys, each server of a fleet resumes the TLS sessions that another negotiated. The
 cluster keeps them as named sets and makes new ones in time; dc_client -tickets brings them to the
 servers on its machine.
@@ -50,7 +50,7 @@ func ticketKeys(ctx context.Context, c *call) error {
 	if len(c.operands) > 0 {
 		name = c.operands[0]
 	}
-	if slices.Contains(ticketsCommand().words, name) {
+	if slices.Contains(ticketsCommand().subcommands, name) {
 		if verb, name = name, ""; len(c.operands) == 2 {
 			name = c.operands[1]
 		}
@@ -72,30 +72,30 @@ func ticketKeys(ctx context.Context, c *call) error {
 			return err
 		}
 		if !c.json {
-			fmt.Fprint(c.notes, shortOf(c.every, c.life))
+			fmt.Fprint(c.stderr, keyLimitWarnings(c.every, c.life))
 		}
-		return c.done("The set %s is there. \"dc_client -tickets %[1]s=FORMAT:FILE\" brings its keys to servers.", name)
+		return c.printSuccess("The set %s is there. \"dc_client -tickets %[1]s=FORMAT:FILE\" brings its keys to servers.", name)
 	case "rotate":
 		if err := c.node.RotateTickets(ctx, name, c.dropOld); err != nil {
 			return err
 		}
 		if c.dropOld {
-			return c.done("All keys of %s are new. Servers have them within minutes; no ticket from before resumes "+
+			return c.printSuccess("All keys of %s are new. Servers have them within minutes; no ticket from before resumes "+
 				"then.",
 				name)
 		}
-		return c.done("The next key of %s encrypts within minutes.", name)
+		return c.printSuccess("The next key of %s encrypts within minutes.", name)
 	case "delete":
 		if err := c.node.DeleteTickets(ctx, name); err != nil {
 			return err
 		}
-		return c.done("The set %s is deleted. Servers get random keys, each its own, within minutes.", name)
+		return c.printSuccess("The set %s is deleted. Servers get random keys, each its own, within minutes.", name)
 	}
 	return c.showTickets(ctx, name)
 }
 
-// shortOf names the servers that can't resume tickets for their whole life, as they have too few keys for that.
-func shortOf(every, life time.Duration) string {
+// keyLimitWarnings names the servers that can't resume tickets for their whole life, as they have too few keys for that.
+func keyLimitWarnings(every, life time.Duration) string {
 	by := map[int][]string{}
 	for i := range tickets.Formats {
 		f := &tickets.Formats[i]
@@ -112,13 +112,13 @@ func shortOf(every, life time.Duration) string {
 		}
 		old := time.Duration(keeps - 2) // one encrypts, one is the next
 		fmt.Fprintf(&b, "%s: these servers have %d keys, and resume tickets for %s; -every %s would do for %s.\n",
-			names, keeps, spoken(old*every), spoken(life/old), spoken(life))
+			names, keeps, formatDuration(old*every), formatDuration(life/old), formatDuration(life))
 	}
 	return b.String()
 }
 
 // spoken is a duration without the zeros at its end.
-func spoken(d time.Duration) string {
+func formatDuration(d time.Duration) string {
 	s := d.Round(time.Second).String()
 	if strings.HasSuffix(s, "m0s") {
 		s = s[:len(s)-2]
@@ -135,7 +135,7 @@ func (c *call) showTickets(ctx context.Context, name string) error {
 		return err
 	}
 	if c.json {
-		return c.print(sets)
+		return c.printJSON(sets)
 	}
 	if len(sets) == 0 {
 		_, err := fmt.Fprintln(c.out, "There is no set of ticket keys. \"dc_admin tickets create NAME\" makes one.")
@@ -152,13 +152,13 @@ func (c *call) showTickets(ctx context.Context, name string) error {
 		for _, k := range s.Keys {
 			switch k.State {
 			case "encrypts":
-				key, age = k.ID, spoken(time.Since(k.From))
+				key, age = k.ID, formatDuration(time.Since(k.From))
 			case "next":
-				next = spoken(time.Until(k.From))
+				next = formatDuration(time.Until(k.From))
 			}
 		}
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%d\t%s\t%d\n", clean(s.Name), clean(key), age, next, len(s.Keys),
-			spoken(time.Duration(s.Life)*time.Second), len(s.Agents))
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%d\t%s\t%d\n", sanitize(s.Name), sanitize(key), age, next, len(s.Keys),
+			formatDuration(time.Duration(s.Life)*time.Second), len(s.Agents))
 	}
 	if err := tw.Flush(); err != nil {
 		return err
@@ -179,17 +179,17 @@ func (c *call) showTicketProblems(s *admin.TicketSet) {
 	}
 	if len(problems) > 0 {
 		fmt.Fprintf(c.out, "\n%s: the keys do not reach the servers on %d of %d machines. \"dc_admin tickets %[1]s\" "+
-			"lists them.\n  %[4]s\n", clean(s.Name), len(problems), len(s.Agents), clean(problems[0]))
+			"lists them.\n  %[4]s\n", sanitize(s.Name), len(problems), len(s.Agents), sanitize(problems[0]))
 	}
 }
 
 func (c *call) showTicketSet(s *admin.TicketSet) error {
-	fmt.Fprintf(c.out, "%s: a new key every %s, tickets live for %s\n\n", clean(s.Name),
-		spoken(time.Duration(s.Every)*time.Second), spoken(time.Duration(s.Life)*time.Second))
+	fmt.Fprintf(c.out, "%s: a new key every %s, tickets live for %s\n\n", sanitize(s.Name),
+		formatDuration(time.Duration(s.Every)*time.Second), formatDuration(time.Duration(s.Life)*time.Second))
 	tw := tabwriter.NewWriter(c.out, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(tw, "KEY\tSTATE\tENCRYPTS FROM\tDECRYPTS UNTIL")
 	for _, k := range s.Keys {
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\n", clean(k.ID), clean(k.State), k.From.Local().Format(time.DateTime),
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\n", sanitize(k.ID), sanitize(k.State), k.From.Local().Format(time.DateTime),
 			k.Until.Local().Format(time.DateTime))
 	}
 	if err := tw.Flush(); err != nil {
@@ -212,8 +212,8 @@ func (c *call) showTicketSet(s *admin.TicketSet) error {
 			if f.Problem != "" {
 				key += ": " + f.Problem
 			}
-			fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s ago\n", clean(a.Host), clean(f.Format), clean(f.File), clean(key),
-				spoken(time.Since(a.At)))
+			fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s ago\n", sanitize(a.Host), sanitize(f.Format), sanitize(f.File), sanitize(key),
+				formatDuration(time.Since(a.At)))
 		}
 	}
 	return tw.Flush()

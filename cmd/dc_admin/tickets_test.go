@@ -16,19 +16,19 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A keepingNode is a node with records that can be listed.
-type keepingNode struct {
+// A recordNode is a node with records that can be listed.
+type recordNode struct {
 	*fakeNode
 	store.Records
 	keys map[string]bool
 }
 
-func (n *keepingNode) Put(ctx context.Context, key []byte, r wire.Record, c wire.Condition) (uint64, error) {
+func (n *recordNode) Put(ctx context.Context, key []byte, r wire.Record, c wire.Condition) (uint64, error) {
 	n.keys[string(key)] = true
 	return n.Records.Put(ctx, key, r, c)
 }
 
-func (n *keepingNode) RecordKeys(_ context.Context, prefix []byte, _ int) (keys [][]byte, _ error) {
+func (n *recordNode) RecordKeys(_ context.Context, prefix []byte, _ int) (keys [][]byte, _ error) {
 	for key := range n.keys {
 		if bytes.HasPrefix([]byte(key), prefix) {
 			keys = append(keys, []byte(key))
@@ -48,31 +48,31 @@ func (s afterPut) Put(ctx context.Context, key []byte, r wire.Record, c wire.Con
 	return s.Records.Put(ctx, key, r, c)
 }
 
-var _ tickets.Lister = (*keepingNode)(nil)
-var _ admin.Node = (*keepingNode)(nil)
+var _ tickets.Lister = (*recordNode)(nil)
+var _ admin.Node = (*recordNode)(nil)
 
 func TestTickets(t *testing.T) {
 	memory := store.NewMemory(0)
 	defer memory.Close()
-	node := &keepingNode{new(fakeNode), memory, map[string]bool{}}
+	node := &recordNode{new(fakeNode), memory, map[string]bool{}}
 	serve(t, node)
-	if got := says(t, "tickets"); !strings.HasPrefix(got, "There is no set of ticket keys.") {
+	if got := mustRun(t, "tickets"); !strings.HasPrefix(got, "There is no set of ticket keys.") {
 		t.Error(got)
 	}
-	says(t, "tickets", "create", "web", "-every", "12h")
+	mustRun(t, "tickets", "create", "web", "-every", "12h")
 	set, _, err := tickets.Load(t.Context(), node, "web")
 	testutil.OK(t, err)
 	if set.Every != 12*time.Hour || set.Life != 24*time.Hour || len(set.Keys) != 2 {
 		t.Errorf("%+v", set)
 	}
 	const row = `(?m)^web +[0-9a-f]{8} +\d+s +(12h|11h59m\S*) +2 +24h +0$`
-	if got := says(t, "tickets"); !regexp.MustCompile(row).MatchString(got) {
+	if got := mustRun(t, "tickets"); !regexp.MustCompile(row).MatchString(got) {
 		t.Errorf("%s\nhas no %s", got, row)
 	}
 	for _, want := range []string{`(?m)^web: a new key every 12h, tickets live for 24h$`,
 		`(?m)^` + set.Keys[0].ID + ` +encrypts +\d{4}-`, `(?m)^` + set.Keys[1].ID + ` +next +\d{4}-`,
 		"No machine has said"} {
-		if got := says(t, "tickets", "web"); !regexp.MustCompile(want).MatchString(got) {
+		if got := mustRun(t, "tickets", "web"); !regexp.MustCompile(want).MatchString(got) {
 			t.Errorf("%s\nhas no %s", got, want)
 		}
 	}
@@ -82,25 +82,25 @@ func TestTickets(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	agent.Run(ctx, afterPut{node, stop}) // until it has stored its report
 	for _, args := range [][]string{{"tickets"}, {"tickets", "web"}, {"tickets", "-json"}} {
-		if got := says(t, args...); !strings.Contains(got, "-tickets-run failed: exit status 1: refused") {
+		if got := mustRun(t, args...); !strings.Contains(got, "-tickets-run failed: exit status 1: refused") {
 			t.Errorf("%v does not show the failed command:\n%s", args, got)
 		}
 	}
-	says(t, "tickets", "rotate", "web", "-drop-old")
+	mustRun(t, "tickets", "rotate", "web", "-drop-old")
 	renewed, _, err := tickets.Load(t.Context(), node, "web")
 	testutil.OK(t, err)
 	if renewed.Keys[0].ID == set.Keys[0].ID || renewed.Keys[1].ID == set.Keys[1].ID {
 		t.Errorf("old keys are still there: %v, %v", set.Keys, renewed.Keys)
 	}
-	says(t, "tickets", "delete", "web")
+	mustRun(t, "tickets", "delete", "web")
 	for _, args := range [][]string{{"tickets", "web"}, {"tickets", "rotate", "web"}, {"tickets", "delete", "web"}} {
 		err := run(t.Context(), args, new(bytes.Buffer), new(bytes.Buffer))
-		if got := fails(t, err); !strings.Contains(got, "there is no such set of ticket keys") {
+		if got := errorOutput(t, err); !strings.Contains(got, "there is no such set of ticket keys") {
 			t.Errorf("%q: %s", args, got)
 		}
 	}
 	const takes = "tickets takes nothing, the name of a set, or create, rotate or delete and a name"
-	mistakes(t, map[string]string{
+	checkUsageErrors(t, map[string]string{
 		"tickets create":                takes,
 		"tickets a b":                   takes,
 		"tickets create a b":            takes,
@@ -111,8 +111,8 @@ func TestTickets(t *testing.T) {
 	})
 }
 
-func TestShortOf(t *testing.T) {
-	got := shortOf(2*time.Hour, 12*time.Hour)
+func TestKeyLimitWarnings(t *testing.T) {
+	got := keyLimitWarnings(2*time.Hour, 12*time.Hour)
 	for _, want := range []string{
 		"apache, node: these servers have one key, so a new one ends the resumption of all tickets.",
 		"haproxy, lighttpd: these servers have 3 keys, and resume tickets for 2h; -every 12h would do for 12h.",
@@ -122,7 +122,7 @@ func TestShortOf(t *testing.T) {
 			t.Errorf("no %q in:\n%s", want, got)
 		}
 	}
-	if got := shortOf(time.Hour, time.Hour); strings.Contains(got, "haproxy") {
+	if got := keyLimitWarnings(time.Hour, time.Hour); strings.Contains(got, "haproxy") {
 		t.Error(got)
 	}
 }

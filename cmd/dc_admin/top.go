@@ -19,13 +19,13 @@ import (
 )
 
 const (
-	topPause = time.Second
-	// topPatience is when a node that was asked again counts as silent. It waits a second for members that hang.
-	topPatience = 3 * time.Second
+	topInterval = time.Second
+	// topRefreshTimeout is when a node that was asked again counts as silent. It waits a second for members that hang.
+	topRefreshTimeout = 3 * time.Second
 	// topWidth and topHeight are the size of a terminal that does not tell its own.
 	topWidth, topHeight = 80, 24
-	longestName         = 16
-	longestRequest      = 24
+	maxNameWidth        = 16
+	maxRequestWidth     = 24
 	headlineHeight      = 2
 )
 
@@ -45,23 +45,23 @@ or did not happen.
 Below are the slowest requests of the last minute. "writes" are all that the leader writes to the
 log: how long they waited for a place in a log entry, until the leader's disk had the entry, until a
 majority had, and until it was applied, on average in the slowest second.`,
-		flags:   []string{"once"},
-		timeout: readTimeout,
-		each:    true,
-		run:     top,
+		flags:             []string{"once"},
+		timeout:           readTimeout,
+		timeoutPerRequest: true,
+		run:               top,
 	}
 }
 
 func top(ctx context.Context, c *call) error {
-	if err := c.none("top"); err != nil {
+	if err := c.checkNoOperands("top"); err != nil {
 		return err
 	}
-	g, err := c.glance(ctx, c.timeout)
+	g, err := c.fetchView(ctx, c.timeout)
 	if err != nil {
 		return err
 	}
 	if c.json {
-		return c.print(g)
+		return c.printJSON(g)
 	}
 	if c.once || c.screen == nil {
 		_, err := io.WriteString(c.out, strings.Join(g.lines(topWidth), "\n")+"\n")
@@ -72,56 +72,56 @@ func top(ctx context.Context, c *call) error {
 }
 
 // A glance is what top shows: a cluster, or a dc_client. Its JSON is what was answered.
-type glance interface {
+type topView interface {
 	lines(width int) []string // begin with a headline; none is longer than width
-	from() string             // who was asked
+	source() string           // who was asked
 }
 
-func (c *call) glance(ctx context.Context, timeout time.Duration) (glance, error) {
+func (c *call) fetchView(ctx context.Context, timeout time.Duration) (topView, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	o, err := c.node.Overview(ctx)
 	if errors.Is(err, admin.ErrProxy) {
 		p, err := c.node.Proxy(ctx)
-		return proxyGlance{p}, err
+		return proxyView{p}, err
 	}
-	return clusterGlance{o}, err
+	return clusterView{o}, err
 }
 
 // What a terminal is told. Every one since the VT100 knows the second line; the first gives the screen back as it was.
 const (
-	otherScreen, ownScreen = "\x1b[?1049h\x1b[?25l", "\x1b[?25h\x1b[?1049l"
-	home, endLine, endPage = "\x1b[H", "\x1b[K", "\x1b[J"
+	enterAltScreen, leaveAltScreen               = "\x1b[?1049h\x1b[?25l", "\x1b[?25h\x1b[?1049l"
+	cursorHome, eraseToLineEnd, eraseToScreenEnd = "\x1b[H", "\x1b[K", "\x1b[J"
 )
 
 // refresh shows the cluster on a terminal until ctx is done. A node that stops answering is asked again and again.
-func (c *call) refresh(ctx context.Context, f *os.File, g glance) (err error) {
+func (c *call) refresh(ctx context.Context, f *os.File, g topView) (err error) {
 	defer func() {
-		_, last := io.WriteString(f, ownScreen)
+		_, last := io.WriteString(f, leaveAltScreen)
 		err = errors.Join(err, last)
 	}()
-	if _, err := io.WriteString(f, otherScreen); err != nil {
+	if _, err := io.WriteString(f, enterAltScreen); err != nil {
 		return err
 	}
-	t := time.NewTicker(topPause)
+	t := time.NewTicker(topInterval)
 	defer t.Stop()
-	answered, why := time.Now(), error(nil)
+	lastResponse, fetchErr := time.Now(), error(nil)
 	for {
 		width, height, err := term.GetSize(int(f.Fd()))
 		if err != nil || width <= 0 || height <= 0 {
 			width, height = topWidth, topHeight
 		}
 		lines := g.lines(width)
-		if why != nil {
-			late := fmt.Sprintf("%s has not answered for %v. The figures below are out of date.", g.from(),
-				time.Since(answered).Round(time.Second))
-			if !errors.Is(why, context.DeadlineExceeded) {
-				late += " (" + why.Error() + ")"
+		if fetchErr != nil {
+			late := fmt.Sprintf("%s has not answered for %v. The figures below are out of date.", g.source(),
+				time.Since(lastResponse).Round(time.Second))
+			if !errors.Is(fetchErr, context.DeadlineExceeded) {
+				late += " (" + fetchErr.Error() + ")"
 			}
 			copy(lines, headline(late, width))
 		}
 		lines = lines[:min(len(lines), height)]
-		if _, err := io.WriteString(f, home+strings.Join(lines, endLine+"\r\n")+endLine+endPage); err != nil {
+		if _, err := io.WriteString(f, cursorHome+strings.Join(lines, eraseToLineEnd+"\r\n")+eraseToLineEnd+eraseToScreenEnd); err != nil {
 			return err
 		}
 		select {
@@ -129,19 +129,19 @@ func (c *call) refresh(ctx context.Context, f *os.File, g glance) (err error) {
 			return nil
 		case <-t.C:
 		}
-		now, err := c.glance(ctx, min(topPatience, c.timeout))
+		now, err := c.fetchView(ctx, min(topRefreshTimeout, c.timeout))
 		if ctx.Err() != nil {
 			return nil
 		}
-		if why = err; err == nil {
-			g, answered = now, time.Now()
+		if fetchErr = err; err == nil {
+			g, lastResponse = now, time.Now()
 		}
 	}
 }
 
 // headline returns text in exactly headlineHeight lines, so that the lines below it never move.
 func headline(text string, width int) []string {
-	return append(wrap(clean(text), width), make([]string, headlineHeight)...)[:headlineHeight]
+	return append(wrap(sanitize(text), width), make([]string, headlineHeight)...)[:headlineHeight]
 }
 
 // problemLines lists problems, or says that there are none.
@@ -150,30 +150,30 @@ func problemLines(problems []loadstats.Problem, width int) (lines []string) {
 		return []string{"All is well."}
 	}
 	for _, p := range problems {
-		lines = append(lines, wrap(inLine(p), width)...)
+		lines = append(lines, wrap(problemLine(p), width)...)
 	}
 	return lines
 }
 
-// A clusterGlance is a cluster at a glance.
-type clusterGlance struct{ admin.Overview }
+// A clusterView is a cluster at a glance.
+type clusterView struct{ admin.Overview }
 
-func (o clusterGlance) from() string { return o.Node }
+func (o clusterView) source() string { return o.Node }
 
-func (o clusterGlance) lines(width int) []string {
-	lines := append(headline(o.ServiceState(), width), clip(whoLeads(o.Overview), width), "")
-	lines = append(lines, table(o.Overview, width)...)
+func (o clusterView) lines(width int) []string {
+	lines := append(headline(o.ServiceState(), width), clip(leaderLine(o.Overview), width), "")
+	lines = append(lines, memberTable(o.Overview, width)...)
 	var work []string
 	for _, m := range o.Members {
 		if m.Doing != "" {
-			work = append(work, wrap(clean(m.Name+" is "+m.Doing), width)...)
+			work = append(work, wrap(sanitize(m.Name+" is "+m.Doing), width)...)
 		}
 	}
-	return below(lines, problemLines(o.Problems, width), work, slowest(o.Slowest, width, nameWidth(o.Overview)))
+	return appendSections(lines, problemLines(o.Problems, width), work, slowestTable(o.Slowest, width, nameWidth(o.Overview)))
 }
 
 // below adds parts, each after an empty line.
-func below(lines []string, parts ...[]string) []string {
+func appendSections(lines []string, parts ...[]string) []string {
 	for _, part := range parts {
 		if len(part) > 0 {
 			lines = append(append(lines, ""), part...)
@@ -182,18 +182,18 @@ func below(lines []string, parts ...[]string) []string {
 	return lines
 }
 
-func whoLeads(o admin.Overview) string {
+func leaderLine(o admin.Overview) string {
 	switch {
 	case len(o.Members) == 1 && o.Members[0].Role == admin.RoleMemory:
-		return clean(o.Node) + " keeps sessions in memory only."
+		return sanitize(o.Node) + " keeps sessions in memory only."
 	case o.Leader == "":
-		return fmt.Sprintf("There is no leader, in term %d. Seen by %s.", o.Term, clean(o.Node))
+		return fmt.Sprintf("There is no leader, in term %d. Seen by %s.", o.Term, sanitize(o.Node))
 	}
-	return fmt.Sprintf("%s leads, in term %d. Seen by %s.", clean(o.Leader), o.Term, clean(o.Node))
+	return fmt.Sprintf("%s leads, in term %d. Seen by %s.", sanitize(o.Leader), o.Term, sanitize(o.Node))
 }
 
 // table has a line for each member, sorted by name. The widths of its columns depend only on the names.
-func table(o admin.Overview, width int) []string {
+func memberTable(o admin.Overview, width int) []string {
 	rows := [][]string{{"  NODE", "STATE", "REQ/S", "HITS", "P50", "P99", "SYNC", "VOTERS", "BUSY", "MEMORY", "LAG"}}
 	byName := func(a, b raftstore.Member) int { return strings.Compare(a.Name, b.Name) }
 	for _, m := range slices.SortedStableFunc(slices.Values(o.Members), byName) {
@@ -201,8 +201,8 @@ func table(o admin.Overview, width int) []string {
 		if slices.ContainsFunc(o.Problems, func(p loadstats.Problem) bool { return p.Node == m.Name }) {
 			mark = "! "
 		}
-		rows = append(rows, append([]string{mark + clip(clean(m.Name), longestName), orDash(string(m.Role))},
-			pace(m)...))
+		rows = append(rows, append([]string{mark + clip(sanitize(m.Name), maxNameWidth), orDash(string(m.Role))},
+			loadCells(m)...))
 	}
 	return columns(rows, width, -2-nameWidth(o), -len(raftstore.RoleUnreachable), 5, 4, 5, 5, 5, 6, 4, 6, 5)
 }
@@ -213,58 +213,58 @@ func nameWidth(o admin.Overview) int {
 	for _, m := range o.Members {
 		width = max(width, utf8.RuneCountInString(m.Name))
 	}
-	return min(width, longestName)
+	return min(width, maxNameWidth)
 }
 
 // slowest is a table of the slowest requests, and of where the time of writes went. nodeWidth is 0 for a proxy, whose
 // table has only the request and its duration.
-func slowest(all []loadstats.Slow, width, nodeWidth int) []string {
+func slowestTable(all []loadstats.Slow, width, nodeWidth int) []string {
 	if len(all) == 0 {
 		return nil
 	}
 	rows := [][]string{{"  SLOWEST IN A MINUTE", "NODE", "TOOK", "WAITED", "LOG", "MAJORITY", "APPLIED"}}
 	for _, s := range all {
-		rows = append(rows, []string{"  " + clip(clean(s.Request), longestRequest), orDash(clip(s.Node, longestName)),
-			span(s.Took), span(s.Waited), span(s.Log), span(s.Majority), span(s.Apply)})
+		rows = append(rows, []string{"  " + clip(sanitize(s.Request), maxRequestWidth), orDash(clip(s.Node, maxNameWidth)),
+			formatLatency(s.Took), formatLatency(s.Waited), formatLatency(s.Log), formatLatency(s.Majority), formatLatency(s.Apply)})
 	}
 	if nodeWidth > 0 {
-		return columns(rows, width, -2-longestRequest, -nodeWidth, 5, 6, 5, 8, 7)
+		return columns(rows, width, -2-maxRequestWidth, -nodeWidth, 5, 6, 5, 8, 7)
 	}
 	for i, row := range rows {
 		rows[i] = []string{row[0], row[2]}
 	}
-	return columns(rows, width, -2-longestRequest, 5)
+	return columns(rows, width, -2-maxRequestWidth, 5)
 }
 
 // pace are the cells about how busy a member is.
-func pace(m raftstore.Member) []string {
+func loadCells(m raftstore.Member) []string {
 	cells := slices.Repeat([]string{"-"}, 9)
 	if m.Role == raftstore.RoleUnreachable {
 		return cells
 	}
-	cells[8] = short(float64(m.Lag), 1000)
+	cells[8] = formatNumber(float64(m.Lag), 1000)
 	r := m.Recent
 	if r == nil {
 		return cells
 	}
-	cells[0] = short(r.Rate, 1000)
+	cells[0] = formatNumber(r.Rate, 1000)
 	if reads := r.Hits + r.Misses; reads > 0 {
 		cells[1] = fmt.Sprintf("%.0f%%", 100*r.Hits/reads)
 	}
 	for i, s := range []float64{r.P50, r.P99, r.LogSync, r.Round} {
-		cells[2+i] = span(s)
+		cells[2+i] = formatLatency(s)
 	}
 	if r.Busy > 0 {
 		cells[6] = fmt.Sprintf("%.0f%%", 100*r.Busy)
 	}
 	if r.Memory > 0 {
-		cells[7] = short(float64(r.Memory), 1024)
+		cells[7] = formatNumber(float64(r.Memory), 1024)
 	}
 	return cells
 }
 
 // short gives a number in at most five characters, such as 12.3k.
-func short(v, step float64) string {
+func formatNumber(v, step float64) string {
 	units := []string{"", "k", "M", "G", "T"}
 	for v >= step && len(units) > 1 {
 		v, units = v/step, units[1:]
@@ -276,7 +276,7 @@ func short(v, step float64) string {
 }
 
 // span gives a time in at most five characters, a dash for none.
-func span(seconds float64) string {
+func formatLatency(seconds float64) string {
 	switch {
 	case seconds <= 0:
 		return "-"

@@ -16,7 +16,7 @@ import (
 )
 
 // recorded is a node whose cluster has a slow disk.
-func recorded(t *testing.T) *fakeNode {
+func recordedNode(t *testing.T) *fakeNode {
 	t.Helper()
 	b, err := os.ReadFile("testdata/top.json")
 	testutil.OK(t, err)
@@ -27,50 +27,50 @@ func recorded(t *testing.T) *fakeNode {
 }
 
 func TestTop(t *testing.T) {
-	node := recorded(t)
+	node := recordedNode(t)
 	serve(t, node)
-	got := says(t, "top", "-once")
+	got := mustRun(t, "top", "-once")
 	testutil.Golden(t, "top.golden", got)
 	for line := range strings.Lines(got) {
 		if len(line) > topWidth+1 {
 			t.Errorf("%d columns: %s", len(line)-1, line)
 		}
 	}
-	if says(t, "top") != got {
+	if mustRun(t, "top") != got {
 		t.Error("without a terminal it says something else")
 	}
 	var o admin.Overview
-	testutil.OK(t, json.Unmarshal([]byte(says(t, "-json", "top")), &o))
+	testutil.OK(t, json.Unmarshal([]byte(mustRun(t, "-json", "top")), &o))
 	if len(o.Members) != 3 || len(o.Problems) == 0 || o.Problems[0].Node != o.Members[0].Name {
 		t.Errorf("%+v", o)
 	}
 }
 
-func TestTopWhenAllIsWell(t *testing.T) {
+func TestTopWithoutProblems(t *testing.T) {
 	serve(t, admin.Memory{Name: "n1\x1b[31m", Sessions: func() int { return 0 }})
-	testutil.Golden(t, "top-memory.golden", says(t, "top", "-once"))
+	testutil.Golden(t, "top-memory.golden", mustRun(t, "top", "-once"))
 }
 
 // A terminal has the screen back that it had before, whatever ended the command.
 func TestTopLeavesTheTerminalClean(t *testing.T) {
-	serve(t, recorded(t))
+	serve(t, recordedNode(t))
 	r, w, err := os.Pipe()
 	testutil.OK(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() {
-		g := clusterGlance{admin.Overview{Node: "n1"}}
+		g := clusterView{admin.Overview{Node: "n1"}}
 		ended <- (&call{options: new(options)}).refresh(ctx, w, g)
 		w.Close()
 	}()
-	begun := make([]byte, len(otherScreen))
+	begun := make([]byte, len(enterAltScreen))
 	_, err = io.ReadFull(r, begun)
 	testutil.OK(t, err)
 	cancel()
 	rest, err := io.ReadAll(r)
 	testutil.OK(t, err)
 	testutil.OK(t, <-ended)
-	if string(begun) != otherScreen || !bytes.HasSuffix(rest, []byte(ownScreen)) {
+	if string(begun) != enterAltScreen || !bytes.HasSuffix(rest, []byte(leaveAltScreen)) {
 		t.Errorf("%q, then %q", begun, rest)
 	}
 }
@@ -86,15 +86,15 @@ func TestWrap(t *testing.T) {
 	}
 }
 
-func TestShortFigures(t *testing.T) {
+func TestNumberFormatting(t *testing.T) {
 	for v, want := range map[float64]string{0: "0", 0.8: "0.8", 12: "12", 999: "999", 1234: "1.2k", 123456: "123k",
 		7.5e6: "7.5M"} {
-		if got := short(v, 1000); got != want {
+		if got := formatNumber(v, 1000); got != want {
 			t.Errorf("%v is %s", v, got)
 		}
 	}
 	for v, want := range map[float64]string{0: "-", 4e-5: "40us", 2.34e-3: "2.3ms", 0.04: "40ms", 1.5: "1.5s"} {
-		if got := span(v); got != want {
+		if got := formatLatency(v); got != want {
 			t.Errorf("%v s is %s", v, got)
 		}
 	}
@@ -102,8 +102,8 @@ func TestShortFigures(t *testing.T) {
 
 // When a member fails and the figures change, every row and column of the table stays where it was.
 func TestTopKeepsItsLayout(t *testing.T) {
-	node := recorded(t)
-	before := clusterGlance{admin.Summarize(node.status, node.members)}.lines(topWidth)
+	node := recordedNode(t)
+	before := clusterView{admin.Summarize(node.status, node.members)}.lines(topWidth)
 	for i, m := range node.members {
 		m.Recent.Rate, m.Recent.P99, m.Recent.LogSync = 99_970, 0.9999, 100
 		if m.Name == "n3" {
@@ -111,7 +111,7 @@ func TestTopKeepsItsLayout(t *testing.T) {
 				Error: strings.Repeat("long error ", 20)}
 		}
 	}
-	after := clusterGlance{admin.Summarize(node.status, node.members)}.lines(topWidth)
+	after := clusterView{admin.Summarize(node.status, node.members)}.lines(topWidth)
 	if want := "n3 is down. The cluster is serving with 2 of 3 nodes."; after[0] != want {
 		t.Errorf("the first line is %q, want %q", after[0], want)
 	}

@@ -27,7 +27,7 @@ func transfer(ctx context.Context, c *call) error {
 	if len(c.operands) == 1 {
 		name = c.operands[0]
 	}
-	c.awaitsLeader(ctx)
+	c.warnIfLeaderless(ctx)
 	before, err := c.node.Status(ctx)
 	if err != nil {
 		return err
@@ -37,18 +37,18 @@ func transfer(ctx context.Context, c *call) error {
 	}
 	leader := name
 	if name == "" {
-		leader = c.newLeader(ctx, before.Leader)
+		leader = c.waitForNewLeader(ctx, before.Leader)
 	}
 	switch {
 	case c.json:
-		return c.print(struct {
+		return c.printJSON(struct {
 			OK     bool   `json:"ok"`
 			Leader string `json:"leader,omitempty"` // empty: not known yet
 		}{true, leader})
 	case name != "" && name == before.Leader:
-		return c.done("%s leads already.", clean(name))
+		return c.printSuccess("%s leads already.", sanitize(name))
 	case leader == "":
-		return c.done("Leadership is handed over.")
+		return c.printSuccess("Leadership is handed over.")
 	}
-	return c.done("Leadership is handed over to %s.", clean(leader))
+	return c.printSuccess("Leadership is handed over to %s.", sanitize(leader))
 }

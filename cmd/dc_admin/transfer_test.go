@@ -12,16 +12,16 @@ import (
 )
 
 func TestTransfer(t *testing.T) {
-	node := &electing{fakeNode: fakeNode{status: aFollower}, next: "n3"}
+	node := &electingNode{fakeNode: fakeNode{status: followerStatus}, next: "n3"}
 	serve(t, node)
-	if got := says(t, "transfer"); got != "Leadership is handed over to n3.\n" || node.asked != `transfer ""` {
-		t.Errorf("said %q, asked to %s", got, node.asked)
+	if got := mustRun(t, "transfer"); got != "Leadership is handed over to n3.\n" || node.lastCall != `transfer ""` {
+		t.Errorf("said %q, asked to %s", got, node.lastCall)
 	}
-	if got := says(t, "transfer", "n2"); got != "Leadership is handed over to n2.\n" || node.asked != `transfer "n2"` {
-		t.Errorf("said %q, asked to %s", got, node.asked)
+	if got := mustRun(t, "transfer", "n2"); got != "Leadership is handed over to n2.\n" || node.lastCall != `transfer "n2"` {
+		t.Errorf("said %q, asked to %s", got, node.lastCall)
 	}
-	serve(t, &fakeNode{status: aFollower})
-	if got := says(t, "transfer", "n1"); got != "n1 leads already.\n" {
+	serve(t, &fakeNode{status: followerStatus})
+	if got := mustRun(t, "transfer", "n1"); got != "n1 leads already.\n" {
 		t.Errorf("said %q", got)
 	}
 }
@@ -33,16 +33,16 @@ func TestTransferJSON(t *testing.T) {
 		args string
 		want string
 	}{
-		{&electing{fakeNode: fakeNode{status: aFollower}, next: "n3"}, "", "n3"},
-		{&electing{fakeNode: fakeNode{status: aFollower}, next: "n2"}, "n2", "n2"},
-		{&fakeNode{status: aFollower}, "n1", "n1"},
+		{&electingNode{fakeNode: fakeNode{status: followerStatus}, next: "n3"}, "", "n3"},
+		{&electingNode{fakeNode: fakeNode{status: followerStatus}, next: "n2"}, "n2", "n2"},
+		{&fakeNode{status: followerStatus}, "n1", "n1"},
 	} {
 		serve(t, try.node)
 		var got struct {
 			OK     bool
 			Leader string
 		}
-		out := says(t, append([]string{"-json", "transfer"}, strings.Fields(try.args)...)...)
+		out := mustRun(t, append([]string{"-json", "transfer"}, strings.Fields(try.args)...)...)
 		if err := json.Unmarshal([]byte(out), &got); err != nil || !got.OK || got.Leader != try.want {
 			t.Errorf("%q: said %s, %v", try.args, out, err)
 		}
@@ -50,7 +50,7 @@ func TestTransferJSON(t *testing.T) {
 }
 
 // electing is a node that knows of no leader for a moment after a transfer, and then of the next one.
-type electing struct {
+type electingNode struct {
 	fakeNode
 	next string
 	mu   sync.Mutex
@@ -58,14 +58,14 @@ type electing struct {
 	done bool
 }
 
-func (e *electing) Transfer(ctx context.Context, name string) error {
+func (e *electingNode) Transfer(ctx context.Context, name string) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.done, e.left = true, 2
 	return e.fakeNode.Transfer(ctx, name)
 }
 
-func (e *electing) Status() raftstore.Status {
+func (e *electingNode) Status() raftstore.Status {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	s := e.status
@@ -79,7 +79,7 @@ func (e *electing) Status() raftstore.Status {
 	return s
 }
 
-func TestTransferMistakes(t *testing.T) {
-	mistakes(t, map[string]string{"transfer n1 " +
+func TestTransferUsageErrors(t *testing.T) {
+	checkUsageErrors(t, map[string]string{"transfer n1 " +
 		"n2": `transfer takes the name of at most one node, as "dc_admin members" shows it`})
 }

@@ -33,7 +33,7 @@ One verification runs at a time. Interrupting dc_admin cancels it. The cluster m
 }
 
 func verifyMembers(ctx context.Context, c *call) error {
-	if err := c.none("verify"); err != nil {
+	if err := c.checkNoOperands("verify"); err != nil {
 		return err
 	}
 	hide := c.showProgress(ctx)
@@ -43,7 +43,7 @@ func verifyMembers(ctx context.Context, c *call) error {
 		return err
 	}
 	if c.json {
-		if err := c.print(v); err != nil || v.OK {
+		if err := c.printJSON(v); err != nil || v.OK {
 			return err
 		}
 		return config.ErrSaid
@@ -55,13 +55,13 @@ func verifyMembers(ctx context.Context, c *call) error {
 		if m.Verdict == raftstore.VerdictUnverified {
 			items = "-"
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", clean(m.Name), clean(string(m.Verdict)), items, orDash(m.Digest))
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", sanitize(m.Name), sanitize(string(m.Verdict)), items, orDash(m.Digest))
 	}
 	if err := table.Flush(); err != nil {
 		return err
 	}
 	if v.OK {
-		return c.done("All members have the same contents at log index %d.", v.Index)
+		return c.printSuccess("All members have the same contents at log index %d.", v.Index)
 	}
 	return verifyFailure(v)
 }
@@ -74,10 +74,10 @@ func verifyFailure(v raftstore.Verification) error {
 	for _, m := range v.Members {
 		switch m.Verdict {
 		case raftstore.VerdictUnverified:
-			hints = append(hints, clean(m.Name+" was not verified: "+m.Error))
+			hints = append(hints, sanitize(m.Name+" was not verified: "+m.Error))
 		case raftstore.VerdictDiffers:
 			what = differ
-			hints = append(hints, clean(m.Name)+" stops. Its log gives the command that makes it rejoin.")
+			hints = append(hints, sanitize(m.Name)+" stops. Its log gives the command that makes it rejoin.")
 		case raftstore.VerdictUndecided:
 			what, undecided = differ, true
 		}

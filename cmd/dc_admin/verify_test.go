@@ -32,7 +32,7 @@ func TestVerify(t *testing.T) {
 		var out bytes.Buffer
 		err := run(t.Context(), []string{"verify"}, &out, io.Discard)
 		if !ok {
-			out.WriteString(fails(t, err))
+			out.WriteString(errorOutput(t, err))
 		}
 		if (err == nil) != ok || !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
 			t.Errorf("got %v and\n%s\nwant %q", err, &out, want)

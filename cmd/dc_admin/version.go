@@ -19,11 +19,11 @@ shows the versions of the nodes.`,
 }
 
 func version(_ context.Context, c *call) error {
-	if err := c.none("version"); err != nil {
+	if err := c.checkNoOperands("version"); err != nil {
 		return err
 	}
 	if c.json {
-		return c.print(map[string]string{"version": config.Release(), "go": runtime.Version(), "os": runtime.GOOS,
+		return c.printJSON(map[string]string{"version": config.Release(), "go": runtime.Version(), "os": runtime.GOOS,
 			"arch": runtime.GOARCH})
 	}
 	_, err := fmt.Fprintln(c.out, program, config.Version())

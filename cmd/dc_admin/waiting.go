@@ -64,8 +64,8 @@ func (c *call) reportWaits(ctx context.Context, conn *connector) (stop func()) {
 	wg.Go(func() {
 		c.activity.watch(ctx, func(ctx context.Context) string { return c.waitReason(ctx, conn) }, func(why string) {
 			c.clearProgress()
-			fmt.Fprintf(c.notes, "%s: still running after %v: %s\n", program, time.Since(start).Round(time.Second),
-				clean(why))
+			fmt.Fprintf(c.stderr, "%s: still running after %v: %s\n", program, time.Since(start).Round(time.Second),
+				sanitize(why))
 		})
 	})
 	return func() {

@@ -91,10 +91,10 @@ func firstNoticeOf(t *testing.T, want string, interrupt func(), args ...string) 
 	if !strings.HasPrefix(notices, "dc_admin: still running after ") || !strings.Contains(notices, want) {
 		t.Errorf("%q: got the notices %q, want %q", args, notices, want)
 	}
-	return fails(t, err)
+	return errorOutput(t, err)
 }
 
-func TestCommandsSayWhatTheyWaitFor(t *testing.T) {
+func TestStallNotices(t *testing.T) {
 	setFirstNotice(t, time.Millisecond)
 	interval, timeout := noticeInterval, diagnosisTimeout
 	t.Cleanup(func() { noticeInterval, diagnosisTimeout = interval, timeout })
@@ -123,7 +123,7 @@ func TestCommandsSayWhatTheyWaitFor(t *testing.T) {
 	firstNoticeOf(t, "waiting for input", func() { w.Close() }, "backup", "-verify", "-")
 
 	diagnosisTimeout = time.Millisecond
-	listener(t, func(c net.Conn) { context.AfterFunc(t.Context(), func() { c.Close() }) })
+	serveRaw(t, func(c net.Conn) { context.AfterFunc(t.Context(), func() { c.Close() }) })
 	for _, args := range []string{"status", "members", "top", "list", "records", "tickets", "join a:1", "leave"} {
 		firstNoticeOf(t, " does not respond", func() {}, append(strings.Fields(args), "-timeout", "1h")...)
 	}

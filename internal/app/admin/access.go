@@ -14,7 +14,7 @@ import (
 // admin and node, everything; with one of the role monitor, and over plain TCP, reading.
 
 // denied is why a request is refused, nil if it is allowed.
-func denied(r *http.Request) *Error {
+func authorize(r *http.Request) *Error {
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 	if local != nil && local.Network() == "unix" {
 		return nil
@@ -51,7 +51,7 @@ func denied(r *http.Request) *Error {
 }
 
 // who is the holder of the certificate with which a request came, or the user at the other end of a unix socket.
-func who(r *http.Request) string {
+func clientIdentity(r *http.Request) string {
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 		if id, err := tlsconf.IdentityOf(r.TLS.PeerCertificates[0]); err == nil {
 			return id.String()

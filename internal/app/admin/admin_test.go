@@ -33,26 +33,26 @@ func (f *fakeNode) Status() raftstore.Status { return f.status }
 func (f *fakeNode) Members(context.Context) ([]raftstore.Member, error) { return f.members, f.err }
 
 func (f *fakeNode) Join(ctx context.Context, peers []string, discard bool) error {
-	return f.note(ctx, "join %q %v", peers, discard)
+	return f.recordCall(ctx, "join %q %v", peers, discard)
 }
 
-func (f *fakeNode) Leave(ctx context.Context) error { return f.note(ctx, "leave") }
+func (f *fakeNode) Leave(ctx context.Context) error { return f.recordCall(ctx, "leave") }
 
 func (f *fakeNode) RemoveNode(ctx context.Context, name string) error {
-	return f.note(ctx, "remove %q", name)
+	return f.recordCall(ctx, "remove %q", name)
 }
 
 func (f *fakeNode) Transfer(ctx context.Context, name string) error {
-	return f.note(ctx, "transfer %q", name)
+	return f.recordCall(ctx, "transfer %q", name)
 }
 
-func (f *fakeNode) Grant(n string) error { return f.note(context.Background(), "grant %s", n) }
+func (f *fakeNode) Grant(n string) error { return f.recordCall(context.Background(), "grant %s", n) }
 
 func (f *fakeNode) Compact(ctx context.Context) (raftstore.Compacted, error) {
-	return raftstore.Compacted{StateBefore: 4, StateAfter: 3, LogBefore: 2, LogAfter: 1}, f.note(ctx, "compact")
+	return raftstore.Compacted{StateBefore: 4, StateAfter: 3, LogBefore: 2, LogAfter: 1}, f.recordCall(ctx, "compact")
 }
 
-func (f *fakeNode) note(ctx context.Context, format string, args ...any) error {
+func (f *fakeNode) recordCall(ctx context.Context, format string, args ...any) error {
 	f.calls <- fmt.Sprintf(format, args...)
 	if f.block != nil {
 		select {
@@ -161,7 +161,7 @@ func TestChangesAreRefusedOverTCP(t *testing.T) {
 }
 
 // A node that answers is told to leave, unless whoever asks insists: removed, it would go on until it finds out.
-func TestRemoveOfANodeThatAnswers(t *testing.T) {
+func TestRemoveRunningNode(t *testing.T) {
 	node := newFake()
 	_, client := serve(t, node, "unix")
 	err := client.RemoveNode(t.Context(), "n1", false)
@@ -256,7 +256,7 @@ func TestOneChangeAtATime(t *testing.T) {
 	testutil.OK(t, client.RemoveNode(t.Context(), "n2", false))
 }
 
-func TestShutdownCutsAChangeOff(t *testing.T) {
+func TestShutdownAbortsChange(t *testing.T) {
 	node := newFake()
 	node.block = make(chan struct{}) // for good
 	s, client := serve(t, node, "unix")
@@ -271,8 +271,8 @@ func TestShutdownCutsAChangeOff(t *testing.T) {
 	}
 }
 
-// TestShutdownEndsCompact: a node that is to stop does not finish what may take an hour.
-func TestShutdownEndsCompact(t *testing.T) {
+// TestShutdownCancelsCompact: a node that is to stop does not finish what may take an hour.
+func TestShutdownCancelsCompact(t *testing.T) {
 	node := newFake()
 	node.block = make(chan struct{}) // for good
 	s, client := serve(t, node, "unix")
@@ -379,7 +379,7 @@ func TestClientOfAnotherService(t *testing.T) {
 	}
 }
 
-func TestClientGivesUp(t *testing.T) {
+func TestClientCanceled(t *testing.T) {
 	node := newFake()
 	node.block = make(chan struct{})
 	defer close(node.block)

@@ -21,7 +21,7 @@ import (
 )
 
 // maxAnswer bounds what a client reads of one answer, in bytes. The largest record fits, in hex.
-const maxAnswer = 2*wire.MaxLongValue + 1<<20
+const maxResponseBytes = 2*wire.MaxLongValue + 1<<20
 
 var (
 	// ErrUnreachable matches the error of a call when no connection could be made.
@@ -29,7 +29,7 @@ var (
 	// ErrNotAdmin matches the error of a call when whatever listens there did not answer like an admin listener.
 	ErrNotAdmin = errors.New("not answered by an admin listener")
 
-	errOther = fmt.Errorf("%w of dc_server", ErrNotAdmin)
+	errNotServer = fmt.Errorf("%w of dc_server", ErrNotAdmin)
 )
 
 const statusPath = "/v1/status"
@@ -58,19 +58,19 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // Status is the node's own view of itself and its cluster.
 func (c *Client) Status(ctx context.Context) (raftstore.Status, error) {
-	var answer struct {
+	var reply struct {
 		raftstore.Status
 		Servers json.RawMessage `json:"servers"` // only dc_client's status has this field
 	}
-	err := c.call(ctx, http.MethodGet, statusPath, nil, &answer)
+	err := c.call(ctx, http.MethodGet, statusPath, nil, &reply)
 	switch {
-	case err != nil || answer.Role != "":
-	case answer.Servers != nil:
+	case err != nil || reply.Role != "":
+	case reply.Servers != nil:
 		err = ErrProxy
 	default:
-		err = errOther
+		err = errNotServer
 	}
-	return answer.Status, err
+	return reply.Status, err
 }
 
 // Members are the cluster's nodes as this one sees them.
@@ -81,15 +81,15 @@ func (c *Client) Members(ctx context.Context) (members []raftstore.Member, err e
 
 // Overview is the cluster at a glance, as the node sees it.
 func (c *Client) Overview(ctx context.Context) (Overview, error) {
-	var answer struct {
+	var reply struct {
 		Overview
 		Servers json.RawMessage `json:"servers"` // only dc_client's overview has this field
 	}
-	err := c.call(ctx, http.MethodGet, "/v1/overview", nil, &answer)
-	if err == nil && answer.Servers != nil {
+	err := c.call(ctx, http.MethodGet, "/v1/overview", nil, &reply)
+	if err == nil && reply.Servers != nil {
 		err = ErrProxy
 	}
-	return answer.Overview, err
+	return reply.Overview, err
 }
 
 // Join tells the node to join the cluster that the peers belong to, and with discard to give up its own sessions.
@@ -153,17 +153,17 @@ func (c *Client) Ready(ctx context.Context) (why string, err error) { return c.h
 func (c *Client) Alive(ctx context.Context) (why string, err error) { return c.health(ctx, "/healthz") }
 
 func (c *Client) health(ctx context.Context, path string) (why string, err error) {
-	resp, err := c.open(ctx, http.MethodGet, path, nil)
+	resp, err := c.send(ctx, http.MethodGet, path, nil)
 	if err != nil {
 		return "", err
 	}
 	defer resp.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	reply, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	switch {
 	case err != nil:
 		return "", transportError(ctx, err)
 	case resp.StatusCode == http.StatusServiceUnavailable:
-		return strings.TrimSpace(string(answer)), nil
+		return strings.TrimSpace(string(reply)), nil
 	case resp.StatusCode != http.StatusOK:
 		return "", fmt.Errorf("%w: %s says %s", ErrNotAdmin, path, resp.Status)
 	}
@@ -171,7 +171,7 @@ func (c *Client) health(ctx context.Context, path string) (why string, err error
 }
 
 // open sends a request. The caller closes the answer's body.
-func (c *Client) open(ctx context.Context, method, path string, body io.Reader) (*http.Response, error) {
+func (c *Client) send(ctx context.Context, method, path string, body io.Reader) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, method, "http://localhost"+path, body)
 	if err != nil {
 		return nil, err
@@ -184,16 +184,16 @@ func (c *Client) open(ctx context.Context, method, path string, body io.Reader) 
 }
 
 // ask is open of a request that the node has to grant: another answer is an error.
-func (c *Client) ask(ctx context.Context, method, path string, body io.Reader) (*http.Response, error) {
-	resp, err := c.open(ctx, method, path, body)
+func (c *Client) sendChecked(ctx context.Context, method, path string, body io.Reader) (*http.Response, error) {
+	resp, err := c.send(ctx, method, path, body)
 	if err != nil || resp.StatusCode == http.StatusOK {
 		return resp, err
 	}
 	defer resp.Body.Close()
 	e := &Error{Code: resp.StatusCode}
-	if json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(e) == nil && e.Message != "" {
+	if json.NewDecoder(io.LimitReader(resp.Body, maxResponseBytes)).Decode(e) == nil && e.Message != "" {
 		if m := unknownField.FindStringSubmatch(e.Message); m != nil {
-			return nil, c.lacks(ctx, m[1], e)
+			return nil, c.explainUnsupported(ctx, m[1], e)
 		}
 		return nil, e
 	}
@@ -203,7 +203,7 @@ func (c *Client) ask(ctx context.Context, method, path string, body io.Reader) (
 		return nil, other
 	}
 	name, _, _ := strings.Cut(strings.TrimPrefix(path, "/v1/"), "/")
-	return nil, c.lacks(ctx, name, other)
+	return nil, c.explainUnsupported(ctx, name, other)
 }
 
 // call sends a request as JSON and reads the answer, unless response is nil.
@@ -216,24 +216,24 @@ func (c *Client) call(ctx context.Context, method, path string, request, respons
 		}
 		body = bytes.NewReader(b)
 	}
-	resp, err := c.ask(ctx, method, path, body)
+	resp, err := c.sendChecked(ctx, method, path, body)
 	if err != nil {
 		return err
 	}
-	return read(ctx, resp, response)
+	return readResponse(ctx, resp, response)
 }
 
 // read reads and closes an answer.
-func read(ctx context.Context, resp *http.Response, into any) error {
+func readResponse(ctx context.Context, resp *http.Response, into any) error {
 	defer resp.Body.Close()
-	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	reply, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	switch {
 	case err != nil:
 		return transportError(ctx, err)
 	case into == nil:
 		return nil
 	}
-	if err := json.Unmarshal(answer, into); err != nil {
+	if err := json.Unmarshal(reply, into); err != nil {
 		return fmt.Errorf("%w: %w", ErrNotAdmin, err)
 	}
 	return nil
@@ -243,7 +243,7 @@ func read(ctx context.Context, resp *http.Response, into any) error {
 var unknownField = regexp.MustCompile(`unknown field "(\w+)"`)
 
 // lacks explains an error of a node of an earlier version, which does not have what it was asked for.
-func (c *Client) lacks(ctx context.Context, what string, why error) error {
+func (c *Client) explainUnsupported(ctx context.Context, what string, why error) error {
 	s, err := c.Status(ctx)
 	switch {
 	case errors.Is(err, ErrProxy):

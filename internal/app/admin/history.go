@@ -126,4 +126,4 @@ func (r *recorder) history() History {
 	return h
 }
 
-func (s *Server) history(w http.ResponseWriter, _ *http.Request) { answer(w, s.recorder.history()) }
+func (s *Server) history(w http.ResponseWriter, _ *http.Request) { respond(w, s.recorder.history()) }

@@ -15,7 +15,7 @@ import (
 // The history has a series per member, with a gap while the member is down, and is at most an hour long.
 func TestHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		node := &fakeNode{members: three()}
+		node := &fakeNode{members: healthyMembers()}
 		s := NewServer(node, slog.New(slog.DiscardHandler))
 		record := func(d time.Duration) History {
 			ctx, cancel := context.WithTimeout(t.Context(), d+time.Second)

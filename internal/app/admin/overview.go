@@ -28,28 +28,28 @@ type Overview struct {
 
 // The kinds of problems that only an overview has: of how busy the members are.
 const (
-	failing  = "failures"
-	flooded  = "client"
-	busy     = "processor"
-	slowDisk = "slow-disk"
-	network  = "network"
+	kindFailures       = "failures"
+	kindDominantClient = "client"
+	kindCPU            = "processor"
+	kindSlowDisk       = "slow-disk"
+	kindNetwork        = "network"
 )
 
 // urgency has the kinds of problems in the order of an overview: what stops clients, then what slows them down, then
 // what can wait until the morning.
-var urgency = []string{diverged, NoLeader, unreachable, NotReady, notServing, failing, diskTrouble, slowDisk, network,
-	flooded, busy, behind, otherSeal, wrongClock, expiring, earlier, otherBuild, insecure}
+var kindsByUrgency = []string{kindDiverged, NoLeader, kindUnreachable, NotReady, kindNotServing, kindFailures, kindDisk, kindSlowDisk, kindNetwork,
+	kindDominantClient, kindCPU, kindLag, kindSeal, kindClock, kindCertificate, kindLevel, kindVersion, kindInsecure}
 
 // From where on a figure is a problem.
 const (
-	fewFailures  = 0.01                  // of all requests
-	longWait     = 0.5                   // for a processor, of the time in which there is work, if besides a node is
-	hardWork     = 0.5                   // of a processor; or
-	mostRequests = 0.75                  // from one client
-	slowAnswer   = 10 * time.Millisecond // to 1 of 100 clients, or of the other voters
-	slowSync     = 20 * time.Millisecond // of the log; if the node waits for processors, it must be also
-	slower       = 4                     // times another voter's
-	slowRound    = 20 * time.Millisecond // for a majority to answer
+	maxFailureRatio     = 0.01                  // of all requests
+	highCPUWaitRatio    = 0.5                   // for a processor, of the time in which there is work, if besides a node is
+	highCPUUsage        = 0.5                   // of a processor; or
+	dominantClientShare = 0.75                  // from one client
+	slowResponse        = 10 * time.Millisecond // to 1 of 100 clients, or of the other voters
+	slowSync            = 20 * time.Millisecond // of the log; if the node waits for processors, it must be also
+	slowdownFactor      = 4                     // times another voter's
+	slowRound           = 20 * time.Millisecond // for a majority to answer
 )
 
 // Summarize makes an overview of what a node says of itself and of the members.
@@ -64,18 +64,18 @@ func Summarize(s raftstore.Status, members []raftstore.Member) Overview {
 	}
 	judged := slices.Clone(o.Members)
 	for i := range judged {
-		pace := paceOf(&judged[i], members)
-		o.Problems = append(o.Problems, pace...)
-		if slices.ContainsFunc(pace, func(p loadstats.Problem) bool { return p.Kind == slowDisk }) {
+		performance := performanceProblems(&judged[i], members)
+		o.Problems = append(o.Problems, performance...)
+		if slices.ContainsFunc(performance, func(p loadstats.Problem) bool { return p.Kind == kindSlowDisk }) {
 			judged[i].DiskSlow = "" // which says less
 		}
 	}
-	o.Summary, o.Slowest = o.ServiceState(), slowest(o.Members)
+	o.Summary, o.Slowest = o.ServiceState(), slowestRequests(o.Members)
 	if s.Role != RoleMemory {
 		o.Problems = append(o.Problems, Problems(s, judged)...)
 	}
 	slices.SortStableFunc(o.Problems, func(a, b loadstats.Problem) int {
-		return cmp.Compare(slices.Index(urgency, a.Kind), slices.Index(urgency, b.Kind))
+		return cmp.Compare(slices.Index(kindsByUrgency, a.Kind), slices.Index(kindsByUrgency, b.Kind))
 	})
 	worst := func(m raftstore.Member) int {
 		at := slices.IndexFunc(o.Problems, func(p loadstats.Problem) bool { return p.Node == m.Name })
@@ -89,7 +89,7 @@ func Summarize(s raftstore.Status, members []raftstore.Member) Overview {
 }
 
 // slowest are the slowest requests of all members, one of each kind, and then the leader's writes.
-func slowest(members []raftstore.Member) []loadstats.Slow {
+func slowestRequests(members []raftstore.Member) []loadstats.Slow {
 	found := []loadstats.Slow{}
 	for i := range members {
 		if r := members[i].Recent; r != nil {
@@ -108,8 +108,8 @@ func slowest(members []raftstore.Member) []loadstats.Slow {
 	})
 }
 
-// paceOf says what slows a member down.
-func paceOf(m *raftstore.Member, members []raftstore.Member) (found []loadstats.Problem) {
+// performanceProblems says what slows a member down.
+func performanceProblems(m *raftstore.Member, members []raftstore.Member) (found []loadstats.Problem) {
 	r := m.Recent
 	if r == nil { // it does not answer, or is of a version that does not tell
 		return nil
@@ -117,29 +117,29 @@ func paceOf(m *raftstore.Member, members []raftstore.Member) (found []loadstats.
 	add := func(kind, format string, args ...any) {
 		found = append(found, loadstats.Problem{Node: m.Name, Kind: kind, Text: fmt.Sprintf(format, args...)})
 	}
-	if r.Failed > fewFailures*r.Rate {
-		add(failing, "%.2g%% of its requests fail", 100*r.Failed/r.Rate)
+	if r.Failed > maxFailureRatio*r.Rate {
+		add(kindFailures, "%.2g%% of its requests fail", 100*r.Failed/r.Rate)
 	}
-	if r.BusiestPart >= mostRequests && starved(r) {
-		add(flooded, "one client sends %.0f%% of its requests: %s", 100*r.BusiestPart, r.Busiest)
+	if r.BusiestPart >= dominantClientShare && cpuStarved(r) {
+		add(kindDominantClient, "one client sends %.0f%% of its requests: %s", 100*r.BusiestPart, r.Busiest)
 	}
-	if starved(r) {
-		add(busy, "its processors are busy: dc_server waits for one %.0f%% of the time in which it "+
+	if cpuStarved(r) {
+		add(kindCPU, "its processors are busy: dc_server waits for one %.0f%% of the time in which it "+
 			"has work", 100*r.Waits)
 	}
 	if syncsSlowly(m, members) {
-		add(slowDisk, "its disk takes %v for a sync; %s", inWords(r.LogSync), whoWaits(m, members))
+		add(kindSlowDisk, "its disk takes %v for a sync; %s", roundedDuration(r.LogSync), slowDiskImpact(m, members))
 	}
 	if waitsForVoters(m, members) {
-		add(network, "the other voters take %v to answer it, and requests wait for that: the network is slow, "+
-			"or their machines are busy", inWords(r.Round))
+		add(kindNetwork, "the other voters take %v to answer it, and requests wait for that: the network is slow, "+
+			"or their machines are busy", roundedDuration(r.Round))
 	}
 	return found
 }
 
 // starved tells whether a node is slow because it waits for processors.
-func starved(r *raftstore.Recent) bool {
-	return r.Waits >= longWait && (r.Processors >= hardWork || seconds(max(r.P99, r.Round)) >= slowAnswer)
+func cpuStarved(r *raftstore.Recent) bool {
+	return r.Waits >= highCPUWaitRatio && (r.Processors >= highCPUUsage || seconds(max(r.P99, r.Round)) >= slowResponse)
 }
 
 // waitsForVoters tells whether a leader waits for the others longer than their disks and processors explain. Without
@@ -154,10 +154,10 @@ func waitsForVoters(leader *raftstore.Member, members []raftstore.Member) bool {
 			if syncsSlowly(&members[i], members) {
 				return false
 			}
-			short, sync = short || starved(r), max(sync, r.LogSync)
+			short, sync = short || cpuStarved(r), max(sync, r.LogSync)
 		}
 	}
-	return !short || sync > 0 && leader.Recent.Round >= slower*sync
+	return !short || sync > 0 && leader.Recent.Round >= slowdownFactor*sync
 }
 
 // syncsSlowly tells whether a node's disk is slow. Without processors enough a sync takes long on any disk: then it has
@@ -166,30 +166,30 @@ func syncsSlowly(m *raftstore.Member, members []raftstore.Member) bool {
 	if m.Recent == nil || seconds(m.Recent.LogSync) < slowSync {
 		return false
 	}
-	return m.Recent.Waits < longWait || slices.ContainsFunc(members, func(other raftstore.Member) bool {
+	return m.Recent.Waits < highCPUWaitRatio || slices.ContainsFunc(members, func(other raftstore.Member) bool {
 		r := other.Recent
-		return other.Voter && r != nil && r.LogSync > 0 && m.Recent.LogSync >= slower*r.LogSync &&
+		return other.Voter && r != nil && r.LogSync > 0 && m.Recent.LogSync >= slowdownFactor*r.LogSync &&
 			1-r.Waits <= 2*(1-m.Recent.Waits)
 	})
 }
 
-// whoWaits says what a member's slow disk means for writes. They need the leader's disk and those of a majority.
-func whoWaits(slow *raftstore.Member, members []raftstore.Member) string {
-	voters, quick := 0, []string{}
+// slowDiskImpact says what a member's slow disk means for writes. They need the leader's disk and those of a majority.
+func slowDiskImpact(slow *raftstore.Member, members []raftstore.Member) string {
+	voters, fast := 0, []string{}
 	for i := range members {
 		if m := &members[i]; m.Voter {
 			voters++
 			if m.Role != raftstore.RoleUnreachable && !syncsSlowly(m, members) {
-				quick = append(quick, m.Name)
+				fast = append(fast, m.Name)
 			}
 		}
 	}
 	switch {
 	case slow.Role == raftstore.RoleLeader:
 		return "it leads, so writes wait for that"
-	case len(quick) > voters/2:
-		last := len(quick) - 1
-		names := strings.TrimPrefix(strings.Join(quick[:last], ", ")+" and "+quick[last], " and ")
+	case len(fast) > voters/2:
+		last := len(fast) - 1
+		names := strings.TrimPrefix(strings.Join(fast[:last], ", ")+" and "+fast[last], " and ")
 		return "the majority waits for " + names
 	}
 	return "too few others are quick, so writes wait for that"
@@ -198,7 +198,7 @@ func whoWaits(slow *raftstore.Member, members []raftstore.Member) string {
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
 // inWords gives a time with two digits or so.
-func inWords(s float64) time.Duration {
+func roundedDuration(s float64) time.Duration {
 	if d := seconds(s); d >= 10*time.Millisecond {
 		return d.Round(time.Millisecond)
 	}
@@ -212,9 +212,9 @@ func (s *Server) overview(w http.ResponseWriter, r *http.Request) {
 	if s.node.Status().Role != RoleMemory {
 		var err error
 		if members, err = s.node.Members(ctx); err != nil {
-			fail(w, err)
+			respondError(w, err)
 			return
 		}
 	}
-	answer(w, Summarize(s.node.Status(), members)) // a member that hangs may have led when it was asked
+	respond(w, Summarize(s.node.Status(), members)) // a member that hangs may have led when it was asked
 }

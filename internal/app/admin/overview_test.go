@@ -11,7 +11,7 @@ import (
 )
 
 // three is a cluster in which nothing is wrong, with n1 as the leader.
-func three() []raftstore.Member {
+func healthyMembers() []raftstore.Member {
 	var members []raftstore.Member
 	for _, name := range []string{"n1", "n2", "n3"} {
 		m := raftstore.Member{Name: name, Voter: true, Role: raftstore.RoleFollower}
@@ -102,7 +102,7 @@ func TestLikeliestCause(t *testing.T) {
 		}, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, members := raftstore.Status{Node: "n1", Role: raftstore.RoleLeader, Leader: "n1", Term: 3}, three()
+			s, members := raftstore.Status{Node: "n1", Role: raftstore.RoleLeader, Leader: "n1", Term: 3}, healthyMembers()
 			c.change(&s, members)
 			o := Summarize(s, members)
 			if c.cause == "" {
@@ -123,7 +123,7 @@ func TestLikeliestCause(t *testing.T) {
 
 // Of each kind of request the slowest is shown, and then where the time of writes went.
 func TestSlowestRequests(t *testing.T) {
-	members := three()
+	members := healthyMembers()
 	members[0].Recent.Slowest = []loadstats.Slow{{Request: "redis get", Took: 0.1}, {Request: loadstats.Writes, Took: 0.5}}
 	members[1].Recent.Slowest = []loadstats.Slow{{Request: "redis get", Took: 0.3}, {Request: "redis eval", Took: 0.2}}
 	want := []loadstats.Slow{{Node: "n2", Request: "redis get", Took: 0.3},

@@ -11,26 +11,26 @@ import (
 
 // The kinds of problems.
 const (
-	NoLeader    = "no-leader"
-	NotReady    = "not-ready" // the node that was asked
-	diverged    = "diverged"  // members' data differ
-	wrongClock  = "clock"
-	unreachable = "unreachable"
-	notServing  = "state" // a member that does not vote, or has no leader
-	behind      = "lag"
-	otherBuild  = "version"
-	expiring    = "certificate"
-	insecure    = "insecure"
-	otherSeal   = "seal"
-	diskTrouble = "disk"
-	earlier     = "level" // a member reads less than others write, or could write
+	NoLeader        = "no-leader"
+	NotReady        = "not-ready" // the node that was asked
+	kindDiverged    = "diverged"  // members' data differ
+	kindClock       = "clock"
+	kindUnreachable = "unreachable"
+	kindNotServing  = "state" // a member that does not vote, or has no leader
+	kindLag         = "lag"
+	kindVersion     = "version"
+	kindCertificate = "certificate"
+	kindInsecure    = "insecure"
+	kindSeal        = "seal"
+	kindDisk        = "disk"
+	kindLevel       = "level" // a member reads less than others write, or could write
 )
 
-// MostLag is how many log entries a node may be behind. docs/alerts.yml has the same limit.
-const MostLag = 10_000
+// MaxLag is how many log entries a node may be behind. docs/alerts.yml has the same limit.
+const MaxLag = 10_000
 
-// upgradeTime is how long a cluster may have nodes of different versions.
-const upgradeTime = time.Hour
+// maxUpgradeDuration is how long a cluster may have nodes of different versions.
+const maxUpgradeDuration = time.Hour
 
 // Problems are what is not well with a cluster, as the node with status s sees it. Whether that node itself is ready,
 // its own health check tells.
@@ -42,27 +42,27 @@ func Problems(s raftstore.Status, members []raftstore.Member) (found []loadstats
 		add("", NoLeader, "no leader: %s", why)
 	}
 	if s.Clocks != "" {
-		add("", wrongClock, "clocks: %s", s.Clocks)
+		add("", kindClock, "clocks: %s", s.Clocks)
 	}
-	if s.LevelHeldSince != nil && time.Since(*s.LevelHeldSince) > upgradeTime {
-		add("", earlier, "the cluster has been at level %s, for over an hour", Level(s))
+	if s.LevelHeldSince != nil && time.Since(*s.LevelHeldSince) > maxUpgradeDuration {
+		add("", kindLevel, "the cluster has been at level %s, for over an hour", Level(s))
 	}
 	written := 0
 	for _, m := range members {
 		written = max(written, m.Level)
 	}
 	for _, m := range members {
-		found = append(found, ofMember(m, s)...)
+		found = append(found, memberProblems(m, s)...)
 		if m.Role != raftstore.RoleUnreachable && m.ReadsLevel < written {
-			add(m.Name, earlier, "it reads level %d, and the cluster writes level %d: it gets nothing any more until "+
+			add(m.Name, kindLevel, "it reads level %d, and the cluster writes level %d: it gets nothing any more until "+
 				"a later version runs there", m.ReadsLevel, written)
 		}
 	}
 	return found
 }
 
-// ofMember returns the problems of a member, as seen by the node whose status is s.
-func ofMember(m raftstore.Member, s raftstore.Status) (found []loadstats.Problem) {
+// memberProblems returns the problems of a member, as seen by the node whose status is s.
+func memberProblems(m raftstore.Member, s raftstore.Status) (found []loadstats.Problem) {
 	add := func(kind, format string, args ...any) {
 		found = append(found, loadstats.Problem{Node: m.Name, Kind: kind, Text: fmt.Sprintf(format, args...)})
 	}
@@ -72,49 +72,49 @@ func ofMember(m raftstore.Member, s raftstore.Status) (found []loadstats.Problem
 	}
 	switch m.Role {
 	case raftstore.RoleUnreachable:
-		add(unreachable, "no answer from it, %s: %s", who, m.Error)
+		add(kindUnreachable, "no answer from it, %s: %s", who, m.Error)
 		return found
 	case raftstore.RoleLeader, raftstore.RoleFollower:
 		if !m.Voter {
-			add(notServing, "it does not vote")
+			add(kindNotServing, "it does not vote")
 		}
 		if m.Reason != "" && m.Name != s.Node { // of which its own health check has told
-			add(notServing, "it is not ready: %s", m.Reason)
+			add(kindNotServing, "it is not ready: %s", m.Reason)
 		}
 	case raftstore.RoleCandidate:
 		if s.Leader != "" {
-			add(notServing, "it has no leader")
+			add(kindNotServing, "it has no leader")
 		}
 	default:
-		add(notServing, "it is %s, %s", m.Role, who)
+		add(kindNotServing, "it is %s, %s", m.Role, who)
 	}
 	if m.Divergence != "" {
-		add(diverged, "the members' data have diverged: %s", m.Divergence)
+		add(kindDiverged, "the members' data have diverged: %s", m.Divergence)
 	}
-	if m.Lag > MostLag && m.Reason == "" { // of a version that gives no reason
-		add(behind, "%d log entries behind", m.Lag)
+	if m.Lag > MaxLag && m.Reason == "" { // of a version that gives no reason
+		add(kindLag, "%d log entries behind", m.Lag)
 	}
 	if m.Certificate != "" && m.Expires != nil &&
 		time.Until(*m.Expires) < tlsconf.WarningPeriod(m.ValidFrom, *m.Expires) {
-		add(expiring, "its certificate %s", Validity(*m.Expires))
+		add(kindCertificate, "its certificate %s", Validity(*m.Expires))
 	}
 	if m.CertificateTrouble != "" {
-		add(expiring, "its new certificate was refused, and the previous one is still in use: %s", m.CertificateTrouble)
+		add(kindCertificate, "its new certificate was refused, and the previous one is still in use: %s", m.CertificateTrouble)
 	}
 	if m.DiskTrouble != "" {
-		add(diskTrouble, "%s", m.DiskTrouble)
+		add(kindDisk, "%s", m.DiskTrouble)
 	}
 	if m.DiskSlow != "" {
-		add(diskTrouble, "%s", m.DiskSlow)
+		add(kindDisk, "%s", m.DiskSlow)
 	}
 	if m.SealTrouble != "" {
-		add(otherSeal, "seal key: %s", m.SealTrouble)
+		add(kindSeal, "seal key: %s", m.SealTrouble)
 	}
 	if m.Insecure {
-		add(insecure, "its peer port is without certificates: whoever reaches it can read and change every session")
+		add(kindInsecure, "its peer port is without certificates: whoever reaches it can read and change every session")
 	}
 	if m.Version != s.Version {
-		add(otherBuild, "its version is %s, and that of %s %s", orUnknown(m.Version), s.Node, orUnknown(s.Version))
+		add(kindVersion, "its version is %s, and that of %s %s", orUnknown(m.Version), s.Node, orUnknown(s.Version))
 	}
 	return found
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // ErrProxy matches the error of a call that only a node can answer, when a dc_client is there: see [Client.Proxy].
-var ErrProxy error = fmt.Errorf("%w: dc_client is there", errOther)
+var ErrProxy error = fmt.Errorf("%w: dc_client is there", errNotServer)
 
 // A Proxy is what a dc_client says of itself.
 type Proxy struct {

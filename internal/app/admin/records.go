@@ -43,35 +43,35 @@ type (
 
 // String is what the log has of a request: a key may say who has the session.
 func (r recordsRequest) String() string {
-	return fmt.Sprintf("{DB:%d Prefix:%s Limit:%d}", r.DB, shortened(r.Prefix), r.Limit)
+	return fmt.Sprintf("{DB:%d Prefix:%s Limit:%d}", r.DB, truncateID(r.Prefix), r.Limit)
 }
 
 func (r recordRequest) String() string {
-	return fmt.Sprintf("{DB:%d Key:%s Data:%t}", r.DB, shortened(r.Key), r.Data)
+	return fmt.Sprintf("{DB:%d Key:%s Data:%t}", r.DB, truncateID(r.Key), r.Data)
 }
 
 // handleRecords adds the calls for records, if the node has a store of them.
 func (s *Server) handleRecords() {
-	keep, _ := s.node.(store.Keyspace)
+	keyspace, _ := s.node.(store.Keyspace)
 	if m, ok := s.node.(Memory); ok {
-		keep = m.Records
+		keyspace = m.Records
 	}
-	if keep == nil {
+	if keyspace == nil {
 		return
 	}
-	s.mux.HandleFunc("POST /v1/records", work(s, s.serves, readTimeout,
+	s.mux.HandleFunc("POST /v1/records", operationHandler(s, s.readCtx, readTimeout,
 		func(ctx context.Context, req recordsRequest) (any, error) {
-			list, err := listRecords(ctx, keep, req)
+			list, err := listRecords(ctx, keyspace, req)
 			return list, recordError(err)
 		}))
-	s.mux.HandleFunc("POST /v1/records/get", work(s, s.serves, readTimeout,
+	s.mux.HandleFunc("POST /v1/records/get", operationHandler(s, s.readCtx, readTimeout,
 		func(ctx context.Context, req recordRequest) (any, error) {
-			one, err := getRecord(ctx, keep, req)
-			return one, recordError(err)
+			record, err := getRecord(ctx, keyspace, req)
+			return record, recordError(err)
 		}))
-	s.mux.HandleFunc("POST /v1/records/delete", work(s, s.life, changeTimeout,
+	s.mux.HandleFunc("POST /v1/records/delete", operationHandler(s, s.changeCtx, changeTimeout,
 		func(ctx context.Context, req recordRequest) (any, error) {
-			return struct{}{}, recordError(deleteRecord(ctx, keep, req))
+			return struct{}{}, recordError(deleteRecord(ctx, keyspace, req))
 		}))
 }
 
@@ -198,10 +198,10 @@ func (c *Client) Records(ctx context.Context, db uint8, prefix string, limit int
 }
 
 // Record describes one record, with its value if data is set.
-func (c *Client) Record(ctx context.Context, db uint8, key string, data bool) (one Record, err error) {
+func (c *Client) Record(ctx context.Context, db uint8, key string, data bool) (record Record, err error) {
 	req := recordRequest{db, hex.EncodeToString([]byte(key)), data}
-	err = c.call(ctx, http.MethodPost, "/v1/records/get", req, &one)
-	return one, err
+	err = c.call(ctx, http.MethodPost, "/v1/records/get", req, &record)
+	return record, err
 }
 
 // DeleteRecord deletes one record.

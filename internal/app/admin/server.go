@@ -19,24 +19,24 @@ import (
 
 // The bounds on what a client of the admin listener can take up.
 const (
-	maxBody        = 64 << 10
-	readTimeout    = 10 * time.Second // for a reading call to be answered
-	changeTimeout  = time.Minute      // for a change of the cluster
-	compactTimeout = time.Hour        // for a node's files to be copied
-	answerTimeout  = 5 * time.Second  // for an answer to be sent
+	maxBody         = 64 << 10
+	readTimeout     = 10 * time.Second // for a reading call to be answered
+	changeTimeout   = time.Minute      // for a change of the cluster
+	compactTimeout  = time.Hour        // for a node's files to be copied
+	responseTimeout = 5 * time.Second  // for an answer to be sent
 )
 
 // A Server answers the calls of dc_admin for one node. It may serve several listeners at once.
 type Server struct {
-	node   Node
-	log    *slog.Logger
-	mux    *http.ServeMux
-	http   *httpd.Server
-	life   context.Context // ends the calls that change the cluster
-	end    context.CancelFunc
-	serves context.Context // ends the other calls; Shutdown cancels it first
-	stop   context.CancelFunc
-	change sync.Mutex // held during a change of the cluster
+	node          Node
+	log           *slog.Logger
+	mux           *http.ServeMux
+	http          *httpd.Server
+	changeCtx     context.Context // ends the calls that change the cluster
+	cancelChanges context.CancelFunc
+	readCtx       context.Context // ends the other calls; Shutdown cancels it first
+	cancelReads   context.CancelFunc
+	changeMu      sync.Mutex // held during a change of the cluster
 
 	recorder recorder // see RecordHistory
 }
@@ -44,19 +44,19 @@ type Server struct {
 // NewServer returns a Server for node.
 func NewServer(node Node, log *slog.Logger) *Server {
 	s := &Server{node: node, log: log, mux: http.NewServeMux()}
-	s.life, s.end = context.WithCancel(context.Background())
-	s.serves, s.stop = context.WithCancel(s.life)
-	s.http = httpd.New(s, log, readTimeout+answerTimeout)
+	s.changeCtx, s.cancelChanges = context.WithCancel(context.Background())
+	s.readCtx, s.cancelReads = context.WithCancel(s.changeCtx)
+	s.http = httpd.New(s, log, readTimeout+responseTimeout)
 	s.mux.HandleFunc("GET /v1/status", s.status)
 	s.mux.HandleFunc("GET /v1/members", s.members)
 	s.mux.HandleFunc("GET /v1/overview", s.overview)
 	s.mux.HandleFunc("GET /v1/history", s.history)
-	s.mux.HandleFunc("POST /v1/join", change(s, s.join))
-	s.mux.HandleFunc("POST /v1/leave", change(s, s.leave))
-	s.mux.HandleFunc("POST /v1/remove", change(s, s.remove))
-	s.mux.HandleFunc("POST /v1/transfer", change(s, s.transfer))
-	s.mux.HandleFunc("POST /v1/grant", change(s, s.grant))
-	s.mux.HandleFunc("POST /v1/compact", work(s, s.serves, compactTimeout, s.compact))
+	s.mux.HandleFunc("POST /v1/join", changeHandler(s, s.join))
+	s.mux.HandleFunc("POST /v1/leave", changeHandler(s, s.leave))
+	s.mux.HandleFunc("POST /v1/remove", changeHandler(s, s.remove))
+	s.mux.HandleFunc("POST /v1/transfer", changeHandler(s, s.transfer))
+	s.mux.HandleFunc("POST /v1/grant", changeHandler(s, s.grant))
+	s.mux.HandleFunc("POST /v1/compact", operationHandler(s, s.readCtx, compactTimeout, s.compact))
 	s.mux.HandleFunc("POST /v1/verify", s.verify)
 	s.handleSessions()
 	s.handleTickets()
@@ -75,15 +75,15 @@ func (s *Server) Serve(l net.Listener) error {
 // Shutdown closes the listeners and cancels the calls that can be repeated. It waits for the other calls until ctx is
 // done, and then cuts them off. The Server can't be used afterwards.
 func (s *Server) Shutdown(ctx context.Context) error {
-	s.stop()
-	defer s.end()
+	s.cancelReads()
+	defer s.cancelChanges()
 	return s.http.Shutdown(ctx)
 }
 
 // ServeHTTP answers a request, if whoever asks may ask that: see denied.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if e := denied(r); e != nil {
-		fail(w, e)
+	if e := authorize(r); e != nil {
+		respondError(w, e)
 		return
 	}
 	if r.URL.Path != restorePath {
@@ -92,17 +92,17 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mux.ServeHTTP(w, r)
 }
 
-func (s *Server) status(w http.ResponseWriter, _ *http.Request) { answer(w, s.node.Status()) }
+func (s *Server) status(w http.ResponseWriter, _ *http.Request) { respond(w, s.node.Status()) }
 
 func (s *Server) members(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
 	members, err := s.node.Members(ctx)
 	if err != nil {
-		fail(w, err)
+		respondError(w, err)
 		return
 	}
-	answer(w, members)
+	respond(w, members)
 }
 
 func (s *Server) join(ctx context.Context, req joinRequest) error {
@@ -123,7 +123,7 @@ func (s *Server) remove(ctx context.Context, req removeRequest) error {
 		return badRequest("remove needs the name of a node")
 	}
 	if !req.Force {
-		if err := s.isGone(ctx, req.Name); err != nil {
+		if err := s.checkNodeIsDown(ctx, req.Name); err != nil {
 			return err
 		}
 	}
@@ -132,7 +132,7 @@ func (s *Server) remove(ctx context.Context, req removeRequest) error {
 
 // isGone refuses to remove a node that answers. A running node should leave: if it is removed, it goes on until it
 // notices.
-func (s *Server) isGone(ctx context.Context, name string) error {
+func (s *Server) checkNodeIsDown(ctx context.Context, name string) error {
 	members, _ := s.node.Members(ctx) // on an error the removal fails too, and reports it
 	for _, m := range members {
 		if m.Name == name && m.Error == "" && m.Role != raftstore.RoleUnreachable {
@@ -154,22 +154,22 @@ func (s *Server) transfer(ctx context.Context, req transferRequest) error {
 func (s *Server) grant(_ context.Context, req grantRequest) error { return s.node.Grant(req.Name) }
 
 // change makes a handler of a call that changes the cluster. One runs at a time.
-func change[T any](s *Server, call func(context.Context, T) error) http.HandlerFunc {
-	return work(s, s.life, changeTimeout, func(ctx context.Context, req T) (any, error) {
-		if !s.change.TryLock() {
+func changeHandler[T any](s *Server, call func(context.Context, T) error) http.HandlerFunc {
+	return operationHandler(s, s.changeCtx, changeTimeout, func(ctx context.Context, req T) (any, error) {
+		if !s.changeMu.TryLock() {
 			return nil, &Error{
 				Code:    http.StatusConflict,
 				Message: "another change of the cluster is under way on this node",
 				Hint:    "Ask again when it is done; \"dc_admin members\" shows how things stand.",
 			}
 		}
-		defer s.change.Unlock()
+		defer s.changeMu.Unlock()
 		return struct{}{}, call(ctx, req)
 	})
 }
 
 // leaderless adds to an error why the cluster has no leader, if that is the error's cause.
-func (s *Server) leaderless(ctx context.Context, err error) error {
+func (s *Server) explainNoLeader(ctx context.Context, err error) error {
 	if err == wire.Disconnected {
 		err = raftstore.ErrNoLeader
 	}
@@ -196,33 +196,33 @@ func (s *Server) compact(ctx context.Context, _ compactRequest) (any, error) {
 
 // work makes a handler of a call that does something. The call goes on when its client goes away, so that nothing is
 // left half done. It ends with life, or after limit.
-func work[T any](s *Server, life context.Context, limit time.Duration, call func(context.Context, T) (any,
+func operationHandler[T any](s *Server, parent context.Context, timeout time.Duration, call func(context.Context, T) (any,
 	error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var req T
 		if err := decode(r.Body, &req); err != nil {
-			fail(w, err)
+			respondError(w, err)
 			return
 		}
 		// The server's own deadline is for calls that are answered at once.
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(limit + answerTimeout))
-		ctx, cancel := context.WithTimeout(life, limit)
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(timeout + responseTimeout))
+		ctx, cancel := context.WithTimeout(parent, timeout)
 		defer cancel()
-		log := s.asked(r, req)
+		log := s.logRequest(r, req)
 		done, err := call(ctx, req)
-		if err = s.leaderless(ctx, err); err != nil {
+		if err = s.explainNoLeader(ctx, err); err != nil {
 			log.Warn("what dc_admin asked for failed", "error", err)
-			fail(w, err)
+			respondError(w, err)
 			return
 		}
 		log.Info("what dc_admin asked for is done")
-		answer(w, done)
+		respond(w, done)
 	}
 }
 
 // asked notes in the log who has asked for what.
-func (s *Server) asked(r *http.Request, request any) *slog.Logger {
-	log := s.log.With("call", r.URL.Path, "request", fmt.Sprintf("%+v", request), "by", who(r))
+func (s *Server) logRequest(r *http.Request, request any) *slog.Logger {
+	log := s.log.With("call", r.URL.Path, "request", fmt.Sprintf("%+v", request), "by", clientIdentity(r))
 	log.Info("asked by dc_admin")
 	return log
 }
@@ -246,11 +246,11 @@ func decode(body io.Reader, into any) error {
 
 func badRequest(message string) error { return &Error{Code: http.StatusBadRequest, Message: message} }
 
-func answer(w http.ResponseWriter, v any) { httpd.Answer(w, http.StatusOK, v) }
+func respond(w http.ResponseWriter, v any) { httpd.Answer(w, http.StatusOK, v) }
 
 // fail answers with an error. The HTTP status is an [Error]'s own, 504 for a deadline, and 409 for any other error:
 // the node's state did not allow the call.
-func fail(w http.ResponseWriter, err error) {
+func respondError(w http.ResponseWriter, err error) {
 	e := &Error{Code: http.StatusConflict, Message: err.Error()}
 	var hinted interface{ Hint() string }
 	if errors.As(err, &hinted) {

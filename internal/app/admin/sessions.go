@@ -36,14 +36,14 @@ const MaxList = 10_000
 // MaxListData is the most sessions in one answer with their data.
 const MaxListData = 50
 
-// transferPatience is how long a client may take for the next piece of a backup.
-const transferPatience = 30 * time.Second
+// transferIdleTimeout is how long a client may take for the next piece of a backup.
+const transferIdleTimeout = 30 * time.Second
 
 type (
 	flushRequest struct {
 		Records bool `json:"records"` // and not the sessions
 	}
-	flushAnswer struct {
+	flushResponse struct {
 		Dropped int `json:"dropped"`
 	}
 	backupRequest  struct{}
@@ -65,14 +65,14 @@ type (
 
 // String is what the log has of a request: the whole id is what a client needs to resume the session.
 func (r sessionRequest) String() string {
-	return fmt.Sprintf("{ID:%s Data:%t}", shortened(r.ID), r.Data)
+	return fmt.Sprintf("{ID:%s Data:%t}", truncateID(r.ID), r.Data)
 }
 
 func (r sessionsRequest) String() string {
-	return fmt.Sprintf("{Prefix:%s Limit:%d Data:%t}", shortened(r.Prefix), r.Limit, r.Data)
+	return fmt.Sprintf("{Prefix:%s Limit:%d Data:%t}", truncateID(r.Prefix), r.Limit, r.Data)
 }
 
-func shortened(id string) string {
+func truncateID(id string) string {
 	if len(id) <= 8 {
 		return id
 	}
@@ -80,10 +80,10 @@ func shortened(id string) string {
 }
 
 func (s *Server) handleSessions() {
-	s.mux.HandleFunc("POST /v1/flush", work(s, s.life, changeTimeout, s.flush))
-	s.mux.HandleFunc("POST /v1/session", work(s, s.serves, readTimeout, s.session))
-	s.mux.HandleFunc("POST /v1/sessions", work(s, s.serves, readTimeout, s.list))
-	s.mux.HandleFunc("POST /v1/end", work(s, s.life, changeTimeout, s.endSession))
+	s.mux.HandleFunc("POST /v1/flush", operationHandler(s, s.changeCtx, changeTimeout, s.flush))
+	s.mux.HandleFunc("POST /v1/session", operationHandler(s, s.readCtx, readTimeout, s.session))
+	s.mux.HandleFunc("POST /v1/sessions", operationHandler(s, s.readCtx, readTimeout, s.list))
+	s.mux.HandleFunc("POST /v1/end", operationHandler(s, s.changeCtx, changeTimeout, s.removeSession))
 	s.mux.HandleFunc("POST /v1/backup", s.backup)
 	s.mux.HandleFunc("POST "+restorePath, s.restore)
 }
@@ -94,7 +94,7 @@ func (s *Server) flush(ctx context.Context, req flushRequest) (any, error) {
 		flush = s.node.FlushRecords
 	}
 	n, err := flush(ctx)
-	return flushAnswer{n}, err
+	return flushResponse{n}, err
 }
 
 func (s *Server) session(ctx context.Context, req sessionRequest) (any, error) {
@@ -103,35 +103,35 @@ func (s *Server) session(ctx context.Context, req sessionRequest) (any, error) {
 		return nil, badRequest("the id is not in hex")
 	}
 	one, err := s.node.Session(ctx, id, req.Data)
-	return one, absent(err)
+	return one, sessionError(err)
 }
 
 func (s *Server) list(ctx context.Context, req sessionsRequest) (any, error) {
 	prefix, err := hex.DecodeString(req.Prefix)
-	most := MaxList
+	maxLimit := MaxList
 	if req.Data {
-		most = MaxListData
+		maxLimit = MaxListData
 	}
 	switch {
 	case err != nil:
 		return nil, badRequest("the prefix is not in hex")
-	case req.Limit < 1 || req.Limit > most:
+	case req.Limit < 1 || req.Limit > maxLimit:
 		return nil, badRequest(fmt.Sprintf("a list has 1 to %d sessions, or %d with their data", MaxList, MaxListData))
 	}
 	list, more, err := s.node.List(ctx, prefix, req.Limit, req.Data)
 	return SessionList{list, more}, err
 }
 
-func (s *Server) endSession(ctx context.Context, req sessionRequest) (any, error) {
+func (s *Server) removeSession(ctx context.Context, req sessionRequest) (any, error) {
 	id, err := hex.DecodeString(req.ID)
 	if err != nil {
 		return nil, badRequest("the id is not in hex")
 	}
-	return struct{}{}, absent(s.node.Remove(ctx, id))
+	return struct{}{}, sessionError(s.node.Remove(ctx, id))
 }
 
 // absent makes an answer of the status for a session that is not there.
-func absent(err error) error {
+func sessionError(err error) error {
 	if err == wire.NotOK {
 		return &Error{Code: http.StatusNotFound, Message: "there is no such session"}
 	}
@@ -142,20 +142,20 @@ func absent(err error) error {
 // backup is cut off.
 func (s *Server) backup(w http.ResponseWriter, r *http.Request) {
 	if err := decode(r.Body, new(backupRequest)); err != nil {
-		fail(w, err)
+		respondError(w, err)
 		return
 	}
-	ctx, cancel := s.whileAsked(r)
+	ctx, cancel := s.streamContext(r)
 	defer cancel()
-	log := s.asked(r, backupRequest{})
-	out := &patient{w: w, control: http.NewResponseController(w)}
-	err := s.leaderless(ctx, s.node.Backup(ctx, out))
+	log := s.logRequest(r, backupRequest{})
+	out := &idleTimeoutStream{w: w, control: http.NewResponseController(w)}
+	err := s.explainNoLeader(ctx, s.node.Backup(ctx, out))
 	switch {
 	case err == nil:
 		log.Info("what dc_admin asked for is done", "bytes", out.bytes)
 		return
 	case out.bytes == 0:
-		fail(w, err)
+		respondError(w, err)
 	}
 	log.Warn("what dc_admin asked for failed", "error", err, "bytes", out.bytes)
 	if out.bytes > 0 {
@@ -163,10 +163,10 @@ func (s *Server) backup(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// whileAsked bounds a call that goes on only as long as its client is there.
-func (s *Server) whileAsked(r *http.Request) (context.Context, context.CancelFunc) {
+// streamContext bounds a call that goes on only as long as its client is there.
+func (s *Server) streamContext(r *http.Request) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(r.Context(), compactTimeout)
-	stop := context.AfterFunc(s.serves, cancel)
+	stop := context.AfterFunc(s.readCtx, cancel)
 	return ctx, func() { stop(); cancel() }
 }
 
@@ -174,34 +174,34 @@ const restorePath = "/v1/restore"
 
 func (s *Server) restore(w http.ResponseWriter, r *http.Request) {
 	discard := r.URL.Query().Get("discard") == "true"
-	ctx, cancel := s.whileAsked(r)
+	ctx, cancel := s.streamContext(r)
 	defer cancel()
-	log := s.asked(r, struct{ Discard bool }{discard})
+	log := s.logRequest(r, struct{ Discard bool }{discard})
 	control := http.NewResponseController(w)
-	_ = control.SetWriteDeadline(time.Now().Add(compactTimeout + answerTimeout))
-	done, err := s.node.Restore(ctx, &patient{r: r.Body, control: control}, discard)
-	if err = s.leaderless(ctx, err); err != nil {
+	_ = control.SetWriteDeadline(time.Now().Add(compactTimeout + responseTimeout))
+	done, err := s.node.Restore(ctx, &idleTimeoutStream{r: r.Body, control: control}, discard)
+	if err = s.explainNoLeader(ctx, err); err != nil {
 		log.Warn("what dc_admin asked for failed", "error", err)
 		if errors.Is(err, raftstore.ErrOccupied) {
 			err = &Error{Code: http.StatusConflict, Message: err.Error(), Hint: "-discard says that they may go."}
 		}
-		fail(w, err)
+		respondError(w, err)
 		return
 	}
 	log.Info("what dc_admin asked for is done", "sessions", done.Sessions)
-	answer(w, done)
+	respond(w, done)
 }
 
 // A patient transfer gives the client time for each piece, and not for the whole.
-type patient struct {
+type idleTimeoutStream struct {
 	w       io.Writer
 	r       io.Reader
 	control *http.ResponseController
 	bytes   int64
 }
 
-func (p *patient) Write(b []byte) (int, error) {
-	_ = p.control.SetWriteDeadline(time.Now().Add(transferPatience))
+func (p *idleTimeoutStream) Write(b []byte) (int, error) {
+	_ = p.control.SetWriteDeadline(time.Now().Add(transferIdleTimeout))
 	n, err := p.w.Write(b)
 	if p.bytes == 0 && err == nil { // what follows is an answer, also if it is cut off before a buffer is full
 		err = p.control.Flush()
@@ -210,7 +210,7 @@ func (p *patient) Write(b []byte) (int, error) {
 	return n, err
 }
 
-func (p *patient) Read(b []byte) (int, error) {
-	_ = p.control.SetReadDeadline(time.Now().Add(transferPatience))
+func (p *idleTimeoutStream) Read(b []byte) (int, error) {
+	_ = p.control.SetReadDeadline(time.Now().Add(transferIdleTimeout))
 	return p.r.Read(b)
 }

@@ -45,45 +45,45 @@ type (
 
 // handleTickets adds the calls for ticket keys, if the node has a store for them.
 func (s *Server) handleTickets() {
-	keep, ok := s.node.(tickets.Lister)
+	lister, ok := s.node.(tickets.Lister)
 	if !ok {
 		return
 	}
-	s.mux.HandleFunc("POST /v1/tickets", work(s, s.serves, readTimeout,
+	s.mux.HandleFunc("POST /v1/tickets", operationHandler(s, s.readCtx, readTimeout,
 		func(ctx context.Context, req ticketsRequest) (any, error) {
-			sets, err := ticketSets(ctx, keep, req.Name)
-			return sets, noSet(err)
+			sets, err := ticketSets(ctx, lister, req.Name)
+			return sets, ticketSetError(err)
 		}))
 	s.mux.HandleFunc("GET /v1/tickets", func(w http.ResponseWriter, r *http.Request) { // for the page
-		sets, err := ticketSets(r.Context(), keep, "")
+		sets, err := ticketSets(r.Context(), lister, "")
 		if err != nil {
-			fail(w, s.leaderless(r.Context(), err))
+			respondError(w, s.explainNoLeader(r.Context(), err))
 			return
 		}
-		answer(w, sets)
+		respond(w, sets)
 	})
-	s.mux.HandleFunc("POST /v1/tickets/create", work(s, s.life, changeTimeout,
+	s.mux.HandleFunc("POST /v1/tickets/create", operationHandler(s, s.changeCtx, changeTimeout,
 		func(ctx context.Context, req ticketsCreateRequest) (any, error) {
 			every, life := time.Duration(req.Every)*time.Second, time.Duration(req.Life)*time.Second
 			if err := errors.Join(tickets.CheckName(req.Name), tickets.CheckTimes(every, life)); err != nil {
 				return nil, badRequest(err.Error())
 			}
-			_, err := tickets.Create(ctx, keep, req.Name, every, life)
-			return struct{}{}, noSet(err)
+			_, err := tickets.Create(ctx, lister, req.Name, every, life)
+			return struct{}{}, ticketSetError(err)
 		}))
-	s.mux.HandleFunc("POST /v1/tickets/rotate", work(s, s.life, changeTimeout,
+	s.mux.HandleFunc("POST /v1/tickets/rotate", operationHandler(s, s.changeCtx, changeTimeout,
 		func(ctx context.Context, req ticketsRotateRequest) (any, error) {
-			_, err := tickets.Rotate(ctx, keep, req.Name, req.DropOld)
-			return struct{}{}, noSet(err)
+			_, err := tickets.Rotate(ctx, lister, req.Name, req.DropOld)
+			return struct{}{}, ticketSetError(err)
 		}))
-	s.mux.HandleFunc("POST /v1/tickets/delete", work(s, s.life, changeTimeout,
+	s.mux.HandleFunc("POST /v1/tickets/delete", operationHandler(s, s.changeCtx, changeTimeout,
 		func(ctx context.Context, req ticketsRequest) (any, error) {
-			return struct{}{}, noSet(tickets.Delete(ctx, keep, req.Name))
+			return struct{}{}, ticketSetError(tickets.Delete(ctx, lister, req.Name))
 		}))
 }
 
-// noSet makes an answer of the error for a set that is not there.
-func noSet(err error) error {
+// ticketSetError makes an answer of the error for a set that is not there.
+func ticketSetError(err error) error {
 	if errors.Is(err, tickets.ErrNoSet) {
 		return &Error{Code: http.StatusNotFound, Message: err.Error(), Hint: "\"dc_admin tickets\" lists all sets."}
 	}
@@ -91,17 +91,17 @@ func noSet(err error) error {
 }
 
 // ticketSets describes one set, or all.
-func ticketSets(ctx context.Context, keep tickets.Lister, name string) (sets []TicketSet, err error) {
+func ticketSets(ctx context.Context, lister tickets.Lister, name string) (sets []TicketSet, err error) {
 	names := []string{name}
 	if name == "" {
-		if names, err = tickets.Names(ctx, keep); err != nil {
+		if names, err = tickets.Names(ctx, lister); err != nil {
 			return nil, err
 		}
 		slices.Sort(names)
 	}
 	sets = []TicketSet{}
 	for _, one := range names {
-		set, _, err := tickets.Load(ctx, keep, one)
+		set, _, err := tickets.Load(ctx, lister, one)
 		if errors.Is(err, tickets.ErrNoSet) && name == "" {
 			continue // it was deleted
 		} else if err != nil {
@@ -119,7 +119,7 @@ func ticketSets(ctx context.Context, keep tickets.Lister, name string) (sets []T
 			}
 			out.Keys = append(out.Keys, TicketKey{k.ID, state, k.From.UTC(), k.Until.UTC()})
 		}
-		if out.Agents, err = tickets.Reports(ctx, keep, one); err != nil {
+		if out.Agents, err = tickets.Reports(ctx, lister, one); err != nil {
 			return nil, err
 		}
 		slices.SortFunc(out.Agents, func(a, b tickets.Report) int { return cmp.Compare(a.Host, b.Host) })

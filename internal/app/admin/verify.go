@@ -20,14 +20,14 @@ type verifyRequest struct{}
 
 // verify runs a verification. Unlike a change, it is canceled when its client goes away.
 func (s *Server) verify(w http.ResponseWriter, r *http.Request) {
-	work(s, r.Context(), verifyTimeout, func(ctx context.Context, _ verifyRequest) (any, error) {
+	operationHandler(s, r.Context(), verifyTimeout, func(ctx context.Context, _ verifyRequest) (any, error) {
 		node, ok := s.node.(Verifier)
 		if !ok {
 			return nil, errMemory
 		}
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		defer context.AfterFunc(s.serves, cancel)()
+		defer context.AfterFunc(s.readCtx, cancel)()
 		return node.Verify(ctx)
 	})(w, r)
 }

@@ -39,7 +39,7 @@ func Votes(members []raftstore.Member) string {
 		text += "; no answer from " + strings.Join(down, ", ")
 	}
 	if loss := raftstore.MajorityLost(members); loss != nil {
-		text += "; " + loss.String() + recovery(loss)
+		text += "; " + loss.String() + recoveryAdvice(loss)
 	} else if len(lost) > 0 {
 		text += "; " + raftstore.DirectoriesLost(lost)
 	}
@@ -47,7 +47,7 @@ func Votes(members []raftstore.Member) string {
 }
 
 // recovery tells what to do about a majority that is lost, to follow the text of the loss.
-func recovery(l *raftstore.MajorityLoss) (text string) {
+func recoveryAdvice(l *raftstore.MajorityLoss) (text string) {
 	switch {
 	case l.Best.Name == "":
 		return ""

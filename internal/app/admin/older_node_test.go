@@ -14,10 +14,10 @@ import (
 )
 
 // A node of an earlier version lacks calls and fields. Who asks for them hears which version it is.
-func TestClientOfAnEarlierNode(t *testing.T) {
+func TestClientWithOlderNode(t *testing.T) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) {
-		answer(w, raftstore.Status{Node: "n1", Role: raftstore.RoleLeader,
+		respond(w, raftstore.Status{Node: "n1", Role: raftstore.RoleLeader,
 			Process: raftstore.Process{Version: "6861b53"}})
 	})
 	mux.HandleFunc("POST /v1/grant", func(w http.ResponseWriter, _ *http.Request) {

@@ -61,13 +61,13 @@ func newSlowCluster(t *testing.T) *slowCluster {
 	pid := strconv.Itoa(c.nodes[0].Pid())
 	testutil.OK(t, os.WriteFile(filepath.Join(c.group, "cgroup.procs"), []byte(pid), 0o644))
 	for _, n := range c.nodes {
-		t.Cleanup(load(t, n, "127.0.0.1", 2, 5*time.Millisecond))
+		t.Cleanup(startLoad(t, n, "127.0.0.1", 2, 5*time.Millisecond))
 	}
 	return c
 }
 
 // limit gives the first node so many µs of a processor's time in 100 ms; -1 is no limit.
-func (c *slowCluster) limit(t *testing.T, µs int) {
+func (c *slowCluster) limitCPU(t *testing.T, µs int) {
 	t.Helper()
 	testutil.OK(t, os.WriteFile(filepath.Join(c.group, "cpu.cfs_quota_us"), []byte(strconv.Itoa(µs)), 0o644))
 }
@@ -87,14 +87,14 @@ func (c *slowCluster) relay(t *testing.T, to string) (at string) {
 				from.Close()
 				continue
 			}
-			go c.pass(there, from)
-			go c.pass(from, there)
+			go c.copyDelayed(there, from)
+			go c.copyDelayed(from, there)
 		}
 	}()
 	return l.Addr().String()
 }
 
-func (c *slowCluster) pass(to, from net.Conn) {
+func (c *slowCluster) copyDelayed(to, from net.Conn) {
 	defer to.Close()
 	type piece struct {
 		data []byte
@@ -120,7 +120,7 @@ func (c *slowCluster) pass(to, from net.Conn) {
 }
 
 // load has clients at an address store sessions, each after a pause, until stop is called.
-func load(t *testing.T, n *procs.Server, from string, clients int, pause time.Duration) (stop func()) {
+func startLoad(t *testing.T, n *procs.Server, from string, clients int, pause time.Duration) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
@@ -159,7 +159,7 @@ func TestTopNamesTheCause(t *testing.T) {
 		})
 	}
 	top := func() string {
-		return says(t, "-connect", "UNIX:"+filepath.Join(c.nodes[2].Dir, "admin.sock"), "top", "-once")
+		return mustRun(t, "-connect", "UNIX:"+filepath.Join(c.nodes[2].Dir, "admin.sock"), "top", "-once")
 	}
 	var flood func()
 	for _, one := range []struct { // neighbours differ in what they change: figures are of the last seconds
@@ -170,14 +170,14 @@ func TestTopNamesTheCause(t *testing.T) {
 		{"a follower's disk", `^n1: its disk takes \d+ms for a sync; the majority waits for n\d and n\d`, c.nodes[1],
 			func() { c.disk.Store(true) }, func() { c.disk.Store(false) }},
 		{"the processor", `^n1: its processors are busy: dc_server waits for one \d+% of the time`, c.nodes[1],
-			func() { c.limit(t, 3000) }, func() { c.limit(t, -1) }},
+			func() { c.limitCPU(t, 3000) }, func() { c.limitCPU(t, -1) }},
 		{"the network", `^n1: the other voters take \d+ms to answer it, and requests wait for that: the network`, first,
 			func() { c.delay.Store(int64(20 * time.Millisecond)) }, func() { c.delay.Store(0) }},
 		{"the leader's disk", `^n1: its disk takes \d+ms for a sync; it leads, so writes wait for that`, first,
 			func() { c.disk.Store(true) }, func() { c.disk.Store(false) }},
 		{"a client", `^n1: one client sends \d+% of its requests: 127.0.0.2`, c.nodes[1],
-			func() { c.limit(t, 20_000); flood = load(t, first, "127.0.0.2", 50, 0) },
-			func() { flood(); c.limit(t, -1) }},
+			func() { c.limitCPU(t, 20_000); flood = startLoad(t, first, "127.0.0.2", 50, 0) },
+			func() { flood(); c.limitCPU(t, -1) }},
 	} {
 		t.Run(one.name, func(t *testing.T) {
 			leads(one.leader)

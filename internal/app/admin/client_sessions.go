@@ -13,9 +13,9 @@ import (
 
 // Flush drops all sessions of the cluster, or all records, and tells how many there were.
 func (c *Client) Flush(ctx context.Context, records bool) (dropped int, err error) {
-	var answer flushAnswer
-	err = c.call(ctx, http.MethodPost, "/v1/flush", flushRequest{records}, &answer)
-	return answer.Dropped, err
+	var reply flushResponse
+	err = c.call(ctx, http.MethodPost, "/v1/flush", flushRequest{records}, &reply)
+	return reply.Dropped, err
 }
 
 // Session looks a session up.
@@ -39,7 +39,7 @@ func (c *Client) RemoveSession(ctx context.Context, id []byte) error {
 // Backup gives all sessions as a backup, which [raftstore.ReadBackup] can check. One that the node could not finish is
 // cut off.
 func (c *Client) Backup(ctx context.Context) (io.ReadCloser, error) {
-	resp, err := c.ask(ctx, http.MethodPost, "/v1/backup", strings.NewReader("{}"))
+	resp, err := c.sendChecked(ctx, http.MethodPost, "/v1/backup", strings.NewReader("{}"))
 	if err != nil {
 		return nil, err
 	}
@@ -48,10 +48,10 @@ func (c *Client) Backup(ctx context.Context) (io.ReadCloser, error) {
 
 // Restore puts the sessions of a backup in the place of all others. Unless discard is set, there must be none.
 func (c *Client) Restore(ctx context.Context, backup io.Reader, discard bool) (done raftstore.Restored, err error) {
-	resp, err := c.ask(ctx, http.MethodPost, fmt.Sprintf("%s?discard=%t", restorePath, discard), backup)
+	resp, err := c.sendChecked(ctx, http.MethodPost, fmt.Sprintf("%s?discard=%t", restorePath, discard), backup)
 	if err != nil {
 		return done, err
 	}
-	err = read(ctx, resp, &done)
+	err = readResponse(ctx, resp, &done)
 	return done, err
 }
