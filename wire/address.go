@@ -59,7 +59,7 @@ func AddressPrefixes() (all []string) {
 }
 
 // begins says what an address must begin with.
-func begins() string {
+func expectedPrefixes() string {
 	all := AddressPrefixes()
 	last := len(all) - 1
 	return "it must begin with " + strings.Join(all[:last], ":, ") + ": or " + all[last] + ":"
@@ -149,7 +149,7 @@ func (a Address) version() int { return kinds[a.kind].version }
 func (a Address) hostPort() string { return net.JoinHostPort(a.host, strconv.Itoa(int(a.port))) }
 
 // tcp is package net's name for the network of an IP address.
-func (a Address) tcp() string {
+func (a Address) tcpNetwork() string {
 	if a.version() == 0 {
 		return "tcp"
 	}
@@ -178,7 +178,7 @@ func (a Address) Listen(ctx context.Context) (net.Listener, error) {
 		return nil, err
 	}
 	var lc net.ListenConfig
-	l, err := lc.Listen(ctx, a.tcp(), a.hostPort())
+	l, err := lc.Listen(ctx, a.tcpNetwork(), a.hostPort())
 	if err != nil || !a.Secure() {
 		return l, err
 	}
@@ -215,11 +215,11 @@ func (a Address) Dial(ctx context.Context) (net.Conn, error) {
 	if err := a.checkTLS(); err != nil {
 		return nil, err
 	}
-	c, err := d.DialContext(ctx, a.tcp(), a.hostPort())
+	c, err := d.DialContext(ctx, a.tcpNetwork(), a.hostPort())
 	if err != nil || !a.Secure() {
 		return c, err
 	}
-	return a.secured(ctx, c)
+	return a.clientHandshake(ctx, c)
 }
 
 // Resolve returns the address that Dial connects to, as package net has it. Of a host name's addresses, it is the
@@ -227,7 +227,7 @@ func (a Address) Dial(ctx context.Context) (net.Conn, error) {
 func (a Address) Resolve() (net.Addr, error) {
 	switch a.Network() {
 	case "tcp":
-		to, err := net.ResolveTCPAddr(a.tcp(), a.hostPort())
+		to, err := net.ResolveTCPAddr(a.tcpNetwork(), a.hostPort())
 		if err != nil {
 			return nil, err // not a nil *net.TCPAddr in an interface
 		}

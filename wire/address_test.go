@@ -111,7 +111,7 @@ func listen(t *testing.T, s string) net.Listener {
 }
 
 // talk sends a line from one side to the other and back.
-func talk(t *testing.T, client, server net.Conn) {
+func checkPingPong(t *testing.T, client, server net.Conn) {
 	t.Helper()
 	b := make([]byte, 4)
 	for _, way := range [][2]net.Conn{{client, server}, {server, client}} {
@@ -140,7 +140,7 @@ func TestListenAndDial(t *testing.T) {
 		}
 		server, err := l.Accept()
 		testutil.OK(t, err)
-		talk(t, client, server)
+		checkPingPong(t, client, server)
 		client.Close()
 		server.Close()
 	}

@@ -14,12 +14,12 @@ import (
 
 func (a Address) listenDescriptor() (net.Listener, error) {
 	if !a.pair {
-		listening, err := a.listening()
+		listening, err := a.isListening()
 		if err != nil {
 			return nil, err
 		}
 		if listening {
-			f, err := takeOver(a.read, a)
+			f, err := claimDescriptor(a.read, a)
 			if err != nil {
 				return nil, err
 			}
@@ -31,32 +31,32 @@ func (a Address) listenDescriptor() (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newOnceListener(nc), nil
+	return newSingleConnListener(nc), nil
 }
 
 func (a Address) dialDescriptor() (net.Conn, error) {
 	if !a.pair {
-		listening, err := a.listening()
+		listening, err := a.isListening()
 		if err != nil {
 			return nil, err
 		}
 		if listening {
 			return nil, &addressError{a.String(), "the socket listens, it is not connected"}
 		}
-		f, err := takeOver(a.read, a)
+		f, err := claimDescriptor(a.read, a)
 		if err != nil {
 			return nil, err
 		}
 		defer f.Close()
 		return net.FileConn(f)
 	}
-	r, err := takeOver(a.read, a)
+	r, err := claimDescriptor(a.read, a)
 	if err != nil {
 		return nil, err
 	}
 	w := r
 	if a.write != a.read {
-		if w, err = takeOver(a.write, a); err != nil {
+		if w, err = claimDescriptor(a.write, a); err != nil {
 			r.Close()
 			return nil, err
 		}
@@ -65,11 +65,11 @@ func (a Address) dialDescriptor() (net.Conn, error) {
 }
 
 // listening tells whether the descriptor, which must be a socket, accepts connections.
-func (a Address) listening() (bool, error) {
-	taken.Lock()
-	defer taken.Unlock()
-	if taken.numbers[a.read] {
-		return false, errTaken(a.read, a)
+func (a Address) isListening() (bool, error) {
+	claimed.Lock()
+	defer claimed.Unlock()
+	if claimed.numbers[a.read] {
+		return false, errAlreadyClaimed(a.read, a)
 	}
 	v, err := unix.GetsockoptInt(a.read, unix.SOL_SOCKET, unix.SO_ACCEPTCONN)
 	switch {
@@ -83,7 +83,7 @@ func (a Address) listening() (bool, error) {
 }
 
 // taken are the descriptors that have been taken over.
-var taken struct {
+var claimed struct {
 	sync.Mutex
 	numbers map[int]bool
 }
@@ -91,11 +91,11 @@ var taken struct {
 // takeOver moves a descriptor to a new number that no child inherits. The old number becomes /dev/null, so that no file
 // opened later gets it: whoever dials the address again must not get that file. (A connection with number 1 or 2 would
 // also raise SIGPIPE when its peer is lost.)
-func takeOver(fd int, a Address) (*os.File, error) {
-	taken.Lock()
-	defer taken.Unlock()
-	if taken.numbers[fd] {
-		return nil, errTaken(fd, a)
+func claimDescriptor(fd int, a Address) (*os.File, error) {
+	claimed.Lock()
+	defer claimed.Unlock()
+	if claimed.numbers[fd] {
+		return nil, errAlreadyClaimed(fd, a)
 	}
 	own, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 3)
 	if err != nil {
@@ -105,19 +105,19 @@ func takeOver(fd int, a Address) (*os.File, error) {
 		unix.Close(own)
 		return nil, os.NewSyscallError("setnonblock", err)
 	}
-	if err := discard(fd); err != nil {
+	if err := redirectToDevNull(fd); err != nil {
 		unix.Close(own)
 		return nil, err
 	}
-	if taken.numbers == nil {
-		taken.numbers = make(map[int]bool)
+	if claimed.numbers == nil {
+		claimed.numbers = make(map[int]bool)
 	}
-	taken.numbers[fd] = true
+	claimed.numbers[fd] = true
 	return os.NewFile(uintptr(own), a.String()), nil
 }
 
 // discard makes a descriptor /dev/null.
-func discard(fd int) error {
+func redirectToDevNull(fd int) error {
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
 		return err
@@ -132,7 +132,7 @@ func discard(fd int) error {
 	return nil
 }
 
-func errTaken(fd int, a Address) error {
+func errAlreadyClaimed(fd int, a Address) error {
 	return &addressError{a.String(), fmt.Sprintf(
 		"descriptor %d has been taken over already, which can be done once", fd)}
 }
@@ -185,33 +185,33 @@ func ignoreNoDeadline(err error) error {
 }
 
 // A onceListener accepts the one connection that was there from the start.
-type onceListener struct {
-	addr   net.Addr
-	conn   chan net.Conn // holds the connection until it is accepted
-	ended  chan struct{} // closed when the connection is
-	closed chan struct{}
-	once   sync.Once
+type singleConnListener struct {
+	addr       net.Addr
+	conn       chan net.Conn // holds the connection until it is accepted
+	connClosed chan struct{} // closed when the connection is
+	closed     chan struct{}
+	once       sync.Once
 }
 
-func newOnceListener(nc net.Conn) *onceListener {
-	l := &onceListener{nc.LocalAddr(), make(chan net.Conn, 1), make(chan struct{}), make(chan struct{}), sync.Once{}}
-	l.conn <- &onceConn{Conn: nc, ended: l.ended}
+func newSingleConnListener(nc net.Conn) *singleConnListener {
+	l := &singleConnListener{nc.LocalAddr(), make(chan net.Conn, 1), make(chan struct{}), make(chan struct{}), sync.Once{}}
+	l.conn <- &notifyingConn{Conn: nc, connClosed: l.connClosed}
 	return l
 }
 
-func (l *onceListener) Accept() (net.Conn, error) {
+func (l *singleConnListener) Accept() (net.Conn, error) {
 	select {
 	case <-l.closed:
 		return nil, net.ErrClosed
 	case nc := <-l.conn:
 		return nc, nil
-	case <-l.ended:
+	case <-l.connClosed:
 		return nil, io.EOF
 	}
 }
 
 // Close closes the connection too, if nobody has accepted it.
-func (l *onceListener) Close() error {
+func (l *singleConnListener) Close() error {
 	l.once.Do(func() {
 		close(l.closed)
 		select {
@@ -223,21 +223,21 @@ func (l *onceListener) Close() error {
 	return nil
 }
 
-func (l *onceListener) Addr() net.Addr { return l.addr }
+func (l *singleConnListener) Addr() net.Addr { return l.addr }
 
-// A onceConn tells its listener when it is closed.
-type onceConn struct {
+// A notifyingConn tells its listener when it is closed.
+type notifyingConn struct {
 	net.Conn
-	ended chan struct{}
-	once  sync.Once
+	connClosed chan struct{}
+	once       sync.Once
 }
 
-func (c *onceConn) Close() error {
-	defer c.once.Do(func() { close(c.ended) })
+func (c *notifyingConn) Close() error {
+	defer c.once.Do(func() { close(c.connClosed) })
 	return c.Conn.Close()
 }
 
-func (c *onceConn) CloseWrite() error {
+func (c *notifyingConn) CloseWrite() error {
 	if w, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return w.CloseWrite()
 	}

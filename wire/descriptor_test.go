@@ -19,7 +19,7 @@ import (
 )
 
 // handOver returns a descriptor of f's file that is not f's own, like an inherited one.
-func handOver(t *testing.T, f interface{ File() (*os.File, error) }) string {
+func inheritDescriptor(t *testing.T, f interface{ File() (*os.File, error) }) string {
 	t.Helper()
 	file, err := f.File()
 	testutil.OK(t, err)
@@ -38,7 +38,7 @@ func dup(t *testing.T, f *os.File) string {
 }
 
 // connected returns both ends of a connection.
-func connected(t *testing.T) (client, server net.Conn) {
+func connectedPair(t *testing.T) (client, server net.Conn) {
 	t.Helper()
 	l := listen(t, "IP:127.0.0.1:0")
 	client, err := net.Dial("tcp", l.Addr().String())
@@ -51,7 +51,7 @@ func connected(t *testing.T) (client, server net.Conn) {
 
 func TestListenOnInheritedListener(t *testing.T) {
 	inherited := listen(t, "IP:127.0.0.1:0")
-	address := testutil.Address(t, "FD:"+handOver(t, inherited.(*net.TCPListener)))
+	address := testutil.Address(t, "FD:"+inheritDescriptor(t, inherited.(*net.TCPListener)))
 	if _, err := address.Dial(context.Background()); err == nil {
 		t.Error("dialled a listening socket")
 	}
@@ -63,15 +63,15 @@ func TestListenOnInheritedListener(t *testing.T) {
 	server, err := l.Accept()
 	testutil.OK(t, err)
 	defer server.Close()
-	talk(t, client, server)
+	checkPingPong(t, client, server)
 }
 
 func TestListenOnInheritedConnection(t *testing.T) {
-	client, theirs := connected(t)
-	l := listen(t, "FD:"+handOver(t, theirs.(*net.TCPConn)))
+	client, theirs := connectedPair(t)
+	l := listen(t, "FD:"+inheritDescriptor(t, theirs.(*net.TCPConn)))
 	server, err := l.Accept()
 	testutil.OK(t, err)
-	talk(t, client, server)
+	checkPingPong(t, client, server)
 	server.Close()
 	if _, err := l.Accept(); err != io.EOF {
 		t.Errorf("after the only connection: %v", err)
@@ -81,11 +81,11 @@ func TestListenOnInheritedConnection(t *testing.T) {
 		t.Error("accepted from a closed listener")
 	}
 
-	client, theirs = connected(t)
-	server, err = testutil.Address(t, "FD:"+handOver(t, theirs.(*net.TCPConn))).Dial(context.Background())
+	client, theirs = connectedPair(t)
+	server, err = testutil.Address(t, "FD:"+inheritDescriptor(t, theirs.(*net.TCPConn))).Dial(context.Background())
 	testutil.OK(t, err)
 	defer server.Close()
-	talk(t, client, server)
+	checkPingPong(t, client, server)
 }
 
 // pipes returns a client that consists of two pipes, and the descriptors of their other ends.
@@ -111,7 +111,7 @@ func TestDescriptorPair(t *testing.T) {
 	l := listen(t, address)
 	server, err := l.Accept()
 	testutil.OK(t, err)
-	talk(t, client, server)
+	checkPingPong(t, client, server)
 	if got := server.RemoteAddr().String(); got != address {
 		t.Errorf("remote address %s, want %s", got, address)
 	}
@@ -149,12 +149,12 @@ func TestBadDescriptors(t *testing.T) {
 // An address that has been used stays used: a file opened later is not taken in its place.
 func TestDescriptorIsTakenOnce(t *testing.T) {
 	ctx := context.Background()
-	client, theirs := connected(t)
-	single := testutil.Address(t, "FD:"+handOver(t, theirs.(*net.TCPConn)))
+	client, theirs := connectedPair(t)
+	single := testutil.Address(t, "FD:"+inheritDescriptor(t, theirs.(*net.TCPConn)))
 	server, err := single.Dial(ctx)
 	testutil.OK(t, err)
 	defer server.Close()
-	talk(t, client, server)
+	checkPingPong(t, client, server)
 
 	_, address := pipes(t)
 	pair := testutil.Address(t, address)
@@ -163,7 +163,7 @@ func TestDescriptorIsTakenOnce(t *testing.T) {
 	defer both.Close()
 
 	for range 20 { // enough files to get each number that is free
-		another, other := connected(t)
+		another, other := connectedPair(t)
 		for _, a := range []wire.Address{single, pair} {
 			if nc, err := a.Dial(ctx); !strings.Contains(errString(err), "taken over already") {
 				t.Fatalf("%v, dialled again: %v, %v", a, nc, err)
@@ -172,7 +172,7 @@ func TestDescriptorIsTakenOnce(t *testing.T) {
 				t.Fatalf("%v, listened on after that: %v, %v", a, l, err)
 			}
 		}
-		talk(t, another, other)
+		checkPingPong(t, another, other)
 	}
 }
 

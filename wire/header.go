@@ -22,13 +22,13 @@ var (
 
 // Check returns the rule that a message to be sent would break.
 func (r *Rules) Check(op Op, payload int) error {
-	ops, most, known := r.bounds(op)
+	ops, maxPayload, known := r.bounds(op)
 	switch {
 	case !known:
 		return ErrClass
 	case int(op&0xff) >= ops:
 		return ErrOperation
-	case payload > most:
+	case payload > maxPayload:
 		return ErrTooLong
 	}
 	return nil
@@ -79,7 +79,7 @@ func ParseHeader(b []byte) Header {
 // CheckHeader checks b, the part of a frame's header that has arrived so far. before is the header of the frame before
 // in the same message, nil for the first frame of a message. payload is how much data the frames before carried. The
 // error is the first rule that is broken, and at the first byte of b that breaks it.
-func (r Rules) CheckHeader(b []byte, before *Header, payload int) (at int, err error) {
+func (r Rules) CheckHeader(b []byte, prev *Header, payload int) (at int, err error) {
 	n := len(b)
 	if n == 0 {
 		return 0, nil
@@ -89,10 +89,10 @@ func (r Rules) CheckHeader(b []byte, before *Header, payload int) (at int, err e
 		return 0, ErrVersion
 	case n > 1 && b[1] != Version&0xff:
 		return 1, ErrVersion
-	case n > 4 && b[4] != flag(r.Response):
+	case n > 4 && b[4] != boolByte(r.Response):
 		return 4, ErrDirection
 	}
-	if at := otherUID(b, before); at > 0 {
+	if at := uidMismatchOffset(b, prev); at > 0 {
 		return at, ErrMixed
 	}
 	if n <= 9 {
@@ -102,28 +102,28 @@ func (r Rules) CheckHeader(b []byte, before *Header, payload int) (at int, err e
 	if n > 10 {
 		op |= Op(b[10])
 	}
-	ops, most, known := r.bounds(op)
+	ops, maxPayload, known := r.bounds(op)
 	switch {
 	case !known:
 		return 9, ErrClass
-	case before != nil && Class(b[9]) != before.Op.Class():
+	case prev != nil && Class(b[9]) != prev.Op.Class():
 		return 9, ErrMixed
 	case n > 10 && int(b[10]) >= ops:
 		return 10, ErrOperation
-	case n > 10 && before != nil && b[10] != byte(before.Op):
+	case n > 10 && prev != nil && b[10] != byte(prev.Op):
 		return 10, ErrMixed
 	}
-	return checkLength(b, most-payload)
+	return checkLength(b, maxPayload-payload)
 }
 
-// otherUID is the position of the first byte of a header whose uid differs from that of the frame before, 0 if there is
+// uidMismatchOffset is the position of the first byte of a header whose uid differs from that of the frame before, 0 if there is
 // none.
-func otherUID(b []byte, before *Header) int {
-	if before == nil {
+func uidMismatchOffset(b []byte, prev *Header) int {
+	if prev == nil {
 		return 0
 	}
 	for i := 5; i < min(len(b), 9); i++ {
-		if b[i] != byte(before.UID>>(8*(8-i))) {
+		if b[i] != byte(prev.UID>>(8*(8-i))) {
 			return i
 		}
 	}
@@ -132,7 +132,7 @@ func otherUID(b []byte, before *Header) int {
 
 // checkLength checks the last two fields of a header, complete and data_len. The message may carry room more bytes, and
 // after an incomplete frame at least one byte must follow.
-func checkLength(b []byte, room int) (at int, err error) {
+func checkLength(b []byte, remaining int) (at int, err error) {
 	n := len(b)
 	if n <= 11 {
 		return 0, nil
@@ -141,7 +141,7 @@ func checkLength(b []byte, room int) (at int, err error) {
 	switch {
 	case b[11] > 1:
 		return 11, ErrComplete
-	case !complete && room <= MaxFrameData:
+	case !complete && remaining <= MaxFrameData:
 		return 11, ErrTooLong
 	case n > 12 && b[12] > MaxFrameData>>8:
 		return 12, ErrFrameLen
@@ -149,7 +149,7 @@ func checkLength(b []byte, room int) (at int, err error) {
 		return 12, ErrShort
 	case n > 13 && b[12] == MaxFrameData>>8 && b[13] > MaxFrameData&0xff:
 		return 13, ErrFrameLen
-	case n > 13 && int(binary.BigEndian.Uint16(b[12:])) > room:
+	case n > 13 && int(binary.BigEndian.Uint16(b[12:])) > remaining:
 		return 13, ErrTooLong
 	}
 	return 0, nil

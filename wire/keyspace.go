@@ -55,7 +55,7 @@ func AppendRead(dst []byte, r *Record) []byte {
 		dst = append(dst, 1)
 	}
 	dst = binary.BigEndian.AppendUint64(append(dst, byte(r.Type)), r.Version)
-	dst = binary.BigEndian.AppendUint64(dst, msLeft(r.Timeout))
+	dst = binary.BigEndian.AppendUint64(dst, encodeTTL(r.Timeout))
 	dst = binary.BigEndian.AppendUint32(dst, r.Flags)
 	dst = binary.BigEndian.AppendUint32(dst, uint32(len(r.Value)))
 	return append(dst, r.Value...)
@@ -72,7 +72,7 @@ func ParseRead(b []byte) (r Record, rest []byte, err error) {
 	}
 	r.LeftOut, r.Type = b[0] == 2, Type(b[1])
 	r.Version = binary.BigEndian.Uint64(b[2:])
-	r.Timeout = timeLeft(binary.BigEndian.Uint64(b[10:]))
+	r.Timeout = decodeTTL(binary.BigEndian.Uint64(b[10:]))
 	r.Flags = binary.BigEndian.Uint32(b[18:])
 	n := uint64(binary.BigEndian.Uint32(b[22:]))
 	if b = b[fixed:]; r.Version == 0 || uint64(len(b)) < n {
@@ -97,16 +97,16 @@ func ParseScan(b []byte) (db uint8, cursor uint64, count uint32, prefix []byte, 
 	return b[0], binary.BigEndian.Uint64(b[1:]), binary.BigEndian.Uint32(b[9:]), b[fixed:], nil
 }
 
-// msLeft is the time until a record expires as answers have it.
-func msLeft(timeout time.Duration) uint64 {
+// encodeTTL is the time until a record expires as answers have it.
+func encodeTTL(timeout time.Duration) uint64 {
 	if timeout == 0 {
 		return noExpiry
 	}
 	return uint64((timeout + time.Millisecond - 1) / time.Millisecond)
 }
 
-// timeLeft reads what msLeft has written.
-func timeLeft(ms uint64) time.Duration {
+// decodeTTL reads what encodeTTL has written.
+func decodeTTL(ms uint64) time.Duration {
 	if ms == noExpiry {
 		return 0
 	}

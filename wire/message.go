@@ -43,13 +43,13 @@ func Size(n int) int {
 
 func appendHeader(dst []byte, m *Message, n int, complete bool) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, Version<<16|PatchLevel)
-	dst = append(dst, flag(m.Response))
+	dst = append(dst, boolByte(m.Response))
 	dst = binary.BigEndian.AppendUint32(dst, m.UID)
-	dst = append(dst, byte(m.Op>>8), byte(m.Op), flag(complete))
+	dst = append(dst, byte(m.Op>>8), byte(m.Op), boolByte(complete))
 	return binary.BigEndian.AppendUint16(dst, uint16(n))
 }
 
-func flag(b bool) byte {
+func boolByte(b bool) byte {
 	if b {
 		return 1
 	}

@@ -27,7 +27,7 @@ func ParseAddress(s string) (Address, error) {
 func parseAddress(s string) (a Address, problem string) {
 	prefix, rest, found := strings.Cut(s, ":")
 	if !found {
-		return a, begins()
+		return a, expectedPrefixes()
 	}
 	for i, k := range kinds {
 		if i > 0 && strings.EqualFold(k.prefix, prefix) {
@@ -36,7 +36,7 @@ func parseAddress(s string) (a Address, problem string) {
 	}
 	switch a.Network() {
 	case "":
-		return a, fmt.Sprintf("unknown kind %q: %s", prefix, begins())
+		return a, fmt.Sprintf("unknown kind %q: %s", prefix, expectedPrefixes())
 	case "unix":
 		a.path = rest
 		return a, checkPath(rest)
@@ -76,7 +76,7 @@ func (a *Address) parseDescriptors(s string) string {
 
 func parseDescriptor(s string) (int, string) {
 	n, err := strconv.ParseUint(s, 10, 31)
-	if err != nil || !digits(s) {
+	if err != nil || !allDigits(s) {
 		return 0, fmt.Sprintf("descriptor %q is not a number: FD:N, or FD:READ:WRITE", s)
 	}
 	return int(n), ""
@@ -102,7 +102,7 @@ func (a *Address) parseHostPort(s string) string {
 	switch {
 	case port == "":
 		return "the port is missing: it must be a number up to 65535"
-	case err != nil || !digits(port):
+	case err != nil || !allDigits(port):
 		if host == "" && !bracketed {
 			return fmt.Sprintf("port %q is not a number up to 65535; with a host it is HOST:PORT", port)
 		}
@@ -131,20 +131,20 @@ func (a *Address) checkHost(bracketed bool) string {
 		return fmt.Sprintf("%q is not an IPv6 address", a.host)
 	case err == nil:
 		return ""
-	case digits(strings.ReplaceAll(a.host, ".", "")):
+	case allDigits(strings.ReplaceAll(a.host, ".", "")):
 		return fmt.Sprintf("%q is not an IPv4 address", a.host)
-	case len(a.host) > 253 || strings.ContainsFunc(a.host, notInName):
+	case len(a.host) > 253 || strings.ContainsFunc(a.host, invalidHostRune):
 		return fmt.Sprintf("%q is not the name of a host", a.host)
 	}
 	return ""
 }
 
 // digits tells whether s consists of digits: no sign.
-func digits(s string) bool {
+func allDigits(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r < '0' || r > '9' })
 }
 
-// notInName finds the first character that no host name has. Letters beyond ASCII are left to the resolver.
-func notInName(r rune) bool {
+// invalidHostRune finds the first character that no host name has. Letters beyond ASCII are left to the resolver.
+func invalidHostRune(r rune) bool {
 	return r <= ' ' || r == 0x7f || r == '\ufffd' || strings.ContainsRune(`/\@#?%*[](){}<>"'`+"`,;=&|$!^~+", r)
 }

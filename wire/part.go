@@ -22,14 +22,14 @@ const (
 	TypeList
 	TypeStream
 
-	types // how many there are
+	numTypes // how many there are
 )
 
-var typeNames = [types]string{"string", "hash", "set", "zset", "list", "stream"}
+var typeNames = [numTypes]string{"string", "hash", "set", "zset", "list", "stream"}
 
 // String is the type's name in Redis, or the number of a type that a later release may have.
 func (t Type) String() string {
-	if t < types {
+	if t < numTypes {
 		return typeNames[t]
 	}
 	return strconv.Itoa(int(t))
@@ -75,7 +75,7 @@ type Part struct {
 // Check returns the status for a part that no CHANGE can have.
 func (p *Part) Check() error {
 	switch {
-	case p.Do > DoEmpty || p.DB >= Databases || p.Type >= types || p.If.If > IfVersion:
+	case p.Do > DoEmpty || p.DB >= Databases || p.Type >= numTypes || p.If.If > IfVersion:
 		return Corrupt
 	case p.Do == DoEmpty && (len(p.Key) > 0 || p.If.If != Always):
 		return Corrupt
@@ -91,7 +91,7 @@ func (p *Part) Check() error {
 func AppendPart(dst []byte, p *Part) []byte {
 	do := byte(p.Do)
 	if p.KeepExpiry {
-		do |= keepExpiry
+		do |= keepExpiryBit
 	}
 	dst = append(dst, do, p.DB|byte(p.Type)<<4, byte(p.If.If))
 	if p.If.If == IfVersion {
@@ -109,12 +109,12 @@ func AppendPart(dst []byte, p *Part) []byte {
 
 // ParsePart reads the first part in b, in whose first byte some bits may mean something else. The part's key and value
 // are parts of b. The error is that b is cut off or has no part; [Part.Check] has the ranges.
-func ParsePart(b []byte, other byte) (p Part, rest []byte, err error) {
+func ParsePart(b []byte, ignoreBits byte) (p Part, rest []byte, err error) {
 	if len(b) < 4 {
 		return p, nil, ErrState
 	}
-	p.KeepExpiry = b[0]&^other&keepExpiry != 0
-	p.Do = Do(b[0] &^ (other | keepExpiry))
+	p.KeepExpiry = b[0]&^ignoreBits&keepExpiryBit != 0
+	p.Do = Do(b[0] &^ (ignoreBits | keepExpiryBit))
 	p.DB, p.Type = b[1]&0xf, Type(b[1]>>4)
 	p.If.If = If(b[2])
 	if b = b[3:]; p.If.If == IfVersion {

@@ -87,7 +87,7 @@ func TestCheckAdd(t *testing.T) {
 	}
 }
 
-func TestParseAnswers(t *testing.T) {
+func TestParseResponses(t *testing.T) {
 	for _, x := range []struct {
 		payload     []byte
 		status, get error

@@ -39,9 +39,9 @@ func (r *Reader) Wait() error {
 func (r *Reader) Read(m *Message) error {
 	m.Payload = m.Payload[:0]
 	var h Header
-	for before := (*Header)(nil); !h.Last; before = &h {
+	for prev := (*Header)(nil); !h.Last; prev = &h {
 		var err error
-		if h, err = r.header(before, len(m.Payload)); err != nil {
+		if h, err = r.header(prev, len(m.Payload)); err != nil {
 			return err
 		}
 		data, err := r.br.Peek(h.Len)
@@ -61,11 +61,11 @@ func (r *Reader) Read(m *Message) error {
 }
 
 // header reads one frame header. It checks what has arrived before it waits for more. The parameters are CheckHeader's.
-func (r *Reader) header(before *Header, payload int) (Header, error) {
+func (r *Reader) header(prev *Header, payload int) (Header, error) {
 	for {
 		n := min(r.br.Buffered(), HeaderSize)
 		b, _ := r.br.Peek(n)
-		if _, err := r.rules.CheckHeader(b, before, payload); err != nil {
+		if _, err := r.rules.CheckHeader(b, prev, payload); err != nil {
 			return Header{}, err
 		}
 		if n == HeaderSize {
@@ -74,7 +74,7 @@ func (r *Reader) header(before *Header, payload int) (Header, error) {
 			return h, err
 		}
 		if _, err := r.br.Peek(n + 1); err != nil {
-			if before == nil && n == 0 {
+			if prev == nil && n == 0 {
 				return Header{}, err
 			}
 			return Header{}, truncated(err)
@@ -85,12 +85,12 @@ func (r *Reader) header(before *Header, payload int) (Header, error) {
 // Parse reads the first message in b, which is what has arrived on a connection. taken is the length of the message, 0
 // when not all of it has arrived; what has arrived is checked in any case. The payload is a part of b: Parse moves the
 // data of the message's frames together there.
-func (r Rules) Parse(m *Message, b []byte) (taken int, err error) {
+func (r Rules) Parse(m *Message, b []byte) (consumed int, err error) {
 	var h Header
 	payload := 0
-	for before := (*Header)(nil); !h.Last; before = &h {
-		next := b[taken:min(taken+HeaderSize, len(b))]
-		if _, err := r.CheckHeader(next, before, payload); err != nil {
+	for prev := (*Header)(nil); !h.Last; prev = &h {
+		next := b[consumed:min(consumed+HeaderSize, len(b))]
+		if _, err := r.CheckHeader(next, prev, payload); err != nil {
 			return 0, err
 		}
 		if len(next) < HeaderSize {
@@ -98,17 +98,17 @@ func (r Rules) Parse(m *Message, b []byte) (taken int, err error) {
 		}
 		h = ParseHeader(next)
 		payload += h.Len
-		taken += HeaderSize + h.Len
-		if taken > len(b) {
+		consumed += HeaderSize + h.Len
+		if consumed > len(b) {
 			return 0, nil
 		}
 	}
 	const frame = HeaderSize + MaxFrameData // of all frames but the last
-	for at := frame; at < taken; at += frame {
-		copy(b[HeaderSize+at/frame*MaxFrameData:], b[at+HeaderSize:min(at+frame, taken)])
+	for at := frame; at < consumed; at += frame {
+		copy(b[HeaderSize+at/frame*MaxFrameData:], b[at+HeaderSize:min(at+frame, consumed)])
 	}
 	*m = Message{r.Response, h.UID, h.Op, b[HeaderSize : HeaderSize+payload]}
-	return taken, nil
+	return consumed, nil
 }
 
 func truncated(err error) error {

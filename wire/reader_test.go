@@ -14,12 +14,12 @@ import (
 )
 
 // full is the header of a full frame that is not the last of its message: ADD with uid 1.
-const full = "00110000 00 00000001 00 00 00 0800"
+const fullFrameHeader = "00110000 00 00000001 00 00 00 0800"
 
-func fullFrame() string { return full + strings.Repeat("00", 2048) }
+func fullFrame() string { return fullFrameHeader + strings.Repeat("00", 2048) }
 
 // feed gives b to a Reader byte by byte. It returns the Reader's first error, and how many bytes it took until then.
-func feed(t *testing.T, b []byte, rules wire.Rules) (int, error) {
+func feedByteByByte(t *testing.T, b []byte, rules wire.Rules) (int, error) {
 	t.Helper()
 	ours, theirs := net.Pipe()
 	taken := make(chan int)
@@ -70,7 +70,7 @@ func TestRules(t *testing.T) {
 		{"another uid", fullFrame() + "00110000 00 00000100" + rest, wire.ErrMixed, frame + 8},
 		{"another operation", fullFrame() + "00110000 00 00000001 00 01" + rest, wire.ErrMixed, frame + 11},
 		{"a bad second frame", fullFrame() + "00120000" + rest, wire.ErrVersion, frame + 2},
-		{"a 17th frame", sixteen + full + rest, wire.ErrTooLong, 15*frame + 12},
+		{"a 17th frame", sixteen + fullFrameHeader + rest, wire.ErrTooLong, 15*frame + 12},
 		{"after a good message", "00110000 00 00000001 00 01 01 0001 78" + "02" + rest, wire.ErrVersion, 16},
 		{"end in a header", "00110000 00 0000", wire.ErrTruncated, 7},
 		{"end in the data", "00110000 00 00000001 00 01 01 0002 78", wire.ErrTruncated, 15},
@@ -79,7 +79,7 @@ func TestRules(t *testing.T) {
 		{"nothing", "", io.EOF, 0},
 	} {
 		t.Run(x.name, func(t *testing.T) {
-			n, err := feed(t, unhex(t, x.hex), wire.Requests)
+			n, err := feedByteByByte(t, unhex(t, x.hex), wire.Requests)
 			if !errors.Is(err, x.err) || n != x.at {
 				t.Errorf("%v after %d bytes, want %v after %d", err, n, x.err, x.at)
 			}
@@ -89,7 +89,7 @@ func TestRules(t *testing.T) {
 		})
 	}
 	t.Run("request to a client", func(t *testing.T) {
-		if n, err := feed(t, unhex(t, "00110000 00"+rest), wire.Responses); err != wire.ErrDirection || n != 5 {
+		if n, err := feedByteByByte(t, unhex(t, "00110000 00"+rest), wire.Responses); err != wire.ErrDirection || n != 5 {
 			t.Errorf("%v after %d bytes", err, n)
 		}
 	})
@@ -174,7 +174,7 @@ func TestReaderAllocations(t *testing.T) {
 
 func FuzzFrameHeader(f *testing.F) {
 	for _, s := range []string{
-		"00110000 00 00000001 00 00 01 001d", full,
+		"00110000 00 00000001 00 00 01 001d", fullFrameHeader,
 		"00110000 01 00000001 00 00 01 0001", "00110000 00 00000001 00 04 01 0001",
 		"00110000 00 00000001 00 00 00 0000", "00110000 00 00000001 00 00 01 0801", "00120000 00", "0011",
 	} {

@@ -96,7 +96,7 @@ type Record struct {
 }
 
 // keepExpiry is the bit for KeepExpiry in a STORE's condition.
-const keepExpiry = 0x80
+const keepExpiryBit = 0x80
 
 // CheckKey returns IDRange for a key that no record can have.
 func CheckKey(key []byte) error {
@@ -131,7 +131,9 @@ func CheckRecord(key []byte, r *Record) error {
 const noExpiry = math.MaxUint64
 
 // AppendLoad appends the payload of a LOAD request.
-func AppendLoad(dst, key []byte, value bool) []byte { return append(append(dst, flag(value)), key...) }
+func AppendLoad(dst, key []byte, value bool) []byte {
+	return append(append(dst, boolByte(value)), key...)
+}
 
 // ParseLoad reads the payload of a LOAD request.
 func ParseLoad(b []byte) (key []byte, value bool, err error) {
@@ -147,7 +149,7 @@ func AppendStore(dst, key []byte, r *Record, c Condition) []byte {
 	at := len(dst)
 	dst = appendCondition(dst, c)
 	if r.KeepExpiry {
-		dst[at] |= keepExpiry
+		dst[at] |= keepExpiryBit
 	}
 	dst = binary.BigEndian.AppendUint64(dst, uint64((r.Timeout+time.Millisecond-1)/time.Millisecond))
 	dst = binary.BigEndian.AppendUint32(dst, r.Flags)
@@ -159,9 +161,9 @@ func AppendStore(dst, key []byte, r *Record, c Condition) []byte {
 func ParseStore(b []byte) (key []byte, r Record, c Condition, err error) {
 	const fixed = 8 + 4 + 1
 	if len(b) > 0 {
-		r.KeepExpiry = b[0]&keepExpiry != 0
+		r.KeepExpiry = b[0]&keepExpiryBit != 0
 	}
-	if c, b, err = parseCondition(b, keepExpiry); err != nil {
+	if c, b, err = parseCondition(b, keepExpiryBit); err != nil {
 		return nil, r, c, err
 	}
 	if len(b) < fixed || len(b) < fixed+int(b[fixed-1]) {
@@ -194,31 +196,31 @@ func appendCondition(dst []byte, c Condition) []byte {
 }
 
 // parseCondition reads a condition, in whose first byte some bits mean something else.
-func parseCondition(b []byte, other byte) (c Condition, rest []byte, err error) {
-	if len(b) < 9 || If(b[0]&^other) > IfVersion {
+func parseCondition(b []byte, ignoreBits byte) (c Condition, rest []byte, err error) {
+	if len(b) < 9 || If(b[0]&^ignoreBits) > IfVersion {
 		return c, nil, ErrState
 	}
-	return Condition{If(b[0] &^ other), binary.BigEndian.Uint64(b[1:])}, b[9:], nil
+	return Condition{If(b[0] &^ ignoreBits), binary.BigEndian.Uint64(b[1:])}, b[9:], nil
 }
 
 // AppendLoaded appends the payload of the answer to a LOAD that found a record, without the value, which is its end.
 func AppendLoaded(dst []byte, r *Record) []byte {
 	dst = binary.BigEndian.AppendUint64(append(dst, byte(OK)), r.Version)
-	dst = binary.BigEndian.AppendUint64(dst, msLeft(r.Timeout))
+	dst = binary.BigEndian.AppendUint64(dst, encodeTTL(r.Timeout))
 	return binary.BigEndian.AppendUint32(dst, r.Flags)
 }
 
 // ParseLoaded reads the answer to a LOAD; the record's value is a part of it.
 func ParseLoaded(b []byte) (r Record, err error) {
 	const fixed = 8 + 8 + 4
-	if b, err = parseAnswer(b); err != nil {
+	if b, err = splitStatus(b); err != nil {
 		return r, err
 	}
 	if len(b) < fixed {
 		return r, ErrCorrupt
 	}
 	r.Version = binary.BigEndian.Uint64(b)
-	r.Timeout = timeLeft(binary.BigEndian.Uint64(b[8:]))
+	r.Timeout = decodeTTL(binary.BigEndian.Uint64(b[8:]))
 	r.Flags = binary.BigEndian.Uint32(b[16:])
 	r.Value = b[fixed:]
 	return r, nil
@@ -231,7 +233,7 @@ func AppendStored(dst []byte, version uint64) []byte {
 
 // ParseStored reads the answer to a STORE.
 func ParseStored(b []byte) (version uint64, err error) {
-	if b, err = parseAnswer(b); err != nil {
+	if b, err = splitStatus(b); err != nil {
 		return 0, err
 	}
 	if len(b) != 8 {
@@ -240,8 +242,8 @@ func ParseStored(b []byte) (version uint64, err error) {
 	return binary.BigEndian.Uint64(b), nil
 }
 
-// parseAnswer takes the status off an answer. An empty answer is Disconnected, as in ParseStatus.
-func parseAnswer(b []byte) (rest []byte, err error) {
+// splitStatus takes the status off an answer. An empty answer is Disconnected, as in ParseStatus.
+func splitStatus(b []byte) (rest []byte, err error) {
 	if len(b) == 0 {
 		return nil, Disconnected
 	}

@@ -34,9 +34,9 @@ func TestStatePayloads(t *testing.T) {
 		{"STORE that keeps the expiry", "\x83" + u64(9) + u64(1500) + "\x00\x00\x00\x07\x02k1",
 			wire.AppendStore(nil, key, &kept, cond)},
 		{"ERASE", "\x03" + u64(9) + "k1", wire.AppendErase(nil, key, cond)},
-		{"loaded", "\x00" + u64(9) + u64(1500) + "\x00\x00\x00\x07abc", loaded(&found)},
+		{"loaded", "\x00" + u64(9) + u64(1500) + "\x00\x00\x00\x07abc", loadResponse(&found)},
 		{"loaded, no expiry", "\x00" + u64(9) + strings.Repeat("\xff", 8) + "\x00\x00\x00\x07abc",
-			loaded(&forever)},
+			loadResponse(&forever)},
 		{"stored", "\x00" + u64(9), wire.AppendStored(nil, 9)},
 	} {
 		if string(c.got) != c.want {
@@ -55,7 +55,7 @@ func TestStatePayloads(t *testing.T) {
 		t.Errorf("ERASE: %q, %+v, %v", k, c, err)
 	}
 	for _, want := range []wire.Record{found, forever} {
-		if r, err := wire.ParseLoaded(loaded(&want)); !reflect.DeepEqual(r, want) || err != nil {
+		if r, err := wire.ParseLoaded(loadResponse(&want)); !reflect.DeepEqual(r, want) || err != nil {
 			t.Errorf("loaded: %+v, %v, want %+v", r, err, want)
 		}
 	}
@@ -64,7 +64,7 @@ func TestStatePayloads(t *testing.T) {
 	}
 }
 
-func loaded(r *wire.Record) []byte { return append(wire.AppendLoaded(nil, r), r.Value...) }
+func loadResponse(r *wire.Record) []byte { return append(wire.AppendLoaded(nil, r), r.Value...) }
 
 func u64(x uint64) string { return string(binary.BigEndian.AppendUint64(nil, x)) }
 

@@ -54,7 +54,7 @@ func (a Address) checkTLS() error {
 }
 
 // secured makes the handshake on a connection, as a client.
-func (a Address) secured(ctx context.Context, c net.Conn) (net.Conn, error) {
+func (a Address) clientHandshake(ctx context.Context, c net.Conn) (net.Conn, error) {
 	config := a.tls.Config
 	if config.ServerName == "" {
 		config = config.Clone()
@@ -68,7 +68,7 @@ func (a Address) secured(ctx context.Context, c net.Conn) (net.Conn, error) {
 	if err == nil && a.tls.Explain == nil {
 		return t, nil
 	}
-	s := &secureConn{t, a.tls.Explain}
+	s := &explainingConn{t, a.tls.Explain}
 	if err != nil {
 		c.Close()
 		return nil, s.explained(err)
@@ -76,19 +76,19 @@ func (a Address) secured(ctx context.Context, c net.Conn) (net.Conn, error) {
 	return s, nil
 }
 
-// A secureConn explains the errors of reading: a server that refuses a client's certificate says so only after the
+// A explainingConn explains the errors of reading: a server that refuses a client's certificate says so only after the
 // handshake.
-type secureConn struct {
+type explainingConn struct {
 	*tls.Conn
 	explain func(error) error
 }
 
-func (c *secureConn) Read(p []byte) (int, error) {
+func (c *explainingConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	return n, c.explained(err)
 }
 
-func (c *secureConn) explained(err error) error {
+func (c *explainingConn) explained(err error) error {
 	if err == nil || c.explain == nil {
 		return err
 	}

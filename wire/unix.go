@@ -17,23 +17,23 @@ import (
 // A UnixListener is the listener that [Address.Listen] returns for a unix socket.
 type UnixListener struct {
 	*net.UnixListener
-	path string
-	made os.FileInfo // the socket's file; nil if not known
-	once sync.Once
+	path     string
+	fileInfo os.FileInfo // the socket's file; nil if not known
+	once     sync.Once
 }
 
 // Close closes the listener. It removes the socket's file, unless another file has taken its place.
 func (l *UnixListener) Close() error {
 	l.once.Do(func() { // before the socket is closed: until then nobody takes it for dead, and its inode is not reused
-		if now, err := os.Lstat(l.path); err == nil && l.made != nil && os.SameFile(l.made, now) {
+		if now, err := os.Lstat(l.path); err == nil && l.fileInfo != nil && os.SameFile(l.fileInfo, now) {
 			_ = os.Remove(l.path) // fails when the process has given up the right to do so
 		}
 	})
 	return l.UnixListener.Close()
 }
 
-// makeUnix makes a unix socket where there is no file, and listens on it.
-func makeUnix(ctx context.Context, path string) (net.Listener, error) {
+// bindUnix makes a unix socket where there is no file, and listens on it.
+func bindUnix(ctx context.Context, path string) (net.Listener, error) {
 	var lc net.ListenConfig
 	l, err := lc.Listen(ctx, "unix", path)
 	if err != nil {
@@ -42,13 +42,13 @@ func makeUnix(ctx context.Context, path string) (net.Listener, error) {
 	ul := l.(*net.UnixListener)
 	ul.SetUnlinkOnClose(false)
 	made, _ := os.Lstat(path)
-	return &UnixListener{UnixListener: ul, path: path, made: made}, nil
+	return &UnixListener{UnixListener: ul, path: path, fileInfo: made}, nil
 }
 
 // listenUnix listens on a unix socket. It replaces a socket that is dead.
 func listenUnix(ctx context.Context, path string) (net.Listener, error) {
 	defer lockDirectory(ctx, filepath.Dir(path))()
-	l, err := makeUnix(ctx, path)
+	l, err := bindUnix(ctx, path)
 	if !errors.Is(err, syscall.EADDRINUSE) {
 		return l, err
 	}
@@ -71,23 +71,23 @@ func listenUnix(ctx context.Context, path string) (net.Listener, error) {
 	if err := os.Remove(path); err != nil {
 		return nil, fmt.Errorf("replacing a socket that nobody listens on: %w", err)
 	}
-	return makeUnix(ctx, path)
+	return bindUnix(ctx, path)
 }
 
 // lockDirectory keeps other processes from listening in the directory until unlock is called: a process could take a
 // socket that another has just made for dead, and replace it. Where locking is not possible, or takes long,
 // lockDirectory does without.
 func lockDirectory(ctx context.Context, path string) (unlock func()) {
-	const patience, pause = time.Second, 5 * time.Millisecond
+	const lockTimeout, retryInterval = time.Second, 5 * time.Millisecond
 	dir, err := os.Open(path)
 	if err != nil {
 		return func() {}
 	}
-	for until := time.Now().Add(patience); ; {
+	for until := time.Now().Add(lockTimeout); ; {
 		err := unix.Flock(int(dir.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 		if err == nil || !errors.Is(err, unix.EWOULDBLOCK) || ctx.Err() != nil || time.Now().After(until) {
 			return func() { dir.Close() }
 		}
-		time.Sleep(pause)
+		time.Sleep(retryInterval)
 	}
 }

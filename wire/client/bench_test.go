@@ -18,7 +18,7 @@ func BenchmarkDo(b *testing.B) {
 			l, err := net.Listen("tcp", "127.0.0.1:0")
 			testutil.OK(b, err)
 			defer l.Close()
-			go answerAll(l)
+			go respondToAll(l)
 			nc, err := net.Dial("tcp", l.Addr().String())
 			testutil.OK(b, err)
 			c := NewConn(nc, ConnConfig{})
@@ -41,7 +41,7 @@ func BenchmarkDo(b *testing.B) {
 	}
 }
 
-func answerAll(l net.Listener) {
+func respondToAll(l net.Listener) {
 	nc, err := l.Accept()
 	if err != nil {
 		return

@@ -11,7 +11,7 @@ type call struct {
 	op      wire.Op
 	uid     uint32
 	frames  []byte              // the request as it goes out
-	queued  *calls              // where it is in Conn.queue; nil: it is not
+	list    *callList           // where it is in Conn.queue; nil: it is not
 	unsent  bool                // of a failed write: nothing of it went out
 	fn      func([]byte, error) // Start's; nil: Do's, which waits on done
 	done    chan struct{}       // capacity 1
@@ -23,39 +23,39 @@ type call struct {
 
 // A queue holds calls in the order in which they are to go out. All of them may give up at once.
 type queue struct {
-	small, large calls
-	apart        bool // large calls wait by themselves
-	turn         bool // of the large ones, unless none wait
+	small, large callList
+	smallFirst   bool // large calls wait by themselves
+	largeNext    bool // of the large ones, unless none wait
 }
 
-type calls struct{ ilist.List[call, *call] }
+type callList struct{ ilist.List[call, *call] }
 
 func (q *queue) add(k *call) {
-	k.queued = &q.small
-	if q.apart && len(k.frames) > fair.Large {
-		k.queued = &q.large
+	k.list = &q.small
+	if q.smallFirst && len(k.frames) > fair.Large {
+		k.list = &q.large
 	}
-	k.queued.Push(k)
+	k.list.Push(k)
 }
 
 func (q *queue) remove(k *call) {
-	k.queued.Remove(k)
-	k.queued = nil
+	k.list.Remove(k)
+	k.list = nil
 }
 
 // next are the calls of which the next write is to be, in turns.
-func (q *queue) next() *calls {
-	q.turn = q.large.First() != nil && (q.turn || q.small.First() == nil)
-	if q.turn {
-		q.turn = false
+func (q *queue) next() *callList {
+	q.largeNext = q.large.First() != nil && (q.largeNext || q.small.First() == nil)
+	if q.largeNext {
+		q.largeNext = false
 		return &q.large
 	}
-	q.turn = true
+	q.largeNext = true
 	return &q.small
 }
 
-// maxKept is the largest buffer that is kept for reuse.
-const maxKept = 16 << 10
+// maxPooledBuffer is the largest buffer that is kept for reuse.
+const maxPooledBuffer = 16 << 10
 
 func (c *Conn) newCall(op wire.Op) *call {
 	k, _ := c.calls.Get().(*call)
@@ -69,7 +69,7 @@ func (c *Conn) newCall(op wire.Op) *call {
 // recycle makes the call ready for the next. Its done channel must be empty.
 func (c *Conn) recycle(k *call) {
 	frames := k.frames[:0]
-	if cap(frames) > maxKept {
+	if cap(frames) > maxPooledBuffer {
 		frames = nil
 	}
 	*k = call{frames: frames, done: k.done}
@@ -86,7 +86,7 @@ func (c *Conn) finish(k *call, payload []byte, err error) {
 		return
 	}
 	if err == nil {
-		k.payload = keep(payload)
+		k.payload = copyPayload(payload)
 	}
 	k.err = err
 	k.done <- struct{}{}
@@ -101,7 +101,7 @@ var oneByte = func() (all [256]byte) {
 }()
 
 // keep copies an answer's payload out of the reader's buffer.
-func keep(payload []byte) []byte {
+func copyPayload(payload []byte) []byte {
 	switch len(payload) {
 	case 0:
 		return []byte{}

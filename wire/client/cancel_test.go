@@ -17,7 +17,7 @@ import (
 func TestCancelUnsent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const n = 3000
-		c, p := pair(t, ConnConfig{MaxInFlight: 1 + n, WriteTimeout: time.Hour})
+		c, p := newConnPair(t, ConnConfig{MaxInFlight: 1 + n, WriteTimeout: time.Hour})
 		ignore := func([]byte, error) {}
 		if _, err := c.Start(wire.OpGet, []byte("stuck in a write"), ignore); err != nil {
 			t.Fatal(err)

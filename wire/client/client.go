@@ -82,13 +82,13 @@ type Client struct {
 	stopped     context.Context
 	dials       singleflight.Group // one attempt to connect, shared by all calls that wait for it
 
-	mu       sync.Mutex
-	conn     *Conn
-	born     time.Time
-	failures int       // in a row
-	notUntil time.Time // the earliest next attempt
-	lastErr  error
-	closed   bool
+	mu          sync.Mutex
+	conn        *Conn
+	connectedAt time.Time
+	failures    int       // in a row
+	nextAttempt time.Time // the earliest next attempt
+	lastErr     error
+	closed      bool
 }
 
 // Dial makes a Client of a server's address, as in "IP:localhost:9001" or "UNIX:/tmp/scache" (see
@@ -99,20 +99,20 @@ func Dial(address string, opts ...Option) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.connected(address)
+	return c.connectOrClose(address)
 }
 
 // At is Dial of an address that is parsed already, and may have been given a TLS configuration.
 func At(a wire.Address, opts ...Option) (*Client, error) {
-	c := build(opts)
-	if err := c.leadTo(a); err != nil {
+	c := newWithOptions(opts)
+	if err := c.setAddress(a); err != nil {
 		return nil, err
 	}
-	return c.connected(a.String())
+	return c.connectOrClose(a.String())
 }
 
-// leadTo has the client connect to an address, unless there is a dialer.
-func (c *Client) leadTo(a wire.Address) error {
+// setAddress has the client connect to an address, unless there is a dialer.
+func (c *Client) setAddress(a wire.Address) error {
 	if c.tls != nil {
 		if c.dial != nil || !a.Secure() {
 			return errors.New("client: WithTLS is for an address TLS:HOST:PORT, without WithDialer")
@@ -126,7 +126,7 @@ func (c *Client) leadTo(a wire.Address) error {
 }
 
 // connected returns the client once it has connected.
-func (c *Client) connected(address string) (*Client, error) {
+func (c *Client) connectOrClose(address string) (*Client, error) {
 	if _, err := c.connection(context.Background()); err != nil {
 		_ = c.Close()
 		return nil, fmt.Errorf("connect to %s: %w", address, err)
@@ -136,7 +136,7 @@ func (c *Client) connected(address string) (*Client, error) {
 
 // New is Dial without connecting: the first call does that.
 func New(address string, opts ...Option) (*Client, error) {
-	c := build(opts)
+	c := newWithOptions(opts)
 	var a wire.Address
 	if c.dial == nil {
 		var err error
@@ -144,13 +144,13 @@ func New(address string, opts ...Option) (*Client, error) {
 			return nil, err
 		}
 	}
-	if err := c.leadTo(a); err != nil {
+	if err := c.setAddress(a); err != nil {
 		return nil, err
 	}
 	return c, nil
 }
 
-func build(opts []Option) *Client {
+func newWithOptions(opts []Option) *Client {
 	c := &Client{timeout: DefaultTimeout, dialTimeout: DefaultDialTimeout}
 	for _, o := range opts {
 		o(c)
@@ -162,94 +162,94 @@ func build(opts []Option) *Client {
 // Add stores a session for the given time, of which whole milliseconds count. MatchingSession when a live session has
 // that id: it stays as it was. An error that matches NotOK when the server refuses the session, as on a full disk.
 func (c *Client) Add(ctx context.Context, id, data []byte, timeout time.Duration) error {
-	_, err := c.ask(ctx, &store.Request{Op: store.Add, ID: id, Data: data, Timeout: timeout})
+	_, err := c.execute(ctx, &store.Request{Op: store.Add, ID: id, Data: data, Timeout: timeout})
 	if err == wire.NotOK {
-		return refused{}
+		return addRefusedError{}
 	}
 	return err
 }
 
 // refused is NotOK as the answer to an ADD.
-type refused struct{}
+type addRefusedError struct{}
 
-func (refused) Error() string { return "the server refused the session: its disk may be full" }
+func (addRefusedError) Error() string { return "the server refused the session: its disk may be full" }
 
-func (refused) Unwrap() error { return wire.NotOK }
+func (addRefusedError) Unwrap() error { return wire.NotOK }
 
 // Get returns a live session's data, which belongs to the caller, who does not write to it. NotOK when there is none.
 func (c *Client) Get(ctx context.Context, id []byte) ([]byte, error) {
-	r, err := c.ask(ctx, &store.Request{Op: store.Get, ID: id})
+	r, err := c.execute(ctx, &store.Request{Op: store.Get, ID: id})
 	return r.Data, err
 }
 
 // Remove deletes a live session; NotOK when there is none.
 func (c *Client) Remove(ctx context.Context, id []byte) error {
-	_, err := c.ask(ctx, &store.Request{Op: store.Remove, ID: id})
+	_, err := c.execute(ctx, &store.Request{Op: store.Remove, ID: id})
 	return err
 }
 
 // Have says whether a live session has that id: nil or NotOK.
 func (c *Client) Have(ctx context.Context, id []byte) error {
-	_, err := c.ask(ctx, &store.Request{Op: store.Have, ID: id})
+	_, err := c.execute(ctx, &store.Request{Op: store.Have, ID: id})
 	return err
 }
 
 // Load implements [store.Records]. A server that knows no shared state closes the connection: ErrLost.
 func (c *Client) Load(ctx context.Context, key []byte, value bool) (wire.Record, error) {
-	r, err := c.ask(ctx, &store.Request{Op: store.Load, ID: key, Brief: !value})
+	r, err := c.execute(ctx, &store.Request{Op: store.Load, ID: key, Brief: !value})
 	return wire.Record{Value: r.Data, Flags: r.Flags, Timeout: r.Timeout, Version: r.Version}, err
 }
 
 // Put implements [store.Records]; see Load.
 func (c *Client) Put(ctx context.Context, key []byte, r wire.Record, cond wire.Condition) (uint64, error) {
 	put := store.PutRequest(key, &r, cond)
-	result, err := c.ask(ctx, put)
+	result, err := c.execute(ctx, put)
 	return result.Version, err
 }
 
 // Erase implements [store.Records]; see Load.
 func (c *Client) Erase(ctx context.Context, key []byte, cond wire.Condition) error {
-	_, err := c.ask(ctx, &store.Request{Op: store.Erase, ID: key, If: cond})
+	_, err := c.execute(ctx, &store.Request{Op: store.Erase, ID: key, If: cond})
 	return err
 }
 
 // Clear implements [store.Records]; see Load. Servers refuse it, with NotOK, unless they are told to allow it.
 func (c *Client) Clear(ctx context.Context) error {
-	_, err := c.ask(ctx, &store.Request{Op: store.Clear})
+	_, err := c.execute(ctx, &store.Request{Op: store.Clear})
 	return err
 }
 
 // Read implements [store.Keyspace].
 func (c *Client) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
-	return remote.Keyspace(c.later).Read(ctx, names, how)
+	return remote.Keyspace(c.doKeyspaceOp).Read(ctx, names, how)
 }
 
 // Commit implements [store.Keyspace]. Servers refuse to empty a database, with NotOK, unless they are told to allow it.
 func (c *Client) Commit(ctx context.Context, parts []wire.Part) (version uint64, err error) {
-	return remote.Keyspace(c.later).Commit(ctx, parts)
+	return remote.Keyspace(c.doKeyspaceOp).Commit(ctx, parts)
 }
 
 // Scan implements [store.Keyspace].
 func (c *Client) Scan(ctx context.Context, db uint8, cursor uint64, count int, prefix []byte) (found []store.Found,
 	next uint64, err error) {
-	return remote.Keyspace(c.later).Scan(ctx, db, cursor, count, prefix)
+	return remote.Keyspace(c.doKeyspaceOp).Scan(ctx, db, cursor, count, prefix)
 }
 
 // Count implements [store.Keyspace].
 func (c *Client) Count(ctx context.Context) ([wire.Databases]store.Count, error) {
-	return remote.Keyspace(c.later).Count(ctx)
+	return remote.Keyspace(c.doKeyspaceOp).Count(ctx)
 }
 
 // later has the server carry out an operation that came after the first release.
-func (c *Client) later(ctx context.Context, op wire.Op, message []byte) ([]byte, error) {
-	answer, conn, err := c.do(ctx, op, message[wire.OnceOverhead:])
+func (c *Client) doKeyspaceOp(ctx context.Context, op wire.Op, message []byte) ([]byte, error) {
+	response, conn, err := c.do(ctx, op, message[wire.OnceOverhead:])
 	if errors.Is(err, wire.UnknownRequest) {
 		return nil, wire.UnknownRequest
 	}
 	if err != nil {
 		return nil, err
 	}
-	result, err := decoded(conn, op, answer)
+	result, err := decodeResponse(conn, op, response)
 	return result.Data, err
 }
 
@@ -268,21 +268,21 @@ func (c *Client) Close() error {
 }
 
 // ask has the server carry out a request.
-func (c *Client) ask(ctx context.Context, r *store.Request) (store.Result, error) {
+func (c *Client) execute(ctx context.Context, r *store.Request) (store.Result, error) {
 	op, payload, err := Encode(nil, r)
 	if err != nil {
 		return store.Result{}, err
 	}
-	answer, conn, err := c.do(ctx, op, payload)
+	response, conn, err := c.do(ctx, op, payload)
 	if err != nil {
 		return store.Result{}, err
 	}
-	return decoded(conn, op, answer)
+	return decodeResponse(conn, op, response)
 }
 
 // decoded reads an answer. One that makes no sense ends the connection.
-func decoded(conn *Conn, op wire.Op, answer []byte) (store.Result, error) {
-	result, err := Decode(op, answer)
+func decodeResponse(conn *Conn, op wire.Op, response []byte) (store.Result, error) {
+	result, err := Decode(op, response)
 	if err != nil {
 		conn.Abort(err)
 		return store.Result{}, fmt.Errorf("%w: %w", ErrLost, err)
@@ -298,23 +298,23 @@ func (c *Client) do(ctx context.Context, op wire.Op, payload []byte) ([]byte, *C
 		ctx, cancel = context.WithTimeout(ctx, c.timeout)
 		defer cancel()
 	}
-	answer, conn, err := c.try(ctx, op, payload)
+	response, conn, err := c.try(ctx, op, payload)
 	if err == nil || conn == nil || ctx.Err() != nil || errors.Is(err, ErrClosed) {
-		return answer, conn, err
+		return response, conn, err
 	}
 	lost := errors.Is(err, ErrLost) && IsRead(op) && !errors.Is(err, wire.ErrCorrupt)
 	if !lost && (!errors.Is(err, ErrNotSent) || conn.Err() == nil) {
 		return nil, nil, err
 	}
-	answer, conn, again := c.try(ctx, op, payload)
+	response, conn, again := c.try(ctx, op, payload)
 	if lost && errors.Is(again, ErrNotSent) { // which is true of the second attempt only
 		return nil, nil, err
 	}
-	return answer, conn, again
+	return response, conn, again
 }
 
 // try sends a request once. Without a connection conn is nil.
-func (c *Client) try(ctx context.Context, op wire.Op, payload []byte) (answer []byte, conn *Conn, err error) {
+func (c *Client) try(ctx context.Context, op wire.Op, payload []byte) (response []byte, conn *Conn, err error) {
 	if conn, err = c.connection(ctx); err != nil {
 		return nil, nil, err
 	}
@@ -323,8 +323,8 @@ func (c *Client) try(ctx context.Context, op wire.Op, payload []byte) (answer []
 			return nil, conn, err
 		}
 	}
-	answer, err = conn.Do(ctx, op, payload)
-	return answer, conn, err
+	response, err = conn.Do(ctx, op, payload)
+	return response, conn, err
 }
 
 // connection returns the connection, after opening a new one when there is none. Errors match ErrNotSent.
@@ -339,13 +339,13 @@ func (c *Client) connection(ctx context.Context) (*Conn, error) {
 			defer c.mu.Unlock()
 			return c.conn, nil
 		}
-		c.forget()
+		c.dropLostConn()
 	}
-	if time.Now().Before(c.notUntil) {
+	if time.Now().Before(c.nextAttempt) {
 		defer c.mu.Unlock()
 		return nil, fmt.Errorf("%w: not connected: %w", ErrNotSent, c.lastErr)
 	}
-	dialled := c.dials.DoChan("", c.connect) // under mu: an attempt that has ended has left conn or notUntil
+	dialled := c.dials.DoChan("", c.connect) // under mu: an attempt that has ended has left conn or nextAttempt
 	c.mu.Unlock()
 	select {
 	case r := <-dialled:
@@ -354,27 +354,27 @@ func (c *Client) connection(ctx context.Context) (*Conn, error) {
 		}
 		return r.Val.(*Conn), nil
 	case <-ctx.Done():
-		return nil, gaveUp(ctx, false)
+		return nil, contextError(ctx, false)
 	}
 }
 
 // forget drops a lost connection. A server that takes connections and answers nothing counts as one that can't be
 // reached.
-func (c *Client) forget() {
-	if c.conn.heard.Load() {
+func (c *Client) dropLostConn() {
+	if c.conn.gotResponse.Load() {
 		c.failures = 0
 	} else {
-		c.failed(c.born, c.conn.Err())
+		c.recordFailure(c.connectedAt, c.conn.Err())
 	}
 	c.conn = nil
 }
 
 // failed notes a failure, and when to try again: a while after the attempt.
-func (c *Client) failed(tried time.Time, err error) {
+func (c *Client) recordFailure(tried time.Time, err error) {
 	wait := min(minBackoff<<min(c.failures, 10), maxBackoff)
 	wait = wait/2 + rand.N(wait/2) // so that a thousand clients don't come back together
 	c.failures++
-	c.notUntil = tried.Add(wait)
+	c.nextAttempt = tried.Add(wait)
 	c.lastErr = err
 }
 
@@ -392,9 +392,9 @@ func (c *Client) connect() (any, error) {
 		}
 		return nil, fmt.Errorf("%w: %w", ErrNotSent, ErrClosed)
 	case err != nil:
-		c.failed(time.Now(), err)
+		c.recordFailure(time.Now(), err)
 		return nil, fmt.Errorf("%w: %w", ErrNotSent, err)
 	}
-	c.conn, c.born = NewConn(nc, c.cfg), time.Now()
+	c.conn, c.connectedAt = NewConn(nc, c.cfg), time.Now()
 	return c.conn, nil
 }

@@ -64,7 +64,7 @@ func newClient(t *testing.T, serve func(p *peer), opts ...Option) (*Client, *fak
 }
 
 // always answers everything with one payload.
-func always(payload string) func(p *peer) {
+func respondAlways(payload string) func(p *peer) {
 	return func(p *peer) {
 		for {
 			var m wire.Message
@@ -79,7 +79,7 @@ func always(payload string) func(p *peer) {
 	}
 }
 
-func TestAnswers(t *testing.T) {
+func TestResponses(t *testing.T) {
 	id, data := []byte("id"), []byte("data")
 	for _, tt := range []struct {
 		answer      string
@@ -93,7 +93,7 @@ func TestAnswers(t *testing.T) {
 		{"\xff", nil, wire.Status(255)},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c, s := newClient(t, always(tt.answer))
+			c, s := newClient(t, respondAlways(tt.answer))
 			ctx := t.Context()
 			if _, err := c.Get(ctx, id); err != tt.get {
 				t.Errorf("answer %q: Get says %v, want %v", tt.answer, err, tt.get)
@@ -118,9 +118,9 @@ func TestAnswers(t *testing.T) {
 
 func TestStatusOfTwoBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, s := newClient(t, always("\x00\x00"))
+		c, s := newClient(t, respondAlways("\x00\x00"))
 		err := c.Remove(t.Context(), []byte("id"))
-		want(t, err, ErrLost, wire.ErrCorrupt)
+		wantErrors(t, err, ErrLost, wire.ErrCorrupt)
 		synctest.Wait()
 		_, err = c.Get(t.Context(), []byte("id"))
 		if err != nil || s.dialled() != 2 {
@@ -160,7 +160,7 @@ func TestRangesAreCheckedFirst(t *testing.T) {
 }
 
 // The connection is lost after the request was read, at first: reads are asked again, writes are not.
-func TestLostWithRequestUnderWay(t *testing.T) {
+func TestLostWithRequestInFlight(t *testing.T) {
 	for _, tt := range []struct {
 		op    wire.Op
 		again bool
@@ -178,7 +178,7 @@ func TestLostWithRequestUnderWay(t *testing.T) {
 							return
 						}
 					}
-					p.answer(m, "\x00")
+					p.respond(m, "\x00")
 				}
 			})
 			ctx, id := t.Context(), []byte("id")
@@ -202,7 +202,7 @@ func TestLostWithRequestUnderWay(t *testing.T) {
 				t.Errorf("%s: %v, asked %d times on %d connections", tt.op, err, asked, s.dialled())
 			}
 			if !tt.again {
-				want(t, err, ErrLost)
+				wantErrors(t, err, ErrLost)
 				if asked != 1 {
 					t.Errorf("%s: sent %d times", tt.op, asked)
 				}
@@ -212,12 +212,12 @@ func TestLostWithRequestUnderWay(t *testing.T) {
 }
 
 // A read that was sent, and can't be sent again, is lost.
-func TestLostBeforeAnyAnswer(t *testing.T) {
+func TestLostBeforeAnyResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := newClient(t, func(p *peer) { p.request() })
 		err := c.Have(t.Context(), []byte("id"))
-		want(t, err, ErrLost)
-		wantNot(t, err, ErrNotSent)
+		wantErrors(t, err, ErrLost)
+		wantNotErrors(t, err, ErrNotSent)
 	})
 }
 
@@ -227,7 +227,7 @@ func TestReconnects(t *testing.T) {
 		c, s := newClient(t, func(p *peer) {
 			var m wire.Message
 			if p.r.Read(&m) == nil {
-				p.answer(m, "\x00")
+				p.respond(m, "\x00")
 			}
 		})
 		for i := range 20 {
@@ -251,7 +251,7 @@ func TestIdleConnectionClosedBeforeAnyUse(t *testing.T) {
 				time.Sleep(time.Minute)
 				return
 			}
-			always("\x00")(p)
+			respondAlways("\x00")(p)
 		})
 		time.Sleep(time.Hour)
 		testutil.OK(t, c.Have(t.Context(), []byte("id")))
@@ -261,7 +261,7 @@ func TestIdleConnectionClosedBeforeAnyUse(t *testing.T) {
 // While the server is gone, calls fail at once and few of them try to connect; when it is back so is the client.
 func TestServerDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, s := newClient(t, always("\x00"))
+		c, s := newClient(t, respondAlways("\x00"))
 		refused := errors.New("connection refused")
 		s.set(refused)
 		c.mu.Lock()
@@ -272,7 +272,7 @@ func TestServerDown(t *testing.T) {
 		start := time.Now()
 		for range 1000 {
 			err := c.Add(t.Context(), []byte("id"), []byte("data"), time.Second)
-			want(t, err, ErrNotSent, refused)
+			wantErrors(t, err, ErrNotSent, refused)
 			time.Sleep(10 * time.Millisecond)
 		}
 		if calls := time.Since(start) - 10*time.Second; calls != 0 {
@@ -308,7 +308,7 @@ func TestTimeouts(t *testing.T) {
 		c, _ := newClient(t, func(p *peer) { _, _ = io.Copy(io.Discard, p.nc) })
 		start := time.Now()
 		err := c.Have(t.Context(), []byte("id"))
-		want(t, err, ErrTimeout)
+		wantErrors(t, err, ErrTimeout)
 		if took := time.Since(start); took != DefaultTimeout {
 			t.Errorf("took %v without a deadline, want %v", took, DefaultTimeout)
 		}
@@ -316,7 +316,7 @@ func TestTimeouts(t *testing.T) {
 		defer cancel()
 		start = time.Now()
 		err = c.Add(ctx, []byte("id"), []byte("data"), time.Second)
-		want(t, err, ErrTimeout, context.DeadlineExceeded)
+		wantErrors(t, err, ErrTimeout, context.DeadlineExceeded)
 		if took := time.Since(start); took != 50*time.Millisecond {
 			t.Errorf("took %v, want 50ms", took)
 		}
@@ -326,7 +326,7 @@ func TestTimeouts(t *testing.T) {
 // One attempt to connect serves all who wait for it, each for as long as it may.
 func TestSlowDial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &fakeServer{t: t, serve: always("\x00")}
+		s := &fakeServer{t: t, serve: respondAlways("\x00")}
 		c, err := New("test", WithDialer(func(ctx context.Context) (net.Conn, error) {
 			time.Sleep(time.Second)
 			return s.dial(ctx)
@@ -343,7 +343,7 @@ func TestSlowDial(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
-		want(t, c.Have(ctx, []byte("id")), ErrTimeout, ErrNotSent)
+		wantErrors(t, c.Have(ctx, []byte("id")), ErrTimeout, ErrNotSent)
 		wg.Wait()
 		if s.dialled() != 1 {
 			t.Errorf("%d connections", s.dialled())
@@ -354,7 +354,7 @@ func TestSlowDial(t *testing.T) {
 func TestDialErrors(t *testing.T) {
 	refused := errors.New("connection refused")
 	_, err := Dial("IP:x:1", WithDialer(func(context.Context) (net.Conn, error) { return nil, refused }))
-	want(t, err, refused)
+	wantErrors(t, err, refused)
 	if _, err := Dial("localhost"); err == nil {
 		t.Error("an address without its kind was taken")
 	}
@@ -362,7 +362,7 @@ func TestDialErrors(t *testing.T) {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}))
-	want(t, err, context.DeadlineExceeded)
+	wantErrors(t, err, context.DeadlineExceeded)
 }
 
 // A TLS configuration counts whichever way the client is made. Without one for it, no session leaves in the clear.
@@ -370,17 +370,17 @@ func TestWithTLS(t *testing.T) {
 	web := httptest.NewTLSServer(nil)
 	defer web.Close()
 	secure := testutil.Address(t, "TLS:"+web.Listener.Addr().String())
-	patient := WithDialTimeout(testutil.Patience) // loading the system's certificates may take seconds
+	longTimeout := WithDialTimeout(testutil.Patience) // loading the system's certificates may take seconds
 	trusting := web.Client().Transport.(*http.Transport).TLSClientConfig
 	for _, connect := range []func(wire.Address, ...Option) (*Client, error){
 		At,
 		func(a wire.Address, opts ...Option) (*Client, error) { return Dial(a.String(), opts...) },
 	} {
-		c, err := connect(secure, WithTLS(trusting), patient)
+		c, err := connect(secure, WithTLS(trusting), longTimeout)
 		testutil.OK(t, err)
 		_ = c.Close()
 		var unknown x509.UnknownAuthorityError
-		if _, err = connect(secure, WithTLS(nil), patient); !errors.As(err, &unknown) {
+		if _, err = connect(secure, WithTLS(nil), longTimeout); !errors.As(err, &unknown) {
 			t.Errorf("without a configuration: %v", err)
 		}
 		if _, err = connect(secure.WithTLS(new(wire.TLS))); err == nil {
@@ -398,7 +398,7 @@ func TestWithTLS(t *testing.T) {
 }
 
 func TestClientCloseDuringUse(t *testing.T) {
-	c, _ := newClient(t, always("\x00"))
+	c, _ := newClient(t, respondAlways("\x00"))
 	var wg, answered sync.WaitGroup
 	answered.Add(8)
 	for range 8 {
@@ -409,7 +409,7 @@ func TestClientCloseDuringUse(t *testing.T) {
 					answered.Done()
 				}
 				if err != nil {
-					want(t, err, ErrClosed)
+					wantErrors(t, err, ErrClosed)
 					return
 				}
 			}
@@ -419,7 +419,7 @@ func TestClientCloseDuringUse(t *testing.T) {
 	_ = c.Close()
 	wg.Wait()
 	_ = c.Close()
-	want(t, c.Add(t.Context(), []byte("id"), []byte("data"), time.Second), ErrClosed, ErrNotSent)
+	wantErrors(t, c.Add(t.Context(), []byte("id"), []byte("data"), time.Second), ErrClosed, ErrNotSent)
 }
 
 func TestCloseDuringDial(t *testing.T) {
@@ -433,6 +433,6 @@ func TestCloseDuringDial(t *testing.T) {
 		go func() { out <- c.Have(t.Context(), []byte("id")) }()
 		synctest.Wait()
 		_ = c.Close()
-		want(t, <-out, ErrClosed)
+		wantErrors(t, <-out, ErrClosed)
 	})
 }

@@ -25,7 +25,7 @@ func Encode(dst []byte, r *store.Request) (wire.Op, []byte, error) {
 			err = wire.DataRange
 		}
 		if err == nil {
-			dst = wire.AppendAdd(grown(dst, wire.AddOverhead+len(r.ID)+len(r.Data)), r.ID, r.Data, r.Timeout)
+			dst = wire.AppendAdd(ensureCapacity(dst, wire.AddOverhead+len(r.ID)+len(r.Data)), r.ID, r.Data, r.Timeout)
 		}
 	case store.Load:
 		err = wire.CheckKey(r.ID)
@@ -33,7 +33,7 @@ func Encode(dst []byte, r *store.Request) (wire.Op, []byte, error) {
 	case store.Put:
 		p := wire.Record{Value: r.Data, Flags: r.Flags, Timeout: r.Timeout, KeepExpiry: r.KeepExpiry}
 		if err = wire.CheckStore(r.ID, &p); err == nil {
-			dst = wire.AppendStore(grown(dst, wire.StateOverhead+len(r.Data)), r.ID, &p, r.If)
+			dst = wire.AppendStore(ensureCapacity(dst, wire.StateOverhead+len(r.Data)), r.ID, &p, r.If)
 			dst = append(dst, r.Data...)
 		}
 	case store.Erase:
@@ -48,7 +48,7 @@ func Encode(dst []byte, r *store.Request) (wire.Op, []byte, error) {
 }
 
 // grown is an empty slice like b with room for n bytes.
-func grown(b []byte, n int) []byte {
+func ensureCapacity(b []byte, n int) []byte {
 	if cap(b)-len(b) >= n {
 		return b
 	}

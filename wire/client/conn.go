@@ -42,50 +42,50 @@ type ConnConfig struct {
 // Requests go out in the order in which Do and Start were called, unless ConnConfig.SmallFirst is set. Those that come
 // while a write is under way go out together in the next one.
 type Conn struct {
-	nc           net.Conn
-	rules        wire.Rules
-	writeTimeout time.Duration
-	slots        chan struct{} // one element for each request under way
-	made         time.Time
-	lastHeard    atomic.Int64  // ns after made, so that a step of the clock does no harm
-	heard        atomic.Bool   // any answer at all
-	midway       atomic.Bool   // through an answer
-	done         chan struct{} // closed when the connection is lost
-	leaving      chan struct{} // closed when the server has said that it is about to stop
-	told         chan struct{} // closed when the server has answered AskFarewell
-	asked        atomic.Bool   // the request of AskFarewell has been started
-	stateOps     atomic.Int32  // 1 more than StateOps; 0: the server has not said
-	running      sync.WaitGroup
-	calls        sync.Pool // of *call; not shared between connections
+	nc            net.Conn
+	rules         wire.Rules
+	writeTimeout  time.Duration
+	slots         chan struct{} // one element for each request under way
+	createdAt     time.Time
+	lastHeard     atomic.Int64  // ns after made, so that a step of the clock does no harm
+	gotResponse   atomic.Bool   // any answer at all
+	midway        atomic.Bool   // through an answer
+	done          chan struct{} // closed when the connection is lost
+	leaving       chan struct{} // closed when the server has said that it is about to stop
+	farewellAcked chan struct{} // closed when the server has answered AskFarewell
+	farewellSent  atomic.Bool   // the request of AskFarewell has been started
+	stateOps      atomic.Int32  // 1 more than StateOps; 0: the server has not said
+	running       sync.WaitGroup
+	calls         sync.Pool // of *call; not shared between connections
 
-	mu       sync.Mutex
-	writer   rawconn.Writer
-	err      error            // why the connection was lost
-	uid      uint32           // of the last request
-	farewell uint32           // of AskFarewell's request
-	pending  map[uint32]*call // requests under way
-	queue    queue            // those of pending that have not been written
-	out      []byte           // the last that were taken from the queue
-	batch    []written        // where these begin in out
-	owed     int              // answers that the peer owes, those to callers who gave up included
-	owedFrom time.Time        // since when owed has not been 0
+	mu               sync.Mutex
+	writer           rawconn.Writer
+	err              error            // why the connection was lost
+	uid              uint32           // of the last request
+	farewellUID      uint32           // of AskFarewell's request
+	pending          map[uint32]*call // requests under way
+	queue            queue            // those of pending that have not been written
+	out              []byte           // the last that were taken from the queue
+	batch            []batchEntry     // where these begin in out
+	outstanding      int              // answers that the peer owes, those to callers who gave up included
+	outstandingSince time.Time        // since when owed has not been 0
 }
 
 // NewConn makes a Conn of an open connection, which it then owns. A goroutine reads from it until it is lost or closed.
 func NewConn(nc net.Conn, cfg ConnConfig) *Conn {
 	c := &Conn{
-		nc:           rawconn.Wrap(nc),
-		rules:        cmp.Or(cfg.Rules, wire.Responses.WithState()),
-		writeTimeout: cmp.Or(max(cfg.WriteTimeout, 0), DefaultWriteTimeout),
-		slots:        make(chan struct{}, cmp.Or(max(cfg.MaxInFlight, 0), DefaultMaxInFlight)),
-		done:         make(chan struct{}),
-		leaving:      make(chan struct{}),
-		told:         make(chan struct{}),
-		pending:      make(map[uint32]*call),
-		made:         time.Now(),
+		nc:            rawconn.Wrap(nc),
+		rules:         cmp.Or(cfg.Rules, wire.Responses.WithState()),
+		writeTimeout:  cmp.Or(max(cfg.WriteTimeout, 0), DefaultWriteTimeout),
+		slots:         make(chan struct{}, cmp.Or(max(cfg.MaxInFlight, 0), DefaultMaxInFlight)),
+		done:          make(chan struct{}),
+		leaving:       make(chan struct{}),
+		farewellAcked: make(chan struct{}),
+		pending:       make(map[uint32]*call),
+		createdAt:     time.Now(),
 	}
-	c.queue.apart = cfg.SmallFirst
-	c.writer.Init(c.nc, c.writeTimeout, &c.mu, source{c})
+	c.queue.smallFirst = cfg.SmallFirst
+	c.writer.Init(c.nc, c.writeTimeout, &c.mu, writeSource{c})
 	c.running.Go(c.read)
 	return c
 }
@@ -106,14 +106,14 @@ func (c *Conn) Do(ctx context.Context, op wire.Op, payload []byte) ([]byte, erro
 		select {
 		case c.slots <- struct{}{}:
 		case <-ctx.Done():
-			return nil, gaveUp(ctx, false)
+			return nil, contextError(ctx, false)
 		case <-c.done:
 			return nil, c.notSent()
 		}
 	}
 	if ctx.Err() != nil {
 		<-c.slots
-		return nil, gaveUp(ctx, false)
+		return nil, contextError(ctx, false)
 	}
 	k := c.newCall(op)
 	if _, err := c.enqueue(k, payload); err != nil {
@@ -125,13 +125,13 @@ func (c *Conn) Do(ctx context.Context, op wire.Op, payload []byte) ([]byte, erro
 	case <-k.done:
 	case <-ctx.Done():
 		if removed, sent := c.withdraw(k.uid); removed {
-			return nil, gaveUp(ctx, sent)
+			return nil, contextError(ctx, sent)
 		}
 		<-k.done // answered in the same moment
 	}
-	answer, err := k.payload, k.err
+	response, err := k.payload, k.err
 	c.recycle(k)
-	return answer, err
+	return response, err
 }
 
 // Start sends a request without waiting. When it returns nil, fn is called exactly once, unless Cancel says otherwise:
@@ -188,7 +188,7 @@ func (c *Conn) Done() <-chan struct{} { return c.done }
 // what it is asked, for a moment, but the next requests are better sent elsewhere. The server is asked only once, by
 // the first call that does not find too many requests in flight. All calls return the same channel.
 func (c *Conn) AskFarewell() <-chan struct{} {
-	if !c.asked.Load() {
+	if !c.farewellSent.Load() {
 		select {
 		case c.slots <- struct{}{}:
 			c.askFarewell()
@@ -200,22 +200,22 @@ func (c *Conn) AskFarewell() <-chan struct{} {
 
 // askFarewell sends the request of AskFarewell, unless it has been sent. The caller has taken a slot for it.
 func (c *Conn) askFarewell() {
-	if c.asked.Swap(true) {
+	if c.farewellSent.Swap(true) {
 		<-c.slots
 		return
 	}
-	uid, err := c.start(wire.OpHave, []byte(wire.Farewell), func(answer []byte, err error) {
+	uid, err := c.start(wire.OpHave, []byte(wire.Farewell), func(response []byte, err error) {
 		if err != nil { // the connection is lost
 			return
 		}
-		if len(answer) == 2 {
-			c.stateOps.Store(1 + int32(answer[1]))
+		if len(response) == 2 {
+			c.stateOps.Store(1 + int32(response[1]))
 		}
-		close(c.told)
+		close(c.farewellAcked)
 	})
 	if err == nil {
 		c.mu.Lock()
-		c.farewell = uid
+		c.farewellUID = uid
 		c.mu.Unlock()
 	}
 }
@@ -226,18 +226,18 @@ func (c *Conn) askFarewell() {
 func (c *Conn) Learn(ctx context.Context) error {
 	for {
 		var slots chan<- struct{} // nil once the request has been started
-		if !c.asked.Load() {
+		if !c.farewellSent.Load() {
 			slots = c.slots
 		}
 		select {
 		case slots <- struct{}{}:
 			c.askFarewell()
-		case <-c.told:
+		case <-c.farewellAcked:
 			return nil
 		case <-c.done:
 			return c.notSent()
 		case <-ctx.Done():
-			return gaveUp(ctx, false)
+			return contextError(ctx, false)
 		}
 	}
 }
@@ -264,7 +264,7 @@ func (c *Conn) InFlight() int {
 }
 
 // LastHeard is when something of an answer last came, or when the Conn was made.
-func (c *Conn) LastHeard() time.Time { return c.made.Add(time.Duration(c.lastHeard.Load())) }
+func (c *Conn) LastHeard() time.Time { return c.createdAt.Add(time.Duration(c.lastHeard.Load())) }
 
 // Midway tells whether part of an answer has arrived. Later answers can't come before its end, so their absence says
 // nothing about the server.
@@ -275,10 +275,10 @@ func (c *Conn) Midway() bool { return c.midway.Load() }
 func (c *Conn) Silence() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.owed == 0 {
+	if c.outstanding == 0 {
 		return 0
 	}
-	return min(time.Since(c.owedFrom), time.Since(c.LastHeard()))
+	return min(time.Since(c.outstandingSince), time.Since(c.LastHeard()))
 }
 
 func (c *Conn) check(op wire.Op, payload []byte) error {
@@ -307,8 +307,8 @@ func (c *Conn) withdraw(uid uint32) (removed, sent bool) {
 		return false, true
 	}
 	delete(c.pending, uid)
-	sent = k.queued == nil && !k.unsent
-	if k.queued != nil {
+	sent = k.list == nil && !k.unsent
+	if k.list != nil {
 		c.queue.remove(k)
 	}
 	c.mu.Unlock()

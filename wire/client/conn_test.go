@@ -16,19 +16,19 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-func TestAnswersInAnyOrder(t *testing.T) {
-	c, p := pair(t, ConnConfig{})
+func TestResponsesInAnyOrder(t *testing.T) {
+	c, p := newConnPair(t, ConnConfig{})
 	const n = 50
 	out := make([]<-chan result, n)
 	for i := range out {
-		out[i] = ask(t.Context(), c, wire.OpGet, fmt.Sprint("id", i))
+		out[i] = doAsync(t.Context(), c, wire.OpGet, fmt.Sprint("id", i))
 	}
 	reqs := make([]wire.Message, n)
 	for i := range reqs {
 		reqs[i] = p.request()
 	}
 	for i := n - 1; i >= 0; i-- {
-		p.answer(reqs[i], "data of "+string(reqs[i].Payload))
+		p.respond(reqs[i], "data of "+string(reqs[i].Payload))
 	}
 	for i := range out {
 		if r := <-out[i]; r.err != nil || string(r.payload) != fmt.Sprint("data of id", i) {
@@ -41,7 +41,7 @@ func TestAnswersInAnyOrder(t *testing.T) {
 }
 
 func TestManyCallersLargeAndSmall(t *testing.T) {
-	c, p := pair(t, ConnConfig{MaxInFlight: 7})
+	c, p := newConnPair(t, ConnConfig{MaxInFlight: 7})
 	go p.echo()
 	var wg sync.WaitGroup
 	for g := range 16 {
@@ -61,8 +61,8 @@ func TestManyCallersLargeAndSmall(t *testing.T) {
 	wg.Wait()
 }
 
-func TestAnswerIsKept(t *testing.T) {
-	c, p := pair(t, ConnConfig{})
+func TestResponseIsCopied(t *testing.T) {
+	c, p := newConnPair(t, ConnConfig{})
 	go p.echo()
 	first, _ := c.Do(t.Context(), wire.OpGet, []byte("the first"))
 	for range 10 {
@@ -73,29 +73,29 @@ func TestAnswerIsKept(t *testing.T) {
 	}
 }
 
-func TestGivingUp(t *testing.T) {
+func TestContextDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, p := pair(t, ConnConfig{})
+		c, p := newConnPair(t, ConnConfig{})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		late := ask(ctx, c, wire.OpGet, "late")
+		late := doAsync(ctx, c, wire.OpGet, "late")
 		m := p.request()
 		r := <-late
-		want(t, r.err, ErrTimeout, context.DeadlineExceeded)
-		wantNot(t, r.err, ErrNotSent, ErrLost)
+		wantErrors(t, r.err, ErrTimeout, context.DeadlineExceeded)
+		wantNotErrors(t, r.err, ErrNotSent, ErrLost)
 
 		ctx2, cancel2 := context.WithCancel(t.Context())
-		quit := ask(ctx2, c, wire.OpGet, "quit")
+		quit := doAsync(ctx2, c, wire.OpGet, "quit")
 		p.request()
 		cancel2()
 		r = <-quit
-		want(t, r.err, context.Canceled)
-		wantNot(t, r.err, ErrNotSent, ErrLost, ErrTimeout)
+		wantErrors(t, r.err, context.Canceled)
+		wantNotErrors(t, r.err, ErrNotSent, ErrLost, ErrTimeout)
 
-		next := ask(t.Context(), c, wire.OpGet, "next")
+		next := doAsync(t.Context(), c, wire.OpGet, "next")
 		n := p.request()
-		p.answer(m, "too late")
-		p.answer(n, "in time")
+		p.respond(m, "too late")
+		p.respond(n, "in time")
 		if r := <-next; r.err != nil || string(r.payload) != "in time" {
 			t.Errorf("after a late answer: %q, %v", r.payload, r.err)
 		}
@@ -103,31 +103,31 @@ func TestGivingUp(t *testing.T) {
 }
 
 // While the peer takes nothing, requests wait in the queue; what is given up there never goes out.
-func TestGivingUpUnsent(t *testing.T) {
+func TestContextDoneBeforeSend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, p := pair(t, ConnConfig{MaxInFlight: 2, WriteTimeout: time.Hour})
-		first := ask(t.Context(), c, wire.OpGet, "stuck in a write")
+		c, p := newConnPair(t, ConnConfig{MaxInFlight: 2, WriteTimeout: time.Hour})
+		first := doAsync(t.Context(), c, wire.OpGet, "stuck in a write")
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		queued := ask(ctx, c, wire.OpGet, "queued")
+		queued := doAsync(ctx, c, wire.OpGet, "queued")
 		synctest.Wait()
-		noSlot := ask(ctx, c, wire.OpGet, "waiting for its turn")
+		noSlot := doAsync(ctx, c, wire.OpGet, "waiting for its turn")
 		_, err := c.Start(wire.OpGet, nil, nil)
-		want(t, err, ErrBusy, ErrNotSent)
+		wantErrors(t, err, ErrBusy, ErrNotSent)
 		for _, ch := range []<-chan result{queued, noSlot} {
 			r := <-ch
-			want(t, r.err, ErrTimeout, ErrNotSent, context.DeadlineExceeded)
+			wantErrors(t, r.err, ErrTimeout, ErrNotSent, context.DeadlineExceeded)
 		}
 		_, err = c.Do(ctx, wire.OpGet, nil)
-		want(t, err, ErrTimeout, ErrNotSent)
-		last := ask(t.Context(), c, wire.OpGet, "last")
+		wantErrors(t, err, ErrTimeout, ErrNotSent)
+		last := doAsync(t.Context(), c, wire.OpGet, "last")
 		synctest.Wait()
 		for _, payload := range []string{"stuck in a write", "last"} {
 			if m := p.request(); string(m.Payload) != payload {
 				t.Errorf("sent %q, want %q", m.Payload, payload)
 			} else {
-				p.answer(m, "yes")
+				p.respond(m, "yes")
 			}
 		}
 		<-first
@@ -137,42 +137,42 @@ func TestGivingUpUnsent(t *testing.T) {
 
 func TestPeerGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, p := pair(t, ConnConfig{})
-		sent := ask(t.Context(), c, wire.OpAdd, "sent")
+		c, p := newConnPair(t, ConnConfig{})
+		sent := doAsync(t.Context(), c, wire.OpAdd, "sent")
 		p.request()
-		half := ask(t.Context(), c, wire.OpAdd, "half written")
+		half := doAsync(t.Context(), c, wire.OpAdd, "half written")
 		if _, err := io.ReadFull(p.nc, make([]byte, 5)); err != nil {
 			t.Fatal(err)
 		}
-		queued := ask(t.Context(), c, wire.OpAdd, "queued behind it")
+		queued := doAsync(t.Context(), c, wire.OpAdd, "queued behind it")
 		synctest.Wait()
 		_ = p.nc.Close()
 		for _, ch := range []<-chan result{sent, half} {
 			r := <-ch
-			want(t, r.err, ErrLost)
-			wantNot(t, r.err, ErrNotSent)
+			wantErrors(t, r.err, ErrLost)
+			wantNotErrors(t, r.err, ErrNotSent)
 		}
 		r := <-queued
-		want(t, r.err, ErrNotSent)
-		wantNot(t, r.err, ErrLost)
+		wantErrors(t, r.err, ErrNotSent)
+		wantNotErrors(t, r.err, ErrLost)
 		<-c.Done()
 		_, err := c.Do(t.Context(), wire.OpAdd, nil)
-		want(t, err, ErrNotSent)
-		want(t, c.Err(), c.Err())
+		wantErrors(t, err, ErrNotSent)
+		wantErrors(t, c.Err(), c.Err())
 	})
 }
 
 // Requests of one write that fails: those of which nothing went out are known.
-func TestPartOfAWrite(t *testing.T) {
+func TestPartialWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, p := pair(t, ConnConfig{})
-		first := ask(t.Context(), c, wire.OpAdd, "first")
+		c, p := newConnPair(t, ConnConfig{})
+		first := doAsync(t.Context(), c, wire.OpAdd, "first")
 		synctest.Wait()
-		second := ask(t.Context(), c, wire.OpAdd, "second")
+		second := doAsync(t.Context(), c, wire.OpAdd, "second")
 		synctest.Wait()
-		third := ask(t.Context(), c, wire.OpAdd, "third")
+		third := doAsync(t.Context(), c, wire.OpAdd, "third")
 		synctest.Wait()
-		p.answer(p.request(), "ok")
+		p.respond(p.request(), "ok")
 		<-first
 		synctest.Wait() // second and third are one write now
 		if _, err := io.ReadFull(p.nc, make([]byte, wire.Size(len("second")))); err != nil {
@@ -180,26 +180,26 @@ func TestPartOfAWrite(t *testing.T) {
 		}
 		_ = p.nc.Close()
 		r := <-second
-		want(t, r.err, ErrLost)
-		wantNot(t, r.err, ErrNotSent)
+		wantErrors(t, r.err, ErrLost)
+		wantNotErrors(t, r.err, ErrNotSent)
 		r = <-third
-		want(t, r.err, ErrNotSent)
-		wantNot(t, r.err, ErrLost)
+		wantErrors(t, r.err, ErrNotSent)
+		wantNotErrors(t, r.err, ErrLost)
 	})
 }
 
-func TestPeerThatTakesNothing(t *testing.T) {
+func TestPeerThatNeverReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, _ := pair(t, ConnConfig{WriteTimeout: time.Second})
-		r := <-ask(t.Context(), c, wire.OpAdd, "x")
-		want(t, r.err, ErrNotSent)
+		c, _ := newConnPair(t, ConnConfig{WriteTimeout: time.Second})
+		r := <-doAsync(t.Context(), c, wire.OpAdd, "x")
+		wantErrors(t, r.err, ErrNotSent)
 		<-c.Done()
 	})
 }
 
-func TestAnswerThatStopsHalfWay(t *testing.T) {
-	c, p := pair(t, ConnConfig{})
-	out := ask(t.Context(), c, wire.OpGet, "id")
+func TestTruncatedResponse(t *testing.T) {
+	c, p := newConnPair(t, ConnConfig{})
+	out := doAsync(t.Context(), c, wire.OpGet, "id")
 	m := p.request()
 	m.Response, m.Payload = true, make([]byte, 3000)
 	b := wire.AppendMessage(nil, &m)
@@ -207,10 +207,10 @@ func TestAnswerThatStopsHalfWay(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = p.nc.Close()
-	want(t, (<-out).err, ErrLost, wire.ErrCorrupt, wire.ErrTruncated)
+	wantErrors(t, (<-out).err, ErrLost, wire.ErrCorrupt, wire.ErrTruncated)
 }
 
-func TestCorruptAnswers(t *testing.T) {
+func TestCorruptResponses(t *testing.T) {
 	for name, spoil := range map[string]func(b []byte) []byte{
 		"version":    func(b []byte) []byte { b[1] = 0x12; return b },
 		"request":    func(b []byte) []byte { b[4] = 0; return b },
@@ -227,26 +227,26 @@ func TestCorruptAnswers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c, p := pair(t, ConnConfig{})
-				out := ask(t.Context(), c, wire.OpGet, "id")
+				c, p := newConnPair(t, ConnConfig{})
+				out := doAsync(t.Context(), c, wire.OpGet, "id")
 				m := p.request()
 				synctest.Wait()
-				writing := ask(t.Context(), c, wire.OpGet, "in a write")
+				writing := doAsync(t.Context(), c, wire.OpGet, "in a write")
 				synctest.Wait()
-				queued := ask(t.Context(), c, wire.OpGet, "queued")
+				queued := doAsync(t.Context(), c, wire.OpGet, "queued")
 				synctest.Wait()
 				m.Response = true
 				_, _ = p.nc.Write(spoil(wire.AppendMessage(nil, &m)))
-				want(t, (<-out).err, ErrLost, wire.ErrCorrupt)
-				want(t, (<-writing).err, ErrNotSent, wire.ErrCorrupt)
-				want(t, (<-queued).err, ErrNotSent, wire.ErrCorrupt)
+				wantErrors(t, (<-out).err, ErrLost, wire.ErrCorrupt)
+				wantErrors(t, (<-writing).err, ErrNotSent, wire.ErrCorrupt)
+				wantErrors(t, (<-queued).err, ErrNotSent, wire.ErrCorrupt)
 			})
 		})
 	}
 }
 
 func TestCloseDuringUse(t *testing.T) {
-	c, p := pair(t, ConnConfig{})
+	c, p := newConnPair(t, ConnConfig{})
 	go p.echo()
 	var wg sync.WaitGroup
 	var answered sync.WaitGroup
@@ -259,7 +259,7 @@ func TestCloseDuringUse(t *testing.T) {
 					answered.Done()
 				}
 				if err != nil {
-					want(t, err, ErrClosed)
+					wantErrors(t, err, ErrClosed)
 					return
 				}
 			}
@@ -269,12 +269,12 @@ func TestCloseDuringUse(t *testing.T) {
 	testutil.OK(t, c.Close())
 	testutil.OK(t, c.Close())
 	wg.Wait()
-	want(t, c.Err(), ErrClosed)
+	wantErrors(t, c.Err(), ErrClosed)
 }
 
 func TestStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, p := pair(t, ConnConfig{})
+		c, p := newConnPair(t, ConnConfig{})
 		got := make(chan string, 10)
 		start := func(id string) uint32 {
 			uid, err := c.Start(wire.OpGet, []byte(id), func(b []byte, err error) {
@@ -295,7 +295,7 @@ func TestStart(t *testing.T) {
 				}
 			}
 			if m.UID != gone {
-				p.answer(m, "answer")
+				p.respond(m, "answer")
 			}
 		}
 		if s := <-got; s != "a: answer <nil>" {
@@ -316,14 +316,14 @@ func TestStart(t *testing.T) {
 
 func TestSilence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, p := pair(t, ConnConfig{})
+		c, p := newConnPair(t, ConnConfig{})
 		time.Sleep(time.Hour)
 		if s := c.Silence(); s != 0 {
 			t.Errorf("silent for %v, and nothing was asked", s)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		out := ask(ctx, c, wire.OpGet, "x")
+		out := doAsync(ctx, c, wire.OpGet, "x")
 		m := p.request()
 		<-out
 		time.Sleep(2 * time.Second)
@@ -331,13 +331,13 @@ func TestSilence(t *testing.T) {
 			t.Errorf("silent for %v, want 3s", s)
 		}
 		m.Response = true
-		answer := wire.AppendMessage(nil, &m)
-		for i := range answer {
+		response := wire.AppendMessage(nil, &m)
+		for i := range response {
 			time.Sleep(time.Second)
-			p.nc.Write(answer[i : i+1])
+			p.nc.Write(response[i : i+1])
 			synctest.Wait()
-			if s := c.Silence(); s != 0 || time.Since(c.LastHeard()) != 0 || c.Midway() != (i+1 < len(answer)) {
-				t.Fatalf("silent for %v after %d bytes of %d, midway: %v", s, i+1, len(answer), c.Midway())
+			if s := c.Silence(); s != 0 || time.Since(c.LastHeard()) != 0 || c.Midway() != (i+1 < len(response)) {
+				t.Fatalf("silent for %v after %d bytes of %d, midway: %v", s, i+1, len(response), c.Midway())
 			}
 		}
 	})
@@ -354,17 +354,17 @@ func TestStuckConnection(t *testing.T) {
 }
 
 func TestRequestAgainstTheRules(t *testing.T) {
-	c, _ := pair(t, ConnConfig{})
+	c, _ := newConnPair(t, ConnConfig{})
 	_, err := c.Do(t.Context(), wire.UserOps, nil)
-	want(t, err, ErrRequest, ErrNotSent)
+	wantErrors(t, err, ErrRequest, ErrNotSent)
 	_, err = c.Do(t.Context(), wire.OpAdd, make([]byte, wire.MaxPayload+1))
-	want(t, err, ErrRequest, ErrNotSent)
+	wantErrors(t, err, ErrRequest, ErrNotSent)
 	if c.InFlight() != 0 || c.Err() != nil {
 		t.Error("a bad request left something behind")
 	}
 }
 
-func TestOwnClass(t *testing.T) {
+func TestCustomClass(t *testing.T) {
 	ours, theirs := net.Pipe()
 	rules := wire.Rules{Response: true, Class: wire.ClassPeer, Ops: 9, MaxPayload: 1 << 20}
 	c := NewConn(ours, ConnConfig{Rules: rules})
@@ -382,21 +382,21 @@ func TestOwnClass(t *testing.T) {
 
 // A server is asked once to say when it is about to stop, and may say so again.
 func TestFarewellTwice(t *testing.T) {
-	c, p := pair(t, ConnConfig{})
+	c, p := newConnPair(t, ConnConfig{})
 	leaving := c.AskFarewell()
 	m := p.request()
-	p.answer(m, "\x01")
-	p.answer(m, "\x02")
+	p.respond(m, "\x01")
+	p.respond(m, "\x02")
 	<-leaving
 	if again := c.AskFarewell(); again != leaving {
 		t.Error("a second question has another answer")
 	}
-	p.answer(m, "\x02")
-	answered := ask(t.Context(), c, wire.OpHave, "id")
+	p.respond(m, "\x02")
+	answered := doAsync(t.Context(), c, wire.OpHave, "id")
 	if m = p.request(); string(m.Payload) != "id" {
 		t.Errorf("the server was asked for %q", m.Payload)
 	}
-	p.answer(m, "\x02")
+	p.respond(m, "\x02")
 	if r := <-answered; r.err != nil {
 		t.Error(r.err)
 	}

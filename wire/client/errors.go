@@ -48,7 +48,7 @@ func (peerClosed) Error() string { return "closed by the peer" }
 func (peerClosed) Unwrap() error { return io.EOF }
 
 // gaveUp is the error of a call whose context ended.
-func gaveUp(ctx context.Context, sent bool) error {
+func contextError(ctx context.Context, sent bool) error {
 	switch deadline := errors.Is(ctx.Err(), context.DeadlineExceeded); {
 	case deadline && sent:
 		return errTimeout

@@ -127,12 +127,12 @@ func ExampleClient_errors() {
 	defer c.Close()
 
 	err = c.Remove(context.Background(), []byte("0123456789abcdef"))
-	var answer wire.Status
+	var response wire.Status
 	switch {
 	case err == nil:
 		fmt.Println("removed")
-	case errors.As(err, &answer):
-		fmt.Println("the server answered:", answer)
+	case errors.As(err, &response):
+		fmt.Println("the server answered:", response)
 	case errors.Is(err, client.ErrNotSent):
 		fmt.Println("nothing was sent: it can be tried elsewhere, or later")
 	case errors.Is(err, client.ErrTimeout), errors.Is(err, client.ErrLost):

@@ -14,7 +14,7 @@ import (
 )
 
 // share has a server's sessions kept in the cache: a ticket is the id of one, not the session itself.
-func share(config *tls.Config, cache *client.Client, lifetime time.Duration) {
+func shareSessions(config *tls.Config, cache *client.Client, lifetime time.Duration) {
 	config.WrapSession = func(_ tls.ConnectionState, session *tls.SessionState) ([]byte, error) {
 		data, err := session.Bytes()
 		if err != nil {
@@ -56,20 +56,20 @@ func Example_tlsSessions() {
 	for range 2 {
 		web := httptest.NewUnstartedServer(http.NotFoundHandler())
 		web.TLS = new(tls.Config)
-		share(web.TLS, cache, time.Hour)
+		shareSessions(web.TLS, cache, time.Hour)
 		web.StartTLS()
 		defer web.Close()
 
 		transport := web.Client().Transport.(*http.Transport)
 		visitor.RootCAs = transport.TLSClientConfig.RootCAs
 		transport.TLSClientConfig = visitor
-		answer, err := web.Client().Get(web.URL)
+		response, err := web.Client().Get(web.URL)
 		if err != nil {
 			fmt.Println(err)
 			return
 		}
-		answer.Body.Close()
-		fmt.Println("resumed:", answer.TLS.DidResume)
+		response.Body.Close()
+		fmt.Println("resumed:", response.TLS.DidResume)
 	}
 
 	// Output:

@@ -12,7 +12,7 @@ import (
 // A server that could not answer is not taken for one of the first release.
 func TestLearnOnLostConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, p := pair(t, ConnConfig{})
+		c, p := newConnPair(t, ConnConfig{})
 		go func() {
 			p.request()
 			p.nc.Close()
@@ -26,7 +26,7 @@ func TestLearnOnLostConnection(t *testing.T) {
 // If too many requests are in flight, Learn waits for its turn.
 func TestLearnOnBusyConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, p := pair(t, ConnConfig{MaxInFlight: 1})
+		c, p := newConnPair(t, ConnConfig{MaxInFlight: 1})
 		_, err := c.Start(wire.OpHave, []byte("id"), func([]byte, error) {})
 		testutil.OK(t, err)
 		first := p.request()
@@ -37,8 +37,8 @@ func TestLearnOnBusyConnection(t *testing.T) {
 		if len(learned) > 0 {
 			t.Fatalf("Learn returned %v without asking", <-learned)
 		}
-		p.answer(first, "\x01")
-		p.answer(p.request(), string([]byte{byte(wire.NotOK), wire.StateOpsNow}))
+		p.respond(first, "\x01")
+		p.respond(p.request(), string([]byte{byte(wire.NotOK), wire.StateOpsNow}))
 		testutil.OK(t, <-learned)
 		if n, said := c.StateOps(); !said || n != wire.StateOpsNow {
 			t.Errorf("StateOps: %d, %v", n, said)

@@ -17,7 +17,7 @@ type peer struct {
 }
 
 // pair returns a Conn and its peer on a synchronous pipe: a write ends when the other side has read it.
-func pair(t *testing.T, cfg ConnConfig) (*Conn, *peer) {
+func newConnPair(t *testing.T, cfg ConnConfig) (*Conn, *peer) {
 	ours, theirs := net.Pipe()
 	c := NewConn(ours, cfg)
 	t.Cleanup(func() { _ = theirs.Close(); _ = c.Close() })
@@ -33,7 +33,7 @@ func (p *peer) request() wire.Message {
 	return m
 }
 
-func (p *peer) answer(m wire.Message, payload string) {
+func (p *peer) respond(m wire.Message, payload string) {
 	p.t.Helper()
 	m.Response, m.Payload = true, []byte(payload)
 	if _, err := p.nc.Write(wire.AppendMessage(nil, &m)); err != nil {
@@ -61,7 +61,7 @@ type result struct {
 }
 
 // ask runs Do in a goroutine.
-func ask(ctx context.Context, c *Conn, op wire.Op, payload string) <-chan result {
+func doAsync(ctx context.Context, c *Conn, op wire.Op, payload string) <-chan result {
 	out := make(chan result, 1)
 	go func() {
 		b, err := c.Do(ctx, op, []byte(payload))
@@ -70,7 +70,7 @@ func ask(ctx context.Context, c *Conn, op wire.Op, payload string) <-chan result
 	return out
 }
 
-func want(t *testing.T, got error, all ...error) {
+func wantErrors(t *testing.T, got error, all ...error) {
 	t.Helper()
 	for _, e := range all {
 		if !errors.Is(got, e) {
@@ -79,7 +79,7 @@ func want(t *testing.T, got error, all ...error) {
 	}
 }
 
-func wantNot(t *testing.T, got error, all ...error) {
+func wantNotErrors(t *testing.T, got error, all ...error) {
 	t.Helper()
 	for _, e := range all {
 		if errors.Is(got, e) {

@@ -12,7 +12,7 @@ func TestSmallFirst(t *testing.T) {
 		true:  "small 3, small 4, small 5; large 0; small 6; large 1; large 2; ",
 		false: "large 0; large 1; large 2; small 3, small 4, small 5, small 6; ",
 	} {
-		c := &Conn{queue: queue{apart: apart}, pending: make(map[uint32]*call)}
+		c := &Conn{queue: queue{smallFirst: apart}, pending: make(map[uint32]*call)}
 		add := func(what string, from, to uint32, size int) {
 			for uid := from; uid <= to; uid++ {
 				k := &call{uid: uid, frames: []byte(strings.Repeat(what[:1], size))}
@@ -26,7 +26,7 @@ func TestSmallFirst(t *testing.T) {
 			if apart && n == 1 || !apart && n == 3 {
 				add("small", 6, 6, 100)
 			}
-			out := source{c}.Take()
+			out := writeSource{c}.Take()
 			if out == nil {
 				break
 			}

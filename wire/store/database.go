@@ -13,11 +13,11 @@ import (
 // A database has the records of one database of a [Memory] in the order in which Scan goes through them: by a hash of
 // their keys. A cursor is a place in that order, so it means the same whatever is stored or deleted between two steps.
 type database struct {
-	tables  [1 << tableBits]table // each for a part of all places; they grow one by one, so that no store takes long
-	all     int                   // records, including internal ones
-	records int                   // those that a flush deletes, and Count counts
-	lasting int                   // those of them that never expire
-	ends    uint64                // the sum of the others' expiries in ms
+	tables          [1 << tableBits]table // each for a part of all places; they grow one by one, so that no store takes long
+	total           int                   // records, including internal ones
+	records         int                   // those that a flush deletes, and Count counts
+	noExpiry        int                   // those of them that never expire
+	expirySumMillis uint64                // the sum of the others' expiries in ms
 }
 
 // A table has a bucket for each of 1<<bits parts of its places.
@@ -28,48 +28,48 @@ type table struct {
 }
 
 const (
-	placeBits = scanorder.CursorBits
-	tableBits = 6
-	innerBits = placeBits - tableBits
+	positionBits = scanorder.CursorBits
+	tableBits    = 6
+	innerBits    = positionBits - tableBits
 )
 
-func (t *table) bucket(place uint64) *ilist.List[item, *item] {
-	return &t.buckets[place>>(innerBits-t.bits)&(1<<t.bits-1)]
+func (t *table) bucket(position uint64) *ilist.List[item, *item] {
+	return &t.buckets[position>>(innerBits-t.bits)&(1<<t.bits-1)]
 }
 
 func (d *database) add(x *item) {
-	x.place = scanorder.Position(x.id)
-	t := &d.tables[x.place>>innerBits]
+	x.position = scanorder.Position(x.id)
+	t := &d.tables[x.position>>innerBits]
 	if t.records >= len(t.buckets) {
 		t.grow()
 	}
-	t.bucket(x.place).Push(x)
+	t.bucket(x.position).Push(x)
 	t.records++
-	d.all++
+	d.total++
 	if internalkey.SurvivesFlush(x.id) {
 		return
 	}
 	d.records++
 	if x.expiry == never {
-		d.lasting++
+		d.noExpiry++
 	} else {
-		d.ends += uint64(x.expiry / time.Millisecond)
+		d.expirySumMillis += uint64(x.expiry / time.Millisecond)
 	}
 }
 
 func (d *database) remove(x *item) {
-	t := &d.tables[x.place>>innerBits]
-	t.bucket(x.place).Remove(x)
+	t := &d.tables[x.position>>innerBits]
+	t.bucket(x.position).Remove(x)
 	t.records--
-	d.all--
+	d.total--
 	if internalkey.SurvivesFlush(x.id) {
 		return
 	}
 	d.records--
 	if x.expiry == never {
-		d.lasting--
+		d.noExpiry--
 	} else {
-		d.ends -= uint64(x.expiry / time.Millisecond)
+		d.expirySumMillis -= uint64(x.expiry / time.Millisecond)
 	}
 }
 
@@ -83,7 +83,7 @@ func (t *table) grow() {
 	for i := range old {
 		for x := old[i].First(); x != nil; x = old[i].First() {
 			old[i].Remove(x)
-			t.bucket(x.place).Push(x)
+			t.bucket(x.position).Push(x)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func (t *table) grow() {
 // scan returns the keys of one step, and the next cursor, or 0 at the end. It examines whole buckets until it has seen
 // count records or has reached a limit.
 func (d *database) scan(cursor uint64, count int, prefix string, now time.Duration) (found []Found, next uint64) {
-	const end = 1 << placeBits
+	const end = 1 << positionBits
 	emptyLeft := 1000 // empty buckets that the step may still examine
 	if count == scanorder.All {
 		emptyLeft = 16 * scanorder.MaxExamined
@@ -121,9 +121,9 @@ func (d *database) scan(cursor uint64, count int, prefix string, now time.Durati
 
 // count is what Count says of the database.
 func (d *database) count(now time.Duration) Count {
-	c := Count{Records: uint64(d.records), Expiring: uint64(d.records - d.lasting)}
+	c := Count{Records: uint64(d.records), Expiring: uint64(d.records - d.noExpiry)}
 	if c.Expiring > 0 {
-		left := time.Duration(d.ends/c.Expiring)*time.Millisecond - now
+		left := time.Duration(d.expirySumMillis/c.Expiring)*time.Millisecond - now
 		c.Left = min(max(left, 0), wire.MaxRecordTimeout)
 	}
 	return c

@@ -24,48 +24,48 @@ type Memory struct {
 
 	reservations reservation.Table
 
-	mu             sync.RWMutex
-	items          map[name]*item
-	queues         [3]expiryQueue // of sessions, of the clients' records, of internal records
-	internal       internalkey.Usage
-	databases      [wire.Databases]database
-	keySets        [wire.Databases]uint64 // how often a write has created or deleted a key; see keySet
-	last           uint64                 // the seq that was given last
-	expired        uint64                 // items dropped when they expired
-	evicted        uint64                 // items dropped before, because of the limit
-	evictedRecords uint64                 // how many of these were records
-	bytes          uint64                 // of ids, keys and data
-	timer          *time.Timer
-	wake           time.Duration // when the timer fires; 0 when it is not set
-	closed         bool
-	lasting        int // sessions that never expire
+	mu               sync.RWMutex
+	items            map[itemKey]*item
+	queues           [3]expiryQueue // of sessions, of the clients' records, of internal records
+	internal         internalkey.Usage
+	databases        [wire.Databases]database
+	keySets          [wire.Databases]uint64 // how often a write has created or deleted a key; see keySet
+	lastSeq          uint64                 // the seq that was given last
+	expired          uint64                 // items dropped when they expired
+	evicted          uint64                 // items dropped before, because of the limit
+	evictedRecords   uint64                 // how many of these were records
+	bytes            uint64                 // of ids, keys and data
+	timer            *time.Timer
+	timerDue         time.Duration // when the timer fires; 0 when it is not set
+	closed           bool
+	noExpirySessions int // sessions that never expire
 }
 
 // A name is a session's id or a record's key.
-type name struct {
+type itemKey struct {
 	space uint8 // 0 has the sessions, db+1 the records of a database
 	id    string
 }
 
-func (n *name) record() bool { return n.space > 0 }
+func (n *itemKey) isRecord() bool { return n.space > 0 }
 
 // internal reports whether n names an internal record; see package internalkey.
-func (n *name) internal() bool { return n.record() && internalkey.Is(n.id) }
+func (n *itemKey) isInternal() bool { return n.isRecord() && internalkey.Is(n.id) }
 
 // An item is a session or a record.
 type item struct {
-	name
+	itemKey
 	data   []byte
 	flags  uint32
 	kind   wire.Type
 	expiry time.Duration
 	// seq is a record's version; of items that expire together, the one with the lowest goes first. It is the time in
 	// microseconds, or more: a client may have a version from before a restart, and must not replace a later record.
-	seq   uint64
-	index int  // in its queue
-	keep  bool // for put: the expiry is that of the item before
+	seq        uint64
+	index      int  // in its queue
+	keepExpiry bool // for put: the expiry is that of the item before
 
-	place             uint64 // of a record, in the order of Scan
+	position          uint64 // of a record, in the order of Scan
 	ilist.Links[item]        // in its bucket there
 }
 
@@ -88,7 +88,7 @@ var (
 
 // NewMemory makes a store of at most limit sessions and records; 0 means no limit. Close the store after use.
 func NewMemory(limit int) *Memory {
-	return &Memory{limit: limit, start: time.Now(), items: make(map[name]*item)}
+	return &Memory{limit: limit, start: time.Now(), items: make(map[itemKey]*item)}
 }
 
 // NonBlocking reports whether op can be answered without waiting. Only changes of records ever wait: while a
@@ -100,7 +100,7 @@ func (m *Memory) Add(_ context.Context, id, data []byte, timeout time.Duration) 
 	if err := wire.CheckAdd(id, data, timeout); err != nil {
 		return err
 	}
-	_, err := m.put(&item{name: name{id: string(id)}, data: bytes.Clone(data)}, timeout,
+	_, err := m.put(&item{itemKey: itemKey{id: string(id)}, data: bytes.Clone(data)}, timeout,
 		wire.Condition{If: wire.IfAbsent})
 	return err
 }
@@ -115,17 +115,17 @@ func (m *Memory) Put(ctx context.Context, key []byte, r wire.Record, c wire.Cond
 	if err != nil {
 		return 0, err
 	}
-	x, timeout := itemOf(0, key, &r)
+	x, timeout := newRecordItem(0, key, &r)
 	return m.put(x, timeout, c)
 }
 
 // itemOf makes the item that has a record.
-func itemOf(db uint8, key []byte, r *wire.Record) (x *item, timeout time.Duration) {
+func newRecordItem(db uint8, key []byte, r *wire.Record) (x *item, timeout time.Duration) {
 	if timeout = r.Timeout; timeout == 0 {
 		timeout = never
 	}
-	return &item{name: name{db + 1, string(key)}, data: bytes.Clone(r.Value), flags: r.Flags, kind: r.Type,
-		keep: r.KeepExpiry}, timeout
+	return &item{itemKey: itemKey{db + 1, string(key)}, data: bytes.Clone(r.Value), flags: r.Flags, kind: r.Type,
+		keepExpiry: r.KeepExpiry}, timeout
 }
 
 // put stores an item if the condition holds.
@@ -136,17 +136,17 @@ func (m *Memory) put(x *item, timeout time.Duration, c wire.Condition) (version 
 		return 0, wire.Disconnected
 	}
 	now := m.now()
-	if err := m.check(x.name, c, now); err != nil {
+	if err := m.check(x.itemKey, c, now); err != nil {
 		return 0, err
 	}
-	if x.internal() && !m.internal.Allows(m.growth(x.name, len(x.data))) {
+	if x.isInternal() && !m.internal.Allows(m.growth(x.itemKey, len(x.data))) {
 		return 0, ErrFull
 	}
-	x.seq = m.version(now)
+	x.seq = m.nextVersion(now)
 	m.replace(x, timeout, now)
 	for m.overLimit() {
-		goes := m.leastWorth(now)
-		if m.dropOld(goes, now); goes == x && x.record() { // somebody may count on it
+		victim := m.evictionVictim(now)
+		if m.expireOrEvict(victim, now); victim == x && x.isRecord() { // somebody may count on it
 			return 0, ErrFull
 		}
 	}
@@ -155,7 +155,7 @@ func (m *Memory) put(x *item, timeout time.Duration, c wire.Condition) (version 
 }
 
 // growth returns how the store's usage changes when the item n gets a value of size bytes.
-func (m *Memory) growth(n name, size int) internalkey.Usage {
+func (m *Memory) growth(n itemKey, size int) internalkey.Usage {
 	if old := m.items[n]; old != nil {
 		return internalkey.Usage{Bytes: size - len(old.data)}
 	}
@@ -168,10 +168,10 @@ func (m *Memory) clientItems() int { return len(m.items) - m.internal.Records }
 func (m *Memory) overLimit() bool { return m.limit > 0 && m.clientItems() > m.limit }
 
 // check tells whether a condition holds. It drops an item that has expired.
-func (m *Memory) check(n name, c wire.Condition, now time.Duration) error {
+func (m *Memory) check(n itemKey, c wire.Condition, now time.Duration) error {
 	old := m.items[n]
 	if old != nil && old.expiry <= now {
-		m.dropOld(old, now)
+		m.expireOrEvict(old, now)
 		old = nil
 	}
 	switch {
@@ -184,31 +184,31 @@ func (m *Memory) check(n name, c wire.Condition, now time.Duration) error {
 }
 
 // version gives the next version.
-func (m *Memory) version(now time.Duration) uint64 {
-	m.last = max(m.last+1, uint64(m.start.Add(now).UnixMicro()))
-	return m.last
+func (m *Memory) nextVersion(now time.Duration) uint64 {
+	m.lastSeq = max(m.lastSeq+1, uint64(m.start.Add(now).UnixMicro()))
+	return m.lastSeq
 }
 
 // replace stores an item in place of the one with its name, if there is one.
 func (m *Memory) replace(x *item, timeout, now time.Duration) {
 	x.expiry = now + min(timeout, never-now)
-	if old := m.items[x.name]; old != nil {
-		if x.keep {
+	if old := m.items[x.itemKey]; old != nil {
+		if x.keepExpiry {
 			x.expiry = old.expiry
 		}
 		m.drop(old)
 	} else {
-		m.keySetChanged(x.name)
+		m.keySetChanged(x.itemKey)
 	}
-	m.items[x.name] = x
+	m.items[x.itemKey] = x
 	m.bytes += x.size()
-	if x.internal() {
+	if x.isInternal() {
 		m.internal.Add(1, int(x.size()))
 	}
-	if x.record() {
+	if x.isRecord() {
 		m.databases[x.space-1].add(x)
 	} else if x.expiry == never {
-		m.lasting++
+		m.noExpirySessions++
 	}
 	heap.Push(m.queueOf(x), x)
 }
@@ -217,7 +217,7 @@ func (m *Memory) replace(x *item, timeout, now time.Duration) {
 func (m *Memory) Get(_ context.Context, id []byte) ([]byte, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	x, err := m.live(name{0, string(id)})
+	x, err := m.lookup(itemKey{0, string(id)})
 	if err != nil {
 		return nil, err
 	}
@@ -228,18 +228,18 @@ func (m *Memory) Get(_ context.Context, id []byte) ([]byte, error) {
 func (m *Memory) Load(_ context.Context, key []byte, value bool) (wire.Record, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	x, err := m.live(name{1, string(key)})
+	x, err := m.lookup(itemKey{1, string(key)})
 	switch {
 	case err != nil:
 		return wire.Record{}, err
 	case x.kind != wire.TypeString:
 		return wire.Record{}, wire.OtherType
 	}
-	return x.loaded(value, m.now()), nil
+	return x.toRecord(value, m.now()), nil
 }
 
 // loaded is the record that an item has.
-func (x *item) loaded(value bool, now time.Duration) wire.Record {
+func (x *item) toRecord(value bool, now time.Duration) wire.Record {
 	r := wire.Record{Flags: x.flags, Version: x.seq, Type: x.kind}
 	if value {
 		r.Value = x.data
@@ -252,7 +252,7 @@ func (x *item) loaded(value bool, now time.Duration) wire.Record {
 
 // Remove implements [Store].
 func (m *Memory) Remove(_ context.Context, id []byte) error {
-	return m.remove(name{0, string(id)}, wire.Condition{})
+	return m.remove(itemKey{0, string(id)}, wire.Condition{})
 }
 
 // Erase implements [Records].
@@ -262,13 +262,13 @@ func (m *Memory) Erase(ctx context.Context, key []byte, c wire.Condition) error 
 	if err != nil {
 		return err
 	}
-	return m.remove(name{1, string(key)}, c)
+	return m.remove(itemKey{1, string(key)}, c)
 }
 
-func (m *Memory) remove(n name, c wire.Condition) error {
+func (m *Memory) remove(n itemKey, c wire.Condition) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	x, err := m.live(n)
+	x, err := m.lookup(n)
 	if err != nil {
 		return err
 	}
@@ -287,18 +287,18 @@ func (m *Memory) Clear(context.Context) error {
 	if m.closed {
 		return wire.Disconnected
 	}
-	m.empty(0)
+	m.flushDatabase(0)
 	return nil
 }
 
 // empty deletes the records of a database, except the internal records that survive a flush.
-func (m *Memory) empty(db uint8) {
-	if functions := m.items[name{db + 1, internalkey.Functions}]; functions != nil {
+func (m *Memory) flushDatabase(db uint8) {
+	if functions := m.items[itemKey{db + 1, internalkey.Functions}]; functions != nil {
 		m.drop(functions)
 	}
 	rest := slices.DeleteFunc(m.queues[1], func(x *item) bool {
 		if x.space == db+1 {
-			m.forget(x)
+			m.unindex(x)
 		}
 		return x.space == db+1
 	})
@@ -307,7 +307,7 @@ func (m *Memory) empty(db uint8) {
 		x.index = i
 	}
 	heap.Init(&m.queues[1])
-	if m.databases[db].all == 0 {
+	if m.databases[db].total == 0 {
 		m.databases[db] = database{} // frees the buckets
 	}
 	m.keySets[db]++
@@ -317,7 +317,7 @@ func (m *Memory) empty(db uint8) {
 func (m *Memory) Have(_ context.Context, id []byte) error {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	_, err := m.live(name{0, string(id)})
+	_, err := m.lookup(itemKey{0, string(id)})
 	return err
 }
 
@@ -339,9 +339,9 @@ func (m *Memory) Expiring() int {
 	m.Len() // drops what has expired
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	n := len(m.queues[0]) - m.lasting
+	n := len(m.queues[0]) - m.noExpirySessions
 	for i := range m.databases {
-		n += m.databases[i].records - m.databases[i].lasting
+		n += m.databases[i].records - m.databases[i].noExpiry
 	}
 	return n
 }
@@ -355,7 +355,7 @@ func (m *Memory) Close() error {
 		m.timer.Stop()
 	}
 	clear(m.items)
-	m.bytes, m.lasting, m.internal = 0, 0, internalkey.Usage{}
+	m.bytes, m.noExpirySessions, m.internal = 0, 0, internalkey.Usage{}
 	m.queues = [3]expiryQueue{}
 	m.databases = [wire.Databases]database{}
 	return nil
@@ -364,7 +364,7 @@ func (m *Memory) Close() error {
 func (m *Memory) now() time.Duration { return time.Since(m.start) }
 
 // live finds an item that has not expired. The caller holds mu, at least for reading.
-func (m *Memory) live(n name) (*item, error) {
+func (m *Memory) lookup(n itemKey) (*item, error) {
 	if m.closed {
 		return nil, wire.Disconnected
 	}
@@ -397,12 +397,12 @@ func (m *Memory) EvictedRecords() uint64 {
 }
 
 // dropOld drops an item that nobody has removed.
-func (m *Memory) dropOld(x *item, now time.Duration) {
+func (m *Memory) expireOrEvict(x *item, now time.Duration) {
 	if x.expiry <= now {
 		m.expired++
 	} else {
 		m.evicted++
-		if x.record() {
+		if x.isRecord() {
 			m.evictedRecords++
 		}
 	}
@@ -410,38 +410,38 @@ func (m *Memory) dropOld(x *item, now time.Duration) {
 }
 
 func (m *Memory) drop(x *item) {
-	m.forget(x)
+	m.unindex(x)
 	heap.Remove(m.queueOf(x), x.index)
 }
 
 // forget takes an item out of items, but not out of its queue.
-func (m *Memory) forget(x *item) {
-	delete(m.items, x.name)
+func (m *Memory) unindex(x *item) {
+	delete(m.items, x.itemKey)
 	m.bytes -= x.size()
-	if x.internal() {
+	if x.isInternal() {
 		m.internal.Add(-1, -int(x.size()))
 	}
-	if x.record() {
+	if x.isRecord() {
 		m.databases[x.space-1].remove(x)
 	} else if x.expiry == never {
-		m.lasting--
+		m.noExpirySessions--
 	}
 }
 
 func (x *item) size() uint64 { return uint64(len(x.id) + len(x.data)) }
 
 func (m *Memory) queueOf(x *item) *expiryQueue {
-	if x.internal() {
+	if x.isInternal() {
 		return &m.queues[2]
 	}
-	if x.record() {
+	if x.isRecord() {
 		return &m.queues[1]
 	}
 	return &m.queues[0]
 }
 
 // next is the item that expires first, nil if there is none.
-func (m *Memory) next() (first *item) {
+func (m *Memory) nextToExpire() (first *item) {
 	for _, q := range m.queues {
 		if len(q) > 0 && (first == nil || q[0].expiry < first.expiry) {
 			first = q[0]
@@ -452,8 +452,8 @@ func (m *Memory) next() (first *item) {
 
 // leastWorth is the item that goes first at the limit: one that has expired, or a session as long as there is one. A
 // record may be a lock, which somebody counts on, however soon it expires.
-func (m *Memory) leastWorth(now time.Duration) *item {
-	if x := m.next(); x.expiry <= now {
+func (m *Memory) evictionVictim(now time.Duration) *item {
+	if x := m.nextToExpire(); x.expiry <= now {
 		return x
 	}
 	if len(m.queues[0]) == 0 {
@@ -466,28 +466,28 @@ func (m *Memory) leastWorth(now time.Duration) *item {
 func (m *Memory) sweep() (more bool) {
 	now := m.now()
 	for n := 0; ; n++ {
-		x := m.next()
+		x := m.nextToExpire()
 		if x == nil || x.expiry > now {
 			return false
 		}
 		if n == sweepBatch {
 			return true
 		}
-		m.dropOld(x, now)
+		m.expireOrEvict(x, now)
 	}
 }
 
 // schedule sets the timer for soon after the first item expires.
 func (m *Memory) schedule() {
-	x := m.next()
+	x := m.nextToExpire()
 	if x == nil || x.expiry == never {
 		return
 	}
 	due := x.expiry + sweepDelay
-	if m.wake != 0 && m.wake < due+sweepDelay/2 {
+	if m.timerDue != 0 && m.timerDue < due+sweepDelay/2 {
 		return
 	}
-	m.wake = due
+	m.timerDue = due
 	if m.timer == nil {
 		m.timer = time.AfterFunc(due-m.now(), m.expire)
 	} else {
@@ -498,7 +498,7 @@ func (m *Memory) schedule() {
 func (m *Memory) expire() {
 	for more := true; more; {
 		m.mu.Lock()
-		m.wake = 0
+		m.timerDue = 0
 		more = m.sweep()
 		if !more && !m.closed {
 			m.schedule()

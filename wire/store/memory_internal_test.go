@@ -11,7 +11,7 @@ import (
 )
 
 // The memory of expired sessions is given back within a second, without any request, and by one timer.
-func TestMemoryGivesBack(t *testing.T) {
+func TestMemoryReclaimsExpired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := NewMemory(0)
 		defer m.Close()
@@ -41,7 +41,7 @@ func TestMemoryGivesBack(t *testing.T) {
 		}
 		time.Sleep(time.Hour)
 		synctest.Wait()
-		if n := held(); n != 0 || m.next() != nil {
+		if n := held(); n != 0 || m.nextToExpire() != nil {
 			t.Errorf("%d held in the end", n)
 		}
 	})

@@ -29,13 +29,13 @@ func (m *Memory) Read(ctx context.Context, names []Name, how How) ([]wire.Record
 			all[i] = m.keySet(n.DB)
 			continue
 		}
-		x, err := m.live(name{n.DB + 1, n.Key})
+		x, err := m.lookup(itemKey{n.DB + 1, n.Key})
 		if err != nil {
 			continue
 		}
 		size += len(x.data)
 		fits := size <= MaxRead || len(names) == 1
-		all[i] = x.loaded(how&Values != 0 && fits, now)
+		all[i] = x.toRecord(how&Values != 0 && fits, now)
 		if how&Values != 0 && !fits {
 			all[i].LeftOut = true
 			size -= len(x.data)
@@ -51,8 +51,8 @@ func (m *Memory) keySet(db uint8) wire.Record {
 }
 
 // keySetChanged records that a write has created or deleted the item n.
-func (m *Memory) keySetChanged(n name) {
-	if n.record() {
+func (m *Memory) keySetChanged(n itemKey) {
+	if n.isRecord() {
 		m.keySets[n.space-1]++
 	}
 }
@@ -82,11 +82,11 @@ func (m *Memory) Commit(ctx context.Context, parts []wire.Part) (version uint64,
 			}
 			continue
 		}
-		if m.check(name{p.DB + 1, string(p.Key)}, p.If, now) != nil {
+		if m.check(itemKey{p.DB + 1, string(p.Key)}, p.If, now) != nil {
 			return 0, wire.OtherVersion
 		}
 		if p.Do == wire.DoStore && internalkey.Is(p.Key) {
-			growth := m.growth(name{p.DB + 1, string(p.Key)}, len(p.Value))
+			growth := m.growth(itemKey{p.DB + 1, string(p.Key)}, len(p.Value))
 			internal.Add(growth.Records, growth.Bytes)
 		} else if p.Do == wire.DoStore {
 			stores++
@@ -100,27 +100,27 @@ func (m *Memory) Commit(ctx context.Context, parts []wire.Part) (version uint64,
 		p := &parts[i]
 		switch p.Do {
 		case wire.DoEmpty:
-			m.empty(p.DB)
+			m.flushDatabase(p.DB)
 		case wire.DoErase:
-			if old := m.items[name{p.DB + 1, string(p.Key)}]; old != nil {
+			if old := m.items[itemKey{p.DB + 1, string(p.Key)}]; old != nil {
 				m.drop(old)
-				m.keySetChanged(old.name)
+				m.keySetChanged(old.itemKey)
 			}
 		case wire.DoStore:
-			x, timeout := itemOf(p.DB, p.Key, &p.Record)
-			x.seq = m.version(now)
+			x, timeout := newRecordItem(p.DB, p.Key, &p.Record)
+			x.seq = m.nextVersion(now)
 			version = x.seq
 			m.replace(x, timeout, now)
 			added = append(added, x)
 		}
 	}
-	m.makeRoom(added)
+	m.evictExcept(added)
 	m.schedule()
 	return version, nil
 }
 
 // makeRoom drops items until there are no more than the limit, but none of those that were just added.
-func (m *Memory) makeRoom(added []*item) {
+func (m *Memory) evictExcept(added []*item) {
 	if !m.overLimit() {
 		return
 	}
@@ -128,7 +128,7 @@ func (m *Memory) makeRoom(added []*item) {
 		heap.Remove(m.queueOf(x), x.index)
 	}
 	for now := m.now(); m.overLimit(); {
-		m.dropOld(m.leastWorth(now), now)
+		m.expireOrEvict(m.evictionVictim(now), now)
 	}
 	for _, x := range added {
 		heap.Push(m.queueOf(x), x)

@@ -31,7 +31,7 @@ func (m *Memory) awaitReservations(ctx context.Context, parts ...wire.Part) (*re
 	for i := range parts {
 		db, key := parts[i].DB, string(parts[i].Key)
 		names = append(names, reservation.Name{DB: db, Key: key})
-		if _, err := m.live(name{db + 1, key}); virtualkey.ChangesKeySet(parts[i].Do, err == nil) {
+		if _, err := m.lookup(itemKey{db + 1, key}); virtualkey.ChangesKeySet(parts[i].Do, err == nil) {
 			names = append(names, reservation.Name{DB: db, Key: virtualkey.KeySet})
 		}
 	}

@@ -28,13 +28,13 @@ type Records interface {
 
 // ErrFull says that a record was not stored, since there is no room for it. distcache's own protocol has no status for
 // that: there it is Disconnected, which errors.Is and errors.As find in it.
-var ErrFull error = full{}
+var ErrFull error = fullError{}
 
-type full struct{}
+type fullError struct{}
 
-func (full) Error() string { return "no room for another record" }
+func (fullError) Error() string { return "no room for another record" }
 
-func (full) Unwrap() error { return wire.Disconnected }
+func (fullError) Unwrap() error { return wire.Disconnected }
 
 // The operations of [Records].
 const (

@@ -125,18 +125,18 @@ func TestUpdateWrappedStatus(t *testing.T) {
 }
 
 // counting is a store that lets others run between the requests of an update, and counts its Puts.
-type counting struct {
+type countingStore struct {
 	store.Records
 	puts *atomic.Int64
 }
 
-func (c counting) Load(ctx context.Context, key []byte, value bool) (wire.Record, error) {
+func (c countingStore) Load(ctx context.Context, key []byte, value bool) (wire.Record, error) {
 	r, err := c.Records.Load(ctx, key, value)
 	runtime.Gosched()
 	return r, err
 }
 
-func (c counting) Put(ctx context.Context, key []byte, r wire.Record, cond wire.Condition) (uint64, error) {
+func (c countingStore) Put(ctx context.Context, key []byte, r wire.Record, cond wire.Condition) (uint64, error) {
 	c.puts.Add(1)
 	return c.Records.Put(ctx, key, r, cond)
 }
@@ -145,7 +145,7 @@ func (c counting) Put(ctx context.Context, key []byte, r wire.Record, cond wire.
 func TestTurns(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
-	s, turns := counting{m, new(atomic.Int64)}, store.NewTurns()
+	s, turns := countingStore{m, new(atomic.Int64)}, store.NewTurns()
 	more := func(old *wire.Record) (*wire.Record, error) {
 		if old == nil {
 			return new(wire.Record), nil
@@ -181,7 +181,7 @@ func TestTurns(t *testing.T) {
 }
 
 // A client that has a version from before a restart replaces nothing with it: what is there now is another's.
-func TestMemoryVersionsOfAnotherLife(t *testing.T) {
+func TestMemoryVersionsAcrossRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		key, heard := []byte("key"), map[uint64]bool{}
 		for life := range 20 {

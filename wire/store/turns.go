@@ -41,26 +41,26 @@ func NewTurns() *Turns { return &Turns{maphash.MakeSeed(), combiner.New[*update]
 // not hold.
 func (t *Turns) Update(ctx context.Context, s Records, key []byte, change Change) (version uint64, err error) {
 	u := &update{ctx: ctx, key: key, change: change}
-	all := func(waiting func() []*update) int { return carryOut(s, waiting()) }
-	spoil := func(u *update) { u.version, u.err = 0, wire.Disconnected }
-	if !t.turns.Do(ctx, []uint64{maphash.Bytes(t.seed, key)}, u, all, spoil) {
+	runBatch := func(waiting func() []*update) int { return applyUpdates(s, waiting()) }
+	failAfterPanic := func(u *update) { u.version, u.err = 0, wire.Disconnected }
+	if !t.turns.Do(ctx, []uint64{maphash.Bytes(t.seed, key)}, u, runBatch, failAfterPanic) {
 		return 0, wire.Disconnected
 	}
 	return u.version, u.err
 }
 
 // errSame says that no change has changed anything.
-var errSame = errors.New("the record stays as it is")
+var errUnchanged = errors.New("the record stays as it is")
 
-// maxMade bounds the bytes of the values that the updates of one turn make, but for the first.
-const maxMade = 1 << 20
+// maxBatchValueBytes bounds the bytes of the values that the updates of one turn make, but for the first.
+const maxBatchValueBytes = 1 << 20
 
 // carryOut carries out updates of one key, at least the first, and returns how many.
-func carryOut(s Records, all []*update) (n int) {
+func applyUpdates(s Records, updates []*update) (n int) {
 	var contexts []context.Context
-	for i, u := range all {
-		if !bytes.Equal(u.key, all[0].key) {
-			all = all[:i]
+	for i, u := range updates {
+		if !bytes.Equal(u.key, updates[0].key) {
+			updates = updates[:i]
 			break
 		}
 		contexts = append(contexts, u.ctx)
@@ -68,10 +68,10 @@ func carryOut(s Records, all []*update) (n int) {
 	ctx, cancel := combiner.Together(contexts)
 	defer cancel()
 	var last *update // that has changed something
-	version, err := Update(ctx, s, all[0].key, func(old *wire.Record) (*wire.Record, error) {
+	version, err := Update(ctx, s, updates[0].key, func(old *wire.Record) (*wire.Record, error) {
 		last, n = nil, 0
-		for made := 0; n < len(all) && made <= maxMade; n++ {
-			u := all[n]
+		for valueBytes := 0; n < len(updates) && valueBytes <= maxBatchValueBytes; n++ {
+			u := updates[n]
 			next, err := u.change(old)
 			if err == nil && next != nil {
 				err = wire.CheckStore(u.key, next)
@@ -83,20 +83,20 @@ func carryOut(s Records, all []*update) (n int) {
 			if next != nil {
 				u.version = rand.Uint64() | 1<<63 // beyond those of any log
 				old = &wire.Record{Value: next.Value, Flags: next.Flags, Timeout: next.Timeout, Version: u.version}
-				if n+1 < len(all) { // whose callers may keep the value for longer than this one does
+				if n+1 < len(updates) { // whose callers may keep the value for longer than this one does
 					old.Value = bytes.Clone(next.Value)
 				}
-				made += len(old.Value)
+				valueBytes += len(old.Value)
 			}
 		}
 		if last == nil {
-			return nil, errSame
+			return nil, errUnchanged
 		}
 		return old, nil
 	})
 	n = max(n, 1)
-	for _, u := range all[:n] {
-		if err != nil && err != errSame { // also for those that were refused: maybe for what was not stored
+	for _, u := range updates[:n] {
+		if err != nil && err != errUnchanged { // also for those that were refused: maybe for what was not stored
 			u.version, u.err = 0, err
 		}
 	}

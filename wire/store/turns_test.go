@@ -26,7 +26,7 @@ type updater struct {
 }
 
 // A counted is what came of an update.
-type counted struct {
+type updateResult struct {
 	value   string // that the change made
 	version uint64
 	err     error
@@ -64,10 +64,10 @@ func (u *updater) store() store.Records {
 }
 
 // update begins an update, and returns when it waits.
-func (u *updater) update(ctx context.Context, change store.Change) chan counted {
-	out := make(chan counted, 1)
+func (u *updater) update(ctx context.Context, change store.Change) chan updateResult {
+	out := make(chan updateResult, 1)
 	go func() {
-		var c counted
+		var c updateResult
 		defer func() {
 			if recover() != nil { // as net/http does
 				c.err = errPanic
@@ -89,7 +89,7 @@ func (u *updater) update(ctx context.Context, change store.Change) chan counted 
 var errOdd, errPanic = errors.New("an odd number"), errors.New("panic")
 
 // more adds one to a number.
-func more(old *wire.Record) (*wire.Record, error) {
+func increment(old *wire.Record) (*wire.Record, error) {
 	n, err := strconv.Atoi(string(old.Value))
 	next := *old
 	next.Value = strconv.AppendInt(nil, int64(n+1), 10)
@@ -98,11 +98,11 @@ func more(old *wire.Record) (*wire.Record, error) {
 
 // Updates that wait are carried out with one Load and one Put. Each has the result that it would have had after the one
 // before it, and a version of its own.
-func TestTurnsTogether(t *testing.T) {
+func TestTurnsBatching(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpdater(t, "10")
 		var versions []uint64
-		first := u.update(background, more)
+		first := u.update(background, increment)
 		refused := u.update(background, func(old *wire.Record) (*wire.Record, error) {
 			versions = append(versions, old.Version)
 			return nil, fmt.Errorf("%w: %s", errOdd, old.Value)
@@ -110,7 +110,7 @@ func TestTurnsTogether(t *testing.T) {
 		tooLarge := u.update(background, func(*wire.Record) (*wire.Record, error) {
 			return &wire.Record{Value: make([]byte, wire.MaxValue+1)}, nil
 		})
-		second := u.update(background, more)
+		second := u.update(background, increment)
 		deletes := u.update(background, func(old *wire.Record) (*wire.Record, error) { return nil, nil })
 		creates := u.update(background, func(old *wire.Record) (*wire.Record, error) {
 			if old != nil {
@@ -118,11 +118,11 @@ func TestTurnsTogether(t *testing.T) {
 			}
 			return &wire.Record{Value: []byte("20"), Timeout: time.Hour}, nil
 		})
-		last := u.update(background, more)
+		last := u.update(background, increment)
 		u.gate <- nil
 		u.gate <- nil
 		for _, want := range []struct {
-			of    chan counted
+			of    chan updateResult
 			value string
 			err   error
 		}{{first, "11", nil}, {refused, "", errOdd}, {tooLarge, "", wire.DataRange}, {second, "12", nil},
@@ -153,10 +153,10 @@ func TestTurnsTogether(t *testing.T) {
 }
 
 // If nobody can tell what became of the Put, nobody can tell what became of any update with it.
-func TestTurnsUnknown(t *testing.T) {
+func TestTurnsUnknownOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpdater(t, "10")
-		all := []chan counted{u.update(background, more), u.update(background, more),
+		all := []chan updateResult{u.update(background, increment), u.update(background, increment),
 			u.update(background, func(*wire.Record) (*wire.Record, error) { return nil, errOdd })}
 		u.gate <- nil
 		u.gate <- wire.Disconnected
@@ -169,10 +169,10 @@ func TestTurnsUnknown(t *testing.T) {
 }
 
 // Somebody else changes the record meanwhile: all are carried out again, on the newer one.
-func TestTurnsChanged(t *testing.T) {
+func TestTurnsConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpdater(t, "10")
-		first, second := u.update(background, more), u.update(background, more)
+		first, second := u.update(background, increment), u.update(background, increment)
 		u.gate <- nil
 		synctest.Wait() // the Put of both is under way
 		_, err := u.m.Put(background, []byte("k"), wire.Record{Value: []byte("50")}, wire.Condition{})
@@ -186,13 +186,13 @@ func TestTurnsChanged(t *testing.T) {
 }
 
 // A caller whose time is over before its update has begun leaves; the others have the time of the last of them.
-func TestTurnsTime(t *testing.T) {
+func TestTurnsDeadlines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpdater(t, "10")
-		within := func(d time.Duration) chan counted {
+		within := func(d time.Duration) chan updateResult {
 			ctx, cancel := context.WithTimeout(background, d)
 			t.Cleanup(cancel)
-			return u.update(ctx, more)
+			return u.update(ctx, increment)
 		}
 		gone, short, long := within(time.Second), within(3*time.Second), within(time.Hour)
 		time.Sleep(2 * time.Second)
@@ -214,7 +214,7 @@ func TestTurnsCanceled(t *testing.T) {
 		u := newUpdater(t, "10")
 		first, cancelFirst := context.WithCancel(background)
 		second, cancelSecond := context.WithCancel(background)
-		a, b := u.update(first, more), u.update(second, more)
+		a, b := u.update(first, increment), u.update(second, increment)
 		u.gate <- nil
 		synctest.Wait() // the Put of both is under way
 		cancelFirst()
@@ -234,13 +234,13 @@ func TestTurnsPanic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpdater(t, "10")
 		a := u.update(background, func(*wire.Record) (*wire.Record, error) { panic("in a change") })
-		b := u.update(background, more)
+		b := u.update(background, increment)
 		u.gate <- nil
 		errs := []error{(<-a).err, (<-b).err} // either may have the turn
 		if !slices.Contains(errs, errPanic) || !slices.Contains(errs, error(wire.Disconnected)) {
 			t.Errorf("the updates ended with %v", errs)
 		}
-		c := u.update(background, more)
+		c := u.update(background, increment)
 		u.gate <- nil
 		if c := <-c; c.value != "11" || c.err != nil {
 			t.Errorf("the next one: %+v", c)
@@ -255,12 +255,12 @@ func TestTurnsValues(t *testing.T) {
 		u := newUpdater(t, "old")
 		const n, size = 8, 400_000
 		var olds [n + 1][]byte
-		var all []chan counted
+		var all []chan updateResult
 		for i := range n + 1 {
 			mine := bytes.Repeat([]byte{byte('a' + i)}, size)
-			out := make(chan counted, 1)
+			out := make(chan updateResult, 1)
 			go func() {
-				var c counted
+				var c updateResult
 				c.version, c.err = u.turns.Update(background, u.store(), []byte("k"),
 					func(old *wire.Record) (*wire.Record, error) {
 						olds[i] = old.Value

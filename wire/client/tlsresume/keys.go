@@ -13,15 +13,15 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// firstLook is how long Follow waits for the set at most.
-const firstLook = time.Second
+// initialLoadTimeout is how long Follow waits for the set at most.
+const initialLoadTimeout = time.Second
 
 // Keys are a set of ticket keys as it is in the cluster. Make them with [Follow]. All methods may be called at once.
 type Keys struct {
-	now  atomic.Pointer[[][32]byte]
-	stop context.CancelFunc
-	done chan struct{}
-	once sync.Once
+	latest atomic.Pointer[[][32]byte]
+	stop   context.CancelFunc
+	done   chan struct{}
+	once   sync.Once
 }
 
 // Follow follows the set of a name until Close. The store is a [client.Client], or any other that has records; it must
@@ -39,8 +39,8 @@ func Follow(s store.Records, name string, log *slog.Logger) *Keys {
 	var ctx context.Context
 	ctx, k.stop = context.WithCancel(context.Background())
 	f := tickets.Follow(name, log)
-	first, cancel := context.WithTimeout(ctx, firstLook)
-	next := k.step(first, f, s)
+	first, cancel := context.WithTimeout(ctx, initialLoadTimeout)
+	next := k.refresh(first, f, s)
 	cancel()
 	go func() {
 		defer close(k.done)
@@ -51,7 +51,7 @@ func Follow(s store.Records, name string, log *slog.Logger) *Keys {
 				timer.Stop()
 				return
 			case <-timer.C:
-				next = k.step(ctx, f, s)
+				next = k.refresh(ctx, f, s)
 			}
 		}
 	}()
@@ -59,11 +59,11 @@ func Follow(s store.Records, name string, log *slog.Logger) *Keys {
 }
 
 // step does what is due, and returns when something is due next.
-func (k *Keys) step(ctx context.Context, f *tickets.Follower, s store.Records) time.Time {
+func (k *Keys) refresh(ctx context.Context, f *tickets.Follower, s store.Records) time.Time {
 	next := f.Look(ctx, s, time.Now())
 	ring, _, changes := f.Ring(time.Now())
 	keys := ring.Go()
-	k.now.Store(&keys)
+	k.latest.Store(&keys)
 	if changes.Before(next) {
 		return changes
 	}
@@ -78,7 +78,7 @@ func (k *Keys) Close() error {
 }
 
 // Current returns the keys of now, as [tls.Config.SetSessionTicketKeys] takes them: the first seals, all open.
-func (k *Keys) Current() [][32]byte { return *k.now.Load() }
+func (k *Keys) Current() [][32]byte { return *k.latest.Load() }
 
 // Config returns a configuration for servers that has each handshake use the keys of its time. It is made of a copy of
 // base, in which everything must be that a handshake needs, NextProtos and certificates among them: what
@@ -88,7 +88,7 @@ func (k *Keys) Current() [][32]byte { return *k.now.Load() }
 //
 // [http.Server.ServeTLS]: https://pkg.go.dev/net/http#Server.ServeTLS
 func (k *Keys) Config(base *tls.Config) *tls.Config {
-	c := &current{keys: k, base: base.Clone()}
+	c := &configCache{keys: k, base: base.Clone()}
 	out := base.Clone()
 	out.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		if base.GetConfigForClient != nil {
@@ -111,23 +111,23 @@ func (k *Keys) Listener(l net.Listener, base *tls.Config) net.Listener {
 }
 
 // A current is a configuration with the keys of now.
-type current struct {
+type configCache struct {
 	keys *Keys
 	base *tls.Config
 
-	mu   sync.Mutex
-	with *[][32]byte // the keys of made
-	made *tls.Config
+	mu         sync.Mutex
+	cachedKeys *[][32]byte // the keys of made
+	cached     *tls.Config
 }
 
-func (c *current) config() *tls.Config {
-	now := c.keys.now.Load()
+func (c *configCache) config() *tls.Config {
+	now := c.keys.latest.Load()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.with != now {
-		c.made, c.with = c.base.Clone(), now
-		c.made.GetConfigForClient = nil
-		c.made.SetSessionTicketKeys(*now)
+	if c.cachedKeys != now {
+		c.cached, c.cachedKeys = c.base.Clone(), now
+		c.cached.GetConfigForClient = nil
+		c.cached.SetSessionTicketKeys(*now)
 	}
-	return c.made
+	return c.cached
 }

@@ -50,7 +50,7 @@ func (s *Sessions) Config(base *tls.Config) *tls.Config {
 			c.SetSessionTicketKeys(s.Keys.Current())
 		}
 		h := &handshake{Sessions: s, config: c}
-		h.left.Store(int64(s.budget()))
+		h.remaining.Store(int64(s.budget()))
 		c.WrapSession, c.UnwrapSession = h.wrap, h.unwrap
 		return c, nil
 	}
@@ -74,13 +74,13 @@ func (s *Sessions) life() time.Duration {
 // A handshake has what is left of its time for the store.
 type handshake struct {
 	*Sessions
-	config *tls.Config
-	left   atomic.Int64
+	config    *tls.Config
+	remaining atomic.Int64
 }
 
 // ask calls the store within the time that is left.
-func (h *handshake) ask(call func(context.Context) error) error {
-	left := time.Duration(h.left.Load())
+func (h *handshake) callStore(call func(context.Context) error) error {
+	left := time.Duration(h.remaining.Load())
 	if left <= 0 {
 		return context.DeadlineExceeded
 	}
@@ -88,7 +88,7 @@ func (h *handshake) ask(call func(context.Context) error) error {
 	defer cancel()
 	began := time.Now()
 	err := call(ctx)
-	h.left.Add(-int64(time.Since(began)))
+	h.remaining.Add(-int64(time.Since(began)))
 	return err
 }
 
@@ -98,7 +98,7 @@ func (h *handshake) wrap(state tls.ConnectionState, session *tls.SessionState) (
 	rand.Read(id)
 	data, err := session.Bytes()
 	if err == nil {
-		err = h.ask(func(ctx context.Context) error { return h.Store.Add(ctx, id, data, h.life()) })
+		err = h.callStore(func(ctx context.Context) error { return h.Store.Add(ctx, id, data, h.life()) })
 	}
 	if err != nil && h.Keys != nil {
 		if sealed, err := h.config.EncryptTicket(state, session); err == nil {
@@ -121,7 +121,7 @@ func (h *handshake) unwrap(ticket []byte, state tls.ConnectionState) (*tls.Sessi
 		return session, nil
 	}
 	var data []byte
-	err := h.ask(func(ctx context.Context) (err error) {
+	err := h.callStore(func(ctx context.Context) (err error) {
 		if data, err = h.Store.Get(ctx, ticket); err == nil && h.Once {
 			err = h.Store.Remove(ctx, ticket) // of two servers that are asked at once, one removes it
 		}

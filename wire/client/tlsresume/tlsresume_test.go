@@ -98,21 +98,21 @@ func TestKeysAreShared(t *testing.T) {
 }
 
 // A slow store answers when its time is over, if it is to.
-type slow struct {
+type slowStore struct {
 	store.Store
-	is atomic.Bool
+	hang atomic.Bool
 }
 
-func (s *slow) Get(ctx context.Context, id []byte) ([]byte, error) {
-	if s.is.Load() {
+func (s *slowStore) Get(ctx context.Context, id []byte) ([]byte, error) {
+	if s.hang.Load() {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
 	return s.Store.Get(ctx, id)
 }
 
-func (s *slow) Add(ctx context.Context, id, data []byte, timeout time.Duration) error {
-	if s.is.Load() {
+func (s *slowStore) Add(ctx context.Context, id, data []byte, timeout time.Duration) error {
+	if s.hang.Load() {
 		<-ctx.Done()
 		return ctx.Err()
 	}
@@ -128,7 +128,7 @@ func TestSessionsAreShared(t *testing.T) {
 	keys := tlsresume.Follow(memory, "web", nil)
 	defer keys.Close()
 	cfg := &tls.Config{Certificates: []tls.Certificate{certificate(t)}}
-	s := &slow{Store: memory}
+	s := &slowStore{Store: memory}
 	var at []string
 	for range 2 {
 		sessions := &tlsresume.Sessions{Store: s, Budget: testutil.Patience, Once: true, Keys: keys}
@@ -148,7 +148,7 @@ func TestSessionsAreShared(t *testing.T) {
 		}
 	}
 
-	s.is.Store(true)
+	s.hang.Store(true)
 	hasty := &tlsresume.Sessions{Store: s, Budget: time.Millisecond, Keys: keys}
 	strict := &tlsresume.Sessions{Store: s, Budget: time.Millisecond}
 	for name, version := range versions {

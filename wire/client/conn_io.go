@@ -20,11 +20,11 @@ const maxWrite = 64 << 10
 // own.
 const readBuffer = 32 << 10
 
-// keptFor is for how many answers the memory of a large one is kept. To grow it again costs more than the answer.
-const keptFor = 256
+// largeBufferRetention is for how many answers the memory of a large one is kept. To grow it again costs more than the answer.
+const largeBufferRetention = 256
 
 // A written is where a request starts in the bytes of the write that is under way.
-type written struct {
+type batchEntry struct {
 	uid   uint32
 	start int
 }
@@ -45,7 +45,7 @@ func (c *Conn) enqueue(k *call, payload []byte) (uint32, error) {
 	c.queue.add(k)
 	switch {
 	case c.writer.Busy():
-	case c.owed == 0 && len(c.batch) <= 1: // requests come one by one: no other goroutine need wake for this one
+	case c.outstanding == 0 && len(c.batch) <= 1: // requests come one by one: no other goroutine need wake for this one
 		c.running.Add(1) // FlushNow releases the lock: Close may be called and the reader end meanwhile
 		if !c.writer.FlushNow() || c.err != nil {
 			c.running.Go(c.write)
@@ -76,10 +76,10 @@ func (c *Conn) write() {
 }
 
 // A source is the Conn as its Writer sees it.
-type source struct{ *Conn }
+type writeSource struct{ *Conn }
 
 // Take moves requests from the queue to the next write.
-func (c source) Take() []byte {
+func (c writeSource) Take() []byte {
 	if c.err != nil {
 		return nil
 	}
@@ -96,18 +96,18 @@ func (c source) Take() []byte {
 			break
 		}
 		c.queue.remove(k)
-		c.batch = append(c.batch, written{uid: k.uid, start: len(c.out)})
+		c.batch = append(c.batch, batchEntry{uid: k.uid, start: len(c.out)})
 		c.out = append(c.out, k.frames...)
 	}
-	if c.owed == 0 {
-		c.owedFrom = time.Now()
+	if c.outstanding == 0 {
+		c.outstandingSince = time.Now()
 	}
-	c.owed += len(c.batch)
+	c.outstanding += len(c.batch)
 	return c.out
 }
 
 // Wrote notes which requests of a write that failed did not begin to go out.
-func (c source) Wrote(n int, err error) {
+func (c writeSource) Wrote(n int, err error) {
 	if err == nil {
 		return
 	}
@@ -119,16 +119,16 @@ func (c source) Wrote(n int, err error) {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		err = fmt.Errorf("the peer took nothing for %v: %w", c.writeTimeout, err)
 	}
-	c.lose(err)
+	c.markLost(err)
 }
 
 // An input reads from a Conn's connection, and notes that bytes came: a large answer may take long.
-type input struct{ *Conn }
+type activityReader struct{ *Conn }
 
-func (c input) Read(b []byte) (int, error) {
+func (c activityReader) Read(b []byte) (int, error) {
 	n, err := c.nc.Read(b)
 	if n > 0 {
-		c.lastHeard.Store(int64(time.Since(c.made)))
+		c.lastHeard.Store(int64(time.Since(c.createdAt)))
 		c.midway.Store(true)
 	}
 	return n, err
@@ -136,7 +136,7 @@ func (c input) Read(b []byte) (int, error) {
 
 // read takes answers off the connection until it is lost.
 func (c *Conn) read() {
-	in := bufio.NewReaderSize(input{c}, readBuffer)
+	in := bufio.NewReaderSize(activityReader{c}, readBuffer)
 	r := wire.NewReader(in, c.rules)
 	var m wire.Message
 	small := 0 // answers since the last large one
@@ -148,9 +148,9 @@ func (c *Conn) read() {
 			c.fail(err)
 			return
 		}
-		c.heard.Store(true)
+		c.gotResponse.Store(true)
 		c.midway.Store(in.Buffered() > 0)
-		k, err := c.answered(&m)
+		k, err := c.matchResponse(&m)
 		if err != nil {
 			c.fail(err)
 			return
@@ -162,27 +162,27 @@ func (c *Conn) read() {
 		if small++; len(m.Payload) > wire.MaxPayload {
 			small = 0
 		}
-		if small == keptFor {
+		if small == largeBufferRetention {
 			m.Payload = nil
 		}
 	}
 }
 
 // answered finds the call that an answer belongs to; nil when its caller has given up.
-func (c *Conn) answered(m *wire.Message) (*call, error) {
+func (c *Conn) matchResponse(m *wire.Message) (*call, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	k := c.pending[m.UID]
-	if k == nil && c.farewell != 0 && m.UID == c.farewell && wire.ParseStatus(m.Payload) == wire.Disconnected {
-		c.farewell = 0
+	if k == nil && c.farewellUID != 0 && m.UID == c.farewellUID && wire.ParseStatus(m.Payload) == wire.Disconnected {
+		c.farewellUID = 0
 		close(c.leaving)
 		return nil, nil
 	}
-	c.owed = max(0, c.owed-1)
+	c.outstanding = max(0, c.outstanding-1)
 	switch {
 	case k == nil:
 		return nil, nil
-	case k.queued != nil:
+	case k.list != nil:
 		return nil, fmt.Errorf("%w: answer to a request that was not sent", wire.ErrCorrupt)
 	case k.op != m.Op:
 		return nil, fmt.Errorf("%w: answer for operation %d to a request for operation %d", wire.ErrCorrupt, m.Op, k.op)
@@ -195,7 +195,7 @@ func (c *Conn) answered(m *wire.Message) (*call, error) {
 // who writes, who then learns how much of it went out.
 func (c *Conn) fail(err error) {
 	c.mu.Lock()
-	if c.lose(err) && !c.writer.Busy() {
+	if c.markLost(err) && !c.writer.Busy() {
 		c.failAll() // unlocks
 		return
 	}
@@ -204,7 +204,7 @@ func (c *Conn) fail(err error) {
 }
 
 // lose marks the connection lost, unless it was. The caller holds the lock.
-func (c *Conn) lose(err error) bool {
+func (c *Conn) markLost(err error) bool {
 	if c.err != nil {
 		return false
 	}
@@ -223,7 +223,7 @@ func (c *Conn) failAll() {
 	fair.Cut(c.nc)
 	for _, k := range pending {
 		<-c.slots
-		if k.queued != nil || k.unsent {
+		if k.list != nil || k.unsent {
 			c.finish(k, nil, notSent)
 		} else {
 			c.finish(k, nil, lost)
