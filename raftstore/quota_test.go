@@ -54,7 +54,7 @@ type limited struct {
 	quota *atomic.Bool
 }
 
-func (l limited) SetAside(bytes int64) (int64, error) {
+func (l limited) Preallocate(bytes int64) (int64, error) {
 	if l.quota.Load() {
 		return 0, syscall.EDQUOT
 	}

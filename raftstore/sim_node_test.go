@@ -208,7 +208,7 @@ func (n *simNode) kill(power bool) {
 	machines := p.machines
 	p.mu.Unlock()
 	for _, m := range machines {
-		_ = m.Abandon()
+		_ = m.CloseWithoutFlush()
 	}
 	old := n.dir()
 	n.gen++

@@ -270,7 +270,7 @@ func (s *Store) Status() Status {
 // progress is what the node is doing with itself, and how far that has come.
 func (s *Store) progress(n *node) string {
 	what := s.underWay()
-	if copied, all := n.State.Copied(); what == doesCompact && all > 0 {
+	if copied, all := n.State.CompactProgress(); what == doesCompact && all > 0 {
 		what += fmt.Sprintf(": %d%% of the sessions are copied", min(100, 100*copied/all))
 	}
 	if what == "" && s.backups.Load() > 0 {

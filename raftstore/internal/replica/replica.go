@@ -220,7 +220,7 @@ func (n *Replica) Halt() {
 		n.ending.Lock()
 		n.cancel()
 		n.ending.Unlock()
-		n.State.Hurry() // Raft waits for the flush of a snapshot
+		n.State.BeginShutdown() // Raft waits for the flush of a snapshot
 		n.Raft.Stop()
 	})
 }

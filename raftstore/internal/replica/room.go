@@ -106,8 +106,8 @@ func (n diskWatch) lookAtRoom(was bool) (low bool) {
 	if reserve > all { // preallocating a part of such a reserve would fill the disk
 		usable = byDefault
 	}
-	log, why := n.Log.SetAside(usable / setAside)
-	state, stateWhy := n.State.SetAside(usable / setAside)
+	log, why := n.Log.Preallocate(usable / setAside)
+	state, stateWhy := n.State.Preallocate(usable / setAside)
 	if after, _, err := n.space(); err == nil {
 		free = after
 	}

@@ -143,7 +143,7 @@ func (m *Machine) newAuditView(salt []byte) *auditView {
 	}
 	note := func(a added) {
 		if in, s := m.find(a); s != nil {
-			v.unflushed = append(v.unflushed, write{a, sessionKey(s.expiry, s.seq), in.fresh[a.r]})
+			v.unflushed = append(v.unflushed, write{a, sessionKey(s.expiry, s.seq), in.unflushed[a.r]})
 		}
 	}
 	v.stale = append(v.stale, m.dirty.deletes...)

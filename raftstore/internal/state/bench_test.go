@@ -31,7 +31,7 @@ func fill(b *testing.B, m *Machine, n int) {
 	b.Helper()
 	data := make([]byte, 1024)
 	random := rand.NewChaCha8([32]byte{})
-	applyAll(b, m, 1, encode(entry.Header{Stamp: 1_000_000}, opening(1)))
+	applyAll(b, m, 1, encode(entry.Header{Stamp: 1_000_000}, openSessionOp(1)))
 	index := uint64(1)
 	for n > 0 {
 		batch := entry.Begin(nil)
@@ -101,8 +101,8 @@ func BenchmarkApply(b *testing.B) {
 func BenchmarkStore(b *testing.B) {
 	for name, keys := range map[string]uint64{"new": 1 << 40, "replaced": 100_000} {
 		b.Run(name, func(b *testing.B) {
-			m := openAt(b, filepath.Join(b.TempDir(), "state.db"), still)
-			applyAll(b, m, 1, encode(entry.Header{Stamp: 1_000_000}, opening(1)))
+			m := openAt(b, filepath.Join(b.TempDir(), "state.db"), manualFlush)
+			applyAll(b, m, 1, encode(entry.Header{Stamp: 1_000_000}, openSessionOp(1)))
 			var batch []byte
 			index := uint64(1)
 			apply := func() {

@@ -9,15 +9,15 @@ import (
 // A builder adds the sessions of a file to an index in a goroutine of its own, while the file is being read. Reading
 // and indexing take about the same time. The builder keeps the order of the sessions.
 type builder struct {
-	index *index
-	batch []found
-	full  chan []found
-	empty chan []found
-	twice chan bool // sent at the end: whether two sessions had the same id
+	index     *index
+	batch     []loadedItem
+	full      chan []loadedItem
+	empty     chan []loadedItem
+	duplicate chan bool // sent at the end: whether two sessions had the same id
 }
 
 // A found is a session in the file.
-type found struct {
+type loadedItem struct {
 	metadata
 	size  int // of its data
 	idLen uint8
@@ -32,10 +32,10 @@ const (
 
 // startBuilder starts a builder. Nobody else may use the index until end has returned.
 func startBuilder(x *index) *builder {
-	b := &builder{index: x, twice: make(chan bool, 1),
-		full: make(chan []found, buildBatches), empty: make(chan []found, buildBatches)}
+	b := &builder{index: x, duplicate: make(chan bool, 1),
+		full: make(chan []loadedItem, buildBatches), empty: make(chan []loadedItem, buildBatches)}
 	for range buildBatches {
-		b.empty <- make([]found, 0, buildBatch)
+		b.empty <- make([]loadedItem, 0, buildBatch)
 	}
 	b.batch = <-b.empty
 	go b.run()
@@ -43,7 +43,7 @@ func startBuilder(x *index) *builder {
 }
 
 func (b *builder) run() {
-	twice := false
+	duplicate := false
 	for batch := range b.full {
 		for i := range batch {
 			f := &batch[i]
@@ -52,12 +52,12 @@ func (b *builder) run() {
 				id = f.id[:f.idLen]
 			}
 			if !b.index.add(id, f.metadata, f.size) {
-				twice = true
+				duplicate = true
 			}
 		}
 		b.empty <- batch[:0]
 	}
-	b.twice <- twice
+	b.duplicate <- duplicate
 }
 
 // add passes an item to the builder. The caller may reuse id when add returns.
@@ -66,7 +66,7 @@ func (b *builder) add(id []byte, a metadata, size int) {
 		b.full <- b.batch
 		b.batch = <-b.empty
 	}
-	b.batch = append(b.batch, found{metadata: a, size: size, idLen: uint8(len(id))})
+	b.batch = append(b.batch, loadedItem{metadata: a, size: size, idLen: uint8(len(id))})
 	f := &b.batch[len(b.batch)-1]
 	if copy(f.id[:], id) < len(id) {
 		f.long = bytes.Clone(id)
@@ -75,8 +75,8 @@ func (b *builder) add(id []byte, a metadata, size int) {
 
 // end waits until all sessions are in the index. It tells whether two sessions had the same id; the index has only the
 // first of them.
-func (b *builder) end() (twice bool) {
+func (b *builder) finish() (duplicate bool) {
 	b.full <- b.batch
 	close(b.full)
-	return <-b.twice
+	return <-b.duplicate
 }

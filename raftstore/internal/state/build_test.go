@@ -15,20 +15,20 @@ import (
 // A file of many times what is put into the index at a time reads as it was written, long ids included.
 func TestReopenMany(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
-	m := openAt(t, path, still)
+	m := openAt(t, path, manualFlush)
 	const n = 5*buildBatch + 1
 	for i := 0; i < n; {
 		var ops []entry.Op
 		for ; i < n && len(ops) < 500; i++ {
 			id := fmt.Sprintf("%0*d", 4+i%61, i)
-			ops = append(ops, adding(id, 1_000_000+uint64(i*7919%n), fmt.Sprint("data", i)))
+			ops = append(ops, addOp(id, 1_000_000+uint64(i*7919%n), fmt.Sprint("data", i)))
 		}
-		do(t, m, entry.Header{Stamp: 1000}, ops...)
+		applyNext(t, m, entry.Header{Stamp: 1000}, ops...)
 	}
 	flush(t, m)
 	want := dump(t, m)
 	testutil.OK(t, m.Close())
-	m = openAt(t, path, still)
+	m = openAt(t, path, manualFlush)
 	if m.Len() != n {
 		t.Errorf("%d sessions of %d", m.Len(), n)
 	}
@@ -46,9 +46,9 @@ func TestReopenMany(t *testing.T) {
 }
 
 // Two sessions of one id are found however far they are from each other.
-func TestOneIDFarApart(t *testing.T) {
+func TestDuplicateIDAcrossBatches(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
-	m := openAt(t, path, still)
+	m := openAt(t, path, manualFlush)
 	testutil.OK(t, m.Close())
 	db, err := bbolt.Open(path, 0o600, nil)
 	testutil.OK(t, err)
@@ -65,7 +65,7 @@ func TestOneIDFarApart(t *testing.T) {
 	})
 	testutil.OK(t, err)
 	testutil.OK(t, db.Close())
-	if m, err := Open(path, still); err == nil {
+	if m, err := Open(path, manualFlush); err == nil {
 		m.Close()
 		t.Error("it opens")
 	}

@@ -22,7 +22,7 @@ func cached(m *Machine, in Space, id string) (there bool, values, bytes int) {
 }
 
 // A slowRead has looked an item up, and reads it from the file later.
-type slowRead struct{ finding }
+type slowRead struct{ lookup }
 
 // end reads the item, as Get does.
 func (r slowRead) end(t testing.TB, m *Machine) {
@@ -32,7 +32,7 @@ func (r slowRead) end(t testing.TB, m *Machine) {
 		t.Fatal(err)
 	}
 	if value != nil {
-		m.cache.keepRead(r.seq, value, r.lost)
+		m.cache.putIfUnchanged(r.seq, value, r.invalidations)
 	}
 }
 
@@ -41,14 +41,14 @@ func (r slowRead) end(t testing.TB, m *Machine) {
 func TestNothingStaleIsCached(t *testing.T) {
 	const id = "an id"
 	store := func(c wire.Condition, data string) entry.Op {
-		op := storing(id, c)
+		op := storeOp(id, c)
 		op.Data = []byte(data)
 		return op
 	}
-	other := newMachine(t, still)
-	do(t, other, at(1), store(wire.Condition{}, "another"), adding(id, hour, "another"))
+	other := newMachine(t, manualFlush)
+	applyNext(t, other, at(1), store(wire.Condition{}, "another"), addOp(id, hour, "another"))
 	flush(t, other)
-	file := streamed(t, other)
+	file := snapshotBytes(t, other)
 	brought := backup.Record{Expiry: hour, ID: []byte(id), Data: []byte("another")}
 
 	for name, c := range map[string]struct {
@@ -56,40 +56,40 @@ func TestNothingStaleIsCached(t *testing.T) {
 		change func(*Machine)
 		want   string // "": it is gone
 	}{
-		"REMOVE": {Sessions, func(m *Machine) { do(t, m, at(2), removing(id)) }, ""},
-		"expiry": {Sessions, func(m *Machine) { do(t, m, at(2*hour)) }, ""},
+		"REMOVE": {Sessions, func(m *Machine) { applyNext(t, m, at(2), removeOp(id)) }, ""},
+		"expiry": {Sessions, func(m *Machine) { applyNext(t, m, at(2*hour)) }, ""},
 		"eviction": {Sessions, func(m *Machine) {
-			do(t, m, entry.Header{Stamp: 2, Capacity: 1})
+			applyNext(t, m, entry.Header{Stamp: 2, Capacity: 1})
 		}, ""},
 		"removed, and added again": {Sessions, func(m *Machine) {
-			do(t, m, at(2), removing(id), adding(id, hour, "another"))
+			applyNext(t, m, at(2), removeOp(id), addOp(id, hour, "another"))
 		}, "another"},
 		"ERASE": {Records, func(m *Machine) {
-			do(t, m, at(2), entry.Op{Kind: entry.Erase, Identity: identity(), ID: []byte(id)})
+			applyNext(t, m, at(2), entry.Op{Kind: entry.Erase, Identity: identity(), ID: []byte(id)})
 		}, ""},
-		"STORE": {Records, func(m *Machine) { do(t, m, at(2), store(wire.Condition{}, "another")) }, "another"},
+		"STORE": {Records, func(m *Machine) { applyNext(t, m, at(2), store(wire.Condition{}, "another")) }, "another"},
 		"sealed anew": {Records, func(m *Machine) {
 			op := store(wire.Condition{If: wire.IfPresent}, "another")
 			op.Keep, op.Reseal = true, true
-			do(t, m, at(2), op)
+			applyNext(t, m, at(2), op)
 		}, "another"},
 		"a flush of sessions": {Sessions, func(m *Machine) {
-			do(t, m, at(2), clearing(entry.ClearSessions))
+			applyNext(t, m, at(2), clearOp(entry.ClearSessions))
 		}, ""},
 		"a flush of records": {Records, func(m *Machine) {
-			do(t, m, at(2), clearing(entry.ClearRecords))
+			applyNext(t, m, at(2), clearOp(entry.ClearRecords))
 		}, ""},
 		"a restore": {Sessions, func(m *Machine) {
-			do(t, m, at(2), staging("r"), staging("r", brought), replacing("r", 1, true))
+			applyNext(t, m, at(2), stageOp("r"), stageOp("r", brought), replaceOp("r", 1, true))
 		}, "another"},
-		"a snapshot": {Sessions, func(m *Machine) { testutil.OK(t, restore(m, file)) }, "another"},
+		"a snapshot": {Sessions, func(m *Machine) { testutil.OK(t, installSnapshot(m, file)) }, "another"},
 		"a snapshot with records": {Records, func(m *Machine) {
-			testutil.OK(t, restore(m, file))
+			testutil.OK(t, installSnapshot(m, file))
 		}, "another"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := newMachine(t, still)
-			do(t, m, at(1), store(wire.Condition{}, "data"), adding(id, hour, "data"))
+			m := newMachine(t, manualFlush)
+			applyNext(t, m, at(1), store(wire.Condition{}, "data"), addOp(id, hour, "data"))
 			flush(t, m)
 			if there, _, _ := cached(m, c.in, id); !there {
 				t.Fatal("what was written is not in memory")
@@ -124,7 +124,7 @@ func TestNothingStaleIsCached(t *testing.T) {
 func TestCacheAgainstModel(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			opts := still
+			opts := manualFlush
 			opts.CacheBytes = []int{1, 2000, 8000, 1 << 20}[seed]
 			g, want := newGenerator(100+seed), newModel()
 			m := newMachine(t, opts)
@@ -160,7 +160,7 @@ func TestCacheAgainstModel(t *testing.T) {
 					_, _, err := m.Compact(context.Background())
 					testutil.OK(t, err)
 				case 11:
-					testutil.OK(t, restore(m, streamed(t, m)))
+					testutil.OK(t, installSnapshot(m, snapshotBytes(t, m)))
 				}
 				if index%10 == 0 {
 					want.check(t, m)
@@ -179,9 +179,9 @@ func TestCacheAgainstModel(t *testing.T) {
 // What was used last stays in memory.
 func TestCacheKeepsWhatIsUsed(t *testing.T) {
 	const size, room = 1000, 10
-	c := newCache(room * (size + cacheCost))
+	c := newCache(room * (size + cacheEntryOverhead))
 	for seq := range uint64(100) {
-		c.keep(seq, bytes.Repeat([]byte{byte(seq)}, size))
+		c.put(seq, bytes.Repeat([]byte{byte(seq)}, size))
 		if v, _ := c.get(0); len(v) != size || v[0] != 0 {
 			t.Fatalf("after %d others the first is gone", seq)
 		}
@@ -191,7 +191,7 @@ func TestCacheKeepsWhatIsUsed(t *testing.T) {
 			t.Errorf("%d is in memory: %v", seq, v != nil)
 		}
 	}
-	c.keep(1000, make([]byte, room*(size+cacheCost)))
+	c.put(1000, make([]byte, room*(size+cacheEntryOverhead)))
 	if n := c.values.Len(); n != 0 || c.bytes != 0 {
 		t.Errorf("one that is too large leaves %d values, %d bytes", n, c.bytes)
 	}

@@ -11,17 +11,17 @@ import (
 
 // changeAll carries out all parts of a Change, or none if a condition does not hold, a value has to be sealed again, or
 // there is no room.
-func (m *Machine) changeAll(op *entry.Op, h entry.Header) entry.Result {
-	var n need
-	if status := m.mayChange(op.Data, &n); status != wire.OK {
+func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
+	var n demand
+	if status := m.validateChange(op.Data, &n); status != wire.OK {
 		return entry.Result{Status: status}
 	}
 	stores := n.items+n.internal.Records > 0
-	if stores && !m.hasRoom(h, &n) {
+	if stores && !m.fits(h, &n) {
 		return entry.Result{Status: NotKept}
 	}
 	if stores {
-		m.passVersions()
+		m.syncVersionsToTime()
 	}
 	var dropped int
 	var version uint64
@@ -47,14 +47,14 @@ func (m *Machine) changeAll(op *entry.Op, h entry.Header) entry.Result {
 	return entry.Result{Version: version}
 }
 
-// mayChange tells whether all conditions of a Change hold, and its values are sealed for long enough. n is what it
+// validateChange tells whether all conditions of a Change hold, and its values are sealed for long enough. n is what it
 // takes.
-func (m *Machine) mayChange(data []byte, n *need) wire.Status {
+func (m *Machine) validateChange(data []byte, n *demand) wire.Status {
 	n.first = never
 	for p := range entry.Parts(data) {
 		if p.Do == wire.DoEmpty {
 			if s := m.c.spaces[Database(p.DB)]; s != nil {
-				n.replaced = append(n.replaced, held{s, 0})
+				n.replaced = append(n.replaced, itemRef{s, 0})
 			}
 			continue
 		}
@@ -66,7 +66,7 @@ func (m *Machine) mayChange(data []byte, n *need) wire.Status {
 		}
 		s, r := m.recordOf(&p)
 		switch {
-		case !holds(p.If, s, r):
+		case !conditionHolds(p.If, s, r):
 			return wire.OtherVersion
 		case p.Do == wire.DoCheck:
 			continue
@@ -74,7 +74,7 @@ func (m *Machine) mayChange(data []byte, n *need) wire.Status {
 			r = 0
 		case r != 0 && p.Reseal: // takes no more room than it had
 		case r != 0:
-			n.replaced = append(n.replaced, held{s, r})
+			n.replaced = append(n.replaced, itemRef{s, r})
 		}
 		if p.Do == wire.DoErase {
 			continue
@@ -101,7 +101,7 @@ func (m *Machine) recordOf(p *entry.Part) (*space, ref) {
 }
 
 // holds tells whether a condition holds for a record, which is 0 if there is none.
-func holds(c wire.Condition, s *space, r ref) bool {
+func conditionHolds(c wire.Condition, s *space, r ref) bool {
 	if r == 0 {
 		return c.If == wire.Always || c.If == wire.IfAbsent
 	}

@@ -19,7 +19,7 @@ func TestCheckRefusesWhatInstallDoes(t *testing.T) {
 	key := sessionKey(1<<60, 7)
 	data := []byte("data that are there once")
 	path := writeFile(t, key, recordOf(key, makeValue(item{id: []byte("the id"), data: data})))
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	if err := m.Check(path, 0); err != nil {
 		t.Errorf("a whole file: %v", err)
 	}
@@ -42,13 +42,13 @@ func TestInstallAfterCheck(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, id string) string {
 		path := filepath.Join(dir, name)
-		other := openAt(t, path, still)
-		do(t, other, entry.Header{Stamp: 1}, adding(id, 60_000, "data of "+id))
+		other := openAt(t, path, manualFlush)
+		applyNext(t, other, entry.Header{Stamp: 1}, addOp(id, 60_000, "data of "+id))
 		flush(t, other)
 		testutil.OK(t, other.Close())
 		return path
 	}
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	for _, replaced := range []bool{false, true} {
 		incoming, received := file("incoming", "one"), filepath.Join(dir, "received")
 		testutil.OK(t, m.Check(incoming, 1))
@@ -64,14 +64,14 @@ func TestInstallAfterCheck(t *testing.T) {
 }
 
 // A file with which the node could not go on, or not start again, is no state, whoever has sent it.
-func TestCheckRefusesWhatEndsTheNode(t *testing.T) {
+func TestCheckRefusesUnusableState(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "sent")
-	other := openAt(t, path, still)
-	do(t, other, entry.Header{Stamp: 1000}, adding("a", 60_000, "data"))
+	other := openAt(t, path, manualFlush)
+	applyNext(t, other, entry.Header{Stamp: 1000}, addOp("a", 60_000, "data"))
 	flush(t, other)
 	applied, _ := other.Applied()
 	testutil.OK(t, other.Close())
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	testutil.OK(t, m.Check(path, applied))
 	if err := m.Check(path, applied+1); err == nil {
 		t.Error("a file that ends before its snapshot was taken")
@@ -86,14 +86,14 @@ func TestCheckRefusesWhatEndsTheNode(t *testing.T) {
 		"a version is of no request":    {clientSessionKey(9), append(appendIntegers(nil, hasVersions, 1, 1, 5, 7), 1)},
 	} {
 		var before []byte
-		metaOf(t, path, func(b *bbolt.Bucket) error {
+		editMeta(t, path, func(b *bbolt.Bucket) error {
 			before = bytes.Clone(b.Get(record.key))
 			return putMeta(b, record.key, record.value)
 		})
 		if err := m.Check(path, 0); !errors.Is(err, boltfile.ErrDamaged) {
 			t.Errorf("%s: %v, want %v", name, err, boltfile.ErrDamaged)
 		}
-		metaOf(t, path, func(b *bbolt.Bucket) error {
+		editMeta(t, path, func(b *bbolt.Bucket) error {
 			if before == nil {
 				return b.Delete(record.key)
 			}

@@ -9,14 +9,14 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// clientSessionLife is how long the results of a client session are kept after its last request, by the clock of the
+// clientSessionTTL is how long the results of a client session are kept after its last request, by the clock of the
 // client sessions. It is far longer than any request may take. Requests of a process that was suspended for longer are
 // refused.
-const clientSessionLife = 10 * 60 * 1000 // ms
+const clientSessionTTL = 10 * 60 * 1000 // ms
 
 // clientSessionStep is the most by which one entry advances that clock. Stamps jump when a leader's clock does, or when
 // the next leader's clock is ahead; no client session may be forgotten for that. In an idle cluster the clock is slow.
-// Still, there are never more client sessions than come with clientSessionLife/clientSessionStep entries.
+// Still, there are never more client sessions than come with clientSessionTTL/clientSessionStep entries.
 const clientSessionStep = 5 * 1000 // ms
 
 // clientSessionSweep is how often, by that clock, old client sessions are looked for.
@@ -37,13 +37,13 @@ const maxClientSessions = 2048
 // A clientSession is the record of one process's requests (Raft thesis, section 6.3): what each was
 // answered, from the lowest for which the process still waits.
 type clientSession struct {
-	low    uint64 // the number of the first result
-	heard  uint64 // when, by the client sessions' clock
-	dirty  bool   // changed since the last flush
-	window []byte // results from low on: 0 none yet, else 1 + status
+	low      uint64 // the number of the first result
+	lastSeen uint64 // when, by the client sessions' clock
+	dirty    bool   // changed since the last flush
+	window   []byte // results from low on: 0 none yet, else 1 + status
 
 	versions []version // that the requests in the window have made, and some before
-	tidyAt   int       // the length of versions with which tidy is due, at most maxVersions
+	pruneAt  int       // the length of versions with which tidy is due, at most maxVersions
 }
 
 // A version is that of the record which a request has stored.
@@ -51,54 +51,54 @@ type version struct{ counter, version uint64 }
 
 // recall returns the recorded result of a request. Requests outside the window are answered, not applied: below the
 // window the process has received the result or given up, and none of our processes sends a request far above it.
-func (o *clientSession) recall(counter uint64) (entry.Result, bool) {
-	if counter < o.low || counter-o.low >= MaxWindow {
+func (s *clientSession) cachedResult(counter uint64) (entry.Result, bool) {
+	if counter < s.low || counter-s.low >= MaxWindow {
 		return entry.Result{Status: wire.Disconnected}, true
 	}
-	i := counter - o.low
-	if i >= uint64(len(o.window)) || o.window[i] == 0 {
+	i := counter - s.low
+	if i >= uint64(len(s.window)) || s.window[i] == 0 {
 		return entry.Result{}, false
 	}
-	r := entry.Result{Status: wire.Status(o.window[i] - 1)}
-	if at := slices.IndexFunc(o.versions, func(v version) bool { return v.counter == counter }); at >= 0 {
-		r.Version = o.versions[at].version
+	r := entry.Result{Status: wire.Status(s.window[i] - 1)}
+	if at := slices.IndexFunc(s.versions, func(v version) bool { return v.counter == counter }); at >= 0 {
+		r.Version = s.versions[at].version
 	}
 	return r, true
 }
 
-func (o *clientSession) record(counter uint64, r entry.Result) {
-	i := counter - o.low
-	for uint64(len(o.window)) <= i {
-		o.window = append(o.window, 0)
+func (s *clientSession) record(counter uint64, r entry.Result) {
+	i := counter - s.low
+	for uint64(len(s.window)) <= i {
+		s.window = append(s.window, 0)
 	}
-	o.window[i] = byte(r.Status) + 1
+	s.window[i] = byte(r.Status) + 1
 	if r.Version == 0 {
 		return
 	}
-	if len(o.versions) >= o.tidyAt {
-		o.tidy()
+	if len(s.versions) >= s.pruneAt {
+		s.pruneVersions()
 	}
-	o.versions = append(o.versions, version{counter, r.Version})
+	s.versions = append(s.versions, version{counter, r.Version})
 }
 
 // tidy forgets the versions from before the window, and the older half of the others when there are too many: who asks
 // for such a result again hears that it is not known. All machines do that after the same request, also those that have
 // not tidied for a while.
-func (o *clientSession) tidy() {
-	o.versions = o.live()
-	if len(o.versions) >= maxVersions {
-		for _, v := range o.versions[:maxVersions/2] {
-			o.window[v.counter-o.low] = byte(wire.Disconnected) + 1
+func (s *clientSession) pruneVersions() {
+	s.versions = s.liveVersions()
+	if len(s.versions) >= maxVersions {
+		for _, v := range s.versions[:maxVersions/2] {
+			s.window[v.counter-s.low] = byte(wire.Disconnected) + 1
 		}
-		o.versions = slices.Clone(o.versions[maxVersions/2:])
+		s.versions = slices.Clone(s.versions[maxVersions/2:])
 	}
-	o.tidyAt = min(2*len(o.versions)+16, maxVersions)
+	s.pruneAt = min(2*len(s.versions)+16, maxVersions)
 }
 
 // live are the versions that requests in the window have made.
-func (o *clientSession) live() (list []version) {
-	for _, v := range o.versions {
-		if v.counter >= o.low {
+func (s *clientSession) liveVersions() (list []version) {
+	for _, v := range s.versions {
+		if v.counter >= s.low {
 			list = append(list, v)
 		}
 	}
@@ -106,24 +106,24 @@ func (o *clientSession) live() (list []version) {
 }
 
 // trim forgets the results below low.
-func (o *clientSession) trim(low uint64) {
-	if low <= o.low {
+func (s *clientSession) trim(low uint64) {
+	if low <= s.low {
 		return
 	}
-	if n := low - o.low; n < uint64(len(o.window)) {
-		o.window = o.window[n:]
+	if n := low - s.low; n < uint64(len(s.window)) {
+		s.window = s.window[n:]
 	} else {
-		o.window = o.window[:0]
+		s.window = s.window[:0]
 	}
-	o.low = low
+	s.low = low
 }
 
 // clientSessions are the client sessions that have sent a request lately.
 type clientSessions struct {
-	byID  map[uint64]*clientSession
-	clock uint64   // ms
-	swept uint64   // when old ones were looked for last
-	dead  []uint64 // dropped since the last flush
+	byID    map[uint64]*clientSession
+	clock   uint64   // ms
+	swept   uint64   // when old ones were looked for last
+	removed []uint64 // dropped since the last flush
 }
 
 func newClientSessions() *clientSessions {
@@ -131,58 +131,60 @@ func newClientSessions() *clientSessions {
 }
 
 // open makes a new client session. It returns NotOK when there is one with that number, or there are too many.
-func (os *clientSessions) open(id uint64) wire.Status {
-	if os.find(id) != nil {
+func (cs *clientSessions) open(id uint64) wire.Status {
+	if cs.find(id) != nil {
 		return wire.NotOK
 	}
-	if len(os.byID) >= maxClientSessions {
-		if os.sweep(); len(os.byID) >= maxClientSessions {
+	if len(cs.byID) >= maxClientSessions {
+		if cs.sweep(); len(cs.byID) >= maxClientSessions {
 			return wire.NotOK
 		}
 	}
-	os.byID[id] = &clientSession{low: 1, heard: os.clock, dirty: true}
+	cs.byID[id] = &clientSession{low: 1, lastSeen: cs.clock, dirty: true}
 	return wire.OK
 }
 
 // find returns a client session, nil when it is unknown. An old client session counts as unknown even before it is
 // swept: machines sweep at different times, and must give the same results.
-func (os *clientSessions) find(id uint64) *clientSession {
-	if o := os.byID[id]; o != nil && !os.old(o) {
+func (cs *clientSessions) find(id uint64) *clientSession {
+	if o := cs.byID[id]; o != nil && !cs.expired(o) {
 		return o
 	}
 	return nil
 }
 
 // hear returns the client session of a request, nil when it is unknown, and records that the process is there.
-func (os *clientSessions) hear(id entry.Identity) *clientSession {
-	o := os.find(id.Origin)
+func (cs *clientSessions) touch(id entry.Identity) *clientSession {
+	o := cs.find(id.Origin)
 	if o == nil {
 		return nil
 	}
-	o.heard, o.dirty = os.clock, true
+	o.lastSeen, o.dirty = cs.clock, true
 	o.trim(id.Low)
 	return o
 }
 
-func (os *clientSessions) old(o *clientSession) bool { return o.heard+clientSessionLife < os.clock }
+func (cs *clientSessions) expired(o *clientSession) bool {
+	return o.lastSeen+clientSessionTTL < cs.clock
+}
 
 // pass advances the clock by the time between the stamps of two entries, and drops the client sessions that are too
 // old.
-func (os *clientSessions) pass(ms uint64) {
-	os.clock += min(ms, clientSessionStep)
-	if os.clock < os.swept+clientSessionSweep {
+func (cs *clientSessions) advanceClock(ms uint64) {
+	cs.clock += min(ms, clientSessionStep)
+	if cs.clock < cs.swept+clientSessionSweep {
 		return
 	}
-	os.sweep()
+	cs.sweep()
 }
 
 // sweep drops the client sessions that are too old.
-func (os *clientSessions) sweep() {
-	os.swept = os.clock
-	for id, o := range os.byID {
-		if os.old(o) {
-			delete(os.byID, id)
-			os.dead = append(os.dead, id)
+func (cs *clientSessions) sweep() {
+	cs.swept = cs.clock
+	for id, o := range cs.byID {
+		if cs.expired(o) {
+			delete(cs.byID, id)
+			cs.removed = append(cs.removed, id)
 		}
 	}
 }
@@ -198,27 +200,27 @@ func clientSessionKey(id uint64) []byte {
 	return binary.BigEndian.AppendUint64([]byte{'o'}, id)
 }
 
-func (o *clientSession) encode() []byte {
-	versions := o.live()
-	b := make([]byte, 0, 24+16*len(versions)+len(o.window))
+func (s *clientSession) encode() []byte {
+	versions := s.liveVersions()
+	b := make([]byte, 0, 24+16*len(versions)+len(s.window))
 	if len(versions) == 0 {
-		return append(appendIntegers(b, o.heard, o.low), o.window...)
+		return append(appendIntegers(b, s.lastSeen, s.low), s.window...)
 	}
-	b = appendIntegers(b, o.heard|hasVersions, o.low, uint64(len(versions)))
+	b = appendIntegers(b, s.lastSeen|hasVersions, s.low, uint64(len(versions)))
 	for _, v := range versions {
 		b = appendIntegers(b, v.counter, v.version)
 	}
-	return append(b, o.window...)
+	return append(b, s.window...)
 }
 
 func decodeClientSession(b []byte) (*clientSession, bool) {
 	if len(b) < 16 {
 		return nil, false
 	}
-	o := &clientSession{heard: binary.BigEndian.Uint64(b), low: binary.BigEndian.Uint64(b[8:])}
+	o := &clientSession{lastSeen: binary.BigEndian.Uint64(b), low: binary.BigEndian.Uint64(b[8:])}
 	b = b[16:]
-	if o.heard&hasVersions != 0 {
-		o.heard &^= hasVersions
+	if o.lastSeen&hasVersions != 0 {
+		o.lastSeen &^= hasVersions
 		if len(b) < 8 || binary.BigEndian.Uint64(b) > uint64(len(b)-8)/16 {
 			return nil, false
 		}
@@ -228,6 +230,6 @@ func decodeClientSession(b []byte) (*clientSession, bool) {
 		}
 	}
 	o.window = bytes.Clone(b)
-	strange := func(v version) bool { return v.counter < o.low || v.counter-o.low >= uint64(len(b)) }
-	return o, len(b) <= MaxWindow && !slices.ContainsFunc(o.versions, strange)
+	outsideWindow := func(v version) bool { return v.counter < o.low || v.counter-o.low >= uint64(len(b)) }
+	return o, len(b) <= MaxWindow && !slices.ContainsFunc(o.versions, outsideWindow)
 }

@@ -11,7 +11,7 @@ import (
 )
 
 func TestExactlyOnce(t *testing.T) {
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	op := func(kind entry.Kind, counter, low uint64, id string) entry.Op {
 		o := entry.Op{Kind: kind, Identity: entry.Identity{Origin: 77, Counter: counter, Low: low}, ID: []byte(id)}
 		if kind == entry.Add {
@@ -41,7 +41,7 @@ func TestExactlyOnce(t *testing.T) {
 		{"behind that", op(entry.Add, 7, 7, "b"), wire.Disconnected},
 	}
 	for i, s := range steps {
-		if got := do(t, m, at(1000), s.op); got[0] != s.want {
+		if got := applyNext(t, m, at(1000), s.op); got[0] != s.want {
 			t.Errorf("%s: %v, want %v", s.what, got[0].Name(), s.want.Name())
 		}
 		if i%2 == 0 {
@@ -53,7 +53,7 @@ func TestExactlyOnce(t *testing.T) {
 	}
 	// What is on record outlives the process.
 	m = reopen(t, m)
-	if got := do(t, m, at(1000), op(entry.Remove, 5000, 4990, "b")); got[0] != wire.OK {
+	if got := applyNext(t, m, at(1000), op(entry.Remove, 5000, 4990, "b")); got[0] != wire.OK {
 		t.Errorf("after a restart: %v", got[0].Name())
 	}
 }
@@ -78,30 +78,30 @@ func TestVersionsOnRecordAreBounded(t *testing.T) {
 			bytes.Equal(b, read.encode()))
 	}
 	const late = MaxWindow - maxVersions/3
-	if r, ok := o.recall(late); !ok || r.Status != wire.OK || r.Version != late+7 {
+	if r, ok := o.cachedResult(late); !ok || r.Status != wire.OK || r.Version != late+7 {
 		t.Errorf("one of the last is answered %+v, %v", r, ok)
 	}
-	if r, ok := o.recall(100); !ok || r.Status != wire.Disconnected {
+	if r, ok := o.cachedResult(100); !ok || r.Status != wire.Disconnected {
 		t.Errorf("the first is answered %+v, %v", r, ok)
 	}
 }
 
 // Two of one identity in one entry: a follower that lost its connection asked again.
 func TestTwiceInOneEntry(t *testing.T) {
-	m := newMachine(t, still)
-	op := adding("a", 1000, "data")
-	if got := do(t, m, at(1), op, op); !slices.Equal(got, []wire.Status{wire.OK, wire.OK}) {
+	m := newMachine(t, manualFlush)
+	op := addOp("a", 1000, "data")
+	if got := applyNext(t, m, at(1), op, op); !slices.Equal(got, []wire.Status{wire.OK, wire.OK}) {
 		t.Errorf("got %v", got)
 	}
 }
 
 // The window follows what waits: it does not grow with the requests that were ever made.
 func TestWindowStaysSmall(t *testing.T) {
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	var o *clientSession
 	for c := uint64(1); c <= 20_000; c++ {
 		low := max(c, 8) - 7
-		do(t, m, at(1), entry.Op{
+		applyNext(t, m, at(1), entry.Op{
 			Kind: entry.Remove, Identity: entry.Identity{Origin: 5, Counter: c, Low: low}, ID: []byte("x")})
 		o = m.c.clientSessions.byID[5]
 		if len(o.window) > 8 || cap(o.window) > 64 {
@@ -113,9 +113,9 @@ func TestWindowStaysSmall(t *testing.T) {
 // A request far beyond the window, which no process of ours makes, must not stop the state machine: the entry is
 // committed, and every node would stop over it at every start.
 func TestBeyondWindow(t *testing.T) {
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	wild := entry.Op{Kind: entry.Remove, Identity: entry.Identity{Origin: 5, Counter: 1 << 31, Low: 1}, ID: []byte("x")}
-	got := do(t, m, at(1), wild, adding("a", 1000, "data"))
+	got := applyNext(t, m, at(1), wild, addOp("a", 1000, "data"))
 	if !slices.Equal(got, []wire.Status{wire.Disconnected, wire.OK}) {
 		t.Errorf("got %v", got)
 	}
@@ -127,7 +127,7 @@ func TestBeyondWindow(t *testing.T) {
 // What belongs to a client session that is not known is refused, and leaves nothing behind; nor does opening one again
 // change what has been recorded.
 func TestUnknownClientSession(t *testing.T) {
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	apply := func(ops ...entry.Op) []wire.Status {
 		t.Helper()
 		index, _ := m.Applied()
@@ -135,13 +135,13 @@ func TestUnknownClientSession(t *testing.T) {
 		testutil.OK(t, err)
 		return statuses(st)
 	}
-	add := from(9, 1, adding("a", 1000, "data"))
+	add := withRequestID(9, 1, addOp("a", 1000, "data"))
 	want := []wire.Status{wire.Disconnected, wire.OK, wire.OK, wire.NotOK, wire.OK}
-	if got := apply(add, opening(9), add, opening(9), add); !slices.Equal(got, want) {
+	if got := apply(add, openSessionOp(9), add, openSessionOp(9), add); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	refused := []wire.Status{wire.Disconnected, wire.Disconnected}
-	if got := apply(from(10, 1, removing("a")), from(10, 2, adding("b", 1000, "data"))); !slices.Equal(got, refused) {
+	if got := apply(withRequestID(10, 1, removeOp("a")), withRequestID(10, 2, addOp("b", 1000, "data"))); !slices.Equal(got, refused) {
 		t.Errorf("of another: %v", got)
 	}
 	if !have(t, m, "a") || have(t, m, "b") || len(m.c.clientSessions.byID) != 1 {
@@ -152,7 +152,7 @@ func TestUnknownClientSession(t *testing.T) {
 
 // Client sessions are bounded, and so are their records, whatever an entry has.
 func TestClientSessionsAreBounded(t *testing.T) {
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	const each = 200
 	index, _ := m.Applied()
 	index += 1000 // numbers that nobody has
@@ -161,7 +161,7 @@ func TestClientSessionsAreBounded(t *testing.T) {
 		var ops []entry.Op
 		for range each {
 			index++
-			ops = append(ops, opening(index), from(index, 10, removing("id")))
+			ops = append(ops, openSessionOp(index), withRequestID(index, 10, removeOp("id")))
 		}
 		var err error
 		last, err = m.Apply(index, 1, encode(at(1000), ops...))

@@ -55,7 +55,7 @@ func (m *Machine) Compact(ctx context.Context) (before, after int64, err error) 
 	} else {
 		c.retire(own, nil)
 	}
-	return before, after, c.uncertain
+	return before, after, c.syncErr
 }
 
 // A compaction makes a copy of the machine's file, and has it take the file's place.
@@ -68,10 +68,10 @@ type compaction struct {
 	cancel context.CancelFunc // ends it; may be called at any time, and then the old file is closed at once
 	done   chan struct{}      // closed when the old file is closed, or the copy given up
 
-	all    int          // sessions to copy, as it began
+	total  int          // sessions to copy, as it began
 	copied atomic.Int64 // of these
 
-	uncertain error // why a crash may bring the old file back, which must then stay whole
+	syncErr error // why a crash may bring the old file back, which must then stay whole
 
 	changed [][keySize]byte // sessions that flushes have written or deleted since the copy began; under flushMu
 }
@@ -85,19 +85,19 @@ func (c *compaction) begin() error {
 	case c.m.replacing || c.m.compacting != nil:
 		return ErrBusy
 	}
-	c.m.compacting, c.from, c.all = c, c.m.db, c.m.c.len()
+	c.m.compacting, c.from, c.total = c, c.m.db, c.m.c.len()
 	return nil
 }
 
 // Copied tells how many sessions a Compact that is under way has copied, and about how many there are; 0 and 0 without
 // a Compact.
-func (m *Machine) Copied() (copied, all int) {
+func (m *Machine) CompactProgress() (copied, all int) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if m.compacting == nil {
 		return 0, 0
 	}
-	return int(m.compacting.copied.Load()), m.compacting.all
+	return int(m.compacting.copied.Load()), m.compacting.total
 }
 
 func (c *compaction) end() {
@@ -132,7 +132,7 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	}
 	c.m.flushMu.Lock()
 	defer c.m.flushMu.Unlock()
-	if err := c.repeat(ctx, c.changed, true); err != nil {
+	if err := c.recopy(ctx, c.changed, true); err != nil {
 		return err
 	}
 	if err := c.copyMeta(); err != nil {
@@ -153,13 +153,13 @@ func (c *compaction) swap(ctx context.Context) error {
 	if err == nil {
 		return nil
 	}
-	c.uncertain = fmt.Errorf("put the compacted state file in its place: %w", err)
+	c.syncErr = fmt.Errorf("put the compacted state file in its place: %w", err)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.err == nil {
-		m.err = c.uncertain
-		m.room.Broadcast()
-		m.nudge() // so that the flusher reports the error
+		m.err = c.syncErr
+		m.progress.Broadcast()
+		m.requestFlush() // so that the flusher reports the error
 	}
 	return nil
 }
@@ -205,7 +205,7 @@ func (c *compaction) retire(ctx context.Context, readers []*stream) {
 	}
 	// Errors don't matter: nothing has been written to the old file since it was replaced.
 	_ = c.from.Close()
-	if c.uncertain == nil {
+	if c.syncErr == nil {
 		_ = boltfile.GiveBack(ctx, c.file)
 	}
 	_ = c.file.Close()

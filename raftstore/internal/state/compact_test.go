@@ -18,7 +18,7 @@ import (
 )
 
 // peak leaves a machine with a file for many sessions, of which few are left.
-func peak(t testing.TB, path string, o Options) *Machine {
+func newSparseMachine(t testing.TB, path string, o Options) *Machine {
 	t.Helper()
 	m := openAt(t, path, o)
 	data, ops := strings.Repeat("x", 1000), []entry.Op(nil)
@@ -27,11 +27,11 @@ func peak(t testing.TB, path string, o Options) *Machine {
 		if i%100 == 0 {
 			timeout = 1_000_000
 		}
-		ops = append(ops, adding(fmt.Sprintf("session %d", i), timeout, data))
+		ops = append(ops, addOp(fmt.Sprintf("session %d", i), timeout, data))
 	}
-	do(t, m, entry.Header{Stamp: 1}, ops...)
+	applyNext(t, m, entry.Header{Stamp: 1}, ops...)
 	flush(t, m)
-	do(t, m, entry.Header{Stamp: 2000}, adding("last", 1_000_000, "y"))
+	applyNext(t, m, entry.Header{Stamp: 2000}, addOp("last", 1_000_000, "y"))
 	flush(t, m)
 	return m
 }
@@ -44,7 +44,7 @@ func compact(t testing.TB, m *Machine) (before, after int64) {
 }
 
 // settled waits until nobody uses the old file any more.
-func settled(m *Machine) {
+func waitForCompaction(m *Machine) {
 	m.mu.Lock()
 	c := m.compacting
 	m.mu.Unlock()
@@ -54,17 +54,17 @@ func settled(m *Machine) {
 }
 
 // While it is under way, it is known how far it has come.
-func TestCompactTellsHowFarItIs(t *testing.T) {
-	m := openAt(t, filepath.Join(t.TempDir(), "state.db"), still)
+func TestCompactProgress(t *testing.T) {
+	m := openAt(t, filepath.Join(t.TempDir(), "state.db"), manualFlush)
 	const sessions = 1000 // of which a transaction of the copy takes a part
 	for i := range sessions {
-		do(t, m, entry.Header{Stamp: 1}, adding(fmt.Sprintf("session %d", i), 1000, strings.Repeat("x", 1000)))
+		applyNext(t, m, entry.Header{Stamp: 1}, addOp(fmt.Sprintf("session %d", i), 1000, strings.Repeat("x", 1000)))
 	}
 	flush(t, m)
 	c := &compaction{m: m, path: m.path + compactSuffix, cancel: func() {}, done: make(chan struct{})}
 	is := func(least, most int) int {
 		t.Helper()
-		copied, all := m.Copied()
+		copied, all := m.CompactProgress()
 		if copied < least || copied > most || all > 0 && all != sessions {
 			t.Errorf("%d of %d are copied, not %d to %d", copied, all, least, most)
 		}
@@ -85,14 +85,14 @@ func TestCompactTellsHowFarItIs(t *testing.T) {
 	testutil.OK(t, err)
 	is(sessions, sessions)
 	c.end()
-	if copied, all := m.Copied(); copied != 0 || all != 0 {
+	if copied, all := m.CompactProgress(); copied != 0 || all != 0 {
 		t.Errorf("afterwards %d of %d are copied", copied, all)
 	}
 }
 
 func TestCompact(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
-	m := peak(t, path, still)
+	m := newSparseMachine(t, path, manualFlush)
 	want := dump(t, m)
 	before, after := compact(t, m)
 	if _, size := m.Flushed(); size != after || before < 1_500_000 || after > 200_000 {
@@ -109,15 +109,15 @@ func TestCompact(t *testing.T) {
 		t.Error("another can open the file")
 	}
 	// It goes on with the new file.
-	do(t, m, entry.Header{Stamp: 2001}, adding("more", 1_000_000, "z"), removing("session 0"))
+	applyNext(t, m, entry.Header{Stamp: 2001}, addOp("more", 1_000_000, "z"), removeOp("session 0"))
 	want = dump(t, m)
-	settled(m)
+	waitForCompaction(m)
 	before, after = compact(t, m)
 	if after > before {
 		t.Errorf("from %d to %d bytes", before, after)
 	}
 	testutil.OK(t, m.Close())
-	if got := dump(t, openAt(t, path, still)); got != want {
+	if got := dump(t, openAt(t, path, manualFlush)); got != want {
 		t.Error("the file has another state")
 	}
 }
@@ -126,7 +126,7 @@ func TestCompact(t *testing.T) {
 func TestCompactWhileApplying(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	m := openAt(t, path, Options{FlushInterval: time.Millisecond, FlushBytes: 2000})
-	other := newMachine(t, still)
+	other := newMachine(t, manualFlush)
 	applied := make(chan error, 1)
 	ctx, stop := context.WithCancel(t.Context())
 	go func() {
@@ -148,18 +148,18 @@ func TestCompactWhileApplying(t *testing.T) {
 		applied <- nil
 	}()
 	for range 20 {
-		settled(m)
+		waitForCompaction(m)
 		compact(t, m)
 	}
 	stop()
 	testutil.OK(t, <-applied)
-	settled(m)
+	waitForCompaction(m)
 	compact(t, m) // with something not flushed, perhaps
 	if dump(t, m) != dump(t, other) {
 		t.Error("the state is another")
 	}
 	testutil.OK(t, m.Close())
-	if dump(t, openAt(t, path, still)) != dump(t, other) {
+	if dump(t, openAt(t, path, manualFlush)) != dump(t, other) {
 		t.Error("the file has another state")
 	}
 }
@@ -168,7 +168,7 @@ func TestCompactWhileApplying(t *testing.T) {
 func TestCompactAfterCrash(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "state.db")
-	m := peak(t, path, still)
+	m := newSparseMachine(t, path, manualFlush)
 	want := dump(t, m)
 	testutil.CopyFile(t, path, filepath.Join(dir, "before.db"))
 	compact(t, m)
@@ -176,7 +176,7 @@ func TestCompactAfterCrash(t *testing.T) {
 	for _, name := range []string{"before.db", "after.db"} {
 		left := filepath.Join(dir, name)
 		testutil.OK(t, os.WriteFile(left+compactSuffix, []byte("half a copy"), 0o600))
-		if got := dump(t, openAt(t, left, still)); got != want {
+		if got := dump(t, openAt(t, left, manualFlush)); got != want {
 			t.Errorf("%s: the state is another", name)
 		}
 		if _, err := os.Stat(left + compactSuffix); !errors.Is(err, os.ErrNotExist) {
@@ -185,10 +185,10 @@ func TestCompactAfterCrash(t *testing.T) {
 	}
 }
 
-func TestCompactGivenUp(t *testing.T) {
+func TestCompactAborted(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "state.db")
-	m := peak(t, path, still)
+	m := newSparseMachine(t, path, manualFlush)
 	want := dump(t, m)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -216,7 +216,7 @@ func TestCompactGivenUp(t *testing.T) {
 // TestCompactUnderStream: a node that is being sent the file gets all of the one that was there.
 func TestCompactUnderStream(t *testing.T) {
 	dir := t.TempDir()
-	m := peak(t, filepath.Join(dir, "state.db"), still)
+	m := newSparseMachine(t, filepath.Join(dir, "state.db"), manualFlush)
 	want := dump(t, m)
 	size, r, err := m.Stream()
 	testutil.OK(t, err)
@@ -232,10 +232,10 @@ func TestCompactUnderStream(t *testing.T) {
 		t.Errorf("%d bytes of %d, %v", len(b), size, err)
 	}
 	r.Close()
-	settled(m)
+	waitForCompaction(m)
 	sent := filepath.Join(dir, "sent.db")
 	testutil.OK(t, os.WriteFile(sent, b, 0o600))
-	if got := dump(t, openAt(t, sent, still)); got != want {
+	if got := dump(t, openAt(t, sent, manualFlush)); got != want {
 		t.Error("what was sent is another state")
 	}
 	// Closing breaks a stream off, and does not wait for its reader.
@@ -249,10 +249,10 @@ func TestCompactUnderStream(t *testing.T) {
 // TestInstallEndsCompact: a received state comes first.
 func TestInstallEndsCompact(t *testing.T) {
 	dir := t.TempDir()
-	sent := peak(t, filepath.Join(dir, "sent.db"), still)
+	sent := newSparseMachine(t, filepath.Join(dir, "sent.db"), manualFlush)
 	want := dump(t, sent)
 	for range testutil.Times(3, 10) {
-		m := peak(t, filepath.Join(t.TempDir(), "state.db"), still)
+		m := newSparseMachine(t, filepath.Join(t.TempDir(), "state.db"), manualFlush)
 		testutil.CopyFile(t, filepath.Join(dir, "sent.db"), filepath.Join(dir, "received.db"))
 		compacted := make(chan error, 1)
 		go func() {

@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	copyBytes = 256 << 10 // of sessions in a transaction of the copy: others get at the disk in between
-	copyRest  = 1         // times as long as such a transaction took, the disk is left to others
-	fewKeys   = 256       // changed meanwhile, that are put right in a transaction as small
-	manyKeys  = 4096      // with which the copy is put right before it goes on, in transactions like a flush's
+	copyBytes       = 256 << 10 // of sessions in a transaction of the copy: others get at the disk in between
+	copyPauseFactor = 1         // times as long as such a transaction took, the disk is left to others
+	smallBatchKeys  = 256       // changed meanwhile, that are put right in a transaction as small
+	largeBatchKeys  = 4096      // with which the copy is put right before it goes on, in transactions like a flush's
 )
 
 // copySessions copies the sessions in the file. Sessions that change meanwhile are recorded and copied again later. So
@@ -36,8 +36,8 @@ func (c *compaction) copySessions(ctx context.Context) error {
 		if next, err = c.copyFrom(next); err != nil || next == nil {
 			return err
 		}
-		boltfile.Rest(ctx, copyRest*time.Since(began))
-		if err := c.repeat(ctx, c.takeMany(next), true); err != nil {
+		boltfile.Rest(ctx, copyPauseFactor*time.Since(began))
+		if err := c.recopy(ctx, c.takeIfLarge(next), true); err != nil {
 			return err
 		}
 	}
@@ -89,11 +89,11 @@ func (c *compaction) take() [][keySize]byte {
 	return changed
 }
 
-// takeMany is take if the list has grown long, and otherwise returns nothing. It bounds the list during the copy. It
+// takeIfLarge is take if the list has grown long, and otherwise returns nothing. It bounds the list during the copy. It
 // leaves out sessions from next on, which are yet to be copied.
-func (c *compaction) takeMany(next []byte) [][keySize]byte {
+func (c *compaction) takeIfLarge(next []byte) [][keySize]byte {
 	c.m.flushMu.Lock()
-	many := len(c.changed) >= manyKeys
+	many := len(c.changed) >= largeBatchKeys
 	c.m.flushMu.Unlock()
 	if !many {
 		return nil
@@ -104,19 +104,19 @@ func (c *compaction) takeMany(next []byte) [][keySize]byte {
 // repeat copies these sessions again, or deletes them from the copy. A session that changes later is in the next list.
 // Small transactions with pauses may be slower than flushes, so a long list, or any list with hurry, is copied in large
 // transactions without pauses.
-func (c *compaction) repeat(ctx context.Context, changed [][keySize]byte, hurry bool) error {
+func (c *compaction) recopy(ctx context.Context, changed [][keySize]byte, hurry bool) error {
 	slices.SortFunc(changed, func(a, b [keySize]byte) int { return bytes.Compare(a[:], b[:]) })
 	changed = slices.Compact(changed)
-	keys, rest := fewKeys, time.Duration(copyRest)
-	if hurry || len(changed) >= manyKeys {
-		keys, rest = manyKeys, 0
+	keys, rest := smallBatchKeys, time.Duration(copyPauseFactor)
+	if hurry || len(changed) >= largeBatchKeys {
+		keys, rest = largeBatchKeys, 0
 	}
 	for some := range slices.Chunk(changed, keys) {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 		began := time.Now()
-		if err := c.repeatSome(some); err != nil {
+		if err := c.recopyBatch(some); err != nil {
 			return err
 		}
 		boltfile.Rest(ctx, rest*time.Since(began))
@@ -126,27 +126,27 @@ func (c *compaction) repeat(ctx context.Context, changed [][keySize]byte, hurry 
 
 // catchUp repeats the changed sessions until only few remain. Flushes must wait while the rest is copied.
 func (c *compaction) catchUp(ctx context.Context, take func() [][keySize]byte) error {
-	least := math.MaxInt
+	smallest := math.MaxInt
 	for stuck := 0; stuck < catchUpRounds; stuck++ {
 		changed := take()
 		n := len(changed)
-		if err := c.repeat(ctx, changed, false); err != nil {
+		if err := c.recopy(ctx, changed, false); err != nil {
 			return err
 		}
-		if n <= fewKeys {
+		if n <= smallBatchKeys {
 			return nil
 		}
-		if n < least-least/4 {
-			least, stuck = n, 0
+		if n < smallest-smallest/4 {
+			smallest, stuck = n, 0
 		}
 	}
-	if least > manyKeys {
+	if smallest > largeBatchKeys {
 		return ErrBehind
 	}
 	return nil
 }
 
-func (c *compaction) repeatSome(keys [][keySize]byte) error {
+func (c *compaction) recopyBatch(keys [][keySize]byte) error {
 	return boltfile.View(c.from, func(tx *bbolt.Tx) error {
 		sessions := tx.Bucket(sessionsBucket)
 		return c.put(func(b *bbolt.Bucket) (err error) {

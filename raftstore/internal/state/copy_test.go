@@ -27,10 +27,10 @@ func sessionsIn(t *testing.T, db *bbolt.DB) map[string]string {
 	return all
 }
 
-// TestCopyFollows: what changes before and behind the place that the copy has come to gets into it, and what is yet
+// TestCopyTracksChanges: what changes before and behind the place that the copy has come to gets into it, and what is yet
 // to be copied is not kept in mind.
-func TestCopyFollows(t *testing.T) {
-	m := newMachine(t, still)
+func TestCopyTracksChanges(t *testing.T) {
+	m := newMachine(t, manualFlush)
 	const timeout = 1_000_000
 	change := func(from, to, step int, f func(i int) entry.Op) {
 		t.Helper()
@@ -38,13 +38,13 @@ func TestCopyFollows(t *testing.T) {
 		for i := from; i < to; i += step {
 			ops = append(ops, f(i))
 		}
-		do(t, m, entry.Header{Stamp: 1}, ops...)
+		applyNext(t, m, entry.Header{Stamp: 1}, ops...)
 		flush(t, m)
 	}
 	data := strings.Repeat("x", 100)
-	add := func(i int) entry.Op { return adding(fmt.Sprint(i), timeout+uint64(i), data) }
-	remove := func(i int) entry.Op { return removing(fmt.Sprint(i)) }
-	const n = manyKeys / 2
+	add := func(i int) entry.Op { return addOp(fmt.Sprint(i), timeout+uint64(i), data) }
+	remove := func(i int) entry.Op { return removeOp(fmt.Sprint(i)) }
+	const n = largeBatchKeys / 2
 	change(n, 5*n, 1, add)
 
 	to, err := openFile(filepath.Join(t.TempDir(), "copy.db"), true)
@@ -58,16 +58,16 @@ func TestCopyFollows(t *testing.T) {
 	}
 	repeat := func(changed [][keySize]byte) {
 		t.Helper()
-		testutil.OK(t, c.repeat(t.Context(), changed, true))
+		testutil.OK(t, c.recopy(t.Context(), changed, true))
 	}
 	change(n, n+4, 2, remove)
-	if list := c.takeMany(next); list != nil {
+	if list := c.takeIfLarge(next); list != nil {
 		t.Errorf("%d are many", len(list))
 	}
 	change(n+4, 4*n, 2, remove)
 	change(5*n, 6*n, 1, add)
 	change(0, n/2, 1, add) // before all others
-	list := c.takeMany(next)
+	list := c.takeIfLarge(next)
 	for _, k := range list {
 		if string(k[:]) >= string(next) {
 			t.Fatal("what is yet to be copied is taken")
@@ -94,7 +94,7 @@ func TestCopyFollows(t *testing.T) {
 // What has changed meanwhile is caught up with: in few transactions when it is much, and not at all when it becomes
 // no less.
 func TestCatchUp(t *testing.T) {
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	to, err := openFile(filepath.Join(t.TempDir(), "copy.db"), true)
 	testutil.OK(t, err)
 	defer to.Close()
@@ -117,10 +117,10 @@ func TestCatchUp(t *testing.T) {
 	}{
 		"nothing":              {[]int{0}, 1, 0, nil},
 		"little":               {[]int{100}, 1, 1, nil},
-		"less and less":        {[]int{3 * manyKeys, manyKeys, 600, 100}, 4, 3 + 1 + 3 + 1, nil},
-		"always much":          {[]int{3 * manyKeys}, catchUpRounds, 3 * catchUpRounds, ErrBehind},
-		"more and more":        {[]int{2 * manyKeys, 4 * manyKeys}, catchUpRounds, 2 + 4*(catchUpRounds-1), ErrBehind},
-		"not little, not much": {[]int{manyKeys / 4}, catchUpRounds, manyKeys / 4 / fewKeys * catchUpRounds, nil},
+		"less and less":        {[]int{3 * largeBatchKeys, largeBatchKeys, 600, 100}, 4, 3 + 1 + 3 + 1, nil},
+		"always much":          {[]int{3 * largeBatchKeys}, catchUpRounds, 3 * catchUpRounds, ErrBehind},
+		"more and more":        {[]int{2 * largeBatchKeys, 4 * largeBatchKeys}, catchUpRounds, 2 + 4*(catchUpRounds-1), ErrBehind},
+		"not little, not much": {[]int{largeBatchKeys / 4}, catchUpRounds, largeBatchKeys / 4 / smallBatchKeys * catchUpRounds, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			before, rounds := transactions(), 0

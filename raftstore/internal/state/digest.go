@@ -36,7 +36,7 @@ func (c *contents) metaDigest() (digest uint64) {
 		digest += fnv64(append(appendIntegers([]byte{'h'}, c.hash), c.terms.encode()...))
 	}
 	for id, o := range c.clientSessions.byID {
-		if !c.clientSessions.old(o) { // an old one is forgotten, whether or not it has been swept
+		if !c.clientSessions.expired(o) { // an old one is forgotten, whether or not it has been swept
 			digest += fnv64(append(binary.BigEndian.AppendUint64([]byte{'o'}, id), o.encode()...))
 		}
 	}

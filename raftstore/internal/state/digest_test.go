@@ -11,8 +11,8 @@ import (
 // Machines with the same entries have the same digest, also one that was closed, or abandoned and given the rest again.
 func TestDigest(t *testing.T) {
 	entries := [][]byte{
-		encode(entry.Header{Stamp: 1000}, adding("a", 5000, "1"), adding("b", 50, "2")),
-		encode(entry.Header{Stamp: 1100}, adding("c", 5000, "3"), removing("a")),
+		encode(entry.Header{Stamp: 1000}, addOp("a", 5000, "1"), addOp("b", 50, "2")),
+		encode(entry.Header{Stamp: 1100}, addOp("c", 5000, "3"), removeOp("a")),
 	}
 	apply := func(m *Machine) uint64 {
 		for i, e := range entries {
@@ -26,10 +26,10 @@ func TestDigest(t *testing.T) {
 		}
 		return digest
 	}
-	want := apply(newMachine(t, still))
+	want := apply(newMachine(t, manualFlush))
 	path := filepath.Join(t.TempDir(), "state.db")
-	for i, end := range []func(*Machine) error{(*Machine).Abandon, (*Machine).Close, (*Machine).Close} {
-		m := openAt(t, path, still)
+	for i, end := range []func(*Machine) error{(*Machine).CloseWithoutFlush, (*Machine).Close, (*Machine).Close} {
+		m := openAt(t, path, manualFlush)
 		if applied, _ := m.Applied(); applied != []uint64{0, 0, 2}[i] {
 			t.Errorf("start %d: %d entries are in the file", i, applied)
 		}
@@ -38,9 +38,9 @@ func TestDigest(t *testing.T) {
 		}
 		testutil.OK(t, end(m))
 	}
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	apply(m)
-	m.Apply(3, 1, encode(entry.Header{Stamp: 1200}, removing("c")))
+	m.Apply(3, 1, encode(entry.Header{Stamp: 1200}, removeOp("c")))
 	if _, got := m.Digest(); got == want {
 		t.Error("another state has the same digest")
 	}

@@ -10,17 +10,17 @@ import (
 
 // A surplus is by how much the limits of an entry are exceeded, and how much of that is evicted at once.
 type surplus struct {
-	items, bytes         int // less than 0: there is room
-	mostItems, mostBytes int // to evict, whichever is reached later
+	items, bytes       int // less than 0: there is room
+	maxItems, maxBytes int // to evict, whichever is reached later
 }
 
-func (m *Machine) surplus(h entry.Header, mostItems, mostBytes int) surplus {
+func (m *Machine) surplus(h entry.Header, maxItems, maxBytes int) surplus {
 	items, bytes := m.c.clientUsage()
-	return surplus{beyond(uint64(items), h.Capacity), beyond(bytes, h.Bytes), mostItems, mostBytes}
+	return surplus{excess(uint64(items), h.Capacity), excess(bytes, h.Bytes), maxItems, maxBytes}
 }
 
 // beyond is by how much n is over a limit; 0 is no limit.
-func beyond(n, limit uint64) int {
+func excess(n, limit uint64) int {
 	if limit == 0 || limit > math.MaxInt {
 		limit = math.MaxInt
 	}
@@ -28,27 +28,27 @@ func beyond(n, limit uint64) int {
 }
 
 // left tells whether something is still to be evicted.
-func (x *surplus) left() bool {
-	return x.bytes > 0 && (x.mostItems > 0 || x.mostBytes > 0) || x.items > 0 && x.mostItems > 0
+func (x *surplus) remains() bool {
+	return x.bytes > 0 && (x.maxItems > 0 || x.maxBytes > 0) || x.items > 0 && x.maxItems > 0
 }
 
 func (x *surplus) evicted(items int, bytes uint64) {
 	x.items -= items
 	x.bytes -= int(bytes)
-	x.mostItems -= items
-	x.mostBytes -= int(bytes)
+	x.maxItems -= items
+	x.maxBytes -= int(bytes)
 }
 
 // evict drops the items that are worth least.
 func (m *Machine) evict(x surplus) {
 	var expired, evicted, records int
-	for x.left() {
+	for x.remains() {
 		s, r := m.c.next()
-		if m.over(s, r) {
+		if m.expired(s, r) {
 			expired++
 		} else {
 			evicted++
-			s, r = m.c.leastWorth()
+			s, r = m.c.evictionCandidate()
 			if s != m.c.spaces[Sessions] {
 				records++
 			}
@@ -62,16 +62,16 @@ func (m *Machine) evict(x surplus) {
 }
 
 // A need is the room that records take which are to be stored together.
-type need struct {
+type demand struct {
 	items, bytes int
-	first        uint64 // when the first of them expires
-	replaced     []held // what goes: records that are replaced or deleted
+	first        uint64    // when the first of them expires
+	replaced     []itemRef // what goes: records that are replaced or deleted
 
 	internal internalkey.Usage // the protected records, which items, bytes and first leave out
 }
 
 // require adds the room that one record needs to n.
-func (m *Machine) require(n *need, key, value []byte, expiry uint64) {
+func (m *Machine) require(n *demand, key, value []byte, expiry uint64) {
 	if m.c.protects() && internalkey.Is(key) {
 		n.internal.Add(1, len(key)+len(value))
 		return
@@ -82,17 +82,17 @@ func (m *Machine) require(n *need, key, value []byte, expiry uint64) {
 }
 
 // A held is an item in its space. Without a ref, it is all that the space has.
-type held struct {
+type itemRef struct {
 	*space
 	ref
 }
 
 // empties tells whether all that a space has goes.
-func (n *need) empties(s *space) bool { return slices.Contains(n.replaced, held{s, 0}) }
+func (n *demand) empties(s *space) bool { return slices.Contains(n.replaced, itemRef{s, 0}) }
 
 // hasRoom tells whether records would stay: whether the sessions, and the records that expire before the first of them,
 // are enough to evict. Internal records must fit into their own limits instead.
-func (m *Machine) hasRoom(h entry.Header, n *need) bool {
+func (m *Machine) fits(h entry.Header, n *demand) bool {
 	sessions := m.c.spaces[Sessions].index
 	x := m.surplus(h, 2*n.items, 2*n.bytes)
 	x.items += n.items
@@ -116,23 +116,23 @@ func (m *Machine) hasRoom(h entry.Header, n *need) bool {
 	}
 	x.evicted(sessions.len(), sessions.bytes)
 	for _, s := range m.c.spaces[Records:] {
-		if !x.left() {
+		if !x.remains() {
 			return true
 		}
 		if s != nil && !n.empties(s) {
 			m.evictUntil(&x, s, n)
 		}
 	}
-	return !x.left()
+	return !x.remains()
 }
 
 // evictUntil counts what can be evicted from a space before the records of n.
-func (m *Machine) evictUntil(x *surplus, s *space, n *need) {
-	for r := range s.index.until(n.first) {
-		if !x.left() {
+func (m *Machine) evictUntil(x *surplus, s *space, n *demand) {
+	for r := range s.index.expiringBy(n.first) {
+		if !x.remains() {
 			return
 		}
-		if !m.c.protected(s, r) && !slices.Contains(n.replaced, held{s, r}) {
+		if !m.c.protected(s, r) && !slices.Contains(n.replaced, itemRef{s, r}) {
 			x.evicted(1, s.index.at(r).bytes())
 		}
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // unreadable makes sure that nothing is said of a session any more, be it there or not, in memory or on disk.
-func unreadable(t *testing.T, m *Machine, want error, ids ...string) {
+func checkReadsFail(t *testing.T, m *Machine, want error, ids ...string) {
 	t.Helper()
 	for _, id := range ids {
 		if data, there, err := m.Get(Sessions, []byte(id), 0); !errors.Is(err, want) || there || data.Bytes != nil {
@@ -22,26 +22,26 @@ func unreadable(t *testing.T, m *Machine, want error, ids ...string) {
 }
 
 func TestNoReadsAfterClose(t *testing.T) {
-	m := newMachine(t, still)
-	do(t, m, at(1), adding("a", 1000, "data"))
+	m := newMachine(t, manualFlush)
+	applyNext(t, m, at(1), addOp("a", 1000, "data"))
 	testutil.OK(t, m.Close())
-	unreadable(t, m, ErrClosed, "a", "none")
+	checkReadsFail(t, m, ErrClosed, "a", "none")
 }
 
 // An entry that can't be read to its end has been carried out in part, on this node alone: what it did is nobody's
 // answer, until the process ends and afterwards.
 func TestNoReadsOfAHalfAppliedEntry(t *testing.T) {
-	m := newMachine(t, still)
-	do(t, m, at(1), adding("on disk", 1000, "data"))
+	m := newMachine(t, manualFlush)
+	applyNext(t, m, at(1), addOp("on disk", 1000, "data"))
 	flush(t, m)
-	do(t, m, at(1), adding("in memory", 1000, "data"))
-	bad := encode(at(1), removing("on disk"), removing("in memory"), adding("new", 1000, "data"))
+	applyNext(t, m, at(1), addOp("in memory", 1000, "data"))
+	bad := encode(at(1), removeOp("on disk"), removeOp("in memory"), addOp("new", 1000, "data"))
 	bad = bad[:len(bad)-1]
 	entry.PutHeader(bad, entry.Header{Stamp: 1, Count: 3})
 	if _, err := m.Apply(3, 1, bad); !errors.Is(err, entry.ErrFormat) {
 		t.Fatalf("applied: %v", err)
 	}
-	unreadable(t, m, entry.ErrFormat, "on disk", "in memory", "new", "none")
+	checkReadsFail(t, m, entry.ErrFormat, "on disk", "in memory", "new", "none")
 	m = reopen(t, m)
 	if get(t, m, "on disk") != "data" || m.Len() != 1 {
 		t.Errorf("the file has %d sessions", m.Len())

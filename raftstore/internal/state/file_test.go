@@ -82,7 +82,7 @@ func TestForeignAndDamagedFiles(t *testing.T) {
 		}), boltfile.ErrDamaged},
 	} {
 		path := write(name, c.f)
-		if m, err := Open(path, still); !errors.Is(err, c.want) {
+		if m, err := Open(path, manualFlush); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 			if m != nil {
 				m.Close()
@@ -97,7 +97,7 @@ func TestForeignAndDamagedFiles(t *testing.T) {
 	}
 	text := filepath.Join(dir, "text")
 	testutil.OK(t, os.WriteFile(text, bytes.Repeat([]byte("text "), 10000), 0o600))
-	if _, err := Open(text, still); !errors.Is(err, boltfile.ErrDamaged) {
+	if _, err := Open(text, manualFlush); !errors.Is(err, boltfile.ErrDamaged) {
 		t.Errorf("text: %v", err)
 	}
 }

@@ -59,8 +59,8 @@ type write struct {
 	value []byte
 }
 
-// flushRest times the time that a flush took is the least pause before FlushBytes start another.
-const flushRest = 2
+// flushPauseFactor times the time that a flush took is the least pause before FlushBytes start another.
+const flushPauseFactor = 2
 
 // flusher writes what has changed every FlushInterval, when FlushBytes have gathered, or when somebody waits for it.
 // Where the log is on the same disk, its syncs wait for a flush: flushes are small, and leave the log its share of a
@@ -69,13 +69,13 @@ func (m *Machine) flusher() {
 	defer close(m.done)
 	t := time.NewTicker(m.opts.FlushInterval)
 	defer t.Stop()
-	gathered, rested := m.gathered, (<-chan time.Time)(nil)
+	gathered, rested := m.thresholdReached, (<-chan time.Time)(nil)
 	for {
 		select {
 		case <-m.stop:
 			return
 		case <-rested:
-			gathered, rested = m.gathered, nil
+			gathered, rested = m.thresholdReached, nil
 			continue
 		case <-gathered:
 		case <-t.C:
@@ -88,11 +88,11 @@ func (m *Machine) flusher() {
 			<-m.stop
 			return
 		}
-		gathered, rested = nil, time.After(flushRest*time.Since(began))
+		gathered, rested = nil, time.After(flushPauseFactor*time.Since(began))
 	}
 }
 
-func (m *Machine) nudge() { notify(m.wake) }
+func (m *Machine) requestFlush() { notify(m.wake) }
 
 func notify(c chan struct{}) {
 	select {
@@ -118,7 +118,7 @@ func (m *Machine) flushLocked() error {
 		m.mu.Unlock()
 		return nil
 	}
-	set := m.take()
+	set := m.takeFlushSet()
 	m.inFlight = set
 	m.mu.Unlock()
 
@@ -133,22 +133,22 @@ func (m *Machine) flushLocked() error {
 
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	defer m.room.Broadcast()
+	defer m.progress.Broadcast()
 	m.inFlight = nil
 	if err != nil {
 		m.err = fmt.Errorf("write state file %s: %w", m.path, err)
 		return m.err
 	}
-	m.settle(set)
+	m.finishFlush(set)
 	return nil
 }
 
 // take moves the changes out of the machine. Called with mu held.
-func (m *Machine) take() *flushSet {
+func (m *Machine) takeFlushSet() *flushSet {
 	set := &flushSet{
 		deletes:        m.dirty.deletes,
 		clientSessions: make(map[uint64][]byte),
-		dead:           m.c.clientSessions.dead,
+		dead:           m.c.clientSessions.removed,
 		index:          m.c.applied,
 		hash:           m.c.hash,
 	}
@@ -165,7 +165,7 @@ func (m *Machine) take() *flushSet {
 		if in != m.c.spaces[Sessions] {
 			format = max(format, spacesFormat)
 		}
-		set.writes = append(set.writes, write{a, sessionKey(s.expiry, s.seq), in.fresh[a.r]})
+		set.writes = append(set.writes, write{a, sessionKey(s.expiry, s.seq), in.unflushed[a.r]})
 	}
 	if set.generations = m.c.generations.encode(); set.generations != nil {
 		format = max(format, spacesFormat)
@@ -197,7 +197,7 @@ func (m *Machine) take() *flushSet {
 	binary.BigEndian.PutUint64(set.clock[8:], m.c.seq)
 	binary.BigEndian.PutUint64(set.clock[16:], m.c.clientSessions.clock)
 	m.dirty = changes{}
-	m.c.clientSessions.dead = nil
+	m.c.clientSessions.removed = nil
 	return set
 }
 
@@ -211,9 +211,9 @@ func (m *Machine) find(a added) (*space, *session) {
 }
 
 // settle notes that a set is in the file. Called with mu held.
-func (m *Machine) settle(set *flushSet) {
+func (m *Machine) finishFlush(set *flushSet) {
 	for _, w := range set.writes {
-		m.held -= len(dataOf(w.value))
+		m.unflushedBytes -= len(dataOf(w.value))
 		in, s := m.find(w.added)
 		if s == nil || s.place != flushing { // removed or sealed anew while it was being written
 			m.dirty.deletes = append(m.dirty.deletes, w.key)
@@ -221,8 +221,8 @@ func (m *Machine) settle(set *flushSet) {
 			continue
 		}
 		s.place = onDisk
-		delete(in.fresh, w.r)
-		m.cache.keep(w.seq, w.value)
+		delete(in.unflushed, w.r)
+		m.cache.put(w.seq, w.value)
 	}
 	m.flushed = set.index
 }
@@ -231,26 +231,26 @@ func (m *Machine) settle(set *flushSet) {
 // Hurry is called: nothing is lost, as the log has it all, and Apply goes on until HoldBytes are in memory. Called with
 // flushMu held.
 func (m *Machine) commit(set *flushSet) error {
-	for told := false; ; told = true {
+	for retrying := false; ; retrying = true {
 		began := time.Now()
 		var err error
-		if told {
+		if retrying {
 			err = boltfile.Settle(m.db, m.path)
 		}
 		if err == nil {
 			err = set.commit(m.db, m.path)
 		}
 		if !fsutil.Refused(err) {
-			if told {
-				m.noteFull(nil)
+			if retrying {
+				m.setDiskFull(nil)
 			}
 			return err
 		}
-		if !told {
-			m.noteFull(err)
+		if !retrying {
+			m.setDiskFull(err)
 		}
 		// bbolt reads the whole file after a failure.
-		t := time.NewTimer(max(fullPause, fullRest*time.Since(began)))
+		t := time.NewTimer(max(minRetryPause, retryPauseFactor*time.Since(began)))
 		select {
 		case <-m.closing:
 			t.Stop()
@@ -260,11 +260,11 @@ func (m *Machine) commit(set *flushSet) error {
 	}
 }
 
-// noteFull notes that the disk is full, or that there is room.
-func (m *Machine) noteFull(err error) {
+// setDiskFull notes that the disk is full, or that there is room.
+func (m *Machine) setDiskFull(err error) {
 	m.mu.Lock()
 	m.full = err
-	m.room.Broadcast()
+	m.progress.Broadcast()
 	m.mu.Unlock()
 	m.opts.Full(err)
 }
@@ -274,18 +274,18 @@ var errBehind = errors.New("the disk takes nothing, and the state file is behind
 // flushUnlessFull waits until the file has what is applied now. It does not wait for room on the disk. Called with mu
 // held.
 func (m *Machine) flushUnlessFull() error {
-	for applied := m.c.applied; m.err == nil && m.flushed < applied; m.room.Wait() {
+	for applied := m.c.applied; m.err == nil && m.flushed < applied; m.progress.Wait() {
 		if m.full != nil {
 			return fmt.Errorf("%w: ask another node: %w", errBehind, m.full)
 		}
-		m.nudge()
+		m.requestFlush()
 	}
 	return m.err
 }
 
 const (
-	fullPause = 500 * time.Millisecond // before what a full disk has not taken is written again, at least
-	fullRest  = 10                     // times what the attempt took, at least
+	minRetryPause    = 500 * time.Millisecond // before what a full disk has not taken is written again, at least
+	retryPauseFactor = 10                     // times what the attempt took, at least
 )
 
 // commit writes the set in one transaction, in the order of the keys.

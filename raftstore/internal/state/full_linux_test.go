@@ -19,15 +19,15 @@ import (
 func TestFullDisk(t *testing.T) {
 	disk := testutil.SmallDisk(t, 8<<20)
 	full := make(chan error, 9)
-	opts := still
+	opts := manualFlush
 	opts.Full = func(err error) { full <- err }
 	m := openAt(t, filepath.Join(disk, "state.db"), opts)
 	data := strings.Repeat("x", 10000)
-	do(t, m, at(1), adding("before", 1000, data))
+	applyNext(t, m, at(1), addOp("before", 1000, data))
 	flush(t, m)
 	free := testutil.FillDisk(t, disk, 0)
 	for i := range 100 {
-		do(t, m, at(1), adding(fmt.Sprint("id", i), 1000, data))
+		applyNext(t, m, at(1), addOp(fmt.Sprint("id", i), 1000, data))
 	}
 	flushed := make(chan error, 1)
 	go func() { flushed <- m.Flush() }()
@@ -43,7 +43,7 @@ func TestFullDisk(t *testing.T) {
 		t.Errorf("asked for a snapshot of %d bytes, it sends %d: %v", size, n, err)
 	}
 	testutil.OK(t, r.Close())
-	do(t, m, at(1), removing("id7"), removing("before"), adding("after", 1000, data))
+	applyNext(t, m, at(1), removeOp("id7"), removeOp("before"), addOp("after", 1000, data))
 	for id, want := range map[string]string{"id7": "", "before": "", "id8": data, "after": data} {
 		if got := get(t, m, id); got != want {
 			t.Errorf("on a full disk %s has %d bytes, want %d", id, len(got), len(want))
@@ -58,12 +58,12 @@ func TestFullDisk(t *testing.T) {
 	want := dump(t, m)
 	testutil.FillDisk(t, disk, 0)
 	for i := range 500 {
-		do(t, m, at(1), adding(fmt.Sprint("lost", i), 1000, data))
+		applyNext(t, m, at(1), addOp(fmt.Sprint("lost", i), 1000, data))
 	}
 	if err := m.Close(); !errors.Is(err, unix.ENOSPC) {
 		t.Errorf("closed on a full disk: %v", err)
 	}
-	m = openAt(t, m.path, still)
+	m = openAt(t, m.path, manualFlush)
 	if got := dump(t, m); got != want {
 		t.Errorf("opened again it is another: %d sessions", m.Len())
 	}

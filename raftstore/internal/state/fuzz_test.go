@@ -14,8 +14,8 @@ import (
 // FuzzStateFile gives the check of a state file, which another node may have sent, what was changed in one. The check
 // must refuse the file or give contents that fit together; it must not panic.
 func FuzzStateFile(f *testing.F) {
-	m := newMachine(f, still)
-	do(f, m, at(1), adding("a", 1000, "data"), adding("b", 2000, "more data"))
+	m := newMachine(f, manualFlush)
+	applyNext(f, m, at(1), addOp("a", 1000, "data"), addOp("b", 2000, "more data"))
 	testutil.OK(f, m.Close())
 	good, err := os.ReadFile(m.path)
 	testutil.OK(f, err)

@@ -19,13 +19,13 @@ func TestRunningHash(t *testing.T) {
 		_, err := m.Apply(uint64(index), 1, data)
 		testutil.OK(t, err)
 	}
-	steady, restarted, other := newMachine(t, still), newMachine(t, still), newMachine(t, still)
+	steady, restarted, other := newMachine(t, manualFlush), newMachine(t, manualFlush), newMachine(t, manualFlush)
 	for i, e := range log {
 		apply(steady, i+1, e)
 		apply(restarted, i+1, e)
 		restarted = reopen(t, restarted)
-		installed := newMachine(t, still)
-		testutil.OK(t, restore(installed, streamed(t, steady)))
+		installed := newMachine(t, manualFlush)
+		testutil.OK(t, installSnapshot(installed, snapshotBytes(t, steady)))
 		want := steady.Checkpoint(math.MaxUint64)
 		if (want.Hash != 0) != (e[0] >= level.RunningHash) {
 			t.Errorf("at level %d: %+v", e[0], want)
@@ -51,7 +51,7 @@ func TestRunningHash(t *testing.T) {
 // An audit's digest depends neither on what has been flushed, nor on what is applied while the audit runs.
 func TestAuditIgnoresFlushes(t *testing.T) {
 	g := newGenerator(1)
-	machines := []*Machine{newMachine(t, still), newMachine(t, still), newMachine(t, still)}
+	machines := []*Machine{newMachine(t, manualFlush), newMachine(t, manualFlush), newMachine(t, manualFlush)}
 	index := uint64(0)
 	apply := func(h entry.Header, ops ...entry.Op) {
 		index++
@@ -72,7 +72,7 @@ func TestAuditIgnoresFlushes(t *testing.T) {
 		random()
 		flush(t, machines[1])
 		m := machines[2]
-		set := m.take()
+		set := m.takeFlushSet()
 		m.inFlight = set
 		if round%2 == 0 {
 			testutil.OK(t, m.commit(set))
@@ -83,13 +83,13 @@ func TestAuditIgnoresFlushes(t *testing.T) {
 		for _, m := range machines {
 			audits = append(audits, m.NewAudit([]byte(marker)))
 		}
-		apply(entry.Header{Stamp: g.stamp}, removing(marker))
+		apply(entry.Header{Stamp: g.stamp}, removeOp(marker))
 		at := index
 		if round%2 == 1 {
 			testutil.OK(t, m.commit(set))
 		}
 		m.inFlight = nil
-		m.settle(set)
+		m.finishFlush(set)
 		random()
 		var want AuditResult
 		for i, m := range machines {
@@ -111,7 +111,7 @@ func TestAuditIgnoresFlushes(t *testing.T) {
 
 // BenchmarkRunningHash measures the cost per log entry, which does not depend on the entry's size.
 func BenchmarkRunningHash(b *testing.B) {
-	m, data := newMachine(b, still), encode(entry.Header{Version: level.RunningHash})
+	m, data := newMachine(b, manualFlush), encode(entry.Header{Version: level.RunningHash})
 	m.c.level, m.c.hash = level.RunningHash, 1
 	for index := uint64(1); b.Loop(); index++ {
 		m.extendHash(index, 1, data, level.RunningHash)

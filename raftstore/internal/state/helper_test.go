@@ -21,7 +21,7 @@ import (
 )
 
 // still keeps the flusher still, so that a test decides when to flush.
-var still = Options{FlushInterval: 24 * time.Hour, FlushBytes: math.MaxInt, HoldBytes: math.MaxInt}
+var manualFlush = Options{FlushInterval: 24 * time.Hour, FlushBytes: math.MaxInt, HoldBytes: math.MaxInt}
 
 func openAt(t testing.TB, path string, o Options) *Machine {
 	t.Helper()
@@ -40,7 +40,7 @@ func newMachine(t testing.TB, o Options) *Machine {
 func reopen(t testing.TB, m *Machine) *Machine {
 	t.Helper()
 	testutil.OK(t, m.Close())
-	return openAt(t, m.path, still)
+	return openAt(t, m.path, manualFlush)
 }
 
 // crash is a machine as it is after a crash: it has what was in the file, and is given the rest of the log again.
@@ -49,7 +49,7 @@ func crash(t testing.TB, m *Machine, log [][]byte) *Machine {
 	path := filepath.Join(t.TempDir(), "state.db")
 	testutil.CopyFile(t, m.path, path)
 	m.Close()
-	m = openAt(t, path, still)
+	m = openAt(t, path, manualFlush)
 	applied, _ := m.Applied()
 	for i, e := range log[applied:] {
 		_, err := m.Apply(applied+uint64(i)+1, 1, e)
@@ -76,23 +76,23 @@ func identity() entry.Identity {
 	return entry.Identity{Origin: 1, Counter: counter, Low: counter}
 }
 
-func adding(id string, timeout uint64, data string) entry.Op {
+func addOp(id string, timeout uint64, data string) entry.Op {
 	return entry.Op{Kind: entry.Add, Identity: identity(), Timeout: timeout, ID: []byte(id), Data: []byte(data)}
 }
 
-func removing(id string) entry.Op {
+func removeOp(id string) entry.Op {
 	return entry.Op{Kind: entry.Remove, Identity: identity(), ID: []byte(id)}
 }
 
 // opened are the client sessions that do has opened on machines, by their files.
 var opened = map[string]map[uint64]bool{}
 
-func opening(clientSession uint64) entry.Op {
+func openSessionOp(clientSession uint64) entry.Op {
 	return entry.Op{Kind: entry.Session, Identity: entry.Identity{Origin: clientSession}}
 }
 
 // do applies the next entry. It opens the client sessions that the machine hears of for the first time.
-func do(t testing.TB, m *Machine, h entry.Header, ops ...entry.Op) []wire.Status {
+func applyNext(t testing.TB, m *Machine, h entry.Header, ops ...entry.Op) []wire.Status {
 	t.Helper()
 	known := opened[m.path]
 	if known == nil {
@@ -103,7 +103,7 @@ func do(t testing.TB, m *Machine, h entry.Header, ops ...entry.Op) []wire.Status
 	for _, op := range ops {
 		if !known[op.Origin] {
 			known[op.Origin] = true
-			all = append(all, opening(op.Origin))
+			all = append(all, openSessionOp(op.Origin))
 		}
 	}
 	index, _ := m.Applied()
@@ -158,14 +158,14 @@ func dump(t testing.TB, m *Machine) string {
 	slices.Sort(lines)
 	for _, o := range slices.Sorted(maps.Keys(m.c.clientSessions.byID)) {
 		or := m.c.clientSessions.byID[o]
-		if or.heard+clientSessionLife < m.c.clientSessions.clock {
+		if or.lastSeen+clientSessionTTL < m.c.clientSessions.clock {
 			continue // forgotten, whether it has been swept away or not
 		}
 		w := or.window
 		for len(w) > 0 && w[len(w)-1] == 0 {
 			w = w[:len(w)-1]
 		}
-		lines = append(lines, fmt.Sprintf("client session %d: %d %d %v %v", o, or.low, or.heard, w, or.live()))
+		lines = append(lines, fmt.Sprintf("client session %d: %d %d %v %v", o, or.low, or.lastSeen, w, or.liveVersions()))
 	}
 	lines = append(lines, fmt.Sprintf("generations %x %x", m.c.generations.encode(), m.c.generations.encodeDatabases()))
 	lines = append(lines, fmt.Sprint(m.c.applied, m.c.appliedTerm, m.c.stamp, m.c.seq, m.c.clientSessions.clock))
@@ -254,7 +254,7 @@ func (g *generator) op() entry.Op {
 		o.Low = o.Counter - uint64(g.r.IntN(20))
 	}
 	if o.Counter < 3 || g.r.IntN(150) == 0 {
-		return opening(o.Origin) // most of the time it is open
+		return openSessionOp(o.Origin) // most of the time it is open
 	}
 	if g.r.IntN(25) == 0 {
 		op := g.replacing()
@@ -364,7 +364,7 @@ func (g *generator) replacing() entry.Op {
 }
 
 // streamed is a machine's state file as another node is sent it.
-func streamed(t testing.TB, m *Machine) []byte {
+func snapshotBytes(t testing.TB, m *Machine) []byte {
 	t.Helper()
 	size, r, err := m.Stream()
 	testutil.OK(t, err)
@@ -377,7 +377,7 @@ func streamed(t testing.TB, m *Machine) []byte {
 }
 
 // restore replaces a machine's state by a file that another node has sent.
-func restore(m *Machine, received []byte) error {
+func installSnapshot(m *Machine, received []byte) error {
 	path := m.path + ".received"
 	if err := os.WriteFile(path, received, 0o600); err != nil {
 		return err

@@ -62,17 +62,17 @@ const (
 
 // An index finds sessions by id, and the one that expires next.
 type index struct {
-	chunks []*[chunkSize]session
-	used   ref            // entries ever given out
-	free   ref            // the first of those that were given back
-	long   map[ref]string // what ids have beyond shortID
-	seed   maphash.Seed
-	table  [shards]shard
-	order  []ref      // a heap on (expiry, seq)
-	bytes  uint64     // of all ids and data
-	ending int        // entries with an expiry
-	ends   uint64     // the sum of these, modulo 2^64
-	scans  *scanOrder // nil: nobody scans
+	chunks    []*[chunkSize]session
+	used      ref            // entries ever given out
+	free      ref            // the first of those that were given back
+	long      map[ref]string // what ids have beyond shortID
+	seed      maphash.Seed
+	table     [shards]shard
+	order     []ref      // a heap on (expiry, seq)
+	bytes     uint64     // of all ids and data
+	expiring  int        // entries with an expiry
+	expirySum uint64     // the sum of these, modulo 2^64
+	scans     *scanOrder // nil: nobody scans
 
 	internal internalTotals
 }
@@ -80,8 +80,8 @@ type index struct {
 // internalTotals are the share of the internal records in the totals of an index.
 type internalTotals struct {
 	internalkey.Usage
-	ending int
-	ends   uint64
+	expiring  int
+	expirySum uint64
 }
 
 // A shard has the sessions whose ids have a hash in common with its number.
@@ -160,7 +160,7 @@ func (x *index) add(id []byte, a metadata, size int) bool {
 }
 
 func (x *index) insertAt(s *shard, h uint64, id []byte, a metadata, size int) ref {
-	r := x.take()
+	r := x.allocate()
 	e := x.at(r)
 	*e = session{metadata: a, idLen: uint8(len(id)), size: uint32(size)}
 	e.internal = x.scans != nil && internalkey.Is(id) // only records are scanned; a session may have any id
@@ -185,17 +185,17 @@ func (x *index) insertAt(s *shard, h uint64, id []byte, a metadata, size int) re
 
 // count adds an entry to the totals if by is 1, and subtracts it if by is -1.
 func (x *index) count(e *session, by int) {
-	ending, ends := 0, uint64(0)
+	expiring, expirySum := 0, uint64(0)
 	if e.expiry != never {
-		ending, ends = by, e.expiry*uint64(by)
+		expiring, expirySum = by, e.expiry*uint64(by)
 	}
 	x.bytes += e.bytes() * uint64(by)
-	x.ending += ending
-	x.ends += ends
+	x.expiring += expiring
+	x.expirySum += expirySum
 	if e.internal {
 		x.internal.Add(by, by*int(e.bytes()))
-		x.internal.ending += ending
-		x.internal.ends += ends
+		x.internal.expiring += expiring
+		x.internal.expirySum += expirySum
 	}
 }
 
@@ -219,7 +219,7 @@ func (x *index) resize(r ref, size int) {
 }
 
 // take finds a free entry.
-func (x *index) take() ref {
+func (x *index) allocate() ref {
 	if r := x.free; r != 0 {
 		x.free = x.at(r).next
 		return r
@@ -306,7 +306,7 @@ func (x *index) firstOfClients(i int) ref {
 }
 
 // until gives the sessions that expire at a time or before, in no order.
-func (x *index) until(expiry uint64) iter.Seq[ref] {
+func (x *index) expiringBy(expiry uint64) iter.Seq[ref] {
 	return func(yield func(ref) bool) { x.walk(0, expiry, yield) }
 }
 

@@ -13,8 +13,8 @@ import (
 
 const ticketKey = internalkey.Prefix + "tickets\x00web"
 
-func storingFor(key string, timeout uint64) entry.Op {
-	op := storing(key, wire.Condition{})
+func storeOpWithTTL(key string, timeout uint64) entry.Op {
+	op := storeOp(key, wire.Condition{})
 	op.Timeout = timeout
 	return op
 }
@@ -31,17 +31,17 @@ func TestFlushKeepsInternalRecords(t *testing.T) {
 	for _, version := range []byte{level.KeyspaceFirst, level.InternalRecords} {
 		for _, op := range []entry.Op{{Kind: entry.ClearRecords}, {Kind: entry.Change, Data: empty}} {
 			// The records are from before the upgrade, and one replica has only read them from a snapshot.
-			m, replica := newMachine(t, still), newMachine(t, still)
-			do(t, m, entry.Header{Stamp: 1, Version: level.KeyspaceFirst}, storingFor(ticketKey, 1000),
-				storingFor(internalkey.Functions, 0), storingFor("client", 0))
-			testutil.OK(t, restore(replica, streamed(t, m)))
+			m, replica := newMachine(t, manualFlush), newMachine(t, manualFlush)
+			applyNext(t, m, entry.Header{Stamp: 1, Version: level.KeyspaceFirst}, storeOpWithTTL(ticketKey, 1000),
+				storeOpWithTTL(internalkey.Functions, 0), storeOpWithTTL("client", 0))
+			testutil.OK(t, installSnapshot(replica, snapshotBytes(t, m)))
 			var want Data
 			if version == level.InternalRecords {
 				want = recordIn(t, m, ticketKey)
 			}
 			op.Identity = identity()
 			for _, m := range []*Machine{m, replica} {
-				do(t, m, entry.Header{Stamp: 2, Version: version}, op)
+				applyNext(t, m, entry.Header{Stamp: 2, Version: version}, op)
 				m = reopen(t, m)
 				got := recordIn(t, m, ticketKey)
 				if got.Version != want.Version || got.Expiry != want.Expiry || string(got.Bytes) != string(want.Bytes) {
@@ -60,9 +60,9 @@ func TestFlushKeepsInternalRecords(t *testing.T) {
 }
 
 func TestFlushDoesNotReviveInternalRecords(t *testing.T) {
-	m, h := newMachine(t, still), entry.Header{Stamp: 1, Version: level.InternalRecords}
-	do(t, m, h, storingFor(ticketKey, 0), entry.Op{Kind: entry.Erase, Identity: identity(), ID: []byte(ticketKey)},
-		adding(ticketKey, 1000, "a session"), entry.Op{Kind: entry.ClearRecords, Identity: identity()})
+	m, h := newMachine(t, manualFlush), entry.Header{Stamp: 1, Version: level.InternalRecords}
+	applyNext(t, m, h, storeOpWithTTL(ticketKey, 0), entry.Op{Kind: entry.Erase, Identity: identity(), ID: []byte(ticketKey)},
+		addOp(ticketKey, 1000, "a session"), entry.Op{Kind: entry.ClearRecords, Identity: identity()})
 	if recordIn(t, m, ticketKey).Version != 0 || m.Len() != 1 {
 		t.Errorf("the deleted record is back, or the session is not counted: %d items", m.Len())
 	}
@@ -71,10 +71,10 @@ func TestFlushDoesNotReviveInternalRecords(t *testing.T) {
 func TestEvictionKeepsInternalRecords(t *testing.T) {
 	for _, h := range []entry.Header{{Capacity: 2}, {Bytes: uint64(2 * len("k0value"))}} {
 		for _, h.Version = range []byte{level.KeyspaceFirst, level.InternalRecords} {
-			m := newMachine(t, still)
-			do(t, m, entry.Header{Version: h.Version}, storingFor(ticketKey, 10), storingFor(internalkey.Functions, 0))
+			m := newMachine(t, manualFlush)
+			applyNext(t, m, entry.Header{Version: h.Version}, storeOpWithTTL(ticketKey, 10), storeOpWithTTL(internalkey.Functions, 0))
 			for i := range 5 {
-				do(t, m, h, storingFor(fmt.Sprint("k", i), 0))
+				applyNext(t, m, h, storeOpWithTTL(fmt.Sprint("k", i), 0))
 			}
 			protects := h.Version == level.InternalRecords
 			for key, want := range map[string]bool{
@@ -88,7 +88,7 @@ func TestEvictionKeepsInternalRecords(t *testing.T) {
 				continue
 			}
 			// A full store takes another internal record, and does not count it as room for a client's.
-			got := do(t, m, h, storingFor(ticketKey+"2", 10), storingFor("k5", 20))
+			got := applyNext(t, m, h, storeOpWithTTL(ticketKey+"2", 10), storeOpWithTTL("k5", 20))
 			if got[0] != wire.OK || got[1] != NotKept || m.Len() != 2 {
 				t.Errorf("%+v: statuses %v, %d items", h, got, m.Len())
 			}
@@ -97,13 +97,13 @@ func TestEvictionKeepsInternalRecords(t *testing.T) {
 }
 
 func TestInternalRecordsAreBounded(t *testing.T) {
-	m, h := newMachine(t, still), entry.Header{Stamp: 1, Version: level.InternalRecords}
-	defer m.Abandon() // the values need not be written
+	m, h := newMachine(t, manualFlush), entry.Header{Stamp: 1, Version: level.InternalRecords}
+	defer m.CloseWithoutFlush() // the values need not be written
 	value := make([]byte, wire.MaxValue)
 	put := func(i int) wire.Status {
-		op := storingFor(fmt.Sprint(ticketKey, i), 0)
+		op := storeOpWithTTL(fmt.Sprint(ticketKey, i), 0)
 		op.Data = value
-		return do(t, m, h, op)[0]
+		return applyNext(t, m, h, op)[0]
 	}
 	fit := internalkey.MaxBytes/wire.MaxValue - 1 // the keys take some room too
 	for i := range fit {
@@ -115,10 +115,10 @@ func TestInternalRecordsAreBounded(t *testing.T) {
 }
 
 func TestScanFindsInternalRecordsInOneStep(t *testing.T) {
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	var number uint64
-	do(t, m, entry.Header{Stamp: 1}, append(storings(100, &number), storingFor(ticketKey, 0),
-		storingFor(internalkey.Functions, 0))...)
+	applyNext(t, m, entry.Header{Stamp: 1}, append(storeOps(100, &number), storeOpWithTTL(ticketKey, 0),
+		storeOpWithTTL(internalkey.Functions, 0))...)
 	found, next, err := m.Scan(Records, 0, 1, []byte(internalkey.Prefix+"tickets"), 1)
 	if err != nil || next != 0 || len(found) != 1 || found[0].Key != ticketKey {
 		t.Errorf("found %v, next cursor %d, error %v", found, next, err)

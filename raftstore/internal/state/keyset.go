@@ -21,7 +21,7 @@ func (k *keySetChanges) decode(b []byte) error {
 	for db := range k {
 		to[db] = &k[db]
 	}
-	return integers(keySetsKey, b, to[:]...)
+	return parseIntegers(keySetsKey, b, to[:]...)
 }
 
 // keySetChanged records that a write has created or deleted a key in a namespace.
@@ -44,8 +44,8 @@ func (m *Machine) isKeySet(key []byte) bool {
 func (m *Machine) keySetVersion(db uint8) uint64 { return versionOf(m.c.keySets[db] + 1) }
 
 // locateKeySet returns the virtual record of a database's key set.
-func (m *Machine) locateKeySet(in Space) finding {
-	f := finding{metadata: metadata{expiry: never, seq: m.keySetVersion(in.DB())}, virtual: true}
+func (m *Machine) locateKeySet(in Space) lookup {
+	f := lookup{metadata: metadata{expiry: never, seq: m.keySetVersion(in.DB())}, virtual: true}
 	if s := m.c.spaces[in]; s != nil {
 		f.flags = uint32(m.c.flushable(s))
 	}

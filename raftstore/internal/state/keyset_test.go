@@ -23,27 +23,27 @@ func keySetOf(t *testing.T, m *Machine) uint64 {
 // Below its level the virtual record is absent, as it is on the nodes of an earlier release. Writes from that time must
 // not affect the version, because a node that has restarted does not remember them.
 func TestKeySetVersionStartsAtItsLevel(t *testing.T) {
-	m := newMachine(t, still)
-	do(t, m, entry.Header{Stamp: 1, Version: level.KeyspaceFirst}, storing("a", wire.Condition{}))
+	m := newMachine(t, manualFlush)
+	applyNext(t, m, entry.Header{Stamp: 1, Version: level.KeyspaceFirst}, storeOp("a", wire.Condition{}))
 	if v := keySetOf(t, m); v != 0 {
 		t.Errorf("version %d at level %d", v, m.Level())
 	}
-	other := newMachine(t, still)
-	testutil.OK(t, restore(other, streamed(t, m)))
-	do(t, m, entry.Header{Stamp: 2, Version: level.KeySetVersions})
-	do(t, other, entry.Header{Stamp: 2, Version: level.KeySetVersions})
+	other := newMachine(t, manualFlush)
+	testutil.OK(t, installSnapshot(other, snapshotBytes(t, m)))
+	applyNext(t, m, entry.Header{Stamp: 2, Version: level.KeySetVersions})
+	applyNext(t, other, entry.Header{Stamp: 2, Version: level.KeySetVersions})
 	if a, b := keySetOf(t, m), keySetOf(t, other); a == 0 || a != b {
 		t.Errorf("the versions are %d and %d, want the same one above 0", a, b)
 	}
 }
 
 func TestKeySetVersionIsInFileAndSnapshot(t *testing.T) {
-	m := newMachine(t, still)
-	do(t, m, entry.Header{Stamp: 1, Version: level.KeySetVersions}, storing("a", wire.Condition{}))
+	m := newMachine(t, manualFlush)
+	applyNext(t, m, entry.Header{Stamp: 1, Version: level.KeySetVersions}, storeOp("a", wire.Condition{}))
 	want := keySetOf(t, m)
 	m = reopen(t, m)
-	other := newMachine(t, still)
-	testutil.OK(t, restore(other, streamed(t, m)))
+	other := newMachine(t, manualFlush)
+	testutil.OK(t, installSnapshot(other, snapshotBytes(t, m)))
 	if a, b := keySetOf(t, m), keySetOf(t, other); a != want || b != want {
 		t.Errorf("version %d after a restart and %d from a snapshot, want %d", a, b, want)
 	}
@@ -52,17 +52,17 @@ func TestKeySetVersionIsInFileAndSnapshot(t *testing.T) {
 // A recovery may lose the end of the log. A client may still hold a version from that part.
 func TestKeySetVersionIsNotReusedAfterRecovery(t *testing.T) {
 	h := entry.Header{Stamp: 1, Version: level.KeySetVersions}
-	lost, recovered := newMachine(t, still), newMachine(t, still)
-	do(t, lost, h, storing("a", wire.Condition{}))
-	testutil.OK(t, recovered.LeaveOut(1, 1))
-	do(t, recovered, h, storing("b", wire.Condition{}))
+	lost, recovered := newMachine(t, manualFlush), newMachine(t, manualFlush)
+	applyNext(t, lost, h, storeOp("a", wire.Condition{}))
+	testutil.OK(t, recovered.SkipVersions(1, 1))
+	applyNext(t, recovered, h, storeOp("b", wire.Condition{}))
 	if v := keySetOf(t, lost); v == keySetOf(t, recovered) {
 		t.Errorf("two different sets of keys have version %d", v)
 	}
 }
 
 func TestScanAllFitsIntoOneResponse(t *testing.T) {
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	keys := scanorder.MaxBytes/wire.MaxKey + 1000
 	for i := range keys {
 		key := fmt.Appendf(nil, "%0*d", wire.MaxKey, i)

@@ -15,9 +15,9 @@ import (
 // The level is the greatest version of an entry that was applied. It is in the file, and in what others are sent, and
 // does not fall.
 func TestLevel(t *testing.T) {
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	for _, version := range []byte{0, level.Newest, level.First} {
-		do(t, m, entry.Header{Stamp: 1, Version: version}, storing("record", wire.Condition{}))
+		applyNext(t, m, entry.Header{Stamp: 1, Version: version}, storeOp("record", wire.Condition{}))
 	}
 	if m.Level() != level.Newest {
 		t.Errorf("it is %d", m.Level())
@@ -25,16 +25,16 @@ func TestLevel(t *testing.T) {
 	if m = reopen(t, m); m.Level() != level.Newest {
 		t.Errorf("after a restart it is %d", m.Level())
 	}
-	other := newMachine(t, still)
-	testutil.OK(t, restore(other, streamed(t, m)))
+	other := newMachine(t, manualFlush)
+	testutil.OK(t, installSnapshot(other, snapshotBytes(t, m)))
 	if other.Level() != level.Newest {
 		t.Errorf("where the state was sent it is %d", other.Level())
 	}
 }
 
 // A state file of a later version is no damaged or foreign one.
-func TestLaterFile(t *testing.T) {
-	m := newMachine(t, still)
+func TestNewerFileFormat(t *testing.T) {
+	m := newMachine(t, manualFlush)
 	testutil.OK(t, m.Close())
 	db, err := bbolt.Open(m.path, 0o600, nil)
 	testutil.OK(t, err)
@@ -42,7 +42,7 @@ func TestLaterFile(t *testing.T) {
 		return tx.Bucket(metaBucket).Put(formatKey, []byte("distcache state 255"))
 	}))
 	testutil.OK(t, db.Close())
-	if _, err := Open(m.path, still); !errors.Is(err, level.ErrLater) || errors.Is(err, ErrForeign) {
+	if _, err := Open(m.path, manualFlush); !errors.Is(err, level.ErrLater) || errors.Is(err, ErrForeign) {
 		t.Error(err)
 	}
 }

@@ -13,10 +13,10 @@ import (
 
 // List gives the ids of items that begin with a prefix and have not expired by now, in no order and at most so many.
 // Items that come and go meanwhile may be among them.
-func (m *Machine) List(in Space, prefix []byte, now uint64, most int) (ids [][]byte, err error) {
+func (m *Machine) List(in Space, prefix []byte, now uint64, limit int) (ids [][]byte, err error) {
 	var x *index
 	var id []byte
-	for from := ref(1); len(ids) < most; from += chunkSize {
+	for from := ref(1); len(ids) < limit; from += chunkSize {
 		m.mu.RLock()
 		if x == nil {
 			x = m.c.spaces[in].index
@@ -26,7 +26,7 @@ func (m *Machine) List(in Space, prefix []byte, now uint64, most int) (ids [][]b
 			m.mu.RUnlock()
 			return ids, err
 		}
-		for r := from; r < end && len(ids) < most; r++ {
+		for r := from; r < end && len(ids) < limit; r++ {
 			if s := x.at(r); s.seq == 0 || s.expiry <= max(now, m.c.stamp) {
 				continue
 			}

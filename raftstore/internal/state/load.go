@@ -36,11 +36,11 @@ func read(path string) (c contents, empty bool, err error) {
 	l := loader{contents: contents{generations: newGenerations(), clientSessions: newClientSessions(),
 		level: level.First}, builders: make(map[*space]*builder)}
 	err = boltfile.Check(path, l.visit)
-	twice := false
+	duplicate := false
 	for _, b := range l.builders {
-		twice = b.end() || twice
+		duplicate = b.finish() || duplicate
 	}
-	if err == nil && twice {
+	if err == nil && duplicate {
 		err = fmt.Errorf("%s: %w: two sessions have one id", path, boltfile.ErrDamaged)
 	}
 	if err == nil && l.buckets > 0 && !(l.ours && l.sessions) {
@@ -102,14 +102,14 @@ func (l *loader) meta(key, value []byte) error {
 	case !ok:
 		return errMeta
 	case bytes.Equal(key, appliedKey):
-		err := integers(key, value, &l.applied, &l.appliedTerm)
-		if err == nil && l.applied > lastIndex {
+		err := parseIntegers(key, value, &l.applied, &l.appliedTerm)
+		if err == nil && l.applied > maxAppliedIndex {
 			err = malformed(key)
 		}
 		return err
 	case bytes.Equal(key, clockKey):
-		err := integers(key, value, &l.stamp, &l.seq, &l.clientSessions.clock)
-		if err == nil && (max(l.stamp, l.clientSessions.clock) > entry.LastStamp || l.seq > lastSeq) {
+		err := parseIntegers(key, value, &l.stamp, &l.seq, &l.clientSessions.clock)
+		if err == nil && (max(l.stamp, l.clientSessions.clock) > entry.LastStamp || l.seq > maxSeq) {
 			err = malformed(key)
 		}
 		return err
@@ -118,14 +118,14 @@ func (l *loader) meta(key, value []byte) error {
 	case bytes.Equal(key, databasesKey):
 		return l.generations.decodeDatabases(value)
 	case bytes.Equal(key, hashKey):
-		return integers(key, value, &l.hash)
+		return parseIntegers(key, value, &l.hash)
 	case bytes.Equal(key, termsKey):
 		return l.terms.decode(value)
 	case bytes.Equal(key, keySetsKey):
 		return l.keySets.decode(value)
 	case len(key) == clientSessionKeySize && key[0] == 'o':
 		o, ok := decodeClientSession(value)
-		if !ok || o.heard > l.clientSessions.clock {
+		if !ok || o.lastSeen > l.clientSessions.clock {
 			return fmt.Errorf("%w: a recorded result is malformed", boltfile.ErrDamaged)
 		}
 		l.clientSessions.byID[binary.BigEndian.Uint64(key[1:])] = o
@@ -133,13 +133,13 @@ func (l *loader) meta(key, value []byte) error {
 	return nil
 }
 
-// lastIndex is an applied index that no log reaches, and from which one can still go on.
-const lastIndex = 1 << 62
+// maxAppliedIndex is an applied index that no log reaches, and from which one can still go on.
+const maxAppliedIndex = 1 << 62
 
 func malformed(key []byte) error { return fmt.Errorf("%w: %s is malformed", boltfile.ErrDamaged, key) }
 
 // integers takes a record of so many integers apart.
-func integers(key, value []byte, to ...*uint64) error {
+func parseIntegers(key, value []byte, to ...*uint64) error {
 	if len(value) != 8*len(to) {
 		return malformed(key)
 	}
@@ -165,9 +165,9 @@ func (l *loader) session(key, value []byte) error {
 	}
 	s := l.find(generationOf(seq))
 	if s == nil {
-		l.end(generationOf(seq))
+		l.retire(generationOf(seq))
 		if !x.sealed {
-			l.deadPlain++
+			l.plaintextGarbage++
 		}
 		return nil
 	}

@@ -70,19 +70,19 @@ type Machine struct {
 	path string
 	opts Options
 
-	mu       sync.RWMutex
-	c        contents
-	db       *bbolt.DB
-	dirty    changes // since the last flush
-	held     int     // bytes of session data in memory only, those being flushed included
-	cache    *cache
-	room     *sync.Cond // on mu: more is in the file, the disk is full, or the machine has failed or closed
-	plainOps uint64     // see PlainOps
-	flushed  uint64     // the applied index in the file
-	full     error      // why a flush waits for room on the disk
-	swept    []byte     // the session in the file from which sweep goes on
-	buried   int        // generations that were given up
-	err      error      // why nothing more is applied, flushed or read; ErrClosed after Close
+	mu                 sync.RWMutex
+	c                  contents
+	db                 *bbolt.DB
+	dirty              changes // since the last flush
+	unflushedBytes     int     // bytes of session data in memory only, those being flushed included
+	cache              *cache
+	progress           *sync.Cond // on mu: more is in the file, the disk is full, or the machine has failed or closed
+	plainOps           uint64     // see PlainOps
+	flushed            uint64     // the applied index in the file
+	full               error      // why a flush waits for room on the disk
+	sweepCursor        []byte     // the session in the file from which sweep goes on
+	retiredGenerations int        // generations that were given up
+	err                error      // why nothing more is applied, flushed or read; ErrClosed after Close
 
 	checkpoints []Checkpoint // are the running hashes of recent entries, by ascending index
 	inFlight    *flushSet    // is being written, or nil
@@ -91,18 +91,18 @@ type Machine struct {
 	streams   map[*stream]struct{} // under way
 	replacing bool                 // no new ones: the file is about to be replaced
 
-	receipt atomic.Pointer[receipt] // of the file that Check has read last; nil: none, or installed
+	verified atomic.Pointer[verifiedSnapshot] // of the file that Check has read last; nil: none, or installed
 
 	compacting *compaction // under way, or its old file not closed yet; nil: none
 
-	flushMu  sync.Mutex    // held by whoever flushes or replaces the file; before mu
-	journal  *compaction   // is told what flushes change; nil: none; under flushMu
-	wake     chan struct{} // somebody waits for a flush
-	gathered chan struct{} // there are FlushBytes to write
-	stop     chan struct{}
-	done     chan struct{}
-	closing  chan struct{} // closed by Hurry
-	once     sync.Once     // of closing
+	flushMu          sync.Mutex    // held by whoever flushes or replaces the file; before mu
+	journal          *compaction   // is told what flushes change; nil: none; under flushMu
+	wake             chan struct{} // somebody waits for a flush
+	thresholdReached chan struct{} // there are FlushBytes to write
+	stop             chan struct{}
+	done             chan struct{}
+	closing          chan struct{} // closed by Hurry
+	once             sync.Once     // of closing
 }
 
 // Open opens the state file at path, or creates it, reads it, and starts the flusher.
@@ -119,32 +119,32 @@ func Open(path string, opts Options) (*Machine, error) {
 		return nil, err
 	}
 	m := &Machine{
-		path:     path,
-		opts:     opts.withDefaults(),
-		c:        c,
-		db:       db,
-		flushed:  c.applied,
-		wake:     make(chan struct{}, 1),
-		gathered: make(chan struct{}, 1),
-		stop:     make(chan struct{}),
-		closing:  make(chan struct{}),
-		streams:  make(map[*stream]struct{}),
-		done:     make(chan struct{}),
+		path:             path,
+		opts:             opts.withDefaults(),
+		c:                c,
+		db:               db,
+		flushed:          c.applied,
+		wake:             make(chan struct{}, 1),
+		thresholdReached: make(chan struct{}, 1),
+		stop:             make(chan struct{}),
+		closing:          make(chan struct{}),
+		streams:          make(map[*stream]struct{}),
+		done:             make(chan struct{}),
 	}
 	m.cache = newCache(m.opts.CacheBytes)
 	m.resetCheckpoints()
-	m.room = sync.NewCond(&m.mu)
+	m.progress = sync.NewCond(&m.mu)
 	go m.flusher()
 	return m, nil
 }
 
 // Hurry has flushes fail rather than wait for room on a full disk, from now on: the machine is about to be closed, and
 // whoever waits for a flush must end before that.
-func (m *Machine) Hurry() { m.once.Do(func() { close(m.closing) }) }
+func (m *Machine) BeginShutdown() { m.once.Do(func() { close(m.closing) }) }
 
 // Close flushes what is in memory, stops the flusher and closes the file. It may be called twice.
 func (m *Machine) Close() error {
-	m.Hurry()
+	m.BeginShutdown()
 	m.mu.Lock()
 	if errors.Is(m.err, ErrClosed) {
 		m.mu.Unlock()
@@ -165,12 +165,12 @@ func (m *Machine) Close() error {
 		return nil
 	}
 	m.err = ErrClosed
-	m.room.Broadcast()
+	m.progress.Broadcast()
 	m.mu.Unlock()
 	close(m.stop)
 	<-m.done
 
-	m.breakStreams()
+	m.closeStreams()
 	m.stopCompacting()
 	m.flushMu.Lock()
 	defer m.flushMu.Unlock()
@@ -178,12 +178,12 @@ func (m *Machine) Close() error {
 }
 
 // Abandon closes the machine as a crash would: what is only in memory is lost.
-func (m *Machine) Abandon() error {
+func (m *Machine) CloseWithoutFlush() error {
 	m.mu.Lock()
 	if m.err == nil {
 		m.err = errAbandoned
 	}
-	m.room.Broadcast()
+	m.progress.Broadcast()
 	m.mu.Unlock()
 	return m.Close()
 }
@@ -195,8 +195,8 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]entry.Result, error)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for m.mustFlush() && m.err == nil {
-		m.nudge()
-		m.room.Wait()
+		m.requestFlush()
+		m.progress.Wait()
 	}
 	if m.err != nil {
 		return nil, m.err
@@ -204,27 +204,27 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]entry.Result, error)
 	if index <= m.c.applied {
 		return nil, nil
 	}
-	m.reach(term)
+	m.enterTerm(term)
 	before := m.c.level
 	results, err := m.applyEntry(data)
 	if err != nil {
 		// A part of the entry may have been applied in memory. That part must not get into the file.
 		m.err = fmt.Errorf("log entry %d: %w", index, err)
-		m.nudge() // so that the flusher reports the error
+		m.requestFlush() // so that the flusher reports the error
 		return nil, m.err
 	}
 	m.advance(index, term)
 	m.extendHash(index, term, data, before)
 	m.startAudit()
 	if m.dirty.bytes > m.opts.FlushBytes {
-		notify(m.gathered)
+		notify(m.thresholdReached)
 	}
 	return results, nil
 }
 
 // mustFlush tells whether Apply must wait until more is in the file, or gone from it.
 func (m *Machine) mustFlush() bool {
-	return m.held > m.opts.HoldBytes || m.c.dead && m.c.free < fewGenerations && m.opts.HoldBytes < math.MaxInt
+	return m.unflushedBytes > m.opts.HoldBytes || m.c.hasGarbage && m.c.free < minFreeGenerations && m.opts.HoldBytes < math.MaxInt
 }
 
 func (m *Machine) applyEntry(data []byte) ([]entry.Result, error) {
@@ -235,9 +235,9 @@ func (m *Machine) applyEntry(data []byte) ([]entry.Result, error) {
 	m.c.level = max(m.c.level, int(h.Version))
 	last := m.c.stamp
 	m.c.stamp = max(last, min(h.Stamp, max(last+entry.LeapStep, entry.LastLeap)))
-	m.c.clientSessions.pass(m.c.stamp - last)
+	m.c.clientSessions.advanceClock(m.c.stamp - last)
 	m.expireStaged()
-	m.evict(m.surplus(h, dropAtOnce-m.expire(), 0))
+	m.evict(m.surplus(h, maxDropsPerEntry-m.expire(), 0))
 
 	results := make([]entry.Result, h.Count)
 	var op entry.Op
@@ -262,7 +262,7 @@ func (m *Machine) Advance(index, term uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if index > m.c.applied && m.err == nil {
-		m.reach(term)
+		m.enterTerm(term)
 		m.advance(index, term)
 	}
 }
@@ -284,11 +284,11 @@ func (m *Machine) apply(op *entry.Op, h entry.Header) entry.Result {
 	if op.Plain() {
 		m.plainOps++
 	}
-	o := m.c.clientSessions.hear(op.Identity)
+	o := m.c.clientSessions.touch(op.Identity)
 	if o == nil {
 		return entry.Result{Status: wire.Disconnected}
 	}
-	if r, ok := o.recall(op.Counter); ok && !mutant.NoResults {
+	if r, ok := o.cachedResult(op.Counter); ok && !mutant.NoResults {
 		return r
 	}
 	var r entry.Result
@@ -303,16 +303,16 @@ func (m *Machine) apply(op *entry.Op, h entry.Header) entry.Result {
 		m.unstage() // what a restore brings is older
 		r.Version = uint64(m.clear(Sessions))
 	case entry.Change:
-		r = m.changeAll(op, h)
+		r = m.applyChange(op, h)
 	default:
-		r = m.change(op, h)
+		r = m.applyWrite(op, h)
 	}
 	o.record(op.Counter, r)
 	return r
 }
 
 // change stores or deletes an item if the operation's condition holds.
-func (m *Machine) change(op *entry.Op, h entry.Header) entry.Result {
+func (m *Machine) applyWrite(op *entry.Op, h entry.Header) entry.Result {
 	in, stores, cond := Sessions, op.Kind == entry.Add, op.If
 	if stores {
 		cond.If = wire.IfAbsent
@@ -341,12 +341,12 @@ func (m *Machine) change(op *entry.Op, h entry.Header) entry.Result {
 		return entry.Result{Version: m.reseal(s, found, op.ID, op.Data, op.Sealed)}
 	}
 	if op.Kind == entry.Store && expiry > m.c.stamp {
-		n := need{first: never}
+		n := demand{first: never}
 		m.require(&n, op.ID, op.Data, expiry)
 		if found != 0 {
-			n.replaced = []held{{s, found}}
+			n.replaced = []itemRef{{s, found}}
 		}
-		if !m.hasRoom(h, &n) {
+		if !m.fits(h, &n) {
 			return entry.Result{Status: NotKept}
 		}
 	}
@@ -356,7 +356,7 @@ func (m *Machine) change(op *entry.Op, h entry.Header) entry.Result {
 		return entry.Result{}
 	}
 	if op.Kind == entry.Store {
-		m.passVersions()
+		m.syncVersionsToTime()
 	}
 	r := entry.Result{Version: m.add(s, found, op, expiry)}
 	if found == 0 {
@@ -372,7 +372,7 @@ func (m *Machine) change(op *entry.Op, h entry.Header) entry.Result {
 // current gives the item with that id, or 0. One that is over is dropped.
 func (m *Machine) current(s *space, id []byte) ref {
 	r := s.index.find(id)
-	if r != 0 && m.over(s, r) {
+	if r != 0 && m.expired(s, r) {
 		m.drop(s, r)
 		m.countDropped(1, 0, 0)
 		return 0
@@ -429,12 +429,12 @@ func (m *Machine) storeAs(s *space, r ref, x item, expiry, seq uint64) {
 	if r == 0 {
 		r = s.index.insert(x.id, next, len(x.data))
 	} else {
-		m.leave(s, r)
+		m.releaseValue(s, r)
 		s.index.replace(r, next, len(x.data))
 	}
 	s.setValue(r, x)
 	s.sealedBy[ring]++
-	m.held += len(x.data)
+	m.unflushedBytes += len(x.data)
 	m.dirty.adds = append(m.dirty.adds, added{r, seq})
 	m.dirty.bytes += len(x.data)
 }
@@ -442,7 +442,7 @@ func (m *Machine) storeAs(s *space, r ref, x item, expiry, seq uint64) {
 // setValue keeps the new value of the item r in memory.
 func (s *space) setValue(r ref, x item) {
 	value := makeValue(x)
-	s.fresh[r] = value
+	s.unflushed[r] = value
 	if s.index.at(r).internal {
 		s.internal[string(x.id)] = value
 	}
@@ -456,13 +456,13 @@ func (m *Machine) reseal(s *space, r ref, key, data []byte, sealed bool) (versio
 	case inMemory:
 		more -= int(x.size)
 	case onDisk: // deleted first, as the record may be gone before the next flush
-		m.cache.forget(x.seq)
+		m.cache.invalidate(x.seq)
 		m.dirty.deletes = append(m.dirty.deletes, sessionKey(x.expiry, x.seq))
 		fallthrough
 	case flushing:
 		m.dirty.adds = append(m.dirty.adds, added{r, x.seq})
 	}
-	m.held += more
+	m.unflushedBytes += more
 	m.dirty.bytes += more
 	now := item{record: true, sealed: sealed, flags: x.flags, kind: x.kind, id: key, data: data}
 	s.setValue(r, now)
@@ -475,8 +475,8 @@ func (m *Machine) reseal(s *space, r ref, key, data []byte, sealed bool) (versio
 
 // drop removes an item.
 func (m *Machine) drop(s *space, r ref) {
-	m.leave(s, r)
-	delete(s.fresh, r)
+	m.releaseValue(s, r)
+	delete(s.unflushed, r)
 	if s.index.at(r).internal {
 		delete(s.internal, string(s.index.appendID(nil, r)))
 	}
@@ -485,29 +485,29 @@ func (m *Machine) drop(s *space, r ref) {
 
 // leave has the next flush remove an item from the file, where the index will have another or none. If a flush is
 // writing the item, that flush notices at its end that the item is gone.
-func (m *Machine) leave(s *space, r ref) {
+func (m *Machine) releaseValue(s *space, r ref) {
 	x := s.index.at(r)
 	s.sealedBy[x.ring]--
 	switch x.place {
 	case inMemory:
-		n := len(dataOf(s.fresh[r]))
-		m.held -= n
+		n := len(dataOf(s.unflushed[r]))
+		m.unflushedBytes -= n
 		m.dirty.bytes -= n
 	case onDisk:
-		m.cache.forget(x.seq)
+		m.cache.invalidate(x.seq)
 		m.dirty.deletes = append(m.dirty.deletes, sessionKey(x.expiry, x.seq))
 	}
 }
 
-// dropAtOnce is the most sessions that one entry drops because they have expired or the limit was lowered. The next
+// maxDropsPerEntry is the most sessions that one entry drops because they have expired or the limit was lowered. The next
 // entries drop the rest: a million at once would block the machine for seconds. Reads never return expired sessions,
 // dropped or not.
-const dropAtOnce = 4096
+const maxDropsPerEntry = 4096
 
 func (m *Machine) expire() (dropped int) {
-	for ; dropped < dropAtOnce; dropped++ {
+	for ; dropped < maxDropsPerEntry; dropped++ {
 		s, r := m.c.next()
-		if r == 0 || !m.over(s, r) {
+		if r == 0 || !m.expired(s, r) {
 			break
 		}
 		m.drop(s, r)
@@ -517,22 +517,22 @@ func (m *Machine) expire() (dropped int) {
 }
 
 // over tells whether an item has expired.
-func (m *Machine) over(s *space, r ref) bool { return s.index.at(r).expiry <= m.c.stamp }
+func (m *Machine) expired(s *space, r ref) bool { return s.index.at(r).expiry <= m.c.stamp }
 
 // SetAside sees to it that the file can grow by so many bytes however full the disk gets, if it can. It returns how
 // much can be applied without taking more room on the disk; less than 0 if what has been applied, and is only in
 // memory yet, will take more. An error is why there is not more room.
-func (m *Machine) SetAside(bytes int64) (room int64, err error) {
+func (m *Machine) Preallocate(bytes int64) (room int64, err error) {
 	m.mu.RLock()
-	db, held := m.db, m.held
+	db, held := m.db, m.unflushedBytes
 	m.mu.RUnlock()
 	room, err = boltfile.SetAside(m.path, bytes, db.Stats())
-	return room - flushCost*int64(held), err
+	return room - flushAmplification*int64(held), err
 }
 
-// flushCost times the session data that a flush writes is what it may take in the file: pages that are not full, and
+// flushAmplification times the session data that a flush writes is what it may take in the file: pages that are not full, and
 // new ones for those that it changes.
-const flushCost = 2
+const flushAmplification = 2
 
 // Flushed is the applied index that the file holds, and the file's size in bytes.
 func (m *Machine) Flushed() (index uint64, size int64) {

@@ -23,9 +23,9 @@ import (
 func at(stamp uint64) entry.Header { return entry.Header{Stamp: stamp} }
 
 func TestExpiryAndOrder(t *testing.T) {
-	m := newMachine(t, still)
-	do(t, m, at(1000), adding("late", 500, "l"), adding("soon", 100, "s"))
-	do(t, m, at(1000), adding("zero", 0, "z"), adding("zero", 0, "z"))
+	m := newMachine(t, manualFlush)
+	applyNext(t, m, at(1000), addOp("late", 500, "l"), addOp("soon", 100, "s"))
+	applyNext(t, m, at(1000), addOp("zero", 0, "z"), addOp("zero", 0, "z"))
 	if m.Len() != 2 || get(t, m, "zero") != "" {
 		t.Fatalf("%d sessions: one with a timeout of 0 is over at once", m.Len())
 	}
@@ -33,33 +33,33 @@ func TestExpiryAndOrder(t *testing.T) {
 		t.Errorf("the next expires at %d, want 1100", next)
 	}
 	flush(t, m)
-	do(t, m, at(1099))
+	applyNext(t, m, at(1099))
 	if get(t, m, "soon") != "s" {
 		t.Error("expired too soon")
 	}
-	do(t, m, at(1100), adding("soon", 100, "again"))
+	applyNext(t, m, at(1100), addOp("soon", 100, "again"))
 	if get(t, m, "soon") != "again" {
 		t.Error("not expired when its time was over")
 	}
-	do(t, m, at(500)) // time does not go back
+	applyNext(t, m, at(500)) // time does not go back
 	if stamp, _ := m.Clock(); stamp != 1100 {
 		t.Errorf("the clock went back to %d", stamp)
 	}
-	do(t, m, at(1<<40))
+	applyNext(t, m, at(1<<40))
 	if _, next := m.Clock(); m.Len() != 0 || next != 0 {
 		t.Errorf("%d sessions are left, the next expires at %d", m.Len(), next)
 	}
 }
 
 func TestCapacityKeepsTheLast(t *testing.T) {
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	order := newGenerator(9).r.Perm(5000)
 	for i := 0; i < len(order); i += 50 {
 		var ops []entry.Op
 		for _, n := range order[i : i+50] {
-			ops = append(ops, adding(fmt.Sprint(n), uint64(1_000_000+n), fmt.Sprint("data ", n)))
+			ops = append(ops, addOp(fmt.Sprint(n), uint64(1_000_000+n), fmt.Sprint("data ", n)))
 		}
-		for _, st := range do(t, m, entry.Header{Stamp: 5, Capacity: 1000}, ops...) {
+		for _, st := range applyNext(t, m, entry.Header{Stamp: 5, Capacity: 1000}, ops...) {
 			if st != wire.OK {
 				t.Fatal(st)
 			}
@@ -85,18 +85,18 @@ func TestCapacityKeepsTheLast(t *testing.T) {
 	check()
 	m = reopen(t, m)
 	check()
-	do(t, m, entry.Header{Stamp: 5, Capacity: 10})
+	applyNext(t, m, entry.Header{Stamp: 5, Capacity: 10})
 	if m.Len() != 10 || !have(t, m, "4990") {
 		t.Errorf("a lower limit left %d sessions", m.Len())
 	}
-	do(t, m, at(5), adding("beyond", 1, "b"))
+	applyNext(t, m, at(5), addOp("beyond", 1, "b"))
 	if m.Len() != 11 {
 		t.Errorf("without a limit there are %d", m.Len())
 	}
 }
 
 // records counts what the file holds.
-func records(t testing.TB, m *Machine) (n int) {
+func countFileKeys(t testing.TB, m *Machine) (n int) {
 	t.Helper()
 	err := m.db.View(func(tx *bbolt.Tx) error {
 		n = tx.Bucket(sessionsBucket).Stats().KeyN
@@ -107,56 +107,56 @@ func records(t testing.TB, m *Machine) (n int) {
 }
 
 func TestShortLivedNeverTouchTheFile(t *testing.T) {
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	for i := range 100 {
-		do(t, m, at(1), adding(fmt.Sprint(i), 1000, "data"))
+		applyNext(t, m, at(1), addOp(fmt.Sprint(i), 1000, "data"))
 	}
 	for i := range 99 {
-		do(t, m, at(1), removing(fmt.Sprint(i)))
+		applyNext(t, m, at(1), removeOp(fmt.Sprint(i)))
 	}
 	set := func() *flushSet {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		return m.take()
+		return m.takeFlushSet()
 	}()
 	if len(set.writes) != 1 || len(set.deletes) != 0 {
 		t.Errorf("%d writes and %d deletes, want 1 and none", len(set.writes), len(set.deletes))
 	}
-	if m.held != len("data") {
-		t.Errorf("%d bytes are held", m.held)
+	if m.unflushedBytes != len("data") {
+		t.Errorf("%d bytes are held", m.unflushedBytes)
 	}
 }
 
 // Removed while a flush is writing it: gone from the machine at once, and from the file with the next flush.
 func TestRemovedDuringFlush(t *testing.T) {
-	m := newMachine(t, still)
-	do(t, m, at(1), adding("a", 1000, "old"), adding("b", 1000, "kept"))
+	m := newMachine(t, manualFlush)
+	applyNext(t, m, at(1), addOp("a", 1000, "old"), addOp("b", 1000, "kept"))
 	m.flushMu.Lock()
 	m.mu.Lock()
-	set := m.take()
+	set := m.takeFlushSet()
 	m.mu.Unlock()
-	do(t, m, at(1), removing("a"), adding("a", 2000, "new"))
+	applyNext(t, m, at(1), removeOp("a"), addOp("a", 2000, "new"))
 	testutil.OK(t, set.commit(m.db, m.path))
 	m.mu.Lock()
-	m.settle(set)
+	m.finishFlush(set)
 	m.mu.Unlock()
 	m.flushMu.Unlock()
 
 	if get(t, m, "a") != "new" || get(t, m, "b") != "kept" {
 		t.Error("wrong data between the flushes")
 	}
-	if m.held != len("new") {
-		t.Errorf("%d bytes are held", m.held)
+	if m.unflushedBytes != len("new") {
+		t.Errorf("%d bytes are held", m.unflushedBytes)
 	}
 	// A crash here: the file is as of before the removal.
 	crash := filepath.Join(t.TempDir(), "state.db")
 	testutil.CopyFile(t, m.path, crash)
-	if c := openAt(t, crash, still); get(t, c, "a") != "old" {
+	if c := openAt(t, crash, manualFlush); get(t, c, "a") != "old" {
 		t.Error("the file does not hold the state at its applied index")
 	}
 	flush(t, m)
-	if n := records(t, m); n != 2 || m.held != 0 {
-		t.Errorf("%d records, %d bytes held", n, m.held)
+	if n := countFileKeys(t, m); n != 2 || m.unflushedBytes != 0 {
+		t.Errorf("%d records, %d bytes held", n, m.unflushedBytes)
 	}
 	m = reopen(t, m)
 	if get(t, m, "a") != "new" || m.Len() != 2 {
@@ -166,14 +166,14 @@ func TestRemovedDuringFlush(t *testing.T) {
 
 // Apply waits for the flusher rather than hold ever more in memory.
 func TestHoldBytes(t *testing.T) {
-	o := still
+	o := manualFlush
 	o.HoldBytes = 4000
 	m := newMachine(t, o)
 	for i := range 200 {
-		do(t, m, at(1), adding(fmt.Sprint(i), 1000, string(make([]byte, 1000))))
+		applyNext(t, m, at(1), addOp(fmt.Sprint(i), 1000, string(make([]byte, 1000))))
 		m.mu.RLock()
-		if m.held > 5000 {
-			t.Fatalf("%d bytes are held", m.held)
+		if m.unflushedBytes > 5000 {
+			t.Fatalf("%d bytes are held", m.unflushedBytes)
 		}
 		m.mu.RUnlock()
 	}
@@ -184,11 +184,11 @@ func TestHoldBytes(t *testing.T) {
 
 // Close ends an Apply that waits for room.
 func TestCloseEndsWaitingApply(t *testing.T) {
-	o := still
+	o := manualFlush
 	o.HoldBytes = 1
 	m := newMachine(t, o)
 	m.flushMu.Lock() // a flush that hangs
-	do(t, m, at(1), adding("a", 1000, "data"))
+	applyNext(t, m, at(1), addOp("a", 1000, "data"))
 	applied := make(chan error)
 	go func() {
 		_, err := m.Apply(2, 1, encode(at(1)))
@@ -196,7 +196,7 @@ func TestCloseEndsWaitingApply(t *testing.T) {
 	}()
 	m.mu.Lock()
 	m.err = errors.New("disk")
-	m.room.Broadcast()
+	m.progress.Broadcast()
 	m.mu.Unlock()
 	if err := <-applied; err == nil {
 		t.Error("applied although the machine has failed")
@@ -206,11 +206,11 @@ func TestCloseEndsWaitingApply(t *testing.T) {
 
 // FlushBytes start a flush long before FlushInterval is over, and then another.
 func TestFlushBytes(t *testing.T) {
-	o := still
+	o := manualFlush
 	o.FlushBytes = 1000
 	m := newMachine(t, o)
 	for i := range 5 {
-		do(t, m, at(1), adding(fmt.Sprint(i), 1000, string(make([]byte, 1001))))
+		applyNext(t, m, at(1), addOp(fmt.Sprint(i), 1000, string(make([]byte, 1001))))
 		testutil.Eventually(t, "the entry is in the file", func() bool {
 			index, _ := m.Flushed()
 			applied, _ := m.Applied()
@@ -220,8 +220,8 @@ func TestFlushBytes(t *testing.T) {
 }
 
 func TestCloseFlushes(t *testing.T) {
-	m := newMachine(t, still)
-	do(t, m, at(1), adding("a", 1000, "data"))
+	m := newMachine(t, manualFlush)
+	applyNext(t, m, at(1), addOp("a", 1000, "data"))
 	m.Advance(7, 2)
 	testutil.OK(t, m.Close())
 	testutil.OK(t, m.Close())
@@ -236,7 +236,7 @@ func TestCloseFlushes(t *testing.T) {
 			t.Errorf("%s works on a closed machine", what)
 		}
 	}
-	m = openAt(t, m.path, still)
+	m = openAt(t, m.path, manualFlush)
 	if index, term := m.Applied(); index != 7 || term != 2 || get(t, m, "a") != "data" {
 		t.Errorf("index %d, term %d", index, term)
 	}
@@ -267,13 +267,13 @@ func TestMalformedEntryStops(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			failed := make(chan error, 10)
 			m := newMachine(t, Options{FlushInterval: time.Millisecond, Failed: func(err error) { failed <- err }})
-			do(t, m, at(1), adding("a", 1000, "data"))
+			applyNext(t, m, at(1), addOp("a", 1000, "data"))
 			flush(t, m)
-			bad := change(encode(at(1), adding("b", 1000, "data"), removing("a")))
+			bad := change(encode(at(1), addOp("b", 1000, "data"), removeOp("a")))
 			if _, err := m.Apply(2, 1, bad); !errors.Is(err, want) {
 				t.Fatalf("got %v", err)
 			}
-			if _, err := m.Apply(3, 1, encode(at(1), adding("c", 1000, "data"))); err == nil {
+			if _, err := m.Apply(3, 1, encode(at(1), addOp("c", 1000, "data"))); err == nil {
 				t.Error("the entry after it was applied")
 			}
 			m.Advance(4, 1)
@@ -292,8 +292,8 @@ func TestMalformedEntryStops(t *testing.T) {
 // some moment since it began: never what was removed before, and never nothing where a session stays.
 func TestGetDuringEverything(t *testing.T) {
 	m := newMachine(t, Options{FlushInterval: time.Millisecond})
-	do(t, m, at(1), adding("steady", 1<<31, "steady data"))
-	snapshot := streamed(t, m)
+	applyNext(t, m, at(1), addOp("steady", 1<<31, "steady data"))
+	snapshot := snapshotBytes(t, m)
 	var added, removed, found atomic.Int64 // numbers of the sessions that churn has been
 	var wg sync.WaitGroup
 	ended := make(chan struct{})
@@ -329,7 +329,7 @@ func TestGetDuringEverything(t *testing.T) {
 	for range 8 {
 		for i := range int64(12) {
 			n := added.Add(1)
-			do(t, m, at(1), adding("churn", 1000, fmt.Sprint(n)))
+			applyNext(t, m, at(1), addOp("churn", 1000, fmt.Sprint(n)))
 			before := found.Load()
 			if i%2 == 0 {
 				m.Flush()
@@ -337,13 +337,13 @@ func TestGetDuringEverything(t *testing.T) {
 			for found.Load() == before && !t.Failed() { // in memory, and in the file
 				runtime.Gosched()
 			}
-			do(t, m, at(1), removing("churn"))
+			applyNext(t, m, at(1), removeOp("churn"))
 			removed.Store(n)
 			if i%4 == 0 {
 				m.Flush()
 			}
 		}
-		testutil.OK(t, restore(m, snapshot))
+		testutil.OK(t, installSnapshot(m, snapshot))
 	}
 	close(ended)
 	wg.Wait()
@@ -352,13 +352,13 @@ func TestGetDuringEverything(t *testing.T) {
 // What is kept is bounded by its size as well, across the namespaces and after a restart: the soonest to expire go, as
 // many as there must be room for.
 func TestLimitOfBytes(t *testing.T) {
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	h := entry.Header{Stamp: 1, Bytes: 1000}
 	var ops []entry.Op
 	for i := range 100 {
-		ops = append(ops, adding(fmt.Sprintf("%02d", i), 1000+uint64(i), "12345678"))
+		ops = append(ops, addOp(fmt.Sprintf("%02d", i), 1000+uint64(i), "12345678"))
 	}
-	do(t, m, h, ops...)
+	applyNext(t, m, h, ops...)
 	if m.Len() != 100 || m.Bytes() != 1000 {
 		t.Fatalf("%d sessions, %d bytes", m.Len(), m.Bytes())
 	}
@@ -367,11 +367,11 @@ func TestLimitOfBytes(t *testing.T) {
 	if m.Bytes() != 1000 {
 		t.Fatalf("opened again: %d bytes", m.Bytes())
 	}
-	do(t, m, h, adding("x", 5000, strings.Repeat("x", 399)))
+	applyNext(t, m, h, addOp("x", 5000, strings.Repeat("x", 399)))
 	if m.Len() != 61 || m.Bytes() != 1000 || get(t, m, "39") != "" || get(t, m, "40") == "" {
 		t.Errorf("with a large one: %d sessions, %d bytes", m.Len(), m.Bytes())
 	}
-	do(t, m, entry.Header{Stamp: 1, Bytes: 450})
+	applyNext(t, m, entry.Header{Stamp: 1, Bytes: 450})
 	if m.Len() != 6 || m.Bytes() != 450 {
 		t.Errorf("with a lower limit: %d sessions, %d bytes", m.Len(), m.Bytes())
 	}
@@ -380,28 +380,28 @@ func TestLimitOfBytes(t *testing.T) {
 // At the limit a record is not given up while there is a session, however soon the record expires: it may be a lock.
 // Records go in the order in which they expire.
 func TestSessionsGoBeforeRecords(t *testing.T) {
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	h := entry.Header{Stamp: 1000, Capacity: 3}
 	lock := func(key string, timeout uint64) entry.Op {
 		return entry.Op{Kind: entry.Store, Identity: identity(), ID: []byte(key), Timeout: timeout,
 			If: wire.Condition{If: wire.IfAbsent}}
 	}
-	do(t, m, h, adding("a", 3_600_000, "x"), adding("b", 3_600_000, "x"), adding("c", 3_600_000, "x"))
+	applyNext(t, m, h, addOp("a", 3_600_000, "x"), addOp("b", 3_600_000, "x"), addOp("c", 3_600_000, "x"))
 	for _, want := range []wire.Status{wire.OK, wire.MatchingSession} {
-		if got := do(t, m, h, lock("lock", 30_000)); got[0] != want {
+		if got := applyNext(t, m, h, lock("lock", 30_000)); got[0] != want {
 			t.Errorf("the lock is taken: %v, want %v", got[0], want)
 		}
 	}
-	do(t, m, h, lock("for ever", 0), lock("long", 60_000))
-	if got := do(t, m, h, adding("late", 3_600_000, "x")); got[0] != wire.OK || m.Len() != 3 || have(t, m, "late") {
+	applyNext(t, m, h, lock("for ever", 0), lock("long", 60_000))
+	if got := applyNext(t, m, h, addOp("late", 3_600_000, "x")); got[0] != wire.OK || m.Len() != 3 || have(t, m, "late") {
 		t.Errorf("a session where records have all the room: %v, %d there", got[0], m.Len())
 	}
 	// Nobody hears that a record is stored which is gone with the same entry.
-	if got := do(t, m, h, lock("late", 10_000)); got[0] != NotKept || m.Len() != 3 {
+	if got := applyNext(t, m, h, lock("late", 10_000)); got[0] != NotKept || m.Len() != 3 {
 		t.Errorf("a record that would go first: %v, %d there", got[0], m.Len())
 	}
 	for _, first := range []string{"lock", "long"} {
-		do(t, m, h, lock("instead of "+first, 0))
+		applyNext(t, m, h, lock("instead of "+first, 0))
 		if _, there, _ := m.Have(Records, []byte(first), 0); there || m.Len() != 3 {
 			t.Errorf("%q is there %v, among %d", first, there, m.Len())
 		}
@@ -411,26 +411,26 @@ func TestSessionsGoBeforeRecords(t *testing.T) {
 // A record for which there is no room is refused before anything makes room for it, the record that it would replace
 // included.
 func TestRefusedRecordEvictsNothing(t *testing.T) {
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	h := entry.Header{Stamp: 1000, Bytes: 1000}
 	store := func(key string, size int, timeout uint64) entry.Op {
 		return entry.Op{Kind: entry.Store, Identity: identity(), ID: []byte(key), Data: make([]byte, size-len(key)),
 			Timeout: timeout}
 	}
-	do(t, m, h, store("login", 900, 0), store("lock", 20, 30_000), adding("session", 5000, "data"))
+	applyNext(t, m, h, store("login", 900, 0), store("lock", 20, 30_000), addOp("session", 5000, "data"))
 	for _, op := range []entry.Op{
 		store("page", 200, 60_000),
 		store("lock", 120, 60_000), // a larger value
 		store("never fits", 1001, 0),
 		store("expires earlier", 101, 10_000),
 	} {
-		if got := do(t, m, h, op); got[0] != NotKept || m.Len() != 3 || m.Bytes() != 931 {
+		if got := applyNext(t, m, h, op); got[0] != NotKept || m.Len() != 3 || m.Bytes() != 931 {
 			t.Errorf("%s: %v, %d items of %d bytes are there", op.ID, got[0], m.Len(), m.Bytes())
 		}
 	}
 	// What the records that expire earlier and the old value leave is enough for these.
 	for _, op := range []entry.Op{store("lock", 100, 30_000), store("page", 100, 60_000)} {
-		if got := do(t, m, h, op); got[0] != wire.OK || m.Bytes() != 1000 {
+		if got := applyNext(t, m, h, op); got[0] != wire.OK || m.Bytes() != 1000 {
 			t.Errorf("%s: %v, %d bytes are there", op.ID, got[0], m.Bytes())
 		}
 	}
@@ -438,20 +438,20 @@ func TestRefusedRecordEvictsNothing(t *testing.T) {
 
 // A limit that is lower than before does not have one entry push out all that are too many.
 func TestLimitMuchLower(t *testing.T) {
-	m := newMachine(t, still)
-	const n, limit = 3 * dropAtOnce, 10
+	m := newMachine(t, manualFlush)
+	const n, limit = 3 * maxDropsPerEntry, 10
 	var ops []entry.Op
 	for i := range n {
-		ops = append(ops, adding(fmt.Sprint(i), 1_000_000+uint64(i), "data"))
+		ops = append(ops, addOp(fmt.Sprint(i), 1_000_000+uint64(i), "data"))
 	}
-	do(t, m, entry.Header{Stamp: 1}, ops...)
+	applyNext(t, m, entry.Header{Stamp: 1}, ops...)
 	lower := entry.Header{Stamp: 1, Capacity: limit}
-	do(t, m, lower)
-	if got := m.Len(); got != n-dropAtOnce {
+	applyNext(t, m, lower)
+	if got := m.Len(); got != n-maxDropsPerEntry {
 		t.Errorf("the first entry leaves %d of %d", got, n)
 	}
 	before := m.Len()
-	if got := do(t, m, lower, adding("new", 2_000_000, "data")); got[0] != wire.OK || get(t, m, "new") != "data" {
+	if got := applyNext(t, m, lower, addOp("new", 2_000_000, "data")); got[0] != wire.OK || get(t, m, "new") != "data" {
 		t.Errorf("to add one meanwhile: %v", got)
 	}
 	if got := m.Len(); got >= before {
@@ -459,7 +459,7 @@ func TestLimitMuchLower(t *testing.T) {
 	}
 	for m.Len() > limit {
 		before = m.Len()
-		if do(t, m, lower); m.Len() >= before {
+		if applyNext(t, m, lower); m.Len() >= before {
 			t.Fatalf("another entry leaves %d of %d", m.Len(), before)
 		}
 	}
@@ -472,26 +472,26 @@ func TestLimitMuchLower(t *testing.T) {
 // TestManyExpireAtOnce: one entry does not have to drop them all, and they are gone all the same.
 func TestManyExpireAtOnce(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
-	m := openAt(t, path, still)
-	const n = 2*dropAtOnce + 10
+	m := openAt(t, path, manualFlush)
+	const n = 2*maxDropsPerEntry + 10
 	var ops []entry.Op
 	for i := range n {
-		ops = append(ops, adding(fmt.Sprint(i), 1000+uint64(i%10), "old"))
+		ops = append(ops, addOp(fmt.Sprint(i), 1000+uint64(i%10), "old"))
 	}
-	ops = append(ops, adding("later", 100_000, "there"))
-	do(t, m, entry.Header{Stamp: 1}, ops...)
+	ops = append(ops, addOp("later", 100_000, "there"))
+	applyNext(t, m, entry.Header{Stamp: 1}, ops...)
 	flush(t, m)
 	last := fmt.Sprint(n - 1) // by its expiry it is among the last to be dropped
-	got := do(t, m, entry.Header{Stamp: 5000}, removing(last), adding(last, 50_000, "new"))
+	got := applyNext(t, m, entry.Header{Stamp: 5000}, removeOp(last), addOp(last, 50_000, "new"))
 	if got[0] != wire.NotOK || got[1] != wire.OK {
 		t.Errorf("to remove and add what has expired: %v", got)
 	}
-	if m.Len() < dropAtOnce || m.Len() > n-dropAtOnce+2 {
+	if m.Len() < maxDropsPerEntry || m.Len() > n-maxDropsPerEntry+2 {
 		t.Errorf("after one entry there are %d", m.Len())
 	}
 	flush(t, m)
 	m.Close()
-	m = openAt(t, path, still) // with some that have expired
+	m = openAt(t, path, manualFlush) // with some that have expired
 	again := fmt.Sprint(n - 11)
 	if get(t, m, again) != "" || have(t, m, again) || get(t, m, last) != "new" || get(t, m, "later") != "there" {
 		t.Error("what has expired is there, or what is there is not")
@@ -500,7 +500,7 @@ func TestManyExpireAtOnce(t *testing.T) {
 		if _, next := m.Clock(); next > 5000 {
 			t.Errorf("after %d entries more none is due", i)
 		}
-		do(t, m, entry.Header{Stamp: 5000})
+		applyNext(t, m, entry.Header{Stamp: 5000})
 	}
 	flush(t, m)
 	if m.Len() != 2 || get(t, m, last) != "new" || get(t, m, "later") != "there" {
@@ -510,8 +510,8 @@ func TestManyExpireAtOnce(t *testing.T) {
 
 // A read goes by the later of the last stamp and the time that it is told, which changes nothing.
 func TestReadAtATime(t *testing.T) {
-	m := newMachine(t, still)
-	do(t, m, at(1000), adding("a", 100, "data"))
+	m := newMachine(t, manualFlush)
+	applyNext(t, m, at(1000), addOp("a", 100, "data"))
 	for _, flushed := range []bool{false, true} {
 		for now, want := range map[uint64]bool{0: true, 1000: true, 1099: true, 1100: false, 1 << 60: false} {
 			data, there, err := m.Get(Sessions, []byte("a"), now)
@@ -523,7 +523,7 @@ func TestReadAtATime(t *testing.T) {
 		}
 		flush(t, m)
 	}
-	do(t, m, at(1100))
+	applyNext(t, m, at(1100))
 	if have(t, m, "a") {
 		t.Error("it is there after the stamp at which it expires")
 	}
@@ -532,7 +532,7 @@ func TestReadAtATime(t *testing.T) {
 // Sessions that go by themselves are counted, by why they go.
 func TestDroppedAreCounted(t *testing.T) {
 	var expired, evicted, records int
-	o := still
+	o := manualFlush
 	o.Dropped = func(e, p, r int) { expired, evicted, records = expired+e, evicted+p, records+r }
 	m := openAt(t, filepath.Join(t.TempDir(), "state.db"), o)
 	is := func(e, p int) {
@@ -541,23 +541,23 @@ func TestDroppedAreCounted(t *testing.T) {
 			t.Errorf("%d have expired and %d were pushed out, want %d and %d", expired, evicted, e, p)
 		}
 	}
-	do(t, m, entry.Header{Stamp: 1000, Capacity: 2}, adding("a", 1000, "x"), adding("b", 5000, "x"))
+	applyNext(t, m, entry.Header{Stamp: 1000, Capacity: 2}, addOp("a", 1000, "x"), addOp("b", 5000, "x"))
 	is(0, 0)
-	do(t, m, entry.Header{Stamp: 1000, Capacity: 2}, adding("c", 5000, "x"))
+	applyNext(t, m, entry.Header{Stamp: 1000, Capacity: 2}, addOp("c", 5000, "x"))
 	is(0, 1)
-	do(t, m, entry.Header{Stamp: 1000, Capacity: 2}, removing("b"))
+	applyNext(t, m, entry.Header{Stamp: 1000, Capacity: 2}, removeOp("b"))
 	is(0, 1)
-	do(t, m, entry.Header{Stamp: 6000, Capacity: 2}, adding("d", 5000, "x"))
+	applyNext(t, m, entry.Header{Stamp: 6000, Capacity: 2}, addOp("d", 5000, "x"))
 	is(1, 1)
-	do(t, m, entry.Header{Stamp: 20000, Capacity: 2})
+	applyNext(t, m, entry.Header{Stamp: 20000, Capacity: 2})
 	is(2, 1)
 	none := wire.Condition{}
-	do(t, m, entry.Header{Stamp: 20000, Capacity: 2}, adding("e", 5000, "x"), storing("f", none), storing("g", none))
+	applyNext(t, m, entry.Header{Stamp: 20000, Capacity: 2}, addOp("e", 5000, "x"), storeOp("f", none), storeOp("g", none))
 	is(2, 2)
 	if records != 0 {
 		t.Errorf("a session was counted as %d records", records)
 	}
-	do(t, m, entry.Header{Stamp: 20000, Capacity: 2}, storing("h", none))
+	applyNext(t, m, entry.Header{Stamp: 20000, Capacity: 2}, storeOp("h", none))
 	is(2, 3)
 	if records != 1 {
 		t.Errorf("%d records were pushed out", records)

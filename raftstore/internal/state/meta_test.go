@@ -13,8 +13,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// metaOf gives a file's meta records, and changes them by f.
-func metaOf(t *testing.T, path string, f func(meta *bbolt.Bucket) error) (keys, values [][]byte) {
+// editMeta gives a file's meta records, and changes them by f.
+func editMeta(t *testing.T, path string, f func(meta *bbolt.Bucket) error) (keys, values [][]byte) {
 	t.Helper()
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true})
 	testutil.OK(t, err)
@@ -36,11 +36,11 @@ func metaOf(t *testing.T, path string, f func(meta *bbolt.Bucket) error) (keys, 
 // which the disk has changed would be believed, and undo what was acknowledged.
 func TestChangedMetaRecordIsFound(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
-	m := openAt(t, path, still)
-	do(t, m, entry.Header{Stamp: 1000}, adding("a", 5000, "data"), removing("b"))
+	m := openAt(t, path, manualFlush)
+	applyNext(t, m, entry.Header{Stamp: 1000}, addOp("a", 5000, "data"), removeOp("b"))
 	flush(t, m)
 	testutil.OK(t, m.Close())
-	keys, values := metaOf(t, path, func(*bbolt.Bucket) error { return nil })
+	keys, values := editMeta(t, path, func(*bbolt.Bucket) error { return nil })
 	if len(keys) < 3 {
 		t.Fatalf("the file has %d meta records", len(keys))
 	}
@@ -49,13 +49,13 @@ func TestChangedMetaRecordIsFound(t *testing.T) {
 		for at := range whole {
 			changed := bytes.Clone(whole)
 			changed[at] ^= 1 << (at % 8)
-			metaOf(t, path, func(b *bbolt.Bucket) error {
+			editMeta(t, path, func(b *bbolt.Bucket) error {
 				return errors.Join(b.Delete(key), b.Put(changed[:len(key)], changed[len(key):]))
 			})
 			if _, _, err := read(path); !errors.Is(err, boltfile.ErrDamaged) && !errors.Is(err, ErrForeign) {
 				t.Errorf("byte %d of %q is changed: %v", at, key, err)
 			}
-			metaOf(t, path, func(b *bbolt.Bucket) error {
+			editMeta(t, path, func(b *bbolt.Bucket) error {
 				return errors.Join(b.Delete(changed[:len(key)]), b.Put(key, values[i]))
 			})
 		}
@@ -66,23 +66,23 @@ func TestChangedMetaRecordIsFound(t *testing.T) {
 }
 
 // After the last stamp that an entry can have, others still take the time forward.
-func TestNoEntryEndsTime(t *testing.T) {
-	m := newMachine(t, still)
+func TestLogTimeAlwaysAdvances(t *testing.T) {
+	m := newMachine(t, manualFlush)
 	for i, want := range []uint64{entry.LastLeap, entry.LastLeap + entry.LeapStep, entry.LastLeap + 2*entry.LeapStep} {
-		do(t, m, entry.Header{Stamp: entry.LastStamp})
+		applyNext(t, m, entry.Header{Stamp: entry.LastStamp})
 		if stamp, _ := m.Clock(); stamp != want {
 			t.Errorf("after %d entries it is %d, want %d", i+1, stamp, want)
 		}
 	}
 }
 
-// TestStateFromTheEndOfTime: a state with a stamp that no log entry can have is not taken from another node: nothing
+// TestStateWithExcessiveTimestamp: a state with a stamp that no log entry can have is not taken from another node: nothing
 // could be stored in it.
-func TestStateFromTheEndOfTime(t *testing.T) {
+func TestStateWithExcessiveTimestamp(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
-	testutil.OK(t, openAt(t, path, still).Close())
+	testutil.OK(t, openAt(t, path, manualFlush).Close())
 	for stamp, ok := range map[uint64]bool{entry.LastStamp: true, entry.LastStamp + 1: false, 1<<64 - 1: false} {
-		metaOf(t, path, func(b *bbolt.Bucket) error { return putMeta(b, clockKey, appendIntegers(nil, stamp, 1, 1)) })
+		editMeta(t, path, func(b *bbolt.Bucket) error { return putMeta(b, clockKey, appendIntegers(nil, stamp, 1, 1)) })
 		if _, _, err := read(path); (err == nil) != ok {
 			t.Errorf("a stamp of %d: %v", stamp, err)
 		}

@@ -361,7 +361,7 @@ func TestAgainstModel(t *testing.T) {
 	for seed := range uint64(testutil.Times(1, 10)) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
 			g, want := newGenerator(seed), newModel()
-			m := newMachine(t, still)
+			m := newMachine(t, manualFlush)
 			var log [][]byte
 			for i := range 1500 {
 				h, ops := g.entry()
@@ -411,7 +411,7 @@ func TestAgainstModel(t *testing.T) {
 func TestDeterminism(t *testing.T) {
 	const seed = 42
 	g := newGenerator(seed)
-	calm, busy := newMachine(t, still), newMachine(t, still)
+	calm, busy := newMachine(t, manualFlush), newMachine(t, manualFlush)
 	var log [][]byte
 	for range 1000 {
 		h, ops := g.entry()

@@ -54,14 +54,14 @@ func (m *Machine) Get(in Space, id []byte, now uint64) (Data, bool, error) {
 
 // fetch reads the bytes of an item that was found, from memory or the file. It returns false if they are not there: the
 // item was removed meanwhile, or the file replaced, and with it the index. Then the caller looks again.
-func (m *Machine) fetch(f *finding, d *Data) (there bool, err error) {
+func (m *Machine) fetch(f *lookup, d *Data) (there bool, err error) {
 	if f.value != nil {
 		d.Bytes = dataOf(f.value)
 		return true, nil
 	}
 	x, value, err := readItem(f.db, sessionKey(f.expiry, f.seq))
 	if value != nil {
-		m.cache.keepRead(f.seq, value, f.lost)
+		m.cache.putIfUnchanged(f.seq, value, f.invalidations)
 		d.Bytes, d.Sealed = x.data, x.sealed // which the index may have of the record as it was before a Reseal
 		return true, nil
 	}
@@ -80,36 +80,36 @@ func (m *Machine) errMissing() error {
 }
 
 // A finding is what the index says of an id at one moment.
-type finding struct {
-	metadata        // seq is 0 when there is no item
-	size     uint32 // of the data
-	value    []byte // nil when it is only in the file
-	lost     uint64 // see cache.get
-	db       *bbolt.DB
-	err      error // of the machine
-	virtual  bool  // the record is computed, and has no data
+type lookup struct {
+	metadata             // seq is 0 when there is no item
+	size          uint32 // of the data
+	value         []byte // nil when it is only in the file
+	invalidations uint64 // see cache.get
+	db            *bbolt.DB
+	err           error // of the machine
+	virtual       bool  // the record is computed, and has no data
 }
 
-func (f *finding) data() Data {
+func (f *lookup) data() Data {
 	return Data{Size: int(f.size), Sealed: f.ring > 0, Expiry: f.expiry, Flags: f.flags, Version: versionOf(f.seq),
 		Type: f.kind}
 }
 
-func (m *Machine) locate(in Space, id []byte, now uint64) finding {
+func (m *Machine) locate(in Space, id []byte, now uint64) lookup {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.locateLocked(in, id, now)
 }
 
-func (m *Machine) locateLocked(in Space, id []byte, now uint64) finding {
-	f := finding{db: m.db, err: m.err}
+func (m *Machine) locateLocked(in Space, id []byte, now uint64) lookup {
+	f := lookup{db: m.db, err: m.err}
 	s := m.c.spaces[in]
 	if r := m.live(s, id, now); r != 0 {
 		x := s.index.at(r)
 		if f.metadata, f.size = x.metadata, x.size; f.place == onDisk {
-			f.value, f.lost = m.cache.get(f.seq)
+			f.value, f.invalidations = m.cache.get(f.seq)
 		} else {
-			f.value = s.fresh[r]
+			f.value = s.unflushed[r]
 		}
 	}
 	return f
@@ -120,7 +120,7 @@ func (m *Machine) live(s *space, id []byte, now uint64) ref {
 	if s == nil {
 		return 0
 	}
-	if r := s.index.find(id); r != 0 && !m.over(s, r) && (s.index.at(r).expiry > now || mutant.StampsOnly) {
+	if r := s.index.find(id); r != 0 && !m.expired(s, r) && (s.index.at(r).expiry > now || mutant.StampsOnly) {
 		return r
 	}
 	return 0
@@ -171,7 +171,7 @@ func (m *Machine) Expiring() int {
 	defer m.mu.RUnlock()
 	n := 0
 	for _, s := range m.c.spaces.all {
-		n += s.index.ending - m.c.protectedIn(s).ending
+		n += s.index.expiring - m.c.protectedIn(s).expiring
 	}
 	return n
 }
@@ -212,7 +212,7 @@ func (m *Machine) Bytes() uint64 {
 func (m *Machine) Plain() int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	n := m.c.plain() + m.c.deadPlain
+	n := m.c.plain() + m.c.plaintextGarbage
 	if m.c.staged != nil {
 		n += m.c.staged.plain()
 	}
@@ -242,8 +242,8 @@ func (m *Machine) Clock() (stamp, next uint64) {
 	if s, r := m.c.next(); r != 0 && s.index.at(r).expiry != never {
 		next = s.index.at(r).expiry
 	}
-	if s := m.c.staged; s != nil && (next == 0 || s.heard+stagedLife < next) {
-		next = s.heard + stagedLife
+	if s := m.c.staged; s != nil && (next == 0 || s.lastActive+stagedTTL < next) {
+		next = s.lastActive + stagedTTL
 	}
 	return m.c.stamp, next
 }

@@ -11,18 +11,18 @@ type Name struct {
 //
 // ending tells that a record has expired by now and not by the last stamp. Such a record is not there; for a
 // linearizable read, see Replica.Read in package replica.
-func (m *Machine) GetAll(names []Name, data bool, most int, now uint64) (all []Data, ending bool, err error) {
-	found, missing := make([]finding, len(names)), uint64(0)
+func (m *Machine) GetAll(names []Name, withData bool, maxBytes int, now uint64) (all []Data, expiryPending bool, err error) {
+	found, missing := make([]lookup, len(names)), uint64(0)
 	for {
-		if ending, err = m.locateAll(found, names, now); err != nil {
+		if expiryPending, err = m.locateAll(found, names, now); err != nil {
 			return nil, false, err
 		}
-		all, gone, err := m.fetchAll(found, data, most)
+		all, gone, err := m.fetchAll(found, withData, maxBytes)
 		switch {
 		case err != nil:
 			return nil, false, err
 		case gone == nil:
-			return all, ending, nil
+			return all, expiryPending, nil
 		case gone.seq != 0 && gone.seq == missing:
 			return nil, false, m.errMissing()
 		}
@@ -31,7 +31,7 @@ func (m *Machine) GetAll(names []Name, data bool, most int, now uint64) (all []D
 }
 
 // locateAll finds all items at one moment.
-func (m *Machine) locateAll(found []finding, names []Name, now uint64) (ending bool, err error) {
+func (m *Machine) locateAll(found []lookup, names []Name, now uint64) (expiryPending bool, err error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	for i, name := range names {
@@ -40,25 +40,25 @@ func (m *Machine) locateAll(found []finding, names []Name, now uint64) (ending b
 			continue
 		}
 		found[i] = m.locateLocked(name.In, name.ID, now)
-		ending = ending || found[i].seq == 0 && m.live(m.c.spaces[name.In], name.ID, 0) != 0
+		expiryPending = expiryPending || found[i].seq == 0 && m.live(m.c.spaces[name.In], name.ID, 0) != 0
 	}
-	return ending, m.err
+	return expiryPending, m.err
 }
 
 // fetchAll reads the bytes of what was found. gone is what was removed meanwhile, nil if all is there.
-func (m *Machine) fetchAll(found []finding, data bool, most int) (all []Data, gone *finding, err error) {
+func (m *Machine) fetchAll(found []lookup, withData bool, maxBytes int) (all []Data, gone *lookup, err error) {
 	all = make([]Data, len(found))
 	for i := range found {
 		f, d := &found[i], &all[i]
 		if f.seq == 0 {
 			continue
 		}
-		if *d = f.data(); !data || f.virtual {
+		if *d = f.data(); !withData || f.virtual {
 			continue
 		}
-		if most -= int(f.size); most < 0 && len(found) > 1 {
+		if maxBytes -= int(f.size); maxBytes < 0 && len(found) > 1 {
 			d.LeftOut = true
-			most += int(f.size)
+			maxBytes += int(f.size)
 			continue
 		}
 		if there, err := m.fetch(f, d); !there || err != nil {

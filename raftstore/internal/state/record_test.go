@@ -52,7 +52,7 @@ func TestChangedDataAreNotServed(t *testing.T) {
 	key := sessionKey(1<<60, 7)
 	id, data := []byte("the id"), []byte("data that are there once")
 	path := writeFile(t, key, recordOf(key, makeValue(item{id: id, data: data})))
-	m, err := Open(path, still)
+	m, err := Open(path, manualFlush)
 	testutil.OK(t, err)
 	if got, ok, err := m.Get(Sessions, id, 0); !ok || err != nil || !bytes.Equal(got.Bytes, data) {
 		t.Fatalf("before: %q, %v, %v", got.Bytes, ok, err)
@@ -66,7 +66,7 @@ func TestChangedDataAreNotServed(t *testing.T) {
 		t.Errorf("after: %q, %v, %v; want %v", got.Bytes, ok, err, boltfile.ErrDamaged)
 	}
 	testutil.OK(t, m.Close())
-	if m, err := Open(path, still); !errors.Is(err, boltfile.ErrDamaged) {
+	if m, err := Open(path, manualFlush); !errors.Is(err, boltfile.ErrDamaged) {
 		t.Errorf("opened again: %v, want %v", err, boltfile.ErrDamaged)
 		if m != nil {
 			m.Close()

@@ -16,7 +16,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-func staging(id string, records ...backup.Record) entry.Op {
+func stageOp(id string, records ...backup.Record) entry.Op {
 	op := entry.Op{Kind: entry.Stage, Identity: identity(), ID: []byte(id)}
 	for i := range records {
 		op.Data = records[i].Append(op.Data)
@@ -24,12 +24,12 @@ func staging(id string, records ...backup.Record) entry.Op {
 	return op
 }
 
-func replacing(id string, count uint64, discard bool) entry.Op {
+func replaceOp(id string, count uint64, discard bool) entry.Op {
 	return entry.Op{Kind: entry.Replace, Identity: identity(), ID: []byte(id),
 		Data: entry.AppendReplace(nil, count, discard)}
 }
 
-func clearing(kind entry.Kind) entry.Op { return entry.Op{Kind: kind, Identity: identity()} }
+func clearOp(kind entry.Kind) entry.Op { return entry.Op{Kind: kind, Identity: identity()} }
 
 // inFile counts the sessions in a machine's file, whatever their generation.
 func inFile(t *testing.T, m *Machine) (n int) {
@@ -43,38 +43,38 @@ func inFile(t *testing.T, m *Machine) (n int) {
 
 // What has expired does not stand in the way of a restore while there is more of it than one entry drops.
 func TestRestoreOverExpired(t *testing.T) {
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	var ops []entry.Op
-	for i := range 4 * dropAtOnce {
-		ops = append(ops, adding(fmt.Sprint(i), 1000, "data"))
+	for i := range 4 * maxDropsPerEntry {
+		ops = append(ops, addOp(fmt.Sprint(i), 1000, "data"))
 	}
-	do(t, m, at(1), ops...)
+	applyNext(t, m, at(1), ops...)
 	if !m.Live(1000) || m.Live(1001) {
 		t.Errorf("live at the end of their time: %v, after it: %v", m.Live(1000), m.Live(1001))
 	}
-	do(t, m, at(5000), staging("one"))
-	if s := do(t, m, at(5000), replacing("one", 0, false)); s[0] != wire.OK || m.Len() != 0 {
+	applyNext(t, m, at(5000), stageOp("one"))
+	if s := applyNext(t, m, at(5000), replaceOp("one", 0, false)); s[0] != wire.OK || m.Len() != 0 {
 		t.Errorf("%v, %d are there", s[0], m.Len())
 	}
 }
 
 // TestClearSessions: all sessions are gone with one entry, wherever their data are, and later from the file too.
 func TestClearSessions(t *testing.T) {
-	m := newMachine(t, still)
-	const many = 2*sweepKeys + 100
+	m := newMachine(t, manualFlush)
+	const many = 2*maxSweepDeletes + 100
 	var ops []entry.Op
 	for i := range many {
-		ops = append(ops, adding(fmt.Sprint("in the file ", i), 60_000, "data"))
+		ops = append(ops, addOp(fmt.Sprint("in the file ", i), 60_000, "data"))
 	}
-	do(t, m, entry.Header{Stamp: 1}, ops...)
+	applyNext(t, m, entry.Header{Stamp: 1}, ops...)
 	flush(t, m)
-	do(t, m, entry.Header{Stamp: 1}, adding("removed", 60_000, "data"), removing("removed"),
-		adding("in memory", 60_000, "data"))
-	s := do(t, m, entry.Header{Stamp: 2}, staging("one"), replacing("one", 0, false))
+	applyNext(t, m, entry.Header{Stamp: 1}, addOp("removed", 60_000, "data"), removeOp("removed"),
+		addOp("in memory", 60_000, "data"))
+	s := applyNext(t, m, entry.Header{Stamp: 2}, stageOp("one"), replaceOp("one", 0, false))
 	if s[1] != Occupied || m.Len() != many+1 {
 		t.Fatalf("%v, %d sessions", s, m.Len())
 	}
-	s = do(t, m, entry.Header{Stamp: 2}, clearing(entry.ClearSessions), adding("in memory", 60_000, "new"))
+	s = applyNext(t, m, entry.Header{Stamp: 2}, clearOp(entry.ClearSessions), addOp("in memory", 60_000, "new"))
 	if s[0] != wire.OK || s[1] != wire.OK || m.Len() != 1 || have(t, m, "in the file 7") ||
 		get(t, m, "in memory") != "new" {
 		t.Fatalf("%v, %d sessions", s, m.Len())
@@ -82,8 +82,8 @@ func TestClearSessions(t *testing.T) {
 	for range 2 { // the second life begins in the middle
 		m.sweep()
 		flush(t, m)
-		if m.held != 0 || m.dirty.bytes != 0 {
-			t.Errorf("%d bytes are held, %d to be written", m.held, m.dirty.bytes)
+		if m.unflushedBytes != 0 || m.dirty.bytes != 0 {
+			t.Errorf("%d bytes are held, %d to be written", m.unflushedBytes, m.dirty.bytes)
 		}
 		if n := inFile(t, m); n <= 1 {
 			t.Errorf("%d sessions in the file already", n)
@@ -93,7 +93,7 @@ func TestClearSessions(t *testing.T) {
 			t.Fatalf("%d sessions after a start", m.Len())
 		}
 	}
-	for m.c.dead {
+	for m.c.hasGarbage {
 		m.sweep()
 		flush(t, m)
 	}
@@ -104,19 +104,19 @@ func TestClearSessions(t *testing.T) {
 
 // TestReplaceWhileFlushing: what a flush is writing when all is given up is deleted by the next one.
 func TestReplaceWhileFlushing(t *testing.T) {
-	m := newMachine(t, still)
-	do(t, m, entry.Header{Stamp: 1}, adding("x", 60_000, "data"))
+	m := newMachine(t, manualFlush)
+	applyNext(t, m, entry.Header{Stamp: 1}, addOp("x", 60_000, "data"))
 	m.mu.Lock()
-	set := m.take()
+	set := m.takeFlushSet()
 	m.mu.Unlock()
-	do(t, m, entry.Header{Stamp: 1}, clearing(entry.ClearSessions))
+	applyNext(t, m, entry.Header{Stamp: 1}, clearOp(entry.ClearSessions))
 	testutil.OK(t, set.commit(m.db, m.path))
 	m.mu.Lock()
-	m.settle(set)
+	m.finishFlush(set)
 	m.mu.Unlock()
 	flush(t, m)
-	if n := inFile(t, m); n != 0 || m.held != 0 {
-		t.Errorf("%d sessions in the file, %d bytes held", n, m.held)
+	if n := inFile(t, m); n != 0 || m.unflushedBytes != 0 {
+		t.Errorf("%d sessions in the file, %d bytes held", n, m.unflushedBytes)
 	}
 }
 
@@ -124,35 +124,35 @@ func TestReplaceWhileFlushing(t *testing.T) {
 // that is deleted after that does not come back.
 func TestResealWhileFlushing(t *testing.T) {
 	for _, erased := range []bool{false, true} {
-		m := newMachine(t, still)
-		do(t, m, at(1), storing("key", wire.Condition{}))
+		m := newMachine(t, manualFlush)
+		applyNext(t, m, at(1), storeOp("key", wire.Condition{}))
 		before, _, err := m.Have(Records, []byte("key"), 0)
 		testutil.OK(t, err)
 		reseal := func(data string) {
 			t.Helper()
-			op := storing("key", wire.Condition{If: wire.IfVersion, Version: before.Version})
+			op := storeOp("key", wire.Condition{If: wire.IfVersion, Version: before.Version})
 			op.Keep, op.Reseal, op.Data = true, true, []byte(data)
-			if s := do(t, m, at(1), op); s[0] != wire.OK {
+			if s := applyNext(t, m, at(1), op); s[0] != wire.OK {
 				t.Errorf("sealed anew: %v", s[0])
 			}
 		}
 		m.mu.Lock()
-		set := m.take()
+		set := m.takeFlushSet()
 		m.mu.Unlock()
 		reseal("while it is written")
 		testutil.OK(t, set.commit(m.db, m.path))
 		m.mu.Lock()
-		m.settle(set)
+		m.finishFlush(set)
 		m.mu.Unlock()
 		reseal("in memory")
 		flush(t, m)
 		reseal("and from the file")
 		if erased {
-			do(t, m, at(1), entry.Op{Kind: entry.Erase, Identity: identity(), ID: []byte("key")})
+			applyNext(t, m, at(1), entry.Op{Kind: entry.Erase, Identity: identity(), ID: []byte("key")})
 		}
 		flush(t, m)
-		if m.held != 0 || m.dirty.bytes != 0 {
-			t.Errorf("%d bytes are held, %d to be written", m.held, m.dirty.bytes)
+		if m.unflushedBytes != 0 || m.dirty.bytes != 0 {
+			t.Errorf("%d bytes are held, %d to be written", m.unflushedBytes, m.dirty.bytes)
 		}
 		m = reopen(t, m)
 		d, there, err := m.Get(Records, []byte("key"), 0)
@@ -166,56 +166,56 @@ func TestResealWhileFlushing(t *testing.T) {
 
 // TestRestoreThatStops: its sessions are given up after a while, and an idle leader hears when that is due.
 func TestRestoreThatStops(t *testing.T) {
-	m := newMachine(t, still)
-	do(t, m, entry.Header{Stamp: 1000}, staging("r"),
-		staging("r", backup.Record{Expiry: 1 << 40, ID: []byte("x"), Data: []byte("data")}))
-	if _, next := m.Clock(); next != 1000+stagedLife || m.Len() != 0 || m.held == 0 {
-		t.Errorf("the next entry is due at %d; %d sessions, %d bytes held", next, m.Len(), m.held)
+	m := newMachine(t, manualFlush)
+	applyNext(t, m, entry.Header{Stamp: 1000}, stageOp("r"),
+		stageOp("r", backup.Record{Expiry: 1 << 40, ID: []byte("x"), Data: []byte("data")}))
+	if _, next := m.Clock(); next != 1000+stagedTTL || m.Len() != 0 || m.unflushedBytes == 0 {
+		t.Errorf("the next entry is due at %d; %d sessions, %d bytes held", next, m.Len(), m.unflushedBytes)
 	}
-	do(t, m, entry.Header{Stamp: 1000 + stagedLife})
-	if _, next := m.Clock(); next != 0 || m.held != 0 {
-		t.Errorf("the next entry is due at %d, %d bytes are held", next, m.held)
+	applyNext(t, m, entry.Header{Stamp: 1000 + stagedTTL})
+	if _, next := m.Clock(); next != 0 || m.unflushedBytes != 0 {
+		t.Errorf("the next entry is due at %d, %d bytes are held", next, m.unflushedBytes)
 	}
-	if s := do(t, m, entry.Header{}, replacing("r", 1, true)); s[0] != wire.NotOK {
+	if s := applyNext(t, m, entry.Header{}, replaceOp("r", 1, true)); s[0] != wire.NotOK {
 		t.Errorf("a restore that was given up ended with %v", s[0])
 	}
 }
 
 // TestRestoredSessionsExpire: by the log's time, and none lives longer than one that was added.
 func TestRestoredSessionsExpire(t *testing.T) {
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	week := uint64(wire.MaxTimeout.Milliseconds())
-	do(t, m, entry.Header{Stamp: 1000}, staging("r"), staging("r",
+	applyNext(t, m, entry.Header{Stamp: 1000}, stageOp("r"), stageOp("r",
 		backup.Record{Expiry: 1000, ID: []byte("over"), Data: []byte("data")},
 		backup.Record{Expiry: 2000, ID: []byte("soon"), Data: []byte("data")},
 		backup.Record{Expiry: 1 << 60, ID: []byte("never"), Data: []byte("data")}))
-	if s := do(t, m, entry.Header{Stamp: 1500}, replacing("r", 3, false)); s[0] != wire.OK || m.Len() != 2 {
+	if s := applyNext(t, m, entry.Header{Stamp: 1500}, replaceOp("r", 3, false)); s[0] != wire.OK || m.Len() != 2 {
 		t.Fatalf("%v, %d sessions", s[0], m.Len())
 	}
-	do(t, m, entry.Header{Stamp: 2000})
+	applyNext(t, m, entry.Header{Stamp: 2000})
 	if _, next := m.Clock(); next != 1000+week || m.Len() != 1 {
 		t.Errorf("%d sessions, the next expires at %d", m.Len(), next)
 	}
 }
 
-// TestRestoreBesideSweep: a restore begins while the file is searched for what an earlier flush has left. Its sessions
+// TestRestoreDuringSweep: a restore begins while the file is searched for what an earlier flush has left. Its sessions
 // are of a generation that the search does not know.
-func TestRestoreBesideSweep(t *testing.T) {
-	m := newMachine(t, still)
-	do(t, m, entry.Header{Stamp: 1}, adding("old", 60_000, "data"))
+func TestRestoreDuringSweep(t *testing.T) {
+	m := newMachine(t, manualFlush)
+	applyNext(t, m, entry.Header{Stamp: 1}, addOp("old", 60_000, "data"))
 	flush(t, m)
-	do(t, m, entry.Header{Stamp: 1}, clearing(entry.ClearSessions))
+	applyNext(t, m, entry.Header{Stamp: 1}, clearOp(entry.ClearSessions))
 	s := m.beginSweep()
-	do(t, m, entry.Header{Stamp: 1}, staging("two"),
-		staging("two", backup.Record{Expiry: 1 << 40, ID: []byte("x"), Data: []byte("data")}))
+	applyNext(t, m, entry.Header{Stamp: 1}, stageOp("two"),
+		stageOp("two", backup.Record{Expiry: 1 << 40, ID: []byte("x"), Data: []byte("data")}))
 	flush(t, m)
-	m.endSweep(s, s.look())
+	m.endSweep(s, s.scan())
 	flush(t, m)
-	do(t, m, entry.Header{Stamp: 1}, replacing("two", 1, false))
+	applyNext(t, m, entry.Header{Stamp: 1}, replaceOp("two", 1, false))
 	if got := get(t, m, "x"); got != "data" {
 		t.Errorf("the restored session has %q", got)
 	}
-	for m.c.dead {
+	for m.c.hasGarbage {
 		m.sweep()
 	}
 	flush(t, m)
@@ -227,8 +227,8 @@ func TestRestoreBesideSweep(t *testing.T) {
 // TestBackupOfDamaged: the record of the generations in use is damaged while the machine runs. The backup ends with an
 // error, not without the sessions.
 func TestBackupOfDamaged(t *testing.T) {
-	m := newMachine(t, still)
-	do(t, m, entry.Header{Stamp: 1}, clearing(entry.ClearSessions), adding("x", 60_000, "data"))
+	m := newMachine(t, manualFlush)
+	applyNext(t, m, entry.Header{Stamp: 1}, clearOp(entry.ClearSessions), addOp("x", 60_000, "data"))
 	flush(t, m)
 	err := m.db.Update(func(tx *bbolt.Tx) error {
 		meta := tx.Bucket(metaBucket)

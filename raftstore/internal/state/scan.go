@@ -32,7 +32,7 @@ type scanTable struct {
 }
 
 // A scanLink is where a record stands in its bucket.
-type scanLink struct{ next, before ref } // before is 0 for the first
+type scanLink struct{ next, prev ref } // before is 0 for the first
 
 func newScanOrder() *scanOrder {
 	o := new(scanOrder)
@@ -70,7 +70,7 @@ func (o *scanOrder) insert(x *index, r ref, id []byte) {
 func (o *scanOrder) push(first *ref, r ref) {
 	*o.at(r) = scanLink{next: *first}
 	if *first != 0 {
-		o.at(*first).before = r
+		o.at(*first).prev = r
 	}
 	*first = r
 }
@@ -95,18 +95,18 @@ func (o *scanOrder) remove(r ref, id []byte) {
 	t.n--
 	l := *o.at(r)
 	if l.next != 0 {
-		o.at(l.next).before = l.before
+		o.at(l.next).prev = l.prev
 	}
-	if l.before != 0 {
-		o.at(l.before).next = l.next
+	if l.prev != 0 {
+		o.at(l.prev).next = l.next
 	} else {
 		t.buckets[t.number(hash)] = l.next
 	}
 }
 
 const (
-	// scanMost limits the records that an ordinary step examines, apart from those in its last bucket.
-	scanMost = 10_000
+	// maxScanRecords limits the records that an ordinary step examines, apart from those in its last bucket.
+	maxScanRecords = 10_000
 	// emptyBuckets is how many buckets without a record take as long as one with some.
 	emptyBuckets = 64
 )
@@ -115,7 +115,7 @@ const (
 // false, scan stops after the current bucket.
 func (x *index) scan(cursor uint64, count int, f func(*session, []byte) bool) (next uint64) {
 	o, from := x.scans, cursor<<(64-scanorder.CursorBits)
-	left := emptyBuckets * min(max(count, 1), scanMost)
+	left := emptyBuckets * min(max(count, 1), maxScanRecords)
 	if count == scanorder.All {
 		left = emptyBuckets * scanorder.MaxExamined
 	}
@@ -185,8 +185,8 @@ func (m *Machine) Counts(now uint64) (all [wire.Databases]store.Count) {
 			continue
 		}
 		protected := m.c.protectedIn(s)
-		n.Records, n.Expiring = uint64(m.c.flushable(s)), uint64(s.index.ending-protected.ending)
-		if left := int64(s.index.ends - protected.ends - n.Expiring*now); left > 0 {
+		n.Records, n.Expiring = uint64(m.c.flushable(s)), uint64(s.index.expiring-protected.expiring)
+		if left := int64(s.index.expirySum - protected.expirySum - n.Expiring*now); left > 0 {
 			n.Left = time.Duration(uint64(left)/n.Expiring) * time.Millisecond
 		}
 	}

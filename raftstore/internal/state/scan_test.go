@@ -13,9 +13,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestScanGoesOnElsewhere: what is there from the first step to the last is found when two nodes answer by turns,
+// TestScanContinuesOnAnotherNode: what is there from the first step to the last is found when two nodes answer by turns,
 // though they have got their records in another order and have others besides, and while records come and go.
-func TestScanGoesOnElsewhere(t *testing.T) {
+func TestScanContinuesOnAnotherNode(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for _, size := range []int{0, 1, 9, 700, testutil.Times(1500, 20_000)} {
 		here, there := newIndex(), newIndex()
@@ -65,12 +65,12 @@ func TestScanGoesOnElsewhere(t *testing.T) {
 }
 
 func TestCounts(t *testing.T) {
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	put := func(db uint8, key string, timeout time.Duration) {
 		p := entry.Part{Part: wire.Part{Do: wire.DoStore, DB: db, Key: []byte(key)}}
 		p.Timeout = timeout
 		op := entry.Op{Kind: entry.Change, Identity: identity(), Data: entry.AppendPart(nil, &p)}
-		if got := do(t, m, entry.Header{Stamp: 1000, Version: 10}, op); got[0] != wire.OK {
+		if got := applyNext(t, m, entry.Header{Stamp: 1000, Version: 10}, op); got[0] != wire.OK {
 			t.Fatal(got)
 		}
 	}

@@ -99,12 +99,12 @@ func TestSealedSessions(t *testing.T) {
 
 // Records that are sealed anew together are not large together, however large each is; all get their turn.
 func TestNotSealedWithIsBounded(t *testing.T) {
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	const records = 5
 	for i := range records {
-		op := storing(string(rune('a'+i)), wire.Condition{})
-		op.Data = make([]byte, togetherBytes-1)
-		do(t, m, at(1), op)
+		op := storeOp(string(rune('a'+i)), wire.Condition{})
+		op.Data = make([]byte, resealBatchBytes-1)
+		applyNext(t, m, at(1), op)
 	}
 	var all []string
 	for from, begun := uint64(0), false; !begun || from > 0; begun = true {

@@ -30,10 +30,10 @@ func (m *Machine) Stream() (size int64, r io.ReadCloser, err error) {
 
 // stream flushes the state, and gives what write makes of it in one read transaction, and the file's size. On a full
 // disk that is an error if all is needed.
-func (m *Machine) stream(all bool, write func(*bbolt.Tx, io.Writer) error) (size int64, r io.ReadCloser, err error) {
+func (m *Machine) stream(mustBeCurrent bool, write func(*bbolt.Tx, io.Writer) error) (size int64, r io.ReadCloser, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if err := m.flushUnlessFull(); err != nil && (all || !errors.Is(err, errBehind)) {
+	if err := m.flushUnlessFull(); err != nil && (mustBeCurrent || !errors.Is(err, errBehind)) {
 		return 0, nil, err
 	}
 	return m.openStream(write)
@@ -82,8 +82,8 @@ func (s *stream) Close() error {
 	return nil
 }
 
-// breakStreams ends all streams, so that the file can be closed.
-func (m *Machine) breakStreams() {
+// closeStreams ends all streams, so that the file can be closed.
+func (m *Machine) closeStreams() {
 	m.mu.Lock()
 	var open []*stream
 	for s := range m.streams {
@@ -109,14 +109,14 @@ func (m *Machine) Install(received string) error {
 	m.mu.Lock()
 	m.replacing = true
 	m.mu.Unlock()
-	m.breakStreams()
+	m.closeStreams()
 	m.stopCompacting()
 
 	m.flushMu.Lock()
 	defer m.flushMu.Unlock()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	defer m.room.Broadcast()
+	defer m.progress.Broadcast()
 	m.replacing = false
 	if m.err != nil {
 		return m.err
@@ -125,8 +125,8 @@ func (m *Machine) Install(received string) error {
 		m.err = fmt.Errorf("install received state: %w", err)
 		return m.err
 	}
-	m.c, m.dirty, m.held, m.flushed = c, changes{}, 0, c.applied
-	m.swept = nil
+	m.c, m.dirty, m.unflushedBytes, m.flushed = c, changes{}, 0, c.applied
+	m.sweepCursor = nil
 	m.resetCheckpoints()
 	m.abortAudit(errAuditOvertaken)
 	m.cache.clear()
@@ -134,7 +134,7 @@ func (m *Machine) Install(received string) error {
 }
 
 // A receipt is the content of a received file that Check has read, for Install, which may find the file renamed.
-type receipt struct {
+type verifiedSnapshot struct {
 	file os.FileInfo
 	c    contents
 }
@@ -142,7 +142,7 @@ type receipt struct {
 // Check tells whether a received file can be installed as the snapshot of a log entry. What it reads is kept for the
 // Install that follows.
 func (m *Machine) Check(received string, index uint64) error {
-	m.receipt.Store(nil)
+	m.verified.Store(nil)
 	fi, err := os.Stat(received)
 	if err != nil {
 		return err
@@ -157,7 +157,7 @@ func (m *Machine) Check(received string, index uint64) error {
 	if err := m.checkHistory(&c); err != nil {
 		return err
 	}
-	m.receipt.Store(&receipt{fi, c})
+	m.verified.Store(&verifiedSnapshot{fi, c})
 	return nil
 }
 
@@ -171,7 +171,7 @@ func readReceived(path string) (contents, error) {
 
 // receive returns the content of a received file. Normally Check has read the file already.
 func (m *Machine) receive(received string) (contents, error) {
-	r := m.receipt.Swap(nil)
+	r := m.verified.Swap(nil)
 	if fi, err := os.Stat(received); err == nil && r != nil &&
 		os.SameFile(fi, r.file) && fi.Size() == r.file.Size() && fi.ModTime().Equal(r.file.ModTime()) {
 		return r.c, nil

@@ -20,17 +20,17 @@ import (
 )
 
 // copied is a copy of the state, and the applied index when it was asked for.
-type copied struct {
+type takenSnapshot struct {
 	asked uint64
 	bytes []byte
 }
 
 // checkCopy installs a copy, applies the rest of the log to it, and compares the state with the one that is wanted.
-func checkCopy(t *testing.T, s copied, log [][]byte, results [][]entry.Result, want string) {
+func checkCopy(t *testing.T, s takenSnapshot, log [][]byte, results [][]entry.Result, want string) {
 	t.Helper()
-	other := newMachine(t, still)
-	do(t, other, at(1), adding("of its own", 1000, "data"))
-	testutil.OK(t, restore(other, s.bytes))
+	other := newMachine(t, manualFlush)
+	applyNext(t, other, at(1), addOp("of its own", 1000, "data"))
+	testutil.OK(t, installSnapshot(other, s.bytes))
 	from, _ := other.Applied()
 	if from < s.asked {
 		t.Fatalf("the copy holds %d, and was asked for at %d", from, s.asked)
@@ -50,7 +50,7 @@ func checkCopy(t *testing.T, s copied, log [][]byte, results [][]entry.Result, w
 		t.Fatalf("the two differ\n%.2000s\n%.2000s", got, want)
 	}
 	other.Close()
-	if other = openAt(t, other.path, still); dump(t, other) != want {
+	if other = openAt(t, other.path, manualFlush); dump(t, other) != want {
 		t.Fatal("another state after reopening")
 	}
 }
@@ -69,7 +69,7 @@ func TestCopyUnderApply(t *testing.T) {
 	results := make([][]entry.Result, entries)
 	var wg sync.WaitGroup
 	stop := make(chan struct{})
-	snapshots := make(chan copied, 1000)
+	snapshots := make(chan takenSnapshot, 1000)
 	wg.Go(func() {
 		for {
 			select {
@@ -79,7 +79,7 @@ func TestCopyUnderApply(t *testing.T) {
 			}
 			asked, _ := m.Applied()
 			select {
-			case snapshots <- copied{asked, streamed(t, m)}:
+			case snapshots <- takenSnapshot{asked, snapshotBytes(t, m)}:
 			default:
 			}
 		}
@@ -107,17 +107,17 @@ func TestCopyUnderApply(t *testing.T) {
 
 // What is not a whole state file must not take the place of one.
 func TestInstallRefuses(t *testing.T) {
-	donor := newMachine(t, still)
-	do(t, donor, at(1), adding("a", 1000, "data"))
-	good := streamed(t, donor)
+	donor := newMachine(t, manualFlush)
+	applyNext(t, donor, at(1), addOp("a", 1000, "data"))
+	good := snapshotBytes(t, donor)
 	other := filepath.Join(t.TempDir(), "bolt")
 	db, err := boltfile.Open(other) // a bbolt file with nothing in it
 	testutil.OK(t, err)
 	db.Close()
 	empty, err := os.ReadFile(other)
 	testutil.OK(t, err)
-	m := newMachine(t, still)
-	do(t, m, at(1), adding("mine", 1000, "data"))
+	m := newMachine(t, manualFlush)
+	applyNext(t, m, at(1), addOp("mine", 1000, "data"))
 	for name, r := range map[string][]byte{
 		"nothing":       nil,
 		"half":          good[:len(good)/2],
@@ -125,7 +125,7 @@ func TestInstallRefuses(t *testing.T) {
 		"text":          []byte("this is no state"),
 		"another bbolt": empty,
 	} {
-		if err := restore(m, r); err == nil {
+		if err := installSnapshot(m, r); err == nil {
 			t.Errorf("%s was installed", name)
 		}
 		if get(t, m, "mine") != "data" {
@@ -135,9 +135,9 @@ func TestInstallRefuses(t *testing.T) {
 	if err := m.Install(filepath.Join(t.TempDir(), "missing")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a missing file: %v", err)
 	}
-	do(t, m, at(1), adding("more", 1000, "data"))
+	applyNext(t, m, at(1), addOp("more", 1000, "data"))
 	flush(t, m)
-	if err := restore(m, good); err != nil || get(t, m, "a") != "data" || m.Len() != 1 {
+	if err := installSnapshot(m, good); err != nil || get(t, m, "a") != "data" || m.Len() != 1 {
 		t.Errorf("%v, %d sessions", err, m.Len())
 	}
 }
@@ -146,12 +146,12 @@ func TestInstallRefuses(t *testing.T) {
 func TestInstallFails(t *testing.T) {
 	failed := make(chan error, 10)
 	m := newMachine(t, Options{FlushInterval: time.Millisecond, Failed: func(err error) { failed <- err }})
-	do(t, m, at(1), adding("a", 1000, "data"))
-	good := streamed(t, m)
+	applyNext(t, m, at(1), addOp("a", 1000, "data"))
+	good := snapshotBytes(t, m)
 	// A directory can't be replaced by a file.
 	testutil.OK(t, os.Remove(m.path))
 	testutil.OK(t, os.Mkdir(m.path, 0o700))
-	if err := restore(m, good); err == nil {
+	if err := installSnapshot(m, good); err == nil {
 		t.Fatal("installed")
 	}
 	if err := <-failed; err == nil {
@@ -177,10 +177,10 @@ func TestInstallFails(t *testing.T) {
 func TestFailedWrite(t *testing.T) {
 	failed := make(chan error, 10)
 	m := newMachine(t, Options{FlushInterval: time.Millisecond, Failed: func(err error) { failed <- err }})
-	do(t, m, at(1), adding("old", 1000, "data"))
+	applyNext(t, m, at(1), addOp("old", 1000, "data"))
 	flush(t, m)
 	m.db.Close()
-	do(t, m, at(1), adding("new", 1000, "data"))
+	applyNext(t, m, at(1), addOp("new", 1000, "data"))
 	why := <-failed
 	if why == nil || !strings.Contains(why.Error(), m.path) {
 		t.Errorf("Failed was told %v", why)
@@ -221,7 +221,7 @@ func TestDiskFullChild(t *testing.T) {
 	failed := make(chan error, 10)
 	path := filepath.Join(dir, "state.db")
 	m := openAt(t, path, Options{FlushInterval: 20 * time.Millisecond, Failed: func(err error) { failed <- err }})
-	do(t, m, at(1), adding("old", 1000, "data"))
+	applyNext(t, m, at(1), addOp("old", 1000, "data"))
 	flush(t, m)
 	held, _ := m.Flushed()
 	fi, err := os.Stat(path)
@@ -230,7 +230,7 @@ func TestDiskFullChild(t *testing.T) {
 	testutil.OK(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: limit, Max: limit}))
 	for i := 0; ; i++ {
 		index, _ := m.Applied()
-		e := encode(at(1), adding(fmt.Sprint(i), 1000, string(make([]byte, 30000))))
+		e := encode(at(1), addOp(fmt.Sprint(i), 1000, string(make([]byte, 30000))))
 		if _, err := m.Apply(index+1, 1, e); err != nil {
 			break
 		}
@@ -248,7 +248,7 @@ func TestDiskFullChild(t *testing.T) {
 		t.Error("read")
 	}
 	m.Close()
-	m = openAt(t, path, still)
+	m = openAt(t, path, manualFlush)
 	if now, _ := m.Applied(); now < held || get(t, m, "old") != "data" {
 		t.Errorf("the file holds %d, and held %d before", now, held)
 	}

@@ -29,14 +29,14 @@ func (in Space) DB() uint8 { return uint8(in - Records) }
 type space struct {
 	generation uint64 // see generationOf
 	index      *index
-	fresh      map[ref][]byte // the values of items that are not in the file yet
+	unflushed  map[ref][]byte // the values of items that are not in the file yet
 	sealedBy   [256]int       // how many items each ring has sealed, see ringNumbers
 
 	internal map[string][]byte // the values of all internal records, by key; see internal.go
 }
 
 func newSpace(at Space, generation uint64) *space {
-	s := &space{generation: generation, index: newIndex(), fresh: make(map[ref][]byte),
+	s := &space{generation: generation, index: newIndex(), unflushed: make(map[ref][]byte),
 		internal: make(map[string][]byte)}
 	if at != Sessions {
 		s.index.scans = newScanOrder()
@@ -111,9 +111,9 @@ func first(of []*space, next func(*index) ref) (in *space, r ref) {
 	return in, r
 }
 
-// leastWorth gives the item that goes first when there is no room: a session as long as there is one, whose loss costs
+// evictionCandidate gives the item that goes first when there is no room: a session as long as there is one, whose loss costs
 // a handshake. A record may be a lock, which somebody counts on, however soon it expires.
-func (c *contents) leastWorth() (in *space, r ref) {
+func (c *contents) evictionCandidate() (in *space, r ref) {
 	s := &c.spaces
 	if r := s[Sessions].index.next(); r != 0 {
 		return s[Sessions], r
@@ -153,9 +153,9 @@ const never = math.MaxUint64
 // record's version. The numbers begin anew after 65535. Apply waits where the file may still have items of the
 // generation that had a number before: they would be there again after a restart.
 const (
-	generationBits = 16
-	allGenerations = 1 << generationBits
-	fewGenerations = allGenerations / 2 // more than one log entry begins
+	generationBits     = 16
+	allGenerations     = 1 << generationBits
+	minFreeGenerations = allGenerations / 2 // more than one log entry begins
 )
 
 func generationOf(seq uint64) uint64 { return seq >> (64 - generationBits) }
@@ -168,39 +168,39 @@ func versionOf(seq uint64) uint64 { return seq << generationBits >> generationBi
 const versionsPerMs = 32
 
 const (
-	lastPassed = 1 << 42                            // ms since 1970, in 2109; half of all versions are left then
-	lastSeq    = lastPassed * versionsPerMs * 3 / 2 // that a file may have; a cluster never stores so much
+	maxVersionTime = 1 << 42                                // ms since 1970, in 2109; half of all versions are left then
+	maxSeq         = maxVersionTime * versionsPerMs * 3 / 2 // that a file may have; a cluster never stores so much
 )
 
-// passVersions leaves out the versions that other states may have given to records before the log's present time: one
+// syncVersionsToTime leaves out the versions that other states may have given to records before the log's present time: one
 // that had more of the log before a recovery, or the one of which a backup was made. Somebody may still have one.
-func (m *Machine) passVersions() {
-	m.c.seq = max(m.c.seq, min(m.c.stamp, lastPassed)*versionsPerMs)
+func (m *Machine) syncVersionsToTime() {
+	m.c.seq = max(m.c.seq, min(m.c.stamp, maxVersionTime)*versionsPerMs)
 }
 
-// leftOut is how many versions LeaveOut leaves out: more than a cluster gives beyond versionsPerMs while a member is
+// recoveryVersionGap is how many versions SkipVersions leaves out: more than a cluster gives beyond versionsPerMs while a member is
 // away. A hundred recoveries leave enough.
-const leftOut = 1 << 40
+const recoveryVersionGap = 1 << 40
 
-// LeaveOut has the state go on, after a log entry that there never was, with versions that no other state of this
+// SkipVersions has the state go on, after a log entry that there never was, with versions that no other state of this
 // cluster has given, and writes it to the file.
-func (m *Machine) LeaveOut(index, term uint64) error {
+func (m *Machine) SkipVersions(index, term uint64) error {
 	m.mu.Lock()
 	if m.err == nil {
-		m.leaveOut()
+		m.skipVersions()
 		m.advance(index, term)
 	}
 	m.mu.Unlock()
 	return m.Flush()
 }
 
-func (m *Machine) leaveOut() { m.c.seq = max(m.c.seq, min(m.c.seq+leftOut, lastSeq/8*7)) }
+func (m *Machine) skipVersions() { m.c.seq = max(m.c.seq, min(m.c.seq+recoveryVersionGap, maxSeq/8*7)) }
 
 // reach is called with the term of each entry before the entry is applied. Where the log passes a recovery, it leaves
 // out versions, on every node alike: the log says that by its terms.
-func (m *Machine) reach(term uint64) {
+func (m *Machine) enterTerm(term uint64) {
 	if m.c.level >= level.KeyspaceFirst && recovery.Between(m.c.appliedTerm, term) {
-		m.leaveOut()
+		m.skipVersions()
 	}
 }
 
@@ -213,12 +213,12 @@ func (m *Machine) nextSeq(generation uint64) uint64 {
 // generations are those in use, as the file has them.
 type generations struct {
 	spaces
-	last   uint64 // the number that was given last
-	staged *staged
-	dead   bool   // the file may have items of others
-	free   uint64 // if dead: how many numbers can be given before one of these others has its number again
+	last       uint64 // the number that was given last
+	staged     *staged
+	hasGarbage bool   // the file may have items of others
+	free       uint64 // if dead: how many numbers can be given before one of these others has its number again
 
-	deadPlain int // about how many of these are not sealed; 0 without any
+	plaintextGarbage int // about how many of these are not sealed; 0 without any
 }
 
 func newGenerations() generations {
@@ -245,9 +245,9 @@ func (g *generations) space(of *spaces, at Space) *space {
 }
 
 // end notes that a generation is over, of which the file may have items.
-func (g *generations) end(generation uint64) {
-	if !g.dead {
-		g.dead, g.free = true, allGenerations
+func (g *generations) retire(generation uint64) {
+	if !g.hasGarbage {
+		g.hasGarbage, g.free = true, allGenerations
 	}
 	g.free = min(g.free, (generation-g.last-1)%allGenerations)
 }
@@ -271,7 +271,7 @@ func (g *generations) encode() []byte {
 	}
 	b := appendIntegers(nil, g.spaces[Sessions].generation, g.spaces[Records].generation, g.last)
 	if s := g.staged; s != nil {
-		b = appendIntegers(b, s.spaces[Sessions].generation, s.spaces[Records].generation, s.count, s.heard)
+		b = appendIntegers(b, s.spaces[Sessions].generation, s.spaces[Records].generation, s.count, s.lastActive)
 		b = append(b, s.id...)
 	}
 	return b
@@ -289,15 +289,15 @@ func (g *generations) decode(b []byte) error {
 	if len(b) != alone && len(b) <= staging {
 		return malformed(generationsKey)
 	}
-	if err := integers(generationsKey, b[:alone], &g.spaces[Sessions].generation, &g.spaces[Records].generation,
+	if err := parseIntegers(generationsKey, b[:alone], &g.spaces[Sessions].generation, &g.spaces[Records].generation,
 		&g.last); err != nil {
 		return err
 	}
 	if len(b) > alone {
 		s := &staged{id: string(b[staging:])}
 		s.spaces = spaces{Sessions: newSpace(Sessions, 0), Records: newSpace(Records, 0)}
-		if err := integers(generationsKey, b[alone:staging], &s.spaces[Sessions].generation,
-			&s.spaces[Records].generation, &s.count, &s.heard); err != nil {
+		if err := parseIntegers(generationsKey, b[alone:staging], &s.spaces[Sessions].generation,
+			&s.spaces[Records].generation, &s.count, &s.lastActive); err != nil {
 			return err
 		}
 		g.staged = s
@@ -333,10 +333,10 @@ func (g *generations) each(yield func(*space) bool) {
 }
 
 // In the file: for each database but 0 that has had a record, its number in a byte and its generation; for those of a
-// restore, ofRestore is added to the number. This is read after the record of generationsKey, which sorts before.
+// restore, stagedFlag is added to the number. This is read after the record of generationsKey, which sorts before.
 var databasesKey = []byte("generations of databases")
 
-const ofRestore = 0x80
+const stagedFlag = 0x80
 
 func (g *generations) encodeDatabases() (b []byte) {
 	add := func(of *spaces, flag byte) {
@@ -348,7 +348,7 @@ func (g *generations) encodeDatabases() (b []byte) {
 	}
 	add(&g.spaces, 0)
 	if g.staged != nil {
-		add(&g.staged.spaces, ofRestore)
+		add(&g.staged.spaces, stagedFlag)
 	}
 	return b
 }
@@ -356,7 +356,7 @@ func (g *generations) encodeDatabases() (b []byte) {
 func (g *generations) decodeDatabases(b []byte) error {
 	const size = 1 + 8
 	for ; len(b) >= size; b = b[size:] {
-		of, db := &g.spaces, b[0]&^ofRestore
+		of, db := &g.spaces, b[0]&^stagedFlag
 		if b[0] != db && g.staged != nil {
 			of = &g.staged.spaces
 		} else if b[0] != db {

@@ -11,8 +11,8 @@ import (
 // When the directory can't be synced, a crash may leave the old file under the name: so it stays whole, and Compact
 // says that something is wrong.
 func TestOldFileStaysWhenNameIsUncertain(t *testing.T) {
-	m := peak(t, filepath.Join(t.TempDir(), "state.db"), still)
-	old := linked(t, m) // what such a crash would leave
+	m := newSparseMachine(t, filepath.Join(t.TempDir(), "state.db"), manualFlush)
+	old := hardLink(t, m) // what such a crash would leave
 	before := sizeOf(t, old)
 
 	// Descriptors are given in order: enough for the copy and for the old file, none for the directory.

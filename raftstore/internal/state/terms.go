@@ -48,7 +48,7 @@ func (ts *termStarts) decode(b []byte) error {
 	}
 	for one := range slices.Chunk(b, size) {
 		var t termStart
-		if err := integers(termsKey, one, &t.term, &t.index, &t.hash); err != nil {
+		if err := parseIntegers(termsKey, one, &t.term, &t.index, &t.hash); err != nil {
 			return err
 		}
 		*ts = append(*ts, t)

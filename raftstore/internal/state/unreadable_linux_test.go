@@ -16,10 +16,10 @@ import (
 // alone.
 func TestUnreadableDisk(t *testing.T) {
 	disk := testutil.NewFaultyDisk(t)
-	m := openAt(t, filepath.Join(disk.Dir, "state.db"), still)
+	m := openAt(t, filepath.Join(disk.Dir, "state.db"), manualFlush)
 	data := strings.Repeat("x", 10000)
 	for i := range 200 {
-		do(t, m, at(1), adding(fmt.Sprint("id", i), 1000+uint64(i), data))
+		applyNext(t, m, at(1), addOp(fmt.Sprint("id", i), 1000+uint64(i), data))
 	}
 	flush(t, m)
 	_, size := m.Flushed()
@@ -40,7 +40,7 @@ func TestUnreadableDisk(t *testing.T) {
 	_, _, err = m.Get(Sessions, []byte("id199"), 1)
 	names("a session in a file", err)
 	testutil.OK(t, m.Close())
-	_, err = Open(m.path, still)
+	_, err = Open(m.path, manualFlush)
 	names("to open a file", err)
 }
 
@@ -49,19 +49,19 @@ func TestUnreadableDisk(t *testing.T) {
 func TestFlushThatWasLost(t *testing.T) {
 	disk := testutil.NewFaultyDisk(t)
 	full := make(chan error, 9)
-	opts := still
+	opts := manualFlush
 	opts.Full = func(err error) { full <- err }
 	m := openAt(t, filepath.Join(disk.Dir, "state.db"), opts)
 	data := strings.Repeat("x", 10000)
 	put := func(from, to int) {
 		for i := from; i < to; i++ {
-			do(t, m, at(1), adding(fmt.Sprint("id", i), 1000+uint64(i), data))
+			applyNext(t, m, at(1), addOp(fmt.Sprint("id", i), 1000+uint64(i), data))
 		}
 	}
 	put(0, 100)
 	flush(t, m)
 	const more = 8 << 20
-	_, err := m.SetAside(more) // so that the blocks are there
+	_, err := m.Preallocate(more) // so that the blocks are there
 	testutil.OK(t, err)
 	end, err := boltfile.End(m.path)
 	testutil.OK(t, err)
@@ -79,7 +79,7 @@ func TestFlushThatWasLost(t *testing.T) {
 	want := dump(t, m)
 	testutil.OK(t, m.Close())
 	disk.Restart()
-	m = openAt(t, m.path, still)
+	m = openAt(t, m.path, manualFlush)
 	if got := dump(t, m); got != want {
 		t.Errorf("opened again it is another: %d sessions", m.Len())
 	}

@@ -18,13 +18,13 @@ import (
 // which block it is. To mapped memory, a file that was cut short is the same as one whose end can't be read.
 func TestUnreadableBlock(t *testing.T) {
 	failed := make(chan error, 1)
-	opts := still
+	opts := manualFlush
 	opts.Failed = func(err error) { failed <- err }
 	m := newMachine(t, opts)
 	data := strings.Repeat("x", 10000)
 	const sessions = 100
 	for i := range sessions {
-		do(t, m, at(1), adding(fmt.Sprint("id", i), 1000+uint64(i), data))
+		applyNext(t, m, at(1), addOp(fmt.Sprint("id", i), 1000+uint64(i), data))
 	}
 	flush(t, m)
 	whole, err := os.ReadFile(m.path)
@@ -64,7 +64,7 @@ func TestUnreadableBlock(t *testing.T) {
 
 	// What removes a session in the block needs the block.
 	for i := range sessions {
-		do(t, m, at(1), removing(fmt.Sprint("id", i)))
+		applyNext(t, m, at(1), removeOp(fmt.Sprint("id", i)))
 	}
 	err = m.Flush()
 	names("to write the file", err)

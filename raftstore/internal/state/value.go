@@ -59,7 +59,7 @@ func itemOf(v []byte) (x item, ok bool) {
 		return x, false
 	}
 	x.sealed = v[0]&sealedBit != 0
-	n, most, least := int(v[0]&^sealedBit), wire.MaxID, 1
+	n, maxID, minData := int(v[0]&^sealedBit), wire.MaxID, 1
 	v = v[1:]
 	if n == typeMark && len(v) > 0 {
 		if x.kind, v = wire.Type(v[0]), v[1:]; x.kind == wire.TypeString {
@@ -72,10 +72,10 @@ func itemOf(v []byte) (x item, ok bool) {
 			return x, false
 		}
 		x.record, x.flags = true, binary.BigEndian.Uint32(v[1:])
-		n, most, least = int(v[0]), wire.MaxKey, 0
+		n, maxID, minData = int(v[0]), wire.MaxKey, 0
 		v = v[recordHead:]
 	}
-	if n == 0 || n > most || len(v) < n+least {
+	if n == 0 || n > maxID || len(v) < n+minData {
 		return x, false
 	}
 	x.id, x.data = v[:n:n], v[n:len(v):len(v)]

@@ -12,46 +12,46 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-func storing(key string, c wire.Condition) entry.Op {
+func storeOp(key string, c wire.Condition) entry.Op {
 	return entry.Op{Kind: entry.Store, Identity: identity(), ID: []byte(key), Data: []byte("value"), If: c}
 }
 
-// TestGenerationsBeginAnew: what was given up does not come back when its generation's number is given again, however
+// TestGenerationWraparound: what was given up does not come back when its generation's number is given again, however
 // fast everything is replaced.
-func TestGenerationsBeginAnew(t *testing.T) {
-	o := still
+func TestGenerationWraparound(t *testing.T) {
+	o := manualFlush
 	o.HoldBytes-- // so that Apply may wait
 	m := newMachine(t, o)
-	do(t, m, entry.Header{Stamp: 1}, adding("gone", 60_000, "data"), storing("gone", wire.Condition{}))
+	applyNext(t, m, entry.Header{Stamp: 1}, addOp("gone", 60_000, "data"), storeOp("gone", wire.Condition{}))
 	flush(t, m)
 	const together = 64 // operations of an entry
-	clear := slices.Repeat([]entry.Op{clearing(entry.ClearSessions), clearing(entry.ClearRecords)}, together/2)
+	clear := slices.Repeat([]entry.Op{clearOp(entry.ClearSessions), clearOp(entry.ClearRecords)}, together/2)
 	for range 1 << generationBits / together { // each operation gives a number
-		do(t, m, entry.Header{Stamp: 2}, clear...)
+		applyNext(t, m, entry.Header{Stamp: 2}, clear...)
 	}
-	do(t, m, entry.Header{Stamp: 3}, storing("gone", wire.Condition{If: wire.IfAbsent}))
+	applyNext(t, m, entry.Header{Stamp: 3}, storeOp("gone", wire.Condition{If: wire.IfAbsent}))
 	if m = reopen(t, m); m.Len() != 1 || have(t, m, "gone") {
 		t.Errorf("%d items after a restart; the session is back: %v", m.Len(), have(t, m, "gone"))
 	}
-	replace := slices.Repeat([]entry.Op{staging("refused"), replacing("refused", 0, false)}, together/2)
+	replace := slices.Repeat([]entry.Op{stageOp("refused"), replaceOp("refused", 0, false)}, together/2)
 	for range 1 << generationBits / together { // which gives up nothing
-		do(t, m, entry.Header{Stamp: 4}, replace...)
+		applyNext(t, m, entry.Header{Stamp: 4}, replace...)
 	}
 	if m.Len() != 1 {
 		t.Errorf("%d items in the end", m.Len())
 	}
 }
 
-// TestVersionsOfAnotherLife: a state that lacks the last writes, as after a recovery, or one that was restored from a
+// TestVersionsNotReusedAfterDataLoss: a state that lacks the last writes, as after a recovery, or one that was restored from a
 // backup in a new cluster, gives no version that somebody may have heard before.
-func TestVersionsOfAnotherLife(t *testing.T) {
+func TestVersionsNotReusedAfterDataLoss(t *testing.T) {
 	versions := map[uint64]bool{}
 	for life := range uint64(3) {
-		m := newMachine(t, still)
+		m := newMachine(t, manualFlush)
 		stamp := 1_700_000_000_000 + life*1000
-		do(t, m, entry.Header{Stamp: stamp}, opening(7))
+		applyNext(t, m, entry.Header{Stamp: stamp}, openSessionOp(7))
 		for i := range uint64(20) {
-			op := storing("key", wire.Condition{})
+			op := storeOp("key", wire.Condition{})
 			op.Identity = entry.Identity{Origin: 7, Counter: i + 1, Low: 1}
 			index, _ := m.Applied()
 			r, err := m.Apply(index+1, 1, encode(entry.Header{Stamp: stamp + i}, op))
@@ -65,10 +65,10 @@ func TestVersionsOfAnotherLife(t *testing.T) {
 }
 
 // storings are operations that store records, with the next numbers of the client session 7.
-func storings(count int, number *uint64) (ops []entry.Op) {
+func storeOps(count int, number *uint64) (ops []entry.Op) {
 	for range count {
 		*number++
-		op := storing(fmt.Sprint("key", *number%1000), wire.Condition{})
+		op := storeOp(fmt.Sprint("key", *number%1000), wire.Condition{})
 		op.Identity = entry.Identity{Origin: 7, Counter: *number, Low: *number}
 		ops = append(ops, op)
 	}
@@ -79,10 +79,10 @@ func storings(count int, number *uint64) (ops []entry.Op) {
 // entries gives none of them again.
 func TestVersionsAfterARecovery(t *testing.T) {
 	const start, perEntry, lost = 1_700_000_000_000, 2*versionsPerMs + 1, 5 // an entry a millisecond
-	all, survivor := newMachine(t, still), newMachine(t, still)
+	all, survivor := newMachine(t, manualFlush), newMachine(t, manualFlush)
 	stamp, n := uint64(start), uint64(0)
 	put := func(m ...*Machine) (versions []uint64) {
-		ops := storings(perEntry, &n)
+		ops := storeOps(perEntry, &n)
 		e := encode(entry.Header{Stamp: stamp}, ops...)
 		stamp++
 		for _, m := range m {
@@ -96,7 +96,7 @@ func TestVersionsAfterARecovery(t *testing.T) {
 		return versions
 	}
 	for _, m := range []*Machine{all, survivor} {
-		_, err := m.Apply(1, 1, encode(entry.Header{Stamp: start}, opening(7)))
+		_, err := m.Apply(1, 1, encode(entry.Header{Stamp: start}, openSessionOp(7)))
 		testutil.OK(t, err)
 	}
 	for range 10 {
@@ -109,7 +109,7 @@ func TestVersionsAfterARecovery(t *testing.T) {
 		}
 	}
 	index, term := survivor.Applied()
-	testutil.OK(t, survivor.LeaveOut(index+1, term))
+	testutil.OK(t, survivor.SkipVersions(index+1, term))
 	survivor = reopen(t, survivor)
 	if now, _ := survivor.Applied(); now != index+1 {
 		t.Errorf("it goes on at %d, after %d", now, index)
@@ -127,10 +127,10 @@ func TestVersionsAfterARecovery(t *testing.T) {
 // the same versions, none of them again.
 func TestVersionsAfterARecoveryOfTwo(t *testing.T) {
 	const perEntry, entries, before = 2*versionsPerMs + 1, 20, 5
-	lost, first, second := newMachine(t, still), newMachine(t, still), newMachine(t, still)
+	lost, first, second := newMachine(t, manualFlush), newMachine(t, manualFlush), newMachine(t, manualFlush)
 	n := uint64(0)
 	put := func(index, term uint64, machines ...*Machine) (versions [][]uint64) {
-		ops := storings(perEntry, &n)
+		ops := storeOps(perEntry, &n)
 		e := encode(entry.Header{Stamp: 1_700_000_000_000 + index, Version: level.KeyspaceFirst}, ops...)
 		for _, m := range machines {
 			results, err := m.Apply(index, term, e)
@@ -144,7 +144,7 @@ func TestVersionsAfterARecoveryOfTwo(t *testing.T) {
 		return versions
 	}
 	for _, m := range []*Machine{lost, first, second} {
-		_, err := m.Apply(1, before, encode(entry.Header{Stamp: 1, Version: level.KeyspaceFirst}, opening(7)))
+		_, err := m.Apply(1, before, encode(entry.Header{Stamp: 1, Version: level.KeyspaceFirst}, openSessionOp(7)))
 		testutil.OK(t, err)
 	}
 	given := map[uint64]bool{}
@@ -177,15 +177,15 @@ func TestVersionsAfterARecoveryOfTwo(t *testing.T) {
 // TestVersionsNeedTheFormat: a file with results that have versions is not for programs that know none, also when there
 // are no records any more.
 func TestVersionsNeedTheFormat(t *testing.T) {
-	m := newMachine(t, still)
-	do(t, m, entry.Header{Stamp: 1}, adding("session", 60_000, "data"))
+	m := newMachine(t, manualFlush)
+	applyNext(t, m, entry.Header{Stamp: 1}, addOp("session", 60_000, "data"))
 	flush(t, m)
 	if m.c.format != 0 {
 		t.Errorf("with a session it is %d", m.c.format)
 	}
-	erase := storing("gone", wire.Condition{})
+	erase := storeOp("gone", wire.Condition{})
 	erase.Kind, erase.Identity = entry.Erase, identity()
-	do(t, m, entry.Header{Stamp: 1}, storing("gone", wire.Condition{}), erase)
+	applyNext(t, m, entry.Header{Stamp: 1}, storeOp("gone", wire.Condition{}), erase)
 	flush(t, m)
 	if m = reopen(t, m); m.c.format != spacesFormat {
 		t.Errorf("with the version of a record that is gone the file's format is %d", m.c.format)
@@ -193,14 +193,14 @@ func TestVersionsNeedTheFormat(t *testing.T) {
 }
 
 func TestExpiring(t *testing.T) {
-	m := newMachine(t, still)
-	session := adding("session", 1000, "data")
-	lasts, ends := storing("lasts", wire.Condition{}), storing("ends", wire.Condition{})
-	again := storing("again", wire.Condition{})
+	m := newMachine(t, manualFlush)
+	session := addOp("session", 1000, "data")
+	lasts, ends := storeOp("lasts", wire.Condition{}), storeOp("ends", wire.Condition{})
+	again := storeOp("again", wire.Condition{})
 	ends.Timeout, again.Timeout = 1000, 1000
-	do(t, m, entry.Header{Stamp: 1}, session, lasts, ends, again)
-	again = storing("again", wire.Condition{}) // for ever now
-	do(t, m, entry.Header{Stamp: 1}, again)
+	applyNext(t, m, entry.Header{Stamp: 1}, session, lasts, ends, again)
+	again = storeOp("again", wire.Condition{}) // for ever now
+	applyNext(t, m, entry.Header{Stamp: 1}, again)
 	flush(t, m)
 	for range 2 {
 		if m.Expiring() != 2 || m.Len() != 4 {
@@ -208,7 +208,7 @@ func TestExpiring(t *testing.T) {
 		}
 		m = reopen(t, m)
 	}
-	do(t, m, entry.Header{Stamp: 5000})
+	applyNext(t, m, entry.Header{Stamp: 5000})
 	if m.Expiring() != 0 || m.Len() != 2 {
 		t.Errorf("later %d of %d items have an expiry", m.Expiring(), m.Len())
 	}

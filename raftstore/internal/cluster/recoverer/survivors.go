@@ -72,7 +72,7 @@ func Recover(ctx context.Context, dir string, members []Member, do bool, open Op
 		}
 		// The log ends here. Whoever joins gets the state, since its versions do not follow from the log any more.
 		r.Ahead = s.last + 1
-		return m.LeaveOut(r.Ahead, s.term)
+		return m.SkipVersions(r.Ahead, s.term)
 	})
 	if err != nil {
 		return found, err
@@ -140,7 +140,7 @@ func inspect(ctx context.Context, dir string, id datadir.Identity, open OpenFile
 	if err != nil {
 		return r, err
 	}
-	defer func() { err = errors.Join(err, m.Abandon()) }()
+	defer func() { err = errors.Join(err, m.CloseWithoutFlush()) }()
 	if err := replica.RecoverState(m, log, snapshots); err != nil {
 		return r, err
 	}
@@ -252,10 +252,10 @@ func (r *remains) checkSurvivors(id datadir.Identity, members []Member) error {
 	switch {
 	case !names[id.Name]:
 		return errs.Refuse("this node, %s, is not among the members", id.Name)
-	case len(members) > recovery.MostMembers:
+	case len(members) > recovery.MaxMembers:
 		return errs.Refuse("a cluster goes on with %d survivors at most, for more could outvote the one that has the "+
 			"most: give those whose last entries are the latest, and let the others join with empty directories",
-			recovery.MostMembers)
+			recovery.MaxMembers)
 	}
 	return nil
 }

@@ -40,9 +40,9 @@ const (
 )
 
 const (
-	blockAbout = 1
-	blockData  = 2
-	blockEnd   = 3
+	blockInfo = 1
+	blockData = 2
+	blockEnd  = 3
 )
 
 const (
@@ -93,7 +93,7 @@ func NewWriter(w io.Writer, h Header) (*Writer, error) {
 	}
 	b.begin()
 	b.buf = append(b.buf, about...)
-	return b, b.end(blockAbout)
+	return b, b.flushBlock(blockInfo)
 }
 
 func (w *Writer) write(b []byte) error {
@@ -105,7 +105,7 @@ func (w *Writer) write(b []byte) error {
 func (w *Writer) begin() { w.buf = append(w.buf[:0], make([]byte, blockHeader)...) }
 
 // end writes the block, and begins the next.
-func (w *Writer) end(kind byte) error {
+func (w *Writer) flushBlock(kind byte) error {
 	binary.BigEndian.PutUint32(w.buf, uint32(len(w.buf)-blockHeader))
 	w.buf[8] = kind
 	binary.BigEndian.PutUint32(w.buf[4:], blockSum(w.blocks, w.buf[8:]))
@@ -126,19 +126,19 @@ func (w *Writer) Add(r *Record) error {
 	if len(w.buf) < blockBytes {
 		return nil
 	}
-	return w.end(blockData)
+	return w.flushBlock(blockData)
 }
 
 // Close ends the backup. It does not close the writer below.
 func (w *Writer) Close() error {
 	if len(w.buf) > blockHeader {
-		if err := w.end(blockData); err != nil {
+		if err := w.flushBlock(blockData); err != nil {
 			return err
 		}
 	}
 	w.buf = binary.BigEndian.AppendUint64(w.buf, w.count)
 	w.buf = binary.BigEndian.AppendUint32(w.buf, w.sum)
-	return w.end(blockEnd)
+	return w.flushBlock(blockEnd)
 }
 
 // A Reader reads a backup. What it has given counts only when Next has returned io.EOF.
@@ -158,7 +158,7 @@ type Reader struct {
 func NewReader(r io.Reader) (*Reader, error) {
 	b := &Reader{r: bufio.NewReaderSize(r, blockBytes)}
 	line, err := b.r.Peek(maxTitle)
-	if err != nil && !cutOff(err) {
+	if err != nil && !isTruncated(err) {
 		return nil, err
 	}
 	line = line[:bytes.IndexByte(line, '\n')+1]
@@ -178,13 +178,15 @@ func NewReader(r io.Reader) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	if kind != blockAbout || json.Unmarshal(about, &b.Header) != nil {
+	if kind != blockInfo || json.Unmarshal(about, &b.Header) != nil {
 		return nil, fmt.Errorf("%w: it does not say where it comes from", ErrDamaged)
 	}
 	return b, nil
 }
 
-func cutOff(err error) bool { return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) }
+func isTruncated(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}
 
 // block reads the next block. The content is valid until the next call.
 func (r *Reader) block() (kind byte, content []byte, err error) {
@@ -215,7 +217,7 @@ func (r *Reader) block() (kind byte, content []byte, err error) {
 
 func (r *Reader) read(b []byte) error {
 	_, err := io.ReadFull(r.r, b)
-	if cutOff(err) {
+	if isTruncated(err) {
 		return fmt.Errorf("%w: it is cut off after %d sessions", ErrDamaged, r.count)
 	}
 	return err

@@ -14,12 +14,12 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-var about = Header{Time: 17, Index: 4, Node: "n1", Version: "1.2"}
+var testHeader = Header{Time: 17, Index: 4, Node: "n1", Version: "1.2"}
 
-func made(t testing.TB, records ...Record) []byte {
+func writeBackup(t testing.TB, records ...Record) []byte {
 	t.Helper()
 	var b bytes.Buffer
-	w, err := NewWriter(&b, about)
+	w, err := NewWriter(&b, testHeader)
 	testutil.OK(t, err)
 	for i := range records {
 		testutil.OK(t, w.Add(&records[i]))
@@ -45,7 +45,7 @@ func read(b []byte) (h Header, records []Record, err error) {
 	}
 }
 
-func some(n, size int) (list []Record) {
+func sampleRecords(n, size int) (list []Record) {
 	for i := range n {
 		list = append(list, Record{Expiry: uint64(i), Sealed: i%2 == 1, ID: fmt.Append(nil, i),
 			Data: bytes.Repeat([]byte{byte(i)}, size)})
@@ -54,9 +54,9 @@ func some(n, size int) (list []Record) {
 }
 
 func TestBackup(t *testing.T) {
-	for _, want := range [][]Record{nil, some(1, 1), some(300, 1000), some(5, wire.MaxData)} {
-		h, got, err := read(made(t, want...))
-		if err != nil || h != about || !reflect.DeepEqual(got, want) {
+	for _, want := range [][]Record{nil, sampleRecords(1, 1), sampleRecords(300, 1000), sampleRecords(5, wire.MaxData)} {
+		h, got, err := read(writeBackup(t, want...))
+		if err != nil || h != testHeader || !reflect.DeepEqual(got, want) {
 			t.Errorf("%d records: %+v, %d records, %v", len(want), h, len(got), err)
 		}
 	}
@@ -64,7 +64,7 @@ func TestBackup(t *testing.T) {
 
 // TestDamage: no changed, missing or additional byte goes unnoticed.
 func TestDamage(t *testing.T) {
-	whole := made(t, some(3, 40)...)
+	whole := writeBackup(t, sampleRecords(3, 40)...)
 	refused := func(what string, b []byte) {
 		t.Helper()
 		if _, _, err := read(b); !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrForeign) {
@@ -81,9 +81,9 @@ func TestDamage(t *testing.T) {
 	refused("twice", append(bytes.Clone(whole), whole...))
 }
 
-// TestBlocksAreWhereTheyWere: blocks that are whole, but left out, repeated or in another order, are no backup.
-func TestBlocksAreWhereTheyWere(t *testing.T) {
-	whole := made(t, some(200, 1000)...)
+// TestBlockOrder: blocks that are whole, but left out, repeated or in another order, are no backup.
+func TestBlockOrder(t *testing.T) {
+	whole := writeBackup(t, sampleRecords(200, 1000)...)
 	line := strings.IndexByte(string(whole), '\n') + 1
 	blocks := [][]byte{whole[:line]}
 	for at := line; at < len(whole); {
@@ -114,7 +114,7 @@ func TestForeign(t *testing.T) {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
-	later := strings.Replace(string(made(t)), "backup 1", "backup 99", 1)
+	later := strings.Replace(string(writeBackup(t)), "backup 1", "backup 99", 1)
 	if _, err := NewReader(strings.NewReader(later)); !errors.Is(err, level.ErrLater) || !errors.Is(err, ErrForeign) {
 		t.Errorf("a later version: %v", err)
 	}
@@ -137,7 +137,7 @@ func TestUnknownRecord(t *testing.T) {
 }
 
 func FuzzReader(f *testing.F) {
-	f.Add(made(f, some(3, 10)...))
+	f.Add(writeBackup(f, sampleRecords(3, 10)...))
 	f.Add([]byte(title + "1" + "\n"))
 	f.Fuzz(func(_ *testing.T, b []byte) {
 		_, _, _ = read(b)

@@ -29,17 +29,17 @@ const (
 	lengthSize = 4
 	fixedSize  = 1 + 1 + 8 + 1 + 4 // of a session, besides length, id and data
 	flagsSize  = 4
-	placeSize  = 1 // of database and type
+	dbTypeSize = 1 // of database and type
 )
 
 const (
 	kindSession = 1
 	kindRecord  = 2
-	kindPlaced  = 3 // from level.KeyspaceFirst on
+	kindTyped   = 3 // from level.KeyspaceFirst on
 )
 
 // MaxRecord is the size of the largest item.
-const MaxRecord = lengthSize + fixedSize + wire.MaxKey + wire.MaxLongValue + seal.Overhead + flagsSize + placeSize
+const MaxRecord = lengthSize + fixedSize + wire.MaxKey + wire.MaxLongValue + seal.Overhead + flagsSize + dbTypeSize
 
 // ErrFormat matches the error for a record that can't be read.
 var ErrFormat = errors.New("record is malformed")
@@ -63,7 +63,7 @@ func (r *Record) kind() byte {
 	case !r.State:
 		return kindSession
 	case r.Placed():
-		return kindPlaced
+		return kindTyped
 	}
 	return kindRecord
 }
@@ -74,11 +74,11 @@ func (r *Record) Placed() bool { return r.State && (r.DB != 0 || r.Type != wire.
 // Later tells whether nodes below level.KeyspaceFirst can't read the record: they know strings of database 0 only, and
 // none that is longer than a STORE can have it.
 func (r *Record) Later() bool {
-	most := wire.MaxValue
+	maxData := wire.MaxValue
 	if r.Sealed {
-		most += seal.Overhead
+		maxData += seal.Overhead
 	}
-	return r.Placed() || r.State && len(r.Data) > most
+	return r.Placed() || r.State && len(r.Data) > maxData
 }
 
 // Shift moves an expiry by some ms, unless it is none.
@@ -95,8 +95,8 @@ func (r *Record) Size() int {
 	switch r.kind() {
 	case kindRecord:
 		n += flagsSize
-	case kindPlaced:
-		n += flagsSize + placeSize
+	case kindTyped:
+		n += flagsSize + dbTypeSize
 	}
 	return n
 }
@@ -117,7 +117,7 @@ func (r *Record) Append(dst []byte) []byte {
 	if r.State {
 		dst = binary.BigEndian.AppendUint32(dst, r.Flags)
 	}
-	if kind == kindPlaced {
+	if kind == kindTyped {
 		dst = append(dst, r.DB|byte(r.Type)<<4)
 	}
 	return dst
@@ -133,31 +133,31 @@ func (r *Record) Next(b []byte) (rest []byte, err error) {
 		return nil, fmt.Errorf("%w: it is cut off", ErrFormat)
 	}
 	b, rest = b[:n:n], b[n:]
-	if n < 1 || b[0] < kindSession || b[0] > kindPlaced {
+	if n < 1 || b[0] < kindSession || b[0] > kindTyped {
 		return nil, fmt.Errorf("%w: it is of a kind that this program does not know", ErrFormat)
 	}
 	kind := b[0]
 	*r = Record{State: kind != kindSession}
-	least, longest, most := 1, wire.MaxID, wire.MaxData
+	minData, maxID, maxData := 1, wire.MaxID, wire.MaxData
 	if r.State {
-		least, longest, most = 0, wire.MaxKey, wire.MaxLongValue
+		minData, maxID, maxData = 0, wire.MaxKey, wire.MaxLongValue
 	}
 	if n < fixedSize || b[1] > 1 {
 		return nil, fmt.Errorf("%w: its fields are not of its kind", ErrFormat)
 	}
 	r.Sealed, r.Expiry = b[1] == 1, binary.BigEndian.Uint64(b[2:])
 	id := int(b[10])
-	if id == 0 || id > longest || int(n) < fixedSize+id {
+	if id == 0 || id > maxID || int(n) < fixedSize+id {
 		return nil, fmt.Errorf("%w: its id has %d bytes", ErrFormat, id)
 	}
 	r.ID, b = b[11:11+id:11+id], b[11+id:]
 	if r.Sealed {
-		most += seal.Overhead
+		maxData += seal.Overhead
 	}
 	size := binary.BigEndian.Uint32(b)
 	b = b[4:]
-	if kind == kindPlaced {
-		if b, err = r.readPlace(b); err != nil {
+	if kind == kindTyped {
+		if b, err = r.readDBAndType(b); err != nil {
 			return nil, err
 		}
 	}
@@ -165,21 +165,21 @@ func (r *Record) Next(b []byte) (rest []byte, err error) {
 		r.Flags, b = binary.BigEndian.Uint32(b[len(b)-flagsSize:]), b[:len(b)-flagsSize]
 	}
 	r.Data = b[:len(b):len(b)]
-	if uint64(size) != uint64(len(b)) || len(b) < least || len(b) > most {
+	if uint64(size) != uint64(len(b)) || len(b) < minData || len(b) > maxData {
 		return nil, fmt.Errorf("%w: its data have %d bytes, and %d are there", ErrFormat, size, len(b))
 	}
 	return rest, nil
 }
 
-// readPlace reads the database and the type, which are the last byte.
-func (r *Record) readPlace(b []byte) (before []byte, err error) {
-	last := len(b) - placeSize
+// readDBAndType reads the database and the type, which are the last byte.
+func (r *Record) readDBAndType(b []byte) (before []byte, err error) {
+	last := len(b) - dbTypeSize
 	if last < flagsSize {
 		return nil, fmt.Errorf("%w: it is cut off", ErrFormat)
 	}
 	r.DB, r.Type = b[last]&0xf, wire.Type(b[last]>>4)
 	p := wire.Part{Do: wire.DoErase, DB: r.DB, Key: r.ID, Record: wire.Record{Type: r.Type}}
-	if p.Check() != nil || r.kind() != kindPlaced {
+	if p.Check() != nil || r.kind() != kindTyped {
 		return nil, fmt.Errorf("%w: its type is not known", ErrFormat)
 	}
 	return b[:last], nil
@@ -194,13 +194,13 @@ func Check(b []byte) (err error) {
 }
 
 // Plain tells whether one of the records in b is not sealed.
-func Plain(b []byte) bool { return has(b, func(r *Record) bool { return !r.Sealed }) }
+func Plain(b []byte) bool { return anyRecord(b, func(r *Record) bool { return !r.Sealed }) }
 
 // Later tells whether one of the records in b is so: see [Record.Later].
-func Later(b []byte) bool { return has(b, (*Record).Later) }
+func Later(b []byte) bool { return anyRecord(b, (*Record).Later) }
 
 // has tells whether f says yes to one of the records in b.
-func has(b []byte, f func(*Record) bool) bool {
+func anyRecord(b []byte, f func(*Record) bool) bool {
 	for r := (Record{}); len(b) > 0; {
 		var err error
 		if b, err = r.Next(b); err != nil || f(&r) {

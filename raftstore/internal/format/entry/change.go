@@ -46,13 +46,13 @@ func NextPart(b []byte) (p Part, rest []byte, err error) {
 	if p.Part, rest, err = wire.ParsePart(b, partSealed|partReseal); err != nil {
 		return p, nil, fmt.Errorf("%w: a part of a change: %w", ErrFormat, err)
 	}
-	most := wire.MaxLongValue
+	maxSize := wire.MaxLongValue
 	if p.Sealed {
-		most += seal.Overhead
+		maxSize += seal.Overhead
 	}
 	other := p.Part
 	other.Value = nil
-	if err := other.Check(); err != nil || len(p.Value) > most {
+	if err := other.Check(); err != nil || len(p.Value) > maxSize {
 		return p, nil, fmt.Errorf("%w: a part of a change is out of range", ErrFormat)
 	}
 	return p, rest, nil

@@ -69,7 +69,7 @@ func TestMalformedChanges(t *testing.T) {
 	testutil.OK(t, Check(build(Header{}, most)))
 }
 
-func TestWhatOperationsBring(t *testing.T) {
+func TestStoresAndPlain(t *testing.T) {
 	clear := sealed
 	clear.Sealed, clear.Value = false, []byte("secret")
 	for _, x := range []struct {

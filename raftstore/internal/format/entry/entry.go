@@ -299,7 +299,7 @@ func ParseHeader(b []byte) (h Header, ops []byte, err error) {
 // NextOp reads the first operation in b into op and returns what follows it.
 func NextOp(b []byte, op *Op) (rest []byte, err error) {
 	if len(b) < opHeaderSize {
-		return nil, cutOff()
+		return nil, errTruncated()
 	}
 	*op = Op{Kind: Kind(b[0])}
 	switch op.Kind {
@@ -324,7 +324,7 @@ func NextOp(b []byte, op *Op) (rest []byte, err error) {
 	}
 	b = b[opHeaderSize:]
 	if len(b) < n {
-		return nil, cutOff()
+		return nil, errTruncated()
 	}
 	op.ID, b = b[:n:n], b[n:]
 	switch op.Kind {
@@ -336,14 +336,14 @@ func NextOp(b []byte, op *Op) (rest []byte, err error) {
 		}
 	case Add, Stage, Replace, Change:
 		if len(b) < 4 {
-			return nil, cutOff()
+			return nil, errTruncated()
 		}
 		op.Timeout, b = uint64(binary.BigEndian.Uint32(b)), b[4:]
 	default:
 		return nil, fmt.Errorf("%w: unknown operation %d", ErrFormat, op.Kind)
 	}
 	if len(b) < 4 {
-		return nil, cutOff()
+		return nil, errTruncated()
 	}
 	m := binary.BigEndian.Uint32(b)
 	b = b[4:]
@@ -351,7 +351,7 @@ func NextOp(b []byte, op *Op) (rest []byte, err error) {
 		return nil, err
 	}
 	if uint64(len(b)) < uint64(m) {
-		return nil, cutOff()
+		return nil, errTruncated()
 	}
 	op.Data = b[:m:m]
 	return b[m:], op.checkData()
@@ -364,7 +364,7 @@ func (op *Op) readCondition(b []byte) (rest []byte, err error) {
 		n += 12
 	}
 	if len(b) < n {
-		return nil, cutOff()
+		return nil, errTruncated()
 	}
 	op.If = wire.Condition{If: wire.If(b[0]), Version: binary.BigEndian.Uint64(b[1:])}
 	if op.Kind == Store {
@@ -385,19 +385,19 @@ func (op *Op) readCondition(b []byte) (rest []byte, err error) {
 
 // checkSize checks the length of an operation's data.
 func (op *Op) checkSize(n int) error {
-	least, most := 0, MaxStage
+	minSize, maxSize := 0, MaxStage
 	switch op.Kind {
 	case Add:
-		least, most = 1, wire.MaxData
+		minSize, maxSize = 1, wire.MaxData
 	case Store:
-		most = wire.MaxValue
+		maxSize = wire.MaxValue
 	case Change:
-		most = MaxChange
+		maxSize = MaxChange
 	}
 	if op.Sealed {
-		most += seal.Overhead
+		maxSize += seal.Overhead
 	}
-	if n < least || n > most {
+	if n < minSize || n > maxSize {
 		return fmt.Errorf("%w: data of %d bytes", ErrFormat, n)
 	}
 	return nil
@@ -435,4 +435,4 @@ func End(rest []byte) error {
 	return nil
 }
 
-func cutOff() error { return fmt.Errorf("%w: cut off within an operation", ErrFormat) }
+func errTruncated() error { return fmt.Errorf("%w: cut off within an operation", ErrFormat) }

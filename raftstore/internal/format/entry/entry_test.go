@@ -25,7 +25,7 @@ func build(h Header, ops ...Op) []byte {
 }
 
 // resum gives an entry the sum of what is in it now.
-func resum(b []byte) []byte {
+func fixChecksum(b []byte) []byte {
 	if len(b) >= bytesAt {
 		binary.BigEndian.PutUint32(b[sumAt:], sumOf(b))
 	}
@@ -107,7 +107,7 @@ func TestDecodedPartsAreCapped(t *testing.T) {
 func TestCutAnywhere(t *testing.T) {
 	b := build(Header{Stamp: 5}, samples[0], samples[1], samples[2], samples[4])
 	for n := range b {
-		if _, _, err := decode(resum(bytes.Clone(b[:n]))); !errors.Is(err, ErrFormat) {
+		if _, _, err := decode(fixChecksum(bytes.Clone(b[:n]))); !errors.Is(err, ErrFormat) {
 			t.Fatalf("cut at %d of %d: %v", n, len(b), err)
 		}
 	}
@@ -136,7 +136,7 @@ func TestMalformed(t *testing.T) {
 		"data over the rest":  func(b []byte) []byte { b[at+30] = 0x7f; return b },
 	} {
 		op := Op{Kind: Add, Identity: Identity{1, 2, 1}, Timeout: 1, ID: []byte("id"), Data: []byte("data")}
-		b := resum(change(build(Header{}, op)))
+		b := fixChecksum(change(build(Header{}, op)))
 		if _, _, err := decode(b); !errors.Is(err, ErrFormat) {
 			t.Errorf("%s: %v, want ErrFormat", name, err)
 		}
@@ -144,7 +144,7 @@ func TestMalformed(t *testing.T) {
 	// The count is what a decoder allocates by: it has to be held against the bytes that are there.
 	b := build(Header{}, samples[0])
 	b[18] = 1
-	if h, _, err := ParseHeader(resum(b)); !errors.Is(err, ErrFormat) {
+	if h, _, err := ParseHeader(fixChecksum(b)); !errors.Is(err, ErrFormat) {
 		t.Errorf("%d operations in %d bytes: %v", h.Count, len(b), err)
 	}
 }
@@ -185,7 +185,7 @@ func FuzzEntry(f *testing.F) {
 		f.Add(b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		b = resum(bytes.Clone(b))
+		b = fixChecksum(bytes.Clone(b))
 		h, ops, err := decode(b)
 		if err != nil {
 			if !errors.Is(err, ErrFormat) && !errors.Is(err, level.ErrLater) {

@@ -37,10 +37,10 @@ func TestReplace(t *testing.T) {
 }
 
 // TestLaterVersion: a program that does not know what an entry may have says so.
-func TestLaterVersion(t *testing.T) {
+func TestNewerVersion(t *testing.T) {
 	b := build(Header{})
 	b[0] = level.Newest + 1
-	if err := Check(resum(b)); !errors.Is(err, level.ErrLater) || errors.Is(err, ErrFormat) {
+	if err := Check(fixChecksum(b)); !errors.Is(err, level.ErrLater) || errors.Is(err, ErrFormat) {
 		t.Error(err)
 	}
 }

@@ -28,17 +28,17 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// MostMembers is the number of survivors that a cluster can be recovered with.
-const MostMembers = 2
+// MaxMembers is the number of survivors that a cluster can be recovered with.
+const MaxMembers = 2
 
-// lifeTerms is how many terms there are between two recoveries.
-const lifeTerms = 1 << 20
+// termsPerRecovery is how many terms there are between two recoveries.
+const termsPerRecovery = 1 << 20
 
 // FirstTerm is the one from which a cluster goes on whose log has ended in a term. Two survivors come to the same.
-func FirstTerm(last uint64) uint64 { return (last/lifeTerms + 1) * lifeTerms }
+func FirstTerm(last uint64) uint64 { return (last/termsPerRecovery + 1) * termsPerRecovery }
 
 // Between tells whether there was a recovery between two terms.
-func Between(a, b uint64) bool { return a/lifeTerms < b/lifeTerms }
+func Between(a, b uint64) bool { return a/termsPerRecovery < b/termsPerRecovery }
 
 // A Recovery is what became of a server's log when its cluster was recovered. A nil *Recovery changes nothing.
 type Recovery struct {

@@ -252,7 +252,7 @@ func store(path string, rings []*ring) error {
 	}
 	_, err = next.Write(b)
 	if err == nil && old != nil {
-		err = sameOwner(next, old)
+		err = copyOwner(next, old)
 	}
 	if err = errors.Join(err, next.Sync(), next.Close()); err != nil {
 		return err

@@ -30,19 +30,19 @@ func TestFileSaysWhichRings(t *testing.T) {
 }
 
 // An older copy of the file does not bring a key back, nor does another process with the same file.
-func TestOlderCopyIsMovedOn(t *testing.T) {
+func TestOlderCopyIsAdvanced(t *testing.T) {
 	path := keyFile(t)
 	before, _ := os.ReadFile(path)
 	k, behind := keys(t, path), keys(t, path)
 	b := sealed(t, k, start+hour/2)
 	testutil.OK(t, k.Advance(start+hour))
 	testutil.OK(t, behind.Reload())
-	if err := opens(keys(t, copyOf(t, path)), b); !errors.Is(err, ErrForgotten) {
+	if err := checkOpens(keys(t, copyOf(t, path)), b); !errors.Is(err, ErrForgotten) {
 		t.Errorf("after another process has written the file: %v", err)
 	}
 	testutil.OK(t, os.WriteFile(path, before, 0o600))
 	testutil.OK(t, k.Reload())
-	if err := opens(keys(t, copyOf(t, path)), b); !errors.Is(err, ErrForgotten) {
+	if err := checkOpens(keys(t, copyOf(t, path)), b); !errors.Is(err, ErrForgotten) {
 		t.Errorf("after an older copy was read: %v", err)
 	}
 }
@@ -88,7 +88,7 @@ func TestCrashBetweenSteps(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		if err := opens(again, b); err != nil {
+		if err := checkOpens(again, b); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 		again.Close()

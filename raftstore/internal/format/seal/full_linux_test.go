@@ -18,11 +18,11 @@ func TestFullDisk(t *testing.T) {
 	blob := sealed(t, keys(t, path), start+2*hour)
 	free := testutil.FillDisk(t, disk, 0)
 	k := keys(t, path)
-	testutil.OK(t, opens(k, blob))
+	testutil.OK(t, checkOpens(k, blob))
 	if err := k.Advance(start + hour); err == nil {
 		t.Error("nothing is said of keys that stay in the file")
 	}
-	testutil.OK(t, opens(k, blob))
+	testutil.OK(t, checkOpens(k, blob))
 	free()
 	testutil.OK(t, k.Advance(start+hour))
 	rings, err := Show(path)

@@ -4,6 +4,6 @@ package seal
 
 import "os"
 
-func sameOwner(_, _ *os.File) error { return nil }
+func copyOwner(_, _ *os.File) error { return nil }
 
 func lock(string) (unlock func(), err error) { return func() {}, nil }

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// sameOwner gives a file to the owner of another: an administrator may change the key file of the server's user.
-func sameOwner(f, as *os.File) error {
+// copyOwner gives a file to the owner of another: an administrator may change the key file of the server's user.
+func copyOwner(f, as *os.File) error {
 	fi, err := as.Stat()
 	if err != nil {
 		return err

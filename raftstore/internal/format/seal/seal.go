@@ -29,7 +29,7 @@ const (
 const Forever = 1<<64 - 1
 
 // lasting marks, in the place of an epoch's end, the day on which such data were sealed.
-const lasting = 1 << 63
+const longLivedFlag = 1 << 63
 
 const day = uint64(24 * time.Hour / time.Millisecond)
 
@@ -60,31 +60,31 @@ var (
 type Keys struct {
 	path string
 
-	file  sync.Mutex // held while the file is read or written
-	mu    sync.RWMutex
-	rings []*ringKeys // the newest is the last
-	seals RingID      // which of them seals
-	now   uint64      // the log's time of the last Advance, ms
-	stale bool        // the file has keys that memory has not any more; with file
+	fileMu sync.Mutex // held while the file is read or written
+	mu     sync.RWMutex
+	rings  []*ringKeys // the newest is the last
+	active RingID      // which of them seals
+	now    uint64      // the log's time of the last Advance, ms
+	stale  bool        // the file has keys that memory has not any more; with file
 }
 
 // ringKeys are a ring with what follows from its keys and is in use.
 type ringKeys struct {
 	*ring
-	mu      sync.RWMutex
-	ciphers map[uint64]cipher.AEAD // by epoch
-	marks   map[uint64]key         // chain keys of some epochs to come, from which others are derived
+	mu          sync.RWMutex
+	ciphers     map[uint64]cipher.AEAD // by epoch
+	checkpoints map[uint64]key         // chain keys of some epochs to come, from which others are derived
 }
 
 const (
 	// maxCiphers bounds the ciphers that a ring keeps.
 	maxCiphers = 1 << 14
-	// markEvery is the number of epochs from one mark to the next.
-	markEvery = 64
+	// checkpointInterval is the number of epochs from one mark to the next.
+	checkpointInterval = 64
 )
 
 func newRingKeys(r *ring) *ringKeys {
-	return &ringKeys{ring: r, ciphers: make(map[uint64]cipher.AEAD), marks: make(map[uint64]key)}
+	return &ringKeys{ring: r, ciphers: make(map[uint64]cipher.AEAD), checkpoints: make(map[uint64]key)}
 }
 
 // Open reads a key file. It writes the file anew, so that one that can't be replaced is found at the start.
@@ -104,8 +104,8 @@ func Open(path string) (*Keys, error) {
 // file says which rings there are, memory which epochs are over. On a full disk the file stays as it is until there is
 // room: see [Keys.Advance].
 func (k *Keys) Reload() error {
-	k.file.Lock()
-	defer k.file.Unlock()
+	k.fileMu.Lock()
+	defer k.fileMu.Unlock()
 	err := k.refresh()
 	if fsutil.Full(err) {
 		k.stale = true
@@ -128,7 +128,7 @@ func (k *Keys) refresh() error {
 	if err := k.adopt(rings); err != nil {
 		return err
 	}
-	if err := store(k.path, k.present()); err != nil {
+	if err := store(k.path, k.currentRings()); err != nil {
 		return fmt.Errorf("the seal key can't be replaced, as it has to be in each epoch: %w", err)
 	}
 	k.stale = false
@@ -166,8 +166,8 @@ func (k *Keys) adopt(rings []*ring) error {
 	for _, r := range known { // which are not in the file any more
 		r.wipe()
 	}
-	if k.rings = list; k.ring(k.seals) == nil {
-		k.seals = list[len(list)-1].id
+	if k.rings = list; k.ring(k.active) == nil {
+		k.active = list[len(list)-1].id
 	}
 	return nil
 }
@@ -190,7 +190,7 @@ func (k *Keys) Use(id RingID) error {
 	if k.ring(id) == nil {
 		return ErrNoKey
 	}
-	k.seals = id
+	k.active = id
 	return nil
 }
 
@@ -198,7 +198,7 @@ func (k *Keys) Use(id RingID) error {
 func (k *Keys) Sealing() RingID {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
-	return k.seals
+	return k.active
 }
 
 // forget moves the ring on to an epoch. Called with the Keys' mu held for writing.
@@ -212,16 +212,16 @@ func (r *ringKeys) forget(epoch uint64) {
 			delete(r.ciphers, e)
 		}
 	}
-	for e := range r.marks {
+	for e := range r.checkpoints {
 		if e < epoch {
-			r.marks[e] = key{}
-			delete(r.marks, e)
+			r.checkpoints[e] = key{}
+			delete(r.checkpoints, e)
 		}
 	}
 }
 
 // present are the rings as they are now. Called with file held, without which nobody changes them.
-func (k *Keys) present() (rings []*ring) {
+func (k *Keys) currentRings() (rings []*ring) {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
 	for _, r := range k.rings {
@@ -273,8 +273,8 @@ func (r *ring) advance(now uint64) error {
 // Advance moves the keys on to the log's time, in ms since 1970, and overwrites those of epochs that are over. It waits
 // for the disk when an epoch has ended.
 func (k *Keys) Advance(now uint64) error {
-	k.file.Lock()
-	defer k.file.Unlock()
+	k.fileMu.Lock()
+	defer k.fileMu.Unlock()
 	moved, err := k.advance(now)
 	if k.stale = k.stale || moved; err != nil || !k.stale {
 		return err
@@ -315,14 +315,14 @@ func (k *Keys) Due(before, now uint64) bool {
 func (k *Keys) Seal(dst []byte, namespace byte, id, data []byte, expiry uint64) ([]byte, error) {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
-	r := k.ring(k.seals)
+	r := k.ring(k.active)
 	if r == nil {
 		return dst, ErrClosed
 	}
 	epoch := max(expiry/r.length, r.epoch)
 	end := (epoch + 1) * r.length
 	if expiry == Forever {
-		end = lasting | k.now/day
+		end = longLivedFlag | k.now/day
 	}
 	a, err := r.cipherOf(end)
 	if err != nil {
@@ -334,19 +334,19 @@ func (k *Keys) Seal(dst []byte, namespace byte, id, data []byte, expiry uint64) 
 	dst = binary.BigEndian.AppendUint64(dst, end)
 	dst = append(dst, make([]byte, nonceSize)...)
 	rand.Read(dst[start+headerSize:])
-	extra := extras.Get().(*[maxExtra]byte)
-	defer extras.Put(extra)
-	return a.Seal(dst, dst[start+headerSize:], data, additional(extra, dst[start:start+headerSize], namespace, id)), nil
+	extra := aadPool.Get().(*[maxAAD]byte)
+	defer aadPool.Put(extra)
+	return a.Seal(dst, dst[start+headerSize:], data, additionalData(extra, dst[start:start+headerSize], namespace, id)), nil
 }
 
-// maxExtra is the most that is authenticated besides, for the longest id.
-const maxExtra = headerSize + 1 + 256
+// maxAAD is the most that is authenticated besides, for the longest id.
+const maxAAD = headerSize + 1 + 256
 
 // extras are buffers for what is authenticated besides: they would be on the heap otherwise, one for each call.
-var extras = sync.Pool{New: func() any { return new([maxExtra]byte) }}
+var aadPool = sync.Pool{New: func() any { return new([maxAAD]byte) }}
 
 // additional is what GCM authenticates besides: the header, the namespace and the id.
-func additional(buf *[maxExtra]byte, header []byte, namespace byte, id []byte) []byte {
+func additionalData(buf *[maxAAD]byte, header []byte, namespace byte, id []byte) []byte {
 	b := append(buf[:0], header...)
 	return append(append(b, namespace), id...)
 }
@@ -354,7 +354,7 @@ func additional(buf *[maxExtra]byte, header []byte, namespace byte, id []byte) [
 // cipherOf is the cipher of data whose header has this end. Called with the Keys' mu held for reading.
 func (r *ringKeys) cipherOf(end uint64) (cipher.AEAD, error) {
 	switch {
-	case end&lasting != 0:
+	case end&longLivedFlag != 0:
 		return r.cached(end, func() key {
 			from := binary.BigEndian.AppendUint64(bytes.Clone(r.root[:]), end)
 			defer clear(from)
@@ -404,20 +404,20 @@ func (r *ringKeys) cached(number uint64, derived func() key) cipher.AEAD {
 // chainAt is the chain key of an epoch to come. Called with r.mu held.
 func (r *ringKeys) chainAt(epoch uint64) key {
 	at, chain := r.epoch, r.chain
-	if mark := epoch / markEvery * markEvery; mark > at {
-		for m := mark; m > at; m -= markEvery { // the last mark before the epoch that is known
-			if k, ok := r.marks[m]; ok {
+	if mark := epoch / checkpointInterval * checkpointInterval; mark > at {
+		for m := mark; m > at; m -= checkpointInterval { // the last mark before the epoch that is known
+			if k, ok := r.checkpoints[m]; ok {
 				at, chain = m, k
 				break
 			}
-			if m < markEvery {
+			if m < checkpointInterval {
 				break
 			}
 		}
 	}
 	for ; at < epoch; at++ {
-		if at%markEvery == 0 && at > r.epoch {
-			r.marks[at] = chain
+		if at%checkpointInterval == 0 && at > r.epoch {
+			r.checkpoints[at] = chain
 		}
 		chain = derive(chain[:], "chain", r.id)
 	}
@@ -443,10 +443,10 @@ func (k *Keys) Open(dst []byte, namespace byte, id, sealed []byte) ([]byte, erro
 	if err != nil {
 		return dst, err
 	}
-	extra := extras.Get().(*[maxExtra]byte)
-	defer extras.Put(extra)
+	extra := aadPool.Get().(*[maxAAD]byte)
+	defer aadPool.Put(extra)
 	body := sealed[headerSize:]
-	out, err := a.Open(dst, body[:nonceSize], body[nonceSize:], additional(extra, sealed[:headerSize], namespace, id))
+	out, err := a.Open(dst, body[:nonceSize], body[nonceSize:], additionalData(extra, sealed[:headerSize], namespace, id))
 	if err != nil {
 		return dst, ErrDamaged
 	}
@@ -464,14 +464,14 @@ func header(sealed []byte) (id RingID, end uint64, err error) {
 		return id, 0, ErrFormat
 	}
 	end = binary.BigEndian.Uint64(sealed[9:])
-	if end > maxEnd && end&lasting == 0 {
+	if end > maxEnd && end&longLivedFlag == 0 {
 		return id, 0, ErrFormat
 	}
 	return RingID(sealed[1:9]), end, nil
 }
 
 // spare is how much later than a session the epoch of its data may end, besides the epoch's length.
-const spare = uint64(5 * time.Minute / time.Millisecond)
+const expirySlack = uint64(5 * time.Minute / time.Millisecond)
 
 // Covers tells whether data are sealed under the key of an epoch that is not over when a session expires, nor much
 // later. It needs no keys. The error is ErrFormat for what is no sealed data.
@@ -480,16 +480,16 @@ func Covers(sealed []byte, expiry uint64) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if expiry == Forever || end&lasting != 0 {
-		return expiry == Forever && end&lasting != 0, nil
+	if expiry == Forever || end&longLivedFlag != 0 {
+		return expiry == Forever && end&longLivedFlag != 0, nil
 	}
-	return expiry < end && end-expiry <= uint64(MaxEpoch/time.Millisecond)+spare, nil
+	return expiry < end && end-expiry <= uint64(MaxEpoch/time.Millisecond)+expirySlack, nil
 }
 
 // Early tells whether a ring can't seal yet what expires soon after now, since its keys begin a day later: the clock
 // was ahead where it was made.
 func (r RingInfo) Early(now uint64) bool {
-	return uint64(r.Until.UnixMilli()) > now+uint64(MaxEpoch/time.Millisecond)+spare
+	return uint64(r.Until.UnixMilli()) > now+uint64(MaxEpoch/time.Millisecond)+expirySlack
 }
 
 // Close forgets the keys.

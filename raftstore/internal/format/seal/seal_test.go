@@ -48,7 +48,7 @@ func sealed(t testing.TB, k *Keys, expiry uint64) []byte {
 	return b
 }
 
-func opens(k *Keys, b []byte) error {
+func checkOpens(k *Keys, b []byte) error {
 	got, err := k.Open([]byte("> "), 0, []byte("an id"), b)
 	if err == nil && string(got) != "> secret data" {
 		return fmt.Errorf("got %q", got)
@@ -70,15 +70,15 @@ func TestNodesShareKeys(t *testing.T) {
 	path := keyFile(t)
 	a, b := keys(t, path), keys(t, copyOf(t, path))
 	for i := range uint64(5) {
-		if err := opens(b, sealed(t, a, start+i*hour)); err != nil {
+		if err := checkOpens(b, sealed(t, a, start+i*hour)); err != nil {
 			t.Errorf("for hour %d: %v", i, err)
 		}
 	}
 	testutil.OK(t, a.Advance(start+2*hour))
-	if err := opens(b, sealed(t, a, start+3*hour)); err != nil {
+	if err := checkOpens(b, sealed(t, a, start+3*hour)); err != nil {
 		t.Errorf("at a node that is behind: %v", err)
 	}
-	if err := opens(a, sealed(t, b, start+3*hour)); err != nil {
+	if err := checkOpens(a, sealed(t, b, start+3*hour)); err != nil {
 		t.Errorf("at a node that is ahead: %v", err)
 	}
 	if x, y := a.Rings()[0], b.Rings()[0]; x.Fingerprint != y.Fingerprint || x.ID != y.ID || x.Until == y.Until {
@@ -99,7 +99,7 @@ func TestForgotten(t *testing.T) {
 		thief := keys(t, copyOf(t, path))
 		for i, b := range blobs {
 			for who, keys := range map[string]*Keys{"the node": k, "a thief": thief} {
-				err := opens(keys, b)
+				err := checkOpens(keys, b)
 				if gone := uint64(i) < now; gone && !errors.Is(err, ErrForgotten) || !gone && err != nil {
 					t.Errorf("in hour %d, what expires in hour %d, to %s: %v", now, i, who, err)
 				}
@@ -139,7 +139,7 @@ func TestCrashWhileReplaced(t *testing.T) {
 	blob := sealed(t, keys(t, path), start+hour)
 	testutil.OK(t, os.WriteFile(path+".new", []byte("distcache seal k"), 0o600))
 	k := keys(t, path)
-	testutil.OK(t, opens(k, blob))
+	testutil.OK(t, checkOpens(k, blob))
 	testutil.OK(t, k.Advance(start+hour))
 }
 
@@ -147,7 +147,7 @@ func TestOpenRefuses(t *testing.T) {
 	path, other := keyFile(t), keyFile(t)
 	k := keys(t, path)
 	b := sealed(t, k, start+hour)
-	if err := opens(keys(t, other), b); !errors.Is(err, ErrNoKey) {
+	if err := checkOpens(keys(t, other), b); !errors.Is(err, ErrNoKey) {
 		t.Errorf("with another ring: %v", err)
 	}
 	if _, err := k.Open(nil, 1, []byte("an id"), b); !errors.Is(err, ErrDamaged) {
@@ -159,18 +159,18 @@ func TestOpenRefuses(t *testing.T) {
 	for i := range b {
 		bad := bytes.Clone(b)
 		bad[i] ^= 0x40
-		if err := opens(k, bad); err == nil {
+		if err := checkOpens(k, bad); err == nil {
 			t.Errorf("with byte %d changed it opens", i)
 		}
 	}
 	for n := range b {
-		if err := opens(k, b[:n]); err == nil {
+		if err := checkOpens(k, b[:n]); err == nil {
 			t.Errorf("cut off at %d it opens", n)
 		}
 	}
 	late := bytes.Clone(b)
 	binary.BigEndian.PutUint64(late[9:], start+400*24*hour)
-	if err := opens(k, late); !errors.Is(err, ErrFormat) {
+	if err := checkOpens(k, late); !errors.Is(err, ErrFormat) {
 		t.Errorf("of an epoch in a year: %v", err)
 	}
 }
@@ -209,10 +209,10 @@ func TestRings(t *testing.T) {
 	if id, _, _ := header(b); id != second || k.Sealing() != second || len(k.Rings()) != 2 {
 		t.Errorf("sealed with %s, rings %+v", id, k.Rings())
 	}
-	testutil.OK(t, errors.Join(opens(k, old), opens(k, b)))
+	testutil.OK(t, errors.Join(checkOpens(k, old), checkOpens(k, b)))
 	testutil.OK(t, Drop(path, first))
 	testutil.OK(t, k.Reload())
-	if err := opens(k, old); !errors.Is(err, ErrNoKey) {
+	if err := checkOpens(k, old); !errors.Is(err, ErrNoKey) {
 		t.Errorf("after the ring was dropped: %v", err)
 	}
 	if err := Drop(path, first); err == nil {
@@ -232,7 +232,7 @@ func TestReloadGoesNotBack(t *testing.T) {
 	testutil.OK(t, k.Advance(start+hour))
 	testutil.OK(t, os.WriteFile(path, before, 0o600))
 	testutil.OK(t, k.Reload())
-	if err := opens(k, b); !errors.Is(err, ErrForgotten) {
+	if err := checkOpens(k, b); !errors.Is(err, ErrForgotten) {
 		t.Errorf("what is over: %v", err)
 	}
 }
@@ -280,10 +280,10 @@ func TestTimeFarAhead(t *testing.T) {
 	if err := k.Advance(start + 1000*366*24*hour); err == nil {
 		t.Error("a thousand years ahead")
 	}
-	testutil.OK(t, opens(k, sealed(t, k, start+hour)))
+	testutil.OK(t, checkOpens(k, sealed(t, k, start+hour)))
 }
 
-func TestManyAtOnce(t *testing.T) {
+func TestConcurrentUse(t *testing.T) {
 	k := keys(t, keyFile(t))
 	var wg sync.WaitGroup
 	for g := range 8 {
@@ -291,7 +291,7 @@ func TestManyAtOnce(t *testing.T) {
 			for i := range uint64(200) {
 				b, err := k.Seal(nil, 0, []byte("an id"), []byte("secret data"), start+100*hour+i%50*hour)
 				if err == nil {
-					err = opens(k, b)
+					err = checkOpens(k, b)
 				}
 				if err != nil {
 					t.Error(err)

@@ -99,6 +99,6 @@ func foreign(format string, args ...any) error {
 
 // SetAside sees to it that the log can grow by so many bytes however full the disk gets, if it can. It returns how much
 // can be written to the log without taking more room on the disk. An error is why that is not more.
-func (l *Log) SetAside(bytes int64) (room int64, err error) {
+func (l *Log) Preallocate(bytes int64) (room int64, err error) {
 	return boltfile.SetAside(l.path, bytes, l.Stats())
 }

@@ -96,13 +96,13 @@ func (l *Log) WriteTime() time.Duration { return l.disk.writeTime() }
 
 // SetAside sees to it that the log can grow by so many bytes however full the disk gets, if it can. It returns how much
 // can be written to the log without taking more room on the disk. An error is why that is not more.
-func (l *Log) SetAside(bytes int64) (room int64, err error) {
+func (l *Log) Preallocate(bytes int64) (room int64, err error) {
 	l.disk.swap.RLock()
 	defer l.disk.swap.RUnlock()
 	if f, ok := l.disk.files.(interface {
-		SetAside(int64) (int64, error)
+		Preallocate(int64) (int64, error)
 	}); ok {
-		return f.SetAside(bytes)
+		return f.Preallocate(bytes)
 	}
 	return 0, nil
 }

@@ -29,7 +29,7 @@ const MaxOverrun = SegmentSize / overrun
 // SetAside sees to it that the log can grow however full the disk gets: by a file, if the caller wants a quarter of
 // that or more. It returns how much can be written without taking more room on the disk, apart from the file that is
 // written to now. An error is why that is not more.
-func (l *Log) SetAside(bytes int64) (room int64, err error) {
+func (l *Log) Preallocate(bytes int64) (room int64, err error) {
 	_, _ = boltfile.SetAside(filepath.Join(l.fs.dir, metadb.FileName), metaRoom, bbolt.Stats{})
 	return l.fs.setAside(bytes)
 }

@@ -14,7 +14,7 @@ func TestGoesOnOnAFullDisk(t *testing.T) {
 	dir := filepath.Join(disk, "wal")
 	l := open(t, dir)
 	store(t, l, 1, 10)
-	if room, err := l.SetAside(small / 4); room != small || err != nil {
+	if room, err := l.Preallocate(small / 4); room != small || err != nil {
 		t.Fatalf("%d bytes were set aside", room)
 	}
 	free := testutil.FillDisk(t, disk, 0)
@@ -38,7 +38,7 @@ func TestGoesOnOnAFullDisk(t *testing.T) {
 func TestLittleIsNotWorthASpareFile(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
-	if room, err := l.SetAside(small/4 - 1); room != 0 || err != nil {
+	if room, err := l.Preallocate(small/4 - 1); room != 0 || err != nil {
 		t.Errorf("%d bytes were set aside", room)
 	}
 	if _, err := os.Stat(filepath.Join(dir, spareName)); err == nil {

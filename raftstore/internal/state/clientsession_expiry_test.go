@@ -17,19 +17,19 @@ const (
 )
 
 // from is a request of a client session.
-func from(clientSession, counter uint64, op entry.Op) entry.Op {
+func withRequestID(clientSession, counter uint64, op entry.Op) entry.Op {
 	op.Identity = entry.Identity{Origin: clientSession, Counter: counter, Low: 1}
 	return op
 }
 
 // idle lets the clock of the client sessions go on by d: it takes entries to do that, at most clientSessionStep each.
-func idle(t testing.TB, d uint64, ms ...*Machine) {
+func advanceSessionClock(t testing.TB, d uint64, ms ...*Machine) {
 	t.Helper()
 	for d > 0 {
 		step := min(d, clientSessionStep)
 		for _, m := range ms {
 			stamp, _ := m.Clock()
-			do(t, m, at(stamp+step))
+			applyNext(t, m, at(stamp+step))
 		}
 		d -= step
 	}
@@ -37,16 +37,16 @@ func idle(t testing.TB, d uint64, ms ...*Machine) {
 
 // A leader whose clock is ahead has the log's time jump. What was asked before that and is asked again after it is not
 // carried out twice, however far it jumps, and restarts and copies of the state make no difference.
-func TestJumpForgetsNothing(t *testing.T) {
-	m := newMachine(t, still)
+func TestClockJumpKeepsClientSessions(t *testing.T) {
+	m := newMachine(t, manualFlush)
 	const start = 1_000_000
-	add, remove := from(77, 1, adding("a", hour, "data")), from(77, 2, removing("b"))
+	add, remove := withRequestID(77, 1, addOp("a", hour, "data")), withRequestID(77, 2, removeOp("b"))
 	asked := func(stamp uint64) []wire.Status {
 		t.Helper()
-		return do(t, m, at(stamp), add, remove)
+		return applyNext(t, m, at(stamp), add, remove)
 	}
 	want := []wire.Status{wire.OK, wire.OK}
-	do(t, m, at(start), from(5, 1, adding("b", 1<<31, "data")))
+	applyNext(t, m, at(start), withRequestID(5, 1, addOp("b", 1<<31, "data")))
 	if got := asked(start); !slices.Equal(got, want) {
 		t.Fatalf("at first: %v", got)
 	}
@@ -58,17 +58,19 @@ func TestJumpForgetsNothing(t *testing.T) {
 	if got := asked(start + 24*hour); !slices.Equal(got, want) {
 		t.Errorf("after a restart and a jump: %v, want %v", got, want)
 	}
-	file := streamed(t, m)
-	m = newMachine(t, still)
-	testutil.OK(t, restore(m, file))
+	file := snapshotBytes(t, m)
+	m = newMachine(t, manualFlush)
+	testutil.OK(t, installSnapshot(m, file))
 	if got := asked(start + 999*hour); !slices.Equal(got, want) {
 		t.Errorf("on a copy, after a jump: %v, want %v", got, want)
 	}
 }
 
-func TestClientSessionsAreForgotten(t *testing.T) {
-	m := newMachine(t, still)
-	ask := func(clientSession, counter uint64) { do(t, m, at(0), from(clientSession, counter, removing("x"))) }
+func TestClientSessionsExpire(t *testing.T) {
+	m := newMachine(t, manualFlush)
+	ask := func(clientSession, counter uint64) {
+		applyNext(t, m, at(0), withRequestID(clientSession, counter, removeOp("x")))
+	}
 	have := func(want ...uint64) {
 		t.Helper()
 		flush(t, m)
@@ -84,15 +86,15 @@ func TestClientSessionsAreForgotten(t *testing.T) {
 	ask(1, 1)
 	ask(2, 1)
 	flush(t, m)
-	idle(t, 9*minute, m)
+	advanceSessionClock(t, 9*minute, m)
 	ask(2, 2)
-	idle(t, 2*minute, m)
+	advanceSessionClock(t, 2*minute, m)
 	ask(3, 1)
 	have(2, 3)
 	// Opened again in the very entry that drops it.
-	idle(t, 10*minute, m)
+	advanceSessionClock(t, 10*minute, m)
 	stamp, _ := m.Clock()
-	got := do(t, m, at(stamp+clientSessionStep), from(2, 9, removing("x")), opening(2), from(2, 9, removing("x")))
+	got := applyNext(t, m, at(stamp+clientSessionStep), withRequestID(2, 9, removeOp("x")), openSessionOp(2), withRequestID(2, 9, removeOp("x")))
 	if !slices.Equal(got, []wire.Status{wire.Disconnected, wire.OK, wire.NotOK}) {
 		t.Errorf("asked, opened again, and asked again: %v", got)
 	}
@@ -101,20 +103,20 @@ func TestClientSessionsAreForgotten(t *testing.T) {
 
 // Whether a client session is forgotten depends on the log alone: not on when a machine last swept, which a restart
 // forgets.
-func TestForgettingIsDeterministic(t *testing.T) {
-	calm, other := newMachine(t, still), newMachine(t, still)
+func TestClientSessionExpiryIsDeterministic(t *testing.T) {
+	calm, other := newMachine(t, manualFlush), newMachine(t, manualFlush)
 	both := func(want wire.Status, op entry.Op) {
 		t.Helper()
-		if a, b := do(t, calm, at(0), op), do(t, other, at(0), op); a[0] != want || b[0] != want {
+		if a, b := applyNext(t, calm, at(0), op), applyNext(t, other, at(0), op); a[0] != want || b[0] != want {
 			t.Errorf("%v here, %v there, want %v", a, b, want)
 		}
 	}
-	add := from(50, 1, adding("x", hour, "data"))
+	add := withRequestID(50, 1, addOp("x", hour, "data"))
 	both(wire.OK, add)
-	idle(t, 10*minute-second, calm, other)
-	both(wire.OK, removing("x"))
+	advanceSessionClock(t, 10*minute-second, calm, other)
+	both(wire.OK, removeOp("x"))
 	other = reopen(t, other)
-	idle(t, 2*second, calm, other)
+	advanceSessionClock(t, 2*second, calm, other)
 	both(wire.Disconnected, add)
 	if have(t, calm, "x") {
 		t.Error("what may have been carried out before is carried out again")
@@ -127,11 +129,11 @@ func TestForgettingIsDeterministic(t *testing.T) {
 // Where entries are rare, client sessions are not forgotten soon; but there are no more of them than come with the
 // entries that make one old.
 func TestClientSessionsAreFewInAnIdleCluster(t *testing.T) {
-	m := newMachine(t, still)
-	const most = (clientSessionLife + clientSessionSweep) / clientSessionStep
+	m := newMachine(t, manualFlush)
+	const most = (clientSessionTTL + clientSessionSweep) / clientSessionStep
 	for i := range uint64(3 * most) {
 		stamp, _ := m.Clock()
-		do(t, m, at(stamp+24*hour), from(100+i, 1, removing("x")))
+		applyNext(t, m, at(stamp+24*hour), withRequestID(100+i, 1, removeOp("x")))
 		if n := len(m.c.clientSessions.byID); n > most+2 {
 			t.Fatalf("after %d entries there are %d client sessions", i+1, n)
 		}
@@ -141,17 +143,17 @@ func TestClientSessionsAreFewInAnIdleCluster(t *testing.T) {
 	}
 	flush(t, m)
 	m = reopen(t, m)
-	if n := len(m.c.clientSessions.byID); n > most+2 || n < clientSessionLife/clientSessionStep {
+	if n := len(m.c.clientSessions.byID); n > most+2 || n < clientSessionTTL/clientSessionStep {
 		t.Errorf("the file has %d client sessions", n)
 	}
 }
 
 // A quarter of an hour of entries a second apart, in which each of a few processes is heard of now and then.
 func TestClientSessionsAgeAtTheLogsPace(t *testing.T) {
-	m := newMachine(t, still)
+	m := newMachine(t, manualFlush)
 	for i := range uint64(15 * 60) {
 		stamp, _ := m.Clock()
-		do(t, m, at(stamp+second), from(1+i/60, 1+i, removing(fmt.Sprint(i))))
+		applyNext(t, m, at(stamp+second), withRequestID(1+i/60, 1+i, removeOp(fmt.Sprint(i))))
 	}
 	if n := len(m.c.clientSessions.byID); n < 10 || n > 12 {
 		t.Errorf("of 15 client sessions, a minute each, there are %d", n)

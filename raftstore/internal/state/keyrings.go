@@ -61,8 +61,8 @@ func (m *Machine) SealedRecords() uint64 {
 
 // What NotSealedWith gives at once.
 const (
-	togetherRecords = 32
-	togetherBytes   = 256 << 10 // or one record that is larger
+	resealBatchRecords = 32
+	resealBatchBytes   = 256 << 10 // or one record that is larger
 )
 
 // NotSealedWith names some records that are sealed with other rings than this one, or in the clear if plain is set,
@@ -105,7 +105,7 @@ func (s *space) hasOthers(done *[256]bool) bool {
 // looked for, 0 at the end.
 func (s *space) others(at Space, done *[256]bool, r ref) (names []Name, last ref) {
 	size := 0
-	for end := min(r+chunkSize, s.index.used+1); r < end && len(names) < togetherRecords && size < togetherBytes; r++ {
+	for end := min(r+chunkSize, s.index.used+1); r < end && len(names) < resealBatchRecords && size < resealBatchBytes; r++ {
 		if x := s.index.at(r); x.seq != 0 && !done[x.ring] {
 			names = append(names, Name{at, s.index.appendID(nil, r)})
 			size += int(x.size)

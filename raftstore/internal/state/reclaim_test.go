@@ -11,7 +11,7 @@ import (
 )
 
 // linked gives another name to a machine's file, by which it can be looked at when it is no longer the machine's.
-func linked(t *testing.T, m *Machine) string {
+func hardLink(t *testing.T, m *Machine) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "old.db")
 	testutil.OK(t, os.Link(m.path, path))
@@ -25,11 +25,11 @@ func sizeOf(t *testing.T, path string) int64 {
 	return fi.Size()
 }
 
-// TestGivenBack: when Compact returns, the old file's room is free, and the next may begin.
-func TestGivenBack(t *testing.T) {
-	m := peak(t, filepath.Join(t.TempDir(), "state.db"), still)
+// TestCompactReclaimsSpace: when Compact returns, the old file's room is free, and the next may begin.
+func TestCompactReclaimsSpace(t *testing.T) {
+	m := newSparseMachine(t, filepath.Join(t.TempDir(), "state.db"), manualFlush)
 	for range 3 {
-		old := linked(t, m)
+		old := hardLink(t, m)
 		compact(t, m)
 		if n := sizeOf(t, old); n != 0 {
 			t.Errorf("%d bytes are left", n)
@@ -37,15 +37,15 @@ func TestGivenBack(t *testing.T) {
 	}
 }
 
-// TestGivenBackLater: while the old file is sent to another node Compact doesn't wait, and the end of its context
+// TestReclaimWaitsForStreams: while the old file is sent to another node Compact doesn't wait, and the end of its context
 // changes nothing. The room is given back a little at a time, but at once when the machine is closed or its file
 // replaced.
-func TestGivenBackLater(t *testing.T) {
+func TestReclaimWaitsForStreams(t *testing.T) {
 	for _, ended := range []bool{false, true} {
-		m := peak(t, filepath.Join(t.TempDir(), "state.db"), still)
+		m := newSparseMachine(t, filepath.Join(t.TempDir(), "state.db"), manualFlush)
 		_, r, err := m.Stream()
 		testutil.OK(t, err)
-		old := linked(t, m)
+		old := hardLink(t, m)
 		ctx, cancel := context.WithCancel(t.Context())
 		if _, _, err := m.Compact(ctx); err != nil {
 			t.Fatal(err)
@@ -69,11 +69,11 @@ func TestGivenBackLater(t *testing.T) {
 	}
 }
 
-// TestCancelledWhileGivingBack: once the copy is in its place, it stays there, and the old file is closed at once.
-func TestCancelledWhileGivingBack(t *testing.T) {
-	m := peak(t, filepath.Join(t.TempDir(), "state.db"), still)
+// TestCancelDuringReclaim: once the copy is in its place, it stays there, and the old file is closed at once.
+func TestCancelDuringReclaim(t *testing.T) {
+	m := newSparseMachine(t, filepath.Join(t.TempDir(), "state.db"), manualFlush)
 	want := dump(t, m)
-	old := linked(t, m)
+	old := hardLink(t, m)
 	own, cancel := context.WithCancel(t.Context())
 	c := &compaction{m: m, path: m.path + compactSuffix, cancel: cancel, done: make(chan struct{})}
 	testutil.OK(t, errors.Join(c.begin(), c.run(own)))

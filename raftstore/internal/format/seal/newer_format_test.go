@@ -15,7 +15,7 @@ import (
 )
 
 // The key file of a later version is not damaged, and stays as it is.
-func TestLaterKeyFile(t *testing.T) {
+func TestNewerKeyFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "key")
 	_, err := Create(path, DefaultEpoch, time.Now())
 	testutil.OK(t, err)
