@@ -72,7 +72,7 @@ func check(ctx context.Context, c *call) error {
 		}
 	}
 	if err == nil && len(found) > 0 {
-		err = config.ErrSaid
+		err = config.ErrAlreadyReported
 	}
 	return err
 }

@@ -31,8 +31,8 @@ bash reads the first when dc_admin is completed; for the other tools, link their
 }
 
 // offer is what a shell can complete.
-func completionOffer() config.Offer {
-	return config.Offer{
+func completionOffer() config.Completer {
+	return config.Completer{
 		Operands: func(before []string) (words []string) {
 			if len(before) == 0 || len(before) == 1 && before[0] == "help" {
 				for _, cmd := range commands() {

@@ -34,7 +34,7 @@ func (o *options) checkConnect(cmd *command) error {
 		return config.Usagef("this command applies to one particular node, but -connect has %d addresses: give only "+
 			"that node's address", len(o.connect))
 	}
-	return o.tls.Needed("-connect", o.connect)
+	return o.tls.RequireCerts("-connect", o.connect)
 }
 
 // A connector connects to one of the addresses of -connect.

@@ -69,7 +69,7 @@ func recoverNode(ctx context.Context, c *call) error {
 		if err := c.printJSON(found); err != nil || found.Done {
 			return err
 		}
-		return config.ErrSaid
+		return config.ErrAlreadyReported
 	}
 	if !found.Done {
 		fmt.Fprintln(c.out, describeDryRun(found))

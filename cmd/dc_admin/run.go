@@ -164,7 +164,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err := opts.tls.Load(0, slog.New(slog.NewTextHandler(stderr, nil))); err != nil {
 		return err
 	}
-	opts.tls.Connecting(opts.connect)
+	opts.tls.ConfigureDialing(opts.connect)
 	c := &call{options: opts, operands: operands[1:], stderr: &lockedWriter{w: stderr}, screen: terminalOf(stdout),
 		terminal: terminalOf(stderr) != nil, promptInput: terminalInput(stderr), interrupted: cmd.interruptHint()}
 	c.out = watchedWriter{stdout, &c.activity}
@@ -258,7 +258,7 @@ func newOptions() (*options, *config.Set) {
 		ticketOptions: ticketOptions{every: 8 * time.Hour, life: 24 * time.Hour}}
 	set := config.New(program, intro())
 	set.Help = func(w io.Writer, operands []string) { help(set, w, operands) }
-	set.Offer = completionOffer()
+	set.Completer = completionOffer()
 	set.Group("Flags, before or after the command")
 	set.Alternatives(&opts.connect, config.AdminAddress(config.DataDir()), "connect",
 		"the node's admin listener, or several with commas between them, of which the first that works is used; if it "+
@@ -306,7 +306,7 @@ func newOptions() (*options, *config.Set) {
 	set.Duration(&opts.life, "life", "how long a ticket resumes, up to 168h; as long as the servers' settings say")
 	set.Bool(&opts.dropOld, "drop-old", "end all tickets that were made before")
 	for name := range commandsByFlag() { // who sets a variable for one command does not have the next one in mind
-		set.Orders(name)
+		set.MarkActions(name)
 	}
 	return opts, set
 }

@@ -46,7 +46,7 @@ func verifyMembers(ctx context.Context, c *call) error {
 		if err := c.printJSON(v); err != nil || v.OK {
 			return err
 		}
-		return config.ErrSaid
+		return config.ErrAlreadyReported
 	}
 	table := tabwriter.NewWriter(c.out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "NAME\tRESULT\tITEMS\tDIGEST")

@@ -118,14 +118,14 @@ func parse(args []string, stdout io.Writer) (*options, error) {
 		opts.listen = append(opts.listen, at)
 	}
 	for _, err := range []error{
-		opts.tls.Needed("-listen", opts.listen), opts.tls.Needed("-server", opts.servers), opts.tls.Needed("-admin",
+		opts.tls.RequireCerts("-listen", opts.listen), opts.tls.RequireCerts("-server", opts.servers), opts.tls.RequireCerts("-admin",
 			opts.admin),
 		opts.front.Check(opts.tls),
-		config.NotItself(append(opts.front.Places(), config.Places("-listen", opts.listen)...), opts.servers),
-		config.NoneTwice("-server", opts.servers),
+		config.CheckNoLoop(append(opts.front.ListenAddrs(), config.ListenAddrs("-listen", opts.listen)...), opts.servers),
+		config.CheckNoDuplicates("-server", opts.servers),
 		opts.tickets.check(set),
-		config.NotTwice(config.Places("-listen", opts.listen), opts.front.Places(),
-			config.Places("-admin", opts.admin)),
+		config.CheckNoOverlap(config.ListenAddrs("-listen", opts.listen), opts.front.ListenAddrs(),
+			config.ListenAddrs("-admin", opts.admin)),
 	} {
 		if err != nil {
 			return nil, err

@@ -26,7 +26,7 @@ const (
 )
 
 func (s *service) answerOverview(w http.ResponseWriter, r *http.Request) {
-	o := overview{Problems: []loadstats.Problem{}, Recent: s.sampler.Figures().Recent, status: s.status()}
+	o := overview{Problems: []loadstats.Problem{}, Recent: s.sampler.Stats().Recent, status: s.status()}
 	if err := s.ready(r.Context()); err != nil {
 		o.Problems = append(o.Problems, loadstats.Problem{Kind: noServer, Text: err.Error()})
 	} else {
@@ -50,5 +50,5 @@ func (s *service) answerOverview(w http.ResponseWriter, r *http.Request) {
 		p.Servers = append(p.Servers, admin.ProxyServer{Name: one.Name, State: one.State.String()})
 	}
 	o.Summary = p.ServiceState()
-	httpd.Answer(w, http.StatusOK, o)
+	httpd.WriteJSON(w, http.StatusOK, o)
 }

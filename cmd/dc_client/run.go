@@ -105,7 +105,7 @@ func (s *service) start(ctx context.Context, p *daemon.Process) error {
 	cancel()
 	s.Watch(s.opts.tls.Watch)
 	s.Watch(func(ctx context.Context) { s.names.Follow(ctx, s.proxy) })
-	s.Watch(daemon.GiveMemoryBack)
+	s.Watch(daemon.ReleaseIdleMemory)
 	s.Watch(s.sampler.Run)
 	if s.tickets != nil {
 		s.Watch(func(ctx context.Context) { s.tickets.Run(ctx, s.proxy) })
@@ -117,7 +117,7 @@ func (s *service) start(ctx context.Context, p *daemon.Process) error {
 	}
 	s.log.Info("started")
 	s.Watch(func(ctx context.Context) { s.watchExposure(ctx, listeners) })
-	s.SayReady(s.ready)
+	s.LogWhenReady(s.ready)
 	return nil
 }
 
@@ -135,14 +135,14 @@ func (o *options) certify(log *slog.Logger) error {
 				"one of the role client is needed", id)
 		}
 	}
-	o.tls.Connecting(o.servers)
+	o.tls.ConfigureDialing(o.servers)
 	config.WarnPlain(log, "-server", o.servers)
 	config.WarnPlain(log, "-listen", o.listen)
 	return cmp.Or(
 		o.tls.CanConnect(o.servers),
-		o.tls.Listening("-listen", o.listen, true, tlsconf.Client, tlsconf.Node, tlsconf.Admin),
-		o.front.Certify(o.tls, o.daemon.User(), log),
-		o.tls.Listening("-admin", o.admin, false, tlsconf.Admin, tlsconf.Node, tlsconf.Monitor))
+		o.tls.ConfigureListeners("-listen", o.listen, true, tlsconf.Client, tlsconf.Node, tlsconf.Admin),
+		o.front.LoadCredentials(o.tls, o.daemon.User(), log),
+		o.tls.ConfigureListeners("-admin", o.admin, false, tlsconf.Admin, tlsconf.Node, tlsconf.Monitor))
 }
 
 // reload reads the certificates again, and the servers from the file of settings.
@@ -152,14 +152,14 @@ func (s *service) reload() {
 		return
 	}
 	now, err := s.opts.again()
-	if err == nil && s.opts.tls.Needed("-server", now.servers) != nil { // the file has certificates now
+	if err == nil && s.opts.tls.RequireCerts("-server", now.servers) != nil { // the file has certificates now
 		err = errors.New("-certs counts from the next start: restart dc_client")
 	}
 	if err != nil {
 		s.log.Warn("the settings can't be read again: the servers stay as they are", "error", err)
 		return
 	}
-	s.opts.tls.Connecting(now.servers)
+	s.opts.tls.ConfigureDialing(now.servers)
 	s.names.Set(now.servers)
 	s.log.Info("the servers were read again", "servers", now.servers)
 }

@@ -52,12 +52,12 @@ func (o *ticketOptions) flags(set *config.Set) {
 		"run this when such files have changed, for servers that read them at a reload only; may be repeated",
 		func(text string) error {
 			if strings.TrimSpace(text) == "" {
-				return config.ErrTakes
+				return config.ErrInvalidValue
 			}
 			o.commands = append(o.commands, text)
 			return nil
 		})
-	set.Repeats("tickets", "tickets-run")
+	set.MarkRepeatable("tickets", "tickets-run")
 	set.Func("tickets-owner", "USER", "a user's name or number, or USER:GROUP", "",
 		"who owns these files; by default this process's user",
 		func(text string) (err error) {
@@ -74,7 +74,7 @@ func (o *ticketOptions) flags(set *config.Set) {
 		func(text string) error {
 			n, err := strconv.ParseUint(text, 8, 16)
 			if err != nil || n > 0o777 || n&0o400 == 0 {
-				return config.ErrTakes
+				return config.ErrInvalidValue
 			}
 			if n&0o007 != 0 {
 				return errors.New("whoever has these keys reads what was said under them: others may not read them")
@@ -125,7 +125,7 @@ func (s *service) status() status {
 }
 
 func (s *service) answerStatus(w http.ResponseWriter, _ *http.Request) {
-	httpd.Answer(w, http.StatusOK, s.status())
+	httpd.WriteJSON(w, http.StatusOK, s.status())
 }
 
 // addTicketMetrics registers how the files are.
@@ -134,14 +134,14 @@ func addTicketMetrics(reg prometheus.Registerer, agent *tickets.Agent) {
 		targets, command := agent.Status()
 		for _, t := range targets {
 			labels := []string{"set", t.Set, "format", t.Format, "file", t.File}
-			out.Truth("tickets_shared", "1 while a server's ticket keys are those of the cluster, 0 while they are "+
+			out.Bool("tickets_shared", "1 while a server's ticket keys are those of the cluster, 0 while they are "+
 				"this machine's own.", t.Shared, labels...)
-			out.Truth("tickets_failed", "1 while a server's ticket keys can't be brought to "+
+			out.Bool("tickets_failed", "1 while a server's ticket keys can't be brought to "+
 				"it.", t.Problem != "", labels...)
 			out.Gauge("tickets_change_timestamp_seconds", "When a server's ticket keys changed last.", seconds(t.Since),
 				labels...)
 		}
-		out.Truth("tickets_command_failed", "1 while a command of -tickets-run fails.", command != "")
+		out.Bool("tickets_command_failed", "1 while a command of -tickets-run fails.", command != "")
 	}))
 }
 

@@ -67,7 +67,7 @@ func (o *options) checkSeal() error {
 	if err != nil {
 		err = tlsconf.Unreadable(err, o.Seal, 0)
 	}
-	return config.Unusable("-seal", err)
+	return config.UnusableFile("-seal", err)
 }
 
 // checkPlace checks the data directory before any file is made. Files left by a failed start

@@ -122,7 +122,7 @@ func (o *options) flags() *config.Set {
 	set.Group("Cluster")
 	set.String(&o.Name, "node", "NAME", "a name", "this node's name, unique in its cluster; "+
 		"without it, a data directory that is in use keeps the name that it has")
-	set.Local("node")
+	set.MarkHostDependent("node")
 	set.HostPort(&o.Peer, true, "peer", "where other nodes reach this one; without it, none can join")
 	set.HostPort(&o.Advertise, false, "advertise", "the address that other nodes are told, if it is not -peer")
 	set.List("cluster", "NAME=HOST:PORT,…", "NAME=HOST:PORT of every node, with commas between them",
@@ -216,7 +216,7 @@ func (o *options) read(set *config.Set, args []string, stdout io.Writer) (*optio
 
 // certified refuses addresses of TLS without certificates.
 func (o *options) certified() error {
-	return cmp.Or(o.tls.Needed("-listen", o.listen), o.tls.Needed("-admin", o.admin), o.front.Check(o.tls))
+	return cmp.Or(o.tls.RequireCerts("-listen", o.listen), o.tls.RequireCerts("-admin", o.admin), o.front.Check(o.tls))
 }
 
 // deniable refuses a -peer-deny that shuts out nobody, or this node.
@@ -250,15 +250,15 @@ func (o *options) adminSocket() error {
 
 // places refuses two addresses of which only one can be listened on.
 func (o *options) places() error {
-	var peer []config.Place
+	var peer []config.ListenAddr
 	if o.Peer != "" {
 		at, err := wire.ParseAddress("IP:" + o.Peer)
 		if err != nil {
 			return config.Usagef("-peer: %w", err)
 		}
-		peer = []config.Place{{Flag: "-peer", Text: o.Peer, At: at}}
+		peer = []config.ListenAddr{{Flag: "-peer", Text: o.Peer, At: at}}
 	}
-	return config.NotTwice(config.Places("-listen", o.listen), o.front.Places(), config.Places("-admin", o.admin), peer)
+	return config.CheckNoOverlap(config.ListenAddrs("-listen", o.listen), o.front.ListenAddrs(), config.ListenAddrs("-admin", o.admin), peer)
 }
 
 // store returns the whole configuration of the replicated store.

@@ -54,14 +54,14 @@ func (o *options) certify(log *slog.Logger) error {
 	}
 	if o.tls.Given() && o.Peer != "" {
 		if err := (tlsconf.Nodes{Source: o.tls.Source()}).Check(o.Name); err != nil {
-			return config.Unusable("-certs", err)
+			return config.UnusableFile("-certs", err)
 		}
 	}
 	config.WarnPlain(log, "-listen", o.listen)
 	return cmp.Or(
-		o.tls.Listening("-listen", o.listen, true, tlsconf.Client, tlsconf.Node, tlsconf.Admin),
-		o.front.Certify(o.tls, o.daemon.User(), log),
-		o.tls.Listening("-admin", o.admin, false, tlsconf.Admin, tlsconf.Node, tlsconf.Monitor))
+		o.tls.ConfigureListeners("-listen", o.listen, true, tlsconf.Client, tlsconf.Node, tlsconf.Admin),
+		o.front.LoadCredentials(o.tls, o.daemon.User(), log),
+		o.tls.ConfigureListeners("-admin", o.admin, false, tlsconf.Admin, tlsconf.Node, tlsconf.Monitor))
 }
 
 // lookupPause is the time between two attempts to find the address of a name.

@@ -130,7 +130,7 @@ func (s *service) start(ctx context.Context, open opener, stdout io.Writer) erro
 		return err
 	}
 	s.log.Info("started")
-	s.SayReady(s.ready)
+	s.LogWhenReady(s.ready)
 	return nil
 }
 
@@ -175,7 +175,7 @@ func (s *service) reload() {
 func (s *service) serve(stdout io.Writer) {
 	s.serving = true
 	s.Watch(s.opts.tls.Watch)
-	s.Watch(daemon.GiveMemoryBack)
+	s.Watch(daemon.ReleaseIdleMemory)
 	s.Watch(s.sampler.Run)
 	s.Watch(s.admin.RecordHistory)
 	s.Watch(func(ctx context.Context) { watchEvictions(ctx, s.back.dropped, s.opts.Sessions, s.log) })

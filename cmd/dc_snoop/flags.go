@@ -139,9 +139,9 @@ func parse(args []string, stdout io.Writer) (*options, error) {
 	if err := opts.server[0].CheckDial(); err != nil {
 		return nil, config.Usagef("-server: %w", err)
 	}
-	if err := config.NotTwice(config.Places("-listen", opts.listen)); err != nil {
+	if err := config.CheckNoOverlap(config.ListenAddrs("-listen", opts.listen)); err != nil {
 		return nil, err
 	}
-	return opts, cmp.Or(opts.tls.Needed("-listen", opts.listen), opts.tls.Needed("-server", opts.server),
-		config.NotItself(config.Places("-listen", opts.listen), opts.server))
+	return opts, cmp.Or(opts.tls.RequireCerts("-listen", opts.listen), opts.tls.RequireCerts("-server", opts.server),
+		config.CheckNoLoop(config.ListenAddrs("-listen", opts.listen), opts.server))
 }

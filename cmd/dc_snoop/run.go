@@ -101,8 +101,8 @@ func (o *options) certify(log *slog.Logger) error {
 	if err := o.tls.CanConnect(o.server); err != nil {
 		return err
 	}
-	o.tls.Connecting(o.server)
-	return o.tls.Listening("-listen", o.listen, true, tlsconf.Client, tlsconf.Node, tlsconf.Admin)
+	o.tls.ConfigureDialing(o.server)
+	return o.tls.ConfigureListeners("-listen", o.listen, true, tlsconf.Client, tlsconf.Node, tlsconf.Admin)
 }
 
 // alive is always nil: clients' connections share nothing that could hang.

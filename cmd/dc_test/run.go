@@ -30,13 +30,13 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if len(opts.resume) > 0 {
 		return resumption(ctx, opts, stdout)
 	}
-	if err := opts.tls.Needed("-connect", opts.connect); err != nil {
+	if err := opts.tls.RequireCerts("-connect", opts.connect); err != nil {
 		return err
 	}
 	if err := opts.tls.Load(0, slog.New(slog.NewTextHandler(stderr, nil))); err != nil {
 		return err
 	}
-	opts.tls.Connecting(opts.connect)
+	opts.tls.ConfigureDialing(opts.connect)
 	if opts.bench {
 		return bench(ctx, opts, stdout, stderr)
 	}

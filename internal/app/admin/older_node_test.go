@@ -21,7 +21,7 @@ func TestClientWithOlderNode(t *testing.T) {
 			Process: raftstore.Process{Version: "6861b53"}})
 	})
 	mux.HandleFunc("POST /v1/grant", func(w http.ResponseWriter, _ *http.Request) {
-		httpd.Answer(w, http.StatusBadRequest,
+		httpd.WriteJSON(w, http.StatusBadRequest,
 			&Error{Message: `the request is not the JSON that this call takes: json: unknown field "name"`})
 	})
 	l := testutil.Listen(t, "tcp")

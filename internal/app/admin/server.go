@@ -246,7 +246,7 @@ func decode(body io.Reader, into any) error {
 
 func badRequest(message string) error { return &Error{Code: http.StatusBadRequest, Message: message} }
 
-func respond(w http.ResponseWriter, v any) { httpd.Answer(w, http.StatusOK, v) }
+func respond(w http.ResponseWriter, v any) { httpd.WriteJSON(w, http.StatusOK, v) }
 
 // fail answers with an error. The HTTP status is an [Error]'s own, 504 for a deadline, and 409 for any other error:
 // the node's state did not allow the call.
@@ -266,5 +266,5 @@ func respondError(w http.ResponseWriter, err error) {
 	case errors.Is(err, context.Canceled):
 		e.Code, e.Message = http.StatusServiceUnavailable, "this node is stopping"
 	}
-	httpd.Answer(w, e.Code, e)
+	httpd.WriteJSON(w, e.Code, e)
 }

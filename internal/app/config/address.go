@@ -13,7 +13,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-const takesAddress = "an address such as 127.0.0.1:9001, IP:9001, TLS:host:9001 or UNIX:/path"
+const addressSyntax = "an address such as 127.0.0.1:9001, IP:9001, TLS:host:9001 or UNIX:/path"
 
 // ParseAddress parses the value of an address flag. It accepts the forms of [wire.ParseAddress], and HOST:PORT as an
 // abbreviation of IP:HOST:PORT.
@@ -85,20 +85,20 @@ func (s *Set) Addresses(p *[]wire.Address, name, usage string, aliases ...string
 		*p, err = appendAddresses(*p, text)
 		return err
 	}
-	s.Func(name, "ADDR", takesAddress, "", usage, add)
+	s.Func(name, "ADDR", addressSyntax, "", usage, add)
 	for _, alias := range aliases {
-		s.Func(alias, "ADDR", takesAddress, "", "the same as -"+name, add)
+		s.Func(alias, "ADDR", addressSyntax, "", "the same as -"+name, add)
 	}
 	for _, each := range append(aliases, name) {
-		s.flags[each].many = true
+		s.flags[each].isList = true
 	}
 }
 
 // nextAddress is where an address begins after a comma or white space.
 var nextAddress = regexp.MustCompile(`(?i)[,\s]\s*(?:` + strings.Join(wire.AddressPrefixes(), "|") + `):`)
 
-// addressesIn splits a text that begins with an address.
-func addressesIn(text string) (words []string) {
+// splitAddresses splits a text that begins with an address.
+func splitAddresses(text string) (words []string) {
 	for {
 		at := nextAddress.FindStringIndex(text)
 		if at == nil {
@@ -129,7 +129,7 @@ func splitUnprefixed(text string) []string {
 // Alternatives adds a flag that takes one address or several, separated as with [Set.Addresses]. A repeated flag
 // replaces the earlier value. deflt is for usage only: *p stays empty if the flag is not given.
 func (s *Set) Alternatives(p *[]wire.Address, deflt, name, usage string) {
-	s.Func(name, "ADDR", takesAddress, deflt, usage, func(text string) (err error) {
+	s.Func(name, "ADDR", addressSyntax, deflt, usage, func(text string) (err error) {
 		*p, err = appendAddresses(nil, text)
 		return err
 	})
@@ -137,7 +137,7 @@ func (s *Set) Alternatives(p *[]wire.Address, deflt, name, usage string) {
 
 // appendAddresses parses the addresses in text and appends them to list.
 func appendAddresses(list []wire.Address, text string) ([]wire.Address, error) {
-	for _, word := range addressesIn(text) {
+	for _, word := range splitAddresses(text) {
 		a, err := ParseAddress(word)
 		if err != nil {
 			return list, err

@@ -56,13 +56,13 @@ func TestAddresses(t *testing.T) {
 	}
 }
 
-func TestAddressMistakes(t *testing.T) {
+func TestAddressErrors(t *testing.T) {
 	for _, text := range []string{"9001", "TCP:9001", "TSL:host:9001", "host:http", "/run/a:1", "::1:9001", ""} {
 		var list []wire.Address
 		set := New("dc_tool", "")
 		set.Addresses(&list, "listen", "where")
 		_, err := set.Parse([]string{"-listen", text}, nil)
-		if want := fmt.Sprintf("-listen takes %s: address %q", takesAddress, text); err == nil ||
+		if want := fmt.Sprintf("-listen takes %s: address %q", addressSyntax, text); err == nil ||
 			!strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%q: got %v, want %s", text, err, want)
 		}

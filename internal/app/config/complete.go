@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// completeWord is what a shell calls a tool with to learn what a word could be: the words before it and its beginning
+// completeFlag is what a shell calls a tool with to learn what a word could be: the words before it and its beginning
 // follow. It is no flag for people.
-const completeWord = "-complete"
+const completeFlag = "-complete"
 
 // An Offer is what a tool with commands knows of its command line beyond the flags.
-type Offer struct {
+type Completer struct {
 	// Operands are what could follow these operands.
 	Operands func(before []string) []string
 	// Refuses tells whether a flag does not go with these operands.
@@ -20,7 +20,7 @@ type Offer struct {
 }
 
 // Kinds of values that the shell knows: it completes them itself.
-var shellKnows = map[string]string{"DIR": ":dirs", "FILE": ":files", "PATH": ":files", "USER": ":users",
+var shellCompletions = map[string]string{"DIR": ":dirs", "FILE": ":files", "PATH": ":files", "USER": ":users",
 	"GROUP": ":groups"}
 
 // complete prints what the last of words could be, each on a line with a tab and what it is for; or the kind of value
@@ -35,10 +35,10 @@ func (s *Set) complete(w io.Writer, words []string) {
 			fmt.Fprintf(w, "%s\t%s\n", word, about)
 		}
 	}
-	operands, open := s.before(words[:len(words)-1])
+	operands, open := s.scanWords(words[:len(words)-1])
 	switch {
-	case open != nil && shellKnows[open.arg] != "":
-		fmt.Fprintln(w, shellKnows[open.arg])
+	case open != nil && shellCompletions[open.arg] != "":
+		fmt.Fprintln(w, shellCompletions[open.arg])
 	case open != nil && strings.Contains(open.arg, "|"):
 		for _, word := range strings.Split(open.arg, "|") {
 			offer(word, "")
@@ -47,7 +47,7 @@ func (s *Set) complete(w io.Writer, words []string) {
 	case strings.HasPrefix(last, "-"):
 		for _, g := range s.groups {
 			for _, f := range g.flags {
-				if s.Offer.Refuses == nil || !s.Offer.Refuses(operands, f.name) {
+				if s.Completer.Refuses == nil || !s.Completer.Refuses(operands, f.name) {
 					about, _, _ := strings.Cut(f.usage, ";")
 					offer("-"+f.name, about)
 				}
@@ -55,8 +55,8 @@ func (s *Set) complete(w io.Writer, words []string) {
 		}
 		offer("-version", "print the version")
 		offer("-help", "print the flags")
-	case s.Offer.Operands != nil:
-		for _, word := range s.Offer.Operands(operands) {
+	case s.Completer.Operands != nil:
+		for _, word := range s.Completer.Operands(operands) {
 			offer(word, "")
 		}
 	}
@@ -64,7 +64,7 @@ func (s *Set) complete(w io.Writer, words []string) {
 
 // before reads the words before the one to be completed: the operands among them, and the flag whose value comes next,
 // if any.
-func (s *Set) before(words []string) (operands []string, open *value) {
+func (s *Set) scanWords(words []string) (operands []string, open *value) {
 	for _, word := range words {
 		name, isFlag := strings.CutPrefix(word, "-")
 		f := s.flags[strings.TrimPrefix(name, "-")]
@@ -73,7 +73,7 @@ func (s *Set) before(words []string) (operands []string, open *value) {
 			open = nil
 		case !isFlag:
 			operands = append(operands, word)
-		case f != nil && !f.flag:
+		case f != nil && !f.isBool:
 			open = f
 		}
 	}
@@ -86,18 +86,18 @@ func Shells() []string { return []string{"bash", "zsh"} }
 // Completion prints what has a shell complete the command lines of tools. The shell asks each tool itself, so the
 // answer is always that of the version which is installed.
 func Completion(w io.Writer, shell string, tools []string) error {
-	text := bash
+	text := bashScript
 	if i := slices.Index(Shells(), shell); i < 0 {
 		return Usagef("there are completions for %s, not for %q", strings.Join(Shells(), " and "), shell)
 	} else if i == 1 {
-		text = zsh
+		text = zshScript
 	}
 	_, err := io.WriteString(w, strings.ReplaceAll(text, "TOOLS", strings.Join(tools, " ")))
 	return err
 }
 
 // bash splits words at colons too, which addresses have: the line is split at blanks instead.
-const bash = `# For bash. Each tool is asked what the word could be.
+const bashScript = `# For bash. Each tool is asked what the word could be.
 _distcache() {
 	local line=${COMP_LINE:0:COMP_POINT} offer words
 	read -ra words <<<"$line"
@@ -116,7 +116,7 @@ _distcache() {
 complete -o default -F _distcache TOOLS
 `
 
-const zsh = `#compdef TOOLS
+const zshScript = `#compdef TOOLS
 # For zsh. Each tool is asked what the word could be.
 _distcache() {
 	local offer

@@ -12,7 +12,7 @@ import (
 )
 
 // tries are command lines, and what the tab key makes of them: all that the last word could be.
-var tries = []struct{ line, want string }{
+var completionCases = []struct{ line, want string }{
 	{"dc_admin me", "members"},
 	{"dc_admin -connect UNIX:/run/a.sock completion ", "bash zsh"},
 	{"dc_admin help tr", "transfer"},
@@ -26,7 +26,7 @@ var tries = []struct{ line, want string }{
 }
 
 // tools builds the tools and returns an environment in which they are found.
-func tools(t *testing.T) (dir string, env []string) {
+func buildTools(t *testing.T) (dir string, env []string) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("it builds all tools")
@@ -39,18 +39,18 @@ func tools(t *testing.T) (dir string, env []string) {
 }
 
 func TestCompletion(t *testing.T) {
-	dir, env := tools(t)
-	t.Run("bash", func(t *testing.T) { inBash(t, dir, env) })
-	t.Run("zsh", func(t *testing.T) { inZsh(t, dir, env) })
+	dir, env := buildTools(t)
+	t.Run("bash", func(t *testing.T) { testBashCompletion(t, dir, env) })
+	t.Run("zsh", func(t *testing.T) { testZshCompletion(t, dir, env) })
 }
 
-// inBash calls the function that bash would call, with the variables that it would set.
-func inBash(t *testing.T, dir string, env []string) {
+// testBashCompletion calls the function that bash would call, with the variables that it would set.
+func testBashCompletion(t *testing.T, dir string, env []string) {
 	bash, err := exec.LookPath("bash")
 	if err != nil {
 		t.Skip("bash is not installed")
 	}
-	for _, try := range tries {
+	for _, try := range completionCases {
 		words := strings.Split(try.line, " ")
 		cmd := exec.Command(bash, "--norc", "-c", `source <(dc_admin completion bash)
 			[[ $(complete -p "$2") == *"-F _distcache $2" ]] || echo "there is no completion for $2"
@@ -68,13 +68,13 @@ func inBash(t *testing.T, dir string, env []string) {
 	}
 }
 
-// inZsh types into an interactive zsh on a terminal of its own, and has it print the line that came of it.
-func inZsh(t *testing.T, dir string, env []string) {
+// testZshCompletion types into an interactive zsh on a terminal of its own, and has it print the line that came of it.
+func testZshCompletion(t *testing.T, dir string, env []string) {
 	zsh, err := exec.LookPath("zsh")
 	if err != nil {
 		t.Skip("zsh is not installed")
 	}
-	for _, try := range tries {
+	for _, try := range completionCases {
 		if try.want == "" || strings.Contains(try.want, " ") {
 			continue // the line would not be complete
 		}

@@ -70,8 +70,8 @@ func (e *StatusError) Unwrap() error { return e.Err }
 // ErrInterrupted is the error of a tool that a signal ended. The tool has printed what it had found.
 var ErrInterrupted = errors.New("interrupted")
 
-// ErrSaid is a failure that was reported already: [Exit] prints nothing and returns 1.
-var ErrSaid = errors.New("said before")
+// ErrAlreadyReported is a failure that was reported already: [Exit] prints nothing and returns 1.
+var ErrAlreadyReported = errors.New("said before")
 
 // Main is the main function of a tool that is no daemon: it calls run with a context that ends at SIGINT or SIGTERM,
 // and returns what [Exit] makes of its error. A second signal ends the process at once.
@@ -87,7 +87,7 @@ func Exit(program string, err error, stderr io.Writer) int {
 	if err == nil || errors.Is(err, ErrDone) {
 		return 0
 	}
-	if errors.Is(err, ErrSaid) {
+	if errors.Is(err, ErrAlreadyReported) {
 		return 1
 	}
 	fmt.Fprintf(stderr, "%s: %v\n", program, err)
@@ -116,7 +116,7 @@ type Set struct {
 	// Help prints usage, given the operands beside -h. The default is [Set.Usage].
 	Help func(w io.Writer, operands []string)
 	// Offer is for completion in a shell, and only for tools with operands.
-	Offer Offer
+	Completer Completer
 
 	program  string
 	intro    string
@@ -156,7 +156,7 @@ func (s *Set) Group(title string) { s.groups = append(s.groups, &group{title: ti
 func (s *Set) File() {
 	s.String(&s.file, "config", "FILE", "the path of a file", "read settings from this file: on each line a flag's "+
 		`name without the dash, white space or "=", and its value, in quotes if need be; what follows "#" is a comment`)
-	s.Order(&s.template, "settings", "print a file for -config, in which each setting is a comment with its default")
+	s.Action(&s.template, "settings", "print a file for -config, in which each setting is a comment with its default")
 }
 
 // Given tells whether a flag was set, by any source. It is to be called after Parse.
@@ -173,19 +173,19 @@ func (s *Set) OnCommandLine(name string) bool {
 // not flags. Flags and operands may be mixed; after "--" all are operands. The error is a [UsageError], or [ErrDone]
 // when usage or the version was asked for and has been printed to stdout.
 func (s *Set) Parse(args []string, stdout io.Writer) (operands []string, err error) {
-	if len(args) > 0 && args[0] == completeWord {
-		return nil, printed(stdout, func(w io.Writer) { s.complete(w, args[1:]) })
+	if len(args) > 0 && args[0] == completeFlag {
+		return nil, printAndFinish(stdout, func(w io.Writer) { s.complete(w, args[1:]) })
 	}
-	operands, ask, err := s.arguments(args)
+	operands, infoFlag, err := s.parseArgs(args)
 	switch {
-	case ask == "version":
-		return operands, printed(stdout, func(w io.Writer) { fmt.Fprintln(w, s.program, Version()) })
-	case ask != "":
+	case infoFlag == "version":
+		return operands, printAndFinish(stdout, func(w io.Writer) { fmt.Fprintln(w, s.program, Version()) })
+	case infoFlag != "":
 		return operands, s.PrintHelp(stdout, operands)
 	case err == nil && s.template:
-		return operands, printed(stdout, s.Template)
+		return operands, printAndFinish(stdout, s.Template)
 	case err == nil:
-		err = s.variables()
+		err = s.parseEnv()
 	}
 	if err == nil && s.file != "" {
 		err = s.readFile()
@@ -198,11 +198,11 @@ func (s *Set) Parse(args []string, stdout io.Writer) (operands []string, err err
 
 // PrintHelp prints the same as -h with these operands. The error is [ErrDone], or w's.
 func (s *Set) PrintHelp(w io.Writer, operands []string) error {
-	return printed(w, func(w io.Writer) { s.Help(w, operands) })
+	return printAndFinish(w, func(w io.Writer) { s.Help(w, operands) })
 }
 
 // printed writes the output of print to w.
-func printed(w io.Writer, print func(io.Writer)) error {
+func printAndFinish(w io.Writer, print func(io.Writer)) error {
 	var b bytes.Buffer
 	print(&b)
 	if _, err := w.Write(b.Bytes()); err != nil {
@@ -219,7 +219,7 @@ func (s *Set) ConfigFile() string { return s.file }
 func (s *Set) UnknownVariables() (names []string) {
 	known := map[string]bool{}
 	for name, f := range s.flags {
-		known[s.Variable(name)] = !f.order
+		known[s.Variable(name)] = !f.isAction
 	}
 	for _, setting := range os.Environ() {
 		name, _, _ := strings.Cut(setting, "=")
@@ -241,7 +241,7 @@ func (s *Set) ParseFlags(args []string, stdout io.Writer) error {
 }
 
 // arguments reads the command line. A flag that asks for usage or the version hides errors of the other flags.
-func (s *Set) arguments(args []string) (operands []string, ask string, first error) {
+func (s *Set) parseArgs(args []string) (operands []string, infoFlag string, first error) {
 	s.source = commandLine
 	for len(args) > 0 {
 		arg := args[0]
@@ -261,13 +261,13 @@ func (s *Set) arguments(args []string) (operands []string, ask string, first err
 		var err error
 		switch f := s.flags[name]; {
 		case name == "h" || name == "help" || name == "?" || name == "version":
-			ask = name
+			infoFlag = name
 		case f == nil:
 			err = fmt.Errorf("unknown flag -%s", name)
 			if nearest := s.nearestFlag(name); nearest != "" {
 				err = fmt.Errorf("%w: did you mean -%s?", err, nearest)
 			}
-		case !has && f.flag:
+		case !has && f.isBool:
 			err = s.set(f, "true")
 		case !has && len(args) == 0:
 			err = fmt.Errorf("-%s needs a value: it takes %s", name, f.takes)
@@ -285,16 +285,16 @@ func (s *Set) arguments(args []string) (operands []string, ask string, first err
 			first = err
 		}
 	}
-	return operands, ask, first
+	return operands, infoFlag, first
 }
 
 // variables sets from the environment what the command line has not set. An empty variable counts as not set.
-func (s *Set) variables() error {
+func (s *Set) parseEnv() error {
 	s.source = environment
 	for _, g := range s.groups {
 		for _, f := range g.flags {
 			raw := os.Getenv(s.Variable(f.name))
-			if raw == "" || f.order || f.from != nowhere {
+			if raw == "" || f.isAction || f.from != nowhere {
 				continue
 			}
 			values, err := f.read(raw)
@@ -316,7 +316,7 @@ func (s *Set) set(f *value, values ...string) error {
 			val = strings.ToLower(val)
 		}
 		f.from = s.source
-		if err := f.wrong(val, f.set(val)); err != nil {
+		if err := f.describeError(val, f.set(val)); err != nil {
 			return err
 		}
 	}

@@ -120,7 +120,7 @@ func writeFile(t *testing.T, text string) string {
 	return path
 }
 
-func TestMistakes(t *testing.T) {
+func TestParseErrors(t *testing.T) {
 	tests := []struct {
 		name string
 		args string
@@ -256,16 +256,16 @@ func TestUsage(t *testing.T) {
 	}
 }
 
-type full struct{}
+type fullWriter struct{}
 
 var errFull = errors.New("no space left")
 
-func (full) Write([]byte) (int, error) { return 0, errFull }
+func (fullWriter) Write([]byte) (int, error) { return 0, errFull }
 
 func TestHelpThatCannotBeWritten(t *testing.T) {
 	for _, arg := range []string{"-h", "-version"} {
 		_, set := newSettings()
-		if _, err := set.Parse([]string{arg}, full{}); !errors.Is(err, errFull) {
+		if _, err := set.Parse([]string{arg}, fullWriter{}); !errors.Is(err, errFull) {
 			t.Errorf("%s: %v", arg, err)
 		}
 	}

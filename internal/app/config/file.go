@@ -40,11 +40,11 @@ func (s *Set) readLine(line string, n int) error {
 	switch {
 	case f == nil && !strings.HasPrefix(name, "-") && s.nearestSetting(name) != "":
 		return fmt.Errorf("there is no setting %q: did you mean %q?", name, s.nearestSetting(name))
-	case f == nil || f.order:
+	case f == nil || f.isAction:
 		return fmt.Errorf("there is no setting %q: a setting is a flag's name without the dash", name)
 	case name == "config":
 		return errors.New("a file of settings cannot name another")
-	case f.line > 0 && !f.many && !f.again:
+	case f.line > 0 && !f.isList && !f.repeatable:
 		return fmt.Errorf("%s is there twice: line %d has it too", name, f.line)
 	}
 	f.line = n
@@ -52,7 +52,7 @@ func (s *Set) readLine(line string, n int) error {
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s %w", name, err)
-	case len(values) == 0 && f.flag:
+	case len(values) == 0 && f.isBool:
 		values = []string{"true"}
 	case len(values) == 0:
 		return fmt.Errorf("%s needs a value: it takes %s", name, f.takes)
@@ -66,10 +66,10 @@ func (s *Set) readLine(line string, n int) error {
 // read reads the text of a flag's value in a file or in the environment: several values for a flag that may be
 // repeated, none where there is only a comment.
 func (v *value) read(raw string) (values []string, err error) {
-	if v.many {
+	if v.isList {
 		return textfile.Fields(raw)
 	}
-	if !v.free && !strings.Contains(raw, "/") { // no file's name
+	if !v.freeText && !strings.Contains(raw, "/") { // no file's name
 		raw = textfile.Plain(raw)
 	}
 	raw = strings.TrimSpace(raw)
@@ -78,7 +78,7 @@ func (v *value) read(raw string) (values []string, err error) {
 	}
 	val, err := textfile.Value(raw)
 	if val != raw && (v.arg == "DIR" || v.arg == "FILE" || v.arg == "PATH") {
-		val, err = v.whichFile(raw, val, err)
+		val, err = v.resolveAmbiguousPath(raw, val, err)
 	}
 	if err != nil || textfile.Empty(raw) {
 		return nil, err
@@ -86,9 +86,9 @@ func (v *value) read(raw string) (values []string, err error) {
 	return []string{val}, nil
 }
 
-// whichFile decides between a file's name as it stands and as it is meant. The first release took quotes and comments
+// resolveAmbiguousPath decides between a file's name as it stands and as it is meant. The first release took quotes and comments
 // for a part of the name: a data directory that it made has all sessions, and the one that is meant may be new.
-func (v *value) whichFile(raw, meant string, err error) (string, error) {
+func (v *value) resolveAmbiguousPath(raw, meant string, err error) (string, error) {
 	_, missing := os.Lstat(raw)
 	switch {
 	case missing != nil:

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestCannotListenWhereNoDirectoryIs(t *testing.T) {
+func TestCannotListenInMissingDirectory(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "run", "distcache")
 	at := addresses(t, "UNIX:"+dir+"/scache")[0]
 	_, err := at.Listen(t.Context())

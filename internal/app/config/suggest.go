@@ -61,6 +61,6 @@ func (s *Set) nearestFlag(typed string) string {
 // nearestSetting is like nearestFlag, but considers only the flags that a settings file may contain.
 func (s *Set) nearestSetting(typed string) string {
 	return Nearest(typed, slices.DeleteFunc(slices.Sorted(maps.Keys(s.flags)), func(name string) bool {
-		return s.flags[name].order || name == "config"
+		return s.flags[name].isAction || name == "config"
 	}))
 }

@@ -9,25 +9,25 @@ import (
 // Template prints a file for -config in which every setting is a comment below what it is for. The text is the same on
 // every machine.
 func (s *Set) Template(w io.Writer) {
-	fill(w, fileWidth, "# ", "# ", "Settings of "+s.program+", a line for each: its name and its value. Each is a "+
+	wrapText(w, fileWidth, "# ", "# ", "Settings of "+s.program+", a line for each: its name and its value. Each is a "+
 		"comment here, with its default, or in capitals what it takes: to set one, remove the \"#\" before its name. "+
 		"\""+s.program+" -check -config FILE\" says whether the settings would do.")
 	for _, g := range s.groups {
 		title := "\n\n# " + g.title + "\n"
 		for _, f := range g.flags {
-			if f.order || f.name == "config" {
+			if f.isAction || f.name == "config" {
 				continue
 			}
 			fmt.Fprintln(w, title)
 			title = ""
-			usage, val := f.usage, f.deflt
+			usage, val := f.usage, f.defaultText
 			if strings.Contains(f.arg, "|") {
 				usage += " (" + f.arg + ")"
 			}
-			if val == "" || f.local {
+			if val == "" || f.hostDependent {
 				val = f.arg
 			}
-			fill(w, fileWidth, "# ", "# ", usage)
+			wrapText(w, fileWidth, "# ", "# ", usage)
 			fmt.Fprintln(w, strings.TrimSpace("#"+f.name+" "+val))
 		}
 	}

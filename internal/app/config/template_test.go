@@ -63,11 +63,11 @@ func TestTemplate(t *testing.T) {
 }
 
 // The default of one machine is not in the file, which may be for another.
-func TestTemplateWithoutThisMachine(t *testing.T) {
+func TestTemplateOmitsHostDefaults(t *testing.T) {
 	host := "this-host"
 	set := New("dc_tool", "")
 	set.String(&host, "node", "NAME", "a name", "its name")
-	set.Local("node")
+	set.MarkHostDependent("node")
 	var out bytes.Buffer
 	set.Template(&out)
 	if !strings.HasSuffix(out.String(), "\n# its name\n#node NAME\n") {
@@ -76,7 +76,7 @@ func TestTemplateWithoutThisMachine(t *testing.T) {
 }
 
 // What has a tool do something else than its work is no setting.
-func TestOrders(t *testing.T) {
+func TestActionFlags(t *testing.T) {
 	t.Setenv("DC_TOOL_SETTINGS", "yes")
 	_, set := newSettings()
 	if _, err := set.Parse(nil, nil); err != nil {

@@ -50,7 +50,7 @@ func (s *Set) TLS(listens bool) *TLS {
 func (t *TLS) Given() bool { return t.dir != "" || t.files != tlsconf.Files{} }
 
 // Needed refuses addresses of TLS if there are no certificates.
-func (t *TLS) Needed(flag string, addresses []wire.Address) error {
+func (t *TLS) RequireCerts(flag string, addresses []wire.Address) error {
 	for _, a := range addresses {
 		if a.Secure() && !t.Given() {
 			return Usagef("%s %v needs a certificate: "+
@@ -78,7 +78,7 @@ func (t *TLS) Load(user int, log *slog.Logger) error {
 		if t.dir == "" {
 			flag = "-tls-cert, -tls-key, -tls-ca"
 		}
-		return Unusable(flag, err)
+		return UnusableFile(flag, err)
 	}
 	t.source, t.log = source, log
 	return nil
@@ -86,15 +86,15 @@ func (t *TLS) Load(user int, log *slog.Logger) error {
 
 // Unusable is the error of a flag that names a file which can't be used as it is, with what to do about it; nil if err
 // is. It is a mistake in the settings: a service that is started again and again would not help.
-func Unusable(flag string, err error) error {
+func UnusableFile(flag string, err error) error {
 	if err == nil {
 		return nil
 	}
-	told := Usagef("%s: %w", flag, err)
+	usageErr := Usagef("%s: %w", flag, err)
 	if cure := tlsconf.Cure(err); cure != "" {
-		return Hint(told, "%s", cure)
+		return Hint(usageErr, "%s", cure)
 	}
-	return told
+	return usageErr
 }
 
 // Source is what Load has read; nil without certificates.
@@ -137,7 +137,7 @@ func (t *TLS) version() uint16 {
 
 // Listening gives addresses to listen on what those of TLS need, after Load. Clients need a certificate with one of
 // these roles, and one of the names in -tls-allow, if narrowed is true.
-func (t *TLS) Listening(flag string, addresses []wire.Address, narrowed bool, roles ...tlsconf.Role) error {
+func (t *TLS) ConfigureListeners(flag string, addresses []wire.Address, restrictNames bool, roles ...tlsconf.Role) error {
 	for i, a := range addresses {
 		if !a.Secure() {
 			continue
@@ -147,11 +147,11 @@ func (t *TLS) Listening(flag string, addresses []wire.Address, narrowed bool, ro
 				flag, a)
 		}
 		if err := t.source.CanServe(); err != nil {
-			return Unusable(fmt.Sprintf("%s %v", flag, a), err)
+			return UnusableFile(fmt.Sprintf("%s %v", flag, a), err)
 		}
 		t.checkHost(flag, a)
 		opts := tlsconf.ServerOptions{MinVersion: t.version(), Roles: roles}
-		if narrowed {
+		if restrictNames {
 			opts.Names = t.allow
 		}
 		addresses[i] = a.WithTLS(&wire.TLS{Config: t.source.Server(opts), Explain: tlsconf.Explain})
@@ -169,7 +169,7 @@ func (t *TLS) checkHost(flag string, a wire.Address) {
 	if err := t.source.CheckHost(host); err != nil {
 		t.log.Warn("clients may refuse the certificate", "flag", flag, "address", a.String(), "error", err,
 			"cure", tlsconf.Cure(err))
-		t.hostErr = cmp.Or(t.hostErr, Unusable(fmt.Sprintf("%s %v", flag, a), err))
+		t.hostErr = cmp.Or(t.hostErr, UnusableFile(fmt.Sprintf("%s %v", flag, a), err))
 	}
 }
 
@@ -181,12 +181,12 @@ func (t *TLS) CanConnect(servers []wire.Address) error {
 	if !slices.ContainsFunc(servers, wire.Address.Secure) {
 		return nil
 	}
-	return Unusable("-certs", t.source.CanConnect())
+	return UnusableFile("-certs", t.source.CanConnect())
 }
 
 // Connecting gives addresses to connect to what those of TLS need, after Load. Servers need a certificate of the role
 // node, or that of a machine with a dc_client.
-func (t *TLS) Connecting(addresses []wire.Address) {
+func (t *TLS) ConfigureDialing(addresses []wire.Address) {
 	for i, a := range addresses {
 		if !a.Secure() {
 			continue

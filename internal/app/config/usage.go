@@ -22,7 +22,7 @@ func (s *Set) Usage(w io.Writer) {
 	s.Flags(w)
 	example := s.Variable(s.groups[0].flags[0].name)
 	flag := "A flag"
-	if s.Offer.Refuses != nil { // there are commands, and the flags of one are orders
+	if s.Completer.Refuses != nil { // there are commands, and the flags of one are orders
 		flag = "A flag of all commands"
 	}
 	last := flag + " that is not given is looked for in the environment, there named like " + example
@@ -39,7 +39,7 @@ func Text(w io.Writer, text string) {
 	var words []string
 	end := func() {
 		if len(words) > 0 {
-			fill(w, usageWidth, "", "", strings.Join(words, " "))
+			wrapText(w, usageWidth, "", "", strings.Join(words, " "))
 		}
 		words = nil
 	}
@@ -64,7 +64,7 @@ func Columns(w io.Writer, rows [][2]string) {
 		}
 	}
 	for _, r := range rows {
-		row(w, left, r[0], r[1])
+		printRow(w, left, r[0], r[1])
 	}
 }
 
@@ -83,26 +83,26 @@ func (s *Set) Flags(w io.Writer, names ...string) {
 			if wanted(f) {
 				fmt.Fprint(w, title)
 				title = ""
-				row(w, left, f.synopsis(), f.description())
+				printRow(w, left, f.synopsis(), f.description())
 			}
 		}
 	}
 	fmt.Fprintln(w)
-	row(w, left, "-version", "print the version")
-	row(w, left, "-h, -help, -?", "print this")
+	printRow(w, left, "-version", "print the version")
+	printRow(w, left, "-h, -help, -?", "print this")
 }
 
 func (v *value) synopsis() string { return strings.TrimSpace("-" + v.name + " " + v.arg) }
 
 func (v *value) description() string {
-	if v.deflt == "" {
+	if v.defaultText == "" {
 		return v.usage
 	}
-	return v.usage + " (default " + v.deflt + ")"
+	return v.usage + " (default " + v.defaultText + ")"
 }
 
 // row prints one flag: its synopsis in the left column, its description wrapped in the right.
-func row(w io.Writer, left int, synopsis, description string) {
+func printRow(w io.Writer, left int, synopsis, description string) {
 	const margin, gap = 2, 3
 	indent := strings.Repeat(" ", margin+left+gap)
 	line := strings.Repeat(" ", margin) + synopsis
@@ -112,11 +112,11 @@ func row(w io.Writer, left int, synopsis, description string) {
 	} else {
 		line += strings.Repeat(" ", len(indent)-n)
 	}
-	fill(w, usageWidth, line, indent, description)
+	wrapText(w, usageWidth, line, indent, description)
 }
 
 // fill prints text behind the beginning of a line, and goes on in lines that begin with indent.
-func fill(w io.Writer, width int, line, indent, text string) {
+func wrapText(w io.Writer, width int, line, indent, text string) {
 	fresh := true
 	for _, word := range strings.Fields(text) {
 		if !fresh && utf8.RuneCountInString(line)+1+utf8.RuneCountInString(word) > width {

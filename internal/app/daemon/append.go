@@ -20,10 +20,10 @@ func (p *Process) Append(path string, perms fs.FileMode) (*os.File, error) {
 
 // openToAppend opens a file, and makes it if there is none. It does not wait for the reader of a pipe. Unless links is
 // true, a symbolic link is followed only if nobody but root can have made it.
-func openToAppend(path string, perms fs.FileMode, links bool) (*os.File, error) {
+func openToAppend(path string, perms fs.FileMode, followLinks bool) (*os.File, error) {
 	fail := func(err error) (*os.File, error) { return nil, &fs.PathError{Op: "open", Path: path, Err: err} }
 	flags := unix.O_WRONLY | unix.O_APPEND | unix.O_CREAT | unix.O_CLOEXEC | unix.O_NONBLOCK
-	if !links && !rootsLink(path) {
+	if !followLinks && !isRootOnlyLink(path) {
 		flags |= unix.O_NOFOLLOW
 	}
 	fd, err := unix.Open(path, flags, uint32(perms.Perm()))
@@ -33,7 +33,7 @@ func openToAppend(path string, perms fs.FileMode, links bool) (*os.File, error) 
 	switch {
 	case errors.Is(err, unix.ENXIO):
 		return fail(errNoReader)
-	case errors.Is(err, unix.ELOOP) && !links:
+	case errors.Is(err, unix.ELOOP) && !followLinks:
 		return fail(errors.New("it is a symbolic link, which -user does not go with, " +
 			"as others than root may write to its directory"))
 	case err != nil:
@@ -46,15 +46,15 @@ func openToAppend(path string, perms fs.FileMode, links bool) (*os.File, error) 
 	return os.NewFile(uintptr(fd), path), nil
 }
 
-// rootsLink tells whether path is root's symbolic link in a directory that only root can write to.
-func rootsLink(path string) bool {
+// isRootOnlyLink tells whether path is root's symbolic link in a directory that only root can write to.
+func isRootOnlyLink(path string) bool {
 	link, err := os.Lstat(path)
 	dir, err2 := os.Stat(filepath.Dir(path))
-	return err == nil && err2 == nil && link.Mode().Type() == fs.ModeSymlink && ofRoot(link) && ofRoot(dir) &&
+	return err == nil && err2 == nil && link.Mode().Type() == fs.ModeSymlink && ownedByRoot(link) && ownedByRoot(dir) &&
 		dir.Mode().Perm()&0o022 == 0
 }
 
-func ofRoot(fi fs.FileInfo) bool {
+func ownedByRoot(fi fs.FileInfo) bool {
 	st, ok := fi.Sys().(*syscall.Stat_t)
 	return ok && st.Uid == 0
 }

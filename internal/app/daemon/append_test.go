@@ -71,14 +71,14 @@ func TestLogLinks(t *testing.T) {
 }
 
 // What keeps a service from starting is in its log too: whoever looks there may not see its standard error.
-func TestLogFileHasWhyItDidNotStart(t *testing.T) {
+func TestStartupErrorIsLogged(t *testing.T) {
 	for _, more := range [][]string{nil, {"-daemon"}} {
 		dir := testutil.ShortDir(t)
 		taken := filepath.Join(dir, "taken")
 		testutil.OK(t, os.WriteFile(taken, nil, 0o600))
 		out, err := testd(t, dir, append(more, "-log-file", "log", "-listen", "UNIX:"+taken)...).CombinedOutput()
-		if status(err) != 1 || !strings.Contains(string(out), "address already in use") {
-			t.Errorf("%v: status %d, said %q", more, status(err), out)
+		if exitCode(err) != 1 || !strings.Contains(string(out), "address already in use") {
+			t.Errorf("%v: status %d, said %q", more, exitCode(err), out)
 		}
 		if b, _ := os.ReadFile(filepath.Join(dir, "log")); strings.Count(string(b), "address already in use") != 1 {
 			t.Errorf("%v: the log file holds %q", more, b)
@@ -98,7 +98,7 @@ func (s stuckOutput) reopen() error {
 	return nil
 }
 
-func TestEndsWhileTheLogFileCannotBeOpened(t *testing.T) {
+func TestExitsWhileLogReopenHangs(t *testing.T) {
 	out := stuckOutput{entered: make(chan struct{}), release: make(chan struct{})}
 	defer close(out.release)
 	_, done := (&Options{logFile: "log"}).signals(t.Context(), &Process{Log: testLog(t, new(strings.Builder)),

@@ -8,26 +8,26 @@ import (
 )
 
 const (
-	// logPatience is how long a goroutine that logs waits for its line to be written.
-	logPatience = 100 * time.Millisecond
+	// logWriteTimeout is how long a goroutine that logs waits for its line to be written.
+	logWriteTimeout = 100 * time.Millisecond
 	// maxBacklog is how many bytes of lines may wait for an output that is stuck.
 	maxBacklog = 1 << 20
 )
 
 // A backlog writes lines to the log's output, in order. A goroutine that logs waits until its line is written, so that
-// the line is not lost in a crash. It waits for logPatience only, and not at all once the output is stuck (a pipe whose
+// the line is not lost in a crash. It waits for logWriteTimeout only, and not at all once the output is stuck (a pipe whose
 // reader has stopped): the log must not hold up requests. Further lines wait in the backlog, and are dropped when it is
 // full.
 type backlog struct {
-	missed func(lines uint64) // logs how many lines were dropped
-	lost   uint64             // lines that the output has refused since it last took one; run's only
+	reportDropped func(lines uint64) // logs how many lines were dropped
+	failedLines   uint64             // lines that the output has refused since it last took one; run's only
 
-	mu      sync.Mutex
-	lines   []logLine
-	size    int
-	missing uint64
-	written chan struct{} // closed when there are no more lines; nil when there are none
-	stuck   bool
+	mu           sync.Mutex
+	lines        []logLine
+	size         int
+	droppedLines uint64
+	drained      chan struct{} // closed when there are no more lines; nil when there are none
+	stuck        bool
 }
 
 type logLine struct {
@@ -51,14 +51,14 @@ func (b backlogWriter) Write(line []byte) (int, error) {
 func (q *backlog) put(line logLine) {
 	q.mu.Lock()
 	if q.size+len(line.text) > maxBacklog {
-		q.missing++
+		q.droppedLines++
 		q.mu.Unlock()
 		return
 	}
 	q.lines = append(q.lines, line)
 	q.size += len(line.text)
-	if q.written == nil {
-		q.written = make(chan struct{})
+	if q.drained == nil {
+		q.drained = make(chan struct{})
 		go q.run()
 	}
 	stuck := q.stuck
@@ -68,15 +68,15 @@ func (q *backlog) put(line logLine) {
 	}
 }
 
-// wait waits until all lines are written, for logPatience at most.
+// wait waits until all lines are written, for logWriteTimeout at most.
 func (q *backlog) wait() {
 	q.mu.Lock()
-	written := q.written
+	written := q.drained
 	q.mu.Unlock()
 	if written == nil {
 		return
 	}
-	late := time.NewTimer(logPatience)
+	late := time.NewTimer(logWriteTimeout)
 	defer late.Stop()
 	select {
 	case <-written:
@@ -84,7 +84,7 @@ func (q *backlog) wait() {
 	case <-late.C:
 	}
 	q.mu.Lock()
-	q.stuck = q.written == written
+	q.stuck = q.drained == written
 	q.mu.Unlock()
 }
 
@@ -92,11 +92,11 @@ func (q *backlog) wait() {
 func (q *backlog) run() {
 	for {
 		q.mu.Lock()
-		lines, missing := q.lines, q.missing
-		q.lines, q.size, q.missing = nil, 0, 0
+		lines, missing := q.lines, q.droppedLines
+		q.lines, q.size, q.droppedLines = nil, 0, 0
 		if len(lines) == 0 && missing == 0 {
-			close(q.written)
-			q.written, q.stuck = nil, false
+			close(q.drained)
+			q.drained, q.stuck = nil, false
 			q.mu.Unlock()
 			return
 		}
@@ -105,7 +105,7 @@ func (q *backlog) run() {
 			q.write(line)
 		}
 		if missing > 0 {
-			q.missed(missing)
+			q.reportDropped(missing)
 		}
 	}
 }
@@ -114,11 +114,11 @@ func (q *backlog) run() {
 // logged once the output takes a line again.
 func (q *backlog) write(line logLine) {
 	if _, err := line.to.Write(line.text); err != nil {
-		q.lost++
+		q.failedLines++
 		return
 	}
-	if q.lost > 0 && q.missed != nil {
-		q.missed(q.lost)
-		q.lost = 0
+	if q.failedLines > 0 && q.reportDropped != nil {
+		q.reportDropped(q.failedLines)
+		q.failedLines = 0
 	}
 }

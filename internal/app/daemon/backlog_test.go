@@ -13,20 +13,20 @@ import (
 )
 
 // A gate is an output that takes nothing while it is closed.
-type gate struct {
+type blockingWriter struct {
 	open chan struct{}
 	mu   sync.Mutex
 	text strings.Builder
 }
 
-func (g *gate) Write(b []byte) (int, error) {
+func (g *blockingWriter) Write(b []byte) (int, error) {
 	<-g.open
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.text.Write(b)
 }
 
-func (g *gate) String() string {
+func (g *blockingWriter) String() string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.text.String()
@@ -47,7 +47,7 @@ func testLog(t *testing.T, w io.Writer) *slog.Logger {
 // Who logs goes on when the output is stuck. What was logged meanwhile comes when it no longer is, up to a limit.
 func TestStuckLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := &gate{open: make(chan struct{})}
+		g := &blockingWriter{open: make(chan struct{})}
 		log := testLog(t, g)
 		const many = 2 * maxBacklog / 1000
 		for i := range many {

@@ -8,10 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// keepRemoving starts this program anew without any of root's capabilities but the two that removing files needs: to
+// execWithRemoveCaps starts this program anew without any of root's capabilities but the two that removing files needs: to
 // write to directories of others, and to remove others' files from a directory with the sticky bit. Capabilities are a
 // thread's own; what a new program may have is bounded for all of its threads. It returns only after an error.
-func keepRemoving(env []string) error {
+func execWithRemoveCaps(env []string) error {
 	runtime.LockOSThread()
 	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 		return err

@@ -4,4 +4,4 @@ package daemon
 
 import "errors"
 
-func keepRemoving([]string) error { return errors.ErrUnsupported }
+func execWithRemoveCaps([]string) error { return errors.ErrUnsupported }

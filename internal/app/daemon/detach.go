@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// callersVariable tells the detached process the descriptor of its caller's pipe. The number is above all others, so
+// parentPipeVariable tells the detached process the descriptor of its caller's pipe. The number is above all others, so
 // that inherited descriptors keep theirs.
-const callersVariable = "DISTCACHE_STARTED_BY_FD"
+const parentPipeVariable = "DISTCACHE_STARTED_BY_FD"
 
 // An exitStatus ends the process with that status and prints nothing: the error was reported already.
 type exitStatus int
@@ -39,7 +39,7 @@ func startDetached(ctx context.Context) error {
 		return fmt.Errorf("-daemon: %w", err)
 	}
 	child, err := os.StartProcess(path, os.Args, &os.ProcAttr{
-		Env:   append(os.Environ(), callersVariable+"="+strconv.Itoa(fd)),
+		Env:   append(os.Environ(), parentPipeVariable+"="+strconv.Itoa(fd)),
 		Files: []*os.File{os.Stdin, os.Stdout, os.Stderr},
 		Sys:   &syscall.SysProcAttr{Setsid: true},
 	})
@@ -65,20 +65,20 @@ func startDetached(ctx context.Context) error {
 	return exitStatus(state.ExitCode())
 }
 
-// callersPipe is the pipe on which the process that started this one waits. It is nil unless -daemon started this one.
-func callersPipe() (*os.File, error) {
-	text, ok := os.LookupEnv(callersVariable)
+// parentPipe is the pipe on which the process that started this one waits. It is nil unless -daemon started this one.
+func parentPipe() (*os.File, error) {
+	text, ok := os.LookupEnv(parentPipeVariable)
 	if !ok {
 		return nil, nil
 	}
-	os.Unsetenv(callersVariable)
+	os.Unsetenv(parentPipeVariable)
 	fd, err := strconv.Atoi(text)
 	if err != nil {
-		return nil, fmt.Errorf("%s is for this program's own use", callersVariable)
+		return nil, fmt.Errorf("%s is for this program's own use", parentPipeVariable)
 	}
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil || st.Mode&unix.S_IFMT != unix.S_IFIFO {
-		return nil, fmt.Errorf("%s is for this program's own use", callersVariable)
+		return nil, fmt.Errorf("%s is for this program's own use", parentPipeVariable)
 	}
 	unix.CloseOnExec(fd)
 	return os.NewFile(uintptr(fd), "caller"), nil
@@ -86,10 +86,10 @@ func callersPipe() (*os.File, error) {
 
 // detach closes the standard descriptors, and tells the caller that this process is up.
 func (p *Process) detach() error {
-	if p.caller == nil {
+	if p.parent == nil {
 		return nil
 	}
-	if err := p.output.crashes(); err != nil {
+	if err := p.output.captureCrashes(); err != nil {
 		p.Log.Warn("a crash would not be logged", "error", err)
 	}
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
@@ -102,9 +102,9 @@ func (p *Process) detach() error {
 			return fmt.Errorf("-daemon: %w", err)
 		}
 	}
-	_, err = p.caller.Write([]byte{'\n'})
-	err = errors.Join(err, p.caller.Close())
-	p.caller = nil
+	_, err = p.parent.Write([]byte{'\n'})
+	err = errors.Join(err, p.parent.Close())
+	p.parent = nil
 	if errors.Is(err, syscall.EPIPE) {
 		return nil // the caller has gone
 	}

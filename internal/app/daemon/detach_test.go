@@ -14,9 +14,9 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-func TestDetachedDaemonIsOnItsOwn(t *testing.T) {
+func TestDetachedDaemon(t *testing.T) {
 	dir := testutil.ShortDir(t)
-	pid := detached(t, dir, "-pidfile", "run.pid", "-log-file", "log")
+	pid := startDetachedTestd(t, dir, "-pidfile", "run.pid", "-log-file", "log")
 	if sid, err := unix.Getsid(pid); err != nil || sid != pid {
 		t.Errorf("its session is %d (%v), not one of its own, %d", sid, err, pid)
 	}
@@ -50,7 +50,7 @@ func TestDetachedDaemonIsOnItsOwn(t *testing.T) {
 	}
 }
 
-func TestDetachedDaemonThatCannotStartSaysSo(t *testing.T) {
+func TestDetachedDaemonReportsStartupError(t *testing.T) {
 	dir := testutil.ShortDir(t)
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	testutil.OK(t, err)
@@ -58,16 +58,16 @@ func TestDetachedDaemonThatCannotStartSaysSo(t *testing.T) {
 	port := strconv.Itoa(taken.Addr().(*net.TCPAddr).Port)
 	cmd := testd(t, dir, "-daemon", "-listen", "IP:127.0.0.1:"+port, "-pidfile", "run.pid")
 	out, err := cmd.CombinedOutput()
-	if status(err) != 1 || !strings.Contains(string(out), "address already in use") {
-		t.Errorf("status %d, said %q", status(err), out)
+	if exitCode(err) != 1 || !strings.Contains(string(out), "address already in use") {
+		t.Errorf("status %d, said %q", exitCode(err), out)
 	}
 	if left, _ := filepath.Glob(filepath.Join(dir, "*")); len(left) > 0 {
 		t.Errorf("it has left %v", left)
 	}
 
 	out, err = testd(t, dir, "-daemon", "-sockperms", "888").CombinedOutput()
-	if status(err) != 2 || !strings.Contains(string(out), "-sockperms takes permissions in octal") {
-		t.Errorf("status %d, said %q", status(err), out)
+	if exitCode(err) != 2 || !strings.Contains(string(out), "-sockperms takes permissions in octal") {
+		t.Errorf("status %d, said %q", exitCode(err), out)
 	}
 }
 

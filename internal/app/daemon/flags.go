@@ -42,7 +42,7 @@ func (o *Options) Files() (paths []string) {
 func Flags(set *config.Set) *Options {
 	o := &Options{set: set}
 	set.Group("Daemon")
-	set.Order(&o.check, "check",
+	set.Action(&o.check, "check",
 		"say whether the settings would do, with exit status 0 or 2, and start nothing; "+
 			"to be run as the service's user")
 	set.Bool(&o.detach, "daemon",

@@ -17,8 +17,8 @@ import (
 // An output is where a daemon's log goes.
 type output interface {
 	logger() *slog.Logger
-	reopen() error  // opens the file anew, if the output is a file
-	crashes() error // makes Go's runtime report a crash here, if the output can take that
+	reopen() error         // opens the file anew, if the output is a file
+	captureCrashes() error // makes Go's runtime report a crash here, if the output can take that
 	Close() error
 }
 
@@ -42,7 +42,7 @@ func (o *Options) openLog(program string, stderr io.Writer, owner *account) (out
 
 // newBacklog makes a backlog that reports dropped lines to log. log must not write through the same backlog.
 func newBacklog(log *slog.Logger) *backlog {
-	return &backlog{missed: func(lines uint64) {
+	return &backlog{reportDropped: func(lines uint64) {
 		log.Warn("log lines were left out: what takes the log was stuck or full", "lines", lines)
 	}}
 }
@@ -53,10 +53,10 @@ type stream struct {
 	backlog *backlog
 }
 
-func (s stream) logger() *slog.Logger { return s.log }
-func (s stream) reopen() error        { return nil }
-func (s stream) crashes() error       { return nil }
-func (s stream) Close() error         { s.backlog.wait(); return nil }
+func (s stream) logger() *slog.Logger  { return s.log }
+func (s stream) reopen() error         { return nil }
+func (s stream) captureCrashes() error { return nil }
+func (s stream) Close() error          { s.backlog.wait(); return nil }
 
 // A logFile is a log in a file, which SIGHUP opens anew.
 type logFile struct {
@@ -75,7 +75,7 @@ func openLogFile(path string, logging *config.Logging, owner *account) (*logFile
 	if err := l.reopen(); err != nil {
 		return nil, fmt.Errorf("-log-file: %w", err)
 	}
-	if err := l.give(); err != nil {
+	if err := l.chownToOwner(); err != nil {
 		l.f.Close()
 		return nil, fmt.Errorf("-log-file: %w", err)
 	}
@@ -83,7 +83,7 @@ func openLogFile(path string, logging *config.Logging, owner *account) (*logFile
 }
 
 // give gives a new or empty file to the user that will open it anew.
-func (l *logFile) give() error {
+func (l *logFile) chownToOwner() error {
 	if l.owner == nil || os.Geteuid() != 0 {
 		return nil
 	}
@@ -128,7 +128,7 @@ func (l *logFile) Close() error {
 }
 
 // crashes makes Go's runtime report a crash in the file.
-func (l *logFile) crashes() error {
+func (l *logFile) captureCrashes() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return debug.SetCrashOutput(l.f, debug.CrashOptions{})
@@ -139,13 +139,13 @@ type syslogOutput struct {
 	w   *syslog.Writer
 }
 
-func (s syslogOutput) logger() *slog.Logger { return s.log }
-func (s syslogOutput) reopen() error        { return nil }
-func (s syslogOutput) crashes() error       { return nil }
-func (s syslogOutput) Close() error         { return s.w.Close() }
+func (s syslogOutput) logger() *slog.Logger  { return s.log }
+func (s syslogOutput) reopen() error         { return nil }
+func (s syslogOutput) captureCrashes() error { return nil }
+func (s syslogOutput) Close() error          { return s.w.Close() }
 
 // severities are handlers for one level each, the lowest first.
-type severities [4]slog.Handler
+type levelHandlers [4]slog.Handler
 
 // A syslogger is the part of *syslog.Writer that the log needs.
 type syslogger interface {
@@ -157,28 +157,28 @@ type syslogger interface {
 
 // newSyslogger logs to syslog. Lines have neither time nor level: syslog adds them.
 func newSyslogger(w syslogger, logging *config.Logging) *slog.Logger {
-	var h severities
-	q := newBacklog(logging.Logger(severity(w.Warning)))
-	for i, say := range []severity{w.Debug, w.Info, w.Warning, w.Err} {
+	var h levelHandlers
+	q := newBacklog(logging.Logger(syslogFunc(w.Warning)))
+	for i, say := range []syslogFunc{w.Debug, w.Info, w.Warning, w.Err} {
 		h[i] = logging.Logger(q.to(say)).Handler()
 	}
 	return slog.New(h)
 }
 
-type severity func(string) error
+type syslogFunc func(string) error
 
-func (say severity) Write(b []byte) (int, error) {
+func (say syslogFunc) Write(b []byte) (int, error) {
 	if err := say(string(b)); err != nil {
 		return 0, err
 	}
 	return len(b), nil
 }
 
-func (h severities) Enabled(ctx context.Context, level slog.Level) bool {
+func (h levelHandlers) Enabled(ctx context.Context, level slog.Level) bool {
 	return h[0].Enabled(ctx, level)
 }
 
-func (h severities) Handle(ctx context.Context, r slog.Record) error {
+func (h levelHandlers) Handle(ctx context.Context, r slog.Record) error {
 	r.Time = time.Time{}
 	i := 0
 	for _, least := range []slog.Level{slog.LevelInfo, slog.LevelWarn, slog.LevelError} {
@@ -189,14 +189,14 @@ func (h severities) Handle(ctx context.Context, r slog.Record) error {
 	return h[i].Handle(ctx, r)
 }
 
-func (h severities) WithAttrs(attrs []slog.Attr) slog.Handler {
+func (h levelHandlers) WithAttrs(attrs []slog.Attr) slog.Handler {
 	for i := range h {
 		h[i] = h[i].WithAttrs(attrs)
 	}
 	return h
 }
 
-func (h severities) WithGroup(name string) slog.Handler {
+func (h levelHandlers) WithGroup(name string) slog.Handler {
 	for i := range h {
 		h[i] = h[i].WithGroup(name)
 	}

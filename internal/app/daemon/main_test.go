@@ -146,7 +146,7 @@ func startCommand(t *testing.T, cmd *exec.Cmd) {
 }
 
 // detached runs the small daemon with -daemon and returns its process id; it is stopped at the test's end.
-func detached(t *testing.T, dir string, args ...string) int {
+func startDetachedTestd(t *testing.T, dir string, args ...string) int {
 	t.Helper()
 	cmd := testd(t, dir, append(args, "-daemon", "-listen", "UNIX:up.sock")...)
 	var stderr bytes.Buffer
@@ -204,7 +204,7 @@ func needRoot(t *testing.T) {
 	}
 }
 
-func status(err error) int {
+func exitCode(err error) int {
 	var exit *exec.ExitError
 	if errors.As(err, &exit) {
 		return exit.ExitCode()

@@ -31,7 +31,7 @@ func setMemory(p *int64) func(string) error {
 func (o *Options) limitMemory() int64 {
 	limit := o.memory
 	if limit == 0 && os.Getenv("GOMEMLIMIT") == "" {
-		limit = groupMemory() / 10 * 9
+		limit = cgroupMemoryLimit() / 10 * 9
 	}
 	if limit > 0 {
 		debug.SetMemoryLimit(limit)
@@ -44,22 +44,22 @@ func (o *Options) limitMemory() int64 {
 
 // Buffers is how much of this process's memory one kind of waiting bytes may take.
 func (p *Process) Buffers() int {
-	const most = 256 << 20
+	const maxBytes = 256 << 20
 	if p.Memory == 0 {
-		return most
+		return maxBytes
 	}
-	return int(min(most, p.Memory/8))
+	return int(min(maxBytes, p.Memory/8))
 }
 
 const (
 	memoryTick = 10 * time.Second
 	// freeMemory is how much unused memory may be kept for later.
-	freeMemory = 64 << 20
+	maxIdleMemory = 64 << 20
 )
 
-// GiveMemoryBack returns memory to the system after a flood of requests, until ctx ends. The runtime by itself keeps
+// ReleaseIdleMemory returns memory to the system after a flood of requests, until ctx ends. The runtime by itself keeps
 // what was once needed for minutes.
-func GiveMemoryBack(ctx context.Context) {
+func ReleaseIdleMemory(ctx context.Context) {
 	t := time.NewTicker(memoryTick)
 	defer t.Stop()
 	free := []metrics.Sample{{Name: "/memory/classes/heap/free:bytes"}, {Name: "/memory/classes/heap/unused:bytes"}}
@@ -69,7 +69,7 @@ func GiveMemoryBack(ctx context.Context) {
 			return
 		case <-t.C:
 		}
-		if metrics.Read(free); free[0].Value.Uint64()+free[1].Value.Uint64() > freeMemory {
+		if metrics.Read(free); free[0].Value.Uint64()+free[1].Value.Uint64() > maxIdleMemory {
 			debug.FreeOSMemory()
 		}
 	}

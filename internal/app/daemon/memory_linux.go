@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// groupMemory is how much memory the control group of this process may have, 0 if there is no limit.
-func groupMemory() int64 {
+// cgroupMemoryLimit is how much memory the control group of this process may have, 0 if there is no limit.
+func cgroupMemoryLimit() int64 {
 	groups, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
 		return 0
 	}
-	least := int64(math.MaxInt64)
+	limit := int64(math.MaxInt64)
 	for line := range strings.Lines(string(groups)) {
 		parts := strings.SplitN(strings.TrimSpace(line), ":", 3)
 		if len(parts) != 3 {
@@ -30,7 +30,7 @@ func groupMemory() int64 {
 		for group := filepath.Clean("/" + parts[2]); ; group = filepath.Dir(group) {
 			if b, err := os.ReadFile(filepath.Join(root, group, file)); err == nil {
 				if n, err := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64); err == nil {
-					least = min(least, n)
+					limit = min(limit, n)
 				}
 			}
 			if group == "/" {
@@ -38,8 +38,8 @@ func groupMemory() int64 {
 			}
 		}
 	}
-	if least > 1<<50 { // which is how version 1 says that there is none
+	if limit > 1<<50 { // which is how version 1 says that there is none
 		return 0
 	}
-	return least
+	return limit
 }

@@ -2,4 +2,4 @@
 
 package daemon
 
-func groupMemory() int64 { return 0 }
+func cgroupMemoryLimit() int64 { return 0 }

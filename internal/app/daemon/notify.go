@@ -14,7 +14,7 @@ import (
 // feeds systemd's watchdog, if there is one, while alive returns nil.
 func (p *Process) Ready(alive healthz.Check) error {
 	close(p.ready)
-	p.advise()
+	p.warnAboutSocketFlags()
 	p.notify(sd.SdNotifyReady)
 	interval, err := sd.SdWatchdogEnabled(false)
 	if err != nil {

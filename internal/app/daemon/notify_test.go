@@ -16,7 +16,7 @@ import (
 )
 
 // systemd is the socket that notices go to.
-func systemd(t *testing.T) (*net.UnixConn, string) {
+func fakeSystemd(t *testing.T) (*net.UnixConn, string) {
 	t.Helper()
 	path := filepath.Join(testutil.ShortDir(t), "notify")
 	c, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
@@ -26,7 +26,7 @@ func systemd(t *testing.T) (*net.UnixConn, string) {
 	return c, path
 }
 
-func notice(t *testing.T, c *net.UnixConn) string {
+func readNotification(t *testing.T, c *net.UnixConn) string {
 	t.Helper()
 	b := make([]byte, 512)
 	n, err := c.Read(b)
@@ -34,27 +34,27 @@ func notice(t *testing.T, c *net.UnixConn) string {
 	return string(b[:n])
 }
 
-func TestSystemdHearsOfEverything(t *testing.T) {
-	c, path := systemd(t)
+func TestSystemdNotifications(t *testing.T) {
+	c, path := fakeSystemd(t)
 	t.Setenv("NOTIFY_SOCKET", path)
 	t.Setenv("WATCHDOG_USEC", "200000")
 	cmd := startTestd(t, testutil.ShortDir(t))
 	for _, want := range []string{"READY=1", "WATCHDOG=1", "WATCHDOG=1"} {
-		if got := notice(t, c); got != want {
+		if got := readNotification(t, c); got != want {
 			t.Fatalf("systemd was told %q, want %q", got, want)
 		}
 	}
 	cmd.Process.Signal(syscall.SIGTERM)
-	got := notice(t, c)
+	got := readNotification(t, c)
 	for got == "WATCHDOG=1" {
-		got = notice(t, c)
+		got = readNotification(t, c)
 	}
 	if got != "STOPPING=1" {
 		t.Errorf("systemd was told %q", got)
 	}
 }
 
-func TestWatchdogIsNotToldOfAServiceThatIsStuck(t *testing.T) {
+func TestWatchdogSkipsStuckService(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var told atomic.Int64
 		var fails, hangs atomic.Bool

@@ -22,8 +22,8 @@ func TestPIDFileOfARunningProcessIsAnError(t *testing.T) {
 	text := strconv.Itoa(os.Getpid())
 	for _, how := range [][]string{nil, {"-daemon"}} {
 		out, err := testd(t, dir, append(how, "-pidfile", path, "-listen", "UNIX:up.sock")...).CombinedOutput()
-		if status(err) != 1 || !strings.Contains(string(out), "is held by process "+text+", which is running") {
-			t.Errorf("with %v: status %d, said %q", how, status(err), out)
+		if exitCode(err) != 1 || !strings.Contains(string(out), "is held by process "+text+", which is running") {
+			t.Errorf("with %v: status %d, said %q", how, exitCode(err), out)
 		}
 	}
 	if b, _ := os.ReadFile(path); string(b) != text+"\n" {
@@ -55,7 +55,7 @@ func TestStalePIDFileIsReplaced(t *testing.T) {
 	}
 }
 
-func TestPIDFileIsNoOtherFile(t *testing.T) {
+func TestPIDFileDoesNotReplaceOtherFiles(t *testing.T) {
 	dir := t.TempDir()
 	precious := filepath.Join(dir, "precious")
 	testutil.OK(t, os.WriteFile(precious, []byte("a letter\n"), 0o644))

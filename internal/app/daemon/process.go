@@ -19,23 +19,23 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// sameSignal is the time within which a repeated signal counts as the same one: a person does not ask twice so quickly.
-const sameSignal = 100 * time.Millisecond
+// duplicateSignalWindow is the time within which a repeated signal counts as the same one: a person does not ask twice so quickly.
+const duplicateSignalWindow = 100 * time.Millisecond
 
 // Main is a daemon's main function. It calls run with a context that ends at SIGINT or SIGTERM, prints the error on
 // standard error, and returns the exit status. A second signal ends the process at once, unless it comes within
-// sameSignal: timeout(1) sends its signal twice, to the process and to its group.
+// duplicateSignalWindow: timeout(1) sends its signal twice, to the process and to its group.
 func Main(program string, run func(ctx context.Context, args []string, stdout, stderr io.Writer) error) int {
 	if isRemover() {
 		return runRemover()
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	context.AfterFunc(ctx, func() { time.AfterFunc(sameSignal, stop) })
+	context.AfterFunc(ctx, func() { time.AfterFunc(duplicateSignalWindow, stop) })
 	err := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
-	var told exitStatus
-	if errors.As(err, &told) {
-		return int(told)
+	var status exitStatus
+	if errors.As(err, &status) {
+		return int(status)
 	}
 	return config.Exit(program, err, new(backlog).to(os.Stderr)) // standard error may be stuck
 }
@@ -45,21 +45,21 @@ func Main(program string, run func(ctx context.Context, args []string, stdout, s
 type Process struct {
 	Log *slog.Logger
 
-	options  *Options
-	account  *account // the user to become; nil: none
-	access   access   // of clients' sockets
-	output   output   // where the log goes
-	apart    bool     // the log does not go to standard error, where Main prints errors
-	caller   *os.File // the pipe on which the caller waits; nil unless detached
-	detached bool
-	pid      *pidFile
-	sockets  []string // paths of the sockets that this process made
-	shared   string   // one of sockets that is for clients
-	remover  *remover
-	watchdog *watchdog
-	stopping bool
-	reload   atomic.Pointer[func()] // what SIGHUP does besides
-	ready    chan struct{}          // closed by Ready
+	options      *Options
+	account      *account // the user to become; nil: none
+	access       access   // of clients' sockets
+	output       output   // where the log goes
+	separateLog  bool     // the log does not go to standard error, where Main prints errors
+	parent       *os.File // the pipe on which the caller waits; nil unless detached
+	detached     bool
+	pid          *pidFile
+	sockets      []string // paths of the sockets that this process made
+	clientSocket string   // one of sockets that is for clients
+	remover      *remover
+	watchdog     *watchdog
+	stopping     bool
+	reload       atomic.Pointer[func()] // what SIGHUP does besides
+	ready        chan struct{}          // closed by Ready
 
 	// Memory is the limit on this process's memory in bytes, 0 if there is none.
 	Memory int64
@@ -86,10 +86,10 @@ func (o *Options) Run(ctx context.Context, program string, stderr io.Writer,
 	if p.access, err = o.clientAccess(); err != nil {
 		return err
 	}
-	if p.caller, err = callersPipe(); err != nil {
+	if p.parent, err = parentPipe(); err != nil {
 		return err
 	}
-	p.detached = p.caller != nil
+	p.detached = p.parent != nil
 	if o.detach && !p.detached {
 		return startDetached(ctx)
 	}
@@ -97,7 +97,7 @@ func (o *Options) Run(ctx context.Context, program string, stderr io.Writer,
 		return err
 	}
 	defer p.output.Close()
-	p.Log, p.apart = p.output.logger(), p.detached || o.logFile != ""
+	p.Log, p.separateLog = p.output.logger(), p.detached || o.logFile != ""
 	if o.pidFile != "" {
 		if p.pid, err = takePIDFile(o.pidFile); err != nil {
 			return err
@@ -122,7 +122,7 @@ func (p *Process) Detached() bool { return p.detached }
 func (p *Process) Listen(ctx context.Context, at wire.Address) (net.Listener, error) {
 	l, err := p.listen(ctx, at, p.access)
 	if err == nil && at.Path() != "" {
-		p.shared = at.Path()
+		p.clientSocket = at.Path()
 	}
 	return l, err
 }
@@ -169,7 +169,7 @@ func (p *Process) DropPrivileges() error {
 	if p.account == nil || os.Geteuid() != 0 {
 		return nil
 	}
-	if paths := p.leftToRoot(); len(paths) > 0 {
+	if paths := p.rootOnlyPaths(); len(paths) > 0 {
 		r, err := startRemover(paths)
 		if err != nil {
 			return fmt.Errorf("-user: start the process that removes %s: %w", paths[0], err)
@@ -184,8 +184,8 @@ func (p *Process) DropPrivileges() error {
 	return nil
 }
 
-// leftToRoot returns the files that the user can't remove.
-func (p *Process) leftToRoot() []string {
+// rootOnlyPaths returns the files that the user can't remove.
+func (p *Process) rootOnlyPaths() []string {
 	if p.account.uid == 0 {
 		return nil
 	}
@@ -228,7 +228,7 @@ func (p *Process) finish(err error) {
 	switch {
 	case err == nil:
 		p.Log.Info("stopped")
-	case p.apart: // perhaps nobody reads standard error
+	case p.separateLog: // perhaps nobody reads standard error
 		p.Log.Error("stopped", "error", err)
 	}
 	p.watchdog.close()

@@ -21,11 +21,11 @@ const removerVariable = "DISTCACHE_REMOVER"
 // rights. It removes only files on a list that was fixed when it started. It ends with the daemon. A nil remover
 // removes nothing.
 type remover struct {
-	paths []string
-	ask   *os.File // takes the number of a path, on a line
-	heard *bufio.Reader
-	pipe  *os.File // the answers, which heard reads
-	proc  *os.Process
+	paths     []string
+	requests  *os.File // takes the number of a path, on a line
+	replies   *bufio.Reader
+	replyPipe *os.File // the answers, which heard reads
+	proc      *os.Process
 }
 
 // startRemover starts a remover and waits until it has read the list of files.
@@ -37,21 +37,21 @@ func startRemover(paths []string) (*remover, error) {
 		}
 		paths[i] = abs
 	}
-	askR, askW, err := os.Pipe()
+	requestR, requestW, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
-	defer askR.Close()
-	heardR, heardW, err := os.Pipe()
+	defer requestR.Close()
+	replyR, replyW, err := os.Pipe()
 	if err != nil {
-		askW.Close()
+		requestW.Close()
 		return nil, err
 	}
-	defer heardW.Close()
+	defer replyW.Close()
 	null, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
 	if err != nil {
-		askW.Close()
-		heardR.Close()
+		requestW.Close()
+		replyR.Close()
 		return nil, err
 	}
 	defer null.Close()
@@ -60,17 +60,17 @@ func startRemover(paths []string) (*remover, error) {
 	proc, err := os.StartProcess("/proc/self/exe", append([]string{name}, paths...), &os.ProcAttr{
 		Dir:   "/",
 		Env:   append(os.Environ(), removerVariable+"=1", "GOMAXPROCS=1"),
-		Files: []*os.File{askR, heardW, null},
+		Files: []*os.File{requestR, replyW, null},
 		Sys:   &syscall.SysProcAttr{Setsid: true},
 	})
 	if err != nil {
-		askW.Close()
-		heardR.Close()
+		requestW.Close()
+		replyR.Close()
 		return nil, err
 	}
-	r := &remover{paths: paths, ask: askW, heard: bufio.NewReader(heardR), pipe: heardR, proc: proc}
-	heardW.Close()
-	if _, err := r.heard.ReadString('\n'); err != nil {
+	r := &remover{paths: paths, requests: requestW, replies: bufio.NewReader(replyR), replyPipe: replyR, proc: proc}
+	replyW.Close()
+	if _, err := r.replies.ReadString('\n'); err != nil {
 		r.close()
 		return nil, fmt.Errorf("it ended: %w", err)
 	}
@@ -88,18 +88,18 @@ func (r *remover) remove(path string) bool {
 	if err != nil || i < 0 {
 		return false
 	}
-	if _, err := fmt.Fprintln(r.ask, i); err != nil {
+	if _, err := fmt.Fprintln(r.requests, i); err != nil {
 		return false
 	}
-	_, err = r.heard.ReadString('\n')
+	_, err = r.replies.ReadString('\n')
 	return err == nil
 }
 
 func (r *remover) close() {
 	if r != nil {
-		r.ask.Close()
+		r.requests.Close()
 		_, _ = r.proc.Wait()
-		r.pipe.Close()
+		r.replyPipe.Close()
 	}
 }
 
@@ -111,19 +111,19 @@ func runRemover() int {
 		syscall.SIGPIPE)
 	if os.Getenv(removerVariable) == "1" {
 		env := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, removerVariable+"=") })
-		_ = keepRemoving(append(env, removerVariable+"=2")) // where that can't be done, all rights are kept
+		_ = execWithRemoveCaps(append(env, removerVariable+"=2")) // where that can't be done, all rights are kept
 	}
 	_ = os.WriteFile("/proc/self/comm", []byte("dc-remover"), 0)
 	return removeOnDemand(os.Args[1:], os.Stdin, os.Stdout)
 }
 
-func removeOnDemand(paths []string, ask io.Reader, heard io.Writer) int {
+func removeOnDemand(paths []string, requests io.Reader, replies io.Writer) int {
 	files := make([]fs.FileInfo, len(paths))
 	for i, path := range paths {
 		files[i], _ = os.Lstat(path)
 	}
-	fmt.Fprintln(heard)
-	for lines := bufio.NewScanner(ask); lines.Scan(); fmt.Fprintln(heard) {
+	fmt.Fprintln(replies)
+	for lines := bufio.NewScanner(requests); lines.Scan(); fmt.Fprintln(replies) {
 		i, err := strconv.Atoi(lines.Text())
 		if err != nil || i < 0 || i >= len(files) || files[i] == nil {
 			continue

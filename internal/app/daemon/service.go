@@ -54,11 +54,11 @@ func (s *Service) ListenClients(ctx context.Context, who, flag string, addresses
 // ListenAdmins opens the sockets that -admin names. who says in the log whom they are for. cannot adds advice to an
 // error.
 func (s *Service) ListenAdmins(ctx context.Context, who string, addresses []wire.Address,
-	cannot func(wire.Address, error) error) error {
+	explain func(wire.Address, error) error) error {
 	for _, at := range addresses {
 		l, err := s.process.ListenPrivate(ctx, at)
 		if err != nil {
-			return cannot(at, err)
+			return explain(at, err)
 		}
 		s.admins = append(s.admins, l)
 		s.process.Log.Info("listening for "+who, "address", l.Addr().String())
@@ -78,16 +78,16 @@ func (s *Service) Listeners() []net.Listener {
 // ServeClients runs on each listener for clients what serve has for its flag. A listener that ends without an error
 // can't have more clients: it was an inherited connection. When the last one has ended the service ends, unless it is
 // needed by others.
-func (s *Service) ServeClients(serve map[string]func(net.Listener) error, needed bool) {
+func (s *Service) ServeClients(serve map[string]func(net.Listener) error, keepRunning bool) {
 	var left atomic.Int32
 	left.Store(int32(len(s.clients)))
 	for _, l := range s.clients {
 		s.wg.Go(func() {
 			err := serve[l.flag](l.Listener)
-			s.ended("clients", l, err)
-			if left.Add(-1) == 0 && err == nil && !needed && !s.stopping.Load() {
+			s.listenerStopped("clients", l, err)
+			if left.Add(-1) == 0 && err == nil && !keepRunning && !s.stopping.Load() {
 				s.process.Log.Info("the clients that there were have gone, and no others can come")
-				s.end(nil)
+				s.requestStop(nil)
 			}
 		})
 	}
@@ -96,7 +96,7 @@ func (s *Service) ServeClients(serve map[string]func(net.Listener) error, needed
 // ServeAdmins runs serve on each listener for admins.
 func (s *Service) ServeAdmins(who string, serve func(net.Listener) error) {
 	for _, l := range s.admins {
-		s.wg.Go(func() { s.ended(who, l, serve(l)) })
+		s.wg.Go(func() { s.listenerStopped(who, l, serve(l)) })
 	}
 }
 
@@ -104,7 +104,7 @@ func (s *Service) ServeAdmins(who string, serve func(net.Listener) error) {
 func (s *Service) ServePackets(c net.PacketConn, serve func() error) {
 	s.wg.Go(func() {
 		if err := serve(); err != nil && !s.stopping.Load() {
-			s.end(fmt.Errorf("socket for clients on %v: %w", c.LocalAddr(), err))
+			s.requestStop(fmt.Errorf("socket for clients on %v: %w", c.LocalAddr(), err))
 		}
 	})
 }
@@ -112,8 +112,8 @@ func (s *Service) ServePackets(c net.PacketConn, serve func() error) {
 // Watch runs f. CloseAll ends its context and waits for it.
 func (s *Service) Watch(f func(ctx context.Context)) { s.wg.Go(func() { f(s.watch) }) }
 
-// SayReady logs "ready" when the service is ready for the first time. It does not wait for that.
-func (s *Service) SayReady(ready func(context.Context) error) {
+// LogWhenReady logs "ready" when the service is ready for the first time. It does not wait for that.
+func (s *Service) LogWhenReady(ready func(context.Context) error) {
 	s.Watch(func(ctx context.Context) {
 		if healthz.Await(ctx, ready) == nil {
 			s.process.Log.Info("ready")
@@ -121,14 +121,14 @@ func (s *Service) SayReady(ready func(context.Context) error) {
 	})
 }
 
-func (s *Service) ended(who string, l net.Listener, err error) {
+func (s *Service) listenerStopped(who string, l net.Listener, err error) {
 	if err != nil && !s.stopping.Load() {
-		s.end(fmt.Errorf("listener for %s on %v: %w", who, l.Addr(), err))
+		s.requestStop(fmt.Errorf("listener for %s on %v: %w", who, l.Addr(), err))
 	}
 }
 
 // end makes Wait return err. Only the first call counts.
-func (s *Service) end(err error) {
+func (s *Service) requestStop(err error) {
 	select {
 	case s.failed <- err:
 	default:

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// reopenPatience is how long the end of the process waits for a log file that is being opened, on a disk that hangs.
-const reopenPatience = time.Second
+// reopenTimeout is how long the end of the process waits for a log file that is being opened, on a disk that hangs.
+const reopenTimeout = time.Second
 
 // hangupIgnored tells whether this process was started under nohup or by systemd. SIGHUP then does not say that the
 // terminal has gone.
@@ -62,7 +62,7 @@ func (o *Options) signals(ctx context.Context, p *Process) (stopped context.Cont
 		close(quit)
 		select {
 		case <-ended:
-		case <-time.After(reopenPatience):
+		case <-time.After(reopenTimeout):
 		}
 		stop()
 	}
@@ -74,7 +74,7 @@ func (p *Process) reopenLog() {
 		return
 	}
 	if p.detached {
-		if err := p.output.crashes(); err != nil {
+		if err := p.output.captureCrashes(); err != nil {
 			p.Log.Warn("a crash would not be logged", "error", err)
 		}
 	}

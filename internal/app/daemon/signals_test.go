@@ -93,10 +93,10 @@ func TestHangupBeforeReady(t *testing.T) {
 	<-reloads
 }
 
-func TestLogFileIsOpenedAnew(t *testing.T) {
+func TestLogFileIsReopened(t *testing.T) {
 	dir := testutil.ShortDir(t)
 	log := filepath.Join(dir, "log")
-	pid := detached(t, dir, "-log-file", "log")
+	pid := startDetachedTestd(t, dir, "-log-file", "log")
 	testutil.Eventually(t, "it says that it is ready", func() bool { // it may be up before that
 		b, err := os.ReadFile(log)
 		return err == nil && strings.Contains(string(b), "msg=ready")

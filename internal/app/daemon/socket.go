@@ -61,7 +61,7 @@ func (a access) listen(ctx context.Context, at wire.Address) (net.Listener, erro
 	if err != nil {
 		return nil, err
 	}
-	if err := a.hand(at.Path(), final); err != nil {
+	if err := a.setOwnerAndMode(at.Path(), final); err != nil {
 		l.Close()
 		return nil, err
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // hand gives a socket to its owner. It does not follow a link that somebody may have put in the socket's place.
-func (a access) hand(path string, perms fs.FileMode) error {
+func (a access) setOwnerAndMode(path string, perms fs.FileMode) error {
 	fd, err := unix.Open(path, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return &fs.PathError{Op: "open", Path: path, Err: err}

@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-func TestSocketsBelongToWhomTheFlagsSay(t *testing.T) {
+func TestSocketOwnerAndMode(t *testing.T) {
 	needRoot(t)
 	before := syscall.Umask(0o027)
 	defer syscall.Umask(before)
@@ -51,25 +51,25 @@ func TestSocketStaleOrLive(t *testing.T) {
 	l, err := net.Listen("unix", path)
 	testutil.OK(t, err)
 	out, err := testd(t, dir, "-daemon", "-listen", "UNIX:up.sock", "-sockperms", "600").CombinedOutput()
-	if status(err) != 1 || !strings.Contains(string(out), "another process listens there") {
-		t.Errorf("over a live socket: status %d, said %q", status(err), out)
+	if exitCode(err) != 1 || !strings.Contains(string(out), "another process listens there") {
+		t.Errorf("over a live socket: status %d, said %q", exitCode(err), out)
 	}
 	l.(*net.UnixListener).SetUnlinkOnClose(false)
 	l.Close()
-	detached(t, dir, "-sockperms", "600")
+	startDetachedTestd(t, dir, "-sockperms", "600")
 	if info, err := os.Lstat(path); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the socket that replaced a stale one: %v, %v", info, err)
 	}
 }
 
-func TestHandFollowsNoLink(t *testing.T) {
+func TestSetOwnerAndModeRejectsLinks(t *testing.T) {
 	needRoot(t)
 	dir := testutil.ShortDir(t)
 	target, link := filepath.Join(dir, "target"), filepath.Join(dir, "link")
 	testutil.OK(t, os.WriteFile(target, nil, 0o600))
 	testutil.OK(t, os.Symlink(target, link))
 	for _, path := range []string{link, target} {
-		if err := (access{uid: 65534, gid: -1}).hand(path, 0o666); err == nil {
+		if err := (access{uid: 65534, gid: -1}).setOwnerAndMode(path, 0o666); err == nil {
 			t.Errorf("%s was handed over", path)
 		}
 	}

@@ -24,7 +24,7 @@ func processStatus(t *testing.T, pid int) map[string][]string {
 	return lines
 }
 
-func TestUserIsDroppedTo(t *testing.T) {
+func TestDropPrivileges(t *testing.T) {
 	needRoot(t)
 	for _, c := range []struct{ user, uid, gid, groups string }{
 		{"nobody", "65534", "65534", "65534"},
@@ -93,7 +93,7 @@ func TestUserIsDroppedTo(t *testing.T) {
 	}
 }
 
-func TestUserThatIsNone(t *testing.T) {
+func TestUnknownUser(t *testing.T) {
 	for user, want := range map[string]string{
 		"no-such-user":        `there is no user "no-such-user"`,
 		"4000000":             "give UID:GROUP",
@@ -101,13 +101,13 @@ func TestUserThatIsNone(t *testing.T) {
 		"no-such-user:nobody": `there is no user "no-such-user"`,
 	} {
 		out, err := testd(t, testutil.ShortDir(t), "-daemon", "-user", user, "-listen", "UNIX:up.sock").CombinedOutput()
-		if status(err) != 2 || !strings.Contains(string(out), want) {
-			t.Errorf("-user %s: status %d, said %q", user, status(err), out)
+		if exitCode(err) != 2 || !strings.Contains(string(out), want) {
+			t.Errorf("-user %s: status %d, said %q", user, exitCode(err), out)
 		}
 	}
 }
 
-func TestOnlyRootBecomesAnother(t *testing.T) {
+func TestOnlyRootCanSwitchUser(t *testing.T) {
 	needRoot(t)
 	cmd := testd(t, "/", "-user", "daemon", "-listen", "UNIX:/nonexistent/up.sock")
 	// The test binary is where nobody may not go, so it is lent.
@@ -119,7 +119,7 @@ func TestOnlyRootBecomesAnother(t *testing.T) {
 	testutil.OK(t, os.WriteFile(cmd.Path, b, 0o755))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
 	out, err := cmd.CombinedOutput()
-	if status(err) != 1 || !strings.Contains(string(out), "only root can become another user") {
-		t.Errorf("status %d, said %q", status(err), out)
+	if exitCode(err) != 1 || !strings.Contains(string(out), "only root can become another user") {
+		t.Errorf("status %d, said %q", exitCode(err), out)
 	}
 }

@@ -26,12 +26,12 @@ import (
 // A protocol has a client that says what a request wants. A cas takes place if the record is as the client's last get
 // of that key has found it, or is still not there if it was not.
 type protocol interface {
-	do(request) answer
+	do(request) response
 }
 
 // connect serves a store in all protocols until the test ends, with one client of each.
-func connect(t *testing.T, s store.Records) []*front {
-	opts, _, err := read("-memcached", "IP:1", "-redis", "IP:2", "-sessiond", "UDP:3", "-sessiond-remove")
+func connect(t *testing.T, s store.Records) []*testClient {
+	opts, _, err := parseFlags("-memcached", "IP:1", "-redis", "IP:2", "-sessiond", "UDP:3", "-sessiond-remove")
 	testutil.OK(t, err)
 	servers := New(opts, nil)
 	testutil.OK(t, servers.Open(Config{Store: s, Logger: slog.New(slog.DiscardHandler),
@@ -49,32 +49,32 @@ func connect(t *testing.T, s store.Records) []*front {
 	}))
 	testutil.OK(t, err)
 	t.Cleanup(func() { own.Close() })
-	resp2, resp3 := redis{pipe(servers.redis)}, redis{pipe(servers.redis)}
-	resp3.say("HELLO", "3")
+	resp2, resp3 := redisClient{pipe(servers.redis)}, redisClient{pipe(servers.redis)}
+	resp3.call("HELLO", "3")
 
-	return []*front{
-		{name: "class 1", protocol: &records{t, own, make(map[string]uint64)}},
-		{name: "memcached text", protocol: &text{pipe(servers.memcached), make(map[string]string)}},
-		{name: "memcached meta", protocol: &meta{pipe(servers.memcached), make(map[string]string)}},
-		{name: "memcached binary", protocol: &binaries{pipe(servers.memcached), make(map[string]uint64)}},
+	return []*testClient{
+		{name: "class 1", protocol: &recordClient{t, own, make(map[string]uint64)}},
+		{name: "memcached text", protocol: &textClient{pipe(servers.memcached), make(map[string]string)}},
+		{name: "memcached meta", protocol: &metaClient{pipe(servers.memcached), make(map[string]string)}},
+		{name: "memcached binary", protocol: &binaryClient{pipe(servers.memcached), make(map[string]uint64)}},
 		{name: "RESP2", protocol: resp2, redis: true},
 		{name: "RESP3", protocol: resp3, redis: true},
-		{name: "class 0", protocol: sessions{t, own}, sessions: true},
-		{name: "stunnel", protocol: stunnel{t, servers.sessiond}, sessions: true, silent: true},
+		{name: "class 0", protocol: sessionClient{t, own}, sessions: true},
+		{name: "stunnel", protocol: stunnelClient{t, servers.sessiond}, sessions: true, silent: true},
 	}
 }
 
 // records speaks class 1 of distcache's own protocol.
-type records struct {
+type recordClient struct {
 	*testing.T
 	*client.Client
 	versions map[string]uint64
 }
 
-func (c *records) do(r request) answer {
+func (c *recordClient) do(r request) response {
 	ctx, key := c.Context(), []byte(r.key)
 	next := wire.Record{Value: []byte(r.value), Flags: r.flags, Timeout: time.Duration(r.ttl) * time.Second}
-	var got answer
+	var got response
 	var err error
 	switch r.do {
 	case "get":
@@ -118,13 +118,13 @@ func (c *records) do(r request) answer {
 			return &changed, nil
 		})
 	}
-	return answered(c.T, got, err)
+	return toResponse(c.T, got, err)
 }
 
 // answered is an answer with what has become of the request.
-func answered(t *testing.T, got answer, err error) answer {
+func toResponse(t *testing.T, got response, err error) response {
 	if status := wire.Status(0); errors.As(err, &status) && status != wire.Disconnected {
-		return answer{}
+		return response{}
 	}
 	testutil.OK(t, err)
 	got.ok = true
@@ -132,31 +132,31 @@ func answered(t *testing.T, got answer, err error) answer {
 }
 
 // text speaks memcached's text protocol.
-type text struct {
+type textClient struct {
 	fronttest.Client
 	versions map[string]string
 }
 
-func (c *text) do(r request) answer {
+func (c *textClient) do(r request) response {
 	switch r.do {
 	case "get":
 		c.Send("gets " + r.key + "\r\n")
-		var got answer
+		var got response
 		delete(c.versions, r.key)
 		for line := c.Line(); line != "END"; line = c.Line() {
 			words := strings.Fields(line) // VALUE key flags size version
 			flags, _ := strconv.ParseUint(words[2], 10, 32)
 			c.versions[r.key] = words[4]
-			got = answer{true, c.Line(), uint32(flags)}
+			got = response{true, c.Line(), uint32(flags)}
 		}
 		return got
 	case "incr":
 		c.Send(fmt.Sprintf("incr %s %s\r\n", r.key, r.value))
 		line := c.Line()
 		if _, err := strconv.Atoi(line); err != nil {
-			return answer{}
+			return response{}
 		}
-		return answer{ok: true, value: line}
+		return response{ok: true, value: line}
 	case "delete":
 		c.Send("delete " + r.key + "\r\n")
 	case "touch":
@@ -171,16 +171,16 @@ func (c *text) do(r request) answer {
 		c.Send(fmt.Sprintf("%s %s %d %d %d %s\r\n%s\r\n", r.do, r.key, r.flags, r.ttl, len(r.value), version, r.value))
 	}
 	line := c.Line()
-	return answer{ok: line == "STORED" || line == "DELETED" || line == "TOUCHED"}
+	return response{ok: line == "STORED" || line == "DELETED" || line == "TOUCHED"}
 }
 
 // meta speaks memcached's meta commands.
-type meta struct {
+type metaClient struct {
 	fronttest.Client
 	versions map[string]string
 }
 
-func (c *meta) do(r request) answer {
+func (c *metaClient) do(r request) response {
 	switch r.do {
 	case "get":
 		c.Send("mg " + r.key + " v f c\r\n")
@@ -200,7 +200,7 @@ func (c *meta) do(r request) answer {
 		c.Send(fmt.Sprintf("ms %s %d %s F%d T%d\r\n%s\r\n", r.key, len(r.value), mode, r.flags, r.ttl, r.value))
 	}
 	words := strings.Fields(c.Line())
-	got := answer{ok: words[0] == "HD" || words[0] == "VA"}
+	got := response{ok: words[0] == "HD" || words[0] == "VA"}
 	if words[0] == "VA" {
 		got.value = c.Line()
 	}
@@ -215,12 +215,12 @@ func (c *meta) do(r request) answer {
 }
 
 // binaries speaks memcached's binary protocol.
-type binaries struct {
+type binaryClient struct {
 	fronttest.Client
 	versions map[string]uint64
 }
 
-func (c *binaries) do(r request) answer {
+func (c *binaryClient) do(r request) response {
 	line := map[string]string{"get": "00", "set": "01", "add": "02", "replace": "03", "cas": "01", "delete": "04",
 		"incr": "05", "append": "0e", "touch": "1c"}[r.do]
 	switch r.do {
@@ -246,7 +246,7 @@ func (c *binaries) do(r request) answer {
 	body := make([]byte, binary.BigEndian.Uint32(head[8:]))
 	_, err = io.ReadFull(c, body)
 	testutil.OK(c, err)
-	got := answer{ok: binary.BigEndian.Uint16(head[6:]) == 0}
+	got := response{ok: binary.BigEndian.Uint16(head[6:]) == 0}
 	if r.do == "get" {
 		c.versions[r.key] = binary.BigEndian.Uint64(head[16:])
 	}
@@ -260,76 +260,76 @@ func (c *binaries) do(r request) answer {
 }
 
 // redis speaks Redis' protocol, in either version.
-type redis struct{ fronttest.Client }
+type redisClient struct{ fronttest.Client }
 
-func (c redis) do(r request) answer {
+func (c redisClient) do(r request) response {
 	set := []string{"SET", r.key, r.value}
 	if r.ttl > 0 {
 		set = append(set, "EX", strconv.Itoa(r.ttl))
 	}
 	switch r.do {
 	case "get":
-		c.say("UNWATCH")
-		c.say("WATCH", r.key)
-		return c.say("GET", r.key)
+		c.call("UNWATCH")
+		c.call("WATCH", r.key)
+		return c.call("GET", r.key)
 	case "incr":
-		return c.say("INCRBY", r.key, r.value)
+		return c.call("INCRBY", r.key, r.value)
 	case "set":
-		return answer{ok: c.say(set...).ok}
+		return response{ok: c.call(set...).ok}
 	case "add":
-		return answer{ok: c.say(append(set, "NX")...).ok}
+		return response{ok: c.call(append(set, "NX")...).ok}
 	case "replace":
-		return answer{ok: c.say(append(set, "XX")...).ok}
+		return response{ok: c.call(append(set, "XX")...).ok}
 	case "cas":
-		c.say("MULTI")
-		c.say(set...)
-		return answer{ok: c.say("EXEC").ok}
+		c.call("MULTI")
+		c.call(set...)
+		return response{ok: c.call("EXEC").ok}
 	case "append":
-		return answer{ok: c.say("APPEND", r.key, r.value).ok}
+		return response{ok: c.call("APPEND", r.key, r.value).ok}
 	case "touch":
 		if r.ttl == 0 {
-			return answer{ok: c.say("GETEX", r.key, "PERSIST").ok}
+			return response{ok: c.call("GETEX", r.key, "PERSIST").ok}
 		}
-		return answer{ok: c.say("EXPIRE", r.key, strconv.Itoa(r.ttl)).value == "1"}
+		return response{ok: c.call("EXPIRE", r.key, strconv.Itoa(r.ttl)).value == "1"}
 	default:
-		return answer{ok: c.say("DEL", r.key).value == "1"}
+		return response{ok: c.call("DEL", r.key).value == "1"}
 	}
 }
 
 // say returns what a command is answered. Errors and nil are not ok; of several values the last counts.
-func (c redis) say(args ...string) answer {
+func (c redisClient) call(args ...string) response {
 	c.Send(fronttest.Command(args...))
-	return c.hear()
+	return c.readReply()
 }
 
-func (c redis) hear() answer {
+func (c redisClient) readReply() response {
 	line := c.Line()
 	n, _ := strconv.Atoi(line[1:])
 	switch {
 	case line[0] == '-' || line[0] == '_' || n < 0:
-		return answer{}
+		return response{}
 	case line[0] == '$':
-		return answer{ok: true, value: c.Line()}
+		return response{ok: true, value: c.Line()}
 	case line[0] == '*' || line[0] == '%':
 		if line[0] == '%' {
 			n *= 2
 		}
-		last := answer{ok: true}
+		last := response{ok: true}
 		for range n {
-			last = c.hear()
+			last = c.readReply()
 		}
 		return last
 	}
-	return answer{ok: true, value: line[1:]}
+	return response{ok: true, value: line[1:]}
 }
 
 // sessions speaks class 0 of distcache's own protocol.
-type sessions struct {
+type sessionClient struct {
 	*testing.T
 	*client.Client
 }
 
-func (c sessions) do(r request) (got answer) {
+func (c sessionClient) do(r request) (got response) {
 	id := sessionID(r.key)
 	var err error
 	switch r.do {
@@ -342,21 +342,21 @@ func (c sessions) do(r request) (got answer) {
 	case "delete":
 		err = c.Remove(c.Context(), id)
 	}
-	return answered(c.T, got, err)
+	return toResponse(c.T, got, err)
 }
 
 // sessionID makes a session's id of a key: stunnel's have 32 bytes.
 func sessionID(key string) []byte { return fmt.Appendf(nil, "%32s", key) }
 
 // stunnel speaks stunnel's protocol, in which only a get is answered.
-type stunnel struct {
+type stunnelClient struct {
 	*testing.T
 	server *sessiond.Server
 }
 
 // do has a socket of its own served until the request has been carried out. With one that stays open, a test's clock
 // would stand still.
-func (c stunnel) do(r request) answer {
+func (c stunnelClient) do(r request) response {
 	l, err := net.ListenPacket("udp", "127.0.0.1:0")
 	testutil.OK(c, err)
 	ended := make(chan struct{})
@@ -382,5 +382,5 @@ func (c stunnel) do(r request) answer {
 	testutil.OK(c, err)
 	l.Close()
 	<-ended
-	return answer{ok: b[1] == 0x81, value: string(b[36:n])}
+	return response{ok: b[1] == 0x81, value: string(b[36:n])}
 }

@@ -23,7 +23,7 @@ type Options struct {
 	sessiond  []wire.Address // of UDP, each in the form IP:
 
 	allowFlush   bool
-	removes      bool
+	allowRemove  bool
 	maxValue     int
 	passwordFile string
 	password     string // what Certify has read
@@ -43,7 +43,7 @@ func Flags(set *config.Set) *Options {
 		"FLUSHALL and FLUSHDB of Redis; sessions of TLS stay")
 	set.String(&o.passwordFile, "redis-password-file", "FILE", "the path of a file",
 		"the password that clients of -redis have to give is the first line of this file")
-	set.Bool(&o.removes, "sessiond-remove",
+	set.Bool(&o.allowRemove, "sessiond-remove",
 		"let stunnel delete sessions, which it does also when its own cache is full")
 	set.Func("max-value", "SIZE", "a size from 1 to 4095KiB such as 64KiB", "4095KiB",
 		"the largest value that clients of -redis can store, and up to 1MiB also those of -memcached", o.setMaxValue)
@@ -53,19 +53,19 @@ func Flags(set *config.Set) *Options {
 func (o *Options) setMaxValue(text string) error {
 	n, err := bytesize.Parse(text)
 	if err != nil || n < 1 || n > wire.MaxLongValue {
-		return config.ErrTakes
+		return config.ErrInvalidValue
 	}
 	o.maxValue = int(n)
 	return nil
 }
 
 // udp is how addresses of UDP begin. Only -sessiond takes them, so package wire does not know them.
-const udp = "UDP:"
+const udpPrefix = "UDP:"
 
 func (o *Options) addSessiond(word string) error {
 	text := word
-	if len(word) >= len(udp) && strings.EqualFold(word[:len(udp)], udp) {
-		text = "IP:" + word[len(udp):]
+	if len(word) >= len(udpPrefix) && strings.EqualFold(word[:len(udpPrefix)], udpPrefix) {
+		text = "IP:" + word[len(udpPrefix):]
 	}
 	at, err := config.ParseAddress(text)
 	if err != nil && text != word {
@@ -79,7 +79,7 @@ func (o *Options) addSessiond(word string) error {
 }
 
 // datagrams is an address of -sessiond as the flag takes it.
-func datagrams(at wire.Address) string { return udp + strings.TrimPrefix(at.String(), "IP:") }
+func formatUDP(at wire.Address) string { return udpPrefix + strings.TrimPrefix(at.String(), "IP:") }
 
 // Given tells whether any other protocol is served.
 func (o *Options) Given() bool { return len(o.memcached)+len(o.redis)+len(o.sessiond) > 0 }
@@ -98,33 +98,33 @@ func (o *Options) Check(tls *config.TLS) error {
 			return config.Usagef("-%s has no effect without %s", needs.flag, needs.other)
 		}
 	}
-	var sockets []config.Place
+	var sockets []config.ListenAddr
 	for _, at := range o.sessiond {
-		sockets = append(sockets, config.Place{Flag: "-sessiond", Text: datagrams(at), At: at})
+		sockets = append(sockets, config.ListenAddr{Flag: "-sessiond", Text: formatUDP(at), At: at})
 	}
-	return cmp.Or(tls.Needed("-memcached", o.memcached), tls.Needed("-redis", o.redis), config.NotTwice(sockets))
+	return cmp.Or(tls.RequireCerts("-memcached", o.memcached), tls.RequireCerts("-redis", o.redis), config.CheckNoOverlap(sockets))
 }
 
 // Places are the addresses that another flag's could be the same as.
-func (o *Options) Places() []config.Place {
-	return append(config.Places("-memcached", o.memcached), config.Places("-redis", o.redis)...)
+func (o *Options) ListenAddrs() []config.ListenAddr {
+	return append(config.ListenAddrs("-memcached", o.memcached), config.ListenAddrs("-redis", o.redis)...)
 }
 
 // Certify gives the addresses the certificates that they need, after tls.Load, and reads the password. It warns of
 // what crosses a network unencrypted. user is as for tls.Load.
-func (o *Options) Certify(tls *config.TLS, user int, log *slog.Logger) error {
+func (o *Options) LoadCredentials(tls *config.TLS, user int, log *slog.Logger) error {
 	config.WarnPlain(log, "-memcached", o.memcached)
 	config.WarnPlain(log, "-redis", o.redis)
 	for _, at := range o.sessiond {
 		if !at.Loopback() {
 			log.Warn("sessions cross the network unencrypted, and anybody who reaches this address can read and "+
 				"change them: a dc_client on stunnel's machine, with -sessiond UDP:127.0.0.1:PORT, prevents that",
-				"flag", "-sessiond", "address", datagrams(at))
+				"flag", "-sessiond", "address", formatUDP(at))
 		}
 	}
 	roles := []tlsconf.Role{tlsconf.Client, tlsconf.Node, tlsconf.Admin}
-	return cmp.Or(tls.Listening("-memcached", o.memcached, true, roles...),
-		tls.Listening("-redis", o.redis, true, roles...), o.readPassword(user))
+	return cmp.Or(tls.ConfigureListeners("-memcached", o.memcached, true, roles...),
+		tls.ConfigureListeners("-redis", o.redis, true, roles...), o.readPassword(user))
 }
 
 // maxPassword is the longest password, in bytes.
@@ -146,5 +146,5 @@ func (o *Options) readPassword(user int) error {
 	if errors.Is(err, fs.ErrNotExist) && (dir == "." || dir == "/") { // perhaps it is the password itself
 		err = errors.New("there is no such file: the flag takes the path of a file with the password")
 	}
-	return config.Unusable("-redis-password-file", err)
+	return config.UnusableFile("-redis-password-file", err)
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // read parses flags as a program does.
-func read(args ...string) (*Options, *config.TLS, error) {
+func parseFlags(args ...string) (*Options, *config.TLS, error) {
 	set := config.New("program", "usage: program")
 	tls := set.TLS(true)
 	o := Flags(set)
@@ -25,13 +25,13 @@ func read(args ...string) (*Options, *config.TLS, error) {
 }
 
 func TestFlags(t *testing.T) {
-	o, _, err := read(strings.Fields(`-memcached IP:11211 -memcached UNIX:/m -redis IP:6379 -sessiond UDP:1,udp:[::1]:2
+	o, _, err := parseFlags(strings.Fields(`-memcached IP:11211 -memcached UNIX:/m -redis IP:6379 -sessiond UDP:1,udp:[::1]:2
 		-allow-flush -max-value 64KiB`)...)
 	testutil.OK(t, err)
-	if len(o.memcached) != 2 || len(o.redis) != 1 || !o.allowFlush || o.maxValue != 64<<10 || len(o.Places()) != 3 {
+	if len(o.memcached) != 2 || len(o.redis) != 1 || !o.allowFlush || o.maxValue != 64<<10 || len(o.ListenAddrs()) != 3 {
 		t.Errorf("got %+v", o)
 	}
-	if len(o.sessiond) != 2 || datagrams(o.sessiond[0]) != "UDP:1" || datagrams(o.sessiond[1]) != "UDP:[::1]:2" {
+	if len(o.sessiond) != 2 || formatUDP(o.sessiond[0]) != "UDP:1" || formatUDP(o.sessiond[1]) != "UDP:[::1]:2" {
 		t.Errorf("stunnel asks at %v", o.sessiond)
 	}
 }
@@ -51,7 +51,7 @@ func TestBadFlags(t *testing.T) {
 		"-memcached TLS:h:1": "-memcached TLS:h:1 needs a certificate: give -certs DIR, a directory that \"dc_admin " +
 			"certs new\" has made",
 	} {
-		if _, _, err := read(strings.Fields(args)...); err == nil || err.Error() != want {
+		if _, _, err := parseFlags(strings.Fields(args)...); err == nil || err.Error() != want {
 			t.Errorf("%q: got  %v\nwant %s", args, err, want)
 		}
 	}
@@ -67,9 +67,9 @@ func TestPasswordFile(t *testing.T) {
 	} {
 		path := filepath.Join(t.TempDir(), "password")
 		testutil.OK(t, os.WriteFile(path, []byte(text), 0o600))
-		o, tls, err := read("-redis", "IP:127.0.0.1:1", "-redis-password-file", path)
+		o, tls, err := parseFlags("-redis", "IP:127.0.0.1:1", "-redis-password-file", path)
 		testutil.OK(t, err)
-		err = o.Certify(tls, 0, slog.New(slog.DiscardHandler))
+		err = o.LoadCredentials(tls, 0, slog.New(slog.DiscardHandler))
 		switch {
 		case want == "" && (err != nil || o.password != "secret"):
 			t.Errorf("%q: %v", text, err)
@@ -79,7 +79,7 @@ func TestPasswordFile(t *testing.T) {
 			t.Errorf("%q: the password is in the error: %v", text, err)
 		}
 		testutil.OK(t, os.Chmod(path, 0o644))
-		if err := o.Certify(tls, 0, slog.New(slog.DiscardHandler)); err == nil ||
+		if err := o.LoadCredentials(tls, 0, slog.New(slog.DiscardHandler)); err == nil ||
 			!strings.Contains(err.Error(), "a password needs mode 0600") {
 			t.Errorf("a file that all can read: %v", err)
 		}
@@ -87,10 +87,10 @@ func TestPasswordFile(t *testing.T) {
 }
 
 // Whoever gives the password in the place of its file does not find it in the log.
-func TestPasswordInThePlaceOfItsFile(t *testing.T) {
-	o, tls, err := read("-redis", "IP:127.0.0.1:1", "-redis-password-file", "hunter2")
+func TestPasswordGivenAsFileName(t *testing.T) {
+	o, tls, err := parseFlags("-redis", "IP:127.0.0.1:1", "-redis-password-file", "hunter2")
 	testutil.OK(t, err)
-	err = o.Certify(tls, 0, slog.New(slog.DiscardHandler))
+	err = o.LoadCredentials(tls, 0, slog.New(slog.DiscardHandler))
 	if err == nil || strings.Contains(err.Error(), "hunter2") ||
 		!strings.Contains(err.Error(), "the path of a file") {
 		t.Errorf("got %v", err)
@@ -99,11 +99,11 @@ func TestPasswordInThePlaceOfItsFile(t *testing.T) {
 
 // Sessions and records cross no network in the clear without a warning.
 func TestPlainAddressesAreWarnedAbout(t *testing.T) {
-	o, tls, err := read(strings.Fields(`-memcached IP:1 -redis IP:2 -sessiond UDP:3
+	o, tls, err := parseFlags(strings.Fields(`-memcached IP:1 -redis IP:2 -sessiond UDP:3
 		-memcached IP:127.0.0.1:4 -redis UNIX:/r -sessiond UDP:127.0.0.1:5`)...)
 	testutil.OK(t, err)
 	var log strings.Builder
-	testutil.OK(t, o.Certify(tls, 0, slog.New(slog.NewTextHandler(&log, nil))))
+	testutil.OK(t, o.LoadCredentials(tls, 0, slog.New(slog.NewTextHandler(&log, nil))))
 	for _, want := range []string{"address=IP:1", "address=IP:2", "address=UDP:3"} {
 		if !strings.Contains(log.String(), want) {
 			t.Errorf("no warning with %s:\n%s", want, &log)

@@ -25,7 +25,7 @@ type request struct {
 }
 
 // An answer is ok if the request was carried out: there was a record, or none, as the request needs it.
-type answer struct {
+type response struct {
 	ok    bool
 	value string // of get and incr
 	flags uint32 // of get
@@ -35,10 +35,10 @@ func (r request) String() string {
 	return fmt.Sprintf("%s %s %q flags %d for %d s", r.do, r.key, r.value, r.flags, r.ttl)
 }
 
-func (a answer) String() string { return fmt.Sprintf("%v %q flags %d", a.ok, a.value, a.flags) }
+func (a response) String() string { return fmt.Sprintf("%v %q flags %d", a.ok, a.value, a.flags) }
 
 // A front is a client with what its protocol does not have in common with the others.
-type front struct {
+type testClient struct {
 	name string
 	protocol
 	redis    bool // no flags; incr and append make a record that is not there
@@ -62,7 +62,7 @@ type record struct {
 	version int
 }
 
-func (m *model) do(f *front, r request) answer {
+func (m *model) do(f *testClient, r request) response {
 	if f.sessions {
 		r.key = " " + r.key
 	}
@@ -78,7 +78,7 @@ func (m *model) do(f *front, r request) answer {
 	switch r.do {
 	case "get":
 		f.key, f.seen = r.key, old.version
-		return answer{found, old.value, old.flags}
+		return response{found, old.value, old.flags}
 	case "set":
 		ok = true
 	case "add":
@@ -89,7 +89,7 @@ func (m *model) do(f *front, r request) answer {
 	case "touch":
 		next.value, next.flags = old.value, old.flags
 		if f.redis && r.ttl == 0 && old.expires.IsZero() {
-			return answer{ok: found} // nothing has changed, not even the version
+			return response{ok: found} // nothing has changed, not even the version
 		}
 	case "append":
 		next = old
@@ -103,22 +103,22 @@ func (m *model) do(f *front, r request) answer {
 		ok = (found || f.redis) && err == nil
 	case "delete":
 		delete(m.records, r.key)
-		return answer{ok: found}
+		return response{ok: found}
 	}
 	if !ok {
-		return answer{}
+		return response{}
 	}
 	m.version++
 	next.version = m.version
 	m.records[r.key] = next
 	if r.do == "incr" {
-		return answer{ok: true, value: next.value}
+		return response{ok: true, value: next.value}
 	}
-	return answer{ok: true}
+	return response{ok: true}
 }
 
 // next makes a request that the client can make.
-func next(rng *rand.Rand, f *front, key string) request {
+func randomRequest(rng *rand.Rand, f *testClient, key string) request {
 	all := []string{"set", "add", "replace", "cas", "append", "incr", "touch", "delete", "get", "get"}
 	if f.sessions {
 		all = []string{"add", "delete", "get"}
@@ -148,7 +148,7 @@ func next(rng *rand.Rand, f *front, key string) request {
 
 // compare has clients of all protocols make random requests for a few records of one store, and compares each answer
 // with the model's. FRONTEND_SEED repeats one sequence. wait, if not nil, lets three seconds pass.
-func compare(t *testing.T, s store.Records, sequences int, wait func()) {
+func compareWithModel(t *testing.T, s store.Records, sequences int, wait func()) {
 	fronts := connect(t, s)
 	first := uint64(1)
 	if text := os.Getenv("FRONTEND_SEED"); text != "" {
@@ -163,39 +163,39 @@ func compare(t *testing.T, s store.Records, sequences int, wait func()) {
 		for _, f := range fronts {
 			f.key = ""
 		}
-		var said strings.Builder
+		var transcript strings.Builder
 		for range 60 {
 			if wait != nil && rng.IntN(10) == 0 {
 				wait()
-				said.WriteString("3 s pass\n")
+				transcript.WriteString("3 s pass\n")
 			}
 			f := fronts[rng.IntN(len(fronts))]
-			r := next(rng, f, fmt.Sprintf("%d-%d", seed-first, rng.IntN(3)))
+			r := randomRequest(rng, f, fmt.Sprintf("%d-%d", seed-first, rng.IntN(3)))
 			want, got := m.do(f, r), f.do(r)
 			if f.redis {
 				want.flags = 0
 			}
-			fmt.Fprintf(&said, "%-16s %v: %v\n", f.name, r, got)
+			fmt.Fprintf(&transcript, "%-16s %v: %v\n", f.name, r, got)
 			if got != want && (r.do == "get" || !f.silent) {
-				t.Fatalf("FRONTEND_SEED=%d\n%sshould be %v", seed, &said, want)
+				t.Fatalf("FRONTEND_SEED=%d\n%sshould be %v", seed, &transcript, want)
 			}
 		}
 	}
 }
 
 // Whatever the protocol, a request means the same, and everybody sees what the others have done.
-func TestFrontEndsAreAlike(t *testing.T) {
+func TestProtocolsMatchModel(t *testing.T) {
 	t.Run("memory", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			m := store.NewMemory(0)
 			t.Cleanup(func() { m.Close() })
-			compare(t, m, 50, func() { time.Sleep(3 * time.Second) }) // never to the moment when something expires
+			compareWithModel(t, m, 50, func() { time.Sleep(3 * time.Second) }) // never to the moment when something expires
 		})
 	})
 	t.Run("raftstore", func(t *testing.T) {
 		s, err := raftstore.Open(raftstore.Config{Dir: t.TempDir(), Name: "n1"})
 		testutil.OK(t, err)
 		t.Cleanup(func() { s.Close() })
-		compare(t, s, 5, nil)
+		compareWithModel(t, s, 5, nil)
 	})
 }

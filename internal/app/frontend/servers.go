@@ -54,7 +54,7 @@ func (s *Servers) Listen(ctx context.Context, log *slog.Logger) error {
 	for _, at := range s.opts.sessiond {
 		c, err := new(net.ListenConfig).ListenPacket(ctx, "udp", net.JoinHostPort(at.Host(), fmt.Sprint(at.Port())))
 		if err != nil {
-			return config.ExplainListen(fmt.Errorf("-sessiond %s: %w", datagrams(at), err), "")
+			return config.ExplainListen(fmt.Errorf("-sessiond %s: %w", formatUDP(at), err), "")
 		}
 		s.sockets = append(s.sockets, c.(*net.UDPConn))
 		log.Info("listening for stunnel", "address", c.LocalAddr().String())
@@ -80,7 +80,7 @@ type Config struct {
 // Open makes the servers.
 func (s *Servers) Open(cfg Config) (err error) {
 	o := s.opts
-	limits := shared(cfg.Limits, 1+min(1, len(o.memcached))+min(1, len(o.redis)))
+	limits := divideLimits(cfg.Limits, 1+min(1, len(o.memcached))+min(1, len(o.redis)))
 	s.Distcache, err = server.New(server.Config{
 		Store: cfg.Store, Logger: cfg.Logger, Observe: metrics.NewLatency(cfg.Registry).Observe,
 		MinTimeout: cfg.MinTimeout, AllowClear: o.allowFlush, PrivateRecords: cfg.PrivateRecords, Limits: limits,
@@ -112,7 +112,7 @@ func (s *Servers) Open(cfg Config) (err error) {
 		s.sessiond, err = sessiond.New(sessiond.Config{
 			Store: cfg.Store, Logger: cfg.Logger.With("protocol", "sessiond"),
 			Observe:     metrics.Observe[string](cfg.Registry, "sessiond"),
-			AllowRemove: o.removes, RequestTimeout: limits.RequestTimeout,
+			AllowRemove: o.allowRemove, RequestTimeout: limits.RequestTimeout,
 		})
 	}
 	if err != nil {
@@ -129,7 +129,7 @@ func (s *Servers) Open(cfg Config) (err error) {
 }
 
 // shared divides among n servers what one alone could take up.
-func shared(l Limits, n int) Limits {
+func divideLimits(l Limits, n int) Limits {
 	l.MaxUntaken /= n
 	l.MaxHeld /= n
 	if l.MaxConns == 0 {
@@ -139,7 +139,7 @@ func shared(l Limits, n int) Limits {
 }
 
 // Serve lets clients in. needed is for daemon.Service.ServeClients.
-func (s *Servers) Serve(needed bool) {
+func (s *Servers) Serve(keepRunning bool) {
 	by := map[string]func(net.Listener) error{"-listen": s.Distcache.Serve}
 	if s.memcached != nil {
 		by["-memcached"] = s.memcached.Serve
@@ -147,7 +147,7 @@ func (s *Servers) Serve(needed bool) {
 	if s.redis != nil {
 		by["-redis"] = s.redis.Serve
 	}
-	s.service.ServeClients(by, needed || len(s.sockets) > 0)
+	s.service.ServeClients(by, keepRunning || len(s.sockets) > 0)
 	for _, c := range s.sockets {
 		s.service.ServePackets(c, func() error { return s.sessiond.Serve(c) })
 	}

@@ -25,20 +25,20 @@ const (
 // A Server answers on any number of listeners.
 type Server struct {
 	http    http.Server
-	places  places
+	conns   connTracker
 	handler http.Handler
 }
 
 // New makes a Server. answer bounds the time of a request from the end of its headers.
-func New(handler http.Handler, log *slog.Logger, answer time.Duration) *Server {
+func New(handler http.Handler, log *slog.Logger, responseTimeout time.Duration) *Server {
 	s := &Server{handler: handler}
 	s.http = http.Server{
 		Handler:           s,
-		ConnState:         s.places.changed,
-		ConnContext:       s.places.context,
+		ConnState:         s.conns.onConnState,
+		ConnContext:       s.conns.context,
 		ReadHeaderTimeout: headerTimeout,
 		ReadTimeout:       requestTimeout,
-		WriteTimeout:      requestTimeout + answer,
+		WriteTimeout:      requestTimeout + responseTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    MaxHeader,
 		ErrorLog:          newErrorLog(log),
@@ -48,7 +48,7 @@ func New(handler http.Handler, log *slog.Logger, answer time.Duration) *Server {
 
 // ServeHTTP answers one request.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	end, ok := s.places.begin(r)
+	end, ok := s.conns.begin(r)
 	if !ok {
 		http.Error(w, "too many requests at once", http.StatusServiceUnavailable)
 		return
@@ -59,7 +59,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // Serve answers on l until Shutdown, and then returns nil. Other errors are the listener's.
 func (s *Server) Serve(l net.Listener) error {
-	if err := s.http.Serve(listener{l, &s.places}); !errors.Is(err, http.ErrServerClosed) {
+	if err := s.http.Serve(listener{l, &s.conns}); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
 	return nil
@@ -67,7 +67,7 @@ func (s *Server) Serve(l net.Listener) error {
 
 // Shutdown closes the listeners and waits for requests under way. When ctx ends it cuts them off.
 func (s *Server) Shutdown(ctx context.Context) error {
-	defer context.AfterFunc(ctx, s.places.cut)() // a TLS peer that does not read would hold up Shutdown and Close
+	defer context.AfterFunc(ctx, s.conns.closeAll)() // a TLS peer that does not read would hold up Shutdown and Close
 	if s.http.Shutdown(ctx) != nil {
 		return s.http.Close()
 	}
@@ -75,7 +75,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 }
 
 // Answer answers with JSON.
-func Answer(w http.ResponseWriter, code int, v any) {
+func WriteJSON(w http.ResponseWriter, code int, v any) {
 	b, err := json.Marshal(v)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)

@@ -26,7 +26,7 @@ func (out Out) Gauge(name, help string, v float64, labels ...string) {
 }
 
 // Truth adds a gauge of 1 for true and 0 for false.
-func (out Out) Truth(name, help string, v bool, labels ...string) {
+func (out Out) Bool(name, help string, v bool, labels ...string) {
 	n := 0.0
 	if v {
 		n = 1

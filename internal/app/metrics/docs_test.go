@@ -15,7 +15,7 @@ import (
 )
 
 // exposed is what scrapes of all kinds of process have: the labels of each sample, by the sample's name.
-func exposed(t *testing.T) map[string][]map[string]string {
+func exposedSamples(t *testing.T) map[string][]map[string]string {
 	t.Helper()
 	samples := map[string][]map[string]string{"up": {{}}} // Prometheus adds this metric for every target
 	for line := range strings.Lines(scrape(t, serverRegistry(t)) + scrape(t, proxyRegistry(t)) +
@@ -41,11 +41,11 @@ var (
 )
 
 // scraper are the labels that Prometheus adds.
-var scraper = []string{"job", "instance", "le"}
+var scraperLabels = []string{"job", "instance", "le"}
 
 // check compares an expression with what is exposed, and reports what is wrong with the expression.
-func check(report func(format string, args ...any), where, expr string, samples map[string][]map[string]string) {
-	known := slices.Clone(scraper)
+func checkExpr(report func(format string, args ...any), where, expr string, samples map[string][]map[string]string) {
+	known := slices.Clone(scraperLabels)
 	found := false
 	for _, m := range selector.FindAllStringSubmatch(expr, -1) {
 		found = true
@@ -59,7 +59,7 @@ func check(report func(format string, args ...any), where, expr string, samples 
 		}
 		for _, l := range label.FindAllStringSubmatch(m[2], -1) {
 			has := func(labels map[string]string) bool { return matches(labels, l) }
-			if !slices.Contains(scraper, l[1]) && !slices.ContainsFunc(have, has) {
+			if !slices.Contains(scraperLabels, l[1]) && !slices.ContainsFunc(have, has) {
 				report("%s: no %s has %s", where, m[1], l[0])
 			}
 		}
@@ -106,12 +106,12 @@ func TestAlertsNameMetricsThatExist(t *testing.T) {
 	d := yaml.NewDecoder(strings.NewReader(string(b)))
 	d.KnownFields(true)
 	testutil.OK(t, d.Decode(&file))
-	samples := exposed(t)
+	samples := exposedSamples(t)
 	rules := 0
 	for _, g := range file.Groups {
 		for _, r := range g.Rules {
 			rules++
-			check(t.Errorf, r.Alert, r.Expr, samples)
+			checkExpr(t.Errorf, r.Alert, r.Expr, samples)
 			if r.Alert == "" || r.Labels["severity"] == "" ||
 				r.Annotations["summary"] == "" || r.Annotations["description"] == "" {
 				t.Errorf("alert %q lacks a severity, a summary or a description", r.Alert)
@@ -137,7 +137,7 @@ func TestDashboardNamesMetricsThatExist(t *testing.T) {
 		Templating struct{ List []struct{ Name string } }
 	}
 	testutil.OK(t, json.Unmarshal(b, &board))
-	samples := exposed(t)
+	samples := exposedSamples(t)
 	ids := map[int]bool{}
 	queries := 0
 	for _, p := range board.Panels {
@@ -153,7 +153,7 @@ func TestDashboardNamesMetricsThatExist(t *testing.T) {
 		}
 		for i, target := range p.Targets {
 			queries++
-			check(t.Errorf, fmt.Sprintf("panel %q, query %d", p.Title, i+1), target.Expr, samples)
+			checkExpr(t.Errorf, fmt.Sprintf("panel %q, query %d", p.Title, i+1), target.Expr, samples)
 		}
 	}
 	if queries == 0 {
@@ -176,7 +176,7 @@ func TestCheckFindsMistakes(t *testing.T) {
 		`max by (job) (distcache_x{job=~"$job"}) > 0.01`: true,
 	} {
 		mistakes := 0
-		check(func(string, ...any) { mistakes++ }, "", expr, samples)
+		checkExpr(func(string, ...any) { mistakes++ }, "", expr, samples)
 		if good != (mistakes == 0) {
 			t.Errorf("%s: %d mistakes found", expr, mistakes)
 		}

@@ -18,8 +18,8 @@ var Latencies = []float64{
 
 // A Latency is a histogram of how long requests take. Its method Observe is for server.Config.
 type Latency struct {
-	byOp  [wire.ClientOps]prometheus.Observer
-	later [endOfOps - wire.OpRead]func() prometheus.Observer // of operations that only newer clients send, when they do
+	byOp     [wire.ClientOps]prometheus.Observer
+	lazyByOp [endOfOps - wire.OpRead]func() prometheus.Observer // of operations that only newer clients send, when they do
 	slowest
 }
 
@@ -38,8 +38,8 @@ func NewLatency(reg prometheus.Registerer) *Latency {
 	for i := range l.byOp {
 		l.byOp[i] = vec.WithLabelValues(operation(wire.OpAt(i)))
 	}
-	for i := range l.later {
-		l.later[i] = sync.OnceValue(func() prometheus.Observer {
+	for i := range l.lazyByOp {
+		l.lazyByOp[i] = sync.OnceValue(func() prometheus.Observer {
 			return vec.WithLabelValues(operation(wire.OpRead + wire.Op(i)))
 		})
 	}
@@ -51,12 +51,12 @@ func (l *Latency) Observe(op wire.Op, _ wire.Status, took time.Duration) {
 	if i := op.Index(); i < len(l.byOp) {
 		l.byOp[i].Observe(took.Seconds())
 	} else if op >= wire.OpRead && op < endOfOps {
-		l.later[op-wire.OpRead]().Observe(took.Seconds())
+		l.lazyByOp[op-wire.OpRead]().Observe(took.Seconds())
 	} else {
 		return
 	}
 	if l.exceeds(took) {
-		l.keep(operation(op), took)
+		l.record(operation(op), took)
 	}
 }
 
@@ -75,7 +75,7 @@ func Observe[Command any](reg prometheus.Registerer, protocol string) func(Comma
 	return func(c Command, _ wire.Status, took time.Duration) {
 		h.Observe(took.Seconds())
 		if s.exceeds(took) {
-			s.keep(fmt.Sprint(c), took)
+			s.record(fmt.Sprint(c), took)
 		}
 	}
 }
@@ -83,32 +83,32 @@ func Observe[Command any](reg prometheus.Registerer, protocol string) func(Comma
 // slowest has the slowest requests of the last minute, one of each command. Between two scrapes only those are looked
 // at that took longer than all before: others pay for one comparison.
 type slowest struct {
-	most atomic.Int64 // how long a request has taken since the last scrape
+	maxNanos atomic.Int64 // how long a request has taken since the last scrape
 
-	mu    sync.Mutex
-	found map[string]slow // by command
+	mu        sync.Mutex
+	byCommand map[string]slowRequest // by command
 }
 
-type slow struct {
+type slowRequest struct {
 	took  time.Duration
 	until time.Time
 }
 
-// slowLife is for how long a slow request is of interest.
-const slowLife = time.Minute
+// slowRequestTTL is for how long a slow request is of interest.
+const slowRequestTTL = time.Minute
 
-func (s *slowest) exceeds(took time.Duration) bool { return int64(took) > s.most.Load() }
+func (s *slowest) exceeds(took time.Duration) bool { return int64(took) > s.maxNanos.Load() }
 
-func (s *slowest) keep(command string, took time.Duration) {
+func (s *slowest) record(command string, took time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.most.Store(max(s.most.Load(), int64(took)))
+	s.maxNanos.Store(max(s.maxNanos.Load(), int64(took)))
 	now := time.Now()
-	if last := s.found[command]; took > last.took || now.After(last.until) {
-		if s.found == nil {
-			s.found = make(map[string]slow)
+	if last := s.byCommand[command]; took > last.took || now.After(last.until) {
+		if s.byCommand == nil {
+			s.byCommand = make(map[string]slowRequest)
 		}
-		s.found[command] = slow{took, now.Add(slowLife)}
+		s.byCommand[command] = slowRequest{took, now.Add(slowRequestTTL)}
 	}
 }
 
@@ -116,11 +116,11 @@ func (s *slowest) collector(protocol string) Collector {
 	return func(out Out) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.most.Store(0)
+		s.maxNanos.Store(0)
 		now := time.Now()
-		for command, one := range s.found {
+		for command, one := range s.byCommand {
 			if now.After(one.until) {
-				delete(s.found, command)
+				delete(s.byCommand, command)
 				continue
 			}
 			out.Gauge("slowest_request_duration_seconds", "How long the slowest request of the last minute took, for "+

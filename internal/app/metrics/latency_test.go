@@ -23,7 +23,7 @@ func TestSlowest(t *testing.T) {
 	observe := Observe[string](reg, "redis")
 	seen := func() map[string]float64 {
 		found := map[string]float64{}
-		for _, one := range (&Sampler{reg: reg, callers: func(func(string, uint64)) {}}).look().slow {
+		for _, one := range (&Sampler{reg: reg, callers: func(func(string, uint64)) {}}).takeSample().slow {
 			found[one.Request] = one.Took
 		}
 		return found

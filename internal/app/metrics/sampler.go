@@ -20,21 +20,21 @@ import (
 )
 
 const (
-	samplePause = time.Second
-	recent      = 5   // samples that loadstats.Recent is about
-	step        = 10  // samples that a value of the history is about
-	steps       = 360 // values in the history: an hour's
-	minute      = 60  // samples among which the slowest writes are looked for
-	mostSlow    = 3   // kinds of requests in loadstats.Recent.Slowest, which took
-	leastSlow   = 1e-3
+	sampleInterval   = time.Second
+	recentSamples    = 5   // samples that loadstats.Recent is about
+	samplesPerStep   = 10  // samples that a value of the history is about
+	historySteps     = 360 // values in the history: an hour's
+	slowWriteSamples = 60  // samples among which the slowest writes are looked for
+	maxSlowRequests  = 3   // kinds of requests in loadstats.Recent.Slowest, which took
+	minSlowSeconds   = 1e-3
 )
 
 // A Sampler knows how busy this process was in the last seconds and in the last hour. Once a second it reads what is
 // counted for Prometheus, and keeps the differences: requests pay nothing for that. It takes up some 100 KiB.
 type Sampler struct {
-	reg     prometheus.Gatherer
-	tell    func(*loadstats.Recent)
-	callers func(add func(caller string, requests uint64))
+	reg      prometheus.Gatherer
+	onSample func(*loadstats.Recent)
+	callers  func(add func(caller string, requests uint64))
 
 	samples []*sample        // the last of them; only Run has them
 	writes  []loadstats.Slow // of each second of the last minute; only Run has them
@@ -47,17 +47,17 @@ type Sampler struct {
 
 // NewSampler makes a Sampler of a registry's counts. tell is nil, or told of each second's figures, which stay as they
 // are. callers tells how many requests each client has sent, maybe in parts.
-func NewSampler(reg *prometheus.Registry, tell func(*loadstats.Recent),
+func NewSampler(reg *prometheus.Registry, onSample func(*loadstats.Recent),
 	callers func(add func(caller string, requests uint64))) *Sampler {
-	return &Sampler{reg: reg, tell: tell, callers: callers}
+	return &Sampler{reg: reg, onSample: onSample, callers: callers}
 }
 
 // Run looks at the counts until ctx is done.
 func (s *Sampler) Run(ctx context.Context) {
-	t := time.NewTicker(samplePause)
+	t := time.NewTicker(sampleInterval)
 	defer t.Stop()
 	for n := 0; ; n++ {
-		s.add(s.look(), n > 0 && n%step == 0)
+		s.add(s.takeSample(), n > 0 && n%samplesPerStep == 0)
 		select {
 		case <-ctx.Done():
 			return
@@ -67,22 +67,22 @@ func (s *Sampler) Run(ctx context.Context) {
 }
 
 // add takes the next sample. Every so often one ends a step of the history.
-func (s *Sampler) add(next *sample, ends bool) {
+func (s *Sampler) add(next *sample, endsStep bool) {
 	s.samples = append(s.samples, next)
-	if len(s.samples) > step+1 {
+	if len(s.samples) > samplesPerStep+1 {
 		s.samples = slices.Delete(s.samples, 0, 1)
 	}
-	now, protocols := next.since(s.samples[max(0, len(s.samples)-1-recent)])
+	now, protocols := next.since(s.samples[max(0, len(s.samples)-1-recentSamples)])
 	now.Slowest = s.slowest(next, s.samples[max(0, len(s.samples)-2)])
-	if s.tell != nil {
-		s.tell(&now)
+	if s.onSample != nil {
+		s.onSample(&now)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.recent, s.protocols = now, protocols
-	if ends {
+	if endsStep {
 		value, _ := next.since(s.samples[0])
-		if len(s.history) == steps {
+		if len(s.history) == historySteps {
 			s.history = slices.Delete(s.history, 0, 1)
 		}
 		s.history = append(s.history, value)
@@ -92,54 +92,54 @@ func (s *Sampler) add(next *sample, ends bool) {
 // slowest are the requests and the writes that took longest in the last minute.
 func (s *Sampler) slowest(next, last *sample) []loadstats.Slow {
 	s.writes = append(s.writes, next.writes(last))
-	s.writes = s.writes[max(0, len(s.writes)-minute):]
+	s.writes = s.writes[max(0, len(s.writes)-slowWriteSamples):]
 	loadstats.SortSlow(next.slow)
-	found := append(next.slow[:min(len(next.slow), mostSlow)],
+	found := append(next.slow[:min(len(next.slow), maxSlowRequests)],
 		slices.MaxFunc(s.writes, func(a, b loadstats.Slow) int { return cmp.Compare(a.Took, b.Took) }))
-	return slices.DeleteFunc(found, func(one loadstats.Slow) bool { return one.Took < leastSlow })
+	return slices.DeleteFunc(found, func(one loadstats.Slow) bool { return one.Took < minSlowSeconds })
 }
 
 // Figures are the present ones. Any goroutine may call it.
-func (s *Sampler) Figures() loadstats.Figures {
+func (s *Sampler) Stats() loadstats.Figures {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return loadstats.Figures{Recent: s.recent, Protocols: s.protocols, History: loadstats.NewHistory(step, s.history)}
+	return loadstats.Figures{Recent: s.recent, Protocols: s.protocols, History: loadstats.NewHistory(samplesPerStep, s.history)}
 }
 
 // ServeHTTP answers with the Figures.
 func (s *Sampler) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
-	httpd.Answer(w, http.StatusOK, s.Figures())
+	httpd.WriteJSON(w, http.StatusOK, s.Stats())
 }
 
 // A sample is what had been counted at a time.
 type sample struct {
 	at                    time.Time
 	protocols             map[string]*tally
-	logSync, flush, round spans
-	entries, wait, apply  spans // of the leader's log
+	logSync, flush, round histogram
+	entries, wait, apply  histogram // of the leader's log
 	slow                  []loadstats.Slow
 	diskFree              int64
 	callers               map[string]uint64 // requests of each
-	use
+	resourceUsage
 }
 
 // A tally is what had been counted of a protocol.
 type tally struct {
 	all, hits, misses, failed float64
-	took                      spans
+	took                      histogram
 	connections               int64
 }
 
 // spans are a histogram of lengths of time in seconds. upTo[i] counts those of at most bounds[i].
-type spans struct {
+type histogram struct {
 	count, sum float64
 	bounds     []float64
 	upTo       []float64
 }
 
 // look reads what is counted now. A collector that fails leaves its part out.
-func (s *Sampler) look() *sample {
-	now := &sample{at: time.Now(), protocols: map[string]*tally{}, callers: map[string]uint64{}, use: used()}
+func (s *Sampler) takeSample() *sample {
+	now := &sample{at: time.Now(), protocols: map[string]*tally{}, callers: map[string]uint64{}, resourceUsage: readResourceUsage()}
 	s.callers(func(caller string, requests uint64) { now.callers[caller] += requests })
 	families, _ := s.reg.Gather()
 	for _, f := range families {
@@ -186,7 +186,7 @@ func (s *sample) add(name string, m *dto.Metric) {
 		s.apply.add(m.GetHistogram())
 	case "slowest_request_duration_seconds":
 		s.slow = append(s.slow, loadstats.Slow{Request: label("protocol") + " " + label("command"),
-			Took: short(m.GetGauge().GetValue())})
+			Took: roundTo3Digits(m.GetGauge().GetValue())})
 	case "flush_duration_seconds":
 		s.flush.add(m.GetHistogram())
 	case "voters_round_duration_seconds":
@@ -210,7 +210,7 @@ func (t *tally) add(command, status string, n float64) {
 }
 
 // add adds a histogram with the same bounds as those before.
-func (s *spans) add(h *dto.Histogram) {
+func (s *histogram) add(h *dto.Histogram) {
 	s.count += float64(h.GetSampleCount())
 	s.sum += h.GetSampleSum()
 	for i, b := range h.GetBucket() {
@@ -242,16 +242,16 @@ func (s *sample) since(before *sample) (r loadstats.Recent, protocols []loadstat
 		LogSync:    s.logSync.since(&before.logSync).mean(),
 		Flush:      s.flush.since(&before.flush).mean(),
 		Round:      max(s.round.since(&before.round).mean(), s.writes(before).Majority),
-		Processors: short((s.processor - before.processor).Seconds() / seconds),
+		Processors: roundTo3Digits((s.cpuTime - before.cpuTime).Seconds() / seconds),
 		Memory:     s.memory,
 		DiskFree:   s.diskFree,
 	}
 	ran, waited := s.ran-before.ran, s.waited-before.waited
 	if ran > 0 && waited > 0 { // not when threads have ended
-		r.Waits = short(waited / (ran + waited))
+		r.Waits = roundTo3Digits(waited / (ran + waited))
 	}
 	if ticks := s.all - before.all; ticks > 0 {
-		r.Busy = short(min(1, max(0, (s.busy-before.busy)/ticks)))
+		r.Busy = roundTo3Digits(min(1, max(0, (s.busy-before.busy)/ticks)))
 	}
 	r.Busiest, r.BusiestPart = s.busiest(before)
 	return r, protocols
@@ -265,16 +265,16 @@ func (s *sample) writes(before *sample) loadstats.Slow {
 		return loadstats.Slow{}
 	}
 	w := loadstats.Slow{Request: loadstats.Writes, Waited: s.wait.since(&before.wait).mean()}
-	w.Took = short(w.Waited + entries)
+	w.Took = roundTo3Digits(w.Waited + entries)
 	w.Log = min(entries, s.logSync.since(&before.logSync).mean())
 	w.Apply = min(entries-w.Log, s.apply.since(&before.apply).mean())
-	w.Majority = short(entries - w.Log - w.Apply)
+	w.Majority = roundTo3Digits(entries - w.Log - w.Apply)
 	return w
 }
 
 // busiest is the caller with more requests since before than all others together, if there are others.
 func (s *sample) busiest(before *sample) (caller string, part float64) {
-	var all, most uint64
+	var all, highest uint64
 	callers := 0
 	for name, n := range s.callers {
 		if was := before.callers[name]; n > was { // otherwise a connection has ended
@@ -283,14 +283,14 @@ func (s *sample) busiest(before *sample) (caller string, part float64) {
 			continue
 		}
 		callers++
-		if all += n; n > most {
-			caller, most = name, n
+		if all += n; n > highest {
+			caller, highest = name, n
 		}
 	}
-	if callers < 2 || 2*most <= all {
+	if callers < 2 || 2*highest <= all {
 		return "", 0
 	}
-	return caller, short(float64(most) / float64(all))
+	return caller, roundTo3Digits(float64(highest) / float64(all))
 }
 
 func (t *tally) merge(other *tally) {
@@ -303,7 +303,7 @@ func (t *tally) merge(other *tally) {
 }
 
 func (t *tally) since(before *tally, seconds float64) loadstats.Requests {
-	rate := func(now, before float64) float64 { return short((now - before) / seconds) }
+	rate := func(now, before float64) float64 { return roundTo3Digits((now - before) / seconds) }
 	took := t.took.since(&before.took)
 	return loadstats.Requests{
 		Rate:        rate(t.all, before.all),
@@ -316,7 +316,7 @@ func (t *tally) since(before *tally, seconds float64) loadstats.Requests {
 	}
 }
 
-func (s *spans) merge(other *spans) {
+func (s *histogram) merge(other *histogram) {
 	s.count += other.count
 	s.sum += other.sum
 	for i, b := range other.bounds {
@@ -327,31 +327,31 @@ func (s *spans) merge(other *spans) {
 	}
 }
 
-func (s *spans) since(before *spans) spans {
-	d := spans{count: s.count - before.count, sum: s.sum - before.sum, bounds: s.bounds, upTo: slices.Clone(s.upTo)}
+func (s *histogram) since(before *histogram) histogram {
+	d := histogram{count: s.count - before.count, sum: s.sum - before.sum, bounds: s.bounds, upTo: slices.Clone(s.upTo)}
 	for i := range before.upTo {
 		d.upTo[i] -= before.upTo[i]
 	}
 	return d
 }
 
-func (s spans) mean() float64 {
+func (s histogram) mean() float64 {
 	if s.count <= 0 {
 		return 0
 	}
-	return short(s.sum / s.count)
+	return roundTo3Digits(s.sum / s.count)
 }
 
 // quantile is the time that a part q of all did not exceed. It is as exact as the bounds are near to each other. Of
 // what is above the last bound, it says the last bound.
-func (s spans) quantile(q float64) float64 {
+func (s histogram) quantile(q float64) float64 {
 	if s.count <= 0 {
 		return 0
 	}
 	rank, lower, below := q*s.count, 0.0, 0.0
 	for i, upper := range s.bounds {
 		if in := s.upTo[i] - below; s.upTo[i] >= rank && in > 0 {
-			return short(lower + (upper-lower)*(rank-below)/in)
+			return roundTo3Digits(lower + (upper-lower)*(rank-below)/in)
 		}
 		lower, below = upper, s.upTo[i]
 	}
@@ -359,7 +359,7 @@ func (s spans) quantile(q float64) float64 {
 }
 
 // short rounds to three digits, which is more than can be read off a figure that changes every second.
-func short(v float64) float64 {
+func roundTo3Digits(v float64) float64 {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return 0
 	}

@@ -35,10 +35,10 @@ func TestSampler(t *testing.T) {
 	})
 	get, begun := wire.OpGet.Index(), time.Now()
 	var now *sample
-	for second := range 2*step + 1 {
-		now = s.look()
+	for second := range 2*samplesPerStep + 1 {
+		now = s.takeSample()
 		now.at = begun.Add(time.Duration(second) * time.Second)
-		s.add(now, second > 0 && second%step == 0)
+		s.add(now, second > 0 && second%samplesPerStep == 0)
 		for i := range 100 {
 			d := 300 * time.Microsecond
 			if i >= 97 {
@@ -57,7 +57,7 @@ func TestSampler(t *testing.T) {
 		asked["10.0.0.8"] += 20
 		asked["gone"] = 5
 	}
-	last := s.Figures()
+	last := s.Stats()
 	r := last.Recent
 	if r.Rate != 100 || r.Hits != 90 || r.Misses != 8 || r.Failed != 2 || r.Connections != 12 ||
 		math.Abs(r.LogSync-0.04) > 1e-6 || r.Busiest != "10.0.0.7" || r.BusiestPart != 0.8 {
@@ -79,10 +79,10 @@ func TestSampler(t *testing.T) {
 	if h := last.History; len(h.Rate) != 2 || len(h.Memory) != 2 || h.Rate[0] != 100 || h.Rate[1] != 100 {
 		t.Errorf("the history is %+v", h)
 	}
-	for range steps {
+	for range historySteps {
 		s.add(now, true)
 	}
-	if n := len(s.Figures().History.Rate); n != steps {
+	if n := len(s.Stats().History.Rate); n != historySteps {
 		t.Errorf("the history has %d values", n)
 	}
 }
@@ -111,6 +111,6 @@ func BenchmarkSample(b *testing.B) {
 	AddServer(reg, func() server.Stats { return server.Stats{} })
 	s := NewSampler(reg, nil, func(func(string, uint64)) {})
 	for b.Loop() {
-		s.add(s.look(), false)
+		s.add(s.takeSample(), false)
 	}
 }

@@ -30,11 +30,11 @@ func Add(reg prometheus.Registerer, source Source) {
 
 func status(out metrics.Out, s raftstore.Status) {
 	for _, r := range roles {
-		out.Truth("raft_role",
+		out.Bool("raft_role",
 			"1 for what this node is in its cluster, 0 for what it is not.", r == s.Role, "role", string(r))
 	}
-	out.Truth("raft_has_leader", "1 while this node knows a leader.", s.Leader != "")
-	out.Truth("raft_voter", "1 while this node votes.", s.Voter)
+	out.Bool("raft_has_leader", "1 while this node knows a leader.", s.Leader != "")
+	out.Bool("raft_voter", "1 while this node votes.", s.Voter)
 	out.Gauge("raft_term", "The term of Raft.", float64(s.Term))
 	out.Gauge("raft_last_index", "The last log entry that this node has.", float64(s.LastIndex))
 	out.Gauge("raft_commit_index", "The last log entry that this node knows to be committed.", float64(s.Commit))
@@ -46,9 +46,9 @@ func status(out metrics.Out, s raftstore.Status) {
 		"Log entries that the leader had applied when this node asked it last, and this node has not.", float64(s.Lag))
 	out.Gauge("raft_level", "The version of the formats in which the cluster writes.", float64(s.Level))
 	out.Gauge("raft_reads_level", "The greatest such version that this node reads.", float64(s.ReadsLevel))
-	out.Truth("raft_level_held", "1 while a member runs a version that keeps the cluster from later formats.",
+	out.Bool("raft_level_held", "1 while a member runs a version that keeps the cluster from later formats.",
 		s.LevelHeldSince != nil)
-	out.Truth("raft_diverged", "1 while this node knows of a member whose data differ from another member's.",
+	out.Bool("raft_diverged", "1 while this node knows of a member whose data differ from another member's.",
 		s.Divergence != "")
 	out.Gauge("records", "How many of the live sessions are records, which clients of memcached and Redis have stored.",
 		float64(s.Records))
@@ -59,9 +59,9 @@ func status(out metrics.Out, s raftstore.Status) {
 	out.Gauge("state_file_bytes", "Size of the state file.", float64(s.StateSize))
 	out.Gauge("disk_free_bytes", "Room left on the disk of the data directory.", float64(s.DiskFree))
 	out.Gauge("disk_reserve_bytes", "How much room on the disk is to be kept free.", float64(s.DiskReserve))
-	out.Truth("disk_nearly_full", "1 while this node has less room on its disk than the reserve, or, as the leader, "+
+	out.Bool("disk_nearly_full", "1 while this node has less room on its disk than the reserve, or, as the leader, "+
 		"refuses new sessions because other voters have.", s.DiskTrouble != "")
-	out.Truth("disk_slow", "1 while writes to the log take longer than -slow-disk.", s.DiskSlow != "")
+	out.Bool("disk_slow", "1 while writes to the log take longer than -slow-disk.", s.DiskSlow != "")
 }
 
 func counts(out metrics.Out, m raftstore.Metrics) {

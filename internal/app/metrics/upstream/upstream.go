@@ -12,12 +12,12 @@ import (
 func Add(reg prometheus.Registerer, status func() proxy.Status) {
 	reg.MustRegister(metrics.Collector(func(out metrics.Out) {
 		s := status()
-		told := map[string]bool{}
+		seen := map[string]bool{}
 		for _, one := range s.Servers {
-			if told[one.Name] { // the same address was given twice
+			if seen[one.Name] { // the same address was given twice
 				continue
 			}
-			told[one.Name] = true
+			seen[one.Name] = true
 			server(out, one)
 		}
 		out.Counter("proxy_requests_refused_total",
@@ -30,11 +30,11 @@ func Add(reg prometheus.Registerer, status func() proxy.Status) {
 }
 
 func server(out metrics.Out, s proxy.ServerStatus) {
-	out.Truth("upstream_up", "1 while the server is there and can answer for its sessions.",
+	out.Bool("upstream_up", "1 while the server is there and can answer for its sessions.",
 		s.State == proxy.Ready, "server", s.Name)
-	out.Truth("upstream_reachable", "1 while the server is there, whether or not it can answer for its sessions.",
+	out.Bool("upstream_reachable", "1 while the server is there, whether or not it can answer for its sessions.",
 		s.State != proxy.Down, "server", s.Name)
-	out.Truth("upstream_used", "1 for the server that requests go to.", s.Used, "server", s.Name)
+	out.Bool("upstream_used", "1 for the server that requests go to.", s.Used, "server", s.Name)
 	out.Gauge("upstream_requests_in_flight", "Requests that the server owes an answer.",
 		float64(s.InFlight), "server", s.Name)
 	out.Gauge("upstream_state_change_timestamp_seconds", "When the server was last found to be there, or not to be.",

@@ -9,21 +9,21 @@ import (
 
 // advise warns of settings that most likely don't have the effect that the operator wants. It is called when the
 // sockets are open.
-func (p *Process) advise() {
+func (p *Process) warnAboutSocketFlags() {
 	flags := p.options.socketFlags()
 	switch {
 	case len(flags) == 0:
-	case p.shared == "":
+	case p.clientSocket == "":
 		p.Log.Warn("no -listen is a unix socket that this process makes: what says who may connect to one has no "+
 			"effect", "flags", strings.Join(flags, ", "))
 	default:
-		info, err := os.Lstat(p.shared)
+		info, err := os.Lstat(p.clientSocket)
 		if err != nil {
 			return // somebody removed the socket
 		}
-		for _, who := range p.options.shutOut(info.Mode()) {
+		for _, who := range p.options.lockedOut(info.Mode()) {
 			p.Log.Warn(who+" can't connect: that takes the right to write to the socket, as -sockperms 660 gives it",
-				"socket", p.shared, "permissions", fmt.Sprintf("%o", info.Mode().Perm()))
+				"socket", p.clientSocket, "permissions", fmt.Sprintf("%o", info.Mode().Perm()))
 		}
 	}
 }
@@ -38,8 +38,8 @@ func (o *Options) socketFlags() (flags []string) {
 	return flags
 }
 
-// shutOut returns whom the sockets' mode keeps out although a flag names them: the owner, the group or both.
-func (o *Options) shutOut(mode fs.FileMode) (list []string) {
+// lockedOut returns whom the sockets' mode keeps out although a flag names them: the owner, the group or both.
+func (o *Options) lockedOut(mode fs.FileMode) (list []string) {
 	for _, who := range []struct {
 		name string
 		bits fs.FileMode

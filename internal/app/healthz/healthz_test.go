@@ -15,7 +15,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-func TestSharedAsksOnce(t *testing.T) {
+func TestSharedRunsCheckOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Int64
 		release := make(chan struct{})

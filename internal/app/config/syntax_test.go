@@ -21,7 +21,7 @@ type spelling struct {
 	values []string
 }
 
-var clean = []spelling{
+var spellings = []spelling{
 	{"wait", []string{"1m30s", "1m30S", "1 m 30 s", `"1m30s"`}},
 	{"least", []string{"20"}},
 	{"count", []string{"7"}},
@@ -33,7 +33,7 @@ var clean = []spelling{
 }
 
 // Whoever writes a file of settings in whatever way people do gets the settings of the clean one.
-func TestSettingsAsPeopleWriteThem(t *testing.T) {
+func TestSettingsFileSyntaxVariants(t *testing.T) {
 	want := settings{Wait: 90 * time.Second, Least: 20 * time.Millisecond, Count: 7, Dir: "/srv/big disk", Quiet: true,
 		Mode: "quick", Peer: ":7001", Join: []string{"a:1", "b:2"}}
 	rng := rand.New(rand.NewPCG(3, 4))
@@ -41,8 +41,8 @@ func TestSettingsAsPeopleWriteThem(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "settings")
 	for range 1000 {
 		var lines []string
-		for _, i := range rng.Perm(len(clean)) {
-			s := clean[i]
+		for _, i := range rng.Perm(len(spellings)) {
+			s := spellings[i]
 			name := pick(s.name, s.name, strings.ToUpper(s.name), strings.ReplaceAll(s.name, "-", "_"), "-"+s.name,
 				"--"+s.name, "–"+s.name)
 			val := pick(s.values...)
@@ -69,7 +69,7 @@ func TestSettingsAsPeopleWriteThem(t *testing.T) {
 }
 
 // What the first release took for a file's whole name is not given up silently: it may have all sessions.
-func TestNameThatMayMeanTwoThings(t *testing.T) {
+func TestAmbiguousPath(t *testing.T) {
 	dir := t.TempDir()
 	plain, odd := filepath.Join(dir, "store"), filepath.Join(dir, "store   # the big disk")
 	for _, test := range []struct{ there, raw, want string }{
@@ -112,7 +112,7 @@ func TestNameThatMayMeanTwoThings(t *testing.T) {
 }
 
 // Commands are copied from word processors, and scripts saved by Windows.
-func TestTypedWords(t *testing.T) {
+func TestPastedArguments(t *testing.T) {
 	got, set := newSettings()
 	_, err := set.Parse([]string{"–count=3", "—dir", "/srv/x", "a–b"}, io.Discard)
 	if err != nil || got.Count != 3 || got.Dir != "/srv/x" {
@@ -146,7 +146,7 @@ func TestCommandsInAFile(t *testing.T) {
 		got = append(got, text)
 		return nil
 	})
-	set.Repeats("run")
+	set.MarkRepeatable("run")
 	set.File()
 	path := writeFile(t, "run reload a; reload b # c\nrun \"reload c\"\n")
 	_, err := set.Parse([]string{"-config", path}, io.Discard)

@@ -7,28 +7,28 @@ import (
 )
 
 // A Place is an address that a flag has the tool listen on.
-type Place struct {
+type ListenAddr struct {
 	Flag string // with its dash
 	Text string // as the flag takes it
 	At   wire.Address
 }
 
 // Places are the addresses of one flag.
-func Places(flag string, addresses []wire.Address) (list []Place) {
+func ListenAddrs(flag string, addresses []wire.Address) (list []ListenAddr) {
 	for _, at := range addresses {
-		list = append(list, Place{flag, at.String(), at})
+		list = append(list, ListenAddr{flag, at.String(), at})
 	}
 	return list
 }
 
-// NotTwice refuses two places of which only one can be listened on, as far as their addresses show that. Listening on
+// CheckNoOverlap refuses two places of which only one can be listened on, as far as their addresses show that. Listening on
 // the second would fail as if another process had the address.
-func NotTwice(lists ...[]Place) error {
+func CheckNoOverlap(lists ...[]ListenAddr) error {
 	places := slices.Concat(lists...)
 	for i, p := range places {
 		for _, before := range places[:i] {
 			switch {
-			case !same(before.At, p.At):
+			case !overlaps(before.At, p.At):
 			case before.At == p.At && before.Flag == p.Flag:
 				return Usagef("%s %s is given twice", p.Flag, p.Text)
 			default:
@@ -40,8 +40,8 @@ func NotTwice(lists ...[]Place) error {
 	return nil
 }
 
-// NoneTwice refuses servers that are given twice.
-func NoneTwice(flag string, addresses []wire.Address) error {
+// CheckNoDuplicates refuses servers that are given twice.
+func CheckNoDuplicates(flag string, addresses []wire.Address) error {
 	for i, at := range addresses {
 		if slices.Contains(addresses[:i], at) {
 			return Usagef("%s %v is given twice", flag, at)
@@ -51,7 +51,7 @@ func NoneTwice(flag string, addresses []wire.Address) error {
 }
 
 // same tells whether two places to listen on are one: all interfaces have every host of theirs among them.
-func same(a, b wire.Address) bool {
+func overlaps(a, b wire.Address) bool {
 	if a.Network() == "fd" {
 		return a == b
 	}

@@ -15,7 +15,7 @@ func addresses(t *testing.T, words ...string) (list []wire.Address) {
 	return list
 }
 
-func TestNotTwice(t *testing.T) {
+func TestCheckNoOverlap(t *testing.T) {
 	for _, test := range []struct {
 		listen, admin []string
 		want          string
@@ -40,8 +40,8 @@ func TestNotTwice(t *testing.T) {
 			"-listen IP:[::]:1 and -admin IP:127.0.0.1:1 are the same place: each needs one of its own"},
 	} {
 		got := ""
-		if err := NotTwice(Places("-listen", addresses(t, test.listen...)),
-			Places("-admin", addresses(t, test.admin...))); err != nil {
+		if err := CheckNoOverlap(ListenAddrs("-listen", addresses(t, test.listen...)),
+			ListenAddrs("-admin", addresses(t, test.admin...))); err != nil {
 			got = err.Error()
 		}
 		if got != test.want {
@@ -50,9 +50,9 @@ func TestNotTwice(t *testing.T) {
 	}
 }
 
-func TestNoneTwice(t *testing.T) {
-	testutil.OK(t, NoneTwice("-server", addresses(t, "IP:a:1", "IP:b:1", "IP:a:2")))
-	if err := NoneTwice("-server", addresses(t, "IP:a:1", "IP:b:1", "IP:a:1")); err == nil ||
+func TestCheckNoDuplicates(t *testing.T) {
+	testutil.OK(t, CheckNoDuplicates("-server", addresses(t, "IP:a:1", "IP:b:1", "IP:a:2")))
+	if err := CheckNoDuplicates("-server", addresses(t, "IP:a:1", "IP:b:1", "IP:a:1")); err == nil ||
 		err.Error() != "-server IP:a:1 is given twice" {
 		t.Errorf("got %v", err)
 	}

@@ -8,9 +8,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// NotItself refuses servers at addresses on which the tool itself listens: it would send each request to itself,
+// CheckNoLoop refuses servers at addresses on which the tool itself listens: it would send each request to itself,
 // without end.
-func NotItself(listen []Place, servers []wire.Address) error {
+func CheckNoLoop(listen []ListenAddr, servers []wire.Address) error {
 	for _, s := range servers {
 		for _, l := range listen {
 			if reaches(s, l.At) {

@@ -25,29 +25,29 @@ func (r Remark) Error() string { return string(r) }
 // passed tells whether a check with this result is passed, and what it has to say then.
 func passed(err error) (remark Remark, ok bool) { return remark, err == nil || errors.As(err, &remark) }
 
-// awaitPause is the time between two checks of Await.
-const awaitPause = 100 * time.Millisecond
+// pollInterval is the time between two checks of Await.
+const pollInterval = 100 * time.Millisecond
 
 // ErrStuck is the error of a check that did not return in time.
 var ErrStuck = errors.New("no answer in time")
 
 // Shared makes a check that returns within bound, even if the given check hangs. Calls while a check is under way share
 // its result, so that hanging checks don't pile up.
-func Shared(check Check, bound time.Duration) Check {
-	var asked singleflight.Group
+func Shared(check Check, timeout time.Duration) Check {
+	var group singleflight.Group
 	return func(ctx context.Context) error {
-		answer := asked.DoChan("", func() (any, error) {
-			ctx, cancel := context.WithTimeout(context.Background(), bound)
+		result := group.DoChan("", func() (any, error) {
+			ctx, cancel := context.WithTimeout(context.Background(), timeout)
 			defer cancel()
 			return nil, check(ctx)
 		})
-		late := time.NewTimer(bound)
+		late := time.NewTimer(timeout)
 		defer late.Stop()
 		select {
-		case r := <-answer:
+		case r := <-result:
 			return r.Err
 		case <-late.C:
-			return fmt.Errorf("%w (%v)", ErrStuck, bound)
+			return fmt.Errorf("%w (%v)", ErrStuck, timeout)
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -55,17 +55,17 @@ func Shared(check Check, bound time.Duration) Check {
 }
 
 // bound is how long a check of a service may take.
-const bound = 2 * time.Second
+const checkTimeout = 2 * time.Second
 
 // Handle adds /healthz, which tells whether a service is alive, and /readyz, which tells whether it can do its work.
 func Handle(mux interface{ Handle(string, http.Handler) }, alive, ready Check) {
-	mux.Handle("GET /healthz", Handler(Shared(alive, bound)))
-	mux.Handle("GET /readyz", Handler(Shared(ready, bound)))
+	mux.Handle("GET /healthz", Handler(Shared(alive, checkTimeout)))
+	mux.Handle("GET /readyz", Handler(Shared(ready, checkTimeout)))
 }
 
 // Await calls the check until it is passed, and returns nil. When ctx ends before, it returns ctx's error.
 func Await(ctx context.Context, check Check) error {
-	t := time.NewTicker(awaitPause)
+	t := time.NewTicker(pollInterval)
 	defer t.Stop()
 	for {
 		if _, ok := passed(check(ctx)); ok {

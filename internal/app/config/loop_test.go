@@ -2,7 +2,7 @@ package config
 
 import "testing"
 
-func TestNotItself(t *testing.T) {
+func TestCheckNoLoop(t *testing.T) {
 	for _, try := range []struct {
 		listen, server string
 		itself         bool
@@ -29,7 +29,7 @@ func TestNotItself(t *testing.T) {
 		{"FD:3", "IP:127.0.0.1:9001", false},
 	} {
 		at := addresses(t, try.listen, try.server)
-		if err := NotItself(Places("-listen", at[:1]), at[1:]); (err != nil) != try.itself {
+		if err := CheckNoLoop(ListenAddrs("-listen", at[:1]), at[1:]); (err != nil) != try.itself {
 			t.Errorf("%+v: %v", try, err)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-func TestShutOut(t *testing.T) {
+func TestLockedOut(t *testing.T) {
 	perms := func(mode fs.FileMode) *fs.FileMode { return &mode }
 	for _, test := range []struct {
 		options Options
@@ -26,14 +26,14 @@ func TestShutOut(t *testing.T) {
 		{Options{sockGroup: "www"}, 0o755, "the sockets' group"}, // as the umask had it
 		{Options{sockOwner: "www"}, 0o755, ""},
 	} {
-		if got := strings.Join(test.options.shutOut(test.mode), ", "); got != test.want {
+		if got := strings.Join(test.options.lockedOut(test.mode), ", "); got != test.want {
 			t.Errorf("%o with %+v: got %q, want %q", test.mode, test.options, got, test.want)
 		}
 	}
 }
 
 // What is odd is said once, where it can be read when the command has returned.
-func TestAdvice(t *testing.T) {
+func TestStartupWarnings(t *testing.T) {
 	t.Setenv("TESTD_SOCKPERM", "660")
 	for name, test := range map[string]struct {
 		args []string

@@ -10,17 +10,17 @@ import (
 )
 
 // A use is what this process, and the machine, have used since they were started. What a system does not tell is 0.
-type use struct {
-	processor   time.Duration // by this process, user and system
+type resourceUsage struct {
+	cpuTime     time.Duration // by this process, user and system
 	ran, waited float64       // of its threads, in nanoseconds: for a processor
 	busy, all   float64       // of the machine's processors, in the same unit
 	memory      int64         // resident, in bytes
 }
 
-func used() (u use) {
+func readResourceUsage() (u resourceUsage) {
 	var r unix.Rusage
 	if unix.Getrusage(unix.RUSAGE_SELF, &r) == nil {
-		u.processor = time.Duration(r.Utime.Nano() + r.Stime.Nano())
+		u.cpuTime = time.Duration(r.Utime.Nano() + r.Stime.Nano())
 	}
 	if b, err := os.ReadFile("/proc/self/statm"); err == nil {
 		u.memory = parseStatm(string(b))

@@ -17,20 +17,20 @@ const maxConns = 64
 const maxBusy = 48
 
 // places are the open connections of a Server.
-type places struct {
+type connTracker struct {
 	mu    sync.Mutex
-	conns map[net.Conn]*place
-	idle  fair.Conns[*place] // those on which no request is being answered
+	conns map[net.Conn]*trackedConn
+	idle  fair.Conns[*trackedConn] // those on which no request is being answered
 	busy  int
 }
 
 // A place is an open connection.
-type place struct{ nc net.Conn }
+type trackedConn struct{ nc net.Conn }
 
-type placeKey struct{}
+type connKey struct{}
 
 // enter adds a connection. If there are too many, it closes another.
-func (p *places) enter(nc net.Conn) {
+func (p *connTracker) add(nc net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.conns) >= maxConns {
@@ -40,15 +40,15 @@ func (p *places) enter(nc net.Conn) {
 		}
 	}
 	if p.conns == nil {
-		p.conns = make(map[net.Conn]*place)
+		p.conns = make(map[net.Conn]*trackedConn)
 	}
-	c := &place{nc}
+	c := &trackedConn{nc}
 	p.conns[nc] = c
 	p.idle.Add(c, nc.RemoteAddr())
 }
 
 // cut closes all connections at once.
-func (p *places) cut() {
+func (p *connTracker) closeAll() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for nc := range p.conns {
@@ -57,7 +57,7 @@ func (p *places) cut() {
 }
 
 // changed is the HTTP server's ConnState hook.
-func (p *places) changed(nc net.Conn, state http.ConnState) {
+func (p *connTracker) onConnState(nc net.Conn, state http.ConnState) {
 	if state == http.StateClosed || state == http.StateHijacked {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -66,26 +66,26 @@ func (p *places) changed(nc net.Conn, state http.ConnState) {
 	}
 }
 
-func (p *places) context(ctx context.Context, nc net.Conn) context.Context {
+func (p *connTracker) context(ctx context.Context, nc net.Conn) context.Context {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return context.WithValue(ctx, placeKey{}, p.conns[nc])
+	return context.WithValue(ctx, connKey{}, p.conns[nc])
 }
 
 // Conn is the connection on which a request came, from the request's context; nil if it is not known.
 func Conn(ctx context.Context) net.Conn {
-	if c, _ := ctx.Value(placeKey{}).(*place); c != nil {
+	if c, _ := ctx.Value(connKey{}).(*trackedConn); c != nil {
 		return c.nc
 	}
 	return nil
 }
 
 // begin records that a request is being answered, until end is called. The result is false if there are too many.
-func (p *places) begin(r *http.Request) (end func(), ok bool) {
-	c, _ := r.Context().Value(placeKey{}).(*place)
+func (p *connTracker) begin(r *http.Request) (end func(), ok bool) {
+	c, _ := r.Context().Value(connKey{}).(*trackedConn)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.busy >= maxBusy && !vital(r.URL.Path) {
+	if p.busy >= maxBusy && !isMonitoringPath(r.URL.Path) {
 		return nil, false
 	}
 	p.busy++
@@ -101,18 +101,20 @@ func (p *places) begin(r *http.Request) (end func(), ok bool) {
 }
 
 // vital tells whether a request is answered in any case: it is one that monitors this program.
-func vital(path string) bool { return path == "/healthz" || path == "/readyz" || path == "/metrics" }
+func isMonitoringPath(path string) bool {
+	return path == "/healthz" || path == "/readyz" || path == "/metrics"
+}
 
 // A listener enters its connections into places.
 type listener struct {
 	net.Listener
-	places *places
+	conns *connTracker
 }
 
 func (l listener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err == nil {
-		l.places.enter(c)
+		l.conns.add(c)
 	}
 	return c, err
 }
