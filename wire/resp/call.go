@@ -18,7 +18,7 @@ import (
 type call struct {
 	dialect
 	s       *Server
-	n       *session // whose command it is
+	client  *clientConn // whose command it is
 	command *command
 	args    [][]byte // with the command's name; they are lent
 	db      uint8
@@ -26,11 +26,11 @@ type call struct {
 	user    *user // the client's
 	tx      *keyspace.Tx
 
-	out     []byte // the answer
-	taken   int    // bytes of it that are charged to memory
-	full    bool   // there was no room for all of it
-	outcome wire.Status
-	err     error // why there is no answer
+	out          []byte // the answer
+	replyCharged int    // bytes of it that are charged to memory
+	replyFull    bool   // there was no room for all of it
+	outcome      wire.Status
+	err          error // why there is no answer
 
 	lease   budget.Lease  // on the Work pool
 	memory  *budget.Lease // the lease of the client's command, which the commands within it share
@@ -38,29 +38,29 @@ type call struct {
 	copied  int           // the size of the largest value that the command has reserved copies of
 	starved bool          // other commands hold the memory that this one needs
 
-	direct      bool         // it is one request to the store, and this is what came of it:
-	found       wire.Record  // with a version if it was there
-	transaction *transaction // that EXEC carries out
-	watched     map[store.Name]uint64
-	waits       bool          // it may wait until there is something to take
-	waited      bool          // it was tried before, and has waited for something to take
-	idle        time.Duration // for how long
-	changed     []source      // from which others may wait to take something
-	then        func()        // what the answer means for the session
-	room        int           // bytes taken of the Requests pool
-	asked       []store.Name  // by scripts when they ran before
-	inner       *session      // of the commands that a script calls
-	past        bool          // the script may go past maxmemory
-	endings     map[ending]int
-	finds       int       // how often a record was asked for
-	few         [5][]byte // args, mostly
+	direct       bool         // it is one request to the store, and this is what came of it:
+	found        wire.Record  // with a version if it was there
+	transaction  *transaction // that EXEC carries out
+	watched      map[store.Name]uint64
+	blocking     bool          // it may wait until there is something to take
+	waited       bool          // it was tried before, and has waited for something to take
+	blockedFor   time.Duration // for how long
+	changed      []waitKey     // from which others may wait to take something
+	afterReply   func()        // what the answer means for the session
+	requestBytes int           // bytes taken of the Requests pool
+	scriptKeys   []store.Name  // by scripts when they ran before
+	scriptConn   *clientConn   // of the commands that a script calls
+	allowOOM     bool          // the script may go past maxmemory
+	results      map[nestedResult]int
+	lookups      int       // how often a record was asked for
+	argsBuf      [5][]byte // args, mostly
 }
 
 // errType refuses a command for another type of value.
-const errType = words("-WRONGTYPE Operation against a key holding the wrong kind of value\r\n")
+const errType = staticReply("-WRONGTYPE Operation against a key holding the wrong kind of value\r\n")
 
 // checkKey refuses the keys that no client may use.
-func checkKey(key []byte) words {
+func checkKey(key []byte) staticReply {
 	switch {
 	case wire.CheckKey(key) != nil:
 		return badKey
@@ -89,13 +89,13 @@ func (c *call) get(key []byte, types ...wire.Type) (*wire.Record, error) {
 }
 
 // look finds a record of any type, nil if there is none. It may come without its value.
-func (c *call) look(key []byte) (*wire.Record, error) { return c.find(key, false) }
+func (c *call) getMeta(key []byte) (*wire.Record, error) { return c.find(key, false) }
 
 func (c *call) find(key []byte, value bool) (r *wire.Record, err error) {
 	switch {
 	case c.tx != nil:
 		// A command or a transaction may work on one large value thousands of times: it ends when its time is over.
-		if c.finds++; c.finds%16 == 0 && c.tx.Context().Err() != nil {
+		if c.lookups++; c.lookups%16 == 0 && c.tx.Context().Err() != nil {
 			return nil, wire.Disconnected
 		}
 		n, err := c.name(key)
@@ -141,7 +141,7 @@ func (c *call) putAnySize(key []byte, r *wire.Record) error {
 	}
 	c.outcome = wire.OK
 	if r != nil && (r.Type == wire.TypeList || r.Type == wire.TypeSortedSet || r.Type == wire.TypeStream) {
-		c.changed = append(c.changed, source{n, r.Type})
+		c.changed = append(c.changed, waitKey{n, r.Type})
 	}
 	return c.tx.Put(n, r)
 }
@@ -149,38 +149,38 @@ func (c *call) putAnySize(key []byte, r *wire.Record) error {
 // within carries out another command, given its words, on the records as this one sees them. The answer is in the
 // dialect d; one that begins with - is an error, and then the command has changed nothing. err is for the handler to
 // return at once: all has ended.
-func (c *call) within(cmd *command, args [][]byte, d dialect) (answer []byte, err error) {
-	if refused := c.s.unfit(cmd); refused != "" && !(c.past && refused == outOfMemory) {
-		c.note(ending{command: cmd, refused: true}, []byte(refused))
+func (c *call) execNested(cmd *command, args [][]byte, d dialect) (answer []byte, err error) {
+	if refused := c.s.checkWritable(cmd); refused != "" && !(c.allowOOM && refused == outOfMemory) {
+		c.noteResult(nestedResult{command: cmd, refused: true}, []byte(refused))
 		return []byte(refused), nil
 	}
 	sub := *c
 	sub.command, sub.args, sub.dialect, sub.out = cmd, args, d, nil
-	if c.inner == nil { // the client's own session goes on if this takes too long
-		c.inner = &session{s: c.s, conn: c.n.conn}
+	if c.scriptConn == nil { // the client's own session goes on if this takes too long
+		c.scriptConn = &clientConn{s: c.s, conn: c.client.conn}
 	}
-	c.inner.dialect, sub.n, sub.inner = d, c.inner, c.inner
-	err = sub.carryOut()
-	c.db, c.taken, c.changed = sub.db, sub.taken, sub.changed
-	c.note(ending{command: cmd, outcome: sub.outcome}, sub.out)
+	c.scriptConn.dialect, sub.client, sub.scriptConn = d, c.scriptConn, c.scriptConn
+	err = sub.execute()
+	c.db, c.replyCharged, c.changed = sub.db, sub.replyCharged, sub.changed
+	c.noteResult(nestedResult{command: cmd, outcome: sub.outcome}, sub.out)
 	return sub.out, err
 }
 
 // carryOut appends the command's answer. A refusal is an answer too. The error is that of the store.
-func (c *call) carryOut() error {
-	from, mark, taken := len(c.out), 0, c.taken
+func (c *call) execute() error {
+	from, mark, taken := len(c.out), 0, c.replyCharged
 	if c.tx != nil {
 		mark = c.tx.Mark()
 	}
-	c.full, c.outcome, c.copied = false, wire.OK, 0
+	c.replyFull, c.outcome, c.copied = false, wire.OK, 0
 	scratch := c.scratch
 	err := c.handle()
 	c.releaseScratch(scratch)
 	if c.starved {
 		return budget.ErrBusy
 	}
-	if c.full && err == nil {
-		err = tooMuch
+	if c.replyFull && err == nil {
+		err = replyTooLarge
 	}
 	if err == nil {
 		if c.tx != nil {
@@ -188,14 +188,14 @@ func (c *call) carryOut() error {
 		}
 		return nil
 	}
-	refused, is := refusalOf(err)
+	refused, is := replyForError(err)
 	if !is {
 		return err
 	}
 	if c.outcome = wire.DataRange; c.tx != nil {
 		c.tx.Undo(mark)
 	}
-	if c.taken > taken {
+	if c.replyCharged > taken {
 		c.releaseReply(taken)
 		c.out = slices.Clone(c.out[:from])
 	}
@@ -211,7 +211,7 @@ func (c *call) handle() error {
 	if c.command.do == nil {
 		err := c.reserve(c.command.runCost(c.s, c.args))
 		if err == nil {
-			c.out = append(c.out, c.command.run(c.n, c.args)...)
+			c.out = append(c.out, c.command.run(c.client, c.args)...)
 		}
 		return err
 	}
@@ -224,13 +224,13 @@ func (c *call) handle() error {
 	return c.command.do(c)
 }
 
-// refusalOf tells what the client hears of an error, unless that is the store's.
-func refusalOf(err error) (refused words, is bool) {
+// replyForError tells what the client hears of an error, unless that is the store's.
+func replyForError(err error) (refused staticReply, is bool) {
 	switch {
 	case errors.As(err, &refused):
 		return refused, true
 	case errors.Is(err, keyspace.ErrMuch):
-		return tooMuch, true
+		return replyTooLarge, true
 	case err == wire.DataRange:
 		return tooLarge, true
 	}
@@ -264,22 +264,22 @@ func (c *call) names(names []store.Name) []store.Name {
 
 func (c *call) ok()             { c.out = append(c.out, ok...) }
 func (c *call) null()           { c.out = c.appendNull(c.out) }
-func (c *call) nullArray()      { c.out = c.appendNone(c.out) }
+func (c *call) nullArray()      { c.out = c.appendNullArray(c.out) }
 func (c *call) text(s string)   { c.bulk([]byte(s)) }
 func (c *call) status(s string) { c.out = append(append(append(c.out, '+'), s...), "\r\n"...) }
 
 // array appends the head of a list. n elements follow.
 func (c *call) array(n int) {
-	c.expect(n)
-	c.out = appendHead(c.out, '*', n)
+	c.prepareReply(n)
+	c.out = appendHeader(c.out, '*', n)
 }
 
 // pairs appends the head of a map. n names follow, each with its value.
-func (c *call) pairs(n int) { c.out = c.appendMap(c.out, n) }
+func (c *call) mapHeader(n int) { c.out = c.appendMap(c.out, n) }
 
 func (c *call) number(n int64) {
 	if c.fits(0) {
-		c.out = appendHead(c.out, ':', n)
+		c.out = appendHeader(c.out, ':', n)
 	}
 }
 
@@ -290,7 +290,7 @@ func (c *call) bulk(b []byte) {
 }
 
 // truth answers with 1 or 0. 0 says that nothing was there, or done.
-func (c *call) truth(b bool) {
+func (c *call) boolean(b bool) {
 	if b {
 		c.out = append(c.out, one...)
 		return
@@ -303,18 +303,18 @@ func (c *call) truth(b bool) {
 func (c *call) is(name string) bool { return c.command.name == name }
 
 // members is the head of a set with n elements: a list in RESP2.
-func (c *call) members(n int) {
-	c.expect(n)
+func (c *call) setHeader(n int) {
+	c.prepareReply(n)
 	kind := byte('*')
-	if c.three {
+	if c.resp3 {
 		kind = '~'
 	}
-	c.out = appendHead(c.out, kind, n)
+	c.out = appendHeader(c.out, kind, n)
 }
 
 // float appends a number: a text in RESP2.
 func (c *call) float(f float64) {
-	if !c.three {
+	if !c.resp3 {
 		c.text(formatFloat(f))
 		return
 	}

@@ -19,7 +19,7 @@ func newEncodings() encodings {
 		"zset-max-listpack-entries": 128, "zset-max-listpack-value": 64,
 		"list-max-listpack-size": -2, "list-compress-depth": 0, // which nothing tells of
 		"stream-node-max-entries": 100,
-		"lua-time-limit":          defaultBusy,
+		"lua-time-limit":          defaultBusyMillis,
 	} {
 		e[name] = new(atomic.Int64)
 		e[name].Store(value)
@@ -28,8 +28,8 @@ func newEncodings() encodings {
 	return e
 }
 
-// shortString is up to how many bytes a string is in one piece with its head in Redis.
-const shortString = 44
+// maxEmbstr is up to how many bytes a string is in one piece with its head in Redis.
+const maxEmbstr = 44
 
 // of names the form in which Redis would keep a value.
 func (e encodings) of(r *wire.Record) string {
@@ -38,7 +38,7 @@ func (e encodings) of(r *wire.Record) string {
 		switch _, isInteger := integer(r.Value); {
 		case isInteger:
 			return "int"
-		case len(r.Value) <= shortString:
+		case len(r.Value) <= maxEmbstr:
 			return "embstr"
 		}
 		return "raw"
@@ -50,12 +50,12 @@ func (e encodings) of(r *wire.Record) string {
 	c, err := collection.Open(r.Type, r.Value)
 	small := func(entries string) bool { return err == nil && int64(c.Len()) <= e[entries].Load() }
 	short := func(most string) bool {
-		return all(&c, func(el collection.Element) bool {
+		return allElements(&c, func(el collection.Element) bool {
 			return int64(max(len(el.Key), len(el.Value))) <= e[most].Load()
 		})
 	}
 	switch {
-	case r.Type == wire.TypeSet && small("set-max-intset-entries") && all(&c, isInteger):
+	case r.Type == wire.TypeSet && small("set-max-intset-entries") && allElements(&c, isInteger):
 		return "intset"
 	case r.Type == wire.TypeHash && small("hash-max-listpack-entries") && short("hash-max-listpack-value"),
 		r.Type == wire.TypeSortedSet && small("zset-max-listpack-entries") && short("zset-max-listpack-value"):
@@ -71,7 +71,7 @@ func isInteger(e collection.Element) bool {
 	return is
 }
 
-func all(c *collection.Collection, is func(collection.Element) bool) bool {
+func allElements(c *collection.Collection, is func(collection.Element) bool) bool {
 	for _, e := range c.All() {
 		if !is(e) {
 			return false
@@ -84,7 +84,7 @@ func all(c *collection.Collection, is func(collection.Element) bool) bool {
 func (c *call) collectionElements(r *wire.Record) ([][]byte, error) {
 	elements, err := collection.Open(r.Type, r.Value)
 	if err != nil {
-		return nil, broken
+		return nil, corruptValue
 	}
 	if err := c.reserve(sliceCost * elements.Len()); err != nil {
 		return nil, err

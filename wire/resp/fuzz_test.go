@@ -13,7 +13,7 @@ import (
 )
 
 // answers are those of a server without any records to what is sent in pieces of that size.
-func answers(t *testing.T, in []byte, piece int) []byte {
+func runInput(t *testing.T, in []byte, piece int) []byte {
 	m := store.NewMemory(0)
 	defer m.Close()
 	s, err := resp.New(resp.Config{Store: m, AllowFlush: true})
@@ -23,7 +23,7 @@ func answers(t *testing.T, in []byte, piece int) []byte {
 }
 
 // answer takes an answer off b, or returns nil if that is none.
-func answer(b []byte) (rest []byte) {
+func skipReply(b []byte) (rest []byte) {
 	head, rest, found := bytes.Cut(b, []byte("\r\n"))
 	if !found || len(head) == 0 {
 		return nil
@@ -53,7 +53,7 @@ func answer(b []byte) (rest []byte) {
 			return nil
 		}
 		for range n {
-			if rest = answer(rest); rest == nil {
+			if rest = skipReply(rest); rest == nil {
 				return nil
 			}
 		}
@@ -62,7 +62,7 @@ func answer(b []byte) (rest []byte) {
 	return nil
 }
 
-var changing = regexp.MustCompile(`(?i)info|xadd|xpend|ttl|time|px|pexp|psetex|rand|spop`)
+var nondeterministic = regexp.MustCompile(`(?i)info|xadd|xpend|ttl|time|px|pexp|psetex|rand|spop`)
 
 // FuzzCommands sends anything. Each answer is whole, and does not depend on how the commands arrive.
 func FuzzCommands(f *testing.F) {
@@ -77,16 +77,16 @@ func FuzzCommands(f *testing.F) {
 		if len(in) > 2000 {
 			t.Skip() // how much of a long line arrives at a time does matter
 		}
-		whole := answers(t, in, len(in)+1)
+		whole := runInput(t, in, len(in)+1)
 		for rest := whole; len(rest) > 0; {
-			if rest = answer(rest); rest == nil {
+			if rest = skipReply(rest); rest == nil {
 				t.Fatalf("%q is answered %q", in, whole)
 			}
 		}
-		if changing.Match(in) {
+		if nondeterministic.Match(in) {
 			return // figures and times
 		}
-		if pieces := answers(t, in, int(piece)+1); !bytes.Equal(whole, pieces) {
+		if pieces := runInput(t, in, int(piece)+1); !bytes.Equal(whole, pieces) {
 			t.Errorf("%q\nin pieces of %d:\n%q\nwhole:\n%q", in, int(piece)+1, pieces, whole)
 		}
 	})

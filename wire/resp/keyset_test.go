@@ -248,7 +248,7 @@ func TestReadOnlyTransactionSeesOneKeySet(t *testing.T) {
 }
 
 // The key is renamed after every step of a scan, so KEYS can neither take several steps nor wait for a quiet moment.
-func TestKeysBesideRename(t *testing.T) {
+func TestKeysDuringRename(t *testing.T) {
 	t.Parallel()
 	s := newInterleavedStore(t)
 	for chunk := range slices.Chunk(numberedKeys("filler", 21000), wire.MaxParts) {

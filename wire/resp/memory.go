@@ -30,14 +30,14 @@ const (
 )
 
 const (
-	memoryBusy = words("-ERR too many large commands are under way: try again, or with fewer keys at a time\r\n")
-	needsMore  = words("-ERR this command needs more memory than the server's -memory-limit allows\r\n")
+	memoryBusy      = staticReply("-ERR too many large commands are under way: try again, or with fewer keys at a time\r\n")
+	overMemoryLimit = staticReply("-ERR this command needs more memory than the server's -memory-limit allows\r\n")
 )
 
 // memoryRefusal returns the reply for an error of package budget.
-func memoryRefusal(err error) words {
+func memoryRefusal(err error) staticReply {
 	if err == budget.ErrTooLarge {
-		return needsMore
+		return overMemoryLimit
 	}
 	return memoryBusy
 }
@@ -51,12 +51,12 @@ func sizeOf(args [][]byte) (size int) {
 
 // admit waits for size bytes of pool, unless that is within the allowance, and returns the number of bytes taken. If
 // the wait fails, it refuses the command.
-func (n *session) admit(pool *budget.Pool, size int) (taken int, ok bool) {
+func (cc *clientConn) admit(pool *budget.Pool, size int) (taken int, ok bool) {
 	if size <= budget.Allowance {
 		return 0, true
 	}
-	if err := n.conn.Admit(pool, size); err != nil {
-		n.refuse(memoryRefusal(err))
+	if err := cc.conn.Admit(pool, size); err != nil {
+		cc.refuse(memoryRefusal(err))
 		return 0, false
 	}
 	return size, true
@@ -78,7 +78,7 @@ func (c *call) Lease() *budget.Lease { return &c.lease }
 func (c *call) grow(n int) error {
 	switch err := c.memory.Grow(n); err {
 	case budget.ErrTooLarge:
-		return needsMore
+		return overMemoryLimit
 	case budget.ErrBusy:
 		c.starved = true
 		return err
@@ -107,7 +107,7 @@ func (c *call) releaseScratch(keep int) {
 }
 
 // slice returns the elements of h from i to j, without j, in scratch space.
-func (c *call) slice(h *held, i, j int) ([]collection.Element, error) {
+func (c *call) slice(h *openCollection, i, j int) ([]collection.Element, error) {
 	if err := c.reserve(max(j-i, 0) * elementCost); err != nil {
 		return nil, err
 	}
@@ -115,7 +115,7 @@ func (c *call) slice(h *held, i, j int) ([]collection.Element, error) {
 }
 
 // reserveEntries charges a list of up to count entries of s. A count of 0 means all.
-func (c *call) reserveEntries(s *heldStream, count int64) error {
+func (c *call) reserveEntries(s *openStream, count int64) error {
 	n := int64(s.Len())
 	if count > 0 && count < n/2 {
 		n = 2 * count
@@ -129,35 +129,35 @@ const replyCopies = 2
 // fits charges n more bytes of the reply, and reports whether they may be appended. If not, the command is refused when
 // its handler returns. A handler whose reply has no other bound must stop when c.full is set.
 func (c *call) fits(n int) bool {
-	if c.direct || c.full {
-		return !c.full
+	if c.direct || c.replyFull {
+		return !c.replyFull
 	}
 	n += len(c.out)
-	if n <= littleAnswer || n <= c.taken {
+	if n <= unchargedReply || n <= c.replyCharged {
 		return true
 	}
-	if c.full = n > maxAnswer || c.grow(replyCopies*(n-c.taken)) != nil; !c.full {
-		c.taken = n
+	if c.replyFull = n > maxReply || c.grow(replyCopies*(n-c.replyCharged)) != nil; !c.replyFull {
+		c.replyCharged = n
 	}
-	return !c.full
+	return !c.replyFull
 }
 
 // expect takes the memory for a reply of n typical elements in advance. A command that would run out of memory halfway
 // then waits before it has done the work.
-func (c *call) expect(n int) {
+func (c *call) prepareReply(n int) {
 	const typicalSize = 16
-	if n <= littleAnswer/typicalSize || c.direct || c.full {
+	if n <= unchargedReply/typicalSize || c.direct || c.replyFull {
 		return
 	}
-	if c.memory.Prepare(replyCopies*typicalSize*min(n, maxAnswer/typicalSize)) != nil {
-		c.starved, c.full = true, true
+	if c.memory.Prepare(replyCopies*typicalSize*min(n, maxReply/typicalSize)) != nil {
+		c.starved, c.replyFull = true, true
 	}
 }
 
 // releaseReply cancels the charges for the reply beyond its first keep bytes.
 func (c *call) releaseReply(keep int) {
-	if c.taken > keep {
-		c.memory.Shrink(replyCopies * (c.taken - keep))
-		c.taken = keep
+	if c.replyCharged > keep {
+		c.memory.Shrink(replyCopies * (c.replyCharged - keep))
+		c.replyCharged = keep
 	}
 }

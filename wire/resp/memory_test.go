@@ -79,7 +79,7 @@ func TestLargeCommandsWaitForMemory(t *testing.T) {
 func TestMemoryIsTakenBeforeReading(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
-	records := &copying{Records: m}
+	records := &copyingStore{Records: m}
 	s, err := resp.New(resp.Config{Store: records, Limits: resp.Limits{RequestTimeout: testutil.Patience}})
 	testutil.OK(t, err)
 	b := budget.New(8 << 20)

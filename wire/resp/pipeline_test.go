@@ -17,7 +17,7 @@ import (
 )
 
 // host serves s inside a bubble.
-func host(t *testing.T, s store.Records) (dial func() fronttest.Client) {
+func serveInBubble(t *testing.T, s store.Records) (dial func() fronttest.Client) {
 	srv, err := resp.New(resp.Config{Store: s, AllowFlush: true})
 	testutil.OK(t, err)
 	return fronttest.Host(t, srv)
@@ -29,7 +29,7 @@ func TestPipelineTakesEffectInOrder(t *testing.T) {
 	for _, second := range []string{command("PEXPIRE", "lock", "0"), command("EVAL", release, "1", "lock")} {
 		testutil.RunBubble(t, strings.Fields(second)[2], func(t *testing.T) {
 			s := fronttest.NewRemote(t)
-			c, observer := host(t, s)(), host(t, s.Keyspace)()
+			c, observer := serveInBubble(t, s)(), serveInBubble(t, s.Keyspace)()
 			c.Send("SET lock 1\r\n")
 			c.Want("+OK\r\n")
 			slow := make(chan struct{}, 1)
@@ -56,7 +56,7 @@ func TestPipelineSharesRequests(t *testing.T) {
 	for format, want := range map[string]int64{"SET k%d v": 1, "SET k %d": 1, "GET k%d": 1, "INCRBY k %d": 2} {
 		testutil.RunBubble(t, format, func(t *testing.T) {
 			s := fronttest.NewRemote(t)
-			c := host(t, s)()
+			c := serveInBubble(t, s)()
 			var pipeline string
 			for i := range 100 {
 				pipeline += fmt.Sprintf(format+"\r\n", i)
@@ -86,11 +86,11 @@ func TestNothingOvertakesAWriteInDoubt(t *testing.T) {
 				time.Sleep(time.Second)
 				return wire.Disconnected
 			}
-			c := host(t, s)()
+			c := serveInBubble(t, s)()
 			c.Send(write.send)
 			synctest.Wait()
 			c.Send("SET done 1\r\nINCR done\r\n")
-			c.Want(write.want + strings.Repeat(noCertain, 3))
+			c.Want(write.want + strings.Repeat(outcomeUnknown, 3))
 			c.Send("GET done\r\n")
 			c.Want("$-1\r\n")
 		})
@@ -99,7 +99,7 @@ func TestNothingOvertakesAWriteInDoubt(t *testing.T) {
 
 // A random pipeline gets the same responses as its commands one at a time, also if the store refuses shared commits or
 // has other clients that cause conflicts.
-func TestPipelineAnswersLikeSingleCommands(t *testing.T) {
+func TestPipelineRepliesLikeSingleCommands(t *testing.T) {
 	big := strings.Repeat("x", 400<<10)
 	formats := []string{"SET K V", "SET K V NX", "SET K V XX GET", "SET K 7", "GET K", "DEL K", "DEL K K", "INCR K",
 		"APPEND K V", "MGET K K", "MSET K V K V", "RPUSH K V", "LPOP K", "LRANGE K 0 -1", "RENAME K K", "TYPE K",
@@ -124,7 +124,7 @@ func TestPipelineAnswersLikeSingleCommands(t *testing.T) {
 				pipeline.WriteString(command(args...))
 			}
 			run := func(s store.Records) string {
-				c := host(t, s)()
+				c := serveInBubble(t, s)()
 				go c.Write([]byte(pipeline.String() + "QUIT\r\n"))
 				return c.Rest()
 			}
@@ -163,7 +163,7 @@ func TestDisconnectedClientTakesNoItem(t *testing.T) {
 		"many commands": strings.Repeat("PING\r\n", 100_000),
 	} {
 		testutil.RunBubble(t, name, func(t *testing.T) {
-			dial := host(t, fronttest.NewRemote(t))
+			dial := serveInBubble(t, fronttest.NewRemote(t))
 			worker, producer := dial(), dial()
 			worker.Send("BRPOP jobs 0\r\n" + behind)
 			time.Sleep(time.Second)
@@ -178,7 +178,7 @@ func TestDisconnectedClientTakesNoItem(t *testing.T) {
 	testutil.RunBubble(t, "during the read", func(t *testing.T) {
 		s := fronttest.NewRemote(t)
 		s.Before = func(bool) error { time.Sleep(time.Second); return nil }
-		worker, producer := host(t, s)(), host(t, s.Keyspace)()
+		worker, producer := serveInBubble(t, s)(), serveInBubble(t, s.Keyspace)()
 		worker.Send("BRPOP jobs 0\r\n")
 		time.Sleep(time.Second / 2)
 		worker.Close()
@@ -192,7 +192,7 @@ func TestDisconnectedClientTakesNoItem(t *testing.T) {
 // Commands behind a blocking command run when it has finished. If there are too many to buffer, the wait ends.
 func TestCommandsBehindABlockingCommand(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
-		dial := host(t, fronttest.NewRemote(t))
+		dial := serveInBubble(t, fronttest.NewRemote(t))
 		worker, producer := dial(), dial()
 		worker.Send("BRPOP jobs 0\r\nSET done 1\r\n")
 		time.Sleep(10 * time.Second)

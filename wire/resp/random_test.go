@@ -20,7 +20,7 @@ import (
 
 // phrases are commands about collections as TestRandomLikeRedis makes them. Each word in capital letters that words has
 // stands for any of its words, one with a plus for one to four of them. Those behind a bar may be there or not.
-var phrases = strings.Split(strings.TrimSpace(`
+var commandTemplates = strings.Split(strings.TrimSpace(`
 HSET K F M|F M
 HMSET K F M
 HSETNX K F M
@@ -181,10 +181,10 @@ var vocabulary = map[string][]string{
 }
 
 // phrase makes a command. Most keys are those that have the type which the command is about.
-func phrase(r *rand.Rand) []string {
+func randomCommand(r *rand.Rand) []string {
 	var words []string
 	any := func(of string) string { return vocabulary[of][r.IntN(len(vocabulary[of]))] }
-	text := phrases[r.IntN(len(phrases))]
+	text := commandTemplates[r.IntN(len(commandTemplates))]
 	for i, part := range strings.Split(text, "|") {
 		if i > 0 && r.IntN(3) > 0 {
 			continue
@@ -212,8 +212,8 @@ func phrase(r *rand.Rand) []string {
 	return words
 }
 
-// besideRedis starts a server of ours and redis-server. The test is skipped where that is not installed.
-func besideRedis(t *testing.T) (our, their string) {
+// startWithRedis starts a server of ours and redis-server. The test is skipped where that is not installed.
+func startWithRedis(t *testing.T) (our, their string) {
 	t.Helper()
 	if their = fronttest.RedisServer(t); their == "" {
 		t.Skip("redis-server is not installed")
@@ -226,7 +226,7 @@ func besideRedis(t *testing.T) (our, their string) {
 // compares the answers.
 func TestRandomLikeRedis(t *testing.T) {
 	testutil.Large(t)
-	our, their := besideRedis(t)
+	our, their := startWithRedis(t)
 	clients := []fronttest.Client{fronttest.Dial(t, our), fronttest.Dial(t, their)}
 	readers := []*bufio.Reader{bufio.NewReader(clients[0]), bufio.NewReader(clients[1])}
 	different := 0
@@ -234,7 +234,7 @@ func TestRandomLikeRedis(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		all := [][]string{{"HELLO", strconv.Itoa(2 + int(seed%2))}, append([]string{"DEL", "same"}, vocabulary["K"]...)}
 		for range 30 {
-			all = append(all, phrase(r))
+			all = append(all, randomCommand(r))
 		}
 		var ask strings.Builder
 		for _, words := range all {
@@ -245,7 +245,7 @@ func TestRandomLikeRedis(t *testing.T) {
 		}
 		same := true
 		for i, words := range all {
-			got, want := comparable(t, readers[0], words), comparable(t, readers[1], words)
+			got, want := readNormalized(t, readers[0], words), readNormalized(t, readers[1], words)
 			if i > 0 && got != want && same {
 				t.Errorf("seed %d: %q\ngot  %q\nwant %q\nafter %q", seed, words, got, want, all[max(2, i-8):i])
 				same = false // what follows differs for the same reason
@@ -262,7 +262,7 @@ var unordered = map[string]int{"HGETALL": 2, "HKEYS": 1, "HVALS": 1, "HSCAN": 2,
 	"SRANDMEMBER": 1, "SINTER": 1, "SUNION": 1, "SDIFF": 1, "HRANDFIELD": 1, "ZRANDMEMBER": 1}
 
 // comparable reads an answer in a form that can be compared.
-func comparable(t *testing.T, r *bufio.Reader, words []string) string {
+func readNormalized(t *testing.T, r *bufio.Reader, words []string) string {
 	t.Helper()
 	group := unordered[words[0]]
 	if strings.HasSuffix(words[0], "RANDFIELD") || words[0] == "ZRANDMEMBER" {
@@ -351,13 +351,13 @@ func TestDamagedCollections(t *testing.T) {
 		var all [][]string
 		var ask strings.Builder
 		for range 40 {
-			words := phrase(r)
+			words := randomCommand(r)
 			all = append(all, words)
 			ask.WriteString(command(words...))
 		}
 		p.Send(ask.String())
 		for _, words := range all {
-			comparable(t, reader, words)
+			readNormalized(t, reader, words)
 		}
 	}
 }

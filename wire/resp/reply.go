@@ -10,46 +10,46 @@ import (
 )
 
 // words are an answer that does not depend on the store.
-type words string
+type staticReply string
 
 // AppendAnswer implements [serve.Answer].
-func (w words) AppendAnswer(dst []byte) []byte { return append(dst, w...) }
+func (w staticReply) AppendAnswer(dst []byte) []byte { return append(dst, w...) }
 
 // Error makes words an error: a refusal, of which the client hears nothing but these words.
-func (w words) Error() string { return string(w) }
+func (w staticReply) Error() string { return string(w) }
 
 // The answers that several commands have, in Redis' words where Redis has any.
 const (
-	ok          = words("+OK\r\n")
-	zero        = words(":0\r\n")
-	one         = words(":1\r\n")
-	syntaxError = words("-ERR syntax error\r\n")
-	notInteger  = words("-ERR value is not an integer or out of range\r\n")
-	tooLarge    = words("-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n")
-	tooLong     = words("-ERR a command has up to 65536 arguments and 4 MiB here\r\n")
-	noSuchKey   = words("-ERR no such key\r\n")
-	badKey      = words("-ERR a key has from 1 to 250 bytes here\r\n")
-	noFlush     = words("-ERR this server does not let clients delete everything\r\n")
+	ok          = staticReply("+OK\r\n")
+	zero        = staticReply(":0\r\n")
+	one         = staticReply(":1\r\n")
+	syntaxError = staticReply("-ERR syntax error\r\n")
+	notInteger  = staticReply("-ERR value is not an integer or out of range\r\n")
+	tooLarge    = staticReply("-ERR string exceeds maximum allowed size (proto-max-bulk-len)\r\n")
+	tooLong     = staticReply("-ERR a command has up to 65536 arguments and 4 MiB here\r\n")
+	noSuchKey   = staticReply("-ERR no such key\r\n")
+	badKey      = staticReply("-ERR a key has from 1 to 250 bytes here\r\n")
+	noFlush     = staticReply("-ERR this server does not let clients delete everything\r\n")
 
-	noAnswer  = "-ERR no answer from the store\r\n"
-	noCertain = "-ERR no answer from the store: the change may still take effect\r\n"
-	tooMuch   = words("-ERR the answer would be too large: ask for fewer keys at a time\r\n")
-	noRoom    = words("-ERR the transaction is too large\r\n")
+	storeFailed    = "-ERR no answer from the store\r\n"
+	outcomeUnknown = "-ERR no answer from the store: the change may still take effect\r\n"
+	replyTooLarge  = staticReply("-ERR the answer would be too large: ask for fewer keys at a time\r\n")
+	txTooLarge     = staticReply("-ERR the transaction is too large\r\n")
 )
 
 // notYet begins what is refused as long as the store has nodes of the first release. Clients do not pass over it:
 // php-redis returns false for an error that begins with ERR, and throws any other.
-const notYet = "-NOTYET "
+const notYetPrefix = "-NOTYET "
 
 // appendError appends the answer to a command that has failed.
 func appendError(dst []byte, c *command, err error) []byte {
 	switch {
 	case err == keyspace.ErrOld:
-		return append(append(append(dst, notYet...), err.Error()...), "\r\n"...)
+		return append(append(append(dst, notYetPrefix...), err.Error()...), "\r\n"...)
 	case err == keyspace.ErrLarge:
 		return append(append(append(dst, "-ERR "...), err.Error()...), "\r\n"...)
 	case err == keyspace.ErrMuch:
-		return append(dst, tooMuch...)
+		return append(dst, replyTooLarge...)
 	case err == budget.ErrBusy:
 		return append(dst, memoryBusy...)
 	case err == store.ErrFull:
@@ -59,18 +59,18 @@ func appendError(dst []byte, c *command, err error) []byte {
 	case err == wire.NotOK && c.writes && c.keys == noKeys: // the store does not allow it
 		return append(dst, noFlush...)
 	case c.writes:
-		return append(dst, noCertain...)
+		return append(dst, outcomeUnknown...)
 	}
-	return append(dst, noAnswer...)
+	return append(dst, storeFailed...)
 }
 
 func appendBulk[T string | []byte](dst []byte, s T) []byte {
-	dst = appendHead(dst, '$', len(s))
+	dst = appendHeader(dst, '$', len(s))
 	return append(append(dst, s...), "\r\n"...)
 }
 
-// appendHead appends a line with a number: what follows is so long, or that is all.
-func appendHead[T int | int64](dst []byte, kind byte, n T) []byte {
+// appendHeader appends a line with a number: what follows is so long, or that is all.
+func appendHeader[T int | int64](dst []byte, kind byte, n T) []byte {
 	if n >= 0 && n < 100 { // as most are
 		if n < 10 {
 			return append(dst, kind, '0'+byte(n), '\r', '\n')
@@ -81,25 +81,25 @@ func appendHead[T int | int64](dst []byte, kind byte, n T) []byte {
 }
 
 // A dialect is the version of RESP that a client has chosen.
-type dialect struct{ three bool }
+type dialect struct{ resp3 bool }
 
 func (d dialect) protocol() int64 {
-	if d.three {
+	if d.resp3 {
 		return 3
 	}
 	return 2
 }
 
 func (d dialect) appendNull(dst []byte) []byte {
-	if d.three {
+	if d.resp3 {
 		return append(dst, "_\r\n"...)
 	}
 	return append(dst, "$-1\r\n"...)
 }
 
-// appendNone appends the answer of a transaction that was not carried out.
-func (d dialect) appendNone(dst []byte) []byte {
-	if d.three {
+// appendNullArray appends the answer of a transaction that was not carried out.
+func (d dialect) appendNullArray(dst []byte) []byte {
+	if d.resp3 {
 		return append(dst, "_\r\n"...)
 	}
 	return append(dst, "*-1\r\n"...)
@@ -107,16 +107,16 @@ func (d dialect) appendNone(dst []byte) []byte {
 
 // appendMap appends the head of a map with n entries. A list of names and values is what RESP2 has for that.
 func (d dialect) appendMap(dst []byte, n int) []byte {
-	if d.three {
-		return appendHead(dst, '%', n)
+	if d.resp3 {
+		return appendHeader(dst, '%', n)
 	}
-	return appendHead(dst, '*', 2*n)
+	return appendHeader(dst, '*', 2*n)
 }
 
 // appendText appends a text for people.
-func (d dialect) appendText(dst []byte, s string) []byte {
-	if d.three {
-		dst = appendHead(dst, '=', len(s)+len("txt:"))
+func (d dialect) appendVerbatim(dst []byte, s string) []byte {
+	if d.resp3 {
+		dst = appendHeader(dst, '=', len(s)+len("txt:"))
 		return append(append(append(dst, "txt:"...), s...), "\r\n"...)
 	}
 	return appendBulk(dst, s)

@@ -46,8 +46,8 @@ type Config struct {
 
 const (
 	maxCommand      = 4 << 20   // bytes of a command with all its arguments
-	maxAnswer       = 32 << 20  // bytes of an answer
-	littleAnswer    = 64 << 10  // bytes of one for which no room is taken
+	maxReply        = 32 << 20  // bytes of an answer
+	unchargedReply  = 64 << 10  // bytes of one for which no room is taken
 	maxScriptMemory = 512 << 20 // bytes that one script may allocate, if the budget has that many
 	keyCost         = 200       // bytes of memory that it takes to carry out a command, for each key
 )
@@ -56,19 +56,19 @@ const (
 // called at once.
 type Server struct {
 	*serve.Server
-	cfg       Config
-	engine    *keyspace.Engine
-	table     map[string]*command
-	scripts   *scripts
-	started   time.Time
-	figures   atomic.Pointer[Stats] // what INFO does not count, since CONFIG RESETSTAT
-	errors    errorCounter
-	memory    atomic.Int64 // what clients have set as maxmemory, or 0
-	clients   clients
-	users     *users
-	replicas  atomic.Int64 // the same as min-replicas-to-write
-	encodings encodings
-	waiters   waiters // for something to take
+	cfg           Config
+	engine        *keyspace.Engine
+	table         map[string]*command
+	scripts       *scripts
+	started       time.Time
+	statsBaseline atomic.Pointer[Stats] // what INFO does not count, since CONFIG RESETSTAT
+	errors        errorCounter
+	maxMemory     atomic.Int64 // what clients have set as maxmemory, or 0
+	clients       clientRegistry
+	users         *users
+	minReplicas   atomic.Int64 // the same as min-replicas-to-write
+	encodings     encodings
+	waiters       waiters // for something to take
 }
 
 // New makes a server. It fails when the configuration makes no sense, and starts nothing.
@@ -80,7 +80,7 @@ func New(cfg Config) (*Server, error) {
 	case cfg.MaxValue < 0 || cfg.MaxValue > wire.MaxLongValue:
 		return nil, fmt.Errorf("resp: MaxValue is not from 1 to %d: %d", wire.MaxLongValue, cfg.MaxValue)
 	}
-	s := &Server{cfg: cfg, table: commands(), encodings: newEncodings(), started: time.Now(),
+	s := &Server{cfg: cfg, table: newCommandTable(), encodings: newEncodings(), started: time.Now(),
 		users: newUsers(cfg.Password)}
 	_, async := cfg.Store.(store.AsyncStore)
 	var err error

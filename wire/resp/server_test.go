@@ -83,21 +83,21 @@ func TestTransactionInOrder(t *testing.T) {
 }
 
 const (
-	noAnswer  = "-ERR no answer from the store\r\n"
-	noCertain = "-ERR no answer from the store: the change may still take effect\r\n"
+	storeFailed    = "-ERR no answer from the store\r\n"
+	outcomeUnknown = "-ERR no answer from the store: the change may still take effect\r\n"
 )
 
 // A store that does not answer, or fails, is told as an error, and the connection stays usable.
 func TestFailures(t *testing.T) {
 	for _, c := range []struct{ name, send, want string }{
-		{"GET", "GET a\r\n", noAnswer},
-		{"MGET", "MGET a b c\r\n", noAnswer},
-		{"SET", "SET a b\r\n", noCertain},
-		{"INCR", "INCR a\r\n", noCertain},
-		{"DEL", "DEL a b\r\n", noCertain},
-		{"FLUSHALL", "FLUSHALL\r\n", noCertain},
-		{"WATCH", "WATCH a\r\nMULTI\r\nPING\r\nEXEC\r\n", noAnswer + "+OK\r\n+QUEUED\r\n*-1\r\n"},
-		{"the script", "EVALSHA b70c2384248f88e6b75b9f89241a180f856ad852 1 a b\r\n", noCertain},
+		{"GET", "GET a\r\n", storeFailed},
+		{"MGET", "MGET a b c\r\n", storeFailed},
+		{"SET", "SET a b\r\n", outcomeUnknown},
+		{"INCR", "INCR a\r\n", outcomeUnknown},
+		{"DEL", "DEL a b\r\n", outcomeUnknown},
+		{"FLUSHALL", "FLUSHALL\r\n", outcomeUnknown},
+		{"WATCH", "WATCH a\r\nMULTI\r\nPING\r\nEXEC\r\n", storeFailed + "+OK\r\n+QUEUED\r\n*-1\r\n"},
+		{"the script", "EVALSHA b70c2384248f88e6b75b9f89241a180f856ad852 1 a b\r\n", outcomeUnknown},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			fronttest.SlowlyInBubble(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
@@ -154,7 +154,7 @@ func TestFailureInTransaction(t *testing.T) {
 		puts := s.Next(2)
 		puts["a"].End <- wire.Disconnected
 		puts["b"].End <- nil
-		p.Want("+OK\r\n+QUEUED\r\n+QUEUED\r\n" + noCertain)
+		p.Want("+OK\r\n+QUEUED\r\n+QUEUED\r\n" + outcomeUnknown)
 	})
 	fronttest.SlowlyInBubble(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
 		cfg := resp.Config{Store: as}
@@ -162,7 +162,7 @@ func TestFailureInTransaction(t *testing.T) {
 		srv, addr := start(t, cfg)
 		p := fronttest.Dial(t, addr)
 		p.Send("MULTI\r\nSET a A\r\nDEL b\r\nEXEC\r\n")
-		p.Want("+OK\r\n+QUEUED\r\n+QUEUED\r\n" + noCertain)
+		p.Want("+OK\r\n+QUEUED\r\n+QUEUED\r\n" + outcomeUnknown)
 		srv.Close()
 		if n := len(s.Calls); n != 1 {
 			t.Errorf("the store had %d calls", n)
@@ -288,7 +288,7 @@ func TestIncrementsAdd(t *testing.T) {
 }
 
 // The times to live that change while a test runs.
-func TestTimes(t *testing.T) {
+func TestTTLs(t *testing.T) {
 	_, addr := start(t, resp.Config{})
 	p := fronttest.Dial(t, addr)
 	now := time.Now()
@@ -504,7 +504,7 @@ func TestUserFromList(t *testing.T) {
 
 // Who loses a right has no use of it any more: not by a transaction that was begun before, nor by waiting for something
 // to take.
-func TestLostRights(t *testing.T) {
+func TestRevokedPermissions(t *testing.T) {
 	_, addr := start(t, resp.Config{AllowFlush: true})
 	admin, u := fronttest.Dial(t, addr), fronttest.Dial(t, addr)
 	const login = "AUTH u p\r\n"
@@ -525,7 +525,7 @@ func TestLostRights(t *testing.T) {
 		u = fronttest.Dial(t, addr)
 		u.Send(login + "BLPOP l 0\r\n")
 		u.Want("+OK\r\n")
-		waiting(t, addr, 1)
+		blockedCall(t, addr, 1)
 		admin.Send(c.loses + "RPUSH l a\r\n")
 		admin.Line()
 		admin.Want(":1\r\n")
@@ -560,12 +560,12 @@ func TestClientList(t *testing.T) {
 }
 
 // keeper tells whether the records that are stored keep the expiry that there was.
-type keeper struct {
+type expirySpy struct {
 	store.Records
 	keep chan bool
 }
 
-func (k keeper) Put(ctx context.Context, key []byte, r wire.Record, c wire.Condition) (uint64, error) {
+func (k expirySpy) Put(ctx context.Context, key []byte, r wire.Record, c wire.Condition) (uint64, error) {
 	k.keep <- r.KeepExpiry
 	return k.Records.Put(ctx, key, r, c)
 }
@@ -575,7 +575,7 @@ func (k keeper) Put(ctx context.Context, key []byte, r wire.Record, c wire.Condi
 func TestExpiryIsKept(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
-	k := keeper{m, make(chan bool, 1)}
+	k := expirySpy{m, make(chan bool, 1)}
 	_, addr := start(t, resp.Config{Store: k})
 	p := fronttest.Dial(t, addr)
 	for _, c := range []struct {

@@ -69,7 +69,7 @@ func (s *Stats) since(before *Stats) Stats {
 }
 
 // A counter counts what came of a command.
-type counter struct {
+type commandCounter struct {
 	keyspace.AnswerCounter
 	refused atomic.Uint64
 	took    atomic.Int64
@@ -100,11 +100,11 @@ func (e *errorCounter) add(code string) {
 
 // codeOf is the first word of an answer that is an error, empty for any other.
 func codeOf(answer []byte) string {
-	const most = 32
+	const maxLen = 32
 	if len(answer) == 0 || answer[0] != '-' {
 		return ""
 	}
-	code, _, found := bytes.Cut(answer[1:min(len(answer), most)], []byte(" "))
+	code, _, found := bytes.Cut(answer[1:min(len(answer), maxLen)], []byte(" "))
 	if !found {
 		return "ERR"
 	}
@@ -112,7 +112,7 @@ func codeOf(answer []byte) string {
 }
 
 // An ending is what came of a command of a transaction or script.
-type ending struct {
+type nestedResult struct {
 	*command
 	outcome wire.Status
 	code    string // of the error that was the answer
@@ -120,25 +120,25 @@ type ending struct {
 }
 
 // note keeps an ending, which is counted when the transaction or script is answered.
-func (c *call) note(e ending, answer []byte) {
-	if c.endings == nil {
-		c.endings = make(map[ending]int)
+func (c *call) noteResult(e nestedResult, answer []byte) {
+	if c.results == nil {
+		c.results = make(map[nestedResult]int)
 	}
 	e.code = codeOf(answer)
-	c.endings[e]++
+	c.results[e]++
 }
 
 // count takes note of what came of a command, and of those within it, which share its time. A script that ends with the
 // error of one of these is no other error.
 func (s *Server) count(c *call, outcome wire.Status, answer []byte) {
-	code, took, within := codeOf(answer), time.Since(c.arrival)-c.idle, 0
-	for e, n := range c.endings {
+	code, took, within := codeOf(answer), time.Since(c.arrival)-c.blockedFor, 0
+	for e, n := range c.results {
 		if !e.refused {
 			within += n
 		}
 	}
 	share := took / time.Duration(max(within, 1))
-	for e, n := range c.endings {
+	for e, n := range c.results {
 		for range n {
 			if s.errors.add(e.code); e.refused {
 				e.stats.refused.Add(1)
@@ -176,7 +176,7 @@ func (s *Server) Stats() Stats {
 	}
 	for _, c := range s.table {
 		add(c)
-		for _, p := range c.parts {
+		for _, p := range c.subcommands {
 			add(p)
 		}
 	}

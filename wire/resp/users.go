@@ -13,30 +13,30 @@ import (
 
 // A user is somebody as whom clients log in, with rights. As in Redis, each server has its own users.
 type user struct {
-	name   string
-	rights atomic.Pointer[rights] // nil: the user is gone
+	name  string
+	perms atomic.Pointer[permissions] // nil: the user is gone
 }
 
 // rights are what a user may do. They never change: a user gets others.
-type rights struct {
-	all            bool // whatever there is
-	on, noPassword bool
-	passwords      []string // their SHA-256 in hex
-	commands       []string // rules such as +get and -@dangerous, of which the last one counts that is about a command
-	keys, channels []string // patterns
+type permissions struct {
+	unrestricted        bool // whatever there is
+	enabled, noPassword bool
+	passwords           []string // their SHA-256 in hex
+	commands            []string // rules such as +get and -@dangerous, of which the last one counts that is about a command
+	keys, channels      []string // patterns
 }
 
 // everything are the rights of the user default.
-var everything = rights{all: true, on: true, commands: []string{"+@all"}, keys: []string{"*"}, channels: []string{"*"}}
+var allPermissions = permissions{unrestricted: true, enabled: true, commands: []string{"+@all"}, keys: []string{"*"}, channels: []string{"*"}}
 
 // nothing are the rights of a new user.
-var nothing = rights{commands: []string{"-@all"}}
+var noPermissions = permissions{commands: []string{"-@all"}}
 
 // users are those of a server, by name.
 type users struct {
-	first  *user // default
-	mu     sync.Mutex
-	byName map[string]*user
+	defaultUser *user // default
+	mu          sync.Mutex
+	byName      map[string]*user
 }
 
 const (
@@ -46,26 +46,26 @@ const (
 )
 
 func newUsers(password string) *users {
-	r := everything
+	r := allPermissions
 	if r.noPassword = password == ""; !r.noPassword {
-		r.passwords = []string{sumOf(password)}
+		r.passwords = []string{hashPassword(password)}
 	}
 	u := &user{name: defaultUser}
-	u.rights.Store(&r)
-	return &users{first: u, byName: map[string]*user{defaultUser: u}}
+	u.perms.Store(&r)
+	return &users{defaultUser: u, byName: map[string]*user{defaultUser: u}}
 }
 
-func sumOf(password string) string {
+func hashPassword(password string) string {
 	sum := sha256.Sum256([]byte(password))
 	return hex.EncodeToString(sum[:])
 }
 
-// rightsOf are those of the user with a name, nil if there is none.
-func (us *users) rightsOf(name string) *rights {
+// permissionsOf are those of the user with a name, nil if there is none.
+func (us *users) permissionsOf(name string) *permissions {
 	us.mu.Lock()
 	defer us.mu.Unlock()
 	if u := us.byName[name]; u != nil {
-		return u.rights.Load()
+		return u.perms.Load()
 	}
 	return nil
 }
@@ -80,28 +80,28 @@ func (us *users) names() []string {
 func (us *users) set(name string, rules []string, table map[string]*command) (wrong string, err error) {
 	us.mu.Lock()
 	defer us.mu.Unlock()
-	u, r := us.byName[name], nothing
+	u, r := us.byName[name], noPermissions
 	if u != nil {
-		r = *u.rights.Load()
+		r = *u.perms.Load()
 	}
 	tooMany := func(rules []string) bool { return len(strings.Join(rules, " "))+len(name) > maxRules }
 	if tooMany(rules) || u == nil && len(us.byName) >= maxUsers { // before time is spent on them
-		return name, errMany
+		return name, errACLLimit
 	}
 	for _, rule := range rules {
-		if r, err = r.with(rule, table); err != nil {
+		if r, err = r.applyRule(rule, table); err != nil {
 			return rule, err
 		}
 	}
 	if tooMany(r.rules()) {
-		return name, errMany
+		return name, errACLLimit
 	}
 	if u == nil {
 		u = &user{name: name}
 		us.byName[name] = u
 	}
-	r.all = r.commands[0] == "+@all" && len(r.commands) == 1 && slices.Contains(r.keys, "*")
-	u.rights.Store(&r)
+	r.unrestricted = r.commands[0] == "+@all" && len(r.commands) == 1 && slices.Contains(r.keys, "*")
+	u.perms.Store(&r)
 	return "", nil
 }
 
@@ -110,7 +110,7 @@ func (us *users) remove(name string) (was bool) {
 	defer us.mu.Unlock()
 	u := us.byName[name]
 	if u != nil {
-		u.rights.Store(nil)
+		u.perms.Store(nil)
 		delete(us.byName, name)
 	}
 	return u != nil
@@ -120,11 +120,11 @@ func (us *users) remove(name string) (was bool) {
 func (us *users) login(name, password string) *user {
 	us.mu.Lock()
 	defer us.mu.Unlock()
-	u, sum := us.byName[name], sumOf(password)
-	if u == nil || !u.rights.Load().on {
+	u, sum := us.byName[name], hashPassword(password)
+	if u == nil || !u.perms.Load().enabled {
 		return nil
 	}
-	r := u.rights.Load()
+	r := u.perms.Load()
 	known := r.noPassword
 	for _, p := range r.passwords {
 		known = subtle.ConstantTimeCompare([]byte(p), []byte(sum)) == 1 || known
@@ -139,74 +139,74 @@ func (us *users) login(name, password string) *user {
 func covers(rule string, c *command) bool {
 	name := rule[1:]
 	if category, is := strings.CutPrefix(name, "@"); is {
-		return c.isIn(category)
+		return c.inCategory(category)
 	}
 	rest, is := strings.CutPrefix(c.name, name)
 	return is && (rest == "" || rest[0] == '|')
 }
 
 // mayRun tells whether a user may give a command, whatever its keys.
-func (r *rights) mayRun(c *command) bool {
-	if r.all {
+func (perm *permissions) mayRun(c *command) bool {
+	if perm.unrestricted {
 		return true
 	}
-	for _, rule := range slices.Backward(r.commands) {
+	for _, rule := range slices.Backward(perm.commands) {
 		if covers(rule, c) {
-			return c.early || rule[0] == '+'
+			return c.allowedBeforeAuth || rule[0] == '+'
 		}
 	}
 	return false // the first rule is about all commands
 }
 
 // mayUse tells whether a user may use the keys of a command.
-func (r *rights) mayUse(c *command, args [][]byte) bool {
-	if r.all || slices.Contains(r.keys, "*") {
+func (perm *permissions) mayUse(c *command, args [][]byte) bool {
+	if perm.unrestricted || slices.Contains(perm.keys, "*") {
 		return true
 	}
 	for _, i := range c.keysOf(args) {
 		key := string(args[i])
-		if !slices.ContainsFunc(r.keys, func(pattern string) bool { return matches(pattern, key) }) {
+		if !slices.ContainsFunc(perm.keys, func(pattern string) bool { return matches(pattern, key) }) {
 			return false
 		}
 	}
-	return !c.strays // it finds other keys by itself
+	return !c.undeclaredKeys // it finds other keys by itself
 }
 
 // forbid refuses what a user may not do.
-func (r *rights) forbid(c *command, args [][]byte) words {
+func (perm *permissions) check(c *command, args [][]byte) staticReply {
 	switch {
-	case !r.mayRun(c):
-		return failure("NOPERM", "this user has no permissions to run the '"+c.name+"' command")
-	case !r.mayUse(c, args):
-		return failure("NOPERM", "this user has no permissions to access one of the keys used as arguments")
+	case !perm.mayRun(c):
+		return codedError("NOPERM", "this user has no permissions to run the '"+c.name+"' command")
+	case !perm.mayUse(c, args):
+		return codedError("NOPERM", "this user has no permissions to access one of the keys used as arguments")
 	}
 	return ""
 }
 
 // forbid refuses what the user may not do any more that was allowed when the client asked for it.
-func (u *user) forbid(c *command, args [][]byte) words {
-	if r := u.rights.Load(); r != nil {
-		return r.forbid(c, args)
+func (u *user) check(c *command, args [][]byte) staticReply {
+	if r := u.perms.Load(); r != nil {
+		return r.check(c, args)
 	}
 	return noAuth // the user is gone meanwhile
 }
 
 // What is wrong with a rule, in Redis' words where Redis has any.
 const (
-	errMany = words("there are up to 1000 users here, with 4 KiB of rules each")
-	errRule = words("Syntax error")
-	errAll  = words("Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any " +
+	errACLLimit      = staticReply("there are up to 1000 users here, with 4 KiB of rules each")
+	errRule          = staticReply("Syntax error")
+	errAfterWildcard = staticReply("Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any " +
 		"effect. Try 'resetkeys' to start with an empty list of patterns")
-	errCommand = words("Unknown command or category name in ACL")
-	errSum     = words("The password hash must be exactly 64 characters and contain only lowercase hexadecimal " +
+	errCommand      = staticReply("Unknown command or category name in ACL")
+	errPasswordHash = staticReply("The password hash must be exactly 64 characters and contain only lowercase hexadecimal " +
 		"characters")
-	errPassword = words("The password you are trying to remove from the user does not exist")
+	errPassword = staticReply("The password you are trying to remove from the user does not exist")
 )
 
 // with has the rights that a rule of ACL SETUSER leaves.
-func (r rights) with(rule string, table map[string]*command) (rights, error) {
+func (perm permissions) applyRule(rule string, table map[string]*command) (permissions, error) {
 	if rule == "" {
-		return r, errRule
+		return perm, errRule
 	}
 	lower := strings.ToLower(rule)
 	if same := synonyms[lower]; same != "" {
@@ -216,33 +216,33 @@ func (r rights) with(rule string, table map[string]*command) (rights, error) {
 	var err error
 	switch rule[0] {
 	case '~':
-		err = addPattern(&r.keys, rest)
-		return r, err
+		err = addPattern(&perm.keys, rest)
+		return perm, err
 	case '&':
-		err = addPattern(&r.channels, rest)
-		return r, err
+		err = addPattern(&perm.channels, rest)
+		return perm, err
 	case '>', '<', '#', '!':
-		err = r.changePassword(rule[0], rest)
-		return r, err
+		err = perm.changePassword(rule[0], rest)
+		return perm, err
 	case '+', '-':
-		err = r.allow(lower, table)
-		return r, err
+		err = perm.allow(lower, table)
+		return perm, err
 	}
 	switch lower {
 	case "on", "off":
-		r.on = lower == "on"
+		perm.enabled = lower == "on"
 	case "nopass", "resetpass":
-		r.noPassword, r.passwords = lower == "nopass", nil
+		perm.noPassword, perm.passwords = lower == "nopass", nil
 	case "resetkeys":
-		r.keys = nil
+		perm.keys = nil
 	case "resetchannels":
-		r.channels = nil
+		perm.channels = nil
 	case "reset":
-		r = nothing
+		perm = noPermissions
 	default:
-		return r, errRule
+		return perm, errRule
 	}
-	return r, nil
+	return perm, nil
 }
 
 var synonyms = map[string]string{"allkeys": "~*", "allchannels": "&*", "allcommands": "+@all", "nocommands": "-@all"}
@@ -253,21 +253,21 @@ func without(all []string, one string) []string {
 }
 
 // changePassword adds a password (>), or the sum of one as ACL LIST tells it (#), or takes one away (< and !).
-func (r *rights) changePassword(how byte, password string) error {
+func (perm *permissions) changePassword(how byte, password string) error {
 	sum := password
 	if how == '>' || how == '<' {
-		sum = sumOf(password)
+		sum = hashPassword(password)
 	} else if b, err := hex.DecodeString(sum); err != nil || len(b) != sha256.Size || strings.ToLower(sum) != sum {
-		return errSum
+		return errPasswordHash
 	}
-	others := without(r.passwords, sum)
+	others := without(perm.passwords, sum)
 	switch {
 	case how == '>' || how == '#':
-		r.passwords, r.noPassword = append(others, sum), false
-	case len(others) == len(r.passwords):
+		perm.passwords, perm.noPassword = append(others, sum), false
+	case len(others) == len(perm.passwords):
 		return errPassword
 	default:
-		r.passwords = others
+		perm.passwords = others
 	}
 	return nil
 }
@@ -277,7 +277,7 @@ func addPattern(to *[]string, pattern string) error {
 	case pattern == "*":
 		*to = []string{pattern}
 	case slices.Contains(*to, "*"):
-		return errAll
+		return errAfterWildcard
 	default:
 		*to = append(without(*to, pattern), pattern)
 	}
@@ -285,11 +285,11 @@ func addPattern(to *[]string, pattern string) error {
 }
 
 // allow adds a rule for commands, in lower case.
-func (r *rights) allow(rule string, table map[string]*command) error {
+func (perm *permissions) allow(rule string, table map[string]*command) error {
 	known := false
 	for _, c := range table {
 		known = known || covers(rule, c)
-		for _, p := range c.parts {
+		for _, p := range c.subcommands {
 			known = known || covers(rule, p)
 		}
 	}
@@ -297,28 +297,28 @@ func (r *rights) allow(rule string, table map[string]*command) error {
 	case !known:
 		return errCommand
 	case rule[1:] == "@all":
-		r.commands = []string{rule}
+		perm.commands = []string{rule}
 	default:
-		r.commands = append(without(without(r.commands, "+"+rule[1:]), "-"+rule[1:]), rule)
+		perm.commands = append(without(without(perm.commands, "+"+rule[1:]), "-"+rule[1:]), rule)
 	}
 	return nil
 }
 
 // rules are those that give a user these rights, as ACL LIST tells them.
-func (r *rights) rules() []string {
+func (perm *permissions) rules() []string {
 	all := []string{"off"}
-	if r.on {
+	if perm.enabled {
 		all[0] = "on"
 	}
-	if r.noPassword {
+	if perm.noPassword {
 		all = append(all, "nopass")
 	}
-	all = append(all, prefixed("#", r.passwords)...)
-	all = append(all, prefixed("~", r.keys)...)
-	if !slices.Contains(r.channels, "*") {
+	all = append(all, prefixed("#", perm.passwords)...)
+	all = append(all, prefixed("~", perm.keys)...)
+	if !slices.Contains(perm.channels, "*") {
 		all = append(all, "resetchannels")
 	}
-	return append(append(all, prefixed("&", r.channels)...), r.commands...)
+	return append(append(all, prefixed("&", perm.channels)...), perm.commands...)
 }
 
 func prefixed(prefix string, all []string) []string {

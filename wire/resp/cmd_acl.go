@@ -1,0 +1,150 @@
+package resp
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+// aclSubcommands are those of ACL. Who may delete all records may also make users, for as long as the server runs.
+var aclSubcommands = newSubcommands("acl",
+	&command{name: "whoami", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply {
+		return staticReply(appendBulk(nil, n.user.name))
+	}},
+	&command{name: "users", arity: 2, acl: "admin dangerous", scratch: usersCost,
+		run: func(n *clientConn, _ [][]byte) staticReply {
+			return arrayReply(n.s.users.names())
+		}},
+	&command{name: "list", arity: 2, acl: "admin dangerous", scratch: usersCost,
+		run: func(n *clientConn, _ [][]byte) staticReply {
+			all := n.s.users.names()
+			for i, name := range all {
+				if r := n.s.users.permissionsOf(name); r != nil {
+					all[i] = "user " + name + " " + strings.Join(r.rules(), " ")
+				}
+			}
+			return arrayReply(all)
+		}},
+	&command{name: "getuser", arity: 3, acl: "admin dangerous", run: (*clientConn).getUser},
+	&command{name: "setuser", arity: -3, acl: "admin dangerous", run: (*clientConn).setUser},
+	&command{name: "deluser", arity: -3, acl: "admin dangerous", run: (*clientConn).delUser},
+	&command{name: "cat", arity: -2, run: (*clientConn).categories},
+	helpSubcommand("ACL",
+		"CAT [<category>]",
+		"    List all commands that belong to <category>, or all command categories",
+		"    when no category is specified.",
+		"DELUSER <username> [<username> ...]",
+		"    Delete a list of users.",
+		"GETUSER <username>",
+		"    Get the user's details.",
+		"LIST",
+		"    Show users details in config file format.",
+		"SETUSER <username> <attribute> [<attribute> ...]",
+		"    Create or modify a user with the specified attributes.",
+		"USERS",
+		"    List all the registered usernames.",
+		"WHOAMI",
+		"    Return the current connection username."))
+
+// usersCost is command.scratch for a list of all users.
+func usersCost(s *Server, _ [][]byte) int { return 4 * maxRules * len(s.users.names()) }
+
+// texts is a list.
+func arrayReply(all []string) staticReply {
+	out := appendHeader(nil, '*', len(all))
+	for _, s := range all {
+		out = appendBulk(out, s)
+	}
+	return staticReply(out)
+}
+
+// getUser carries out ACL GETUSER.
+func (cc *clientConn) getUser(args [][]byte) staticReply {
+	r := cc.s.users.permissionsOf(string(args[2]))
+	if r == nil {
+		return staticReply(cc.appendNull(nil))
+	}
+	flags := r.rules()[:1]
+	if r.noPassword {
+		flags = append(flags, "nopass")
+	}
+	set := byte('*')
+	if cc.resp3 {
+		set = '~'
+	}
+	out := appendHeader(appendBulk(cc.appendMap(nil, 6), "flags"), set, len(flags))
+	for _, f := range flags {
+		out = appendBulk(out, f)
+	}
+	out = append(appendBulk(out, "passwords"), arrayReply(r.passwords)...)
+	field := func(name string, all []string) { out = appendBulk(appendBulk(out, name), strings.Join(all, " ")) }
+	field("commands", r.commands)
+	field("keys", prefixed("~", r.keys))
+	field("channels", prefixed("&", r.channels))
+	return staticReply(appendHeader(appendBulk(out, "selectors"), '*', 0))
+}
+
+const userReadOnly = staticReply("-ERR this server does not let clients change this user\r\n")
+
+// setUser carries out ACL SETUSER USER [RULE]...
+func (cc *clientConn) setUser(args [][]byte) staticReply {
+	name := string(args[2])
+	if !cc.s.cfg.AllowFlush || name == defaultUser {
+		return userReadOnly
+	}
+	if strings.ContainsAny(name, " \t\n\v\f\r\x00") {
+		return errorReply("Usernames can't contain spaces or null characters")
+	}
+	rules := make([]string, len(args)-3)
+	for i, arg := range args[3:] {
+		rules[i] = string(arg)
+	}
+	if rule, err := cc.s.users.set(name, rules, cc.s.table); err != nil {
+		return errorReply("Error in ACL SETUSER modifier '" + rule + "': " + err.Error())
+	}
+	return ok
+}
+
+// delUser carries out ACL DELUSER USER...
+func (cc *clientConn) delUser(args [][]byte) staticReply {
+	if slices.ContainsFunc(args[2:], func(arg []byte) bool { return string(arg) == defaultUser }) {
+		return errorReply("The 'default' user cannot be removed")
+	}
+	if !cc.s.cfg.AllowFlush {
+		return userReadOnly
+	}
+	gone := 0
+	for _, arg := range args[2:] {
+		if cc.s.users.remove(string(arg)) {
+			gone++
+		}
+	}
+	return staticReply(appendHeader(nil, ':', gone))
+}
+
+// categories carries out ACL CAT [CATEGORY].
+func (cc *clientConn) categories(args [][]byte) staticReply {
+	all, some := make(map[string]struct{}), make(map[string]struct{})
+	if len(args) > 3 {
+		return badSubcommand(args)
+	}
+	wanted := strings.ToLower(string(args[len(args)-1]))
+	for _, c := range cc.s.table {
+		for _, p := range append(slices.Collect(maps.Values(c.subcommands)), c) {
+			for _, category := range p.categories {
+				all[category] = struct{}{}
+			}
+			if len(args) > 2 && p.inCategory(wanted) {
+				some[p.name] = struct{}{}
+			}
+		}
+	}
+	delete(all, "")
+	switch {
+	case len(args) == 2:
+		some = all
+	case len(some) == 0:
+		return errorReply("Unknown category '" + string(args[2]) + "'")
+	}
+	return arrayReply(slices.Sorted(maps.Keys(some)))
+}

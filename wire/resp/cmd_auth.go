@@ -1,0 +1,82 @@
+package resp
+
+const wrongPassword = staticReply("-WRONGPASS invalid username-password pair or user is disabled.\r\n")
+
+// login takes a user's name and password.
+func (cc *clientConn) login(name, password []byte) bool {
+	u := cc.s.users.login(string(name), string(password))
+	if u == nil {
+		return false
+	}
+	cc.s.clients.withLock(func() { cc.user = u })
+	cc.in.needsAuth = false
+	return true
+}
+
+// auth carries out AUTH [USER] PASSWORD.
+func (cc *clientConn) auth(args [][]byte) staticReply {
+	user, password := []byte(defaultUser), args[1]
+	switch {
+	case len(args) > 3:
+		return syntaxError
+	case len(args) == 3:
+		user, password = args[1], args[2]
+	case cc.s.cfg.Password == "":
+		return "-ERR AUTH <password> called without any password configured for the default user. " +
+			"Are you sure your configuration is correct?\r\n"
+	}
+	if !cc.login(user, password) {
+		return wrongPassword
+	}
+	return ok
+}
+
+// hello carries out HELLO [VERSION [AUTH USER PASSWORD] [SETNAME NAME]].
+func (cc *clientConn) hello(args [][]byte) staticReply {
+	resp3 := cc.resp3
+	var user, password, name []byte
+	if len(args) > 1 {
+		version, isNumber := integer(args[1])
+		switch {
+		case !isNumber:
+			return "-ERR Protocol version is not an integer or out of range\r\n"
+		case version != 2 && version != 3:
+			return "-NOPROTO unsupported protocol version\r\n"
+		}
+		resp3 = version == 3
+		for rest := args[2:]; len(rest) > 0; {
+			switch {
+			case is(rest[0], "AUTH") && len(rest) > 2:
+				user, password, rest = rest[1], rest[2], rest[3:]
+			case is(rest[0], "SETNAME") && len(rest) > 1:
+				name, rest = rest[1], rest[2:]
+			default:
+				return errorReply("Syntax error in HELLO option '" + string(rest[0]) + "'")
+			}
+		}
+	}
+	if user != nil && !cc.login(user, password) {
+		return wrongPassword
+	}
+	if cc.in.needsAuth {
+		return "-NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO " +
+			"AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol " +
+			"version at the same time\r\n"
+	}
+	if name != nil {
+		if refused := cc.setAttribute(&cc.name, name); refused != ok {
+			return refused
+		}
+	}
+	cc.s.clients.withLock(func() { cc.resp3 = resp3 })
+	all := cc.appendMap(nil, 7)
+	text := func(name, value string) { all = appendBulk(appendBulk(all, name), value) }
+	number := func(name string, value int64) { all = appendHeader(appendBulk(all, name), ':', value) }
+	text("server", "redis")
+	text("version", redisVersion)
+	number("proto", cc.protocol())
+	number("id", cc.id)
+	text("mode", "standalone")
+	text("role", "master")
+	return staticReply(appendHeader(appendBulk(all, "modules"), '*', 0))
+}

@@ -1,0 +1,417 @@
+package resp
+
+import (
+	"math"
+	"math/bits"
+
+	"github.com/distcache/distcache/wire"
+)
+
+// bitCommands are the commands for single bits of strings. Bit 0 is the highest of the first byte.
+func bitCommands() []*command {
+	return []*command{
+		{name: "getbit", arity: 3, keys: oneKey, request: (*call).load, do: (*call).getBit},
+		{name: "setbit", arity: 4, keys: oneKey, writes: true, do: (*call).setBit},
+		{name: "bitcount", arity: -2, keys: oneKey, request: (*call).load, do: (*call).bitCount},
+		{name: "bitpos", arity: -3, keys: oneKey, request: (*call).load, do: (*call).bitPos},
+		{name: "bitop", arity: -4, keys: [3]int{2, -1, 1}, writes: true, do: (*call).bitOp},
+		{name: "bitfield", arity: -2, keys: oneKey, writes: true, do: (*call).bitField},
+		{name: "bitfield_ro", arity: -2, keys: oneKey, amplifies: true, do: (*call).bitField},
+	}
+}
+
+const (
+	badBitOffset = staticReply("-ERR bit offset is not an integer or out of range\r\n")
+	badBit       = staticReply("-ERR bit is not an integer or out of range\r\n")
+	badBitArg    = staticReply("-ERR The bit argument must be 1 or 0.\r\n")
+)
+
+// bitOffset reads the number of a bit, which #N gives in units of size bits.
+func bitOffset(arg []byte, size int64) (int64, error) {
+	unit := int64(1)
+	if size > 0 && len(arg) > 0 && arg[0] == '#' {
+		arg, unit = arg[1:], size
+	}
+	n, isNumber := integer(arg)
+	if !isNumber || n < 0 || n > math.MaxUint32/unit {
+		return 0, badBitOffset
+	}
+	return n * unit, nil
+}
+
+func bitAt(value []byte, at int64) byte {
+	if at>>3 >= int64(len(value)) {
+		return 0
+	}
+	return value[at>>3] >> (7 - at&7) & 1
+}
+
+func (c *call) getBit() error {
+	at, err := bitOffset(c.args[2], 0)
+	if err != nil {
+		return err
+	}
+	value, _, err := c.str(c.args[1])
+	c.number(int64(bitAt(value, at)))
+	return err
+}
+
+// growBits copies the value of a string, and makes it long enough for some more bits.
+func (c *call) growBits(old *wire.Record, end int64) ([]byte, error) {
+	value := valueOf(old)
+	size := (end + 7) / 8
+	if size > int64(c.s.cfg.MaxValue) {
+		return nil, tooLarge
+	}
+	if err := c.reserve(max(int(size), len(value))); err != nil {
+		return nil, err
+	}
+	next := make([]byte, max(size, int64(len(value))))
+	copy(next, value)
+	return next, nil
+}
+
+func (c *call) setBit() error {
+	at, err := bitOffset(c.args[2], 0)
+	if err != nil {
+		return err
+	}
+	bit, isNumber := integer(c.args[3])
+	if !isNumber || bit&^1 != 0 {
+		return badBit
+	}
+	old, err := c.get(c.args[1], wire.TypeString)
+	if err != nil {
+		return err
+	}
+	value, err := c.growBits(old, at+1)
+	if err != nil {
+		return err
+	}
+	c.number(int64(bitAt(value, at)))
+	value[at>>3] = value[at>>3]&^(1<<(7-at&7)) | byte(bit)<<(7-at&7)
+	return c.updateString(old, value)
+}
+
+// span reads START [END [BYTE | BIT]], and returns the first and the last bit that are meant of a value. Last is less
+// than first if that is none.
+func (c *call) bitRange(args [][]byte, value []byte) (first, last int64, err error) {
+	size, unit := int64(len(value)), int64(8)
+	if len(args) == 3 {
+		switch {
+		case is(args[2], "BIT"):
+			size, unit = size*8, 1
+		case !is(args[2], "BYTE"):
+			return 0, 0, syntaxError
+		}
+	}
+	from, to := int64(0), int64(-1)
+	for i, n := range []*int64{&from, &to} {
+		if i < len(args) {
+			var isNumber bool
+			if *n, isNumber = integer(args[i]); !isNumber {
+				return 0, 0, notInteger
+			}
+		}
+		if *n < 0 {
+			*n = max(*n+size, 0)
+		}
+	}
+	if from > to || from >= size {
+		return 0, -1, nil
+	}
+	to = min(to, size-1)
+	return from * unit, (to+1)*unit - 1, nil
+}
+
+// bitCount carries out BITCOUNT KEY [START END [BYTE | BIT]].
+func (c *call) bitCount() error {
+	args := c.args[2:]
+	if len(args) == 1 || len(args) > 3 {
+		return syntaxError
+	}
+	value, _, err := c.str(c.args[1])
+	if err != nil {
+		return err
+	}
+	first, last, err := c.bitRange(args, value)
+	if err != nil {
+		return err
+	}
+	if len(args) > 1 && string(args[0]) != "0" && args[0][0] == '-' && args[1][0] == '-' {
+		from, _ := integer(args[0])
+		if to, _ := integer(args[1]); from > to {
+			last = first - 1
+		}
+	}
+	n := 0
+	for at := first; at <= last; {
+		if at&7 == 0 && last-at >= 7 {
+			n += bits.OnesCount8(value[at>>3])
+			at += 8
+		} else {
+			n += int(bitAt(value, at))
+			at++
+		}
+	}
+	c.number(int64(n))
+	return nil
+}
+
+// bitPos carries out BITPOS KEY BIT [START [END [BYTE | BIT]]]. Behind a value whose end was not given all bits are 0.
+func (c *call) bitPos() error {
+	bit, isNumber := integer(c.args[2])
+	switch {
+	case !isNumber:
+		return notInteger
+	case bit&^1 != 0:
+		return badBitArg
+	}
+	args := c.args[3:]
+	if len(args) > 3 {
+		return syntaxError
+	}
+	value, found, err := c.str(c.args[1])
+	if err != nil {
+		return err
+	}
+	first, last, err := c.bitRange(args, value)
+	switch {
+	case err != nil:
+		return err
+	case !found:
+		c.number(-bit)
+		return nil
+	}
+	all := byte(0)
+	if bit == 0 {
+		all = 0xff
+	}
+	for at := first; at <= last; at++ {
+		if at&7 == 0 && last-at >= 7 && value[at>>3] == all {
+			at += 7
+			continue
+		}
+		if int64(bitAt(value, at)) == bit {
+			c.number(at)
+			return nil
+		}
+	}
+	if bit == 0 && len(args) < 2 && first <= last {
+		c.number(last + 1)
+	} else {
+		c.number(-1)
+	}
+	return nil
+}
+
+// bitOp carries out BITOP AND | OR | XOR | NOT TO FROM…
+func (c *call) bitOp() error {
+	var op func(a, b byte) byte
+	switch {
+	case is(c.args[1], "AND"):
+		op = func(a, b byte) byte { return a & b }
+	case is(c.args[1], "OR"):
+		op = func(a, b byte) byte { return a | b }
+	case is(c.args[1], "XOR"):
+		op = func(a, b byte) byte { return a ^ b }
+	case !is(c.args[1], "NOT"):
+		return syntaxError
+	case len(c.args) != 4:
+		return staticReply("-ERR BITOP NOT must be called with a single source key.\r\n")
+	}
+	var result []byte
+	for i, key := range c.args[3:] {
+		value, _, err := c.str(key)
+		if err != nil {
+			return err
+		}
+		if i == 0 {
+			result = append(result, value...)
+			continue
+		}
+		for len(result) < len(value) {
+			result = append(result, 0)
+		}
+		for j := range result {
+			b := byte(0)
+			if j < len(value) {
+				b = value[j]
+			}
+			result[j] = op(result[j], b)
+		}
+	}
+	if op == nil {
+		for i := range result {
+			result[i] = ^result[i]
+		}
+	}
+	c.number(int64(len(result)))
+	if len(result) == 0 {
+		return c.put(c.args[2], nil)
+	}
+	return c.put(c.args[2], &wire.Record{Value: result})
+}
+
+// A field is an operation of BITFIELD on a number that some bits make.
+type bitFieldOp struct {
+	signed   bool
+	size     int64 // in bits
+	offset   int64
+	op       byte // g, s or i, for GET, SET and INCRBY
+	number   int64
+	overflow byte // w, s or f, for WRAP, SAT and FAIL
+}
+
+const badFieldType = staticReply("-ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported " +
+	"but " +
+	"i64 is.\r\n")
+
+// fields reads the operations of BITFIELD.
+func (c *call) parseBitFields() (all []bitFieldOp, err error) {
+	overflow := byte('w')
+	for rest := c.args[2:]; len(rest) > 0; {
+		if is(rest[0], "OVERFLOW") && len(rest) > 1 {
+			switch {
+			case is(rest[1], "WRAP"), is(rest[1], "SAT"), is(rest[1], "FAIL"):
+				overflow = rest[1][0] | 0x20
+			default:
+				return nil, staticReply("-ERR Invalid OVERFLOW type specified\r\n")
+			}
+			rest = rest[2:]
+			continue
+		}
+		f, n := bitFieldOp{overflow: overflow}, 4
+		switch {
+		case is(rest[0], "GET"):
+			f.op, n = 'g', 3
+		case is(rest[0], "SET"):
+			f.op = 's'
+		case is(rest[0], "INCRBY"):
+			f.op = 'i'
+		}
+		if f.op == 0 || len(rest) < n {
+			return nil, syntaxError
+		}
+		if c.is("bitfield_ro") && f.op != 'g' {
+			return nil, staticReply("-ERR BITFIELD_RO only supports the GET subcommand\r\n")
+		}
+		kind := rest[1]
+		if len(kind) < 2 || kind[0] != 'i' && kind[0] != 'u' {
+			return nil, badFieldType
+		}
+		f.signed = kind[0] == 'i'
+		maxBits, isNumber := int64(63), false
+		if f.signed {
+			maxBits = 64
+		}
+		if f.size, isNumber = integer(kind[1:]); !isNumber || f.size < 1 || f.size > maxBits {
+			return nil, badFieldType
+		}
+		if f.offset, err = bitOffset(rest[2], f.size); err != nil {
+			return nil, err
+		}
+		if n == 4 {
+			if f.number, isNumber = integer(rest[3]); !isNumber {
+				return nil, notInteger
+			}
+		}
+		all, rest = append(all, f), rest[n:]
+	}
+	return all, nil
+}
+
+// bitField carries out BITFIELD and BITFIELD_RO KEY [GET TYPE OFFSET | SET TYPE OFFSET NUMBER | INCRBY TYPE OFFSET
+// NUMBER | OVERFLOW WRAP | SAT | FAIL]…
+func (c *call) bitField() error {
+	all, err := c.parseBitFields()
+	if err != nil {
+		return err
+	}
+	old, err := c.get(c.args[1], wire.TypeString)
+	if err != nil {
+		return err
+	}
+	end, changed := int64(0), false
+	for _, f := range all {
+		if f.op != 'g' {
+			end, changed = max(end, f.offset+f.size), true
+		}
+	}
+	value, err := c.growBits(old, end)
+	if err != nil {
+		return err
+	}
+	c.array(len(all))
+	for _, f := range all {
+		before := f.read(value)
+		if f.op == 'g' {
+			c.number(before)
+			continue
+		}
+		next, fits := f.apply(before)
+		switch {
+		case !fits:
+			c.null()
+			continue
+		case f.op == 's':
+			c.number(before)
+		default:
+			c.number(next)
+		}
+		for i := range f.size {
+			at, bit := f.offset+i, byte(next>>(f.size-1-i)&1)
+			value[at>>3] = value[at>>3]&^(1<<(7-at&7)) | bit<<(7-at&7)
+		}
+	}
+	if c.outcome = wire.OK; !changed {
+		return nil
+	}
+	return c.updateString(old, value)
+}
+
+func (f *bitFieldOp) read(value []byte) (n int64) {
+	for i := range f.size {
+		n = n<<1 | int64(bitAt(value, f.offset+i))
+	}
+	return f.signExtend(n)
+}
+
+// extend gives a number the sign that its highest bit means.
+func (f *bitFieldOp) signExtend(n int64) int64 {
+	if f.signed {
+		return n << (64 - f.size) >> (64 - f.size)
+	}
+	return n & (1<<f.size - 1)
+}
+
+// next is the number that an operation makes, if there is one.
+func (f *bitFieldOp) apply(before int64) (n int64, ok bool) {
+	low, high := int64(0), int64(1)<<f.size-1
+	if f.signed {
+		low, high = -1<<(f.size-1), 1<<(f.size-1)-1
+	}
+	over, under := false, false
+	if f.op == 's' {
+		n = f.number
+		over, under = n > high, n < low
+		if !f.signed && n < 0 { // as the unsigned number that has these bits
+			over, under = true, false
+		}
+	} else {
+		n = before + f.number
+		over = f.number > 0 && (n < before || n > high)
+		under = f.number < 0 && (n > before || n < low)
+	}
+	switch {
+	case !over && !under:
+		return n, true
+	case f.overflow == 'f':
+		return 0, false
+	case f.overflow == 'w':
+		return f.signExtend(n), true
+	case over:
+		return high, true
+	}
+	return low, true
+}

@@ -1,0 +1,149 @@
+package resp
+
+import (
+	"maps"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// configSubcommands are those of CONFIG: the few settings that programs look for.
+var configSubcommands = newSubcommands("config",
+	&command{name: "get", arity: -3, acl: "admin dangerous", run: (*clientConn).configGet},
+	&command{name: "set", arity: -4, acl: "admin dangerous", run: (*clientConn).configSet},
+	&command{name: "resetstat", arity: 2, acl: "admin dangerous", run: func(n *clientConn, _ [][]byte) staticReply {
+		now := n.s.Stats()
+		n.s.statsBaseline.Store(&now)
+		return ok
+	}})
+
+// settings finds the values of all settings by their names.
+func (s *Server) settings() map[string]string {
+	var limit uint64
+	if c, ok := s.cfg.Store.(store.Counter); ok {
+		_, limit = c.Size()
+	}
+	all := map[string]string{
+		"appendonly":         "no",
+		"databases":          strconv.Itoa(wire.Databases),
+		"maxclients":         strconv.Itoa(s.Server.Stats().MaxConns),
+		"maxmemory":          strconv.FormatUint(limit, 10),
+		"maxmemory-policy":   evictionPolicy,
+		"proto-max-bulk-len": strconv.Itoa(s.cfg.MaxValue),
+		"save":               "",
+	}
+	if own := uint64(s.maxMemory.Load()); own > 0 {
+		all["maxmemory"] = strconv.FormatUint(own, 10)
+	}
+	if s.engine.InMemory() { // another store has replicas anyhow
+		all[minReplicas] = strconv.FormatInt(s.minReplicas.Load(), 10)
+	}
+	for name, value := range s.encodings {
+		text := strconv.FormatInt(value.Load(), 10)
+		all[name], all[strings.Replace(name, "listpack", "ziplist", 1)] = text, text
+	}
+	return all
+}
+
+// configGet carries out CONFIG GET PATTERN...
+func (cc *clientConn) configGet(args [][]byte) staticReply {
+	settings := cc.s.settings()
+	var all []byte
+	found := 0
+	for _, name := range slices.Sorted(maps.Keys(settings)) {
+		i := slices.IndexFunc(args[2:], func(pattern []byte) bool {
+			ok, _ := path.Match(strings.ToLower(string(pattern)), name)
+			return ok
+		})
+		if i < 0 {
+			continue
+		}
+		value := settings[name]
+		if is(args[2+i], name) {
+			name = string(args[2+i]) // as the client has written it
+		}
+		all = appendBulk(appendBulk(all, name), value)
+		found++
+	}
+	return staticReply(append(cc.appendMap(nil, found), all...))
+}
+
+// configSet carries out CONFIG SET NAME VALUE [NAME VALUE]... Clients can set the encodings, and all else to what it
+// is.
+func (cc *clientConn) configSet(args [][]byte) staticReply {
+	if len(args)%2 != 0 {
+		return wrongArity("config|set")
+	}
+	settings, changes := cc.s.settings(), make(map[string]int64)
+	for i := 2; i < len(args); i += 2 {
+		name, value := strings.ToLower(string(args[i])), string(args[i+1])
+		now, known := settings[name]
+		name = strings.Replace(name, "ziplist", "listpack", 1)
+		number, isNumber := integer(args[i+1])
+		switch failed := "CONFIG SET failed (possibly related to argument '" + string(args[i]) + "') - "; {
+		case (name == "maxmemory" || name == minReplicas && known) && cc.s.cfg.AllowFlush && isNumber && number >= 0:
+			changes[name] = number
+		case !known:
+			return errorReply("Unknown option or number of arguments for CONFIG SET - '" + string(args[i]) + "'")
+		case cc.s.encodings[name] == nil && value != now:
+			return errorReply(failed + "clients can't set this here")
+		case cc.s.encodings[name] != nil && !isNumber:
+			return errorReply(failed + "argument couldn't be parsed into an integer")
+		case cc.s.encodings[name] != nil:
+			changes[name] = number
+		}
+	}
+	for name, value := range changes {
+		switch name {
+		case "maxmemory":
+			cc.s.maxMemory.Store(value)
+		case minReplicas:
+			cc.s.minReplicas.Store(value)
+		default:
+			cc.s.encodings[name].Store(value)
+		}
+	}
+	return ok
+}
+
+// outOfMemory refuses what needs memory when the store has more than clients have set as maxmemory. The store's own
+// limit does not depend on that: past it, something else goes.
+const outOfMemory = staticReply("-OOM command not allowed when used memory > 'maxmemory'.\r\n")
+
+// emptyMemory is about what a server takes that has no records.
+const emptyMemory = 1 << 20
+
+// isFull tells whether clients have set a maxmemory, and there is more.
+func (s *Server) isFull() bool {
+	limit := s.maxMemory.Load()
+	if limit == 0 {
+		return false
+	}
+	c, ok := s.cfg.Store.(store.Counter)
+	if !ok {
+		return false
+	}
+	bytes, _ := c.Size()
+	return bytes+emptyMemory > uint64(limit)
+}
+
+// minReplicas is a setting by which programs see what they do when nothing can be stored.
+const minReplicas = "min-replicas-to-write"
+
+const noReplicas = staticReply("-NOREPLICAS Not enough good replicas to write.\r\n")
+
+// unfit refuses a command while the server is in a state that clients have set.
+func (s *Server) checkWritable(c *command) staticReply {
+	switch {
+	case !c.writes || c.noScript || c.immediate:
+	case s.maxMemory.Load() > 0 && !c.frees && s.isFull():
+		return outOfMemory
+	case s.minReplicas.Load() > 0:
+		return noReplicas
+	}
+	return ""
+}

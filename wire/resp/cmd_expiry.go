@@ -1,0 +1,222 @@
+package resp
+
+import (
+	"math"
+	"time"
+
+	"github.com/distcache/distcache/wire"
+)
+
+// The units of an expiry, in milliseconds.
+const (
+	millisecond = 1
+	second      = 1000
+)
+
+// atOnce is the timeout of a record that has expired when it is stored.
+const alreadyExpired time.Duration = -1
+
+// An expiry is when a client wants a record to end.
+type expiry struct {
+	unit     int64 // 0: no expiry was given
+	absolute bool  // the number is a unix time
+	number   []byte
+}
+
+// parse takes EX, PX, EXAT or PXAT and the number behind it. There may be one of them, also repeatedly.
+func (t *expiry) parse(args [][]byte) bool {
+	if len(args) < 2 {
+		return false
+	}
+	next := expiry{absolute: len(args[0]) > 2, number: args[1]}
+	switch name := args[0]; {
+	case is(name, "EX"), is(name, "EXAT"):
+		next.unit = second
+	case is(name, "PX"), is(name, "PXAT"):
+		next.unit = millisecond
+	}
+	if next.unit == 0 || t.unit != 0 && (t.unit != next.unit || t.absolute != next.absolute) {
+		return false
+	}
+	*t = next
+	return true
+}
+
+// left is the time from now to the expiry; atOnce if that has passed. Both are false for a number that makes no sense.
+func (t *expiry) ttl(now time.Time) (left time.Duration, isNumber, inRange bool) {
+	n, ok := integer(t.number)
+	if !ok {
+		return 0, false, false
+	}
+	if n > math.MaxInt64/t.unit || n < math.MinInt64/t.unit {
+		return 0, true, false
+	}
+	n *= t.unit
+	switch {
+	case t.absolute:
+		left = time.UnixMilli(n).Sub(now)
+	case n > math.MaxInt64-now.UnixMilli():
+		return 0, true, false
+	default:
+		left = time.Duration(min(max(n, 0), wire.MaxRecordTimeout.Milliseconds())) * time.Millisecond
+	}
+	if left <= 0 {
+		return alreadyExpired, true, true
+	}
+	return min(left, wire.MaxRecordTimeout), true, true
+}
+
+func badExpiry(command string) staticReply {
+	return staticReply("-ERR invalid expire time in '" + command + "' command\r\n")
+}
+
+// timeout is the time until an expiry that must be positive, 0 if none was given.
+func (c *call) timeout(t expiry) (time.Duration, error) {
+	if t.unit == 0 {
+		return 0, nil
+	}
+	left, isNumber, inRange := t.ttl(c.arrival)
+	switch {
+	case !isNumber:
+		return 0, notInteger
+	case !inRange, t.number[0] == '-', t.number[0] == '0':
+		return 0, badExpiry(c.command.name)
+	}
+	return left, nil
+}
+
+// when are the conditions of a new expiry.
+type expireCondition uint8
+
+const (
+	ifNoTTL expireCondition = 1 << iota // there is none yet
+	ifHasTTL
+	ifLater
+	ifEarlier
+)
+
+// expire carries out EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT KEY TIME [NX | XX | GT | LT].
+func (c *call) expire() error {
+	var on expireCondition
+	for _, arg := range c.args[3:] {
+		switch {
+		case is(arg, "NX"):
+			on |= ifNoTTL
+		case is(arg, "XX"):
+			on |= ifHasTTL
+		case is(arg, "GT"):
+			on |= ifLater
+		case is(arg, "LT"):
+			on |= ifEarlier
+		default:
+			return errorReply("Unsupported option " + string(arg))
+		}
+	}
+	switch {
+	case on&ifNoTTL != 0 && on != ifNoTTL:
+		return staticReply("-ERR NX and XX, GT or LT options at the same time are not compatible\r\n")
+	case on&ifLater != 0 && on&ifEarlier != 0:
+		return staticReply("-ERR GT and LT options at the same time are not compatible\r\n")
+	}
+	name := c.command.name
+	t := expiry{unit: second, number: c.args[2], absolute: name[len(name)-1] == 't'}
+	if name[0] == 'p' {
+		t.unit = millisecond
+	}
+	left, isNumber, inRange := t.ttl(c.arrival)
+	switch {
+	case !isNumber:
+		return notInteger
+	case !inRange:
+		return badExpiry(name)
+	}
+	old, err := c.get(c.args[1])
+	if old == nil || err != nil {
+		c.boolean(false)
+		return err
+	}
+	// How much later it would expire. Both times were measured at other moments, so the same time may differ a little.
+	const same = 2 * time.Millisecond
+	has, later := old.Timeout > 0, left-time.Since(c.arrival)-old.Timeout
+	if on&ifNoTTL != 0 && has || on&ifHasTTL != 0 && !has || on&ifLater != 0 && (!has || later < same) ||
+		on&ifEarlier != 0 && has && later > -same {
+		c.boolean(false)
+		return nil
+	}
+	c.boolean(true)
+	return c.setTTL(old, left)
+}
+
+// retime gives a record another time until it expires.
+func (c *call) setTTL(old *wire.Record, left time.Duration) error {
+	if left == alreadyExpired {
+		return c.put(c.args[1], nil)
+	}
+	next := *old
+	next.Timeout = left
+	return c.putAnySize(c.args[1], &next)
+}
+
+func (c *call) persist() error {
+	old, err := c.get(c.args[1])
+	if old == nil || old.Timeout == 0 || err != nil {
+		c.boolean(false)
+		return err
+	}
+	c.boolean(true)
+	return c.setTTL(old, 0)
+}
+
+// getEX carries out GETEX KEY [EX | PX | EXAT | PXAT TIME | PERSIST].
+func (c *call) getEX() error {
+	var t expiry
+	persist := false
+	for rest := c.args[2:]; len(rest) > 0; {
+		switch {
+		case is(rest[0], "PERSIST") && t.unit == 0:
+			persist, rest = true, rest[1:]
+		case !persist && t.parse(rest):
+			rest = rest[2:]
+		default:
+			return syntaxError
+		}
+	}
+	left, err := c.timeout(t)
+	if err != nil {
+		return err
+	}
+	r, err := c.get(c.args[1], wire.TypeString)
+	if err != nil {
+		return err
+	}
+	if c.value(r); r == nil || len(c.args) == 2 || persist && r.Timeout == 0 {
+		return nil
+	}
+	return c.setTTL(r, left)
+}
+
+// ttl carries out TTL, PTTL, EXPIRETIME and PEXPIRETIME.
+func (c *call) ttl() error {
+	r, err := c.getMeta(c.args[1])
+	switch {
+	case err != nil:
+		return err
+	case r == nil:
+		c.number(-2)
+		return nil
+	case r.Timeout == 0:
+		c.number(-1)
+		return nil
+	}
+	name, unit := c.command.name, time.Second
+	if name[0] == 'p' {
+		unit = time.Millisecond
+	}
+	left := r.Timeout + unit/2
+	if name[len(name)-1] == 'e' {
+		c.number(time.Now().Add(left).UnixMilli() / unit.Milliseconds())
+	} else {
+		c.number(int64(left / unit))
+	}
+	return nil
+}

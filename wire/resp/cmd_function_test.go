@@ -1,0 +1,105 @@
+package resp_test
+
+import (
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/fronttest"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire/resp"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// TestFunctionsLikeRedis compares libraries and function calls with the recorded answers of redis-server.
+func TestFunctionsLikeRedis(t *testing.T) { fronttest.Recorded(t, testFunctionsLikeRedis) }
+
+func testFunctionsLikeRedis(t *testing.T) {
+	m := store.NewMemory(0)
+	t.Cleanup(func() { m.Close() })
+	_, addr := startAt(t, resp.Config{Store: m, AllowFlush: true}, "unix")
+	theirs := fronttest.RealRedis(t, "")
+	fronttest.Compare(t, "testdata/functions.txt", "", theirs, fronttest.Redis(addr, "", false))
+}
+
+// TestFunctionsAreSharedByServers has clients of one server load a function again and again that writes its version, while
+// those of another call it. A call's record has the version that was in force at its moment, so versions only grow.
+func TestFunctionsAreSharedByServers(t *testing.T) {
+	const versions, calls = 40, 100
+	m := store.NewMemory(0)
+	t.Cleanup(func() { m.Close() })
+	_, one := startAt(t, resp.Config{Store: m}, "unix")
+	_, other := startAt(t, resp.Config{Store: m}, "unix")
+	load := func(version int) string {
+		return fronttest.Command("FUNCTION", "LOAD", "REPLACE", "#!lua name=lib\nredis.register_function('f', "+
+			"function(keys) return {redis.call('getset', keys[1], '"+strconv.Itoa(version)+"') or '0', "+
+			strconv.Itoa(version)+"} end)")
+	}
+	loader := fronttest.Dial(t, one)
+	loader.Send(load(1))
+	loader.Want("$3\r\nlib\r\n")
+	var all sync.WaitGroup
+	for range 3 {
+		caller := fronttest.Dial(t, other)
+		all.Go(func() {
+			for range calls {
+				caller.Send(fronttest.Command("FCALL", "f", "1", "k"))
+				caller.Want("*2\r\n")
+				caller.Line()
+				before, err := strconv.Atoi(caller.Line())
+				now, err2 := strconv.Atoi(strings.TrimPrefix(caller.Line(), ":"))
+				if err != nil || err2 != nil || before > now {
+					t.Errorf("version %d after %d: %v, %v", now, before, err, err2)
+				}
+			}
+		})
+	}
+	for version := 2; version <= versions; version++ {
+		loader.Send(load(version))
+		loader.Want("$3\r\nlib\r\n")
+	}
+	all.Wait()
+}
+
+// TestBusy has a server refuse commands while a script runs for longer than clients have set, until it is killed.
+func TestBusy(t *testing.T) {
+	cfg := resp.Config{AllowFlush: true}
+	cfg.RequestTimeout = testutil.Patience
+	_, addr := start(t, cfg)
+	p, runner := fronttest.Dial(t, addr), fronttest.Dial(t, addr)
+	say := func(want string, args ...string) {
+		t.Helper()
+		p.Send(fronttest.Command(args...))
+		if line := p.Line(); !strings.HasPrefix(line, want) {
+			t.Errorf("%q: answer %q, want %q", args, line, want)
+		}
+	}
+	say("+OK", "CONFIG", "SET", "busy-reply-threshold", "1")
+	say("$1", "FUNCTION", "LOAD", "#!lua name=a\nredis.register_function('f', function() while true do end end)")
+	say("a")
+	for _, one := range []struct {
+		run         []string
+		kill, wrong string
+	}{
+		{[]string{"EVAL", "redis.call('set', 'k', 'v') while true do end", "0"}, "SCRIPT", "FUNCTION"},
+		{[]string{"FCALL", "f", "0"}, "FUNCTION", "SCRIPT"},
+	} {
+		say("-NOTBUSY ", one.kill, "KILL")
+		runner.Send(fronttest.Command(one.run...))
+		busy := "-BUSY Redis is busy running a script. You can only call " + one.kill + " KILL "
+		testutil.Eventually(t, "a busy server", func() bool {
+			p.Send(fronttest.Command("PING"))
+			return strings.HasPrefix(p.Line(), busy)
+		})
+		say(busy, one.wrong, "KILL")
+		say("+OK", "MULTI")
+		say(busy, "GET", "k")
+		say("-EXECABORT Transaction discarded because of: BUSY ", "EXEC")
+		say("+OK", one.kill, "KILL")
+		if line := runner.Line(); !strings.HasPrefix(line, "-ERR Script killed by user") {
+			t.Errorf("%q: answer %q", one.run, line)
+		}
+		say(":0", "EXISTS", "k")
+	}
+}

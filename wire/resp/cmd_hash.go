@@ -1,0 +1,154 @@
+package resp
+
+import (
+	"errors"
+	"slices"
+	"strconv"
+
+	"github.com/distcache/distcache/wire"
+)
+
+// hashCommands are the commands for hashes.
+func hashCommands() []*command {
+	return []*command{
+		{name: "hget", arity: 3, keys: oneKey, do: on(wire.TypeHash, (*call).lookupOne)},
+		{name: "hmget", arity: -3, keys: oneKey, amplifies: true, do: on(wire.TypeHash, (*call).lookupMany)},
+		{name: "hgetall", arity: 2, keys: oneKey, do: on(wire.TypeHash, (*call).hgetall)},
+		{name: "hkeys", arity: 2, keys: oneKey, do: on(wire.TypeHash, (*call).hkeys)},
+		{name: "hvals", arity: 2, keys: oneKey, do: on(wire.TypeHash, (*call).hkeys)},
+		{name: "hlen", arity: 2, keys: oneKey, do: on(wire.TypeHash, (*call).length)},
+		{name: "hstrlen", arity: 3, keys: oneKey, do: on(wire.TypeHash, (*call).hstrlen)},
+		{name: "hexists", arity: 3, keys: oneKey, do: on(wire.TypeHash, (*call).has)},
+		{name: "hrandfield", arity: -2, keys: oneKey, amplifies: true,
+			do: func(c *call) error { return c.random(wire.TypeHash, "WITHVALUES") }},
+		{name: "hscan", arity: -3, keys: oneKey, do: func(c *call) error { return c.scanCollection(wire.TypeHash) }},
+
+		{name: "hset", arity: -4, keys: oneKey, writes: true, do: (*call).hset},
+		{name: "hmset", arity: -4, keys: oneKey, writes: true, do: (*call).hset},
+		{name: "hsetnx", arity: 4, keys: oneKey, writes: true, do: on(wire.TypeHash, (*call).hsetNX)},
+		{name: "hdel", arity: -3, keys: oneKey, writes: true, frees: true, do: on(wire.TypeHash, (*call).remove)},
+		{name: "hincrby", arity: 4, keys: oneKey, writes: true, do: (*call).hincrBy},
+		{name: "hincrbyfloat", arity: 4, keys: oneKey, writes: true, do: (*call).hincrByFloat},
+	}
+}
+
+func (c *call) hgetall(h *openCollection) error {
+	const head = 8 // bytes of a line with a length, mostly
+	size := h.Size() + 2*head*h.Len() + head
+	if !c.fits(size) {
+		return replyTooLarge
+	}
+	out := c.appendMap(slices.Grow(c.out, size), h.Len())
+	for _, e := range h.All() {
+		out = appendBulk(appendBulk(out, e.Key), e.Value)
+	}
+	c.out = out
+	return nil
+}
+
+// hkeys carries out HKEYS and HVALS KEY.
+func (c *call) hkeys(h *openCollection) error {
+	c.array(h.Len())
+	for _, e := range h.All() {
+		if c.is("hkeys") {
+			c.bulk(e.Key)
+		} else {
+			c.bulk(e.Value)
+		}
+	}
+	return nil
+}
+
+func (c *call) hstrlen(h *openCollection) error {
+	e, _, _ := h.Find(c.args[2])
+	c.number(int64(len(e.Value)))
+	return nil
+}
+
+// hset carries out HSET and HMSET KEY FIELD VALUE [FIELD VALUE]...
+func (c *call) hset() error {
+	if len(c.args)%2 == 1 {
+		return wrongArity(c.command.name)
+	}
+	h, err := c.open(c.args[1], wire.TypeHash)
+	if err != nil {
+		return err
+	}
+	added := int64(0)
+	slots := h.Slots(everyNth(c.args[2:], 2))
+	for i, s := range slots.Each {
+		if !s.Has {
+			added++
+		}
+		s.Has, s.Value = true, c.args[2*i+3]
+	}
+	if c.is("hset") {
+		c.number(added)
+	} else {
+		c.ok()
+	}
+	return c.storeCollection(h, slots.Value())
+}
+
+func (c *call) hsetNX(h *openCollection) error {
+	slots := h.Slots(c.args[2:3])
+	s := slots.Each[0]
+	c.boolean(!s.Has)
+	if s.Has {
+		return nil
+	}
+	s.Has, s.Value = true, c.args[3]
+	return c.storeCollection(h, slots.Value())
+}
+
+func (c *call) hincrBy() error {
+	delta, isNumber := integer(c.args[3])
+	if !isNumber {
+		return notInteger
+	}
+	h, err := c.open(c.args[1], wire.TypeHash)
+	if err != nil {
+		return err
+	}
+	slots := h.Slots(c.args[2:3])
+	s, n := slots.Each[0], int64(0)
+	if s.Has {
+		if n, isNumber = integer(s.Value); !isNumber {
+			return staticReply("-ERR hash value is not an integer\r\n")
+		}
+	}
+	if n, err = addIntegers(n, delta); err != nil {
+		return err
+	}
+	s.Has, s.Value = true, strconv.AppendInt(nil, n, 10)
+	c.number(n)
+	return c.storeCollection(h, slots.Value())
+}
+
+func (c *call) hincrByFloat() error {
+	switch _, err := addFloats(c.args[3]); {
+	case errors.Is(err, infinite):
+		return staticReply("-ERR value is NaN or Infinity\r\n")
+	case err != nil:
+		return err
+	}
+	h, err := c.open(c.args[1], wire.TypeHash)
+	if err != nil {
+		return err
+	}
+	slots := h.Slots(c.args[2:3])
+	s, texts := slots.Each[0], c.args[3:]
+	if s.Has {
+		texts = [][]byte{s.Value, c.args[3]}
+	}
+	sum, err := addFloats(texts...)
+	switch {
+	case errors.Is(err, notFloat):
+		return staticReply("-ERR hash value is not a float\r\n")
+	case err != nil:
+		return err
+	}
+	s.Has, s.Value = true, []byte(sum)
+	c.text(sum)
+	return c.storeCollection(h, slots.Value())
+}

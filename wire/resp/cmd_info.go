@@ -1,0 +1,151 @@
+package resp
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// version is the Redis that gives the same answers.
+const redisVersion = "7.0.15"
+
+// evictionPolicy is Redis' name for what comes nearest to what is done at the limit.
+const evictionPolicy = "volatile-ttl"
+
+// A section is a part of what INFO says.
+type infoSection struct {
+	name  string
+	lines func(s *Server, stats *Stats, _ dbCounts) []string
+}
+
+// counts are those of the databases.
+type dbCounts = [wire.Databases]store.Count
+
+var sections = []infoSection{
+	{"Server", func(s *Server, _ *Stats, _ dbCounts) []string {
+		up := time.Since(s.started)
+		return []string{"redis_version:" + redisVersion, "redis_mode:standalone",
+			fmt.Sprint("arch_bits:", strconv.IntSize), fmt.Sprint("process_id:", os.Getpid()),
+			fmt.Sprint("uptime_in_seconds:", int(up/time.Second)), fmt.Sprint("uptime_in_days:", int(up/time.Hour/24))}
+	}},
+	{"Clients", func(s *Server, stats *Stats, _ dbCounts) []string {
+		return []string{fmt.Sprint("connected_clients:", stats.Connections), fmt.Sprint("maxclients:", stats.MaxConns),
+			fmt.Sprint("blocked_clients:", s.waiters.n.Load())}
+	}},
+	{"Memory", func(s *Server, _ *Stats, _ dbCounts) []string {
+		var used []string
+		var limit uint64
+		if c, ok := s.cfg.Store.(store.Counter); ok {
+			var bytes uint64
+			bytes, limit = c.Size()
+			used = []string{fmt.Sprint("used_memory:", bytes)}
+		}
+		scripts, _ := s.scripts.Scripts()
+		used = append(used, fmt.Sprint("number_of_cached_scripts:", scripts))
+		return append(used, fmt.Sprint("maxmemory:", limit), "maxmemory_policy:"+evictionPolicy)
+	}},
+	{"Persistence", func(s *Server, _ *Stats, _ dbCounts) []string {
+		loading := 0
+		if errors.Is(store.Ready(s.cfg.Store), store.ErrBehind) {
+			loading = 1
+		}
+		return []string{fmt.Sprint("loading:", loading)}
+	}},
+	{"Stats", func(s *Server, stats *Stats, _ dbCounts) []string {
+		var all, hits, misses, failed uint64
+		for _, n := range stats.errors {
+			failed += n
+		}
+		stats.Each(func(command string, status wire.Status, n uint64) {
+			all += n
+			switch {
+			case !strings.HasPrefix(command, "get"):
+			case status == wire.OK:
+				hits += n
+			case status == wire.NotOK:
+				misses += n
+			}
+		})
+		var dropped []string
+		if c, ok := s.cfg.Store.(store.Counter); ok {
+			expired, _ := c.Dropped()
+			dropped = []string{fmt.Sprint("expired_keys:", expired), fmt.Sprint("evicted_keys:", c.EvictedRecords())}
+		}
+		return append(dropped, fmt.Sprint("total_connections_received:", stats.Accepted),
+			fmt.Sprint("total_commands_processed:", all), fmt.Sprint("total_net_input_bytes:", stats.BytesIn),
+			fmt.Sprint("total_net_output_bytes:", stats.BytesOut), fmt.Sprint("rejected_connections:", stats.Refused),
+			fmt.Sprint("keyspace_hits:", hits), fmt.Sprint("keyspace_misses:", misses),
+			fmt.Sprint("total_error_replies:", failed))
+	}},
+	{"Replication", func(s *Server, _ *Stats, _ dbCounts) []string {
+		if store.Ready(s.cfg.Store) != nil { // what load balancers and clients know as a server to leave alone
+			return []string{"role:slave", "master_link_status:down", "connected_slaves:0"}
+		}
+		return []string{"role:master", "connected_slaves:0"}
+	}},
+	{"Cluster", func(*Server, *Stats, dbCounts) []string { return []string{"cluster_enabled:0"} }},
+	{"Commandstats", func(_ *Server, stats *Stats, _ dbCounts) (lines []string) {
+		for _, name := range slices.Sorted(maps.Keys(stats.commands)) {
+			c, calls := stats.commands[name], uint64(0)
+			for _, n := range c.Answers {
+				calls += n
+			}
+			failed, took := c.Of(wire.DataRange)+c.Of(wire.Disconnected), float64(c.took.Microseconds())
+			lines = append(lines, fmt.Sprintf("cmdstat_%s:calls=%d,usec=%.0f,usec_per_call=%.2f,rejected_calls=%d,"+
+				"failed_calls=%d", name, calls, took, took/float64(max(calls, 1)), c.refused, failed))
+		}
+		return lines
+	}},
+	{"Errorstats", func(_ *Server, stats *Stats, _ dbCounts) (lines []string) {
+		for _, code := range slices.Sorted(maps.Keys(stats.errors)) {
+			if n := stats.errors[code]; n > 0 {
+				lines = append(lines, fmt.Sprintf("errorstat_%s:count=%d", code, n))
+			}
+		}
+		return lines
+	}},
+	{"Keyspace", func(s *Server, _ *Stats, all dbCounts) (lines []string) {
+		for db, c := range all {
+			if c.Records > 0 {
+				lines = append(lines, fmt.Sprintf("db%d:keys=%d,expires=%d,avg_ttl=%d", db, c.Records, c.Expiring,
+					c.Left.Milliseconds()))
+			}
+		}
+		return lines
+	}},
+}
+
+// info carries out INFO [SECTION...].
+func (c *call) info() error {
+	var all []string
+	var counted dbCounts
+	if store.Ready(c.s.cfg.Store) == nil { // otherwise it may not answer, and INFO says so
+		var err error
+		if counted, err = c.count(); err != nil && !errors.Is(err, keyspace.ErrOld) {
+			return err
+		}
+	}
+	stats := c.s.Stats()
+	if before := c.s.statsBaseline.Load(); before != nil {
+		stats = stats.since(before)
+	}
+	for _, s := range sections {
+		usual := s.name != "Commandstats" // which is long
+		if len(c.args) == 1 && usual || slices.ContainsFunc(c.args[1:], func(arg []byte) bool {
+			return is(arg, s.name) || usual && is(arg, "default") || is(arg, "all") || is(arg, "everything")
+		}) {
+			all = append(all, "# "+s.name+"\r\n"+strings.Join(append(s.lines(c.s, &stats, counted), ""), "\r\n"))
+		}
+	}
+	c.out = c.appendVerbatim(c.out, strings.Join(all, "\r\n"))
+	return nil
+}

@@ -1,0 +1,256 @@
+package resp
+
+import (
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// keyCommands are the commands for records of any type.
+func keyCommands() []*command {
+	return []*command{
+		{name: "del", arity: -2, keys: allKeys, writes: true, frees: true, metaOnly: true, splittable: true,
+			request: (*call).plainDelete, stored: (*call).boolean, do: (*call).countKeys},
+		{name: "unlink", arity: -2, keys: allKeys, writes: true, frees: true, metaOnly: true, splittable: true,
+			request: (*call).plainDelete, stored: (*call).boolean, do: (*call).countKeys},
+		{name: "exists", arity: -2, keys: allKeys, metaOnly: true, do: (*call).countKeys},
+		{name: "touch", arity: -2, keys: allKeys, metaOnly: true, do: (*call).countKeys},
+		{name: "type", arity: 2, keys: oneKey, metaOnly: true, do: (*call).typeOf},
+		{name: "rename", arity: 3, keys: twoKeys, writes: true, frees: true, do: (*call).rename},
+		{name: "renamenx", arity: 3, keys: twoKeys, writes: true, frees: true, do: (*call).rename},
+		{name: "copy", arity: -3, keys: twoKeys, writes: true, do: (*call).copy},
+		{name: "dump", arity: 2, keys: oneKey, do: (*call).dump},
+		{name: "restore", arity: -4, keys: oneKey, writes: true, metaOnly: true, blind: replaces, acl: "dangerous",
+			do: (*call).restore},
+		{name: "move", arity: 3, keys: oneKey, writes: true, frees: true, do: (*call).move},
+
+		{name: "ttl", arity: 2, keys: oneKey, metaOnly: true, do: (*call).ttl},
+		{name: "pttl", arity: 2, keys: oneKey, metaOnly: true, do: (*call).ttl},
+		{name: "expiretime", arity: 2, keys: oneKey, metaOnly: true, do: (*call).ttl},
+		{name: "pexpiretime", arity: 2, keys: oneKey, metaOnly: true, do: (*call).ttl},
+		{name: "expire", arity: -3, keys: oneKey, writes: true, frees: true, do: (*call).expire},
+		{name: "pexpire", arity: -3, keys: oneKey, writes: true, frees: true, do: (*call).expire},
+		{name: "expireat", arity: -3, keys: oneKey, writes: true, frees: true, do: (*call).expire},
+		{name: "pexpireat", arity: -3, keys: oneKey, writes: true, frees: true, do: (*call).expire},
+		{name: "persist", arity: 2, keys: oneKey, writes: true, frees: true, do: (*call).persist},
+
+		{name: "object", arity: -2, subcommands: objectSubcommands},
+		{name: "keys", arity: 2, acl: "dangerous", do: (*call).listKeys},
+		{name: "scan", arity: -2, do: (*call).scan},
+		{name: "randomkey", arity: 1, do: (*call).randomKey},
+		{name: "dbsize", arity: 1, do: (*call).dbSize},
+		{name: "flushall", arity: -1, acl: "dangerous", writes: true, frees: true, do: (*call).flush},
+		{name: "flushdb", arity: -1, acl: "dangerous", writes: true, frees: true, do: (*call).flush},
+	}
+}
+
+// plainDelete is command.request of DEL with one key.
+func (c *call) plainDelete(r *store.Request) bool {
+	r.Op = store.Erase
+	return len(c.args) == 2
+}
+
+// countKeys carries out EXISTS and TOUCH, and DEL and UNLINK, which delete what they count.
+func (c *call) countKeys() error {
+	n := 0
+	for _, key := range c.args[1:] {
+		r, err := c.getMeta(key)
+		if err != nil {
+			return err
+		}
+		if r == nil {
+			continue
+		}
+		if n++; c.command.writes {
+			if err := c.put(key, nil); err != nil {
+				return err
+			}
+		}
+	}
+	c.sum(n)
+	return nil
+}
+
+// sum answers with how many there were. 0 says that nothing was there.
+func (c *call) sum(n int) {
+	c.number(int64(n))
+	if c.outcome = wire.OK; n == 0 {
+		c.outcome = wire.NotOK
+	}
+}
+
+func (c *call) typeOf() error {
+	r, err := c.getMeta(c.args[1])
+	if err != nil {
+		return err
+	}
+	if r == nil {
+		c.status("none")
+	} else {
+		c.status(r.Type.String())
+	}
+	return nil
+}
+
+// rename carries out RENAME and RENAMENX KEY NEW.
+func (c *call) rename() error {
+	from, to := c.args[1], c.args[2]
+	r, err := c.get(from)
+	if err != nil {
+		return err
+	}
+	if r == nil {
+		return noSuchKey
+	}
+	nx := c.is("renamenx")
+	if nx {
+		if old, err := c.getMeta(to); old != nil || err != nil {
+			c.boolean(false)
+			return err
+		}
+	}
+	if string(from) != string(to) {
+		if err := c.put(from, nil); err != nil {
+			return err
+		}
+		if err := c.putAnySize(to, r); err != nil {
+			return err
+		}
+	}
+	if nx {
+		c.boolean(true)
+	} else {
+		c.ok()
+	}
+	return nil
+}
+
+// copy carries out COPY FROM TO [DB NUMBER] [REPLACE].
+func (c *call) copy() error {
+	from, to, db, replace := c.db, c.db, c.db, false
+	for rest := c.args[3:]; len(rest) > 0; rest = rest[1:] {
+		switch {
+		case is(rest[0], "REPLACE"):
+			replace = true
+		case is(rest[0], "DB") && len(rest) > 1:
+			var err error
+			if to, err = databaseOf(rest[1]); err != nil {
+				return err
+			}
+			rest = rest[1:]
+		default:
+			return syntaxError
+		}
+	}
+	if from == to && string(c.args[1]) == string(c.args[2]) {
+		return sameObject
+	}
+	r, err := c.get(c.args[1])
+	if r == nil || err != nil {
+		c.boolean(false)
+		return err
+	}
+	defer func() { c.db = db }()
+	c.db = to
+	if !replace {
+		if old, err := c.getMeta(c.args[2]); old != nil || err != nil {
+			c.boolean(false)
+			return err
+		}
+	}
+	c.boolean(true)
+	return c.put(c.args[2], r)
+}
+
+// move carries out MOVE KEY DATABASE.
+func (c *call) move() error {
+	from := c.db
+	to, err := databaseOf(c.args[2])
+	if err != nil {
+		return err
+	}
+	if from == to {
+		return sameObject
+	}
+	r, err := c.get(c.args[1])
+	if r == nil || err != nil {
+		c.boolean(false)
+		return err
+	}
+	defer func() { c.db = from }()
+	c.db = to
+	if old, err := c.getMeta(c.args[1]); old != nil || err != nil {
+		c.boolean(false)
+		return err
+	}
+	c.boolean(true)
+	if err := c.putAnySize(c.args[1], r); err != nil {
+		return err
+	}
+	c.db = from
+	return c.put(c.args[1], nil)
+}
+
+const sameObject = staticReply("-ERR source and destination objects are the same\r\n")
+
+// databaseOf reads the number of a database.
+func databaseOf(arg []byte) (uint8, error) {
+	switch n, isNumber := integer(arg); {
+	case !isNumber:
+		return 0, notInteger
+	case int64(int32(n)) != n:
+		return 0, staticReply("-ERR value is out of range, value must between -2147483648 and 2147483647\r\n")
+	case n < 0 || n >= wire.Databases:
+		return 0, staticReply("-ERR DB index is out of range\r\n")
+	default:
+		return uint8(n), nil
+	}
+}
+
+// selectDB carries out SELECT.
+func (cc *clientConn) selectDB(args [][]byte) staticReply {
+	db, err := databaseOf(args[1])
+	if err != nil {
+		return err.(staticReply)
+	}
+	cc.s.clients.withLock(func() { cc.db = db })
+	return ok
+}
+
+// selectNested carries out SELECT in a transaction or a script.
+func (c *call) selectNested() error {
+	db, err := databaseOf(c.args[1])
+	if err != nil {
+		return err
+	}
+	c.db = db
+	c.afterReply = func() { c.s.clients.withLock(func() { c.client.db = db }) }
+	c.ok()
+	return nil
+}
+
+// flush carries out FLUSHALL and FLUSHDB [ASYNC | SYNC].
+func (c *call) flush() error {
+	switch {
+	case len(c.args) > 2 || len(c.args) == 2 && !is(c.args[1], "ASYNC") && !is(c.args[1], "SYNC"):
+		return syntaxError
+	case !c.s.cfg.AllowFlush:
+		return noFlush
+	}
+	var functions *wire.Record
+	if c.db == functionsName.DB || c.is("flushall") {
+		var err error
+		if functions, err = c.keepFunctions(); err != nil {
+			return err
+		}
+	}
+	for db := range uint8(wire.Databases) {
+		if db == c.db || c.is("flushall") {
+			c.tx.Empty(db)
+		}
+	}
+	c.ok()
+	if functions != nil {
+		return c.tx.Put(functionsName, functions)
+	}
+	return nil
+}

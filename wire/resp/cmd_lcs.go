@@ -1,0 +1,110 @@
+package resp
+
+import "slices"
+
+// maxLCS bounds the work of LCS: so many pairs of bytes are compared at most, which takes some 50 ms and 32 MiB.
+const maxLCS = 16 << 20
+
+// A match is a part that two strings have in common: it ends before these places.
+type match struct{ a, b, size int }
+
+// lcs carries out LCS KEY KEY [LEN] [IDX] [MINMATCHLEN LENGTH] [WITHMATCHLEN].
+func (c *call) lcs() error {
+	var length, places, sizes bool
+	minLen := int64(0)
+	for rest := c.args[3:]; len(rest) > 0; rest = rest[1:] {
+		switch {
+		case is(rest[0], "LEN"):
+			length = true
+		case is(rest[0], "IDX"):
+			places = true
+		case is(rest[0], "WITHMATCHLEN"):
+			sizes = true
+		case is(rest[0], "MINMATCHLEN") && len(rest) > 1:
+			var isNumber bool
+			if minLen, isNumber = integer(rest[1]); !isNumber {
+				return notInteger
+			}
+			rest = rest[1:]
+		default:
+			return syntaxError
+		}
+	}
+	if length && places {
+		return staticReply("-ERR If you want both the length and indexes, please just use IDX.\r\n")
+	}
+	a, _, err := c.str(c.args[1])
+	if err != nil {
+		return err
+	}
+	b, _, err := c.str(c.args[2])
+	if err != nil {
+		return err
+	}
+	if (len(a)+1)*(len(b)+1) > maxLCS {
+		return staticReply("-ERR Insufficient memory, transient memory for LCS exceeds proto-max-bulk-len\r\n")
+	}
+	if err := c.reserve(2*(len(a)+1)*(len(b)+1) + 2*sliceCost*min(len(a), len(b))); err != nil {
+		return err
+	}
+	common, matches := longestCommon(a, b)
+	switch {
+	case length:
+		c.number(int64(len(common)))
+	case !places:
+		c.bulk(common)
+	default:
+		matches = slices.DeleteFunc(matches, func(m match) bool { return int64(m.size) < minLen })
+		c.mapHeader(2)
+		c.text("matches")
+		c.array(len(matches))
+		for _, m := range matches {
+			c.array(map[bool]int{false: 2, true: 3}[sizes])
+			for _, end := range []int{m.a, m.b} {
+				c.array(2)
+				c.number(int64(end - m.size))
+				c.number(int64(end - 1))
+			}
+			if sizes {
+				c.number(int64(m.size))
+			}
+		}
+		c.text("len")
+		c.number(int64(len(common)))
+	}
+	return nil
+}
+
+// longestCommon finds the longest sequence of bytes that both strings have in this order, and the parts of it that are
+// in one piece in both, from the last to the first.
+func longestCommon(a, b []byte) (common []byte, matches []match) {
+	width := len(b) + 1
+	sizes := make([]uint16, (len(a)+1)*width) // of the longest one of a[:i] and b[:j], at most the root of maxLCS
+	for i := 1; i <= len(a); i++ {
+		for j := 1; j < width; j++ {
+			if at := i*width + j; a[i-1] == b[j-1] {
+				sizes[at] = sizes[at-width-1] + 1
+			} else {
+				sizes[at] = max(sizes[at-width], sizes[at-1])
+			}
+		}
+	}
+	for i, j := len(a), len(b); i > 0 && j > 0; {
+		if a[i-1] == b[j-1] {
+			last := len(matches) - 1
+			if last >= 0 && matches[last].a-matches[last].size == i && matches[last].b-matches[last].size == j {
+				matches[last].size++
+			} else {
+				matches = append(matches, match{i, j, 1})
+			}
+			common = append(common, a[i-1])
+			i, j = i-1, j-1
+		} else if sizes[(i-1)*width+j] > sizes[i*width+j-1] {
+			i--
+		} else {
+			j--
+		}
+	}
+	slices.Reverse(common)
+	return common, matches
+}

@@ -1,0 +1,379 @@
+package resp
+
+import (
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/wire"
+)
+
+// listCommands are the commands for lists.
+func listCommands() []*command {
+	return []*command{
+		{name: "llen", arity: 2, keys: oneKey, do: on(wire.TypeList, (*call).length)},
+		{name: "lrange", arity: 4, keys: oneKey, do: (*call).lrange},
+		{name: "lindex", arity: 3, keys: oneKey, do: on(wire.TypeList, (*call).lindex)},
+		{name: "lpos", arity: -3, keys: oneKey, do: (*call).lpos},
+
+		{name: "lpush", arity: -3, keys: oneKey, writes: true, do: on(wire.TypeList, (*call).push)},
+		{name: "rpush", arity: -3, keys: oneKey, writes: true, do: on(wire.TypeList, (*call).push)},
+		{name: "lpushx", arity: -3, keys: oneKey, writes: true, do: on(wire.TypeList, (*call).push)},
+		{name: "rpushx", arity: -3, keys: oneKey, writes: true, do: on(wire.TypeList, (*call).push)},
+		{name: "lpop", arity: -2, keys: oneKey, writes: true, frees: true, do: (*call).lpop},
+		{name: "rpop", arity: -2, keys: oneKey, writes: true, frees: true, do: (*call).lpop},
+		{name: "lmpop", arity: -4, keys: noKeys, moreKeys: numKeysAt(1), writes: true, frees: true, do: (*call).lmpop},
+		{name: "lset", arity: 4, keys: oneKey, writes: true, do: (*call).lset},
+		{name: "linsert", arity: 5, keys: oneKey, writes: true, do: (*call).linsert},
+		{name: "lrem", arity: 4, keys: oneKey, writes: true, frees: true, do: (*call).lrem},
+		{name: "ltrim", arity: 4, keys: oneKey, writes: true, frees: true, do: (*call).ltrim},
+		{name: "lmove", arity: 5, keys: twoKeys, writes: true, do: (*call).lmove},
+		{name: "rpoplpush", arity: 3, keys: twoKeys, writes: true, do: (*call).lmove},
+
+		{name: "blpop", arity: -3, keys: allButLast, writes: true, blocks: timeoutLast, do: blocking((*call).popFirst)},
+		{name: "brpop", arity: -3, keys: allButLast, writes: true, blocks: timeoutLast, do: blocking((*call).popFirst)},
+		{name: "blmpop", arity: -5, keys: noKeys, moreKeys: numKeysAt(2), writes: true, blocks: timeoutFirst,
+			do: blocking(func(c *call) error { return c.popMany(wire.TypeList, 2, "LEFT", "RIGHT") })},
+		{name: "blmove", arity: 6, keys: twoKeys, writes: true, blocks: timeoutLast, do: blocking((*call).lmove)},
+		{name: "brpoplpush", arity: 4, keys: twoKeys, writes: true, blocks: timeoutLast, do: blocking((*call).lmove)},
+	}
+}
+
+// listRange finds KEY FIRST LAST: a list, and the places of a part of it, from i to j, without j.
+func (c *call) listRange() (h *openCollection, i, j int, err error) {
+	first, last, err := integers(c.args[2], c.args[3])
+	if err != nil {
+		return nil, 0, 0, err
+	}
+	if h, err = c.open(c.args[1], wire.TypeList); err != nil {
+		return nil, 0, 0, err
+	}
+	i, j = indexRange(first, last, h.Len())
+	return h, i, j, nil
+}
+
+func (c *call) lrange() error {
+	h, i, j, err := c.listRange()
+	if err != nil {
+		return err
+	}
+	c.array(j - i)
+	for k, e := range h.From(i) {
+		if k == j || c.replyFull {
+			break
+		}
+		c.bulk(e.Key)
+	}
+	return nil
+}
+
+// place finds the element that an index means. Negative ones count from the end.
+func (h *openCollection) resolveIndex(index int64) (i int, ok bool) {
+	if index < 0 {
+		index += int64(h.Len())
+	}
+	return int(index), index >= 0 && index < int64(h.Len())
+}
+
+func (c *call) lindex(h *openCollection) error {
+	if h.Len() == 0 { // whatever the index is
+		c.null()
+		return nil
+	}
+	index, isNumber := integer(c.args[2])
+	if !isNumber {
+		return notInteger
+	}
+	if i, ok := h.resolveIndex(index); ok {
+		c.bulk(h.Slice(i, i+1)[0].Key)
+	} else {
+		c.null()
+	}
+	return nil
+}
+
+// lpos carries out LPOS KEY ELEMENT [RANK RANK] [COUNT COUNT] [MAXLEN LENGTH].
+func (c *call) lpos() error {
+	rank, count, maxLen, many := int64(1), int64(1), int64(0), false
+	var err error
+	for rest := c.args[3:]; len(rest) > 0; rest = rest[2:] {
+		switch {
+		case len(rest) < 2:
+			return syntaxError
+		case is(rest[0], "RANK"):
+			var isNumber bool
+			if rank, isNumber = integer(rest[1]); !isNumber {
+				return notInteger
+			}
+			rank = max(rank, -math.MaxInt64)
+			if rank == 0 {
+				return errorReply("RANK can't be zero: use 1 to start from the first match, 2 from the second ... " +
+					"or use negative to start from the end of the list")
+			}
+		case is(rest[0], "COUNT"):
+			many = true
+			count, err = parseCount(rest[1], "-ERR COUNT can't be negative\r\n")
+		case is(rest[0], "MAXLEN"):
+			maxLen, err = parseCount(rest[1], "-ERR MAXLEN can't be negative\r\n")
+		default:
+			return syntaxError
+		}
+		if err != nil {
+			return err
+		}
+	}
+	h, err := c.open(c.args[1], wire.TypeList)
+	if err != nil {
+		return err
+	}
+	found, err := c.positions(h, c.args[2], rank, count, maxLen)
+	if err != nil {
+		return err
+	}
+	switch {
+	case many:
+		c.array(len(found))
+		for _, i := range found {
+			c.number(int64(i))
+		}
+	case len(found) == 0:
+		c.null()
+	default:
+		c.number(int64(found[0]))
+	}
+	return nil
+}
+
+// positions finds where a list has an element: from the one with that rank on, so many, among the first elements that
+// are looked at. A negative rank means that all this goes from the end. 0 is no bound.
+func (c *call) positions(h *openCollection, key []byte, rank, count, maxLen int64) ([]int, error) {
+	backwards, from, to := rank < 0, 0, h.Len()
+	if maxLen > 0 && maxLen < int64(to) {
+		if backwards {
+			from = to - int(maxLen)
+		} else {
+			to = int(maxLen)
+		}
+	}
+	matches := func(yield func(int) bool) {
+		for i, e := range h.From(from) {
+			if i == to || string(e.Key) == string(key) && !yield(i) {
+				return
+			}
+		}
+	}
+	total := int64(0)
+	for range matches {
+		total++
+	}
+	skip := max(rank, -rank) - 1
+	n := max(total-skip, 0)
+	if count > 0 {
+		n = min(n, count)
+	}
+	if n == 0 {
+		return nil, nil
+	}
+	if backwards {
+		skip = total - skip - n
+	}
+	if err := c.reserve(int(n) * 8); err != nil {
+		return nil, err
+	}
+	found := make([]int, 0, n)
+	for i := range matches {
+		if skip--; skip >= 0 {
+			continue
+		}
+		if found = append(found, i); int64(len(found)) == n {
+			break
+		}
+	}
+	if backwards {
+		slices.Reverse(found)
+	}
+	return found, nil
+}
+
+// push carries out LPUSH, RPUSH, LPUSHX and RPUSHX KEY ELEMENT...
+func (c *call) push(h *openCollection) error {
+	if len(c.command.name) > len("lpush") && h.Len() == 0 { // only to a list that is there
+		c.boolean(false)
+		return nil
+	}
+	c.number(int64(h.Len() + len(c.args) - 2))
+	return c.storeCollection(h, h.pushed(c.command.name[0] == 'r', c.args[2:]...))
+}
+
+// with adds elements to one end of a list, one after the other.
+func (h *openCollection) pushed(last bool, keys ...[]byte) []byte {
+	all := make([]collection.Element, len(keys))
+	for i, key := range keys {
+		all[i].Key = key
+	}
+	if last {
+		return h.Replace(h.Len(), h.Len(), all...)
+	}
+	slices.Reverse(all)
+	return h.Replace(0, 0, all...)
+}
+
+// lpop carries out LPOP and RPOP KEY [COUNT].
+func (c *call) lpop() error {
+	if len(c.args) > 3 {
+		return wrongArity(c.command.name)
+	}
+	n, err := c.popCount()
+	if err != nil {
+		return err
+	}
+	h, err := c.open(c.args[1], wire.TypeList)
+	if err != nil {
+		return err
+	}
+	all, err := c.pop(h, n, c.is("rpop"))
+	switch {
+	case err != nil:
+	case h.Len() == 0 && len(c.args) == 3:
+		c.nullArray()
+	case h.Len() == 0:
+		c.null()
+	case len(c.args) == 3:
+		c.elements(wire.TypeList, all, false, false)
+	default:
+		c.bulk(all[0].Key)
+	}
+	return err
+}
+
+// lmpop carries out LMPOP NUMBER KEY... LEFT | RIGHT [COUNT COUNT].
+func (c *call) lmpop() error { return c.popMany(wire.TypeList, 1, "LEFT", "RIGHT") }
+
+func (c *call) lset() error {
+	h, err := c.open(c.args[1], wire.TypeList)
+	switch {
+	case err != nil:
+		return err
+	case h.Len() == 0:
+		return noSuchKey
+	}
+	index, isNumber := integer(c.args[2])
+	if !isNumber {
+		return notInteger
+	}
+	i, ok := h.resolveIndex(index)
+	if !ok {
+		return staticReply("-ERR index out of range\r\n")
+	}
+	c.ok()
+	return c.storeCollection(h, h.Replace(i, i+1, collection.Element{Key: c.args[3]}))
+}
+
+// linsert carries out LINSERT KEY BEFORE | AFTER PIVOT ELEMENT.
+func (c *call) linsert() error {
+	after := is(c.args[2], "AFTER")
+	if !after && !is(c.args[2], "BEFORE") {
+		return syntaxError
+	}
+	h, err := c.open(c.args[1], wire.TypeList)
+	if err != nil {
+		return err
+	}
+	_, i, found := h.Find(c.args[3])
+	switch {
+	case h.Len() == 0:
+		c.boolean(false)
+		return nil
+	case !found:
+		c.number(-1)
+		return nil
+	case after:
+		i++
+	}
+	c.number(int64(h.Len() + 1))
+	return c.storeCollection(h, h.Replace(i, i, collection.Element{Key: c.args[4]}))
+}
+
+// lrem carries out LREM KEY COUNT ELEMENT. A negative count means the last ones, 0 all.
+func (c *call) lrem() error {
+	count, isNumber := integer(c.args[2])
+	if !isNumber {
+		return notInteger
+	}
+	h, err := c.open(c.args[1], wire.TypeList)
+	if err != nil {
+		return err
+	}
+	rank := int64(1)
+	if count < 0 {
+		rank, count = -1, max(0, -count) // there is no -count for the least number, which means all too
+	}
+	places, err := c.positions(h, c.args[3], rank, count, 0)
+	if err != nil {
+		return err
+	}
+	if c.number(int64(len(places))); len(places) == 0 {
+		return nil
+	}
+	if rank < 0 {
+		slices.Reverse(places)
+	}
+	return c.storeCollection(h, h.Without(func(i int, _ collection.Element) bool {
+		gone := len(places) > 0 && places[0] == i
+		if gone {
+			places = places[1:]
+		}
+		return gone
+	}))
+}
+
+func (c *call) ltrim() error {
+	h, i, j, err := c.listRange()
+	if err != nil {
+		return err
+	}
+	c.ok()
+	if j-i == h.Len() {
+		return nil
+	}
+	return c.storeCollection(h, h.Without(func(k int, _ collection.Element) bool { return k < i || k >= j }))
+}
+
+// lmove carries out LMOVE SOURCE TARGET LEFT | RIGHT LEFT | RIGHT, and RPOPLPUSH SOURCE TARGET.
+func (c *call) lmove() error {
+	fromLast, toLast := true, false
+	if strings.HasSuffix(c.command.name, "lmove") {
+		for _, arg := range c.args[3:5] {
+			if !is(arg, "LEFT") && !is(arg, "RIGHT") {
+				return syntaxError
+			}
+		}
+		fromLast, toLast = is(c.args[3], "RIGHT"), is(c.args[4], "RIGHT")
+	}
+	source, err := c.openSource(c.args[1], wire.TypeList)
+	switch {
+	case err != nil:
+		return err
+	case source.Len() == 0:
+		c.outcome = wire.NotOK
+		c.null()
+		return nil
+	}
+	if _, err := c.open(c.args[2], wire.TypeList); err != nil {
+		return err
+	}
+	all, err := c.pop(source, 1, fromLast)
+	if err != nil {
+		return err
+	}
+	target, err := c.open(c.args[2], wire.TypeList) // which may be the same list
+	if err != nil {
+		return err
+	}
+	if target.old != nil && string(source.key) == string(target.key) {
+		target.old = source.old // a rotation does not grow the list, so it fits at any size
+	}
+	c.bulk(all[0].Key)
+	return c.storeCollection(target, target.pushed(toLast, all[0].Key))
+}

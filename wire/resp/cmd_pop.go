@@ -1,0 +1,83 @@
+package resp
+
+import (
+	"slices"
+
+	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/wire"
+)
+
+// popCount reads KEY [COUNT]: the count is 1 if there is none.
+func (c *call) popCount() (int64, error) {
+	switch len(c.args) {
+	case 2:
+		return 1, nil
+	case 3:
+		return parseCount(c.args[2], notPositive)
+	}
+	return 0, syntaxError
+}
+
+// pop takes up to n elements off the front or the end of a list or sorted set.
+func (c *call) pop(h *openCollection, n int64, last bool) ([]collection.Element, error) {
+	i, j := 0, int(min(n, int64(h.Len())))
+	if last {
+		i, j = h.Len()-j, h.Len()
+	}
+	all, err := c.slice(h, i, j)
+	if err != nil {
+		return nil, err
+	}
+	if last {
+		slices.Reverse(all)
+	}
+	if len(all) == 0 {
+		return nil, nil
+	}
+	return all, c.storeCollection(h, h.Replace(i, j))
+}
+
+// popMany carries out ZMPOP and LMPOP NUMBER KEY... FIRST | LAST [COUNT COUNT], with the number at a place. Elements
+// are taken from the first key that has some.
+func (c *call) popMany(kind wire.Type, at int, first, last string) error {
+	keys, fromEnd, n, err := parseMPop(c.args, at, first, last)
+	if err != nil {
+		return err
+	}
+	for _, key := range keys {
+		h, err := c.openSource(key, kind)
+		if err != nil {
+			return err
+		}
+		if h.Len() == 0 {
+			continue
+		}
+		all, err := c.pop(h, n, fromEnd)
+		c.array(2)
+		c.bulk(key)
+		c.elements(kind, all, kind == wire.TypeSortedSet, true)
+		return err
+	}
+	c.replyEmpty()
+	return nil
+}
+
+// parseMPop reads NUMBER KEY... FIRST | LAST [COUNT COUNT].
+func parseMPop(args [][]byte, at int, first, last string) (keys [][]byte, fromEnd bool, n int64, err error) {
+	keys, rest, err := keysAt(args, at, syntaxError)
+	switch {
+	case err != nil:
+		return nil, false, 0, err
+	case len(rest) == 0, !is(rest[0], first) && !is(rest[0], last):
+		return nil, false, 0, syntaxError
+	case len(rest) == 1:
+		return keys, is(rest[0], last), 1, nil
+	case len(rest) != 3, !is(rest[1], "COUNT"):
+		return nil, false, 0, syntaxError
+	}
+	n, isNumber := integer(rest[2])
+	if !isNumber || n < 1 {
+		return nil, false, 0, staticReply("-ERR count should be greater than 0\r\n")
+	}
+	return keys, is(rest[0], last), n, nil
+}

@@ -1,0 +1,270 @@
+package resp
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/distcache/distcache/internal/core/keyspace"
+	"github.com/distcache/distcache/wire/resp/internal/script"
+)
+
+// scriptCommands are the commands for scripts. Package script runs them; each command that a script calls is carried
+// out as a part of EVAL, so that all takes place at one moment or not at all.
+func scriptCommands() []*command {
+	all := []*command{
+		{name: "script", arity: -2, noScript: true, keys: noKeys, subcommands: scriptSubcommands},
+		{name: "function", arity: -2, noScript: true, keys: noKeys, subcommands: functionSubcommands},
+	}
+	for _, name := range []string{"eval", "evalsha", "eval_ro", "evalsha_ro"} {
+		all = append(all, &command{name: name, arity: -3, noScript: true, keys: noKeys, moreKeys: numKeysAt(2),
+			writes: !strings.HasSuffix(name, "_ro"), do: (*call).eval})
+	}
+	for _, name := range []string{"fcall", "fcall_ro"} {
+		all = append(all, &command{name: name, arity: -3, noScript: true, keys: noKeys, moreKeys: numKeysAt(2),
+			writes: name == "fcall", functions: true, do: (*call).fcall})
+	}
+	return all
+}
+
+// scripts are those that clients have sent, and those that are known anyway.
+type scripts struct {
+	*script.Runner
+	release   map[string]*script.Script // lockReleaseScripts, by their sums
+	functions functionCache
+}
+
+// lockReleaseScripts are known without having been sent, since some clients name them by their sums alone. They release a
+// lock that was taken with SET NX: that of php-redis and many others, and that of redis-py.
+var lockReleaseScripts = []string{
+	`if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end`,
+	`
+        local token = redis.call('get', KEYS[1])
+        if not token or token ~= ARGV[1] then
+            return 0
+        end
+        redis.call('del', KEYS[1])
+        return 1
+    `}
+
+func newScripts(memory int) *scripts {
+	s := &scripts{Runner: script.New(redisVersion, memory), release: make(map[string]*script.Script)}
+	for _, text := range lockReleaseScripts {
+		known, _ := s.Load([]byte(text))
+		s.release[known.Sum] = known
+	}
+	s.Flush() // clients have sent none
+	return s
+}
+
+// find gives the script with a sum; nil: it is not known.
+func (s *scripts) find(sum []byte) *script.Script {
+	if known := s.Find(string(sum)); known != nil {
+		return known
+	}
+	return s.release[strings.ToLower(string(sum))]
+}
+
+const noSuchScript = staticReply("-NOSCRIPT No matching script. Please use EVAL.\r\n")
+
+// script finds the script that EVAL or EVALSHA names.
+func (c *call) script() (*script.Script, error) {
+	if strings.HasPrefix(c.command.name, "evalsha") {
+		if s := c.s.scripts.find(c.args[1]); s != nil {
+			return s, nil
+		}
+		return nil, noSuchScript
+	}
+	if s := c.s.scripts.Find(script.Sum(c.args[1])); s != nil {
+		return s, nil
+	}
+	defer c.releaseScratch(c.scratch)
+	if err := c.reserve(compileCost(len(c.args[1]))); err != nil {
+		return nil, err
+	}
+	s, err := c.client.loadScript(c.args[1])
+	if err != nil {
+		return nil, errorReply(err.Error())
+	}
+	return s, nil
+}
+
+// compileCost returns the memory for compiling a text of size bytes.
+func compileCost(size int) int { return compileFactor * min(size, script.MaxText) }
+
+// loadScript compiles a script and caches it. The cache may be a third as large as the Work pool.
+func (cc *clientConn) loadScript(text []byte) (*script.Script, error) {
+	cc.s.scripts.LimitCache(cc.conn.Budget().Work.Limit() / 3)
+	return cc.s.scripts.Load(text)
+}
+
+// keyCount is how many keys a script has, the command's second argument.
+func (c *call) keyCount(noNumber staticReply) (int, error) {
+	keys, isNumber := integer(c.args[2])
+	switch {
+	case !isNumber:
+		return 0, noNumber
+	case keys > int64(len(c.args)-3):
+		return 0, staticReply("-ERR Number of keys can't be greater than number of args\r\n")
+	case keys < 0:
+		return 0, staticReply("-ERR Number of keys can't be negative\r\n")
+	}
+	return int(keys), nil
+}
+
+// eval carries out EVAL TEXT and EVALSHA SUM, each with the number of keys, the keys and arguments.
+func (c *call) eval() error {
+	if strings.HasPrefix(c.command.name, "evalsha") && len(c.args[1]) != script.SumSize {
+		return noSuchScript
+	}
+	keys, err := c.keyCount(notInteger)
+	if err != nil {
+		return err
+	}
+	s, err := c.script()
+	if err != nil {
+		return err
+	}
+	return c.runScript(s.Sum, s.Flags, keys, func(sc *script.Call) ([]byte, error) {
+		return c.s.scripts.Run(c.tx.Context(), s, sc, c.out)
+	})
+}
+
+// runScript runs a script or a function, whose answer is the command's.
+func (c *call) runScript(name string, flags script.Flags, keys int, run func(*script.Call) ([]byte, error)) error {
+	if !c.command.writes && flags&(script.Declared|script.NoWrites) == script.Declared {
+		return errorReply("Can not execute a script with write flag using *_ro command.")
+	}
+	c.allowOOM = flags&script.AllowOOM != 0
+	if flags&(script.Declared|script.AllowOOM|script.NoWrites) == script.Declared && c.s.isFull() {
+		return staticReply("-OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'\r\n")
+	}
+	if flags&(script.Declared|script.NoWrites) == script.Declared && c.s.minReplicas.Load() > 0 {
+		return noReplicas
+	}
+	if len(c.scriptKeys) > 0 { // another writer was quicker: who reads all together has all turns together
+		if err := c.tx.Fetch(c.scriptKeys, true); err != nil {
+			return err
+		}
+	}
+	defer func(db uint8) { c.db = db }(c.db) // which the script may change for itself
+	rights := c.user.perms.Load()
+	if rights == nil { // the user is gone meanwhile
+		return noAuth
+	}
+	readOnly := !c.command.writes || flags&script.NoWrites != 0
+	if err := c.reserve(sizeOf(c.args)); err != nil { // for KEYS and ARGV
+		return err
+	}
+	var failed error
+	scratch := c.scratch
+	out, err := run(&script.Call{
+		Keys: c.args[3 : 3+keys], Args: c.args[3+keys:], Command: c.args, RESP3: c.resp3,
+		Patient: c.s.busyAfter() > 0, Reserve: c.reserve,
+		Do: func(args [][]byte, resp3 bool) (answer []byte, err error) {
+			answer, failed = c.fromScript(args, dialect{resp3: resp3}, readOnly, rights)
+			return answer, failed
+		},
+		May: func(args [][]byte) (may, known bool) {
+			cmd, refused := c.s.find(args)
+			return refused == "" && rights.check(cmd, args) == "", cmd != nil
+		},
+	})
+	switch {
+	case failed != nil: // the store
+		return failed
+	case err == overMemoryLimit:
+		return errorReply(script.ErrMemory.Error() + " script: " + name)
+	case err != nil:
+		return errorReply(err.Error() + " script: " + name)
+	}
+	c.out = out
+	c.releaseScratch(scratch) // The script has paid for its reply so far.
+	c.fits(0)
+	return nil
+}
+
+// fromScript carries out a command that a script calls.
+func (c *call) fromScript(args [][]byte, d dialect, readOnly bool, r *permissions) ([]byte, error) {
+	cmd, refused := c.s.find(args)
+	switch {
+	case cmd == nil:
+		refused = "-ERR Unknown Redis command called from script\r\n"
+	case refused != "":
+		refused = "-ERR Wrong number of args calling Redis command from script\r\n"
+	case cmd.noScript || cmd.immediate || cmd.blocks != 0 && cmd.blocks != blockOption:
+		refused = "-ERR This Redis command is not allowed from script\r\n"
+	case readOnly && cmd.writes:
+		refused = "-ERR Write commands are not allowed from read-only scripts.\r\n"
+	case !r.mayRun(cmd):
+		refused = "-ERR The user executing the script can't run this command or subcommand\r\n"
+	case !r.mayUse(cmd, args):
+		refused = "-ERR The user executing the script can't access at least one of the keys mentioned in the " +
+			"command arguments\r\n"
+	default:
+		if err := c.prefetch(cmd, args); err != nil && err != keyspace.ErrMuch { // The command itself is refused for that.
+			return nil, err
+		}
+		return c.execNested(cmd, args, d)
+	}
+	if cmd != nil {
+		c.noteResult(nestedResult{command: cmd, refused: true}, []byte(refused))
+	}
+	return []byte(refused), nil
+}
+
+// maxScriptKeys is how many records are read together when a script runs again.
+const maxScriptKeys = 1000
+
+// ask reads the records of a command's keys together, and takes note of them.
+func (c *call) prefetch(cmd *command, args [][]byte) error {
+	command, savedArgs := c.command, c.args
+	c.command, c.args = cmd, args
+	names := c.names(nil)
+	c.command, c.args = command, savedArgs
+	for _, n := range names {
+		if len(c.scriptKeys) < maxScriptKeys && !slices.Contains(c.scriptKeys[max(0, len(c.scriptKeys)-10):], n) {
+			c.scriptKeys = append(c.scriptKeys, n)
+		}
+	}
+	if len(names) < 2 {
+		return nil
+	}
+	return c.tx.Fetch(names, !cmd.metaOnly)
+}
+
+// loadCost is command.scratch of SCRIPT LOAD.
+func loadCost(_ *Server, args [][]byte) int { return compileCost(len(args[2])) }
+
+// scriptSubcommands are the parts of SCRIPT.
+var scriptSubcommands = newSubcommands("script",
+	&command{name: "load", arity: 3, scratch: loadCost, run: func(n *clientConn, args [][]byte) staticReply {
+		s, err := n.loadScript(args[2])
+		if err != nil {
+			return errorReply(err.Error())
+		}
+		return staticReply(appendBulk(nil, s.Sum))
+	}},
+	&command{name: "exists", arity: -3, run: func(n *clientConn, args [][]byte) staticReply {
+		all := appendHeader(nil, '*', len(args)-2)
+		for _, sum := range args[2:] {
+			if n.s.scripts.find(sum) != nil {
+				all = append(all, one...)
+			} else {
+				all = append(all, zero...)
+			}
+		}
+		return staticReply(all)
+	}},
+	&command{name: "flush", arity: -2, run: func(n *clientConn, args [][]byte) staticReply {
+		if !validFlushArgs(args) {
+			return errorReply("SCRIPT FLUSH only support SYNC|ASYNC option")
+		}
+		n.s.scripts.Flush()
+		return ok
+	}},
+	&command{name: "kill", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply { return n.s.kill(false) }})
+
+// validFlushArgs tells whether FLUSH has the arguments that it may have.
+func validFlushArgs(args [][]byte) bool {
+	return len(args) == 2 || len(args) == 3 && (is(args[2], "ASYNC") || is(args[2], "SYNC"))
+}

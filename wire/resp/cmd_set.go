@@ -1,0 +1,200 @@
+package resp
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/wire"
+)
+
+// setCommands are the commands for sets.
+func setCommands() []*command {
+	return []*command{
+		{name: "sismember", arity: 3, keys: oneKey, do: on(wire.TypeSet, (*call).lookupOne)},
+		{name: "smismember", arity: -3, keys: oneKey, do: on(wire.TypeSet, (*call).lookupMany)},
+		{name: "smembers", arity: 2, keys: oneKey, do: on(wire.TypeSet, (*call).smembers)},
+		{name: "scard", arity: 2, keys: oneKey, do: on(wire.TypeSet, (*call).length)},
+		{name: "srandmember", arity: -2, keys: oneKey, amplifies: true, do: (*call).srandMember},
+		{name: "sscan", arity: -3, keys: oneKey, do: func(c *call) error { return c.scanCollection(wire.TypeSet) }},
+		{name: "sinter", arity: -2, keys: allKeys, do: (*call).combineSets},
+		{name: "sunion", arity: -2, keys: allKeys, do: (*call).combineSets},
+		{name: "sdiff", arity: -2, keys: allKeys, do: (*call).combineSets},
+		{name: "sintercard", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), do: (*call).sinterCard},
+
+		{name: "sadd", arity: -3, keys: oneKey, writes: true, do: on(wire.TypeSet, (*call).sadd)},
+		{name: "srem", arity: -3, keys: oneKey, writes: true, frees: true, do: on(wire.TypeSet, (*call).remove)},
+		{name: "spop", arity: -2, keys: oneKey, writes: true, frees: true, do: (*call).spop},
+		{name: "smove", arity: 4, keys: twoKeys, writes: true, frees: true, do: (*call).smove},
+		{name: "sinterstore", arity: -3, keys: allKeys, writes: true, do: (*call).combineSets},
+		{name: "sunionstore", arity: -3, keys: allKeys, writes: true, do: (*call).combineSets},
+		{name: "sdiffstore", arity: -3, keys: allKeys, writes: true, do: (*call).combineSets},
+	}
+}
+
+func (c *call) smembers(h *openCollection) error {
+	c.setHeader(h.Len())
+	for _, e := range h.All() {
+		c.bulk(e.Key)
+	}
+	return nil
+}
+
+func (c *call) srandMember() error {
+	if len(c.args) > 3 {
+		return syntaxError
+	}
+	return c.random(wire.TypeSet, "")
+}
+
+func (c *call) sadd(h *openCollection) error {
+	added := int64(0)
+	slots := h.Slots(c.args[2:])
+	for _, s := range slots.Each {
+		if !s.Has {
+			added++
+			s.Has = true
+		}
+	}
+	if c.number(added); added == 0 {
+		return nil
+	}
+	return c.storeCollection(h, slots.Value())
+}
+
+// spop carries out SPOP KEY [COUNT].
+func (c *call) spop() error {
+	n, err := c.popCount()
+	if err != nil {
+		return err
+	}
+	h, err := c.open(c.args[1], wire.TypeSet)
+	if err != nil {
+		return err
+	}
+	choice := sampler{remaining: h.Len(), wanted: int(min(n, int64(h.Len())))}
+	switch {
+	case len(c.args) == 3:
+		c.setHeader(choice.wanted)
+	case h.Len() == 0:
+		c.null()
+	}
+	if choice.wanted == 0 {
+		return nil
+	}
+	return c.storeCollection(h, h.Without(func(_ int, e collection.Element) bool {
+		chosen := choice.next()
+		if chosen {
+			c.bulk(e.Key)
+		}
+		return chosen
+	}))
+}
+
+func (c *call) smove() error {
+	from, err := c.get(c.args[1])
+	if from == nil || err != nil {
+		c.boolean(false)
+		return err
+	}
+	source, err := c.open(c.args[1], wire.TypeSet)
+	if err != nil {
+		return err
+	}
+	target, err := c.open(c.args[2], wire.TypeSet)
+	if err != nil {
+		return err
+	}
+	slots := source.Slots(c.args[3:])
+	s := slots.Each[0]
+	c.boolean(s.Has)
+	if !s.Has || string(c.args[1]) == string(c.args[2]) {
+		return nil
+	}
+	s.Has = false
+	if err := c.storeCollection(source, slots.Value()); err != nil {
+		return err
+	}
+	slots = target.Slots(c.args[3:])
+	if s = slots.Each[0]; s.Has {
+		return nil
+	}
+	s.Has = true
+	return c.storeCollection(target, slots.Value())
+}
+
+// combineSets carries out SINTER, SUNION and SDIFF KEY..., and their like that store what they find: TARGET KEY...
+func (c *call) combineSets() error {
+	keys := c.args[1:]
+	if c.command.writes {
+		keys = keys[1:]
+	}
+	sets, err := c.sources(keys, wire.TypeSet)
+	if err != nil {
+		return err
+	}
+	all := combined(c.command.name, sets, collection.Sum)
+	if c.command.writes {
+		return c.replace(c.args[1], wire.TypeSet, all)
+	}
+	c.setHeader(len(all))
+	for _, e := range all {
+		c.bulk(e.Key)
+	}
+	return nil
+}
+
+// sources finds the sets that are to be combined. They may be as large as an answer may be: one large set that is named
+// thousands of times would take minutes.
+func (c *call) sources(keys [][]byte, types ...wire.Type) ([]collection.Source, error) {
+	sets, size := make([]collection.Source, len(keys)), 0
+	for i, key := range keys {
+		h, err := c.open(key, types...)
+		if err != nil {
+			return nil, err
+		}
+		if size += h.Size(); size > maxReply {
+			return nil, staticReply("-ERR these sets are too large: combine fewer at a time\r\n")
+		}
+		sets[i] = collection.Source{Collection: h.Collection, Weight: 1}
+	}
+	return sets, c.reserve(c.combineCost(keys, sets))
+}
+
+// combineCost returns the scratch space for combining sets: an index and a list of the members that the result can
+// have.
+func (c *call) combineCost(keys [][]byte, sets []collection.Source) (size int) {
+	cost := func(s collection.Source) int { return s.Size() + s.Len()*(elementCost+indexCost) }
+	switch name := c.command.name; {
+	case strings.Contains(name, "inter"):
+		return cost(slices.MinFunc(sets, func(a, b collection.Source) int { return a.Len() - b.Len() }))
+	case strings.Contains(name, "diff"):
+		return cost(sets[0])
+	}
+	seen := make(map[string]bool)
+	for i, s := range sets {
+		if !seen[string(keys[i])] {
+			seen[string(keys[i])] = true
+			size += cost(s)
+		}
+	}
+	return size
+}
+
+// sinterCard carries out SINTERCARD NUMBER KEY... [LIMIT MOST].
+func (c *call) sinterCard() error {
+	keys, rest, err := keysAt(c.args, 1, "-ERR Number of keys can't be greater than number of args\r\n")
+	if err != nil {
+		return err
+	}
+	limit, err := parseLimit(rest)
+	if err != nil {
+		return err
+	}
+	sets, err := c.sources(keys, wire.TypeSet)
+	if err != nil {
+		return err
+	}
+	c.number(int64(len(collection.Intersect(sets, collection.Sum, limit))))
+	return nil
+}

@@ -1,0 +1,321 @@
+package resp
+
+import (
+	"bytes"
+	"math"
+	"slices"
+	"sort"
+	"strconv"
+	"strings"
+
+	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// A sorting is what SORT is asked for.
+type sortOptions struct {
+	by             []byte // nil: the elements themselves
+	noSort         bool   // in the order in which they are
+	gets           [][]byte
+	store          []byte
+	alpha, descend bool
+	offset, count  int64
+}
+
+// sortStoreKey finds the argument of SORT that is the key to store at.
+func sortStoreKey(args [][]byte) (places []int) {
+	for i := 2; i+1 < len(args); i++ {
+		switch {
+		case is(args[i], "LIMIT"):
+			i += 2
+		case is(args[i], "BY"), is(args[i], "GET"):
+			i++
+		case is(args[i], "STORE"):
+			i++
+			places = []int{i} // the last one counts
+		}
+	}
+	return places
+}
+
+// sorting reads [BY PATTERN] [LIMIT FROM COUNT] [GET PATTERN]… [ASC | DESC] [ALPHA] [STORE KEY].
+func (c *call) parseSort() (*sortOptions, error) {
+	s := &sortOptions{count: -1}
+	for rest := c.args[2:]; len(rest) > 0; rest = rest[1:] {
+		switch {
+		case is(rest[0], "ASC"):
+			s.descend = false
+		case is(rest[0], "DESC"):
+			s.descend = true
+		case is(rest[0], "ALPHA"):
+			s.alpha = true
+		case is(rest[0], "LIMIT") && len(rest) > 2:
+			var err error
+			if s.offset, s.count, err = integers(rest[1], rest[2]); err != nil {
+				return nil, err
+			}
+			rest = rest[2:]
+		case is(rest[0], "STORE") && len(rest) > 1 && c.is("sort"):
+			s.store, rest = rest[1], rest[1:]
+		case is(rest[0], "BY") && len(rest) > 1:
+			s.by, rest = rest[1], rest[1:]
+			s.noSort = bytes.IndexByte(s.by, '*') < 0
+		case is(rest[0], "GET") && len(rest) > 1:
+			s.gets, rest = append(s.gets, rest[1]), rest[1:]
+		default:
+			return nil, syntaxError
+		}
+	}
+	return s, nil
+}
+
+// A derived value is that of a key, or of a hash's field, whose name is a pattern with an element in place of the star.
+type derivedKey struct{ key, field []byte }
+
+func derive(pattern, element []byte) (d derivedKey, ok bool) {
+	head, tail, ok := bytes.Cut(pattern, []byte("*"))
+	if !ok {
+		return d, false
+	}
+	if i := bytes.Index(tail, []byte("->")); i >= 0 && i+2 < len(tail) {
+		tail, d.field = tail[:i], tail[i+2:]
+	}
+	if len(head)+len(element)+len(tail) > wire.MaxKey {
+		return d, false
+	}
+	d.key = slices.Concat(head, element, tail)
+	return d, true
+}
+
+// derived finds the value that a pattern means for an element, nil if there is none.
+func (c *call) derived(pattern, element []byte) ([]byte, error) {
+	if string(pattern) == "#" {
+		return element, nil
+	}
+	d, ok := derive(pattern, element)
+	if !ok || checkKey(d.key) != "" {
+		return nil, nil
+	}
+	r, err := c.get(d.key)
+	switch {
+	case r == nil || err != nil:
+		return nil, err
+	case d.field == nil && r.Type == wire.TypeString:
+		return notNil(r.Value), nil
+	case d.field == nil || r.Type != wire.TypeHash:
+		return nil, nil
+	}
+	h, err := collection.Open(r.Type, r.Value)
+	if err != nil {
+		return nil, corruptValue
+	}
+	if e, _, found := h.Find(d.field); found {
+		return notNil(e.Value), nil
+	}
+	return nil, nil
+}
+
+// notNil returns b, or an empty slice if b is nil.
+func notNil(b []byte) []byte {
+	if b == nil {
+		return []byte{}
+	}
+	return b
+}
+
+// derivedCost is how many bytes of memory a derived value takes besides its pattern.
+const derivedCost = 32
+
+// fetch reads what the patterns mean for all elements, together. They are limited like an answer.
+func (c *call) fetch(patterns [][]byte, elements [][]byte) error {
+	size := 0
+	for _, p := range patterns {
+		size += (len(p) + derivedCost) * len(elements)
+	}
+	if size > maxReply {
+		return replyTooLarge
+	}
+	names := make([]store.Name, 0, min(len(elements), wire.MaxParts))
+	for _, p := range patterns {
+		for _, e := range elements {
+			if d, ok := derive(p, e); ok && checkKey(d.key) == "" {
+				names = append(names, store.Name{DB: c.db, Key: string(d.key)})
+			}
+			if len(names) == wire.MaxParts {
+				if err := c.tx.Fetch(names, true); err != nil {
+					return err
+				}
+				names = names[:0]
+			}
+		}
+	}
+	return c.tx.Fetch(names, true)
+}
+
+// A sorter sorts values by their weights, in place.
+type sorter struct {
+	values  [][]byte
+	weights [][]byte  // with ALPHA and BY; an element is nil if there is no weight
+	numbers []float64 // without ALPHA
+	descend bool
+}
+
+func (s *sorter) Len() int { return len(s.values) }
+
+func (s *sorter) Swap(i, j int) {
+	s.values[i], s.values[j] = s.values[j], s.values[i]
+	if s.weights != nil {
+		s.weights[i], s.weights[j] = s.weights[j], s.weights[i]
+	}
+	if s.numbers != nil {
+		s.numbers[i], s.numbers[j] = s.numbers[j], s.numbers[i]
+	}
+}
+
+func (s *sorter) Less(i, j int) bool {
+	if s.descend {
+		i, j = j, i
+	}
+	switch {
+	case s.numbers != nil && s.numbers[i] != s.numbers[j]:
+		return s.numbers[i] < s.numbers[j]
+	case s.weights == nil:
+		return bytes.Compare(s.values[i], s.values[j]) < 0
+	case s.weights[i] == nil || s.weights[j] == nil:
+		return s.weights[j] != nil
+	}
+	return bytes.Compare(s.weights[i], s.weights[j]) < 0
+}
+
+func (c *call) sort() error {
+	s, err := c.parseSort()
+	if err != nil {
+		return err
+	}
+	r, err := c.get(c.args[1], wire.TypeList, wire.TypeSet, wire.TypeSortedSet)
+	if err != nil {
+		return err
+	}
+	var values [][]byte
+	if r != nil {
+		if values, err = c.collectionElements(r); err != nil {
+			return err
+		}
+		if s.noSort && r.Type == wire.TypeSet && (s.store != nil || c.scriptConn != nil) { // always in one order
+			s.noSort, s.by, s.alpha = false, nil, true
+		}
+		if s.noSort && r.Type == wire.TypeSortedSet && s.descend {
+			slices.Reverse(values)
+		}
+	}
+	if !s.noSort {
+		if values, err = c.sorted(s, values); err != nil {
+			return err
+		}
+	}
+	from := min(max(s.offset, 0), int64(len(values)))
+	if values = values[from:]; s.count >= 0 {
+		values = values[:min(s.count, int64(len(values)))]
+	}
+	return c.replySort(s, values)
+}
+
+// sorted sorts elements.
+func (c *call) sorted(s *sortOptions, values [][]byte) ([][]byte, error) {
+	if s.by != nil {
+		if err := c.fetch([][]byte{s.by}, values); err != nil {
+			return nil, err
+		}
+	}
+	defer c.releaseScratch(c.scratch)
+	all := &sorter{values: values, descend: s.descend}
+	if !s.alpha {
+		if err := c.reserve(8 * len(values)); err != nil {
+			return nil, err
+		}
+		all.numbers = make([]float64, len(values))
+	} else if s.by != nil {
+		if err := c.reserve(sliceCost * len(values)); err != nil {
+			return nil, err
+		}
+		all.weights = make([][]byte, len(values))
+	}
+	for i, weight := range values {
+		var err error
+		if s.by != nil {
+			if weight, err = c.derived(s.by, weight); err != nil {
+				return nil, err
+			}
+		}
+		if all.weights != nil {
+			all.weights[i] = weight
+		}
+		if s.alpha || weight == nil {
+			continue
+		}
+		all.numbers[i], err = strconv.ParseFloat(strings.TrimLeft(string(weight), " \t\n\v\f\r"), 64)
+		if err != nil && !math.IsInf(all.numbers[i], 0) || math.IsNaN(all.numbers[i]) {
+			return nil, staticReply("-ERR One or more scores can't be converted into double\r\n")
+		}
+	}
+	if all.weights != nil {
+		sort.Stable(all)
+	} else {
+		sort.Sort(all) // Elements that compare equal are identical.
+	}
+	return values, nil
+}
+
+// replySort answers with the elements, or what is asked for in their place, or stores that as a list.
+func (c *call) replySort(s *sortOptions, values [][]byte) error {
+	if s.gets != nil {
+		if err := c.fetch(s.gets, values); err != nil {
+			return err
+		}
+		if err := c.reserve((sliceCost + replyCopies*len("$-1\r\n")) * len(values) * len(s.gets)); err != nil {
+			return err
+		}
+		all := make([][]byte, 0, len(values)*len(s.gets))
+		for _, v := range values {
+			for _, pattern := range s.gets {
+				got, err := c.derived(pattern, v)
+				if err != nil {
+					return err
+				}
+				all = append(all, got)
+			}
+		}
+		values = all
+	}
+	if c.outcome = wire.OK; s.store == nil {
+		c.array(len(values))
+		for _, v := range values {
+			if v == nil {
+				c.null()
+			} else {
+				c.bulk(v)
+			}
+		}
+		return nil
+	}
+	c.number(int64(len(values)))
+	if len(values) == 0 {
+		return c.put(s.store, nil)
+	}
+	size := 1
+	for _, v := range values {
+		if size += 1 + len(v); size > c.s.cfg.MaxValue {
+			return tooLarge
+		}
+	}
+	size += size / 128 // for lengths of several bytes
+	if err := c.reserve(size); err != nil {
+		return err
+	}
+	value := make([]byte, 0, size)
+	for _, v := range values {
+		value = collection.Append(value, v)
+	}
+	return c.put(s.store, &wire.Record{Type: wire.TypeList, Value: value})
+}

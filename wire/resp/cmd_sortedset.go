@@ -1,0 +1,195 @@
+package resp
+
+import (
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/distcache/distcache/wire"
+)
+
+// sortedSetCommands are the commands for sorted sets.
+func sortedSetCommands() []*command {
+	const kind = wire.TypeSortedSet
+	return []*command{
+		{name: "zscore", arity: 3, keys: oneKey, do: on(wire.TypeSortedSet, (*call).lookupOne)},
+		{name: "zmscore", arity: -3, keys: oneKey, do: on(wire.TypeSortedSet, (*call).lookupMany)},
+		{name: "zcard", arity: 2, keys: oneKey, do: on(kind, (*call).length)},
+		{name: "zrank", arity: 3, keys: oneKey, do: on(wire.TypeSortedSet, (*call).zrank)},
+		{name: "zrevrank", arity: 3, keys: oneKey, do: on(wire.TypeSortedSet, (*call).zrank)},
+		{name: "zcount", arity: 4, keys: oneKey, do: (*call).zcount},
+		{name: "zlexcount", arity: 4, keys: oneKey, do: (*call).zcount},
+		{name: "zrandmember", arity: -2, keys: oneKey, amplifies: true,
+			do: func(c *call) error { return c.random(kind, "WITHSCORES") }},
+		{name: "zscan", arity: -3, keys: oneKey, do: func(c *call) error { return c.scanCollection(kind) }},
+
+		{name: "zadd", arity: -4, keys: oneKey, writes: true, do: (*call).zadd},
+		{name: "zincrby", arity: 4, keys: oneKey, writes: true, do: (*call).zadd},
+		{name: "zrem", arity: -3, keys: oneKey, writes: true, frees: true, do: on(kind, (*call).remove)},
+		{name: "zpopmin", arity: -2, keys: oneKey, writes: true, frees: true, do: (*call).zpop},
+		{name: "zpopmax", arity: -2, keys: oneKey, writes: true, frees: true, do: (*call).zpop},
+		{name: "zmpop", arity: -4, keys: noKeys, moreKeys: numKeysAt(1), writes: true, frees: true, do: (*call).zmpop},
+
+		{name: "bzpopmin", arity: -3, keys: allButLast, writes: true, blocks: timeoutLast, do: blocking((*call).popFirst)},
+		{name: "bzpopmax", arity: -3, keys: allButLast, writes: true, blocks: timeoutLast, do: blocking((*call).popFirst)},
+		{name: "bzmpop", arity: -5, keys: noKeys, moreKeys: numKeysAt(2), writes: true, blocks: timeoutFirst,
+			do: blocking(func(c *call) error { return c.popMany(kind, 2, "MIN", "MAX") })},
+
+		// Those that follow are in ranges.go.
+		{name: "zrange", arity: -4, keys: oneKey, do: (*call).zrange},
+		{name: "zrevrange", arity: -4, keys: oneKey, do: (*call).zrange},
+		{name: "zrangebyscore", arity: -4, keys: oneKey, do: (*call).zrange},
+		{name: "zrevrangebyscore", arity: -4, keys: oneKey, do: (*call).zrange},
+		{name: "zrangebylex", arity: -4, keys: oneKey, do: (*call).zrange},
+		{name: "zrevrangebylex", arity: -4, keys: oneKey, do: (*call).zrange},
+		{name: "zrangestore", arity: -5, keys: twoKeys, writes: true, do: (*call).zrange},
+		{name: "zremrangebyrank", arity: 4, keys: oneKey, writes: true, frees: true, do: (*call).zremRange},
+		{name: "zremrangebyscore", arity: 4, keys: oneKey, writes: true, frees: true, do: (*call).zremRange},
+		{name: "zremrangebylex", arity: 4, keys: oneKey, writes: true, frees: true, do: (*call).zremRange},
+
+		// And these in combine.go.
+		{name: "zunion", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), do: (*call).combineSorted},
+		{name: "zinter", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), do: (*call).combineSorted},
+		{name: "zdiff", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), do: (*call).combineSorted},
+		{name: "zintercard", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), do: (*call).combineSorted},
+		{name: "zunionstore", arity: -4, keys: oneKey, moreKeys: numKeysAt(2), writes: true, do: (*call).combineSorted},
+		{name: "zinterstore", arity: -4, keys: oneKey, moreKeys: numKeysAt(2), writes: true, do: (*call).combineSorted},
+		{name: "zdiffstore", arity: -4, keys: oneKey, moreKeys: numKeysAt(2), writes: true, do: (*call).combineSorted},
+	}
+}
+
+// double reads a number that need not be whole.
+func parseFloat(arg []byte) (f float64, isNumber bool) {
+	f, err := strconv.ParseFloat(string(arg), 64)
+	return f, err == nil && !math.IsNaN(f)
+}
+
+// zrank carries out ZRANK and ZREVRANK KEY MEMBER.
+func (c *call) zrank(h *openCollection) error {
+	_, i, found := h.Find(c.args[2])
+	switch {
+	case !found:
+		c.null()
+	case c.is("zrank"):
+		c.number(int64(i))
+	default:
+		c.number(int64(h.Len() - 1 - i))
+	}
+	return nil
+}
+
+// A zaddOption is one of ZADD.
+type zaddOption uint8
+
+const (
+	onlyNew zaddOption = 1 << iota
+	onlyExisting
+	onlyGreater
+	onlyLess
+	countChanged
+	increment
+)
+
+var zaddOptions = map[string]zaddOption{"NX": onlyNew, "XX": onlyExisting, "GT": onlyGreater, "LT": onlyLess,
+	"CH": countChanged, "INCR": increment}
+
+// zaddArguments takes the options off the arguments of ZADD. What remains are scores, each with a member behind it.
+func (c *call) zaddArguments() (options zaddOption, scores []float64, members [][]byte, err error) {
+	args := c.args[2:]
+	if c.is("zincrby") {
+		options = increment
+	}
+	for ; len(args) > 0; args = args[1:] {
+		o := zaddOptions[strings.ToUpper(string(args[0]))]
+		if o == 0 {
+			break
+		}
+		options |= o
+	}
+	has := func(all zaddOption) bool { return options&all == all }
+	switch {
+	case len(args) == 0 || len(args)%2 != 0:
+		err = syntaxError
+	case has(onlyNew | onlyExisting):
+		err = staticReply("-ERR XX and NX options at the same time are not compatible\r\n")
+	case has(onlyGreater | onlyNew), has(onlyLess | onlyNew), has(onlyGreater | onlyLess):
+		err = staticReply("-ERR GT, LT, and/or NX options at the same time are not compatible\r\n")
+	case has(increment) && len(args) > 2:
+		err = staticReply("-ERR INCR option supports a single increment-element pair\r\n")
+	}
+	if err != nil {
+		return 0, nil, nil, err
+	}
+	for _, arg := range everyNth(args, 2) {
+		score, isNumber := parseFloat(arg)
+		if !isNumber {
+			return 0, nil, nil, notFloat
+		}
+		scores = append(scores, score)
+	}
+	return options, scores, everyNth(args[1:], 2), nil
+}
+
+// zadd carries out ZADD KEY [NX | XX] [GT | LT] [CH] [INCR] SCORE MEMBER [SCORE MEMBER]..., and ZINCRBY KEY BY MEMBER.
+func (c *call) zadd() error {
+	options, scores, members, err := c.zaddArguments()
+	if err != nil {
+		return err
+	}
+	h, err := c.open(c.args[1], wire.TypeSortedSet)
+	if err != nil {
+		return err
+	}
+	added, changed, done := int64(0), int64(0), false
+	slots := h.Slots(members)
+	for i, s := range slots.Each {
+		score := scores[i]
+		if s.Has && options&increment != 0 {
+			if score += s.Score; math.IsNaN(score) {
+				return staticReply("-ERR resulting score is not a number (NaN)\r\n")
+			}
+		}
+		switch {
+		case s.Has && (options&onlyNew != 0 || options&onlyGreater != 0 && score <= s.Score ||
+			options&onlyLess != 0 && score >= s.Score), !s.Has && options&onlyExisting != 0:
+			continue
+		case !s.Has:
+			added++
+		case score != s.Score:
+			changed++
+		}
+		s.Has, s.Score, done = true, score, true
+	}
+	switch {
+	case options&increment != 0 && done:
+		c.float(slots.Each[0].Score)
+	case options&increment != 0:
+		c.null()
+	case options&countChanged != 0:
+		c.number(added + changed)
+	default:
+		c.number(added)
+	}
+	if added+changed == 0 {
+		return nil
+	}
+	return c.storeCollection(h, slots.Value())
+}
+
+// zpop carries out ZPOPMIN and ZPOPMAX KEY [COUNT].
+func (c *call) zpop() error {
+	n, err := c.popCount()
+	if err != nil {
+		return err
+	}
+	h, err := c.open(c.args[1], wire.TypeSortedSet)
+	if err != nil {
+		return err
+	}
+	all, err := c.pop(h, n, c.is("zpopmax"))
+	c.elements(wire.TypeSortedSet, all, true, c.resp3 && len(c.args) == 3)
+	return err
+}
+
+// zmpop carries out ZMPOP NUMBER KEY... MIN | MAX [COUNT COUNT].
+func (c *call) zmpop() error { return c.popMany(wire.TypeSortedSet, 1, "MIN", "MAX") }

@@ -1,0 +1,100 @@
+package resp
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/wire"
+)
+
+// combineSorted carries out ZUNION, ZINTER and ZDIFF NUMBER KEY... [WEIGHTS WEIGHT...] [AGGREGATE SUM | MIN | MAX]
+// [WITHSCORES], ZINTERCARD with [LIMIT MOST], and those that store what they find: TARGET NUMBER KEY... Sets that are
+// not sorted will do too.
+func (c *call) combineSorted() error {
+	name, at := c.command.name, 1
+	if c.command.writes {
+		at = 2
+	}
+	n, isNumber := integer(c.args[at])
+	keys := c.args[at+1:]
+	switch {
+	case !isNumber:
+		return notInteger
+	case n < 1:
+		return staticReply("-ERR at least 1 input key is needed for '" + name + "' command\r\n")
+	case n > int64(len(keys)):
+		return syntaxError
+	}
+	keys, rest := keys[:n], keys[n:]
+	sets, err := c.sources(keys, wire.TypeSortedSet, wire.TypeSet)
+	if err != nil {
+		return err
+	}
+	if name == "zintercard" {
+		limit, err := parseLimit(rest)
+		if err != nil {
+			return err
+		}
+		c.number(int64(len(collection.Intersect(sets, collection.Sum, limit))))
+		return nil
+	}
+	aggregate, scores, err := c.combineOptions(sets, rest)
+	if err != nil {
+		return err
+	}
+	all := combined(name, sets, aggregate)
+	if c.command.writes {
+		return c.replace(c.args[1], wire.TypeSortedSet, all)
+	}
+	slices.SortFunc(all, collection.Compare)
+	c.elements(wire.TypeSortedSet, all, scores, c.resp3)
+	return nil
+}
+
+// combined is what a command makes of sets whose name says so, such as SUNION and ZUNIONSTORE.
+func combined(name string, sets []collection.Source, aggregate func(a, b float64) float64) []collection.Element {
+	switch {
+	case strings.Contains(name, "union"):
+		return collection.Union(sets, aggregate)
+	case strings.Contains(name, "inter"):
+		return collection.Intersect(sets, aggregate, 0)
+	}
+	return collection.Subtract(sets)
+}
+
+// combineOptions reads what follows the keys, and sets the weights of the sets.
+func (c *call) combineOptions(sets []collection.Source, rest [][]byte) (aggregate func(a, b float64) float64,
+	scores bool, err error) {
+	aggregate = collection.Sum
+	differs := strings.HasPrefix(c.command.name, "zdiff")
+	for len(rest) > 0 {
+		switch {
+		case is(rest[0], "WEIGHTS") && !differs && len(rest) > len(sets):
+			for i := range sets {
+				var isNumber bool
+				if sets[i].Weight, isNumber = parseFloat(rest[1+i]); !isNumber {
+					return nil, false, staticReply("-ERR weight value is not a float\r\n")
+				}
+			}
+			rest = rest[len(sets):]
+		case is(rest[0], "AGGREGATE") && !differs && len(rest) > 1:
+			switch rest = rest[1:]; {
+			case is(rest[0], "SUM"):
+				aggregate = collection.Sum
+			case is(rest[0], "MIN"):
+				aggregate = func(a, b float64) float64 { return min(a, b) }
+			case is(rest[0], "MAX"):
+				aggregate = func(a, b float64) float64 { return max(a, b) }
+			default:
+				return nil, false, syntaxError
+			}
+		case is(rest[0], "WITHSCORES") && !c.command.writes:
+			scores = true
+		default:
+			return nil, false, syntaxError
+		}
+		rest = rest[1:]
+	}
+	return aggregate, scores, nil
+}

@@ -1,0 +1,473 @@
+package resp
+
+import (
+	"bytes"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/wire"
+)
+
+// streamCommands are the commands for streams.
+func streamCommands() []*command {
+	return []*command{
+		{name: "xlen", arity: 2, keys: oneKey, do: (*call).xlen},
+		{name: "xrange", arity: -4, keys: oneKey, do: (*call).xrange},
+		{name: "xrevrange", arity: -4, keys: oneKey, do: (*call).xrange},
+		{name: "xadd", arity: -5, keys: oneKey, writes: true, do: (*call).xadd},
+		{name: "xdel", arity: -3, keys: oneKey, writes: true, frees: true, do: (*call).xdel},
+		{name: "xtrim", arity: -4, keys: oneKey, writes: true, frees: true, do: (*call).xtrim},
+		{name: "xsetid", arity: -3, keys: oneKey, writes: true, do: (*call).xsetid},
+
+		// Those that follow are in streamread.go.
+		{name: "xread", arity: -4, keys: noKeys, moreKeys: readKeys, blocks: blockOption, do: (*call).xread},
+		{name: "xreadgroup", arity: -7, keys: noKeys, moreKeys: readKeys, blocks: blockOption, writes: true, frees: true,
+			do: (*call).xread},
+
+		// And these in streamgroup.go, streamclaim.go and streaminfo.go.
+		{name: "xgroup", arity: -2, subcommands: xgroupSubcommands},
+		{name: "xack", arity: -4, keys: oneKey, writes: true, frees: true, do: (*call).xack},
+		{name: "xpending", arity: -3, keys: oneKey, do: (*call).xpending},
+		{name: "xclaim", arity: -6, keys: oneKey, writes: true, frees: true, do: (*call).xclaim},
+		{name: "xautoclaim", arity: -6, keys: oneKey, writes: true, frees: true, do: (*call).xautoclaim},
+		{name: "xinfo", arity: -2, subcommands: xinfoSubcommands},
+	}
+}
+
+// A openStream is the stream that a key has: a new one if there is no such record.
+type openStream struct {
+	*collection.Stream
+	key []byte
+	old *wire.Record
+
+	delivered bool // XREADGROUP has changed the stream
+}
+
+// stream finds a stream.
+func (c *call) stream(key []byte) (*openStream, error) {
+	r, err := c.get(key, wire.TypeStream)
+	if err != nil {
+		return nil, err
+	}
+	const groupsFactor = 12 // for the decoded groups, and the lists that commands make of their pending entries
+	if err := c.reserve(groupsFactor * collection.GroupsSize(valueOf(r))); err != nil {
+		return nil, err
+	}
+	s, err := collection.OpenStream(valueOf(r))
+	if err != nil {
+		return nil, corruptValue
+	}
+	return &openStream{Stream: s, key: key, old: r}, nil
+}
+
+// save stores what has become of a stream. wakes tells whether that matters to those who wait for it.
+func (c *call) save(h *openStream, wakes bool) error {
+	next := wire.Record{Type: wire.TypeStream}
+	if h.old != nil {
+		next = *h.old
+	}
+	next.Value = h.Value()
+	switch size := len(next.Value); {
+	case c.command.frees && size <= wire.MaxLongValue: // consumers may use the headroom
+		next.Flags += uint32(max(0, size-len(valueOf(h.old)))) // see wire.Record
+	case !c.fitsCollection(wire.TypeStream, h.old, size):
+		return collectionFull
+	}
+	changed := len(c.changed)
+	err := c.putAnySize(h.key, &next)
+	if !wakes {
+		c.changed = c.changed[:changed]
+	}
+	return err
+}
+
+// now is the time in ms. That of a command that has waited is not when it arrived.
+func (c *call) now() int64 {
+	if c.waited {
+		return time.Now().UnixMilli()
+	}
+	return c.arrival.UnixMilli()
+}
+
+const badID = staticReply("-ERR Invalid stream ID specified as stream command argument\r\n")
+
+// parseID reads an ID, TIME or TIME-NUMBER. Without a number it has the one given.
+func parseID(arg []byte, seq uint64) (id collection.ID, err error) {
+	ms, number, both := bytes.Cut(arg, []byte("-"))
+	if id.MS, err = strconv.ParseUint(string(ms), 10, 64); err != nil {
+		return id, badID
+	}
+	if id.Seq = seq; both {
+		if id.Seq, err = strconv.ParseUint(string(number), 10, 64); err != nil {
+			return id, badID
+		}
+	}
+	return id, nil
+}
+
+// parseIDs reads IDs.
+func parseIDs(args [][]byte) ([]collection.ID, error) {
+	ids := make([]collection.ID, len(args))
+	for i, arg := range args {
+		var err error
+		if ids[i], err = parseID(arg, 0); err != nil {
+			return nil, err
+		}
+	}
+	return ids, nil
+}
+
+// edge reads an ID, or - for the first one that there can be and + for the last one.
+func parseBoundID(arg []byte, seq uint64) (collection.ID, error) {
+	switch string(arg) {
+	case "-":
+		return collection.ID{}, nil
+	case "+":
+		return collection.MaxID, nil
+	}
+	return parseID(arg, seq)
+}
+
+// parseStartID reads where a range of IDs begins: behind the ID if that follows a parenthesis.
+func parseStartID(arg []byte) (collection.ID, error) {
+	if len(arg) < 2 || arg[0] != '(' {
+		return parseBoundID(arg, 0)
+	}
+	id, err := parseID(arg[1:], 0)
+	if err == nil && id == collection.MaxID {
+		err = staticReply("-ERR invalid start ID for the interval\r\n")
+	}
+	return id.Next(), err
+}
+
+// parseEndID reads where a range of IDs ends.
+func parseEndID(arg []byte) (collection.ID, error) {
+	if len(arg) < 2 || arg[0] != '(' {
+		return parseBoundID(arg, math.MaxUint64)
+	}
+	id, err := parseID(arg[1:], math.MaxUint64)
+	if err == nil && id == (collection.ID{}) {
+		err = staticReply("-ERR invalid end ID for the interval\r\n")
+	}
+	return id.Previous(), err
+}
+
+func (c *call) id(id collection.ID) { c.text(id.String()) }
+
+func (c *call) entry(e collection.Entry) {
+	c.array(2)
+	c.id(e.ID)
+	c.array(e.Len)
+	for text := range e.Texts() {
+		c.bulk(text)
+	}
+}
+
+func (c *call) entries(all []collection.Entry) {
+	c.array(len(all))
+	for _, e := range all {
+		c.entry(e)
+	}
+}
+
+func (c *call) xlen() error {
+	s, err := c.stream(c.args[1])
+	if err != nil {
+		return err
+	}
+	c.number(int64(s.Len()))
+	return nil
+}
+
+// xrange carries out XRANGE KEY FROM TO [COUNT COUNT], and XREVRANGE KEY TO FROM [COUNT COUNT].
+func (c *call) xrange() error {
+	first, last := c.args[2], c.args[3]
+	if c.is("xrevrange") {
+		first, last = last, first
+	}
+	from, err := parseStartID(first)
+	if err != nil {
+		return err
+	}
+	to, err := parseEndID(last)
+	if err != nil {
+		return err
+	}
+	count, none := int64(0), false
+	for rest := c.args[4:]; len(rest) > 0; rest = rest[2:] {
+		if len(rest) < 2 || !is(rest[0], "COUNT") {
+			return syntaxError
+		}
+		var isNumber bool
+		if count, isNumber = integer(rest[1]); !isNumber {
+			return notInteger
+		}
+		none = count <= 0
+	}
+	s, err := c.stream(c.args[1])
+	switch {
+	case err != nil:
+		return err
+	case none && s.old != nil:
+		c.nullArray()
+	default:
+		if err := c.reserveEntries(s, count); err != nil {
+			return err
+		}
+		c.entries(s.Range(from, to, count, c.is("xrevrange")))
+	}
+	return nil
+}
+
+// A trimming says which of a stream's first entries are to go. XADD and XTRIM have the same options for that:
+// [MAXLEN | MINID [= | ~] BOUND [LIMIT COUNT]].
+type trimOptions struct {
+	by          string // the bound's name; empty: none
+	length      int64
+	minID       collection.ID
+	approximate bool
+	limited     bool
+	limit       int64
+
+	noMkStream bool // XADD has NOMKSTREAM: it makes no new stream
+}
+
+// trimming reads the options of XADD, behind which there is an ID, or of XTRIM.
+func (c *call) parseTrim(args [][]byte) (t trimOptions, rest [][]byte, err error) {
+	add := c.is("xadd")
+	for ; len(args) > 0 && err == nil; args = args[1:] {
+		switch more := len(args) > 1; {
+		case more && (is(args[0], "MAXLEN") || is(args[0], "MINID")):
+			if t.by != "" {
+				return t, nil, errorReply("syntax error, MAXLEN and MINID options at the same time are not compatible")
+			}
+			t.by = strings.ToUpper(string(args[0]))
+			args = args[1:]
+			if how := string(args[0]); len(args) > 1 && (how == "~" || how == "=") {
+				t.approximate, args = how == "~", args[1:]
+			}
+			if t.by == "MINID" {
+				t.minID, err = parseID(args[0], 0)
+			} else {
+				t.length, err = notNegative(args[0], "MAXLEN")
+			}
+		case more && is(args[0], "LIMIT"):
+			args, t.limited = args[1:], true
+			t.limit, err = notNegative(args[0], "LIMIT")
+		case add && is(args[0], "NOMKSTREAM"):
+			t.noMkStream = true
+		case add:
+			return t, args, nil
+		default:
+			return t, nil, syntaxError
+		}
+	}
+	return t, args, err
+}
+
+// notNegative reads an option's value.
+func notNegative(arg []byte, option string) (int64, error) {
+	n, isNumber := integer(arg)
+	switch {
+	case !isNumber:
+		return 0, notInteger
+	case n < 0:
+		return 0, errorReply("The " + option + " argument must be >= 0.")
+	}
+	return n, nil
+}
+
+// check refuses options that have no meaning together.
+func (t *trimOptions) check() error {
+	switch {
+	case t.limit > 0 && t.by == "":
+		return errorReply("syntax error, LIMIT cannot be used without specifying a trimming strategy")
+	case t.limited && t.by != "" && !t.approximate:
+		return errorReply("syntax error, LIMIT cannot be used without the special ~ option")
+	}
+	return nil
+}
+
+// trim deletes what is to go, and says how much that was. Redis keeps entries in lots of a hundred, unless clients have
+// set another number. Where it may trim roughly, it deletes whole lots, and a hundred of them at most if there is no
+// LIMIT.
+func (c *call) trim(s *openStream, t trimOptions) (deleted int64) {
+	size := int64(s.Len())
+	switch t.by {
+	case "":
+		return 0
+	case "MAXLEN":
+		deleted = max(0, size-t.length)
+	default:
+		deleted = s.Before(t.minID)
+	}
+	if t.approximate {
+		nodeSize := c.s.streamNodeEntries()
+		if !t.limited {
+			t.limit = min(100*min(nodeSize, 10000), 1000000)
+		}
+		maxGone := deleted
+		if t.limit > 0 {
+			maxGone = min(maxGone, t.limit)
+		}
+		next := min(size, nodeSize-int64((s.Added-uint64(size))%uint64(nodeSize)))
+		for deleted = 0; next > 0 && deleted+next <= maxGone; next = min(size-deleted, nodeSize) {
+			deleted += next
+		}
+	}
+	s.Trim(deleted)
+	return deleted
+}
+
+// streamNodeEntries is how many entries Redis would keep together.
+func (s *Server) streamNodeEntries() int64 {
+	if n := s.encodings["stream-node-max-entries"].Load(); n > 0 {
+		return n
+	}
+	return math.MaxInt64
+}
+
+// xadd carries out XADD KEY [NOMKSTREAM] [MAXLEN | MINID ...] * | TIME-* | ID FIELD VALUE [FIELD VALUE]...
+func (c *call) xadd() error {
+	t, args, err := c.parseTrim(c.args[2:])
+	if err != nil {
+		return err
+	}
+	var id collection.ID
+	var timed, numbered bool // what of the ID is given
+	if len(args) > 0 && string(args[0]) != "*" {
+		ms, anyNumber := bytes.CutSuffix(args[0], []byte("-*"))
+		if id, err = parseID(ms, 0); err == nil && anyNumber && bytes.Contains(ms, []byte("-")) {
+			err = badID
+		}
+		timed, numbered = true, !anyNumber
+	}
+	if err == nil {
+		err = t.check()
+	}
+	switch {
+	case err != nil:
+		return err
+	case len(args) < 3 || len(args)%2 == 0:
+		return wrongArity("xadd")
+	case numbered && id == collection.ID{}:
+		return errorReply("The ID specified in XADD must be greater than 0-0")
+	}
+	s, err := c.stream(c.args[1])
+	switch {
+	case err != nil:
+		return err
+	case t.noMkStream && s.old == nil:
+		c.null()
+		return nil
+	case s.Last == collection.MaxID:
+		return errorReply("The stream has exhausted the last possible ID, unable to add more items")
+	case !timed:
+		if id.MS = uint64(c.now()); id.MS <= s.Last.MS {
+			id = s.Last.Next()
+		}
+	case !numbered && id.MS == s.Last.MS:
+		id = collection.ID{MS: id.MS, Seq: s.Last.Seq + 1}
+	}
+	if id.Compare(s.Last) <= 0 {
+		return errorReply("The ID specified in XADD is equal or smaller than the target stream top item")
+	}
+	s.Add(id, args[1:])
+	c.trim(s, t)
+	c.id(id)
+	return c.save(s, true)
+}
+
+func (c *call) xtrim() error {
+	t, _, err := c.parseTrim(c.args[2:])
+	if err == nil {
+		err = t.check()
+	}
+	switch {
+	case err != nil:
+		return err
+	case t.by == "":
+		return errorReply("syntax error, XTRIM must be called with a trimming strategy")
+	}
+	s, err := c.stream(c.args[1])
+	if err != nil {
+		return err
+	}
+	n := c.trim(s, t)
+	if c.number(n); n == 0 {
+		return nil
+	}
+	return c.save(s, false)
+}
+
+// xdel carries out XDEL KEY ID...
+func (c *call) xdel() error {
+	s, err := c.stream(c.args[1])
+	if err != nil {
+		return err
+	}
+	if s.old == nil { // whatever the IDs are
+		c.boolean(false)
+		return nil
+	}
+	ids, err := parseIDs(c.args[2:])
+	if err != nil {
+		return err
+	}
+	n := s.Delete(ids)
+	if c.number(int64(n)); n == 0 {
+		return nil
+	}
+	return c.save(s, false)
+}
+
+// xsetid carries out XSETID KEY LAST [ENTRIESADDED NUMBER] [MAXDELETEDID ID].
+func (c *call) xsetid() error {
+	last, err := parseID(c.args[2], 0)
+	if err != nil {
+		return err
+	}
+	added, deleted := int64(-1), collection.ID{}
+	for rest := c.args[3:]; len(rest) > 0; rest = rest[2:] {
+		switch {
+		case len(rest) > 1 && is(rest[0], "ENTRIESADDED"):
+			var isNumber bool
+			if added, isNumber = integer(rest[1]); !isNumber {
+				return notInteger
+			} else if added < 0 {
+				return errorReply("entries_added must be positive")
+			}
+		case len(rest) > 1 && is(rest[0], "MAXDELETEDID"):
+			if deleted, err = parseID(rest[1], 0); err != nil {
+				return err
+			} else if last.Compare(deleted) < 0 {
+				return errorReply("The ID specified in XSETID is smaller than the provided max_deleted_entry_id")
+			}
+		default:
+			return syntaxError
+		}
+	}
+	s, err := c.stream(c.args[1])
+	switch {
+	case err != nil:
+		return err
+	case s.old == nil:
+		return noSuchKey
+	case last.Compare(s.Top()) < 0:
+		return errorReply("The ID specified in XSETID is smaller than the target stream top item")
+	case added >= 0 && added < int64(s.Len()):
+		return errorReply("The entries_added specified in XSETID is smaller than the target stream length")
+	}
+	s.Last = last
+	if added >= 0 {
+		s.Added = uint64(added)
+	}
+	if deleted != (collection.ID{}) {
+		s.Deleted = deleted
+	}
+	c.ok()
+	return c.save(s, false)
+}

@@ -1,0 +1,215 @@
+package resp
+
+import (
+	"math"
+	"strings"
+
+	"github.com/distcache/distcache/internal/core/collection"
+)
+
+// A claim is what a consumer takes over from others of its group.
+type claim struct {
+	consumer   []byte // of the consumer
+	minIdle    int64  // ms since an entry was delivered, at least
+	delivered  int64  // what is noted for the entries
+	retryCount int64  // the same; negative: once more
+	justIDs    bool
+	force      bool // what is not pending too
+}
+
+// take makes an entry the consumer's, unless it was delivered too short a time ago.
+func (cl *claim) take(g *collection.Group, p *collection.Pending, now int64) bool {
+	if cl.minIdle > 0 && now-p.Delivered < cl.minIdle {
+		return false
+	}
+	consumer, _ := g.Consumer(cl.consumer, true)
+	consumer.Seen = now
+	p.Consumer, p.Delivered = consumer, cl.delivered
+	switch {
+	case cl.retryCount >= 0:
+		p.Times = cl.retryCount
+	case !cl.justIDs:
+		p.Times++
+	}
+	return true
+}
+
+// claimed answers with entries, or with their IDs.
+func (c *call) claimed(all []collection.Entry, justIDs bool) {
+	if !justIDs {
+		c.entries(all)
+		return
+	}
+	c.array(len(all))
+	for _, e := range all {
+		c.id(e.ID)
+	}
+}
+
+// xclaim carries out XCLAIM KEY GROUP CONSUMER IDLE ID... [IDLE MS] [TIME MS] [RETRYCOUNT NUMBER] [FORCE] [JUSTID]
+// [LASTID ID].
+func (c *call) xclaim() error {
+	s, g, err := c.groupToClaim()
+	if err != nil {
+		return err
+	}
+	now := c.now()
+	cl := claim{consumer: c.args[3], delivered: now, retryCount: -1}
+	var isNumber bool
+	if cl.minIdle, isNumber = integer(c.args[4]); !isNumber {
+		return errorReply("Invalid min-idle-time argument for XCLAIM")
+	}
+	var ids []collection.ID
+	rest := c.args[5:]
+	for ; len(rest) > 0; rest = rest[1:] {
+		id, err := parseID(rest[0], 0)
+		if err != nil {
+			break // it is an option
+		}
+		ids = append(ids, id)
+	}
+	last, err := cl.options(rest, now)
+	if err != nil {
+		return err
+	}
+	changed := last.Compare(g.Last) > 0
+	if changed {
+		g.Last = last
+	}
+	found := s.Find(ids)
+	var all []collection.Entry
+	for _, id := range ids {
+		e, there := found[id]
+		p := g.Find(id)
+		switch {
+		case !there && p != nil:
+			p.Consumer, changed = nil, true
+		case there && p == nil && cl.force:
+			consumer, _ := g.Consumer(cl.consumer, true)
+			p = g.Add(id, consumer)
+			p.Delivered, p.Times = math.MinInt64/2, 1 // however long it is to be idle
+			fallthrough
+		case there && p != nil:
+			if cl.take(g, p, now) {
+				all, changed = append(all, e), true
+			}
+		}
+	}
+	if c.claimed(all, cl.justIDs); !changed {
+		return nil
+	}
+	return c.save(s, false)
+}
+
+// options reads those of XCLAIM.
+func (cl *claim) options(rest [][]byte, now int64) (last collection.ID, err error) {
+	for ; len(rest) > 0; rest = rest[1:] {
+		isNumber := true
+		option := rest[0]
+		switch more := len(rest) > 1; {
+		case is(option, "FORCE"):
+			cl.force = true
+		case is(option, "JUSTID"):
+			cl.justIDs = true
+		case more && is(option, "IDLE"):
+			rest = rest[1:]
+			cl.delivered, isNumber = integer(rest[0])
+			cl.delivered = now - cl.delivered
+		case more && is(option, "TIME"):
+			rest = rest[1:]
+			cl.delivered, isNumber = integer(rest[0])
+		case more && is(option, "RETRYCOUNT"):
+			rest = rest[1:]
+			cl.retryCount, isNumber = integer(rest[0])
+		case more && is(option, "LASTID"):
+			rest = rest[1:]
+			if last, err = parseID(rest[0], 0); err != nil {
+				return last, err
+			}
+		default:
+			return last, errorReply("Unrecognized XCLAIM option '" + string(option) + "'")
+		}
+		if !isNumber {
+			return last, errorReply("Invalid " + strings.ToUpper(string(option)) + " option argument for XCLAIM")
+		}
+	}
+	if cl.delivered < 0 || cl.delivered > now {
+		cl.delivered = now // the client's clock may be another
+	}
+	return last, nil
+}
+
+// xautoclaim carries out XAUTOCLAIM KEY GROUP CONSUMER IDLE FROM [COUNT COUNT] [JUSTID].
+func (c *call) xautoclaim() error {
+	now := c.now()
+	cl := claim{consumer: c.args[3], delivered: now, retryCount: -1}
+	var isNumber bool
+	if cl.minIdle, isNumber = integer(c.args[4]); !isNumber {
+		return errorReply("Invalid min-idle-time argument for XAUTOCLAIM")
+	}
+	from, err := parseStartID(c.args[5])
+	if err != nil {
+		return err
+	}
+	count := int64(100)
+	for rest := c.args[6:]; len(rest) > 0; rest = rest[1:] {
+		switch {
+		case len(rest) > 1 && is(rest[0], "COUNT"):
+			rest = rest[1:]
+			if count, isNumber = integer(rest[0]); !isNumber || count < 1 || count > math.MaxInt64/16 {
+				return errorReply("COUNT must be > 0")
+			}
+		case is(rest[0], "JUSTID"):
+			cl.justIDs = true
+		default:
+			return syntaxError
+		}
+	}
+	s, g, err := c.groupToClaim()
+	if err != nil {
+		return err
+	}
+	return c.claimFrom(s, g, &cl, from, count)
+}
+
+// claimFrom claims entries from an ID on, and looks at ten times as many. It answers with where to go on, what was
+// claimed, and which entries are no longer pending since they have been deleted.
+func (c *call) claimFrom(s *openStream, g *collection.Group, cl *claim, from collection.ID, count int64) error {
+	pending := g.Pending()
+	for len(pending) > 0 && pending[0].ID.Compare(from) < 0 {
+		pending = pending[1:]
+	}
+	looked := pending[:min(int64(len(pending)), 10*count)]
+	ids := make([]collection.ID, len(looked))
+	for i := range looked {
+		ids[i] = looked[i].ID
+	}
+	found := s.Find(ids)
+	var all []collection.Entry
+	var gone []collection.ID
+	next := 0
+	for ; next < len(looked) && int64(len(all)+len(gone)) < count; next++ {
+		p := &looked[next]
+		if e, there := found[p.ID]; !there {
+			gone = append(gone, p.ID)
+			p.Consumer = nil
+		} else if cl.take(g, p, c.now()) {
+			all = append(all, e)
+		}
+	}
+	c.array(3)
+	if next < len(pending) {
+		c.id(pending[next].ID)
+	} else {
+		c.id(collection.ID{})
+	}
+	c.claimed(all, cl.justIDs)
+	c.array(len(gone))
+	for _, id := range gone {
+		c.id(id)
+	}
+	if len(all)+len(gone) == 0 {
+		return nil
+	}
+	return c.save(s, false)
+}

@@ -1,0 +1,329 @@
+package resp
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/distcache/distcache/internal/core/collection"
+)
+
+// xgroupSubcommands are the parts of XGROUP.
+var xgroupSubcommands = newSubcommands("xgroup",
+	&command{name: "create", arity: -5, keys: subcommandKey, writes: true, do: (*call).createGroup},
+	&command{name: "setid", arity: -5, keys: subcommandKey, writes: true, frees: true, do: (*call).setGroupID},
+	&command{name: "destroy", arity: 4, keys: subcommandKey, writes: true, frees: true, do: (*call).destroyGroup},
+	&command{name: "createconsumer", arity: 5, keys: subcommandKey, writes: true, do: (*call).createConsumer},
+	&command{name: "delconsumer", arity: 5, keys: subcommandKey, writes: true, frees: true, do: (*call).deleteConsumer},
+	helpSubcommand("XGROUP",
+		"CREATE <key> <groupname> <id|$> [option]",
+		"    Create a new consumer group. Options are:",
+		"    * MKSTREAM",
+		"      Create the empty stream if it does not exist.",
+		"    * ENTRIESREAD entries_read",
+		"      Set the group's entries_read counter (internal use).",
+		"CREATECONSUMER <key> <groupname> <consumer>",
+		"    Create a new consumer in the specified group.",
+		"DELCONSUMER <key> <groupname> <consumer>",
+		"    Remove the specified consumer.",
+		"DESTROY <key> <groupname>",
+		"    Remove the specified group.",
+		"SETID <key> <groupname> <id|$> [ENTRIESREAD entries_read]",
+		"    Set the current group ID and entries_read counter."))
+
+// help is the part HELP of a command.
+func helpSubcommand(of string, lines ...string) *command {
+	all := appendHeader(nil, '*', len(lines)+3)
+	all = fmt.Appendf(all, "+%s <subcommand> [<arg> [value] [opt] ...]. Subcommands are:\r\n", of)
+	for _, line := range append(lines, "HELP", "    Prints this help.") {
+		all = fmt.Appendf(all, "+%s\r\n", line)
+	}
+	return &command{name: "help", arity: 2, run: func(*clientConn, [][]byte) staticReply { return staticReply(all) }}
+}
+
+// badSubcommand refuses the arguments of a command's part.
+func badSubcommand(args [][]byte) staticReply {
+	return errorReply(fmt.Sprintf("unknown subcommand or wrong number of arguments for '%.128s'. Try %s HELP.",
+		args[1], strings.ToUpper(string(args[0]))))
+}
+
+// entriesRead reads [ENTRIESREAD NUMBER] and, for a new group, [MKSTREAM].
+func (c *call) entriesRead() (read int64, makes bool, err error) {
+	read = collection.Unknown
+	for rest := c.args[5:]; len(rest) > 0; rest = rest[1:] {
+		switch {
+		case c.is("xgroup|create") && is(rest[0], "MKSTREAM"):
+			makes = true
+		case is(rest[0], "ENTRIESREAD") && len(rest) > 1:
+			rest = rest[1:]
+			var isNumber bool
+			if read, isNumber = integer(rest[0]); !isNumber {
+				return 0, false, notInteger
+			} else if read < collection.Unknown {
+				return 0, false, errorReply("value for ENTRIESREAD must be positive or -1")
+			}
+		default:
+			return 0, false, badSubcommand(c.args)
+		}
+	}
+	return read, makes, nil
+}
+
+// streamOfGroup finds the stream that XGROUP is about.
+func (c *call) streamOfGroup() (*openStream, error) {
+	s, err := c.stream(c.args[2])
+	if err == nil && s.old == nil {
+		err = errorReply("The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the " +
+			"MKSTREAM option to create an empty stream automatically.")
+	}
+	return s, err
+}
+
+// groupOf finds the group that a part of XGROUP or XINFO is about.
+func (c *call) groupOf(s *openStream) (*collection.Group, error) {
+	if g := s.Group(c.args[3]); g != nil {
+		return g, nil
+	}
+	return nil, codedError("NOGROUP", fmt.Sprintf("No such consumer group '%s' for key name '%s'", c.args[3], c.args[2]))
+}
+
+// streamAndGroup finds both for a part of XGROUP.
+func (c *call) streamAndGroup() (*openStream, *collection.Group, error) {
+	s, err := c.streamOfGroup()
+	if err != nil {
+		return nil, nil, err
+	}
+	g, err := c.groupOf(s)
+	return s, g, err
+}
+
+// createGroup carries out XGROUP CREATE KEY GROUP ID | $ [MKSTREAM] [ENTRIESREAD NUMBER].
+func (c *call) createGroup() error {
+	read, makes, err := c.entriesRead()
+	if err != nil {
+		return err
+	}
+	s, err := c.stream(c.args[2])
+	if err == nil && !makes {
+		s, err = c.streamOfGroup()
+	}
+	if err != nil {
+		return err
+	}
+	g := &collection.Group{Name: c.args[3], Last: s.Last, Read: read}
+	if string(c.args[4]) != "$" {
+		if g.Last, err = parseID(c.args[4], 0); err != nil {
+			return err
+		}
+	}
+	if s.Group(g.Name) != nil {
+		return codedError("BUSYGROUP", "Consumer Group name already exists")
+	}
+	s.AddGroup(g)
+	c.ok()
+	return c.save(s, false)
+}
+
+// setGroupID carries out XGROUP SETID KEY GROUP ID | $ [ENTRIESREAD NUMBER].
+func (c *call) setGroupID() error {
+	read, _, err := c.entriesRead()
+	if err != nil {
+		return err
+	}
+	s, g, err := c.streamAndGroup()
+	switch {
+	case err != nil:
+		return err
+	case len(c.args) > 7:
+		return badSubcommand(c.args)
+	}
+	last := s.Last
+	if string(c.args[4]) != "$" {
+		if last, err = parseBoundID(c.args[4], 0); err != nil {
+			return err
+		}
+	}
+	g.Last, g.Read = last, read
+	c.ok()
+	return c.save(s, false)
+}
+
+func (c *call) destroyGroup() error {
+	s, err := c.streamOfGroup()
+	if err != nil {
+		return err
+	}
+	g := s.Group(c.args[3])
+	if c.boolean(g != nil); g == nil {
+		return nil
+	}
+	s.DeleteGroup(g)
+	return c.save(s, true)
+}
+
+func (c *call) createConsumer() error {
+	s, g, err := c.streamAndGroup()
+	if err != nil {
+		return err
+	}
+	consumer, added := g.Consumer(c.args[4], true)
+	if c.boolean(added); !added {
+		return nil
+	}
+	consumer.Seen = c.now()
+	return c.save(s, false)
+}
+
+func (c *call) deleteConsumer() error {
+	s, g, err := c.streamAndGroup()
+	if err != nil {
+		return err
+	}
+	consumer, _ := g.Consumer(c.args[4], false)
+	if consumer == nil {
+		c.boolean(false)
+		return nil
+	}
+	c.number(int64(g.DeleteConsumer(consumer)))
+	return c.save(s, false)
+}
+
+// xack carries out XACK KEY GROUP ID...
+func (c *call) xack() error {
+	s, err := c.stream(c.args[1])
+	if err != nil {
+		return err
+	}
+	g := s.Group(c.args[2])
+	if g == nil { // whatever the IDs are
+		c.boolean(false)
+		return nil
+	}
+	ids, err := parseIDs(c.args[3:])
+	if err != nil {
+		return err
+	}
+	n := int64(0)
+	for _, id := range ids {
+		if p := g.Find(id); p != nil {
+			p.Consumer = nil
+			n++
+		}
+	}
+	if c.number(n); n == 0 {
+		return nil
+	}
+	return c.save(s, false)
+}
+
+// groupToClaim finds the stream and the group that XPENDING, XCLAIM and XAUTOCLAIM are about.
+func (c *call) groupToClaim() (*openStream, *collection.Group, error) {
+	s, err := c.stream(c.args[1])
+	if err != nil {
+		return nil, nil, err
+	}
+	g := s.Group(c.args[2])
+	if g == nil {
+		err = codedError("NOGROUP", fmt.Sprintf("No such key '%s' or consumer group '%s'", c.args[1], c.args[2]))
+	}
+	return s, g, err
+}
+
+// xpending carries out XPENDING KEY GROUP [[IDLE MS] FROM TO COUNT [CONSUMER]].
+func (c *call) xpending() error {
+	args := c.args[3:]
+	if len(args) == 0 {
+		return c.pendingSummary()
+	}
+	idle, isNumber := int64(0), true
+	if len(args) < 3 || len(args) > 6 {
+		return syntaxError
+	}
+	if is(args[0], "IDLE") {
+		if idle, isNumber = integer(args[1]); !isNumber {
+			return notInteger
+		}
+		if args = args[2:]; len(args) < 3 {
+			return syntaxError
+		}
+	}
+	count, isNumber := integer(args[2])
+	if !isNumber {
+		return notInteger
+	}
+	from, err := parseStartID(args[0])
+	if err != nil {
+		return err
+	}
+	to, err := parseEndID(args[1])
+	if err != nil {
+		return err
+	}
+	_, g, err := c.groupToClaim()
+	if err != nil {
+		return err
+	}
+	var only *collection.Consumer
+	if len(args) > 3 {
+		if only, _ = g.Consumer(args[3], false); only == nil {
+			c.array(0)
+			return nil
+		}
+	}
+	var all []collection.Pending
+	for _, p := range g.Pending() {
+		if int64(len(all)) >= count || p.ID.Compare(to) > 0 {
+			break
+		}
+		if p.ID.Compare(from) >= 0 && (only == nil || p.Consumer == only) &&
+			(idle == 0 || c.now()-p.Delivered >= idle) {
+			all = append(all, p)
+		}
+	}
+	c.array(len(all))
+	for _, p := range all {
+		c.array(4)
+		c.id(p.ID)
+		c.bulk(p.Consumer.Name)
+		c.number(max(0, c.now()-p.Delivered))
+		c.number(p.Times)
+	}
+	return nil
+}
+
+// pendingSummary answers how much is pending, from which ID to which, and for whom.
+func (c *call) pendingSummary() error {
+	_, g, err := c.groupToClaim()
+	if err != nil {
+		return err
+	}
+	all := g.Pending()
+	c.array(4)
+	if c.number(int64(len(all))); len(all) == 0 {
+		c.null()
+		c.null()
+		c.nullArray()
+		return nil
+	}
+	c.id(all[0].ID)
+	c.id(all[len(all)-1].ID)
+	counts := countPending(all)
+	c.array(len(counts))
+	for _, consumer := range g.Consumers {
+		if n := counts[consumer]; n > 0 {
+			c.array(2)
+			c.bulk(consumer.Name)
+			c.text(strconv.Itoa(n))
+		}
+	}
+	return nil
+}
+
+// countPending counts what is pending for each consumer that has something.
+func countPending(all []collection.Pending) map[*collection.Consumer]int {
+	counts := make(map[*collection.Consumer]int)
+	for _, p := range all {
+		counts[p.Consumer]++
+	}
+	return counts
+}

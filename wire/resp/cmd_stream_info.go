@@ -1,0 +1,201 @@
+package resp
+
+import "github.com/distcache/distcache/internal/core/collection"
+
+// xinfoSubcommands are the parts of XINFO.
+var xinfoSubcommands = newSubcommands("xinfo",
+	&command{name: "stream", arity: -3, keys: subcommandKey, do: (*call).streamInfo},
+	&command{name: "groups", arity: 3, keys: subcommandKey, do: (*call).groupsInfo},
+	&command{name: "consumers", arity: 4, keys: subcommandKey, do: (*call).consumersInfo},
+	helpSubcommand("XINFO",
+		"CONSUMERS <key> <groupname>",
+		"    Show consumers of <groupname>.",
+		"GROUPS <key>",
+		"    Show the stream consumer groups.",
+		"STREAM <key> [FULL [COUNT <count>]",
+		"    Show information about the stream."))
+
+// streamForInfo finds the stream that XINFO is about.
+func (c *call) streamForInfo() (*openStream, error) {
+	s, err := c.stream(c.args[2])
+	if err == nil && s.old == nil {
+		err = noSuchKey
+	}
+	return s, err
+}
+
+// These append a name and its value.
+
+func (c *call) field(name string, n int64) {
+	c.text(name)
+	c.number(n)
+}
+
+func (c *call) idField(name string, id collection.ID) {
+	c.text(name)
+	c.id(id)
+}
+
+// maybe appends null for what is not known.
+func (c *call) optionalField(name string, n int64, known bool) {
+	if c.text(name); known {
+		c.number(n)
+	} else {
+		c.null()
+	}
+}
+
+// streamInfo carries out XINFO STREAM KEY [FULL [COUNT COUNT]].
+func (c *call) streamInfo() error {
+	s, err := c.streamForInfo()
+	if err != nil {
+		return err
+	}
+	options, count := c.args[3:], int64(10)
+	switch {
+	case len(options) == 0:
+	case len(options) == 2, len(options) > 3, !is(options[0], "FULL"), len(options) == 3 && !is(options[1], "COUNT"):
+		return badSubcommand(c.args)
+	case len(options) == 3:
+		var isNumber bool
+		if count, isNumber = integer(options[2]); !isNumber {
+			return notInteger
+		} else if count < 0 {
+			count = 10
+		}
+	}
+	if len(options) > 0 {
+		c.mapHeader(9)
+	} else {
+		c.mapHeader(10)
+	}
+	nodes := int64(0) // in which Redis would have the entries
+	if n := int64(s.Len()); n > 0 {
+		nodes = 1 + (n-1)/c.s.streamNodeEntries()
+	}
+	c.field("length", int64(s.Len()))
+	c.field("radix-tree-keys", nodes)
+	c.field("radix-tree-nodes", nodes+1)
+	c.idField("last-generated-id", s.Last)
+	c.idField("max-deleted-entry-id", s.Deleted)
+	c.field("entries-added", int64(s.Added))
+	c.idField("recorded-first-entry-id", s.First())
+	if len(options) > 0 {
+		c.text("entries")
+		if err := c.reserveEntries(s, count); err != nil {
+			return err
+		}
+		c.entries(s.Range(collection.ID{}, collection.MaxID, count, false))
+		c.text("groups")
+		c.array(len(s.Groups))
+		for _, g := range s.Groups {
+			c.fullGroup(s, g, count)
+		}
+		return nil
+	}
+	c.field("groups", int64(len(s.Groups)))
+	for _, name := range []string{"first-entry", "last-entry"} {
+		c.text(name)
+		if all := s.Range(collection.ID{}, collection.MaxID, 1, name == "last-entry"); len(all) > 0 {
+			c.entry(all[0])
+		} else {
+			c.null()
+		}
+	}
+	return nil
+}
+
+// position tells how far a group has read.
+func (c *call) position(s *openStream, g *collection.Group) {
+	c.idField("last-delivered-id", g.Last)
+	c.optionalField("entries-read", g.Read, g.Read != collection.Unknown)
+	lag, known := s.Lag(g)
+	c.optionalField("lag", lag, known)
+}
+
+// fullGroup tells all of a group, with so many of the entries pending for it, and for each consumer; 0: all.
+func (c *call) fullGroup(s *openStream, g *collection.Group, count int64) {
+	pending := g.Pending()
+	each := make(map[*collection.Consumer][]collection.Pending)
+	for _, p := range pending {
+		if count == 0 || int64(len(each[p.Consumer])) < count {
+			each[p.Consumer] = append(each[p.Consumer], p)
+		}
+	}
+	counts := countPending(pending)
+	c.mapHeader(7)
+	c.text("name")
+	c.bulk(g.Name)
+	c.position(s, g)
+	c.field("pel-count", int64(len(pending)))
+	if count > 0 {
+		pending = pending[:min(int64(len(pending)), count)]
+	}
+	c.pending(pending, true)
+	c.text("consumers")
+	c.array(len(g.Consumers))
+	for _, consumer := range g.Consumers {
+		c.mapHeader(4)
+		c.text("name")
+		c.bulk(consumer.Name)
+		c.field("seen-time", consumer.Seen)
+		c.field("pel-count", int64(counts[consumer]))
+		c.pending(each[consumer], false)
+	}
+}
+
+// pending tells of entries, and for whom they are pending if that is wanted.
+func (c *call) pending(all []collection.Pending, whose bool) {
+	c.text("pending")
+	c.array(len(all))
+	for _, p := range all {
+		if whose {
+			c.array(4)
+			c.id(p.ID)
+			c.bulk(p.Consumer.Name)
+		} else {
+			c.array(3)
+			c.id(p.ID)
+		}
+		c.number(p.Delivered)
+		c.number(p.Times)
+	}
+}
+
+func (c *call) groupsInfo() error {
+	s, err := c.streamForInfo()
+	if err != nil {
+		return err
+	}
+	c.array(len(s.Groups))
+	for _, g := range s.Groups {
+		c.mapHeader(6)
+		c.text("name")
+		c.bulk(g.Name)
+		c.field("consumers", int64(len(g.Consumers)))
+		c.field("pending", int64(len(g.Pending())))
+		c.position(s, g)
+	}
+	return nil
+}
+
+func (c *call) consumersInfo() error {
+	s, err := c.streamForInfo()
+	if err != nil {
+		return err
+	}
+	g, err := c.groupOf(s)
+	if err != nil {
+		return err
+	}
+	counts := countPending(g.Pending())
+	c.array(len(g.Consumers))
+	for _, consumer := range g.Consumers {
+		c.mapHeader(3)
+		c.text("name")
+		c.bulk(consumer.Name)
+		c.field("pending", int64(counts[consumer]))
+		c.field("idle", max(0, c.now()-consumer.Seen))
+	}
+	return nil
+}

@@ -1,0 +1,328 @@
+package resp
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/distcache/distcache/internal/base/budget"
+	"github.com/distcache/distcache/internal/core/collection"
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// A reading is what the arguments of XREAD and XREADGROUP say.
+type xreadOptions struct {
+	keys, ids       [][]byte
+	firstKey        int   // the first key's place among the arguments
+	count           int64 // entries of each stream, 0: all
+	blocks          bool
+	timeout         time.Duration
+	group, consumer []byte
+	noAck           bool
+
+	bytesLeft int  // bytes left in the commit of XREADGROUP
+	served    bool // XREADGROUP has changed a stream
+}
+
+// parseXRead reads [GROUP GROUP CONSUMER] [COUNT COUNT] [BLOCK MS] [NOACK] STREAMS KEY... ID...
+func parseXRead(args [][]byte) (r xreadOptions, err error) {
+	grouped, isNumber := is(args[0], "xreadgroup"), true
+	const only = "The %s option is only supported by XREADGROUP. You called XREAD instead."
+	for i := 1; i < len(args) && r.firstKey == 0; i++ {
+		switch more := len(args) - i - 1; {
+		case is(args[i], "BLOCK") && more > 0:
+			i++
+			r.blocks = true
+			if r.timeout, err = parseBlockMillis(args[i]); err != nil {
+				return r, err
+			}
+		case is(args[i], "COUNT") && more > 0:
+			i++
+			if r.count, isNumber = integer(args[i]); !isNumber {
+				return r, notInteger
+			}
+			r.count = max(r.count, 0)
+		case is(args[i], "STREAMS") && more > 0:
+			if more%2 != 0 {
+				return r, errorReply("Unbalanced XREAD list of streams: for each stream key an ID or '$' must be " +
+					"specified.")
+			}
+			r.firstKey = i + 1
+			r.keys, r.ids = args[r.firstKey:r.firstKey+more/2], args[r.firstKey+more/2:]
+		case is(args[i], "GROUP") && more > 1:
+			if !grouped {
+				return r, errorReply(fmt.Sprintf(only, "GROUP"))
+			}
+			r.group, r.consumer = args[i+1], args[i+2]
+			i += 2
+		case is(args[i], "NOACK"):
+			if !grouped {
+				return r, errorReply(fmt.Sprintf(only, "NOACK"))
+			}
+			r.noAck = true
+		default:
+			return r, syntaxError
+		}
+	}
+	switch {
+	case r.firstKey == 0:
+		return r, syntaxError
+	case grouped && r.group == nil:
+		return r, errorReply("Missing GROUP option for XREADGROUP")
+	}
+	return r, nil
+}
+
+// milliseconds reads for how long a command waits.
+func parseBlockMillis(arg []byte) (time.Duration, error) {
+	switch n, isNumber := integer(arg); {
+	case !isNumber:
+		return 0, staticReply("-ERR timeout is not an integer or out of range\r\n")
+	case n < 0:
+		return 0, staticReply("-ERR timeout is negative\r\n")
+	case n == 0:
+		return forever, nil
+	default:
+		return time.Duration(min(n, forever.Milliseconds())) * time.Millisecond, nil
+	}
+}
+
+// readKeys is command.more of XREAD and XREADGROUP.
+func readKeys(args [][]byte) (places []int) {
+	r, _ := parseXRead(args)
+	for i := range r.keys {
+		places = append(places, r.firstKey+i)
+	}
+	return places
+}
+
+// A streamPart is what is asked for of a stream: the entries behind an ID.
+type streamCursor struct {
+	*openStream
+	after   collection.ID
+	group   *collection.Group // that reads what is new to it, or nil
+	history bool              // it is what is pending for the consumer
+}
+
+// xread carries out XREAD and XREADGROUP.
+func (c *call) xread() error {
+	r, err := parseXRead(c.args)
+	switch {
+	case err != nil:
+		return err
+	case r.blocks && c.client == c.scriptConn: // which is the session of what a script calls
+		return errorReply(string(c.args[0]) + " command is not allowed with BLOCK option from scripts")
+	case c.waited && r.count == 0:
+		r.count = 1000 // as Redis has it
+	}
+	streams, parts, again := make(map[string]*openStream), make([]streamCursor, len(r.keys)), 0
+	for i, key := range r.keys {
+		s := streams[string(key)]
+		if s == nil {
+			if s, err = c.streamToRead(key); err != nil {
+				return err
+			}
+			streams[string(key)] = s
+		} else if again += s.Size(); again > maxReply { // thousands of times would take minutes
+			return staticReply("-ERR these streams are too large: name each only once\r\n")
+		}
+		if parts[i], err = c.parseCursor(&r, i, s); err != nil {
+			return err
+		}
+	}
+	start, n := len(c.out), 0
+	r.bytesLeft = wire.MaxChange - len(parts)*wire.StateOverhead
+	for i := 0; i < len(parts) && !c.replyFull; i++ {
+		if err := c.reserveRead(&r, &parts[i]); err != nil {
+			return err
+		}
+		if c.readCursor(&r, &parts[i]) {
+			n++
+		}
+	}
+	if n == 0 {
+		c.replyEmpty()
+		return nil
+	}
+	var head []byte
+	if c.resp3 {
+		head = c.appendMap(head, n)
+	} else {
+		head = appendHeader(head, '*', n)
+	}
+	c.out = slices.Insert(c.out, start, head...)
+	for _, p := range parts {
+		if p.delivered {
+			p.delivered = false // a stream may be named twice
+			if err := c.save(p.openStream, false); err != nil {
+				return err
+			}
+		}
+	}
+	c.outcome = wire.OK // whichever was read last
+	return nil
+}
+
+// streamToRead finds a stream. To a client that waits already, a record of another type is none.
+func (c *call) streamToRead(key []byte) (*openStream, error) {
+	s, err := c.stream(key)
+	if err == errType && c.waited {
+		s, err = &openStream{Stream: new(collection.Stream), key: key}, nil
+	}
+	if err == nil && c.blocking {
+		name := waitKey{store.Name{DB: c.db, Key: string(key)}, wire.TypeStream}
+		c.s.waiters.observe(name, streamPosition{exists: s.old != nil, last: s.Last, groups: len(s.Groups)})
+	}
+	return s, err
+}
+
+// parseCursor finds what the ID at a place asks for.
+func (c *call) parseCursor(r *xreadOptions, i int, s *openStream) (p streamCursor, err error) {
+	p.openStream = s
+	if r.group != nil {
+		p.group = s.Group(r.group)
+		switch {
+		case p.group != nil:
+		case c.waited && s.old == nil:
+			return p, codedError("UNBLOCKED", "the stream key no longer exists")
+		case c.waited:
+			return p, codedError("NOGROUP", "the consumer group this client was blocked on no longer exists")
+		default:
+			return p, codedError("NOGROUP", fmt.Sprintf("No such key '%s' or consumer group '%s' in XREADGROUP with "+
+				"GROUP option", s.key, r.group))
+		}
+	}
+	switch id := string(r.ids[i]); {
+	case id == "$" && r.group != nil:
+		return p, errorReply("The $ ID is meaningless in the context of XREADGROUP: you want to read the history of " +
+			"this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just " +
+			"return an empty result set.")
+	case id == "$":
+		if p.after = s.Last; c.blocking { // and means the same when it is tried again
+			r.ids[i] = []byte(s.Last.String())
+		}
+	case id == ">" && r.group == nil:
+		return p, errorReply("The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> " +
+			"option.")
+	case id == ">":
+	default:
+		p.after, err = parseID(r.ids[i], 0)
+		p.history = r.group != nil
+	}
+	return p, err
+}
+
+// reserveRead charges the list of the entries that readPart returns, and the pending entries that it adds.
+func (c *call) reserveRead(r *xreadOptions, p *streamCursor) error {
+	after := p.after
+	if p.group != nil && !p.history {
+		after = p.group.Last
+	}
+	if !p.history && p.Top().Compare(after) <= 0 {
+		return nil
+	}
+	n := int64(p.Len())
+	if r.count > 0 {
+		n = min(n, r.count)
+	} else if n*streamItemCost > budget.Allowance { // Count the entries only if it matters.
+		n -= p.Before(after)
+	}
+	return c.reserve(int(n) * streamItemCost)
+}
+
+// readPart answers with what there is of a part, if there is something.
+func (c *call) readCursor(r *xreadOptions, p *streamCursor) bool {
+	if p.group != nil && !p.history {
+		p.after = p.group.Last
+	}
+	if !p.history && p.Top().Compare(p.after) <= 0 {
+		return false
+	}
+	var all []collection.Entry
+	if !p.history {
+		all = p.Range(p.after.Next(), collection.MaxID, r.count, false)
+	}
+	if p.group != nil {
+		if all = r.limitToFit(p, all, c.now()); len(all) == 0 && !p.history {
+			return false
+		}
+	}
+	if !c.resp3 {
+		c.array(2)
+	}
+	c.bulk(p.key)
+	if p.group == nil {
+		c.entries(all)
+		return true
+	}
+	p.delivered = true
+	consumer, _ := p.group.Consumer(r.consumer, true)
+	consumer.Seen = c.now()
+	if p.history {
+		c.history(p, consumer, r.count)
+		return true
+	}
+	for _, e := range all {
+		p.Deliver(p.group, e.ID)
+		if !r.noAck {
+			pending := p.group.Add(e.ID, consumer)
+			pending.Consumer, pending.Delivered, pending.Times = consumer, c.now(), 1
+		}
+	}
+	c.entries(all)
+	return true
+}
+
+// limitToFit returns as many of the entries as XREADGROUP can deliver without exceeding the size of a value or of a
+// commit, and subtracts their cost from r.room. The client gets the other entries with its next call. The first stream
+// always yields an entry, so that a stream without any room causes an error and does not look empty.
+func (r *xreadOptions) limitToFit(p *streamCursor, entries []collection.Entry, now int64) []collection.Entry {
+	size := collection.MaxReadOverhead + len(r.consumer)
+	if !p.delivered {
+		size += len(valueOf(p.old))
+	}
+	limit := min(r.bytesLeft, wire.MaxLongValue)
+	n := 0
+	for ; n < len(entries); n++ {
+		cost := 0
+		if !r.noAck {
+			cost = p.group.PendingSize(entries[n].ID, now)
+		}
+		if size+cost > limit && (n > 0 || r.served) {
+			break
+		}
+		size += cost
+	}
+	if n > 0 || p.history {
+		r.bytesLeft -= size
+		r.served = true
+	}
+	return entries[:n]
+}
+
+// history answers with what is pending for a consumer. Entries that have been deleted come without their fields.
+func (c *call) history(p *streamCursor, consumer *collection.Consumer, count int64) {
+	var ids []collection.ID
+	for _, e := range p.group.Pending() {
+		if e.Consumer == consumer && e.ID.Compare(p.after) > 0 {
+			if ids = append(ids, e.ID); int64(len(ids)) == count {
+				break
+			}
+		}
+	}
+	found := p.Find(ids)
+	c.array(len(ids))
+	for _, id := range ids {
+		if e, there := found[id]; there {
+			again := p.group.Find(id)
+			again.Delivered = c.now()
+			again.Times++
+			c.entry(e)
+			continue
+		}
+		c.array(2)
+		c.id(id)
+		c.nullArray()
+	}
+}

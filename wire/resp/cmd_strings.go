@@ -1,0 +1,436 @@
+package resp
+
+import (
+	"math"
+	"math/big"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/distcache/distcache/wire"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// stringCommands are the commands for strings.
+func stringCommands() []*command {
+	return []*command{
+		{name: "get", arity: 2, keys: oneKey, request: (*call).load, do: (*call).getString},
+		{name: "mget", arity: -2, keys: allKeys, do: (*call).mget},
+		{name: "strlen", arity: 2, keys: oneKey, request: (*call).load, do: (*call).strlen},
+		{name: "lcs", arity: -3, keys: twoKeys, do: (*call).lcs},
+		{name: "getrange", arity: 4, keys: oneKey, request: (*call).load, do: (*call).getRange},
+		{name: "substr", arity: 4, keys: oneKey, request: (*call).load, do: (*call).getRange},
+
+		{name: "set", arity: -3, keys: oneKey, writes: true, blind: isBlindWrite, request: (*call).plainSet,
+			stored: (*call).replyStored, do: (*call).set},
+		{name: "setnx", arity: 3, keys: oneKey, writes: true, request: (*call).plainSet, stored: (*call).boolean,
+			do: (*call).set},
+		{name: "setex", arity: 4, keys: oneKey, writes: true, blind: isBlindWrite, request: (*call).plainSet,
+			stored: (*call).replyStored, do: (*call).set},
+		{name: "psetex", arity: 4, keys: oneKey, writes: true, blind: isBlindWrite, request: (*call).plainSet,
+			stored: (*call).replyStored, do: (*call).set},
+		{name: "getset", arity: 3, keys: oneKey, writes: true, do: (*call).set},
+		{name: "getdel", arity: 2, keys: oneKey, writes: true, frees: true, do: (*call).getDel},
+		{name: "getex", arity: -2, keys: oneKey, writes: true, frees: true, do: (*call).getEX},
+		{name: "mset", arity: -3, keys: keyPairs, writes: true, blind: isBlindWrite, do: (*call).mset},
+		{name: "msetnx", arity: -3, keys: keyPairs, writes: true, metaOnly: true, do: (*call).mset},
+		{name: "append", arity: 3, keys: oneKey, writes: true, do: (*call).append},
+		{name: "setrange", arity: 4, keys: oneKey, writes: true, do: (*call).setRange},
+		{name: "incr", arity: 2, keys: oneKey, writes: true, do: (*call).incr},
+		{name: "decr", arity: 2, keys: oneKey, writes: true, do: (*call).incr},
+		{name: "incrby", arity: 3, keys: oneKey, writes: true, do: (*call).incr},
+		{name: "decrby", arity: 3, keys: oneKey, writes: true, do: (*call).incr},
+		{name: "incrbyfloat", arity: 3, keys: oneKey, writes: true, do: (*call).incrByFloat},
+	}
+}
+
+// valueOf is a record's value, nil if there is no record.
+func valueOf(r *wire.Record) []byte {
+	if r == nil {
+		return nil
+	}
+	return r.Value
+}
+
+// str finds the value of a string, and whether there is any.
+func (c *call) str(key []byte) (value []byte, found bool, err error) {
+	r, err := c.get(key, wire.TypeString)
+	return valueOf(r), r != nil, err
+}
+
+// get1 carries out GET.
+func (c *call) getString() error {
+	r, err := c.get(c.args[1], wire.TypeString)
+	c.value(r)
+	return err
+}
+
+// value answers with a record's value, null if there is none.
+func (c *call) value(r *wire.Record) {
+	if r == nil {
+		c.null()
+	} else {
+		c.bulk(r.Value)
+	}
+}
+
+func (c *call) mget() error {
+	all, size := make([]*wire.Record, len(c.args)-1), 0
+	for i, key := range c.args[1:] {
+		r, err := c.get(key)
+		if err != nil {
+			return err
+		}
+		if r != nil && r.Type == wire.TypeString {
+			all[i] = r
+			size += len(r.Value)
+		}
+	}
+	if !c.fits(size + 16*len(all)) { // before anything is copied
+		return replyTooLarge
+	}
+	c.out = slices.Grow(c.out, size+16*len(all))
+	c.array(len(all))
+	for _, r := range all {
+		c.value(r)
+	}
+	c.outcome = wire.OK
+	return nil
+}
+
+func (c *call) strlen() error {
+	value, _, err := c.str(c.args[1])
+	c.number(int64(len(value)))
+	return err
+}
+
+// getRange carries out GETRANGE and SUBSTR KEY FIRST LAST. Negative numbers count from the end, where the last byte is
+// -1.
+func (c *call) getRange() error {
+	first, last, err := integers(c.args[2], c.args[3])
+	if err != nil {
+		return err
+	}
+	value, _, err := c.str(c.args[1])
+	if err != nil {
+		return err
+	}
+	size := int64(len(value))
+	place := func(i int64) int64 {
+		if i < 0 {
+			return max(i+size, 0)
+		}
+		return min(i, size)
+	}
+	from, to := place(first), min(place(last)+1, size)
+	if from >= to || first < 0 && last < first {
+		from, to = 0, 0
+	}
+	c.bulk(value[from:to])
+	return nil
+}
+
+// A setting is what SET and its kin are to store.
+type setOptions struct {
+	value   []byte
+	timeout time.Duration // 0 for never, or atOnce
+	keepTTL bool          // the expiry stays as it is
+	cond    wire.If
+	get     bool // the answer is the old value
+}
+
+// setting reads the arguments of SET KEY VALUE [NX | XX] [GET] [EX | PX | EXAT | PXAT TIME | KEEPTTL], SETNX and GETSET
+// KEY VALUE, SETEX and PSETEX KEY TIME VALUE.
+func (c *call) parseSet() (s setOptions, err error) {
+	s.value = c.args[2]
+	var t expiry
+	switch name := c.command.name; name {
+	case "set":
+		for rest := c.args[3:]; len(rest) > 0; {
+			switch arg := rest[0]; {
+			case is(arg, "NX") && s.cond != wire.IfPresent:
+				s.cond = wire.IfAbsent
+			case is(arg, "XX") && s.cond != wire.IfAbsent:
+				s.cond = wire.IfPresent
+			case is(arg, "GET"):
+				s.get = true
+			case is(arg, "KEEPTTL") && t.unit == 0:
+				s.keepTTL = true
+			case !s.keepTTL && t.parse(rest):
+				rest = rest[1:]
+			default:
+				return s, syntaxError
+			}
+			rest = rest[1:]
+		}
+	case "setnx":
+		s.cond = wire.IfAbsent
+	case "getset":
+		s.get = true
+	default:
+		s.value, t = c.args[3], expiry{unit: second, number: c.args[2]}
+		if name[0] == 'p' {
+			t.unit = millisecond
+		}
+	}
+	s.timeout, err = c.timeout(t)
+	return s, err
+}
+
+// isBlindWrite tells whether a command stores whatever was there before.
+func isBlindWrite(args [][]byte) bool {
+	for _, arg := range args[min(len(args), 3):] {
+		if is(arg, "NX") || is(arg, "XX") || is(arg, "GET") || is(arg, "KEEPTTL") {
+			return false
+		}
+	}
+	return true
+}
+
+// plainSet is command.request of SET.
+func (c *call) plainSet(r *store.Request) bool {
+	s, err := c.parseSet()
+	r.Op, r.Data, r.Timeout, r.If.If = store.Put, s.value, s.timeout, s.cond
+	return err == nil && !s.get && !s.keepTTL && s.timeout != alreadyExpired &&
+		len(s.value) <= min(c.s.cfg.MaxValue, wire.MaxValue)
+}
+
+// replyStored answers OK, or null if the condition did not hold.
+func (c *call) replyStored(done bool) {
+	if done {
+		c.ok()
+	} else {
+		c.null()
+	}
+}
+
+func (c *call) set() error {
+	s, err := c.parseSet()
+	if err != nil {
+		return err
+	}
+	var old *wire.Record
+	if s.get {
+		old, err = c.get(c.args[1], wire.TypeString)
+	} else if s.keepTTL || s.cond != wire.Always {
+		old, err = c.getMeta(c.args[1])
+	}
+	if err != nil {
+		return err
+	}
+	done := s.cond == wire.Always || (old != nil) == (s.cond == wire.IfPresent)
+	if done {
+		next := &wire.Record{Value: s.value, Timeout: s.timeout}
+		if s.keepTTL && old != nil {
+			next.Timeout = old.Timeout
+		}
+		if s.timeout == alreadyExpired {
+			next = nil
+		}
+		if err := c.put(c.args[1], next); err != nil {
+			return err
+		}
+	}
+	switch c.outcome = wire.OK; {
+	case s.get:
+		c.value(old)
+	case c.command.stored != nil:
+		c.command.stored(c, done)
+	}
+	if !done {
+		c.outcome = wire.MatchingSession
+	}
+	return nil
+}
+
+func (c *call) getDel() error {
+	r, err := c.get(c.args[1], wire.TypeString)
+	if err != nil {
+		return err
+	}
+	if c.value(r); r != nil {
+		return c.put(c.args[1], nil)
+	}
+	return nil
+}
+
+// mset carries out MSET and MSETNX KEY VALUE…
+func (c *call) mset() error {
+	if len(c.args)%2 == 0 {
+		return wrongArity(c.command.name)
+	}
+	nx := c.is("msetnx")
+	for i := 1; nx && i < len(c.args); i += 2 {
+		if r, err := c.getMeta(c.args[i]); r != nil || err != nil {
+			c.boolean(false)
+			return err
+		}
+	}
+	for i := 1; i < len(c.args); i += 2 {
+		if err := c.put(c.args[i], &wire.Record{Value: c.args[i+1]}); err != nil {
+			return err
+		}
+	}
+	if nx {
+		c.boolean(true)
+	} else {
+		c.ok()
+	}
+	return nil
+}
+
+// edit stores a new value in place of the old one of a string, or a new string.
+func (c *call) updateString(old *wire.Record, value []byte) error {
+	next := wire.Record{Value: value}
+	if old != nil {
+		next = *old
+		next.Value = value
+	}
+	return c.put(c.args[1], &next)
+}
+
+func (c *call) append() error {
+	old, err := c.get(c.args[1], wire.TypeString)
+	if err != nil {
+		return err
+	}
+	return c.overwrite(old, int64(len(valueOf(old))), c.args[2])
+}
+
+// setRange carries out SETRANGE KEY OFFSET VALUE.
+func (c *call) setRange() error {
+	at, isNumber := integer(c.args[2])
+	switch {
+	case !isNumber:
+		return notInteger
+	case at < 0:
+		return staticReply("-ERR offset is out of range\r\n")
+	}
+	old, err := c.get(c.args[1], wire.TypeString)
+	if err != nil {
+		return err
+	}
+	if len(c.args[3]) == 0 { // then nothing changes
+		c.number(int64(len(valueOf(old))))
+		return nil
+	}
+	return c.overwrite(old, at, c.args[3])
+}
+
+// overwrite replaces a part of a string, which grows if that is behind its end, and answers with its size.
+func (c *call) overwrite(old *wire.Record, at int64, part []byte) error {
+	if at > int64(c.s.cfg.MaxValue-len(part)) {
+		return tooLarge
+	}
+	before := valueOf(old)
+	size := max(len(before), int(at)+len(part))
+	if err := c.reserve(size); err != nil {
+		return err
+	}
+	value := append(make([]byte, 0, size), before...)[:size]
+	copy(value[at:], part)
+	c.number(int64(size))
+	return c.updateString(old, value)
+}
+
+// incr carries out INCR, DECR, INCRBY and DECRBY.
+func (c *call) incr() error {
+	delta, ok := int64(1), true
+	if len(c.args) > 2 {
+		delta, ok = integer(c.args[2])
+	}
+	if !ok {
+		return notInteger
+	}
+	if c.command.name[0] == 'd' {
+		if delta == math.MinInt64 {
+			return staticReply("-ERR decrement would overflow\r\n")
+		}
+		delta = -delta
+	}
+	old, err := c.get(c.args[1], wire.TypeString)
+	if err != nil {
+		return err
+	}
+	n := int64(0)
+	if old != nil {
+		if n, ok = integer(old.Value); !ok {
+			return notInteger
+		}
+	}
+	if n, err = addIntegers(n, delta); err != nil {
+		return err
+	}
+	c.number(n)
+	return c.updateString(old, strconv.AppendInt(nil, n, 10))
+}
+
+func addIntegers(a, b int64) (int64, error) {
+	if b > 0 && a > math.MaxInt64-b || b < 0 && a < math.MinInt64-b {
+		return 0, staticReply("-ERR increment or decrement would overflow\r\n")
+	}
+	return a + b, nil
+}
+
+// Redis counts in the long double of x86.
+const (
+	floatBits        = 64
+	floatExponent    = 1 << 14
+	minFloatExponent = -16445
+	floatDigits      = 17 // behind the point
+	floatText        = 5 << 10
+)
+
+const (
+	notFloat = staticReply("-ERR value is not a valid float\r\n")
+	infinite = staticReply("-ERR increment would produce NaN or Infinity\r\n")
+)
+
+// incrByFloat carries out INCRBYFLOAT KEY NUMBER.
+func (c *call) incrByFloat() error {
+	old, err := c.get(c.args[1], wire.TypeString)
+	if err != nil {
+		return err
+	}
+	texts := [][]byte{c.args[2]}
+	if old != nil {
+		texts = append(texts, old.Value)
+	}
+	sum, err := addFloats(texts...)
+	if err != nil {
+		return err
+	}
+	c.text(sum)
+	return c.updateString(old, []byte(sum))
+}
+
+// addFloats adds numbers that need not be whole.
+func addFloats(texts ...[]byte) (string, error) {
+	sum := new(big.Float).SetPrec(floatBits)
+	for _, text := range texts {
+		if len(text) > floatText {
+			return "", notFloat
+		}
+		n, _, err := big.ParseFloat(string(text), 10, floatBits, big.ToNearestEven)
+		switch {
+		case err != nil || n.MantExp(nil) > floatExponent || n.MantExp(nil) < minFloatExponent:
+			return "", notFloat
+		case n.IsInf():
+			return "", infinite
+		}
+		sum.Add(sum, n)
+	}
+	if sum.MantExp(nil) > floatExponent {
+		return "", infinite
+	}
+	if sum.MantExp(nil) < -floatBits {
+		sum.SetInt64(0) // which all digits that are told are; to find them takes milliseconds
+	}
+	text := sum.Text('f', floatDigits)
+	text = strings.TrimSuffix(strings.TrimRight(text, "0"), ".")
+	if text == "-0" {
+		text = "0"
+	}
+	return text, nil
+}

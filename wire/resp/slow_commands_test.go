@@ -1,0 +1,64 @@
+package resp_test
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/distcache/distcache/internal/testkit/fronttest"
+	"github.com/distcache/distcache/internal/testkit/testutil"
+	"github.com/distcache/distcache/wire/resp"
+	"github.com/distcache/distcache/wire/store"
+)
+
+// endless connects to a server with the given request timeout. The server has a list of many equal elements, a large
+// hash that SORT finds by them, and a large string.
+func startWithLargeValues(t *testing.T, timeout time.Duration) fronttest.Client {
+	m := store.NewMemory(0)
+	t.Cleanup(func() { m.Close() })
+	cfg := resp.Config{Store: m}
+	_, addr := start(t, cfg) // a separate server, so that the timeout does not apply to filling the store
+	p := fronttest.Dial(t, addr)
+	list, hash := []string{"RPUSH", "l"}, []string{"HSET", "wa"}
+	for i := range 30000 {
+		list, hash = append(list, "a", "a"), append(hash, strconv.Itoa(i), "v")
+	}
+	p.Send(command(list...) + command(hash...) + command("SETRANGE", "s", "3000000", "v"))
+	p.Want(":60000\r\n:30000\r\n:3000001\r\n")
+	cfg.RequestTimeout = timeout
+	_, addr = start(t, cfg)
+	return fronttest.Dial(t, addr)
+}
+
+// TestSlowCommandsTimeOut has commands read the same large value again and again, which would take long: they end when there is
+// no more time for them.
+func TestSlowCommandsTimeOut(t *testing.T) {
+	testutil.Large(t)
+	p := startWithLargeValues(t, 100*time.Millisecond)
+	for _, ask := range []string{
+		command(strings.Fields("SORT l ALPHA BY w*->f" + strings.Repeat(" GET w*->f", 2))...),
+		command(strings.Fields("BITOP XOR t" + strings.Repeat(" s", 5000))...),
+		command("MULTI") + strings.Repeat(command("LPOS", "l", "b"), 5000) + command("EXEC"),
+	} {
+		p.Send(ask)
+		line := p.Line()
+		for strings.HasPrefix(line, "+") { // MULTI, and what it queues
+			line = p.Line()
+		}
+		if line != "-ERR no answer from the store: the change may still take effect" {
+			t.Errorf("%.40q: answer %q", ask, line)
+		}
+	}
+}
+
+// TestSortExceedsReplyLimit has SORT derive so many values that there is no memory for them.
+func TestSortExceedsReplyLimit(t *testing.T) {
+	testutil.Large(t)
+	p := startWithLargeValues(t, testutil.Patience)
+	p.Send(command(strings.Fields("SORT l BY none"+strings.Repeat(" GET #", 400))...) +
+		command("SORT", "l", "BY", strings.Repeat("w", 1000)+"*") +
+		command(strings.Fields("SORT l BY none LIMIT 0 1 GET #")...))
+	p.Want(strings.Repeat("-ERR the answer would be too large: ask for fewer keys at a time\r\n", 2) +
+		"*1\r\n$1\r\na\r\n")
+}
