@@ -11,17 +11,17 @@ import (
 )
 
 // advise says what to do about files that are damaged, or of another version, after what is wrong with them.
-func (c Config) advise(err error) error {
+func (c Config) withAdvice(err error) error {
 	for _, damaged := range []error{raftlog.ErrDamaged, boltfile.ErrDamaged, walfile.ErrDamaged, state.ErrForeign} {
 		if errors.Is(err, damaged) {
-			return fmt.Errorf("%w; %s", err, c.startOver())
+			return fmt.Errorf("%w; %s", err, c.resetAdvice())
 		}
 	}
 	return err
 }
 
-// startOver says what to do with a directory that this node can't go on with. Nobody can make good a log: it has votes.
-func (c Config) startOver() string {
+// resetAdvice says what to do with a directory that this node can't go on with. Nobody can make good a log: it has votes.
+func (c Config) resetAdvice() string {
 	switch {
 	case c.Peer == "":
 		return fmt.Sprintf("empty %s and start the node again: it begins without sessions", c.Dir)

@@ -24,11 +24,11 @@ var (
 // sealed. The node serves meanwhile; its state file may grow, as what is removed makes no room in it until Backup
 // returns.
 func (s *Store) Backup(ctx context.Context, w io.Writer) error {
-	n, now, err := s.current(ctx)
+	n, now, err := s.upToDateNode(ctx)
 	if err != nil {
 		return err
 	}
-	r, err := n.State.Backup(now, n.ahead(), backup.Header{Node: s.cfg.Name, Version: s.cfg.Version})
+	r, err := n.State.Backup(now, n.logTimeAhead(), backup.Header{Node: s.cfg.Name, Version: s.cfg.Version})
 	if err != nil {
 		return err
 	}

@@ -50,8 +50,8 @@ func (s *Store) changeBatch(ctx context.Context, rs []*store.Request, results []
 	}
 }
 
-// batchBytes: a batch reads no further values when it has so many bytes.
-const batchBytes = 256 << 10
+// maxReadBatchBytes: a batch reads no further values when it has so many bytes.
+const maxReadBatchBytes = 256 << 10
 
 // readBatch sets the results of the reads that this node can answer from its own state.
 func (s *Store) readBatch(ctx context.Context, rs []*store.Request, results []store.Result) {
@@ -60,10 +60,10 @@ func (s *Store) readBatch(ctx context.Context, rs []*store.Request, results []st
 		err error
 	}
 	found, now := make([]finding, 0, len(rs)), uint64(0)
-	err := s.answer(ctx, inquiry{
-		here: func(n *node, at uint64) error {
+	err := s.serveRead(ctx, readRequest{
+		readLocal: func(n *node, at uint64) error {
 			found, now = found[:0], at
-			for bytes := 0; len(found) < len(rs) && bytes < batchBytes; {
+			for bytes := 0; len(found) < len(rs) && bytes < maxReadBatchBytes; {
 				var f finding
 				q, err := queryOf(rs[len(found)])
 				if f.err = err; err == nil {
@@ -73,8 +73,8 @@ func (s *Store) readBatch(ctx context.Context, rs []*store.Request, results []st
 			}
 			return nil
 		},
-		local: func(*node, uint64, bool) error { return store.ErrAlone },
-		there: func(context.Context, *node, peernet.Peer) error { return store.ErrAlone },
+		readStale:       func(*node, uint64, bool) error { return store.ErrAlone },
+		forwardToLeader: func(context.Context, *node, peernet.Peer) error { return store.ErrAlone },
 	})
 	for i := range rs {
 		switch {

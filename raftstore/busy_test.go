@@ -24,12 +24,12 @@ func testCompactBusy(t *testing.T) {
 		t.Errorf("while the file from before the last is sent: %v", err)
 	}
 	r.Close()
-	if err := asBusy(fmt.Errorf("compact: %w", state.ErrBehind)); !errors.Is(err, ErrBusy) ||
+	if err := wrapBusy(fmt.Errorf("compact: %w", state.ErrBehind)); !errors.Is(err, ErrBusy) ||
 		!errors.Is(err, state.ErrBehind) {
 		t.Errorf("while too much changes: %v", err)
 	}
 	other := errors.New("another")
-	if err := asBusy(other); err != other {
+	if err := wrapBusy(other); err != other {
 		t.Errorf("%v has become %v", other, err)
 	}
 }

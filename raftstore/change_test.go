@@ -22,13 +22,13 @@ func testChangeWithoutRoom(t *testing.T) {
 	testutil.Eventually(t, "a record is refused", func() bool { // the node looks at its disk again and again
 		_, err := s.Put(t.Context(), key, wire.Record{}, wire.Condition{})
 		testutil.OK(t, err)
-		batcher.NoRoom(true)
+		batcher.SetDiskFull(true)
 		results := s.Change(t.Context(), rs)
 		if len(results) == 1 && results[0].Err == store.ErrFull {
 			results = s.Change(t.Context(), rs[1:])
 			return len(results) == 1 && results[0].Err == nil
 		}
-		batcher.NoRoom(false)
+		batcher.SetDiskFull(false)
 		return false
 	})
 }
@@ -42,7 +42,7 @@ func testBatchWithoutRoom(t *testing.T) {
 	defer s.Close()
 	rs := []*store.Request{{Op: store.Put, ID: []byte("one")}, {Op: store.Erase, ID: []byte("other")}}
 	testutil.Eventually(t, "a batch is refused", func() bool { // the node looks at its disk again and again
-		s.node.Load().Batcher.NoRoom(true)
+		s.node.Load().Batcher.SetDiskFull(true)
 		results := s.Batch(t.Context(), rs)
 		return results[0].Err == store.ErrAlone && results[1].Err == store.ErrAlone
 	})

@@ -15,8 +15,8 @@ func testWhatIsUnderWay(t *testing.T) {
 	s, err := Open(Config{Dir: t.TempDir(), Name: "n1"})
 	testutil.OK(t, err)
 	defer s.Close()
-	for _, what := range []string{doesCompact, doesJoin, doesLeave, ""} {
-		testutil.OK(t, s.claim(what))
+	for _, what := range []string{taskCompact, taskJoin, taskLeave, ""} {
+		testutil.OK(t, s.beginMaintenance(what))
 		if got := s.Status().Doing; got != what {
 			t.Errorf("status has %q for %q", got, what)
 		}
@@ -24,14 +24,14 @@ func testWhatIsUnderWay(t *testing.T) {
 			"join":  s.Join(t.Context(), []string{"127.0.0.1:1"}, false),
 			"leave": s.Leave(t.Context(), nil),
 		} {
-			if !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), busy(what)) {
+			if !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), busyMessage(what)) {
 				t.Errorf("%s while it is %q: %v", name, what, err)
 			}
 		}
 		if _, err := s.Compact(t.Context()); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), what) {
 			t.Errorf("compact while it is %q: %v", what, err)
 		}
-		s.unclaim()
+		s.endMaintenance()
 	}
 	if _, err := s.Compact(t.Context()); err != nil || s.Status().Doing != "" {
 		t.Errorf("afterwards: %v, under way is %q", err, s.Status().Doing)

@@ -28,33 +28,33 @@ func newClientSession() *clientsession.Session {
 }
 
 // identityIn is what a request with that number says of itself now.
-func identityIn(o *clientsession.Session, number uint64) entry.Identity {
-	return entry.Identity{Origin: o.ID, Counter: number, Low: o.Lowest()}
+func identityIn(session *clientsession.Session, number uint64) entry.Identity {
+	return entry.Identity{Origin: session.ID, Counter: number, Low: session.Lowest()}
 }
 
 // clientSessions has the session that is in use, once the log has it. The state machine forgets the results of a
 // session that has been silent for long, and refuses its requests from then on: the process opens another session.
 type clientSessions struct {
-	open    atomic.Pointer[clientsession.Session] // nil: none is known to be open
+	current atomic.Pointer[clientsession.Session] // nil: none is known to be open
 	opening singleflight.Group
 }
 
 // get gives the open session, or has one opened: callers that ask meanwhile wait for that attempt. Each attempt is for
 // a new session, which is in the log once at most: a forgotten session can't be opened again, late, with all its
 // requests.
-func (p *clientSessions) get(ctx context.Context, open func(*clientsession.Session) error) (*clientsession.Session,
+func (c *clientSessions) get(ctx context.Context, open func(*clientsession.Session) error) (*clientsession.Session,
 	error) {
-	if o := p.open.Load(); o != nil {
-		return o, nil
+	if session := c.current.Load(); session != nil {
+		return session, nil
 	}
-	attempt := p.opening.DoChan("", func() (any, error) {
-		if p.open.Load() != nil {
+	attempt := c.opening.DoChan("", func() (any, error) {
+		if c.current.Load() != nil {
 			return nil, nil
 		}
-		o := newClientSession()
-		err := open(o)
+		session := newClientSession()
+		err := open(session)
 		if err == nil {
-			p.open.Store(o)
+			c.current.Store(session)
 		}
 		return nil, err
 	})
@@ -63,18 +63,20 @@ func (p *clientSessions) get(ctx context.Context, open func(*clientsession.Sessi
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	if o := p.open.Load(); o != nil {
-		return o, nil
+	if session := c.current.Load(); session != nil {
+		return session, nil
 	}
 	return nil, errRetry
 }
 
 // expired notes that the state machine does not know a session any more.
-func (p *clientSessions) expired(o *clientsession.Session) { p.open.CompareAndSwap(o, nil) }
+func (c *clientSessions) markExpired(session *clientsession.Session) {
+	c.current.CompareAndSwap(session, nil)
+}
 
-// newRegistrations bounds the client sessions that a node opens for its clients, to half of those that the leader lets
+// newRegistrationLimiter bounds the client sessions that a node opens for its clients, to half of those that the leader lets
 // it open: the node needs some itself.
-func newRegistrations() *rate.Limiter {
+func newRegistrationLimiter() *rate.Limiter {
 	return rate.NewLimiter(rate.Every(2*peerrpc.SessionEvery), peerrpc.SessionBurst/2)
 }
 
@@ -85,16 +87,16 @@ func (s *Store) Register(ctx context.Context) (client uint64, err error) {
 		return 0, wire.Full
 	}
 	err = s.retry(ctx, func(n *node) error {
-		o := newClientSession() // each attempt is for another one: see clientSessions
-		client = o.ID
-		return s.openSession(ctx, n, o)
+		session := newClientSession() // each attempt is for another one: see clientSessions
+		client = session.ID
+		return s.openSession(ctx, n, session)
 	})
 	return client, err
 }
 
 // identified gives operations the identities under which a client asks for them, if ctx has some. Each number of the
 // client's is two in the log: the second is for data that have to be sealed again.
-func identified(ctx context.Context, ops []entry.Op) (bool, error) {
+func applyClientIdentities(ctx context.Context, ops []entry.Op) (bool, error) {
 	ids := store.Identities(ctx)
 	if len(ids) < len(ops) {
 		return false, nil
@@ -109,16 +111,16 @@ func identified(ctx context.Context, ops []entry.Op) (bool, error) {
 	return true, nil
 }
 
-// secondIdentity gives an operation with a client's identity the second number that it has in the log.
-func secondIdentity(op *entry.Op) bool {
+// useResealCounter gives an operation with a client's identity the second number that it has in the log.
+func useResealCounter(op *entry.Op) bool {
 	first := op.Counter%2 == 0
 	op.Counter |= 1
 	return first
 }
 
 // openSession has a client session opened, once.
-func (s *Store) openSession(ctx context.Context, n *node, o *clientsession.Session) error {
-	results, err := s.ask(ctx, n, []entry.Op{{Kind: entry.Session, Identity: entry.Identity{Origin: o.ID}}})
+func (s *Store) openSession(ctx context.Context, n *node, session *clientsession.Session) error {
+	results, err := s.sendToLeader(ctx, n, []entry.Op{{Kind: entry.Session, Identity: entry.Identity{Origin: session.ID}}})
 	if err == nil && results[0].Status != wire.OK {
 		return errRetry // another has the number
 	}

@@ -63,7 +63,7 @@ func TestOpener(t *testing.T) {
 		if _, err := p.get(ctx, open); err != context.Canceled {
 			t.Errorf("who can't wait: %v", err)
 		}
-		let <- errLost
+		let <- errOutcomeUnknown
 		all()
 		all = get(nil)
 		let <- nil
@@ -71,11 +71,11 @@ func TestOpener(t *testing.T) {
 		if len(tried) != 2 || tried[0].ID == tried[1].ID || o != tried[1] {
 			t.Errorf("%d attempts", len(tried))
 		}
-		p.expired(tried[0]) // that is another
+		p.markExpired(tried[0]) // that is another
 		if again, err := p.get(t.Context(), open); again != o || err != nil {
 			t.Errorf("it is not kept: %v", err)
 		}
-		p.expired(o)
+		p.markExpired(o)
 		all = get(nil)
 		let <- nil
 		if all() == o || len(tried) != 3 {

@@ -33,12 +33,12 @@ func Stamp(t testing.TB, s *Store, stamp uint64) {
 // Idle has a leader's clock go on as if so much time had passed without a log entry.
 func Idle(s *Store, d time.Duration) {
 	n := s.node.Load()
-	n.Clock.Reach(n.Clock.Read() + uint64(d.Milliseconds()))
+	n.Clock.Advance(n.Clock.Read() + uint64(d.Milliseconds()))
 }
 
 // Agreed has a leader hear now, and not at its next question, what its own clock says.
 func Agreed(s *Store) {
-	s.node.Load().Clock.Agree(uint64(s.cfg.wallClock().UnixMilli()), time.Now())
+	s.node.Load().Clock.SetMedian(uint64(s.cfg.wallClock().UnixMilli()), time.Now())
 }
 
 // LastStamp is the log's time as of the last entry.

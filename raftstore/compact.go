@@ -25,10 +25,10 @@ type Compacted struct {
 // One Compact runs at a time, and not beside Join and Leave: ErrRefused. Others are ErrBusy, ErrClosed when the
 // store has ended, that of ctx, and those of the files. An error leaves files that are whole.
 func (s *Store) Compact(ctx context.Context) (c Compacted, err error) {
-	if err := s.claim(doesCompact); err != nil {
+	if err := s.beginMaintenance(taskCompact); err != nil {
 		return c, err
 	}
-	defer s.unclaim()
+	defer s.endMaintenance()
 	n := s.node.Load()
 	if n == nil || s.Err() != nil {
 		return c, ErrClosed
@@ -37,7 +37,7 @@ func (s *Store) Compact(ctx context.Context) (c Compacted, err error) {
 	defer cancel()
 	defer context.AfterFunc(n.Context, cancel)()
 	if c.StateBefore, c.StateAfter, err = n.State.Compact(ctx); err != nil {
-		return c, asBusy(err)
+		return c, wrapBusy(err)
 	}
 	c.LogBefore, _ = n.Log.Size()
 	if err := n.Raft.TrimNow(ctx); err != nil {
@@ -47,8 +47,8 @@ func (s *Store) Compact(ctx context.Context) (c Compacted, err error) {
 	return c, nil
 }
 
-// asBusy makes the errors that say so by which callers know them.
-func asBusy(err error) error {
+// wrapBusy makes the errors that say so by which callers know them.
+func wrapBusy(err error) error {
 	for _, known := range []error{state.ErrBusy, state.ErrBehind} {
 		if errors.Is(err, known) {
 			return fmt.Errorf("%w: %w", ErrBusy, err)

@@ -124,11 +124,11 @@ type Config struct {
 	// more, default 1h.
 	LogAge time.Duration
 
-	counters  *counters
-	leastMax  int64            // the least that MaxBytes takes; default: minMaxBytes
-	wallClock func() time.Time // default: time.Now
-	timing    timing           // default: defaultTiming()
-	hooks     replica.Hooks
+	counters    *counters
+	minMaxBytes int64            // the least that MaxBytes takes; default: minMaxBytes
+	wallClock   func() time.Time // default: time.Now
+	timing      timing           // default: defaultTiming()
+	hooks       replica.Hooks
 }
 
 // timing are the times that are nobody's setting. A simulation has shorter ones, all on the scale of its heartbeats.
@@ -182,8 +182,8 @@ func (c Config) withDefaults() Config {
 		c.timing = defaultTiming()
 	}
 	c.counters = newCounters()
-	if c.leastMax == 0 {
-		c.leastMax = minMaxBytes
+	if c.minMaxBytes == 0 {
+		c.minMaxBytes = minMaxBytes
 	}
 	if c.wallClock == nil {
 		c.wallClock = time.Now
@@ -219,7 +219,7 @@ func defaultName(dir string) string {
 }
 
 // replica are the settings of a node's replicas.
-func (c Config) replica() replica.Settings {
+func (c Config) replicaSettings() replica.Settings {
 	return replica.Settings{
 		Dir:         c.Dir,
 		RaftLog:     c.RaftLog,
@@ -235,7 +235,7 @@ func (c Config) replica() replica.Settings {
 		InFlight:    c.InFlight,
 		Waiting:     c.Waiting,
 		LogBytes:    c.LogBytes,
-		StartOver:   c.startOver(),
+		ResetAdvice: c.resetAdvice(),
 		Observer:    c.counters,
 		WallClock:   c.wallClock,
 		Timing:      c.timing.replica,
@@ -290,7 +290,7 @@ func (c Config) validate() error {
 			return bad("Join", "%v", err)
 		}
 	}
-	if own, others := c.joins(); len(own) > 0 && len(others) == 0 {
+	if own, others := c.splitJoinAddresses(); len(own) > 0 && len(others) == 0 {
 		return bad("Join", "%s is this node's own address: it takes that of another node, a member of the cluster; "+
 			"the first node of a new cluster starts without it",
 			strings.Join(own, ","))
@@ -298,7 +298,7 @@ func (c Config) validate() error {
 	if err := c.validateCluster(bad); err != nil {
 		return err
 	}
-	if c.Security == nil && !c.Insecure && !loopback(c.Advertise) {
+	if c.Security == nil && !c.Insecure && !isLoopback(c.Advertise) {
 		return bad("Security", "%s can be reached from other machines, and without certificates anybody who reaches "+
 			"it can read and change every session", c.Advertise)
 	}
@@ -324,8 +324,8 @@ func (c Config) validateNumbers(bad func(string, string, ...any) error) error {
 		return bad("Lease", "it takes a time of %v to that of Heartbeat, %v, not %v", minTimeout, c.Heartbeat, c.Lease)
 	case c.DiskTimeout < minDiskTimeout:
 		return bad("DiskTimeout", "it takes a time of %v or more, not %v", minDiskTimeout, c.DiskTimeout)
-	case c.MaxBytes != 0 && c.MaxBytes < c.leastMax:
-		return bad("MaxBytes", "it takes %d bytes or more, not %d", c.leastMax, c.MaxBytes)
+	case c.MaxBytes != 0 && c.MaxBytes < c.minMaxBytes:
+		return bad("MaxBytes", "it takes %d bytes or more, not %d", c.minMaxBytes, c.MaxBytes)
 	case c.Cleanup != 0 && c.Cleanup < minCleanup:
 		return bad("Cleanup", "it takes a time of %v or more, not %v", minCleanup, c.Cleanup)
 	case c.SlowDisk < time.Millisecond || c.SlowDisk >= c.DiskTimeout:
@@ -350,7 +350,7 @@ func (c Config) validateNumbers(bad func(string, string, ...any) error) error {
 
 // joins are the addresses of Join: this node's own, which is left out as all nodes may be given the same list, and
 // others.
-func (c Config) joins() (own, others []string) {
+func (c Config) splitJoinAddresses() (own, others []string) {
 	for _, a := range c.Join {
 		if sameAddress(a, c.Advertise) || sameAddress(a, c.Peer) {
 			own = append(own, a)
@@ -394,7 +394,7 @@ func (c Config) validateCluster(bad func(string, string, ...any) error) error {
 }
 
 // loopback tells whether an address is one of this machine alone.
-func loopback(hostPort string) bool {
+func isLoopback(hostPort string) bool {
 	host, _, err := net.SplitHostPort(hostPort)
 	ip := net.ParseIP(host)
 	return err == nil && (strings.EqualFold(host, "localhost") || ip != nil && ip.IsLoopback())

@@ -34,7 +34,7 @@ const (
 // The errors are ErrNoLeader, the error of ctx, and ErrRefused if another verification runs or the cluster's level is
 // too low.
 func (s *Store) Verify(ctx context.Context) (Verification, error) {
-	ctx, cancel := s.here(ctx)
+	ctx, cancel := s.replicaContext(ctx)
 	defer cancel()
 	asking, stop := context.WithTimeout(ctx, s.cfg.timing.cluster.Change)
 	defer stop()

@@ -54,9 +54,9 @@ var ErrLater = level.ErrLater
 
 // What became of a request that the leader was asked to carry out, or this node as the leader; see package batch.
 var (
-	errRetry = batch.ErrRetry
-	errLost  = batch.ErrLost
-	errFull  = batch.ErrFull
+	errRetry          = batch.ErrRetry
+	errOutcomeUnknown = batch.ErrOutcomeUnknown
+	errFull           = batch.ErrFull
 )
 
 func refuse(format string, args ...any) error { return errs.Refuse(format, args...) }

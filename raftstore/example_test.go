@@ -52,7 +52,7 @@ func serve(ctx context.Context, cfg raftstore.Config, clients net.Listener) erro
 func Example() {
 	// members are the nodes' names and peer addresses. For each node, "dc_admin certs new DIR node NAME HOST" has made
 	// a directory in certs.
-	members, certs, data, remove := prepare("n1", "n2", "n3")
+	members, certs, data, remove := prepareCluster("n1", "n2", "n3")
 	defer remove()
 
 	ctx, stop := context.WithCancel(context.Background())

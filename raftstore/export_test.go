@@ -36,7 +36,7 @@ func (s *Store) Alone() bool { return s.node.Load().Raft.SoleVoter() }
 func (s *Store) Reseal() { s.sealing.SealAll(s.node.Load().Replica) }
 
 // IsRemoved has this node hear that it was removed.
-func (s *Store) IsRemoved() { s.removed("") }
+func (s *Store) IsRemoved() { s.onRemoved("") }
 
 // ErrRetry is what a request to a node that is not the leader comes to.
 var ErrRetry = errRetry
@@ -167,9 +167,9 @@ func (s *Store) AskLeader(ctx context.Context, key []byte) (values [][]byte, own
 	n := s.node.Load()
 	leader, _ := n.Raft.Leader()
 	one := lookup{Store: s, Query: replica.Query{In: state.Records, ID: key, Data: true}}
-	all := lookupAll{Store: s,
+	all := multiLookup{Store: s,
 		QueryAll: replica.QueryAll{Names: []state.Name{{In: state.Records, ID: key}}, How: store.Values}}
-	if err := errors.Join(one.there(ctx, n, leader), all.there(ctx, n, leader)); err != nil {
+	if err := errors.Join(one.forwardToLeader(ctx, n, leader), all.forwardToLeader(ctx, n, leader)); err != nil {
 		return nil, false, err
 	}
 	mine, _ := n.Read(one.Query, n.Clock.Read())

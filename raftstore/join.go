@@ -16,34 +16,34 @@ import (
 //
 // A node that others have joined, or are about to, refuses; and while one joins, nobody can join it.
 func (s *Store) Join(ctx context.Context, addresses []string, discard bool) error {
-	if err := s.claim(doesJoin); err != nil {
+	if err := s.beginMaintenance(taskJoin); err != nil {
 		return err
 	}
-	defer s.unclaim()
+	defer s.endMaintenance()
 	if s.mux == nil {
 		return fmt.Errorf("%w: %w", ErrRefused, ErrNoPeerPort)
 	}
-	ctx, cancel := s.during(ctx)
+	ctx, cancel := s.storeContext(ctx)
 	defer cancel()
 	n := s.node.Load()
 	if err := n.member.MayJoin(ctx, addresses); err != nil {
 		return err
 	}
-	if err := s.settle(ctx, n); err != nil {
+	if err := s.waitApplied(ctx, n); err != nil {
 		return err
 	}
-	keep := func() error {
+	veto := func() error {
 		if !discard && n.State.Live(0) {
-			return fmt.Errorf("%w: this node has %s: %w", ErrRefused, n.contents(), ErrOwnSessions)
+			return fmt.Errorf("%w: this node has %s: %w", ErrRefused, n.describeContents(), ErrOwnSessions)
 		}
 		return cmp.Or(n.member.StandsAlone(), ctx.Err())
 	}
-	if err := keep(); err != nil { // before clients have to wait
+	if err := veto(); err != nil { // before clients have to wait
 		return err
 	}
 	drain(ctx, n)
 	err := s.reopen(n, addresses, func() error {
-		err := keep() // a session or a member may have come
+		err := veto() // a session or a member may have come
 		if err == nil {
 			s.log.Info("giving up this node's own state to join a cluster", "through", addresses)
 		}
@@ -61,7 +61,7 @@ func (s *Store) Join(ctx context.Context, addresses []string, discard bool) erro
 }
 
 // during returns a context that ends with the store as well.
-func (s *Store) during(ctx context.Context) (context.Context, context.CancelFunc) {
+func (s *Store) storeContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(s.ctx, cancel)
 	return ctx, func() {
@@ -72,11 +72,11 @@ func (s *Store) during(ctx context.Context) (context.Context, context.CancelFunc
 
 // settle waits until everything that was accepted before has been applied, so that no acknowledged session is
 // overlooked. A node that has just started leads nothing yet, not even itself.
-func (s *Store) settle(ctx context.Context, n *node) error {
+func (s *Store) waitApplied(ctx context.Context, n *node) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.timing.cluster.Dry)
 	defer cancel()
 	for again := true; again; {
-		news := n.Raft.LeaderChanged()
+		leaderChanged := n.Raft.LeaderChanged()
 		done := make(chan error, 1)
 		n.Batcher.Propose(func(_ []entry.Result, err error) { done <- err })
 		select {
@@ -86,7 +86,7 @@ func (s *Store) settle(ctx context.Context, n *node) error {
 			}
 		case <-ctx.Done():
 		}
-		again = wait.News(ctx, news)
+		again = wait.News(ctx, leaderChanged)
 	}
 	return cmp.Or(s.Err(), ErrNoLeader)
 }
@@ -95,7 +95,7 @@ func (s *Store) settle(ctx context.Context, n *node) error {
 func drain(ctx context.Context, n *node) {
 	drained := make(chan struct{})
 	go func() {
-		n.Silence()
+		n.RejectPending()
 		close(drained)
 	}()
 	select {
@@ -107,18 +107,18 @@ func drain(ctx context.Context, n *node) {
 // reopen stops a node and opens it again: as another server, which joins through these addresses, or as the server that
 // it was, if keep returns why. When keep is called, nothing can change any more. A failure ends the store: the next
 // start may find that all is to be discarded.
-func (s *Store) reopen(n *node, join []string, keep func() error) error {
+func (s *Store) reopen(n *node, join []string, veto func() error) error {
 	n.Halt()
 	if err := cmp.Or(n.Raft.Stopped(), s.Err()); err != nil {
 		s.end(err)
 		return err
 	}
-	why := keep()
+	why := veto()
 	err := s.restart(n, func() error {
 		if why != nil {
 			return nil
 		}
-		return s.newLife(join)
+		return s.newIncarnation(join)
 	})
 	if err != nil {
 		s.end(err)
@@ -129,10 +129,10 @@ func (s *Store) reopen(n *node, join []string, keep func() error) error {
 
 // withdraw makes this node another server, which founds its cluster, or joins it, anew: see cluster.Options.
 func (s *Store) withdraw(harmless func() bool) bool {
-	if s.claim(doesJoin) != nil {
+	if s.beginMaintenance(taskJoin) != nil {
 		return false
 	}
-	defer s.unclaim()
+	defer s.endMaintenance()
 	_ = s.reopen(s.node.Load(), nil, func() error { // which ends the store if it fails
 		done := harmless()
 		s.log.Info("withdrawing from the founding of a cluster that did not begin", "founder", s.dir.Identity().Founder,
@@ -148,10 +148,10 @@ func (s *Store) withdraw(harmless func() bool) bool {
 // Leave has this node leave its cluster: leadership is handed over, the node removed, and the Store ends with ErrLeft.
 // leaving, if not nil, is called before that, while requests are still answered: clients can be sent elsewhere.
 func (s *Store) Leave(ctx context.Context, leaving func()) error {
-	if err := s.claim(doesLeave); err != nil {
+	if err := s.beginMaintenance(taskLeave); err != nil {
 		return err
 	}
-	defer s.unclaim()
+	defer s.endMaintenance()
 	m := s.node.Load().member
 	if err := m.MayLeave(); err != nil {
 		return err
@@ -170,15 +170,15 @@ func (s *Store) Leave(ctx context.Context, leaving func()) error {
 }
 
 // removed ends this node, which its cluster has removed, unless it is leaving, and says itself that it has left.
-func (s *Store) removed(reason string) {
+func (s *Store) onRemoved(reason string) {
 	if id, n := s.dir.Identity(), s.node.Load(); id.Phase == datadir.PhaseMember && len(id.Join) > 0 {
 		s.wg.Go(func() { s.rejoin(n) }) // it has left to merge; the caller belongs to the node that rejoin closes
 		return
 	}
-	if !s.changing.TryLock() {
+	if !s.maintenanceMu.TryLock() {
 		return
 	}
-	defer s.changing.Unlock()
+	defer s.maintenanceMu.Unlock()
 	if s.dir.Identity().Phase == datadir.PhaseLeft {
 		return
 	}

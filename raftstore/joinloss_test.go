@@ -51,12 +51,12 @@ func testLateWriteIsNotLostByJoin(t *testing.T) {
 	if err := second.Remove(ctx, []byte("none")); err != wire.NotOK { // which opens a client session
 		t.Fatal(err)
 	}
-	n, session := second.node.Load(), second.sessions.open.Load()
+	n, session := second.node.Load(), second.sessions.current.Load()
 	added := errors.New("not asked")
 	late = func() {
 		op := entry.Op{Kind: entry.Add, Timeout: 60_000, ID: []byte("id"), Data: []byte("data")}
 		op.Identity = identityIn(session, session.Begin())
-		results, err := second.ask(ctx, n, []entry.Op{op})
+		results, err := second.sendToLeader(ctx, n, []entry.Op{op})
 		if added = err; err == nil {
 			added = results[0].Status.Err()
 		}

@@ -36,8 +36,8 @@ func testKeptExpiryOfADeletedRecord(t *testing.T) {
 	} {
 		_, err := s.Put(ctx, key, wire.Record{Value: []byte("for ever")}, wire.Condition{})
 		testutil.OK(t, err)
-		r := request{Store: s, plain: []entry.Op{op}, again: true}
-		r.ops, err = r.sealed(ctx)
+		r := writeRequest{Store: s, plain: []entry.Op{op}, resealing: true}
+		r.ops, err = r.sealedOps(ctx)
 		testutil.OK(t, err)
 		testutil.OK(t, s.Erase(ctx, key, wire.Condition{}))
 		testutil.OK(t, s.retry(ctx, func(n *node) error { return r.try(ctx, n) }))

@@ -26,7 +26,7 @@ func addLatency(b *testing.B, kind raftstore.LogKind) {
 	testutil.OK(b, c.Leader().Add(context.Background(), newID(), value, time.Hour))
 	stop := make(chan struct{})
 	var watchers sync.WaitGroup
-	var flushing, trimming busy
+	var flushing, trimming busyMessage
 	for _, n := range c.Running() {
 		watchers.Go(func() { watch(n.Store, stop, &flushing, &trimming) })
 	}
@@ -76,24 +76,24 @@ func p99(d []time.Duration) float64 {
 }
 
 // busy are the spans of time in which a node was at something.
-type busy struct {
+type busyMessage struct {
 	mu    sync.Mutex
 	spans [][2]time.Time
 }
 
-func (s *busy) add(from, to time.Time) {
+func (s *busyMessage) add(from, to time.Time) {
 	s.mu.Lock()
 	s.spans = append(s.spans, [2]time.Time{from, to})
 	s.mu.Unlock()
 }
 
-func (s *busy) at(t time.Time) bool {
+func (s *busyMessage) at(t time.Time) bool {
 	return slices.ContainsFunc(s.spans, func(span [2]time.Time) bool { return !t.Before(span[0]) && !t.After(span[1]) })
 }
 
 // watch finds out when a node flushes, by its metrics, and when it trims its log, by the log's first entry. Trimming is
 // over in no time or takes a while: what is noted is the moment before it shows.
-func watch(s *raftstore.Store, stop chan struct{}, flushing, trimming *busy) {
+func watch(s *raftstore.Store, stop chan struct{}, flushing, trimming *busyMessage) {
 	const step = 500 * time.Microsecond
 	t := time.NewTicker(step)
 	defer t.Stop()

@@ -39,14 +39,14 @@ func (s *Store) hasLevel(ctx context.Context, want int) (has bool, err error) {
 		if err != nil || at.Level != 0 && at.Level < want {
 			return err
 		}
-		err = n.reach(ctx, at.Index)
+		err = n.waitForIndex(ctx, at.Index)
 		if has = n.State.Level() >= want; err == nil && !has && at.Level != 0 {
 			return errRetry // the leader applied the new level just after at.Index
 		}
 		return err
 	})
 	if err != nil {
-		return false, s.noLeader(ctx)
+		return false, s.leaderWaitError(ctx)
 	}
 	return has, nil
 }

@@ -18,21 +18,21 @@ func (s *Store) joinIfEmpty(addresses []string) error {
 // leaveAndJoin makes a member leave its cluster, and join through the addresses as a new server. It records the
 // addresses first, so that rejoin can finish if the node crashes or the leader's response is lost.
 func (s *Store) leaveAndJoin(n *node, addresses []string) error {
-	if err := s.claim(doesJoin); err != nil {
+	if err := s.beginMaintenance(taskJoin); err != nil {
 		return err
 	}
-	defer s.unclaim()
+	defer s.endMaintenance()
 	ctx, cancel := context.WithTimeout(n.Context, s.cfg.timing.cluster.Change)
 	defer cancel()
-	at, err := n.LeadersIndex(ctx)
+	at, err := n.LeaderReadIndex(ctx)
 	if err == nil {
-		err = n.reach(ctx, at.Index)
+		err = n.waitForIndex(ctx, at.Index)
 	}
 	if err != nil {
 		return err
 	}
 	if n.State.Live(0) {
-		return refuse("this node has %s", n.contents())
+		return refuse("this node has %s", n.describeContents())
 	}
 	if err := s.dir.ChangeOf(n.ID, func(id *datadir.Identity) { id.Join = addresses }); err != nil {
 		s.end(err)
@@ -46,10 +46,10 @@ func (s *Store) leaveAndJoin(n *node, addresses []string) error {
 
 // rejoin finishes leaveAndJoin for a node that finds that it is no member any more.
 func (s *Store) rejoin(n *node) {
-	if s.claim(doesJoin) != nil {
+	if s.beginMaintenance(taskJoin) != nil {
 		return // the node finds it out again
 	}
-	defer s.unclaim()
+	defer s.endMaintenance()
 	if !n.Halted() {
 		_ = s.joinAfterLeaving(n) // which ends the store if it fails
 	}

@@ -66,7 +66,7 @@ func (h *Histogram) add(v float64) {
 
 // Metrics reads the node's figures; any goroutine may.
 func (s *Store) Metrics() Metrics {
-	m := s.cfg.counters.read()
+	m := s.cfg.counters.snapshot()
 	if n := s.node.Load(); n != nil {
 		m.Clocks = n.ClockOffsets()
 		members := n.Raft.Members()
@@ -88,8 +88,8 @@ func (s *Store) EvictedRecords() uint64 { return s.cfg.counters.evictedRecords.L
 
 // counters are what a node has done. A Store has one, whatever becomes of its replicas, which they observe.
 type counters struct {
-	mu  sync.Mutex
-	did Metrics
+	mu      sync.Mutex
+	metrics Metrics
 
 	expired, evicted, evictedRecords atomic.Uint64
 }
@@ -101,7 +101,7 @@ func newCounters() *counters {
 	seconds := func() Histogram {
 		return histogram(100e-6, 250e-6, 500e-6, 1e-3, 2.5e-3, 5e-3, 10e-3, 25e-3, 50e-3, .1, .25, .5, 1, 2.5, 10)
 	}
-	return &counters{did: Metrics{
+	return &counters{metrics: Metrics{
 		BatchOperations: histogram(0, 1, 2, 5, 10, 20, 50, 100, 200, 500, 1000),
 		BatchBytes:      histogram(64, 256, 1<<10, 4<<10, 16<<10, 32<<10, 64<<10, 128<<10, 256<<10),
 		BatchSeconds:    seconds(),
@@ -113,10 +113,10 @@ func newCounters() *counters {
 	}}
 }
 
-func (c *counters) read() Metrics {
+func (c *counters) snapshot() Metrics {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	m := c.did
+	m := c.metrics
 	for _, h := range []*Histogram{&m.BatchOperations, &m.BatchBytes, &m.BatchSeconds, &m.WaitSeconds, &m.ApplySeconds,
 		&m.RoundSeconds, &m.LogWriteSeconds, &m.FlushSeconds} {
 		h.Buckets = slices.Clone(h.Buckets)
@@ -125,14 +125,14 @@ func (c *counters) read() Metrics {
 }
 
 // note has f note what a replica has done.
-func (c *counters) note(f func(*Metrics)) {
+func (c *counters) update(f func(*Metrics)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	f(&c.did)
+	f(&c.metrics)
 }
 
-func (c *counters) Batched(operations, bytes int, waited, took time.Duration) {
-	c.note(func(m *Metrics) {
+func (c *counters) ObserveBatch(operations, bytes int, waited, took time.Duration) {
+	c.update(func(m *Metrics) {
 		m.BatchOperations.add(float64(operations))
 		m.BatchBytes.add(float64(bytes))
 		m.BatchSeconds.add(took.Seconds())
@@ -140,15 +140,15 @@ func (c *counters) Batched(operations, bytes int, waited, took time.Duration) {
 	})
 }
 
-func (c *counters) Wrote(bytes int, took time.Duration) {
-	c.note(func(m *Metrics) {
+func (c *counters) ObserveLogWrite(bytes int, took time.Duration) {
+	c.update(func(m *Metrics) {
 		m.LogWriteSeconds.add(took.Seconds())
 		m.LogWriteBytes += uint64(bytes)
 	})
 }
 
 func (c *counters) Flushed(took time.Duration, sessions, deletes int) {
-	c.note(func(m *Metrics) {
+	c.update(func(m *Metrics) {
 		m.FlushSeconds.add(took.Seconds())
 		m.FlushSessions += uint64(sessions)
 		m.FlushDeletes += uint64(deletes)
@@ -156,13 +156,13 @@ func (c *counters) Flushed(took time.Duration, sessions, deletes int) {
 }
 
 func (c *counters) Applied(took time.Duration) {
-	c.note(func(m *Metrics) { m.ApplySeconds.add(took.Seconds()) })
+	c.update(func(m *Metrics) { m.ApplySeconds.add(took.Seconds()) })
 }
-func (c *counters) Rounded(took time.Duration) {
-	c.note(func(m *Metrics) { m.RoundSeconds.add(took.Seconds()) })
+func (c *counters) ObserveQuorumCheck(took time.Duration) {
+	c.update(func(m *Metrics) { m.RoundSeconds.add(took.Seconds()) })
 }
-func (c *counters) Stood()          { c.note(func(m *Metrics) { m.Elections++ }) }
-func (c *counters) Led(serverid.ID) { c.note(func(m *Metrics) { m.LeaderChanges++ }) }
+func (c *counters) ObserveCampaign()                { c.update(func(m *Metrics) { m.Elections++ }) }
+func (c *counters) ObserveLeaderChange(serverid.ID) { c.update(func(m *Metrics) { m.LeaderChanges++ }) }
 
 func (c *counters) Dropped(expired, evicted, records int) {
 	c.expired.Add(uint64(expired))

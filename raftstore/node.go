@@ -12,14 +12,14 @@ import (
 // and gets a new one when it gives up its state to join a cluster.
 type node struct {
 	*replica.Replica
-	member   *cluster.Member
-	standing atomic.Pointer[standing] // never nil
+	member  *cluster.Member
+	catchUp atomic.Pointer[catchUpStatus] // never nil
 }
 
 // ahead is how many ms the log's time is ahead of the voters' clocks, 0 for less than a second. People, and backups, go
 // by the clocks. A log's time that is behind them makes up for it with the next entry, so that is no difference.
-func (n *node) ahead() int64 {
-	if d := -n.Clock.Behind(); d > logtime.Slack {
+func (n *node) logTimeAhead() int64 {
+	if d := -n.Clock.Behind(); d > logtime.MaxSkew {
 		return d.Milliseconds()
 	}
 	return 0

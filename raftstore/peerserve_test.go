@@ -73,7 +73,7 @@ func holding(t *testing.T) (s *Store, begun <-chan struct{}, let chan<- struct{}
 	s = alone(t, func(cfg *Config) {
 		cfg.timing = defaultTiming()
 		cfg.timing.replica.Clock = 10 * time.Second // when it is ready, the node itself asks as seldom
-		cfg.hooks.Round = func() {
+		cfg.hooks.BeforeQuorumCheck = func() {
 			b <- struct{}{}
 			<-l
 		}
@@ -142,10 +142,10 @@ func TestCloseWaitsForMembership(t *testing.T) {
 		close(closed)
 	}()
 	<-n.Context.Done()
-	for !s.changing.TryLock() { // until the node is closed
+	for !s.maintenanceMu.TryLock() { // until the node is closed
 		runtime.Gosched()
 	}
-	s.changing.Unlock()
+	s.maintenanceMu.Unlock()
 	testutil.WaitedFor(t, closed, h.let)
 }
 

@@ -86,7 +86,7 @@ func (s *Store) NonBlocking(op store.Op) bool {
 	}
 	n := s.node.Load()
 	if s.cfg.Reads == ReadLocal {
-		return !n.lacks()
+		return !n.isCatchingUp()
 	}
 	return n.Leads() && (s.cfg.Reads == ReadLeader || n.Raft.SoleVoter())
 }
@@ -105,43 +105,43 @@ func (s *Store) WhomToAsk() (self, better string) {
 
 // An inquiry is a read of this node's clients. Its functions keep the answer. They are no interface's, so that the
 // answer needs no memory of its own.
-type inquiry struct {
+type readRequest struct {
 	// here answers from a node's own state. What has expired by now is not there.
-	here func(n *node, now uint64) error
+	readLocal func(n *node, now uint64) error
 	// local is here for a node with ReadLocal. lacks tells that others may have what this node does not have.
-	local func(n *node, now uint64, lacks bool) error
+	readStale func(n *node, now uint64, catchingUp bool) error
 	// there has the leader answer.
-	there func(ctx context.Context, n *node, leader peernet.Peer) error
+	forwardToLeader func(ctx context.Context, n *node, leader peernet.Peer) error
 	// changes are records that the client is about to change: the leader answers, when it is this node's turn.
-	changes []state.Name
+	turnKeys []state.Name
 }
 
 // answer answers from this node's own state when that may be done, and otherwise has the leader answer. What has
 // expired by the leader's log clock is not there, whether or not an entry that late could be committed.
-func (s *Store) answer(ctx context.Context, q inquiry) error {
+func (s *Store) serveRead(ctx context.Context, q readRequest) error {
 	if s.cfg.Reads == ReadLocal {
-		return s.answerLocal(ctx, q)
+		return s.serveStaleRead(ctx, q)
 	}
 	return s.retry(ctx, func(n *node) (err error) {
-		if q.changes != nil && n.Leads() {
-			n.Turns.Take(ctx, n.ID, q.changes)
+		if q.turnKeys != nil && n.Leads() {
+			n.Turns.Take(ctx, n.ID, q.turnKeys)
 		}
 		if n.Leads() { // still, after the turns of others
 			if s.cfg.Reads != ReadLeader {
-				if err := n.Confirm(ctx); err != nil {
+				if err := n.ConfirmLeadership(ctx); err != nil {
 					return err
 				}
 			}
-			return q.here(n, n.Clock.Read())
+			return q.readLocal(n, n.Clock.Read())
 		}
-		if q.changes == nil && !n.lags() {
-			at, err := n.LeadersIndex(ctx)
+		if q.turnKeys == nil && !n.hasUnappliedEntries() {
+			at, err := n.LeaderReadIndex(ctx)
 			if err != nil {
 				return err
 			}
-			if n.isAt(at.Index) {
-				err := q.here(n, at.Time)
-				if n.isAt(at.Index) && !errors.Is(err, boltfile.ErrDamaged) { // the leader reads its own
+			if n.appliedExactly(at.Index) {
+				err := q.readLocal(n, at.Time)
+				if n.appliedExactly(at.Index) && !errors.Is(err, boltfile.ErrDamaged) { // the leader reads its own
 					return err
 				}
 			}
@@ -151,33 +151,33 @@ func (s *Store) answer(ctx context.Context, q inquiry) error {
 		if !ok {
 			return errRetry
 		}
-		return q.there(ctx, n, leader)
+		return q.forwardToLeader(ctx, n, leader)
 	})
 }
 
-// answerLocal answers a read of a node with ReadLocal from its own state. While the node is catching up, the leader
+// serveStaleRead answers a read of a node with ReadLocal from its own state. While the node is catching up, the leader
 // answers: what the node does not have, or still has, may be what it lacks. If no leader answers, the node returns what
 // it has, and does not say that something is not there.
-func (s *Store) answerLocal(ctx context.Context, q inquiry) error {
+func (s *Store) serveStaleRead(ctx context.Context, q readRequest) error {
 	n := s.node.Load()
-	lacks := n.lacks()
-	if leader, ok := n.Raft.Leader(); ok && lacks {
-		if err := q.there(ctx, n, leader); err == nil || errors.Is(err, wire.NotOK) {
+	catchingUp := n.isCatchingUp()
+	if leader, ok := n.Raft.Leader(); ok && catchingUp {
+		if err := q.forwardToLeader(ctx, n, leader); err == nil || errors.Is(err, wire.NotOK) {
 			return err
 		}
 	}
-	return q.local(n, n.Clock.Read(), lacks)
+	return q.readStale(n, n.Clock.Read(), catchingUp)
 }
 
-// isAt tells whether a log entry is the last that this node has applied. A follower may have applied one before the
+// appliedExactly tells whether a log entry is the last that this node has applied. A follower may have applied one before the
 // leader has, which still answers reads without it: so nobody may hear of that entry here.
-func (n *node) isAt(index uint64) bool {
+func (n *node) appliedExactly(index uint64) bool {
 	applied, _ := n.State.Applied()
 	return applied == index
 }
 
 // lags tells whether this node has log entries that it has not applied, as it has while others write.
-func (n *node) lags() bool {
+func (n *node) hasUnappliedEntries() bool {
 	applied, _ := n.State.Applied()
 	return applied < n.Raft.LastIndex()
 }
@@ -193,20 +193,20 @@ type lookup struct {
 // read looks for one item: see answer.
 func (s *Store) read(ctx context.Context, q replica.Query) (d state.Data, now uint64, err error) {
 	l := lookup{Store: s, Query: q}
-	err = s.answer(ctx, inquiry{l.here, l.local, l.there, nil})
+	err = s.serveRead(ctx, readRequest{l.readLocal, l.readStale, l.forwardToLeader, nil})
 	return l.d, l.now, err
 }
 
-func (l *lookup) here(n *node, now uint64) (err error) {
+func (l *lookup) readLocal(n *node, now uint64) (err error) {
 	l.now = now
 	l.d, err = n.Read(l.Query, now)
 	return err
 }
 
-func (l *lookup) local(n *node, now uint64, lacks bool) error {
-	err := l.here(n, now)
+func (l *lookup) readStale(n *node, now uint64, catchingUp bool) error {
+	err := l.readLocal(n, now)
 	switch {
-	case lacks && (err == errRetry || err == wire.NotOK):
+	case catchingUp && (err == errRetry || err == wire.NotOK):
 		err = wire.Disconnected
 	case err == errRetry:
 		err = wire.NotOK
@@ -216,9 +216,9 @@ func (l *lookup) local(n *node, now uint64, lacks bool) error {
 
 // there has the leader answer. If this node has a large value, the leader only says the version: a version is never
 // used twice, so the same one has the same value.
-func (l *lookup) there(ctx context.Context, n *node, leader peernet.Peer) (err error) {
-	if l.Query.Data && l.large(n) {
-		if l.d, l.now, err = l.peers.Read(ctx, leader, n.TermProof(), l.brief()); err != nil {
+func (l *lookup) forwardToLeader(ctx context.Context, n *node, leader peernet.Peer) (err error) {
+	if l.Query.Data && l.hasLargeValue(n) {
+		if l.d, l.now, err = l.peers.Read(ctx, leader, n.TermProof(), l.metadataQuery()); err != nil {
 			return err
 		}
 		if own, err := n.Read(l.Query, l.now); err == nil && own.Version == l.d.Version {
@@ -231,16 +231,16 @@ func (l *lookup) there(ctx context.Context, n *node, leader peernet.Peer) (err e
 }
 
 // brief is the query without the value.
-func (l *lookup) brief() replica.Query { return replica.Query{In: l.Query.In, ID: l.Query.ID} }
+func (l *lookup) metadataQuery() replica.Query { return replica.Query{In: l.Query.In, ID: l.Query.ID} }
 
 // large tells whether this node has a large value for the item.
-func (l *lookup) large(n *node) bool {
-	mine, _ := n.Read(l.brief(), n.Clock.Read())
+func (l *lookup) hasLargeValue(n *node) bool {
+	mine, _ := n.Read(l.metadataQuery(), n.Clock.Read())
 	return mine.Size > fair.Large
 }
 
-// A lookupAll is an inquiry about several records as they are at one moment. now is about the log's time.
-type lookupAll struct {
+// A multiLookup is an inquiry about several records as they are at one moment. now is about the log's time.
+type multiLookup struct {
 	*Store
 	replica.QueryAll
 	all []state.Data
@@ -250,24 +250,24 @@ type lookupAll struct {
 // readAll gives records as they are at one moment: see answer. now is about the log's time.
 func (s *Store) readAll(ctx context.Context, names []state.Name, how store.How) (all []state.Data, now uint64,
 	err error) {
-	q := lookupAll{Store: s, QueryAll: replica.QueryAll{Names: names, How: how}}
-	err = s.answer(ctx, inquiry{q.here, q.local, q.there, q.Changes()})
+	q := multiLookup{Store: s, QueryAll: replica.QueryAll{Names: names, How: how}}
+	err = s.serveRead(ctx, readRequest{q.readLocal, q.readStale, q.forwardToLeader, q.Changes()})
 	return q.all, q.now, err
 }
 
-func (q *lookupAll) here(n *node, now uint64) (err error) {
-	q.now = now
-	q.all, err = n.ReadAll(q.QueryAll, now)
+func (l *multiLookup) readLocal(n *node, now uint64) (err error) {
+	l.now = now
+	l.all, err = n.ReadAll(l.QueryAll, now)
 	return err
 }
 
-func (q *lookupAll) local(n *node, now uint64, lacks bool) error {
-	err := q.here(n, now)
+func (l *multiLookup) readStale(n *node, now uint64, catchingUp bool) error {
+	err := l.readLocal(n, now)
 	if err == errRetry {
 		err = nil
 	}
-	for i := range q.all {
-		if lacks && q.all[i].Version == 0 {
+	for i := range l.all {
+		if catchingUp && l.all[i].Version == 0 {
 			return wire.Disconnected
 		}
 	}
@@ -275,26 +275,26 @@ func (q *lookupAll) local(n *node, now uint64, lacks bool) error {
 }
 
 // there is as that of a lookup.
-func (q *lookupAll) there(ctx context.Context, n *node, leader peernet.Peer) (err error) {
-	if q.How == store.Values && q.large(n) {
-		brief := replica.QueryAll{Names: q.Names}
-		if q.all, q.now, err = q.peers.ReadAll(ctx, leader, n.TermProof(), brief); err != nil {
+func (l *multiLookup) forwardToLeader(ctx context.Context, n *node, leader peernet.Peer) (err error) {
+	if l.How == store.Values && l.hasLargeValues(n) {
+		brief := replica.QueryAll{Names: l.Names}
+		if l.all, l.now, err = l.peers.ReadAll(ctx, leader, n.TermProof(), brief); err != nil {
 			return err
 		}
-		own, err := n.ReadAll(q.QueryAll, q.now)
+		own, err := n.ReadAll(l.QueryAll, l.now)
 		same := func(a, b state.Data) bool { return a.Version == b.Version }
-		if err == nil && slices.EqualFunc(own, q.all, same) {
-			q.all = own
+		if err == nil && slices.EqualFunc(own, l.all, same) {
+			l.all = own
 			return nil
 		}
 	}
-	q.all, q.now, err = q.peers.ReadAll(ctx, leader, n.TermProof(), q.QueryAll)
+	l.all, l.now, err = l.peers.ReadAll(ctx, leader, n.TermProof(), l.QueryAll)
 	return err
 }
 
 // large tells whether this node has large values for these names.
-func (q *lookupAll) large(n *node) bool {
-	mine, _ := n.ReadAll(replica.QueryAll{Names: q.Names}, n.Clock.Read())
+func (l *multiLookup) hasLargeValues(n *node) bool {
+	mine, _ := n.ReadAll(replica.QueryAll{Names: l.Names}, n.Clock.Read())
 	size := 0
 	for i := range mine {
 		size += mine[i].Size
@@ -305,16 +305,16 @@ func (q *lookupAll) large(n *node) bool {
 // current gives the present node when it has applied every write that was acknowledged before the call, and the log's
 // time. The error is ErrNoLeader when no leader was found in time, that of ctx when the caller gave up, or why the
 // store has ended.
-func (s *Store) current(ctx context.Context) (n *node, now uint64, err error) {
+func (s *Store) upToDateNode(ctx context.Context) (n *node, now uint64, err error) {
 	n, at, err := s.catchUp(ctx)
 	if err == wire.Disconnected {
-		err = s.noLeader(ctx)
+		err = s.leaderWaitError(ctx)
 	}
 	return n, at.Time, err
 }
 
 // noLeader returns the reason why a wait for the leader has ended without a result: see current.
-func (s *Store) noLeader(ctx context.Context) error {
+func (s *Store) leaderWaitError(ctx context.Context) error {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return ctx.Err()
 	}
@@ -328,7 +328,7 @@ func (s *Store) catchUp(ctx context.Context) (n *node, at replica.ReadIndex, err
 		if at, err = n.readIndex(ctx); err != nil {
 			return err
 		}
-		return n.reach(ctx, at.Index)
+		return n.waitForIndex(ctx, at.Index)
 	})
 	return n, at, err
 }
@@ -338,11 +338,11 @@ func (n *node) readIndex(ctx context.Context) (replica.ReadIndex, error) {
 	if n.Leads() {
 		return n.ReadIndex(ctx)
 	}
-	return n.LeadersIndex(ctx)
+	return n.LeaderReadIndex(ctx)
 }
 
 // readsLocally reports whether n may answer any read from its own state, without asking the leader.
-func (s *Store) readsLocally(n *node) bool { return s.cfg.Reads == ReadLocal && !n.lacks() }
+func (s *Store) readsLocally(n *node) bool { return s.cfg.Reads == ReadLocal && !n.isCatchingUp() }
 
 // view calls read, once, with this node's state and the log's time. It serves the reads that can't be forwarded to the
 // leader, such as scans. Unless Config.Reads is ReadLocal, the read is linearizable. The error is read's, or
@@ -381,7 +381,7 @@ func (s *Store) view(ctx context.Context, read func(n *node, now uint64) error) 
 }
 
 // reach waits until this node has applied a log entry.
-func (n *node) reach(ctx context.Context, index uint64) error {
+func (n *node) waitForIndex(ctx context.Context, index uint64) error {
 	t := time.NewTicker(time.Millisecond)
 	defer t.Stop()
 	for {

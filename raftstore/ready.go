@@ -23,60 +23,60 @@ import (
 // standing.
 
 // A standing is what a node knows of how far it must have come.
-type standing struct {
-	index uint64 // what the leader had applied when it was asked last
-	lacks bool   // the node has not caught up with a leader since it started, or is behind
-	err   error  // why the node was not ready then; an *unready
+type catchUpStatus struct {
+	leaderIndex uint64 // what the leader had applied when it was asked last
+	catchingUp  bool   // the node has not caught up with a leader since it started, or is behind
+	err         error  // why the node was not ready then; an *unready
 }
 
 // An unready is why a node is not ready.
-type unready struct {
-	kind error // matches store.ErrDown or store.ErrBehind
-	why  string
+type notReadyError struct {
+	kind   error // matches store.ErrDown or store.ErrBehind
+	reason string
 }
 
-func (e *unready) Error() string { return e.why }
-func (e *unready) Unwrap() error { return e.kind }
+func (e *notReadyError) Error() string { return e.reason }
+func (e *notReadyError) Unwrap() error { return e.kind }
 
 // stand changes what is known of how this node stands to its leader.
-func (n *node) stand(change func(*standing)) {
+func (n *node) updateCatchUp(change func(*catchUpStatus)) {
 	for {
-		old := n.standing.Load()
+		old := n.catchUp.Load()
 		at := *old
-		if change(&at); n.standing.CompareAndSwap(old, &at) {
+		if change(&at); n.catchUp.CompareAndSwap(old, &at) {
 			return
 		}
 	}
 }
 
 // lacks tells whether this node does not have, as far as is known, what its leader has.
-func (n *node) lacks() bool { return n.standing.Load().lacks && !n.Leads() }
+func (n *node) isCatchingUp() bool { return n.catchUp.Load().catchingUp && !n.Leads() }
 
 // lag is how many log entries this node is behind the leader, as far as is known.
 func (n *node) lag() uint64 {
 	applied, _ := n.State.Applied()
-	return max(n.standing.Load().index, applied) - applied
+	return max(n.catchUp.Load().leaderIndex, applied) - applied
 }
 
 // unready is why this node was not ready when it last asked, nil if it was. A leader lacks nothing, whatever it lacked
 // before.
-func (n *node) unready() error {
-	if err := n.standing.Load().err; err != nil && !(errors.Is(err, store.ErrBehind) && n.Leads()) {
+func (n *node) notReadyReason() error {
+	if err := n.catchUp.Load().err; err != nil && !(errors.Is(err, store.ErrBehind) && n.Leads()) {
 		return err
 	}
-	if n.lacks() {
-		return &unready{store.ErrBehind, n.catchesUp()}
+	if n.isCatchingUp() {
+		return &notReadyError{store.ErrBehind, n.catchUpMessage()}
 	}
 	if !n.knowsLevel() {
 		return errLevelUnknown
 	}
-	return n.split()
+	return n.splitBrainError()
 }
 
 // split returns why the node is not ready if the nodes of its list are in two clusters, and otherwise nil.
-func (n *node) split() error {
+func (n *node) splitBrainError() error {
 	if why := n.member.Split(); why != "" {
-		return &unready{errSplit, why}
+		return &notReadyError{errSplit, why}
 	}
 	return nil
 }
@@ -84,13 +84,13 @@ func (n *node) split() error {
 var errSplit = fmt.Errorf("%w: two clusters", store.ErrDown)
 
 // errLevelUnknown is why a node that has caught up is not ready yet.
-var errLevelUnknown = &unready{store.ErrBehind, "waiting for the leader to set the cluster's level"}
+var errLevelUnknown = &notReadyError{store.ErrBehind, "waiting for the leader to set the cluster's level"}
 
 // knowsLevel reports whether a node that has caught up knows the level at which the cluster is going to serve.
 func (n *node) knowsLevel() bool { return n.member.LevelSettled() || mutant.OwnLevel }
 
-func (n *node) catchesUp() string {
-	if n.standing.Load().index == 0 {
+func (n *node) catchUpMessage() string {
+	if n.catchUp.Load().leaderIndex == 0 {
 		return "catching up: no leader has said yet what there is"
 	}
 	return fmt.Sprintf("catching up: %d log entries to go", n.lag())
@@ -100,9 +100,9 @@ func (n *node) catchesUp() string {
 // While a leader is elected, the node is ready for about as long as requests wait for the next one.
 func (s *Store) Ready() error {
 	if err := s.Err(); err != nil {
-		return &unready{store.ErrDown, err.Error()}
+		return &notReadyError{store.ErrDown, err.Error()}
 	}
-	return s.node.Load().unready()
+	return s.node.Load().notReadyReason()
 }
 
 // CheckReady returns nil if this node can answer its clients: it leads, or it has what the leader had when that was
@@ -116,67 +116,67 @@ func (s *Store) CheckReady(ctx context.Context) error {
 		case n.Leads():
 			at, err = n.ReadIndex(ctx)
 		case n.HasJoined():
-			at, err = n.LeadersIndex(ctx)
+			at, err = n.LeaderReadIndex(ctx)
 		default:
 			err = ErrNoLeader
 		}
 		return err
 	})
 	if err != nil {
-		return s.leaderless()
+		return s.leaderlessError()
 	}
-	n.stand(func(s *standing) { s.index = at.Index })
-	if n.reach(ctx, at.Index) != nil {
-		return &unready{store.ErrBehind, n.catchesUp()}
+	n.updateCatchUp(func(s *catchUpStatus) { s.leaderIndex = at.Index })
+	if n.waitForIndex(ctx, at.Index) != nil {
+		return &notReadyError{store.ErrBehind, n.catchUpMessage()}
 	}
-	n.stand(func(s *standing) { s.lacks, s.err = false, nil })
+	n.updateCatchUp(func(s *catchUpStatus) { s.catchingUp, s.err = false, nil })
 	for !n.knowsLevel() {
 		if !wait.For(ctx, levelPoll) || n.Context.Err() != nil {
 			return errLevelUnknown
 		}
 	}
-	return n.split()
+	return n.splitBrainError()
 }
 
 // levelPoll is how often CheckReady checks whether the cluster's level is known.
 const levelPoll = 5 * time.Millisecond
 
 // leaderless says why no leader answers this node.
-func (s *Store) leaderless() error {
+func (s *Store) leaderlessError() error {
 	st := s.Status()
-	e := &unready{kind: store.ErrDown}
+	e := &notReadyError{kind: store.ErrDown}
 	switch {
 	case st.Role == RoleJoining:
-		e.kind, e.why = store.ErrBehind, "joining"
+		e.kind, e.reason = store.ErrBehind, "joining"
 		if st.Reason != "" {
-			e.why += ": " + st.Reason
+			e.reason += ": " + st.Reason
 		}
 	case st.Role == RoleRemoved, st.Role == RoleStopped:
-		e.why = string(st.Role) + ": " + st.Reason
+		e.reason = string(st.Role) + ": " + st.Reason
 	case st.Role == RoleLeader:
-		e.why = "no majority of the voters answers this node, which leads"
+		e.reason = "no majority of the voters answers this node, which leads"
 	case st.Leader != "":
-		e.why = "the leader, " + st.Leader + ", does not answer this node"
+		e.reason = "the leader, " + st.Leader + ", does not answer this node"
 	case st.Reason != "":
-		e.why = "no leader: " + st.Reason
+		e.reason = "no leader: " + st.Reason
 	default:
-		e.why = "no leader"
+		e.reason = "no leader"
 	}
 	return e
 }
 
-// watchStanding finds out again and again how a node stands to its leader. An election ends before the node gives up.
-func (s *Store) watchStanding(n *node) {
+// watchReadiness finds out again and again how a node stands to its leader. An election ends before the node gives up.
+func (s *Store) watchReadiness(n *node) {
 	lost := false
 	for again := true; again; {
-		ctx, cancel := context.WithTimeout(n.Context, 2*s.cfg.timing.replica.Round)
-		before := n.unready()
+		ctx, cancel := context.WithTimeout(n.Context, 2*s.cfg.timing.replica.QuorumCheck)
+		before := n.notReadyReason()
 		err := s.CheckReady(ctx)
 		cancel()
 		next := s.cfg.timing.replica.Clock
 		if err != nil && err != errLevelUnknown && !errors.Is(err, errSplit) { // unready checks these itself
 			next /= 10
-			n.stand(func(s *standing) { s.err, s.lacks = err, s.lacks || errors.Is(err, store.ErrBehind) })
+			n.updateCatchUp(func(s *catchUpStatus) { s.err, s.catchingUp = err, s.catchingUp || errors.Is(err, store.ErrBehind) })
 		}
 		switch {
 		case err != nil && before == nil && n.Context.Err() == nil:

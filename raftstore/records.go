@@ -26,12 +26,12 @@ func (s *Store) Load(ctx context.Context, key []byte, value bool) (wire.Record, 
 func (s *Store) record(d *state.Data, now uint64) wire.Record {
 	stamp, _ := s.node.Load().State.Clock()
 	return wire.Record{Flags: d.Flags, Version: d.Version, Type: d.Type, LeftOut: d.LeftOut,
-		Timeout: time.Duration(left(d, max(now, stamp))) * time.Millisecond}
+		Timeout: time.Duration(remainingTTL(d, max(now, stamp))) * time.Millisecond}
 }
 
 // left is a record's timeout at a time of the log, in ms; 0: it does not expire. It is one with which the record can be
 // stored again: a backup may have brought a later expiry.
-func left(d *state.Data, now uint64) uint64 {
+func remainingTTL(d *state.Data, now uint64) uint64 {
 	if d.Forever() {
 		return 0
 	}
@@ -40,12 +40,12 @@ func left(d *state.Data, now uint64) uint64 {
 
 // RecordKeys gives the keys of records that begin with a prefix, in no order and at most so many. It sees at least the
 // writes that were acknowledged before the call.
-func (s *Store) RecordKeys(ctx context.Context, prefix []byte, most int) ([][]byte, error) {
-	n, now, err := s.current(ctx)
+func (s *Store) RecordKeys(ctx context.Context, prefix []byte, limit int) ([][]byte, error) {
+	n, now, err := s.upToDateNode(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return n.State.List(state.Records, prefix, now, most)
+	return n.State.List(state.Records, prefix, now, limit)
 }
 
 // Read gives records as they were at one moment after the call; see [store.Keyspace]. What it sees is Config.Reads'

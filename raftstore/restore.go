@@ -24,13 +24,13 @@ var (
 // FlushSessions drops all sessions with one log entry, and leaves the records. When it returns, no node's linearizable
 // reads find any of them. It tells how many there were. After ErrUnknown they may be there or not.
 func (s *Store) FlushSessions(ctx context.Context) (dropped int, err error) {
-	return restore.Log(s.writeHere).Replace(ctx, entry.Op{Kind: entry.ClearSessions})
+	return restore.Log(s.writeClusterOp).Replace(ctx, entry.Op{Kind: entry.ClearSessions})
 }
 
 // FlushRecords drops all records of all databases, and leaves the sessions and the ticket keys; see
 // FlushSessions.
 func (s *Store) FlushRecords(ctx context.Context) (dropped int, err error) {
-	ctx, cancel := s.here(ctx)
+	ctx, cancel := s.replicaContext(ctx)
 	defer cancel()
 	databases, err := s.hasDatabases(ctx)
 	if err != nil {
@@ -43,7 +43,7 @@ func (s *Store) FlushRecords(ctx context.Context) (dropped int, err error) {
 			op.Data = entry.AppendPart(op.Data, &entry.Part{Part: wire.Part{Do: wire.DoEmpty, DB: db}})
 		}
 	}
-	return restore.Log(s.writeHere).Replace(ctx, op)
+	return restore.Log(s.writeClusterOp).Replace(ctx, op)
 }
 
 // hasDatabases reports whether the cluster's level has databases and types. Like every step of a flush or a restore, it
@@ -70,7 +70,7 @@ type Restored struct {
 // Restore that is under way, on any node, fails. Errors are ErrRefused, with the reason, also for sessions that are
 // sealed with keys that this node does not have; ErrNoLeader, ErrUnknown, and those of ReadBackup.
 func (s *Store) Restore(ctx context.Context, from io.Reader, discard bool) (done Restored, err error) {
-	ctx, cancel := s.here(ctx)
+	ctx, cancel := s.replicaContext(ctx)
 	defer cancel()
 	r, err := backup.NewReader(from)
 	if err != nil {
@@ -78,27 +78,27 @@ func (s *Store) Restore(ctx context.Context, from io.Reader, discard bool) (done
 	}
 	done.Time = time.UnixMilli(int64(r.Time)).UTC()
 	if !discard {
-		n, now, err := s.current(ctx)
+		n, now, err := s.upToDateNode(ctx)
 		if err != nil {
 			return done, err
 		}
 		if n.State.Live(now) {
-			return done, fmt.Errorf("%w: the cluster has %s: %w", ErrRefused, n.contents(), ErrOccupied)
+			return done, fmt.Errorf("%w: the cluster has %s: %w", ErrRefused, n.describeContents(), ErrOccupied)
 		}
 	}
 	databases, err := s.hasDatabases(ctx)
 	if err != nil {
 		return done, err
 	}
-	o := restore.Options{Log: s.writeHere, Sealing: s.sealing, Databases: databases,
+	o := restore.Options{Log: s.writeClusterOp, Sealing: s.sealing, Databases: databases,
 		ProtectsInternal: s.node.Load().State.Level() >= level.InternalRecords,
-		Ahead:            s.node.Load().ahead(), Sessions: s.cfg.Sessions, MaxBytes: s.cfg.MaxBytes}
+		Ahead:            s.node.Load().logTimeAhead(), Sessions: s.cfg.Sessions, MaxBytes: s.cfg.MaxBytes}
 	done.Read, done.Sessions, err = o.Run(ctx, r, discard)
 	return done, err
 }
 
 // contents is how many sessions a node has, and how many records if it has any.
-func (n *node) contents() string {
+func (n *node) describeContents() string {
 	records, _ := n.State.Records()
 	text := fmt.Sprintf("%d sessions", n.State.Len()-records)
 	if records > 0 {

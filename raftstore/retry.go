@@ -9,21 +9,21 @@ import (
 )
 
 // retryPause is how long a request that could not be carried out waits before it is asked again, unless a change of
-// leadership is heard of first. It doubles each time, up to retryPauseMost: many may wait.
+// leadership is heard of first. It doubles each time, up to maxRetryPause: many may wait.
 const (
-	retryPause     = 20 * time.Millisecond
-	retryPauseMost = 160 * time.Millisecond
+	retryPause    = 20 * time.Millisecond
+	maxRetryPause = 160 * time.Millisecond
 )
 
 // retry calls f with the present node until it returns something else than errRetry, or ctx is done: then it is
 // Disconnected.
 func (s *Store) retry(ctx context.Context, f func(*node) error) error {
-	for pause := retryPause; ; pause = min(2*pause, retryPauseMost) {
+	for pause := retryPause; ; pause = min(2*pause, maxRetryPause) {
 		n := s.node.Load()
 		if ctx.Err() != nil { // see here
 			return wire.Disconnected
 		}
-		news := n.Raft.LeaderChanged()
+		leaderChanged := n.Raft.LeaderChanged()
 		err := f(n)
 		if !errors.Is(err, errRetry) {
 			if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
@@ -39,7 +39,7 @@ func (s *Store) retry(ctx context.Context, f func(*node) error) error {
 		case <-s.ctx.Done():
 			t.Stop()
 			return wire.Disconnected
-		case <-news:
+		case <-leaderChanged:
 			t.Stop()
 			pause = retryPause / 2
 		case <-t.C:
@@ -49,7 +49,7 @@ func (s *Store) retry(ctx context.Context, f func(*node) error) error {
 
 // here returns a context for what concerns a whole cluster, such as a flush: it ends when this node stops to join
 // another cluster, before retry gives the next node.
-func (s *Store) here(ctx context.Context) (context.Context, context.CancelFunc) {
+func (s *Store) replicaContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	n := s.node.Load()
 	if !n.Go(func() { // who closes the node waits for that

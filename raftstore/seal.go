@@ -33,8 +33,8 @@ func (s *Store) openSealing() (err error) {
 		Replica:   func() *replica.Replica { return s.node.Load().Replica },
 		Others:    s.others,
 		HandOver:  s.handOver,
-		SealAnew:  s.sealAnew,
-		GoOn:      s.goOn,
+		SealAnew:  s.resealRecord,
+		GoOn:      s.appendNoop,
 		Fail:      s.end,
 	})
 	return err
@@ -47,7 +47,7 @@ func (s *Store) handOver(ctx context.Context, to string) error {
 }
 
 // goOn adds an entry to the log that changes nothing: it removes a session that is not there.
-func (s *Store) goOn(ctx context.Context) error {
+func (s *Store) appendNoop(ctx context.Context) error {
 	id := make([]byte, 16)
 	rand.Read(id)
 	if err := s.Remove(ctx, id); err != wire.NotOK {
@@ -57,7 +57,7 @@ func (s *Store) goOn(ctx context.Context) error {
 }
 
 // sealAnew stores a record as it is, which seals it with the present ring, unless somebody changes it meanwhile.
-func (s *Store) sealAnew(ctx context.Context, name state.Name) error {
+func (s *Store) resealRecord(ctx context.Context, name state.Name) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.timing.cluster.Change)
 	defer cancel()
 	databases, err := s.hasLevel(ctx, level.KeyspaceFirst)

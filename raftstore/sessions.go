@@ -30,7 +30,7 @@ func (s *Store) Session(ctx context.Context, id []byte, withData bool) (Session,
 	if err := wire.CheckID(id); err != nil {
 		return Session{}, err
 	}
-	n, now, err := s.current(ctx)
+	n, now, err := s.upToDateNode(ctx)
 	if err != nil {
 		return Session{}, err
 	}
@@ -41,7 +41,7 @@ func (s *Store) Session(ctx context.Context, id []byte, withData bool) (Session,
 // are others. It sees at least the writes that were acknowledged before the call.
 func (s *Store) List(ctx context.Context, prefix []byte, limit int, withData bool) (list []Session, more bool,
 	err error) {
-	n, now, err := s.current(ctx)
+	n, now, err := s.upToDateNode(ctx)
 	if err != nil {
 		return nil, false, err
 	}
@@ -71,7 +71,7 @@ func (s *Store) lookUp(n *node, id []byte, now uint64, withData bool) (one Sessi
 	if err != nil {
 		return one, err
 	}
-	one = Session{ID: hex.EncodeToString(id), Expires: time.UnixMilli(int64(d.Expiry) - n.ahead()).UTC(),
+	one = Session{ID: hex.EncodeToString(id), Expires: time.UnixMilli(int64(d.Expiry) - n.logTimeAhead()).UTC(),
 		Size: len(d.Bytes), Sealed: d.Sealed}
 	if d.Sealed {
 		one.Size -= seal.Overhead

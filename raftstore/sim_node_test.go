@@ -50,10 +50,10 @@ func simTiming(ms time.Duration) timing {
 			Level:         100 * ms,
 		},
 		replica: replica.Timing{
-			Clock:         100 * ms,
-			ClockPatience: 200 * ms,
-			Flush:         60 * ms,
-			Round:         100 * ms,
+			Clock:        100 * ms,
+			ClockTimeout: 200 * ms,
+			Flush:        60 * ms,
+			QuorumCheck:  100 * ms,
 			Raft: raftnode.Timing{
 				Stagger:   10 * ms,
 				Look:      10 * ms,
@@ -142,7 +142,7 @@ func (n *simNode) start() error {
 		DiskReserve: simReserve,
 		BatchBytes:  1 << 10,
 		LogBytes:    n.s.logBytes,
-		MaxBytes:    n.s.maxBytes, leastMax: 1,
+		MaxBytes:    n.s.maxBytes, minMaxBytes: 1,
 		timing:    simTiming(time.Millisecond * n.s.slower),
 		wallClock: func() time.Time { return time.Now().Add(time.Duration(n.skew.Load())) },
 	}

@@ -187,7 +187,7 @@ func (f *follower) open(p datadir.Phase) (n *replica.Replica, err error) {
 	}
 	mux, layer := peerPort(f.t, cfg.Name)
 	id := datadir.Identity{Name: cfg.Name, Incarnation: "00000001", Phase: p}
-	n, err = replica.Open(f.t.Context(), cfg.replica(), id, layer, replica.Questions{Clock: nobody},
+	n, err = replica.Open(f.t.Context(), cfg.replicaSettings(), id, layer, replica.PeerCalls{Clock: nobody},
 		func(err error) { f.t.Error("the node has failed:", err) })
 	if err != nil {
 		mux.Close()
@@ -337,6 +337,6 @@ func (f *follower) knows(index uint64) {
 }
 
 // nobody says what time it is.
-func nobody(context.Context, peernet.Peer) (replica.ClockAnswer, error) {
-	return replica.ClockAnswer{}, errRetry
+func nobody(context.Context, peernet.Peer) (replica.ClockResponse, error) {
+	return replica.ClockResponse{}, errRetry
 }

@@ -16,42 +16,42 @@ func (s *Store) start() error {
 	if s.mux != nil {
 		layer = s.mux.HeldLayer(peernet.Peer{ID: id.ID(), Address: s.cfg.Advertise})
 	}
-	ask := replica.Questions{
-		Term:      s.peers.Term,
-		Index:     s.peers.ReadIndex,
-		Clock:     s.peers.Clock,
-		Connect:   s.peers.Connected,
-		Drop:      s.peers.Drop,
-		Reads:     s.readsSnapshot,
-		Forgot:    s.forgot,
-		EpochEnds: s.sealing.EpochEnds,
-		Received:  s.sealing.Received,
+	ask := replica.PeerCalls{
+		Term:                 s.peers.Term,
+		Index:                s.peers.ReadIndex,
+		Clock:                s.peers.Clock,
+		Connect:              s.peers.Connected,
+		Drop:                 s.peers.Drop,
+		CheckSnapshotSupport: s.checkSnapshotSupport,
+		OnLogRollback:        s.onLogRollback,
+		EpochEnds:            s.sealing.EpochEnds,
+		OnSnapshotReceived:   s.sealing.Received,
 	}
-	fail := func(err error) { s.end(s.cfg.advise(err)) }
-	r, err := replica.Open(s.ctx, s.cfg.replica(), id, layer, ask, fail)
+	fail := func(err error) { s.end(s.cfg.withAdvice(err)) }
+	r, err := replica.Open(s.ctx, s.cfg.replicaSettings(), id, layer, ask, fail)
 	if err != nil {
 		if layer != nil { // no Raft takes what it is handed, which others would wait for
 			layer.Close()
 		}
-		return s.cfg.advise(err)
+		return s.cfg.withAdvice(err)
 	}
-	n := &node{Replica: r, member: cluster.New(s.membership(r))}
-	n.standing.Store(&standing{lacks: true})
+	n := &node{Replica: r, member: cluster.New(s.clusterOptions(r))}
+	n.catchUp.Store(&catchUpStatus{catchingUp: true})
 	s.node.Store(n)
 	if s.mux == nil && len(n.Raft.Members()) > 1 {
 		return &ConfigError{Setting: "Peer", Problem: fmt.Sprintf("this node is a member of a cluster, with %s: it "+
 			"needs an address, HOST:PORT, at which they reach it", n.member.Names())}
 	}
-	n.Go(func() { s.watchStanding(n) })
+	n.Go(func() { s.watchReadiness(n) })
 	another, err := n.member.Start(s.sealing.Run(r))
 	if another {
-		return s.restart(n, func() error { return s.newLife(id.Join) })
+		return s.restart(n, func() error { return s.newIncarnation(id.Join) })
 	}
 	return err
 }
 
 // membership is what the member that a replica is has to know of this node.
-func (s *Store) membership(r *replica.Replica) cluster.Options {
+func (s *Store) clusterOptions(r *replica.Replica) cluster.Options {
 	o := cluster.Options{
 		Replica: r,
 		Dir:     s.dir,
@@ -74,10 +74,10 @@ func (s *Store) membership(r *replica.Replica) cluster.Options {
 		Timing:    s.cfg.timing.cluster,
 
 		End:      s.end,
-		Removed:  s.removed,
+		Removed:  s.onRemoved,
 		Copy:     s.stopAsCopy,
 		Withdraw: s.withdraw,
-		Joining:  func() bool { return s.underWay() == doesJoin },
+		Joining:  func() bool { return s.maintenanceTask() == taskJoin },
 		Lost:     s.majorityLost,
 		Status: func(member bool) any {
 			if member {
@@ -99,9 +99,9 @@ func (s *Store) membership(r *replica.Replica) cluster.Options {
 	return o
 }
 
-// newLife empties the data directory and makes the node another server, with an ID of its own, which is to join through
+// newIncarnation empties the data directory and makes the node another server, with an ID of its own, which is to join through
 // these addresses, if there are any. No node may run on the directory. An error is ErrDisk.
-func (s *Store) newLife(join []string) error {
+func (s *Store) newIncarnation(join []string) error {
 	if err := s.dir.Renew(join, s.sealing.HasKey()); err != nil {
 		return err
 	}
@@ -121,23 +121,23 @@ func (s *Store) restart(n *node, change func() error) error {
 	return s.start()
 }
 
-// readsSnapshot and forgot ask and tell the present member, if there is one yet.
+// checkSnapshotSupport and forgot ask and tell the present member, if there is one yet.
 
-func (s *Store) readsSnapshot(id serverid.ID, address string) error {
+func (s *Store) checkSnapshotSupport(id serverid.ID, address string) error {
 	if n := s.node.Load(); n != nil {
 		return n.member.ReadsSnapshot(id, address)
 	}
 	return nil
 }
 
-func (s *Store) forgot(id serverid.ID, acked, last uint64) {
+func (s *Store) onLogRollback(id serverid.ID, acked, last uint64) {
 	if n := s.node.Load(); n != nil {
 		n.member.Forgot(id, acked, last)
 	}
 }
 
 // unreached takes note that a node can't be reached at an address, where it may have been seen.
-func (s *Store) unreached(p peernet.Peer) {
+func (s *Store) onUnreachable(p peernet.Peer) {
 	if n := s.node.Load(); n != nil && n.Layer != nil {
 		n.Layer.Unseen(p)
 	}

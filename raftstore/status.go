@@ -169,7 +169,7 @@ func (s *Store) process() Process {
 	is := s.sealing.Status()
 	p.SealedBy, p.SealsWith, p.SealCommon = is.Rings, is.With, is.Common
 	p.SealedSince, p.SealTrouble = is.Since, is.Trouble
-	p.Insecure = s.mux != nil && s.cfg.Security == nil && !loopback(s.cfg.Advertise)
+	p.Insecure = s.mux != nil && s.cfg.Security == nil && !isLoopback(s.cfg.Advertise)
 	if c, ok := s.cfg.Security.(interface {
 		Certificate() (identity string, expires time.Time)
 	}); ok {
@@ -226,17 +226,17 @@ func (s *Store) Status() Status {
 		st.OlderSessions, st.OlderRecords = n.State.OtherRings(ring)
 	}
 	st.DiskFree, st.DiskReserve = n.Health.Space()
-	st.DiskTrouble, st.DiskSlow = n.Health.Trouble(n.Leads(), time.Now()), n.Health.Slowness()
+	st.DiskTrouble, st.DiskSlow = n.Health.SpaceWarning(n.Leads(), time.Now()), n.Health.SlowDiskWarning()
 	st.LogFirst, _ = n.Log.FirstIndex()
 	st.Applied, _ = n.State.Applied()
 	st.Lag = n.lag()
 	st.Flushed, st.StateSize = n.State.Flushed()
 	st.LogSize, st.LogFree = n.Log.Size()
 	leader := n.Raft.LeaderID()
-	st.Leader, st.LeaderAt = leader.Name(), s.leaderAt(n, leader)
+	st.Leader, st.LeaderAt = leader.Name(), s.leaderAddress(n, leader)
 	self, in := n.Raft.Member(n.ID)
 	st.ID = string(n.ID)
-	st.Clocks = logtime.Wrong(n.ClockOffsets())
+	st.Clocks = logtime.DescribeSkew(n.ClockOffsets())
 	st.Voter = in && self.Voter
 	switch {
 	case ended != nil:
@@ -261,7 +261,7 @@ func (s *Store) Status() Status {
 			st.Reason = "it is catching up: its log does not have the leader among the members yet"
 		}
 	}
-	if err := n.unready(); err != nil && st.Reason == "" && (st.Role == RoleLeader || st.Role == RoleFollower) {
+	if err := n.notReadyReason(); err != nil && st.Reason == "" && (st.Role == RoleLeader || st.Role == RoleFollower) {
 		st.Reason = err.Error()
 	}
 	return st
@@ -269,8 +269,8 @@ func (s *Store) Status() Status {
 
 // progress is what the node is doing with itself, and how far that has come.
 func (s *Store) progress(n *node) string {
-	what := s.underWay()
-	if copied, all := n.State.CompactProgress(); what == doesCompact && all > 0 {
+	what := s.maintenanceTask()
+	if copied, all := n.State.CompactProgress(); what == taskCompact && all > 0 {
 		what += fmt.Sprintf(": %d%% of the sessions are copied", min(100, 100*copied/all))
 	}
 	if what == "" && s.backups.Load() > 0 {
@@ -280,7 +280,7 @@ func (s *Store) progress(n *node) string {
 }
 
 // leaderAt is the leader's peer address, empty when nobody knows it.
-func (s *Store) leaderAt(n *node, leader serverid.ID) string {
+func (s *Store) leaderAddress(n *node, leader serverid.ID) string {
 	if leader == n.ID {
 		return s.cfg.address()
 	}
@@ -315,7 +315,7 @@ func (s *Store) membersOf(answers probe.Answers) []Member {
 			st = s.Status()
 		}
 		if a.Err != nil {
-			m.missing(a.Err, a.Instead)
+			m.markUnreachable(a.Err, a.Instead)
 		} else {
 			m.fill(&st)
 		}
@@ -334,7 +334,7 @@ func (s *Store) membersOf(answers probe.Answers) []Member {
 }
 
 // missing says why a member does not answer: err, unless another node is in its place.
-func (m *Member) missing(err error, there *probe.Hello) {
+func (m *Member) markUnreachable(err error, there *probe.Hello) {
 	m.Role, m.Error = RoleUnreachable, err.Error()
 	switch {
 	case there == nil:

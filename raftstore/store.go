@@ -29,10 +29,10 @@ import (
 // A Store is one node: a [store.Store] that is durable, and replicated when it is a member of a cluster. Any number of
 // goroutines may use it.
 type Store struct {
-	*parts // programs may compare Stores
+	*storeState // programs may compare Stores
 }
 
-type parts struct {
+type storeState struct {
 	cfg      Config
 	log      *slog.Logger
 	opened   time.Time
@@ -46,7 +46,7 @@ type parts struct {
 
 	sessions      clientSessions
 	registrations *rate.Limiter // of clients
-	claims
+	maintenanceLock
 	backups atomic.Int32           // that are being written
 	recent  atomic.Pointer[Recent] // nil: not known
 
@@ -74,21 +74,21 @@ func Open(cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	own, others := cfg.joins()
+	own, others := cfg.splitJoinAddresses()
 	if cfg.Join = others; len(own) > 0 {
 		cfg.Logger.Warn("the addresses to join through have this node's own, which is left out", "address", own,
 			"others", others)
 	}
-	s := &Store{&parts{
+	s := &Store{&storeState{
 		cfg:           cfg,
 		dir:           dir,
 		log:           cfg.Logger,
 		opened:        time.Now(),
-		registrations: newRegistrations(),
+		registrations: newRegistrationLimiter(),
 	}}
 	s.ctx, s.end = context.WithCancelCause(context.Background())
 	s.peers = peerrpc.New(cfg.Network, cfg.Security, func() serverid.ID { return s.dir.Identity().ID() })
-	s.peers.Failed = s.unreached
+	s.peers.Failed = s.onUnreachable
 	s.others = &probe.Asker{Peers: s.peers, Rings: func() string { return s.sealing.Rings() },
 		Secure: cfg.Security != nil, Timeout: cfg.timing.cluster.Hello}
 	current := func() *replica.Replica { return s.node.Load().Replica }
@@ -145,7 +145,7 @@ func (s *Store) open() (err error) {
 	if id := s.dir.Identity(); id.Discard || id.Fresh() {
 		// A leader may have taken a fresh node in without the node's knowing. Whatever the node does now, it does as
 		// another server.
-		if err := s.newLife(id.Join); err != nil {
+		if err := s.newIncarnation(id.Join); err != nil {
 			return err
 		}
 	}
@@ -168,11 +168,11 @@ func (s *Store) Close() error {
 			err = s.mux.Close()
 		}
 		s.peers.Close()
-		s.changing.Lock()
+		s.maintenanceMu.Lock()
 		if n := s.node.Load(); n != nil {
 			err = errors.Join(err, n.Close())
 		}
-		s.changing.Unlock()
+		s.maintenanceMu.Unlock()
 		s.wg.Wait()
 		if s.sealing != nil {
 			s.sealing.Close()

@@ -71,7 +71,7 @@ func operation(r *store.Request) (op entry.Op, err error) {
 
 // Clear deletes all records of database 0, with one log entry.
 func (s *Store) Clear(ctx context.Context) error {
-	_, err := s.writeHere(ctx, entry.Op{Kind: entry.ClearRecords})
+	_, err := s.writeClusterOp(ctx, entry.Op{Kind: entry.ClearRecords})
 	return err
 }
 
@@ -92,11 +92,11 @@ func (s *Store) Commit(ctx context.Context, parts []wire.Part) (version uint64, 
 		}
 		list[i].Part = parts[i]
 	}
-	slices.SortStableFunc(list, func(a, b entry.Part) int { return empties(b) - empties(a) })
+	slices.SortStableFunc(list, func(a, b entry.Part) int { return flushRank(b) - flushRank(a) })
 	return s.commit(ctx, list)
 }
 
-func empties(p entry.Part) int {
+func flushRank(p entry.Part) int {
 	if p.Do == wire.DoEmpty {
 		return 1
 	}
@@ -125,9 +125,9 @@ func (s *Store) commit(ctx context.Context, parts []entry.Part) (version uint64,
 	return s.write(ctx, entry.Op{Kind: entry.Change, Data: data})
 }
 
-// maxTogetherBytes bounds the operations that go into one log entry as a whole, as peerrpc.MaxTogether does. One
+// maxAtomicBytes bounds the operations that go into one log entry as a whole, as peerrpc.MaxTogether does. One
 // operation may be larger.
-const maxTogetherBytes = 128 << 10
+const maxAtomicBytes = 128 << 10
 
 // Change changes sessions and records in order, with one log entry; see [store.Sequencer].
 func (s *Store) Change(ctx context.Context, rs []*store.Request) []store.Result {
@@ -155,7 +155,7 @@ func (s *Store) operations(rs []*store.Request) ([]entry.Op, error) {
 	for _, r := range rs[:cap(ops)] {
 		op, err := operation(r)
 		bytes += entry.Size(len(op.ID), len(op.Data))
-		if err != nil || len(ops) > 0 && bytes > min(maxTogetherBytes, s.cfg.BatchBytes) {
+		if err != nil || len(ops) > 0 && bytes > min(maxAtomicBytes, s.cfg.BatchBytes) {
 			return ops, err
 		}
 		ops = append(ops, op)

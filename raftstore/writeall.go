@@ -24,9 +24,9 @@ func (s *Store) write(ctx context.Context, op entry.Op) (version uint64, err err
 	return results[0].Version, errorOf(results[0].Status)
 }
 
-// writeHere is write of an operation that concerns the whole cluster: see here.
-func (s *Store) writeHere(ctx context.Context, op entry.Op) (uint64, error) {
-	ctx, cancel := s.here(ctx)
+// writeClusterOp is write of an operation that concerns the whole cluster: see here.
+func (s *Store) writeClusterOp(ctx context.Context, op entry.Op) (uint64, error) {
+	ctx, cancel := s.replicaContext(ctx)
 	defer cancel()
 	return s.write(ctx, op)
 }
@@ -50,48 +50,48 @@ func errorOf(s wire.Status) error {
 //
 // The operations have their data in the clear, and are sealed here where the cluster seals.
 func (s *Store) writeAll(ctx context.Context, ops []entry.Op) (done []entry.Result, err error) {
-	r := request{Store: s, plain: ops}
-	if r.named, err = identified(ctx, ops); err != nil {
+	r := writeRequest{Store: s, plain: ops}
+	if r.hasClientIdentity, err = applyClientIdentities(ctx, ops); err != nil {
 		return nil, err
 	}
-	defer r.endNumbers()
+	defer r.releaseRequestIDs()
 	err = s.retry(ctx, func(n *node) error { return r.try(ctx, n) })
 	return r.done, err
 }
 
 // A request is what a client has asked for, until it is answered.
-type request struct {
+type writeRequest struct {
 	*Store
-	plain   []entry.Op             // the operations that are still to be carried out
-	ops     []entry.Op             // the same as the log gets them; nil: not sealed yet
-	named   bool                   // they have their client's identities: see identified
-	session *clientsession.Session // in which they have numbers otherwise; nil: in none
-	again   bool                   // the data were sealed for too short a time
-	lost    bool                   // an attempt may have been carried out
-	done    []entry.Result
+	plain             []entry.Op             // the operations that are still to be carried out
+	ops               []entry.Op             // the same as the log gets them; nil: not sealed yet
+	hasClientIdentity bool                   // they have their client's identities: see identified
+	session           *clientsession.Session // in which they have numbers otherwise; nil: in none
+	resealing         bool                   // the data were sealed for too short a time
+	mayHaveApplied    bool                   // an attempt may have been carried out
+	done              []entry.Result
 }
 
 // try asks the leader once. The error is errRetry if that is to be done again.
-func (r *request) try(ctx context.Context, n *node) (err error) {
+func (r *writeRequest) try(ctx context.Context, n *node) (err error) {
 	if r.ops == nil {
-		if r.ops, err = r.sealed(ctx); err != nil {
+		if r.ops, err = r.sealedOps(ctx); err != nil {
 			return err
 		}
 	}
-	if !r.named {
-		if err := r.number(ctx, n); err != nil {
+	if !r.hasClientIdentity {
+		if err := r.assignRequestIDs(ctx, n); err != nil {
 			return err
 		}
 	}
-	results, err := r.ask(ctx, n, r.ops)
+	results, err := r.sendToLeader(ctx, n, r.ops)
 	if err != nil {
-		return r.failed(ctx, err)
+		return r.attemptError(ctx, err)
 	}
 	last := len(results) - 1
-	if s := results[last].Status; s == state.SealAgain || s != wire.OK && keptExpiryIsGone(s, &r.plain[last]) {
-		return r.sealAgain(results[:last])
+	if s := results[last].Status; s == state.SealAgain || s != wire.OK && failedOnExpiredRecord(s, &r.plain[last]) {
+		return r.retryResealed(results[:last])
 	}
-	if err := r.forgotten(results); err != nil {
+	if err := r.checkSessionExpired(results); err != nil {
 		return err
 	}
 	r.done = append(r.done, results...)
@@ -100,19 +100,19 @@ func (r *request) try(ctx context.Context, n *node) (err error) {
 
 // failed returns what try returns after an attempt has failed with err, so that it has no results. If any attempt may
 // have been applied, a refusal becomes wire.Disconnected: it was made without looking up the request's identity.
-func (r *request) failed(ctx context.Context, err error) error {
-	r.lost = r.lost || errors.Is(err, errLost)
+func (r *writeRequest) attemptError(ctx context.Context, err error) error {
+	r.mayHaveApplied = r.mayHaveApplied || errors.Is(err, errOutcomeUnknown)
 	switch {
 	case errors.Is(err, errFull):
-		return r.noRoom()
-	case batch.Hopeless(ctx, err), r.lost && !errors.Is(err, errRetry):
+		return r.diskFullError()
+	case batch.ShouldShed(ctx, err), r.mayHaveApplied && !errors.Is(err, errRetry):
 		return wire.Disconnected
 	}
 	return err
 }
 
 // number gives the operations their identities, in this node's client session.
-func (r *request) number(ctx context.Context, n *node) (err error) {
+func (r *writeRequest) assignRequestIDs(ctx context.Context, n *node) (err error) {
 	if r.session == nil {
 		open := func(o *clientsession.Session) error { return r.openSession(ctx, n, o) }
 		if r.session, err = r.sessions.get(ctx, open); err != nil {
@@ -128,7 +128,7 @@ func (r *request) number(ctx context.Context, n *node) (err error) {
 	return nil
 }
 
-func (r *request) endNumbers() {
+func (r *writeRequest) releaseRequestIDs() {
 	if r.session == nil {
 		return
 	}
@@ -141,44 +141,44 @@ func (r *request) endNumbers() {
 // forgotten looks whether the state machine has forgotten the client session, and so has refused operations. If no
 // attempt before can have been carried out, they are asked for again under another session; a client that has given
 // them identities does that itself. Otherwise nobody can tell: Disconnected.
-func (r *request) forgotten(results []entry.Result) error {
+func (r *writeRequest) checkSessionExpired(results []entry.Result) error {
 	switch {
-	case r.named && !r.lost:
+	case r.hasClientIdentity && !r.mayHaveApplied:
 		for i := range results {
 			if results[i].Status == wire.Disconnected {
 				results[i].Status = wire.UnknownClient
 			}
 		}
-	case !r.named && results[0].Status == wire.Disconnected: // and so are all
-		r.sessions.expired(r.session)
-		if !r.lost {
-			r.endNumbers()
+	case !r.hasClientIdentity && results[0].Status == wire.Disconnected: // and so are all
+		r.sessions.markExpired(r.session)
+		if !r.mayHaveApplied {
+			r.releaseRequestIDs()
 			return errRetry
 		}
 	}
 	return nil
 }
 
-// sealAgain has the last operation asked for with its data sealed anew. With the data of others that can't be done: the
+// retryResealed has the last operation asked for with its data sealed anew. With the data of others that can't be done: the
 // operations behind them have been carried out.
-func (r *request) sealAgain(before []entry.Result) error {
-	r.endNumbers() // the answer is kept under that identity
-	r.done, r.plain, r.ops, r.again = append(r.done, before...), r.plain[len(before):], nil, true
-	if r.named && !secondIdentity(&r.plain[0]) {
+func (r *writeRequest) retryResealed(before []entry.Result) error {
+	r.releaseRequestIDs() // the answer is kept under that identity
+	r.done, r.plain, r.ops, r.resealing = append(r.done, before...), r.plain[len(before):], nil, true
+	if r.hasClientIdentity && !useResealCounter(&r.plain[0]) {
 		return wire.Disconnected
 	}
 	return errRetry
 }
 
 // sealed gives the operations as the log gets them. The error is errRetry until it is known whether the cluster seals.
-func (r *request) sealed(ctx context.Context) ([]entry.Op, error) {
+func (r *writeRequest) sealedOps(ctx context.Context) ([]entry.Op, error) {
 	if !r.sealing.HasKey() {
 		return r.plain, nil
 	}
 	ops := slices.Clone(r.plain)
 	for i := range ops {
-		if r.again {
-			if err := r.tellTimeLeft(ctx, &ops[i]); err != nil {
+		if r.resealing {
+			if err := r.fillRemainingTTL(ctx, &ops[i]); err != nil {
 				return nil, err
 			}
 		}
@@ -189,15 +189,15 @@ func (r *request) sealed(ctx context.Context) ([]entry.Op, error) {
 	return ops, nil
 }
 
-// tellTimeLeft has an operation say how long the records still have whose expiry it keeps: the request may say
+// fillRemainingTTL has an operation say how long the records still have whose expiry it keeps: the request may say
 // anything, and values are sealed by it. If such a record is gone by then, the request's own timeout counts: so the
-// operation is to be refused. See keptExpiryIsGone.
-func (s *Store) tellTimeLeft(ctx context.Context, op *entry.Op) error {
+// operation is to be refused. See failedOnExpiredRecord.
+func (s *Store) fillRemainingTTL(ctx context.Context, op *entry.Op) error {
 	if op.Keep {
 		d, now, err := s.read(ctx, replica.Query{In: state.Records, ID: op.ID})
 		if err == nil {
-			op.Timeout = left(&d, now)
-			mustBeThere(&op.If)
+			op.Timeout = remainingTTL(&d, now)
+			requirePresent(&op.If)
 		} else if err != wire.NotOK {
 			return err
 		}
@@ -222,8 +222,8 @@ func (s *Store) tellTimeLeft(ctx context.Context, op *entry.Op) error {
 	for p := range entry.Parts(op.Data) {
 		if p.KeepExpiry {
 			if d := &found[0]; d.Version > 0 {
-				p.Timeout = time.Duration(left(d, now)) * time.Millisecond
-				mustBeThere(&p.If)
+				p.Timeout = time.Duration(remainingTTL(d, now)) * time.Millisecond
+				requirePresent(&p.If)
 			}
 			found = found[1:]
 		}
@@ -233,15 +233,15 @@ func (s *Store) tellTimeLeft(ctx context.Context, op *entry.Op) error {
 	return nil
 }
 
-func mustBeThere(c *wire.Condition) {
+func requirePresent(c *wire.Condition) {
 	if c.If == wire.Always {
 		c.If = wire.IfPresent
 	}
 }
 
-// keptExpiryIsGone tells whether an operation was refused since a record is gone whose expiry it was to keep: as its
+// failedOnExpiredRecord tells whether an operation was refused since a record is gone whose expiry it was to keep: as its
 // client has asked for it, it has no condition that might not hold.
-func keptExpiryIsGone(refused wire.Status, asked *entry.Op) bool {
+func failedOnExpiredRecord(refused wire.Status, asked *entry.Op) bool {
 	switch {
 	case refused == wire.NotOK && asked.Kind == entry.Store:
 		return asked.If.If == wire.Always
@@ -256,13 +256,13 @@ func keptExpiryIsGone(refused wire.Status, asked *entry.Op) bool {
 	return false
 }
 
-// noRoom is the answer to operations for which there is no room on the disks. errFull says that none was carried out:
+// diskFullError is the answer to operations for which there is no room on the disks. errFull says that none was carried out:
 // each may be asked for by itself.
-func (r *request) noRoom() error {
+func (r *writeRequest) diskFullError() error {
 	switch kind := r.ops[0].Kind; {
 	case kind == entry.Stage: // the restore is given up, whatever came of earlier attempts
 		return errFull
-	case r.lost:
+	case r.mayHaveApplied:
 		return wire.Disconnected
 	case len(r.ops) > 1:
 		return errFull
@@ -274,8 +274,8 @@ func (r *request) noRoom() error {
 	return errFull
 }
 
-// ask has the leader carry out operations, or begin to: see errRetry and errLost.
-func (s *Store) ask(ctx context.Context, n *node, ops []entry.Op) ([]entry.Result, error) {
+// ask has the leader carry out operations, or begin to: see errRetry and errOutcomeUnknown.
+func (s *Store) sendToLeader(ctx context.Context, n *node, ops []entry.Op) ([]entry.Result, error) {
 	if n.Leads() {
 		return n.Write(ctx, ops)
 	}

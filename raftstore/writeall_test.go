@@ -11,16 +11,16 @@ import (
 // Once a forwarded write may have been applied, no later refusal by a leader is reported as "nothing happened".
 func TestRefusalAfterLostAttempt(t *testing.T) {
 	for _, refusal := range []error{errFull, wire.Corrupt, wire.TimeoutRange, refuse("not a member")} {
-		r := request{ops: []entry.Op{{Kind: entry.Change}}}
-		if err := r.failed(t.Context(), refusal); err == wire.Disconnected {
+		r := writeRequest{ops: []entry.Op{{Kind: entry.Change}}}
+		if err := r.attemptError(t.Context(), refusal); err == wire.Disconnected {
 			t.Errorf("%v, as the first response: %v", refusal, err)
 		}
-		for _, retry := range []error{errLost, errRetry} {
-			if err := r.failed(t.Context(), retry); !errors.Is(err, errRetry) {
+		for _, retry := range []error{errOutcomeUnknown, errRetry} {
+			if err := r.attemptError(t.Context(), retry); !errors.Is(err, errRetry) {
 				t.Errorf("%v is not retried: %v", retry, err)
 			}
 		}
-		if err := r.failed(t.Context(), refusal); err != wire.Disconnected {
+		if err := r.attemptError(t.Context(), refusal); err != wire.Disconnected {
 			t.Errorf("%v, after a lost attempt: %v", refusal, err)
 		}
 	}

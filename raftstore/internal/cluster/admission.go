@@ -88,7 +88,7 @@ func (a *admission) decided() {
 
 // isMember tells a node whether it still belongs to the cluster. It must be sure: a node that does not stops for good.
 func (a *admission) isMember(ctx context.Context, req *request) (out answer, err error) {
-	if err := a.Confirm(ctx); err != nil {
+	if err := a.ConfirmLeadership(ctx); err != nil {
 		return out, batch.ErrRetry
 	}
 	m, in := a.Raft.Member(req.ID)

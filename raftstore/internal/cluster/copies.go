@@ -198,7 +198,7 @@ func (g *copyGuard) checkLeadersMove(ctx context.Context, m raftnode.Member, add
 	if err != nil || h == nil || h.LastTerm <= g.Raft.Term() {
 		return err
 	}
-	if g.Confirm(ctx) != nil || h.LastTerm <= g.Raft.Term() {
+	if g.ConfirmLeadership(ctx) != nil || h.LastTerm <= g.Raft.Term() {
 		return batch.ErrRetry
 	}
 	return refuseCopy("its Raft log has entries of term %d, which the cluster has not reached", h.LastTerm)

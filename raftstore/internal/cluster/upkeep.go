@@ -79,7 +79,7 @@ func (u *upkeep) cleanUp() {
 	if u.Cleanup == 0 || time.Now().Before(u.cleans) {
 		return
 	}
-	m, silence := u.Health.Silent(u.ID, u.Raft.Members(), time.Now())
+	m, silence := u.Health.LongestSilent(u.ID, u.Raft.Members(), time.Now())
 	if silence < u.Cleanup {
 		return
 	}

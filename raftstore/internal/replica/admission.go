@@ -32,18 +32,18 @@ const (
 	// moveAllowance is how many bytes an operation may add if it also shrinks or deletes a record. It covers the key,
 	// header and seal of the record to which LMOVE, SMOVE, RENAME or a script moves data.
 	moveAllowance = 512
-	// deletionShare is the fraction of the reserve that is kept for deletions and expiry.
-	deletionShare = 32
-	// drainRateShare is the fraction of the reserve that admitted operations may write per second.
-	drainRateShare = 4
+	// deletionDivisor is the fraction of the reserve that is kept for deletions and expiry.
+	deletionDivisor = 32
+	// drainRateDivisor is the fraction of the reserve that admitted operations may write per second.
+	drainRateDivisor = 4
 	// writeAmplification is the disk space that a byte of a value may take in the Raft log, and again in the state
 	// file: both write new pages before they free old pages.
 	writeAmplification = 2
 )
 
-// drainRoom returns how many bytes the Raft log and the state file can each take for certain, if the file system has
+// drainSpace returns how many bytes the Raft log and the state file can each take for certain, if the file system has
 // free bytes and the two files have preallocated log and state bytes.
-func drainRoom(free, log, state int64) int64 {
+func drainSpace(free, log, state int64) int64 {
 	return min(min(log, state)+free, (log+state+free)/2)
 }
 
@@ -82,15 +82,15 @@ func (a *admission) Admit(op *entry.Op) bool {
 	}
 	need := writeAmplification * int64(len(op.Data))
 	if g.bytes > 0 { // exempt growth stops first, so that it cannot lock out the operations that free space
-		need += a.reserve.Load() / deletionShare
+		need += a.reserve.Load() / deletionDivisor
 	}
-	room := a.health.LeastDrainRoom(a.self, time.Now())
+	room := a.health.MinDrainSpace(a.self, time.Now())
 	return room.Known && need <= room.Bytes
 }
 
 // Rate returns how many bytes per second admitted operations may write.
 func (a *admission) Rate() int64 {
-	return max(1, cmp.Or(a.reserve.Load(), defaultReserve)/drainRateShare)
+	return max(1, cmp.Or(a.reserve.Load(), defaultReserve)/drainRateDivisor)
 }
 
 // growth adds up how the parts of one operation change the size of the data.

@@ -29,8 +29,8 @@ func testAdmission(room int64) *admission {
 		"list":   {Size: 1000, Version: testVersion, Type: wire.TypeList},
 		"stream": {Size: 1000, Version: testVersion, Type: wire.TypeStream, Flags: math.MaxUint32},
 	}}
-	a.reserve.Store(1000 * deletionShare)
-	a.health.SetDrainRoom(room)
+	a.reserve.Store(1000 * deletionDivisor)
+	a.health.SetDrainSpace(room)
 	return a
 }
 
@@ -100,7 +100,7 @@ func TestAdmitByGrowth(t *testing.T) {
 	}
 }
 
-func TestAdmitNeedsRoomOnEveryMember(t *testing.T) {
+func TestAdmitNeedsSpaceOnEveryMember(t *testing.T) {
 	pop, read := changeOp(storePart("list", testVersion, 999)), changeOp(streamPart(1, 1))
 	if testAdmission(1500).Admit(pop) {
 		t.Error("a pop was admitted without room to write it")
@@ -109,25 +109,25 @@ func TestAdmitNeedsRoomOnEveryMember(t *testing.T) {
 	if !a.Admit(pop) || a.Admit(read) {
 		t.Error("with little room, a pop must be admitted and a group read must not")
 	}
-	report := func(age time.Duration, room memberhealth.DrainRoom) {
-		a.health.Heard("n2/1", logtime.Moment{At: time.Now().Add(-age)}, memberhealth.State{Low: true, Drain: room})
+	report := func(age time.Duration, room memberhealth.DrainSpace) {
+		a.health.Record("n2/1", logtime.Moment{At: time.Now().Add(-age)}, memberhealth.State{Low: true, Drain: room})
 	}
-	if report(-time.Hour, memberhealth.DrainRoom{Bytes: 1500, Known: true}); a.Admit(pop) { // recent on any machine
+	if report(-time.Hour, memberhealth.DrainSpace{Bytes: 1500, Known: true}); a.Admit(pop) { // recent on any machine
 		t.Error("a pop was admitted although a follower has no room for it")
 	}
-	if report(time.Hour, memberhealth.DrainRoom{Bytes: 1500, Known: true}); !a.Admit(pop) {
+	if report(time.Hour, memberhealth.DrainSpace{Bytes: 1500, Known: true}); !a.Admit(pop) {
 		t.Error("a follower that is gone blocks a pop")
 	}
-	if report(0, memberhealth.DrainRoom{}); !a.Admit(pop) {
+	if report(0, memberhealth.DrainSpace{}); !a.Admit(pop) {
 		t.Error("a follower of the previous release blocks a pop")
 	}
 }
 
-func TestDrainRoom(t *testing.T) {
+func TestDrainSpace(t *testing.T) {
 	for _, tc := range []struct{ free, log, state, want int64 }{
 		{100, 0, 0, 50}, {0, 30, 20, 20}, {10, 90, 20, 30}, {100, 30, 20, 75}, {40, -32, 50, 8},
 	} {
-		if got := drainRoom(tc.free, tc.log, tc.state); got != tc.want {
+		if got := drainSpace(tc.free, tc.log, tc.state); got != tc.want {
 			t.Errorf("%+v: got %d", tc, got)
 		}
 	}

@@ -13,17 +13,17 @@ import (
 func TestParseClocks(t *testing.T) {
 	const noon = 1_700_000_000_000 // ms
 	n := &Replica{settings: Settings{WallClock: time.Now}, ID: "n1", Health: memberhealth.New()}
-	n.Clock.Reach(noon)
+	n.Clock.Advance(noon)
 	good := n.AppendClocks(nil, nil)
 	a, ok := ParseClocks(good, time.Now())
 	if !ok || a.log.MS < noon || a.log.MS > noon+60_000 ||
 		time.Since(time.UnixMilli(int64(a.wall.MS))).Abs() > time.Minute {
 		t.Errorf("%x is %+v, %v", good, a, ok)
 	}
-	n.Health.Measure(1, 2, 0, 0, time.Now())
-	n.Health.Timed(700*time.Millisecond, time.Second, time.Now())
-	n.Health.SetDrainRoom(3 << 20)
-	a, ok = ParseClocks(n.AppendClocks(nil, ClockQuestion), time.Now())
+	n.Health.RecordSpace(1, 2, 0, 0, time.Now())
+	n.Health.RecordWriteLatency(700*time.Millisecond, time.Second, time.Now())
+	n.Health.SetDrainSpace(3 << 20)
+	a, ok = ParseClocks(n.AppendClocks(nil, ClockRequest), time.Now())
 	if !ok || a.disk != n.Health.State() || !a.disk.Low {
 		t.Errorf("with the disk: %+v, %v", a, ok)
 	}
@@ -35,7 +35,7 @@ func TestParseClocks(t *testing.T) {
 		"nothing":     nil,
 		"cut off":     good[:15],
 		"more":        append(good[:16:16], 'x'),
-		"too much":    append(n.AppendClocks(nil, ClockQuestion), 'x'),
+		"too much":    append(n.AppendClocks(nil, ClockRequest), 'x'),
 		"a wild wall": append(append([]byte{}, high...), good[8:]...),
 		"a wild log":  append(append([]byte{}, good[:8]...), high...),
 	} {

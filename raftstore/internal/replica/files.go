@@ -19,9 +19,9 @@ import (
 )
 
 // openFiles opens the state file and the log at the same time: both are checked to the last byte, which takes a while.
-func (n *Replica) openFiles(snapshots *snapstore.Store, fail func(error)) error {
+func (r *Replica) openFiles(snapshots *snapstore.Store, fail func(error)) error {
 	// What was renamed last may have its name in memory only.
-	for _, dir := range []string{n.settings.Dir, filepath.Join(n.settings.Dir, datadir.SnapshotDir)} {
+	for _, dir := range []string{r.settings.Dir, filepath.Join(r.settings.Dir, datadir.SnapshotDir)} {
 		if err := fsutil.SyncDir(dir); err != nil {
 			return fmt.Errorf("data directory: %w", err)
 		}
@@ -29,27 +29,27 @@ func (n *Replica) openFiles(snapshots *snapstore.Store, fail func(error)) error 
 	opened := make(chan error, 1)
 	go func() {
 		var err error
-		n.State, err = state.Open(filepath.Join(n.settings.Dir, datadir.StateFile), state.Options{
-			FlushInterval: n.settings.Timing.Flush,
+		r.State, err = state.Open(filepath.Join(r.settings.Dir, datadir.StateFile), state.Options{
+			FlushInterval: r.settings.Timing.Flush,
 			Failed:        func(err error) { fail(asFailure(err)) },
-			Full:          diskWatch{n}.refusing,
-			Flushed:       n.settings.Observer.Flushed,
-			Dropped:       n.settings.Observer.Dropped,
-			Received:      n.ask.Received,
+			Full:          diskWatch{r}.logFlushError,
+			Flushed:       r.settings.Observer.Flushed,
+			Dropped:       r.settings.Observer.Dropped,
+			Received:      r.peers.OnSnapshotReceived,
 		})
 		opened <- err
 	}()
 	logs, err := raftlog.Open(raftlog.Options{
-		Dir:         n.settings.Dir,
-		Kind:        n.settings.RaftLog,
-		Self:        n.ID,
-		Logger:      raftnode.Logger(n.settings.Logger),
-		DiskTimeout: n.settings.DiskTimeout,
+		Dir:         r.settings.Dir,
+		Kind:        r.settings.RaftLog,
+		Self:        r.ID,
+		Logger:      raftnode.Logger(r.settings.Logger),
+		DiskTimeout: r.settings.DiskTimeout,
 		Covered:     snapshots.Newest,
-		Recovered:   n.recovered,
+		Recovered:   r.recovered,
 		Fail:        fail,
-		Wrote:       n.settings.Observer.Wrote,
-		OpenFiles:   n.settings.Hooks.LogFiles,
+		Wrote:       r.settings.Observer.ObserveLogWrite,
+		OpenFiles:   r.settings.Hooks.LogFiles,
 	})
 	switch stateErr := <-opened; {
 	case stateErr != nil && err == nil:
@@ -57,9 +57,9 @@ func (n *Replica) openFiles(snapshots *snapstore.Store, fail func(error)) error 
 	case stateErr != nil:
 		return stateErr
 	case err != nil:
-		return errors.Join(err, n.State.Close())
+		return errors.Join(err, r.State.Close())
 	}
-	n.Log = logs
+	r.Log = logs
 	return nil
 }
 
@@ -142,9 +142,9 @@ func checkLevel(m *state.Machine, log *raftlog.Log) error {
 	return nil
 }
 
-// checkEnd refuses a log that ends before the state file: the disk has lost entries that it had synced. In a log of
+// checkLogEnd refuses a log that ends before the state file: the disk has lost entries that it had synced. In a log of
 // kind wal, what is left of them looks like room for more. Recover goes on from the state file.
-func checkEnd(m *state.Machine, log *raftlog.Log, snapshots *snapstore.Store, cfg *Settings) error {
+func checkLogEnd(m *state.Machine, log *raftlog.Log, snapshots *snapstore.Store, cfg *Settings) error {
 	last, err := log.LastIndex()
 	if err != nil {
 		return fmt.Errorf("raft log: %w", err)
@@ -152,7 +152,7 @@ func checkEnd(m *state.Machine, log *raftlog.Log, snapshots *snapstore.Store, cf
 	if applied, _ := m.Applied(); applied > max(last, snapshots.Ahead()) {
 		return fmt.Errorf("%w: %s holds log entry %d, and %s ends at %d: the disk has lost what it had synced; if no "+
 			"other node has the sessions, dc_admin recover -data %s keeps them; otherwise %s", raftlog.ErrForeign,
-			datadir.StateFile, applied, cfg.RaftLog.File(), last, cfg.Dir, cfg.StartOver)
+			datadir.StateFile, applied, cfg.RaftLog.File(), last, cfg.Dir, cfg.ResetAdvice)
 	}
 	return nil
 }

@@ -22,12 +22,12 @@ type Query struct {
 // A log entry under way may have an earlier stamp than now. So a STORE on condition that a record is there could still
 // succeed, and the record would be back after somebody heard that it was gone. Until an entry's stamp has ended the
 // record, which the leader sees to at once, the error is batch.ErrRetry. For a session nothing of the kind can happen.
-func (n *Replica) Read(q Query, now uint64) (d state.Data, err error) {
+func (r *Replica) Read(q Query, now uint64) (d state.Data, err error) {
 	found := false
 	if q.Data {
-		d, found, err = n.State.Get(q.In, q.ID, now)
+		d, found, err = r.State.Get(q.In, q.ID, now)
 	} else {
-		d, found, err = n.State.Have(q.In, q.ID, now)
+		d, found, err = r.State.Have(q.In, q.ID, now)
 	}
 	if errors.Is(err, state.ErrClosed) { // the node gives way to another one, or the store ends
 		return d, wire.Disconnected
@@ -36,7 +36,7 @@ func (n *Replica) Read(q Query, now uint64) (d state.Data, err error) {
 		return d, err
 	}
 	if q.In == state.Records {
-		if _, ending, err := n.State.Have(q.In, q.ID, 0); err != nil || ending {
+		if _, ending, err := r.State.Have(q.In, q.ID, 0); err != nil || ending {
 			return d, cmp.Or(err, batch.ErrRetry)
 		}
 	}
@@ -59,8 +59,8 @@ func (q QueryAll) Changes() []state.Name {
 
 // ReadAll answers from this node's state. With batch.ErrRetry, for the same reason as Read's, it gives the records that
 // are there all the same.
-func (n *Replica) ReadAll(q QueryAll, now uint64) ([]state.Data, error) {
-	all, ending, err := n.State.GetAll(q.Names, q.How&store.Values != 0, store.MaxRead, now)
+func (r *Replica) ReadAll(q QueryAll, now uint64) ([]state.Data, error) {
+	all, ending, err := r.State.GetAll(q.Names, q.How&store.Values != 0, store.MaxRead, now)
 	switch {
 	case errors.Is(err, state.ErrClosed): // the node gives way to another one, or the store ends
 		return all, wire.Disconnected

@@ -11,55 +11,55 @@ import (
 // arrived before the round began. Reads that arrive meanwhile wait for the next round. The first read of an idle batch
 // asks by itself.
 type readBatch struct {
-	ask func(context.Context) (ReadIndex, error)
+	round func(context.Context) (ReadIndex, error)
 
 	mu      sync.Mutex
-	waiting []chan<- outcome
+	waiting []chan<- roundResult
 	running bool
 	closed  bool
 	wg      sync.WaitGroup
 }
 
-type outcome struct {
+type roundResult struct {
 	index ReadIndex
 	err   error
 }
 
 func newReadBatch(ask func(context.Context) (ReadIndex, error)) *readBatch {
-	return &readBatch{ask: ask}
+	return &readBatch{round: ask}
 }
 
 // close tells waiting reads to retry, and waits for the round that is under way.
-func (r *readBatch) close() {
-	r.mu.Lock()
-	r.closed = true
-	waiting := r.waiting
-	r.waiting = nil
-	r.mu.Unlock()
+func (b *readBatch) close() {
+	b.mu.Lock()
+	b.closed = true
+	waiting := b.waiting
+	b.waiting = nil
+	b.mu.Unlock()
 	for _, w := range waiting {
-		w <- outcome{err: batch.ErrRetry}
+		w <- roundResult{err: batch.ErrRetry}
 	}
-	r.wg.Wait()
+	b.wg.Wait()
 }
 
 // wait gives the answer of a round that began after the call.
-func (r *readBatch) wait(ctx context.Context) (ReadIndex, error) {
-	r.mu.Lock()
-	if r.closed {
-		r.mu.Unlock()
+func (b *readBatch) wait(ctx context.Context) (ReadIndex, error) {
+	b.mu.Lock()
+	if b.closed {
+		b.mu.Unlock()
 		return ReadIndex{}, batch.ErrRetry
 	}
-	if !r.running {
-		r.running = true
-		r.wg.Add(1)
-		r.mu.Unlock()
-		index, err := r.ask(ctx)
-		r.next()
+	if !b.running {
+		b.running = true
+		b.wg.Add(1)
+		b.mu.Unlock()
+		index, err := b.round(ctx)
+		b.finishRound()
 		return index, err
 	}
-	answer := make(chan outcome, 1)
-	r.waiting = append(r.waiting, answer)
-	r.mu.Unlock()
+	answer := make(chan roundResult, 1)
+	b.waiting = append(b.waiting, answer)
+	b.mu.Unlock()
 	select {
 	case o := <-answer:
 		return o.index, o.err
@@ -69,21 +69,21 @@ func (r *readBatch) wait(ctx context.Context) (ReadIndex, error) {
 }
 
 // next ends a round. If reads wait, another goroutine makes the next round.
-func (r *readBatch) next() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if len(r.waiting) == 0 {
-		r.running = false
-		r.wg.Done()
+func (b *readBatch) finishRound() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.waiting) == 0 {
+		b.running = false
+		b.wg.Done()
 		return
 	}
-	waiting := r.waiting
-	r.waiting = nil
+	waiting := b.waiting
+	b.waiting = nil
 	go func() {
-		index, err := r.ask(context.Background())
+		index, err := b.round(context.Background())
 		for _, w := range waiting {
-			w <- outcome{index, err}
+			w <- roundResult{index, err}
 		}
-		r.next()
+		b.finishRound()
 	}()
 }

@@ -13,14 +13,14 @@ import (
 )
 
 // voters answer as they are told.
-type voters struct {
-	say   map[string]func(ctx context.Context) (uint64, error)
-	asked atomic.Int32
+type fakeVoters struct {
+	respond map[string]func(ctx context.Context) (uint64, error)
+	asked   atomic.Int32
 }
 
-func (v *voters) term(ctx context.Context, to peernet.Peer) (uint64, error) {
+func (v *fakeVoters) term(ctx context.Context, to peernet.Peer) (uint64, error) {
 	v.asked.Add(1)
-	f := v.say[to.ID.Name()]
+	f := v.respond[to.ID.Name()]
 	if f == nil {
 		return 0, fmt.Errorf("%s was asked, which does not vote", to.ID)
 	}
@@ -28,17 +28,17 @@ func (v *voters) term(ctx context.Context, to peernet.Peer) (uint64, error) {
 }
 
 // start asks without waiting, as nodes do.
-func (v *voters) start(ctx context.Context, to peernet.Peer, answered func(uint64, error)) (forget func()) {
+func (v *fakeVoters) start(ctx context.Context, to peernet.Peer, answered func(uint64, error)) (forget func()) {
 	go func() { answered(v.term(ctx, to)) }()
 	return func() {}
 }
 
-func rounding(t *testing.T, others ...func(ctx context.Context) (uint64, error)) (*voters, *Replica) {
-	v := &voters{say: map[string]func(ctx context.Context) (uint64, error){"n2": others[0], "n3": others[1]}}
-	return v, leading(t, v.start)
+func startLeaderWithVoters(t *testing.T, others ...func(ctx context.Context) (uint64, error)) (*fakeVoters, *Replica) {
+	v := &fakeVoters{respond: map[string]func(ctx context.Context) (uint64, error){"n2": others[0], "n3": others[1]}}
+	return v, startLeader(t, v.start)
 }
 
-func TestRounds(t *testing.T) {
+func TestQuorumCheck(t *testing.T) {
 	t.Parallel()
 	term := func(delta uint64) func(context.Context) (uint64, error) {
 		return func(context.Context) (uint64, error) { return delta, nil }
@@ -69,9 +69,9 @@ func TestRounds(t *testing.T) {
 					return now.Load() + said - same, err
 				}
 			}
-			_, n := rounding(t, relative(c.a), relative(c.b))
+			_, n := startLeaderWithVoters(t, relative(c.a), relative(c.b))
 			now.Store(n.Serving.Load())
-			if err := n.Confirm(context.Background()); err != c.want {
+			if err := n.ConfirmLeadership(context.Background()); err != c.want {
 				t.Errorf("got %v, want %v", err, c.want)
 			}
 		})
@@ -92,14 +92,14 @@ func TestReadWaitsForTheNextRound(t *testing.T) {
 			return 0, ctx.Err()
 		}
 	}
-	v, n := rounding(t, other, other)
+	v, n := startLeaderWithVoters(t, other, other)
 	now.Store(n.Serving.Load())
 	first, second := make(chan error, 1), make(chan error, 5)
-	go func() { first <- n.Confirm(context.Background()) }()
+	go func() { first <- n.ConfirmLeadership(context.Background()) }()
 	<-questions
 	<-questions
 	for range cap(second) {
-		go func() { second <- n.Confirm(context.Background()) }()
+		go func() { second <- n.ConfirmLeadership(context.Background()) }()
 	}
 	for waiting := 0; waiting < cap(second); {
 		n.reads.mu.Lock()
@@ -131,17 +131,17 @@ func TestDeposedDuringRound(t *testing.T) {
 		n.Serving.Store(0)
 		return now, nil
 	}
-	_, n = rounding(t, other, other)
+	_, n = startLeaderWithVoters(t, other, other)
 	now = n.Serving.Load()
-	if err := n.Confirm(context.Background()); err != batch.ErrRetry {
+	if err := n.ConfirmLeadership(context.Background()); err != batch.ErrRetry {
 		t.Errorf("got %v", err)
 	}
-	if err := n.Confirm(context.Background()); err != batch.ErrRetry {
+	if err := n.ConfirmLeadership(context.Background()); err != batch.ErrRetry {
 		t.Errorf("after that: %v", err)
 	}
 }
 
-func TestRoundsEnd(t *testing.T) {
+func TestQuorumCheckCancellation(t *testing.T) {
 	t.Parallel()
 	asked := make(chan struct{}, 10)
 	hangs := func(ctx context.Context) (uint64, error) {
@@ -149,12 +149,12 @@ func TestRoundsEnd(t *testing.T) {
 		<-ctx.Done()
 		return 0, ctx.Err()
 	}
-	_, n := rounding(t, hangs, hangs)
+	_, n := startLeaderWithVoters(t, hangs, hangs)
 	ctx, cancel := context.WithCancel(context.Background())
 	gaveUp, waits := make(chan error, 1), make(chan error, 1)
-	go func() { gaveUp <- n.Confirm(ctx) }()
+	go func() { gaveUp <- n.ConfirmLeadership(ctx) }()
 	<-asked
-	go func() { waits <- n.Confirm(context.Background()) }()
+	go func() { waits <- n.ConfirmLeadership(context.Background()) }()
 	cancel()
 	if err := <-gaveUp; err != context.Canceled {
 		t.Errorf("a read whose time is over: %v", err)
@@ -164,7 +164,7 @@ func TestRoundsEnd(t *testing.T) {
 	if err := <-waits; err != batch.ErrRetry {
 		t.Errorf("a read that waited: %v", err)
 	}
-	if err := n.Confirm(context.Background()); err != batch.ErrRetry {
+	if err := n.ConfirmLeadership(context.Background()); err != batch.ErrRetry {
 		t.Errorf("a read after the end: %v", err)
 	}
 	n.reads.close()
@@ -172,10 +172,10 @@ func TestRoundsEnd(t *testing.T) {
 
 // A follower that asks may have to give linearizable reads: the leader makes sure that it leads, whatever its own reads
 // wait for.
-func TestOthersReadsAreConfirmed(t *testing.T) {
+func TestReadIndexNeedsQuorum(t *testing.T) {
 	t.Parallel()
 	down := func(context.Context) (uint64, error) { return 0, errors.New("down") }
-	_, n := rounding(t, down, down)
+	_, n := startLeaderWithVoters(t, down, down)
 	if _, err := n.ReadIndex(context.Background()); err != batch.ErrRetry {
 		t.Errorf("a leader without a majority: %v", err)
 	}

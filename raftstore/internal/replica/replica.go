@@ -48,33 +48,33 @@ type Replica struct {
 
 	settings  Settings
 	logger    *slog.Logger
-	ask       Questions
+	peers     PeerCalls
 	recovered *recovery.Recovery
-	clocks    *voterClocks
+	clocks    *clockSignals
 	admission admission
-	logRoom   atomic.Int64  // bytes that the Raft log can still take, counting its free pages
+	logSpace  atomic.Int64  // bytes that the Raft log can still take, counting its free pages
 	reads     *readBatch    // of a leader: does it still lead?
 	indexes   *readBatch    // of a follower: how far must it have come to answer?
 	joined    atomic.Bool   // a voter by a configuration that it has applied; see HasJoined
 	raised    atomic.Uint64 // a raisedLevel
 	results   sync.Pool     // of *result; not global, since a channel must stay in its synctest bubble
 
-	cancel    context.CancelFunc // ends Context
-	ending    sync.Mutex         // held while Context ends, and by who adds to wg what Close has to wait for
-	halting   sync.Once
-	silencing sync.Once
-	closing   sync.Once
-	wg        sync.WaitGroup
+	cancel     context.CancelFunc // ends Context
+	cancelMu   sync.Mutex         // held while Context ends, and by who adds to wg what Close has to wait for
+	haltOnce   sync.Once
+	rejectOnce sync.Once
+	closeOnce  sync.Once
+	wg         sync.WaitGroup
 }
 
 // Open opens the files in cfg.Dir and starts Raft on them. When ctx ends, the replica stops what it does by itself; it
 // is still to be closed. layer is nil for a node without a peer port. fail is called when the replica can't go on.
-func Open(ctx context.Context, cfg Settings, id datadir.Identity, layer *peernet.Layer, ask Questions,
+func Open(ctx context.Context, cfg Settings, id datadir.Identity, layer *peernet.Layer, peers PeerCalls,
 	fail func(error)) (_ *Replica, err error) {
-	n := &Replica{ID: id.ID(), Health: memberhealth.New(), Layer: layer,
-		settings: cfg, logger: cfg.Logger, ask: ask, recovered: id.Recovered, clocks: newVoterClocks()}
-	n.Context, n.cancel = context.WithCancel(ctx)
-	undo := []func(){n.cancel}
+	r := &Replica{ID: id.ID(), Health: memberhealth.New(), Layer: layer,
+		settings: cfg, logger: cfg.Logger, peers: peers, recovered: id.Recovered, clocks: newClockSignals()}
+	r.Context, r.cancel = context.WithCancel(ctx)
+	undo := []func(){r.cancel}
 	defer func() {
 		if err != nil {
 			for i := len(undo) - 1; i >= 0; i-- {
@@ -88,97 +88,97 @@ func Open(ctx context.Context, cfg Settings, id datadir.Identity, layer *peernet
 			return nil, cfg.adviseForeign(err)
 		}
 	}
-	there, err := fsutil.Exists(filepath.Join(cfg.Dir, datadir.StateFile))
+	stateExists, err := fsutil.Exists(filepath.Join(cfg.Dir, datadir.StateFile))
 	if err != nil {
 		return nil, fmt.Errorf("state file: %w", err)
 	}
 	snapshots, err := snapstore.Open(filepath.Join(cfg.Dir, datadir.SnapshotDir), func() (int64, io.ReadCloser,
 		error) {
-		return n.State.Stream()
+		return r.State.Stream()
 	})
 	if err != nil {
 		return nil, fmt.Errorf("snapshots: %w", err)
 	}
 	snapshots.Recovered(id.Recovered)
-	if r := id.Recovered; r != nil && r.Ahead > snapshots.Newest() { // the log is to begin behind the state file
-		if err := snapshots.Advance(r.Ahead, r.Term, r.Members); err != nil {
+	if recovered := id.Recovered; recovered != nil && recovered.Ahead > snapshots.Newest() { // the log is to begin behind the state file
+		if err := snapshots.Advance(recovered.Ahead, recovered.Term, recovered.Members); err != nil {
 			return nil, fmt.Errorf("snapshots: %w", err)
 		}
 	}
-	snapshots.Check(func(file string, index uint64) error { return n.State.Check(file, index) })
-	if err := n.openFiles(snapshots, fail); err != nil {
+	snapshots.Check(func(file string, index uint64) error { return r.State.Check(file, index) })
+	if err := r.openFiles(snapshots, fail); err != nil {
 		return nil, err
 	}
-	undo = append(undo, func() { closeState(n.State, cfg.Dir, !there) }, func() { n.Log.Close() })
+	undo = append(undo, func() { closeState(r.State, cfg.Dir, !stateExists) }, func() { r.Log.Close() })
 
-	if err := checkLevel(n.State, n.Log); err != nil {
+	if err := checkLevel(r.State, r.Log); err != nil {
 		return nil, err
 	}
-	snapshots.Level(n.State.Level)
-	if err := RecoverState(n.State, n.Log, snapshots); err != nil {
+	snapshots.Level(r.State.Level)
+	if err := RecoverState(r.State, r.Log, snapshots); err != nil {
 		return nil, err
 	}
-	if err := CheckFiles(n.State, n.Log, cfg.RaftLog, snapshots, id.Phase == datadir.PhaseMember); err != nil {
+	if err := CheckFiles(r.State, r.Log, cfg.RaftLog, snapshots, id.Phase == datadir.PhaseMember); err != nil {
 		return nil, cfg.adviseForeign(err)
 	}
-	if err := checkEnd(n.State, n.Log, snapshots, &cfg); err != nil {
+	if err := checkLogEnd(r.State, r.Log, snapshots, &cfg); err != nil {
 		return nil, err
 	}
-	if err := n.Log.Claim(id.Fresh()); err != nil {
+	if err := r.Log.Claim(id.Fresh()); err != nil {
 		return nil, cfg.adviseForeign(err)
 	}
-	if n.Raft, err = raftnode.Start(n.raftOptions(snapshots, fail)); err != nil {
+	if r.Raft, err = raftnode.Start(r.raftOptions(snapshots, fail)); err != nil {
 		return nil, err
 	}
 	if cfg.Hooks.Started != nil {
-		cfg.Hooks.Started(n.State, n.Raft)
+		cfg.Hooks.Started(r.State, r.Raft)
 	}
 
-	n.admission.self, n.admission.records, n.admission.health = n.ID, n.State, n.Health
-	n.Batcher = batch.New(batch.Options{
-		Raft: n.Raft, Stamp: leadership{n}.stamp, Level: n.Level, Observe: cfg.Observer.Batched,
+	r.admission.self, r.admission.records, r.admission.health = r.ID, r.State, r.Health
+	r.Batcher = batch.New(batch.Options{
+		Raft: r.Raft, Timestamp: leaderLoop{r}.nextTimestamp, Level: r.Level, Observe: cfg.Observer.ObserveBatch,
 		Capacity: cfg.Sessions, MaxBytes: uint64(cfg.MaxBytes),
 		Limit: cfg.BatchBytes, InFlight: cfg.InFlight, Waiting: cfg.Waiting, LogBytes: cfg.LogBytes,
-		Admission: &n.admission,
+		Admission: &r.admission,
 	})
-	n.Turns.Settle = n.Batcher.Settle
-	n.Turns.Exists = func(in state.Space, key []byte) bool {
-		_, exists, _ := n.State.Have(in, key, 0) // a failed state machine also fails the write
+	r.Turns.Settle = r.Batcher.Settle
+	r.Turns.Exists = func(in state.Space, key []byte) bool {
+		_, exists, _ := r.State.Have(in, key, 0) // a failed state machine also fails the write
 		return exists
 	}
-	n.reads = newReadBatch(func(ctx context.Context) (ReadIndex, error) { return ReadIndex{}, n.stillLeads(ctx) })
-	n.indexes = newReadBatch(n.askIndex)
-	n.wg.Go(leadership{n}.run)
-	n.wg.Go(clockWatch{n}.run)
-	n.wg.Go(diskWatch{n}.run)
-	return n, nil
+	r.reads = newReadBatch(func(ctx context.Context) (ReadIndex, error) { return ReadIndex{}, r.verifyLeadership(ctx) })
+	r.indexes = newReadBatch(r.requestReadIndex)
+	r.wg.Go(leaderLoop{r}.run)
+	r.wg.Go(clockWatch{r}.run)
+	r.wg.Go(diskWatch{r}.run)
+	return r, nil
 }
 
-func (n *Replica) raftOptions(snapshots *snapstore.Store, fail func(error)) raftnode.Options {
+func (r *Replica) raftOptions(snapshots *snapstore.Store, fail func(error)) raftnode.Options {
 	opts := raftnode.Options{
-		ID:          n.ID,
-		Log:         n.Log,
-		Machine:     n.State,
+		ID:          r.ID,
+		Log:         r.Log,
+		Machine:     r.State,
 		Snapshots:   snapshots,
-		Layer:       n.Layer,
-		Logger:      n.logger,
-		Heartbeat:   n.settings.Heartbeat,
-		Lease:       n.settings.Lease,
-		LogBytes:    n.settings.LogBytes,
-		KeepLess:    diskWatch{n}.keepsLog,
-		Timing:      n.settings.Timing.Raft,
-		Connect:     n.ask.Connect,
-		MaxSnapshot: func() int64 { return maxSnapshot(n.settings.Dir) },
-		Drop:        n.ask.Drop,
-		Reads:       n.ask.Reads,
-		Forgot:      n.ask.Forgot,
-		Applied:     n.settings.Observer.Applied,
+		Layer:       r.Layer,
+		Logger:      r.logger,
+		Heartbeat:   r.settings.Heartbeat,
+		Lease:       r.settings.Lease,
+		LogBytes:    r.settings.LogBytes,
+		KeepLess:    diskWatch{r}.logRetention,
+		Timing:      r.settings.Timing.Raft,
+		Connect:     r.peers.Connect,
+		MaxSnapshot: func() int64 { return maxSnapshot(r.settings.Dir) },
+		Drop:        r.peers.Drop,
+		Reads:       r.peers.CheckSnapshotSupport,
+		Forgot:      r.peers.OnLogRollback,
+		Applied:     r.settings.Observer.Applied,
 		Fail:        fail,
-		Stood:       n.settings.Observer.Stood,
-		Led:         n.settings.Observer.Led,
+		Stood:       r.settings.Observer.ObserveCampaign,
+		Led:         r.settings.Observer.ObserveLeaderChange,
 	}
-	if n.settings.Hooks.Machine != nil {
-		opts.Machine, opts.Elected = n.settings.Hooks.Machine(n.State)
+	if r.settings.Hooks.Machine != nil {
+		opts.Machine, opts.Elected = r.settings.Hooks.Machine(r.State)
 	}
 	return opts
 }
@@ -194,58 +194,58 @@ func maxSnapshot(dir string) int64 {
 }
 
 // Close stops Raft and closes the files. It may be called twice. An error is that of the files.
-func (n *Replica) Close() error {
+func (r *Replica) Close() error {
 	var err error
-	n.closing.Do(func() {
-		n.Halt()
-		err = n.Raft.Close()
-		n.Silence()
-		n.wg.Wait()
-		err = errors.Join(err, n.Log.Close(), n.State.Close())
+	r.closeOnce.Do(func() {
+		r.Halt()
+		err = r.Raft.Close()
+		r.RejectPending()
+		r.wg.Wait()
+		err = errors.Join(err, r.Log.Close(), r.State.Close())
 	})
 	return err
 }
 
 // Abort has a replica that can't go on stand in nobody's way, without waiting for its disk, which may hang: what waits
 // here is told to ask again, and no heartbeat keeps the other nodes from electing a leader. It is still to be closed.
-func (n *Replica) Abort() {
-	n.Halt()
-	n.Raft.StopTalking()
-	n.Silence()
+func (r *Replica) Abort() {
+	r.Halt()
+	r.Raft.StopTalking()
+	r.RejectPending()
 }
 
 // Halt begins to stop Raft, and what this replica does by itself.
-func (n *Replica) Halt() {
-	n.halting.Do(func() {
-		n.ending.Lock()
-		n.cancel()
-		n.ending.Unlock()
-		n.State.BeginShutdown() // Raft waits for the flush of a snapshot
-		n.Raft.Stop()
+func (r *Replica) Halt() {
+	r.haltOnce.Do(func() {
+		r.cancelMu.Lock()
+		r.cancel()
+		r.cancelMu.Unlock()
+		r.State.BeginShutdown() // Raft waits for the flush of a snapshot
+		r.Raft.Stop()
 	})
 }
 
 // Go runs f in a goroutine for which Close waits; false when the replica has begun to stop before.
-func (n *Replica) Go(f func()) bool {
-	n.ending.Lock()
-	defer n.ending.Unlock()
-	if n.Halted() {
+func (r *Replica) Go(f func()) bool {
+	r.cancelMu.Lock()
+	defer r.cancelMu.Unlock()
+	if r.Halted() {
 		return false
 	}
-	n.wg.Go(f)
+	r.wg.Go(f)
 	return true
 }
 
 // Halted tells whether this replica has begun to stop.
-func (n *Replica) Halted() bool {
-	return n.Context.Err() != nil
+func (r *Replica) Halted() bool {
+	return r.Context.Err() != nil
 }
 
 // Silence has the requests that wait in this replica asked again.
-func (n *Replica) Silence() {
-	n.silencing.Do(func() {
-		n.Batcher.Close()
-		n.reads.close()
-		n.indexes.close()
+func (r *Replica) RejectPending() {
+	r.rejectOnce.Do(func() {
+		r.Batcher.Close()
+		r.reads.close()
+		r.indexes.close()
 	})
 }

@@ -30,59 +30,59 @@ type Settings struct {
 	Waiting     int
 	LogBytes    int64
 
-	StartOver string // what to do with a directory that the node can't go on with
-	Observer  Observer
-	WallClock func() time.Time
-	Timing    Timing
-	Hooks     Hooks
+	ResetAdvice string // what to do with a directory that the node can't go on with
+	Observer    Observer
+	WallClock   func() time.Time
+	Timing      Timing
+	Hooks       Hooks
 }
 
 // Timing are the times that are nobody's setting.
 type Timing struct {
-	Clock         time.Duration // see clockTick
-	ClockPatience time.Duration // see clockPatience
-	Flush         time.Duration // of the state file; 0: what package state has
-	Round         time.Duration // see roundPatience
-	Raft          raftnode.Timing
+	Clock        time.Duration // see clockTick
+	ClockTimeout time.Duration // see clockTimeout
+	Flush        time.Duration // of the state file; 0: what package state has
+	QuorumCheck  time.Duration // see quorumCheckTimeout
+	Raft         raftnode.Timing
 }
 
 // DefaultTiming are the times of a node that is no simulation's.
 func DefaultTiming() Timing {
-	return Timing{Clock: clockTick, ClockPatience: clockPatience, Round: roundPatience}
+	return Timing{Clock: clockTick, ClockTimeout: clockTimeout, QuorumCheck: quorumCheckTimeout}
 }
 
 // An Observer counts what a replica does. Any goroutine may call it.
 type Observer interface {
-	Batched(operations, bytes int, waited, took time.Duration)
+	ObserveBatch(operations, bytes int, waited, took time.Duration)
 	Applied(took time.Duration) // entries that were committed together
-	Rounded(took time.Duration)
-	Wrote(bytes int, took time.Duration)
+	ObserveQuorumCheck(took time.Duration)
+	ObserveLogWrite(bytes int, took time.Duration)
 	Flushed(took time.Duration, sessions, deletes int)
 	Dropped(expired, evicted, records int)
-	Stood() // for election
-	Led(by serverid.ID)
+	ObserveCampaign() // for election
+	ObserveLeaderChange(by serverid.ID)
 }
 
 // Questions are what a replica asks other nodes, or of its Store about them. A test may leave any out.
-type Questions struct {
+type PeerCalls struct {
 	Term  func(ctx context.Context, to peernet.Peer, answered func(uint64, error)) (forget func())
 	Index func(ctx context.Context, leader peernet.Peer, proof TermProof) (ReadIndex, error)
-	Clock func(ctx context.Context, to peernet.Peer) (ClockAnswer, error)
+	Clock func(ctx context.Context, to peernet.Peer) (ClockResponse, error)
 
-	EpochEnds func(before, now uint64) bool // whether an epoch of the seal key ends between; nil without one
-	Received  func() error                  // see state.Options
+	EpochEnds          func(before, now uint64) bool // whether an epoch of the seal key ends between; nil without one
+	OnSnapshotReceived func() error                  // see state.Options
 
 	// See raftnode.Options.
-	Connect func(context.Context, peernet.Peer) (<-chan struct{}, error)
-	Drop    func(peernet.Peer)
-	Reads   func(id serverid.ID, address string) error
-	Forgot  func(id serverid.ID, acked, last uint64)
+	Connect              func(context.Context, peernet.Peer) (<-chan struct{}, error)
+	Drop                 func(peernet.Peer)
+	CheckSnapshotSupport func(id serverid.ID, address string) error
+	OnLogRollback        func(id serverid.ID, acked, last uint64)
 }
 
 // adviseForeign says what to do about files that don't belong together, after why they don't.
 func (s *Settings) adviseForeign(err error) error {
 	if errors.Is(err, raftlog.ErrForeign) {
-		return fmt.Errorf("%w; %s", err, s.StartOver)
+		return fmt.Errorf("%w; %s", err, s.ResetAdvice)
 	}
 	return err
 }

@@ -8,48 +8,48 @@ import (
 )
 
 // Write hands operations to this node's batcher and waits for their results.
-func (n *Replica) Write(ctx context.Context, ops []entry.Op) ([]entry.Result, error) {
-	delay := n.Turns.Delay(ops)
+func (r *Replica) Write(ctx context.Context, ops []entry.Op) ([]entry.Result, error) {
+	delay := r.Turns.Delay(ops)
 	defer delay.Done()
 	if err := delay.Wait(ctx); err != nil {
 		return nil, err
 	}
-	if over := n.Turns.Others(n.ID, ops); over != nil {
+	if over := r.Turns.BlockingTurn(r.ID, ops); over != nil {
 		select {
 		case <-over:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
 	}
-	r, ok := n.results.Get().(*result)
+	res, ok := r.results.Get().(*writeResult)
 	if !ok {
-		r = newResult()
+		res = newWriteResult()
 	}
-	p := n.Batcher.Submit(ops, r.hear)
+	p := r.Batcher.Submit(ops, res.deliver)
 	select {
-	case err := <-r.done:
-		list := r.list
-		n.results.Put(r)
-		n.Turns.Wrote(n.ID, ops)
+	case err := <-res.done:
+		list := res.list
+		r.results.Put(res)
+		r.Turns.Release(r.ID, ops)
 		return list, err
 	case <-ctx.Done():
-		if p != nil && n.Batcher.Withdraw(p) {
-			n.results.Put(r)
+		if p != nil && r.Batcher.Withdraw(p) {
+			r.results.Put(res)
 		}
 		return nil, ctx.Err() // otherwise r stays with the batcher
 	}
 }
 
 // A result is what a goroutine waits for.
-type result struct {
-	list []entry.Result
-	done chan error
-	hear batch.Waiter
+type writeResult struct {
+	list    []entry.Result
+	done    chan error
+	deliver batch.Waiter
 }
 
-func newResult() *result {
-	r := &result{done: make(chan error, 1)}
-	r.hear = func(list []entry.Result, err error) {
+func newWriteResult() *writeResult {
+	r := &writeResult{done: make(chan error, 1)}
+	r.deliver = func(list []entry.Result, err error) {
 		r.list = list
 		r.done <- err
 	}

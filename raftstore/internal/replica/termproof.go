@@ -10,7 +10,7 @@ import (
 // A TermProof is what a follower sends with its request for a read index, or for a read: its term and its server ID.
 //
 // The follower reads its term after the reads arrived that wait for the answer. So the proof is worth as much as an
-// answer to the leader's own question (see stillLeads). Where leader and follower are a majority of the voters, as in a
+// answer to the leader's own question (see verifyLeadership). Where leader and follower are a majority of the voters, as in a
 // cluster of three, the leader need not ask anybody.
 type TermProof struct {
 	term uint64
@@ -18,12 +18,12 @@ type TermProof struct {
 }
 
 // TermProof is this node's, as of now.
-func (n *Replica) TermProof() TermProof { return TermProof{n.Raft.Term(), n.ID} }
+func (r *Replica) TermProof() TermProof { return TermProof{r.Raft.Term(), r.ID} }
 
 // Append gives a proof as it is sent: u64 term; the length of the ID in one byte; the ID.
-func (v TermProof) Append(dst []byte) []byte {
-	dst = binary.BigEndian.AppendUint64(dst, v.term)
-	return append(append(dst, byte(len(v.ID))), v.ID...)
+func (p TermProof) Append(dst []byte) []byte {
+	dst = binary.BigEndian.AppendUint64(dst, p.term)
+	return append(append(dst, byte(len(p.ID))), p.ID...)
 }
 
 // ParseTermProof reads a proof, and gives what follows it.
@@ -37,11 +37,11 @@ func ParseTermProof(b []byte) (v TermProof, rest []byte, ok bool) {
 }
 
 // ProvenIndex is the read index, if a follower's proof is enough to give it.
-func (n *Replica) ProvenIndex(v TermProof) (index ReadIndex, ok bool) {
-	term := n.Serving.Load()
-	if !n.Leads() || v.term != term || v.ID == n.ID || !raftnode.Majority(n.Raft.Members(), n.ID, v.ID) {
+func (r *Replica) ProvenIndex(v TermProof) (index ReadIndex, ok bool) {
+	term := r.Serving.Load()
+	if !r.Leads() || v.term != term || v.ID == r.ID || !raftnode.Majority(r.Raft.Members(), r.ID, v.ID) {
 		return ReadIndex{}, false
 	}
-	index = n.readNow()
-	return index, n.Leads() && n.Serving.Load() == term
+	index = r.currentReadIndex()
+	return index, r.Leads() && r.Serving.Load() == term
 }

@@ -8,8 +8,8 @@ import (
 )
 
 // A follower of three and the leader are a majority, if the follower is who it says it is and has seen no later term.
-func TestVouched(t *testing.T) {
-	n := leading(t, nil)
+func TestProvenIndex(t *testing.T) {
+	n := startLeader(t, nil)
 	term := n.Serving.Load()
 	other := serverid.ID("n2/00000001") // n1 leads
 	good := TermProof{term, other}
@@ -42,7 +42,7 @@ func TestVouched(t *testing.T) {
 	}
 }
 
-func TestParseVouch(t *testing.T) {
+func TestParseTermProof(t *testing.T) {
 	v := TermProof{1 << 40, "n1/01234567"}
 	b := append(v.Append([]byte("x"))[1:], "id"...)
 	if got, rest, ok := ParseTermProof(b); !ok || got != v || string(rest) != "id" {

@@ -51,7 +51,7 @@ func (p *Peers) do(ctx context.Context, to peernet.Peer, op wire.Op, payload []b
 	}
 	code, body, err := askOn(ctx, conn, op, payload)
 	if err != nil {
-		return nil, cmp.Or(ctx.Err(), batch.ErrLost)
+		return nil, cmp.Or(ctx.Err(), batch.ErrOutcomeUnknown)
 	}
 	return body, errorOf(to, code, body)
 }
@@ -166,8 +166,8 @@ func (p *Peers) ReadIndex(ctx context.Context, leader peernet.Peer, proof replic
 
 // Clock asks a node what time it is. The answer is taken for that of the moment at which it arrives: its clock says no
 // less by then, so that a slow answer takes no session's time away.
-func (p *Peers) Clock(ctx context.Context, to peernet.Peer) (replica.ClockAnswer, error) {
-	code, body, err := p.ask(ctx, to, OpClock, replica.ClockQuestion)
+func (p *Peers) Clock(ctx context.Context, to peernet.Peer) (replica.ClockResponse, error) {
+	code, body, err := p.ask(ctx, to, OpClock, replica.ClockRequest)
 	a, ok := replica.ParseClocks(body, time.Now())
 	if err == nil && (code != byte(wire.OK) || !ok) {
 		err = wire.ErrCorrupt

@@ -23,7 +23,7 @@ import (
 //	OpHello      JSON hello                                                    JSON hello
 //	OpJoin…      JSON                                                          JSON
 //	OpGranted…   JSON                                                          JSON
-//	OpClock      replica.ClockQuestion, or nothing                             replica.ClockAnswer
+//	OpClock      replica.ClockRequest, or nothing                             replica.ClockResponse
 //	OpReadAll    term proof, query about records                                 what was found
 //	OpCompare    JSON, see package divergence                                  JSON
 //
@@ -87,7 +87,7 @@ func codeOf(err error) (code byte, reason []byte) {
 	switch {
 	case ok:
 		return byte(status), nil
-	case errors.Is(err, batch.ErrLost):
+	case errors.Is(err, batch.ErrOutcomeUnknown):
 		return CodeLost, nil
 	case errors.Is(err, batch.ErrBusy):
 		return CodeBusy, nil
@@ -107,7 +107,7 @@ func codeOf(err error) (code byte, reason []byte) {
 func errorOf(from peernet.Peer, code byte, reason []byte) error {
 	switch code {
 	case CodeLost:
-		return batch.ErrLost
+		return batch.ErrOutcomeUnknown
 	case CodeBusy:
 		return batch.ErrBusy
 	case CodeRetry:

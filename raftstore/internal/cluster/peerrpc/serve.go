@@ -192,7 +192,7 @@ func (r *request) write(payload []byte) {
 		}
 		return
 	}
-	over := r.n.Turns.Others(r.from, ops)
+	over := r.n.Turns.BlockingTurn(r.from, ops)
 	r.Waits = over != nil
 	r.do = func(context.Context) {
 		if over != nil {
@@ -205,7 +205,7 @@ func (r *request) write(payload []byte) {
 func (r *request) submit(ops []entry.Op, delay *reservation.Delay) {
 	r.n.Batcher.Submit(ops, func(results []entry.Result, err error) {
 		delay.Done()
-		r.n.Turns.Wrote(r.from, ops) // or was refused: others may go on
+		r.n.Turns.Release(r.from, ops) // or was refused: others may go on
 		r.answer(appendResults(nil, results), err)
 		r.Finish()
 	})

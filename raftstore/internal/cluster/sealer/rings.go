@@ -82,7 +82,7 @@ func (s *Sealing) Fits(rings string) bool { return s.rings().fits(parseRings(rin
 // early are those of this node's rings that can't seal yet.
 func (s *Sealing) early() (all ringSet) {
 	clock := &s.Replica().Clock
-	if s.keys == nil || !clock.Agrees() {
+	if s.keys == nil || !clock.HasMedian() {
 		return nil
 	}
 	now := s.Expiry(0) + uint64(max(0, clock.Behind())/time.Millisecond) // the log's time stands while all are down

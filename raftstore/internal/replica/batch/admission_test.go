@@ -16,7 +16,7 @@ func (admitKey) Rate() int64               { return 1 << 20 }
 
 func TestAdmittedOperationsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		opts := small(nil, 64<<10, 2)
+		opts := testOptions(nil, 64<<10, 2)
 		opts.Raft = &slowLeader{took: func() time.Duration { return time.Millisecond }}
 		opts.Admission = admitKey("queue")
 		b := New(opts)
@@ -36,7 +36,7 @@ func TestAdmittedOperationsAreRateLimited(t *testing.T) {
 		if took := write("queue", nil); took > 100*time.Millisecond {
 			t.Errorf("1 MiB took %v although there is room", took)
 		}
-		b.NoRoom(true)
+		b.SetDiskFull(true)
 		write("other", ErrFull)
 		if took := write("queue", nil); took < 900*time.Millisecond || took > time.Second {
 			t.Errorf("1 MiB took %v at 1 MiB per second", took)

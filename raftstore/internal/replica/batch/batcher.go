@@ -27,7 +27,7 @@ var (
 	// ErrRetry means that a request was not carried out, and will not be: ask again, under the same identity.
 	ErrRetry = errors.New("not carried out here")
 	// ErrLost is an ErrRetry for a request that may have been carried out, or may still be.
-	ErrLost = fmt.Errorf("%w, as far as is known", ErrRetry)
+	ErrOutcomeUnknown = fmt.Errorf("%w, as far as is known", ErrRetry)
 	// ErrBusy is an ErrRetry of a request that would have to wait for very long.
 	ErrBusy = fmt.Errorf("%w: too many wait", ErrRetry)
 	// ErrFull means that a request was not carried out because disks are nearly full.
@@ -35,16 +35,16 @@ var (
 )
 
 const (
-	// largeEntry is the most bytes of an entry with large operations, unless one operation alone has more.
-	largeEntry = 1 << 20
-	// mostTurn is the longest turn of small operations, and the longest pause. An entry may have taken much longer
+	// maxLargeEntryBytes is the most bytes of an entry with large operations, unless one operation alone has more.
+	maxLargeEntryBytes = 1 << 20
+	// maxPause is the longest turn of small operations, and the longest pause. An entry may have taken much longer
 	// because the process was stopped.
-	mostTurn = 100 * time.Millisecond
-	// easyWait: there are no pauses while an operation has waited for so long. With a pause and two entries, large
+	maxPause = 100 * time.Millisecond
+	// noPauseAfter: there are no pauses while an operation has waited for so long. With a pause and two entries, large
 	// ones at that, it is carried out within a second.
-	easyWait = 500 * time.Millisecond
-	// longestPause is in times of what the entry before took.
-	longestPause = 3
+	noPauseAfter = 500 * time.Millisecond
+	// maxPauseFactor is in times of what the entry before took.
+	maxPauseFactor = 3
 	// maxDrainPause is the longest pause that enforces [Admission].Rate. It is well below the queue timeout.
 	maxDrainPause = 500 * time.Millisecond
 )
@@ -64,9 +64,9 @@ type Admission interface {
 
 // Options are what [New] builds a Batcher from.
 type Options struct {
-	Raft  Proposer
-	Stamp func() uint64 // of the next entry
-	Level func() int    // of the next entry; see package level
+	Raft      Proposer
+	Timestamp func() uint64 // of the next entry
+	Level     func() int    // of the next entry; see package level
 	// Observe is told of each entry, how long its first operation waited for it, and how long it took from then on.
 	Observe  func(operations, bytes int, waited, took time.Duration)
 	Capacity uint64 // the most sessions, for the entries' headers; 0: no limit
@@ -83,17 +83,17 @@ type Options struct {
 type Batcher struct {
 	opts Options
 
-	mu           sync.Mutex
-	small, large lane
-	flying       int  // entries under way
-	alone        bool // one of them is large: no other is sent
-	turn         turn
-	pause        time.Time // no entry is sent until then; see Leave
-	comeback     comeback
-	closed       bool
+	mu            sync.Mutex
+	small, large  lane
+	inFlight      int  // entries under way
+	largeInFlight bool // one of them is large: no other is sent
+	smallFirst    priorityWindow
+	pausedUntil   time.Time // no entry is sent until then; see Leave
+	delay         groupCommitDelay
+	closed        bool
 
-	noRoom atomic.Bool
-	bound  atomic.Int64 // see Leave
+	diskFull  atomic.Bool
+	rateLimit atomic.Int64 // see Leave
 
 	kick chan struct{}
 	done chan struct{}
@@ -101,7 +101,7 @@ type Batcher struct {
 }
 
 // A turn is that of the small operations after a large entry: those that came before it go first until its end.
-type turn struct{ began, ends time.Time }
+type priorityWindow struct{ began, ends time.Time }
 
 // A Proposer is a [raftnode.Node].
 type Proposer interface {
@@ -110,16 +110,16 @@ type Proposer interface {
 
 // New starts a Batcher.
 func New(opts Options) *Batcher {
-	most := cmp.Or(opts.Waiting, maxWaitingBytes) / 2
-	large := max(opts.Limit, min(largeEntry, int(opts.LogBytes)/(opts.InFlight+1)))
+	maxBytes := cmp.Or(opts.Waiting, maxWaitingBytes) / 2
+	large := max(opts.Limit, min(maxLargeEntryBytes, int(opts.LogBytes)/(opts.InFlight+1)))
 	b := &Batcher{
 		opts:  opts,
-		small: lane{limit: opts.Limit, most: most},
-		large: lane{limit: large, most: most},
+		small: lane{limit: opts.Limit, maxBytes: maxBytes},
+		large: lane{limit: large, maxBytes: maxBytes},
 		kick:  make(chan struct{}, 1),
 		done:  make(chan struct{}),
 	}
-	b.comeback.wake = b.nudge
+	b.delay.wake = b.nudge
 	go b.run()
 	return b
 }
@@ -132,15 +132,15 @@ func (b *Batcher) Close() {
 		return
 	}
 	b.closed = true
-	var left []*Queued
+	var left []*Proposal
 	for _, l := range []*lane{&b.small, &b.large} {
 		for p := l.First(); p != nil; p = l.First() {
-			l.leave(p)
+			l.dequeue(p)
 			left = append(left, p)
 		}
 	}
 	b.mu.Unlock()
-	turnAway(left, ErrRetry)
+	reject(left, ErrRetry)
 	b.nudge()
 	<-b.done
 	b.wg.Wait()
@@ -149,18 +149,18 @@ func (b *Batcher) Close() {
 // Submit takes operations that belong into one log entry, one directly after the other. w hears of them, from another
 // goroutine or this one. ops must stay as they are until w has heard, or Withdraw has been called with the result,
 // which is nil if w has heard already.
-func (b *Batcher) Submit(ops []entry.Op, w Waiter) *Queued {
-	p := &Queued{ops: ops, count: len(ops), size: sizeOf(ops), w: w}
+func (b *Batcher) Submit(ops []entry.Op, w Waiter) *Proposal {
+	p := &Proposal{ops: ops, count: len(ops), size: sizeOf(ops), waiter: w}
 	l := &b.small
 	if p.size > fair.Large || ops[0].Kind == entry.Stage { // those of a restore always are
 		l = &b.large
 	}
 	err := ErrFull
 	if !b.refuses(ops) {
-		err = b.join(l, p)
+		err = b.enqueue(l, p)
 	}
 	if err != nil {
-		p.w(nil, err)
+		p.waiter(nil, err)
 		return nil
 	}
 	return p
@@ -172,16 +172,16 @@ func (b *Batcher) Propose(w Waiter) {
 	if w == nil {
 		w = func([]entry.Result, error) {}
 	}
-	p := &Queued{w: w}
-	if err := b.join(&b.small, p); err != nil {
-		p.w(nil, err)
+	p := &Proposal{waiter: w}
+	if err := b.enqueue(&b.small, p); err != nil {
+		p.waiter(nil, err)
 	}
 }
 
 // Settle waits until the operations that were submitted before are carried out, but for large ones, or ctx ends.
 func (b *Batcher) Settle(ctx context.Context) {
 	b.mu.Lock()
-	idle := b.flying == 0 && b.small.First() == nil
+	idle := b.inFlight == 0 && b.small.First() == nil
 	b.mu.Unlock()
 	if idle {
 		return
@@ -195,17 +195,17 @@ func (b *Batcher) Settle(ctx context.Context) {
 }
 
 // join puts operations into a lane.
-func (b *Batcher) join(l *lane, p *Queued) error {
+func (b *Batcher) enqueue(l *lane, p *Proposal) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed {
 		return ErrRetry
 	}
-	p.since = time.Now()
-	if err := l.join(p); err != nil {
+	p.queuedAt = time.Now()
+	if err := l.enqueue(p); err != nil {
 		return err
 	}
-	if b.next(p.since) != nil {
+	if b.next(p.queuedAt) != nil {
 		b.nudge()
 	}
 	return nil
@@ -213,48 +213,48 @@ func (b *Batcher) join(l *lane, p *Queued) error {
 
 // Withdraw takes operations back. Their waiter hears nothing then. It is false when they have left the lane before, and
 // may be carried out.
-func (b *Batcher) Withdraw(p *Queued) bool {
+func (b *Batcher) Withdraw(p *Proposal) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if p.lane == nil {
 		return false
 	}
-	p.lane.leave(p)
+	p.lane.dequeue(p)
 	return true
 }
 
-// NoRoom sets whether disks are nearly full. While they are, operations that store data fail with ErrFull, unless
+// SetDiskFull sets whether disks are nearly full. While they are, operations that store data fail with ErrFull, unless
 // Options.Admission admits them.
-func (b *Batcher) NoRoom(full bool) { b.noRoom.Store(full) }
+func (b *Batcher) SetDiskFull(full bool) { b.diskFull.Store(full) }
 
 // Leave has the batcher leave the nodes time for other entries than new ones: so many bytes a second are written at
-// most, 0 for as many as can be. A pause after an entry is at most longestPause times as long as the entry took, and
+// most, 0 for as many as can be. A pause after an entry is at most maxPauseFactor times as long as the entry took, and
 // there is none while an operation has waited for long.
-func (b *Batcher) Leave(pace int64) { b.bound.Store(pace) }
+func (b *Batcher) SetRateLimit(bytesPerSecond int64) { b.rateLimit.Store(bytesPerSecond) }
 
 // rest is the pause after an entry. Called with mu held.
-func (b *Batcher) rest(now time.Time, bytes int, took time.Duration) time.Duration {
-	bound := b.bound.Load()
-	if bound == 0 || b.waited(now) >= easyWait {
+func (b *Batcher) rateLimitPause(now time.Time, bytes int, took time.Duration) time.Duration {
+	bound := b.rateLimit.Load()
+	if bound == 0 || b.longestWait(now) >= noPauseAfter {
 		return 0
 	}
 	due := time.Duration(float64(bytes) / float64(bound) * float64(time.Second))
-	return max(0, min(due-took, longestPause*took, mostTurn))
+	return max(0, min(due-took, maxPauseFactor*took, maxPause))
 }
 
 // waited is how long the operation has waited that came first. Called with mu held.
-func (b *Batcher) waited(now time.Time) (most time.Duration) {
+func (b *Batcher) longestWait(now time.Time) (longest time.Duration) {
 	for _, l := range []*lane{&b.small, &b.large} {
 		if p := l.First(); p != nil {
-			most = max(most, now.Sub(p.since))
+			longest = max(longest, now.Sub(p.queuedAt))
 		}
 	}
-	return most
+	return longest
 }
 
 // refuses reports whether one of the operations would store data for which there is no room.
 func (b *Batcher) refuses(ops []entry.Op) bool {
-	if !b.noRoom.Load() {
+	if !b.diskFull.Load() {
 		return false
 	}
 	for i := range ops {
@@ -287,25 +287,25 @@ func (b *Batcher) run() {
 	for range b.kick {
 		for {
 			x, late, closed := b.take()
-			turnAway(late, ErrRetry)
+			reject(late, ErrRetry)
 			if closed {
 				return
 			}
 			if x == nil {
 				break
 			}
-			h := entry.Header{Stamp: b.opts.Stamp(), Capacity: b.opts.Capacity, Bytes: b.opts.MaxBytes,
+			h := entry.Header{Stamp: b.opts.Timestamp(), Capacity: b.opts.Capacity, Bytes: b.opts.MaxBytes,
 				Count: x.count, Version: byte(b.opts.Level())}
 			entry.PutHeader(x.buf, h)
 			x.proposed = time.Now()
-			wait := b.opts.Raft.Propose(x.buf, spacers(len(x.buf), h)...)
+			wait := b.opts.Raft.Propose(x.buf, pagePadding(len(x.buf), h)...)
 			b.wg.Go(func() { b.await(wait, x) })
 		}
 	}
 }
 
 // take makes the entry that may be sent now, if any; late are operations that have waited for too long.
-func (b *Batcher) take() (x *batch, late []*Queued, closed bool) {
+func (b *Batcher) take() (x *batch, late []*Proposal, closed bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.closed {
@@ -313,14 +313,14 @@ func (b *Batcher) take() (x *batch, late []*Queued, closed bool) {
 	}
 	now := time.Now()
 	for l := b.next(now); l != nil && x == nil; l = b.next(now) {
-		var expired []*Queued
+		var expired []*Proposal
 		x, expired = b.gather(l, now)
 		late = append(late, expired...)
 	}
 	if x != nil {
-		b.flying++
-		b.comeback.end(now)
-		b.alone = x.lane == &b.large
+		b.inFlight++
+		b.delay.end(now)
+		b.largeInFlight = x.lane == &b.large
 	}
 	return x, late, false
 }
@@ -331,17 +331,17 @@ func (b *Batcher) take() (x *batch, late []*Queued, closed bool) {
 func (b *Batcher) next(now time.Time) *lane {
 	small := b.small.First()
 	switch {
-	case b.alone, b.flying >= b.opts.InFlight, now.Before(b.pause):
+	case b.largeInFlight, b.inFlight >= b.opts.InFlight, now.Before(b.pausedUntil):
 		return nil
-	case b.large.First() != nil && (small == nil || !small.since.Before(b.turn.began) || !now.Before(b.turn.ends)):
-		if b.flying > 0 { // Raft may send both at once, and the small ones would wait for the large one
+	case b.large.First() != nil && (small == nil || !small.queuedAt.Before(b.smallFirst.began) || !now.Before(b.smallFirst.ends)):
+		if b.inFlight > 0 { // Raft may send both at once, and the small ones would wait for the large one
 			return nil
 		}
 		return &b.large
 	case small == nil:
 		return nil
 	case b.small.bytes >= b.small.limit:
-	case b.flying > 0, b.large.First() == nil && b.comeback.holds(now, b.small.count):
+	case b.inFlight > 0, b.large.First() == nil && b.delay.holds(now, b.small.count):
 		return nil
 	}
 	return &b.small
@@ -354,21 +354,21 @@ func (b *Batcher) await(wait func() ([]entry.Result, error), x *batch) {
 	b.opts.Observe(x.count, len(x.buf), x.proposed.Sub(x.began), took)
 	b.mu.Lock()
 	now := time.Now() // no earlier: another entry may have ended since, and set the pause
-	b.flying--
-	rest := max(b.rest(now, len(x.buf), took), b.drainPause(x, took))
-	if until := now.Add(rest); until.After(b.pause) {
-		b.pause = until
+	b.inFlight--
+	rest := max(b.rateLimitPause(now, len(x.buf), took), b.drainPause(x, took))
+	if until := now.Add(rest); until.After(b.pausedUntil) {
+		b.pausedUntil = until
 	}
 	if rest > 0 {
 		time.AfterFunc(rest, b.nudge)
 	}
 	if x.lane == &b.large {
-		b.alone, b.turn = false, turn{b.pause, b.pause.Add(min(took, mostTurn))}
+		b.largeInFlight, b.smallFirst = false, priorityWindow{b.pausedUntil, b.pausedUntil.Add(min(took, maxPause))}
 	}
-	if x.lane == &b.small && b.flying == 0 {
-		b.comeback.expect(now, took, x.count, b.small.count)
+	if x.lane == &b.small && b.inFlight == 0 {
+		b.delay.start(now, took, x.count, b.small.count)
 	}
-	x.lane.pace.done(x.began, now)
+	x.lane.latency.observe(x.began, now)
 	more := b.next(now) != nil
 	b.mu.Unlock()
 	if more {
@@ -378,14 +378,14 @@ func (b *Batcher) await(wait func() ([]entry.Result, error), x *batch) {
 	case errors.Is(err, raftnode.ErrNotProposed):
 		err = ErrRetry
 	case err != nil || len(results) != x.count:
-		err = ErrLost
+		err = ErrOutcomeUnknown
 	}
 	for _, p := range x.waiting {
 		if err == nil {
-			p.w(results[:p.count], nil)
+			p.waiter(results[:p.count], nil)
 			results = results[p.count:]
 		} else {
-			p.w(nil, err)
+			p.waiter(nil, err)
 		}
 	}
 }

@@ -12,21 +12,21 @@ import (
 )
 
 // A gate carries out entries in order, each when it is let: it answers OK to each operation.
-type gate struct {
+type gatedProposer struct {
 	entered chan []byte   // an entry's turn has come
-	let     chan struct{} // nil: always
+	release chan struct{} // nil: always
 	stopped chan struct{}
 
 	mu   sync.Mutex
 	last <-chan struct{} // closed when the entry proposed last has been carried out
 }
 
-func newGate(entries int) *gate {
-	return &gate{entered: make(chan []byte, entries), stopped: make(chan struct{})}
+func newGatedProposer(entries int) *gatedProposer {
+	return &gatedProposer{entered: make(chan []byte, entries), stopped: make(chan struct{})}
 }
 
 // Propose takes an entry.
-func (g *gate) Propose(data []byte, _ ...[]byte) func() ([]entry.Result, error) {
+func (g *gatedProposer) Propose(data []byte, _ ...[]byte) func() ([]entry.Result, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	before, done := g.last, make(chan struct{})
@@ -37,9 +37,9 @@ func (g *gate) Propose(data []byte, _ ...[]byte) func() ([]entry.Result, error) 
 			<-before
 		}
 		g.entered <- data
-		if g.let != nil {
+		if g.release != nil {
 			select {
-			case <-g.let:
+			case <-g.release:
 			case <-g.stopped:
 				return nil, raftnode.ErrLost
 			}
@@ -50,19 +50,19 @@ func (g *gate) Propose(data []byte, _ ...[]byte) func() ([]entry.Result, error) 
 }
 
 // small are settings of a batcher.
-func small(g *gate, bytes, inFlight int) Options {
-	return Options{Raft: g, Stamp: func() uint64 { return 0 }, Level: func() int { return 0 }, Limit: bytes,
+func testOptions(g *gatedProposer, bytes, inFlight int) Options {
+	return Options{Raft: g, Timestamp: func() uint64 { return 0 }, Level: func() int { return 0 }, Limit: bytes,
 		LogBytes: 1 << 20, InFlight: inFlight, Observe: func(int, int, time.Duration, time.Duration) {}}
 }
 
 // count hears what became of operations.
-type count struct {
+type resultCounter struct {
 	mu      sync.Mutex
 	ok, bad int
 	all     sync.WaitGroup
 }
 
-func (c *count) waiter() Waiter {
+func (c *resultCounter) waiter() Waiter {
 	c.all.Add(1)
 	return func(_ []entry.Result, err error) {
 		c.mu.Lock()
@@ -76,21 +76,21 @@ func (c *count) waiter() Waiter {
 	}
 }
 
-func removal(id string) []entry.Op { return []entry.Op{{Kind: entry.Remove, ID: []byte(id)}} }
+func removeOps(id string) []entry.Op { return []entry.Op{{Kind: entry.Remove, ID: []byte(id)}} }
 
 // Whatever arrives while the entries in flight are under way goes into the next ones, none of which is over the bound.
 func TestBatchesAreBounded(t *testing.T) {
-	g := newGate(1000)
-	g.let = make(chan struct{})
+	g := newGatedProposer(1000)
+	g.release = make(chan struct{})
 	const limit, ops = 1000, 300
-	b := New(small(g, limit, 2))
-	var c count
+	b := New(testOptions(g, limit, 2))
+	var c resultCounter
 	for i := range ops {
-		b.Submit(removal(fmt.Sprintf("session %03d", i)), c.waiter())
+		b.Submit(removeOps(fmt.Sprintf("session %03d", i)), c.waiter())
 	}
 	// An operation that is over the bound by itself goes alone.
 	b.Submit([]entry.Op{{Kind: entry.Add, ID: []byte("big"), Data: make([]byte, 5*limit)}}, c.waiter())
-	close(g.let)
+	close(g.release)
 	c.all.Wait()
 	if c.ok != ops+1 {
 		t.Errorf("%d of %d carried out", c.ok, ops+1)
@@ -122,50 +122,50 @@ func TestBatchesAreBounded(t *testing.T) {
 
 // What waits is carried out when the entry before it ends, also if another entry ended a moment earlier.
 func TestEntriesEndTogether(t *testing.T) {
-	g := newGate(2)
-	g.let = make(chan struct{})
-	opts := small(g, 1000, 2)
+	g := newGatedProposer(2)
+	g.release = make(chan struct{})
+	opts := testOptions(g, 1000, 2)
 	var b *Batcher
 	opts.Observe = func(int, int, time.Duration, time.Duration) { // as the end of the other entry does
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.pause = time.Now()
+		b.pausedUntil = time.Now()
 	}
 	b = New(opts)
 	defer b.Close()
-	var c count
-	b.Submit(removal("first"), c.waiter())
+	var c resultCounter
+	b.Submit(removeOps("first"), c.waiter())
 	<-g.entered
-	b.Submit(removal("second"), c.waiter())
-	close(g.let)
+	b.Submit(removeOps("second"), c.waiter())
+	close(g.release)
 	testutil.Returns(t, "the second operation", c.all.Wait)
 }
 
 // Beside an entry that is under way another is not sent before it is full.
 func TestSmallBatchesWait(t *testing.T) {
-	g := newGate(100)
-	g.let = make(chan struct{})
+	g := newGatedProposer(100)
+	g.release = make(chan struct{})
 	const limit = 16 * 200
-	b := New(small(g, limit, 2))
+	b := New(testOptions(g, limit, 2))
 	defer closeInTime(t, b)
-	var c count
-	b.Submit(removal("the first"), c.waiter())
+	var c resultCounter
+	b.Submit(removeOps("the first"), c.waiter())
 	<-g.entered // and stays
-	b.Submit(removal("the second"), c.waiter())
-	b.Submit(removal("the third"), c.waiter())
+	b.Submit(removeOps("the second"), c.waiter())
+	b.Submit(removeOps("the third"), c.waiter())
 	if x, _, _ := b.take(); x != nil {
 		t.Fatalf("%d operations are sent beside an entry that is under way", x.count)
 	}
 	n := 3
 	for ; n < limit/entry.Size(1, 0)+4; n++ {
-		b.Submit(removal("the others"), c.waiter())
+		b.Submit(removeOps("the others"), c.waiter())
 	}
 	testutil.Eventually(t, "a full entry is sent", func() bool {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		return b.flying == 2
+		return b.inFlight == 2
 	})
-	close(g.let)
+	close(g.release)
 	c.all.Wait()
 	h, _, err := entry.ParseHeader(<-g.entered)
 	if err != nil || h.Count < 3 {
@@ -179,13 +179,13 @@ func TestSmallBatchesWait(t *testing.T) {
 // What waits is carried out in its order, unless it was taken back.
 func TestOrder(t *testing.T) {
 	const ops = 600
-	g := newGate(ops)
-	g.let = make(chan struct{})
-	b := New(small(g, 100, 1))
-	var c count
-	var waiting []*Queued
+	g := newGatedProposer(ops)
+	g.release = make(chan struct{})
+	b := New(testOptions(g, 100, 1))
+	var c resultCounter
+	var waiting []*Proposal
 	for i := range ops {
-		waiting = append(waiting, b.Submit(removal(fmt.Sprintf("%060d", i)), c.waiter()))
+		waiting = append(waiting, b.Submit(removeOps(fmt.Sprintf("%060d", i)), c.waiter()))
 	}
 	<-g.entered // the first, which is under way
 	withdrawn := 0
@@ -198,7 +198,7 @@ func TestOrder(t *testing.T) {
 			c.all.Done()
 		}
 	}
-	close(g.let)
+	close(g.release)
 	c.all.Wait()
 	if c.bad != 0 || c.ok != ops-withdrawn {
 		t.Errorf("%d were carried out, %d were not; %d of %d were taken back", c.ok, c.bad, withdrawn, ops)
@@ -228,42 +228,42 @@ func TestOrder(t *testing.T) {
 }
 
 // A lane that is too long is not joined, and nobody waits for ever.
-func TestLineIsBounded(t *testing.T) {
-	b := idle(1 << 20)
-	var c count
+func TestLaneIsBounded(t *testing.T) {
+	b := newIdleBatcher(1 << 20)
+	var c resultCounter
 	before := time.Now()
 	for b.small.count < maxWaitingOps {
-		b.Submit(removal("one of many"), c.waiter())
+		b.Submit(removeOps("one of many"), c.waiter())
 	}
 	if c.bad != 0 {
 		t.Errorf("%d were turned away before that", c.bad)
 	}
-	if p := b.Submit(removal("another"), c.waiter()); p != nil || c.bad != 1 {
+	if p := b.Submit(removeOps("another"), c.waiter()); p != nil || c.bad != 1 {
 		t.Errorf("the next waits: %v, %d were turned away", p != nil, c.bad)
 	}
 	x, late := b.gather(&b.small, before)
 	if len(late) != 0 || x == nil {
 		t.Errorf("%d are said to have waited for too long", len(late))
 	}
-	none, late := b.gather(&b.small, time.Now().Add(queuePatience+time.Second))
+	none, late := b.gather(&b.small, time.Now().Add(queueTimeout+time.Second))
 	if len(late) != maxWaitingOps-x.count || none != nil || b.small.count != 0 {
 		t.Errorf("%d have waited for too long, and %d go on", len(late), b.small.count)
 	}
-	turnAway(late, ErrRetry)
+	reject(late, ErrRetry)
 	if c.bad != 1+len(late) {
 		t.Errorf("%d were turned away", c.bad)
 	}
 }
 
 // Everybody hears when the batcher is closed, whatever had become of the entries.
-func TestCloseWithEntriesUnderWay(t *testing.T) {
+func TestCloseWithEntriesInFlight(t *testing.T) {
 	for range 12 {
-		g := newGate(100)
-		g.let = make(chan struct{})
-		b := New(small(g, 100, 4))
-		var c count
+		g := newGatedProposer(100)
+		g.release = make(chan struct{})
+		b := New(testOptions(g, 100, 4))
+		var c resultCounter
 		for i := range 20 {
-			b.Submit(removal(fmt.Sprintf("%080d", i)), c.waiter())
+			b.Submit(removeOps(fmt.Sprintf("%080d", i)), c.waiter())
 		}
 		b.Propose(c.waiter())
 		<-g.entered
@@ -277,10 +277,10 @@ func TestCloseWithEntriesUnderWay(t *testing.T) {
 }
 
 func TestClosedBatcher(t *testing.T) {
-	b := New(small(newGate(10), 100, 1))
+	b := New(testOptions(newGatedProposer(10), 100, 1))
 	closeInTime(t, b)
-	var c count
-	b.Submit(removal("a"), c.waiter())
+	var c resultCounter
+	b.Submit(removeOps("a"), c.waiter())
 	b.Propose(c.waiter())
 	b.Propose(nil)
 	c.all.Wait()
@@ -292,15 +292,15 @@ func TestClosedBatcher(t *testing.T) {
 
 // The stamp is never less than what the state machine has seen, whatever the clock says, and goes on from there as time
 // does.
-func TestStampsRise(t *testing.T) {
-	g := newGate(10)
+func TestTimestampsAreMonotonic(t *testing.T) {
+	g := newGatedProposer(10)
 	began := time.Now()
 	future := uint64(began.Add(time.Hour).UnixMilli())
 	last := future
-	opts := small(g, 1<<20, 1)
-	opts.Capacity, opts.Stamp = 7, func() uint64 { return future }
+	opts := testOptions(g, 1<<20, 1)
+	opts.Capacity, opts.Timestamp = 7, func() uint64 { return future }
 	b := New(opts)
-	var c count
+	var c resultCounter
 	for range 3 {
 		b.Propose(c.waiter())
 		c.all.Wait()

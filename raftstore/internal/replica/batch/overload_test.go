@@ -11,9 +11,9 @@ import (
 
 // A slowLeader carries out one entry after the other.
 type slowLeader struct {
-	last <-chan struct{}
-	took func() time.Duration // how long the next entry takes
-	most int                  // operations of an entry
+	last   <-chan struct{}
+	took   func() time.Duration // how long the next entry takes
+	maxOps int                  // operations of an entry
 }
 
 func (l *slowLeader) Propose(data []byte, _ ...[]byte) func() ([]entry.Result, error) {
@@ -26,18 +26,18 @@ func (l *slowLeader) Propose(data []byte, _ ...[]byte) func() ([]entry.Result, e
 		}
 		time.Sleep(l.took())
 		h, _, err := entry.ParseHeader(data)
-		l.most = max(l.most, h.Count)
+		l.maxOps = max(l.maxOps, h.Count)
 		return make([]entry.Result, h.Count), err
 	}
 }
 
 // An outcome is what became of a load.
-type outcome struct {
-	sent, answered, refused, late int
+type loadResult struct {
+	sent, succeeded, refused, late int
 }
 
 // load sends operations of clients that wait for two seconds each, one after the other at the same intervals.
-func load(t *testing.T, l *slowLeader, opts Options, every, lasts time.Duration) (o outcome) {
+func runLoad(t *testing.T, l *slowLeader, opts Options, every, lasts time.Duration) (o loadResult) {
 	var mu sync.Mutex // o's
 	synctest.Test(t, func(t *testing.T) {
 		opts.Raft = l
@@ -45,13 +45,13 @@ func load(t *testing.T, l *slowLeader, opts Options, every, lasts time.Duration)
 		for began := time.Now(); time.Since(began) < lasts; time.Sleep(every) {
 			o.sent++
 			sent, done := time.Now(), make(chan error, 1)
-			p := b.Submit(removal("a session of a client"), func(_ []entry.Result, err error) { done <- err })
+			p := b.Submit(removeOps("a session of a client"), func(_ []entry.Result, err error) { done <- err })
 			go func() {
 				var err error
 				var late bool
 				select {
 				case err = <-done:
-				case <-time.After(queuePatience):
+				case <-time.After(queueTimeout):
 					if late = true; p != nil {
 						b.Withdraw(p)
 					}
@@ -62,7 +62,7 @@ func load(t *testing.T, l *slowLeader, opts Options, every, lasts time.Duration)
 				case late:
 					o.late++
 				case err == nil:
-					o.answered++
+					o.succeeded++
 				case time.Since(sent) > 50*time.Millisecond:
 					t.Errorf("refused after %v", time.Since(sent))
 				default:
@@ -82,9 +82,9 @@ func TestOverload(t *testing.T) {
 	const each, lasts = 20 * time.Millisecond, 5 * time.Second
 	for _, every := range []time.Duration{time.Millisecond, 100 * time.Microsecond} {
 		l := &slowLeader{took: func() time.Duration { return each }}
-		o := load(t, l, small(nil, 500, 2), every, lasts)
-		can := int(lasts/each) * l.most
-		if o.answered < can*9/10 || o.refused == 0 { // some are late until the leader knows its pace
+		o := runLoad(t, l, testOptions(nil, 500, 2), every, lasts)
+		can := int(lasts/each) * l.maxOps
+		if o.succeeded < can*9/10 || o.refused == 0 { // some are late until the leader knows its pace
 			t.Errorf("an operation every %v: %+v; it can do %d", every, o, can)
 		}
 	}
@@ -99,7 +99,7 @@ func TestOneSlowWrite(t *testing.T) {
 		}
 		return 20 * time.Millisecond
 	}}
-	if o := load(t, l, small(nil, 500, 2), 4*time.Millisecond, 30*time.Second); o.answered != o.sent {
+	if o := runLoad(t, l, testOptions(nil, 500, 2), 4*time.Millisecond, 30*time.Second); o.succeeded != o.sent {
 		t.Errorf("%+v: all could have been answered", o)
 	}
 }

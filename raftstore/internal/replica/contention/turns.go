@@ -28,12 +28,12 @@ import (
 )
 
 const (
-	// turnTime is how long a node has a turn whose change does not come.
-	turnTime = 20 * time.Millisecond
-	// changeTime is how long the turn lasts at most when the change has come.
-	changeTime = 10 * turnTime
-	// turnPatience is how long a read waits for its turn at most.
-	turnPatience = time.Second
+	// turnLease is how long a node has a turn whose change does not come.
+	turnLease = 20 * time.Millisecond
+	// commitLease is how long the turn lasts at most when the change has come.
+	commitLease = 10 * turnLease
+	// turnWaitTimeout is how long a read waits for its turn at most.
+	turnWaitTimeout = time.Second
 	// maxTurns bounds the records for which reads wait, or have their turn. With more, others get no turn.
 	maxTurns = 1 << 16
 )
@@ -51,8 +51,8 @@ type Turns struct {
 
 	reservations reservation.Table
 
-	mu    sync.Mutex
-	lines map[recordName][]*turn // the first one may have its turn
+	mu     sync.Mutex
+	queues map[recordName][]*turn // the first one may have its turn
 }
 
 type recordName struct {
@@ -62,14 +62,14 @@ type recordName struct {
 
 // A turn is for several records at once: so nobody has some of them and waits for others.
 type turn struct {
-	by     serverid.ID
-	names  []recordName
-	firsts int           // of the lines of its names, in which it is the first
-	opens  bool          // it follows no other, and changes that have come are waited for
-	begun  chan struct{} // closed when it is the first in all
-	timer  *time.Timer   // ends it; nil before it begins
-	came   bool          // the change has, for which it lasts longer
-	over   chan struct{} // closed when it has ended
+	owner        serverid.ID
+	names        []recordName
+	atHead       int           // of the lines of its names, in which it is the first
+	needsSettle  bool          // it follows no other, and changes that have come are waited for
+	begun        chan struct{} // closed when it is the first in all
+	timer        *time.Timer   // ends it; nil before it begins
+	writeArrived bool          // the change has, for which it lasts longer
+	done         chan struct{} // closed when it has ended
 }
 
 // Take waits until it is a node's turn to change these records. If names include a reservation marker, Take acquires or
@@ -78,38 +78,38 @@ func (t *Turns) Take(ctx context.Context, by serverid.ID, names []state.Name) {
 	if t.reserve(ctx, names) {
 		return
 	}
-	mine := t.join(by, names)
+	mine := t.enqueue(by, names)
 	if mine == nil {
 		return
 	}
-	patience := time.NewTimer(turnPatience)
-	defer patience.Stop()
+	timeout := time.NewTimer(turnWaitTimeout)
+	defer timeout.Stop()
 	select {
 	case <-mine.begun:
 	case <-ctx.Done():
 		t.end(mine)
-	case <-patience.C:
+	case <-timeout.C:
 		t.end(mine)
 	}
-	if mine.opens {
+	if mine.needsSettle {
 		t.Settle(ctx)
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		mine.came = false
-		mine.lasts(turnTime)
+		mine.writeArrived = false
+		mine.resetLease(turnLease)
 	}
 }
 
 // lasts has a turn that has begun, and is not over, last for so long from now on. Called with mu held.
-func (x *turn) lasts(d time.Duration) {
-	if x.timer.Stop() {
-		x.timer.Reset(d)
+func (t *turn) resetLease(d time.Duration) {
+	if t.timer.Stop() {
+		t.timer.Reset(d)
 	}
 }
 
 // join puts a turn into the lines of its records. It returns nil if there are too many.
-func (t *Turns) join(by serverid.ID, names []state.Name) *turn {
-	mine := &turn{by: by, begun: make(chan struct{}), over: make(chan struct{})}
+func (t *Turns) enqueue(by serverid.ID, names []state.Name) *turn {
+	mine := &turn{owner: by, begun: make(chan struct{}), done: make(chan struct{})}
 	for _, n := range names {
 		mine.names = append(mine.names, recordName{n.In, string(n.ID)})
 	}
@@ -121,27 +121,27 @@ func (t *Turns) join(by serverid.ID, names []state.Name) *turn {
 		return nil
 	}
 	t.count.Add(int64(len(mine.names)))
-	if t.lines == nil {
-		t.lines = make(map[recordName][]*turn)
+	if t.queues == nil {
+		t.queues = make(map[recordName][]*turn)
 	}
 	for _, n := range mine.names {
-		t.lines[n] = append(t.lines[n], mine)
-		if len(t.lines[n]) == 1 {
-			mine.firsts++
+		t.queues[n] = append(t.queues[n], mine)
+		if len(t.queues[n]) == 1 {
+			mine.atHead++
 		}
 	}
 	if t.begin(mine); mine.timer != nil && t.Settle != nil {
-		mine.opens = true
-		mine.lasts(changeTime)
+		mine.needsSettle = true
+		mine.resetLease(commitLease)
 	}
 	return mine
 }
 
 // begin begins a turn that is the first in all its lines. Called with mu held.
 func (t *Turns) begin(x *turn) {
-	if x.firsts == len(x.names) && x.timer == nil {
+	if x.atHead == len(x.names) && x.timer == nil {
 		close(x.begun)
-		x.timer = time.AfterFunc(turnTime, func() { t.end(x) })
+		x.timer = time.AfterFunc(turnLease, func() { t.end(x) })
 	}
 }
 
@@ -157,24 +157,24 @@ func (t *Turns) endLocked(x *turn) {
 		x.timer.Stop()
 	}
 	select {
-	case <-x.over:
+	case <-x.done:
 		return
 	default:
-		close(x.over)
+		close(x.done)
 	}
 	for _, n := range x.names {
-		line := t.lines[n]
-		at := slices.Index(line, x)
+		queue := t.queues[n]
+		at := slices.Index(queue, x)
 		t.count.Add(-1)
-		line = slices.Delete(line, at, at+1)
-		if len(line) == 0 {
-			delete(t.lines, n)
+		queue = slices.Delete(queue, at, at+1)
+		if len(queue) == 0 {
+			delete(t.queues, n)
 			continue
 		}
-		t.lines[n] = line
+		t.queues[n] = queue
 		if at == 0 {
-			line[0].firsts++
-			t.begin(line[0])
+			queue[0].atHead++
+			t.begin(queue[0])
 		}
 	}
 }
@@ -182,37 +182,37 @@ func (t *Turns) endLocked(x *turn) {
 // Others is called for changes that have come. It is closed when the turn of another node for what they are about is
 // over; nil if there is none. A change that depends on what a record is like waits for that, and most likely comes too
 // late then: if it went first, so would the change of the node whose turn it is.
-func (t *Turns) Others(by serverid.ID, ops []entry.Op) (over <-chan struct{}) {
+func (t *Turns) BlockingTurn(by serverid.ID, ops []entry.Op) (over <-chan struct{}) {
 	if t.count.Load() == 0 {
 		return nil
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for n, c := range recordsOf(ops) {
-		line := t.lines[n]
+		queue := t.queues[n]
 		switch {
-		case len(line) == 0 || line[0].timer == nil:
-		case line[0].by == by && !line[0].came: // once: the turn ends also if no change is ever carried out
-			line[0].came = true
-			line[0].lasts(changeTime)
-		case line[0].by == by:
+		case len(queue) == 0 || queue[0].timer == nil:
+		case queue[0].owner == by && !queue[0].writeArrived: // once: the turn ends also if no change is ever carried out
+			queue[0].writeArrived = true
+			queue[0].resetLease(commitLease)
+		case queue[0].owner == by:
 		case c.If != wire.Always:
-			return line[0].over
+			return queue[0].done
 		}
 	}
 	return nil
 }
 
 // Wrote ends the turns that a node has had for what it has written now.
-func (t *Turns) Wrote(by serverid.ID, ops []entry.Op) {
+func (t *Turns) Release(by serverid.ID, ops []entry.Op) {
 	if t.count.Load() == 0 {
 		return
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for n := range recordsOf(ops) {
-		if line := t.lines[n]; len(line) > 0 && line[0].by == by && line[0].timer != nil {
-			t.endLocked(line[0])
+		if queue := t.queues[n]; len(queue) > 0 && queue[0].owner == by && queue[0].timer != nil {
+			t.endLocked(queue[0])
 		}
 	}
 }

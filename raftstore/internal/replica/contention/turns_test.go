@@ -56,38 +56,38 @@ func TestTurns(t *testing.T) {
 			t.Fatalf("turns %v, %d records", has(), x.count.Load())
 		}
 		leave()
-		if x.Others("b", putIf("2", wire.IfVersion)) == nil || x.Others("b", putIf("2", wire.Always)) != nil ||
-			x.Others("a", putIf("2", wire.IfVersion)) != nil || x.Others("a", putIf("5", wire.IfVersion)) != nil {
+		if x.BlockingTurn("b", putIf("2", wire.IfVersion)) == nil || x.BlockingTurn("b", putIf("2", wire.Always)) != nil ||
+			x.BlockingTurn("a", putIf("2", wire.IfVersion)) != nil || x.BlockingTurn("a", putIf("5", wire.IfVersion)) != nil {
 			t.Error("a change waits, or does not, for the wrong turn")
 		}
-		time.Sleep(turnTime / 2)
-		x.Wrote("b", putIf("2", wire.IfVersion)) // out of turn
+		time.Sleep(turnLease / 2)
+		x.Release("b", putIf("2", wire.IfVersion)) // out of turn
 		if len(has()) != 3 {
 			t.Errorf("somebody else has ended a turn: %v", has())
 		}
-		over := x.Others("c", putIf("1", wire.IfVersion))
-		x.Wrote("a", putIf("1", wire.IfVersion)) // which is all that a changes
+		over := x.BlockingTurn("c", putIf("1", wire.IfVersion))
+		x.Release("a", putIf("1", wire.IfVersion)) // which is all that a changes
 		<-over
-		if has()["b"] != turnTime/2 || has()["c"] != turnTime/2 {
+		if has()["b"] != turnLease/2 || has()["c"] != turnLease/2 {
 			t.Errorf("after the first change: %v", has())
 		}
 		take(t.Context(), "e", "1", "2", "3", "4")
-		time.Sleep(2 * turnTime)
-		if has()["e"] != turnTime/2*3 {
+		time.Sleep(2 * turnLease)
+		if has()["e"] != turnLease/2*3 {
 			t.Errorf("nobody changes anything: %v", has())
 		}
-		time.Sleep(turnTime)
-		if x.count.Load() != 0 || len(x.lines) != 0 {
-			t.Errorf("%d records are left in %d lines", x.count.Load(), len(x.lines))
+		time.Sleep(turnLease)
+		if x.count.Load() != 0 || len(x.queues) != 0 {
+			t.Errorf("%d records are left in %d lines", x.count.Load(), len(x.queues))
 		}
 	})
 }
 
 // A turn lasts while its change is carried out, and begins when the changes that came before have been, however long
 // both take.
-func TestSlowChanges(t *testing.T) {
+func TestTurnCoversSlowWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const slow = 3 * turnTime
+		const slow = 3 * turnLease
 		x := Turns{Settle: func(context.Context) { time.Sleep(slow) }}
 		begun := time.Now()
 		x.Take(t.Context(), "a", namesOf("1"))
@@ -99,25 +99,25 @@ func TestSlowChanges(t *testing.T) {
 			x.Take(t.Context(), "b", namesOf("1"))
 			next <- time.Since(begun)
 		}()
-		time.Sleep(turnTime / 2)
-		x.Others("a", putIf("1", wire.IfVersion))
+		time.Sleep(turnLease / 2)
+		x.BlockingTurn("a", putIf("1", wire.IfVersion))
 		time.Sleep(slow)
-		x.Wrote("a", putIf("1", wire.IfVersion))
-		if at := <-next; at != 2*slow+turnTime/2 {
+		x.Release("a", putIf("1", wire.IfVersion))
+		if at := <-next; at != 2*slow+turnLease/2 {
 			t.Errorf("the next turn began after %v", at)
 		}
 	})
 }
 
 // A turn does not last for ever because changes come, none of which is carried out.
-func TestChangesThatOnlyCome(t *testing.T) {
+func TestTurnExpiresWithoutCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var x Turns
 		x.Take(t.Context(), "a", namesOf("1"))
-		over := x.Others("b", putIf("1", wire.IfVersion))
+		over := x.BlockingTurn("b", putIf("1", wire.IfVersion))
 		for range 4 {
-			x.Others("a", putIf("1", wire.IfVersion))
-			time.Sleep(changeTime / 2)
+			x.BlockingTurn("a", putIf("1", wire.IfVersion))
+			time.Sleep(commitLease / 2)
 		}
 		select {
 		case <-over:

@@ -18,16 +18,16 @@ type Moment struct {
 }
 
 // On is what the clock says later, if it goes as fast as this machine's monotonic clock.
-func (m Moment) On(now time.Time) uint64 {
+func (m Moment) Extrapolate(now time.Time) uint64 {
 	return m.MS + uint64(max(0, now.Sub(m.At))/time.Millisecond)
 }
 
-// AgreedFor is how long what the voters' clocks agreed on counts.
-const AgreedFor = 5 * time.Second
+// MaxReportAge is how long what the voters' clocks agreed on counts.
+const MaxReportAge = 5 * time.Second
 
 // slewing bounds how much a follower's log clock loses against its monotonic clock: one part in so many. Quartz clocks
 // are off by a tenth of that at most.
-const slewing = 1000
+const slewDivisor = 1000
 
 // A Clock is the time by which sessions expire, in ms since 1970, as this node goes on with it: from a stamp in the
 // log, as fast as its monotonic clock. So the log's time never stands still, and never goes back.
@@ -39,7 +39,7 @@ type Clock struct {
 	base atomic.Pointer[Moment] // what reads go by; nil: no stamp has been seen; stored with mu held
 
 	mu     sync.Mutex
-	agreed Moment    // what the voters' clocks said last; its at is zero: they have not agreed yet
+	median Moment    // what the voters' clocks said last; its at is zero: they have not agreed yet
 	seen   uint64    // the last stamp that Follow was told
 	slewed time.Time // when this clock was last held against the leader's, or was the leader's
 }
@@ -50,11 +50,11 @@ func (c *Clock) Read() uint64 {
 	if b == nil {
 		return 0
 	}
-	return b.On(time.Now())
+	return b.Extrapolate(time.Now())
 }
 
 // Reach notes a stamp that has been applied, on a node that leads.
-func (c *Clock) Reach(stamp uint64) {
+func (c *Clock) Advance(stamp uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
@@ -64,7 +64,7 @@ func (c *Clock) Reach(stamp uint64) {
 
 // forward has the clock say no less than a stamp. Called with mu held.
 func (c *Clock) forward(stamp uint64, now time.Time) {
-	if b := c.base.Load(); stamp > 0 && (b == nil || stamp > b.On(now)) {
+	if b := c.base.Load(); stamp > 0 && (b == nil || stamp > b.Extrapolate(now)) {
 		c.base.Store(&Moment{stamp, now})
 	}
 }
@@ -75,40 +75,40 @@ func (c *Clock) forward(stamp uint64, now time.Time) {
 func (c *Clock) Follow(stamp uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.followed(stamp, time.Now())
+	c.followLocked(stamp, time.Now())
 }
 
 // Told notes what the leader says the log's time is, when the last stamp applied is known. While the log's time is
 // ahead of the voters' clocks there are stamps every minute, so a leader that says much more has gone mad.
-func (c *Clock) Told(ms, last uint64) {
+func (c *Clock) FollowReported(ms, last uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if now := time.Now(); ms <= max(last, c.wall(now))+entry.LeapStep {
-		c.followed(ms, now)
+		c.followLocked(ms, now)
 	}
 }
 
-func (c *Clock) followed(stamp uint64, now time.Time) {
+func (c *Clock) followLocked(stamp uint64, now time.Time) {
 	if stamp <= c.seen {
 		return
 	}
-	if b := c.base.Load(); b != nil && stamp < b.On(now) && !c.slewed.IsZero() {
-		fast := time.Duration(b.On(now)-stamp) * time.Millisecond
-		c.base.Store(&Moment{b.MS, b.At.Add(min(fast, now.Sub(c.slewed)/slewing))})
+	if b := c.base.Load(); b != nil && stamp < b.Extrapolate(now) && !c.slewed.IsZero() {
+		fast := time.Duration(b.Extrapolate(now)-stamp) * time.Millisecond
+		c.base.Store(&Moment{b.MS, b.At.Add(min(fast, now.Sub(c.slewed)/slewDivisor))})
 	}
 	c.forward(stamp, now)
 	c.seen, c.slewed = stamp, now
 }
 
 // Agree notes what the voters' clocks say now.
-func (c *Clock) Agree(ms uint64, now time.Time) {
+func (c *Clock) SetMedian(ms uint64, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.agreed = Moment{ms, now}
+	c.median = Moment{ms, now}
 }
 
 // Agrees tells whether the voters' clocks have agreed lately.
-func (c *Clock) Agrees() bool {
+func (c *Clock) HasMedian() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.wall(time.Now()) > 0
@@ -116,10 +116,10 @@ func (c *Clock) Agrees() bool {
 
 // wall is the time of the voters' clocks, 0 when it is not known. Called with mu held.
 func (c *Clock) wall(now time.Time) uint64 {
-	if c.agreed.At.IsZero() || now.Sub(c.agreed.At) > AgreedFor {
+	if c.median.At.IsZero() || now.Sub(c.median.At) > MaxReportAge {
 		return 0
 	}
-	return c.agreed.On(now)
+	return c.median.Extrapolate(now)
 }
 
 // Next is the stamp of the next entry, when that of the last one applied is known. It is the time of the voters'
@@ -127,14 +127,14 @@ func (c *Clock) wall(now time.Time) uint64 {
 func (c *Clock) Next(last uint64) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.stamp(last, time.Now())
+	return c.nextLocked(last, time.Now())
 }
 
-func (c *Clock) stamp(last uint64, now time.Time) uint64 {
+func (c *Clock) nextLocked(last uint64, now time.Time) uint64 {
 	c.forward(last, now)
 	stamp := c.wall(now)
 	if b := c.base.Load(); b != nil {
-		stamp = max(stamp, b.On(now))
+		stamp = max(stamp, b.Extrapolate(now))
 	}
 	return min(stamp, entry.LastStamp) // which a leader that has gone mad may have reached
 }
@@ -147,13 +147,13 @@ func (c *Clock) Behind() time.Duration {
 	now := time.Now()
 	wall, read := c.wall(now), uint64(0)
 	if b := c.base.Load(); b != nil {
-		read = b.On(now)
+		read = b.Extrapolate(now)
 	}
 	if wall == 0 {
 		return 0
 	}
-	const most = int64(math.MaxInt64 / time.Millisecond)
-	return time.Duration(max(-most, int64(wall-read))) * time.Millisecond
+	const maxMillis = int64(math.MaxInt64 / time.Millisecond)
+	return time.Duration(max(-maxMillis, int64(wall-read))) * time.Millisecond
 }
 
 // Wall is a time of a wall clock in ms since 1970, 0 for one before that.

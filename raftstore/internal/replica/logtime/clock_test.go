@@ -14,7 +14,7 @@ const noon = 1_700_000_000_000 // ms
 func ms(d time.Duration) uint64 { return noon + uint64(d.Milliseconds()) }
 
 // says makes sure of what a clock reads, from noon on, and what it gives as the next stamp.
-func says(t *testing.T, c *Clock, what string, last, read, next uint64) {
+func checkClock(t *testing.T, c *Clock, what string, last, read, next uint64) {
 	t.Helper()
 	if r, n, again := c.Read(), c.Next(last), c.Read(); r != read || n != next || again != read {
 		t.Errorf("%s: reads %+d, then %+d, want %+d; stamp %+d, want %+d", what,
@@ -22,56 +22,56 @@ func says(t *testing.T, c *Clock, what string, last, read, next uint64) {
 	}
 }
 
-// TestEndOfTime: a leader that has gone mad may have given the latest stamp that there is. Others give that again: no
+// TestMaxTimestamp: a leader that has gone mad may have given the latest stamp that there is. Others give that again: no
 // node could read an entry with a later one.
-func TestEndOfTime(t *testing.T) {
+func TestMaxTimestamp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := new(Clock)
-		c.Reach(entry.LastStamp)
+		c.Advance(entry.LastStamp)
 		time.Sleep(time.Second)
-		says(t, c, "a second after the end of time", entry.LastStamp, entry.LastStamp+1000, entry.LastStamp)
+		checkClock(t, c, "a second after the end of time", entry.LastStamp, entry.LastStamp+1000, entry.LastStamp)
 	})
 }
 
 // A leader's time goes on from the last stamp. What the voters' clocks say is for the next entry, and is read by when
 // that has been applied.
-func TestClockGoesOn(t *testing.T) {
+func TestLeaderClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const s, h = time.Second, time.Hour
 		c := new(Clock)
-		if r, n := c.Read(), c.Next(0); r != 0 || n != 0 || c.Agrees() {
+		if r, n := c.Read(), c.Next(0); r != 0 || n != 0 || c.HasMedian() {
 			t.Errorf("a clock that knows nothing reads %d, and gives %d", r, n)
 		}
-		c.Agree(noon, time.Now())
-		if r, n := c.Read(), c.Next(0); r != 0 || n != noon || !c.Agrees() {
+		c.SetMedian(noon, time.Now())
+		if r, n := c.Read(), c.Next(0); r != 0 || n != noon || !c.HasMedian() {
 			t.Errorf("of a new cluster it reads %d, and gives %d", r, n)
 		}
-		c.Reach(noon)
+		c.Advance(noon)
 		time.Sleep(s)
-		says(t, c, "a second later", noon, ms(s), ms(s))
-		c.Agree(ms(h), time.Now())
-		says(t, c, "the clocks are put forward", noon, ms(s), ms(h))
+		checkClock(t, c, "a second later", noon, ms(s), ms(s))
+		c.SetMedian(ms(h), time.Now())
+		checkClock(t, c, "the clocks are put forward", noon, ms(s), ms(h))
 		if b := c.Behind(); b != h-s {
 			t.Errorf("it is behind by %v", b)
 		}
 		time.Sleep(s)
-		c.Reach(ms(h))
-		says(t, c, "an entry has said so", ms(h), ms(h), ms(h+s))
-		c.Agree(ms(0), time.Now())
-		says(t, c, "and back", ms(h), ms(h), ms(h))
+		c.Advance(ms(h))
+		checkClock(t, c, "an entry has said so", ms(h), ms(h), ms(h+s))
+		c.SetMedian(ms(0), time.Now())
+		checkClock(t, c, "and back", ms(h), ms(h), ms(h))
 		time.Sleep(5 * s)
-		says(t, c, "time goes on from there", ms(h), ms(h+5*s), ms(h+5*s))
+		checkClock(t, c, "time goes on from there", ms(h), ms(h+5*s), ms(h+5*s))
 		if b := c.Behind(); b != -h {
 			t.Errorf("it is behind by %v", b)
 		}
-		c.Agree(ms(2*h), time.Now())
-		time.Sleep(AgreedFor + time.Millisecond)
-		says(t, c, "nobody has answered for too long", ms(h), ms(h+10*s+time.Millisecond), ms(h+10*s+time.Millisecond))
+		c.SetMedian(ms(2*h), time.Now())
+		time.Sleep(MaxReportAge + time.Millisecond)
+		checkClock(t, c, "nobody has answered for too long", ms(h), ms(h+10*s+time.Millisecond), ms(h+10*s+time.Millisecond))
 	})
 }
 
 // Another leader's time is heard of, and its successor goes on from the best that it knows of it.
-func TestClockOfAnotherLeader(t *testing.T) {
+func TestFollowerClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const s, h = time.Second, time.Hour
 		began := time.Now()
@@ -102,7 +102,7 @@ func TestClockOfAnotherLeader(t *testing.T) {
 }
 
 // What a leader says is believed as far as a stamp or the voters' clocks may be behind its own clock.
-func TestClockOfAMadLeader(t *testing.T) {
+func TestImplausibleLeaderTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const m, h = time.Minute, time.Hour
 		c := new(Clock)
@@ -110,12 +110,12 @@ func TestClockOfAMadLeader(t *testing.T) {
 		for _, said := range []struct{ told, last, want uint64 }{
 			{entry.LastStamp, noon, noon}, {ms(h), noon, noon}, {ms(m), noon, ms(m)}, {ms(h), ms(h - m), ms(h)},
 		} {
-			if c.Told(said.told, said.last); c.Read() != said.want {
+			if c.FollowReported(said.told, said.last); c.Read() != said.want {
 				t.Errorf("told %d after %d it reads %d, want %d", said.told, said.last, c.Read(), said.want)
 			}
 		}
-		c.Agree(ms(5*h), time.Now())
-		if c.Told(ms(5*h+m), noon); c.Read() != ms(5*h+m) {
+		c.SetMedian(ms(5*h), time.Now())
+		if c.FollowReported(ms(5*h+m), noon); c.Read() != ms(5*h+m) {
 			t.Errorf("it does not follow a leader that goes by the voters' clocks: %d", c.Read())
 		}
 	})
@@ -123,17 +123,17 @@ func TestClockOfAMadLeader(t *testing.T) {
 
 // However the clocks jump and whatever comes from elsewhere, what is read never falls, and never rises by less than
 // time passes, also when it is asked more often than every millisecond; no stamp is below that.
-func TestClockAtRandom(t *testing.T) {
+func TestClockIsMonotonic(t *testing.T) {
 	const seed = 5
 	synctest.Test(t, func(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, seed))
 		c := new(Clock)
-		c.Reach(noon)
+		c.Advance(noon)
 		base, since := uint64(noon), time.Now()
 		for i := range 100_000 {
 			time.Sleep(time.Duration(r.IntN(700)) * time.Microsecond)
 			if r.IntN(10) == 0 {
-				c.Agree(noon+uint64(r.IntN(600_000)), time.Now())
+				c.SetMedian(noon+uint64(r.IntN(600_000)), time.Now())
 			}
 			least := base + uint64(time.Since(since).Milliseconds())
 			read := c.Read()
@@ -142,7 +142,7 @@ func TestClockAtRandom(t *testing.T) {
 				t.Fatalf("%d: it reads %d, %d ms too little, and gives %d", i, read, int64(least-read), stamp)
 			}
 			if r.IntN(10) == 0 {
-				c.Reach(stamp)
+				c.Advance(stamp)
 			}
 			if read > least {
 				base, since = read, time.Now()
@@ -151,7 +151,7 @@ func TestClockAtRandom(t *testing.T) {
 	})
 }
 
-func TestWallBeforeItsTime(t *testing.T) {
+func TestWallBeforeEpoch(t *testing.T) {
 	if w := Wall(time.Unix(-5, 0)); w != 0 {
 		t.Errorf("before 1970 it is %d", w)
 	}

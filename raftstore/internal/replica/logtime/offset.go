@@ -8,7 +8,7 @@ import (
 
 // Slack is how far a clock may differ from the voters' before something is done or said about it: more than an answer
 // may be wrong.
-const Slack = time.Second
+const MaxSkew = time.Second
 
 // An Offset is how far a member's wall clock is ahead of the voters', or behind when it is negative.
 type Offset struct {
@@ -17,13 +17,13 @@ type Offset struct {
 }
 
 // Wrong says which clocks differ from the voters', empty when none does.
-func Wrong(offsets []Offset) string {
+func DescribeSkew(offsets []Offset) string {
 	var parts []string
 	for _, o := range offsets {
 		switch {
-		case o.Offset > Slack:
+		case o.Offset > MaxSkew:
 			parts = append(parts, fmt.Sprintf("%s is %v ahead", o.Node, o.Offset.Round(time.Second)))
-		case o.Offset < -Slack:
+		case o.Offset < -MaxSkew:
 			parts = append(parts, fmt.Sprintf("%s is %v behind", o.Node, -o.Offset.Round(time.Second)))
 		}
 	}

@@ -14,9 +14,9 @@ import (
 // Median is the median of the voters' clocks, of an even number the lower of the two in the middle; so one wrong
 // clock of three takes the time nowhere, and of two the lesser counts. It needs a majority of the voters, lest a leader
 // with a wrong clock that reaches nobody goes by that alone.
-func (d *Members) Median(servers []raftnode.Member, now time.Time) (median uint64, offsets []logtime.Offset, ok bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (m *Members) Median(servers []raftnode.Member, now time.Time) (median uint64, offsets []logtime.Offset, ok bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	voters := 0
 	var clocks []uint64
 	says := make(map[serverid.ID]uint64, len(servers))
@@ -24,17 +24,17 @@ func (d *Members) Median(servers []raftnode.Member, now time.Time) (median uint6
 		if s.Voter {
 			voters++
 		}
-		clock := d.reports[s.ID].clock
-		if now.Sub(clock.At) > logtime.AgreedFor {
+		clock := m.reports[s.ID].clock
+		if now.Sub(clock.At) > logtime.MaxReportAge {
 			continue
 		}
-		says[s.ID] = clock.On(now)
+		says[s.ID] = clock.Extrapolate(now)
 		if s.Voter {
 			clocks = append(clocks, says[s.ID])
 		}
 	}
-	maps.DeleteFunc(d.reports, func(id serverid.ID, _ report) bool {
-		return !slices.ContainsFunc(servers, func(m raftnode.Member) bool { return m.ID == id })
+	maps.DeleteFunc(m.reports, func(id serverid.ID, _ report) bool {
+		return !slices.ContainsFunc(servers, func(member raftnode.Member) bool { return member.ID == id })
 	})
 	if len(clocks) <= voters/2 {
 		return 0, nil, false

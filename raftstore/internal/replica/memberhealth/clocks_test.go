@@ -11,7 +11,7 @@ import (
 )
 
 // The median of the voters' clocks is their time, once a majority of them is known.
-func TestVotersAgree(t *testing.T) {
+func TestMedianClock(t *testing.T) {
 	const unknown, noon = 1 << 40, 1_700_000_000_000
 	for _, c := range []struct {
 		voters []int // seconds after noon
@@ -36,13 +36,13 @@ func TestVotersAgree(t *testing.T) {
 		v := New()
 		now := time.Now()
 		servers := []raftnode.Member{{ID: "other"}}
-		v.Heard("other", logtime.Moment{MS: noon - 9_000, At: now}, State{})
-		v.Heard("gone", logtime.Moment{MS: noon + 9_000, At: now}, State{})
+		v.Record("other", logtime.Moment{MS: noon - 9_000, At: now}, State{})
+		v.Record("gone", logtime.Moment{MS: noon + 9_000, At: now}, State{})
 		for i, s := range c.voters {
 			id := serverid.ID(fmt.Sprint("n", i+1))
 			servers = append(servers, raftnode.Member{ID: id, Voter: true})
 			if s != unknown {
-				v.Heard(id, logtime.Moment{MS: uint64(noon + s*1000 - 2000), At: now.Add(-2 * time.Second)}, State{})
+				v.Record(id, logtime.Moment{MS: uint64(noon + s*1000 - 2000), At: now.Add(-2 * time.Second)}, State{})
 			}
 		}
 		got, offsets, ok := v.Median(servers, now)
@@ -59,7 +59,7 @@ func TestVotersAgree(t *testing.T) {
 				t.Errorf("voters %v: %s is %v ahead", c.voters, o.Node, o.Offset)
 			}
 		}
-		if _, _, ok := v.Median(servers, now.Add(logtime.AgreedFor+1)); ok {
+		if _, _, ok := v.Median(servers, now.Add(logtime.MaxReportAge+1)); ok {
 			t.Errorf("voters %v still agree when they have not been heard of for long", c.voters)
 		}
 		if _, kept := v.reports["gone"]; kept {

@@ -9,8 +9,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
 )
 
-// manyVoters are members n1, n2, … and a nonvoter.
-func manyVoters(n int) (members []raftnode.Member) {
+// makeMembers are members n1, n2, … and a nonvoter.
+func makeMembers(n int) (members []raftnode.Member) {
 	for _, id := range []serverid.ID{"n1/1", "n2/1", "n3/1", "n4/1", "n5/1"}[:n] {
 		members = append(members, raftnode.Member{ID: id, Voter: true})
 	}
@@ -18,7 +18,7 @@ func manyVoters(n int) (members []raftnode.Member) {
 }
 
 // Who has room, who has not and who says nothing decides whether something is stored, and who leads.
-func TestJudgeRoom(t *testing.T) {
+func TestCheckWritable(t *testing.T) {
 	now := time.Now()
 	for _, try := range []struct {
 		voters int
@@ -44,23 +44,23 @@ func TestJudgeRoom(t *testing.T) {
 	} {
 		d := New()
 		d.own.Low = !try.own
-		members := manyVoters(try.voters)
-		d.Heard("n9/1", logtime.Moment{At: now}, State{Low: true})
+		members := makeMembers(try.voters)
+		d.Record("n9/1", logtime.Moment{At: now}, State{Low: true})
 		for i, c := range try.others {
 			switch c {
 			case '+', '-':
-				d.Heard(members[i+1].ID, logtime.Moment{At: now}, State{Low: c == '-'})
+				d.Record(members[i+1].ID, logtime.Moment{At: now}, State{Low: c == '-'})
 			default:
-				d.Heard(members[i+1].ID, logtime.Moment{At: now.Add(-logtime.AgreedFor - 1)}, State{})
+				d.Record(members[i+1].ID, logtime.Moment{At: now.Add(-logtime.MaxReportAge - 1)}, State{})
 			}
 		}
-		if why := d.Judge("n1/1", members, now); (why == "") != try.stores {
+		if why := d.CheckWritable("n1/1", members, now); (why == "") != try.stores {
 			t.Errorf("%+v: %q", try, why)
 		}
 		if to, _ := d.Successor("n1/1", members, now); to != try.to {
 			t.Errorf("%+v: leadership goes to %q", try, to)
 		}
-		d.full = now
+		d.fullSince = now
 		if to, _ := d.Successor("n1/1", members, now); to != "" {
 			t.Errorf("%+v: leadership goes to %q at once", try, to)
 		}
@@ -71,29 +71,29 @@ func TestJudgeRoom(t *testing.T) {
 func TestSlowDisk(t *testing.T) {
 	const limit = 500 * time.Millisecond
 	now := time.Now()
-	members := manyVoters(4)
+	members := makeMembers(4)
 	d := New()
-	for after, want := range map[time.Duration]bool{0: false, slowPatience - 1: false, slowPatience: true} {
-		d.slow = now
-		if slow := d.Timed(limit+1, limit, now.Add(after)); slow != want {
+	for after, want := range map[time.Duration]bool{0: false, slowGracePeriod - 1: false, slowGracePeriod: true} {
+		d.slowSince = now
+		if slow := d.RecordWriteLatency(limit+1, limit, now.Add(after)); slow != want {
 			t.Errorf("slow for %v: %v", after, slow)
 		}
 	}
-	const lags = limit/lagging + time.Millisecond
+	const lags = limit/degradedDivisor + time.Millisecond
 	d = New()
-	d.Heard(members[1].ID, logtime.Moment{At: now}, State{})
-	for _, after := range []time.Duration{0, lagPatience - 1, lagPatience} {
-		if d.Timed(lags, limit, now.Add(after)) {
+	d.Record(members[1].ID, logtime.Moment{At: now}, State{})
+	for _, after := range []time.Duration{0, degradedGracePeriod - 1, degradedGracePeriod} {
+		if d.RecordWriteLatency(lags, limit, now.Add(after)) {
 			t.Errorf("slow for %v, with writes of %v", after, lags)
 		}
 		to, _ := d.Successor("n1/1", members, now.Add(after))
-		if to != "" != (after == lagPatience) {
+		if to != "" != (after == degradedGracePeriod) {
 			t.Errorf("after %v leadership goes to %q", after, to)
 		}
 	}
 	d = New()
-	d.Timed(limit+1, limit, now)
-	now = now.Add(slowPatience)
+	d.RecordWriteLatency(limit+1, limit, now)
+	now = now.Add(slowGracePeriod)
 	for _, try := range []struct {
 		writes [3]time.Duration // of the others
 		low    bool             // the last of them
@@ -104,13 +104,13 @@ func TestSlowDisk(t *testing.T) {
 		{[3]time.Duration{limit, limit / 2, limit / 4}, true, "n3/1"},
 	} {
 		for i, took := range try.writes {
-			d.Heard(members[i+1].ID, logtime.Moment{At: now}, State{Low: try.low && i == 2, Write: took})
+			d.Record(members[i+1].ID, logtime.Moment{At: now}, State{Low: try.low && i == 2, Write: took})
 		}
 		if to, why := d.Successor("n1/1", members, now); to != try.to {
 			t.Errorf("%+v: leadership goes to %q: %s", try, to, why)
 		}
 	}
-	if d.Timed(limit/lagging, limit, now) {
+	if d.RecordWriteLatency(limit/degradedDivisor, limit, now) {
 		t.Error("it is still slow")
 	}
 	if to, _ := d.Successor("n1/1", members, now); to != "" {
@@ -119,7 +119,7 @@ func TestSlowDisk(t *testing.T) {
 }
 
 // Who has a slow disk while this node's is quick should not lead.
-func TestDrags(t *testing.T) {
+func TestTooSlow(t *testing.T) {
 	const limit = 500 * time.Millisecond
 	now := time.Now()
 	for _, try := range []struct {
@@ -129,13 +129,13 @@ func TestDrags(t *testing.T) {
 	}{
 		{0, limit, 0, false},
 		{0, limit + 1, 0, true},
-		{0, limit + 1, logtime.AgreedFor + 1, false},
+		{0, limit + 1, logtime.MaxReportAge + 1, false},
 		{limit, 2 * limit, 0, false},
 		{limit, 2*limit + 1, 0, true},
 	} {
 		d := New()
 		d.own.Write = try.own
-		d.Heard("n2/1", logtime.Moment{At: now.Add(-try.ago)}, State{Write: try.its})
+		d.Record("n2/1", logtime.Moment{At: now.Add(-try.ago)}, State{Write: try.its})
 		if got := d.TooSlow("n2/1", limit, now); got != try.want {
 			t.Errorf("%+v: %v", try, got)
 		}
@@ -147,7 +147,7 @@ func TestDrags(t *testing.T) {
 
 // What is free in both files counts as room, what is free in one of them does not; and a disk that was low is not
 // before there is more.
-func TestMeasureRoom(t *testing.T) {
+func TestRecordSpace(t *testing.T) {
 	const reserve = 100
 	for _, try := range []struct {
 		free, log, state int64
@@ -168,7 +168,7 @@ func TestMeasureRoom(t *testing.T) {
 			d := New()
 			d.own.Low = was
 			now := time.Now()
-			d.Measure(try.free, reserve, try.log, try.state, now)
+			d.RecordSpace(try.free, reserve, try.log, try.state, now)
 			want := try.low
 			if was {
 				want = try.still
@@ -176,9 +176,9 @@ func TestMeasureRoom(t *testing.T) {
 			if low := d.State().Low; low != want {
 				t.Errorf("%+v, before %v: %v", try, was, low)
 			}
-			d.Measure(1000, reserve, 0, 0, now)
-			for after, says := range map[time.Duration]bool{calm: want, calm + 1: false} {
-				if got := d.Trouble(false, now.Add(after)); (got != "") != says {
+			d.RecordSpace(1000, reserve, 0, 0, now)
+			for after, says := range map[time.Duration]bool{warningHoldTime: want, warningHoldTime + 1: false} {
+				if got := d.SpaceWarning(false, now.Add(after)); (got != "") != says {
 					t.Errorf("%+v, before %v: after %v it says %q", try, was, after, got)
 				}
 			}

@@ -60,11 +60,11 @@ func DirectoriesLost(names []string) string {
 	case 1:
 		return names[0] + " has lost its directory"
 	}
-	return and(names) + " have lost their directories"
+	return joinNames(names) + " have lost their directories"
 }
 
 // and lists names as a sentence does.
-func and(names []string) string {
+func joinNames(names []string) string {
 	if n := len(names); n > 1 {
 		return strings.Join(names[:n-1], ", ") + " and " + names[n-1]
 	}

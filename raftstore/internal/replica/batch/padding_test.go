@@ -13,7 +13,7 @@ import (
 
 // With its spacers, a large entry is written to a bbolt log once, and a little more; without them several times.
 func TestLargeEntriesAreWrittenOnce(t *testing.T) {
-	const entries, size = 30, 4 * spacedBytes
+	const entries, size = 30, 4 * minPaddedBytes
 	written := func(behind [][]byte) float64 {
 		log, err := boltlog.Open(filepath.Join(t.TempDir(), "log"), boltlog.Options{})
 		testutil.OK(t, err)
@@ -31,7 +31,7 @@ func TestLargeEntriesAreWrittenOnce(t *testing.T) {
 		after := log.Stats()
 		return float64(after.TxStats.GetPageAlloc()-before.TxStats.GetPageAlloc()) / (entries * size)
 	}
-	if n := written(spacers(size, entry.Header{})); n > 1.3 {
+	if n := written(pagePadding(size, entry.Header{})); n > 1.3 {
 		t.Errorf("with spacers %.1f times", n)
 	}
 	if n := written(nil); n < 3 {
@@ -40,14 +40,14 @@ func TestLargeEntriesAreWrittenOnce(t *testing.T) {
 }
 
 // Spacers are entries that change nothing, and follow large entries alone.
-func TestSpacers(t *testing.T) {
-	if s := spacers(spacedBytes-1, entry.Header{}); s != nil {
+func TestPagePadding(t *testing.T) {
+	if s := pagePadding(minPaddedBytes-1, entry.Header{}); s != nil {
 		t.Errorf("%d behind a small entry", len(s))
 	}
 	want := entry.Header{Stamp: 77, Capacity: 5, Bytes: 6, Version: 9}
 	with := want
 	with.Count = 3
-	for _, s := range spacers(spacedBytes, with) {
+	for _, s := range pagePadding(minPaddedBytes, with) {
 		if h, ops, err := entry.ParseHeader(s); err != nil || h != want || len(ops) > 0 {
 			t.Errorf("%+v, %d bytes of operations, %v; want %+v", h, len(ops), err, want)
 		}

@@ -11,7 +11,7 @@ import (
 )
 
 // prepare makes what the example finds: addresses, certificates, and a directory for the nodes' data.
-func prepare(names ...string) (members []raftstore.Node, certs, data string, remove func()) {
+func prepareCluster(names ...string) (members []raftstore.Node, certs, data string, remove func()) {
 	dir, err := os.MkdirTemp("", "")
 	must(err)
 	certs, data = filepath.Join(dir, "certs"), filepath.Join(dir, "data")

@@ -18,14 +18,14 @@ const entryTime = 4 * time.Millisecond
 func averageWrite(t *testing.T, callers func(wg *sync.WaitGroup, write func())) float64 {
 	var writes, took atomic.Int64
 	synctest.Test(t, func(t *testing.T) {
-		opts := small(nil, 128<<10, 2)
+		opts := testOptions(nil, 128<<10, 2)
 		opts.Raft = &slowLeader{took: func() time.Duration { return entryTime }}
 		b := New(opts)
 		defer b.Close()
 		var wg sync.WaitGroup
 		callers(&wg, func() {
 			sent, done := time.Now(), make(chan error, 1)
-			b.Submit(removal("id"), func(_ []entry.Result, err error) { done <- err })
+			b.Submit(removeOps("id"), func(_ []entry.Result, err error) { done <- err })
 			if err := <-done; err != nil {
 				t.Error(err)
 			}
@@ -38,7 +38,7 @@ func averageWrite(t *testing.T, callers func(wg *sync.WaitGroup, write func())) 
 }
 
 // Callers that write one thing after the other share entries. If they took turns, each write would take 1.9 entries.
-func TestCallersThatComeBack(t *testing.T) {
+func TestClosedLoopClientsShareEntries(t *testing.T) {
 	for callers, most := range map[int]float64{1: 1, 2: 1.1, 7: 1.1, 64: 1.25} {
 		got := averageWrite(t, func(wg *sync.WaitGroup, write func()) {
 			for i := range callers {
@@ -59,7 +59,7 @@ func TestCallersThatComeBack(t *testing.T) {
 
 // Callers that come at random lose next to nothing. Without any wait a write would take its own entry, and half of
 // another if one is under way: at a rate of r for each entry's time, that is so for the part r/(r+e^-r) of the time.
-func TestCallersThatDontComeBack(t *testing.T) {
+func TestOpenLoopClientsAreNotDelayed(t *testing.T) {
 	for rate, without := range map[float64]float64{0.1: 1.05, 0.5: 1.226, 1: 1.366, 3: 1.492, 30: 1.5} {
 		got := averageWrite(t, func(wg *sync.WaitGroup, write func()) {
 			rng := rand.New(rand.NewPCG(2, 0))

@@ -20,9 +20,9 @@ func TestSmallBesideLarge(t *testing.T) {
 			var took time.Duration // by the entry that was proposed last
 			l := &slowLeader{took: func() time.Duration { return took }}
 			last := make(map[string]uint64)
-			opts := small(nil, 64<<10, 1)
+			opts := testOptions(nil, 64<<10, 1)
 			opts.LogBytes = 0
-			opts.Raft = proposer(func(data []byte) func() ([]entry.Result, error) {
+			opts.Raft = proposerFunc(func(data []byte) func() ([]entry.Result, error) {
 				took = each
 				if len(data) < 32<<10 {
 					took /= 10
@@ -42,7 +42,7 @@ func TestSmallBesideLarge(t *testing.T) {
 			})
 			b := New(opts)
 			var wg sync.WaitGroup
-			write := func(o *outcome, id string, data []byte, pause time.Duration) {
+			write := func(o *loadResult, id string, data []byte, pause time.Duration) {
 				for began, n := time.Now(), uint64(1); time.Since(began) < lasts; n++ {
 					sent, done := time.Now(), make(chan error, 1)
 					op := entry.Op{Kind: entry.Store, ID: []byte(id), Data: data, Identity: entry.Identity{Counter: n}}
@@ -53,12 +53,12 @@ func TestSmallBesideLarge(t *testing.T) {
 					case time.Since(sent) > 3*each:
 						o.late++
 					default:
-						o.answered++
+						o.succeeded++
 					}
 					time.Sleep(pause)
 				}
 			}
-			few, many := make([]outcome, 64), make([]outcome, clients)
+			few, many := make([]loadResult, 64), make([]loadResult, clients)
 			for i := range many {
 				wg.Go(func() { write(&many[i], fmt.Sprint("large", i), make([]byte, 60<<10), 10*time.Millisecond) })
 			}
@@ -68,20 +68,20 @@ func TestSmallBesideLarge(t *testing.T) {
 			}
 			wg.Wait()
 			closeInTime(t, b)
-			if o := sum(few); o.refused+o.late > 0 || o.answered == 0 {
+			if o := sum(few); o.refused+o.late > 0 || o.succeeded == 0 {
 				t.Errorf("small operations beside %d clients with large ones: %+v", clients, o)
 			}
 			o, can := sum(many), int(lasts/each)
-			if o.answered+o.late < can/2 || clients*int(each) < int(mostWait) && o.refused > 0 {
+			if o.succeeded+o.late < can/2 || clients*int(each) < int(maxExpectedWait) && o.refused > 0 {
 				t.Errorf("large operations of %d clients: %+v; %d could be carried out", clients, o, can)
 			}
 		})
 	}
 }
 
-func sum(all []outcome) (o outcome) {
+func sum(all []loadResult) (o loadResult) {
 	for _, one := range all {
-		o.answered += one.answered
+		o.succeeded += one.succeeded
 		o.refused += one.refused
 		o.late += one.late
 	}
@@ -89,14 +89,14 @@ func sum(all []outcome) (o outcome) {
 }
 
 // A restore leaves others who write their turns, and takes all of the time when nobody does.
-func TestRestoreTakesTurns(t *testing.T) {
+func TestRestoreSharesTheLog(t *testing.T) {
 	for _, others := range []bool{true, false} {
 		const took, lasts = 10 * time.Millisecond, 2 * time.Second
 		restoring := 0
 		synctest.Test(t, func(t *testing.T) {
 			last := make(chan struct{}, 1) // holds an element while an entry is carried out
-			b := New(small(nil, 1<<10, 2))
-			b.opts.Raft = proposer(func(data []byte) func() ([]entry.Result, error) {
+			b := New(testOptions(nil, 1<<10, 2))
+			b.opts.Raft = proposerFunc(func(data []byte) func() ([]entry.Result, error) {
 				h, ops, err := entry.ParseHeader(data)
 				testutil.OK(t, err)
 				kinds := make(map[bool]int)
@@ -145,16 +145,18 @@ func TestRestoreTakesTurns(t *testing.T) {
 }
 
 // After a large entry that took long, since the process was stopped, others don't wait for as long.
-func TestTurnsAreShort(t *testing.T) {
-	b := New(small(newGate(10), 1<<10, 2))
+func TestPriorityWindowIsBounded(t *testing.T) {
+	b := New(testOptions(newGatedProposer(10), 1<<10, 2))
 	defer closeInTime(t, b)
 	b.await(func() ([]entry.Result, error) { return nil, nil },
 		&batch{lane: &b.large, proposed: time.Now().Add(-time.Hour)})
-	if left := time.Until(b.turn.ends); left > mostTurn {
+	if left := time.Until(b.smallFirst.ends); left > maxPause {
 		t.Errorf("small operations go first for %v", left)
 	}
 }
 
-type proposer func([]byte) func() ([]entry.Result, error)
+type proposerFunc func([]byte) func() ([]entry.Result, error)
 
-func (p proposer) Propose(data []byte, _ ...[]byte) func() ([]entry.Result, error) { return p(data) }
+func (p proposerFunc) Propose(data []byte, _ ...[]byte) func() ([]entry.Result, error) {
+	return p(data)
+}

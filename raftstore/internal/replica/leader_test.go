@@ -7,8 +7,8 @@ import (
 // Who was about to note a term when another began does not undo that.
 func TestOlderTermDoesNotServe(t *testing.T) {
 	n := new(Replica)
-	leadership{n}.serve(7)
-	leadership{n}.serve(5)
+	leaderLoop{n}.markServing(7)
+	leaderLoop{n}.markServing(5)
 	if got := n.Serving.Load(); got != 7 {
 		t.Errorf("it serves in term %d", got)
 	}

@@ -9,11 +9,11 @@ import (
 )
 
 // What a node says while its disk does not take the state file.
-func TestRefusingDisk(t *testing.T) {
+func TestFlushErrorLogMessages(t *testing.T) {
 	var said bytes.Buffer
 	n := diskWatch{&Replica{logger: slog.New(slog.NewTextHandler(&said, nil))}}
 	for _, err := range []error{syscall.ENOSPC, syscall.EROFS, nil} {
-		n.refusing(err)
+		n.logFlushError(err)
 	}
 	for _, want := range []string{
 		`msg="the disk is full: what changes is in the log, and goes to the state file when there is room" ` +

@@ -29,29 +29,29 @@ func testSettings(t *testing.T) Settings {
 		BatchBytes:  128 << 10,
 		InFlight:    2,
 		LogBytes:    64 << 20,
-		Observer:    nobodyCounts{},
+		Observer:    nopObserver{},
 		WallClock:   time.Now,
 		Timing:      DefaultTiming(),
 	}
 }
 
-// nobodyCounts is an observer.
-type nobodyCounts struct{}
+// nopObserver is an observer.
+type nopObserver struct{}
 
-func (nobodyCounts) Batched(int, int, time.Duration, time.Duration) {}
-func (nobodyCounts) Applied(time.Duration)                          {}
-func (nobodyCounts) Rounded(time.Duration)                          {}
-func (nobodyCounts) Wrote(int, time.Duration)                       {}
-func (nobodyCounts) Flushed(time.Duration, int, int)                {}
-func (nobodyCounts) Dropped(int, int, int)                          {}
-func (nobodyCounts) Stood()                                         {}
-func (nobodyCounts) Led(serverid.ID)                                {}
+func (nopObserver) ObserveBatch(int, int, time.Duration, time.Duration) {}
+func (nopObserver) Applied(time.Duration)                               {}
+func (nopObserver) ObserveQuorumCheck(time.Duration)                    {}
+func (nopObserver) ObserveLogWrite(int, time.Duration)                  {}
+func (nopObserver) Flushed(time.Duration, int, int)                     {}
+func (nopObserver) Dropped(int, int, int)                               {}
+func (nopObserver) ObserveCampaign()                                    {}
+func (nopObserver) ObserveLeaderChange(serverid.ID)                     {}
 
 // newSession opens the client session 1.
 var newSession = entry.Op{Kind: entry.Session, Identity: entry.Identity{Origin: 1}}
 
 // leading starts three voters, with a nonvoter that is not there, and gives the leader, which serves.
-func leading(t *testing.T, term func(context.Context, peernet.Peer, func(uint64, error)) func()) *Replica {
+func startLeader(t *testing.T, term func(context.Context, peernet.Peer, func(uint64, error)) func()) *Replica {
 	t.Helper()
 	var members []raftnode.Member
 	var nodes []*Replica
@@ -66,7 +66,7 @@ func leading(t *testing.T, term func(context.Context, peernet.Peer, func(uint64,
 		address := mux.Addr().String()
 		members = append(members, raftnode.Member{ID: id, Address: address})
 		n, err := Open(t.Context(), testSettings(t), own,
-			mux.Layer(peernet.Peer{ID: id, Address: address}), Questions{Clock: punctual, Term: term},
+			mux.Layer(peernet.Peer{ID: id, Address: address}), PeerCalls{Clock: accurateClock, Term: term},
 			func(err error) { t.Error(err) })
 		testutil.OK(t, err)
 		t.Cleanup(func() { n.Close() })
@@ -84,7 +84,7 @@ func leading(t *testing.T, term func(context.Context, peernet.Peer, func(uint64,
 }
 
 // punctual is a node whose clock is right.
-func punctual(context.Context, peernet.Peer) (ClockAnswer, error) {
+func accurateClock(context.Context, peernet.Peer) (ClockResponse, error) {
 	now := time.Now()
-	return ClockAnswer{wall: logtime.Moment{MS: logtime.Wall(now), At: now}, log: logtime.Moment{MS: 0, At: now}}, nil
+	return ClockResponse{wall: logtime.Moment{MS: logtime.Wall(now), At: now}, log: logtime.Moment{MS: 0, At: now}}, nil
 }

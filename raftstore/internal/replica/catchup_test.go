@@ -10,7 +10,7 @@ import (
 
 // A member that lacks much is given time until it has caught up. One that keeps up, does not answer, or can't gain is
 // not waited for.
-func TestStragglers(t *testing.T) {
+func TestCatchUpThrottle(t *testing.T) {
 	const (
 		size, second = 1000, 20 // bytes of an entry, looks in a second
 		written      = 1000     // entries a second while nobody is waited for
@@ -26,21 +26,21 @@ func TestStragglers(t *testing.T) {
 		{"does not answer", 10_000, 0, false, false},
 		{"can't keep up", 10_000, written / 10, true, false},
 	} {
-		var s stragglers
-		now := progress{when: time.Now(), last: 100_000}
-		has := raftnode.Acked{Index: now.last - uint64(c.lacks)}
+		var s catchUpThrottle
+		now := replicationSample{when: time.Now(), lastIndex: 100_000}
+		has := raftnode.Acked{Index: now.lastIndex - uint64(c.lacks)}
 		waited, last := 0, 0
 		for i := range 60 * second {
 			now.when = now.when.Add(time.Second / second)
-			now.has = map[serverid.ID]raftnode.Acked{"n2/00000001": has}
-			pace := s.see(now)
+			now.acked = map[serverid.ID]raftnode.Acked{"n2/00000001": has}
+			pace := s.observe(now)
 			new := uint64(written / second)
 			if pace > 0 {
 				waited, last = waited+1, i
 				new = max(new/4, min(new, uint64(pace/size/second))) // the batcher leaves no more than that
 			}
-			now.last += new
-			got := min(now.last-has.Index, uint64(c.gets/second))
+			now.lastIndex += new
+			got := min(now.lastIndex-has.Index, uint64(c.gets/second))
 			has.Index, has.Bytes = has.Index+got, has.Bytes+int64(got*size)
 		}
 		if waited > 0 != c.waits {
@@ -49,7 +49,7 @@ func TestStragglers(t *testing.T) {
 		if last > 40*second {
 			t.Errorf("a member that %s: it is still waited for", c.what)
 		}
-		if lacks := now.last - has.Index; lacks <= 2*written != c.catchesUp {
+		if lacks := now.lastIndex - has.Index; lacks <= 2*written != c.catchesUp {
 			t.Errorf("a member that %s lacks %d entries at the end", c.what, lacks)
 		}
 	}

@@ -11,15 +11,15 @@ import (
 
 // While the nodes are to have time for other entries, new ones take as much as they may, or a quarter of the time, and
 // no operation waits for long.
-func TestLeave(t *testing.T) {
+func TestRateLimit(t *testing.T) {
 	const size, lasts = 32 << 10, 2 * time.Second
 	run := func(clients int, pace int64) (bytes int64, longest time.Duration) {
 		synctest.Test(t, func(t *testing.T) {
 			l := &slowLeader{took: func() time.Duration { return 20 * time.Millisecond }}
-			opts := small(nil, 64<<10, 2)
+			opts := testOptions(nil, 64<<10, 2)
 			opts.Raft, opts.LogBytes = l, 64<<20
 			b := New(opts)
-			b.Leave(pace)
+			b.SetRateLimit(pace)
 			var mu sync.Mutex
 			var wg sync.WaitGroup
 			for range clients {

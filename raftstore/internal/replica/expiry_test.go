@@ -15,22 +15,22 @@ import (
 
 // A leader proposes an entry when sessions are to be dropped, and is told when that will be if it is before it looks
 // again.
-func TestDropDue(t *testing.T) {
+func TestExpiryEntryIsDue(t *testing.T) {
 	for name, c := range map[string]struct {
 		in       time.Duration // until the session expires; 0: there is none
 		limit    uint64
 		proposes bool
 		wait     time.Duration
 	}{
-		"none":              {0, 0, false, dropTick},
-		"much later":        {time.Hour, 0, false, dropTick},
-		"at the next tick":  {dropTick, 0, false, dropTick},
-		"before":            {dropTick - time.Millisecond, 0, false, dropTick - time.Millisecond},
+		"none":              {0, 0, false, expiryTick},
+		"much later":        {time.Hour, 0, false, expiryTick},
+		"at the next tick":  {expiryTick, 0, false, expiryTick},
+		"before":            {expiryTick - time.Millisecond, 0, false, expiryTick - time.Millisecond},
 		"in a moment":       {time.Millisecond, 0, false, time.Millisecond},
-		"now":               {-time.Millisecond, 0, true, dropTick},
-		"long ago":          {-time.Hour, 0, true, dropTick},
-		"as many as may be": {time.Hour, 2, false, dropTick},
-		"too many":          {time.Hour, 1, true, dropTick},
+		"now":               {-time.Millisecond, 0, true, expiryTick},
+		"long ago":          {-time.Hour, 0, true, expiryTick},
+		"as many as may be": {time.Hour, 2, false, expiryTick},
+		"too many":          {time.Hour, 1, true, expiryTick},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			m, err := state.Open(filepath.Join(t.TempDir(), datadir.StateFile), state.Options{})
@@ -55,8 +55,8 @@ func TestDropDue(t *testing.T) {
 					}
 				}
 			}
-			n.Clock.Reach(logtime.Wall(time.Now()))
-			if due, wait := (leadership{n}).due(); due != c.proposes || wait != c.wait {
+			n.Clock.Advance(logtime.Wall(time.Now()))
+			if due, wait := (leaderLoop{n}).due(); due != c.proposes || wait != c.wait {
 				t.Errorf("%s: due %v, wait %s; want %v, %s", name, due, wait, c.proposes, c.wait)
 			}
 		})
@@ -64,7 +64,7 @@ func TestDropDue(t *testing.T) {
 }
 
 // A leader drops sessions when their time is over by the log's clock, also when that is ahead of the wall clock.
-func TestDropDueByTheLogsTime(t *testing.T) {
+func TestExpiryUsesLogTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, err := state.Open(filepath.Join(t.TempDir(), datadir.StateFile), state.Options{})
 		testutil.OK(t, err)
@@ -77,9 +77,9 @@ func TestDropDueByTheLogsTime(t *testing.T) {
 		if _, err := m.Apply(1, 1, b); err != nil {
 			t.Fatal(err)
 		}
-		n := leadership{&Replica{State: m}}
+		n := leaderLoop{&Replica{State: m}}
 		for _, want := range []struct{ slept, wait time.Duration }{
-			{0, dropTick}, {160 * time.Millisecond, dropTick}, {49 * time.Millisecond, time.Millisecond},
+			{0, expiryTick}, {160 * time.Millisecond, expiryTick}, {49 * time.Millisecond, time.Millisecond},
 		} {
 			time.Sleep(want.slept)
 			if due, wait := n.due(); due || wait != want.wait {
