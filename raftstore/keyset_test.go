@@ -49,7 +49,7 @@ func readKeySetBesideWriter(t *testing.T, reader, writer store.Keyspace) {
 	testutil.OK(t, put([]byte("existing")))
 
 	const runTime = 50 * time.Millisecond
-	work := &keyspace.Work{Writes: true, Run: func(tx *keyspace.Tx) error {
+	work := &keyspace.Txn{Writes: true, Run: func(tx *keyspace.Tx) error {
 		found, _, err := tx.Scan(0, 0, scanorder.All, "")
 		if err != nil {
 			return err

@@ -29,7 +29,7 @@ func (s *sim) increase(ctx context.Context, p *process) error {
 	before := c.last
 	c.mu.Unlock()
 	var next uint64
-	w := keyspace.Work{Names: []store.Name{counterName}, Writes: true}
+	w := keyspace.Txn{Names: []store.Name{counterName}, Writes: true}
 	w.Run = func(t *keyspace.Tx) error {
 		r, err := t.Get(counterName)
 		if err != nil {

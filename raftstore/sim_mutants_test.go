@@ -26,12 +26,12 @@ var mutants = []struct {
 	workload string
 	rule     string
 }{
-	{"no read round", &mutant.NoReadRound, "lease", "", "stale read"},
-	{"no deduplication", &mutant.NoResults, "kill,transfer", "", "not linearizable"},
-	{"votes by address", &mutant.VoteForPlaces, "swap", "", "two leaders"},
-	{"one server ID for all lives of a name", &mutant.OneLife, "wipe,kill,lease", "", "another entry"},
+	{"no read round", &mutant.NoQuorumCheck, "lease", "", "stale read"},
+	{"no deduplication", &mutant.NoDeduplication, "kill,transfer", "", "not linearizable"},
+	{"votes by address", &mutant.VoteByAddress, "swap", "", "two leaders"},
+	{"one server ID for all lives of a name", &mutant.ReuseServerID, "wipe,kill,lease", "", "another entry"},
 	{"conditions on any version", &mutant.AnyVersion, "transfer", "", "not linearizable"},
-	{"expiry by stamps only", &mutant.StampsOnly, "hangall", "", "expired returned"},
+	{"expiry by stamps only", &mutant.ExpireByLogTimeOnly, "hangall", "", "expired returned"},
 	{"no comparison of states", &mutant.NoComparison, "rollback2,rollbackall", "", "diverged silently"},
 
 	{"old reads are trusted", &mutant.TrustOldReads, "delay", "noop", workload.StaleResponse},

@@ -20,7 +20,7 @@ import (
 
 // increment adds 1 to a record, as INCR does.
 func increment(ctx context.Context, e *keyspace.Engine, n store.Name) error {
-	return e.Do(ctx, &keyspace.Work{Names: []store.Name{n}, Writes: true, Run: func(t *keyspace.Tx) error {
+	return e.Do(ctx, &keyspace.Txn{Names: []store.Name{n}, Writes: true, Run: func(t *keyspace.Tx) error {
 		old, err := t.Get(n)
 		if err != nil {
 			return err

@@ -44,12 +44,12 @@ func newConn(s *Snooper, client net.Conn, number uint64, listener string) *conn 
 func (c *conn) run(ctx context.Context) {
 	c.watch.opened(peer(c.client), c.listener)
 	if err := c.handshake(ctx); err != nil {
-		fair.Cut(c.client)
+		fair.CloseAbruptly(c.client)
 		c.watch.closed("as the client's handshake failed: "+short(err), time.Now())
 		return
 	}
 	if err := c.connect(ctx); err != nil {
-		fair.Cut(c.client)
+		fair.CloseAbruptly(c.client)
 		c.watch.failed("cannot connect to the server: "+short(err), time.Now())
 		return
 	}
@@ -107,9 +107,9 @@ func (c *conn) cut() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.isCut = true
-	fair.Cut(c.client)
+	fair.CloseAbruptly(c.client)
 	if c.server != nil {
-		fair.Cut(c.server)
+		fair.CloseAbruptly(c.server)
 	}
 }
 

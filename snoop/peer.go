@@ -9,7 +9,7 @@ import (
 
 // peer names who is at the other end of a connection: an address, or for a unix socket the process that connected.
 func peer(nc net.Conn) string {
-	if pid, uid, ok := rawconn.Process(nc); ok && pid > 0 {
+	if pid, uid, ok := rawconn.PeerProcess(nc); ok && pid > 0 {
 		return fmt.Sprintf("process %d of user %d", pid, uid)
 	}
 	return address(nc)

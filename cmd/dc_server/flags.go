@@ -87,12 +87,12 @@ func (o *options) flags() *config.Set {
 	set.Uint64(&o.Sessions, math.MaxInt, "sessions",
 		"the most sessions and records kept; past it, the sessions that expire soonest are evicted, and records when "+
 			"no session is left; 0 is no limit")
-	set.Func("max-bytes", "SIZE", bytesize.Takes, "",
+	set.Func("max-bytes", "SIZE", bytesize.Syntax, "",
 		"the most bytes of ids and data kept, 4MiB or more; past it, sessions and records are evicted as with "+
 			"-sessions; by default no limit",
 		config.Parsed(&o.MaxBytes, bytesize.Parse))
 	set.String(&o.Dir, "data", "DIR", "the path of a directory", "the data directory, where sessions are kept on disk")
-	set.Func("disk-reserve", "SIZE", bytesize.Takes, "",
+	set.Func("disk-reserve", "SIZE", bytesize.Syntax, "",
 		"how much of the disk is kept free: with less, new sessions and records are refused, and reads and removals "+
 			"go on; by default 256MiB, or a quarter of the disk, if that is less; 0 is none",
 		config.Parsed(&o.reserve, bytesize.Parse))

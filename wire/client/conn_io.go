@@ -200,7 +200,7 @@ func (c *Conn) fail(err error) {
 		return
 	}
 	c.mu.Unlock()
-	fair.Cut(c.nc) // ends the read and the write under way
+	fair.CloseAbruptly(c.nc) // ends the read and the write under way
 }
 
 // lose marks the connection lost, unless it was. The caller holds the lock.
@@ -220,7 +220,7 @@ func (c *Conn) failAll() {
 	pending := c.pending
 	c.pending, c.queue = nil, queue{}
 	c.mu.Unlock()
-	fair.Cut(c.nc)
+	fair.CloseAbruptly(c.nc)
 	for _, k := range pending {
 		<-c.slots
 		if k.list != nil || k.unsent {

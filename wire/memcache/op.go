@@ -64,7 +64,7 @@ func (n *session) do() {
 	o.s, o.arrival, o.most = n.s, n.conn.Arrival(), n.s.cfg.MaxValue
 	o.lease, o.requests = n.conn.Budget().Work.Lease(), n.conn.Budget().Requests
 	if n.admit(o) {
-		keyspace.Carry(n.s.engine, n.conn, o)
+		keyspace.Dispatch(n.s.engine, n.conn, o)
 	} else {
 		n.refuseFor(store.ErrFull)
 	}
@@ -91,13 +91,13 @@ func (o *op) Lease() *budget.Lease { return &o.lease }
 func (o *op) Request() (store.Request, bool) { return o.order.request() }
 
 // Heard implements [keyspace.Order].
-func (o *op) Heard(r store.Result) { o.set(o.settle(r)) }
+func (o *op) OnResult(r store.Result) { o.set(o.settle(r)) }
 
 // Do implements [keyspace.Order].
-func (o *op) Do(ctx context.Context) { o.Worked(o.s.engine.Do(ctx, o.newWork())) }
+func (o *op) Do(ctx context.Context) { o.OnTxnDone(o.s.engine.Do(ctx, o.newWork())) }
 
 // Work implements [keyspace.Order].
-func (o *op) Work() *keyspace.Work {
+func (o *op) Txn() *keyspace.Txn {
 	if o.command == Flush || o.large {
 		return nil
 	}
@@ -105,9 +105,9 @@ func (o *op) Work() *keyspace.Work {
 }
 
 // newWork returns a work that executes the order.
-func (o *op) newWork() *keyspace.Work {
+func (o *op) newWork() *keyspace.Txn {
 	name := store.Name{Key: string(o.key)}
-	w := &keyspace.Work{Writes: o.Writes(), Brief: !o.needsValue(), Memory: &o.lease}
+	w := &keyspace.Txn{Writes: o.Writes(), Brief: !o.needsValue(), Memory: &o.lease}
 	w.Run = func(tx *keyspace.Tx) (err error) {
 		o.outcome, o.record, err = o.run(tx, name)
 		// The response must be paid for even if another work of the batch has read the value.
@@ -126,7 +126,7 @@ func (o *op) newWork() *keyspace.Work {
 }
 
 // Worked implements [keyspace.Order].
-func (o *op) Worked(err error) {
+func (o *op) OnTxnDone(err error) {
 	out := o.outcome
 	if out.Version, out.err = 0, err; err == nil && o.record != nil {
 		out.Version = o.record.Version
@@ -145,7 +145,7 @@ func (o *op) set(out outcome) {
 	switch out.err = o.s.engine.Status(o.command.String(), out.err, errNumber, errGrown, budget.ErrTooLarge); out.err {
 	case wire.OtherType:
 		out.err = wire.NotOK
-	case budget.ErrBusy, budget.ErrTooLarge, keyspace.ErrMuch, keyspace.ErrLarge:
+	case budget.ErrBusy, budget.ErrTooLarge, keyspace.ErrMemoryLimit, keyspace.ErrTooLarge:
 		out.err = store.ErrFull // Nothing has changed.
 	}
 	o.outcome = out

@@ -44,7 +44,7 @@ func (n *session) Next(b []byte) (taken int, err error) {
 		case c == binaryRequest:
 			n.take = (*session).takeBinary
 		case c == '*', c < ' ' && c != '\r' && c != '\n', c > '~': // it may never send the end of a line
-			n.ended = foreign(serve.Speaks(b))
+			n.ended = foreign(serve.DetectProtocol(b))
 			return 0, n.ended
 		default:
 			n.take = (*session).takeText
@@ -62,7 +62,7 @@ func (n *session) Next(b []byte) (taken int, err error) {
 }
 
 // foreign is the error for a client that speaks another protocol.
-func foreign(other string) error { return serve.Foreign("memcached's protocol", other) }
+func foreign(other string) error { return serve.WrongProtocol("memcached's protocol", other) }
 
 // quit ends the connection when all requests are answered.
 func (n *session) quit() { n.ended = io.EOF }

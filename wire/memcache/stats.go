@@ -17,7 +17,7 @@ import (
 type Stats struct {
 	serve.Stats // of connections and bytes
 
-	answers [commands]keyspace.Answers
+	answers [commands]keyspace.OutcomeCounts
 }
 
 // Answered is how often a command ended with a status. A get of several keys counts for each.
@@ -36,7 +36,7 @@ func (s *Stats) Each(f func(c Command, status wire.Status, n uint64)) {
 
 // answers are what Stats.answers is read from.
 type answers struct {
-	n     [commands]keyspace.AnswerCounter
+	n     [commands]keyspace.OutcomeCounter
 	reset atomic.Pointer[Stats] // the figures when a client last set them to 0
 }
 

@@ -229,7 +229,7 @@ func replyForError(err error) (refused staticReply, is bool) {
 	switch {
 	case errors.As(err, &refused):
 		return refused, true
-	case errors.Is(err, keyspace.ErrMuch):
+	case errors.Is(err, keyspace.ErrMemoryLimit):
 		return replyTooLarge, true
 	case err == wire.DataRange:
 		return tooLarge, true

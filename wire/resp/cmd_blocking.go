@@ -140,7 +140,7 @@ func (cc *clientConn) beginBlocking(c *call) {
 		return
 	}
 	w := &blockedCall{call: *c, waiter: waiter{clientID: cc.id, woken: make(chan struct{}, 1), unblock: make(chan staticReply, 1)}}
-	w.Longer, _ = c.command.blockTimeout(c.args) // what is wrong with it, the first try finds too
+	w.ExtraTimeout, _ = c.command.blockTimeout(c.args) // what is wrong with it, the first try finds too
 	kind := wire.TypeList
 	if strings.HasPrefix(c.command.name, "bz") {
 		kind = wire.TypeSortedSet
@@ -177,7 +177,7 @@ const pollInterval = 100 * time.Millisecond
 func (w *blockedCall) Do(ctx context.Context) {
 	s := w.s
 	s.waiters.add(&w.waiter)
-	over, look := time.NewTimer(w.Longer), time.NewTicker(pollInterval)
+	over, look := time.NewTimer(w.ExtraTimeout), time.NewTicker(pollInterval)
 	for again := true; again; w.waited = true {
 		try, cancel := context.WithTimeout(ctx, s.Limits().RequestTimeout)
 		w.call.Do(try)

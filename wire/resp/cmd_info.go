@@ -96,7 +96,7 @@ var sections = []infoSection{
 	{"Commandstats", func(_ *Server, stats *Stats, _ dbCounts) (lines []string) {
 		for _, name := range slices.Sorted(maps.Keys(stats.commands)) {
 			c, calls := stats.commands[name], uint64(0)
-			for _, n := range c.Answers {
+			for _, n := range c.OutcomeCounts {
 				calls += n
 			}
 			failed, took := c.Of(wire.DataRange)+c.Of(wire.Disconnected), float64(c.took.Microseconds())
@@ -130,7 +130,7 @@ func (c *call) info() error {
 	var counted dbCounts
 	if store.Ready(c.s.cfg.Store) == nil { // otherwise it may not answer, and INFO says so
 		var err error
-		if counted, err = c.count(); err != nil && !errors.Is(err, keyspace.ErrOld) {
+		if counted, err = c.count(); err != nil && !errors.Is(err, keyspace.ErrNeedsUpgrade) {
 			return err
 		}
 	}

@@ -201,7 +201,7 @@ func (c *call) fromScript(args [][]byte, d dialect, readOnly bool, r *permission
 		refused = "-ERR The user executing the script can't access at least one of the keys mentioned in the " +
 			"command arguments\r\n"
 	default:
-		if err := c.prefetch(cmd, args); err != nil && err != keyspace.ErrMuch { // The command itself is refused for that.
+		if err := c.prefetch(cmd, args); err != nil && err != keyspace.ErrMemoryLimit { // The command itself is refused for that.
 			return nil, err
 		}
 		return c.execNested(cmd, args, d)

@@ -25,7 +25,7 @@ func (cc *clientConn) dispatch(c *command, args [][]byte) {
 		cc.beginBlocking(o)
 	} else {
 		cc.drainFirst = c.immediate // WATCH and EXEC change the state with which later commands are parsed.
-		keyspace.Carry(cc.s.engine, cc.conn, o)
+		keyspace.Dispatch(cc.s.engine, cc.conn, o)
 	}
 	cc.current = call{}
 }
@@ -47,7 +47,7 @@ func (c *call) load(r *store.Request) bool {
 }
 
 // Heard implements [keyspace.Order].
-func (c *call) Heard(r store.Result) {
+func (c *call) OnResult(r store.Result) {
 	c.outcome = wire.OK
 	c.found = wire.Record{Value: r.Data, Flags: r.Flags, Timeout: r.Timeout, Version: r.Version}
 	switch {
@@ -73,9 +73,9 @@ func (c *call) Do(ctx context.Context) {
 		err = c.runTxn(ctx, c.names(nil))
 	}
 	switch {
-	case errors.Is(err, keyspace.ErrOld):
+	case errors.Is(err, keyspace.ErrNeedsUpgrade):
 		err = c.executeNonAtomic(ctx)
-	case errors.Is(err, keyspace.ErrLarge) && c.transaction == nil && c.command.splittable:
+	case errors.Is(err, keyspace.ErrTooLarge) && c.transaction == nil && c.command.splittable:
 		err = c.executeInChunks(ctx, wire.MaxParts/2)
 	}
 	c.err = c.s.engine.Status(c.command.name, err)
@@ -117,7 +117,7 @@ func (c *call) tryRead(ctx context.Context) (err error) {
 	if err = c.reserve(len(c.found.Value)); err == nil {
 		err = c.execute()
 	} else if err == overMemoryLimit {
-		err = keyspace.ErrMuch
+		err = keyspace.ErrMemoryLimit
 	}
 	c.releaseScratch(0)
 	c.found = wire.Record{}
@@ -132,8 +132,8 @@ func (c *call) runTxn(ctx context.Context, names []store.Name) error {
 }
 
 // newWork returns a work that executes the command, starting with the records of names.
-func (c *call) newTxn(names []store.Name) *keyspace.Work {
-	db, w := c.db, &keyspace.Work{Names: names, Writes: c.command.writes, Brief: c.command.metaOnly,
+func (c *call) newTxn(names []store.Name) *keyspace.Txn {
+	db, w := c.db, &keyspace.Txn{Names: names, Writes: c.command.writes, Brief: c.command.metaOnly,
 		Watched: c.watched, Memory: &c.lease}
 	c.memory = &c.lease
 	if c.transaction != nil {
@@ -170,7 +170,7 @@ func (c *call) endTxn(err error) {
 const maxGroupedArgs = 1024
 
 // Work implements [keyspace.Order]. Scripts and the commands that name all their keys can be part of a group.
-func (c *call) Work() *keyspace.Work {
+func (c *call) Txn() *keyspace.Txn {
 	if cmd := c.command; cmd.keys == noKeys && cmd.moreKeys == nil || cmd.undeclaredKeys || cmd.immediate ||
 		len(c.args) > maxGroupedArgs {
 		return nil
@@ -180,7 +180,7 @@ func (c *call) Work() *keyspace.Work {
 	w.Run = func(tx *keyspace.Tx) error {
 		err := run(tx)
 		if err == nil && (string(c.out) == string(replyTooLarge) || string(c.out) == string(overMemoryLimit)) {
-			return keyspace.ErrMuch // There may be enough memory when the command is executed alone.
+			return keyspace.ErrMemoryLimit // There may be enough memory when the command is executed alone.
 		}
 		return err
 	}
@@ -188,7 +188,7 @@ func (c *call) Work() *keyspace.Work {
 }
 
 // Worked implements [keyspace.Order].
-func (c *call) Worked(err error) {
+func (c *call) OnTxnDone(err error) {
 	c.endTxn(err)
 	c.err = c.s.engine.Status(c.command.name, err)
 }
@@ -269,7 +269,7 @@ func (c *call) recordResult(outcome wire.Status, answer []byte) {
 
 func outcomeOf(err error) wire.Status {
 	switch err {
-	case keyspace.ErrLarge, keyspace.ErrMuch, budget.ErrBusy:
+	case keyspace.ErrTooLarge, keyspace.ErrMemoryLimit, budget.ErrBusy:
 		return wire.DataRange
 	}
 	return wire.Disconnected

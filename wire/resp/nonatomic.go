@@ -16,14 +16,14 @@ import (
 // What follows is for stores that change records one by one, as a cluster does while it has nodes of the first release.
 // There a transaction is its commands one after the other, and a command like DEL is one for each key.
 
-// executeNonAtomic carries out a command that can't be carried out at one moment. The error is [keyspace.ErrOld] if it can't be
+// executeNonAtomic carries out a command that can't be carried out at one moment. The error is [keyspace.ErrNeedsUpgrade] if it can't be
 // carried out in parts either.
 func (c *call) executeNonAtomic(ctx context.Context) error {
 	switch {
 	case c.transaction != nil:
 		return c.execStepwise(ctx)
 	case !c.command.splittable || len(c.args) < 3:
-		return keyspace.ErrOld
+		return keyspace.ErrNeedsUpgrade
 	}
 	return c.executeInChunks(ctx, 1)
 }
@@ -37,7 +37,7 @@ func (c *call) executeInChunks(ctx context.Context, size int) error {
 			sub.inheritWatch(c.watched, key)
 		}
 		err := sub.runTxn(ctx, sub.names(nil))
-		if errors.Is(err, keyspace.ErrOld) && len(keys) > 1 {
+		if errors.Is(err, keyspace.ErrNeedsUpgrade) && len(keys) > 1 {
 			err = sub.executeInChunks(ctx, 1)
 		}
 		if err == nil {
@@ -86,7 +86,7 @@ func (c *call) subcall(cmd *command, args [][]byte) *call {
 // execStepwise carries out a transaction. The first change of a watched record is on condition of its version, so that
 // two transactions that watch the record they change can't both take place.
 func (c *call) execStepwise(ctx context.Context) error {
-	if err := c.s.engine.Do(ctx, &keyspace.Work{Watched: c.watched,
+	if err := c.s.engine.Do(ctx, &keyspace.Txn{Watched: c.watched,
 		Run: func(*keyspace.Tx) error { return nil }}); err != nil {
 		return err
 	}
@@ -133,7 +133,7 @@ func (c *call) step(ctx context.Context, st *step) *call {
 		}
 	}
 	err := sub.runTxn(ctx, names)
-	if errors.Is(err, keyspace.ErrOld) {
+	if errors.Is(err, keyspace.ErrNeedsUpgrade) {
 		err = sub.executeNonAtomic(ctx)
 	}
 	if sub.err = c.s.engine.Status(st.name, err); sub.err != nil {

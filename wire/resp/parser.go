@@ -50,7 +50,7 @@ var (
 )
 
 // foreign is the error for a client that speaks another protocol.
-func wrongProtocol(other string) error { return serve.Foreign("Redis' protocol", other) }
+func wrongProtocol(other string) error { return serve.WrongProtocol("Redis' protocol", other) }
 
 // A protocolError ends the connection. The client hears Redis' words for that; detail, which quotes the client, is not
 // logged.
@@ -194,7 +194,7 @@ func (p *parser) bulk(b []byte, at int) (size, next int, err error) {
 // inline takes an inline command.
 func (p *parser) inline(b []byte) (taken int, args [][]byte, err error) {
 	if b[0] >= 0x80 || b[0] < ' ' && !isSpace(b[0]) {
-		if other := serve.Speaks(b); other != "" {
+		if other := serve.DetectProtocol(b); other != "" {
 			return 0, nil, wrongProtocol(other)
 		}
 		return 0, nil, protocolError{text: "expected a command"}

@@ -44,11 +44,11 @@ const notYetPrefix = "-NOTYET "
 // appendError appends the answer to a command that has failed.
 func appendError(dst []byte, c *command, err error) []byte {
 	switch {
-	case err == keyspace.ErrOld:
+	case err == keyspace.ErrNeedsUpgrade:
 		return append(append(append(dst, notYetPrefix...), err.Error()...), "\r\n"...)
-	case err == keyspace.ErrLarge:
+	case err == keyspace.ErrTooLarge:
 		return append(append(append(dst, "-ERR "...), err.Error()...), "\r\n"...)
-	case err == keyspace.ErrMuch:
+	case err == keyspace.ErrMemoryLimit:
 		return append(dst, replyTooLarge...)
 	case err == budget.ErrBusy:
 		return append(dst, memoryBusy...)

@@ -22,7 +22,7 @@ type Stats struct {
 }
 
 type commandStats struct {
-	keyspace.Answers
+	keyspace.OutcomeCounts
 	refused uint64        // times that it was not carried out
 	took    time.Duration // in all, from the arrivals to the answers, but for the time that they waited
 }
@@ -36,10 +36,10 @@ func (s *Stats) Answered(command string, status wire.Status) uint64 {
 // Each calls f for each command for the store that there was and each status, with how often there was that.
 func (s *Stats) Each(f func(command string, status wire.Status, n uint64)) {
 	for name, c := range s.commands {
-		if c.Answers == (keyspace.Answers{}) {
+		if c.OutcomeCounts == (keyspace.OutcomeCounts{}) {
 			continue
 		}
-		for i, n := range c.Answers {
+		for i, n := range c.OutcomeCounts {
 			f(name, keyspace.Outcomes[i], n)
 		}
 	}
@@ -55,8 +55,8 @@ func (s *Stats) since(before *Stats) Stats {
 	now.commands, now.errors = maps.Clone(s.commands), maps.Clone(s.errors)
 	for name, was := range before.commands {
 		c := now.commands[name]
-		for i := range was.Answers {
-			c.Answers[i] -= was.Answers[i]
+		for i := range was.OutcomeCounts {
+			c.OutcomeCounts[i] -= was.OutcomeCounts[i]
 		}
 		c.refused -= was.refused
 		c.took -= was.took
@@ -70,7 +70,7 @@ func (s *Stats) since(before *Stats) Stats {
 
 // A counter counts what came of a command.
 type commandCounter struct {
-	keyspace.AnswerCounter
+	keyspace.OutcomeCounter
 	refused atomic.Uint64
 	took    atomic.Int64
 }

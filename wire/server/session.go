@@ -68,7 +68,7 @@ func (n *session) Next(b []byte) (taken int, err error) {
 	var m wire.Message
 	if taken, err = n.s.rules.Parse(&m, b); taken == 0 || err != nil {
 		if err == wire.ErrVersion && b[0] != 0 { // no version of this protocol has another first byte
-			err = serve.Foreign("distcache's protocol", serve.Speaks(b))
+			err = serve.WrongProtocol("distcache's protocol", serve.DetectProtocol(b))
 		}
 		return 0, err
 	}

@@ -9,11 +9,11 @@ import (
 
 // The layout of a datagram.
 const (
-	protocol = 1
-	headSize = 4
-	keySize  = 32
-	maxValue = 512
-	maxSize  = headSize + keySize + maxValue
+	protocolVersion = 1
+	headerSize      = 4
+	keySize         = 32
+	maxValue        = 512
+	maxSize         = headerSize + keySize + maxValue
 
 	found    = 0x81
 	notFound = 0x80
@@ -27,10 +27,10 @@ const (
 	get
 	remove
 
-	commands = iota
+	numCommands = iota
 )
 
-func (c command) String() string { return [commands]string{"new", "get", "remove"}[c] }
+func (c command) String() string { return [numCommands]string{"new", "get", "remove"}[c] }
 
 // A datagram is a request, and has room for its answer.
 type datagram struct {
@@ -39,16 +39,16 @@ type datagram struct {
 	from    netip.AddrPort
 	waited  time.Duration // from its arrival at this machine until it was read
 	arrival time.Time     // when it was read
-	times   [64]byte      // what the system says of its arrival
+	oob     [64]byte      // what the system says of its arrival
 }
 
 func (d *datagram) valid() bool {
-	return d.size >= headSize+keySize && d.size <= maxSize && d.bytes[0] == protocol && d.bytes[1] < commands
+	return d.size >= headerSize+keySize && d.size <= maxSize && d.bytes[0] == protocolVersion && d.bytes[1] < numCommands
 }
 
 func (d *datagram) command() command { return command(d.bytes[1]) }
-func (d *datagram) key() []byte      { return d.bytes[headSize : headSize+keySize] }
-func (d *datagram) value() []byte    { return d.bytes[headSize+keySize : d.size] }
+func (d *datagram) key() []byte      { return d.bytes[headerSize : headerSize+keySize] }
+func (d *datagram) value() []byte    { return d.bytes[headerSize+keySize : d.size] }
 
 func (d *datagram) timeout() time.Duration {
 	return time.Duration(binary.BigEndian.Uint16(d.bytes[2:])) * time.Second
@@ -56,17 +56,17 @@ func (d *datagram) timeout() time.Duration {
 
 // receive reads the next datagram.
 func (d *datagram) receive(c *net.UDPConn) error {
-	n, more, _, from, err := c.ReadMsgUDPAddrPort(d.bytes[:], d.times[:])
+	n, oobLen, _, from, err := c.ReadMsgUDPAddrPort(d.bytes[:], d.oob[:])
 	d.size, d.from, d.arrival = n, from, time.Now()
-	d.waited = waited(d.times[:more], d.arrival)
+	d.waited = queueDelay(d.oob[:oobLen], d.arrival)
 	return err
 }
 
 // answer makes the answer of the request.
-func (d *datagram) answer(ok bool, value []byte) []byte {
+func (d *datagram) response(ok bool, value []byte) []byte {
 	if d.bytes[1] = notFound; ok {
 		d.bytes[1] = found
 	}
-	n := copy(d.bytes[headSize+keySize:], value)
-	return d.bytes[:headSize+keySize+n]
+	n := copy(d.bytes[headerSize+keySize:], value)
+	return d.bytes[:headerSize+keySize+n]
 }

@@ -45,12 +45,12 @@ type Config struct {
 
 // A Server serves one store on any number of sockets. Make one with [New]. All its methods may be called at once.
 type Server struct {
-	cfg     Config
-	prompt  store.NonBlocking // the store, if it is one
-	slots   chan struct{}     // one for each request under way
-	pool    sync.Pool         // of *datagram
-	figures figures
-	log     *ratelog.Logger
+	cfg         Config
+	nonBlocking store.NonBlocking // the store, if it is one
+	slots       chan struct{}     // one for each request under way
+	pool        sync.Pool         // of *datagram
+	counters    counters
+	log         *ratelog.Logger
 
 	ctx    context.Context // of the requests
 	cancel context.CancelFunc
@@ -76,7 +76,7 @@ func New(cfg Config) (*Server, error) {
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	s := &Server{cfg: cfg, slots: make(chan struct{}, cfg.MaxRequests), conns: make(map[*net.UDPConn]struct{}),
 		log: ratelog.New(cfg.Logger)}
-	s.prompt, _ = cfg.Store.(store.NonBlocking)
+	s.nonBlocking, _ = cfg.Store.(store.NonBlocking)
 	s.pool.New = func() any { return new(datagram) }
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s, nil
@@ -94,7 +94,7 @@ func (s *Server) Serve(c *net.UDPConn) error {
 	s.serving.Add(1)
 	s.mu.Unlock()
 	defer s.serving.Done()
-	if err := askForTimes(c); err != nil {
+	if err := enableTimestamps(c); err != nil {
 		return fmt.Errorf("sessiond: %w", err)
 	}
 
@@ -115,23 +115,23 @@ func (s *Server) Serve(c *net.UDPConn) error {
 			s.pool.Put(d)
 			continue
 		}
-		if s.isPrompt(d) {
-			s.carryOut(s.ctx, c, d)
+		if s.isNonBlocking(d) {
+			s.execute(s.ctx, c, d)
 			continue
 		}
 		requests.Go(func() {
 			ctx, cancel := context.WithTimeout(s.ctx, s.cfg.RequestTimeout)
 			defer cancel()
-			s.carryOut(ctx, c, d)
+			s.execute(ctx, c, d)
 		})
 	}
 }
 
 // admit tells whether a request is to be carried out. It has a slot then.
 func (s *Server) admit(d *datagram) bool {
-	f := &s.figures
+	f := &s.counters
 	switch {
-	case !s.hears(d.from.Addr()):
+	case !s.isAllowedClient(d.from.Addr()):
 		f.strangers.Add(1)
 		s.log.Warn("request dropped: it is from no client's network", "remote", d.from.String())
 		return false
@@ -157,7 +157,7 @@ func (s *Server) admit(d *datagram) bool {
 }
 
 // hears tells whether a client may have that address.
-func (s *Server) hears(a netip.Addr) bool {
+func (s *Server) isAllowedClient(a netip.Addr) bool {
 	a = a.Unmap().WithZone("")
 	if s.cfg.Clients == nil {
 		return a.IsLoopback() || a.IsPrivate() || a.IsLinkLocalUnicast()
@@ -165,13 +165,13 @@ func (s *Server) hears(a netip.Addr) bool {
 	return slices.ContainsFunc(s.cfg.Clients, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
-// isPrompt tells whether the store answers the request from memory.
-func (s *Server) isPrompt(d *datagram) bool {
-	return s.prompt != nil && s.prompt.NonBlocking([...]store.Op{store.Add, store.Get, store.Remove}[d.command()])
+// isNonBlocking tells whether the store answers the request from memory.
+func (s *Server) isNonBlocking(d *datagram) bool {
+	return s.nonBlocking != nil && s.nonBlocking.NonBlocking([...]store.Op{store.Add, store.Get, store.Remove}[d.command()])
 }
 
 // carryOut has the store do what a request says, and answers a GET.
-func (s *Server) carryOut(ctx context.Context, c *net.UDPConn, d *datagram) {
+func (s *Server) execute(ctx context.Context, c *net.UDPConn, d *datagram) {
 	var value []byte
 	var err error
 	command := d.command()
@@ -195,7 +195,7 @@ func (s *Server) carryOut(ctx context.Context, c *net.UDPConn, d *datagram) {
 	}
 	s.count(d, command, status)
 	if command == get {
-		_, _ = c.WriteToUDPAddrPort(d.answer(status == wire.OK, value), d.from) // who has lost it does a full handshake
+		_, _ = c.WriteToUDPAddrPort(d.response(status == wire.OK, value), d.from) // who has lost it does a full handshake
 	}
 	s.pool.Put(d)
 	<-s.slots

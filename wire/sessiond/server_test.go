@@ -126,7 +126,7 @@ func TestRemove(t *testing.T) {
 
 // The timeout is in seconds.
 func TestTimeout(t *testing.T) {
-	s := recorder{timeouts: make(chan time.Duration, 1)}
+	s := ttlRecorder{timeouts: make(chan time.Duration, 1)}
 	_, addr := start(t, sessiond.Config{Store: s})
 	dial(t, addr).send(add, 64800, "a", "value")
 	if got := <-s.timeouts; got != 18*time.Hour {
@@ -135,18 +135,18 @@ func TestTimeout(t *testing.T) {
 }
 
 // A recorder is a store that tells the timeouts.
-type recorder struct {
+type ttlRecorder struct {
 	store.Store
 	timeouts chan time.Duration
 }
 
-func (r recorder) Add(_ context.Context, _, _ []byte, timeout time.Duration) error {
+func (r ttlRecorder) Add(_ context.Context, _, _ []byte, timeout time.Duration) error {
 	r.timeouts <- timeout
 	return nil
 }
 
 // What is no request is not answered: neither an error nor a miss.
-func TestBroken(t *testing.T) {
+func TestMalformedDatagrams(t *testing.T) {
 	s, addr := start(t, sessiond.Config{})
 	p := dial(t, addr)
 	whole := datagram(get, 0, "k", "")
@@ -164,12 +164,12 @@ func TestBroken(t *testing.T) {
 }
 
 // A hung store is one that answers at once until it does not.
-type hung struct {
+type hangingStore struct {
 	*store.Memory
 	in, out chan struct{}
 }
 
-func (h hung) Get(ctx context.Context, id []byte) ([]byte, error) {
+func (h hangingStore) Get(ctx context.Context, id []byte) ([]byte, error) {
 	if id[0] == 'h' {
 		select {
 		case h.in <- struct{}{}:
@@ -182,10 +182,10 @@ func (h hung) Get(ctx context.Context, id []byte) ([]byte, error) {
 
 // Requests that waited while the server was frozen are dropped: nobody waits for their answers, and what they say is
 // old.
-func TestLate(t *testing.T) {
+func TestStaleRequestsAreDropped(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
-	h := hung{m, make(chan struct{}), make(chan struct{})}
+	h := hangingStore{m, make(chan struct{}), make(chan struct{})}
 	const wait = time.Second
 	s, addr := start(t, sessiond.Config{Store: h, MaxWait: wait})
 	p := dial(t, addr)
@@ -218,7 +218,7 @@ func TestLate(t *testing.T) {
 func TestOverload(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
-	h := hung{m, make(chan struct{}, 10), make(chan struct{})}
+	h := hangingStore{m, make(chan struct{}, 10), make(chan struct{})}
 	s, addr := start(t, sessiond.Config{Store: struct{ store.Store }{h}, MaxRequests: 2})
 	p := dial(t, addr)
 	for range 5 {
@@ -254,7 +254,7 @@ func TestFailure(t *testing.T) {
 }
 
 // Requests from elsewhere are not answered: their sender may be forged, and is told no session.
-func TestStrangers(t *testing.T) {
+func TestDisallowedClients(t *testing.T) {
 	s, addr := start(t, sessiond.Config{Clients: []netip.Prefix{netip.MustParsePrefix("127.0.0.2/32")}})
 	dial(t, addr).send(get, 0, "k", "")
 	testutil.Eventually(t, "a dropped request", func() bool { return s.Stats().Strangers == 1 })

@@ -21,19 +21,19 @@ type Stats struct {
 	Overloaded uint64 // requests dropped because Config.MaxRequests were under way
 	InFlight   int    // requests under way
 
-	answers [commands][len(statuses)]uint64
+	outcomes [numCommands][len(statuses)]uint64
 }
 
-type figures struct {
+type counters struct {
 	strangers, late, broken, ignored, overloaded atomic.Uint64
 
-	answers [commands][len(statuses)]atomic.Uint64
+	outcomes [numCommands][len(statuses)]atomic.Uint64
 }
 
 // Each calls f for each command, "new", "get" and "remove", and each status, with how often there was that.
 func (s *Stats) Each(f func(command string, status wire.Status, n uint64)) {
-	for c := range s.answers {
-		for i, n := range s.answers[c] {
+	for c := range s.outcomes {
+		for i, n := range s.outcomes[c] {
 			f(command(c).String(), statuses[i], n)
 		}
 	}
@@ -47,7 +47,7 @@ func (s *Server) count(d *datagram, c command, status wire.Status) {
 			i = j
 		}
 	}
-	s.figures.answers[c][i].Add(1)
+	s.counters.outcomes[c][i].Add(1)
 	if s.cfg.Observe != nil {
 		s.cfg.Observe(c.String(), status, time.Since(d.arrival))
 	}
@@ -55,12 +55,12 @@ func (s *Server) count(d *datagram, c command, status wire.Status) {
 
 // Stats reads the server's figures; any goroutine may.
 func (s *Server) Stats() Stats {
-	f := &s.figures
+	f := &s.counters
 	stats := Stats{Strangers: f.strangers.Load(), Late: f.late.Load(), Broken: f.broken.Load(),
 		Ignored: f.ignored.Load(), Overloaded: f.overloaded.Load(), InFlight: len(s.slots)}
-	for c := range f.answers {
-		for i := range f.answers[c] {
-			stats.answers[c][i] = f.answers[c][i].Load()
+	for c := range f.outcomes {
+		for i := range f.outcomes[c] {
+			stats.outcomes[c][i] = f.outcomes[c][i].Load()
 		}
 	}
 	return stats

@@ -16,7 +16,7 @@ import (
 // carried out together, with one Load and one Put, each on what the one before has made. Make Turns with [NewTurns].
 type Turns struct {
 	seed  maphash.Seed
-	turns *combiner.Turns[*update]
+	turns *combiner.Combiner[*update]
 }
 
 // An update is a call of [Turns.Update].
@@ -65,7 +65,7 @@ func applyUpdates(s Records, updates []*update) (n int) {
 		}
 		contexts = append(contexts, u.ctx)
 	}
-	ctx, cancel := combiner.Together(contexts)
+	ctx, cancel := combiner.SharedContext(contexts)
 	defer cancel()
 	var last *update // that has changed something
 	version, err := Update(ctx, s, updates[0].key, func(old *wire.Record) (*wire.Record, error) {

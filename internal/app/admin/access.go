@@ -57,7 +57,7 @@ func clientIdentity(r *http.Request) string {
 			return id.String()
 		}
 	}
-	if pid, uid, ok := rawconn.Process(httpd.Conn(r.Context())); ok {
+	if pid, uid, ok := rawconn.PeerProcess(httpd.Conn(r.Context())); ok {
 		return fmt.Sprintf("uid %d, pid %d", uid, pid)
 	}
 	return r.RemoteAddr

@@ -246,8 +246,8 @@ func (s *Set) parseArgs(args []string) (operands []string, infoFlag string, firs
 	for len(args) > 0 {
 		arg := args[0]
 		args = args[1:]
-		if typed, _, _ := strings.Cut(textfile.Dash(arg), "="); s.flags[strings.TrimLeft(typed, "-")] != nil {
-			arg = textfile.Dash(arg)
+		if typed, _, _ := strings.Cut(textfile.NormalizeDash(arg), "="); s.flags[strings.TrimLeft(typed, "-")] != nil {
+			arg = textfile.NormalizeDash(arg)
 		}
 		if arg == "--" {
 			operands = append(operands, args...)
@@ -275,7 +275,7 @@ func (s *Set) parseArgs(args []string) (operands []string, infoFlag string, firs
 			val, args = args[0], args[1:]
 			fallthrough
 		default:
-			if err = textfile.Typed(val); err != nil {
+			if err = textfile.CheckArgument(val); err != nil {
 				err = fmt.Errorf("-%s has a value that %w", name, err)
 			} else {
 				err = s.set(f, val)

@@ -70,7 +70,7 @@ func (v *value) read(raw string) (values []string, err error) {
 		return textfile.Fields(raw)
 	}
 	if !v.freeText && !strings.Contains(raw, "/") { // no file's name
-		raw = textfile.Plain(raw)
+		raw = textfile.ToASCII(raw)
 	}
 	raw = strings.TrimSpace(raw)
 	if v.arg == "COMMAND" && raw != "" {

@@ -167,7 +167,7 @@ func (s *Set) Duration(p *time.Duration, name, usage string) {
 // ParseDuration reads a length of time as people write it: 10s, 10S or 10 s. A capital M is a minute to some and a
 // month to systemd.
 func ParseDuration(s string) (time.Duration, error) {
-	typed := textfile.Units(s)
+	typed := textfile.CompactUnits(s)
 	d, err := time.ParseDuration(strings.ToLower(typed))
 	switch {
 	case err != nil:

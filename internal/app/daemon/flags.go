@@ -59,7 +59,7 @@ func Flags(set *config.Set) *Options {
 		"append the log to this file, which SIGHUP opens anew; without it the log goes to standard error, or with "+
 			"-daemon to syslog")
 	o.logging = set.Logging()
-	set.Func("memory-limit", "SIZE", bytesize.Takes, "",
+	set.Func("memory-limit", "SIZE", bytesize.Syntax, "",
 		"the memory that the process keeps to, by collecting garbage more often and by bounds on what waits; "+
 			"by default nine tenths of its control group's limit, if there is one",
 		setMemory(&o.memory))

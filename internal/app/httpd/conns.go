@@ -36,7 +36,7 @@ func (p *connTracker) add(nc net.Conn) {
 	if len(p.conns) >= maxConns {
 		if other, ok := p.idle.Take(); ok {
 			delete(p.conns, other.nc)
-			fair.Cut(other.nc)
+			fair.CloseAbruptly(other.nc)
 		}
 	}
 	if p.conns == nil {
@@ -52,7 +52,7 @@ func (p *connTracker) closeAll() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for nc := range p.conns {
-		fair.Cut(nc)
+		fair.CloseAbruptly(nc)
 	}
 }
 

@@ -4,7 +4,7 @@ import "sync"
 
 const (
 	shardCount   = 64
-	maxFreeLines = 16 // per shard
+	maxFreeLocks = 16 // per shard
 )
 
 // A lockTable holds a lock for each key that is in use. Unlike a fixed array of striped locks, it never makes an update
@@ -12,13 +12,13 @@ const (
 type lockTable[W any] struct {
 	shards [shardCount]struct {
 		mu    sync.Mutex
-		inUse map[uint64]*line[W]
-		free  []*line[W] // kept for reuse, to avoid two allocations per update
+		inUse map[uint64]*keyLock[W]
+		free  []*keyLock[W] // kept for reuse, to avoid two allocations per update
 	}
 }
 
 // pin returns the lock for a key hash, and keeps it in the table until unpin.
-func (t *lockTable[W]) pin(hash uint64) *line[W] {
+func (t *lockTable[W]) pin(hash uint64) *keyLock[W] {
 	s := &t.shards[hash%shardCount]
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -27,10 +27,10 @@ func (t *lockTable[W]) pin(hash uint64) *line[W] {
 		if last := len(s.free) - 1; last >= 0 {
 			l, s.free = s.free[last], s.free[:last]
 		} else {
-			l = &line[W]{turn: make(chan struct{}, 1)}
+			l = &keyLock[W]{held: make(chan struct{}, 1)}
 		}
 		if s.inUse == nil {
-			s.inUse = make(map[uint64]*line[W])
+			s.inUse = make(map[uint64]*keyLock[W])
 		}
 		l.hash, s.inUse[hash] = hash, l
 	}
@@ -39,13 +39,13 @@ func (t *lockTable[W]) pin(hash uint64) *line[W] {
 }
 
 // unpin undoes pin for each of lines, and removes the locks that are no longer in use.
-func (t *lockTable[W]) unpin(lines []*line[W]) {
-	for _, l := range lines {
+func (t *lockTable[W]) unpin(locks []*keyLock[W]) {
+	for _, l := range locks {
 		s := &t.shards[l.hash%shardCount]
 		s.mu.Lock()
 		if l.users--; l.users == 0 {
 			delete(s.inUse, l.hash)
-			if len(s.free) < maxFreeLines {
+			if len(s.free) < maxFreeLocks {
 				s.free = append(s.free, l)
 			}
 		}

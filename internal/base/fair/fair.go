@@ -16,8 +16,8 @@ const Large = 16 << 10
 // Conns are connections that may have to go. The zero value is ready for use. Its methods are not to be called at the
 // same time.
 type Conns[C comparable] struct {
-	at   map[C]*list.Element
-	from map[netip.Addr]*list.List // of entries, the oldest first
+	elements map[C]*list.Element
+	bySource map[netip.Addr]*list.List // of entries, the oldest first
 }
 
 type entry[C comparable] struct {
@@ -26,49 +26,49 @@ type entry[C comparable] struct {
 }
 
 // Len is how many there are.
-func (s *Conns[C]) Len() int { return len(s.at) }
+func (s *Conns[C]) Len() int { return len(s.elements) }
 
 // Add adds a connection from an address, as the newest.
 func (s *Conns[C]) Add(c C, from net.Addr) {
-	if s.at == nil {
-		s.at, s.from = make(map[C]*list.Element), make(map[netip.Addr]*list.List)
+	if s.elements == nil {
+		s.elements, s.bySource = make(map[C]*list.Element), make(map[netip.Addr]*list.List)
 	}
 	s.Remove(c)
 	e := entry[C]{c, source(from)}
-	l := s.from[e.from]
+	l := s.bySource[e.from]
 	if l == nil {
 		l = list.New()
-		s.from[e.from] = l
+		s.bySource[e.from] = l
 	}
-	s.at[c] = l.PushBack(e)
+	s.elements[c] = l.PushBack(e)
 }
 
 // Remove takes a connection out, if it is there.
 func (s *Conns[C]) Remove(c C) {
-	at := s.at[c]
+	at := s.elements[c]
 	if at == nil {
 		return
 	}
-	delete(s.at, c)
+	delete(s.elements, c)
 	from := at.Value.(entry[C]).from
-	l := s.from[from]
+	l := s.bySource[from]
 	if l.Remove(at); l.Len() == 0 {
-		delete(s.from, from)
+		delete(s.bySource, from)
 	}
 }
 
 // Take takes out the connection that is to go; false if there is none.
 func (s *Conns[C]) Take() (c C, ok bool) {
-	var most *list.List
-	for _, l := range s.from {
-		if most == nil || l.Len() > most.Len() {
-			most = l
+	var longest *list.List
+	for _, l := range s.bySource {
+		if longest == nil || l.Len() > longest.Len() {
+			longest = l
 		}
 	}
-	if most == nil {
+	if longest == nil {
 		return c, false
 	}
-	c = most.Front().Value.(entry[C]).conn
+	c = longest.Front().Value.(entry[C]).conn
 	s.Remove(c)
 	return c, true
 }
@@ -89,7 +89,7 @@ func source(a net.Addr) netip.Addr {
 }
 
 // Cut closes a connection that has to go without telling a TLS peer first: the peer may not read.
-func Cut(nc net.Conn) {
+func CloseAbruptly(nc net.Conn) {
 	if t, ok := nc.(interface{ NetConn() net.Conn }); ok { // of TLS
 		nc = t.NetConn()
 	}

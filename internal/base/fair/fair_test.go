@@ -29,7 +29,7 @@ func TestTake(t *testing.T) {
 	for range 4 {
 		s.Take()
 	}
-	if s.Len() != 0 || len(s.from) != 0 {
+	if s.Len() != 0 || len(s.bySource) != 0 {
 		t.Errorf("left: %v", s)
 	}
 }

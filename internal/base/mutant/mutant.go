@@ -6,13 +6,13 @@ package mutant
 
 // What can be missing.
 const (
-	NoReadRound   = false // a leader answers reads without asking a majority whether it still leads
-	NoResults     = false // a repeated request is applied again
-	VoteForPlaces = false // votes are kept, and leaders compared, by address and not by server ID
-	OneLife       = false // a wiped node comes back under its former ID
-	AnyVersion    = false // a condition on a record's version holds for any
-	StampsOnly    = false // a session expires by the stamps of entries only, not by the leader's time
-	NoComparison  = false // applied entries can be replaced, and members do not compare their states
+	NoQuorumCheck       = false // a leader answers reads without asking a majority whether it still leads
+	NoDeduplication     = false // a repeated request is applied again
+	VoteByAddress       = false // votes are kept, and leaders compared, by address and not by server ID
+	ReuseServerID       = false // a wiped node comes back under its former ID
+	AnyVersion          = false // a condition on a record's version holds for any
+	ExpireByLogTimeOnly = false // a session expires by the stamps of entries only, not by the leader's time
+	NoComparison        = false // applied entries can be replaced, and members do not compare their states
 
 	TrustOldReads   = false // a command that changes nothing is answered from a read made before it arrived
 	OwnLevel        = false // a node that is catching up takes the level of its own state for the cluster's

@@ -3,13 +3,13 @@
 package mutant
 
 var (
-	NoReadRound   bool
-	NoResults     bool
-	VoteForPlaces bool
-	OneLife       bool
-	AnyVersion    bool
-	StampsOnly    bool
-	NoComparison  bool
+	NoQuorumCheck       bool
+	NoDeduplication     bool
+	VoteByAddress       bool
+	ReuseServerID       bool
+	AnyVersion          bool
+	ExpireByLogTimeOnly bool
+	NoComparison        bool
 
 	TrustOldReads   bool
 	OwnLevel        bool

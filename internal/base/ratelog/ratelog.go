@@ -11,12 +11,12 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// maxLimits is for how many messages a Logger has a limit of their own, and for how many callers. Messages are
+// maxLimiters is for how many messages a Logger has a limit of their own, and for how many callers. Messages are
 // constants, so there are far fewer; those beyond share one limit.
-const maxLimits = 64
+const maxLimiters = 64
 
-// callerPause is how long the same is not said again of one caller.
-const callerPause = 10 * time.Minute
+// callerInterval is how long the same is not said again of one caller.
+const callerInterval = 10 * time.Minute
 
 // A Logger logs a burst of lines with the same message, then one a second: whoever causes many lines of one kind does
 // not keep others out of the log. Each line says how many lines were left out before it. Any number of goroutines may
@@ -26,27 +26,27 @@ type Logger struct {
 	suppressed atomic.Uint64
 
 	mu       sync.Mutex
-	messages limits
-	callers  limits // by caller and message
+	messages limiters
+	callers  limiters // by caller and message
 }
 
 // New makes a Logger that writes to log.
 func New(log *slog.Logger) *Logger {
-	return &Logger{log: log, messages: make(limits), callers: make(limits)}
+	return &Logger{log: log, messages: make(limiters), callers: make(limiters)}
 }
 
-type limits map[string]*rate.Limiter
+type limiters map[string]*rate.Limiter
 
 // of is the limit of a key: a burst of lines, then one in each pause.
-func (l limits) of(key string, pause time.Duration, burst int) *rate.Limiter {
-	if l[key] == nil && len(l) >= maxLimits {
+func (l limiters) get(key string, interval time.Duration, burst int) *rate.Limiter {
+	if l[key] == nil && len(l) >= maxLimiters {
 		maps.DeleteFunc(l, func(_ string, old *rate.Limiter) bool { return old.Tokens() >= float64(old.Burst()) })
 	}
-	if l[key] == nil && len(l) >= maxLimits {
-		key, pause, burst = "", time.Second, 1
+	if l[key] == nil && len(l) >= maxLimiters {
+		key, interval, burst = "", time.Second, 1
 	}
 	if l[key] == nil {
-		l[key] = rate.NewLimiter(rate.Every(pause), burst)
+		l[key] = rate.NewLimiter(rate.Every(interval), burst)
 	}
 	return l[key]
 }
@@ -54,7 +54,7 @@ func (l limits) of(key string, pause time.Duration, burst int) *rate.Limiter {
 // Warn logs a warning, or counts it as left out.
 func (l *Logger) Warn(msg string, args ...any) {
 	l.mu.Lock()
-	limit := l.messages.of(msg, time.Second, 10)
+	limit := l.messages.get(msg, time.Second, 10)
 	l.mu.Unlock()
 	l.warn(limit, msg, args)
 }
@@ -63,7 +63,7 @@ func (l *Logger) Warn(msg string, args ...any) {
 // caller once, and again after ten minutes.
 func (l *Logger) WarnOf(caller, msg string, args ...any) {
 	l.mu.Lock()
-	limit := l.callers.of(caller+": "+msg, callerPause, 1)
+	limit := l.callers.get(caller+": "+msg, callerInterval, 1)
 	l.mu.Unlock()
 	l.warn(limit, msg, args)
 }

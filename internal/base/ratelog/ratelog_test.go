@@ -32,7 +32,7 @@ func TestLimit(t *testing.T) {
 }
 
 // A flood of one message does not keep another out of the log.
-func TestOtherMessagesThanTheFlood(t *testing.T) {
+func TestFloodDoesNotSuppressOtherMessages(t *testing.T) {
 	var out strings.Builder
 	log := New(slog.New(slog.NewTextHandler(&out, nil)))
 	for range 100 {
@@ -42,10 +42,10 @@ func TestOtherMessagesThanTheFlood(t *testing.T) {
 	if !strings.Contains(out.String(), "an attack") {
 		t.Errorf("the log has only %q", out.String())
 	}
-	for i := range 100 * maxLimits {
+	for i := range 100 * maxLimiters {
 		log.Warn(strconv.Itoa(i))
 	}
-	if n := strings.Count(out.String(), "\n"); n > 10*(maxLimits+1) {
+	if n := strings.Count(out.String(), "\n"); n > 10*(maxLimiters+1) {
 		t.Errorf("%d lines", n)
 	}
 }
@@ -72,12 +72,12 @@ func TestSameCaller(t *testing.T) {
 		}
 		ask()
 		lines(3)
-		time.Sleep(callerPause)
+		time.Sleep(callerInterval)
 		ask()
 		lines(3)
-		for i := range 100 * maxLimits {
+		for i := range 100 * maxLimiters {
 			log.WarnOf(strconv.Itoa(i), "refused")
 		}
-		lines(maxLimits - 3 + 1)
+		lines(maxLimiters - 3 + 1)
 	})
 }

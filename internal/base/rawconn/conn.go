@@ -68,9 +68,9 @@ func (c *Conn) CloseWrite() error { return c.Conn.(interface{ CloseWrite() error
 
 // A stream reads and writes a descriptor.
 type stream struct {
-	raw     syscall.RawConn
-	in, out transfer
-	now     func(fd uintptr) bool // out.write, which always says that it is done
+	raw       syscall.RawConn
+	in, out   transfer
+	writeOnce func(fd uintptr) bool // out.write, which always says that it is done
 }
 
 // A transfer is a read or a write under way.
@@ -84,7 +84,7 @@ type transfer struct {
 func newStream(raw syscall.RawConn) *stream {
 	s := &stream{raw: raw}
 	s.in.try, s.out.try = s.in.read, s.out.write
-	s.now = func(fd uintptr) bool { s.out.write(fd); return true }
+	s.writeOnce = func(fd uintptr) bool { s.out.write(fd); return true }
 	return s
 }
 
@@ -155,7 +155,7 @@ func (s *stream) Write(b []byte) (int, error) {
 func (s *stream) WriteNow(b []byte) int {
 	t := &s.out
 	t.b, t.n, t.err = b, 0, nil
-	_ = s.raw.Write(s.now)
+	_ = s.raw.Write(s.writeOnce)
 	t.b = nil
 	return t.n
 }

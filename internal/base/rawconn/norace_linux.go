@@ -2,6 +2,6 @@
 
 package rawconn
 
-func hasRead(uintptr) {}
+func raceAfterRead(uintptr) {}
 
-func willWrite() {}
+func raceBeforeWrite() {}

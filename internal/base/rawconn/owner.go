@@ -23,7 +23,7 @@ func OwnedBy(dial func(context.Context) (net.Conn, error), users ...int) func(co
 		if err != nil {
 			return nil, err
 		}
-		if _, uid, ok := Process(c); ok && uid != 0 && uid != os.Geteuid() && !slices.Contains(users, uid) {
+		if _, uid, ok := PeerProcess(c); ok && uid != 0 && uid != os.Geteuid() && !slices.Contains(users, uid) {
 			c.Close()
 			return nil, &OwnerError{uid}
 		}

@@ -8,7 +8,7 @@ import (
 
 // Process is the process at the other end of a unix socket, and its user: the process that connected, or that began to
 // listen.
-func Process(c net.Conn) (pid, uid int, ok bool) {
+func PeerProcess(c net.Conn) (pid, uid int, ok bool) {
 	if wrapped, is := c.(*Conn); is {
 		c = wrapped.Conn
 	}

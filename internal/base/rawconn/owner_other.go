@@ -5,4 +5,4 @@ package rawconn
 import "net"
 
 // Process is the process at the other end of a unix socket. It is not known on systems other than Linux.
-func Process(net.Conn) (pid, uid int, ok bool) { return 0, 0, false }
+func PeerProcess(net.Conn) (pid, uid int, ok bool) { return 0, 0, false }

@@ -46,19 +46,19 @@ func TestConn(t *testing.T) {
 	if Of(&net.IPConn{}) != nil {
 		t.Error("of another kind")
 	}
-	much := bytes.Repeat([]byte("0123456789abcdef"), 1<<19)
+	payload := bytes.Repeat([]byte("0123456789abcdef"), 1<<19)
 	go func() {
-		taken := server.WriteNow(much)
-		if taken <= 0 || taken >= len(much) {
+		taken := server.WriteNow(payload)
+		if taken <= 0 || taken >= len(payload) {
 			t.Errorf("%d bytes taken at once", taken)
 		}
-		if n, err := server.Write(much[taken:]); n != len(much)-taken || err != nil {
+		if n, err := server.Write(payload[taken:]); n != len(payload)-taken || err != nil {
 			t.Errorf("%d bytes, %v", n, err)
 		}
 		server.CloseWrite()
 	}()
 	all, err := io.ReadAll(client)
-	if err != nil || !bytes.Equal(all, much) {
+	if err != nil || !bytes.Equal(all, payload) {
 		t.Errorf("%d bytes, %v", len(all), err)
 	}
 	server.SetReadDeadline(time.Now().Add(-time.Second))
@@ -66,14 +66,14 @@ func TestConn(t *testing.T) {
 		t.Errorf("past the deadline: %v", err)
 	}
 	client.Close()
-	if _, err := server.Write(much); !errors.Is(err, syscall.EPIPE) {
+	if _, err := server.Write(payload); !errors.Is(err, syscall.EPIPE) {
 		t.Errorf("to nobody: %v", err)
 	}
 	server.Close()
 	if _, err := server.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("closed: %v", err)
 	}
-	if n := server.WriteNow(much); n != 0 {
+	if n := server.WriteNow(payload); n != 0 {
 		t.Errorf("%d bytes taken when closed", n)
 	}
 }

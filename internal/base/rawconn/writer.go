@@ -28,11 +28,11 @@ type Source interface {
 // connection free writes, also what others add in the meantime. A Writer shares a lock with its owner. All methods are
 // called with the lock held, and release it while they write.
 type Writer struct {
-	nc      Destination
-	now     interface{ WriteNow(b []byte) int } // nc, if it has WriteNow
-	timeout time.Duration                       // for the peer to take writeSize
-	mu      sync.Locker
-	src     Source
+	nc          Destination
+	nonBlocking interface{ WriteNow(b []byte) int } // nc, if it has WriteNow
+	timeout     time.Duration                       // for the peer to take writeSize
+	mu          sync.Locker
+	src         Source
 
 	busy    bool // a goroutine writes, or is about to
 	out     []byte
@@ -42,7 +42,7 @@ type Writer struct {
 // Init makes the Writer ready. The peer may take timeout for each 64 KiB. mu is the lock.
 func (w *Writer) Init(nc Destination, timeout time.Duration, mu sync.Locker, src Source) {
 	w.nc, w.timeout, w.mu, w.src = nc, timeout, mu, src
-	w.now, _ = nc.(interface{ WriteNow(b []byte) int })
+	w.nonBlocking, _ = nc.(interface{ WriteNow(b []byte) int })
 }
 
 // Busy tells whether a goroutine writes.
@@ -107,8 +107,8 @@ func (w *Writer) wrote(err error) {
 
 // writeNow writes what the kernel takes of out without waiting.
 func (w *Writer) writeNow() {
-	if w.now != nil {
-		w.written += w.now.WriteNow(w.out[w.written:])
+	if w.nonBlocking != nil {
+		w.written += w.nonBlocking.WriteNow(w.out[w.written:])
 	}
 }
 
@@ -127,7 +127,7 @@ func (w *Writer) write() error {
 			return err
 		}
 	}
-	if w.now != nil {
+	if w.nonBlocking != nil {
 		_ = w.nc.SetWriteDeadline(time.Time{}) // a deadline that has passed would stop WriteNow
 	}
 	return nil

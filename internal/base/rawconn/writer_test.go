@@ -10,33 +10,33 @@ import (
 )
 
 // An outlet takes some bytes at once, and the rest in Write.
-type outlet struct {
-	mu    sync.Mutex
-	got   []byte
-	room  int // for WriteNow
-	fail  error
-	until time.Time
+type fakeDestination struct {
+	mu          sync.Mutex
+	got         []byte
+	bufferSpace int // for WriteNow
+	fail        error
+	deadline    time.Time
 }
 
-func (o *outlet) WriteNow(b []byte) int {
+func (o *fakeDestination) WriteNow(b []byte) int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	n := min(len(b), o.room)
-	if !o.until.IsZero() {
+	n := min(len(b), o.bufferSpace)
+	if !o.deadline.IsZero() {
 		n = 0 // as with a deadline that has passed
 	}
-	o.room -= n
+	o.bufferSpace -= n
 	o.got = append(o.got, b[:n]...)
 	return n
 }
 
-func (o *outlet) Write(b []byte) (int, error) {
+func (o *fakeDestination) Write(b []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	switch {
 	case o.fail != nil:
 		return 1, o.fail
-	case o.until.IsZero():
+	case o.deadline.IsZero():
 		return 0, errors.New("no deadline")
 	case len(b) > writeSize:
 		return 0, errors.New("too much at once")
@@ -45,15 +45,15 @@ func (o *outlet) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func (o *outlet) SetWriteDeadline(t time.Time) error {
+func (o *fakeDestination) SetWriteDeadline(t time.Time) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.until = t
+	o.deadline = t
 	return nil
 }
 
 // A talk is a Source to which several goroutines add.
-type talk struct {
+type fakeSource struct {
 	mu    sync.Mutex
 	w     Writer
 	next  []byte
@@ -62,7 +62,7 @@ type talk struct {
 	err   error
 }
 
-func (k *talk) Take() []byte {
+func (k *fakeSource) Take() []byte {
 	if k.err != nil || len(k.next) == 0 {
 		return nil
 	}
@@ -71,7 +71,7 @@ func (k *talk) Take() []byte {
 	return b
 }
 
-func (k *talk) Wrote(n int, err error) {
+func (k *fakeSource) Wrote(n int, err error) {
 	k.wrote += n
 	if k.err = err; err == nil && n != k.taken {
 		k.err = fmt.Errorf("%d bytes written of %d, no error", n, k.taken)
@@ -80,7 +80,7 @@ func (k *talk) Wrote(n int, err error) {
 
 // What many goroutines add goes out whole and in order, in whichever way it is written.
 func TestWriter(t *testing.T) {
-	o, k := new(outlet), new(talk)
+	o, k := new(fakeDestination), new(fakeSource)
 	k.w.Init(o, time.Minute, &k.mu, k)
 	var want []byte
 	var wg sync.WaitGroup
@@ -88,11 +88,11 @@ func TestWriter(t *testing.T) {
 		wg.Go(func() {
 			k.mu.Lock()
 			defer k.mu.Unlock()
-			said := make([]byte, 1+n*21)
-			for i := range said {
-				said[i] = byte(n)
+			chunk := make([]byte, 1+n*21)
+			for i := range chunk {
+				chunk[i] = byte(n)
 			}
-			k.next, want = append(k.next, said...), append(want, said...)
+			k.next, want = append(k.next, chunk...), append(want, chunk...)
 			switch n % 3 {
 			case 0:
 				k.w.Flush()
@@ -102,7 +102,7 @@ func TestWriter(t *testing.T) {
 				}
 			case 2:
 				o.mu.Lock()
-				o.room = n
+				o.bufferSpace = n
 				o.mu.Unlock()
 				if !k.w.FlushNow() {
 					wg.Go(func() {
@@ -125,11 +125,11 @@ func TestWriter(t *testing.T) {
 
 // An error is reported with the number of bytes written before it, and ends the writing.
 func TestWriterFails(t *testing.T) {
-	o, k := &outlet{fail: os.ErrDeadlineExceeded}, &talk{next: make([]byte, 3*writeSize)}
+	o, k := &fakeDestination{fail: os.ErrDeadlineExceeded}, &fakeSource{next: make([]byte, 3*writeSize)}
 	k.w.Init(o, time.Minute, &k.mu, k)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	o.room = 10
+	o.bufferSpace = 10
 	if k.w.FlushNow() {
 		t.Error("all was taken")
 	}

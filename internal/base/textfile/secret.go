@@ -18,17 +18,17 @@ func Secret(path, what string) (string, error) {
 	}
 	defer clear(b)
 	line, _, _ := strings.Cut(string(b), "\n")
-	secret, err := unwrap(line, what)
-	return secret, At(path, err)
+	secret, err := parseSecret(line, what)
+	return secret, WithPath(path, err)
 }
 
-func unwrap(line, what string) (string, error) {
+func parseSecret(line, what string) (string, error) {
 	n := len(line)
 	if strings.TrimSpace(line) == "" || line == `""` {
 		return "", &Error{1, "is empty, and should be the " + what}
 	}
-	problem := looksLike(line)
-	if n > 2 && line[0] == '"' && line[n-1] == '"' && looksLike(line[1:n-1]) != "" {
+	problem := secretAmbiguity(line)
+	if n > 2 && line[0] == '"' && line[n-1] == '"' && secretAmbiguity(line[1:n-1]) != "" {
 		return line[1 : n-1], nil
 	}
 	if problem != "" {
@@ -38,8 +38,8 @@ func unwrap(line, what string) (string, error) {
 	return line, nil
 }
 
-// looksLike says what in a line may be there by mistake: empty if the line can only be the secret.
-func looksLike(line string) string {
+// secretAmbiguity says what in a line may be there by mistake: empty if the line can only be the secret.
+func secretAmbiguity(line string) string {
 	first, _ := utf8.DecodeRuneInString(line)
 	last, size := utf8.DecodeLastRuneInString(line)
 	switch {
@@ -49,14 +49,14 @@ func looksLike(line string) string {
 		return "begins with a blank"
 	case unicode.IsSpace(last):
 		return "ends in a blank"
-	case len(line) > size && (both(doubles, first, last) || both(singles, first, last)):
+	case len(line) > size && (containsBoth(doubleQuotes, first, last) || containsBoth(singleQuotes, first, last)):
 		return "is in quotes"
-	case uncomment("x"+line) != "x"+line, isComment(line) && len(line) > 1 && line[1] == ' ':
+	case stripComment("x"+line) != "x"+line, isComment(line) && len(line) > 1 && line[1] == ' ':
 		return "has what looks like a comment"
 	}
-	return odd(line)
+	return suspiciousChar(line)
 }
 
-func both(kind string, a, b rune) bool {
+func containsBoth(kind string, a, b rune) bool {
 	return strings.ContainsRune(kind, a) && strings.ContainsRune(kind, b)
 }

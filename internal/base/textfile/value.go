@@ -9,9 +9,9 @@ import (
 
 // Characters that stand for each other. Word processors put one in the place of another, and few readers see it.
 const (
-	doubles = `"“”„‟«»`
-	singles = `'‘’‚‛`
-	dashes  = "‐‑‒–—―−"
+	doubleQuotes = `"“”„‟«»`
+	singleQuotes = `'‘’‚‛`
+	dashes       = "‐‑‒–—―−"
 )
 
 // Empty tells whether a line of a settings file has nothing on it, or only a comment.
@@ -30,13 +30,13 @@ func Cut(line string) (name, rest string) {
 		name, rest = line[:i], strings.TrimPrefix(line[i:], ":")
 		rest = strings.TrimPrefix(strings.TrimSpace(rest), "=")
 	}
-	name = strings.ReplaceAll(strings.ToLower(Plain(name)), "_", "-")
+	name = strings.ReplaceAll(strings.ToLower(ToASCII(name)), "_", "-")
 	return strings.TrimLeft(name, "-"), strings.TrimSpace(rest)
 }
 
 // Plain writes a text that has no use for other characters in ASCII: it replaces blanks, dashes and quotes of word
 // processors, and drops what can't be seen.
-func Plain(s string) string {
+func ToASCII(s string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
 		case r < utf8.RuneSelf:
@@ -45,21 +45,21 @@ func Plain(s string) string {
 			return ' '
 		case strings.ContainsRune(dashes, r):
 			return '-'
-		case strings.ContainsRune(doubles, r):
+		case strings.ContainsRune(doubleQuotes, r):
 			return '"'
-		case strings.ContainsRune(singles, r):
+		case strings.ContainsRune(singleQuotes, r):
 			return '\''
-		case unseen(r):
+		case isInvisible(r):
 			return -1
 		}
 		return r
 	}, s)
 }
 
-func unseen(r rune) bool { return unicode.Is(unicode.Cf, r) || unicode.IsControl(r) }
+func isInvisible(r rune) bool { return unicode.Is(unicode.Cf, r) || unicode.IsControl(r) }
 
 // Dash makes a flag of a word whose first dashes a word processor has changed.
-func Dash(word string) string {
+func NormalizeDash(word string) string {
 	if rest := strings.TrimLeft(word, dashes); rest != word {
 		return "-" + strings.TrimLeft(rest, "-")
 	}
@@ -67,13 +67,13 @@ func Dash(word string) string {
 }
 
 // Typed refuses a value of the command line that the shell has not read as it was meant.
-func Typed(s string) error {
+func CheckArgument(s string) error {
 	r, _ := utf8.DecodeRuneInString(s)
 	switch {
 	case strings.HasSuffix(s, "\r"):
-		return refuse("ends in a carriage return: save the script that has this command with Unix ends of lines")
-	case r >= utf8.RuneSelf && quote(s) != "":
-		return refuse("begins with a word processor's quote (%U), which means nothing to a shell: type it anew", r)
+		return errorf("ends in a carriage return: save the script that has this command with Unix ends of lines")
+	case r >= utf8.RuneSelf && closingQuotes(s) != "":
+		return errorf("begins with a word processor's quote (%U), which means nothing to a shell: type it anew", r)
 	}
 	return nil
 }
@@ -86,16 +86,16 @@ func isComment(s string) bool { return s != "" && (s[0] == '#' || s[0] == ';') }
 // mean two things is an [Error], which says how either is written.
 func Value(s string) (string, error) {
 	s = strings.TrimSpace(s)
-	if kind := quote(s); kind != "" {
+	if kind := closingQuotes(s); kind != "" {
 		value, rest, ok := unquote(s, kind)
 		if rest = strings.Trim(rest, ", \t"); !ok || rest != "" && !isComment(rest) {
-			return "", refuse("has a quote that is not closed: put the whole in quotes, or none")
+			return "", errorf("has a quote that is not closed: put the whole in quotes, or none")
 		}
 		return value, nil
 	}
-	s = uncomment(s)
-	if what := doubt(s); what != "" {
-		return "", refuse("has a value that %s: write it without, or, if that belongs to it, put the whole in quotes",
+	s = stripComment(s)
+	if what := ambiguity(s); what != "" {
+		return "", errorf("has a value that %s: write it without, or, if that belongs to it, put the whole in quotes",
 			what)
 	}
 	return s, nil
@@ -116,7 +116,7 @@ func Command(s string) string {
 func Fields(s string) (words []string, err error) {
 	for line := range strings.Lines(s) {
 		for {
-			line = strings.TrimLeftFunc(line, between)
+			line = strings.TrimLeftFunc(line, isSeparator)
 			if line == "" || isComment(line) {
 				break
 			}
@@ -130,38 +130,38 @@ func Fields(s string) (words []string, err error) {
 	return words, nil
 }
 
-func between(r rune) bool { return r == ',' || unicode.IsSpace(r) }
+func isSeparator(r rune) bool { return r == ',' || unicode.IsSpace(r) }
 
 // field reads the word with which a line begins.
 func field(line string) (word, rest string, err error) {
-	end := strings.IndexFunc(line, between)
+	end := strings.IndexFunc(line, isSeparator)
 	if end < 0 {
 		end = len(line)
 	}
 	at := 0 // where a quote may open
-	if i := strings.IndexAny(line[:end], "=:"); i >= 0 && quote(line) == "" {
+	if i := strings.IndexAny(line[:end], "=:"); i >= 0 && closingQuotes(line) == "" {
 		at = i + 1
 	}
-	if kind := quote(line[at:]); kind != "" {
+	if kind := closingQuotes(line[at:]); kind != "" {
 		value, rest, ok := unquote(line[at:], kind)
 		if !ok {
-			return "", "", refuse("has a quote that is not closed: close it, or write none")
+			return "", "", errorf("has a quote that is not closed: close it, or write none")
 		}
 		return line[:at] + value, rest, nil
 	}
 	word = line[:end]
 	if !strings.Contains(word, "/") { // no file's name
-		word = Plain(word)
-	} else if what := odd(word); what != "" {
-		return "", "", refuse("%s: write it without, or, if that belongs to a name, put the whole in quotes", what)
+		word = ToASCII(word)
+	} else if what := suspiciousChar(word); what != "" {
+		return "", "", errorf("%s: write it without, or, if that belongs to a name, put the whole in quotes", what)
 	}
 	return word, line[end:], nil
 }
 
 // quote is the quotes that could close the one with which a text begins; empty if it begins with none.
-func quote(s string) string {
+func closingQuotes(s string) string {
 	r, _ := utf8.DecodeRuneInString(s)
-	for _, kind := range []string{doubles, singles} {
+	for _, kind := range []string{doubleQuotes, singleQuotes} {
 		if s != "" && strings.ContainsRune(kind, r) {
 			return kind
 		}
@@ -187,7 +187,7 @@ func unquote(s, kind string) (value, rest string, ok bool) {
 }
 
 // uncomment cuts a comment and the blanks before it.
-func uncomment(s string) string {
+func stripComment(s string) string {
 	blank := true
 	for i, r := range s {
 		if blank && isComment(s[i:]) {
@@ -199,7 +199,7 @@ func uncomment(s string) string {
 }
 
 // doubt says what in a text without quotes may be there by mistake: it is empty if the text can only mean itself.
-func doubt(s string) string {
+func ambiguity(s string) string {
 	if s == "" {
 		return ""
 	}
@@ -209,11 +209,11 @@ func doubt(s string) string {
 	case strings.Contains(s, `"`) || strings.Count(s, "'") > 1:
 		return "has quotes within"
 	}
-	return odd(s)
+	return suspiciousChar(s)
 }
 
 // odd names the first character that word processors, browsers or terminals have put in the place of another.
-func odd(s string) string {
+func suspiciousChar(s string) string {
 	for i, r := range s {
 		switch {
 		case r == utf8.RuneError:
@@ -228,9 +228,9 @@ func odd(s string) string {
 			return fmt.Sprintf("has a blank of a special kind (%U)", r)
 		case strings.ContainsRune(dashes, r):
 			return fmt.Sprintf("has a word processor's dash (%U)", r)
-		case r >= utf8.RuneSelf && strings.ContainsRune(doubles+singles, r):
+		case r >= utf8.RuneSelf && strings.ContainsRune(doubleQuotes+singleQuotes, r):
 			return fmt.Sprintf("has a word processor's quote (%U)", r)
-		case unseen(r):
+		case isInvisible(r):
 			return fmt.Sprintf("has a character that can't be seen (%U)", r)
 		}
 	}

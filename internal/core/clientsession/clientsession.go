@@ -9,9 +9,9 @@ import "sync"
 type Session struct {
 	ID uint64 // as the cluster knows it
 
-	mu     sync.Mutex
-	lowest uint64 // that waits, or the next number when none does
-	waits  []bool // from lowest on
+	mu      sync.Mutex
+	lowest  uint64 // that waits, or the next number when none does
+	pending []bool // from lowest on
 }
 
 // New returns a session that has given no number yet.
@@ -21,8 +21,8 @@ func New(id uint64) *Session { return &Session{ID: id, lowest: 1} }
 func (s *Session) Begin() (number uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.waits = append(s.waits, true)
-	return s.lowest + uint64(len(s.waits)) - 1
+	s.pending = append(s.pending, true)
+	return s.lowest + uint64(len(s.pending)) - 1
 }
 
 // Lowest is the lowest number that still waits for a result, or the next one.
@@ -36,11 +36,11 @@ func (s *Session) Lowest() uint64 {
 func (s *Session) End(number uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.waits[number-s.lowest] = false
+	s.pending[number-s.lowest] = false
 	n := 0
-	for n < len(s.waits) && !s.waits[n] {
+	for n < len(s.pending) && !s.pending[n] {
 		n++
 	}
 	s.lowest += uint64(n)
-	s.waits = s.waits[n:]
+	s.pending = s.pending[n:]
 }

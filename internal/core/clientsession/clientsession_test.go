@@ -64,8 +64,8 @@ func TestNumbersAtRandom(t *testing.T) {
 			delete(waiting, n)
 			break
 		}
-		if len(waiting) == 0 && len(s.waits) != 0 {
-			t.Fatalf("seed %d: %d are kept and none waits", seed, len(s.waits))
+		if len(waiting) == 0 && len(s.pending) != 0 {
+			t.Fatalf("seed %d: %d are kept and none waits", seed, len(s.pending))
 		}
 	}
 	for n := range waiting {
@@ -74,7 +74,7 @@ func TestNumbersAtRandom(t *testing.T) {
 	for range 10_000 {
 		s.End(s.Begin())
 	}
-	if len(s.waits) != 0 || cap(s.waits) > 4096 {
-		t.Errorf("%d are kept, %d allocated", len(s.waits), cap(s.waits))
+	if len(s.pending) != 0 || cap(s.pending) > 4096 {
+		t.Errorf("%d are kept, %d allocated", len(s.pending), cap(s.pending))
 	}
 }

@@ -12,36 +12,36 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// errAgain says that what was read is no longer so, or never was at one moment: all has to be done again.
-var errAgain = errors.New("a record has changed meanwhile")
+// errConflict says that what was read is no longer so, or never was at one moment: all has to be done again.
+var errConflict = errors.New("a record has changed meanwhile")
 
 // A batch has the records that works see and change which share a commit.
 type batch struct {
-	e     *Engine
-	ctx   context.Context
-	retry retrier // lasts from one attempt to the next
-	list  []*entry
-	many  map[store.Name]*entry // the same, when there are many
+	e       *Engine
+	ctx     context.Context
+	retry   retrier // lasts from one attempt to the next
+	entries []*entry
+	index   map[store.Name]*entry // the same, when there are many
 
 	started     time.Time // when the first work of this attempt began to run
 	shared      bool      // the batch has several commands, so it must be atomic or not happen at all
-	oldStore    bool      // a read has fallen back to the requests of the first release
+	legacyStore bool      // a read has fallen back to the requests of the first release
 	conditional bool      // a work has depended on a record, so the batch cannot be committed in pieces
 	late        bool      // a work that has run arrived after the batch's first read
 
-	emptied [wire.Databases]bool
-	moments int   // how often records were read: at different moments
-	made    int   // bytes of the values that the works have made
-	last    bool  // no other work follows that could see the changes of this one
-	failed  error // of the store, or errAgain
+	emptied       [wire.Databases]bool
+	readCount     int   // how often records were read: at different moments
+	producedBytes int   // bytes of the values that the works have made
+	last          bool  // no other work follows that could see the changes of this one
+	failed        error // of the store, or errConflict
 
-	held     int // bytes of the values that were read
-	written  int // bytes of the written values that the entries and the undo log refer to
-	overhead int // bytes of the entries and the undo log
-	charged  int // the sum of charges
-	charges  []charge
-	payer    *budget.Lease // of the work that is running
-	dropped  error         // why the last value was dropped: see reserveMemory
+	readBytes int // bytes of the values that were read
+	written   int // bytes of the written values that the entries and the undo log refer to
+	overhead  int // bytes of the entries and the undo log
+	charged   int // the sum of charges
+	charges   []charge
+	payer     *budget.Lease // of the work that is running
+	dropped   error         // why the last value was dropped: see reserveMemory
 }
 
 // An entry is a record as the works see it.
@@ -50,22 +50,22 @@ type entry struct {
 
 	known   bool          // what the store has was read:
 	version uint64        // 0 if it has none
-	left    time.Duration // until it expires, 0 for never
+	ttl     time.Duration // until it expires, 0 for never
 
-	needed  bool         // somebody has gone by that, so it must still be so at the commit
-	now     *wire.Record // nil: there is none
-	whole   bool         // now has its value
-	changed bool         // now is what a work has made
-	by      *Work        // the last that did
-	saved   int          // so many entries its Tx.undo had when this one was last saved there
+	inReadSet bool         // somebody has gone by that, so it must still be so at the commit
+	current   *wire.Record // nil: there is none
+	hasValue  bool         // now has its value
+	changed   bool         // now is what a work has made
+	changedBy *Txn         // the last that did
+	saved     int          // so many entries its Tx.undo had when this one was last saved there
 }
 
 // find finds what is known of a record, nil if that is nothing.
 func (b *batch) find(n store.Name) *entry {
-	if b.many != nil {
-		return b.many[n]
+	if b.index != nil {
+		return b.index[n]
 	}
-	for _, e := range b.list {
+	for _, e := range b.entries {
 		if e.name == n {
 			return e
 		}
@@ -80,35 +80,35 @@ func (b *batch) entry(n store.Name) *entry {
 		return e
 	}
 	e := &entry{name: n, changed: b.emptied[n.DB]}
-	b.list = append(b.list, e)
+	b.entries = append(b.entries, e)
 	b.overhead += entryCost + 2*len(n.Key)
-	if b.many != nil {
-		b.many[n] = e
-	} else if len(b.list) > few {
-		b.many = make(map[store.Name]*entry, 2*few)
-		for _, e := range b.list {
-			b.many[e.name] = e
+	if b.index != nil {
+		b.index[n] = e
+	} else if len(b.entries) > few {
+		b.index = make(map[store.Name]*entry, 2*few)
+		for _, e := range b.entries {
+			b.index[e.name] = e
 		}
 	}
 	return e
 }
 
 // begin reads what works begin with.
-func (b *batch) begin(all []*Work) {
+func (b *batch) prefetch(txns []*Txn) {
 	how := store.How(0)
 	var names, others []store.Name
-	b.payer = all[0].Memory
-	for i, w := range all {
-		if !w.Brief {
+	b.payer = txns[0].Memory
+	for i, txn := range txns {
+		if !txn.Brief {
 			how = store.Values
 		}
-		others = append(others, w.Reads...)
-		if i == 0 && len(w.Watched) == 0 {
-			names = w.Names
+		others = append(others, txn.Reads...)
+		if i == 0 && len(txn.Watched) == 0 {
+			names = txn.Names
 			continue
 		}
-		names = append(slices.Clip(names), w.Names...)
-		for n := range w.Watched {
+		names = append(slices.Clip(names), txn.Names...)
+		for n := range txn.Watched {
 			names = append(names, n)
 		}
 	}
@@ -133,7 +133,7 @@ func (b *batch) get(n store.Name, value bool) (*wire.Record, error) {
 		e = b.entry(n)
 	}
 	if !e.changed {
-		if !e.known || value && !e.whole {
+		if !e.known || value && !e.hasValue {
 			how := store.How(0)
 			if value {
 				how = store.Values
@@ -141,69 +141,69 @@ func (b *batch) get(n store.Name, value bool) (*wire.Record, error) {
 			if err := b.read([]store.Name{n}, how); err != nil {
 				return nil, err
 			}
-			if value && !e.whole {
-				return nil, cmp.Or(b.dropped, ErrMuch)
+			if value && !e.hasValue {
+				return nil, cmp.Or(b.dropped, ErrMemoryLimit)
 			}
 		}
-		e.needed, b.conditional = true, true
+		e.inReadSet, b.conditional = true, true
 	}
-	return e.now, b.failed
+	return e.current, b.failed
 }
 
 // read reads the records that are not known yet, or without their values. The error is that for which all ends, or
 // that of reserveMemory.
 func (b *batch) read(names []store.Name, how store.How) error {
-	ask, again := names, false
+	missing, hasNew := names, false
 	turn := store.How(0)
 	if b.retry.takeTurn {
 		turn = store.ToChange
 	}
-	if len(b.list) > 0 || len(names) > 1 {
-		ask = nil
+	if len(b.entries) > 0 || len(names) > 1 {
+		missing = nil
 		for _, n := range names {
 			if err := b.reserveMemory(0); err != nil {
 				return err
 			}
 			e := b.entry(n)
-			if !e.changed && (!e.known || how&store.Values != 0 && !e.whole) {
-				ask = append(ask, n)
-				again = again || !e.known
+			if !e.changed && (!e.known || how&store.Values != 0 && !e.hasValue) {
+				missing = append(missing, n)
+				hasNew = hasNew || !e.known
 				if e.known { // This node has the turn already, and would wait for itself.
 					turn = 0
 				}
 			}
 		}
-		if len(ask) > 1 {
-			slices.SortFunc(ask, compare)
-			ask = slices.Compact(ask)
+		if len(missing) > 1 {
+			slices.SortFunc(missing, compareNames)
+			missing = slices.Compact(missing)
 		}
 	} else {
-		again = true
+		hasNew = true
 	}
-	for b.failed == nil && len(ask) > 0 {
-		some := ask[:min(len(ask), wire.MaxParts)]
-		ask = ask[len(some):]
+	for b.failed == nil && len(missing) > 0 {
+		chunk := missing[:min(len(missing), wire.MaxParts)]
+		missing = missing[len(chunk):]
 		if how&store.Values != 0 {
-			if err := b.reserveMemory(b.e.readHint(some)); err == budget.ErrBusy {
+			if err := b.reserveMemory(b.e.readHint(chunk)); err == budget.ErrBusy {
 				return err
 			}
 		}
-		records, err := b.fetch(some, how|turn)
+		records, err := b.fetch(chunk, how|turn)
 		if err != nil {
 			b.failed = err
 			break
 		}
-		if again { // a value that was left out is of the moment of its version
-			b.moments++
+		if hasNew { // a value that was left out is of the moment of its version
+			b.readCount++
 		}
 		for i := range records {
-			b.learn(b.entry(some[i]), &records[i], how&store.Values != 0)
+			b.recordRead(b.entry(chunk[i]), &records[i], how&store.Values != 0)
 		}
 	}
 	return b.failed
 }
 
-func compare(a, b store.Name) int {
+func compareNames(a, b store.Name) int {
 	switch {
 	case a.DB != b.DB:
 		return int(a.DB) - int(b.DB)
@@ -216,39 +216,39 @@ func compare(a, b store.Name) int {
 }
 
 // learn takes note of a record that was read.
-func (b *batch) learn(e *entry, r *wire.Record, value bool) {
+func (b *batch) recordRead(e *entry, r *wire.Record, value bool) {
 	if e.known && e.version != r.Version {
-		b.failed = errAgain
+		b.failed = errConflict
 		return
 	}
-	e.known, e.version, e.left = true, r.Version, r.Timeout
+	e.known, e.version, e.ttl = true, r.Version, r.Timeout
 	if r.Version == 0 {
-		e.now, e.whole = nil, true
+		e.current, e.hasValue = nil, true
 		return
 	}
 	n := len(r.Value)
-	if e.whole = value && !r.LeftOut; e.whole && n > 0 {
-		if b.dropped = ErrMuch; b.held+n <= maxHeld {
+	if e.hasValue = value && !r.LeftOut; e.hasValue && n > 0 {
+		if b.dropped = ErrMemoryLimit; b.readBytes+n <= maxReadBytes {
 			b.dropped = b.reserveMemory(n)
 		}
 		if b.dropped != nil {
-			r.Value, e.whole = nil, false
+			r.Value, e.hasValue = nil, false
 		} else {
-			b.held += n
+			b.readBytes += n
 		}
 	}
-	e.now = r
+	e.current = r
 }
 
 // empty deletes all records of a database.
 func (b *batch) empty(db uint8, t *Tx) {
 	t.undo = append(t.undo, entry{name: store.Name{DB: db}, changed: b.emptied[db]})
-	again := b.emptied[db]
+	wasEmptied := b.emptied[db]
 	b.emptied[db] = true
-	for _, e := range b.list {
-		if e.name.DB == db && !(again && e.changed && e.now == nil) {
+	for _, e := range b.entries {
+		if e.name.DB == db && !(wasEmptied && e.changed && e.current == nil) {
 			t.save(e)
-			e.now, e.changed, e.by = nil, true, t.w
+			e.current, e.changed, e.changedBy = nil, true, t.txn
 		}
 	}
 }
@@ -263,8 +263,8 @@ func (b *batch) restore(was *entry) {
 		return
 	}
 	b.emptied[was.name.DB] = was.changed
-	for _, e := range b.list { // those that were unknown before
-		if e.name.DB == was.name.DB && !was.changed && e.changed && e.by == nil {
+	for _, e := range b.entries { // those that were unknown before
+		if e.name.DB == was.name.DB && !was.changed && e.changed && e.changedBy == nil {
 			*e = entry{name: e.name}
 		}
 	}

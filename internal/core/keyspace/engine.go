@@ -19,17 +19,17 @@ var (
 	// ErrWatched says that a record of Work.Watched has another version. Nothing has changed.
 	ErrWatched = errors.New("a watched record has changed")
 	// ErrLarge says that a work changes more than a commit may have. Nothing has changed.
-	ErrLarge = errors.New("a transaction can change up to 1024 records, with 4 MiB, here")
-	// ErrMuch says that a work has asked for more values than there is memory for.
-	ErrMuch = errors.New("too many values at a time")
-	// ErrOld says that the store has only strings of database 0 as yet, which change one by one.
-	ErrOld = errors.New("a node or server of an older version can't do that yet")
+	ErrTooLarge = errors.New("a transaction can change up to 1024 records, with 4 MiB, here")
+	// ErrMemoryLimit says that a work has asked for more values than there is memory for.
+	ErrMemoryLimit = errors.New("too many values at a time")
+	// ErrNeedsUpgrade says that the store has only strings of database 0 as yet, which change one by one.
+	ErrNeedsUpgrade = errors.New("a node or server of an older version can't do that yet")
 	// ErrAbandoned means that Work.Abandoned returned true. Nothing has changed.
 	ErrAbandoned = errors.New("the client has disconnected")
 )
 
 // A Work is something to be done with records.
-type Work struct {
+type Txn struct {
 	Names  []store.Name // the records that Run begins with, which are read together
 	Brief  bool         // Run needs no values of these
 	Reads  []store.Name // others that Run reads and seldom changes: it takes no turns for these
@@ -57,16 +57,16 @@ type Work struct {
 
 // An Engine carries out works. Make one with [New]. Any number of goroutines may use it at once.
 type Engine struct {
-	store    store.Records
-	keyspace store.Keyspace // the same, if it is one
-	prompt   store.NonBlocking
-	async    store.AsyncStore
-	memory   bool // it answers everything from memory
-	log      *ratelog.Logger
-	pool     *budget.Pool
-	turns    *combiner.Turns[*Work]
-	seed     maphash.Seed
-	helpers  chan struct{}
+	store       store.Records
+	keyspace    store.Keyspace // the same, if it is one
+	nonBlocking store.NonBlocking
+	async       store.AsyncStore
+	inMemory    bool // it answers everything from memory
+	log         *ratelog.Logger
+	pool        *budget.Pool
+	combiner    *combiner.Combiner[*Txn]
+	seed        maphash.Seed
+	helpers     chan struct{}
 
 	sizes sizeHints
 
@@ -77,66 +77,66 @@ type Engine struct {
 // New returns an engine on a store. Works without a lease share a pool of memory bytes. Failures of the store go to
 // log.
 func New(s store.Records, memory int, log *ratelog.Logger) *Engine {
-	e := &Engine{store: s, log: log, pool: budget.NewPool(memory), turns: combiner.New[*Work](), seed: maphash.MakeSeed(),
+	e := &Engine{store: s, log: log, pool: budget.NewPool(memory), combiner: combiner.New[*Txn](), seed: maphash.MakeSeed(),
 		helpers: make(chan struct{}, maxHelpers)}
 	e.keyspace, _ = s.(store.Keyspace)
-	e.prompt, _ = s.(store.NonBlocking)
+	e.nonBlocking, _ = s.(store.NonBlocking)
 	e.async, _ = s.(store.AsyncStore)
-	e.memory = e.prompt != nil && e.prompt.NonBlocking(store.Load) && e.prompt.NonBlocking(store.Put) &&
-		e.prompt.NonBlocking(store.Erase)
+	e.inMemory = e.nonBlocking != nil && e.nonBlocking.NonBlocking(store.Load) && e.nonBlocking.NonBlocking(store.Put) &&
+		e.nonBlocking.NonBlocking(store.Erase)
 	return e
 }
 
 // InMemory tells whether the store answers everything from the memory of this process.
-func (e *Engine) InMemory() bool { return e.memory }
+func (e *Engine) InMemory() bool { return e.inMemory }
 
 // Do carries out a work. The error is that of Run, or one of this package, or one of the store: then nobody knows
 // whether the records have changed, unless it is [store.ErrFull] or [budget.ErrBusy].
-func (e *Engine) Do(ctx context.Context, w *Work) error {
-	if w.Memory == nil {
+func (e *Engine) Do(ctx context.Context, txn *Txn) error {
+	if txn.Memory == nil {
 		lease := e.pool.Lease()
-		w.Memory = &lease
+		txn.Memory = &lease
 		defer func() {
 			lease.Release()
-			w.Memory = nil
+			txn.Memory = nil
 		}()
 	}
 	for {
 		// The members of a group wait by themselves.
-		if err := e.try(ctx, w); err != budget.ErrBusy || w.group || w.Memory.Wait(ctx) != nil {
+		if err := e.try(ctx, txn); err != budget.ErrBusy || txn.group || txn.Memory.Wait(ctx) != nil {
 			return err
 		}
 	}
 }
 
 // try is Do without waiting for memory.
-func (e *Engine) try(ctx context.Context, w *Work) error {
-	w.ctx, w.err = ctx, nil
-	if !w.Writes || len(w.Names) == 0 && len(w.Watched) == 0 {
-		e.execute(func() []*Work { return []*Work{w} })
-		return w.err
+func (e *Engine) try(ctx context.Context, txn *Txn) error {
+	txn.ctx, txn.err = ctx, nil
+	if !txn.Writes || len(txn.Names) == 0 && len(txn.Watched) == 0 {
+		e.execute(func() []*Txn { return []*Txn{txn} })
+		return txn.err
 	}
-	things := make([]uint64, 0, 8)
-	for i := range w.Names {
-		things = append(things, e.hash(&w.Names[i]))
+	keyHashes := make([]uint64, 0, 8)
+	for i := range txn.Names {
+		keyHashes = append(keyHashes, e.hash(&txn.Names[i]))
 	}
-	for n := range w.Watched {
-		things = append(things, e.hash(&n))
+	for n := range txn.Watched {
+		keyHashes = append(keyHashes, e.hash(&n))
 	}
-	if !e.turns.Do(ctx, things, w, e.execute, (*Work).spoil) {
+	if !e.combiner.Do(ctx, keyHashes, txn, e.execute, (*Txn).failAfterPanic) {
 		return wire.Disconnected
 	}
-	return w.err
+	return txn.err
 }
 
 func (e *Engine) hash(n *store.Name) uint64 { return maphash.String(e.seed, n.Key) + uint64(n.DB) }
 
 // spoil ends a work that was carried out with one that has panicked.
-func (w *Work) spoil() { w.err = wire.Disconnected }
+func (txn *Txn) failAfterPanic() { txn.err = wire.Disconnected }
 
 const (
-	together   = 64   // requests of a work that are carried out at the same time
-	maxHelpers = 1024 // goroutines of all works that do so
+	maxParallelCalls = 64   // requests of a work that are carried out at the same time
+	maxHelpers       = 1024 // goroutines of all works that do so
 )
 
 // Each calls f with the numbers up to n. If the store is one that has to be waited for, several calls run at a time.
@@ -148,8 +148,8 @@ func (e *Engine) Each(n int, f func(i int)) {
 		}
 	}
 	var helpers sync.WaitGroup
-	if !e.memory {
-		for range min(n, together) - 1 {
+	if !e.inMemory {
+		for range min(n, maxParallelCalls) - 1 {
 			select {
 			case e.helpers <- struct{}{}:
 				helpers.Go(func() {

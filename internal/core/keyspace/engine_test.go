@@ -22,13 +22,13 @@ import (
 )
 
 // A counting store counts what it is asked, waits a little each time, and calls before ahead of each Read and Commit.
-type counting struct {
+type countingStore struct {
 	store.Keyspace
 	reads, commits atomic.Int64
 	before         func(commit bool)
 }
 
-func (c *counting) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
+func (c *countingStore) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
 	c.reads.Add(1)
 	if c.before != nil {
 		c.before(false)
@@ -37,7 +37,7 @@ func (c *counting) Read(ctx context.Context, names []store.Name, how store.How) 
 	return c.Keyspace.Read(ctx, names, how)
 }
 
-func (c *counting) Commit(ctx context.Context, parts []wire.Part) (uint64, error) {
+func (c *countingStore) Commit(ctx context.Context, parts []wire.Part) (uint64, error) {
 	c.commits.Add(1)
 	if c.before != nil {
 		c.before(true)
@@ -46,10 +46,10 @@ func (c *counting) Commit(ctx context.Context, parts []wire.Part) (uint64, error
 	return c.Keyspace.Commit(ctx, parts)
 }
 
-func newEngine(t *testing.T) (*keyspace.Engine, *counting) {
+func newEngine(t *testing.T) (*keyspace.Engine, *countingStore) {
 	m := store.NewMemory(0)
 	t.Cleanup(func() { m.Close() })
-	c := &counting{Keyspace: m}
+	c := &countingStore{Keyspace: m}
 	return keyspace.New(c, 64<<20, nil), c
 }
 
@@ -97,7 +97,7 @@ func add(tx *keyspace.Tx, n store.Name, delta int) error {
 
 // Nobody's change is lost, whatever keys the others change, and whoever else does so beside the engine. Many changes
 // share a commit.
-func TestTogether(t *testing.T) {
+func TestConcurrentUpdates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, s := newEngine(t)
 		other := keyspace.New(s, 64<<20, nil) // as on another node
@@ -108,7 +108,7 @@ func TestTogether(t *testing.T) {
 			group.Go(func() {
 				for range each {
 					from, to := name(strconv.Itoa(rng.IntN(3))), name("to"+strconv.Itoa(rng.IntN(3)))
-					err := e.Do(t.Context(), &keyspace.Work{Names: []store.Name{from, to}, Writes: true,
+					err := e.Do(t.Context(), &keyspace.Txn{Names: []store.Name{from, to}, Writes: true,
 						Run: func(tx *keyspace.Tx) error { return errors.Join(add(tx, from, -1), add(tx, to, 1)) }})
 					if err != nil {
 						t.Error(err)
@@ -118,7 +118,7 @@ func TestTogether(t *testing.T) {
 		}
 		group.Wait()
 		sum, left := 0, 0
-		testutil.OK(t, e.Do(t.Context(), &keyspace.Work{Run: func(tx *keyspace.Tx) error {
+		testutil.OK(t, e.Do(t.Context(), &keyspace.Txn{Run: func(tx *keyspace.Tx) error {
 			sum, left = 0, 0
 			for i := range 3 {
 				from, _ := get(tx, strconv.Itoa(i))
@@ -139,7 +139,7 @@ func TestTogether(t *testing.T) {
 }
 
 // What a work sees is of one moment, though it reads one record after the other.
-func TestOneMoment(t *testing.T) {
+func TestConsistentReads(t *testing.T) {
 	e, s := newEngine(t)
 	put(t, s.Keyspace, "a", "0")
 	put(t, s.Keyspace, "b", "0")
@@ -154,7 +154,7 @@ func TestOneMoment(t *testing.T) {
 	for _, writes := range []bool{false, true} {
 		i = 0
 		var seen string
-		err := e.Do(t.Context(), &keyspace.Work{Writes: writes, Run: func(tx *keyspace.Tx) error {
+		err := e.Do(t.Context(), &keyspace.Txn{Writes: writes, Run: func(tx *keyspace.Tx) error {
 			a, _ := get(tx, "a")
 			b, err := get(tx, "b")
 			if seen = a + b; err == nil && writes {
@@ -173,14 +173,14 @@ func TestUndo(t *testing.T) {
 	e, s := newEngine(t)
 	put(t, s, "a", "A")
 	odd := errors.New("odd")
-	err := e.Do(t.Context(), &keyspace.Work{Names: names("a b"), Writes: true, Run: func(tx *keyspace.Tx) error {
+	err := e.Do(t.Context(), &keyspace.Txn{Names: names("a b"), Writes: true, Run: func(tx *keyspace.Tx) error {
 		return errors.Join(tx.Put(name("a"), nil), tx.Put(name("b"), &wire.Record{}), odd)
 	}})
 	if !errors.Is(err, odd) {
 		t.Errorf("it failed with %v", err)
 	}
 	var in []string
-	testutil.OK(t, e.Do(t.Context(), &keyspace.Work{Names: names("a"), Writes: true, Run: func(tx *keyspace.Tx) error {
+	testutil.OK(t, e.Do(t.Context(), &keyspace.Txn{Names: names("a"), Writes: true, Run: func(tx *keyspace.Tx) error {
 		in = nil
 		see := func() {
 			a, _ := get(tx, "a")
@@ -214,27 +214,27 @@ func TestWatched(t *testing.T) {
 	testutil.OK(t, err)
 	watched := map[store.Name]uint64{name("a"): versions[0].Version, name("none"): 0}
 	ran := 0
-	w := &keyspace.Work{Watched: watched, Writes: true, Run: func(tx *keyspace.Tx) error {
+	txn := &keyspace.Txn{Watched: watched, Writes: true, Run: func(tx *keyspace.Tx) error {
 		ran++
 		return tx.Put(name("b"), &wire.Record{})
 	}}
-	testutil.OK(t, e.Do(t.Context(), w))
+	testutil.OK(t, e.Do(t.Context(), txn))
 	s.before = func(commit bool) {
 		if commit {
 			s.before = nil
 			put(t, s.Keyspace, "a", "other")
 		}
 	}
-	if err := e.Do(t.Context(), w); err != keyspace.ErrWatched || ran != 2 {
+	if err := e.Do(t.Context(), txn); err != keyspace.ErrWatched || ran != 2 {
 		t.Errorf("it ran %d times, and ended with %v", ran, err)
 	}
 }
 
 // More than fits into a commit is refused, unless it depends on nothing: clients send that only to save time.
-func TestTooMany(t *testing.T) {
+func TestOversizedCommit(t *testing.T) {
 	e, s := newEngine(t)
 	for _, reads := range []bool{false, true} {
-		err := e.Do(t.Context(), &keyspace.Work{Writes: true, Run: func(tx *keyspace.Tx) error {
+		err := e.Do(t.Context(), &keyspace.Txn{Writes: true, Run: func(tx *keyspace.Tx) error {
 			for i := range 2*wire.MaxParts + 1 {
 				n := store.Name{Key: strconv.FormatBool(reads) + strconv.Itoa(i)}
 				if err := tx.Put(n, &wire.Record{}); err != nil {
@@ -247,7 +247,7 @@ func TestTooMany(t *testing.T) {
 			}
 			return nil
 		}})
-		if reads && err != keyspace.ErrLarge || !reads && err != nil {
+		if reads && err != keyspace.ErrTooLarge || !reads && err != nil {
 			t.Errorf("with a condition %v: %v", reads, err)
 		}
 	}
@@ -264,13 +264,13 @@ func TestLargeValues(t *testing.T) {
 		put(t, s, strconv.Itoa(i), strings.Repeat("x", 1<<20))
 		keys += strconv.Itoa(i) + " "
 	}
-	size, much := 0, 0
-	testutil.OK(t, e.Do(t.Context(), &keyspace.Work{Names: names(keys), Run: func(tx *keyspace.Tx) error {
-		size, much = 0, 0
+	size, refused := 0, 0
+	testutil.OK(t, e.Do(t.Context(), &keyspace.Txn{Names: names(keys), Run: func(tx *keyspace.Tx) error {
+		size, refused = 0, 0
 		for _, n := range names(keys) {
 			r, err := tx.Get(n)
-			if errors.Is(err, keyspace.ErrMuch) {
-				much++
+			if errors.Is(err, keyspace.ErrMemoryLimit) {
+				refused++
 				continue
 			} else if err != nil {
 				return err
@@ -279,8 +279,8 @@ func TestLargeValues(t *testing.T) {
 		}
 		return nil
 	}}))
-	if size != 32<<20 || much != 8 {
-		t.Errorf("%d bytes were read, and %d values were too much", size, much)
+	if size != 32<<20 || refused != 8 {
+		t.Errorf("%d bytes were read, and %d values were too much", size, refused)
 	}
 }
 
@@ -305,7 +305,7 @@ func TestScanInTx(t *testing.T) {
 		}
 	}
 	var seen []string
-	testutil.OK(t, e.Do(t.Context(), &keyspace.Work{Writes: true, Run: func(tx *keyspace.Tx) error {
+	testutil.OK(t, e.Do(t.Context(), &keyspace.Txn{Writes: true, Run: func(tx *keyspace.Tx) error {
 		seen = []string{find(tx)}
 		tx.Put(name("a"), nil)
 		tx.Put(name("c"), &wire.Record{})
@@ -325,7 +325,7 @@ func TestScanInTx(t *testing.T) {
 }
 
 // A store of the first release has strings of database 0, and changes them one by one.
-func TestOldStore(t *testing.T) {
+func TestLegacyStore(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
 	e := keyspace.New(fronttest.Old(m), 64<<20, nil)
@@ -341,13 +341,13 @@ func TestOldStore(t *testing.T) {
 		}, nil},
 		{"two that depend on themselves", func(tx *keyspace.Tx) error {
 			return errors.Join(add(tx, a, 1), add(tx, b, 1))
-		}, keyspace.ErrOld},
-		{"another database", func(tx *keyspace.Tx) error { return add(tx, other, 1) }, keyspace.ErrOld},
+		}, keyspace.ErrNeedsUpgrade},
+		{"another database", func(tx *keyspace.Tx) error { return add(tx, other, 1) }, keyspace.ErrNeedsUpgrade},
 		{"another database, stored only", func(tx *keyspace.Tx) error { return tx.Put(other, &wire.Record{}) },
-			keyspace.ErrOld},
+			keyspace.ErrNeedsUpgrade},
 		{"a collection", func(tx *keyspace.Tx) error { return tx.Put(a, &wire.Record{Type: wire.TypeHash}) },
-			keyspace.ErrOld},
-		{"a scan", func(tx *keyspace.Tx) error { _, _, err := tx.Scan(0, 0, 1, ""); return err }, keyspace.ErrOld},
+			keyspace.ErrNeedsUpgrade},
+		{"a scan", func(tx *keyspace.Tx) error { _, _, err := tx.Scan(0, 0, 1, ""); return err }, keyspace.ErrNeedsUpgrade},
 		{"all deleted", func(tx *keyspace.Tx) error {
 			for db := range uint8(wire.Databases) {
 				tx.Empty(db)
@@ -355,7 +355,7 @@ func TestOldStore(t *testing.T) {
 			return nil
 		}, nil},
 	} {
-		if err := e.Do(t.Context(), &keyspace.Work{Writes: true, Run: c.run}); !errors.Is(err, c.want) {
+		if err := e.Do(t.Context(), &keyspace.Txn{Writes: true, Run: c.run}); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", c.name, err, c.want)
 		}
 	}
@@ -376,7 +376,7 @@ func TestPanic(t *testing.T) {
 						ended <- nil
 					}
 				}()
-				ended <- e.Do(t.Context(), &keyspace.Work{Names: names("a b"), Writes: true,
+				ended <- e.Do(t.Context(), &keyspace.Txn{Names: names("a b"), Writes: true,
 					Run: func(tx *keyspace.Tx) error {
 						if i%2 == 0 {
 							panic("in a work")

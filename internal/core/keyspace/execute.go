@@ -21,31 +21,31 @@ const (
 
 // execute runs a batch of works and returns how many it has finished, which is at least one. waiting returns the works
 // that may join the batch; a later call returns the same works followed by those that have arrived since.
-func (e *Engine) execute(waiting func() []*Work) int {
-	all := waiting()
-	b := &batch{e: e, retry: retrier{takeTurn: all[0].Writes && e.isContested(all)}}
+func (e *Engine) execute(waiting func() []*Txn) int {
+	txns := waiting()
+	b := &batch{e: e, retry: retrier{takeTurn: txns[0].Writes && e.isContested(txns)}}
 	defer b.free()
-	defer b.releaseReservation(all[0].ctx)
+	defer b.releaseReservation(txns[0].ctx)
 	for alone := false; ; b.free() {
-		b.ctx, b.shared = all[0].ctx, len(all) > 1 || all[0].group
-		b.begin(all)
-		early := len(all) // the works that arrived before the first read
+		b.ctx, b.shared = txns[0].ctx, len(txns) > 1 || txns[0].group
+		b.prefetch(txns)
+		early := len(txns) // the works that arrived before the first read
 		if !alone && b.failed == nil {
-			if all = waiting(); len(all) > early {
+			if txns = waiting(); len(txns) > early {
 				b.shared = true
-				b.begin(all)
+				b.prefetch(txns)
 			}
 		}
-		n, err := b.attempt(all, early)
+		n, err := b.attempt(txns, early)
 		switch {
 		case err == nil:
 			return n
-		case err == errAgain:
-		case len(all) > 1 && mayFitAlone(err):
-			alone, all = true, all[:1]
+		case err == errConflict:
+		case len(txns) > 1 && mayFitAlone(err):
+			alone, txns = true, txns[:1]
 		default:
-			for _, w := range all[:n] { // invariant 5
-				w.err = err
+			for _, txn := range txns[:n] { // invariant 5
+				txn.err = err
 			}
 			return n
 		}
@@ -55,67 +55,67 @@ func (e *Engine) execute(waiting func() []*Work) int {
 // mayFitAlone reports whether err refuses a batch as a whole, so that a part of the batch may still be accepted.
 // Nothing has changed after such an error.
 func mayFitAlone(err error) bool {
-	return errors.Is(err, ErrLarge) || errors.Is(err, ErrOld) || errors.Is(err, store.ErrFull)
+	return errors.Is(err, ErrTooLarge) || errors.Is(err, ErrNeedsUpgrade) || errors.Is(err, store.ErrFull)
 }
 
 // attempt runs the first n works of all and commits their changes. Works from index early on arrived after the batch
-// had started to read. The error is errAgain if the works have to run again.
-func (b *batch) attempt(all []*Work, early int) (n int, err error) {
-	ctx, cancel := sharedContext(all)
+// had started to read. The error is errConflict if the works have to run again.
+func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
+	ctx, cancel := sharedContext(txns)
 	defer cancel()
 	b.ctx, b.started = ctx, time.Now()
-	for n < len(all) && b.failed == nil && (n == 0 || !b.isFull()) {
-		b.last = n == len(all)-1
-		b.run(all[n])
+	for n < len(txns) && b.failed == nil && (n == 0 || !b.isFull()) {
+		b.last = n == len(txns)-1
+		b.run(txns[n])
 		n++
 	}
 	n = max(n, 1)
 	runTime := time.Since(b.started)
-	b.shared = n > 1 || all[0].group
+	b.shared = n > 1 || txns[0].group
 	b.late = n > early && !mutant.TrustOldReads
 	if err = b.failed; err == nil {
-		if slices.ContainsFunc(all[:n], func(w *Work) bool { return w.err == nil && w.isAbandoned() }) {
-			return n, errAgain // The next attempt leaves that work out.
+		if slices.ContainsFunc(txns[:n], func(txn *Txn) bool { return txn.err == nil && txn.isAbandoned() }) {
+			return n, errConflict // The next attempt leaves that work out.
 		}
 		err = b.commit()
 	}
 	switch {
-	case err != errAgain:
+	case err != errConflict:
 	case ctx.Err() != nil:
 		err = wire.Disconnected
 	default:
-		b.lostConflict(all[:n], runTime)
+		b.lostConflict(txns[:n], runTime)
 	}
 	return n, err
 }
 
 // isFull reports whether the batch should be committed before another work runs.
 func (b *batch) isFull() bool {
-	return b.made > maxBatchBytes || len(b.list) >= maxBatchRecords || time.Since(b.started) > maxBatchRunTime
+	return b.producedBytes > maxBatchBytes || len(b.entries) >= maxBatchRecords || time.Since(b.started) > maxBatchRunTime
 }
 
 // run runs w on the records as the earlier works of the batch have left them, and sets w.err. If w fails, its changes
 // are rolled back, but its reads stay in the read set.
-func (b *batch) run(w *Work) {
-	t := &Tx{b: b, w: w}
-	b.payer = w.Memory
-	if w.isAbandoned() {
-		w.err = ErrAbandoned
-	} else if w.err = t.watched(); w.err == nil {
-		w.err = w.Run(t)
+func (b *batch) run(txn *Txn) {
+	t := &Tx{b: b, txn: txn}
+	b.payer = txn.Memory
+	if txn.isAbandoned() {
+		txn.err = ErrAbandoned
+	} else if txn.err = t.checkWatched(); txn.err == nil {
+		txn.err = txn.Run(t)
 	}
-	if w.err != nil {
+	if txn.err != nil {
 		t.Undo(0)
 	}
 }
 
-func (w *Work) isAbandoned() bool { return w.Abandoned != nil && w.Abandoned() }
+func (txn *Txn) isAbandoned() bool { return txn.Abandoned != nil && txn.Abandoned() }
 
 // sharedContext returns a context that lasts until the contexts of all works have ended.
-func sharedContext(all []*Work) (context.Context, context.CancelFunc) {
-	contexts := make([]context.Context, len(all))
-	for i, w := range all {
-		contexts[i] = w.ctx
+func sharedContext(txns []*Txn) (context.Context, context.CancelFunc) {
+	contexts := make([]context.Context, len(txns))
+	for i, txn := range txns {
+		contexts[i] = txn.ctx
 	}
-	return combiner.Together(contexts)
+	return combiner.SharedContext(contexts)
 }

@@ -59,12 +59,12 @@ func stored(t *testing.T, s store.Keyspace, key string) string {
 
 // joinLate has a batch read the absent record k, then stores k, and only then submits late, which joins that batch. It
 // returns the result of late.
-func joinLate(t *testing.T, e *keyspace.Engine, s *hookedStore, late func() *keyspace.Work) error {
+func joinLate(t *testing.T, e *keyspace.Engine, s *hookedStore, late func() *keyspace.Txn) error {
 	respond := make(chan struct{})
 	s.afterRead = func() { <-respond }
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		if err := e.Do(t.Context(), &keyspace.Work{Names: names("k"), Writes: true, Run: func(tx *keyspace.Tx) error {
+		if err := e.Do(t.Context(), &keyspace.Txn{Names: names("k"), Writes: true, Run: func(tx *keyspace.Tx) error {
 			return nil
 		}}); err != nil {
 			t.Error(err)
@@ -73,9 +73,9 @@ func joinLate(t *testing.T, e *keyspace.Engine, s *hookedStore, late func() *key
 	synctest.Wait()
 	put(t, s.Keyspace, "k", "new")
 	var err error
-	w := late()
-	w.Names, w.Writes = names("k"), true
-	wg.Go(func() { err = e.Do(t.Context(), w) })
+	txn := late()
+	txn.Names, txn.Writes = names("k"), true
+	wg.Go(func() { err = e.Do(t.Context(), txn) })
 	synctest.Wait()
 	close(respond)
 	wg.Wait()
@@ -83,7 +83,7 @@ func joinLate(t *testing.T, e *keyspace.Engine, s *hookedStore, late func() *key
 }
 
 // A work that joins a batch after the batch has read still sees every write acknowledged before it arrived.
-func TestLateWorkSeesAcknowledgedWrite(t *testing.T) {
+func TestLateTxnSeesAcknowledgedWrite(t *testing.T) {
 	errMissing := errors.New("the work saw no record")
 	require := func(tx *keyspace.Tx) error {
 		r, err := tx.Get(name("k"))
@@ -111,14 +111,14 @@ func TestLateWorkSeesAcknowledgedWrite(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				e, s := newHookedEngine(t)
-				testutil.OK(t, joinLate(t, e, s, func() *keyspace.Work {
-					w := &keyspace.Work{Run: c.run}
+				testutil.OK(t, joinLate(t, e, s, func() *keyspace.Txn {
+					txn := &keyspace.Txn{Run: c.run}
 					if c.watches {
 						records, err := s.Keyspace.Read(t.Context(), names("k"), 0)
 						testutil.OK(t, err)
-						w.Watched = map[store.Name]uint64{name("k"): records[0].Version}
+						txn.Watched = map[store.Name]uint64{name("k"): records[0].Version}
 					}
-					return w
+					return txn
 				}))
 				if got := stored(t, s, "k"); got != c.want {
 					t.Errorf("k is %s, want %s", got, c.want)
@@ -138,7 +138,7 @@ func TestPartialCommitIsAnUnknownOutcome(t *testing.T) {
 		}
 		return nil
 	}
-	err := e.Do(t.Context(), &keyspace.Work{Writes: true, Run: func(tx *keyspace.Tx) (err error) {
+	err := e.Do(t.Context(), &keyspace.Txn{Writes: true, Run: func(tx *keyspace.Tx) (err error) {
 		for i := range 2 * wire.MaxParts {
 			err = errors.Join(err, tx.Put(name(strconv.Itoa(i)), &wire.Record{}))
 		}
@@ -152,17 +152,17 @@ func TestPartialCommitIsAnUnknownOutcome(t *testing.T) {
 // The engine uses transactions again as soon as the store knows them.
 func TestUnknownRequestIsNotCached(t *testing.T) {
 	e, s := newHookedEngine(t)
-	w := &keyspace.Work{Writes: true, Run: func(tx *keyspace.Tx) error { return add(tx, name("k"), 1) }}
+	txn := &keyspace.Txn{Writes: true, Run: func(tx *keyspace.Tx) error { return add(tx, name("k"), 1) }}
 	s.failCommit = func() error { return wire.UnknownRequest }
-	if err := e.Do(t.Context(), w); err != keyspace.ErrOld {
-		t.Fatalf("before the upgrade: got %v, want %v", err, keyspace.ErrOld)
+	if err := e.Do(t.Context(), txn); err != keyspace.ErrNeedsUpgrade {
+		t.Fatalf("before the upgrade: got %v, want %v", err, keyspace.ErrNeedsUpgrade)
 	}
 	s.failCommit = nil
-	testutil.OK(t, e.Do(t.Context(), w))
+	testutil.OK(t, e.Do(t.Context(), txn))
 }
 
 // Slow works finish beside a writer that changes their record more often than they can run, and the writer resumes.
-func TestSlowWorkDoesNotStarve(t *testing.T) {
+func TestSlowTxnDoesNotStarve(t *testing.T) {
 	for _, writes := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			e, s := newHookedEngine(t)
@@ -179,7 +179,7 @@ func TestSlowWorkDoesNotStarve(t *testing.T) {
 			for range 3 {
 				ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 				defer cancel()
-				testutil.OK(t, e.Do(ctx, &keyspace.Work{Writes: writes, Run: func(tx *keyspace.Tx) error {
+				testutil.OK(t, e.Do(ctx, &keyspace.Txn{Writes: writes, Run: func(tx *keyspace.Tx) error {
 					_, first := get(tx, "hot")
 					time.Sleep(500 * time.Millisecond)
 					if _, second := get(tx, "other"); !writes || first != nil {
@@ -205,12 +205,12 @@ func (s slowClear) Clear(ctx context.Context) error {
 }
 
 // On a store without transactions, a flush does not delete what its own work stores afterwards.
-func TestOldStoreFlushesBeforeItStores(t *testing.T) {
+func TestLegacyStoreFlushesBeforeItStores(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := store.NewMemory(0)
 		defer m.Close()
 		e := keyspace.New(slowClear{m}, 64<<20, nil)
-		testutil.OK(t, e.Do(t.Context(), &keyspace.Work{Writes: true, Run: func(tx *keyspace.Tx) error {
+		testutil.OK(t, e.Do(t.Context(), &keyspace.Txn{Writes: true, Run: func(tx *keyspace.Tx) error {
 			tx.Empty(0)
 			return tx.Put(store.Name{Key: "k"}, &wire.Record{})
 		}}))

@@ -39,23 +39,23 @@ func (t *Tx) Scan(db uint8, cursor uint64, count int, prefix string) (found []st
 	if err != nil || keySet.version == 0 {
 		return found, next, err
 	}
-	if keySet.needed {
+	if keySet.inReadSet {
 		// A read-only batch with a single record in its read set is not validated at the end, so check here that this
 		// step agrees with the earlier ones.
 		records, err := b.readStored([]store.Name{keySet.name})
 		if err != nil {
 			return nil, 0, err
 		}
-		b.learn(keySet, &records[0], false)
+		b.recordRead(keySet, &records[0], false)
 	}
-	keySet.needed = true
+	keySet.inReadSet = true
 	return found, next, b.failed
 }
 
 // ScanAlone is Scan for a work that does nothing but scan. Each step is atomic, but different steps may see different
 // sets of keys. In return, concurrent writes never make the work run again, unless it shares its batch.
 func (t *Tx) ScanAlone(db uint8, cursor uint64, count int, prefix string) ([]store.Found, uint64, error) {
-	if len(t.b.list) > 0 || slices.Contains(t.b.emptied[:], true) {
+	if len(t.b.entries) > 0 || slices.Contains(t.b.emptied[:], true) {
 		return t.Scan(db, cursor, count, prefix)
 	}
 	return t.b.scan(db, cursor, count, prefix)
@@ -65,7 +65,7 @@ func (t *Tx) ScanAlone(db uint8, cursor uint64, count int, prefix string) ([]sto
 func (b *batch) scan(db uint8, cursor uint64, count int, prefix string) (found []store.Found, next uint64, err error) {
 	if b.failed == nil && !b.emptied[db] {
 		found, next, b.failed = b.e.scan(b.ctx, db, cursor, count, prefix)
-		b.moments++
+		b.readCount++
 	}
 	if b.failed != nil {
 		return nil, 0, b.failed
@@ -78,14 +78,14 @@ func (b *batch) scan(db uint8, cursor uint64, count int, prefix string) (found [
 		}
 		return stored[e]
 	})
-	for _, e := range b.list {
-		if e.name.DB != db || !e.changed || e.now == nil || !strings.HasPrefix(e.name.Key, prefix) {
+	for _, e := range b.entries {
+		if e.name.DB != db || !e.changed || e.current == nil || !strings.HasPrefix(e.name.Key, prefix) {
 			continue
 		}
 		// A new key belongs to the step that will return it once it is committed: the client may continue the scan
 		// after the commit.
 		if at := scanorder.Position(e.name.Key); stored[e] || at >= cursor && (at < next || next == 0) {
-			found = append(found, store.Found{Key: e.name.Key, Type: e.now.Type})
+			found = append(found, store.Found{Key: e.name.Key, Type: e.current.Type})
 		}
 	}
 	return slices.DeleteFunc(found, func(f store.Found) bool { return store.IsOwn([]byte(f.Key)) }), next, nil
@@ -100,10 +100,10 @@ func (t *Tx) Size(db uint8, hidden store.Name) (uint64, error) {
 	if hidden.DB == db {
 		names = append(names, hidden)
 	}
-	for _, e := range b.list {
+	for _, e := range b.entries {
 		if e.name.DB == db && e.changed && e.name != hidden {
 			names = append(names, e.name)
-			if e.now != nil {
+			if e.current != nil {
 				size++
 			}
 		}
@@ -126,8 +126,8 @@ func (t *Tx) Size(db uint8, hidden store.Name) (uint64, error) {
 	}
 	if !mutant.NoPhantomCheck {
 		keySet := b.entry(names[0])
-		b.learn(keySet, &records[0], false)
-		keySet.needed = true
+		b.recordRead(keySet, &records[0], false)
+		keySet.inReadSet = true
 	}
 	return uint64(max(size+int64(records[0].Flags), 0)), b.failed
 }
@@ -146,13 +146,13 @@ func (t *Tx) Count() ([wire.Databases]store.Count, error) {
 		}
 	}
 	var replaced []store.Name
-	for _, e := range b.list {
+	for _, e := range b.entries {
 		if e.changed && !b.emptied[e.name.DB] {
 			replaced = append(replaced, e.name)
 		}
-		if c := &all[e.name.DB]; e.changed && e.now != nil {
+		if c := &all[e.name.DB]; e.changed && e.current != nil {
 			c.Records++
-			if e.now.Timeout != 0 {
+			if e.current.Timeout != 0 {
 				c.Expiring++
 			}
 		}
@@ -169,12 +169,12 @@ func (t *Tx) Count() ([wire.Databases]store.Count, error) {
 	return all, err
 }
 
-// countStored returns the store's counts. ErrOld does not fail the batch, because INFO continues without the counts.
+// countStored returns the store's counts. ErrNeedsUpgrade does not fail the batch, because INFO continues without the counts.
 func (b *batch) countStored() (all [wire.Databases]store.Count, err error) {
 	if b.failed != nil {
 		return all, b.failed
 	}
-	if all, err = b.e.count(b.ctx); !errors.Is(err, ErrOld) {
+	if all, err = b.e.count(b.ctx); !errors.Is(err, ErrNeedsUpgrade) {
 		b.failed = err
 	}
 	return all, err
@@ -188,15 +188,15 @@ func (b *batch) readStored(names []store.Name) (all []wire.Record, err error) {
 			break
 		}
 		records, err := b.fetch(chunk, 0)
-		if errors.Is(err, ErrOld) && chunk[0].DB != 0 { // a store of the first release has only database 0
+		if errors.Is(err, ErrNeedsUpgrade) && chunk[0].DB != 0 { // a store of the first release has only database 0
 			records, err = make([]wire.Record, len(chunk)), nil
 		}
 		all, b.failed = append(all, records...), err
-		b.moments++
+		b.readCount++
 	}
 	return all, b.failed
 }
 
 // Atomic reports whether the store can commit changes to several records atomically, as far as the reads so far have
 // shown. A store of the first release cannot.
-func (t *Tx) Atomic() bool { return !t.b.oldStore }
+func (t *Tx) Atomic() bool { return !t.b.legacyStore }

@@ -10,8 +10,8 @@ import (
 // that finds none is rolled back, and waits in Engine.Do.
 
 const (
-	// maxHeld is the most bytes of values that one batch may read.
-	maxHeld = 32 << 20
+	// maxReadBytes is the most bytes of values that one batch may read.
+	maxReadBytes = 32 << 20
 	// maxWritten is the most bytes of values that a batch with conditions may have written. It exceeds the size of a
 	// commit, because a transaction may store intermediate results and delete them again.
 	maxWritten = 8 * wire.MaxChange
@@ -31,9 +31,9 @@ type charge struct {
 }
 
 // reserveMemory makes sure that the batch's memory is paid for, with extra bytes that it is about to allocate. The
-// error is [budget.ErrBusy] or ErrMuch.
+// error is [budget.ErrBusy] or ErrMemoryLimit.
 func (b *batch) reserveMemory(extra int) error {
-	need := b.held + b.overhead + b.written + commitCopies*min(b.written, wire.MaxChange) + extra
+	need := b.readBytes + b.overhead + b.written + commitCopies*min(b.written, wire.MaxChange) + extra
 	size := need - budget.Allowance - b.charged // Small works may share a batch without paying for each other.
 	if size <= 0 {
 		return nil
@@ -41,7 +41,7 @@ func (b *batch) reserveMemory(extra int) error {
 	switch err := b.payer.Grow(size); err {
 	case nil:
 	case budget.ErrTooLarge:
-		return ErrMuch
+		return ErrMemoryLimit
 	default:
 		return err
 	}
@@ -63,8 +63,8 @@ func (b *batch) free() {
 
 // writtenSize returns the size of the value that a work has stored in e.
 func (e *entry) writtenSize() int {
-	if !e.changed || e.now == nil {
+	if !e.changed || e.current == nil {
 		return 0
 	}
-	return len(e.now.Value)
+	return len(e.current.Value)
 }

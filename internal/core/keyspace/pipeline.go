@@ -23,29 +23,29 @@ const Queue uint64 = 0
 // maxGroup limits both the commands of a group and the records that they name.
 const maxGroup = 256
 
-// groupWork returns the job's work, or nil if the job cannot be part of a group.
-func (j *job[T, O]) groupWork() *Work {
-	if j.work == nil && !j.alone {
-		j.work = O(&j.order).Work()
-		j.alone = j.work == nil
+// groupTxn returns the job's work, or nil if the job cannot be part of a group.
+func (j *job[T, O]) groupTxn() *Txn {
+	if j.txn == nil && !j.alone {
+		j.txn = O(&j.cmd).Txn()
+		j.alone = j.txn == nil
 	}
 	if j.alone {
 		return nil
 	}
-	return j.work
+	return j.txn
 }
 
 // Join implements [serve.Joiner]. No group forms while memory for responses is short, because a read that precedes a
 // write in its group cannot wait for room.
 func (j *job[T, O]) Join(request serve.Request) bool {
 	next, ok := request.(*job[T, O])
-	if !ok || !j.Leads || j.Crowded() || j.groupWork() == nil || next.groupWork() == nil {
+	if !ok || !j.Leads || j.Crowded() || j.groupTxn() == nil || next.groupTxn() == nil {
 		return false
 	}
 	if j.group == nil {
-		j.group, j.names = []*job[T, O]{j}, len(j.work.Names)
+		j.group, j.names = []*job[T, O]{j}, len(j.txn.Names)
 	}
-	if j.names += len(next.work.Names); j.names > maxGroup || len(j.group) == maxGroup {
+	if j.names += len(next.txn.Names); j.names > maxGroup || len(j.group) == maxGroup {
 		return false
 	}
 	j.group = append(j.group, next)
@@ -72,7 +72,7 @@ func (j *job[T, O]) doGroup(ctx context.Context) bool {
 	}
 	jobs[max(n, 1)-1].Split()
 	for _, unfinished := range jobs[n:] {
-		O(&unfinished.order).Free() // It may have run in an attempt that was discarded.
+		O(&unfinished.cmd).Free() // It may have run in an attempt that was discarded.
 	}
 	finishGroup(jobs[:n], err)
 	return n > 0
@@ -82,29 +82,29 @@ func (j *job[T, O]) doGroup(ctx context.Context) bool {
 // are large, and before a work for which there is no memory. Each run sets *n to the number of works that it completed.
 func combine[T any, O interface {
 	*T
-	Order
-}](jobs []*job[T, O], n *int) *Work {
-	whole := &Work{group: true, Brief: true, Memory: jobs[0].work.Memory}
+	Command
+}](jobs []*job[T, O], n *int) *Txn {
+	whole := &Txn{group: true, Brief: true, Memory: jobs[0].txn.Memory}
 	for _, j := range jobs {
-		if j.work.Writes {
-			whole.Names = append(whole.Names, j.work.Names...)
+		if j.txn.Writes {
+			whole.Names = append(whole.Names, j.txn.Names...)
 		} else {
-			whole.Reads = append(whole.Reads, j.work.Names...)
+			whole.Reads = append(whole.Reads, j.txn.Names...)
 		}
-		whole.Reads = append(whole.Reads, j.work.Reads...)
-		whole.Writes = whole.Writes || j.work.Writes
-		whole.Brief = whole.Brief && j.work.Brief
+		whole.Reads = append(whole.Reads, j.txn.Reads...)
+		whole.Writes = whole.Writes || j.txn.Writes
+		whole.Brief = whole.Brief && j.txn.Brief
 	}
 	whole.Run = func(tx *Tx) error {
 		b, responses := tx.b, 0
 		b.last = false // Later works see the values that these works store.
 		*n = 0
 		for _, j := range jobs {
-			if b.run(j.work); b.failed != nil || errors.Is(j.work.err, ErrMuch) || j.work.err == budget.ErrBusy {
+			if b.run(j.txn); b.failed != nil || errors.Is(j.txn.err, ErrMemoryLimit) || j.txn.err == budget.ErrBusy {
 				break
 			}
 			*n++
-			if responses += O(&j.order).Size(); responses > maxBatchBytes || b.isFull() {
+			if responses += O(&j.cmd).Size(); responses > maxBatchBytes || b.isFull() {
 				break
 			}
 		}
@@ -116,7 +116,7 @@ func combine[T any, O interface {
 // hasRoom is [serve.Call.HasRoom] for the responses of jobs, which have size bytes together.
 func hasRoom[T any, O interface {
 	*T
-	Order
+	Command
 }](jobs []*job[T, O], size int) bool {
 	jobs[0].prepay()
 	return jobs[0].HasRoom(size)
@@ -125,21 +125,21 @@ func hasRoom[T any, O interface {
 // finishGroup hands out the results of jobs, which were executed together. err is the error of their commit.
 func finishGroup[T any, O interface {
 	*T
-	Order
+	Command
 }](jobs []*job[T, O], err error) {
 	writes, responses := false, 0
 	for _, j := range jobs {
-		o := O(&j.order)
-		o.Worked(cmp.Or(err, j.work.err))
-		writes, responses = writes || o.Writes(), responses+o.Size()
+		cmd := O(&j.cmd)
+		cmd.OnTxnDone(cmp.Or(err, j.txn.err))
+		writes, responses = writes || cmd.Writes(), responses+cmd.Size()
 	}
 	// Without room for the responses the jobs are executed again later, which is safe only if none of them writes.
-	again := len(jobs) > 0 && !writes && err == nil && !hasRoom(jobs, responses)
+	deferred := len(jobs) > 0 && !writes && err == nil && !hasRoom(jobs, responses)
 	for _, j := range jobs {
-		if !again {
+		if !deferred {
 			j.prepay()
 			j.finish()
 		}
-		O(&j.order).Free()
+		O(&j.cmd).Free()
 	}
 }

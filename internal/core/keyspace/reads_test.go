@@ -19,7 +19,7 @@ func TestReads(t *testing.T) {
 	put(t, s, "b", "shared")
 	put(t, s, "c", "old")
 	change := func(key string, during func()) error {
-		return e.Do(t.Context(), &keyspace.Work{Names: []store.Name{name(key)}, Reads: []store.Name{name("b")},
+		return e.Do(t.Context(), &keyspace.Txn{Names: []store.Name{name(key)}, Reads: []store.Name{name("b")},
 			Writes: true, Run: func(tx *keyspace.Tx) error {
 				for _, key := range []string{key, "b"} {
 					if r, err := tx.Get(name(key)); err != nil || r == nil {
@@ -39,27 +39,27 @@ func TestReads(t *testing.T) {
 }
 
 // A turned store notes for which records a turn was asked, and which Read was without one.
-type turned struct {
-	*counting
-	asked []store.How
+type recordingStore struct {
+	*countingStore
+	modes []store.How
 }
 
-func (s *turned) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
-	s.asked = append(s.asked, how)
-	return s.counting.Read(ctx, names, how)
+func (s *recordingStore) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
+	s.modes = append(s.modes, how)
+	return s.countingStore.Read(ctx, names, how)
 }
 
 // Who has the turn to change a record does not ask for another one to read its value: that would begin when this one is
 // over, and somebody else's may come between them.
-func TestOneTurn(t *testing.T) { synctest.Test(t, testOneTurn) }
+func TestTurnIsRequestedOnce(t *testing.T) { synctest.Test(t, testTurnIsRequestedOnce) }
 
-func testOneTurn(t *testing.T) {
+func testTurnIsRequestedOnce(t *testing.T) {
 	_, c := newEngine(t)
-	s := &turned{counting: c}
+	s := &recordingStore{countingStore: c}
 	e := keyspace.New(s, 64<<20, nil)
 	put(t, c, "a", "1")
 	quicker := true // another node, once
-	testutil.OK(t, e.Do(t.Context(), &keyspace.Work{Names: names("a"), Writes: true, Brief: true,
+	testutil.OK(t, e.Do(t.Context(), &keyspace.Txn{Names: names("a"), Writes: true, Brief: true,
 		Run: func(tx *keyspace.Tx) error {
 			if _, err := tx.Get(name("a")); err != nil {
 				return err
@@ -70,7 +70,7 @@ func testOneTurn(t *testing.T) {
 			}
 			return tx.Put(name("a"), &wire.Record{Value: []byte("3")})
 		}}))
-	if want := []store.How{0, store.Values, store.ToChange, store.Values}; !slices.Equal(s.asked, want) {
-		t.Errorf("reads %v, want %v", s.asked, want)
+	if want := []store.How{0, store.Values, store.ToChange, store.Values}; !slices.Equal(s.modes, want) {
+		t.Errorf("reads %v, want %v", s.modes, want)
 	}
 }

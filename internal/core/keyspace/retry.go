@@ -41,9 +41,9 @@ type retrier struct {
 }
 
 // lostConflict prepares the next attempt after works, which ran for runTime, have lost a conflict.
-func (b *batch) lostConflict(works []*Work, runTime time.Duration) {
+func (b *batch) lostConflict(txns []*Txn, runTime time.Duration) {
 	r := &b.retry
-	b.e.markContested(works)
+	b.e.markContested(txns)
 	r.conflicts++
 	if r.conflicts >= maxConflicts || runTime > slowRun {
 		b.reserve(runTime)
@@ -62,7 +62,7 @@ func (b *batch) reserve(runTime time.Duration) {
 		r.names = make(map[store.Name]struct{})
 	}
 	before := len(r.names)
-	for _, e := range b.list {
+	for _, e := range b.entries {
 		if e.known && len(r.names) < wire.MaxParts-1 { // The marker takes one name of the request.
 			r.names[e.name] = struct{}{}
 		}
@@ -106,11 +106,11 @@ func (b *batch) releaseReservation(ctx context.Context) {
 }
 
 // isContested reports whether a record of the works has had a conflict within contestedTime.
-func (e *Engine) isContested(all []*Work) bool {
+func (e *Engine) isContested(txns []*Txn) bool {
 	now := int64(0)
-	for _, w := range all {
-		for i := range w.Names {
-			if until := e.contested[e.hash(&w.Names[i])%uint64(len(e.contested))].Load(); until != 0 {
+	for _, txn := range txns {
+		for i := range txn.Names {
+			if until := e.contested[e.hash(&txn.Names[i])%uint64(len(e.contested))].Load(); until != 0 {
 				if now == 0 {
 					now = time.Now().UnixNano()
 				}
@@ -124,11 +124,11 @@ func (e *Engine) isContested(all []*Work) bool {
 }
 
 // markContested records that the works have lost a conflict.
-func (e *Engine) markContested(all []*Work) {
+func (e *Engine) markContested(txns []*Txn) {
 	until := time.Now().Add(contestedTime).UnixNano()
-	for _, w := range all {
-		for i := range w.Names {
-			e.contested[e.hash(&w.Names[i])%uint64(len(e.contested))].Store(until)
+	for _, txn := range txns {
+		for i := range txn.Names {
+			e.contested[e.hash(&txn.Names[i])%uint64(len(e.contested))].Store(until)
 		}
 	}
 }

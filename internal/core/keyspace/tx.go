@@ -13,7 +13,7 @@ import (
 // use a Tx at a time.
 type Tx struct {
 	b     *batch
-	w     *Work
+	txn   *Txn
 	undo  []entry // as they were before the changes of this Tx
 	marks []int   // places in undo to which Undo may still return
 }
@@ -57,14 +57,14 @@ func (t *Tx) Put(n store.Name, r *wire.Record) error {
 		if !t.b.last { // other works see the value, for longer than this one may have it
 			next.Value = bytes.Clone(r.Value)
 		}
-		next.Version = unseen()
-		t.b.made += len(r.Value)
+		next.Version = provisionalVersion()
+		t.b.producedBytes += len(r.Value)
 		r = &next
 	}
 	e := t.b.entry(n)
 	t.save(e)
 	e.saved = len(t.undo)
-	e.now, e.changed, e.whole, e.by = r, true, true, t.w
+	e.current, e.changed, e.hasValue, e.changedBy = r, true, true, t.txn
 	return nil
 }
 
@@ -72,15 +72,15 @@ func (t *Tx) Put(n store.Name, r *wire.Record) error {
 func (t *Tx) reserveWrite(size int) error {
 	b := t.b
 	if b.written+size > maxWritten && b.conditional {
-		return ErrLarge
+		return ErrTooLarge
 	}
 	b.written += size
 	err := b.reserveMemory(entryCost + undoCost)
 	if err != nil {
 		b.written -= size
 	}
-	if err == ErrMuch {
-		return ErrLarge
+	if err == ErrMemoryLimit {
+		return ErrTooLarge
 	}
 	return err
 }
@@ -90,7 +90,7 @@ func (t *Tx) Empty(db uint8) { t.b.empty(db, t) }
 
 // save keeps an entry as it is, for Undo.
 func (t *Tx) save(e *entry) {
-	if e.by != t.w {
+	if e.changedBy != t.txn {
 		e.saved = 0 // by another Tx
 	}
 	t.undo = append(t.undo, *e)
@@ -115,7 +115,7 @@ func (t *Tx) Keep() {
 	for i := mark; i < len(t.undo); i++ {
 		if was := &t.undo[i]; was.saved > from { // Undo would replace this value by an earlier one.
 			t.b.written -= was.writtenSize()
-			was.now = nil
+			was.current = nil
 		}
 	}
 	for n := len(t.undo) - 1; n >= 0 && t.undo[n].saved > from; n-- {
@@ -138,8 +138,8 @@ func (t *Tx) Undo(mark int) {
 }
 
 // watched tells whether the records that are watched have the versions that they must have.
-func (t *Tx) watched() error {
-	for n, version := range t.w.Watched {
+func (t *Tx) checkWatched() error {
+	for n, version := range t.txn.Watched {
 		r, err := t.Look(n)
 		if err != nil {
 			return err

@@ -17,7 +17,7 @@ func TestMarks(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		e, _ := newEngine(t)
-		err := e.Do(t.Context(), &keyspace.Work{Writes: true, Run: func(tx *keyspace.Tx) error {
+		err := e.Do(t.Context(), &keyspace.Txn{Writes: true, Run: func(tx *keyspace.Tx) error {
 			now := make(map[string]string)
 			var marks []int
 			var then []map[string]string // what there was at the marks
@@ -64,7 +64,7 @@ func TestMarks(t *testing.T) {
 // not keep what the record was in between.
 func TestManyChanges(t *testing.T) {
 	e, _ := newEngine(t)
-	testutil.OK(t, e.Do(t.Context(), &keyspace.Work{Writes: true, Run: func(tx *keyspace.Tx) error {
+	testutil.OK(t, e.Do(t.Context(), &keyspace.Txn{Writes: true, Run: func(tx *keyspace.Tx) error {
 		tx.Mark()
 		for range 2000 {
 			tx.Mark()

@@ -17,7 +17,7 @@ import (
 type Keyspace func(ctx context.Context, op wire.Op, message []byte) (answer []byte, err error)
 
 // Read implements [store.Keyspace].
-func (ask Keyspace) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
+func (k Keyspace) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
 	if len(names) > wire.MaxParts {
 		return nil, wire.DataRange
 	}
@@ -31,11 +31,11 @@ func (ask Keyspace) Read(ctx context.Context, names []store.Name, how store.How)
 	if len(names) == 0 {
 		return nil, nil
 	}
-	message := append(begin(size), byte(how))
+	message := append(newMessage(size), byte(how))
 	for i := range names {
 		message = wire.AppendName(message, names[i].DB, names[i].Key)
 	}
-	b, err := ask(ctx, wire.OpRead, message)
+	b, err := k(ctx, wire.OpRead, message)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +49,7 @@ func (ask Keyspace) Read(ctx context.Context, names []store.Name, how store.How)
 }
 
 // Commit implements [store.Keyspace].
-func (ask Keyspace) Commit(ctx context.Context, parts []wire.Part) (version uint64, err error) {
+func (k Keyspace) Commit(ctx context.Context, parts []wire.Part) (version uint64, err error) {
 	size := 0
 	for i := range parts {
 		if err := parts[i].Check(); err != nil {
@@ -57,14 +57,14 @@ func (ask Keyspace) Commit(ctx context.Context, parts []wire.Part) (version uint
 		}
 		size += wire.StateOverhead + len(parts[i].Value)
 	}
-	message := begin(size)
+	message := newMessage(size)
 	for i := range parts {
 		message = wire.AppendPart(message, &parts[i])
 	}
 	if len(parts) == 0 || len(parts) > wire.MaxParts || len(message)-wire.OnceOverhead > wire.MaxLaterPayload {
 		return 0, wire.DataRange
 	}
-	b, err := ask(ctx, wire.OpChange, message)
+	b, err := k(ctx, wire.OpChange, message)
 	switch {
 	case err == wire.Full:
 		return 0, store.ErrFull
@@ -77,13 +77,13 @@ func (ask Keyspace) Commit(ctx context.Context, parts []wire.Part) (version uint
 }
 
 // Scan implements [store.Keyspace].
-func (ask Keyspace) Scan(ctx context.Context, db uint8, cursor uint64, count int, prefix []byte) (found []store.Found,
+func (k Keyspace) Scan(ctx context.Context, db uint8, cursor uint64, count int, prefix []byte) (found []store.Found,
 	next uint64, err error) {
 	if db >= wire.Databases || len(prefix) > wire.MaxKey {
 		return nil, 0, wire.IDRange
 	}
-	most := uint32(min(max(count, 0), math.MaxInt32))
-	b, err := ask(ctx, wire.OpScan, wire.AppendScan(begin(16+len(prefix)), db, cursor, most, prefix))
+	maxKeys := uint32(min(max(count, 0), math.MaxInt32))
+	b, err := k(ctx, wire.OpScan, wire.AppendScan(newMessage(16+len(prefix)), db, cursor, maxKeys, prefix))
 	if err != nil {
 		return nil, 0, err
 	}
@@ -101,8 +101,8 @@ func (ask Keyspace) Scan(ctx context.Context, db uint8, cursor uint64, count int
 }
 
 // Count implements [store.Keyspace].
-func (ask Keyspace) Count(ctx context.Context) (all [wire.Databases]store.Count, err error) {
-	b, err := ask(ctx, wire.OpCount, begin(0))
+func (k Keyspace) Count(ctx context.Context) (all [wire.Databases]store.Count, err error) {
+	b, err := k(ctx, wire.OpCount, newMessage(0))
 	if err != nil {
 		return all, err
 	}
@@ -119,4 +119,4 @@ func (ask Keyspace) Count(ctx context.Context) (all [wire.Databases]store.Count,
 }
 
 // begin makes a message for a payload of so many bytes.
-func begin(size int) []byte { return make([]byte, wire.OnceOverhead, wire.OnceOverhead+size) }
+func newMessage(size int) []byte { return make([]byte, wire.OnceOverhead, wire.OnceOverhead+size) }

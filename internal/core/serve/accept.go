@@ -13,16 +13,16 @@ import (
 // An acceptor accepts connections. The worker that has accepted a connection serves it, and another worker accepts the
 // next: a request that arrives with its connection need not wait for a worker to wake.
 type acceptor struct {
-	s     *Server
-	l     net.Listener
-	ended chan<- error // why no more are accepted
+	s      *Server
+	l      net.Listener
+	result chan<- error // why no more are accepted
 }
 
 func (a *acceptor) run() {
 	for {
-		nc, err := Accept(a.l, a.s.stopped, a.s.tooMany)
+		nc, err := Accept(a.l, a.s.stopped, a.s.overloadLog)
 		if nc == nil {
-			a.ended <- err
+			a.result <- err
 			return
 		}
 		if c := a.s.newConn(nc, a.s.cfg.Open); c != nil {
@@ -44,10 +44,10 @@ func Accept(l net.Listener, stopped <-chan struct{}, log *ratelog.Logger) (net.C
 			return nc, nil
 		case isClosed(stopped), errors.Is(err, io.EOF):
 			return nil, nil
-		case !passing(err):
+		case !isTemporary(err):
 			return nil, err
 		}
-		pause = longer(pause, l, err, log)
+		pause = nextBackoff(pause, l, err, log)
 		select {
 		case <-time.After(pause):
 		case <-stopped:
@@ -65,13 +65,13 @@ func isClosed(c <-chan struct{}) bool {
 }
 
 // longer logs an error of Accept that may pass. It returns the pause to make, given the pause before.
-func longer(pause time.Duration, l net.Listener, err error, log *ratelog.Logger) time.Duration {
+func nextBackoff(pause time.Duration, l net.Listener, err error, log *ratelog.Logger) time.Duration {
 	log.Warn("cannot accept a connection", "listener", l.Addr().String(), "error", err)
 	return min(max(2*pause, 5*time.Millisecond), time.Second)
 }
 
 // passing tells whether an error of Accept may be gone the next time.
-func passing(err error) bool {
+func isTemporary(err error) bool {
 	var errno syscall.Errno
 	return errors.As(err, &errno) && (errno.Temporary() || errno == syscall.ENOBUFS || errno == syscall.ENOMEM)
 }

@@ -11,27 +11,27 @@ type Announcer interface {
 // Announce tells the clients that have asked for it that the server is about to stop. It returns when they have closed
 // their connections, or ctx is done. Requests are served as before: Shutdown is the next step.
 func (s *Server) Announce(ctx context.Context) {
-	told := make(map[*Conn]Answer)
+	announcements := make(map[*Conn]Answer)
 	s.mu.Lock()
 	for c := range s.conns {
 		if a, ok := c.session.(Announcer); ok {
 			if answer := a.Announcement(); answer != nil {
-				told[c] = answer
+				announcements[c] = answer
 			}
 		}
 	}
 	s.mu.Unlock()
-	for c, a := range told {
+	for c, a := range announcements {
 		c.mu.Lock()
 		if c.broken == nil {
-			c.encode(c.out.room(0), a, 0, 0)
+			c.encode(c.out.bufferFor(0), a, 0, 0)
 		}
 		c.mu.Unlock()
 		c.flushSoon(false)
 	}
-	for c := range told {
+	for c := range announcements {
 		select {
-		case <-c.gone:
+		case <-c.closed:
 		case <-ctx.Done():
 			return
 		}

@@ -31,7 +31,7 @@ type batch struct {
 }
 
 // hold puts a request into the batch of its kind.
-func (c *Conn) hold(k *Call) {
+func (c *Conn) addToBatch(k *Call) {
 	b, bytes := &c.batches[k.Batch-1], len(*k.kept)+batchCost
 	if b.bytes+bytes > fair.Large {
 		b.begin()
@@ -40,7 +40,7 @@ func (c *Conn) hold(k *Call) {
 }
 
 // release begins the batches. The reading goroutine calls it before it may wait for anything.
-func (c *Conn) release() {
+func (c *Conn) startPending() {
 	for i := range c.batches {
 		c.batches[i].begin()
 	}

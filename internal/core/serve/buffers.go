@@ -7,15 +7,15 @@ import "sync"
 // large are left to the garbage collector. The buffers of large answers are in a pool of their own, from which only
 // answers that fill half of one take it.
 const (
-	smallBuffer   = 1 << 10
-	largeRequests = 1 << 11
-	largeAnswers  = 1 << 18
+	smallBuffer      = 1 << 10
+	maxPooledRequest = 1 << 11
+	largeResponse    = 1 << 18
 )
 
 var (
-	requestBuffers = sync.Pool{New: newBuffer}
-	answerBuffers  = sync.Pool{New: newBuffer}
-	largeBuffers   sync.Pool
+	requestBuffers  = sync.Pool{New: newBuffer}
+	responseBuffers = sync.Pool{New: newBuffer}
+	largeBuffers    sync.Pool
 )
 
 func newBuffer() any {
@@ -26,15 +26,15 @@ func newBuffer() any {
 func getBuffer() *[]byte { return requestBuffers.Get().(*[]byte) }
 
 func putBuffer(b *[]byte) {
-	if cap(*b) <= largeRequests {
+	if cap(*b) <= maxPooledRequest {
 		put(&requestBuffers, b)
 	}
 }
 
-// getAnswers gives a buffer for an answer of about so many bytes, and others behind it.
-func getAnswers(size int) *[]byte {
-	if size < largeAnswers {
-		return answerBuffers.Get().(*[]byte)
+// getResponseBuffer gives a buffer for an answer of about so many bytes, and others behind it.
+func getResponseBuffer(size int) *[]byte {
+	if size < largeResponse {
+		return responseBuffers.Get().(*[]byte)
 	}
 	if b, _ := largeBuffers.Get().(*[]byte); b != nil && cap(*b) <= 2*size {
 		return b
@@ -43,9 +43,9 @@ func getAnswers(size int) *[]byte {
 	return &b
 }
 
-func putAnswers(b *[]byte) {
-	if cap(*b) < largeAnswers {
-		put(&answerBuffers, b)
+func putResponseBuffer(b *[]byte) {
+	if cap(*b) < largeResponse {
+		put(&responseBuffers, b)
 	} else {
 		put(&largeBuffers, b)
 	}

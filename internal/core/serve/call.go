@@ -49,7 +49,7 @@ type Call struct {
 	Waits bool
 	// Longer is how much more time than RequestTimeout the request has: it waits for what another client does. Set it
 	// before Begin.
-	Longer time.Duration
+	ExtraTimeout time.Duration
 	// Batch is the kind of batch, from 1 to BatchKinds, in which a [Batched] is carried out; 0: none. Set it before
 	// Begin.
 	Batch uint8
@@ -69,56 +69,56 @@ type Call struct {
 	key     uint64  // in calls.tails
 	ctx     Context
 
-	answered bool
-	late     *[]byte // the answer, while an earlier request's answer must go out first
-	after    *Call   // the next request with the same key, which waits for this one
-	patient  bool    // waits for an earlier request with its key, or for its client; its own time begins after that
-	joined   bool    // after is carried out together with this one
-	size     int     // of the answer, once it had to have room; see HasRoom
-	room     int     // bytes that are promised to the answer
-	prepays  bool    // the request pays for its answer, so it needs no promise once the answer is due
-	number   int     // of the request on its connection
+	responded      bool
+	queuedResponse *[]byte // the answer, while an earlier request's answer must go out first
+	follower       *Call   // the next request with the same key, which waits for this one
+	deadlinePaused bool    // waits for an earlier request with its key, or for its client; its own time begins after that
+	joined         bool    // after is carried out together with this one
+	size           int     // of the answer, once it had to have room; see HasRoom
+	reserved       int     // bytes that are promised to the answer
+	prepays        bool    // the request pays for its answer, so it needs no promise once the answer is due
+	number         int     // of the request on its connection
 
 	ilist.Links[Call] // in calls.list
 }
 
-func (k *Call) call() *Call { return k }
+func (call *Call) call() *Call { return call }
 
 // calls are the requests of a connection that have been begun, under the connection's mu.
 type calls struct {
-	list  ilist.List[Call, *Call] // requests not answered, or whose answers wait for an earlier one, as they arrived
-	tails map[uint64]*Call        // the last request with each key
-	timer *time.Timer             // fires at armed: at the first deadline, or before
-	armed time.Time
-	ended time.Time // when a request last finished in time, or a client's pause was over; zero unless Ordered
-	begun int       // requests so far
-	open  int       // requests in list
-	held  int       // bytes of messages that these requests keep
+	list         ilist.List[Call, *Call] // requests not answered, or whose answers wait for an earlier one, as they arrived
+	tails        map[uint64]*Call        // the last request with each key
+	timer        *time.Timer             // fires at armed: at the first deadline, or before
+	timerAt      time.Time
+	lastProgress time.Time // when a request last finished in time, or a client's pause was over; zero unless Ordered
+	begun        int       // requests so far
+	open         int       // requests in list
+	held         int       // bytes of messages that these requests keep
 
-	waiting  []*Call // requests for whose answers there was no room, as they arrived; see HasRoom
-	promised int     // bytes that are promised to answers which are to come
+	deferred []*Call // requests for whose answers there was no room, as they arrived; see HasRoom
+	reserved int     // bytes that are promised to answers which are to come
 }
 
 // Keep copies what a request needs of its message, joined, to memory that is the request's until it is finished. It may
 // be called once, before Begin.
-func (k *Call) Keep(parts ...[]byte) []byte {
+func (call *Call) Keep(parts ...[]byte) []byte {
 	size := 0
 	for _, p := range parts {
 		size += len(p)
 	}
-	k.kept = getBuffer()
-	*k.kept = slices.Grow(*k.kept, size)
+	call.kept = getBuffer()
+	*call.kept = slices.Grow(*call.kept, size)
 	for _, p := range parts {
-		*k.kept = append(*k.kept, p...)
+		*call.kept = append(*call.kept, p...)
 	}
-	return *k.kept
+	return *call.kept
 }
 
 // heldSize returns the bytes that the request counts toward MaxHeld.
-func (k *Call) heldSize() int { return len(*k.kept) + k.Overhead }
+func (call *Call) heldSize() int { return len(*call.kept) + call.Overhead }
 
 // Deadline is when the request has to be answered.
-func (k *Call) Deadline() time.Time { return k.ctx.deadline }
+func (call *Call) Deadline() time.Time { return call.ctx.deadline }
 
 // Begin has a request carried out, after all that were begun with the same key.
 func (c *Conn) Begin(r Request, key uint64) {
@@ -131,7 +131,7 @@ func (c *Conn) Begin(r Request, key uint64) {
 	if s.counters.inFlight.Add(1) > int64(s.cfg.MaxRequests) {
 		s.counters.inFlight.Add(-1)
 		s.counters.overloaded.Add(1)
-		s.tooMany.Warn("request refused: too many are in flight", "limit", s.cfg.MaxRequests)
+		s.overloadLog.Warn("request refused: too many are in flight", "limit", s.cfg.MaxRequests)
 		c.Answer(failure{r})
 		putBuffer(k.kept)
 		return
@@ -139,7 +139,7 @@ func (c *Conn) Begin(r Request, key uint64) {
 	c.shared = true
 
 	c.mu.Lock()
-	k.ctx.deadline = c.deadline().Add(k.Longer)
+	k.ctx.deadline = c.deadline().Add(k.ExtraTimeout)
 	if c.broken != nil || c.failing.Load() {
 		k.ctx.Cancel()
 	}
@@ -150,22 +150,22 @@ func (c *Conn) Begin(r Request, key uint64) {
 	calls.held += k.heldSize()
 	s.counters.held.Add(int64(k.heldSize()))
 	calls.list.Push(k)
-	c.arm(k.ctx.deadline)
+	c.armTimer(k.ctx.deadline)
 	if calls.tails == nil {
 		calls.tails = make(map[uint64]*Call)
 	}
 	tail := calls.tails[key]
 	calls.tails[key] = k
 	if tail != nil {
-		tail.after, k.patient = k, s.cfg.Ordered && !tail.answered
+		tail.follower, k.deadlinePaused = k, s.cfg.Ordered && !tail.responded
 	}
 	c.mu.Unlock()
 	switch {
 	case tail != nil:
 	case k.Batch > 0:
-		c.hold(k)
+		c.addToBatch(k)
 	case k.Leads:
-		c.release()
+		c.startPending()
 		c.leader = k
 	default:
 		k.begin()
@@ -176,7 +176,7 @@ func (c *Conn) Begin(r Request, key uint64) {
 // to wait until the answers to others are taken.
 func (c *Conn) MustBegin(key uint64) bool {
 	switch {
-	case c.s.crowded():
+	case c.s.overSoftLimit():
 		return true
 	case !c.shared:
 		return false
@@ -187,136 +187,136 @@ func (c *Conn) MustBegin(key uint64) bool {
 }
 
 // Crowded reports whether so many responses wait for their clients that every further response needs [Call.HasRoom].
-func (k *Call) Crowded() bool { return k.c.s.crowded() }
+func (call *Call) Crowded() bool { return call.c.s.overSoftLimit() }
 
 // begin has the request carried out: by a worker, or at once with Config.Inline.
-func (k *Call) begin() {
-	if k.c.s.cfg.Inline && !k.Waits && !(k.Leads && k.hasFollower()) {
-		k.execute(false)
+func (call *Call) begin() {
+	if call.c.s.cfg.Inline && !call.Waits && !(call.Leads && call.hasFollower()) {
+		call.execute(false)
 	} else {
-		k.c.s.workers.run(k)
+		call.c.s.workers.run(call)
 	}
 }
 
 // hasFollower reports whether a later request waits for k.
-func (k *Call) hasFollower() bool {
-	k.c.mu.Lock()
-	defer k.c.mu.Unlock()
-	return k.after != nil
+func (call *Call) hasFollower() bool {
+	call.c.mu.Lock()
+	defer call.c.mu.Unlock()
+	return call.follower != nil
 }
 
 // run implements task.
-func (k *Call) run() { k.execute(true) }
+func (call *Call) run() { call.execute(true) }
 
 // execute executes the request, unless it became overdue while it waited for another with its key. Other requests join
 // it only on a worker, because executing several requests may block.
-func (k *Call) execute(onWorker bool) {
+func (call *Call) execute(onWorker bool) {
 	switch {
-	case k.ctx.Err() != nil:
-		k.finish(failure{k.request})
+	case call.ctx.Err() != nil:
+		call.finish(failure{call.request})
 	case onWorker:
-		k.request.Do(&k.gather().ctx)
+		call.request.Do(&call.joinFollowers().ctx)
 	default:
-		k.request.Do(&k.ctx)
+		call.request.Do(&call.ctx)
 	}
 }
 
 // gather has the requests that wait for this one join it, as far as they can. It returns the last of them, whose time
 // is up last.
-func (k *Call) gather() (last *Call) {
-	j, ok := k.request.(Joiner)
+func (call *Call) joinFollowers() (last *Call) {
+	j, ok := call.request.(Joiner)
 	if !ok {
-		return k
+		return call
 	}
-	k.c.mu.Lock()
-	defer k.c.mu.Unlock()
-	for last = k; last.after != nil && j.Join(last.after.request); last = last.after {
+	call.c.mu.Lock()
+	defer call.c.mu.Unlock()
+	for last = call; last.follower != nil && j.Join(last.follower.request); last = last.follower {
 		last.joined = true
-		last.after.start(last.ctx.deadline)
+		last.follower.resumeDeadline(last.ctx.deadline)
 	}
 	return last
 }
 
 // Split detaches the requests that have joined behind k. They start in the normal way when k has finished.
-func (k *Call) Split() {
-	k.c.mu.Lock()
-	defer k.c.mu.Unlock()
-	k.split()
+func (call *Call) Split() {
+	call.c.mu.Lock()
+	defer call.c.mu.Unlock()
+	call.split()
 }
 
 // split is Split for a caller that holds mu.
-func (k *Call) split() {
-	for last := k; last.joined; last = last.after {
+func (call *Call) split() {
+	for last := call; last.joined; last = last.follower {
 		last.joined = false
-		last.after.patient = k.c.s.cfg.Ordered && !last.answered
+		last.follower.deadlinePaused = call.c.s.cfg.Ordered && !last.responded
 	}
 }
 
 // FailFollowers makes the requests that have arrived behind k fail without being executed, including those that are not
 // parsed yet. A request calls it before Finish if its write may still take effect later: the requests behind it must
 // not overtake that write.
-func (k *Call) FailFollowers() {
-	k.c.mu.Lock()
-	defer k.c.mu.Unlock()
-	k.c.failing.Store(true)
-	for next := k.after; next != nil; next = next.after {
+func (call *Call) FailFollowers() {
+	call.c.mu.Lock()
+	defer call.c.mu.Unlock()
+	call.c.failing.Store(true)
+	for next := call.follower; next != nil; next = next.follower {
 		next.ctx.Cancel()
 	}
 }
 
 // start begins the time of a request that has waited: it has at least until deadline. The caller holds mu.
-func (k *Call) start(deadline time.Time) {
-	k.patient = false
-	if deadline.After(k.ctx.deadline) {
-		k.ctx.setDeadline(deadline)
+func (call *Call) resumeDeadline(deadline time.Time) {
+	call.deadlinePaused = false
+	if deadline.After(call.ctx.deadline) {
+		call.ctx.setDeadline(deadline)
 	}
 }
 
 // HasRoom tells whether there is room for an answer of n bytes. If not, the request is carried out again when there is,
 // and must not be finished now: until then its answer takes no memory. It is for requests that change nothing, or whose
 // n is 0.
-func (k *Call) HasRoom(n int) bool {
-	c := k.c
-	if n == 0 || n <= smallAnswer && !c.s.crowded() {
+func (call *Call) HasRoom(n int) bool {
+	c := call.c
+	if n == 0 || n <= smallResponse && !c.s.overSoftLimit() {
 		return true
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if k.room > 0 || k.answered || c.broken != nil {
+	if call.reserved > 0 || call.responded || c.broken != nil {
 		return true
 	}
-	k.size = n
-	at, _ := slices.BinarySearchFunc(c.calls.waiting, k, func(a, b *Call) int { return a.number - b.number })
-	if (at == 0 || n <= smallAnswer) && c.promise(k) || k.Prepaid > 0 && c.isDue(k) {
+	call.size = n
+	at, _ := slices.BinarySearchFunc(c.calls.deferred, call, func(a, b *Call) int { return a.number - b.number })
+	if (at == 0 || n <= smallResponse) && c.reserve(call) || call.Prepaid > 0 && c.isDue(call) {
 		return true
 	}
-	k.prepays = k.Prepaid > 0
-	c.s.refund(&k.Prepaid)
-	c.calls.waiting = slices.Insert(c.calls.waiting, at, k)
-	k.patient = c.s.cfg.Ordered
-	k.split()
-	c.again()
+	call.prepays = call.Prepaid > 0
+	c.s.refund(&call.Prepaid)
+	c.calls.deferred = slices.Insert(c.calls.deferred, at, call)
+	call.deadlinePaused = c.s.cfg.Ordered
+	call.split()
+	c.retryDeferred()
 	return false
 }
 
 // promise keeps room for a request's answer, if there is any. The bytes count as untaken from now on. The caller holds
 // mu.
-func (c *Conn) promise(k *Call) bool {
-	size, limit := c.out.size+c.calls.promised, c.s.mostUntaken()
+func (c *Conn) reserve(k *Call) bool {
+	size, limit := c.out.size+c.calls.reserved, c.s.softOutputLimit()
 	switch {
-	case !c.s.cfg.Ordered && size > 0 && size+k.size > maxHeld:
+	case !c.s.cfg.Ordered && size > 0 && size+k.size > maxConnBuffer:
 		return false
 	case c.s.cfg.Ordered && c.isDue(k): // the answers behind this one can't go out before
-		limit = max(c.s.cfg.MaxUntaken, 5*maxHeld)
+		limit = max(c.s.cfg.MaxUntaken, 5*maxConnBuffer)
 	}
 	for all := &c.s.counters.untaken; ; {
 		now := all.Load()
-		if now+int64(k.size) > int64(limit) && size+k.size > c.s.share(limit) {
+		if now+int64(k.size) > int64(limit) && size+k.size > c.s.fairShare(limit) {
 			return false
 		}
 		if all.CompareAndSwap(now, now+int64(k.size)) {
-			k.room = k.size
-			c.calls.promised += k.room
+			k.reserved = k.size
+			c.calls.reserved += k.reserved
 			return true
 		}
 	}
@@ -325,89 +325,89 @@ func (c *Conn) promise(k *Call) bool {
 // isDue tells whether the client has taken all that it can, and waits for the answer to k. The caller holds mu.
 func (c *Conn) isDue(k *Call) bool {
 	switch {
-	case c.out.buf != nil || c.out.taken != nil:
+	case c.out.buf != nil || c.out.writing != nil:
 		return false
 	case c.s.cfg.Ordered:
 		return c.calls.list.First() == k
 	default:
-		return c.calls.promised == 0
+		return c.calls.reserved == 0
 	}
 }
 
 // redeem ends the promise to a request's answer. It returns how many bytes that was, which still count as untaken. The
 // caller holds mu.
-func (c *Conn) redeem(k *Call) int {
-	n := k.room
-	k.room = 0
-	c.calls.promised -= n
+func (c *Conn) unreserve(k *Call) int {
+	n := k.reserved
+	k.reserved = 0
+	c.calls.reserved -= n
 	return n
 }
 
 // again has requests carried out again for whose answers there is room now: the first ones, and small ones behind a
 // large one that finds none. The caller holds mu.
-func (c *Conn) again() {
+func (c *Conn) retryDeferred() {
 	calls := &c.calls
-	for i := 0; i < len(calls.waiting); {
-		k := calls.waiting[i]
-		if i > 0 && k.size > smallAnswer {
+	for i := 0; i < len(calls.deferred); {
+		k := calls.deferred[i]
+		if i > 0 && k.size > smallResponse {
 			i++
 			continue
 		}
-		over := c.broken != nil || k.answered
-		due, found := c.isDue(k), !over && c.promise(k)
-		if k.patient && (due || found) { // the client's pause is over
-			calls.ended = time.Now()
-			k.start(calls.ended.Add(c.s.cfg.RequestTimeout))
-			c.arm(k.ctx.deadline)
+		dead := c.broken != nil || k.responded
+		due, found := c.isDue(k), !dead && c.reserve(k)
+		if k.deadlinePaused && (due || found) { // the client's pause is over
+			calls.lastProgress = time.Now()
+			k.resumeDeadline(calls.lastProgress.Add(c.s.cfg.RequestTimeout))
+			c.armTimer(k.ctx.deadline)
 		}
 		switch {
-		case over:
+		case dead:
 			k.ctx.Cancel()
 		case !found && !(due && k.prepays):
 			if due { // other connections have all the room
-				c.arm(time.Now().Add(roomPause))
+				c.armTimer(time.Now().Add(deferredRetryInterval))
 			}
 			i++
 			continue
 		}
-		calls.waiting = slices.Delete(calls.waiting, i, i+1)
+		calls.deferred = slices.Delete(calls.deferred, i, i+1)
 		c.s.workers.run(k)
 	}
 }
 
 // Finish says that the request has been carried out: its answer may be appended. Past the deadline the answer is
 // dropped. With Config.Inline, Finish does not wait for the client.
-func (k *Call) Finish() { k.finish(k.request) }
+func (call *Call) Finish() { call.finish(call.request) }
 
-func (k *Call) finish(a Answer) {
-	c, s := k.c, k.c.s
-	k.ctx.Cancel()
+func (call *Call) finish(a Answer) {
+	c, s := call.c, call.c.s
+	call.ctx.Cancel()
 	c.mu.Lock()
-	c.calls.held -= k.heldSize()
-	s.counters.held.Add(-int64(k.heldSize()))
-	after := k.after
+	c.calls.held -= call.heldSize()
+	s.counters.held.Add(-int64(call.heldSize()))
+	after := call.follower
 	switch {
-	case k.joined:
+	case call.joined:
 		after = nil // it has begun
 	case after == nil:
-		delete(c.calls.tails, k.key)
+		delete(c.calls.tails, call.key)
 	}
-	deadline := k.ctx.deadline
+	deadline := call.ctx.deadline
 	if now := time.Now(); s.cfg.Ordered && now.Before(deadline) {
-		c.calls.ended = now
+		c.calls.lastProgress = now
 		deadline = now.Add(s.cfg.RequestTimeout)
 	}
 	if after != nil {
-		after.start(deadline)
+		after.resumeDeadline(deadline)
 	}
-	c.answer(k, a, k.Prepaid)
-	k.Prepaid = 0
-	if k.room > 0 { // there was no answer any more
-		s.counters.untaken.Add(-int64(c.redeem(k)))
+	c.respond(call, a, call.Prepaid)
+	call.Prepaid = 0
+	if call.reserved > 0 { // there was no answer any more
+		s.counters.untaken.Add(-int64(c.unreserve(call)))
 	}
-	c.again()
+	c.retryDeferred()
 	c.mu.Unlock()
-	putBuffer(k.kept)
+	putBuffer(call.kept)
 	s.counters.inFlight.Add(-1)
 	if after != nil {
 		after.begin()
@@ -416,11 +416,11 @@ func (k *Call) finish(a Answer) {
 }
 
 // arm has the timer fire when something is due, or before. The caller holds mu.
-func (c *Conn) arm(due time.Time) {
-	if !c.calls.armed.IsZero() && !due.Before(c.calls.armed) {
+func (c *Conn) armTimer(due time.Time) {
+	if !c.calls.timerAt.IsZero() && !due.Before(c.calls.timerAt) {
 		return
 	}
-	c.calls.armed = due
+	c.calls.timerAt = due
 	if c.calls.timer == nil {
 		c.calls.timer = time.AfterFunc(time.Until(due), c.expire)
 	} else {
@@ -434,31 +434,31 @@ func (c *Conn) arm(due time.Time) {
 func (c *Conn) expire() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.calls.armed = time.Time{}
+	c.calls.timerAt = time.Time{}
 	now := time.Now()
 	var due []*Call
 	var next time.Time
 	for k := c.calls.list.First(); k != nil && (c.s.cfg.Ordered || next.IsZero()); k = c.calls.list.Next(k) {
 		switch {
-		case k.answered || k.patient:
+		case k.responded || k.deadlinePaused:
 		case !k.ctx.deadline.After(now):
 			due = append(due, k)
-			if k.after != nil {
-				k.after.patient = false
+			if k.follower != nil {
+				k.follower.deadlinePaused = false
 			}
 		case next.IsZero() || k.ctx.deadline.Before(next):
 			next = k.ctx.deadline
 		}
 	}
 	if !next.IsZero() {
-		c.arm(next)
+		c.armTimer(next)
 	}
 	for _, k := range due {
 		k.ctx.end(context.DeadlineExceeded)
-		c.answer(k, failure{k.request}, 0)
+		c.respond(k, failure{k.request}, 0)
 	}
-	c.again()
+	c.retryDeferred()
 	if c.out.buf != nil && c.writer.Claim() {
-		c.s.workers.run(rest{c}) // for which Close waits, as it would not for the timer's goroutine
+		c.s.workers.run(flushTask{c}) // for which Close waits, as it would not for the timer's goroutine
 	}
 }

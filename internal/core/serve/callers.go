@@ -13,9 +13,9 @@ func (s *Server) Callers(add func(caller string, requests uint64)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.conns {
-		if n := c.taken.Load(); n > 0 {
+		if n := c.requestCount.Load(); n > 0 {
 			if c.caller == "" { // once: it may take a system call
-				c.caller = caller(c.nc)
+				c.caller = clientName(c.nc)
 			}
 			add(c.caller, n)
 		}
@@ -23,11 +23,11 @@ func (s *Server) Callers(add func(caller string, requests uint64)) {
 }
 
 // caller names a machine by its address, and at the other end of a unix socket the process.
-func caller(nc net.Conn) string {
+func clientName(nc net.Conn) string {
 	if at, ok := nc.RemoteAddr().(*net.TCPAddr); ok {
 		return at.IP.String()
 	}
-	if pid, uid, ok := rawconn.Process(nc); ok {
+	if pid, uid, ok := rawconn.PeerProcess(nc); ok {
 		return fmt.Sprintf("process %d of user %d", pid, uid)
 	}
 	return "a local process"

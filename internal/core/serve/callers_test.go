@@ -21,7 +21,7 @@ func TestCallers(t *testing.T) {
 		defer nc.Close()
 		c := &Conn{nc: nc}
 		if host != "127.0.0.3" {
-			c.taken.Store(7)
+			c.requestCount.Store(7)
 		}
 		s.conns[c] = struct{}{}
 	}
@@ -30,7 +30,7 @@ func TestCallers(t *testing.T) {
 	testutil.OK(t, err)
 	defer nc.Close()
 	c := &Conn{nc: rawconn.Wrap(nc)} // as newConn has it
-	c.taken.Store(3)
+	c.requestCount.Store(3)
 	s.conns[c] = struct{}{}
 	got := map[string]uint64{}
 	s.Callers(func(caller string, n uint64) { got[caller] += n })

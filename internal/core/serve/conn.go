@@ -20,28 +20,28 @@ import (
 // Otherwise the peer could get a reset before it has read its last answers.
 const lingerTime = 250 * time.Millisecond
 
-// turnMessages is how many messages of a connection are taken before other goroutines have a turn. The scheduler takes
+// yieldInterval is how many messages of a connection are taken before other goroutines have a turn. The scheduler takes
 // the processor from a goroutine that never waits only after 10 ms: among hundreds of connections that flood the
 // server, each would be served only every few seconds.
-const turnMessages = 64
+const yieldInterval = 64
 
 var (
-	errStopping  = errors.New("server is stopping")
-	errIdle      = errors.New("idle")
-	errStalled   = errors.New("message not finished in time")
-	errTruncated = errors.New("connection ended within a message")
-	errTooLong   = errors.New("message is over its largest size")
-	errTooMany   = errors.New("message not finished, and too many others wait to be")
-	errSlow      = errors.New("answers not taken in time")
-	errUntaken   = errors.New("answers not taken, and too many wait")
-	errAborted   = errors.New("connection closed by the server")
-	errCrowded   = errors.New("not finished, and too many others wait to be")
+	errStopping          = errors.New("server is stopping")
+	errIdle              = errors.New("idle")
+	errStalled           = errors.New("message not finished in time")
+	errTruncated         = errors.New("connection ended within a message")
+	errTooLong           = errors.New("message is over its largest size")
+	errReadBufferLimit   = errors.New("message not finished, and too many others wait to be")
+	errSlow              = errors.New("answers not taken in time")
+	errOutputBufferLimit = errors.New("answers not taken, and too many wait")
+	errAborted           = errors.New("connection closed by the server")
+	errHandshakeEvicted  = errors.New("not finished, and too many others wait to be")
 )
 
-// A brokenError is an error of a Session: the peer broke the protocol.
-type brokenError struct{ error }
+// A protocolError is an error of a Session: the peer broke the protocol.
+type protocolError struct{ error }
 
-func (e brokenError) Unwrap() error { return e.error }
+func (e protocolError) Unwrap() error { return e.error }
 
 // A Session reads one connection's requests. One goroutine at a time calls its methods. Next may hold that goroutine up
 // only by [Conn.Drain], or by a request that it answers at once.
@@ -64,33 +64,33 @@ type Ender interface {
 // A Conn is a client's connection. The goroutine in run reads. The fields under mu are shared with the goroutines that
 // carry out the connection's requests.
 type Conn struct {
-	s       *Server
-	nc      net.Conn
-	session Session
-	in      inbox             // used by the reading goroutine only
-	shared  bool              // workers have used this connection, so mu is needed; used by the reading goroutine only
-	forMany bool              // see ForMany; used by the reading goroutine only
-	batches [BatchKinds]batch // requests that are not begun yet; used by the reading goroutine only
-	leader  *Call             // a request delayed by Call.Leads; used by the reading goroutine only
-	gone    chan struct{}     // closed when the connection has ended
-	over    atomic.Bool       // no more requests will be read
-	failing atomic.Bool       // requests fail until the buffered input is used up; see Call.FailFollowers
-	taken   atomic.Uint64     // requests
-	caller  string            // for Callers, under the server's lock
+	s            *Server
+	nc           net.Conn
+	session      Session
+	in           inbox             // used by the reading goroutine only
+	shared       bool              // workers have used this connection, so mu is needed; used by the reading goroutine only
+	multiplexed  bool              // see ForMany; used by the reading goroutine only
+	batches      [BatchKinds]batch // requests that are not begun yet; used by the reading goroutine only
+	leader       *Call             // a request delayed by Call.Leads; used by the reading goroutine only
+	closed       chan struct{}     // closed when the connection has ended
+	readDone     atomic.Bool       // no more requests will be read
+	failing      atomic.Bool       // requests fail until the buffered input is used up; see Call.FailFollowers
+	requestCount atomic.Uint64     // requests
+	caller       string            // for Callers, under the server's lock
 
-	mu     sync.Mutex
-	room   sync.Cond // the reader waits here until calls or out shrink
-	calls  calls
-	out    outbox
-	writer rawconn.Writer
-	watch  watch
-	broken error // why no more can be written; nil while more can
+	mu       sync.Mutex
+	progress sync.Cond // the reader waits here until calls or out shrink
+	calls    calls
+	out      outbox
+	writer   rawconn.Writer
+	watch    watch
+	broken   error // why no more can be written; nil while more can
 }
 
 // ForMany says that the connection has the requests of many clients, as a proxy's has: slow ones must not hold up the
 // others. So it may have a sixteenth of the requests of the whole server, and not more: a Raft follower has room for a
 // quarter of them on its way to the leader, and reads need that too. A session calls it from Next.
-func (c *Conn) ForMany() { c.forMany = true }
+func (c *Conn) ForMany() { c.multiplexed = true }
 
 // Addrs are the client's address and the one that it has connected to.
 func (c *Conn) Addrs() (client, own net.Addr) { return c.nc.RemoteAddr(), c.nc.LocalAddr() }
@@ -102,8 +102,8 @@ func (c *Conn) Arrival() time.Time { return c.in.arrival }
 // when an earlier request finished, if that is later. The caller holds mu if others use the connection.
 func (c *Conn) deadline() time.Time {
 	from := c.in.arrival
-	if c.calls.ended.After(from) {
-		from = c.calls.ended
+	if c.calls.lastProgress.After(from) {
+		from = c.calls.lastProgress
 	}
 	return from.Add(c.s.cfg.RequestTimeout)
 }
@@ -119,22 +119,22 @@ func (c *Conn) NewContext() *Context {
 
 // run serves the connection until it ends.
 func (c *Conn) run() {
-	defer c.s.ended(c)
+	defer c.s.removeConn(c)
 	defer c.nc.Close()
 	err := c.handshake()
 	switch {
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET): // a look at whether the port is open
-		c.s.cfg.Logger.Debug("connection lost", "remote", remote(c.nc), "error", err)
+		c.s.cfg.Logger.Debug("connection lost", "remote", remoteName(c.nc), "error", err)
 		return
 	case err != nil:
 		c.s.counters.broken.Add(1)
-		c.s.badPeers.Warn("connection closed: handshake failed", "remote", remote(c.nc), "error", tlsconf.Explain(err))
+		c.s.badPeerLog.Warn("connection closed: handshake failed", "remote", remoteName(c.nc), "error", tlsconf.Explain(err))
 		return
 	}
 	err = c.serve()
-	c.release()
-	c.in.drop(c)
-	c.end(err)
+	c.startPending()
+	c.in.release(c)
+	c.finish(err)
 }
 
 // A handshaker is a TLS connection.
@@ -148,12 +148,12 @@ func (c *Conn) handshake() error {
 	if !ok {
 		return nil
 	}
-	defer c.s.greeted(c)
+	defer c.s.handshakeDone(c)
 	ctx, cancel := context.WithTimeout(context.Background(), c.s.cfg.MessageTimeout)
 	defer cancel()
 	err := t.HandshakeContext(ctx)
 	if errors.Is(err, net.ErrClosed) && !c.s.stopping.Load() {
-		return errCrowded
+		return errHandshakeEvicted
 	}
 	return err
 }
@@ -162,11 +162,11 @@ func (c *Conn) handshake() error {
 func (c *Conn) serve() error {
 	for turn := 1; ; turn++ {
 		if c.shared {
-			if err := c.awaitRoom(); err != nil {
+			if err := c.awaitCapacity(); err != nil {
 				return err
 			}
 		}
-		took, err := c.take()
+		took, err := c.parseNext()
 		if err != nil {
 			return err
 		}
@@ -179,14 +179,14 @@ func (c *Conn) serve() error {
 		if err != nil {
 			return err
 		}
-		if turn%turnMessages == 0 {
+		if turn%yieldInterval == 0 {
 			runtime.Gosched()
 		}
 	}
 }
 
 // take has the session take one request off what has arrived. The result is false if there is none.
-func (c *Conn) take() (bool, error) {
+func (c *Conn) parseNext() (bool, error) {
 	b := c.in.bytes()
 	if len(b) == 0 {
 		return false, nil
@@ -194,7 +194,7 @@ func (c *Conn) take() (bool, error) {
 	n, err := c.session.Next(b)
 	if err != nil {
 		if err != io.EOF {
-			err = brokenError{err}
+			err = protocolError{err}
 		}
 		return false, err
 	}
@@ -203,7 +203,7 @@ func (c *Conn) take() (bool, error) {
 	}
 	c.in.from += n
 	c.in.shrink(c)
-	c.taken.Add(1)
+	c.requestCount.Add(1)
 	if c.in.unfinished {
 		c.in.unfinished = false
 		c.setReadDeadline(time.Time{})
@@ -221,29 +221,29 @@ func (c *Conn) read() error {
 		return err
 	}
 	if len(c.in.bytes()) == 0 {
-		err := c.await()
+		err := c.awaitMessage()
 		c.failing.Store(false)
 		return err
 	}
 	if !c.in.unfinished {
-		c.in.unfinished, c.in.left = true, c.s.cfg.MessageTimeout
+		c.in.unfinished, c.in.timeLeft = true, c.s.cfg.MessageTimeout
 	}
 	began := time.Now()
-	c.setReadDeadline(began.Add(c.in.left))
+	c.setReadDeadline(began.Add(c.in.timeLeft))
 	err := c.readError(c.in.read(c))
-	c.in.left -= time.Since(began)
+	c.in.timeLeft -= time.Since(began)
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return errStalled
 	case err == io.EOF:
-		return brokenError{errTruncated}
+		return protocolError{errTruncated}
 	default:
 		return err
 	}
 }
 
 // await waits until another message begins.
-func (c *Conn) await() error {
+func (c *Conn) awaitMessage() error {
 	idle := c.s.cfg.IdleTimeout
 	if idle == 0 {
 		return c.readError(c.in.read(c))
@@ -255,7 +255,7 @@ func (c *Conn) await() error {
 			return err
 		}
 		c.mu.Lock()
-		busy, answered := c.unanswered(), c.out.answered
+		busy, answered := c.hasPendingResponses(), c.out.lastResponse
 		c.mu.Unlock()
 		switch now := time.Now(); {
 		case busy:
@@ -268,14 +268,14 @@ func (c *Conn) await() error {
 	}
 }
 
-// awaitRoom waits while the connection has as many open requests as it may have, or holds too much memory for them and
+// awaitCapacity waits while the connection has as many open requests as it may have, or holds too much memory for them and
 // for answers. With Ordered, that may be the client's pause, which does not count as the time of what it has sent.
-func (c *Conn) awaitRoom() error {
+func (c *Conn) awaitCapacity() error {
 	paused := false
 	err := c.awaitUntil(func() bool {
-		may := c.mayOwe()
+		may := c.canBufferOutput()
 		paused = paused || !may
-		return may && c.calls.open < c.mayBegin() && (c.calls.held <= c.mayHold() || c.calls.open == 0)
+		return may && c.calls.open < c.maxOpenRequests() && (c.calls.held <= c.maxHeldBytes() || c.calls.open == 0)
 	})
 	if paused && c.s.cfg.Ordered {
 		c.in.arrival = time.Now()
@@ -283,29 +283,29 @@ func (c *Conn) awaitRoom() error {
 	return err
 }
 
-// leastOpen is how many requests a connection may have open when others have opened very many.
-const leastOpen = 4
+// minOpenRequests is how many requests a connection may have open when others have opened very many.
+const minOpenRequests = 4
 
-// mayBegin is how many requests the connection may have open. With many answers untaken there are none more, unless the
+// maxOpenRequests is how many requests the connection may have open. With many answers untaken there are none more, unless the
 // answers come in order: then the client may send all its requests before it reads an answer, and when half of what the
 // server may have is open, the other half is for all connections alike. The caller holds mu.
-func (c *Conn) mayBegin() int {
+func (c *Conn) maxOpenRequests() int {
 	l := &c.s.cfg.Limits
 	switch open := c.s.counters.inFlight.Load(); {
-	case !c.s.cfg.Ordered && c.out.size > 2*maxHeld: // more than the one large value that may wait
+	case !c.s.cfg.Ordered && c.out.size > 2*maxConnBuffer: // more than the one large value that may wait
 		return 0
-	case c.forMany && open < int64(l.MaxRequests/8): // the rest is for everybody
+	case c.multiplexed && open < int64(l.MaxRequests/8): // the rest is for everybody
 		return max(l.MaxInFlight, l.MaxRequests/16)
 	case c.s.cfg.Ordered && open >= int64(l.MaxRequests/2): // which may wait until their clients take answers
-		return min(l.MaxInFlight, max(leastOpen, l.MaxRequests/2/l.MaxConns))
+		return min(l.MaxInFlight, max(minOpenRequests, l.MaxRequests/2/l.MaxConns))
 	default:
 		return l.MaxInFlight
 	}
 }
 
-// mayOwe tells whether the connection may have more answers that its client has not taken. The caller holds mu.
-func (c *Conn) mayOwe() bool {
-	return !c.s.crowded() && c.out.paid == 0 || c.out.size <= c.s.share(c.s.mostUntaken())
+// canBufferOutput tells whether the connection may have more answers that its client has not taken. The caller holds mu.
+func (c *Conn) canBufferOutput() bool {
+	return !c.s.overSoftLimit() && c.out.paid == 0 || c.out.size <= c.s.fairShare(c.s.softOutputLimit())
 }
 
 // Drain waits until all requests that have been begun are answered. A session calls it from Next, before a request that
@@ -320,26 +320,26 @@ func (c *Conn) awaitUntil(ok func() bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for c.broken == nil && !ok() {
-		c.release()
+		c.startPending()
 		if c.out.buf != nil && !c.writer.Busy() {
-			c.push()
+			c.flushLocked()
 			continue
 		}
-		c.room.Wait()
+		c.progress.Wait()
 	}
 	return c.broken
 }
 
-// mayHold is how many bytes of requests the connection may hold before it is no longer read.
-func (c *Conn) mayHold() int {
-	most, limit := maxHeld, c.s.cfg.MaxHeld
-	if c.forMany {
-		most = max(most, limit/4*3) // what a store can't do in time it refuses
+// maxHeldBytes is how many bytes of requests the connection may hold before it is no longer read.
+func (c *Conn) maxHeldBytes() int {
+	maxBytes, limit := maxConnBuffer, c.s.cfg.MaxHeld
+	if c.multiplexed {
+		maxBytes = max(maxBytes, limit/4*3) // what a store can't do in time it refuses
 	}
 	if c.s.counters.held.Load() > int64(limit) {
-		most = min(most, c.s.share(limit))
+		maxBytes = min(maxBytes, c.s.fairShare(limit))
 	}
-	return most
+	return maxBytes
 }
 
 // setReadDeadline sets the deadline of reads, unless the server is stopping: then stop's deadline stays.
@@ -359,10 +359,10 @@ func (c *Conn) readError(err error) error {
 }
 
 // end writes the answers that are still due, and counts and logs why the connection ended.
-func (c *Conn) end(why error) {
-	c.over.Store(true)
+func (c *Conn) finish(why error) {
+	c.readDone.Store(true)
 	n, s := &c.s.counters, c.s
-	var broken brokenError
+	var broken protocolError
 	linger := errors.As(why, &broken)
 	switch {
 	case linger:
@@ -371,19 +371,19 @@ func (c *Conn) end(why error) {
 	case why == errStalled:
 		n.stalled.Add(1)
 		c.logClosed(why, "after", s.cfg.MessageTimeout)
-	case why == errTooMany:
+	case why == errReadBufferLimit:
 		n.stalled.Add(1)
 		c.logClosed(why)
 	case why == errIdle:
 		n.idled.Add(1)
 	case why != io.EOF && why != errStopping:
-		s.cfg.Logger.Debug("connection lost", "remote", remote(c.nc), "error", why)
+		s.cfg.Logger.Debug("connection lost", "remote", remoteName(c.nc), "error", why)
 	}
 
 	c.mu.Lock()
-	linger = linger || why == errStopping && c.unanswered()
+	linger = linger || why == errStopping && c.hasPendingResponses()
 	c.mu.Unlock()
-	_ = c.awaitUntil(func() bool { return !c.unanswered() })
+	_ = c.awaitUntil(func() bool { return !c.hasPendingResponses() })
 	c.mu.Lock()
 	if c.calls.list.First() == nil && c.calls.timer != nil {
 		c.calls.timer.Stop()
@@ -392,7 +392,7 @@ func (c *Conn) end(why error) {
 	if c.broken == nil {
 		c.broken = errAborted
 	}
-	c.again()
+	c.retryDeferred()
 	c.mu.Unlock()
 	if linger {
 		c.linger()
@@ -401,11 +401,11 @@ func (c *Conn) end(why error) {
 
 // logClosed logs why the server closes a connection.
 func (c *Conn) logClosed(why error, more ...any) {
-	c.s.badPeers.Warn("connection closed", append([]any{"remote", remote(c.nc), "reason", why}, more...)...)
+	c.s.badPeerLog.Warn("connection closed", append([]any{"remote", remoteName(c.nc), "reason", why}, more...)...)
 }
 
 // unanswered tells whether answers are still to come, or to be written. The caller holds mu.
-func (c *Conn) unanswered() bool {
+func (c *Conn) hasPendingResponses() bool {
 	return c.broken == nil && (c.calls.open > 0 || c.out.buf != nil || c.writer.Busy())
 }
 
@@ -432,5 +432,5 @@ func (c *Conn) abort() {
 	for k := c.calls.list.First(); k != nil; k = c.calls.list.Next(k) {
 		k.ctx.Cancel()
 	}
-	c.breakOff(errAborted)
+	c.fail(errAborted)
 }

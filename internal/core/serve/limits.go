@@ -57,21 +57,21 @@ const (
 // withDefaults checks the limits and sets the defaults.
 func (l Limits) withDefaults() (Limits, error) {
 	err := errors.Join(
-		limit("RequestTimeout", &l.RequestTimeout, defaultRequestTimeout),
-		limit("MessageTimeout", &l.MessageTimeout, defaultPeerTimeout),
-		limit("WriteTimeout", &l.WriteTimeout, defaultPeerTimeout),
-		limit("IdleTimeout", &l.IdleTimeout, 0),
-		limit("MaxConns", &l.MaxConns, MaxConns(1)),
-		limit("MaxInFlight", &l.MaxInFlight, defaultMaxInFlight),
-		limit("MaxRequests", &l.MaxRequests, defaultMaxRequests),
-		limit("MaxUntaken", &l.MaxUntaken, defaultMaxUntaken),
-		limit("MaxHeld", &l.MaxHeld, defaultMaxHeld),
+		applyDefault("RequestTimeout", &l.RequestTimeout, defaultRequestTimeout),
+		applyDefault("MessageTimeout", &l.MessageTimeout, defaultPeerTimeout),
+		applyDefault("WriteTimeout", &l.WriteTimeout, defaultPeerTimeout),
+		applyDefault("IdleTimeout", &l.IdleTimeout, 0),
+		applyDefault("MaxConns", &l.MaxConns, MaxConns(1)),
+		applyDefault("MaxInFlight", &l.MaxInFlight, defaultMaxInFlight),
+		applyDefault("MaxRequests", &l.MaxRequests, defaultMaxRequests),
+		applyDefault("MaxUntaken", &l.MaxUntaken, defaultMaxUntaken),
+		applyDefault("MaxHeld", &l.MaxHeld, defaultMaxHeld),
 	)
 	return l, err
 }
 
 // limit sets a limit to its default unless it is given.
-func limit[T int | time.Duration](name string, value *T, deflt T) error {
+func applyDefault[T int | time.Duration](name string, value *T, deflt T) error {
 	if *value < 0 {
 		return fmt.Errorf("%s is negative: %v", name, *value)
 	}

@@ -22,26 +22,26 @@ import (
 
 // A connection with MaxInFlight requests isn't read; answers that wait for their turn count.
 func TestInFlightInOrder(t *testing.T) {
-	each(t, func(t *testing.T, kind string) {
-		i, p := dialed(t, kind, Limits{MaxInFlight: 3})
+	forEachKind(t, func(t *testing.T, kind string) {
+		i, p := startAndDial(t, kind, Limits{MaxInFlight: 3})
 		p.send("do a", "do b", "do c", "do d")
 		jobs := i.next(3)
-		jobs["b"].end("b")
-		jobs["c"].end("c")
+		jobs["b"].complete("b")
+		jobs["c"].complete("c")
 		testutil.Eventually(t, "answers wait", func() bool { return i.Stats().Untaken == 4 })
 		if len(i.begun) > 0 {
 			t.Error("a fourth was let in")
 		}
-		jobs["a"].end("a")
+		jobs["a"].complete("a")
 		p.want("a", "b", "c")
-		i.next(1)["d"].end("d")
+		i.next(1)["d"].complete("d")
 		p.want("d")
 	})
 }
 
 // A connection that is for many clients may have a sixteenth of all requests. However many there are of these, there is
 // room for the requests of others.
-func TestConnectionsForMany(t *testing.T) {
+func TestMultiplexedConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lines := newLines()
 		cfg := lines.config()
@@ -51,13 +51,13 @@ func TestConnectionsForMany(t *testing.T) {
 			c.ForMany()
 			return lineSession{lines, c}
 		}
-		s := served(t, cfg)
+		s := newServer(t, cfg)
 		var requests strings.Builder
 		for k := range 64 {
 			fmt.Fprintln(&requests, "do", k)
 		}
 		for _, want := range []int64{16, 32, 34, 36} {
-			nc := piped(s)
+			nc := dialPipe(s)
 			defer nc.Close()
 			go io.WriteString(nc, requests.String())
 			synctest.Wait()
@@ -67,20 +67,20 @@ func TestConnectionsForMany(t *testing.T) {
 		}
 		s.abort()
 		for s.Stats().InFlight > 0 {
-			(<-lines.begun).end("")
+			(<-lines.begun).complete("")
 		}
 	})
 }
 
 // Past MaxRequests a request is answered as failed at once, in its place.
 func TestOverloadInOrder(t *testing.T) {
-	each(t, func(t *testing.T, kind string) {
-		i, p := dialed(t, kind, Limits{MaxRequests: 2})
+	forEachKind(t, func(t *testing.T, kind string) {
+		i, p := startAndDial(t, kind, Limits{MaxRequests: 2})
 		p.send("do a", "do b", "do c", "say d")
 		jobs := i.next(2)
 		testutil.Eventually(t, "a third is refused", func() bool { return i.Stats().Overloaded == 1 })
-		jobs["b"].end("b")
-		jobs["a"].end("a")
+		jobs["b"].complete("b")
+		jobs["a"].complete("a")
 		p.want("a", "b", "failed", "d")
 		if n := i.Stats().Overloaded; n != 1 {
 			t.Errorf("%d overloaded", n)
@@ -90,8 +90,8 @@ func TestOverloadInOrder(t *testing.T) {
 
 // A peer that takes nothing is dropped after WriteTimeout.
 func TestSlowPeer(t *testing.T) {
-	each(t, func(t *testing.T, kind string) {
-		i, p := dialed(t, kind, Limits{WriteTimeout: 50 * time.Millisecond, MaxUntaken: 1 << 20})
+	forEachKind(t, func(t *testing.T, kind string) {
+		i, p := startAndDial(t, kind, Limits{WriteTimeout: 50 * time.Millisecond, MaxUntaken: 1 << 20})
 		long := []byte("say " + strings.Repeat("x", 1<<16) + "\n")
 		var err error
 		for err == nil {
@@ -100,7 +100,7 @@ func TestSlowPeer(t *testing.T) {
 		if os.IsTimeout(err) {
 			t.Fatal("the peer may write on and on")
 		}
-		i.until(t, "it is gone", func(s Stats) bool { return s.Connections == 0 && s.Stalled == 1 })
+		i.waitForStats(t, "it is gone", func(s Stats) bool { return s.Connections == 0 && s.Stalled == 1 })
 	})
 }
 
@@ -110,8 +110,8 @@ func TestSendingPeerIsNotSlow(t *testing.T) {
 		const timeout = time.Second
 		cfg := newLines().config()
 		cfg.Limits = Limits{WriteTimeout: timeout}
-		s := served(t, cfg)
-		p := &peer{t, piped(s)}
+		s := newServer(t, cfg)
+		p := &peer{t, dialPipe(s)}
 		for range 10 {
 			p.send("say x")
 			time.Sleep(timeout * 9 / 10)
@@ -129,8 +129,8 @@ func TestSendingForEverIsSlow(t *testing.T) {
 		const timeout = time.Second
 		cfg := newLines().config()
 		cfg.Limits = Limits{WriteTimeout: timeout}
-		s := served(t, cfg)
-		nc := piped(s)
+		s := newServer(t, cfg)
+		nc := dialPipe(s)
 		for range 100 {
 			if _, err := io.WriteString(nc, "say x\n"); err != nil {
 				return
@@ -143,21 +143,21 @@ func TestSendingForEverIsSlow(t *testing.T) {
 
 // What breaks the protocol closes the connection, after the answers that are due.
 func TestBrokenProtocol(t *testing.T) {
-	each(t, func(t *testing.T, kind string) {
+	forEachKind(t, func(t *testing.T, kind string) {
 		for text, want := range map[string]string{
 			"x":                                   errCommand.Error(),
 			"say " + strings.Repeat("x", maxLine): errTooLong.Error(),
 		} {
-			i, p := dialed(t, kind, Limits{})
+			i, p := startAndDial(t, kind, Limits{})
 			go io.WriteString(p, "say hello\n"+text)
 			p.want("hello")
 			p.wantClosed()
-			i.until(t, "it is gone", func(s Stats) bool { return s.Connections == 0 && s.Broken == 1 })
+			i.waitForStats(t, "it is gone", func(s Stats) bool { return s.Connections == 0 && s.Broken == 1 })
 			if log := i.log.String(); !strings.Contains(log, want) {
 				t.Errorf("log: %.200s, not %s", log, want)
 			}
 		}
-		i, p := dialed(t, kind, Limits{})
+		i, p := startAndDial(t, kind, Limits{})
 		io.WriteString(p, "say hel")
 		p.Conn.(interface{ CloseWrite() error }).CloseWrite()
 		p.wantClosed()
@@ -169,8 +169,8 @@ func TestBrokenProtocol(t *testing.T) {
 
 // A message may be as long as MaxMessage, and come in any pieces.
 func TestLongMessage(t *testing.T) {
-	each(t, func(t *testing.T, kind string) {
-		_, p := dialed(t, kind, Limits{})
+	forEachKind(t, func(t *testing.T, kind string) {
+		_, p := startAndDial(t, kind, Limits{})
 		long := strings.Repeat("x", maxLine-len("say \n"))
 		go func() {
 			all := []byte("say a\nsay " + long + "\nsay b\n")
@@ -195,10 +195,10 @@ func unfinishedMessages(t *testing.T, concurrently bool) {
 		const limit = 1 << 20
 		cfg := newLines().config()
 		cfg.Limits = Limits{MaxHeld: limit, MessageTimeout: time.Hour}
-		s := served(t, cfg)
+		s := newServer(t, cfg)
 		var all []net.Conn
 		for range 8 {
-			nc := piped(s)
+			nc := dialPipe(s)
 			defer nc.Close()
 			all = append(all, nc)
 		}
@@ -221,19 +221,19 @@ func unfinishedMessages(t *testing.T, concurrently bool) {
 
 // The time for the rest of a message is that in which the server reads the connection, not that in which the client
 // takes its answers.
-func TestReadingPauseCostsNoTime(t *testing.T) {
+func TestMessageTimeoutExcludesBackpressure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lines := newLines()
 		cfg := lines.config()
 		cfg.Ordered, cfg.Inline = false, true
 		cfg.Limits = Limits{MessageTimeout: time.Second, WriteTimeout: time.Hour, RequestTimeout: time.Hour}
-		s := served(t, cfg)
-		p := &peer{t, piped(s)}
+		s := newServer(t, cfg)
+		p := &peer{t, dialPipe(s)}
 		_, err := io.WriteString(p, "do a\ndo b\nsay he")
 		testutil.OK(t, err)
-		long := strings.Repeat("x", 3*maxHeld)
+		long := strings.Repeat("x", 3*maxConnBuffer)
 		for _, j := range lines.next(2) {
-			j.end(long)
+			j.complete(long)
 		}
 		_, err = io.WriteString(p, "l")
 		testutil.OK(t, err)
@@ -257,12 +257,12 @@ func TestMaxHeld(t *testing.T) {
 		cfg.Inline = true
 		cfg.Limits = Limits{MaxHeld: limit, RequestTimeout: time.Hour}
 		cfg.MessageTimeout, cfg.WriteTimeout = 2*time.Hour, 2*time.Hour
-		s := served(t, cfg)
+		s := newServer(t, cfg)
 		payload := bytes.Repeat([]byte("x"), 30000)
 		burst := bytes.Repeat(append(append([]byte("do "), payload...), '\n'), 64)
 		var all []net.Conn
 		for range conns {
-			nc := piped(s)
+			nc := dialPipe(s)
 			defer nc.Close()
 			all = append(all, nc)
 		}
@@ -272,13 +272,13 @@ func TestMaxHeld(t *testing.T) {
 		}
 		synctest.Wait()
 
-		least := max(flushSize, limit/conns) + len(payload)
-		if held, most := s.Stats().Held, int64(limit+conns*least); held > most || held < limit {
-			t.Errorf("%d connections hold %d bytes, want %d to %d", conns, held, limit, most)
+		perConn := max(flushSize, limit/conns) + len(payload)
+		if held, maxBytes := s.Stats().Held, int64(limit+conns*perConn); held > maxBytes || held < limit {
+			t.Errorf("%d connections hold %d bytes, want %d to %d", conns, held, limit, maxBytes)
 		}
 
 		before := s.Stats().InFlight
-		nc := piped(s)
+		nc := dialPipe(s)
 		defer nc.Close()
 		go nc.Write([]byte("do another\n"))
 		synctest.Wait()
@@ -288,7 +288,7 @@ func TestMaxHeld(t *testing.T) {
 
 		s.abort()
 		for s.Stats().InFlight > 0 {
-			(<-lines.begun).end("")
+			(<-lines.begun).complete("")
 		}
 		synctest.Wait()
 		if held := s.Stats().Held; held != 0 {
@@ -298,19 +298,19 @@ func TestMaxHeld(t *testing.T) {
 }
 
 // The time that a request waits for an earlier one of its connection is not its own, unless that one is overdue.
-func TestWaitingCostsNoTime(t *testing.T) {
+func TestRequestTimeoutExcludesQueueing(t *testing.T) {
 	for _, inline := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			lines := newLines()
 			cfg := lines.config()
 			cfg.Inline, cfg.Limits = inline, Limits{RequestTimeout: time.Second}
-			s := served(t, cfg)
-			p := &peer{t, piped(s)}
+			s := newServer(t, cfg)
+			p := &peer{t, dialPipe(s)}
 			go io.WriteString(p, strings.Repeat("do a\n", 4)+"drain\n"+strings.Repeat("do b\n", 4))
 			slowly := func(key string) {
 				j := lines.next(1)[key]
 				time.Sleep(900 * time.Millisecond)
-				j.end("done")
+				j.complete("done")
 			}
 			go func() {
 				for range 4 {
@@ -325,25 +325,25 @@ func TestWaitingCostsNoTime(t *testing.T) {
 				t.Errorf("three requests failed in %v", took)
 			}
 			if j := <-lines.begun; inline {
-				j.end("too late")
+				j.complete("too late")
 			}
 		})
 	}
 }
 
 // With a protocol whose answers may come in any order, waiting does cost a request its time.
-func TestNumberedAnswersComeInTime(t *testing.T) {
+func TestUnorderedTimeoutIncludesQueueing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lines := newLines()
 		cfg := lines.config()
 		cfg.Ordered, cfg.Limits = false, Limits{RequestTimeout: time.Second}
-		s := served(t, cfg)
-		p := &peer{t, piped(s)}
+		s := newServer(t, cfg)
+		p := &peer{t, dialPipe(s)}
 		began := time.Now()
 		p.send("do a", "do a")
 		first := lines.next(1)["a"]
 		time.Sleep(900 * time.Millisecond)
-		first.end("done")
+		first.complete("done")
 		p.want("done", "failed")
 		if took := time.Since(began); took != time.Second {
 			t.Errorf("the second took %v", took)
@@ -357,9 +357,9 @@ func TestDeadlineAfterLateRequest(t *testing.T) {
 		lines := newLines()
 		cfg := lines.config()
 		cfg.Inline, cfg.Limits = true, Limits{RequestTimeout: time.Second}
-		s := served(t, cfg)
-		p := &peer{t, piped(s)}
-		testutil.OK(t, p.SetReadDeadline(time.Now().Add(patience)))
+		s := newServer(t, cfg)
+		p := &peer{t, dialPipe(s)}
+		testutil.OK(t, p.SetReadDeadline(time.Now().Add(testTimeout)))
 		p.send("do a")
 		first := lines.next(1)["a"]
 		time.Sleep(time.Second / 2)
@@ -367,16 +367,16 @@ func TestDeadlineAfterLateRequest(t *testing.T) {
 		synctest.Wait()
 		first.c.calls.timer.Stop()
 		time.Sleep(time.Second / 2)
-		first.end("done")
+		first.complete("done")
 		p.want("done")
 		first.c.expire()
 		p.want("failed")
-		(<-lines.begun).end("too late")
+		(<-lines.begun).complete("too late")
 	})
 }
 
 // Clients that take no answers are not cut off for what they have asked. When they do take them, they get them all.
-func TestManyUntaken(t *testing.T) {
+func TestManyUnreadResponses(t *testing.T) {
 	for _, c := range []struct {
 		ordered     bool
 		conns, size int // of an answer
@@ -390,16 +390,16 @@ func TestManyUntaken(t *testing.T) {
 			lines := newLines()
 			cfg := lines.config()
 			cfg.Ordered, cfg.Inline, cfg.Limits = c.ordered, true, Limits{MaxUntaken: limit}
-			s := served(t, cfg)
+			s := newServer(t, cfg)
 			rng := rand.New(rand.NewPCG(1, 0))
-			carryOut := func(answer string) {
+			completeAll := func(answer string) {
 				for synctest.Wait(); len(lines.begun) > 0; synctest.Wait() {
 					var jobs []*job
 					for range len(lines.begun) {
 						jobs = append(jobs, <-lines.begun)
 					}
 					for _, k := range rng.Perm(len(jobs)) {
-						jobs[k].end(answer)
+						jobs[k].complete(answer)
 					}
 				}
 			}
@@ -409,25 +409,25 @@ func TestManyUntaken(t *testing.T) {
 				fmt.Fprintln(&requests, "load", k)
 			}
 			for range c.conns {
-				nc := piped(s)
+				nc := dialPipe(s)
 				defer nc.Close()
 				conns = append(conns, nc)
 				go io.WriteString(nc, strings.Repeat("load x\n", 400))
 				go io.CopyN(io.Discard, nc, 400*2)
-				carryOut("x")
+				completeAll("x")
 			}
 			for _, nc := range conns {
 				go io.WriteString(nc, requests.String())
 			}
 			answer := strings.Repeat("x", c.size-1)
-			carryOut(answer)
-			most := limit
+			completeAll(answer)
+			maxBytes := limit
 			if c.conns > 1 {
 				// When some connections have used up the pool, each of the others is still entitled to its share of
 				// the pool's size, besides the response that is being written.
-				most = 2*s.mostUntaken() + c.conns*max(c.size, 2*flushSize)
+				maxBytes = 2*s.softOutputLimit() + c.conns*max(c.size, 2*flushSize)
 			}
-			if n := int(s.Stats().Untaken); c.ordered && n < limit/2 || n > most {
+			if n := int(s.Stats().Untaken); c.ordered && n < limit/2 || n > maxBytes {
 				t.Errorf("%+v: %d bytes wait", c, n)
 			}
 			for taken := range all {
@@ -435,7 +435,7 @@ func TestManyUntaken(t *testing.T) {
 					if _, err := io.CopyN(io.Discard, nc, int64(c.size)); err != nil {
 						t.Fatalf("%+v: after %d answers: %v", c, taken, err)
 					}
-					carryOut(answer)
+					completeAll(answer)
 				}
 			}
 		})
@@ -448,8 +448,8 @@ func TestAllFailAtOnce(t *testing.T) {
 		lines := newLines()
 		cfg := lines.config()
 		cfg.Limits = Limits{MaxUntaken: 8 << 20, RequestTimeout: time.Second}
-		s := served(t, cfg)
-		p := &peer{t, piped(s)}
+		s := newServer(t, cfg)
+		p := &peer{t, dialPipe(s)}
 		began := time.Now()
 		for k := range 100 {
 			p.send(fmt.Sprint("do ", k))
@@ -462,29 +462,29 @@ func TestAllFailAtOnce(t *testing.T) {
 }
 
 // A client may take its answers after a pause. What the server has read and not begun meanwhile is carried out then.
-func TestPauseCostsNoTime(t *testing.T) {
+func TestRequestTimeoutExcludesClientPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const all, limit = 30, 1 << 20
 		lines := newLines()
 		cfg := lines.config()
 		cfg.Limits = Limits{MaxUntaken: limit, RequestTimeout: time.Second, WriteTimeout: time.Hour}
-		s := served(t, cfg)
+		s := newServer(t, cfg)
 		answer := strings.Repeat("x", limit/10)
 		go func() {
 			for {
 				select {
 				case j := <-lines.begun:
-					j.end(answer)
+					j.complete(answer)
 				case <-t.Context().Done():
 					return
 				}
 			}
 		}()
-		p := &peer{t, piped(s)}
+		p := &peer{t, dialPipe(s)}
 		_, err := io.WriteString(p, strings.Repeat("load a\n", all))
 		testutil.OK(t, err)
 		time.Sleep(time.Minute)
-		testutil.OK(t, p.SetReadDeadline(time.Now().Add(patience)))
+		testutil.OK(t, p.SetReadDeadline(time.Now().Add(testTimeout)))
 		for range all {
 			p.want(answer)
 		}
@@ -492,15 +492,15 @@ func TestPauseCostsNoTime(t *testing.T) {
 }
 
 // Large answers are freed once they are written, also while others wait behind them.
-func TestWrittenAnswersAreFreed(t *testing.T) {
+func TestWrittenResponsesAreFreed(t *testing.T) {
 	s, err := New(newLines().config())
 	testutil.OK(t, err)
 	defer s.Close()
-	c := source{&Conn{s: s}}
-	*c.out.room(0) = make([]byte, 2*largeAnswers)
+	c := outputSource{&Conn{s: s}}
+	*c.out.bufferFor(0) = make([]byte, 2*largeResponse)
 	first := weak.Make(c.out.buf)
-	*c.out.room(0) = make([]byte, 2*largeAnswers)
-	c.out.room(0)
+	*c.out.bufferFor(0) = make([]byte, 2*largeResponse)
+	c.out.bufferFor(0)
 	c.Wrote(len(c.Take()), nil)
 	runtime.GC()
 	runtime.GC() // the pool forgets a buffer that nobody has taken since the one before
@@ -517,7 +517,7 @@ func TestWaitingRequestsHoldLittle(t *testing.T) {
 		b := make([]byte, 0, 1<<15)
 		putBuffer(&b)
 	}
-	i := start(t, "tcp inline", Limits{RequestTimeout: time.Hour, MaxUntaken: 4 * many * maxHeld})
+	i := start(t, "tcp inline", Limits{RequestTimeout: time.Hour, MaxUntaken: 4 * many * maxConnBuffer})
 	p := i.dial(t)
 	var burst []byte
 	for k := range many {
@@ -533,12 +533,12 @@ func TestWaitingRequestsHoldLittle(t *testing.T) {
 		for _, j := range jobs {
 			sum += cap(*j.kept)
 		}
-		if sum > maxHeld {
+		if sum > maxConnBuffer {
 			t.Fatalf("in round %d, %d requests hold %d bytes", round, many, sum)
 		}
 		go func() {
 			for _, j := range jobs {
-				j.end(answer)
+				j.complete(answer)
 			}
 		}()
 		if _, err := io.CopyN(io.Discard, p, int64(many*(len(answer)+1))); err != nil {
@@ -547,10 +547,10 @@ func TestWaitingRequestsHoldLittle(t *testing.T) {
 	}
 }
 
-// A shakyConn is a connection with a handshake that never ends by itself.
-type shakyConn struct{ net.Conn }
+// A stalledHandshakeConn is a connection with a handshake that never ends by itself.
+type stalledHandshakeConn struct{ net.Conn }
 
-func (shakyConn) HandshakeContext(ctx context.Context) error {
+func (stalledHandshakeConn) HandshakeContext(ctx context.Context) error {
 	<-ctx.Done()
 	return errors.New("no handshake came")
 }
@@ -564,7 +564,7 @@ func TestHandshake(t *testing.T) {
 		testutil.OK(t, err)
 		ours, theirs := net.Pipe()
 		began := time.Now()
-		testutil.OK(t, s.ServeConn(shakyConn{theirs}))
+		testutil.OK(t, s.ServeConn(stalledHandshakeConn{theirs}))
 		if took := time.Since(began); took != time.Second {
 			t.Errorf("given up after %v", took)
 		}
@@ -578,17 +578,17 @@ func TestHandshake(t *testing.T) {
 	})
 }
 
-// An openPort is a connection that its client closes without a handshake.
-type openPort struct{ net.Conn }
+// An portCheckConn is a connection that its client closes without a handshake.
+type portCheckConn struct{ net.Conn }
 
-func (openPort) HandshakeContext(context.Context) error { return io.EOF }
+func (portCheckConn) HandshakeContext(context.Context) error { return io.EOF }
 
 // Whoever only looks whether a TLS port is open, as load balancers do, has broken nothing.
 func TestPortCheck(t *testing.T) {
 	s, err := New(newLines().config())
 	testutil.OK(t, err)
 	ours, theirs := net.Pipe()
-	testutil.OK(t, s.ServeConn(openPort{theirs}))
+	testutil.OK(t, s.ServeConn(portCheckConn{theirs}))
 	if _, err := ours.Read(make([]byte, 1)); err != io.EOF {
 		t.Errorf("the other side reads %v", err)
 	}
@@ -611,24 +611,24 @@ func TestStuckConnection(t *testing.T) {
 }
 
 // Clients that ask for much and take no answers leave the others room for their requests.
-func TestManyWaitForRoom(t *testing.T) {
+func TestStalledClientsDoNotExhaustMaxRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lines := newLines()
 		cfg := lines.config()
 		cfg.Inline, cfg.Limits = true, Limits{MaxRequests: 64, MaxInFlight: 16, MaxConns: 16}
-		s := served(t, cfg)
+		s := newServer(t, cfg)
 		for k := range 7 {
-			nc := piped(s)
+			nc := dialPipe(s)
 			defer nc.Close()
 			go io.WriteString(nc, strings.Repeat(fmt.Sprintln("do", k), 16))
 		}
 		synctest.Wait()
-		p := &peer{t, piped(s)}
+		p := &peer{t, dialPipe(s)}
 		p.send("do mine")
 		synctest.Wait()
 		for len(lines.begun) > 0 {
 			if j := <-lines.begun; string(j.key) == "mine" {
-				j.end("done")
+				j.complete("done")
 			}
 		}
 		p.want("done")
@@ -636,13 +636,13 @@ func TestManyWaitForRoom(t *testing.T) {
 }
 
 // A small answer does not wait behind a large one for which others leave no room.
-func TestSmallAnswerPassesLarge(t *testing.T) {
+func TestSmallResponseOvertakesLarge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit, others = 4 << 20, 5
 		lines := newLines()
 		cfg := lines.config()
 		cfg.Ordered, cfg.Inline, cfg.Limits = false, true, Limits{MaxUntaken: limit}
-		s := served(t, cfg)
+		s := newServer(t, cfg)
 		asked := 0
 		ask := func(nc net.Conn) *job {
 			asked++
@@ -650,16 +650,16 @@ func TestSmallAnswerPassesLarge(t *testing.T) {
 			return <-lines.begun
 		}
 		answer := func(j *job, size int) {
-			j.end(strings.Repeat("x", size-1))
+			j.complete(strings.Repeat("x", size-1))
 			synctest.Wait()
 		}
 		const first = 700_000
-		p := &peer{t, piped(s)}
+		p := &peer{t, dialPipe(s)}
 		jobs := []*job{ask(p), ask(p), ask(p), ask(p)}
 		answer(jobs[0], first) // which is being written
 		answer(jobs[1], first)
 		for range others {
-			nc := piped(s)
+			nc := dialPipe(s)
 			defer nc.Close()
 			answer(ask(nc), 500_000)
 		}
@@ -669,7 +669,7 @@ func TestSmallAnswerPassesLarge(t *testing.T) {
 		_, err := io.CopyN(io.Discard, p, 2*first)
 		testutil.OK(t, err)
 		synctest.Wait()
-		(<-lines.begun).end(strings.Repeat("x", 9))
+		(<-lines.begun).complete(strings.Repeat("x", 9))
 		p.want(strings.Repeat("x", 9))
 		if took := time.Since(began); took > 100*time.Millisecond {
 			t.Errorf("the small answer came after %v", took)

@@ -23,13 +23,13 @@ const maxPaid = 32 << 20
 // NewBudget returns the budget for servers that together have the limit MaxUntaken of l.
 func NewBudget(l Limits) *budget.Budget {
 	const (
-		factor = 5
-		least  = 40 << 20 // enough to store and read the largest value
+		factor    = 5
+		minBudget = 40 << 20 // enough to store and read the largest value
 	)
 	if l.MaxUntaken <= 0 {
 		l.MaxUntaken = defaultMaxUntaken
 	}
-	return budget.New(max(least, factor*min(l.MaxUntaken, math.MaxInt/(2*factor))))
+	return budget.New(max(minBudget, factor*min(l.MaxUntaken, math.MaxInt/(2*factor))))
 }
 
 // SetBudget makes s use b, which other servers may share. Call it before s serves. It is not a method, because public
@@ -61,7 +61,7 @@ var errStarved = errors.New("no memory for the message")
 func (in *inbox) awaitInput(c *Conn) error {
 	s := c.s
 	if s.budget == nil || c.watch.reading { // A suspended connection could keep the memory for ever.
-		return errTooMany
+		return errReadBufferLimit
 	}
 	wait := s.cfg.MessageTimeout
 	if !in.starved {
@@ -78,10 +78,10 @@ func (in *inbox) awaitInput(c *Conn) error {
 	}()
 	began, n := time.Now(), min(s.cfg.MaxMessage, s.budget.Input.Limit())
 	err := s.budget.Input.Take(ctx, n)
-	c.setReadDeadline(time.Now().Add(in.left)) // The wait does not count against the peer.
-	in.left += time.Since(began)
+	c.setReadDeadline(time.Now().Add(in.timeLeft)) // The wait does not count against the peer.
+	in.timeLeft += time.Since(began)
 	if err != nil && in.starved {
-		return errTooMany
+		return errReadBufferLimit
 	}
 	if in.starved = err != nil; in.starved {
 		return errStarved
@@ -96,7 +96,7 @@ func (in *inbox) awaitInput(c *Conn) error {
 func (in *inbox) shrink(c *Conn) {
 	in.starved = false
 	if rest := in.bytes(); len(in.buf) > budget.Allowance && len(rest) <= readBuffer {
-		in.drop(c)
+		in.release(c)
 		in.small = readBuffers.Get().(*[readBuffer]byte)
 		in.buf, in.to = in.small[:], copy(in.small[:], rest)
 	}
@@ -114,12 +114,12 @@ func (c *Conn) AnswerPrepaid(a Answer, prepaid int) {
 		k := &Call{c: c}
 		c.calls.list.Push(k)
 		c.calls.open++
-		c.answer(k, a, prepaid)
+		c.respond(k, a, prepaid)
 	default:
-		c.encode(c.out.room(0), a, 0, prepaid)
+		c.encode(c.out.bufferFor(0), a, 0, prepaid)
 	}
 	if c.out.size >= flushSize {
-		c.push()
+		c.flushLocked()
 	}
 }
 
@@ -143,10 +143,10 @@ func (c *Conn) keepPaid(n int) bool {
 }
 
 // drop gives back the memory of answers that have been written, or never will be. The caller holds mu.
-func (c *Conn) drop(out *[]byte) {
+func (c *Conn) releaseOutput(out *[]byte) {
 	paid := min(c.out.paid, len(*out))
 	c.out.paid -= paid
 	c.s.counters.untaken.Add(int64(paid - len(*out)))
 	c.s.refund(&paid)
-	putAnswers(out)
+	putResponseBuffer(out)
 }

@@ -16,30 +16,30 @@ import (
 // Answers go out in the order of the requests, whatever ends first. Those with one key are carried out one after the
 // other.
 func TestOrdered(t *testing.T) {
-	each(t, func(t *testing.T, kind string) {
-		i, p := dialed(t, kind, Limits{})
+	forEachKind(t, func(t *testing.T, kind string) {
+		i, p := startAndDial(t, kind, Limits{})
 		p.send("say hello", "do a", "do b", "say c", "hush d", "do a", "say e")
 		p.want("hello")
 		jobs := i.next(3)
-		jobs["d"].end("not said")
-		jobs["b"].end("b done")
+		jobs["d"].complete("not said")
+		jobs["b"].complete("b done")
 		other := i.dial(t)
 		other.send("say it")
 		other.want("it") // another connection is not held up
 		if len(i.begun) > 0 {
 			t.Error("two requests with one key are under way")
 		}
-		jobs["a"].end("a done")
+		jobs["a"].complete("a done")
 		p.want("a done", "b done", "c")
-		i.next(1)["a"].end("a again")
+		i.next(1)["a"].complete("a again")
 		p.want("a again", "e")
 	})
 }
 
 // A long pipeline, whose requests end in any order.
 func TestPipeline(t *testing.T) {
-	each(t, func(t *testing.T, kind string) {
-		i, p := dialed(t, kind, Limits{RequestTimeout: patience})
+	forEachKind(t, func(t *testing.T, kind string) {
+		i, p := startAndDial(t, kind, Limits{RequestTimeout: testTimeout})
 		const n = 5000
 		go func() {
 			var all strings.Builder
@@ -56,7 +56,7 @@ func TestPipeline(t *testing.T) {
 				j := waiting[k]
 				waiting[k] = waiting[len(waiting)-1]
 				waiting = waiting[:len(waiting)-1]
-				j.end(string(j.key))
+				j.complete(string(j.key))
 			}
 			for range n - n/3 {
 				for len(waiting) > 0 && (len(i.begun) == 0 || rand.N(3) == 0) {
@@ -83,16 +83,16 @@ func TestPipeline(t *testing.T) {
 
 // A client may send a long pipeline before it reads the first answer.
 func TestPipelineIsReadLater(t *testing.T) {
-	each(t, func(t *testing.T, kind string) {
-		i, p := dialed(t, kind, Limits{RequestTimeout: patience, WriteTimeout: patience})
+	forEachKind(t, func(t *testing.T, kind string) {
+		i, p := startAndDial(t, kind, Limits{RequestTimeout: testTimeout, WriteTimeout: testTimeout})
 		const n = 1000
 		text := strings.Repeat("x", 4<<10)
 		go func() {
 			for range n {
-				(<-i.begun).end(text)
+				(<-i.begun).complete(text)
 			}
 		}()
-		if err := p.SetWriteDeadline(time.Now().Add(patience / 6)); err != nil {
+		if err := p.SetWriteDeadline(time.Now().Add(testTimeout / 6)); err != nil {
 			t.Fatal(err)
 		}
 		for k := range n {
@@ -111,31 +111,31 @@ func TestPipelineIsReadLater(t *testing.T) {
 
 // Drain waits for the answers to all requests before.
 func TestDrain(t *testing.T) {
-	eachInBubble(t, func(t *testing.T, kind string) {
-		i, p := dialed(t, kind, Limits{})
+	forEachKindInBubble(t, func(t *testing.T, kind string) {
+		i, p := startAndDial(t, kind, Limits{})
 		p.send("do a", "do b", "drain", "do c", "say d")
 		jobs := i.next(2)
-		jobs["b"].end("b")
+		jobs["b"].complete("b")
 		time.Sleep(time.Millisecond)
 		if len(i.begun) > 0 {
 			t.Error("a request that comes later has begun")
 		}
-		jobs["a"].end("a")
+		jobs["a"].complete("a")
 		p.want("a", "b", "drained")
-		i.next(1)["c"].end("c")
+		i.next(1)["c"].complete("c")
 		p.want("c", "d")
 	})
 }
 
 // A request whose time is up is answered as failed, in its place; what comes of it later is dropped.
 func TestOverdue(t *testing.T) {
-	eachInBubble(t, func(t *testing.T, kind string) {
-		i, p := dialed(t, kind, Limits{RequestTimeout: 50 * time.Millisecond})
+	forEachKindInBubble(t, func(t *testing.T, kind string) {
+		i, p := startAndDial(t, kind, Limits{RequestTimeout: 50 * time.Millisecond})
 		p.send("do a", "do b", "do a", "say c")
 		jobs := i.next(2)
-		jobs["b"].end("b")
+		jobs["b"].complete("b")
 		p.want("failed", "b", "failed", "c")
-		jobs["a"].end("a")
+		jobs["a"].complete("a")
 		testutil.Eventually(t, "nothing is under way", func() bool { return i.Stats().InFlight == 0 })
 		if len(i.begun) > 0 {
 			t.Error("a request was begun that had been answered")
@@ -147,19 +147,19 @@ func TestOverdue(t *testing.T) {
 
 // Shutdown answers all that has arrived, in order, and closes the connection.
 func TestShutdownInOrder(t *testing.T) {
-	eachInBubble(t, func(t *testing.T, kind string) {
-		i, p := dialed(t, kind, Limits{})
+	forEachKindInBubble(t, func(t *testing.T, kind string) {
+		i, p := startAndDial(t, kind, Limits{})
 		p.send("do a", "do b", "say c")
 		jobs := i.next(2)
 		done := make(chan error)
 		go func() { done <- i.Shutdown(context.Background()) }()
-		jobs["b"].end("b")
+		jobs["b"].complete("b")
 		select {
 		case err := <-done:
 			t.Fatalf("Shutdown has returned: %v", err)
-		case <-time.After(2 * lastReads):
+		case <-time.After(2 * shutdownReadTime):
 		}
-		jobs["a"].end("a")
+		jobs["a"].complete("a")
 		p.want("a", "b", "c")
 		p.wantClosed()
 		testutil.OK(t, <-done)
@@ -168,25 +168,25 @@ func TestShutdownInOrder(t *testing.T) {
 
 // A connection that breaks gives back what its answers took that had to wait.
 func TestBrokenInOrder(t *testing.T) {
-	each(t, func(t *testing.T, kind string) {
-		i, p := dialed(t, kind, Limits{})
+	forEachKind(t, func(t *testing.T, kind string) {
+		i, p := startAndDial(t, kind, Limits{})
 		p.send("do a", "do b", "say c")
 		jobs := i.next(2)
-		jobs["b"].end("b")
+		jobs["b"].complete("b")
 		testutil.Eventually(t, "answers wait", func() bool { return i.Stats().Untaken == 4 })
 		i.abort()
 		if n := i.Stats().Untaken; n != 0 {
 			t.Errorf("%d bytes wait", n)
 		}
-		jobs["a"].end("a")
+		jobs["a"].complete("a")
 		p.wantClosed()
-		i.until(t, "the connection is gone", func(s Stats) bool { return s.Connections == 0 && s.InFlight == 0 })
+		i.waitForStats(t, "the connection is gone", func(s Stats) bool { return s.Connections == 0 && s.InFlight == 0 })
 	})
 }
 
 // Shutdown answers what has arrived, also when that is on many connections at once.
-func TestShutdownAnswersMany(t *testing.T) {
-	each(t, func(t *testing.T, kind string) {
+func TestShutdownRespondsOnManyConnections(t *testing.T) {
+	forEachKind(t, func(t *testing.T, kind string) {
 		i := start(t, kind, Limits{})
 		all := make([]*peer, 1000)
 		for n := range all {
@@ -205,16 +205,16 @@ func TestShutdownAnswersMany(t *testing.T) {
 
 // A request that waits holds up neither its connection nor others, also if the server is inline.
 func TestWaits(t *testing.T) {
-	each(t, func(t *testing.T, kind string) {
+	forEachKind(t, func(t *testing.T, kind string) {
 		i := start(t, kind, Limits{})
 		p, other := i.dial(t), i.dial(t)
 		p.send("wait a", "do b", "say c")
 		jobs := i.next(2)
 		other.send("do d")
-		i.next(1)["d"].end("d")
+		i.next(1)["d"].complete("d")
 		other.want("d")
-		jobs["b"].end("b")
-		jobs["a"].end("a")
+		jobs["b"].complete("b")
+		jobs["a"].complete("a")
 		p.want("a", "b", "c")
 	})
 }
@@ -223,8 +223,8 @@ func TestWaits(t *testing.T) {
 func TestCloseWhileDraining(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lines := newLines()
-		s := served(t, lines.config())
-		p := peer{t, piped(s)}
+		s := newServer(t, lines.config())
+		p := peer{t, dialPipe(s)}
 		defer p.Close()
 		p.send("do a", "last b")
 		synctest.Wait()

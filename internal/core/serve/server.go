@@ -16,21 +16,21 @@ import (
 )
 
 // ErrClosed is what Serve and ServeConn return when the server was shut down before they were called.
-var ErrClosed error = closed{}
+var ErrClosed error = closedError{}
 
-type closed struct{}
+type closedError struct{}
 
-func (closed) Error() string { return "server: closed" }
+func (closedError) Error() string { return "server: closed" }
 
 // Is makes ErrClosed match net.ErrClosed, for callers that know only sockets.
-func (closed) Is(target error) bool { return target == net.ErrClosed }
+func (closedError) Is(target error) bool { return target == net.ErrClosed }
 
 // ErrMaxConns is what ServeConn returns when the server has Limits.MaxConns connections already.
 var ErrMaxConns = errors.New("server: too many connections are open")
 
-// lastReads is how long connections are still read once Shutdown has begun: requests that have arrived by then are
+// shutdownReadTime is how long connections are still read once Shutdown has begun: requests that have arrived by then are
 // answered.
-const lastReads = 10 * time.Millisecond
+const shutdownReadTime = 10 * time.Millisecond
 
 // A Config is what [New] builds a server from. MaxMessage is required, and Open unless all connections come by
 // ServeSession.
@@ -56,18 +56,18 @@ type Server struct {
 	counters counters
 	budget   *budget.Budget // nil: the Limits are the only bounds
 
-	badPeers, tooMany *ratelog.Logger
-	limited           []limited
+	badPeerLog, overloadLog *ratelog.Logger
+	limitedLogs             []limitedLog
 
 	stopping atomic.Bool
 	stopAt   time.Time     // when connections are no longer read; set before stopping is
 	stopped  chan struct{} // closed when stopping is set
 
-	mu        sync.Mutex
-	listeners map[net.Listener]struct{}
-	conns     map[*Conn]struct{}
-	greeting  fair.Conns[*Conn] // those of conns whose TLS handshake is under way
-	wg        sync.WaitGroup    // for the connections
+	mu          sync.Mutex
+	listeners   map[net.Listener]struct{}
+	conns       map[*Conn]struct{}
+	handshaking fair.Conns[*Conn] // those of conns whose TLS handshake is under way
+	wg          sync.WaitGroup    // for the connections
 }
 
 // New makes a server. It starts nothing. It fails when a limit makes no sense.
@@ -85,8 +85,8 @@ func New(cfg Config) (*Server, error) {
 		listeners: make(map[net.Listener]struct{}),
 		conns:     make(map[*Conn]struct{}),
 	}
-	s.badPeers = s.RateLimited("connections closed")
-	s.tooMany = s.RateLimited("connections or requests refused")
+	s.badPeerLog = s.RateLimited("connections closed")
+	s.overloadLog = s.RateLimited("connections or requests refused")
 	return s, nil
 }
 
@@ -94,7 +94,7 @@ func New(cfg Config) (*Server, error) {
 func (s *Server) Limits() Limits { return s.cfg.Limits }
 
 // limited is a rate-limited log, with the message for the lines that were left out in the end.
-type limited struct {
+type limitedLog struct {
 	*ratelog.Logger
 	msg string
 }
@@ -102,8 +102,8 @@ type limited struct {
 // RateLimited makes a log for what clients can cause. When the server is closed, a line with msg counts the lines that
 // were left out. RateLimited is called before the server serves.
 func (s *Server) RateLimited(msg string) *ratelog.Logger {
-	l := limited{ratelog.New(s.cfg.Logger), msg}
-	s.limited = append(s.limited, l)
+	l := limitedLog{ratelog.New(s.cfg.Logger), msg}
+	s.limitedLogs = append(s.limitedLogs, l)
 	return l.Logger
 }
 
@@ -120,7 +120,7 @@ func (s *Server) Serve(l net.Listener) error {
 		return ErrClosed
 	}
 	s.listeners[l] = struct{}{}
-	s.workers.run(&acceptor{s: s, l: l, ended: ended})
+	s.workers.run(&acceptor{s: s, l: l, result: ended})
 	s.mu.Unlock()
 	defer func() {
 		s.mu.Lock()
@@ -158,23 +158,23 @@ func (s *Server) newConn(nc net.Conn, open func(*Conn) Session) *Conn {
 		return nil
 	}
 	_, secure := nc.(handshaker)
-	if len(s.conns) >= s.cfg.MaxConns || secure && s.greeting.Len() >= s.cfg.maxHandshakes() {
-		s.cutHandshake()
+	if len(s.conns) >= s.cfg.MaxConns || secure && s.handshaking.Len() >= s.cfg.maxHandshakes() {
+		s.evictHandshake()
 	}
 	if len(s.conns) >= s.cfg.MaxConns {
 		s.mu.Unlock()
 		s.counters.refused.Add(1)
-		s.tooMany.Warn("connection refused: too many are open", "remote", remote(nc), "limit", s.cfg.MaxConns)
+		s.overloadLog.Warn("connection refused: too many are open", "remote", remoteName(nc), "limit", s.cfg.MaxConns)
 		nc.Close()
 		return nil
 	}
-	c := &Conn{s: s, nc: rawconn.Wrap(nc), gone: make(chan struct{})}
-	c.room.L = &c.mu
-	c.writer.Init(c.nc, s.cfg.WriteTimeout, &c.mu, source{c})
+	c := &Conn{s: s, nc: rawconn.Wrap(nc), closed: make(chan struct{})}
+	c.progress.L = &c.mu
+	c.writer.Init(c.nc, s.cfg.WriteTimeout, &c.mu, outputSource{c})
 	c.session = open(c)
 	s.conns[c] = struct{}{}
 	if secure {
-		s.greeting.Add(c, nc.RemoteAddr())
+		s.handshaking.Add(c, nc.RemoteAddr())
 	}
 	s.wg.Add(1)
 	s.mu.Unlock()
@@ -183,27 +183,27 @@ func (s *Server) newConn(nc net.Conn, open func(*Conn) Session) *Conn {
 	return c
 }
 
-// cutHandshake closes a connection whose handshake is under way, if there is one. Called with mu held.
-func (s *Server) cutHandshake() {
-	if c, ok := s.greeting.Take(); ok {
+// evictHandshake closes a connection whose handshake is under way, if there is one. Called with mu held.
+func (s *Server) evictHandshake() {
+	if c, ok := s.handshaking.Take(); ok {
 		delete(s.conns, c)
-		fair.Cut(c.nc)
+		fair.CloseAbruptly(c.nc)
 	}
 }
 
 // greeted notes that a connection's handshake is over.
-func (s *Server) greeted(c *Conn) {
+func (s *Server) handshakeDone(c *Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.greeting.Remove(c)
+	s.handshaking.Remove(c)
 }
 
 // ended removes a connection that has ended.
-func (s *Server) ended(c *Conn) {
+func (s *Server) removeConn(c *Conn) {
 	s.mu.Lock()
 	delete(s.conns, c)
 	s.mu.Unlock()
-	close(c.gone)
+	close(c.closed)
 	if e, ok := c.session.(Ender); ok {
 		e.Ended()
 	}
@@ -215,7 +215,7 @@ func (s *Server) ended(c *Conn) {
 // arrived, closes the connections, and returns when all workers are done. When ctx ends before, Shutdown closes
 // everything at once and returns ctx's error, without waiting for the requests.
 func (s *Server) Shutdown(ctx context.Context) error {
-	s.stop(time.Now().Add(lastReads))
+	s.stop(time.Now().Add(shutdownReadTime))
 	done := make(chan struct{})
 	go func() {
 		s.wait()
@@ -271,13 +271,13 @@ func (s *Server) wait() {
 	s.wg.Wait()
 	s.workers.close()
 	s.workers.wg.Wait()
-	for _, l := range s.limited {
+	for _, l := range s.limitedLogs {
 		l.Close(l.msg)
 	}
 }
 
 // remote names a connection's peer for the log. Peers on unix sockets have no name of their own.
-func remote(nc net.Conn) string {
+func remoteName(nc net.Conn) string {
 	if a := nc.RemoteAddr(); a != nil && a.String() != "" && a.String() != "@" {
 		return a.String()
 	}

@@ -25,7 +25,7 @@ func (c *Conn) Suspend() { c.watch.wanted = true }
 
 // Over reports whether the client has closed its side of the connection, or the server no longer reads from it.
 func (c *Conn) Over() bool {
-	if c.over.Load() {
+	if c.readDone.Load() {
 		return true
 	}
 	// Ask the kernel too: the reading goroutine may not have been scheduled since the client closed the connection.
@@ -53,8 +53,8 @@ func (c *Conn) watchClient() error {
 	c.setReadDeadline(time.Time{})
 	switch {
 	case err == errStopping: // The requests that have arrived are still answered.
-		c.over.Store(true)
-	case err == errTooMany || errors.Is(err, errTooLong):
+		c.readDone.Store(true)
+	case err == errReadBufferLimit || errors.Is(err, errTooLong):
 		c.watch.backlogged.Store(true)
 		defer c.watch.backlogged.Store(false)
 	case err != nil:

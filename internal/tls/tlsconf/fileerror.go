@@ -149,7 +149,7 @@ func readText(path string, uid int) ([]byte, error) {
 	defer clear(b)
 	clean, err := textfile.Decode(b)
 	if err != nil {
-		return nil, textfile.At(path, err)
+		return nil, textfile.WithPath(path, err)
 	}
 	return textfile.Trim(clean), nil
 }

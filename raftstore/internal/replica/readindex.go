@@ -44,7 +44,7 @@ func (r *Replica) ConfirmLeadership(ctx context.Context) error {
 	if !r.Leads() {
 		return batch.ErrRetry
 	}
-	if alone || mutant.NoReadRound {
+	if alone || mutant.NoQuorumCheck {
 		return nil
 	}
 	_, err := r.reads.wait(ctx)

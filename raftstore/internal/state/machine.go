@@ -288,7 +288,7 @@ func (m *Machine) apply(op *entry.Op, h entry.Header) entry.Result {
 	if o == nil {
 		return entry.Result{Status: wire.Disconnected}
 	}
-	if r, ok := o.cachedResult(op.Counter); ok && !mutant.NoResults {
+	if r, ok := o.cachedResult(op.Counter); ok && !mutant.NoDeduplication {
 		return r
 	}
 	var r entry.Result

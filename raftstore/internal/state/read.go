@@ -120,7 +120,7 @@ func (m *Machine) live(s *space, id []byte, now uint64) ref {
 	if s == nil {
 		return 0
 	}
-	if r := s.index.find(id); r != 0 && !m.expired(s, r) && (s.index.at(r).expiry > now || mutant.StampsOnly) {
+	if r := s.index.find(id); r != 0 && !m.expired(s, r) && (s.index.at(r).expiry > now || mutant.ExpireByLogTimeOnly) {
 		return r
 	}
 	return 0

@@ -115,7 +115,7 @@ func TestCutStuckConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := <-served
-	testutil.Returns(t, "cutting the connection", func() { fair.Cut(c) })
+	testutil.Returns(t, "cutting the connection", func() { fair.CloseAbruptly(c) })
 }
 
 // writesNow is a connection without TLS, as package rawconn has them.

@@ -114,7 +114,7 @@ func (t *Transport) Consumer() <-chan raft.RPC { return t.inbox }
 
 // LocalAddr is this server's ID.
 func (t *Transport) LocalAddr() raft.ServerAddress {
-	if mutant.VoteForPlaces {
+	if mutant.VoteByAddress {
 		return t.NetworkTransport.LocalAddr()
 	}
 	return raft.ServerAddress(t.id)
@@ -122,7 +122,7 @@ func (t *Transport) LocalAddr() raft.ServerAddress {
 
 // EncodePeer is a server's ID.
 func (t *Transport) EncodePeer(id raft.ServerID, address raft.ServerAddress) []byte {
-	if mutant.VoteForPlaces {
+	if mutant.VoteByAddress {
 		return []byte(address)
 	}
 	return []byte(id)

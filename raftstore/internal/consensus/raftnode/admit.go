@@ -55,7 +55,7 @@ func (n *Node) admits(rpc raft.RPC) bool {
 	if command, ok := rpc.Command.(raft.WithRPCHeader); ok {
 		header := command.GetRPCHeader()
 		// Raft stores and compares votes by Addr, which is the sender's ID too: see peernet.Transport.
-		if bytes.Equal(header.Addr, header.ID) || mutant.VoteForPlaces {
+		if bytes.Equal(header.Addr, header.ID) || mutant.VoteByAddress {
 			from = serverid.ID(header.ID)
 		}
 	}

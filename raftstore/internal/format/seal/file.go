@@ -226,7 +226,7 @@ func loadOne(path string) ([]*ring, error) {
 	}
 	rings, err := decode(b)
 	if err != nil {
-		return nil, textfile.At(path, err)
+		return nil, textfile.WithPath(path, err)
 	}
 	return rings, nil
 }

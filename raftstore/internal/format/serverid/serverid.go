@@ -43,7 +43,7 @@ const IncarnationSize = 4
 // NewIncarnation returns a random incarnation.
 func NewIncarnation() string {
 	var b [IncarnationSize]byte
-	if !mutant.OneLife {
+	if !mutant.ReuseServerID {
 		rand.Read(b[:])
 	}
 	return hex.EncodeToString(b[:])

@@ -20,7 +20,7 @@ func read(fd uintptr, b []byte) (int, syscall.Errno) {
 		n, _, err := syscall.RawSyscall6(unix.SYS_RECVFROM, fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))),
 			uintptr(len(b)), syscall.MSG_DONTWAIT, 0, 0)
 		if err != syscall.EINTR {
-			hasRead(fd)
+			raceAfterRead(fd)
 			return int(n), err
 		}
 	}
@@ -28,7 +28,7 @@ func read(fd uintptr, b []byte) (int, syscall.Errno) {
 
 // write does not raise SIGPIPE: the runtime would have to ignore it.
 func write(fd uintptr, b []byte) (int, syscall.Errno) {
-	willWrite()
+	raceBeforeWrite()
 	for {
 		n, _, err := syscall.RawSyscall6(unix.SYS_SENDTO, fd, uintptr(unsafe.Pointer(unsafe.SliceData(b))),
 			uintptr(len(b)), syscall.MSG_NOSIGNAL|syscall.MSG_DONTWAIT, 0, 0)

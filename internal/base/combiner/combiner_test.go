@@ -9,11 +9,11 @@ import (
 )
 
 // Whoever comes while another prepares what both want shares its turn.
-func TestLatecomersShareATurn(t *testing.T) {
-	turns := New[int]()
-	things, spoil := []uint64{7}, func(int) { t.Error("a work is spoiled") }
+func TestLateUpdateJoinsBatch(t *testing.T) {
+	c := New[int]()
+	keyHashes, onPanic := []uint64{7}, func(int) { t.Error("a work is spoiled") }
 	began, calls := make(chan struct{}), 0
-	carryOut := func(all func() []int) int {
+	execute := func(all func() []int) int {
 		calls++
 		if got := all(); !slices.Equal(got, []int{1}) {
 			t.Errorf("works at first: %v", got)
@@ -26,9 +26,9 @@ func TestLatecomersShareATurn(t *testing.T) {
 		return len(got)
 	}
 	var wg sync.WaitGroup
-	do := func(work int) {
-		if !turns.Do(t.Context(), things, work, carryOut, spoil) {
-			t.Errorf("work %d was not carried out", work)
+	do := func(update int) {
+		if !c.Do(t.Context(), keyHashes, update, execute, onPanic) {
+			t.Errorf("work %d was not carried out", update)
 		}
 	}
 	wg.Go(func() { do(1) })
@@ -42,7 +42,7 @@ func TestLatecomersShareATurn(t *testing.T) {
 
 // A slow update of many keys delays no update of other keys, however their hashes are distributed.
 func TestOtherKeysDoNotWait(t *testing.T) {
-	turns := New[int]()
+	c := New[int]()
 	var many []uint64
 	for hash := range uint64(5000) {
 		many = append(many, hash)
@@ -50,13 +50,13 @@ func TestOtherKeysDoNotWait(t *testing.T) {
 	ended, cancel := context.WithCancel(t.Context())
 	cancel() // so that Do fails instead of waiting
 	one := func(func() []int) int { return 1 }
-	turns.Do(t.Context(), many, 1, func(func() []int) int {
+	c.Do(t.Context(), many, 1, func(func() []int) int {
 		for hash := uint64(5000); hash < 10_000; hash++ {
-			if !turns.Do(ended, []uint64{hash}, 2, one, nil) {
+			if !c.Do(ended, []uint64{hash}, 2, one, nil) {
 				t.Fatalf("the update of key %d had to wait", hash)
 			}
 		}
-		if turns.Do(ended, []uint64{7, 20_000}, 3, one, nil) {
+		if c.Do(ended, []uint64{7, 20_000}, 3, one, nil) {
 			t.Error("an update of a locked key did not wait")
 		}
 		return 1

@@ -37,10 +37,10 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("line %d %s", e.Line, e.Problem)
 }
 
-func refuse(format string, args ...any) error { return &Error{Problem: fmt.Sprintf(format, args...)} }
+func errorf(format string, args ...any) error { return &Error{Problem: fmt.Sprintf(format, args...)} }
 
 // At adds a file's name to an error of this package's, as in FILE:LINE.
-func At(path string, err error) error {
+func WithPath(path string, err error) error {
 	var bad *Error
 	switch {
 	case err == nil:
@@ -58,7 +58,7 @@ func ReadFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	clean, err := Decode(b)
-	return clean, At(path, err)
+	return clean, WithPath(path, err)
 }
 
 // Load reads a file of at most [MaxFile] bytes as it is.
@@ -83,19 +83,19 @@ func Load(path string) ([]byte, error) {
 func Decode(b []byte) ([]byte, error) {
 	switch {
 	case bytes.HasPrefix(b, []byte{0xff, 0xfe, 0, 0}), bytes.HasPrefix(b, []byte{0, 0, 0xfe, 0xff}):
-		return nil, refuse("it is in UTF-32: save it as UTF-8")
+		return nil, errorf("it is in UTF-32: save it as UTF-8")
 	case bytes.HasPrefix(b, []byte{0xff, 0xfe}):
-		return decode16(b[2:], binary.LittleEndian)
+		return decodeUTF16(b[2:], binary.LittleEndian)
 	case bytes.HasPrefix(b, []byte{0xfe, 0xff}):
-		return decode16(b[2:], binary.BigEndian)
-	case looksLike16(b):
-		return nil, refuse("it is in UTF-16 without a byte-order mark: save it as UTF-8")
+		return decodeUTF16(b[2:], binary.BigEndian)
+	case looksLikeUTF16(b):
+		return nil, errorf("it is in UTF-16 without a byte-order mark: save it as UTF-8")
 	}
-	return lines(b)
+	return normalizeLines(b)
 }
 
-// looksLike16 tells whether every other byte is mostly 0, and none of those between.
-func looksLike16(b []byte) bool {
+// looksLikeUTF16 tells whether every other byte is mostly 0, and none of those between.
+func looksLikeUTF16(b []byte) bool {
 	var zeros [2]int
 	for i, c := range b {
 		if c == 0 {
@@ -105,9 +105,9 @@ func looksLike16(b []byte) bool {
 	return min(zeros[0], zeros[1]) == 0 && 4*max(zeros[0], zeros[1]) > len(b)
 }
 
-func decode16(b []byte, order binary.ByteOrder) ([]byte, error) {
+func decodeUTF16(b []byte, order binary.ByteOrder) ([]byte, error) {
 	if len(b)%2 != 0 {
-		return nil, refuse("it is in UTF-16, and was cut short: save it as UTF-8")
+		return nil, errorf("it is in UTF-16, and was cut short: save it as UTF-8")
 	}
 	units := make([]uint16, len(b)/2)
 	for i := range units {
@@ -120,27 +120,27 @@ func decode16(b []byte, order binary.ByteOrder) ([]byte, error) {
 	}
 	clear(units)
 	clear(runes)
-	return lines(out)
+	return normalizeLines(out)
 }
 
 const (
-	mark   = "\ufeff" // the byte-order mark in UTF-8
-	escape = 0x1b
+	byteOrderMark = "\ufeff" // the byte-order mark in UTF-8
+	escape        = 0x1b
 )
 
 // lines makes "\n" of the ends of lines that Windows and old Macs have, and drops byte-order marks: joined files have
 // one in the middle; and what a terminal shows as colours. It works in place, so that a secret is not left in copies.
-func lines(b []byte) ([]byte, error) {
+func normalizeLines(b []byte) ([]byte, error) {
 	out := b[:0]
 	for i := 0; i < len(b); i++ {
 		switch {
 		case b[i] == '\r' && i+1 < len(b) && b[i+1] == '\n':
 		case b[i] == '\r':
 			out = append(out, '\n')
-		case (len(out) == 0 || out[len(out)-1] == '\n') && bytes.HasPrefix(b[i:], []byte(mark)):
-			i += len(mark) - 1
+		case (len(out) == 0 || out[len(out)-1] == '\n') && bytes.HasPrefix(b[i:], []byte(byteOrderMark)):
+			i += len(byteOrderMark) - 1
 		case b[i] == escape && i+1 < len(b) && b[i+1] == '[': // a terminal's colour, which ends in a letter
-			for i++; i+1 < len(b) && !letter(b[i]); i++ {
+			for i++; i+1 < len(b) && !isLetter(b[i]); i++ {
 			}
 		default:
 			out = append(out, b[i])
@@ -178,11 +178,11 @@ func Trim(b []byte) []byte {
 
 // Units writes a number with its unit as parsers take it: without blanks at letters, as "64 MB" and "1 h 30 min" have
 // them.
-func Units(s string) string {
+func CompactUnits(s string) string {
 	var out strings.Builder
 	before := byte(0)
 	for word := range strings.FieldsSeq(s) {
-		if before != 0 && !letter(before) && !letter(word[0]) {
+		if before != 0 && !isLetter(before) && !isLetter(word[0]) {
 			out.WriteByte(' ')
 		}
 		out.WriteString(word)
@@ -191,4 +191,4 @@ func Units(s string) string {
 	return out.String()
 }
 
-func letter(c byte) bool { return c|0x20 >= 'a' && c|0x20 <= 'z' || c >= 0x80 }
+func isLetter(c byte) bool { return c|0x20 >= 'a' && c|0x20 <= 'z' || c >= 0x80 }

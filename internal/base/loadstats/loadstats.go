@@ -101,17 +101,17 @@ type History struct {
 // NewHistory makes a History of steps.
 func NewHistory(seconds int, steps []Recent) History {
 	h := History{Step: seconds}
-	h.Rate = each(steps, func(r *Recent) float64 { return r.Rate })
-	h.Failed = each(steps, func(r *Recent) float64 { return r.Failed })
-	h.P99 = each(steps, func(r *Recent) float64 { return r.P99 })
-	h.LogSync = each(steps, func(r *Recent) float64 { return r.LogSync })
-	h.Busy = each(steps, func(r *Recent) float64 { return r.Busy })
-	h.Memory = each(steps, func(r *Recent) int64 { return r.Memory })
-	h.DiskFree = each(steps, func(r *Recent) int64 { return r.DiskFree })
+	h.Rate = series(steps, func(r *Recent) float64 { return r.Rate })
+	h.Failed = series(steps, func(r *Recent) float64 { return r.Failed })
+	h.P99 = series(steps, func(r *Recent) float64 { return r.P99 })
+	h.LogSync = series(steps, func(r *Recent) float64 { return r.LogSync })
+	h.Busy = series(steps, func(r *Recent) float64 { return r.Busy })
+	h.Memory = series(steps, func(r *Recent) int64 { return r.Memory })
+	h.DiskFree = series(steps, func(r *Recent) int64 { return r.DiskFree })
 	return h
 }
 
-func each[T any](steps []Recent, get func(*Recent) T) []T {
+func series[T any](steps []Recent, get func(*Recent) T) []T {
 	values := make([]T, len(steps))
 	for i := range steps {
 		values[i] = get(&steps[i])

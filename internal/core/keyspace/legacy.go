@@ -11,23 +11,23 @@ import (
 
 // A store of the first release, or a cluster that has a node of it, knows strings of database 0, and changes them one
 // by one. So what reads them, and what changes one of them or depends on none, takes place there too, though not at one
-// moment. All else is refused with [ErrOld]; nothing has changed then.
+// moment. All else is refused with [ErrNeedsUpgrade]; nothing has changed then.
 
-func (e *Engine) readOld(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
+func (e *Engine) readLegacy(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
 	records, errs := make([]wire.Record, len(names)), make([]error, len(names))
 	for _, n := range names {
 		if n.DB != 0 {
-			return nil, ErrOld
+			return nil, ErrNeedsUpgrade
 		}
 	}
 	e.Each(len(names), func(i int) {
-		value := how&store.Values != 0 && (i == 0 || len(names) <= together)
+		value := how&store.Values != 0 && (i == 0 || len(names) <= maxParallelCalls)
 		r, err := e.store.Load(ctx, []byte(names[i].Key), value)
 		switch {
 		case errors.Is(err, wire.NotOK):
 			return
 		case errors.Is(err, wire.OtherType): // whose type is not known here
-			err = ErrOld
+			err = ErrNeedsUpgrade
 		}
 		r.LeftOut = how&store.Values != 0 && !value
 		records[i], errs[i] = r, err
@@ -35,17 +35,17 @@ func (e *Engine) readOld(ctx context.Context, names []store.Name, how store.How)
 	return records, errors.Join(errs...)
 }
 
-// commitOld sends the parts of c as separate requests. At most one of them may be a barrier, which is a change with a
+// commitLegacy sends the parts of c as separate requests. At most one of them may be a barrier, which is a change with a
 // condition or a flush. The barrier goes first, and the other requests follow concurrently.
-func (e *Engine) commitOld(ctx context.Context, c *commit) error {
+func (e *Engine) commitLegacy(ctx context.Context, c *commit) error {
 	requests, barriers := make([]*store.Request, 0, len(c.parts)), 0
 	for i := range c.parts {
-		r, ok := request(&c.parts[i])
+		r, ok := singleRequest(&c.parts[i])
 		switch {
 		case !ok && c.parts[i].Do == wire.DoEmpty: // there is no other database than 0
 			continue
 		case !ok:
-			return ErrOld
+			return ErrNeedsUpgrade
 		}
 		requests = append(requests, r)
 		if r.If.If != wire.Always || r.Op == store.Clear {
@@ -55,16 +55,16 @@ func (e *Engine) commitOld(ctx context.Context, c *commit) error {
 		}
 	}
 	if barriers > 1 {
-		return ErrOld
+		return ErrNeedsUpgrade
 	}
 	for _, r := range requests[:barriers] {
-		if _, err := e.one(ctx, r); err != nil {
+		if _, err := e.doSingle(ctx, r); err != nil {
 			return err
 		}
 	}
 	rest := requests[barriers:]
 	errs := make([]error, len(rest))
-	e.Each(len(rest), func(i int) { _, errs[i] = e.one(ctx, rest[i]) })
+	e.Each(len(rest), func(i int) { _, errs[i] = e.doSingle(ctx, rest[i]) })
 	err := errors.Join(errs...)
 	notRefused := func(err error) bool { return !errors.Is(err, store.ErrFull) }
 	if err != nil && len(requests) > 1 && (barriers > 0 || slices.ContainsFunc(errs, notRefused)) {
@@ -73,10 +73,10 @@ func (e *Engine) commitOld(ctx context.Context, c *commit) error {
 	return err
 }
 
-func (e *Engine) countOld() (all [wire.Databases]store.Count, err error) {
+func (e *Engine) countLegacy() (all [wire.Databases]store.Count, err error) {
 	c, ok := e.store.(store.Counter)
 	if !ok {
-		return all, ErrOld
+		return all, ErrNeedsUpgrade
 	}
 	all[0].Records = uint64(c.Len())
 	if x, ok := e.store.(interface{ Expiring() int }); ok {

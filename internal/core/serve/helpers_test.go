@@ -16,7 +16,7 @@ import (
 )
 
 // patience bounds a test's wait for what must happen; nothing is asserted on it.
-const patience = time.Minute
+const testTimeout = time.Minute
 
 // maxLine is the longest line of the toy protocol.
 const maxLine = 1 << 20
@@ -88,10 +88,10 @@ func (t text) AppendAnswer(dst []byte) []byte { return append(append(dst, t...),
 type job struct {
 	Call
 	*lines
-	verb   string
-	key    []byte
-	answer string
-	result chan string // for Do, unless it is inline
+	verb     string
+	key      []byte
+	response string
+	result   chan string // for Do, unless it is inline
 }
 
 func (j *job) Do(ctx context.Context) {
@@ -109,7 +109,7 @@ func (j *job) Do(ctx context.Context) {
 
 func (j *job) done(answer string) {
 	if j.verb != "load" || j.HasRoom(len(answer)) {
-		j.answer = answer
+		j.response = answer
 		j.Finish()
 	}
 }
@@ -118,7 +118,7 @@ func (j *job) done(answer string) {
 func (j *job) calledBack() bool { return j.c.s.cfg.Inline && !j.Waits }
 
 // end carries the job out.
-func (j *job) end(answer string) {
+func (j *job) complete(answer string) {
 	if j.calledBack() {
 		j.done(answer)
 	} else {
@@ -130,7 +130,7 @@ func (j *job) AppendAnswer(dst []byte) []byte {
 	if j.verb == "hush" {
 		return dst
 	}
-	return text(j.answer).AppendAnswer(dst)
+	return text(j.response).AppendAnswer(dst)
 }
 
 func (j *job) AppendFailure(dst []byte) []byte { return text("failed").AppendAnswer(dst) }
@@ -146,7 +146,7 @@ func (l *lines) next(n int) map[string]*job {
 }
 
 // An instance is a server under test with one listener.
-type instance struct {
+type testServer struct {
 	*Server
 	*lines
 	addr net.Addr
@@ -156,26 +156,26 @@ type instance struct {
 // kinds are what start knows: a server with workers or one that is inline, on a unix socket or over TCP.
 var kinds = []string{"unix", "tcp", "unix inline", "tcp inline"}
 
-// eachInBubble is like each, for a test of timeouts: it runs on a fake clock and an in-memory network.
-func eachInBubble(t *testing.T, test func(t *testing.T, kind string)) {
+// forEachKindInBubble is like each, for a test of timeouts: it runs on a fake clock and an in-memory network.
+func forEachKindInBubble(t *testing.T, test func(t *testing.T, kind string)) {
 	for _, kind := range kinds {
 		testutil.RunBubble(t, kind, func(t *testing.T) { test(t, kind) })
 	}
 }
 
 // each runs a test with each kind of server.
-func each(t *testing.T, test func(t *testing.T, kind string)) {
+func forEachKind(t *testing.T, test func(t *testing.T, kind string)) {
 	for _, kind := range kinds {
 		t.Run(kind, func(t *testing.T) { test(t, kind) })
 	}
 }
 
-func start(t *testing.T, kind string, limits Limits) *instance {
+func start(t *testing.T, kind string, limits Limits) *testServer {
 	t.Helper()
 	network, _, inline := strings.Cut(kind, " ")
-	i := &instance{lines: newLines(), log: new(testutil.Buffer)}
+	i := &testServer{lines: newLines(), log: new(testutil.Buffer)}
 	if limits.RequestTimeout == 0 {
-		limits.RequestTimeout = patience // the default would expire on a busy machine
+		limits.RequestTimeout = testTimeout // the default would expire on a busy machine
 	}
 	cfg := i.config()
 	cfg.Inline, cfg.Limits, cfg.Logger = inline, limits, slog.New(slog.NewTextHandler(i.log, nil))
@@ -195,19 +195,19 @@ func start(t *testing.T, kind string, limits Limits) *instance {
 }
 
 // until waits until the server's figures are as they should be.
-func (i *instance) until(t testing.TB, what string, ok func(Stats) bool) {
+func (i *testServer) waitForStats(t testing.TB, what string, ok func(Stats) bool) {
 	t.Helper()
 	testutil.Eventually(t, what, func() bool { return ok(i.Stats()) })
 }
 
-func (i *instance) dial(t *testing.T) *peer {
+func (i *testServer) dial(t *testing.T) *peer {
 	t.Helper()
 	nc := testutil.Dial(t, i.addr.Network(), i.addr.String())
 	return &peer{t, nc}
 }
 
 // served is a server that is closed when the test ends.
-func served(t *testing.T, cfg Config) *Server {
+func newServer(t *testing.T, cfg Config) *Server {
 	t.Helper()
 	s, err := New(cfg)
 	testutil.OK(t, err)
@@ -216,7 +216,7 @@ func served(t *testing.T, cfg Config) *Server {
 }
 
 // dialed starts a server and connects to it.
-func dialed(t *testing.T, kind string, limits Limits) (*instance, *peer) {
+func startAndDial(t *testing.T, kind string, limits Limits) (*testServer, *peer) {
 	t.Helper()
 	i := start(t, kind, limits)
 	return i, i.dial(t)
@@ -255,7 +255,7 @@ func (p *peer) wantClosed() {
 }
 
 // piped is a connection to a server that has no listener.
-func piped(s *Server) net.Conn {
+func dialPipe(s *Server) net.Conn {
 	ours, theirs := net.Pipe()
 	go s.ServeConn(theirs)
 	return ours

@@ -150,7 +150,7 @@ func TestFields(t *testing.T) {
 
 // writeSecret is how the manual page says that a secret is written.
 func writeSecret(secret string) string {
-	if got, err := unwrap(secret, "password"); err == nil && got == secret {
+	if got, err := parseSecret(secret, "password"); err == nil && got == secret {
 		return secret
 	}
 	return `"` + secret + `"`
@@ -173,10 +173,10 @@ func TestSecret(t *testing.T) {
 		clean, err := Decode(file)
 		testutil.OK(t, err)
 		line, _, _ := strings.Cut(string(clean), "\n")
-		if got, err := unwrap(line, "password"); err != nil || got != secret {
+		if got, err := parseSecret(line, "password"); err != nil || got != secret {
 			t.Fatalf("%q in %q: %q, %v", secret, file, got, err)
 		}
-		got, err := unwrap(secret, "password") // as it stands
+		got, err := parseSecret(secret, "password") // as it stands
 		var told *Error
 		switch {
 		case err == nil && got != secret && `"`+got+`"` != secret:
@@ -192,7 +192,7 @@ func TestSecret(t *testing.T) {
 	}
 }
 
-func TestSecretThatMayMeanTwoThings(t *testing.T) {
+func TestAmbiguousSecret(t *testing.T) {
 	for line, want := range map[string]string{
 		"hunter2": "hunter2", "#hunter2": "#hunter2", "it's;mine#2": "it's;mine#2", `"hunter2 "`: "hunter2 ",
 		`""hunter2""`: `"hunter2"`, "hunter2 ": "!ends in a blank", `"hunter2"`: "!is in quotes",
@@ -200,7 +200,7 @@ func TestSecretThatMayMeanTwoThings(t *testing.T) {
 		"# of Redis": "!has what looks like a comment", "hunter–2": "!has a word processor's dash", "": "!is empty",
 		" ": "!is empty", `""`: "!is empty",
 	} {
-		got, err := unwrap(line, "password")
+		got, err := parseSecret(line, "password")
 		if problem, bad := strings.CutPrefix(want, "!"); bad {
 			if err == nil || !strings.Contains(err.Error(), problem) {
 				t.Errorf("%q: %q, %v, want %s", line, got, err, problem)
@@ -215,7 +215,7 @@ func TestUnits(t *testing.T) {
 	for text, want := range map[string]string{
 		"64 MB": "64MB", " 1 h  30 min ": "1h30min", "1 000": "1 000", "64": "64", "": "", "5 µs": "5µs",
 	} {
-		if got := Units(text); got != want {
+		if got := CompactUnits(text); got != want {
 			t.Errorf("%q: got %q, want %q", text, got, want)
 		}
 	}
@@ -235,12 +235,12 @@ func FuzzDecode(f *testing.F) {
 		for line := range strings.Lines(string(clean)) {
 			Cut(line)
 			if v, err := Value(line); err == nil && v != "" {
-				if again, err := Value(`"` + v + `"`); !strings.ContainsAny(v, doubles) && (err != nil || again != v) {
+				if again, err := Value(`"` + v + `"`); !strings.ContainsAny(v, doubleQuotes) && (err != nil || again != v) {
 					t.Errorf("%q: %q, in quotes %q, %v", line, v, again, err)
 				}
 			}
 			_, _ = Fields(line)
-			_, _ = unwrap(line, "password")
+			_, _ = parseSecret(line, "password")
 		}
 	})
 }

@@ -13,19 +13,19 @@ var Outcomes = [...]wire.Status{
 }
 
 // Answers count how often a command ended with each of the [Outcomes].
-type Answers [len(Outcomes)]uint64
+type OutcomeCounts [len(Outcomes)]uint64
 
 // Of is how often there was an outcome.
-func (a *Answers) Of(status wire.Status) uint64 { return a[indexOf(status)] }
+func (a *OutcomeCounts) Of(status wire.Status) uint64 { return a[indexOf(status)] }
 
-// An AnswerCounter counts Answers.
-type AnswerCounter [len(Outcomes)]atomic.Uint64
+// An OutcomeCounter counts Answers.
+type OutcomeCounter [len(Outcomes)]atomic.Uint64
 
 // Add takes note of an outcome.
-func (c *AnswerCounter) Add(status wire.Status) { c[indexOf(status)].Add(1) }
+func (c *OutcomeCounter) Add(status wire.Status) { c[indexOf(status)].Add(1) }
 
 // Load reads the counts.
-func (c *AnswerCounter) Load() (a Answers) {
+func (c *OutcomeCounter) Load() (a OutcomeCounts) {
 	for i := range c {
 		a[i] = c[i].Load()
 	}

@@ -15,20 +15,20 @@ import (
 
 // An Order is what a client's command wants of the store. Its methods are called one after the other, but for
 // AppendFailure, which may be called while any runs.
-type Order interface {
+type Command interface {
 	// Request is the order as one request to the store, which is the quickest way. The result is false if it takes a
 	// [Work].
-	Request() (r store.Request, one bool)
+	Request() (r store.Request, single bool)
 	// Heard takes the result of that request.
-	Heard(store.Result)
+	OnResult(store.Result)
 	// Do carries the order out by a Work, and returns when that is done. The order may be carried out again if it has
 	// changed nothing.
 	Do(ctx context.Context)
 	// Work returns the order as a work that can share a commit with its neighbours in a pipeline, or nil if the order
 	// must be executed alone. It must be quick and must change nothing. The work may be dropped without being run.
-	Work() *Work
+	Txn() *Txn
 	// Worked takes the result of that work, in place of Heard or Do.
-	Worked(error)
+	OnTxnDone(error)
 	// Writes reports whether the order may change records.
 	Writes() bool
 	// InDoubt reports whether the order has ended without an answer from the store.
@@ -50,68 +50,68 @@ type Order interface {
 
 // Carry executes an order after all earlier orders of the connection: at once if that needs no waiting, and otherwise
 // in the background while the connection is read further. The order is borrowed until Carry returns.
-func Carry[T any, O interface {
+func Dispatch[T any, O interface {
 	*T
-	Order
-}](e *Engine, c *serve.Conn, o O) {
+	Command
+}](e *Engine, c *serve.Conn, cmd O) {
 	queue := Queue
 	if mutant.UnorderedPipes {
 		queue = rand.Uint64()
 	}
-	r, one := o.Request()
-	if e.isPrompt(&r, one) && !c.MustBegin(queue) && e.answerNow(c, o, &r, one) {
+	r, single := cmd.Request()
+	if e.isNonBlocking(&r, single) && !c.MustBegin(queue) && e.respondNow(c, cmd, &r, single) {
 		return
 	}
-	j := &job[T, O]{e: e, order: *o}
-	j.Overhead = O(&j.order).Own(j.Keep)
-	j.Waits, j.Leads = !one, e.keyspace != nil && !e.memory
+	j := &job[T, O]{e: e, cmd: *cmd}
+	j.Overhead = O(&j.cmd).Own(j.Keep)
+	j.Waits, j.Leads = !single, e.keyspace != nil && !e.inMemory
 	c.Begin(j, queue)
 }
 
-// answerNow executes and answers an order on the connection's goroutine. It reports false if the order reads a value
+// respondNow executes and answers an order on the connection's goroutine. It reports false if the order reads a value
 // for which there is no memory, and must wait in the background.
-func (e *Engine) answerNow(c *serve.Conn, o Order, r *store.Request, one bool) bool {
+func (e *Engine) respondNow(c *serve.Conn, cmd Command, r *store.Request, single bool) bool {
 	ctx := c.NewContext()
 	defer ctx.Cancel()
-	defer o.Free()
-	if one {
-		if e.expectRequest(o.Lease(), r) != nil {
+	defer cmd.Free()
+	if single {
+		if e.expectRequest(cmd.Lease(), r) != nil {
 			return false
 		}
 		result := store.Do(ctx, e.store, r)
-		if e.chargeResult(o.Lease(), r, &result) != nil {
+		if e.chargeResult(cmd.Lease(), r, &result) != nil {
 			return false
 		}
-		o.Heard(result)
+		cmd.OnResult(result)
 	} else {
-		o.Do(ctx)
+		cmd.Do(ctx)
 	}
-	c.AnswerPrepaid(o, o.Lease().Detach(2*o.Size()))
+	c.AnswerPrepaid(cmd, cmd.Lease().Detach(2*cmd.Size()))
 	return true
 }
 
-// isPrompt tells whether the store answers an order from memory.
-func (e *Engine) isPrompt(r *store.Request, one bool) bool {
-	if one {
-		return e.prompt != nil && e.prompt.NonBlocking(r.Op)
+// isNonBlocking tells whether the store answers an order from memory.
+func (e *Engine) isNonBlocking(r *store.Request, single bool) bool {
+	if single {
+		return e.nonBlocking != nil && e.nonBlocking.NonBlocking(r.Op)
 	}
-	return e.memory
+	return e.inMemory
 }
 
 // A job is an order that is carried out while its connection goes on.
 type job[T any, O interface {
 	*T
-	Order
+	Command
 }] struct {
 	serve.Call
-	e     *Engine
-	order T
-	asked store.Request
+	e            *Engine
+	cmd          T
+	storeRequest store.Request
 
 	// running is held by Do. After HasRoom has returned false, the next call of Do may begin before this one has ended.
 	running sync.Mutex
 
-	work  *Work        // the order as a member of a group; nil until it is needed
+	txn   *Txn         // the order as a member of a group; nil until it is needed
 	alone bool         // the order must not be part of a group
 	group []*job[T, O] // this job and the jobs that have joined it; nil if none has
 	names int          // the number of records that the works of group name
@@ -124,42 +124,42 @@ func (j *job[T, O]) Do(ctx context.Context) {
 	if j.group != nil && j.doGroup(ctx) {
 		return
 	}
-	o, one := O(&j.order), false
-	switch j.asked, one = o.Request(); {
-	case !one:
-		o.Do(ctx)
-		if j.prepay(); o.Writes() || j.HasRoom(o.Size()) {
+	cmd, single := O(&j.cmd), false
+	switch j.storeRequest, single = cmd.Request(); {
+	case !single:
+		cmd.Do(ctx)
+		if j.prepay(); cmd.Writes() || j.HasRoom(cmd.Size()) {
 			j.finish()
 		}
-		o.Free()
-	case j.e.expectRequest(o.Lease(), &j.asked) != nil:
-		go j.readLong(true)
+		cmd.Free()
+	case j.e.expectRequest(cmd.Lease(), &j.storeRequest) != nil:
+		go j.readLargeValue(true)
 	case j.e.async == nil:
-		j.Done(store.Do(ctx, j.e.store, &j.asked))
+		j.Done(store.Do(ctx, j.e.store, &j.storeRequest))
 	default:
-		j.e.async.Start(&j.asked, j.Deadline(), j)
+		j.e.async.Start(&j.storeRequest, j.Deadline(), j)
 	}
 }
 
 // Done implements [store.Completion].
 func (j *job[T, O]) Done(result store.Result) {
-	if j.asked.Op == store.Load && errors.Is(result.Err, wire.DataRange) {
-		go j.readLong(O(&j.order).Lease().Prepare(2*wire.MaxValue) != nil)
+	if j.storeRequest.Op == store.Load && errors.Is(result.Err, wire.DataRange) {
+		go j.readLargeValue(O(&j.cmd).Lease().Prepare(2*wire.MaxValue) != nil)
 		return
 	}
-	j.heard(result)
+	j.handleResult(result)
 }
 
-// readLong reads a value that is too long for the answer to a LOAD, or for which there was no memory. In that case it
+// readLargeValue reads a value that is too long for the answer to a LOAD, or for which there was no memory. In that case it
 // waits for memory first.
-func (j *job[T, O]) readLong(wait bool) {
+func (j *job[T, O]) readLargeValue(wait bool) {
 	ctx, cancel := context.WithDeadline(context.Background(), j.Deadline())
 	defer cancel()
-	if o := O(&j.order); wait && o.Lease().Wait(ctx) != nil {
-		j.heard(store.Result{Err: budget.ErrBusy})
+	if cmd := O(&j.cmd); wait && cmd.Lease().Wait(ctx) != nil {
+		j.handleResult(store.Result{Err: budget.ErrBusy})
 		return
 	}
-	r, err := j.e.Load(ctx, store.Name{Key: string(j.asked.ID)})
+	r, err := j.e.Load(ctx, store.Name{Key: string(j.storeRequest.ID)})
 	switch {
 	case err != nil:
 	case r.Version == 0:
@@ -167,45 +167,45 @@ func (j *job[T, O]) readLong(wait bool) {
 	case r.Type != wire.TypeString:
 		r, err = wire.Record{}, wire.OtherType
 	}
-	j.heard(store.Result{Data: r.Value, Version: r.Version, Timeout: r.Timeout, Flags: r.Flags, Err: err})
+	j.handleResult(store.Result{Data: r.Value, Version: r.Version, Timeout: r.Timeout, Flags: r.Flags, Err: err})
 }
 
-func (j *job[T, O]) heard(result store.Result) {
-	o := O(&j.order)
-	switch j.e.chargeResult(o.Lease(), &j.asked, &result) {
+func (j *job[T, O]) handleResult(result store.Result) {
+	cmd := O(&j.cmd)
+	switch j.e.chargeResult(cmd.Lease(), &j.storeRequest, &result) {
 	case budget.ErrBusy:
-		go j.readLong(true)
+		go j.readLargeValue(true)
 		return
 	case budget.ErrTooLarge:
-		result = store.Result{Err: ErrMuch}
+		result = store.Result{Err: ErrMemoryLimit}
 	}
-	j.Prepaid = o.Lease().Detach(2 * len(result.Data))
+	j.Prepaid = cmd.Lease().Detach(2 * len(result.Data))
 	if j.HasRoom(len(result.Data)) {
-		o.Heard(result)
+		cmd.OnResult(result)
 		j.finish()
 	}
 }
 
 // prepay passes the memory for the response and its copy to the connection, and releases the rest of the lease.
 func (j *job[T, O]) prepay() {
-	o := O(&j.order)
-	j.Prepaid += o.Lease().Detach(2 * o.Size())
+	cmd := O(&j.cmd)
+	j.Prepaid += cmd.Lease().Detach(2 * cmd.Size())
 }
 
 // finish ends the job. A write whose outcome is unknown may still be applied, so the commands that wait behind it fail
 // rather than overtake it (invariant 7).
 func (j *job[T, O]) finish() {
-	if o := O(&j.order); o.Writes() && o.InDoubt() {
+	if cmd := O(&j.cmd); cmd.Writes() && cmd.InDoubt() {
 		j.FailFollowers()
 	}
 	j.Finish()
 }
 
 // AppendAnswer implements [serve.Answer].
-func (j *job[T, O]) AppendAnswer(dst []byte) []byte { return O(&j.order).AppendAnswer(dst) }
+func (j *job[T, O]) AppendAnswer(dst []byte) []byte { return O(&j.cmd).AppendAnswer(dst) }
 
 // AppendFailure implements [serve.Request].
-func (j *job[T, O]) AppendFailure(dst []byte) []byte { return O(&j.order).AppendFailure(dst) }
+func (j *job[T, O]) AppendFailure(dst []byte) []byte { return O(&j.cmd).AppendFailure(dst) }
 
 // Status is what an error means to a client: one of this package or of the front end stays as it is, [store.ErrFull]
 // too, and any other is a status of the store. It logs what nobody expects.
@@ -213,7 +213,7 @@ func (e *Engine) Status(command string, err error, own ...error) error {
 	if err == nil {
 		return nil
 	}
-	for _, is := range append(own, ErrWatched, ErrAbandoned, ErrLarge, ErrMuch, ErrOld, store.ErrFull,
+	for _, is := range append(own, ErrWatched, ErrAbandoned, ErrTooLarge, ErrMemoryLimit, ErrNeedsUpgrade, store.ErrFull,
 		budget.ErrBusy) {
 		if errors.Is(err, is) {
 			return is

@@ -15,7 +15,7 @@ import (
 func isUnknownRequest(err error) bool { return errors.Is(err, wire.UnknownRequest) }
 
 // fetch reads records from the store. The fallback reads each record at a different instant, so a batch of several
-// commands gets ErrOld instead.
+// commands gets ErrNeedsUpgrade instead.
 func (b *batch) fetch(names []store.Name, how store.How) ([]wire.Record, error) {
 	if b.e.keyspace != nil {
 		if records, err := b.e.keyspace.Read(b.ctx, names, how); !isUnknownRequest(err) {
@@ -27,11 +27,11 @@ func (b *batch) fetch(names []store.Name, how store.How) ([]wire.Record, error) 
 			return records, err
 		}
 	}
-	b.oldStore = true
+	b.legacyStore = true
 	if b.shared && len(names) > 1 {
-		return nil, ErrOld
+		return nil, ErrNeedsUpgrade
 	}
-	return b.e.readOld(b.ctx, names, how)
+	return b.e.readLegacy(b.ctx, names, how)
 }
 
 // Load reads one record. It has version 0 if there is none.
@@ -44,7 +44,7 @@ func (e *Engine) Load(ctx context.Context, n store.Name) (wire.Record, error) {
 	return records[0], nil
 }
 
-// send submits a commit to the store. It returns errAgain if a condition did not hold.
+// send submits a commit to the store. It returns errConflict if a condition did not hold.
 func (b *batch) send(c *commit) error {
 	e, ctx := b.e, b.ctx
 	for _, changed := range c.entries {
@@ -53,10 +53,10 @@ func (b *batch) send(c *commit) error {
 		}
 	}
 	if len(c.parts) == 1 {
-		if r, ok := request(&c.parts[0]); ok {
-			version, err := e.one(ctx, r)
+		if r, ok := singleRequest(&c.parts[0]); ok {
+			version, err := e.doSingle(ctx, r)
 			if err == nil {
-				c.stored(version)
+				c.setVersions(version)
 			}
 			return err
 		}
@@ -65,10 +65,10 @@ func (b *batch) send(c *commit) error {
 		version, err := e.keyspace.Commit(ctx, c.parts)
 		switch {
 		case err == nil:
-			c.stored(version)
+			c.setVersions(version)
 			return nil
 		case errors.Is(err, wire.OtherVersion):
-			return errAgain
+			return errConflict
 		case errors.Is(err, wire.Full):
 			return store.ErrFull
 		case !isUnknownRequest(err):
@@ -76,13 +76,13 @@ func (b *batch) send(c *commit) error {
 		}
 	}
 	if b.shared { // The fallback is neither atomic nor ordered.
-		return ErrOld
+		return ErrNeedsUpgrade
 	}
-	return e.commitOld(ctx, c)
+	return e.commitLegacy(ctx, c)
 }
 
 // request is a part as one request that any store knows. The result is false if there is none.
-func request(p *wire.Part) (r *store.Request, ok bool) {
+func singleRequest(p *wire.Part) (r *store.Request, ok bool) {
 	switch {
 	case p.DB != 0 || p.Type != wire.TypeString || len(p.Value) > wire.MaxValue:
 		return nil, false
@@ -97,7 +97,7 @@ func request(p *wire.Part) (r *store.Request, ok bool) {
 }
 
 // one commits a part as a request of its own.
-func (e *Engine) one(ctx context.Context, r *store.Request) (version uint64, err error) {
+func (e *Engine) doSingle(ctx context.Context, r *store.Request) (version uint64, err error) {
 	result := store.Do(ctx, e.store, r)
 	var status wire.Status
 	errors.As(result.Err, &status)
@@ -105,7 +105,7 @@ func (e *Engine) one(ctx context.Context, r *store.Request) (version uint64, err
 	case result.Err == nil, r.Op == store.Erase && r.If.If == wire.Always && status == wire.NotOK:
 		return result.Version, nil
 	case r.Op != store.Clear && (status == wire.NotOK || status == wire.MatchingSession || status == wire.OtherVersion):
-		return 0, errAgain
+		return 0, errConflict
 	}
 	return 0, result.Err
 }
@@ -117,7 +117,7 @@ func (e *Engine) scan(ctx context.Context, db uint8, cursor uint64, count int, p
 			return found, next, err
 		}
 	}
-	return nil, 0, ErrOld
+	return nil, 0, ErrNeedsUpgrade
 }
 
 func (e *Engine) count(ctx context.Context) (all [wire.Databases]store.Count, err error) {
@@ -126,5 +126,5 @@ func (e *Engine) count(ctx context.Context) (all [wire.Databases]store.Count, er
 			return all, err
 		}
 	}
-	return e.countOld()
+	return e.countLegacy()
 }

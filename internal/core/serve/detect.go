@@ -6,7 +6,7 @@ import (
 )
 
 // Foreign is the error of a [Session] whose client speaks another protocol than its own; other may be empty.
-func Foreign(own, other string) error {
+func WrongProtocol(own, other string) error {
 	if other == "" {
 		return errors.New("the client does not speak " + own)
 	}
@@ -14,7 +14,7 @@ func Foreign(own, other string) error {
 }
 
 // Speaks names the protocol that a client begins with these bytes, empty if it is none that is known here.
-func Speaks(b []byte) string {
+func DetectProtocol(b []byte) string {
 	switch {
 	case len(b) == 0:
 	case b[0] == 0x16: // a handshake

@@ -12,12 +12,12 @@ import (
 )
 
 // Takes says what Parse reads.
-const Takes = "a size such as 512MiB or 2GiB"
+const Syntax = "a size such as 512MiB or 2GiB"
 
 // Parse reads a number of bytes, with or without a unit, in capitals or not. MB and M are MiB, as in the settings of
 // memcached, PostgreSQL and systemd, and so is Mi, as in Kubernetes.
 func Parse(s string) (int64, error) {
-	number := strings.ToLower(textfile.Units(s))
+	number := strings.ToLower(textfile.CompactUnits(s))
 	unit := int64(1)
 	if i := strings.IndexFunc(number, unicode.IsLetter); i >= 0 {
 		switch number[i:] {

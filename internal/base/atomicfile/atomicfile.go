@@ -19,7 +19,7 @@ type File struct {
 // Create begins a file that is to be at the path. A symbolic link stays one: the file that it leads to is replaced.
 // Whatever is there and no regular file, such as a device, is refused.
 func Create(path string, mode fs.FileMode) (*File, error) {
-	path, err := target(path)
+	path, err := resolveTarget(path)
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +34,7 @@ func Create(path string, mode fs.FileMode) (*File, error) {
 }
 
 // target is the path of the file to replace.
-func target(path string) (string, error) {
+func resolveTarget(path string) (string, error) {
 	switch info, err := os.Stat(path); {
 	case err == nil && !info.Mode().IsRegular():
 		return "", fmt.Errorf("%s is not a regular file", path)

@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// askForTimes has the kernel say when each datagram has arrived. The kernel begins with that a moment later: datagrams
+// enableTimestamps has the kernel say when each datagram has arrived. The kernel begins with that a moment later: datagrams
 // that arrived before count as new.
-func askForTimes(c *net.UDPConn) error {
+func enableTimestamps(c *net.UDPConn) error {
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return err
@@ -25,9 +25,9 @@ func askForTimes(c *net.UDPConn) error {
 
 // waited is how long ago a datagram arrived, by what the kernel says of it: a time in seconds and nanoseconds. It is 0
 // if that is not known.
-func waited(said []byte, now time.Time) time.Duration {
-	for len(said) > 0 {
-		header, data, rest, err := unix.ParseOneSocketControlMessage(said)
+func queueDelay(oob []byte, now time.Time) time.Duration {
+	for len(oob) > 0 {
+		header, data, rest, err := unix.ParseOneSocketControlMessage(oob)
 		if err != nil {
 			return 0
 		}
@@ -39,7 +39,7 @@ func waited(said []byte, now time.Time) time.Duration {
 				return now.Sub(time.Unix(int64(n.Uint32(data)), int64(n.Uint32(data[4:]))))
 			}
 		}
-		said = rest
+		oob = rest
 	}
 	return 0
 }

@@ -15,11 +15,11 @@ import (
 const maxLocks = 256
 
 // Turns are those of works of type W. Make them with [New].
-type Turns[W any] struct{ lines lockTable[W] }
+type Combiner[W any] struct{ locks lockTable[W] }
 
 // A line is the lock of one key, with the queue of the updates for which it is the first lock.
-type line[W any] struct {
-	turn    chan struct{} // holds an element while somebody has the turn
+type keyLock[W any] struct {
+	held    chan struct{} // holds an element while somebody has the turn
 	mu      sync.Mutex
 	waiting []*waiter[W]
 
@@ -28,14 +28,14 @@ type line[W any] struct {
 }
 
 type waiter[W any] struct {
-	work  W
-	lines []*line[W]    // that it needs, in ascending order of their hashes, which is how all take them
-	done  chan struct{} // closed when the work has been carried out
-	few   [2]*line[W]   // lines, mostly
+	update W
+	locks  []*keyLock[W]  // that it needs, in ascending order of their hashes, which is how all take them
+	done   chan struct{}  // closed when the work has been carried out
+	inline [2]*keyLock[W] // lines, mostly
 }
 
 // New makes Turns for any number of callers.
-func New[W any]() *Turns[W] { return new(Turns[W]) }
+func New[W any]() *Combiner[W] { return new(Combiner[W]) }
 
 // Do has a work carried out when nobody else changes the things that it is about, which are given by their hashes. It
 // returns false if ctx ended before that had begun. It may reorder and overwrite things.
@@ -44,111 +44,111 @@ func New[W any]() *Turns[W] { return new(Turns[W]) }
 // it others that wait. Called again, the function adds those that have come since. carryOut returns how many works it
 // has carried out, at least one; the rest wait on. It may also be called by another call of Do, with this work among
 // the others. If it panics, spoil is called with each of these works.
-func (t *Turns[W]) Do(ctx context.Context, things []uint64, work W, carryOut func(all func() []W) int,
-	spoil func(W)) bool {
-	u := &waiter[W]{work: work, done: make(chan struct{})}
-	u.lines = u.few[:0]
-	slices.Sort(things)
-	things = slices.Compact(things)
-	for _, hash := range things[:min(len(things), maxLocks)] {
-		u.lines = append(u.lines, t.lines.pin(hash))
+func (c *Combiner[W]) Do(ctx context.Context, keyHashes []uint64, update W, execute func(all func() []W) int,
+	onPanic func(W)) bool {
+	u := &waiter[W]{update: update, done: make(chan struct{})}
+	u.locks = u.inline[:0]
+	slices.Sort(keyHashes)
+	keyHashes = slices.Compact(keyHashes)
+	for _, hash := range keyHashes[:min(len(keyHashes), maxLocks)] {
+		u.locks = append(u.locks, c.locks.pin(hash))
 	}
-	defer t.lines.unpin(u.lines)
-	first := u.lines[0]
-	first.add(u)
+	defer c.locks.unpin(u.locks)
+	first := u.locks[0]
+	first.enqueue(u)
 	select {
-	case first.turn <- struct{}{}: // without asking ctx for a channel, which may cost a timer
+	case first.held <- struct{}{}: // without asking ctx for a channel, which may cost a timer
 	default:
-		if mine, done := first.wait(ctx, u); !mine {
+		if locked, done := first.wait(ctx, u); !locked {
 			return done
 		}
 	}
-	if !first.leave(u) { // another has carried it out, or does so now
-		<-first.turn
+	if !first.dequeue(u) { // another has carried it out, or does so now
+		<-first.held
 		<-u.done
 		return true
 	}
-	for i, l := range u.lines[1:] {
+	for i, l := range u.locks[1:] {
 		select {
-		case l.turn <- struct{}{}:
+		case l.held <- struct{}{}:
 		default:
 			select {
-			case l.turn <- struct{}{}:
+			case l.held <- struct{}{}:
 			case <-ctx.Done():
-				t.release(u.lines[:i+1])
+				c.release(u.locks[:i+1])
 				return false
 			}
 		}
 	}
-	defer t.release(u.lines)
-	t.use(u, carryOut, spoil)
+	defer c.release(u.locks)
+	c.combine(u, execute, onPanic)
 	return true
 }
 
 // wait waits for the turn, or until the work has been carried out, or until ctx ends before that has begun.
-func (l *line[W]) wait(ctx context.Context, u *waiter[W]) (turn, done bool) {
-	for ended := ctx.Done(); ; ended = nil {
+func (l *keyLock[W]) wait(ctx context.Context, u *waiter[W]) (locked, done bool) {
+	for ctxDone := ctx.Done(); ; ctxDone = nil {
 		select {
 		case <-u.done:
 			return false, true
-		case l.turn <- struct{}{}:
+		case l.held <- struct{}{}:
 			return true, false
-		case <-ended:
-			if l.leave(u) {
+		case <-ctxDone:
+			if l.dequeue(u) {
 				return false, false
 			}
 		}
 	}
 }
 
-func (t *Turns[W]) release(held []*line[W]) {
+func (c *Combiner[W]) release(held []*keyLock[W]) {
 	for _, l := range held {
-		<-l.turn
+		<-l.held
 	}
 }
 
 // use uses the turn: works are carried out.
-func (t *Turns[W]) use(u *waiter[W], carryOut func(func() []W) int, spoil func(W)) {
-	all, works := []*waiter[W]{u}, []W(nil)
+func (c *Combiner[W]) combine(u *waiter[W], execute func(func() []W) int, onPanic func(W)) {
+	batch, updates := []*waiter[W]{u}, []W(nil)
 	n := 0
 	defer func() {
 		if n == 0 { // a panic
-			n = len(all)
-			for _, u := range all {
-				spoil(u.work)
+			n = len(batch)
+			for _, u := range batch {
+				onPanic(u.update)
 			}
 		}
-		for _, u := range all[:n] {
+		for _, u := range batch[:n] {
 			close(u.done)
 		}
-		for _, u := range slices.Backward(all[n:]) {
-			u.lines[0].giveBack(u)
+		for _, u := range slices.Backward(batch[n:]) {
+			u.locks[0].requeue(u)
 		}
 	}()
-	n = carryOut(func() []W {
-		for _, l := range u.lines {
-			all = l.take(all, u.lines)
+	n = execute(func() []W {
+		for _, l := range u.locks {
+			batch = l.takeCovered(batch, u.locks)
 		}
-		for _, u := range all[len(works):] {
-			works = append(works, u.work)
+		for _, u := range batch[len(updates):] {
+			updates = append(updates, u.update)
 		}
-		return works
+		return updates
 	})
 }
 
-func (l *line[W]) add(u *waiter[W]) {
+func (l *keyLock[W]) enqueue(u *waiter[W]) {
 	l.mu.Lock()
 	l.waiting = append(l.waiting, u)
 	l.mu.Unlock()
 }
 
 // take takes all out of the line that need no other lines than those that are held.
-func (l *line[W]) take(all []*waiter[W], held []*line[W]) []*waiter[W] {
+func (l *keyLock[W]) takeCovered(all []*waiter[W], held []*keyLock[W]) []*waiter[W] {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.waiting = slices.DeleteFunc(l.waiting, func(u *waiter[W]) bool {
-		for _, needed := range u.lines {
-			if _, ok := slices.BinarySearchFunc(held, needed, compareLines); !ok {
+		for _, needed := range u.locks {
+			if _, ok := slices.BinarySearchFunc(held, needed, compareLocks); !ok {
 				return false
 			}
 		}
@@ -158,17 +158,17 @@ func (l *line[W]) take(all []*waiter[W], held []*line[W]) []*waiter[W] {
 	return all
 }
 
-func compareLines[W any](a, b *line[W]) int { return cmp.Compare(a.hash, b.hash) }
+func compareLocks[W any](a, b *keyLock[W]) int { return cmp.Compare(a.hash, b.hash) }
 
 // giveBack puts one who was taken, and whose work was not carried out, at the front of the line.
-func (l *line[W]) giveBack(u *waiter[W]) {
+func (l *keyLock[W]) requeue(u *waiter[W]) {
 	l.mu.Lock()
 	l.waiting = slices.Insert(l.waiting, 0, u)
 	l.mu.Unlock()
 }
 
 // leave takes one out of the line who is still there.
-func (l *line[W]) leave(u *waiter[W]) bool {
+func (l *keyLock[W]) dequeue(u *waiter[W]) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	i := slices.Index(l.waiting, u)
@@ -180,22 +180,22 @@ func (l *line[W]) leave(u *waiter[W]) bool {
 
 // Together is a context for works that are carried out together. It lasts as long as the last of theirs, so that none
 // fails because another has little time left.
-func Together(all []context.Context) (context.Context, context.CancelFunc) {
-	if len(all) == 1 {
-		return all[0], func() {}
+func SharedContext(contexts []context.Context) (context.Context, context.CancelFunc) {
+	if len(contexts) == 1 {
+		return contexts[0], func() {}
 	}
-	return lasting(all)
+	return mergeContexts(contexts)
 }
 
-func lasting(all []context.Context) (ctx context.Context, cancel context.CancelFunc) {
-	ctx = context.WithoutCancel(all[0])
-	if end, ok := lastDeadline(all); ok {
+func mergeContexts(contexts []context.Context) (ctx context.Context, cancel context.CancelFunc) {
+	ctx = context.WithoutCancel(contexts[0])
+	if end, ok := lastDeadline(contexts); ok {
 		ctx, cancel = context.WithDeadline(ctx, end)
 	} else {
 		ctx, cancel = context.WithCancel(ctx)
 	}
 	go func() {
-		for _, one := range all {
+		for _, one := range contexts {
 			select {
 			case <-one.Done():
 			case <-ctx.Done():
@@ -208,8 +208,8 @@ func lasting(all []context.Context) (ctx context.Context, cancel context.CancelF
 }
 
 // lastDeadline is the latest deadline of the contexts, if all have one.
-func lastDeadline(all []context.Context) (end time.Time, ok bool) {
-	for _, ctx := range all {
+func lastDeadline(contexts []context.Context) (end time.Time, ok bool) {
+	for _, ctx := range contexts {
 		t, ok := ctx.Deadline()
 		if !ok {
 			return end, false
