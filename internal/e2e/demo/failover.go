@@ -3,108 +3,169 @@ package main
 import (
 	"context"
 	"fmt"
-	"time"
+	"slices"
 
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/loadtest"
 	"github.com/distcache/distcache/wire"
 )
 
-// failover shows that nothing is lost when the leader is killed, nor when all nodes are.
+const (
+	writers         = 12
+	sessionsPerStep = 1000 // sessionsPerStep is how many sessions the clients add between two events.
+)
+
+// A failoverDemo is a cluster under load. The ledger generates the load, and records which writes were acknowledged.
+type failoverDemo struct {
+	*demo
+	proxy  wire.Address
+	spare  *procs.Server // spare is the node that joins.
+	ledger *loadtest.Ledger
+}
+
+// failover shows that no acknowledged write is lost when the leader is killed, when the membership changes, and when
+// all processes are killed.
 func failover(d *demo) (err error) {
+	f := &failoverDemo{demo: d}
 	if d.nodes, err = procs.NewCluster(d.config(), 3); err != nil {
 		return err
 	}
-	leader, err := d.start()
+	if f.spare, err = procs.NewServer(d.config(), "n4"); err != nil {
+		return err
+	}
+	if f.proxy, err = wire.ParseAddress("UNIX:" + d.path("proxy.sock")); err != nil {
+		return err
+	}
+	f.ledger, err = loadtest.NewLedger(loadtest.LedgerConfig{Addresses: []wire.Address{f.proxy}, Writers: writers})
 	if err != nil {
 		return err
 	}
-	var addresses []wire.Address
-	var names []string
-	for _, n := range d.nodes {
-		addresses, names = append(addresses, n.Listen), append(names, n.Listen.String())
-	}
-	err = d.storeAndRead("a session's id, 32 bytes of it..", "what the TLS server wants back", names...)
-	if err != nil {
+	if _, err := d.startNodes(); err != nil {
 		return err
 	}
-	ledger, err := loadtest.NewLedger(loadtest.LedgerConfig{Addresses: addresses})
-	if err != nil {
+	if err := d.startProxy(f.proxy.String(), append(slices.Clone(d.nodes), f.spare)); err != nil {
 		return err
 	}
-	if err := d.killUnderLoad(leader, ledger); err != nil {
+	if err := f.underLoad(f.killLeader, f.join, f.leave); err != nil {
 		return err
 	}
-	if err := d.verify(ledger); err != nil {
+	if err := f.restartAndVerify(); err != nil {
 		return err
 	}
-	d.killAll()
-	d.say("kill -9 of all three")
-	if _, err := d.start(); err != nil {
-		return err
-	}
-	return d.verify(ledger)
+	fmt.Println("\nPASSED: no acknowledged write was lost.")
+	return nil
 }
 
-// killUnderLoad kills the leader while clients write, and starts it again.
-func (d *demo) killUnderLoad(leader *procs.Server, ledger *loadtest.Ledger) error {
-	ctx, stop := context.WithCancel(d.ctx)
+// underLoad runs steps while clients use the proxy. The clients must make progress before and after each step.
+func (f *failoverDemo) underLoad(steps ...func() error) error {
+	ctx, stop := context.WithCancel(f.ctx)
 	defer stop()
 	done := make(chan error, 1)
-	go func() { done <- ledger.Run(ctx) }()
-
-	d.say("12 clients add, read and remove sessions through all three nodes")
-	if err := d.progress(ledger, 3000); err != nil {
+	go func() { done <- f.ledger.Run(ctx) }()
+	f.logf("%d clients add, read and remove sessions through the proxy", writers)
+	if err := f.awaitProgress(); err != nil {
 		return err
 	}
-	ledger.ResetGap()
-	leader.Kill()
-	d.say("kill -9 %s, the leader", leader.Name)
-	if _, err := d.leader(); err != nil {
-		return err
+	for _, step := range steps {
+		if err := step(); err != nil {
+			return err
+		}
+		if err := f.awaitProgress(); err != nil {
+			return err
+		}
 	}
-	if err := d.progress(ledger, 1000); err != nil {
-		return err
-	}
-	d.say("%d ms passed without an answer", ledger.LongestGap().Milliseconds())
-	if err := leader.Start(); err != nil {
-		return err
-	}
-	d.say("started %s again, the load going on", leader.Name)
-	if err := d.progress(ledger, 1000); err != nil {
-		return err
-	}
+	unknown := f.ledger.Counts().Unknown // read first, since stopping abandons the requests in flight
 	stop()
 	if err := <-done; err != nil {
 		return err
 	}
-	c := ledger.Counts()
-	d.say("load ended: %d sessions acknowledged, %d removals; the fate of %d requests is unknown",
-		c.Added, c.Removed, c.Unknown)
+	c := f.ledger.Counts()
+	f.logf("load stopped: %d adds and %d removals acknowledged, %d outcomes unknown", c.Added, c.Removed, unknown)
 	return nil
 }
 
-// progress waits until that many more sessions have been acknowledged.
-func (d *demo) progress(ledger *loadtest.Ledger, more uint64) error {
-	t := time.NewTicker(20 * time.Millisecond)
-	defer t.Stop()
-	for until := ledger.Counts().Added + more; ledger.Counts().Added < until; {
-		select {
-		case <-d.ctx.Done():
-			return fmt.Errorf("the load stands still at %d sessions: %w", ledger.Counts().Added, d.ctx.Err())
-		case <-t.C:
+// awaitProgress waits until sessionsPerStep more sessions have been acknowledged.
+func (f *failoverDemo) awaitProgress() error {
+	target := f.ledger.Counts().Added + sessionsPerStep
+	return f.retry(func() error {
+		if added := f.ledger.Counts().Added; added < target {
+			return fmt.Errorf("the load has stalled at %d sessions", added)
 		}
+		return nil
+	})
+}
+
+// killLeader kills the leader, reports how long the clients had to wait, and restarts the node.
+func (f *failoverDemo) killLeader() error {
+	old, err := f.awaitLeader()
+	if err != nil {
+		return err
+	}
+	f.ledger.ResetGap()
+	old.Kill()
+	f.logf("kill -9 %s, the leader", old.Name)
+	leader, err := f.awaitLeader()
+	if err != nil {
+		return err
+	}
+	if err := f.awaitProgress(); err != nil {
+		return err
+	}
+	f.logf("%s is the new leader; the longest pause was %d ms", leader.Name, f.ledger.LongestGap().Milliseconds())
+	if err := old.Start(); err != nil {
+		return err
+	}
+	if err := f.awaitReady(old); err != nil {
+		return err
+	}
+	f.logf("restarted %s, and it has caught up", old.Name)
+	return nil
+}
+
+// join starts the spare node and adds it to the cluster.
+func (f *failoverDemo) join() error {
+	f.spare.Flags("-peer", f.spare.Peer, "-join", f.nodes[0].Peer+","+f.nodes[1].Peer)
+	f.nodes = append(f.nodes, f.spare)
+	if err := f.spare.Start(); err != nil {
+		return err
+	}
+	if err := f.awaitReady(f.spare); err != nil {
+		return err
+	}
+	f.logf("dc_server -join: %s has joined, and is a voter", f.spare.Name)
+	return nil
+}
+
+// leave removes the first node from the cluster.
+func (f *failoverDemo) leave() error {
+	node := f.nodes[0]
+	if err := f.runAdmin(node, "leave", "-yes"); err != nil {
+		return err
+	}
+	if _, err := node.Wait(f.ctx); err != nil {
+		return err
+	}
+	f.nodes = f.nodes[1:]
+	f.logf("dc_admin leave: %s has left", node.Name)
+	return nil
+}
+
+// restartAndVerify kills and restarts all nodes, and then reads every session through each of them.
+func (f *failoverDemo) restartAndVerify() error {
+	f.killAll()
+	f.logf("kill -9 all nodes")
+	if _, err := f.startNodes(); err != nil {
+		return err
+	}
+	for _, n := range f.nodes {
+		if err := f.ledger.Verify(f.ctx, n.Listen); err != nil {
+			return fmt.Errorf("reading through %s: %w", n.Name, err)
+		}
+		f.logf("%s returns every acknowledged session, and no removed one", n.Name)
 	}
 	return nil
 }
 
-// verify asks every node about every session.
-func (d *demo) verify(ledger *loadtest.Ledger) error {
-	for _, n := range d.nodes {
-		if err := ledger.Verify(d.ctx, n.Listen); err != nil {
-			return fmt.Errorf("through %s: %w", n.Name, err)
-		}
-		d.say("through %s, every session is as it was acknowledged", n.Name)
-	}
-	return nil
+func (f *failoverDemo) awaitReady(node *procs.Server) error {
+	return f.retry(func() error { return f.runAdmin(node, "check", "-ready") })
 }

@@ -1,125 +1,179 @@
-// Demo shows on one machine what distcache promises, with three nodes that it starts. It has two shows:
+// Demo runs a distcache cluster on the loopback. It has three modes:
 //
-//	demo           kills the leader under load, then all nodes, and finds every acknowledged session again
-//	demo secure    searches all network traffic and all files for a session's data
+//	demo           shows failover, a join, a leave and a full restart under load, and checks that nothing is lost
+//	demo secure    checks that no session data appear in plaintext in network traffic or in files
+//	demo cluster   keeps three nodes and a proxy running until it is interrupted
 //
-// It uses the programs in its own directory, loopback ports, and a temporary directory that it removes in the end.
+// It runs the programs that are in the same directory as itself. All data are in a temporary directory, which it
+// removes when it exits.
 package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 
+	"github.com/distcache/distcache/internal/app/healthz"
 	"github.com/distcache/distcache/internal/testkit/procs"
+	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
 )
 
-// limit is the longest that a show may take.
-const limit = 2 * time.Minute
+// stepsTimeout limits how long a demonstration, or the start of a cluster, may take.
+const stepsTimeout = 2 * time.Minute
 
 func main() {
-	show, shown := failover, "nothing that was acknowledged was lost, changed or undone"
-	if len(os.Args) > 1 && os.Args[1] == "secure" {
-		show, shown = secure, "session data and ticket keys were not found in the clear, on the network or on disk"
+	modes := map[string]func(*demo) error{"": failover, "secure": secure, "cluster": keepRunning}
+	mode := modes[strings.Join(os.Args[1:], " ")]
+	if mode == nil {
+		fmt.Fprintln(os.Stderr, "usage: demo [secure|cluster]")
+		os.Exit(2)
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	err := run(ctx, show)
-	cancel()
-	stop()
-	if err != nil {
+	if err := run(mode); err != nil {
 		fmt.Println("\nFAILED:", err)
 		os.Exit(1)
 	}
-	fmt.Printf("\nPASSED: %s.\n", shown)
 }
 
-func run(ctx context.Context, show func(*demo) error) error {
+// run calls mode with a new temporary directory. Afterwards it kills all processes and removes the directory.
+func run(mode func(*demo) error) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
+	interrupt, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	defer stop()
+	ctx, cancel := context.WithTimeout(interrupt, stepsTimeout)
+	defer cancel()
 	dir, err := os.MkdirTemp("", "distcache-demo-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	d := &demo{ctx: ctx, began: time.Now(), bin: filepath.Dir(self), dir: dir}
+	d := &demo{ctx: ctx, interrupted: interrupt.Done(), started: time.Now(), bin: filepath.Dir(self), dir: dir}
 	defer d.killAll()
-	return show(d)
+	return mode(d)
 }
 
+// A demo holds the processes and files of one run.
 type demo struct {
-	ctx   context.Context
-	began time.Time
-	bin   string // the directory of the programs
-	dir   string // for all files
-	nodes []*procs.Server
+	ctx         context.Context // ctx is canceled by a signal, or after stepsTimeout.
+	interrupted <-chan struct{} // interrupted is closed by a signal only.
+	started     time.Time
+	bin         string // bin is the directory that contains the programs.
+	dir         string // dir is the temporary directory for all data.
+	nodes       []*procs.Server
+	proxies     []*procs.Process
 }
 
-func (d *demo) say(format string, args ...any) {
-	fmt.Printf("%5.1fs  %s\n", time.Since(d.began).Seconds(), fmt.Sprintf(format, args...))
+// logf prints one step, prefixed with the seconds since the start.
+func (d *demo) logf(format string, args ...any) {
+	fmt.Printf("%5.1fs  %s\n", time.Since(d.started).Seconds(), fmt.Sprintf(format, args...))
 }
+
+func (d *demo) path(name string) string { return filepath.Join(d.dir, name) }
 
 func (d *demo) config() procs.Config {
 	return procs.Config{Program: []string{filepath.Join(d.bin, "dc_server")}, Dir: d.dir}
 }
 
+// runTool runs one of the programs to completion. If it fails, the error includes its output.
+func (d *demo) runTool(name string, args ...string) error {
+	output, err := exec.CommandContext(d.ctx, filepath.Join(d.bin, name), args...).CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("%s %s: %w\n%s", name, strings.Join(args, " "), err, output)
+	}
+	return nil
+}
+
+// runAdmin runs dc_admin against node.
+func (d *demo) runAdmin(node *procs.Server, args ...string) error {
+	return d.runTool("dc_admin", append([]string{"-connect", adminSocket(node)}, args...)...)
+}
+
+func adminSocket(node *procs.Server) string { return "UNIX:" + filepath.Join(node.Dir, "admin.sock") }
+
+// retry calls try until it succeeds. If the demo times out first, retry returns the last error of try.
+func (d *demo) retry(try func() error) (last error) {
+	err := healthz.Await(d.ctx, func(context.Context) error {
+		last = try()
+		return last
+	})
+	if err != nil && last == nil {
+		return err
+	}
+	return last
+}
+
+// killAll kills all nodes and proxies with SIGKILL.
 func (d *demo) killAll() {
 	for _, n := range d.nodes {
 		n.Kill()
 	}
+	for _, p := range d.proxies {
+		p.Kill()
+	}
 }
 
-// start starts the nodes and waits until one leads.
-func (d *demo) start() (leader *procs.Server, err error) {
+// startNodes starts all nodes, and waits until they have elected a leader.
+func (d *demo) startNodes() (leader *procs.Server, err error) {
+	var names []string
 	for _, n := range d.nodes {
 		if err := n.Start(); err != nil {
 			return nil, err
 		}
-		d.say("started %s: clients at %s, other nodes at %s", n.Name, n.Listen, n.Peer)
+		names = append(names, n.Name)
 	}
-	return d.leader()
+	if leader, err = d.awaitLeader(); err == nil {
+		d.logf("started %s; %s is the leader", strings.Join(names, ", "), leader.Name)
+	}
+	return leader, err
 }
 
-// leader waits until one node leads and the others know it.
-func (d *demo) leader() (*procs.Server, error) {
-	l, err := procs.Leader(d.ctx, d.nodes)
+// awaitLeader waits until all running nodes agree on a leader. If they do not, the error includes their logs.
+func (d *demo) awaitLeader() (*procs.Server, error) {
+	leader, err := procs.Leader(d.ctx, d.nodes)
 	if err != nil {
 		for _, n := range d.nodes {
-			err = fmt.Errorf("%w\n%s says:\n%s", err, n.Name, n.Log())
+			err = fmt.Errorf("%w\nlog of %s:\n%s", err, n.Name, n.Log())
 		}
-		return nil, err
 	}
-	d.say("%s leads", l.Name)
-	return l, nil
+	return leader, err
 }
 
-// storeAndRead stores a session at the first address and reads it at the others.
-func (d *demo) storeAndRead(id, data string, addresses ...string) error {
-	for i, at := range addresses {
-		c, err := client.Dial(at)
+// startProxy starts a dc_client that listens on the address listen and forwards to nodes, with additional flags.
+func (d *demo) startProxy(listen string, nodes []*procs.Server, flags ...string) error {
+	var servers []string
+	for _, n := range nodes {
+		servers = append(servers, n.Listen.String())
+	}
+	command := []string{filepath.Join(d.bin, "dc_client"), "-listen", listen, "-server", strings.Join(servers, ",")}
+	p := &procs.Process{Name: "dc_client", Command: append(command, flags...)}
+	if err := p.Start(); err != nil {
+		return err
+	}
+	d.proxies = append(d.proxies, p)
+	err := d.retry(func() error {
+		c, err := client.Dial(listen)
 		if err != nil {
 			return err
 		}
 		defer c.Close()
-		if i == 0 {
-			if err := c.Add(d.ctx, []byte(id), []byte(data), time.Hour); err != nil {
-				return fmt.Errorf("add at %s: %w", at, err)
-			}
-			d.say("stored a session at %s", at)
-			continue
+		if err := c.Have(d.ctx, []byte("probe")); !errors.Is(err, wire.NotOK) {
+			return err
 		}
-		got, err := c.Get(d.ctx, []byte(id))
-		if err != nil || string(got) != data {
-			return fmt.Errorf("get at %s: %d bytes, %v", at, len(got), err)
-		}
-		d.say("read it at %s", at)
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("%w\nlog of dc_client:\n%s", err, p.Log())
 	}
+	d.logf("started dc_client, the proxy")
 	return nil
 }

@@ -7,14 +7,14 @@ import (
 	"sync"
 )
 
-// A relay passes connections on to an address, and records the traffic.
+// A relay forwards TCP connections to an address, and records their traffic.
 type relay struct {
 	to       string
 	listener net.Listener
 	wg       sync.WaitGroup
 
 	mu      sync.Mutex
-	traffic []byte // of the connections that have ended, one direction after the other
+	traffic []byte // traffic holds both directions of all closed connections.
 }
 
 func newRelay(to string) (*relay, error) {
@@ -33,32 +33,32 @@ func (r *relay) accept() {
 		if err != nil {
 			return
 		}
-		r.wg.Go(func() { r.pass(c) })
+		r.wg.Go(func() { r.forward(c) })
 	}
 }
 
-func (r *relay) pass(client net.Conn) {
+func (r *relay) forward(client net.Conn) {
 	defer client.Close()
 	server, err := net.Dial("tcp", r.to)
 	if err != nil {
 		return
 	}
 	defer server.Close()
-	var there, back bytes.Buffer
-	var answers sync.WaitGroup
-	answers.Go(func() {
-		_, _ = io.Copy(client, io.TeeReader(server, &back))
-		client.Close() // ends the other direction
+	var requests, responses bytes.Buffer
+	var copying sync.WaitGroup
+	copying.Go(func() {
+		_, _ = io.Copy(client, io.TeeReader(server, &responses))
+		client.Close() // this also stops the copy in the other direction
 	})
-	_, _ = io.Copy(server, io.TeeReader(client, &there))
+	_, _ = io.Copy(server, io.TeeReader(client, &requests))
 	server.Close()
-	answers.Wait()
+	copying.Wait()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.traffic = append(append(r.traffic, there.Bytes()...), back.Bytes()...)
+	r.traffic = append(append(r.traffic, requests.Bytes()...), responses.Bytes()...)
 }
 
-// recorded is all traffic. The processes at both ends must have ended.
+// recorded closes the relay and returns its traffic. The processes at both ends must have exited.
 func (r *relay) recorded() []byte {
 	r.listener.Close()
 	r.wg.Wait()

@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"context"
 	"crypto/rand"
 	"encoding/base64"
 	"encoding/json"
@@ -10,13 +9,11 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/distcache/distcache/internal/app/healthz"
 	"github.com/distcache/distcache/internal/testkit/procs"
 	"github.com/distcache/distcache/wire"
 	"github.com/distcache/distcache/wire/client"
@@ -28,21 +25,19 @@ import (
 type secureDemo struct {
 	*demo
 	relays  []*relay
-	servers []string // the nodes' addresses for the proxies
-	proxies []*procs.Process
-	sockets []string // of the proxies
-	secrets [][]byte // that must be nowhere in the clear, but in the files for servers' ticket keys
+	servers []string // servers lists the addresses at which the proxies reach the nodes.
+	sockets []string // sockets lists the addresses on which the proxies listen.
+	secrets [][]byte // secrets must not appear in plaintext, except in the ticket key files.
 }
 
-// secure stores a session and makes ticket keys, and searches all that went over the network and all files for them.
+// secure stores a session and creates ticket keys, and then searches all network traffic and all files for them.
 func secure(d *demo) error {
 	s := &secureDemo{demo: d}
-	defer s.stop()
 	id, data := rand.Text(), rand.Text()
 	s.secrets = [][]byte{[]byte(data)}
 	for _, step := range []func() error{
-		s.makeKeys, s.startNodes, s.startProxies, s.check,
-		func() error { return s.storeAndRead(id, strings.Repeat(data, 10), s.sockets...) },
+		s.makeKeys, s.startSecureNodes, s.startProxies, s.check,
+		func() error { return s.storeAndRead(id, strings.Repeat(data, 10)) },
 		s.shareTicketKeys,
 		func() error { return s.search([]byte(id)) },
 	} {
@@ -50,38 +45,53 @@ func secure(d *demo) error {
 			return err
 		}
 	}
+	fmt.Println("\nPASSED: no session data or ticket key was found in plaintext, on the network or on disk.")
 	return nil
 }
 
-// tool runs a program and waits for its end.
-func (s *secureDemo) tool(name string, args ...string) error {
-	output, err := exec.CommandContext(s.ctx, filepath.Join(s.bin, name), args...).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("%s %s: %w\n%s", name, strings.Join(args, " "), err, output)
+// storeAndRead adds a session through the first proxy, and reads it through the others.
+func (s *secureDemo) storeAndRead(id, data string) error {
+	for i, socket := range s.sockets {
+		c, err := client.Dial(socket)
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		name := s.proxies[i].Name
+		if i == 0 {
+			if err := c.Add(s.ctx, []byte(id), []byte(data), time.Hour); err != nil {
+				return fmt.Errorf("adding a session through %s: %w", name, err)
+			}
+			s.logf("added a session through %s", name)
+			continue
+		}
+		got, err := c.Get(s.ctx, []byte(id))
+		if err != nil || string(got) != data {
+			return fmt.Errorf("reading the session through %s: %d bytes, %v", name, len(got), err)
+		}
+		s.logf("read it through %s", name)
 	}
 	return nil
 }
 
-// makeKeys makes a certificate for each machine, and a seal key.
+// makeKeys creates a certificate for each machine, and the seal key that encrypts the data at rest.
 func (s *secureDemo) makeKeys() error {
 	ca := s.path("ca")
-	if err := s.tool("dc_admin", "certs", "init", ca, "-name", "demo"); err != nil {
+	if err := s.runTool("dc_admin", "certs", "init", ca, "-name", "demo"); err != nil {
 		return err
 	}
 	for _, who := range []string{"node n1", "node n2", "node n3", "client web1", "client web2"} {
 		role, name, _ := strings.Cut(who, " ")
-		if err := s.tool("dc_admin", "certs", "new", ca, role, name, "127.0.0.1"); err != nil {
+		if err := s.runTool("dc_admin", "certs", "new", ca, role, name, "127.0.0.1"); err != nil {
 			return err
 		}
 	}
-	s.say("made a CA, certificates for three nodes and two web servers, and a seal key")
-	return s.tool("dc_admin", "seal-key", s.path("seal.key"))
+	s.logf("made a CA, certificates for three nodes and two web servers, and a seal key")
+	return s.runTool("dc_admin", "seal-key", s.path("seal.key"))
 }
 
-func (s *secureDemo) path(name string) string { return filepath.Join(s.dir, name) }
-
-// relay makes a relay to an address, and returns the relay's own address.
-func (s *secureDemo) relay(to string) (string, error) {
+// startRelay starts a recording relay that forwards to the address to, and returns the address of the relay.
+func (s *secureDemo) startRelay(to string) (string, error) {
 	r, err := newRelay(to)
 	if err != nil {
 		return "", err
@@ -90,7 +100,7 @@ func (s *secureDemo) relay(to string) (string, error) {
 	return r.listener.Addr().String(), nil
 }
 
-func (s *secureDemo) startNodes() error {
+func (s *secureDemo) startSecureNodes() error {
 	key, err := os.ReadFile(s.path("seal.key"))
 	if err != nil {
 		return err
@@ -101,19 +111,19 @@ func (s *secureDemo) startNodes() error {
 		if err != nil {
 			return err
 		}
-		peer, err := s.relay(n.Peer)
+		peer, err := s.startRelay(n.Peer)
 		if err != nil {
 			return err
 		}
 		clients := strings.TrimPrefix(n.Listen.String(), "IP:")
-		server, err := s.relay(clients)
+		server, err := s.startRelay(clients)
 		if err != nil {
 			return err
 		}
 		if n.Listen, err = wire.ParseAddress("TLS:" + clients); err != nil {
 			return err
 		}
-		// Each node has a copy of the key, which it renews.
+		// Each node needs its own copy of the key file, because it rewrites the file.
 		if err := os.WriteFile(s.path(name+".key"), key, 0o600); err != nil {
 			return err
 		}
@@ -124,16 +134,16 @@ func (s *secureDemo) startNodes() error {
 		n.Flags("-peer", n.Peer, "-cluster", strings.Join(members, ","), "-certs", s.path("ca/"+n.Name),
 			"-seal", s.path(n.Name+".key"))
 	}
-	if _, err := s.start(); err != nil {
+	if _, err := s.startNodes(); err != nil {
 		return err
 	}
-	s.say("all that nodes and their clients say is encrypted, and all that nodes keep is sealed")
+	s.logf("all connections use TLS, and the data on disk are sealed (encrypted)")
 	return nil
 }
 
 // startProxies starts a proxy on each of two web servers.
 func (s *secureDemo) startProxies() error {
-	if err := os.Mkdir(s.path(memory), 0o700); err != nil {
+	if err := os.Mkdir(s.path(ticketDir), 0o700); err != nil {
 		return err
 	}
 	for i, name := range []string{"web1", "web2"} {
@@ -147,33 +157,31 @@ func (s *secureDemo) startProxies() error {
 		}
 		s.proxies, s.sockets = append(s.proxies, p), append(s.sockets, socket)
 	}
-	s.say("started a proxy for each of two web servers")
+	s.logf("started a proxy for each of two web servers")
 	return nil
 }
 
-// check has dc_test check answers, through both proxies.
+// check runs dc_test through each proxy to verify the responses.
 func (s *secureDemo) check() error {
 	for i, socket := range s.sockets {
 		p := s.proxies[i]
-		var failed error
-		if healthz.Await(s.ctx, func(context.Context) error {
-			failed = s.tool("dc_test", "-connect", socket, "-ops", "1500", "-workers", "4")
-			return failed
-		}) != nil {
-			return fmt.Errorf("%w\n%s says:\n%s", failed, p.Name, p.Log())
+		args := []string{"-connect", socket, "-ops", "1500", "-workers", "4"}
+		err := s.retry(func() error { return s.runTool("dc_test", args...) })
+		if err != nil {
+			return fmt.Errorf("%w\nlog of %s:\n%s", err, p.Name, p.Log())
 		}
-		s.say("dc_test through %s: every answer was right", p.Name)
+		s.logf("dc_test through %s: every response was correct", p.Name)
 	}
 	return nil
 }
 
-// memory is where the files for servers' ticket keys are: on real machines a file system in memory.
-const memory = "memory"
+// ticketDir is the directory of the web servers' ticket key files. In production it would be on a tmpfs.
+const ticketDir = "memory"
 
-func (s *secureDemo) ticketKeys(name string) string { return s.path(filepath.Join(memory, name)) }
+func (s *secureDemo) ticketKeys(name string) string { return s.path(filepath.Join(ticketDir, name)) }
 
-// shareTicketKeys makes a set of ticket keys, and waits until both machines have it. The keys are secrets, as is what
-// they are derived from.
+// shareTicketKeys creates a set of ticket keys, and waits until both proxies have written it. It adds the keys, and
+// the secrets from which they are derived, to s.secrets.
 func (s *secureDemo) shareTicketKeys() error {
 	leader := s.nodes[0].Admin()
 	defer leader.Close()
@@ -181,7 +189,7 @@ func (s *secureDemo) shareTicketKeys() error {
 		return err
 	}
 	var keys []byte
-	if err := healthz.Await(s.ctx, func(context.Context) error {
+	if err := s.retry(func() error {
 		one, err := os.ReadFile(s.ticketKeys("web1"))
 		other, err2 := os.ReadFile(s.ticketKeys("web2"))
 		if keys = one; err == nil && err2 == nil && !bytes.Equal(one, other) {
@@ -209,34 +217,26 @@ func (s *secureDemo) shareTicketKeys() error {
 		} `json:"keys"`
 	}
 	if err := json.Unmarshal(r.Value, &set); err != nil || len(set.Keys) == 0 {
-		return fmt.Errorf("the set of ticket keys can't be read: %w", err)
+		return fmt.Errorf("cannot decode the set of ticket keys: %w", err)
 	}
 	for _, k := range set.Keys {
 		s.secrets = append(s.secrets, k.Secret, []byte(base64.StdEncoding.EncodeToString(k.Secret)))
 	}
-	s.say("both web servers have the same keys for TLS session tickets")
+	s.logf("both web servers have the same keys for TLS session tickets")
 	return nil
 }
 
-// stop ends all processes, and with them all connections.
-func (s *secureDemo) stop() {
-	s.killAll()
-	for _, p := range s.proxies {
-		p.Kill()
-	}
-}
-
-// search stops everything, and searches all that was written and sent for the secrets.
+// search kills all processes, and searches their files, logs and network traffic for the secrets.
 func (s *secureDemo) search(id []byte) error {
-	for _, n := range s.nodes { // so that the state files contain the session
+	for _, n := range s.nodes { // compaction flushes the session to the state file
 		if _, err := n.Admin().Compact(s.ctx); err != nil {
 			return err
 		}
 	}
-	s.stop()
+	s.killAll()
 	var files, withID, size int
 	var bad []string
-	look := func(where string, b []byte) {
+	scan := func(where string, b []byte) {
 		size += len(b)
 		if bytes.Contains(b, id) {
 			withID++
@@ -246,7 +246,7 @@ func (s *secureDemo) search(id []byte) error {
 		}
 	}
 	err := filepath.WalkDir(s.dir, func(path string, e fs.DirEntry, err error) error {
-		if err == nil && e.IsDir() && e.Name() == memory {
+		if err == nil && e.IsDir() && e.Name() == ticketDir {
 			return fs.SkipDir
 		}
 		if err != nil || !e.Type().IsRegular() {
@@ -254,32 +254,32 @@ func (s *secureDemo) search(id []byte) error {
 		}
 		b, err := os.ReadFile(path)
 		files++
-		look(path, b)
+		scan(path, b)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	s.say("searched %d files, %d KiB; the session's id, which is no secret, is in %d of them", files, size>>10, withID)
+	s.logf("searched %d files, %d KiB; the session's id, which is not secret, is in %d of them", files, size>>10, withID)
 	if withID < len(s.nodes) {
 		return errors.New("the session is not in the files of three nodes: the search looks in the wrong place")
 	}
 	size, withID = 0, 0
 	for _, r := range s.relays {
-		look("connections to "+r.to, r.recorded())
+		scan("connections to "+r.to, r.recorded())
 	}
 	for _, n := range s.nodes {
-		look("the log of "+n.Name, []byte(n.Log()))
+		scan("the log of "+n.Name, []byte(n.Log()))
 	}
 	for _, p := range s.proxies {
-		look("the log of "+p.Name, []byte(p.Log()))
+		scan("the log of "+p.Name, []byte(p.Log()))
 	}
-	s.say("searched %d KiB of network traffic and logs", size>>10)
+	s.logf("searched %d KiB of network traffic and logs", size>>10)
 	if size < 100<<10 {
-		return errors.New("hardly anything went over the network: the search looks in the wrong place")
+		return errors.New("too little network traffic was recorded: the search looks in the wrong place")
 	}
 	if len(bad) > 0 || withID > 0 {
-		return fmt.Errorf("a secret is in the clear in %s; the session's id is in %d relays or logs",
+		return fmt.Errorf("a secret appears in plaintext in %s; the session's id is in %d relays or logs",
 			strings.Join(bad, ", "), withID)
 	}
 	return nil
