@@ -1,5 +1,5 @@
-# distcache: build, run and check. `make help` lists the targets from the comments behind them.
-# A fresh machine needs Go, gcc, make and git; the rest comes from go.mod.
+# Builds, runs and tests distcache. "make help" lists the targets.
+# Only Go, gcc, make and git are required. Go downloads everything else, as listed in go.mod.
 
 GO       ?= go
 FUZZTIME ?= 10s
@@ -25,18 +25,18 @@ ARCHS    ?= amd64 arm64
 SYSTEMS  ?= darwin/arm64 freebsd/amd64 linux/386
 INSTALL  ?= install
 
-# Without paths in them, packages that one target has built, or one clone, serve the others.
+# With -trimpath, all targets and all clones share one build cache.
 export GOFLAGS := $(shell $(GO) env GOFLAGS 2>/dev/null) -trimpath
 
-# What the tools say that they are, with -version, in the log and to each other. Without git, say it: VERSION=1.2.3.
+# The version that the programs print, log and report to each other. Outside a git clone, set it: VERSION=1.2.3.
 VERSION  ?= $(shell test -e .git && git describe --tags --always --dirty 2>/dev/null)
 LDFLAGS   = $(if $(VERSION),-X github.com/distcache/distcache/internal/app/config.release=$(VERSION))
 
-# More flags for "make bench-peers": "bin/peers -h" lists them.
+# Additional flags for "make bench-peers". "bin/peers -h" lists them.
 PEERFLAGS ?=
 
-# Where "make install" puts what, below DESTDIR. The unit files name the programs in /usr/local/bin; installed elsewhere
-# they are changed to match.
+# The files that "make install" installs, and their directories below DESTDIR. It rewrites /usr/local/bin in the systemd
+# units to BINDIR.
 TOOLS   := dc_admin dc_client dc_server dc_snoop dc_test
 BINDIR   = $(PREFIX)/bin
 MANDIR   = $(PREFIX)/share/man
@@ -46,70 +46,46 @@ MAN8    := $(wildcard docs/man/*.8)
 UNITS   := $(wildcard docs/systemd/*.service docs/systemd/*.socket)
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall dist cross run demo demo-secure dist-check test test-raced test-others test-unraced race lint caddy fuzz bench bench-peers bench-short bench-scale bench-failover soak attack limits interop docs-check sim sim-mutants record upgrade clean
+.PHONY: help build demo cluster test lint check run demo-secure install uninstall dist caddy clean record \
+	race sim sim-mutants soak upgrade interop docs-check limits attack fuzz cross dist-check \
+	bench bench-peers bench-short bench-scale bench-failover test-raced test-others test-unraced
 
-help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+# A line that starts with "##@" is a heading, and the text after "##" describes a target.
+help:
+	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", gap, substr($$0, 5); gap = "\n" } \
+		/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-build: ## build every tool into bin/, as VERSION (what git describes)
+##@ Everyday
+
+build: ## build the five programs into bin/
 	$(GO) build -ldflags '$(LDFLAGS)' -o bin/ ./cmd/...
 
-install: build ## install the tools, manual pages and systemd units below PREFIX (/usr/local), after DESTDIR if given
-	$(INSTALL) -d $(DESTDIR)$(BINDIR) $(DESTDIR)$(MANDIR)/man1 $(DESTDIR)$(MANDIR)/man8 $(DESTDIR)$(UNITDIR)
-	$(INSTALL) -m 755 $(TOOLS:%=bin/%) $(DESTDIR)$(BINDIR)
-	$(INSTALL) -m 644 $(MAN1) $(DESTDIR)$(MANDIR)/man1
-	$(INSTALL) -m 644 $(MAN8) $(DESTDIR)$(MANDIR)/man8
-	for unit in $(UNITS); do \
-		sed 's|/usr/local/bin/|$(BINDIR)/|' $$unit >$(DESTDIR)$(UNITDIR)/$${unit##*/} && \
-		chmod 644 $(DESTDIR)$(UNITDIR)/$${unit##*/} || exit 1; \
-	done
-
-uninstall: ## remove what "make install" with the same PREFIX and DESTDIR put there; settings and data are left alone
-	rm -f $(TOOLS:%=$(DESTDIR)$(BINDIR)/%) \
-		$(MAN1:docs/man/%=$(DESTDIR)$(MANDIR)/man1/%) $(MAN8:docs/man/%=$(DESTDIR)$(MANDIR)/man8/%) \
-		$(UNITS:docs/systemd/%=$(DESTDIR)$(UNITDIR)/%)
-
-dist: ## archives, Debian packages and SHA256SUMS in DIST (dist/), for ARCHS (amd64 arm64), as VERSION
-	@GO='$(GO)' VERSION='$(VERSION)' DIST='$(DIST)' ARCHS='$(ARCHS)' internal/e2e/dist/build.sh
-
-cross: ## check that everything compiles for SYSTEMS (darwin/arm64 freebsd/amd64 linux/386); it takes minutes
-	@set -e; for system in $(SYSTEMS); do \
-		echo "$$system"; \
-		CGO_ENABLED=0 GOOS=$${system%/*} GOARCH=$${system#*/} $(GO) build ./...; \
-	done
-
-dist-check: ## install the package in a file system of its own, and try the files for Compose and Kubernetes; as root
-	DISTCACHE_DIST=1 $(GO) test -v -count 1 -timeout 30m ./internal/e2e/dist
-
-run: build ## build, then run one durable node on IP:127.0.0.1:9001, its data in ./distcache-data
-	exec ./bin/dc_server -listen $(LISTEN) -data $(DATA)
-
-demo: build ## three nodes on the loopback: failover and restart with nothing lost, in under a minute
+demo: build ## show failover, join, leave and a full restart under load, with nothing lost
 	$(GO) build -o bin/demo ./internal/e2e/demo
 	exec ./bin/demo
 
-demo-secure: build ## three nodes and two proxies with certificates and a seal key: no session data in the clear, in under a minute
+cluster: build ## run three local nodes and a proxy until Ctrl-C
 	$(GO) build -o bin/demo ./internal/e2e/demo
-	exec ./bin/demo secure
+	exec ./bin/demo cluster
 
-# The race detector watches the packages whose goroutines share memory. It makes programs many times as slow, and tests
-# of the others start whole clusters of them: "make race" has these under it too. Packages in TWICE have tests of large
-# values or long work, which would take ten times as long: they run only without the race detector.
+# RACED lists the packages whose goroutines share memory. They are tested with the race detector. The other packages
+# mostly start whole clusters of processes, which the detector would slow down many times; "make race" covers them.
+# The packages in TWICE are also tested without the detector, because their tests of large values skip under it.
 RACED  = ./raftstore ./raftstore/... ./wire/... ./proxy/... $(addprefix ./internal/,core/clientsession core/keyspace core/serve app/frontend base/budget base/rawconn base/combiner)
 TWICE  = ./wire/memcache ./wire/resp ./wire/server
 OTHERS = $(TWICE) $(filter-out $(shell $(GO) list $(RACED)),$(shell $(GO) list ./...))
 
-# Most tests wait for elections, timeouts or other processes: so more run at the same time than there are processors, and
-# both kinds beside each other. go vet is in "make lint".
+# Most tests wait for elections, timeouts or other processes, so more of them run in parallel than there are CPUs.
+# "make lint" runs go vet.
 TESTFLAGS = -vet=off -ldflags=-w -parallel 8 -timeout $(TIMEOUT)
 
-# The programs that tests run are built once for all of them. By default the race detector has each process wait for a
-# second before it ends. Compilers, linkers and tests end soon: collecting garbage seldom saves a tenth of the time.
+# The programs are built once for all tests. GORACE removes the second that the race detector waits at every exit.
+# Compilers, linkers and tests are short-lived, so collecting garbage less often saves a tenth of the time.
 test race: export DISTCACHE_BIN = $(CURDIR)/bin/test
 test race: export GOGC ?= 400
 test race: export GORACE ?= atexit_sleep_ms=20
 test race: export TMPDIR ?= $(shell .ci/tmpdir)
-test: ## every test, with the race detector where goroutines share memory
+test: ## run the tests, with the race detector (a few minutes)
 	$(GO) build -ldflags=-w -o $(DISTCACHE_BIN)/ ./cmd/...
 	@$(MAKE) --no-print-directory -k -j 2 test-raced test-others test-unraced
 
@@ -119,17 +95,13 @@ test-raced:
 test-others:
 	@$(GO) test $(TESTFLAGS) $(OTHERS)
 
-# These tests of raftstore are skipped in test-raced: hashicorp/raft has a data race when a member's address changes, and
-# the others would take five times as long.
+# test-raced skips these tests of raftstore. hashicorp/raft has a data race when a member's address changes, and the
+# other tests listed here would take five times as long.
 UNRACED = Address|^TestRecords$$|^TestCrash|OverConflictingEntries|MembersChangeWhileAway
 test-unraced:
 	@$(GO) test $(TESTFLAGS) -run '$(UNRACED)' ./raftstore
 
-race: ## the tests that "make test" runs without the race detector, with it
-	$(GO) build -ldflags=-w -o $(DISTCACHE_BIN)/ ./cmd/...
-	@$(GO) test -race $(TESTFLAGS) $(OTHERS)
-
-lint: ## gofmt, lines of 120 columns at most (a tab is 4), go vet and staticcheck
+lint: ## run gofmt, go vet and staticcheck, and check the line length
 	@unformatted="$$(gofmt -l $$(git ls-files -co --exclude-standard -- '*.go'))"; \
 	if [ -n "$$unformatted" ]; then echo "gofmt wants to change these files:"; echo "$$unformatted"; exit 1; fi
 	@git ls-files -co --exclude-standard -- '*.go' | xargs awk '{ s = $$0; gsub(/\t/, "    ", s); if (length(s) > 120) \
@@ -139,8 +111,71 @@ lint: ## gofmt, lines of 120 columns at most (a tab is 4), go vet and staticchec
 	$(GO) tool staticcheck ./...
 	cd loadtest/peers && $(GO) vet ./...
 
-caddy: ## Caddy with contrib/caddy in it, as bin/caddy, after the module's tests; a module of its own, which takes minutes
+check: ## run exactly what CI runs: test, lint, upgrade, interop and docs-check
+	.ci/run
+
+##@ Run and install
+
+run: build ## run one durable node on LISTEN (IP:127.0.0.1:9001), with its data in ./distcache-data
+	exec ./bin/dc_server -listen $(LISTEN) -data $(DATA)
+
+demo-secure: build ## show that a cluster with TLS and a seal key leaves no plaintext anywhere
+	$(GO) build -o bin/demo ./internal/e2e/demo
+	exec ./bin/demo secure
+
+install: build ## install the programs, man pages and systemd units in PREFIX (/usr/local)
+	$(INSTALL) -d $(DESTDIR)$(BINDIR) $(DESTDIR)$(MANDIR)/man1 $(DESTDIR)$(MANDIR)/man8 $(DESTDIR)$(UNITDIR)
+	$(INSTALL) -m 755 $(TOOLS:%=bin/%) $(DESTDIR)$(BINDIR)
+	$(INSTALL) -m 644 $(MAN1) $(DESTDIR)$(MANDIR)/man1
+	$(INSTALL) -m 644 $(MAN8) $(DESTDIR)$(MANDIR)/man8
+	for unit in $(UNITS); do \
+		sed 's|/usr/local/bin/|$(BINDIR)/|' $$unit >$(DESTDIR)$(UNITDIR)/$${unit##*/} && \
+		chmod 644 $(DESTDIR)$(UNITDIR)/$${unit##*/} || exit 1; \
+	done
+
+uninstall: ## remove the installed files, but not settings or data
+	rm -f $(TOOLS:%=$(DESTDIR)$(BINDIR)/%) \
+		$(MAN1:docs/man/%=$(DESTDIR)$(MANDIR)/man1/%) $(MAN8:docs/man/%=$(DESTDIR)$(MANDIR)/man8/%) \
+		$(UNITS:docs/systemd/%=$(DESTDIR)$(UNITDIR)/%)
+
+caddy: ## test contrib/caddy, and build Caddy with it as bin/caddy (takes minutes)
 	cd contrib/caddy && $(GO) vet ./... && $(GO) test ./... && $(GO) build -o ../../bin/caddy ./build
+
+clean: ## remove bin/, dist/ and the Go test cache, but no data directories
+	rm -rf bin dist
+	$(GO) clean -testcache
+
+##@ Long tests
+
+sim: ## simulate clusters with faults for SIM (10m); SIM_SEED=n replays a schedule
+	SIM=$(SIM) $(GO) test -v -count 1 -run '^TestSim$$' -timeout 24h ./raftstore
+
+sim-mutants: ## check that the simulation notices each safety mechanism that is turned off
+	$(GO) test -tags mutants -v -count 1 -run '^TestSimMutants$$' -timeout 1h ./raftstore
+
+soak: ## kill, freeze and wipe real nodes: SOAK_COUNT (200) schedules, then SOAK (10m) of kills
+	SOAK_COUNT=$(SOAK_COUNT) SOAK_SEED=$(SOAK_SEED) $(GO) test -v -count 1 -run '^TestSchedules' -timeout 24h ./cmd/dc_server
+	DISTCACHE_SOAK=$(SOAK) $(GO) test -race -v -count 1 -run '^TestSoak$$' -timeout 24h ./cmd/dc_server
+	SOAK_COUNT= DISTCACHE_LONG=1 $(GO) test -race -count $(COUNT) -timeout 2h ./...
+
+race: ## run the remaining packages with the race detector too
+	$(GO) build -ldflags=-w -o $(DISTCACHE_BIN)/ ./cmd/...
+	@$(GO) test -race $(TESTFLAGS) $(OTHERS)
+
+upgrade: ## upgrade clusters under load, from each release and to a future format
+	DISTCACHE_UPGRADE=1 $(GO) test -v -count 1 -run '^TestUpgrades$$' -timeout 30m ./internal/e2e/compat
+
+interop: ## test with real applications and TLS servers; as root, install those that are missing
+	DISTCACHE_INTEROP=1 DISTCACHE_INTEROP_WAIT=$(WAIT) $(GO) test -v -count 1 -timeout 15m -parallel 16 ./internal/e2e/interop
+
+docs-check: ## run the commands in the README and the guides, and compare their output
+	DISTCACHE_DOCS=1 $(GO) test -v -count 1 -run '^TestGuides$$' -timeout 10m ./internal/e2e/docscheck
+
+limits: ## check -memory-limit with every command at its largest from 100 clients
+	DISTCACHE_LIMITS=1 $(GO) test -v -count 1 -timeout 1h ./internal/e2e/limits
+
+attack: ## test with forged messages, floods and untrusted certificates
+	DISTCACHE_ATTACK=1 $(GO) test -v -count 1 ./internal/e2e/attack
 
 fuzz: ## run each fuzz target for FUZZTIME (10s)
 	@set -e; for dir in $$($(GO) list -f '{{.Dir}}' ./...); do \
@@ -150,53 +185,39 @@ fuzz: ## run each fuzz target for FUZZTIME (10s)
 		done; \
 	done
 
-bench: ## run every Go benchmark, with allocations
+##@ Benchmarks
+
+bench: ## run all Go benchmarks
 	$(GO) test -run '^$$' -bench . -benchmem ./...
 
-bench-peers: build ## the same work on ours, etcd and redis in turns: ROUNDS (5), DURATION (2s); PEERFLAGS=-fronts: on the front ends
+bench-peers: build ## compare with etcd and Redis in ROUNDS (5) alternating rounds of DURATION (2s)
 	@cd loadtest/peers && $(GO) build -o ../../bin/peers .
 	@exec ./bin/peers -rounds $(ROUNDS) -duration $(DURATION) $(PEERFLAGS)
 
-bench-short: build ## a connection for each request through dc_client, from callers in C (needs gcc): CALLERS (1 16 64)
+bench-short: build ## measure one connection per request through dc_client, for CALLERS (1 16 64)
 	@exec loadtest/short/run.sh bin $(CALLERS)
 
-bench-scale: ## one node and three, with 10 000 sessions and with SESSIONS (1000000); PARTS of it: get,add,restart,join,backup,compact
+bench-scale: ## measure with SESSIONS (1000000); PARTS=get,add,restart,join,backup,compact
 	DISTCACHE_SCALE=$(SESSIONS) DISTCACHE_SCALE_PARTS=$(PARTS) \
 		$(GO) test -v -count 1 -run '^TestScale$$' -timeout 4h ./cmd/dc_server
 
-bench-failover: ## kill the leader of three nodes FAILOVERS (100) times, bolt and wal; OTHER=dc_server: in turns with it; LOGS=1
+bench-failover: ## kill the leader FAILOVERS (100) times; OTHER=path compares another dc_server
 	DISTCACHE_FAILOVERS=$(FAILOVERS) DISTCACHE_FAILOVER_OTHER=$(OTHER) DISTCACHE_FAILOVER_LOGS=$(LOGS) \
 		$(GO) test -v -count 1 -run '^TestFailovers$$' -timeout 4h ./cmd/dc_server
 
-soak: ## SOAK_COUNT (200) schedules of faults on real nodes (SOAK_SEED=n repeats one), kills for SOAK (10m), tests COUNT (3) times
-	SOAK_COUNT=$(SOAK_COUNT) SOAK_SEED=$(SOAK_SEED) $(GO) test -v -count 1 -run '^TestSchedules' -timeout 24h ./cmd/dc_server
-	DISTCACHE_SOAK=$(SOAK) $(GO) test -race -v -count 1 -run '^TestSoak$$' -timeout 24h ./cmd/dc_server
-	SOAK_COUNT= DISTCACHE_LONG=1 $(GO) test -race -count $(COUNT) -timeout 2h ./...
+##@ Release
 
-attack: ## attack the built programs with forged bytes, floods and certificates that count for nothing, and show what that costs
-	DISTCACHE_ATTACK=1 $(GO) test -v -count 1 ./internal/e2e/attack
+dist: ## build archives and Debian packages for ARCHS (amd64 arm64) into DIST (dist/)
+	@GO='$(GO)' VERSION='$(VERSION)' DIST='$(DIST)' ARCHS='$(ARCHS)' internal/e2e/dist/build.sh
 
-limits: ## send every Redis and memcached command at its largest from 100 clients to processes with -memory-limit 256MiB
-	DISTCACHE_LIMITS=1 $(GO) test -v -count 1 -timeout 1h ./internal/e2e/limits
+dist-check: ## install the package in a private file system, and try the deployment files (root)
+	DISTCACHE_DIST=1 $(GO) test -v -count 1 -timeout 30m ./internal/e2e/dist
 
-interop: ## programs of others with ours as memcached and Redis, and TLS servers; as root, it installs what is missing
-	DISTCACHE_INTEROP=1 DISTCACHE_INTEROP_WAIT=$(WAIT) $(GO) test -v -count 1 -timeout 15m -parallel 16 ./internal/e2e/interop
+cross: ## check that everything compiles for SYSTEMS (macOS, FreeBSD, 32-bit Linux)
+	@set -e; for system in $(SYSTEMS); do \
+		echo "$$system"; \
+		CGO_ENABLED=0 GOOS=$${system%/*} GOARCH=$${system#*/} $(GO) build ./...; \
+	done
 
-docs-check: ## run the commands of README.md and the guides in docs as they are written, and compare what they print
-	DISTCACHE_DOCS=1 $(GO) test -v -count 1 -run '^TestGuides$$' -timeout 10m ./internal/e2e/docscheck
-
-sim: ## whole clusters in one process with faults, for SIM (10m); SIM_SEED=n replays one; SIM_FAULTS=kill,cut or -hang: which
-	SIM=$(SIM) $(GO) test -v -count 1 -run '^TestSim$$' -timeout 24h ./raftstore
-
-sim-mutants: ## show that "make sim" finds each of the safety mechanisms that a build can be without
-	$(GO) test -tags mutants -v -count 1 -run '^TestSimMutants$$' -timeout 1h ./raftstore
-
-upgrade: ## clusters that become another version node by node under load: each release to this one, this to a next one
-	DISTCACHE_UPGRADE=1 $(GO) test -v -count 1 -run '^TestUpgrades$$' -timeout 30m ./internal/e2e/compat
-
-record: ## record the files, names and Go API of COMMIT, a release: later builds are held to them
+record: ## record the data files, names and Go API of release COMMIT, for compatibility tests
 	DISTCACHE_RECORD=$(COMMIT) $(GO) test -v -count 1 -run '^TestRecord$$' -timeout 15m ./internal/e2e/compat
-
-clean: ## remove bin/, dist/ and the Go test cache; data directories are left alone
-	rm -rf bin dist
-	$(GO) clean -testcache
