@@ -1,0 +1,113 @@
+package layers
+
+import (
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+const module = "github.com/distcache/distcache/"
+
+// layers lists the directories of each root from top to bottom. A package may import only its own layer and lower ones.
+var layers = map[string][]string{
+	"internal/":           {"e2e", "testkit", "app", "core", "tls", "base"},
+	"raftstore/internal/": {"cluster", "replica", "consensus", "state", "storage", "format", "base"},
+}
+
+// layerOf returns the root that contains dir and the index of its layer, which is -1 if dir is in no layer of that
+// root. The root is empty if dir is in no root.
+func layerOf(dir string) (root string, index int) {
+	for root, names := range layers {
+		if rest, ok := strings.CutPrefix(dir, root); ok {
+			name, _, _ := strings.Cut(rest, "/")
+			return root, slices.Index(names, name)
+		}
+	}
+	return "", 0
+}
+
+// violation returns the rule that forbids the package in the directory from to import the package in the directory to,
+// or "" if the import is allowed.
+func violation(from, to string) string {
+	fromRoot, fromLayer := layerOf(from)
+	toRoot, toLayer := layerOf(to)
+	isProgram := strings.HasPrefix(from, "cmd/")
+	switch {
+	case fromRoot != "" && fromRoot == toRoot:
+		if toLayer < fromLayer {
+			return "a layer imports only lower layers"
+		}
+	case strings.HasPrefix(to, "internal/e2e/"), strings.HasPrefix(to, "internal/testkit/"):
+		return "product code does not import test code"
+	case strings.HasPrefix(to, "internal/app/") && !isProgram:
+		return "libraries do not import the application layer"
+	}
+	return ""
+}
+
+// TestImportDirection checks the imports of all files of this module that are not tests, whatever their build tags.
+func TestImportDirection(t *testing.T) {
+	root, checked := testutil.SourcePath(".")+"/", 0
+	// These directories hold other modules, or no source.
+	skipped := []string{".git", "bin", "dist", "contrib", "loadtest/peers"}
+	testutil.OK(t, filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
+		name := strings.TrimPrefix(path, root)
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && (entry.Name() == "testdata" || slices.Contains(skipped, name)):
+			return fs.SkipDir
+		case !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go"):
+			return nil
+		}
+		dir := filepath.Dir(name)
+		if _, index := layerOf(dir); index < 0 {
+			t.Errorf("%s is in no layer", name)
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ImportsOnly)
+		if err != nil {
+			return err
+		}
+		for _, spec := range file.Imports {
+			imported, _ := strconv.Unquote(spec.Path.Value) // the parser has checked the literal
+			if to, ok := strings.CutPrefix(imported, module); ok {
+				checked++
+				if rule := violation(dir, to); rule != "" {
+					t.Errorf("%s imports %s, but %s", name, to, rule)
+				}
+			}
+		}
+		return nil
+	}))
+	if checked == 0 {
+		t.Error("found no imports to check")
+	}
+}
+
+// TestRules checks that each rule rejects an import in the wrong direction.
+func TestRules(t *testing.T) {
+	for _, c := range []struct {
+		from, to string
+		allowed  bool
+	}{
+		{"internal/core/serve", "internal/base/fair", true},
+		{"internal/base/fair", "internal/core/serve", false},
+		{"raftstore/internal/replica", "raftstore/internal/state", true},
+		{"raftstore/internal/state", "raftstore/internal/replica/batch", false},
+		{"cmd/dc_server", "internal/app/daemon", true},
+		{"proxy", "internal/app/daemon", false},
+		{"raftstore/internal/state", "internal/app/config", false},
+		{"cmd/dc_server", "internal/testkit/procs", false},
+	} {
+		if rule := violation(c.from, c.to); (rule == "") != c.allowed {
+			t.Errorf("%s imports %s: got %q, want allowed = %v", c.from, c.to, rule, c.allowed)
+		}
+	}
+}
