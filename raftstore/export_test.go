@@ -33,7 +33,7 @@ func (s *Store) ProvenIndex(by *Store) bool {
 func (s *Store) Alone() bool { return s.node.Load().Raft.SoleVoter() }
 
 // Reseal has this node, as the leader, seal anew what it may.
-func (s *Store) Reseal() { s.sealing.SealAll(s.node.Load().Replica) }
+func (s *Store) Reseal() { s.sealing.ResealAll(s.node.Load().Replica) }
 
 // IsRemoved has this node hear that it was removed.
 func (s *Store) IsRemoved() { s.onRemoved("") }
@@ -80,7 +80,7 @@ func (s *Store) askLeader(ctx context.Context, by serverid.ID, op wire.Op, req m
 		} else {
 			answer, err = s.asked(ctx, by, op, req)
 		}
-		if !errors.Is(err, errRetry) || !wait.News(ctx, nil) {
+		if !errors.Is(err, errRetry) || !wait.Poll(ctx, nil) {
 			return answer, err
 		}
 	}
@@ -93,7 +93,7 @@ func (s *Store) asked(ctx context.Context, by serverid.ID, op wire.Op, req map[s
 	if err != nil {
 		return answer, err
 	}
-	said, err := s.node.Load().member.Answer(ctx, by, op, payload)
+	said, err := s.node.Load().member.HandleRequest(ctx, by, op, payload)
 	if err == nil {
 		payload, err = json.Marshal(said)
 	}
@@ -139,12 +139,12 @@ func Vote(t *testing.T, s *Store, candidate string) {
 
 // Promise has a new node promise itself to a founder.
 func (s *Store) Promise(ctx context.Context, founder string) (bool, error) {
-	said, err := s.node.Load().member.Answer(ctx, "", peerrpc.OpHello, nil)
+	said, err := s.node.Load().member.HandleRequest(ctx, "", peerrpc.OpHello, nil)
 	if err != nil {
 		return false, err
 	}
-	answer, err := s.asked(ctx, serverid.ID(founder), peerrpc.OpFound, map[string]string{"id": founder,
-		"founding": said.(probe.Hello).Founding})
+	answer, err := s.asked(ctx, serverid.ID(founder), peerrpc.OpBootstrap, map[string]string{"id": founder,
+		"founding": said.(probe.Hello).ClusterListHash})
 	return answer.Member, err
 }
 

@@ -36,7 +36,7 @@ func (s *Store) Join(ctx context.Context, addresses []string, discard bool) erro
 		if !discard && n.State.Live(0) {
 			return fmt.Errorf("%w: this node has %s: %w", ErrRefused, n.describeContents(), ErrOwnSessions)
 		}
-		return cmp.Or(n.member.StandsAlone(), ctx.Err())
+		return cmp.Or(n.member.CheckStandalone(), ctx.Err())
 	}
 	if err := veto(); err != nil { // before clients have to wait
 		return err
@@ -73,7 +73,7 @@ func (s *Store) storeContext(ctx context.Context) (context.Context, context.Canc
 // settle waits until everything that was accepted before has been applied, so that no acknowledged session is
 // overlooked. A node that has just started leads nothing yet, not even itself.
 func (s *Store) waitApplied(ctx context.Context, n *node) error {
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.timing.cluster.Dry)
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.timing.cluster.DryRun)
 	defer cancel()
 	for again := true; again; {
 		leaderChanged := n.Raft.LeaderChanged()
@@ -86,7 +86,7 @@ func (s *Store) waitApplied(ctx context.Context, n *node) error {
 			}
 		case <-ctx.Done():
 		}
-		again = wait.News(ctx, leaderChanged)
+		again = wait.Poll(ctx, leaderChanged)
 	}
 	return cmp.Or(s.Err(), ErrNoLeader)
 }

@@ -72,7 +72,7 @@ func joinNames(names []string) string {
 }
 
 // majorityLost says why there can be no leader any more, for nodes that want to join; empty if there can.
-func (s *Store) majorityLost(all probe.Answers) string {
+func (s *Store) majorityLost(all probe.Results) string {
 	if loss := MajorityLost(s.membersOf(all)); loss != nil {
 		return loss.String()
 	}

@@ -154,8 +154,8 @@ func TestMembershipIsBounded(t *testing.T) { testutil.Bubble(t, testMembershipIs
 
 func testMembershipIsBounded(t *testing.T) {
 	h, s, conn := heldMove(t) // one, for which the others wait
-	codes := make(chan byte, 2*peerrpc.MaxMemberQuestions)
-	for range 2*peerrpc.MaxMemberQuestions - 1 {
+	codes := make(chan byte, 2*peerrpc.MaxMemberRequests)
+	for range 2*peerrpc.MaxMemberRequests - 1 {
 		_, err := conn.Start(peerrpc.OpMember, []byte(`{"id":"`+s.node.Load().ID+`"}`), func(b []byte, err error) {
 			if err != nil || len(b) == 0 {
 				t.Errorf("%x, %v", b, err)
@@ -165,13 +165,13 @@ func testMembershipIsBounded(t *testing.T) {
 		})
 		testutil.OK(t, err)
 	}
-	for range peerrpc.MaxMemberQuestions {
+	for range peerrpc.MaxMemberRequests {
 		if code := <-codes; code != peerrpc.CodeRetry {
 			t.Errorf("one too many was answered with %d", code)
 		}
 	}
 	h.let <- struct{}{}
-	for range peerrpc.MaxMemberQuestions - 1 {
+	for range peerrpc.MaxMemberRequests - 1 {
 		<-codes
 	}
 }

@@ -37,7 +37,7 @@ func TestHungIdentity(t *testing.T) {
 	go func() {
 		defer close(done)
 		s.Status()
-		s.node.Load().member.Answer(ctx, "", peerrpc.OpHello, nil)
+		s.node.Load().member.HandleRequest(ctx, "", peerrpc.OpHello, nil)
 		s.end(ErrDisk)
 		<-s.Done()
 		if err := s.Err(); err != ErrDisk {

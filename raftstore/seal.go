@@ -22,20 +22,20 @@ var ErrOtherSeal = errs.ErrOtherSeal
 // openSealing reads the seal key, if there is one.
 func (s *Store) openSealing() (err error) {
 	s.sealing, err = sealer.New(sealer.Options{
-		Name:      s.cfg.Name,
-		KeyFile:   s.cfg.Seal,
-		Dir:       s.dir,
-		Logger:    s.log,
-		WallClock: s.cfg.wallClock,
-		MaxBytes:  s.cfg.MaxBytes,
-		LogAge:    s.cfg.LogAge,
-		Tick:      s.cfg.timing.seal,
-		Replica:   func() *replica.Replica { return s.node.Load().Replica },
-		Others:    s.others,
-		HandOver:  s.handOver,
-		SealAnew:  s.resealRecord,
-		GoOn:      s.appendNoop,
-		Fail:      s.end,
+		Name:       s.cfg.Name,
+		KeyFile:    s.cfg.Seal,
+		Dir:        s.dir,
+		Logger:     s.log,
+		WallClock:  s.cfg.wallClock,
+		MaxBytes:   s.cfg.MaxBytes,
+		LogAge:     s.cfg.LogAge,
+		Tick:       s.cfg.timing.seal,
+		Replica:    func() *replica.Replica { return s.node.Load().Replica },
+		Others:     s.others,
+		HandOver:   s.handOver,
+		Reseal:     s.resealRecord,
+		AppendNoop: s.appendNoop,
+		Fail:       s.end,
 	})
 	return err
 }

@@ -90,7 +90,7 @@ func (s *sim) runCopies() {
 		firewall(false)
 	}
 	if isolated && count > len(originals)/2 { // they may have forgotten the originals' addresses
-		time.Sleep(2 * simTiming(time.Millisecond*s.slower).cluster.Doubt)
+		time.Sleep(2 * simTiming(time.Millisecond*s.slower).cluster.Leaderless)
 	} else {
 		s.await("copy runs", func() error {
 			for _, c := range copies {
@@ -145,7 +145,7 @@ func (s *sim) grow() {
 		n.stop()
 		n.address, n.cluster = list[i].Address, list
 		s.startOutsider(n)
-		time.Sleep(time.Duration(s.rng.IntN(3)) * s.slower * simTiming(time.Millisecond).cluster.FoundPatience)
+		time.Sleep(time.Duration(s.rng.IntN(3)) * s.slower * simTiming(time.Millisecond).cluster.BootstrapTimeout)
 		if s.rng.IntN(4) == 0 {
 			write(n)
 		}

@@ -59,7 +59,7 @@ func (s *Store) clusterOptions(r *replica.Replica) cluster.Options {
 		Others:  s.others,
 		Keys:    s.sealing,
 		Logger:  s.log,
-		Bad:     s.peerPort.Bad,
+		PeerLog: s.peerPort.PeerLog,
 		Tasks:   &s.wg,
 
 		Name:      s.cfg.Name,
@@ -73,12 +73,12 @@ func (s *Store) clusterOptions(r *replica.Replica) cluster.Options {
 		Grants:    s.cfg.Security != nil && !s.cfg.OpenJoins,
 		Timing:    s.cfg.timing.cluster,
 
-		End:      s.end,
-		Removed:  s.onRemoved,
-		Copy:     s.stopAsCopy,
-		Withdraw: s.withdraw,
-		Joining:  func() bool { return s.maintenanceTask() == taskJoin },
-		Lost:     s.majorityLost,
+		Fail:             s.end,
+		OnRemoved:        s.onRemoved,
+		OnCopy:           s.stopAsCopy,
+		Withdraw:         s.withdraw,
+		Joining:          func() bool { return s.maintenanceTask() == taskJoin },
+		QuorumLossReason: s.majorityLost,
 		Status: func(member bool) any {
 			if member {
 				return s.Status()
@@ -106,7 +106,7 @@ func (s *Store) newIncarnation(join []string) error {
 		return err
 	}
 	s.peers.Reset()
-	s.sealing.Renew()
+	s.sealing.Reset()
 	return s.dir.Empty()
 }
 
@@ -125,14 +125,14 @@ func (s *Store) restart(n *node, change func() error) error {
 
 func (s *Store) checkSnapshotSupport(id serverid.ID, address string) error {
 	if n := s.node.Load(); n != nil {
-		return n.member.ReadsSnapshot(id, address)
+		return n.member.CheckSnapshotReadable(id, address)
 	}
 	return nil
 }
 
 func (s *Store) onLogRollback(id serverid.ID, acked, last uint64) {
 	if n := s.node.Load(); n != nil {
-		n.member.Forgot(id, acked, last)
+		n.member.ReportRollback(id, acked, last)
 	}
 }
 

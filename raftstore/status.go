@@ -295,7 +295,7 @@ func (s *Store) Members(ctx context.Context) ([]Member, error) {
 	if err := s.Err(); err != nil {
 		return nil, err
 	}
-	all := s.others.InPlaces(ctx, s.others.All(ctx, s.node.Load().Replica))
+	all := s.others.WithReplacements(ctx, s.others.All(ctx, s.node.Load().Replica))
 	if err := cmp.Or(s.Err(), ctx.Err()); err != nil {
 		return nil, err
 	}
@@ -303,7 +303,7 @@ func (s *Store) Members(ctx context.Context) ([]Member, error) {
 }
 
 // membersOf are the members as they have answered.
-func (s *Store) membersOf(answers probe.Answers) []Member {
+func (s *Store) membersOf(answers probe.Results) []Member {
 	all := make([]Member, len(answers))
 	for i, a := range answers {
 		m := &all[i]
@@ -315,7 +315,7 @@ func (s *Store) membersOf(answers probe.Answers) []Member {
 			st = s.Status()
 		}
 		if a.Err != nil {
-			m.markUnreachable(a.Err, a.Instead)
+			m.markUnreachable(a.Err, a.Replacement)
 		} else {
 			m.fill(&st)
 		}

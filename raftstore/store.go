@@ -40,8 +40,8 @@ type storeState struct {
 	mux      *peernet.Mux // nil without a peer port
 	peerPort *peerrpc.Service
 	peers    *peerrpc.Peers
-	others   *probe.Asker
-	sealing  *sealer.Sealing
+	others   *probe.Prober
+	sealing  *sealer.Sealer
 	monitor  *divergence.Monitor
 
 	sessions      clientSessions
@@ -89,7 +89,7 @@ func Open(cfg Config) (*Store, error) {
 	s.ctx, s.end = context.WithCancelCause(context.Background())
 	s.peers = peerrpc.New(cfg.Network, cfg.Security, func() serverid.ID { return s.dir.Identity().ID() })
 	s.peers.Failed = s.onUnreachable
-	s.others = &probe.Asker{Peers: s.peers, Rings: func() string { return s.sealing.Rings() },
+	s.others = &probe.Prober{Peers: s.peers, Rings: func() string { return s.sealing.Rings() },
 		Secure: cfg.Security != nil, Timeout: cfg.timing.cluster.Hello}
 	current := func() *replica.Replica { return s.node.Load().Replica }
 	s.monitor = divergence.New(divergence.Options{Replica: current, Others: s.others, Logger: s.log,
@@ -99,12 +99,12 @@ func Open(cfg Config) (*Store, error) {
 		Tasks:   &s.wg,
 		Member: func(ctx context.Context, from serverid.ID, op wire.Op, payload []byte) (any, error) {
 			if op == peerrpc.OpCompare {
-				return s.monitor.Answer(from, payload)
+				return s.monitor.HandleRequest(from, payload)
 			}
-			return s.node.Load().member.Answer(ctx, from, op, payload)
+			return s.node.Load().member.HandleRequest(ctx, from, op, payload)
 		},
-		Logger: cfg.Logger,
-		Bad:    ratelog.New(cfg.Logger),
+		Logger:  cfg.Logger,
+		PeerLog: ratelog.New(cfg.Logger),
 	})
 	if err := s.open(); err != nil {
 		s.Close()

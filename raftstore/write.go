@@ -125,7 +125,7 @@ func (s *Store) commit(ctx context.Context, parts []entry.Part) (version uint64,
 	return s.write(ctx, entry.Op{Kind: entry.Change, Data: data})
 }
 
-// maxAtomicBytes bounds the operations that go into one log entry as a whole, as peerrpc.MaxTogether does. One
+// maxAtomicBytes bounds the operations that go into one log entry as a whole, as peerrpc.MaxWriteOps does. One
 // operation may be larger.
 const maxAtomicBytes = 128 << 10
 
@@ -150,7 +150,7 @@ func (s *Store) Change(ctx context.Context, rs []*store.Request) []store.Result 
 // operations are the first of these changes, as far as they may go into one log entry as a whole. An error is what is
 // wrong with the next change.
 func (s *Store) operations(rs []*store.Request) ([]entry.Op, error) {
-	ops := make([]entry.Op, 0, min(len(rs), peerrpc.MaxTogether))
+	ops := make([]entry.Op, 0, min(len(rs), peerrpc.MaxWriteOps))
 	bytes := 0
 	for _, r := range rs[:cap(ops)] {
 		op, err := operation(r)

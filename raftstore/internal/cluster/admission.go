@@ -21,25 +21,25 @@ import (
 // An admission carries out, on the leader, what it is asked for about the membership.
 type admission struct {
 	*Options
-	configuration wait.Mutex // held while the membership is changed
-	grants        grants
-	copies        *copyGuard
+	configMu wait.Mutex // held while the membership is changed
+	grants   grants
+	copies   *copyGuard
 
-	vetted sync.Map                  // nodes whose requests are being looked into, by name
-	agreed atomic.Pointer[agreement] // with the last that was told so
-	forgot sync.Map                  // by ID, members whose logs lack what they had acknowledged, and what that is
+	validating  sync.Map                // nodes whose requests are being looked into, by name
+	lastDryJoin atomic.Pointer[dryJoin] // with the last that was told so
+	rolledBack  sync.Map                // by ID, members whose logs lack what they had acknowledged, and what that is
 }
 
 // An agreement is whom a leader has told that it would take it in.
-type agreement struct {
-	with string // the name
+type dryJoin struct {
+	name string // the name
 	when time.Time
 }
 
 // do carries out a request that only the leader can; batch.ErrRetry on every other node.
-func (a *admission) do(ctx context.Context, op wire.Op, req *request) (out answer, err error) {
+func (a *admission) do(ctx context.Context, op wire.Op, req *request) (out response, err error) {
 	if op == peerrpc.OpMove && !a.Leads() { // a leader records the address instead
-		a.sawMember(req)
+		a.noteAnnouncedAddress(req)
 	}
 	if op == peerrpc.OpJoin && a.Joining() {
 		return out, errs.Refuse("node %s is joining a cluster itself", a.Name)
@@ -48,18 +48,18 @@ func (a *admission) do(ctx context.Context, op wire.Op, req *request) (out answe
 		return out, batch.ErrRetry
 	}
 	if op == peerrpc.OpMember {
-		a.decided()
+		a.awaitPendingChange()
 		return a.isMember(ctx, req)
 	}
 	// Other nodes are asked before, since they may take their time to answer.
 	before := a.Raft.Members()
-	ready, err := a.vet(ctx, op, req)
+	ready, err := a.validate(ctx, op, req)
 	if err != nil {
 		return out, err
 	}
 	// Whatever is being decided is committed, or not, before anything else is said or done.
-	a.configuration.Lock()
-	defer a.configuration.Unlock()
+	a.configMu.Lock()
+	defer a.configMu.Unlock()
 	if ctx.Err() != nil {
 		return out, ctx.Err() // nobody waits for it any more
 	}
@@ -81,23 +81,23 @@ func (a *admission) do(ctx context.Context, op wire.Op, req *request) (out answe
 }
 
 // decided returns when what was being decided is committed, or not.
-func (a *admission) decided() {
-	a.configuration.Lock()
-	defer a.configuration.Unlock()
+func (a *admission) awaitPendingChange() {
+	a.configMu.Lock()
+	defer a.configMu.Unlock()
 }
 
 // isMember tells a node whether it still belongs to the cluster. It must be sure: a node that does not stops for good.
-func (a *admission) isMember(ctx context.Context, req *request) (out answer, err error) {
+func (a *admission) isMember(ctx context.Context, req *request) (out response, err error) {
 	if err := a.ConfirmLeadership(ctx); err != nil {
 		return out, batch.ErrRetry
 	}
 	m, in := a.Raft.Member(req.ID)
 	if in {
-		if err := a.copies.checkAsker(ctx, m, req.Instance); err != nil {
+		if err := a.copies.checkRequester(ctx, m, req.Instance); err != nil {
 			return out, err
 		}
 	}
-	why, _ := a.forgot.Load(req.ID)
+	why, _ := a.rolledBack.Load(req.ID)
 	out.Reason, _ = why.(string)
 	out.Member, out.Address = in, m.Address
 	return out, nil
@@ -105,17 +105,17 @@ func (a *admission) isMember(ctx context.Context, req *request) (out answer, err
 
 // vet looks into a request, which may mean to ask other nodes, and returns what carries it out. That is called with the
 // membership as it was when vet was called. One request of a node is looked into at a time.
-func (a *admission) vet(ctx context.Context, op wire.Op, req *request) (ready func() error, err error) {
+func (a *admission) validate(ctx context.Context, op wire.Op, req *request) (ready func() error, err error) {
 	switch op {
 	case peerrpc.OpDrop:
 		return a.drop(ctx, req)
 	case peerrpc.OpTransfer:
 		return a.transfer(ctx, req.Name)
 	}
-	if _, busy := a.vetted.LoadOrStore(req.name(), true); busy {
+	if _, busy := a.validating.LoadOrStore(req.name(), true); busy {
 		return nil, batch.ErrRetry
 	}
-	defer a.vetted.Delete(req.name())
+	defer a.validating.Delete(req.name())
 	switch op {
 	case peerrpc.OpJoin:
 		return a.admit(ctx, req)
@@ -142,7 +142,7 @@ func (a *admission) admit(ctx context.Context, req *request) (ready func() error
 		return nil, errs.Refuse("%s may not join: it is not a member and has no grant: run "+
 			"\"dc_admin grant %s\" on a member", name, name)
 	}
-	if err := a.Keys.Refuse(name, req.SealedBy); err != nil {
+	if err := a.Keys.CheckCompatible(name, req.SealedBy); err != nil {
 		return nil, err
 	}
 	for _, m := range a.Raft.Members() {
@@ -151,28 +151,28 @@ func (a *admission) admit(ctx context.Context, req *request) (ready func() error
 				m.Address, m.ID.Name())
 		}
 	}
-	if err := a.isThere(ctx, name, req.Address); err != nil {
-		a.Bad.WarnOf(name+" at "+req.Address, "a node that wants to join was refused", "node", name, "address",
+	if err := a.checkNodeAt(ctx, name, req.Address); err != nil {
+		a.PeerLog.WarnOf(name+" at "+req.Address, "a node that wants to join was refused", "node", name, "address",
 			req.Address, "error", err)
 		return nil, errs.Refuse("node %s can't reach %s at %s; its log has more", a.Name, name, req.Address)
 	}
 	old, known := a.Raft.Named(name)
 	if known {
-		if err := a.isGone(ctx, old); err != nil {
+		if err := a.checkReplaceable(ctx, old); err != nil {
 			return nil, err
 		}
 	}
 	if known && old.Voter && !req.Dry {
-		if err := a.enoughWithout(ctx, old.ID); err != nil {
+		if err := a.checkQuorumWithout(ctx, old.ID); err != nil {
 			return nil, err
 		}
 	}
 	return func() error {
-		if err := a.refuseEarlier(req); err != nil {
+		if err := a.checkJoinerLevel(req); err != nil {
 			return err
 		}
 		if req.Dry {
-			a.agreed.Store(&agreement{name, time.Now()})
+			a.lastDryJoin.Store(&dryJoin{name, time.Now()})
 			return nil
 		}
 		if known {
@@ -192,16 +192,16 @@ func (a *admission) admit(ctx context.Context, req *request) (ready func() error
 
 // isGone refuses to have a new server take the place of a member of its name that is up, or may only be starting again:
 // the new one may run on a copy of its machine.
-func (a *admission) isGone(ctx context.Context, old raftnode.Member) error {
+func (a *admission) checkReplaceable(ctx context.Context, old raftnode.Member) error {
 	name, up := old.ID.Name(), old.ID == a.ID
 	if !up { // at the new one's address too: a server answers nobody who means another
-		up = a.answers(ctx, old)
+		up = a.isReachable(ctx, old)
 	}
 	if up {
 		return errs.Refuse("a node called %s is a member already and is up, at %s: the new one needs another name",
 			name, old.Address)
 	}
-	if there := a.Others.Instead(ctx, old); there != nil && there.Name() == name { // the old one's directory is gone
+	if there := a.Others.Replacement(ctx, old); there != nil && there.Name() == name { // the old one's directory is gone
 		return nil
 	}
 	if silence := a.Health.Silence(old.ID, time.Now()); silence < a.Timing.Replace {
@@ -212,11 +212,11 @@ func (a *admission) isGone(ctx context.Context, old raftnode.Member) error {
 }
 
 // answers reports whether a member answers, at the address that it has announced or at its configured one.
-func (a *admission) answers(ctx context.Context, m raftnode.Member) bool {
+func (a *admission) isReachable(ctx context.Context, m raftnode.Member) bool {
 	p := a.Raft.Peer(m)
-	_, err := a.Others.Greet(ctx, p)
+	_, err := a.Others.Probe(ctx, p)
 	if err != nil && p.Address != m.Address {
-		_, err = a.greetConfigured(ctx, m)
+		_, err = a.probeConfigured(ctx, m)
 	}
 	return err == nil
 }
@@ -230,7 +230,7 @@ func (a *admission) move(ctx context.Context, req *request) (ready func() error,
 	}
 	before, taken := a.Raft.MemberAt(req.Address)
 	if taken || req.ID != a.ID {
-		if err := a.answersAt(ctx, req.ID, req.Address); err != nil {
+		if err := a.checkServerAt(ctx, req.ID, req.Address); err != nil {
 			return nil, err
 		}
 	}
@@ -244,7 +244,7 @@ func (a *admission) move(ctx context.Context, req *request) (ready func() error,
 		case taken && before.ID == m.ID:
 			return nil
 		case taken:
-			if err := a.Raft.SetAddress(before, nowhere(before.ID)); err != nil {
+			if err := a.Raft.SetAddress(before, placeholderAddress(before.ID)); err != nil {
 				return err
 			}
 		}
@@ -252,22 +252,22 @@ func (a *admission) move(ctx context.Context, req *request) (ready func() error,
 	}, nil
 }
 
-// answersAt refuses an address at which a server can't be reached.
-func (a *admission) answersAt(ctx context.Context, id serverid.ID, address string) error {
+// checkServerAt refuses an address at which a server can't be reached.
+func (a *admission) checkServerAt(ctx context.Context, id serverid.ID, address string) error {
 	if peernet.CheckAddress(address) == nil {
-		if _, err := a.Others.Greet(ctx, peernet.Peer{ID: id, Address: address}); err == nil {
+		if _, err := a.Others.Probe(ctx, peernet.Peer{ID: id, Address: address}); err == nil {
 			return nil
 		}
 	}
-	return a.isThere(ctx, id.Name(), address)
+	return a.checkNodeAt(ctx, id.Name(), address)
 }
 
-// isThere refuses an address at which no node of a name can be reached.
-func (a *admission) isThere(ctx context.Context, name, address string) error {
+// checkNodeAt refuses an address at which no node of a name can be reached.
+func (a *admission) checkNodeAt(ctx context.Context, name, address string) error {
 	if err := peernet.CheckAddress(address); err != nil {
 		return errs.Refuse("the address that a node advertises: %v", err)
 	}
-	h, err := a.Others.Greet(ctx, peernet.Peer{Address: address})
+	h, err := a.Others.Probe(ctx, peernet.Peer{Address: address})
 	if err != nil {
 		return errs.Refuse("node %s can't reach %s at %s: %v", a.Name, name, address, err)
 	}
@@ -278,10 +278,10 @@ func (a *admission) isThere(ctx context.Context, name, address string) error {
 }
 
 // nowhere stands for the address of a member that is not where it was: no two may have the same, and none can be empty.
-func nowhere(id serverid.ID) string { return "unknown:" + string(id) }
+func placeholderAddress(id serverid.ID) string { return "unknown:" + string(id) }
 
-// sawMember takes note of where another member says that it is.
-func (a *admission) sawMember(req *request) {
+// noteAnnouncedAddress takes note of where another member says that it is.
+func (a *admission) noteAnnouncedAddress(req *request) {
 	if _, in := a.Raft.Member(req.ID); in && req.ID != a.ID && a.Layer != nil &&
 		peernet.CheckAddress(req.Address) == nil {
 		a.copies.seen(peernet.Peer{ID: req.ID, Address: req.Address})

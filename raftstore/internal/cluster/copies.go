@@ -46,10 +46,10 @@ const startGrace = 2
 // A copyGuard applies the rules above.
 type copyGuard struct {
 	*Options
-	instance string // random; tells this process from others with the same server ID
-	started  time.Time
-	origin   string      // this node's address in the configuration when it started
-	led      atomic.Bool // this node has had a leader
+	instance  string // random; tells this process from others with the same server ID
+	started   time.Time
+	origin    string      // this node's address in the configuration when it started
+	hadLeader atomic.Bool // this node has had a leader
 
 	mu       sync.Mutex
 	stored   map[serverid.ID]uint64 // a committed index that each member has had in its log
@@ -100,17 +100,17 @@ func copyReason(err error) (reason string, ok bool) {
 	return reason[:min(len(reason), maxReason)], ok
 }
 
-// stillAnswers is the reason for which a node is a copy of the member m.
-func stillAnswers(m raftnode.Member) string {
+// stillRunningReason is the reason for which a node is a copy of the member m.
+func stillRunningReason(m raftnode.Member) string {
 	return fmt.Sprintf("%s is running at %s with the same server ID, %s", m.ID.Name(), m.Address, m.ID)
 }
 
-// greetConfigured greets a member at its address in the configuration.
-func (o *Options) greetConfigured(ctx context.Context, m raftnode.Member) (probe.Hello, error) {
-	if m.Address == nowhere(m.ID) || peernet.CheckAddress(m.Address) != nil {
+// probeConfigured greets a member at its address in the configuration.
+func (o *Options) probeConfigured(ctx context.Context, m raftnode.Member) (probe.Hello, error) {
+	if m.Address == placeholderAddress(m.ID) || peernet.CheckAddress(m.Address) != nil {
 		return probe.Hello{}, errors.New("the member has no address")
 	}
-	return o.Others.Greet(ctx, peernet.Peer{ID: m.ID, Address: m.Address})
+	return o.Others.Probe(ctx, peernet.Peer{ID: m.ID, Address: m.Address})
 }
 
 // mayBeCopy reports whether another process may be listening at this node's configured address. The copy of a cluster's
@@ -126,11 +126,11 @@ func (g *copyGuard) stopIfCopy() bool {
 		return false
 	}
 	self, _ := g.Raft.Member(g.ID)
-	h, err := g.greetConfigured(g.Context, self)
+	h, err := g.probeConfigured(g.Context, self)
 	if now, _ := g.Raft.Member(g.ID); err != nil || h.Instance == g.instance || now.Address != self.Address {
 		return false
 	}
-	g.Copy(stillAnswers(self))
+	g.OnCopy(stillRunningReason(self))
 	return true
 }
 
@@ -141,19 +141,19 @@ func (g *copyGuard) stopIfRefused(err error) bool {
 	if !ok || !agreeOnLeader(g.Others.All(g.Context, g.Replica)) {
 		return false
 	}
-	g.Copy(reason)
+	g.OnCopy(reason)
 	return true
 }
 
-// checkAsker refuses a process that asks in the name of the member m while another process answers as m.
-func (g *copyGuard) checkAsker(ctx context.Context, m raftnode.Member, instance string) error {
+// checkRequester refuses a process that asks in the name of the member m while another process answers as m.
+func (g *copyGuard) checkRequester(ctx context.Context, m raftnode.Member, instance string) error {
 	if instance == "" { // an earlier release
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, g.Timing.Hello/2) // the asker waits for its answer
 	defer cancel()
-	if h, err := g.greetConfigured(ctx, m); err == nil && h.Instance != instance {
-		return refuseCopy("%s", stillAnswers(m))
+	if h, err := g.probeConfigured(ctx, m); err == nil && h.Instance != instance {
+		return refuseCopy("%s", stillRunningReason(m))
 	}
 	return nil
 }
@@ -163,7 +163,7 @@ func (g *copyGuard) checkAsker(ctx context.Context, m raftnode.Member, instance 
 func (g *copyGuard) checkMove(ctx context.Context, m raftnode.Member, address string) (*probe.Hello, error) {
 	if m.ID == g.ID {
 		if address != g.Address {
-			return nil, refuseCopy("%s", stillAnswers(m))
+			return nil, refuseCopy("%s", stillRunningReason(m))
 		}
 		return nil, nil
 	}
@@ -171,20 +171,20 @@ func (g *copyGuard) checkMove(ctx context.Context, m raftnode.Member, address st
 	g.mu.Lock()
 	stored := g.stored[m.ID]
 	g.mu.Unlock()
-	old, oldErr := g.greetConfigured(ctx, m)
+	old, oldErr := g.probeConfigured(ctx, m)
 	if oldErr == nil && old.Address == address {
 		return nil, nil
 	}
-	if oldErr == nil && old.Knows() {
-		return nil, refuseCopy("%s", stillAnswers(m))
+	if oldErr == nil && old.KnowsRequester() {
+		return nil, refuseCopy("%s", stillRunningReason(m))
 	}
-	h, err := g.Others.Greet(ctx, peernet.Peer{ID: m.ID, Address: address})
+	h, err := g.Others.Probe(ctx, peernet.Peer{ID: m.ID, Address: address})
 	switch {
 	case err != nil:
 		return nil, errs.Refuse("node %s can't reach %s at %s: %v", g.Name, m.ID.Name(), address, err)
 	case oldErr == nil && old.Instance != h.Instance:
-		return nil, refuseCopy("%s", stillAnswers(m))
-	case h.Knows() && h.LastIndex < stored:
+		return nil, refuseCopy("%s", stillRunningReason(m))
+	case h.KnowsRequester() && h.LastIndex < stored:
 		return nil, refuseCopy("its Raft log ends at entry %d, but %s has already stored entry %d", h.LastIndex,
 			m.ID.Name(), stored)
 	}
@@ -214,12 +214,12 @@ func (g *copyGuard) accepts(p peernet.Peer) bool {
 	g.mu.Lock()
 	last := g.accepted[p.ID]
 	g.mu.Unlock()
-	if last.address == p.Address && time.Since(last.when) < g.Timing.Doubt && !g.waitsForMove(p) {
+	if last.address == p.Address && time.Since(last.when) < g.Timing.Leaderless && !g.waitsForMove(p) {
 		return true
 	}
 	h, err := g.checkMove(g.Context, m, p.Address)
 	if reason, ok := copyReason(err); ok {
-		g.Bad.WarnOf(p.String(), "refused a node that runs on a copy of a member's data directory", "node",
+		g.PeerLog.WarnOf(p.String(), "refused a node that runs on a copy of a member's data directory", "node",
 			p.ID.Name(), "address", p.Address, "reason", reason)
 	}
 	if err != nil {
@@ -241,7 +241,7 @@ func (g *copyGuard) waitsForMove(p peernet.Peer) bool {
 			return false
 		}
 	}
-	return !g.led.Load() && !g.moved() && time.Since(g.started) < startGrace*g.Timing.Doubt
+	return !g.hadLeader.Load() && !g.moved() && time.Since(g.started) < startGrace*g.Timing.Leaderless
 }
 
 // seen makes this node look for a member at the address that the member announces, if accepts allows it.
@@ -258,7 +258,7 @@ func (g *copyGuard) noteProgress() {
 	if leader == "" {
 		return
 	}
-	g.led.Store(true)
+	g.hadLeader.Store(true)
 	g.noteStored(leader, applied)
 	if g.Leads() {
 		for id, acked := range g.Raft.Acknowledged() {
@@ -277,10 +277,10 @@ func (g *copyGuard) noteStored(id serverid.ID, index uint64) {
 type copyWatch struct{ *Member }
 
 // Every implements [probe.Watcher].
-func (w copyWatch) Every() time.Duration { return w.Timing.Doubt }
+func (w copyWatch) Interval() time.Duration { return w.Timing.Leaderless }
 
 // Look implements [probe.Watcher].
-func (w copyWatch) Look(all probe.Answers) {
+func (w copyWatch) Observe(all probe.Results) {
 	g := w.copies
 	if g.stopIfCopy() {
 		return
@@ -296,9 +296,9 @@ func (w copyWatch) Look(all probe.Answers) {
 		if !g.moved() || own.ID == "" || m.Hello.Leader.ID == "" || m.Hello.Leader == own {
 			continue
 		}
-		_, err := w.askLeaderOf(w.Context, m.Hello, peerrpc.OpMember, &request{ID: w.ID, Instance: g.instance})
+		_, err := w.callLeaderOf(w.Context, m.Hello, peerrpc.OpMember, &request{ID: w.ID, Instance: g.instance})
 		if reason, ok := copyReason(err); ok && g.answersAtOrigin() {
-			w.Copy(reason)
+			w.OnCopy(reason)
 			return
 		}
 	}
@@ -306,7 +306,7 @@ func (w copyWatch) Look(all probe.Answers) {
 
 // answersAtOrigin reports whether another process has this node's ID at the address from which this node moved.
 func (g *copyGuard) answersAtOrigin() bool {
-	h, err := g.greetConfigured(g.Context, raftnode.Member{ID: g.ID, Address: g.origin})
+	h, err := g.probeConfigured(g.Context, raftnode.Member{ID: g.ID, Address: g.origin})
 	return err == nil && h.Instance != g.instance
 }
 

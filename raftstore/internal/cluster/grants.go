@@ -9,8 +9,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
 )
 
-// grantLife is how long a node may wait with joining after a Grant.
-const grantLife = time.Hour
+// grantTTL is how long a node may wait with joining after a Grant.
+const grantTTL = time.Hour
 
 // maxGrants bounds the grants that a node keeps.
 const maxGrants = 64
@@ -36,7 +36,7 @@ func (g *grants) give(name string, now time.Time) error {
 	if len(g.until) >= maxGrants {
 		return errs.Refuse("%d nodes may join already", maxGrants)
 	}
-	g.until[name] = now.Add(grantLife)
+	g.until[name] = now.Add(grantTTL)
 	return nil
 }
 
@@ -53,7 +53,7 @@ func (g *grants) has(name string, take bool, now time.Time) bool {
 
 // Grant lets the node with a name join, once, within an hour. This is for clusters with Options.Grants.
 func (m *Member) Grant(name string) error {
-	if err := m.belongs(); err != nil {
+	if err := m.checkIsMember(); err != nil {
 		return err
 	}
 	return m.admission.grants.give(name, time.Now())
@@ -62,7 +62,7 @@ func (m *Member) Grant(name string) error {
 // mayJoin tells whether a node of a name may join the cluster that this node leads.
 func (a *admission) mayJoin(ctx context.Context, name string) bool {
 	_, member := a.Raft.Named(name)
-	return !a.Grants || member || a.lists(name) || a.granted(ctx, request{Name: name, Dry: true, By: a.ID})
+	return !a.Grants || member || a.isListed(name) || a.granted(ctx, request{Name: name, Dry: true, By: a.ID})
 }
 
 // useGrant ends the grant of a node that has been taken in.
@@ -80,7 +80,7 @@ func (a *admission) granted(ctx context.Context, req request) (found bool) {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(ctx, a.Timing.Hello)
-		var out answer
+		var out response
 		err := a.Peers.Call(ctx, a.Raft.Peer(m), peerrpc.OpGranted, req, &out)
 		cancel()
 		found = found || err == nil && out.Member

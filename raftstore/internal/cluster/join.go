@@ -23,9 +23,9 @@ func (m *Member) join(addresses []string) {
 		}
 		next := m.Timing.Join
 		if err := m.joinOnce(addresses); err != nil {
-			m.waitsFor(err.Error(), err.Error())
+			m.setJoinReason(err.Error(), err.Error())
 		} else {
-			next = m.Timing.JoinPatience
+			next = m.Timing.JoinTimeout
 		}
 		again = wait.For(m.Context, next)
 	}
@@ -33,7 +33,7 @@ func (m *Member) join(addresses []string) {
 
 // joinOnce asks for an admission, and notes it.
 func (m *Member) joinOnce(addresses []string) error {
-	if err := m.ask(m.Context, addresses, request{ID: m.ID}); err != nil {
+	if err := m.requestJoin(m.Context, addresses, request{ID: m.ID}); err != nil {
 		return err
 	}
 	err := m.Dir.ChangeOf(m.ID, func(id *datadir.Identity) {
@@ -45,13 +45,13 @@ func (m *Member) joinOnce(addresses []string) error {
 		}
 	})
 	if err != nil {
-		m.End(err)
+		m.Fail(err)
 	}
 	return err
 }
 
 // ask asks a cluster to take a server of this node in.
-func (m *Member) ask(ctx context.Context, addresses []string, req request) error {
+func (m *Member) requestJoin(ctx context.Context, addresses []string, req request) error {
 	var through []peernet.Peer
 	for _, a := range addresses {
 		if a != m.Address {
@@ -62,7 +62,7 @@ func (m *Member) ask(ctx context.Context, addresses []string, req request) error
 		return errors.New("no address to join through but this node's own")
 	}
 	req.Address, req.SealedBy, req.ReadsLevel = m.Address, m.Keys.Rings(), level.Newest
-	_, err := m.askThrough(ctx, through, peerrpc.OpJoin, req)
+	_, err := m.callLeaderVia(ctx, through, peerrpc.OpJoin, req)
 	return err
 }
 
@@ -76,11 +76,11 @@ func (m *Member) MayJoin(ctx context.Context, addresses []string) error {
 			return errs.Refuse("%v", err)
 		}
 	}
-	if err := m.StandsAlone(); err != nil {
+	if err := m.CheckStandalone(); err != nil {
 		return err
 	}
-	if a := m.admission.agreed.Load(); a != nil && time.Since(a.when) < m.Timing.Agreement {
-		return errs.Refuse("this node has just agreed to take %s in", a.with)
+	if a := m.admission.lastDryJoin.Load(); a != nil && time.Since(a.when) < m.Timing.Agreement {
+		return errs.Refuse("this node has just agreed to take %s in", a.name)
 	}
 	return m.wouldAdmit(ctx, addresses)
 }
@@ -88,28 +88,28 @@ func (m *Member) MayJoin(ctx context.Context, addresses []string) error {
 // wouldAdmit asks the cluster at the addresses whether it would admit a new server with this node's name.
 func (m *Member) wouldAdmit(ctx context.Context, addresses []string) error {
 	// A cluster that is electing a leader, or has just taken another node in, will answer in a moment.
-	ctx, cancel := context.WithTimeout(ctx, m.Timing.Dry)
+	ctx, cancel := context.WithTimeout(ctx, m.Timing.DryRun)
 	defer cancel()
 	var previous error
 	for {
 		// The node will have another ID when it joins.
 		next := serverid.New(m.Name, serverid.NewIncarnation())
-		err := m.ask(ctx, addresses, request{ID: next, Dry: true})
+		err := m.requestJoin(ctx, addresses, request{ID: next, Dry: true})
 		if err == nil || errors.Is(err, errs.ErrRefused) {
 			return err
 		}
 		if ctx.Err() != nil && previous != nil {
 			return previous // it says what is wrong, while the last attempt was only cut short
 		}
-		if !wait.News(ctx, nil) {
+		if !wait.Poll(ctx, nil) {
 			return err
 		}
 		previous = err
 	}
 }
 
-// StandsAlone refuses for a node that is not alone in its cluster.
-func (o *Options) StandsAlone() error {
+// CheckStandalone refuses for a node that is not alone in its cluster.
+func (o *Options) CheckStandalone() error {
 	switch servers := o.Raft.Members(); {
 	case len(servers) > 1:
 		return errs.Refuse("this node is a member of a cluster already, with %s; it would have to leave first",
@@ -121,7 +121,7 @@ func (o *Options) StandsAlone() error {
 }
 
 // belongs refuses what only a member can ask for.
-func (o *Options) belongs() error {
+func (o *Options) checkIsMember() error {
 	if len(o.Raft.Members()) == 0 {
 		return errs.Refuse("this node is not a member of a cluster yet")
 	}
@@ -130,7 +130,7 @@ func (o *Options) belongs() error {
 
 // Leave has the leader take this node out of the cluster.
 func (m *Member) Leave(ctx context.Context) error {
-	_, err := m.askLeader(ctx, peerrpc.OpDrop, request{ID: m.ID})
+	_, err := m.callLeader(ctx, peerrpc.OpDrop, request{ID: m.ID})
 	return err
 }
 
@@ -150,23 +150,23 @@ func (m *Member) Remove(ctx context.Context, name string) error {
 	if name == m.Name {
 		return errs.Refuse("%s is this node itself; say leave here instead", name)
 	}
-	if err := m.belongs(); err != nil {
+	if err := m.checkIsMember(); err != nil {
 		return err
 	}
 	req := request{Name: name}
 	if other, ok := m.Raft.Named(name); ok { // asked again, the leader knows that this one is gone
 		req = request{ID: other.ID}
 	}
-	_, err := m.askLeader(ctx, peerrpc.OpDrop, req)
+	_, err := m.callLeader(ctx, peerrpc.OpDrop, req)
 	return err
 }
 
 // Transfer hands leadership to the named voter, or to any when name is empty.
 func (m *Member) Transfer(ctx context.Context, name string) error {
-	if err := m.belongs(); err != nil {
+	if err := m.checkIsMember(); err != nil {
 		return err
 	}
-	_, err := m.askLeader(ctx, peerrpc.OpTransfer, request{Name: name})
+	_, err := m.callLeader(ctx, peerrpc.OpTransfer, request{Name: name})
 	return err
 }
 
@@ -190,7 +190,7 @@ func (m *Member) Stepdown(ctx context.Context) error {
 		if _, ok := m.Raft.Leader(); ok {
 			return nil
 		}
-		if !wait.News(ctx, news) {
+		if !wait.Poll(ctx, news) {
 			return errs.ErrNoLeader
 		}
 	}

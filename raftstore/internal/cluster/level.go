@@ -17,24 +17,24 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// levelSooner is how many times as often the members are asked after a change of leadership.
-const levelSooner = 16
+// levelSpeedup is how many times as often the members are asked after a change of leadership.
+const levelSpeedup = 16
 
-// silentLooks is for how many times Timing.Level a node waits for members that do not answer, before it accepts that
+// levelWaitRounds is for how many times Timing.Level a node waits for members that do not answer, before it accepts that
 // the level stays as it is.
-const silentLooks = 3
+const levelWaitRounds = 3
 
 // levels has the leader raise the cluster's level when all members read a greater one: see package level. Every node
 // looks, so that each can say what the level waits for.
-type levels struct {
+type levelRaiser struct {
 	*admission
 	held    atomic.Pointer[HeldLevel]
 	settled atomic.Bool // this node has stopped waiting for the level to rise
 
-	leader  serverid.ID // at the last look
-	changed time.Time   // since when
-	led     time.Time   // when this node first knew a leader; zero until then
-	term    uint64      // the last term in which this node has looked as the leader
+	leader      serverid.ID // at the last look
+	changed     time.Time   // since when
+	firstLeader time.Time   // when this node first knew a leader; zero until then
+	term        uint64      // the last term in which this node has looked as the leader
 }
 
 // A HeldLevel says why a cluster's level could be greater and is not.
@@ -58,21 +58,21 @@ func (m *Member) LevelSettled() bool {
 
 // limitWait settles the level if the cluster has had a leader for a while and the level has not risen. The wait is
 // short if members are silent. It is longer if this node sees no obstacle, though the leader may see one.
-func (l *levels) limitWait() {
+func (l *levelRaiser) limitWait() {
 	if !l.hasLeader() {
 		return
 	}
-	if l.led.IsZero() {
-		l.led = time.Now()
+	if l.firstLeader.IsZero() {
+		l.firstLeader = time.Now()
 	}
-	waited := time.Since(l.led)
-	if waited >= l.Timing.Change || l.held.Load() != nil && waited >= silentLooks*l.Timing.Level {
+	waited := time.Since(l.firstLeader)
+	if waited >= l.Timing.Change || l.held.Load() != nil && waited >= levelWaitRounds*l.Timing.Level {
 		l.settled.Store(true)
 	}
 }
 
 // Every is the time between two looks while this node reads more than the cluster's level.
-func (l *levels) Every() time.Duration {
+func (l *levelRaiser) Interval() time.Duration {
 	if l.State.Level() >= level.Newest {
 		l.held.Store(nil)
 		return 0
@@ -84,12 +84,12 @@ func (l *levels) Every() time.Duration {
 	if l.Leads() && l.term != l.Raft.Term() { // requests are waiting for the new leader to raise the level
 		return time.Millisecond
 	}
-	return min(max(time.Since(l.changed), l.Timing.Level/levelSooner), l.Timing.Level)
+	return min(max(time.Since(l.changed), l.Timing.Level/levelSpeedup), l.Timing.Level)
 }
 
 // Look raises the level if nothing is in the way.
-func (l *levels) Look(all probe.Answers) {
-	next, held := l.common(all)
+func (l *levelRaiser) Observe(all probe.Results) {
+	next, held := l.commonLevel(all)
 	if old := l.held.Load(); held != nil && held.Reads && old != nil && old.Reads {
 		held.Since = old.Since
 	}
@@ -106,7 +106,7 @@ func (l *levels) Look(all probe.Answers) {
 }
 
 // common gives the greatest level that all members read, or what is in the way of a greater one than now.
-func (l *levels) common(all probe.Answers) (next int, held *HeldLevel) {
+func (l *levelRaiser) commonLevel(all probe.Results) (next int, held *HeldLevel) {
 	now := l.State.Level()
 	var why []string
 	old, holds := false, false
@@ -117,7 +117,7 @@ func (l *levels) common(all probe.Answers) (next int, held *HeldLevel) {
 			h = &probe.Hello{Facts: probe.Facts{Self: l.Name, ReadsLevel: level.Newest, HoldsLevel: l.HoldLevel}}
 		}
 		switch {
-		case h == nil || !h.Knows(): // it tells members only what it reads
+		case h == nil || !h.KnowsRequester(): // it tells members only what it reads
 			why = append(why, m.ID.Name()+" does not answer")
 		case h.HoldsLevel:
 			why, holds = append(why, m.ID.Name()+" holds it"), true
@@ -135,9 +135,9 @@ func (l *levels) common(all probe.Answers) (next int, held *HeldLevel) {
 }
 
 // raise has the next log entry bring the cluster to a level, which these members read. Nobody is taken in meanwhile.
-func (l *levels) raise(members []raftnode.Member, to int) {
-	l.configuration.Lock()
-	defer l.configuration.Unlock()
+func (l *levelRaiser) raise(members []raftnode.Member, to int) {
+	l.configMu.Lock()
+	defer l.configMu.Unlock()
 	if len(members) == 0 || !slices.Equal(members, l.Raft.Members()) {
 		return
 	}
@@ -145,37 +145,37 @@ func (l *levels) raise(members []raftnode.Member, to int) {
 	l.Logger.Info("all members read later formats: they are written from now on", "level", to)
 }
 
-// noteLevel has node.json say the level of the directory's files. On a full disk, the next tick does.
-func (m *Member) noteLevel() {
+// recordLevel has node.json say the level of the directory's files. On a full disk, the next tick does.
+func (m *Member) recordLevel() {
 	format := datadir.FormatAt(m.State.Level())
 	if m.Dir.Identity().Format >= format {
 		return
 	}
 	err := m.Dir.ChangeOf(m.ID, func(id *datadir.Identity) { id.Format = format })
-	if err != nil && !fsutil.Full(err) {
-		m.End(err)
+	if err != nil && !fsutil.IsDiskFull(err) {
+		m.Fail(err)
 	}
 }
 
-// ReadsSnapshot refuses a member that can't read this node's state: it would be sent the whole again and again.
-func (m *Member) ReadsSnapshot(id serverid.ID, address string) error {
+// CheckSnapshotReadable refuses a member that can't read this node's state: it would be sent the whole again and again.
+func (m *Member) CheckSnapshotReadable(id serverid.ID, address string) error {
 	now := m.State.Level()
 	if now == level.First {
 		return nil
 	}
-	h, err := m.Others.Greet(m.Context, peernet.Peer{ID: id, Address: address})
-	if err == nil && h.Knows() && h.Reads() < now {
+	h, err := m.Others.Probe(m.Context, peernet.Peer{ID: id, Address: address})
+	if err == nil && h.KnowsRequester() && h.Reads() < now {
 		return fmt.Errorf("%s reads level %d, and the state is of level %d: a later version is needed there", id.Name(),
 			h.Reads(), now)
 	}
 	return nil // an error is that of the connection, which Raft will find
 }
 
-// refuseEarlier refuses a node that does not read what this cluster writes.
-func (a *admission) refuseEarlier(req *request) error {
+// checkJoinerLevel refuses a node that does not read what this cluster writes.
+func (a *admission) checkJoinerLevel(req *request) error {
 	reads := max(req.ReadsLevel, level.First)
 	if now := a.Level(); reads < now {
-		a.Bad.WarnOf(req.name(), "a node that wants to join was refused: it runs too early a version", "node",
+		a.PeerLog.WarnOf(req.name(), "a node that wants to join was refused: it runs too early a version", "node",
 			req.name(), "reads", reads, "level", now)
 		return errs.Refuse("this cluster is at level %d, and %s reads %d: start a later version of the program there",
 			now, req.name(), reads)

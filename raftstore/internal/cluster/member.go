@@ -26,13 +26,13 @@ import (
 // Options are what a Member needs. Of those settings that have the same names, raftstore.Config says more.
 type Options struct {
 	*replica.Replica
-	Dir    *datadir.Dir
-	Peers  *peerrpc.Peers
-	Others *probe.Asker
-	Keys   *sealer.Sealing
-	Logger *slog.Logger
-	Bad    *ratelog.Logger // of what the peer port hears
-	Tasks  *sync.WaitGroup // has what may end the replica, which would wait for itself
+	Dir     *datadir.Dir
+	Peers   *peerrpc.Peers
+	Others  *probe.Prober
+	Keys    *sealer.Sealer
+	Logger  *slog.Logger
+	PeerLog *ratelog.Logger // of what the peer port hears
+	Tasks   *sync.WaitGroup // has what may end the replica, which would wait for itself
 
 	Name      string
 	Address   string // of this node, as its cluster knows it
@@ -46,19 +46,19 @@ type Options struct {
 	Grants    bool // a node that is neither a member nor in Cluster has to be granted
 	Timing    Timing
 
-	End     func(error)         // the node can't go on
-	Removed func(reason string) // the cluster has removed this node
-	Copy    func(reason string) // this node runs on a copy of a member's directory
+	Fail      func(error)         // the node can't go on
+	OnRemoved func(reason string) // the cluster has removed this node
+	OnCopy    func(reason string) // this node runs on a copy of a member's directory
 	// JoinIfEmpty makes this node, which stands alone, join through the addresses unless it has data.
 	JoinIfEmpty func(addresses []string) error
 	// LeaveAndJoin makes this node leave its cluster, unless that has data, and join through the addresses.
 	LeaveAndJoin func(addresses []string) error
 	// Withdraw makes this node another server, if harmless still says so when Raft takes nothing any more. It is false
 	// when the node is busy with something else.
-	Withdraw func(harmless func() bool) bool
-	Joining  func() bool                // the replica is about to be given up, to join another cluster
-	Status   func(member bool) any      // raftstore.Status for another node
-	Lost     func(probe.Answers) string // why there can be no leader any more; empty if there can
+	Withdraw         func(harmless func() bool) bool
+	Joining          func() bool                // the replica is about to be given up, to join another cluster
+	Status           func(member bool) any      // raftstore.Status for another node
+	QuorumLossReason func(probe.Results) string // why there can be no leader any more; empty if there can
 }
 
 // A Listed is a node of a cluster that starts together.
@@ -67,18 +67,18 @@ type Listed struct{ Name, Address string }
 // A Member is a replica's place in its cluster. Make it with [New]. Any goroutine may use it.
 type Member struct {
 	*Options
-	admission *admission
-	levels    *levels
-	copies    *copyGuard
-	split     *splitWatch
-	reason    reason
-	joins     atomic.Bool // this node has found a cluster to join, and takes no part in founding one
+	admission    *admission
+	levels       *levelRaiser
+	copies       *copyGuard
+	split        *splitWatch
+	reason       reason
+	foundCluster atomic.Bool // this node has found a cluster to join, and takes no part in founding one
 }
 
 // New makes a Member of a replica, which does nothing by itself until Start.
 func New(o Options) *Member {
 	a := &admission{Options: &o, copies: newCopyGuard(&o)}
-	m := &Member{Options: &o, admission: a, levels: &levels{admission: a}, copies: a.copies}
+	m := &Member{Options: &o, admission: a, levels: &levelRaiser{admission: a}, copies: a.copies}
 	m.split = &splitWatch{Member: m}
 	return m
 }
@@ -86,18 +86,18 @@ func New(o Options) *Member {
 // Start has the member do what it does by itself, until the replica stops. another tells that the node has to become
 // another server first: it was started differently before, and may be one of its cluster's voters then.
 func (m *Member) Start(watchers ...probe.Watcher) (another bool, err error) {
-	m.Go((&loop{Member: m, upkeep: upkeep{admission: m.admission}}).run)
+	m.Go((&loop{Member: m, autopilot: autopilot{admission: m.admission}}).run)
 	m.Go(func() {
 		m.Others.Watch(m.Replica, m.Timing.Tick, append(watchers,
-			&promotion{admission: m.admission}, m.levels, &losses{Member: m, led: time.Now()}, copyWatch{m}, m.split))
+			&promotion{admission: m.admission}, m.levels, &quorumLossDetector{Member: m, lastLeader: time.Now()}, copyWatch{m}, m.split))
 	})
 	id := m.Dir.Identity()
 	switch servers := m.Raft.Members(); {
 	case m.Raft.SoleVoter():
-		m.Raft.Stand(m.Context) // there is no leader to wait for
+		m.Raft.StartElection(m.Context) // there is no leader to wait for
 		return false, nil
-	case m.onlyFounded():
-		m.Tasks.Go(founding{m}.watch)
+	case m.hasOnlyBootstrapEntry():
+		m.Tasks.Go(bootstrapper{m}.watch)
 		return false, nil
 	case len(servers) > 0:
 		return false, nil
@@ -107,7 +107,7 @@ func (m *Member) Start(watchers ...probe.Watcher) (another bool, err error) {
 		join = m.Join
 	}
 	if id.Phase == datadir.PhaseAdmitted { // the members may have moved since
-		join = slices.Concat(join, m.Join, m.listed())
+		join = slices.Concat(join, m.Join, m.listedAddresses())
 	}
 	switch {
 	case id.Founder != "" && len(m.Cluster) == 0:
@@ -115,27 +115,27 @@ func (m *Member) Start(watchers ...probe.Watcher) (another bool, err error) {
 	case len(join) > 0:
 		m.Tasks.Go(func() { m.join(join) })
 	case len(m.Cluster) > 0:
-		m.Tasks.Go(founding{m}.found)
+		m.Tasks.Go(bootstrapper{m}.run)
 	default:
 		if err := m.bootstrap([]raftnode.Member{{ID: m.ID, Address: m.Address}}); err != nil {
 			return false, err
 		}
-		m.Raft.Stand(m.Context)
+		m.Raft.StartElection(m.Context)
 	}
 	return false, nil
 }
 
-// noteMember notes in node.json that this node is in a cluster.
-func (m *Member) noteMember() {
+// recordMembership notes in node.json that this node is in a cluster.
+func (m *Member) recordMembership() {
 	if p := m.Dir.Identity().Phase; p != datadir.PhaseNew && p != datadir.PhaseAdmitted {
 		return
 	}
 	err := m.Dir.ChangeOf(m.ID, func(id *datadir.Identity) { id.Phase, id.Join = datadir.PhaseMember, nil })
 	if err != nil {
-		m.End(err)
+		m.Fail(err)
 		return
 	}
-	m.waitsFor("", "")
+	m.setJoinReason("", "")
 	what := "member of a cluster"
 	if !m.Raft.Voter(m.ID) {
 		what = "taken into a cluster; this node votes when it has caught up"
@@ -165,7 +165,7 @@ func (o *Options) leader() (peernet.Peer, bool) {
 }
 
 // listed are the addresses of the nodes that start together.
-func (o *Options) listed() (list []string) {
+func (o *Options) listedAddresses() (list []string) {
 	for _, l := range o.Cluster {
 		list = append(list, l.Address)
 	}
@@ -173,6 +173,6 @@ func (o *Options) listed() (list []string) {
 }
 
 // lists tells whether a node of a name is one of those that start together.
-func (o *Options) lists(name string) bool {
+func (o *Options) isListed(name string) bool {
 	return slices.ContainsFunc(o.Cluster, func(l Listed) bool { return l.Name == name })
 }

@@ -19,7 +19,7 @@ type promotion struct {
 }
 
 // Every is the time between two looks while this node leads and a member does not vote.
-func (p *promotion) Every() time.Duration {
+func (p *promotion) Interval() time.Duration {
 	all := p.Raft.Members()
 	if voters, _ := raftnode.Count(all); p.Leads() && voters < len(all) {
 		return p.Timing.Tick
@@ -29,16 +29,16 @@ func (p *promotion) Every() time.Duration {
 }
 
 // Look makes one of them a voter.
-func (p *promotion) Look(all probe.Answers) {
+func (p *promotion) Observe(all probe.Results) {
 	before := p.before
 	p.before, _ = p.State.Applied()
 	for _, m := range all {
 		h := m.Hello
 		if m.Voter || before == 0 || h == nil || h.Phase == datadir.PhaseNew || h.Applied < before ||
-			!p.Keys.Fits(h.SealedBy) { // its key is another than it joined with
+			!p.Keys.Compatible(h.SealedBy) { // its key is another than it joined with
 			continue
 		}
-		if lacks := p.lacking(all); lacks != "" {
+		if lacks := p.laggingVoter(all); lacks != "" {
 			p.Logger.Debug("a node that has caught up does not vote yet: another voter has not heard of the last one "+
 				"that was made a voter",
 				"node", m.ID.Name(), "waits for", lacks)
@@ -50,7 +50,7 @@ func (p *promotion) Look(all probe.Answers) {
 }
 
 // lacking names a voter whose log does not have the last promotion.
-func (p *promotion) lacking(all probe.Answers) string {
+func (p *promotion) laggingVoter(all probe.Results) string {
 	for _, m := range all {
 		if p.last == 0 || !m.Voter || m.ID == p.ID {
 			continue
@@ -63,8 +63,8 @@ func (p *promotion) lacking(all probe.Answers) string {
 }
 
 func (p *promotion) promote(m raftnode.Member) {
-	p.configuration.Lock()
-	defer p.configuration.Unlock()
+	p.configMu.Lock()
+	defer p.configMu.Unlock()
 	if now, ok := p.Raft.Member(m.ID); !ok || now != m {
 		return
 	}

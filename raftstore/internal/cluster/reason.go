@@ -9,10 +9,10 @@ import (
 
 // A reason is why a node has not been taken into a cluster yet, or has no leader.
 type reason struct {
-	mu    sync.Mutex // never held while a disk is waited for
-	joins string     // why it has not been taken in
-	kind  string     // of joins; it stays the same while the details change
-	stuck string     // why there can be no leader any more
+	mu        sync.Mutex // never held while a disk is waited for
+	notJoined string     // why it has not been taken in
+	kind      string     // of joins; it stays the same while the details change
+	stuck     string     // why there can be no leader any more
 }
 
 // Reason is why this node has not been taken into a cluster yet, and why there can be no leader any more. Both are
@@ -20,15 +20,15 @@ type reason struct {
 func (m *Member) Reason() (joins, stuck string) {
 	m.reason.mu.Lock()
 	defer m.reason.mu.Unlock()
-	return m.reason.joins, m.reason.stuck
+	return m.reason.notJoined, m.reason.stuck
 }
 
 // maxReason bounds the reason that a node gives for not being a member.
 const maxReason = 4 << 10
 
-// waitsFor notes why this node has not been taken into a cluster. The details may change at any time: the reason is
+// setJoinReason notes why this node has not been taken into a cluster. The details may change at any time: the reason is
 // logged when its kind is another than before, unless the kind is empty.
-func (m *Member) waitsFor(kind, why string) {
+func (m *Member) setJoinReason(kind, why string) {
 	why = strings.ReplaceAll(why, "\n", "; ") // of several addresses, one each
 	why = why[:min(len(why), maxReason)]      // other nodes have a say in it, and are told it
 	m.reason.mu.Lock()
@@ -36,7 +36,7 @@ func (m *Member) waitsFor(kind, why string) {
 		kind, why = "", ""
 	}
 	changed := m.reason.kind != kind
-	m.reason.kind, m.reason.joins = kind, why
+	m.reason.kind, m.reason.notJoined = kind, why
 	m.reason.mu.Unlock()
 	if changed && kind != "" {
 		m.Logger.Warn("not a member of a cluster yet", "reason", why)

@@ -10,7 +10,7 @@ import (
 )
 
 // waiting is a member whose node has just come to a phase.
-func waiting(t *testing.T, phase datadir.Phase) *Member {
+func newMemberInPhase(t *testing.T, phase datadir.Phase) *Member {
 	dir, err := datadir.Open(t.TempDir())
 	testutil.OK(t, err)
 	t.Cleanup(dir.Close)
@@ -21,17 +21,17 @@ func waiting(t *testing.T, phase datadir.Phase) *Member {
 
 // What a member gives as its reason may be a megabyte.
 func TestReasonIsBounded(t *testing.T) {
-	m := waiting(t, datadir.PhaseNew)
-	m.waitsFor("", strings.Repeat("no ", 1<<18))
+	m := newMemberInPhase(t, datadir.PhaseNew)
+	m.setJoinReason("", strings.Repeat("no ", 1<<18))
 	if why, _ := m.Reason(); len(why) != maxReason {
 		t.Errorf("the reason has %d bytes", len(why))
 	}
 }
 
 // Who waits for the cluster may note the reason when it has just taken this node in. A member has none.
-func TestMemberWaitsForNothing(t *testing.T) {
-	m := waiting(t, datadir.PhaseMember)
-	m.waitsFor("", "waiting for the cluster's nodes to be up")
+func TestMemberHasNoJoinReason(t *testing.T) {
+	m := newMemberInPhase(t, datadir.PhaseMember)
+	m.setJoinReason("", "waiting for the cluster's nodes to be up")
 	if why, _ := m.Reason(); why != "" {
 		t.Errorf("a member says: %s", why)
 	}

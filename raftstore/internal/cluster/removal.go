@@ -33,12 +33,12 @@ func (a *admission) drop(ctx context.Context, req *request) (ready func() error,
 		return nil, errs.Refuse("%s is the only member", m.ID.Name())
 	}
 	if other := req.By != "" && req.By != a.ID && req.By != m.ID; other {
-		if err := a.isDown(ctx, m); err != nil {
+		if err := a.checkIsDown(ctx, m); err != nil {
 			return nil, err
 		}
 	}
 	if m.Voter {
-		if err := a.enoughWithout(ctx, m.ID); err != nil {
+		if err := a.checkQuorumWithout(ctx, m.ID); err != nil {
 			return nil, err
 		}
 	}
@@ -52,22 +52,22 @@ func (a *admission) drop(ctx context.Context, req *request) (ready func() error,
 	return func() error { return a.Raft.Remove(m.ID) }, nil
 }
 
-// isDown refuses to remove a member that answers because another one says so: that one may have gone mad, and a node
+// checkIsDown refuses to remove a member that answers because another one says so: that one may have gone mad, and a node
 // that was removed ends for good.
-func (a *admission) isDown(ctx context.Context, m raftnode.Member) error {
+func (a *admission) checkIsDown(ctx context.Context, m raftnode.Member) error {
 	if m.ID == a.ID { // which removes others for its own users, but never itself
 		return errs.Refuse("%s is up, and leads: let it leave", a.Name)
 	}
-	if !a.answers(ctx, m) {
+	if !a.isReachable(ctx, m) {
 		return nil
 	}
 	return errs.Refuse("%s answers node %s, which leads: let it leave, or remove it on %[2]s itself", m.ID.Name(),
 		a.Name)
 }
 
-// enoughWithout refuses to remove a voter when too few of the others are up: the cluster could not go on, nor be helped
+// checkQuorumWithout refuses to remove a voter when too few of the others are up: the cluster could not go on, nor be helped
 // by adding nodes.
-func (a *admission) enoughWithout(ctx context.Context, id serverid.ID) error {
+func (a *admission) checkQuorumWithout(ctx context.Context, id serverid.ID) error {
 	voters, up := 0, 0
 	var down []string
 	for _, m := range a.Others.All(ctx, a.Replica) {

@@ -12,24 +12,24 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// silencePatience is for how many times Timing.Doubt a removal waits for voters that do not answer.
-const silencePatience = 20
+// removalWaitFactor is for how many times Timing.Doubt a removal waits for voters that do not answer.
+const removalWaitFactor = 20
 
 // checkRemoved asks the cluster whether this node still belongs to it, and where. Only the leader's word counts. A node
 // that never belonged to it asks to be taken in.
 func (l *loop) checkRemoved() {
 	ctx, cancel := context.WithTimeout(l.Context, 2*l.Timing.Hello)
 	defer cancel()
-	out, err := l.askThrough(ctx, l.otherMembers(), peerrpc.OpMember, request{ID: l.ID, Instance: l.copies.instance})
+	out, err := l.callLeaderVia(ctx, l.otherMembers(), peerrpc.OpMember, request{ID: l.ID, Instance: l.copies.instance})
 	if l.copies.stopIfRefused(err) {
 		return
 	}
 	if err != nil && !errors.Is(err, errs.ErrRefused) {
 		// The others may have moved, or have taken this node's address for another's, and look for it nowhere.
-		l.showUp(l.Context)
+		l.findMembers(l.Context)
 	}
 	if err == nil && out.Member && out.Address != l.Address {
-		l.tellAddress() // nobody calls here, as long as the others have another one
+		l.announceAddress() // nobody calls here, as long as the others have another one
 	}
 	if out.Member {
 		l.removedSince = time.Time{}
@@ -43,19 +43,19 @@ func (l *loop) checkRemoved() {
 	}
 	if l.Dir.Identity().Fresh() { // nobody has taken this node in: the admission in its log was never committed
 		if err := l.joinOnce(l.addresses()); err != nil {
-			l.waitsFor(err.Error(), err.Error())
+			l.setJoinReason(err.Error(), err.Error())
 		}
 		return
 	}
-	if l.confirmed(all) {
-		l.Removed(out.Reason)
+	if l.removalConfirmed(all) {
+		l.OnRemoved(out.Reason)
 	}
 }
 
 // agreeOnLeader tells whether more nodes name one leader than contradict: one that has gone mad could say that it
 // leads. Who takes no part in the cluster any more knows of no leader, and does not contradict: the status, which is
 // for members, is missing in what such a node and this one say to each other.
-func agreeOnLeader(all probe.Answers) bool {
+func agreeOnLeader(all probe.Results) bool {
 	names := make(map[serverid.ID]int)
 	var leader serverid.ID
 	for _, m := range all {
@@ -68,7 +68,7 @@ func agreeOnLeader(all probe.Answers) bool {
 	}
 	against := 0
 	for _, m := range all {
-		if m.Hello != nil && m.Hello.Leader.ID != leader && m.Hello.Knows() {
+		if m.Hello != nil && m.Hello.Leader.ID != leader && m.Hello.KnowsRequester() {
 			against++
 		}
 	}
@@ -84,26 +84,26 @@ func agreeOnLeader(all probe.Answers) bool {
 // Voters that are silent may have been removed too, or be lost, and would never confirm what is true. After a minute
 // nobody waits for them any more. If one that has gone mad is the only other node which answers for so long, the
 // cluster has no majority without it, and has to be recovered in any case: Recover takes a node that was removed.
-func (l *loop) confirmed(all probe.Answers) bool {
+func (l *loop) removalConfirmed(all probe.Results) bool {
 	if l.removedSince.IsZero() {
 		l.removedSince = time.Now()
 	}
-	if mostConfirm(l.ID, l.Others.InPlaces(l.Context, all)) {
+	if majorityConfirms(l.ID, l.Others.WithReplacements(l.Context, all)) {
 		return true
 	}
-	return time.Since(l.removedSince) > silencePatience*l.Timing.Doubt
+	return time.Since(l.removedSince) > removalWaitFactor*l.Timing.Leaderless
 }
 
-// mostConfirm tells whether most voters say that the node self is no member. For a voter that has lost its disk, the
+// majorityConfirms tells whether most voters say that the node self is no member. For a voter that has lost its disk, the
 // node of that name does which is in its place. self does not count.
-func mostConfirm(self serverid.ID, all probe.Answers) bool {
+func majorityConfirms(self serverid.ID, all probe.Results) bool {
 	voters, confirm := 0, 0
 	for _, m := range all {
 		if m.ID == self || !m.Voter {
 			continue
 		}
 		voters++
-		if h := cmp.Or(m.Hello, m.Instead); h != nil && h.Name() == m.ID.Name() && h.Leader.ID != "" && !h.Knows() {
+		if h := cmp.Or(m.Hello, m.Replacement); h != nil && h.Name() == m.ID.Name() && h.Leader.ID != "" && !h.KnowsRequester() {
 			confirm++
 		}
 	}

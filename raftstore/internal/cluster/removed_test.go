@@ -11,28 +11,28 @@ import (
 )
 
 // says is the answer of a node that names a leader, to a node that is a member or not.
-func says(id, leader serverid.ID, member bool) probe.Answer {
+func helloFrom(id, leader serverid.ID, member bool) probe.Result {
 	h := &probe.Hello{ID: id, Leader: peernet.Peer{ID: leader}}
 	if member {
 		h.Self = string(id)
 	}
-	return probe.Answer{Member: raftnode.Member{ID: id, Voter: true}, Hello: h}
+	return probe.Result{Member: raftnode.Member{ID: id, Voter: true}, Hello: h}
 }
 
 // Members that are in their places outvote one that says to lead. Nodes that were removed themselves have no say.
 func TestAgreeOnLeader(t *testing.T) {
 	for what, c := range map[string]struct {
-		heard  probe.Answers
+		heard  probe.Results
 		agrees bool
 	}{
-		"nobody answers":              {probe.Answers{{Err: io.EOF}}, false},
-		"there is no leader":          {probe.Answers{says("n1", "", true), says("n2", "", true)}, false},
-		"this node was removed":       {probe.Answers{says("n1", "n1", false), says("n2", "n1", false)}, true},
-		"one is mad":                  {probe.Answers{says("n1", "n1", false), says("n2", "", true)}, false},
-		"one is mad, another leads":   {probe.Answers{says("n1", "n1", false), says("n2", "n2", true)}, false},
-		"another was removed as well": {probe.Answers{says("n1", "n1", false), says("n2", "", false)}, true},
-		"another was away as well": {probe.Answers{says("n1", "n1", false), says("n4", "n1", false),
-			says("n2", "", true)}, true},
+		"nobody answers":              {probe.Results{{Err: io.EOF}}, false},
+		"there is no leader":          {probe.Results{helloFrom("n1", "", true), helloFrom("n2", "", true)}, false},
+		"this node was removed":       {probe.Results{helloFrom("n1", "n1", false), helloFrom("n2", "n1", false)}, true},
+		"one is mad":                  {probe.Results{helloFrom("n1", "n1", false), helloFrom("n2", "", true)}, false},
+		"one is mad, another leads":   {probe.Results{helloFrom("n1", "n1", false), helloFrom("n2", "n2", true)}, false},
+		"another was removed as well": {probe.Results{helloFrom("n1", "n1", false), helloFrom("n2", "", false)}, true},
+		"another was away as well": {probe.Results{helloFrom("n1", "n1", false), helloFrom("n4", "n1", false),
+			helloFrom("n2", "", true)}, true},
 	} {
 		if got := agreeOnLeader(c.heard); got != c.agrees {
 			t.Errorf("%s: %v", what, got)
@@ -42,28 +42,28 @@ func TestAgreeOnLeader(t *testing.T) {
 
 // One voter's word that this node was removed is not enough where there are more, and neither is that of nodes that do
 // not vote, or have no part in the cluster.
-func TestMostConfirmRemoval(t *testing.T) {
-	self := says("n3", "n1", false)
-	silent := func(id serverid.ID) probe.Answer {
-		return probe.Answer{Member: raftnode.Member{ID: id, Voter: true}, Err: io.EOF}
+func TestMajorityConfirmsRemoval(t *testing.T) {
+	self := helloFrom("n3", "n1", false)
+	silent := func(id serverid.ID) probe.Result {
+		return probe.Result{Member: raftnode.Member{ID: id, Voter: true}, Err: io.EOF}
 	}
-	lost, nonvoter := silent("n2"), says("n4", "n1", false)
-	lost.Instead, nonvoter.Voter = says("n2/00000002", "n1", false).Hello, false
-	n1 := says("n1", "n1", false)
+	lost, nonvoter := silent("n2"), helloFrom("n4", "n1", false)
+	lost.Replacement, nonvoter.Voter = helloFrom("n2/00000002", "n1", false).Hello, false
+	n1 := helloFrom("n1", "n1", false)
 	for what, c := range map[string]struct {
-		all       probe.Answers
+		all       probe.Results
 		confirmed bool
 	}{
-		"both others":           {probe.Answers{n1, says("n2", "n1", false), self}, true},
-		"the other of two":      {probe.Answers{says("n2", "n2", false), self}, true},
-		"one is silent":         {probe.Answers{n1, silent("n2"), self}, false},
-		"one lost its disk":     {probe.Answers{n1, lost, self}, true},
-		"one contradicts":       {probe.Answers{n1, says("n2", "n1", true), self}, false},
-		"one knows no leader":   {probe.Answers{n1, says("n2", "", false), self}, false},
-		"one does not vote":     {probe.Answers{n1, silent("n2"), nonvoter, self}, false},
+		"both others":           {probe.Results{n1, helloFrom("n2", "n1", false), self}, true},
+		"the other of two":      {probe.Results{helloFrom("n2", "n2", false), self}, true},
+		"one is silent":         {probe.Results{n1, silent("n2"), self}, false},
+		"one lost its disk":     {probe.Results{n1, lost, self}, true},
+		"one contradicts":       {probe.Results{n1, helloFrom("n2", "n1", true), self}, false},
+		"one knows no leader":   {probe.Results{n1, helloFrom("n2", "", false), self}, false},
+		"one does not vote":     {probe.Results{n1, silent("n2"), nonvoter, self}, false},
 		"its log has no others": {nil, false},
 	} {
-		if got := mostConfirm("n3", c.all); got != c.confirmed {
+		if got := majorityConfirms("n3", c.all); got != c.confirmed {
 			t.Errorf("%s: %v", what, got)
 		}
 	}

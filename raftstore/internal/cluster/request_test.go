@@ -18,22 +18,22 @@ func FuzzMemberRequest(f *testing.F) {
 	f.Fuzz(func(t *testing.T, number byte, b []byte) {
 		var req request
 		if json.Unmarshal(b, &req) == nil {
-			req.inOwnName("n1/00000001", wire.ClassPeer.Op(number))
+			req.senderMatches("n1/00000001", wire.ClassPeer.Op(number))
 		}
 	})
 }
 
 // The names in requests and answers are the protocol between nodes, of other versions too.
-func TestRequestAsSent(t *testing.T) {
+func TestRequestEncoding(t *testing.T) {
 	t.Parallel()
 	for want, v := range map[string]any{
 		`{"id":"n1/1","name":"n1","address":"h:1","dry":true,"by":"n2/2","founding":"f","sealed_by":"r",` +
-			`"reads_level":9}`: request{ID: "n1/1", Name: "n1", Address: "h:1", Dry: true, By: "n2/2", Founding: "f",
+			`"reads_level":9}`: request{ID: "n1/1", Name: "n1", Address: "h:1", Dry: true, By: "n2/2", ClusterListHash: "f",
 			SealedBy: "r", ReadsLevel: 9},
-		`{"member":true,"address":"h:1","reason":"r"}`: answer{true, "h:1", "r"},
+		`{"member":true,"address":"h:1","reason":"r"}`: response{true, "h:1", "r"},
 		`{"id":"n1/1","phase":"new","founder":"n2/2","founding":"f","leader":{"ID":"n3/3","Address":"h:3"},` +
 			`"stuck":"s","status":{"id":"n1/1"},"replaced":["n4/4"]}`: probe.Hello{ID: "n1/1",
-			Phase: datadir.PhaseNew, Founder: "n2/2", Founding: "f", Stuck: "s",
+			Phase: datadir.PhaseNew, Founder: "n2/2", ClusterListHash: "f", Stuck: "s",
 			Leader: peernet.Peer{ID: "n3/3", Address: "h:3"}, Status: []byte(`{"id":"n1/1"}`),
 			Replaced: []serverid.ID{"n4/4"}},
 	} {

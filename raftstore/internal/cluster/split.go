@@ -71,26 +71,26 @@ func compareClusters(a, b *probe.Summary) int {
 }
 
 // Every implements [probe.Watcher].
-func (w *splitWatch) Every() time.Duration {
+func (w *splitWatch) Interval() time.Duration {
 	if len(w.Cluster) < 2 || w.summary() == nil {
 		return 0
 	}
 	for _, l := range w.Cluster {
 		if _, in := w.Raft.Named(l.Name); !in {
-			return w.Timing.Doubt / 3
+			return w.Timing.Leaderless / 3
 		}
 	}
-	return w.Timing.Doubt
+	return w.Timing.Leaderless
 }
 
 // Look implements [probe.Watcher].
-func (w *splitWatch) Look(all probe.Answers) {
-	others := w.strangers(all)
+func (w *splitWatch) Observe(all probe.Results) {
+	others := w.foreignMembers(all)
 	own := w.summary()
 	if own == nil {
 		return
 	}
-	slices.SortStableFunc(others, func(a, b listed) int { return compareClusters(a.Cluster, b.Cluster) })
+	slices.SortStableFunc(others, func(a, b listedNode) int { return compareClusters(a.Cluster, b.Cluster) })
 	if len(others) > 0 && own.Empty && compareClusters(others[0].Cluster, own) < 0 {
 		problem := w.describe(others) + "; this node's cluster is empty, and is merging into the other"
 		if failure := w.failure.Load(); failure != nil {
@@ -104,7 +104,7 @@ func (w *splitWatch) Look(all probe.Answers) {
 		return
 	}
 	w.cancelMerge()
-	others = slices.DeleteFunc(others, func(l listed) bool {
+	others = slices.DeleteFunc(others, func(l listedNode) bool {
 		_, member := w.Raft.Named(l.Name())
 		return l.Cluster.Empty || member
 	})
@@ -117,23 +117,23 @@ func (w *splitWatch) Look(all probe.Answers) {
 }
 
 // strangers returns the nodes that have this node's list, and are members of another cluster that has a leader.
-func (w *splitWatch) strangers(all probe.Answers) []listed {
-	heard := make([]listed, len(w.Cluster))
+func (w *splitWatch) foreignMembers(all probe.Results) []listedNode {
+	heard := make([]listedNode, len(w.Cluster))
 	var wg sync.WaitGroup
 	for i, l := range w.Cluster {
-		answered := func(m probe.Answer) bool { return m.Err == nil && m.ID.Name() == l.Name }
+		answered := func(m probe.Result) bool { return m.Err == nil && m.ID.Name() == l.Name }
 		if l.Name == w.Name || slices.ContainsFunc(all, answered) {
 			continue
 		}
 		wg.Go(func() {
-			if h, err := w.Others.Greet(w.Context, peernet.Peer{Address: l.Address}); err == nil && h.Name() == l.Name {
-				heard[i] = listed{h, l.Address}
+			if h, err := w.Others.Probe(w.Context, peernet.Peer{Address: l.Address}); err == nil && h.Name() == l.Name {
+				heard[i] = listedNode{h, l.Address}
 			}
 		})
 	}
 	wg.Wait()
-	heard = slices.DeleteFunc(heard, func(l listed) bool {
-		return l.Phase != datadir.PhaseMember || l.Founding != w.founding() || l.Leader.ID == "" ||
+	heard = slices.DeleteFunc(heard, func(l listedNode) bool {
+		return l.Phase != datadir.PhaseMember || l.ClusterListHash != w.clusterListHash() || l.Leader.ID == "" ||
 			w.Raft.Knows(l.ID) || w.Raft.Knows(l.Leader.ID) || l.Cluster == nil && l.Instance != ""
 	})
 	for i := range heard {
@@ -144,7 +144,7 @@ func (w *splitWatch) strangers(all probe.Answers) []listed {
 	return heard
 }
 
-func (w *splitWatch) describe(others []listed) string {
+func (w *splitWatch) describe(others []listedNode) string {
 	var names []string
 	for _, l := range others {
 		names = append(names, l.Name())
@@ -158,12 +158,12 @@ func (w *splitWatch) report(problem string) {
 	before := w.Split()
 	w.problem.Store(&problem)
 	if problem != "" && problem != before {
-		w.Bad.WarnOf(problem, "the cluster is split", "problem", problem)
+		w.PeerLog.WarnOf(problem, "the cluster is split", "problem", problem)
 	}
 }
 
 // merge takes this node's next step in dissolving its cluster into that of others[0].
-func (w *splitWatch) merge(others []listed) {
+func (w *splitWatch) merge(others []listedNode) {
 	defer w.merging.Store(false)
 	ctx, cancel := context.WithTimeout(w.Context, w.Timing.Change)
 	defer cancel()
@@ -178,7 +178,7 @@ func (w *splitWatch) merge(others []listed) {
 	case len(w.Raft.Members()) == 1:
 		err = w.JoinIfEmpty(through)
 	case w.Leads():
-		err = w.removeStrangers(ctx, others)
+		err = w.removeForeignMembers(ctx, others)
 	default:
 		if err = w.wouldAdmit(ctx, through); err == nil {
 			err = w.LeaveAndJoin(through)
@@ -191,10 +191,10 @@ func (w *splitWatch) merge(others []listed) {
 	}
 }
 
-// removeStrangers removes the members whose places nodes of another cluster have taken. They can't leave by themselves.
-func (w *splitWatch) removeStrangers(ctx context.Context, others []listed) error {
+// removeForeignMembers removes the members whose places nodes of another cluster have taken. They can't leave by themselves.
+func (w *splitWatch) removeForeignMembers(ctx context.Context, others []listedNode) error {
 	for _, l := range others {
-		if m, in := w.Raft.Named(l.Name()); in && m.Address == l.Address && !w.admission.answers(ctx, m) {
+		if m, in := w.Raft.Named(l.Name()); in && m.Address == l.Address && !w.admission.isReachable(ctx, m) {
 			if _, err := w.admission.do(ctx, peerrpc.OpDrop, &request{ID: m.ID}); err != nil {
 				return err
 			}
@@ -211,10 +211,10 @@ func (w *splitWatch) cancelMerge() {
 	}
 	ctx, cancel := context.WithTimeout(w.Context, w.Timing.Change)
 	defer cancel()
-	if out, err := w.askLeader(ctx, peerrpc.OpMember, request{ID: w.ID}); err != nil || !out.Member {
+	if out, err := w.callLeader(ctx, peerrpc.OpMember, request{ID: w.ID}); err != nil || !out.Member {
 		return
 	}
 	if err := w.Dir.ChangeOf(w.ID, func(id *datadir.Identity) { id.Join = nil }); err != nil {
-		w.End(err)
+		w.Fail(err)
 	}
 }

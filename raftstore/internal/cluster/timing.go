@@ -8,19 +8,19 @@ type Timing struct {
 	Hello  time.Duration // for an answer of another node
 	Change time.Duration // for Raft to commit a change of membership
 	// Doubt is how long a node is without a leader before it asks whether it is still a member.
-	Doubt time.Duration
-	Join  time.Duration // between two attempts to join
-	// JoinPatience is how long an admitted node waits for the log before it asks again.
-	JoinPatience time.Duration
+	Leaderless time.Duration
+	Join       time.Duration // between two attempts to join
+	// JoinTimeout is how long an admitted node waits for the log before it asks again.
+	JoinTimeout time.Duration
 	// Dry is how long a cluster may take to say whether it would take a node in.
-	Dry time.Duration
+	DryRun time.Duration
 	// Agreement is how long a node keeps to having said that it would take another one in: that one asks for it at
 	// once.
-	Agreement time.Duration
-	Found     time.Duration // between two attempts to found a cluster
-	// FoundPatience is how long a new node waits for all the others to be there before a majority will do, and how long
+	Agreement      time.Duration
+	BootstrapRetry time.Duration // between two attempts to found a cluster
+	// BootstrapTimeout is how long a new node waits for all the others to be there before a majority will do, and how long
 	// the founder that it has promised itself to may be silent.
-	FoundPatience time.Duration
+	BootstrapTimeout time.Duration
 	// Replace is how long a member must be silent before a node at another address may take its name. A restart takes
 	// less.
 	Replace time.Duration
@@ -35,18 +35,18 @@ type Timing struct {
 // DefaultTiming are the times of a node that is no simulation's.
 func DefaultTiming() Timing {
 	return Timing{
-		Tick:          200 * time.Millisecond,
-		Hello:         time.Second,
-		Change:        10 * time.Second,
-		Doubt:         3 * time.Second,
-		Join:          300 * time.Millisecond,
-		JoinPatience:  30 * time.Second,
-		Dry:           5 * time.Second,
-		Agreement:     10 * time.Second,
-		Found:         100 * time.Millisecond,
-		FoundPatience: 3 * time.Second,
-		Replace:       time.Minute,
-		Promotion:     5 * time.Second,
-		Level:         time.Second,
+		Tick:             200 * time.Millisecond,
+		Hello:            time.Second,
+		Change:           10 * time.Second,
+		Leaderless:       3 * time.Second,
+		Join:             300 * time.Millisecond,
+		JoinTimeout:      30 * time.Second,
+		DryRun:           5 * time.Second,
+		Agreement:        10 * time.Second,
+		BootstrapRetry:   100 * time.Millisecond,
+		BootstrapTimeout: 3 * time.Second,
+		Replace:          time.Minute,
+		Promotion:        5 * time.Second,
+		Level:            time.Second,
 	}
 }

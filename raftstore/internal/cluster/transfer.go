@@ -53,7 +53,7 @@ func (a *admission) transfer(ctx context.Context, name string) (ready func() err
 		return nil, errs.Refuse("there is no node %s; the members are %s", name, a.Names())
 	}
 	if applied < here {
-		if err := a.caughtUp(ctx, best, here); err != nil {
+		if err := a.awaitApplied(ctx, best, here); err != nil {
 			return nil, err
 		}
 	}
@@ -61,12 +61,12 @@ func (a *admission) transfer(ctx context.Context, name string) (ready func() err
 }
 
 // caughtUp waits a moment until a member has applied the log up to an index.
-func (a *admission) caughtUp(ctx context.Context, m raftnode.Member, index uint64) error {
+func (a *admission) awaitApplied(ctx context.Context, m raftnode.Member, index uint64) error {
 	const pause = 20 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, a.Timing.Hello)
 	defer cancel()
 	for range wait.Ticks(ctx, pause) {
-		if h, err := a.Others.Greet(ctx, a.Raft.Peer(m)); err == nil && h.Applied >= index {
+		if h, err := a.Others.Probe(ctx, a.Raft.Peer(m)); err == nil && h.Applied >= index {
 			return nil
 		}
 	}

@@ -111,7 +111,7 @@ func (w diskWatch) checkFreeSpace(was bool) (low bool) {
 	if after, _, err := w.space(); err == nil {
 		free = after
 	}
-	if why = errors.Join(why, stateWhy); fsutil.Full(why) && free >= usable/preallocDivisor {
+	if why = errors.Join(why, stateWhy); fsutil.IsDiskFull(why) && free >= usable/preallocDivisor {
 		free = 0 // the file system has the room, so a quota is used up
 	}
 	w.measureDrainSpace(min(usable, defaultReserve), free, log, state)
@@ -120,7 +120,7 @@ func (w diskWatch) checkFreeSpace(was bool) (low bool) {
 	switch {
 	case low && !was:
 		about := []any{"data", w.settings.Dir, "free", bytesize.Format(free), "reserve", bytesize.Format(reserve)}
-		if fsutil.Full(why) {
+		if fsutil.IsDiskFull(why) {
 			about = append(about, "error", why)
 		}
 		w.logger.Warn("the disk is nearly full", about...)
@@ -172,7 +172,7 @@ func (w diskWatch) logFlushError(err error) {
 	switch {
 	case err == nil:
 		w.logger.Info("the state file is written again")
-	case fsutil.Full(err):
+	case fsutil.IsDiskFull(err):
 		w.logger.Error("the disk is full: what changes is in the log, and goes to the state file when there is room",
 			"error", err)
 	default:

@@ -76,7 +76,7 @@ func startLeader(t *testing.T, term func(context.Context, peernet.Peer, func(uin
 		testutil.OK(t, n.Raft.Bootstrap(members))
 	}
 	testutil.Eventually(t, "the first leads", func() bool {
-		nodes[0].Raft.Stand(t.Context())
+		nodes[0].Raft.StartElection(t.Context())
 		return nodes[0].Leads()
 	})
 	testutil.OK(t, nodes[0].Raft.AddNonvoter("n4/00000001", "127.0.0.1:1"))

@@ -37,7 +37,7 @@ func (l leaderLoop) run() {
 				since = time.Now()
 				takeOver()
 			}
-			l.Raft.TellChanged()
+			l.Raft.NotifyLeaderChanged()
 		case <-l.clocks.agreed:
 			if leader && !l.Leads() {
 				takeOver()
@@ -75,7 +75,7 @@ func (l leaderLoop) takeOver() {
 			stamp, _ := l.State.Clock()
 			l.Clock.Advance(stamp)
 			l.markServing(term)
-			l.Raft.TellChanged()
+			l.Raft.NotifyLeaderChanged()
 		}
 	})
 }

@@ -156,29 +156,29 @@ func Open(ctx context.Context, cfg Settings, id datadir.Identity, layer *peernet
 
 func (r *Replica) raftOptions(snapshots *snapstore.Store, fail func(error)) raftnode.Options {
 	opts := raftnode.Options{
-		ID:          r.ID,
-		Log:         r.Log,
-		Machine:     r.State,
-		Snapshots:   snapshots,
-		Layer:       r.Layer,
-		Logger:      r.logger,
-		Heartbeat:   r.settings.Heartbeat,
-		Lease:       r.settings.Lease,
-		LogBytes:    r.settings.LogBytes,
-		KeepLess:    diskWatch{r}.logRetention,
-		Timing:      r.settings.Timing.Raft,
-		Connect:     r.peers.Connect,
-		MaxSnapshot: func() int64 { return maxSnapshot(r.settings.Dir) },
-		Drop:        r.peers.Drop,
-		Reads:       r.peers.CheckSnapshotSupport,
-		Forgot:      r.peers.OnLogRollback,
-		Applied:     r.settings.Observer.Applied,
-		Fail:        fail,
-		Stood:       r.settings.Observer.ObserveCampaign,
-		Led:         r.settings.Observer.ObserveLeaderChange,
+		ID:                    r.ID,
+		Log:                   r.Log,
+		Machine:               r.State,
+		Snapshots:             snapshots,
+		Layer:                 r.Layer,
+		Logger:                r.logger,
+		Heartbeat:             r.settings.Heartbeat,
+		Lease:                 r.settings.Lease,
+		LogBytes:              r.settings.LogBytes,
+		KeepLess:              diskWatch{r}.logRetention,
+		Timing:                r.settings.Timing.Raft,
+		Connect:               r.peers.Connect,
+		MaxSnapshot:           func() int64 { return maxSnapshot(r.settings.Dir) },
+		Drop:                  r.peers.Drop,
+		CheckSnapshotReadable: r.peers.CheckSnapshotSupport,
+		OnRollback:            r.peers.OnLogRollback,
+		Applied:               r.settings.Observer.Applied,
+		Fail:                  fail,
+		OnCandidate:           r.settings.Observer.ObserveCampaign,
+		OnLeader:              r.settings.Observer.ObserveLeaderChange,
 	}
 	if r.settings.Hooks.Machine != nil {
-		opts.Machine, opts.Elected = r.settings.Hooks.Machine(r.State)
+		opts.Machine, opts.OnElected = r.settings.Hooks.Machine(r.State)
 	}
 	return opts
 }
@@ -210,7 +210,7 @@ func (r *Replica) Close() error {
 // here is told to ask again, and no heartbeat keeps the other nodes from electing a leader. It is still to be closed.
 func (r *Replica) Abort() {
 	r.Halt()
-	r.Raft.StopTalking()
+	r.Raft.Disconnect()
 	r.RejectPending()
 }
 

@@ -16,28 +16,39 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// fillPercent is how full bbolt leaves a page it splits. Keys come nearly in order, so pages are rarely inserted into
-// again.
+// This file implements flushing, a write-behind of applied changes to the state file. The invariants are:
+//
+//  1. A flush writes all changes up to one applied index, and that index, in a single fsynced transaction. The file is
+//     therefore always consistent as of its applied index.
+//  2. Only one flush runs at a time, under flushMu. Apply and reads continue while it writes.
+//  3. A value stays in memory until the flush that writes it has committed.
+//  4. If an item is removed or changed while a flush is writing it, the next flush deletes the outdated copy.
+//  5. A flush is retried while the disk is full or read-only. Any other error stops the machine for good.
+//
+// fillPercent is how full bbolt leaves a page when it splits it. Keys arrive nearly in order, so a page rarely receives
+// more inserts afterwards.
 const fillPercent = 0.9
 
-// changes are what the next flush has to write.
+// changes tracks the modifications that the next flush must write.
 type changes struct {
-	any     bool            // the applied index moved
-	terms   bool            // a term has started
-	adds    []added         // some may be gone again
-	deletes [][keySize]byte // keys that are in the file
-	bytes   int             // of the adds' data
+	any     bool            // true if there is anything to flush
+	terms   bool            // true if a new Raft term has started
+	adds    []added         // items stored since the last flush; some may have been removed again
+	deletes [][keySize]byte // keys to delete from the file
+	bytes   int             // total data size of adds
 }
 
-// An added is a session that an ADD made. If the entry has another seq, the session is gone.
+// An added identifies an item that was stored since the last flush. If index slot r now has a different seq, the item
+// has been removed or overwritten.
 type added struct {
 	r   ref
 	seq uint64
 }
 
-// A flushSet is one transaction's work, taken out of the machine so that Apply can go on.
+// A flushSet holds the changes that one flush writes. It is detached from the Machine so that Apply can continue during
+// the write.
 type flushSet struct {
-	order          sync.Mutex // is held while writes and deletes are sorted, and while an audit reads them
+	order          sync.Mutex // order is held while writes and deletes are sorted, and while an audit reads them.
 	writes         []write
 	deletes        [][keySize]byte
 	clientSessions map[uint64][]byte
@@ -45,12 +56,12 @@ type flushSet struct {
 	applied        [16]byte
 	clock          [24]byte
 	index          uint64
-	generations    []byte // nil: there is one only
-	databases      []byte // with generations, from level.KeyspaceFirst on
-	keySets        []byte // from level.KeySetVersions on
-	hash           uint64 // is the running hash, or 0
-	terms          []byte // is nil if the list has not changed
-	format         []byte // to be written; nil: the file has the right one
+	generations    []byte // encoded generations; nil if no namespace was ever replaced
+	databases      []byte // encoded generations of databases above 0; nil below level.KeyspaceFirst
+	keySets        []byte // encoded key set versions; nil below level.KeySetVersions
+	hash           uint64 // running hash of the applied entries, or 0
+	terms          []byte // encoded term starts; nil if unchanged
+	format         []byte // new file format; nil if unchanged
 }
 
 type write struct {
@@ -59,12 +70,13 @@ type write struct {
 	value []byte
 }
 
-// flushPauseFactor times the time that a flush took is the least pause before FlushBytes start another.
+// flushPauseFactor sets the minimum pause before the FlushBytes threshold can trigger another flush, as a multiple of
+// the previous flush's duration.
 const flushPauseFactor = 2
 
-// flusher writes what has changed every FlushInterval, when FlushBytes have gathered, or when somebody waits for it.
-// Where the log is on the same disk, its syncs wait for a flush: flushes are small, and leave the log its share of a
-// slow disk.
+// flusher is the background goroutine that writes changes to the state file. It flushes every FlushInterval, when
+// FlushBytes of data have accumulated, and on request. If the Raft log is on the same disk, its fsyncs have to wait for
+// a flush, so flushes are kept small and spaced out.
 func (m *Machine) flusher() {
 	defer close(m.done)
 	t := time.NewTicker(m.opts.FlushInterval)
@@ -101,7 +113,8 @@ func notify(c chan struct{}) {
 	}
 }
 
-// Flush writes everything applied so far to the file and syncs it. After an error the machine applies nothing more.
+// Flush writes all applied changes to the state file and fsyncs it. After a failed flush, the machine applies no more
+// entries.
 func (m *Machine) Flush() error {
 	m.flushMu.Lock()
 	defer m.flushMu.Unlock()
@@ -143,7 +156,7 @@ func (m *Machine) flushLocked() error {
 	return nil
 }
 
-// take moves the changes out of the machine. Called with mu held.
+// takeFlushSet moves the pending changes into a new flushSet and returns it. The caller must hold m.mu.
 func (m *Machine) takeFlushSet() *flushSet {
 	set := &flushSet{
 		deletes:        m.dirty.deletes,
@@ -183,7 +196,7 @@ func (m *Machine) takeFlushSet() *flushSet {
 		if o.dirty {
 			o.dirty = false
 			set.clientSessions[id] = o.encode()
-			if len(o.versions) > 0 { // which a program that does not know records would take for results
+			if len(o.versions) > 0 { // an older release without records would misread the versions as results
 				format = max(format, spacesFormat)
 			}
 		}
@@ -201,7 +214,7 @@ func (m *Machine) takeFlushSet() *flushSet {
 	return set
 }
 
-// find gives an item with its space, nil when it is gone.
+// find returns the namespace and index entry of a, or nil, nil if the item has been removed or overwritten.
 func (m *Machine) find(a added) (*space, *session) {
 	in := m.c.find(generationOf(a.seq))
 	if in == nil || in.index.at(a.r).seq != a.seq {
@@ -210,12 +223,12 @@ func (m *Machine) find(a added) (*space, *session) {
 	return in, in.index.at(a.r)
 }
 
-// settle notes that a set is in the file. Called with mu held.
+// finishFlush updates the in-memory state after set has been committed to the state file. The caller must hold m.mu.
 func (m *Machine) finishFlush(set *flushSet) {
 	for _, w := range set.writes {
 		m.unflushedBytes -= len(dataOf(w.value))
 		in, s := m.find(w.added)
-		if s == nil || s.place != flushing { // removed or sealed anew while it was being written
+		if s == nil || s.place != flushing { // removed or re-encrypted during the flush
 			m.dirty.deletes = append(m.dirty.deletes, w.key)
 			m.dirty.any = true
 			continue
@@ -227,9 +240,9 @@ func (m *Machine) finishFlush(set *flushSet) {
 	m.flushed = set.index
 }
 
-// commit writes a set to the file. While the disk is full or read-only it tries again, until the disk takes the set or
-// Hurry is called: nothing is lost, as the log has it all, and Apply goes on until HoldBytes are in memory. Called with
-// flushMu held.
+// commit writes set to the state file. While the disk is full or read-only, it retries until the write succeeds or
+// BeginShutdown is called. Nothing is lost meanwhile, because the Raft log has every change, and Apply continues until
+// HoldBytes of data are unflushed. The caller must hold flushMu.
 func (m *Machine) commit(set *flushSet) error {
 	for retrying := false; ; retrying = true {
 		began := time.Now()
@@ -240,7 +253,7 @@ func (m *Machine) commit(set *flushSet) error {
 		if err == nil {
 			err = set.commit(m.db, m.path)
 		}
-		if !fsutil.Refused(err) {
+		if !fsutil.IsUnwritable(err) {
 			if retrying {
 				m.setDiskFull(nil)
 			}
@@ -249,7 +262,7 @@ func (m *Machine) commit(set *flushSet) error {
 		if !retrying {
 			m.setDiskFull(err)
 		}
-		// bbolt reads the whole file after a failure.
+		// Back off in proportion to the attempt's duration, because bbolt rereads the whole file after a failed commit.
 		t := time.NewTimer(max(minRetryPause, retryPauseFactor*time.Since(began)))
 		select {
 		case <-m.closing:
@@ -260,7 +273,8 @@ func (m *Machine) commit(set *flushSet) error {
 	}
 }
 
-// setDiskFull notes that the disk is full, or that there is room.
+// setDiskFull records that the disk is refusing writes with err, or accepts them again if err is nil, and calls
+// Options.Full.
 func (m *Machine) setDiskFull(err error) {
 	m.mu.Lock()
 	m.full = err
@@ -271,8 +285,8 @@ func (m *Machine) setDiskFull(err error) {
 
 var errBehind = errors.New("the disk takes nothing, and the state file is behind")
 
-// flushUnlessFull waits until the file has what is applied now. It does not wait for room on the disk. Called with mu
-// held.
+// flushUnlessFull waits until everything applied so far is in the state file. If the disk is full, it returns errBehind
+// instead of waiting. The caller must hold m.mu.
 func (m *Machine) flushUnlessFull() error {
 	for applied := m.c.applied; m.err == nil && m.flushed < applied; m.progress.Wait() {
 		if m.full != nil {
@@ -284,11 +298,12 @@ func (m *Machine) flushUnlessFull() error {
 }
 
 const (
-	minRetryPause    = 500 * time.Millisecond // before what a full disk has not taken is written again, at least
-	retryPauseFactor = 10                     // times what the attempt took, at least
+	minRetryPause = 500 * time.Millisecond // minimum pause before retrying a flush on a full disk
+	// The pause is also at least this multiple of the failed attempt's duration.
+	retryPauseFactor = 10
 )
 
-// commit writes the set in one transaction, in the order of the keys.
+// commit writes the set to db in one transaction, in key order.
 func (set *flushSet) commit(db *bbolt.DB, path string) error {
 	set.order.Lock()
 	slices.SortFunc(set.writes, func(a, b write) int { return bytes.Compare(a.key[:], b.key[:]) })

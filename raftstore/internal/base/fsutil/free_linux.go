@@ -47,7 +47,7 @@ func Allocated(f *os.File) (int64, error) {
 // written. After a write to allocated blocks has failed, ext4 takes them for written: what is written there again, and
 // synced without an error, is zeros after a restart of the machine. That does not happen to pages that the kernel has
 // forgotten.
-func Forget(path string, from int64) error {
+func DropPageCache(path string, from int64) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err

@@ -15,12 +15,12 @@ func TestSpaceIsCountedInFragments(t *testing.T) {
 	}
 }
 
-func TestRefused(t *testing.T) {
+func TestIsUnwritable(t *testing.T) {
 	for err, want := range map[error][2]bool{
 		unix.ENOSPC: {true, true}, unix.EDQUOT: {true, true}, unix.EROFS: {false, true}, unix.EIO: {false, false},
 	} {
 		err = fmt.Errorf("write: %w", err)
-		if got := [2]bool{Full(err), Refused(err)}; got != want {
+		if got := [2]bool{IsDiskFull(err), IsUnwritable(err)}; got != want {
 			t.Errorf("%v: %v, want %v", err, got, want)
 		}
 	}

@@ -19,6 +19,6 @@ func Allocate(*os.File, int64, int64) error { return errors.ErrUnsupported }
 func Allocated(*os.File) (int64, error) { return 0, errors.ErrUnsupported }
 
 // Forget has the kernel forget what it has in memory of a file from a place on, where that can be done.
-func Forget(string, int64) error { return nil }
+func DropPageCache(string, int64) error { return nil }
 
 func exchange(string, string) error { return errors.ErrUnsupported }

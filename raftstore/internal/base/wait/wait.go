@@ -26,13 +26,13 @@ func Ticks(ctx context.Context, pause time.Duration) iter.Seq[time.Time] {
 }
 
 // Until waits for a time, or until news is closed if that is earlier; false when ctx is done before. news may be nil.
-func Until(ctx context.Context, news <-chan struct{}, most time.Duration) bool {
-	t := time.NewTimer(most)
+func Until(ctx context.Context, wake <-chan struct{}, timeout time.Duration) bool {
+	t := time.NewTimer(timeout)
 	defer t.Stop()
 	select {
 	case <-ctx.Done():
 		return false
-	case <-news:
+	case <-wake:
 	case <-t.C:
 	}
 	return true
@@ -42,7 +42,7 @@ func Until(ctx context.Context, news <-chan struct{}, most time.Duration) bool {
 func For(ctx context.Context, pause time.Duration) bool { return Until(ctx, nil, pause) }
 
 // moment is how long News waits at most.
-const moment = 200 * time.Millisecond
+const pollInterval = 200 * time.Millisecond
 
 // News is Until for a moment.
-func News(ctx context.Context, news <-chan struct{}) bool { return Until(ctx, news, moment) }
+func Poll(ctx context.Context, wake <-chan struct{}) bool { return Until(ctx, wake, pollInterval) }

@@ -14,7 +14,7 @@ import (
 // compareStates compares this node's running hash, and its digest from the latest verification, with those of the
 // answering members. It returns why this node must stop, or "".
 func (m *Monitor) compareStates(n *replica.Replica, all, answering []raftnode.Member) (reason string) {
-	answers := m.askAll(n.Context, n, answering, question{Index: n.State.Checkpoint(math.MaxUint64).Index})
+	answers := m.callAll(n.Context, n, answering, request{Index: n.State.Checkpoint(math.MaxUint64).Index})
 	if reason := m.compareDigests(n, all, answers); reason != "" {
 		return reason
 	}
@@ -37,7 +37,7 @@ func (m *Monitor) compareStates(n *replica.Replica, all, answering []raftnode.Me
 	}
 	// Members that are behind have answered for different indexes. Ask again for an index that all of them have.
 	hashes := make(map[serverid.ID]uint64)
-	for id, a := range m.askAll(n.Context, n, answering, question{Index: first.Index}) {
+	for id, a := range m.callAll(n.Context, n, answering, request{Index: first.Index}) {
 		if a.Checkpoint.Index == first.Index && a.Checkpoint.Hash != 0 {
 			hashes[id] = a.Checkpoint.Hash
 		}
@@ -51,7 +51,7 @@ func (m *Monitor) compareStates(n *replica.Replica, all, answering []raftnode.Me
 
 // compareDigests compares the results of the latest verification. It waits until the verification has ended, so that
 // the coordinator has this node's result before this node stops.
-func (m *Monitor) compareDigests(n *replica.Replica, all []raftnode.Member, answers map[serverid.ID]answer) string {
+func (m *Monitor) compareDigests(n *replica.Replica, all []raftnode.Member, answers map[serverid.ID]response) string {
 	own, ended := m.auditStatus(n)
 	if !ended || own.Result == nil {
 		return ""

@@ -24,7 +24,7 @@ const rollbackHint = "disks were probably restored from snapshots"
 // compareLogs looks for a leader that lacks an applied entry. If a majority has accepted entries of that leader's term,
 // the member that applied the entry must stop. If a majority refuses the leader's entries, the leader must stop.
 // applied and term are this node's, from before the members were asked. It returns why this node must stop, or "".
-func (m *Monitor) compareLogs(n *replica.Replica, all probe.Answers, applied, term uint64) (reason string) {
+func (m *Monitor) compareLogs(n *replica.Replica, all probe.Results, applied, term uint64) (reason string) {
 	var leader serverid.ID
 	var leaderLast uint64
 	var accepting, refusing []serverid.ID

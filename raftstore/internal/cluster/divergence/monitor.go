@@ -36,7 +36,7 @@ import (
 // Options are what a Monitor needs.
 type Options struct {
 	Replica  func() *replica.Replica // returns the node's current replica
-	Others   *probe.Asker
+	Others   *probe.Prober
 	Logger   *slog.Logger
 	Interval time.Duration // is the time between two comparisons
 }
@@ -100,13 +100,13 @@ func (m *Monitor) compare(n *replica.Replica) (reason string) {
 	m.expireAudit()
 	applied, _ := n.State.Applied()
 	term := n.Raft.Term() // read after the applied index, and both before the others are asked
-	var all probe.Answers
+	var all probe.Results
 	if applied > 0 && !mutant.NoComparison {
 		all = m.Others.All(n.Context, n)
 	}
 	m.mu.Lock()
 	maps.DeleteFunc(m.findings, func(f finding, _ string) bool {
-		return !slices.ContainsFunc(all, func(a probe.Answer) bool { return a.ID == f.member })
+		return !slices.ContainsFunc(all, func(a probe.Result) bool { return a.ID == f.member })
 	})
 	m.mu.Unlock()
 	if reason := m.compareLogs(n, all, applied, term); reason != "" || n.State.Level() < level.RunningHash {
@@ -114,7 +114,7 @@ func (m *Monitor) compare(n *replica.Replica) (reason string) {
 	}
 	var answering []raftnode.Member
 	for _, a := range all {
-		if a.Hello != nil && a.Hello.Knows() {
+		if a.Hello != nil && a.Hello.KnowsRequester() {
 			answering = append(answering, a.Member)
 		}
 	}
@@ -142,7 +142,7 @@ func (m *Monitor) Findings() string {
 }
 
 // A question is the payload of peerrpc.OpCompare. Exactly one field is set.
-type question struct {
+type request struct {
 	Index    uint64 `json:"index,omitempty"`    // asks for the running hash as of this index
 	Begin    []byte `json:"begin,omitempty"`    // prepares the verification with this marker
 	Poll     []byte `json:"poll,omitempty"`     // asks how far that verification is
@@ -151,21 +151,21 @@ type question struct {
 }
 
 // An answer is the response to a question.
-type answer struct {
+type response struct {
 	Checkpoint state.Checkpoint `json:"checkpoint"`
 	Audit      auditStatus      `json:"audit"`
 }
 
 // Answer responds to a member's peerrpc.OpCompare request.
-func (m *Monitor) Answer(from serverid.ID, payload []byte) (any, error) {
-	var q question
+func (m *Monitor) HandleRequest(from serverid.ID, payload []byte) (any, error) {
+	var q request
 	if err := json.Unmarshal(payload, &q); err != nil {
 		return nil, errors.New("malformed request")
 	}
-	return m.answer(m.Replica(), from, q)
+	return m.handle(m.Replica(), from, q)
 }
 
-func (m *Monitor) answer(n *replica.Replica, from serverid.ID, q question) (answer, error) {
+func (m *Monitor) handle(n *replica.Replica, from serverid.ID, q request) (response, error) {
 	switch {
 	case q.Stopping:
 		if !m.stillRuns(n, from) {
@@ -173,7 +173,7 @@ func (m *Monitor) answer(n *replica.Replica, from serverid.ID, q question) (answ
 		}
 	case q.Begin != nil:
 		if err := m.beginAudit(n, from, q.Begin); err != nil {
-			return answer{}, err
+			return response{}, err
 		}
 	case q.Poll != nil:
 		m.renewAudit(q.Poll)
@@ -181,7 +181,7 @@ func (m *Monitor) answer(n *replica.Replica, from serverid.ID, q question) (answ
 		m.endAudit(q.End)
 	}
 	status, _ := m.auditStatus(n)
-	return answer{Checkpoint: n.State.Checkpoint(q.Index), Audit: status}, nil
+	return response{Checkpoint: n.State.Checkpoint(q.Index), Audit: status}, nil
 }
 
 // stillRuns reports whether a member's Raft server runs. A notice that it stops then came from a copy of its directory.
@@ -190,14 +190,14 @@ func (m *Monitor) stillRuns(n *replica.Replica, id serverid.ID) bool {
 	if !in {
 		return false
 	}
-	h, err := m.Others.Greet(n.Context, n.Raft.Peer(member))
+	h, err := m.Others.Probe(n.Context, n.Raft.Peer(member))
 	return err == nil && !h.Halted
 }
 
 // ask puts a question to a member, which may be this node.
-func (m *Monitor) ask(ctx context.Context, n *replica.Replica, to raftnode.Member, q question) (a answer, err error) {
+func (m *Monitor) call(ctx context.Context, n *replica.Replica, to raftnode.Member, q request) (a response, err error) {
 	if to.ID == n.ID {
-		return m.answer(n, n.ID, q)
+		return m.handle(n, n.ID, q)
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.Others.Timeout)
 	defer cancel()
@@ -205,15 +205,15 @@ func (m *Monitor) ask(ctx context.Context, n *replica.Replica, to raftnode.Membe
 	return a, err
 }
 
-// askAll puts a question to several members concurrently, and returns the answers of those that respond.
-func (m *Monitor) askAll(ctx context.Context, n *replica.Replica, to []raftnode.Member,
-	q question) map[serverid.ID]answer {
-	answers := make(map[serverid.ID]answer)
+// callAll puts a question to several members concurrently, and returns the answers of those that respond.
+func (m *Monitor) callAll(ctx context.Context, n *replica.Replica, to []raftnode.Member,
+	q request) map[serverid.ID]response {
+	answers := make(map[serverid.ID]response)
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for _, member := range to {
 		wg.Go(func() {
-			if a, err := m.ask(ctx, n, member, q); err == nil {
+			if a, err := m.call(ctx, n, member, q); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				answers[member.ID] = a
@@ -227,7 +227,7 @@ func (m *Monitor) askAll(ctx context.Context, n *replica.Replica, to []raftnode.
 // Announce tells the other members that this node stops as diverged, so that they can report it afterwards.
 func (m *Monitor) Announce(ctx context.Context, n *replica.Replica, others []raftnode.Member) {
 	if n.State.Level() >= level.RunningHash {
-		m.askAll(ctx, n, others, question{Stopping: true})
+		m.callAll(ctx, n, others, request{Stopping: true})
 	}
 }
 

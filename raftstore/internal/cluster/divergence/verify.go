@@ -69,13 +69,13 @@ func (m *Monitor) Verify(ctx context.Context, n *replica.Replica, mark func(cont
 	all := n.Raft.Members()
 	slices.SortFunc(all, func(a, b raftnode.Member) int { return cmp.Compare(a.ID, b.ID) })
 	var begun []raftnode.Member
-	defer func() { m.askAll(context.WithoutCancel(ctx), n, begun, question{End: marker}) }()
+	defer func() { m.callAll(context.WithoutCancel(ctx), n, begun, request{End: marker}) }()
 
 	// All coordinators ask in the same order, so the first member decides between concurrent verifications.
 	parts := make([]participant, len(all))
 	for i, member := range all {
 		parts[i] = participant{Member: member, advanced: time.Now()}
-		_, err := m.ask(ctx, n, member, question{Begin: marker})
+		_, err := m.call(ctx, n, member, request{Begin: marker})
 		if errors.Is(err, errs.ErrRefused) {
 			return Report{}, fmt.Errorf("%s: %w", member.ID.Name(), err)
 		}
@@ -110,7 +110,7 @@ func (m *Monitor) poll(ctx context.Context, n *replica.Replica, marker []byte, p
 			asked = append(asked, p.Member)
 		}
 	}
-	answers := m.askAll(ctx, n, asked, question{Poll: marker})
+	answers := m.callAll(ctx, n, asked, request{Poll: marker})
 	percent := uint64(100)
 	for i := range parts {
 		p := &parts[i]

@@ -17,8 +17,8 @@ const (
 	SessionEvery = 4 * time.Second
 )
 
-// maxAskers bounds the nodes that are told apart by sessionLimits.
-const maxAskers = 16
+// maxLimitedNodes bounds the nodes that are told apart by sessionLimits.
+const maxLimitedNodes = 16
 
 // sessionLimits bound the client sessions that each node opens, since the state machine keeps them for a while.
 type sessionLimits struct {
@@ -31,7 +31,7 @@ func (l *sessionLimits) allow(from serverid.ID) bool {
 	defer l.mu.Unlock()
 	limit := l.nodes[from.Name()]
 	if limit == nil {
-		if l.nodes == nil || len(l.nodes) >= maxAskers {
+		if l.nodes == nil || len(l.nodes) >= maxLimitedNodes {
 			l.nodes = make(map[string]*rate.Limiter)
 		}
 		limit = rate.NewLimiter(rate.Every(SessionEvery), SessionBurst)
@@ -40,15 +40,15 @@ func (l *sessionLimits) allow(from serverid.ID) bool {
 	return limit.Allow()
 }
 
-// mayAsk tells whether a server may make a request to this node.
+// isAuthorized tells whether a server may make a request to this node.
 //
 // A connection is one server's: its greeting has the ID, and with certificates the name is proved. Members may ask for
 // everything. Whoever is no member may say hello, ask to be taken in, ask whether it is a member, and ask a new node to
 // found a cluster with it. What a request says of a node, or in whose name it asks, must be the asker's own: whoever
 // answers about membership sees to that.
-func mayAsk(n *replica.Replica, from serverid.ID, op wire.Op) bool {
+func isAuthorized(n *replica.Replica, from serverid.ID, op wire.Op) bool {
 	switch op {
-	case OpHello, OpJoin, OpMember, OpFound:
+	case OpHello, OpJoin, OpMember, OpBootstrap:
 		return true
 	}
 	return n.Raft.Knows(from)

@@ -15,18 +15,18 @@ import (
 
 // The bits of a query's first byte.
 const (
-	asksRecord = 1 << iota
-	asksData
+	queryRecord = 1 << iota
+	queryData
 )
 
 // appendQuery gives a query as it is sent: a byte of bits; the id.
 func appendQuery(dst []byte, q replica.Query) []byte {
 	what := byte(0)
 	if q.In == state.Records {
-		what |= asksRecord
+		what |= queryRecord
 	}
 	if q.Data {
-		what |= asksData
+		what |= queryData
 	}
 	return append(append(dst, what), q.ID...)
 }
@@ -35,8 +35,8 @@ func parseQuery(b []byte) (q replica.Query, ok bool) {
 	if len(b) < 1 {
 		return q, false
 	}
-	q.ID, q.Data = b[1:], b[0]&asksData != 0
-	if b[0]&asksRecord != 0 {
+	q.ID, q.Data = b[1:], b[0]&queryData != 0
+	if b[0]&queryRecord != 0 {
 		q.In = state.Records
 		return q, wire.CheckKey(q.ID) == nil
 	}
@@ -100,7 +100,7 @@ func parseQueryAll(b []byte) (q replica.QueryAll, ok bool) {
 const (
 	foundRecord = 1 << iota
 	foundSealed
-	foundWithout // the value was left out
+	foundValueOmitted // the value was left out
 )
 
 const foundAllSize = 1 + 1 + 8 + 8 + 4 + 4
@@ -119,7 +119,7 @@ func appendFoundAll(dst []byte, now uint64, all []state.Data) []byte {
 			what |= foundSealed
 		}
 		if d.LeftOut {
-			what |= foundWithout
+			what |= foundValueOmitted
 		}
 		dst = binary.BigEndian.AppendUint64(append(dst, what, byte(d.Type)), d.Expiry)
 		dst = binary.BigEndian.AppendUint64(dst, d.Version)
@@ -149,7 +149,7 @@ func parseFoundAll(b []byte, n int) (all []state.Data, now uint64, err error) {
 		if b[0]&foundRecord != 0 {
 			all[i] = state.Data{
 				Sealed:  b[0]&foundSealed != 0,
-				LeftOut: b[0]&foundWithout != 0,
+				LeftOut: b[0]&foundValueOmitted != 0,
 				Type:    wire.Type(b[1]),
 				Expiry:  binary.BigEndian.Uint64(b[2:]),
 				Version: binary.BigEndian.Uint64(b[10:]),
@@ -188,19 +188,19 @@ func parseResults(b []byte, n int) ([]entry.Result, error) {
 	return results, nil
 }
 
-// MaxTogether bounds the operations that go to the leader in one message, and into one log entry as a whole.
-const MaxTogether = 1024
+// MaxWriteOps bounds the operations that go to the leader in one message, and into one log entry as a whole.
+const MaxWriteOps = 1024
 
 // parseWrite reads the operations that another node sends, and holds them to the bounds of what clients may ask for.
 // Only those that change one session or record come together. The level is the cluster's.
-func parseWrite(b []byte, now int) (ops []entry.Op, err error) {
+func parseWrite(b []byte, clusterLevel int) (ops []entry.Op, err error) {
 	for more := true; more; more = len(b) > 0 {
 		var op entry.Op
 		b, err = entry.NextOp(b, &op)
-		if err != nil || op.Counter-op.Low >= state.MaxWindow || len(ops) == MaxTogether {
+		if err != nil || op.Counter-op.Low >= state.MaxWindow || len(ops) == MaxWriteOps {
 			return nil, wire.Corrupt
 		}
-		if now < level.KeyspaceFirst && (op.Kind == entry.Change || op.Kind == entry.Stage && backup.Later(op.Data)) {
+		if clusterLevel < level.KeyspaceFirst && (op.Kind == entry.Change || op.Kind == entry.Stage && backup.Later(op.Data)) {
 			return nil, wire.Corrupt
 		}
 		if op.Kind == entry.Add && op.Timeout > uint64(wire.MaxTimeout/time.Millisecond) {

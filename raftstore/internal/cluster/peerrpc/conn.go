@@ -23,7 +23,7 @@ const (
 
 var (
 	errOtherLeader = errors.New("another node leads")
-	errGivenUp     = errors.New("connection given up")
+	errAbandoned   = errors.New("connection given up")
 )
 
 // Peers keeps one connection to each node that this one asks things.
@@ -81,7 +81,7 @@ func (p *Peers) spawn(f func()) bool {
 }
 
 // to is what there is of a connection to a node, nil after close.
-func (p *Peers) to(to peernet.Peer) *peerConn {
+func (p *Peers) connFor(to peernet.Peer) *peerConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -102,7 +102,7 @@ func (p *Peers) to(to peernet.Peer) *peerConn {
 }
 
 // known is what there is of a connection to a node already, nil for nothing.
-func (p *Peers) known(to peernet.Peer) *peerConn {
+func (p *Peers) lookup(to peernet.Peer) *peerConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.conns[to]
@@ -110,7 +110,7 @@ func (p *Peers) known(to peernet.Peer) *peerConn {
 
 // live is the connection to a node, if there is one already.
 func (p *Peers) live(to peernet.Peer) *client.Conn {
-	c := p.known(to)
+	c := p.lookup(to)
 	if c == nil {
 		return nil
 	}
@@ -121,7 +121,7 @@ func (p *Peers) live(to peernet.Peer) *client.Conn {
 
 // NameAt is the name that the node at the other end of a connection has proved, empty if it has proved none.
 func (p *Peers) NameAt(to peernet.Peer) string {
-	c := p.known(to)
+	c := p.lookup(to)
 	if c == nil {
 		return ""
 	}
@@ -132,18 +132,18 @@ func (p *Peers) NameAt(to peernet.Peer) string {
 
 // Drop closes the connection to a node: requests under way there fail, as do those that wait for it to be opened.
 func (p *Peers) Drop(to peernet.Peer) {
-	if c := p.known(to); c != nil {
+	if c := p.lookup(to); c != nil {
 		c.drop(errOtherLeader)
 	}
 }
 
 // get finds a live connection to a node, or waits until one has been opened, for as long as ctx allows.
 func (p *Peers) get(ctx context.Context, to peernet.Peer) (*client.Conn, error) {
-	c := p.to(to)
+	c := p.connFor(to)
 	if c == nil {
 		return nil, errs.ErrClosed
 	}
-	conn, a, err := p.begin(c, to)
+	conn, a, err := p.liveOrDial(c, to)
 	if a == nil {
 		return conn, err
 	}
@@ -157,7 +157,7 @@ func (p *Peers) get(ctx context.Context, to peernet.Peer) (*client.Conn, error) 
 
 // begin finds a live connection, or the attempt to open one that is to be waited for, which it begins unless one is
 // under way.
-func (p *Peers) begin(c *peerConn, to peernet.Peer) (*client.Conn, *attempt, error) {
+func (p *Peers) liveOrDial(c *peerConn, to peernet.Peer) (*client.Conn, *attempt, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if conn := c.live(); conn != nil {
@@ -165,7 +165,7 @@ func (p *Peers) begin(c *peerConn, to peernet.Peer) (*client.Conn, *attempt, err
 	}
 	switch {
 	case c.closed:
-		return nil, nil, errGivenUp
+		return nil, nil, errAbandoned
 	case c.attempt != nil:
 		return nil, c.attempt, nil
 	case c.err != nil && time.Since(c.failed) < redialPause:
@@ -265,7 +265,7 @@ func (c *peerConn) close() {
 	c.closed = true
 	conn := c.conn
 	c.mu.Unlock()
-	c.drop(errGivenUp)
+	c.drop(errAbandoned)
 	if conn != nil {
 		conn.Close()
 	}

@@ -49,7 +49,7 @@ func (n *slowNetwork) Dial(ctx context.Context, _ string) (net.Conn, error) {
 }
 
 // A got is what get gave, and when.
-type got struct {
+type getResult struct {
 	conn *client.Conn
 	err  error
 	took time.Duration
@@ -59,17 +59,17 @@ type got struct {
 func noID() serverid.ID { return "" }
 
 // at is whichever node is at an address.
-func at(address string) peernet.Peer { return peernet.Peer{Address: address} }
+func peerAt(address string) peernet.Peer { return peernet.Peer{Address: address} }
 
 // getting calls get in the background, with a context of so much time.
-func getting(p *Peers, to string, within time.Duration) <-chan got {
-	c := make(chan got, 1)
+func getAsync(p *Peers, to string, within time.Duration) <-chan getResult {
+	c := make(chan getResult, 1)
 	began := time.Now()
 	go func() {
 		ctx, cancel := context.WithTimeout(context.Background(), within)
 		defer cancel()
-		conn, err := p.get(ctx, at(to))
-		c <- got{conn, err, time.Since(began)}
+		conn, err := p.get(ctx, peerAt(to))
+		c <- getResult{conn, err, time.Since(began)}
 	}()
 	synctest.Wait()
 	return c
@@ -82,8 +82,8 @@ func TestDialIsShared(t *testing.T) {
 		n := &slowNetwork{after: 900 * time.Millisecond}
 		p := New(n, nil, noID)
 		defer p.Close()
-		short, long := getting(p, "a", 50*time.Millisecond), getting(p, "a", time.Hour)
-		if p.live(at("a")) != nil {
+		short, long := getAsync(p, "a", 50*time.Millisecond), getAsync(p, "a", time.Hour)
+		if p.live(peerAt("a")) != nil {
 			t.Error("a connection that is being opened is said to be live")
 		}
 		if g := <-short; g.err != context.DeadlineExceeded || g.took != 50*time.Millisecond {
@@ -93,12 +93,12 @@ func TestDialIsShared(t *testing.T) {
 		if g.err != nil || g.took != n.after {
 			t.Fatalf("%v after %v", g.err, g.took)
 		}
-		again := <-getting(p, "a", time.Hour)
-		if again.conn != g.conn || p.live(at("a")) != g.conn || n.dialed.Load() != 1 {
+		again := <-getAsync(p, "a", time.Hour)
+		if again.conn != g.conn || p.live(peerAt("a")) != g.conn || n.dialed.Load() != 1 {
 			t.Errorf("%d attempts to connect", n.dialed.Load())
 		}
 		g.conn.Abort(io.EOF)
-		if next := <-getting(p, "a", time.Hour); next.err != nil || next.conn == g.conn || n.dialed.Load() != 2 {
+		if next := <-getAsync(p, "a", time.Hour); next.err != nil || next.conn == g.conn || n.dialed.Load() != 2 {
 			t.Errorf("after it was lost: %v, %d attempts to connect", next.err, n.dialed.Load())
 		}
 	})
@@ -110,13 +110,13 @@ func TestDialFails(t *testing.T) {
 		p := New(n, nil, noID)
 		defer p.Close()
 		for i := range 3 { // the last two in the pause after the first
-			if g := <-getting(p, "a", time.Hour); !errors.Is(g.err, syscall.ECONNREFUSED) || n.dialed.Load() != 1 {
+			if g := <-getAsync(p, "a", time.Hour); !errors.Is(g.err, syscall.ECONNREFUSED) || n.dialed.Load() != 1 {
 				t.Errorf("call %d: %v after %d attempts", i, g.err, n.dialed.Load())
 			}
 		}
 		time.Sleep(redialPause)
 		n.after, n.fails = time.Hour, nil
-		if g := <-getting(p, "a", 2*time.Hour); g.err == nil || g.took != dialTimeout {
+		if g := <-getAsync(p, "a", 2*time.Hour); g.err == nil || g.took != dialTimeout {
 			t.Errorf("%v after %v, want an error after %v", g.err, g.took, dialTimeout)
 		}
 	})
@@ -129,22 +129,22 @@ func TestDropDuringDial(t *testing.T) {
 		n := &slowNetwork{after: 900 * time.Millisecond}
 		p := New(n, nil, noID)
 		defer p.Close()
-		p.Drop(at("nobody"))
-		waits, began := getting(p, "a", time.Hour), time.Now()
-		p.Drop(at("a"))
+		p.Drop(peerAt("nobody"))
+		waits, began := getAsync(p, "a", time.Hour), time.Now()
+		p.Drop(peerAt("a"))
 		if g := <-waits; !errors.Is(g.err, errOtherLeader) || time.Since(began) != 0 {
 			t.Errorf("%v after %v", g.err, time.Since(began))
 		}
 		time.Sleep(n.after)
 		synctest.Wait()
-		if p.live(at("a")) != nil || n.open.Load() != 0 {
+		if p.live(peerAt("a")) != nil || n.open.Load() != 0 {
 			t.Errorf("%d connections are open", n.open.Load())
 		}
-		g := <-getting(p, "a", time.Hour)
+		g := <-getAsync(p, "a", time.Hour)
 		if g.err != nil {
 			t.Fatal(g.err)
 		}
-		p.Drop(at("a"))
+		p.Drop(peerAt("a"))
 		if err := g.conn.Err(); !errors.Is(err, errOtherLeader) {
 			t.Errorf("the connection: %v", err)
 		}
@@ -155,9 +155,9 @@ func TestPeersClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &slowNetwork{}
 		p := New(n, nil, noID)
-		open := <-getting(p, "open", time.Hour)
+		open := <-getAsync(p, "open", time.Hour)
 		n.after = 900 * time.Millisecond
-		waits, began := getting(p, "a", time.Hour), time.Now()
+		waits, began := getAsync(p, "a", time.Hour), time.Now()
 		p.Close()
 		if g := <-waits; g.err == nil || time.Since(began) != 0 {
 			t.Errorf("%v after %v", g.err, time.Since(began))
@@ -165,11 +165,11 @@ func TestPeersClose(t *testing.T) {
 		if open.conn.Err() == nil {
 			t.Error("a connection is open")
 		}
-		if _, err := p.get(context.Background(), at("a")); err != errs.ErrClosed {
+		if _, err := p.get(context.Background(), peerAt("a")); err != errs.ErrClosed {
 			t.Errorf("after close: %v", err)
 		}
 		var heard error
-		p.Term(context.Background(), at("a"), func(_ uint64, err error) { heard = err })
+		p.Term(context.Background(), peerAt("a"), func(_ uint64, err error) { heard = err })
 		if heard != errs.ErrClosed {
 			t.Errorf("a question after close: %v", heard)
 		}
@@ -187,7 +187,7 @@ func TestPeersAreBounded(t *testing.T) {
 		n := &slowNetwork{}
 		p := New(n, nil, noID)
 		for i := range maxConns + 1 {
-			if g := <-getting(p, fmt.Sprint(i), time.Hour); g.err != nil {
+			if g := <-getAsync(p, fmt.Sprint(i), time.Hour); g.err != nil {
 				t.Fatal(g.err)
 			}
 		}
@@ -196,9 +196,9 @@ func TestPeersAreBounded(t *testing.T) {
 			t.Errorf("%d connections are open", n.open.Load())
 		}
 		n.after = time.Minute
-		old := p.to(at("old"))
+		old := p.connFor(peerAt("old"))
 		old.close() // as it is when the number of connections is too large, and somebody has it in hand
-		if conn, a, err := p.begin(old, at("old")); conn != nil || a != nil || err != errGivenUp {
+		if conn, a, err := p.liveOrDial(old, peerAt("old")); conn != nil || a != nil || err != errAbandoned {
 			t.Errorf("%v, %v, %v", conn, a, err)
 		}
 		p.Close()
@@ -213,7 +213,7 @@ func TestPeersAreBounded(t *testing.T) {
 func TestPeersCloseWaits(t *testing.T) {
 	p := New(&slowNetwork{fails: io.EOF}, nil, noID)
 	asked, let, closed := make(chan struct{}), make(chan struct{}), make(chan struct{})
-	p.Term(context.Background(), at("a"), func(uint64, error) {
+	p.Term(context.Background(), peerAt("a"), func(uint64, error) {
 		close(asked)
 		<-let
 	})

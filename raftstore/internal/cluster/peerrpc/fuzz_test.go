@@ -39,7 +39,7 @@ func FuzzRequest(f *testing.F) {
 				e = entry.AppendOp(e, &ops[i])
 			}
 			entry.PutHeader(e, entry.Header{Count: len(ops)})
-			if err := entry.Check(e); err != nil || len(ops) == 0 || len(ops) > MaxTogether {
+			if err := entry.Check(e); err != nil || len(ops) == 0 || len(ops) > MaxWriteOps {
 				t.Errorf("%d operations that were accepted make an entry that is not: %v", len(ops), err)
 			}
 		case OpRead:

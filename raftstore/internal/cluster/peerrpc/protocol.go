@@ -45,7 +45,7 @@ const (
 	OpDrop
 	OpTransfer
 	OpMember
-	OpFound
+	OpBootstrap
 	OpClock
 	OpGranted
 	OpReadAll // from level.KeyspaceFirst on

@@ -28,7 +28,7 @@ const (
 	readTimeout    = 5 * time.Second  // for a read that a follower forwarded
 	memberTimeout  = 60 * time.Second // for a change of membership
 
-	MaxMemberQuestions = 64 // questions about membership under way on a connection; they may be as long as an ADD
+	MaxMemberRequests = 64 // questions about membership under way on a connection; they may be as long as an ADD
 )
 
 // A Service answers other nodes. Make one with [NewService].
@@ -43,9 +43,9 @@ type Options struct {
 	Replica func() *replica.Replica // the present one
 	Tasks   *sync.WaitGroup         // has changes of membership, which may go on when the Service is closed
 	// Member answers a question about membership with what JSON can carry. It may wait for Raft.
-	Member func(ctx context.Context, from serverid.ID, op wire.Op, payload []byte) (any, error)
-	Logger *slog.Logger
-	Bad    *ratelog.Logger // of what the peer port hears
+	Member  func(ctx context.Context, from serverid.ID, op wire.Op, payload []byte) (any, error)
+	Logger  *slog.Logger
+	PeerLog *ratelog.Logger // of what the peer port hears
 }
 
 // NewService makes a Service.
@@ -70,7 +70,7 @@ func (s *Service) Serve(nc net.Conn, from, to serverid.ID) {
 	_ = s.server.ServeSession(nc, func(c *serve.Conn) serve.Session {
 		c.ForMany()
 		return &session{Service: s, from: from, to: to, remote: nc.RemoteAddr().String(), conn: c,
-			member: make(chan struct{}, MaxMemberQuestions)}
+			member: make(chan struct{}, MaxMemberRequests)}
 	})
 }
 
@@ -85,21 +85,21 @@ type session struct {
 }
 
 // Next implements [serve.Session].
-func (p *session) Next(b []byte) (taken int, err error) {
+func (s *session) Next(b []byte) (taken int, err error) {
 	var m wire.Message
 	if taken, err = requests.Parse(&m, b); taken == 0 || err != nil {
 		return 0, err
 	}
-	n := p.Replica()
-	if p.to != "" && p.to != n.ID { // it has become another server since
+	n := s.Replica()
+	if s.to != "" && s.to != n.ID { // it has become another server since
 		return 0, io.EOF
 	}
-	r := &request{session: p, n: n, uid: m.UID, op: m.Op}
-	if r.take(m.Payload); r.do == nil {
-		p.conn.Answer(r)
+	r := &request{session: s, n: n, uid: m.UID, op: m.Op}
+	if r.dispatch(m.Payload); r.do == nil {
+		s.conn.Answer(r)
 	} else {
-		p.count++
-		p.conn.Begin(r, p.count)
+		s.count++
+		s.conn.Begin(r, s.count)
 	}
 	return taken, nil
 }
@@ -130,7 +130,7 @@ func (r *request) append(dst []byte, code byte, body []byte) []byte {
 }
 
 // answer has a request answered with what it came to.
-func (r *request) answer(body []byte, err error) {
+func (r *request) respond(body []byte, err error) {
 	r.code, r.body = byte(wire.OK), body
 	if err != nil {
 		r.code, r.body = codeOf(err)
@@ -138,27 +138,27 @@ func (r *request) answer(body []byte, err error) {
 }
 
 // take answers a request that can be answered at once. For any other it sets do.
-func (r *request) take(payload []byte) {
+func (r *request) dispatch(payload []byte) {
 	switch {
 	case r.op >= OpWrite+opCount:
 		r.code, r.body = CodeUnknown, []byte("this node's version does not know the request: start a later one")
-	case !mayAsk(r.n, r.from, r.op):
-		r.Bad.WarnOf(r.from.Name(), "peer port: request refused: the node is not a member", "remote", r.remote,
+	case !isAuthorized(r.n, r.from, r.op):
+		r.PeerLog.WarnOf(r.from.Name(), "peer port: request refused: the node is not a member", "remote", r.remote,
 			"from", r.from)
 		if r.forLeader() { // its clients' requests are asked again, since the node may become a member
-			r.answer(nil, batch.ErrRetry)
+			r.respond(nil, batch.ErrRetry)
 		} else {
-			r.answer(nil, errs.Refuse("this node is not a member"))
+			r.respond(nil, errs.Refuse("this node is not a member"))
 		}
 	case r.op == OpTerm:
-		r.answer(binary.BigEndian.AppendUint64(nil, r.n.Raft.Term()), nil)
+		r.respond(binary.BigEndian.AppendUint64(nil, r.n.Raft.Term()), nil)
 	case r.op == OpClock:
-		r.answer(r.n.AppendClocks(nil, payload), nil)
+		r.respond(r.n.AppendClocks(nil, payload), nil)
 	case !r.forLeader():
 		payload = r.Keep(payload)
-		r.do = func(ctx context.Context) { r.askMember(ctx, payload) }
+		r.do = func(ctx context.Context) { r.handleMembership(ctx, payload) }
 	case !r.n.Leads():
-		r.answer(nil, batch.ErrRetry)
+		r.respond(nil, batch.ErrRetry)
 	case r.op == OpWrite:
 		r.write(r.Keep(payload))
 	default:
@@ -175,13 +175,13 @@ func (r *request) forLeader() bool {
 func (r *request) write(payload []byte) {
 	ops, err := parseWrite(payload, r.n.Level()) // a follower may have applied a new level before this node
 	if err != nil {
-		r.answer(nil, err)
+		r.respond(nil, err)
 		return
 	}
 	if ops[0].Kind == entry.Session && !r.limits.allow(r.from) {
-		r.Bad.WarnOf(r.from.Name(), "peer port: request refused: the node opens too many client sessions", "remote",
+		r.PeerLog.WarnOf(r.from.Name(), "peer port: request refused: the node opens too many client sessions", "remote",
 			r.remote, "from", r.from)
-		r.answer(nil, batch.ErrRetry)
+		r.respond(nil, batch.ErrRetry)
 		return
 	}
 	if delay := r.n.Turns.Delay(ops); delay != nil {
@@ -206,7 +206,7 @@ func (r *request) submit(ops []entry.Op, delay *reservation.Delay) {
 	r.n.Batcher.Submit(ops, func(results []entry.Result, err error) {
 		delay.Done()
 		r.n.Turns.Release(r.from, ops) // or was refused: others may go on
-		r.answer(appendResults(nil, results), err)
+		r.respond(appendResults(nil, results), err)
 		r.Finish()
 	})
 }
@@ -228,7 +228,7 @@ func (r *request) read(payload []byte) {
 	}
 	if ok && r.op == OpIndex {
 		if at, proven := r.n.ProvenIndex(proof); proven {
-			r.answer(readAt(at))
+			r.respond(readAt(at))
 			return
 		}
 	}
@@ -252,7 +252,7 @@ func (r *request) read(payload []byte) {
 		}
 	}
 	if !ok {
-		r.answer(nil, errors.New("malformed request"))
+		r.respond(nil, errors.New("malformed request"))
 		return
 	}
 	r.Waits = true
@@ -266,7 +266,7 @@ func (r *request) read(payload []byte) {
 			body, err = readAt(at)
 		}
 		if err != nil || r.HasRoom(len(body)) { // otherwise it is done again when there is room
-			r.answer(body, err)
+			r.respond(body, err)
 			r.Finish()
 		}
 	}
@@ -286,12 +286,12 @@ func (r *request) readIndex(ctx context.Context, proof replica.TermProof) (repli
 	return at, err
 }
 
-// askMember answers a question about membership, if not too many are under way.
-func (r *request) askMember(ctx context.Context, payload []byte) {
+// handleMembership answers a question about membership, if not too many are under way.
+func (r *request) handleMembership(ctx context.Context, payload []byte) {
 	select {
 	case r.member <- struct{}{}:
 	default:
-		r.answer(nil, batch.ErrRetry)
+		r.respond(nil, batch.ErrRetry)
 		r.Finish()
 		return
 	}
@@ -302,7 +302,7 @@ func (r *request) askMember(ctx context.Context, payload []byte) {
 		if err == nil {
 			body, err = json.Marshal(out)
 		}
-		r.answer(body, err)
+		r.respond(body, err)
 		r.Finish()
 	})
 }

@@ -13,12 +13,12 @@ import (
 
 // A Hello is what nodes tell each other of themselves.
 type Hello struct {
-	ID       serverid.ID   `json:"id"`
-	Phase    datadir.Phase `json:"phase"`
-	Founder  serverid.ID   `json:"founder,omitempty"`  // see cluster/found.go
-	Founding string        `json:"founding,omitempty"` // the node's list of its cluster's nodes, in short
-	Leader   peernet.Peer  `json:"leader"`             // empty while there is none
-	Stuck    string        `json:"stuck,omitempty"`    // why there can be none any more
+	ID              serverid.ID   `json:"id"`
+	Phase           datadir.Phase `json:"phase"`
+	Founder         serverid.ID   `json:"founder,omitempty"`  // see cluster/found.go
+	ClusterListHash string        `json:"founding,omitempty"` // the node's list of its cluster's nodes, in short
+	Leader          peernet.Peer  `json:"leader"`             // empty while there is none
+	Stuck           string        `json:"stuck,omitempty"`    // why there can be none any more
 	// Status is the node's raftstore.Status. Who is no member gets an empty one. The facts are read from it.
 	Status json.RawMessage `json:"status"`
 	Facts  `json:"-"`
@@ -57,7 +57,7 @@ type Facts struct {
 func (h *Hello) Name() string { return h.ID.Name() }
 
 // Knows tells whether the node knows the asker for a member: it tells others nothing of its state.
-func (h *Hello) Knows() bool { return h.Self != "" }
+func (h *Hello) KnowsRequester() bool { return h.Self != "" }
 
 // Reads is the greatest level that the node reads.
 func (f *Facts) Reads() int { return max(f.ReadsLevel, level.First) }

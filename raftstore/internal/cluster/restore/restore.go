@@ -34,7 +34,7 @@ var (
 	// ErrOccupied is the reason for which a cluster with sessions or records refuses a restore.
 	ErrOccupied = errors.New("a restore would discard them")
 
-	errOvertaken = errs.Refuse("the restore was given up, since another has begun, all sessions were dropped, or it " +
+	errAbandoned = errs.Refuse("the restore was given up, since another has begun, all sessions were dropped, or it " +
 		"stood still for two minutes; nothing was changed")
 )
 
@@ -75,7 +75,7 @@ func (l Log) stage(ctx context.Context, id, records []byte) error {
 	case batch.ErrFull:
 		return errs.Refuse("the disks are nearly full; nothing was changed")
 	case wire.NotOK:
-		return errOvertaken
+		return errAbandoned
 	case wire.MatchingSession:
 		return fmt.Errorf("%w: it has a session twice", backup.ErrDamaged)
 	case wire.Disconnected:
@@ -87,7 +87,7 @@ func (l Log) stage(ctx context.Context, id, records []byte) error {
 // Options are what a restore needs to know of its node.
 type Options struct {
 	Log       Log
-	Sealing   *sealer.Sealing
+	Sealing   *sealer.Sealer
 	Databases bool   // all nodes know databases and types
 	Ahead     int64  // how many ms the log's time is ahead of the clocks, by which a backup goes
 	Sessions  uint64 // the most that are kept, with records; 0: no limit
@@ -111,7 +111,7 @@ func (o *Options) Run(ctx context.Context, from *backup.Reader, discard bool) (r
 		live, err = replace(ctx, read)
 	}
 	switch {
-	case err == nil, errors.Is(err, errOvertaken), errors.Is(err, errs.ErrNoLeader), errors.Is(err, ErrUnknown):
+	case err == nil, errors.Is(err, errAbandoned), errors.Is(err, errs.ErrNoLeader), errors.Is(err, ErrUnknown):
 	default: // what was staged takes room from everybody
 		const givenUp = math.MaxUint64 // which never come
 		_, _ = replace(context.WithoutCancel(ctx), givenUp)
@@ -135,10 +135,10 @@ func (o *Options) stageAll(ctx context.Context, id []byte, from *backup.Reader) 
 		})
 	}
 	seals, unknown := o.Sealing.Seals()
-	for unknown != nil && wait.News(ctx, nil) {
+	for unknown != nil && wait.Poll(ctx, nil) {
 		seals, unknown = o.Sealing.Seals()
 	}
-	items, err = o.cut(from, seals, func(p []byte) error {
+	items, err = o.split(from, seals, func(p []byte) error {
 		select {
 		case pieces <- p:
 			return nil
@@ -156,7 +156,7 @@ func (o *Options) stageAll(ctx context.Context, id []byte, from *backup.Reader) 
 
 // cut cuts a backup into pieces for a log operation each. If seals is set, it seals what is not sealed. As soon as that
 // is more than the limits allow, it refuses.
-func (o *Options) cut(from *backup.Reader, seals bool, send func([]byte) error) (items uint64, err error) {
+func (o *Options) split(from *backup.Reader, seals bool, send func([]byte) error) (items uint64, err error) {
 	var piece []byte
 	var live, bytes uint64 // of what has not expired
 	now := o.Sealing.Expiry(0)
@@ -179,7 +179,7 @@ func (o *Options) cut(from *backup.Reader, seals bool, send func([]byte) error) 
 			live++
 			bytes += uint64(len(one.ID) + len(one.Data))
 		}
-		if err := o.fits(live, bytes); err != nil {
+		if err := o.checkLimits(live, bytes); err != nil {
 			return items, err
 		}
 		if len(piece) > 0 && len(piece)+one.Size() > pieceSize {
@@ -226,7 +226,7 @@ func (o *Options) prepare(r *backup.Record, seals bool) (err error) {
 }
 
 // fits refuses what would be evicted as soon as it is there.
-func (o *Options) fits(items, bytes uint64) error {
+func (o *Options) checkLimits(items, bytes uint64) error {
 	what := ""
 	switch {
 	case o.Sessions > 0 && items > o.Sessions:

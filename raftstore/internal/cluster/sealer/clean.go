@@ -28,17 +28,17 @@ import (
 // An interruption at any moment does no harm: what is not noted is done again.
 
 const (
-	// cleanPause is the time after an attempt that failed. It doubles each time, up to cleanPauseMost.
-	cleanPause     = 10 * time.Second
-	cleanPauseMost = 30 * time.Minute
-	// cleanPatience is how long the others have to get entries that are about to be deleted. A member that is down is
+	// cleanPause is the time after an attempt that failed. It doubles each time, up to maxCleanPause.
+	cleanPause    = 10 * time.Second
+	maxCleanPause = 30 * time.Minute
+	// replicationTimeout is how long the others have to get entries that are about to be deleted. A member that is down is
 	// sent the state when it comes back.
-	cleanPatience = 30 * time.Second
+	replicationTimeout = 30 * time.Second
 )
 
 // cleaner removes session data in the clear from this node's files.
 type cleaner struct {
-	*Sealing
+	*Sealer
 	*replica.Replica
 
 	mark  logMark       // entries up to it are deleted when it is old enough
@@ -55,151 +55,151 @@ type logMark struct {
 	when  time.Time
 }
 
-func newCleaner(s *Sealing, n *replica.Replica) *cleaner {
-	return &cleaner{Sealing: s, Replica: n, pause: cleanPause,
+func newCleaner(s *Sealer, n *replica.Replica) *cleaner {
+	return &cleaner{Sealer: s, Replica: n, pause: cleanPause,
 		mark: logMark{index: n.Raft.LastIndex(), when: time.Now()}}
 }
 
-func (s *cleaner) run() {
-	for now := range wait.Ticks(s.Context, s.Tick) {
-		if len(s.Raft.Members()) == 0 || now.Before(s.next) {
+func (c *cleaner) run() {
+	for now := range wait.Ticks(c.Context, c.Tick) {
+		if len(c.Raft.Members()) == 0 || now.Before(c.next) {
 			continue
 		}
 		var err error
-		if s.Dir.Identity().SealedSince != nil {
-			err = s.staysSealed()
-		} else if s.plainIsOver() {
-			err = s.cleanAll()
+		if c.Dir.Identity().SealedSince != nil {
+			err = c.checkStillSealed()
+		} else if c.plaintextGone() {
+			err = c.cleanAll()
 		} else {
-			err = s.cleanLog()
+			err = c.cleanLog()
 		}
 		if err == nil {
-			s.pause = cleanPause
+			c.pause = cleanPause
 			continue
 		}
-		s.next = time.Now().Add(s.pause)
-		if s.Context.Err() == nil {
-			s.Logger.Info("session data in the clear were not removed from this node's files yet", "reason", err,
-				"again_in", s.pause)
+		c.next = time.Now().Add(c.pause)
+		if c.Context.Err() == nil {
+			c.Logger.Info("session data in the clear were not removed from this node's files yet", "reason", err,
+				"again_in", c.pause)
 		}
-		s.pause = min(2*s.pause, cleanPauseMost)
+		c.pause = min(2*c.pause, maxCleanPause)
 	}
 }
 
-// staysSealed takes note of sessions in the clear that have come after there were none.
-func (s *cleaner) staysSealed() error {
-	if s.State.Plain() == 0 && s.State.PlainOps() == s.plain {
+// checkStillSealed takes note of sessions in the clear that have come after there were none.
+func (c *cleaner) checkStillSealed() error {
+	if c.State.Plain() == 0 && c.State.PlainOps() == c.plain {
 		return nil
 	}
-	s.Logger.Warn("a session in the clear was added, by a member that does not seal")
-	return s.noteSealed(nil)
+	c.Logger.Warn("a session in the clear was added, by a member that does not seal")
+	return c.noteSealed(nil)
 }
 
-// plainIsOver tells whether no session in the clear is left, and none is to be expected.
-func (s *cleaner) plainIsOver() bool {
-	d := s.decided.Load()
-	return d != nil && d.seals && !d.keyless && s.State.Plain() == 0
+// plaintextGone tells whether no session in the clear is left, and none is to be expected.
+func (c *cleaner) plaintextGone() bool {
+	d := c.decided.Load()
+	return d != nil && d.seals && !d.keyless && c.State.Plain() == 0
 }
 
 // cleanAll removes all session data in the clear from the files.
-func (s *cleaner) cleanAll() error {
-	plain := s.State.PlainOps()
-	if err := s.State.Flush(); err != nil { // the last sessions in the clear may still be in the file
+func (c *cleaner) cleanAll() error {
+	plain := c.State.PlainOps()
+	if err := c.State.Flush(); err != nil { // the last sessions in the clear may still be in the file
 		return err
 	}
-	if _, _, err := s.State.Compact(s.Context); err != nil {
+	if _, _, err := c.State.Compact(c.Context); err != nil {
 		return err
 	}
-	if err := s.cleanLogTo(s.Raft.LastIndex()); err != nil {
+	if err := c.cleanLogTo(c.Raft.LastIndex()); err != nil {
 		return err
 	}
-	if s.plain = s.State.PlainOps(); s.plain != plain || s.State.Plain() > 0 {
+	if c.plain = c.State.PlainOps(); c.plain != plain || c.State.Plain() > 0 {
 		return errors.New("another session in the clear has come")
 	}
 	now := time.Now().UTC().Truncate(time.Second)
-	if err := s.noteSealed(&now); err != nil {
+	if err := c.noteSealed(&now); err != nil {
 		return err
 	}
-	s.Logger.Info("this node's files have no session data in the clear any more")
+	c.Logger.Info("this node's files have no session data in the clear any more")
 	return nil
 }
 
 // cleanLog removes from the log what is older than LogAge.
-func (s *cleaner) cleanLog() error {
-	if time.Since(s.mark.when) < s.LogAge {
+func (c *cleaner) cleanLog() error {
+	if time.Since(c.mark.when) < c.LogAge {
 		return nil
 	}
-	plain := s.State.PlainOps() // first: all of these are up to the index
-	now := logMark{s.Raft.LastIndex(), plain, time.Now()}
-	if !s.clean || s.mark.plain != s.plain { // something has come
-		err := s.cleanLogTo(s.mark.index)
+	plain := c.State.PlainOps() // first: all of these are up to the index
+	now := logMark{c.Raft.LastIndex(), plain, time.Now()}
+	if !c.clean || c.mark.plain != c.plain { // something has come
+		err := c.cleanLogTo(c.mark.index)
 		if err != nil && !errors.Is(err, raftlog.ErrTooLong) { // then the place of what was deleted is soon used again
 			return err
 		}
-		s.clean, s.plain = true, s.mark.plain
+		c.clean, c.plain = true, c.mark.plain
 	}
-	s.mark = now
+	c.mark = now
 	return nil
 }
 
 // cleanLogTo removes the log's entries up to an index from its files.
-func (s *cleaner) cleanLogTo(index uint64) error {
-	if err := s.trimTo(index); err != nil {
+func (c *cleaner) cleanLogTo(index uint64) error {
+	if err := c.trimTo(index); err != nil {
 		return err
 	}
-	rest, err := s.Log.Renew()
+	rest, err := c.Log.Renew()
 	if err != nil {
 		return fmt.Errorf("renew the log: %w", err)
 	}
 	if rest == 0 {
 		return nil
 	}
-	return s.trimTo(rest)
+	return c.trimTo(rest)
 }
 
-func (s *cleaner) trimTo(index uint64) error {
-	if err := s.goBeyond(index); err != nil {
+func (c *cleaner) trimTo(index uint64) error {
+	if err := c.advancePast(index); err != nil {
 		return err
 	}
-	if err := s.Raft.TrimTo(s.Context, index); err != nil {
+	if err := c.Raft.TrimTo(c.Context, index); err != nil {
 		return fmt.Errorf("trim the log: %w", err)
 	}
 	return nil
 }
 
-// goBeyond has the log go on beyond an entry, which can't be deleted while it is the last. It waits until the members
+// advancePast has the log go on beyond an entry, which can't be deleted while it is the last. It waits until the members
 // have that entry.
-func (s *cleaner) goBeyond(index uint64) error {
-	ctx, cancel := context.WithTimeout(s.Context, cleanPatience)
+func (c *cleaner) advancePast(index uint64) error {
+	ctx, cancel := context.WithTimeout(c.Context, replicationTimeout)
 	defer cancel()
-	if err := s.GoOn(ctx); err != nil {
+	if err := c.AppendNoop(ctx); err != nil {
 		return err
 	}
-	for !s.allBeyond(ctx, index) && wait.News(ctx, nil) {
+	for !c.allBeyond(ctx, index) && wait.Poll(ctx, nil) {
 	}
-	if applied, _ := s.State.Applied(); applied <= index {
+	if applied, _ := c.State.Applied(); applied <= index {
 		return errors.New("this node has not caught up")
 	}
-	return s.Context.Err()
+	return c.Context.Err()
 }
 
-func (s *cleaner) allBeyond(ctx context.Context, index uint64) bool {
-	if applied, _ := s.State.Applied(); applied <= index {
+func (c *cleaner) allBeyond(ctx context.Context, index uint64) bool {
+	if applied, _ := c.State.Applied(); applied <= index {
 		return false
 	}
-	return !slices.ContainsFunc(s.Others.All(ctx, s.Replica), func(m probe.Answer) bool {
+	return !slices.ContainsFunc(c.Others.All(ctx, c.Replica), func(m probe.Result) bool {
 		return m.Err != nil || m.Hello != nil && m.Hello.Applied <= index
 	})
 }
 
 // noteSealed notes since when this node's files have no session data in the clear, nil if they have.
-func (s *Sealing) noteSealed(since *time.Time) error {
+func (s *Sealer) noteSealed(since *time.Time) error {
 	return s.Dir.Change(func(id *datadir.Identity) { id.SealedSince = since })
 }
 
 // Received takes note of a state file that another member has sent. It may have session data in the clear in its
 // free pages, unless all members' files have none.
-func (s *Sealing) Received() error {
+func (s *Sealer) Received() error {
 	if d := s.decided.Load(); s.Dir.Identity().SealedSince == nil || d != nil && d.clean {
 		return nil
 	}

@@ -11,20 +11,20 @@ import (
 )
 
 // slack is how much later than this node thinks an item may come to expire: the leader's stamp decides.
-const slack = 15 * time.Second
+const expirySlack = 15 * time.Second
 
 // Expiry is when something expires at the latest that is stored now with a timeout, in ms since 1970.
-func (s *Sealing) Expiry(timeout time.Duration) uint64 {
+func (s *Sealer) Expiry(timeout time.Duration) uint64 {
 	now := s.Replica().Clock.Read()
 	if now == 0 { // nothing was heard of the log's time yet
 		now = uint64(s.WallClock().UnixMilli())
 	}
-	return now + uint64((timeout+slack)/time.Millisecond)
+	return now + uint64((timeout+expirySlack)/time.Millisecond)
 }
 
 // Seal seals what an operation has in the clear for clients, if the cluster seals. The error is batch.ErrRetry until
 // that is known.
-func (s *Sealing) Seal(op *entry.Op) error {
+func (s *Sealer) Seal(op *entry.Op) error {
 	if !op.Stores() {
 		return nil
 	}
@@ -57,7 +57,7 @@ func (s *Sealing) Seal(op *entry.Op) error {
 }
 
 // seal seals the data of a session or record that is stored with a timeout in ms.
-func (s *Sealing) seal(in state.Space, t wire.Type, id, data []byte, timeout uint64) ([]byte, error) {
+func (s *Sealer) seal(in state.Space, t wire.Type, id, data []byte, timeout uint64) ([]byte, error) {
 	expiry := s.Expiry(time.Duration(timeout) * time.Millisecond)
 	if in != state.Sessions && entry.Lasts(timeout) {
 		expiry = seal.Forever
@@ -67,7 +67,7 @@ func (s *Sealing) seal(in state.Space, t wire.Type, id, data []byte, timeout uin
 		return nil, err
 	}
 	if ok, _ := seal.Covers(sealed, expiry); !ok { // the state machine would refuse that again and again
-		s.unopened.Warn("a session can't be stored: the seal key begins long after the log's time")
+		s.warnLog.Warn("a session can't be stored: the seal key begins long after the log's time")
 		return nil, wire.Disconnected
 	}
 	return sealed, nil
@@ -75,7 +75,7 @@ func (s *Sealing) seal(in state.Space, t wire.Type, id, data []byte, timeout uin
 
 // SealUntil seals the data of a session or record that comes with its expiry. No session lives longer than an ADD can
 // ask for, whatever its expiry.
-func (s *Sealing) SealUntil(in state.Space, t wire.Type, id, data []byte, expiry uint64) ([]byte, error) {
+func (s *Sealer) SealUntil(in state.Space, t wire.Type, id, data []byte, expiry uint64) ([]byte, error) {
 	if longest := s.Expiry(wire.MaxTimeout); expiry > longest {
 		expiry = longest
 		if in != state.Sessions {
@@ -90,7 +90,7 @@ func namespace(in state.Space, t wire.Type) byte { return byte(in) + byte(t)*32 
 
 // Open gives an item's data as its client has stored them. A session that can't be opened is not there: its client
 // makes a full handshake. For a record that is an error: whoever hears that it is not there would make another one.
-func (s *Sealing) Open(in state.Space, id []byte, d *state.Data) ([]byte, error) {
+func (s *Sealer) Open(in state.Space, id []byte, d *state.Data) ([]byte, error) {
 	if !d.Sealed {
 		return d.Bytes, nil
 	}
@@ -112,12 +112,12 @@ func (s *Sealing) Open(in state.Space, id []byte, d *state.Data) ([]byte, error)
 }
 
 // noteUnopened logs why data can't be opened: now and then for each ring that this node does not have.
-func (s *Sealing) noteUnopened(sealed []byte, why error) {
+func (s *Sealer) noteUnopened(sealed []byte, why error) {
 	ring, err := seal.RingOf(sealed)
 	if err != nil || !errors.Is(why, seal.ErrNoKey) {
-		s.unopened.Warn("sealed data can't be opened", "error", why)
+		s.warnLog.Warn("sealed data can't be opened", "error", why)
 		return
 	}
-	s.unopened.WarnOf(ring.String(), "data are sealed with a ring of keys that this node does not have: such sessions "+
+	s.warnLog.WarnOf(ring.String(), "data are sealed with a ring of keys that this node does not have: such sessions "+
 		"are not there for its clients, and reading such records is an error", "ring", ring)
 }

@@ -50,7 +50,7 @@ func parseRings(s string) ringSet {
 
 func (r ringSet) has(ring string) bool { return slices.Contains(r, ring) }
 
-func (r ringSet) fits(other ringSet) bool {
+func (r ringSet) compatible(other ringSet) bool {
 	return len(r) == 0 && len(other) == 0 || slices.ContainsFunc(r, other.has)
 }
 
@@ -61,7 +61,7 @@ func idOf(ring string) string {
 }
 
 // rings are the rings of this node's key.
-func (s *Sealing) rings() (all ringSet) {
+func (s *Sealer) rings() (all ringSet) {
 	if s.keys == nil {
 		return nil
 	}
@@ -74,13 +74,13 @@ func (s *Sealing) rings() (all ringSet) {
 func nameOf(r seal.RingInfo) string { return r.ID.String() + ":" + r.Fingerprint }
 
 // Rings is what this node says of its key to others: see Fits.
-func (s *Sealing) Rings() string { return strings.Join(s.rings(), " ") }
+func (s *Sealer) Rings() string { return strings.Join(s.rings(), " ") }
 
 // Fits tells whether the key of a node that says to have these rings fits this one's.
-func (s *Sealing) Fits(rings string) bool { return s.rings().fits(parseRings(rings)) }
+func (s *Sealer) Compatible(rings string) bool { return s.rings().compatible(parseRings(rings)) }
 
 // early are those of this node's rings that can't seal yet.
-func (s *Sealing) early() (all ringSet) {
+func (s *Sealer) earlyRings() (all ringSet) {
 	clock := &s.Replica().Clock
 	if s.keys == nil || !clock.HasMedian() {
 		return nil
@@ -95,12 +95,12 @@ func (s *Sealing) early() (all ringSet) {
 }
 
 // misfit says why the keys of two nodes don't fit, and what to do about it. It is empty if they do.
-func misfit(a string, aHas ringSet, b string, bHas ringSet) string {
+func describeMismatch(a string, aHas ringSet, b string, bHas ringSet) string {
 	switch {
-	case aHas.fits(bHas):
+	case aHas.compatible(bHas):
 		return ""
 	case len(aHas) == 0:
-		return misfit(b, bHas, a, aHas)
+		return describeMismatch(b, bHas, a, aHas)
 	case len(bHas) == 0:
 		return fmt.Sprintf("%s has no seal key, and %s has one: %s needs a copy of that key file", b, a, b)
 	}
@@ -109,14 +109,14 @@ func misfit(a string, aHas ringSet, b string, bHas ringSet) string {
 }
 
 // Refuse refuses another node whose key does not fit this one's.
-func (s *Sealing) Refuse(name, rings string) error {
+func (s *Sealer) CheckCompatible(name, rings string) error {
 	if len(rings) > maxRingsText {
 		return errs.Refuse("malformed request")
 	}
-	why := misfit(s.Name, s.rings(), name, parseRings(rings))
+	why := describeMismatch(s.Name, s.rings(), name, parseRings(rings))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.say(name, why)
+	s.logKeyProblem(name, why)
 	if why == "" {
 		return nil
 	}
@@ -125,11 +125,11 @@ func (s *Sealing) Refuse(name, rings string) error {
 
 // memberKeys are what a node has heard of the other members' keys.
 type memberKeys struct {
-	voters int  // of the cluster, this node included if it is one
-	votes  bool // this node is a voter
-	others int  // members, whether they answer or not
-	seals  bool // a member seals already, perhaps this one
-	heard  []member
+	voters    int  // of the cluster, this node included if it is one
+	votes     bool // this node is a voter
+	others    int  // members, whether they answer or not
+	seals     bool // a member seals already, perhaps this one
+	responded []member
 
 	keyless bool // a member has no key, or had none when it last answered, a moment ago
 }
@@ -143,8 +143,8 @@ type member struct {
 }
 
 // having counts the members that have a ring, among the others.
-func (v *memberKeys) having(ring string, onlyVoters bool) (n int) {
-	for _, m := range v.heard {
+func (v *memberKeys) countWithRing(ring string, onlyVoters bool) (n int) {
+	for _, m := range v.responded {
 		if m.rings.has(ring) && (m.voter || !onlyVoters) {
 			n++
 		}
@@ -153,11 +153,11 @@ func (v *memberKeys) having(ring string, onlyVoters bool) (n int) {
 }
 
 // common tells whether all other members have answered, and have a ring.
-func (v *memberKeys) common(ring string) bool { return v.having(ring, false) == v.others }
+func (v *memberKeys) common(ring string) bool { return v.countWithRing(ring, false) == v.others }
 
 // clean tells whether no member has session data in the clear in its files.
 func (v *memberKeys) clean() bool {
-	return !slices.ContainsFunc(v.heard, func(m member) bool { return !m.clean })
+	return !slices.ContainsFunc(v.responded, func(m member) bool { return !m.clean })
 }
 
 // majority tells whether a majority of the voters has answered.
@@ -166,7 +166,7 @@ func (v *memberKeys) majority() bool {
 	if v.votes {
 		n++
 	}
-	for _, m := range v.heard {
+	for _, m := range v.responded {
 		if m.voter {
 			n++
 		}
@@ -182,7 +182,7 @@ func (v *memberKeys) choose(own, early ringSet) (ring string) {
 	}
 	most := -1
 	for _, r := range own {
-		n := v.having(r, false)
+		n := v.countWithRing(r, false)
 		if early.has(r) {
 			n = -1
 		}
@@ -195,10 +195,10 @@ func (v *memberKeys) choose(own, early ringSet) (ring string) {
 
 // outside tells whether a majority of the voters has a ring in common, and this node has none that so many have. It
 // names one of them.
-func (v *memberKeys) outside(own ringSet) (inside string) {
-	for _, m := range v.heard {
+func (v *memberKeys) majorityRingHolder(own ringSet) (inside string) {
+	for _, m := range v.responded {
 		for _, r := range m.rings {
-			switch n := v.having(r, true); {
+			switch n := v.countWithRing(r, true); {
 			case own.has(r) && 2*(n+1) > v.voters:
 				return ""
 			case 2*n > v.voters && m.voter:

@@ -10,7 +10,7 @@ func TestChooseRing(t *testing.T) {
 	heard := func(rings ...string) (v memberKeys) {
 		v.voters, v.votes = 3, true
 		for _, r := range rings {
-			v.heard = append(v.heard, member{name: "n", voter: true, rings: parseRings(r)})
+			v.responded = append(v.responded, member{name: "n", voter: true, rings: parseRings(r)})
 			v.keyless = v.keyless || r == ""
 		}
 		return v
@@ -42,7 +42,7 @@ func TestChooseRing(t *testing.T) {
 		if got := c.v.choose(parseRings(c.own+" early"), ringSet{"early"}); got != c.want && c.own != "" {
 			t.Errorf("%s, and one that is early: seals with %q, want %q", name, got, c.want)
 		}
-		if got := c.v.outside(parseRings(c.own)) != ""; got != c.outside {
+		if got := c.v.majorityRingHolder(parseRings(c.own)) != ""; got != c.outside {
 			t.Errorf("%s: outside: %v", name, got)
 		}
 	}
@@ -50,18 +50,18 @@ func TestChooseRing(t *testing.T) {
 
 // Old rings are needed while a member does not answer, or lacks the ring that seals.
 func TestCommonRing(t *testing.T) {
-	v := memberKeys{others: 2, heard: []member{{rings: ringSet{"a", "b"}}}}
+	v := memberKeys{others: 2, responded: []member{{rings: ringSet{"a", "b"}}}}
 	if v.common("a") {
 		t.Error("one of two answers, and both are said to have it")
 	}
-	v.heard = append(v.heard, member{rings: ringSet{"a"}})
+	v.responded = append(v.responded, member{rings: ringSet{"a"}})
 	if !v.common("a") || v.common("b") {
 		t.Errorf("both have a: %v, b: %v", v.common("a"), v.common("b"))
 	}
 }
 
-// TestMadMemberSaysTooMuch: what a member may answer is a megabyte, and all members' rings are compared each second.
-func TestMadMemberSaysTooMuch(t *testing.T) {
+// TestOversizedRingListIsIgnored: what a member may answer is a megabyte, and all members' rings are compared each second.
+func TestOversizedRingListIsIgnored(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
 	for i := range 1 << 17 {
@@ -69,9 +69,9 @@ func TestMadMemberSaysTooMuch(t *testing.T) {
 	}
 	v := memberKeys{voters: 3, votes: true}
 	for _, name := range []string{"n2", "n3"} {
-		v.heard = append(v.heard, member{name: name, voter: true, rings: parseRings(b.String())})
+		v.responded = append(v.responded, member{name: name, voter: true, rings: parseRings(b.String())})
 	}
-	if in := v.outside(ringSet{"own"}); in != "" {
+	if in := v.majorityRingHolder(ringSet{"own"}); in != "" {
 		t.Errorf("%s is believed to have a ring", in)
 	}
 }

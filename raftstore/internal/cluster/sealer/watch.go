@@ -13,9 +13,9 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// keylessPatience is how long a member that said it has no key counts as one without, though it does not answer:
+// keylessTimeout is how long a member that said it has no key counts as one without, though it does not answer:
 // sealing begins for good, and one slow answer must not begin it.
-const keylessPatience = 10 * time.Second
+const keylessTimeout = 10 * time.Second
 
 // A decision is what follows from what a majority has said last.
 type decision struct {
@@ -28,13 +28,13 @@ type decision struct {
 
 // A watcher moves the keys on with the log's time, and compares them with those of the other members.
 type watcher struct {
-	*Sealing
+	*Sealer
 	n       *replica.Replica
 	keyless map[serverid.ID]time.Time // when members last said that they have no key
 }
 
 // Every is the time between two looks.
-func (w *watcher) Every() time.Duration {
+func (w *watcher) Interval() time.Duration {
 	switch {
 	case w.keys == nil:
 		return 3 * w.Tick
@@ -45,21 +45,21 @@ func (w *watcher) Every() time.Duration {
 }
 
 // forget moves the keys on when the log's time has left an epoch.
-func (s *Sealing) forget(n *replica.Replica) {
+func (s *Sealer) advanceKeys(n *replica.Replica) {
 	if s.keys == nil {
 		return
 	}
 	stamp, _ := n.State.Clock()
 	if err := s.keys.Advance(stamp); err != nil {
-		s.unopened.Warn("keys whose time is over are still in the key file", "error", err)
+		s.warnLog.Warn("keys whose time is over are still in the key file", "error", err)
 	}
 }
 
 // Look does what follows from the other members' rings when a majority has answered.
-func (w *watcher) Look(all probe.Answers) {
-	s, n := w.Sealing, w.n
-	s.forget(n)
-	v, own := w.heard(n.ID, all, time.Now()), s.rings()
+func (w *watcher) Observe(all probe.Results) {
+	s, n := w.Sealer, w.n
+	s.advanceKeys(n)
+	v, own := w.collectKeys(n.ID, all, time.Now()), s.rings()
 	v.seals = v.seals || s.Dir.Identity().Sealing
 	if !v.majority() {
 		if d := s.decided.Load(); d != nil {
@@ -69,7 +69,7 @@ func (w *watcher) Look(all probe.Answers) {
 		}
 		return
 	}
-	early := s.early()
+	early := s.earlyRings()
 	d := decision{keyless: v.keyless, clean: v.clean(), trouble: s.problems(&v, own, early)}
 	if ring := v.choose(own, early); ring != "" {
 		id, err := s.use(idOf(ring))
@@ -83,7 +83,7 @@ func (w *watcher) Look(all probe.Answers) {
 		}
 	}
 	s.decided.Store(&d)
-	if to := v.outside(own); to != "" && n.Leads() {
+	if to := v.majorityRingHolder(own); to != "" && n.Leads() {
 		s.Logger.Warn("this node's seal key is not that of the other members: leadership is handed over", "to", to)
 		if err := s.HandOver(n.Context, to); err != nil {
 			s.Logger.Warn("leadership was not handed over", "error", err)
@@ -92,7 +92,7 @@ func (w *watcher) Look(all probe.Answers) {
 }
 
 // heard is what all members but this node, self, say of their rings.
-func (w *watcher) heard(self serverid.ID, all probe.Answers, now time.Time) (v memberKeys) {
+func (w *watcher) collectKeys(self serverid.ID, all probe.Results, now time.Time) (v memberKeys) {
 	before := w.keyless
 	w.keyless = make(map[serverid.ID]time.Time)
 	for _, m := range all {
@@ -104,30 +104,30 @@ func (w *watcher) heard(self serverid.ID, all probe.Answers, now time.Time) (v m
 			continue
 		}
 		v.others++
-		if h := m.Hello; h != nil && h.Knows() {
+		if h := m.Hello; h != nil && h.KnowsRequester() {
 			rings := parseRings(h.SealedBy)
-			v.heard = append(v.heard, member{m.ID.Name(), m.Voter, rings, h.SealedSince != nil})
+			v.responded = append(v.responded, member{m.ID.Name(), m.Voter, rings, h.SealedSince != nil})
 			v.seals = v.seals || h.SealsWith != ""
 			if len(rings) == 0 {
 				w.keyless[m.ID] = now
 			}
-		} else if said, ok := before[m.ID]; ok && now.Sub(said) < keylessPatience {
+		} else if said, ok := before[m.ID]; ok && now.Sub(said) < keylessTimeout {
 			w.keyless[m.ID] = said
 		}
 	}
 	v.keyless = len(w.keyless) > 0
-	slices.SortFunc(v.heard, func(a, b member) int { return cmp.Compare(a.name, b.name) })
+	slices.SortFunc(v.responded, func(a, b member) int { return cmp.Compare(a.name, b.name) })
 	return v
 }
 
 // problems says which members' keys don't fit this node's, which lack a ring, and which rings can't seal yet. What has
 // changed is logged.
-func (s *Sealing) problems(v *memberKeys, own, early ringSet) string {
+func (s *Sealer) problems(v *memberKeys, own, early ringSet) string {
 	var all []string
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, m := range v.heard {
-		why := misfit(s.Name, own, m.name, m.rings)
+	for _, m := range v.responded {
+		why := describeMismatch(s.Name, own, m.name, m.rings)
 		if i := slices.IndexFunc(own, func(r string) bool { return !m.rings.has(r) }); why == "" && i >= 0 {
 			why = m.name + " does not have the ring " + idOf(own[i]) +
 				" of the seal key: it needs a copy of the key file"
@@ -135,7 +135,7 @@ func (s *Sealing) problems(v *memberKeys, own, early ringSet) string {
 		if why != "" {
 			all = append(all, why)
 		}
-		s.say(m.name, why)
+		s.logKeyProblem(m.name, why)
 	}
 	why := ""
 	for _, r := range early {
@@ -143,20 +143,20 @@ func (s *Sealing) problems(v *memberKeys, own, early ringSet) string {
 			"add another, and drop it"
 		all = append(all, why)
 	}
-	s.say(s.Name, why)
+	s.logKeyProblem(s.Name, why)
 	return strings.Join(all, "; ")
 }
 
-// mostNoted bounds the nodes of whose keys is kept what was logged.
-const mostNoted = 16
+// maxLoggedNodes bounds the nodes of whose keys is kept what was logged.
+const maxLoggedNodes = 16
 
 // say logs what is not well with the key of another node, when that is something else than before. Called with mu held.
-func (s *Sealing) say(node, why string) {
+func (s *Sealer) logKeyProblem(node, why string) {
 	before := s.logged[node]
 	if before == why {
 		return
 	}
-	if len(s.logged) >= mostNoted {
+	if len(s.logged) >= maxLoggedNodes {
 		clear(s.logged)
 	}
 	s.logged[node] = why
@@ -168,7 +168,7 @@ func (s *Sealing) say(node, why string) {
 }
 
 // use has new data sealed with a ring.
-func (s *Sealing) use(ring string) (id seal.RingID, err error) {
+func (s *Sealer) use(ring string) (id seal.RingID, err error) {
 	if id, err = seal.ParseRing(ring); err != nil {
 		return id, err
 	}

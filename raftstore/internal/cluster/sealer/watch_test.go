@@ -10,31 +10,31 @@ import (
 )
 
 // A member without a key that misses a question does not have the others begin to seal, which they would never end.
-func TestKeylessMemberMissesAQuestion(t *testing.T) {
-	answers := func(rings string, err error) probe.Answers {
-		n2 := probe.Answer{Member: raftnode.Member{ID: "n2/00000001", Voter: true}, Err: err}
+func TestKeylessMemberMissesProbe(t *testing.T) {
+	answers := func(rings string, err error) probe.Results {
+		n2 := probe.Result{Member: raftnode.Member{ID: "n2/00000001", Voter: true}, Err: err}
 		if err == nil {
 			n2.Hello = &probe.Hello{Facts: probe.Facts{Self: "n2", SealedBy: rings}}
 		}
-		return probe.Answers{{Member: raftnode.Member{ID: "n1/00000001", Voter: true}}, n2}
+		return probe.Results{{Member: raftnode.Member{ID: "n1/00000001", Voter: true}}, n2}
 	}
 	var w watcher
 	now := time.Now()
 	for _, look := range []struct {
-		all   probe.Answers
+		all   probe.Results
 		after time.Duration
 		want  bool
 	}{
 		{answers("", errors.New("lost")), 0, false},
 		{answers("", nil), time.Second, true},
 		{answers("", errors.New("lost")), time.Second, true},
-		{answers("", errors.New("lost")), keylessPatience, false},
+		{answers("", errors.New("lost")), keylessTimeout, false},
 		{answers("", nil), time.Second, true},
 		{answers("a:1", nil), time.Second, false},
 		{answers("", errors.New("lost")), time.Second, false},
 	} {
 		now = now.Add(look.after)
-		if v := w.heard("n1/00000001", look.all, now); v.keyless != look.want {
+		if v := w.collectKeys("n1/00000001", look.all, now); v.keyless != look.want {
 			t.Errorf("at %v: a member without a key: %v, want %v", now, v.keyless, look.want)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 
 // answered notes which entries a node has acknowledged. It returns when this node has them on its own disk: until then
 // Raft does not get the answer.
-func (t *Transport) answered(id raft.ServerID, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *Transport) handleAppendResponse(id raft.ServerID, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if !resp.Success {
 		return nil
 	}
@@ -45,7 +45,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, address raft.ServerAddress,
 	if err := t.send(id, address, req, resp); err != nil {
 		return err
 	}
-	return t.answered(id, req, resp)
+	return t.handleAppendResponse(id, req, resp)
 }
 
 // send sends a request and waits for the answer. The answer says where the node's log ended before the request. In this
@@ -54,8 +54,8 @@ func (t *Transport) send(id raft.ServerID, address raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	has, _ := t.acked.of(serverid.ID(id), req.Term)
 	err := t.NetworkTransport.AppendEntries(id, target(id, address), req, resp)
-	if err == nil && resp.Term == req.Term && resp.LastLog < has && t.hooks.Forgot != nil {
-		t.hooks.Forgot(serverid.ID(id), has, resp.LastLog)
+	if err == nil && resp.Term == req.Term && resp.LastLog < has && t.hooks.OnRollback != nil {
+		t.hooks.OnRollback(serverid.ID(id), has, resp.LastLog)
 	}
 	return err
 }
@@ -67,24 +67,24 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, address raft.ServerA
 		return nil, err
 	}
 	return newPipeline(p, t.fit, func(f raft.AppendFuture) error {
-		return t.answered(id, f.Request(), f.Response())
+		return t.handleAppendResponse(id, f.Request(), f.Response())
 	}), nil
 }
 
 // A pipeline sends each request as fit has changed it, and passes each answer to Raft after wait has returned for it.
 type pipeline struct {
 	raft.AppendPipeline
-	fit     func(*raft.AppendEntriesRequest) error
-	wait    func(raft.AppendFuture) error
-	answers chan raft.AppendFuture
-	once    sync.Once
-	closed  chan struct{}
+	fit       func(*raft.AppendEntriesRequest) error
+	wait      func(raft.AppendFuture) error
+	responses chan raft.AppendFuture
+	once      sync.Once
+	closed    chan struct{}
 }
 
 func newPipeline(inner raft.AppendPipeline, fit func(*raft.AppendEntriesRequest) error,
 	wait func(raft.AppendFuture) error) *pipeline {
 	p := &pipeline{AppendPipeline: inner, fit: fit, wait: wait,
-		answers: make(chan raft.AppendFuture), closed: make(chan struct{})}
+		responses: make(chan raft.AppendFuture), closed: make(chan struct{})}
 	go p.pass()
 	return p
 }
@@ -102,7 +102,7 @@ func (p *pipeline) pass() {
 			}
 			refused := !f.Response().Success
 			select {
-			case p.answers <- f:
+			case p.responses <- f:
 			case <-p.closed:
 				return
 			}
@@ -126,7 +126,7 @@ func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 }
 
 // Consumer gives the answers that Raft may count.
-func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.answers }
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
 
 // Close ends the pipeline. It may be called twice.
 func (p *pipeline) Close() (err error) {
@@ -142,16 +142,16 @@ func (p *pipeline) Close() (err error) {
 // bounds their number only, and would read hundreds of large ones for a few that are sent. Raft looks at the request
 // for what was sent.
 func (t *Transport) fit(req *raft.AppendEntriesRequest) error {
-	t.cut(req)
+	t.resize(req)
 	if t.hooks.Leads != nil && !t.hooks.Leads(req.Term) {
-		return errOvertaken
+		return errLeadershipLost
 	}
 	return nil
 }
 
-var errOvertaken = errors.New("this node leads no more in the term of the request")
+var errLeadershipLost = errors.New("this node leads no more in the term of the request")
 
-func (t *Transport) cut(req *raft.AppendEntriesRequest) {
+func (t *Transport) resize(req *raft.AppendEntriesRequest) {
 	size := 0
 	for i, e := range req.Entries {
 		if size += len(e.Data); size > sendBytes && i > 0 {

@@ -11,36 +11,36 @@ import (
 )
 
 // answered is the future of a request that another node has answered.
-type answered struct{ req *raft.AppendEntriesRequest }
+type completedFuture struct{ req *raft.AppendEntriesRequest }
 
-func (answered) Error() error                          { return nil }
-func (answered) Start() time.Time                      { return time.Time{} }
-func (a answered) Request() *raft.AppendEntriesRequest { return a.req }
-func (answered) Response() *raft.AppendEntriesResponse { return new(raft.AppendEntriesResponse) }
+func (completedFuture) Error() error                          { return nil }
+func (completedFuture) Start() time.Time                      { return time.Time{} }
+func (a completedFuture) Request() *raft.AppendEntriesRequest { return a.req }
+func (completedFuture) Response() *raft.AppendEntriesResponse { return new(raft.AppendEntriesResponse) }
 
 // A full pipeline accepts no entries until it is closed.
-type full struct {
+type fullPipeline struct {
 	answers chan raft.AppendFuture
 	closed  chan struct{}
 }
 
-func (f full) AppendEntries(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+func (f fullPipeline) AppendEntries(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	<-f.closed
 	return nil, raft.ErrPipelineShutdown
 }
 
-func (f full) Consumer() <-chan raft.AppendFuture { return f.answers }
+func (f fullPipeline) Consumer() <-chan raft.AppendFuture { return f.answers }
 
-func (f full) Close() error {
+func (f fullPipeline) Close() error {
 	close(f.closed)
 	return nil
 }
 
 // When this node's disk has failed, no more answers are counted. A sender that waits for room in the pipeline must not
 // wait for ever, or Raft could not be stopped.
-func TestDiskFailsBehindThePipeline(t *testing.T) {
-	f := full{make(chan raft.AppendFuture, 1), make(chan struct{})}
-	f.answers <- answered{&raft.AppendEntriesRequest{Entries: []*raft.Log{{Index: 5}}}}
+func TestDiskFailureClosesPipeline(t *testing.T) {
+	f := fullPipeline{make(chan raft.AppendFuture, 1), make(chan struct{})}
+	f.answers <- completedFuture{&raft.AppendEntriesRequest{Entries: []*raft.Log{{Index: 5}}}}
 	p := newPipeline(f, new(Transport).fit, func(f raft.AppendFuture) error {
 		req := f.Request()
 		if len(req.Entries) != 1 || req.Entries[0].Index != 5 {
@@ -62,8 +62,8 @@ func TestDiskFailsBehindThePipeline(t *testing.T) {
 
 // After a refusal Raft takes no more answers, and may be waiting for room in the pipeline.
 func TestRefusalEndsThePipeline(t *testing.T) {
-	f := full{make(chan raft.AppendFuture, 1), make(chan struct{})}
-	f.answers <- answered{new(raft.AppendEntriesRequest)}
+	f := fullPipeline{make(chan raft.AppendFuture, 1), make(chan struct{})}
+	f.answers <- completedFuture{new(raft.AppendEntriesRequest)}
 	p := newPipeline(f, new(Transport).fit, func(raft.AppendFuture) error { return nil })
 	<-p.Consumer()
 	_, err := p.AppendEntries(new(raft.AppendEntriesRequest), new(raft.AppendEntriesResponse))

@@ -11,9 +11,9 @@ import (
 // Bounds of the connections that a peer port has open. When one is reached, a connection of the same kind is closed, so
 // that whoever opens many shuts nobody else out: the oldest of a node; of the others, one that package fair chooses.
 const (
-	maxGreeting  = 128 // that have not said yet whose they are, or not proved it
-	maxPerNode   = 32  // of one node; a node of this program has about ten
-	maxStrangers = 64  // of all nodes together that are no members of this node's cluster
+	maxUnidentified = 128 // that have not said yet whose they are, or not proved it
+	maxPerNode      = 32  // of one node; a node of this program has about ten
+	maxNonMembers   = 64  // of all nodes together that are no members of this node's cluster
 )
 
 // An accepted connection counts towards the limits of its Mux until it is closed.
@@ -43,12 +43,12 @@ func (c *accepted) drop() {
 
 // conns are the open connections of a peer port.
 type conns struct {
-	mu        sync.Mutex
-	open      map[*accepted]struct{}
-	greeting  fair.Conns[*accepted]
-	strangers fair.Conns[*accepted]
-	clock     uint64
-	closed    bool
+	mu           sync.Mutex
+	open         map[*accepted]struct{}
+	unidentified fair.Conns[*accepted]
+	nonMembers   fair.Conns[*accepted]
+	clock        uint64
+	closed       bool
 }
 
 func newConns() *conns { return &conns{open: make(map[*accepted]struct{})} }
@@ -60,7 +60,7 @@ func (p *conns) enter(c *accepted) bool {
 	if p.closed {
 		return false
 	}
-	p.add(&p.greeting, maxGreeting, c)
+	p.add(&p.unidentified, maxUnidentified, c)
 	p.clock++
 	c.at, c.since = p, p.clock
 	p.open[c] = struct{}{}
@@ -68,23 +68,23 @@ func (p *conns) enter(c *accepted) bool {
 }
 
 // greeted notes whose a connection is.
-func (p *conns) greeted(c *accepted, from serverid.ID, member bool) {
+func (p *conns) identified(c *accepted, from serverid.ID, member bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.greeting.Remove(c)
+	p.unidentified.Remove(c)
 	if _, open := p.open[c]; !open {
 		return
 	}
-	p.makeRoom(from)
+	p.evictOldest(from)
 	c.from = from
 	if !member {
-		p.add(&p.strangers, maxStrangers, c)
+		p.add(&p.nonMembers, maxNonMembers, c)
 	}
 }
 
 // add adds a connection to those of its kind, and closes one of them if there are so many. Called with mu held.
-func (p *conns) add(kind *fair.Conns[*accepted], most int, c *accepted) {
-	if kind.Len() >= most {
+func (p *conns) add(kind *fair.Conns[*accepted], limit int, c *accepted) {
+	if kind.Len() >= limit {
 		if other, ok := kind.Take(); ok {
 			p.drop(other)
 		}
@@ -92,8 +92,8 @@ func (p *conns) add(kind *fair.Conns[*accepted], most int, c *accepted) {
 	kind.Add(c, c.raw.RemoteAddr())
 }
 
-// makeRoom closes the oldest connection of a node that has too many. Called with mu held.
-func (p *conns) makeRoom(from serverid.ID) {
+// evictOldest closes the oldest connection of a node that has too many. Called with mu held.
+func (p *conns) evictOldest(from serverid.ID) {
 	var oldest *accepted
 	n := 0
 	for c := range p.open {
@@ -118,8 +118,8 @@ func (p *conns) drop(c *accepted) {
 // forget takes a connection out. Called with mu held.
 func (p *conns) forget(c *accepted) {
 	delete(p.open, c)
-	p.greeting.Remove(c)
-	p.strangers.Remove(c)
+	p.unidentified.Remove(c)
+	p.nonMembers.Remove(c)
 }
 
 func (p *conns) leave(c *accepted) {

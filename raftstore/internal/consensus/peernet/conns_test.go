@@ -14,16 +14,16 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// greetingFrom is the greeting of a connection with peer requests.
-func greetingFrom(t testing.TB, from serverid.ID) []byte {
+// headerFrom is the greeting of a connection with peer requests.
+func headerFrom(t testing.TB, from serverid.ID) []byte {
 	t.Helper()
-	b, err := greetingOf{kind: kindPeer, from: Peer{ID: from}}.bytes()
+	b, err := connHeader{kind: kindPeer, from: Peer{ID: from}}.bytes()
 	testutil.OK(t, err)
 	return b
 }
 
-// isOpen tells whether the other end of a connection has it open. The other end sends nothing.
-func isOpen(c net.Conn) bool {
+// isOpenConn tells whether the other end of a connection has it open. The other end sends nothing.
+func isOpenConn(c net.Conn) bool {
 	c.SetReadDeadline(time.Now().Add(time.Nanosecond))
 	_, err := c.Read(make([]byte, 1))
 	c.SetReadDeadline(time.Time{})
@@ -37,9 +37,9 @@ func TestManyConnections(t *testing.T) {
 		bound int
 		from  func(i int) serverid.ID // empty: no greeting
 	}{
-		{"that never greet", maxGreeting, func(int) serverid.ID { return "" }},
+		{"that never greet", maxUnidentified, func(int) serverid.ID { return "" }},
 		{"of one stranger", maxPerNode, func(int) serverid.ID { return "x/00000001" }},
-		{"of many strangers", maxStrangers, func(i int) serverid.ID {
+		{"of many strangers", maxNonMembers, func(i int) serverid.ID {
 			return serverid.New("x",
 				serverid.NewIncarnation())
 		}},
@@ -58,7 +58,7 @@ func TestManyConnections(t *testing.T) {
 					nc, err := network.Dial(t.Context(), "")
 					testutil.OK(t, err)
 					if from != "" {
-						if _, err := nc.Write(append(greetingFrom(t, from), 0)); err != nil {
+						if _, err := nc.Write(append(headerFrom(t, from), 0)); err != nil {
 							t.Fatal(err)
 						}
 					}
@@ -70,16 +70,16 @@ func TestManyConnections(t *testing.T) {
 				for i := range c.bound + 5 {
 					conns = append(conns, open(c.from(i)))
 				}
-				if !isOpen(member) {
+				if !isOpenConn(member) {
 					t.Error("a member's connection was closed")
 				}
 				for i, nc := range conns {
-					if is, want := isOpen(nc), i >= 5; is != want {
+					if is, want := isOpenConn(nc), i >= 5; is != want {
 						t.Fatalf("connection %d of %d: open %v, want %v", i, len(conns), is, want)
 					}
 				}
 				late := open("n2/00000002")
-				if !isOpen(late) {
+				if !isOpenConn(late) {
 					t.Error("a member can't connect")
 				}
 				for _, nc := range append(slices.Clone(conns), member, late) {

@@ -31,8 +31,8 @@ import (
 //   - Removed servers: Admit has refused whoever may not lead this node, before.
 //   - A process that is suspended or gone answers nothing. One whose disk hangs ends itself (package raftlog).
 
-// answersHeartbeat answers a heartbeat that would change nothing, and has Raft hear of it later.
-func (t *Transport) answersHeartbeat(rpc raft.RPC) bool {
+// respondToHeartbeat answers a heartbeat that would change nothing, and has Raft hear of it later.
+func (t *Transport) respondToHeartbeat(rpc raft.RPC) bool {
 	req, ok := rpc.Command.(*raft.AppendEntriesRequest)
 	if !ok || !isHeartbeat(req) || t.hooks.Follows == nil {
 		return false
@@ -44,17 +44,17 @@ func (t *Transport) answersHeartbeat(rpc raft.RPC) bool {
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(t.id), Addr: []byte(t.id)}
 	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: header, Term: req.Term, LastLog: last, Success: true}, nil)
 	select {
-	case t.heard <- raft.RPC{Command: req, RespChan: make(chan raft.RPCResponse, 1)}:
+	case t.heartbeats <- raft.RPC{Command: req, RespChan: make(chan raft.RPCResponse, 1)}:
 	default: // Raft has yet to hear of an earlier one
 	}
 	return true
 }
 
-// tellHeard passes heartbeats to Raft that were answered.
-func (t *Transport) tellHeard() {
+// forwardHeartbeats passes heartbeats to Raft that were answered.
+func (t *Transport) forwardHeartbeats() {
 	for {
 		select {
-		case rpc := <-t.heard:
+		case rpc := <-t.heartbeats:
 			t.pass(rpc)
 		case <-t.done:
 			return

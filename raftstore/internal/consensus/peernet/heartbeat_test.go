@@ -28,7 +28,7 @@ func TestHeartbeatsDontWaitForRaft(t *testing.T) {
 	} {
 		c.req.ID = []byte(c.leader)
 		answer := make(chan raft.RPCResponse, 1)
-		if got := tr.answersHeartbeat(raft.RPC{Command: &c.req, RespChan: answer}); got != c.want {
+		if got := tr.respondToHeartbeat(raft.RPC{Command: &c.req, RespChan: answer}); got != c.want {
 			t.Errorf("%+v from %s: %v", c.req, c.leader, got)
 		}
 		if !c.want {
@@ -39,7 +39,7 @@ func TestHeartbeatsDontWaitForRaft(t *testing.T) {
 			t.Errorf("%+v from %s: %+v", c.req, c.leader, resp)
 		}
 	}
-	go tr.tellHeard()
+	go tr.forwardHeartbeats()
 	defer close(tr.done)
 	if heard := (<-tr.Consumer()).Command.(*raft.AppendEntriesRequest); !isHeartbeat(heard) || heard.Term != 7 {
 		t.Errorf("Raft heard %+v", heard)

@@ -168,7 +168,7 @@ func (l *Layer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, er
 	if !l.awaitRelease(ctx) {
 		return nil, errHeld
 	}
-	g := greetingOf{kind: kindRaft, from: l.self, to: peer.ID}
+	g := connHeader{kind: kindRaft, from: l.self, to: peer.ID}
 	if other, ok := l.LastSeen(peer.ID); ok && other != peer.Address {
 		there := Peer{peer.ID, other}
 		if c, _, err := dial(ctx, l.mux.Network, l.mux.Security, other, g, rpcTimeout); err == nil {
@@ -204,9 +204,9 @@ func (c *announced) Close() error {
 	return c.Conn.Close()
 }
 
-// seenLife is for how long an announced address is used. After a failed connection the address is ignored for as long.
+// announcedTTL is for how long an announced address is used. After a failed connection the address is ignored for as long.
 // A node announces a new address again and again until the address is in the cluster's configuration.
-const seenLife = 5 * time.Second
+const announcedTTL = 5 * time.Second
 
 // maxSeen bounds the nodes whose announced addresses are remembered. A cluster has far fewer.
 const maxSeen = 256
@@ -242,13 +242,13 @@ func (l *Layer) Unseen(p Peer) {
 	}
 }
 
-// LastSeen is the address that a node announced within seenLife, unless the node was missed there.
+// LastSeen is the address that a node announced within announcedTTL, unless the node was missed there.
 func (l *Layer) LastSeen(id serverid.ID) (address string, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s := l.seen[id]
-	return s.address, s.address != "" && s.address != l.self.Address && time.Since(s.when) < seenLife &&
-		time.Since(s.missed) >= seenLife
+	return s.address, s.address != "" && s.address != l.self.Address && time.Since(s.when) < announcedTTL &&
+		time.Since(s.missed) >= announcedTTL
 }
 
 type address string

@@ -12,7 +12,7 @@ func TestCloseWithoutRaft(t *testing.T) {
 	m, err := open(TCP{}, "127.0.0.1:0", discard, refuseAll)
 	testutil.OK(t, err)
 	l := layer(m, Peer{ID: "n1/00000001", Address: m.Addr().String()})
-	g := greetingOf{kind: kindRaft, from: Peer{ID: "n2/00000001", Address: "127.0.0.1:1"}, to: l.self.ID}
+	g := connHeader{kind: kindRaft, from: Peer{ID: "n2/00000001", Address: "127.0.0.1:1"}, to: l.self.ID}
 	c, _, err := dial(t.Context(), TCP{}, plain{}, m.Addr().String(), g, 0)
 	testutil.OK(t, err)
 	defer c.Close()

@@ -20,9 +20,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// kindLimit is the time limit for the handshake and greeting of a connection, and again for the first byte after the
+// handshakeTimeout is the time limit for the handshake and greeting of a connection, and again for the first byte after the
 // greeting.
-const kindLimit = 5 * time.Second
+const handshakeTimeout = 5 * time.Second
 
 // A Network opens the connections between nodes.
 type Network interface {
@@ -62,7 +62,7 @@ type Mux struct {
 	l     net.Listener
 	log   *ratelog.Logger
 	conns *conns
-	turns *turns
+	slots *largeRPCSlots
 	wg    sync.WaitGroup
 	ended chan struct{} // closed by Close
 	end   sync.Once
@@ -80,7 +80,7 @@ func Listen(address string, opts Options) (*Mux, error) {
 	if opts.Security == nil {
 		opts.Security = plain{}
 	}
-	m := &Mux{Options: opts, l: l, log: ratelog.New(opts.Logger), conns: newConns(), turns: newTurns(),
+	m := &Mux{Options: opts, l: l, log: ratelog.New(opts.Logger), conns: newConns(), slots: newLargeRPCSlots(),
 		ended: make(chan struct{})}
 	m.wg.Add(1)
 	go m.accept()
@@ -125,7 +125,7 @@ func (m *Mux) accept() {
 			continue
 		}
 		m.wg.Go(func() {
-			if !m.greet(c) {
+			if !m.handshake(c) {
 				c.Close()
 			}
 		})
@@ -134,8 +134,8 @@ func (m *Mux) accept() {
 
 // greet makes the handshake of a connection, reads its greeting, and hands it on by its kind; false if it is to be
 // closed.
-func (m *Mux) greet(c *accepted) bool {
-	deadline := time.Now().Add(kindLimit)
+func (m *Mux) handshake(c *accepted) bool {
+	deadline := time.Now().Add(handshakeTimeout)
 	ctx, cancel := context.WithDeadline(context.Background(), deadline)
 	defer cancel()
 	if c.SetDeadline(deadline) != nil {
@@ -156,10 +156,10 @@ func (m *Mux) greet(c *accepted) bool {
 		return false
 	}
 	if kind[0] != kindPeer && kind[0] != kindRaft {
-		m.greetOther(c, kind[0])
+		m.rejectForeign(c, kind[0])
 		return false
 	}
-	g, err := readGreeting(c, kind[0])
+	g, err := readHeader(c, kind[0])
 	if errors.Is(err, net.ErrClosed) && !m.conns.isClosed() {
 		err = errors.New("it has not greeted, and too many others had not")
 	}
@@ -178,8 +178,8 @@ func (m *Mux) greet(c *accepted) bool {
 			"remote", c.RemoteAddr().String(), "from", g.from.ID, "to", g.to)
 		return false
 	}
-	m.conns.greeted(c, g.from.ID, layer != nil && layer.isMember(g.from.ID))
-	if c.SetDeadline(time.Time{}) != nil || c.SetReadDeadline(time.Now().Add(kindLimit)) != nil {
+	m.conns.identified(c, g.from.ID, layer != nil && layer.isMember(g.from.ID))
+	if c.SetDeadline(time.Time{}) != nil || c.SetReadDeadline(time.Now().Add(handshakeTimeout)) != nil {
 		return false
 	}
 	switch {
@@ -207,13 +207,13 @@ func (m *Mux) refused(c *accepted, err error) {
 // scanned is a connection as Raft gets it.
 func (m *Mux) scanned(c *accepted, layer *Layer) net.Conn {
 	return &rpcConn{
-		Conn: &spoken{accepted: c},
+		Conn: &firstByteConn{accepted: c},
 		scan: newScanner(c.from, layer.maxSnapshot),
-		turns: func() chan struct{} {
+		slots: func() chan struct{} {
 			if layer.isMember(c.from) {
-				return m.turns.members
+				return m.slots.members
 			}
-			return m.turns.others
+			return m.slots.others
 		},
 		refuse: func(err error) {
 			m.log.Warn("peer port: connection dropped", "remote", c.RemoteAddr().String(), "from", c.from, "error", err)
@@ -231,16 +231,16 @@ func (m *Mux) current() *Layer {
 // tlsHandshake is the first byte of a connection with TLS.
 const tlsHandshake = 0x16
 
-// greetOther logs a connection that is not from a node. first is its first byte, which has been read. A client that
+// rejectForeign logs a connection that is not from a node. first is its first byte, which has been read. A client that
 // asks whether a server is there is told that this is a peer port.
-func (m *Mux) greetOther(c *accepted, first byte) {
+func (m *Mux) rejectForeign(c *accepted, first byte) {
 	what := "a connection that is not a node's"
 	var msg wire.Message
 	if first == tlsHandshake {
 		what = "the other end speaks TLS, and this node has no certificates: give them to all nodes, or to none"
 	} else if wire.NewReader(io.MultiReader(bytes.NewReader([]byte{first}), c.Conn), wire.Requests).Read(&msg) == nil {
 		what = "a client of the cache, which has to use the port for clients"
-		if msg.Op == wire.OpHave && len(msg.Payload) == 0 && c.SetWriteDeadline(time.Now().Add(kindLimit)) == nil {
+		if msg.Op == wire.OpHave && len(msg.Payload) == 0 && c.SetWriteDeadline(time.Now().Add(handshakeTimeout)) == nil {
 			msg.Response, msg.Payload = true, []byte(wire.PeerPort)
 			_, _ = c.Write(wire.AppendMessage(nil, &msg)) // the client may be gone
 		}
@@ -248,20 +248,20 @@ func (m *Mux) greetOther(c *accepted, first byte) {
 	m.log.Warn("peer port: "+what, "remote", c.RemoteAddr().String())
 }
 
-// lostAfter is how long a connection for peer requests may have unacknowledged data before it is closed. Callers give
+// peerUserTimeout is how long a connection for peer requests may have unacknowledged data before it is closed. Callers give
 // up earlier; the limit is for callers that come when the network works again.
-const lostAfter = 3 * time.Second
+const peerUserTimeout = 3 * time.Second
 
 // DialPeer connects to another node's peer port for peer requests, in the name of the server from. name is that of the
 // node which answered, if that was proved.
 func DialPeer(ctx context.Context, network Network, s Security, from serverid.ID, to Peer) (nc net.Conn, name string,
 	err error) {
-	return dial(ctx, network, s, to.Address, greetingOf{kind: kindPeer, from: Peer{ID: from}, to: to.ID}, lostAfter)
+	return dial(ctx, network, s, to.Address, connHeader{kind: kindPeer, from: Peer{ID: from}, to: to.ID}, peerUserTimeout)
 }
 
 // dial connects, makes the handshake and greets. lost is how long sent data may stay unacknowledged before the
 // connection is closed: a snapshot holds pages of the state file until it is received.
-func dial(ctx context.Context, network Network, s Security, address string, g greetingOf, lost time.Duration) (net.Conn,
+func dial(ctx context.Context, network Network, s Security, address string, g connHeader, lost time.Duration) (net.Conn,
 	string, error) {
 	hello, err := g.bytes()
 	if err != nil {
@@ -271,7 +271,7 @@ func dial(ctx context.Context, network Network, s Security, address string, g gr
 	if err != nil {
 		return nil, "", err
 	}
-	c, name, err := greetAt(ctx, raw, s, g.to, hello, lost)
+	c, name, err := clientHandshake(ctx, raw, s, g.to, hello, lost)
 	if err != nil {
 		raw.Close()
 		return nil, "", err
@@ -279,7 +279,7 @@ func dial(ctx context.Context, network Network, s Security, address string, g gr
 	return c, name, nil
 }
 
-func greetAt(ctx context.Context, raw net.Conn, s Security, to serverid.ID, hello []byte, lost time.Duration) (net.Conn,
+func clientHandshake(ctx context.Context, raw net.Conn, s Security, to serverid.ID, hello []byte, lost time.Duration) (net.Conn,
 	string, error) {
 	if tcp := rawconn.Of(raw); tcp != nil { // which is not to be had of a connection with TLS
 		if err := tcp.SetUserTimeout(lost); err != nil {
@@ -306,12 +306,12 @@ func greetAt(ctx context.Context, raw net.Conn, s Security, to serverid.ID, hell
 
 // spoken is an accepted connection after its greeting. A node connects when it has something to send, so the first byte
 // has a time limit; after that byte there is none.
-type spoken struct {
+type firstByteConn struct {
 	*accepted
 	spoke bool // only used by Read, which one goroutine calls
 }
 
-func (c *spoken) Read(p []byte) (int, error) {
+func (c *firstByteConn) Read(p []byte) (int, error) {
 	n, err := c.accepted.Read(p)
 	if n > 0 && !c.spoke {
 		c.spoke = true
@@ -325,9 +325,9 @@ func (c *accepted) served() net.Conn {
 	type now interface{ WriteNow(b []byte) int }
 	if plain, ok := c.Conn.(now); ok {
 		return struct {
-			*spoken
+			*firstByteConn
 			now
-		}{&spoken{accepted: c}, plain}
+		}{&firstByteConn{accepted: c}, plain}
 	}
-	return &spoken{accepted: c}
+	return &firstByteConn{accepted: c}
 }

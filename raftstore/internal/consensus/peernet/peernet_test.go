@@ -72,7 +72,7 @@ func dialTo(t *testing.T, m *Mux, first ...byte) net.Conn {
 }
 
 // A client that connects to the peer port by mistake is told so, and the node logs it.
-func TestClientIsToldWhereItIs(t *testing.T) {
+func TestClientOnPeerPort(t *testing.T) {
 	log := new(testutil.Buffer)
 	m, err := open(TCP{}, "127.0.0.1:0", slog.New(slog.NewTextHandler(log, nil)), refuseAll)
 	testutil.OK(t, err)
@@ -92,15 +92,15 @@ func TestClientIsToldWhereItIs(t *testing.T) {
 		t.Errorf("logged %s", log)
 	}
 	// To a client, an answer of that length to a GET would be a session.
-	closed(t, dialTo(t, m, wire.AppendMessage(nil, &wire.Message{Op: wire.OpGet, Payload: []byte("an id")})...))
-	closed(t, dialTo(t, m, wire.AppendMessage(nil, &wire.Message{Op: wire.OpHave, Payload: []byte("an id")})...))
+	expectClosed(t, dialTo(t, m, wire.AppendMessage(nil, &wire.Message{Op: wire.OpGet, Payload: []byte("an id")})...))
+	expectClosed(t, dialTo(t, m, wire.AppendMessage(nil, &wire.Message{Op: wire.OpHave, Payload: []byte("an id")})...))
 	if n := strings.Count(log.String(), "a client of the cache"); n != 3 {
 		t.Errorf("%d clients are logged: %s", n, log)
 	}
 }
 
 // closed waits until the other side has closed.
-func closed(t *testing.T, c net.Conn) {
+func expectClosed(t *testing.T, c net.Conn) {
 	t.Helper()
 	c.SetReadDeadline(time.Now().Add(testutil.Patience))
 	if n, err := c.Read(make([]byte, 1)); err == nil || isTimeout(err) {
@@ -156,7 +156,7 @@ func TestDialFails(t *testing.T) {
 func TestUnknownKind(t *testing.T) {
 	m := listen(t, echo)
 	for _, first := range []byte{0, 'G', 0x16, 0xff, 'r', 'P'} {
-		closed(t, dialTo(t, m, first))
+		expectClosed(t, dialTo(t, m, first))
 	}
 	eventually(t, func() bool { return m.open() == 0 })
 }
@@ -215,11 +215,11 @@ func TestFirstBytesHaveADeadline(t *testing.T) {
 			if _, err := c.Read(make([]byte, 1)); err != io.EOF {
 				t.Errorf("got %v", err)
 			}
-			if d := time.Since(begun); d != kindLimit {
-				t.Errorf("turned away after %v, want %v", d, kindLimit)
+			if d := time.Since(begun); d != handshakeTimeout {
+				t.Errorf("turned away after %v, want %v", d, handshakeTimeout)
 			}
 		}
-		time.Sleep(10 * kindLimit)
+		time.Sleep(10 * handshakeTimeout)
 		go spoke.Write([]byte("x"))
 		if _, err := spoke.Read(make([]byte, 1)); err != nil {
 			t.Errorf("a connection that had said what it is for: %v", err)
@@ -273,7 +273,7 @@ func (f *flaky) Accept() (net.Conn, error) {
 // works in both directions.
 func TestRaftConnection(t *testing.T) {
 	m := listen(t, refuseAll)
-	closed(t, dialTo(t, m, forUs...)) // no layer at all
+	expectClosed(t, dialTo(t, m, headerForSelf...)) // no layer at all
 	l := layer(m, self)
 	if l.Addr().String() != "node:1" || l.Addr().Network() != "tcp" {
 		t.Errorf("address %v", l.Addr())
@@ -295,7 +295,7 @@ func TestRaftConnection(t *testing.T) {
 	}
 	l.Close()
 	l.Close()
-	closed(t, out)
+	expectClosed(t, out)
 	if _, err := l.Accept(); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("accept on a closed layer: %v", err)
 	}
@@ -303,11 +303,11 @@ func TestRaftConnection(t *testing.T) {
 	if !errors.Is(err, net.ErrClosed) {
 		t.Errorf("dial on a closed layer: %v", err)
 	}
-	closed(t, dialTo(t, m, forUs...))
+	expectClosed(t, dialTo(t, m, headerForSelf...))
 	// The next layer takes its place, for another server.
 	next := layer(m, Peer{"n1/00000002", "node:1"})
-	closed(t, dialTo(t, m, forUs...))
-	dialTo(t, m, forServer(t, "n1/00000002")...)
+	expectClosed(t, dialTo(t, m, headerForSelf...))
+	dialTo(t, m, headerFor(t, "n1/00000002")...)
 	if _, err := next.Accept(); err != nil {
 		t.Error(err)
 	}
@@ -321,7 +321,7 @@ func TestLayerClosesWhileConnectionsCome(t *testing.T) {
 		var wg sync.WaitGroup
 		var dialed []net.Conn
 		for range 4 {
-			dialed = append(dialed, dialTo(t, m, forUs...))
+			dialed = append(dialed, dialTo(t, m, headerForSelf...))
 		}
 		wg.Go(func() {
 			for {
@@ -333,7 +333,7 @@ func TestLayerClosesWhileConnectionsCome(t *testing.T) {
 		wg.Go(func() { l.Close() })
 		wg.Wait()
 		for _, c := range dialed {
-			closed(t, c)
+			expectClosed(t, c)
 		}
 	}
 	eventually(t, func() bool { return m.open() == 0 })
@@ -344,7 +344,7 @@ func TestLayerForgets(t *testing.T) {
 	m := listen(t, refuseAll)
 	l := layer(m, self)
 	for range 100 {
-		dialTo(t, m, forUs...).Close()
+		dialTo(t, m, headerForSelf...).Close()
 		c, err := l.Accept()
 		testutil.OK(t, err)
 		c.Close()
@@ -369,10 +369,10 @@ func TestClose(t *testing.T) {
 	conns := []net.Conn{
 		dialTo(t, m),           // has not said what it is for
 		dialTo(t, m, kindPeer), // has not said whose it is
-		dialTo(t, m, greetingFrom(t, "n2/00000001")...), // being served
-		dialTo(t, m, forUs...),                          // waits for Accept
-		dialTo(t, m, forUs...),                          // another
-		dialTo(t, m, 'x', 0, 1),                         // turned away
+		dialTo(t, m, headerFrom(t, "n2/00000001")...), // being served
+		dialTo(t, m, headerForSelf...),                // waits for Accept
+		dialTo(t, m, headerForSelf...),                // another
+		dialTo(t, m, 'x', 0, 1),                       // turned away
 	}
 	if _, err := l.Accept(); err != nil {
 		t.Fatal(err)
@@ -384,7 +384,7 @@ func TestClose(t *testing.T) {
 		t.Errorf("the second time: %v", err)
 	}
 	for _, c := range conns {
-		closed(t, c)
+		expectClosed(t, c)
 	}
 	if n := m.open(); n != 0 {
 		t.Errorf("%d connections are tracked", n)
@@ -400,7 +400,7 @@ func (hangsUp) Server(context.Context, net.Conn) (net.Conn, string, error) {
 }
 
 // That somebody looks whether the port is open is no warning, and a node with certificates is told from a stranger.
-func TestConnectionsAreCalledWhatTheyAre(t *testing.T) {
+func TestRejectedConnectionLogging(t *testing.T) {
 	for _, c := range []struct {
 		security Security
 		first    byte
@@ -416,7 +416,7 @@ func TestConnectionsAreCalledWhatTheyAre(t *testing.T) {
 		testutil.OK(t, err)
 		nc := dialTo(t, m, c.first)
 		_ = nc.(*net.TCPConn).CloseWrite() // an error means that it is closed
-		closed(t, nc)
+		expectClosed(t, nc)
 		m.Close()
 		if !strings.Contains(log.String(), c.want) {
 			t.Errorf("%q is logged as %s", c.first, log)
@@ -431,7 +431,7 @@ func TestLogIsLimited(t *testing.T) {
 	testutil.OK(t, err)
 	defer m.Close()
 	for range 200 {
-		closed(t, dialTo(t, m, 'x'))
+		expectClosed(t, dialTo(t, m, 'x'))
 	}
 	m.Close()
 	if n := strings.Count(log.String(), "\n"); n == 0 || n > 100 {
@@ -442,20 +442,20 @@ func TestLogIsLimited(t *testing.T) {
 // self is the server under test.
 var self = Peer{"n1/00000001", "node:1"}
 
-// forUs is a greeting for the server under test.
-var forUs = []byte("R\x0bn2/00000001\x06node:2\x0bn1/00000001")
+// headerForSelf is a greeting for the server under test.
+var headerForSelf = []byte("R\x0bn2/00000001\x06node:2\x0bn1/00000001")
 
-// forServer is a greeting for any server.
-func forServer(t *testing.T, id serverid.ID) []byte {
+// headerFor is a greeting for any server.
+func headerFor(t *testing.T, id serverid.ID) []byte {
 	t.Helper()
-	b, err := greetingOf{kindRaft, Peer{"n2/00000001", "node:2"}, id}.bytes()
+	b, err := connHeader{kindRaft, Peer{"n2/00000001", "node:2"}, id}.bytes()
 	testutil.OK(t, err)
 	return b
 }
 
 // A server refuses connections for another server that was at its address before, and for an earlier life of its own
 // disk.
-func TestAnotherServer(t *testing.T) {
+func TestWrongServerIDIsRefused(t *testing.T) {
 	m := listen(t, echo)
 	here := raft.ServerAddress(m.Addr().String())
 	l := layer(m, Peer{"n1/00000001", string(here)})
@@ -464,19 +464,19 @@ func TestAnotherServer(t *testing.T) {
 		for _, from := range []*Layer{others, l} {
 			c, err := from.Dial(target(id, here), testutil.Patience)
 			testutil.OK(t, err)
-			closed(t, c)
+			expectClosed(t, c)
 		}
 		if id == "" {
 			continue
 		}
 		c, err := dialPeer(t.Context(), TCP{}, Peer{serverid.ID(id), string(here)})
 		testutil.OK(t, err)
-		closed(t, c)
+		expectClosed(t, c)
 	}
-	closed(t, dialTo(t, m, kindRaft, maxID+1))
-	closed(t, dialTo(t, m, append(forUs[:len(forUs)-12:len(forUs)-12], maxID+1)...))
-	closed(t, dialTo(t, m, kindRaft, 0, 0, 0)) // IDs are not empty
-	closed(t, dialTo(t, m, kindPeer, maxID+1))
+	expectClosed(t, dialTo(t, m, kindRaft, maxID+1))
+	expectClosed(t, dialTo(t, m, append(headerForSelf[:len(headerForSelf)-12:len(headerForSelf)-12], maxID+1)...))
+	expectClosed(t, dialTo(t, m, kindRaft, 0, 0, 0)) // IDs are not empty
+	expectClosed(t, dialTo(t, m, kindPeer, maxID+1))
 	long := strings.Repeat("n", maxID+1)
 	if _, err := others.Dial(target(raft.ServerID(long), here), testutil.Patience); err == nil {
 		t.Error("an ID that is too long was sent")
@@ -511,7 +511,7 @@ func TestSeen(t *testing.T) {
 	others.Seen(Peer{"n1/00000001", wrong.Addr().String()})
 	c, err := others.Dial(target("n1/00000001", here), testutil.Patience)
 	testutil.OK(t, err)
-	closed(t, c)
+	expectClosed(t, c)
 	c.Close()
 	others.Seen(Peer{"n1/00000001", wrong.Addr().String()})
 	reached(here)
@@ -553,12 +553,12 @@ func TestAcked(t *testing.T) {
 	}
 }
 
-func FuzzGreeting(f *testing.F) {
-	f.Add(forUs[1:])
+func FuzzConnHeader(f *testing.F) {
+	f.Add(headerForSelf[1:])
 	f.Add([]byte{0, 0, 0})
 	f.Add([]byte{maxID + 1})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		g, err := readGreeting(bytes.NewReader(b), kindRaft)
+		g, err := readHeader(bytes.NewReader(b), kindRaft)
 		if err != nil {
 			return
 		}

@@ -25,33 +25,33 @@ const (
 	largeRPCs = 3
 )
 
-var errNoTurn = errors.New("too many long Raft requests at once")
+var errNoSlot = errors.New("too many long Raft requests at once")
 
 // turns are taken by connections with long requests.
-type turns struct{ members, others chan struct{} }
+type largeRPCSlots struct{ members, others chan struct{} }
 
-func newTurns() *turns {
-	return &turns{members: make(chan struct{}, largeRPCs), others: make(chan struct{}, 1)}
+func newLargeRPCSlots() *largeRPCSlots {
+	return &largeRPCSlots{members: make(chan struct{}, largeRPCs), others: make(chan struct{}, 1)}
 }
 
 // An rpcConn is a connection whose Raft requests are scanned before Raft gets their bytes. One goroutine reads.
 type rpcConn struct {
 	net.Conn
 	scan   *scanner
-	turns  func() chan struct{} // those that the sender may take
+	slots  func() chan struct{} // those that the sender may take
 	refuse func(error)          // logs why the connection is closed
 
 	timed  bool          // a read deadline is set
 	piece  int           // bytes of a snapshot since the last whole piece
 	waited time.Duration // for them
-	turn   chan struct{} // where a turn was taken last
+	slot   chan struct{} // where a turn was taken last
 	taken  atomic.Bool
 	closed atomic.Bool
 }
 
 func (c *rpcConn) Read(p []byte) (int, error) {
-	if !c.long() { // Raft reads on when it has answered the request before
-		c.endTurn()
+	if !c.isLarge() { // Raft reads on when it has answered the request before
+		c.releaseSlot()
 	}
 	began, inSnapshot := time.Now(), c.scan.inSnapshot()
 	if inSnapshot {
@@ -69,8 +69,8 @@ func (c *rpcConn) Read(p []byte) (int, error) {
 		return n, err
 	}
 	bad := c.scan.scan(p[:n])
-	if bad == nil && c.long() {
-		bad = c.takeTurn()
+	if bad == nil && c.isLarge() {
+		bad = c.acquireSlot()
 	}
 	if bad != nil {
 		c.refuse(bad)
@@ -80,7 +80,7 @@ func (c *rpcConn) Read(p []byte) (int, error) {
 }
 
 // long tells whether the request that is being read is a long one.
-func (c *rpcConn) long() bool {
+func (c *rpcConn) isLarge() bool {
 	return !c.scan.between() && !c.scan.inSnapshot() && c.scan.size > smallRPC
 }
 
@@ -97,28 +97,28 @@ func (c *rpcConn) setDeadline() error {
 	return nil
 }
 
-func (c *rpcConn) takeTurn() error {
+func (c *rpcConn) acquireSlot() error {
 	if c.taken.Load() {
 		return nil
 	}
-	c.turn = c.turns()
+	c.slot = c.slots()
 	t := time.NewTimer(rpcTimeout)
 	defer t.Stop()
 	select {
-	case c.turn <- struct{}{}:
+	case c.slot <- struct{}{}:
 	case <-t.C:
-		return errNoTurn
+		return errNoSlot
 	}
 	c.taken.Store(true)
 	if c.closed.Load() {
-		c.endTurn()
+		c.releaseSlot()
 	}
 	return nil
 }
 
-func (c *rpcConn) endTurn() {
+func (c *rpcConn) releaseSlot() {
 	if c.taken.CompareAndSwap(true, false) {
-		<-c.turn
+		<-c.slot
 	}
 }
 
@@ -126,6 +126,6 @@ func (c *rpcConn) endTurn() {
 func (c *rpcConn) Close() error {
 	c.closed.Store(true)
 	err := c.Conn.Close()
-	c.endTurn()
+	c.releaseSlot()
 	return err
 }

@@ -12,17 +12,17 @@ import (
 )
 
 // scanning is a connection with its two ends: what is written to one is read, as Raft reads, from the other.
-func scanning(turns *turns) (there net.Conn, here *rpcConn) {
+func newScannedPipe(turns *largeRPCSlots) (there net.Conn, here *rpcConn) {
 	there, nc := net.Pipe()
 	return there, &rpcConn{Conn: nc, scan: newScanner(scannedID, func() int64 { return 1 << 20 }),
-		turns: func() chan struct{} { return turns.members }, refuse: func(error) {}}
+		slots: func() chan struct{} { return turns.members }, refuse: func(error) {}}
 }
 
 // A request that stops midway ends its connection; between two requests a connection may be silent.
 func TestRequestStopsMidway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, b := range requests(t) {
-			there, here := scanning(newTurns())
+			there, here := newScannedPipe(newLargeRPCSlots())
 			go func() {
 				there.Write(b)
 				time.Sleep(time.Hour)
@@ -47,11 +47,11 @@ func TestSnapshotStops(t *testing.T) {
 		piece, taken int
 		disk         io.Writer
 	}{
-		"after a while": {pieceSize, len(b) + size - 1, slowly{}},
+		"after a while": {pieceSize, len(b) + size - 1, slowWriter{}},
 		"at once":       {1, 0, io.Discard},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			there, here := scanning(newTurns())
+			there, here := newScannedPipe(newLargeRPCSlots())
 			defer there.Close()
 			defer here.Close()
 			last := make(chan time.Time, 1)
@@ -75,22 +75,22 @@ func TestSnapshotStops(t *testing.T) {
 }
 
 // slowly is a disk that takes long for what it writes.
-type slowly struct{}
+type slowWriter struct{}
 
-func (slowly) Write(b []byte) (int, error) {
+func (slowWriter) Write(b []byte) (int, error) {
 	time.Sleep(2 * pieceTimeout)
 	return len(b), nil
 }
 
 // Long requests take turns. A turn ends with the answer to the request, or with the connection.
-func TestLongRequestsTakeTurns(t *testing.T) {
+func TestLargeRequestsAreLimited(t *testing.T) {
 	long := append(header(0, 2), 0xa1, 'x', 0xc6, 0, 0x20, 0, 0)
 	synctest.Test(t, func(t *testing.T) {
-		turns := newTurns()
+		turns := newLargeRPCSlots()
 		done := make(chan int, 10)
 		var conns []*rpcConn
 		for i := range largeRPCs + 1 {
-			there, here := scanning(turns)
+			there, here := newScannedPipe(turns)
 			defer there.Close()
 			defer here.Close()
 			conns = append(conns, here)

@@ -55,7 +55,7 @@ type scanner struct {
 	do    func() error // what is done when keep is whole; nil: nothing is kept
 	want  int          // how long keep will be
 	raw   int64        // bytes of a snapshot that follow the request
-	named bool         // the request has borne the sender's ID
+	hasID bool         // the request has borne the sender's ID
 }
 
 // A level is an array or a map that is being read.
@@ -111,7 +111,7 @@ func (s *scanner) scan(b []byte) error {
 			if b[0] >= rpcKinds {
 				return fmt.Errorf("%w: its kind is %d", errRPC, b[0])
 			}
-			s.kind, s.size, s.items, s.raw, s.named = int(b[0]), 0, 0, 0, false
+			s.kind, s.size, s.items, s.raw, s.hasID = int(b[0]), 0, 0, 0, false
 			b = b[1:]
 		default:
 			first := b[0]
@@ -140,7 +140,7 @@ func (s *scanner) value(first byte) error {
 		if first <= 0xa0 || first > 0xbf {
 			return fmt.Errorf("%w: a field's name begins with 0x%02x", errRPC, first)
 		}
-		return s.whole(int(first&0x1f), s.key)
+		return s.collect(int(first&0x1f), s.key)
 	}
 	switch {
 	case first <= 0x7f:
@@ -184,7 +184,7 @@ func (s *scanner) value(first byte) error {
 
 // fixed reads an integer of so many bytes, which is a value or precedes one.
 func (s *scanner) fixed(width int, do func(n uint64, width int) error) error {
-	return s.whole(width, func() error {
+	return s.collect(width, func() error {
 		var b [8]byte
 		copy(b[8-width:], s.keep)
 		return do(binary.BigEndian.Uint64(b[:]), width)
@@ -192,7 +192,7 @@ func (s *scanner) fixed(width int, do func(n uint64, width int) error) error {
 }
 
 // whole keeps the next n bytes and then calls do.
-func (s *scanner) whole(n int, do func() error) error {
+func (s *scanner) collect(n int, do func() error) error {
 	if err := s.grow(int64(n)); err != nil {
 		return err
 	}
@@ -226,11 +226,11 @@ func (s *scanner) text(n int64) error {
 	if s.field != fieldID || n == 0 || n > maxID {
 		return s.other(n)
 	}
-	return s.whole(int(n), func() error {
+	return s.collect(int(n), func() error {
 		if string(s.keep) != string(s.from) {
 			return fmt.Errorf("%w: it bears the ID %.80q, on the connection of %q", errRPC, s.keep, s.from)
 		}
-		s.named = true
+		s.hasID = true
 		return s.ended()
 	})
 }
@@ -296,7 +296,7 @@ func (s *scanner) ended() error {
 		}
 		s.stack = s.stack[:len(s.stack)-1]
 	}
-	if !s.named {
+	if !s.hasID {
 		return fmt.Errorf("%w: it bears no ID", errRPC)
 	}
 	s.kind = -1

@@ -19,22 +19,22 @@ import (
 //     result of LocalAddr to detect another leader; both are IDs here. Two nodes may exchange addresses, and a node's
 //     address may change during a term.
 //   - Requests of other nodes pass Admit before Raft gets them.
-//   - Heartbeats are answered while Raft is busy with its disk: see answersHeartbeat.
+//   - Heartbeats are answered while Raft is busy with its disk: see respondToHeartbeat.
 //   - Other nodes' answers to entries wait until this node has the entries on its own disk; see Durable.
 //   - Entries for a node that does not answer heartbeats wait for its next answer; see followerHealth.
 //   - Only a transfer that the leader has asked for lets a candidate ask for votes past the leader; see HandedOver.
 //   - A node whose log is shorter than it has acknowledged before is reported; see Forgot.
 type Transport struct {
 	*raft.NetworkTransport
-	id     raft.ServerID
-	hooks  Hooks
-	health followerHealth
-	acked  acked
-	inbox  chan raft.RPC
-	heard  chan raft.RPC // heartbeats that were answered, for Raft
-	done   chan struct{}
-	once   sync.Once
-	handed atomic.Uint64 // the term in which this node may take leadership over from a leader that hands over
+	id         raft.ServerID
+	hooks      Hooks
+	health     followerHealth
+	acked      acked
+	inbox      chan raft.RPC
+	heartbeats chan raft.RPC // heartbeats that were answered, for Raft
+	done       chan struct{}
+	once       sync.Once
+	handed     atomic.Uint64 // the term in which this node may take leadership over from a leader that hands over
 }
 
 // Hooks are what a Transport asks of its owner. Any of them may be nil.
@@ -64,23 +64,23 @@ type Hooks struct {
 	Sends func(id serverid.ID, address string, term uint64) bool
 
 	// Reads says why a member can't read a snapshot, which is not sent then. nil: all can.
-	Reads func(id serverid.ID, address string) error
+	CheckSnapshotReadable func(id serverid.ID, address string) error
 
 	// Forgot is called when a node's log ends at the index last although that node has acknowledged the index acked in
 	// the same term. It must not block.
-	Forgot func(id serverid.ID, acked, last uint64)
+	OnRollback func(id serverid.ID, acked, last uint64)
 }
 
 // NewTransport makes the transport of the server with an ID, over Raft's own transport. Close closes both.
 func NewTransport(id raft.ServerID, network *raft.NetworkTransport, hooks Hooks) *Transport {
 	return &Transport{NetworkTransport: network, id: id, hooks: hooks,
-		inbox: make(chan raft.RPC), heard: make(chan raft.RPC, 1), done: make(chan struct{})}
+		inbox: make(chan raft.RPC), heartbeats: make(chan raft.RPC, 1), done: make(chan struct{})}
 }
 
 // Start begins to accept requests of other nodes, which wait until then. It is called once, when Admit may be called.
 func (t *Transport) Start() {
 	go t.receive()
-	go t.tellHeard()
+	go t.forwardHeartbeats()
 }
 
 // receive passes requests of other nodes on to Raft. While Raft is busy they wait in goroutines of their own, one for
@@ -89,7 +89,7 @@ func (t *Transport) receive() {
 	for {
 		select {
 		case rpc := <-t.NetworkTransport.Consumer():
-			if t.hooks.Admit != nil && !t.hooks.Admit(rpc) || t.answersHeartbeat(rpc) {
+			if t.hooks.Admit != nil && !t.hooks.Admit(rpc) || t.respondToHeartbeat(rpc) {
 				continue
 			}
 			select {
@@ -131,11 +131,11 @@ func (t *Transport) EncodePeer(id raft.ServerID, address raft.ServerAddress) []b
 // DecodePeer is the reverse of EncodePeer.
 func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
-// SetHeartbeatHandler does nothing: see answersHeartbeat.
+// SetHeartbeatHandler does nothing: see respondToHeartbeat.
 func (*Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // Ask hands Raft a request of this node's own and waits for the answer.
-func (t *Transport) Ask(rpc raft.RPC) raft.RPCResponse {
+func (t *Transport) CallLocal(rpc raft.RPC) raft.RPCResponse {
 	answer := make(chan raft.RPCResponse, 1)
 	rpc.RespChan = answer
 	select {
@@ -153,7 +153,7 @@ func (t *Transport) Ask(rpc raft.RPC) raft.RPCResponse {
 
 // Campaign makes this node a candidate at once, without a pre-vote: the caller has already got a majority of
 // pre-votes. It returns when Raft has accepted the request.
-func (t *Transport) Campaign() error { return t.Ask(raft.RPC{Command: timeoutNow(t.id)}).Error }
+func (t *Transport) Campaign() error { return t.CallLocal(raft.RPC{Command: timeoutNow(t.id)}).Error }
 
 // timeoutNow is the request by which a leader hands over to its successor. Here a node sends the request to itself.
 func timeoutNow(id raft.ServerID) *raft.TimeoutNowRequest {
@@ -182,8 +182,8 @@ func (t *Transport) RequestPreVote(id raft.ServerID, address raft.ServerAddress,
 // InstallSnapshot sends a snapshot to another node.
 func (t *Transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress,
 	req *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	if t.hooks.Reads != nil {
-		if err := t.hooks.Reads(serverid.ID(id), string(address)); err != nil {
+	if t.hooks.CheckSnapshotReadable != nil {
+		if err := t.hooks.CheckSnapshotReadable(serverid.ID(id), string(address)); err != nil {
 			return err
 		}
 	}
@@ -198,30 +198,32 @@ func (t *Transport) TimeoutNow(id raft.ServerID, address raft.ServerAddress,
 
 // A Lone is the transport of a node without a peer port. Servers are known by ID here too, since the node may get a
 // peer port later.
-type Lone struct {
+type SingleNodeTransport struct {
 	*raft.InmemTransport
 	id raft.ServerID
 }
 
-// NewLone makes the transport of the server with an ID.
-func NewLone(id raft.ServerID) *Lone {
+// NewSingleNodeTransport makes the transport of the server with an ID.
+func NewSingleNodeTransport(id raft.ServerID) *SingleNodeTransport {
 	address, t := raft.NewInmemTransport("")
 	t.Connect(address, t)
-	return &Lone{t, id}
+	return &SingleNodeTransport{t, id}
 }
 
 // LocalAddr is this server's ID.
-func (l *Lone) LocalAddr() raft.ServerAddress { return raft.ServerAddress(l.id) }
+func (s *SingleNodeTransport) LocalAddr() raft.ServerAddress { return raft.ServerAddress(s.id) }
 
 // EncodePeer is a server's ID.
-func (l *Lone) EncodePeer(id raft.ServerID, _ raft.ServerAddress) []byte { return []byte(id) }
+func (s *SingleNodeTransport) EncodePeer(id raft.ServerID, _ raft.ServerAddress) []byte {
+	return []byte(id)
+}
 
 // DecodePeer is the reverse of EncodePeer.
-func (l *Lone) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
+func (s *SingleNodeTransport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
 // Campaign makes this node a candidate at once.
-func (l *Lone) Campaign() error {
-	return l.TimeoutNow(l.id, l.InmemTransport.LocalAddr(), timeoutNow(l.id), &raft.TimeoutNowResponse{})
+func (s *SingleNodeTransport) Campaign() error {
+	return s.TimeoutNow(s.id, s.InmemTransport.LocalAddr(), timeoutNow(s.id), &raft.TimeoutNowResponse{})
 }
 
 // target is the address that a [Transport] passes to Raft's network transport, which keeps connections by address. It

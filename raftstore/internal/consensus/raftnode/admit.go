@@ -59,51 +59,51 @@ func (n *Node) admits(rpc raft.RPC) bool {
 			from = serverid.ID(header.ID)
 		}
 	}
-	if from == "" || from == n.id || !n.leadsUs(from, rpc.Command) {
-		turnDown(rpc, errSender)
+	if from == "" || from == n.id || !n.mayLead(from, rpc.Command) {
+		reject(rpc, errSender)
 		return false
 	}
-	err := n.fits(rpc.Command)
+	err := n.validate(rpc.Command)
 	if err == nil && !mutant.NoComparison {
 		err = n.checkApplied(from, rpc.Command)
 	}
 	if err != nil {
-		n.unfit.Warn("a node's Raft request was refused", "from", from, "error", err)
-		turnDown(rpc, errUnfit)
+		n.rejectLog.Warn("a node's Raft request was refused", "from", from, "error", err)
+		reject(rpc, errInvalidRequest)
 		return false
 	}
 	switch req := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		n.health.heard(from)
-		n.hears(from, req.Term)
+		n.noteLeaderTerm(from, req.Term)
 		// Raft would also commit entries of this node beyond those that the leader has compared with its own.
 		req.LeaderCommitIndex = min(req.LeaderCommitIndex, req.PrevLogEntry+uint64(len(req.Entries)))
 		return true
 	case *raft.InstallSnapshotRequest:
 		n.health.heard(from)
-		n.hears(from, req.Term)
+		n.noteLeaderTerm(from, req.Term)
 		go n.install(rpc, req) // ends with the request, or the transport
 		return false
 	case *raft.RequestVoteRequest:
 		return n.admitsVote(rpc, from, req)
 	case *raft.RequestPreVoteRequest:
-		go n.answerPreVote(rpc, from, req)
+		go n.handlePreVote(rpc, from, req)
 		return false
 	case *raft.TimeoutNowRequest:
 		if n.LeaderID() != from {
-			turnDown(rpc, errHandOver)
+			reject(rpc, errHandOver)
 			return false
 		}
 		n.peers.HandedOver(n.raft.CurrentTerm() + 1)
 		return true
 	}
-	turnDown(rpc, errSender)
+	reject(rpc, errSender)
 	return false
 }
 
-// turnDown answers a request with an error. The bytes of a snapshot follow its request on the connection, so they are
+// reject answers a request with an error. The bytes of a snapshot follow its request on the connection, so they are
 // read first.
-func turnDown(rpc raft.RPC, err error) {
+func reject(rpc raft.RPC, err error) {
 	if rpc.Reader == nil {
 		rpc.Respond(nil, err)
 		return
@@ -114,9 +114,9 @@ func turnDown(rpc raft.RPC, err error) {
 	}()
 }
 
-// leadsUs tells whether a server may lead this node in a request's term, by the rule above. It is true of requests that
+// mayLead tells whether a server may lead this node in a request's term, by the rule above. It is true of requests that
 // others than leaders send.
-func (n *Node) leadsUs(id serverid.ID, command any) bool {
+func (n *Node) mayLead(id serverid.ID, command any) bool {
 	var term uint64
 	switch req := command.(type) {
 	case *raft.AppendEntriesRequest:
@@ -148,7 +148,7 @@ func (n *Node) leadsUs(id serverid.ID, command any) bool {
 func (n *Node) admitsVote(rpc raft.RPC, from serverid.ID, req *raft.RequestVoteRequest) bool {
 	switch {
 	case n.Voter(from):
-	case n.longer(req.LastLogIndex, req.LastLogTerm):
+	case n.isMoreUpToDate(req.LastLogIndex, req.LastLogTerm):
 		req.ID = nil // without an ID, Raft does not look for the candidate in its configuration
 		req.LeadershipTransfer = false
 	default:
@@ -167,18 +167,18 @@ func (n *Node) admitsVote(rpc raft.RPC, from serverid.ID, req *raft.RequestVoteR
 
 // vote lets Raft answer a vote request, and notes whether it has voted.
 func (n *Node) vote(rpc raft.RPC, from serverid.ID, req *raft.RequestVoteRequest) {
-	a := n.peers.Ask(raft.RPC{Command: req})
+	a := n.peers.CallLocal(raft.RPC{Command: req})
 	resp, ok := a.Response.(*raft.RequestVoteResponse)
 	n.health.voted(from, ok && a.Error == nil && resp.Granted, time.Now())
 	rpc.Respond(a.Response, a.Error)
 }
 
-// answerPreVote tells a candidate whether this node would vote for it. It answers the pre-votes of election.go and
+// handlePreVote tells a candidate whether this node would vote for it. It answers the pre-votes of election.go and
 // those of Raft itself, by the same rules as votes.
-func (n *Node) answerPreVote(rpc raft.RPC, from serverid.ID, req *raft.RequestPreVoteRequest) {
+func (n *Node) handlePreVote(rpc raft.RPC, from serverid.ID, req *raft.RequestPreVoteRequest) {
 	resp := &raft.RequestPreVoteResponse{RPCHeader: n.header(), Term: n.raft.CurrentTerm()}
 	defer func() { rpc.Respond(resp, nil) }()
-	longer := n.longer(req.LastLogIndex, req.LastLogTerm)
+	longer := n.isMoreUpToDate(req.LastLogIndex, req.LastLogTerm)
 	if req.Term < resp.Term || !n.Voter(from) && !longer || n.hasLeader(from) {
 		return
 	}
@@ -195,7 +195,7 @@ func (n *Node) answerPreVote(rpc raft.RPC, from serverid.ID, req *raft.RequestPr
 func (n *Node) hasLeader(candidate serverid.ID) bool {
 	leader := n.LeaderID()
 	if leader == "" || n.health.isGone(leader) {
-		leader = n.health.expects(time.Now(), n.opts.Heartbeat)
+		leader = n.health.expectedLeader(time.Now(), n.opts.Heartbeat)
 	}
 	switch leader {
 	case "", candidate:
@@ -218,7 +218,7 @@ func (n *Node) header() raft.RPCHeader {
 }
 
 // longer tells whether a log with the given last entry is longer than this node's.
-func (n *Node) longer(index, term uint64) bool {
+func (n *Node) isMoreUpToDate(index, term uint64) bool {
 	ownIndex, ownTerm := n.LastEntry()
 	return term > ownTerm || term == ownTerm && index > ownIndex
 }
@@ -273,8 +273,8 @@ func (n *Node) preVotes(ctx context.Context) bool {
 // can be checked without knowing who was elected is checked here, before Raft gets the request. Package peernet bounds
 // the sizes.
 
-// errUnfit is what a leader is told whose request must not be stored.
-var errUnfit = errors.New("the request is not what a leader of this program sends")
+// errInvalidRequest is what a leader is told whose request must not be stored.
+var errInvalidRequest = errors.New("the request is not what a leader of this program sends")
 
 const (
 	// MaxMembers bounds the servers of a configuration.
@@ -287,42 +287,42 @@ const (
 )
 
 // fits refuses a request to append entries or to install a snapshot that Raft would take and should not.
-func (n *Node) fits(command any) error {
+func (n *Node) validate(command any) error {
 	switch req := command.(type) {
 	case *raft.AppendEntriesRequest:
-		return n.fitsAppend(req)
+		return n.validateAppend(req)
 	case *raft.InstallSnapshotRequest:
-		return n.fitsSnapshot(req)
+		return n.validateSnapshot(req)
 	case *raft.RequestVoteRequest:
-		return n.fitsTerm(req.Term)
+		return n.validateTerm(req.Term)
 	}
 	return nil
 }
 
-func (n *Node) fitsTerm(term uint64) error {
+func (n *Node) validateTerm(term uint64) error {
 	if own := n.raft.CurrentTerm(); term > own && term-own > maxTermsAhead {
-		return fmt.Errorf("%w: term %d, when this node's is %d", errUnfit, term, own)
+		return fmt.Errorf("%w: term %d, when this node's is %d", errInvalidRequest, term, own)
 	}
 	return nil
 }
 
-func (n *Node) fitsAppend(req *raft.AppendEntriesRequest) error {
-	if err := n.fitsTerm(req.Term); err != nil {
+func (n *Node) validateAppend(req *raft.AppendEntriesRequest) error {
+	if err := n.validateTerm(req.Term); err != nil {
 		return err
 	}
 	index, term := req.PrevLogEntry, req.PrevLogTerm
 	for _, e := range req.Entries {
 		switch {
 		case e == nil:
-			return fmt.Errorf("%w: an entry is missing", errUnfit)
+			return fmt.Errorf("%w: an entry is missing", errInvalidRequest)
 		case e.Index != index+1:
-			return fmt.Errorf("%w: entry %d follows entry %d", errUnfit, e.Index, index)
+			return fmt.Errorf("%w: entry %d follows entry %d", errInvalidRequest, e.Index, index)
 		case e.Term < term || e.Term > req.Term:
 			return fmt.Errorf("%w: entry %d of term %d follows one of term %d, in term %d",
-				errUnfit, e.Index, e.Term, term, req.Term)
+				errInvalidRequest, e.Index, e.Term, term, req.Term)
 		}
-		if err := readable(e); err != nil {
-			return fmt.Errorf("%w: entry %d: %w", errUnfit, e.Index, err)
+		if err := validateEntry(e); err != nil {
+			return fmt.Errorf("%w: entry %d: %w", errInvalidRequest, e.Index, err)
 		}
 		index, term = e.Index, e.Term
 	}
@@ -330,7 +330,7 @@ func (n *Node) fitsAppend(req *raft.AppendEntriesRequest) error {
 }
 
 // readable tells whether a log entry can be read by whoever will have to.
-func readable(e *raft.Log) error {
+func validateEntry(e *raft.Log) error {
 	if len(e.Extensions) > 0 {
 		return errors.New("it has extensions")
 	}
@@ -338,34 +338,34 @@ func readable(e *raft.Log) error {
 	case raft.LogCommand:
 		return entry.Check(e.Data)
 	case raft.LogConfiguration:
-		return fitsConfiguration(e.Data)
+		return validateConfiguration(e.Data)
 	case raft.LogNoop:
 		return nil
 	}
 	return fmt.Errorf("its type is %d", e.Type)
 }
 
-func (n *Node) fitsSnapshot(req *raft.InstallSnapshotRequest) error {
-	if err := n.fitsTerm(req.Term); err != nil {
+func (n *Node) validateSnapshot(req *raft.InstallSnapshotRequest) error {
+	if err := n.validateTerm(req.Term); err != nil {
 		return err
 	}
 	switch committed := n.raft.CommitIndex(); {
 	case req.SnapshotVersion != raft.SnapshotVersionMax:
-		return fmt.Errorf("%w: a snapshot of version %d", errUnfit, req.SnapshotVersion)
+		return fmt.Errorf("%w: a snapshot of version %d", errInvalidRequest, req.SnapshotVersion)
 	case req.LastLogIndex < committed:
 		return fmt.Errorf("%w: a snapshot of entry %d, when entry %d is committed",
-			errUnfit, req.LastLogIndex, committed)
+			errInvalidRequest, req.LastLogIndex, committed)
 	case req.LastLogTerm > req.Term:
-		return fmt.Errorf("%w: a snapshot of term %d, in term %d", errUnfit, req.LastLogTerm, req.Term)
+		return fmt.Errorf("%w: a snapshot of term %d, in term %d", errInvalidRequest, req.LastLogTerm, req.Term)
 	}
-	if err := fitsConfiguration(req.Configuration); err != nil {
-		return fmt.Errorf("%w: a snapshot: %w", errUnfit, err)
+	if err := validateConfiguration(req.Configuration); err != nil {
+		return fmt.Errorf("%w: a snapshot: %w", errInvalidRequest, err)
 	}
 	return nil
 }
 
-// fitsConfiguration tells whether bytes are a configuration that Raft can decode and this program could have written.
-func fitsConfiguration(b []byte) (err error) {
+// validateConfiguration tells whether bytes are a configuration that Raft can decode and this program could have written.
+func validateConfiguration(b []byte) (err error) {
 	defer func() {
 		if p := recover(); p != nil { // raft.DecodeConfiguration has no other way to say so
 			err = fmt.Errorf("a configuration that can't be decoded: %v", p)

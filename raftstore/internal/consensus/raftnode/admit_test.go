@@ -16,7 +16,7 @@ func TestLongConfiguration(t *testing.T) {
 	}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	err := fitsConfiguration(b)
+	err := validateConfiguration(b)
 	runtime.ReadMemStats(&after)
 	if took := after.TotalAlloc - before.TotalAlloc; err == nil || took > 16<<20 {
 		t.Errorf("%v, after %d MiB", err, took>>20)

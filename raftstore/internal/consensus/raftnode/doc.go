@@ -15,7 +15,7 @@
 //     handover.go; TestSlowLeaderHandsOver in raftstore.
 //   - A heartbeat waits for the follower's disk; the library's fast path changes the term outside Raft's main loop
 //     (hashicorp/raft#695): package peernet, heartbeat.go; TestFollowersWaitForTheirDisks in raftstore.
-//   - A leader that was replaced answers nobody until it has stored the new term: awaitLed in propose.go, following in
+//   - A leader that was replaced answers nobody until it has stored the new term: awaitWhileLeader in propose.go, following in
 //     handover.go; TestSlowLeaderHandsOver in raftstore.
 //   - Replication to a node that has refused entries can wait for ever for room in its pipeline: package peernet, pass
 //     in append.go; TestRefusalEndsThePipeline.

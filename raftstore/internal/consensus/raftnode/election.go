@@ -36,10 +36,10 @@ const (
 	campaignStagger = 50 * time.Millisecond
 	// leaderRedial is the pause after a failed attempt to connect to the leader.
 	leaderRedial = 20 * time.Millisecond
-	// preVotePatience is the time limit for a round of pre-votes.
-	preVotePatience = 500 * time.Millisecond
-	// lookPatience is the time limit for a voter to find out whether the leader is gone.
-	lookPatience = 100 * time.Millisecond
+	// preVoteTimeout is the time limit for a round of pre-votes.
+	preVoteTimeout = 500 * time.Millisecond
+	// leaderProbeTimeout is the time limit for a voter to find out whether the leader is gone.
+	leaderProbeTimeout = 100 * time.Millisecond
 )
 
 // leaderHealth is what a node knows about the health of the leader that it follows, and the state of its attempts to
@@ -49,7 +49,7 @@ type leaderHealth struct {
 	gone        serverid.ID   // the leader whose process is gone; empty: none
 	skip        chan struct{} // has an element after skipWait, even if nobody was waiting then
 	campaigning bool          // this node is asking for pre-votes
-	stood       time.Time     // when this node last asked for votes
+	campaigned  time.Time     // when this node last asked for votes
 	granted     time.Time     // when this node last granted another node a pre-vote, or may have voted for it
 	choice      serverid.ID   // for whom this node voted last, or is about to vote
 	chosen      time.Time     // since when
@@ -89,10 +89,10 @@ func (h *leaderHealth) skipWait() {
 
 // beginCampaign notes that this node asks for pre-votes. It is false when this node granted a pre-vote to another node
 // less than patience ago: two candidates at the same time would split the votes, and both would have to try again.
-func (h *leaderHealth) beginCampaign(now time.Time, patience time.Duration) bool {
+func (h *leaderHealth) beginCampaign(now time.Time, window time.Duration) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if now.Sub(h.granted) < patience {
+	if now.Sub(h.granted) < window {
 		return false
 	}
 	h.campaigning = true
@@ -109,11 +109,11 @@ func (h *leaderHealth) endCampaign(began time.Time) bool {
 }
 
 // mayVote notes that this node may vote for another one, which Raft does when it has stored the term and the vote.
-func (h *leaderHealth) mayVote(id serverid.ID, now time.Time, patience time.Duration) {
+func (h *leaderHealth) mayVote(id serverid.ID, now time.Time, window time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.granted = now
-	if h.choice == "" || now.Sub(h.chosen) >= patience {
+	if h.choice == "" || now.Sub(h.chosen) >= window {
 		h.choice, h.chosen = id, now
 	}
 }
@@ -130,36 +130,36 @@ func (h *leaderHealth) voted(id serverid.ID, granted bool, now time.Time) {
 }
 
 // expects is the node for which this one votes, or has voted less than patience ago; empty if there is none.
-func (h *leaderHealth) expects(now time.Time, patience time.Duration) serverid.ID {
+func (h *leaderHealth) expectedLeader(now time.Time, window time.Duration) serverid.ID {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if now.Sub(h.chosen) >= patience {
+	if now.Sub(h.chosen) >= window {
 		return ""
 	}
 	return h.choice
 }
 
-// gaveWay tells whether this node has granted another one a pre-vote, or may have voted for it, since a time.
-func (h *leaderHealth) gaveWay(since time.Time) bool {
+// yieldedSince tells whether this node has granted another one a pre-vote, or may have voted for it, since a time.
+func (h *leaderHealth) yieldedSince(since time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return !h.granted.Before(since)
 }
 
 // stands notes that this node asks for votes, or that Raft itself asks for pre-votes.
-func (h *leaderHealth) stands(now time.Time) {
+func (h *leaderHealth) noteCampaign(now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.stood = now
+	h.campaigned = now
 }
 
 // grantPreVote tells whether this node may grant a pre-vote to another node, and notes that it does. first says that
 // this node takes precedence: of two nodes that ask each other at the same time, only the other one grants. A node that
 // has asked for votes less than patience ago is asking: voters may take a while to store their votes.
-func (h *leaderHealth) grantPreVote(first bool, patience time.Duration) bool {
+func (h *leaderHealth) grantPreVote(first bool, window time.Duration) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if first && (h.campaigning || time.Since(h.stood) < patience) {
+	if first && (h.campaigning || time.Since(h.campaigned) < window) {
 		return false
 	}
 	h.granted = time.Now()
@@ -167,18 +167,18 @@ func (h *leaderHealth) grantPreVote(first bool, patience time.Duration) bool {
 }
 
 // A ballot is the transport as Raft itself has it, which asks for pre-votes when no leader was heard for long.
-type ballot struct {
+type preVoteTransport struct {
 	*peernet.Transport
 	health *leaderHealth
 }
 
 // RequestPreVote asks for a pre-vote. It counts as refused if this node has given way to another one meanwhile.
-func (b ballot) RequestPreVote(id raft.ServerID, address raft.ServerAddress, req *raft.RequestPreVoteRequest,
+func (t preVoteTransport) RequestPreVote(id raft.ServerID, address raft.ServerAddress, req *raft.RequestPreVoteRequest,
 	resp *raft.RequestPreVoteResponse) error {
 	began := time.Now()
-	b.health.stands(began)
-	err := b.Transport.RequestPreVote(id, address, req, resp)
-	if err == nil && b.health.gaveWay(began) {
+	t.health.noteCampaign(began)
+	err := t.Transport.RequestPreVote(id, address, req, resp)
+	if err == nil && t.health.yieldedSince(began) {
 		resp.Granted = false
 	}
 	return err
@@ -189,7 +189,7 @@ func (n *Node) refused(p peernet.Peer) bool {
 	if n.opts.Connect == nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, n.opts.Timing.Look)
+	ctx, cancel := context.WithTimeout(n.ctx, n.opts.Timing.LeaderProbe)
 	defer cancel()
 	_, err := n.opts.Connect(ctx, p)
 	return errors.Is(err, syscall.ECONNREFUSED)
@@ -273,7 +273,7 @@ func (n *Node) replaceLeader(ctx context.Context, lost peernet.Peer) {
 		if leader := n.LeaderID(); ctx.Err() != nil || leader != "" && !n.health.isGone(leader) {
 			return
 		}
-		n.Stand(ctx)
+		n.StartElection(ctx)
 	}
 }
 
@@ -281,7 +281,7 @@ func (n *Node) replaceLeader(ctx context.Context, lost peernet.Peer) {
 // leader already, or has a leader or is about to have one: another election would only raise the term. Nor does it if
 // the term has risen while the others were asked: then another node is a candidate, or leads already, perhaps with this
 // node's vote.
-func (n *Node) Stand(ctx context.Context) {
+func (n *Node) StartElection(ctx context.Context) {
 	began, term := time.Now(), n.Term()
 	if n.Role() != Follower || n.hasLeader(n.id) || !n.health.beginCampaign(began, n.opts.Timing.Stagger) {
 		return
@@ -291,7 +291,7 @@ func (n *Node) Stand(ctx context.Context) {
 		return
 	}
 	n.log.Info("a majority has no leader: asking for votes", "term", n.Term()+1)
-	n.health.stands(time.Now())
+	n.health.noteCampaign(time.Now())
 	if err := n.transport.Campaign(); err != nil {
 		n.log.Debug("asking for votes failed", "error", err)
 	}

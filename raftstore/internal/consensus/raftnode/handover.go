@@ -35,8 +35,8 @@ var errBehind = errors.New("it does not get the newest entries in time, so its d
 // HandOver has a voter lead in this node's place, and returns when it does. The voter must have applied an entry of
 // this leader's term. Propose waits meanwhile.
 func (n *Node) HandOver(ctx context.Context, to Member) error {
-	n.taking.Lock()
-	defer n.taking.Unlock()
+	n.proposeMu.Lock()
+	defer n.proposeMu.Unlock()
 	if err := n.handOver(ctx, to); err != nil {
 		return fmt.Errorf("leadership was not handed over to %s: %w", to.ID.Name(), err)
 	}
@@ -137,13 +137,13 @@ type newLeader struct {
 }
 
 // hears notes that a server which may lead this node has sent a request as the leader of a term.
-func (n *Node) hears(from serverid.ID, term uint64) {
+func (n *Node) noteLeaderTerm(from serverid.ID, term uint64) {
 	if term <= n.raft.CurrentTerm() {
 		return
 	}
 	if was := n.newest.Load(); was == nil || was.term < term {
 		n.newest.Store(&newLeader{from, term})
-		n.TellChanged()
+		n.NotifyLeaderChanged()
 	}
 }
 

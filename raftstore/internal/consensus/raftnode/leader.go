@@ -86,7 +86,7 @@ func (n *Node) leader() (p peernet.Peer, member bool) {
 		return peernet.Peer{}, false
 	}
 	now := time.Now()
-	if k := n.leaderAt.Load(); k != nil && k.peer.ID == id && now.Sub(k.when) < knownLife {
+	if k := n.leaderAt.Load(); k != nil && k.peer.ID == id && now.Sub(k.when) < leaderCacheTTL {
 		return k.peer, true
 	}
 	m, member := n.Member(id)
@@ -103,8 +103,8 @@ type knownLeader struct {
 	when time.Time
 }
 
-// knownLife is how long a result of Leader is kept. It is short against every timeout that depends on the address.
-const knownLife = 10 * time.Millisecond
+// leaderCacheTTL is how long a result of Leader is kept. It is short against every timeout that depends on the address.
+const leaderCacheTTL = 10 * time.Millisecond
 
 // Leads receives true when this node becomes the leader, and false when it stops being the leader. Only one goroutine
 // may receive.
@@ -123,8 +123,8 @@ func (n *Node) observe() {
 	n.observed = make(chan raft.Observation, 16)
 	n.observer = raft.NewObserver(n.observed, false, n.observes)
 	n.raft.RegisterObserver(n.observer)
-	if n.opts.Elected != nil && n.raft.State() == raft.Leader { // elected before the observer was registered
-		n.opts.Elected(n.raft.CurrentTerm())
+	if n.opts.OnElected != nil && n.raft.State() == raft.Leader { // elected before the observer was registered
+		n.opts.OnElected(n.raft.CurrentTerm())
 	}
 	n.wg.Go(func() {
 		for {
@@ -132,7 +132,7 @@ func (n *Node) observe() {
 			case <-n.ctx.Done():
 				return
 			case <-n.observed:
-				n.TellChanged()
+				n.NotifyLeaderChanged()
 			}
 		}
 	})
@@ -144,15 +144,15 @@ func (n *Node) observes(o *raft.Observation) bool {
 	switch d := o.Data.(type) {
 	case raft.RaftState:
 		switch {
-		case d == raft.Candidate && n.opts.Stood != nil:
-			n.opts.Stood()
-		case d == raft.Leader && n.opts.Elected != nil:
-			n.opts.Elected(o.Raft.CurrentTerm())
+		case d == raft.Candidate && n.opts.OnCandidate != nil:
+			n.opts.OnCandidate()
+		case d == raft.Leader && n.opts.OnElected != nil:
+			n.opts.OnElected(o.Raft.CurrentTerm())
 		}
 		return true
 	case raft.LeaderObservation:
-		if d.LeaderID != "" && n.opts.Led != nil {
-			n.opts.Led(serverid.ID(d.LeaderID))
+		if d.LeaderID != "" && n.opts.OnLeader != nil {
+			n.opts.OnLeader(serverid.ID(d.LeaderID))
 		}
 		return true
 	}
@@ -166,8 +166,8 @@ func (n *Node) LeaderChanged() <-chan struct{} {
 	return n.observations.changed
 }
 
-// TellChanged closes the channel that LeaderChanged has returned.
-func (n *Node) TellChanged() {
+// NotifyLeaderChanged closes the channel that LeaderChanged has returned.
+func (n *Node) NotifyLeaderChanged() {
 	n.observations.mu.Lock()
 	defer n.observations.mu.Unlock()
 	close(n.observations.changed)

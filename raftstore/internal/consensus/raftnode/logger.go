@@ -22,7 +22,7 @@ func Logger(log *slog.Logger) hclog.Logger {
 
 // taken are keys that each log line has already, with their replacements for Raft's arguments of the same names. Of two
 // equal keys in a JSON object most readers keep only the last.
-var taken = map[string]string{
+var reservedKeys = map[string]string{
 	"from": "raft-from", slog.TimeKey: "raft-time", slog.LevelKey: "raft-level", slog.MessageKey: "raft-msg",
 }
 
@@ -64,7 +64,7 @@ func (s *sink) mute(msg string) (mute bool, before int) {
 
 // ordinary lowers the level of messages about events that are normal in any cluster: connections end when a node stops,
 // leaders step down, nodes fail to get pre-votes, and logs of followers are shorter than the leader's.
-var ordinary = map[string]slog.Level{
+var routineMessages = map[string]slog.Level{
 	"failed to decode incoming command":         slog.LevelDebug,
 	"failed to flush response":                  slog.LevelDebug,
 	"failed to pipeline appendEntries":          slog.LevelDebug,
@@ -85,7 +85,7 @@ var ordinary = map[string]slog.Level{
 // Accept passes one message on.
 func (s *sink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	ctx := context.Background()
-	l, ok := ordinary[msg]
+	l, ok := routineMessages[msg]
 	if !ok {
 		l = slogLevel(level)
 	}
@@ -99,18 +99,18 @@ func (s *sink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	}
 	args = slices.Clone(args) // other sinks may have the same slice
 	for i := 0; i < len(args); i += 2 {
-		if key, ok := args[i].(string); ok && taken[key] != "" {
-			args[i] = taken[key]
+		if key, ok := args[i].(string); ok && reservedKeys[key] != "" {
+			args[i] = reservedKeys[key]
 		}
 	}
 	for i, a := range args {
-		args[i] = inWords(a)
+		args[i] = formatArg(a)
 	}
 	s.log.Log(ctx, l, msg, args...)
 }
 
-// inWords is an argument as people read it. A JSON log would have its fields, or none.
-func inWords(arg any) any {
+// formatArg is an argument as people read it. A JSON log would have its fields, or none.
+func formatArg(arg any) any {
 	switch a := arg.(type) {
 	case hclog.Format:
 		if len(a) > 0 {

@@ -12,7 +12,7 @@ import (
 
 // Failed pre-votes, which repeat as long as there is no majority, are logged at DEBUG, and so is what Raft says when a
 // follower's log is shorter: the Store logs what operators need to know.
-func TestOrdinaryEventsAreForDebugging(t *testing.T) {
+func TestRoutineEventsLogAtDebug(t *testing.T) {
 	var out bytes.Buffer
 	log := Logger(slog.New(slog.NewTextHandler(&out, nil)))
 	log.Info("pre-vote campaign failed, waiting for election timeout", "term", 3)
@@ -58,7 +58,7 @@ func TestRaftLinesHaveEachKeyOnce(t *testing.T) {
 }
 
 // A JSON log has what people read, not the fields of Raft's own types.
-func TestRaftLinesAreInWords(t *testing.T) {
+func TestRaftLogArgumentsAreFormatted(t *testing.T) {
 	var out bytes.Buffer
 	log := Logger(slog.New(slog.NewJSONHandler(&out, nil)))
 	log.Warn("a line", "node", named{"Node at n1 [Leader]"}, "peer", raft.Server{ID: "n2/1", Address: "there:1"},

@@ -145,23 +145,23 @@ func (n *Node) Snapshot(entries uint64) error {
 // last entry afterwards, so that the leader sends the snapshot again.
 func (n *Node) install(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
 	// A snapshot that can't be one is not taken in to its end; the connection ends with it.
-	a := n.peers.Ask(raft.RPC{Command: req, Reader: boltfile.Announced(rpc.Reader, req.Size)})
+	a := n.peers.CallLocal(raft.RPC{Command: req, Reader: boltfile.Announced(rpc.Reader, req.Size)})
 	if errors.Is(a.Error, state.ErrOtherHistory) {
 		n.noteConflict(serverid.ID(req.ID), req.Term, n.fsm.last.Load().index)
 	}
 	if resp, ok := a.Response.(*raft.InstallSnapshotResponse); ok && a.Error == nil && resp.Success && n.logs.Stale() {
-		a.Error = n.tellEnd(req)
+		a.Error = n.fixLastEntry(req)
 	}
 	rpc.Respond(a.Response, a.Error)
 }
 
-// tellEnd makes Raft take the snapshot's last entry for the last entry of the log. It sends Raft a request to append
+// fixLastEntry makes Raft take the snapshot's last entry for the last entry of the log. It sends Raft a request to append
 // that entry in the name of the snapshot's leader: see PretendEnd in package raftlog.
-func (n *Node) tellEnd(req *raft.InstallSnapshotRequest) error {
+func (n *Node) fixLastEntry(req *raft.InstallSnapshotRequest) error {
 	end := &raft.Log{Index: req.LastLogIndex, Term: req.LastLogTerm, Type: raft.LogNoop}
 	n.logs.PretendEnd(end)
 	defer n.logs.PretendEnd(nil)
-	a := n.peers.Ask(raft.RPC{Command: &raft.AppendEntriesRequest{
+	a := n.peers.CallLocal(raft.RPC{Command: &raft.AppendEntriesRequest{
 		RPCHeader: req.RPCHeader, Term: req.Term, Entries: []*raft.Log{end}}})
 	if a.Error == nil && n.logs.Stale() {
 		return errors.New("the leader of the snapshot was overtaken while it was installed")

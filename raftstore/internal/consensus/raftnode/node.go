@@ -28,7 +28,7 @@ const (
 	commitTimeout    = 25 * time.Millisecond
 	transportPool    = 3
 	transportTimeout = 10 * time.Second
-	closeBound       = 10 * time.Second
+	stopTimeout      = 10 * time.Second
 )
 
 // ErrStopped is returned by calls that are waiting when the node is stopped.
@@ -57,40 +57,40 @@ type Options struct {
 	// Drop closes the connection to a former leader.
 	Drop func(peernet.Peer)
 	// Reads says why a member can't read a snapshot of this node's; nil: all can. It may ask the member.
-	Reads func(id serverid.ID, address string) error
+	CheckSnapshotReadable func(id serverid.ID, address string) error
 	// Forgot is called when a member's log ends before an entry that the member has acknowledged. It must not block.
-	Forgot func(id serverid.ID, acked, last uint64)
+	OnRollback func(id serverid.ID, acked, last uint64)
 	// Applied is told how long it took to apply entries that were committed together. It may be nil.
 	Applied func(took time.Duration)
 
-	Fail    func(error)       // called when the node can't go on
-	Stood   func()            // called when this node becomes a candidate
-	Led     func(serverid.ID) // called when another node, or this one, becomes the leader
-	Elected func(term uint64) // called when this node becomes the leader, before anything else happens
+	Fail        func(error)       // called when the node can't go on
+	OnCandidate func()            // called when this node becomes a candidate
+	OnLeader    func(serverid.ID) // called when another node, or this one, becomes the leader
+	OnElected   func(term uint64) // called when this node becomes the leader, before anything else happens
 }
 
 // Timing are times that users can't set. A simulation sets shorter ones. Zero values mean the defaults.
 type Timing struct {
-	Commit    time.Duration // commitTimeout
-	Transport time.Duration // transportTimeout
-	Stagger   time.Duration // campaignStagger
-	Look      time.Duration // lookPatience
-	Redial    time.Duration // leaderRedial
-	PreVote   time.Duration // preVotePatience
-	Trim      time.Duration // trimTick
-	Change    time.Duration // changeTimeout
+	Commit      time.Duration // commitTimeout
+	Transport   time.Duration // transportTimeout
+	Stagger     time.Duration // campaignStagger
+	LeaderProbe time.Duration // leaderProbeTimeout
+	Redial      time.Duration // leaderRedial
+	PreVote     time.Duration // preVoteTimeout
+	Trim        time.Duration // trimTick
+	Change      time.Duration // changeTimeout
 }
 
 func (t Timing) withDefaults() Timing {
 	return Timing{
-		Commit:    cmp.Or(t.Commit, commitTimeout),
-		Transport: cmp.Or(t.Transport, transportTimeout),
-		Stagger:   cmp.Or(t.Stagger, campaignStagger),
-		Look:      cmp.Or(t.Look, lookPatience),
-		Redial:    cmp.Or(t.Redial, leaderRedial),
-		PreVote:   cmp.Or(t.PreVote, preVotePatience),
-		Trim:      cmp.Or(t.Trim, trimTick),
-		Change:    cmp.Or(t.Change, changeTimeout),
+		Commit:      cmp.Or(t.Commit, commitTimeout),
+		Transport:   cmp.Or(t.Transport, transportTimeout),
+		Stagger:     cmp.Or(t.Stagger, campaignStagger),
+		LeaderProbe: cmp.Or(t.LeaderProbe, leaderProbeTimeout),
+		Redial:      cmp.Or(t.Redial, leaderRedial),
+		PreVote:     cmp.Or(t.PreVote, preVoteTimeout),
+		Trim:        cmp.Or(t.Trim, trimTick),
+		Change:      cmp.Or(t.Change, changeTimeout),
 	}
 }
 
@@ -111,8 +111,8 @@ type Node struct {
 	newest   atomic.Pointer[newLeader]   // see following
 	conflict atomic.Pointer[Conflict]    // see Conflict
 	observations
-	taking wait.Mutex      // held while Raft is handed an entry, and by HandOver
-	unfit  *ratelog.Logger // of requests that were refused by fits
+	proposeMu wait.Mutex      // held while Raft is handed an entry, and by HandOver
+	rejectLog *ratelog.Logger // of requests that were refused by fits
 
 	trimAsked chan trimRequest
 	ctx       context.Context // ends when the node begins to stop
@@ -133,7 +133,7 @@ type transport interface {
 func Start(opts Options) (*Node, error) {
 	opts.Timing = opts.Timing.withDefaults()
 	n := &Node{opts: opts, id: opts.ID, log: opts.Logger, logs: opts.Log,
-		trimAsked: make(chan trimRequest), unfit: ratelog.New(opts.Logger)}
+		trimAsked: make(chan trimRequest), rejectLog: ratelog.New(opts.Logger)}
 	n.ctx, n.end = context.WithCancel(context.Background())
 	n.health.skip = make(chan struct{}, 1)
 	n.observations.changed = make(chan struct{})
@@ -204,7 +204,7 @@ func (n *Node) startRaft() (err error) {
 	}
 	var t raft.Transport = n.transport
 	if n.peers != nil {
-		t = ballot{n.peers, &n.health}
+		t = preVoteTransport{n.peers, &n.health}
 	}
 	n.fsm = &fsm{m: n.opts.Machine, log: n.logs, applied: n.opts.Applied}
 	n.fsm.noteApplied()
@@ -215,7 +215,7 @@ func (n *Node) startRaft() (err error) {
 func (n *Node) newTransport() transport {
 	id := raft.ServerID(n.id)
 	if n.opts.Layer == nil {
-		return peernet.NewLone(id)
+		return peernet.NewSingleNodeTransport(id)
 	}
 	n.opts.Layer.Start(func(id serverid.ID) bool { return n.started.Load() && n.Knows(id) }, n.opts.MaxSnapshot)
 	n.peers = peernet.NewTransport(id, raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
@@ -224,14 +224,14 @@ func (n *Node) newTransport() transport {
 		Timeout: n.opts.Timing.Transport,
 		Logger:  Logger(n.log),
 	}), peernet.Hooks{
-		Admit:   n.admits,
-		Follows: n.follows,
-		Durable: n.logs.WaitDurable,
-		Entry:   n.entry,
-		Leads:   n.leadsIn,
-		Sends:   n.sends,
-		Reads:   n.opts.Reads,
-		Forgot:  n.opts.Forgot,
+		Admit:                 n.admits,
+		Follows:               n.follows,
+		Durable:               n.logs.WaitDurable,
+		Entry:                 n.entry,
+		Leads:                 n.leadsIn,
+		Sends:                 n.sends,
+		CheckSnapshotReadable: n.opts.CheckSnapshotReadable,
+		OnRollback:            n.opts.OnRollback,
 	})
 	return n.peers
 }
@@ -285,8 +285,8 @@ func (n *Node) Stop() {
 	})
 }
 
-// StopTalking calls Stop and closes Raft's connections, which Raft itself closes only after it has stopped.
-func (n *Node) StopTalking() {
+// Disconnect calls Stop and closes Raft's connections, which Raft itself closes only after it has stopped.
+func (n *Node) Disconnect() {
 	n.Stop()
 	if n.peers != nil {
 		_ = n.peers.Close()
@@ -295,15 +295,15 @@ func (n *Node) StopTalking() {
 }
 
 // Stopped waits, after Stop, until Raft has stopped, so that its log and term no longer change. It returns an error
-// after closeBound.
+// after stopTimeout.
 func (n *Node) Stopped() error {
 	done := make(chan error, 1)
 	go func() { done <- n.shut.Error() }()
 	select {
 	case err := <-done:
 		return err
-	case <-time.After(closeBound):
-		return fmt.Errorf("raft has not stopped after %s", closeBound)
+	case <-time.After(stopTimeout):
+		return fmt.Errorf("raft has not stopped after %s", stopTimeout)
 	}
 }
 

@@ -9,8 +9,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-// proposePatience is how long Raft may take to accept an entry.
-const proposePatience = 5 * time.Second
+// proposeTimeout is how long Raft may take to accept an entry.
+const proposeTimeout = 5 * time.Second
 
 // Errors of a proposal.
 var (
@@ -25,19 +25,19 @@ var (
 // leads no more, wait returns at once: Raft itself first stores the new term. Nobody may change data any more.
 //
 // The entries behind, a few at most, follow the entry in the log and are stored together with it. Nobody hears of them.
-func (n *Node) Propose(data []byte, behind ...[]byte) (wait func() ([]entry.Result, error)) {
-	n.taking.Lock()
-	defer n.taking.Unlock()
+func (n *Node) Propose(data []byte, padding ...[]byte) (wait func() ([]entry.Result, error)) {
+	n.proposeMu.Lock()
+	defer n.proposeMu.Unlock()
 	term := n.Term()
 	if !n.leadsIn(term) {
 		return func() ([]entry.Result, error) { return nil, ErrNotProposed }
 	}
-	f := n.raft.Apply(data, proposePatience)
-	for _, more := range behind {
-		n.raft.Apply(more, proposePatience)
+	f := n.raft.Apply(data, proposeTimeout)
+	for _, more := range padding {
+		n.raft.Apply(more, proposeTimeout)
 	}
 	return func() ([]entry.Result, error) {
-		switch err := n.awaitLed(f, term); {
+		switch err := n.awaitWhileLeader(f, term); {
 		case err == nil:
 			r, _ := f.Response().(applied)
 			return r.results, r.err
@@ -48,8 +48,8 @@ func (n *Node) Propose(data []byte, behind ...[]byte) (wait func() ([]entry.Resu
 	}
 }
 
-// awaitLed waits for a future as long as this node leads in a term.
-func (n *Node) awaitLed(f raft.Future, term uint64) error {
+// awaitWhileLeader waits for a future as long as this node leads in a term.
+func (n *Node) awaitWhileLeader(f raft.Future, term uint64) error {
 	done := make(chan error, 1)
 	go func() { done <- f.Error() }()
 	for {

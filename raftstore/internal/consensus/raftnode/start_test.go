@@ -79,7 +79,7 @@ func TestNothingWaitsForAStoppedNode(t *testing.T) {
 	n, err := Start(options(t, m, raftlog.Options{}))
 	testutil.OK(t, err)
 	testutil.OK(t, n.Bootstrap([]Member{{ID: n.ID(), Address: "local"}}))
-	n.Stand(t.Context())
+	n.StartElection(t.Context())
 	if !<-n.Leads() {
 		t.Fatal("no leader")
 	}

@@ -107,7 +107,7 @@ func (k *Keys) Reload() error {
 	k.fileMu.Lock()
 	defer k.fileMu.Unlock()
 	err := k.refresh()
-	if fsutil.Full(err) {
+	if fsutil.IsDiskFull(err) {
 		k.stale = true
 		return nil
 	}

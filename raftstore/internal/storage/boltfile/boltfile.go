@@ -138,7 +138,7 @@ func settle(f *os.File) error {
 	if _, err := f.ReadAt(page, at); err != nil {
 		return err
 	}
-	if err := fsutil.Forget(f.Name(), int64(m.pages)*int64(m.pageSize)); err != nil {
+	if err := fsutil.DropPageCache(f.Name(), int64(m.pages)*int64(m.pageSize)); err != nil {
 		return err
 	}
 	return fsutil.WriteAt(f.Name(), page, at)

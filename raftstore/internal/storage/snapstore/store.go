@@ -187,7 +187,7 @@ func (s *Store) save(r record) error {
 	if err != nil {
 		return err
 	}
-	if err := fsutil.Renew(s.path(metaFile), b); err != nil {
+	if err := fsutil.ReplaceReusingBlocks(s.path(metaFile), b); err != nil {
 		return err
 	}
 	s.newest = r

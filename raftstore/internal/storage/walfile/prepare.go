@@ -140,7 +140,7 @@ func prepareTail(path string, si types.SegmentInfo, rotate func(scan) error) err
 	}
 	// The syncs of the last writes may have failed, or never come. Then the kernel has these writes in memory only, as
 	// if they were on disk. Nobody can tell which they are, so all are written again.
-	if err = fsutil.Forget(path, 0); err == nil {
+	if err = fsutil.DropPageCache(path, 0); err == nil {
 		err = fsutil.WriteAt(path, b[:s.end], 0)
 	}
 	if err != nil {

@@ -192,7 +192,7 @@ type private struct {
 // Create makes a file of the given size.
 func (p *private) Create(_, name string, size uint64) (types.WritableFile, error) {
 	f, err := p.create(name, size)
-	if fsutil.Full(err) && int64(size) == p.segment {
+	if fsutil.IsDiskFull(err) && int64(size) == p.segment {
 		// The library leaves the file behind.
 		if spare, spareErr := p.useSpare(name); spareErr == nil {
 			return spare, nil

@@ -21,16 +21,16 @@ import (
 )
 
 // ask sends a request and gives the answer's code and the rest of it.
-func (p *Peers) ask(ctx context.Context, to peernet.Peer, op wire.Op, payload []byte) (code byte, body []byte,
+func (p *Peers) roundTrip(ctx context.Context, to peernet.Peer, op wire.Op, payload []byte) (code byte, body []byte,
 	err error) {
 	conn, err := p.get(ctx, to)
 	if err != nil {
 		return 0, nil, err
 	}
-	return askOn(ctx, conn, op, payload)
+	return roundTripOn(ctx, conn, op, payload)
 }
 
-func askOn(ctx context.Context, conn *client.Conn, op wire.Op, payload []byte) (code byte, body []byte, err error) {
+func roundTripOn(ctx context.Context, conn *client.Conn, op wire.Op, payload []byte) (code byte, body []byte, err error) {
 	answer, err := conn.Do(ctx, op, payload)
 	if err != nil {
 		return 0, nil, err
@@ -44,12 +44,12 @@ func askOn(ctx context.Context, conn *client.Conn, op wire.Op, payload []byte) (
 
 // do sends a client's request to the leader; batch.ErrRetry or batch.ErrLost when it has to be asked again,
 // batch.ErrFull when there is no room for it.
-func (p *Peers) do(ctx context.Context, to peernet.Peer, op wire.Op, payload []byte) ([]byte, error) {
+func (p *Peers) forward(ctx context.Context, to peernet.Peer, op wire.Op, payload []byte) ([]byte, error) {
 	conn, err := p.get(ctx, to)
 	if err != nil {
 		return nil, cmp.Or(ctx.Err(), batch.ErrRetry)
 	}
-	code, body, err := askOn(ctx, conn, op, payload)
+	code, body, err := roundTripOn(ctx, conn, op, payload)
 	if err != nil {
 		return nil, cmp.Or(ctx.Err(), batch.ErrOutcomeUnknown)
 	}
@@ -62,7 +62,7 @@ func (p *Peers) Call(ctx context.Context, to peernet.Peer, op wire.Op, in, out a
 	if err != nil {
 		return err
 	}
-	code, body, err := p.ask(ctx, to, op, payload)
+	code, body, err := p.roundTrip(ctx, to, op, payload)
 	if err != nil {
 		return fmt.Errorf("node at %s: %w", to.Address, err)
 	}
@@ -80,7 +80,7 @@ func (p *Peers) Write(ctx context.Context, leader peernet.Peer, ops []entry.Op) 
 	for i := range ops {
 		*payload = entry.AppendOp(*payload, &ops[i])
 	}
-	answer, err := p.do(ctx, leader, OpWrite, *payload)
+	answer, err := p.forward(ctx, leader, OpWrite, *payload)
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func (p *Peers) Read(ctx context.Context, leader peernet.Peer, proof replica.Ter
 	payload := getBuffer()
 	defer putBuffer(payload)
 	*payload = appendQuery(proof.Append((*payload)[:0]), q)
-	answer, err := p.do(ctx, leader, OpRead, *payload)
+	answer, err := p.forward(ctx, leader, OpRead, *payload)
 	if err != nil {
 		return d, 0, err
 	}
@@ -106,7 +106,7 @@ func (p *Peers) ReadAll(ctx context.Context, leader peernet.Peer, proof replica.
 	payload := getBuffer()
 	defer putBuffer(payload)
 	*payload = appendQueryAll(proof.Append((*payload)[:0]), q)
-	answer, err := p.do(ctx, leader, OpReadAll, *payload)
+	answer, err := p.forward(ctx, leader, OpReadAll, *payload)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -147,7 +147,7 @@ func (p *Peers) Term(ctx context.Context, to peernet.Peer, answered func(uint64,
 // ReadIndex asks the leader how far a node must have come to answer the reads that wait for this.
 func (p *Peers) ReadIndex(ctx context.Context, leader peernet.Peer, proof replica.TermProof) (replica.ReadIndex,
 	error) {
-	body, err := p.do(ctx, leader, OpIndex, append(proof.Append(nil), wantLevel, wantHash))
+	body, err := p.forward(ctx, leader, OpIndex, append(proof.Append(nil), wantLevel, wantHash))
 	if err != nil {
 		return replica.ReadIndex{}, err
 	}
@@ -167,7 +167,7 @@ func (p *Peers) ReadIndex(ctx context.Context, leader peernet.Peer, proof replic
 // Clock asks a node what time it is. The answer is taken for that of the moment at which it arrives: its clock says no
 // less by then, so that a slow answer takes no session's time away.
 func (p *Peers) Clock(ctx context.Context, to peernet.Peer) (replica.ClockResponse, error) {
-	code, body, err := p.ask(ctx, to, OpClock, replica.ClockRequest)
+	code, body, err := p.roundTrip(ctx, to, OpClock, replica.ClockRequest)
 	a, ok := replica.ParseClocks(body, time.Now())
 	if err == nil && (code != byte(wire.OK) || !ok) {
 		err = wire.ErrCorrupt

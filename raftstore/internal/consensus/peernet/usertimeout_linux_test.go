@@ -18,7 +18,7 @@ func TestConnectionsAreNotStuck(t *testing.T) {
 	c, err := dialPeer(t.Context(), TCP{}, Peer{Address: m.Addr().String()})
 	testutil.OK(t, err)
 	defer c.Close()
-	if d := userTimeout(t, c); d != lostAfter {
+	if d := userTimeout(t, c); d != peerUserTimeout {
 		t.Errorf("for peer requests: %s", d)
 	}
 	c, err = layer(m, self).Dial(target("n2/00000001", raft.ServerAddress(m.Addr().String())), time.Minute)

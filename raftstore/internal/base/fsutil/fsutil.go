@@ -47,7 +47,7 @@ func Replace(path string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	if err = own(f, path); err == nil { // first: a file that stays after an error must not be root's
+	if err = chownLike(f, path); err == nil { // first: a file that stays after an error must not be root's
 		_, err = f.Write(data)
 	}
 	if err == nil {
@@ -64,13 +64,13 @@ func Replace(path string, data []byte) error {
 
 // Renew is Replace for a file that has to be replaced on a full disk as well: the one before stays, with the suffix
 // .new, and its blocks take the next one.
-func Renew(path string, data []byte) error {
+func ReplaceReusingBlocks(path string, data []byte) error {
 	tmp := path + ".new"
 	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
-	if err = own(f, path); err == nil {
+	if err = chownLike(f, path); err == nil {
 		_, err = f.Write(data)
 	}
 	if err == nil {
@@ -92,7 +92,7 @@ func Renew(path string, data []byte) error {
 }
 
 // own gives a file to the user and group of another, which may not be there.
-func own(f *os.File, like string) error {
+func chownLike(f *os.File, like string) error {
 	var st unix.Stat_t
 	if os.Geteuid() != 0 || unix.Stat(like, &st) != nil {
 		return nil
@@ -110,11 +110,11 @@ func Exists(path string) (bool, error) {
 }
 
 // Full tells whether an error says that there is no room on the disk, or that a quota leaves none.
-func Full(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
+func IsDiskFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 
 // Refused tells whether an error says that a file takes nothing now and may take everything later: the disk is full, or
 // was made read-only.
-func Refused(err error) bool { return Full(err) || errors.Is(err, unix.EROFS) }
+func IsUnwritable(err error) bool { return IsDiskFull(err) || errors.Is(err, unix.EROFS) }
 
 // Free is the number of bytes that can still be written to the file system of a directory.
 func Free(dir string) (int64, error) {

@@ -38,32 +38,32 @@ type Options struct {
 
 	// Replica is the present one.
 	Replica func() *replica.Replica
-	Others  *probe.Asker
+	Others  *probe.Prober
 	// HandOver has a member lead in the place of this node.
 	HandOver func(ctx context.Context, to string) error
-	// SealAnew stores a record again as it is, unless somebody changes it meanwhile.
-	SealAnew func(context.Context, state.Name) error
-	// GoOn adds an entry to the log that changes nothing.
-	GoOn func(context.Context) error
+	// Reseal stores a record again as it is, unless somebody changes it meanwhile.
+	Reseal func(context.Context, state.Name) error
+	// AppendNoop adds an entry to the log that changes nothing.
+	AppendNoop func(context.Context) error
 	// Fail ends the node.
 	Fail func(error)
 }
 
 // A Sealing is what a node does with its seal key. Any goroutine may use it.
-type Sealing struct {
+type Sealer struct {
 	Options
-	keys     *seal.Keys      // nil: the node has no key
-	unopened *ratelog.Logger // of data that can't be opened
-	decided  atomic.Pointer[decision]
-	crowded  sync.Once // of the warning that records stay in the clear
+	keys        *seal.Keys      // nil: the node has no key
+	warnLog     *ratelog.Logger // of data that can't be opened
+	decided     atomic.Pointer[decision]
+	warnNoSpace sync.Once // of the warning that records stay in the clear
 
 	mu     sync.Mutex
 	logged map[string]string // what was logged last of each member's key
 }
 
 // New reads the key file, if there is one.
-func New(o Options) (*Sealing, error) {
-	s := &Sealing{Options: o, unopened: ratelog.New(o.Logger), logged: make(map[string]string)}
+func New(o Options) (*Sealer, error) {
+	s := &Sealer{Options: o, warnLog: ratelog.New(o.Logger), logged: make(map[string]string)}
 	id := s.Dir.Identity()
 	if s.KeyFile == "" {
 		if !id.Sealing && id.SealedSince == nil {
@@ -90,23 +90,23 @@ func New(o Options) (*Sealing, error) {
 }
 
 // Close forgets the keys.
-func (s *Sealing) Close() {
+func (s *Sealer) Close() {
 	if s.keys != nil {
 		s.keys.Close()
 	}
 }
 
 // HasKey tells whether the node has a seal key.
-func (s *Sealing) HasKey() bool { return s.keys != nil }
+func (s *Sealer) HasKey() bool { return s.keys != nil }
 
 // HasRing tells whether a ring is in the node's key, without which nothing that it has sealed can be opened.
-func (s *Sealing) HasRing(id seal.RingID) bool {
+func (s *Sealer) HasRing(id seal.RingID) bool {
 	return s.keys != nil && slices.ContainsFunc(s.keys.Rings(), func(r seal.RingInfo) bool { return r.ID == id })
 }
 
 // Reload reads the key file again, in which rings may have been added or dropped. A ring that was added seals when all
 // members have it.
-func (s *Sealing) Reload() error {
+func (s *Sealer) Reload() error {
 	if s.keys == nil {
 		return nil
 	}
@@ -114,18 +114,18 @@ func (s *Sealing) Reload() error {
 }
 
 // Renew has a node that becomes another server wait for what the members of its next cluster do.
-func (s *Sealing) Renew() { s.decided.Store(nil) }
+func (s *Sealer) Reset() { s.decided.Store(nil) }
 
 // Run does what a node does by itself about its keys and files, until its replica begins to stop. The watcher is to be
 // given what the other members say.
-func (s *Sealing) Run(n *replica.Replica) probe.Watcher {
-	n.Go(func() { s.sealAnew(n) })
+func (s *Sealer) Run(n *replica.Replica) probe.Watcher {
+	n.Go(func() { s.resealLoop(n) })
 	n.Go(func() { newCleaner(s, n).run() })
-	return &watcher{Sealing: s, n: n}
+	return &watcher{Sealer: s, n: n}
 }
 
 // Seals tells whether new data are sealed. The error is batch.ErrRetry until that is known.
-func (s *Sealing) Seals() (bool, error) {
+func (s *Sealer) Seals() (bool, error) {
 	if s.keys == nil {
 		return false, nil
 	}
@@ -137,7 +137,7 @@ func (s *Sealing) Seals() (bool, error) {
 }
 
 // EpochEnds tells whether an epoch of the keys ends between two times of the log, in ms.
-func (s *Sealing) EpochEnds(before, now uint64) bool { return s.keys != nil && s.keys.Due(before, now) }
+func (s *Sealer) EpochEnds(before, now uint64) bool { return s.keys != nil && s.keys.Due(before, now) }
 
 // A Status is what a node says of its sealing.
 type Status struct {
@@ -149,7 +149,7 @@ type Status struct {
 }
 
 // Status is what this node says of its sealing.
-func (s *Sealing) Status() (st Status) {
+func (s *Sealer) Status() (st Status) {
 	if d := s.decided.Load(); d != nil {
 		st.Common, st.Trouble = d.common != nil, d.trouble
 		if d.seals {

@@ -20,12 +20,12 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// leaderPatience is for how many times Heartbeat a change waits for a leader. A new one takes a few.
-const leaderPatience = 20
+// leaderWaitHeartbeats is for how many times Heartbeat a change waits for a leader. A new one takes a few.
+const leaderWaitHeartbeats = 20
 
 // askLeader has the leader do something, whoever that is, trying until it answers, there has been none for long, or ctx
 // is done.
-func (m *Member) askLeader(ctx context.Context, op wire.Op, req request) (out answer, err error) {
+func (m *Member) callLeader(ctx context.Context, op wire.Op, req request) (out response, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(m.Context, cancel)()
@@ -51,10 +51,10 @@ func (m *Member) askLeader(ctx context.Context, op wire.Op, req request) (out an
 		}
 		if _, ok := m.Raft.Leader(); ok || m.Raft.Role() == raftnode.Leader {
 			seen = time.Now()
-		} else if time.Since(seen) > leaderPatience*m.Heartbeat {
+		} else if time.Since(seen) > leaderWaitHeartbeats*m.Heartbeat {
 			return out, errs.ErrNoLeader
 		}
-		if !wait.News(ctx, news) {
+		if !wait.Poll(ctx, news) {
 			if errors.Is(err, batch.ErrRetry) {
 				err = errs.ErrNoLeader
 			}
@@ -63,9 +63,9 @@ func (m *Member) askLeader(ctx context.Context, op wire.Op, req request) (out an
 	}
 }
 
-// askThrough has the leader do something that other nodes know, be it that of another cluster. They are all asked at
+// callLeaderVia has the leader do something that other nodes know, be it that of another cluster. They are all asked at
 // once who that is. An error is that of each of them.
-func (m *Member) askThrough(ctx context.Context, others []peernet.Peer, op wire.Op, req request) (out answer,
+func (m *Member) callLeaderVia(ctx context.Context, others []peernet.Peer, op wire.Op, req request) (out response,
 	err error) {
 	type heard struct {
 		probe.Hello
@@ -74,11 +74,11 @@ func (m *Member) askThrough(ctx context.Context, others []peernet.Peer, op wire.
 	all := make([]heard, len(others))
 	var wg sync.WaitGroup
 	for i, to := range others {
-		wg.Go(func() { all[i].Hello, all[i].err = m.Others.Greet(ctx, to) })
+		wg.Go(func() { all[i].Hello, all[i].err = m.Others.Probe(ctx, to) })
 	}
 	wg.Wait()
 	// A server that one cluster has admitted must not ask another: see split.go.
-	admits := func(h heard) bool { return h.Phase == datadir.PhaseMember && h.Leader.ID != "" && h.Knows() }
+	admits := func(h heard) bool { return h.Phase == datadir.PhaseMember && h.Leader.ID != "" && h.KnowsRequester() }
 	admitted := op == peerrpc.OpJoin && !req.Dry && slices.ContainsFunc(all, admits)
 	var problems []error
 	asked := make(map[peernet.Peer]bool)
@@ -90,7 +90,7 @@ func (m *Member) askThrough(ctx context.Context, others []peernet.Peer, op wire.
 		case asked[h.Leader], admitted && !admits(h):
 			continue
 		default:
-			if out, err = m.askLeaderOf(ctx, &h.Hello, op, &req); err == nil {
+			if out, err = m.callLeaderOf(ctx, &h.Hello, op, &req); err == nil {
 				return out, nil
 			}
 			asked[h.Leader] = h.Leader.Address != ""
@@ -108,8 +108,8 @@ func (m *Member) askThrough(ctx context.Context, others []peernet.Peer, op wire.
 
 var errNotMember = errors.New("the node there is not a member of a cluster")
 
-// askLeaderOf has the leader do something that another node knows.
-func (m *Member) askLeaderOf(ctx context.Context, h *probe.Hello, op wire.Op, req *request) (out answer, err error) {
+// callLeaderOf has the leader do something that another node knows.
+func (m *Member) callLeaderOf(ctx context.Context, h *probe.Hello, op wire.Op, req *request) (out response, err error) {
 	switch {
 	case h.Phase == datadir.PhaseNew:
 		return out, errNotMember

@@ -11,7 +11,7 @@ import (
 // A node has no part any more in a cluster that was recovered without it, if a member of that name says so.
 func TestReplaced(t *testing.T) {
 	t.Parallel()
-	all := probe.Answers{{Member: raftnode.Member{ID: "n1/00000001"}}, {Member: raftnode.Member{ID: "n2/00000002"}}}
+	all := probe.Results{{Member: raftnode.Member{ID: "n1/00000001"}}, {Member: raftnode.Member{ID: "n2/00000002"}}}
 	for what, c := range map[string]struct {
 		by   probe.Hello
 		want bool

@@ -23,25 +23,25 @@ import (
 // This waits while a member does not answer, or lacks the ring that seals: its clients could not read the records.
 
 const (
-	// anewPause is the least pause after some records were sealed anew at once. The pause is as long as that took, or
+	// resealPause is the least pause after some records were sealed anew at once. The pause is as long as that took, or
 	// longer: so half of a disk is left to clients.
-	anewPause = 50 * time.Millisecond
-	// anewPatience is the time until the next attempt when some records could not be sealed anew.
-	anewPatience = time.Minute
+	resealPause = 50 * time.Millisecond
+	// resealRetry is the time until the next attempt when some records could not be sealed anew.
+	resealRetry = time.Minute
 )
 
-// sealAnew has a leader seal anew what is not sealed with the present ring.
-func (s *Sealing) sealAnew(n *replica.Replica) {
+// resealLoop has a leader seal anew what is not sealed with the present ring.
+func (s *Sealer) resealLoop(n *replica.Replica) {
 	var next time.Time
 	for range wait.Ticks(n.Context, s.Tick) {
-		if n.Leads() && time.Now().After(next) && !s.SealAll(n) {
-			next = time.Now().Add(anewPatience)
+		if n.Leads() && time.Now().After(next) && !s.ResealAll(n) {
+			next = time.Now().Add(resealRetry)
 		}
 	}
 }
 
-// SealAll has a leader go over all records once. It returns false if some could not be sealed anew.
-func (s *Sealing) SealAll(n *replica.Replica) bool {
+// ResealAll has a leader go over all records once. It returns false if some could not be sealed anew.
+func (s *Sealer) ResealAll(n *replica.Replica) bool {
 	var failed atomic.Bool
 	for from := uint64(0); n.Leads(); {
 		d := s.decided.Load()
@@ -54,13 +54,13 @@ func (s *Sealing) SealAll(n *replica.Replica) bool {
 		var wg sync.WaitGroup
 		for _, name := range records {
 			wg.Go(func() {
-				if errors.Is(s.SealAnew(n.Context, name), wire.Disconnected) {
+				if errors.Is(s.Reseal(n.Context, name), wire.Disconnected) {
 					failed.Store(true)
 				}
 			})
 		}
 		wg.Wait()
-		if from == 0 || len(records) > 0 && !wait.For(n.Context, max(anewPause, time.Since(began))) {
+		if from == 0 || len(records) > 0 && !wait.For(n.Context, max(resealPause, time.Since(began))) {
 			break
 		}
 	}
@@ -69,12 +69,12 @@ func (s *Sealing) SealAll(n *replica.Replica) bool {
 
 // mayGrow tells whether all records have room when those in the clear are sealed, which makes each larger. Otherwise
 // some would be evicted.
-func (s *Sealing) mayGrow(n *replica.Replica) bool {
+func (s *Sealer) mayGrow(n *replica.Replica) bool {
 	need, most := n.State.SealedRecords(), uint64(s.MaxBytes)
 	if most == 0 || need <= most {
 		return true
 	}
-	s.crowded.Do(func() {
+	s.warnNoSpace.Do(func() {
 		s.Logger.Warn("records stay in the clear: sealed, they would have no room, and some would be dropped",
 			"bytes", bytesize.Format(int64(need)), "limit", bytesize.Format(s.MaxBytes))
 	})

@@ -40,95 +40,95 @@ import (
 //   - All others that are on the list join, as do those that come later, or with an empty directory.
 
 // founding is how this node founds its cluster with others.
-type founding struct{ *Member }
+type bootstrapper struct{ *Member }
 
 // A listed is what a node of the -cluster list says of itself.
-type listed struct {
+type listedNode struct {
 	probe.Hello
 	Address string
 }
 
-// listAnswers are what a node has heard of the others on the list.
-type listAnswers struct {
-	heard    []listed
-	fresh    []listed // of those, the ones that belong to no cluster
-	problems []string
-	missing  []string // the nodes that do not answer, each with its error
+// listSurvey are what a node has heard of the others on the list.
+type listSurvey struct {
+	responded []listedNode
+	fresh     []listedNode // of those, the ones that belong to no cluster
+	problems  []string
+	missing   []string // the nodes that do not answer, each with its error
 }
 
 // exists tells whether a cluster was founded.
-func (v listAnswers) exists() bool { return len(v.heard) > len(v.fresh) }
+func (v listSurvey) clusterExists() bool { return len(v.responded) > len(v.fresh) }
 
-// askList asks all others on the list who they are.
-func (s founding) askList(ctx context.Context) (v listAnswers) {
-	for _, c := range s.Cluster {
-		if c.Name == s.Name {
+// surveyList asks all others on the list who they are.
+func (b bootstrapper) surveyList(ctx context.Context) (v listSurvey) {
+	for _, c := range b.Cluster {
+		if c.Name == b.Name {
 			continue
 		}
-		h, err := s.Others.Greet(ctx, peernet.Peer{Address: c.Address})
+		h, err := b.Others.Probe(ctx, peernet.Peer{Address: c.Address})
 		switch {
 		case err != nil:
 			v.missing = append(v.missing, fmt.Sprintf("%s (%v)", c.Name, err))
-		case h.Phase != datadir.PhaseNew && s.lists(h.Name()):
+		case h.Phase != datadir.PhaseNew && b.isListed(h.Name()):
 			// members may have moved, to each other's addresses too
-			v.heard = append(v.heard, listed{h, c.Address})
+			v.responded = append(v.responded, listedNode{h, c.Address})
 		case h.Name() != c.Name:
 			v.problems = append(v.problems, "the node at "+c.Address+" is called "+h.Name()+", not "+c.Name+
 				" as in the list of the cluster's nodes")
-		case h.Founding != s.founding():
+		case h.ClusterListHash != b.clusterListHash():
 			v.problems = append(v.problems, "the node "+c.Name+" at "+c.Address+
 				" was started with another list of the cluster's nodes, which must be the same on all")
 		default:
-			v.heard = append(v.heard, listed{h, c.Address})
-			v.fresh = append(v.fresh, listed{h, c.Address})
+			v.responded = append(v.responded, listedNode{h, c.Address})
+			v.fresh = append(v.fresh, listedNode{h, c.Address})
 		}
 	}
 	return v
 }
 
 // found has a new node found its cluster with others, or join it if it was founded before.
-func (s founding) found() {
+func (b bootstrapper) run() {
 	began := time.Now()
 	heard := began  // of the founder that this node has promised itself to
 	absent := began // when no cluster was last found to exist
-	for again := true; again; again = wait.For(s.Context, s.Timing.Found) {
-		if len(s.Raft.Members()) > 0 { // the founder's entry has come
+	for again := true; again; again = wait.For(b.Context, b.Timing.BootstrapRetry) {
+		if len(b.Raft.Members()) > 0 { // the founder's entry has come
 			return
 		}
-		v, id := s.askList(s.Context), s.Dir.Identity()
-		late := time.Since(began) > s.Timing.FoundPatience
-		if !v.exists() {
+		v, id := b.surveyList(b.Context), b.Dir.Identity()
+		late := time.Since(began) > b.Timing.BootstrapTimeout
+		if !v.clusterExists() {
 			absent = time.Now()
-		} else if time.Since(absent) > s.Timing.FoundPatience || !v.founds(id.Founder) {
-			if s.joinExisting(v) {
+		} else if time.Since(absent) > b.Timing.BootstrapTimeout || !v.founderActive(id.Founder) {
+			if b.joinExisting(v) {
 				return
 			}
 			continue
 		}
 		switch {
-		case id.Founder != "" && id.Founder != s.ID:
+		case id.Founder != "" && id.Founder != b.ID:
 			unused := func() bool {
-				return s.Raft.LastIndex() == 0 && (v.blank(s.Cluster) ||
-					s.Raft.Term() == 0 && !leavesMajority(len(s.Cluster)))
+				return b.Raft.LastIndex() == 0 && (v.allLogsEmpty(b.Cluster) ||
+					b.Raft.Term() == 0 && !leavesMajority(len(b.Cluster)))
 			}
-			if v.founds(id.Founder) {
+			if v.founderActive(id.Founder) {
 				heard = time.Now()
-			} else if time.Since(heard) > s.Timing.FoundPatience {
-				if unused() && s.Withdraw(unused) {
+			} else if time.Since(heard) > b.Timing.BootstrapTimeout {
+				if unused() && b.Withdraw(unused) {
 					return
 				}
 				v.problems = append(v.problems, fmt.Sprintf("this node has voted for %s, which is gone: all nodes of "+
 					"the list have to be up", id.Founder.Name()))
 			}
-		case len(v.fresh)+1 == len(s.Cluster), late && len(v.fresh)+1 > len(s.Cluster)/2:
-			if done, err := s.propose(&v); err != nil {
-				s.End(err)
+		case len(v.fresh)+1 == len(b.Cluster), late && len(v.fresh)+1 > len(b.Cluster)/2:
+			if done, err := b.propose(&v); err != nil {
+				b.Fail(err)
 				return
 			} else if done {
 				return
 			}
 		}
-		s.waitsFor(v.reason(late))
+		b.setJoinReason(v.reason(late))
 	}
 }
 
@@ -136,27 +136,27 @@ func (s founding) found() {
 //
 // That cluster may not be the one of this node's founder: see split.go. One server ID must never be in two clusters. So
 // the node makes no promise from now on, and withdraws one that it has made unless the cluster has it as a member.
-func (s founding) joinExisting(v listAnswers) (done bool) {
+func (b bootstrapper) joinExisting(v listSurvey) (done bool) {
 	var founder serverid.ID
-	err := s.Dir.ChangeOf(s.ID, func(id *datadir.Identity) { // which waits for a promise that is being recorded
-		s.joins.Store(true)
+	err := b.Dir.ChangeOf(b.ID, func(id *datadir.Identity) { // which waits for a promise that is being recorded
+		b.foundCluster.Store(true)
 		founder = id.Founder
 	})
 	if err != nil {
-		s.End(err)
+		b.Fail(err)
 		return true
 	}
-	known := slices.ContainsFunc(v.heard, func(l listed) bool { return l.Phase != datadir.PhaseNew && l.Knows() })
-	if founder != "" && founder != s.ID && !known {
-		return s.Withdraw(func() bool { return s.Raft.LastIndex() == 0 })
+	known := slices.ContainsFunc(v.responded, func(l listedNode) bool { return l.Phase != datadir.PhaseNew && l.KnowsRequester() })
+	if founder != "" && founder != b.ID && !known {
+		return b.Withdraw(func() bool { return b.Raft.LastIndex() == 0 })
 	}
-	s.Logger.Info("the cluster exists: joining it")
-	s.join(s.listed())
+	b.Logger.Info("the cluster exists: joining it")
+	b.join(b.listedAddresses())
 	return true
 }
 
 // reason says what a new node waits for. That has no kind, and so is not logged, before it is late.
-func (v listAnswers) reason(late bool) (kind, reason string) {
+func (v listSurvey) reason(late bool) (kind, reason string) {
 	reason = "waiting for the cluster's nodes to be up"
 	switch {
 	case len(v.problems) > 0: // which say more than that others are missing
@@ -173,16 +173,16 @@ func (v listAnswers) reason(late bool) (kind, reason string) {
 }
 
 // founds tells whether a founder is up, is that server still, and has founded the cluster or is about to.
-func (v listAnswers) founds(founder serverid.ID) bool {
-	return slices.ContainsFunc(v.heard, func(l listed) bool {
+func (v listSurvey) founderActive(founder serverid.ID) bool {
+	return slices.ContainsFunc(v.responded, func(l listedNode) bool {
 		return l.ID == founder && (l.Phase != datadir.PhaseNew || l.Founder == founder)
 	})
 }
 
 // blank tells whether all others on the list have answered, and have no log entry: so nobody has acknowledged anything.
-func (v listAnswers) blank(list []Listed) bool {
+func (v listSurvey) allLogsEmpty(list []Listed) bool {
 	return len(v.fresh)+1 == len(list) &&
-		!slices.ContainsFunc(v.fresh, func(l listed) bool { return l.LastIndex > 0 })
+		!slices.ContainsFunc(v.fresh, func(l listedNode) bool { return l.LastIndex > 0 })
 }
 
 // leavesMajority tells whether a cluster may begin on so few nodes of a list that the others could found another: three
@@ -194,92 +194,94 @@ func leavesMajority(list int) bool {
 
 // propose makes this node the founder if no other new node comes before it by name. It is done when the cluster's first
 // entry is written.
-func (s founding) propose(v *listAnswers) (done bool, err error) {
+func (b bootstrapper) propose(v *listSurvey) (done bool, err error) {
 	for _, l := range v.fresh {
-		if l.Name() < s.Name || l.Founder != "" && l.Founder != s.ID {
+		if l.Name() < b.Name || l.Founder != "" && l.Founder != b.ID {
 			// That node is the founder, or another one is already. Nothing has come of this node's own proposal.
-			return false, s.promiseTo("")
+			return false, b.promiseTo("")
 		}
 	}
-	if err := s.promiseTo(s.ID); err != nil {
+	if err := b.promiseTo(b.ID); err != nil {
 		return false, err
 	}
-	voters := []raftnode.Member{{ID: s.ID, Address: s.Address}}
+	voters := []raftnode.Member{{ID: b.ID, Address: b.Address}}
 	for _, l := range v.fresh {
-		switch ok, err := s.promised(s.Context, l, s.ID); {
+		switch ok, err := b.requestPromise(b.Context, l, b.ID); {
 		case ok:
 			voters = append(voters, raftnode.Member{ID: l.ID, Address: l.Address})
 		case errors.Is(err, errs.ErrOtherSeal):
 			v.problems = append(v.problems, errs.Reason(err))
 		}
 	}
-	if len(voters) <= len(s.Cluster)/2 {
+	if len(voters) <= len(b.Cluster)/2 {
 		return false, nil
 	}
-	s.Logger.Info("founding the cluster", "voters", len(voters), "nodes", len(s.Cluster))
-	if err := s.bootstrap(voters); err != nil {
+	b.Logger.Info("founding the cluster", "voters", len(voters), "nodes", len(b.Cluster))
+	if err := b.bootstrap(voters); err != nil {
 		return false, err
 	}
-	s.Raft.Stand(s.Context)
-	s.Tasks.Go(s.watch)
+	b.Raft.StartElection(b.Context)
+	b.Tasks.Go(b.watch)
 	return true, nil
 }
 
 // promiseTo notes to which founder this node has promised itself.
-func (s founding) promiseTo(founder serverid.ID) error {
-	if s.Dir.Identity().Founder == founder {
+func (b bootstrapper) promiseTo(founder serverid.ID) error {
+	if b.Dir.Identity().Founder == founder {
 		return nil
 	}
-	return s.Dir.ChangeOf(s.ID, func(id *datadir.Identity) { id.Founder = founder })
+	return b.Dir.ChangeOf(b.ID, func(id *datadir.Identity) { id.Founder = founder })
 }
 
 // promised asks a new node to promise itself to a founder.
-func (s founding) promised(ctx context.Context, l listed, founder serverid.ID) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.Timing.Hello)
+func (b bootstrapper) requestPromise(ctx context.Context, l listedNode, founder serverid.ID) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, b.Timing.Hello)
 	defer cancel()
-	var out answer
-	req := request{ID: founder, Founding: s.founding(), SealedBy: s.Keys.Rings()}
-	err := s.Peers.Call(ctx, peernet.Peer{ID: l.ID, Address: l.Address}, peerrpc.OpFound, req, &out)
+	var out response
+	req := request{ID: founder, ClusterListHash: b.clusterListHash(), SealedBy: b.Keys.Rings()}
+	err := b.Peers.Call(ctx, peernet.Peer{ID: l.ID, Address: l.Address}, peerrpc.OpBootstrap, req, &out)
 	return err == nil && out.Member, err
 }
 
 // promise answers a founder that asks this node to promise itself to it.
-func (s founding) promise(req *request) (out answer, err error) {
-	if !req.ID.Valid() || req.Founding == "" || req.Founding != s.founding() {
+func (b bootstrapper) handlePromiseRequest(req *request) (out response, err error) {
+	if !req.ID.Valid() || req.ClusterListHash == "" || req.ClusterListHash != b.clusterListHash() {
 		return out, errs.Refuse("this node was started with another list of the cluster's nodes")
 	}
-	if err := s.Keys.Refuse(req.name(), req.SealedBy); err != nil {
+	if err := b.Keys.CheckCompatible(req.name(), req.SealedBy); err != nil {
 		return out, err
 	}
-	if s.Halted() || len(s.Raft.Members()) > 0 {
+	if b.Halted() || len(b.Raft.Members()) > 0 {
 		return out, batch.ErrRetry
 	}
 	granted := false
-	err = s.Dir.ChangeOf(s.ID, func(id *datadir.Identity) {
-		granted = id.Phase == datadir.PhaseNew && !s.joins.Load() && (id.Founder == "" || id.Founder == req.ID)
+	err = b.Dir.ChangeOf(b.ID, func(id *datadir.Identity) {
+		granted = id.Phase == datadir.PhaseNew && !b.foundCluster.Load() && (id.Founder == "" || id.Founder == req.ID)
 		if granted {
 			id.Founder = req.ID
 		}
 	})
 	if err != nil {
-		s.End(err)
+		b.Fail(err)
 		return out, err
 	}
-	return answer{Member: granted}, nil
+	return response{Member: granted}, nil
 }
 
-// onlyFounded tells whether this node's log has nothing but the entry that founds a cluster of several.
-func (o *Options) onlyFounded() bool { return o.Raft.LastIndex() == 1 && len(o.Raft.Members()) > 1 }
+// hasOnlyBootstrapEntry tells whether this node's log has nothing but the entry that founds a cluster of several.
+func (o *Options) hasOnlyBootstrapEntry() bool {
+	return o.Raft.LastIndex() == 1 && len(o.Raft.Members()) > 1
+}
 
 // watch has a founder whose cluster can't begin found another, or join the one that the others have founded
 // without it.
-func (s founding) watch() {
-	for range wait.Ticks(s.Context, s.Timing.FoundPatience) {
-		if !s.onlyFounded() {
+func (b bootstrapper) watch() {
+	for range wait.Ticks(b.Context, b.Timing.BootstrapTimeout) {
+		if !b.hasOnlyBootstrapEntry() {
 			return
 		}
-		v, voters := s.askList(s.Context), s.Raft.Members()
-		if (v.exists() && !v.begun(voters) || v.hopeless(voters)) && s.Withdraw(s.onlyFounded) {
+		v, voters := b.surveyList(b.Context), b.Raft.Members()
+		if (v.clusterExists() && !v.hasStarted(voters) || v.quorumImpossible(voters)) && b.Withdraw(b.hasOnlyBootstrapEntry) {
 			return
 		}
 	}
@@ -287,17 +289,17 @@ func (s founding) watch() {
 
 // begun tells whether the cluster of these voters has: one of them is a member. Then each of them counts there, and
 // waits for the log.
-func (v listAnswers) begun(voters []raftnode.Member) bool {
-	return slices.ContainsFunc(v.heard, func(l listed) bool {
+func (v listSurvey) hasStarted(voters []raftnode.Member) bool {
+	return slices.ContainsFunc(v.responded, func(l listedNode) bool {
 		return l.Phase == datadir.PhaseMember &&
 			slices.ContainsFunc(voters, func(m raftnode.Member) bool { return m.ID == l.ID })
 	})
 }
 
 // hopeless tells whether too few of a cluster's founding voters are still the servers that they were.
-func (v listAnswers) hopeless(voters []raftnode.Member) bool {
+func (v listSurvey) quorumImpossible(voters []raftnode.Member) bool {
 	left := len(voters)
-	for _, l := range v.heard {
+	for _, l := range v.responded {
 		was := slices.ContainsFunc(voters, func(m raftnode.Member) bool { return m.ID.Name() == l.Name() })
 		is := slices.ContainsFunc(voters, func(m raftnode.Member) bool { return m.ID == l.ID })
 		if was && !is {
@@ -309,7 +311,7 @@ func (v listAnswers) hopeless(voters []raftnode.Member) bool {
 
 // founding tells one list of nodes from another: nodes that begin with different ones would each have a first log entry
 // of their own, and Raft could not tell. Empty without a list.
-func (o *Options) founding() string {
+func (o *Options) clusterListHash() string {
 	if len(o.Cluster) == 0 {
 		return ""
 	}
@@ -332,7 +334,7 @@ func (m *Member) bootstrap(voters []raftnode.Member) error {
 		return fmt.Errorf("start a new cluster: %w", err)
 	}
 	if len(voters) == 1 {
-		m.noteMember()
+		m.recordMembership()
 	}
 	return nil
 }

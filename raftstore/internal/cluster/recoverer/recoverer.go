@@ -53,7 +53,7 @@ type OpenFiles = func(string, raftlog.Options) (raftlog.Files, error)
 
 // Recover looks at the directory of a node, which is locked, and makes the node a survivor if do is true. The cluster
 // goes on with these members, or with the node alone if there are none.
-func Recover(ctx context.Context, dir string, members []Member, do bool, open OpenFiles) (found Found, err error) {
+func Recover(ctx context.Context, dir string, members []Member, apply bool, open OpenFiles) (found Found, err error) {
 	id, err := datadir.Read(dir)
 	if err != nil {
 		return found, err
@@ -63,8 +63,8 @@ func Recover(ctx context.Context, dir string, members []Member, do bool, open Op
 	}
 	var r *recovery.Recovery
 	var refused error
-	s, err := inspect(ctx, dir, id, open, func(s *remains, m *state.Machine, log *raftlog.Log) error {
-		if r, refused = s.recovered(id, members); refused != nil || !do {
+	s, err := inspect(ctx, dir, id, open, func(s *nodeState, m *state.Machine, log *raftlog.Log) error {
+		if r, refused = s.planRecovery(id, members); refused != nil || !apply {
 			return nil
 		}
 		if len(r.Members) > 1 { // see package recovery
@@ -78,7 +78,7 @@ func Recover(ctx context.Context, dir string, members []Member, do bool, open Op
 		return found, err
 	}
 	found = Found{Node: id.Name, ID: string(id.ID()), LastIndex: s.last, LastTerm: s.term, Sessions: s.sessions,
-		Time: time.UnixMilli(int64(s.stamp)), Removed: id.Phase == datadir.PhaseRemoved}
+		Time: time.UnixMilli(int64(s.logTime)), Removed: id.Phase == datadir.PhaseRemoved}
 	for _, m := range s.members {
 		found.Before = append(found.Before, serverid.ID(m.ID).Name())
 	}
@@ -92,7 +92,7 @@ func Recover(ctx context.Context, dir string, members []Member, do bool, open Op
 		}
 	}
 	id.Phase, id.Recovered, id.Founder, id.Join = datadir.PhaseMember, r, "", nil
-	if !do {
+	if !apply {
 		return found, nil
 	}
 	if err := id.Save(dir); err != nil { // from here on it is the recovered node
@@ -103,11 +103,11 @@ func Recover(ctx context.Context, dir string, members []Member, do bool, open Op
 }
 
 // remains are what a node's files have, with everything in its log carried out.
-type remains struct {
+type nodeState struct {
 	owner      serverid.ID   // of the log
 	members    []raft.Server // by the newest configuration that has the node
 	last, term uint64        // of the last entry
-	stamp      uint64
+	logTime    uint64
 	sessions   int
 	ahead      uint64 // last, if the log ends before it
 }
@@ -115,7 +115,7 @@ type remains struct {
 // inspect reads a node's files. It changes them no more than the node's next start would, unless end does, which is
 // given the state with everything in the log carried out, and the log.
 func inspect(ctx context.Context, dir string, id datadir.Identity, open OpenFiles,
-	end func(*remains, *state.Machine, *raftlog.Log) error) (r remains, err error) {
+	end func(*nodeState, *state.Machine, *raftlog.Log) error) (r nodeState, err error) {
 	kind, err := raftlog.KindOf(dir)
 	if err != nil && id.Fresh() {
 		return r, ErrNoHistory
@@ -167,7 +167,7 @@ func inspect(ctx context.Context, dir string, id datadir.Identity, open OpenFile
 	if applied, term := m.Applied(); applied > r.last {
 		r.last, r.term, r.ahead = applied, term, applied
 	}
-	r.stamp, _ = m.Clock()
+	r.logTime, _ = m.Clock()
 	r.sessions = m.Len()
 	if len(r.members) == 0 {
 		return r, ErrNoHistory
@@ -176,7 +176,7 @@ func inspect(ctx context.Context, dir string, id datadir.Identity, open OpenFile
 }
 
 // replay carries out the log's entries after the newest snapshot.
-func (r *remains) replay(ctx context.Context, m *state.Machine, log *raftlog.Log, self serverid.ID) error {
+func (r *nodeState) replay(ctx context.Context, m *state.Machine, log *raftlog.Log, self serverid.ID) error {
 	first, last, err := log.After(r.last)
 	if err != nil {
 		return err
@@ -206,7 +206,7 @@ func (r *remains) replay(ctx context.Context, m *state.Machine, log *raftlog.Log
 }
 
 // recovered is what becomes of the node when its cluster goes on with these members, or it alone.
-func (r *remains) recovered(id datadir.Identity, members []Member) (*recovery.Recovery, error) {
+func (r *nodeState) planRecovery(id datadir.Identity, members []Member) (*recovery.Recovery, error) {
 	own := slices.IndexFunc(r.members, func(m raft.Server) bool { return m.ID == raft.ServerID(id.ID()) })
 	if own < 0 {
 		return nil, ErrNoHistory
@@ -234,7 +234,7 @@ func (r *remains) recovered(id datadir.Identity, members []Member) (*recovery.Re
 	return rec, nil
 }
 
-func (r *remains) checkSurvivors(id datadir.Identity, members []Member) error {
+func (r *nodeState) checkSurvivors(id datadir.Identity, members []Member) error {
 	names, addresses := map[string]bool{}, map[string]bool{}
 	for _, m := range members {
 		if err := peernet.CheckAddress(m.Address); err != nil {
@@ -260,7 +260,7 @@ func (r *remains) checkSurvivors(id datadir.Identity, members []Member) error {
 	return nil
 }
 
-func (r *remains) named(name string) (raft.Server, bool) {
+func (r *nodeState) named(name string) (raft.Server, bool) {
 	i := slices.IndexFunc(r.members, func(m raft.Server) bool { return serverid.ID(m.ID).Name() == name })
 	if i < 0 {
 		return raft.Server{}, false
@@ -270,7 +270,7 @@ func (r *remains) named(name string) (raft.Server, bool) {
 
 // survivors are the members that a cluster goes on with. Each survivor comes to the same IDs by itself: they follow
 // from the list and from the IDs before.
-func (r *remains) survivors(members []Member) (list []raft.Server) {
+func (r *nodeState) survivors(members []Member) (list []raft.Server) {
 	members = slices.Clone(members)
 	slices.SortFunc(members, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
 	var all strings.Builder

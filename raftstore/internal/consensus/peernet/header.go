@@ -27,18 +27,18 @@ const (
 // maxID is the longest ID in a greeting. An address may have up to 255 bytes.
 const maxID = 80
 
-var errGreeting = errors.New("malformed greeting")
+var errHeader = errors.New("malformed greeting")
 
-// A greetingOf is the greeting of a connection of some kind.
-type greetingOf struct {
+// A connHeader is the greeting of a connection of some kind.
+type connHeader struct {
 	kind byte
 	from Peer        // with kindPeer, without address
 	to   serverid.ID // of the node that is addressed
 }
 
-func (g greetingOf) bytes() ([]byte, error) {
+func (g connHeader) bytes() ([]byte, error) {
 	if len(g.from.ID) > maxID || len(g.to) > maxID || len(g.from.Address) > 255 {
-		return nil, errGreeting
+		return nil, errHeader
 	}
 	b := appendString([]byte{g.kind}, string(g.from.ID))
 	if g.kind == kindRaft {
@@ -47,14 +47,14 @@ func (g greetingOf) bytes() ([]byte, error) {
 	return appendString(b, string(g.to)), nil
 }
 
-// readGreeting reads a greeting after its kind.
-func readGreeting(r io.Reader, kind byte) (g greetingOf, err error) {
+// readHeader reads a greeting after its kind.
+func readHeader(r io.Reader, kind byte) (g connHeader, err error) {
 	g.kind = kind
 	if g.from.ID, err = readID(r); err != nil {
 		return g, err
 	}
 	if !g.from.ID.Valid() {
-		return g, errGreeting
+		return g, errHeader
 	}
 	if kind == kindRaft {
 		if g.from.Address, err = readString(r, 255); err != nil {
@@ -72,14 +72,14 @@ func readID(r io.Reader) (serverid.ID, error) {
 	return serverid.ID(s), err
 }
 
-func readString(r io.Reader, most int) (string, error) {
+func readString(r io.Reader, maxLen int) (string, error) {
 	var b [1 + 255]byte
 	if _, err := io.ReadFull(r, b[:1]); err != nil {
 		return "", err
 	}
 	n := int(b[0])
-	if n > most {
-		return "", errGreeting
+	if n > maxLen {
+		return "", errHeader
 	}
 	_, err := io.ReadFull(r, b[1:1+n])
 	return string(b[1 : 1+n]), err
