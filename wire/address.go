@@ -9,39 +9,40 @@ import (
 	"strings"
 )
 
-// An Address says where to listen or where to connect to, in the syntax that the tools take:
+// An Address is an endpoint to listen on or to connect to, in the syntax of the distcache command-line tools:
 //
-//	IP:9001, IP::9001        port 9001 on all interfaces; to listen only
-//	IP:host:9001             that host name or address; an IPv6 address stands in brackets: IP:[::1]:9001
-//	IPv4:..., IPv6:...       the same, with only that version of IP
-//	TLS:host:9001            with TLS; see WithTLS
-//	UNIX:/path               a unix domain socket
-//	FD:3                     an inherited descriptor: a socket, listening or connected
-//	FD:0:1                   a read and a write descriptor, which are one connection
+//	IP:9001, IP::9001        port 9001 on all interfaces; for listening only
+//	IP:host:9001             a host name or IP address; an IPv6 address goes in brackets: IP:[::1]:9001
+//	IPv4:..., IPv6:...       like IP:, but restricted to one IP version
+//	TLS:host:9001            like IP:, but with TLS; see WithTLS
+//	UNIX:/path               a Unix domain socket
+//	FD:3                     an inherited file descriptor: a listening or connected socket
+//	FD:0:1                   a read descriptor and a write descriptor that form one connection
 //
-// The prefix may be in any case. A host's name is looked up by each Listen and Dial; the original does so when it
-// parses the address. So a client that connects again finds a server that has moved.
+// The prefix is case-insensitive. Every call of Listen or Dial resolves the host name again, so a client that
+// reconnects finds a server that has moved. (The original C tools resolve the name once, when they parse the address.)
 //
-// Addresses are comparable. The zero Address is no address.
+// Addresses are comparable. The zero Address means that no address is set.
 type Address struct {
-	kind  uint8  // in kinds
-	host  string // without brackets; empty: all interfaces
+	kind  uint8  // index into kinds
+	host  string // without brackets; empty means all interfaces
 	port  uint16
 	path  string
-	read  int // the two descriptors, equal for a single one
+	read  int // read and write are the descriptors of an FD: address; they are equal for FD:N
 	write int
 	pair  bool
-	tls   *TLS // of TLS:, nil until WithTLS
+	tls   *TLS // configuration of a TLS: address; nil until WithTLS is called
 }
 
-// kinds are the forms of an address. A new transport is a new kind, plus what Listen and Dial do for its network.
+// kinds lists the supported address prefixes and their networks. To add a transport, add an entry here and handle its
+// network in Listen and Dial.
 var kinds = []struct {
 	prefix  string
 	network string
-	version int // of IP; 0: either
+	version int // IP version: 4, 6, or 0 for either
 	secure  bool
 }{
-	{}, // of the zero Address
+	{}, // placeholder for the zero Address
 	{prefix: "IP", network: "tcp"},
 	{prefix: "IPv4", network: "tcp", version: 4},
 	{prefix: "IPv6", network: "tcp", version: 6},
@@ -50,7 +51,8 @@ var kinds = []struct {
 	{prefix: "FD", network: "fd"},
 }
 
-// AddressPrefixes are what an address may begin with before its first colon, in any case.
+// AddressPrefixes returns the valid address prefixes, such as "IP" and "UNIX", without the colon. Prefixes are
+// case-insensitive.
 func AddressPrefixes() (all []string) {
 	for _, k := range kinds[1:] {
 		all = append(all, k.prefix)
@@ -58,14 +60,14 @@ func AddressPrefixes() (all []string) {
 	return all
 }
 
-// begins says what an address must begin with.
+// expectedPrefixes returns the part of an error message that lists the valid address prefixes.
 func expectedPrefixes() string {
 	all := AddressPrefixes()
 	last := len(all) - 1
 	return "it must begin with " + strings.Join(all[:last], ":, ") + ": or " + all[last] + ":"
 }
 
-// String is the address as ParseAddress takes it; empty for the zero Address.
+// String returns the address in the form that [ParseAddress] accepts, or "" for the zero Address.
 func (a Address) String() string {
 	prefix := kinds[a.kind].prefix + ":"
 	switch a.Network() {
@@ -85,21 +87,21 @@ func (a Address) String() string {
 	return prefix + a.hostPort()
 }
 
-// MarshalText returns the same as String, so that JSON has addresses as text, as in a log.
+// MarshalText returns the same text as String, so that an Address is encoded as a string in JSON and in logs.
 func (a Address) MarshalText() ([]byte, error) { return []byte(a.String()), nil }
 
-// IsZero tells whether a is no address.
+// IsZero reports whether a is the zero Address.
 func (a Address) IsZero() bool { return a == Address{} }
 
-// Network is "tcp", "unix" or "fd"; empty for the zero Address. With String it makes an Address a [net.Addr].
+// Network returns "tcp", "unix" or "fd", or "" for the zero Address. Together with String, it implements [net.Addr].
 func (a Address) Network() string { return kinds[a.kind].network }
 
-// Host is the host of an IP address, without brackets. It is empty for all interfaces, and for addresses that are not
-// IP.
+// Host returns the host of a TCP address, without brackets. It returns "" if a means all interfaces or is not a TCP
+// address.
 func (a Address) Host() string { return a.host }
 
-// At returns an address for one of its host's IP addresses. With TLS, the server's certificate must still be for the
-// host that a names.
+// At returns a copy of a with the host replaced by ip, which should be one of the host's IP addresses. With TLS, the
+// server's certificate is still verified against the original host name.
 func (a Address) At(ip netip.Addr) Address {
 	if a.tls != nil && a.tls.Config != nil && a.tls.Config.ServerName == "" {
 		t := *a.tls
@@ -111,14 +113,14 @@ func (a Address) At(ip netip.Addr) Address {
 	return a
 }
 
-// Port is the port of an IP address, 0 for all other addresses.
+// Port returns the port of a TCP address, and 0 for any other address.
 func (a Address) Port() uint16 { return a.port }
 
-// Path is the path of a unix socket, empty for all other addresses.
+// Path returns the path of a Unix socket address, and "" for any other address.
 func (a Address) Path() string { return a.path }
 
-// Family is 4 or 6 for an address that is of only that version of IP, by its prefix or its host. It is 0 for an address
-// that may be of either version, and for addresses that are not IP.
+// Family returns 4 or 6 if the prefix or the host restricts the address to that IP version. It returns 0 if either
+// version is possible, or if a is not a TCP address.
 func (a Address) Family() int {
 	ip, err := netip.ParseAddr(a.host)
 	switch version := a.version(); {
@@ -126,19 +128,19 @@ func (a Address) Family() int {
 		return version
 	case ip.Unmap().Is4():
 		return 4
-	case !ip.IsUnspecified(): // a listener on :: may accept IPv4 as well
+	case !ip.IsUnspecified(): // a listener on "::" may also accept IPv4 connections
 		return 6
 	}
 	return 0
 }
 
-// AllInterfaces tells whether a listener on a listens on every interface.
+// AllInterfaces reports whether listening on a accepts connections on every network interface.
 func (a Address) AllInterfaces() bool {
 	ip, err := netip.ParseAddr(a.host)
 	return a.Network() == "tcp" && (a.host == "" || err == nil && ip.IsUnspecified())
 }
 
-// Loopback tells whether an IP address is one of this machine alone.
+// Loopback reports whether the host of a is "localhost" or a loopback IP address.
 func (a Address) Loopback() bool {
 	ip, err := netip.ParseAddr(a.host)
 	return strings.EqualFold(a.host, "localhost") || err == nil && ip.IsLoopback()
@@ -148,7 +150,7 @@ func (a Address) version() int { return kinds[a.kind].version }
 
 func (a Address) hostPort() string { return net.JoinHostPort(a.host, strconv.Itoa(int(a.port))) }
 
-// tcp is package net's name for the network of an IP address.
+// tcpNetwork returns the network name to pass to package net: "tcp", "tcp4" or "tcp6".
 func (a Address) tcpNetwork() string {
 	if a.version() == 0 {
 		return "tcp"
@@ -156,15 +158,15 @@ func (a Address) tcpNetwork() string {
 	return "tcp" + strconv.Itoa(a.version())
 }
 
-// Listen listens on a until the listener is closed. Of a host name's addresses, the first is used.
+// Listen opens a listener on a. If a host name resolves to several IP addresses, Listen uses the first.
 //
-// The file of a unix socket is removed when its listener is closed, unless another file has taken its place. A socket
-// file that is there already is replaced if nobody listens on it any more. Otherwise it is an error, as is a file that
-// is no socket.
+// For a Unix socket, Listen replaces an existing socket file if no process listens on it. It fails if the socket is in
+// use, or if the file is not a socket. Closing the listener removes the socket file, unless another file has replaced
+// it.
 //
-// A descriptor is taken over: it can be listened on once. A descriptor that is connected already, or a pair of
-// descriptors, gives a listener that accepts that one connection, and returns io.EOF once the connection has been
-// closed.
+// For an FD: address, Listen takes ownership of the descriptor, so it succeeds only once. If the address is a connected
+// socket or a pair of descriptors, the listener accepts that single connection. The next Accept returns io.EOF once the
+// connection has been closed.
 func (a Address) Listen(ctx context.Context) (net.Listener, error) {
 	switch a.Network() {
 	case "":
@@ -185,7 +187,8 @@ func (a Address) Listen(ctx context.Context) (net.Listener, error) {
 	return &tlsListener{l.(*net.TCPListener), a.tls.Config}, nil
 }
 
-// CheckDial returns an error for an address that can't be dialled, whoever listens: it names no host, or no port.
+// CheckDial returns an error if a can never be dialed, because it is the zero Address or lacks a host or a port. It
+// does not use the network.
 func (a Address) CheckDial() error {
 	switch {
 	case a.IsZero():
@@ -200,7 +203,7 @@ func (a Address) CheckDial() error {
 	return nil
 }
 
-// Dial connects to a. All addresses of a host name are tried. A descriptor can be dialled once.
+// Dial connects to a. It tries all IP addresses of a host name. An FD: address can be dialed only once.
 func (a Address) Dial(ctx context.Context) (net.Conn, error) {
 	if err := a.CheckDial(); err != nil {
 		return nil, err
@@ -222,14 +225,14 @@ func (a Address) Dial(ctx context.Context) (net.Conn, error) {
 	return a.clientHandshake(ctx, c)
 }
 
-// Resolve returns the address that Dial connects to, as package net has it. Of a host name's addresses, it is the
-// first.
+// Resolve returns the destination of Dial as a [net.TCPAddr] or a [net.UnixAddr]. If a host name has several IP
+// addresses, Resolve returns the first. It fails for an FD: address.
 func (a Address) Resolve() (net.Addr, error) {
 	switch a.Network() {
 	case "tcp":
 		to, err := net.ResolveTCPAddr(a.tcpNetwork(), a.hostPort())
 		if err != nil {
-			return nil, err // not a nil *net.TCPAddr in an interface
+			return nil, err // avoid returning a non-nil interface that holds a nil *net.TCPAddr
 		}
 		return to, nil
 	case "unix":

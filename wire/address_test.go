@@ -110,7 +110,7 @@ func listen(t *testing.T, s string) net.Listener {
 	return l
 }
 
-// talk sends a line from one side to the other and back.
+// checkPingPong checks that data can be sent from client to server and from server to client.
 func checkPingPong(t *testing.T, client, server net.Conn) {
 	t.Helper()
 	b := make([]byte, 4)
@@ -264,7 +264,8 @@ func TestAddressParts(t *testing.T) {
 }
 
 func TestResolve(t *testing.T) {
-	noName := "IP:" + strings.Repeat("a", 64) + ":9001" // a label has at most 63 bytes, so no name server is asked
+	// DNS labels are limited to 63 bytes, so the lookup fails without a query.
+	noName := "IP:" + strings.Repeat("a", 64) + ":9001"
 	for text, want := range map[string]string{
 		"IP:127.0.0.1:9001": "127.0.0.1:9001", "UNIX:/run/s": "/run/s", noName: "", "FD:3": "",
 	} {

@@ -64,7 +64,8 @@ func (a Address) dialDescriptor() (net.Conn, error) {
 	return &pairConn{r: r, w: w, address: a}, nil
 }
 
-// listening tells whether the descriptor, which must be a socket, accepts connections.
+// isListening reports whether the address's descriptor is a listening socket. It fails if the descriptor is not a
+// socket or has already been claimed.
 func (a Address) isListening() (bool, error) {
 	claimed.Lock()
 	defer claimed.Unlock()
@@ -82,15 +83,16 @@ func (a Address) isListening() (bool, error) {
 	return v != 0, nil
 }
 
-// taken are the descriptors that have been taken over.
+// claimed records the inherited file descriptors that claimDescriptor has taken ownership of.
 var claimed struct {
 	sync.Mutex
 	numbers map[int]bool
 }
 
-// takeOver moves a descriptor to a new number that no child inherits. The old number becomes /dev/null, so that no file
-// opened later gets it: whoever dials the address again must not get that file. (A connection with number 1 or 2 would
-// also raise SIGPIPE when its peer is lost.)
+// claimDescriptor takes ownership of the inherited descriptor fd by moving it to a new close-on-exec descriptor. It
+// points the old number at /dev/null, so that no file opened later reuses the number and is mistaken for the
+// connection. Moving the descriptor also avoids the SIGPIPE that a write to a broken connection raises on descriptors 1
+// and 2.
 func claimDescriptor(fd int, a Address) (*os.File, error) {
 	claimed.Lock()
 	defer claimed.Unlock()
@@ -101,7 +103,7 @@ func claimDescriptor(fd int, a Address) (*os.File, error) {
 	if err != nil {
 		return nil, &addressError{a.String(), fmt.Sprintf("descriptor %d: %v", fd, err)}
 	}
-	if err := unix.SetNonblock(own, true); err != nil { // so that deadlines work
+	if err := unix.SetNonblock(own, true); err != nil { // deadlines need non-blocking mode
 		unix.Close(own)
 		return nil, os.NewSyscallError("setnonblock", err)
 	}
@@ -116,7 +118,7 @@ func claimDescriptor(fd int, a Address) (*os.File, error) {
 	return os.NewFile(uintptr(own), a.String()), nil
 }
 
-// discard makes a descriptor /dev/null.
+// redirectToDevNull makes fd refer to /dev/null.
 func redirectToDevNull(fd int) error {
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {
@@ -137,7 +139,8 @@ func errAlreadyClaimed(fd int, a Address) error {
 		"descriptor %d has been taken over already, which can be done once", fd)}
 }
 
-// A pairConn is a connection made of two descriptors, or of one that is no socket.
+// A pairConn is a net.Conn that reads from one file and writes to another, such as stdin and stdout. The two may be the
+// same file.
 type pairConn struct {
 	r, w    *os.File
 	address Address
@@ -156,7 +159,8 @@ func (c *pairConn) Close() error {
 	return err
 }
 
-// CloseWrite tells the peer that no more comes.
+// CloseWrite closes the write descriptor, so that the peer reads EOF. It is unsupported if reads and writes share one
+// descriptor.
 func (c *pairConn) CloseWrite() error {
 	if c.w == c.r {
 		return errors.ErrUnsupported
@@ -176,7 +180,8 @@ func (c *pairConn) SetWriteDeadline(t time.Time) error {
 	return ignoreNoDeadline(c.w.SetWriteDeadline(t))
 }
 
-// ignoreNoDeadline is the error of setting a deadline. Regular files have no deadlines, and never block.
+// ignoreNoDeadline returns err, or nil if err is os.ErrNoDeadline. Regular files do not support deadlines, and need
+// none because they never block.
 func ignoreNoDeadline(err error) error {
 	if errors.Is(err, os.ErrNoDeadline) {
 		return nil
@@ -184,11 +189,12 @@ func ignoreNoDeadline(err error) error {
 	return err
 }
 
-// A onceListener accepts the one connection that was there from the start.
+// A singleConnListener is a net.Listener that accepts exactly one connection, which was already open when the listener
+// was created.
 type singleConnListener struct {
 	addr       net.Addr
 	conn       chan net.Conn // holds the connection until it is accepted
-	connClosed chan struct{} // closed when the connection is
+	connClosed chan struct{} // closed when the single connection is closed
 	closed     chan struct{}
 	once       sync.Once
 }
@@ -210,7 +216,7 @@ func (l *singleConnListener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close closes the connection too, if nobody has accepted it.
+// Close closes the listener, and also its connection if that has not been accepted yet.
 func (l *singleConnListener) Close() error {
 	l.once.Do(func() {
 		close(l.closed)
@@ -225,7 +231,7 @@ func (l *singleConnListener) Close() error {
 
 func (l *singleConnListener) Addr() net.Addr { return l.addr }
 
-// A notifyingConn tells its listener when it is closed.
+// A notifyingConn is a net.Conn that closes the channel connClosed when it is closed.
 type notifyingConn struct {
 	net.Conn
 	connClosed chan struct{}

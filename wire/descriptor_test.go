@@ -18,7 +18,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// handOver returns a descriptor of f's file that is not f's own, like an inherited one.
+// inheritDescriptor duplicates f's file descriptor, to simulate an inherited one, and returns the new number as a
+// string.
 func inheritDescriptor(t *testing.T, f interface{ File() (*os.File, error) }) string {
 	t.Helper()
 	file, err := f.File()
@@ -37,7 +38,7 @@ func dup(t *testing.T, f *os.File) string {
 	return strconv.Itoa(fd)
 }
 
-// connected returns both ends of a connection.
+// connectedPair returns both ends of a new loopback TCP connection.
 func connectedPair(t *testing.T) (client, server net.Conn) {
 	t.Helper()
 	l := listen(t, "IP:127.0.0.1:0")
@@ -88,7 +89,7 @@ func TestListenOnInheritedConnection(t *testing.T) {
 	checkPingPong(t, client, server)
 }
 
-// pipes returns a client that consists of two pipes, and the descriptors of their other ends.
+// pipes returns a client connection made of two pipes, and the FD:READ:WRITE address of the pipes' other ends.
 func pipes(t *testing.T) (client net.Conn, address string) {
 	t.Helper()
 	in, toServer, err := os.Pipe()
@@ -146,7 +147,8 @@ func TestBadDescriptors(t *testing.T) {
 	}
 }
 
-// An address that has been used stays used: a file opened later is not taken in its place.
+// TestDescriptorIsTakenOnce checks that an FD: address cannot be used twice, even after the process has opened more
+// files that could have reused the descriptor number.
 func TestDescriptorIsTakenOnce(t *testing.T) {
 	ctx := context.Background()
 	client, theirs := connectedPair(t)
@@ -162,7 +164,7 @@ func TestDescriptorIsTakenOnce(t *testing.T) {
 	testutil.OK(t, err)
 	defer both.Close()
 
-	for range 20 { // enough files to get each number that is free
+	for range 20 { // open enough files to fill every free descriptor number
 		another, other := connectedPair(t)
 		for _, a := range []wire.Address{single, pair} {
 			if nc, err := a.Dial(ctx); !strings.Contains(errString(err), "taken over already") {
@@ -176,7 +178,8 @@ func TestDescriptorIsTakenOnce(t *testing.T) {
 	}
 }
 
-// As under inetd: the standard descriptors are the connection. Nothing that is opened later gets their numbers.
+// TestStandardDescriptors checks that stdin and stdout can serve as the connection, as under inetd, and that files
+// opened later do not reuse descriptors 0 and 1.
 func TestStandardDescriptors(t *testing.T) {
 	const child = "WIRE_TEST_CHILD"
 	if os.Getenv(child) != "" {
@@ -206,7 +209,7 @@ func TestStandardDescriptors(t *testing.T) {
 	}
 }
 
-// Reads and writes of a pair of descriptors end at their deadlines.
+// TestDescriptorDeadlines checks that reads and writes on a pair of descriptors honor deadlines.
 func TestDescriptorDeadlines(t *testing.T) {
 	client, _ := pipes(t)
 	testutil.OK(t, client.SetDeadline(time.Now().Add(-time.Second)))
@@ -218,7 +221,8 @@ func TestDescriptorDeadlines(t *testing.T) {
 	}
 }
 
-// Regular files never keep anybody waiting, so they need no deadlines.
+// TestDescriptorsOfFiles checks that regular files work as a descriptor pair, and that setting a deadline on them does
+// not fail.
 func TestDescriptorsOfFiles(t *testing.T) {
 	dir := t.TempDir()
 	testutil.OK(t, os.WriteFile(dir+"/in", []byte("ping"), 0o600))

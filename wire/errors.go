@@ -2,11 +2,11 @@ package wire
 
 import "errors"
 
-// ErrCorrupt matches, by errors.Is, every way in which a peer can break the protocol. The connection must then be
-// closed: nothing that follows on it can be trusted.
+// ErrCorrupt matches, with errors.Is, every protocol violation by a peer. After such an error the connection must be
+// closed, because the rest of its byte stream cannot be trusted.
 var ErrCorrupt = errors.New("protocol broken by the peer")
 
-// The rules of frames, messages and payloads. Each matches ErrCorrupt.
+// These errors identify specific violations of the rules for frames, messages and payloads. Each matches [ErrCorrupt].
 var (
 	ErrVersion   error = corruption("version is not 0x0011")
 	ErrDirection error = corruption("is_response is not what this side receives")
@@ -22,7 +22,7 @@ var (
 	ErrState     error = corruption("a request for shared state is malformed")
 )
 
-// A corruption is a rule that was broken.
+// A corruption is an error that describes a protocol violation. It matches ErrCorrupt.
 type corruption string
 
 func (c corruption) Error() string        { return string(c) }

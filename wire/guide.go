@@ -2,26 +2,27 @@ package wire
 
 import "encoding/binary"
 
-// WhomToAsk is an id in a HAVE by which a client asks whether another server would answer it sooner. No session has an
-// id of this length, so any server answers NotOK. A node of a cluster adds a [Guide]: u64 Self, u64 Better.
+// WhomToAsk is a reserved session ID. A client sends it in a HAVE request to learn whether another server, usually the
+// cluster's leader, would respond faster. The ID is too long for a real session, so every server responds NotOK. A
+// cluster node appends a [Guide] to the status: u64 Self, u64 Better.
 const WhomToAsk = "distcache: please tell me who you are, and whom I had better ask than you"
 
-// A Guide is a server's answer to [WhomToAsk]. Its numbers stand for servers, and mean nothing else.
+// A Guide is a routing hint that a server returns in response to [WhomToAsk]. Its fields are opaque server identifiers.
 type Guide struct {
-	Self   uint64 // the server that answers
-	Better uint64 // another server that gives the same answers sooner; 0: it knows of none
+	Self   uint64 // identifies the responding server
+	Better uint64 // identifies a faster server with the same data; 0 if none is known
 }
 
 const guideSize = 1 + 8 + 8
 
-// AppendGuide appends the answer to [WhomToAsk].
+// AppendGuide appends the payload of the response to [WhomToAsk] to dst.
 func AppendGuide(dst []byte, g Guide) []byte {
 	dst = binary.BigEndian.AppendUint64(append(dst, byte(NotOK)), g.Self)
 	return binary.BigEndian.AppendUint64(dst, g.Better)
 }
 
-// ParseGuide reads the answer to [WhomToAsk]. The result is false if the server has given no Guide. A later version may
-// add to the answer.
+// ParseGuide parses the response to [WhomToAsk]. ok is false if the response contains no Guide. Trailing bytes are
+// ignored, so that later versions can extend the response.
 func ParseGuide(payload []byte) (g Guide, ok bool) {
 	if len(payload) < guideSize || Status(payload[0]) != NotOK {
 		return g, false

@@ -2,25 +2,26 @@ package wire
 
 import "encoding/binary"
 
-// Rules are what the messages in one direction of a connection must follow.
+// Rules specifies which messages are valid in one direction of a connection.
 type Rules struct {
-	Response   bool  // the messages are responses, not requests
-	Class      Class // the one class of the connection
-	Ops        int   // how many operations the class has, counted from 0
-	MaxPayload int   // the longest payload
-	State      bool  // messages of ClassState come as well, under the bounds of that class
-	// Later lets requests pass that a later version may have added, for an answer that this one does not know them.
-	// ClassUser has had all its operations for ever.
+	Response   bool  // whether the messages are responses rather than requests
+	Class      Class // the operation class that the connection carries
+	Ops        int   // number of operations in Class; they are numbered from 0
+	MaxPayload int   // maximum payload size of a message of Class, in bytes
+	State      bool  // whether ClassState messages are allowed too, with their own limits
+	// Later accepts unknown operation numbers, which a newer client may send, so that the server can respond
+	// UnknownRequest instead of closing the connection. It does not apply to ClassUser, whose operations are fixed.
 	Later bool
 }
 
-// Requests are the rules for what a public listener receives, Responses for what its clients receive.
+// Requests and Responses are the rules of the standard session protocol: Requests for the messages that a server
+// receives, and Responses for the messages that a client receives.
 var (
 	Requests  = Rules{Response: false, Class: ClassUser, Ops: UserOps, MaxPayload: MaxPayload}
 	Responses = Rules{Response: true, Class: ClassUser, Ops: UserOps, MaxPayload: MaxPayload}
 )
 
-// Check returns the rule that a message to be sent would break.
+// Check returns an error if a message with operation op and a payload of the given size in bytes would violate r.
 func (r *Rules) Check(op Op, payload int) error {
 	ops, maxPayload, known := r.bounds(op)
 	switch {
@@ -34,21 +35,22 @@ func (r *Rules) Check(op Op, payload int) error {
 	return nil
 }
 
-// A Header is the part of a frame's header that the Rules of its connection leave open.
+// A Header holds the fields of a frame header that vary between the frames of a connection.
 type Header struct {
 	UID  uint32
 	Op   Op
-	Last bool // complete: the frame is the last of its message
-	Len  int  // of the frame's data
+	Last bool // the "complete" field: whether this is the last frame of its message
+	Len  int  // length of the frame's data, in bytes
 }
 
-// WithState are the rules of a connection on which messages of ClassState come beside those of r.
+// WithState returns a copy of r that also allows ClassState messages.
 func (r Rules) WithState() Rules {
 	r.State = true
 	return r
 }
 
-// bounds are the number of operations of an operation's class, and its longest payload.
+// bounds returns the number of operations in op's class and the maximum payload size of op in bytes. known is false if
+// r does not allow the class.
 func (r *Rules) bounds(op Op) (ops, payload int, known bool) {
 	c := op.Class()
 	switch {
@@ -66,7 +68,7 @@ func (r *Rules) bounds(op Op) (ops, payload int, known bool) {
 	return ops, payload, known
 }
 
-// ParseHeader reads a whole header that CheckHeader found right.
+// ParseHeader decodes a complete frame header. The caller must have validated b with [Rules.CheckHeader].
 func ParseHeader(b []byte) Header {
 	return Header{
 		UID:  binary.BigEndian.Uint32(b[5:]),
@@ -76,9 +78,9 @@ func ParseHeader(b []byte) Header {
 	}
 }
 
-// CheckHeader checks b, the part of a frame's header that has arrived so far. before is the header of the frame before
-// in the same message, nil for the first frame of a message. payload is how much data the frames before carried. The
-// error is the first rule that is broken, and at the first byte of b that breaks it.
+// CheckHeader validates b, a complete frame header or the prefix of one that has arrived so far. prev is the header of
+// the previous frame of the same message, or nil for the first frame. payload is the number of data bytes in the
+// message's previous frames. CheckHeader returns the first violation and its byte offset in b.
 func (r Rules) CheckHeader(b []byte, prev *Header, payload int) (at int, err error) {
 	n := len(b)
 	if n == 0 {
@@ -116,8 +118,8 @@ func (r Rules) CheckHeader(b []byte, prev *Header, payload int) (at int, err err
 	return checkLength(b, maxPayload-payload)
 }
 
-// uidMismatchOffset is the position of the first byte of a header whose uid differs from that of the frame before, 0 if there is
-// none.
+// uidMismatchOffset returns the offset of the first byte at which the request UID in the partial header b differs from
+// prev.UID. It returns 0 if no byte differs or prev is nil.
 func uidMismatchOffset(b []byte, prev *Header) int {
 	if prev == nil {
 		return 0
@@ -130,8 +132,8 @@ func uidMismatchOffset(b []byte, prev *Header) int {
 	return 0
 }
 
-// checkLength checks the last two fields of a header, complete and data_len. The message may carry room more bytes, and
-// after an incomplete frame at least one byte must follow.
+// checkLength validates the last two header fields, complete and data_len. remaining is the number of payload bytes
+// that the message may still carry. An incomplete frame must leave space for at least one more byte.
 func checkLength(b []byte, remaining int) (at int, err error) {
 	n := len(b)
 	if n <= 11 {

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// SameHost tells whether two hosts are the same but for their spelling: names may differ in case, and an IPv4 address
-// may be written as an IPv6 one. No name is resolved.
+// SameHost reports whether a and b are two spellings of the same host. Names are compared case-insensitively, and an
+// IPv4 address equals its IPv4-mapped IPv6 form. SameHost does not resolve names.
 func SameHost(a, b string) bool {
 	ip, err := netip.ParseAddr(a)
 	other, err2 := netip.ParseAddr(b)

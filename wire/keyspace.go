@@ -5,21 +5,22 @@ import (
 	"time"
 )
 
-// These operations are on records of all databases and types, several at a time.
+// The keyspace operations work on several records at a time, in any database and of any type.
 //
-//	op      request                                       response, after the status OK
-//	READ    u8 how (1 with the values, 2 they will be     of each: u8 0 there is none, 1 a record, 2 one without
-//	        changed), of each: u8 database, u8 key        its value; with 1 or 2 u8 type, u64 version, u64 ms
-//	        length, key                                   left (2^64-1: no expiry), u32 flags, u32 length, value
-//	CHANGE  parts: see [Part]                             u64 version
-//	SCAN    u8 database, u64 cursor, u32 count, prefix    u64 next cursor, of each: u8 type, u8 key length, key
-//	COUNT   nothing                                       of each database: u64 records, u64 records with an
-//	                                                      expiry, u64 the mean ms that these have left
+//	op      request                                  response, after the status OK
+//	READ    u8 mode (bit 1: return the values,       per key: u8 0 absent, 1 present, 2 present but value
+//	        bit 2: a CHANGE will follow);            omitted; unless absent: u8 type, u64 version, u64 TTL
+//	        per key: u8 database, u8 length, key     in ms (2^64-1: no expiry), u32 flags, u32 length, value
+//	CHANGE  a sequence of parts; see Part            u64 version
+//	SCAN    u8 database, u64 cursor, u32 count,      u64 next cursor; per key: u8 type, u8 length, key
+//	        prefix
+//	COUNT   empty                                    per database: u64 records, u64 records with an expiry,
+//	                                                 u64 their mean remaining TTL in ms
 //
-// On one connection they take place in any order with what is under way beside them.
+// These operations are not ordered with respect to other requests in flight on the same connection.
 //
-// A SCAN with the count 2^31-1 returns up to 4 MiB of keys, read atomically. Package internal/core/virtualkey describes the
-// reserved key through which READ and CHANGE access the version of a database's set of keys.
+// A SCAN with the count 2^31-1 returns up to 4 MiB of keys, read atomically. Package internal/core/virtualkey describes
+// the reserved key through which READ and CHANGE access the version of a database's set of keys.
 const (
 	OpRead Op = Op(ClassState)<<8 + StateOps + iota
 	OpChange
@@ -27,15 +28,16 @@ const (
 	OpCount
 )
 
-// MaxLaterPayload is the longest payload of the operations that came after the first release.
+// MaxLaterPayload is the maximum payload size, in bytes, of the operations added after the first release: [OpRead] and
+// all operations with a higher number.
 const MaxLaterPayload = MaxChange + 64<<10
 
-// AppendName appends a number, which is a database or a type, and a key.
+// AppendName appends number (a database number or a record type) and the length-prefixed key to dst.
 func AppendName[K string | []byte](dst []byte, number uint8, key K) []byte {
 	return append(append(dst, number, byte(len(key))), key...)
 }
 
-// ParseName reads what AppendName has written.
+// ParseName decodes the number and key that [AppendName] encoded at the start of b, and returns the remaining bytes.
 func ParseName(b []byte) (number uint8, key, rest []byte, err error) {
 	if len(b) < 2 || len(b) < 2+int(b[1]) {
 		return 0, nil, nil, ErrState
@@ -44,7 +46,7 @@ func ParseName(b []byte) (number uint8, key, rest []byte, err error) {
 	return b[0], b[2:n:n], b[n:], nil
 }
 
-// AppendRead appends a record to the answer to a READ; one of version 0 is none.
+// AppendRead appends r, encoded as one entry of a READ response, to dst. A record with version 0 is encoded as absent.
 func AppendRead(dst []byte, r *Record) []byte {
 	switch {
 	case r.Version == 0:
@@ -61,7 +63,8 @@ func AppendRead(dst []byte, r *Record) []byte {
 	return append(dst, r.Value...)
 }
 
-// ParseRead reads the first record of the answer to a READ. Its value is a part of b.
+// ParseRead decodes the first record in b, the body of a READ response, and returns the remaining bytes. The record's
+// value aliases b.
 func ParseRead(b []byte) (r Record, rest []byte, err error) {
 	const fixed = 1 + 1 + 8 + 8 + 4 + 4
 	switch {
@@ -82,13 +85,13 @@ func ParseRead(b []byte) (r Record, rest []byte, err error) {
 	return r, b[n:], nil
 }
 
-// AppendScan appends the payload of a SCAN.
+// AppendScan appends the payload of a SCAN request to dst.
 func AppendScan(dst []byte, db uint8, cursor uint64, count uint32, prefix []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(append(dst, db), cursor)
 	return append(binary.BigEndian.AppendUint32(dst, count), prefix...)
 }
 
-// ParseScan reads the payload of a SCAN.
+// ParseScan decodes the payload of a SCAN request.
 func ParseScan(b []byte) (db uint8, cursor uint64, count uint32, prefix []byte, err error) {
 	const fixed = 1 + 8 + 4
 	if len(b) < fixed {
@@ -97,7 +100,7 @@ func ParseScan(b []byte) (db uint8, cursor uint64, count uint32, prefix []byte, 
 	return b[0], binary.BigEndian.Uint64(b[1:]), binary.BigEndian.Uint32(b[9:]), b[fixed:], nil
 }
 
-// encodeTTL is the time until a record expires as answers have it.
+// encodeTTL converts a record's remaining TTL to its wire form: milliseconds, rounded up, or noExpiry if timeout is 0.
 func encodeTTL(timeout time.Duration) uint64 {
 	if timeout == 0 {
 		return noExpiry
@@ -105,7 +108,8 @@ func encodeTTL(timeout time.Duration) uint64 {
 	return uint64((timeout + time.Millisecond - 1) / time.Millisecond)
 }
 
-// decodeTTL reads what encodeTTL has written.
+// decodeTTL converts a TTL from its wire form in milliseconds to a Duration of at most MaxRecordTimeout. It returns 0
+// for a record that never expires.
 func decodeTTL(ms uint64) time.Duration {
 	if ms == noExpiry {
 		return 0

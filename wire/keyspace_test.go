@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// The bytes of each request and answer, written out from the protocol's table.
+// TestKeyspacePayloads checks the encoding of READ and SCAN payloads against bytes written out from the specification.
 func TestKeyspacePayloads(t *testing.T) {
 	there := wire.Record{Type: wire.TypeSet, Version: 9, Timeout: 1500 * time.Millisecond, Flags: 7,
 		Value: []byte("abc")}
@@ -47,7 +47,8 @@ func TestKeyspacePayloads(t *testing.T) {
 	}
 }
 
-// What a peer sends is read within its bounds, or refused; what was read is written as it came.
+// FuzzKeyspace checks that the parsers for keyspace and ONCE payloads never panic, and that any input they accept is
+// re-encoded to the same bytes.
 func FuzzKeyspace(f *testing.F) {
 	f.Add([]byte("\x03\x02ab"))
 	f.Add(wire.AppendRead(nil, &wire.Record{Version: 9, Timeout: time.Hour, Value: []byte("abc")}))

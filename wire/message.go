@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// A Message is a whole request or response.
+// A Message is a complete request or response, which may span several frames.
 type Message struct {
 	Response bool
 	UID      uint32
@@ -13,12 +13,12 @@ type Message struct {
 	Payload  []byte
 }
 
-// AppendMessage appends the frames of m to dst and returns the extended slice. It does not check the payload's size:
-// the caller knows what its peer accepts (MaxPayload on a public connection).
+// AppendMessage appends the frames of m to dst and returns the extended slice. It does not check the payload size; the
+// caller must stay within the peer's limit, which is MaxPayload for session operations.
 func AppendMessage(dst []byte, m *Message) []byte { return AppendParts(dst, m, nil) }
 
-// AppendParts is AppendMessage of a message whose payload is head, and then m.Payload: a large value need not be copied
-// behind what comes before it.
+// AppendParts is like [AppendMessage], but the payload is head followed by m.Payload. It saves the caller from copying
+// a large value in order to prepend a few bytes.
 func AppendParts(dst []byte, m *Message, head []byte) []byte {
 	rest := m.Payload
 	dst = slices.Grow(dst, Size(len(head)+len(rest)))
@@ -35,7 +35,7 @@ func AppendParts(dst []byte, m *Message, head []byte) []byte {
 	}
 }
 
-// Size is the number of bytes that a message with a payload of n bytes takes on the wire.
+// Size returns the encoded size in bytes, including frame headers, of a message with an n-byte payload.
 func Size(n int) int {
 	frames := max(1, (n+MaxFrameData-1)/MaxFrameData)
 	return n + frames*HeaderSize

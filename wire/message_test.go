@@ -11,7 +11,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// unhex decodes bytes in hex, with spaces between fields.
+// unhex decodes the hexadecimal string s, ignoring spaces.
 func unhex(t testing.TB, s string) []byte {
 	t.Helper()
 	b, err := hex.DecodeString(strings.ReplaceAll(s, " ", ""))
@@ -26,7 +26,7 @@ func rules(response bool) wire.Rules {
 	return wire.Requests
 }
 
-// readOne reads the only message in b.
+// readOne decodes b and fails the test unless b contains exactly one message.
 func readOne(t testing.TB, b []byte, response bool) wire.Message {
 	t.Helper()
 	var m wire.Message
@@ -40,7 +40,7 @@ func readOne(t testing.TB, b []byte, response bool) wire.Message {
 	return m
 }
 
-// Messages are written, and read, byte for byte as the original does.
+// TestExamples checks that messages are encoded and decoded byte for byte as in the original C implementation.
 func TestExamples(t *testing.T) {
 	const id = "0123456789abcdef"
 	big := bytes.Repeat([]byte{0xa5}, 3000)
@@ -118,7 +118,7 @@ func TestSizes(t *testing.T) {
 	}
 }
 
-// Any patch level and any uid are legal.
+// TestPatchLevel checks that a frame with any patch level and any request UID is accepted.
 func TestPatchLevel(t *testing.T) {
 	b := unhex(t, "0011beef 00 ffffffff 00 03 01 0001  78")
 	if m := readOne(t, b, false); m.UID != 0xffffffff || m.Op != wire.OpHave {
@@ -126,7 +126,7 @@ func TestPatchLevel(t *testing.T) {
 	}
 }
 
-// A writer may emit more frames than needed.
+// TestEmptyLastFrame checks that a message is accepted if it ends with a redundant empty frame.
 func TestEmptyLastFrame(t *testing.T) {
 	b := unhex(t, "00110000 00 00000001 00 01 00 0800"+strings.Repeat("00", 2048)+"00110000 00 00000001 00 01 01 0000")
 	if m := readOne(t, b, false); len(m.Payload) != 2048 {
@@ -169,7 +169,8 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// The memory for a large message is taken at once, and not in pieces that are copied again and again.
+// TestMemoryOfLargeMessages checks that encoding and decoding a 1 MiB message take only a few allocations, instead of
+// one per frame.
 func TestMemoryOfLargeMessages(t *testing.T) {
 	m := wire.Message{Op: wire.OpLoad, Payload: make([]byte, 1<<20)}
 	if n := testing.AllocsPerRun(10, func() { wire.AppendMessage(nil, &m) }); n > 2 {

@@ -2,32 +2,35 @@ package wire
 
 import "encoding/binary"
 
-// A client that has lost its connection does not know whether its last writes took place. Under an identity it may ask
-// for them again, also through another server of the cluster: each is carried out once, and answered as it was then
-// (Raft thesis, section 6.3).
+// REGISTER and ONCE make writes safe to retry. A client that loses its connection does not know whether its last writes
+// took effect. If it wrapped each write in a ONCE with a request ID (an [Identity]), it can resend the write to any
+// server of the cluster. The cluster executes the write at most once and repeats the original response. This is the
+// client session mechanism of the Raft thesis, section 6.3.
 //
-//	op        request                                                        response
-//	REGISTER  nothing                                                        status; if OK: u64 client
-//	ONCE      u64 client, u64 number, u32 number minus the lowest awaited,   that of the write, or UnknownClient
-//	          u16 op_class and operation of a write, payload of that write
+//	op        request                                                 response
+//	REGISTER  empty                                                   status; if OK: u64 client ID
+//	ONCE      u64 client ID, u64 sequence number, u32 sequence        the response of the write,
+//	          number minus the lowest one still in flight,            or UnknownClient
+//	          u16 op_class and operation of the write, its payload
 //
-// A server that keeps nothing through a crash refuses REGISTER.
+// A server without durable storage refuses REGISTER.
 const (
 	OpRegister = Op(ClassState)<<8 + 8
 	OpOnce     = Op(ClassState)<<8 + 9
 )
 
-// An Identity names a write. The zero Identity names none.
+// An Identity is the request ID of a write, which lets the server detect retries. The zero Identity means that the
+// write has no request ID.
 type Identity struct {
-	Client uint64 // from the answer to a REGISTER; whoever knows it can ask in this client's name
-	Number uint64 // another for each write, rising from 1
-	Lowest uint64 // the lowest number whose answer the client still awaits: results below it are forgotten
+	Client uint64 // client ID returned by REGISTER; anyone who knows it can act as this client
+	Number uint64 // sequence number of the write; unique per client, increasing from 1
+	Lowest uint64 // lowest sequence number still in flight; the server discards older results
 }
 
-// OnceOverhead is what the payload of a ONCE has before that of the write.
+// OnceOverhead is the number of bytes in a ONCE payload that precede the payload of the wrapped write.
 const OnceOverhead = 8 + 8 + 4 + 2
 
-// AppendOnce appends the payload of a ONCE without that of the write, which is its end.
+// AppendOnce appends the fixed part of a ONCE payload to dst. The caller then appends the payload of the wrapped write.
 func AppendOnce(dst []byte, id Identity, write Op) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, id.Client)
 	dst = binary.BigEndian.AppendUint64(dst, id.Number)
@@ -35,7 +38,8 @@ func AppendOnce(dst []byte, id Identity, write Op) []byte {
 	return binary.BigEndian.AppendUint16(dst, uint16(write))
 }
 
-// ParseOnce reads the payload of a ONCE; that of the write is a part of it.
+// ParseOnce decodes the payload of a ONCE request into the request ID and the wrapped write. The returned payload
+// aliases b.
 func ParseOnce(b []byte) (id Identity, write Op, payload []byte, err error) {
 	if len(b) < OnceOverhead {
 		return id, 0, nil, ErrState
@@ -49,5 +53,5 @@ func ParseOnce(b []byte) (id Identity, write Op, payload []byte, err error) {
 	return id, Op(binary.BigEndian.Uint16(b[20:])), b[OnceOverhead:], nil
 }
 
-// ParseRegistered reads the answer to a REGISTER.
+// ParseRegistered decodes the response to a REGISTER request and returns the new client ID.
 func ParseRegistered(b []byte) (client uint64, err error) { return ParseStored(b) }

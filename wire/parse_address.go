@@ -7,15 +7,16 @@ import (
 	"strings"
 )
 
-// maxPath is the longest path of a unix socket: sun_path, less its final zero byte.
+// maxPath is the maximum length of a Unix socket path: the size of sun_path minus the terminating zero byte.
 const maxPath = 107
 
-// An addressError names the part of an address that is wrong.
+// An addressError describes why an address is invalid or unusable.
 type addressError struct{ address, problem string }
 
 func (e *addressError) Error() string { return fmt.Sprintf("address %q: %s", e.address, e.problem) }
 
-// ParseAddress reads an address. Its errors name the part that is wrong, and what is expected there.
+// ParseAddress parses s in the syntax described at [Address]. An error says which part of s is invalid and what was
+// expected.
 func ParseAddress(s string) (Address, error) {
 	a, problem := parseAddress(s)
 	if problem != "" {
@@ -139,12 +140,13 @@ func (a *Address) checkHost(bracketed bool) string {
 	return ""
 }
 
-// digits tells whether s consists of digits: no sign.
+// allDigits reports whether s contains only decimal digits, and so no sign.
 func allDigits(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r < '0' || r > '9' })
 }
 
-// invalidHostRune finds the first character that no host name has. Letters beyond ASCII are left to the resolver.
+// invalidHostRune reports whether r can never appear in a host name. Non-ASCII letters are left for the resolver to
+// judge.
 func invalidHostRune(r rune) bool {
 	return r <= ' ' || r == 0x7f || r == '\ufffd' || strings.ContainsRune(`/\@#?%*[](){}<>"'`+"`,;=&|$!^~+", r)
 }

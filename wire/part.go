@@ -6,14 +6,15 @@ import (
 	"time"
 )
 
-// Databases is how many databases of records there are. Their numbers count from 0, which has the records of all
-// operations that name no database.
+// Databases is the number of record databases, which are numbered from 0. Operations without a database field use
+// database 0.
 const Databases = 16
 
-// A Type says what the value of a record is: a string, or a collection. This package passes values on as they are.
+// A Type is the data type of a record's value: a string or one of the Redis collection types. This package treats all
+// values as opaque bytes.
 type Type uint8
 
-// The types of records.
+// The record types.
 const (
 	TypeString Type = iota
 	TypeHash
@@ -22,12 +23,12 @@ const (
 	TypeList
 	TypeStream
 
-	numTypes // how many there are
+	numTypes // number of known types
 )
 
 var typeNames = [numTypes]string{"string", "hash", "set", "zset", "list", "stream"}
 
-// String is the type's name in Redis, or the number of a type that a later release may have.
+// String returns the Redis name of the type, or its number if this release does not know the type.
 func (t Type) String() string {
 	if t < numTypes {
 		return typeNames[t]
@@ -35,35 +36,37 @@ func (t Type) String() string {
 	return strconv.Itoa(int(t))
 }
 
-// A Do is what a [Part] does with its record, if all conditions of its CHANGE hold.
+// A Do is the action that a [Part] performs on its record if all conditions of the CHANGE request hold.
 type Do uint8
 
-// What a part does.
+// The actions of a [Part].
 const (
-	DoCheck Do = iota // nothing: only the condition counts
-	DoStore           // store it
-	DoErase           // delete it if it is there
-	DoEmpty           // delete all records of the database; there is no key and no condition
+	DoCheck Do = iota // only check the condition
+	DoStore           // store the record
+	DoErase           // delete the record if it exists
+	DoEmpty           // delete all records in the database; takes no key and no condition
 )
 
-// Bounds of a CHANGE.
+// Limits of a CHANGE request.
 const (
-	MaxParts  = 1024    // there is one for each record
-	MaxChange = 4 << 20 // bytes of all parts
+	MaxParts  = 1024    // maximum number of parts; each record may appear in only one part
+	MaxChange = 4 << 20 // maximum total size of the parts, in bytes
 
-	// MaxLongValue is the size of the longest value, which needs a CHANGE by itself. LOAD and STORE carry MaxValue.
+	// MaxLongValue is the maximum size of a value in bytes. Such a value fills a whole CHANGE request. LOAD and STORE
+	// are limited to the smaller MaxValue.
 	MaxLongValue = MaxChange - 1<<10
 )
 
-// A Part is a condition on one record, and maybe a change of it. A CHANGE has several: it carries out all or none.
+// A Part is one element of a CHANGE request: a condition on one record and an action on that record. A CHANGE is
+// atomic: it applies all of its parts or none. A part is encoded as:
 //
-//	u8 what it does, +0x80: a store keeps the expiry
+//	u8 action; with bit 0x80, a store keeps the record's current expiry
 //	u8 database + type*16
 //	u8 condition; IfVersion is followed by the u64 version
 //	u8 key length, key
-//	of a store: u32 flags, u64 timeout in ms (0: no expiry), u32 length, value
+//	for DoStore only: u32 flags, u64 timeout in ms (0: no expiry), u32 length, value
 //
-// A condition IfAbsent or IfPresent on a part that only checks says that there is no such record, or that there is one.
+// With the action DoCheck, the conditions IfAbsent and IfPresent assert that the record is absent or present.
 type Part struct {
 	Do  Do
 	DB  uint8
@@ -72,7 +75,7 @@ type Part struct {
 	Record
 }
 
-// Check returns the status for a part that no CHANGE can have.
+// Check validates p. It returns nil, or the [Status] with which a server rejects a CHANGE that contains p.
 func (p *Part) Check() error {
 	switch {
 	case p.Do > DoEmpty || p.DB >= Databases || p.Type >= numTypes || p.If.If > IfVersion:
@@ -87,7 +90,7 @@ func (p *Part) Check() error {
 	return CheckKey(p.Key)
 }
 
-// AppendPart appends a part that [Part.Check] has found right.
+// AppendPart appends the encoding of p to dst. The caller must have validated p with [Part.Check].
 func AppendPart(dst []byte, p *Part) []byte {
 	do := byte(p.Do)
 	if p.KeepExpiry {
@@ -107,8 +110,9 @@ func AppendPart(dst []byte, p *Part) []byte {
 	return dst
 }
 
-// ParsePart reads the first part in b, in whose first byte some bits may mean something else. The part's key and value
-// are parts of b. The error is that b is cut off or has no part; [Part.Check] has the ranges.
+// ParsePart decodes the first part in b and returns the remaining bytes. ignoreBits masks out bits of the first byte
+// that the caller uses for its own purposes. The part's key and value alias b. ParsePart fails only if b is empty or
+// truncated; use [Part.Check] to validate the fields.
 func ParsePart(b []byte, ignoreBits byte) (p Part, rest []byte, err error) {
 	if len(b) < 4 {
 		return p, nil, ErrState
@@ -137,7 +141,7 @@ func ParsePart(b []byte, ignoreBits byte) (p Part, rest []byte, err error) {
 	}
 	p.Flags = binary.BigEndian.Uint32(b)
 	p.Timeout = time.Duration(min(binary.BigEndian.Uint64(b[4:]), uint64(MaxRecordTimeout/time.Millisecond)+1)) *
-		time.Millisecond // one too many is out of range, as it came
+		time.Millisecond // clamped to 1 ms over the limit, so that Check still rejects it
 	size := uint64(binary.BigEndian.Uint32(b[12:]))
 	if b = b[fixed:]; uint64(len(b)) < size {
 		return p, nil, ErrState

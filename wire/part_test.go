@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// randomPart makes a part that a CHANGE can have.
+// randomPart returns a random valid part of a CHANGE request.
 func randomPart(r *rand.Rand) wire.Part {
 	p := wire.Part{Do: wire.Do(r.IntN(4)), DB: uint8(r.IntN(wire.Databases))}
 	if p.Do == wire.DoEmpty {
@@ -52,7 +52,7 @@ func TestParts(t *testing.T) {
 		if len(rest) > 0 {
 			t.Fatalf("%d bytes are left", len(rest))
 		}
-		// The last part, cut off anywhere, is an error.
+		// Truncating the last part at any offset must cause an error.
 		begin := 0
 		if len(ends) > 1 {
 			begin = ends[len(ends)-2]

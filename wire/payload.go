@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// CheckAdd checks an ADD against the protocol's ranges, in the protocol's order. It returns TimeoutRange, IDRange,
-// DataRange or nil.
+// CheckAdd validates the arguments of an ADD request, in the order that the protocol specifies. It returns
+// TimeoutRange, IDRange, DataRange or nil.
 func CheckAdd(id, data []byte, timeout time.Duration) error {
 	switch {
 	case timeout < 0 || timeout > MaxTimeout:
@@ -19,7 +19,8 @@ func CheckAdd(id, data []byte, timeout time.Duration) error {
 	return nil
 }
 
-// CheckID returns NotOK for an id that no session can have: GET, REMOVE and HAVE are then answered so.
+// CheckID returns NotOK if id is empty or longer than MaxID. NotOK is the response to a GET, REMOVE or HAVE with such
+// an ID.
 func CheckID(id []byte) error {
 	if len(id) == 0 || len(id) > MaxID {
 		return NotOK
@@ -27,8 +28,8 @@ func CheckID(id []byte) error {
 	return nil
 }
 
-// AppendAdd appends the payload of an ADD request, with the timeout in whole milliseconds. The caller has checked the
-// ranges.
+// AppendAdd appends the payload of an ADD request to dst, truncating timeout to milliseconds. The caller must have
+// validated the arguments with [CheckAdd].
 func AppendAdd(dst, id, data []byte, timeout time.Duration) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(timeout/time.Millisecond))
 	dst = binary.BigEndian.AppendUint32(dst, uint32(len(id)))
@@ -36,8 +37,8 @@ func AppendAdd(dst, id, data []byte, timeout time.Duration) []byte {
 	return append(dst, data...)
 }
 
-// ParseAdd reads the payload of an ADD request; id and data are parts of it. The error ErrShortAdd is corruption; a
-// Status is the answer to give.
+// ParseAdd decodes and validates the payload of an ADD request. id and data alias payload. The error is either
+// ErrShortAdd, after which the connection must be closed, or a [Status] to send as the response.
 func ParseAdd(payload []byte) (id, data []byte, timeout time.Duration, err error) {
 	if id, data, timeout, err = SplitAdd(payload); err == nil {
 		err = CheckAdd(id, data, timeout)
@@ -48,7 +49,7 @@ func ParseAdd(payload []byte) (id, data []byte, timeout time.Duration, err error
 	return id, data, timeout, nil
 }
 
-// SplitAdd is ParseAdd of a payload whose id and data may be of any length.
+// SplitAdd is like [ParseAdd], but does not enforce the size limits of the ID and the data.
 func SplitAdd(payload []byte) (id, data []byte, timeout time.Duration, err error) {
 	if len(payload) < AddOverhead {
 		return nil, nil, 0, ErrShortAdd
@@ -65,8 +66,8 @@ func SplitAdd(payload []byte) (id, data []byte, timeout time.Duration, err error
 	return rest[:n], rest[n:], timeout, nil
 }
 
-// ParseStatus reads the answer to an ADD, REMOVE or HAVE. An empty answer, which the original proxy gives when it has
-// no server, is Disconnected. An answer of more than one byte is ErrCorrupt.
+// ParseStatus decodes the response to an ADD, REMOVE or HAVE, and returns nil for OK. It returns Disconnected for an
+// empty payload, which the original C proxy sends when it has no server, and ErrCorrupt for more than one byte.
 func ParseStatus(payload []byte) error {
 	switch len(payload) {
 	case 0:
@@ -77,8 +78,9 @@ func ParseStatus(payload []byte) error {
 	return ErrCorrupt
 }
 
-// ParseGet reads the answer to a GET; data is the payload itself. A payload of one byte that is NotOK or Disconnected
-// is that status: like every client of the protocol, ParseGet can't tell it from session data of that one byte.
+// ParseGet decodes the response to a GET. On success, data is payload itself. A one-byte payload that equals NotOK or
+// Disconnected is returned as that error, because the protocol cannot distinguish it from one byte of session data. An
+// empty payload is Disconnected.
 func ParseGet(payload []byte) (data []byte, err error) {
 	switch {
 	case len(payload) == 0:

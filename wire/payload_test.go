@@ -10,14 +10,15 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// addPayload is an ADD payload with the given fields.
+// addPayload returns an ADD payload with the given timeout and ID length fields, followed by rest zero bytes.
 func addPayload(timeout, idLen uint32, rest int) []byte {
 	b := binary.BigEndian.AppendUint32(nil, timeout)
 	b = binary.BigEndian.AppendUint32(b, idLen)
 	return append(b, make([]byte, rest)...)
 }
 
-// The checks come in the protocol's order: of two broken rules, the first is the answer.
+// TestParseAddOrder checks that ParseAdd validates in the order that the protocol specifies: if a payload violates two
+// rules, the first rule determines the error.
 func TestParseAddOrder(t *testing.T) {
 	const week = 604800000
 	for _, x := range []struct {

@@ -1,6 +1,6 @@
 package wire
 
-// PeerPort is what a peer port, where the nodes of a cluster talk to each other, answers to a client's HAVE of an empty
-// id. No session has such an id, and no status so many bytes: a client that does not know this answer takes it for
-// corruption.
+// PeerPort is the payload with which a node's peer port (its port for traffic within the cluster) responds to a HAVE
+// with an empty session ID. It tells a client that it has connected to the wrong port. A status is only one byte long,
+// so a client that does not recognize this text treats it as a protocol violation.
 const PeerPort = "nodes of a cluster talk to each other on this port, which is not for clients"

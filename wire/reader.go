@@ -7,35 +7,37 @@ import (
 	"slices"
 )
 
-// bufferSize is enough for one whole frame, and for a burst of small ones.
+// bufferSize is the size of a Reader's buffer, which holds one full frame or a burst of small frames.
 const bufferSize = 4096
 
-// A Reader reads messages from a connection. It checks each field of a header as soon as its bytes have arrived, so
-// that a peer that speaks another protocol is turned away at once. It copies a frame's data only when all of it has
-// arrived, so no peer makes it allocate memory by a claim. One goroutine may use it at a time.
+// A Reader reads messages from a connection. It validates each header field as soon as the field arrives, so that a
+// peer speaking another protocol is rejected immediately. It allocates memory for a frame only after the whole frame
+// has arrived, so a peer cannot force an allocation by announcing a length. A Reader is not safe for concurrent use.
 type Reader struct {
 	br    *bufio.Reader
 	rules Rules
 }
 
-// NewReader returns a Reader of messages from r.
+// NewReader returns a Reader that reads messages from r and validates them against rules.
 func NewReader(r io.Reader, rules Rules) *Reader {
 	return &Reader{br: bufio.NewReaderSize(r, bufferSize), rules: rules}
 }
 
-// Reset makes the Reader read from another connection, under the same rules, with the same buffer.
+// Reset discards any buffered data and makes r read from src. The rules and the buffer are reused.
 func (r *Reader) Reset(src io.Reader) { r.br.Reset(src) }
 
-// Wait blocks until the first byte of the next message has arrived. Its error is the connection's, io.EOF when the peer
-// closed between two messages.
+// Wait blocks until the first byte of the next message has arrived. It returns the connection's read error, which is
+// io.EOF if the peer closed the connection between messages.
 func (r *Reader) Wait() error {
 	_, err := r.br.Peek(1)
 	return err
 }
 
-// Read reads the next message into m. It appends the payload to m.Payload[:0], so that a caller who passes the same
-// Message again reuses its memory. An error that matches ErrCorrupt is a broken rule; io.EOF means that the peer closed
-// between two messages; other errors are the connection's.
+// Read reads the next message into m. It appends the payload to m.Payload[:0], so passing the same Message again reuses
+// its memory.
+//
+// An error that matches ErrCorrupt is a protocol violation. io.EOF means that the peer closed the connection between
+// messages. Any other error comes from the connection.
 func (r *Reader) Read(m *Message) error {
 	m.Payload = m.Payload[:0]
 	var h Header
@@ -48,7 +50,7 @@ func (r *Reader) Read(m *Message) error {
 		if err != nil {
 			return truncated(err)
 		}
-		if len(m.Payload)+len(data) > cap(m.Payload) { // in few steps: a frame is small
+		if len(m.Payload)+len(data) > cap(m.Payload) { // double the capacity, to avoid a copy per frame
 			m.Payload = slices.Grow(m.Payload, max(len(data), len(m.Payload)))
 		}
 		m.Payload = append(m.Payload, data...)
@@ -60,7 +62,8 @@ func (r *Reader) Read(m *Message) error {
 	return nil
 }
 
-// header reads one frame header. It checks what has arrived before it waits for more. The parameters are CheckHeader's.
+// header reads one frame header, validating the bytes that have arrived before it waits for more. prev is the previous
+// frame's header, or nil, and payload is the number of data bytes read so far in this message.
 func (r *Reader) header(prev *Header, payload int) (Header, error) {
 	for {
 		n := min(r.br.Buffered(), HeaderSize)
@@ -82,9 +85,10 @@ func (r *Reader) header(prev *Header, payload int) (Header, error) {
 	}
 }
 
-// Parse reads the first message in b, which is what has arrived on a connection. taken is the length of the message, 0
-// when not all of it has arrived; what has arrived is checked in any case. The payload is a part of b: Parse moves the
-// data of the message's frames together there.
+// Parse decodes the first message in b, the bytes received so far on a connection, into m. It returns the encoded
+// length of the message, or 0 if the message is incomplete. An incomplete message is still validated.
+//
+// Parse modifies b: it joins the data of the message's frames in place, and m.Payload aliases b.
 func (r Rules) Parse(m *Message, b []byte) (consumed int, err error) {
 	var h Header
 	payload := 0
@@ -103,7 +107,7 @@ func (r Rules) Parse(m *Message, b []byte) (consumed int, err error) {
 			return 0, nil
 		}
 	}
-	const frame = HeaderSize + MaxFrameData // of all frames but the last
+	const frame = HeaderSize + MaxFrameData // size of every frame except the last
 	for at := frame; at < consumed; at += frame {
 		copy(b[HeaderSize+at/frame*MaxFrameData:], b[at+HeaderSize:min(at+frame, consumed)])
 	}

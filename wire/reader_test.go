@@ -13,12 +13,13 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// full is the header of a full frame that is not the last of its message: ADD with uid 1.
+// fullFrameHeader is the header, in hex, of a 2048-byte frame that is not the last of its message (an ADD with UID 1).
 const fullFrameHeader = "00110000 00 00000001 00 00 00 0800"
 
 func fullFrame() string { return fullFrameHeader + strings.Repeat("00", 2048) }
 
-// feed gives b to a Reader byte by byte. It returns the Reader's first error, and how many bytes it took until then.
+// feedByteByByte sends b to a Reader one byte at a time. It returns the number of bytes that the Reader consumed before
+// its first error, and that error.
 func feedByteByByte(t *testing.T, b []byte, rules wire.Rules) (int, error) {
 	t.Helper()
 	ours, theirs := net.Pipe()
@@ -42,7 +43,7 @@ func feedByteByByte(t *testing.T, b []byte, rules wire.Rules) (int, error) {
 	return <-taken, err
 }
 
-// Each rule is enforced at the very byte that breaks it: the Reader takes no more bytes.
+// TestRules checks that the Reader reports each protocol violation at the first invalid byte, without reading further.
 func TestRules(t *testing.T) {
 	const rest = "ffffffffffffffffffffffffffffffff"
 	sixteen := strings.Repeat(fullFrame(), 15)
@@ -51,7 +52,7 @@ func TestRules(t *testing.T) {
 		name string
 		hex  string
 		err  error
-		at   int // bytes taken
+		at   int // number of bytes consumed before the error
 	}{
 		{"version, first byte", "01" + rest, wire.ErrVersion, 1},
 		{"version, second byte", "0010" + rest, wire.ErrVersion, 2},
@@ -95,7 +96,7 @@ func TestRules(t *testing.T) {
 	})
 }
 
-// When the limit is no multiple of the frame size, a message over the limit is found when its last header is whole.
+// TestLongestMessage checks that the payload limit is enforced exactly, even if it is not a multiple of the frame size.
 func TestLongestMessage(t *testing.T) {
 	odd := wire.Rules{Class: wire.ClassPeer, Ops: 9, MaxPayload: 5000}
 	for _, x := range []struct {
@@ -115,7 +116,8 @@ func TestLongestMessage(t *testing.T) {
 	}
 }
 
-// Errors of the connection are passed on. A deadline that passes between two messages does no harm.
+// TestReadErrors checks that the Reader returns the connection's errors unchanged, and that it can continue after a
+// timeout in a message's first header.
 func TestReadErrors(t *testing.T) {
 	broken := errors.New("cable cut")
 	src := io.MultiReader(bytes.NewReader([]byte{0, 0x11}), iotest.ErrReader(broken))
@@ -135,8 +137,8 @@ func TestReadErrors(t *testing.T) {
 	}
 }
 
-// Nothing is allocated for data that has been claimed and has not come, and nothing at all when the caller's memory is
-// enough.
+// TestReaderAllocations checks that the Reader does not allocate for data that was announced but never arrived, nor
+// when the caller's buffer is large enough.
 func TestReaderAllocations(t *testing.T) {
 	src := new(bytes.Reader)
 	r := wire.NewReader(src, wire.Requests)
@@ -201,8 +203,8 @@ func FuzzFrameHeader(f *testing.F) {
 	})
 }
 
-// A message that is read without error means the same when it is written again. Parse and Reader read the same
-// messages.
+// FuzzReader checks that Rules.Parse and Reader agree on every input, and that each accepted message survives
+// re-encoding unchanged.
 func FuzzReader(f *testing.F) {
 	f.Add(unhex(f, "00110000 00 00000001 00 00 01 001d"+
 		"0000ea60 00000010 30313233343536373839616263646566 68656c6c6f"), false)

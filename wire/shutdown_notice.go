@@ -1,11 +1,14 @@
 package wire
 
-// Farewell is an id in a HAVE by which a client asks to be told when the server is about to stop: then the server
-// answers that HAVE once more, with [Disconnected]. The client sends its next requests elsewhere and closes the
-// connection when all its requests are answered. No session has an id of this length, so any server answers NotOK
-// first, also one that does not know the question. Who asks is taken for a proxy, and may have more requests under way.
+// Farewell is a reserved session ID. A client sends it in a HAVE request to subscribe to the server's shutdown notice.
+// The ID is too long for a real session, so every server first responds NotOK, even a server that does not know it.
 //
-// With the first answer a server tells what it can do: behind the status comes one byte, the number of operations of
-// [ClassState] that it knows. A server that does not say may know the first four, or none. One that knows an operation
-// answers it [UnknownRequest] if its store can't do that, or not yet.
+// When the server is about to stop, it responds to the same HAVE a second time, with [Disconnected]. The client should
+// then send new requests elsewhere, and close the connection once its requests in flight have completed. The server
+// treats a subscribed client as a proxy and allows it more requests in flight.
+//
+// The first response also advertises the server's capabilities: one byte after the status gives the number of
+// [ClassState] operations that the server knows. A server that omits the byte supports either the first four operations
+// or none. A server responds [UnknownRequest] to a known operation that its store does not support, or does not support
+// yet.
 const Farewell = "distcache: please answer this a second time when you are about to stop"

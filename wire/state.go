@@ -6,65 +6,66 @@ import (
 	"time"
 )
 
-// The operations of ClassState. A record has a key, a value, flags that mean something to its clients only, a version,
-// and an expiry or none. Records and sessions are different namespaces: neither sees the other.
+// The basic operations of ClassState, which work on records. A record is a key-value entry with client-defined flags, a
+// version and an optional expiry. Records and sessions are in separate namespaces.
 //
 //	op     request                                                         response
-//	LOAD   u8 what (0 without the value, 1 with it), key                   status; if OK: u64 version, u64 ms left
+//	LOAD   u8 mode (0 without the value, 1 with it), key                   status; if OK: u64 version, u64 TTL in ms
 //	                                                                       (2^64-1: no expiry), u32 flags, value
 //	STORE  u8 condition, u64 version, u64 timeout in ms (0: no expiry),    status; if OK: u64 version
 //	       u32 flags, u8 key length, key, value
 //	ERASE  u8 condition, u64 version, key                                  status
-//	CLEAR  nothing                                                         status
+//	CLEAR  empty                                                           status
 //
-// The operations in keyspace.go and once.go came later.
+// If bit 0x80 of its condition byte is set, a STORE keeps the record's current expiry. The timeout field should then
+// hold the approximate remaining TTL.
 //
-// With the bit 128 in its condition a STORE leaves the expiry as it was; then the timeout is about what is left.
+// See [OpRead] and [OpRegister] for the operations added after the first release.
 const (
 	OpLoad Op = Op(ClassState)<<8 + iota
 	OpStore
 	OpErase
 	OpClear
 
-	// StateOps is the number of operations that the first release has.
+	// StateOps is the number of ClassState operations in the first release.
 	StateOps = 4
-	// StateOpsNow is the number of all operations.
+	// StateOpsNow is the number of ClassState operations in this release.
 	StateOpsNow = 10
 )
 
-// Sizes of records, in bytes.
+// Size limits of records, in bytes.
 const (
-	MaxKey          = 250     // of a key; the least is 1
-	MaxValue        = 1 << 20 // of a value; there may be none
+	MaxKey          = 250     // maximum key size; the minimum is 1
+	MaxValue        = 1 << 20 // maximum value size in LOAD and STORE; a value may be empty
 	MaxStatePayload = 513 * MaxFrameData
 
-	// StateOverhead is the most that a payload carries besides a value.
+	// StateOverhead is the maximum number of bytes that a LOAD or STORE payload contains besides the value.
 	StateOverhead = 22 + MaxKey
 )
 
-// MaxRecordTimeout is the longest timeout of a record: a hundred years.
+// MaxRecordTimeout is the maximum TTL of a record: 100 years.
 const MaxRecordTimeout = 100 * 365 * 24 * time.Hour
 
 // An If is the kind of a [Condition].
 type If uint8
 
-// The kinds of condition.
+// The kinds of [Condition].
 const (
 	Always    If = 0
-	IfAbsent  If = 1 // otherwise MatchingSession
-	IfPresent If = 2 // otherwise NotOK
-	IfVersion If = 3 // otherwise NotOK if there is no record, else OtherVersion
+	IfAbsent  If = 1 // fails with MatchingSession if the record exists
+	IfPresent If = 2 // fails with NotOK if the record does not exist
+	IfVersion If = 3 // fails with NotOK if the record does not exist, or OtherVersion on a mismatch
 )
 
-// A Condition says when a STORE or an ERASE takes place. The zero value is: always. An ERASE of a record that is not
-// there is NotOK in any case.
+// A Condition makes a STORE or ERASE depend on the current state of the record, for example for compare-and-swap. The
+// zero Condition always holds. Erasing a missing record returns NotOK regardless of the condition.
 type Condition struct {
 	If      If
-	Version uint64 // with IfVersion
+	Version uint64 // expected version; used only with IfVersion
 }
 
-// Check tells whether the condition holds for a record that is there, with this version: nil, MatchingSession or
-// OtherVersion.
+// Check evaluates c against an existing record with the given version. It returns nil if c holds, and otherwise
+// MatchingSession or OtherVersion.
 func (c Condition) Check(version uint64) error {
 	switch {
 	case c.If == IfAbsent:
@@ -75,30 +76,30 @@ func (c Condition) Check(version uint64) error {
 	return nil
 }
 
-// A Record is shared state under a key.
+// A Record is a value and its metadata, stored under a key. Records hold the keys of the Redis and memcached protocols.
 //
 // The Flags of a string belong to the client. The Flags of a stream count the bytes that consumer groups have ever
 // added to its value, modulo 2^32. A store with a nearly full disk does not count an increase of that number as growth,
 // so that consumers can still read the stream.
 type Record struct {
 	Value   []byte
-	Flags   uint32        // see above
-	Timeout time.Duration // until the record expires; 0: never
-	Version uint64        // never used twice, greater with each change; a STORE ignores it
-	Type    Type          // of the value
+	Flags   uint32        // client-defined for strings; a byte count for streams
+	Timeout time.Duration // time until the record expires; 0 means never
+	Version uint64        // increases with each change and is never reused; ignored by STORE
+	Type    Type          // data type of Value
 
-	// KeepExpiry has a STORE that replaces a record leave the expiry as it was, to the millisecond. Timeout is then
-	// about what is left.
+	// KeepExpiry makes a write that replaces a record keep the old record's exact expiry time. Timeout should then hold
+	// the approximate remaining TTL.
 	KeepExpiry bool
-	// LeftOut says that a READ of several records has left out the value, since all had too many bytes. It can be read
-	// by itself.
+	// LeftOut reports that a READ of several records omitted this record's value, because the values were too large in
+	// total. Read the record on its own to get the value.
 	LeftOut bool
 }
 
-// keepExpiry is the bit for KeepExpiry in a STORE's condition.
+// keepExpiryBit encodes Record.KeepExpiry in the first byte of a STORE request or of a Part.
 const keepExpiryBit = 0x80
 
-// CheckKey returns IDRange for a key that no record can have.
+// CheckKey returns IDRange if key is empty or longer than MaxKey.
 func CheckKey(key []byte) error {
 	if len(key) == 0 || len(key) > MaxKey {
 		return IDRange
@@ -106,7 +107,8 @@ func CheckKey(key []byte) error {
 	return nil
 }
 
-// CheckStore returns IDRange, TimeoutRange or DataRange for a record that no STORE can have.
+// CheckStore validates the arguments of a STORE request, whose value is limited to MaxValue. It returns IDRange,
+// TimeoutRange, DataRange or nil.
 func CheckStore(key []byte, r *Record) error {
 	if len(r.Value) > MaxValue {
 		return DataRange
@@ -114,7 +116,8 @@ func CheckStore(key []byte, r *Record) error {
 	return CheckRecord(key, r)
 }
 
-// CheckRecord returns IDRange, TimeoutRange or DataRange for a record that can't be stored.
+// CheckRecord validates a record and its key, allowing values of up to MaxLongValue bytes. It returns IDRange,
+// TimeoutRange, DataRange or nil.
 func CheckRecord(key []byte, r *Record) error {
 	switch {
 	case len(key) == 0 || len(key) > MaxKey:
@@ -127,15 +130,16 @@ func CheckRecord(key []byte, r *Record) error {
 	return nil
 }
 
-// noExpiry is what a LOAD answers for the time left of a record that does not expire.
+// noExpiry is the TTL that a response carries for a record that never expires.
 const noExpiry = math.MaxUint64
 
-// AppendLoad appends the payload of a LOAD request.
+// AppendLoad appends the payload of a LOAD request to dst. If value is false, the request asks only for the record's
+// metadata.
 func AppendLoad(dst, key []byte, value bool) []byte {
 	return append(append(dst, boolByte(value)), key...)
 }
 
-// ParseLoad reads the payload of a LOAD request.
+// ParseLoad decodes the payload of a LOAD request. value reports whether the client wants the record's value.
 func ParseLoad(b []byte) (key []byte, value bool, err error) {
 	if len(b) < 1 || b[0] > 1 {
 		return nil, false, ErrState
@@ -143,8 +147,8 @@ func ParseLoad(b []byte) (key []byte, value bool, err error) {
 	return b[1:], b[0] == 1, CheckKey(b[1:])
 }
 
-// AppendStore appends the payload of a STORE request without the value, which is its end. The caller has checked the
-// ranges.
+// AppendStore appends the payload of a STORE request to dst, except for the value, which the caller appends next. The
+// caller must have validated the arguments with [CheckStore].
 func AppendStore(dst, key []byte, r *Record, c Condition) []byte {
 	at := len(dst)
 	dst = appendCondition(dst, c)
@@ -156,8 +160,8 @@ func AppendStore(dst, key []byte, r *Record, c Condition) []byte {
 	return append(append(dst, byte(len(key))), key...)
 }
 
-// ParseStore reads the payload of a STORE request; the key and the value are parts of it. An error is corruption, or
-// the status to answer.
+// ParseStore decodes the payload of a STORE request. The key and the value alias b. The error either matches ErrCorrupt
+// or is a [Status] to send as the response.
 func ParseStore(b []byte) (key []byte, r Record, c Condition, err error) {
 	const fixed = 8 + 4 + 1
 	if len(b) > 0 {
@@ -183,7 +187,7 @@ func ParseStore(b []byte) (key []byte, r Record, c Condition, err error) {
 // AppendErase appends the payload of an ERASE request.
 func AppendErase(dst, key []byte, c Condition) []byte { return append(appendCondition(dst, c), key...) }
 
-// ParseErase reads the payload of an ERASE request.
+// ParseErase decodes the payload of an ERASE request.
 func ParseErase(b []byte) (key []byte, c Condition, err error) {
 	if c, b, err = parseCondition(b, 0); err != nil {
 		return nil, c, err
@@ -195,7 +199,8 @@ func appendCondition(dst []byte, c Condition) []byte {
 	return binary.BigEndian.AppendUint64(append(dst, byte(c.If)), c.Version)
 }
 
-// parseCondition reads a condition, in whose first byte some bits mean something else.
+// parseCondition decodes the condition at the start of b and returns the remaining bytes. ignoreBits masks out flag
+// bits that share the condition's first byte.
 func parseCondition(b []byte, ignoreBits byte) (c Condition, rest []byte, err error) {
 	if len(b) < 9 || If(b[0]&^ignoreBits) > IfVersion {
 		return c, nil, ErrState
@@ -203,14 +208,15 @@ func parseCondition(b []byte, ignoreBits byte) (c Condition, rest []byte, err er
 	return Condition{If(b[0] &^ ignoreBits), binary.BigEndian.Uint64(b[1:])}, b[9:], nil
 }
 
-// AppendLoaded appends the payload of the answer to a LOAD that found a record, without the value, which is its end.
+// AppendLoaded appends the payload of a successful LOAD response to dst, except for the value, which the caller appends
+// next.
 func AppendLoaded(dst []byte, r *Record) []byte {
 	dst = binary.BigEndian.AppendUint64(append(dst, byte(OK)), r.Version)
 	dst = binary.BigEndian.AppendUint64(dst, encodeTTL(r.Timeout))
 	return binary.BigEndian.AppendUint32(dst, r.Flags)
 }
 
-// ParseLoaded reads the answer to a LOAD; the record's value is a part of it.
+// ParseLoaded decodes the response to a LOAD request. The record's value aliases b.
 func ParseLoaded(b []byte) (r Record, err error) {
 	const fixed = 8 + 8 + 4
 	if b, err = splitStatus(b); err != nil {
@@ -226,12 +232,12 @@ func ParseLoaded(b []byte) (r Record, err error) {
 	return r, nil
 }
 
-// AppendStored appends the payload of the answer to a STORE that took place.
+// AppendStored appends the payload of a successful STORE response to dst.
 func AppendStored(dst []byte, version uint64) []byte {
 	return binary.BigEndian.AppendUint64(append(dst, byte(OK)), version)
 }
 
-// ParseStored reads the answer to a STORE.
+// ParseStored decodes the response to a STORE request and returns the record's new version.
 func ParseStored(b []byte) (version uint64, err error) {
 	if b, err = splitStatus(b); err != nil {
 		return 0, err
@@ -242,7 +248,8 @@ func ParseStored(b []byte) (version uint64, err error) {
 	return binary.BigEndian.Uint64(b), nil
 }
 
-// splitStatus takes the status off an answer. An empty answer is Disconnected, as in ParseStatus.
+// splitStatus splits a response payload into its status byte, returned as an error, and the remaining bytes. An empty
+// payload means Disconnected.
 func splitStatus(b []byte) (rest []byte, err error) {
 	if len(b) == 0 {
 		return nil, Disconnected

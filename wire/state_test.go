@@ -12,7 +12,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// The bytes of each request and answer, written out from the protocol's table.
+// TestStatePayloads checks the encoding of LOAD, STORE and ERASE payloads against bytes written out from the
+// specification.
 func TestStatePayloads(t *testing.T) {
 	key := []byte("k1")
 	rec := wire.Record{Value: []byte("abc"), Flags: 7, Timeout: 1500 * time.Millisecond}
@@ -108,7 +109,8 @@ func TestStateRefused(t *testing.T) {
 	}
 }
 
-// On a connection with shared state each class has its own bounds.
+// TestStateMessages checks that on a connection that allows both session and record operations, each class has its own
+// payload limit and a message cannot mix classes.
 func TestStateMessages(t *testing.T) {
 	large := wire.Message{UID: 1, Op: wire.OpStore,
 		Payload: bytes.Repeat([]byte{'v'}, wire.MaxStatePayload)}

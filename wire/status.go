@@ -5,41 +5,45 @@ import (
 	"strconv"
 )
 
-// A Status is the one-byte answer to a request. Every status but OK is an error that a store returns and a client
-// hears; the connection stays usable. Compare with errors.Is or ==.
+// A Status is the one-byte result code of a response. Every status except OK is also an error, which a store returns
+// and a client receives. The connection remains usable after any status. Compare with errors.Is or ==.
 type Status uint8
 
 const (
-	// OK: it was done, or the session is there.
+	// OK means that the operation succeeded or, for HAVE, that the session exists.
 	OK Status = 0
-	// NotOK: no live session has that id. To an ADD: refused, as on a full disk.
+	// NotOK means that the session or record does not exist or has expired. In response to an ADD, it means that the
+	// server refused the session, for example because its disk is full.
 	NotOK Status = 1
-	// Disconnected: the request could not be carried out in time, or its fate is unknown. A write with this answer may
-	// still take effect.
+	// Disconnected means that the request timed out or that its outcome is unknown. A write that fails with
+	// Disconnected may still take effect.
 	Disconnected Status = 2
-	// Corrupt: the id length of an ADD does not fit its payload.
+	// Corrupt means that the request's payload is inconsistent, such as an ADD whose ID length leaves no bytes for
+	// data.
 	Corrupt Status = 100
-	// MatchingSession: an ADD whose id has a live session, which is left as it was.
+	// MatchingSession means that an ADD, or a write with the condition IfAbsent, found an existing entry. The entry is
+	// unchanged.
 	MatchingSession Status = 101
-	// TimeoutRange: an ADD with a timeout over MaxTimeout.
+	// TimeoutRange means that the timeout exceeds MaxTimeout for a session, or MaxRecordTimeout for a record.
 	TimeoutRange Status = 102
-	// IDRange: an ADD with an id of no bytes or of more than MaxID.
+	// IDRange means that a session ID or record key is empty or longer than its limit, MaxID or MaxKey.
 	IDRange Status = 103
-	// DataRange: an ADD with no data or with more than MaxData bytes.
+	// DataRange means that session data is empty or longer than MaxData, or that a record's value is too long.
 	DataRange Status = 104
-	// OtherVersion: a STORE or ERASE on a condition, of a record that has another version.
+	// OtherVersion means that a conditional write failed because the record's version is not the expected version.
 	OtherVersion Status = 105
-	// UnknownRequest: an operation that this server does not know. A later version may.
+	// UnknownRequest means that the server does not support the operation. A newer version may.
 	UnknownRequest Status = 106
-	// OtherType: a LOAD of a record whose value is no string but a collection; see [Type].
+	// OtherType means that a LOAD found a collection instead of a string; see [Type].
 	OtherType Status = 107
-	// Full: a CHANGE for which there is no room. Nothing has changed.
+	// Full means that the store lacks the capacity for a CHANGE. Nothing was changed.
 	Full Status = 108
-	// UnknownClient: a ONCE of a client that was forgotten, as it had sent none for long. Nothing was done.
+	// UnknownClient means that the client ID in a ONCE request has expired after a long idle period. The write was not
+	// executed, and the client must register again.
 	UnknownClient Status = 109
 )
 
-// statuses has the name of each status in the protocol, and what it says.
+// statuses maps each status to its protocol name and its error text.
 var statuses = map[Status]struct{ name, text string }{
 	OK:              {"OK", "ok"},
 	NotOK:           {"NOTOK", "no such session"},
@@ -56,17 +60,17 @@ var statuses = map[Status]struct{ name, text string }{
 	UnknownClient:   {"UNKNOWN_CLIENT", "the client was forgotten: it has to register again"},
 }
 
-// Error describes the status.
+// Error returns a description of the status.
 func (s Status) Error() string {
 	return cmp.Or(statuses[s].text, "unknown status "+strconv.Itoa(int(s)))
 }
 
-// Name is the status's name in the protocol, for tools' output: OK, NOTOK, MATCHING_SESSION and so on.
+// Name returns the protocol's name for the status, such as OK, NOTOK or MATCHING_SESSION, for use in tool output.
 func (s Status) Name() string {
 	return cmp.Or(statuses[s].name, "STATUS_"+strconv.Itoa(int(s)))
 }
 
-// Err is nil for OK, and the status itself for all others.
+// Err returns nil if s is OK, and s otherwise.
 func (s Status) Err() error {
 	if s == OK {
 		return nil

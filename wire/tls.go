@@ -6,23 +6,23 @@ import (
 	"net"
 )
 
-// Secure tells whether connections to or from the address are made with TLS.
+// Secure reports whether connections to or from the address use TLS.
 func (a Address) Secure() bool { return kinds[a.kind].secure }
 
-// TLS is what an address of the form TLS: needs to listen or to connect.
+// TLS holds the settings that an address with the prefix TLS: needs in order to listen or connect.
 type TLS struct {
-	// Config is the configuration of a server, to listen, or of a client, to connect. If a client's ServerName is
-	// empty, it is the host of the address.
+	// Config is the server configuration for Listen, or the client configuration for Dial. If a client's ServerName is
+	// empty, the host of the address is used.
 	Config *tls.Config
-	// Explain, if not nil, makes errors of handshakes and reads easier to understand. It returns errors that have
-	// nothing to do with TLS as they are.
+	// Explain, if not nil, rewrites handshake and read errors of outgoing connections to make them easier to
+	// understand. It must return errors unrelated to TLS unchanged.
 	Explain func(error) error
 	// Connected, if not nil, is called with each outgoing connection after its handshake has succeeded.
 	Connected func(*tls.Conn)
 }
 
-// WithTLS returns an address of the form TLS: with t, other addresses unchanged. Addresses that were equal before are
-// equal with the same t.
+// WithTLS returns a copy of a that uses the settings t. If a does not have the prefix TLS:, it is returned unchanged.
+// Equal addresses remain equal if they are given the same pointer t.
 func (a Address) WithTLS(t *TLS) Address {
 	if a.Secure() {
 		a.tls = t
@@ -30,8 +30,8 @@ func (a Address) WithTLS(t *TLS) Address {
 	return a
 }
 
-// A tlsListener accepts connections before their handshakes, which [tls.Conn.HandshakeContext] or the first read makes.
-// Its deadline is that of the TCP listener.
+// A tlsListener wraps accepted TCP connections in TLS without performing the handshake, which happens on the first read
+// or in [tls.Conn.HandshakeContext]. Unlike the listener of package tls, it supports SetDeadline.
 type tlsListener struct {
 	*net.TCPListener
 	config *tls.Config
@@ -45,7 +45,7 @@ func (l *tlsListener) Accept() (net.Conn, error) {
 	return tls.Server(c, l.config), nil
 }
 
-// checkTLS returns an error for an address of the form TLS: that WithTLS has given no configuration.
+// checkTLS returns an error if a has the prefix TLS: but has not been given a configuration with WithTLS.
 func (a Address) checkTLS() error {
 	if a.Secure() && (a.tls == nil || a.tls.Config == nil) {
 		return &addressError{a.String(), "it needs a certificate"}
@@ -53,7 +53,8 @@ func (a Address) checkTLS() error {
 	return nil
 }
 
-// secured makes the handshake on a connection, as a client.
+// clientHandshake performs the client side of the TLS handshake on c and returns the TLS connection. It closes c if the
+// handshake fails.
 func (a Address) clientHandshake(ctx context.Context, c net.Conn) (net.Conn, error) {
 	config := a.tls.Config
 	if config.ServerName == "" {
@@ -76,8 +77,8 @@ func (a Address) clientHandshake(ctx context.Context, c net.Conn) (net.Conn, err
 	return s, nil
 }
 
-// A explainingConn explains the errors of reading: a server that refuses a client's certificate says so only after the
-// handshake.
+// An explainingConn is a TLS client connection that passes read errors through TLS.Explain. Reads need this because a
+// server's rejection of the client certificate arrives only after the handshake has completed.
 type explainingConn struct {
 	*tls.Conn
 	explain func(error) error

@@ -18,21 +18,22 @@ import (
 type UnixListener struct {
 	*net.UnixListener
 	path     string
-	fileInfo os.FileInfo // the socket's file; nil if not known
+	fileInfo os.FileInfo // identifies the socket file that this listener created; nil if unknown
 	once     sync.Once
 }
 
-// Close closes the listener. It removes the socket's file, unless another file has taken its place.
+// Close closes the listener and removes the socket file, unless another file has replaced it.
 func (l *UnixListener) Close() error {
-	l.once.Do(func() { // before the socket is closed: until then nobody takes it for dead, and its inode is not reused
+	// Remove the file first: while the socket is open, no process considers it stale and its inode is not reused.
+	l.once.Do(func() {
 		if now, err := os.Lstat(l.path); err == nil && l.fileInfo != nil && os.SameFile(l.fileInfo, now) {
-			_ = os.Remove(l.path) // fails when the process has given up the right to do so
+			_ = os.Remove(l.path) // fails if the process has dropped the necessary privileges
 		}
 	})
 	return l.UnixListener.Close()
 }
 
-// bindUnix makes a unix socket where there is no file, and listens on it.
+// bindUnix creates a Unix socket at path and listens on it. It fails if the file exists.
 func bindUnix(ctx context.Context, path string) (net.Listener, error) {
 	var lc net.ListenConfig
 	l, err := lc.Listen(ctx, "unix", path)
@@ -45,7 +46,7 @@ func bindUnix(ctx context.Context, path string) (net.Listener, error) {
 	return &UnixListener{UnixListener: ul, path: path, fileInfo: made}, nil
 }
 
-// listenUnix listens on a unix socket. It replaces a socket that is dead.
+// listenUnix listens on the Unix socket at path. It replaces a stale socket file, on which no process listens.
 func listenUnix(ctx context.Context, path string) (net.Listener, error) {
 	defer lockDirectory(ctx, filepath.Dir(path))()
 	l, err := bindUnix(ctx, path)
@@ -74,9 +75,9 @@ func listenUnix(ctx context.Context, path string) (net.Listener, error) {
 	return bindUnix(ctx, path)
 }
 
-// lockDirectory keeps other processes from listening in the directory until unlock is called: a process could take a
-// socket that another has just made for dead, and replace it. Where locking is not possible, or takes long,
-// lockDirectory does without.
+// lockDirectory takes an exclusive flock on the directory path and returns a function that releases it. The lock stops
+// one process from mistaking a socket that another has just created for a stale one, and replacing it. Locking is best
+// effort: if it fails or takes more than a second, lockDirectory returns without the lock.
 func lockDirectory(ctx context.Context, path string) (unlock func()) {
 	const lockTimeout, retryInterval = time.Second, 5 * time.Millisecond
 	dir, err := os.Open(path)

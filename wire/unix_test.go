@@ -12,7 +12,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// Of several listeners that start at once at a dead socket, one gets the path, and keeps it.
+// TestOneReplacesDeadSocket checks that when several listeners race to replace a stale Unix socket, exactly one
+// succeeds.
 func TestOneReplacesDeadSocket(t *testing.T) {
 	for range 100 {
 		path := filepath.Join(t.TempDir(), "s")
@@ -42,7 +43,8 @@ func TestOneReplacesDeadSocket(t *testing.T) {
 	}
 }
 
-// Closing a listener does not remove a socket that has taken its place.
+// TestCloseLeavesSuccessorsSocket checks that closing a listener does not remove a newer listener's socket file at the
+// same path.
 func TestCloseLeavesSuccessorsSocket(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "s")
 	a := testutil.Address(t, "UNIX:"+path)

@@ -1,39 +1,44 @@
-// Package wire is the distcache protocol, version 0x0011: frames, messages, the payloads of the four operations, status
-// codes and addresses. It holds no connections and starts no goroutines; [github.com/distcache/distcache/wire/client]
-// and [github.com/distcache/distcache/wire/server] do that on top of it.
+// Package wire encodes and decodes the distcache protocol, version 0x0011: frames, messages, payloads, status codes and
+// addresses. It keeps no connections and starts no goroutines. Most programs use
+// [github.com/distcache/distcache/wire/client] or [github.com/distcache/distcache/wire/server], which are built on it.
+//
+// The protocol stores two kinds of entry. A session is an immutable value with a TTL, typically a TLS session; the
+// original C implementation supports only sessions. A [Record] is a versioned value that can be replaced, such as a
+// Redis or memcached key. The file docs/protocol.md in the repository is the complete specification.
 //
 // # Frames
 //
-// A connection carries frames in both directions. Every integer is big-endian.
+// A connection carries frames in both directions. All integers are big-endian.
 //
 //	offset size field
 //	0      4    proto_level   version (0x0011) in the high 16 bits, patch level in the low 16
 //	4      1    is_response   0 request, 1 response
-//	5      4    request_uid   chosen by the requester, copied into the response
-//	9      1    op_class      0 USER, 1 STATE (state.go)
-//	10     1    operation     0 ADD, 1 GET, 2 REMOVE, 3 HAVE
+//	5      4    request_uid   chosen by the client, copied into the response
+//	9      1    op_class      0 sessions (ClassUser), 1 records (ClassState)
+//	10     1    operation     in class 0: 0 ADD, 1 GET, 2 REMOVE, 3 HAVE
 //	11     1    complete      1 on the last frame of a message, else 0
 //	12     2    data_len      0..2048; exactly 2048 unless complete
 //	14     n    data
 //
 // # Messages
 //
-// A message is one or more frames with the same uid, class and operation, back to back. Their data joined are its
-// payload, at most [MaxPayload] bytes. Writers emit the fewest frames: 2048 bytes are one complete frame, 4096 are two,
-// and an empty payload is one complete frame without data.
+// A message is one or more consecutive frames with the same UID, class and operation. Its payload is the concatenated
+// data of the frames, at most [MaxPayload] bytes in class 0. Senders use as few frames as possible: 2048 bytes take one
+// frame, 4096 bytes take two, and an empty payload takes one frame without data.
 //
-// Anything that breaks these rules is corruption ([ErrCorrupt]). It ends the connection on which it arrives, and no
-// other.
+// Any violation of these rules is reported as [ErrCorrupt]. The receiver closes the affected connection, and no other.
 //
 // # Payloads
 //
 //	op      request                                             response
-//	ADD     u32 timeout in ms, u32 id length, id, session data  one status byte
-//	GET     id                                                  session data, or one status byte
-//	REMOVE  id                                                  one status byte
-//	HAVE    id                                                  one status byte
+//	ADD     u32 timeout in ms, u32 ID length, ID, session data  one status byte
+//	GET     ID                                                  session data, or one status byte
+//	REMOVE  ID                                                  one status byte
+//	HAVE    ID                                                  one status byte
 //
-// Session data are TLS secrets: nothing in this package puts them into an error or a string.
+// See [OpLoad], [OpRead] and [OpRegister] for the payloads of class 1.
+//
+// Session data contains TLS secrets, so this package never includes it in an error or a string.
 package wire
 
 import (
@@ -41,48 +46,50 @@ import (
 	"time"
 )
 
-// The protocol level that this package writes. Any patch level of Version is read.
+// Version and PatchLevel form the proto_level field of the frames that this package writes. Incoming frames must have
+// the same Version, but may have any patch level.
 const (
 	Version    = 0x0011
 	PatchLevel = 0
 )
 
-// Sizes, in bytes.
+// Size limits of frames, messages and sessions. All but MaxFrames are in bytes.
 const (
-	HeaderSize   = 14                            // of a frame's header
-	MaxFrameData = 2048                          // of the data in one frame
-	MaxFrames    = 16                            // of frames in one message
-	MaxPayload   = MaxFrames * MaxFrameData      // of a message's payload: 32768
-	MaxID        = 64                            // of a session id; the least is 1
-	MaxData      = 32768                         // of session data; the least is 1
-	AddOverhead  = 8                             // of an ADD payload before the id: timeout and id length
-	MaxAddData   = MaxPayload - AddOverhead - 32 // of session data in an ADD with the usual 32-byte id: 32728
+	HeaderSize   = 14                            // size of a frame header
+	MaxFrameData = 2048                          // maximum data in one frame
+	MaxFrames    = 16                            // maximum frames per session message
+	MaxPayload   = MaxFrames * MaxFrameData      // maximum payload of a session message: 32768
+	MaxID        = 64                            // maximum size of a session ID; the minimum is 1
+	MaxData      = 32768                         // maximum size of session data; the minimum is 1
+	AddOverhead  = 8                             // size of an ADD's timeout and ID length fields
+	MaxAddData   = MaxPayload - AddOverhead - 32 // maximum data in an ADD with the usual 32-byte ID: 32728
 )
 
-// MaxTimeout is the longest timeout that an ADD may ask for: 7 days.
+// MaxTimeout is the maximum session TTL that an ADD may request: 7 days.
 const MaxTimeout = 7 * 24 * time.Hour
 
-// A Class is a frame's op_class.
+// A Class is a group of operations. It is the op_class field of a frame header.
 type Class uint8
 
 const (
-	// ClassUser is the class of everything that clients send.
+	// ClassUser contains the session operations of the original protocol: ADD, GET, REMOVE and HAVE.
 	ClassUser Class = 0
-	// ClassState is the class of shared state: records, which can be replaced and compared; see [Condition]. The
-	// original does not have it. A server that does not know it closes the connection.
+	// ClassState contains the operations on records, which are versioned values that support conditional writes; see
+	// [Record] and [Condition]. It is an extension of the original protocol. A server that does not know this class
+	// closes the connection.
 	ClassState Class = 1
-	// ClassPeer is the class of what the nodes of a cluster send each other on their peer port. The original does not
-	// have it. A public listener refuses it. Package raftstore defines its operations.
+	// ClassPeer contains the operations that cluster nodes send each other on their peer ports. It is an extension of
+	// the original protocol, and listeners for clients reject it. Package raftstore defines its operations.
 	ClassPeer Class = 0x70
 )
 
-// An Op is what a message is about: its op_class in the high byte, its operation in the low one.
+// An Op identifies an operation: the high byte is its op_class, and the low byte is its number within the class.
 type Op uint16
 
-// Class is the class of an operation.
+// Class returns the class that o belongs to.
 func (o Op) Class() Class { return Class(o >> 8) }
 
-// Op is the operation of a class with a number.
+// Op returns the operation with the given number in class c.
 func (c Class) Op(number uint8) Op { return Op(c)<<8 | Op(number) }
 
 // The operations of ClassUser.
@@ -92,15 +99,15 @@ const (
 	OpRemove Op = 2
 	OpHave   Op = 3
 
-	// UserOps is the number of operations.
+	// UserOps is the number of operations in ClassUser.
 	UserOps = 4
-	// ClientOps is the number of the operations of ClassUser and of ClassState that clients send. Types of several
-	// packages have this length, so it does not grow: operations that are added later are none of these, and have the
-	// index of all others.
+	// ClientOps is the number of operations that have their own [Op.Index]: the four of ClassUser and the first four of
+	// ClassState. Exported array types in several packages have this length, so it must never change. Operations added
+	// later all share the index ClientOps.
 	ClientOps = UserOps + StateOps
 )
 
-// Writes tells whether the operation changes sessions or records.
+// Writes reports whether the operation modifies sessions or records.
 func (o Op) Writes() bool {
 	switch o {
 	case OpAdd, OpRemove, OpStore, OpErase, OpClear, OpChange:
@@ -109,7 +116,8 @@ func (o Op) Writes() bool {
 	return false
 }
 
-// Index numbers the operations that clients send from 0. All others have the number ClientOps.
+// Index returns a dense index for o, for use in per-operation arrays. ADD through CLEAR have the indexes 0 to
+// ClientOps-1. All other operations share the index ClientOps.
 func (o Op) Index() int {
 	if o.Class() > ClassState || o&0xff >= UserOps {
 		return ClientOps
@@ -117,10 +125,11 @@ func (o Op) Index() int {
 	return int(o.Class())*UserOps + int(o&0xff)
 }
 
-// OpAt is the operation with an index.
+// OpAt returns the operation with the given index. It is the inverse of [Op.Index].
 func OpAt(index int) Op { return Op(index/UserOps)<<8 + Op(index%UserOps) }
 
-// OpNamed is the operation that clients send with a name, in capitals or not.
+// OpNamed returns the operation with the given case-insensitive name, such as "add". It knows only the first
+// [ClientOps] operations, ADD through CLEAR.
 func OpNamed(name string) (op Op, known bool) {
 	for i := range ClientOps {
 		if strings.EqualFold(name, OpAt(i).String()) {
@@ -130,7 +139,7 @@ func OpNamed(name string) (op Op, known bool) {
 	return 0, false
 }
 
-// String is the operation's name in capitals, as the original tools print it.
+// String returns the operation's name in upper case, as the original C tools print it.
 func (o Op) String() string {
 	switch o {
 	case OpAdd:

@@ -11,7 +11,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// BenchmarkDo is the price of a request against a server on the loopback that does nothing but answer.
+// BenchmarkDo measures the cost of a request to a loopback server that responds without doing any work.
 func BenchmarkDo(b *testing.B) {
 	for _, callers := range []int{1, 16, 256} {
 		b.Run(fmt.Sprint("callers=", callers), func(b *testing.B) {

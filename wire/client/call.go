@@ -6,26 +6,28 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A call is one request under way. Whoever removes it from Conn.pending, under the lock, finishes it.
+// A call is one request in flight. The goroutine that removes it from Conn.pending, while holding Conn.mu, is
+// responsible for finishing it.
 type call struct {
 	op      wire.Op
 	uid     uint32
-	frames  []byte              // the request as it goes out
-	list    *callList           // where it is in Conn.queue; nil: it is not
-	unsent  bool                // of a failed write: nothing of it went out
-	fn      func([]byte, error) // Start's; nil: Do's, which waits on done
-	done    chan struct{}       // capacity 1
-	payload []byte              // the answer
+	frames  []byte              // the encoded request
+	list    *callList           // the send queue list that holds the call; nil if it is not queued
+	unsent  bool                // whether a write failed before any byte of this request was sent
+	fn      func([]byte, error) // callback passed to Start; nil for Do, which waits on done
+	done    chan struct{}       // signals Do that the call has finished; has capacity 1
+	payload []byte              // payload of the response
 	err     error
 
-	ilist.Links[call] // in queued
+	ilist.Links[call] // links the call into list
 }
 
-// A queue holds calls in the order in which they are to go out. All of them may give up at once.
+// A queue holds the calls that are waiting to be written, in sending order. It uses linked lists so that removal takes
+// constant time, because all queued calls may be canceled at once.
 type queue struct {
 	small, large callList
-	smallFirst   bool // large calls wait by themselves
-	largeNext    bool // of the large ones, unless none wait
+	smallFirst   bool // whether large calls are queued separately from small calls
+	largeNext    bool // whether the next write takes large calls, if any are waiting
 }
 
 type callList struct{ ilist.List[call, *call] }
@@ -43,7 +45,8 @@ func (q *queue) remove(k *call) {
 	k.list = nil
 }
 
-// next are the calls of which the next write is to be, in turns.
+// next returns the list from which the next write takes its calls. It alternates between small and large calls while
+// both are waiting.
 func (q *queue) next() *callList {
 	q.largeNext = q.large.First() != nil && (q.largeNext || q.small.First() == nil)
 	if q.largeNext {
@@ -54,7 +57,7 @@ func (q *queue) next() *callList {
 	return &q.small
 }
 
-// maxPooledBuffer is the largest buffer that is kept for reuse.
+// maxPooledBuffer is the capacity, in bytes, of the largest request buffer that a recycled call keeps.
 const maxPooledBuffer = 16 << 10
 
 func (c *Conn) newCall(op wire.Op) *call {
@@ -66,7 +69,7 @@ func (c *Conn) newCall(op wire.Op) *call {
 	return k
 }
 
-// recycle makes the call ready for the next. Its done channel must be empty.
+// recycle resets k and returns it to the pool. The channel k.done must be empty.
 func (c *Conn) recycle(k *call) {
 	frames := k.frames[:0]
 	if cap(frames) > maxPooledBuffer {
@@ -76,8 +79,8 @@ func (c *Conn) recycle(k *call) {
 	c.calls.Put(k)
 }
 
-// finish hands the call its result; the call is not for the one who finished it to touch after that. The payload is
-// only lent.
+// finish delivers the result of k, by calling its callback or by waking Do. It does not retain payload. The caller must
+// not use k afterwards.
 func (c *Conn) finish(k *call, payload []byte, err error) {
 	if k.fn != nil {
 		fn := k.fn
@@ -92,7 +95,8 @@ func (c *Conn) finish(k *call, payload []byte, err error) {
 	k.done <- struct{}{}
 }
 
-// oneByte is every answer of one byte, which is most of them.
+// oneByte holds every possible byte value. Most responses are a single status byte, and slicing this array avoids an
+// allocation for them.
 var oneByte = func() (all [256]byte) {
 	for i := range all {
 		all[i] = byte(i)
@@ -100,7 +104,7 @@ var oneByte = func() (all [256]byte) {
 	return all
 }()
 
-// keep copies an answer's payload out of the reader's buffer.
+// copyPayload returns a read-only copy of a response payload that stays valid after the read buffer is reused.
 func copyPayload(payload []byte) []byte {
 	switch len(payload) {
 	case 0:

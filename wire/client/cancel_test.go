@@ -13,7 +13,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Requests that wait behind a write may be given up in any order: the rest go out, in theirs.
+// TestCancelUnsent checks that requests queued behind a blocked write can be canceled in any order, and that the
+// remaining requests are sent in their original order.
 func TestCancelUnsent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const n = 3000
@@ -30,7 +31,7 @@ func TestCancelUnsent(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		// The first, the last, and most of those between.
+		// Cancel the first request, the last request, and most of the requests in between.
 		given := append(rand.Perm(n - 1)[:n-n/10], 0, n-1)
 		slices.Sort(given)
 		given = slices.Compact(given)
@@ -63,8 +64,7 @@ func TestCancelUnsent(t *testing.T) {
 	})
 }
 
-// BenchmarkCancelUnsent is a connection whose peer takes nothing: all the requests that wait are given up, the last
-// first.
+// BenchmarkCancelUnsent measures canceling all queued requests, newest first, on a connection whose peer never reads.
 func BenchmarkCancelUnsent(b *testing.B) {
 	for _, n := range []int{1 << 10, 1 << 16} {
 		b.Run(fmt.Sprint("waiting=", n), func(b *testing.B) {

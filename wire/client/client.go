@@ -20,33 +20,36 @@ import (
 
 var _ store.Keyspace = (*Client)(nil)
 
-// Defaults of a Client.
+// Default timeouts of a [Client]; see [WithTimeout] and [WithDialTimeout].
 const (
 	DefaultTimeout     = 3 * time.Second
 	DefaultDialTimeout = 3 * time.Second
 )
 
-// After a failure to connect, or a connection that was lost without a single answer, the next attempt waits for this
-// long, doubled each time; calls in between fail at once.
+// minBackoff and maxBackoff bound the exponential backoff between connection attempts. The client backs off after a
+// failed dial, and after losing a connection that never delivered a response. Calls fail immediately during the
+// backoff.
 const (
 	minBackoff = 10 * time.Millisecond
 	maxBackoff = time.Second
 )
 
-// An Option changes a Client's defaults.
+// An Option configures a [Client].
 type Option func(*Client)
 
-// WithTimeout bounds calls whose context has no deadline of its own; DefaultTimeout unless given.
+// WithTimeout sets the timeout for calls whose context has no deadline. The default is [DefaultTimeout].
 func WithTimeout(d time.Duration) Option { return func(c *Client) { c.timeout = d } }
 
-// WithDialTimeout bounds each attempt to connect; DefaultDialTimeout unless given.
+// WithDialTimeout sets the timeout for each connection attempt. The default is [DefaultDialTimeout].
 func WithDialTimeout(d time.Duration) Option { return func(c *Client) { c.dialTimeout = d } }
 
-// WithMaxInFlight sets how many calls may be under way at once, DefaultMaxInFlight unless given; more wait their turn.
+// WithMaxInFlight sets the maximum number of requests in flight. Further calls wait until a request completes. The
+// default is [DefaultMaxInFlight].
 func WithMaxInFlight(n int) Option { return func(c *Client) { c.cfg.MaxInFlight = n } }
 
-// WithTLS sets what to connect with to an address TLS:HOST:PORT, and is refused with any other address, and with
-// WithDialer. If config has no ServerName, the server's certificate must be for HOST. nil is the zero configuration.
+// WithTLS sets the TLS configuration for an address of the form TLS:HOST:PORT. Creating the client fails if WithTLS is
+// combined with any other kind of address or with [WithDialer]. If config has no ServerName, the server's certificate
+// must be valid for HOST. A nil config means the zero configuration.
 func WithTLS(config *tls.Config) Option {
 	if config == nil {
 		config = new(tls.Config)
@@ -54,46 +57,51 @@ func WithTLS(config *tls.Config) Option {
 	return func(c *Client) { c.tls = &wire.TLS{Config: config} }
 }
 
-// WithSocketUser names users, by number, who may listen on the unix socket that the client connects to, besides root
-// and the user of this process. Others are refused: a path such as /tmp/scache can be anybody's.
+// WithSocketUser lists additional user IDs that are trusted to run the server behind a Unix socket. Root and the user
+// of this process are always trusted. The client refuses any other server, because any local user could create a socket
+// at a path such as /tmp/scache.
 func WithSocketUser(uids ...int) Option { return func(c *Client) { c.users = uids } }
 
-// WithDialer sets how to connect, for a connection that is to be wrapped. The address is then only a name.
+// WithDialer makes the client open its connections with dial, for example to wrap them. The address passed to [Dial] or
+// [New] is then used only in error messages.
 func WithDialer(dial func(context.Context) (net.Conn, error)) Option {
 	return func(c *Client) { c.dial = dial }
 }
 
-// A Client is a session cache on the other side of a connection. Any number of goroutines may call it at once; their
-// requests are under way together on the one connection. When that is lost, the next call opens another.
+// A Client is a connection to a distcache server or proxy. It is safe for concurrent use, and multiplexes all requests
+// over one connection. If the connection is lost, the next call opens a new one.
 //
-// Every call returns when its context is done, and after the client's own timeout when the context has no deadline.
-// What a call returns is nil, a [wire.Status] that the server answered (or would have answered: sizes and timeouts
-// are held against the protocol's ranges first), or an error of this package's group. Get and Have are asked a second
-// time, on a new connection, when the first was lost with them under way. Add and Remove never are: ErrLost leaves it
-// to the caller, who alone knows whether asking again is harmless.
+// Every call returns when its context is done. If the context has no deadline, the client's own timeout applies.
+//
+// A call returns nil, a [wire.Status], or an error that matches this package's errors, such as [ErrLost]. The client
+// validates sizes and timeouts before sending, and returns the status that the server would have returned.
+//
+// If the connection is lost while a read is in flight, the client retries the read once on a new connection. It never
+// retries a write that may have been sent. It returns ErrLost instead, because only the caller knows whether a retry is
+// safe.
 type Client struct {
 	timeout     time.Duration
 	dialTimeout time.Duration
 	dial        func(context.Context) (net.Conn, error)
 	tls         *wire.TLS
-	users       []int // who may listen on a unix socket
+	users       []int // additional user IDs trusted to listen on a Unix socket
 	cfg         ConnConfig
-	stop        context.CancelFunc // ends a dial under way
+	stop        context.CancelFunc // cancels a dial in progress
 	stopped     context.Context
-	dials       singleflight.Group // one attempt to connect, shared by all calls that wait for it
+	dials       singleflight.Group // shares one connection attempt among all waiting calls
 
 	mu          sync.Mutex
 	conn        *Conn
 	connectedAt time.Time
-	failures    int       // in a row
-	nextAttempt time.Time // the earliest next attempt
+	failures    int       // number of consecutive connection failures
+	nextAttempt time.Time // earliest time of the next connection attempt
 	lastErr     error
 	closed      bool
 }
 
-// Dial makes a Client of a server's address, as in "IP:localhost:9001" or "UNIX:/tmp/scache" (see
-// [wire.ParseAddress]), and connects to it. A server that can't be reached is an error; after that the Client looks
-// after its connection itself.
+// Dial connects to the server at address, such as "IP:localhost:9001" or "UNIX:/tmp/scache", and returns a Client. See
+// [wire.Address] for the syntax. Dial fails if the server is unreachable. After Dial has succeeded, the Client
+// reconnects automatically.
 func Dial(address string, opts ...Option) (*Client, error) {
 	c, err := New(address, opts...)
 	if err != nil {
@@ -102,7 +110,7 @@ func Dial(address string, opts ...Option) (*Client, error) {
 	return c.connectOrClose(address)
 }
 
-// At is Dial of an address that is parsed already, and may have been given a TLS configuration.
+// At is like [Dial], but takes a parsed address, which may carry a TLS configuration.
 func At(a wire.Address, opts ...Option) (*Client, error) {
 	c := newWithOptions(opts)
 	if err := c.setAddress(a); err != nil {
@@ -111,7 +119,8 @@ func At(a wire.Address, opts ...Option) (*Client, error) {
 	return c.connectOrClose(a.String())
 }
 
-// setAddress has the client connect to an address, unless there is a dialer.
+// setAddress configures c to dial a, unless WithDialer has supplied a dial function. It fails if WithTLS does not suit
+// the address or the dialer.
 func (c *Client) setAddress(a wire.Address) error {
 	if c.tls != nil {
 		if c.dial != nil || !a.Secure() {
@@ -125,7 +134,8 @@ func (c *Client) setAddress(a wire.Address) error {
 	return nil
 }
 
-// connected returns the client once it has connected.
+// connectOrClose opens the first connection and returns c. If that fails, it closes c and returns an error that
+// mentions address.
 func (c *Client) connectOrClose(address string) (*Client, error) {
 	if _, err := c.connection(context.Background()); err != nil {
 		_ = c.Close()
@@ -134,7 +144,7 @@ func (c *Client) connectOrClose(address string) (*Client, error) {
 	return c, nil
 }
 
-// New is Dial without connecting: the first call does that.
+// New is like [Dial], but does not connect until the first request. It succeeds even if the server is down.
 func New(address string, opts ...Option) (*Client, error) {
 	c := newWithOptions(opts)
 	var a wire.Address
@@ -159,8 +169,9 @@ func newWithOptions(opts []Option) *Client {
 	return c
 }
 
-// Add stores a session for the given time, of which whole milliseconds count. MatchingSession when a live session has
-// that id: it stays as it was. An error that matches NotOK when the server refuses the session, as on a full disk.
+// Add stores a session that expires after timeout, which is truncated to milliseconds. If an unexpired session with the
+// same ID exists, Add leaves it unchanged and returns [wire.MatchingSession]. If the server refuses the session, for
+// example because its disk is full, the error matches [wire.NotOK].
 func (c *Client) Add(ctx context.Context, id, data []byte, timeout time.Duration) error {
 	_, err := c.execute(ctx, &store.Request{Op: store.Add, ID: id, Data: data, Timeout: timeout})
 	if err == wire.NotOK {
@@ -169,78 +180,90 @@ func (c *Client) Add(ctx context.Context, id, data []byte, timeout time.Duration
 	return err
 }
 
-// refused is NotOK as the answer to an ADD.
+// addRefusedError is the error for an ADD that received the status NotOK. It wraps NotOK, whose own text ("no such
+// session") would be misleading here.
 type addRefusedError struct{}
 
 func (addRefusedError) Error() string { return "the server refused the session: its disk may be full" }
 
 func (addRefusedError) Unwrap() error { return wire.NotOK }
 
-// Get returns a live session's data, which belongs to the caller, who does not write to it. NotOK when there is none.
+// Get returns the data of the session with the given ID, or [ErrNotFound] if the session is missing or has expired. The
+// caller may keep the data but must not modify it.
 func (c *Client) Get(ctx context.Context, id []byte) ([]byte, error) {
 	r, err := c.execute(ctx, &store.Request{Op: store.Get, ID: id})
 	return r.Data, err
 }
 
-// Remove deletes a live session; NotOK when there is none.
+// Remove deletes the session with the given ID. It returns [ErrNotFound] if the session is missing or has expired.
 func (c *Client) Remove(ctx context.Context, id []byte) error {
 	_, err := c.execute(ctx, &store.Request{Op: store.Remove, ID: id})
 	return err
 }
 
-// Have says whether a live session has that id: nil or NotOK.
+// Have returns nil if an unexpired session with the given ID exists, and [ErrNotFound] if not.
 func (c *Client) Have(ctx context.Context, id []byte) error {
 	_, err := c.execute(ctx, &store.Request{Op: store.Have, ID: id})
 	return err
 }
 
-// Load implements [store.Records]. A server that knows no shared state closes the connection: ErrLost.
+// Load returns the record with the given key, or [ErrNotFound] if there is none. If value is false, Load returns only
+// the record's metadata.
+//
+// A server that does not support records, such as the original C server, closes the connection. Load, Put, Erase and
+// Clear then return [ErrLost].
 func (c *Client) Load(ctx context.Context, key []byte, value bool) (wire.Record, error) {
 	r, err := c.execute(ctx, &store.Request{Op: store.Load, ID: key, Brief: !value})
 	return wire.Record{Value: r.Data, Flags: r.Flags, Timeout: r.Timeout, Version: r.Version}, err
 }
 
-// Put implements [store.Records]; see Load.
+// Put stores r under key if the condition cond holds, and returns the record's new version. See [store.Records] for the
+// errors.
 func (c *Client) Put(ctx context.Context, key []byte, r wire.Record, cond wire.Condition) (uint64, error) {
 	put := store.PutRequest(key, &r, cond)
 	result, err := c.execute(ctx, put)
 	return result.Version, err
 }
 
-// Erase implements [store.Records]; see Load.
+// Erase deletes the record with the given key if the condition cond holds. It returns [ErrNotFound] if there is no such
+// record.
 func (c *Client) Erase(ctx context.Context, key []byte, cond wire.Condition) error {
 	_, err := c.execute(ctx, &store.Request{Op: store.Erase, ID: key, If: cond})
 	return err
 }
 
-// Clear implements [store.Records]; see Load. Servers refuse it, with NotOK, unless they are told to allow it.
+// Clear deletes all records in database 0, but no sessions. The server refuses with [wire.NotOK] unless it is
+// configured to allow flushing.
 func (c *Client) Clear(ctx context.Context) error {
 	_, err := c.execute(ctx, &store.Request{Op: store.Clear})
 	return err
 }
 
-// Read implements [store.Keyspace].
+// Read reads several records atomically. See [store.Keyspace] for details.
 func (c *Client) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
 	return remote.Keyspace(c.doKeyspaceOp).Read(ctx, names, how)
 }
 
-// Commit implements [store.Keyspace]. Servers refuse to empty a database, with NotOK, unless they are told to allow it.
+// Commit applies several conditional writes atomically. See [store.Keyspace] for details. The server refuses to empty a
+// database, with [wire.NotOK], unless it is configured to allow flushing.
 func (c *Client) Commit(ctx context.Context, parts []wire.Part) (version uint64, err error) {
 	return remote.Keyspace(c.doKeyspaceOp).Commit(ctx, parts)
 }
 
-// Scan implements [store.Keyspace].
+// Scan returns one page of the keys in database db that start with prefix, and the cursor of the next page. See
+// [store.Keyspace] for details.
 func (c *Client) Scan(ctx context.Context, db uint8, cursor uint64, count int, prefix []byte) (found []store.Found,
 	next uint64, err error) {
 	return remote.Keyspace(c.doKeyspaceOp).Scan(ctx, db, cursor, count, prefix)
 }
 
-// Count implements [store.Keyspace].
+// Count returns record statistics for each database. See [store.Keyspace] for details.
 func (c *Client) Count(ctx context.Context) ([wire.Databases]store.Count, error) {
 	return remote.Keyspace(c.doKeyspaceOp).Count(ctx)
 }
 
-// later has the server carry out an operation that came after the first release.
+// doKeyspaceOp sends a READ, CHANGE, SCAN or COUNT request and returns the response payload without its status byte.
+// The first wire.OnceOverhead bytes of message are reserved for a request ID and are not sent.
 func (c *Client) doKeyspaceOp(ctx context.Context, op wire.Op, message []byte) ([]byte, error) {
 	response, conn, err := c.do(ctx, op, message[wire.OnceOverhead:])
 	if errors.Is(err, wire.UnknownRequest) {
@@ -253,7 +276,8 @@ func (c *Client) doKeyspaceOp(ctx context.Context, op wire.Op, message []byte) (
 	return result.Data, err
 }
 
-// Close closes the connection. Calls under way fail with ErrClosed, as do all later ones. It may be called twice.
+// Close closes the connection. Calls in flight and all later calls fail with [ErrClosed]. Close may be called more than
+// once.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	c.closed = true
@@ -263,11 +287,11 @@ func (c *Client) Close() error {
 	if conn != nil {
 		_ = conn.Close()
 	}
-	_, _, _ = c.dials.Do("", func() (any, error) { return nil, nil }) // waits for the attempt under way
+	_, _, _ = c.dials.Do("", func() (any, error) { return nil, nil }) // wait for any dial in progress
 	return nil
 }
 
-// ask has the server carry out a request.
+// execute encodes r, sends it to the server, and returns the decoded response.
 func (c *Client) execute(ctx context.Context, r *store.Request) (store.Result, error) {
 	op, payload, err := Encode(nil, r)
 	if err != nil {
@@ -280,7 +304,7 @@ func (c *Client) execute(ctx context.Context, r *store.Request) (store.Result, e
 	return decodeResponse(conn, op, response)
 }
 
-// decoded reads an answer. One that makes no sense ends the connection.
+// decodeResponse decodes the response to op. If the response is malformed, it aborts conn and returns ErrLost.
 func decodeResponse(conn *Conn, op wire.Op, response []byte) (store.Result, error) {
 	result, err := Decode(op, response)
 	if err != nil {
@@ -290,8 +314,8 @@ func decodeResponse(conn *Conn, op wire.Op, response []byte) (store.Result, erro
 	return result, result.Err
 }
 
-// do sends a request and waits for its answer. One that a lost connection left unsent goes to a new one, as does one
-// that may be sent again; once.
+// do sends a request and waits for its response. If the connection is lost, do retries once on a new connection,
+// provided that the request is a read or was never sent.
 func (c *Client) do(ctx context.Context, op wire.Op, payload []byte) ([]byte, *Conn, error) {
 	if _, has := ctx.Deadline(); !has && c.timeout > 0 {
 		var cancel context.CancelFunc
@@ -307,18 +331,18 @@ func (c *Client) do(ctx context.Context, op wire.Op, payload []byte) ([]byte, *C
 		return nil, nil, err
 	}
 	response, conn, again := c.try(ctx, op, payload)
-	if lost && errors.Is(again, ErrNotSent) { // which is true of the second attempt only
+	if lost && errors.Is(again, ErrNotSent) { // the first attempt was sent, so ErrNotSent would be wrong
 		return nil, nil, err
 	}
 	return response, conn, again
 }
 
-// try sends a request once. Without a connection conn is nil.
+// try makes one attempt to send a request and receive its response. conn is nil if no connection could be opened.
 func (c *Client) try(ctx context.Context, op wire.Op, payload []byte) (response []byte, conn *Conn, err error) {
 	if conn, err = c.connection(ctx); err != nil {
 		return nil, nil, err
 	}
-	if op.Index() == wire.ClientOps { // one that the server may not know, and then closes the connection
+	if op.Index() == wire.ClientOps { // check support first: an old server closes the connection on a newer op
 		if err = conn.Learn(ctx); err != nil {
 			return nil, conn, err
 		}
@@ -327,7 +351,7 @@ func (c *Client) try(ctx context.Context, op wire.Op, payload []byte) (response 
 	return response, conn, err
 }
 
-// connection returns the connection, after opening a new one when there is none. Errors match ErrNotSent.
+// connection returns the current connection, and opens a new one if necessary. Its errors match ErrNotSent.
 func (c *Client) connection(ctx context.Context) (*Conn, error) {
 	c.mu.Lock()
 	if c.closed {
@@ -345,7 +369,8 @@ func (c *Client) connection(ctx context.Context) (*Conn, error) {
 		defer c.mu.Unlock()
 		return nil, fmt.Errorf("%w: not connected: %w", ErrNotSent, c.lastErr)
 	}
-	dialled := c.dials.DoChan("", c.connect) // under mu: an attempt that has ended has left conn or nextAttempt
+	// Joining the dial under c.mu avoids a race: a dial that has already finished has updated c.conn or c.nextAttempt.
+	dialled := c.dials.DoChan("", c.connect)
 	c.mu.Unlock()
 	select {
 	case r := <-dialled:
@@ -358,8 +383,8 @@ func (c *Client) connection(ctx context.Context) (*Conn, error) {
 	}
 }
 
-// forget drops a lost connection. A server that takes connections and answers nothing counts as one that can't be
-// reached.
+// dropLostConn discards the lost connection. A connection that never delivered a response counts as a failed attempt,
+// so that the client backs off from a server that accepts connections but does not respond.
 func (c *Client) dropLostConn() {
 	if c.conn.gotResponse.Load() {
 		c.failures = 0
@@ -369,16 +394,18 @@ func (c *Client) dropLostConn() {
 	c.conn = nil
 }
 
-// failed notes a failure, and when to try again: a while after the attempt.
+// recordFailure records that the connection attempt at the time tried failed with err, and schedules the next attempt
+// with exponential backoff.
 func (c *Client) recordFailure(tried time.Time, err error) {
 	wait := min(minBackoff<<min(c.failures, 10), maxBackoff)
-	wait = wait/2 + rand.N(wait/2) // so that a thousand clients don't come back together
+	wait = wait/2 + rand.N(wait/2) // add jitter, so that many clients do not reconnect at the same time
 	c.failures++
 	c.nextAttempt = tried.Add(wait)
 	c.lastErr = err
 }
 
-// connect makes an attempt to connect. Its time limit is its own, not that of the call that happened to come first.
+// connect makes one connection attempt and returns a *Conn. It uses the dial timeout instead of a caller's context,
+// because several calls may be waiting for the same attempt.
 func (c *Client) connect() (any, error) {
 	ctx, cancel := context.WithTimeout(c.stopped, c.dialTimeout)
 	nc, err := c.dial(ctx)

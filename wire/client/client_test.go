@@ -18,7 +18,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A fakeServer is dialled in memory, and hands each connection's server side to a function.
+// A fakeServer is an in-memory server that runs the function serve for each connection.
 type fakeServer struct {
 	t     *testing.T
 	serve func(p *peer)
@@ -63,7 +63,7 @@ func newClient(t *testing.T, serve func(p *peer), opts ...Option) (*Client, *fak
 	return c, s
 }
 
-// always answers everything with one payload.
+// respondAlways returns a connection handler that responds to every request with payload.
 func respondAlways(payload string) func(p *peer) {
 	return func(p *peer) {
 		for {
@@ -159,7 +159,8 @@ func TestRangesAreCheckedFirst(t *testing.T) {
 	})
 }
 
-// The connection is lost after the request was read, at first: reads are asked again, writes are not.
+// TestLostWithRequestInFlight checks that when the connection is lost after the server has read a request, the client
+// retries reads but not writes.
 func TestLostWithRequestInFlight(t *testing.T) {
 	for _, tt := range []struct {
 		op    wire.Op
@@ -211,7 +212,8 @@ func TestLostWithRequestInFlight(t *testing.T) {
 	}
 }
 
-// A read that was sent, and can't be sent again, is lost.
+// TestLostBeforeAnyResponse checks that a read fails with ErrLost, not ErrNotSent, if its first attempt was sent and
+// its retry could not be sent.
 func TestLostBeforeAnyResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, _ := newClient(t, func(p *peer) { p.request() })
@@ -221,7 +223,7 @@ func TestLostBeforeAnyResponse(t *testing.T) {
 	})
 }
 
-// A server that closes an idle connection costs nobody anything.
+// TestReconnects checks that no call fails when the server closes the connection between requests.
 func TestReconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, s := newClient(t, func(p *peer) {
@@ -258,7 +260,8 @@ func TestIdleConnectionClosedBeforeAnyUse(t *testing.T) {
 	})
 }
 
-// While the server is gone, calls fail at once and few of them try to connect; when it is back so is the client.
+// TestServerDown checks that while the server is down, calls fail immediately and connection attempts back off, and
+// that the client reconnects once the server is back.
 func TestServerDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, s := newClient(t, respondAlways("\x00"))
@@ -323,7 +326,8 @@ func TestTimeouts(t *testing.T) {
 	})
 }
 
-// One attempt to connect serves all who wait for it, each for as long as it may.
+// TestSlowDial checks that concurrent calls share one connection attempt, and that each call waits for it only until
+// its own deadline.
 func TestSlowDial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &fakeServer{t: t, serve: respondAlways("\x00")}
@@ -365,7 +369,8 @@ func TestDialErrors(t *testing.T) {
 	wantErrors(t, err, context.DeadlineExceeded)
 }
 
-// A TLS configuration counts whichever way the client is made. Without one for it, no session leaves in the clear.
+// TestWithTLS checks that both At and Dial honor WithTLS, and that they fail instead of falling back to plaintext if
+// the address or the dialer does not support TLS.
 func TestWithTLS(t *testing.T) {
 	web := httptest.NewTLSServer(nil)
 	defer web.Close()

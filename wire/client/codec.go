@@ -7,14 +7,14 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// operations are the protocol's names of a store's operations.
+// operations maps each store operation to its wire protocol operation.
 var operations = [...]wire.Op{
 	store.Add: wire.OpAdd, store.Get: wire.OpGet, store.Remove: wire.OpRemove, store.Have: wire.OpHave,
 	store.Load: wire.OpLoad, store.Put: wire.OpStore, store.Erase: wire.OpErase, store.Clear: wire.OpClear,
 }
 
-// Encode appends the payload of the message that asks a server for r, and tells its operation. The error is a
-// [wire.Status]: the answer to a request that no message can carry, or that every server refuses.
+// Encode appends the request payload for r to dst, and returns the wire operation and the extended slice. If r is
+// invalid or too large to send, the error is the [wire.Status] that a server would respond with.
 func Encode(dst []byte, r *store.Request) (wire.Op, []byte, error) {
 	op := operations[r.Op]
 	var err error
@@ -47,7 +47,7 @@ func Encode(dst []byte, r *store.Request) (wire.Op, []byte, error) {
 	return op, dst, err
 }
 
-// grown is an empty slice like b with room for n bytes.
+// ensureCapacity returns b, or a copy of b, with capacity for at least n more bytes.
 func ensureCapacity(b []byte, n int) []byte {
 	if cap(b)-len(b) >= n {
 		return b
@@ -55,8 +55,8 @@ func ensureCapacity(b []byte, n int) []byte {
 	return append(make([]byte, 0, len(b)+n), b...)
 }
 
-// Decode reads the answer to a request. The data of the result are a part of the payload. The error is corruption; what
-// the server says of the request is in the result.
+// Decode decodes the payload of a response to op. The server's status is returned in r.Err, and r.Data aliases payload.
+// err is non-nil only if the payload is malformed.
 func Decode(op wire.Op, payload []byte) (r store.Result, err error) {
 	switch op {
 	case wire.OpGet:
@@ -80,5 +80,5 @@ func Decode(op wire.Op, payload []byte) (r store.Result, err error) {
 	return r, nil
 }
 
-// IsRead tells whether an operation only reads, so that it may be asked for twice.
+// IsRead reports whether op has no side effects and is therefore safe to retry.
 func IsRead(op wire.Op) bool { return !op.Writes() && op != wire.OpRegister }

@@ -13,65 +13,67 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Defaults of a ConnConfig.
+// Default values for the fields of [ConnConfig].
 const (
 	DefaultMaxInFlight  = 512
 	DefaultWriteTimeout = 5 * time.Second
 )
 
-// A ConnConfig says what a Conn speaks and how much of it. The zero value is what clients speak to a server.
+// A ConnConfig configures a [Conn]. The zero value is suitable for an ordinary client of a distcache server.
 type ConnConfig struct {
-	// Rules are those of the answers; requests go out in the same class, and are held against the same operations
-	// and largest payload. The zero value means wire.Responses.
+	// Rules specifies the valid responses. Requests are checked against the same class, operations and payload limit.
+	// The zero value means wire.Responses.WithState(), which allows session and record operations.
 	Rules wire.Rules
-	// MaxInFlight is how many requests may be under way, queued ones included: DefaultMaxInFlight when 0.
+	// MaxInFlight is the maximum number of requests in flight, including requests queued for sending. Zero means
+	// DefaultMaxInFlight.
 	MaxInFlight int
-	// WriteTimeout is how long the peer may take nothing of what is written before the connection is given up:
-	// DefaultWriteTimeout when 0.
+	// WriteTimeout is how long a write may make no progress before the connection is closed. Zero means
+	// DefaultWriteTimeout.
 	WriteTimeout time.Duration
-	// SmallFirst lets small requests go out before large ones that wait: those, of more than 16 KiB, take turns with
-	// them. It is for a connection that many share, of whom each waits for an answer before its next request for the
-	// same session or record.
+	// SmallFirst lets small requests overtake queued large requests (over 16 KiB): writes then alternate between the
+	// two kinds. Use it on a shared connection, and only if each user waits for a response before sending another
+	// request for the same session or record.
 	SmallFirst bool
 }
 
-// A Conn is one connection to a server, shared by any number of goroutines: their requests are under way together,
-// and answers are matched to them by uid in whatever order they come. It never reconnects: once lost it stays lost,
-// Done is closed, and every call fails with ErrNotSent.
+// A Conn is a single connection to a server. It is safe for concurrent use: requests are pipelined, and responses are
+// matched to requests by UID in any order. A Conn never reconnects. Once the connection is lost, the Done channel is
+// closed and every new request fails with [ErrNotSent].
 //
-// Requests go out in the order in which Do and Start were called, unless ConnConfig.SmallFirst is set. Those that come
-// while a write is under way go out together in the next one.
+// Requests are sent in the order of the calls to Do and Start, unless ConnConfig.SmallFirst is set. Requests that
+// arrive during a write are batched into the next write.
 type Conn struct {
 	nc            net.Conn
 	rules         wire.Rules
 	writeTimeout  time.Duration
-	slots         chan struct{} // one element for each request under way
+	slots         chan struct{} // semaphore with one element per request in flight
 	createdAt     time.Time
-	lastHeard     atomic.Int64  // ns after made, so that a step of the clock does no harm
-	gotResponse   atomic.Bool   // any answer at all
-	midway        atomic.Bool   // through an answer
+	lastHeard     atomic.Int64  // time of the last read, in ns since createdAt, so that clock steps do not affect it
+	gotResponse   atomic.Bool   // whether any response has arrived
+	midway        atomic.Bool   // whether a response has been partly received
 	done          chan struct{} // closed when the connection is lost
-	leaving       chan struct{} // closed when the server has said that it is about to stop
-	farewellAcked chan struct{} // closed when the server has answered AskFarewell
-	farewellSent  atomic.Bool   // the request of AskFarewell has been started
-	stateOps      atomic.Int32  // 1 more than StateOps; 0: the server has not said
+	leaving       chan struct{} // closed when the server announces its shutdown
+	farewellAcked chan struct{} // closed when the first response to AskFarewell arrives
+	farewellSent  atomic.Bool   // whether the AskFarewell request has been started
+	stateOps      atomic.Int32  // the server's number of ClassState operations plus 1; 0 if unknown
 	running       sync.WaitGroup
-	calls         sync.Pool // of *call; not shared between connections
+	calls         sync.Pool // pool of *call values, private to this connection
 
 	mu               sync.Mutex
 	writer           rawconn.Writer
-	err              error            // why the connection was lost
-	uid              uint32           // of the last request
-	farewellUID      uint32           // of AskFarewell's request
-	pending          map[uint32]*call // requests under way
-	queue            queue            // those of pending that have not been written
-	out              []byte           // the last that were taken from the queue
-	batch            []batchEntry     // where these begin in out
-	outstanding      int              // answers that the peer owes, those to callers who gave up included
-	outstandingSince time.Time        // since when owed has not been 0
+	err              error            // why the connection was lost; nil while it is open
+	uid              uint32           // UID of the most recent request
+	farewellUID      uint32           // UID of the AskFarewell request, or 0
+	pending          map[uint32]*call // requests in flight, by UID
+	queue            queue            // pending requests that have not been written yet
+	out              []byte           // buffer of the current or most recent write
+	batch            []batchEntry     // the requests in out, with their offsets
+	outstanding      int              // requests sent and awaiting a response, including canceled ones
+	outstandingSince time.Time        // when outstanding last became non-zero
 }
 
-// NewConn makes a Conn of an open connection, which it then owns. A goroutine reads from it until it is lost or closed.
+// NewConn returns a Conn that takes ownership of the open connection nc. It starts a goroutine that reads responses
+// until the connection is lost or closed.
 func NewConn(nc net.Conn, cfg ConnConfig) *Conn {
 	c := &Conn{
 		nc:            rawconn.Wrap(nc),
@@ -90,12 +92,12 @@ func NewConn(nc net.Conn, cfg ConnConfig) *Conn {
 	return c
 }
 
-// Do sends a request and waits for its answer's payload, which belongs to the caller, who must not write to it. While
-// too many requests are under way it waits for its turn.
+// Do sends a request and returns the payload of its response. The caller may keep the returned payload but must not
+// modify it. Do does not retain the request payload. If the maximum number of requests is in flight, Do waits for one
+// to complete.
 //
-// It returns as soon as ctx is done; the answer, when it comes later, is dropped. Errors are those of this package's
-// group of sentinels; ErrNotSent among them says that nothing of the request left this process. The payload of the
-// request is not used after Do has returned.
+// Do returns as soon as ctx is done, and a late response is discarded. The error matches [ErrNotSent] if no byte of the
+// request was sent.
 func (c *Conn) Do(ctx context.Context, op wire.Op, payload []byte) ([]byte, error) {
 	if err := c.check(op, payload); err != nil {
 		return nil, err
@@ -127,20 +129,20 @@ func (c *Conn) Do(ctx context.Context, op wire.Op, payload []byte) ([]byte, erro
 		if removed, sent := c.withdraw(k.uid); removed {
 			return nil, contextError(ctx, sent)
 		}
-		<-k.done // answered in the same moment
+		<-k.done // the call finished just as ctx was done
 	}
 	response, err := k.payload, k.err
 	c.recycle(k)
 	return response, err
 }
 
-// Start sends a request without waiting. When it returns nil, fn is called exactly once, unless Cancel says otherwise:
-// with the payload of the answer, which is valid until fn returns, or with an error as Do returns it. Calls of fn come
-// from the goroutine that reads from the connection, or from whichever finds that it is lost (from within Abort, if
-// that is how): fn must not block, nor call Close.
+// Start sends a request without waiting for the response. It does not retain payload. It returns [ErrBusy] if the
+// maximum number of requests is in flight. The request has no timeout; use [Conn.Cancel] to abandon it.
 //
-// ErrBusy when too many requests are under way. The payload of the request is not used after Start has returned. There
-// is no time limit: the caller has Cancel.
+// If Start returns nil, fn is called exactly once, unless the request is canceled first. fn receives either the
+// response payload, which is valid only until fn returns, or an error as from [Conn.Do]. It runs on the connection's
+// reader goroutine, or on the goroutine that detects the loss of the connection, which may be a caller of Abort. fn
+// must not block or call Close.
 func (c *Conn) Start(op wire.Op, payload []byte, fn func(payload []byte, err error)) (uid uint32, err error) {
 	if err := c.check(op, payload); err != nil {
 		return 0, err
@@ -153,7 +155,8 @@ func (c *Conn) Start(op wire.Op, payload []byte, fn func(payload []byte, err err
 	return c.start(op, payload, fn)
 }
 
-// start is Start for a caller that has checked the request and taken a slot.
+// start queues a request whose response is passed to fn. The caller must have validated the request and acquired a slot
+// in c.slots.
 func (c *Conn) start(op wire.Op, payload []byte, fn func(payload []byte, err error)) (uid uint32, err error) {
 	k := c.newCall(op)
 	k.fn = fn
@@ -164,29 +167,30 @@ func (c *Conn) start(op wire.Op, payload []byte, fn func(payload []byte, err err
 	return uid, err
 }
 
-// Cancel gives up waiting for the answer to a request that Start gave this uid. It says whether that came in time:
-// then the function given to Start is not called, and sent tells whether anything of the request may have been
-// written.
+// Cancel abandons the request for which Start returned uid. canceled reports whether the request was still pending, in
+// which case its callback is never called. sent reports whether any part of the request may have been written.
 func (c *Conn) Cancel(uid uint32) (canceled, sent bool) { return c.withdraw(uid) }
 
-// Close closes the connection and waits until its goroutines have ended. Requests under way fail with ErrClosed. It
-// may be called twice, and at any time except from a function given to Start.
+// Close closes the connection and waits for its goroutines to exit. Requests in flight fail with [ErrClosed]. Close may
+// be called more than once, but not from a callback passed to Start.
 func (c *Conn) Close() error {
 	c.Abort(ErrClosed)
 	c.running.Wait()
 	return nil
 }
 
-// Abort closes the connection because of err, which requests under way will wrap, without waiting for anything. It is
-// for who finds that an answer's payload makes no sense.
+// Abort closes the connection without waiting. Requests in flight fail with an error that wraps err. Call Abort when a
+// response payload turns out to be malformed.
 func (c *Conn) Abort(err error) { c.fail(err) }
 
-// Done is closed when the connection is lost or closed.
+// Done returns a channel that is closed when the connection is lost or closed.
 func (c *Conn) Done() <-chan struct{} { return c.done }
 
-// AskFarewell asks the server to say when it is about to stop. Then the channel is closed: the server still answers
-// what it is asked, for a moment, but the next requests are better sent elsewhere. The server is asked only once, by
-// the first call that does not find too many requests in flight. All calls return the same channel.
+// AskFarewell subscribes to the server's shutdown notice (see [wire.Farewell]), and returns a channel that is closed
+// when the notice arrives. The server keeps responding briefly after the notice, but new requests should go elsewhere.
+//
+// The subscription is sent only once. If the maximum number of requests is in flight, it is left to a later call. All
+// calls return the same channel.
 func (c *Conn) AskFarewell() <-chan struct{} {
 	if !c.farewellSent.Load() {
 		select {
@@ -198,7 +202,8 @@ func (c *Conn) AskFarewell() <-chan struct{} {
 	return c.leaving
 }
 
-// askFarewell sends the request of AskFarewell, unless it has been sent. The caller has taken a slot for it.
+// askFarewell sends the request that subscribes to the server's shutdown notice, unless it has already been sent. The
+// caller must have acquired a slot in c.slots.
 func (c *Conn) askFarewell() {
 	if c.farewellSent.Swap(true) {
 		<-c.slots
@@ -220,12 +225,13 @@ func (c *Conn) askFarewell() {
 	}
 }
 
-// Learn asks the server as AskFarewell does, and waits for what it says of itself: see StateOps. It returns nil only if
-// the server has responded, so that a server that says nothing of itself is known to be of the first release. If the
-// connection is lost first, the error matches ErrNotSent.
+// Learn discovers which operations the server supports; [Conn.StateOps] reports the result. It sends the same request
+// as [Conn.AskFarewell] and waits for the response. Learn returns nil only if the server has responded, so a server
+// that then advertises nothing is known to predate capability discovery. If the connection is lost first, the error
+// matches [ErrNotSent].
 func (c *Conn) Learn(ctx context.Context) error {
 	for {
-		var slots chan<- struct{} // nil once the request has been started
+		var slots chan<- struct{} // stays nil, which disables its case, once the request has been started
 		if !c.farewellSent.Load() {
 			slots = c.slots
 		}
@@ -242,36 +248,38 @@ func (c *Conn) Learn(ctx context.Context) error {
 	}
 }
 
-// StateOps is how many operations of [wire.ClassState] the server takes, if it has said so when AskFarewell asked. No
-// others are sent, and otherwise none but those of the first release.
+// StateOps returns the number of [wire.ClassState] operations that the server supports. said reports whether the server
+// has advertised that number in response to Learn or AskFarewell. The Conn refuses to send unsupported operations.
+// Until the server has advertised a number, it sends only the first [wire.StateOps] operations of the class.
 func (c *Conn) StateOps() (n int, said bool) {
 	n = int(c.stateOps.Load()) - 1
 	return n, n >= 0
 }
 
-// Err is why the connection was lost, nil while it is not.
+// Err returns the reason why the connection was lost, or nil while it is open.
 func (c *Conn) Err() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.err
 }
 
-// InFlight is the number of requests under way, without those whose caller gave up.
+// InFlight returns the number of requests in flight, excluding canceled requests.
 func (c *Conn) InFlight() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.pending)
 }
 
-// LastHeard is when something of an answer last came, or when the Conn was made.
+// LastHeard returns when bytes last arrived from the server, or when the Conn was created if none have arrived.
 func (c *Conn) LastHeard() time.Time { return c.createdAt.Add(time.Duration(c.lastHeard.Load())) }
 
-// Midway tells whether part of an answer has arrived. Later answers can't come before its end, so their absence says
-// nothing about the server.
+// Midway reports whether a response has been partly received. Later responses are stuck behind that response, so their
+// delay does not mean that the server has failed.
 func (c *Conn) Midway() bool { return c.midway.Load() }
 
-// Silence is for how long the peer has owed an answer and sent nothing, 0 when it owes nothing. A peer that is frozen
-// or cut off shows by it long before TCP notices. Answers owed to callers who gave up count.
+// Silence returns how long the server has sent nothing while a response was outstanding, or 0 if none is outstanding.
+// Responses to canceled requests count as outstanding. Silence reveals a frozen or unreachable server long before TCP
+// does.
 func (c *Conn) Silence() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -298,7 +306,8 @@ func (c *Conn) check(op wire.Op, payload []byte) error {
 	return nil
 }
 
-// withdraw takes a request back: it removes it from what is pending and, when it has not been written, from the queue.
+// withdraw removes the request uid from the pending map and, if it has not been written, from the send queue. removed
+// reports whether it was still pending, and sent whether any of it may have been written.
 func (c *Conn) withdraw(uid uint32) (removed, sent bool) {
 	c.mu.Lock()
 	k := c.pending[uid]
@@ -317,7 +326,7 @@ func (c *Conn) withdraw(uid uint32) (removed, sent bool) {
 	return true, sent
 }
 
-// notSent is the error of a request that finds the connection lost.
+// notSent returns the error for a request made after the connection was lost.
 func (c *Conn) notSent() error {
 	return fmt.Errorf("%w: %w", ErrNotSent, c.Err())
 }

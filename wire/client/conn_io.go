@@ -13,30 +13,31 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// maxWrite is how much goes into one write, at the least one request.
+// maxWrite is the maximum number of bytes batched into one write. A larger request is written on its own.
 const maxWrite = 64 << 10
 
-// readBuffer takes the answers to many requests at once, and serves the wire.Reader in place of a smaller one of its
-// own.
+// readBuffer is the size of a Conn's read buffer in bytes. It is large enough to receive many responses in one read,
+// and wire.Reader uses it instead of its own smaller buffer.
 const readBuffer = 32 << 10
 
-// largeBufferRetention is for how many answers the memory of a large one is kept. To grow it again costs more than the answer.
+// largeBufferRetention is the number of consecutive small responses after which the reader frees its payload buffer. A
+// large buffer is kept that long because growing it again costs more than handling the response.
 const largeBufferRetention = 256
 
-// A written is where a request starts in the bytes of the write that is under way.
+// A batchEntry records the offset at which a request starts in the buffer of the current write.
 type batchEntry struct {
 	uid   uint32
 	start int
 }
 
-// enqueue gives the call a uid and a place in the queue, and sees to it that the queue is written.
+// enqueue assigns a UID to k, adds k to the send queue, and starts a write unless one is in progress.
 func (c *Conn) enqueue(k *call, payload []byte) (uint32, error) {
 	c.mu.Lock()
 	if c.err != nil {
 		c.mu.Unlock()
 		return 0, c.notSent()
 	}
-	for c.uid++; c.pending[c.uid] != nil; c.uid++ { // 2^32 requests later one may still wait
+	for c.uid++; c.pending[c.uid] != nil; c.uid++ { // after a wraparound, skip UIDs that are still in use
 	}
 	uid := c.uid
 	k.uid = uid
@@ -45,8 +46,8 @@ func (c *Conn) enqueue(k *call, payload []byte) (uint32, error) {
 	c.queue.add(k)
 	switch {
 	case c.writer.Busy():
-	case c.outstanding == 0 && len(c.batch) <= 1: // requests come one by one: no other goroutine need wake for this one
-		c.running.Add(1) // FlushNow releases the lock: Close may be called and the reader end meanwhile
+	case c.outstanding == 0 && len(c.batch) <= 1: // idle connection: write inline instead of waking a goroutine
+		c.running.Add(1) // FlushNow releases the lock, so make a concurrent Close wait for this write
 		if !c.writer.FlushNow() || c.err != nil {
 			c.running.Go(c.write)
 		}
@@ -54,7 +55,7 @@ func (c *Conn) enqueue(k *call, payload []byte) (uint32, error) {
 	default:
 		c.writer.Claim()
 		c.running.Go(func() {
-			runtime.Gosched() // others that can run may add to the first write
+			runtime.Gosched() // let other runnable goroutines add requests to the first write
 			c.write()
 		})
 	}
@@ -62,23 +63,23 @@ func (c *Conn) enqueue(k *call, payload []byte) (uint32, error) {
 	return uid, nil
 }
 
-// write writes what is queued until nothing is, and ends all requests when the connection is lost. It runs in a
-// goroutine of its own, that lives as long as there is something to write, so that no caller is held in a write past
-// the end of its context.
+// write sends queued requests until the queue is empty, and fails all pending requests if the connection is lost. It
+// runs on its own short-lived goroutine, so that no caller blocks in a write after its context is done.
 func (c *Conn) write() {
 	c.mu.Lock()
 	c.writer.Resume()
 	if c.err != nil {
-		c.failAll() // unlocks
+		c.failAll() // releases c.mu
 	} else {
 		c.mu.Unlock()
 	}
 }
 
-// A source is the Conn as its Writer sees it.
+// A writeSource adapts a Conn to supply the data that its rawconn.Writer sends.
 type writeSource struct{ *Conn }
 
-// Take moves requests from the queue to the next write.
+// Take removes the next batch of requests from the send queue and returns their encoded bytes. It returns nil if there
+// is nothing to write.
 func (c writeSource) Take() []byte {
 	if c.err != nil {
 		return nil
@@ -106,7 +107,8 @@ func (c writeSource) Take() []byte {
 	return c.out
 }
 
-// Wrote notes which requests of a write that failed did not begin to go out.
+// Wrote handles the result of a write of which n bytes were sent. If the write failed, Wrote marks the requests that
+// start at or after offset n as unsent, and marks the connection as lost.
 func (c writeSource) Wrote(n int, err error) {
 	if err == nil {
 		return
@@ -122,7 +124,8 @@ func (c writeSource) Wrote(n int, err error) {
 	c.markLost(err)
 }
 
-// An input reads from a Conn's connection, and notes that bytes came: a large answer may take long.
+// An activityReader reads from a Conn's network connection and records when bytes last arrived, so that a large
+// response that arrives slowly is not mistaken for a silent server.
 type activityReader struct{ *Conn }
 
 func (c activityReader) Read(b []byte) (int, error) {
@@ -134,12 +137,12 @@ func (c activityReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// read takes answers off the connection until it is lost.
+// read receives responses and delivers them to their calls until the connection is lost.
 func (c *Conn) read() {
 	in := bufio.NewReaderSize(activityReader{c}, readBuffer)
 	r := wire.NewReader(in, c.rules)
 	var m wire.Message
-	small := 0 // answers since the last large one
+	small := 0 // number of responses since the last large response
 	for {
 		if err := r.Read(&m); err != nil {
 			if errors.Is(err, io.EOF) {
@@ -168,7 +171,8 @@ func (c *Conn) read() {
 	}
 }
 
-// answered finds the call that an answer belongs to; nil when its caller has given up.
+// matchResponse removes and returns the pending call that the response m belongs to. It returns nil if the call was
+// canceled, or if m is the server's shutdown notice.
 func (c *Conn) matchResponse(m *wire.Message) (*call, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -191,19 +195,20 @@ func (c *Conn) matchResponse(m *wire.Message) (*call, error) {
 	return k, nil
 }
 
-// fail marks the connection lost, the first time, and ends its requests. While a write is under way that is left to
-// who writes, who then learns how much of it went out.
+// fail marks the connection as lost because of err, closes it, and fails the pending requests. If a write is in
+// progress, the writer fails the requests instead, because only it learns which of them were sent.
 func (c *Conn) fail(err error) {
 	c.mu.Lock()
 	if c.markLost(err) && !c.writer.Busy() {
-		c.failAll() // unlocks
+		c.failAll() // releases c.mu
 		return
 	}
 	c.mu.Unlock()
-	fair.CloseAbruptly(c.nc) // ends the read and the write under way
+	fair.CloseAbruptly(c.nc) // interrupts any blocked read or write
 }
 
-// lose marks the connection lost, unless it was. The caller holds the lock.
+// markLost marks the connection as lost because of err, and reports whether it was still open. The caller must hold
+// c.mu.
 func (c *Conn) markLost(err error) bool {
 	if c.err != nil {
 		return false
@@ -213,7 +218,8 @@ func (c *Conn) markLost(err error) bool {
 	return true
 }
 
-// failAll ends every pending request with what is known of its fate. It is called with the lock held and releases it.
+// failAll fails every pending request, with ErrNotSent if none of it was written and with ErrLost otherwise. The caller
+// must hold c.mu, and failAll releases it.
 func (c *Conn) failAll() {
 	lost := fmt.Errorf("%w: %w", ErrLost, c.err)
 	notSent := fmt.Errorf("%w: %w", ErrNotSent, c.err)

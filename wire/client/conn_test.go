@@ -102,7 +102,8 @@ func TestContextDone(t *testing.T) {
 	})
 }
 
-// While the peer takes nothing, requests wait in the queue; what is given up there never goes out.
+// TestContextDoneBeforeSend checks that a request that times out while it is queued behind a blocked write fails with
+// ErrNotSent and is never sent.
 func TestContextDoneBeforeSend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := newConnPair(t, ConnConfig{MaxInFlight: 2, WriteTimeout: time.Hour})
@@ -162,7 +163,8 @@ func TestPeerGone(t *testing.T) {
 	})
 }
 
-// Requests of one write that fails: those of which nothing went out are known.
+// TestPartialWrite checks that when a batched write fails partway, the requests that were written fail with ErrLost and
+// the others fail with ErrNotSent.
 func TestPartialWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := newConnPair(t, ConnConfig{})
@@ -174,7 +176,7 @@ func TestPartialWrite(t *testing.T) {
 		synctest.Wait()
 		p.respond(p.request(), "ok")
 		<-first
-		synctest.Wait() // second and third are one write now
+		synctest.Wait() // the second and third requests are now batched in one write
 		if _, err := io.ReadFull(p.nc, make([]byte, wire.Size(len("second")))); err != nil {
 			t.Fatal(err)
 		}
@@ -343,7 +345,7 @@ func TestSilence(t *testing.T) {
 	})
 }
 
-// A connection ends although the server keeps the TLS beneath from being closed.
+// TestStuckConnection checks that Close returns even if the server blocks the orderly shutdown of the TLS connection.
 func TestStuckConnection(t *testing.T) {
 	ours, theirs := net.Pipe()
 	defer theirs.Close()
@@ -380,7 +382,8 @@ func TestCustomClass(t *testing.T) {
 	_ = theirs.Close()
 }
 
-// A server is asked once to say when it is about to stop, and may say so again.
+// TestFarewellTwice checks that AskFarewell subscribes to the shutdown notice only once, and that a duplicate notice
+// from the server is harmless.
 func TestFarewellTwice(t *testing.T) {
 	c, p := newConnPair(t, ConnConfig{})
 	leaving := c.AskFarewell()

@@ -7,29 +7,28 @@ import (
 	"io"
 )
 
-// What a call can come to besides an answer. Test with errors.Is: an error may match several of them, and wraps what
-// caused it. The server's own answers are [github.com/distcache/distcache/wire.Status] values.
+// These errors describe requests that received no response. Test for them with errors.Is: one error may match several
+// of them, and also wraps its cause. Responses from the server are returned as [wire.Status] values instead.
 var (
-	// ErrLost is returned when the connection ended after the request, or a part of it, was written and before its
-	// answer came. Whether the server carried it out is unknown.
+	// ErrLost means that the connection was lost after all or part of the request was written, but before the response
+	// arrived. The server may or may not have executed the request.
 	ErrLost = errors.New("connection lost with the request under way")
-	// ErrNotSent is returned when nothing of the request was written, for whatever reason: it may be sent elsewhere.
+	// ErrNotSent means that no byte of the request was written, so it is safe to retry, on any server.
 	ErrNotSent = errors.New("request not sent")
-	// ErrTimeout is returned, together with context.DeadlineExceeded, when a call's time was up before its answer
-	// came. Unless it matches ErrNotSent too, whether the server carries the request out is unknown.
+	// ErrTimeout means that the deadline passed before the response arrived. The error also matches
+	// context.DeadlineExceeded. Unless it also matches ErrNotSent, the server may still execute the request.
 	ErrTimeout = errors.New("no answer in time")
-	// ErrClosed is returned, together with ErrLost or ErrNotSent, when the connection or client was closed on this
-	// side.
+	// ErrClosed means that the Client or Conn was closed locally. The error also matches ErrLost or ErrNotSent.
 	ErrClosed = errors.New("closed")
-	// ErrBusy is returned, together with ErrNotSent, by Conn.Start when as many requests are under way as the
-	// connection takes.
+	// ErrBusy is returned by Conn.Start when the maximum number of requests is in flight. The error also matches
+	// ErrNotSent.
 	ErrBusy = errors.New("too many requests under way")
-	// ErrRequest is returned, together with ErrNotSent, for a request that the connection's rules don't allow: an
-	// operation its class does not have, or a payload that is too long.
+	// ErrRequest means that the request is invalid on this connection: the operation is unsupported or the payload is
+	// too long. The error also matches ErrNotSent.
 	ErrRequest = errors.New("request against the protocol's rules")
 )
 
-// Prepared, since the one who gives up waiting is often one of thousands.
+// These errors are preallocated, because thousands of requests often time out or are canceled at once.
 var (
 	errTimeout         = fmt.Errorf("%w: %w", ErrTimeout, context.DeadlineExceeded)
 	errTimeoutNotSent  = fmt.Errorf("%w: %w: %w", ErrTimeout, ErrNotSent, context.DeadlineExceeded)
@@ -38,7 +37,7 @@ var (
 	errBusy            = fmt.Errorf("%w: %w", ErrNotSent, ErrBusy)
 )
 
-// errPeerClosed is io.EOF in words.
+// errPeerClosed wraps io.EOF with a more descriptive message.
 var errPeerClosed error = peerClosed{}
 
 type peerClosed struct{}
@@ -47,7 +46,8 @@ func (peerClosed) Error() string { return "closed by the peer" }
 
 func (peerClosed) Unwrap() error { return io.EOF }
 
-// gaveUp is the error of a call whose context ended.
+// contextError returns the error for a call whose context is done. sent says whether any part of the request may have
+// been written.
 func contextError(ctx context.Context, sent bool) error {
 	switch deadline := errors.Is(ctx.Err(), context.DeadlineExceeded); {
 	case deadline && sent:

@@ -13,10 +13,10 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A Client is a Store like those it talks to: what takes one takes the other.
+// A Client implements store.Store, so it can be used wherever a local store can.
 var _ store.Store = (*client.Client)(nil)
 
-// serve runs a server in this process, in place of one elsewhere.
+// serve starts an in-process server for the examples, and returns its address and a function that stops it.
 func serve() (address string, stop func()) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -35,7 +35,7 @@ func Example() {
 	address, stop := serve()
 	defer stop()
 
-	// One client serves the whole program, from any number of goroutines.
+	// Share one client among all goroutines of the program.
 	c, err := client.Dial(address, client.WithTimeout(10*time.Second))
 	if err != nil {
 		fmt.Println(err)
@@ -48,7 +48,7 @@ func Example() {
 
 	fmt.Println("add:", c.Add(ctx, id, data, 5*time.Minute))
 
-	// A session that is there is never replaced.
+	// Add never replaces an existing session.
 	err = c.Add(ctx, id, []byte("other data"), 5*time.Minute)
 	fmt.Println("add again:", err, errors.Is(err, wire.MatchingSession))
 
@@ -70,7 +70,7 @@ func Example() {
 	// get: no such session true
 }
 
-// Shared state: records, which can be replaced and compared.
+// This example uses records, which unlike sessions can be replaced and support compare-and-swap.
 func ExampleClient_Put() {
 	address, stop := serve()
 	defer stop()
@@ -86,18 +86,18 @@ func ExampleClient_Put() {
 	first, err := c.Put(ctx, key, wire.Record{Value: []byte("hello")}, wire.Condition{If: wire.IfAbsent})
 	fmt.Println("put:", err)
 
-	// Somebody else replaces the record, for an hour.
+	// Another writer replaces the record and gives it a TTL of one hour.
 	_, err = c.Put(ctx, key, wire.Record{Value: []byte("bye"), Timeout: time.Hour}, wire.Condition{})
 	fmt.Println("replace:", err)
 
-	// So it is no longer the one that was stored first.
+	// The version has changed, so a delete that is conditional on the first version fails.
 	unchanged := wire.Condition{If: wire.IfVersion, Version: first}
 	fmt.Println("erase the first:", c.Erase(ctx, key, unchanged))
 
 	r, err := c.Load(ctx, key, true)
 	fmt.Printf("load: %s %v\n", r.Value, err)
 
-	// Update reads, changes and stores, again if another came between.
+	// Update does a read-modify-write, and retries if another writer changes the record first.
 	_, err = store.Update(ctx, c, key, func(old *wire.Record) (*wire.Record, error) {
 		if old == nil {
 			return nil, wire.NotOK
@@ -117,9 +117,9 @@ func ExampleClient_Put() {
 	// update: goodbye <nil>
 }
 
-// What to make of an error.
+// This example shows how to tell from an error whether a request is safe to retry.
 func ExampleClient_errors() {
-	c, err := client.New("IP:127.0.0.1:1") // where nobody listens
+	c, err := client.New("IP:127.0.0.1:1") // no server listens on this port
 	if err != nil {
 		fmt.Println(err)
 		return

@@ -13,7 +13,8 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// share has a server's sessions kept in the cache: a ticket is the id of one, not the session itself.
+// shareSessions configures a TLS server to store its sessions in cache for the given lifetime. The ticket sent to a
+// client then contains only a random session ID.
 func shareSessions(config *tls.Config, cache *client.Client, lifetime time.Duration) {
 	config.WrapSession = func(_ tls.ConnectionState, session *tls.SessionState) ([]byte, error) {
 		data, err := session.Bytes()
@@ -22,7 +23,7 @@ func shareSessions(config *tls.Config, cache *client.Client, lifetime time.Durat
 		}
 		id := make([]byte, 32)
 		rand.Read(id)
-		// Without the cache the client gets a ticket that resumes nothing; it is served all the same.
+		// If the cache is down, the handshake still succeeds, but the ticket cannot resume the session.
 		if err := cache.Add(context.Background(), id, data, lifetime); err != nil {
 			log.Println("session not shared:", err)
 		}
@@ -31,7 +32,7 @@ func shareSessions(config *tls.Config, cache *client.Client, lifetime time.Durat
 	config.UnwrapSession = func(id []byte, _ tls.ConnectionState) (*tls.SessionState, error) {
 		data, err := cache.Get(context.Background(), id)
 		if err != nil {
-			return nil, nil // a full handshake
+			return nil, nil // fall back to a full handshake
 		}
 		session, err := tls.ParseSessionState(data)
 		if err != nil {
@@ -41,7 +42,7 @@ func shareSessions(config *tls.Config, cache *client.Client, lifetime time.Durat
 	}
 }
 
-// Web servers in Go that resume each other's TLS sessions.
+// This example runs two HTTPS servers that resume each other's TLS sessions through the cache.
 func Example_tlsSessions() {
 	address, stop := serve()
 	defer stop()

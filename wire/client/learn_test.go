@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A server that could not answer is not taken for one of the first release.
+// TestLearnOnLostConnection checks that Learn fails if the connection is lost before the response, so that the server
+// is not mistaken for an old version.
 func TestLearnOnLostConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := newConnPair(t, ConnConfig{})
@@ -23,7 +24,7 @@ func TestLearnOnLostConnection(t *testing.T) {
 	})
 }
 
-// If too many requests are in flight, Learn waits for its turn.
+// TestLearnOnBusyConnection checks that Learn waits for a free slot if the maximum number of requests is in flight.
 func TestLearnOnBusyConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, p := newConnPair(t, ConnConfig{MaxInFlight: 1})

@@ -9,14 +9,15 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A peer is the server's end of a connection, by hand.
+// A peer is the server's end of a connection, which the test drives manually.
 type peer struct {
 	t  *testing.T
 	nc net.Conn
 	r  *wire.Reader
 }
 
-// pair returns a Conn and its peer on a synchronous pipe: a write ends when the other side has read it.
+// newConnPair returns a Conn and its peer, connected by a synchronous pipe: a write blocks until the other side has
+// read it.
 func newConnPair(t *testing.T, cfg ConnConfig) (*Conn, *peer) {
 	ours, theirs := net.Pipe()
 	c := NewConn(ours, cfg)
@@ -41,7 +42,7 @@ func (p *peer) respond(m wire.Message, payload string) {
 	}
 }
 
-// echo answers every request with its own payload until the connection ends.
+// echo responds to every request with the request's own payload, until the connection is closed.
 func (p *peer) echo() {
 	for {
 		var m wire.Message
@@ -60,7 +61,7 @@ type result struct {
 	err     error
 }
 
-// ask runs Do in a goroutine.
+// doAsync calls c.Do on a new goroutine and returns a channel that receives the result.
 func doAsync(ctx context.Context, c *Conn, op wire.Op, payload string) <-chan result {
 	out := make(chan result, 1)
 	go func() {

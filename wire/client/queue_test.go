@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// Small and large requests take turns, each kind in its order; without SmallFirst all go out as they came.
+// TestSmallFirst checks that with SmallFirst, writes alternate between small and large requests and keep the order
+// within each kind. Without SmallFirst, requests are sent in arrival order.
 func TestSmallFirst(t *testing.T) {
 	for apart, want := range map[bool]string{
 		true:  "small 3, small 4, small 5; large 0; small 6; large 1; large 2; ",

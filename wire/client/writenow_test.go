@@ -14,7 +14,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// socketPair is a Conn on a unix socket, whose buffers hold far less than a burst of requests, and the other end.
+// socketPair returns a Conn on a Unix socket and the socket's other end. The send buffer is much smaller than a burst
+// of requests, which forces partial writes.
 func socketPair(t *testing.T) (*Conn, net.Conn) {
 	t.Helper()
 	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
@@ -31,7 +32,8 @@ func socketPair(t *testing.T) (*Conn, net.Conn) {
 	return c, b
 }
 
-// What the kernel does not take at once follows, in order and whole.
+// TestWriteNowLeavesRest checks that when the kernel accepts only part of an inline write, the remaining bytes are sent
+// later, complete and in order.
 func TestWriteNowLeavesRest(t *testing.T) {
 	c, peer := socketPair(t)
 	payload := bytes.Repeat([]byte("0123456789abcdef"), wire.MaxPayload/16)
@@ -58,7 +60,8 @@ func TestWriteNowLeavesRest(t *testing.T) {
 	}
 }
 
-// A peer that takes a part of the first request and closes: its fate is unknown, that of the next is not.
+// TestWriteNowLost checks that if the peer closes the connection after part of the first request was written, the first
+// request fails with ErrLost and the second with ErrNotSent.
 func TestWriteNowLost(t *testing.T) {
 	c, peer := socketPair(t)
 	payload := make([]byte, wire.MaxPayload)
@@ -83,7 +86,7 @@ func TestWriteNowLost(t *testing.T) {
 	}
 }
 
-// A stuckConn is a connection whose WriteNow returns when it is told to.
+// A stuckConn is a connection whose WriteNow blocks until the channel release is closed.
 type stuckConn struct {
 	net.Conn
 	writes, release chan struct{}
@@ -99,7 +102,8 @@ func (s stuckConn) WriteNow([]byte) int {
 	return 0
 }
 
-// Close waits for the requests that it ends, also for one that is just being written.
+// TestCloseDuringWriteNow checks that Close waits until all requests have failed, including a request that is being
+// written at that moment.
 func TestCloseDuringWriteNow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ours, theirs := net.Pipe()
@@ -111,7 +115,7 @@ func TestCloseDuringWriteNow(t *testing.T) {
 		<-s.writes
 		go func() {
 			<-c.Done()
-			synctest.Wait() // the reader has ended
+			synctest.Wait() // wait for the reader goroutine to exit
 			close(s.release)
 		}()
 		c.Close()

@@ -10,17 +10,20 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A database has the records of one database of a [Memory] in the order in which Scan goes through them: by a hash of
-// their keys. A cursor is a place in that order, so it means the same whatever is stored or deleted between two steps.
+// A database indexes the records of one numbered database of a [Memory] for Scan and Count. Records are ordered by
+// position, which is a hash of the key. A scan cursor is a position, so it remains valid when records are added or
+// deleted between calls.
 type database struct {
-	tables          [1 << tableBits]table // each for a part of all places; they grow one by one, so that no store takes long
-	total           int                   // records, including internal ones
-	records         int                   // those that a flush deletes, and Count counts
-	noExpiry        int                   // those of them that never expire
-	expirySumMillis uint64                // the sum of the others' expiries in ms
+	// tables each cover one range of positions. They grow independently, so that no single write has to rehash all
+	// records.
+	tables          [1 << tableBits]table
+	total           int    // number of records, including internal records
+	records         int    // number of records that a flush deletes and Count reports
+	noExpiry        int    // number of counted records that never expire
+	expirySumMillis uint64 // sum of the expiry times of the counted records that expire
 }
 
-// A table has a bucket for each of 1<<bits parts of its places.
+// A table is a hash table for one range of scan positions. It divides the range evenly among 1<<bits buckets.
 type table struct {
 	buckets []ilist.List[item, *item]
 	bits    int
@@ -73,7 +76,7 @@ func (d *database) remove(x *item) {
 	}
 }
 
-// grow doubles the number of buckets.
+// grow doubles the number of buckets and rehashes the records.
 func (t *table) grow() {
 	old := t.buckets
 	if len(old) > 0 {
@@ -88,11 +91,11 @@ func (t *table) grow() {
 	}
 }
 
-// scan returns the keys of one step, and the next cursor, or 0 at the end. It examines whole buckets until it has seen
-// count records or has reached a limit.
+// scan returns the unexpired keys with the given prefix, starting at cursor, and the next cursor, which is 0 at the
+// end. It examines whole buckets until it has seen count records or has reached a limit on its work or result size.
 func (d *database) scan(cursor uint64, count int, prefix string, now time.Duration) (found []Found, next uint64) {
 	const end = 1 << positionBits
-	emptyLeft := 1000 // empty buckets that the step may still examine
+	emptyLeft := 1000 // number of empty buckets that this call may still examine
 	if count == scanorder.All {
 		emptyLeft = 16 * scanorder.MaxExamined
 	}
@@ -119,7 +122,7 @@ func (d *database) scan(cursor uint64, count int, prefix string, now time.Durati
 	return found, cursor
 }
 
-// count is what Count says of the database.
+// count returns the database's record statistics at the time now.
 func (d *database) count(now time.Duration) Count {
 	c := Count{Records: uint64(d.records), Expiring: uint64(d.records - d.noExpiry)}
 	if c.Expiring > 0 {

@@ -11,11 +11,11 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A store around another one, which gets all data encrypted.
+// This example wraps a store so that all data is encrypted before the inner store sees it.
 func ExampleFunc() {
 	inner := store.NewMemory(0) // or any other store
 	defer inner.Close()
-	block, err := aes.NewCipher(make([]byte, 32)) // a real key is random
+	block, err := aes.NewCipher(make([]byte, 32)) // use a random key in production
 	if err != nil {
 		fmt.Println(err)
 		return

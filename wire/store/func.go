@@ -7,7 +7,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Func carries out a request. It is a [Records] whose methods all call the function.
+// A Func is an adapter that turns a function into a store, like http.HandlerFunc. It implements [Records]: every method
+// builds a [Request] and calls the function. Use it to wrap another store.
 type Func func(context.Context, *Request) Result
 
 var _ Records = Func(nil)

@@ -2,10 +2,12 @@ package store
 
 import "github.com/distcache/distcache/internal/base/internalkey"
 
-// OwnPrefix begins the keys of records that distcache's own programs keep, such as the keys of TLS session tickets.
-// Servers of other protocols refuse these keys: their clients may share a machine with whoever must not know them.
-// Stores never evict these records, do not count them towards their limits, and keep ticket keys when they are flushed.
+// OwnPrefix is the key prefix of internal records, which distcache stores for its own use, such as TLS session ticket
+// keys. The Redis and memcached servers refuse keys with this prefix, because their clients must not learn these
+// secrets.
+//
+// Stores never evict internal records, do not count them towards their limits, and keep ticket keys during a flush.
 const OwnPrefix = internalkey.Prefix
 
-// IsOwn tells whether a key is one of distcache's own programs.
+// IsOwn reports whether key starts with [OwnPrefix] and so names an internal record.
 func IsOwn(key []byte) bool { return internalkey.Is(key) }

@@ -7,61 +7,70 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Keyspace is a [Records] with 16 databases, of records that may be collections, which reads several records as they
-// were at one moment, and changes several at once. The methods of [Records] are about the strings of database 0. Two of
-// them are about all types: Erase deletes any record, and a Put replaces any. Load returns [wire.OtherType] for a
-// collection.
+// A Keyspace is a [Records] store with 16 numbered databases, collection types, and atomic reads and writes of several
+// records. The methods of [Records] operate on database 0. Load returns [wire.OtherType] for a collection, while Put
+// and Erase replace or delete a record of any type.
 //
-// All methods return [wire.UnknownRequest] as long as the store can't: a cluster some of whose nodes are of an older
-// version, or a server of such a version. Then nothing has changed. A later call may succeed.
+// Read, Commit, Scan and Count return [wire.UnknownRequest], and change nothing, while the store does not support them.
+// That is the case if a remote server or some node of the cluster runs an older version. A later call may succeed.
 type Keyspace interface {
 	Records
-	// Read gives the records as they were at one moment after the call, in the order of the names, of which there are
-	// up to [wire.MaxParts]. Version 0 says that there is none. Of values that have over [MaxRead] bytes in all, some
-	// are left out: see [wire.Record]. A single record always has its value.
+	// Read returns the named records in the order of names, which holds at most [wire.MaxParts] entries. The records
+	// are read atomically, at some point during the call. A missing record has Version 0.
+	//
+	// If the values exceed [MaxRead] bytes in total, some are omitted and marked with the LeftOut field of
+	// [wire.Record]. A read of a single record never omits the value.
 	Read(ctx context.Context, names []Name, how How) ([]wire.Record, error)
-	// Commit changes all records, or none if a condition does not hold: then it returns OtherVersion, whatever the
-	// condition was, and the caller reads them again. The version is that of the last record stored; the one stored
-	// before has one less, and so on. Disconnected: it may have taken place, or still do. The caller has checked each
-	// part; there is one for each record, [wire.MaxParts] at most, and [wire.MaxChange] bytes. Those that empty a
-	// database come first: what the others store there stays.
+	// Commit applies all parts atomically. If any condition fails, Commit changes nothing and returns OtherVersion,
+	// regardless of the kind of condition; the caller should read the records again and retry. After Disconnected, the
+	// outcome is unknown and the commit may still take effect.
+	//
+	// The stored records get consecutive versions in the order of parts, and Commit returns the last version.
+	//
+	// The caller must validate each part with [wire.Part.Check], and pass at most one part per record, [wire.MaxParts]
+	// parts and [wire.MaxChange] bytes. Parts that empty a database must come first, so that records stored by the
+	// other parts survive.
 	Commit(ctx context.Context, parts []wire.Part) (version uint64, err error)
-	// Scan goes through the keys of a database that have the prefix, beginning with cursor 0. next is the cursor of the
-	// following step, 0 after the last. A step gives about count keys, also none or more. A key that is there from the
-	// first step to the last is given, whichever nodes answer the steps; one may be given twice. Each step is read
-	// atomically. A count of math.MaxInt32 asks for as many keys as the store can return in one step.
+	// Scan iterates over the keys in database db that start with prefix. Start with cursor 0, and pass next as the
+	// cursor of the following call until next is 0. count is a hint: a call may return more keys, fewer, or none. A
+	// count of math.MaxInt32 asks for as many keys as the store can return in one call.
+	//
+	// Each call reads atomically. A key that exists throughout the iteration is returned at least once, even if
+	// different nodes serve the calls. A key may be returned twice.
 	Scan(ctx context.Context, db uint8, cursor uint64, count int, prefix []byte) (found []Found, next uint64, err error)
-	// Count counts the records of each database, without those that a flush keeps: see [OwnPrefix].
+	// Count returns record statistics for each database. It excludes the internal records that survive a flush; see
+	// [OwnPrefix].
 	Count(ctx context.Context) ([wire.Databases]Count, error)
 }
 
-// MaxRead is how many bytes of values [Keyspace].Read gives of several records.
+// MaxRead is the maximum total size, in bytes, of the values that [Keyspace.Read] returns when it reads several
+// records.
 const MaxRead = 1 << 20
 
-// A Name names a record.
+// A Name identifies a record by its database number and key.
 type Name struct {
 	DB  uint8
 	Key string
 }
 
-// A How says what a Read is for.
+// A How is a set of option flags for [Keyspace.Read].
 type How uint8
 
-// What a Read is for.
+// The option flags for [Keyspace.Read].
 const (
-	Values   How = 1 << iota // with the values; otherwise only what describes the records
-	ToChange                 // a Commit on these versions follows at once: whoever else reads for that waits a little
+	Values   How = 1 << iota // return the values; without this flag, only metadata is returned
+	ToChange                 // a Commit follows at once; other reads with this flag wait briefly, to avoid conflicts
 )
 
-// A Found is a key that Scan has found.
+// A Found is a key returned by [Keyspace.Scan], with the type of its record.
 type Found struct {
 	Key  string
 	Type wire.Type
 }
 
-// A Count is what Count says of a database.
+// A Count holds the record statistics of one database, as returned by [Keyspace.Count].
 type Count struct {
 	Records  uint64
-	Expiring uint64        // those with an expiry
-	Left     time.Duration // the mean time until these expire
+	Expiring uint64        // number of records that have an expiry
+	Left     time.Duration // mean remaining TTL of the records that have an expiry
 }

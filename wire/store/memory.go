@@ -15,68 +15,69 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Memory is a [Keyspace] that keeps sessions and records in this process only, as the original dc_server does with
-// sessions. At its limit it drops the session that expires soonest, or such a record if no session is left. Make one
-// with [NewMemory].
+// Memory is a [Keyspace] that keeps sessions and records in the memory of this process, without persistence or
+// replication. When it is full, it evicts the session that expires soonest. It evicts records, in the same order, only
+// if no session is left. Create a Memory with [NewMemory]. It is safe for concurrent use.
 type Memory struct {
 	limit int
-	start time.Time // all times are counted from start, on the monotonic clock
+	start time.Time // all times in the store are offsets from start, on the monotonic clock
 
 	reservations reservation.Table
 
 	mu               sync.RWMutex
 	items            map[itemKey]*item
-	queues           [3]expiryQueue // of sessions, of the clients' records, of internal records
+	queues           [3]expiryQueue // for sessions, client records and internal records, in that order
 	internal         internalkey.Usage
 	databases        [wire.Databases]database
-	keySets          [wire.Databases]uint64 // how often a write has created or deleted a key; see keySet
-	lastSeq          uint64                 // the seq that was given last
-	expired          uint64                 // items dropped when they expired
-	evicted          uint64                 // items dropped before, because of the limit
-	evictedRecords   uint64                 // how many of these were records
-	bytes            uint64                 // of ids, keys and data
+	keySets          [wire.Databases]uint64 // per database, the number of writes that created or deleted a key
+	lastSeq          uint64                 // most recently assigned item.seq
+	expired          uint64                 // number of items removed because they expired
+	evicted          uint64                 // number of items evicted because the store was full
+	evictedRecords   uint64                 // number of evicted items that were records
+	bytes            uint64                 // total size of all IDs, keys and data
 	timer            *time.Timer
-	timerDue         time.Duration // when the timer fires; 0 when it is not set
+	timerDue         time.Duration // when the expiry timer fires; 0 if it is not set
 	closed           bool
-	noExpirySessions int // sessions that never expire
+	noExpirySessions int // number of sessions that never expire
 }
 
-// A name is a session's id or a record's key.
+// An itemKey identifies a session or a record in a Memory.
 type itemKey struct {
-	space uint8 // 0 has the sessions, db+1 the records of a database
+	space uint8 // namespace: 0 for sessions, db+1 for the records of database db
 	id    string
 }
 
 func (n *itemKey) isRecord() bool { return n.space > 0 }
 
-// internal reports whether n names an internal record; see package internalkey.
+// isInternal reports whether n is the key of an internal record, which distcache stores for its own use; see package
+// internalkey.
 func (n *itemKey) isInternal() bool { return n.isRecord() && internalkey.Is(n.id) }
 
-// An item is a session or a record.
+// An item is a session or a record stored in a Memory.
 type item struct {
 	itemKey
 	data   []byte
 	flags  uint32
 	kind   wire.Type
 	expiry time.Duration
-	// seq is a record's version; of items that expire together, the one with the lowest goes first. It is the time in
-	// microseconds, or more: a client may have a version from before a restart, and must not replace a later record.
+	// seq is the item's version, and breaks ties in eviction order: the lowest goes first. It is at least the Unix time
+	// of the write in microseconds, so that a version that a client read before a restart cannot match a newer record.
 	seq        uint64
-	index      int  // in its queue
-	keepExpiry bool // for put: the expiry is that of the item before
+	index      int  // index of the item in its expiryQueue
+	keepExpiry bool // whether to inherit the expiry of the item that this item replaces
 
-	position          uint64 // of a record, in the order of Scan
-	ilist.Links[item]        // in its bucket there
+	position          uint64 // a record's position in scan order
+	ilist.Links[item]        // links a record into its hash bucket
 }
 
-// never is the expiry of a record without one.
+// never is the expiry time of an item that does not expire.
 const never = time.Duration(math.MaxInt64)
 
 const (
-	// sweepDelay is how long the memory of an expired session may be kept. One timer serves all sessions that expire
-	// within.
+	// sweepDelay is how long the expiry timer waits after the first item expires, so that one sweep reclaims all items
+	// that expire in that interval.
 	sweepDelay = 500 * time.Millisecond
-	// sweepBatch is how many sessions are dropped under one hold of the mutex.
+	// sweepBatch is the maximum number of expired items that a sweep removes before it releases the mutex.
 	sweepBatch = 4096
 )
 
@@ -86,16 +87,18 @@ var (
 	_ Counter     = (*Memory)(nil)
 )
 
-// NewMemory makes a store of at most limit sessions and records; 0 means no limit. Close the store after use.
+// NewMemory returns an empty store that holds at most limit sessions and records in total. A limit of 0 means no limit.
+// The caller must close the store after use.
 func NewMemory(limit int) *Memory {
 	return &Memory{limit: limit, start: time.Now(), items: make(map[itemKey]*item)}
 }
 
-// NonBlocking reports whether op can be answered without waiting. Only changes of records ever wait: while a
-// transaction that kept losing conflicts has reserved records.
+// NonBlocking reports whether op can complete without waiting. Only Put and Erase ever wait, and only while a
+// transaction that kept losing conflicts has reserved some records.
 func (m *Memory) NonBlocking(op Op) bool { return op != Put && op != Erase || m.reservations.Empty() }
 
-// Add implements [Store]. At the limit, the session that expires soonest is dropped, even if that is the new one.
+// Add implements [Store]. If the store is full, Add evicts the session that expires soonest, which may be the new
+// session.
 func (m *Memory) Add(_ context.Context, id, data []byte, timeout time.Duration) error {
 	if err := wire.CheckAdd(id, data, timeout); err != nil {
 		return err
@@ -119,7 +122,7 @@ func (m *Memory) Put(ctx context.Context, key []byte, r wire.Record, c wire.Cond
 	return m.put(x, timeout, c)
 }
 
-// itemOf makes the item that has a record.
+// newRecordItem returns an item that holds a copy of r, and the item's TTL, which is never if r does not expire.
 func newRecordItem(db uint8, key []byte, r *wire.Record) (x *item, timeout time.Duration) {
 	if timeout = r.Timeout; timeout == 0 {
 		timeout = never
@@ -128,7 +131,7 @@ func newRecordItem(db uint8, key []byte, r *wire.Record) (x *item, timeout time.
 		keepExpiry: r.KeepExpiry}, timeout
 }
 
-// put stores an item if the condition holds.
+// put stores x with the given TTL if the condition c holds, and evicts items if the store is then over its limit.
 func (m *Memory) put(x *item, timeout time.Duration, c wire.Condition) (version uint64, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -146,7 +149,8 @@ func (m *Memory) put(x *item, timeout time.Duration, c wire.Condition) (version 
 	m.replace(x, timeout, now)
 	for m.overLimit() {
 		victim := m.evictionVictim(now)
-		if m.expireOrEvict(victim, now); victim == x && x.isRecord() { // somebody may count on it
+		// Never acknowledge a record that was evicted at once.
+		if m.expireOrEvict(victim, now); victim == x && x.isRecord() {
 			return 0, ErrFull
 		}
 	}
@@ -154,7 +158,7 @@ func (m *Memory) put(x *item, timeout time.Duration, c wire.Condition) (version 
 	return x.seq, nil
 }
 
-// growth returns how the store's usage changes when the item n gets a value of size bytes.
+// growth returns the change in record count and bytes that results from storing a value of size bytes under the key n.
 func (m *Memory) growth(n itemKey, size int) internalkey.Usage {
 	if old := m.items[n]; old != nil {
 		return internalkey.Usage{Bytes: size - len(old.data)}
@@ -167,7 +171,7 @@ func (m *Memory) clientItems() int { return len(m.items) - m.internal.Records }
 
 func (m *Memory) overLimit() bool { return m.limit > 0 && m.clientItems() > m.limit }
 
-// check tells whether a condition holds. It drops an item that has expired.
+// check returns nil if the condition c holds for the item with key n. If that item has expired, check removes it first.
 func (m *Memory) check(n itemKey, c wire.Condition, now time.Duration) error {
 	old := m.items[n]
 	if old != nil && old.expiry <= now {
@@ -183,13 +187,13 @@ func (m *Memory) check(n itemKey, c wire.Condition, now time.Duration) error {
 	return nil
 }
 
-// version gives the next version.
+// nextVersion returns a version that is greater than all previous versions and at least the Unix time in microseconds.
 func (m *Memory) nextVersion(now time.Duration) uint64 {
 	m.lastSeq = max(m.lastSeq+1, uint64(m.start.Add(now).UnixMicro()))
 	return m.lastSeq
 }
 
-// replace stores an item in place of the one with its name, if there is one.
+// replace inserts x with the given TTL, replacing any existing item with the same key.
 func (m *Memory) replace(x *item, timeout, now time.Duration) {
 	x.expiry = now + min(timeout, never-now)
 	if old := m.items[x.itemKey]; old != nil {
@@ -238,7 +242,8 @@ func (m *Memory) Load(_ context.Context, key []byte, value bool) (wire.Record, e
 	return x.toRecord(value, m.now()), nil
 }
 
-// loaded is the record that an item has.
+// toRecord returns x as a wire.Record with its remaining TTL at the time now. It includes the value only if value is
+// true.
 func (x *item) toRecord(value bool, now time.Duration) wire.Record {
 	r := wire.Record{Flags: x.flags, Version: x.seq, Type: x.kind}
 	if value {
@@ -291,7 +296,7 @@ func (m *Memory) Clear(context.Context) error {
 	return nil
 }
 
-// empty deletes the records of a database, except the internal records that survive a flush.
+// flushDatabase deletes all records in database db, except for the internal records that survive a flush.
 func (m *Memory) flushDatabase(db uint8) {
 	if functions := m.items[itemKey{db + 1, internalkey.Functions}]; functions != nil {
 		m.drop(functions)
@@ -308,7 +313,7 @@ func (m *Memory) flushDatabase(db uint8) {
 	}
 	heap.Init(&m.queues[1])
 	if m.databases[db].total == 0 {
-		m.databases[db] = database{} // frees the buckets
+		m.databases[db] = database{} // free the hash buckets
 	}
 	m.keySets[db]++
 }
@@ -321,7 +326,7 @@ func (m *Memory) Have(_ context.Context, id []byte) error {
 	return err
 }
 
-// Len is the number of live sessions and records, without internal records.
+// Len returns the number of unexpired sessions and records, excluding internal records.
 func (m *Memory) Len() int {
 	for {
 		m.mu.Lock()
@@ -334,9 +339,9 @@ func (m *Memory) Len() int {
 	}
 }
 
-// Expiring is the number of live sessions and records that have an expiry.
+// Expiring returns the number of unexpired sessions and records that have a TTL.
 func (m *Memory) Expiring() int {
-	m.Len() // drops what has expired
+	m.Len() // Len removes expired items as a side effect
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	n := len(m.queues[0]) - m.noExpirySessions
@@ -346,7 +351,7 @@ func (m *Memory) Expiring() int {
 	return n
 }
 
-// Close forgets all sessions; every call from then on is answered Disconnected.
+// Close discards all sessions and records. Later requests fail with Disconnected.
 func (m *Memory) Close() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -363,7 +368,8 @@ func (m *Memory) Close() error {
 
 func (m *Memory) now() time.Duration { return time.Since(m.start) }
 
-// live finds an item that has not expired. The caller holds mu, at least for reading.
+// lookup returns the item with key n, or NotOK if it is missing or has expired. The caller must hold m.mu, at least for
+// reading.
 func (m *Memory) lookup(n itemKey) (*item, error) {
 	if m.closed {
 		return nil, wire.Disconnected
@@ -375,14 +381,14 @@ func (m *Memory) lookup(n itemKey) (*item, error) {
 	return x, nil
 }
 
-// Size implements [Counter]. There is no limit of bytes.
+// Size implements [Counter]. A Memory has no byte limit, so limit is always 0.
 func (m *Memory) Size() (bytes, limit uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.bytes - uint64(m.internal.Bytes), 0
 }
 
-// Dropped is how many items have been dropped because they expired, and because there were too many.
+// Dropped returns the number of items that have expired, and the number that were evicted because the store was full.
 func (m *Memory) Dropped() (expired, evicted uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -396,7 +402,7 @@ func (m *Memory) EvictedRecords() uint64 {
 	return m.evictedRecords
 }
 
-// dropOld drops an item that nobody has removed.
+// expireOrEvict removes x and counts it as expired if its TTL has passed, or as evicted otherwise.
 func (m *Memory) expireOrEvict(x *item, now time.Duration) {
 	if x.expiry <= now {
 		m.expired++
@@ -414,7 +420,7 @@ func (m *Memory) drop(x *item) {
 	heap.Remove(m.queueOf(x), x.index)
 }
 
-// forget takes an item out of items, but not out of its queue.
+// unindex removes x from the item map, the scan index and the size counters, but not from its expiry queue.
 func (m *Memory) unindex(x *item) {
 	delete(m.items, x.itemKey)
 	m.bytes -= x.size()
@@ -440,7 +446,7 @@ func (m *Memory) queueOf(x *item) *expiryQueue {
 	return &m.queues[0]
 }
 
-// next is the item that expires first, nil if there is none.
+// nextToExpire returns the item that expires first, or nil if the store is empty.
 func (m *Memory) nextToExpire() (first *item) {
 	for _, q := range m.queues {
 		if len(q) > 0 && (first == nil || q[0].expiry < first.expiry) {
@@ -450,8 +456,9 @@ func (m *Memory) nextToExpire() (first *item) {
 	return first
 }
 
-// leastWorth is the item that goes first at the limit: one that has expired, or a session as long as there is one. A
-// record may be a lock, which somebody counts on, however soon it expires.
+// evictionVictim returns the item to remove when the store is over its limit: an expired item if there is one, else the
+// session that expires soonest, else the record that expires soonest. Records go last because a record may be a lock
+// that a client relies on, however short its TTL.
 func (m *Memory) evictionVictim(now time.Duration) *item {
 	if x := m.nextToExpire(); x.expiry <= now {
 		return x
@@ -462,7 +469,7 @@ func (m *Memory) evictionVictim(now time.Duration) *item {
 	return m.queues[0][0]
 }
 
-// sweep drops expired items, a batch at most, and tells whether there are more.
+// sweep removes up to sweepBatch expired items and reports whether more expired items remain.
 func (m *Memory) sweep() (more bool) {
 	now := m.now()
 	for n := 0; ; n++ {
@@ -477,7 +484,7 @@ func (m *Memory) sweep() (more bool) {
 	}
 }
 
-// schedule sets the timer for soon after the first item expires.
+// schedule sets the expiry timer to fire shortly after the next item expires.
 func (m *Memory) schedule() {
 	x := m.nextToExpire()
 	if x == nil || x.expiry == never {
@@ -507,7 +514,7 @@ func (m *Memory) expire() {
 	}
 }
 
-// An expiryQueue is a heap, for container/heap, with the item that expires next at its front.
+// An expiryQueue is a min-heap of items ordered by expiry time. It implements heap.Interface.
 type expiryQueue []*item
 
 func (q expiryQueue) Len() int { return len(q) }

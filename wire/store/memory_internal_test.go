@@ -10,7 +10,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// The memory of expired sessions is given back within a second, without any request, and by one timer.
+// TestMemoryReclaimsExpired checks that the expiry timer frees expired sessions within a second, even if no request
+// arrives.
 func TestMemoryReclaimsExpired(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := NewMemory(0)

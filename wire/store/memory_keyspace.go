@@ -16,7 +16,7 @@ func (m *Memory) Read(ctx context.Context, names []Name, how How) ([]wire.Record
 		m.reserve(ctx, names)
 	}
 	if slices.ContainsFunc(names, func(n Name) bool { return n.Key == virtualkey.KeySet }) {
-		m.Len() // drops expired records, which must not be counted
+		m.Len() // Len removes expired records, which must not be counted
 	}
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -44,20 +44,23 @@ func (m *Memory) Read(ctx context.Context, names []Name, how How) ([]wire.Record
 	return all, nil
 }
 
-// keySet returns the virtual record [virtualkey.KeySet] of a database. Its version counts from the store's start time
-// in nanoseconds, so that it does not match a version that a client has read before a restart.
+// keySet returns the virtual record [virtualkey.KeySet], which describes the set of keys in database db. Its version
+// counts from the store's start time in nanoseconds, so that it cannot match a version that a client read before a
+// restart.
 func (m *Memory) keySet(db uint8) wire.Record {
 	return wire.Record{Version: uint64(m.start.UnixNano()) + m.keySets[db], Flags: uint32(m.databases[db].records)}
 }
 
-// keySetChanged records that a write has created or deleted the item n.
+// keySetChanged advances the version of a database's key set after a write has created or deleted the record n. It
+// ignores sessions.
 func (m *Memory) keySetChanged(n itemKey) {
 	if n.isRecord() {
 		m.keySets[n.space-1]++
 	}
 }
 
-// Commit implements [Keyspace]. What it stores is not dropped for the limit.
+// Commit implements [Keyspace]. If the store is full, Commit evicts other items, never the records that it has just
+// stored.
 func (m *Memory) Commit(ctx context.Context, parts []wire.Part) (version uint64, err error) {
 	delay, err := m.awaitReservations(ctx, parts...)
 	defer delay.Done()
@@ -70,7 +73,7 @@ func (m *Memory) Commit(ctx context.Context, parts []wire.Part) (version uint64,
 		return 0, wire.Disconnected
 	}
 	now, stores := m.now(), 0
-	var internal internalkey.Usage // the growth of the internal records
+	var internal internalkey.Usage // net growth of the internal records in this commit
 	for i := range parts {
 		p := &parts[i]
 		if p.Do == wire.DoEmpty {
@@ -119,7 +122,7 @@ func (m *Memory) Commit(ctx context.Context, parts []wire.Part) (version uint64,
 	return version, nil
 }
 
-// makeRoom drops items until there are no more than the limit, but none of those that were just added.
+// evictExcept evicts items until the store is within its limit. It never evicts the items in added.
 func (m *Memory) evictExcept(added []*item) {
 	if !m.overLimit() {
 		return
@@ -148,7 +151,7 @@ func (m *Memory) Scan(_ context.Context, db uint8, cursor uint64, count int, pre
 
 // Count implements [Keyspace].
 func (m *Memory) Count(context.Context) (all [wire.Databases]Count, err error) {
-	m.Len() // drops what has expired
+	m.Len() // Len removes expired records as a side effect
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if m.closed {

@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// reserve takes or releases the reservation that the names of a Read with ToChange ask for, if any.
+// reserve handles a reservation request among the names of a Read with the ToChange flag. A transaction that keeps
+// losing conflicts uses such a request to reserve its records against other writers, or to release them.
 func (m *Memory) reserve(ctx context.Context, names []Name) {
 	m.reservations.Request(ctx, func(yield func(reservation.Name) bool) {
 		for _, n := range names {
@@ -20,8 +21,9 @@ func (m *Memory) reserve(ctx context.Context, names []Name) {
 	})
 }
 
-// awaitReservations waits until no other transaction has reserved a record of parts, or a key set that parts
-// would change. The caller calls Done on the result after its write, also if there is an error.
+// awaitReservations waits until no other transaction has reserved a record in parts, or the key set of a database in
+// which parts would create or delete a key. The caller must call Done on the result after its write, even if there is
+// an error.
 func (m *Memory) awaitReservations(ctx context.Context, parts ...wire.Part) (*reservation.Delay, error) {
 	if m.reservations.Empty() {
 		return nil, nil

@@ -32,7 +32,7 @@ func TestMemory(t *testing.T) {
 	defer m.Close()
 	id, data := []byte("id"), []byte("data")
 	testutil.OK(t, m.Add(background, id, data, time.Minute))
-	id[0], data[0] = 'x', 'x' // the store must have copied them
+	id[0], data[0] = 'x', 'x' // the store must have made its own copies
 	id = []byte("id")
 	if err := m.Add(background, id, []byte("other"), time.Hour); err != wire.MatchingSession {
 		t.Errorf("second Add: %v", err)
@@ -63,7 +63,7 @@ func TestMemory(t *testing.T) {
 	}
 }
 
-// Sessions that expire or are evicted are counted separately.
+// TestMemoryCountsWhatItDrops checks that expired and evicted sessions are counted separately.
 func TestMemoryCountsWhatItDrops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := store.NewMemory(2)
@@ -93,7 +93,7 @@ func TestMemoryCountsWhatItDrops(t *testing.T) {
 	})
 }
 
-// A session is gone for every operation at the very moment at which it expires.
+// TestMemoryExpiry checks that a session becomes invisible to every operation at the exact instant when it expires.
 func TestMemoryExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := store.NewMemory(0)
@@ -127,8 +127,8 @@ func TestMemoryExpiry(t *testing.T) {
 	})
 }
 
-// At the limit the sessions that expire soonest go first, in whatever order they were added. Of sessions that expire
-// together, the oldest goes first.
+// TestMemoryLimit checks that a full store evicts the sessions that expire soonest, regardless of insertion order, and
+// that it evicts the oldest first among sessions with the same expiry.
 func TestMemoryLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit, n = 100, 500
@@ -163,7 +163,7 @@ func TestMemoryLimit(t *testing.T) {
 	})
 }
 
-// The store behaves as a slice that is searched from end to end.
+// TestMemoryModel checks Memory against a simple slice-based model over a random sequence of operations.
 func TestMemoryModel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit = 20
@@ -173,7 +173,7 @@ func TestMemoryModel(t *testing.T) {
 			id     string
 			expiry time.Time
 		}
-		var model []session // in the order in which they were added
+		var model []session // in insertion order
 		random := rand.New(rand.NewPCG(1, 2))
 		for step := range 20000 {
 			time.Sleep(time.Duration(random.IntN(20)) * time.Millisecond)

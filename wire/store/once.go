@@ -6,25 +6,25 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Registrar is a [Store] that carries out a write once, however often it is asked for under one [wire.Identity], also
-// through other nodes: see [Once].
+// A Registrar is a [Store] that deduplicates retried writes. It executes all writes with the same request ID
+// ([wire.Identity]) at most once, even if they arrive through different nodes. See [Once].
 type Registrar interface {
 	Store
-	// Register returns a new Identity.Client. It is forgotten when it has asked for no write for some minutes. There is
-	// a bound on how many there are.
+	// Register starts a client session and returns its ID, for use as the Client field of a [wire.Identity]. The client
+	// session expires after some minutes without a write. The number of client sessions is limited.
 	Register(ctx context.Context) (client uint64, err error)
 }
 
 type onceKey struct{}
 
-// Once returns a context for a call that writes, of a [Registrar]: it asks for the write under this identity. Of
-// several requests, for [Sequencer] or [Batcher], each has its own. If the store does not know the client any more, the
-// call returns [wire.UnknownClient], and has done nothing.
+// Once returns a context that attaches request IDs to a write on a [Registrar], which makes the write safe to retry.
+// Pass one ID for a single write, or one ID per request for a [Sequencer] or [Batcher] call. If the client session has
+// expired, the write does nothing and returns [wire.UnknownClient].
 func Once(ctx context.Context, ids ...wire.Identity) context.Context {
 	return context.WithValue(ctx, onceKey{}, ids)
 }
 
-// Identities are those that Once was given.
+// Identities returns the request IDs that [Once] attached to ctx, or nil if there are none.
 func Identities(ctx context.Context) []wire.Identity {
 	ids, _ := ctx.Value(onceKey{}).([]wire.Identity)
 	return ids

@@ -7,27 +7,29 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Records is a [Store] that keeps shared state beside the sessions: records, which can be replaced, compared and
-// touched. Sessions and records are different namespaces; a limit counts both. What [Store] says of callers, contexts,
-// errors and the ownership of slices holds here too.
+// Records is a [Store] that also holds records: versioned key-value entries that can be replaced and support
+// conditional writes. Sessions and records are in separate namespaces, but share the store's capacity limit. The rules
+// of [Store] for concurrency, contexts, errors and slice ownership apply to these methods too.
 //
-// What else a program may want (increment, append, a new timeout) is [Update].
+// Use [Update] for read-modify-write operations such as incrementing, appending or changing a TTL.
 type Records interface {
 	Store
-	// Load returns a record, or NotOK. Without value, the record comes without its value.
+	// Load returns the record with the given key, or NotOK if there is none. If value is false, Load returns only the
+	// record's metadata.
 	Load(ctx context.Context, key []byte, value bool) (wire.Record, error)
-	// Put stores a record, in place of the one with that key, and returns its version. If the condition does not hold
-	// it changes nothing and returns MatchingSession, NotOK or OtherVersion: see [wire.Condition]. If there is no room,
-	// it returns [ErrFull]. The caller has checked the arguments with [wire.CheckStore].
+	// Put stores r under key, replacing any existing record, and returns the new version. If the condition c does not
+	// hold, Put changes nothing and returns MatchingSession, NotOK or OtherVersion; see [wire.Condition]. If the store
+	// is full, Put returns [ErrFull]. The caller must have validated the arguments with [wire.CheckStore].
 	Put(ctx context.Context, key []byte, r wire.Record, c wire.Condition) (version uint64, err error)
-	// Erase deletes a record, or returns NotOK, or OtherVersion if the condition does not hold.
+	// Erase deletes the record with the given key. It returns NotOK if there is no such record, and OtherVersion if the
+	// version in c does not match.
 	Erase(ctx context.Context, key []byte, c wire.Condition) error
-	// Clear deletes all records, and no sessions. It keeps ticket keys: see [OwnPrefix].
+	// Clear deletes all records in database 0. It keeps sessions and TLS ticket keys; see [OwnPrefix].
 	Clear(ctx context.Context) error
 }
 
-// ErrFull says that a record was not stored, since there is no room for it. distcache's own protocol has no status for
-// that: there it is Disconnected, which errors.Is and errors.As find in it.
+// ErrFull means that a record was not stored because the store is out of capacity. It wraps [wire.Disconnected], which
+// is the status that a STORE request receives in this case.
 var ErrFull error = fullError{}
 
 type fullError struct{}
@@ -44,16 +46,18 @@ const (
 	Clear
 )
 
-// A Change makes a new record of an old one, nil if there is none. It may use the old one's value but not write to it.
-// If it returns nil, the record is deleted. If it returns an error, nothing changes.
+// A Change computes a record's new state for [Update]. old is nil if the record does not exist. The function may reuse
+// old.Value but must not modify it. It returns the record to store, nil to delete the record, or an error to leave the
+// record unchanged.
 type Change func(old *wire.Record) (*wire.Record, error)
 
-// Update replaces a record by what change makes of it. A record whose Timeout change leaves as it is keeps its expiry.
-// Nobody else's change gets lost: if there was one meanwhile, change is called again with the newer record. The version
-// is that of the new record, 0 if there is none.
+// Update atomically replaces the record under key with the result of change, using a compare-and-swap loop. If another
+// writer modifies the record first, Update calls change again with the newer record. If change leaves Timeout
+// unchanged, the record keeps its exact expiry time. Update returns the new version, or 0 if no record exists
+// afterwards.
 //
-// Unless change has returned it, an error may leave open whether the record was replaced: Disconnected does, and with a
-// client ErrLost and ErrTimeout do too. Whoever then calls Update again may count something twice.
+// After Disconnected, or the client package's ErrLost or ErrTimeout, it is unknown whether the record was replaced.
+// Calling Update again may then apply the change twice.
 func Update(ctx context.Context, s Records, key []byte, change Change) (version uint64, err error) {
 	for {
 		var old *wire.Record

@@ -28,8 +28,8 @@ func TestMemoryRecords(t *testing.T) {
 	}
 }
 
-// At the limit records go when no session is left: those that expire soonest first, and those without an expiry last,
-// the oldest of them first.
+// TestMemoryLimitOfRecords checks that a full store evicts records only when no session is left. Records that expire
+// soonest go first, and records without an expiry go last, oldest first.
 func TestMemoryLimitOfRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := store.NewMemory(2)
@@ -85,7 +85,7 @@ func TestUpdateErrors(t *testing.T) {
 	if err != want {
 		t.Errorf("the error of change: %v", err)
 	}
-	// A record that somebody else changes each time ends with the context.
+	// If every attempt conflicts with another write, Update retries until the context is canceled.
 	ctx, cancel := context.WithCancel(background)
 	n := 0
 	_, err = store.Update(ctx, m, []byte("k"), func(*wire.Record) (*wire.Record, error) {
@@ -100,7 +100,8 @@ func TestUpdateErrors(t *testing.T) {
 	}
 }
 
-// A store may wrap its statuses.
+// TestUpdateWrappedStatus checks that Update recognizes status errors that the store has wrapped, and still retries
+// after a conflict.
 func TestUpdateWrappedStatus(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -113,7 +114,7 @@ func TestUpdateWrappedStatus(t *testing.T) {
 	})
 	tries := 0
 	_, err := store.Update(background, s, []byte("k"), func(old *wire.Record) (*wire.Record, error) {
-		if tries++; tries == 1 { // somebody else is quicker
+		if tries++; tries == 1 { // simulate a concurrent write that wins the race
 			_, err := m.Put(background, []byte("k"), wire.Record{}, wire.Condition{})
 			return &wire.Record{}, err
 		}
@@ -124,7 +125,8 @@ func TestUpdateWrappedStatus(t *testing.T) {
 	}
 }
 
-// counting is a store that lets others run between the requests of an update, and counts its Puts.
+// countingStore wraps a store and counts its Put calls. It yields after each Load, to provoke conflicts between
+// updates.
 type countingStore struct {
 	store.Records
 	puts *atomic.Int64
@@ -141,7 +143,7 @@ func (c countingStore) Put(ctx context.Context, key []byte, r wire.Record, cond 
 	return c.Records.Put(ctx, key, r, cond)
 }
 
-// Updates that have their turn need not be tried again, and none gets lost.
+// TestTurns checks that concurrent updates of one key through Turns need no retries and that no update is lost.
 func TestTurns(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -168,7 +170,7 @@ func TestTurns(t *testing.T) {
 		t.Errorf("%d Puts for 800 updates, which have made %d bytes, %v", n, len(r.Value), err)
 	}
 
-	// Who waits for a turn does so until the context ends.
+	// An update that is waiting for the key's lock gives up when its context is canceled.
 	_, err = turns.Update(background, s, []byte("k"), func(*wire.Record) (*wire.Record, error) {
 		ctx, cancel := context.WithCancel(background)
 		cancel()
@@ -180,7 +182,8 @@ func TestTurns(t *testing.T) {
 	testutil.OK(t, err)
 }
 
-// A client that has a version from before a restart replaces nothing with it: what is there now is another's.
+// TestMemoryVersionsAcrossRestarts checks that a new Memory never reuses the versions of an earlier one, so that a
+// version from before a restart cannot match a newer record.
 func TestMemoryVersionsAcrossRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		key, heard := []byte("key"), map[uint64]bool{}
@@ -194,12 +197,12 @@ func TestMemoryVersionsAcrossRestarts(t *testing.T) {
 				heard[version] = true
 			}
 			m.Close()
-			time.Sleep(time.Millisecond) // no process starts sooner
+			time.Sleep(time.Millisecond) // a real restart takes at least this long
 		}
 	})
 }
 
-// The size is that of what is there.
+// TestSize checks that Size tracks the bytes stored through writes, evictions, deletions and Clear.
 func TestSize(t *testing.T) {
 	m := store.NewMemory(2)
 	defer m.Close()
@@ -219,7 +222,7 @@ func TestSize(t *testing.T) {
 	want(12)
 	put("a", "1")
 	want(8)
-	put("b", "123") // drops the session
+	put("b", "123") // evicts the session
 	want(6)
 	testutil.OK(t, m.Erase(background, []byte("a"), wire.Condition{}))
 	want(4)

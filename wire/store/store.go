@@ -1,9 +1,20 @@
-// Package store defines what keeps sessions: the [Store] interface, which every listener serves and which names no
-// operation code of any protocol, and [Memory], the store that keeps sessions in this process only.
+// Package store defines the interface between distcache's servers and its storage back ends, and provides an in-memory
+// back end.
 //
-// Other stores are raftstore's, which is replicated, and proxy's, which asks servers. Optional interfaces say what else
-// a store can do: [Records], which is shared state, [NonBlocking], [AsyncStore], [Sequencer], [Batcher],
-// [Guide], [Readier] and [Counter].
+// A server for any protocol serves a [Store], which holds sessions: immutable values with a TTL. [Records] extends
+// Store with records, which are versioned values such as Redis and memcached keys. [Keyspace] adds databases,
+// collection types and transactions.
+//
+// [Memory] is a store that lives in one process. Package raftstore provides a durable, replicated store, and package
+// proxy provides a store that forwards requests to remote servers. To write your own, implement the four methods of
+// Store, or wrap another store with [Func].
+//
+// Servers detect these optional interfaces and use them if present:
+//
+//   - [NonBlocking], [AsyncStore], [Sequencer] and [Batcher] reduce the cost per request.
+//   - [Registrar] makes writes safe to retry.
+//   - [Guide] directs proxies to the fastest node.
+//   - [Readier] and [Counter] supply health checks and statistics.
 package store
 
 import (
@@ -14,36 +25,38 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Store keeps sessions.
+// A Store holds sessions: immutable values, each with an ID and a TTL.
 //
-// Any number of goroutines may call it at once. A call may block until its context is done, and no longer: then it
-// returns [wire.Disconnected] (or the context's error, which a listener answers the same way). The client hears what a
-// store returns: nil is OK, a [wire.Status] is that status, but for a Get any other than NotOK is Disconnected. Any
-// other error is answered Disconnected and logged, so an error must not contain session data.
+// Concurrency: all methods must be safe for concurrent use.
 //
-// At the deadline a listener answers Disconnected by itself, whether the call has returned or not. A call that outlives
-// its context delays the listener's Close, and counts against the listener's bound on requests, until it returns. A
-// panic in a store is not recovered.
+// Contexts: a method may block until its context is done, but no longer. It then returns [wire.Disconnected] or the
+// context's error, which the server treats alike. At the deadline, the server responds Disconnected whether or not the
+// call has returned. Until a late call returns, it counts towards the server's request limit and delays the server's
+// Close.
 //
-// The caller owns id and data: a store that keeps them copies them before it returns. What Get returns belongs to the
-// caller, who does not write to it.
+// Errors: the server sends OK for nil, and sends a [wire.Status] unchanged, except that for Get any status other than
+// NotOK becomes Disconnected. Any other error is logged and sent as Disconnected, so errors must not contain session
+// data. The server does not recover from a panic in a store.
 //
-// Wrap a store with [Func], and don't embed it in a struct: the struct has the methods of the store's optional
-// interfaces too, such as Start of [AsyncStore], and a listener calls these in place of those that the struct
-// overrides.
+// Ownership: the caller owns id and data, so a store must copy them if it keeps them after it returns. The caller may
+// keep the slice that Get returns, so the store must not reuse it. The caller must not modify that slice.
+//
+// To wrap a store, use [Func] instead of embedding the store in a struct. Embedding also promotes the methods of
+// optional interfaces, such as [AsyncStore.Start], and the server would call those and bypass your overrides.
 type Store interface {
-	// Add stores a session for the given time. It returns MatchingSession when a live session has that id; that session
-	// is left as it was. NotOK says that there is no room. The caller has checked the arguments with [wire.CheckAdd].
+	// Add stores a session that expires after timeout. If an unexpired session with the same ID exists, Add leaves it
+	// unchanged and returns MatchingSession. It returns NotOK if the store is out of capacity. The caller must have
+	// validated the arguments with [wire.CheckAdd].
 	Add(ctx context.Context, id, data []byte, timeout time.Duration) error
-	// Get returns a live session's data, or NotOK.
+	// Get returns the data of the session with the given ID, or NotOK if the session is missing or has expired.
 	Get(ctx context.Context, id []byte) ([]byte, error)
-	// Remove deletes a live session, or returns NotOK.
+	// Remove deletes the session with the given ID. It returns NotOK if the session is missing or has expired.
 	Remove(ctx context.Context, id []byte) error
-	// Have tells whether a live session has that id: nil or NotOK.
+	// Have returns nil if an unexpired session with the given ID exists, and NotOK otherwise.
 	Have(ctx context.Context, id []byte) error
 }
 
-// An Op is an operation on a store.
+// An Op identifies a method of [Store] or [Records].
 type Op uint8
 
 // The operations of [Store].
@@ -54,41 +67,43 @@ const (
 	Have
 )
 
-// Changes tells whether the operation stores or deletes one session or record.
+// Changes reports whether op writes or deletes a single session or record.
 func (op Op) Changes() bool { return op == Add || op == Remove || op == Put || op == Erase }
 
-// Reads tells whether the operation looks for one session or record.
+// Reads reports whether op looks up a single session or record.
 func (op Op) Reads() bool { return op == Get || op == Have || op == Load }
 
-// A Request is a call of a method of [Store] or [Records] as a value.
+// A Request describes one call of a [Store] or [Records] method: the operation and its arguments.
 type Request struct {
 	Op      Op
-	ID      []byte         // or a record's key
-	Data    []byte         // of an Add; the value of a Put
-	Timeout time.Duration  // of an Add or a Put
-	Flags   uint32         // of a Put
-	If      wire.Condition // of a Put or an Erase
-	Brief   bool           // of a Load: without the value
+	ID      []byte         // session ID or record key
+	Data    []byte         // session data for Add, or the record's value for Put
+	Timeout time.Duration  // TTL for Add and Put
+	Flags   uint32         // record flags for Put
+	If      wire.Condition // condition for Put and Erase
+	Brief   bool           // whether Load omits the value
 
-	KeepExpiry bool // of a Put; see wire.Record
+	KeepExpiry bool // whether Put keeps the existing record's expiry; see wire.Record
 }
 
-// PutRequest is a call of [Records].Put.
+// PutRequest returns the Request that represents a call of [Records.Put] with the given arguments.
 func PutRequest(key []byte, r *wire.Record, c wire.Condition) *Request {
 	return &Request{Op: Put, ID: key, Data: r.Value, Timeout: r.Timeout, Flags: r.Flags, If: c,
 		KeepExpiry: r.KeepExpiry}
 }
 
-// A Result is the result of a request: an error as [Store] has it, or none and what the method returned.
+// A Result holds the return values of the store method that a [Request] describes. The other fields are meaningful only
+// if Err is nil.
 type Result struct {
-	Data    []byte        // of a Get; the value of a Load
-	Version uint64        // of a Load or a Put
-	Timeout time.Duration // of a Load
-	Flags   uint32        // of a Load
+	Data    []byte        // session data from Get, or the record's value from Load
+	Version uint64        // record version from Load or Put
+	Timeout time.Duration // remaining TTL from Load
+	Flags   uint32        // record flags from Load
 	Err     error
 }
 
-// Do calls the method of s that r.Op names. The result of one of [Records] is Disconnected if s has none of them.
+// Do executes r by calling the corresponding method of s. If r is a record operation and s does not implement
+// [Records], the result's error is Disconnected.
 func Do(ctx context.Context, s Store, r *Request) (result Result) {
 	switch r.Op {
 	case Add:
@@ -126,77 +141,82 @@ func doRecord(ctx context.Context, s Records, r *Request) (result Result) {
 	return result
 }
 
-// A NonBlocking is a [Store] that can tell which of its calls answer from memory. A listener makes such calls on the
-// connection's own goroutine, which spares a hand-over. All other calls get a goroutine of their own, so that the
-// connection's next request need not wait for them.
+// A NonBlocking is a [Store] that can report which operations it serves from memory. The server executes those on the
+// connection's own goroutine, which avoids a handoff. It runs all other calls on separate goroutines, so that they do
+// not delay the connection's next request.
 //
-// NonBlocking is asked before each request and must be quick. True is a promise that a call of that operation, made
-// now, does not wait for the network, a disk or other callers: until the call returns, its connection is not served. A
-// call that has to wait nevertheless is still bound by its context.
+// The server calls the NonBlocking method before each request, so the method must be fast. Returning true promises that
+// a call of op made now will not wait for the network, a disk or other callers; the connection is stalled until that
+// call returns. A call that has to wait anyway must still honor its context.
 type NonBlocking interface {
 	NonBlocking(op Op) bool
 }
 
-// An AsyncStore is a [Store] that carries requests out without a goroutine that waits for each, as a store can that
-// sends requests to another server. A listener then calls Start instead of the Store's methods.
+// An AsyncStore is a [Store] that executes requests asynchronously, without a goroutine per request, such as a store
+// that forwards requests to another server. The server calls Start instead of the methods of Store.
 //
-// Start begins a request and returns without waiting for its end. done is told how the request ended: exactly once, on
-// any goroutine, maybe before Start returns, and soon after the deadline at the latest. By then the listener has
-// answered Disconnected by itself. The caller owns r, its ID and its Data again when Start has returned. The data of a
-// Get are lent until Done returns. A listener's Close does not wait for requests that have begun.
+// Start begins the request r and returns without waiting for it. It must not use r, r.ID or r.Data after it returns.
+// The store must call done.Done exactly once, on any goroutine, possibly before Start returns, and at the latest
+// shortly after deadline. The result's Data needs to remain valid only until Done returns.
+//
+// At the deadline, the server responds Disconnected on its own. The server's Close does not wait for started requests.
 type AsyncStore interface {
 	Store
 	Start(r *Request, deadline time.Time, done Completion)
 }
 
-// A Sequencer is a [Store] that carries out several requests on one id in about the time of one. A listener hands it
-// those that a client has sent without waiting for answers.
+// A Sequencer is a [Store] that can execute several writes to the same ID in about the time of one. The server uses it
+// for writes that a client has pipelined.
 //
-// Change carries out the first of these requests, at least one, in order: as if each was called when the one before had
-// returned. All are changes: see [Op.Changes]. It returns a result for each that it has carried out; the caller asks
-// for the rest again. What [Store] says of its methods holds for Change too.
+// Change executes a non-empty prefix of rs in order, as if each request started after the previous one returned. All
+// requests are writes; see [Op.Changes]. Change returns one result per executed request, and the caller resubmits the
+// rest. The rules of [Store] for concurrency, contexts, errors and ownership apply to Change too.
 type Sequencer interface {
 	Store
 	Change(ctx context.Context, rs []*Request) []Result
 }
 
-// A Batcher is a [Store] that carries out requests on different ids for about the cost of one. A listener hands it
-// those that have arrived together.
+// A Batcher is a [Store] that can execute several requests for different IDs at about the cost of one. The server uses
+// it for requests that arrive together.
 type Batcher interface {
 	Store
-	// Batches tells whether a request may be in a batch. Only reads and changes may: see [Op.Reads] and [Op.Changes].
-	// It must be quick.
+	// Batches reports whether r may be part of a batch. It must be fast, and may return true only for reads and writes
+	// of a single entry; see [Op.Reads] and [Op.Changes].
 	Batches(r *Request) bool
-	// Batch carries out such requests, all reads or all changes, in any order, and returns a result for each. What
-	// [Store] says of its methods holds for Batch too.
+	// Batch executes the requests rs in any order and returns one result per request. The requests are either all reads
+	// or all writes, and Batches has accepted each of them. The rules of [Store] for concurrency, contexts, errors and
+	// ownership apply to Batch too.
 	Batch(ctx context.Context, rs []*Request) []Result
 }
 
-// ErrAlone is the result of a request that a [Batcher] has left out. The caller asks for it again, by itself.
+// ErrAlone is the result of a request that [Batcher.Batch] did not execute. The caller should resubmit the request
+// individually.
 var ErrAlone = errors.New("not carried out in a batch")
 
-// A Guide is a [Store] that is one of several with the same data, of which one answers sooner than the others. A
-// listener tells the proxies that ask.
+// A Guide is a [Store] that is one of several replicas and knows which replica responds fastest, usually the leader.
+// The server passes this routing hint to proxies that request it.
 type Guide interface {
-	// WhomToAsk names this store, and another that gives the same answers sooner, "" if it knows of none. No two stores
-	// anywhere have the same name. The answer comes from memory.
+	// WhomToAsk returns the name of this store, and the name of a faster store with the same data, or "" if it knows of
+	// none. Names must be globally unique. WhomToAsk must not block.
 	WhomToAsk() (self, better string)
 }
 
-// A Completion is told how a request ended. Done does not wait for the client, so it may be called where waiting would
-// hold up others.
+// A Completion receives the result of a request started with [AsyncStore.Start]. Done does not wait for the client, so
+// a store may call it from a goroutine that must not block.
 type Completion interface {
 	Done(Result)
 }
 
-// A Counter is a [Store] that knows how much it has. Any number of goroutines may call it at once.
+// A Counter is a [Store] that reports statistics about its contents. Its methods must be safe for concurrent use.
 type Counter interface {
-	// Len is the number of live sessions and records.
+	// Len returns the number of unexpired sessions and records.
 	Len() int
-	// Size is how many bytes their ids, keys and data have, and how many they may have, 0 for any number.
+	// Size returns the total size in bytes of all IDs, keys and data, and the limit on that size. A limit of 0 means no
+	// limit.
 	Size() (bytes, limit uint64)
-	// Dropped is how many were dropped when they expired, and how many before, because of a limit.
+	// Dropped returns the number of sessions and records that have expired, and the number that were evicted because of
+	// a capacity limit.
 	Dropped() (expired, evicted uint64)
-	// EvictedRecords is how many of those evicted were records, and not sessions.
+	// EvictedRecords returns the number of evicted entries that were records rather than sessions.
 	EvictedRecords() uint64
 }

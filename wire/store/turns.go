@@ -11,15 +11,17 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Turns have the updates of a key wait for each other. Of many callers of [Update] for one key only one has its way at
-// a time, and the others try again: without turns, some would do so until their contexts end. The updates that wait are
-// carried out together, with one Load and one Put, each on what the one before has made. Make Turns with [NewTurns].
+// Turns serializes concurrent read-modify-write updates of the same key within one process. With plain [Update], only
+// one of many concurrent callers succeeds per attempt, and some may retry until their contexts expire.
+//
+// Turns uses a lock per key with flat combining: the caller that holds the lock also applies the queued updates, each
+// to the result of the previous one, with a single Load and a single Put. Create a Turns with [NewTurns].
 type Turns struct {
 	seed  maphash.Seed
 	turns *combiner.Combiner[*update]
 }
 
-// An update is a call of [Turns.Update].
+// An update holds the arguments and results of one call of [Turns.Update].
 type update struct {
 	ctx    context.Context
 	key    []byte
@@ -29,16 +31,17 @@ type update struct {
 	err     error
 }
 
-// NewTurns makes Turns for any number of callers.
+// NewTurns returns a Turns that is safe for concurrent use.
 func NewTurns() *Turns { return &Turns{maphash.MakeSeed(), combiner.New[*update]()} }
 
-// Update is [Update], when it is this caller's turn, or another's for the same key. change may be called on another
-// goroutine, but not after Update has returned. It must not call Update. All callers for a key have the same store. If
-// change panics, so does the call of Update that had the turn, and those that were carried out with it return
-// Disconnected.
+// Update is like the function [Update], but waits for the key's lock and may be batched with other updates of the same
+// key. All callers for one key must pass the same store.
 //
-// An update that another has followed at once has a version all the same, which no record has: a condition on it does
-// not hold.
+// change may run on another goroutine, but never after Update has returned. It must not call Update. If change panics,
+// the panic propagates in the caller that holds the lock, and the other updates in the batch return Disconnected.
+//
+// An update that a later update in the same batch overwrites returns a synthetic version. No stored record has that
+// version, so a condition on it always fails.
 func (t *Turns) Update(ctx context.Context, s Records, key []byte, change Change) (version uint64, err error) {
 	u := &update{ctx: ctx, key: key, change: change}
 	runBatch := func(waiting func() []*update) int { return applyUpdates(s, waiting()) }
@@ -49,13 +52,15 @@ func (t *Turns) Update(ctx context.Context, s Records, key []byte, change Change
 	return u.version, u.err
 }
 
-// errSame says that no change has changed anything.
+// errUnchanged aborts the write of a batch in which every update failed, so that there is nothing to store.
 var errUnchanged = errors.New("the record stays as it is")
 
-// maxBatchValueBytes bounds the bytes of the values that the updates of one turn make, but for the first.
+// maxBatchValueBytes limits the memory used by one batch of updates. The batch ends once the values that its updates
+// have produced exceed this many bytes in total.
 const maxBatchValueBytes = 1 << 20
 
-// carryOut carries out updates of one key, at least the first, and returns how many.
+// applyUpdates applies a non-empty prefix of updates, all for the same key, in one read-modify-write on s. It stores
+// the result in each update, and returns the number of updates that it processed.
 func applyUpdates(s Records, updates []*update) (n int) {
 	var contexts []context.Context
 	for i, u := range updates {
@@ -67,7 +72,7 @@ func applyUpdates(s Records, updates []*update) (n int) {
 	}
 	ctx, cancel := combiner.SharedContext(contexts)
 	defer cancel()
-	var last *update // that has changed something
+	var last *update // the last update that succeeded
 	version, err := Update(ctx, s, updates[0].key, func(old *wire.Record) (*wire.Record, error) {
 		last, n = nil, 0
 		for valueBytes := 0; n < len(updates) && valueBytes <= maxBatchValueBytes; n++ {
@@ -81,9 +86,9 @@ func applyUpdates(s Records, updates []*update) (n int) {
 			}
 			last, old = u, nil
 			if next != nil {
-				u.version = rand.Uint64() | 1<<63 // beyond those of any log
+				u.version = rand.Uint64() | 1<<63 // synthetic version; the top bit keeps it apart from real versions
 				old = &wire.Record{Value: next.Value, Flags: next.Flags, Timeout: next.Timeout, Version: u.version}
-				if n+1 < len(updates) { // whose callers may keep the value for longer than this one does
+				if n+1 < len(updates) { // later updates may keep the value after its owner has reused it
 					old.Value = bytes.Clone(next.Value)
 				}
 				valueBytes += len(old.Value)
@@ -96,7 +101,8 @@ func applyUpdates(s Records, updates []*update) (n int) {
 	})
 	n = max(n, 1)
 	for _, u := range updates[:n] {
-		if err != nil && err != errUnchanged { // also for those that were refused: maybe for what was not stored
+		// Fail rejected updates too: they may have seen a value that was never stored.
+		if err != nil && err != errUnchanged {
 			u.version, u.err = 0, err
 		}
 	}

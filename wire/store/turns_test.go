@@ -16,23 +16,23 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// An updater has updates of one key wait for each other behind one that is under way.
+// An updater is a test fixture that blocks one update of a key in its Put, so that further updates queue up behind it.
 type updater struct {
 	t     *testing.T
 	m     *store.Memory
 	turns *store.Turns
-	gate  chan error // each Put takes one, and fails with it if it is an error
-	calls string     // to the store: l for a Load, p for a Put, e for an Erase
+	gate  chan error // each write waits for a value from gate, and fails with it unless it is nil
+	calls string     // log of store calls: l for Load, p for Put, e for Erase
 }
 
-// A counted is what came of an update.
+// An updateResult is the outcome of one call of Turns.Update.
 type updateResult struct {
-	value   string // that the change made
+	value   string // the value that the change function produced
 	version uint64
 	err     error
 }
 
-// newUpdater makes an updater with a record, and an update of it that waits in its Put.
+// newUpdater returns an updater whose record "k" holds value, with a first update already blocked in its Put.
 func newUpdater(t *testing.T, value string) *updater {
 	u := &updater{t: t, m: store.NewMemory(0), turns: store.NewTurns(), gate: make(chan error)}
 	t.Cleanup(func() { u.m.Close() })
@@ -63,13 +63,14 @@ func (u *updater) store() store.Records {
 	})
 }
 
-// update begins an update, and returns when it waits.
+// update starts an update of the key "k" on a new goroutine and waits until the goroutine blocks. The returned channel
+// receives the result.
 func (u *updater) update(ctx context.Context, change store.Change) chan updateResult {
 	out := make(chan updateResult, 1)
 	go func() {
 		var c updateResult
 		defer func() {
-			if recover() != nil { // as net/http does
+			if recover() != nil { // recover as an HTTP server would
 				c.err = errPanic
 			}
 			out <- c
@@ -88,7 +89,7 @@ func (u *updater) update(ctx context.Context, change store.Change) chan updateRe
 
 var errOdd, errPanic = errors.New("an odd number"), errors.New("panic")
 
-// more adds one to a number.
+// increment is a store.Change that adds one to the decimal number in a record.
 func increment(old *wire.Record) (*wire.Record, error) {
 	n, err := strconv.Atoi(string(old.Value))
 	next := *old
@@ -96,8 +97,8 @@ func increment(old *wire.Record) (*wire.Record, error) {
 	return &next, err
 }
 
-// Updates that wait are carried out with one Load and one Put. Each has the result that it would have had after the one
-// before it, and a version of its own.
+// TestTurnsBatching checks that queued updates are applied with one Load and one Put, that each gets the result it
+// would have had in sequence, and that each gets its own version.
 func TestTurnsBatching(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpdater(t, "10")
@@ -152,7 +153,8 @@ func TestTurnsBatching(t *testing.T) {
 	})
 }
 
-// If nobody can tell what became of the Put, nobody can tell what became of any update with it.
+// TestTurnsUnknownOutcome checks that if the outcome of a batch's Put is unknown, every update in the batch returns
+// Disconnected.
 func TestTurnsUnknownOutcome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpdater(t, "10")
@@ -168,13 +170,14 @@ func TestTurnsUnknownOutcome(t *testing.T) {
 	})
 }
 
-// Somebody else changes the record meanwhile: all are carried out again, on the newer one.
+// TestTurnsConflict checks that if another writer changes the record during a batch, all updates in the batch are
+// applied again to the newer record.
 func TestTurnsConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpdater(t, "10")
 		first, second := u.update(background, increment), u.update(background, increment)
 		u.gate <- nil
-		synctest.Wait() // the Put of both is under way
+		synctest.Wait() // the Put for both updates is now in flight
 		_, err := u.m.Put(background, []byte("k"), wire.Record{Value: []byte("50")}, wire.Condition{})
 		testutil.OK(t, err)
 		u.gate <- nil
@@ -185,7 +188,8 @@ func TestTurnsConflict(t *testing.T) {
 	})
 }
 
-// A caller whose time is over before its update has begun leaves; the others have the time of the last of them.
+// TestTurnsDeadlines checks that an update whose deadline passes while it is queued is dropped, and that a running
+// batch uses the latest deadline of its updates.
 func TestTurnsDeadlines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpdater(t, "10")
@@ -208,7 +212,8 @@ func TestTurnsDeadlines(t *testing.T) {
 	})
 }
 
-// Updates that are carried out together end when the contexts of all of them have, also those without a deadline.
+// TestTurnsCanceled checks that a batch of updates is canceled only when the contexts of all its updates have been
+// canceled, even if they have no deadline.
 func TestTurnsCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpdater(t, "10")
@@ -216,7 +221,7 @@ func TestTurnsCanceled(t *testing.T) {
 		second, cancelSecond := context.WithCancel(background)
 		a, b := u.update(first, increment), u.update(second, increment)
 		u.gate <- nil
-		synctest.Wait() // the Put of both is under way
+		synctest.Wait() // the Put for both updates is now in flight
 		cancelFirst()
 		synctest.Wait()
 		if len(a) > 0 || len(b) > 0 {
@@ -229,14 +234,15 @@ func TestTurnsCanceled(t *testing.T) {
 	})
 }
 
-// A change that panics leaves nobody waiting.
+// TestTurnsPanic checks that a panic in a change function fails the other updates in its batch and releases the key's
+// lock.
 func TestTurnsPanic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpdater(t, "10")
 		a := u.update(background, func(*wire.Record) (*wire.Record, error) { panic("in a change") })
 		b := u.update(background, increment)
 		u.gate <- nil
-		errs := []error{(<-a).err, (<-b).err} // either may have the turn
+		errs := []error{(<-a).err, (<-b).err} // either caller may hold the key's lock
 		if !slices.Contains(errs, errPanic) || !slices.Contains(errs, error(wire.Disconnected)) {
 			t.Errorf("the updates ended with %v", errs)
 		}
@@ -248,8 +254,8 @@ func TestTurnsPanic(t *testing.T) {
 	})
 }
 
-// What one caller stores is another's old value for longer than the first keeps it. And with large values only a few
-// updates are carried out at a time.
+// TestTurnsValues checks that a value passed from one update to the next in a batch is copied, so that its owner can
+// reuse the buffer. It also checks that large values limit the size of a batch.
 func TestTurnsValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := newUpdater(t, "old")
