@@ -18,14 +18,17 @@ func backupCommand() *command {
 	return &command{
 		name:     "backup",
 		operands: "FILE|- [-verify]",
-		summary:  "write all sessions and records to a file",
-		about: `Writes all sessions and records, with the times at which they expire, to FILE, or to standard output.
-Any node of the cluster will do, and it goes on serving. The backup has everything that was stored
-before the command began, and nothing that was removed before. FILE is replaced when the backup is
-complete. Its mode is 0600: it has TLS secrets and logins, as the nodes' disks have. What is sealed
-stays so, and is of use only together with the seal key.
+		summary:  "back up all sessions and records to a file",
+		about: `Writes all sessions and records, with their expiry times, to FILE, or to standard output if FILE is
+"-". You can run it on any node, and the node keeps serving. The backup reflects every write and
+removal that completed before the command started.
 
-With -verify no node is asked. The command reads FILE, and tells what it has and whether it is whole.`,
+FILE is replaced only when the backup is complete. Its mode is 0600 because, like the nodes' disks,
+it contains TLS secrets and logins. Sealed (encrypted) data stays sealed, so you need the seal key
+to restore it.
+
+With -verify, the command contacts no node. It reads FILE, checks that it is intact, and summarizes
+its contents.`,
 		flags: []string{"verify"},
 		run:   backup,
 	}
@@ -40,9 +43,9 @@ func backup(ctx context.Context, c *call) error {
 		return c.verifyBackup(ctx, path)
 	}
 	if path == "-" && c.screen != nil {
-		return config.Usagef("standard output is a terminal: give a file, or lead the output into one")
+		return config.Usagef("standard output is a terminal: give a file name, or redirect the output")
 	}
-	c.interrupted = fmt.Sprintf("There is no new backup; %s is as it was.", sanitize(path))
+	c.interrupted = fmt.Sprintf("No backup was written; %s is unchanged.", sanitize(path))
 	if path == "-" {
 		c.interrupted = "The backup on standard output is incomplete."
 	}
@@ -61,8 +64,8 @@ func backup(ctx context.Context, c *call) error {
 		}))
 		c.clearProgress()
 		if errors.Is(err, raftstore.ErrBackupDamaged) && ctx.Err() == nil {
-			return fmt.Errorf("the node ended before the backup was complete, after %d sessions and records; "+
-				"its log says why", info.Sessions)
+			return fmt.Errorf("backup incomplete: the node stopped sending after %d sessions and records; see its "+
+				"log for the cause", info.Sessions)
 		}
 		return errors.Join(ctx.Err(), err)
 	}
@@ -79,7 +82,8 @@ func backup(ctx context.Context, c *call) error {
 	if c.json {
 		return c.printJSON(info)
 	}
-	return c.printSuccess("%s, %s, are in %s.", backupContents(info), bytesize.Format(int64(info.Bytes)), sanitize(path))
+	return c.printSuccess("Backed up %s "+
+		"(%s) to %s.", backupContents(info), bytesize.Format(int64(info.Bytes)), sanitize(path))
 }
 
 // contents is what a backup has.
@@ -201,13 +205,13 @@ func (c *call) verifyBackup(ctx context.Context, path string) error {
 	if c.json {
 		return c.printJSON(info)
 	}
-	fmt.Fprintf(c.out, "The backup is whole: %s, %s.\n", backupContents(info), bytesize.Format(int64(info.Bytes)))
-	fmt.Fprintf(c.out, "It is of %s, from node %s.\n", info.Time.Local().Format(time.DateTime), sanitize(info.Node))
+	fmt.Fprintf(c.out, "The backup is intact: %s, %s.\n", backupContents(info), bytesize.Format(int64(info.Bytes)))
+	fmt.Fprintf(c.out, "It was taken at %s on node %s.\n", info.Time.Local().Format(time.DateTime), sanitize(info.Node))
 	if info.Expired > 0 {
-		fmt.Fprintf(c.out, "%d of them have expired.\n", info.Expired)
+		fmt.Fprintf(c.out, "%d of its entries have expired.\n", info.Expired)
 	}
 	for _, s := range info.Sealed {
-		fmt.Fprintf(c.out, "%d are sealed with the ring %s.\n", s.Sessions, s.Ring)
+		fmt.Fprintf(c.out, "%d entries are sealed with key ring %s.\n", s.Sessions, s.Ring)
 	}
 	return nil
 }

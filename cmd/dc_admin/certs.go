@@ -17,21 +17,24 @@ func certsCommand() *command {
 		name:        "certs",
 		operands:    "init|new|show DIR ...",
 		subcommands: []string{"init", "new", "show"},
-		summary:     "make certificates for TLS, without a server",
-		about: `"certs init DIR" makes a small CA in a directory, for one cluster, which -name names. Keep that
-directory where nobody else reads it, best on a machine that is neither a node nor a web server.
+		summary:     "create or inspect TLS certificates (offline)",
+		about: `"certs init DIR" creates a certificate authority (CA) in DIR for the cluster named by -name. Keep
+DIR private, preferably on a machine that is neither a node nor a web server.
 
-"certs new DIR ROLE NAME HOST..." makes a certificate by the CA in DIR. DIR/NAME then has cert.pem,
-key.pem and ca.pem: copy that directory to its machine, chown it to the user whom the program there
-runs as, and name it with -certs. NAME is a node's -node, or what you like to call a machine. Each
-HOST is a DNS name or an IP address at which others connect to it. The roles are
-  node      a dc_server; NAME must be its -node
-  client    a web server's machine: dc_client and programs of your own
-  admin     may do with dc_admin what the admin socket can
-  monitor   may read with dc_admin, and fetch metrics
--force replaces a certificate that is there. A running program notices the new files by itself.
+"certs new DIR ROLE NAME HOST..." uses the CA in DIR to issue a certificate, and writes cert.pem,
+key.pem and ca.pem to DIR/NAME. Copy that directory to the target machine, chown it to the user that
+runs the program, and pass it with -certs. NAME identifies the holder. Each HOST is a DNS name or IP
+address that others use to connect to the holder. ROLE is one of:
 
-"certs show DIR" shows whose certificate cert.pem in DIR is and for how long it is valid.`,
+  node      a dc_server; NAME must equal its -node
+  client    a web server's machine: dc_client and your own applications
+  admin     full access with dc_admin, as over the admin socket
+  monitor   read-only access with dc_admin, and access to metrics
+
+-force replaces an existing certificate, and keeps its hosts if you give none. Running programs load
+the new files automatically.
+
+"certs show DIR" shows the identity and the expiry date of DIR/cert.pem.`,
 		flags: []string{"name", "days", "force"},
 		run:   certs,
 	}
@@ -67,7 +70,8 @@ func (c *call) initCerts(dir string) error {
 	if err := tlsconf.InitCA(dir, c.name, time.Now()); err != nil {
 		return err
 	}
-	return c.printSuccess("%s is the CA of the cluster %s. Its key, ca-key.pem, makes members and admins: keep it to yourself.",
+	return c.printSuccess("%s is the CA of the cluster %s. Keep ca-key.pem secret: it can issue node and admin "+
+		"certificates.",
 		sanitize(dir), c.name)
 }
 
@@ -79,7 +83,7 @@ func (c *call) newCert(dir string, r tlsconf.Request) error {
 	}
 	made, err := tlsconf.NewCert(dir, r, time.Now())
 	if errors.Is(err, fs.ErrExist) {
-		return config.Hint(err, "-force replaces it.")
+		return config.Hint(err, "Use -force to replace it.")
 	}
 	if err != nil {
 		return err

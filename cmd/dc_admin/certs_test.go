@@ -13,17 +13,17 @@ import (
 func TestCerts(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "ca")
 	if got := mustRun(t, "certs", "init", dir, "-name", "prod"); !strings.Contains(got, "is the CA of the cluster prod") {
-		t.Errorf("init says %q", got)
+		t.Errorf("init printed %q", got)
 	}
 	got := mustRun(t, "certs", "new", dir, "node", "n1", "127.0.0.1", "n1.example", "-days", "30")
 	if want := "ca/n1: distcache://prod/node/n1, for n1.example, 127.0.0.1, until "; !strings.Contains(got, want) {
-		t.Errorf("new says %q, want %q", got, want)
+		t.Errorf("new printed %q, want %q", got, want)
 	}
 	var shown certificate
 	testutil.OK(t, json.Unmarshal([]byte(mustRun(t, "certs", "show", filepath.Join(dir, "n1"), "-json")), &shown))
 	if shown.Identity != "distcache://prod/node/n1" || shown.Days != 29 || len(shown.Hosts) != 2 ||
 		len(shown.Serial) < 20 {
-		t.Errorf("show says %+v", shown)
+		t.Errorf("show printed %+v", shown)
 	}
 	first := shown.Serial
 	mustRun(t, "certs", "new", dir, "node", "n1", "-force")
@@ -44,11 +44,11 @@ func TestCertsUsageErrors(t *testing.T) {
 		"certs new " + dir: "certs new takes a directory, a role (node, client, admin or monitor) and a " +
 			"name",
 		"certs show " + dir + " more": `certs show takes one directory, and was given "more" too`,
-		"certs show x -discard":       "-discard goes with join and restore only",
+		"certs show x -discard":       "-discard applies only to join and restore",
 	})
 	for args, want := range map[string]string{
 		"certs init " + dir:                          "file already exists",
-		"certs new " + dir + " client web1":          "-force replaces it.",
+		"certs new " + dir + " client web1":          "Use -force to replace it.",
 		"certs new " + dir + " boss web1":            `a role is node, client, admin or monitor, not "boss"`,
 		"certs new " + dir + " node ../n1":           "a name is",
 		"certs new " + dir + "/web1 node n1":         "there is no CA in",

@@ -16,24 +16,24 @@ import (
 func checkCommand() *command {
 	return &command{
 		name:    "check",
-		summary: "whether this node and its cluster are well, for cron and monitoring",
-		about: `Prints nothing and exits with status 0 when all is well. Otherwise it prints a line for each problem
-and exits with status 1. Problems are
+		summary: "check the health of this node and its cluster, for cron and monitoring",
+		about: `Prints nothing and exits with status 0 if the cluster is healthy. Otherwise it prints one line per
+problem and exits with status 1. It detects:
 
-  a cluster without a leader, which has two seconds to elect one
-  members whose data differ
-  wrong clocks
+  a cluster that has no leader and does not elect one within two seconds
+  members whose data differs
+  clock skew
   an upgrade that has been unfinished for an hour
-  a member that does not answer, does not vote or is not ready
-  a member with another version than this node's
+  a member that is unreachable, does not vote or is not ready
+  a member that runs a different version than this node
   a disk that is nearly full or slow
   a certificate that is about to expire, or a new one that was refused
-  a seal key that does not fit the other nodes'
-  a peer port that anybody can use
+  a seal key that does not match the other nodes' keys
+  a peer port without TLS
 
-With -alive or -ready it looks at this process alone, for the health checks of containers.
+With -alive or -ready it checks only this process, for container health checks.
 
-A dc_client can be asked as well: -connect takes its -admin address.`,
+To check a dc_client, pass its -admin address to -connect.`,
 		flags:   []string{"alive", "ready"},
 		timeout: readTimeout,
 		run:     check,

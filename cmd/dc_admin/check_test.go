@@ -49,7 +49,7 @@ func TestCheck(t *testing.T) {
 		want  []string
 	}{
 		"well": {func(*fakeNode) {}, nil},
-		"some entries on the way": {func(f *fakeNode) {
+		"lag within the limit": {func(f *fakeNode) {
 			f.members[2].Lag = admin.MaxLag
 		}, nil},
 		"another uptime": {func(f *fakeNode) {
@@ -66,10 +66,10 @@ func TestCheck(t *testing.T) {
 		}, []string{"n3: 10001 log entries behind"}},
 		"another version": {func(f *fakeNode) {
 			f.members[0].Version = "1.2.2"
-		}, []string{"n1: its version is 1.2.2, and that of n2 1.2.3-4-gabcdef0"}},
-		"one that tells none": {func(f *fakeNode) {
+		}, []string{"n1: runs version 1.2.2, but n2 runs 1.2.3-4-gabcdef0"}},
+		"a member without a version": {func(f *fakeNode) {
 			f.members[0].Process = raftstore.Process{}
-		}, []string{"n1: its version is unknown, and that of n2 1.2.3-4-gabcdef0"}},
+		}, []string{"n1: runs version unknown, but n2 runs 1.2.3-4-gabcdef0"}},
 		"another seal key": {func(f *fakeNode) {
 			f.members[0].SealTrouble = "n2 has no seal key, and n1 has one: n2 needs a copy of that key file"
 		}, []string{"n1: seal key: n2 has no seal key, and n1 has one: n2 needs a copy of that key file"}},
@@ -78,7 +78,7 @@ func TestCheck(t *testing.T) {
 		}, []string{"n3: the disk is nearly full: 2.0 MiB free, and the reserve is 256.0 MiB"}},
 		"no certificates": {func(f *fakeNode) {
 			f.members[2].Insecure = true
-		}, []string{"n3: its peer port is without certificates: whoever reaches it can read and change every session"}},
+		}, []string{"n3: peer port has no TLS: anyone who can reach it can read and change every session"}},
 		"a certificate that expires": {func(f *fakeNode) {
 			soon := time.Now().Add(73 * time.Hour)
 			f.members[2].Certificate, f.members[2].Expires = "distcache://c/node/n3", &soon
@@ -94,23 +94,23 @@ func TestCheck(t *testing.T) {
 		"a refused certificate": {func(f *fakeNode) {
 			f.members[2].CertificateTrouble = "no usage"
 		}, []string{"n3: its new certificate was refused, and the previous one is still in use: no usage"}},
-		"one that has expired": {func(f *fakeNode) {
+		"an expired certificate": {func(f *fakeNode) {
 			past := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 			f.members[2].Certificate, f.members[2].Expires = "distcache://c/node/n3", &past
 		}, []string{"n3: its certificate expired on 2026-01-02"}},
-		"one without a leader": {func(f *fakeNode) {
+		"a member without a leader": {func(f *fakeNode) {
 			f.members[2].Role = raftstore.RoleCandidate
 		}, []string{"n3: it has no leader"}},
-		"one that joins": {func(f *fakeNode) {
+		"a joining member": {func(f *fakeNode) {
 			f.members[2].Role, f.members[2].Voter = raftstore.RoleJoining, false
 		}, []string{"n3: it is joining, not a voter"}},
-		"one that was not let in": {func(f *fakeNode) {
+		"a nonvoter": {func(f *fakeNode) {
 			f.members[2].Voter = false
 		}, []string{"n3: it does not vote"}},
-		"what a node says is kept": {func(f *fakeNode) {
+		"control characters are replaced": {func(f *fakeNode) {
 			f.members[0].Version = "\x1b[31m\n"
-		}, []string{"n1: its version is \ufffd[31m; , and that of n2 1.2.3-4-gabcdef0"}},
-		"it can't tell": {func(f *fakeNode) {
+		}, []string{"n1: runs version \ufffd[31m; , but n2 runs 1.2.3-4-gabcdef0"}},
+		"listing members fails": {func(f *fakeNode) {
 			f.err = raftstore.ErrRemoved
 		}, []string{raftstore.ErrRemoved.Error()}},
 		"no leader": {func(f *fakeNode) {
@@ -120,17 +120,17 @@ func TestCheck(t *testing.T) {
 			f.members[2].Role, f.members[2].Error = raftstore.RoleUnreachable, "no answer\nin time"
 			f.members[1].Role = raftstore.RoleCandidate
 		}, []string{
-			"no leader: 1 of 3 voters answers (n2), and it takes 2; no answer from n1, n3",
+			"no leader: 1 of 3 voters responds (n2), but a quorum is 2; no response from n1, n3",
 			"n2: not ready: no leader: this node is candidate",
-			"n1: no answer from it, a voter: connection refused",
-			"n3: no answer from it, a voter: no answer; in time",
+			"n1: unreachable (a voter): connection refused",
+			"n3: unreachable (a voter): no answer; in time",
 		}},
-		"all of one": {func(f *fakeNode) {
+		"several problems on one member": {func(f *fakeNode) {
 			f.members[2] = raftstore.Member{Name: "n3", Role: raftstore.RoleStopped, Lag: admin.MaxLag + 1}
 		}, []string{
 			"n3: it is stopped, not a voter",
 			"n3: 10001 log entries behind",
-			"n3: its version is unknown, and that of n2 1.2.3-4-gabcdef0",
+			"n3: runs version unknown, but n2 runs 1.2.3-4-gabcdef0",
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {

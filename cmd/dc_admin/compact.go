@@ -12,19 +12,20 @@ import (
 func compactCommand() *command {
 	return &command{
 		name:    "compact",
-		summary: "make this node's files as small as what is in them",
-		about: `Files never shrink by themselves: free space inside them is reused. After a peak, compact returns
-that space to the file system. The node copies its state file without the free space, and trims its
-log. It goes on serving meanwhile.
+		summary: "shrink this node's files to reclaim disk space",
+		about: `A node's files never shrink by themselves; free space inside them is reused. Run compact after a
+peak to return that space to the file system. The node copies its state file without the free space
+and trims its Raft log. It keeps serving meanwhile.
 
-The copy needs disk space for the data that are left, and a minute or more for each million sessions,
-since requests come first. Compact the nodes of a cluster one by one, the leader last. While a node
-compacts, no node can join or leave through it. The node goes on if dc_admin is interrupted.
+The copy needs enough free disk space for the remaining data. It takes a minute or more per million
+sessions, because client requests have priority. Compact one node at a time, and the leader last.
+While a node compacts, no node can join or leave through it. Compaction continues if dc_admin is
+interrupted.
 
-The file of a bolt log shrinks only when the node next starts, if more than half of it is free. The
-output says how much is.`,
-		interrupted: "The node goes on compacting: \"" + program + " status\" says so until it is done. Stopping " +
-			"the node ends this without harm.",
+A Raft log of kind bolt shrinks only at the node's next restart, and only if more than half of the
+file is free. The output shows how much is free.`,
+		interrupted: "The node continues to compact: \"" + program + " status\" shows the progress. Stopping the node " +
+			"cancels the compaction safely.",
 		oneNode: true,
 		run:     compact,
 	}

@@ -20,12 +20,12 @@ func TestCompact(t *testing.T) {
 	serve(t, node)
 	got := mustRun(t, "compact")
 	if got != "state   1.0 GiB -> 20.0 KiB\nlog     1.2 GiB -> 80.0 MiB\n" || node.lastCall != "compact" {
-		t.Errorf("said %q, asked to %s", got, node.lastCall)
+		t.Errorf("got output %q and call %q", got, node.lastCall)
 	}
 	node.compacted.LogAfter, node.compacted.LogFree = node.compacted.LogBefore, 1120<<20
-	bolt := "log     1.2 GiB -> 1.2 GiB, 1.1 GiB of it free, given back when the node next starts\n"
+	bolt := "log     1.2 GiB -> 1.2 GiB, 1.1 GiB of it free (reclaimed at the next restart)\n"
 	if got := mustRun(t, "compact"); !strings.HasSuffix(got, bolt) {
-		t.Errorf("said %q", got)
+		t.Errorf("got %q", got)
 	}
 	want := `{
   "state_bytes_before": 1073741824,
@@ -36,7 +36,7 @@ func TestCompact(t *testing.T) {
 }
 `
 	if got := mustRun(t, "compact", "-json"); got != want {
-		t.Errorf("said %s", got)
+		t.Errorf("got %s", got)
 	}
 }
 
@@ -57,7 +57,7 @@ func TestCompactShowsProgress(t *testing.T) {
 		t.Errorf("on the terminal: %q", got)
 	}
 	if got := out.String(); !strings.HasPrefix(got, "state   0 B") {
-		t.Errorf("said %q", got)
+		t.Errorf("got %q", got)
 	}
 }
 
@@ -83,5 +83,5 @@ func (c *compactingNode) Compact(ctx context.Context) (raftstore.Compacted, erro
 }
 
 func TestCompactUsageErrors(t *testing.T) {
-	checkUsageErrors(t, map[string]string{"compact n1": `compact takes no operands, but was given "n1"`})
+	checkUsageErrors(t, map[string]string{"compact n1": `compact takes no arguments, but was given "n1"`})
 }

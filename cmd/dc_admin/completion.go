@@ -12,14 +12,15 @@ func completionCommand() *command {
 		name:        "completion",
 		operands:    "bash|zsh",
 		subcommands: config.Shells(),
-		summary:     "what has a shell complete the command lines of all five tools",
-		about: `Prints functions for a shell, which then completes commands, flags and many of their values when
-you press the tab key. For the running shell:
+		summary:     "print a shell completion script for all five programs",
+		about: `Prints a script that enables tab completion of commands, flags and many flag values. To enable it in
+the current shell:
   source <(dc_admin completion bash)
-For all later ones, as root:
+To install it permanently, run as root:
   dc_admin completion bash >/usr/share/bash-completion/completions/dc_admin
   dc_admin completion zsh >/usr/share/zsh/site-functions/_distcache
-bash reads the first when dc_admin is completed; for the other tools, link their names to it.`,
+bash loads its file when you first complete dc_admin. For the other programs, create links to the
+file under their names.`,
 		run: func(_ context.Context, c *call) error {
 			if len(c.operands) != 1 {
 				return config.Usagef("completion takes the name of a shell, bash or zsh")

@@ -25,7 +25,7 @@ func (c *call) confirm(text string) error {
 		return nil
 	}
 	defer c.activity.pause()()
-	fmt.Fprintf(c.stderr, "%s Go on? [y/N] ", text)
+	fmt.Fprintf(c.stderr, "%s Continue? [y/N] ", text)
 	answer, err := bufio.NewReader(c.promptInput).ReadString('\n')
 	if err != nil {
 		fmt.Fprintln(c.stderr)
@@ -34,5 +34,5 @@ func (c *call) confirm(text string) error {
 	case "y", "yes":
 		return nil
 	}
-	return config.Hint(fmt.Errorf("nothing was changed"), "-yes says that you mean it.")
+	return config.Hint(fmt.Errorf("nothing was changed"), "Use -yes to skip the confirmation.")
 }

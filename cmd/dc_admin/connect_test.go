@@ -19,7 +19,7 @@ func TestSeveralAddresses(t *testing.T) {
 	serve(t, &fakeNode{status: followerStatus})
 	live := os.Getenv("DC_ADMIN_CONNECT")
 	code, out, notes := runWithStatus(t, "status", "-timeout", "1h", "-connect", dead+","+live)
-	if code != 0 || !strings.Contains(out, followerStatus.Node) || notes != "dc_admin: asking the node at "+live+"\n" {
+	if code != 0 || !strings.Contains(out, followerStatus.Node) || notes != "dc_admin: using the node at "+live+"\n" {
 		t.Errorf("exit status %d, output %q, notes %q", code, out, notes)
 	}
 	code, _, notes = runWithStatus(t, "status", "-timeout", "1h", "-connect", dead+","+alsoDead)

@@ -15,12 +15,14 @@ func convertCommand() *command {
 	return &command{
 		name:     "convert-log",
 		operands: "-data DIR -to bolt|wal",
-		summary:  "convert the log of a stopped node to the other kind",
-		about: `Run this on the node's own machine while its dc_server is stopped. It copies the log in the data
-directory to the other kind, compares the copy, and puts it in the old log's place. Then start
-dc_server with -raft-log of that kind. The copy needs as much free disk space as the log takes. The
-conversion may be interrupted at any moment: the log is then of one kind or the other, and running
-the same command again finishes the conversion. Convert the nodes of a cluster one by one.`,
+		summary:  "convert the Raft log of a stopped node between bolt and wal",
+		about: `Stop dc_server, then run this command on the node's machine. It copies the Raft log into the format
+given by -to, verifies the copy, and replaces the old log. Then start dc_server with the matching
+-raft-log.
+
+The copy needs as much free disk space as the log occupies. It is safe to interrupt the conversion:
+the log is then in either the old or the new format, and running the command again finishes the job.
+Convert one node at a time.`,
 		flags: []string{"data", "to"},
 		run:   convertLog,
 	}
@@ -52,7 +54,7 @@ func explainOfflineError(err error, dir string) error {
 	switch {
 	case errors.Is(err, raftstore.ErrForeign) && !pathExists(dir):
 		return config.Hint(fmt.Errorf("there is no directory %s", sanitize(dir)),
-			"-data names the node's data directory: the same as dc_server's -data.")
+			"Set -data to the node's data directory, as given to dc_server.")
 	case errors.Is(err, os.ErrPermission):
 		return config.Hint(err, "The data directory belongs to the user that dc_server runs as. Run dc_admin as that "+
 			"user, or as root.")
@@ -92,8 +94,8 @@ func (c *call) printConversion(done raftstore.Conversion) error {
 		return c.printSuccess("The log in %s is of kind %s already.", sanitize(c.data), done.To)
 	}
 	if done.Entries == 0 {
-		return c.printSuccess("The log in %s, which has no entries, was of kind %s and is now of kind %s.\nStart dc_server "+
-			"with -raft-log %s.",
+		return c.printSuccess("The log in %s, which does not support entries, was of kind %s and is now of kind "+
+			"%s.\nStart dc_server with -raft-log %s.",
 			sanitize(c.data), done.From, done.To, done.To)
 	}
 	return c.printSuccess("The log in %s was of kind %s and is now of kind %s.\nCopied and compared: %d entries, %d to %d, "+

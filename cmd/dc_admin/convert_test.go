@@ -71,8 +71,8 @@ func TestConvertLogEmptyDirectory(t *testing.T) {
 func TestConvertLogMissingDirectory(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "none")
 	got := errorOutput(t, run(t.Context(), []string{"convert-log", "-data", dir, "-to", "wal"}, nil, io.Discard))
-	if want := "dc_admin: there is no directory " + dir + "\n-data names the node's data directory: the same as " +
-		"dc_server's -data.\n"; got != want {
+	if want := "dc_admin: there is no directory " + dir + "\nSet -data to the node's data directory, as given to " +
+		"dc_server.\n"; got != want {
 		t.Errorf("got %s", got)
 	}
 }
@@ -103,8 +103,8 @@ func TestConvertLogCanceled(t *testing.T) {
 func TestConvertLogUsageErrors(t *testing.T) {
 	checkUsageErrors(t, map[string]string{
 		"convert-log":             "convert-log needs -to, the kind of log to convert to: bolt or wal",
-		"convert-log wal":         `convert-log takes no operands, but was given "wal"`,
+		"convert-log wal":         `convert-log takes no arguments, but was given "wal"`,
 		"convert-log -to boltdb":  `-to takes bolt or wal, not "boltdb"`,
-		"convert-log -to wal all": `convert-log takes no operands, but was given "all"`,
+		"convert-log -to wal all": `convert-log takes no arguments, but was given "all"`,
 	})
 }

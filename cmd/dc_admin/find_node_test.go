@@ -15,7 +15,7 @@ func TestFindNode(t *testing.T) {
 		t.Helper()
 		at, err := findNode(own, packaged)
 		if at.Path() != filepath.Join(in, "admin.sock") {
-			t.Errorf("%v, %v, and not the one in %s", at, err, in)
+			t.Errorf("got %v, %v; want the socket in %s", at, err, in)
 		}
 	}
 	want(own)

@@ -12,26 +12,27 @@ func flushCommand() *command {
 		name:        "flush",
 		operands:    "sessions|records -yes",
 		subcommands: []string{"sessions", "records"},
-		summary:     "drop all TLS sessions, or all records, on all nodes",
-		about: `"flush sessions" drops all TLS sessions of the cluster at once, as after a key was leaked: when the
-command has succeeded, no client resumes any of them. Each of them makes a full handshake, so expect
-the load of that. Records stay.
+		summary:     "delete all TLS sessions or all records from the cluster",
+		about: `"flush sessions" atomically deletes all TLS sessions in the cluster, for example after a key has
+leaked. Once the command succeeds, no client can resume those sessions, so expect a burst of full
+handshakes. Records are kept.
 
-"flush records" drops all that programs keep there as in memcached or Redis, such as logins, locks and
-counters. Sessions and ticket keys stay.
+"flush records" deletes all Redis and memcached keys, such as logins, locks and counters. Sessions
+and ticket keys are kept.
 
--yes says that you mean it; on a terminal it asks.`,
+The command requires -yes. On a terminal it asks for confirmation instead.`,
 		flags:   []string{"yes"},
 		timeout: changeTimeout,
-		interrupted: "They may be dropped or not: \"" + program + " status\" shows how many there are. To be sure, " +
-			"flush again.",
+		interrupted: "The flush may or may not have " +
+			"taken effect: \"" + program + " status\" shows the current counts. To be sure, " +
+			"run the flush again.",
 		run: flush,
 	}
 }
 
 func flush(ctx context.Context, c *call) error {
 	if len(c.operands) != 1 || c.operands[0] != "sessions" && c.operands[0] != "records" {
-		return config.Usagef("flush takes what it is to drop: sessions or records")
+		return config.Usagef("flush takes one argument: sessions or records")
 	}
 	what, records := c.operands[0], c.operands[0] == "records"
 	if !c.yes {
@@ -39,12 +40,12 @@ func flush(ctx context.Context, c *call) error {
 		if err != nil {
 			return err
 		}
-		does := fmt.Sprintf("flush sessions drops all %d TLS sessions", s.Sessions-s.Records)
+		does := fmt.Sprintf("flush sessions deletes all %d TLS sessions", s.Sessions-s.Records)
 		if records {
-			does = fmt.Sprintf("flush records drops all %d records, such as logins and locks", s.Records)
+			does = fmt.Sprintf("flush records deletes all %d records, such as logins and locks", s.Records)
 		}
 		if c.promptInput == nil {
-			return config.Usagef("%s: -yes says that you mean it", does)
+			return config.Usagef("%s: add -yes to confirm", does)
 		}
 		if err := c.confirm(does + "."); err != nil {
 			return err
@@ -57,5 +58,5 @@ func flush(ctx context.Context, c *call) error {
 	if c.json {
 		return c.printJSON(map[string]int{what: n})
 	}
-	return c.printSuccess("All %d %s are dropped.", n, what)
+	return c.printSuccess("Deleted all %d %s.", n, what)
 }

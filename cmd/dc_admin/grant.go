@@ -10,11 +10,12 @@ func grantCommand() *command {
 	return &command{
 		name:     "grant",
 		operands: "NAME",
-		summary:  "let a new node join the cluster, once, within an hour",
-		about: `Where nodes have certificates, a certificate is not enough to join: a new node's name has to be
-granted to a member first. Names of members, also of those whose disks were lost, and names in the
-leader's -cluster list need no grant. The member remembers the grant until the node has joined, or
-for an hour, or until the member ends.`,
+		summary:  "allow a new node to join the cluster once within the next hour",
+		about: `In a cluster that uses TLS, a new node needs both a certificate and a grant to join. No grant is
+needed for a node that has the name of an existing member, such as a replacement for a lost disk, or
+for a node in the leader's -cluster list.
+
+A grant is valid for one join. It expires after an hour, or when the member that received it stops.`,
 		timeout: readTimeout,
 		run:     grant,
 	}
@@ -27,5 +28,5 @@ func grant(ctx context.Context, c *call) error {
 	if err := c.node.Grant(ctx, c.operands[0]); err != nil {
 		return err
 	}
-	return c.printSuccess("%s may join, once, within an hour.", sanitize(c.operands[0]))
+	return c.printSuccess("%s may join once within the next hour.", sanitize(c.operands[0]))
 }

@@ -11,11 +11,12 @@ func joinCommand() *command {
 	return &command{
 		name:     "join",
 		operands: "HOST:PORT[,…] [-discard]",
-		summary:  "make this node, which has no cluster yet, a member of one",
-		about: `Makes this node join the cluster of the peers at these addresses (their -peer addresses). One peer
-that answers is enough. The node must have been started with -peer and without -cluster. It takes
-over the cluster's sessions and records. If the node has any of its own it refuses to join, unless
--discard is given: then those are lost.`,
+		summary:  "add this standalone node to a cluster",
+		about: `Makes this node join the cluster whose members have the given -peer addresses. One reachable member
+is enough. The node must have been started with -peer and without -cluster.
+
+The node receives the cluster's sessions and records. If it has data of its own, it refuses to join.
+Use -discard to delete that data and join anyway.`,
 		flags:   []string{"discard"},
 		timeout: changeTimeout,
 		oneNode: true,

@@ -22,7 +22,7 @@ func TestJoin(t *testing.T) {
 			t.Errorf("%q: got %q", test.args, got)
 		}
 		if node.lastCall != test.asked {
-			t.Errorf("%q: asked to %s", test.args, node.lastCall)
+			t.Errorf("%q: got call %s", test.args, node.lastCall)
 		}
 	}
 }

@@ -38,18 +38,18 @@ func TestNoLeader(t *testing.T) {
 		},
 	}
 	serve(t, node)
-	const why = "1 of 2 voters answers (n1), and it takes 2; no answer from n2\n"
+	const why = "1 of 2 voters responds (n1), but a quorum is 2; no response from n2\n"
 	for _, change := range [][]string{{"leave"}, {"remove", "n2"}, {"transfer"}, {"transfer", "n2"}} {
 		node.noLeader, node.lastCall = true, ""
 		var notes bytes.Buffer
 		err := run(t.Context(), change, io.Discard, &notes)
 		if got, want := notes.String(), "dc_admin: waiting for the cluster to have a leader: "+why; got != want ||
 			node.lastCall == "" {
-			t.Errorf("%s: asked to %q, noted\n%s, want\n%s", change, node.lastCall, got, want)
+			t.Errorf("%s: got call %q, noted\n%s, want\n%s", change, node.lastCall, got, want)
 		}
 		want := "dc_admin: the cluster has no leader: " + why +
-			"A change needs a leader, and a leader a majority of the voters: start those that are down, or see what " +
-			"is between them.\n"
+			"Changes need a leader, and electing one needs a majority of the voters. Start the voters that are down, " +
+			"or check the network between them.\n"
 		if got := errorOutput(t, err); got != want {
 			t.Errorf("%s: got\n%s, want\n%s", change, got, want)
 		}

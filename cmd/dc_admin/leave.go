@@ -9,12 +9,12 @@ func leaveCommand() *command {
 	return &command{
 		name:     "leave",
 		operands: "[-yes]",
-		summary:  "take this node out of its cluster and stop it",
-		about: `Makes the node that dc_admin is connected to leave its cluster: it hands over leadership if it is the
-leader, is removed from the cluster, and stops. For a node that does not run any more, use "remove"
-on another node.
+		summary:  "remove this node from its cluster and stop it",
+		about: `Removes the node that dc_admin is connected to from its cluster, and stops the node. A leader
+transfers leadership first. To remove a node that is no longer running, run "remove" on another
+node.
 
-On a terminal it asks first, unless -yes is given.`,
+On a terminal the command asks for confirmation, unless -yes is given.`,
 		flags:   []string{"yes"},
 		timeout: changeTimeout,
 		oneNode: true,
@@ -31,7 +31,7 @@ func leave(ctx context.Context, c *call) error {
 		if err != nil {
 			return err
 		}
-		err = c.confirm(fmt.Sprintf("This takes %s, which is %s, out of its cluster and stops it.", sanitize(s.Node),
+		err = c.confirm(fmt.Sprintf("This removes %s (%s) from its cluster and stops it.", sanitize(s.Node),
 			formatState(s)))
 		if err != nil {
 			return err

@@ -17,7 +17,7 @@ func TestLeave(t *testing.T) {
 		serve(t, node)
 		got := mustRun(t, args...)
 		if got != "This node has left its cluster, and is stopping.\n" || node.lastCall != "leave" {
-			t.Errorf("said %q, asked to %s", got, node.lastCall)
+			t.Errorf("got output %q and call %q", got, node.lastCall)
 		}
 	}
 }
@@ -40,15 +40,15 @@ func TestLeaveAsksForConfirmation(t *testing.T) {
 			promptInput: strings.NewReader(test.answer)}
 		err := leave(t.Context(), c)
 		if (err == nil) != test.done || (node.lastCall == "leave") != test.done {
-			t.Errorf("%+v: %v, asked to %q", test, err, node.lastCall)
+			t.Errorf("%+v: %v, got call %q", test, err, node.lastCall)
 		}
-		asked := strings.Contains(notes.String(), "This takes n2, which is follower, voter, out")
+		asked := strings.Contains(notes.String(), "This removes n2 (follower, voter) from")
 		if asked == test.yes {
-			t.Errorf("%+v: it said %q", test, &notes)
+			t.Errorf("%+v: got %q", test, &notes)
 		}
 	}
 }
 
 func TestLeaveUsageErrors(t *testing.T) {
-	checkUsageErrors(t, map[string]string{"leave n1": `leave takes no operands, but was given "n1"`})
+	checkUsageErrors(t, map[string]string{"leave n1": `leave takes no arguments, but was given "n1"`})
 }

@@ -21,10 +21,10 @@ func TestCheckOfLevels(t *testing.T) {
 	}{
 		"in the middle": {[3]func(*raftstore.Process){level(0, 9), level(9, 10), level(9, 10)}, time.Minute, ""},
 		"forgotten": {[3]func(*raftstore.Process){level(0, 9), level(9, 10), level(9, 10)}, 2 * time.Hour,
-			"the cluster has been at level 9, could be 10: n1 reads 9, for over an hour\n"},
+			"upgrade unfinished for over an hour: the cluster is at level 9, could be 10: n1 reads 9\n"},
 		"left behind": {[3]func(*raftstore.Process){level(9, 9), level(10, 10), level(10, 10)}, 0,
-			"n1: it reads level 9, and the cluster writes level 10: it gets nothing any more until a later version " +
-				"runs there\n"},
+			"n1: supports only format level 9, but the cluster writes level 10: it receives no updates until you " +
+				"upgrade it\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := healthyNode()

@@ -12,10 +12,10 @@ import (
 func membersCommand() *command {
 	return &command{
 		name:    "members",
-		summary: "the nodes of the cluster",
-		about: `Lists the cluster's nodes as this node sees them. LAG is the number of log entries that a node is
-behind the newest. A node that did not answer has dashes. Below the table is why a node does not
-answer, or does not serve.`,
+		summary: "list the nodes of the cluster",
+		about: `Lists the cluster's nodes as this node sees them. LAG is the number of Raft log entries by which a
+node is behind. A node that did not respond shows dashes. Lines below the table explain why a node
+is unreachable or not serving.`,
 		timeout: readTimeout,
 		run:     members,
 	}

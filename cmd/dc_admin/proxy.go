@@ -26,15 +26,15 @@ func (c *call) proxyStatus(ctx context.Context) error {
 		fmt.Fprintf(tw, "%s\t%s\t%s\t%d\n", sanitize(s.Name), serverState(s), s.Since.Local().Format(time.DateTime),
 			s.InFlight)
 	}
-	fmt.Fprintf(tw, "\nnot answered\t%d requests, and %d writes whose fate is unknown\n", p.Refused, p.Unknown)
-	fmt.Fprintf(tw, "sent again\t%d requests\n", p.Again)
+	fmt.Fprintf(tw, "\nfailed\t%d requests refused, %d writes with unknown outcome\n", p.Refused, p.Unknown)
+	fmt.Fprintf(tw, "retried\t%d requests\n", p.Again)
 	if len(p.Tickets) > 0 {
 		fmt.Fprintln(tw, "\nTICKET KEYS\tKEY\tSINCE\tFILE")
 	}
 	for _, t := range p.Tickets {
 		state := sanitize(t.Key)
 		if !t.Shared {
-			state = "this machine's own"
+			state = "local (not shared)"
 		}
 		fmt.Fprintf(tw, "%s for %s\t%s\t%s\t%s\n", sanitize(t.Set), sanitize(t.Format), state,
 			t.Since.Local().Format(time.DateTime), sanitize(t.File))

@@ -19,20 +19,21 @@ func recordsCommand() *command {
 		name:        "records",
 		operands:    "[get KEY | delete KEY] [-db N] [-prefix P]",
 		subcommands: []string{"get", "delete"},
-		summary:     "what programs keep here that speak to memcached or Redis",
-		about: `Lists the records of a database: their keys, types, and when they expire. Of more than -limit, some
-are shown. memcached's clients have database 0.
+		summary:     "list, show or delete Redis and memcached keys",
+		about: `Lists the records (Redis and memcached keys) of one database, with their types and expiry times. At
+most -limit records are shown. memcached clients use database 0.
 
-  records                        some of database 0
-  records -db 1 -prefix cart:    those of database 1 whose keys begin so
-  records get cart:17 -db 1      one, and its size; -with-data shows the value
-  records delete cart:17 -db 1   delete it
+  records                        list records in database 0
+  records -db 1 -prefix cart:    list keys in database 1 with this prefix
+  records get cart:17 -db 1      show one record; -with-data adds its value
+  records delete cart:17 -db 1   delete the record
 
 With -with-data, a collection has one line per element: a hash's field and its value, a sorted set's
 member and its score, or the ID of a stream's entry and its fields and values.
 
-A key with other bytes than plain text is shown in quotes, and taken so. Without such a record the exit
-status is 3. The node's log notes who asked, and the beginning of the key.`,
+A key that contains spaces or special bytes is shown as a quoted string, and you can pass it in the
+same form. The exit status is 3 if the record does not exist. The node logs who made the request and
+the start of the key.`,
 		flags:   []string{"db", "prefix", "limit", "with-data"},
 		timeout: readTimeout,
 		run:     records,
@@ -49,7 +50,7 @@ func records(ctx context.Context, c *call) error {
 		return c.listRecords(ctx, db, prefix)
 	}
 	if len(c.operands) != 2 || !slices.Contains(recordsCommand().subcommands, c.operands[0]) {
-		return config.Usagef("records takes nothing, or get or delete and a key")
+		return config.Usagef("records takes no arguments, get KEY, or delete KEY")
 	}
 	key, err := unquoteKey(c.operands[1])
 	if err != nil {
@@ -59,7 +60,7 @@ func records(ctx context.Context, c *call) error {
 		if err := c.node.DeleteRecord(ctx, db, key); err != nil {
 			return withNotFoundStatus(err)
 		}
-		return c.printSuccess("The record is deleted.")
+		return c.printSuccess("Deleted the record.")
 	}
 	r, err := c.node.Record(ctx, db, key, c.withData)
 	if err != nil {
@@ -119,7 +120,7 @@ func (c *call) listRecords(ctx context.Context, db uint8, prefix string) error {
 		return err
 	}
 	if found.More {
-		fmt.Fprintf(c.stderr, "There are more than these %d.\n", len(found.Records))
+		fmt.Fprintf(c.stderr, "Showing %d; use -limit for more.\n", len(found.Records))
 	}
 	return nil
 }
@@ -151,7 +152,7 @@ func unquoteKey(text string) (string, error) {
 	}
 	s, err := strconv.Unquote(text)
 	if err != nil {
-		return "", config.Usagef(`%s begins with a quote, and is no text in quotes such as "a\x00b"`, text)
+		return "", config.Usagef(`%s starts with a quote but is not a valid quoted string such as "a\x00b"`, text)
 	}
 	return s, nil
 }

@@ -39,17 +39,17 @@ func TestRecords(t *testing.T) {
 		{"records", 0, []string{"user:1", "in 59m", "hash     never", `"a\x00\x1b[31m"`}, []string{"cart", "tickets",
 			"secret", "\x1b"}},
 		{"records -prefix user:", 0, []string{"user:1", "user:2"}, []string{`\x00`}},
-		{"records -prefix user: -limit 1", 0, []string{"There are more than these 1."}, nil},
+		{"records -prefix user: -limit 1", 0, []string{"Showing 1; use -limit for more."}, nil},
 		{"records -db 1", 0, []string{"cart   list"}, []string{"user"}},
 		{"records get user:1", 0, []string{"type      string", "size      8 B"}, []string{"secret"}},
 		{"records get user:1 -with-data", 0, []string{`value     "a secret"`}, nil},
 		{`records get "a\x00\x1b[31m" -with-data`, 0, []string{`value     "\xff"`}, nil},
-		{`records get "a`, 2, []string{"no text in quotes"}, nil},
+		{`records get "a`, 2, []string{"not a valid quoted string"}, nil},
 		{"records get user:1 -db 1", exitNotFound, []string{"there is no such record"}, nil},
-		{"records get \x00distcache\x00tickets", 1, []string{"distcache's own"}, []string{"keys"}},
-		{"records delete user:1", 0, []string{"deleted"}, nil},
+		{"records get \x00distcache\x00tickets", 1, []string{"reserved prefix"}, []string{"keys"}},
+		{"records delete user:1", 0, []string{"Deleted"}, nil},
 		{"records delete user:1", exitNotFound, []string{"there is no such record"}, nil},
-		{"records user:1", 2, []string{"get or delete and a key"}, nil},
+		{"records user:1", 2, []string{"get KEY, or delete KEY"}, nil},
 		{"records -db 16", 2, []string{"from 0 to 15"}, nil},
 	} {
 		code, out, notes := runWithStatus(t, strings.Fields(test.args)...)
@@ -59,7 +59,7 @@ func TestRecords(t *testing.T) {
 		}
 		for _, want := range test.has {
 			if !strings.Contains(out, want) {
-				t.Errorf("%s does not say %s:\n%s", test.args, want, out)
+				t.Errorf("%s does not print %s:\n%s", test.args, want, out)
 			}
 		}
 		for _, secret := range test.not {

@@ -16,20 +16,22 @@ func recoverCommand() *command {
 	return &command{
 		name:     "recover",
 		operands: "-data DIR [-members NAME=HOST:PORT,…] [-yes]",
-		summary:  "have a cluster that lost its majority go on from what a stopped node has",
-		about: `For a cluster that has lost half of its voters or more for good, with their directories: the others
-can't elect a leader any more. Run this on the machine of the node that has the latest log entry, while
-its dc_server is stopped. Without -yes it only says what the node has, and changes nothing.
+		summary:  "rebuild a cluster that has lost its quorum from a stopped node's data",
+		about: `Use this command when half or more of the voters and their data directories are permanently lost, so
+that the rest cannot elect a leader. Choose the node with the newest Raft log entry, stop its
+dc_server, and run the command on its machine. Without -yes the command is a dry run: it only
+reports what data the node has.
 
-With -yes the node becomes the only member of its cluster. Start it as ever, and then the others, with
-empty directories: they join it. What was acknowledged after the node's last log entry is lost. An
-interruption leaves the node as it was, or recovered.
+With -yes the node becomes the only member of its cluster. Start it as usual, then start the other
+nodes with empty data directories; they will join it. Writes acknowledged after the node's last log
+entry are lost. If the command is interrupted, the node is either unchanged or fully recovered.
 
-Be sure that the lost nodes are gone. One that comes back finds out that it is no member any more, and
-ends with status 3. But a majority of them would go on as a cluster of its own.
+Make sure that the lost nodes stay down. A single node that returns learns that it is no longer a
+member, and exits with status 3. But a returning majority would form a separate cluster.
 
--members keeps two survivors, at these addresses. Stop both, run the same command on each, and start
-both: the one whose last entry is the later leads, and the other gets what it lacks.`,
+To keep two survivors, list their names and peer addresses in -members. Stop both, run the same
+command on each, and start both. The node with the newer log becomes the leader, and the other
+catches up.`,
 		flags: []string{"data", "members", "yes"},
 		run:   recoverNode,
 	}
@@ -57,9 +59,10 @@ func recoverNode(ctx context.Context, c *call) error {
 	switch {
 	case errors.Is(err, raftstore.ErrNoHistory):
 		return config.Hint(err, "Recover the cluster from a node that was a member of it: \"%s status\" shows what "+
-			"one has.", program)
+			"data a node has.", program)
 	case errors.Is(err, raftstore.ErrLeft):
-		return config.Hint(err, "Its cluster went on without it. To join again, empty %s and start it.", sanitize(c.data))
+		return config.Hint(err, "The cluster continued without this node. To join again, "+
+			"empty %s and start the node.", sanitize(c.data))
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return errors.New("interrupted: nothing was changed")
 	case err != nil:
@@ -73,7 +76,8 @@ func recoverNode(ctx context.Context, c *call) error {
 	}
 	if !found.Done {
 		fmt.Fprintln(c.out, describeDryRun(found))
-		return config.Hint(errors.New("nothing was changed"), "Run it again with -yes to go on from there.")
+		return config.Hint(errors.New("nothing was changed"), "Run it again with -yes to recover the cluster from "+
+			"this data.")
 	}
 	return c.printSuccess("%s", describeRecovery(found))
 }
@@ -82,15 +86,16 @@ func recoverNode(ctx context.Context, c *call) error {
 func describeDryRun(r raftstore.Recovery) string {
 	left := slices.DeleteFunc(slices.Clone(r.Before), func(n string) bool { return slices.Contains(r.Members, n) })
 	text := fmt.Sprintf("%s (%s) was a member of a cluster of %s.\nIt has %d sessions and records, up to log entry "+
-		"%d of term %d, of %s.\n", r.Node, r.ID, strings.Join(r.Before, ", "), r.Sessions, r.LastIndex, r.LastTerm,
+		"%d of term %d, "+
+		"written at %s.\n", r.Node, r.ID, strings.Join(r.Before, ", "), r.Sessions, r.LastIndex, r.LastTerm,
 		formatTimeAgo(r.Time))
-	text += "What was acknowledged after that entry is lost: sessions added since will be missing, and those removed " +
-		"since\nwill be there again until they expire."
+	text += "Writes acknowledged after that entry will be lost: sessions added later will be missing, and\nsessions " +
+		"removed later will reappear until they expire."
 	if r.Removed {
-		text += "\nThe node was removed from its cluster: be sure that the others do not go on without it."
+		text += "\nThe node was removed from its cluster: make sure that the other nodes are no longer running."
 	}
 	if len(left) > 0 {
-		text += fmt.Sprintf("\nWhat %s had will count no more: be sure that nobody is served from there.",
+		text += fmt.Sprintf("\nThe data on %s will be abandoned: make sure that no clients are still served there.",
 			strings.Join(left, ", "))
 	}
 	return text
@@ -98,13 +103,13 @@ func describeDryRun(r raftstore.Recovery) string {
 
 func describeRecovery(r raftstore.Recovery) string {
 	if len(r.Members) > 1 {
-		return fmt.Sprintf("%s goes on with %d sessions and records, up to log entry %d of term %d, in a cluster "+
-			"of %s.\n"+
-			"Say the same on each of them, then start them; then start the other nodes, with empty directories.",
+		return fmt.Sprintf("Recovered %s with %d sessions and records, up to log entry %d of term %d, in a cluster "+
+			"of %s.\nRun the same command on each of these nodes and start them. Then start the other nodes with "+
+			"empty data directories.",
 			r.Node, r.Sessions, r.LastIndex, r.LastTerm, strings.Join(r.Members, ", "))
 	}
-	return fmt.Sprintf("%s goes on with %d sessions and records, as the only member of its cluster.\n"+
-		"Start it as ever, then the other nodes, with empty directories: they join it.", r.Node, r.Sessions)
+	return fmt.Sprintf("Recovered %s with %d sessions and records, as the only member of its cluster.\nStart it as "+
+		"usual. Then start the other nodes with empty data directories; they will join it.", r.Node, r.Sessions)
 }
 
 // when says when something was, and how long ago.

@@ -31,7 +31,7 @@ func TestRecover(t *testing.T) {
 			t.Errorf("%q: got %s", try.args, got)
 		}
 	}
-	want := `^n1 goes on with 1 sessions and records, as the only member of its cluster.\n`
+	want := `^Recovered n1 with 1 sessions and records, as the only member of its cluster.\n`
 	if got := mustRun(t, "recover", "-data", dir, "-yes"); !regexp.MustCompile(want).MatchString(got) {
 		t.Errorf("got %s", got)
 	}

@@ -10,13 +10,13 @@ func rejoinCommand() *command {
 	return &command{
 		name:     "rejoin",
 		operands: "-data DIR",
-		summary:  "let a node that has diverged join its cluster again",
-		about: `A node whose data differ from those of a majority stops, and refuses to start. Run this command on
-that node's machine. It moves the node's files into DIR/diverged-ID, and deletes nothing. Then start
+		summary:  "reset a node whose data has diverged, so that it can join again",
+		about: `A node whose data differs from the majority's stops and refuses to start. Run this command on that
+node's machine. It moves the node's files into DIR/diverged-ID and deletes nothing. Then start
 dc_server with its usual settings: the node joins its cluster and receives the cluster's data.
 
-The files that were set aside contain session data. Delete them when you no longer need them. If the
-command is interrupted, run it again. It refuses the directory of a node that has not diverged.`,
+The moved files contain session data. Delete them when you no longer need them. If the command is
+interrupted, run it again. It refuses the directory of a node that has not diverged.`,
 		flags: []string{"data"},
 		run:   rejoin,
 	}

@@ -10,11 +10,13 @@ func removeCommand() *command {
 	return &command{
 		name:     "remove",
 		operands: "NAME [-force]",
-		summary:  "take another node, which does not run any more, out of the cluster",
-		about: `Removes another node of the cluster, by the name that "members" shows. It can be run on any other
-node. A removed node no longer counts towards a majority, and does not serve if it comes back. It can
-join again with an empty data directory. A node that still answers is not removed, unless -force is
-given to the node that leads: run "leave" on that node instead.`,
+		summary:  "remove a dead node from the cluster",
+		about: `Removes the node NAME, as shown by "members", from the cluster. Run it on any other node. A removed
+node no longer counts toward the quorum, and does not serve if it comes back. It can join again with
+an empty data directory.
+
+The command refuses to remove a running node: run "leave" on that node instead. To remove it anyway,
+run "remove -force" on the leader.`,
 		flags:   []string{"force"},
 		timeout: changeTimeout,
 		run:     remove,

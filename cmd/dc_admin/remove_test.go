@@ -9,7 +9,7 @@ func TestRemove(t *testing.T) {
 	node := new(fakeNode)
 	serve(t, node)
 	if got := mustRun(t, "remove", "n3"); got != "n3 is no longer in the cluster.\n" || node.lastCall != "remove n3" {
-		t.Errorf("said %q, asked to %s", got, node.lastCall)
+		t.Errorf("got output %q and call %q", got, node.lastCall)
 	}
 }
 
@@ -18,15 +18,15 @@ func TestRemoveRunningNode(t *testing.T) {
 	node := &fakeNode{members: threeMembers}
 	serve(t, node)
 	got := errorOutput(t, run(t.Context(), []string{"remove", "n3"}, io.Discard, io.Discard))
-	want := "dc_admin: n3 answers, and is follower\n" +
-		"Run \"dc_admin leave\" on n3 itself. On the leader, -force removes it all the same.\n"
+	want := "dc_admin: n3 is still running, in the state follower\nRun \"dc_admin leave\" on n3 itself. On the " +
+		"leader, -force removes it anyway.\n"
 	if got != want || node.lastCall != "" {
-		t.Errorf("said %q, asked to %s", got, node.lastCall)
+		t.Errorf("got output %q and call %q", got, node.lastCall)
 	}
 	for _, args := range [][]string{{"remove", "n2"}, {"remove", "n3", "-force"}} {
 		got, want := mustRun(t, args...), args[1]+" is no longer in the cluster.\n"
 		if got != want || node.lastCall != "remove "+args[1] {
-			t.Errorf("%q: said %q, asked to %s", args, got, node.lastCall)
+			t.Errorf("%q: got %q, got call %s", args, got, node.lastCall)
 		}
 	}
 }

@@ -16,18 +16,19 @@ func restoreCommand() *command {
 	return &command{
 		name:     "restore",
 		operands: "FILE|- [-discard]",
-		summary:  "put the sessions of a backup into a cluster",
-		about: `Puts the sessions and records of a backup into this node's cluster, on all nodes at once. Those that
-have expired by the cluster's time are left out. A cluster that has data refuses, also if some come
-meanwhile. With -discard these data are lost.
+		summary:  "restore a backup into the cluster",
+		about: `Atomically loads the sessions and records of a backup into this node's cluster. Entries that have
+expired by the cluster's clock are skipped. The restore is refused if the cluster has data, or
+receives data during the restore. Use -discard to replace that data.
 
-A file that is damaged, or no backup, is refused before anything has changed. Clients see nothing of
-the backup until the command has succeeded, then all of it. If it is interrupted, nothing has changed;
-a change of the leader does not interrupt it. What was removed after the backup was made is back.
+A damaged or invalid file is refused before anything changes. Clients see none of the backup until
+the restore commits, and then see all of it. Interrupting the upload changes nothing, and a change
+of leader does not abort the restore. Entries that were removed after the backup was taken reappear.
 
-Sealed data are of use only with the same seal key: a node whose key can't open them refuses.`,
+Sealed (encrypted) data requires the same seal key. A node that cannot decrypt it refuses the
+backup.`,
 		flags: []string{"discard"},
-		interrupted: "If the last of the file had been sent, the restore may still take place: \"" + program +
+		interrupted: "If the whole file was sent, the restore may still complete: \"" + program +
 			" status\" shows how many sessions there are. Otherwise nothing has changed.",
 		run: restore,
 	}
@@ -96,5 +97,5 @@ func (c *call) printRestored(ctx context.Context, done raftstore.Restored) error
 	if s, err := c.node.Status(ctx); err == nil && s.Records <= done.Sessions {
 		there = formatCounts(uint64(done.Sessions-s.Records), uint64(s.Records))
 	}
-	return c.printSuccess("%s are there. %d of the backup had expired.", there, done.Read-uint64(done.Sessions))
+	return c.printSuccess("Restored %s. Skipped %d expired entries.", there, done.Read-uint64(done.Sessions))
 }

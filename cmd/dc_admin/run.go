@@ -56,7 +56,7 @@ type command struct {
 // that changes nothing.
 func (cmd *command) interruptHint() string {
 	if cmd.interrupted == "" && cmd.timeout == changeTimeout {
-		return fmt.Sprintf("The change may still take place: \"%s members\" shows whether it did.", program)
+		return fmt.Sprintf("The change may still take effect: \"%s members\" shows whether it did.", program)
 	}
 	return cmd.interrupted
 }
@@ -189,7 +189,7 @@ func (c *call) execute(ctx context.Context, cmd *command, usual wire.Address) er
 	conn.announce = func(at wire.Address) {
 		announced.Do(func() {
 			if at.String() != usual.String() && cmd.name != "check" {
-				fmt.Fprintf(c.stderr, "%s: asking the node at %v\n", program, at)
+				fmt.Fprintf(c.stderr, "%s: using the node at %v\n", program, at)
 			}
 		})
 	}
@@ -234,7 +234,7 @@ func checkCommandFlags(cmd *command, set *config.Set) error {
 	for name, by := range commandsByFlag() {
 		if set.Given(name) && !slices.Contains(by, cmd.name) {
 			last := len(by) - 1
-			return config.Usagef("-%s goes with %s only", name,
+			return config.Usagef("-%s applies only to %s", name,
 				strings.TrimPrefix(strings.Join(by[:last], ", ")+" and "+by[last], " and "))
 		}
 	}
@@ -261,50 +261,50 @@ func newOptions() (*options, *config.Set) {
 	set.Completer = completionOffer()
 	set.Group("Flags, before or after the command")
 	set.Alternatives(&opts.connect, config.AdminAddress(config.DataDir()), "connect",
-		"the node's admin listener, or several with commas between them, of which the first that works is used; if it "+
-			"is not given, and the default is not there, the one of a node in "+packagedDir)
+		"the node's admin address, or a comma-separated list, of which the first working address is used; if the "+
+			"default socket does not exist, dc_admin tries the socket in "+packagedDir)
 	set.Bool(&opts.json, "json", "print JSON, for scripts")
 	set.Duration(&opts.timeout, "timeout",
-		"the longest to wait for the node's answer; compact, verify, backup, restore and convert-log wait as long as "+
-			"it takes (default 10s, or 75s for a change of the cluster)")
+		"how long to wait for the node's response; compact, verify, backup, restore and convert-log have no timeout "+
+			"unless this flag is set (default 10s, or 75s for commands that change the cluster)")
 	opts.tls = set.TLS(false)
-	set.Group("Flags of top")
-	set.Bool(&opts.once, "once", "print how things are, and end")
-	set.Group("Flags of check")
-	set.Bool(&opts.alive, "alive", "look only whether this process should be restarted")
-	set.Bool(&opts.ready, "ready", "look only whether this process can answer its clients")
-	set.Group("Flags of join and restore")
-	set.Bool(&opts.discard, "discard", "lose the sessions and records that are there: this node's own, or all of the "+
-		"cluster")
-	set.Group("Flags of backup")
-	set.Bool(&opts.verify, "verify", "only read the backup, without a node, and say what it has")
-	set.Group("Flags of leave, flush and recover")
-	set.Bool(&opts.yes, "yes", "do it without asking first")
-	set.Group("Flags of list, get, have, remove-session and records")
-	set.Bool(&opts.raw, "raw", "take the id or prefix as it is, not in hex")
-	set.Bool(&opts.withData, "with-data", "show the data, too, which are secrets")
-	set.String(&opts.prefix, "prefix", "P", "the beginning of an id or key", "list only what begins with this")
-	set.Count(&opts.limit, admin.MaxList, "limit", "the most sessions or records that are listed")
-	set.Uint64(&opts.db, wire.Databases-1, "db", "the database of the records")
-	set.Group("Flags of remove and certs")
-	set.Bool(&opts.force, "force", "remove the node even if it answers; replace the certificate that is there")
-	set.Group("Flags of certs")
-	set.String(&opts.name, "name", "CLUSTER", "the name of a cluster", "the cluster's name, in its certificates")
-	set.Count(&opts.days, 825, "days", "for how many days the certificate is valid")
-	set.Group("Flags of convert-log, recover and rejoin")
+	set.Group("Flags for top")
+	set.Bool(&opts.once, "once", "print the overview once and exit")
+	set.Group("Flags for check")
+	set.Bool(&opts.alive, "alive", "check only liveness: fail if this process should be restarted")
+	set.Bool(&opts.ready, "ready", "check only readiness: fail if this process cannot serve clients")
+	set.Group("Flags for join and restore")
+	set.Bool(&opts.discard, "discard", "delete the existing sessions and records: this node's for join, the whole "+
+		"cluster's for restore")
+	set.Group("Flags for backup")
+	set.Bool(&opts.verify, "verify", "check an existing backup file and summarize it, without contacting a node")
+	set.Group("Flags for leave, flush and recover")
+	set.Bool(&opts.yes, "yes", "proceed without asking for confirmation")
+	set.Group("Flags for list, get, have, remove-session and records")
+	set.Bool(&opts.raw, "raw", "read the ID or prefix as literal text instead of hex")
+	set.Bool(&opts.withData, "with-data", "also show session data or record values, which may be secret")
+	set.String(&opts.prefix, "prefix", "P", "a prefix of an ID or key", "list only IDs or keys with this prefix")
+	set.Count(&opts.limit, admin.MaxList, "limit", "maximum number of sessions or records to list")
+	set.Uint64(&opts.db, wire.Databases-1, "db", "the number of the database that holds the records")
+	set.Group("Flags for remove and certs")
+	set.Bool(&opts.force, "force", "remove the node even if it is running; overwrite an existing certificate")
+	set.Group("Flags for certs")
+	set.String(&opts.name, "name", "CLUSTER", "the name of a cluster", "the cluster name to put in the certificates")
+	set.Count(&opts.days, 825, "days", "the certificate's lifetime in days")
+	set.Group("Flags for convert-log, recover and rejoin")
 	set.String(&opts.data, "data", "DIR", "the path of a directory", "the node's data directory")
 	set.Choice(&opts.to, []string{"bolt", "wal"}, "to", "the kind of log to convert to")
-	set.List("members", "NAME=HOST:PORT,…", "NAME=HOST:PORT of each survivor, with commas between them",
-		"the survivors that the cluster goes on with; default: this node alone", opts.addSurvivor)
-	set.Group("Flags of seal-key")
-	set.Duration(&opts.epoch, "epoch", "how long an epoch is, 1m to 24h")
-	set.Bool(&opts.add, "add", "add a new ring of keys to the file")
-	set.String(&opts.drop, "drop", "RING", "the ID of a ring", "remove a ring of keys from the file")
-	set.Bool(&opts.show, "show", "only show the rings of keys in the file")
-	set.Group("Flags of tickets")
-	set.Duration(&opts.every, "every", "how long a key encrypts, 10s to 720h")
-	set.Duration(&opts.life, "life", "how long a ticket resumes, up to 168h; as long as the servers' settings say")
-	set.Bool(&opts.dropOld, "drop-old", "end all tickets that were made before")
+	set.List("members", "NAME=HOST:PORT,…", "a comma-separated list of NAME=HOST:PORT",
+		"the surviving nodes that form the recovered cluster (default: only this node)", opts.addSurvivor)
+	set.Group("Flags for seal-key")
+	set.Duration(&opts.epoch, "epoch", "the length of a key epoch, 1m to 24h")
+	set.Bool(&opts.add, "add", "add a new key ring to the file")
+	set.String(&opts.drop, "drop", "RING", "the ID of a ring", "remove a key ring from the file")
+	set.Bool(&opts.show, "show", "list the key rings in the file without changing it")
+	set.Group("Flags for tickets")
+	set.Duration(&opts.every, "every", "the key rotation interval, 10s to 720h")
+	set.Duration(&opts.life, "life", "the ticket lifetime, up to 168h; match the TLS servers' setting")
+	set.Bool(&opts.dropOld, "drop-old", "replace all keys, which invalidates all existing tickets")
 	for name := range commandsByFlag() { // who sets a variable for one command does not have the next one in mind
 		set.MarkActions(name)
 	}
@@ -321,8 +321,8 @@ func intro() string {
 	}
 	config.Columns(&b, rows)
 	fmt.Fprintf(&b, "\n\"%s COMMAND -h\" and \"%[1]s help COMMAND\" describe one command.\n\n", program)
-	b.WriteString("ADDR is UNIX:PATH, TLS:HOST:PORT or [IP:]HOST:PORT. Over IP only status, members, top and check " +
-		"work, and over TLS with a certificate of the role monitor.")
+	b.WriteString("ADDR is UNIX:PATH, TLS:HOST:PORT or [IP:]HOST:PORT. Over plain IP, or over TLS with a monitor " +
+		"certificate, only status, members, top and check are allowed.")
 	return b.String()
 }
 
@@ -340,7 +340,7 @@ func help(set *config.Set, w io.Writer, operands []string) {
 
 func findCommand(operands []string) (*command, error) {
 	if len(operands) == 0 {
-		return nil, config.Usagef("a command is needed, one of %s", strings.Join(commandNames(), ", "))
+		return nil, config.Usagef("missing command: give one of %s", strings.Join(commandNames(), ", "))
 	}
 	for _, cmd := range commands() {
 		if cmd.name == operands[0] {
@@ -348,9 +348,9 @@ func findCommand(operands []string) (*command, error) {
 		}
 	}
 	if nearest := config.Nearest(operands[0], append(commandNames(), "help")); nearest != "" {
-		return nil, config.Usagef("there is no command %q: did you mean %q?", operands[0], nearest)
+		return nil, config.Usagef("unknown command %q: did you mean %q?", operands[0], nearest)
 	}
-	return nil, config.Usagef("there is no command %q: give one of %s", operands[0], strings.Join(commandNames(), ", "))
+	return nil, config.Usagef("unknown command %q: give one of %s", operands[0], strings.Join(commandNames(), ", "))
 }
 
 func commandNames() (names []string) {
@@ -381,27 +381,26 @@ func explain(err error, at wire.Address, timeout time.Duration, interruptHint st
 	case errors.Is(err, context.Canceled):
 		return config.Hint(errors.New("interrupted"), "%s", interruptHint)
 	case tlsconf.IsExplained(err):
-		return config.Hint(err, "-certs takes the directory with this machine's certificate: \"dc_admin certs show "+
-			"DIR\" shows it.")
+		return config.Hint(err, "Set -certs to the directory with this machine's certificate. To inspect it, run "+
+			"\"dc_admin certs show DIR\".")
 	case errors.Is(err, admin.ErrUnreachable) && errors.Is(err, os.ErrPermission):
 		return config.Hint(err, "The socket belongs to the user that dc_server runs as. Run dc_admin as that user, or "+
 			"as root.")
 	case errors.Is(err, admin.ErrUnreachable):
-		return config.Hint(err, "Is dc_server running there? -connect, or %s_CONNECT in the environment, takes the "+
-			"address of\n"+
-			"its admin listener: its -admin, or else UNIX:DIR/admin.sock, where DIR is its data directory.",
+		return config.Hint(err, "Is dc_server running? Set -connect or %s_CONNECT to its -admin address,\nor to "+
+			"UNIX:DIR/admin.sock, where DIR is its data directory.",
 			strings.ToUpper(program))
 	case errors.Is(err, admin.ErrProxy):
-		return config.Hint(fmt.Errorf("%v: %w", at, err), "It answers status, top and check. All else is for a "+
-			"dc_server.")
+		return config.Hint(fmt.Errorf("%v: %w", at, err), "dc_client supports only status, top and check. Other "+
+			"commands need a dc_server.")
 	case errors.Is(err, admin.ErrNotAdmin):
 		hint := "-connect takes the -admin address of a dc_server or dc_client, not its -listen or -peer address."
 		if tlsprobe.CutOff(err) {
-			hint += "\nIf this is the -admin address, dc_server ended before it answered; its log says why."
+			hint += "\nIf this is the -admin address, dc_server exited before it responded; see its log for the cause."
 		}
 		return config.Hint(fmt.Errorf("%v: %w", at, err), "%s", hint)
 	case errors.Is(err, context.DeadlineExceeded):
-		late := fmt.Errorf("%v: no answer within %v", at, timeout)
+		late := fmt.Errorf("%v: no response within %v", at, timeout)
 		if interruptHint == "" {
 			return late
 		}
@@ -413,7 +412,7 @@ func explain(err error, at wire.Address, timeout time.Duration, interruptHint st
 // none refuses operands of a command that takes none.
 func (c *call) checkNoOperands(name string) error {
 	if len(c.operands) > 0 {
-		return config.Usagef("%s takes no operands, but was given %q", name, c.operands[0])
+		return config.Usagef("%s takes no arguments, but was given %q", name, c.operands[0])
 	}
 	return nil
 }

@@ -38,21 +38,21 @@ func TestUsageErrors(t *testing.T) {
 		"restore, flush, list, get, have, remove-session, records, convert-log, recover, rejoin, certs, seal-key, " +
 		"tickets, completion, version"
 	checkUsageErrors(t, map[string]string{
-		"":                 "a command is needed, one of " + all,
-		"-json":            "a command is needed, one of " + all,
-		"stat":             `there is no command "stat": did you mean "status"?`,
-		"frobnicate":       `there is no command "frobnicate": give one of ` + all,
+		"":                 "missing command: give one of " + all,
+		"-json":            "missing command: give one of " + all,
+		"stat":             `unknown command "stat": did you mean "status"?`,
+		"frobnicate":       `unknown command "frobnicate": give one of ` + all,
 		"status -conect x": "unknown flag -conect: did you mean -connect?",
-		"flush recods": "flush takes what it is to drop: sessions or records\n" +
+		"flush recods": "flush takes one argument: sessions or records\n" +
 			`Did you mean "dc_admin flush records"?`,
 		"status -connect IP:9":  `-connect: address "IP:9": it names no host to connect to; it is for listening`,
-		"help stat":             `there is no command "stat": did you mean "status"?`,
-		"status now":            `status takes no operands, but was given "now"`,
-		"members all":           `members takes no operands, but was given "all"`,
+		"help stat":             `unknown command "stat": did you mean "status"?`,
+		"status now":            `status takes no arguments, but was given "now"`,
+		"members all":           `members takes no arguments, but was given "all"`,
 		"status -colour":        "unknown flag -colour",
-		"leave -force":          "-force goes with remove and certs only",
-		"leave -discard":        "-discard goes with join and restore only",
-		"join a:1 -to wal":      "-to goes with convert-log only",
+		"leave -force":          "-force applies only to remove and certs",
+		"leave -discard":        "-discard applies only to join and restore",
+		"join a:1 -to wal":      "-to applies only to convert-log",
 		"status -timeout never": `-timeout takes a duration above 0 such as 2s or 500ms, not "never"`,
 	})
 }
@@ -68,7 +68,7 @@ func TestCommandFlagsIgnoreEnvironment(t *testing.T) {
 	var out, notes bytes.Buffer
 	testutil.OK(t, run(t.Context(), []string{"status"}, &out, &notes))
 	if said := strings.Count(notes.String(), "is ignored"); said != len(commandsByFlag()) {
-		t.Errorf("%d of %d variables are said to be ignored:\n%s", said, len(commandsByFlag()), &notes)
+		t.Errorf("%d of %d variables were reported as ignored:\n%s", said, len(commandsByFlag()), &notes)
 	}
 	if !strings.HasPrefix(out.String(), "{") {
 		t.Errorf("not in JSON: %s", &out)
@@ -99,7 +99,7 @@ func TestUnknownVariable(t *testing.T) {
 	var notes bytes.Buffer
 	testutil.OK(t, run(t.Context(), []string{"status"}, io.Discard, &notes))
 	if !strings.Contains(notes.String(), "DC_ADMIN_CONECT") {
-		t.Errorf("said %q", &notes)
+		t.Errorf("got %q", &notes)
 	}
 }
 
@@ -142,7 +142,7 @@ func serveRaw(t *testing.T, serve func(net.Conn)) {
 func TestNoAdminListener(t *testing.T) {
 	serveRaw(t, func(c net.Conn) { c.Close() })
 	got := errorOutput(t, run(t.Context(), []string{"status"}, io.Discard, io.Discard))
-	if !strings.Contains(got, "not answered by an admin listener") || !strings.Contains(got,
+	if !strings.Contains(got, "no valid response from an admin listener") || !strings.Contains(got,
 		"-connect takes the -admin address of a dc_server") {
 		t.Errorf("got %s", got)
 	}
@@ -155,7 +155,7 @@ func TestNodeExitsBeforeResponding(t *testing.T) {
 		c.Close()
 	})
 	got := errorOutput(t, run(t.Context(), []string{"compact"}, io.Discard, io.Discard))
-	if !strings.Contains(got, "dc_server ended before it answered") {
+	if !strings.Contains(got, "dc_server exited before it responded") {
 		t.Errorf("got %s", got)
 	}
 	serveRaw(t, func(c net.Conn) {
@@ -163,7 +163,7 @@ func TestNodeExitsBeforeResponding(t *testing.T) {
 		_, _ = io.WriteString(c, "SSH-2.0-none\r\n")
 		c.Close()
 	})
-	if got := errorOutput(t, run(t.Context(), []string{"compact"}, io.Discard, io.Discard)); strings.Contains(got, "ended") {
+	if got := errorOutput(t, run(t.Context(), []string{"compact"}, io.Discard, io.Discard)); strings.Contains(got, "exited") {
 		t.Errorf("with another service there: %s", got)
 	}
 }
@@ -191,8 +191,9 @@ func TestAdminOfDcClient(t *testing.T) {
 	answers["/v1/status"] = "{" + servers
 	for _, args := range []string{"members", "join a:1", "leave", "remove n1", "transfer", "compact"} {
 		got := errorOutput(t, run(t.Context(), strings.Fields(args), io.Discard, io.Discard))
-		if !strings.Contains(got, "not answered by an admin listener of dc_server: dc_client is there") ||
-			!strings.Contains(got, "It answers status, top and check.") {
+		if !strings.Contains(got, "no valid response from an admin listener of dc_server: this address belongs to a "+
+			"dc_client") ||
+			!strings.Contains(got, "dc_client supports only status, top and check.") {
 			t.Errorf("%q: got %s", args, got)
 		}
 	}
@@ -205,11 +206,11 @@ func TestAdminOfDcClient(t *testing.T) {
 			got := mustRun(t, command)
 			for _, want := range []string{"IP:a:9001", "ready, used", "IP:b:9001", "down"} {
 				if !strings.Contains(got, want) {
-					t.Errorf("%s does not say %q:\n%s", command, want, got)
+					t.Errorf("%s does not print %q:\n%s", command, want, got)
 				}
 			}
 			if !first && !strings.Contains(got, "IP:b:9001: it is down") {
-				t.Errorf("%s does not say the problem:\n%s", command, got)
+				t.Errorf("%s does not print the problem:\n%s", command, got)
 			}
 		}
 		answers["/v1/overview"] = `{"problems":[{"node":"IP:b:9001","kind":"server","text":"it is down"}],` +
@@ -220,11 +221,11 @@ func TestAdminOfDcClient(t *testing.T) {
 func TestResponseTimeout(t *testing.T) {
 	serveRaw(t, func(c net.Conn) { context.AfterFunc(t.Context(), func() { c.Close() }) })
 	got := errorOutput(t, run(t.Context(), []string{"leave", "-timeout", "20ms"}, io.Discard, io.Discard))
-	if !strings.Contains(got, "no answer within 20ms\nThe change may still take place") {
+	if !strings.Contains(got, "no response within 20ms\nThe change may still take effect") {
 		t.Errorf("got %s", got)
 	}
 	got = errorOutput(t, run(t.Context(), []string{"status", "-timeout", "20ms"}, io.Discard, io.Discard))
-	if !strings.HasSuffix(got, "no answer within 20ms\n") {
+	if !strings.HasSuffix(got, "no response within 20ms\n") {
 		t.Errorf("got %s", got)
 	}
 }
@@ -232,7 +233,7 @@ func TestResponseTimeout(t *testing.T) {
 // The node goes on with what its operator no longer waits for, and whoever asks for more is refused meanwhile.
 func TestCompactInterrupted(t *testing.T) {
 	for name, args := range map[string][]string{"interrupted": {"compact"},
-		"no answer within 20ms": {"compact", "-timeout", "20ms"}} {
+		"no response within 20ms": {"compact", "-timeout", "20ms"}} {
 		ctx, cancel := context.WithCancel(t.Context())
 		held := make(chan net.Conn, 10)
 		serveRaw(t, func(c net.Conn) {
@@ -242,7 +243,7 @@ func TestCompactInterrupted(t *testing.T) {
 			}
 		})
 		got := errorOutput(t, run(ctx, args, io.Discard, io.Discard))
-		if !strings.Contains(got, name+"\nThe node goes on compacting: \"dc_admin status\" says so until it is done.") {
+		if !strings.Contains(got, name+"\nThe node continues to compact: \"dc_admin status\" shows the progress.") {
 			t.Errorf("%q: got %s", args, got)
 		}
 		cancel()
@@ -261,8 +262,7 @@ func TestInterrupted(t *testing.T) {
 		held <- c
 		cancel()
 	})
-	want := "dc_admin: interrupted\nThe change may still take place: \"dc_admin members\" shows " +
-		"whether it did.\n"
+	want := "dc_admin: interrupted\nThe change may still take effect: \"dc_admin members\" shows whether it did.\n"
 	if got := errorOutput(t, run(ctx, []string{"leave"}, io.Discard, io.Discard)); got != want {
 		t.Errorf("got %s", got)
 	}

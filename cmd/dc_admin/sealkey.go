@@ -16,19 +16,22 @@ func sealKeyCommand() *command {
 	return &command{
 		name:     "seal-key",
 		operands: "FILE [-add | -drop RING | -show]",
-		summary:  "make the key under which session data are sealed, without a server",
-		about: `Makes a file for dc_server's -seal. Copy it to all nodes, over a way that nobody listens to. Session
-data are then encrypted wherever nodes keep or send them, each under the key of the epoch in which it
-expires. When an epoch is over, the nodes forget its key: whoever takes disks and key file can open
-what is live, and nothing that expired in an earlier epoch.
+		summary:  "create or change the key file for encryption at rest (offline)",
+		about: `Creates a key file for dc_server's -seal flag. Copy the file to all nodes over a secure channel. The
+nodes then seal (encrypt) session data wherever they store or send it.
 
-With -add, FILE gets a new ring of keys beside those that it has; dc_server reads it on SIGHUP. When all
-nodes have read it, new sessions are sealed with that ring, and records anew. -drop RING removes a ring:
-what it has sealed can't be opened any more. So wait until "dc_admin status" says that older rings are
-not needed.
--show shows the rings and their fingerprints, which are the same on all nodes.
+Time is divided into epochs, and each session is encrypted with the key of the epoch in which it
+expires. When an epoch ends, the nodes erase its key. Someone who steals the disks and the key file
+can therefore read live data, but nothing that expired in an earlier epoch.
 
-If all copies of the file are lost, so is all that was sealed, and nothing else.`,
+To rotate keys, use -add, which adds a new key ring to FILE, and send SIGHUP to each dc_server. Once
+all nodes have the new ring, they use it for new sessions and re-encrypt the records. -drop RING
+removes a ring, which makes the data sealed with it unreadable. Before you drop a ring, wait until
+"dc_admin status" shows that older rings are not needed.
+
+-show lists the rings and their fingerprints, which must match on all nodes.
+
+If all copies of the file are lost, the sealed data is lost too. Other data is not affected.`,
 		flags: []string{"epoch", "add", "drop", "show"},
 		run:   sealKey,
 	}
@@ -57,7 +60,7 @@ func sealKey(_ context.Context, c *call) error {
 	default:
 		_, err = raftstore.CreateSealKey(path, c.epoch)
 		if errors.Is(err, os.ErrExist) {
-			return config.Hint(err, "-add adds a new ring to it.")
+			return config.Hint(err, "Use -add to add a new key ring to it.")
 		}
 	}
 	if err != nil {
@@ -90,10 +93,10 @@ func (c *call) showRings(path string) error {
 	tw := tabwriter.NewWriter(c.out, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(tw, "RING\tFINGERPRINT\tEPOCH\tUNTIL\t")
 	for _, r := range list {
-		what := "opens only"
+		what := "decrypts only"
 		switch {
 		case r.Seals && len(list) > 1:
-			what = "seals, when all nodes have it"
+			what = "seals once all nodes have it"
 		case r.Seals:
 			what = "seals"
 		}

@@ -28,16 +28,17 @@ func withNotFoundStatus(err error) error {
 	return err
 }
 
-const auditNote = `The node's log notes who asked, and the beginning of the id.`
+const auditNote = `The node logs who made the request and the start of the ID.`
 
 func getCommand() *command {
 	return &command{
 		name:     "get",
 		operands: "ID [-raw] [-with-data]",
 		summary:  "show one session",
-		about: `Shows when the session with that id expires, and the size of its data, whichever node has taken it. The
-id is in hex, as OpenSSL shows it, or the text itself with -raw. The data, which are TLS secrets, are
-shown in hex only with -with-data. Without such a session the exit status is 3.
+		about: `Shows the expiry time and the data size of the session with this ID. Any node can be queried. Give
+the ID in hex, as OpenSSL prints it, or as literal text with -raw. The session data contains TLS
+secrets, and is shown (in hex) only with -with-data. The exit status is 3 if the session does not
+exist.
 ` + auditNote,
 		flags:   []string{"raw", "with-data"},
 		timeout: readTimeout,
@@ -49,9 +50,9 @@ func haveCommand() *command {
 	return &command{
 		name:     "have",
 		operands: "ID [-raw]",
-		summary:  "whether there is a session, for scripts",
-		about: `Prints nothing and exits with status 0 if there is a session with that id. Otherwise the exit status is
-3. The id is in hex, or the text itself with -raw.
+		summary:  "test whether a session exists, for scripts",
+		about: `Prints nothing and exits with status 0 if a session with this ID exists. Otherwise the exit status
+is 3. Give the ID in hex, or as literal text with -raw.
 ` + auditNote,
 		flags:   []string{"raw"},
 		timeout: readTimeout,
@@ -70,8 +71,8 @@ func removeSessionCommand() *command {
 		name:     "remove-session",
 		operands: "ID [-raw]",
 		summary:  "remove one session",
-		about: `Removes the session with that id, so that no client resumes it. The id is in hex, or the text itself
-with -raw. Without such a session the exit status is 3. ("remove" is for nodes.)
+		about: `Removes the session with this ID, so that no client can resume it. Give the ID in hex, or as literal
+text with -raw. The exit status is 3 if the session does not exist. To remove a node, use "remove".
 ` + auditNote,
 		flags:   []string{"raw"},
 		timeout: changeTimeout,
@@ -83,7 +84,7 @@ with -raw. Without such a session the exit status is 3. ("remove" is for nodes.)
 			if err != nil {
 				return withNotFoundStatus(err)
 			}
-			return c.printSuccess("The session is removed.")
+			return c.printSuccess("Removed the session.")
 		},
 	}
 }
@@ -92,10 +93,10 @@ func listCommand() *command {
 	return &command{
 		name:     "list",
 		operands: "[-prefix P] [-limit N] [-raw] [-with-data]",
-		summary:  "show the ids of sessions",
-		about: `Shows sessions whose ids begin with a prefix, in hex or as text with -raw: the id in hex, the time at
-which the session expires, and the size of its data. Of more than -limit, some are shown. The data,
-which are TLS secrets, are shown in hex only with -with-data, and for 50 sessions at most.
+		summary:  "list sessions",
+		about: `Lists up to -limit sessions, each with its ID in hex, its expiry time and its data size. Give
+-prefix in hex, or as literal text with -raw. The session data contains TLS secrets, and is shown
+(in hex) only with -with-data, for at most 50 sessions.
 ` + auditNote,
 		flags:   []string{"prefix", "limit", "raw", "with-data"},
 		timeout: readTimeout,
@@ -106,11 +107,11 @@ which are TLS secrets, are shown in hex only with -with-data, and for 50 session
 // id is the only operand.
 func (c *call) sessionID(command string) ([]byte, error) {
 	if len(c.operands) != 1 {
-		return nil, config.Usagef("%s takes the id of one session", command)
+		return nil, config.Usagef("%s takes the ID of one session", command)
 	}
 	id, err := c.parseID(c.operands[0])
 	if err == nil && wire.CheckID(id) != nil {
-		err = config.Usagef("an id has 1 to %d bytes, not %d", wire.MaxID, len(id))
+		err = config.Usagef("an ID must have 1 to %d bytes, not %d", wire.MaxID, len(id))
 	}
 	return id, err
 }
@@ -122,7 +123,7 @@ func (c *call) parseID(text string) ([]byte, error) {
 	}
 	b, err := hex.DecodeString(text)
 	if err != nil {
-		return nil, config.Usagef("an id is given in hex, two digits for each byte; -raw takes it as it is")
+		return nil, config.Usagef("the ID must be in hex, two digits per byte; use -raw for literal text")
 	}
 	return b, nil
 }
@@ -191,7 +192,7 @@ func list(ctx context.Context, c *call) error {
 		return err
 	}
 	if found.More {
-		fmt.Fprintf(c.stderr, "There are more than these %d.\n", len(found.Sessions))
+		fmt.Fprintf(c.stderr, "Showing %d; use -limit for more.\n", len(found.Sessions))
 	}
 	return nil
 }

@@ -63,9 +63,9 @@ func TestSessions(t *testing.T) {
 		{"have " + alpha, 0, "", ""},
 		{"have " + missing, 3, "", "dc_admin: there is no such session\n"},
 		{"list -json -raw -prefix alp", 0, `"id": "616c706861"`, ""},
-		{"list -limit 2", 0, "ID", "There are more than these 2.\n"},
+		{"list -limit 2", 0, "ID", "Showing 2; use -limit for more.\n"},
 		{"list -with-data -prefix 62", 0, hex.EncodeToString([]byte("the data of beta")), ""},
-		{"remove-session -raw alpha", 0, "The session is removed.\n", ""},
+		{"remove-session -raw alpha", 0, "Removed the session.\n", ""},
 		{"remove-session -raw alpha", 3, "", "dc_admin: there is no such session\n"},
 		{"list -json -prefix ff", 0, `"sessions": []`, ""},
 	} {
@@ -83,8 +83,8 @@ func TestBackupAndRestore(t *testing.T) {
 	s := withSessions(t, "alpha", "beta")
 	dir := t.TempDir()
 	file := filepath.Join(dir, "backup")
-	if got := mustRun(t, "backup", file); !strings.HasPrefix(got, "2 sessions, 42 B, are in ") {
-		t.Errorf("said %q", got)
+	if got := mustRun(t, "backup", file); !strings.HasPrefix(got, "Backed up 2 sessions (42 B) to ") {
+		t.Errorf("got %q", got)
 	}
 	if fi, err := os.Stat(file); err != nil || fi.Mode() != 0o600 {
 		t.Errorf("%v, %v", fi.Mode(), err)
@@ -95,35 +95,37 @@ func TestBackupAndRestore(t *testing.T) {
 	testutil.OK(t, os.WriteFile(piped, []byte(mustRun(t, "backup", "-")), 0o600))
 	for _, file := range []string{file, piped} {
 		got := mustRun(t, "backup", "-verify", file)
-		if !strings.HasPrefix(got, "The backup is whole: 2 sessions, 42 B.\n") {
-			t.Errorf("of %s it said %q", file, got)
+		if !strings.HasPrefix(got, "The backup is intact: 2 sessions, 42 B.\n") {
+			t.Errorf("of %s got %q", file, got)
 		}
 	}
 	refused := func(file, part string) {
 		t.Helper()
 		if code, _, notes := runWithStatus(t, "restore", file); code != 1 || !strings.Contains(notes, part) || s.Len() != 2 {
-			t.Errorf("exit status %d, %d sessions, said %q", code, s.Len(), notes)
+			t.Errorf("exit status %d, %d sessions, printed %q", code, s.Len(), notes)
 		}
 	}
-	refused(file, "the cluster has 2 sessions: a restore would discard them\n-discard says that they may go.")
+	refused(file, "the cluster has 2 sessions: a restore would discard them\nUse "+
+		"-discard to replace the existing data.")
 	cut := filepath.Join(dir, "cut")
 	testutil.OK(t, os.WriteFile(cut, whole[:len(whole)-3], 0o600))
 	refused(cut, "cut: the backup is damaged: it is cut off after 2 sessions")
 	refused(filepath.Join(dir, "none"), "no such file")
 
-	if code, _, notes := runWithStatus(t, "flush", "sessions"); code != 2 || !strings.Contains(notes, "drops all 2 TLS") {
-		t.Errorf("exit status %d, said %q", code, notes)
+	if code, _, notes := runWithStatus(t, "flush", "sessions"); code != 2 || !strings.Contains(notes, "deletes all 2 "+
+		"TLS") {
+		t.Errorf("exit status %d, printed %q", code, notes)
 	}
 
-	if got := mustRun(t, "flush", "sessions", "-yes"); got != "All 2 sessions are dropped.\n" || s.Len() != 0 {
-		t.Errorf("said %q, %d sessions are left", got, s.Len())
+	if got := mustRun(t, "flush", "sessions", "-yes"); got != "Deleted all 2 sessions.\n" || s.Len() != 0 {
+		t.Errorf("got %q, %d sessions are left", got, s.Len())
 	}
-	want := "2 sessions are there. 0 of the backup had expired.\n"
+	want := "Restored 2 sessions. Skipped 0 expired entries.\n"
 	if got := mustRun(t, "restore", file); got != want || s.Len() != 2 {
-		t.Errorf("said %q, %d sessions", got, s.Len())
+		t.Errorf("got %q, %d sessions", got, s.Len())
 	}
 	if got := mustRun(t, "restore", file, "-discard"); got != want {
-		t.Errorf("said %q", got)
+		t.Errorf("got %q", got)
 	}
 }
 
@@ -136,25 +138,26 @@ func TestFlush(t *testing.T) {
 	}
 	put()
 	file := filepath.Join(t.TempDir(), "backup")
-	if got := mustRun(t, "backup", file); !strings.HasPrefix(got, "2 sessions and 1 records, 47 B, are in ") {
-		t.Errorf("said %q", got)
+	if got := mustRun(t, "backup", file); !strings.HasPrefix(got, "Backed up 2 sessions and 1 records (47 B) to ") {
+		t.Errorf("got %q", got)
 	}
 	if _, _, notes := runWithStatus(t, "restore", file); !strings.Contains(notes, "has 2 sessions and 1 records: a restore") {
-		t.Errorf("said %q", notes)
+		t.Errorf("got %q", notes)
 	}
-	if code, _, notes := runWithStatus(t, "flush", "records"); code != 2 || !strings.Contains(notes, "drops all 1 records") {
-		t.Errorf("exit status %d, said %q", code, notes)
+	if code, _, notes := runWithStatus(t, "flush", "records"); code != 2 || !strings.Contains(notes, "deletes all 1 "+
+		"records") {
+		t.Errorf("exit status %d, printed %q", code, notes)
 	}
 	if got := mustRun(t, "flush", "records", "-yes", "-json"); got != "{\n  \"records\": 1\n}\n" || s.Len() != 2 {
-		t.Errorf("said %q, %d are left", got, s.Len())
+		t.Errorf("got %q, %d are left", got, s.Len())
 	}
 	put()
-	if got := mustRun(t, "flush", "sessions", "-yes"); got != "All 2 sessions are dropped.\n" || s.Len() != 1 {
-		t.Errorf("said %q, %d are left", got, s.Len())
+	if got := mustRun(t, "flush", "sessions", "-yes"); got != "Deleted all 2 sessions.\n" || s.Len() != 1 {
+		t.Errorf("got %q, %d are left", got, s.Len())
 	}
-	want := "2 sessions and 1 records are there. 0 of the backup had expired.\n"
+	want := "Restored 2 sessions and 1 records. Skipped 0 expired entries.\n"
 	if got := mustRun(t, "restore", file, "-discard"); got != want {
-		t.Errorf("said %q", got)
+		t.Errorf("got %q", got)
 	}
 }
 
@@ -181,8 +184,8 @@ func TestTruncatedBackup(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "backup")
 	testutil.OK(t, os.WriteFile(file, []byte("the one before"), 0o600))
-	if code, _, notes := runWithStatus(t, "backup", file); code != 1 || !strings.Contains(notes, "the node ended before") {
-		t.Errorf("exit status %d, said %q", code, notes)
+	if code, _, notes := runWithStatus(t, "backup", file); code != 1 || !strings.Contains(notes, "backup incomplete") {
+		t.Errorf("exit status %d, printed %q", code, notes)
 	}
 	if b, err := os.ReadFile(file); err != nil || string(b) != "the one before" {
 		t.Errorf("%q, %v", b, err)
@@ -203,7 +206,7 @@ func TestBackupToALink(t *testing.T) {
 	mustRun(t, "backup", link)
 	mustRun(t, "backup", "-verify", file)
 	if code, _, notes := runWithStatus(t, "backup", pipe); code != 1 || !strings.Contains(notes, "is not a regular file") {
-		t.Errorf("exit status %d, said %q", code, notes)
+		t.Errorf("exit status %d, printed %q", code, notes)
 	}
 	for path, want := range map[string]os.FileMode{file: 0, link: os.ModeSymlink, pipe: os.ModeNamedPipe} {
 		if fi, err := os.Lstat(path); err != nil || fi.Mode().Type() != want {
@@ -213,19 +216,19 @@ func TestBackupToALink(t *testing.T) {
 }
 
 func TestSessionUsageErrors(t *testing.T) {
-	const notHex = "an id is given in hex, two digits for each byte; -raw takes it as it is"
+	const notHex = "the ID must be in hex, two digits per byte; use -raw for literal text"
 	checkUsageErrors(t, map[string]string{
 		"backup":                               "backup takes one file, or - for standard output",
 		"restore":                              "restore takes one file, or - for standard input",
-		"get":                                  "get takes the id of one session",
-		"have a b":                             "have takes the id of one session",
+		"get":                                  "get takes the ID of one session",
+		"have a b":                             "have takes the ID of one session",
 		"get alpha":                            notHex,
 		"list -prefix 6":                       notHex,
 		"list -limit 0":                        `-limit takes a whole number from 1 to 10000, not "0"`,
-		"remove n1 -raw":                       "-raw goes with list, get, have and remove-session only",
-		"restore f -yes":                       "-yes goes with leave, flush and recover only",
-		"flush n1 -yes":                        "flush takes what it is to drop: sessions or records",
-		"flush -yes":                           "flush takes what it is to drop: sessions or records",
-		"have -raw " + strings.Repeat("x", 65): "an id has 1 to 64 bytes, not 65",
+		"remove n1 -raw":                       "-raw applies only to list, get, have and remove-session",
+		"restore f -yes":                       "-yes applies only to leave, flush and recover",
+		"flush n1 -yes":                        "flush takes one argument: sessions or records",
+		"flush -yes":                           "flush takes one argument: sessions or records",
+		"have -raw " + strings.Repeat("x", 65): "an ID must have 1 to 64 bytes, not 65",
 	})
 }

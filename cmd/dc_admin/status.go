@@ -16,10 +16,10 @@ import (
 func statusCommand() *command {
 	return &command{
 		name:    "status",
-		summary: "what this node is doing",
-		about: `Shows how this node sees itself: its version and uptime, its role in the cluster, how far its log and
-state have come, how many sessions and records it has, the size of its files, the room on its disk,
-what work for dc_admin is under way, and whose clocks are wrong.`,
+		summary: "show the state of this node",
+		about: `Shows this node's version, uptime and role, its Raft log and applied indexes, the number of sessions
+and records, its file sizes and free disk space, any admin operation in progress, and any clock skew
+between the nodes.`,
 		timeout: readTimeout,
 		run:     status,
 	}
@@ -57,7 +57,7 @@ func status(ctx context.Context, c *call) error {
 		line("reason", "%s", sanitize(s.Reason))
 	}
 	if s.Doing != "" {
-		line("under way", "%s", sanitize(s.Doing))
+		line("in progress", "%s", sanitize(s.Doing))
 	}
 	if s.Version != "" { // a node of an older version reports neither
 		line("version", "%s, up %s", sanitize(s.Version), formatSeconds(s.Uptime))
@@ -66,7 +66,7 @@ func status(ctx context.Context, c *call) error {
 		line("certificate", "%s, %s", sanitize(s.Certificate), strings.TrimPrefix(admin.Validity(*s.Expires), "is valid "))
 	}
 	if s.Insecure {
-		line("peer port", "without certificates: whoever reaches it can read and change every session")
+		line("peer port", "no TLS: anyone who can reach it can read and change every session")
 	}
 	line("sessions", "%s", formatUsage(s))
 	if what := formatSealing(s); what != "" {
@@ -137,7 +137,7 @@ func freeSpaceSuffix(free int64) string {
 	if free == 0 {
 		return ""
 	}
-	return ", " + bytesize.Format(free) + " of it free, given back when the node next starts"
+	return ", " + bytesize.Format(free) + " of it free (reclaimed at the next restart)"
 }
 
 func formatUsage(s raftstore.Status) string {
@@ -162,12 +162,12 @@ func formatSealing(s raftstore.Status) string {
 	case s.SealedBy == "":
 		return ""
 	case s.SealsWith == "":
-		return "not yet: new sessions are in the clear until all members have a seal key"
+		return "not yet: new sessions are stored in plaintext until all members have a seal key"
 	case s.Plain > 0:
-		return fmt.Sprintf("with ring %s; %d sessions and records from before are in the clear", sanitize(s.SealsWith),
+		return fmt.Sprintf("with ring %s; %d older sessions and records are still in plaintext", sanitize(s.SealsWith),
 			s.Plain)
 	case s.SealedSince == nil:
-		return fmt.Sprintf("with ring %s; this node's files may still have session data in the clear",
+		return fmt.Sprintf("with ring %s; this node's files may still contain plaintext session data",
 			sanitize(s.SealsWith))
 	}
 	return fmt.Sprintf("with ring %s; all files sealed since %s", sanitize(s.SealsWith),
@@ -185,7 +185,7 @@ func olderRings(s raftstore.Status) string {
 	case s.OlderSessions+s.OlderRecords > 0:
 		return fmt.Sprintf("needed by %d sessions and %d records", s.OlderSessions, s.OlderRecords)
 	case len(rings) > 1 && !s.SealCommon:
-		return "needed until all members answer, and have the ring that seals"
+		return "needed until all members are reachable and have the current ring"
 	case len(rings) > 1:
 		return "not needed: they can be dropped"
 	}

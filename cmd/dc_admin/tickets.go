@@ -26,19 +26,19 @@ func ticketsCommand() *command {
 		name:        "tickets",
 		operands:    "[NAME | create NAME | rotate NAME | delete NAME]",
 		subcommands: []string{"create", "rotate", "delete"},
-		summary:     "keys of TLS session tickets, which servers share",
-		about: `With the same keys, each server of a fleet resumes the TLS sessions that another negotiated. The
-cluster keeps them as named sets and makes new ones in time; dc_client -tickets brings them to the
-servers on its machine.
+		summary:     "manage the TLS session ticket keys that servers share",
+		about: `TLS servers that share ticket keys can resume each other's sessions. The cluster stores the keys in
+named sets and rotates them on a schedule. "dc_client -tickets" delivers the keys to the servers on
+its machine.
 
-  tickets                        the sets
-  tickets web                    one, and which machines have which key
-  tickets create web             make one; -every and -life are the keys' times
-  tickets rotate web             the next key encrypts once all machines have it
-  tickets rotate web -drop-old   after a leak: new keys; no older ticket resumes
-  tickets delete web             servers get random keys of their own in minutes
+  tickets                        list the key sets
+  tickets web                    show one set, and the key each machine uses
+  tickets create web             create a set; see -every and -life
+  tickets rotate web             use the next key once all machines have it
+  tickets rotate web -drop-old   after a leak: invalidate all keys and tickets
+  tickets delete web             delete the set; servers get random local keys
 
-The keys themselves are never shown.`,
+The secret keys are never shown.`,
 		flags:   []string{"every", "life", "drop-old"},
 		timeout: changeTimeout,
 		run:     ticketKeys,
@@ -57,7 +57,7 @@ func ticketKeys(ctx context.Context, c *call) error {
 	}
 	switch {
 	case len(c.operands) > 2, verb == "" && len(c.operands) > 1, verb != "" && name == "":
-		return config.Usagef("tickets takes nothing, the name of a set, or create, rotate or delete and a name")
+		return config.Usagef("tickets takes no arguments, NAME, create NAME, rotate NAME, or delete NAME")
 	case name != "":
 		if err := tickets.CheckName(name); err != nil {
 			return config.Usagef("%w", err)
@@ -74,22 +74,23 @@ func ticketKeys(ctx context.Context, c *call) error {
 		if !c.json {
 			fmt.Fprint(c.stderr, keyLimitWarnings(c.every, c.life))
 		}
-		return c.printSuccess("The set %s is there. \"dc_client -tickets %[1]s=FORMAT:FILE\" brings its keys to servers.", name)
+		return c.printSuccess("Created key set %s. Run \"dc_client -tickets %[1]s=FORMAT:FILE\" to deliver its keys "+
+			"to TLS servers.", name)
 	case "rotate":
 		if err := c.node.RotateTickets(ctx, name, c.dropOld); err != nil {
 			return err
 		}
 		if c.dropOld {
-			return c.printSuccess("All keys of %s are new. Servers have them within minutes; no ticket from before resumes "+
-				"then.",
+			return c.printSuccess("Replaced all keys of %s. Servers will have the new keys within minutes, and will "+
+				"then reject older tickets.",
 				name)
 		}
-		return c.printSuccess("The next key of %s encrypts within minutes.", name)
+		return c.printSuccess("Servers will switch to the next key of %s within minutes.", name)
 	case "delete":
 		if err := c.node.DeleteTickets(ctx, name); err != nil {
 			return err
 		}
-		return c.printSuccess("The set %s is deleted. Servers get random keys, each its own, within minutes.", name)
+		return c.printSuccess("Deleted key set %s. Within minutes, each server will get its own random keys.", name)
 	}
 	return c.showTickets(ctx, name)
 }
@@ -107,11 +108,11 @@ func keyLimitWarnings(every, life time.Duration) string {
 	for _, keeps := range slices.Sorted(maps.Keys(by)) {
 		names := strings.Join(by[keeps], ", ")
 		if keeps == 1 {
-			fmt.Fprintf(&b, "%s: these servers have one key, so a new one ends the resumption of all tickets.\n", names)
+			fmt.Fprintf(&b, "%s: these servers hold only one key, so each rotation invalidates all tickets.\n", names)
 			continue
 		}
 		old := time.Duration(keeps - 2) // one encrypts, one is the next
-		fmt.Fprintf(&b, "%s: these servers have %d keys, and resume tickets for %s; -every %s would do for %s.\n",
+		fmt.Fprintf(&b, "%s: these servers hold %d keys, so tickets last only %s; use -every %s to reach %s.\n",
 			names, keeps, formatDuration(old*every), formatDuration(life/old), formatDuration(life))
 	}
 	return b.String()
@@ -138,7 +139,7 @@ func (c *call) showTickets(ctx context.Context, name string) error {
 		return c.printJSON(sets)
 	}
 	if len(sets) == 0 {
-		_, err := fmt.Fprintln(c.out, "There is no set of ticket keys. \"dc_admin tickets create NAME\" makes one.")
+		_, err := fmt.Fprintln(c.out, "There are no ticket key sets. Create one with \"dc_admin tickets create NAME\".")
 		return err
 	}
 	if name != "" {
@@ -196,8 +197,8 @@ func (c *call) showTicketSet(s *admin.TicketSet) error {
 		return err
 	}
 	if len(s.Agents) == 0 {
-		_, err := fmt.Fprintf(c.out, "\nNo machine has said within the last minutes that it uses them: see "+
-			"\"dc_client -tickets\".\n")
+		_, err := fmt.Fprintf(c.out, "\nNo machine has recently reported using these keys. See \"dc_client "+
+			"-tickets\".\n")
 		return err
 	}
 	fmt.Fprintln(c.out)
@@ -207,7 +208,7 @@ func (c *call) showTicketSet(s *admin.TicketSet) error {
 		for _, f := range a.Files {
 			key := f.Key
 			if !f.Shared {
-				key = "its own"
+				key = "local (not shared)"
 			}
 			if f.Problem != "" {
 				key += ": " + f.Problem

@@ -56,7 +56,7 @@ func TestTickets(t *testing.T) {
 	defer memory.Close()
 	node := &recordNode{new(fakeNode), memory, map[string]bool{}}
 	serve(t, node)
-	if got := mustRun(t, "tickets"); !strings.HasPrefix(got, "There is no set of ticket keys.") {
+	if got := mustRun(t, "tickets"); !strings.HasPrefix(got, "There are no ticket key sets.") {
 		t.Error(got)
 	}
 	mustRun(t, "tickets", "create", "web", "-every", "12h")
@@ -67,13 +67,13 @@ func TestTickets(t *testing.T) {
 	}
 	const row = `(?m)^web +[0-9a-f]{8} +\d+s +(12h|11h59m\S*) +2 +24h +0$`
 	if got := mustRun(t, "tickets"); !regexp.MustCompile(row).MatchString(got) {
-		t.Errorf("%s\nhas no %s", got, row)
+		t.Errorf("%s\ndoes not match %s", got, row)
 	}
 	for _, want := range []string{`(?m)^web: a new key every 12h, tickets live for 24h$`,
 		`(?m)^` + set.Keys[0].ID + ` +encrypts +\d{4}-`, `(?m)^` + set.Keys[1].ID + ` +next +\d{4}-`,
-		"No machine has said"} {
+		"No machine has recently reported"} {
 		if got := mustRun(t, "tickets", "web"); !regexp.MustCompile(want).MatchString(got) {
-			t.Errorf("%s\nhas no %s", got, want)
+			t.Errorf("%s\ndoes not match %s", got, want)
 		}
 	}
 	agent := tickets.New(tickets.Options{Commands: []string{"echo refused >&2; exit 1"},
@@ -99,7 +99,7 @@ func TestTickets(t *testing.T) {
 			t.Errorf("%q: %s", args, got)
 		}
 	}
-	const takes = "tickets takes nothing, the name of a set, or create, rotate or delete and a name"
+	const takes = "tickets takes no arguments, NAME, create NAME, rotate NAME, or delete NAME"
 	checkUsageErrors(t, map[string]string{
 		"tickets create":                takes,
 		"tickets a b":                   takes,
@@ -114,9 +114,9 @@ func TestTickets(t *testing.T) {
 func TestKeyLimitWarnings(t *testing.T) {
 	got := keyLimitWarnings(2*time.Hour, 12*time.Hour)
 	for _, want := range []string{
-		"apache, node: these servers have one key, so a new one ends the resumption of all tickets.",
-		"haproxy, lighttpd: these servers have 3 keys, and resume tickets for 2h; -every 12h would do for 12h.",
-		"dnsdist: these servers have 5 keys, and resume tickets for 6h; -every 4h would do for 12h.",
+		"apache, node: these servers hold only one key, so each rotation invalidates all tickets.",
+		"haproxy, lighttpd: these servers hold 3 keys, so tickets last only 2h; use -every 12h to reach 12h.",
+		"dnsdist: these servers hold 5 keys, so tickets last only 6h; use -every 4h to reach 12h.",
 	} {
 		if !strings.Contains(got, want+"\n") {
 			t.Errorf("no %q in:\n%s", want, got)

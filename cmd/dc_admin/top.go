@@ -32,19 +32,18 @@ const (
 func topCommand() *command {
 	return &command{
 		name:    "top",
-		summary: "the whole cluster at a glance, once a second",
-		about: `Says whether the cluster is serving, and shows how busy each member was in the last five seconds.
-Members with problems are marked with "!". The problems follow, the likeliest cause of slowness first.
-It refreshes until ^C. With -once or -json, or when its output is no terminal, it prints this once and
-ends.
+		summary: "show a live overview of the cluster",
+		about: `Shows whether the cluster is serving, and each member's load over the last five seconds. Members
+with problems are marked with "!". The problems are listed below, with the most likely cause of
+slowness first. The display refreshes every second until you press Ctrl-C. With -once or -json, or
+if the output is not a terminal, it is printed once.
 
-SYNC is how long a sync of the log takes, VOTERS how long the leader waits for a majority's answer,
-BUSY how much of the time of the machine's processors is taken. A dash stands for what is not known
-or did not happen.
+SYNC is the fsync latency of the Raft log. VOTERS is how long the leader waits for a quorum to
+respond. BUSY is the machine's CPU utilization. A dash means that there is no measurement.
 
-Below are the slowest requests of the last minute. "writes" are all that the leader writes to the
-log: how long they waited for a place in a log entry, until the leader's disk had the entry, until a
-majority had, and until it was applied, on average in the slowest second.`,
+The last table shows the slowest requests of the last minute. Its "writes" row splits the average
+write latency of the slowest second into four stages: waiting for a log entry, writing it to the
+leader's disk, replicating it to a majority, and applying it.`,
 		flags:             []string{"once"},
 		timeout:           readTimeout,
 		timeoutPerRequest: true,
@@ -113,7 +112,7 @@ func (c *call) refresh(ctx context.Context, f *os.File, g topView) (err error) {
 		}
 		lines := g.lines(width)
 		if fetchErr != nil {
-			late := fmt.Sprintf("%s has not answered for %v. The figures below are out of date.", g.source(),
+			late := fmt.Sprintf("%s has not responded for %v. The statistics below are out of date.", g.source(),
 				time.Since(lastResponse).Round(time.Second))
 			if !errors.Is(fetchErr, context.DeadlineExceeded) {
 				late += " (" + fetchErr.Error() + ")"
@@ -147,7 +146,7 @@ func headline(text string, width int) []string {
 // problemLines lists problems, or says that there are none.
 func problemLines(problems []loadstats.Problem, width int) (lines []string) {
 	if len(problems) == 0 {
-		return []string{"All is well."}
+		return []string{"No problems found."}
 	}
 	for _, p := range problems {
 		lines = append(lines, wrap(problemLine(p), width)...)
@@ -187,9 +186,9 @@ func leaderLine(o admin.Overview) string {
 	case len(o.Members) == 1 && o.Members[0].Role == admin.RoleMemory:
 		return sanitize(o.Node) + " keeps sessions in memory only."
 	case o.Leader == "":
-		return fmt.Sprintf("There is no leader, in term %d. Seen by %s.", o.Term, sanitize(o.Node))
+		return fmt.Sprintf("There is no leader (term %d, as seen by %s).", o.Term, sanitize(o.Node))
 	}
-	return fmt.Sprintf("%s leads, in term %d. Seen by %s.", sanitize(o.Leader), o.Term, sanitize(o.Node))
+	return fmt.Sprintf("%s is the leader (term %d, as seen by %s).", sanitize(o.Leader), o.Term, sanitize(o.Node))
 }
 
 // table has a line for each member, sorted by name. The widths of its columns depend only on the names.

@@ -35,7 +35,7 @@ func newSlowCluster(t *testing.T) *slowCluster {
 	testutil.OK(t, err)
 	c := &slowCluster{delay: new(atomic.Int64), group: fmt.Sprint("/sys/fs/cgroup/cpu/dc_admin-test-", os.Getpid())}
 	if err := os.Mkdir(c.group, 0o755); err != nil {
-		t.Skip("this test needs a control group for a processor's time: ", err)
+		t.Skip("this test needs a CPU cgroup: ", err)
 	}
 	t.Cleanup(func() { testutil.Eventually(t, "the group is empty", func() bool { return os.Remove(c.group) == nil }) })
 	dir, slow := testutil.SlowDisk(t, 400<<20, 120*time.Millisecond)
@@ -144,7 +144,7 @@ func startLoad(t *testing.T, n *procs.Server, from string, clients int, pause ti
 // TestTopNamesTheCause has a cluster that is slow for one reason after the other, and "dc_admin top" say which.
 func TestTopNamesTheCause(t *testing.T) {
 	if testutil.Times(0, 1) == 0 {
-		t.Skip("it is slow on a busy machine: \"make soak\" has it")
+		t.Skip("too slow on a busy machine; run \"make soak\"")
 	}
 	c := newSlowCluster(t)
 	first := c.nodes[0]
@@ -155,7 +155,7 @@ func TestTopNamesTheCause(t *testing.T) {
 			if l, err := procs.Leader(ctx, c.nodes); err != nil || l == n {
 				return err
 			}
-			return errors.Join(errors.New("it does not lead"), n.Admin().Transfer(ctx, n.Name))
+			return errors.Join(errors.New("the node is not the leader yet"), n.Admin().Transfer(ctx, n.Name))
 		})
 	}
 	top := func() string {
@@ -167,13 +167,13 @@ func TestTopNamesTheCause(t *testing.T) {
 		leader     *procs.Server
 		begin, end func()
 	}{
-		{"a follower's disk", `^n1: its disk takes \d+ms for a sync; the majority waits for n\d and n\d`, c.nodes[1],
+		{"a follower's disk", `^n1: slow disk: an fsync takes \d+ms; writes can still commit on n\d and n\d`, c.nodes[1],
 			func() { c.disk.Store(true) }, func() { c.disk.Store(false) }},
-		{"the processor", `^n1: its processors are busy: dc_server waits for one \d+% of the time`, c.nodes[1],
+		{"the processor", `^n1: short of CPU: dc_server waits for a core \d+% of the time`, c.nodes[1],
 			func() { c.limitCPU(t, 3000) }, func() { c.limitCPU(t, -1) }},
-		{"the network", `^n1: the other voters take \d+ms to answer it, and requests wait for that: the network`, first,
+		{"the network", `^n1: the other voters take \d+ms to respond, which delays requests: the network`, first,
 			func() { c.delay.Store(int64(20 * time.Millisecond)) }, func() { c.delay.Store(0) }},
-		{"the leader's disk", `^n1: its disk takes \d+ms for a sync; it leads, so writes wait for that`, first,
+		{"the leader's disk", `^n1: slow disk: an fsync takes \d+ms; this delays writes, because the node is the leader`, first,
 			func() { c.disk.Store(true) }, func() { c.disk.Store(false) }},
 		{"a client", `^n1: one client sends \d+% of its requests: 127.0.0.2`, c.nodes[1],
 			func() { c.limitCPU(t, 20_000); flood = startLoad(t, first, "127.0.0.2", 50, 0) },

@@ -37,7 +37,7 @@ func TestTop(t *testing.T) {
 		}
 	}
 	if mustRun(t, "top") != got {
-		t.Error("without a terminal it says something else")
+		t.Error("the output without a terminal differs from that of -once")
 	}
 	var o admin.Overview
 	testutil.OK(t, json.Unmarshal([]byte(mustRun(t, "-json", "top")), &o))

@@ -10,10 +10,10 @@ func transferCommand() *command {
 	return &command{
 		name:     "transfer",
 		operands: "[NAME]",
-		summary:  "hand leadership to another node",
-		about: `Hands leadership to the named node, or to the node with the most log entries. Use it before
-maintenance of the leader; a dc_server that is stopped by SIGTERM hands over by itself. A node that
-was away first receives the log entries that it missed.`,
+		summary:  "transfer leadership to another node",
+		about: `Transfers leadership to the node NAME, or to the most up-to-date node. A lagging node catches up
+first. Use this command before maintenance on the leader. A dc_server that receives SIGTERM
+transfers leadership automatically.`,
 		timeout: changeTimeout,
 		run:     transfer,
 	}
@@ -46,9 +46,9 @@ func transfer(ctx context.Context, c *call) error {
 			Leader string `json:"leader,omitempty"` // empty: not known yet
 		}{true, leader})
 	case name != "" && name == before.Leader:
-		return c.printSuccess("%s leads already.", sanitize(name))
+		return c.printSuccess("%s is already the leader.", sanitize(name))
 	case leader == "":
-		return c.printSuccess("Leadership is handed over.")
+		return c.printSuccess("Transferred leadership.")
 	}
-	return c.printSuccess("Leadership is handed over to %s.", sanitize(leader))
+	return c.printSuccess("Transferred leadership to %s.", sanitize(leader))
 }

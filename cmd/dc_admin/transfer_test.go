@@ -14,15 +14,16 @@ import (
 func TestTransfer(t *testing.T) {
 	node := &electingNode{fakeNode: fakeNode{status: followerStatus}, next: "n3"}
 	serve(t, node)
-	if got := mustRun(t, "transfer"); got != "Leadership is handed over to n3.\n" || node.lastCall != `transfer ""` {
-		t.Errorf("said %q, asked to %s", got, node.lastCall)
+	if got := mustRun(t, "transfer"); got != "Transferred leadership to n3.\n" || node.lastCall != `transfer ""` {
+		t.Errorf("got output %q and call %q", got, node.lastCall)
 	}
-	if got := mustRun(t, "transfer", "n2"); got != "Leadership is handed over to n2.\n" || node.lastCall != `transfer "n2"` {
-		t.Errorf("said %q, asked to %s", got, node.lastCall)
+	if got := mustRun(t, "transfer", "n2"); got != "Transferred "+
+		"leadership to n2.\n" || node.lastCall != `transfer "n2"` {
+		t.Errorf("got output %q and call %q", got, node.lastCall)
 	}
 	serve(t, &fakeNode{status: followerStatus})
-	if got := mustRun(t, "transfer", "n1"); got != "n1 leads already.\n" {
-		t.Errorf("said %q", got)
+	if got := mustRun(t, "transfer", "n1"); got != "n1 is already the leader.\n" {
+		t.Errorf("got %q", got)
 	}
 }
 
@@ -44,7 +45,7 @@ func TestTransferJSON(t *testing.T) {
 		}
 		out := mustRun(t, append([]string{"-json", "transfer"}, strings.Fields(try.args)...)...)
 		if err := json.Unmarshal([]byte(out), &got); err != nil || !got.OK || got.Leader != try.want {
-			t.Errorf("%q: said %s, %v", try.args, out, err)
+			t.Errorf("%q: got %s, %v", try.args, out, err)
 		}
 	}
 }

@@ -27,7 +27,7 @@ is down or too far behind; the other members are still compared. The results are
   unverified  the member delivered no digest
 
 One verification runs at a time. Interrupting dc_admin cancels it. The cluster must be at level 11.`,
-		interrupted: "The verification is canceled.",
+		interrupted: "The verification was canceled.",
 		run:         verifyMembers,
 	}
 }
@@ -77,7 +77,7 @@ func verifyFailure(v raftstore.Verification) error {
 			hints = append(hints, sanitize(m.Name+" was not verified: "+m.Error))
 		case raftstore.VerdictDiffers:
 			what = differ
-			hints = append(hints, sanitize(m.Name)+" stops. Its log gives the command that makes it rejoin.")
+			hints = append(hints, sanitize(m.Name)+" stops. See its log for the command to rejoin the cluster.")
 		case raftstore.VerdictUndecided:
 			what, undecided = differ, true
 		}

@@ -11,7 +11,7 @@ import (
 func versionCommand() *command {
 	return &command{
 		name:    "version",
-		summary: "the version of dc_admin",
+		summary: "print the version of dc_admin",
 		about: `Prints the version of this program, as -version does. It does not contact a node. "dc_admin members"
 shows the versions of the nodes.`,
 		run: version,

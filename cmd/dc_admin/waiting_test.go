@@ -105,7 +105,7 @@ func TestStallNotices(t *testing.T) {
 		members: []raftstore.Member{{Name: "n1", Voter: true, Role: raftstore.RoleCandidate},
 			{Name: "n2", Voter: true, Role: raftstore.RoleUnreachable, Error: "refused"}}}})
 	got := firstNoticeOf(t, "waiting for the cluster to have a leader: 1 of 2 voters", func() {}, "backup", file)
-	if !strings.Contains(got, file+" is as it was") {
+	if !strings.Contains(got, file+" is unchanged") {
 		t.Errorf("the error does not name the file: %s", got)
 	}
 

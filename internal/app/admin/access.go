@@ -22,7 +22,7 @@ func authorize(r *http.Request) *Error {
 	reading := r.Method == http.MethodGet || r.Method == http.MethodHead
 	// An admin's browser has the admin's certificate, and sends it also when another site's page makes a request.
 	if err := http.NewCrossOriginProtection().Check(r); err != nil {
-		return &Error{Code: http.StatusForbidden, Message: "the request comes from another site's page"}
+		return &Error{Code: http.StatusForbidden, Message: "cross-origin request refused"}
 	}
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 		id, err := tlsconf.IdentityOf(r.TLS.PeerCertificates[0])
@@ -34,9 +34,8 @@ func authorize(r *http.Request) *Error {
 		}
 		return &Error{
 			Code:    http.StatusForbidden,
-			Message: "a certificate of the role " + string(id.Role) + " may only read",
-			Hint: "A certificate of the role admin may change the cluster: \"dc_admin certs new DIR admin NAME\" " +
-				"makes one.",
+			Message: "a certificate with the role " + string(id.Role) + " may only read",
+			Hint:    "Changes require an admin certificate. Create one with \"dc_admin certs new DIR admin NAME\".",
 		}
 	}
 	if reading {
@@ -44,9 +43,9 @@ func authorize(r *http.Request) *Error {
 	}
 	return &Error{
 		Code:    http.StatusForbidden,
-		Message: "the cluster cannot be changed over TCP, where nothing says who is asking",
+		Message: "the cluster cannot be changed over TCP without TLS, because the client is not authenticated",
 		Hint: "On the node itself, connect to its admin socket: UNIX:<its data directory>/admin.sock. From " +
-			"elsewhere, connect to TLS:HOST:PORT with a certificate of the role admin.",
+			"elsewhere, connect to TLS:HOST:PORT with an admin certificate.",
 	}
 }
 

@@ -144,7 +144,7 @@ func TestChanges(t *testing.T) {
 			t.Errorf("%s: %v", change.note, err)
 		}
 		if got := <-node.calls; got != change.note {
-			t.Errorf("the node was asked for %s, want %s", got, change.note)
+			t.Errorf("the node received the call %s, want %s", got, change.note)
 		}
 	}
 }
@@ -156,7 +156,7 @@ func TestChangesAreRefusedOverTCP(t *testing.T) {
 		wantError(t, change.call(t.Context(), client), http.StatusForbidden, "cannot be changed over TCP")
 	}
 	if len(node.calls) > 0 {
-		t.Errorf("the node was asked for %s", <-node.calls)
+		t.Errorf("the node received the call %s", <-node.calls)
 	}
 }
 
@@ -165,7 +165,7 @@ func TestRemoveRunningNode(t *testing.T) {
 	node := newFake()
 	_, client := serve(t, node, "unix")
 	err := client.RemoveNode(t.Context(), "n1", false)
-	wantError(t, err, http.StatusConflict, "n1 answers, and is leader")
+	wantError(t, err, http.StatusConflict, "n1 is still running, in the state leader")
 	var e *Error
 	const hint = `Run "dc_admin leave" on n1 itself.`
 	if errors.As(err, &e) && e.Hint != hint || len(node.calls) > 0 {
@@ -175,7 +175,7 @@ func TestRemoveRunningNode(t *testing.T) {
 		if err := client.RemoveNode(t.Context(), name, force); err != nil {
 			t.Errorf("%s: %v", name, err)
 		} else if got := <-node.calls; got != fmt.Sprintf("remove %q", name) {
-			t.Errorf("%s: the node was asked for %s", name, got)
+			t.Errorf("%s: the node received the call %s", name, got)
 		}
 	}
 }
@@ -224,11 +224,11 @@ func TestErrorsOfTheNode(t *testing.T) {
 		{errors.New("refused"), http.StatusConflict, "refused", ""},
 		{raftstore.ErrNoLeader, http.StatusServiceUnavailable,
 			"the cluster has no leader",
-			"A change needs a leader, and a leader a majority of the voters: start those that are down, or see what " +
-				"is between them."},
+			"Changes need a leader, and electing one needs a majority of the voters. Start the voters that are down, " +
+				"or check the network between them."},
 		{fmt.Errorf("waiting: %w", context.DeadlineExceeded), http.StatusGatewayTimeout,
 			"waiting: context deadline exceeded",
-			"Whether it took effect is not known; \"dc_admin members\" shows how things stand."},
+			"The request may or may not have taken effect; \"dc_admin members\" shows the current state."},
 	}
 	for _, test := range tests {
 		node := newFake()
@@ -267,7 +267,7 @@ func TestShutdownAbortsChange(t *testing.T) {
 	cancel()
 	testutil.OK(t, s.Shutdown(ctx))
 	if err := <-first; err == nil {
-		t.Error("the change was answered OK")
+		t.Error("the change succeeded, want an error")
 	}
 }
 
@@ -327,7 +327,7 @@ func TestBadRequests(t *testing.T) {
 		}
 	}
 	if len(node.calls) > 0 {
-		t.Errorf("the node was asked for %s", <-node.calls)
+		t.Errorf("the node received the call %s", <-node.calls)
 	}
 }
 

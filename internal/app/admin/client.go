@@ -27,7 +27,7 @@ var (
 	// ErrUnreachable matches the error of a call when no connection could be made.
 	ErrUnreachable = errors.New("cannot connect")
 	// ErrNotAdmin matches the error of a call when whatever listens there did not answer like an admin listener.
-	ErrNotAdmin = errors.New("not answered by an admin listener")
+	ErrNotAdmin = errors.New("no valid response from an admin listener")
 
 	errNotServer = fmt.Errorf("%w of dc_server", ErrNotAdmin)
 )
@@ -165,7 +165,7 @@ func (c *Client) health(ctx context.Context, path string) (why string, err error
 	case resp.StatusCode == http.StatusServiceUnavailable:
 		return strings.TrimSpace(string(reply)), nil
 	case resp.StatusCode != http.StatusOK:
-		return "", fmt.Errorf("%w: %s says %s", ErrNotAdmin, path, resp.Status)
+		return "", fmt.Errorf("%w: %s returned %s", ErrNotAdmin, path, resp.Status)
 	}
 	return "", nil
 }
@@ -198,7 +198,7 @@ func (c *Client) sendChecked(ctx context.Context, method, path string, body io.R
 		return nil, e
 	}
 	path, _, _ = strings.Cut(path, "?")
-	other := fmt.Errorf("%w: %s says %s", ErrNotAdmin, path, resp.Status)
+	other := fmt.Errorf("%w: %s returned %s", ErrNotAdmin, path, resp.Status)
 	if path == statusPath {
 		return nil, other
 	}
@@ -251,8 +251,9 @@ func (c *Client) explainUnsupported(ctx context.Context, what string, why error)
 	case err != nil:
 		return why
 	}
-	return &Error{Code: http.StatusNotFound, Message: fmt.Sprintf("%s runs %s, which has no %q", s.Node,
-		cmp.Or(s.Version, "an earlier version"), what), Hint: "Start a later version there, or use its own dc_admin."}
+	return &Error{Code: http.StatusNotFound, Message: fmt.Sprintf("%s runs %s, which does not support %q", s.Node,
+		cmp.Or(s.Version, "an older version"), what), Hint: "Upgrade the node, or use the dc_admin of the same " +
+		"version."}
 }
 
 // transportError drops the URL from an HTTP client's error: the operator gave an address, and never saw this URL.

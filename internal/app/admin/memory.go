@@ -87,5 +87,5 @@ func (m Memory) Remove(context.Context, []byte) error { return errMemory }
 var errMemory = &Error{
 	Code:    http.StatusConflict,
 	Message: "this server keeps sessions in memory only, and belongs to no cluster",
-	Hint:    "Start dc_server without -memory for sessions that are kept on disk and replicated.",
+	Hint:    "To store sessions on disk and replicate them, start dc_server without -memory.",
 }

@@ -22,7 +22,7 @@ func TestClientWithOlderNode(t *testing.T) {
 	})
 	mux.HandleFunc("POST /v1/grant", func(w http.ResponseWriter, _ *http.Request) {
 		httpd.WriteJSON(w, http.StatusBadRequest,
-			&Error{Message: `the request is not the JSON that this call takes: json: unknown field "name"`})
+			&Error{Message: `invalid JSON request: json: unknown field "name"`})
 	})
 	l := testutil.Listen(t, "tcp")
 	server := &http.Server{Handler: mux}
@@ -35,8 +35,8 @@ func TestClientWithOlderNode(t *testing.T) {
 	_, err := client.Compact(t.Context())
 	for what, err := range map[string]error{"compact": err, "name": client.Grant(t.Context(), "n9")} {
 		var said *Error
-		if !errors.As(err, &said) || said.Message != `n1 runs 6861b53, which has no "`+what+`"` ||
-			!strings.Contains(said.Hint, "later version") {
+		if !errors.As(err, &said) || said.Message != `n1 runs 6861b53, which does not support "`+what+`"` ||
+			!strings.Contains(said.Hint, "Upgrade the node") {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

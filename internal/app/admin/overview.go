@@ -124,15 +124,14 @@ func performanceProblems(m *raftstore.Member, members []raftstore.Member) (found
 		add(kindDominantClient, "one client sends %.0f%% of its requests: %s", 100*r.BusiestPart, r.Busiest)
 	}
 	if cpuStarved(r) {
-		add(kindCPU, "its processors are busy: dc_server waits for one %.0f%% of the time in which it "+
-			"has work", 100*r.Waits)
+		add(kindCPU, "short of CPU: dc_server waits for a core %.0f%% of the time", 100*r.Waits)
 	}
 	if syncsSlowly(m, members) {
-		add(kindSlowDisk, "its disk takes %v for a sync; %s", roundedDuration(r.LogSync), slowDiskImpact(m, members))
+		add(kindSlowDisk, "slow disk: an fsync takes %v; %s", roundedDuration(r.LogSync), slowDiskImpact(m, members))
 	}
 	if waitsForVoters(m, members) {
-		add(kindNetwork, "the other voters take %v to answer it, and requests wait for that: the network is slow, "+
-			"or their machines are busy", roundedDuration(r.Round))
+		add(kindNetwork, "the other voters take %v to respond, which delays requests: the network is slow, or their "+
+			"machines are busy", roundedDuration(r.Round))
 	}
 	return found
 }
@@ -186,13 +185,13 @@ func slowDiskImpact(slow *raftstore.Member, members []raftstore.Member) string {
 	}
 	switch {
 	case slow.Role == raftstore.RoleLeader:
-		return "it leads, so writes wait for that"
+		return "this delays writes, because the node is the leader"
 	case len(fast) > voters/2:
 		last := len(fast) - 1
 		names := strings.TrimPrefix(strings.Join(fast[:last], ", ")+" and "+fast[last], " and ")
-		return "the majority waits for " + names
+		return "writes can still commit on " + names
 	}
-	return "too few others are quick, so writes wait for that"
+	return "this delays writes, because the fast nodes are not a quorum"
 }
 
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }

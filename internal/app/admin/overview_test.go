@@ -32,44 +32,44 @@ func TestLikeliestCause(t *testing.T) {
 	}{
 		"all is well": {func(*raftstore.Status, []raftstore.Member) {}, "", ""},
 		"a follower's disk": {func(_ *raftstore.Status, m []raftstore.Member) { m[1].Recent.LogSync = 40e-3 },
-			"n2", "its disk takes 40ms for a sync; the majority waits for n1 and n3"},
-		"a follower's disk, as its own warning has it": {func(_ *raftstore.Status, m []raftstore.Member) {
+			"n2", "slow disk: an fsync takes 40ms; writes can still commit on n1 and n3"},
+		"a follower's disk that also reports itself slow": {func(_ *raftstore.Status, m []raftstore.Member) {
 			m[1].Recent.LogSync, m[1].DiskSlow = 0.9, "the disk is slow: a write to the log takes 900ms"
-		}, "n2", "its disk takes 900ms for a sync; the majority waits for n1 and n3"},
+		}, "n2", "slow disk: an fsync takes 900ms; writes can still commit on n1 and n3"},
 		"a disk that was slow when last written to": {func(_ *raftstore.Status, m []raftstore.Member) {
 			m[1].Recent.LogSync, m[1].DiskSlow = 0, "the disk is slow: a write to the log takes 900ms"
 		}, "n2", "the disk is slow: a write to the log takes 900ms"},
 		"the leader's disk": {func(_ *raftstore.Status, m []raftstore.Member) { m[0].Recent.LogSync = 90e-3 },
-			"n1", "its disk takes 90ms for a sync; it leads, so writes wait for that"},
+			"n1", "slow disk: an fsync takes 90ms; this delays writes, because the node is the leader"},
 		"two followers' disks": {func(_ *raftstore.Status, m []raftstore.Member) {
 			m[1].Recent.LogSync, m[2].Recent.LogSync = 30e-3, 30e-3
-		}, "n2", "its disk takes 30ms for a sync; too few others are quick, so writes wait for that"},
+		}, "n2", "slow disk: an fsync takes 30ms; this delays writes, because the fast nodes are not a quorum"},
 		"processors": {func(_ *raftstore.Status, m []raftstore.Member) { starve(&m[1]) },
-			"n2", "its processors are busy: dc_server waits for one 90% of the time in which it has work"},
-		"processors of all": {func(_ *raftstore.Status, m []raftstore.Member) {
+			"n2", "short of CPU: dc_server waits for a core 90% of the time"},
+		"CPU on all nodes": {func(_ *raftstore.Status, m []raftstore.Member) {
 			starve(&m[0])
 			starve(&m[1])
 			starve(&m[2])
-		}, "n1", "its processors are busy: dc_server waits for one 90% of the time in which it has work"},
-		"processors of all, and a disk": {func(_ *raftstore.Status, m []raftstore.Member) {
+		}, "n1", "short of CPU: dc_server waits for a core 90% of the time"},
+		"CPU on all nodes, and a disk": {func(_ *raftstore.Status, m []raftstore.Member) {
 			starve(&m[0])
 			starve(&m[1])
 			starve(&m[2])
 			m[2].Recent.LogSync = 0.2
-		}, "n3", "its disk takes 200ms for a sync; the majority waits for n1 and n2"},
-		"processors of all, and one that has next to none": {func(_ *raftstore.Status, m []raftstore.Member) {
+		}, "n3", "slow disk: an fsync takes 200ms; writes can still commit on n1 and n2"},
+		"CPU on all nodes, and far less on one": {func(_ *raftstore.Status, m []raftstore.Member) {
 			starve(&m[0])
 			starve(&m[1])
 			starve(&m[2])
 			m[0].Recent.Waits, m[0].Recent.LogSync = 0.998, 0.2
-		}, "n1", "its processors are busy: dc_server waits for one 100% of the time in which it has work"},
-		"processors of all, and the network": {func(_ *raftstore.Status, m []raftstore.Member) {
+		}, "n1", "short of CPU: dc_server waits for a core 100% of the time"},
+		"CPU on all nodes, and the network": {func(_ *raftstore.Status, m []raftstore.Member) {
 			starve(&m[0])
 			starve(&m[1])
 			starve(&m[2])
 			m[0].Recent.Round = 0.2
-		}, "n1", "the other voters take 200ms to answer it, and requests wait for that: the network is slow, or " +
-			"their machines are busy"},
+		}, "n1", "the other voters take 200ms to respond, which delays requests: the network is slow, or their " +
+			"machines are busy"},
 		"busy processors that slow nobody down": {func(_ *raftstore.Status, m []raftstore.Member) {
 			m[1].Recent.Waits, m[1].Recent.Busy = 0.9, 1
 		}, "", ""},
@@ -81,23 +81,23 @@ func TestLikeliestCause(t *testing.T) {
 			m[1].Recent.Busiest, m[1].Recent.BusiestPart = "10.0.0.7", 0.8
 		}, "", ""},
 		"the network": {func(_ *raftstore.Status, m []raftstore.Member) { m[0].Recent.Round = 80e-3 },
-			"n1", "the other voters take 80ms to answer it, and requests wait for that: the network is slow, or " +
-				"their machines are busy"},
+			"n1", "the other voters take 80ms to respond, which delays requests: the network is slow, or their " +
+				"machines are busy"},
 		"failures": {func(_ *raftstore.Status, m []raftstore.Member) { m[2].Recent.Failed = 50 },
 			"n3", "5% of its requests fail"},
 		"a member that is gone, and a slow disk": {func(_ *raftstore.Status, m []raftstore.Member) {
 			m[1].Recent.LogSync = 40e-3
 			m[2] = raftstore.Member{Name: "n3", Voter: true, Role: raftstore.RoleUnreachable, Error: "timeout"}
-		}, "n3", "no answer from it, a voter: timeout"},
+		}, "n3", "unreachable (a voter): timeout"},
 		"no leader": {func(s *raftstore.Status, m []raftstore.Member) {
 			s.Role, s.Leader, m[0].Role = raftstore.RoleCandidate, "", raftstore.RoleCandidate
 			m[1] = raftstore.Member{Name: "n2", Voter: true, Role: raftstore.RoleUnreachable, Error: "timeout"}
 			m[2] = raftstore.Member{Name: "n3", Voter: true, Role: raftstore.RoleUnreachable, Error: "timeout"}
-		}, "", "no leader: 1 of 3 voters answers (n1), and it takes 2; no answer from n2, n3"},
+		}, "", "no leader: 1 of 3 voters responds (n1), but a quorum is 2; no response from n2, n3"},
 		"a node that catches up": {func(s *raftstore.Status, m []raftstore.Member) {
 			s.Reason, m[0].Reason = "catching up: 5 log entries to go", "catching up: 5 log entries to go"
 		}, "n1", "not ready: catching up: 5 log entries to go"},
-		"members of a version that does not tell": {func(_ *raftstore.Status, m []raftstore.Member) {
+		"members too old to report statistics": {func(_ *raftstore.Status, m []raftstore.Member) {
 			m[1].Recent, m[2].Recent = nil, nil
 		}, "", ""},
 	} {

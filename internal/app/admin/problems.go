@@ -45,7 +45,7 @@ func Problems(s raftstore.Status, members []raftstore.Member) (found []loadstats
 		add("", kindClock, "clocks: %s", s.Clocks)
 	}
 	if s.LevelHeldSince != nil && time.Since(*s.LevelHeldSince) > maxUpgradeDuration {
-		add("", kindLevel, "the cluster has been at level %s, for over an hour", Level(s))
+		add("", kindLevel, "upgrade unfinished for over an hour: the cluster is at level %s", Level(s))
 	}
 	written := 0
 	for _, m := range members {
@@ -54,8 +54,8 @@ func Problems(s raftstore.Status, members []raftstore.Member) (found []loadstats
 	for _, m := range members {
 		found = append(found, memberProblems(m, s)...)
 		if m.Role != raftstore.RoleUnreachable && m.ReadsLevel < written {
-			add(m.Name, kindLevel, "it reads level %d, and the cluster writes level %d: it gets nothing any more until "+
-				"a later version runs there", m.ReadsLevel, written)
+			add(m.Name, kindLevel, "supports only format level %d, but the cluster writes level %d: it receives no "+
+				"updates until you upgrade it", m.ReadsLevel, written)
 		}
 	}
 	return found
@@ -72,7 +72,7 @@ func memberProblems(m raftstore.Member, s raftstore.Status) (found []loadstats.P
 	}
 	switch m.Role {
 	case raftstore.RoleUnreachable:
-		add(kindUnreachable, "no answer from it, %s: %s", who, m.Error)
+		add(kindUnreachable, "unreachable (%s): %s", who, m.Error)
 		return found
 	case raftstore.RoleLeader, raftstore.RoleFollower:
 		if !m.Voter {
@@ -89,7 +89,7 @@ func memberProblems(m raftstore.Member, s raftstore.Status) (found []loadstats.P
 		add(kindNotServing, "it is %s, %s", m.Role, who)
 	}
 	if m.Divergence != "" {
-		add(kindDiverged, "the members' data have diverged: %s", m.Divergence)
+		add(kindDiverged, "the members' data has diverged: %s", m.Divergence)
 	}
 	if m.Lag > MaxLag && m.Reason == "" { // of a version that gives no reason
 		add(kindLag, "%d log entries behind", m.Lag)
@@ -111,10 +111,10 @@ func memberProblems(m raftstore.Member, s raftstore.Status) (found []loadstats.P
 		add(kindSeal, "seal key: %s", m.SealTrouble)
 	}
 	if m.Insecure {
-		add(kindInsecure, "its peer port is without certificates: whoever reaches it can read and change every session")
+		add(kindInsecure, "peer port has no TLS: anyone who can reach it can read and change every session")
 	}
 	if m.Version != s.Version {
-		add(kindVersion, "its version is %s, and that of %s %s", orUnknown(m.Version), s.Node, orUnknown(s.Version))
+		add(kindVersion, "runs version %s, but %s runs %s", orUnknown(m.Version), s.Node, orUnknown(s.Version))
 	}
 	return found
 }

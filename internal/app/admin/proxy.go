@@ -13,7 +13,7 @@ import (
 )
 
 // ErrProxy matches the error of a call that only a node can answer, when a dc_client is there: see [Client.Proxy].
-var ErrProxy error = fmt.Errorf("%w: dc_client is there", errNotServer)
+var ErrProxy error = fmt.Errorf("%w: this address belongs to a dc_client", errNotServer)
 
 // A Proxy is what a dc_client says of itself.
 type Proxy struct {
@@ -44,7 +44,7 @@ func (c *Client) Proxy(ctx context.Context) (p Proxy, err error) {
 	if errors.Is(err, ErrProxy) { // one of the first release, which has no overview
 		err = c.call(ctx, http.MethodGet, statusPath, nil, &p)
 		if !slices.ContainsFunc(p.Servers, func(s ProxyServer) bool { return s.State == "ready" }) {
-			p.Problems = []loadstats.Problem{{Kind: "no-server", Text: "no server can answer"}}
+			p.Problems = []loadstats.Problem{{Kind: "no-server", Text: "no server is available"}}
 		}
 	}
 	if err == nil && p.Servers == nil {

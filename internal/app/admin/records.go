@@ -78,12 +78,13 @@ func (s *Server) handleRecords() {
 func recordError(err error) error {
 	switch {
 	case errors.Is(err, wire.UnknownRequest):
-		return &Error{Code: http.StatusConflict, Message: "the cluster can't list records yet",
-			Hint: "Some of its nodes are of an older version: \"dc_admin members\" shows them."}
+		return &Error{Code: http.StatusConflict, Message: "the cluster does not support listing records yet",
+			Hint: "Upgrade the nodes that run an older version. \"dc_admin members\" shows the versions."}
 	case err == wire.NotOK:
 		return &Error{Code: http.StatusNotFound, Message: "there is no such record"}
 	case err == wire.IDRange:
-		return badRequest(fmt.Sprintf("a key has 1 to %d bytes, and does not begin as distcache's own", wire.MaxKey))
+		return badRequest(fmt.Sprintf("a key must have 1 to %d bytes and must not start with distcache's reserved "+
+			"prefix", wire.MaxKey))
 	}
 	return err
 }
@@ -95,7 +96,7 @@ func listRecords(ctx context.Context, s store.Keyspace, req recordsRequest) (lis
 		return list, badRequest("the prefix is not in hex")
 	}
 	if req.Limit < 1 || req.Limit > MaxList || req.DB >= wire.Databases {
-		return list, badRequest(fmt.Sprintf("a list has 1 to %d records, of a database from 0 to %d", MaxList,
+		return list, badRequest(fmt.Sprintf("the limit must be 1 to %d, and the database 0 to %d", MaxList,
 			wire.Databases-1))
 	}
 	list.Records = []Record{}

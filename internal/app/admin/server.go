@@ -138,9 +138,10 @@ func (s *Server) checkNodeIsDown(ctx context.Context, name string) error {
 		if m.Name == name && m.Error == "" && m.Role != raftstore.RoleUnreachable {
 			hint := fmt.Sprintf("Run \"dc_admin leave\" on %s itself.", name)
 			if m.Role != raftstore.RoleLeader { // no leader removes itself
-				hint += " On the leader, -force removes it all the same."
+				hint += " On the leader, -force removes it anyway."
 			}
-			return &Error{Code: http.StatusConflict, Message: fmt.Sprintf("%s answers, and is %s", name, m.Role),
+			return &Error{Code: http.StatusConflict, Message: fmt.Sprintf("%s is still running, in "+
+				"the state %s", name, m.Role),
 				Hint: hint}
 		}
 	}
@@ -159,8 +160,8 @@ func changeHandler[T any](s *Server, call func(context.Context, T) error) http.H
 		if !s.changeMu.TryLock() {
 			return nil, &Error{
 				Code:    http.StatusConflict,
-				Message: "another change of the cluster is under way on this node",
-				Hint:    "Ask again when it is done; \"dc_admin members\" shows how things stand.",
+				Message: "another change of the cluster is in progress on this node",
+				Hint:    "Retry when it has finished; \"dc_admin members\" shows the current state.",
 			}
 		}
 		defer s.changeMu.Unlock()
@@ -179,8 +180,8 @@ func (s *Server) explainNoLeader(ctx context.Context, err error) error {
 	e := &Error{
 		Code:    http.StatusServiceUnavailable,
 		Message: err.Error(),
-		Hint: "A change needs a leader, and a leader a majority of the voters: start those that are down, or see " +
-			"what is between them.",
+		Hint: "Changes need a leader, and electing one needs a majority of the voters. Start the voters that are " +
+			"down, or check the network between them.",
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readTimeout)
 	defer cancel()
@@ -211,11 +212,11 @@ func operationHandler[T any](s *Server, parent context.Context, timeout time.Dur
 		log := s.logRequest(r, req)
 		done, err := call(ctx, req)
 		if err = s.explainNoLeader(ctx, err); err != nil {
-			log.Warn("what dc_admin asked for failed", "error", err)
+			log.Warn("admin request failed", "error", err)
 			respondError(w, err)
 			return
 		}
-		log.Info("what dc_admin asked for is done")
+		log.Info("admin request completed")
 		respond(w, done)
 	}
 }
@@ -223,7 +224,7 @@ func operationHandler[T any](s *Server, parent context.Context, timeout time.Dur
 // asked notes in the log who has asked for what.
 func (s *Server) logRequest(r *http.Request, request any) *slog.Logger {
 	log := s.log.With("call", r.URL.Path, "request", fmt.Sprintf("%+v", request), "by", clientIdentity(r))
-	log.Info("asked by dc_admin")
+	log.Info("admin request received")
 	return log
 }
 
@@ -234,12 +235,12 @@ func decode(body io.Reader, into any) error {
 	var tooLong *http.MaxBytesError
 	switch {
 	case errors.As(err, &tooLong):
-		return &Error{Code: http.StatusRequestEntityTooLarge, Message: fmt.Sprintf("the request is over %d bytes",
+		return &Error{Code: http.StatusRequestEntityTooLarge, Message: fmt.Sprintf("the request body exceeds %d bytes",
 			tooLong.Limit)}
 	case err != nil:
-		return badRequest("the request is not the JSON that this call takes: " + err.Error())
+		return badRequest("invalid JSON request: " + err.Error())
 	case d.More():
-		return badRequest("the request goes on after its JSON")
+		return badRequest("unexpected data after the JSON request")
 	}
 	return nil
 }
@@ -262,7 +263,7 @@ func respondError(w http.ResponseWriter, err error) {
 		e.Code, e.Hint = own.Code, own.Hint
 	case errors.Is(err, context.DeadlineExceeded):
 		e.Code = http.StatusGatewayTimeout
-		e.Hint = "Whether it took effect is not known; \"dc_admin members\" shows how things stand."
+		e.Hint = "The request may or may not have taken effect; \"dc_admin members\" shows the current state."
 	case errors.Is(err, context.Canceled):
 		e.Code, e.Message = http.StatusServiceUnavailable, "this node is stopping"
 	}

@@ -100,7 +100,7 @@ func (s *Server) flush(ctx context.Context, req flushRequest) (any, error) {
 func (s *Server) session(ctx context.Context, req sessionRequest) (any, error) {
 	id, err := hex.DecodeString(req.ID)
 	if err != nil {
-		return nil, badRequest("the id is not in hex")
+		return nil, badRequest("the ID is not in hex")
 	}
 	one, err := s.node.Session(ctx, id, req.Data)
 	return one, sessionError(err)
@@ -116,7 +116,8 @@ func (s *Server) list(ctx context.Context, req sessionsRequest) (any, error) {
 	case err != nil:
 		return nil, badRequest("the prefix is not in hex")
 	case req.Limit < 1 || req.Limit > maxLimit:
-		return nil, badRequest(fmt.Sprintf("a list has 1 to %d sessions, or %d with their data", MaxList, MaxListData))
+		return nil, badRequest(fmt.Sprintf("the limit must be 1 to %d, or at most "+
+			"%d with session data", MaxList, MaxListData))
 	}
 	list, more, err := s.node.List(ctx, prefix, req.Limit, req.Data)
 	return SessionList{list, more}, err
@@ -125,7 +126,7 @@ func (s *Server) list(ctx context.Context, req sessionsRequest) (any, error) {
 func (s *Server) removeSession(ctx context.Context, req sessionRequest) (any, error) {
 	id, err := hex.DecodeString(req.ID)
 	if err != nil {
-		return nil, badRequest("the id is not in hex")
+		return nil, badRequest("the ID is not in hex")
 	}
 	return struct{}{}, sessionError(s.node.Remove(ctx, id))
 }
@@ -152,12 +153,12 @@ func (s *Server) backup(w http.ResponseWriter, r *http.Request) {
 	err := s.explainNoLeader(ctx, s.node.Backup(ctx, out))
 	switch {
 	case err == nil:
-		log.Info("what dc_admin asked for is done", "bytes", out.bytes)
+		log.Info("admin request completed", "bytes", out.bytes)
 		return
 	case out.bytes == 0:
 		respondError(w, err)
 	}
-	log.Warn("what dc_admin asked for failed", "error", err, "bytes", out.bytes)
+	log.Warn("admin request failed", "error", err, "bytes", out.bytes)
 	if out.bytes > 0 {
 		panic(http.ErrAbortHandler)
 	}
@@ -181,14 +182,15 @@ func (s *Server) restore(w http.ResponseWriter, r *http.Request) {
 	_ = control.SetWriteDeadline(time.Now().Add(compactTimeout + responseTimeout))
 	done, err := s.node.Restore(ctx, &idleTimeoutStream{r: r.Body, control: control}, discard)
 	if err = s.explainNoLeader(ctx, err); err != nil {
-		log.Warn("what dc_admin asked for failed", "error", err)
+		log.Warn("admin request failed", "error", err)
 		if errors.Is(err, raftstore.ErrOccupied) {
-			err = &Error{Code: http.StatusConflict, Message: err.Error(), Hint: "-discard says that they may go."}
+			err = &Error{Code: http.StatusConflict, Message: err.Error(), Hint: "Use -discard to replace the " +
+				"existing data."}
 		}
 		respondError(w, err)
 		return
 	}
-	log.Info("what dc_admin asked for is done", "sessions", done.Sessions)
+	log.Info("admin request completed", "sessions", done.Sessions)
 	respond(w, done)
 }
 

@@ -22,21 +22,21 @@ func Votes(members []raftstore.Member) string {
 			down = append(down, m.Name)
 		}
 	}
-	voters, verb := len(up)+len(down)+len(lost), "answer"
+	voters, verb := len(up)+len(down)+len(lost), "respond"
 	if len(up) == 1 {
-		verb = "answers"
+		verb = "responds"
 	}
 	text := fmt.Sprintf("%d of %d voters %s", len(up), voters, verb)
 	if len(up) > 0 {
 		text += " (" + strings.Join(up, ", ") + ")"
 	}
 	if need := voters/2 + 1; len(up) >= need {
-		text += ", which is enough to elect one"
+		text += ", which is enough to elect a leader"
 	} else {
-		text += fmt.Sprintf(", and it takes %d", need)
+		text += fmt.Sprintf(", but a quorum is %d", need)
 	}
 	if len(down) > 0 {
-		text += "; no answer from " + strings.Join(down, ", ")
+		text += "; no response from " + strings.Join(down, ", ")
 	}
 	if loss := raftstore.MajorityLost(members); loss != nil {
 		text += "; " + loss.String() + recoveryAdvice(loss)
@@ -52,14 +52,14 @@ func recoveryAdvice(l *raftstore.MajorityLoss) (text string) {
 	case l.Best.Name == "":
 		return ""
 	case l.Elsewhere:
-		text = fmt.Sprintf(". To go on with these, stop all, run \"dc_admin recover\" on %s, start it, and then the "+
-			"others with empty directories. To join the other cluster instead, empty this node's directory",
+		text = fmt.Sprintf(". To keep this data, stop all nodes, run \"dc_admin recover\" on %s, start it, and then "+
+			"start the others with empty directories. To join the other cluster instead, empty this node's directory",
 			l.Best.Name)
 	default:
 		text = ": stop it, run \"dc_admin recover\" there, and start it; then the others join it"
 	}
 	if len(l.Silent) > 0 {
-		text += fmt.Sprintf(". See first what %s, from which there is no answer, can still do",
+		text += fmt.Sprintf(". First check whether the unreachable nodes (%s) can be brought back",
 			strings.Join(l.Silent, ", "))
 	}
 	return text

@@ -28,30 +28,31 @@ func TestVotes(t *testing.T) {
 		want    string
 	}{
 		{[]raftstore.Member{up("n1"), down("n2"), down("n3"), nonvoter},
-			"1 of 3 voters answers (n1), and it takes 2; no answer from n2, n3"},
+			"1 of 3 voters responds (n1), but a quorum is 2; no response from n2, n3"},
 		{[]raftstore.Member{up("n1"), up("n2"), down("n3")},
-			"2 of 3 voters answer (n1, n2), which is enough to elect one; no answer from n3"},
-		{[]raftstore.Member{up("n1"), down("n2")}, "1 of 2 voters answers (n1), and it takes 2; no answer from n2"},
+			"2 of 3 voters respond (n1, n2), which is enough to elect a leader; no response from n3"},
+		{[]raftstore.Member{up("n1"), down("n2")}, "1 of 2 voters responds (n1), but a quorum " +
+			"is 2; no response from n2"},
 		{[]raftstore.Member{up("n1"), up("n2"), up("n3")},
-			"3 of 3 voters answer (n1, n2, n3), which is enough to elect one"},
+			"3 of 3 voters respond (n1, n2, n3), which is enough to elect a leader"},
 		{[]raftstore.Member{up("n1"), up("n2"), wiped("n3")},
-			"2 of 3 voters answer (n1, n2), which is enough to elect one; n3 has lost its directory"},
+			"2 of 3 voters respond (n1, n2), which is enough to elect a leader; n3 has lost its directory"},
 		{[]raftstore.Member{up("n1"), down("n2"), wiped("n3")},
-			"1 of 3 voters answers (n1), and it takes 2; no answer from n2; n3 has lost its directory"},
+			"1 of 3 voters responds (n1), but a quorum is 2; no response from n2; n3 has lost its directory"},
 		{[]raftstore.Member{best, wiped("n2"), wiped("n3")},
-			"1 of 3 voters answers (n1), and it takes 2; n2 and n3 have lost their directories, and with that a " +
+			"1 of 3 voters responds (n1), but a quorum is 2; n2 and n3 have lost their directories, and with that a " +
 				"majority of the votes: no leader can be elected again. n1 has the sessions (8, up to log entry 40): " +
 				"stop it, run \"dc_admin recover\" there, and start it; then the others join it"},
 		{[]raftstore.Member{up("n5"), best, other, down("n4"), wiped("n3"), wiped("n6")},
-			"2 of 6 voters answer (n5, n1), and it takes 4; no answer from n4; n2, n3 and n6 have lost their " +
-				"directories, and with that a majority of the votes: no leader can be elected again. The nodes " +
-				"there now belong to another cluster. n1 has the sessions (8, up to log entry 40). To go on with " +
-				"these, stop all, run \"dc_admin recover\" on n1, start it, and then the others with empty " +
-				"directories. To join the other cluster instead, empty this node's directory. See first what " +
-				"n4, from which there is no answer, can still do"},
+			"2 of 6 voters respond (n5, n1), but a quorum is 4; no response from n4; n2, n3 and n6 have lost their " +
+				"directories, and with that a majority of the votes: no leader can be elected again. The nodes there " +
+				"now belong to another cluster. n1 has the sessions (8, up to log entry 40). To keep this data, stop " +
+				"all nodes, run \"dc_admin recover\" on n1, start it, and then start the others with empty " +
+				"directories. To join the other cluster instead, empty this node's directory. First check whether " +
+				"the unreachable nodes (n4) can be brought back"},
 		{[]raftstore.Member{wiped("n1"), wiped("n2"), down("n3")},
-			"0 of 3 voters answer, and it takes 2; no answer from n3; n1 and n2 have lost their directories, and " +
-				"with that a majority of the votes: no leader can be elected again. No other member answers"},
+			"0 of 3 voters respond, but a quorum is 2; no response from n3; n1 and n2 have lost their directories, " +
+				"and with that a majority of the votes: no leader can be elected again. No other member answers"},
 	} {
 		if got := Votes(try.members); got != try.want {
 			t.Errorf("got  %s\nwant %s", got, try.want)
