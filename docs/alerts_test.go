@@ -1,4 +1,5 @@
-// Package docs holds the alert rules against Prometheus's own tool. That their metrics exist is for package metrics.
+// Package docs tests the alert rules with promtool. The tests of package metrics check that the metrics used by the
+// rules exist.
 package docs
 
 import (

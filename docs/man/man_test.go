@@ -1,4 +1,4 @@
-// Package man holds the manual pages against the programs they are about.
+// Package man tests that the manual pages are well formed and match the programs' flags.
 package man
 
 import (
@@ -14,14 +14,15 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A flag is one of a program's, as its -h or its page has it.
+// A flag is a command-line flag as documented by a program's -h output or by its manual page.
 type flag struct {
-	arg   string // what it takes, empty for nothing
+	arg   string // the argument placeholder, or empty for a boolean flag
 	text  string
-	deflt string // in -h only
+	deflt string // the default value; set only when parsed from -h
 }
 
-// Flags whose default depends on the machine: the page describes it in words.
+// described lists the flags whose default depends on the machine. The manual page describes these defaults in words, so
+// they are not compared with -h.
 var described = map[string]bool{"dc_server -node": true, "dc_server -data": true, "dc_admin -connect": true,
 	"dc_admin -data": true}
 
@@ -78,7 +79,7 @@ var (
 	deflt      = regexp.MustCompile(`\(default ([^)]*)\)$`)
 )
 
-// parseUsage takes the flags out of what -h prints: two columns, the right one of which may go on below.
+// parseUsage extracts the flags from a program's -h output, in which a description may continue over several lines.
 func parseUsage(usage string) map[string]flag {
 	flags := map[string]flag{}
 	name := ""
@@ -111,7 +112,7 @@ func parseUsage(usage string) map[string]flag {
 	return flags
 }
 
-// parsePage takes the flags out of a page: the items of the section OPTIONS that begin with Fl.
+// parsePage extracts the flags from the ".It Fl" items in the OPTIONS section of a manual page.
 func parsePage(page string) map[string]flag {
 	flags := map[string]flag{}
 	_, options, _ := strings.Cut(page, "\n.Sh OPTIONS\n")
@@ -154,7 +155,8 @@ func TestSections(t *testing.T) {
 	}
 }
 
-// Every page that one refers to is one of ours: others may not be installed.
+// TestReferences checks that the manual pages cross-reference only this project's pages, since others may not be
+// installed.
 func TestReferences(t *testing.T) {
 	for _, path := range files(t, "*.[18]") {
 		page, err := os.ReadFile(path)
@@ -172,7 +174,7 @@ func TestMandocFindsNothingWrong(t *testing.T) {
 	if err != nil {
 		t.Skip("mandoc is not installed: the pages' syntax is not checked (Debian's package is called mandoc)")
 	}
-	// Where mandoc looks for the pages that others refer to.
+	// Build a MANPATH tree so that mandoc can resolve cross-references.
 	path := t.TempDir()
 	list := files(t, "*.[18]")
 	for _, page := range list {

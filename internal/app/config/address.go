@@ -24,21 +24,21 @@ func ParseAddress(text string) (wire.Address, error) {
 	return wire.ParseAddress(text)
 }
 
-// isHostPort reports whether text is HOST:PORT without a prefix. TCP:9001 and the like are taken for a wrong prefix,
-// which gives a clearer error than a failed DNS lookup.
+// isHostPort reports whether text has the form HOST:PORT with no prefix such as IP:. Text like TCP:9001 is treated as
+// an invalid prefix and not as a host named TCP, which gives a clearer error than a failed DNS lookup.
 func isHostPort(text string) bool {
 	host, port, err := net.SplitHostPort(text)
 	return err == nil && port != "" && strings.Trim(port, "0123456789") == "" && !strings.Contains(host, "/") &&
 		!isPrefix(host) && !slices.Contains([]string{"TCP", "UDP", "SSL"}, strings.ToUpper(host))
 }
 
-// isPrefix reports whether word is one of [wire.AddressPrefixes].
+// isPrefix reports whether word is one of [wire.AddressPrefixes], ignoring case.
 func isPrefix(word string) bool {
 	return slices.ContainsFunc(wire.AddressPrefixes(), func(p string) bool { return strings.EqualFold(p, word) })
 }
 
-// ParseHostPort parses HOST:PORT or IP:HOST:PORT, and returns HOST:PORT. An IPv6 address stands in brackets. With
-// optionalHost it also accepts :PORT and IP:PORT, which mean all interfaces.
+// ParseHostPort parses HOST:PORT or IP:HOST:PORT and returns HOST:PORT. An IPv6 address must be in brackets. If
+// optionalHost is true, it also accepts :PORT and IP:PORT, which mean all interfaces.
 func ParseHostPort(text string, optionalHost bool) (string, error) {
 	hostPort := text
 	switch prefix, rest, _ := strings.Cut(text, ":"); {
@@ -72,13 +72,13 @@ func ParseHostPort(text string, optionalHost bool) (string, error) {
 	return hostPort, nil
 }
 
-// Addresses adds a flag that takes an address and may be repeated, under one name or several. It takes several, with
-// commas or white space between them. On the command line, and in quotes, a path may contain both: there they end an
-// address only where another one begins behind them.
+// Addresses adds a repeatable flag, and optional aliases for it, that appends addresses to *p. One value may list
+// several addresses, separated by commas or white space. A socket path on the command line or in quotes may itself
+// contain commas and white space, so there they separate addresses only if another address follows.
 func (s *Set) Addresses(p *[]wire.Address, name, usage string, aliases ...string) {
-	var from source // of those in p
+	var from source // the source that supplied the addresses in *p
 	add := func(text string) (err error) {
-		if len(*p) > 0 && from != s.source { // under another name
+		if len(*p) > 0 && from != s.source { // already set through an alias by a higher-precedence source
 			return nil
 		}
 		from = s.source
@@ -94,10 +94,10 @@ func (s *Set) Addresses(p *[]wire.Address, name, usage string, aliases ...string
 	}
 }
 
-// nextAddress is where an address begins after a comma or white space.
+// nextAddress matches a comma or white space followed by an address prefix such as "IP:".
 var nextAddress = regexp.MustCompile(`(?i)[,\s]\s*(?:` + strings.Join(wire.AddressPrefixes(), "|") + `):`)
 
-// splitAddresses splits a text that begins with an address.
+// splitAddresses splits a list of addresses into the individual addresses.
 func splitAddresses(text string) (words []string) {
 	for {
 		at := nextAddress.FindStringIndex(text)
@@ -109,8 +109,8 @@ func splitAddresses(text string) (words []string) {
 	}
 }
 
-// splitUnprefixed splits an address from the HOST:PORT addresses that follow it. A socket's path may contain commas
-// and spaces, so it ends only at a comma that is followed by HOST:PORT.
+// splitUnprefixed splits text, which is one address followed by any number of plain HOST:PORT addresses. A Unix socket
+// path may contain commas and spaces, so it ends only at a comma that is followed by HOST:PORT.
 func splitUnprefixed(text string) []string {
 	if prefix, _, _ := strings.Cut(text, ":"); !strings.EqualFold(prefix, "UNIX") {
 		if words := Words(text); len(words) > 0 {
@@ -126,8 +126,9 @@ func splitUnprefixed(text string) []string {
 	return []string{text}
 }
 
-// Alternatives adds a flag that takes one address or several, separated as with [Set.Addresses]. A repeated flag
-// replaces the earlier value. deflt is for usage only: *p stays empty if the flag is not given.
+// Alternatives adds a flag that takes one or more addresses, separated by commas or white space. Unlike with
+// [Set.Addresses], repeating the flag replaces the earlier value. deflt is only shown in the help: *p stays empty if
+// the flag is not given.
 func (s *Set) Alternatives(p *[]wire.Address, deflt, name, usage string) {
 	s.Func(name, "ADDR", addressSyntax, deflt, usage, func(text string) (err error) {
 		*p, err = appendAddresses(nil, text)

@@ -70,7 +70,7 @@ func TestAddressErrors(t *testing.T) {
 }
 
 func TestParseHostPort(t *testing.T) {
-	for text, want := range map[string]string{ // an empty result is an error
+	for text, want := range map[string]string{ // an empty result means that parsing must fail
 		"h:1": "h:1", "IP:h:1": "h:1", "ip:10.0.0.1:1": "10.0.0.1:1", "IP:[::1]:1": "[::1]:1", "[::1]:1": "[::1]:1",
 		":1": ":1", "IP:1": ":1", "IP::1": ":1", "tls:1": "tls:1", "ip:1": "ip:1",
 		"TLS:h:1": "", "UNIX:/a": "", "IP:h": "", "IP:h:0": "", "IP:IP:h:1": "", "IP": "",

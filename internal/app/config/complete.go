@@ -7,24 +7,24 @@ import (
 	"strings"
 )
 
-// completeFlag is what a shell calls a tool with to learn what a word could be: the words before it and its beginning
-// follow. It is no flag for people.
+// completeFlag is the hidden flag that the shell completion scripts pass to a tool to get completion candidates. It is
+// followed by the words typed so far; the last word is the prefix to complete.
 const completeFlag = "-complete"
 
-// An Offer is what a tool with commands knows of its command line beyond the flags.
+// A Completer supplies the shell completion rules of a tool that has subcommands.
 type Completer struct {
-	// Operands are what could follow these operands.
+	// Operands returns the candidates for the next operand, given the operands already typed.
 	Operands func(before []string) []string
-	// Refuses tells whether a flag does not go with these operands.
+	// Refuses reports whether flag is invalid for the subcommand that operands name.
 	Refuses func(operands []string, flag string) bool
 }
 
-// Kinds of values that the shell knows: it completes them itself.
+// shellCompletions maps a flag's argument placeholder to a marker that tells the shell to complete the value itself.
 var shellCompletions = map[string]string{"DIR": ":dirs", "FILE": ":files", "PATH": ":files", "USER": ":users",
 	"GROUP": ":groups"}
 
-// complete prints what the last of words could be, each on a line with a tab and what it is for; or the kind of value
-// that the shell is to complete.
+// complete prints the completion candidates for the last element of words, one per line, each followed by a tab and a
+// description. If the shell can complete the value itself, such as a file name, it prints only a marker like ":files".
 func (s *Set) complete(w io.Writer, words []string) {
 	if len(words) == 0 {
 		words = []string{""}
@@ -62,8 +62,8 @@ func (s *Set) complete(w io.Writer, words []string) {
 	}
 }
 
-// before reads the words before the one to be completed: the operands among them, and the flag whose value comes next,
-// if any.
+// scanWords parses the command-line words that precede the word being completed. It returns the operands, and the flag
+// that is still waiting for its value, if any.
 func (s *Set) scanWords(words []string) (operands []string, open *value) {
 	for _, word := range words {
 		name, isFlag := strings.CutPrefix(word, "-")
@@ -80,11 +80,11 @@ func (s *Set) scanWords(words []string) (operands []string, open *value) {
 	return operands, open
 }
 
-// Shells are those that Completion knows.
+// Shells returns the names of the shells that [Completion] supports.
 func Shells() []string { return []string{"bash", "zsh"} }
 
-// Completion prints what has a shell complete the command lines of tools. The shell asks each tool itself, so the
-// answer is always that of the version which is installed.
+// Completion prints a shell completion script for the named tools. The script runs the tool to get the candidates, so
+// they always match the installed version.
 func Completion(w io.Writer, shell string, tools []string) error {
 	text := bashScript
 	if i := slices.Index(Shells(), shell); i < 0 {
@@ -96,7 +96,8 @@ func Completion(w io.Writer, shell string, tools []string) error {
 	return err
 }
 
-// bash splits words at colons too, which addresses have: the line is split at blanks instead.
+// bashScript is the completion script for bash. It splits the command line at white space itself, because bash also
+// splits words at colons, which would break up addresses.
 const bashScript = `# For bash. Each tool is asked what the word could be.
 _distcache() {
 	local line=${COMP_LINE:0:COMP_POINT} offer words

@@ -11,21 +11,21 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// tries are command lines, and what the tab key makes of them: all that the last word could be.
+// completionCases lists partial command lines and the expected completions of their last word.
 var completionCases = []struct{ line, want string }{
 	{"dc_admin me", "members"},
 	{"dc_admin -connect UNIX:/run/a.sock completion ", "bash zsh"},
 	{"dc_admin help tr", "transfer"},
-	{"dc_admin check -r", "-ready"}, // and not the flags of other commands
+	{"dc_admin check -r", "-ready"}, // flags of other subcommands are not offered
 	{"dc_server -listen IP:127.0.0.1:9001 -log-f", "-log-file -log-format"},
 	{"dc_server -reads l", "linearizable leader local"},
 	{"dc_server -daemon -raft-log ", "bolt wal"},
-	{"dc_client -certs SPACE", "SPACED OUT"}, // a directory, with a blank in its name
+	{"dc_client -certs SPACE", "SPACED OUT"}, // a directory with a space in its name
 	{"dc_snoop -format j", "json"},
 	{"dc_test -user", ""},
 }
 
-// tools builds the tools and returns an environment in which they are found.
+// buildTools builds all the tools. It returns a temporary directory and an environment that has the tools on PATH.
 func buildTools(t *testing.T) (dir string, env []string) {
 	t.Helper()
 	if testing.Short() {
@@ -44,7 +44,7 @@ func TestCompletion(t *testing.T) {
 	t.Run("zsh", func(t *testing.T) { testZshCompletion(t, dir, env) })
 }
 
-// testBashCompletion calls the function that bash would call, with the variables that it would set.
+// testBashCompletion checks completionCases by calling the completion function with the variables that bash would set.
 func testBashCompletion(t *testing.T, dir string, env []string) {
 	bash, err := exec.LookPath("bash")
 	if err != nil {
@@ -68,7 +68,8 @@ func testBashCompletion(t *testing.T, dir string, env []string) {
 	}
 }
 
-// testZshCompletion types into an interactive zsh on a terminal of its own, and has it print the line that came of it.
+// testZshCompletion checks completionCases by typing each line and a tab into an interactive zsh on a pseudo-terminal,
+// and reading back the completed line.
 func testZshCompletion(t *testing.T, dir string, env []string) {
 	zsh, err := exec.LookPath("zsh")
 	if err != nil {
@@ -76,7 +77,7 @@ func testZshCompletion(t *testing.T, dir string, env []string) {
 	}
 	for _, try := range completionCases {
 		if try.want == "" || strings.Contains(try.want, " ") {
-			continue // the line would not be complete
+			continue // only a unique match completes the line
 		}
 		cmd := exec.Command(zsh, "-f", "-c", `zmodload zsh/zpty
 			zpty shell zsh -f -i

@@ -1,19 +1,19 @@
-// Package config reads the tools' settings: from flags on the command line, from the environment, and from a file, in
-// this order of precedence. All tools behave alike: -h, -help and -? print usage and succeed; a wrong setting is
-// reported in one sentence that names the flag and what it takes, with exit status 2.
+// Package config reads the settings of the command-line tools from flags, environment variables and a configuration
+// file, in that order of precedence. All tools behave the same way: -h, -help and -? print the help and succeed. An
+// invalid setting produces a one-sentence error that names the flag and the values it accepts, and exit status 2.
 //
-// A tool makes a [Set], adds its flags to it with the defaults already in the variables, parses, and hands the error
+// A tool creates a [Set], adds flags whose variables already hold the defaults, calls [Set.Parse], and passes any error
 // to [Exit]:
 //
 //	opts := options{timeout: 2 * time.Second}
 //	set := config.New("dc_server", "usage: dc_server -listen ADDR [flags]")
 //	set.Group("Clients")
-//	set.Duration(&opts.timeout, "timeout", "the longest that any request may take")
+//	set.Duration(&opts.timeout, "timeout", "maximum duration of a request")
 //	operands, err := set.Parse(os.Args[1:], os.Stdout)
 //
-// The flag -timeout of dc_server is DC_SERVER_TIMEOUT in the environment, and a line "timeout 2s" in a file. A flag
-// that may be repeated takes several values there, separated by commas or white space; in a file, several lines do as
-// well. Package written reads the values of both.
+// The -timeout flag of dc_server can also be set with the environment variable DC_SERVER_TIMEOUT, or with the line
+// "timeout 2s" in the file. In both places a list flag takes several values, separated by commas or white space; a file
+// may also repeat the line. Package textfile parses the quotes and comments in these values.
 package config
 
 import (
@@ -31,20 +31,20 @@ import (
 	"github.com/distcache/distcache/internal/base/textfile"
 )
 
-// ErrDone is returned by [Set.Parse] when it has printed usage or the version, and the tool has nothing left to do.
-// [Exit] takes it for success.
+// ErrDone is returned by [Set.Parse] after it has printed the help or the version, when the tool should exit. [Exit]
+// treats it as success.
 var ErrDone = errors.New("nothing more to do")
 
-// A UsageError is a mistake in how a tool was called, told in one sentence: exit status 2.
+// A UsageError reports an invalid command line or setting. [Exit] maps it to exit status 2.
 type UsageError struct{ Err error }
 
 func (e *UsageError) Error() string { return e.Err.Error() }
 func (e *UsageError) Unwrap() error { return e.Err }
 
-// Usagef returns a [UsageError].
+// Usagef returns a [UsageError] with a message formatted as by [fmt.Errorf].
 func Usagef(format string, args ...any) error { return &UsageError{fmt.Errorf(format, args...)} }
 
-// A HintError is an error with advice, in sentences that [Exit] prints on lines of their own.
+// A HintError is an error with advice for the user. [Exit] prints Hint on the lines after the error.
 type HintError struct {
 	Err  error
 	Hint string
@@ -53,12 +53,12 @@ type HintError struct {
 func (e *HintError) Error() string { return e.Err.Error() }
 func (e *HintError) Unwrap() error { return e.Err }
 
-// Hint returns a [HintError].
+// Hint wraps err in a [HintError] whose advice is formatted as by [fmt.Sprintf].
 func Hint(err error, format string, args ...any) error {
 	return &HintError{err, fmt.Sprintf(format, args...)}
 }
 
-// A StatusError is an error with an exit status of its own, other than 0, 1 and 2.
+// A StatusError is an error that carries a specific exit status other than 0, 1 and 2.
 type StatusError struct {
 	Err    error
 	Status int
@@ -67,22 +67,22 @@ type StatusError struct {
 func (e *StatusError) Error() string { return e.Err.Error() }
 func (e *StatusError) Unwrap() error { return e.Err }
 
-// ErrInterrupted is the error of a tool that a signal ended. The tool has printed what it had found.
+// ErrInterrupted is returned by a tool that was stopped by a signal, after it has printed its partial results.
 var ErrInterrupted = errors.New("interrupted")
 
-// ErrAlreadyReported is a failure that was reported already: [Exit] prints nothing and returns 1.
+// ErrAlreadyReported signals a failure whose message has already been printed. [Exit] prints nothing and returns 1.
 var ErrAlreadyReported = errors.New("said before")
 
-// Main is the main function of a tool that is no daemon: it calls run with a context that ends at SIGINT or SIGTERM,
-// and returns what [Exit] makes of its error. A second signal ends the process at once.
+// Main is the entry point of the tools that are not daemons. It calls run with a context that is canceled on SIGINT or
+// SIGTERM, passes the error to [Exit], and returns the exit status. A second signal kills the process immediately.
 func Main(program string, run func(ctx context.Context, args []string, stdout, stderr io.Writer) error) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // then the second signal has its default effect
+	context.AfterFunc(ctx, stop) // restore default handling for the second signal
 	return Exit(program, run(ctx, os.Args[1:], os.Stdout, os.Stderr), os.Stderr)
 }
 
-// Exit prints err on stderr and returns the exit status: 0 for nil and [ErrDone], 2 for a [UsageError], its own for a
-// [StatusError], 130 for [ErrInterrupted] (as in a shell after ^C), and 1 for any other error.
+// Exit prints err to stderr and returns the exit status: 0 for nil and [ErrDone], 2 for a [UsageError], the Status
+// field for a [StatusError], 130 for [ErrInterrupted] (as a shell does after Ctrl-C), and 1 for any other error.
 func Exit(program string, err error, stderr io.Writer) int {
 	if err == nil || errors.Is(err, ErrDone) {
 		return 0
@@ -110,12 +110,12 @@ func Exit(program string, err error, stderr io.Writer) int {
 	return 1
 }
 
-// A Set is the flags of one tool. The methods that add a flag take its default from the variable. A flag's usage text
-// is a phrase without a capital or a full stop.
+// A Set holds the flags of one tool. The methods that add a flag use the variable's current value as the default. A
+// flag's usage text should start in lower case and have no final period.
 type Set struct {
-	// Help prints usage, given the operands beside -h. The default is [Set.Usage].
+	// Help prints the help text. operands are the non-flag arguments given with -h. The default calls [Set.Usage].
 	Help func(w io.Writer, operands []string)
-	// Offer is for completion in a shell, and only for tools with operands.
+	// Completer customizes shell completion. Only tools that take operands need to set it.
 	Completer Completer
 
 	program  string
@@ -123,11 +123,12 @@ type Set struct {
 	groups   []*group
 	flags    map[string]*value
 	file     string
-	template bool   // print one, and nothing else
-	source   source // which is being read
+	template bool   // -settings was given: print a configuration template and exit
+	source   source // the source that is currently being parsed
 }
 
-// A source is where settings come from, in the order of precedence.
+// A source identifies where a setting came from. The constants are listed from highest to lowest precedence, after the
+// zero value, which means that the flag is not set.
 type source int
 
 const (
@@ -142,36 +143,37 @@ type group struct {
 	flags []*value
 }
 
-// New returns a Set for a program. Usage prints the intro above the flags.
+// New returns an empty Set for the named program. [Set.Usage] prints intro above the flags.
 func New(program, intro string) *Set {
 	s := &Set{program: program, intro: intro, flags: make(map[string]*value)}
 	s.Help = func(w io.Writer, _ []string) { s.Usage(w) }
 	return s
 }
 
-// Group puts the flags that are added next under a title.
+// Group starts a new section of the help text. Flags added afterwards are listed under title.
 func (s *Set) Group(title string) { s.groups = append(s.groups, &group{title: title}) }
 
-// File adds -config, which names a file of settings, and -settings, which prints one to begin with.
+// File adds the flags -config, which names a configuration file, and -settings, which prints a template for that file.
 func (s *Set) File() {
 	s.String(&s.file, "config", "FILE", "the path of a file", "read settings from this file: on each line a flag's "+
 		`name without the dash, white space or "=", and its value, in quotes if need be; what follows "#" is a comment`)
 	s.Action(&s.template, "settings", "print a file for -config, in which each setting is a comment with its default")
 }
 
-// Given tells whether a flag was set, by any source. It is to be called after Parse.
+// Given reports whether the named flag was set on the command line, in the environment or in the configuration file.
+// Call it after Parse.
 func (s *Set) Given(name string) bool { return s.flags[name] != nil && s.flags[name].from != nowhere }
 
-// OnCommandLine tells whether a flag was set on the command line. It is to be called after Parse. A tool with several
-// commands uses it to refuse flags of another command: on the command line such a flag is a mistake, in the
-// environment or a file it is not.
+// OnCommandLine reports whether the named flag was set on the command line. Call it after Parse. A tool with
+// subcommands uses it to reject the flags of other subcommands, which are a mistake on the command line but harmless in
+// the environment or a file.
 func (s *Set) OnCommandLine(name string) bool {
 	return s.flags[name] != nil && s.flags[name].from == commandLine
 }
 
-// Parse sets the flags from args, the environment and the file, and returns the operands: the words of args that are
-// not flags. Flags and operands may be mixed; after "--" all are operands. The error is a [UsageError], or [ErrDone]
-// when usage or the version was asked for and has been printed to stdout.
+// Parse sets the flags from args, the environment and the configuration file, and returns the operands (the non-flag
+// arguments). Flags and operands may be mixed; everything after "--" is an operand. It returns a [UsageError] for an
+// invalid setting, and [ErrDone] after printing the help or the version to stdout.
 func (s *Set) Parse(args []string, stdout io.Writer) (operands []string, err error) {
 	if len(args) > 0 && args[0] == completeFlag {
 		return nil, printAndFinish(stdout, func(w io.Writer) { s.complete(w, args[1:]) })
@@ -196,12 +198,12 @@ func (s *Set) Parse(args []string, stdout io.Writer) (operands []string, err err
 	return operands, nil
 }
 
-// PrintHelp prints the same as -h with these operands. The error is [ErrDone], or w's.
+// PrintHelp writes to w the help that -h would print for the given operands. It returns [ErrDone], or the write error.
 func (s *Set) PrintHelp(w io.Writer, operands []string) error {
 	return printAndFinish(w, func(w io.Writer) { s.Help(w, operands) })
 }
 
-// printed writes the output of print to w.
+// printAndFinish writes the output of print to w. It returns ErrDone, or the write error.
 func printAndFinish(w io.Writer, print func(io.Writer)) error {
 	var b bytes.Buffer
 	print(&b)
@@ -211,11 +213,12 @@ func printAndFinish(w io.Writer, print func(io.Writer)) error {
 	return ErrDone
 }
 
-// ConfigFile is the file that -config names, or empty. It is to be called after Parse.
+// ConfigFile returns the value of -config, or "" if the flag is not set. Call it after Parse.
 func (s *Set) ConfigFile() string { return s.file }
 
-// UnknownVariables are the environment variables that are named like this tool's settings and match no flag. Most
-// likely they are misspelled. They are not an error: Kubernetes, for one, sets variables by names of its own.
+// UnknownVariables returns the environment variables that have this tool's prefix, such as DC_SERVER_, but match no
+// setting. They are probably misspelled. They are not treated as errors, because systems such as Kubernetes set
+// variables that can have the same prefix.
 func (s *Set) UnknownVariables() (names []string) {
 	known := map[string]bool{}
 	for name, f := range s.flags {
@@ -231,7 +234,7 @@ func (s *Set) UnknownVariables() (names []string) {
 	return names
 }
 
-// ParseFlags is Parse for a tool that takes no operands.
+// ParseFlags is like Parse, but returns a [UsageError] if args contains any operands.
 func (s *Set) ParseFlags(args []string, stdout io.Writer) error {
 	operands, err := s.Parse(args, stdout)
 	if err == nil && len(operands) > 0 {
@@ -240,7 +243,8 @@ func (s *Set) ParseFlags(args []string, stdout io.Writer) error {
 	return err
 }
 
-// arguments reads the command line. A flag that asks for usage or the version hides errors of the other flags.
+// parseArgs parses the command line. It returns the operands, the name of the help or version flag if one was given,
+// and the first error. It continues after an error, so that -h and -version work even if other flags are invalid.
 func (s *Set) parseArgs(args []string) (operands []string, infoFlag string, first error) {
 	s.source = commandLine
 	for len(args) > 0 {
@@ -288,7 +292,7 @@ func (s *Set) parseArgs(args []string) (operands []string, infoFlag string, firs
 	return operands, infoFlag, first
 }
 
-// variables sets from the environment what the command line has not set. An empty variable counts as not set.
+// parseEnv reads environment variables for the flags that the command line did not set. Empty variables are ignored.
 func (s *Set) parseEnv() error {
 	s.source = environment
 	for _, g := range s.groups {
@@ -309,10 +313,10 @@ func (s *Set) parseEnv() error {
 	return nil
 }
 
-// set gives a flag its value, or several, from the source that is being read.
+// set assigns each of values to flag f, and records the source that is currently being parsed as the flag's source.
 func (s *Set) set(f *value, values ...string) error {
 	for _, val := range values {
-		if strings.Contains(f.arg, "|") { // one of a few words
+		if strings.Contains(f.arg, "|") { // choice flags are case-insensitive
 			val = strings.ToLower(val)
 		}
 		f.from = s.source
@@ -323,7 +327,7 @@ func (s *Set) set(f *value, values ...string) error {
 	return nil
 }
 
-// Variable is the environment variable that sets a flag.
+// Variable returns the name of the environment variable for the named flag, such as DC_SERVER_LOG_LEVEL.
 func (s *Set) Variable(name string) string {
 	return strings.ToUpper(s.program + "_" + strings.ReplaceAll(name, "-", "_"))
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// settings is a tool's worth of flags, one of each kind.
+// settings holds the values of a test tool's flags, one for each flag type.
 type settings struct {
 	Wait  time.Duration
 	Least time.Duration
@@ -126,7 +126,7 @@ func TestParseErrors(t *testing.T) {
 		args string
 		env  map[string]string
 		file string
-		want string // FILE stands for the file's path
+		want string // FILE is a placeholder for the configuration file's path
 	}{
 		{name: "unknown flag", args: "-colour red", want: "unknown flag -colour"},
 		{name: "no value", args: "-wait", want: "-wait needs a value: it takes a duration above 0 such as 2s or 500ms"},
@@ -296,7 +296,7 @@ func TestVersion(t *testing.T) {
 	}
 }
 
-// What the Makefile says that a build is goes before what Go knows of it.
+// TestRelease checks that the version set by the linker takes precedence over Go's build information.
 func TestRelease(t *testing.T) {
 	if got := Release(); got == "" || strings.Contains(got, " ") {
 		t.Errorf("got %q", got)

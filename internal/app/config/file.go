@@ -10,9 +10,9 @@ import (
 	"github.com/distcache/distcache/internal/base/textfile"
 )
 
-// readFile sets from the file what neither the command line nor the environment has set. Each line is one setting: a
-// flag's name, white space or "=" or both, and its value. A name alone is a flag without a value. Package written says
-// what else is on a line.
+// readFile reads the configuration file and sets the flags that neither the command line nor the environment has set.
+// Each line holds a flag name, then white space or "=" or both, then the value. A name alone enables a boolean flag.
+// Package textfile defines the syntax of quotes and comments.
 func (s *Set) readFile() error {
 	b, err := textfile.ReadFile(s.file)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -63,13 +63,13 @@ func (s *Set) readLine(line string, n int) error {
 	return s.set(f, values...)
 }
 
-// read reads the text of a flag's value in a file or in the environment: several values for a flag that may be
-// repeated, none where there is only a comment.
+// read parses raw, the text of a flag's value in the configuration file or the environment. It may return several
+// values for a list flag, and returns none if raw is empty or only a comment.
 func (v *value) read(raw string) (values []string, err error) {
 	if v.isList {
 		return textfile.Fields(raw)
 	}
-	if !v.freeText && !strings.Contains(raw, "/") { // no file's name
+	if !v.freeText && !strings.Contains(raw, "/") { // not a file name
 		raw = textfile.ToASCII(raw)
 	}
 	raw = strings.TrimSpace(raw)
@@ -86,8 +86,10 @@ func (v *value) read(raw string) (values []string, err error) {
 	return []string{val}, nil
 }
 
-// resolveAmbiguousPath decides between a file's name as it stands and as it is meant. The first release took quotes and comments
-// for a part of the name: a data directory that it made has all sessions, and the one that is meant may be new.
+// resolveAmbiguousPath chooses between two readings of a path setting: raw, the literal text, and meant, the text
+// without quotes and comments. err is the error from parsing raw. Version 0.1.0 treated quotes and comments as part of
+// the name, so a directory with the literal name may hold all the data. If such a file exists and both readings are
+// valid, the user must choose, unless the program creates the file itself.
 func (v *value) resolveAmbiguousPath(raw, meant string, err error) (string, error) {
 	_, missing := os.Lstat(raw)
 	switch {
@@ -95,7 +97,7 @@ func (v *value) resolveAmbiguousPath(raw, meant string, err error) (string, erro
 		return meant, err
 	case err != nil:
 		return raw, nil
-	case v.arg == "PATH": // the program makes it
+	case v.arg == "PATH": // the program creates this file itself
 		return meant, nil
 	}
 	return "", fmt.Errorf("may mean two things, as something is there whose whole name is %q: to mean that, put the "+

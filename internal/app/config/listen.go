@@ -11,15 +11,16 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// CannotListen is the error of a flag whose address can't be listened on, with advice.
+// CannotListen wraps err, an error from listening on at, with the flag name, the address and advice for the user.
 func CannotListen(flag string, at wire.Address, err error) error {
 	return ExplainListen(fmt.Errorf("%s %v: %w", flag, at, err), at.Path())
 }
 
-// ExplainListen adds advice to an error of listening. path is the path of a unix socket, empty for other addresses.
+// ExplainListen adds advice for the user to err, an error from opening a listener. path is the Unix socket path, or
+// empty for other kinds of address.
 func ExplainListen(err error, path string) error {
 	switch {
-	case errors.As(err, new(*HintError)): // whoever made it knows better
+	case errors.As(err, new(*HintError)): // err already has more specific advice
 		return err
 	case errors.Is(err, syscall.EADDRINUSE) && path != "" && !isSocket(path):
 		return Hint(err, "Another file is in the way: remove it, or give another address.")

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 )
 
-// Logging is where and how a daemon logs.
+// Logging holds the log format and log level settings.
 type Logging struct {
 	format string
 	level  string
@@ -19,10 +19,10 @@ func (s *Set) Logging() *Logging {
 	return l
 }
 
-// Logger returns a logger that writes to w as the flags say.
+// Logger returns a logger that writes to w with the format and level selected by -log-format and -log-level.
 func (l *Logging) Logger(w io.Writer) *slog.Logger {
 	var level slog.Level
-	_ = level.UnmarshalText([]byte(l.level)) // can't fail: the flag takes valid levels only
+	_ = level.UnmarshalText([]byte(l.level)) // cannot fail: the flag accepts only valid levels
 	opts := &slog.HandlerOptions{Level: level}
 	if l.format == "json" {
 		return slog.New(slog.NewJSONHandler(w, opts))

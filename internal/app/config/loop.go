@@ -8,8 +8,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// CheckNoLoop refuses servers at addresses on which the tool itself listens: it would send each request to itself,
-// without end.
+// CheckNoLoop returns a usage error if one of servers is an address that the tool itself listens on. The tool would
+// otherwise forward every request to itself in an endless loop.
 func CheckNoLoop(listen []ListenAddr, servers []wire.Address) error {
 	for _, s := range servers {
 		for _, l := range listen {
@@ -21,7 +21,7 @@ func CheckNoLoop(listen []ListenAddr, servers []wire.Address) error {
 	return nil
 }
 
-// reaches tells whether a connection to server arrives at listen, as far as the two addresses show that.
+// reaches reports whether a connection to server would arrive at listen, judging only by the two addresses.
 func reaches(server, listen wire.Address) bool {
 	switch {
 	case server.Network() != listen.Network():
@@ -37,7 +37,7 @@ func reaches(server, listen wire.Address) bool {
 	return wire.SameHost(server.Host(), listen.Host())
 }
 
-// samePort tells whether two IP addresses have a port in common: one of a version of IP that both may be of.
+// samePort reports whether a and b have the same nonzero port and could use the same IP version.
 func samePort(a, b wire.Address) bool {
 	family, other := a.Family(), b.Family()
 	return a.Port() == b.Port() && a.Port() != 0 && (family == 0 || other == 0 || family == other)

@@ -6,14 +6,14 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Place is an address that a flag has the tool listen on.
+// A ListenAddr is an address to listen on, together with the flag that specified it.
 type ListenAddr struct {
-	Flag string // with its dash
-	Text string // as the flag takes it
+	Flag string // flag name, including the leading dash
+	Text string // the address in the flag's syntax
 	At   wire.Address
 }
 
-// Places are the addresses of one flag.
+// ListenAddrs returns a ListenAddr for each of the addresses of one flag.
 func ListenAddrs(flag string, addresses []wire.Address) (list []ListenAddr) {
 	for _, at := range addresses {
 		list = append(list, ListenAddr{flag, at.String(), at})
@@ -21,8 +21,8 @@ func ListenAddrs(flag string, addresses []wire.Address) (list []ListenAddr) {
 	return list
 }
 
-// CheckNoOverlap refuses two places of which only one can be listened on, as far as their addresses show that. Listening on
-// the second would fail as if another process had the address.
+// CheckNoOverlap returns a usage error if two of the listen addresses conflict. Without this check, the second listener
+// would fail with a misleading error that suggests another process is using the address.
 func CheckNoOverlap(lists ...[]ListenAddr) error {
 	places := slices.Concat(lists...)
 	for i, p := range places {
@@ -40,7 +40,7 @@ func CheckNoOverlap(lists ...[]ListenAddr) error {
 	return nil
 }
 
-// CheckNoDuplicates refuses servers that are given twice.
+// CheckNoDuplicates returns a usage error, naming flag, if an address appears more than once in addresses.
 func CheckNoDuplicates(flag string, addresses []wire.Address) error {
 	for i, at := range addresses {
 		if slices.Contains(addresses[:i], at) {
@@ -50,7 +50,8 @@ func CheckNoDuplicates(flag string, addresses []wire.Address) error {
 	return nil
 }
 
-// same tells whether two places to listen on are one: all interfaces have every host of theirs among them.
+// overlaps reports whether listening on both a and b would conflict. A wildcard address overlaps every address with the
+// same port and IP version.
 func overlaps(a, b wire.Address) bool {
 	if a.Network() == "fd" {
 		return a == b

@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// StateDir is the directory that an installed service has for its state: the first one in $STATE_DIRECTORY, which
-// systemd sets, as the container image does; empty for what was started by hand.
+// StateDir returns the state directory of an installed service: the first entry of $STATE_DIRECTORY, which systemd and
+// the container image set. It returns "" for a process started by hand.
 func StateDir() string {
 	dir, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":")
 	return dir
 }
 
-// DataDir is the default data directory: [StateDir], else ./distcache-data.
+// DataDir returns the default data directory: [StateDir] if it is set, and otherwise ./distcache-data.
 func DataDir() string {
 	if dir := StateDir(); dir != "" {
 		return dir
@@ -21,7 +21,7 @@ func DataDir() string {
 	return "./distcache-data"
 }
 
-// AdminAddress is the default address of the admin listener of a node with that data directory.
+// AdminAddress returns a node's default admin address, which is the Unix socket admin.sock in dataDir.
 func AdminAddress(dataDir string) string {
 	path := filepath.Join(dataDir, "admin.sock")
 	if !filepath.IsAbs(path) {

@@ -53,12 +53,12 @@ func editDistance(a, b string) int {
 	return d[len(a)][len(b)]
 }
 
-// nearestFlag returns the flag that is nearest to typed, or "".
+// nearestFlag returns the flag name that typed is most likely a misspelling of, or "" if there is none.
 func (s *Set) nearestFlag(typed string) string {
 	return Nearest(typed, append(slices.Sorted(maps.Keys(s.flags)), "help", "version"))
 }
 
-// nearestSetting is like nearestFlag, but considers only the flags that a settings file may contain.
+// nearestSetting is like nearestFlag, but considers only the flags that are allowed in a configuration file.
 func (s *Set) nearestSetting(typed string) string {
 	return Nearest(typed, slices.DeleteFunc(slices.Sorted(maps.Keys(s.flags)), func(name string) bool {
 		return s.flags[name].isAction || name == "config"

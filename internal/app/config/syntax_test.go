@@ -15,7 +15,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/textfiletest"
 )
 
-// A spelling is a setting's name, and the ways to write its value.
+// A spelling lists equivalent ways to write the value of the named setting.
 type spelling struct {
 	name   string
 	values []string
@@ -32,7 +32,8 @@ var spellings = []spelling{
 	{"join", []string{"a:1,b:2", "a:1, b:2", "a:1 b:2", "a:1,\u00a0b:2", `"a:1","b:2"`, `"a:1", 'b:2',`, `"a:1, b:2"`}},
 }
 
-// Whoever writes a file of settings in whatever way people do gets the settings of the clean one.
+// TestSettingsFileSyntaxVariants checks that random variations of a configuration file, in case, quotes, separators,
+// comments and encoding, all produce the same settings.
 func TestSettingsFileSyntaxVariants(t *testing.T) {
 	want := settings{Wait: 90 * time.Second, Least: 20 * time.Millisecond, Count: 7, Dir: "/srv/big disk", Quiet: true,
 		Mode: "quick", Peer: ":7001", Join: []string{"a:1", "b:2"}}
@@ -68,7 +69,8 @@ func TestSettingsFileSyntaxVariants(t *testing.T) {
 	}
 }
 
-// What the first release took for a file's whole name is not given up silently: it may have all sessions.
+// TestAmbiguousPath checks that a path with quotes or a comment is rejected if a directory with that literal name
+// exists. Version 0.1.0 used the literal name, so that directory may hold all the data.
 func TestAmbiguousPath(t *testing.T) {
 	dir := t.TempDir()
 	plain, odd := filepath.Join(dir, "store"), filepath.Join(dir, "store   # the big disk")
@@ -111,7 +113,8 @@ func TestAmbiguousPath(t *testing.T) {
 	}
 }
 
-// Commands are copied from word processors, and scripts saved by Windows.
+// TestPastedArguments checks arguments pasted from a word processor or a Windows script: typographic dashes are
+// accepted before flag names, but curly quotes and carriage returns in values are rejected.
 func TestPastedArguments(t *testing.T) {
 	got, set := newSettings()
 	_, err := set.Parse([]string{"–count=3", "—dir", "/srv/x", "a–b"}, io.Discard)
@@ -138,7 +141,8 @@ func TestDuration(t *testing.T) {
 	}
 }
 
-// A command is the shell's to read, and a flag that may be repeated has a line for each value.
+// TestCommandsInAFile checks that ";" and "#" in a COMMAND value are kept for the shell to interpret, and that a
+// repeatable flag takes one value per line.
 func TestCommandsInAFile(t *testing.T) {
 	var got []string
 	set := New("dc_tool", "")

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Template prints a file for -config in which every setting is a comment below what it is for. The text is the same on
-// every machine.
+// Template prints a configuration file for -config in which every setting is commented out and preceded by its
+// description. Host-dependent defaults are omitted, so the output is the same on every machine.
 func (s *Set) Template(w io.Writer) {
 	wrapText(w, fileWidth, "# ", "# ", "Settings of "+s.program+", a line for each: its name and its value. Each is a "+
 		"comment here, with its default, or in capitals what it takes: to set one, remove the \"#\" before its name. "+

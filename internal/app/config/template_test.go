@@ -35,8 +35,8 @@ const templateStart = `# Settings of dc_tool, a line for each: its name and its 
 #dir DIR
 `
 
-// A file of settings as -settings prints it changes nothing, and neither do its lines that have a default once they are
-// no comments.
+// TestTemplate checks that loading the output of -settings leaves every setting at its default, both as printed and
+// after uncommenting the lines that show a default.
 func TestTemplate(t *testing.T) {
 	_, set := newSettings()
 	var out bytes.Buffer
@@ -62,7 +62,8 @@ func TestTemplate(t *testing.T) {
 	}
 }
 
-// The default of one machine is not in the file, which may be for another.
+// TestTemplateOmitsHostDefaults checks that the template shows a placeholder instead of a host-dependent default,
+// because the file may be used on another machine.
 func TestTemplateOmitsHostDefaults(t *testing.T) {
 	host := "this-host"
 	set := New("dc_tool", "")
@@ -75,7 +76,8 @@ func TestTemplateOmitsHostDefaults(t *testing.T) {
 	}
 }
 
-// What has a tool do something else than its work is no setting.
+// TestActionFlags checks that an action flag such as -settings cannot be set in the environment or a configuration
+// file.
 func TestActionFlags(t *testing.T) {
 	t.Setenv("DC_TOOL_SETTINGS", "yes")
 	_, set := newSettings()

@@ -11,20 +11,20 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// TLS is the settings for certificates, which all tools have.
+// TLS holds the certificate settings that all tools share.
 type TLS struct {
 	dir    string
 	files  tlsconf.Files
 	server string
 	allow  []string
 	min    string
-	source *tlsconf.Source // nil until Load, and without certificates
+	source *tlsconf.Source // nil before Load, or if no certificates are configured
 	log    *slog.Logger    // nil until Load
 
-	hostErr error // the first listener whose host the certificate is not valid for
+	hostErr error // error for the first listener whose host the certificate does not cover
 }
 
-// TLS adds the flags for certificates. Tools that listen have more of them.
+// TLS adds the certificate flags. If listens is true, it also adds -tls-allow, which applies only to listeners.
 func (s *Set) TLS(listens bool) *TLS {
 	t := &TLS{min: "1.3"}
 	s.Group("Certificates")
@@ -46,10 +46,11 @@ func (s *Set) TLS(listens bool) *TLS {
 	return t
 }
 
-// Given tells whether there are certificates.
+// Given reports whether any certificate file or directory is configured.
 func (t *TLS) Given() bool { return t.dir != "" || t.files != tlsconf.Files{} }
 
-// Needed refuses addresses of TLS if there are no certificates.
+// RequireCerts returns a usage error if addresses contains a TLS address but no certificates are configured. flag is
+// the flag to name in the error.
 func (t *TLS) RequireCerts(flag string, addresses []wire.Address) error {
 	for _, a := range addresses {
 		if a.Secure() && !t.Given() {
@@ -60,7 +61,8 @@ func (t *TLS) RequireCerts(flag string, addresses []wire.Address) error {
 	return nil
 }
 
-// Load reads the certificates, if there are any. user is whom this process will run as; 0: as whom it runs now.
+// Load reads the certificate files, if any are configured. user is the UID that the process will switch to, or 0 if it
+// keeps its current user.
 func (t *TLS) Load(user int, log *slog.Logger) error {
 	if !t.Given() {
 		return nil
@@ -84,8 +86,8 @@ func (t *TLS) Load(user int, log *slog.Logger) error {
 	return nil
 }
 
-// Unusable is the error of a flag that names a file which can't be used as it is, with what to do about it; nil if err
-// is. It is a mistake in the settings: a service that is started again and again would not help.
+// UnusableFile wraps err, a problem with the file that flag names, in a usage error and adds advice if there is any. It
+// returns nil if err is nil. A usage error tells the service manager that restarting would not help.
 func UnusableFile(flag string, err error) error {
 	if err == nil {
 		return nil
@@ -97,17 +99,17 @@ func UnusableFile(flag string, err error) error {
 	return usageErr
 }
 
-// Source is what Load has read; nil without certificates.
+// Source returns the certificates that Load has read, or nil if none are configured.
 func (t *TLS) Source() *tlsconf.Source { return t.source }
 
-// Watch reads the certificates again when their files change, until ctx ends.
+// Watch reloads the certificates whenever their files change, until ctx is canceled.
 func (t *TLS) Watch(ctx context.Context) {
 	if t.source != nil {
 		t.source.Watch(ctx)
 	}
 }
 
-// Reload reads the certificates again, and logs what is wrong with them.
+// Reload reads the certificate files again. On failure it logs a warning and keeps the current certificates.
 func (t *TLS) Reload(log *slog.Logger) {
 	if t.source == nil {
 		return
@@ -118,7 +120,7 @@ func (t *TLS) Reload(log *slog.Logger) {
 	}
 }
 
-// WarnPlain warns about addresses at which sessions cross a network unencrypted.
+// WarnPlain logs a warning for each address that is plaintext TCP and not on the loopback interface.
 func WarnPlain(log *slog.Logger, flag string, addresses []wire.Address) {
 	for _, a := range addresses {
 		if a.Network() == "tcp" && !a.Secure() && !a.Loopback() {
@@ -135,8 +137,9 @@ func (t *TLS) version() uint16 {
 	return tlsconf.TLS13
 }
 
-// Listening gives addresses to listen on what those of TLS need, after Load. Clients need a certificate with one of
-// these roles, and one of the names in -tls-allow, if narrowed is true.
+// ConfigureListeners attaches a server TLS configuration to each TLS address in addresses, in place. Call it after
+// Load. Clients must present a certificate with one of the given roles. If restrictNames is true and -tls-allow is set,
+// the certificate's name must also be listed there.
 func (t *TLS) ConfigureListeners(flag string, addresses []wire.Address, restrictNames bool, roles ...tlsconf.Role) error {
 	for i, a := range addresses {
 		if !a.Secure() {
@@ -160,7 +163,7 @@ func (t *TLS) ConfigureListeners(flag string, addresses []wire.Address, restrict
 }
 
 // checkHost warns if the certificate is not valid for a listener's host. The program starts anyway, because clients may
-// reach it through a translated address, or may not verify the host.
+// connect through NAT or may not verify the host name.
 func (t *TLS) checkHost(flag string, a wire.Address) {
 	host := a.Host()
 	if a.AllInterfaces() {
@@ -173,10 +176,12 @@ func (t *TLS) checkHost(flag string, a wire.Address) {
 	}
 }
 
-// CheckHosts returns an error, for -check, if Listening has warned about the host of a listener.
+// CheckHosts returns an error if ConfigureListeners found a listener whose host the certificate is not valid for. A
+// normal start only warns about this, but -check fails.
 func (t *TLS) CheckHosts() error { return t.hostErr }
 
-// CanConnect returns an error if there is a TLS address among servers, and servers would refuse the certificate.
+// CanConnect returns an error if servers contains a TLS address and the local certificate cannot be used as a client
+// certificate.
 func (t *TLS) CanConnect(servers []wire.Address) error {
 	if !slices.ContainsFunc(servers, wire.Address.Secure) {
 		return nil
@@ -184,8 +189,8 @@ func (t *TLS) CanConnect(servers []wire.Address) error {
 	return UnusableFile("-certs", t.source.CanConnect())
 }
 
-// Connecting gives addresses to connect to what those of TLS need, after Load. Servers need a certificate of the role
-// node, or that of a machine with a dc_client.
+// ConfigureDialing attaches a client TLS configuration to each TLS address in addresses, in place. Call it after Load.
+// The server must present a certificate with the node role (dc_server) or the client role (dc_client).
 func (t *TLS) ConfigureDialing(addresses []wire.Address) {
 	for i, a := range addresses {
 		if !a.Secure() {

@@ -8,21 +8,21 @@ import (
 	"unicode/utf8"
 )
 
-// The width of usage, the rightmost start of its second column (a flag that is too long gets a line of its own), and
-// the width of a file of settings.
+// Layout limits, in columns. usageWidth is the width of the help text. flagWidth is the maximum width of its flag
+// column; a longer flag gets a line to itself. fileWidth is the width of the configuration template.
 const (
 	usageWidth = 80
 	flagWidth  = 24
 	fileWidth  = 100
 )
 
-// Usage prints the intro and all flags, group by group, in two columns.
+// Usage prints the help text: the introduction, then all flags by group in two columns.
 func (s *Set) Usage(w io.Writer) {
 	Text(w, s.intro)
 	s.Flags(w)
 	example := s.Variable(s.groups[0].flags[0].name)
 	flag := "A flag"
-	if s.Completer.Refuses != nil { // there are commands, and the flags of one are orders
+	if s.Completer.Refuses != nil { // with subcommands, only global flags are read from the environment
 		flag = "A flag of all commands"
 	}
 	last := flag + " that is not given is looked for in the environment, there named like " + example
@@ -33,8 +33,8 @@ func (s *Set) Usage(w io.Writer) {
 	Text(w, last+".")
 }
 
-// Text prints paragraphs, which have empty lines between them, in lines as wide as usage has. Lines that begin with a
-// space stay as they are.
+// Text prints text wrapped to the width of the help output. Blank lines separate paragraphs. Lines that start with a
+// space are printed unchanged.
 func Text(w io.Writer, text string) {
 	var words []string
 	end := func() {
@@ -55,7 +55,7 @@ func Text(w io.Writer, text string) {
 	end()
 }
 
-// Columns prints rows of two columns, as usage has flags and what they do.
+// Columns prints rows in two aligned columns, in the same layout as the flags in the help text.
 func Columns(w io.Writer, rows [][2]string) {
 	left := 0
 	for _, r := range rows {
@@ -68,7 +68,7 @@ func Columns(w io.Writer, rows [][2]string) {
 	}
 }
 
-// Flags prints the named flags, or without names all flags, group by group.
+// Flags prints the help for the named flags, by group. With no names, it prints all flags.
 func (s *Set) Flags(w io.Writer, names ...string) {
 	wanted := func(f *value) bool { return len(names) == 0 || slices.Contains(names, f.name) }
 	left := len("-h, -help, -?")
@@ -101,7 +101,7 @@ func (v *value) description() string {
 	return v.usage + " (default " + v.defaultText + ")"
 }
 
-// row prints one flag: its synopsis in the left column, its description wrapped in the right.
+// printRow prints one flag, with its synopsis in the left column and its wrapped description in the right column.
 func printRow(w io.Writer, left int, synopsis, description string) {
 	const margin, gap = 2, 3
 	indent := strings.Repeat(" ", margin+left+gap)
@@ -115,7 +115,8 @@ func printRow(w io.Writer, left int, synopsis, description string) {
 	wrapText(w, usageWidth, line, indent, description)
 }
 
-// fill prints text behind the beginning of a line, and goes on in lines that begin with indent.
+// wrapText prints text word-wrapped to width columns. The first line starts with line, and later lines start with
+// indent.
 func wrapText(w io.Writer, width int, line, indent, text string) {
 	fresh := true
 	for _, word := range strings.Fields(text) {

@@ -13,28 +13,31 @@ import (
 	"github.com/distcache/distcache/internal/base/textfile"
 )
 
-// A value is one flag, and its place in the tool's settings.
+// A value holds the definition of one flag and records where the flag was set.
 type value struct {
-	name          string
-	usage         string
-	defaultText   string             // for usage
-	arg           string             // how usage names what the flag takes: ADDR
-	takes         string             // the same in words, for errors: an address such as ...
-	set           func(string) error // its error is ErrInvalidValue, or says more than takes does
-	isBool        bool               // needs no value
-	isList        bool               // may be repeated, and takes several values at a time
-	repeatable    bool               // may be repeated
-	freeText      bool               // takes any characters
-	isAction      bool               // no setting but an order to do something else: on the command line only
-	hostDependent bool               // the default depends on the machine
-	from          source             // the source that set it
-	line          int                // the line of the file that set it last
+	name        string
+	usage       string
+	defaultText string // the default, as shown in the help
+	arg         string // argument placeholder in the help, such as ADDR
+	takes       string // description of the valid values, for error messages
+	// set parses and stores a value. It returns ErrInvalidValue, or an error with more detail than takes gives.
+	set           func(string) error
+	isBool        bool   // the flag needs no argument
+	isList        bool   // the flag is repeatable, and each value may be a list
+	repeatable    bool   // the flag is repeatable, with one value each time
+	freeText      bool   // the value may contain any characters
+	isAction      bool   // the flag triggers an action and is valid only on the command line
+	hostDependent bool   // the default depends on the machine
+	from          source // the source that set the flag
+	line          int    // the last line of the configuration file that named the flag
 }
 
-// ErrInvalidValue is a set function's error when the error message need only say what the flag takes.
+// ErrInvalidValue is returned by a flag's set function to reject a value without further detail. The user then sees a
+// message that says which values the flag accepts.
 var ErrInvalidValue = errors.New("not that")
 
-// wrong turns a set function's error into a sentence about the flag.
+// describeError turns the error from parsing text into a message that names the flag and the values it accepts. It
+// returns nil if err is nil.
 func (v *value) describeError(text string, err error) error {
 	switch err {
 	case nil:
@@ -55,13 +58,14 @@ func (s *Set) add(name, usage, deflt string, v *value) {
 	g.flags = append(g.flags, v)
 }
 
-// Func adds a flag whose text goes to the function set. The user sees set's error together with takes, so the error
-// need not repeat that.
+// Func adds a flag whose value is parsed by calling set. arg is the placeholder in the help, and takes describes the
+// valid values. Error messages already include takes, so the errors of set need not repeat it.
 func (s *Set) Func(name, arg, takes, deflt, usage string, set func(text string) error) {
 	s.add(name, usage, deflt, &value{arg: arg, takes: takes, set: set})
 }
 
-// into makes a set function of a parse function, which tells whether the text is valid.
+// setter returns a flag set function that parses its text with parse and stores the result in *p. It returns
+// ErrInvalidValue if parse reports false.
 func setter[T any](p *T, parse func(text string) (T, bool)) func(string) error {
 	return func(text string) error {
 		v, ok := parse(text)
@@ -73,7 +77,7 @@ func setter[T any](p *T, parse func(text string) (T, bool)) func(string) error {
 	}
 }
 
-// Parsed makes a set function for [Set.Func] of a parse function.
+// Parsed returns a set function for [Set.Func] that parses its text with parse and stores the result in *p.
 func Parsed[T any](p *T, parse func(text string) (T, error)) func(string) error {
 	return setter(p, func(text string) (T, bool) {
 		v, err := parse(text)
@@ -81,7 +85,7 @@ func Parsed[T any](p *T, parse func(text string) (T, error)) func(string) error 
 	})
 }
 
-// Bool adds a flag that needs no value.
+// Bool adds a boolean flag. It needs no argument, but accepts values such as true, no, on and 0.
 func (s *Set) Bool(p *bool, name, usage string) {
 	s.add(name, usage, "", &value{takes: "true or false", isBool: true, set: setter(p, func(text string) (v, ok bool) {
 		switch strings.ToLower(text) {
@@ -94,38 +98,38 @@ func (s *Set) Bool(p *bool, name, usage string) {
 	})})
 }
 
-// Order adds a flag that needs no value, and has the tool do something else than its work. It is no setting: only the
-// command line can give it.
+// Action adds a boolean flag, such as -check, that makes the tool do something other than its normal work. An action
+// flag is valid only on the command line, not in the environment or the configuration file.
 func (s *Set) Action(p *bool, name, usage string) {
 	s.Bool(p, name, usage)
 	s.MarkActions(name)
 }
 
-// Orders says that flags are no settings, as with [Set.Order].
+// MarkActions makes the named flags valid only on the command line, like flags added with [Set.Action].
 func (s *Set) MarkActions(names ...string) {
 	for _, name := range names {
 		s.flags[name].isAction = true
 	}
 }
 
-// Repeats says that flags may be repeated, with one value each.
+// MarkRepeatable allows the named flags to appear more than once in a configuration file, with one value per line.
 func (s *Set) MarkRepeatable(names ...string) {
 	for _, name := range names {
 		s.flags[name].repeatable = true
 	}
 }
 
-// Local says that the default of a flag depends on the machine.
+// MarkHostDependent records that the named flag's default depends on the machine, so [Set.Template] omits the default.
 func (s *Set) MarkHostDependent(name string) { s.flags[name].hostDependent = true }
 
-// String adds a flag that takes any text that is not empty. takes describes the text for errors: "the path of a
-// directory".
+// String adds a flag that takes any non-empty string. takes describes the value in error messages, for example "the
+// path of a directory".
 func (s *Set) String(p *string, name, arg, takes, usage string) {
 	s.Func(name, arg, takes, *p, usage, setter(p, func(text string) (string, bool) { return text, text != "" }))
 	s.flags[name].freeText = true
 }
 
-// Uint64 adds a flag that takes a whole number from 0 to most.
+// Uint64 adds a flag that takes an integer from 0 to maxValue.
 func (s *Set) Uint64(p *uint64, maxValue uint64, name, usage string) {
 	takes := "a whole number, 0 or more"
 	if maxValue < 1<<62 {
@@ -134,7 +138,7 @@ func (s *Set) Uint64(p *uint64, maxValue uint64, name, usage string) {
 	s.number(p, 0, maxValue, name, takes, usage)
 }
 
-// Count adds a flag that takes a whole number from 1 to most.
+// Count adds a flag that takes an integer from 1 to maxValue.
 func (s *Set) Count(p *uint64, maxValue uint64, name, usage string) {
 	s.number(p, 1, maxValue, name, fmt.Sprintf("a whole number from 1 to %d", maxValue), usage)
 }
@@ -146,7 +150,8 @@ func (s *Set) number(p *uint64, minValue, maxValue uint64, name, takes, usage st
 	}))
 }
 
-// Duration adds a flag that takes a length of time above 0. If the default is 0, the usage text has to explain it.
+// Duration adds a flag that takes a positive duration. A default of 0 is not shown in the help, so usage must explain
+// it.
 func (s *Set) Duration(p *time.Duration, name, usage string) {
 	deflt := ""
 	if *p != 0 {
@@ -164,8 +169,8 @@ func (s *Set) Duration(p *time.Duration, name, usage string) {
 	})
 }
 
-// ParseDuration reads a length of time as people write it: 10s, 10S or 10 s. A capital M is a minute to some and a
-// month to systemd.
+// ParseDuration is like [time.ParseDuration], but also accepts upper-case units and spaces, as in 10S or "10 s". It
+// rejects the unit M, which could mean minutes or, as in systemd, months.
 func ParseDuration(s string) (time.Duration, error) {
 	typed := textfile.CompactUnits(s)
 	d, err := time.ParseDuration(strings.ToLower(typed))
@@ -178,18 +183,18 @@ func ParseDuration(s string) (time.Duration, error) {
 	return d, nil
 }
 
-// Millis adds a flag that takes a number of milliseconds or a duration such as 5s, from least to most.
+// Millis adds a flag that takes a number of milliseconds or a duration such as 5s, between minValue and maxValue.
 func (s *Set) Millis(p *time.Duration, minValue, maxValue time.Duration, name, usage string) {
 	s.numberOrDuration(p, time.Millisecond, minValue, maxValue, name, "MSECS", "milliseconds", usage)
 }
 
-// Seconds adds a flag that takes a number of seconds or a duration such as 5m, from 0 to most.
+// Seconds adds a flag that takes a number of seconds or a duration such as 5m, between 0 and maxValue.
 func (s *Set) Seconds(p *time.Duration, maxValue time.Duration, name, usage string) {
 	s.numberOrDuration(p, time.Second, 0, maxValue, name, "SECS", "seconds", usage)
 }
 
-// numberOrDuration adds a duration flag for which a bare number counts units. The resolution is a millisecond, as in
-// the wire protocol.
+// numberOrDuration adds a duration flag that also accepts a bare number, which it multiplies by unit. The value must be
+// a whole number of milliseconds, the resolution of the wire protocol.
 func (s *Set) numberOrDuration(p *time.Duration, unit, minValue, maxValue time.Duration, name, arg, units, usage string) {
 	takes := fmt.Sprintf("a number of %s from %d to %d, or a duration such as 5s", units, minValue/unit, maxValue/unit)
 	s.Func(name, arg, takes, strconv.FormatInt(int64(*p/unit), 10), usage, func(text string) error {
@@ -208,7 +213,7 @@ func (s *Set) numberOrDuration(p *time.Duration, unit, minValue, maxValue time.D
 	})
 }
 
-// Bytes adds a flag that takes a number of bytes or a size such as 4Ki, from 1 to most.
+// Bytes adds a flag that takes a number of bytes or a size such as 4Ki, from 1 to maxValue.
 func (s *Set) Bytes(p *uint64, maxValue uint64, name, usage string) {
 	takes := fmt.Sprintf("a whole number from 1 to %d, or a size such as 4Ki", maxValue)
 	s.Func(name, "N", takes, strconv.FormatUint(*p, 10), usage, setter(p, func(text string) (uint64, bool) {
@@ -217,7 +222,7 @@ func (s *Set) Bytes(p *uint64, maxValue uint64, name, usage string) {
 	}))
 }
 
-// Choice adds a flag that takes one of a few words.
+// Choice adds a flag whose value must be one of words.
 func (s *Set) Choice(p *string, words []string, name, usage string) {
 	last := len(words) - 1
 	takes := strings.Join(words[:last], ", ") + " or " + words[last]
@@ -225,7 +230,8 @@ func (s *Set) Choice(p *string, words []string, name, usage string) {
 		setter(p, func(text string) (string, bool) { return text, slices.Contains(words, text) }))
 }
 
-// HostPort adds a flag that takes HOST:PORT; with optionalHost also :PORT, which stands for all interfaces.
+// HostPort adds a flag that takes HOST:PORT. If optionalHost is true, it also accepts :PORT, which means all
+// interfaces.
 func (s *Set) HostPort(p *string, optionalHost bool, name, usage string) {
 	takes := "HOST:PORT such as 10.0.0.1:7001"
 	if optionalHost {
@@ -237,7 +243,7 @@ func (s *Set) HostPort(p *string, optionalHost bool, name, usage string) {
 	})
 }
 
-// HostPorts adds a flag that takes one or several HOST:PORT and may be repeated.
+// HostPorts adds a repeatable flag that takes a list of HOST:PORT addresses and appends them to *p.
 func (s *Set) HostPorts(p *[]string, name, usage string) {
 	s.List(name, "HOST:PORT,…", "HOST:PORT, or several with commas between them", usage, func(word string) error {
 		hostPort, err := ParseHostPort(word, false)
@@ -246,8 +252,8 @@ func (s *Set) HostPorts(p *[]string, name, usage string) {
 	})
 }
 
-// List adds a flag that takes several words with commas or white space between them, and may be repeated. It calls the
-// function one with each word.
+// List adds a repeatable flag that takes a list of words, separated by commas or white space. It calls add for each
+// word.
 func (s *Set) List(name, arg, takes, usage string, add func(word string) error) {
 	s.add(name, usage, "", &value{arg: arg, takes: takes, isList: true, set: func(text string) error {
 		words := Words(text)

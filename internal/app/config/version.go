@@ -5,11 +5,11 @@ import (
 	"runtime/debug"
 )
 
-// release is set by the linker: see VERSION in the Makefile.
+// release is the version string. The linker sets it from VERSION in the Makefile.
 var release string
 
-// Release is the version of the running program: the linker's, else the tag or commit that Go recorded (as "go install"
-// does), else devel.
+// Release returns the version of the running program. It prefers the version set by the linker, then the module version
+// in Go's build information (as recorded by "go install"), and falls back to "devel".
 func Release() string {
 	if release != "" {
 		return release
@@ -20,7 +20,7 @@ func Release() string {
 	return "devel"
 }
 
-// Version is the release and the Go version that built it.
+// Version returns [Release] followed by the Go version, operating system and architecture.
 func Version() string {
 	return Release() + " (" + runtime.Version() + ", " + runtime.GOOS + "/" + runtime.GOARCH + ")"
 }

@@ -12,14 +12,16 @@ import (
 
 var errNoReader = errors.New("it is a pipe that nobody reads from")
 
-// Append opens a file to append to, with root's rights if the process still has them. A pipe must have a reader. A
-// symbolic link that the process's user could have made is not followed.
+// Append opens path for appending, creating the file if necessary. If path is a named pipe, it must have a reader.
+// While the process is still root and -user is set, Append does not follow a symbolic link that a non-root user could
+// have created.
 func (p *Process) Append(path string, perms fs.FileMode) (*os.File, error) {
 	return openToAppend(path, perms, p.account == nil || os.Geteuid() != 0)
 }
 
-// openToAppend opens a file, and makes it if there is none. It does not wait for the reader of a pipe. Unless links is
-// true, a symbolic link is followed only if nobody but root can have made it.
+// openToAppend opens path for appending, creating the file if necessary. It fails instead of blocking on a named pipe
+// that has no reader. If followLinks is false, it follows a symbolic link only if no user but root could have created
+// it.
 func openToAppend(path string, perms fs.FileMode, followLinks bool) (*os.File, error) {
 	fail := func(err error) (*os.File, error) { return nil, &fs.PathError{Op: "open", Path: path, Err: err} }
 	flags := unix.O_WRONLY | unix.O_APPEND | unix.O_CREAT | unix.O_CLOEXEC | unix.O_NONBLOCK
@@ -46,7 +48,7 @@ func openToAppend(path string, perms fs.FileMode, followLinks bool) (*os.File, e
 	return os.NewFile(uintptr(fd), path), nil
 }
 
-// isRootOnlyLink tells whether path is root's symbolic link in a directory that only root can write to.
+// isRootOnlyLink reports whether path is a symbolic link owned by root in a directory that only root can write to.
 func isRootOnlyLink(path string) bool {
 	link, err := os.Lstat(path)
 	dir, err2 := os.Stat(filepath.Dir(path))

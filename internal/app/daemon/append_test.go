@@ -13,7 +13,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A log that is a pipe needs a reader: a service that waits for one would not even hear that it is to stop.
+// TestLogPipeWithoutAReader checks that opening a named pipe with no reader fails instead of blocking. A daemon blocked
+// in open would not respond to a stop signal.
 func TestLogPipeWithoutAReader(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "pipe")
 	testutil.OK(t, unix.Mkfifo(path, 0o600))
@@ -31,12 +32,13 @@ func TestLogPipeWithoutAReader(t *testing.T) {
 	}
 }
 
-// Root opens the log of a service that becomes another user: that user may have put a link in its place.
+// TestLogLinks checks that root follows a symbolic link to the log file only if no other user could have created the
+// link.
 func TestLogLinks(t *testing.T) {
 	needRoot(t)
 	for _, try := range []struct {
 		who     string
-		owner   int // of the directory
+		owner   int // UID of the directory's owner
 		perms   os.FileMode
 		linker  int
 		follows bool
@@ -70,7 +72,8 @@ func TestLogLinks(t *testing.T) {
 	}
 }
 
-// What keeps a service from starting is in its log too: whoever looks there may not see its standard error.
+// TestStartupErrorIsLogged checks that a startup error is written to the log file as well as to standard error, which
+// the operator may not see.
 func TestStartupErrorIsLogged(t *testing.T) {
 	for _, more := range [][]string{nil, {"-daemon"}} {
 		dir := testutil.ShortDir(t)
@@ -86,7 +89,7 @@ func TestStartupErrorIsLogged(t *testing.T) {
 	}
 }
 
-// A stuckOutput is on a disk that hangs.
+// A stuckOutput is a log output whose reopen blocks until release is closed, simulating a hung disk.
 type stuckOutput struct {
 	stream
 	entered, release chan struct{}
@@ -108,7 +111,7 @@ func TestExitsWhileLogReopenHangs(t *testing.T) {
 	done()
 }
 
-// A fullDisk refuses lines as long as it is full.
+// A fullDisk is a writer that fails with ENOSPC while full is true.
 type fullDisk struct {
 	strings.Builder
 	full bool

@@ -8,25 +8,27 @@ import (
 )
 
 const (
-	// logWriteTimeout is how long a goroutine that logs waits for its line to be written.
+	// logWriteTimeout is how long a logging goroutine waits for its line to be written.
 	logWriteTimeout = 100 * time.Millisecond
-	// maxBacklog is how many bytes of lines may wait for an output that is stuck.
+	// maxBacklog is the maximum number of bytes of log lines to queue while the output is blocked.
 	maxBacklog = 1 << 20
 )
 
-// A backlog writes lines to the log's output, in order. A goroutine that logs waits until its line is written, so that
-// the line is not lost in a crash. It waits for logWriteTimeout only, and not at all once the output is stuck (a pipe whose
-// reader has stopped): the log must not hold up requests. Further lines wait in the backlog, and are dropped when it is
-// full.
+// A backlog is a bounded queue that keeps a blocked log output, such as a full pipe, from stalling requests.
+//
+//  1. A background goroutine writes the lines in order.
+//  2. A logging goroutine waits until its line is written, so that a crash does not lose the line.
+//  3. It waits for at most logWriteTimeout. After one timeout, nobody waits until the queue has drained.
+//  4. Lines that do not fit in maxBacklog bytes are dropped, and their number is logged later.
 type backlog struct {
-	reportDropped func(lines uint64) // logs how many lines were dropped
-	failedLines   uint64             // lines that the output has refused since it last took one; run's only
+	reportDropped func(lines uint64) // logs the number of dropped lines
+	failedLines   uint64             // lines whose write failed since the last success; used only by run
 
 	mu           sync.Mutex
 	lines        []logLine
 	size         int
 	droppedLines uint64
-	drained      chan struct{} // closed when there are no more lines; nil when there are none
+	drained      chan struct{} // closed when the queue becomes empty; nil while it is empty
 	stuck        bool
 }
 
@@ -35,7 +37,7 @@ type logLine struct {
 	text []byte
 }
 
-// to returns a writer that takes whole lines and writes them to w.
+// to returns a writer that queues each Write as one log line, to be written to w.
 func (q *backlog) to(w io.Writer) io.Writer { return backlogWriter{q, w} }
 
 type backlogWriter struct {
@@ -68,7 +70,7 @@ func (q *backlog) put(line logLine) {
 	}
 }
 
-// wait waits until all lines are written, for logWriteTimeout at most.
+// wait blocks until the queue is empty or logWriteTimeout has passed. On timeout it marks the output as stuck.
 func (q *backlog) wait() {
 	q.mu.Lock()
 	written := q.drained
@@ -88,7 +90,7 @@ func (q *backlog) wait() {
 	q.mu.Unlock()
 }
 
-// run writes until there are no more lines.
+// run writes queued lines until the queue is empty.
 func (q *backlog) run() {
 	for {
 		q.mu.Lock()
@@ -110,8 +112,8 @@ func (q *backlog) run() {
 	}
 }
 
-// write writes a line to its output. Lines that the output refuses, as on a full disk, are counted; the count is
-// logged once the output takes a line again.
+// write writes line to its output. It counts failed writes, for example on a full disk, and logs the count after the
+// next successful write.
 func (q *backlog) write(line logLine) {
 	if _, err := line.to.Write(line.text); err != nil {
 		q.failedLines++

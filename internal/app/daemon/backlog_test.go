@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A gate is an output that takes nothing while it is closed.
+// A blockingWriter is a writer whose Write blocks until the open channel is closed.
 type blockingWriter struct {
 	open chan struct{}
 	mu   sync.Mutex
@@ -44,7 +44,8 @@ func testLog(t *testing.T, w io.Writer) *slog.Logger {
 	return out.logger()
 }
 
-// Who logs goes on when the output is stuck. What was logged meanwhile comes when it no longer is, up to a limit.
+// TestStuckLog checks that logging does not block when the output does, and that the queued lines, up to a size limit,
+// are written once the output recovers.
 func TestStuckLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := &blockingWriter{open: make(chan struct{})}

@@ -10,14 +10,14 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// The process that removes files for a daemon which is not root any more has, in all of its threads, no more of root's
-// capabilities than that needs.
+// TestRemoverHasTwoCapabilities checks that every thread of the helper process that deletes files as root has only
+// CAP_DAC_OVERRIDE and CAP_FOWNER.
 func TestRemoverHasTwoCapabilities(t *testing.T) {
 	needRoot(t)
 	dir := testutil.ShortDir(t)
 	testutil.OK(t, os.Chmod(dir, 0o755))
 	cmd := startTestd(t, dir, "-user", "nobody", "-pidfile", "run.pid", "-sockperms", "666")
-	const want = "000000000000000a" // DAC_OVERRIDE and FOWNER
+	const want = "000000000000000a" // CAP_DAC_OVERRIDE and CAP_FOWNER
 	var remover string
 	testutil.Eventually(t, "the remover runs", func() bool {
 		stats, _ := filepath.Glob("/proc/[0-9]*/status")
@@ -37,7 +37,7 @@ func TestRemoverHasTwoCapabilities(t *testing.T) {
 	for _, path := range threads {
 		b, err := os.ReadFile(path)
 		if err != nil {
-			continue // the thread has ended
+			continue // the thread has exited
 		}
 		for line := range strings.Lines(string(b)) {
 			name, value, _ := strings.Cut(strings.TrimSpace(line), ":\t")

@@ -9,11 +9,12 @@ import (
 	"github.com/distcache/distcache/internal/app/config"
 )
 
-// CheckOnly tells whether -check was given: the tool calls Check, and not Run.
+// CheckOnly reports whether -check was given. If so, the tool must call Check instead of Run.
 func (o *Options) CheckOnly() bool { return o.check }
 
-// Check says whether the settings would do. rest looks at those that are not the daemon's; it changes nothing, and logs
-// what a start would warn of.
+// Check implements -check: it validates the configuration and, if it is valid, prints "configuration OK". It checks the
+// daemon flags itself and calls rest for the tool's other settings. rest must have no side effects, except for logging
+// the warnings that a real start would log.
 func (o *Options) Check(program string, stdout, stderr io.Writer, rest func(*slog.Logger) error) error {
 	_, err := o.resolveUser()
 	if err == nil {
@@ -29,8 +30,8 @@ func (o *Options) Check(program string, stdout, stderr io.Writer, rest func(*slo
 	return err
 }
 
-// Checked makes an error that the settings led to one of their own if -check was given: exit status 2, unless the error
-// has another.
+// Checked converts err to a usage error (exit status 2) if -check was given. It returns err unchanged without -check,
+// or if err already carries an exit status.
 func (o *Options) Checked(err error) error {
 	var status *config.StatusError
 	if err == nil || !o.check || errors.As(err, &status) {

@@ -4,5 +4,5 @@ package daemon
 
 import "golang.org/x/sys/unix"
 
-// NoCoreDumps has a crash of this process leave no copy of its memory.
+// NoCoreDumps disables core dumps, so that a crash does not write the process's memory to disk.
 func NoCoreDumps() error { return unix.Setrlimit(unix.RLIMIT_CORE, &unix.Rlimit{}) }

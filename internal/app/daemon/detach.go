@@ -12,17 +12,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// parentPipeVariable tells the detached process the descriptor of its caller's pipe. The number is above all others, so
-// that inherited descriptors keep theirs.
+// parentPipeVariable is the environment variable that gives the background process the file descriptor of the pipe to
+// its parent. The pipe is passed under its existing number, so that other inherited descriptors keep their numbers.
 const parentPipeVariable = "DISTCACHE_STARTED_BY_FD"
 
-// An exitStatus ends the process with that status and prints nothing: the error was reported already.
+// An exitStatus is an error that makes Main return that exit status without printing anything, because the failure has
+// already been reported.
 type exitStatus int
 
 func (s exitStatus) Error() string { return fmt.Sprintf("exit status %d", int(s)) }
 
-// startDetached starts this program again in the background and waits until it is up. If that process ends before, the
-// error is its exit status.
+// startDetached re-executes this program in the background and waits until the child is ready. If the child exits
+// first, the returned error carries its exit status.
 func startDetached(ctx context.Context) error {
 	path, err := os.Executable()
 	if err != nil {
@@ -59,13 +60,14 @@ func startDetached(ctx context.Context) error {
 	if ws, ok := state.Sys().(syscall.WaitStatus); ok && ws.Signaled() {
 		return fmt.Errorf("-daemon: the process in the background was ended by a signal: %v", ws.Signal())
 	}
-	if state.Success() { // a signal stopped it before it was up
+	if state.Success() { // stopped by a signal before it became ready
 		return exitStatus(1)
 	}
 	return exitStatus(state.ExitCode())
 }
 
-// parentPipe is the pipe on which the process that started this one waits. It is nil unless -daemon started this one.
+// parentPipe returns the pipe on which the parent process waits for this process to become ready. It returns nil unless
+// this process is the background child started by -daemon.
 func parentPipe() (*os.File, error) {
 	text, ok := os.LookupEnv(parentPipeVariable)
 	if !ok {
@@ -84,7 +86,8 @@ func parentPipe() (*os.File, error) {
 	return os.NewFile(uintptr(fd), "caller"), nil
 }
 
-// detach closes the standard descriptors, and tells the caller that this process is up.
+// detach redirects standard input, output and error to /dev/null, and tells the parent process that this process is
+// ready. It does nothing in a foreground process.
 func (p *Process) detach() error {
 	if p.parent == nil {
 		return nil
@@ -106,7 +109,7 @@ func (p *Process) detach() error {
 	err = errors.Join(err, p.parent.Close())
 	p.parent = nil
 	if errors.Is(err, syscall.EPIPE) {
-		return nil // the caller has gone
+		return nil // the parent has already exited
 	}
 	return err
 }

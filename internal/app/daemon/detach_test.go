@@ -71,7 +71,8 @@ func TestDetachedDaemonReportsStartupError(t *testing.T) {
 	}
 }
 
-// An inherited socket keeps its number in the process in the background.
+// TestDetachedDaemonKeepsInheritedSockets checks that an inherited socket keeps its descriptor number in the background
+// process.
 func TestDetachedDaemonKeepsInheritedSockets(t *testing.T) {
 	dir := testutil.ShortDir(t)
 	path := filepath.Join(dir, "inherited.sock")

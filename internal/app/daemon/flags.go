@@ -9,7 +9,7 @@ import (
 	"github.com/distcache/distcache/internal/base/bytesize"
 )
 
-// Options are the flags that daemons share.
+// Options holds the values of the flags that all daemons share.
 type Options struct {
 	check    bool
 	detach   bool
@@ -19,16 +19,16 @@ type Options struct {
 
 	sockOwner string
 	sockGroup string
-	sockPerms *fs.FileMode // nil: as the umask has it
+	sockPerms *fs.FileMode // nil means that the umask decides
 
 	logging *config.Logging
 	logFile string
-	memory  int64 // -memory-limit; 0: not given
+	memory  int64 // -memory-limit in bytes, or 0 if not set
 
-	set *config.Set // the tool's flags, these among them
+	set *config.Set // all of the tool's flags
 }
 
-// Files are the files that the flags name, including that of the settings.
+// Files returns the paths of the PID file, the log file and the configuration file, omitting any that are not set.
 func (o *Options) Files() (paths []string) {
 	for _, path := range []string{o.pidFile, o.logFile, o.set.ConfigFile()} {
 		if path != "" {
@@ -38,7 +38,7 @@ func (o *Options) Files() (paths []string) {
 	return paths
 }
 
-// Flags adds the flags that daemons share to a tool's own.
+// Flags adds the shared daemon flags to set and returns the Options that will hold their values.
 func Flags(set *config.Set) *Options {
 	o := &Options{set: set}
 	set.Group("Daemon")

@@ -14,15 +14,15 @@ import (
 	"github.com/distcache/distcache/internal/app/config"
 )
 
-// An output is where a daemon's log goes.
+// An output is the destination of a daemon's log messages: standard error, a file or syslog.
 type output interface {
 	logger() *slog.Logger
-	reopen() error         // opens the file anew, if the output is a file
-	captureCrashes() error // makes Go's runtime report a crash here, if the output can take that
+	reopen() error         // reopens the log file, if the output is a file
+	captureCrashes() error // sends Go runtime crash reports to this output, if possible
 	Close() error
 }
 
-// openLog opens the log that the flags choose.
+// openLog opens the log output: the -log-file if set, otherwise syslog with -daemon, otherwise stderr.
 func (o *Options) openLog(program string, stderr io.Writer, owner *account) (output, error) {
 	switch {
 	case o.logFile != "":
@@ -40,14 +40,14 @@ func (o *Options) openLog(program string, stderr io.Writer, owner *account) (out
 	return syslogOutput{newSyslogger(w, o.logging), w}, nil
 }
 
-// newBacklog makes a backlog that reports dropped lines to log. log must not write through the same backlog.
+// newBacklog returns a backlog that reports dropped lines to log. log must not write through the same backlog.
 func newBacklog(log *slog.Logger) *backlog {
 	return &backlog{reportDropped: func(lines uint64) {
 		log.Warn("log lines were left out: what takes the log was stuck or full", "lines", lines)
 	}}
 }
 
-// A stream is a log on an open descriptor, such as standard error.
+// A stream is a log output that writes to an already open file, such as standard error.
 type stream struct {
 	log     *slog.Logger
 	backlog *backlog
@@ -58,10 +58,10 @@ func (s stream) reopen() error         { return nil }
 func (s stream) captureCrashes() error { return nil }
 func (s stream) Close() error          { s.backlog.wait(); return nil }
 
-// A logFile is a log in a file, which SIGHUP opens anew.
+// A logFile is a log output that writes to a file. SIGHUP reopens the file, to support log rotation.
 type logFile struct {
 	path    string
-	owner   *account // the user that will open it anew; nil: this process's user
+	owner   *account // the user that will reopen the file; nil means the current user
 	logging *config.Logging
 	backlog *backlog
 
@@ -82,7 +82,8 @@ func openLogFile(path string, logging *config.Logging, owner *account) (*logFile
 	return l, nil
 }
 
-// give gives a new or empty file to the user that will open it anew.
+// chownToOwner changes the owner of a new or empty log file to the -user account, so that the process can reopen the
+// file after dropping privileges.
 func (l *logFile) chownToOwner() error {
 	if l.owner == nil || os.Geteuid() != 0 {
 		return nil
@@ -95,7 +96,7 @@ func (l *logFile) chownToOwner() error {
 }
 
 func (l *logFile) reopen() error {
-	// While this process is root and the owner is not: don't follow a link that the owner may have put there.
+	// While still running as root, do not follow a symbolic link that the unprivileged user could have planted.
 	f, err := openToAppend(l.path, 0o640, l.owner == nil || os.Geteuid() != 0)
 	if err != nil {
 		return err
@@ -117,7 +118,8 @@ func (l *logFile) Write(b []byte) (int, error) {
 
 func (l *logFile) logger() *slog.Logger { return l.logging.Logger(l.backlog.to(l)) }
 
-// Close waits a moment for a write that is stuck. The process then ends, even if lines are lost.
+// Close waits briefly for queued lines and closes the file. If a write is still blocked, Close returns anyway so that
+// the process can exit, and the queued lines are lost.
 func (l *logFile) Close() error {
 	l.backlog.wait()
 	if !l.mu.TryLock() {
@@ -127,7 +129,7 @@ func (l *logFile) Close() error {
 	return l.f.Close()
 }
 
-// crashes makes Go's runtime report a crash in the file.
+// captureCrashes makes the Go runtime write crash reports to the log file.
 func (l *logFile) captureCrashes() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -144,10 +146,11 @@ func (s syslogOutput) reopen() error         { return nil }
 func (s syslogOutput) captureCrashes() error { return nil }
 func (s syslogOutput) Close() error          { return s.w.Close() }
 
-// severities are handlers for one level each, the lowest first.
+// levelHandlers is a slog.Handler that dispatches each record by level to one of four handlers: debug, info, warning
+// and error.
 type levelHandlers [4]slog.Handler
 
-// A syslogger is the part of *syslog.Writer that the log needs.
+// A syslogger is the subset of *syslog.Writer that logging needs.
 type syslogger interface {
 	Debug(string) error
 	Info(string) error
@@ -155,7 +158,8 @@ type syslogger interface {
 	Err(string) error
 }
 
-// newSyslogger logs to syslog. Lines have neither time nor level: syslog adds them.
+// newSyslogger returns a logger that writes each message to w with the matching syslog severity. It omits the
+// timestamp, which syslog adds.
 func newSyslogger(w syslogger, logging *config.Logging) *slog.Logger {
 	var h levelHandlers
 	q := newBacklog(logging.Logger(syslogFunc(w.Warning)))

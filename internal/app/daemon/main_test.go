@@ -20,8 +20,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// asDaemon makes the test binary a small daemon: it listens where -listen says, tells each who connects its user and
-// groups, and stops when it is told to.
+// asDaemon is the environment variable that makes the test binary run as a minimal daemon. The daemon listens on
+// -listen, sends its PID to each client, and stops on a signal.
 const asDaemon = "DAEMON_TEST_RUN"
 
 func TestMain(m *testing.M) {
@@ -102,7 +102,7 @@ func runTestDaemon(ctx context.Context, args []string, stdout, stderr io.Writer)
 	})
 }
 
-// testd prepares to start the small daemon in a directory.
+// testd returns a command, not yet started, that runs the test daemon in dir with the given arguments.
 func testd(t *testing.T, dir string, args ...string) *exec.Cmd {
 	t.Helper()
 	path, err := os.Executable()
@@ -113,7 +113,7 @@ func testd(t *testing.T, dir string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// startTestd starts the small daemon in the foreground and waits until it answers.
+// startTestd starts the test daemon in the foreground and waits until it responds on its socket.
 func startTestd(t *testing.T, dir string, args ...string) *exec.Cmd {
 	t.Helper()
 	cmd := testd(t, dir, append(args, "-listen", "UNIX:up.sock")...)
@@ -145,7 +145,7 @@ func startCommand(t *testing.T, cmd *exec.Cmd) {
 	})
 }
 
-// detached runs the small daemon with -daemon and returns its process id; it is stopped at the test's end.
+// startDetachedTestd starts the test daemon with -daemon and returns its PID. The daemon is killed when the test ends.
 func startDetachedTestd(t *testing.T, dir string, args ...string) int {
 	t.Helper()
 	cmd := testd(t, dir, append(args, "-daemon", "-listen", "UNIX:up.sock")...)
@@ -154,7 +154,7 @@ func startDetachedTestd(t *testing.T, dir string, args ...string) int {
 	if err := cmd.Run(); err != nil {
 		t.Fatalf("%v: %s", err, stderr.String())
 	}
-	pid := pidOf(filepath.Join(dir, "up.sock")) // no waiting: it is up
+	pid := pidOf(filepath.Join(dir, "up.sock")) // no need to poll: -daemon returns only when ready
 	if pid == 0 {
 		t.Fatal("the command has returned and the service does not answer")
 	}
@@ -165,7 +165,7 @@ func startDetachedTestd(t *testing.T, dir string, args ...string) int {
 	return pid
 }
 
-// killLater has the process that a pidfile names ended at the test's end.
+// killLater kills the process named in pidFile when the test ends.
 func killLater(t *testing.T, pidFile string) {
 	t.Helper()
 	b, err := os.ReadFile(pidFile)
@@ -178,13 +178,13 @@ func killLater(t *testing.T, pidFile string) {
 	})
 }
 
-// flagsForTest is a tool with no flags but a daemon's.
+// flagsForTest returns a flag set that contains only the shared daemon flags.
 func flagsForTest() (*config.Set, *Options) {
 	set := config.New("testd", "")
 	return set, Flags(set)
 }
 
-// pidOf asks the small daemon who it is, and is 0 when it does not answer.
+// pidOf connects to the test daemon's socket and returns the daemon's PID, or 0 if it does not respond.
 func pidOf(socket string) int {
 	nc, err := net.Dial("unix", socket)
 	if err != nil {

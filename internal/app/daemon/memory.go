@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/internal/base/bytesize"
 )
 
-// minMemory is the least -memory-limit.
+// minMemory is the smallest allowed value of -memory-limit, in bytes.
 const minMemory = 64 << 20
 
 func setMemory(p *int64) func(string) error {
@@ -26,8 +26,8 @@ func setMemory(p *int64) func(string) error {
 	}
 }
 
-// limitMemory bounds the memory of this process: by -memory-limit, or by nine tenths of what its control group may
-// have. GOMEMLIMIT, if it is set, counts without -memory-limit. It gives the limit, 0 if there is none.
+// limitMemory sets the Go runtime's soft memory limit and returns it in bytes, or 0 if there is no limit. It uses
+// -memory-limit if set, otherwise GOMEMLIMIT, otherwise 90% of the cgroup's memory limit.
 func (o *Options) limitMemory() int64 {
 	limit := o.memory
 	if limit == 0 && os.Getenv("GOMEMLIMIT") == "" {
@@ -42,7 +42,8 @@ func (o *Options) limitMemory() int64 {
 	return 0
 }
 
-// Buffers is how much of this process's memory one kind of waiting bytes may take.
+// Buffers returns the byte limit for each kind of buffered data, such as unsent responses. It is one eighth of the
+// memory limit, and at most 256 MiB.
 func (p *Process) Buffers() int {
 	const maxBytes = 256 << 20
 	if p.Memory == 0 {
@@ -53,12 +54,12 @@ func (p *Process) Buffers() int {
 
 const (
 	memoryTick = 10 * time.Second
-	// freeMemory is how much unused memory may be kept for later.
+	// maxIdleMemory is how many bytes of unused heap the process may keep before returning them to the OS.
 	maxIdleMemory = 64 << 20
 )
 
-// ReleaseIdleMemory returns memory to the system after a flood of requests, until ctx ends. The runtime by itself keeps
-// what was once needed for minutes.
+// ReleaseIdleMemory periodically returns unused heap to the operating system, until ctx is canceled. Without it, the Go
+// runtime keeps the memory for minutes after a burst of requests.
 func ReleaseIdleMemory(ctx context.Context) {
 	t := time.NewTicker(memoryTick)
 	defer t.Stop()

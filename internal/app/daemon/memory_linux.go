@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// cgroupMemoryLimit is how much memory the control group of this process may have, 0 if there is no limit.
+// cgroupMemoryLimit returns the memory limit of this process's cgroup in bytes, or 0 if there is no limit.
 func cgroupMemoryLimit() int64 {
 	groups, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
@@ -21,12 +21,12 @@ func cgroupMemoryLimit() int64 {
 			continue
 		}
 		root, file := "/sys/fs/cgroup", "memory.max"
-		if parts[1] == "memory" { // version 1
+		if parts[1] == "memory" { // cgroup v1
 			root, file = "/sys/fs/cgroup/memory", "memory.limit_in_bytes"
 		} else if parts[1] != "" {
 			continue
 		}
-		// a limit of a group above counts too
+		// The limits of ancestor cgroups apply too.
 		for group := filepath.Clean("/" + parts[2]); ; group = filepath.Dir(group) {
 			if b, err := os.ReadFile(filepath.Join(root, group, file)); err == nil {
 				if n, err := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64); err == nil {
@@ -38,7 +38,7 @@ func cgroupMemoryLimit() int64 {
 			}
 		}
 	}
-	if limit > 1<<50 { // which is how version 1 says that there is none
+	if limit > 1<<50 { // cgroup v1 reports "no limit" as a huge number
 		return 0
 	}
 	return limit

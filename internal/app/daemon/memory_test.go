@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// Without a limit, too, several servers divide among them what waits.
+// TestBuffers checks that the buffer limit is one eighth of the memory limit, capped at 256 MiB, and is 256 MiB if
+// there is no memory limit.
 func TestBuffers(t *testing.T) {
 	for memory, want := range map[int64]int{0: 256 << 20, 1 << 40: 256 << 20, 1 << 30: 128 << 20, minMemory: 8 << 20} {
 		if got := (&Process{Memory: memory}).Buffers(); got != want {

@@ -10,8 +10,8 @@ import (
 	"github.com/distcache/distcache/internal/app/healthz"
 )
 
-// Ready tells systemd, and the process that started this one with -daemon, that the service is up. From then on it
-// feeds systemd's watchdog, if there is one, while alive returns nil.
+// Ready tells systemd, and the parent process if -daemon was used, that the service has started. If systemd's watchdog
+// is enabled, Ready starts pinging it for as long as alive returns nil.
 func (p *Process) Ready(alive healthz.Check) error {
 	close(p.ready)
 	p.warnAboutSocketFlags()
@@ -32,7 +32,7 @@ func (p *Process) notify(state string) {
 	}
 }
 
-// A watchdog feeds systemd's watchdog while the service is alive.
+// A watchdog sends periodic keep-alive pings to systemd while the service's liveness check passes.
 type watchdog struct {
 	stop context.CancelFunc
 	done chan struct{}

@@ -15,7 +15,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// systemd is the socket that notices go to.
+// fakeSystemd opens a datagram socket that stands in for systemd's notification socket, and returns it with its path.
 func fakeSystemd(t *testing.T) (*net.UnixConn, string) {
 	t.Helper()
 	path := filepath.Join(testutil.ShortDir(t), "notify")

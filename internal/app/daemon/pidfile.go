@@ -12,18 +12,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A pidFile is the file that names this process. It is locked while the process runs: two processes that start at the
-// same time can't both take it. The process keeps a descriptor for reading only: without root's rights it must not be
-// able to change what root's scripts read.
+// A pidFile is this process's PID file. It stays locked while the process runs, so two processes that start
+// concurrently cannot both own it. The process keeps only a read-only descriptor: after dropping privileges, it must
+// not be able to modify a file that root's scripts trust.
 type pidFile struct {
-	path string // absolute
+	path string // absolute path
 	f    *os.File
 }
 
-// maxPIDFile bounds what is read of an existing file, which may be anything.
+// maxPIDFile is the maximum number of bytes to read from an existing PID file, which could be an unrelated large file.
 const maxPIDFile = 64
 
-// takePIDFile writes the process id to a file. It replaces a file whose process has ended.
+// takePIDFile writes this process's ID to path and locks the file. It replaces a stale file whose process has exited.
 func takePIDFile(path string) (*pidFile, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
@@ -41,7 +41,7 @@ func takePIDFile(path string) (*pidFile, error) {
 	}
 }
 
-// errRaced means that another process changed the file at the same time.
+// errRaced means that another process changed the PID file concurrently, and the attempt must be retried.
 var errRaced = errors.New("the file has changed meanwhile")
 
 func tryPIDFile(path string) (*pidFile, error) {
@@ -63,7 +63,7 @@ func tryPIDFile(path string) (*pidFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer os.Remove(next.Name()) // fails after the rename
+	defer os.Remove(next.Name()) // fails harmlessly after a rename
 	if old == nil {
 		err = os.Link(next.Name(), path)
 	} else {
@@ -79,8 +79,9 @@ func tryPIDFile(path string) (*pidFile, error) {
 	return &pidFile{path, next}, nil
 }
 
-// checkStale locks an existing file, which a process that has written it holds locked until it ends. Whether there is a
-// process of that number says nothing: after a crash of the machine it may be another program's.
+// checkStale returns nil if the existing PID file old may be replaced, and leaves it locked. The file is stale if it
+// can be locked, because its writer holds the lock until it exits. Checking whether the PID exists would be unreliable:
+// after a reboot, the PID may belong to another program.
 func checkStale(old *os.File, path string) error {
 	info, err := old.Stat()
 	if err != nil {
@@ -106,7 +107,8 @@ func checkStale(old *os.File, path string) error {
 	return nil
 }
 
-// writePIDFile writes a locked file beside path, to be renamed to path.
+// writePIDFile writes this process's ID to a temporary file in the directory of path, and returns the file locked and
+// read-only. The caller moves it to path.
 func writePIDFile(path string) (*os.File, error) {
 	w, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*")
 	if err != nil {
@@ -129,7 +131,7 @@ func writePIDFile(path string) (*os.File, error) {
 	return r, nil
 }
 
-// remove removes the file, if it is still this process's.
+// remove deletes the PID file, unless another process has replaced it.
 func (p *pidFile) remove() error {
 	defer p.f.Close()
 	own, err := p.f.Stat()

@@ -12,7 +12,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A file is held by the process that has written it, and by no other.
+// TestPIDFileOfARunningProcessIsAnError checks that a daemon refuses to start if another process has locked its PID
+// file, and leaves the file unchanged.
 func TestPIDFileOfARunningProcessIsAnError(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "run.pid")
 	held, err := takePIDFile(path)
@@ -34,7 +35,7 @@ func TestPIDFileOfARunningProcessIsAnError(t *testing.T) {
 func TestStalePIDFileIsReplaced(t *testing.T) {
 	ended := exec.Command("true")
 	testutil.OK(t, ended.Run())
-	other := strconv.Itoa(os.Getppid()) // which runs, and is another program
+	other := strconv.Itoa(os.Getppid()) // a running process that does not hold the lock
 	for _, text := range []string{strconv.Itoa(ended.Process.Pid), other, "", "\n"} {
 		path := filepath.Join(t.TempDir(), "run.pid")
 		testutil.OK(t, os.WriteFile(path, []byte(text), 0o600))
@@ -72,7 +73,7 @@ func TestPIDFileDoesNotReplaceOtherFiles(t *testing.T) {
 	}
 }
 
-// Of several that come upon the same stale file, one gets it.
+// TestPIDFileHasOneHolder checks that exactly one of several concurrent attempts acquires a missing or stale PID file.
 func TestPIDFileHasOneHolder(t *testing.T) {
 	for _, before := range []string{"", "stale"} {
 		path := filepath.Join(t.TempDir(), "run.pid")

@@ -19,12 +19,13 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// duplicateSignalWindow is the time within which a repeated signal counts as the same one: a person does not ask twice so quickly.
+// duplicateSignalWindow is the period after a stop signal during which further stop signals are ignored as duplicates.
+// It is too short for a person to press Ctrl-C twice.
 const duplicateSignalWindow = 100 * time.Millisecond
 
-// Main is a daemon's main function. It calls run with a context that ends at SIGINT or SIGTERM, prints the error on
-// standard error, and returns the exit status. A second signal ends the process at once, unless it comes within
-// duplicateSignalWindow: timeout(1) sends its signal twice, to the process and to its group.
+// Main is the entry point of a daemon. It calls run with a context that is canceled on SIGINT or SIGTERM, prints any
+// error to standard error, and returns the exit status. A second signal kills the process immediately, unless it
+// arrives within duplicateSignalWindow: timeout(1) signals both the process and its process group.
 func Main(program string, run func(ctx context.Context, args []string, stdout, stderr io.Writer) error) int {
 	if isRemover() {
 		return runRemover()
@@ -37,46 +38,49 @@ func Main(program string, run func(ctx context.Context, args []string, stdout, s
 	if errors.As(err, &status) {
 		return int(status)
 	}
-	return config.Exit(program, err, new(backlog).to(os.Stderr)) // standard error may be stuck
+	return config.Exit(program, err, new(backlog).to(os.Stderr)) // writing to standard error may block
 }
 
-// A Process is the running daemon. Its methods are called in the order Listen, DropPrivileges, Ready, Stopping, by one
-// goroutine.
+// A Process represents the running daemon. A single goroutine must call its methods in this order: Listen,
+// DropPrivileges, Ready, Stopping.
 type Process struct {
 	Log *slog.Logger
 
 	options      *Options
-	account      *account // the user to become; nil: none
-	access       access   // of clients' sockets
-	output       output   // where the log goes
-	separateLog  bool     // the log does not go to standard error, where Main prints errors
-	parent       *os.File // the pipe on which the caller waits; nil unless detached
+	account      *account // the user to switch to, or nil
+	access       access   // ownership and permissions of the client sockets
+	output       output   // the log destination
+	separateLog  bool     // true if the log does not go to standard error, where Main prints errors
+	parent       *os.File // the pipe on which the parent process waits; nil unless detached
 	detached     bool
 	pid          *pidFile
-	sockets      []string // paths of the sockets that this process made
-	clientSocket string   // one of sockets that is for clients
+	sockets      []string // paths of the Unix sockets that this process created
+	clientSocket string   // path of one of the Unix sockets for clients
 	remover      *remover
 	watchdog     *watchdog
 	stopping     bool
-	reload       atomic.Pointer[func()] // what SIGHUP does besides
+	reload       atomic.Pointer[func()] // the SIGHUP callback set by OnHangup
 	ready        chan struct{}          // closed by Ready
 
-	// Memory is the limit on this process's memory in bytes, 0 if there is none.
+	// Memory is the process's memory limit in bytes, or 0 if there is no limit.
 	Memory int64
 }
 
-// OnHangup has SIGHUP call f, and not stop the process. After a SIGHUP that comes before Ready, f is called then.
+// OnHangup registers f to be called on SIGHUP, which then no longer stops the process. If SIGHUP arrives before Ready,
+// the call to f is delayed until Ready.
 func (p *Process) OnHangup(f func()) { p.reload.Store(&f) }
 
-// Run runs service as a daemon: with -daemon it detaches first; it opens the log, writes the process id, and ends
-// service's context at the signals below. In a process that only starts another one in the background, service is not
-// called. The error is service's, or names the flag that failed.
+// Run runs service as a daemon. It detaches if -daemon is set, opens the log, writes the PID file, and calls service
+// with a context that a stop signal cancels. With -daemon, only the background child calls service. Run returns the
+// error from service, or an error that names the flag that could not be applied.
 //
-//	SIGTERM, SIGINT    stop (Main sees to these)
-//	SIGUSR1, SIGUSR2   stop with -killable, else nothing
-//	SIGHUP             open the log file anew, and read certificates again; in the foreground without either: stop, as
-//	                   the terminal has gone, or nothing under nohup and systemd
-//	SIGPIPE            nothing
+// Signals are handled as follows:
+//
+//	SIGTERM, SIGINT    stop (handled by Main)
+//	SIGUSR1, SIGUSR2   stop if -killable is set; otherwise ignored
+//	SIGHUP             reopen the log file and reload certificates; a foreground process that has
+//	                   neither stops, unless it runs under nohup or systemd
+//	SIGPIPE            ignored
 func (o *Options) Run(ctx context.Context, program string, stderr io.Writer,
 	service func(context.Context, *Process) error) (err error) {
 	p := &Process{options: o, ready: make(chan struct{})}
@@ -115,10 +119,11 @@ func (o *Options) Run(ctx context.Context, program string, stderr io.Writer,
 	return err
 }
 
-// Detached tells whether this process is in the background: it has no standard output after Ready.
+// Detached reports whether this process runs in the background. If so, its standard output is discarded after Ready.
 func (p *Process) Detached() bool { return p.detached }
 
-// Listen listens for clients. The flags say who owns a unix socket, and its permissions.
+// Listen opens a listener for clients. A Unix socket gets the owner, group and permissions set by -sockowner,
+// -sockgroup and -sockperms.
 func (p *Process) Listen(ctx context.Context, at wire.Address) (net.Listener, error) {
 	l, err := p.listen(ctx, at, p.access)
 	if err == nil && at.Path() != "" {
@@ -127,7 +132,7 @@ func (p *Process) Listen(ctx context.Context, at wire.Address) (net.Listener, er
 	return l, err
 }
 
-// ListenPrivate listens; if at is a unix socket, only root and the user of this process can connect.
+// ListenPrivate opens a listener on at. If at is a Unix socket, only root and the daemon's user can connect to it.
 func (p *Process) ListenPrivate(ctx context.Context, at wire.Address) (net.Listener, error) {
 	own := fs.FileMode(0o600)
 	a := access{uid: -1, gid: -1, perms: &own}
@@ -145,8 +150,8 @@ func (p *Process) listen(ctx context.Context, at wire.Address, a access) (net.Li
 	return l, err
 }
 
-// OwnDirectory makes a directory with mode 0700 for the user that this process runs as after DropPrivileges. It leaves
-// an existing directory as it is.
+// OwnDirectory creates a directory with mode 0700, owned by the user that the process runs as after DropPrivileges. It
+// leaves an existing directory unchanged.
 func (p *Process) OwnDirectory(path string) error {
 	if p.account == nil || os.Geteuid() != 0 {
 		return os.MkdirAll(path, 0o700)
@@ -163,8 +168,8 @@ func (p *Process) OwnDirectory(path string) error {
 	return os.Lchown(path, p.account.uid, p.account.gid)
 }
 
-// DropPrivileges becomes the user that -user names. A small process that stays root, the remover, will remove the files
-// that only root can remove.
+// DropPrivileges switches to the user named by -user. If that user could not delete the sockets or the PID file at
+// shutdown, it first starts a small helper process, the remover, that stays root to delete them.
 func (p *Process) DropPrivileges() error {
 	if p.account == nil || os.Geteuid() != 0 {
 		return nil
@@ -184,7 +189,7 @@ func (p *Process) DropPrivileges() error {
 	return nil
 }
 
-// rootOnlyPaths returns the files that the user can't remove.
+// rootOnlyPaths returns the sockets and PID file that the process could not delete after dropping privileges.
 func (p *Process) rootOnlyPaths() []string {
 	if p.account.uid == 0 {
 		return nil
@@ -203,14 +208,15 @@ func (p *Process) rootOnlyPaths() []string {
 	return left
 }
 
-// owns tells whether a directory is the user's: then the user can remove the files in it.
+// owns reports whether user uid owns the directory dir and has permission to delete files in it.
 func owns(uid int, dir fs.FileInfo) bool {
 	st, ok := dir.Sys().(*syscall.Stat_t)
 	return ok && int(st.Uid) == uid && dir.Mode().Perm()&0o300 == 0o300
 }
 
-// Stopping tells systemd that the service ends, and has the remover remove the sockets that the user can't remove. It
-// must be called before the listeners are closed: until then the sockets can't be another process's.
+// Stopping notifies systemd that the service is stopping, and asks the privileged helper process to delete the sockets
+// that this user cannot delete. Call it before closing the listeners: afterwards, another process could have taken over
+// a socket's path.
 func (p *Process) Stopping() {
 	if p.stopping {
 		return
@@ -222,13 +228,13 @@ func (p *Process) Stopping() {
 	}
 }
 
-// finish undoes what Run and Ready did.
+// finish logs that the service has stopped, stops the watchdog, and removes the PID file and the helper process.
 func (p *Process) finish(err error) {
 	p.Stopping()
 	switch {
 	case err == nil:
 		p.Log.Info("stopped")
-	case p.separateLog: // perhaps nobody reads standard error
+	case p.separateLog: // standard error may go unread, so log the error too
 		p.Log.Error("stopped", "error", err)
 	}
 	p.watchdog.close()

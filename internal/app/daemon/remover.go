@@ -14,21 +14,22 @@ import (
 	"syscall"
 )
 
-// removerVariable tells a process that it is a remover.
+// removerVariable is the environment variable that makes the program run as the remover, the privileged helper process
+// that deletes files at shutdown.
 const removerVariable = "DISTCACHE_REMOVER"
 
-// A remover is a process that keeps root's rights for one purpose: it removes files for a daemon that has given up its
-// rights. It removes only files on a list that was fixed when it started. It ends with the daemon. A nil remover
-// removes nothing.
+// A remover is a helper process that stays root to delete files for a daemon that has dropped its privileges. It
+// deletes only files from a list that is fixed when it starts, and it exits with the daemon. A nil *remover deletes
+// nothing.
 type remover struct {
 	paths     []string
-	requests  *os.File // takes the number of a path, on a line
+	requests  *os.File // each line written is the index in paths of a file to delete
 	replies   *bufio.Reader
-	replyPipe *os.File // the answers, which heard reads
+	replyPipe *os.File // the pipe that replies reads from
 	proc      *os.Process
 }
 
-// startRemover starts a remover and waits until it has read the list of files.
+// startRemover starts the helper process that can delete paths as root, and waits until it has read the list.
 func startRemover(paths []string) (*remover, error) {
 	for i, path := range paths {
 		abs, err := filepath.Abs(path)
@@ -55,7 +56,7 @@ func startRemover(paths []string) (*remover, error) {
 		return nil, err
 	}
 	defer null.Close()
-	// Started by this path the process has another name than the daemon, so that a killall does not reach it.
+	// Starting the helper through /proc/self/exe gives it a different process name, so killall on the daemon misses it.
 	name := filepath.Base(os.Args[0]) + ": removes at the end"
 	proc, err := os.StartProcess("/proc/self/exe", append([]string{name}, paths...), &os.ProcAttr{
 		Dir:   "/",
@@ -77,8 +78,8 @@ func startRemover(paths []string) (*remover, error) {
 	return r, nil
 }
 
-// remove asks the remover to remove a file, and tells whether the remover has tried. It is false for a file that is not
-// on the remover's list.
+// remove asks the helper process to delete path, and reports whether the helper attempted it. It returns false if path
+// is not on the helper's list.
 func (r *remover) remove(path string) bool {
 	if r == nil {
 		return false
@@ -105,13 +106,13 @@ func (r *remover) close() {
 
 func isRemover() bool { return os.Getenv(removerVariable) != "" }
 
-// runRemover is the remover's own main.
+// runRemover is the main function of the helper process that deletes the daemon's files as root.
 func runRemover() int {
 	signal.Ignore(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2,
 		syscall.SIGPIPE)
 	if os.Getenv(removerVariable) == "1" {
 		env := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, removerVariable+"=") })
-		_ = execWithRemoveCaps(append(env, removerVariable+"=2")) // where that can't be done, all rights are kept
+		_ = execWithRemoveCaps(append(env, removerVariable+"=2")) // on failure, continue with all capabilities
 	}
 	_ = os.WriteFile("/proc/self/comm", []byte("dc-remover"), 0)
 	return removeOnDemand(os.Args[1:], os.Stdin, os.Stdout)

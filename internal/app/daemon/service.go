@@ -12,33 +12,34 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Service is a daemon's listeners: those for clients and those for admins. Its methods are called in the order
-// Listen, Serve, Wait, CloseClients, CloseAll, by one goroutine. The last two are called also after a failure.
+// A Service manages a daemon's client and admin listeners. A single goroutine must call its methods in this order: the
+// Listen methods, the Serve methods, Wait, CloseClients, CloseAll. Call the last two even after a failure.
 type Service struct {
 	process  *Process
 	clients  []clientListener
 	admins   []net.Listener
-	failed   chan error // a listener's error; nil when no more clients can come
+	failed   chan error // receives a listener's error, or nil when no more clients can connect
 	stopping atomic.Bool
-	watch    context.Context // ends with CloseAll
+	watch    context.Context // canceled by CloseAll
 	endWatch context.CancelFunc
 	wg       sync.WaitGroup
 }
 
-// A clientListener is one that a flag names.
+// A clientListener is a listener for clients, together with the flag that configured it.
 type clientListener struct {
 	net.Listener
 	flag string
 }
 
-// NewService makes a Service without listeners.
+// NewService returns a Service with no listeners.
 func NewService(p *Process) *Service {
 	s := &Service{process: p, failed: make(chan error, 1)}
 	s.watch, s.endWatch = context.WithCancel(context.Background())
 	return s
 }
 
-// ListenClients opens the sockets that a flag, such as -listen, names. who says in the log whom they are for.
+// ListenClients opens a client listener on each of addresses, which come from the given flag, such as "-listen". who
+// describes the clients in the log message.
 func (s *Service) ListenClients(ctx context.Context, who, flag string, addresses []wire.Address) error {
 	for _, at := range addresses {
 		l, err := s.process.Listen(ctx, at)
@@ -51,8 +52,8 @@ func (s *Service) ListenClients(ctx context.Context, who, flag string, addresses
 	return nil
 }
 
-// ListenAdmins opens the sockets that -admin names. who says in the log whom they are for. cannot adds advice to an
-// error.
+// ListenAdmins opens an admin listener on each of addresses. who describes the clients in the log message. If listening
+// fails, explain is called to add advice to the error.
 func (s *Service) ListenAdmins(ctx context.Context, who string, addresses []wire.Address,
 	explain func(wire.Address, error) error) error {
 	for _, at := range addresses {
@@ -66,7 +67,7 @@ func (s *Service) ListenAdmins(ctx context.Context, who string, addresses []wire
 	return nil
 }
 
-// Listeners are all that are open.
+// Listeners returns all client and admin listeners.
 func (s *Service) Listeners() []net.Listener {
 	var all []net.Listener
 	for _, l := range s.clients {
@@ -75,9 +76,9 @@ func (s *Service) Listeners() []net.Listener {
 	return append(all, s.admins...)
 }
 
-// ServeClients runs on each listener for clients what serve has for its flag. A listener that ends without an error
-// can't have more clients: it was an inherited connection. When the last one has ended the service ends, unless it is
-// needed by others.
+// ServeClients serves each client listener in a new goroutine, using the function that serve maps its flag to. A
+// function returns nil if its listener was a single inherited connection that has now closed. When the last listener
+// finishes that way, the service stops, unless keepRunning is true.
 func (s *Service) ServeClients(serve map[string]func(net.Listener) error, keepRunning bool) {
 	var left atomic.Int32
 	left.Store(int32(len(s.clients)))
@@ -93,14 +94,15 @@ func (s *Service) ServeClients(serve map[string]func(net.Listener) error, keepRu
 	}
 }
 
-// ServeAdmins runs serve on each listener for admins.
+// ServeAdmins calls serve for each admin listener in a new goroutine. who describes the listeners in errors.
 func (s *Service) ServeAdmins(who string, serve func(net.Listener) error) {
 	for _, l := range s.admins {
 		s.wg.Go(func() { s.listenerStopped(who, l, serve(l)) })
 	}
 }
 
-// ServePackets runs serve, which answers what arrives at a socket without connections until the service stops.
+// ServePackets runs serve, which handles the datagrams on c, in a new goroutine. If serve fails before shutdown has
+// begun, the service stops with that error.
 func (s *Service) ServePackets(c net.PacketConn, serve func() error) {
 	s.wg.Go(func() {
 		if err := serve(); err != nil && !s.stopping.Load() {
@@ -109,10 +111,10 @@ func (s *Service) ServePackets(c net.PacketConn, serve func() error) {
 	})
 }
 
-// Watch runs f. CloseAll ends its context and waits for it.
+// Watch runs f in a new goroutine. CloseAll cancels the context of f and waits for f to return.
 func (s *Service) Watch(f func(ctx context.Context)) { s.wg.Go(func() { f(s.watch) }) }
 
-// LogWhenReady logs "ready" when the service is ready for the first time. It does not wait for that.
+// LogWhenReady polls ready in the background and logs "ready" the first time the check passes.
 func (s *Service) LogWhenReady(ready func(context.Context) error) {
 	s.Watch(func(ctx context.Context) {
 		if healthz.Await(ctx, ready) == nil {
@@ -127,7 +129,7 @@ func (s *Service) listenerStopped(who string, l net.Listener, err error) {
 	}
 }
 
-// end makes Wait return err. Only the first call counts.
+// requestStop makes Wait return err. Only the first call has an effect.
 func (s *Service) requestStop(err error) {
 	select {
 	case s.failed <- err:
@@ -135,7 +137,8 @@ func (s *Service) requestStop(err error) {
 	}
 }
 
-// Wait returns when there is a reason to stop, or done is closed. The error is nil unless a listener failed.
+// Wait blocks until ctx is canceled, done is closed, a listener fails, or no more clients can connect. It returns an
+// error only if a listener failed.
 func (s *Service) Wait(ctx context.Context, done <-chan struct{}) error {
 	select {
 	case <-ctx.Done():
@@ -147,7 +150,7 @@ func (s *Service) Wait(ctx context.Context, done <-chan struct{}) error {
 	return nil
 }
 
-// CloseClients lets no more clients in.
+// CloseClients begins the shutdown and closes the client listeners. Existing connections stay open.
 func (s *Service) CloseClients() {
 	s.stopping.Store(true)
 	s.process.Stopping()
@@ -156,10 +159,10 @@ func (s *Service) CloseClients() {
 	}
 }
 
-// Stopping tells whether CloseClients was called.
+// Stopping reports whether CloseClients has been called.
 func (s *Service) Stopping() bool { return s.stopping.Load() }
 
-// CloseAll closes all listeners and waits until everything that serves them has ended.
+// CloseAll closes all listeners and waits for all of the Service's goroutines to return.
 func (s *Service) CloseAll() {
 	for _, l := range s.Listeners() {
 		l.Close()

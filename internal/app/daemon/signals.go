@@ -8,15 +8,15 @@ import (
 	"time"
 )
 
-// reopenTimeout is how long the end of the process waits for a log file that is being opened, on a disk that hangs.
+// reopenTimeout is how long shutdown waits for a log file reopen that is blocked, for example on a hung disk.
 const reopenTimeout = time.Second
 
-// hangupIgnored tells whether this process was started under nohup or by systemd. SIGHUP then does not say that the
-// terminal has gone.
+// hangupIgnored is true if the process was started by nohup or systemd. SIGHUP then does not mean that the terminal was
+// closed, and must not stop the process.
 var hangupIgnored = signal.Ignored(syscall.SIGHUP) || os.Getenv("NOTIFY_SOCKET") != ""
 
-// signals handles the signals that Main does not handle. The context stopped ends with ctx, or at a signal that stops
-// the daemon. done ends the handling.
+// signals starts handling SIGHUP, SIGUSR1, SIGUSR2 and SIGPIPE. The returned context is derived from ctx and is
+// canceled when one of these signals stops the daemon. Call done to stop handling signals.
 func (o *Options) signals(ctx context.Context, p *Process) (stopped context.Context, done func()) {
 	stopped, stop := context.WithCancel(ctx)
 	reopens := p.detached || o.logFile != ""
@@ -25,8 +25,8 @@ func (o *Options) signals(ctx context.Context, p *Process) (stopped context.Cont
 	quit, ended := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(ended)
-		ready := p.ready // nil once Ready was called
-		early := false   // a SIGHUP came before that
+		ready := p.ready // set to nil once Ready has been called
+		early := false   // true if a SIGHUP arrived before Ready
 		reload := func() {
 			if f := p.reload.Load(); f != nil {
 				(*f)()

@@ -15,7 +15,7 @@ import (
 )
 
 func TestSignals(t *testing.T) {
-	nohup := hangupIgnored // also of the daemons then
+	nohup := hangupIgnored // the daemons started below inherit this
 	for _, c := range []struct {
 		name  string
 		nohup bool
@@ -51,8 +51,8 @@ func TestSignals(t *testing.T) {
 			startCommand(t, cmd)
 			cmd.Process.Signal(c.sig)
 			if !c.stops {
-				// Signals of one process are delivered in order of their numbers, not of time: the next is sent
-				// when this one has been taken.
+				// Pending signals are delivered in numeric order, not in the order sent, so wait until this signal has
+				// been delivered before sending the next.
 				testutil.Eventually(t, "the signal was taken", func() bool {
 					return strings.Trim(strings.Join(processStatus(t, cmd.Process.Pid)["ShdPnd"], ""), "0") == ""
 				})
@@ -75,7 +75,7 @@ func TestSignals(t *testing.T) {
 	}
 }
 
-// A signal that comes while the service starts has the files read again when it has.
+// TestHangupBeforeReady checks that a SIGHUP received during startup triggers the reload callback only after Ready.
 func TestHangupBeforeReady(t *testing.T) {
 	out := stuckOutput{entered: make(chan struct{}), release: make(chan struct{})}
 	close(out.release)
@@ -97,7 +97,7 @@ func TestLogFileIsReopened(t *testing.T) {
 	dir := testutil.ShortDir(t)
 	log := filepath.Join(dir, "log")
 	pid := startDetachedTestd(t, dir, "-log-file", "log")
-	testutil.Eventually(t, "it says that it is ready", func() bool { // it may be up before that
+	testutil.Eventually(t, "it says that it is ready", func() bool { // -daemon may return before this is logged
 		b, err := os.ReadFile(log)
 		return err == nil && strings.Contains(string(b), "msg=ready")
 	})
@@ -144,8 +144,8 @@ func TestSyslogHasTheLevelsAndNoTime(t *testing.T) {
 	}
 }
 
-// A signal that comes again at once, as from timeout(1), which sends it to the process and to its group, does not end
-// the process before it has stopped.
+// TestSignalSentTwice checks that a stop signal repeated immediately, as timeout(1) does, still leads to a clean
+// shutdown.
 func TestSignalSentTwice(t *testing.T) {
 	for range 10 {
 		dir := testutil.ShortDir(t)

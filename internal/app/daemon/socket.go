@@ -12,13 +12,13 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// access is who may connect to a unix socket.
+// access specifies the owner, group and permissions of a Unix socket.
 type access struct {
-	uid, gid int          // -1: unchanged
-	perms    *fs.FileMode // nil: as the umask has it
+	uid, gid int          // -1 leaves the ID unchanged
+	perms    *fs.FileMode // nil means that the umask decides
 }
 
-// clientAccess returns the access to clients' sockets that the flags choose.
+// clientAccess returns the owner, group and permissions for client sockets, from -sockowner, -sockgroup and -sockperms.
 func (o *Options) clientAccess() (access, error) {
 	a := access{uid: -1, gid: -1, perms: o.sockPerms}
 	var err error
@@ -35,11 +35,11 @@ func (o *Options) clientAccess() (access, error) {
 	return a, nil
 }
 
-// umask is held while a socket is made, since the umask is the whole process's.
+// umask is locked while a socket is being created, because that temporarily changes the process-wide umask.
 var umask sync.Mutex
 
-// listen listens on an address. At no moment can anybody connect to a unix socket whom access does not allow: the
-// socket is made with its final permissions, or, if its owner has to be changed, first without any.
+// listen opens a listener on at. A Unix socket never has wider permissions than intended, even briefly: it is created
+// with its final mode or, if its ownership must change first, with mode 0.
 func (a access) listen(ctx context.Context, at wire.Address) (net.Listener, error) {
 	if at.Path() == "" || a == (access{uid: -1, gid: -1}) {
 		return at.Listen(ctx)

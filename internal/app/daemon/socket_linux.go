@@ -10,7 +10,8 @@ import (
 	"github.com/distcache/distcache/internal/app/config"
 )
 
-// hand gives a socket to its owner. It does not follow a link that somebody may have put in the socket's place.
+// setOwnerAndMode sets the owner, group and permissions of the socket at path. It does not follow a symbolic link,
+// which an attacker could have put in the socket's place.
 func (a access) setOwnerAndMode(path string, perms fs.FileMode) error {
 	fd, err := unix.Open(path, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"os"
 )
 
-// hand gives a socket to its owner. Unlike on Linux it follows links, so that nobody else may be able to write to the
-// directory.
+// setOwnerAndMode sets the owner, group and permissions of the socket at path. Unlike the Linux version, it follows
+// symbolic links when setting permissions, so other users must not have write access to the directory.
 func (a access) setOwnerAndMode(path string, perms fs.FileMode) error {
 	if err := os.Lchown(path, a.uid, a.gid); err != nil {
 		return err

@@ -12,16 +12,16 @@ import (
 	"github.com/distcache/distcache/internal/app/config"
 )
 
-// An account is the user that a daemon becomes.
+// An account is the Unix user that a daemon switches to when it drops privileges.
 type account struct {
-	name   string // as it was given
+	name   string // the value of -user
 	uid    int
 	gid    int
 	groups []int
 }
 
-// lookupAccount finds USER, UID, USER:GROUP or UID:GID. A number that has no entry in the password file needs its
-// group beside it.
+// lookupAccount resolves text of the form USER, UID, USER:GROUP or UID:GID. A UID that is not in the password database
+// must be given with a group.
 func lookupAccount(text string) (*account, error) {
 	name, group, grouped := strings.Cut(text, ":")
 	a := &account{name: text}
@@ -67,7 +67,7 @@ func isID(s string) bool {
 	return err == nil
 }
 
-// findUser looks for a name first and then for a number, as chown does.
+// findUser looks up s first as a user name and then as a numeric UID, as chown does.
 func findUser(s string) (*user.User, error) {
 	u, err := user.Lookup(s)
 	if err != nil && isID(s) {
@@ -81,7 +81,7 @@ func findUser(s string) (*user.User, error) {
 	return u, err
 }
 
-// FindUser finds a user's number by name or number, also one without an entry in the password file.
+// FindUser returns the UID for a user name or number. A number need not be in the password database.
 func FindUser(s string) (int, error) {
 	u, err := findUser(s)
 	if err != nil {
@@ -93,7 +93,7 @@ func FindUser(s string) (int, error) {
 	return strconv.Atoi(u.Uid)
 }
 
-// FindGroup finds a group's number, also one without an entry in the group file.
+// FindGroup returns the GID for a group name or number. A number need not be in the group database.
 func FindGroup(s string) (int, error) {
 	g, err := user.LookupGroup(s)
 	if err == nil {
@@ -109,7 +109,8 @@ func FindGroup(s string) (int, error) {
 	return 0, err
 }
 
-// resolveUser finds the account of -user, nil without that flag, and makes sure that this process may become it.
+// resolveUser looks up the account named by -user and checks that this process is allowed to switch to it. It returns
+// nil if -user is not set.
 func (o *Options) resolveUser() (*account, error) {
 	if o.user == "" {
 		return nil, nil
@@ -124,7 +125,7 @@ func (o *Options) resolveUser() (*account, error) {
 	return a, nil
 }
 
-// User is the number of the user that -user names, 0 without that flag.
+// User returns the UID of the account named by -user, or 0 if the flag is not set or invalid.
 func (o *Options) User() int {
 	if a, err := o.resolveUser(); err == nil && a != nil {
 		return a.uid
@@ -132,10 +133,10 @@ func (o *Options) User() int {
 	return 0
 }
 
-// become gives up root's rights for good, on all threads.
+// become permanently switches all threads from root to the account's user and groups.
 func (a *account) become() error {
 	if os.Geteuid() != 0 {
-		return nil // the process is that user already
+		return nil // already running as that user
 	}
 	if err := syscall.Setgroups(a.groups); err != nil {
 		return fmt.Errorf("-user %s: set the groups: %w", a.name, err)

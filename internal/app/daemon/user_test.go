@@ -11,7 +11,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// processStatus reads lines of /proc/PID/status.
+// processStatus parses /proc/PID/status into a map from each field name to its values.
 func processStatus(t *testing.T, pid int) map[string][]string {
 	t.Helper()
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
@@ -81,7 +81,8 @@ func TestDropPrivileges(t *testing.T) {
 					t.Errorf("%s is user %s's, %v; want %s's, %v", name, got, info.Mode(), want.uid, want.mode)
 				}
 			}
-			// Only root could remove these three, and the process is root's no longer.
+			// Only root can delete these three files, and the daemon has dropped its privileges, so the helper must
+			// delete them.
 			cmd.Process.Signal(syscall.SIGTERM)
 			testutil.Ended(t, cmd.Process.Pid)
 			for _, name := range []string{"run.pid", "up.sock", "admin.sock"} {
@@ -110,7 +111,7 @@ func TestUnknownUser(t *testing.T) {
 func TestOnlyRootCanSwitchUser(t *testing.T) {
 	needRoot(t)
 	cmd := testd(t, "/", "-user", "daemon", "-listen", "UNIX:/nonexistent/up.sock")
-	// The test binary is where nobody may not go, so it is lent.
+	// The user "nobody" cannot access the test binary's directory, so run a copy.
 	dir := testutil.ShortDir(t)
 	os.Chmod(dir, 0o755)
 	b, err := os.ReadFile(cmd.Path)

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// advise warns of settings that most likely don't have the effect that the operator wants. It is called when the
-// sockets are open.
+// warnAboutSocketFlags logs a warning if -sockowner, -sockgroup or -sockperms probably do not have the intended effect.
+// Call it after the sockets are open.
 func (p *Process) warnAboutSocketFlags() {
 	flags := p.options.socketFlags()
 	switch {
@@ -19,7 +19,7 @@ func (p *Process) warnAboutSocketFlags() {
 	default:
 		info, err := os.Lstat(p.clientSocket)
 		if err != nil {
-			return // somebody removed the socket
+			return // the socket was removed
 		}
 		for _, who := range p.options.lockedOut(info.Mode()) {
 			p.Log.Warn(who+" can't connect: that takes the right to write to the socket, as -sockperms 660 gives it",
@@ -28,7 +28,7 @@ func (p *Process) warnAboutSocketFlags() {
 	}
 }
 
-// socketFlags returns the flags about clients' sockets that were given.
+// socketFlags returns the names of the socket permission flags that are set.
 func (o *Options) socketFlags() (flags []string) {
 	for _, name := range []string{"sockowner", "sockgroup", "sockperms"} {
 		if o.set.Given(name) {
@@ -38,7 +38,8 @@ func (o *Options) socketFlags() (flags []string) {
 	return flags
 }
 
-// lockedOut returns whom the sockets' mode keeps out although a flag names them: the owner, the group or both.
+// lockedOut returns descriptions of the socket's owner and group if the flags suggest that they should be able to
+// connect, but mode does not give them the write permission that connecting requires.
 func (o *Options) lockedOut(mode fs.FileMode) (list []string) {
 	for _, who := range []struct {
 		name string

@@ -23,7 +23,7 @@ func TestLockedOut(t *testing.T) {
 		{Options{sockPerms: perms(0o440)}, 0o440, "the sockets' owner, the sockets' group"},
 		{Options{sockPerms: perms(0o640)}, 0o640, "the sockets' group"},
 		{Options{sockPerms: perms(0o600), sockGroup: "www"}, 0o600, "the sockets' group"},
-		{Options{sockGroup: "www"}, 0o755, "the sockets' group"}, // as the umask had it
+		{Options{sockGroup: "www"}, 0o755, "the sockets' group"}, // mode set by the umask
 		{Options{sockOwner: "www"}, 0o755, ""},
 	} {
 		if got := strings.Join(test.options.lockedOut(test.mode), ", "); got != test.want {
@@ -32,7 +32,8 @@ func TestLockedOut(t *testing.T) {
 	}
 }
 
-// What is odd is said once, where it can be read when the command has returned.
+// TestStartupWarnings checks that each warning about a suspicious setting is logged exactly once, before the -daemon
+// command returns.
 func TestStartupWarnings(t *testing.T) {
 	t.Setenv("TESTD_SOCKPERM", "660")
 	for name, test := range map[string]struct {

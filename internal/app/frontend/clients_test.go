@@ -23,13 +23,13 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A protocol has a client that says what a request wants. A cas takes place if the record is as the client's last get
-// of that key has found it, or is still not there if it was not.
+// A protocol is a test client that sends a request in one wire protocol. A "cas" request succeeds only if the key is
+// unchanged, or still absent, since the client's last "get" of that key.
 type protocol interface {
 	do(request) response
 }
 
-// connect serves a store in all protocols until the test ends, with one client of each.
+// connect serves s over all protocols until the test ends, and returns one client per protocol.
 func connect(t *testing.T, s store.Records) []*testClient {
 	opts, _, err := parseFlags("-memcached", "IP:1", "-redis", "IP:2", "-sessiond", "UDP:3", "-sessiond-remove")
 	testutil.OK(t, err)
@@ -64,7 +64,7 @@ func connect(t *testing.T, s store.Records) []*testClient {
 	}
 }
 
-// records speaks class 1 of distcache's own protocol.
+// recordClient uses the key-value operations (class 1) of distcache's own protocol.
 type recordClient struct {
 	*testing.T
 	*client.Client
@@ -121,7 +121,8 @@ func (c *recordClient) do(r request) response {
 	return toResponse(c.T, got, err)
 }
 
-// answered is an answer with what has become of the request.
+// toResponse combines got with the request's error. A rejection by the server becomes a response with ok set to false;
+// any other error fails the test.
 func toResponse(t *testing.T, got response, err error) response {
 	if status := wire.Status(0); errors.As(err, &status) && status != wire.Disconnected {
 		return response{}
@@ -131,7 +132,7 @@ func toResponse(t *testing.T, got response, err error) response {
 	return got
 }
 
-// text speaks memcached's text protocol.
+// textClient speaks memcached's text protocol.
 type textClient struct {
 	fronttest.Client
 	versions map[string]string
@@ -174,7 +175,7 @@ func (c *textClient) do(r request) response {
 	return response{ok: line == "STORED" || line == "DELETED" || line == "TOUCHED"}
 }
 
-// meta speaks memcached's meta commands.
+// metaClient speaks memcached's meta commands.
 type metaClient struct {
 	fronttest.Client
 	versions map[string]string
@@ -214,7 +215,7 @@ func (c *metaClient) do(r request) response {
 	return got
 }
 
-// binaries speaks memcached's binary protocol.
+// binaryClient speaks memcached's binary protocol.
 type binaryClient struct {
 	fronttest.Client
 	versions map[string]uint64
@@ -237,7 +238,7 @@ func (c *binaryClient) do(r request) response {
 		line += fmt.Sprintf(" e=%08x", r.ttl)
 	case "incr":
 		by, _ := strconv.Atoi(r.value)
-		line += fmt.Sprintf(" e=%016x%016xffffffff", by, 0) // the last says not to make a record
+		line += fmt.Sprintf(" e=%016x%016xffffffff", by, 0) // expiry ffffffff means: do not create a missing key
 	}
 	c.Send(fronttest.Binary{}.Request(line + " k=" + r.key))
 	head := make([]byte, 24)
@@ -259,7 +260,7 @@ func (c *binaryClient) do(r request) response {
 	return got
 }
 
-// redis speaks Redis' protocol, in either version.
+// redisClient speaks the Redis protocol, RESP2 or RESP3.
 type redisClient struct{ fronttest.Client }
 
 func (c redisClient) do(r request) response {
@@ -296,7 +297,8 @@ func (c redisClient) do(r request) response {
 	}
 }
 
-// say returns what a command is answered. Errors and nil are not ok; of several values the last counts.
+// call sends a Redis command and returns the reply. Error and null replies have ok set to false. For an array or a map,
+// it returns the last element.
 func (c redisClient) call(args ...string) response {
 	c.Send(fronttest.Command(args...))
 	return c.readReply()
@@ -323,7 +325,7 @@ func (c redisClient) readReply() response {
 	return response{ok: true, value: line[1:]}
 }
 
-// sessions speaks class 0 of distcache's own protocol.
+// sessionClient uses the TLS session operations (class 0) of distcache's own protocol.
 type sessionClient struct {
 	*testing.T
 	*client.Client
@@ -345,17 +347,17 @@ func (c sessionClient) do(r request) (got response) {
 	return toResponse(c.T, got, err)
 }
 
-// sessionID makes a session's id of a key: stunnel's have 32 bytes.
+// sessionID pads key to 32 bytes, the length of stunnel's session IDs.
 func sessionID(key string) []byte { return fmt.Appendf(nil, "%32s", key) }
 
-// stunnel speaks stunnel's protocol, in which only a get is answered.
+// stunnelClient speaks stunnel's UDP protocol, in which only get requests receive a response.
 type stunnelClient struct {
 	*testing.T
 	server *sessiond.Server
 }
 
-// do has a socket of its own served until the request has been carried out. With one that stays open, a test's clock
-// would stand still.
+// do serves a new UDP socket just long enough to execute r. A goroutine blocked on a socket that stayed open would keep
+// the fake clock of synctest from advancing.
 func (c stunnelClient) do(r request) response {
 	l, err := net.ListenPacket("udp", "127.0.0.1:0")
 	testutil.OK(c, err)
@@ -376,7 +378,7 @@ func (c stunnelClient) do(r request) response {
 		send(map[string]byte{"add": 0, "delete": 2}[r.do])
 		r.value = ""
 	}
-	send(1) // the answer says that what was sent before has been read
+	send(1) // the response to this get proves that the previous datagram was read
 	b := make([]byte, 1000)
 	n, err := nc.Read(b)
 	testutil.OK(c, err)

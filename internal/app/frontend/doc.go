@@ -1,5 +1,6 @@
-// Package frontend has the listeners for clients that dc_server and dc_client share: distcache's own protocol, and
-// those of memcached, Redis and stunnel, over one store. A program adds [Flags] to its own, and goes through the stages
-// of [Servers]: Listen while it may still be root, Open when the store is there, Serve, and in the end Announce and
-// Shutdown.
+// Package frontend sets up the client-facing servers that dc_server and dc_client share. It serves one store over the
+// distcache, memcached, Redis and stunnel (sessiond) protocols.
+//
+// A program registers the flags with [Flags] and then calls the methods of [Servers] in order: Listen before dropping
+// privileges, Open once the store is available, Serve, and finally Announce and Shutdown.
 package frontend

@@ -16,22 +16,22 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Options are the flags about protocols other than distcache's own.
+// Options holds the values of the flags for the memcached, Redis and stunnel protocols.
 type Options struct {
 	memcached []wire.Address
 	redis     []wire.Address
-	sessiond  []wire.Address // of UDP, each in the form IP:
+	sessiond  []wire.Address // UDP addresses, stored with the IP: prefix
 
 	allowFlush   bool
 	allowRemove  bool
 	maxValue     int
 	passwordFile string
-	password     string // what Certify has read
+	password     string // read from passwordFile by LoadCredentials
 
 	set *config.Set
 }
 
-// Flags adds the flags about other protocols to a daemon's own.
+// Flags adds the flags for the memcached, Redis and stunnel protocols to set.
 func Flags(set *config.Set) *Options {
 	o := &Options{set: set, maxValue: wire.MaxLongValue}
 	set.Group("Clients of other protocols")
@@ -59,7 +59,7 @@ func (o *Options) setMaxValue(text string) error {
 	return nil
 }
 
-// udp is how addresses of UDP begin. Only -sessiond takes them, so package wire does not know them.
+// udpPrefix is the prefix of UDP addresses. Only -sessiond accepts them, so package wire does not parse this prefix.
 const udpPrefix = "UDP:"
 
 func (o *Options) addSessiond(word string) error {
@@ -78,13 +78,13 @@ func (o *Options) addSessiond(word string) error {
 	return nil
 }
 
-// datagrams is an address of -sessiond as the flag takes it.
+// formatUDP formats at in the syntax of the -sessiond flag, UDP:HOST:PORT.
 func formatUDP(at wire.Address) string { return udpPrefix + strings.TrimPrefix(at.String(), "IP:") }
 
-// Given tells whether any other protocol is served.
+// Given reports whether any memcached, Redis or stunnel listener is configured.
 func (o *Options) Given() bool { return len(o.memcached)+len(o.redis)+len(o.sessiond) > 0 }
 
-// Check refuses flags that don't go together.
+// Check returns a usage error if the flags are inconsistent with each other or with the TLS settings.
 func (o *Options) Check(tls *config.TLS) error {
 	for _, needs := range []struct {
 		flag, other string
@@ -105,13 +105,15 @@ func (o *Options) Check(tls *config.TLS) error {
 	return cmp.Or(tls.RequireCerts("-memcached", o.memcached), tls.RequireCerts("-redis", o.redis), config.CheckNoOverlap(sockets))
 }
 
-// Places are the addresses that another flag's could be the same as.
+// ListenAddrs returns the memcached and Redis listen addresses, so that the caller can check them for conflicts with
+// its other listeners.
 func (o *Options) ListenAddrs() []config.ListenAddr {
 	return append(config.ListenAddrs("-memcached", o.memcached), config.ListenAddrs("-redis", o.redis)...)
 }
 
-// Certify gives the addresses the certificates that they need, after tls.Load, and reads the password. It warns of
-// what crosses a network unencrypted. user is as for tls.Load.
+// LoadCredentials configures TLS on the memcached and Redis addresses and reads the Redis password file. It warns about
+// plaintext addresses that are reachable over the network. Call it after tls.Load. user is the UID that the process
+// will switch to, or 0 if it keeps its current user.
 func (o *Options) LoadCredentials(tls *config.TLS, user int, log *slog.Logger) error {
 	config.WarnPlain(log, "-memcached", o.memcached)
 	config.WarnPlain(log, "-redis", o.redis)
@@ -127,7 +129,7 @@ func (o *Options) LoadCredentials(tls *config.TLS, user int, log *slog.Logger) e
 		tls.ConfigureListeners("-redis", o.redis, true, roles...), o.readPassword(user))
 }
 
-// maxPassword is the longest password, in bytes.
+// maxPassword is the maximum length of the Redis password, in bytes.
 const maxPassword = 512
 
 func (o *Options) readPassword(user int) error {
@@ -143,7 +145,8 @@ func (o *Options) readPassword(user int) error {
 			maxPassword)
 	}
 	dir := filepath.Dir(o.passwordFile)
-	if errors.Is(err, fs.ErrNotExist) && (dir == "." || dir == "/") { // perhaps it is the password itself
+	// Do not print the value: it may be the password itself.
+	if errors.Is(err, fs.ErrNotExist) && (dir == "." || dir == "/") {
 		err = errors.New("there is no such file: the flag takes the path of a file with the password")
 	}
 	return config.UnusableFile("-redis-password-file", err)

@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// read parses flags as a program does.
+// parseFlags parses and validates args in the same way as the daemons do.
 func parseFlags(args ...string) (*Options, *config.TLS, error) {
 	set := config.New("program", "usage: program")
 	tls := set.TLS(true)
@@ -86,7 +86,8 @@ func TestPasswordFile(t *testing.T) {
 	}
 }
 
-// Whoever gives the password in the place of its file does not find it in the log.
+// TestPasswordGivenAsFileName checks that a password passed by mistake as -redis-password-file does not appear in the
+// error message.
 func TestPasswordGivenAsFileName(t *testing.T) {
 	o, tls, err := parseFlags("-redis", "IP:127.0.0.1:1", "-redis-password-file", "hunter2")
 	testutil.OK(t, err)
@@ -97,7 +98,8 @@ func TestPasswordGivenAsFileName(t *testing.T) {
 	}
 }
 
-// Sessions and records cross no network in the clear without a warning.
+// TestPlainAddressesAreWarnedAbout checks that a warning is logged for each plaintext address that is reachable over
+// the network, and for no other address.
 func TestPlainAddressesAreWarnedAbout(t *testing.T) {
 	o, tls, err := parseFlags(strings.Fields(`-memcached IP:1 -redis IP:2 -sessiond UDP:3
 		-memcached IP:127.0.0.1:4 -redis UNIX:/r -sessiond UDP:127.0.0.1:5`)...)

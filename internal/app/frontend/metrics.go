@@ -6,7 +6,7 @@ import (
 	"github.com/distcache/distcache/wire/memcache"
 )
 
-// collect adds the figures of the servers of other protocols.
+// collect emits the metrics of the memcached, Redis and stunnel servers.
 func (s *Servers) collect(out metrics.Out) {
 	count := func(protocol, command string, status wire.Status, n uint64) {
 		if n == 0 && status != wire.OK && status != wire.Disconnected {
@@ -41,7 +41,8 @@ func (s *Servers) collect(out metrics.Out) {
 	}
 }
 
-// Callers tells how many requests each client has sent, of whatever protocol. Those of one may be told in parts.
+// Callers calls add with the number of requests that each client has sent. It may call add several times for the same
+// client; the counts must then be summed.
 func (s *Servers) Callers(add func(caller string, requests uint64)) {
 	if s.Distcache != nil {
 		s.Distcache.Callers(add)

@@ -15,20 +15,21 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A request is what programs want of any front end. How it is said is up to the [protocol].
+// A request is a protocol-independent cache operation. Each [protocol] encodes it in its own wire format.
 type request struct {
 	do    string // set, add, replace, cas, append, incr, touch, delete or get
 	key   string
-	value string // incr: the number to add
+	value string // for incr, the number to add
 	flags uint32
-	ttl   int // of set, add, replace, cas and touch: in seconds, 0 for ever
+	ttl   int // TTL in seconds for set, add, replace, cas and touch; 0 means no expiry
 }
 
-// An answer is ok if the request was carried out: there was a record, or none, as the request needs it.
+// A response is the protocol-independent result of a request. ok is false if the request's precondition failed, for
+// example because the key was missing.
 type response struct {
 	ok    bool
-	value string // of get and incr
-	flags uint32 // of get
+	value string // set by get and incr
+	flags uint32 // set by get
 }
 
 func (r request) String() string {
@@ -37,19 +38,20 @@ func (r request) String() string {
 
 func (a response) String() string { return fmt.Sprintf("%v %q flags %d", a.ok, a.value, a.flags) }
 
-// A front is a client with what its protocol does not have in common with the others.
+// A testClient is a client for one protocol, together with the ways in which that protocol differs from the others.
 type testClient struct {
 	name string
 	protocol
-	redis    bool // no flags; incr and append make a record that is not there
-	sessions bool // no flags; add, get and delete, of sessions instead of records
-	silent   bool // only get is answered
+	redis    bool // has no flags, and incr and append create a missing key
+	sessions bool // has no flags, and supports only add, get and delete, on TLS sessions
+	silent   bool // only get receives a response
 
-	key  string // the last that it has got and not compared since
-	seen int    // the version that it has got; 0: there was none
+	key  string // the key of the last get, until a cas uses it
+	seen int    // the version returned by the last get, or 0 if the key was missing
 }
 
-// A model says what the answers should be. The keys of sessions begin with a space.
+// A model is a reference implementation of the store that computes the expected responses. It keeps TLS sessions apart
+// from other keys by prefixing their IDs with a space.
 type model struct {
 	records map[string]record
 	version int
@@ -58,7 +60,7 @@ type model struct {
 type record struct {
 	value   string
 	flags   uint32
-	expires time.Time // zero: never
+	expires time.Time // zero means no expiry
 	version int
 }
 
@@ -89,7 +91,7 @@ func (m *model) do(f *testClient, r request) response {
 	case "touch":
 		next.value, next.flags = old.value, old.flags
 		if f.redis && r.ttl == 0 && old.expires.IsZero() {
-			return response{ok: found} // nothing has changed, not even the version
+			return response{ok: found} // no change, so the version stays the same
 		}
 	case "append":
 		next = old
@@ -117,7 +119,7 @@ func (m *model) do(f *testClient, r request) response {
 	return response{ok: true}
 }
 
-// next makes a request that the client can make.
+// randomRequest returns a random request that the protocol of f supports.
 func randomRequest(rng *rand.Rand, f *testClient, key string) request {
 	all := []string{"set", "add", "replace", "cas", "append", "incr", "touch", "delete", "get", "get"}
 	if f.sessions {
@@ -146,8 +148,8 @@ func randomRequest(rng *rand.Rand, f *testClient, key string) request {
 	return r
 }
 
-// compare has clients of all protocols make random requests for a few records of one store, and compares each answer
-// with the model's. FRONTEND_SEED repeats one sequence. wait, if not nil, lets three seconds pass.
+// compareWithModel sends random requests for a few keys to s over all protocols, and checks each response against the
+// model. Set FRONTEND_SEED to replay one sequence. If wait is not nil, it must advance the clock by three seconds.
 func compareWithModel(t *testing.T, s store.Records, sequences int, wait func()) {
 	fronts := connect(t, s)
 	first := uint64(1)
@@ -183,13 +185,14 @@ func compareWithModel(t *testing.T, s store.Records, sequences int, wait func())
 	}
 }
 
-// Whatever the protocol, a request means the same, and everybody sees what the others have done.
+// TestProtocolsMatchModel checks that a request has the same effect in every protocol, and that clients of each
+// protocol see the writes made through the others.
 func TestProtocolsMatchModel(t *testing.T) {
 	t.Run("memory", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			m := store.NewMemory(0)
 			t.Cleanup(func() { m.Close() })
-			compareWithModel(t, m, 50, func() { time.Sleep(3 * time.Second) }) // never to the moment when something expires
+			compareWithModel(t, m, 50, func() { time.Sleep(3 * time.Second) }) // never lands exactly on an expiry time
 		})
 	})
 	t.Run("raftstore", func(t *testing.T) {

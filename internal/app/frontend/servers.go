@@ -23,27 +23,27 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// Servers are a daemon's servers for clients, one for each protocol. Make one with [New]. The methods are called in the
-// order in which they stand here, by one goroutine; Shutdown also after a failure of those before.
+// Servers holds a daemon's client-facing servers, one per protocol. Create it with [New]. A single goroutine must call
+// Listen, Open, Serve, Announce and Shutdown in that order. Call Shutdown even if an earlier step failed.
 type Servers struct {
-	// Distcache serves distcache's own protocol, whether or not there is a -listen. It is nil until Open.
+	// Distcache is the server for distcache's own protocol. Open always creates it, even if -listen is not set.
 	Distcache *server.Server
 
 	opts    *Options
 	service *daemon.Service
-	sockets []*net.UDPConn // of -sessiond
+	sockets []*net.UDPConn // the UDP sockets for -sessiond
 
 	memcached *memcache.Server // nil without -memcached
 	redis     *resp.Server     // nil without -redis
 	sessiond  *sessiond.Server // nil without -sessiond
 }
 
-// New makes Servers that are not there yet.
+// New returns a Servers for the given options. It does not open any sockets or start any servers.
 func New(opts *Options, service *daemon.Service) *Servers {
 	return &Servers{opts: opts, service: service}
 }
 
-// Listen opens the sockets that the flags about other protocols name.
+// Listen opens the sockets for -memcached, -redis and -sessiond.
 func (s *Servers) Listen(ctx context.Context, log *slog.Logger) error {
 	if err := s.service.ListenClients(ctx, "clients of memcached", "-memcached", s.opts.memcached); err != nil {
 		return err
@@ -62,22 +62,23 @@ func (s *Servers) Listen(ctx context.Context, log *slog.Logger) error {
 	return nil
 }
 
-// Limits bound what clients may take up; see the fields. The zero value of each means its default.
+// Limits bounds the resources that clients can use. A zero field selects its default.
 type Limits = serve.Limits
 
-// A Config is what Open builds the servers from.
+// Config holds the parameters of [Servers.Open].
 type Config struct {
 	Store      store.Records
 	Logger     *slog.Logger
-	Registry   prometheus.Registerer // takes the servers' metrics
-	MinTimeout time.Duration         // see server.Config
-	// PrivateRecords keeps clients of distcache's own protocol from internal records. The other protocols always do.
+	Registry   prometheus.Registerer // where the servers register their metrics
+	MinTimeout time.Duration         // see server.Config.MinTimeout
+	// PrivateRecords hides internal records, such as TLS ticket keys, from clients of distcache's own protocol. They
+	// are always hidden from clients of the other protocols.
 	PrivateRecords bool
-	// Limits are for all servers together as far as they are about the process's files and memory.
+	// The limits on connections and memory apply to all servers combined. The other limits apply to each server.
 	Limits
 }
 
-// Open makes the servers.
+// Open creates the server for each configured protocol and registers its metrics.
 func (s *Servers) Open(cfg Config) (err error) {
 	o := s.opts
 	limits := divideLimits(cfg.Limits, 1+min(1, len(o.memcached))+min(1, len(o.redis)))
@@ -128,7 +129,8 @@ func (s *Servers) Open(cfg Config) (err error) {
 	return nil
 }
 
-// shared divides among n servers what one alone could take up.
+// divideLimits returns the limits for each of n servers, splitting the buffer limits and the default connection limit
+// evenly among them.
 func divideLimits(l Limits, n int) Limits {
 	l.MaxUntaken /= n
 	l.MaxHeld /= n
@@ -138,7 +140,8 @@ func divideLimits(l Limits, n int) Limits {
 	return l
 }
 
-// Serve lets clients in. needed is for daemon.Service.ServeClients.
+// Serve starts accepting clients on all listeners and returns immediately. If keepRunning is true, the daemon keeps
+// running even when no more clients can connect.
 func (s *Servers) Serve(keepRunning bool) {
 	by := map[string]func(net.Listener) error{"-listen": s.Distcache.Serve}
 	if s.memcached != nil {
@@ -153,17 +156,18 @@ func (s *Servers) Serve(keepRunning bool) {
 	}
 }
 
-// Announce has the proxies send their next requests to another server, and returns when they do, or ctx is done.
+// Announce tells connected proxies that this server is stopping. It returns when they have switched to another server,
+// or when ctx is done.
 func (s *Servers) Announce(ctx context.Context) { s.Distcache.Announce(ctx) }
 
-// A stopper is one of the servers.
+// A stopper is a protocol server that can be shut down.
 type stopper interface {
 	Shutdown(context.Context) error
 	Close() error
 }
 
-// Shutdown has all servers answer what they were asked until ctx is done, and closes them. The listeners are closed
-// before: see daemon.Service.CloseClients. The store may be closed after.
+// Shutdown lets all servers finish their in-flight requests until ctx is done, and then closes them. Close the
+// listeners first, with daemon.Service.CloseClients. The store may be closed after Shutdown returns.
 func (s *Servers) Shutdown(ctx context.Context) error {
 	var all []stopper
 	if s.Distcache != nil {
@@ -188,7 +192,7 @@ func (s *Servers) Shutdown(ctx context.Context) error {
 	}
 	wg.Wait()
 	for _, c := range s.sockets {
-		c.Close() // one that was never served
+		c.Close() // in case the socket was never served
 	}
 	return errors.Join(errs...)
 }

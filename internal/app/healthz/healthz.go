@@ -1,5 +1,5 @@
-// Package healthz has the health checks of a service: /healthz and /readyz for load balancers and monitoring, and the
-// check behind systemd's watchdog.
+// Package healthz implements a service's health checks: the /healthz and /readyz endpoints for load balancers and
+// monitoring, and the check that drives systemd's watchdog.
 package healthz
 
 import (
@@ -13,26 +13,26 @@ import (
 	"golang.org/x/sync/singleflight"
 )
 
-// A Check returns nil when all is well, a Remark when the service does its work though not all is, else what is
-// wrong. It should return when its context ends.
+// A Check tests the health of a service. It returns nil if the service is healthy, a [Remark] if the service is
+// degraded but working, and any other error if the check fails. It should return when its context is canceled.
 type Check func(context.Context) error
 
-// A Remark is what a check that is passed has to say.
+// A Remark is a warning returned by a health check that nevertheless passes.
 type Remark string
 
 func (r Remark) Error() string { return string(r) }
 
-// passed tells whether a check with this result is passed, and what it has to say then.
+// passed reports whether err, the result of a Check, counts as a pass, and returns its Remark if it has one.
 func passed(err error) (remark Remark, ok bool) { return remark, err == nil || errors.As(err, &remark) }
 
-// pollInterval is the time between two checks of Await.
+// pollInterval is how often Await runs its check.
 const pollInterval = 100 * time.Millisecond
 
-// ErrStuck is the error of a check that did not return in time.
+// ErrStuck is returned when a health check times out.
 var ErrStuck = errors.New("no answer in time")
 
-// Shared makes a check that returns within bound, even if the given check hangs. Calls while a check is under way share
-// its result, so that hanging checks don't pile up.
+// Shared wraps check so that it returns within timeout, even if check hangs. Concurrent calls share a single run of
+// check (singleflight), so hung checks do not pile up.
 func Shared(check Check, timeout time.Duration) Check {
 	var group singleflight.Group
 	return func(ctx context.Context) error {
@@ -54,16 +54,17 @@ func Shared(check Check, timeout time.Duration) Check {
 	}
 }
 
-// bound is how long a check of a service may take.
+// checkTimeout is the time limit for the checks behind /healthz and /readyz.
 const checkTimeout = 2 * time.Second
 
-// Handle adds /healthz, which tells whether a service is alive, and /readyz, which tells whether it can do its work.
+// Handle registers the liveness endpoint /healthz, backed by alive, and the readiness endpoint /readyz, backed by
+// ready.
 func Handle(mux interface{ Handle(string, http.Handler) }, alive, ready Check) {
 	mux.Handle("GET /healthz", Handler(Shared(alive, checkTimeout)))
 	mux.Handle("GET /readyz", Handler(Shared(ready, checkTimeout)))
 }
 
-// Await calls the check until it is passed, and returns nil. When ctx ends before, it returns ctx's error.
+// Await polls check until it passes, and returns nil. If ctx is canceled first, it returns the context's error.
 func Await(ctx context.Context, check Check) error {
 	t := time.NewTicker(pollInterval)
 	defer t.Stop()
@@ -79,7 +80,8 @@ func Await(ctx context.Context, check Check) error {
 	}
 }
 
-// Handler answers 200 when the check is passed, with its remark if there is one, else 503 with the check's error.
+// Handler returns an HTTP handler that runs check. It responds with 200 and any [Remark] if the check passes, and with
+// 503 and the error otherwise.
 func Handler(check Check) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")

@@ -91,7 +91,7 @@ func TestHandler(t *testing.T) {
 	}
 }
 
-// Await returns when the check returns nil, or when its context ends.
+// TestAwait checks that Await returns when the check passes, with or without a Remark, or when its context expires.
 func TestAwait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -9,27 +9,28 @@ import (
 	"github.com/distcache/distcache/internal/base/fair"
 )
 
-// maxConns is the most open connections of a Server. For one more, another on which no request is being answered is
-// closed: a connection that is idle, or on which a request arrives slowly. Package fair chooses it.
+// maxConns is the maximum number of open connections per Server. At the limit, a new connection evicts an existing one
+// that is idle or still sending its request. Package fair chooses which connection to evict.
 const maxConns = 64
 
-// maxBusy is the most requests that are answered at a time. Health checks and metrics do not count against it.
+// maxBusy is the maximum number of requests handled concurrently. Health checks and metrics scrapes are served even at
+// the limit.
 const maxBusy = 48
 
-// places are the open connections of a Server.
+// A connTracker tracks a Server's open connections and in-flight requests, to enforce maxConns and maxBusy.
 type connTracker struct {
 	mu    sync.Mutex
 	conns map[net.Conn]*trackedConn
-	idle  fair.Conns[*trackedConn] // those on which no request is being answered
+	idle  fair.Conns[*trackedConn] // connections with no request in flight, which may be evicted
 	busy  int
 }
 
-// A place is an open connection.
+// A trackedConn is an open connection in a connTracker.
 type trackedConn struct{ nc net.Conn }
 
 type connKey struct{}
 
-// enter adds a connection. If there are too many, it closes another.
+// add starts tracking nc. If the connection limit has been reached, it first closes an idle connection.
 func (p *connTracker) add(nc net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -47,7 +48,7 @@ func (p *connTracker) add(nc net.Conn) {
 	p.idle.Add(c, nc.RemoteAddr())
 }
 
-// cut closes all connections at once.
+// closeAll closes all tracked connections immediately.
 func (p *connTracker) closeAll() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -56,7 +57,7 @@ func (p *connTracker) closeAll() {
 	}
 }
 
-// changed is the HTTP server's ConnState hook.
+// onConnState is the http.Server.ConnState hook. It stops tracking connections that were closed or hijacked.
 func (p *connTracker) onConnState(nc net.Conn, state http.ConnState) {
 	if state == http.StateClosed || state == http.StateHijacked {
 		p.mu.Lock()
@@ -72,7 +73,8 @@ func (p *connTracker) context(ctx context.Context, nc net.Conn) context.Context 
 	return context.WithValue(ctx, connKey{}, p.conns[nc])
 }
 
-// Conn is the connection on which a request came, from the request's context; nil if it is not known.
+// Conn returns the connection that a request arrived on, given the request's context. It returns nil if the connection
+// is unknown.
 func Conn(ctx context.Context) net.Conn {
 	if c, _ := ctx.Value(connKey{}).(*trackedConn); c != nil {
 		return c.nc
@@ -80,7 +82,8 @@ func Conn(ctx context.Context) net.Conn {
 	return nil
 }
 
-// begin records that a request is being answered, until end is called. The result is false if there are too many.
+// begin marks r as in flight until the returned end function is called. It returns false if too many requests are in
+// flight.
 func (p *connTracker) begin(r *http.Request) (end func(), ok bool) {
 	c, _ := r.Context().Value(connKey{}).(*trackedConn)
 	p.mu.Lock()
@@ -100,12 +103,12 @@ func (p *connTracker) begin(r *http.Request) (end func(), ok bool) {
 	}, true
 }
 
-// vital tells whether a request is answered in any case: it is one that monitors this program.
+// isMonitoringPath reports whether path is a health check or metrics endpoint. These are exempt from the request limit.
 func isMonitoringPath(path string) bool {
 	return path == "/healthz" || path == "/readyz" || path == "/metrics"
 }
 
-// A listener enters its connections into places.
+// A listener is a net.Listener that adds each accepted connection to a connTracker.
 type listener struct {
 	net.Listener
 	conns *connTracker

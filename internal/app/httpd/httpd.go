@@ -1,5 +1,5 @@
-// Package httpd is the HTTP server of the daemons, for dc_admin, Prometheus and load balancers. It bounds the
-// connections, time and memory that clients can take up.
+// Package httpd is the daemons' HTTP server, used by dc_admin, Prometheus and load balancers. It limits the
+// connections, time and memory that clients can consume.
 package httpd
 
 import (
@@ -12,24 +12,25 @@ import (
 	"time"
 )
 
-// MaxHeader is the most bytes of a request's headers.
+// MaxHeader is the maximum size of a request's headers, in bytes.
 const MaxHeader = 16 << 10
 
-// Bounds on what a client can take up.
+// These timeouts limit how long a slow or idle client can hold a connection.
 const (
 	headerTimeout  = 5 * time.Second
-	requestTimeout = 10 * time.Second // to read a whole request
+	requestTimeout = 10 * time.Second // time limit for reading a whole request
 	idleTimeout    = 30 * time.Second
 )
 
-// A Server answers on any number of listeners.
+// A Server serves HTTP on any number of listeners, which share its connection and request limits.
 type Server struct {
 	http    http.Server
 	conns   connTracker
 	handler http.Handler
 }
 
-// New makes a Server. answer bounds the time of a request from the end of its headers.
+// New returns a Server for handler. responseTimeout is the time allowed for handling a request and writing the
+// response, in addition to the time allowed for reading the request.
 func New(handler http.Handler, log *slog.Logger, responseTimeout time.Duration) *Server {
 	s := &Server{handler: handler}
 	s.http = http.Server{
@@ -46,7 +47,7 @@ func New(handler http.Handler, log *slog.Logger, responseTimeout time.Duration) 
 	return s
 }
 
-// ServeHTTP answers one request.
+// ServeHTTP passes the request to the handler, or responds with 503 if too many requests are in flight.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	end, ok := s.conns.begin(r)
 	if !ok {
@@ -57,7 +58,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.handler.ServeHTTP(w, r)
 }
 
-// Serve answers on l until Shutdown, and then returns nil. Other errors are the listener's.
+// Serve accepts connections on l. It returns nil after Shutdown, or the error if the listener fails.
 func (s *Server) Serve(l net.Listener) error {
 	if err := s.http.Serve(listener{l, &s.conns}); !errors.Is(err, http.ErrServerClosed) {
 		return err
@@ -65,16 +66,17 @@ func (s *Server) Serve(l net.Listener) error {
 	return nil
 }
 
-// Shutdown closes the listeners and waits for requests under way. When ctx ends it cuts them off.
+// Shutdown closes the listeners and waits for in-flight requests. When ctx is done, it closes the remaining
+// connections.
 func (s *Server) Shutdown(ctx context.Context) error {
-	defer context.AfterFunc(ctx, s.conns.closeAll)() // a TLS peer that does not read would hold up Shutdown and Close
+	defer context.AfterFunc(ctx, s.conns.closeAll)() // a TLS peer that stops reading would block Shutdown and Close
 	if s.http.Shutdown(ctx) != nil {
 		return s.http.Close()
 	}
 	return nil
 }
 
-// Answer answers with JSON.
+// WriteJSON writes an HTTP response with the given status code and v encoded as JSON.
 func WriteJSON(w http.ResponseWriter, code int, v any) {
 	b, err := json.Marshal(v)
 	if err != nil {
@@ -84,5 +86,5 @@ func WriteJSON(w http.ResponseWriter, code int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(code)
-	_, _ = w.Write(append(b, '\n')) // fails only if the client is gone
+	_, _ = w.Write(append(b, '\n')) // fails only if the client has disconnected
 }

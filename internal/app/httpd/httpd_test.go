@@ -14,7 +14,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// serve serves on a unix socket and TCP.
+// serve starts a Server for handler on a Unix socket and a TCP port, and returns the addresses keyed by network.
 func serve(t *testing.T, handler http.Handler) map[string]string {
 	t.Helper()
 	s := New(handler, slog.New(slog.DiscardHandler), 10*time.Second)
@@ -50,7 +50,8 @@ func get(t *testing.T, network, at, path string) (int, error) {
 	return r.StatusCode, err
 }
 
-// Clients that open connections and send nothing, or half a request, or no second request, keep nobody else out.
+// TestManyIdleConnections checks that clients that hold many connections open, idle or with an incomplete request,
+// cannot lock out other clients.
 func TestManyIdleConnections(t *testing.T) {
 	for _, network := range []string{"unix", "tcp"} {
 		for what, sent := range map[string]string{
@@ -79,7 +80,8 @@ func TestManyIdleConnections(t *testing.T) {
 	}
 }
 
-// When many requests are being answered, others are refused, but health checks and metrics are answered.
+// TestManyRequests checks that at the limit of concurrent requests, the server rejects new requests but still serves
+// health checks and metrics.
 func TestManyRequests(t *testing.T) {
 	begun, end := make(chan struct{}, 2*maxConns), make(chan struct{})
 	at := serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -116,7 +118,8 @@ func TestManyRequests(t *testing.T) {
 	}
 }
 
-// stuckListener has one connection, which is stuck.
+// stuckListener is a net.Listener that returns the connections sent on conns. The test uses it to supply a blocked
+// connection.
 type stuckListener struct {
 	net.Listener
 	conns chan net.Conn
@@ -131,7 +134,7 @@ func (l stuckListener) Accept() (net.Conn, error) {
 
 func (l stuckListener) Close() error { close(l.conns); return nil }
 
-// A server stops in time although a client keeps the TLS beneath its connection from being closed.
+// TestStuckConnection checks that Shutdown returns even if closing a client's TLS connection would block.
 func TestStuckConnection(t *testing.T) {
 	s := New(http.NotFoundHandler(), slog.New(slog.DiscardHandler), time.Second)
 	ours, theirs := net.Pipe()

@@ -10,9 +10,9 @@ import (
 	"github.com/distcache/distcache/internal/base/ratelog"
 )
 
-// errorLog is what the HTTP server reports errors of connections to. A certificate that is refused is a warning: its
-// holder is told only that this log says why. All else, such as a port check that ends in the handshake, is for
-// debugging.
+// errorLog receives the connection errors that net/http logs. It logs a failed TLS handshake as a rate-limited warning,
+// because a client whose certificate is rejected is not told the reason. Everything else, such as a port probe that
+// disconnects during the handshake, is logged at debug level.
 type errorLog struct {
 	log     *slog.Logger
 	refused *ratelog.Logger
@@ -20,7 +20,8 @@ type errorLog struct {
 
 func newErrorLog(l *slog.Logger) *log.Logger { return log.New(errorLog{l, ratelog.New(l)}, "", 0) }
 
-// Write takes one line. Package net/http has no other way to tell of a handshake.
+// Write logs one line from net/http. It has to parse the text, because net/http reports handshake errors in no other
+// way.
 func (e errorLog) Write(line []byte) (int, error) {
 	text := strings.TrimSpace(string(line))
 	remote, why, _ := strings.Cut(strings.TrimPrefix(text, "http: TLS handshake error from "), ": ")

@@ -8,24 +8,25 @@ import (
 	"github.com/distcache/distcache/internal/core/serve"
 )
 
-// A Collector adds the values of its metrics at each scrape, on any goroutine.
+// A Collector is a function that implements prometheus.Collector. It is called on each scrape, possibly concurrently,
+// to emit the current values.
 type Collector func(Out)
 
-// An Out takes the values of one scrape. Names are without the prefix distcache_. Labels are pairs of a name and a
-// value.
+// An Out receives the metrics of one scrape. Its methods add the prefix "distcache_" to each name, and take labels as
+// alternating names and values.
 type Out chan<- prometheus.Metric
 
-// Counter adds a value that only grows.
+// Counter emits a Prometheus counter with value v.
 func (out Out) Counter(name, help string, v float64, labels ...string) {
 	out <- prometheus.MustNewConstMetric(desc(name, help, labels), prometheus.CounterValue, v)
 }
 
-// Gauge adds a value that goes up and down.
+// Gauge emits a Prometheus gauge with value v.
 func (out Out) Gauge(name, help string, v float64, labels ...string) {
 	out <- prometheus.MustNewConstMetric(desc(name, help, labels), prometheus.GaugeValue, v)
 }
 
-// Truth adds a gauge of 1 for true and 0 for false.
+// Bool emits a gauge that is 1 if v is true and 0 otherwise.
 func (out Out) Bool(name, help string, v bool, labels ...string) {
 	n := 0.0
 	if v {
@@ -34,8 +35,8 @@ func (out Out) Bool(name, help string, v bool, labels ...string) {
 	out.Gauge(name, help, n, labels...)
 }
 
-// Histogram adds a histogram. buckets[i] counts the values above bounds[i-1] and not above bounds[i]. The last bucket,
-// one more than there are bounds, counts the rest.
+// Histogram emits a Prometheus histogram from non-cumulative counts. buckets[i] counts the values greater than
+// bounds[i-1] and at most bounds[i]. buckets has one extra element for the values above the last bound.
 func (out Out) Histogram(name, help string, bounds []float64, buckets []uint64, sum float64) {
 	upTo := make(map[float64]uint64, len(bounds))
 	var n uint64
@@ -48,7 +49,7 @@ func (out Out) Histogram(name, help string, bounds []float64, buckets []uint64, 
 	out <- prometheus.MustNewConstHistogram(desc(name, help, nil), n, sum, upTo)
 }
 
-// Listener adds what all listeners count, with a prefix for the names.
+// Listener emits the connection and traffic metrics that all protocol servers share, with prefix added to each name.
 func (out Out) Listener(prefix string, s *serve.Stats, labels ...string) {
 	gauge := func(name, help string, v float64) { out.Gauge(prefix+name, help, v, labels...) }
 	counter := func(name, help string, v float64, more ...string) {
@@ -82,7 +83,8 @@ func desc(name, help string, labels []string) *prometheus.Desc {
 	return prometheus.NewDesc("distcache_"+name, help, nil, pairs)
 }
 
-// Describe implements prometheus.Collector. It describes nothing: the registry then checks the metrics at each scrape.
+// Describe implements prometheus.Collector. It sends no descriptors, which makes this an unchecked collector: the
+// registry validates its metrics on each scrape instead of at registration.
 func (Collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.

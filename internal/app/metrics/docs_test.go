@@ -14,7 +14,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// exposed is what scrapes of all kinds of process have: the labels of each sample, by the sample's name.
+// exposedSamples scrapes a server, a proxy and a frontend registry, and returns the label sets of all samples, keyed by
+// metric name.
 func exposedSamples(t *testing.T) map[string][]map[string]string {
 	t.Helper()
 	samples := map[string][]map[string]string{"up": {{}}} // Prometheus adds this metric for every target
@@ -40,10 +41,11 @@ var (
 	by       = regexp.MustCompile(`\b(?:by|on|group_right|group_left) \(([^)]*)\)`)
 )
 
-// scraper are the labels that Prometheus adds.
+// scraperLabels lists the labels that a query may use although the daemons do not define them.
 var scraperLabels = []string{"job", "instance", "le"}
 
-// check compares an expression with what is exposed, and reports what is wrong with the expression.
+// checkExpr calls report for each metric or label in the PromQL expression expr that does not occur in samples. where
+// identifies the expression in the messages.
 func checkExpr(report func(format string, args ...any), where, expr string, samples map[string][]map[string]string) {
 	known := slices.Clone(scraperLabels)
 	found := false
@@ -76,7 +78,7 @@ func checkExpr(report func(format string, args ...any), where, expr string, samp
 	}
 }
 
-// matches tells whether a sample's labels satisfy a matcher.
+// matches reports whether labels satisfies matcher, a parsed PromQL label matcher.
 func matches(labels map[string]string, matcher []string) bool {
 	value, ok := labels[matcher[1]]
 	if !ok {
@@ -161,7 +163,8 @@ func TestDashboardNamesMetricsThatExist(t *testing.T) {
 	}
 }
 
-// The check finds mistakes.
+// TestCheckFindsMistakes checks that checkExpr rejects unknown metrics, labels and label values, and accepts valid
+// ones.
 func TestCheckFindsMistakes(t *testing.T) {
 	samples := map[string][]map[string]string{"distcache_x": {{"role": "leader"}}, "up": {{}}}
 	for expr, good := range map[string]bool{

@@ -11,22 +11,24 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Latencies are the bounds of histograms of how long requests take, in seconds.
+// Latencies lists the bucket bounds of the request latency histograms, in seconds.
 var Latencies = []float64{
 	50e-6, 100e-6, 250e-6, 500e-6, 1e-3, 2.5e-3, 5e-3, 10e-3, 25e-3, 50e-3, 0.1, 0.25, 0.5, 1, 2.5, 5,
 }
 
-// A Latency is a histogram of how long requests take. Its method Observe is for server.Config.
+// A Latency records request latency histograms for distcache's own protocol, one per operation. Use its Observe method
+// as server.Config.Observe.
 type Latency struct {
-	byOp     [wire.ClientOps]prometheus.Observer
-	lazyByOp [endOfOps - wire.OpRead]func() prometheus.Observer // of operations that only newer clients send, when they do
+	byOp [wire.ClientOps]prometheus.Observer
+	// lazyByOp holds the histograms of operations that only newer clients send. Each is created on first use.
+	lazyByOp [endOfOps - wire.OpRead]func() prometheus.Observer
 	slowest
 }
 
-// endOfOps follows the last operation that clients send.
+// endOfOps is one more than the highest operation code that clients send.
 const endOfOps = wire.OpLoad + wire.StateOpsNow
 
-// NewLatency registers a Latency.
+// NewLatency returns a Latency whose metrics are registered with reg.
 func NewLatency(reg prometheus.Registerer) *Latency {
 	vec := prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name:    "distcache_request_duration_seconds",
@@ -46,7 +48,7 @@ func NewLatency(reg prometheus.Registerer) *Latency {
 	return l
 }
 
-// Observe records one answer.
+// Observe records the latency of one request. It ignores unknown operations.
 func (l *Latency) Observe(op wire.Op, _ wire.Status, took time.Duration) {
 	if i := op.Index(); i < len(l.byOp) {
 		l.byOp[i].Observe(took.Seconds())
@@ -60,8 +62,8 @@ func (l *Latency) Observe(op wire.Op, _ wire.Status, took time.Duration) {
 	}
 }
 
-// Observe registers a histogram of how long the commands of another protocol take, and returns what its server tells
-// them.
+// Observe registers a latency histogram for the named protocol, such as "redis". It returns the callback through which
+// that protocol's server reports each command's duration.
 func Observe[Command any](reg prometheus.Registerer, protocol string) func(Command, wire.Status, time.Duration) {
 	h := prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name: "distcache_frontend_request_duration_seconds",
@@ -80,13 +82,13 @@ func Observe[Command any](reg prometheus.Registerer, protocol string) func(Comma
 	}
 }
 
-// slowest has the slowest requests of the last minute, one of each command. Between two scrapes only those are looked
-// at that took longer than all before: others pay for one comparison.
+// slowest tracks the slowest request of the last minute for each command. A request is recorded only if it is the
+// slowest of any command since the last scrape, so most requests cost just one atomic load and a comparison.
 type slowest struct {
-	maxNanos atomic.Int64 // how long a request has taken since the last scrape
+	maxNanos atomic.Int64 // the longest request duration since the last scrape
 
 	mu        sync.Mutex
-	byCommand map[string]slowRequest // by command
+	byCommand map[string]slowRequest
 }
 
 type slowRequest struct {
@@ -94,7 +96,7 @@ type slowRequest struct {
 	until time.Time
 }
 
-// slowRequestTTL is for how long a slow request is of interest.
+// slowRequestTTL is how long a slow request continues to be reported.
 const slowRequestTTL = time.Minute
 
 func (s *slowest) exceeds(took time.Duration) bool { return int64(took) > s.maxNanos.Load() }

@@ -9,7 +9,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// What a request costs whose time is noted.
+// BenchmarkObserve measures the cost of recording one request's latency.
 func BenchmarkObserve(b *testing.B) {
 	l := NewLatency(prometheus.NewRegistry())
 	for b.Loop() {
@@ -17,7 +17,8 @@ func BenchmarkObserve(b *testing.B) {
 	}
 }
 
-// Of each command the slowest request of the last minute is known, if it was the slowest of all for a while.
+// TestSlowest checks that a request is reported as its command's slowest only if it was slower than all earlier
+// requests since the last scrape.
 func TestSlowest(t *testing.T) {
 	reg := New()
 	observe := Observe[string](reg, "redis")

@@ -1,8 +1,8 @@
-// Package metrics exports the daemons' metrics to Prometheus. This package has the metrics of all daemons that serve
-// clients. Package node has those of a replicated store, package upstream those of the proxy's servers.
+// Package metrics exports the Prometheus metrics that all client-serving daemons share. Subpackage node adds the
+// metrics of a Raft node, and subpackage upstream adds the proxy's metrics about its servers.
 //
-// All names begin with distcache_. Label values come from small fixed sets, or are addresses that the operator gave,
-// but never come from a client. docs has alert rules and a dashboard that use the names.
+// All metric names start with distcache_. Label values come from small fixed sets or from addresses that the operator
+// configured, never from clients. The docs directory has alert rules and a Grafana dashboard that use these names.
 package metrics
 
 import (
@@ -21,13 +21,13 @@ import (
 	"github.com/distcache/distcache/wire/server"
 )
 
-// Bounds on what scrapers can take up.
+// These constants limit the number of concurrent scrapes and the duration of each.
 const (
 	maxScrapes    = 4
 	scrapeTimeout = 10 * time.Second
 )
 
-// New makes a registry for what a daemon counts.
+// New returns a registry for a daemon's metrics, with distcache_build_info already registered.
 func New() *prometheus.Registry {
 	reg := prometheus.NewRegistry()
 	build := prometheus.NewGaugeVec(prometheus.GaugeOpts{
@@ -39,8 +39,9 @@ func New() *prometheus.Registry {
 	return reg
 }
 
-// Handler answers scrapes, with the metrics of the process and of the Go runtime as well. A Sampler does without these:
-// to read them takes longer the more connections there are.
+// Handler returns the /metrics handler, which serves reg plus the standard process and Go runtime metrics. The standard
+// metrics are kept out of reg because a [Sampler] reads reg every second, and their cost grows with the number of open
+// connections.
 func Handler(reg *prometheus.Registry) http.Handler {
 	process := prometheus.NewRegistry()
 	process.MustRegister(
@@ -53,20 +54,21 @@ func Handler(reg *prometheus.Registry) http.Handler {
 
 const requestsHelp = "Requests answered, by operation and the answer's status."
 
-// AddServer registers the metrics of a listener.
+// AddServer registers the request and connection metrics of a distcache protocol server. stats is called on each
+// scrape.
 func AddServer(reg prometheus.Registerer, stats func() server.Stats) {
 	reg.MustRegister(Collector(func(out Out) {
 		s := stats()
 		for i := range s.Answers {
 			op := wire.OpAt(i)
 			for i, n := range s.Answers[i] {
-				if n == 0 && op.Class() == wire.ClassState { // most servers have none of these
+				if n == 0 && op.Class() == wire.ClassState { // omit unused operations that most servers never receive
 					continue
 				}
 				out.Counter("requests_total", requestsHelp, float64(n), "operation", operation(op), "status", status(i))
 			}
 		}
-		statuses := append(slices.Clone(server.Statuses()), wire.Full) // for all others
+		statuses := append(slices.Clone(server.Statuses()), wire.Full) // an extra entry, reported as status "other"
 		for op := wire.OpRead; op < endOfOps; op++ {
 			for i, one := range statuses {
 				if n := s.Answered(op, one); n > 0 {
@@ -79,13 +81,13 @@ func AddServer(reg prometheus.Registerer, stats func() server.Stats) {
 	}))
 }
 
-// A Sessions is a store that counts its sessions, and those that have expired or were evicted.
+// Sessions is implemented by a store that reports how many entries it holds, and how many have expired or been evicted.
 type Sessions interface {
 	Len() int
 	Dropped() (expired, evicted uint64)
 }
 
-// AddSessions registers a store's session counts, and its limit of sessions, 0 for none.
+// AddSessions registers the entry count metrics of store. limit is the maximum number of entries, or 0 for no limit.
 func AddSessions(reg prometheus.Registerer, store Sessions, limit uint64) {
 	reg.MustRegister(Collector(func(out Out) {
 		expired, evicted := store.Dropped()
@@ -99,7 +101,7 @@ func AddSessions(reg prometheus.Registerer, store Sessions, limit uint64) {
 	}))
 }
 
-// AddCertificate registers the metrics of a program's certificate.
+// AddCertificate registers gauges for the remaining and total validity of the program's certificate, in days.
 func AddCertificate(reg prometheus.Registerer, daysLeft, lifetimeDays func() float64) {
 	reg.MustRegister(Collector(func(out Out) {
 		out.Gauge("certificate_days_left", "For how many days this program's certificate is valid.", daysLeft())
@@ -108,10 +110,10 @@ func AddCertificate(reg prometheus.Registerer, daysLeft, lifetimeDays func() flo
 	}))
 }
 
-// operation is the label of an operation.
+// operation returns the metric label value for op.
 func operation(op wire.Op) string { return strings.ToLower(op.String()) }
 
-// status is the label of index i of the statuses in server.Stats.
+// status returns the metric label value for the i'th element of server.Statuses, or "other" if i is out of range.
 func status(i int) string {
 	all := server.Statuses()
 	if i >= len(all) {
@@ -120,7 +122,7 @@ func status(i int) string {
 	return Status(all[i])
 }
 
-// Status is the label of a status.
+// Status returns the metric label value for s.
 func Status(s wire.Status) string {
 	if s == wire.NotOK {
 		return "not_ok"

@@ -28,7 +28,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// serve starts a listener over a store, with a registry of its metrics.
+// serve starts a server for store, registers its metrics with reg, and returns its address.
 func serve(t *testing.T, reg prometheus.Registerer, store store.Store) wire.Address {
 	t.Helper()
 	s, err := server.New(server.Config{
@@ -42,7 +42,7 @@ func serve(t *testing.T, reg prometheus.Registerer, store store.Store) wire.Addr
 	return testutil.At(t, l)
 }
 
-// serverRegistry is the registry of a dc_server, a single node.
+// serverRegistry returns the metrics registry of a single-node dc_server that has handled a few requests.
 func serverRegistry(t *testing.T) *prometheus.Registry {
 	t.Helper()
 	store, err := raftstore.Open(raftstore.Config{Dir: t.TempDir(), Name: "n1", Sessions: 1000})
@@ -67,13 +67,13 @@ func serverRegistry(t *testing.T) *prometheus.Registry {
 	return reg
 }
 
-// proxyRegistry is the registry of a dc_client with one server.
+// proxyRegistry returns the metrics registry of a dc_client with one upstream server.
 func proxyRegistry(t *testing.T) *prometheus.Registry {
 	t.Helper()
 	store := store.NewMemory(0)
 	t.Cleanup(func() { store.Close() })
 	at := serve(t, prometheus.NewRegistry(), store)
-	// A server that is given twice, by mistake, must not spoil the metrics.
+	// Listing the same server twice by mistake must not produce duplicate metrics.
 	p, err := proxy.New(proxy.Config{Servers: []proxy.Server{proxy.At(at), proxy.At(at)}})
 	testutil.OK(t, err)
 	t.Cleanup(func() { p.Close() })
@@ -83,7 +83,7 @@ func proxyRegistry(t *testing.T) *prometheus.Registry {
 	return reg
 }
 
-// frontendRegistry is the registry of a daemon that serves other protocols as well, and has a certificate.
+// frontendRegistry returns the metrics registry of a daemon that serves memcached and Redis and has a certificate.
 func frontendRegistry(t *testing.T) *prometheus.Registry {
 	t.Helper()
 	set := config.New("test", "")
@@ -203,7 +203,8 @@ distcache_upstream_used{server="IP:c:1"} 0
 	testutil.OK(t, promtest.GatherAndCompare(reg, strings.NewReader(want)))
 }
 
-// An unknown operation from a client must not become a label, nor crash the process.
+// TestLatencyIgnoresOtherOperations checks that an unknown operation code from a client neither creates a label value
+// nor causes a panic.
 func TestLatencyIgnoresOtherOperations(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	l := metrics.NewLatency(reg)

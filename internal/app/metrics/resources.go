@@ -9,12 +9,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A use is what this process, and the machine, have used since they were started. What a system does not tell is 0.
+// A resourceUsage holds the CPU and memory counters of this process and the machine. A field is 0 if the operating
+// system does not provide it.
 type resourceUsage struct {
-	cpuTime     time.Duration // by this process, user and system
-	ran, waited float64       // of its threads, in nanoseconds: for a processor
-	busy, all   float64       // of the machine's processors, in the same unit
-	memory      int64         // resident, in bytes
+	cpuTime     time.Duration // user plus system CPU time of this process
+	ran, waited float64       // nanoseconds that this process's threads ran, and waited for a CPU
+	busy, all   float64       // busy and total time of all the machine's CPUs, in clock ticks
+	memory      int64         // resident set size, in bytes
 }
 
 func readResourceUsage() (u resourceUsage) {
@@ -38,7 +39,7 @@ func readResourceUsage() (u resourceUsage) {
 	return u
 }
 
-// parseStatm gives the second field, of pages, in bytes.
+// parseStatm returns the resident set size in bytes, given the contents of /proc/self/statm.
 func parseStatm(text string) int64 {
 	_, rest, _ := strings.Cut(text, " ")
 	pages, _, _ := strings.Cut(rest, " ")
@@ -46,7 +47,8 @@ func parseStatm(text string) int64 {
 	return n * int64(os.Getpagesize())
 }
 
-// parseSchedstat gives how long a thread ran, and how long it could have but waited for a processor.
+// parseSchedstat parses a thread's schedstat file. It returns the nanoseconds that the thread spent running and waiting
+// for a CPU.
 func parseSchedstat(text string) (ran, waited float64) {
 	fields := strings.Fields(text)
 	if len(fields) < 2 {
@@ -57,9 +59,9 @@ func parseSchedstat(text string) (ran, waited float64) {
 	return ran, waited
 }
 
-// parseStat reads the first line, which is the sum of all processors: "cpu", then the times spent as user, nice,
-// system, idle, waiting for a disk, in interrupts and soft interrupts, and stolen by other virtual machines. What
-// follows is in the first two already.
+// parseStat returns the busy and total CPU time from the first line of /proc/stat, which sums all CPUs. The fields
+// after "cpu" are user, nice, system, idle, iowait, irq, softirq and steal. The guest fields that follow are skipped,
+// because user and nice already include them.
 func parseStat(text string) (busy, all float64) {
 	line, _, _ := strings.Cut(text, "\n")
 	fields := strings.Fields(line)

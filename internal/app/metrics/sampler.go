@@ -21,23 +21,24 @@ import (
 
 const (
 	sampleInterval   = time.Second
-	recentSamples    = 5   // samples that loadstats.Recent is about
-	samplesPerStep   = 10  // samples that a value of the history is about
-	historySteps     = 360 // values in the history: an hour's
-	slowWriteSamples = 60  // samples among which the slowest writes are looked for
-	maxSlowRequests  = 3   // kinds of requests in loadstats.Recent.Slowest, which took
+	recentSamples    = 5   // number of samples that loadstats.Recent covers
+	samplesPerStep   = 10  // number of samples that each history point covers
+	historySteps     = 360 // number of history points kept, one hour in total
+	slowWriteSamples = 60  // number of samples searched for the slowest writes
+	maxSlowRequests  = 3   // maximum number of commands listed in loadstats.Recent.Slowest
 	minSlowSeconds   = 1e-3
 )
 
-// A Sampler knows how busy this process was in the last seconds and in the last hour. Once a second it reads what is
-// counted for Prometheus, and keeps the differences: requests pay nothing for that. It takes up some 100 KiB.
+// A Sampler computes the process's load statistics for the last few seconds and the last hour. Once per second it reads
+// the Prometheus registry and subtracts earlier samples, so it adds no cost to requests. It uses about 100 KiB of
+// memory.
 type Sampler struct {
 	reg      prometheus.Gatherer
 	onSample func(*loadstats.Recent)
 	callers  func(add func(caller string, requests uint64))
 
-	samples []*sample        // the last of them; only Run has them
-	writes  []loadstats.Slow // of each second of the last minute; only Run has them
+	samples []*sample        // the most recent samples; used only by Run
+	writes  []loadstats.Slow // write latency for each second of the last minute; used only by Run
 
 	mu        sync.Mutex
 	recent    loadstats.Recent
@@ -45,14 +46,15 @@ type Sampler struct {
 	history   []loadstats.Recent
 }
 
-// NewSampler makes a Sampler of a registry's counts. tell is nil, or told of each second's figures, which stay as they
-// are. callers tells how many requests each client has sent, maybe in parts.
+// NewSampler returns a Sampler that reads reg. If onSample is not nil, it is called every second with the new
+// statistics, which are not modified afterwards. callers must call add with each client's total request count; several
+// calls for one client are summed.
 func NewSampler(reg *prometheus.Registry, onSample func(*loadstats.Recent),
 	callers func(add func(caller string, requests uint64))) *Sampler {
 	return &Sampler{reg: reg, onSample: onSample, callers: callers}
 }
 
-// Run looks at the counts until ctx is done.
+// Run takes a sample every second until ctx is done.
 func (s *Sampler) Run(ctx context.Context) {
 	t := time.NewTicker(sampleInterval)
 	defer t.Stop()
@@ -66,7 +68,8 @@ func (s *Sampler) Run(ctx context.Context) {
 	}
 }
 
-// add takes the next sample. Every so often one ends a step of the history.
+// add stores a new sample and updates the recent statistics. If endsStep is true, it also appends a point to the
+// history.
 func (s *Sampler) add(next *sample, endsStep bool) {
 	s.samples = append(s.samples, next)
 	if len(s.samples) > samplesPerStep+1 {
@@ -89,7 +92,8 @@ func (s *Sampler) add(next *sample, endsStep bool) {
 	}
 }
 
-// slowest are the requests and the writes that took longest in the last minute.
+// slowest returns the slowest commands of the last minute, followed by the latency breakdown of the second with the
+// slowest writes. It omits entries faster than minSlowSeconds.
 func (s *Sampler) slowest(next, last *sample) []loadstats.Slow {
 	s.writes = append(s.writes, next.writes(last))
 	s.writes = s.writes[max(0, len(s.writes)-slowWriteSamples):]
@@ -99,45 +103,45 @@ func (s *Sampler) slowest(next, last *sample) []loadstats.Slow {
 	return slices.DeleteFunc(found, func(one loadstats.Slow) bool { return one.Took < minSlowSeconds })
 }
 
-// Figures are the present ones. Any goroutine may call it.
+// Stats returns the current load statistics. It is safe for concurrent use.
 func (s *Sampler) Stats() loadstats.Figures {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return loadstats.Figures{Recent: s.recent, Protocols: s.protocols, History: loadstats.NewHistory(samplesPerStep, s.history)}
 }
 
-// ServeHTTP answers with the Figures.
+// ServeHTTP responds with the current load statistics as JSON.
 func (s *Sampler) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	httpd.WriteJSON(w, http.StatusOK, s.Stats())
 }
 
-// A sample is what had been counted at a time.
+// A sample is a snapshot of the process's cumulative counters at one point in time.
 type sample struct {
 	at                    time.Time
 	protocols             map[string]*tally
 	logSync, flush, round histogram
-	entries, wait, apply  histogram // of the leader's log
+	entries, wait, apply  histogram // time to commit, queue and apply Raft log entries
 	slow                  []loadstats.Slow
 	diskFree              int64
-	callers               map[string]uint64 // requests of each
+	callers               map[string]uint64 // total requests per client
 	resourceUsage
 }
 
-// A tally is what had been counted of a protocol.
+// A tally holds the cumulative request counters of one protocol.
 type tally struct {
 	all, hits, misses, failed float64
 	took                      histogram
 	connections               int64
 }
 
-// spans are a histogram of lengths of time in seconds. upTo[i] counts those of at most bounds[i].
+// A histogram is a cumulative histogram of durations in seconds. upTo[i] counts the values that are at most bounds[i].
 type histogram struct {
 	count, sum float64
 	bounds     []float64
 	upTo       []float64
 }
 
-// look reads what is counted now. A collector that fails leaves its part out.
+// takeSample reads the current counters. If a collector fails, its metrics are missing from the sample.
 func (s *Sampler) takeSample() *sample {
 	now := &sample{at: time.Now(), protocols: map[string]*tally{}, callers: map[string]uint64{}, resourceUsage: readResourceUsage()}
 	s.callers(func(caller string, requests uint64) { now.callers[caller] += requests })
@@ -209,7 +213,7 @@ func (t *tally) add(command, status string, n float64) {
 	}
 }
 
-// add adds a histogram with the same bounds as those before.
+// add merges h into s. h must have the same bucket bounds as the histograms added earlier.
 func (s *histogram) add(h *dto.Histogram) {
 	s.count += float64(h.GetSampleCount())
 	s.sum += h.GetSampleSum()
@@ -221,11 +225,11 @@ func (s *histogram) add(h *dto.Histogram) {
 	}
 }
 
-// since is what came to be between two samples.
+// since computes the load statistics for the interval from before to s, in total and per protocol.
 func (s *sample) since(before *sample) (r loadstats.Recent, protocols []loadstats.Protocol) {
 	seconds := s.at.Sub(before.at).Seconds()
 	if seconds <= 0 {
-		seconds = 1 // nothing is known yet: all differences are 0
+		seconds = 1 // first sample: all differences are 0
 	}
 	var all, allBefore tally
 	for _, name := range slices.Sorted(maps.Keys(s.protocols)) {
@@ -247,7 +251,7 @@ func (s *sample) since(before *sample) (r loadstats.Recent, protocols []loadstat
 		DiskFree:   s.diskFree,
 	}
 	ran, waited := s.ran-before.ran, s.waited-before.waited
-	if ran > 0 && waited > 0 { // not when threads have ended
+	if ran > 0 && waited > 0 { // the sums can shrink when threads exit
 		r.Waits = roundTo3Digits(waited / (ran + waited))
 	}
 	if ticks := s.all - before.all; ticks > 0 {
@@ -257,8 +261,9 @@ func (s *sample) since(before *sample) (r loadstats.Recent, protocols []loadstat
 	return r, protocols
 }
 
-// writes says where the time of log entries went that this node has led since before. The leader syncs an entry while
-// it sends it to the others, and the majority counts from then on.
+// writes breaks down the mean latency of the Raft log entries that this node proposed since the sample before into
+// queueing, local fsync, waiting for a quorum, and applying. The leader fsyncs and replicates concurrently, so only the
+// wait after the fsync is attributed to the quorum.
 func (s *sample) writes(before *sample) loadstats.Slow {
 	entries := s.entries.since(&before.entries).mean()
 	if entries == 0 {
@@ -272,12 +277,13 @@ func (s *sample) writes(before *sample) loadstats.Slow {
 	return w
 }
 
-// busiest is the caller with more requests since before than all others together, if there are others.
+// busiest returns the client that sent more than half of the requests since the sample before, and its fraction of
+// them. It returns "" if there is no such client, or if fewer than two clients were active.
 func (s *sample) busiest(before *sample) (caller string, part float64) {
 	var all, highest uint64
 	callers := 0
 	for name, n := range s.callers {
-		if was := before.callers[name]; n > was { // otherwise a connection has ended
+		if was := before.callers[name]; n > was { // the count drops when a connection closes
 			n -= was
 		} else {
 			continue
@@ -342,8 +348,8 @@ func (s histogram) mean() float64 {
 	return roundTo3Digits(s.sum / s.count)
 }
 
-// quantile is the time that a part q of all did not exceed. It is as exact as the bounds are near to each other. Of
-// what is above the last bound, it says the last bound.
+// quantile estimates the q-quantile by linear interpolation within a bucket. If the quantile lies above the last bucket
+// bound, it returns that bound.
 func (s histogram) quantile(q float64) float64 {
 	if s.count <= 0 {
 		return 0
@@ -358,7 +364,8 @@ func (s histogram) quantile(q float64) float64 {
 	return lower
 }
 
-// short rounds to three digits, which is more than can be read off a figure that changes every second.
+// roundTo3Digits rounds v to three significant digits, which is enough for a display that changes every second. It
+// returns 0 for NaN and infinities.
 func roundTo3Digits(v float64) float64 {
 	if math.IsNaN(v) || math.IsInf(v, 0) {
 		return 0

@@ -13,7 +13,8 @@ import (
 	"github.com/distcache/distcache/wire/server"
 )
 
-// A Sampler gives what came to be between its samples, from the metrics that daemons have.
+// TestSampler checks the rates, latency percentiles, slowest requests and history that a Sampler derives from known
+// counter values.
 func TestSampler(t *testing.T) {
 	reg, stats := New(), server.Stats{}
 	took := NewLatency(reg)
@@ -98,7 +99,7 @@ func TestParseProc(t *testing.T) {
 	if parseStatm("1000 0 5 1 0 9 0") != 0 || parseStatm("1000 2 5") <= 0 {
 		t.Error("statm")
 	}
-	for _, text := range []string{"", "cpu", "x y", "\n"} { // another system's
+	for _, text := range []string{"", "cpu", "x y", "\n"} { // unexpected formats must not cause a panic
 		parseStat(text)
 		parseSchedstat(text)
 		parseStatm(text)
