@@ -16,7 +16,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// An Audit computes a digest of the whole state as of one log entry, while the machine goes on applying entries.
+// An Audit computes a digest of the whole state as of one log entry, while the machine keeps applying entries.
 //
 //  1. The entry is the first that removes the session whose ID is the audit's marker. No such session exists, so the
 //     entry only gives all members a common index.
@@ -26,32 +26,32 @@ import (
 //     sum, so it depends neither on the order of the items nor on which of them were flushed.
 type Audit struct {
 	marker  []byte
-	marked  bool          // the entry that is being applied has the marker; guarded by Machine.mu
-	started chan struct{} // closed when the following fields are set
+	marked  bool          // marked is true if the entry being applied contains the marker. It is guarded by Machine.mu.
+	started chan struct{} // started is closed once index, stream and err are set.
 	index   uint64
-	stream  io.ReadCloser // of auditTotals
+	stream  io.ReadCloser // yields encoded auditTotals
 	err     error
 
-	done, total atomic.Uint64 // items
+	done, total atomic.Uint64 // number of items read so far, and in total
 }
 
-// An AuditResult is what an Audit has found.
+// An AuditResult is the digest and item count of the whole state as of the log entry at Index.
 type AuditResult struct {
 	Index  uint64 `json:"index"`
 	Items  uint64 `json:"items"`
 	Digest uint64 `json:"digest"`
 }
 
-// auditTotals are the running totals that the reader of the file reports after each batch.
+// auditTotals are the running item count and digest that an audit reports after reading each batch from the state file.
 type auditTotals struct{ Items, Digest uint64 }
 
-// auditBatchBytes is how much an audit reads between two pauses.
+// auditBatchBytes is the number of bytes that an audit reads from the state file between two pauses.
 const auditBatchBytes = 256 << 10
 
 var errAuditOvertaken = errors.New("the node installed a snapshot during the verification")
 
-// NewAudit prepares an audit that starts at the entry that removes the session marker. It replaces an audit that has
-// not started. The caller must call RunAudit.
+// NewAudit prepares an audit that starts when a log entry removes the session whose ID is marker. It aborts any earlier
+// audit that has not started yet. The caller must call RunAudit.
 func (m *Machine) NewAudit(marker []byte) *Audit {
 	a := &Audit{marker: marker, started: make(chan struct{})}
 	m.mu.Lock()
@@ -61,7 +61,7 @@ func (m *Machine) NewAudit(marker []byte) *Audit {
 	return a
 }
 
-// abortAudit ends an audit that has not started. Called with mu held.
+// abortAudit fails the pending audit, if there is one, with the error why. The caller must hold m.mu.
 func (m *Machine) abortAudit(why error) {
 	if a := m.audit; a != nil {
 		m.audit, a.err = nil, why
@@ -69,10 +69,12 @@ func (m *Machine) abortAudit(why error) {
 	}
 }
 
-// Progress returns the number of items that the audit has read, and the number of all. Both are 0 until it starts.
+// Progress returns the number of items that the audit has read and the total number of items. Both are 0 until the
+// audit starts.
 func (a *Audit) Progress() (done, total uint64) { return a.done.Load(), a.total.Load() }
 
-// RunAudit waits for the audit's entry and computes the digest. It uses at most half of one CPU.
+// RunAudit waits until the log entry that starts audit a is applied, and then computes the digest of the state. It uses
+// at most half of one CPU.
 func (m *Machine) RunAudit(ctx context.Context, a *Audit) (AuditResult, error) {
 	select {
 	case <-a.started:
@@ -104,14 +106,16 @@ func (m *Machine) RunAudit(ctx context.Context, a *Audit) (AuditResult, error) {
 	return AuditResult{}, ctx.Err()
 }
 
-// noteRemoval marks the audit if id is its marker. Called with mu held.
+// noteRemoval is called for each remove operation. If id is the pending audit's marker, it arranges for the audit to
+// start after the current log entry. The caller must hold m.mu.
 func (m *Machine) noteRemoval(id []byte) {
 	if m.audit != nil && bytes.Equal(id, m.audit.marker) {
 		m.audit.marked = true
 	}
 }
 
-// startAudit starts the audit if the entry that was just applied has its marker. Called with mu held.
+// startAudit starts the pending audit if the log entry just applied removed the audit's marker. The caller must hold
+// m.mu.
 func (m *Machine) startAudit() {
 	a := m.audit
 	if a == nil || !a.marked {
@@ -127,13 +131,14 @@ func (m *Machine) startAudit() {
 	close(a.started)
 }
 
-// An auditView is what turns the file into the state as of an audit's entry.
+// An auditView holds the in-memory changes that, combined with the state file, give the state as of the log entry that
+// started an audit.
 type auditView struct {
 	salt        []byte
-	meta        uint64          // is the digest of everything but the items
-	generations map[uint64]bool // are those in use
-	stale       [][keySize]byte // are the keys under which the file may have an outdated item
-	unflushed   []write         // may have an item twice
+	meta        uint64          // digest of all state except the items
+	generations map[uint64]bool // generations in use
+	stale       [][keySize]byte // file keys whose items may be outdated
+	unflushed   []write         // items that may not be in the file yet, possibly with duplicates
 }
 
 func (m *Machine) newAuditView(salt []byte) *auditView {
@@ -162,7 +167,7 @@ func (m *Machine) newAuditView(salt []byte) *auditView {
 	return v
 }
 
-// digest reads all items, and writes the auditTotals to w after each batch.
+// digest hashes all items, and writes the running auditTotals to w after each batch.
 func (v *auditView) digest(tx *bbolt.Tx, w io.Writer) error {
 	totals, batch := auditTotals{Digest: v.meta}, 0
 	h, buf := sha256.New(), make([]byte, 0, sha256.Size)
@@ -199,7 +204,7 @@ func (v *auditView) digest(tx *bbolt.Tx, w io.Writer) error {
 		if value, ok := checksum.Cut(record, key); ok {
 			return add(key, value)
 		}
-		return add(key, record) // a damaged record changes the digest too
+		return add(key, record) // a corrupt value also changes the digest
 	})
 	if err != nil {
 		return err

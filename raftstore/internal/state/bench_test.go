@@ -13,7 +13,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// applyAll applies an entry, of which every operation must succeed.
+// applyAll applies one log entry and fails the benchmark unless every operation succeeds.
 func applyAll(b *testing.B, m *Machine, index uint64, batch []byte) {
 	results, err := m.Apply(index, 1, batch)
 	if err != nil {
@@ -26,7 +26,7 @@ func applyAll(b *testing.B, m *Machine, index uint64, batch []byte) {
 	}
 }
 
-// fill puts n sessions of 1 KiB with ids of 32 bytes into a new machine.
+// fill adds n sessions, each with a 32-byte ID and 1 KiB of data, to an empty machine and flushes them.
 func fill(b *testing.B, m *Machine, n int) {
 	b.Helper()
 	data := make([]byte, 1024)
@@ -52,7 +52,7 @@ func fill(b *testing.B, m *Machine, n int) {
 	testutil.OK(b, m.Flush())
 }
 
-// BenchmarkOpen is what a restart of a node waits for: its state file, checked and read.
+// BenchmarkOpen measures validating and loading the state file, which a node must do on every restart.
 func BenchmarkOpen(b *testing.B) {
 	for _, n := range []int{10_000, 1_000_000} {
 		b.Run("sessions="+strconv.Itoa(n), func(b *testing.B) {
@@ -74,7 +74,7 @@ func BenchmarkOpen(b *testing.B) {
 	}
 }
 
-// BenchmarkApply is what a log entry of 100 new sessions costs a node, made and applied; as many come to their end.
+// BenchmarkApply measures encoding and applying a log entry that adds 100 sessions, while as many sessions expire.
 func BenchmarkApply(b *testing.B) {
 	m := openAt(b, filepath.Join(b.TempDir(), "state.db"), Options{})
 	fill(b, m, 10_000)
@@ -96,7 +96,7 @@ func BenchmarkApply(b *testing.B) {
 	}
 }
 
-// BenchmarkStore is what a log entry of 100 records costs a node: those of new keys, and those that replace others. The
+// BenchmarkStore measures applying a log entry that stores 100 records, with new keys and with existing keys. The
 // flusher does not run.
 func BenchmarkStore(b *testing.B) {
 	for name, keys := range map[string]uint64{"new": 1 << 40, "replaced": 100_000} {
@@ -126,7 +126,7 @@ func BenchmarkStore(b *testing.B) {
 	}
 }
 
-// BenchmarkGet reads sessions that are in the file, BenchmarkHave only looks for them.
+// BenchmarkGet measures reading sessions that have been flushed to the state file.
 func BenchmarkGet(b *testing.B) {
 	benchmarkRead(b, func(m *Machine, id []byte) ([]byte, bool, error) {
 		d, ok, err := m.Get(Sessions, id, 0)

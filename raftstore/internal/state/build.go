@@ -6,31 +6,32 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A builder adds the sessions of a file to an index in a goroutine of its own, while the file is being read. Reading
-// and indexing take about the same time. The builder keeps the order of the sessions.
+// A builder inserts items into an index on a separate goroutine while the state file is being read. Reading and
+// indexing take about equally long, so it pays to overlap them. Items are inserted in the order in which they were
+// added.
 type builder struct {
 	index     *index
 	batch     []loadedItem
 	full      chan []loadedItem
 	empty     chan []loadedItem
-	duplicate chan bool // sent at the end: whether two sessions had the same id
+	duplicate chan bool // duplicate receives one value when the builder is done: true if two items had the same ID.
 }
 
-// A found is a session in the file.
+// A loadedItem is an item that has been read from the state file and is waiting to be indexed.
 type loadedItem struct {
 	metadata
-	size  int // of its data
+	size  int // length of the item's data in bytes
 	idLen uint8
 	id    [wire.MaxID]byte
-	long  []byte // instead of id
+	long  []byte // holds the ID if it does not fit in id
 }
 
 const (
-	buildBatch   = 1024 // sessions
+	buildBatch   = 1024 // items per batch
 	buildBatches = 4
 )
 
-// startBuilder starts a builder. Nobody else may use the index until end has returned.
+// startBuilder starts a goroutine that fills x. Nothing else may use x until finish has returned.
 func startBuilder(x *index) *builder {
 	b := &builder{index: x, duplicate: make(chan bool, 1),
 		full: make(chan []loadedItem, buildBatches), empty: make(chan []loadedItem, buildBatches)}
@@ -60,7 +61,7 @@ func (b *builder) run() {
 	b.duplicate <- duplicate
 }
 
-// add passes an item to the builder. The caller may reuse id when add returns.
+// add queues an item for insertion into the index. The caller may reuse id after add returns.
 func (b *builder) add(id []byte, a metadata, size int) {
 	if len(b.batch) == cap(b.batch) {
 		b.full <- b.batch
@@ -73,8 +74,8 @@ func (b *builder) add(id []byte, a metadata, size int) {
 	}
 }
 
-// end waits until all sessions are in the index. It tells whether two sessions had the same id; the index has only the
-// first of them.
+// finish waits until all queued items are in the index. It reports whether two items had the same ID, in which case the
+// index keeps only the first.
 func (b *builder) finish() (duplicate bool) {
 	b.full <- b.batch
 	close(b.full)

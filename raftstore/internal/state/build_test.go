@@ -12,7 +12,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-// A file of many times what is put into the index at a time reads as it was written, long ids included.
+// TestReopenMany checks that a state file with several index-building batches of sessions, including long IDs, loads
+// with the same contents that were written.
 func TestReopenMany(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	m := openAt(t, path, manualFlush)
@@ -35,7 +36,7 @@ func TestReopenMany(t *testing.T) {
 	if got := dump(t, m); got != want {
 		t.Error("it holds something else than before")
 	}
-	for len(m.c.spaces[Sessions].index.order) > 0 { // they leave in the order of expiry
+	for len(m.c.spaces[Sessions].index.order) > 0 { // items must leave the heap in expiry order
 		r := m.c.spaces[Sessions].index.next()
 		first := *m.c.spaces[Sessions].index.at(r)
 		m.c.spaces[Sessions].index.remove(r)
@@ -45,7 +46,7 @@ func TestReopenMany(t *testing.T) {
 	}
 }
 
-// Two sessions of one id are found however far they are from each other.
+// TestDuplicateIDAcrossBatches checks that Open rejects a state file in which two sessions far apart have the same ID.
 func TestDuplicateIDAcrossBatches(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	m := openAt(t, path, manualFlush)

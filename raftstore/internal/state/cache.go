@@ -7,19 +7,19 @@ import (
 	"github.com/hashicorp/golang-lru/v2/simplelru"
 )
 
-// A cache keeps values that are in the file in memory as well: those that were written or read last. It is asked only
-// for items that the index has, and by their sequence numbers, which are never used twice. So what was removed, has
-// expired or was replaced is not found, whatever the cache has.
+// A cache is an LRU cache of values that were recently written to or read from the state file. It is keyed by sequence
+// number and is consulted only for items that are in the index. Sequence numbers are never reused, so a lookup cannot
+// return a removed, expired or overwritten value.
 type cache struct {
-	maxBytes int // bytes
+	maxBytes int
 
 	mu            sync.Mutex
 	values        *simplelru.LRU[uint64, []byte]
 	bytes         int
-	invalidations uint64 // counts the calls of forget and clear
+	invalidations uint64 // number of calls to invalidate and clear
 }
 
-// cacheEntryOverhead is about what the cache needs for a value beside its bytes.
+// cacheEntryOverhead is the approximate number of bytes that a cache entry uses in addition to its value.
 const cacheEntryOverhead = 128
 
 func newCache(maxBytes int) *cache {
@@ -28,8 +28,8 @@ func newCache(maxBytes int) *cache {
 	return c
 }
 
-// get returns a value, nil if it is not in memory; then the value that is read from the file can be kept with the
-// number that get returns.
+// get returns the cached value for seq, or nil, and the current invalidation count. After a miss, the caller reads the
+// value from the state file and passes the count to putIfUnchanged.
 func (c *cache) get(seq uint64) (value []byte, invalidations uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -37,15 +37,15 @@ func (c *cache) get(seq uint64) (value []byte, invalidations uint64) {
 	return value, c.invalidations
 }
 
-// keep takes a value that was written just now.
+// put caches a value that has just been written to the state file.
 func (c *cache) put(seq uint64, value []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.add(seq, value)
 }
 
-// putIfUnchanged takes a value that was read after get returned lost, unless an item was removed or changed since: it may
-// have been this one.
+// putIfUnchanged caches a value read from the state file, unless the invalidation count has changed since get returned
+// it. In that case the value may already be stale.
 func (c *cache) putIfUnchanged(seq uint64, value []byte, invalidations uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -62,7 +62,7 @@ func (c *cache) add(seq uint64, value []byte) {
 	}
 }
 
-// forget drops the value of an item that is removed or changed.
+// invalidate drops the cached value of an item that has been removed or changed.
 func (c *cache) invalidate(seq uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

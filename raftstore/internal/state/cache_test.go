@@ -15,16 +15,17 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// cached tells whether the value of what has this id now is in memory, and how much the cache has altogether.
+// cached reports whether the current value of id is in memory. It also returns the cache's entry count and size in
+// bytes.
 func cached(m *Machine, in Space, id string) (there bool, values, bytes int) {
 	f := m.locate(in, []byte(id), 0)
 	return f.value != nil, m.cache.values.Len(), m.cache.bytes
 }
 
-// A slowRead has looked an item up, and reads it from the file later.
+// A slowRead simulates a read that has looked up an item in the index but reads the state file only later.
 type slowRead struct{ lookup }
 
-// end reads the item, as Get does.
+// end completes the read: it reads the item from the state file and offers it to the cache, as Get does.
 func (r slowRead) end(t testing.TB, m *Machine) {
 	t.Helper()
 	_, value, err := readItem(r.db, sessionKey(r.expiry, r.seq))
@@ -36,8 +37,8 @@ func (r slowRead) end(t testing.TB, m *Machine) {
 	}
 }
 
-// Whatever takes an item away, or changes it, takes its value out of the memory, and a read that is under way does not
-// bring it back.
+// TestNothingStaleIsCached checks that every way of removing or changing an item invalidates its cached value, and that
+// a concurrent read does not put the stale value back.
 func TestNothingStaleIsCached(t *testing.T) {
 	const id = "an id"
 	store := func(c wire.Condition, data string) entry.Op {
@@ -54,7 +55,7 @@ func TestNothingStaleIsCached(t *testing.T) {
 	for name, c := range map[string]struct {
 		in     Space
 		change func(*Machine)
-		want   string // "": it is gone
+		want   string // empty if the item must be gone
 	}{
 		"REMOVE": {Sessions, func(m *Machine) { applyNext(t, m, at(2), removeOp(id)) }, ""},
 		"expiry": {Sessions, func(m *Machine) { applyNext(t, m, at(2*hour)) }, ""},
@@ -119,8 +120,8 @@ func TestNothingStaleIsCached(t *testing.T) {
 	}
 }
 
-// Reads that take long, flushes, compactions, snapshots and a cache that is too small for all: what is read is what the
-// model has.
+// TestCacheAgainstModel checks that reads match the reference model under a random mix of slow reads, flushes,
+// compactions and snapshots, with caches of several sizes.
 func TestCacheAgainstModel(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -176,7 +177,8 @@ func TestCacheAgainstModel(t *testing.T) {
 	}
 }
 
-// What was used last stays in memory.
+// TestCacheKeepsWhatIsUsed checks that the cache evicts the least recently used values, and does not keep a value
+// larger than itself.
 func TestCacheKeepsWhatIsUsed(t *testing.T) {
 	const size, room = 1000, 10
 	c := newCache(room * (size + cacheEntryOverhead))

@@ -9,8 +9,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// changeAll carries out all parts of a Change, or none if a condition does not hold, a value has to be sealed again, or
-// there is no room.
+// applyChange atomically applies all parts of a multi-record Change operation. It applies none of them if a condition
+// fails, a value must be encrypted under a different key, or the records do not fit within the limits.
 func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
 	var n demand
 	if status := m.validateChange(op.Data, &n); status != wire.OK {
@@ -28,7 +28,8 @@ func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
 	for p := range entry.Parts(op.Data) {
 		switch at := Database(p.DB); p.Do {
 		case wire.DoEmpty:
-			if s := m.c.spaces[at]; s != nil && m.c.flushable(s) > 0 { // generations are few
+			// Generation numbers are limited, so do not spend one on an empty database.
+			if s := m.c.spaces[at]; s != nil && m.c.flushable(s) > 0 {
 				dropped += m.clear(at)
 			}
 		case wire.DoStore:
@@ -40,15 +41,15 @@ func (m *Machine) applyChange(op *entry.Op, h entry.Header) entry.Result {
 			}
 		}
 	}
-	m.evict(m.surplus(h, 2*n.items, 2*n.bytes)) // spares what was stored, as hasRoom has made sure
+	m.evict(m.surplus(h, 2*n.items, 2*n.bytes)) // fits has ensured that this does not evict the records just stored
 	if version == 0 {
 		version = uint64(dropped)
 	}
 	return entry.Result{Version: version}
 }
 
-// validateChange tells whether all conditions of a Change hold, and its values are sealed for long enough. n is what it
-// takes.
+// validateChange returns wire.OK if all conditions of the Change encoded in data hold and each encrypted value uses the
+// right key for its expiry time. It adds the capacity that the Change requires to n.
 func (m *Machine) validateChange(data []byte, n *demand) wire.Status {
 	n.first = never
 	for p := range entry.Parts(data) {
@@ -72,7 +73,7 @@ func (m *Machine) validateChange(data []byte, n *demand) wire.Status {
 			continue
 		case r != 0 && n.empties(s) && !(m.c.protects() && internalkey.SurvivesFlush(p.Key)):
 			r = 0
-		case r != 0 && p.Reseal: // takes no more room than it had
+		case r != 0 && p.Reseal: // a re-encrypted value needs no additional capacity
 		case r != 0:
 			n.replaced = append(n.replaced, itemRef{s, r})
 		}
@@ -91,7 +92,7 @@ func (m *Machine) validateChange(data []byte, n *demand) wire.Status {
 	return wire.OK
 }
 
-// recordOf is the record of a part, 0 if there is none.
+// recordOf returns the namespace and the unexpired record that p refers to. The ref is 0 if the record does not exist.
 func (m *Machine) recordOf(p *entry.Part) (*space, ref) {
 	s := m.c.spaces[Database(p.DB)]
 	if s == nil {
@@ -100,7 +101,7 @@ func (m *Machine) recordOf(p *entry.Part) (*space, ref) {
 	return s, m.current(s, p.Key)
 }
 
-// holds tells whether a condition holds for a record, which is 0 if there is none.
+// conditionHolds reports whether c holds for record r in s. An r of 0 means that the record does not exist.
 func conditionHolds(c wire.Condition, s *space, r ref) bool {
 	if r == 0 {
 		return c.If == wire.Always || c.If == wire.IfAbsent
@@ -111,7 +112,7 @@ func conditionHolds(c wire.Condition, s *space, r ref) bool {
 
 func timeoutOf(p *entry.Part) uint64 { return uint64(p.Timeout / time.Millisecond) }
 
-// partExpiry is when the record expires that a part stores in the place of another, which is 0 if there is none.
+// partExpiry returns the expiry time of the record that p stores. old is the record being overwritten, or 0.
 func (m *Machine) partExpiry(p *entry.Part, s *space, old ref) uint64 {
 	switch {
 	case p.KeepExpiry && old != 0:
@@ -122,7 +123,7 @@ func (m *Machine) partExpiry(p *entry.Part, s *space, old ref) uint64 {
 	return m.c.stamp + timeoutOf(p)
 }
 
-// storePart stores the record of a part.
+// storePart stores the record described by p in s and returns the record's version.
 func (m *Machine) storePart(s *space, p *entry.Part) (version uint64) {
 	old := s.index.find(p.Key)
 	if old != 0 && p.Reseal {

@@ -14,7 +14,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// Check refuses what Install would.
+// TestCheckRefusesWhatInstallDoes checks that Check rejects a corrupt, empty or missing snapshot file, as Install
+// would.
 func TestCheckRefusesWhatInstallDoes(t *testing.T) {
 	key := sessionKey(1<<60, 7)
 	data := []byte("data that are there once")
@@ -37,7 +38,8 @@ func TestCheckRefusesWhatInstallDoes(t *testing.T) {
 	}
 }
 
-// What Check has read is installed, also under another name, and another file in its place is not taken for it.
+// TestInstallAfterCheck checks that Install accepts a checked snapshot that has since been renamed, and does not reuse
+// the checked contents for a different file.
 func TestInstallAfterCheck(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, id string) string {
@@ -63,7 +65,8 @@ func TestInstallAfterCheck(t *testing.T) {
 	}
 }
 
-// A file with which the node could not go on, or not start again, is no state, whoever has sent it.
+// TestCheckRefusesUnusableState checks that Check rejects a snapshot whose metadata would keep the node from continuing
+// or restarting.
 func TestCheckRefusesUnusableState(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "sent")
 	other := openAt(t, path, manualFlush)

@@ -9,48 +9,60 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// clientSessionTTL is how long the results of a client session are kept after its last request, by the clock of the
-// client sessions. It is far longer than any request may take. Requests of a process that was suspended for longer are
-// refused.
-const clientSessionTTL = 10 * 60 * 1000 // ms
+// This file implements client sessions (Raft thesis, section 6.3), which ensure that a retried request is executed at
+// most once. Each process that proposes writes opens a client session and numbers its requests. The invariants are:
+//
+//  1. A request's result is recorded when the request is first applied. A retry returns the recorded result.
+//  2. Each request carries the lowest request number that its process still awaits. Results below that are discarded.
+//  3. A request is refused, never executed, if its client session is unknown or its number is outside the window of
+//     recorded results.
+//  4. Client sessions expire by a clock that depends only on the Raft log, so all replicas agree on which ones exist.
 
-// clientSessionStep is the most by which one entry advances that clock. Stamps jump when a leader's clock does, or when
-// the next leader's clock is ahead; no client session may be forgotten for that. In an idle cluster the clock is slow.
-// Still, there are never more client sessions than come with clientSessionTTL/clientSessionStep entries.
-const clientSessionStep = 5 * 1000 // ms
+// clientSessionTTL is how long a client session is kept after its last request, measured by the client session clock.
+// It is far longer than any request may take. Requests from a process that was suspended for longer are refused.
+const clientSessionTTL = 10 * 60 * 1000 // milliseconds
 
-// clientSessionSweep is how often, by that clock, old client sessions are looked for.
-const clientSessionSweep = 60 * 1000 // ms
+// clientSessionStep is the maximum by which one log entry advances the clock that expires client sessions. Entry
+// timestamps jump when the leader's clock jumps or a new leader's clock is ahead, and such a jump must not expire
+// client sessions. The clock therefore runs slow in an idle cluster. Even so, only the client sessions used in the last
+// clientSessionTTL/clientSessionStep entries are then kept.
+const clientSessionStep = 5 * 1000 // milliseconds
 
-// MaxWindow bounds the requests that one client session may await: more than a node has under way and those that were
-// answered while the oldest of them waits. With maxClientSessions it bounds what the records of results take, whatever
-// the log has.
+// clientSessionSweep is the interval, on the client session clock, between scans for expired client sessions.
+const clientSessionSweep = 60 * 1000 // milliseconds
+
+// MaxWindow is the maximum number of request results that one client session retains for deduplicating retries. It
+// exceeds a node's in-flight requests plus those that complete while the oldest is still waiting. Together with
+// maxClientSessions, it bounds the size of the recorded results for any log.
 const MaxWindow = 1 << 18
 
-// maxVersions bounds the versions that a client session has on record: more than a node's requests under way can have
-// made. They take 16 bytes each, other results one.
+// maxVersions is the maximum number of record versions that a client session retains as request results. It exceeds the
+// number that a node's in-flight requests can create. A result with a version takes 16 bytes; other results take one
+// byte.
 const maxVersions = 1 << 13
 
-// maxClientSessions bounds the client sessions. A process needs one, and another after each of its own failures.
+// maxClientSessions is the maximum number of open client sessions. A process needs one, and a new one after each of its
+// own failures.
 const maxClientSessions = 2048
 
-// A clientSession is the record of one process's requests (Raft thesis, section 6.3): what each was
-// answered, from the lowest for which the process still waits.
+// A clientSession records the results of one process's requests, so that retries are not executed twice (Raft thesis,
+// section 6.3). It starts at the lowest request number that the process still awaits.
 type clientSession struct {
-	low      uint64 // the number of the first result
-	lastSeen uint64 // when, by the client sessions' clock
+	low      uint64 // request number of window[0]
+	lastSeen uint64 // time of the last request, on the client session clock
 	dirty    bool   // changed since the last flush
-	window   []byte // results from low on: 0 none yet, else 1 + status
+	window   []byte // one byte per request from low on: 0 if not applied yet, otherwise status+1
 
-	versions []version // that the requests in the window have made, and some before
-	pruneAt  int       // the length of versions with which tidy is due, at most maxVersions
+	versions []version // record versions created by requests in the window, and by some older ones
+	pruneAt  int       // length of versions that triggers pruning; at most maxVersions
 }
 
-// A version is that of the record which a request has stored.
+// A version pairs a request number with the version of the record that the request stored.
 type version struct{ counter, version uint64 }
 
-// recall returns the recorded result of a request. Requests outside the window are answered, not applied: below the
-// window the process has received the result or given up, and none of our processes sends a request far above it.
+// cachedResult returns the recorded result of request number counter, or false if the request still has to be executed.
+// A request outside the window gets wire.Disconnected and is not executed: below the window, the process has already
+// received the result or given up, and no correct process sends a request far above it.
 func (s *clientSession) cachedResult(counter uint64) (entry.Result, bool) {
 	if counter < s.low || counter-s.low >= MaxWindow {
 		return entry.Result{Status: wire.Disconnected}, true
@@ -81,9 +93,9 @@ func (s *clientSession) record(counter uint64, r entry.Result) {
 	s.versions = append(s.versions, version{counter, r.Version})
 }
 
-// tidy forgets the versions from before the window, and the older half of the others when there are too many: who asks
-// for such a result again hears that it is not known. All machines do that after the same request, also those that have
-// not tidied for a while.
+// pruneVersions drops the record versions of requests below the window. If too many versions remain, it also drops the
+// older half, and a retry of those requests gets wire.Disconnected (outcome unknown). All replicas drop that half after
+// the same request, regardless of when they last pruned.
 func (s *clientSession) pruneVersions() {
 	s.versions = s.liveVersions()
 	if len(s.versions) >= maxVersions {
@@ -95,7 +107,7 @@ func (s *clientSession) pruneVersions() {
 	s.pruneAt = min(2*len(s.versions)+16, maxVersions)
 }
 
-// live are the versions that requests in the window have made.
+// liveVersions returns the record versions created by requests that are still in the window.
 func (s *clientSession) liveVersions() (list []version) {
 	for _, v := range s.versions {
 		if v.counter >= s.low {
@@ -105,7 +117,7 @@ func (s *clientSession) liveVersions() (list []version) {
 	return list
 }
 
-// trim forgets the results below low.
+// trim discards the results of requests numbered below low.
 func (s *clientSession) trim(low uint64) {
 	if low <= s.low {
 		return
@@ -118,19 +130,19 @@ func (s *clientSession) trim(low uint64) {
 	s.low = low
 }
 
-// clientSessions are the client sessions that have sent a request lately.
+// clientSessions is the table of client sessions that have sent a request recently.
 type clientSessions struct {
 	byID    map[uint64]*clientSession
-	clock   uint64   // ms
-	swept   uint64   // when old ones were looked for last
-	removed []uint64 // dropped since the last flush
+	clock   uint64   // client session clock, in milliseconds
+	swept   uint64   // value of clock at the last scan for expired client sessions
+	removed []uint64 // IDs of the client sessions removed since the last flush
 }
 
 func newClientSessions() *clientSessions {
 	return &clientSessions{byID: make(map[uint64]*clientSession)}
 }
 
-// open makes a new client session. It returns NotOK when there is one with that number, or there are too many.
+// open creates the client session id. It returns NotOK if id already exists or the table is full.
 func (cs *clientSessions) open(id uint64) wire.Status {
 	if cs.find(id) != nil {
 		return wire.NotOK
@@ -144,8 +156,8 @@ func (cs *clientSessions) open(id uint64) wire.Status {
 	return wire.OK
 }
 
-// find returns a client session, nil when it is unknown. An old client session counts as unknown even before it is
-// swept: machines sweep at different times, and must give the same results.
+// find returns the client session id, or nil if it is unknown. An expired client session counts as unknown even before
+// sweep removes it, because replicas sweep at different times and must still return the same results.
 func (cs *clientSessions) find(id uint64) *clientSession {
 	if o := cs.byID[id]; o != nil && !cs.expired(o) {
 		return o
@@ -153,7 +165,8 @@ func (cs *clientSessions) find(id uint64) *clientSession {
 	return nil
 }
 
-// hear returns the client session of a request, nil when it is unknown, and records that the process is there.
+// touch marks the client session of a request as recently used, discards the results that its process no longer awaits,
+// and returns it. It returns nil if the client session is unknown.
 func (cs *clientSessions) touch(id entry.Identity) *clientSession {
 	o := cs.find(id.Origin)
 	if o == nil {
@@ -168,8 +181,8 @@ func (cs *clientSessions) expired(o *clientSession) bool {
 	return o.lastSeen+clientSessionTTL < cs.clock
 }
 
-// pass advances the clock by the time between the stamps of two entries, and drops the client sessions that are too
-// old.
+// advanceClock advances the client session clock by ms milliseconds, at most clientSessionStep, and periodically
+// removes expired client sessions.
 func (cs *clientSessions) advanceClock(ms uint64) {
 	cs.clock += min(ms, clientSessionStep)
 	if cs.clock < cs.swept+clientSessionSweep {
@@ -178,7 +191,7 @@ func (cs *clientSessions) advanceClock(ms uint64) {
 	cs.sweep()
 }
 
-// sweep drops the client sessions that are too old.
+// sweep removes all expired client sessions.
 func (cs *clientSessions) sweep() {
 	cs.swept = cs.clock
 	for id, o := range cs.byID {
@@ -189,9 +202,15 @@ func (cs *clientSessions) sweep() {
 	}
 }
 
-// In the file: key 'o' and the client session's number, 9 bytes; value heard, low, then the window. With versions heard
-// has the bit hasVersions, and between low and the window there are the number of versions, and for each the request's
-// number and the version.
+// clientSessionKeySize is the length of a client session's key in the meta bucket: the byte 'o' and the 8-byte ID. The
+// value has this layout, with big-endian integers:
+//
+//	size  field
+//	8     lastSeen, with the hasVersions bit set if versions follow
+//	8     low
+//	8     number of versions n (only with hasVersions)
+//	16*n  request number and record version (only with hasVersions)
+//	…     window
 const clientSessionKeySize = 9
 
 const hasVersions = 1 << 63

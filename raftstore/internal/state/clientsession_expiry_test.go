@@ -16,13 +16,14 @@ const (
 	hour   = 60 * minute
 )
 
-// from is a request of a client session.
+// withRequestID returns op as request number counter of the given client session.
 func withRequestID(clientSession, counter uint64, op entry.Op) entry.Op {
 	op.Identity = entry.Identity{Origin: clientSession, Counter: counter, Low: 1}
 	return op
 }
 
-// idle lets the clock of the client sessions go on by d: it takes entries to do that, at most clientSessionStep each.
+// advanceSessionClock advances the client session clock of each machine by d milliseconds, by applying empty entries at
+// most clientSessionStep apart.
 func advanceSessionClock(t testing.TB, d uint64, ms ...*Machine) {
 	t.Helper()
 	for d > 0 {
@@ -35,8 +36,8 @@ func advanceSessionClock(t testing.TB, d uint64, ms ...*Machine) {
 	}
 }
 
-// A leader whose clock is ahead has the log's time jump. What was asked before that and is asked again after it is not
-// carried out twice, however far it jumps, and restarts and copies of the state make no difference.
+// TestClockJumpKeepsClientSessions checks that a request retried after a large jump in log time is not executed twice,
+// even across a restart or a snapshot. Such a jump occurs when a leader's clock is ahead.
 func TestClockJumpKeepsClientSessions(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	const start = 1_000_000
@@ -91,7 +92,7 @@ func TestClientSessionsExpire(t *testing.T) {
 	advanceSessionClock(t, 2*minute, m)
 	ask(3, 1)
 	have(2, 3)
-	// Opened again in the very entry that drops it.
+	// Reopen client session 2 in the same entry that expires it.
 	advanceSessionClock(t, 10*minute, m)
 	stamp, _ := m.Clock()
 	got := applyNext(t, m, at(stamp+clientSessionStep), withRequestID(2, 9, removeOp("x")), openSessionOp(2), withRequestID(2, 9, removeOp("x")))
@@ -101,8 +102,8 @@ func TestClientSessionsExpire(t *testing.T) {
 	have(2)
 }
 
-// Whether a client session is forgotten depends on the log alone: not on when a machine last swept, which a restart
-// forgets.
+// TestClientSessionExpiryIsDeterministic checks that a client session's expiry depends only on the log. It must not
+// depend on the time of the last sweep, which a restart loses.
 func TestClientSessionExpiryIsDeterministic(t *testing.T) {
 	calm, other := newMachine(t, manualFlush), newMachine(t, manualFlush)
 	both := func(want wire.Status, op entry.Op) {
@@ -126,8 +127,8 @@ func TestClientSessionExpiryIsDeterministic(t *testing.T) {
 	}
 }
 
-// Where entries are rare, client sessions are not forgotten soon; but there are no more of them than come with the
-// entries that make one old.
+// TestClientSessionsAreFewInAnIdleCluster checks that the number of client sessions stays bounded when log entries are
+// rare, although the client session clock then runs slow.
 func TestClientSessionsAreFewInAnIdleCluster(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	const most = (clientSessionTTL + clientSessionSweep) / clientSessionStep
@@ -148,7 +149,8 @@ func TestClientSessionsAreFewInAnIdleCluster(t *testing.T) {
 	}
 }
 
-// A quarter of an hour of entries a second apart, in which each of a few processes is heard of now and then.
+// TestClientSessionsAgeAtTheLogsPace checks that client sessions expire after about 10 minutes when log entries are one
+// second apart.
 func TestClientSessionsAgeAtTheLogsPace(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	for i := range uint64(15 * 60) {

@@ -51,21 +51,21 @@ func TestExactlyOnce(t *testing.T) {
 	if n := len(m.c.clientSessions.byID[77].window); n > 20 {
 		t.Errorf("%d results are kept, after all but 11 were trimmed", n)
 	}
-	// What is on record outlives the process.
+	// Recorded results survive a restart.
 	m = reopen(t, m)
 	if got := applyNext(t, m, at(1000), op(entry.Remove, 5000, 4990, "b")); got[0] != wire.OK {
 		t.Errorf("after a restart: %v", got[0].Name())
 	}
 }
 
-// A process for whose first request there is no end in sight does not have the versions of all others kept. One that
-// was read from a file forgets the same as one that was not.
+// TestVersionsOnRecordAreBounded checks that a client session keeps a bounded number of record versions while one old
+// request stays unanswered. A client session reloaded from the state file must prune the same versions.
 func TestVersionsOnRecordAreBounded(t *testing.T) {
 	o := &clientSession{low: 1}
 	read := o
 	for c := uint64(1); c <= MaxWindow; c++ {
 		for _, o := range []*clientSession{o, read} {
-			o.trim(min(c, 100)) // after that it waits for the 100th
+			o.trim(min(c, 100)) // the process keeps waiting for request 100
 			o.record(c, entry.Result{Version: c + 7})
 		}
 		if c%9999 == 0 {
@@ -86,7 +86,8 @@ func TestVersionsOnRecordAreBounded(t *testing.T) {
 	}
 }
 
-// Two of one identity in one entry: a follower that lost its connection asked again.
+// TestTwiceInOneEntry checks that a request is executed once if it appears twice in one log entry, as happens when a
+// follower retries after losing its connection.
 func TestTwiceInOneEntry(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	op := addOp("a", 1000, "data")
@@ -95,7 +96,8 @@ func TestTwiceInOneEntry(t *testing.T) {
 	}
 }
 
-// The window follows what waits: it does not grow with the requests that were ever made.
+// TestWindowStaysSmall checks that a client session's result window grows with the number of pending requests, not with
+// the total number of requests.
 func TestWindowStaysSmall(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	var o *clientSession
@@ -110,8 +112,8 @@ func TestWindowStaysSmall(t *testing.T) {
 	}
 }
 
-// A request far beyond the window, which no process of ours makes, must not stop the state machine: the entry is
-// committed, and every node would stop over it at every start.
+// TestBeyondWindow checks that a request number far beyond the client session's window is refused without stopping the
+// state machine. The entry is committed, so an error would stop every node at every start.
 func TestBeyondWindow(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	wild := entry.Op{Kind: entry.Remove, Identity: entry.Identity{Origin: 5, Counter: 1 << 31, Low: 1}, ID: []byte("x")}
@@ -124,8 +126,8 @@ func TestBeyondWindow(t *testing.T) {
 	}
 }
 
-// What belongs to a client session that is not known is refused, and leaves nothing behind; nor does opening one again
-// change what has been recorded.
+// TestUnknownClientSession checks that requests of an unknown client session are refused without side effects, and that
+// opening an existing client session again keeps its recorded results.
 func TestUnknownClientSession(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	apply := func(ops ...entry.Op) []wire.Status {
@@ -150,12 +152,13 @@ func TestUnknownClientSession(t *testing.T) {
 	}
 }
 
-// Client sessions are bounded, and so are their records, whatever an entry has.
+// TestClientSessionsAreBounded checks that at most maxClientSessions client sessions can be open, and that further ones
+// are refused.
 func TestClientSessionsAreBounded(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	const each = 200
 	index, _ := m.Applied()
-	index += 1000 // numbers that nobody has
+	index += 1000 // start from client session IDs that are not in use
 	var last []entry.Result
 	for range maxClientSessions/each + 2 {
 		var ops []entry.Op

@@ -15,22 +15,26 @@ import (
 )
 
 var (
-	// ErrBusy is returned by Compact while another is under way, or while the state is being replaced.
+	// ErrBusy is returned by Compact while another compaction is running or a snapshot is being installed.
 	ErrBusy = errors.New("the state file is being rewritten or replaced already")
-	// ErrBehind is returned by Compact when it can't keep up with what changes: another time may be better.
+	// ErrBehind is returned by Compact when items change faster than it can copy them. A retry under less load may
+	// succeed.
 	ErrBehind = errors.New("sessions change faster than they can be copied: there is too much to do")
 )
 
 const (
 	compactSuffix = ".compact"
-	catchUpRounds = 10 // without less to catch up on than before
+	catchUpRounds = 10 // rounds without progress after which catchUp stops
 )
 
-// Compact rewrites the file without its free pages, which bbolt reuses but never releases. The machine works on
-// meanwhile. Compact needs as much free disk space as the sessions take. If it fails, or ctx ends before the copy has
-// replaced the file, the file is unchanged. If ctx ends later, the old file's space is released all at once rather than
-// piece by piece. Compact returns the file's size before and after, in bytes, once the space has been released. It
-// doesn't wait for that if the old file is still being sent to another node.
+// Compact rewrites the state file without its free pages, which bbolt reuses but never releases. The machine keeps
+// serving meanwhile. Compact needs as much free disk space as the items occupy.
+//
+// If Compact fails, or ctx is canceled before the copy has replaced the file, the file is unchanged. If ctx is canceled
+// later, the old file's space is released at once instead of gradually.
+//
+// Compact returns the file's size in bytes before and after. It waits until the old file's space has been released,
+// unless the old file is still being sent to another node.
 func (m *Machine) Compact(ctx context.Context) (before, after int64, err error) {
 	c := &compaction{m: m, path: m.path + compactSuffix, done: make(chan struct{})}
 	own, cancel := context.WithCancel(context.WithoutCancel(ctx))
@@ -58,22 +62,28 @@ func (m *Machine) Compact(ctx context.Context) (before, after int64, err error) 
 	return before, after, c.syncErr
 }
 
-// A compaction makes a copy of the machine's file, and has it take the file's place.
+// A compaction copies the state file's live data to a new file and then replaces the state file with the copy.
 type compaction struct {
-	m      *Machine
-	path   string // of the copy
-	from   *bbolt.DB
-	file   *os.File // that of from
-	to     *bbolt.DB
-	cancel context.CancelFunc // ends it; may be called at any time, and then the old file is closed at once
-	done   chan struct{}      // closed when the old file is closed, or the copy given up
+	m    *Machine
+	path string // path of the copy
+	from *bbolt.DB
+	file *os.File // the old state file, kept open so that it can be truncated
+	to   *bbolt.DB
+	// cancel aborts the compaction. It may be called at any time, and makes the old file close without gradual
+	// truncation.
+	cancel context.CancelFunc
+	done   chan struct{} // closed when the old file has been closed or the copy abandoned
 
-	total  int          // sessions to copy, as it began
-	copied atomic.Int64 // of these
+	total  int          // number of items when the compaction began
+	copied atomic.Int64 // number of items copied so far
 
-	syncErr error // why a crash may bring the old file back, which must then stay whole
+	// syncErr is set if the directory fsync after the rename failed. A crash may then bring back the old file, so it
+	// must not be truncated.
+	syncErr error
 
-	changed [][keySize]byte // sessions that flushes have written or deleted since the copy began; under flushMu
+	// changed lists the keys that flushes have written or deleted since copying began. It is guarded by
+	// Machine.flushMu.
+	changed [][keySize]byte
 }
 
 func (c *compaction) begin() error {
@@ -89,8 +99,8 @@ func (c *compaction) begin() error {
 	return nil
 }
 
-// Copied tells how many sessions a Compact that is under way has copied, and about how many there are; 0 and 0 without
-// a Compact.
+// CompactProgress returns how many items the running Compact call has copied, and the approximate total. It returns 0,
+// 0 if no compaction is running.
 func (m *Machine) CompactProgress() (copied, all int) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -108,7 +118,7 @@ func (c *compaction) end() {
 	close(c.done)
 }
 
-// run makes the copy and replaces the file by it, at a moment when no flush changes either.
+// run copies the state file and then, with flushes blocked, replaces the state file with the copy.
 func (c *compaction) run(ctx context.Context) (err error) {
 	if err := errors.Join(ctx.Err(), fsutil.Remove(c.path)); err != nil {
 		return err
@@ -141,9 +151,9 @@ func (c *compaction) run(ctx context.Context) (err error) {
 	return c.swap(ctx)
 }
 
-// swap makes the copy the machine's file. It is called with flushMu held, so that no flush writes to the copy before
-// the directory is synced. If the directory can't be synced, nobody knows which file a crash would leave, and the
-// machine writes nothing more. Apply and reads go on meanwhile.
+// swap makes the copy the machine's state file. The caller must hold flushMu, so that no flush writes to the copy
+// before the directory is fsynced. If that fsync fails, it is unknown which file a crash would leave behind, so the
+// machine fails and writes nothing more. Apply and reads are not blocked during the fsync.
 func (c *compaction) swap(ctx context.Context) error {
 	m := c.m
 	if err := c.rename(ctx); err != nil {
@@ -164,7 +174,7 @@ func (c *compaction) swap(ctx context.Context) error {
 	return nil
 }
 
-// rename gives the copy the name of the machine's file, and has the machine use it.
+// rename moves the copy to the state file's path and switches the machine to it.
 func (c *compaction) rename(ctx context.Context) error {
 	m := c.m
 	m.mu.Lock()
@@ -183,7 +193,7 @@ func (c *compaction) rename(ctx context.Context) error {
 	return nil
 }
 
-// streamsOf are the streams that read a file.
+// streamsOf returns the open streams that are reading from db.
 func (m *Machine) streamsOf(db *bbolt.DB) (open []*stream) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -195,9 +205,9 @@ func (m *Machine) streamsOf(db *bbolt.DB) (open []*stream) {
 	return open
 }
 
-// retire ends the compaction: it closes the old file when nobody reads it any more, and releases its space. It waits
-// for the streams before it calls Close of bbolt: while that call waits for a stream, it also blocks reads that would
-// otherwise learn at once that the file is closed.
+// retire finishes the compaction: it waits for readers, closes the old file and releases its disk space. It must wait
+// before calling bbolt's Close, because a Close that is waiting for a stream also blocks reads that would otherwise
+// fail at once and retry on the new file.
 func (c *compaction) retire(ctx context.Context, readers []*stream) {
 	defer c.end()
 	for _, s := range readers {
@@ -211,7 +221,7 @@ func (c *compaction) retire(ctx context.Context, readers []*stream) {
 	_ = c.file.Close()
 }
 
-// stopCompacting ends a compaction that is under way, and waits for it.
+// stopCompacting cancels the running compaction, if any, and waits for it to finish.
 func (m *Machine) stopCompacting() {
 	m.mu.Lock()
 	c := m.compacting

@@ -17,7 +17,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-// peak leaves a machine with a file for many sessions, of which few are left.
+// newSparseMachine returns a machine whose state file is mostly free pages, because most of its sessions have expired.
 func newSparseMachine(t testing.TB, path string, o Options) *Machine {
 	t.Helper()
 	m := openAt(t, path, o)
@@ -43,7 +43,7 @@ func compact(t testing.TB, m *Machine) (before, after int64) {
 	return before, after
 }
 
-// settled waits until nobody uses the old file any more.
+// waitForCompaction waits until the current compaction, if any, has closed the old state file.
 func waitForCompaction(m *Machine) {
 	m.mu.Lock()
 	c := m.compacting
@@ -53,10 +53,11 @@ func waitForCompaction(m *Machine) {
 	}
 }
 
-// While it is under way, it is known how far it has come.
+// TestCompactProgress checks that CompactProgress reports the number of copied items while a compaction runs, and zeros
+// afterwards.
 func TestCompactProgress(t *testing.T) {
 	m := openAt(t, filepath.Join(t.TempDir(), "state.db"), manualFlush)
-	const sessions = 1000 // of which a transaction of the copy takes a part
+	const sessions = 1000 // enough to need several copy transactions
 	for i := range sessions {
 		applyNext(t, m, entry.Header{Stamp: 1}, addOp(fmt.Sprintf("session %d", i), 1000, strings.Repeat("x", 1000)))
 	}
@@ -108,7 +109,7 @@ func TestCompact(t *testing.T) {
 	if _, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: time.Millisecond}); err == nil {
 		t.Error("another can open the file")
 	}
-	// It goes on with the new file.
+	// The machine keeps working with the new file.
 	applyNext(t, m, entry.Header{Stamp: 2001}, addOp("more", 1_000_000, "z"), removeOp("session 0"))
 	want = dump(t, m)
 	waitForCompaction(m)
@@ -122,7 +123,8 @@ func TestCompact(t *testing.T) {
 	}
 }
 
-// TestCompactWhileApplying holds a machine that is compacted again and again against one that never is.
+// TestCompactWhileApplying checks that a machine that is compacted repeatedly while applying entries ends in the same
+// state as one that is never compacted.
 func TestCompactWhileApplying(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	m := openAt(t, path, Options{FlushInterval: time.Millisecond, FlushBytes: 2000})
@@ -154,7 +156,7 @@ func TestCompactWhileApplying(t *testing.T) {
 	stop()
 	testutil.OK(t, <-applied)
 	waitForCompaction(m)
-	compact(t, m) // with something not flushed, perhaps
+	compact(t, m) // possibly with unflushed changes
 	if dump(t, m) != dump(t, other) {
 		t.Error("the state is another")
 	}
@@ -164,7 +166,8 @@ func TestCompactWhileApplying(t *testing.T) {
 	}
 }
 
-// TestCompactAfterCrash: whatever a crash leaves, the file that is there is whole, and so is what was left beside it.
+// TestCompactAfterCrash checks that after a crash during compaction, both the old and the new state file open with the
+// same state, and Open removes the partial copy.
 func TestCompactAfterCrash(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "state.db")
@@ -213,7 +216,7 @@ func TestCompactAborted(t *testing.T) {
 	compact(t, m)
 }
 
-// TestCompactUnderStream: a node that is being sent the file gets all of the one that was there.
+// TestCompactUnderStream checks that a snapshot stream opened before a compaction still delivers the complete old file.
 func TestCompactUnderStream(t *testing.T) {
 	dir := t.TempDir()
 	m := newSparseMachine(t, filepath.Join(dir, "state.db"), manualFlush)
@@ -238,7 +241,7 @@ func TestCompactUnderStream(t *testing.T) {
 	if got := dump(t, openAt(t, sent, manualFlush)); got != want {
 		t.Error("what was sent is another state")
 	}
-	// Closing breaks a stream off, and does not wait for its reader.
+	// Close aborts an open stream without waiting for its reader.
 	_, r, err = m.Stream()
 	testutil.OK(t, err)
 	defer r.Close()
@@ -246,7 +249,7 @@ func TestCompactUnderStream(t *testing.T) {
 	testutil.OK(t, m.Close())
 }
 
-// TestInstallEndsCompact: a received state comes first.
+// TestInstallEndsCompact checks that installing a snapshot takes priority over a concurrent compaction.
 func TestInstallEndsCompact(t *testing.T) {
 	dir := t.TempDir()
 	sent := newSparseMachine(t, filepath.Join(dir, "sent.db"), manualFlush)

@@ -14,14 +14,21 @@ import (
 )
 
 const (
-	copyBytes       = 256 << 10 // of sessions in a transaction of the copy: others get at the disk in between
-	copyPauseFactor = 1         // times as long as such a transaction took, the disk is left to others
-	smallBatchKeys  = 256       // changed meanwhile, that are put right in a transaction as small
-	largeBatchKeys  = 4096      // with which the copy is put right before it goes on, in transactions like a flush's
+	// copyBytes is the number of bytes copied per transaction. It is small so that other writers can use the disk in
+	// between.
+	copyBytes = 256 << 10
+	// copyPauseFactor is the pause after each copy transaction, as a multiple of the transaction's duration.
+	copyPauseFactor = 1
+	// smallBatchKeys is the number of changed keys recopied per transaction when there is no hurry.
+	smallBatchKeys = 256
+	// largeBatchKeys is the backlog of changed keys at which they are recopied without pauses, in transactions of this
+	// many keys.
+	largeBatchKeys = 4096
 )
 
-// copySessions copies the sessions in the file. Sessions that change meanwhile are recorded and copied again later. So
-// there is no need for one long transaction, which would keep bbolt from reusing free pages of the file.
+// copySessions copies all items from the state file to the new file in many short transactions. Items that change
+// meanwhile are recorded and recopied later. This avoids one long read transaction, which would prevent bbolt from
+// reusing the state file's free pages.
 func (c *compaction) copySessions(ctx context.Context) error {
 	c.m.flushMu.Lock()
 	c.m.journal = c
@@ -43,8 +50,8 @@ func (c *compaction) copySessions(ctx context.Context) error {
 	}
 }
 
-// copyFrom copies some sessions, from the first key that is not below start. It returns the key to go on with, nil at
-// the end.
+// copyFrom copies about copyBytes of items, beginning at the first key that is >= start. It returns the key to continue
+// from, or nil after the last item.
 func (c *compaction) copyFrom(start []byte) (next []byte, err error) {
 	err = boltfile.View(c.from, func(tx *bbolt.Tx) error {
 		cur := tx.Bucket(sessionsBucket).Cursor()
@@ -63,7 +70,7 @@ func (c *compaction) copyFrom(start []byte) (next []byte, err error) {
 	return next, err
 }
 
-// put writes to the copy's sessions.
+// put runs f in a write transaction on the new file's sessions bucket.
 func (c *compaction) put(f func(*bbolt.Bucket) error) error {
 	return boltfile.Update(c.to, c.path, func(tx *bbolt.Tx) error {
 		b := tx.Bucket(sessionsBucket)
@@ -72,7 +79,8 @@ func (c *compaction) put(f func(*bbolt.Bucket) error) error {
 	})
 }
 
-// flushed notes what a flush has changed. Called with flushMu held.
+// flushed records the keys that a flush has written or deleted, so that they are recopied. The caller must hold
+// flushMu.
 func (c *compaction) flushed(set *flushSet) {
 	for _, w := range set.writes {
 		c.changed = append(c.changed, w.key)
@@ -80,7 +88,7 @@ func (c *compaction) flushed(set *flushSet) {
 	c.changed = append(c.changed, set.deletes...)
 }
 
-// take gives what has changed, and begins a new list of it.
+// take returns the keys that have changed since the last call, and resets the list.
 func (c *compaction) take() [][keySize]byte {
 	c.m.flushMu.Lock()
 	defer c.m.flushMu.Unlock()
@@ -89,8 +97,8 @@ func (c *compaction) take() [][keySize]byte {
 	return changed
 }
 
-// takeIfLarge is take if the list has grown long, and otherwise returns nothing. It bounds the list during the copy. It
-// leaves out sessions from next on, which are yet to be copied.
+// takeIfLarge returns and resets the list of changed keys if it has at least largeBatchKeys entries, and otherwise
+// returns nil. This bounds the list during the copy. Keys >= next are omitted, because they have not been copied yet.
 func (c *compaction) takeIfLarge(next []byte) [][keySize]byte {
 	c.m.flushMu.Lock()
 	many := len(c.changed) >= largeBatchKeys
@@ -101,9 +109,9 @@ func (c *compaction) takeIfLarge(next []byte) [][keySize]byte {
 	return slices.DeleteFunc(c.take(), func(k [keySize]byte) bool { return bytes.Compare(k[:], next) >= 0 })
 }
 
-// repeat copies these sessions again, or deletes them from the copy. A session that changes later is in the next list.
-// Small transactions with pauses may be slower than flushes, so a long list, or any list with hurry, is copied in large
-// transactions without pauses.
+// recopy brings the changed keys up to date in the new file, by copying or deleting them. It normally uses small
+// transactions with pauses. Those may not keep up with flushes, so it uses large transactions without pauses if the
+// list is long or hurry is set.
 func (c *compaction) recopy(ctx context.Context, changed [][keySize]byte, hurry bool) error {
 	slices.SortFunc(changed, func(a, b [keySize]byte) int { return bytes.Compare(a[:], b[:]) })
 	changed = slices.Compact(changed)
@@ -124,7 +132,8 @@ func (c *compaction) recopy(ctx context.Context, changed [][keySize]byte, hurry 
 	return nil
 }
 
-// catchUp repeats the changed sessions until only few remain. Flushes must wait while the rest is copied.
+// catchUp repeatedly recopies the changed keys that take returns, until few enough remain to be copied while flushes
+// are blocked. It returns ErrBehind if the backlog stays large.
 func (c *compaction) catchUp(ctx context.Context, take func() [][keySize]byte) error {
 	smallest := math.MaxInt
 	for stuck := 0; stuck < catchUpRounds; stuck++ {

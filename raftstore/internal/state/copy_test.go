@@ -13,7 +13,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-// sessionsIn are the sessions that a file has.
+// sessionsIn returns the raw keys and values of db's sessions bucket.
 func sessionsIn(t *testing.T, db *bbolt.DB) map[string]string {
 	t.Helper()
 	all := make(map[string]string)
@@ -27,8 +27,8 @@ func sessionsIn(t *testing.T, db *bbolt.DB) map[string]string {
 	return all
 }
 
-// TestCopyTracksChanges: what changes before and behind the place that the copy has come to gets into it, and what is yet
-// to be copied is not kept in mind.
+// TestCopyTracksChanges checks that a compaction's copy picks up changes on both sides of its cursor, and that it does
+// not track keys it has yet to copy.
 func TestCopyTracksChanges(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	const timeout = 1_000_000
@@ -66,7 +66,7 @@ func TestCopyTracksChanges(t *testing.T) {
 	}
 	change(n+4, 4*n, 2, remove)
 	change(5*n, 6*n, 1, add)
-	change(0, n/2, 1, add) // before all others
+	change(0, n/2, 1, add) // these keys sort before all others
 	list := c.takeIfLarge(next)
 	for _, k := range list {
 		if string(k[:]) >= string(next) {
@@ -91,8 +91,8 @@ func TestCopyTracksChanges(t *testing.T) {
 	m.journal = nil
 }
 
-// What has changed meanwhile is caught up with: in few transactions when it is much, and not at all when it becomes
-// no less.
+// TestCatchUp checks that compaction recopies a large backlog of changed keys in few transactions, and fails with
+// ErrBehind if a large backlog does not shrink.
 func TestCatchUp(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	to, err := openFile(filepath.Join(t.TempDir(), "copy.db"), true)
@@ -110,7 +110,7 @@ func TestCatchUp(t *testing.T) {
 		return n
 	}
 	for name, tt := range map[string]struct {
-		lists        []int // each key twice; the last again and again
+		lists        []int // distinct changed keys per round; the last value repeats
 		rounds       int
 		transactions int
 		want         error

@@ -7,9 +7,9 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 )
 
-// Digest is a hash of the machine's state without the sessions' data: machines that have applied the same entries
-// have the same digest. It does not depend on the order in which sessions and client sessions are kept. applied is
-// the applied index. The time that Digest takes is proportional to the number of sessions.
+// Digest returns the applied index and a hash of the machine's state, excluding item data. Machines that have applied
+// the same entries have the same digest, regardless of the order in which they hold items and client sessions in
+// memory. Digest takes time proportional to the number of items.
 func (m *Machine) Digest() (applied, digest uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -29,14 +29,14 @@ func (m *Machine) Digest() (applied, digest uint64) {
 func (c *contents) metaDigest() (digest uint64) {
 	digest += fnv64(append([]byte{'g'}, c.generations.encode()...))
 	digest += fnv64(append([]byte{'d'}, c.generations.encodeDatabases()...))
-	if c.level >= level.KeySetVersions { // below it, the digest must equal that of earlier releases
+	if c.level >= level.KeySetVersions { // at lower format levels the digest must match that of earlier releases
 		digest += fnv64(append([]byte{'k'}, c.keySets.encode()...))
 	}
 	if c.hash != 0 {
 		digest += fnv64(append(appendIntegers([]byte{'h'}, c.hash), c.terms.encode()...))
 	}
 	for id, o := range c.clientSessions.byID {
-		if !c.clientSessions.expired(o) { // an old one is forgotten, whether or not it has been swept
+		if !c.clientSessions.expired(o) { // skip expired client sessions, whether or not they have been removed yet
 			digest += fnv64(append(binary.BigEndian.AppendUint64([]byte{'o'}, id), o.encode()...))
 		}
 	}

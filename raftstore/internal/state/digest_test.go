@@ -8,7 +8,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-// Machines with the same entries have the same digest, also one that was closed, or abandoned and given the rest again.
+// TestDigest checks that machines that applied the same entries have the same digest, also after a clean restart or a
+// crash and replay.
 func TestDigest(t *testing.T) {
 	entries := [][]byte{
 		encode(entry.Header{Stamp: 1000}, addOp("a", 5000, "1"), addOp("b", 50, "2")),

@@ -1,26 +1,41 @@
-// Package state is the replicated state machine of raftstore: bytes of committed log entries in, results out. It reads
-// no clock and knows no network, so every replica that applies the same entries holds the same sessions.
+// Package state implements raftstore's replicated state machine. It applies committed Raft log entries and returns
+// their results. It reads no clock and uses no network, so all replicas that apply the same entries reach the same
+// state.
+//
+// # Terms
+//
+//   - An item is a session (an entry of distcache's own protocol) or a record (a Redis or memcached key).
+//   - A namespace is either the set of all sessions or one database of records.
+//   - Log time is the highest timestamp of any applied entry, in Unix milliseconds. Items expire by log time.
+//   - Sealed data is encrypted at rest; see package seal.
+//   - The level is the cluster's format level; see package level.
 //
 // # In memory
 //
-// For each namespace (sessions, and each database of records) an index from id to expiry and sequence number, and a
-// heap in order of expiry, for expiring and evicting. Records have a second order, for SCAN (scan.go). An item's data
-// stay in memory until they have been flushed; reads go to the file, through the page cache, after that.
+// Each namespace has an index from ID to expiry time and sequence number, and a min-heap by expiry time for expiration
+// and eviction. Records also have a hash order for SCAN (scan.go). An item's data stays in memory until it is flushed.
+// After that, reads use an LRU cache or the state file.
 //
-// # In the file
+// # The state file
 //
-// One bbolt file with two buckets: sessions, which has all items, keyed by expiry (8 bytes, big-endian ms) and sequence
-// (8 bytes), the value being as value.go has it; and meta: format, applied index and term, last stamp, last sequence,
-// the recorded results of each client session, the clock by which client sessions are forgotten, the version of
-// each database's key set (keyset.go), the running hash (hash.go), and the starts of recent terms (terms.go). Each
-// record but the format has a checksum.
+// The state file is a bbolt database with two buckets. The "sessions" bucket holds all items. Its keys are the expiry
+// time in milliseconds and the sequence number, 8 big-endian bytes each; value.go describes its values. The "meta"
+// bucket holds the format, the applied index and term, the log time, the last sequence number, the client sessions and
+// their clock (clientsession.go), the generations in use (space.go), the version of each database's key set
+// (keyset.go), the running hash (hash.go) and the starts of recent terms (terms.go). Every value except the format has
+// a checksum.
 //
-// A namespace is emptied or replaced by one log entry, however much it has: its items have a generation in common, the
-// upper bits of their sequence numbers, and the entry says which generation counts (space.go). Items of others are not
-// there, and are deleted piece by piece. What a restore brings has a generation of its own until all has come
-// (replace.go).
+// # Generations
 //
-// Apply changes memory only. A flusher writes all that changed since the last flush, with the applied index, in one
-// synced transaction. The Raft log is the write-ahead log of it all: after a crash the file holds a consistent state at
-// its applied index, and the log replays the rest; Apply skips the entries that the file already holds.
+// One log entry can empty or replace a namespace of any size. The items of a namespace share a generation number, the
+// upper bits of their sequence numbers, and the entry switches the namespace to another generation (space.go). Items of
+// retired generations are invisible and are deleted incrementally. A restore stages its items in separate generations
+// until all have arrived (replace.go).
+//
+// # Durability
+//
+// Apply changes only memory. A background flusher writes all changes since the last flush, together with the applied
+// index, in one fsynced transaction (flush.go). The Raft log serves as the write-ahead log: after a crash the state
+// file is consistent as of its applied index, and Raft replays the rest. Apply skips entries that the file already
+// contains.
 package state

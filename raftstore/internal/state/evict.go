@@ -8,10 +8,12 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-// A surplus is by how much the limits of an entry are exceeded, and how much of that is evicted at once.
+// A surplus is the amount by which the store exceeds its item and byte limits, together with a cap on how much one
+// eviction pass may remove.
 type surplus struct {
-	items, bytes       int // less than 0: there is room
-	maxItems, maxBytes int // to evict, whichever is reached later
+	items, bytes int // amount over each limit; negative if under the limit
+	// maxItems and maxBytes cap one eviction pass. A pass that is over the byte limit continues until both are used up.
+	maxItems, maxBytes int
 }
 
 func (m *Machine) surplus(h entry.Header, maxItems, maxBytes int) surplus {
@@ -19,7 +21,7 @@ func (m *Machine) surplus(h entry.Header, maxItems, maxBytes int) surplus {
 	return surplus{excess(uint64(items), h.Capacity), excess(bytes, h.Bytes), maxItems, maxBytes}
 }
 
-// beyond is by how much n is over a limit; 0 is no limit.
+// excess returns n minus limit. A limit of 0 means no limit, and gives a negative result.
 func excess(n, limit uint64) int {
 	if limit == 0 || limit > math.MaxInt {
 		limit = math.MaxInt
@@ -27,7 +29,7 @@ func excess(n, limit uint64) int {
 	return int(n) - int(limit)
 }
 
-// left tells whether something is still to be evicted.
+// remains reports whether a limit is still exceeded and this pass may still evict items.
 func (x *surplus) remains() bool {
 	return x.bytes > 0 && (x.maxItems > 0 || x.maxBytes > 0) || x.items > 0 && x.maxItems > 0
 }
@@ -39,7 +41,8 @@ func (x *surplus) evicted(items int, bytes uint64) {
 	x.maxBytes -= int(bytes)
 }
 
-// evict drops the items that are worth least.
+// evict removes items until the surplus x is gone or its cap is reached. It removes expired items first, then sessions,
+// then records.
 func (m *Machine) evict(x surplus) {
 	var expired, evicted, records int
 	for x.remains() {
@@ -53,7 +56,7 @@ func (m *Machine) evict(x surplus) {
 				records++
 			}
 		}
-		if !m.c.protected(s, r) { // an expired internal record makes no room
+		if !m.c.protected(s, r) { // internal records do not count towards the limits, so dropping one frees nothing
 			x.evicted(1, s.index.at(r).bytes())
 		}
 		m.drop(s, r)
@@ -61,16 +64,17 @@ func (m *Machine) evict(x surplus) {
 	m.countDropped(expired, evicted, records)
 }
 
-// A need is the room that records take which are to be stored together.
+// A demand is the capacity required by a group of records that are stored atomically.
 type demand struct {
 	items, bytes int
-	first        uint64    // when the first of them expires
-	replaced     []itemRef // what goes: records that are replaced or deleted
+	first        uint64    // earliest expiry time of the new records
+	replaced     []itemRef // existing records that the operation overwrites or deletes
 
-	internal internalkey.Usage // the protected records, which items, bytes and first leave out
+	// internal counts the protected internal records, which are excluded from items, bytes and first.
+	internal internalkey.Usage
 }
 
-// require adds the room that one record needs to n.
+// require adds the capacity needed by one record to n.
 func (m *Machine) require(n *demand, key, value []byte, expiry uint64) {
 	if m.c.protects() && internalkey.Is(key) {
 		n.internal.Add(1, len(key)+len(value))
@@ -81,17 +85,18 @@ func (m *Machine) require(n *demand, key, value []byte, expiry uint64) {
 	n.first = min(n.first, expiry)
 }
 
-// A held is an item in its space. Without a ref, it is all that the space has.
+// An itemRef identifies an item in a namespace. A ref of 0 stands for all items of the namespace.
 type itemRef struct {
 	*space
 	ref
 }
 
-// empties tells whether all that a space has goes.
+// empties reports whether the operation deletes all items of s.
 func (n *demand) empties(s *space) bool { return slices.Contains(n.replaced, itemRef{s, 0}) }
 
-// hasRoom tells whether records would stay: whether the sessions, and the records that expire before the first of them,
-// are enough to evict. Internal records must fit into their own limits instead.
+// fits reports whether the records described by n can be stored without being evicted at once. They fit if evicting all
+// sessions, and the records that expire no later than the first new record, would free enough capacity. Internal
+// records are checked against their own limits instead.
 func (m *Machine) fits(h entry.Header, n *demand) bool {
 	sessions := m.c.spaces[Sessions].index
 	x := m.surplus(h, 2*n.items, 2*n.bytes)
@@ -126,7 +131,8 @@ func (m *Machine) fits(h entry.Header, n *demand) bool {
 	return !x.remains()
 }
 
-// evictUntil counts what can be evicted from a space before the records of n.
+// evictUntil subtracts from x the items of s that would be evicted before the new records described by n. It does not
+// remove anything.
 func (m *Machine) evictUntil(x *surplus, s *space, n *demand) {
 	for r := range s.index.expiringBy(n.first) {
 		if !x.remains() {

@@ -8,7 +8,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-// unreadable makes sure that nothing is said of a session any more, be it there or not, in memory or on disk.
+// checkReadsFail checks that Get and Have fail with want, and return no data, for each of ids.
 func checkReadsFail(t *testing.T, m *Machine, want error, ids ...string) {
 	t.Helper()
 	for _, id := range ids {
@@ -28,8 +28,8 @@ func TestNoReadsAfterClose(t *testing.T) {
 	checkReadsFail(t, m, ErrClosed, "a", "none")
 }
 
-// An entry that can't be read to its end has been carried out in part, on this node alone: what it did is nobody's
-// answer, until the process ends and afterwards.
+// TestNoReadsOfAHalfAppliedEntry checks that the effects of a malformed, partly applied log entry are never visible to
+// reads, either before or after a restart.
 func TestNoReadsOfAHalfAppliedEntry(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	applyNext(t, m, at(1), addOp("on disk", 1000, "data"))

@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// ErrForeign matches the error for a state file that this program did not write, or can't read.
+// ErrForeign is wrapped by errors for a state file that distcache did not write, or whose format is not supported.
 var ErrForeign = errors.New("not a distcache state file")
 
 var (
@@ -20,20 +20,21 @@ var (
 	metaBucket     = []byte("meta")
 
 	formatKey  = []byte("format")
-	appliedKey = []byte("applied") // index, term
-	clockKey   = []byte("clock")   // last stamp, last sequence, the client sessions' clock
+	appliedKey = []byte("applied") // value: applied index and term
+	clockKey   = []byte("clock")   // value: log time, last sequence number, client session clock
 
 	formats     = allFormats()
 	formatValue = formats[0]
 )
 
-const formatTitle = "distcache state " // and a number
+const formatTitle = "distcache state " // followed by the format number
 
-// What a file has had besides plain sessions of one generation, as an element of formats.
+// These constants are indexes into formats, the list of state file formats. Format 0 holds only plaintext sessions of
+// one generation. A file moves to a higher format when it first uses one of that format's features.
 const (
-	sealedFormat = 1 // sealed sessions
-	spacesFormat = 2 // these, records, and several generations
-	levelFormat  = 3 // this one and those behind it: the same, and a level above the first
+	sealedFormat = 1 // adds encrypted sessions
+	spacesFormat = 2 // adds records and multiple generations
+	levelFormat  = 3 // this and each later format stand for one cluster level above level.First
 )
 
 func allFormats() (all [][]byte) {
@@ -47,7 +48,7 @@ func allFormats() (all [][]byte) {
 	return all
 }
 
-// formatOf is the least format of a file with a level.
+// formatOf returns the lowest file format, as an index into formats, that cluster level l requires.
 func formatOf(l int) int {
 	if l == level.First {
 		return 0
@@ -55,7 +56,7 @@ func formatOf(l int) int {
 	return levelFormat + l - level.First - 1
 }
 
-// levelOf is the level of a file with a format.
+// levelOf returns the cluster level implied by a file format, given as an index into formats.
 func levelOf(format int) int { return max(level.First, level.First+1+format-levelFormat) }
 
 const keySize = 16
@@ -66,7 +67,8 @@ func sessionKey(expiry, seq uint64) (k [keySize]byte) {
 	return k
 }
 
-// openFile opens the state file that read has just read. An empty one is made ours.
+// openFile opens a state file that has already been validated. If empty is true, it creates the buckets and writes the
+// format.
 func openFile(path string, empty bool) (*bbolt.DB, error) {
 	db, err := boltfile.OpenChecked(path)
 	if err != nil || !empty {
@@ -83,7 +85,7 @@ func openFile(path string, empty bool) (*bbolt.DB, error) {
 		return b.Put(formatKey, formatValue)
 	})
 	if err != nil {
-		// What is left would be taken for another program's file.
+		// Remove the partly initialized file, which would later be mistaken for another program's file.
 		return nil, errors.Join(fmt.Errorf("state file %s: %w", path, err), db.Close(), os.Remove(path))
 	}
 	return db, nil

@@ -88,7 +88,7 @@ func TestForeignAndDamagedFiles(t *testing.T) {
 				m.Close()
 			}
 		}
-		// Refused, and let go of.
+		// A rejected file must not stay locked.
 		if db, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: 10 * time.Millisecond}); err != nil {
 			t.Errorf("%s is still held: %v", name, err)
 		} else {

@@ -23,8 +23,8 @@ import (
 //  2. Only one flush runs at a time, under flushMu. Apply and reads continue while it writes.
 //  3. A value stays in memory until the flush that writes it has committed.
 //  4. If an item is removed or changed while a flush is writing it, the next flush deletes the outdated copy.
-//  5. A flush is retried while the disk is full or read-only. Any other error stops the machine for good.
-//
+//  5. A flush is retried while the disk is full or read-only. Any other error stops the machine permanently.
+
 // fillPercent is how full bbolt leaves a page when it splits it. Keys arrive nearly in order, so a page rarely receives
 // more inserts afterwards.
 const fillPercent = 0.9

@@ -14,8 +14,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/backup"
 )
 
-// What a full disk does not take stays in memory, where it can be read, removed and added to, and is written when there
-// is room. Closed before that, the file has what it had.
+// TestFullDisk checks that changes stay readable and writable in memory while the disk is full, and are flushed once
+// space is free. If the machine is closed first, the state file keeps its earlier contents.
 func TestFullDisk(t *testing.T) {
 	disk := testutil.SmallDisk(t, 8<<20)
 	full := make(chan error, 9)
@@ -37,7 +37,7 @@ func TestFullDisk(t *testing.T) {
 	if _, err := m.Backup(0, 0, backup.Header{}); !errors.Is(err, unix.ENOSPC) {
 		t.Errorf("asked for a backup, it says %v", err)
 	}
-	size, r, err := m.Stream() // a snapshot for a follower needs no more than the file has
+	size, r, err := m.Stream() // a snapshot for a follower does not need the pending flush
 	testutil.OK(t, err)
 	if n, err := io.Copy(io.Discard, r); n != size || err != nil {
 		t.Errorf("asked for a snapshot of %d bytes, it sends %d: %v", size, n, err)

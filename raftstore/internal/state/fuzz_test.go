@@ -11,8 +11,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// FuzzStateFile gives the check of a state file, which another node may have sent, what was changed in one. The check
-// must refuse the file or give contents that fit together; it must not panic.
+// FuzzStateFile checks that loading a corrupted state file, such as another node might send, either fails or yields
+// consistent contents, and never panics.
 func FuzzStateFile(f *testing.F) {
 	m := newMachine(f, manualFlush)
 	applyNext(f, m, at(1), addOp("a", 1000, "data"), addOp("b", 2000, "more data"))
@@ -22,7 +22,7 @@ func FuzzStateFile(f *testing.F) {
 	end, err := boltfile.End(m.path)
 	testutil.OK(f, err)
 	good = good[:end]
-	used := len(bytes.TrimRight(good, "\x00")) // the pages behind are free
+	used := len(bytes.TrimRight(good, "\x00")) // the remaining pages are free
 	f.Add(0, uint32(0))
 	f.Add(4096+8, uint32(1))
 	f.Add(used-3, uint32(0xffff))

@@ -25,10 +25,11 @@ type Checkpoint struct {
 	Hash  uint64 `json:"hash"`
 }
 
-// keptCheckpoints is the least number of recent entries for which a machine remembers the running hash.
+// keptCheckpoints is the minimum number of recent log entries for which a machine remembers the running hash.
 const keptCheckpoints = 1 << 13
 
-// extendHash adds an entry that was just applied to the running hash. before is the level that preceded the entry.
+// extendHash adds the log entry just applied to the running hash. before is the cluster's format level before that
+// entry.
 func (m *Machine) extendHash(index, term uint64, data []byte, before int) {
 	if m.c.hash == 0 && (before >= level.RunningHash || m.c.level < level.RunningHash) {
 		return

@@ -48,7 +48,8 @@ func TestRunningHash(t *testing.T) {
 	}
 }
 
-// An audit's digest depends neither on what has been flushed, nor on what is applied while the audit runs.
+// TestAuditIgnoresFlushes checks that an audit's digest depends neither on which items have been flushed nor on entries
+// applied while the audit runs.
 func TestAuditIgnoresFlushes(t *testing.T) {
 	g := newGenerator(1)
 	machines := []*Machine{newMachine(t, manualFlush), newMachine(t, manualFlush), newMachine(t, manualFlush)}
@@ -68,7 +69,7 @@ func TestAuditIgnoresFlushes(t *testing.T) {
 	}
 	items := uint64(0)
 	for round := range 60 {
-		// The first machine never flushes, the second has flushed lately, and the third is in the middle of a flush.
+		// The first machine never flushes, the second has just flushed, and the third is in the middle of a flush.
 		random()
 		flush(t, machines[1])
 		m := machines[2]
@@ -109,7 +110,8 @@ func TestAuditIgnoresFlushes(t *testing.T) {
 	}
 }
 
-// BenchmarkRunningHash measures the cost per log entry, which does not depend on the entry's size.
+// BenchmarkRunningHash measures the cost of adding one log entry to the running hash. The cost does not depend on the
+// entry's size.
 func BenchmarkRunningHash(b *testing.B) {
 	m, data := newMachine(b, manualFlush), encode(entry.Header{Version: level.RunningHash})
 	m.c.level, m.c.hash = level.RunningHash, 1

@@ -20,7 +20,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// still keeps the flusher still, so that a test decides when to flush.
+// manualFlush disables automatic flushes, so that the test decides when to flush.
 var manualFlush = Options{FlushInterval: 24 * time.Hour, FlushBytes: math.MaxInt, HoldBytes: math.MaxInt}
 
 func openAt(t testing.TB, path string, o Options) *Machine {
@@ -36,14 +36,15 @@ func newMachine(t testing.TB, o Options) *Machine {
 	return openAt(t, filepath.Join(t.TempDir(), "state.db"), o)
 }
 
-// reopen closes a machine and opens its file again.
+// reopen closes m and returns a new machine opened on the same state file.
 func reopen(t testing.TB, m *Machine) *Machine {
 	t.Helper()
 	testutil.OK(t, m.Close())
 	return openAt(t, m.path, manualFlush)
 }
 
-// crash is a machine as it is after a crash: it has what was in the file, and is given the rest of the log again.
+// crash simulates a crash and restart. It opens a copy of m's state file, without the unflushed changes, and replays
+// the rest of log.
 func crash(t testing.TB, m *Machine, log [][]byte) *Machine {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "state.db")
@@ -68,7 +69,7 @@ func encode(h entry.Header, ops ...entry.Op) []byte {
 	return b
 }
 
-// counter numbers the operations of tests that don't care about identities.
+// counter is the last request number that identity returned, for tests that do not choose their own.
 var counter uint64
 
 func identity() entry.Identity {
@@ -84,14 +85,15 @@ func removeOp(id string) entry.Op {
 	return entry.Op{Kind: entry.Remove, Identity: identity(), ID: []byte(id)}
 }
 
-// opened are the client sessions that do has opened on machines, by their files.
+// opened records, by state file path, the client sessions that applyNext has opened.
 var opened = map[string]map[uint64]bool{}
 
 func openSessionOp(clientSession uint64) entry.Op {
 	return entry.Op{Kind: entry.Session, Identity: entry.Identity{Origin: clientSession}}
 }
 
-// do applies the next entry. It opens the client sessions that the machine hears of for the first time.
+// applyNext applies ops as m's next log entry and returns their statuses. It first opens any client session that ops
+// use for the first time.
 func applyNext(t testing.TB, m *Machine, h entry.Header, ops ...entry.Op) []wire.Status {
 	t.Helper()
 	known := opened[m.path]
@@ -134,7 +136,8 @@ func get(t testing.TB, m *Machine, id string) string {
 	return string(data.Bytes)
 }
 
-// dump is everything that a machine's later results can depend on, and what reads see.
+// dump returns a text form of m's whole logical state, for comparing machines: everything that reads can see or that
+// later results depend on.
 func dump(t testing.TB, m *Machine) string {
 	t.Helper()
 	var lines []string
@@ -159,7 +162,7 @@ func dump(t testing.TB, m *Machine) string {
 	for _, o := range slices.Sorted(maps.Keys(m.c.clientSessions.byID)) {
 		or := m.c.clientSessions.byID[o]
 		if or.lastSeen+clientSessionTTL < m.c.clientSessions.clock {
-			continue // forgotten, whether it has been swept away or not
+			continue // expired, whether or not it has been removed yet
 		}
 		w := or.window
 		for len(w) > 0 && w[len(w)-1] == 0 {
@@ -190,16 +193,17 @@ func dump(t testing.TB, m *Machine) string {
 	return fmt.Sprintf("%q", lines)
 }
 
-// A generator makes log entries at random: adds, removes and repeats from a few client sessions, with time going on.
+// A generator produces random log entries with advancing timestamps. They contain writes, deletes, restores and retries
+// from a few client sessions.
 type generator struct {
 	r              *rand.Rand
 	stamp          uint64
 	clientSessions []entry.Identity
-	past           []entry.Op // to repeat
-	made           int        // operations, without repeats
-	restore        string     // under way
-	staged         uint64     // sessions of it
-	stored         uint64     // the newest version of a record, as far as the test has said
+	past           []entry.Op // earlier operations, available for retries
+	made           int        // number of operations generated, excluding retries
+	restore        string     // ID of the restore in progress
+	staged         uint64     // number of items staged by that restore
+	stored         uint64     // newest record version, set by the test
 }
 
 func newGenerator(seed uint64) *generator {
@@ -215,9 +219,9 @@ func (g *generator) entry() (entry.Header, []entry.Op) {
 	case n == 0:
 		g.stamp += uint64(g.r.IntN(30 * 60 * 1000)) // a new leader's clock is ahead
 	case n == 1:
-		g.stamp -= uint64(g.r.IntN(50)) // it is behind
+		g.stamp -= uint64(g.r.IntN(50)) // a new leader's clock is behind
 	case n < 18:
-		g.stamp += uint64(3000 + g.r.IntN(3000)) // a quiet while
+		g.stamp += uint64(3000 + g.r.IntN(3000)) // an idle period
 	default:
 		g.stamp += uint64(g.r.IntN(20))
 	}
@@ -239,11 +243,11 @@ func (g *generator) op() entry.Op {
 	if len(g.past) > 0 && g.r.IntN(6) == 0 {
 		op := g.past[g.r.IntN(len(g.past))]
 		if o := g.clientSessions[op.Origin-1]; g.r.IntN(2) == 0 && o.Low <= op.Counter {
-			op.Low = o.Low // asked again now, not one that was under way all along
+			op.Low = o.Low // a fresh retry, rather than a delayed duplicate
 		}
 		return op
 	}
-	// The last client session is heard of rarely enough to be forgotten.
+	// Use the last client session so rarely that it expires in between.
 	n := g.r.IntN(len(g.clientSessions) - 1)
 	if g.made++; g.made%1500 == 1 {
 		n = len(g.clientSessions) - 1
@@ -254,7 +258,7 @@ func (g *generator) op() entry.Op {
 		o.Low = o.Counter - uint64(g.r.IntN(20))
 	}
 	if o.Counter < 3 || g.r.IntN(150) == 0 {
-		return openSessionOp(o.Origin) // most of the time it is open
+		return openSessionOp(o.Origin) // usually the client session is already open
 	}
 	if g.r.IntN(25) == 0 {
 		op := g.replacing()
@@ -289,7 +293,8 @@ func (g *generator) op() entry.Op {
 	return op
 }
 
-// onRecord is an operation on one of a few records, under some condition, or one that deletes them all.
+// onRecord returns a random conditional write or delete of one of a few records or, rarely, an operation that deletes
+// all records.
 func (g *generator) onRecord() entry.Op {
 	op := entry.Op{Kind: entry.Store, ID: fmt.Appendf(nil, "session %d", g.r.IntN(6))}
 	op.If.If = wire.If(g.r.IntN(4))
@@ -313,7 +318,7 @@ func (g *generator) onRecord() entry.Op {
 	return op
 }
 
-// parts are those of a change of a few records in a few databases.
+// parts returns the encoded parts of a random Change operation on a few records in a few databases.
 func (g *generator) parts() (b []byte) {
 	if g.r.IntN(40) == 0 {
 		b = entry.AppendPart(b, &entry.Part{Part: wire.Part{Do: wire.DoEmpty, DB: uint8(g.r.IntN(3))}})
@@ -337,7 +342,7 @@ func (g *generator) parts() (b []byte) {
 	return b
 }
 
-// replacing is an operation of a restore, or one that drops all sessions.
+// replacing returns a random step of a restore, or an operation that deletes all sessions.
 func (g *generator) replacing() entry.Op {
 	switch n := g.r.IntN(8); {
 	case n == 0 || g.restore == "":
@@ -346,7 +351,7 @@ func (g *generator) replacing() entry.Op {
 	case n == 1:
 		return entry.Op{Kind: entry.ClearSessions}
 	case n == 2:
-		count := g.staged - uint64(g.r.IntN(5)/4) // which is wrong at times
+		count := g.staged - uint64(g.r.IntN(5)/4) // sometimes deliberately wrong
 		data := entry.AppendReplace(nil, count, g.r.IntN(4) > 0)
 		return entry.Op{Kind: entry.Replace, ID: []byte(g.restore), Data: data}
 	}
@@ -363,7 +368,7 @@ func (g *generator) replacing() entry.Op {
 	return entry.Op{Kind: entry.Stage, ID: []byte(g.restore), Data: b}
 }
 
-// streamed is a machine's state file as another node is sent it.
+// snapshotBytes returns m's state file as it would be sent to another node.
 func snapshotBytes(t testing.TB, m *Machine) []byte {
 	t.Helper()
 	size, r, err := m.Stream()
@@ -376,7 +381,7 @@ func snapshotBytes(t testing.TB, m *Machine) []byte {
 	return b
 }
 
-// restore replaces a machine's state by a file that another node has sent.
+// installSnapshot writes received to a file and installs it as m's state.
 func installSnapshot(m *Machine, received []byte) error {
 	path := m.path + ".received"
 	if err := os.WriteFile(path, received, 0o600); err != nil {

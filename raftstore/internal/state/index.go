@@ -9,84 +9,84 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A place is where a session's data are.
+// A place says whether an item's data is in memory, being flushed, or in the state file.
 type place uint8
 
 const (
-	inMemory place = iota // not in the file, and no flush has begun to write it
-	flushing              // a flush is writing it
-	onDisk                // in the file
+	inMemory place = iota // not in the file, and no flush has started to write it
+	flushing              // being written by a flush
+	onDisk                // in the state file
 )
 
-// shortID is how many bytes of an id are kept in its entry. TLS session ids are not longer.
+// shortID is the number of ID bytes stored inline in an index entry. Every TLS session ID fits.
 const shortID = 32
 
-// A session is one entry of the index. It has no pointers, so that a million of them are nothing to the garbage
-// collector.
+// A session is the index entry of one item, which may also be a record. It contains no pointers, so the garbage
+// collector does not have to scan millions of entries.
 type session struct {
 	metadata
-	next  ref    // in its bucket, or the next free one
-	pos   uint32 // in the order of expiry
-	size  uint32 // of its data
+	next  ref    // next entry in the hash bucket or in the free list
+	pos   uint32 // position in the expiry heap
+	size  uint32 // length of the item's data in bytes
 	idLen uint8
 	id    [shortID]byte
 
-	internal bool // the item is an internal record
+	internal bool // true for an internal record; see package internalkey
 }
 
-// metadata are what the index knows of an item besides its id.
+// metadata holds the attributes of an item that the index keeps in memory.
 type metadata struct {
-	expiry uint64 // ms since 1970
-	seq    uint64 // which operation stored it, see generationOf; 0: the entry is free
-	flags  uint32 // of a record
+	expiry uint64 // Unix milliseconds
+	seq    uint64 // sequence number (generation and version); 0 if the entry is free
+	flags  uint32 // client's flags; records only
 	place  place
-	ring   uint8     // that has sealed the data, see ringNumbers
-	kind   wire.Type // of a record
+	ring   uint8     // number of the key ring that encrypted the data, or 0; see ringNumbers
+	kind   wire.Type // value type; records only
 }
 
-// bytes is what the session counts for the limit of bytes: its id and its data as they are stored.
+// bytes returns the size that the item counts towards the byte limit: the length of its ID plus its stored data.
 func (s *session) bytes() uint64 { return uint64(s.idLen) + uint64(s.size) }
 
 func (s *session) before(o *session) bool {
 	return s.expiry < o.expiry || s.expiry == o.expiry && versionOf(s.seq) < versionOf(o.seq)
 }
 
-// A ref is the number of an entry; 0 is none. Entries are reused: a ref means the same session only as long as the
-// entry's seq is the same.
+// A ref is the slot number of an index entry, starting at 1; 0 means no entry. Slots are reused, so a ref identifies
+// the same item only while the entry's seq is unchanged.
 type ref uint32
 
 const (
-	chunkSize = 1 << 12 // entries
-	shards    = 1 << 6  // of the table, so that growing one does not take long
+	chunkSize = 1 << 12 // index entries per allocation
+	shards    = 1 << 6  // number of hash table shards, which keeps each resize short
 )
 
-// An index finds sessions by id, and the one that expires next.
+// An index is an in-memory hash table of items by ID, combined with a min-heap by expiry time.
 type index struct {
 	chunks    []*[chunkSize]session
-	used      ref            // entries ever given out
-	free      ref            // the first of those that were given back
-	long      map[ref]string // what ids have beyond shortID
+	used      ref            // number of slots ever allocated
+	free      ref            // head of the list of free slots
+	long      map[ref]string // remainder of each ID that is longer than shortID
 	seed      maphash.Seed
 	table     [shards]shard
-	order     []ref      // a heap on (expiry, seq)
-	bytes     uint64     // of all ids and data
-	expiring  int        // entries with an expiry
-	expirySum uint64     // the sum of these, modulo 2^64
-	scans     *scanOrder // nil: nobody scans
+	order     []ref      // min-heap by expiry time, then version
+	bytes     uint64     // total size of all IDs and data
+	expiring  int        // number of items that have an expiry time
+	expirySum uint64     // sum of their expiry times, modulo 2^64
+	scans     *scanOrder // order for SCAN; nil for sessions, which are not scanned
 
 	internal internalTotals
 }
 
-// internalTotals are the share of the internal records in the totals of an index.
+// internalTotals is the part of an index's count and size totals that is due to internal records.
 type internalTotals struct {
 	internalkey.Usage
 	expiring  int
 	expirySum uint64
 }
 
-// A shard has the sessions whose ids have a hash in common with its number.
+// A shard is one part of the index's hash table. The low bits of an ID's hash select the shard.
 type shard struct {
-	buckets []ref // a power of two of them
+	buckets []ref // the length is a power of two
 	n       int
 }
 
@@ -100,7 +100,7 @@ func newIndex() *index {
 
 func (x *index) len() int { return len(x.order) }
 
-// at is the entry with a number.
+// at returns the index entry in slot r.
 func (x *index) at(r ref) *session { return &x.chunks[(r-1)/chunkSize][(r-1)%chunkSize] }
 
 func (x *index) place(id []byte) (*shard, uint64) {
@@ -110,7 +110,7 @@ func (x *index) place(id []byte) (*shard, uint64) {
 
 func (s *shard) bucket(h uint64) *ref { return &s.buckets[h%uint64(len(s.buckets))] }
 
-// find gives the session with that id, or 0.
+// find returns the slot of the item with the given ID, or 0.
 func (x *index) find(id []byte) ref {
 	s, h := x.place(id)
 	return x.findAt(s, h, id)
@@ -136,20 +136,20 @@ func (x *index) hasID(r ref, id []byte) bool {
 	return bytes.Equal(e.id[:], id[:shortID]) && x.long[r] == string(id[shortID:])
 }
 
-// appendID appends a session's id to dst.
+// appendID appends the ID of the item in slot r to dst.
 func (x *index) appendID(dst []byte, r ref) []byte {
 	e := x.at(r)
 	dst = append(dst, e.id[:min(int(e.idLen), shortID)]...)
 	return append(dst, x.long[r]...)
 }
 
-// insert adds a session with data of so many bytes whose id is not there.
+// insert adds an item whose data is size bytes long, and returns its slot. id must not be in the index.
 func (x *index) insert(id []byte, a metadata, size int) ref {
 	s, h := x.place(id)
 	return x.insertAt(s, h, id, a, size)
 }
 
-// add adds a session unless its id is there.
+// add inserts an item unless id is already in the index. It reports whether it inserted the item.
 func (x *index) add(id []byte, a metadata, size int) bool {
 	s, h := x.place(id)
 	if x.findAt(s, h, id) != 0 {
@@ -183,7 +183,7 @@ func (x *index) insertAt(s *shard, h uint64, id []byte, a metadata, size int) re
 	return r
 }
 
-// count adds an entry to the totals if by is 1, and subtracts it if by is -1.
+// count adds e to the index's totals if by is 1, and subtracts it if by is -1.
 func (x *index) count(e *session, by int) {
 	expiring, expirySum := 0, uint64(0)
 	if e.expiry != never {
@@ -199,7 +199,7 @@ func (x *index) count(e *session, by int) {
 	}
 }
 
-// replace gives an entry another expiry, data of another size, and whatever else is known of it, but for the id.
+// replace sets the metadata and data size of the item in slot r, and restores the heap order. The ID is unchanged.
 func (x *index) replace(r ref, a metadata, size int) {
 	e := x.at(r)
 	x.count(e, -1)
@@ -210,7 +210,7 @@ func (x *index) replace(r ref, a metadata, size int) {
 	x.up(i)
 }
 
-// resize notes that a session's data have another size.
+// resize sets the data size of the item in slot r and updates the totals.
 func (x *index) resize(r ref, size int) {
 	e := x.at(r)
 	x.count(e, -1)
@@ -218,7 +218,7 @@ func (x *index) resize(r ref, size int) {
 	x.count(e, 1)
 }
 
-// take finds a free entry.
+// allocate returns a free slot, growing the index if necessary.
 func (x *index) allocate() ref {
 	if r := x.free; r != 0 {
 		x.free = x.at(r).next
@@ -231,7 +231,7 @@ func (x *index) allocate() ref {
 	return x.used
 }
 
-// grow doubles a shard's buckets.
+// grow doubles the number of buckets in s and rehashes its entries.
 func (x *index) grow(s *shard) {
 	old := s.buckets
 	s.buckets = make([]ref, 2*len(old))
@@ -248,7 +248,7 @@ func (x *index) grow(s *shard) {
 	}
 }
 
-// remove takes a session out; its entry will be another's.
+// remove deletes the item in slot r and puts the slot on the free list.
 func (x *index) remove(r ref) {
 	e := x.at(r)
 	var buf [256]byte
@@ -278,7 +278,7 @@ func (x *index) remove(r ref) {
 	x.free = r
 }
 
-// next is the session that expires first, or 0.
+// next returns the slot of the item that expires first, or 0 if the index is empty.
 func (x *index) next() ref {
 	if len(x.order) == 0 {
 		return 0
@@ -290,7 +290,8 @@ func (x *index) next() ref {
 // expire before the result.
 func (x *index) nextOfClients() ref { return x.firstOfClients(0) }
 
-// firstOfClients returns the earliest item that is not internal at or below position i of the heap, or 0.
+// firstOfClients returns the non-internal item that expires first in the heap's subtree at position i, or 0 if there is
+// none.
 func (x *index) firstOfClients(i int) ref {
 	if i >= len(x.order) {
 		return 0
@@ -305,12 +306,13 @@ func (x *index) firstOfClients(i int) ref {
 	return left
 }
 
-// until gives the sessions that expire at a time or before, in no order.
+// expiringBy iterates, in no particular order, over the items that expire at or before expiry.
 func (x *index) expiringBy(expiry uint64) iter.Seq[ref] {
 	return func(yield func(ref) bool) { x.walk(0, expiry, yield) }
 }
 
-// walk visits what is below a place in the heap, where nothing expires before what is at the place.
+// walk calls yield for each item in the heap's subtree at position i that expires at or before expiry. It returns false
+// as soon as yield does.
 func (x *index) walk(i int, expiry uint64, yield func(ref) bool) bool {
 	return i >= len(x.order) || x.at(x.order[i]).expiry > expiry ||
 		yield(x.order[i]) && x.walk(2*i+1, expiry, yield) && x.walk(2*i+2, expiry, yield)

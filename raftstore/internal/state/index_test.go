@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// checkIndex holds an index against what must be in it.
+// checkIndex checks that x contains exactly the items in want.
 func checkIndex(t *testing.T, x *index, want map[string]session) {
 	t.Helper()
 	if x.len() != len(want) {
@@ -35,7 +35,7 @@ func TestIndexAgainstMap(t *testing.T) {
 	want := map[string]session{}
 	const n = 10_000
 	for seq := uint64(1); seq <= n; seq++ {
-		// Ids of all lengths, many alike but for their ends.
+		// Use IDs of many lengths, many of which differ only at the end.
 		id := strings.Repeat("x", r.IntN(60)) + fmt.Sprint(r.IntN(n/10))
 		if found := x.find([]byte(id)); found != 0 {
 			x.remove(found)
@@ -56,7 +56,7 @@ func TestIndexAgainstMap(t *testing.T) {
 	if int(x.used) > n || len(x.long) > len(want) {
 		t.Fatalf("%d entries and %d long ids for %d sessions", x.used, len(x.long), len(want))
 	}
-	// They come out in the order of expiry.
+	// Items must leave the heap in expiry order.
 	var got []session
 	for x.len() > 0 {
 		first := x.next()

@@ -11,20 +11,22 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// This file implements the rules of package internalkey.
+// This file implements internal records: records that distcache stores for its own use, and that are protected from
+// eviction and, in most cases, from a client's flush command. Package internalkey defines the rules.
 //
 //  1. Internal records are stored in their database like all other records. Their values also stay in memory, in
-//     space.internal, so that a flush can copy them to the next generation without reading the file.
-//  2. The rules apply from level.InternalRecords on. Below that level internal records are flushed, evicted and counted
-//     like all others, as they are on the nodes of earlier releases.
+//     space.internal, so that emptying the database can copy them to the next generation without reading the file.
+//  2. The protection applies from level.InternalRecords on. Below that level, internal records are deleted, evicted and
+//     counted like all others, as they are on the nodes of earlier releases.
 
-// protects reports whether the rules for internal records apply at the current level.
+// protects reports whether the cluster's format level is high enough for internal records to be protected from eviction
+// and from clients' flush commands.
 func (c *contents) protects() bool { return c.level >= level.InternalRecords }
 
-// protected reports whether an item is an internal record to which the rules apply.
+// protected reports whether item r of s is an internal record that is exempt from eviction and from the limits.
 func (c *contents) protected(s *space, r ref) bool { return s.index.at(r).internal && c.protects() }
 
-// protectedIn returns the totals of the protected records of a space.
+// protectedIn returns the totals of the internal records in s that are exempt from eviction and from the limits.
 func (c *contents) protectedIn(s *space) internalTotals {
 	if !c.protects() {
 		return internalTotals{}
@@ -32,7 +34,7 @@ func (c *contents) protectedIn(s *space) internalTotals {
 	return s.index.internal
 }
 
-// protectedUsage returns the number and size of all protected records.
+// protectedUsage returns the number and size of all internal records that are exempt from eviction and from the limits.
 func (c *contents) protectedUsage() (u internalkey.Usage) {
 	for _, s := range c.spaces {
 		if s != nil {
@@ -49,7 +51,7 @@ func (c *contents) clientUsage() (items int, bytes uint64) {
 	return c.len() - u.Records, c.bytes() - uint64(u.Bytes)
 }
 
-// flushable returns the number of items of a space that a flush deletes.
+// flushable returns the number of items in s that a client's flush command, such as FLUSHDB, would delete.
 func (c *contents) flushable(s *space) int {
 	n := s.index.len() - c.protectedIn(s).Records
 	if c.protects() && s.internal[internalkey.Functions] != nil {
@@ -58,8 +60,8 @@ func (c *contents) flushable(s *space) int {
 	return n
 }
 
-// copySurvivors copies the records that survive a flush to the next generation of their space. They keep their
-// versions.
+// copySurvivors copies the internal records that survive a client's flush command from a namespace's old generation to
+// its new one. The records keep their versions.
 func (m *Machine) copySurvivors(from, to *space) {
 	if !m.c.protects() {
 		return

@@ -30,7 +30,7 @@ func TestFlushKeepsInternalRecords(t *testing.T) {
 	empty := entry.AppendPart(nil, &entry.Part{Part: wire.Part{Do: wire.DoEmpty}})
 	for _, version := range []byte{level.KeyspaceFirst, level.InternalRecords} {
 		for _, op := range []entry.Op{{Kind: entry.ClearRecords}, {Kind: entry.Change, Data: empty}} {
-			// The records are from before the upgrade, and one replica has only read them from a snapshot.
+			// Store the records before the level is raised. The second machine receives them only through a snapshot.
 			m, replica := newMachine(t, manualFlush), newMachine(t, manualFlush)
 			applyNext(t, m, entry.Header{Stamp: 1, Version: level.KeyspaceFirst}, storeOpWithTTL(ticketKey, 1000),
 				storeOpWithTTL(internalkey.Functions, 0), storeOpWithTTL("client", 0))
@@ -87,7 +87,7 @@ func TestEvictionKeepsInternalRecords(t *testing.T) {
 			if !protects {
 				continue
 			}
-			// A full store takes another internal record, and does not count it as room for a client's.
+			// A full store still accepts an internal record, and does not evict one to fit a client's record.
 			got := applyNext(t, m, h, storeOpWithTTL(ticketKey+"2", 10), storeOpWithTTL("k5", 20))
 			if got[0] != wire.OK || got[1] != NotKept || m.Len() != 2 {
 				t.Errorf("%+v: statuses %v, %d items", h, got, m.Len())
@@ -98,14 +98,14 @@ func TestEvictionKeepsInternalRecords(t *testing.T) {
 
 func TestInternalRecordsAreBounded(t *testing.T) {
 	m, h := newMachine(t, manualFlush), entry.Header{Stamp: 1, Version: level.InternalRecords}
-	defer m.CloseWithoutFlush() // the values need not be written
+	defer m.CloseWithoutFlush() // skip writing the large values to disk
 	value := make([]byte, wire.MaxValue)
 	put := func(i int) wire.Status {
 		op := storeOpWithTTL(fmt.Sprint(ticketKey, i), 0)
 		op.Data = value
 		return applyNext(t, m, h, op)[0]
 	}
-	fit := internalkey.MaxBytes/wire.MaxValue - 1 // the keys take some room too
+	fit := internalkey.MaxBytes/wire.MaxValue - 1 // the keys count towards the limit too
 	for i := range fit {
 		testutil.OK(t, put(i).Err())
 	}

@@ -6,18 +6,18 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/seal"
 )
 
-// ringNumbers gives the rings of keys with which items are sealed a number from 1 on, so that the index needs a byte
-// for each item. 0 is for what is in the clear.
+// ringNumbers maps the IDs of encryption key rings to small numbers, starting at 1, so that the index needs only one
+// byte per item. The number 0 means plaintext.
 type ringNumbers []seal.RingID
 
-// otherRings is the number that all further rings share. A key file has 8 at most.
+// otherRings is the number shared by all key rings after the first 254. A key file has at most 8 rings.
 const otherRings = 255
 
 func (r *ringNumbers) of(x item) uint8 {
 	if !x.sealed {
 		return 0
 	}
-	id, _ := seal.RingOf(x.data) // no key opens what is malformed
+	id, _ := seal.RingOf(x.data) // malformed data gets the zero ID, which matches no key ring
 	if n := r.find(id); n > 0 {
 		return n
 	}
@@ -28,10 +28,10 @@ func (r *ringNumbers) of(x item) uint8 {
 	return uint8(len(*r))
 }
 
-// find is 0 for a ring that has no number.
+// find returns the number of the key ring id, or 0 if it has none.
 func (r *ringNumbers) find(id seal.RingID) uint8 { return uint8(slices.Index(*r, id) + 1) }
 
-// OtherRings is how many sessions and records are sealed with other rings than this one.
+// OtherRings returns the number of sessions and records that are encrypted with a key ring other than ring.
 func (m *Machine) OtherRings(ring seal.RingID) (sessions, records int) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -51,7 +51,8 @@ func (m *Machine) OtherRings(ring seal.RingID) (sessions, records int) {
 	return sessions, records
 }
 
-// SealedRecords is the size of the keys and values of all records when those in the clear are sealed, too.
+// SealedRecords returns the total size that the keys and values of all records would have if the plaintext records were
+// encrypted too.
 func (m *Machine) SealedRecords() uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -59,18 +60,18 @@ func (m *Machine) SealedRecords() uint64 {
 	return m.c.bytes() - sessions.index.bytes + uint64(m.c.plain()-sessions.sealedBy[0])*seal.Overhead
 }
 
-// What NotSealedWith gives at once.
+// These constants limit the batch of records that one NotSealedWith call returns for re-encryption.
 const (
 	resealBatchRecords = 32
-	resealBatchBytes   = 256 << 10 // or one record that is larger
+	resealBatchBytes   = 256 << 10 // the last record may exceed this limit
 )
 
-// NotSealedWith names some records that are sealed with other rings than this one, or in the clear if plain is set,
-// from a place on. The next call goes on from next, which is 0 at the end.
+// NotSealedWith returns a batch of records that are encrypted with a key ring other than ring. If plain is set, it
+// includes plaintext records too. from is a cursor: pass 0 at first, and then the returned next until next is 0.
 func (m *Machine) NotSealedWith(ring seal.RingID, plain bool, from uint64) (names []Name, next uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	var done [256]bool // by the numbers of rings
+	var done [256]bool // indexed by ring number; true if such records need no re-encryption
 	done[m.c.rings.find(ring)] = true
 	done[0] = !plain
 	at, r := max(Records, Space(from>>32)), ref(from)
@@ -90,7 +91,7 @@ func (m *Machine) NotSealedWith(ring seal.RingID, plain bool, from uint64) (name
 	return names, uint64(at+1) << 32
 }
 
-// hasOthers tells whether there are items with other numbers of rings than those in done.
+// hasOthers reports whether s has items whose key ring number is not marked in done.
 func (s *space) hasOthers(done *[256]bool) bool {
 	left := s.index.len()
 	for i, n := range s.sealedBy {
@@ -101,8 +102,8 @@ func (s *space) hasOthers(done *[256]bool) bool {
 	return left > 0
 }
 
-// others names some of these, from an entry of the index on. last is the entry from behind which others are to be
-// looked for, 0 at the end.
+// others returns a batch of items whose key ring number is not marked in done, starting at index slot r. last is the
+// last slot examined, or 0 at the end of the index.
 func (s *space) others(at Space, done *[256]bool, r ref) (names []Name, last ref) {
 	size := 0
 	for end := min(r+chunkSize, s.index.used+1); r < end && len(names) < resealBatchRecords && size < resealBatchBytes; r++ {

@@ -20,8 +20,9 @@ func keySetOf(t *testing.T, m *Machine) uint64 {
 	return all[0].Version
 }
 
-// Below its level the virtual record is absent, as it is on the nodes of an earlier release. Writes from that time must
-// not affect the version, because a node that has restarted does not remember them.
+// TestKeySetVersionStartsAtItsLevel checks that a database's key set has no version below level.KeySetVersions, as in
+// earlier releases. Writes from that time must not affect the later version, because a restarted node does not remember
+// them.
 func TestKeySetVersionStartsAtItsLevel(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	applyNext(t, m, entry.Header{Stamp: 1, Version: level.KeyspaceFirst}, storeOp("a", wire.Condition{}))
@@ -49,7 +50,8 @@ func TestKeySetVersionIsInFileAndSnapshot(t *testing.T) {
 	}
 }
 
-// A recovery may lose the end of the log. A client may still hold a version from that part.
+// TestKeySetVersionIsNotReusedAfterRecovery checks that a key set version is not issued twice after a recovery loses
+// the end of the log. A client may still hold a version from the lost part.
 func TestKeySetVersionIsNotReusedAfterRecovery(t *testing.T) {
 	h := entry.Header{Stamp: 1, Version: level.KeySetVersions}
 	lost, recovered := newMachine(t, manualFlush), newMachine(t, manualFlush)

@@ -12,8 +12,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// The level is the greatest version of an entry that was applied. It is in the file, and in what others are sent, and
-// does not fall.
+// TestLevel checks that the format level is the highest version of any applied entry, never decreases, and survives
+// restarts and snapshots.
 func TestLevel(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	for _, version := range []byte{0, level.Newest, level.First} {
@@ -32,7 +32,8 @@ func TestLevel(t *testing.T) {
 	}
 }
 
-// A state file of a later version is no damaged or foreign one.
+// TestNewerFileFormat checks that a state file from a newer release is reported with level.ErrLater, not as a foreign
+// file.
 func TestNewerFileFormat(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	testutil.OK(t, m.Close())

@@ -11,8 +11,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/checksum"
 )
 
-// List gives the ids of items that begin with a prefix and have not expired by now, in no order and at most so many.
-// Items that come and go meanwhile may be among them.
+// List returns up to limit IDs in the namespace in that start with prefix and have not expired at time now, in no
+// particular order. Items that are added or removed concurrently may or may not be included.
 func (m *Machine) List(in Space, prefix []byte, now uint64, limit int) (ids [][]byte, err error) {
 	var x *index
 	var id []byte
@@ -39,7 +39,7 @@ func (m *Machine) List(in Space, prefix []byte, now uint64, limit int) (ids [][]
 	return ids, nil
 }
 
-// generationsIn reads which generations a file has.
+// generationsIn reads from a state file's meta bucket which generation each namespace uses.
 func generationsIn(meta *bbolt.Bucket) (g generations, err error) {
 	g = newGenerations()
 	for _, of := range []struct {
@@ -47,7 +47,7 @@ func generationsIn(meta *bbolt.Bucket) (g generations, err error) {
 		decode func([]byte) error
 	}{{generationsKey, g.decode}, {databasesKey, g.decodeDatabases}} {
 		record := meta.Get(of.key)
-		if record == nil { // nothing was ever replaced, or there is database 0 only
+		if record == nil { // no namespace was ever replaced, or only database 0 exists
 			continue
 		}
 		v, ok := checksum.Cut(record, of.key)
@@ -61,9 +61,10 @@ func generationsIn(meta *bbolt.Bucket) (g generations, err error) {
 	return g, nil
 }
 
-// Backup flushes the state and gives its sessions and records, without those that have expired by now, as a backup: see
-// package backup. It has what was applied when Backup was called. ahead is how many ms the log's time is ahead of the
-// clocks, by which a backup goes. The caller must close it, as with Stream.
+// Backup flushes the state and returns a stream of all items that have not expired at time now, in the format of
+// package backup. The stream includes everything applied before the call. A backup stores wall-clock times, so ahead,
+// the number of milliseconds by which log time leads the wall clock, is subtracted from all times. The caller must
+// close the stream.
 func (m *Machine) Backup(now uint64, ahead int64, h backup.Header) (io.ReadCloser, error) {
 	h.Time, h.Level = backup.Shift(now, -ahead), m.Level()
 	_, r, err := m.stream(true, func(tx *bbolt.Tx, w io.Writer) error {

@@ -15,23 +15,23 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// contents are the content of a state file without the sessions' data.
+// contents is the in-memory form of a state file: all replicated state except the data of flushed items.
 type contents struct {
 	clientSessions *clientSessions
 	applied        uint64
 	appliedTerm    uint64
-	hash           uint64 // is the running hash; see hash.go
+	hash           uint64 // running hash of the applied entries; see hash.go
 	terms          termStarts
 	stamp, seq     uint64
-	format         int // of the file, as an element of formats
+	format         int // format of the state file, as an index into formats
 	level          int
 	rings          ringNumbers
 	keySets        keySetChanges
 	generations
 }
 
-// read checks the whole file and returns its content. empty is true when nothing has been written to the file yet, or
-// it does not exist (os.ErrNotExist).
+// read validates the whole state file at path and returns its contents. empty is true if nothing has been written to
+// the file yet. It is also true if the file does not exist, in which case err wraps os.ErrNotExist.
 func read(path string) (c contents, empty bool, err error) {
 	l := loader{contents: contents{generations: newGenerations(), clientSessions: newClientSessions(),
 		level: level.First}, builders: make(map[*space]*builder)}
@@ -55,13 +55,15 @@ func read(path string) (c contents, empty bool, err error) {
 	return l.contents, l.buckets == 0, nil
 }
 
-// A loader takes what a state file holds while the file is checked.
+// A loader builds the in-memory contents from a state file's keys and values while the file is being validated.
 type loader struct {
 	contents
 	buckets  int
-	ours     bool  // the format is one that is known; the bucket that says so comes first
-	sessions bool  // there is a bucket for them
-	damage   error // of a meta record; the format, which may be another, comes after some of them
+	ours     bool // true if the file has a known format; the meta bucket, which says so, is visited first
+	sessions bool // true if the file has a sessions bucket
+	// damage is the first error in the meta bucket. It is deferred because some keys precede the format key, which may
+	// show that the file is not corrupt but has another format.
+	damage   error
 	builders map[*space]*builder
 }
 
@@ -133,12 +135,13 @@ func (l *loader) meta(key, value []byte) error {
 	return nil
 }
 
-// maxAppliedIndex is an applied index that no log reaches, and from which one can still go on.
+// maxAppliedIndex is the highest applied index that a state file may have. No real log reaches it, and it leaves room
+// to continue without overflow.
 const maxAppliedIndex = 1 << 62
 
 func malformed(key []byte) error { return fmt.Errorf("%w: %s is malformed", boltfile.ErrDamaged, key) }
 
-// integers takes a record of so many integers apart.
+// parseIntegers decodes value as exactly len(to) big-endian uint64s. key is used only in the error.
 func parseIntegers(key, value []byte, to ...*uint64) error {
 	if len(value) != 8*len(to) {
 		return malformed(key)
@@ -153,14 +156,14 @@ var errMeta = fmt.Errorf("%w: a record about the file itself is not as it was wr
 
 var errRecord = fmt.Errorf("%w: a session's record is not as it was written", boltfile.ErrDamaged)
 
-// session adds an item. Keys come in the order of expiry, and a sorted list is a heap already.
+// session adds one item from the state file to the index. Keys arrive in expiry order, so the heap needs no reordering.
 func (l *loader) session(key, value []byte) error {
 	x, ok := readRecord(key, value)
 	if len(key) != keySize || !ok {
 		return errRecord
 	}
 	seq := binary.BigEndian.Uint64(key[8:])
-	if v := versionOf(seq); v == 0 || v > l.seq { // what is stored next would get the same key
+	if v := versionOf(seq); v == 0 || v > l.seq { // a later write could otherwise get the same key
 		return fmt.Errorf("%w: a session's key is malformed", boltfile.ErrDamaged)
 	}
 	s := l.find(generationOf(seq))

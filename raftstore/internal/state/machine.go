@@ -21,27 +21,32 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Options of a Machine; zero values mean the defaults.
+// Options configures a Machine. Zero values select the defaults.
 type Options struct {
-	FlushInterval time.Duration // how long a change may stay in memory only; 300ms
-	FlushBytes    int           // session data that start a flush before that; 1 MiB
-	HoldBytes     int           // data in memory beyond which Apply waits for the flusher; 32 MiB, MaxInt: never
-	CacheBytes    int           // of the cache; 32 MiB, or a sixteenth of the process's memory limit if that is less
+	FlushInterval time.Duration // FlushInterval is how long a change may stay only in memory. The default is 300 ms.
+	// FlushBytes is the amount of unflushed data that triggers an early flush. The default is 1 MiB.
+	FlushBytes int
+	// HoldBytes is the amount of unflushed data above which Apply waits for a flush. The default is 32 MiB. With
+	// math.MaxInt, Apply never waits.
+	HoldBytes int
+	// CacheBytes is the size of the read cache. The default is 32 MiB, or 1/16 of the process's memory limit if that is
+	// less.
+	CacheBytes int
 
-	// Failed is called once, from a goroutine of the Machine, when the file can't be written or a log entry can't be
-	// read. The process must end: the log has everything, and the next start replays it. Failed does not call Close.
+	// Failed is called once, on a goroutine of the Machine, when the state file cannot be written or a log entry cannot
+	// be decoded. The process must then exit; the next start replays the Raft log, so nothing is lost. Failed must not
+	// call Close.
 	Failed func(error)
-	// Full, if not nil, is called with the error when the disk is too full for a flush, and with nil when it has been
-	// made up for. Meanwhile changes are kept in memory.
+	// Full, if not nil, is called with the error when a flush fails because the disk is full, and with nil once that
+	// flush has succeeded. Changes are kept in memory meanwhile.
 	Full func(error)
-	// Flushed, if not nil, is told of each flush: how long it took, and how many sessions were written and deleted.
+	// Flushed, if not nil, is called after each flush with its duration and the number of items written and deleted.
 	Flushed func(took time.Duration, writes, deletes int)
-	// Received, if not nil, is told before a file that another node has sent takes the place of the machine's. An error
-	// is that of Install.
+	// Received, if not nil, is called before a snapshot from another node replaces the state file. If it returns an
+	// error, Install fails with that error.
 	Received func() error
-	// Dropped, if not nil, is told how many sessions an entry has dropped because they have expired, and how many it
-	// has pushed out before, and how many of these were records. Apply calls it with the machine locked: it must be
-	// quick.
+	// Dropped, if not nil, is called with the number of items that expired, the number that were evicted, and how many
+	// of the evicted items were records. Apply calls it with the machine locked, so it must return quickly.
 	Dropped func(expired, evicted, records int)
 }
 
@@ -59,55 +64,58 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// ErrClosed is returned by calls on a closed Machine, and to an Apply that waited when it was closed.
+// ErrClosed is returned by calls on a closed Machine, and by an Apply that was blocked when the Machine was closed.
 var ErrClosed = errors.New("state machine is closed")
 
 var errAbandoned = errors.New("state machine is abandoned")
 
-// A Machine is the state machine. Apply, Advance and Install are called by one goroutine at a time; everything else
-// may be called by any number at once.
+// A Machine is the replicated state machine. Apply, Advance and Install must not be called concurrently with each
+// other. All other methods are safe for concurrent use.
 type Machine struct {
 	path string
 	opts Options
 
-	mu                 sync.RWMutex
-	c                  contents
-	db                 *bbolt.DB
-	dirty              changes // since the last flush
-	unflushedBytes     int     // bytes of session data in memory only, those being flushed included
-	cache              *cache
-	progress           *sync.Cond // on mu: more is in the file, the disk is full, or the machine has failed or closed
-	plainOps           uint64     // see PlainOps
-	flushed            uint64     // the applied index in the file
-	full               error      // why a flush waits for room on the disk
-	sweepCursor        []byte     // the session in the file from which sweep goes on
-	retiredGenerations int        // generations that were given up
-	err                error      // why nothing more is applied, flushed or read; ErrClosed after Close
+	mu             sync.RWMutex
+	c              contents
+	db             *bbolt.DB
+	dirty          changes // changes since the last flush
+	unflushedBytes int     // bytes of item data held only in memory, including data being flushed
+	cache          *cache
+	// progress, which uses mu, is signaled when a flush completes, the disk fills up, or the machine fails or closes.
+	progress           *sync.Cond
+	plainOps           uint64 // number of operations with unencrypted data since Open
+	flushed            uint64 // applied index in the state file
+	full               error  // error with which the disk is refusing the current flush, or nil
+	sweepCursor        []byte // key in the state file at which the next sweep continues
+	retiredGenerations int    // number of generations retired since Open
+	err                error  // sticky error that fails all applies, flushes and reads; ErrClosed after Close
 
-	checkpoints []Checkpoint // are the running hashes of recent entries, by ascending index
-	inFlight    *flushSet    // is being written, or nil
-	audit       *Audit       // waits for its log entry, or is nil
+	checkpoints []Checkpoint // running hashes of recent entries, by ascending index
+	inFlight    *flushSet    // flush being written, or nil
+	audit       *Audit       // audit waiting for its log entry, or nil
 
-	streams   map[*stream]struct{} // under way
-	replacing bool                 // no new ones: the file is about to be replaced
+	streams   map[*stream]struct{} // open streams that read the state file
+	replacing bool                 // true while a snapshot is being installed; blocks new streams
 
-	verified atomic.Pointer[verifiedSnapshot] // of the file that Check has read last; nil: none, or installed
+	verified atomic.Pointer[verifiedSnapshot] // verified is the snapshot that passed Check and awaits Install, or nil.
 
-	compacting *compaction // under way, or its old file not closed yet; nil: none
+	compacting *compaction // compacting is the compaction that is running or has not closed its old file yet, or nil.
 
-	flushMu          sync.Mutex    // held by whoever flushes or replaces the file; before mu
-	journal          *compaction   // is told what flushes change; nil: none; under flushMu
-	wake             chan struct{} // somebody waits for a flush
-	thresholdReached chan struct{} // there are FlushBytes to write
+	// flushMu is held while the state file is flushed or replaced. It must be acquired before mu.
+	flushMu sync.Mutex
+	// journal, if not nil, is the compaction to notify of flushed keys. It is guarded by flushMu.
+	journal          *compaction
+	wake             chan struct{} // requests an immediate flush
+	thresholdReached chan struct{} // signals that more than FlushBytes are unflushed
 	stop             chan struct{}
 	done             chan struct{}
-	closing          chan struct{} // closed by Hurry
-	once             sync.Once     // of closing
+	closing          chan struct{} // closed by BeginShutdown
+	once             sync.Once     // guards the close of closing
 }
 
-// Open opens the state file at path, or creates it, reads it, and starts the flusher.
+// Open opens or creates the state file at path, loads its index into memory, and starts the background flusher.
 func Open(path string, opts Options) (*Machine, error) {
-	if err := fsutil.Remove(path + compactSuffix); err != nil { // a crash has left it
+	if err := fsutil.Remove(path + compactSuffix); err != nil { // left behind by a crash during compaction
 		return nil, err
 	}
 	c, empty, err := read(path)
@@ -138,11 +146,11 @@ func Open(path string, opts Options) (*Machine, error) {
 	return m, nil
 }
 
-// Hurry has flushes fail rather than wait for room on a full disk, from now on: the machine is about to be closed, and
-// whoever waits for a flush must end before that.
+// BeginShutdown makes flushes fail on a full disk instead of waiting for free space. Call it before Close, so that
+// goroutines that are waiting for a flush can finish.
 func (m *Machine) BeginShutdown() { m.once.Do(func() { close(m.closing) }) }
 
-// Close flushes what is in memory, stops the flusher and closes the file. It may be called twice.
+// Close flushes pending changes, stops the flusher and closes the state file. It is safe to call more than once.
 func (m *Machine) Close() error {
 	m.BeginShutdown()
 	m.mu.Lock()
@@ -159,7 +167,7 @@ func (m *Machine) Close() error {
 		err = m.Flush()
 	}
 	m.mu.Lock()
-	if errors.Is(m.err, ErrClosed) { // two at once
+	if errors.Is(m.err, ErrClosed) { // a concurrent Close got here first
 		m.mu.Unlock()
 		<-m.done
 		return nil
@@ -177,7 +185,7 @@ func (m *Machine) Close() error {
 	return errors.Join(err, m.db.Close())
 }
 
-// Abandon closes the machine as a crash would: what is only in memory is lost.
+// CloseWithoutFlush closes the machine and discards unflushed changes, as a crash would.
 func (m *Machine) CloseWithoutFlush() error {
 	m.mu.Lock()
 	if m.err == nil {
@@ -188,9 +196,9 @@ func (m *Machine) CloseWithoutFlush() error {
 	return m.Close()
 }
 
-// Apply applies one log entry and returns a status for each of its operations. An entry that is already part of the
-// state is skipped and gives nil. An error means that the entry can't be read, or that the machine has failed before:
-// then it applies nothing more, the file stays as it is, and reads fail.
+// Apply applies one Raft log entry and returns a result for each of its operations. It skips an entry that has already
+// been applied, and returns nil for it. It returns an error if the entry cannot be decoded or the machine has already
+// failed. From then on the machine applies nothing, leaves the state file unchanged, and fails all reads.
 func (m *Machine) Apply(index, term uint64, data []byte) ([]entry.Result, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -222,7 +230,8 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]entry.Result, error)
 	return results, nil
 }
 
-// mustFlush tells whether Apply must wait until more is in the file, or gone from it.
+// mustFlush reports whether Apply must wait for the flusher, because too much data is unflushed or because generation
+// numbers are running out until old items are deleted from the file.
 func (m *Machine) mustFlush() bool {
 	return m.unflushedBytes > m.opts.HoldBytes || m.c.hasGarbage && m.c.free < minFreeGenerations && m.opts.HoldBytes < math.MaxInt
 }
@@ -250,14 +259,14 @@ func (m *Machine) applyEntry(data []byte) ([]entry.Result, error) {
 	return results, entry.End(ops)
 }
 
-// Level is the cluster's, as of the last entry that was applied; see package level.
+// Level returns the cluster's format level as of the last applied entry; see package level.
 func (m *Machine) Level() int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.c.level
 }
 
-// Advance notes that the log has come to an entry that does not concern sessions.
+// Advance moves the applied index and term to a Raft log entry that has no operations for the state machine.
 func (m *Machine) Advance(index, term uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -272,8 +281,8 @@ func (m *Machine) advance(index, term uint64) {
 	m.dirty.any = true
 }
 
-// apply carries out one operation. If its result is on record, apply returns that result instead. If its client
-// session is unknown, the operation may have been carried out before, and is refused.
+// apply executes one operation. If the operation is a retry, apply returns the recorded result instead. If its client
+// session is unknown, apply refuses the operation, because it may have been executed before.
 func (m *Machine) apply(op *entry.Op, h entry.Header) entry.Result {
 	if op.Kind == entry.Session {
 		return entry.Result{Status: m.c.clientSessions.open(op.Origin)}
@@ -300,7 +309,7 @@ func (m *Machine) apply(op *entry.Op, h entry.Header) entry.Result {
 	case entry.ClearRecords:
 		r.Version = uint64(m.clear(Records))
 	case entry.ClearSessions:
-		m.unstage() // what a restore brings is older
+		m.unstage() // also abort any restore, whose items predate the clear
 		r.Version = uint64(m.clear(Sessions))
 	case entry.Change:
 		r = m.applyChange(op, h)
@@ -311,7 +320,7 @@ func (m *Machine) apply(op *entry.Op, h entry.Header) entry.Result {
 	return r
 }
 
-// change stores or deletes an item if the operation's condition holds.
+// applyWrite stores or deletes a single item if the operation's condition holds.
 func (m *Machine) applyWrite(op *entry.Op, h entry.Header) entry.Result {
 	in, stores, cond := Sessions, op.Kind == entry.Add, op.If
 	if stores {
@@ -363,13 +372,15 @@ func (m *Machine) applyWrite(op *entry.Op, h entry.Header) entry.Result {
 		m.keySetChanged(in)
 	}
 	if op.Kind == entry.Add {
-		r.Version = 0 // which nobody needs
+		r.Version = 0 // clients do not use the versions of sessions
 	}
-	m.evict(m.surplus(h, 2, 2*(len(op.ID)+len(op.Data)))) // twice what was added, so that a large surplus shrinks
+	// Evict up to twice what was added, so that a large surplus shrinks.
+	m.evict(m.surplus(h, 2, 2*(len(op.ID)+len(op.Data))))
 	return r
 }
 
-// current gives the item with that id, or 0. One that is over is dropped.
+// current returns the slot of the item with the given ID, or 0. If the item has expired, current removes it and returns
+// 0.
 func (m *Machine) current(s *space, id []byte) ref {
 	r := s.index.find(id)
 	if r != 0 && m.expired(s, r) {
@@ -380,15 +391,16 @@ func (m *Machine) current(s *space, id []byte) ref {
 	return r
 }
 
-// NotKept says that a record was not stored, as it would be evicted at once: the store is full of records that expire
-// later.
+// NotKept is the status of a write that was refused because the record would be evicted at once: the store is full of
+// records that expire later.
 const NotKept wire.Status = 197
 
-// SealAgain is the status of an Add whose data are sealed under the key of an epoch that is over before the session
-// expires, or too long after that. The session is not added, and can be sealed again.
+// SealAgain is the status of a write whose data is encrypted (sealed) under a key that is discarded before the item
+// expires, or too long afterwards. Nothing is stored; the caller can encrypt the data again and retry.
 const SealAgain wire.Status = 199
 
-// covers tells whether data are sealed under the right key for this expiry. lasts is entry.Lasts of their timeout.
+// covers reports whether data is encrypted under the right key for an item with this expiry time. lasts is true if the
+// item may outlive any session and so needs a long-lived key; see entry.Lasts.
 func covers(data []byte, lasts bool, expiry uint64) bool {
 	if lasts {
 		expiry = seal.Forever
@@ -397,7 +409,7 @@ func covers(data []byte, lasts bool, expiry uint64) bool {
 	return ok && err == nil
 }
 
-// expiry is when what the operation stores expires.
+// expiry returns the expiry time, in Unix milliseconds, of the item that op stores.
 func (m *Machine) expiry(op *entry.Op) uint64 {
 	if op.Kind == entry.Store && op.Timeout == 0 {
 		return never
@@ -405,24 +417,24 @@ func (m *Machine) expiry(op *entry.Op) uint64 {
 	return m.c.stamp + op.Timeout
 }
 
-// add stores an item in the place of old, which is 0 if its id is not there.
+// add stores op's item in s and returns its version. old is the item being overwritten, or 0.
 func (m *Machine) add(s *space, old ref, op *entry.Op, expiry uint64) (version uint64) {
 	x := item{record: op.Kind == entry.Store, sealed: op.Sealed, flags: op.Flags, id: op.ID, data: op.Data}
-	if expiry <= m.c.stamp { // over at once, as an Add can be: the next entry's stamp may be the same
+	if expiry <= m.c.stamp { // an Add with a TTL of 0 must expire now, as the next entry may have the same timestamp
 		return versionOf(m.nextSeq(s.generation))
 	}
 	return versionOf(m.store(s, old, x, expiry))
 }
 
-// store puts an item into a space, in the place of the one with its id, which is 0 if there is none, and has the next
-// flush write it.
+// store puts x into s with a new sequence number, and queues it for the next flush. r is the item being overwritten, or
+// 0.
 func (m *Machine) store(s *space, r ref, x item, expiry uint64) (seq uint64) {
 	seq = m.nextSeq(s.generation)
 	m.storeAs(s, r, x, expiry, seq)
 	return seq
 }
 
-// storeAs is store with a given sequence number.
+// storeAs is like store, but uses the sequence number seq.
 func (m *Machine) storeAs(s *space, r ref, x item, expiry, seq uint64) {
 	ring := m.c.rings.of(x)
 	next := metadata{expiry: expiry, seq: seq, flags: x.flags, ring: ring, kind: x.kind}
@@ -448,14 +460,15 @@ func (s *space) setValue(r ref, x item) {
 	}
 }
 
-// reseal gives a record the same value, sealed anew. Its version and its key in the file stay.
+// reseal replaces the data of record r with a re-encrypted copy of the same value. The record keeps its version and its
+// key in the state file.
 func (m *Machine) reseal(s *space, r ref, key, data []byte, sealed bool) (version uint64) {
 	x := s.index.at(r)
 	more := len(data)
 	switch x.place {
 	case inMemory:
 		more -= int(x.size)
-	case onDisk: // deleted first, as the record may be gone before the next flush
+	case onDisk: // queue a delete too, since the record may be removed before the next flush
 		m.cache.invalidate(x.seq)
 		m.dirty.deletes = append(m.dirty.deletes, sessionKey(x.expiry, x.seq))
 		fallthrough
@@ -473,7 +486,7 @@ func (m *Machine) reseal(s *space, r ref, key, data []byte, sealed bool) (versio
 	return versionOf(x.seq)
 }
 
-// drop removes an item.
+// drop removes item r from s and, with the next flush, from the state file.
 func (m *Machine) drop(s *space, r ref) {
 	m.releaseValue(s, r)
 	delete(s.unflushed, r)
@@ -483,8 +496,8 @@ func (m *Machine) drop(s *space, r ref) {
 	s.index.remove(r)
 }
 
-// leave has the next flush remove an item from the file, where the index will have another or none. If a flush is
-// writing the item, that flush notices at its end that the item is gone.
+// releaseValue discards the current value of item r, which is about to be overwritten or removed. A value in the state
+// file is queued for deletion. If a flush is writing the value, finishFlush queues the deletion instead.
 func (m *Machine) releaseValue(s *space, r ref) {
 	x := s.index.at(r)
 	s.sealedBy[x.ring]--
@@ -499,9 +512,9 @@ func (m *Machine) releaseValue(s *space, r ref) {
 	}
 }
 
-// maxDropsPerEntry is the most sessions that one entry drops because they have expired or the limit was lowered. The next
-// entries drop the rest: a million at once would block the machine for seconds. Reads never return expired sessions,
-// dropped or not.
+// maxDropsPerEntry is the maximum number of items that one log entry removes because they have expired or a limit was
+// lowered. Later entries remove the rest, since removing a million at once would block the machine for seconds. Reads
+// never return expired items, whether or not they have been removed.
 const maxDropsPerEntry = 4096
 
 func (m *Machine) expire() (dropped int) {
@@ -516,12 +529,12 @@ func (m *Machine) expire() (dropped int) {
 	return dropped
 }
 
-// over tells whether an item has expired.
+// expired reports whether item r has expired as of the last applied entry's timestamp.
 func (m *Machine) expired(s *space, r ref) bool { return s.index.at(r).expiry <= m.c.stamp }
 
-// SetAside sees to it that the file can grow by so many bytes however full the disk gets, if it can. It returns how
-// much can be applied without taking more room on the disk; less than 0 if what has been applied, and is only in
-// memory yet, will take more. An error is why there is not more room.
+// Preallocate tries to reserve disk space so that the state file can grow by bytes even if the disk fills up. It
+// returns how many more bytes can be applied without needing new disk space. The result is negative if the unflushed
+// data already needs more than is reserved. err says why the reservation fell short.
 func (m *Machine) Preallocate(bytes int64) (room int64, err error) {
 	m.mu.RLock()
 	db, held := m.db, m.unflushedBytes
@@ -530,11 +543,11 @@ func (m *Machine) Preallocate(bytes int64) (room int64, err error) {
 	return room - flushAmplification*int64(held), err
 }
 
-// flushAmplification times the session data that a flush writes is what it may take in the file: pages that are not full, and
-// new ones for those that it changes.
+// flushAmplification estimates the file space that a flush needs per byte of item data. It allows for partly filled
+// pages and for bbolt's copies of modified pages.
 const flushAmplification = 2
 
-// Flushed is the applied index that the file holds, and the file's size in bytes.
+// Flushed returns the applied index stored in the state file, and the file's size in bytes.
 func (m *Machine) Flushed() (index uint64, size int64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -41,7 +41,7 @@ func TestExpiryAndOrder(t *testing.T) {
 	if get(t, m, "soon") != "again" {
 		t.Error("not expired when its time was over")
 	}
-	applyNext(t, m, at(500)) // time does not go back
+	applyNext(t, m, at(500)) // log time never goes backwards
 	if stamp, _ := m.Clock(); stamp != 1100 {
 		t.Errorf("the clock went back to %d", stamp)
 	}
@@ -95,7 +95,7 @@ func TestCapacityKeepsTheLast(t *testing.T) {
 	}
 }
 
-// records counts what the file holds.
+// countFileKeys returns the number of items in m's state file.
 func countFileKeys(t testing.TB, m *Machine) (n int) {
 	t.Helper()
 	err := m.db.View(func(tx *bbolt.Tx) error {
@@ -127,7 +127,8 @@ func TestShortLivedNeverTouchTheFile(t *testing.T) {
 	}
 }
 
-// Removed while a flush is writing it: gone from the machine at once, and from the file with the next flush.
+// TestRemovedDuringFlush checks that a session removed while a flush is writing it disappears from reads at once, and
+// from the state file with the next flush.
 func TestRemovedDuringFlush(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	applyNext(t, m, at(1), addOp("a", 1000, "old"), addOp("b", 1000, "kept"))
@@ -148,7 +149,7 @@ func TestRemovedDuringFlush(t *testing.T) {
 	if m.unflushedBytes != len("new") {
 		t.Errorf("%d bytes are held", m.unflushedBytes)
 	}
-	// A crash here: the file is as of before the removal.
+	// Simulate a crash here. The file must hold the state from before the removal.
 	crash := filepath.Join(t.TempDir(), "state.db")
 	testutil.CopyFile(t, m.path, crash)
 	if c := openAt(t, crash, manualFlush); get(t, c, "a") != "old" {
@@ -164,7 +165,7 @@ func TestRemovedDuringFlush(t *testing.T) {
 	}
 }
 
-// Apply waits for the flusher rather than hold ever more in memory.
+// TestHoldBytes checks that Apply waits for the flusher instead of letting unflushed data grow past HoldBytes.
 func TestHoldBytes(t *testing.T) {
 	o := manualFlush
 	o.HoldBytes = 4000
@@ -182,12 +183,12 @@ func TestHoldBytes(t *testing.T) {
 	}
 }
 
-// Close ends an Apply that waits for room.
+// TestCloseEndsWaitingApply checks that an Apply waiting for a flush returns an error when the machine stops.
 func TestCloseEndsWaitingApply(t *testing.T) {
 	o := manualFlush
 	o.HoldBytes = 1
 	m := newMachine(t, o)
-	m.flushMu.Lock() // a flush that hangs
+	m.flushMu.Lock() // simulate a flush that hangs
 	applyNext(t, m, at(1), addOp("a", 1000, "data"))
 	applied := make(chan error)
 	go func() {
@@ -204,7 +205,7 @@ func TestCloseEndsWaitingApply(t *testing.T) {
 	m.flushMu.Unlock()
 }
 
-// FlushBytes start a flush long before FlushInterval is over, and then another.
+// TestFlushBytes checks that exceeding FlushBytes triggers a flush each time, without waiting for FlushInterval.
 func TestFlushBytes(t *testing.T) {
 	o := manualFlush
 	o.FlushBytes = 1000
@@ -242,7 +243,8 @@ func TestCloseFlushes(t *testing.T) {
 	}
 }
 
-// An entry that can't be read stops the machine: nothing of it, and nothing after it, gets into the file.
+// TestMalformedEntryStops checks that a malformed log entry stops the machine, and that neither it nor any later entry
+// reaches the state file.
 func TestMalformedEntryStops(t *testing.T) {
 	const later = "of a later version"
 	for name, change := range map[string]func([]byte) []byte{
@@ -288,13 +290,15 @@ func TestMalformedEntryStops(t *testing.T) {
 	}
 }
 
-// A read that goes on while its session is flushed, removed or replaced with the whole file finds what was there at
-// some moment since it began: never what was removed before, and never nothing where a session stays.
+// TestGetDuringEverything checks that Get returns a value that was current at some point during the call, despite
+// concurrent flushes, removals and snapshot installs. It must never return a value removed earlier, or miss a session
+// that exists throughout.
 func TestGetDuringEverything(t *testing.T) {
 	m := newMachine(t, Options{FlushInterval: time.Millisecond})
 	applyNext(t, m, at(1), addOp("steady", 1<<31, "steady data"))
 	snapshot := snapshotBytes(t, m)
-	var added, removed, found atomic.Int64 // numbers of the sessions that churn has been
+	// Last value added and removed under the ID "churn", and the number of successful reads of it.
+	var added, removed, found atomic.Int64
 	var wg sync.WaitGroup
 	ended := make(chan struct{})
 	for range 3 {
@@ -334,7 +338,7 @@ func TestGetDuringEverything(t *testing.T) {
 			if i%2 == 0 {
 				m.Flush()
 			}
-			for found.Load() == before && !t.Failed() { // in memory, and in the file
+			for found.Load() == before && !t.Failed() { // wait until a reader has seen the value, flushed or not
 				runtime.Gosched()
 			}
 			applyNext(t, m, at(1), removeOp("churn"))
@@ -349,8 +353,8 @@ func TestGetDuringEverything(t *testing.T) {
 	wg.Wait()
 }
 
-// What is kept is bounded by its size as well, across the namespaces and after a restart: the soonest to expire go, as
-// many as there must be room for.
+// TestLimitOfBytes checks that the byte limit is enforced, also after a restart, by evicting just enough of the items
+// that expire soonest.
 func TestLimitOfBytes(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	h := entry.Header{Stamp: 1, Bytes: 1000}
@@ -377,8 +381,8 @@ func TestLimitOfBytes(t *testing.T) {
 	}
 }
 
-// At the limit a record is not given up while there is a session, however soon the record expires: it may be a lock.
-// Records go in the order in which they expire.
+// TestSessionsGoBeforeRecords checks that all sessions are evicted before any record, however soon the record expires,
+// because it may be a lock. Records are then evicted in expiry order.
 func TestSessionsGoBeforeRecords(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	h := entry.Header{Stamp: 1000, Capacity: 3}
@@ -396,7 +400,7 @@ func TestSessionsGoBeforeRecords(t *testing.T) {
 	if got := applyNext(t, m, h, addOp("late", 3_600_000, "x")); got[0] != wire.OK || m.Len() != 3 || have(t, m, "late") {
 		t.Errorf("a session where records have all the room: %v, %d there", got[0], m.Len())
 	}
-	// Nobody hears that a record is stored which is gone with the same entry.
+	// A record that would be evicted at once must be refused, not acknowledged.
 	if got := applyNext(t, m, h, lock("late", 10_000)); got[0] != NotKept || m.Len() != 3 {
 		t.Errorf("a record that would go first: %v, %d there", got[0], m.Len())
 	}
@@ -408,8 +412,8 @@ func TestSessionsGoBeforeRecords(t *testing.T) {
 	}
 }
 
-// A record for which there is no room is refused before anything makes room for it, the record that it would replace
-// included.
+// TestRefusedRecordEvictsNothing checks that a write refused for lack of capacity evicts nothing and keeps the record
+// that it would have overwritten.
 func TestRefusedRecordEvictsNothing(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	h := entry.Header{Stamp: 1000, Bytes: 1000}
@@ -420,7 +424,7 @@ func TestRefusedRecordEvictsNothing(t *testing.T) {
 	applyNext(t, m, h, store("login", 900, 0), store("lock", 20, 30_000), addOp("session", 5000, "data"))
 	for _, op := range []entry.Op{
 		store("page", 200, 60_000),
-		store("lock", 120, 60_000), // a larger value
+		store("lock", 120, 60_000), // overwrites "lock" with a larger value
 		store("never fits", 1001, 0),
 		store("expires earlier", 101, 10_000),
 	} {
@@ -428,7 +432,7 @@ func TestRefusedRecordEvictsNothing(t *testing.T) {
 			t.Errorf("%s: %v, %d items of %d bytes are there", op.ID, got[0], m.Len(), m.Bytes())
 		}
 	}
-	// What the records that expire earlier and the old value leave is enough for these.
+	// These writes fit, once the overwritten value and the items that expire earlier are gone.
 	for _, op := range []entry.Op{store("lock", 100, 30_000), store("page", 100, 60_000)} {
 		if got := applyNext(t, m, h, op); got[0] != wire.OK || m.Bytes() != 1000 {
 			t.Errorf("%s: %v, %d bytes are there", op.ID, got[0], m.Bytes())
@@ -436,7 +440,8 @@ func TestRefusedRecordEvictsNothing(t *testing.T) {
 	}
 }
 
-// A limit that is lower than before does not have one entry push out all that are too many.
+// TestLimitMuchLower checks that after the item limit is lowered sharply, the excess is evicted over several log
+// entries instead of in one.
 func TestLimitMuchLower(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	const n, limit = 3 * maxDropsPerEntry, 10
@@ -469,7 +474,8 @@ func TestLimitMuchLower(t *testing.T) {
 	}
 }
 
-// TestManyExpireAtOnce: one entry does not have to drop them all, and they are gone all the same.
+// TestManyExpireAtOnce checks that a mass expiry is spread over several log entries, and that expired sessions are
+// invisible before they are removed.
 func TestManyExpireAtOnce(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	m := openAt(t, path, manualFlush)
@@ -481,7 +487,7 @@ func TestManyExpireAtOnce(t *testing.T) {
 	ops = append(ops, addOp("later", 100_000, "there"))
 	applyNext(t, m, entry.Header{Stamp: 1}, ops...)
 	flush(t, m)
-	last := fmt.Sprint(n - 1) // by its expiry it is among the last to be dropped
+	last := fmt.Sprint(n - 1) // one of the last sessions to expire
 	got := applyNext(t, m, entry.Header{Stamp: 5000}, removeOp(last), addOp(last, 50_000, "new"))
 	if got[0] != wire.NotOK || got[1] != wire.OK {
 		t.Errorf("to remove and add what has expired: %v", got)
@@ -491,7 +497,7 @@ func TestManyExpireAtOnce(t *testing.T) {
 	}
 	flush(t, m)
 	m.Close()
-	m = openAt(t, path, manualFlush) // with some that have expired
+	m = openAt(t, path, manualFlush) // the file still holds some expired sessions
 	again := fmt.Sprint(n - 11)
 	if get(t, m, again) != "" || have(t, m, again) || get(t, m, last) != "new" || get(t, m, "later") != "there" {
 		t.Error("what has expired is there, or what is there is not")
@@ -508,7 +514,8 @@ func TestManyExpireAtOnce(t *testing.T) {
 	}
 }
 
-// A read goes by the later of the last stamp and the time that it is told, which changes nothing.
+// TestReadAtATime checks that a read judges expiry by the later of the log time and its now argument, and that the read
+// does not change the state.
 func TestReadAtATime(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	applyNext(t, m, at(1000), addOp("a", 100, "data"))
@@ -529,7 +536,8 @@ func TestReadAtATime(t *testing.T) {
 	}
 }
 
-// Sessions that go by themselves are counted, by why they go.
+// TestDroppedAreCounted checks that Options.Dropped reports expired and evicted items separately, and does not count
+// explicit removals.
 func TestDroppedAreCounted(t *testing.T) {
 	var expired, evicted, records int
 	o := manualFlush

@@ -13,7 +13,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// editMeta gives a file's meta records, and changes them by f.
+// editMeta calls f to modify the meta bucket of the state file at path, and returns the bucket's resulting keys and
+// values.
 func editMeta(t *testing.T, path string, f func(meta *bbolt.Bucket) error) (keys, values [][]byte) {
 	t.Helper()
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true})
@@ -32,8 +33,9 @@ func editMeta(t *testing.T, path string, f func(meta *bbolt.Bucket) error) (keys
 	return keys, values
 }
 
-// Where the log goes on, what time it is and which requests have been carried out: a bit of that
-// which the disk has changed would be believed, and undo what was acknowledged.
+// TestChangedMetaRecordIsFound checks that a flipped bit in any byte of the meta bucket's keys and values is detected.
+// The bucket holds the applied index, the log time and the request results, so undetected corruption could undo
+// acknowledged writes.
 func TestChangedMetaRecordIsFound(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	m := openAt(t, path, manualFlush)
@@ -65,7 +67,7 @@ func TestChangedMetaRecordIsFound(t *testing.T) {
 	}
 }
 
-// After the last stamp that an entry can have, others still take the time forward.
+// TestLogTimeAlwaysAdvances checks that log time keeps advancing even after an entry with the maximum timestamp.
 func TestLogTimeAlwaysAdvances(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	for i, want := range []uint64{entry.LastLeap, entry.LastLeap + entry.LeapStep, entry.LastLeap + 2*entry.LeapStep} {
@@ -76,8 +78,8 @@ func TestLogTimeAlwaysAdvances(t *testing.T) {
 	}
 }
 
-// TestStateWithExcessiveTimestamp: a state with a stamp that no log entry can have is not taken from another node: nothing
-// could be stored in it.
+// TestStateWithExcessiveTimestamp checks that a state file is rejected if its log time exceeds entry.LastStamp, because
+// nothing could be stored in such a state.
 func TestStateWithExcessiveTimestamp(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	testutil.OK(t, openAt(t, path, manualFlush).Close())

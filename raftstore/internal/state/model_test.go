@@ -16,21 +16,21 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A model is the state machine written down naively.
+// A model is a naive reference implementation of the state machine.
 type model struct {
 	stamp, seq     uint64
-	clock          uint64 // of the client sessions
-	forgotten      int    // of the client sessions
-	unknown        int    // operations of client sessions that are not known
+	clock          uint64 // client session clock, in milliseconds
+	forgotten      int    // number of client sessions that have expired
+	unknown        int    // number of operations from unknown client sessions
 	sessions       map[string]modelSession
 	clientSessions map[uint64]*modelClientSession
 
-	restore  string // under way
-	heard    uint64 // of it
-	count    uint64 // of its sessions, with those that had expired
+	restore  string // ID of the restore in progress
+	heard    uint64 // log time of the restore's last activity
+	count    uint64 // number of items that the restore has staged, including expired ones
 	staged   map[string]modelSession
-	replaced int // times
-	together int // changes of several records
+	replaced int // number of times all sessions were replaced
+	together int // number of operations that stored several records
 }
 
 type modelSession struct {
@@ -40,7 +40,8 @@ type modelSession struct {
 	kind        wire.Type
 }
 
-// nameOf is the key of m.sessions. No session of these tests has an id that begins as a record's name does.
+// nameOf returns an item's key in model.sessions. Records get the prefix recordTitle, which no session ID in these
+// tests has.
 func nameOf(in Space, id []byte) string {
 	if in == Sessions {
 		return string(id)
@@ -50,7 +51,7 @@ func nameOf(in Space, id []byte) string {
 
 const recordTitle = "record "
 
-// parseName is the opposite of nameOf.
+// parseName is the inverse of nameOf.
 func parseName(name string) (in Space, id []byte) {
 	key, record := strings.CutPrefix(name, recordTitle)
 	if !record {
@@ -212,7 +213,7 @@ func (m *model) change(op entry.Op, h entry.Header) (r entry.Result) {
 	}
 	name := nameOf(in, op.ID)
 	old, found := m.sessions[name]
-	if found && old.expiry <= m.stamp { // a restore has brought it
+	if found && old.expiry <= m.stamp { // a restore can bring in an item that has already expired
 		delete(m.sessions, name)
 		found = false
 	}
@@ -301,7 +302,7 @@ func (m *model) replace(op entry.Op) wire.Status {
 	return wire.OK
 }
 
-// size is that of all ids and data.
+// size returns the total size of all IDs and data.
 func (m *model) size() (n uint64) {
 	for name, s := range m.sessions {
 		_, id := parseName(name)
@@ -320,7 +321,7 @@ func (m *model) evict(h entry.Header) {
 	}
 }
 
-// worth is 0 for what has expired, 1 for a session, and 2 for a record.
+// worth ranks an item for eviction, lowest first: 0 if it has expired, 1 for a session, and 2 for a record.
 func (m *model) worth(name string) int {
 	switch {
 	case m.sessions[name].expiry <= m.stamp:
@@ -340,7 +341,7 @@ func (m *model) check(t testing.TB, real *Machine) {
 		t.Fatalf("%d bytes, want %d", real.Bytes(), m.size())
 	}
 	for name, s := range m.sessions {
-		if s.expiry <= m.stamp { // dropped with the next entry
+		if s.expiry <= m.stamp { // expired, and removed by the next entry
 			continue
 		}
 		in, id := parseName(name)
@@ -355,8 +356,8 @@ func (m *model) check(t testing.TB, real *Machine) {
 	}
 }
 
-// Thousands of random operations give the results that the model gives, whenever the machine flushes, crashes and is
-// opened again.
+// TestAgainstModel checks that thousands of random operations give the same results as the reference model, with
+// flushes and crashes at random points.
 func TestAgainstModel(t *testing.T) {
 	for seed := range uint64(testutil.Times(1, 10)) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) {
@@ -383,7 +384,7 @@ func TestAgainstModel(t *testing.T) {
 					flush(t, m)
 				}
 				if g.r.IntN(150) == 0 {
-					m = crash(t, m, log) // now, or right after a flush
+					m = crash(t, m, log) // sometimes directly after a flush
 				}
 				if i%50 == 0 {
 					want.check(t, m)
@@ -406,8 +407,8 @@ func TestAgainstModel(t *testing.T) {
 	}
 }
 
-// Two machines that apply the same entries hold the same, to the last recorded result, also when one of them flushes
-// and crashes all the time and the other never does.
+// TestDeterminism checks that two machines that apply the same entries have identical state, including recorded
+// results, even if one often flushes and crashes and the other never does.
 func TestDeterminism(t *testing.T) {
 	const seed = 42
 	g := newGenerator(seed)

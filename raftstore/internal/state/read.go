@@ -14,23 +14,25 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Data are an item's, which whoever has them may keep but not write to.
+// Data is the value and attributes of an item, as returned by a read. The caller may retain Bytes but must not modify
+// it.
 type Data struct {
-	Bytes   []byte    // only from Get
-	Size    int       // of Bytes
-	Expiry  uint64    // ms since 1970
-	Version uint64    // of a record
-	Flags   uint32    // of a record
-	Type    wire.Type // of a record
+	Bytes   []byte    // the value; not set by Have
+	Size    int       // length of the value in bytes
+	Expiry  uint64    // Unix milliseconds
+	Version uint64    // records only
+	Flags   uint32    // records only
+	Type    wire.Type // records only
 	Sealed  bool
-	LeftOut bool // GetAll has left out Bytes
+	LeftOut bool // true if GetAll omitted Bytes to stay within its size limit
 }
 
-// Forever tells whether the item has no expiry.
+// Forever reports whether the item never expires.
 func (d *Data) Forever() bool { return d.Expiry == never }
 
-// Get returns an item with its data. It returns false when there is no such item, or it has expired by now or by the
-// last stamp. On a failed or closed machine Get returns an error, since an entry may have been applied in part.
+// Get returns the item with the given ID, including its data. It returns false if the item does not exist, or has
+// expired by now or by the last applied entry's timestamp. On a failed or closed machine Get returns an error, because
+// an entry may have been partly applied.
 func (m *Machine) Get(in Space, id []byte, now uint64) (Data, bool, error) {
 	var missing uint64
 	for {
@@ -52,8 +54,8 @@ func (m *Machine) Get(in Space, id []byte, now uint64) (Data, bool, error) {
 	}
 }
 
-// fetch reads the bytes of an item that was found, from memory or the file. It returns false if they are not there: the
-// item was removed meanwhile, or the file replaced, and with it the index. Then the caller looks again.
+// fetch reads the data of the item f into d, from memory or from the state file. It returns false if the item was
+// removed or the file was replaced after the lookup. The caller must then look the item up again.
 func (m *Machine) fetch(f *lookup, d *Data) (there bool, err error) {
 	if f.value != nil {
 		d.Bytes = dataOf(f.value)
@@ -62,11 +64,11 @@ func (m *Machine) fetch(f *lookup, d *Data) (there bool, err error) {
 	x, value, err := readItem(f.db, sessionKey(f.expiry, f.seq))
 	if value != nil {
 		m.cache.putIfUnchanged(f.seq, value, f.invalidations)
-		d.Bytes, d.Sealed = x.data, x.sealed // which the index may have of the record as it was before a Reseal
+		d.Bytes, d.Sealed = x.data, x.sealed // the index may describe the record as it was before re-encryption
 		return true, nil
 	}
 	if errors.Is(err, bolterrors.ErrDatabaseNotOpen) {
-		f.seq = 0 // nothing is missing
+		f.seq = 0 // the file was replaced, so do not treat the item as missing
 		return false, nil
 	}
 	if err != nil {
@@ -79,14 +81,14 @@ func (m *Machine) errMissing() error {
 	return fmt.Errorf("state file %s: %w: a session is missing", m.path, boltfile.ErrDamaged)
 }
 
-// A finding is what the index says of an id at one moment.
+// A lookup is a point-in-time copy of an item's index entry, with what is needed to read its data without the lock.
 type lookup struct {
-	metadata             // seq is 0 when there is no item
-	size          uint32 // of the data
-	value         []byte // nil when it is only in the file
-	invalidations uint64 // see cache.get
+	metadata             // seq is 0 if the item does not exist
+	size          uint32 // length of the data in bytes
+	value         []byte // nil if the value must be read from the state file
+	invalidations uint64 // cache invalidation count at the time of the lookup
 	db            *bbolt.DB
-	err           error // of the machine
+	err           error // the machine's sticky error
 	virtual       bool  // the record is computed, and has no data
 }
 
@@ -115,7 +117,7 @@ func (m *Machine) locateLocked(in Space, id []byte, now uint64) lookup {
 	return f
 }
 
-// live gives the item with that id, or 0 when there is none that expires after now.
+// live returns the slot of the item with the given ID, or 0 if it does not exist or has expired at time now.
 func (m *Machine) live(s *space, id []byte, now uint64) ref {
 	if s == nil {
 		return 0
@@ -126,7 +128,8 @@ func (m *Machine) live(s *space, id []byte, now uint64) ref {
 	return 0
 }
 
-// readItem reads an item and its value, which is nil if there is none.
+// readItem reads the item stored under key in db, and returns it both decoded and encoded. value is nil if the key does
+// not exist.
 func readItem(db *bbolt.DB, key [keySize]byte) (x item, value []byte, err error) {
 	err = boltfile.View(db, func(tx *bbolt.Tx) error {
 		record := tx.Bucket(sessionsBucket).Get(key[:])
@@ -147,7 +150,7 @@ func readItem(db *bbolt.DB, key [keySize]byte) (x item, value []byte, err error)
 	return x, value, err
 }
 
-// Have is Get without the data.
+// Have is like Get, but does not read the item's data.
 func (m *Machine) Have(in Space, id []byte, now uint64) (Data, bool, error) {
 	f := m.locate(in, id, now)
 	if f.err != nil || f.seq == 0 {
@@ -156,7 +159,7 @@ func (m *Machine) Have(in Space, id []byte, now uint64) (Data, bool, error) {
 	return f.data(), true, nil
 }
 
-// Len is the number of sessions and records, with those that have expired and not been dropped yet. It omits
+// Len returns the number of sessions and records, including expired ones that have not been removed yet. It excludes
 // protected internal records.
 func (m *Machine) Len() int {
 	m.mu.RLock()
@@ -165,7 +168,7 @@ func (m *Machine) Len() int {
 	return n
 }
 
-// Expiring is how many of what Len counts have an expiry: all sessions, and some records.
+// Expiring returns how many of the items counted by Len have an expiry time. All sessions have one.
 func (m *Machine) Expiring() int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -176,14 +179,14 @@ func (m *Machine) Expiring() int {
 	return n
 }
 
-// Live tells whether there are sessions or records that have not expired by now.
+// Live reports whether any session or record is still unexpired at time now.
 func (m *Machine) Live(now uint64) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.c.live(max(now, m.c.stamp))
 }
 
-// Records is how many of what Len counts are records, and the size of their keys and values.
+// Records returns how many of the items counted by Len are records, and the total size of their keys and values.
 func (m *Machine) Records() (n int, bytes uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -199,7 +202,7 @@ func (m *Machine) InternalRecords() int {
 	return m.c.protectedUsage().Records
 }
 
-// Bytes is the size of the ids and data of all that Len counts.
+// Bytes returns the total size of the IDs and data of the items counted by Len.
 func (m *Machine) Bytes() uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -207,8 +210,8 @@ func (m *Machine) Bytes() uint64 {
 	return bytes
 }
 
-// Plain is the number of sessions and records whose data are not sealed, with those that a restore has staged, and
-// those of generations that were given up and may still be in the file.
+// Plain returns the number of items whose data is not encrypted. It includes items staged by a restore, and items of
+// retired generations that may still be in the state file.
 func (m *Machine) Plain() int {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -219,23 +222,23 @@ func (m *Machine) Plain() int {
 	return n
 }
 
-// PlainOps is the number of operations since Open that brought data which are not sealed. Refused ones count too: the
-// log has their data as well.
+// PlainOps returns the number of operations since Open that contained unencrypted data. Refused operations count too,
+// because their data is also in the Raft log.
 func (m *Machine) PlainOps() uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.plainOps
 }
 
-// Applied is the index and term of the last entry that is part of the state.
+// Applied returns the index and term of the last applied log entry.
 func (m *Machine) Applied() (index, term uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.c.applied, m.c.appliedTerm
 }
 
-// Clock is the last stamp, in ms since 1970, and the time at which the next session expires, or what a restore has left
-// is given up, 0 when there is none.
+// Clock returns the current log time, and the next time at which an item expires or a stalled restore is aborted. Both
+// are in Unix milliseconds. next is 0 if nothing is due.
 func (m *Machine) Clock() (stamp, next uint64) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

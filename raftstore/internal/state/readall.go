@@ -1,16 +1,17 @@
 package state
 
-// A Name names an item.
+// A Name identifies an item by its namespace and ID.
 type Name struct {
 	In Space
 	ID []byte
 }
 
-// GetAll returns items as they are at one moment, in the order of their names; one that is not there has Version 0.
-// With data, it leaves out those that would make more than most bytes of all together, but not those of a single item.
+// GetAll atomically reads the named items and returns them in the same order. A missing item has Version 0. If withData
+// is set, GetAll also reads the values, but omits any value that would bring the total above maxBytes, unless only one
+// item is requested.
 //
-// ending tells that a record has expired by now and not by the last stamp. Such a record is not there; for a
-// linearizable read, see Replica.Read in package replica.
+// expiryPending reports whether an item has expired at time now but not yet by log time. Such an item is returned as
+// missing. See Replica.Read in package replica for how a linearizable read handles this.
 func (m *Machine) GetAll(names []Name, withData bool, maxBytes int, now uint64) (all []Data, expiryPending bool, err error) {
 	found, missing := make([]lookup, len(names)), uint64(0)
 	for {
@@ -30,7 +31,7 @@ func (m *Machine) GetAll(names []Name, withData bool, maxBytes int, now uint64) 
 	}
 }
 
-// locateAll finds all items at one moment.
+// locateAll looks up all names under one lock and stores the results in found.
 func (m *Machine) locateAll(found []lookup, names []Name, now uint64) (expiryPending bool, err error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -45,7 +46,8 @@ func (m *Machine) locateAll(found []lookup, names []Name, now uint64) (expiryPen
 	return expiryPending, m.err
 }
 
-// fetchAll reads the bytes of what was found. gone is what was removed meanwhile, nil if all is there.
+// fetchAll reads the items in found. If an item was removed after its lookup, fetchAll returns it as gone, and the
+// caller must retry.
 func (m *Machine) fetchAll(found []lookup, withData bool, maxBytes int) (all []Data, gone *lookup, err error) {
 	all = make([]Data, len(found))
 	for i := range found {

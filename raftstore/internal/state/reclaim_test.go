@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// linked gives another name to a machine's file, by which it can be looked at when it is no longer the machine's.
+// hardLink returns a hard link to m's state file, through which a test can inspect the file after it has been replaced.
 func hardLink(t *testing.T, m *Machine) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "old.db")
@@ -25,7 +25,8 @@ func sizeOf(t *testing.T, path string) int64 {
 	return fi.Size()
 }
 
-// TestCompactReclaimsSpace: when Compact returns, the old file's room is free, and the next may begin.
+// TestCompactReclaimsSpace checks that when Compact returns, the old file's disk space has been released and another
+// compaction can start.
 func TestCompactReclaimsSpace(t *testing.T) {
 	m := newSparseMachine(t, filepath.Join(t.TempDir(), "state.db"), manualFlush)
 	for range 3 {
@@ -37,9 +38,9 @@ func TestCompactReclaimsSpace(t *testing.T) {
 	}
 }
 
-// TestReclaimWaitsForStreams: while the old file is sent to another node Compact doesn't wait, and the end of its context
-// changes nothing. The room is given back a little at a time, but at once when the machine is closed or its file
-// replaced.
+// TestReclaimWaitsForStreams checks that Compact does not wait for a stream that is reading the old file, and that
+// canceling its context afterwards has no effect. When the stream ends, the old file is truncated gradually, unless the
+// compaction has been stopped, in which case it is just closed.
 func TestReclaimWaitsForStreams(t *testing.T) {
 	for _, ended := range []bool{false, true} {
 		m := newSparseMachine(t, filepath.Join(t.TempDir(), "state.db"), manualFlush)
@@ -69,7 +70,8 @@ func TestReclaimWaitsForStreams(t *testing.T) {
 	}
 }
 
-// TestCancelDuringReclaim: once the copy is in its place, it stays there, and the old file is closed at once.
+// TestCancelDuringReclaim checks that canceling a compaction after the file swap keeps the new file, and closes the old
+// file without truncating it gradually.
 func TestCancelDuringReclaim(t *testing.T) {
 	m := newSparseMachine(t, filepath.Join(t.TempDir(), "state.db"), manualFlush)
 	want := dump(t, m)

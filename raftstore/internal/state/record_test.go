@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// writeFile makes a state file with one record.
+// writeFile creates a state file whose sessions bucket holds the given key and raw value, and returns its path.
 func writeFile(t *testing.T, key [keySize]byte, record []byte) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "state.db")
@@ -28,7 +28,7 @@ func writeFile(t *testing.T, key [keySize]byte, record []byte) string {
 	return path
 }
 
-// A disk that has changed a bit of a session is found out, wherever in the record or its key that is.
+// TestChangedRecordIsFound checks that the checksum detects a flipped bit anywhere in a stored item's key or value.
 func TestChangedRecordIsFound(t *testing.T) {
 	key := sessionKey(1<<40, 7)
 	record := recordOf(key, makeValue(item{id: []byte("the id"), data: []byte("the data")}))
@@ -46,8 +46,8 @@ func TestChangedRecordIsFound(t *testing.T) {
 	}
 }
 
-// At the start the file is refused; while it is open no other data are given than those that were stored. A value that
-// the disk has damaged meanwhile may be served from memory, since it is right.
+// TestChangedDataAreNotServed checks that data corrupted on disk is never returned: Get fails unless the cache has an
+// intact copy, and Open rejects the file.
 func TestChangedDataAreNotServed(t *testing.T) {
 	key := sessionKey(1<<60, 7)
 	id, data := []byte("the id"), []byte("data that are there once")

@@ -12,21 +12,23 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Everything can be replaced at once, by nothing or by what a backup has. What a restore brings is staged in spaces of
-// its own, where nobody sees it, until all has come: then they are the spaces.
+// This file implements replacing the whole state atomically, either by clearing it or by restoring a backup. A restore
+// stages its items in separate namespaces, which reads cannot see. When all items have arrived, one log entry makes the
+// staged namespaces the live ones.
 
-// stagedTTL is how long the staged sessions of a restore that has stopped are kept, by the log's time.
+// stagedTTL is how long, in milliseconds of log time, the staged items of a stalled restore are kept.
 const stagedTTL = uint64(2 * time.Minute / time.Millisecond)
 
-// Occupied is the status of a Replace that would give something up and must not.
+// Occupied is the status of a restore that was refused because the store has live items and the restore may not discard
+// them.
 const Occupied wire.Status = 198
 
-// staged are the sessions and records of a restore.
+// staged holds the items that a restore in progress has delivered so far. Reads cannot see them yet.
 type staged struct {
 	spaces
-	id         string // of the restore
-	count      uint64 // of items that came, those that had expired too
-	lastActive uint64 // the last stamp with which some came
+	id         string // ID of the restore
+	count      uint64 // number of items received, including expired ones
+	lastActive uint64 // log time at which items last arrived
 }
 
 func (g *generations) stage(id string) *staged {
@@ -36,7 +38,8 @@ func (g *generations) stage(id string) *staged {
 	return s
 }
 
-// applyStage takes sessions of a restore, or begins one; another that was under way is over then.
+// applyStage adds op's items to the restore in progress. An op without data starts a new restore and aborts any earlier
+// one.
 func (m *Machine) applyStage(op *entry.Op) wire.Status {
 	if len(op.Data) == 0 {
 		m.unstage()
@@ -52,7 +55,7 @@ func (m *Machine) applyStage(op *entry.Op) wire.Status {
 	var r backup.Record
 	for b := op.Data; len(b) > 0; s.count++ {
 		var err error
-		if b, err = r.Next(b); err != nil { // which NextOp has found out
+		if b, err = r.Next(b); err != nil { // entry.NextOp has already validated the data
 			return wire.NotOK
 		}
 		at, latest := Sessions, m.c.stamp+uint64(wire.MaxTimeout/time.Millisecond)
@@ -60,7 +63,7 @@ func (m *Machine) applyStage(op *entry.Op) wire.Status {
 			at, latest = Database(r.DB), never
 			m.syncVersionsToTime()
 		}
-		expiry := min(r.Expiry, latest) // no session lives longer than an ADD can ask for
+		expiry := min(r.Expiry, latest) // cap a session's TTL at the maximum that an ADD may request
 		if expiry <= m.c.stamp {
 			continue
 		}
@@ -74,7 +77,8 @@ func (m *Machine) applyStage(op *entry.Op) wire.Status {
 	return wire.OK
 }
 
-// applyReplace has what a restore staged take the place of everything. If not all has come, that is given up.
+// applyReplace completes a restore by replacing all namespaces with the staged ones. It aborts the restore if the
+// number of staged items is not the expected one.
 func (m *Machine) applyReplace(op *entry.Op) entry.Result {
 	count, discard := entry.ParseReplace(op.Data)
 	s := m.c.staged
@@ -94,8 +98,8 @@ func (m *Machine) applyReplace(op *entry.Op) entry.Result {
 	return entry.Result{Version: uint64(s.len())}
 }
 
-// clear deletes the items of a space, except the internal records that survive a flush. It returns how many of the
-// clients' items it has deleted.
+// clear deletes all items of the namespace at, except the internal records that survive a client's flush command. It
+// returns the number of client items deleted.
 func (m *Machine) clear(at Space) (dropped int) {
 	old, next := m.c.spaces[at], m.c.begin(at)
 	m.copySurvivors(old, next)
@@ -103,7 +107,8 @@ func (m *Machine) clear(at Space) (dropped int) {
 	return old.index.len() - m.c.protectedIn(old).Records
 }
 
-// put has a space take the place of another, whose items are over. Both may be nil, for a database.
+// swapSpace makes s the contents of the namespace at, and retires the previous contents. Either may be nil for an
+// unused database.
 func (m *Machine) swapSpace(at Space, s *space) {
 	old := m.c.spaces[at]
 	m.c.spaces[at] = s
@@ -122,14 +127,15 @@ func (m *Machine) unstage() {
 	}
 }
 
-// expireStaged gives up the sessions of a restore that goes on no more.
+// expireStaged aborts a restore that has made no progress for stagedTTL.
 func (m *Machine) expireStaged() {
 	if s := m.c.staged; s != nil && m.c.stamp >= s.lastActive+stagedTTL {
 		m.unstage()
 	}
 }
 
-// bury gives up a space that is no longer in use. Its items in the file are deleted later.
+// retireSpace discards a namespace's old contents s and retires their generation. sweep later deletes the items from
+// the state file.
 func (m *Machine) retireSpace(s *space) {
 	m.c.plaintextGarbage += s.sealedBy[0]
 	adds := m.dirty.adds[:0]
@@ -150,27 +156,29 @@ func (m *Machine) retireSpace(s *space) {
 }
 
 const (
-	maxSweepDeletes = 1 << 14 // items that one flush deletes because their generation is over
-	maxSweepScanned = 1 << 17 // items that are looked at for that
+	maxSweepDeletes = 1 << 14 // maximum number of items of retired generations that one flush deletes
+	maxSweepScanned = 1 << 17 // maximum number of keys that one sweep examines
 )
 
-// sweep finds items in the file whose generation is over, for the next flush to delete.
+// sweep scans part of the state file for items of retired generations, and queues them for deletion by the next flush.
 func (m *Machine) sweep() {
 	if s := m.beginSweep(); s != nil {
 		m.endSweep(s, s.scan())
 	}
 }
 
-// A sweep is a look at a part of the file.
+// A sweep is one step of the incremental garbage collection that deletes items of retired generations from the state
+// file.
 type sweep struct {
 	db *bbolt.DB
 	generations
 	retiredGenerations int
-	from, next         []byte // next is nil at the end of the file
+	from, next         []byte // key range scanned; next is nil at the end of the file
 	garbage            [][keySize]byte
 }
 
-// beginSweep returns nil when there is nothing to look for.
+// beginSweep captures the state that a sweep needs in order to run without the lock. It returns nil if the file has no
+// garbage.
 func (m *Machine) beginSweep() *sweep {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -178,7 +186,7 @@ func (m *Machine) beginSweep() *sweep {
 		return nil
 	}
 	s := &sweep{db: m.db, generations: m.c.generations, retiredGenerations: m.retiredGenerations, from: m.sweepCursor}
-	if s.staged != nil { // whose databases begin while this looks
+	if s.staged != nil { // copy it, because a restore may add databases during the scan
 		now := *s.staged
 		s.staged = &now
 	}
@@ -204,8 +212,8 @@ func (m *Machine) endSweep(s *sweep, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	defer m.progress.Broadcast()
-	// What was found counts only for the same file and the same generations. Of one that has begun since, the file may
-	// have items already.
+	// Discard the result if the file was replaced, or a generation was started or retired, during the scan. The scan
+	// would mistake the items of a new generation for garbage.
 	if err != nil || m.db != s.db || m.retiredGenerations != s.retiredGenerations || m.c.last != s.last {
 		return
 	}

@@ -31,7 +31,7 @@ func replaceOp(id string, count uint64, discard bool) entry.Op {
 
 func clearOp(kind entry.Kind) entry.Op { return entry.Op{Kind: kind, Identity: identity()} }
 
-// inFile counts the sessions in a machine's file, whatever their generation.
+// inFile returns the number of items in m's state file, including those of retired generations.
 func inFile(t *testing.T, m *Machine) (n int) {
 	t.Helper()
 	err := m.db.View(func(tx *bbolt.Tx) error {
@@ -41,7 +41,8 @@ func inFile(t *testing.T, m *Machine) (n int) {
 	return n
 }
 
-// What has expired does not stand in the way of a restore while there is more of it than one entry drops.
+// TestRestoreOverExpired checks that expired sessions do not block a restore, even if there are too many for one log
+// entry to remove.
 func TestRestoreOverExpired(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	var ops []entry.Op
@@ -58,7 +59,8 @@ func TestRestoreOverExpired(t *testing.T) {
 	}
 }
 
-// TestClearSessions: all sessions are gone with one entry, wherever their data are, and later from the file too.
+// TestClearSessions checks that one log entry deletes all sessions, flushed or not, and that sweeps later remove them
+// from the state file.
 func TestClearSessions(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	const many = 2*maxSweepDeletes + 100
@@ -79,7 +81,7 @@ func TestClearSessions(t *testing.T) {
 		get(t, m, "in memory") != "new" {
 		t.Fatalf("%v, %d sessions", s, m.Len())
 	}
-	for range 2 { // the second life begins in the middle
+	for range 2 { // restart in the middle of the sweep
 		m.sweep()
 		flush(t, m)
 		if m.unflushedBytes != 0 || m.dirty.bytes != 0 {
@@ -102,7 +104,8 @@ func TestClearSessions(t *testing.T) {
 	}
 }
 
-// TestReplaceWhileFlushing: what a flush is writing when all is given up is deleted by the next one.
+// TestReplaceWhileFlushing checks that if all sessions are cleared while a flush is writing some, the next flush
+// deletes them from the state file.
 func TestReplaceWhileFlushing(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	applyNext(t, m, entry.Header{Stamp: 1}, addOp("x", 60_000, "data"))
@@ -120,8 +123,8 @@ func TestReplaceWhileFlushing(t *testing.T) {
 	}
 }
 
-// A record that is sealed anew while a flush writes it keeps its version, and has its new data after a restart. One
-// that is deleted after that does not come back.
+// TestResealWhileFlushing checks that a record re-encrypted while a flush is writing it keeps its version and has the
+// new data after a restart. If it is then deleted, it must not reappear.
 func TestResealWhileFlushing(t *testing.T) {
 	for _, erased := range []bool{false, true} {
 		m := newMachine(t, manualFlush)
@@ -164,7 +167,8 @@ func TestResealWhileFlushing(t *testing.T) {
 	}
 }
 
-// TestRestoreThatStops: its sessions are given up after a while, and an idle leader hears when that is due.
+// TestRestoreThatStops checks that a stalled restore is aborted after stagedTTL, and that Clock reports this deadline
+// for an idle leader.
 func TestRestoreThatStops(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	applyNext(t, m, entry.Header{Stamp: 1000}, stageOp("r"),
@@ -181,7 +185,8 @@ func TestRestoreThatStops(t *testing.T) {
 	}
 }
 
-// TestRestoredSessionsExpire: by the log's time, and none lives longer than one that was added.
+// TestRestoredSessionsExpire checks that restored sessions expire by log time, and that their TTL is capped at
+// wire.MaxTimeout.
 func TestRestoredSessionsExpire(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	week := uint64(wire.MaxTimeout.Milliseconds())
@@ -198,8 +203,8 @@ func TestRestoredSessionsExpire(t *testing.T) {
 	}
 }
 
-// TestRestoreDuringSweep: a restore begins while the file is searched for what an earlier flush has left. Its sessions
-// are of a generation that the search does not know.
+// TestRestoreDuringSweep checks that a sweep for deleted items does not delete the sessions of a restore that started
+// after the sweep did.
 func TestRestoreDuringSweep(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	applyNext(t, m, entry.Header{Stamp: 1}, addOp("old", 60_000, "data"))
@@ -224,8 +229,8 @@ func TestRestoreDuringSweep(t *testing.T) {
 	}
 }
 
-// TestBackupOfDamaged: the record of the generations in use is damaged while the machine runs. The backup ends with an
-// error, not without the sessions.
+// TestBackupOfDamaged checks that a backup fails, instead of silently omitting sessions, if the state file's list of
+// generations is corrupt.
 func TestBackupOfDamaged(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	applyNext(t, m, entry.Header{Stamp: 1}, clearOp(entry.ClearSessions), addOp("x", 60_000, "data"))

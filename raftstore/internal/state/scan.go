@@ -10,14 +10,14 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A scanOrder has the records of an index in the order of a hash of their keys that is the same on all nodes and in all
-// processes. So one node can go on where another has stopped. The index itself has a secret hash, since clients choose
-// the keys: here a bucket may be long, and nothing but the scan suffers.
+// A scanOrder orders the records of an index by a key hash that is the same on all nodes, so that a SCAN cursor from
+// one node is valid on another. The index itself uses a randomly seeded hash, because clients choose the keys. Here,
+// colliding keys can slow down only the scan.
 //
-// The first bits of the hash say which table a record is in. Each table grows by itself, so that this takes no longer
-// than a moment. The next bits are the number of the bucket.
+// The top bits of the hash select a table, and the following bits select a bucket. Each table grows independently,
+// which keeps resizing short.
 type scanOrder struct {
-	links  []*[chunkSize]scanLink // by ref
+	links  []*[chunkSize]scanLink // indexed by ref
 	tables [scanTables]scanTable
 }
 
@@ -27,12 +27,12 @@ const (
 )
 
 type scanTable struct {
-	buckets []ref // the first record of each; a power of two of them
-	n       int   // records
+	buckets []ref // first record of each bucket; the length is a power of two
+	n       int   // number of records
 }
 
-// A scanLink is where a record stands in its bucket.
-type scanLink struct{ next, prev ref } // before is 0 for the first
+// A scanLink links a record into the doubly linked list of its bucket.
+type scanLink struct{ next, prev ref } // prev is 0 for the first record
 
 func newScanOrder() *scanOrder {
 	o := new(scanOrder)
@@ -46,7 +46,7 @@ func (o *scanOrder) at(r ref) *scanLink { return &o.links[(r-1)/chunkSize][(r-1)
 
 func (o *scanOrder) table(hash uint64) *scanTable { return &o.tables[hash>>(64-scanTableBits)] }
 
-// number is that of the bucket for a hash.
+// number returns the index of the bucket for hash.
 func (t *scanTable) number(hash uint64) int {
 	return int(hash << scanTableBits >> (64 - t.bits()))
 }
@@ -66,7 +66,7 @@ func (o *scanOrder) insert(x *index, r ref, id []byte) {
 	o.push(&t.buckets[t.number(hash)], r)
 }
 
-// push makes a record the first of a bucket.
+// push inserts record r at the head of the bucket whose head is *first.
 func (o *scanOrder) push(first *ref, r ref) {
 	*o.at(r) = scanLink{next: *first}
 	if *first != 0 {
@@ -75,7 +75,7 @@ func (o *scanOrder) push(first *ref, r ref) {
 	*first = r
 }
 
-// grow doubles a table's buckets.
+// grow doubles the number of buckets in t and rehashes its records.
 func (o *scanOrder) grow(x *index, t *scanTable) {
 	old := t.buckets
 	t.buckets = make([]ref, 2*len(old))
@@ -105,9 +105,9 @@ func (o *scanOrder) remove(r ref, id []byte) {
 }
 
 const (
-	// maxScanRecords limits the records that an ordinary step examines, apart from those in its last bucket.
+	// maxScanRecords caps the count of an ordinary scan step. A step may exceed it in order to finish its last bucket.
 	maxScanRecords = 10_000
-	// emptyBuckets is how many buckets without a record take as long as one with some.
+	// emptyBuckets is the number of empty buckets that cost a scan as much as one record.
 	emptyBuckets = 64
 )
 
@@ -134,7 +134,7 @@ func (x *index) scan(cursor uint64, count int, f func(*session, []byte) bool) (n
 			left--
 			for r := t.buckets[b]; r != 0; r = o.at(r).next {
 				id := x.appendID(buf[:0], r)
-				if first < from && scanorder.Hash(id) < from { // another node has smaller buckets, and gave these
+				if first < from && scanorder.Hash(id) < from { // already returned by a node with finer buckets
 					continue
 				}
 				left -= emptyBuckets
@@ -147,8 +147,8 @@ func (x *index) scan(cursor uint64, count int, f func(*session, []byte) bool) (n
 	return 0
 }
 
-// Scan gives some keys of a database that begin with a prefix, for records that have not expired by now: see
-// store.Keyspace.
+// Scan performs one SCAN step in the database in. It returns keys that start with prefix and have not expired at time
+// now, and the next cursor. See store.Keyspace for the meaning of cursor and count.
 func (m *Machine) Scan(in Space, cursor uint64, count int, prefix []byte, now uint64) (found []store.Found,
 	next uint64, err error) {
 	m.mu.RLock()
@@ -174,8 +174,8 @@ func (m *Machine) Scan(in Space, cursor uint64, count int, prefix []byte, now ui
 	return found, next, nil
 }
 
-// Counts counts the records of each database, with those that have expired and not been dropped yet. It omits
-// the internal records that survive a flush.
+// Counts returns record statistics for each database. The counts include expired records that have not been removed
+// yet, and exclude the internal records that survive a client's flush command.
 func (m *Machine) Counts(now uint64) (all [wire.Databases]store.Count) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -13,8 +13,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestScanContinuesOnAnotherNode: what is there from the first step to the last is found when two nodes answer by turns,
-// though they have got their records in another order and have others besides, and while records come and go.
+// TestScanContinuesOnAnotherNode checks that a scan returns every key that exists throughout, when its steps alternate
+// between two nodes. The nodes have different sets of records, inserted in different orders, and other records are
+// added and removed meanwhile.
 func TestScanContinuesOnAnotherNode(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for _, size := range []int{0, 1, 9, 700, testutil.Times(1500, 20_000)} {

@@ -13,8 +13,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Sealed sessions stay sealed sessions through the file, which then says that it has some. Those whose keys would be
-// gone too early, or are kept for too long, are refused.
+// TestSealedSessions checks that encrypted (sealed) sessions stay encrypted across a flush and a restart, and raise the
+// state file's format. A session whose key would be discarded too early or too late is refused.
 func TestSealedSessions(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "key")
 	now := time.Now()
@@ -97,7 +97,8 @@ func TestSealedSessions(t *testing.T) {
 	look("read again")
 }
 
-// Records that are sealed anew together are not large together, however large each is; all get their turn.
+// TestNotSealedWithIsBounded checks that NotSealedWith limits the size of each batch when records are large, and still
+// returns every record.
 func TestNotSealedWithIsBounded(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	const records = 5

@@ -14,10 +14,11 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// Stream flushes the state, and returns the size and the bytes of the file from one read transaction: a whole state
-// file at or past the index that was applied when Stream was called. On a full disk it is the file as it is, which has
-// every snapshot that was taken. Apply goes on meanwhile. The caller must close the stream; Close of the Machine breaks
-// it off.
+// Stream flushes the state and returns the size and contents of the state file, read in one transaction, for use as a
+// Raft snapshot. The copy includes at least everything applied before the call. If the disk is full, Stream returns the
+// file without flushing, which still covers every snapshot taken so far.
+//
+// Apply continues while the stream is read. The caller must close the stream. Closing the Machine aborts it.
 func (m *Machine) Stream() (size int64, r io.ReadCloser, err error) {
 	return m.stream(false, func(tx *bbolt.Tx, w io.Writer) error {
 		n, err := tx.WriteTo(w)
@@ -28,8 +29,8 @@ func (m *Machine) Stream() (size int64, r io.ReadCloser, err error) {
 	})
 }
 
-// stream flushes the state, and gives what write makes of it in one read transaction, and the file's size. On a full
-// disk that is an error if all is needed.
+// stream flushes the state, and returns the state file's size and a reader for the output of write, which runs in one
+// read transaction. If a full disk prevents the flush, stream fails only if mustBeCurrent is set.
 func (m *Machine) stream(mustBeCurrent bool, write func(*bbolt.Tx, io.Writer) error) (size int64, r io.ReadCloser, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -39,7 +40,8 @@ func (m *Machine) stream(mustBeCurrent bool, write func(*bbolt.Tx, io.Writer) er
 	return m.openStream(write)
 }
 
-// openStream returns what write makes of the file as it is now, and the file's size. Called with mu held.
+// openStream runs write in a read transaction on a new goroutine. It returns the state file's size and a reader for
+// write's output. The caller must hold m.mu.
 func (m *Machine) openStream(write func(*bbolt.Tx, io.Writer) error) (size int64, r io.ReadCloser, err error) {
 	if m.replacing {
 		return 0, nil, errors.New("the state is being replaced")
@@ -58,21 +60,21 @@ func (m *Machine) openStream(write func(*bbolt.Tx, io.Writer) error) (size int64
 	size = tx.Size()
 	go func() {
 		defer close(s.done)
-		in.CloseWithError(boltfile.Guard(m.path, func() error { return write(tx, in) })) // nil: the end
+		in.CloseWithError(boltfile.Guard(m.path, func() error { return write(tx, in) })) // nil gives the reader io.EOF
 		tx.Rollback()
 	}()
 	return size, s, nil
 }
 
-// A stream is the state on its way to another node, or into a backup.
+// A stream reads the state file in one transaction, for a snapshot, a backup or an audit.
 type stream struct {
 	*io.PipeReader
 	m    *Machine
-	db   *bbolt.DB // that it reads
+	db   *bbolt.DB // database that the stream reads
 	done chan struct{}
 }
 
-// Close ends the stream, wherever it is, and the transaction that it reads.
+// Close aborts the stream if it has not finished, and waits for its read transaction to end.
 func (s *stream) Close() error {
 	s.m.mu.Lock()
 	delete(s.m.streams, s)
@@ -82,7 +84,7 @@ func (s *stream) Close() error {
 	return nil
 }
 
-// closeStreams ends all streams, so that the file can be closed.
+// closeStreams closes all open streams, so that the state file can be closed.
 func (m *Machine) closeStreams() {
 	m.mu.Lock()
 	var open []*stream
@@ -95,8 +97,8 @@ func (m *Machine) closeStreams() {
 	}
 }
 
-// Install replaces the state by the state file at the path, which is moved to where this machine's file is. A file that
-// is not a whole state file is refused, and the state stays as it was.
+// Install replaces the machine's state with the snapshot file at the path received, by renaming it over the state file.
+// If the snapshot is not an intact state file, Install returns an error and leaves the state unchanged.
 func (m *Machine) Install(received string) error {
 	c, err := m.receive(received)
 	if err == nil && m.opts.Received != nil {
@@ -133,14 +135,15 @@ func (m *Machine) Install(received string) error {
 	return nil
 }
 
-// A receipt is the content of a received file that Check has read, for Install, which may find the file renamed.
+// A verifiedSnapshot holds the contents of a snapshot that passed Check, so that Install need not read it again. file
+// identifies the snapshot even after a rename.
 type verifiedSnapshot struct {
 	file os.FileInfo
 	c    contents
 }
 
-// Check tells whether a received file can be installed as the snapshot of a log entry. What it reads is kept for the
-// Install that follows.
+// Check returns an error unless the file at the path received can be installed as a snapshot that covers the log up to
+// index. It keeps the parsed contents for the following Install.
 func (m *Machine) Check(received string, index uint64) error {
 	m.verified.Store(nil)
 	fi, err := os.Stat(received)
@@ -169,7 +172,8 @@ func readReceived(path string) (contents, error) {
 	return c, err
 }
 
-// receive returns the content of a received file. Normally Check has read the file already.
+// receive returns the contents of the snapshot file at the path received. It reuses the result of Check if the file is
+// unchanged.
 func (m *Machine) receive(received string) (contents, error) {
 	r := m.verified.Swap(nil)
 	if fi, err := os.Stat(received); err == nil && r != nil &&
@@ -179,7 +183,8 @@ func (m *Machine) receive(received string) (contents, error) {
 	return readReceived(received)
 }
 
-// replace puts the received file in the place of this machine's, which waits until nobody reads the old one.
+// replace closes the state file, which waits for its readers, renames the file received over it, and opens the new
+// file.
 func (m *Machine) replace(received string) error {
 	if err := m.db.Close(); err != nil {
 		return err

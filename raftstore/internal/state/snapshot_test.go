@@ -19,13 +19,13 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// copied is a copy of the state, and the applied index when it was asked for.
+// A takenSnapshot is a copy of the state file, with the applied index at the time it was requested.
 type takenSnapshot struct {
 	asked uint64
 	bytes []byte
 }
 
-// checkCopy installs a copy, applies the rest of the log to it, and compares the state with the one that is wanted.
+// checkCopy installs snapshot s on a new machine, applies the rest of log, and checks the results and the final state.
 func checkCopy(t *testing.T, s takenSnapshot, log [][]byte, results [][]entry.Result, want string) {
 	t.Helper()
 	other := newMachine(t, manualFlush)
@@ -38,7 +38,7 @@ func checkCopy(t *testing.T, s takenSnapshot, log [][]byte, results [][]entry.Re
 	if flushed, _ := other.Flushed(); flushed != from {
 		t.Errorf("flushed %d, applied %d", flushed, from)
 	}
-	// The log is replayed from where the copy was asked for: what it holds already is skipped.
+	// Replay from the index at which the snapshot was requested. Entries that it already contains must be skipped.
 	for i := s.asked; i < uint64(len(log)); i++ {
 		got, err := other.Apply(i+1, 1, log[i])
 		testutil.OK(t, err)
@@ -55,8 +55,8 @@ func checkCopy(t *testing.T, s takenSnapshot, log [][]byte, results [][]entry.Re
 	}
 }
 
-// A copy that is taken while Apply goes on is a whole state at or past the applied index at that time. A machine that
-// installs the copy goes on from there as if it had applied the entries itself.
+// TestCopyUnderApply checks that a snapshot taken concurrently with Apply is consistent and covers at least the entries
+// applied before it was requested. A machine that installs it must continue as if it had applied those entries itself.
 func TestCopyUnderApply(t *testing.T) {
 	const seed, entries = 11, 600
 	g := newGenerator(seed)
@@ -90,7 +90,7 @@ func TestCopyUnderApply(t *testing.T) {
 			t.Fatal(err)
 		}
 		if i%100 == 50 {
-			<-snapshots // so that there is one now and then
+			<-snapshots // wait until at least one more snapshot has been taken
 		}
 	}
 	close(stop)
@@ -105,13 +105,13 @@ func TestCopyUnderApply(t *testing.T) {
 	}
 }
 
-// What is not a whole state file must not take the place of one.
+// TestInstallRefuses checks that Install rejects anything but an intact state file, and keeps the current state.
 func TestInstallRefuses(t *testing.T) {
 	donor := newMachine(t, manualFlush)
 	applyNext(t, donor, at(1), addOp("a", 1000, "data"))
 	good := snapshotBytes(t, donor)
 	other := filepath.Join(t.TempDir(), "bolt")
-	db, err := boltfile.Open(other) // a bbolt file with nothing in it
+	db, err := boltfile.Open(other) // an empty bbolt file
 	testutil.OK(t, err)
 	db.Close()
 	empty, err := os.ReadFile(other)
@@ -142,13 +142,14 @@ func TestInstallRefuses(t *testing.T) {
 	}
 }
 
-// When the received file can't take the place of the old one the machine has failed, and says so to everyone.
+// TestInstallFails checks that if a snapshot cannot be renamed over the state file, the machine calls Failed once and
+// all later calls return errors.
 func TestInstallFails(t *testing.T) {
 	failed := make(chan error, 10)
 	m := newMachine(t, Options{FlushInterval: time.Millisecond, Failed: func(err error) { failed <- err }})
 	applyNext(t, m, at(1), addOp("a", 1000, "data"))
 	good := snapshotBytes(t, m)
-	// A directory can't be replaced by a file.
+	// Make the rename fail: a file cannot replace a directory.
 	testutil.OK(t, os.Remove(m.path))
 	testutil.OK(t, os.Mkdir(m.path, 0o700))
 	if err := installSnapshot(m, good); err == nil {
@@ -173,7 +174,8 @@ func TestInstallFails(t *testing.T) {
 	}
 }
 
-// A file that can't be written stops the machine: Failed is called once, and every call that writes gets the error.
+// TestFailedWrite checks that a write error on the state file stops the machine: Failed is called once, and Apply,
+// Flush and Stream return errors.
 func TestFailedWrite(t *testing.T) {
 	failed := make(chan error, 10)
 	m := newMachine(t, Options{FlushInterval: time.Millisecond, Failed: func(err error) { failed <- err }})
@@ -202,7 +204,8 @@ func TestFailedWrite(t *testing.T) {
 	}
 }
 
-// The disk is full: in a process of its own, whose files can't grow.
+// TestDiskFull checks that the machine stops cleanly when its state file cannot grow. It runs in a child process with a
+// file size limit.
 func TestDiskFull(t *testing.T) {
 	cmd := exec.Command(os.Args[0], "-test.run=^TestDiskFullChild$", "-test.v")
 	cmd.Env = append(os.Environ(), "STATE_CHILD="+t.TempDir())

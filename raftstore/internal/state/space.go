@@ -10,27 +10,28 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Space is a namespace: what is in one has nothing to do with what has the same id in another.
+// A Space identifies a namespace: the sessions, or one database of records. Items with the same ID in different
+// namespaces are unrelated.
 type Space int
 
-// The namespaces: sessions, and the databases of records one after the other.
+// The first namespace holds the sessions. The databases of records follow it in order.
 const (
 	Sessions Space = iota
-	Records        // of database 0
+	Records        // database 0
 )
 
-// Database is the namespace of the records of a database.
+// Database returns the namespace of database n.
 func Database(n uint8) Space { return Records + Space(n) }
 
-// DB is the database of a namespace of records.
+// DB returns the database number of a namespace of records.
 func (in Space) DB() uint8 { return uint8(in - Records) }
 
 // A space holds the items of a namespace, which are sessions or records.
 type space struct {
-	generation uint64 // see generationOf
+	generation uint64 // generation number shared by all items; see generationOf
 	index      *index
-	unflushed  map[ref][]byte // the values of items that are not in the file yet
-	sealedBy   [256]int       // how many items each ring has sealed, see ringNumbers
+	unflushed  map[ref][]byte // encoded values of the items that are not in the state file yet
+	sealedBy   [256]int       // number of items per encryption key ring; see ringNumbers
 
 	internal map[string][]byte // the values of all internal records, by key; see internal.go
 }
@@ -44,10 +45,11 @@ func newSpace(at Space, generation uint64) *space {
 	return s
 }
 
-// spaces are all namespaces. A database other than 0 is nil before it has a record.
+// spaces holds the contents of all namespaces, indexed by Space. A database other than 0 is nil until its first record
+// is stored.
 type spaces [1 + wire.Databases]*space
 
-// all gives the namespaces that are there.
+// all iterates over the non-nil namespaces.
 func (s *spaces) all(yield func(Space, *space) bool) {
 	for at, in := range s {
 		if in != nil && !yield(Space(at), in) {
@@ -65,10 +67,10 @@ func (s *spaces) len() (n int) {
 	return n
 }
 
-// live tells whether there is an item that has not expired by now.
+// live reports whether any item is still unexpired at time now.
 func (s *spaces) live(now uint64) bool {
 	for _, in := range s.all {
-		for _, r := range slices.Backward(in.index.order) { // what expires late is rather at the end
+		for _, r := range slices.Backward(in.index.order) { // items that expire late tend to be at the end of the heap
 			if in.index.at(r).expiry > now {
 				return true
 			}
@@ -77,7 +79,7 @@ func (s *spaces) live(now uint64) bool {
 	return false
 }
 
-// bytes is the size of all ids and data.
+// bytes returns the total size of all IDs and data.
 func (s *spaces) bytes() (n uint64) {
 	for _, in := range s {
 		if in != nil {
@@ -87,7 +89,7 @@ func (s *spaces) bytes() (n uint64) {
 	return n
 }
 
-// plain is the number of items whose data are not sealed.
+// plain returns the number of items whose data is not encrypted.
 func (s *spaces) plain() (n int) {
 	for _, in := range s.all {
 		n += in.sealedBy[0]
@@ -95,10 +97,11 @@ func (s *spaces) plain() (n int) {
 	return n
 }
 
-// next gives the item that expires first, 0 if there is none.
+// next returns the item that expires first in any namespace. r is 0 if there are no items.
 func (s *spaces) next() (in *space, r ref) { return first(s[:], (*index).next) }
 
-// first gives the item that expires first in these namespaces. next chooses the candidate of each namespace.
+// first calls next to get one candidate item from each of the given namespaces, and returns the candidate that expires
+// first.
 func first(of []*space, next func(*index) ref) (in *space, r ref) {
 	for _, s := range of {
 		if s == nil {
@@ -111,8 +114,9 @@ func first(of []*space, next func(*index) ref) (in *space, r ref) {
 	return in, r
 }
 
-// evictionCandidate gives the item that goes first when there is no room: a session as long as there is one, whose loss costs
-// a handshake. A record may be a lock, which somebody counts on, however soon it expires.
+// evictionCandidate returns the item to evict next. Sessions are evicted before any record, because losing one costs
+// only a TLS handshake, whereas a record may be a lock that a client relies on, however soon it expires. Within each
+// group, the item that expires first is chosen.
 func (c *contents) evictionCandidate() (in *space, r ref) {
 	s := &c.spaces
 	if r := s[Sessions].index.next(); r != 0 {
@@ -124,7 +128,7 @@ func (c *contents) evictionCandidate() (in *space, r ref) {
 	return first(s[Records:], (*index).next)
 }
 
-// at is the namespace of a generation, if there is one.
+// at returns the namespace that uses generation, and reports whether there is one.
 func (s *spaces) at(generation uint64) (at Space, there bool) {
 	for at, in := range s {
 		if in != nil && in.generation == generation {
@@ -134,7 +138,7 @@ func (s *spaces) at(generation uint64) (at Space, there bool) {
 	return 0, false
 }
 
-// of is the space of a generation, nil if there is none.
+// of returns the space that uses generation, or nil.
 func (s *spaces) of(generation uint64) *space {
 	if at, there := s.at(generation); there {
 		return s[at]
@@ -142,20 +146,22 @@ func (s *spaces) of(generation uint64) *space {
 	return nil
 }
 
-// never is the expiry of a record without one.
+// never is the expiry time of a record that has no TTL.
 const never = math.MaxUint64
 
-// A whole namespace can be emptied or replaced at once. For that, its items have a generation in common, the upper bits
-// of their sequence numbers. What belongs to no space's generation is not there, and is deleted from the file piece by
-// piece: see sweep. So applying such an operation takes no longer with a million items.
+// Generations let one operation empty or replace a whole namespace without visiting its items. The invariants are:
+//
+//  1. All items of a namespace share a generation number, stored in the upper bits of their sequence numbers.
+//  2. An item whose generation belongs to no namespace is invisible. sweep deletes it from the file incrementally.
+//  3. A generation number is not reused while the file may still hold items of its previous use.
 
-// generationBits is the length of a generation's number; the rest of a sequence number counts what was stored, and is a
-// record's version. The numbers begin anew after 65535. Apply waits where the file may still have items of the
-// generation that had a number before: they would be there again after a restart.
+// A sequence number consists of a generation number in its top generationBits bits, and a write counter, which is also
+// the record's version, in the rest. Generation numbers wrap around after 65535. Apply waits rather than reuse a number
+// whose old items may still be in the state file, because they would reappear after a restart.
 const (
 	generationBits     = 16
 	allGenerations     = 1 << generationBits
-	minFreeGenerations = allGenerations / 2 // more than one log entry begins
+	minFreeGenerations = allGenerations / 2 // more than one log entry can use up
 )
 
 func generationOf(seq uint64) uint64 { return seq >> (64 - generationBits) }
@@ -164,26 +170,31 @@ func seqOf(generation, version uint64) uint64 { return generation<<(64-generatio
 
 func versionOf(seq uint64) uint64 { return seq << generationBits >> generationBits }
 
-// versionsPerMs is how many versions there are for a millisecond of the log's time, more than a cluster ever gives.
+// versionsPerMs is the number of record versions reserved per millisecond of log time. It exceeds a cluster's sustained
+// write rate.
 const versionsPerMs = 32
 
 const (
-	maxVersionTime = 1 << 42                                // ms since 1970, in 2109; half of all versions are left then
-	maxSeq         = maxVersionTime * versionsPerMs * 3 / 2 // that a file may have; a cluster never stores so much
+	// Unix milliseconds, in the year 2109; half of all versions are still unused then.
+	maxVersionTime = 1 << 42
+	// Highest write counter that a state file may have; no cluster reaches it.
+	maxSeq = maxVersionTime * versionsPerMs * 3 / 2
 )
 
-// syncVersionsToTime leaves out the versions that other states may have given to records before the log's present time: one
-// that had more of the log before a recovery, or the one of which a backup was made. Somebody may still have one.
+// syncVersionsToTime advances the version counter to at least the log time multiplied by versionsPerMs. This skips
+// versions that clients may still hold from an earlier history: log entries lost in a recovery, or the cluster that a
+// restored backup came from.
 func (m *Machine) syncVersionsToTime() {
 	m.c.seq = max(m.c.seq, min(m.c.stamp, maxVersionTime)*versionsPerMs)
 }
 
-// recoveryVersionGap is how many versions SkipVersions leaves out: more than a cluster gives beyond versionsPerMs while a member is
-// away. A hundred recoveries leave enough.
+// recoveryVersionGap is the number of record versions skipped after a recovery from quorum loss. It exceeds the number
+// that a cluster can issue, beyond versionsPerMs, while a member is down. Enough versions remain after a hundred
+// recoveries.
 const recoveryVersionGap = 1 << 40
 
-// SkipVersions has the state go on, after a log entry that there never was, with versions that no other state of this
-// cluster has given, and writes it to the file.
+// SkipVersions jumps the version counter past every record version that the cluster may have issued before it lost its
+// quorum. It then sets the applied index and term, as if an entry with them had been applied, and flushes.
 func (m *Machine) SkipVersions(index, term uint64) error {
 	m.mu.Lock()
 	if m.err == nil {
@@ -196,39 +207,44 @@ func (m *Machine) SkipVersions(index, term uint64) error {
 
 func (m *Machine) skipVersions() { m.c.seq = max(m.c.seq, min(m.c.seq+recoveryVersionGap, maxSeq/8*7)) }
 
-// reach is called with the term of each entry before the entry is applied. Where the log passes a recovery, it leaves
-// out versions, on every node alike: the log says that by its terms.
+// enterTerm is called with each log entry's term before the entry is applied. If the jump in terms marks a recovery
+// from quorum loss, it skips the record versions that lost entries may have used. All nodes do so at the same entry.
 func (m *Machine) enterTerm(term uint64) {
 	if m.c.level >= level.KeyspaceFirst && recovery.Between(m.c.appliedTerm, term) {
 		m.skipVersions()
 	}
 }
 
-// nextSeq is the sequence number of the next item of a generation.
+// nextSeq increments the write counter and returns a new sequence number in the given generation.
 func (m *Machine) nextSeq(generation uint64) uint64 {
 	m.c.seq++
 	return seqOf(generation, m.c.seq)
 }
 
-// generations are those in use, as the file has them.
+// generations tracks the live and staged namespaces, and allocates their generation numbers.
 type generations struct {
 	spaces
-	last       uint64 // the number that was given last
+	last       uint64 // most recently allocated generation number
 	staged     *staged
-	hasGarbage bool   // the file may have items of others
-	free       uint64 // if dead: how many numbers can be given before one of these others has its number again
+	hasGarbage bool // true if the state file may hold items of retired generations
+	// free is how many generation numbers can be allocated before reaching a retired number whose items may still be in
+	// the file. It is valid only if hasGarbage is set.
+	free uint64
 
-	plaintextGarbage int // about how many of these are not sealed; 0 without any
+	// plaintextGarbage is the approximate number of unencrypted items of retired generations that are still in the
+	// state file.
+	plaintextGarbage int
 }
 
 func newGenerations() generations {
 	return generations{spaces: spaces{Sessions: newSpace(Sessions, 0), Records: newSpace(Records, 1)}, last: 1}
 }
 
-// begin makes an empty space of a new generation.
+// begin returns an empty space for the namespace at, with a newly allocated generation number.
 func (g *generations) begin(at Space) *space {
 	for {
-		g.last = max((g.last+1)%allGenerations, 2) // 1 means that nothing was replaced; see encode
+		// Skip 0 and 1: last == 1 means that nothing was ever replaced; see encode.
+		g.last = max((g.last+1)%allGenerations, 2)
 		g.free -= min(g.free, 1)
 		if g.find(g.last) == nil {
 			return newSpace(at, g.last)
@@ -236,7 +252,7 @@ func (g *generations) begin(at Space) *space {
 	}
 }
 
-// space gives a namespace of the present state, or of a restore, in which something is about to be stored.
+// space returns the namespace at from the given set of live or staged namespaces, creating it if necessary.
 func (g *generations) space(of *spaces, at Space) *space {
 	if of[at] == nil {
 		of[at] = g.begin(at)
@@ -244,7 +260,7 @@ func (g *generations) space(of *spaces, at Space) *space {
 	return of[at]
 }
 
-// end notes that a generation is over, of which the file may have items.
+// retire records that generation is no longer in use, and that the state file may still hold its items.
 func (g *generations) retire(generation uint64) {
 	if !g.hasGarbage {
 		g.hasGarbage, g.free = true, allGenerations
@@ -252,7 +268,7 @@ func (g *generations) retire(generation uint64) {
 	g.free = min(g.free, (generation-g.last-1)%allGenerations)
 }
 
-// find is the space of a generation, staged or not; nil if the generation is over.
+// find returns the live or staged space that uses generation, or nil if the generation is retired.
 func (g *generations) find(generation uint64) *space {
 	if s := g.of(generation); s != nil || g.staged == nil {
 		return s
@@ -260,11 +276,22 @@ func (g *generations) find(generation uint64) *space {
 	return g.staged.of(generation)
 }
 
-// In the file: the generations of the spaces, and last; with a restore the generations of its spaces, count, heard and
-// id.
+// generationsKey is the meta bucket's key for the generations in use. Its value has this layout, with big-endian
+// integers:
+//
+//	size field
+//	8    generation of the sessions
+//	8    generation of database 0
+//	8    most recently allocated generation
+//	only during a restore:
+//	8    generation of the staged sessions
+//	8    generation of the staged database 0
+//	8    number of items received
+//	8    log time at which items last arrived
+//	…    ID of the restore
 var generationsKey = []byte("generations")
 
-// encode is nil as long as nothing was replaced.
+// encode returns the value to store under generationsKey, or nil if no namespace has ever been replaced.
 func (g *generations) encode() []byte {
 	if g.last == 1 {
 		return nil
@@ -305,7 +332,7 @@ func (g *generations) decode(b []byte) error {
 	return g.check(generationsKey)
 }
 
-// check makes sure that no two spaces have one generation.
+// check returns an error, naming key, if a generation number is out of range or shared by two spaces.
 func (g *generations) check(key []byte) error {
 	for s := range g.each {
 		if s.generation >= allGenerations || g.find(s.generation) != s {
@@ -315,7 +342,7 @@ func (g *generations) check(key []byte) error {
 	return nil
 }
 
-// each gives all spaces, those of a restore too.
+// each iterates over all spaces, including those staged by a restore.
 func (g *generations) each(yield func(*space) bool) {
 	for _, s := range g.spaces.all {
 		if !yield(s) {
@@ -332,8 +359,9 @@ func (g *generations) each(yield func(*space) bool) {
 	}
 }
 
-// In the file: for each database but 0 that has had a record, its number in a byte and its generation; for those of a
-// restore, stagedFlag is added to the number. This is read after the record of generationsKey, which sorts before.
+// databasesKey is the meta bucket's key for the generations of databases other than 0. Its value has 9 bytes per
+// database in use: the database number, plus stagedFlag if a restore staged it, and the 8-byte generation. The key
+// sorts after generationsKey, which must be decoded first.
 var databasesKey = []byte("generations of databases")
 
 const stagedFlag = 0x80

@@ -8,14 +8,15 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// When the directory can't be synced, a crash may leave the old file under the name: so it stays whole, and Compact
-// says that something is wrong.
+// TestOldFileStaysWhenNameIsUncertain checks that if the directory fsync fails after compaction, Compact returns an
+// error and leaves the old file intact, because a crash could bring it back.
 func TestOldFileStaysWhenNameIsUncertain(t *testing.T) {
 	m := newSparseMachine(t, filepath.Join(t.TempDir(), "state.db"), manualFlush)
-	old := hardLink(t, m) // what such a crash would leave
+	old := hardLink(t, m) // the file that a crash could bring back
 	before := sizeOf(t, old)
 
-	// Descriptors are given in order: enough for the copy and for the old file, none for the directory.
+	// File descriptors are allocated in order. Allow two more, for the copy and the old file, so that opening the
+	// directory fails.
 	var next [3]int
 	for i := range next {
 		fd, err := syscall.Dup(1)

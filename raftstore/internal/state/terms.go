@@ -6,9 +6,10 @@ import (
 	"slices"
 )
 
-// A snapshot replaces entries without showing them. So the state lists how its recent terms began, and a machine
-// refuses a snapshot whose list shows another history than its own. A node that restarts must be elected again, so two
-// histories that part at a rollback differ in the first entry of some term, even if they use the same term numbers.
+// This file detects snapshots from a diverged history. A snapshot hides the log entries that it replaces, so the state
+// records the first entry of each recent term, and a machine refuses a snapshot whose list contradicts its own. A node
+// that restarts must be elected again. Two histories that diverge at a rollback therefore differ in the first entry of
+// some term, even if they use the same term numbers.
 
 // ErrOtherHistory is returned by Check for a state that lacks an entry that this machine has applied.
 var ErrOtherHistory = errors.New("the received state lacks a log entry that this node has applied")
@@ -16,7 +17,7 @@ var ErrOtherHistory = errors.New("the received state lacks a log entry that this
 // termsKey is the key of the termStarts in the meta bucket.
 var termsKey = []byte("terms")
 
-// keptTerms is how many terms a state lists.
+// keptTerms is the number of recent Raft terms whose first entry the state records.
 const keptTerms = 256
 
 // A termStart is the first command entry of a term that the running hash covers, with the hash after that entry.
@@ -25,7 +26,7 @@ type termStart struct{ term, index, hash uint64 }
 // termStarts are the starts of recent terms, the oldest first.
 type termStarts []termStart
 
-// noteTerm lists the entry that was just applied if it is the first of its term.
+// noteTerm records the log entry just applied if it is the first entry of its term.
 func (m *Machine) noteTerm(index, term uint64) {
 	list := m.c.terms
 	if len(list) == 0 || list[len(list)-1].term != term {
@@ -68,7 +69,8 @@ func (m *Machine) checkHistory(received *contents) error {
 		return nil
 	}
 	i := slices.Index(received.terms, own)
-	// Either the term began differently, or it ended before this machine's last entry.
+	// The histories differ if the snapshot has another start for this machine's last term, or if it ends that term
+	// before this machine's last entry.
 	if i < 0 || i+1 < len(received.terms) && own.term == m.c.appliedTerm && received.terms[i+1].index <= m.c.applied {
 		return fmt.Errorf("%w: entry %d of term %d", ErrOtherHistory, m.c.applied, m.c.appliedTerm)
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// The same with a disk that can't read: a snapshot for another node and the next start, which don't read mapped memory
-// alone.
+// TestUnreadableDisk checks that a disk read error is reported with the file's path and offset, when streaming a
+// snapshot, reading a session and opening the file.
 func TestUnreadableDisk(t *testing.T) {
 	disk := testutil.NewFaultyDisk(t)
 	m := openAt(t, filepath.Join(disk.Dir, "state.db"), manualFlush)
@@ -44,8 +44,8 @@ func TestUnreadableDisk(t *testing.T) {
 	names("to open a file", err)
 }
 
-// What the disk has lost of a flush, for want of room below the file system, is there after the next one and a restart
-// of the machine.
+// TestFlushThatWasLost checks that a flush is written again if the block device drops it for lack of space, and that
+// the data survives a reboot.
 func TestFlushThatWasLost(t *testing.T) {
 	disk := testutil.NewFaultyDisk(t)
 	full := make(chan error, 9)
@@ -61,7 +61,7 @@ func TestFlushThatWasLost(t *testing.T) {
 	put(0, 100)
 	flush(t, m)
 	const more = 8 << 20
-	_, err := m.Preallocate(more) // so that the blocks are there
+	_, err := m.Preallocate(more) // allocate the blocks that the disk will lose
 	testutil.OK(t, err)
 	end, err := boltfile.End(m.path)
 	testutil.OK(t, err)

@@ -14,8 +14,9 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// A block of the state file that the disk can't read costs the sessions in it, and whoever needs the whole file hears
-// which block it is. To mapped memory, a file that was cut short is the same as one whose end can't be read.
+// TestUnreadableBlock checks that an unreadable block of the state file affects only the sessions stored in it, and
+// that operations on the whole file report its offset. The test truncates the file, which looks like a read error
+// through mmap.
 func TestUnreadableBlock(t *testing.T) {
 	failed := make(chan error, 1)
 	opts := manualFlush
@@ -62,7 +63,7 @@ func TestUnreadableBlock(t *testing.T) {
 	_, _, err = m.Compact(context.Background())
 	names("to compact the file", err)
 
-	// What removes a session in the block needs the block.
+	// Deleting a session also has to read its block.
 	for i := range sessions {
 		applyNext(t, m, at(1), removeOp(fmt.Sprint("id", i)))
 	}

@@ -10,30 +10,33 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Every record in the file except the format ends with the CRC-32C of its key and value, because bbolt does not detect
-// a changed byte within a page. The value of a session is the length of its id in one byte, plus sealedBit if the data
-// are sealed, the id, and the data. The value of a record begins with recordMark, or with typeMark and its type in one
-// byte if it is no string; sealedBit is added to the mark as well. Then come the length of its key in one byte, its
-// flags in four, the key and the data.
+// Every value in the state file except the format ends with the CRC-32C of its key and value, because bbolt does not
+// detect corruption within a page. Before the checksum, an item has one of these layouts:
+//
+//	session:        ID length (1), ID, data
+//	string record:  recordMark (1), key length (1), flags (4), key, data
+//	other record:   typeMark (1), type (1), key length (1), flags (4), key, data
+//
+// Sizes are in bytes. sealedBit is set in the first byte if the data is encrypted.
 const (
 	sealedBit  = 0x80
-	recordMark = 0x7f // this and typeMark are more than the length of any session's id
+	recordMark = 0x7f // both marks exceed the maximum length of a session ID
 	typeMark   = 0x7e
 )
 
-const recordHead = 1 + 4 // of a record's value, between the mark, or the type, and the key
+const recordHead = 1 + 4 // size of a record's key length and flags fields
 
-// An item is a session or a record as its value has it.
+// An item is the decoded value of a session or a record.
 type item struct {
 	record bool
 	sealed bool
-	flags  uint32    // of a record
-	kind   wire.Type // of a record
-	id     []byte    // or the record's key
+	flags  uint32    // records only
+	kind   wire.Type // records only
+	id     []byte    // session ID or record key
 	data   []byte
 }
 
-// makeValue makes the value of an item, with room for the checksum, which recordOf adds.
+// makeValue encodes x. The result has spare capacity for the checksum that recordOf appends.
 func makeValue(x item) []byte {
 	v := make([]byte, 0, 2+recordHead+len(x.id)+len(x.data)+checksum.Size)
 	switch {
@@ -53,7 +56,7 @@ func makeValue(x item) []byte {
 	return append(append(v, x.id...), x.data...)
 }
 
-// itemOf reads a value; ok is false if it is none. The item's id and data are parts of the value.
+// itemOf decodes a value produced by makeValue. ok is false if v is malformed. The item's id and data alias v.
 func itemOf(v []byte) (x item, ok bool) {
 	if len(v) < 1 {
 		return x, false
@@ -82,18 +85,19 @@ func itemOf(v []byte) (x item, ok bool) {
 	return x, true
 }
 
-// dataOf is the data in a value that makeValue made.
+// dataOf returns the data part of a value produced by makeValue.
 func dataOf(v []byte) []byte {
 	x, _ := itemOf(v)
 	return x.data
 }
 
-// recordOf makes the record of a value that makeValue made. Other goroutines may read the value meanwhile.
+// recordOf appends the checksum to a value produced by makeValue, giving the bytes to store under key. It writes only
+// to value's spare capacity, so other goroutines may read value concurrently.
 func recordOf(key [keySize]byte, value []byte) []byte {
 	return checksum.Append(value, key[:])
 }
 
-// readRecord reads a record, as recordOf made it. ok is false if it is not as it was written.
+// readRecord verifies and decodes the bytes stored under key in the sessions bucket. ok is false if they are corrupt.
 func readRecord(key, record []byte) (x item, ok bool) {
 	v, ok := checksum.Cut(record, key)
 	if !ok {
@@ -102,7 +106,7 @@ func readRecord(key, record []byte) (x item, ok bool) {
 	return itemOf(v)
 }
 
-// putMeta stores a record of the meta bucket.
+// putMeta stores value, followed by a checksum, under key in the meta bucket.
 func putMeta(meta *bbolt.Bucket, key, value []byte) error {
 	return meta.Put(key, checksum.Append(slices.Clip(value), key))
 }

@@ -16,17 +16,17 @@ func storeOp(key string, c wire.Condition) entry.Op {
 	return entry.Op{Kind: entry.Store, Identity: identity(), ID: []byte(key), Data: []byte("value"), If: c}
 }
 
-// TestGenerationWraparound: what was given up does not come back when its generation's number is given again, however
-// fast everything is replaced.
+// TestGenerationWraparound checks that deleted items do not reappear when generation numbers wrap around, however
+// quickly namespaces are cleared.
 func TestGenerationWraparound(t *testing.T) {
 	o := manualFlush
-	o.HoldBytes-- // so that Apply may wait
+	o.HoldBytes-- // below math.MaxInt, Apply may wait for the flusher
 	m := newMachine(t, o)
 	applyNext(t, m, entry.Header{Stamp: 1}, addOp("gone", 60_000, "data"), storeOp("gone", wire.Condition{}))
 	flush(t, m)
-	const together = 64 // operations of an entry
+	const together = 64 // operations per log entry
 	clear := slices.Repeat([]entry.Op{clearOp(entry.ClearSessions), clearOp(entry.ClearRecords)}, together/2)
-	for range 1 << generationBits / together { // each operation gives a number
+	for range 1 << generationBits / together { // each operation uses up one generation number
 		applyNext(t, m, entry.Header{Stamp: 2}, clear...)
 	}
 	applyNext(t, m, entry.Header{Stamp: 3}, storeOp("gone", wire.Condition{If: wire.IfAbsent}))
@@ -34,7 +34,7 @@ func TestGenerationWraparound(t *testing.T) {
 		t.Errorf("%d items after a restart; the session is back: %v", m.Len(), have(t, m, "gone"))
 	}
 	replace := slices.Repeat([]entry.Op{stageOp("refused"), replaceOp("refused", 0, false)}, together/2)
-	for range 1 << generationBits / together { // which gives up nothing
+	for range 1 << generationBits / together { // refused restores use up generation numbers without deleting live items
 		applyNext(t, m, entry.Header{Stamp: 4}, replace...)
 	}
 	if m.Len() != 1 {
@@ -42,8 +42,8 @@ func TestGenerationWraparound(t *testing.T) {
 	}
 }
 
-// TestVersionsNotReusedAfterDataLoss: a state that lacks the last writes, as after a recovery, or one that was restored from a
-// backup in a new cluster, gives no version that somebody may have heard before.
+// TestVersionsNotReusedAfterDataLoss checks that a state that starts later without earlier writes, as after a recovery
+// or a restore into a new cluster, does not reissue record versions that clients may have seen.
 func TestVersionsNotReusedAfterDataLoss(t *testing.T) {
 	versions := map[uint64]bool{}
 	for life := range uint64(3) {
@@ -64,7 +64,8 @@ func TestVersionsNotReusedAfterDataLoss(t *testing.T) {
 	}
 }
 
-// storings are operations that store records, with the next numbers of the client session 7.
+// storeOps returns count operations that store records, as requests of client session 7. It increments *number for each
+// request.
 func storeOps(count int, number *uint64) (ops []entry.Op) {
 	for range count {
 		*number++
@@ -75,10 +76,10 @@ func storeOps(count int, number *uint64) (ops []entry.Op) {
 	return ops
 }
 
-// TestVersionsAfterARecovery: a cluster may give more versions than belong to its time. A survivor that lacks its last
-// entries gives none of them again.
+// TestVersionsAfterARecovery checks that a sole survivor that lacks the last log entries does not reissue their record
+// versions, even if the cluster issued more than versionsPerMs per millisecond.
 func TestVersionsAfterARecovery(t *testing.T) {
-	const start, perEntry, lost = 1_700_000_000_000, 2*versionsPerMs + 1, 5 // an entry a millisecond
+	const start, perEntry, lost = 1_700_000_000_000, 2*versionsPerMs + 1, 5 // one entry per millisecond
 	all, survivor := newMachine(t, manualFlush), newMachine(t, manualFlush)
 	stamp, n := uint64(start), uint64(0)
 	put := func(m ...*Machine) (versions []uint64) {
@@ -123,8 +124,8 @@ func TestVersionsAfterARecovery(t *testing.T) {
 	}
 }
 
-// TestVersionsAfterARecoveryOfTwo: two survivors lack entries that a lost member had. They go on with one log, and give
-// the same versions, none of them again.
+// TestVersionsAfterARecoveryOfTwo checks that two survivors that lack a lost member's last entries issue the same
+// record versions as each other, and none that the lost member issued.
 func TestVersionsAfterARecoveryOfTwo(t *testing.T) {
 	const perEntry, entries, before = 2*versionsPerMs + 1, 20, 5
 	lost, first, second := newMachine(t, manualFlush), newMachine(t, manualFlush), newMachine(t, manualFlush)
@@ -174,8 +175,8 @@ func TestVersionsAfterARecoveryOfTwo(t *testing.T) {
 	}
 }
 
-// TestVersionsNeedTheFormat: a file with results that have versions is not for programs that know none, also when there
-// are no records any more.
+// TestVersionsNeedTheFormat checks that a recorded result with a record version raises the state file's format, even if
+// no record is left. Releases without records would misread that result.
 func TestVersionsNeedTheFormat(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	applyNext(t, m, entry.Header{Stamp: 1}, addOp("session", 60_000, "data"))
@@ -199,7 +200,7 @@ func TestExpiring(t *testing.T) {
 	again := storeOp("again", wire.Condition{})
 	ends.Timeout, again.Timeout = 1000, 1000
 	applyNext(t, m, entry.Header{Stamp: 1}, session, lasts, ends, again)
-	again = storeOp("again", wire.Condition{}) // for ever now
+	again = storeOp("again", wire.Condition{}) // overwrite it without a TTL
 	applyNext(t, m, entry.Header{Stamp: 1}, again)
 	flush(t, m)
 	for range 2 {

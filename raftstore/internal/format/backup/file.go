@@ -1,21 +1,21 @@
-// Package backup is the format of a backup: sessions with the time at which they expire, as one stream of bytes. What a
-// disk or a connection has changed or cut off is found.
+// Package backup implements the backup file format: a byte stream of sessions and records (Redis or memcached keys)
+// with their expiry times. Checksums detect corruption and truncation.
 //
-// A backup is the line "distcache backup 1", or from the second level on the level in the place of 1 (see package
-// level), and blocks behind it, integers big-endian:
+// A backup starts with the line "distcache backup 1". If the cluster's format level is above level.First, the level
+// replaces the 1; see package level. A sequence of blocks follows, with big-endian integers:
 //
 //	offset size field
 //	0      4    length of the content
-//	4      4    CRC-32C of the block's number, from 0, in 8 bytes, of the kind and the content
+//	4      4    CRC-32C of the block number (8 bytes, counting from 0), the kind and the content
 //	8      1    kind
 //	9      …    content
 //
-//	kind     content
-//	1 about  a Header in JSON; the first block, and only that
-//	2 data   records; see [Record]
-//	3 end    the number of records in 8 bytes, and the CRC-32C of the whole backup before this block; the last block
+//	kind    content
+//	1 info  a Header in JSON; always and only the first block
+//	2 data  items; see [Record]
+//	3 end   the number of items (8 bytes) and the CRC-32C of all bytes before this block; the last block
 //
-// Log entries that restore sessions have the same records.
+// The Raft log entries of a restore use the same item encoding.
 package backup
 
 import (
@@ -36,7 +36,7 @@ import (
 const (
 	title    = "distcache backup "
 	version  = 1
-	maxTitle = len(title) + 4 // with a number and the end of the line
+	maxTitle = len(title) + 4 // including the format number and the newline
 )
 
 const (
@@ -47,37 +47,37 @@ const (
 
 const (
 	blockHeader = 9
-	blockBytes  = 64 << 10 // of records, with which a block is complete
-	maxBlock    = 4 << 20  // the longest content that is read
+	blockBytes  = 64 << 10 // a data block is written once it reaches this size
+	maxBlock    = 4 << 20  // maximum content length that a Reader accepts
 	endSize     = 8 + checksum.Size
 )
 
 var (
-	// ErrForeign matches the error for what is no backup, or one of another version.
+	// ErrForeign is wrapped by errors for input that is not a backup, or is a backup in an unsupported format.
 	ErrForeign = errors.New("not a backup that this program can read")
-	// ErrDamaged matches the error for a backup that is not as it was written.
+	// ErrDamaged is wrapped by errors for a backup that is corrupt or truncated.
 	ErrDamaged = errors.New("the backup is damaged")
 )
 
-// A Header tells where a backup comes from.
+// A Header describes when and where a backup was made.
 type Header struct {
-	Time    uint64 `json:"time"`    // of the clocks, ms since 1970
-	Index   uint64 `json:"index"`   // of the last log entry in it
-	Node    string `json:"node"`    // that made it
-	Version string `json:"version"` // of the program
-	Level   int    `json:"-"`       // the cluster's
+	Time    uint64 `json:"time"`    // wall-clock time, in Unix milliseconds
+	Index   uint64 `json:"index"`   // index of the last Raft log entry included
+	Node    string `json:"node"`    // name of the node that made the backup
+	Version string `json:"version"` // distcache version of that node
+	Level   int    `json:"-"`       // the cluster's format level
 }
 
-// A Writer writes a backup. What it writes is complete when Close has returned nil.
+// A Writer writes a backup. The backup is complete only after Close has returned nil.
 type Writer struct {
 	w      io.Writer
 	blocks uint64
 	count  uint64
-	sum    uint32 // of all that was written
-	buf    []byte // a block in the making
+	sum    uint32 // CRC-32C of all bytes written so far
+	buf    []byte // block being assembled
 }
 
-// NewWriter begins a backup.
+// NewWriter writes the start of a backup, including h, to w and returns a Writer for its items.
 func NewWriter(w io.Writer, h Header) (*Writer, error) {
 	b := &Writer{w: w}
 	number := version
@@ -104,7 +104,7 @@ func (w *Writer) write(b []byte) error {
 
 func (w *Writer) begin() { w.buf = append(w.buf[:0], make([]byte, blockHeader)...) }
 
-// end writes the block, and begins the next.
+// flushBlock writes the buffered content as a block of the given kind, and starts a new block.
 func (w *Writer) flushBlock(kind byte) error {
 	binary.BigEndian.PutUint32(w.buf, uint32(len(w.buf)-blockHeader))
 	w.buf[8] = kind
@@ -119,7 +119,7 @@ func blockSum(number uint64, content []byte) uint32 {
 	return checksum.Of(binary.BigEndian.AppendUint64(nil, number), content)
 }
 
-// Add adds a session.
+// Add appends one session or record to the backup.
 func (w *Writer) Add(r *Record) error {
 	w.buf = r.Append(w.buf)
 	w.count++
@@ -129,7 +129,7 @@ func (w *Writer) Add(r *Record) error {
 	return w.flushBlock(blockData)
 }
 
-// Close ends the backup. It does not close the writer below.
+// Close writes any buffered items and the end block. It does not close the underlying writer.
 func (w *Writer) Close() error {
 	if len(w.buf) > blockHeader {
 		if err := w.flushBlock(blockData); err != nil {
@@ -141,20 +141,20 @@ func (w *Writer) Close() error {
 	return w.flushBlock(blockEnd)
 }
 
-// A Reader reads a backup. What it has given counts only when Next has returned io.EOF.
+// A Reader reads a backup. The backup is known to be complete and intact only once Next has returned io.EOF.
 type Reader struct {
 	Header
 	r      *bufio.Reader
 	blocks uint64
 	count  uint64
-	sum    uint32 // of all that was read
-	before uint32 // of all before the last block
+	sum    uint32 // CRC-32C of all bytes read so far
+	before uint32 // CRC-32C of all bytes before the most recent block
 	buf    []byte
-	left   []byte // of the records in buf
+	left   []byte // unread items in buf
 	ended  bool
 }
 
-// NewReader reads the beginning of a backup.
+// NewReader reads the first line and the Header of a backup from r, and returns a Reader for its items.
 func NewReader(r io.Reader) (*Reader, error) {
 	b := &Reader{r: bufio.NewReaderSize(r, blockBytes)}
 	line, err := b.r.Peek(maxTitle)
@@ -188,7 +188,7 @@ func isTruncated(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }
 
-// block reads the next block. The content is valid until the next call.
+// block reads and verifies the next block. content is valid until the next call.
 func (r *Reader) block() (kind byte, content []byte, err error) {
 	if cap(r.buf) < blockHeader {
 		r.buf = make([]byte, blockHeader, blockHeader+2*blockBytes)
@@ -223,8 +223,8 @@ func (r *Reader) read(b []byte) error {
 	return err
 }
 
-// Next reads the next session into s, whose bytes are valid until the next call. At the end, when all was as it was
-// written, the error is io.EOF.
+// Next reads the next item into s. s.ID and s.Data are valid until the next call. Next returns io.EOF at the end of an
+// intact backup.
 func (r *Reader) Next(s *Record) error {
 	for len(r.left) == 0 {
 		if r.ended {

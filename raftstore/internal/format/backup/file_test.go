@@ -62,7 +62,7 @@ func TestBackup(t *testing.T) {
 	}
 }
 
-// TestDamage: no changed, missing or additional byte goes unnoticed.
+// TestDamage checks that a Reader detects any changed, missing or additional byte.
 func TestDamage(t *testing.T) {
 	whole := writeBackup(t, sampleRecords(3, 40)...)
 	refused := func(what string, b []byte) {
@@ -81,7 +81,8 @@ func TestDamage(t *testing.T) {
 	refused("twice", append(bytes.Clone(whole), whole...))
 }
 
-// TestBlockOrder: blocks that are whole, but left out, repeated or in another order, are no backup.
+// TestBlockOrder checks that a Reader rejects a backup whose blocks are individually intact but missing, repeated or
+// reordered.
 func TestBlockOrder(t *testing.T) {
 	whole := writeBackup(t, sampleRecords(200, 1000)...)
 	line := strings.IndexByte(string(whole), '\n') + 1
@@ -120,7 +121,7 @@ func TestForeign(t *testing.T) {
 	}
 }
 
-// TestUnknownRecord: a record of a kind, or with a field, that is not known yet is refused and not left out.
+// TestUnknownRecord checks that an item with an unexpected kind or an extra field is rejected, not skipped.
 func TestUnknownRecord(t *testing.T) {
 	r := Record{ID: []byte("x"), Data: []byte("data")}
 	b := r.Append(nil)

@@ -9,55 +9,55 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// An item, integers big-endian:
+// An item (a session or a record) has this layout, with big-endian integers:
 //
 //	offset size field
-//	0      4    length of the rest
-//	4      1    kind      1: session, 2: string of database 0, 3: any other record
-//	5      1    form      1: the data are sealed, 0: they are not
-//	6      8    expiry    ms since 1970; 2^64-1: none. In a backup by the clocks, in a log entry by the log's time
-//	14     1    id length 1..64; of a record's key 1..250
-//	15     n    id
+//	0      4    length of the remaining fields
+//	4      1    kind       1: session, 2: string in database 0, 3: any other record
+//	5      1    form       1: the data is encrypted (sealed), 0: plaintext
+//	6      8    expiry     Unix ms, or 2^64-1 for none; wall-clock time in a backup, log time in a log entry
+//	14     1    ID length  1..64 for a session, 1..250 for a record
+//	15     n    ID
 //	…      4    data length
 //	…      m    data
-//	…      4    flags     of a record only
-//	…      1    database + type*16, with kind 3 only
+//	…      4    flags      kinds 2 and 3 only
+//	…      1    database + type*16; kind 3 only
 //
-// Another kind may have other fields, and what a kind has besides comes behind its data. A program that does not know a
-// kind or a field refuses the item: what it leaves out would be lost.
+// Future kinds may add fields after the data. A reader rejects an item with an unknown kind or field, because skipping
+// it would lose data.
 const (
 	lengthSize = 4
-	fixedSize  = 1 + 1 + 8 + 1 + 4 // of a session, besides length, id and data
+	fixedSize  = 1 + 1 + 8 + 1 + 4 // kind, form, expiry, ID length and data length
 	flagsSize  = 4
-	dbTypeSize = 1 // of database and type
+	dbTypeSize = 1 // one byte holds the database and the type
 )
 
 const (
 	kindSession = 1
 	kindRecord  = 2
-	kindTyped   = 3 // from level.KeyspaceFirst on
+	kindTyped   = 3 // requires level.KeyspaceFirst
 )
 
-// MaxRecord is the size of the largest item.
+// MaxRecord is the maximum encoded size of an item, in bytes.
 const MaxRecord = lengthSize + fixedSize + wire.MaxKey + wire.MaxLongValue + seal.Overhead + flagsSize + dbTypeSize
 
-// ErrFormat matches the error for a record that can't be read.
+// ErrFormat is wrapped by errors for an item that cannot be decoded.
 var ErrFormat = errors.New("record is malformed")
 
-// A Record is one session, or one of the records that wire.Record describes. The ID and Data of one that Next has read
-// are parts of the bytes that were given.
+// A Record is one item of a backup: a session, or a Redis or memcached record as described by wire.Record. After Next,
+// ID and Data alias the input buffer.
 type Record struct {
-	State  bool   // no session
-	Expiry uint64 // ms since 1970; the largest number: none
-	Sealed bool   // Data are sealed; see package seal
+	State  bool   // true for a Redis or memcached record, false for a session
+	Expiry uint64 // Unix milliseconds; math.MaxUint64 means no expiry
+	Sealed bool   // true if Data is encrypted; see package seal
 	ID     []byte
 	Data   []byte
-	Flags  uint32    // with State
-	DB     uint8     // with State
-	Type   wire.Type // with State
+	Flags  uint32    // used only if State is true
+	DB     uint8     // used only if State is true
+	Type   wire.Type // used only if State is true
 }
 
-// kind is how the record is written.
+// kind returns the kind byte with which r is encoded.
 func (r *Record) kind() byte {
 	switch {
 	case !r.State:
@@ -68,11 +68,12 @@ func (r *Record) kind() byte {
 	return kindRecord
 }
 
-// Placed tells whether the record is no string of database 0, and so has a place and a type.
+// Placed reports whether r's encoding needs an explicit database and type, which is the case for every record except a
+// string in database 0.
 func (r *Record) Placed() bool { return r.State && (r.DB != 0 || r.Type != wire.TypeString) }
 
-// Later tells whether nodes below level.KeyspaceFirst can't read the record: they know strings of database 0 only, and
-// none that is longer than a STORE can have it.
+// Later reports whether r requires format level level.KeyspaceFirst. Nodes below that level support only strings in
+// database 0, of at most wire.MaxValue bytes.
 func (r *Record) Later() bool {
 	maxData := wire.MaxValue
 	if r.Sealed {
@@ -81,7 +82,8 @@ func (r *Record) Later() bool {
 	return r.Placed() || r.State && len(r.Data) > maxData
 }
 
-// Shift moves an expiry by some ms, unless it is none.
+// Shift returns expiry moved by the given number of milliseconds, but not below 0. The value that means "no expiry" is
+// returned unchanged.
 func Shift(expiry uint64, by int64) uint64 {
 	if int64(expiry) < 0 {
 		return expiry
@@ -89,7 +91,7 @@ func Shift(expiry uint64, by int64) uint64 {
 	return uint64(max(0, int64(expiry)+by))
 }
 
-// Size is the size of the record in bytes.
+// Size returns the encoded size of r in bytes.
 func (r *Record) Size() int {
 	n := lengthSize + fixedSize + len(r.ID) + len(r.Data)
 	switch r.kind() {
@@ -101,7 +103,7 @@ func (r *Record) Size() int {
 	return n
 }
 
-// Append appends the record to dst.
+// Append appends the encoding of r to dst.
 func (r *Record) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(r.Size()-lengthSize))
 	kind, form := r.kind(), byte(0)
@@ -123,7 +125,7 @@ func (r *Record) Append(dst []byte) []byte {
 	return dst
 }
 
-// Next reads the first record in b and returns what follows it.
+// Next decodes the first item in b into r and returns the remaining bytes.
 func (r *Record) Next(b []byte) (rest []byte, err error) {
 	if len(b) < lengthSize {
 		return nil, fmt.Errorf("%w: it is cut off", ErrFormat)
@@ -171,7 +173,7 @@ func (r *Record) Next(b []byte) (rest []byte, err error) {
 	return rest, nil
 }
 
-// readDBAndType reads the database and the type, which are the last byte.
+// readDBAndType decodes r's database and type from the last byte of b, and returns b without that byte.
 func (r *Record) readDBAndType(b []byte) (before []byte, err error) {
 	last := len(b) - dbTypeSize
 	if last < flagsSize {
@@ -185,7 +187,7 @@ func (r *Record) readDBAndType(b []byte) (before []byte, err error) {
 	return b[:last], nil
 }
 
-// Check tells whether b is records to its end.
+// Check returns an error unless b consists entirely of well-formed items.
 func Check(b []byte) (err error) {
 	for r := (Record{}); len(b) > 0 && err == nil; {
 		b, err = r.Next(b)
@@ -193,13 +195,13 @@ func Check(b []byte) (err error) {
 	return err
 }
 
-// Plain tells whether one of the records in b is not sealed.
+// Plain reports whether any item encoded in b is unencrypted.
 func Plain(b []byte) bool { return anyRecord(b, func(r *Record) bool { return !r.Sealed }) }
 
-// Later tells whether one of the records in b is so: see [Record.Later].
+// Later reports whether any item encoded in b requires format level level.KeyspaceFirst; see [Record.Later].
 func Later(b []byte) bool { return anyRecord(b, (*Record).Later) }
 
-// has tells whether f says yes to one of the records in b.
+// anyRecord reports whether f returns true for any item encoded in b. It stops at the first malformed item.
 func anyRecord(b []byte, f func(*Record) bool) bool {
 	for r := (Record{}); len(b) > 0; {
 		var err error

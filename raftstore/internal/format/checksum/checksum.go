@@ -1,5 +1,5 @@
-// Package checksum adds checksums to values that are kept on disk, because the libraries that keep them do not detect that
-// the disk has changed a value.
+// Package checksum adds CRC-32C checksums to values stored on disk, because the storage libraries do not detect
+// corrupted values themselves.
 package checksum
 
 import (
@@ -12,7 +12,7 @@ const Size = 4
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Of is the CRC-32C of all parts, one behind the other.
+// Of returns the CRC-32C of the concatenation of parts.
 func Of(parts ...[]byte) (sum uint32) {
 	for _, p := range parts {
 		sum = crc32.Update(sum, castagnoli, p)
@@ -20,17 +20,17 @@ func Of(parts ...[]byte) (sum uint32) {
 	return sum
 }
 
-// Continue is the CRC-32C of what has the given one and of b behind it.
+// Continue returns the CRC-32C sum updated with the bytes in b.
 func Continue(sum uint32, b []byte) uint32 { return crc32.Update(sum, castagnoli, b) }
 
-// Append appends to a value, big-endian, the checksum of where (the place in which the value is stored, such as its
-// key) and of the value.
+// Append appends a big-endian checksum to value. The checksum covers both where, which identifies the value's location
+// (such as its key), and value.
 func Append(value []byte, where ...[]byte) []byte {
 	return binary.BigEndian.AppendUint32(value, of(where, value))
 }
 
-// Cut returns the value without the checksum that Append added. ok is false if the value, its place or the checksum
-// differs.
+// Cut verifies and removes the checksum that Append added. ok is false if the checksum does not match where and the
+// value.
 func Cut(summed []byte, where ...[]byte) (value []byte, ok bool) {
 	end := len(summed) - Size
 	if end < 0 || of(where, summed[:end]) != binary.BigEndian.Uint32(summed[end:]) {

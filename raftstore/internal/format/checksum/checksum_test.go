@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A bit that changes anywhere, also in what says where the value belongs, is noticed.
+// TestCut checks that Cut detects truncation, and any flipped bit in the value, its location or the checksum.
 func TestCut(t *testing.T) {
 	where, value := []byte("where"), []byte("value")
 	summed := Append(bytes.Clone(value), where, nil, where)
@@ -30,7 +30,7 @@ func TestCut(t *testing.T) {
 	}
 }
 
-// The sum is the well-known one of its kind.
+// TestOf checks Of against the standard CRC-32C check value.
 func TestOf(t *testing.T) {
 	if got := Of([]byte("1234"), nil, []byte("56789")); got != 0xe3069283 {
 		t.Errorf("%08x", got)

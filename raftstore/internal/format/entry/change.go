@@ -8,23 +8,26 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Part is a condition on one record, and maybe a change of it, as a Change has it.
+// A Part is one element of a multi-record Change operation: a condition on a record and, optionally, a write to it.
 type Part struct {
 	wire.Part
-	Sealed bool // the value is sealed
-	Reseal bool // with DoStore and KeepExpiry: the record has the same value, sealed anew, and keeps its version
+	Sealed bool // true if the value is encrypted
+	// Reseal, used with DoStore and KeepExpiry, means that the value is only being re-encrypted, so the record keeps
+	// its version.
+	Reseal bool
 }
 
-// The bits for Sealed and Reseal in the first byte of a part.
+// These bits encode Part.Sealed and Part.Reseal in the first byte of a part.
 const (
 	partSealed = 0x10
 	partReseal = 0x40
 )
 
-// MaxChange is the most Data of a Change.
+// MaxChange is the maximum length of a Change operation's Data, in bytes.
 const MaxChange = wire.MaxChange + wire.MaxParts*seal.Overhead
 
-// AppendPart appends a part to the Data of a Change. Those that empty a database come before all others.
+// AppendPart appends the encoding of p to dst, the Data of a Change operation. Parts that empty a database must come
+// first.
 func AppendPart(dst []byte, p *Part) []byte {
 	at := len(dst)
 	dst = wire.AppendPart(dst, &p.Part)
@@ -37,8 +40,8 @@ func AppendPart(dst []byte, p *Part) []byte {
 	return dst
 }
 
-// NextPart reads the first part in the Data of a Change and returns what follows it. The part's key and value are parts
-// of b.
+// NextPart decodes the first part in b, the Data of a Change operation, and returns the remaining bytes. The part's key
+// and value alias b.
 func NextPart(b []byte) (p Part, rest []byte, err error) {
 	if len(b) > 0 {
 		p.Sealed, p.Reseal = b[0]&partSealed != 0, b[0]&partReseal != 0
@@ -58,8 +61,9 @@ func NextPart(b []byte) (p Part, rest []byte, err error) {
 	return p, rest, nil
 }
 
-// CheckChange tells whether the Data of a Change can be read. A database is emptied once at most, before anything else
-// happens: so a log entry begins few generations, however many parts it has.
+// CheckChange returns an error unless b is valid Data for a Change operation. Each database may be emptied at most
+// once, and only before all other parts. That limits the generation numbers that the state machine spends on one log
+// entry, however many parts it has.
 func CheckChange(b []byte) error {
 	var emptied [wire.Databases]bool
 	others := false
@@ -82,7 +86,8 @@ func CheckChange(b []byte) error {
 	return nil
 }
 
-// Parts gives the parts in the Data of a Change, up to one that can't be read: [NextOp] refuses such.
+// Parts iterates over the parts in a Change operation's Data. It stops at a malformed part, which cannot occur in an
+// operation that [NextOp] has accepted.
 func Parts(data []byte) iter.Seq[Part] {
 	return func(yield func(Part) bool) {
 		for len(data) > 0 {

@@ -1,43 +1,54 @@
-// Package entry is the format of a Raft log entry of raftstore: a batch of operations with everything that applying
-// them needs, so that no replica has to look at a clock or at its own settings.
+// Package entry implements the format of raftstore's Raft log entries. An entry is a batch of operations plus the
+// timestamp and limits needed to apply them, so that no replica has to consult its own clock or configuration.
 //
-// Integers are big-endian:
+// A session is an entry of distcache's own protocol, and a record is a Redis or memcached key. Sealed data is
+// encrypted; see package seal. All integers are big-endian.
+//
+// # Header
 //
 //	offset size field
-//	0      1    version   the level, see package level
-//	1      8    stamp     the leader's time, ms since 1970, up to LastStamp; if it is less than an earlier entry's,
-//	                      that one's counts, and see LastLeap
-//	9      8    capacity  most sessions and records to keep, 0: no limit
-//	17     4    count     operations that follow
-//	21     4    sum       CRC-32C of all the rest of the entry, so that a damaged entry is not applied
-//	25     8    bytes     most bytes of ids and data to keep, 0: no limit
-//	       …    operations
+//	0      1    version    the cluster's format level; see package level
+//	1      8    timestamp  the leader's time in Unix ms, at most LastStamp
+//	9      8    capacity   maximum number of sessions and records; 0 means no limit
+//	17     4    count      number of operations
+//	21     4    checksum   CRC-32C of all other bytes of the entry
+//	25     8    bytes      maximum total size of IDs and data; 0 means no limit
+//	33     …    operations
 //
-// The version and the sum keep their places in every later version, so that a damaged entry is not taken for one.
+// The log time is the highest timestamp applied so far, so it never goes backwards; LastLeap limits its forward jumps.
+// The version and the checksum keep their offsets in all future formats, so that a corrupt entry is not mistaken for a
+// newer one.
 //
-//	an operation:
-//	0      1    kind      1 ADD, 2 REMOVE, 3 SESSION, 4 ADD of sealed data, 5 STAGE, 6 REPLACE, 7 STORE, 8 STORE of a
-//	                      sealed value, 9 ERASE, 10 and 11 CLEAR of records and of sessions, 12 CHANGE
-//	1      8    origin    the client session of the process that took the request from its client
-//	9      8    counter   the request's number there, from 1
-//	17     4    waiting   counter minus the lowest number for which that process still awaits a result
-//	21     1    id length 1..64, or 250 for a record's key; 0 with CHANGE, with CLEAR, and with SESSION, which opens
-//	                      the client session origin; the latter two have nothing more
-//	22     n    id; that of the restore with STAGE and REPLACE
-//	STORE and ERASE only:
-//	0      1    condition as in a frame of class 1, see package wire; plus 0x80 for Op.Keep, 0x40 for Op.Reseal
-//	1      8    version   for the condition
-//	STORE only:
-//	9      4    flags     the client's
-//	13     8    timeout   ms; 0: no expiry
-//	ADD, STAGE, REPLACE and CHANGE only:
-//	0      4    timeout   ms; of an ADD
-//	all of these five:
+// # Operations
+//
+// Every operation starts with these fields:
+//
+//	offset size field
+//	0      1    kind       1 ADD, 2 REMOVE, 3 SESSION, 4 sealed ADD, 5 STAGE, 6 REPLACE, 7 STORE, 8 sealed STORE,
+//	                       9 ERASE, 10 CLEAR records, 11 CLEAR sessions, 12 CHANGE
+//	1      8    origin     ID of the client session of the process that received the request
+//	9      8    counter    request number within the client session, from 1
+//	17     4    waiting    counter minus the lowest request number that the process still awaits
+//	21     1    ID length  1..64, or 1..250 for a record's key; 0 for SESSION, CLEAR and CHANGE
+//	22     n    ID         for STAGE and REPLACE, the ID of the restore
+//
+// REMOVE, CLEAR and SESSION, which opens the client session origin, end there. STORE and ERASE continue with:
+//
+//	0      1    condition  as in a class 1 frame of package wire, plus 0x80 for Op.Keep and 0x40 for Op.Reseal
+//	1      8    version    operand of the condition
+//	9      4    flags      the client's flags; STORE only
+//	13     8    TTL        in ms, or 0 for no expiry; STORE only
+//
+// ADD, STAGE, REPLACE and CHANGE continue instead with:
+//
+//	0      4    TTL        in ms; used only by ADD
+//
+// STORE, ADD, STAGE, REPLACE and CHANGE end with:
+//
 //	0      4    data length
-//	4      m    data; with STAGE records of package backup, with REPLACE what AppendReplace makes, with CHANGE parts
-//	            as package wire has them, to whose first byte AppendPart adds some bits
+//	4      m    data       STAGE: items of package backup; REPLACE: see AppendReplace; CHANGE: see AppendPart
 //
-// STORE, ERASE and CLEAR are about the strings, and all records, of database 0.
+// STORE and ERASE act on strings in database 0. CLEAR records deletes all records of database 0.
 package entry
 
 import (
@@ -61,88 +72,100 @@ const (
 
 const opHeaderSize = 22
 
-// A Kind is what an operation does.
+// A Kind is the type of an operation in a log entry.
 type Kind uint8
 
 // The kinds of operation.
 const (
 	Add     Kind = 1
 	Remove  Kind = 2
-	Session Kind = 3 // opens the client session Origin (Raft thesis, section 6.3); no other field counts
-	Stage   Kind = 5 // adds sessions to those of the restore ID, which nobody sees yet; without Data the restore begins
-	Replace Kind = 6 // has what belongs to the restore ID take the place of all others, and tells how many these are
-	Store   Kind = 7 // stores a record if the condition holds
-	Erase   Kind = 9 // deletes a record if the condition holds
+	Session Kind = 3 // Session opens the client session Origin (Raft thesis, section 6.3). It ignores all other fields.
+	// Stage adds items to the restore named by ID, where reads cannot see them yet. Without Data, it starts the
+	// restore.
+	Stage Kind = 5
+	// Replace replaces all items with those staged by the restore named by ID, and returns their number.
+	Replace Kind = 6
+	Store   Kind = 7 // Store stores a record if the condition holds.
+	Erase   Kind = 9 // Erase deletes a record if the condition holds.
 
-	ClearRecords  Kind = 10 // deletes all records of database 0, and tells how many there were
-	ClearSessions Kind = 11 // deletes all sessions, and tells how many there were; a restore under way is given up
+	ClearRecords Kind = 10 // ClearRecords deletes all records of database 0 and returns their number.
+	// ClearSessions deletes all sessions and returns their number. It also aborts any restore in progress.
+	ClearSessions Kind = 11
 
-	Change Kind = 12 // changes several records if the conditions of all parts hold; from level.KeyspaceFirst on
+	// Change atomically changes several records if the conditions of all its parts hold. It requires
+	// level.KeyspaceFirst.
+	Change Kind = 12
 )
 
-// The kinds of operations with sealed data, in an entry.
+// These kinds appear only in encoded entries. They stand for Add and Store with Op.Sealed set.
 const (
 	addSealed   Kind = 4
 	storeSealed Kind = 8
 )
 
-// MaxStage is the most Data of a Stage. It holds the largest record, and fits into one request of another node.
+// MaxStage is the maximum length of a Stage operation's Data. It is large enough for the largest item, and small enough
+// for one request between nodes.
 const MaxStage = backup.MaxRecord
 
-// LastStamp is the latest stamp, in the year 10889. With a later one, sums of stamps and timeouts could overflow, and
-// the log's time never goes back.
+// LastStamp is the highest valid entry timestamp, in Unix milliseconds (the year 10889). With a higher one, adding a
+// TTL could overflow, and the log time can never be set back.
 const LastStamp = 1 << 48
 
-// What an entry can do to the log's time, whatever its stamp: bring it to LastLeap, in the year 2248, or forward by
-// LeapStep. So the time goes on, and sessions expire, after a leader that had gone mad. Both are ms.
+// These constants, in milliseconds, limit how far one entry can advance the log time, whatever its timestamp: up to the
+// Unix time LastLeap (the year 2248), or by LeapStep if that is later. Time therefore keeps advancing, and sessions
+// keep expiring, even after a leader with a wildly wrong clock.
 const (
 	LastLeap = 1 << 43
 	LeapStep = 5 * 60 * 1000
 )
 
-// ErrFormat matches the error for an entry that can't be read.
+// ErrFormat is wrapped by errors for a log entry that cannot be decoded.
 var ErrFormat = errors.New("log entry is malformed")
 
-// A Header is what an entry says of all its operations.
+// A Header holds the fields of a log entry that apply to all its operations.
 type Header struct {
-	Stamp    uint64 // ms since 1970
-	Capacity uint64 // 0: no limit
-	Bytes    uint64 // 0: no limit
+	Stamp    uint64 // the leader's time, in Unix milliseconds
+	Capacity uint64 // maximum number of items in the store; 0 means no limit
+	Bytes    uint64 // maximum total size of IDs and data; 0 means no limit
 	Count    int
-	Version  byte // the level; PutHeader takes 0 for level.First
+	Version  byte // the cluster's format level; PutHeader treats 0 as level.First
 }
 
-// An Identity identifies a request, so that a repeated request is not carried out twice.
+// An Identity is a request ID. It lets the state machine recognize a retried request and avoid executing it twice.
 type Identity struct {
-	Origin  uint64 // the number of the client session of the process that took the request
-	Counter uint64 // the request's number in the client session
-	Low     uint64 // the lowest number for which the process still awaits a result
+	Origin  uint64 // ID of the client session of the process that received the request
+	Counter uint64 // request number within the client session
+	Low     uint64 // lowest request number for which the process still awaits a result
 }
 
-// An Op is one operation. A decoded one's ID and Data are parts of the entry.
+// An Op is one operation in a log entry. After decoding, ID and Data alias the entry's bytes.
 type Op struct {
 	Kind Kind
 	Identity
-	ID      []byte         // or a record's key; not with Session, the Clears and Change
-	Data    []byte         // with Add, Store, Stage, Replace and Change
-	Timeout uint64         // ms; with Add and Store, 0 with Store: no expiry
-	Sealed  bool           // Data are sealed; see package seal
-	Flags   uint32         // with Store
-	If      wire.Condition // with Store and Erase
-	Keep    bool           // with Store: a record that is replaced leaves its expiry; Timeout is about the rest of it
-	Reseal  bool           // with Store and Keep: the record has the same value, sealed anew, and keeps its version
+	ID      []byte         // session ID, record key or restore ID; empty for Session, Change and the Clear kinds
+	Data    []byte         // used by Add, Store, Stage, Replace and Change
+	Timeout uint64         // TTL in milliseconds for Add and Store; for Store, 0 means no expiry
+	Sealed  bool           // true if Data is encrypted; see package seal
+	Flags   uint32         // used by Store
+	If      wire.Condition // used by Store and Erase
+	// Keep makes a Store preserve the expiry time of the record that it overwrites. Timeout is then approximately the
+	// remaining TTL.
+	Keep bool
+	// Reseal, used with Store and Keep, means that the value is only being re-encrypted, so the record keeps its
+	// version.
+	Reseal bool
 }
 
-// The bits for Keep and Reseal in the byte of a condition.
+// These bits encode Op.Keep and Op.Reseal in an operation's condition byte.
 const (
 	keepExpiry  = 0x80
 	keepVersion = 0x40
 )
 
-// OnRecord tells whether the operation is on a record, not on a session.
+// OnRecord reports whether op stores or deletes a single record (a Redis or memcached key).
 func (op *Op) OnRecord() bool { return op.Kind == Store || op.Kind == Erase }
 
-// hasID tells whether the operation is about one id.
+// hasID reports whether op's kind requires a non-empty ID.
 func (op *Op) hasID() bool {
 	switch op.Kind {
 	case Session, ClearRecords, ClearSessions, Change:
@@ -151,15 +174,17 @@ func (op *Op) hasID() bool {
 	return true
 }
 
-// Lasts tells whether what the operation stores may live longer than any session. Its data are sealed for ever then.
+// Lasts reports whether op stores a record that may outlive the maximum session TTL. Such data is encrypted with a
+// long-lived key; see seal.Forever.
 func (op *Op) Lasts() bool { return op.Kind == Store && Lasts(op.Timeout) }
 
-// Lasts tells whether a record with this timeout, in ms, may live longer than any session.
+// Lasts reports whether a record with a TTL of timeout milliseconds may outlive the maximum session TTL. A timeout of 0
+// means no expiry.
 func Lasts(timeout uint64) bool {
 	return timeout == 0 || timeout > uint64(wire.MaxTimeout/time.Millisecond)
 }
 
-// Stores tells whether the operation would store something.
+// Stores reports whether op would store at least one item if it succeeded.
 func (op *Op) Stores() bool {
 	switch op.Kind {
 	case Add, Store:
@@ -176,7 +201,7 @@ func (op *Op) Stores() bool {
 	return false
 }
 
-// Plain tells whether the operation has the data of a session or record in the clear.
+// Plain reports whether op contains unencrypted session or record data.
 func (op *Op) Plain() bool {
 	switch op.Kind {
 	case Add, Store:
@@ -193,12 +218,12 @@ func (op *Op) Plain() bool {
 	return false
 }
 
-// Begin appends room for a header to dst, for PutHeader to fill in.
+// Begin starts a log entry by appending a zeroed header to dst. PutHeader fills it in later.
 func Begin(dst []byte) []byte {
 	return append(dst, make([]byte, headerSize)...)
 }
 
-// PutHeader writes the header of an entry that Begin started and AppendOp filled.
+// PutHeader writes h and the checksum into entry b. Call it after Begin and all calls to AppendOp.
 func PutHeader(b []byte, h Header) {
 	b[0] = max(h.Version, level.First)
 	binary.BigEndian.PutUint64(b[1:], h.Stamp)
@@ -213,12 +238,12 @@ func sumOf(b []byte) uint32 { return checksum.Of(b[:sumAt], b[bytesAt:]) }
 // Checksum returns the CRC-32C of an entry that ParseHeader has accepted.
 func Checksum(b []byte) uint32 { return binary.BigEndian.Uint32(b[sumAt:]) }
 
-// intact tells whether an entry is as PutHeader left it.
+// intact reports whether entry b matches its checksum.
 func intact(b []byte) bool {
 	return len(b) >= bytesAt && sumOf(b) == binary.BigEndian.Uint32(b[sumAt:])
 }
 
-// AppendOp appends one operation.
+// AppendOp appends the encoding of op to dst.
 func AppendOp(dst []byte, op *Op) []byte {
 	kind := op.Kind
 	switch {
@@ -257,10 +282,11 @@ func AppendOp(dst []byte, op *Op) []byte {
 	return append(dst, op.Data...)
 }
 
-// Size is an upper bound of what AppendOp adds for an id and data of these lengths.
+// Size returns an upper bound on the encoded size of an operation whose ID and data have the given lengths.
 func Size(id, data int) int { return opHeaderSize + id + 25 + data }
 
-// ParseHeader reads an entry's header; the rest are its operations, for NextOp.
+// ParseHeader verifies the checksum of entry b and decodes its header. It returns the encoded operations, to be read
+// with NextOp.
 func ParseHeader(b []byte) (h Header, ops []byte, err error) {
 	if len(b) < 1 {
 		return h, nil, fmt.Errorf("%w: it is empty", ErrFormat)
@@ -296,7 +322,7 @@ func ParseHeader(b []byte) (h Header, ops []byte, err error) {
 	return h, ops, nil
 }
 
-// NextOp reads the first operation in b into op and returns what follows it.
+// NextOp decodes the first operation in b into op and returns the remaining bytes.
 func NextOp(b []byte, op *Op) (rest []byte, err error) {
 	if len(b) < opHeaderSize {
 		return nil, errTruncated()
@@ -357,7 +383,8 @@ func NextOp(b []byte, op *Op) (rest []byte, err error) {
 	return b[m:], op.checkData()
 }
 
-// readCondition reads what a Store and an Erase have behind the key, up to a Store's data.
+// readCondition decodes the fields that follow the key of a Store or Erase: the condition and, for a Store, the flags
+// and TTL.
 func (op *Op) readCondition(b []byte) (rest []byte, err error) {
 	n := 9
 	if op.Kind == Store {
@@ -383,7 +410,7 @@ func (op *Op) readCondition(b []byte) (rest []byte, err error) {
 	return b[n:], nil
 }
 
-// checkSize checks the length of an operation's data.
+// checkSize returns an error if n is not a valid data length for op's kind.
 func (op *Op) checkSize(n int) error {
 	minSize, maxSize := 0, MaxStage
 	switch op.Kind {
@@ -403,16 +430,16 @@ func (op *Op) checkSize(n int) error {
 	return nil
 }
 
-// A Result is what an operation has come to.
+// A Result is the outcome of applying one operation.
 type Result struct {
 	Status wire.Status
-	// Version is that of the record that a Store has made, or of the last one that a Change has stored: the one before
-	// has one less, and so on. After a Clear, a Replace, and a Change that has only emptied databases, it is a number
-	// of items.
+	// Version is the version of the record that a Store wrote. For a Change, it is the version of the last record
+	// stored, and the earlier records have the consecutive versions below it. For a Clear, or a Change that only
+	// emptied databases, it is the number of items deleted. For a Replace, it is the number of items restored.
 	Version uint64
 }
 
-// Check tells whether an entry can be read whole.
+// Check returns an error unless b is a well-formed log entry.
 func Check(b []byte) error {
 	h, ops, err := ParseHeader(b)
 	if err != nil {
@@ -427,7 +454,8 @@ func Check(b []byte) error {
 	return End(ops)
 }
 
-// End makes sure that nothing follows the last operation: rest is what NextOp returned with it.
+// End returns an error if any bytes follow an entry's last operation. rest is the remainder that the last NextOp call
+// returned.
 func End(rest []byte) error {
 	if len(rest) > 0 {
 		return fmt.Errorf("%w: %d bytes after the last operation", ErrFormat, len(rest))

@@ -24,7 +24,7 @@ func build(h Header, ops ...Op) []byte {
 	return b
 }
 
-// resum gives an entry the sum of what is in it now.
+// fixChecksum recomputes the checksum of entry b in place, after a test has modified the entry.
 func fixChecksum(b []byte) []byte {
 	if len(b) >= bytesAt {
 		binary.BigEndian.PutUint32(b[sumAt:], sumOf(b))
@@ -32,7 +32,7 @@ func fixChecksum(b []byte) []byte {
 	return b
 }
 
-// decode reads a whole entry, as the state machine does.
+// decode decodes a whole log entry, as the state machine does.
 func decode(b []byte) (h Header, ops []Op, err error) {
 	h, rest, err := ParseHeader(b)
 	if err != nil {
@@ -91,7 +91,8 @@ func TestSizeIsEnough(t *testing.T) {
 	}
 }
 
-// A decoded operation must not be able to write over its neighbour.
+// TestDecodedPartsAreCapped checks that appending to a decoded operation's ID or Data cannot overwrite the rest of the
+// entry.
 func TestDecodedPartsAreCapped(t *testing.T) {
 	b := build(Header{}, samples[0], samples[1])
 	_, ops, err := decode(b)
@@ -114,7 +115,7 @@ func TestCutAnywhere(t *testing.T) {
 }
 
 func TestMalformed(t *testing.T) {
-	const at = headerSize // of the operation
+	const at = headerSize // offset of the first operation
 	for name, change := range map[string]func(b []byte) []byte{
 		"version 0":           func(b []byte) []byte { b[0] = 0; return b },
 		"version 2":           func(b []byte) []byte { b[0] = 2; return b },
@@ -141,7 +142,7 @@ func TestMalformed(t *testing.T) {
 			t.Errorf("%s: %v, want ErrFormat", name, err)
 		}
 	}
-	// The count is what a decoder allocates by: it has to be held against the bytes that are there.
+	// Callers allocate by the operation count, so ParseHeader must check it against the entry's length.
 	b := build(Header{}, samples[0])
 	b[18] = 1
 	if h, _, err := ParseHeader(fixChecksum(b)); !errors.Is(err, ErrFormat) {
@@ -149,7 +150,7 @@ func TestMalformed(t *testing.T) {
 	}
 }
 
-// What a disk has changed is found, wherever that is.
+// TestChangedBit checks that a flipped bit anywhere in a log entry is detected.
 func TestChangedBit(t *testing.T) {
 	b := build(Header{Stamp: 5, Capacity: 6}, samples[0], samples[1])
 	for bit := range 8 * len(b) {
@@ -164,7 +165,8 @@ func TestChangedBit(t *testing.T) {
 	}
 }
 
-// An origin that awaits more than fit into 32 bits is not believed to await fewer than it said.
+// TestWaitingIsBounded checks that the distance between Counter and Low saturates, instead of wrapping around, when it
+// does not fit in 32 bits.
 func TestWaitingIsBounded(t *testing.T) {
 	op := Op{Kind: Remove, Identity: Identity{Origin: 1, Counter: 1 << 40, Low: 1}, ID: []byte("id")}
 	_, ops, err := decode(build(Header{}, op))

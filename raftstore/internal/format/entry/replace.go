@@ -9,8 +9,9 @@ import (
 
 const replaceSize = 9
 
-// AppendReplace appends a Replace's Data: how many sessions must have been staged, and whether those that are there are
-// given up. Without that, there must be none.
+// AppendReplace appends the Data of a Replace operation to dst: count in 8 big-endian bytes and discard in one byte.
+// count is the number of items that the restore must have staged. Unless discard is true, the operation fails if the
+// store has any live items.
 func AppendReplace(dst []byte, count uint64, discard bool) []byte {
 	flag := byte(0)
 	if discard {
@@ -19,12 +20,12 @@ func AppendReplace(dst []byte, count uint64, discard bool) []byte {
 	return append(binary.BigEndian.AppendUint64(dst, count), flag)
 }
 
-// ParseReplace reads the Data of a Replace that NextOp has read.
+// ParseReplace decodes the Data of a Replace operation that NextOp has accepted.
 func ParseReplace(b []byte) (count uint64, discard bool) {
 	return binary.BigEndian.Uint64(b), b[8] == 1
 }
 
-// checkData tells whether the Data of a Stage, a Replace or a Change can be read.
+// checkData returns an error if the Data of a Stage, Replace or Change operation is malformed.
 func (op *Op) checkData() error {
 	switch op.Kind {
 	case Stage:

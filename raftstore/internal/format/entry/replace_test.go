@@ -36,7 +36,7 @@ func TestReplace(t *testing.T) {
 	}
 }
 
-// TestLaterVersion: a program that does not know what an entry may have says so.
+// TestNewerVersion checks that an entry in a newer format is reported with level.ErrLater, not as malformed.
 func TestNewerVersion(t *testing.T) {
 	b := build(Header{})
 	b[0] = level.Newest + 1

@@ -1,12 +1,16 @@
-// Package level says which formats and requests the nodes of a cluster may use.
+// Package level defines the cluster format level: a number that says which formats and requests the nodes of a cluster
+// may use. It makes rolling upgrades possible, during which nodes of different releases serve together. The invariants
+// are:
 //
-// Nodes of several builds serve together while a cluster is upgraded. So the leader writes log entries of the
-// cluster's level, not of its own build's newest version. The level is the greatest version of an entry that the state
-// machine has applied. It never falls. The leader raises it, by an entry of that version, when all members read more.
+//  1. The cluster's level is the highest version of any log entry that the state machine has applied. It never
+//     decreases.
+//  2. The leader writes log entries at the cluster's level, not at the newest level that its own build supports.
+//  3. The leader raises the level, by writing an entry of that version, only when all members support it.
+//  4. A new operation, effect of a log entry, file format or peer request is not used before the cluster reaches its
+//     level.
 //
-// What is new waits for its level: kinds of operations, effects of log entries, the formats of files, requests between
-// nodes. Adding something is a line below, and code that compares a level with it. From level 10 on, each format that
-// has a number says the level with which it was written.
+// To add a feature, declare a constant below and compare the cluster's level with it. From level 10 on, every numbered
+// format uses the level at which it was written as its number.
 package level
 
 import (
@@ -14,31 +18,34 @@ import (
 	"fmt"
 )
 
-// What the levels bring.
+// Each feature's constant is the level from which the feature may be used.
 const (
-	// KeyspaceFirst: databases, types, and an operation that changes several records; requests of peers for these;
-	// versions are left out where the log passes a recovery.
+	// KeyspaceFirst adds databases, value types, the multi-record Change operation, and the peer requests for them.
+	// From this level on, the state machine also skips record versions where the log crosses a recovery from quorum
+	// loss.
 	KeyspaceFirst = 10
-	// KeySetVersions: each database has a version of its set of keys, which the state file stores and on which a commit
-	// can depend. See package virtualkey.
+	// KeySetVersions gives each database a version number for its set of keys. The state file stores it, and a
+	// transaction can be conditional on it. See package virtualkey.
 	KeySetVersions = 11
-	// InternalRecords: flushes and eviction keep internal records, which do not count towards the limits. See package
-	// internalkey.
+	// InternalRecords protects distcache's own records from eviction and from clients' flush commands, and excludes
+	// them from the limits. See package internalkey.
 	InternalRecords = 11
-	// RunningHash: the state file has a running hash of the applied entries, and members compare their states. See
-	// package divergence.
+	// RunningHash adds a running hash of the applied entries to the state file, which members use to compare their
+	// states. See package divergence.
 	RunningHash = 11
 
-	// First is the level of the first release, and the least of any cluster. Members that say nothing read no more.
+	// First is the level of the first release, and the minimum level of any cluster. A member that reports no level is
+	// assumed to support only First.
 	First = 9
-	// Newest is the greatest level that this build reads.
+	// Newest is the highest level that this build supports.
 	Newest = KeySetVersions + next
 )
 
-// ErrLater matches the error for what a later version of the program has written. Nothing is wrong with it.
+// ErrLater is wrapped by errors for data written by a newer release. Such data is not corrupt.
 var ErrLater = errors.New("written by a later version; start that one")
 
-// Check refuses the number of a format that is above the newest that this build reads.
+// Check returns an error wrapping ErrLater if the format number is higher than newest, the highest that this build
+// supports.
 func Check(number, newest int) error {
 	if number <= newest {
 		return nil

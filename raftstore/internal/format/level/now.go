@@ -2,6 +2,6 @@
 
 package level
 
-// next is 1 in builds with the tag "next". They read one level more, which changes every format at once: tests run them
-// in the place of a later release.
+// next is added to Newest. It is 1 in builds with the tag "next", which support one extra level that changes every
+// format number. Tests use such builds to stand in for a future release.
 const next = 0

@@ -1,25 +1,26 @@
-// Package recovery gives a cluster that has lost its majority other members.
+// Package recovery lets one or two surviving nodes form a new cluster after the old one has permanently lost its
+// quorum.
 //
-// Nothing in the survivors' files is rewritten. A Recovery, which a survivor keeps in node.json, replaces each
-// configuration that its log or its snapshot had until then, when Raft reads it. To Raft the new members have been the
-// only ones from the beginning. Each has a new server ID, so that no member of the cluster as it was has a say.
+// The survivors' logs and snapshots are not rewritten. Instead, each survivor keeps a Recovery in node.json, which
+// replaces every old membership configuration as Raft reads it. To Raft, the new members appear to have been the only
+// members all along. Each gets a new server ID, so that no member of the old cluster can vote.
 //
-// Why that is safe for two survivors whose logs differ:
+// This is safe for two survivors with different logs, because:
 //
-//   - Entries keep their index and term, so Raft compares the logs as ever (thesis, section 5.4.1). Configurations of
-//     the same index and term are replaced by the same bytes on both.
-//   - Two voters are a majority only together. So the one with the longer log leads, by the term of its last entry,
-//     then by its index, and that log has every committed entry that either of them has (leader completeness).
-//   - A configuration that the new cluster makes has a later term than any entry that a survivor had, for its leader
-//     needed the votes of both. So the Term tells the old ones from the new ones.
+//  1. Entries keep their index and term, so Raft compares the logs as usual (Raft thesis, section 5.4.1).
+//     Configurations with the same index and term are replaced by the same bytes on both nodes.
+//  2. Two voters form a quorum only together. The node with the more up-to-date log, by last term and then by index,
+//     therefore becomes leader, and its log has every committed entry that either node has (leader completeness).
+//  3. A configuration written by the new cluster has a higher term than any entry that a survivor had, because its
+//     leader needed both votes. Recovery.Term therefore separates old configurations from new ones.
 //
-// With three survivors two could elect a leader whose log lacks what only the third one has. So there are two at most.
+// With three survivors, two could elect a leader that lacks entries held only by the third. Hence the limit of two.
 //
-// Records must get versions that the lost members have not given, and all nodes the same. A single survivor leaves some
-// out at once, and whoever joins gets its state. The states of two survivors may differ by log entries, so the log must
-// say where: the terms of the new cluster begin at the next multiple of a number that no cluster reaches by elections
-// ([FirstTerm]), and the state machine leaves out versions where the log passes one ([Between]). A server may go to a
-// later term at any time.
+// After a recovery, all nodes must issue the same record versions, and none that the lost members issued. A single
+// survivor skips a range of versions at once, and nodes that join receive its state. Two survivors may have applied
+// different numbers of entries, so the log itself must mark where to skip. The new cluster's terms start at the next
+// multiple of a number that elections alone never reach ([FirstTerm]), and the state machine skips versions where the
+// log crosses such a multiple ([Between]). Raft allows a server to move to a higher term at any time.
 package recovery
 
 import (
@@ -28,46 +29,51 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// MaxMembers is the number of survivors that a cluster can be recovered with.
+// MaxMembers is the maximum number of surviving nodes from which a cluster can be recovered.
 const MaxMembers = 2
 
-// termsPerRecovery is how many terms there are between two recoveries.
+// termsPerRecovery is the size of the range of Raft terms available between two recoveries. Each recovery jumps to the
+// next multiple.
 const termsPerRecovery = 1 << 20
 
-// FirstTerm is the one from which a cluster goes on whose log has ended in a term. Two survivors come to the same.
+// FirstTerm returns the Raft term at which a recovered cluster starts, given the last term in a survivor's log. Two
+// survivors of the same cluster get the same result.
 func FirstTerm(last uint64) uint64 { return (last/termsPerRecovery + 1) * termsPerRecovery }
 
-// Between tells whether there was a recovery between two terms.
+// Between reports whether a recovery from quorum loss happened between Raft term a and the later term b.
 func Between(a, b uint64) bool { return a/termsPerRecovery < b/termsPerRecovery }
 
-// A Recovery is what became of a server's log when its cluster was recovered. A nil *Recovery changes nothing.
+// A Recovery records how to rewrite the membership in a server's old Raft log and snapshots after recovery from quorum
+// loss. The methods of a nil *Recovery change nothing.
 type Recovery struct {
-	From    serverid.ID   `json:"from"` // whose log it was
-	Term    uint64        `json:"term"` // of its last entry
+	From    serverid.ID   `json:"from"` // the server's ID before the recovery
+	Term    uint64        `json:"term"` // term of the last entry before the recovery
 	Members []raft.Server `json:"members"`
-	// Ahead is the index of the last entry if only the state file has that one, not the log; otherwise 0.
+	// Ahead is the index of the last entry before the recovery if that entry is only in the state file and not in the
+	// log. Otherwise it is 0.
 	Ahead uint64 `json:"ahead,omitempty"`
-	// Replaced are the members of the cluster as it was that have no part in the new one.
+	// Replaced lists the members of the old cluster that are not part of the new one.
 	Replaced []serverid.ID `json:"replaced"`
 }
 
 func (r *Recovery) configuration() raft.Configuration { return raft.Configuration{Servers: r.Members} }
 
-// Entry replaces the configuration in a log entry, if it is one from before.
+// Entry replaces the membership in e with r.Members if e is a configuration entry from before the recovery.
 func (r *Recovery) Entry(e *raft.Log) {
 	if r != nil && e.Type == raft.LogConfiguration && e.Term <= r.Term {
 		e.Data = raft.EncodeConfiguration(r.configuration())
 	}
 }
 
-// Snapshot replaces the configuration in a snapshot's record, if it is one from before.
+// Snapshot replaces the membership in m with r.Members if the snapshot is from before the recovery.
 func (r *Recovery) Snapshot(m *raft.SnapshotMeta) {
 	if r != nil && m.Term <= r.Term {
 		m.Configuration = r.configuration()
 	}
 }
 
-// Continues tells whether the log of a server is this one's from before.
+// Continues reports whether owner is the ID that this server had before the recovery, so that owner's Raft log now
+// belongs to this server.
 func (r *Recovery) Continues(owner serverid.ID) bool {
 	return r != nil && owner != "" && owner == r.From
 }

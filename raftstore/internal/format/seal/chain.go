@@ -13,23 +13,23 @@ const keySize = 32
 
 type key [keySize]byte
 
-// derive gives a key that follows from another. purpose and ring keep keys for different ends apart.
+// derive derives a key from the key material in from, using HKDF-SHA256. purpose and ring provide domain separation.
 func derive(from []byte, purpose string, ring RingID) (k key) {
 	b, err := hkdf.Key(sha256.New, from, nil, "distcache seal 1 "+purpose+" "+ring.String(), keySize)
 	if err != nil {
-		panic(err) // only for keys that are too long
+		panic(err) // happens only if the requested key is too long
 	}
 	copy(k[:], b)
 	clear(b)
 	return k
 }
 
-// A RingID tells rings apart. It is random.
+// A RingID is the random identifier of a key ring.
 type RingID [8]byte
 
 func (r RingID) String() string { return hex.EncodeToString(r[:]) }
 
-// ParseRing reads a ring's ID as String writes it.
+// ParseRing parses a key ring ID in the hexadecimal form that RingID.String returns.
 func ParseRing(s string) (r RingID, err error) {
 	b, err := hex.DecodeString(s)
 	if err != nil || len(b) != len(r) {
@@ -41,7 +41,7 @@ func ParseRing(s string) (r RingID, err error) {
 func aead(k key) cipher.AEAD {
 	block, err := aes.NewCipher(k[:])
 	if err != nil {
-		panic(err) // only for another length
+		panic(err) // happens only for an invalid key length
 	}
 	a, err := cipher.NewGCM(block)
 	if err != nil {
@@ -50,7 +50,7 @@ func aead(k key) cipher.AEAD {
 	return a
 }
 
-// fingerprint identifies a ring's keys and reveals nothing of them. It is the same in every epoch.
+// fingerprint returns a string that identifies a ring's keys without revealing them. It is the same in every epoch.
 func fingerprint(root []byte, ring RingID) string {
 	k := derive(root, "fingerprint", ring)
 	return hex.EncodeToString(k[:8])

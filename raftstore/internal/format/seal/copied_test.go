@@ -11,7 +11,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/textfiletest"
 )
 
-// A key file is the same key after it went through editors, mail and Windows; one that was changed is no key.
+// TestCopiedKeyFile checks that a key file still parses after the formatting changes that editors, email and Windows
+// introduce, and is rejected if its content has changed.
 func TestCopiedKeyFile(t *testing.T) {
 	path := keyFile(t)
 	if _, err := Add(path, time.Hour, time.UnixMilli(int64(start))); err != nil {

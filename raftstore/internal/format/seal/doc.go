@@ -1,39 +1,43 @@
-// Package seal encrypts session data so that they can't be read once their time is over.
+// Package seal encrypts ("seals") data at rest with keys that are destroyed once the data has expired. The technique is
+// known as crypto-shredding, and the keys form a one-way hash ratchet.
 //
-// A key file, the same on all nodes at first, has one ring of keys or several. A ring divides time into epochs of equal
-// length, an hour unless chosen otherwise. It has a chain key for the present epoch; from a chain key follow, by
-// HKDF-SHA256, the epoch's sealing key and the next epoch's chain key. Nothing gives the one before.
+// A key file, initially the same on all nodes, holds one or more key rings. A ring divides time into epochs of equal
+// length, one hour by default, and stores the chain key of the current epoch. The invariants are:
 //
-// Data are sealed, with AES-256-GCM, under the key of the epoch in which the session expires. When the log's time has
-// left an epoch, every node moves its chain on ([Keys.Advance]) and overwrites what it had, in memory and in the file.
-// Whoever then takes the disk and the key file can open what is live, and nothing that expired in an earlier epoch,
-// wherever a copy of it may be. A session that was removed before it expired can be opened until its epoch is over.
+//  1. HKDF-SHA256 derives an epoch's encryption key and the next epoch's chain key from the epoch's chain key. Earlier
+//     keys cannot be derived.
+//  2. Data is encrypted with AES-256-GCM under the key of the epoch in which it expires. Records that may outlive any
+//     session use a key that is never destroyed; see [Forever].
+//  3. When the Raft log's time passes the end of an epoch, every node advances its chain ([Keys.Advance]) and
+//     overwrites the old keys, in memory and in the key file.
+//
+// An attacker who obtains the disk and the key file can therefore decrypt live sessions, but no copy of a session that
+// expired in an earlier epoch. A session that was removed before it expired can be decrypted until its epoch ends.
 //
 // # Sealed data
 //
 //	offset size field
-//	0      1    version 1
-//	1      8    ring
-//	9      8    the end of the epoch, ms since 1970, big-endian
-//	17     12   nonce, random
+//	0      1    version, always 1
+//	1      8    ring ID
+//	9      8    end of the epoch, in Unix ms, big-endian; for long-lived data, 1<<63 plus the day since 1970
+//	17     12   random nonce
 //	29     …    ciphertext
-//	…      16   tag
+//	…      16   GCM tag
 //
-// The additional data of GCM are the first 17 bytes, the namespace, and the id. An epoch's key seals what all nodes
-// together add that expires in one epoch: at 20 000 a second and an epoch of a day some 2^31 messages, for which two
-// equal random nonces have a probability of 2^-35.
+// GCM's additional authenticated data is the first 17 bytes, the namespace and the item's ID. One key encrypts all
+// items, from all nodes, that expire in its epoch. At 20,000 writes per second and a one-day epoch, that is about 2^31
+// messages, for which the probability of a nonce collision is 2^-35.
 //
-// # What a file system keeps
+// # Remnants on disk
 //
-// Advance writes a new file, overwrites the old one's bytes and puts the new one in its place, so that after a crash at
-// any moment one of the two has the keys. A copy-on-write file system or a flash disk keeps the old bytes all the same,
-// for some time. So the key file belongs on a memory file system without swap (tmpfs with noswap, or ramfs), and a copy
-// for restarts, if any, where it is kept only until the epoch is over. If all copies of the file are lost, so is what
-// was sealed, and nothing else.
+// Advance writes a new key file, overwrites the old file's bytes, and renames the new file into place, so that after a
+// crash at any point one of the two has the keys. A copy-on-write file system or a flash disk still keeps the old bytes
+// for some time. Keep the key file on a memory file system without swap (tmpfs with noswap, or ramfs), and keep any
+// copy for restarts only until its epoch ends. Losing all copies of the file loses the sealed data, and nothing else.
 //
 // # Memory
 //
-// Rings' keys are in pages outside the Go heap that are locked and left out of core dumps, where the system allows
-// that. On the heap are the ciphers of the epochs in use and some chain keys of epochs to come, and, until the
-// collector has been there, what reading and writing the file leaves.
+// The rings' keys are kept outside the Go heap, in pages that are locked in memory and excluded from core dumps where
+// the system allows it. The heap holds the ciphers of the epochs in use, some chain keys of future epochs and, until
+// the next garbage collection, temporary buffers from reading and writing the key file.
 package seal

@@ -20,7 +20,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 )
 
-// The bounds of an epoch.
+// These are the default, minimum and maximum length of an epoch, the period covered by one encryption key.
 const (
 	DefaultEpoch = time.Hour
 	MinEpoch     = time.Minute
@@ -31,34 +31,36 @@ const (
 	maxFile  = 16 << 10
 	maxRings = 8
 	title    = "distcache seal key "
-	format   = 1 // behind it
+	format   = 1 // format number, which follows title on the first line
 )
 
-// A ring is a ring as the key file has it. The newest is the last in the file, and seals.
+// A ring is one key ring of a key file. The file has one line per ring, with the newest last:
 //
 //	distcache seal key 1
 //	ring 0123456789abcdef epoch 3600s at 495123 root BASE64 chain BASE64
 //	sum BASE64
+//
+// The sum is the first 12 bytes of the SHA-256 of the preceding lines.
 type ring struct {
 	id     RingID
-	length uint64 // of an epoch, ms
-	epoch  uint64 // of chain: the number of epochs since 1970
+	length uint64 // length of an epoch in milliseconds
+	epoch  uint64 // epoch that the chain key belongs to, counted from 1970
 	*secret
-	exposed error // why secret may be swapped or dumped, nil if it can't
+	exposed error // why secret could not be protected from swap and core dumps, or nil
 }
 
-// A secret is a ring's keys.
+// A secret holds the key material of one key ring.
 type secret struct {
-	root  key // of what does not change with the epoch
-	chain key // of the epoch
+	root  key // permanent key, from which the fingerprint and long-lived keys are derived
+	chain key // chain key of the current epoch
 }
 
-// A RingInfo is what may be told of a ring.
+// A RingInfo is the non-secret description of a key ring.
 type RingInfo struct {
 	ID          RingID
 	Fingerprint string
 	Epoch       time.Duration
-	Until       time.Time // when the present epoch is over
+	Until       time.Time // end of the current epoch
 }
 
 func (r *ring) info() RingInfo {
@@ -79,14 +81,14 @@ func newRing(epoch time.Duration, now time.Time) (*ring, error) {
 	return r, nil
 }
 
-// step moves the chain to an epoch, if that is later.
+// step advances the ring's chain key to the given epoch. It does nothing if the ring is already at or past that epoch.
 func (r *ring) step(epoch uint64) {
 	for ; r.epoch < epoch; r.epoch++ {
 		r.chain = derive(r.chain[:], "chain", r.id)
 	}
 }
 
-// wipe forgets the keys. It may be called twice.
+// wipe zeroes and frees the ring's keys. It is safe to call more than once.
 func (r *ring) wipe() {
 	if r.secret != nil {
 		clear(r.root[:])
@@ -108,7 +110,8 @@ func encode(rings []*ring) []byte {
 	return b.Bytes()
 }
 
-// decode reads a key file, however it was copied from machine to machine. It does not leave b as it is.
+// decode parses a key file. It tolerates the changes to encoding and white space that copying between machines can
+// cause. It may overwrite b.
 func decode(b []byte) (rings []*ring, err error) {
 	decoded, err := textfile.Decode(b)
 	if err != nil {
@@ -175,10 +178,11 @@ func decodeKey(k *key, s string) bool {
 	return err == nil && copy(k[:], b) == keySize && len(b) == keySize
 }
 
-// newSuffix is that of the file which takes a key file's place.
+// newSuffix is appended to a key file's path to name the temporary file that will replace it.
 const newSuffix = ".new"
 
-// load reads a key file that nobody else can read. After a crash of store it may be the new file that has the keys.
+// load reads the key file at path, which must be accessible only to its owner. If that fails, load tries the temporary
+// file, which holds the keys after a crash in store.
 func load(path string) ([]*ring, error) {
 	rings, err := loadOne(path)
 	if err != nil {
@@ -189,8 +193,8 @@ func load(path string) ([]*ring, error) {
 	return rings, err
 }
 
-// loadLocked is load for who may write the file. If a crash has left the keys in the new file only, that takes its
-// place first.
+// loadLocked is like load, for a caller that holds the key file lock. If a crash left the keys only in the temporary
+// file, loadLocked renames that file into place.
 func loadLocked(path string) ([]*ring, error) {
 	rings, err := loadOne(path)
 	if err == nil {
@@ -231,8 +235,8 @@ func loadOne(path string) ([]*ring, error) {
 	return rings, nil
 }
 
-// store writes a key file in the place of the one that is there, with the same owner, and overwrites that one's bytes
-// before. After a crash at any moment one of the two files has the keys: see load.
+// store replaces the key file at path, preserving its owner. It writes a temporary file, zeroes the old file, and then
+// renames. After a crash at any point, one of the two files has the keys; see load.
 func store(path string, rings []*ring) error {
 	b := encode(rings)
 	defer clear(b)
@@ -243,7 +247,7 @@ func store(path string, rings []*ring) error {
 	if old != nil {
 		defer old.Close()
 	}
-	if err := wipeAt(path + newSuffix); err != nil { // which a crash has left
+	if err := wipeAt(path + newSuffix); err != nil { // a crash may have left a temporary file behind
 		return err
 	}
 	next, err := os.OpenFile(path+newSuffix, os.O_CREATE|os.O_WRONLY|os.O_EXCL, 0o600)
@@ -271,7 +275,7 @@ func store(path string, rings []*ring) error {
 	return fsutil.SyncDir(filepath.Dir(path))
 }
 
-// wipe overwrites a file.
+// wipe overwrites the contents of f with zeros and fsyncs it.
 func wipe(f *os.File) error {
 	fi, err := f.Stat()
 	if err != nil {
@@ -283,7 +287,7 @@ func wipe(f *os.File) error {
 	return f.Sync()
 }
 
-// wipeAt overwrites and removes a file, if it is there.
+// wipeAt overwrites the file at path with zeros and removes it. A missing file is not an error.
 func wipeAt(path string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if errors.Is(err, os.ErrNotExist) {
@@ -295,9 +299,9 @@ func wipeAt(path string) error {
 	return errors.Join(wipe(f), f.Close(), os.Remove(path))
 }
 
-// update changes a key file while no other process does.
+// update applies change to the rings in the key file at path, holding a lock that excludes other processes.
 func update(path string, change func([]*ring) ([]*ring, error)) error {
-	path, err := filepath.EvalSymlinks(path) // what a link leads to is to be replaced, not the link
+	path, err := filepath.EvalSymlinks(path) // replace the symlink's target, not the symlink
 	if err != nil {
 		return err
 	}
@@ -320,7 +324,7 @@ func update(path string, change func([]*ring) ([]*ring, error)) error {
 	return err
 }
 
-// Create makes a key file with one ring. It overwrites nothing.
+// Create creates a key file with one new key ring. It fails if path already exists.
 func Create(path string, epoch time.Duration, now time.Time) (RingInfo, error) {
 	if _, err := os.Lstat(path); err == nil {
 		return RingInfo{}, fmt.Errorf("%s: %w", path, os.ErrExist)
@@ -333,7 +337,8 @@ func Create(path string, epoch time.Duration, now time.Time) (RingInfo, error) {
 	return r.info(), store(path, []*ring{r})
 }
 
-// Add adds a new ring to a key file: from then on it seals.
+// Add appends a new key ring to the key file at path. A running process encrypts with the new ring only after
+// [Keys.Use] selects it.
 func Add(path string, epoch time.Duration, now time.Time) (RingInfo, error) {
 	r, err := newRing(epoch, now)
 	if err != nil {
@@ -348,7 +353,7 @@ func Add(path string, epoch time.Duration, now time.Time) (RingInfo, error) {
 	})
 }
 
-// Drop removes a ring from a key file. What it has sealed can't be opened any more.
+// Drop removes the key ring id from the key file at path. Data encrypted with that ring can no longer be decrypted.
 func Drop(path string, id RingID) error {
 	return update(path, func(rings []*ring) ([]*ring, error) {
 		var left []*ring
@@ -367,7 +372,7 @@ func Drop(path string, id RingID) error {
 	})
 }
 
-// Show tells what may be told of the rings in a key file.
+// Show returns the non-secret descriptions of the key rings in the key file at path.
 func Show(path string) (infos []RingInfo, err error) {
 	if path, err = filepath.EvalSymlinks(path); err != nil {
 		return nil, err

@@ -11,7 +11,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// The file says which rings there are, also to a process that has not been told to read it again.
+// TestFileSaysWhichRings checks that Advance picks up key rings that were added to or dropped from the key file,
+// without an explicit Reload.
 func TestFileSaysWhichRings(t *testing.T) {
 	path := keyFile(t)
 	k := keys(t, path)
@@ -29,7 +30,8 @@ func TestFileSaysWhichRings(t *testing.T) {
 	}
 }
 
-// An older copy of the file does not bring a key back, nor does another process with the same file.
+// TestOlderCopyIsAdvanced checks that a destroyed key does not stay in the key file after an older copy is reloaded,
+// and is not written back by a lagging process that shares the file.
 func TestOlderCopyIsAdvanced(t *testing.T) {
 	path := keyFile(t)
 	before, _ := os.ReadFile(path)
@@ -47,7 +49,7 @@ func TestOlderCopyIsAdvanced(t *testing.T) {
 	}
 }
 
-// What a link leads to is replaced, not the link.
+// TestLink checks that rewriting a key file through a symlink replaces the target and keeps the symlink.
 func TestLink(t *testing.T) {
 	path, link := keyFile(t), filepath.Join(t.TempDir(), "link")
 	testutil.OK(t, os.Symlink(path, link))
@@ -65,7 +67,8 @@ func TestLink(t *testing.T) {
 	}
 }
 
-// After a crash between any two steps of replacing the file there is one with the keys.
+// TestCrashBetweenSteps checks that the keys survive a crash at each step of replacing the key file, and that Open
+// wipes the leftover temporary file.
 func TestCrashBetweenSteps(t *testing.T) {
 	path := keyFile(t)
 	k := keys(t, path)
@@ -104,7 +107,7 @@ func TestCrashBetweenSteps(t *testing.T) {
 	}
 }
 
-// Whoever changes the file leaves it to its owner.
+// TestOwnerIsKept checks that a key file keeps its owner when root modifies it.
 func TestOwnerIsKept(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can give files away")
@@ -119,7 +122,8 @@ func TestOwnerIsKept(t *testing.T) {
 	}
 }
 
-// With the shortest epochs, sessions of a week are opened without walking the chain each time.
+// BenchmarkOpenMinutes measures decrypting sessions that expire throughout a week, with one-minute epochs. It shows
+// that the key chain is not walked for each call.
 func BenchmarkOpenMinutes(b *testing.B) {
 	path := filepath.Join(b.TempDir(), "key")
 	if _, err := Create(path, time.Minute, time.UnixMilli(int64(start))); err != nil {

@@ -8,8 +8,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// TestFullDisk: a node starts although its key file can't be replaced for want of room. Keys of epochs that are over
-// leave the file when there is room.
+// TestFullDisk checks that Open succeeds when a full disk prevents rewriting the key file, and that Advance removes the
+// expired keys from the file once space is free.
 func TestFullDisk(t *testing.T) {
 	disk := testutil.SmallDisk(t, 1<<20)
 	path := filepath.Join(disk, "key")

@@ -14,7 +14,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 )
 
-// The key file of a later version is not damaged, and stays as it is.
+// TestNewerKeyFile checks that a key file from a newer release is rejected with level.ErrLater and left unchanged.
 func TestNewerKeyFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "key")
 	_, err := Create(path, DefaultEpoch, time.Now())

@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// copyOwner gives a file to the owner of another: an administrator may change the key file of the server's user.
+// copyOwner gives f the same owner as the file as, so that the server can still read its key file after an
+// administrator has changed it.
 func copyOwner(f, as *os.File) error {
 	fi, err := as.Stat()
 	if err != nil {
@@ -23,7 +24,8 @@ func copyOwner(f, as *os.File) error {
 	return f.Chown(int(st.Uid), int(st.Gid))
 }
 
-// lock keeps other processes from changing a key file. The directory's own lock is used, since the file is replaced.
+// lock takes an exclusive lock that keeps other processes from changing the key file at path. It locks the directory,
+// because the file itself gets replaced.
 func lock(path string) (unlock func(), err error) {
 	d, err := os.Open(filepath.Dir(path))
 	if err != nil {

@@ -20,66 +20,68 @@ const (
 	nonceSize  = 12
 	tagSize    = 16
 
-	// Overhead is how much longer sealed data are.
+	// Overhead is the number of bytes that Seal adds to the data.
 	Overhead = headerSize + nonceSize + tagSize
 )
 
-// Forever is the expiry for which data are sealed that outlive sessions. Their key follows from what a ring never
-// forgets, and from the day on which they were sealed, so that no key seals too much.
+// Forever is the expiry to pass to Seal for data that may outlive any session. The key for such data is derived from
+// the ring's permanent root key and the current day, so that no single key encrypts too many messages.
 const Forever = 1<<64 - 1
 
-// lasting marks, in the place of an epoch's end, the day on which such data were sealed.
+// longLivedFlag is set in the epoch-end field of data sealed with the expiry Forever. The rest of the field is then the
+// day of encryption, counted from 1970.
 const longLivedFlag = 1 << 63
 
 const day = uint64(24 * time.Hour / time.Millisecond)
 
-// maxEnd is the latest end of an epoch, in ms since 1970: far beyond any time, so that sums with it don't overflow.
+// maxEnd is the latest valid end of an epoch, in Unix milliseconds. It is far beyond any real time, yet small enough
+// that sums cannot overflow.
 const maxEnd = 1 << 53
 
-// maxAhead bounds how far in the future an epoch may be whose key is derived: sessions live for a week at most.
+// maxAhead limits how far in the future an epoch may be for its key to be derived. Sessions live for at most a week.
 const maxAhead = 8 * 24 * time.Hour
 
-// maxSteps bounds how far [Keys.Advance] moves a chain at once.
-const maxSteps = 10 * 366 * 24 * 60 // ten years of the shortest epochs
+// maxSteps is the maximum number of epochs by which [Keys.Advance] advances a key chain in one call.
+const maxSteps = 10 * 366 * 24 * 60 // ten years at the shortest epoch length
 
-// Errors of Open, Seal and Covers.
+// These errors are returned by Open, Seal and Covers.
 var (
 	// ErrClosed is returned after Close.
 	ErrClosed = errors.New("the keys are closed")
-	// ErrNoKey is returned for data that were sealed with a ring that is not in the key file.
+	// ErrNoKey is returned for data that was encrypted with a key ring that is not in the key file.
 	ErrNoKey = errors.New("sealed with another ring of keys")
-	// ErrForgotten is returned for data whose epoch is over.
+	// ErrForgotten is returned for data whose key has been destroyed because its epoch has ended.
 	ErrForgotten = errors.New("sealed under a key that is not kept any more, since its time is over")
-	// ErrDamaged is returned for data that are not as they were sealed, or not for that id.
+	// ErrDamaged is returned for data that fails authentication, because it was modified or belongs to another ID.
 	ErrDamaged = errors.New("sealed data are not as they were sealed")
-	// ErrFormat is returned for what is no sealed data.
+	// ErrFormat is returned for input that is not in the format that Seal produces.
 	ErrFormat = errors.New("not sealed data that this program can read")
 )
 
-// Keys seal and open data. Any number of goroutines may use them.
+// Keys encrypts and decrypts data with the key rings of one key file. It is safe for concurrent use.
 type Keys struct {
 	path string
 
-	fileMu sync.Mutex // held while the file is read or written
+	fileMu sync.Mutex // held while the key file is read or written
 	mu     sync.RWMutex
-	rings  []*ringKeys // the newest is the last
-	active RingID      // which of them seals
-	now    uint64      // the log's time of the last Advance, ms
-	stale  bool        // the file has keys that memory has not any more; with file
+	rings  []*ringKeys // ordered from oldest to newest
+	active RingID      // ring used for encryption
+	now    uint64      // log time of the last Advance, in Unix milliseconds
+	stale  bool        // true if the key file still holds keys destroyed in memory; guarded by fileMu
 }
 
-// ringKeys are a ring with what follows from its keys and is in use.
+// ringKeys is a key ring together with caches of the keys derived from it.
 type ringKeys struct {
 	*ring
 	mu          sync.RWMutex
-	ciphers     map[uint64]cipher.AEAD // by epoch
-	checkpoints map[uint64]key         // chain keys of some epochs to come, from which others are derived
+	ciphers     map[uint64]cipher.AEAD // keyed by epoch
+	checkpoints map[uint64]key         // chain keys of some future epochs, which shorten the derivation of others
 }
 
 const (
-	// maxCiphers bounds the ciphers that a ring keeps.
+	// maxCiphers is the maximum number of ciphers cached per key ring.
 	maxCiphers = 1 << 14
-	// checkpointInterval is the number of epochs from one mark to the next.
+	// checkpointInterval is the number of epochs between two cached chain keys.
 	checkpointInterval = 64
 )
 
@@ -87,9 +89,10 @@ func newRingKeys(r *ring) *ringKeys {
 	return &ringKeys{ring: r, ciphers: make(map[uint64]cipher.AEAD), checkpoints: make(map[uint64]key)}
 }
 
-// Open reads a key file. It writes the file anew, so that one that can't be replaced is found at the start.
+// Open loads the key file at path. It also rewrites the file, so that a file that cannot be replaced is detected at
+// startup.
 func Open(path string) (*Keys, error) {
-	real, err := filepath.EvalSymlinks(path) // what a link leads to is to be replaced, not the link
+	real, err := filepath.EvalSymlinks(path) // replace the symlink's target, not the symlink
 	if err != nil {
 		return nil, err
 	}
@@ -100,9 +103,9 @@ func Open(path string) (*Keys, error) {
 	return k, nil
 }
 
-// Reload reads the key file again, in which rings may have been added or dropped, or which may be an older copy. The
-// file says which rings there are, memory which epochs are over. On a full disk the file stays as it is until there is
-// room: see [Keys.Advance].
+// Reload rereads and rewrites the key file, to pick up added or dropped rings. The file determines which rings exist,
+// but an older copy of it cannot bring back the keys of past epochs. If the disk is full, the rewrite is left to a
+// later [Keys.Advance].
 func (k *Keys) Reload() error {
 	k.fileMu.Lock()
 	defer k.fileMu.Unlock()
@@ -114,7 +117,8 @@ func (k *Keys) Reload() error {
 	return err
 }
 
-// refresh takes over the file's rings and writes them as they are now. Called with file held.
+// refresh loads the rings from the key file and writes them back, advanced to the current epoch. The caller must hold
+// k.fileMu.
 func (k *Keys) refresh() error {
 	unlock, err := lock(k.path)
 	if err != nil {
@@ -135,7 +139,7 @@ func (k *Keys) refresh() error {
 	return nil
 }
 
-// adopt takes over the rings of a file. Those that are known keep what is in use of them.
+// adopt replaces k's rings with the given rings from the key file. Rings that k already has keep their cached ciphers.
 func (k *Keys) adopt(rings []*ring) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -163,7 +167,7 @@ func (k *Keys) adopt(rings []*ring) error {
 		r.wipe()
 		list = append(list, old)
 	}
-	for _, r := range known { // which are not in the file any more
+	for _, r := range known { // the remaining rings were dropped from the file
 		r.wipe()
 	}
 	if k.rings = list; k.ring(k.active) == nil {
@@ -172,7 +176,7 @@ func (k *Keys) adopt(rings []*ring) error {
 	return nil
 }
 
-// ring finds a ring, nil if it is not there. Called with mu held.
+// ring returns the key ring with the given ID, or nil. The caller must hold k.mu.
 func (k *Keys) ring(id RingID) *ringKeys {
 	for _, r := range k.rings {
 		if r.id == id {
@@ -182,8 +186,8 @@ func (k *Keys) ring(id RingID) *ringKeys {
 	return nil
 }
 
-// Use has a ring seal from now on. A ring that was added does not seal before that; at first, and when the ring that
-// sealed was dropped, the newest does.
+// Use selects the key ring id for encryption. A newly added ring is not used until it is selected. After Open, or when
+// the selected ring is dropped, the newest ring is selected automatically.
 func (k *Keys) Use(id RingID) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -194,14 +198,14 @@ func (k *Keys) Use(id RingID) error {
 	return nil
 }
 
-// Sealing is the ring that seals.
+// Sealing returns the ID of the key ring that is used for encryption.
 func (k *Keys) Sealing() RingID {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
 	return k.active
 }
 
-// forget moves the ring on to an epoch. Called with the Keys' mu held for writing.
+// forget advances the ring to epoch and discards the keys of earlier epochs. The caller must hold Keys.mu for writing.
 func (r *ringKeys) forget(epoch uint64) {
 	if epoch <= r.epoch {
 		return
@@ -220,7 +224,7 @@ func (r *ringKeys) forget(epoch uint64) {
 	}
 }
 
-// present are the rings as they are now. Called with file held, without which nobody changes them.
+// currentRings returns the key rings that are in memory. The caller must hold k.fileMu, which keeps them from changing.
 func (k *Keys) currentRings() (rings []*ring) {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
@@ -230,7 +234,8 @@ func (k *Keys) currentRings() (rings []*ring) {
 	return rings
 }
 
-// Exposed is why keys may be written to swap or a core dump, nil if the system keeps them from that.
+// Exposed returns an error that explains why the keys might be written to swap or a core dump, or nil if they are
+// protected.
 func (k *Keys) Exposed() error {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
@@ -242,7 +247,7 @@ func (k *Keys) Exposed() error {
 	return nil
 }
 
-// Rings tells what may be told of the rings, the newest last.
+// Rings returns the non-secret descriptions of the key rings, oldest first.
 func (k *Keys) Rings() (infos []RingInfo) {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
@@ -252,7 +257,7 @@ func (k *Keys) Rings() (infos []RingInfo) {
 	return infos
 }
 
-// check refuses a time that no clock should show.
+// check returns an error if now, in Unix milliseconds, is implausibly far ahead of the ring's current epoch.
 func (r *ring) check(now uint64) error {
 	if epoch := now / r.length; epoch > r.epoch && epoch-r.epoch > maxSteps {
 		return fmt.Errorf("the log's time is %s, more than ten years after the seal key's epoch: a clock is wrong, or "+
@@ -270,8 +275,8 @@ func (r *ring) advance(now uint64) error {
 	return nil
 }
 
-// Advance moves the keys on to the log's time, in ms since 1970, and overwrites those of epochs that are over. It waits
-// for the disk when an epoch has ended.
+// Advance moves all key rings forward to the log time now, in Unix milliseconds, and destroys the keys of epochs that
+// have ended. If an epoch has ended, it blocks while it rewrites the key file.
 func (k *Keys) Advance(now uint64) error {
 	k.fileMu.Lock()
 	defer k.fileMu.Unlock()
@@ -299,7 +304,7 @@ func (k *Keys) advance(now uint64) (moved bool, err error) {
 	return moved, nil
 }
 
-// Due tells whether an epoch ends between two times, in ms since 1970.
+// Due reports whether an epoch of any key ring ends between the times before and now, in Unix milliseconds.
 func (k *Keys) Due(before, now uint64) bool {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
@@ -311,7 +316,8 @@ func (k *Keys) Due(before, now uint64) bool {
 	return false
 }
 
-// Seal appends data, sealed, to dst. expiry is when the session expires at the latest, in ms since 1970.
+// Seal encrypts data and appends the result to dst. namespace and id are authenticated, and must be the same for Open.
+// expiry is the latest time at which the item expires, in Unix milliseconds, or Forever.
 func (k *Keys) Seal(dst []byte, namespace byte, id, data []byte, expiry uint64) ([]byte, error) {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
@@ -339,19 +345,20 @@ func (k *Keys) Seal(dst []byte, namespace byte, id, data []byte, expiry uint64) 
 	return a.Seal(dst, dst[start+headerSize:], data, additionalData(extra, dst[start:start+headerSize], namespace, id)), nil
 }
 
-// maxAAD is the most that is authenticated besides, for the longest id.
+// maxAAD is the maximum size of GCM's additional authenticated data: the header, the namespace and the longest ID.
 const maxAAD = headerSize + 1 + 256
 
-// extras are buffers for what is authenticated besides: they would be on the heap otherwise, one for each call.
+// aadPool holds buffers for GCM's additional authenticated data, to avoid a heap allocation per call.
 var aadPool = sync.Pool{New: func() any { return new([maxAAD]byte) }}
 
-// additional is what GCM authenticates besides: the header, the namespace and the id.
+// additionalData builds GCM's additional authenticated data in buf from header, namespace and id.
 func additionalData(buf *[maxAAD]byte, header []byte, namespace byte, id []byte) []byte {
 	b := append(buf[:0], header...)
 	return append(append(b, namespace), id...)
 }
 
-// cipherOf is the cipher of data whose header has this end. Called with the Keys' mu held for reading.
+// cipherOf returns the cipher for sealed data whose header has end in its epoch-end field. The caller must hold Keys.mu
+// for reading.
 func (r *ringKeys) cipherOf(end uint64) (cipher.AEAD, error) {
 	switch {
 	case end&longLivedFlag != 0:
@@ -366,7 +373,7 @@ func (r *ringKeys) cipherOf(end uint64) (cipher.AEAD, error) {
 	return r.cipher(end/r.length - 1)
 }
 
-// cipher is that of an epoch. Called with the Keys' mu held for reading.
+// cipher returns the cipher for the given epoch. The caller must hold Keys.mu for reading.
 func (r *ringKeys) cipher(epoch uint64) (cipher.AEAD, error) {
 	switch {
 	case epoch < r.epoch:
@@ -381,7 +388,8 @@ func (r *ringKeys) cipher(epoch uint64) (cipher.AEAD, error) {
 	}), nil
 }
 
-// cached gives the cipher that is kept under a number, or makes one with the key that derived gives.
+// cached returns the cipher cached under number. On a miss, it calls derived for the key, and creates and caches the
+// cipher.
 func (r *ringKeys) cached(number uint64, derived func() key) cipher.AEAD {
 	r.mu.RLock()
 	a := r.ciphers[number]
@@ -401,11 +409,11 @@ func (r *ringKeys) cached(number uint64, derived func() key) cipher.AEAD {
 	return a
 }
 
-// chainAt is the chain key of an epoch to come. Called with r.mu held.
+// chainAt derives the chain key of the current or a future epoch. The caller must hold r.mu.
 func (r *ringKeys) chainAt(epoch uint64) key {
 	at, chain := r.epoch, r.chain
 	if mark := epoch / checkpointInterval * checkpointInterval; mark > at {
-		for m := mark; m > at; m -= checkpointInterval { // the last mark before the epoch that is known
+		for m := mark; m > at; m -= checkpointInterval { // start from the nearest cached chain key at or before epoch
 			if k, ok := r.checkpoints[m]; ok {
 				at, chain = m, k
 				break
@@ -424,7 +432,8 @@ func (r *ringKeys) chainAt(epoch uint64) key {
 	return chain
 }
 
-// Open appends the data in sealed to dst.
+// Open authenticates and decrypts sealed, and appends the plaintext to dst. namespace and id must be those given to
+// Seal.
 func (k *Keys) Open(dst []byte, namespace byte, id, sealed []byte) ([]byte, error) {
 	ringID, end, err := header(sealed)
 	if err != nil {
@@ -453,7 +462,7 @@ func (k *Keys) Open(dst []byte, namespace byte, id, sealed []byte) ([]byte, erro
 	return out, nil
 }
 
-// RingOf is the ring with which data were sealed.
+// RingOf returns the ID of the key ring with which sealed was encrypted.
 func RingOf(sealed []byte) (RingID, error) {
 	id, _, err := header(sealed)
 	return id, err
@@ -470,11 +479,13 @@ func header(sealed []byte) (id RingID, end uint64, err error) {
 	return RingID(sealed[1:9]), end, nil
 }
 
-// spare is how much later than a session the epoch of its data may end, besides the epoch's length.
+// expirySlack is how many milliseconds, in addition to MaxEpoch, an encryption key may outlive the item that it
+// encrypts.
 const expirySlack = uint64(5 * time.Minute / time.Millisecond)
 
-// Covers tells whether data are sealed under the key of an epoch that is not over when a session expires, nor much
-// later. It needs no keys. The error is ErrFormat for what is no sealed data.
+// Covers reports whether sealed was encrypted under a key that suits an item with this expiry time: the key's epoch
+// must end after expiry, but not much later. Covers reads only the header, so it needs no keys. It returns ErrFormat if
+// sealed is malformed.
 func Covers(sealed []byte, expiry uint64) (bool, error) {
 	_, end, err := header(sealed)
 	if err != nil {
@@ -486,13 +497,13 @@ func Covers(sealed []byte, expiry uint64) (bool, error) {
 	return expiry < end && end-expiry <= uint64(MaxEpoch/time.Millisecond)+expirySlack, nil
 }
 
-// Early tells whether a ring can't seal yet what expires soon after now, since its keys begin a day later: the clock
-// was ahead where it was made.
+// Early reports whether the ring's current epoch ends more than a day after now, in Unix milliseconds, so that the ring
+// cannot yet encrypt items that expire soon. This happens if the ring was created on a machine whose clock was ahead.
 func (r RingInfo) Early(now uint64) bool {
 	return uint64(r.Until.UnixMilli()) > now+uint64(MaxEpoch/time.Millisecond)+expirySlack
 }
 
-// Close forgets the keys.
+// Close erases the keys from memory.
 func (k *Keys) Close() {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -18,7 +18,7 @@ import (
 
 const hour = uint64(time.Hour / time.Millisecond)
 
-// start is the beginning of an epoch.
+// start is a time at which a one-hour epoch begins, in Unix milliseconds.
 var start = uint64(time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC).UnixMilli())
 
 func keyFile(t testing.TB) string {
@@ -65,7 +65,8 @@ func copyOf(t testing.TB, path string) string {
 	return to
 }
 
-// Every node opens what any other has sealed, whatever epochs they are in.
+// TestNodesShareKeys checks that nodes with copies of one key file can decrypt each other's data, even if they are in
+// different epochs.
 func TestNodesShareKeys(t *testing.T) {
 	path := keyFile(t)
 	a, b := keys(t, path), keys(t, copyOf(t, path))
@@ -86,7 +87,8 @@ func TestNodesShareKeys(t *testing.T) {
 	}
 }
 
-// When an epoch is over, neither the process nor the file can open what expired in it, and both open the rest.
+// TestForgotten checks that once an epoch has ended, neither the running process nor a copy of its key file can decrypt
+// data that expired in that epoch. Both must still decrypt data that expires later.
 func TestForgotten(t *testing.T) {
 	path := keyFile(t)
 	k := keys(t, path)
@@ -108,7 +110,7 @@ func TestForgotten(t *testing.T) {
 	}
 }
 
-// What an earlier key file had is overwritten on disk.
+// TestOldKeyIsOverwritten checks that Advance overwrites the old key file with zeros before replacing it.
 func TestOldKeyIsOverwritten(t *testing.T) {
 	path := keyFile(t)
 	k := keys(t, path)
@@ -133,7 +135,8 @@ func TestOldKeyIsOverwritten(t *testing.T) {
 	}
 }
 
-// A crash while the file is replaced leaves one that can be read.
+// TestCrashWhileReplaced checks that a partly written temporary file, left by a crash, does not keep the key file from
+// being used.
 func TestCrashWhileReplaced(t *testing.T) {
 	path := keyFile(t)
 	blob := sealed(t, keys(t, path), start+hour)
@@ -190,7 +193,8 @@ func TestCovers(t *testing.T) {
 	}
 }
 
-// A new ring seals when it is told to. The old one opens what it has sealed, until it is dropped.
+// TestRings checks that a new key ring is used for encryption only after Use, and that the old ring still decrypts its
+// data until it is dropped.
 func TestRings(t *testing.T) {
 	path := keyFile(t)
 	k := keys(t, path)
@@ -223,7 +227,7 @@ func TestRings(t *testing.T) {
 	}
 }
 
-// Files from the past don't bring back what is over.
+// TestReloadGoesNotBack checks that reloading an older copy of the key file does not bring back destroyed keys.
 func TestReloadGoesNotBack(t *testing.T) {
 	path := keyFile(t)
 	before, _ := os.ReadFile(path)
@@ -274,7 +278,7 @@ func TestKeyFileRefused(t *testing.T) {
 	}
 }
 
-// A clock that is far ahead does not take all keys away.
+// TestTimeFarAhead checks that Advance rejects a time far in the future instead of destroying all keys.
 func TestTimeFarAhead(t *testing.T) {
 	k := keys(t, keyFile(t))
 	if err := k.Advance(start + 1000*366*24*hour); err == nil {

@@ -7,8 +7,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// newSecret makes room for keys outside the Go heap, which does not move them or leave copies behind. The page is not
-// swapped and not dumped. The error is why the system does not allow that; there is room all the same.
+// newSecret allocates a secret outside the Go heap, so that the runtime leaves no copies of it, in a page that is
+// excluded from swap and core dumps. If the system refuses that protection, newSecret returns a usable secret together
+// with the error.
 func newSecret() (*secret, error) {
 	page, err := unix.Mmap(-1, 0, int(unsafe.Sizeof(secret{})), unix.PROT_READ|unix.PROT_WRITE,
 		unix.MAP_PRIVATE|unix.MAP_ANON)
@@ -22,7 +23,7 @@ func newSecret() (*secret, error) {
 	return (*secret)(unsafe.Pointer(unsafe.SliceData(page))), err
 }
 
-// free gives the page back. Nobody may use the keys any more.
+// free unmaps the page that holds s. s must not be used afterwards.
 func (s *secret) free() {
 	page := unsafe.Slice((*byte)(unsafe.Pointer(s)), int(unsafe.Sizeof(*s)))
 	_ = unix.Munmap(page[:len(page):len(page)])

@@ -9,7 +9,8 @@ import (
 	"unsafe"
 )
 
-// The keys are in a page that is locked (lo) and left out of core dumps (dd), or Exposed says why not.
+// TestKeysStayInMemory checks that the keys are in a page that is locked in memory (flag lo in /proc/self/smaps) and
+// excluded from core dumps (flag dd).
 func TestKeysStayInMemory(t *testing.T) {
 	k := keys(t, keyFile(t))
 	if err := k.Exposed(); err != nil {
