@@ -56,7 +56,7 @@ func backup(ctx context.Context, c *call) error {
 			return err
 		}
 		defer from.Close()
-		// What is written is read on the way, so that a backup which is not whole never counts as one.
+		// Validate the backup while writing it, so that a truncated or damaged backup is never reported as a success.
 		read := io.TeeReader(from, progressWriter{to, &c.activity})
 		all := c.sessionCount(ctx)
 		info, err = raftstore.ReadBackup(read, c.progressPrinter(func(n uint64) string {
@@ -86,12 +86,12 @@ func backup(ctx context.Context, c *call) error {
 		"(%s) to %s.", backupContents(info), bytesize.Format(int64(info.Bytes)), sanitize(path))
 }
 
-// contents is what a backup has.
+// backupContents describes the number of sessions and records in the backup b.
 func backupContents(b raftstore.BackupInfo) string {
 	return formatCounts(b.Sessions-b.Records, b.Records)
 }
 
-// counted is how many sessions there are, and how many records if there are any.
+// formatCounts returns text such as "2 sessions and 3 records". It omits the records if there are none.
 func formatCounts(sessions, records uint64) string {
 	text := fmt.Sprintf("%d sessions", sessions)
 	if records > 0 {
@@ -100,7 +100,7 @@ func formatCounts(sessions, records uint64) string {
 	return text
 }
 
-// sessionCount is how many sessions the node has, 0 if it does not say.
+// sessionCount returns the node's total number of sessions and records, or 0 if the status request fails.
 func (c *call) sessionCount(ctx context.Context) uint64 {
 	s, err := c.node.Status(ctx)
 	if err != nil {
@@ -109,11 +109,11 @@ func (c *call) sessionCount(ctx context.Context) uint64 {
 	return uint64(s.Sessions)
 }
 
-// syncBytes is how much of a file is written between two syncs. One sync of a large file would block those of a server
-// on the same disk for seconds.
+// syncBytes is how many bytes of a backup file are written between two fsyncs. A single fsync of a large file would
+// stall the fsyncs of a server on the same disk for seconds.
 const syncBytes = 4 << 20
 
-// writeSecret writes a file that only its owner can read.
+// writeSecret atomically replaces the file at path with the output of write. Only the file's owner can read it.
 func writeSecret(path string, write func(io.Writer) error) error {
 	f, err := atomicfile.Create(path, 0o600)
 	if err != nil {
@@ -126,7 +126,7 @@ func writeSecret(path string, write func(io.Writer) error) error {
 	return f.Commit()
 }
 
-// A syncing file is synced piece by piece.
+// A syncingWriter writes to a file and fsyncs it after every syncBytes bytes.
 type syncingWriter struct {
 	f     *atomicfile.File
 	dirty int
@@ -141,8 +141,8 @@ func (s *syncingWriter) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// progress gives a function that shows on a terminal how far something is, at most every progressInterval. It is nil if
-// the notes go elsewhere.
+// progressPrinter returns a callback that prints text(n) as a progress line on stderr, at most once per
+// progressInterval. It returns nil if stderr is not a terminal.
 func (c *call) progressPrinter(text func(uint64) string) func(uint64) {
 	if !c.terminal {
 		return nil
@@ -162,7 +162,7 @@ func (c *call) clearProgress() {
 	}
 }
 
-// openBackup opens a file, or standard input for "-".
+// openBackup opens the file at path, or returns standard input if path is "-".
 func openBackup(path string) (*os.File, error) {
 	if path == "-" {
 		return os.Stdin, nil
@@ -170,16 +170,17 @@ func openBackup(path string) (*os.File, error) {
 	return os.Open(path)
 }
 
-// readBackup reads a backup to its end.
+// readBackup reads and validates the whole backup in f, showing progress, and returns its summary.
 func (c *call) readBackup(ctx context.Context, f io.Reader) (raftstore.BackupInfo, error) {
-	info, err := raftstore.ReadBackup(&contextReader{ctx, watchedReader{f, &c.activity}}, c.progressPrinter(func(n uint64) string {
+	r := &contextReader{ctx, watchedReader{f, &c.activity}}
+	info, err := raftstore.ReadBackup(r, c.progressPrinter(func(n uint64) string {
 		return fmt.Sprintf("checking: %d sessions", n)
 	}))
 	c.clearProgress()
 	return info, err
 }
 
-// until is a reader that ends with a context.
+// A contextReader is a reader whose reads fail once ctx is done.
 type contextReader struct {
 	ctx context.Context
 	r   io.Reader

@@ -77,7 +77,7 @@ func (c *call) initCerts(dir string) error {
 
 func (c *call) newCert(dir string, r tlsconf.Request) error {
 	r.Life, r.Force = time.Duration(c.days)*24*time.Hour, c.force
-	previous, _ := tlsconf.Show(filepath.Join(dir, r.Name)) // zero if there is no readable certificate to replace
+	previous, _ := tlsconf.Show(filepath.Join(dir, r.Name)) // zero if there is no old certificate
 	if len(r.Hosts) == 0 {
 		r.Hosts = previous.Hosts
 	}
@@ -91,7 +91,7 @@ func (c *call) newCert(dir string, r tlsconf.Request) error {
 	return c.showCert(made, previous)
 }
 
-// A certificate is the JSON output of certs show.
+// A certificate is the JSON output of "certs show".
 type certificate struct {
 	Dir       string    `json:"dir"`
 	Identity  string    `json:"identity"`
@@ -102,8 +102,8 @@ type certificate struct {
 	Serial    string    `json:"serial"`
 }
 
-// showCert prints the certificate in dir, and warns if peers would refuse it. previous is the certificate that it has
-// replaced, if any.
+// showCert prints the certificate in dir, and warns if peers would refuse it. previous is the certificate that was just
+// replaced, or the zero value.
 func (c *call) showCert(dir string, previous tlsconf.Info) error {
 	info, err := tlsconf.Show(dir)
 	if err != nil {

@@ -12,7 +12,8 @@ import (
 
 func TestCerts(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "ca")
-	if got := mustRun(t, "certs", "init", dir, "-name", "prod"); !strings.Contains(got, "is the CA of the cluster prod") {
+	if got := mustRun(t, "certs", "init", dir, "-name", "prod"); !strings.Contains(got,
+		"is the CA of the cluster prod") {
 		t.Errorf("init printed %q", got)
 	}
 	got := mustRun(t, "certs", "new", dir, "node", "n1", "127.0.0.1", "n1.example", "-days", "30")
@@ -27,7 +28,8 @@ func TestCerts(t *testing.T) {
 	}
 	first := shown.Serial
 	mustRun(t, "certs", "new", dir, "node", "n1", "-force")
-	if err := json.Unmarshal([]byte(mustRun(t, "certs", "show", filepath.Join(dir, "n1"), "-json")), &shown); err != nil ||
+	if err := json.Unmarshal([]byte(mustRun(t, "certs", "show", filepath.Join(dir, "n1"), "-json")),
+		&shown); err != nil ||
 		shown.Serial == first {
 		t.Errorf("after new -force: %+v, %v", shown, err)
 	}
@@ -61,7 +63,8 @@ func TestCertsUsageErrors(t *testing.T) {
 	}
 }
 
-// A renewal keeps the hosts, and a certificate that would lock somebody out comes with a warning.
+// TestCertsWarnings checks that renewing a certificate keeps its hosts, and that dc_admin warns about a new certificate
+// that peers or clients would refuse.
 func TestCertsWarnings(t *testing.T) {
 	dir, other := t.TempDir(), t.TempDir()
 	mustRun(t, "certs", "init", dir)

@@ -40,10 +40,10 @@ To check a dc_client, pass its -admin address to -connect.`,
 	}
 }
 
-// The kinds of problems that only check finds; package admin has the others.
+// These problem kinds are reported only by the check command. Package admin defines the other kinds.
 const (
-	kindError    = "error"     // the node that was asked does not answer, or answers with an error
-	kindNotAlive = "not-alive" // the node that was asked, with -alive
+	kindError    = "error"     // the node is unreachable or returned an error
+	kindNotAlive = "not-alive" // the liveness check (-alive) failed
 )
 
 func check(ctx context.Context, c *call) error {
@@ -77,7 +77,7 @@ func check(ctx context.Context, c *call) error {
 	return err
 }
 
-// problemLine returns a problem as one line.
+// problemLine formats p as a single line, prefixed with the name of the affected node.
 func problemLine(p loadstats.Problem) string {
 	text := sanitize(strings.ReplaceAll(p.Text, "\n", "; "))
 	if p.Node == "" {
@@ -86,7 +86,8 @@ func problemLine(p loadstats.Problem) string {
 	return sanitize(p.Node) + ": " + text
 }
 
-// own asks one process about itself, and nothing else.
+// checkProcess runs the liveness (-alive) or readiness (-ready) check of the connected process. It ignores the rest of
+// the cluster.
 func (c *call) checkProcess(ctx context.Context) ([]loadstats.Problem, error) {
 	kind, text, ask := admin.NotReady, "not ready: ", c.node.Ready
 	if c.alive {
@@ -99,7 +100,8 @@ func (c *call) checkProcess(ctx context.Context) ([]loadstats.Problem, error) {
 	return []loadstats.Problem{{Kind: kind, Text: text + why}}, err
 }
 
-// problems asks the node what is not well. After an error the list may be incomplete.
+// checkCluster returns the problems of the connected node and its cluster, or those of a dc_client. If it also returns
+// an error, the list may be incomplete.
 func (c *call) checkCluster(ctx context.Context) ([]loadstats.Problem, error) {
 	s, err := c.node.Status(ctx)
 	if errors.Is(err, admin.ErrProxy) {
@@ -119,14 +121,15 @@ func (c *call) checkCluster(ctx context.Context) ([]loadstats.Problem, error) {
 	}
 	why, err := c.node.Ready(ctx)
 	if why != "" && raftstore.MajorityLost(members) != nil {
-		why = "no leader" // the first line says all
+		why = "no leader" // the no-leader problem already gives the details
 	}
 	if why != "" {
 		at := 0
 		if len(found) > 0 && found[0].Kind == admin.NoLeader {
 			at = 1
 		}
-		found = slices.Insert(found, at, loadstats.Problem{Node: s.Node, Kind: admin.NotReady, Text: "not ready: " + why})
+		found = slices.Insert(found, at,
+			loadstats.Problem{Node: s.Node, Kind: admin.NotReady, Text: "not ready: " + why})
 	}
 	return found, err
 }

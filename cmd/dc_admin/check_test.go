@@ -17,7 +17,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// checked is what check prints, and its exit status; on stderr is nothing.
+// runCheck runs "dc_admin check" with args and returns its output and exit status. It fails the test if anything is
+// written to stderr.
 func runCheck(t *testing.T, args ...string) (out string, status int) {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
@@ -29,7 +30,7 @@ func runCheck(t *testing.T, args ...string) (out string, status int) {
 	return stdout.String(), status
 }
 
-// well is a cluster in which all is well, as n2 sees it.
+// healthyNode returns a fake follower, n2, in a healthy three-node cluster.
 func healthyNode() *fakeNode {
 	f := &fakeNode{status: followerStatus}
 	for i, name := range []string{"n1", "n2", "n3"} {
@@ -159,7 +160,7 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// A node in memory has no cluster.
+// TestCheckMemory checks that "check" reports no problems for an in-memory server, which has no cluster.
 func TestCheckMemory(t *testing.T) {
 	serve(t, admin.Memory{Name: "n1", Sessions: func() int { return 0 }})
 	if out, status := runCheck(t); out != "" || status != 0 {
@@ -167,7 +168,8 @@ func TestCheckMemory(t *testing.T) {
 	}
 }
 
-// An election may take a moment.
+// TestCheckWaitsForAnElection checks that "check" does not report a missing leader if an election completes shortly
+// afterwards.
 func TestCheckWaitsForAnElection(t *testing.T) {
 	f := healthyNode()
 	e := &electingNode{fakeNode: *f, next: "n3", done: true, left: 3}
@@ -178,7 +180,7 @@ func TestCheckWaitsForAnElection(t *testing.T) {
 	}
 }
 
-// That there is no node is a line like others, also for scripts.
+// TestCheckWithoutANode checks that a connection failure is reported like any other problem, both as text and as JSON.
 func TestCheckWithoutANode(t *testing.T) {
 	t.Setenv("DC_ADMIN_CONNECT", "UNIX:/nobody/listens")
 	const want = "cannot connect: dial unix /nobody/listens: connect: no such file or directory"
@@ -206,7 +208,8 @@ func TestCheckInterrupted(t *testing.T) {
 	}
 }
 
-// What containers ask is about one process: another node's trouble is no reason to restart this one.
+// TestCheckOneProcess checks that -alive and -ready consider only the connected process, so that a container is not
+// restarted because another node is down.
 func TestCheckOneProcess(t *testing.T) {
 	f := healthyNode()
 	f.members[2].Role = raftstore.RoleUnreachable
@@ -228,6 +231,6 @@ func TestCheckOneProcess(t *testing.T) {
 	}
 	t.Setenv("DC_ADMIN_CONNECT", "UNIX:/nonexistent/socket")
 	if out, status := runCheck(t, "-alive"); status != 1 || !strings.Contains(out, "cannot connect") {
-		t.Errorf("nobody there: status %d, %q", status, out)
+		t.Errorf("without a node: status %d, %q", status, out)
 	}
 }

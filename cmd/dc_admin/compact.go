@@ -24,8 +24,8 @@ interrupted.
 
 A Raft log of kind bolt shrinks only at the node's next restart, and only if more than half of the
 file is free. The output shows how much is free.`,
-		interrupted: "The node continues to compact: \"" + program + " status\" shows the progress. Stopping the node " +
-			"cancels the compaction safely.",
+		interrupted: "The node continues to compact: \"" + program + " status\" shows the progress. " +
+			"Stopping the node cancels the compaction safely.",
 		oneNode: true,
 		run:     compact,
 	}
@@ -53,7 +53,8 @@ const (
 	clearLine = "\r\x1b[K"
 )
 
-// showProgress shows what the node is doing until hide is called, if the notes go to a terminal.
+// showProgress polls the node and shows its current operation on stderr until hide is called. It does nothing if stderr
+// is not a terminal.
 func (c *call) showProgress(ctx context.Context) (hide func()) {
 	if !c.terminal {
 		return func() {}
@@ -85,8 +86,9 @@ func (c *call) showProgress(ctx context.Context) (hide func()) {
 	}
 }
 
-// compacted prints the sizes of the files before and after.
+// printCompacted prints the sizes of the state file and the Raft log before and after a compaction.
 func (c *call) printCompacted(done raftstore.Compacted) error {
-	return c.printSuccess("state   %s -> %s\nlog     %s -> %s%s", bytesize.Format(done.StateBefore), bytesize.Format(done.StateAfter),
+	return c.printSuccess("state   %s -> %s\nlog     %s -> %s%s", bytesize.Format(done.StateBefore),
+		bytesize.Format(done.StateAfter),
 		bytesize.Format(done.LogBefore), bytesize.Format(done.LogAfter), freeSpaceSuffix(done.LogFree))
 }

@@ -40,7 +40,8 @@ func TestCompact(t *testing.T) {
 	}
 }
 
-// On a terminal it is shown how far the node is, until it is done.
+// TestCompactShowsProgress checks that compact shows the node's progress on a terminal and clears the line when it
+// finishes.
 func TestCompactShowsProgress(t *testing.T) {
 	half := make(chan struct{})
 	node := &compactingNode{fakeNode: fakeNode{status: followerStatus}, half: half}
@@ -61,7 +62,8 @@ func TestCompactShowsProgress(t *testing.T) {
 	}
 }
 
-// compacting is a node that compacts until it has been asked twice how far it is: the first answer is shown by then.
+// A compactingNode is a fake node whose Compact blocks until Status has been called twice. By then dc_admin has
+// displayed the first progress report.
 type compactingNode struct {
 	fakeNode
 	half  chan struct{}

@@ -31,7 +31,8 @@ file under their names.`,
 	}
 }
 
-// offer is what a shell can complete.
+// completionOffer returns the callbacks that shell completion uses to suggest dc_admin's commands and subcommands, and
+// to hide flags that a command does not accept.
 func completionOffer() config.Completer {
 	return config.Completer{
 		Operands: func(before []string) (words []string) {

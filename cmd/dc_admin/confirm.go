@@ -10,16 +10,17 @@ import (
 	"github.com/distcache/distcache/internal/app/config"
 )
 
-// person is the terminal on which somebody can be asked; nil if there is none.
-func terminalInput(notes io.Writer) io.Reader {
-	if terminalOf(notes) == nil || terminalOf(os.Stdin) == nil {
+// terminalInput returns standard input if both it and stderr, where prompts are printed, are terminals. Otherwise it
+// returns nil, because there is no user to ask for confirmation.
+func terminalInput(stderr io.Writer) io.Reader {
+	if terminalOf(stderr) == nil || terminalOf(os.Stdin) == nil {
 		return nil
 	}
 	return os.Stdin
 }
 
-// confirm asks on the terminal whether to do what the text says, unless -yes was given. Without a terminal it asks
-// nobody.
+// confirm prints text as a yes/no prompt and returns an error unless the user agrees. It returns nil without prompting
+// if -yes was given or there is no terminal.
 func (c *call) confirm(text string) error {
 	if c.yes || c.promptInput == nil {
 		return nil

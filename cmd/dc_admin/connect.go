@@ -16,10 +16,11 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// preferenceWait is how long a node that does not respond is preferred to the nodes after it in -connect.
+// preferenceWait is how long dc_admin waits for a slow node before it falls back to a later address in the -connect
+// list.
 const preferenceWait = time.Second
 
-// checkConnect refuses the addresses of -connect that cmd cannot use.
+// checkConnect returns a usage error if cmd cannot be run with the addresses given in -connect.
 func (o *options) checkConnect(cmd *command) error {
 	for _, at := range o.connect {
 		if err := at.CheckDial(); err != nil {
@@ -29,7 +30,7 @@ func (o *options) checkConnect(cmd *command) error {
 			return config.Usagef("-connect: %v is a single connection, and cannot be one of several addresses", at)
 		}
 	}
-	// A fallback would make the wrong node leave, or report another process as healthy.
+	// Falling back to a second address could make the wrong node leave, or report the wrong process as healthy.
 	if len(o.connect) > 1 && (cmd.oneNode || o.alive || o.ready) {
 		return config.Usagef("this command applies to one particular node, but -connect has %d addresses: give only "+
 			"that node's address", len(o.connect))
@@ -37,11 +38,12 @@ func (o *options) checkConnect(cmd *command) error {
 	return o.tls.RequireCerts("-connect", o.connect)
 }
 
-// A connector connects to one of the addresses of -connect.
+// A connector dials one of the addresses given in the -connect flag.
 type connector struct {
 	addresses []wire.Address
-	preferFor time.Duration                // see preferenceWait
-	used      atomic.Pointer[wire.Address] // nil before the first dial
+	// preferFor is how long to wait for a slow node before trying later addresses.
+	preferFor time.Duration
+	used      atomic.Pointer[wire.Address] // used is the address dialed last, or nil before the first dial.
 	// announce is called with the address before each dial.
 	announce func(wire.Address)
 }
@@ -49,7 +51,7 @@ type connector struct {
 // address returns the address that was dialed last, or the first one.
 func (c *connector) address() wire.Address { return *cmp.Or(c.used.Load(), &c.addresses[0]) }
 
-// dial connects to the only address, or to the one that choose selects.
+// dial connects to a node. If there are several addresses, it probes them first and picks the best.
 func (c *connector) dial(ctx context.Context) (conn net.Conn, err error) {
 	at := c.address()
 	c.used.Store(&at)
@@ -73,8 +75,8 @@ type probe struct {
 }
 
 // choose probes all addresses concurrently. It returns the first address whose node has a leader, or else the first
-// whose node responds. The address that is in use comes first. After c.preferFor, choose no longer waits for a slow
-// node if another one has responded.
+// whose node responds. The address that is already in use has priority. Once c.preferFor has elapsed, choose stops
+// waiting for slow nodes if another node has responded.
 func (c *connector) choose(ctx context.Context) (wire.Address, error) {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
@@ -111,8 +113,8 @@ func (c *connector) choose(ctx context.Context) (wire.Address, error) {
 	return wire.Address{}, fmt.Errorf("none of the %d addresses responds:\n%w", len(order), errors.Join(errs...))
 }
 
-// bestProbe returns the index of the node to use, or -1 if there is none yet. It skips unfinished probes only if they
-// are overdue.
+// bestProbe returns the index of the first node that has a leader, or else of the first node that responded. It returns
+// -1 if no choice is possible yet. Unfinished probes keep their priority unless overdue is true.
 func bestProbe(probes []probe, overdue bool) int {
 	for i, p := range probes {
 		switch {
@@ -125,7 +127,7 @@ func bestProbe(probes []probe, overdue bool) int {
 	return slices.IndexFunc(probes, func(p probe) bool { return p.done && p.err == nil })
 }
 
-// statusAt requests the status of the node at an address, over a connection of its own.
+// statusAt requests the status of the node at the given address, using a new connection.
 func statusAt(ctx context.Context, at wire.Address) (raftstore.Status, error) {
 	client := admin.NewClient(at.Dial)
 	defer client.Close()

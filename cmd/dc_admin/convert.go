@@ -49,7 +49,8 @@ func convertLog(ctx context.Context, c *call) error {
 	return c.printConversion(done)
 }
 
-// offline adds advice to an error of a command that works on the data directory of a stopped node.
+// explainOfflineError adds a hint to err, an error from a command that works directly on dir, the data directory of a
+// stopped node.
 func explainOfflineError(err error, dir string) error {
 	switch {
 	case errors.Is(err, raftstore.ErrForeign) && !pathExists(dir):
@@ -74,13 +75,13 @@ type conversion struct {
 	OK      bool   `json:"ok"`
 	From    string `json:"from"`
 	To      string `json:"to"`
-	Entries uint64 `json:"entries"` // copied
+	Entries uint64 `json:"entries"` // number of Raft log entries copied
 	First   uint64 `json:"first_index"`
 	Last    uint64 `json:"last_index"`
 	Bytes   int64  `json:"bytes"`
 }
 
-// converted prints the result of a conversion.
+// printConversion prints the result of the convert-log command.
 func (c *call) printConversion(done raftstore.Conversion) error {
 	if c.json {
 		from := done.From
@@ -98,7 +99,8 @@ func (c *call) printConversion(done raftstore.Conversion) error {
 			"%s.\nStart dc_server with -raft-log %s.",
 			sanitize(c.data), done.From, done.To, done.To)
 	}
-	return c.printSuccess("The log in %s was of kind %s and is now of kind %s.\nCopied and compared: %d entries, %d to %d, "+
+	return c.printSuccess("The log in %s was of kind %s and is now of kind %s.\n"+
+		"Copied and compared: %d entries, %d to %d, "+
 		"%s; votes of term %d.\nStart dc_server with -raft-log %s.",
 		sanitize(c.data), done.From, done.To, done.Entries, done.First, done.Last,
 		bytesize.Format(done.Bytes), done.Term, done.To)

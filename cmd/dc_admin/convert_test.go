@@ -14,7 +14,7 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// openTestNode makes the data directory of a node that has stored a session, and returns the store that has it open.
+// openTestNode starts a standalone node that holds one session. It returns the data directory and the open store.
 func openTestNode(t *testing.T) (string, *raftstore.Store) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
@@ -36,7 +36,7 @@ func TestConvertLog(t *testing.T) {
 		t.Errorf("while it runs: %s", got)
 	}
 	s.Close()
-	last, term := s.Status().LastIndex, s.Status().Term // the node has notes of its own written until it is closed
+	last, term := s.Status().LastIndex, s.Status().Term // read after Close, as an open node appends entries itself
 
 	for _, step := range []struct{ to, file, want string }{
 		{"wal", "wal", "The log in DIR was of kind bolt and is now of kind wal.\nCopied and compared: LAST entries, " +
@@ -82,8 +82,8 @@ func TestConvertLogJSON(t *testing.T) {
 	s.Close()
 	for _, want := range []string{`"from": "bolt",` + "\n  " + `"to": "wal",`,
 		`"from": "wal",` + "\n  " + `"to": "wal",` + "\n  " + `"entries": 0,`} {
-		if got := mustRun(t, "-data", dir, "convert-log", "-to", "wal", "-json"); !strings.Contains(got, `"ok": true`) ||
-			!strings.Contains(got, want) {
+		got := mustRun(t, "-data", dir, "convert-log", "-to", "wal", "-json")
+		if !strings.Contains(got, `"ok": true`) || !strings.Contains(got, want) {
 			t.Errorf("got %s", got)
 		}
 	}

@@ -9,17 +9,17 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// packagedDir is the data directory of the node that the Debian package and the systemd unit run.
+// packagedDir is the data directory used by the Debian package and the systemd unit.
 const packagedDir = "/var/lib/distcache"
 
-// findNode is the admin socket of the first of these data directories that has one. If none has, it is the first
-// directory's.
+// findNode returns the admin socket address of the first data directory in dirs that contains a socket. If none does,
+// it returns the address that the socket would have in dirs[0].
 func findNode(dirs ...string) (at wire.Address, err error) {
 	for _, dir := range dirs {
 		if at, err = wire.ParseAddress(config.AdminAddress(dir)); err != nil {
 			return at, err
 		}
-		// A directory that this user may not read may have one.
+		// Treat errors such as "permission denied" as a match: the socket may exist in an unreadable directory.
 		if _, err := os.Lstat(at.Path()); !errors.Is(err, fs.ErrNotExist) {
 			return at, nil
 		}
@@ -27,7 +27,8 @@ func findNode(dirs ...string) (at wire.Address, err error) {
 	return wire.ParseAddress(config.AdminAddress(dirs[0]))
 }
 
-// findConnect chooses the node if -connect names none. It returns the address that the operator expects to be used.
+// findConnect fills in o.connect with a local node's admin socket if -connect was not given. It returns the address
+// that the operator expects dc_admin to use, so that the caller can announce any other address.
 func (o *options) findConnect() (usual wire.Address, err error) {
 	if len(o.connect) > 0 {
 		return o.connect[0], nil

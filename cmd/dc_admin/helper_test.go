@@ -16,20 +16,20 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// A fakeNode is a node at the other end of the admin socket. It notes the changes it is asked for.
+// A fakeNode is an admin.Node with preset responses. It records the last change requested in lastCall.
 type fakeNode struct {
 	status   raftstore.Status
 	members  []raftstore.Member
 	err      error
 	lastCall string
 
-	noLeader bool   // changes fail for that
-	notReady string // why it does not serve
-	stuck    string // why it should be restarted
+	noLeader bool   // if set, changes fail with ErrNoLeader
+	notReady string // if set, the readiness check fails with this message
+	stuck    string // if set, the liveness check fails with this message
 
 	compacted raftstore.Compacted
 
-	admin.Sessions // nil unless a test asks for them
+	admin.Sessions // nil unless the test uses sessions
 }
 
 func (f *fakeNode) Status() raftstore.Status                            { return f.status }
@@ -55,7 +55,7 @@ func (f *fakeNode) recordCall(format string, args ...any) error {
 	return f.err
 }
 
-// serve puts a node at an admin socket and makes that the default of -connect.
+// serve starts an admin server for node on a Unix socket, and points DC_ADMIN_CONNECT at it.
 func serve(t *testing.T, node admin.Node) {
 	t.Helper()
 	l := testutil.Listen(t, "unix")
@@ -85,7 +85,7 @@ func serve(t *testing.T, node admin.Node) {
 	t.Setenv("DC_ADMIN_CONNECT", testutil.At(t, l).String())
 }
 
-// says runs dc_admin and returns what it prints.
+// mustRun runs dc_admin with args and returns its standard output. It fails the test on an error.
 func mustRun(t *testing.T, args ...string) string {
 	t.Helper()
 	var out bytes.Buffer
@@ -95,7 +95,8 @@ func mustRun(t *testing.T, args ...string) string {
 	return out.String()
 }
 
-// fails returns what people read of an error, which there must be.
+// errorOutput returns the text that dc_admin prints on stderr for err. It fails the test if err would give exit status
+// 0.
 func errorOutput(t *testing.T, err error) string {
 	t.Helper()
 	var stderr bytes.Buffer

@@ -9,33 +9,35 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// How long, and how often, a node is asked who the new leader is.
+// These constants set how long and how often dc_admin polls a node while it waits for a new leader.
 const (
 	newLeaderTimeout      = 2 * time.Second
 	newLeaderPollInterval = 20 * time.Millisecond
 )
 
-// printNoLeader prints why the cluster has no leader, if it has none. It is called before all other output.
+// printNoLeader prints why the cluster has no leader, or nothing if it has a leader. Commands call it before they print
+// anything else.
 func (c *call) printNoLeader(s raftstore.Status, members []raftstore.Member) {
 	if why := admin.WhyNoLeader(s, members); why != "" {
 		fmt.Fprintf(c.out, "no leader: %s\n\n", sanitize(why))
 	}
 }
 
-// warnIfLeaderless tells the operator why a change is going to wait, if the cluster has no leader. The node itself gives
-// the change up after some seconds.
+// warnIfLeaderless tells the operator that a membership change will have to wait, if the cluster has no leader. It does
+// not block; the node itself times out the change after a few seconds.
 func (c *call) warnIfLeaderless(ctx context.Context) {
 	s, err := c.node.Status(ctx)
 	if err != nil || s.Role != raftstore.RoleCandidate {
-		return // the change will report the error
+		return // the request that follows will report any error
 	}
 	if members, err := c.node.Members(ctx); err == nil {
-		fmt.Fprintf(c.stderr, "%s: waiting for the cluster to have a leader: %s\n", program, sanitize(admin.Votes(members)))
+		fmt.Fprintf(c.stderr, "%s: waiting for the cluster to have a leader: %s\n", program,
+			sanitize(admin.Votes(members)))
 	}
 }
 
-// newLeader waits until the node knows a leader other than before, and returns its name. It returns "" if that takes
-// too long.
+// waitForNewLeader polls the node until it reports a leader whose name differs from before, and returns that name. It
+// returns "" after newLeaderTimeout.
 func (c *call) waitForNewLeader(ctx context.Context, before string) string {
 	ctx, cancel := context.WithTimeout(ctx, newLeaderTimeout)
 	defer cancel()

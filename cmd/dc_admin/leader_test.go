@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// What people see of a cluster without a leader begins with that.
+// TestNoLeaderIsPrintedFirst checks that the output of "members" and "status" starts with an explanation when the
+// cluster has no leader.
 func TestNoLeaderIsPrintedFirst(t *testing.T) {
 	lost := followerStatus
 	lost.Role, lost.Leader, lost.LeaderAt = raftstore.RoleCandidate, "", ""
@@ -27,8 +28,8 @@ func TestNoLeaderIsPrintedFirst(t *testing.T) {
 	testutil.Golden(t, "status-joining.golden", mustRun(t, "status"))
 }
 
-// Who asks for a change while there is no leader is told at once what the answer waits for, and in the end why there
-// was none.
+// TestNoLeader checks that a membership change in a cluster without a leader first prints a notice that it is waiting,
+// and then fails with an error that names the unreachable voters.
 func TestNoLeader(t *testing.T) {
 	node := &fakeNode{
 		status: raftstore.Status{Node: "n1", Role: raftstore.RoleCandidate},
@@ -45,7 +46,7 @@ func TestNoLeader(t *testing.T) {
 		err := run(t.Context(), change, io.Discard, &notes)
 		if got, want := notes.String(), "dc_admin: waiting for the cluster to have a leader: "+why; got != want ||
 			node.lastCall == "" {
-			t.Errorf("%s: got call %q, noted\n%s, want\n%s", change, node.lastCall, got, want)
+			t.Errorf("%s: got call %q, printed\n%s, want\n%s", change, node.lastCall, got, want)
 		}
 		want := "dc_admin: the cluster has no leader: " + why +
 			"Changes need a leader, and electing one needs a majority of the voters. Start the voters that are down, " +
@@ -57,6 +58,6 @@ func TestNoLeader(t *testing.T) {
 	node.status.Role, node.noLeader = raftstore.RoleFollower, false
 	var notes bytes.Buffer
 	if err := run(t.Context(), []string{"leave"}, io.Discard, &notes); err != nil || notes.Len() > 0 {
-		t.Errorf("with a leader: %v, noted %s", err, notes.String())
+		t.Errorf("with a leader: %v, printed %s", err, notes.String())
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// Without a terminal nobody is asked.
+// TestLeave checks that leave does not ask for confirmation when there is no terminal.
 func TestLeave(t *testing.T) {
 	for _, args := range [][]string{{"leave"}, {"leave", "-yes"}} {
 		node := new(fakeNode)
@@ -22,7 +22,7 @@ func TestLeave(t *testing.T) {
 	}
 }
 
-// On a terminal the node leaves, and sessions are dropped, after a yes only.
+// TestLeaveAsksForConfirmation checks that, on a terminal, the node leaves only if the user confirms or -yes is given.
 func TestLeaveAsksForConfirmation(t *testing.T) {
 	for _, test := range []struct {
 		answer string

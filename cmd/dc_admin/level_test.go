@@ -9,14 +9,15 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// An upgrade may take an hour. A member that can't read what the others write is told of at once.
+// TestCheckOfLevels checks that "check" tolerates an unfinished upgrade for an hour, but immediately reports a member
+// that is too old for the cluster's format level.
 func TestCheckOfLevels(t *testing.T) {
 	level := func(now, reads int) func(*raftstore.Process) {
 		return func(p *raftstore.Process) { p.Level, p.ReadsLevel = now, reads }
 	}
 	for name, try := range map[string]struct {
 		members [3]func(*raftstore.Process)
-		held    time.Duration // for how long n2 says so
+		held    time.Duration // how long the upgrade has been blocked
 		want    string
 	}{
 		"in the middle": {[3]func(*raftstore.Process){level(0, 9), level(9, 10), level(9, 10)}, time.Minute, ""},

@@ -1,6 +1,8 @@
-// Command dc_admin manages a running dc_server: it shows the state of a node and its cluster, and changes who belongs
-// to the cluster. It talks to the node's admin listener; see package internal/app/admin for the calls. run.go has the
-// flags and the list of commands; each command has a file of its own.
+// Command dc_admin manages a distcache cluster. It shows the state of the nodes, changes the membership, backs up and
+// restores data, and manages certificates and keys.
+//
+// Most commands talk to a node's admin listener; package internal/app/admin describes that HTTP API. The flags and the
+// list of commands are in run.go, and the commands are in files named after them.
 package main
 
 import (

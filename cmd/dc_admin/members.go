@@ -55,7 +55,8 @@ func members(ctx context.Context, c *call) error {
 		if m.Error != "" || m.Role == raftstore.RoleUnreachable {
 			known = "-\t-\t-\t-\t-\t-"
 		}
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\n", sanitize(m.Name), orDash(m.Address), voter, orDash(string(m.Role)), known)
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\n", sanitize(m.Name), orDash(m.Address), voter, orDash(string(m.Role)),
+			known)
 	}
 	if err := tw.Flush(); err != nil {
 		return err

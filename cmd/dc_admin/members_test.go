@@ -43,7 +43,7 @@ func TestMembersOfMemory(t *testing.T) {
 	testutil.Golden(t, "members-memory.golden", errorOutput(t, run(t.Context(), []string{"members"}, nil, io.Discard)))
 }
 
-// TestNotReadyReasonIsShown has a member catch up: members and check say so, in the member's own words.
+// TestNotReadyReasonIsShown checks that "members" and "check" print the reason that a member gives for not being ready.
 func TestNotReadyReasonIsShown(t *testing.T) {
 	const why = "catching up: 531 log entries to go"
 	node := &fakeNode{status: raftstore.Status{Node: "n1", Role: raftstore.RoleLeader, Leader: "n1", Voter: true},
@@ -56,6 +56,6 @@ func TestNotReadyReasonIsShown(t *testing.T) {
 	var out bytes.Buffer
 	if err := run(t.Context(), []string{"check"}, &out, io.Discard); err == nil ||
 		out.String() != "n2: it is not ready: "+why+"\n" {
-		t.Errorf("%v, %q", err, &out)
+		t.Errorf("got %v, %q", err, &out)
 	}
 }

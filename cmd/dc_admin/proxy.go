@@ -11,7 +11,7 @@ import (
 	"github.com/distcache/distcache/internal/app/admin"
 )
 
-// proxyStatus is status of a dc_client.
+// proxyStatus implements the status command when the connected process is a dc_client.
 func (c *call) proxyStatus(ctx context.Context) error {
 	p, err := c.node.Proxy(ctx)
 	if err != nil {
@@ -57,7 +57,7 @@ func serverState(s admin.ProxyServer) string {
 	return sanitize(s.State)
 }
 
-// A proxyView is a dc_client at a glance.
+// A proxyView renders the top command's display for a dc_client.
 type proxyView struct{ admin.Proxy }
 
 func (p proxyView) source() string { return "dc_client" }

@@ -69,7 +69,7 @@ func records(ctx context.Context, c *call) error {
 	return c.printRecord(r)
 }
 
-// printRecord prints r. With -with-data, a collection has one line per element.
+// printRecord prints the record r. With -with-data, it prints a collection as one line per element.
 func (c *call) printRecord(r admin.Record) error {
 	elements, isCollection := r.Elements()
 	if c.json {
@@ -94,7 +94,7 @@ func (c *call) printRecord(r admin.Record) error {
 	return tw.Flush()
 }
 
-// elementText returns the parts of e, separated by spaces.
+// elementText formats the stream ID, data and score of e, separated by spaces.
 func elementText(e admin.Element) string {
 	words := []string{e.ID}
 	for _, data := range e.Data {
@@ -132,7 +132,8 @@ func recordExpires(r admin.Record) string {
 	return formatExpiry(*r.Expires)
 }
 
-// quoted gives bytes in hex as text: as they are if that is plain, otherwise in quotes, as Go and JSON have them.
+// quoteHex decodes the hex string digits for display. It returns printable ASCII without spaces as it is, and anything
+// else as a quoted Go string.
 func quoteHex(digits string) string {
 	b, err := hex.DecodeString(digits)
 	if err != nil {
@@ -145,7 +146,8 @@ func quoteHex(digits string) string {
 	return text
 }
 
-// unquoted reads what quoted has made.
+// unquoteKey parses a key from the command line. A key that starts with a double quote is read as a quoted Go string;
+// any other key is taken literally.
 func unquoteKey(text string) (string, error) {
 	if !strings.HasPrefix(text, `"`) {
 		return text, nil

@@ -33,7 +33,7 @@ func TestRecords(t *testing.T) {
 	for _, test := range []struct {
 		args string
 		code int
-		has  []string // in what is printed
+		has  []string // strings that the output must contain
 		not  []string
 	}{
 		{"records", 0, []string{"user:1", "in 59m", "hash     never", `"a\x00\x1b[31m"`}, []string{"cart", "tickets",
@@ -71,7 +71,7 @@ func TestRecords(t *testing.T) {
 	var list admin.RecordList
 	testutil.OK(t, json.Unmarshal([]byte(mustRun(t, "records", "-json")), &list))
 	if len(list.Records) != 2 || list.More {
-		t.Errorf("%+v", list)
+		t.Errorf("got %+v", list)
 	}
 }
 
@@ -86,7 +86,7 @@ func TestRecordsGetShowsElements(t *testing.T) {
 	stream.Add(collection.ID{MS: 5, Seq: 1}, [][]byte{[]byte("anna"), []byte("7")})
 	for _, test := range []struct {
 		kind  wire.Type
-		value []byte // nil: the elements
+		value []byte // if nil, the value is built from elements
 		want  string
 	}{
 		{wire.TypeHash, nil, `elements 2 value anna "a b" value "\x1b" ""`},
@@ -111,7 +111,8 @@ func TestRecordsGetShowsElements(t *testing.T) {
 			strings.Contains(got, `"elements"`) != strings.HasPrefix(test.want, "elements") {
 			t.Errorf("%v: got %s", test.kind, got)
 		}
-		if got := mustRun(t, "records", "get", "k"); strings.Contains(got, "value") || strings.Contains(got, "elements") {
+		if got := mustRun(t, "records", "get", "k"); strings.Contains(got, "value") ||
+			strings.Contains(got, "elements") {
 			t.Errorf("%v without -with-data: got\n%s", test.kind, got)
 		}
 	}

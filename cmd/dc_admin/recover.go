@@ -37,7 +37,7 @@ catches up.`,
 	}
 }
 
-// addSurvivor takes a word of -members.
+// addSurvivor parses one NAME=HOST:PORT item of the -members flag and appends it to o.members.
 func (o *options) addSurvivor(word string) error {
 	name, address, ok := strings.Cut(word, "=")
 	if !ok || name == "" {
@@ -82,7 +82,8 @@ func recoverNode(ctx context.Context, c *call) error {
 	return c.printSuccess("%s", describeRecovery(found))
 }
 
-// describeDryRun says what a node has, and what would become of it.
+// describeDryRun returns the output of "recover" without -yes: the data that the node has, and what a recovery would
+// lose.
 func describeDryRun(r raftstore.Recovery) string {
 	left := slices.DeleteFunc(slices.Clone(r.Before), func(n string) bool { return slices.Contains(r.Members, n) })
 	text := fmt.Sprintf("%s (%s) was a member of a cluster of %s.\nIt has %d sessions and records, up to log entry "+
@@ -112,7 +113,7 @@ func describeRecovery(r raftstore.Recovery) string {
 		"usual. Then start the other nodes with empty data directories; they will join it.", r.Node, r.Sessions)
 }
 
-// when says when something was, and how long ago.
+// formatTimeAgo formats t as a date and time, followed by how long ago that was.
 func formatTimeAgo(t time.Time) string {
 	ago := max(0, time.Since(t))
 	return fmt.Sprintf("%s, %s ago", t.Format(time.DateTime), formatSeconds(int64(ago.Seconds())))

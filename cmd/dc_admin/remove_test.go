@@ -13,7 +13,7 @@ func TestRemove(t *testing.T) {
 	}
 }
 
-// A node that answers is left where it is, unless -force is given.
+// TestRemoveRunningNode checks that remove refuses to remove a running node unless -force is given.
 func TestRemoveRunningNode(t *testing.T) {
 	node := &fakeNode{members: threeMembers}
 	serve(t, node)

@@ -62,7 +62,8 @@ func restore(ctx context.Context, c *call) error {
 	return c.printRestored(ctx, done)
 }
 
-// sent shows how much of a file has been read.
+// uploadReader returns a reader of f that shows upload progress on the terminal. size is the file's size in bytes, or 0
+// if it is unknown.
 func (c *call) uploadReader(f *os.File, size int64) io.Reader {
 	show := c.progressPrinter(func(n uint64) string {
 		if size == 0 {
@@ -70,7 +71,7 @@ func (c *call) uploadReader(f *os.File, size int64) io.Reader {
 		}
 		return fmt.Sprintf("%d%% of %s sent", int64(n)*100/size, bytesize.Format(size))
 	})
-	r := watchedReader{f, &c.activity} // it has no Close method, so the HTTP client leaves f open
+	r := watchedReader{f, &c.activity} // hides Close, so the HTTP client leaves f open
 	if show == nil {
 		return r
 	}

@@ -27,33 +27,36 @@ import (
 
 const program = "dc_admin"
 
-// How long a call may take without -timeout. The node itself gives a change of the cluster a minute.
+// These are the default values of -timeout. changeTimeout is longer than the one minute that the node itself allows for
+// a change of the cluster.
 const (
 	readTimeout   = 10 * time.Second
 	changeTimeout = 75 * time.Second
 )
 
-// exitNewerFormat is the exit status for files that a later version has written, as dc_server's.
+// exitNewerFormat is the exit status when files were written by a newer version of distcache. dc_server uses the same
+// status.
 const exitNewerFormat = 3
 
-// A command is one of dc_admin's commands.
+// A command describes one dc_admin command, such as "status" or "backup".
 type command struct {
 	name              string
-	operands          string        // for usage
-	subcommands       []string      // that the first operand can be, for completion in a shell
-	summary           string        // a phrase, for the list of commands
-	about             string        // for the command's own help
-	flags             []string      // besides those that all commands take
-	timeout           time.Duration // 0: none
-	timeoutPerRequest bool          // timeout is for each question to the node, not for the whole command
-	oneNode           bool          // it acts on the node that it is sent to, so -connect must name exactly one
+	operands          string        // argument syntax shown in the usage line
+	subcommands       []string      // valid first arguments, for shell completion
+	summary           string        // one-line description for the list of commands
+	about             string        // full description for "help COMMAND"
+	flags             []string      // accepted flags, in addition to the global flags
+	timeout           time.Duration // default for -timeout; 0 means no timeout
+	timeoutPerRequest bool          // the timeout applies to each request, not to the whole command
+	oneNode           bool          // the command acts on the connected node, so -connect must be a single address
 	run               func(ctx context.Context, c *call) error
-	// what the operator is told when dc_admin stops waiting; empty: see goesOn
+	// interrupted is the hint printed if the command is interrupted or times out. If it is empty, interruptHint picks a
+	// default.
 	interrupted string
 }
 
-// goesOn tells the operator what the node does when dc_admin stops waiting for its answer. It is empty for a command
-// that changes nothing.
+// interruptHint returns the hint to print if dc_admin stops waiting for the node's response, such as that the change
+// may still take effect. It returns "" if the command needs no hint.
 func (cmd *command) interruptHint() string {
 	if cmd.interrupted == "" && cmd.timeout == changeTimeout {
 		return fmt.Sprintf("The change may still take effect: \"%s members\" shows whether it did.", program)
@@ -61,7 +64,7 @@ func (cmd *command) interruptHint() string {
 	return cmd.interrupted
 }
 
-// commands returns all commands, in the order in which usage lists them.
+// commands returns all commands, in the order in which the help text lists them.
 func commands() []*command {
 	return []*command{statusCommand(), membersCommand(), topCommand(), checkCommand(), joinCommand(), grantCommand(),
 		leaveCommand(), removeCommand(),
@@ -71,23 +74,24 @@ func commands() []*command {
 		versionCommand()}
 }
 
-// A call is what a command works with.
+// A call holds the state of one dc_admin invocation: its flags, arguments, output streams and admin client.
 type call struct {
 	*options
 	node        *admin.Client
 	operands    []string
 	out         io.Writer
-	stderr      io.Writer         // progress and warnings, for people
-	terminal    bool              // notes go to a terminal
-	promptInput io.Reader         // on a terminal, who can be asked; nil: nobody
-	explain     func(error) error // adds advice to an error of node
-	screen      *os.File          // is standard output if that is a terminal, and nil otherwise
+	stderr      io.Writer         // receives progress, prompts and warnings
+	terminal    bool              // true if stderr is a terminal
+	promptInput io.Reader         // source of replies to confirmation prompts; nil without a terminal
+	explain     func(error) error // adds a hint to an error from the admin client
+	screen      *os.File          // standard output if it is a terminal, otherwise nil
 	activity    activity
-	// interrupted tells the operator what state things are in if dc_admin stops waiting.
+	// interrupted is the hint printed if the command is interrupted or times out. It tells the operator whether
+	// anything has changed.
 	interrupted string
 }
 
-// options are dc_admin's flags.
+// options holds the values of dc_admin's flags.
 type options struct {
 	connect []wire.Address
 	tls     *config.TLS
@@ -171,7 +175,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	return suggestWord(cmd, c.operands, c.execute(ctx, cmd, usual))
 }
 
-// execute runs cmd. If it connects to another address than usual, it says so.
+// execute runs cmd with its timeout and adds hints to its error. usual is the address that the operator expects;
+// execute prints a notice if it connects to a different address.
 func (c *call) execute(ctx context.Context, cmd *command, usual wire.Address) error {
 	c.timeout = cmp.Or(c.timeout, cmd.timeout)
 	conn := &connector{addresses: c.connect, preferFor: preferenceWait}
@@ -183,9 +188,9 @@ func (c *call) execute(ctx context.Context, cmd *command, usual wire.Address) er
 		ctx, cancel = context.WithTimeout(ctx, c.timeout)
 		defer cancel()
 	}
-	quiet := cmd.name == "check" && !c.terminal // cron mails any output, so check prints nothing but problems
+	quiet := cmd.name == "check" && !c.terminal // cron mails any output, so print only problems
 	var announced sync.Once
-	defer announced.Do(func() {}) // a dial can outlive the command
+	defer announced.Do(func() {}) // suppress notices from a dial that outlives the command
 	conn.announce = func(at wire.Address) {
 		announced.Do(func() {
 			if at.String() != usual.String() && cmd.name != "check" {
@@ -210,7 +215,7 @@ func (c *call) execute(ctx context.Context, cmd *command, usual wire.Address) er
 	return c.explain(cmd.run(ctx, c))
 }
 
-// terminalOf returns w if it is a terminal, and nil otherwise.
+// terminalOf returns w as a file if it is a terminal, and nil otherwise.
 func terminalOf(w io.Writer) *os.File {
 	if f, ok := w.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		return f
@@ -218,7 +223,7 @@ func terminalOf(w io.Writer) *os.File {
 	return nil
 }
 
-// suggestWord adds the nearest subcommand to a usage error, if the first operand looks like a mistyped one.
+// suggestWord adds a "Did you mean" hint to a usage error if the first operand looks like a mistyped subcommand.
 func suggestWord(cmd *command, operands []string, err error) error {
 	if len(operands) == 0 || !errors.As(err, new(*config.UsageError)) {
 		return err
@@ -229,7 +234,7 @@ func suggestWord(cmd *command, operands []string, err error) error {
 	return err
 }
 
-// checkCommandFlags refuses flags that belong to another command.
+// checkCommandFlags returns a usage error if a flag was given that cmd does not accept.
 func checkCommandFlags(cmd *command, set *config.Set) error {
 	for name, by := range commandsByFlag() {
 		if set.Given(name) && !slices.Contains(by, cmd.name) {
@@ -241,7 +246,7 @@ func checkCommandFlags(cmd *command, set *config.Set) error {
 	return nil
 }
 
-// takers are the commands that take a flag, for each flag that not all take.
+// commandsByFlag maps the name of each command-specific flag to the commands that accept it.
 func commandsByFlag() map[string][]string {
 	by := map[string][]string{}
 	for _, cmd := range commands() {
@@ -305,7 +310,8 @@ func newOptions() (*options, *config.Set) {
 	set.Duration(&opts.every, "every", "the key rotation interval, 10s to 720h")
 	set.Duration(&opts.life, "life", "the ticket lifetime, up to 168h; match the TLS servers' setting")
 	set.Bool(&opts.dropOld, "drop-old", "replace all keys, which invalidates all existing tickets")
-	for name := range commandsByFlag() { // who sets a variable for one command does not have the next one in mind
+	// Command-specific flags ignore the environment, where a forgotten variable would affect later commands.
+	for name := range commandsByFlag() {
 		set.MarkActions(name)
 	}
 	return opts, set
@@ -326,7 +332,7 @@ func intro() string {
 	return b.String()
 }
 
-// help prints the usage of the command that the operands name, or of dc_admin as a whole.
+// help prints the help text of the command named by operands, or the general usage if there is no such command.
 func help(set *config.Set, w io.Writer, operands []string) {
 	cmd, err := findCommand(operands)
 	if err != nil {
@@ -360,7 +366,8 @@ func commandNames() (names []string) {
 	return names
 }
 
-// explain adds advice to an error of a call. goesOn is what the node still does when no answer came.
+// explain adds a troubleshooting hint or an exit status to err, the error of a command that used the address at.
+// interruptHint is the hint to add if the command was interrupted or timed out.
 func explain(err error, at wire.Address, timeout time.Duration, interruptHint string) error {
 	var nodeErr *admin.Error
 	var status *config.StatusError
@@ -409,7 +416,7 @@ func explain(err error, at wire.Address, timeout time.Duration, interruptHint st
 	return err
 }
 
-// none refuses operands of a command that takes none.
+// checkNoOperands returns a usage error if the command called name was given any arguments.
 func (c *call) checkNoOperands(name string) error {
 	if len(c.operands) > 0 {
 		return config.Usagef("%s takes no arguments, but was given %q", name, c.operands[0])
@@ -417,7 +424,7 @@ func (c *call) checkNoOperands(name string) error {
 	return nil
 }
 
-// done reports that a change was made.
+// printSuccess prints the formatted success message, or {"ok": true} with -json.
 func (c *call) printSuccess(format string, args ...any) error {
 	if c.json {
 		return c.printJSON(map[string]bool{"ok": true})
@@ -426,14 +433,15 @@ func (c *call) printSuccess(format string, args ...any) error {
 	return err
 }
 
-// print writes v as JSON.
+// printJSON writes v to standard output as indented JSON.
 func (c *call) printJSON(v any) error {
 	enc := json.NewEncoder(c.out)
 	enc.SetIndent("", "  ")
 	return enc.Encode(v)
 }
 
-// clean replaces unprintable characters. Text from another node must not break a table or control the terminal.
+// sanitize replaces the unprintable characters in s, so that text from another machine cannot break a table or control
+// the terminal.
 func sanitize(s string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {
@@ -443,7 +451,7 @@ func sanitize(s string) string {
 	}, s)
 }
 
-// orDash returns what a table shows for s: a dash if s is empty.
+// orDash returns s sanitized for a table cell, or "-" if s is empty.
 func orDash(s string) string {
 	if s == "" {
 		return "-"

@@ -17,7 +17,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// mistakes are command lines that get exit status 2 and a sentence, before any node is asked.
+// checkUsageErrors runs each command line in lines, and checks that it fails with exit status 2 and the corresponding
+// message. No node is listening, so the error must be detected before connecting.
 func checkUsageErrors(t *testing.T, lines map[string]string) {
 	t.Helper()
 	t.Setenv("DC_ADMIN_CONNECT", "UNIX:"+filepath.Join(t.TempDir(), "nobody"))
@@ -57,8 +58,8 @@ func TestUsageErrors(t *testing.T) {
 	})
 }
 
-// The environment has settings for all commands. What one command is to do stands on its command line: a variable that
-// was forgotten would make a check of each backup.
+// TestCommandFlagsIgnoreEnvironment checks that environment variables set global flags but not command-specific flags.
+// Otherwise a forgotten DC_ADMIN_VERIFY would turn every backup into a mere verification.
 func TestCommandFlagsIgnoreEnvironment(t *testing.T) {
 	for name := range commandsByFlag() {
 		t.Setenv("DC_ADMIN_"+strings.ToUpper(strings.ReplaceAll(name, "-", "_")), "1")
@@ -84,12 +85,12 @@ func TestHelp(t *testing.T) {
 		testutil.Golden(t, "help-"+name+".golden", got)
 		for _, args := range [][]string{{"-?", name, "word"}, {"help", name}, {"help", name, "-json"}} {
 			if again := runHelp(t, args...); again != got {
-				t.Errorf("%q gives other help than -h after %s", args, name)
+				t.Errorf("%q prints different help than %s -h", args, name)
 			}
 		}
 	}
 	if runHelp(t, "help") != runHelp(t, "-h") {
-		t.Error("help gives other help than -h")
+		t.Error("help and -h print different text")
 	}
 }
 
@@ -123,7 +124,7 @@ func TestUnreachable(t *testing.T) {
 	}
 }
 
-// listener takes connections and does with each what it is told.
+// serveRaw listens on a Unix socket, passes each connection to serve, and points DC_ADMIN_CONNECT at the socket.
 func serveRaw(t *testing.T, serve func(net.Conn)) {
 	t.Helper()
 	l := testutil.Listen(t, "unix")
@@ -148,7 +149,8 @@ func TestNoAdminListener(t *testing.T) {
 	}
 }
 
-// A node that is stopped or killed under a change is no reason to look for another address only.
+// TestNodeExitsBeforeResponding checks that, if the connection closes without a response, the error suggests that
+// dc_server may have exited. That hint must not appear if a different service responds.
 func TestNodeExitsBeforeResponding(t *testing.T) {
 	serveRaw(t, func(c net.Conn) {
 		_, _ = http.ReadRequest(bufio.NewReader(c))
@@ -163,19 +165,21 @@ func TestNodeExitsBeforeResponding(t *testing.T) {
 		_, _ = io.WriteString(c, "SSH-2.0-none\r\n")
 		c.Close()
 	})
-	if got := errorOutput(t, run(t.Context(), []string{"compact"}, io.Discard, io.Discard)); strings.Contains(got, "exited") {
+	if got := errorOutput(t, run(t.Context(), []string{"compact"}, io.Discard, io.Discard)); strings.Contains(got,
+		"exited") {
 		t.Errorf("with another service there: %s", got)
 	}
 }
 
-// A dc_client answers some commands. To all others it is told apart from a dc_server.
+// TestAdminOfDcClient checks that status, top and check work against a dc_client, and that other commands explain that
+// they need a dc_server.
 func TestAdminOfDcClient(t *testing.T) {
 	answers := map[string]string{}
 	serveRaw(t, func(c net.Conn) {
 		defer c.Close()
 		r, err := http.ReadRequest(bufio.NewReader(c))
 		if err == nil {
-			_, err = io.Copy(io.Discard, r.Body) // a connection that is closed with something unread is reset
+			_, err = io.Copy(io.Discard, r.Body) // closing with unread data would reset the connection
 		}
 		if err != nil {
 			return
@@ -197,7 +201,7 @@ func TestAdminOfDcClient(t *testing.T) {
 			t.Errorf("%q: got %s", args, got)
 		}
 	}
-	for _, first := range []bool{true, false} { // the first release has no overview
+	for _, first := range []bool{true, false} { // version 0.1.0 has no /v1/overview
 		if out, status := runCheck(t); status != map[bool]int{true: 0, false: 1}[first] ||
 			!first && out != "IP:b:9001: it is down\n" {
 			t.Errorf("check: exit status %d, got %s", status, out)
@@ -230,7 +234,8 @@ func TestResponseTimeout(t *testing.T) {
 	}
 }
 
-// The node goes on with what its operator no longer waits for, and whoever asks for more is refused meanwhile.
+// TestCompactInterrupted checks that, after an interrupt or a timeout, compact tells the operator that the node
+// continues to compact.
 func TestCompactInterrupted(t *testing.T) {
 	for name, args := range map[string][]string{"interrupted": {"compact"},
 		"no response within 20ms": {"compact", "-timeout", "20ms"}} {
@@ -250,7 +255,7 @@ func TestCompactInterrupted(t *testing.T) {
 		select {
 		case c := <-held:
 			c.Close()
-		default: // the time was up before there was a connection
+		default: // the command timed out before it connected
 		}
 	}
 }

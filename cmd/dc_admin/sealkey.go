@@ -69,13 +69,13 @@ func sealKey(_ context.Context, c *call) error {
 	return c.showRings(path)
 }
 
-// A sealRing is the JSON output for a ring.
+// A sealRing is the JSON output of seal-key for one key ring.
 type sealRing struct {
 	Ring        string    `json:"ring"`
 	Fingerprint string    `json:"fingerprint"`
 	Epoch       float64   `json:"epoch_seconds"`
 	Until       time.Time `json:"epoch_ends"`
-	Seals       bool      `json:"seals"` // new sessions
+	Seals       bool      `json:"seals"` // true for the ring that encrypts new sessions
 }
 
 func (c *call) showRings(path string) error {

@@ -16,10 +16,11 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// exitNotFound is the exit status when there is no such session.
+// exitNotFound is the exit status when the requested session or record does not exist.
 const exitNotFound = 3
 
-// absent gives the error for a session that is not there its exit status.
+// withNotFoundStatus attaches the exit status exitNotFound to an HTTP 404 error from the node. It returns other errors
+// unchanged.
 func withNotFoundStatus(err error) error {
 	var nodeErr *admin.Error
 	if errors.As(err, &nodeErr) && nodeErr.Code == http.StatusNotFound {
@@ -104,7 +105,7 @@ func listCommand() *command {
 	}
 }
 
-// id is the only operand.
+// sessionID parses the command's only argument as a session ID. command is the name to use in usage errors.
 func (c *call) sessionID(command string) ([]byte, error) {
 	if len(c.operands) != 1 {
 		return nil, config.Usagef("%s takes the ID of one session", command)
@@ -116,7 +117,7 @@ func (c *call) sessionID(command string) ([]byte, error) {
 	return id, err
 }
 
-// bytes reads an id or its beginning.
+// parseID decodes a session ID or ID prefix from hex. With -raw it takes text literally.
 func (c *call) parseID(text string) ([]byte, error) {
 	if c.raw {
 		return []byte(text), nil
@@ -150,7 +151,7 @@ func get(ctx context.Context, c *call) error {
 	return tw.Flush()
 }
 
-// expires is when a session or record does, and how long that is from now by this machine's clock.
+// formatExpiry formats an expiry time in local time, followed by the remaining TTL according to this machine's clock.
 func formatExpiry(at time.Time) string {
 	return at.Local().Format(time.DateTime) + ", in " + formatSeconds(int64(max(0, time.Until(at).Seconds())))
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// withSessions puts a real node with some sessions at an admin socket.
+// withSessions starts a real standalone node that holds sessions with the given IDs, and serves it on an admin socket.
 func withSessions(t *testing.T, ids ...string) *raftstore.Store {
 	t.Helper()
 	s, err := raftstore.Open(raftstore.Config{Dir: testutil.ShortDir(t), Name: "n1"})
@@ -31,7 +31,7 @@ func withSessions(t *testing.T, ids ...string) *raftstore.Store {
 	return s
 }
 
-// A sessionNode has real sessions.
+// A sessionNode is a fakeNode whose sessions and status come from a real store.
 type sessionNode struct {
 	*fakeNode
 	store *raftstore.Store
@@ -39,7 +39,7 @@ type sessionNode struct {
 
 func (n sessionNode) Status() raftstore.Status { return n.store.Status() }
 
-// exits runs dc_admin and returns its exit status, and what it prints.
+// runWithStatus runs dc_admin with args and returns its exit status, stdout and stderr.
 func runWithStatus(t *testing.T, args ...string) (code int, out, notes string) {
 	t.Helper()
 	var stdout, stderr bytes.Buffer
@@ -53,7 +53,7 @@ func TestSessions(t *testing.T) {
 	for _, test := range []struct {
 		args  string
 		code  int
-		out   string // in what is printed
+		out   string // text that stdout must contain
 		notes string
 	}{
 		{"get " + alpha, 0, "id        616c706861\nexpires   20", ""},
@@ -87,7 +87,7 @@ func TestBackupAndRestore(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	if fi, err := os.Stat(file); err != nil || fi.Mode() != 0o600 {
-		t.Errorf("%v, %v", fi.Mode(), err)
+		t.Errorf("got %v, %v", fi.Mode(), err)
 	}
 	whole, err := os.ReadFile(file)
 	testutil.OK(t, err)
@@ -101,7 +101,8 @@ func TestBackupAndRestore(t *testing.T) {
 	}
 	refused := func(file, part string) {
 		t.Helper()
-		if code, _, notes := runWithStatus(t, "restore", file); code != 1 || !strings.Contains(notes, part) || s.Len() != 2 {
+		if code, _, notes := runWithStatus(t, "restore", file); code != 1 || !strings.Contains(notes, part) ||
+			s.Len() != 2 {
 			t.Errorf("exit status %d, %d sessions, printed %q", code, s.Len(), notes)
 		}
 	}
@@ -129,7 +130,8 @@ func TestBackupAndRestore(t *testing.T) {
 	}
 }
 
-// Whoever drops sessions keeps the records, which are logins and locks, and the other way round.
+// TestFlush checks that flushing sessions keeps the records (Redis and memcached keys), and that flushing records keeps
+// the sessions.
 func TestFlush(t *testing.T) {
 	s := withSessions(t, "alpha", "beta")
 	put := func() {
@@ -141,7 +143,8 @@ func TestFlush(t *testing.T) {
 	if got := mustRun(t, "backup", file); !strings.HasPrefix(got, "Backed up 2 sessions and 1 records (47 B) to ") {
 		t.Errorf("got %q", got)
 	}
-	if _, _, notes := runWithStatus(t, "restore", file); !strings.Contains(notes, "has 2 sessions and 1 records: a restore") {
+	if _, _, notes := runWithStatus(t, "restore", file); !strings.Contains(notes,
+		"has 2 sessions and 1 records: a restore") {
 		t.Errorf("got %q", notes)
 	}
 	if code, _, notes := runWithStatus(t, "flush", "records"); code != 2 || !strings.Contains(notes, "deletes all 1 "+
@@ -161,7 +164,7 @@ func TestFlush(t *testing.T) {
 	}
 }
 
-// breaking is a node that ends in the middle of a backup.
+// A truncatingStore is a store whose Backup fails after it has written a set number of bytes.
 type truncatingStore struct {
 	*raftstore.Store
 	after int64
@@ -177,7 +180,8 @@ func (b truncatingStore) Backup(ctx context.Context, w io.Writer) error {
 	return io.ErrClosedPipe
 }
 
-// TestTruncatedBackup: the file from before stays, and nothing beside it.
+// TestTruncatedBackup checks that a backup that fails midway keeps the previous backup file and leaves no temporary
+// file behind.
 func TestTruncatedBackup(t *testing.T) {
 	s := withSessions(t, "alpha")
 	serve(t, &fakeNode{Sessions: truncatingStore{s, 150}})
@@ -188,14 +192,15 @@ func TestTruncatedBackup(t *testing.T) {
 		t.Errorf("exit status %d, printed %q", code, notes)
 	}
 	if b, err := os.ReadFile(file); err != nil || string(b) != "the one before" {
-		t.Errorf("%q, %v", b, err)
+		t.Errorf("got %q, %v", b, err)
 	}
 	if list, err := os.ReadDir(dir); err != nil || len(list) != 1 {
-		t.Errorf("%v, %v", list, err)
+		t.Errorf("got %v, %v", list, err)
 	}
 }
 
-// TestBackupToALink: the link stays, and so does what is no file.
+// TestBackupToALink checks that a backup to a symbolic link replaces the link's target and keeps the link, and that a
+// backup to a named pipe is refused.
 func TestBackupToALink(t *testing.T) {
 	withSessions(t, "alpha")
 	dir := t.TempDir()
@@ -205,7 +210,8 @@ func TestBackupToALink(t *testing.T) {
 	testutil.OK(t, syscall.Mkfifo(pipe, 0o600))
 	mustRun(t, "backup", link)
 	mustRun(t, "backup", "-verify", file)
-	if code, _, notes := runWithStatus(t, "backup", pipe); code != 1 || !strings.Contains(notes, "is not a regular file") {
+	if code, _, notes := runWithStatus(t, "backup", pipe); code != 1 ||
+		!strings.Contains(notes, "is not a regular file") {
 		t.Errorf("exit status %d, printed %q", code, notes)
 	}
 	for path, want := range map[string]os.FileMode{file: 0, link: os.ModeSymlink, pipe: os.ModeNamedPipe} {

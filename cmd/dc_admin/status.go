@@ -40,10 +40,10 @@ func status(ctx context.Context, c *call) error {
 		return c.printJSON(s)
 	}
 	if admin.Leaderless(s) {
-		list, _ := c.node.Members(ctx) // WhyNoLeader says less without a list
+		list, _ := c.node.Members(ctx) // on error, the explanation just has less detail
 		c.printNoLeader(s, list)
 		if raftstore.MajorityLost(list) != nil {
-			s.Reason = "" // which is that
+			s.Reason = "" // printNoLeader has already printed the reason
 		}
 	}
 	tw := tabwriter.NewWriter(c.out, 0, 0, 3, ' ', 0)
@@ -59,11 +59,12 @@ func status(ctx context.Context, c *call) error {
 	if s.Doing != "" {
 		line("in progress", "%s", sanitize(s.Doing))
 	}
-	if s.Version != "" { // a node of an older version reports neither
+	if s.Version != "" { // older nodes report neither version nor uptime
 		line("version", "%s, up %s", sanitize(s.Version), formatSeconds(s.Uptime))
 	}
 	if s.Certificate != "" && s.Expires != nil {
-		line("certificate", "%s, %s", sanitize(s.Certificate), strings.TrimPrefix(admin.Validity(*s.Expires), "is valid "))
+		line("certificate", "%s, %s", sanitize(s.Certificate),
+			strings.TrimPrefix(admin.Validity(*s.Expires), "is valid "))
 	}
 	if s.Insecure {
 		line("peer port", "no TLS: anyone who can reach it can read and change every session")
@@ -87,7 +88,8 @@ func status(ctx context.Context, c *call) error {
 		line("term", "%d", s.Term)
 		line("applied index", "%d (log %d, committed %d, on disk %d)%s", s.Applied, s.LastIndex, s.Commit, s.Flushed,
 			lagSuffix(s.Lag))
-		line("files", "state %s, log %s%s%s", bytesize.Format(s.StateSize), bytesize.Format(s.LogSize), logKindSuffix(s),
+		line("files", "state %s, log %s%s%s", bytesize.Format(s.StateSize), bytesize.Format(s.LogSize),
+			logKindSuffix(s),
 			freeSpaceSuffix(s.LogFree))
 		if s.DiskReserve > 0 {
 			line("disk", "%s free, reserve %s", bytesize.Format(s.DiskFree), bytesize.Format(s.DiskReserve))
@@ -106,7 +108,8 @@ func status(ctx context.Context, c *call) error {
 	return tw.Flush()
 }
 
-// lagging says how far a node is behind its leader, to follow the applied index.
+// lagSuffix returns the text that follows the applied index if the node is lag entries behind the leader. It returns ""
+// if lag is 0.
 func lagSuffix(lag uint64) string {
 	if lag == 0 {
 		return ""
@@ -124,15 +127,16 @@ func formatState(s raftstore.Status) string {
 	return sanitize(string(s.Role)) + ", not a voter"
 }
 
-// logKindSuffix names the kind of log, to follow the log's size.
+// logKindSuffix returns the kind of the Raft log in parentheses, such as " (wal)", to print after the log's size.
 func logKindSuffix(s raftstore.Status) string {
 	if s.LogKind == "" {
-		return "" // a node of an older version
+		return "" // older nodes do not report the kind
 	}
 	return " (" + sanitize(s.LogKind) + ")"
 }
 
-// freeSpaceSuffix says how much of the log's file is free, to follow the log's size.
+// freeSpaceSuffix returns the text that follows the Raft log's size if its file contains unused space. free is that
+// space in bytes.
 func freeSpaceSuffix(free int64) string {
 	if free == 0 {
 		return ""
@@ -156,7 +160,7 @@ func formatUsage(s raftstore.Status) string {
 	return text
 }
 
-// sealing says whether session data are encrypted; empty without a key.
+// formatSealing describes the state of encryption at rest on the node. It returns "" if the node has no seal key.
 func formatSealing(s raftstore.Status) string {
 	switch {
 	case s.SealedBy == "":
@@ -174,13 +178,14 @@ func formatSealing(s raftstore.Status) string {
 		s.SealedSince.Format(time.RFC3339))
 }
 
-// olderRings says whether the rings of keys that do not seal any more are needed; empty if there are none.
+// olderRings describes whether the key rings that no longer encrypt new data are still needed to decrypt existing data.
+// It returns "" if there are no such rings.
 func olderRings(s raftstore.Status) string {
 	rings := strings.Fields(s.SealedBy)
 	switch {
 	case len(rings) == 0 || s.SealsWith == "":
 		return ""
-	case !strings.HasPrefix(rings[len(rings)-1], s.SealsWith): // the newest does not seal yet
+	case !strings.HasPrefix(rings[len(rings)-1], s.SealsWith): // the newest ring is not in use yet
 		return ""
 	case s.OlderSessions+s.OlderRecords > 0:
 		return fmt.Sprintf("needed by %d sessions and %d records", s.OlderSessions, s.OlderRecords)
@@ -202,7 +207,7 @@ func formatLeader(s raftstore.Status) string {
 	return orDash(s.Leader) + " at " + sanitize(s.LeaderAt)
 }
 
-// uptime formats a length of time in its two largest units.
+// formatSeconds formats a duration in its two largest units, such as "3d4h".
 func formatSeconds(seconds int64) string {
 	switch {
 	case seconds < 60:

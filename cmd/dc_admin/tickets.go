@@ -14,7 +14,7 @@ import (
 	"github.com/distcache/distcache/internal/tls/tickets"
 )
 
-// ticketOptions are the flags of tickets create and rotate.
+// ticketOptions holds the flags of "tickets create" and "tickets rotate".
 type ticketOptions struct {
 	every   time.Duration
 	life    time.Duration
@@ -95,7 +95,8 @@ func ticketKeys(ctx context.Context, c *call) error {
 	return c.showTickets(ctx, name)
 }
 
-// keyLimitWarnings names the servers that can't resume tickets for their whole life, as they have too few keys for that.
+// keyLimitWarnings returns warnings about the TLS servers that hold too few keys to resume a ticket for its whole
+// lifetime. every is the key rotation interval, and life is the ticket lifetime.
 func keyLimitWarnings(every, life time.Duration) string {
 	by := map[int][]string{}
 	for i := range tickets.Formats {
@@ -111,14 +112,14 @@ func keyLimitWarnings(every, life time.Duration) string {
 			fmt.Fprintf(&b, "%s: these servers hold only one key, so each rotation invalidates all tickets.\n", names)
 			continue
 		}
-		old := time.Duration(keeps - 2) // one encrypts, one is the next
+		old := time.Duration(keeps - 2) // not counting the current key and the next key
 		fmt.Fprintf(&b, "%s: these servers hold %d keys, so tickets last only %s; use -every %s to reach %s.\n",
 			names, keeps, formatDuration(old*every), formatDuration(life/old), formatDuration(life))
 	}
 	return b.String()
 }
 
-// spoken is a duration without the zeros at its end.
+// formatDuration formats d without trailing zero units, such as "8h" instead of "8h0m0s".
 func formatDuration(d time.Duration) string {
 	s := d.Round(time.Second).String()
 	if strings.HasSuffix(s, "m0s") {
@@ -170,7 +171,8 @@ func (c *call) showTickets(ctx context.Context, name string) error {
 	return nil
 }
 
-// showTicketProblems prints how many machines report a problem with the keys of s, and the first problem.
+// showTicketProblems prints how many machines report a problem with the ticket key set s, followed by the first
+// problem.
 func (c *call) showTicketProblems(s *admin.TicketSet) {
 	var problems []string
 	for _, a := range s.Agents {
@@ -213,7 +215,8 @@ func (c *call) showTicketSet(s *admin.TicketSet) error {
 			if f.Problem != "" {
 				key += ": " + f.Problem
 			}
-			fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s ago\n", sanitize(a.Host), sanitize(f.Format), sanitize(f.File), sanitize(key),
+			fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s ago\n", sanitize(a.Host), sanitize(f.Format), sanitize(f.File),
+				sanitize(key),
 				formatDuration(time.Since(a.At)))
 		}
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A recordNode is a node with records that can be listed.
+// A recordNode is a fakeNode that stores records and can list their keys, as the tickets command requires.
 type recordNode struct {
 	*fakeNode
 	store.Records
@@ -63,7 +63,7 @@ func TestTickets(t *testing.T) {
 	set, _, err := tickets.Load(t.Context(), node, "web")
 	testutil.OK(t, err)
 	if set.Every != 12*time.Hour || set.Life != 24*time.Hour || len(set.Keys) != 2 {
-		t.Errorf("%+v", set)
+		t.Errorf("got %+v", set)
 	}
 	const row = `(?m)^web +[0-9a-f]{8} +\d+s +(12h|11h59m\S*) +2 +24h +0$`
 	if got := mustRun(t, "tickets"); !regexp.MustCompile(row).MatchString(got) {
@@ -80,7 +80,7 @@ func TestTickets(t *testing.T) {
 		Targets: []tickets.Target{{Set: "web", Format: &tickets.Formats[0], File: t.TempDir() + "/key"}},
 		Owner:   tickets.Owner{UID: -1, GID: -1, Mode: 0o600}, Logger: slog.New(slog.DiscardHandler)})
 	ctx, stop := context.WithCancel(t.Context())
-	agent.Run(ctx, afterPut{node, stop}) // until it has stored its report
+	agent.Run(ctx, afterPut{node, stop}) // returns once the agent has stored its report
 	for _, args := range [][]string{{"tickets"}, {"tickets", "web"}, {"tickets", "-json"}} {
 		if got := mustRun(t, args...); !strings.Contains(got, "-tickets-run failed: exit status 1: refused") {
 			t.Errorf("%v does not show the failed command:\n%s", args, got)

@@ -20,9 +20,10 @@ import (
 
 const (
 	topInterval = time.Second
-	// topRefreshTimeout is when a node that was asked again counts as silent. It waits a second for members that hang.
+	// topRefreshTimeout is how long top waits for each refresh before it reports the node as unresponsive. The node
+	// itself waits up to a second for members that hang.
 	topRefreshTimeout = 3 * time.Second
-	// topWidth and topHeight are the size of a terminal that does not tell its own.
+	// topWidth and topHeight are the display size to assume if the terminal's size is unknown.
 	topWidth, topHeight = 80, 24
 	maxNameWidth        = 16
 	maxRequestWidth     = 24
@@ -66,14 +67,15 @@ func top(ctx context.Context, c *call) error {
 		_, err := io.WriteString(c.out, strings.Join(g.lines(topWidth), "\n")+"\n")
 		return err
 	}
-	defer c.activity.pause()() // the screen says when the node does not respond
+	defer c.activity.pause()() // top's own display reports an unresponsive node
 	return c.refresh(ctx, c.screen, g)
 }
 
-// A glance is what top shows: a cluster, or a dc_client. Its JSON is what was answered.
+// A topView is the content of the top command's display, for either a cluster or a dc_client. It marshals to the same
+// JSON as the admin API's response.
 type topView interface {
-	lines(width int) []string // begin with a headline; none is longer than width
-	source() string           // who was asked
+	lines(width int) []string // renders the display, headline first, in lines of at most width
+	source() string           // returns the name of the process that was queried
 }
 
 func (c *call) fetchView(ctx context.Context, timeout time.Duration) (topView, error) {
@@ -87,13 +89,15 @@ func (c *call) fetchView(ctx context.Context, timeout time.Duration) (topView, e
 	return clusterView{o}, err
 }
 
-// What a terminal is told. Every one since the VT100 knows the second line; the first gives the screen back as it was.
+// These are terminal escape sequences. The first pair switches to the alternate screen and back, which restores the
+// previous screen contents. The others work on every terminal since the VT100.
 const (
 	enterAltScreen, leaveAltScreen               = "\x1b[?1049h\x1b[?25l", "\x1b[?25h\x1b[?1049l"
 	cursorHome, eraseToLineEnd, eraseToScreenEnd = "\x1b[H", "\x1b[K", "\x1b[J"
 )
 
-// refresh shows the cluster on a terminal until ctx is done. A node that stops answering is asked again and again.
+// refresh redraws the top display on the terminal f once per second until ctx is done, starting with the view g. If the
+// node stops responding, refresh keeps the last view, marks it as out of date, and retries.
 func (c *call) refresh(ctx context.Context, f *os.File, g topView) (err error) {
 	defer func() {
 		_, last := io.WriteString(f, leaveAltScreen)
@@ -120,7 +124,8 @@ func (c *call) refresh(ctx context.Context, f *os.File, g topView) (err error) {
 			copy(lines, headline(late, width))
 		}
 		lines = lines[:min(len(lines), height)]
-		if _, err := io.WriteString(f, cursorHome+strings.Join(lines, eraseToLineEnd+"\r\n")+eraseToLineEnd+eraseToScreenEnd); err != nil {
+		frame := cursorHome + strings.Join(lines, eraseToLineEnd+"\r\n") + eraseToLineEnd + eraseToScreenEnd
+		if _, err := io.WriteString(f, frame); err != nil {
 			return err
 		}
 		select {
@@ -138,12 +143,12 @@ func (c *call) refresh(ctx context.Context, f *os.File, g topView) (err error) {
 	}
 }
 
-// headline returns text in exactly headlineHeight lines, so that the lines below it never move.
+// headline wraps text into exactly headlineHeight lines, so that the lines below it never move.
 func headline(text string, width int) []string {
 	return append(wrap(sanitize(text), width), make([]string, headlineHeight)...)[:headlineHeight]
 }
 
-// problemLines lists problems, or says that there are none.
+// problemLines formats problems as lines of at most width characters, or returns a line that says there are none.
 func problemLines(problems []loadstats.Problem, width int) (lines []string) {
 	if len(problems) == 0 {
 		return []string{"No problems found."}
@@ -154,7 +159,7 @@ func problemLines(problems []loadstats.Problem, width int) (lines []string) {
 	return lines
 }
 
-// A clusterView is a cluster at a glance.
+// A clusterView renders the top command's display for a cluster.
 type clusterView struct{ admin.Overview }
 
 func (o clusterView) source() string { return o.Node }
@@ -168,10 +173,11 @@ func (o clusterView) lines(width int) []string {
 			work = append(work, wrap(sanitize(m.Name+" is "+m.Doing), width)...)
 		}
 	}
-	return appendSections(lines, problemLines(o.Problems, width), work, slowestTable(o.Slowest, width, nameWidth(o.Overview)))
+	return appendSections(lines, problemLines(o.Problems, width), work,
+		slowestTable(o.Slowest, width, nameWidth(o.Overview)))
 }
 
-// below adds parts, each after an empty line.
+// appendSections appends each non-empty part to lines, preceded by a blank line.
 func appendSections(lines []string, parts ...[]string) []string {
 	for _, part := range parts {
 		if len(part) > 0 {
@@ -191,7 +197,8 @@ func leaderLine(o admin.Overview) string {
 	return fmt.Sprintf("%s is the leader (term %d, as seen by %s).", sanitize(o.Leader), o.Term, sanitize(o.Node))
 }
 
-// table has a line for each member, sorted by name. The widths of its columns depend only on the names.
+// memberTable renders top's table with one row per member, sorted by name. The column widths depend only on the
+// members' names, so the layout is stable between refreshes.
 func memberTable(o admin.Overview, width int) []string {
 	rows := [][]string{{"  NODE", "STATE", "REQ/S", "HITS", "P50", "P99", "SYNC", "VOTERS", "BUSY", "MEMORY", "LAG"}}
 	byName := func(a, b raftstore.Member) int { return strings.Compare(a.Name, b.Name) }
@@ -206,7 +213,7 @@ func memberTable(o admin.Overview, width int) []string {
 	return columns(rows, width, -2-nameWidth(o), -len(raftstore.RoleUnreachable), 5, 4, 5, 5, 5, 6, 4, 6, 5)
 }
 
-// nameWidth returns the width of a column of the members' names.
+// nameWidth returns the column width needed for the members' names, at most maxNameWidth.
 func nameWidth(o admin.Overview) int {
 	width := len("NODE")
 	for _, m := range o.Members {
@@ -215,16 +222,18 @@ func nameWidth(o admin.Overview) int {
 	return min(width, maxNameWidth)
 }
 
-// slowest is a table of the slowest requests, and of where the time of writes went. nodeWidth is 0 for a proxy, whose
-// table has only the request and its duration.
+// slowestTable renders the slowest requests, including the latency of each stage of a write. nodeWidth is the width of
+// the NODE column. It is 0 for a proxy, whose table shows only the request and its duration.
 func slowestTable(all []loadstats.Slow, width, nodeWidth int) []string {
 	if len(all) == 0 {
 		return nil
 	}
 	rows := [][]string{{"  SLOWEST IN A MINUTE", "NODE", "TOOK", "WAITED", "LOG", "MAJORITY", "APPLIED"}}
 	for _, s := range all {
-		rows = append(rows, []string{"  " + clip(sanitize(s.Request), maxRequestWidth), orDash(clip(s.Node, maxNameWidth)),
-			formatLatency(s.Took), formatLatency(s.Waited), formatLatency(s.Log), formatLatency(s.Majority), formatLatency(s.Apply)})
+		rows = append(rows, []string{"  " + clip(sanitize(s.Request), maxRequestWidth),
+			orDash(clip(s.Node, maxNameWidth)),
+			formatLatency(s.Took), formatLatency(s.Waited), formatLatency(s.Log), formatLatency(s.Majority),
+			formatLatency(s.Apply)})
 	}
 	if nodeWidth > 0 {
 		return columns(rows, width, -2-maxRequestWidth, -nodeWidth, 5, 6, 5, 8, 7)
@@ -235,7 +244,7 @@ func slowestTable(all []loadstats.Slow, width, nodeWidth int) []string {
 	return columns(rows, width, -2-maxRequestWidth, 5)
 }
 
-// pace are the cells about how busy a member is.
+// loadCells returns the table cells from REQ/S to LAG for the member m. Unknown values are dashes.
 func loadCells(m raftstore.Member) []string {
 	cells := slices.Repeat([]string{"-"}, 9)
 	if m.Role == raftstore.RoleUnreachable {
@@ -262,7 +271,7 @@ func loadCells(m raftstore.Member) []string {
 	return cells
 }
 
-// short gives a number in at most five characters, such as 12.3k.
+// formatNumber formats v in at most five characters, such as "12.3k". step is the factor between units: 1000 or 1024.
 func formatNumber(v, step float64) string {
 	units := []string{"", "k", "M", "G", "T"}
 	for v >= step && len(units) > 1 {
@@ -274,7 +283,7 @@ func formatNumber(v, step float64) string {
 	return fmt.Sprintf("%.1f%s", v, units[0])
 }
 
-// span gives a time in at most five characters, a dash for none.
+// formatLatency formats a duration in at most five characters, such as "2.3ms". It returns "-" for zero.
 func formatLatency(seconds float64) string {
 	switch {
 	case seconds <= 0:
@@ -291,8 +300,8 @@ func formatLatency(seconds float64) string {
 	return fmt.Sprintf("%.0fs", seconds)
 }
 
-// columns lays out rows in columns of fixed widths, and cuts each line off at width. As in package fmt, a negative
-// width aligns a column to the left.
+// columns lays out rows in columns of the given widths, and truncates each line to width characters. As in package fmt,
+// a negative column width means left alignment.
 func columns(rows [][]string, width int, widths ...int) (lines []string) {
 	for _, row := range rows {
 		cells := make([]string, len(row))
@@ -304,7 +313,7 @@ func columns(rows [][]string, width int, widths ...int) (lines []string) {
 	return lines
 }
 
-// clip cuts a text off at a width.
+// clip truncates s to at most width runes.
 func clip(s string, width int) string {
 	if utf8.RuneCountInString(s) <= width {
 		return s
@@ -312,7 +321,7 @@ func clip(s string, width int) string {
 	return string([]rune(s)[:width])
 }
 
-// wrap breaks a text into lines of at most width, between words where that can be.
+// wrap breaks s into lines of at most width runes, at word boundaries where possible.
 func wrap(s string, width int) (lines []string) {
 	line := ""
 	for word := range strings.FieldsSeq(s) {

@@ -21,12 +21,12 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// A slowCluster is three nodes under a little load. Each of its troubles can be turned on and off.
+// A slowCluster is a three-node cluster under light load, in which a test can slow down a disk, a CPU or the network.
 type slowCluster struct {
 	nodes []*procs.Server
-	disk  *atomic.Bool  // the first node's is slow
-	delay *atomic.Int64 // of all that nodes send each other
-	group string        // the control group in which the first node is
+	disk  *atomic.Bool  // if true, the first node's disk is slow
+	delay *atomic.Int64 // one-way latency between nodes, in nanoseconds
+	group string        // path of the cgroup that contains the first node
 }
 
 func newSlowCluster(t *testing.T) *slowCluster {
@@ -66,13 +66,14 @@ func newSlowCluster(t *testing.T) *slowCluster {
 	return c
 }
 
-// limit gives the first node so many µs of a processor's time in 100 ms; -1 is no limit.
+// limitCPU limits the first node to µs microseconds of CPU time per 100 ms. A value of -1 removes the limit.
 func (c *slowCluster) limitCPU(t *testing.T, µs int) {
 	t.Helper()
 	testutil.OK(t, os.WriteFile(filepath.Join(c.group, "cpu.cfs_quota_us"), []byte(strconv.Itoa(µs)), 0o644))
 }
 
-// relay passes on to a node what others send it, and its answers, both as late as delay says.
+// relay starts a TCP proxy for the address to, which delays traffic in both directions by c.delay. It returns the
+// proxy's address.
 func (c *slowCluster) relay(t *testing.T, to string) (at string) {
 	l := testutil.Listen(t, "tcp")
 	t.Cleanup(func() { l.Close() })
@@ -119,7 +120,8 @@ func (c *slowCluster) copyDelayed(to, from net.Conn) {
 	}
 }
 
-// load has clients at an address store sessions, each after a pause, until stop is called.
+// startLoad starts the given number of clients, which connect to n from the local IP address from. Each client adds
+// sessions, sleeping for pause between them, until stop is called.
 func startLoad(t *testing.T, n *procs.Server, from string, clients int, pause time.Duration) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -141,7 +143,8 @@ func startLoad(t *testing.T, n *procs.Server, from string, clients int, pause ti
 	return func() { cancel(); wg.Wait() }
 }
 
-// TestTopNamesTheCause has a cluster that is slow for one reason after the other, and "dc_admin top" say which.
+// TestTopNamesTheCause checks that "dc_admin top" lists the real cause first when a cluster is slowed down by a disk, a
+// CPU, the network or a single client.
 func TestTopNamesTheCause(t *testing.T) {
 	if testutil.Times(0, 1) == 0 {
 		t.Skip("too slow on a busy machine; run \"make soak\"")
@@ -162,18 +165,21 @@ func TestTopNamesTheCause(t *testing.T) {
 		return mustRun(t, "-connect", "UNIX:"+filepath.Join(c.nodes[2].Dir, "admin.sock"), "top", "-once")
 	}
 	var flood func()
-	for _, one := range []struct { // neighbours differ in what they change: figures are of the last seconds
+	// Statistics cover several seconds, so consecutive cases must slow down different resources.
+	for _, one := range []struct {
 		name, says string
 		leader     *procs.Server
 		begin, end func()
 	}{
-		{"a follower's disk", `^n1: slow disk: an fsync takes \d+ms; writes can still commit on n\d and n\d`, c.nodes[1],
+		{"a follower's disk", `^n1: slow disk: an fsync takes \d+ms; writes can still commit on n\d and n\d`,
+			c.nodes[1],
 			func() { c.disk.Store(true) }, func() { c.disk.Store(false) }},
 		{"the processor", `^n1: short of CPU: dc_server waits for a core \d+% of the time`, c.nodes[1],
 			func() { c.limitCPU(t, 3000) }, func() { c.limitCPU(t, -1) }},
 		{"the network", `^n1: the other voters take \d+ms to respond, which delays requests: the network`, first,
 			func() { c.delay.Store(int64(20 * time.Millisecond)) }, func() { c.delay.Store(0) }},
-		{"the leader's disk", `^n1: slow disk: an fsync takes \d+ms; this delays writes, because the node is the leader`, first,
+		{"the leader's disk",
+			`^n1: slow disk: an fsync takes \d+ms; this delays writes, because the node is the leader`, first,
 			func() { c.disk.Store(true) }, func() { c.disk.Store(false) }},
 		{"a client", `^n1: one client sends \d+% of its requests: 127.0.0.2`, c.nodes[1],
 			func() { c.limitCPU(t, 20_000); flood = startLoad(t, first, "127.0.0.2", 50, 0) },

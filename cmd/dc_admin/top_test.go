@@ -15,7 +15,7 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// recorded is a node whose cluster has a slow disk.
+// recordedNode returns a fake node with the statistics in testdata/top.json, in which one member has a slow disk.
 func recordedNode(t *testing.T) *fakeNode {
 	t.Helper()
 	b, err := os.ReadFile("testdata/top.json")
@@ -33,7 +33,7 @@ func TestTop(t *testing.T) {
 	testutil.Golden(t, "top.golden", got)
 	for line := range strings.Lines(got) {
 		if len(line) > topWidth+1 {
-			t.Errorf("%d columns: %s", len(line)-1, line)
+			t.Errorf("line is too wide, at %d columns: %s", len(line)-1, line)
 		}
 	}
 	if mustRun(t, "top") != got {
@@ -42,7 +42,7 @@ func TestTop(t *testing.T) {
 	var o admin.Overview
 	testutil.OK(t, json.Unmarshal([]byte(mustRun(t, "-json", "top")), &o))
 	if len(o.Members) != 3 || len(o.Problems) == 0 || o.Problems[0].Node != o.Members[0].Name {
-		t.Errorf("%+v", o)
+		t.Errorf("got %+v", o)
 	}
 }
 
@@ -51,7 +51,7 @@ func TestTopWithoutProblems(t *testing.T) {
 	testutil.Golden(t, "top-memory.golden", mustRun(t, "top", "-once"))
 }
 
-// A terminal has the screen back that it had before, whatever ended the command.
+// TestTopLeavesTheTerminalClean checks that top restores the terminal's previous screen when it is interrupted.
 func TestTopLeavesTheTerminalClean(t *testing.T) {
 	serve(t, recordedNode(t))
 	r, w, err := os.Pipe()
@@ -71,7 +71,7 @@ func TestTopLeavesTheTerminalClean(t *testing.T) {
 	testutil.OK(t, err)
 	testutil.OK(t, <-ended)
 	if string(begun) != enterAltScreen || !bytes.HasSuffix(rest, []byte(leaveAltScreen)) {
-		t.Errorf("%q, then %q", begun, rest)
+		t.Errorf("got %q, then %q; want the alternate screen entered and left", begun, rest)
 	}
 }
 
@@ -81,7 +81,7 @@ func TestWrap(t *testing.T) {
 		"ééééééééé": "éééééééé|é",
 	} {
 		if got := strings.Join(wrap(text, 8), "|"); got != want {
-			t.Errorf("%q becomes %q", text, got)
+			t.Errorf("wrap(%q) = %q", text, got)
 		}
 	}
 }
@@ -100,7 +100,8 @@ func TestNumberFormatting(t *testing.T) {
 	}
 }
 
-// When a member fails and the figures change, every row and column of the table stays where it was.
+// TestTopKeepsItsLayout checks that the rows and columns of top's table do not move when a member fails and the
+// statistics change.
 func TestTopKeepsItsLayout(t *testing.T) {
 	node := recordedNode(t)
 	before := clusterView{admin.Summarize(node.status, node.members)}.lines(topWidth)

@@ -43,7 +43,7 @@ func transfer(ctx context.Context, c *call) error {
 	case c.json:
 		return c.printJSON(struct {
 			OK     bool   `json:"ok"`
-			Leader string `json:"leader,omitempty"` // empty: not known yet
+			Leader string `json:"leader,omitempty"` // empty if the new leader is not known yet
 		}{true, leader})
 	case name != "" && name == before.Leader:
 		return c.printSuccess("%s is already the leader.", sanitize(name))

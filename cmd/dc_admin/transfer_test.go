@@ -27,7 +27,7 @@ func TestTransfer(t *testing.T) {
 	}
 }
 
-// Scripts are told who leads then, too.
+// TestTransferJSON checks that the JSON output of transfer names the new leader.
 func TestTransferJSON(t *testing.T) {
 	for _, try := range []struct {
 		node admin.Node
@@ -50,12 +50,13 @@ func TestTransferJSON(t *testing.T) {
 	}
 }
 
-// electing is a node that knows of no leader for a moment after a transfer, and then of the next one.
+// An electingNode is a fake node that briefly reports no leader after a leadership transfer, and then reports next as
+// the leader.
 type electingNode struct {
 	fakeNode
 	next string
 	mu   sync.Mutex
-	left int // how many times it still knows of none
+	left int // remaining Status calls that report no leader
 	done bool
 }
 

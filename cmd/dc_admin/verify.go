@@ -16,17 +16,18 @@ func verifyCommand() *command {
 		name:    "verify",
 		summary: "compare the contents of all members",
 		about: `Every member reads all sessions and records in its state file, as of the same log index, and computes
-a digest. The cluster goes on serving meanwhile, and each member uses at most half of one CPU.
+a digest. The cluster keeps serving meanwhile, and each member uses at most half of one CPU.
 
 The exit status is 0 if all members have the same contents. It is 1 if members differ, or if a member
 is down or too far behind; the other members are still compared. The results are
 
-  ok          the member agrees with a majority, or with all members that were verified
-  differs     a majority of the voters has other contents: the member stops
-  undecided   members differ and there is no majority: no member stops, and "check" fails
+  ok          the member agrees with a majority, or with all verified members
+  differs     a majority of the voters has different contents: the member stops
+  undecided   no majority agrees: no member stops, and "check" fails
   unverified  the member delivered no digest
 
-One verification runs at a time. Interrupting dc_admin cancels it. The cluster must be at level 11.`,
+One verification runs at a time. Interrupting dc_admin cancels it. The cluster's format level
+must be at least 11.`,
 		interrupted: "The verification was canceled.",
 		run:         verifyMembers,
 	}
@@ -66,7 +67,8 @@ func verifyMembers(ctx context.Context, c *call) error {
 	return verifyFailure(v)
 }
 
-// verifyFailure explains a verification that is not OK.
+// verifyFailure returns the error for a failed verification, with hints about each member that differs or was not
+// verified.
 func verifyFailure(v raftstore.Verification) error {
 	what, undecided := "not all members were verified", false
 	differ := fmt.Sprintf("the members' contents differ at log index %d", v.Index)

@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// A verifyingNode returns a fixed verification.
+// A verifyingNode is a fake node whose Verify returns a preset result.
 type verifyingNode struct {
 	fakeNode
 	result raftstore.Verification

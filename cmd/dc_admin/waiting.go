@@ -12,21 +12,22 @@ import (
 	"github.com/distcache/distcache/internal/app/admin"
 )
 
-// The timing of notices. These are variables so that tests can change them.
+// These variables control the notices that dc_admin prints when a command stalls. They are variables so that tests can
+// change them.
 var (
-	firstNotice      = 3 * time.Second  // without progress, before dc_admin prints what it waits for
-	noticeInterval   = 30 * time.Second // between further notices
-	diagnosisTimeout = 3 * time.Second  // for finding out what a command waits for
+	firstNotice      = 3 * time.Second  // time without progress before the first notice
+	noticeInterval   = 30 * time.Second // time between later notices
+	diagnosisTimeout = 3 * time.Second  // time allowed to find out why the command has stalled
 )
 
 // An activity tracks whether a command makes progress. It is safe for concurrent use.
 type activity struct {
-	steps   atomic.Uint64 // counts progress
-	paused  atomic.Int32  // is positive while the command waits for the user, or for the reader of its output
-	reading atomic.Int32  // is positive while the command waits for input
+	steps   atomic.Uint64 // incremented whenever the command makes progress
+	paused  atomic.Int32  // positive while the command waits for the user or for a reader of its output
+	reading atomic.Int32  // positive while the command is blocked reading its input
 }
 
-// pause suppresses notices until resume is called.
+// pause suppresses the "still running" notices until resume is called.
 func (a *activity) pause() (resume func()) {
 	a.paused.Add(1)
 	return func() {
@@ -35,8 +36,8 @@ func (a *activity) pause() (resume func()) {
 	}
 }
 
-// watch calls notify when there has been no progress for firstNotice, and then every noticeInterval, until ctx is done.
-// It passes the result of reason to notify.
+// watch calls notify once the command has made no progress for firstNotice, and then every noticeInterval while it
+// stays stalled. It passes the result of reason to notify. It returns when ctx is done.
 func (a *activity) watch(ctx context.Context, reason func(context.Context) string, notify func(reason string)) {
 	for delay := firstNotice; ; {
 		steps := a.steps.Load()
@@ -56,7 +57,7 @@ func (a *activity) watch(ctx context.Context, reason func(context.Context) strin
 	}
 }
 
-// reportWaits prints a notice whenever the command stalls, until stop is called.
+// reportWaits prints a "still running" notice on stderr whenever the command stalls, until stop is called.
 func (c *call) reportWaits(ctx context.Context, conn *connector) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	start := time.Now()
@@ -74,7 +75,8 @@ func (c *call) reportWaits(ctx context.Context, conn *connector) (stop func()) {
 	}
 }
 
-// waitReason finds out what the command waits for.
+// waitReason returns a description of why the command has stalled. If necessary, it queries the node over a second
+// connection.
 func (c *call) waitReason(ctx context.Context, conn *connector) string {
 	at := conn.address()
 	switch {
@@ -82,7 +84,7 @@ func (c *call) waitReason(ctx context.Context, conn *connector) string {
 		return "waiting for input"
 	case conn.used.Load() == nil:
 		return "working on local files"
-	case at.Network() == "fd": // there can be no second connection
+	case at.Network() == "fd": // an inherited descriptor allows no second connection
 		return fmt.Sprintf("waiting for %v", at)
 	}
 	ctx, cancel := context.WithTimeout(ctx, diagnosisTimeout)
@@ -98,7 +100,7 @@ func (c *call) waitReason(ctx context.Context, conn *connector) string {
 	case s.Doing != "":
 		return s.Node + " is " + s.Doing
 	case admin.Leaderless(s):
-		members, _ := client.Members(ctx) // WhyNoLeader says less without them
+		members, _ := client.Members(ctx) // on error, the explanation just has less detail
 		if len(members) == 0 && s.Voter {
 			return "waiting for the cluster to have a leader"
 		}
@@ -109,7 +111,8 @@ func (c *call) waitReason(ctx context.Context, conn *connector) string {
 	return "waiting for " + s.Node + " to complete the request"
 }
 
-// A watchedWriter suppresses notices during a write, which blocks for as long as a pager does not read.
+// A watchedWriter suppresses the "still running" notices during each write, because a write to a pager can block
+// indefinitely.
 type watchedWriter struct {
 	w        io.Writer
 	activity *activity
@@ -120,7 +123,7 @@ func (w watchedWriter) Write(b []byte) (int, error) {
 	return w.w.Write(b)
 }
 
-// A progressWriter counts each write as progress.
+// A progressWriter records each write as progress of the command, which postpones the "still running" notice.
 type progressWriter struct {
 	w        io.Writer
 	activity *activity
@@ -131,7 +134,8 @@ func (w progressWriter) Write(b []byte) (int, error) {
 	return w.w.Write(b)
 }
 
-// A watchedReader counts each read as progress, and records that the command waits for input while a read blocks.
+// A watchedReader records each read as progress of the command. While a read blocks, it marks the command as waiting
+// for input.
 type watchedReader struct {
 	r        io.Reader
 	activity *activity
@@ -144,7 +148,7 @@ func (r watchedReader) Read(b []byte) (int, error) {
 	return r.r.Read(b)
 }
 
-// A lockedWriter serializes the writes of several goroutines.
+// A lockedWriter serializes concurrent writes to w.
 type lockedWriter struct {
 	mu sync.Mutex
 	w  io.Writer

@@ -16,7 +16,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// Other tests compare what dc_admin prints, which must not depend on the machine's speed.
+// init disables the "still running" notices, so that the output that tests compare does not depend on the machine's
+// speed.
 func init() { firstNotice = time.Hour }
 
 func setFirstNotice(t *testing.T, d time.Duration) {
@@ -55,7 +56,7 @@ func TestNoticesOnlyWithoutProgress(t *testing.T) {
 	})
 }
 
-// A stalledNode reports its status, but completes no other request.
+// A stalledNode is a fake node that reports its status, but blocks in Backup and Compact until they are canceled.
 type stalledNode struct{ fakeNode }
 
 func (*stalledNode) Backup(ctx context.Context, _ io.Writer) error {
@@ -75,8 +76,8 @@ func (f writerFunc) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// firstNoticeOf runs dc_admin until it prints a notice that contains want, and then interrupts it. It returns the error
-// message.
+// firstNoticeOf runs dc_admin with args until it prints a "still running" notice that contains want. It then cancels
+// the command, calls interrupt, and returns the resulting error message.
 func firstNoticeOf(t *testing.T, want string, interrupt func(), args ...string) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)

@@ -10,17 +10,22 @@ import (
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 )
 
-// Who may do what: over a unix socket, whose file's mode is the authentication, and with a certificate of the roles
-// admin and node, everything; with one of the role monitor, and over plain TCP, reading.
+// The admin API has two access levels:
+//
+//   - Full access is given over a Unix socket, where the file mode provides authentication, and to TLS clients whose
+//     certificate has the role admin or node.
+//   - Read-only access (GET and HEAD) is given to other TLS clients, such as those with the role monitor, and over
+//     plain TCP.
 
-// denied is why a request is refused, nil if it is allowed.
+// authorize returns nil if the client may make the request r, and otherwise the error to respond with.
 func authorize(r *http.Request) *Error {
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 	if local != nil && local.Network() == "unix" {
 		return nil
 	}
 	reading := r.Method == http.MethodGet || r.Method == http.MethodHead
-	// An admin's browser has the admin's certificate, and sends it also when another site's page makes a request.
+	// Prevent cross-site request forgery: a browser presents the admin's certificate even when another site's page
+	// makes the request.
 	if err := http.NewCrossOriginProtection().Check(r); err != nil {
 		return &Error{Code: http.StatusForbidden, Message: "cross-origin request refused"}
 	}
@@ -49,7 +54,8 @@ func authorize(r *http.Request) *Error {
 	}
 }
 
-// who is the holder of the certificate with which a request came, or the user at the other end of a unix socket.
+// clientIdentity describes the sender of r for the audit log: the identity in its TLS certificate, or its UID and PID
+// on a Unix socket, or else its remote address.
 func clientIdentity(r *http.Request) string {
 	if r.TLS != nil && len(r.TLS.PeerCertificates) > 0 {
 		if id, err := tlsconf.IdentityOf(r.TLS.PeerCertificates[0]); err == nil {

@@ -17,15 +17,15 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// A fakeNode notes the changes it is asked for.
+// A fakeNode is a Node with preset responses. It sends a description of each requested change to calls.
 type fakeNode struct {
 	status  raftstore.Status
 	members []raftstore.Member
 	calls   chan string
 	err     error
-	block   chan struct{} // when set, a change waits for it or for its context
+	block   chan struct{} // if set, changes block until it is closed or they are canceled
 
-	Sessions // nil unless a test asks for them
+	Sessions // nil unless the test uses sessions
 }
 
 func (f *fakeNode) Status() raftstore.Status { return f.status }
@@ -73,7 +73,8 @@ func newFake() *fakeNode {
 	}
 }
 
-// serve runs a server for node on a unix socket or on TCP, and returns it with a client of it.
+// serve starts a Server for node on the given network, "unix" or "tcp", and returns it with a Client that connects to
+// it.
 func serve(t *testing.T, node Node, network string) (*Server, *Client) {
 	t.Helper()
 	l := testutil.Listen(t, network)
@@ -112,7 +113,8 @@ func TestReading(t *testing.T) {
 	}
 }
 
-// changes are the calls that change the cluster, and how the fake notes them.
+// changes lists the client calls that change a node or its cluster, each with the description that fakeNode records for
+// it.
 var changes = []struct {
 	call func(context.Context, *Client) error
 	note string
@@ -126,7 +128,7 @@ var changes = []struct {
 	{compactCall, `compact`},
 }
 
-// compactCall fails when the answer is not the fake's.
+// compactCall calls c.Compact, and returns an error if the result is not the one that fakeNode reports.
 func compactCall(ctx context.Context, c *Client) error {
 	done, err := c.Compact(ctx)
 	if want := (raftstore.Compacted{StateBefore: 4, StateAfter: 3, LogBefore: 2, LogAfter: 1}); err == nil &&
@@ -160,7 +162,8 @@ func TestChangesAreRefusedOverTCP(t *testing.T) {
 	}
 }
 
-// A node that answers is told to leave, unless whoever asks insists: removed, it would go on until it finds out.
+// TestRemoveRunningNode checks that removing a running node is refused unless force is set, with a hint to use
+// "dc_admin leave" instead.
 func TestRemoveRunningNode(t *testing.T) {
 	node := newFake()
 	_, client := serve(t, node, "unix")
@@ -258,7 +261,7 @@ func TestOneChangeAtATime(t *testing.T) {
 
 func TestShutdownAbortsChange(t *testing.T) {
 	node := newFake()
-	node.block = make(chan struct{}) // for good
+	node.block = make(chan struct{}) // never closed
 	s, client := serve(t, node, "unix")
 	first := make(chan error, 1)
 	go func() { first <- client.Leave(context.Background()) }()
@@ -271,10 +274,11 @@ func TestShutdownAbortsChange(t *testing.T) {
 	}
 }
 
-// TestShutdownCancelsCompact: a node that is to stop does not finish what may take an hour.
+// TestShutdownCancelsCompact checks that Shutdown cancels a compaction instead of waiting for it, which could take an
+// hour.
 func TestShutdownCancelsCompact(t *testing.T) {
 	node := newFake()
-	node.block = make(chan struct{}) // for good
+	node.block = make(chan struct{}) // never closed
 	s, client := serve(t, node, "unix")
 	first := make(chan error, 1)
 	go func() { first <- compactCall(context.Background(), client) }()

@@ -1,5 +1,7 @@
-// Package admin lets an operator manage a running node: HTTP and JSON on a listener of its own, not on the clients'
-// port. [Server] is dc_server's side, [Client] is dc_admin's.
+// Package admin implements the HTTP and JSON API through which an operator manages a running node. The API has its own
+// listener, separate from the client port. dc_server runs a [Server], and dc_admin uses a [Client].
+//
+// The routes, with their request fields and responses, are:
 //
 //	GET  /v1/status                              raftstore.Status
 //	GET  /v1/members                             list of raftstore.Member
@@ -21,16 +23,16 @@
 //	POST /v1/records         {"db", "prefix", "limit"}  RecordList
 //	POST /v1/records/get     {"db", "key", "data"}  Record
 //	POST /v1/records/delete  {"db", "key"}       {}
-//	POST /v1/tickets         {"name"}            list of TicketSet, all without a name
+//	POST /v1/tickets         {"name"}            list of TicketSet; all sets if name is empty
 //	POST /v1/tickets/create  {"name", "every_seconds", "life_seconds"}  {}
 //	POST /v1/tickets/rotate  {"name", "drop_old"}  {}
 //	POST /v1/tickets/delete  {"name"}            {}
 //
-// A call that fails is answered with an HTTP status of 400 or more and {"error", "hint"}.
+// A failed request gets an HTTP status of 400 or above and the body {"error", "hint"}.
 //
-// Whoever can connect to a unix socket may make all of these calls: its file's mode, 0600, is the authentication. With
-// TLS the certificate's role says what its holder may do. There is no authentication on a plain TCP address, so only
-// the reading calls are served there.
+// A client on a Unix socket may use every route; the socket's file mode, 0600, provides the authentication. With TLS,
+// the role in the client's certificate determines its access. Plain TCP has no authentication, so only the GET routes
+// are served there.
 package admin
 
 import (
@@ -39,24 +41,24 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// A Node is the node that a Server manages. Any number of goroutines may call it at once; each call ends when its
-// context ends. The operator sees an error's text, so it must not contain session data. If the error has a method
-// Hint() string, the hint is shown below the text.
+// A Node is the cache node that a Server manages. Its methods may be called concurrently, and must return when their
+// context is done. Error messages are shown to the operator, so they must not contain session data. If an error has a
+// method Hint() string, the hint is shown below the message.
 type Node interface {
 	Status() raftstore.Status
 	Members(ctx context.Context) ([]raftstore.Member, error)
-	// Join makes this node, which must not have a cluster yet, a member of the peers' cluster. Unless discard is set,
-	// a node with sessions of its own refuses.
+	// Join adds this standalone node to the cluster that peers belong to. It fails if the node has sessions of its own,
+	// unless discard is set.
 	Join(ctx context.Context, peers []string, discard bool) error
-	// Leave takes this node out of its cluster. The node then stops.
+	// Leave removes this node from its cluster. The node then stops.
 	Leave(ctx context.Context) error
-	// RemoveNode takes another node out of the cluster.
+	// RemoveNode removes the named node from the cluster.
 	RemoveNode(ctx context.Context, name string) error
-	// Transfer hands leadership to the named node, or to any if name is empty.
+	// Transfer transfers leadership to the named node, or to any suitable node if name is empty.
 	Transfer(ctx context.Context, name string) error
-	// Grant lets the named node join the cluster, once, within an hour.
+	// Grant allows the named node to join the cluster once within the next hour.
 	Grant(name string) error
-	// Compact makes this node's files as small as what is in them.
+	// Compact shrinks this node's files by removing the free space in them.
 	Compact(ctx context.Context) (raftstore.Compacted, error)
 
 	Sessions
@@ -84,11 +86,11 @@ type grantRequest struct {
 
 type compactRequest struct{}
 
-// An Error is a call that the node could not carry out, as it travels to the client.
+// An Error is the JSON response to a failed admin request.
 type Error struct {
 	Message string `json:"error"`
-	Hint    string `json:"hint,omitempty"` // what to do about it
-	Code    int    `json:"-"`              // the HTTP status
+	Hint    string `json:"hint,omitempty"` // advice for the operator
+	Code    int    `json:"-"`              // HTTP status code
 }
 
 func (e *Error) Error() string { return e.Message }

@@ -20,13 +20,15 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// maxAnswer bounds what a client reads of one answer, in bytes. The largest record fits, in hex.
+// maxResponseBytes limits the size of a response body that a Client reads. It is large enough for the largest record in
+// hex.
 const maxResponseBytes = 2*wire.MaxLongValue + 1<<20
 
 var (
-	// ErrUnreachable matches the error of a call when no connection could be made.
+	// ErrUnreachable is wrapped by the error of a request that could not connect.
 	ErrUnreachable = errors.New("cannot connect")
-	// ErrNotAdmin matches the error of a call when whatever listens there did not answer like an admin listener.
+	// ErrNotAdmin is wrapped by the error of a request that connected but got no valid admin API response, for example
+	// because a different service listens at the address.
 	ErrNotAdmin = errors.New("no valid response from an admin listener")
 
 	errNotServer = fmt.Errorf("%w of dc_server", ErrNotAdmin)
@@ -34,11 +36,11 @@ var (
 
 const statusPath = "/v1/status"
 
-// A Client makes calls to one node's admin listener, each bounded by its context. A call that the node refuses or
-// fails returns an [Error].
+// A Client sends requests to one node's admin listener. It has no timeouts other than each request's context. If the
+// node refuses or fails a request, the error is an [Error].
 type Client struct{ http *http.Client }
 
-// NewClient returns a client that connects by dial.
+// NewClient returns a Client that uses dial to open connections.
 func NewClient(dial func(ctx context.Context) (net.Conn, error)) *Client {
 	return &Client{&http.Client{Transport: &http.Transport{
 		DisableCompression:     true,
@@ -53,14 +55,14 @@ func NewClient(dial func(ctx context.Context) (net.Conn, error)) *Client {
 	}}}
 }
 
-// Close closes the idle connections.
+// Close closes the client's idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// Status is the node's own view of itself and its cluster.
+// Status returns the node's view of itself and its cluster. It returns ErrProxy if the listener belongs to a dc_client.
 func (c *Client) Status(ctx context.Context) (raftstore.Status, error) {
 	var reply struct {
 		raftstore.Status
-		Servers json.RawMessage `json:"servers"` // only dc_client's status has this field
+		Servers json.RawMessage `json:"servers"` // present only in a dc_client's response
 	}
 	err := c.call(ctx, http.MethodGet, statusPath, nil, &reply)
 	switch {
@@ -73,17 +75,18 @@ func (c *Client) Status(ctx context.Context) (raftstore.Status, error) {
 	return reply.Status, err
 }
 
-// Members are the cluster's nodes as this one sees them.
+// Members returns the cluster's members as the connected node sees them.
 func (c *Client) Members(ctx context.Context) (members []raftstore.Member, err error) {
 	err = c.call(ctx, http.MethodGet, "/v1/members", nil, &members)
 	return members, err
 }
 
-// Overview is the cluster at a glance, as the node sees it.
+// Overview returns the node's summary of the cluster's health and load. It returns ErrProxy if the listener belongs to
+// a dc_client.
 func (c *Client) Overview(ctx context.Context) (Overview, error) {
 	var reply struct {
 		Overview
-		Servers json.RawMessage `json:"servers"` // only dc_client's overview has this field
+		Servers json.RawMessage `json:"servers"` // present only in a dc_client's response
 	}
 	err := c.call(ctx, http.MethodGet, "/v1/overview", nil, &reply)
 	if err == nil && reply.Servers != nil {
@@ -92,64 +95,69 @@ func (c *Client) Overview(ctx context.Context) (Overview, error) {
 	return reply.Overview, err
 }
 
-// Join tells the node to join the cluster that the peers belong to, and with discard to give up its own sessions.
+// Join asks the node to join the cluster that peers belong to. If discard is set, the node deletes its own data to do
+// so.
 func (c *Client) Join(ctx context.Context, peers []string, discard bool) error {
 	return c.call(ctx, http.MethodPost, "/v1/join", joinRequest{peers, discard}, nil)
 }
 
-// Leave tells the node to leave its cluster and stop.
+// Leave asks the node to leave its cluster and stop.
 func (c *Client) Leave(ctx context.Context) error {
 	return c.call(ctx, http.MethodPost, "/v1/leave", leaveRequest{}, nil)
 }
 
-// RemoveNode takes another node out of the cluster. Without force, a node that answers is not removed.
+// RemoveNode removes the named node from the cluster. It fails if the named node is still running, unless force is set.
 func (c *Client) RemoveNode(ctx context.Context, name string, force bool) error {
 	return c.call(ctx, http.MethodPost, "/v1/remove", removeRequest{name, force}, nil)
 }
 
-// Transfer hands leadership to the named node, or to any if name is empty.
+// Transfer transfers leadership to the named node, or to any suitable node if name is empty.
 func (c *Client) Transfer(ctx context.Context, name string) error {
 	return c.call(ctx, http.MethodPost, "/v1/transfer", transferRequest{name}, nil)
 }
 
-// Grant lets the named node join the node's cluster, once, within an hour.
+// Grant allows the named node to join the cluster once within the next hour.
 func (c *Client) Grant(ctx context.Context, name string) error {
 	return c.call(ctx, http.MethodPost, "/v1/grant", grantRequest{name}, nil)
 }
 
-// Compact returns the free space in the node's files to the file system. It may take minutes. The node goes on if the
-// client goes away.
+// Compact shrinks the node's files to reclaim disk space. It may take minutes. The compaction continues even if the
+// client disconnects.
 func (c *Client) Compact(ctx context.Context) (done raftstore.Compacted, err error) {
 	err = c.call(ctx, http.MethodPost, "/v1/compact", compactRequest{}, &done)
 	return done, err
 }
 
-// Tickets describes a set of ticket keys, or all if name is empty.
+// Tickets returns the named set of TLS session ticket keys, or all sets if name is empty.
 func (c *Client) Tickets(ctx context.Context, name string) (sets []TicketSet, err error) {
 	err = c.call(ctx, http.MethodPost, "/v1/tickets", ticketsRequest{name}, &sets)
 	return sets, err
 }
 
-// CreateTickets makes a set of ticket keys.
+// CreateTickets creates a set of TLS session ticket keys. every is the key rotation interval, and life is the ticket
+// lifetime.
 func (c *Client) CreateTickets(ctx context.Context, name string, every, life time.Duration) error {
 	return c.call(ctx, http.MethodPost, "/v1/tickets/create", ticketsCreateRequest{name, int64(every.Seconds()),
 		int64(life.Seconds())}, nil)
 }
 
-// RotateTickets has a set's next key encrypt soon, or with dropOld new keys at once in the place of all.
+// RotateTickets makes the named set switch to its next ticket key soon. If dropOld is set, it replaces all of the set's
+// keys immediately.
 func (c *Client) RotateTickets(ctx context.Context, name string, dropOld bool) error {
 	return c.call(ctx, http.MethodPost, "/v1/tickets/rotate", ticketsRotateRequest{name, dropOld}, nil)
 }
 
-// DeleteTickets deletes a set of ticket keys.
+// DeleteTickets deletes the named set of TLS session ticket keys.
 func (c *Client) DeleteTickets(ctx context.Context, name string) error {
 	return c.call(ctx, http.MethodPost, "/v1/tickets/delete", ticketsRequest{name}, nil)
 }
 
-// Ready tells why the node, or a dc_client, can't serve its clients: empty when it can.
+// Ready runs the readiness check of the node or dc_client. It returns the reason why the process cannot serve clients,
+// or "" if it is ready.
 func (c *Client) Ready(ctx context.Context) (why string, err error) { return c.health(ctx, "/readyz") }
 
-// Alive tells why the node's process, or a dc_client, should be restarted: empty when all is well.
+// Alive runs the liveness check of the node or dc_client. It returns the reason why the process should be restarted, or
+// "" if it is healthy.
 func (c *Client) Alive(ctx context.Context) (why string, err error) { return c.health(ctx, "/healthz") }
 
 func (c *Client) health(ctx context.Context, path string) (why string, err error) {
@@ -170,7 +178,7 @@ func (c *Client) health(ctx context.Context, path string) (why string, err error
 	return "", nil
 }
 
-// open sends a request. The caller closes the answer's body.
+// send sends an HTTP request and returns the response, whatever its status. The caller must close the response body.
 func (c *Client) send(ctx context.Context, method, path string, body io.Reader) (*http.Response, error) {
 	req, err := http.NewRequestWithContext(ctx, method, "http://localhost"+path, body)
 	if err != nil {
@@ -183,7 +191,8 @@ func (c *Client) send(ctx context.Context, method, path string, body io.Reader) 
 	return resp, nil
 }
 
-// ask is open of a request that the node has to grant: another answer is an error.
+// sendChecked sends an HTTP request and returns an error unless the response status is 200 OK. On success, the caller
+// must close the response body.
 func (c *Client) sendChecked(ctx context.Context, method, path string, body io.Reader) (*http.Response, error) {
 	resp, err := c.send(ctx, method, path, body)
 	if err != nil || resp.StatusCode == http.StatusOK {
@@ -206,7 +215,7 @@ func (c *Client) sendChecked(ctx context.Context, method, path string, body io.R
 	return nil, c.explainUnsupported(ctx, name, other)
 }
 
-// call sends a request as JSON and reads the answer, unless response is nil.
+// call sends request as JSON and decodes the JSON reply into response. Either may be nil.
 func (c *Client) call(ctx context.Context, method, path string, request, response any) error {
 	var body io.Reader
 	if request != nil {
@@ -223,7 +232,7 @@ func (c *Client) call(ctx context.Context, method, path string, request, respons
 	return readResponse(ctx, resp, response)
 }
 
-// read reads and closes an answer.
+// readResponse reads and closes the body of resp. It decodes the body as JSON into the value into, unless into is nil.
 func readResponse(ctx context.Context, resp *http.Response, into any) error {
 	defer resp.Body.Close()
 	reply, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
@@ -239,10 +248,12 @@ func readResponse(ctx context.Context, resp *http.Response, into any) error {
 	return nil
 }
 
-// unknownField is in what a node says of a request with a field that it does not know.
+// unknownField matches the error message with which a node rejects a request that has an unknown JSON field. It
+// captures the field's name.
 var unknownField = regexp.MustCompile(`unknown field "(\w+)"`)
 
-// lacks explains an error of a node of an earlier version, which does not have what it was asked for.
+// explainUnsupported returns an error that says the node's version does not support the route or field named what. If
+// the node's status is unavailable, it returns the original error, why.
 func (c *Client) explainUnsupported(ctx context.Context, what string, why error) error {
 	s, err := c.Status(ctx)
 	switch {
@@ -256,7 +267,8 @@ func (c *Client) explainUnsupported(ctx context.Context, what string, why error)
 		"version."}
 }
 
-// transportError drops the URL from an HTTP client's error: the operator gave an address, and never saw this URL.
+// transportError strips the URL from an HTTP client error, because that URL is internal and the operator never typed
+// it. It wraps the error in ErrNotAdmin unless the dial failed or ctx is done.
 func transportError(ctx context.Context, err error) error {
 	var outer *url.Error
 	if errors.As(err, &outer) {

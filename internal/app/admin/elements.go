@@ -10,14 +10,16 @@ import (
 
 // An Element is one element of a hash, set, sorted set, list or stream.
 type Element struct {
-	ID string `json:"id,omitempty"` // of a stream's entry
-	// Data holds, in hex, a hash's field and its value, a member, or the fields and values of a stream's entry.
+	ID string `json:"id,omitempty"` // set only for a stream entry
+	// Data holds the element's contents in hex: the field and value for a hash, the member for a set or list, or the
+	// fields and values for a stream entry.
 	Data []string `json:"data"`
-	// Score is the score in a sorted set. It is text because JSON has no infinite numbers.
+	// Score is the element's score in a sorted set. It is a string because JSON cannot represent infinity.
 	Score string `json:"score,omitempty"`
 }
 
-// Elements decodes r.Data. It reports false if r is not a collection that this version can decode.
+// Elements decodes r.Data into the elements of a Redis collection. The second result is false if r is not a collection
+// that this version can decode.
 func (r Record) Elements() ([]Element, bool) {
 	value, err := hex.DecodeString(r.Data)
 	if err != nil {

@@ -12,13 +12,14 @@ import (
 )
 
 const (
-	// historyStep is the time between two samples. It equals the period that a raftstore.Recent covers.
+	// historyStep is the interval between samples. It equals the period covered by a raftstore.Recent, so that the
+	// samples leave no gaps.
 	historyStep = 5 * time.Second
 	// historyLength is the number of samples in an hour.
 	historyLength = int(time.Hour / historyStep)
 )
 
-// chartSeries are the figures that the history records, by their names in JSON.
+// chartSeries lists the statistics that are recorded for the web page's charts, with their JSON names.
 var chartSeries = []struct {
 	name  string
 	value func(*raftstore.Recent) float64
@@ -32,30 +33,31 @@ var chartSeries = []struct {
 	{"disk_bytes_free", func(r *raftstore.Recent) float64 { return float64(r.DiskFree) }},
 }
 
-// A History holds up to an hour of every member's figures, for the page's charts.
+// A History holds up to an hour of every member's statistics, for the web page's charts.
 type History struct {
-	Step    int           `json:"step_seconds"` // between two values
-	Samples int           `json:"samples"`      // is the length of every series
+	Step    int           `json:"step_seconds"` // seconds between samples
+	Samples int           `json:"samples"`      // length of every series
 	Nodes   []NodeHistory `json:"nodes"`        // sorted by name
 }
 
-// A NodeHistory holds one member's series by their names. The newest value is last. A value is null if the member did
-// not respond at that time.
+// A NodeHistory holds one member's time series, keyed by name. The newest value is last. A value is null if the member
+// did not respond when the sample was taken.
 type NodeHistory struct {
 	Name   string                `json:"name"`
 	Series map[string][]*float64 `json:"series"`
 }
 
-// A clusterSample maps each member that responded to its values of chartSeries. It is immutable once recorded.
+// A clusterSample maps the name of each member that responded to its statistics, in the order of chartSeries. It is
+// immutable once recorded.
 type clusterSample map[string][]float64
 
-// A recorder keeps the last historyLength samples.
+// A recorder keeps the most recent historyLength samples of the cluster's statistics.
 type recorder struct {
 	mu      sync.Mutex
 	samples []clusterSample
 }
 
-// RecordHistory samples the figures of all members for GET /v1/history, until ctx is done.
+// RecordHistory periodically samples the statistics of all members for GET /v1/history. It runs until ctx is done.
 func (s *Server) RecordHistory(ctx context.Context) {
 	t := time.NewTicker(historyStep)
 	defer t.Stop()
@@ -69,12 +71,12 @@ func (s *Server) RecordHistory(ctx context.Context) {
 	}
 }
 
-// sample requests the members' current figures.
+// sample collects the current statistics of all members.
 func (s *Server) sample(ctx context.Context) clusterSample {
 	ctx, cancel := context.WithTimeout(ctx, historyStep)
 	defer cancel()
 	members, err := s.node.Members(ctx)
-	if err != nil || len(members) == 0 { // there is no cluster, so the history has only this node
+	if err != nil || len(members) == 0 { // without a cluster, record only this node
 		own := s.node.Status()
 		members = []raftstore.Member{{Name: own.Node, Process: own.Process}}
 	}

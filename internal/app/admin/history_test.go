@@ -12,7 +12,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// The history has a series per member, with a gap while the member is down, and is at most an hour long.
+// TestHistory checks that the history has a series per member, has a gap while a member is down, and covers at most an
+// hour.
 func TestHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node := &fakeNode{members: healthyMembers()}

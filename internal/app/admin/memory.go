@@ -13,18 +13,19 @@ import (
 // RoleMemory is the role of a server that keeps sessions in memory only.
 const RoleMemory raftstore.Role = "memory"
 
-// Memory is the [Node] of a server that keeps sessions in memory only and so has no cluster.
+// Memory is the [Node] of a server that keeps sessions in memory only. Such a server has no cluster, so most operations
+// fail.
 type Memory struct {
 	Name     string
-	Limit    uint64     // of sessions, 0 for none
-	Sessions func() int // how many there are
-	Version  string     // of the program
+	Limit    uint64     // maximum number of sessions; 0 means no limit
+	Sessions func() int // returns the current number of sessions
+	Version  string     // version of dc_server
 	Started  time.Time
-	Recent   func() *raftstore.Recent // how busy it is; nil: not known
-	Records  store.Keyspace           // nil: it can't be asked for records
+	Recent   func() *raftstore.Recent // returns recent load statistics; may be nil
+	Records  store.Keyspace           // if nil, the routes for records are not served
 }
 
-// Status returns the fields that a server without a cluster has.
+// Status returns the server's status. The fields that describe a cluster are left empty.
 func (m Memory) Status() raftstore.Status {
 	s := raftstore.Status{Node: m.Name, Role: RoleMemory, Sessions: m.Sessions(), Limit: m.Limit,
 		Process: raftstore.Process{Version: m.Version, Uptime: int64(time.Since(m.Started).Seconds())}}
@@ -34,54 +35,54 @@ func (m Memory) Status() raftstore.Status {
 	return s
 }
 
-// Members is refused: there is no cluster.
+// Members returns an error, because an in-memory server has no cluster.
 func (m Memory) Members(context.Context) ([]raftstore.Member, error) { return nil, errMemory }
 
-// Join is refused.
+// Join returns an error, because an in-memory server cannot join a cluster.
 func (m Memory) Join(context.Context, []string, bool) error { return errMemory }
 
-// Leave is refused.
+// Leave returns an error, because an in-memory server has no cluster.
 func (m Memory) Leave(context.Context) error { return errMemory }
 
-// RemoveNode is refused.
+// RemoveNode returns an error, because an in-memory server has no cluster.
 func (m Memory) RemoveNode(context.Context, string) error { return errMemory }
 
-// Transfer is refused.
+// Transfer returns an error, because an in-memory server has no cluster.
 func (m Memory) Transfer(context.Context, string) error { return errMemory }
 
-// Grant is refused.
+// Grant returns an error, because an in-memory server has no cluster.
 func (m Memory) Grant(string) error { return errMemory }
 
-// Compact is refused.
+// Compact returns an error, because an in-memory server has no files.
 func (m Memory) Compact(context.Context) (raftstore.Compacted, error) {
 	return raftstore.Compacted{}, errMemory
 }
 
-// Backup is refused.
+// Backup returns an error, because an in-memory server does not support backups.
 func (m Memory) Backup(context.Context, io.Writer) error { return errMemory }
 
-// Restore is refused.
+// Restore returns an error, because an in-memory server does not support backups.
 func (m Memory) Restore(context.Context, io.Reader, bool) (raftstore.Restored, error) {
 	return raftstore.Restored{}, errMemory
 }
 
-// FlushSessions is refused.
+// FlushSessions returns an error, because an in-memory server does not support this admin operation.
 func (m Memory) FlushSessions(context.Context) (int, error) { return 0, errMemory }
 
-// FlushRecords is refused.
+// FlushRecords returns an error, because an in-memory server does not support this admin operation.
 func (m Memory) FlushRecords(context.Context) (int, error) { return 0, errMemory }
 
-// Session is refused.
+// Session returns an error, because an in-memory server does not support this admin operation.
 func (m Memory) Session(context.Context, []byte, bool) (raftstore.Session, error) {
 	return raftstore.Session{}, errMemory
 }
 
-// List is refused.
+// List returns an error, because an in-memory server does not support this admin operation.
 func (m Memory) List(context.Context, []byte, int, bool) ([]raftstore.Session, bool, error) {
 	return nil, false, errMemory
 }
 
-// Remove is refused.
+// Remove returns an error, because an in-memory server does not support this admin operation.
 func (m Memory) Remove(context.Context, []byte) error { return errMemory }
 
 var errMemory = &Error{

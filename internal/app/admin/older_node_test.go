@@ -13,7 +13,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// A node of an earlier version lacks calls and fields. Who asks for them hears which version it is.
+// TestClientWithOlderNode checks that, if a node does not know a route or a request field, the client's error names the
+// node's version and suggests an upgrade.
 func TestClientWithOlderNode(t *testing.T) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /v1/status", func(w http.ResponseWriter, _ *http.Request) {
@@ -26,7 +27,7 @@ func TestClientWithOlderNode(t *testing.T) {
 	})
 	l := testutil.Listen(t, "tcp")
 	server := &http.Server{Handler: mux}
-	go server.Serve(l) // until it is closed
+	go server.Serve(l) // stopped by the deferred Close
 	defer server.Close()
 	client := NewClient(func(ctx context.Context) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", l.Addr().String())

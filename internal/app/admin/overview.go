@@ -13,20 +13,22 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// An Overview is a cluster at a glance, as one of its nodes sees it.
+// An Overview summarizes a cluster's health and load, as seen by one of its nodes.
 type Overview struct {
-	Node    string `json:"node"` // that was asked
+	Node    string `json:"node"` // name of the node that made the overview
 	Version string `json:"version,omitempty"`
-	Leader  string `json:"leader,omitempty"` // empty while there is none
+	Leader  string `json:"leader,omitempty"` // empty if there is no leader
 	Term    uint64 `json:"term"`
-	Summary string `json:"summary"` // is the result of ServiceState; older nodes omit it
-	// the likeliest reason why the cluster is slow or fails its clients comes first; empty when all is well
+	Summary string `json:"summary"` // result of ServiceState; older nodes omit it
+	// Problems lists the cluster's problems, starting with the most likely cause of failed or slow requests. It is
+	// empty if the cluster is healthy.
 	Problems []loadstats.Problem `json:"problems"`
-	Members  []raftstore.Member  `json:"members"` // those with problems first
-	Slowest  []loadstats.Slow    `json:"slowest"` // requests of the last minute
+	Members  []raftstore.Member  `json:"members"` // members with problems come first
+	Slowest  []loadstats.Slow    `json:"slowest"` // slowest requests of the last minute
 }
 
-// The kinds of problems that only an overview has: of how busy the members are.
+// These problem kinds are derived from the members' load statistics. They appear in an Overview, but not in the result
+// of Problems.
 const (
 	kindFailures       = "failures"
 	kindDominantClient = "client"
@@ -35,24 +37,34 @@ const (
 	kindNetwork        = "network"
 )
 
-// urgency has the kinds of problems in the order of an overview: what stops clients, then what slows them down, then
-// what can wait until the morning.
-var kindsByUrgency = []string{kindDiverged, NoLeader, kindUnreachable, NotReady, kindNotServing, kindFailures, kindDisk, kindSlowDisk, kindNetwork,
+// kindsByUrgency defines the order of problems in an Overview: first outages, then causes of slowness, then problems
+// that are not urgent.
+var kindsByUrgency = []string{kindDiverged, NoLeader, kindUnreachable, NotReady, kindNotServing, kindFailures, kindDisk,
+	kindSlowDisk, kindNetwork,
 	kindDominantClient, kindCPU, kindLag, kindSeal, kindClock, kindCertificate, kindLevel, kindVersion, kindInsecure}
 
-// From where on a figure is a problem.
+// These are the thresholds at which a member's statistics count as a performance problem.
 const (
-	maxFailureRatio     = 0.01                  // of all requests
-	highCPUWaitRatio    = 0.5                   // for a processor, of the time in which there is work, if besides a node is
-	highCPUUsage        = 0.5                   // of a processor; or
-	dominantClientShare = 0.75                  // from one client
-	slowResponse        = 10 * time.Millisecond // to 1 of 100 clients, or of the other voters
-	slowSync            = 20 * time.Millisecond // of the log; if the node waits for processors, it must be also
-	slowdownFactor      = 4                     // times another voter's
-	slowRound           = 20 * time.Millisecond // for a majority to answer
+	// maxFailureRatio is the fraction of requests that may fail before that is reported as a problem.
+	maxFailureRatio = 0.01
+	// highCPUWaitRatio is the fraction of its runnable time spent waiting for a CPU at which a node may be starved.
+	highCPUWaitRatio = 0.5
+	// highCPUUsage is the number of CPU cores at which dc_server counts as heavily loaded.
+	highCPUUsage = 0.5
+	// dominantClientShare is the fraction of a CPU-starved node's requests at which a single client is named as the
+	// cause.
+	dominantClientShare = 0.75
+	// slowResponse is the p99 latency, or the round-trip time to a quorum, at which a node counts as slow.
+	slowResponse = 10 * time.Millisecond
+	// slowSync is the fsync latency of the Raft log at which a disk counts as slow.
+	slowSync = 20 * time.Millisecond
+	// slowdownFactor is the ratio at which one latency counts as much worse than another.
+	slowdownFactor = 4
+	// slowRound is the leader's round-trip time to a quorum at which the network is suspected of being slow.
+	slowRound = 20 * time.Millisecond
 )
 
-// Summarize makes an overview of what a node says of itself and of the members.
+// Summarize builds an Overview from a node's status s and its list of members.
 func Summarize(s raftstore.Status, members []raftstore.Member) Overview {
 	o := Overview{Node: s.Node, Version: s.Version, Leader: s.Leader, Term: s.Term, Problems: []loadstats.Problem{},
 		Members: slices.Clone(members), Slowest: []loadstats.Slow{}}
@@ -67,7 +79,7 @@ func Summarize(s raftstore.Status, members []raftstore.Member) Overview {
 		performance := performanceProblems(&judged[i], members)
 		o.Problems = append(o.Problems, performance...)
 		if slices.ContainsFunc(performance, func(p loadstats.Problem) bool { return p.Kind == kindSlowDisk }) {
-			judged[i].DiskSlow = "" // which says less
+			judged[i].DiskSlow = "" // avoid reporting the slow disk twice
 		}
 	}
 	o.Summary, o.Slowest = o.ServiceState(), slowestRequests(o.Members)
@@ -88,7 +100,8 @@ func Summarize(s raftstore.Status, members []raftstore.Member) Overview {
 	return o
 }
 
-// slowest are the slowest requests of all members, one of each kind, and then the leader's writes.
+// slowestRequests returns the slowest request of each type across all members, followed by the latency breakdown of the
+// leader's writes.
 func slowestRequests(members []raftstore.Member) []loadstats.Slow {
 	found := []loadstats.Slow{}
 	for i := range members {
@@ -108,10 +121,11 @@ func slowestRequests(members []raftstore.Member) []loadstats.Slow {
 	})
 }
 
-// performanceProblems says what slows a member down.
+// performanceProblems diagnoses the member m from its recent statistics: failing requests, a dominant client, CPU
+// starvation, a slow disk or a slow network. members is the whole cluster, for comparison.
 func performanceProblems(m *raftstore.Member, members []raftstore.Member) (found []loadstats.Problem) {
 	r := m.Recent
-	if r == nil { // it does not answer, or is of a version that does not tell
+	if r == nil { // the member is unreachable, or too old to report statistics
 		return nil
 	}
 	add := func(kind, format string, args ...any) {
@@ -136,13 +150,15 @@ func performanceProblems(m *raftstore.Member, members []raftstore.Member) (found
 	return found
 }
 
-// starved tells whether a node is slow because it waits for processors.
+// cpuStarved reports whether a node is slow because it lacks CPU time. The node must spend much of its time waiting for
+// a CPU, and also either use a lot of CPU or respond slowly.
 func cpuStarved(r *raftstore.Recent) bool {
 	return r.Waits >= highCPUWaitRatio && (r.Processors >= highCPUUsage || seconds(max(r.P99, r.Round)) >= slowResponse)
 }
 
-// waitsForVoters tells whether a leader waits for the others longer than their disks and processors explain. Without
-// processors enough a sync takes long too.
+// waitsForVoters reports whether the leader waits for a quorum longer than the members' disks and CPUs can explain,
+// which suggests a slow network. If a member is short of CPU, the wait must far exceed the slowest fsync, because CPU
+// starvation inflates both measurements.
 func waitsForVoters(leader *raftstore.Member, members []raftstore.Member) bool {
 	if leader.Role != raftstore.RoleLeader || seconds(leader.Recent.Round) < slowRound {
 		return false
@@ -159,8 +175,8 @@ func waitsForVoters(leader *raftstore.Member, members []raftstore.Member) bool {
 	return !short || sync > 0 && leader.Recent.Round >= slowdownFactor*sync
 }
 
-// syncsSlowly tells whether a node's disk is slow. Without processors enough a sync takes long on any disk: then it has
-// to take longer than on another voter that is as short of them.
+// syncsSlowly reports whether the member m has a slow disk. CPU starvation makes an fsync look slow on any disk. So if
+// m is short of CPU, its fsync must also be much slower than on another voter that is similarly starved.
 func syncsSlowly(m *raftstore.Member, members []raftstore.Member) bool {
 	if m.Recent == nil || seconds(m.Recent.LogSync) < slowSync {
 		return false
@@ -172,7 +188,8 @@ func syncsSlowly(m *raftstore.Member, members []raftstore.Member) bool {
 	})
 }
 
-// slowDiskImpact says what a member's slow disk means for writes. They need the leader's disk and those of a majority.
+// slowDiskImpact describes how the disk of the member slow affects writes. A write needs the leader's disk and the
+// disks of a quorum.
 func slowDiskImpact(slow *raftstore.Member, members []raftstore.Member) string {
 	voters, fast := 0, []string{}
 	for i := range members {
@@ -196,7 +213,8 @@ func slowDiskImpact(slow *raftstore.Member, members []raftstore.Member) string {
 
 func seconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
-// inWords gives a time with two digits or so.
+// roundedDuration converts s seconds to a duration rounded for display: to 1 ms if it is at least 10 ms, and to 10 µs
+// otherwise.
 func roundedDuration(s float64) time.Duration {
 	if d := seconds(s); d >= 10*time.Millisecond {
 		return d.Round(time.Millisecond)
@@ -215,5 +233,6 @@ func (s *Server) overview(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	respond(w, Summarize(s.node.Status(), members)) // a member that hangs may have led when it was asked
+	// Read the status again: the leader may have changed while Members blocked.
+	respond(w, Summarize(s.node.Status(), members))
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// three is a cluster in which nothing is wrong, with n1 as the leader.
+// healthyMembers returns the members of a healthy three-node cluster whose leader is n1.
 func healthyMembers() []raftstore.Member {
 	var members []raftstore.Member
 	for _, name := range []string{"n1", "n2", "n3"} {
@@ -23,7 +23,8 @@ func healthyMembers() []raftstore.Member {
 	return members
 }
 
-// What an overview says first, and which member comes first in it.
+// TestLikeliestCause checks that an overview lists the most likely cause of trouble first, and lists the affected
+// member first.
 func TestLikeliestCause(t *testing.T) {
 	starve := func(m *raftstore.Member) { m.Recent.Waits, m.Recent.P99, m.Recent.LogSync = 0.9, 50e-3, 25e-3 }
 	for name, c := range map[string]struct {
@@ -102,12 +103,13 @@ func TestLikeliestCause(t *testing.T) {
 		}, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, members := raftstore.Status{Node: "n1", Role: raftstore.RoleLeader, Leader: "n1", Term: 3}, healthyMembers()
+			s, members := raftstore.Status{Node: "n1", Role: raftstore.RoleLeader, Leader: "n1", Term: 3},
+				healthyMembers()
 			c.change(&s, members)
 			o := Summarize(s, members)
 			if c.cause == "" {
 				if len(o.Problems) > 0 {
-					t.Errorf("%+v", o.Problems)
+					t.Errorf("got %+v", o.Problems)
 				}
 				return
 			}
@@ -115,25 +117,28 @@ func TestLikeliestCause(t *testing.T) {
 				t.Fatalf("got %+v\nwant %s: %s", o.Problems, c.node, c.cause)
 			}
 			if c.node != "" && o.Members[0].Name != c.node {
-				t.Errorf("%s comes first", o.Members[0].Name)
+				t.Errorf("got %s as the first member, want the member with the problem", o.Members[0].Name)
 			}
 		})
 	}
 }
 
-// Of each kind of request the slowest is shown, and then where the time of writes went.
+// TestSlowestRequests checks that an overview shows the slowest request of each type, followed by the latency breakdown
+// of writes.
 func TestSlowestRequests(t *testing.T) {
 	members := healthyMembers()
-	members[0].Recent.Slowest = []loadstats.Slow{{Request: "redis get", Took: 0.1}, {Request: loadstats.Writes, Took: 0.5}}
+	members[0].Recent.Slowest = []loadstats.Slow{{Request: "redis get", Took: 0.1},
+		{Request: loadstats.Writes, Took: 0.5}}
 	members[1].Recent.Slowest = []loadstats.Slow{{Request: "redis get", Took: 0.3}, {Request: "redis eval", Took: 0.2}}
 	want := []loadstats.Slow{{Node: "n2", Request: "redis get", Took: 0.3},
 		{Node: "n2", Request: "redis eval", Took: 0.2}, {Node: "n1", Request: loadstats.Writes, Took: 0.5}}
 	if got := Summarize(raftstore.Status{Node: "n1", Leader: "n1"}, members).Slowest; !slices.Equal(got, want) {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v", got)
 	}
 }
 
-// The page needs an answer from a node without a cluster too.
+// TestOverviewOfMemory checks that an in-memory server, which has no cluster, also provides the overview that the web
+// page needs.
 func TestOverviewOfMemory(t *testing.T) {
 	recent := &raftstore.Recent{Memory: 1 << 20}
 	node := Memory{Name: "n1", Sessions: func() int { return 7 }, Started: time.Now(),
@@ -142,6 +147,6 @@ func TestOverviewOfMemory(t *testing.T) {
 	o, err := c.Overview(t.Context())
 	testutil.OK(t, err)
 	if len(o.Problems) != 0 || len(o.Members) != 1 || o.Members[0].Sessions != 7 || o.Members[0].Recent == nil {
-		t.Errorf("%+v", o)
+		t.Errorf("got %+v", o)
 	}
 }

@@ -9,31 +9,32 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// The kinds of problems.
+// These are the values of a problem's Kind field. They appear in JSON output and must not change.
 const (
 	NoLeader        = "no-leader"
-	NotReady        = "not-ready" // the node that was asked
-	kindDiverged    = "diverged"  // members' data differ
+	NotReady        = "not-ready" // the queried node is not ready
+	kindDiverged    = "diverged"  // the members' data differs
 	kindClock       = "clock"
 	kindUnreachable = "unreachable"
-	kindNotServing  = "state" // a member that does not vote, or has no leader
+	kindNotServing  = "state" // a member does not vote, is not ready, or has no leader
 	kindLag         = "lag"
 	kindVersion     = "version"
 	kindCertificate = "certificate"
 	kindInsecure    = "insecure"
 	kindSeal        = "seal"
 	kindDisk        = "disk"
-	kindLevel       = "level" // a member reads less than others write, or could write
+	kindLevel       = "level" // an upgrade is unfinished, or a member is too old for the cluster's format
 )
 
-// MaxLag is how many log entries a node may be behind. docs/alerts.yml has the same limit.
+// MaxLag is how many Raft log entries a member may be behind before that is reported as a problem. docs/alerts.yml uses
+// the same limit.
 const MaxLag = 10_000
 
-// maxUpgradeDuration is how long a cluster may have nodes of different versions.
+// maxUpgradeDuration is how long a rolling upgrade may stay unfinished before it is reported as a problem.
 const maxUpgradeDuration = time.Hour
 
-// Problems are what is not well with a cluster, as the node with status s sees it. Whether that node itself is ready,
-// its own health check tells.
+// Problems returns the cluster's problems, as seen by the node whose status is s. It does not check the readiness of
+// the node itself; use the node's readiness check for that.
 func Problems(s raftstore.Status, members []raftstore.Member) (found []loadstats.Problem) {
 	add := func(node, kind, format string, args ...any) {
 		found = append(found, loadstats.Problem{Node: node, Kind: kind, Text: fmt.Sprintf(format, args...)})
@@ -61,7 +62,7 @@ func Problems(s raftstore.Status, members []raftstore.Member) (found []loadstats
 	return found
 }
 
-// memberProblems returns the problems of a member, as seen by the node whose status is s.
+// memberProblems returns the problems of the member m, as seen by the node whose status is s.
 func memberProblems(m raftstore.Member, s raftstore.Status) (found []loadstats.Problem) {
 	add := func(kind, format string, args ...any) {
 		found = append(found, loadstats.Problem{Node: m.Name, Kind: kind, Text: fmt.Sprintf(format, args...)})
@@ -78,7 +79,7 @@ func memberProblems(m raftstore.Member, s raftstore.Status) (found []loadstats.P
 		if !m.Voter {
 			add(kindNotServing, "it does not vote")
 		}
-		if m.Reason != "" && m.Name != s.Node { // of which its own health check has told
+		if m.Reason != "" && m.Name != s.Node { // the queried node's readiness is reported separately
 			add(kindNotServing, "it is not ready: %s", m.Reason)
 		}
 	case raftstore.RoleCandidate:
@@ -91,7 +92,7 @@ func memberProblems(m raftstore.Member, s raftstore.Status) (found []loadstats.P
 	if m.Divergence != "" {
 		add(kindDiverged, "the members' data has diverged: %s", m.Divergence)
 	}
-	if m.Lag > MaxLag && m.Reason == "" { // of a version that gives no reason
+	if m.Lag > MaxLag && m.Reason == "" { // older versions do not report lag as a reason
 		add(kindLag, "%d log entries behind", m.Lag)
 	}
 	if m.Certificate != "" && m.Expires != nil &&
@@ -99,7 +100,8 @@ func memberProblems(m raftstore.Member, s raftstore.Status) (found []loadstats.P
 		add(kindCertificate, "its certificate %s", Validity(*m.Expires))
 	}
 	if m.CertificateTrouble != "" {
-		add(kindCertificate, "its new certificate was refused, and the previous one is still in use: %s", m.CertificateTrouble)
+		add(kindCertificate, "its new certificate was refused, and the previous one is still in use: %s",
+			m.CertificateTrouble)
 	}
 	if m.DiskTrouble != "" {
 		add(kindDisk, "%s", m.DiskTrouble)
@@ -119,7 +121,7 @@ func memberProblems(m raftstore.Member, s raftstore.Status) (found []loadstats.P
 	return found
 }
 
-// orUnknown is for nodes of older versions, which don't report a version.
+// orUnknown returns version, or "unknown" if it is empty. Older nodes do not report a version.
 func orUnknown(version string) string {
 	if version == "" {
 		return "unknown"
@@ -127,12 +129,13 @@ func orUnknown(version string) string {
 	return version
 }
 
-// Leaderless tells whether the node belongs to a cluster without a leader, or is joining a cluster.
+// Leaderless reports whether the node with status s knows no leader, because it is waiting for an election or is still
+// joining a cluster.
 func Leaderless(s raftstore.Status) bool {
 	return s.Leader == "" && (s.Role == raftstore.RoleCandidate || s.Role == raftstore.RoleJoining)
 }
 
-// WhyNoLeader tells why the cluster has no leader. It is empty if there is one.
+// WhyNoLeader explains why the node with status s has no leader. It returns "" unless Leaderless(s) is true.
 func WhyNoLeader(s raftstore.Status, members []raftstore.Member) string {
 	const joining = "this node is not a member of a cluster yet"
 	switch {
@@ -146,8 +149,8 @@ func WhyNoLeader(s raftstore.Status, members []raftstore.Member) string {
 	return joining
 }
 
-// Level says in which formats the cluster writes, and what keeps it from later ones. It is empty as long as there has
-// only been one level.
+// Level describes the cluster's format level, which is the version of the data formats that it writes, and what
+// prevents the level from rising. It returns "" if the cluster is at the first level and no upgrade is pending.
 func Level(s raftstore.Status) string {
 	switch {
 	case s.LevelHeld != "":
@@ -158,7 +161,8 @@ func Level(s raftstore.Status) string {
 	return ""
 }
 
-// Validity says for how long a certificate is valid.
+// Validity describes a certificate that expires at until, with a phrase such as "is valid for 3 more days" or "expired
+// on 2026-01-02".
 func Validity(until time.Time) string {
 	left := time.Until(until)
 	if left < 0 {

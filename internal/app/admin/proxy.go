@@ -12,36 +12,39 @@ import (
 	"github.com/distcache/distcache/internal/tls/tickets"
 )
 
-// ErrProxy matches the error of a call that only a node can answer, when a dc_client is there: see [Client.Proxy].
+// ErrProxy is returned when a request that needs a dc_server reaches the admin listener of a dc_client. Use
+// [Client.Proxy] to query a dc_client.
 var ErrProxy error = fmt.Errorf("%w: this address belongs to a dc_client", errNotServer)
 
-// A Proxy is what a dc_client says of itself.
+// A Proxy is the status of a dc_client, as reported by its admin listener.
 type Proxy struct {
-	Summary  string              `json:"summary,omitempty"` // is the result of ServiceState; older proxies omit it
+	Summary  string              `json:"summary,omitempty"` // result of ServiceState; older proxies omit it
 	Problems []loadstats.Problem `json:"problems"`
-	Recent   *loadstats.Recent   `json:"recent,omitempty"` // nil: one of the first release
+	Recent   *loadstats.Recent   `json:"recent,omitempty"` // nil for version 0.1.0
 	Servers  []ProxyServer       `json:"servers"`          // in order of preference
-	Refused  uint64              `json:"refused"`          // requests answered DISCONNECTED because no server took them
-	Again    uint64              `json:"again"`            // requests sent once more
-	Unknown  uint64              `json:"unknown"`          // writes answered DISCONNECTED because their fate is unknown
-	Tickets  []tickets.Status    `json:"tickets,omitempty"`
-	Command  string              `json:"tickets_command_error,omitempty"`
+	// Refused counts requests that failed with DISCONNECTED because no server was available.
+	Refused uint64 `json:"refused"`
+	Again   uint64 `json:"again"` // number of retried requests
+	// Unknown counts writes that failed with DISCONNECTED because their outcome is unknown.
+	Unknown uint64           `json:"unknown"`
+	Tickets []tickets.Status `json:"tickets,omitempty"`
+	Command string           `json:"tickets_command_error,omitempty"`
 }
 
-// A ProxyServer is a server as a dc_client sees it.
+// A ProxyServer is the state of one upstream server, as seen by a dc_client.
 type ProxyServer struct {
 	Name     string    `json:"name"`
 	State    string    `json:"state"`
-	Since    time.Time `json:"since"` // of the state
+	Since    time.Time `json:"since"` // time of the last change of State
 	Used     bool      `json:"used"`
 	InFlight int       `json:"in_flight"`
 	Error    string    `json:"error,omitempty"`
 }
 
-// Proxy is how a dc_client and its servers are.
+// Proxy returns the status of the connected dc_client and its upstream servers.
 func (c *Client) Proxy(ctx context.Context) (p Proxy, err error) {
 	err = c.call(ctx, http.MethodGet, "/v1/overview", nil, &p)
-	if errors.Is(err, ErrProxy) { // one of the first release, which has no overview
+	if errors.Is(err, ErrProxy) { // version 0.1.0 has no /v1/overview
 		err = c.call(ctx, http.MethodGet, statusPath, nil, &p)
 		if !slices.ContainsFunc(p.Servers, func(s ProxyServer) bool { return s.State == "ready" }) {
 			p.Problems = []loadstats.Problem{{Kind: "no-server", Text: "no server is available"}}

@@ -13,35 +13,35 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A Record is what programs that speak to memcached or Redis keep under a key.
+// A Record describes one Redis or memcached key and, optionally, its value.
 type Record struct {
-	Key     string     `json:"key"` // in hex
+	Key     string     `json:"key"` // hex-encoded
 	Type    string     `json:"type"`
 	Expires *time.Time `json:"expires,omitempty"`
-	Size    *int       `json:"size,omitempty"` // of the value; a list does not have it
-	Data    string     `json:"data,omitempty"` // the value in hex, if it was asked for
+	Size    *int       `json:"size,omitempty"` // value size in bytes; omitted in listings
+	Data    string     `json:"data,omitempty"` // hex-encoded value, if requested
 }
 
-// A RecordList is the answer to a list of records.
+// A RecordList is the response to POST /v1/records.
 type RecordList struct {
 	Records []Record `json:"records"`
-	More    bool     `json:"more"` // than were asked for
+	More    bool     `json:"more"` // true if the list was truncated at the limit
 }
 
 type (
 	recordsRequest struct {
 		DB     uint8  `json:"db"`
-		Prefix string `json:"prefix,omitempty"` // in hex
+		Prefix string `json:"prefix,omitempty"` // hex-encoded
 		Limit  int    `json:"limit"`
 	}
 	recordRequest struct {
 		DB   uint8  `json:"db"`
-		Key  string `json:"key"` // in hex
+		Key  string `json:"key"` // hex-encoded
 		Data bool   `json:"data,omitempty"`
 	}
 )
 
-// String is what the log has of a request: a key may say who has the session.
+// String formats the request for the audit log. It truncates the key prefix, because a key may identify a user.
 func (r recordsRequest) String() string {
 	return fmt.Sprintf("{DB:%d Prefix:%s Limit:%d}", r.DB, truncateID(r.Prefix), r.Limit)
 }
@@ -50,7 +50,7 @@ func (r recordRequest) String() string {
 	return fmt.Sprintf("{DB:%d Key:%s Data:%t}", r.DB, truncateID(r.Key), r.Data)
 }
 
-// handleRecords adds the calls for records, if the node has a store of them.
+// handleRecords registers the /v1/records routes if the node stores records (Redis and memcached keys).
 func (s *Server) handleRecords() {
 	keyspace, _ := s.node.(store.Keyspace)
 	if m, ok := s.node.(Memory); ok {
@@ -89,7 +89,8 @@ func recordError(err error) error {
 	return err
 }
 
-// listRecords gives records in the order of the scan. Their values stay where they are.
+// listRecords returns up to req.Limit records whose keys start with req.Prefix, in scan order. It does not read their
+// values.
 func listRecords(ctx context.Context, s store.Keyspace, req recordsRequest) (list RecordList, err error) {
 	prefix, err := hex.DecodeString(req.Prefix)
 	if err != nil {
@@ -100,7 +101,7 @@ func listRecords(ctx context.Context, s store.Keyspace, req recordsRequest) (lis
 			wire.Databases-1))
 	}
 	list.Records = []Record{}
-	seen := make(map[string]bool) // a scan may give a key twice
+	seen := make(map[string]bool) // a scan may return a key twice
 	for cursor := uint64(0); ; {
 		const step = 1000
 		found, next, err := s.Scan(ctx, req.DB, cursor, step, prefix)
@@ -121,7 +122,7 @@ func listRecords(ctx context.Context, s store.Keyspace, req recordsRequest) (lis
 			}
 			for i := range records {
 				switch {
-				case records[i].Version == 0: // it went meanwhile
+				case records[i].Version == 0: // the record was deleted or expired after the scan
 				case len(list.Records) == req.Limit:
 					list.More = true
 					return list, nil
@@ -145,7 +146,8 @@ func describe(key string, r *wire.Record) Record {
 	return out
 }
 
-// name is that of the record that was asked for.
+// name validates the request and returns the database and decoded key that it refers to. Keys reserved for distcache's
+// internal use are rejected.
 func (r recordRequest) name() (store.Name, error) {
 	key, err := hex.DecodeString(r.Key)
 	if err != nil {
@@ -191,21 +193,21 @@ func deleteRecord(ctx context.Context, s store.Keyspace, req recordRequest) erro
 	return err
 }
 
-// Records gives the records of a database whose keys begin with a prefix, at most so many.
+// Records lists up to limit records in database db whose keys start with prefix.
 func (c *Client) Records(ctx context.Context, db uint8, prefix string, limit int) (list RecordList, err error) {
 	err = c.call(ctx, http.MethodPost, "/v1/records", recordsRequest{db, hex.EncodeToString([]byte(prefix)), limit},
 		&list)
 	return list, err
 }
 
-// Record describes one record, with its value if data is set.
+// Record returns the record with the given key in database db. The result includes the value only if data is set.
 func (c *Client) Record(ctx context.Context, db uint8, key string, data bool) (record Record, err error) {
 	req := recordRequest{db, hex.EncodeToString([]byte(key)), data}
 	err = c.call(ctx, http.MethodPost, "/v1/records/get", req, &record)
 	return record, err
 }
 
-// DeleteRecord deletes one record.
+// DeleteRecord deletes the record with the given key from database db.
 func (c *Client) DeleteRecord(ctx context.Context, db uint8, key string) error {
 	req := recordRequest{DB: db, Key: hex.EncodeToString([]byte(key))}
 	return c.call(ctx, http.MethodPost, "/v1/records/delete", req, nil)

@@ -17,31 +17,31 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// The bounds on what a client of the admin listener can take up.
+// These constants limit the memory and time that one admin request can use.
 const (
 	maxBody         = 64 << 10
-	readTimeout     = 10 * time.Second // for a reading call to be answered
-	changeTimeout   = time.Minute      // for a change of the cluster
-	compactTimeout  = time.Hour        // for a node's files to be copied
-	responseTimeout = 5 * time.Second  // for an answer to be sent
+	readTimeout     = 10 * time.Second // timeout of a read-only request
+	changeTimeout   = time.Minute      // timeout of a change to the cluster
+	compactTimeout  = time.Hour        // timeout of a compaction, backup or restore
+	responseTimeout = 5 * time.Second  // timeout for sending a response
 )
 
-// A Server answers the calls of dc_admin for one node. It may serve several listeners at once.
+// A Server serves the admin API for one node. It can serve several listeners concurrently.
 type Server struct {
 	node          Node
 	log           *slog.Logger
 	mux           *http.ServeMux
 	http          *httpd.Server
-	changeCtx     context.Context // ends the calls that change the cluster
+	changeCtx     context.Context // context of changes; canceled when Shutdown returns
 	cancelChanges context.CancelFunc
-	readCtx       context.Context // ends the other calls; Shutdown cancels it first
+	readCtx       context.Context // context of requests that are safe to abort; canceled when Shutdown starts
 	cancelReads   context.CancelFunc
-	changeMu      sync.Mutex // held during a change of the cluster
+	changeMu      sync.Mutex // held during a membership or leadership change
 
-	recorder recorder // see RecordHistory
+	recorder recorder // samples collected by RecordHistory
 }
 
-// NewServer returns a Server for node.
+// NewServer returns a Server that manages node and logs admin requests to log.
 func NewServer(node Node, log *slog.Logger) *Server {
 	s := &Server{node: node, log: log, mux: http.NewServeMux()}
 	s.changeCtx, s.cancelChanges = context.WithCancel(context.Background())
@@ -64,23 +64,23 @@ func NewServer(node Node, log *slog.Logger) *Server {
 	return s
 }
 
-// Handle adds a route such as "GET /metrics". It must not be called after Serve.
+// Handle registers an additional route, such as "GET /metrics". It must not be called after Serve.
 func (s *Server) Handle(pattern string, handler http.Handler) { s.mux.Handle(pattern, handler) }
 
-// Serve answers calls on l until Shutdown, and then returns nil. Any other error is the listener's.
+// Serve serves admin requests on l. It returns nil after Shutdown, or the listener's error.
 func (s *Server) Serve(l net.Listener) error {
 	return s.http.Serve(l)
 }
 
-// Shutdown closes the listeners and cancels the calls that can be repeated. It waits for the other calls until ctx is
-// done, and then cuts them off. The Server can't be used afterwards.
+// Shutdown closes the listeners and cancels the requests that are safe to abort, such as reads and compactions. It
+// waits for changes in flight until ctx is done, and then cancels them too. The Server cannot be used afterwards.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.cancelReads()
 	defer s.cancelChanges()
 	return s.http.Shutdown(ctx)
 }
 
-// ServeHTTP answers a request, if whoever asks may ask that: see denied.
+// ServeHTTP authorizes the request, limits the size of its body (except for a restore), and routes it.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if e := authorize(r); e != nil {
 		respondError(w, e)
@@ -110,7 +110,7 @@ func (s *Server) join(ctx context.Context, req joinRequest) error {
 		return badRequest("join needs the address of at least one peer")
 	}
 	err := s.node.Join(ctx, req.Peers, req.Discard)
-	if errors.Is(err, raftstore.ErrNoLeader) { // the other cluster, of which this node knows no members
+	if errors.Is(err, raftstore.ErrNoLeader) { // the error is about the cluster being joined, not this one
 		return &Error{Code: http.StatusConflict, Message: err.Error()}
 	}
 	return err
@@ -130,14 +130,14 @@ func (s *Server) remove(ctx context.Context, req removeRequest) error {
 	return s.node.RemoveNode(ctx, req.Name)
 }
 
-// isGone refuses to remove a node that answers. A running node should leave: if it is removed, it goes on until it
-// notices.
+// checkNodeIsDown returns an error if the named member still responds. A running node should leave by itself, because a
+// removed node keeps running until it notices the removal.
 func (s *Server) checkNodeIsDown(ctx context.Context, name string) error {
-	members, _ := s.node.Members(ctx) // on an error the removal fails too, and reports it
+	members, _ := s.node.Members(ctx) // on error, the removal itself will fail and report it
 	for _, m := range members {
 		if m.Name == name && m.Error == "" && m.Role != raftstore.RoleUnreachable {
 			hint := fmt.Sprintf("Run \"dc_admin leave\" on %s itself.", name)
-			if m.Role != raftstore.RoleLeader { // no leader removes itself
+			if m.Role != raftstore.RoleLeader { // a leader cannot remove itself
 				hint += " On the leader, -force removes it anyway."
 			}
 			return &Error{Code: http.StatusConflict, Message: fmt.Sprintf("%s is still running, in "+
@@ -154,7 +154,8 @@ func (s *Server) transfer(ctx context.Context, req transferRequest) error {
 
 func (s *Server) grant(_ context.Context, req grantRequest) error { return s.node.Grant(req.Name) }
 
-// change makes a handler of a call that changes the cluster. One runs at a time.
+// changeHandler returns an HTTP handler for call, which changes the cluster's membership or leadership. Only one such
+// change runs at a time; concurrent requests are rejected.
 func changeHandler[T any](s *Server, call func(context.Context, T) error) http.HandlerFunc {
 	return operationHandler(s, s.changeCtx, changeTimeout, func(ctx context.Context, req T) (any, error) {
 		if !s.changeMu.TryLock() {
@@ -169,7 +170,8 @@ func changeHandler[T any](s *Server, call func(context.Context, T) error) http.H
 	})
 }
 
-// leaderless adds to an error why the cluster has no leader, if that is the error's cause.
+// explainNoLeader adds a hint and the state of the voters to err if the cause is a missing leader. It returns other
+// errors unchanged.
 func (s *Server) explainNoLeader(ctx context.Context, err error) error {
 	if err == wire.Disconnected {
 		err = raftstore.ErrNoLeader
@@ -195,17 +197,18 @@ func (s *Server) compact(ctx context.Context, _ compactRequest) (any, error) {
 	return s.node.Compact(ctx)
 }
 
-// work makes a handler of a call that does something. The call goes on when its client goes away, so that nothing is
-// left half done. It ends with life, or after limit.
-func operationHandler[T any](s *Server, parent context.Context, timeout time.Duration, call func(context.Context, T) (any,
-	error)) http.HandlerFunc {
+// operationHandler returns an HTTP handler that decodes a JSON request, logs it, runs call, and sends the result. The
+// context passed to call derives from parent and expires after timeout. It is not tied to the client's connection, so
+// that a disconnect does not leave an operation half done.
+func operationHandler[T any](s *Server, parent context.Context, timeout time.Duration,
+	call func(context.Context, T) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var req T
 		if err := decode(r.Body, &req); err != nil {
 			respondError(w, err)
 			return
 		}
-		// The server's own deadline is for calls that are answered at once.
+		// Extend the HTTP server's default write deadline, which is too short for long operations.
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(timeout + responseTimeout))
 		ctx, cancel := context.WithTimeout(parent, timeout)
 		defer cancel()
@@ -221,7 +224,8 @@ func operationHandler[T any](s *Server, parent context.Context, timeout time.Dur
 	}
 }
 
-// asked notes in the log who has asked for what.
+// logRequest writes an audit log message with the route, the request and the client's identity. It returns a logger
+// with the same attributes, for logging the outcome.
 func (s *Server) logRequest(r *http.Request, request any) *slog.Logger {
 	log := s.log.With("call", r.URL.Path, "request", fmt.Sprintf("%+v", request), "by", clientIdentity(r))
 	log.Info("admin request received")
@@ -249,8 +253,9 @@ func badRequest(message string) error { return &Error{Code: http.StatusBadReques
 
 func respond(w http.ResponseWriter, v any) { httpd.WriteJSON(w, http.StatusOK, v) }
 
-// fail answers with an error. The HTTP status is an [Error]'s own, 504 for a deadline, and 409 for any other error:
-// the node's state did not allow the call.
+// respondError sends err as a JSON error response. An [Error] keeps its own HTTP status. Otherwise the status is 504
+// for a timeout, 503 for a cancellation, and 409 for anything else, meaning that the node's state did not allow the
+// request.
 func respondError(w http.ResponseWriter, err error) {
 	e := &Error{Code: http.StatusConflict, Message: err.Error()}
 	var hinted interface{ Hint() string }

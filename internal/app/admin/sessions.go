@@ -13,57 +13,60 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Sessions are what an operator can do with the sessions themselves. Errors are as [Node] has them.
+// Sessions is the part of [Node] that reads and changes the stored data. The rules for Node's errors apply.
 type Sessions interface {
-	// Backup writes all sessions.
+	// Backup writes a backup of all sessions and records to w.
 	Backup(ctx context.Context, w io.Writer) error
-	// Restore puts the sessions of a backup in the place of all others. Unless discard is set, there must be none.
+	// Restore replaces all sessions and records with the backup read from r. It fails if the cluster already has data,
+	// unless discard is set.
 	Restore(ctx context.Context, r io.Reader, discard bool) (raftstore.Restored, error)
-	// FlushSessions drops all sessions, FlushRecords all records; they tell how many there were.
+	// FlushSessions deletes all sessions, and FlushRecords deletes all records (Redis and memcached keys). Both return
+	// the number of entries deleted.
 	FlushSessions(ctx context.Context) (dropped int, err error)
 	FlushRecords(ctx context.Context) (dropped int, err error)
-	// Session looks one up. Without it the error is wire.NotOK.
+	// Session returns the session with the given ID, or wire.NotOK if it does not exist.
 	Session(ctx context.Context, id []byte, withData bool) (raftstore.Session, error)
-	// List gives those whose ids begin with a prefix, at most so many, and whether there are more.
+	// List returns up to limit sessions whose IDs start with prefix, and reports whether more sessions match.
 	List(ctx context.Context, prefix []byte, limit int, withData bool) (list []raftstore.Session, more bool, err error)
-	// Remove removes one. Without it the error is wire.NotOK.
+	// Remove removes the session with the given ID. It returns wire.NotOK if the session does not exist.
 	Remove(ctx context.Context, id []byte) error
 }
 
-// MaxList is the most sessions in one answer, without their data.
+// MaxList is the maximum number of sessions or records in one listing.
 const MaxList = 10_000
 
-// MaxListData is the most sessions in one answer with their data.
+// MaxListData is the maximum number of sessions in a listing that includes the session data.
 const MaxListData = 50
 
-// transferIdleTimeout is how long a client may take for the next piece of a backup.
+// transferIdleTimeout is how long a backup or restore waits for the client to read or send the next chunk.
 const transferIdleTimeout = 30 * time.Second
 
 type (
 	flushRequest struct {
-		Records bool `json:"records"` // and not the sessions
+		Records bool `json:"records"` // flush the records instead of the sessions
 	}
 	flushResponse struct {
 		Dropped int `json:"dropped"`
 	}
 	backupRequest  struct{}
 	sessionRequest struct {
-		ID   string `json:"id"` // in hex
+		ID   string `json:"id"` // hex-encoded
 		Data bool   `json:"data,omitempty"`
 	}
 	sessionsRequest struct {
-		Prefix string `json:"prefix,omitempty"` // in hex
+		Prefix string `json:"prefix,omitempty"` // hex-encoded
 		Limit  int    `json:"limit"`
 		Data   bool   `json:"data,omitempty"`
 	}
-	// A SessionList is the answer to a list.
+	// A SessionList is the response to POST /v1/sessions.
 	SessionList struct {
 		Sessions []raftstore.Session `json:"sessions"`
-		More     bool                `json:"more"` // than were asked for
+		More     bool                `json:"more"` // true if the list was truncated at the limit
 	}
 )
 
-// String is what the log has of a request: the whole id is what a client needs to resume the session.
+// String formats the request for the audit log. It truncates the ID, because the full ID is what a client presents to
+// resume the session.
 func (r sessionRequest) String() string {
 	return fmt.Sprintf("{ID:%s Data:%t}", truncateID(r.ID), r.Data)
 }
@@ -131,7 +134,7 @@ func (s *Server) removeSession(ctx context.Context, req sessionRequest) (any, er
 	return struct{}{}, sessionError(s.node.Remove(ctx, id))
 }
 
-// absent makes an answer of the status for a session that is not there.
+// sessionError converts wire.NotOK to an HTTP 404 error. It returns other errors unchanged.
 func sessionError(err error) error {
 	if err == wire.NotOK {
 		return &Error{Code: http.StatusNotFound, Message: "there is no such session"}
@@ -139,8 +142,8 @@ func sessionError(err error) error {
 	return err
 }
 
-// backup sends the sessions. After the first byte an error can only end the connection: the client finds that the
-// backup is cut off.
+// backup streams a backup to the client. Once the first byte is sent, an error can only be signaled by aborting the
+// connection; the client then detects the truncated backup.
 func (s *Server) backup(w http.ResponseWriter, r *http.Request) {
 	if err := decode(r.Body, new(backupRequest)); err != nil {
 		respondError(w, err)
@@ -164,7 +167,8 @@ func (s *Server) backup(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// streamContext bounds a call that goes on only as long as its client is there.
+// streamContext returns the context for a backup or restore. The context is canceled when the client disconnects, when
+// the server starts to shut down, or after compactTimeout.
 func (s *Server) streamContext(r *http.Request) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(r.Context(), compactTimeout)
 	stop := context.AfterFunc(s.readCtx, cancel)
@@ -194,7 +198,8 @@ func (s *Server) restore(w http.ResponseWriter, r *http.Request) {
 	respond(w, done)
 }
 
-// A patient transfer gives the client time for each piece, and not for the whole.
+// An idleTimeoutStream wraps the body of a backup or restore. It resets the connection's deadline before each read or
+// write, so that a slow transfer can continue but a stalled transfer times out.
 type idleTimeoutStream struct {
 	w       io.Writer
 	r       io.Reader
@@ -205,7 +210,7 @@ type idleTimeoutStream struct {
 func (p *idleTimeoutStream) Write(b []byte) (int, error) {
 	_ = p.control.SetWriteDeadline(time.Now().Add(transferIdleTimeout))
 	n, err := p.w.Write(b)
-	if p.bytes == 0 && err == nil { // what follows is an answer, also if it is cut off before a buffer is full
+	if p.bytes == 0 && err == nil { // flush early, so that the client gets the headers even if we abort
 		err = p.control.Flush()
 	}
 	p.bytes += int64(n)

@@ -8,11 +8,12 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// maxNamed is how many nodes a summary lists by name. Above that it gives their number.
+// maxNamed is the maximum number of nodes that a summary sentence lists by name. For more nodes it gives only the
+// count.
 const maxNamed = 3
 
-// ServiceState says which members are down and whether the cluster serves clients, as o.Node sees it: "n2 is down. The
-// cluster is serving with 2 of 3 nodes."
+// ServiceState describes which members are down and whether the cluster is serving, as seen by o.Node. An example is
+// "n2 is down. The cluster is serving with 2 of 3 nodes."
 func (o Overview) ServiceState() string {
 	if len(o.Members) == 0 {
 		return o.Node + " is not serving: it is not a member of a cluster yet."
@@ -48,7 +49,7 @@ func (o Overview) ServiceState() string {
 		servingWith("cluster", len(o.Members)-len(down)-len(notReady), len(o.Members), "node")
 }
 
-// ServiceState says which servers are down and whether the proxy serves clients.
+// ServiceState describes which upstream servers are down and whether the proxy is serving clients.
 func (p Proxy) ServiceState() string {
 	var down, notReady []string
 	for _, s := range p.Servers {

@@ -11,26 +11,26 @@ import (
 	"github.com/distcache/distcache/internal/tls/tickets"
 )
 
-// A TicketSet is a set of ticket keys for people: it has no secrets.
+// A TicketSet describes a set of TLS session ticket keys for display. It contains no secret key material.
 type TicketSet struct {
 	Name   string           `json:"name"`
-	Every  int64            `json:"every_seconds"` // between rotations
-	Life   int64            `json:"life_seconds"`  // of a ticket
+	Every  int64            `json:"every_seconds"` // key rotation interval
+	Life   int64            `json:"life_seconds"`  // ticket lifetime
 	Keys   []TicketKey      `json:"keys"`
-	Agents []tickets.Report `json:"agents"` // what dc_clients say of their servers' files
+	Agents []tickets.Report `json:"agents"` // reports from the dc_clients that deliver the keys
 }
 
-// A TicketKey is one key of a set.
+// A TicketKey describes one key of a TicketSet.
 type TicketKey struct {
 	ID    string    `json:"id"`
-	State string    `json:"state"` // decrypts, encrypts or next
+	State string    `json:"state"` // "decrypts", "encrypts" or "next"
 	From  time.Time `json:"from"`
 	Until time.Time `json:"until"`
 }
 
 type (
 	ticketsRequest struct {
-		Name string `json:"name,omitempty"` // empty: all
+		Name string `json:"name,omitempty"` // empty selects all sets
 	}
 	ticketsCreateRequest struct {
 		Name  string `json:"name"`
@@ -43,7 +43,7 @@ type (
 	}
 )
 
-// handleTickets adds the calls for ticket keys, if the node has a store for them.
+// handleTickets registers the /v1/tickets routes if the node can store TLS session ticket keys.
 func (s *Server) handleTickets() {
 	lister, ok := s.node.(tickets.Lister)
 	if !ok {
@@ -54,7 +54,7 @@ func (s *Server) handleTickets() {
 			sets, err := ticketSets(ctx, lister, req.Name)
 			return sets, ticketSetError(err)
 		}))
-	s.mux.HandleFunc("GET /v1/tickets", func(w http.ResponseWriter, r *http.Request) { // for the page
+	s.mux.HandleFunc("GET /v1/tickets", func(w http.ResponseWriter, r *http.Request) { // used by the web page
 		sets, err := ticketSets(r.Context(), lister, "")
 		if err != nil {
 			respondError(w, s.explainNoLeader(r.Context(), err))
@@ -82,7 +82,7 @@ func (s *Server) handleTickets() {
 		}))
 }
 
-// ticketSetError makes an answer of the error for a set that is not there.
+// ticketSetError converts tickets.ErrNoSet to an HTTP 404 error. It returns other errors unchanged.
 func ticketSetError(err error) error {
 	if errors.Is(err, tickets.ErrNoSet) {
 		return &Error{Code: http.StatusNotFound, Message: err.Error(), Hint: "\"dc_admin tickets\" lists all sets."}
@@ -90,7 +90,7 @@ func ticketSetError(err error) error {
 	return err
 }
 
-// ticketSets describes one set, or all.
+// ticketSets describes the named set of ticket keys, or all sets in name order if name is empty.
 func ticketSets(ctx context.Context, lister tickets.Lister, name string) (sets []TicketSet, err error) {
 	names := []string{name}
 	if name == "" {
@@ -103,7 +103,7 @@ func ticketSets(ctx context.Context, lister tickets.Lister, name string) (sets [
 	for _, one := range names {
 		set, _, err := tickets.Load(ctx, lister, one)
 		if errors.Is(err, tickets.ErrNoSet) && name == "" {
-			continue // it was deleted
+			continue // the set was deleted after it was listed
 		} else if err != nil {
 			return nil, err
 		}

@@ -8,7 +8,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// verifyTimeout bounds a verification, during which every member keeps a read transaction open.
+// verifyTimeout limits the duration of "dc_admin verify", because every member keeps a read transaction open until it
+// finishes.
 const verifyTimeout = time.Hour
 
 // A Verifier is a Node that can compare the contents of its cluster's members.
@@ -18,7 +19,8 @@ type Verifier interface {
 
 type verifyRequest struct{}
 
-// verify runs a verification. Unlike a change, it is canceled when its client goes away.
+// verify handles POST /v1/verify, which compares the contents of all members. Unlike a change of the cluster, it is
+// canceled when the client disconnects.
 func (s *Server) verify(w http.ResponseWriter, r *http.Request) {
 	operationHandler(s, r.Context(), verifyTimeout, func(ctx context.Context, _ verifyRequest) (any, error) {
 		node, ok := s.node.(Verifier)

@@ -7,8 +7,9 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// Votes tells in a sentence whether the members can have a leader: how many voters answer, and how many are needed. A
-// voter that has lost its directory is none any more. When too many have, the sentence says what to do.
+// Votes describes whether members can elect a leader: which voters respond, and how many a quorum needs. A voter that
+// has lost its data directory does not count as responding. If such losses make a quorum impossible, the text also
+// explains how to recover.
 func Votes(members []raftstore.Member) string {
 	var up, down, lost []string
 	for _, m := range members {
@@ -46,7 +47,8 @@ func Votes(members []raftstore.Member) string {
 	return text
 }
 
-// recovery tells what to do about a majority that is lost, to follow the text of the loss.
+// recoveryAdvice returns instructions for recovering from the permanent loss of a quorum, to be appended to l.String().
+// It returns "" if no reachable node has data to recover from.
 func recoveryAdvice(l *raftstore.MajorityLoss) (text string) {
 	switch {
 	case l.Best.Name == "":

@@ -1,14 +1,15 @@
-// Draws what /v1/overview, /v1/history and /v1/figures answer. Text goes into the page as text only: names and errors
-// come from other machines.
+// This script polls /v1/overview, /v1/history, /v1/figures and /v1/tickets, and renders the responses. It inserts
+// strings only as text, never as markup, because names and error messages come from other machines.
 "use strict";
 
-const pause = 1000; // between two questions, in ms
-const patience = 4000; // a node waits up to a second for members that hang
-const historyPause = 5000;
-const ticketsPause = 60000; // keys change after hours
+// Polling intervals and timeouts, in milliseconds.
+const overviewInterval = 1000;
+const requestTimeout = 4000; // the node itself waits up to a second for members that hang
+const historyInterval = 5000;
+const ticketsInterval = 60000; // ticket keys rotate only every few hours
 
-const at = id => document.getElementById(id);
-const isProxy = () => at("who").textContent === "proxy";
+const byId = id => document.getElementById(id);
+const isProxy = () => byId("source").textContent === "proxy";
 
 function make(name, text, attributes = {}) {
 	const e = document.createElement(name);
@@ -17,7 +18,7 @@ function make(name, text, attributes = {}) {
 	return e;
 }
 
-// Units. All return an empty text for what is not known.
+// Formatters for numbers with units. They return an empty string for an unknown value.
 const digits = v => v >= 100 ? v.toFixed(0) : v >= 10 ? v.toFixed(1).replace(/\.0$/, "") : String(+v.toPrecision(2));
 function scaled(v, step, units) {
 	if (v === undefined || v === null) return "";
@@ -42,17 +43,18 @@ function span(ms) {
 		s < 172800 ? Math.round(s / 3600) + " h" : Math.round(s / 86400) + " days";
 }
 
-// draw fills a table. A column is a name, a function of a row, and optionally a class that sets its width. The first
-// column is the rows' header. Every column is always drawn, so that none moves between refreshes.
-function draw(table, rows, columns, wrong = () => false) {
+// draw fills table with rows. Each column is [title, function that returns a row's value, optional CSS width class].
+// The first column holds the row headers. Empty columns are drawn too, so that the layout is stable between refreshes.
+// Rows for which hasProblem returns true are marked.
+function draw(table, rows, columns, hasProblem = () => false) {
 	const head = make("tr"), body = make("tbody"), thead = make("thead");
 	head.append(...columns.map(([name, , width = ""]) => make("th", name, {scope: "col", class: width})));
 	thead.append(head);
 	for (const row of rows) {
 		const tr = make("tr");
-		if (wrong(row)) tr.className = "wrong";
+		if (hasProblem(row)) tr.className = "problem";
 		tr.append(...columns.map(([name, value, width = ""], i) => {
-			const text = String(value(row) ?? ""); // the title shows a text that is too long for its cell
+			const text = String(value(row) ?? ""); // also used as a tooltip, in case the cell is too narrow
 			return i === 0 ? make("th", text, {title: text, scope: "row"}) :
 				make("td", text || "–", {title: text, "data-name": name, class: width});
 		}));
@@ -71,8 +73,8 @@ const requests = [
 	["Conns", r => count(r.connections)],
 ];
 const busy = [
-	["Log sync", r => time(r.log_sync_seconds)],
-	["Voters' answer", r => time(r.voters_round_seconds)],
+	["Log fsync", r => time(r.log_sync_seconds)],
+	["Quorum wait", r => time(r.voters_round_seconds)],
 	["CPU busy", r => percent(r.machine_busy)],
 	["Memory", r => bytes(r.memory_bytes)],
 ];
@@ -80,7 +82,7 @@ const recent = columns => columns.map(([name, f]) => [name, row => row.recent ? 
 
 const members = [
 	["Node", m => m.name, "wide"],
-	["State", m => m.state + (m.voter || m.state === "memory" ? "" : ", no voter"), "wide"],
+	["State", m => m.state + (m.voter || m.state === "memory" ? "" : ", not a voter"), "wide"],
 	...recent([...requests, ...busy]),
 	["Sessions", m => m.error ? "" : count(m.sessions - (m.records ?? 0))],
 	["Records", m => m.error ? "" : count(m.records ?? 0)],
@@ -94,13 +96,13 @@ const details = [
 	["Disk free", m => bytes(m.disk_bytes_free)],
 	["Certificate", m => days(m.certificate_expires)],
 	["Busiest client", m => m.recent?.busiest_client ? busiest(m.recent) : "", "long"],
-	["Under way", m => m.doing, "long"],
+	["In progress", m => m.doing, "long"],
 ];
 const servers = [
 	["Server", s => s.name, "long"],
 	["State", s => s.state],
-	["For", s => since(s.since)],
-	["Used", s => s.used ? "yes" : "no"],
+	["Duration", s => since(s.since)],
+	["In use", s => s.used ? "yes" : "no"],
 	["In flight", s => String(s.in_flight)],
 	["Error", s => s.error, "long"],
 ];
@@ -108,48 +110,49 @@ const servers = [
 const slowest = [
 	["Request", s => s.request, "long"],
 	["Node", s => s.node],
-	["Took", s => time(s.seconds)],
+	["Duration", s => time(s.seconds)],
 	["Waited for a log entry", s => time(s.waiting_seconds)],
 	["Leader's log", s => time(s.log_seconds)],
 	["Majority", s => time(s.majority_seconds)],
 	["Applied", s => time(s.apply_seconds)],
 ];
 function showSlowest(rows) {
-	at("slowest-section").hidden = !rows?.length;
-	if (rows?.length) draw(at("slowest"), rows, slowest);
+	byId("slowest-section").hidden = !rows?.length;
+	if (rows?.length) draw(byId("slowest"), rows, slowest);
 }
 
-// A node has sets of ticket keys, a proxy the files that it brings them to.
+// Columns of the ticket key table. A node shows its key sets, and a proxy shows the key files that it writes.
 const sets = [
 	["Set", t => t.name],
 	["Key in use for", t => since(t.keys.find(k => k.state === "encrypts")?.from)],
 	["Next key in", t => until(t.keys.find(k => k.state === "next")?.from)],
 	["Machines", t => String(t.agents.length)],
-	["Trouble", t => failures(t).join("; "), "long"],
+	["Error", t => failures(t).join("; "), "long"],
 ];
 const failures = set => set.agents.flatMap(a => a.files.filter(f => f.error).map(f => `${a.host}: ${f.error}`));
 const files = [
 	["File", t => t.file, "long"],
 	["Set", t => t.set],
-	["Keys", t => t.shared ? "the cluster's" : "this machine's own"],
-	["For", t => since(t.since)],
-	["Trouble", t => t.error, "long"],
+	["Keys", t => t.shared ? "shared" : "local (not shared)"],
+	["Duration", t => since(t.since)],
+	["Error", t => t.error, "long"],
 ];
-function showTickets(rows, columns, wrong) {
-	at("tickets-section").hidden = !rows?.length;
-	if (rows?.length) draw(at("tickets"), rows, columns, wrong);
+function showTickets(rows, columns, hasProblem) {
+	byId("tickets-section").hidden = !rows?.length;
+	if (rows?.length) draw(byId("tickets"), rows, columns, hasProblem);
 }
 
-// headline sets the first line. A screen reader reads it aloud whenever it is assigned.
-function headline(text, wrong) {
-	if (at("verdict").textContent !== text) at("verdict").textContent = text;
-	at("verdict").className = wrong ? "wrong" : "";
+// headline sets the page's status line. It assigns the text only if it has changed, because a screen reader announces
+// every assignment.
+function headline(text, hasProblem) {
+	if (byId("headline").textContent !== text) byId("headline").textContent = text;
+	byId("headline").className = hasProblem ? "problem" : "";
 }
 
 function showProblems(problems) {
-	const lines = problems.length ? problems.map(p => (p.node ? p.node + ": " : "") + p.text) : ["All is well."];
-	if (at("problems").textContent === lines.join("")) return; // keep the selection and the scroll position
-	at("problems").replaceChildren(...lines.map(line => make("li", line)));
+	const lines = problems.length ? problems.map(p => (p.node ? p.node + ": " : "") + p.text) : ["No problems found."];
+	if (byId("problems").textContent === lines.join("")) return; // keep the selection and the scroll position
+	byId("problems").replaceChildren(...lines.map(line => make("li", line)));
 }
 
 function show(o) {
@@ -157,104 +160,106 @@ function show(o) {
 	headline(o.summary, o.problems.length > 0);
 	showProblems(o.problems);
 	if (o.servers) {
-		at("who").textContent = "proxy";
-		at("whose").textContent = "Servers";
-		at("leader").textContent = `Sent again, to another server or over another connection: ${o.again}. ` +
-			`Refused, as no server took them: ${o.refused}. Writes of unknown fate: ${o.unknown}.` +
+		byId("source").textContent = "proxy";
+		byId("nodes-title").textContent = "Servers";
+		byId("leader").textContent = `Retried requests: ${o.again}. ` +
+			`Refused because no server was available: ${o.refused}. Writes with unknown outcome: ${o.unknown}.` +
 			(o.recent?.busiest_client ? ` Most requests come from ${busiest(o.recent)}.` : "");
-		draw(at("nodes"), o.servers, servers, s => s.state !== "ready");
+		draw(byId("nodes"), o.servers, servers, s => s.state !== "ready");
 		showSlowest(o.recent?.slowest);
 		showTickets(o.tickets, files, t => t.error || !t.shared);
 		document.title = "distcache proxy";
 		return;
 	}
-	at("who").textContent = "as " + o.node + " sees it";
-	at("here").textContent = " on " + o.node;
+	byId("source").textContent = "as seen by " + o.node;
+	byId("protocols-node").textContent = " on " + o.node;
 	const known = o.members.filter(m => !m.error);
 	const alike = key => known.every(m => m[key] === known[0][key]);
 	const all = [["level", "level "], ["version", "version "]].filter(([key]) => known[0]?.[key] && alike(key));
-	at("leader").textContent = (o.members.some(m => m.state === "memory") ? "Sessions are in memory only" :
-		o.leader ? `${o.leader} leads, in term ${o.term}` : `There is no leader, in term ${o.term}`) +
+	byId("leader").textContent = (o.members.some(m => m.state === "memory") ? "Sessions are in memory only" :
+		o.leader ? `${o.leader} is the leader, term ${o.term}` : `There is no leader, term ${o.term}`) +
 		all.map(([key, name]) => ", " + name + known[0][key]).join("") + ".";
 	document.title = (o.problems.length ? "! " : "") + "distcache " + o.node;
 	const byName = [...o.members].sort((a, b) => a.name < b.name ? -1 : 1);
-	draw(at("nodes"), byName, members, m => o.problems.some(p => p.node === m.name));
-	draw(at("details"), byName, details);
-	at("details-section").hidden = false;
+	draw(byId("nodes"), byName, members, m => o.problems.some(p => p.node === m.name));
+	draw(byId("details"), byName, details);
+	byId("details-section").hidden = false;
 	showSlowest(o.slowest);
 }
 
-async function ask(path) {
-	const r = await fetch(path, {signal: AbortSignal.timeout(patience), cache: "no-store"});
-	const answer = await r.json();
-	if (!r.ok) throw new Error(answer.error);
-	return answer;
+async function fetchJSON(path) {
+	const r = await fetch(path, {signal: AbortSignal.timeout(requestTimeout), cache: "no-store"});
+	const body = await r.json();
+	if (!r.ok) throw new Error(body.error);
+	return body;
 }
 
-// away is how long a node may be silent before the browser goes to the page of another member, in ms.
-const away = 2000;
+// failoverDelay is how long this node may be unresponsive, in milliseconds, before the browser switches to the page of
+// another member.
+const failoverDelay = 2000;
 
-// others are the pages of the members that answered when this node last said something.
-let others = [], answered = Date.now();
-async function watch() {
+// otherPages holds the page URLs of the other members that were reachable at the last successful poll.
+let otherPages = [], lastResponse = Date.now();
+async function pollOverview() {
 	try {
 		if (!document.hidden) {
-			const o = await ask("v1/overview");
-			others = (o.members ?? []).filter(m => /^https?:/.test(m.page) && !m.error && m.name !== o.node)
+			const o = await fetchJSON("v1/overview");
+			otherPages = (o.members ?? []).filter(m => /^https?:/.test(m.page) && !m.error && m.name !== o.node)
 				.map(m => m.page);
 			show(o);
 		}
-		answered = Date.now();
+		lastResponse = Date.now();
 	} catch (e) {
-		if (others.length && Date.now() - answered > away) {
-			location.replace(others[Math.floor(Math.random() * others.length)]);
+		if (otherPages.length && Date.now() - lastResponse > failoverDelay) {
+			location.replace(otherPages[Math.floor(Math.random() * otherPages.length)]);
 			return;
 		}
 		document.body.classList.add("stale");
 		const why = e instanceof TypeError || e.name === "TimeoutError" ? "" : ` (${e.message})`;
-		const text = `No answer from this ${isProxy() ? "proxy" : "node"} since ` +
-			`${new Date(answered).toLocaleTimeString()}${why}. Below is what it said last.` +
-			(others.length ? " Another node's page follows." : "");
+		const text = `No response from this ${isProxy() ? "proxy" : "node"} since ` +
+			`${new Date(lastResponse).toLocaleTimeString()}${why}. The data below is out of date.` +
+			(otherPages.length ? " Switching to another node's page." : "");
 		headline(text, true);
 	}
-	setTimeout(watch, pause);
+	setTimeout(pollOverview, overviewInterval);
 }
 
 const sum = values => values.reduce((a, b) => a + b, 0);
 const highest = values => Math.max(...values), lowest = values => Math.min(...values);
 
-// A chart is a title, the name of its series, its unit, how the nodes' values combine into the cluster's, and
-// optionally the top of its scale.
+// Each chart is [title, series name, formatter, function that combines the nodes' values into one for the cluster,
+// optional maximum of the y-axis].
 const plots = [
 	["Requests per second", "requests_per_second", count, sum],
 	["Failures per second", "failures_per_second", count, sum],
 	["Latency, p99", "p99_seconds", time, highest],
-	["Log sync", "log_sync_seconds", time, highest],
+	["Log fsync", "log_sync_seconds", time, highest],
 	["CPU busy", "machine_busy", percent, highest, 1],
 	["Memory", "memory_bytes", bytes, highest],
 	["Disk free", "disk_bytes_free", bytes, lowest],
 ];
 const combinedNames = new Map([[sum, "total "], [highest, "highest "], [lowest, "lowest "]]);
 
-const shortestSpan = 300; // of a chart, in seconds
-const colors = 7; // that page.css defines
+const minChartSpan = 300; // the shortest time range of a chart, in seconds
+const colors = 7; // the number of color classes in page.css
 const color = i => "c" + i % colors;
 
-// runs splits a series at its gaps, and returns the coordinates of each part.
+// runs splits the series values at its null gaps, and returns the coordinates of each segment. A segment with a single
+// point repeats the point, because a polyline needs two points to be visible.
 function runs(values, point) {
 	const all = [[]];
 	values.forEach((v, i) => v === null ? all.push([]) : all.at(-1).push(point(v, i)));
-	return all.filter(run => run.length).map(run => run.length > 1 ? run : [run[0], run[0]]); // a point has no line
+	return all.filter(run => run.length).map(run => run.length > 1 ? run : [run[0], run[0]]);
 }
 
-// plot draws one line per node, with the newest values at the right. The chart is steps values wide.
+// plot returns a chart with one line per node and the newest values on the right. steps is its width in samples.
 function plot([name, key, unit, combine, top], nodes, steps) {
 	const series = nodes.map(node => node.series[key] ?? []);
-	const most = highest([0, ...series.map(values => highest(values))]);
+	const maxValue = highest([0, ...series.map(values => highest(values))]);
 	const latest = series.map(values => values.at(-1) ?? null).filter(v => v !== null);
 	const value = latest.length ? unit(combine(latest)) : "";
 	const now = value ? (nodes.length > 1 ? combinedNames.get(combine) : "") + value : "–";
-	const peak = "peak " + (nodes.length > 1 ? "of a node " : "") + (unit(most) || "–");
+	const peak = "peak " + (nodes.length > 1 ? "per node " : "") + (unit(maxValue) || "–");
 	const figure = make("figure"), caption = make("figcaption", name);
 	caption.append(make("b", now));
 	const space = "http://www.w3.org/2000/svg", svg = document.createElementNS(space, "svg"), height = 50;
@@ -263,7 +268,7 @@ function plot([name, key, unit, combine, top], nodes, steps) {
 	svg.setAttribute("role", "img");
 	svg.setAttribute("aria-label", `${name}: now ${now}, ${peak}`);
 	series.forEach((values, node) => {
-		const point = (v, i) => `${steps - values.length + i},${height - height * v / (top || most || 1)}`;
+		const point = (v, i) => `${steps - values.length + i},${height - height * v / (top || maxValue || 1)}`;
 		for (const run of runs(values, point)) {
 			const line = document.createElementNS(space, "polyline");
 			line.setAttribute("class", color(node));
@@ -275,34 +280,34 @@ function plot([name, key, unit, combine, top], nodes, steps) {
 	return figure;
 }
 
-// ownHistory converts the history in /v1/figures to the form of /v1/history.
-const ownHistory = series =>
+// proxyHistory converts a proxy's history from /v1/figures to the format of /v1/history.
+const proxyHistory = series =>
 	({step_seconds: series.step_seconds, samples: series.memory_bytes.length, nodes: [{name: "this proxy", series}]});
 
-async function draws() {
-	let next = pause;
+async function pollCharts() {
+	let next = overviewInterval;
 	try {
-		const f = await ask("v1/figures");
-		at("protocols-section").hidden = !f.protocols?.length;
-		draw(at("protocols"), f.protocols ?? [], [["Protocol", p => p.protocol], ...requests]);
-		const h = isProxy() ? ownHistory(f.history) : await ask("v1/history");
-		const steps = Math.max(shortestSpan / h.step_seconds, h.samples);
+		const f = await fetchJSON("v1/figures");
+		byId("protocols-section").hidden = !f.protocols?.length;
+		draw(byId("protocols"), f.protocols ?? [], [["Protocol", p => p.protocol], ...requests]);
+		const h = isProxy() ? proxyHistory(f.history) : await fetchJSON("v1/history");
+		const steps = Math.max(minChartSpan / h.step_seconds, h.samples);
 		const charts = plots.filter(([, key]) => !isProxy() || !["log_sync_seconds", "disk_bytes_free"].includes(key));
-		at("plots").replaceChildren(...charts.map(chart => plot(chart, h.nodes, steps)));
-		at("legend").replaceChildren(...h.samples ? h.nodes.map((n, i) => make("span", n.name, {class: color(i)})) :
-			["The first values come after some seconds."]);
+		byId("plots").replaceChildren(...charts.map(chart => plot(chart, h.nodes, steps)));
+		byId("legend").replaceChildren(...h.samples ? h.nodes.map((n, i) => make("span", n.name, {class: color(i)})) :
+			["The first values appear after a few seconds."]);
 		const minutes = steps * h.step_seconds / 60;
-		at("when").textContent = minutes >= 60 ? "The last hour" : `The last ${Math.round(minutes)} minutes`;
-		if (h.samples) next = historyPause;
-	} catch { /* watch says it */ }
-	setTimeout(draws, next);
+		byId("charts-title").textContent = minutes >= 60 ? "The last hour" : `The last ${Math.round(minutes)} minutes`;
+		if (h.samples) next = historyInterval;
+	} catch { /* pollOverview reports connection errors */ }
+	setTimeout(pollCharts, next);
 }
 
-async function tickets() {
+async function pollTickets() {
 	try {
-		if (!isProxy()) showTickets(await ask("v1/tickets"), sets, t => failures(t).length);
-	} catch { /* without a cluster there are none */ }
-	setTimeout(tickets, ticketsPause);
+		if (!isProxy()) showTickets(await fetchJSON("v1/tickets"), sets, t => failures(t).length);
+	} catch { /* a server without a cluster has no ticket keys */ }
+	setTimeout(pollTickets, ticketsInterval);
 }
 
-watch().then(() => Promise.all([draws(), tickets()]));
+pollOverview().then(() => Promise.all([pollCharts(), pollTickets()]));

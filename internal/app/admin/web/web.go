@@ -1,5 +1,6 @@
-// Package web is the page of the admin listener: a cluster, or the servers of a proxy, at a glance. Its script draws
-// what GET /v1/overview, /v1/history and /v1/figures answer. The page loads nothing from other hosts.
+// Package web serves the live status page of the admin listener, which shows a cluster or a proxy's upstream servers.
+// The page's script polls GET /v1/overview, /v1/history, /v1/figures and /v1/tickets. The page loads nothing from other
+// hosts.
 package web
 
 import (
@@ -14,11 +15,12 @@ import (
 //go:embed page.html page.css page.js
 var files embed.FS
 
-// policy lets a browser load nothing but these files and what the same listener answers, and show the page in no other.
+// policy is the page's Content-Security-Policy. It allows resources only from the same listener, and forbids embedding
+// the page in a frame.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 
-// Handle adds the page at / and what belongs to it.
+// Handle registers the status page at / on mux, together with its style sheet and script.
 func Handle(mux interface{ Handle(string, http.Handler) }) {
 	mux.Handle("GET /{$}", file("page.html"))
 	mux.Handle("GET /page.css", file("page.css"))
@@ -28,7 +30,7 @@ func Handle(mux interface{ Handle(string, http.Handler) }) {
 func file(name string) http.Handler {
 	content, err := files.ReadFile(name)
 	if err != nil {
-		panic(err) // it is embedded
+		panic(err) // cannot happen: the file is embedded
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()

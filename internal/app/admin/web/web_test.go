@@ -8,10 +8,12 @@ import (
 	"testing"
 )
 
-// elsewhere matches what a browser could fetch from another host. Names of XML's namespaces are no addresses.
-var elsewhere = regexp.MustCompile(`(?i)(https?:|wss?:)?//[a-z0-9][^\s"'` + "`" + `]*`)
+// externalURL matches a URL that could make a browser contact another host. It also matches XML namespace names, which
+// are never fetched.
+var externalURL = regexp.MustCompile(`(?i)(https?:|wss?:)?//[a-z0-9][^\s"'` + "`" + `]*`)
 
-// The page and all that it names come from here, a browser is held to that, and no text becomes markup.
+// TestPage checks that the page and its assets are served with security headers, refer to no other host, and use no API
+// that turns text into markup.
 func TestPage(t *testing.T) {
 	mux := http.NewServeMux()
 	Handle(mux)
@@ -25,7 +27,7 @@ func TestPage(t *testing.T) {
 		served["/"+m[1]] = "text/"
 	}
 	if len(served) != 3 {
-		t.Errorf("the page names %v", served)
+		t.Errorf("got the files %v, want 3", served)
 	}
 	for path, kind := range served {
 		w := get(path)
@@ -39,9 +41,9 @@ func TestPage(t *testing.T) {
 				t.Errorf("%s: %s is %q", path, name, got)
 			}
 		}
-		for _, at := range elsewhere.FindAllString(text, -1) {
+		for _, at := range externalURL.FindAllString(text, -1) {
 			if at != "http://www.w3.org/2000/svg" {
-				t.Errorf("%s has the address %s", path, at)
+				t.Errorf("%s contains the external URL %s", path, at)
 			}
 		}
 		for _, way := range []string{"innerHTML", "outerHTML", "insertAdjacentHTML", "document.write", "eval("} {
@@ -51,6 +53,6 @@ func TestPage(t *testing.T) {
 		}
 	}
 	if w := get("/other"); w.Code != http.StatusNotFound {
-		t.Errorf("another path: %d", w.Code)
+		t.Errorf("unknown path: got status %d, want 404", w.Code)
 	}
 }
