@@ -31,10 +31,10 @@ func TestReopenMany(t *testing.T) {
 	testutil.OK(t, m.Close())
 	m = openAt(t, path, manualFlush)
 	if m.Len() != n {
-		t.Errorf("%d sessions of %d", m.Len(), n)
+		t.Errorf("got %d sessions, want %d", m.Len(), n)
 	}
 	if got := dump(t, m); got != want {
-		t.Error("it holds something else than before")
+		t.Error("the state changed across a restart")
 	}
 	for len(m.c.spaces[Sessions].index.order) > 0 { // items must leave the heap in expiry order
 		r := m.c.spaces[Sessions].index.next()
@@ -68,6 +68,6 @@ func TestDuplicateIDAcrossBatches(t *testing.T) {
 	testutil.OK(t, db.Close())
 	if m, err := Open(path, manualFlush); err == nil {
 		m.Close()
-		t.Error("it opens")
+		t.Error("Open succeeded, want an error for the duplicate ID")
 	}
 }

@@ -69,7 +69,7 @@ func TestNothingStaleIsCached(t *testing.T) {
 			applyNext(t, m, at(2), entry.Op{Kind: entry.Erase, Identity: identity(), ID: []byte(id)})
 		}, ""},
 		"STORE": {Records, func(m *Machine) { applyNext(t, m, at(2), store(wire.Condition{}, "another")) }, "another"},
-		"sealed anew": {Records, func(m *Machine) {
+		"resealed": {Records, func(m *Machine) {
 			op := store(wire.Condition{If: wire.IfPresent}, "another")
 			op.Keep, op.Reseal = true, true
 			applyNext(t, m, at(2), op)
@@ -93,7 +93,7 @@ func TestNothingStaleIsCached(t *testing.T) {
 			applyNext(t, m, at(1), store(wire.Condition{}, "data"), addOp(id, hour, "data"))
 			flush(t, m)
 			if there, _, _ := cached(m, c.in, id); !there {
-				t.Fatal("what was written is not in memory")
+				t.Fatal("the written value is not cached")
 			}
 			m.cache.clear()
 			slow := slowRead{m.locate(c.in, []byte(id), 0)}
@@ -101,7 +101,7 @@ func TestNothingStaleIsCached(t *testing.T) {
 				t.Fatalf("%q, %v", d.Bytes, err)
 			}
 			if there, _, _ := cached(m, c.in, id); !there {
-				t.Fatal("what was read is not in memory")
+				t.Fatal("the value just read is not cached")
 			}
 			c.change(m)
 			slow.end(t, m)
@@ -171,7 +171,7 @@ func TestCacheAgainstModel(t *testing.T) {
 				}
 			}
 			if seed > 0 && hits == 0 {
-				t.Error("nothing was ever in memory")
+				t.Error("there were no cache hits")
 			}
 		})
 	}
@@ -185,7 +185,7 @@ func TestCacheKeepsWhatIsUsed(t *testing.T) {
 	for seq := range uint64(100) {
 		c.put(seq, bytes.Repeat([]byte{byte(seq)}, size))
 		if v, _ := c.get(0); len(v) != size || v[0] != 0 {
-			t.Fatalf("after %d others the first is gone", seq)
+			t.Fatalf("the recently used value was evicted after %d inserts", seq)
 		}
 	}
 	for seq := range uint64(100) {
@@ -195,6 +195,6 @@ func TestCacheKeepsWhatIsUsed(t *testing.T) {
 	}
 	c.put(1000, make([]byte, room*(size+cacheEntryOverhead)))
 	if n := c.values.Len(); n != 0 || c.bytes != 0 {
-		t.Errorf("one that is too large leaves %d values, %d bytes", n, c.bytes)
+		t.Errorf("after an oversized value: got %d values and %d bytes, want an empty cache", n, c.bytes)
 	}
 }

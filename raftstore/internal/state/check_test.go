@@ -22,7 +22,7 @@ func TestCheckRefusesWhatInstallDoes(t *testing.T) {
 	path := writeFile(t, key, recordOf(key, makeValue(item{id: []byte("the id"), data: data})))
 	m := newMachine(t, manualFlush)
 	if err := m.Check(path, 0); err != nil {
-		t.Errorf("a whole file: %v", err)
+		t.Errorf("an intact file: %v", err)
 	}
 	testutil.Damage(t, path, data)
 	if err := m.Check(path, 0); !errors.Is(err, boltfile.ErrDamaged) {
@@ -77,7 +77,7 @@ func TestCheckRefusesUnusableState(t *testing.T) {
 	m := newMachine(t, manualFlush)
 	testutil.OK(t, m.Check(path, applied))
 	if err := m.Check(path, applied+1); err == nil {
-		t.Error("a file that ends before its snapshot was taken")
+		t.Error("Check accepted a file that ends before the snapshot's index")
 	}
 	for name, record := range map[string]struct{ key, value []byte }{
 		"no versions are left":          {clockKey, appendIntegers(nil, 1000, 1<<48-1, 0)},

@@ -95,9 +95,10 @@ func TestClientSessionsExpire(t *testing.T) {
 	// Reopen client session 2 in the same entry that expires it.
 	advanceSessionClock(t, 10*minute, m)
 	stamp, _ := m.Clock()
-	got := applyNext(t, m, at(stamp+clientSessionStep), withRequestID(2, 9, removeOp("x")), openSessionOp(2), withRequestID(2, 9, removeOp("x")))
+	got := applyNext(t, m, at(stamp+clientSessionStep), withRequestID(2, 9, removeOp("x")), openSessionOp(2),
+		withRequestID(2, 9, removeOp("x")))
 	if !slices.Equal(got, []wire.Status{wire.Disconnected, wire.OK, wire.NotOK}) {
-		t.Errorf("asked, opened again, and asked again: %v", got)
+		t.Errorf("request, reopen, retry: got %v, want Disconnected, OK, NotOK", got)
 	}
 	have(2)
 }
@@ -120,7 +121,7 @@ func TestClientSessionExpiryIsDeterministic(t *testing.T) {
 	advanceSessionClock(t, 2*second, calm, other)
 	both(wire.Disconnected, add)
 	if have(t, calm, "x") {
-		t.Error("what may have been carried out before is carried out again")
+		t.Error("a retry from an expired client session was executed")
 	}
 	if a, b := dump(t, calm), dump(t, other); a != b {
 		t.Errorf("the two differ\n%s\n%s", a, b)
@@ -158,6 +159,6 @@ func TestClientSessionsAgeAtTheLogsPace(t *testing.T) {
 		applyNext(t, m, at(stamp+second), withRequestID(1+i/60, 1+i, removeOp(fmt.Sprint(i))))
 	}
 	if n := len(m.c.clientSessions.byID); n < 10 || n > 12 {
-		t.Errorf("of 15 client sessions, a minute each, there are %d", n)
+		t.Errorf("got %d client sessions, want 10 to 12", n)
 	}
 }

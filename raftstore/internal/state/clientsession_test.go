@@ -79,10 +79,10 @@ func TestVersionsOnRecordAreBounded(t *testing.T) {
 	}
 	const late = MaxWindow - maxVersions/3
 	if r, ok := o.cachedResult(late); !ok || r.Status != wire.OK || r.Version != late+7 {
-		t.Errorf("one of the last is answered %+v, %v", r, ok)
+		t.Errorf("recent request: got %+v, %v; want OK with its version", r, ok)
 	}
 	if r, ok := o.cachedResult(100); !ok || r.Status != wire.Disconnected {
-		t.Errorf("the first is answered %+v, %v", r, ok)
+		t.Errorf("oldest request: got %+v, %v; want Disconnected", r, ok)
 	}
 }
 
@@ -143,8 +143,9 @@ func TestUnknownClientSession(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	refused := []wire.Status{wire.Disconnected, wire.Disconnected}
-	if got := apply(withRequestID(10, 1, removeOp("a")), withRequestID(10, 2, addOp("b", 1000, "data"))); !slices.Equal(got, refused) {
-		t.Errorf("of another: %v", got)
+	got := apply(withRequestID(10, 1, removeOp("a")), withRequestID(10, 2, addOp("b", 1000, "data")))
+	if !slices.Equal(got, refused) {
+		t.Errorf("unknown client session: got %v, want %v", got, refused)
 	}
 	if !have(t, m, "a") || have(t, m, "b") || len(m.c.clientSessions.byID) != 1 {
 		t.Errorf("have a: %v, b: %v, %d client sessions",
@@ -174,6 +175,7 @@ func TestClientSessionsAreBounded(t *testing.T) {
 		t.Errorf("%d client sessions", n)
 	}
 	if last[0].Status != wire.NotOK || last[1].Status != wire.Disconnected {
-		t.Errorf("one too many is answered %v, and its request %v", last[0], last[1])
+		t.Errorf("beyond the limit: open got %v and its request got %v, want NotOK and Disconnected",
+			last[0], last[1])
 	}
 }

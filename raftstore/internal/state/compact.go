@@ -16,10 +16,10 @@ import (
 
 var (
 	// ErrBusy is returned by Compact while another compaction is running or a snapshot is being installed.
-	ErrBusy = errors.New("the state file is being rewritten or replaced already")
+	ErrBusy = errors.New("the state file is already being compacted or replaced")
 	// ErrBehind is returned by Compact when items change faster than it can copy them. A retry under less load may
 	// succeed.
-	ErrBehind = errors.New("sessions change faster than they can be copied: there is too much to do")
+	ErrBehind = errors.New("data is changing faster than compaction can copy it; retry under less load")
 )
 
 const (

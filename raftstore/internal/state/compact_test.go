@@ -100,14 +100,14 @@ func TestCompact(t *testing.T) {
 		t.Errorf("from %d to %d bytes, and the file has %d", before, after, size)
 	}
 	if got := dump(t, m); got != want {
-		t.Error("the state is another")
+		t.Error("compaction changed the state")
 	}
 	fi, err := os.Stat(path)
 	if err != nil || fi.Mode().Perm() != 0o600 {
 		t.Errorf("%v, %v", fi, err)
 	}
 	if _, err := bbolt.Open(path, 0o600, &bbolt.Options{Timeout: time.Millisecond}); err == nil {
-		t.Error("another can open the file")
+		t.Error("the new state file is not locked")
 	}
 	// The machine keeps working with the new file.
 	applyNext(t, m, entry.Header{Stamp: 2001}, addOp("more", 1_000_000, "z"), removeOp("session 0"))
@@ -119,7 +119,7 @@ func TestCompact(t *testing.T) {
 	}
 	testutil.OK(t, m.Close())
 	if got := dump(t, openAt(t, path, manualFlush)); got != want {
-		t.Error("the file has another state")
+		t.Error("the state differs after reopening the file")
 	}
 }
 
@@ -158,11 +158,11 @@ func TestCompactWhileApplying(t *testing.T) {
 	waitForCompaction(m)
 	compact(t, m) // possibly with unflushed changes
 	if dump(t, m) != dump(t, other) {
-		t.Error("the state is another")
+		t.Error("compaction changed the state")
 	}
 	testutil.OK(t, m.Close())
 	if dump(t, openAt(t, path, manualFlush)) != dump(t, other) {
-		t.Error("the file has another state")
+		t.Error("the state differs after reopening the file")
 	}
 }
 
@@ -180,10 +180,10 @@ func TestCompactAfterCrash(t *testing.T) {
 		left := filepath.Join(dir, name)
 		testutil.OK(t, os.WriteFile(left+compactSuffix, []byte("half a copy"), 0o600))
 		if got := dump(t, openAt(t, left, manualFlush)); got != want {
-			t.Errorf("%s: the state is another", name)
+			t.Errorf("%s: the state differs after the crash", name)
 		}
 		if _, err := os.Stat(left + compactSuffix); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("%s: the half copy is still there", name)
+			t.Errorf("%s: the partial copy was not removed", name)
 		}
 	}
 }
@@ -201,17 +201,17 @@ func TestCompactAborted(t *testing.T) {
 	testutil.OK(t, os.Mkdir(path+compactSuffix, 0o700))
 	testutil.OK(t, os.WriteFile(filepath.Join(path+compactSuffix, "x"), nil, 0o600))
 	if _, _, err := m.Compact(t.Context()); err == nil {
-		t.Error("with a directory in its way it worked")
+		t.Error("Compact succeeded although a directory blocks its temporary file")
 	}
 	testutil.OK(t, os.RemoveAll(path+compactSuffix))
 	if files, err := os.ReadDir(dir); err != nil || len(files) != 1 {
 		t.Errorf("%v, %v", files, err)
 	}
 	if got := dump(t, m); got != want {
-		t.Error("the state is another")
+		t.Error("compaction changed the state")
 	}
 	if m.journal != nil {
-		t.Error("changes are still noted")
+		t.Error("the aborted compaction still tracks flushed keys")
 	}
 	compact(t, m)
 }
@@ -228,7 +228,7 @@ func TestCompactUnderStream(t *testing.T) {
 		t.Errorf("while the old file is read: %v", err)
 	}
 	if got := dump(t, m); got != want {
-		t.Error("the state is another")
+		t.Error("compaction changed the state")
 	}
 	b, err := io.ReadAll(r)
 	if err != nil || int64(len(b)) != size {
@@ -239,7 +239,7 @@ func TestCompactUnderStream(t *testing.T) {
 	sent := filepath.Join(dir, "sent.db")
 	testutil.OK(t, os.WriteFile(sent, b, 0o600))
 	if got := dump(t, openAt(t, sent, manualFlush)); got != want {
-		t.Error("what was sent is another state")
+		t.Error("the streamed file has a different state")
 	}
 	// Close aborts an open stream without waiting for its reader.
 	_, r, err = m.Stream()

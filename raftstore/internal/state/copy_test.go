@@ -62,7 +62,7 @@ func TestCopyTracksChanges(t *testing.T) {
 	}
 	change(n, n+4, 2, remove)
 	if list := c.takeIfLarge(next); list != nil {
-		t.Errorf("%d are many", len(list))
+		t.Errorf("takeIfLarge returned %d keys, want none", len(list))
 	}
 	change(n+4, 4*n, 2, remove)
 	change(5*n, 6*n, 1, add)
@@ -70,7 +70,7 @@ func TestCopyTracksChanges(t *testing.T) {
 	list := c.takeIfLarge(next)
 	for _, k := range list {
 		if string(k[:]) >= string(next) {
-			t.Fatal("what is yet to be copied is taken")
+			t.Fatal("takeIfLarge returned a key that has not been copied yet")
 		}
 	}
 	if len(list) <= n/2 || len(c.changed) > 0 {
@@ -115,12 +115,14 @@ func TestCatchUp(t *testing.T) {
 		transactions int
 		want         error
 	}{
-		"nothing":              {[]int{0}, 1, 0, nil},
-		"little":               {[]int{100}, 1, 1, nil},
-		"less and less":        {[]int{3 * largeBatchKeys, largeBatchKeys, 600, 100}, 4, 3 + 1 + 3 + 1, nil},
-		"always much":          {[]int{3 * largeBatchKeys}, catchUpRounds, 3 * catchUpRounds, ErrBehind},
-		"more and more":        {[]int{2 * largeBatchKeys, 4 * largeBatchKeys}, catchUpRounds, 2 + 4*(catchUpRounds-1), ErrBehind},
-		"not little, not much": {[]int{largeBatchKeys / 4}, catchUpRounds, largeBatchKeys / 4 / smallBatchKeys * catchUpRounds, nil},
+		"nothing":                {[]int{0}, 1, 0, nil},
+		"little":                 {[]int{100}, 1, 1, nil},
+		"shrinking backlog":      {[]int{3 * largeBatchKeys, largeBatchKeys, 600, 100}, 4, 3 + 1 + 3 + 1, nil},
+		"constant large backlog": {[]int{3 * largeBatchKeys}, catchUpRounds, 3 * catchUpRounds, ErrBehind},
+		"growing backlog": {[]int{2 * largeBatchKeys, 4 * largeBatchKeys}, catchUpRounds,
+			2 + 4*(catchUpRounds-1), ErrBehind},
+		"constant medium backlog": {[]int{largeBatchKeys / 4}, catchUpRounds,
+			largeBatchKeys / 4 / smallBatchKeys * catchUpRounds, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			before, rounds := transactions(), 0

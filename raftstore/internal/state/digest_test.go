@@ -43,6 +43,6 @@ func TestDigest(t *testing.T) {
 	apply(m)
 	m.Apply(3, 1, encode(entry.Header{Stamp: 1200}, removeOp("c")))
 	if _, got := m.Digest(); got == want {
-		t.Error("another state has the same digest")
+		t.Error("a different state has the same digest")
 	}
 }

@@ -283,14 +283,14 @@ func (m *Machine) setDiskFull(err error) {
 	m.opts.Full(err)
 }
 
-var errBehind = errors.New("the disk takes nothing, and the state file is behind")
+var errBehind = errors.New("the state file is out of date because the disk is refusing writes")
 
 // flushUnlessFull waits until everything applied so far is in the state file. If the disk is full, it returns errBehind
 // instead of waiting. The caller must hold m.mu.
 func (m *Machine) flushUnlessFull() error {
 	for applied := m.c.applied; m.err == nil && m.flushed < applied; m.progress.Wait() {
 		if m.full != nil {
-			return fmt.Errorf("%w: ask another node: %w", errBehind, m.full)
+			return fmt.Errorf("%w; try another node: %w", errBehind, m.full)
 		}
 		m.requestFlush()
 	}

@@ -32,15 +32,15 @@ func TestFullDisk(t *testing.T) {
 	flushed := make(chan error, 1)
 	go func() { flushed <- m.Flush() }()
 	if err := <-full; !errors.Is(err, unix.ENOSPC) {
-		t.Fatalf("the disk is full, and it says %v", err)
+		t.Fatalf("Full was called with %v, want ENOSPC", err)
 	}
 	if _, err := m.Backup(0, 0, backup.Header{}); !errors.Is(err, unix.ENOSPC) {
-		t.Errorf("asked for a backup, it says %v", err)
+		t.Errorf("Backup returned %v, want ENOSPC", err)
 	}
 	size, r, err := m.Stream() // a snapshot for a follower does not need the pending flush
 	testutil.OK(t, err)
 	if n, err := io.Copy(io.Discard, r); n != size || err != nil {
-		t.Errorf("asked for a snapshot of %d bytes, it sends %d: %v", size, n, err)
+		t.Errorf("snapshot of %d bytes: read %d: %v", size, n, err)
 	}
 	testutil.OK(t, r.Close())
 	applyNext(t, m, at(1), removeOp("id7"), removeOp("before"), addOp("after", 1000, data))
@@ -52,7 +52,7 @@ func TestFullDisk(t *testing.T) {
 	free()
 	testutil.OK(t, <-flushed)
 	if err := <-full; err != nil {
-		t.Errorf("there is room, and it says %v", err)
+		t.Errorf("after freeing space, Full was called with %v, want nil", err)
 	}
 	flush(t, m)
 	want := dump(t, m)
@@ -65,6 +65,6 @@ func TestFullDisk(t *testing.T) {
 	}
 	m = openAt(t, m.path, manualFlush)
 	if got := dump(t, m); got != want {
-		t.Errorf("opened again it is another: %d sessions", m.Len())
+		t.Errorf("the state differs after reopening: %d sessions", m.Len())
 	}
 }

@@ -168,7 +168,8 @@ func dump(t testing.TB, m *Machine) string {
 		for len(w) > 0 && w[len(w)-1] == 0 {
 			w = w[:len(w)-1]
 		}
-		lines = append(lines, fmt.Sprintf("client session %d: %d %d %v %v", o, or.low, or.lastSeen, w, or.liveVersions()))
+		lines = append(lines, fmt.Sprintf("client session %d: %d %d %v %v",
+			o, or.low, or.lastSeen, w, or.liveVersions()))
 	}
 	lines = append(lines, fmt.Sprintf("generations %x %x", m.c.generations.encode(), m.c.generations.encodeDatabases()))
 	lines = append(lines, fmt.Sprint(m.c.applied, m.c.appliedTerm, m.c.stamp, m.c.seq, m.c.clientSessions.clock))
@@ -376,7 +377,7 @@ func snapshotBytes(t testing.TB, m *Machine) []byte {
 	defer r.Close()
 	b, err := io.ReadAll(r)
 	if err != nil || int64(len(b)) != size {
-		t.Fatalf("%d bytes came, %d were announced: %v", len(b), size, err)
+		t.Fatalf("got %d bytes, want %d: %v", len(b), size, err)
 	}
 	return b
 }

@@ -61,7 +61,8 @@ func TestFlushKeepsInternalRecords(t *testing.T) {
 
 func TestFlushDoesNotReviveInternalRecords(t *testing.T) {
 	m, h := newMachine(t, manualFlush), entry.Header{Stamp: 1, Version: level.InternalRecords}
-	applyNext(t, m, h, storeOpWithTTL(ticketKey, 0), entry.Op{Kind: entry.Erase, Identity: identity(), ID: []byte(ticketKey)},
+	applyNext(t, m, h, storeOpWithTTL(ticketKey, 0),
+		entry.Op{Kind: entry.Erase, Identity: identity(), ID: []byte(ticketKey)},
 		addOp(ticketKey, 1000, "a session"), entry.Op{Kind: entry.ClearRecords, Identity: identity()})
 	if recordIn(t, m, ticketKey).Version != 0 || m.Len() != 1 {
 		t.Errorf("the deleted record is back, or the session is not counted: %d items", m.Len())
@@ -72,7 +73,8 @@ func TestEvictionKeepsInternalRecords(t *testing.T) {
 	for _, h := range []entry.Header{{Capacity: 2}, {Bytes: uint64(2 * len("k0value"))}} {
 		for _, h.Version = range []byte{level.KeyspaceFirst, level.InternalRecords} {
 			m := newMachine(t, manualFlush)
-			applyNext(t, m, entry.Header{Version: h.Version}, storeOpWithTTL(ticketKey, 10), storeOpWithTTL(internalkey.Functions, 0))
+			applyNext(t, m, entry.Header{Version: h.Version}, storeOpWithTTL(ticketKey, 10),
+				storeOpWithTTL(internalkey.Functions, 0))
 			for i := range 5 {
 				applyNext(t, m, h, storeOpWithTTL(fmt.Sprint("k", i), 0))
 			}

@@ -106,7 +106,8 @@ func (s *space) hasOthers(done *[256]bool) bool {
 // last slot examined, or 0 at the end of the index.
 func (s *space) others(at Space, done *[256]bool, r ref) (names []Name, last ref) {
 	size := 0
-	for end := min(r+chunkSize, s.index.used+1); r < end && len(names) < resealBatchRecords && size < resealBatchBytes; r++ {
+	end := min(r+chunkSize, s.index.used+1)
+	for ; r < end && len(names) < resealBatchRecords && size < resealBatchBytes; r++ {
 		if x := s.index.at(r); x.seq != 0 && !done[x.ring] {
 			names = append(names, Name{at, s.index.appendID(nil, r)})
 			size += int(x.size)

@@ -20,15 +20,15 @@ func TestLevel(t *testing.T) {
 		applyNext(t, m, entry.Header{Stamp: 1, Version: version}, storeOp("record", wire.Condition{}))
 	}
 	if m.Level() != level.Newest {
-		t.Errorf("it is %d", m.Level())
+		t.Errorf("got level %d, want %d", m.Level(), level.Newest)
 	}
 	if m = reopen(t, m); m.Level() != level.Newest {
-		t.Errorf("after a restart it is %d", m.Level())
+		t.Errorf("after a restart: got level %d, want %d", m.Level(), level.Newest)
 	}
 	other := newMachine(t, manualFlush)
 	testutil.OK(t, installSnapshot(other, snapshotBytes(t, m)))
 	if other.Level() != level.Newest {
-		t.Errorf("where the state was sent it is %d", other.Level())
+		t.Errorf("after a snapshot: got level %d, want %d", other.Level(), level.Newest)
 	}
 }
 

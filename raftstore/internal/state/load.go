@@ -41,7 +41,7 @@ func read(path string) (c contents, empty bool, err error) {
 		duplicate = b.finish() || duplicate
 	}
 	if err == nil && duplicate {
-		err = fmt.Errorf("%s: %w: two sessions have one id", path, boltfile.ErrDamaged)
+		err = fmt.Errorf("%s: %w: two items have the same ID", path, boltfile.ErrDamaged)
 	}
 	if err == nil && l.buckets > 0 && !(l.ours && l.sessions) {
 		err = fmt.Errorf("%s: %w", path, ErrForeign)
@@ -92,7 +92,7 @@ func (l *loader) format(value []byte) error {
 		if err := level.Check(number, level.Newest); err != nil {
 			return err
 		}
-		return fmt.Errorf("%w of a version this program reads (it says %q)", ErrForeign, value)
+		return fmt.Errorf("%w of a supported version (its format is %q)", ErrForeign, value)
 	}
 	l.contents.level = levelOf(l.contents.format)
 	return nil
@@ -128,7 +128,7 @@ func (l *loader) meta(key, value []byte) error {
 	case len(key) == clientSessionKeySize && key[0] == 'o':
 		o, ok := decodeClientSession(value)
 		if !ok || o.lastSeen > l.clientSessions.clock {
-			return fmt.Errorf("%w: a recorded result is malformed", boltfile.ErrDamaged)
+			return fmt.Errorf("%w: a client session is malformed", boltfile.ErrDamaged)
 		}
 		l.clientSessions.byID[binary.BigEndian.Uint64(key[1:])] = o
 	}
@@ -152,9 +152,9 @@ func parseIntegers(key, value []byte, to ...*uint64) error {
 	return nil
 }
 
-var errMeta = fmt.Errorf("%w: a record about the file itself is not as it was written", boltfile.ErrDamaged)
+var errMeta = fmt.Errorf("%w: checksum mismatch in the file's metadata", boltfile.ErrDamaged)
 
-var errRecord = fmt.Errorf("%w: a session's record is not as it was written", boltfile.ErrDamaged)
+var errRecord = fmt.Errorf("%w: a stored item is corrupt", boltfile.ErrDamaged)
 
 // session adds one item from the state file to the index. Keys arrive in expiry order, so the heap needs no reordering.
 func (l *loader) session(key, value []byte) error {
@@ -164,7 +164,7 @@ func (l *loader) session(key, value []byte) error {
 	}
 	seq := binary.BigEndian.Uint64(key[8:])
 	if v := versionOf(seq); v == 0 || v > l.seq { // a later write could otherwise get the same key
-		return fmt.Errorf("%w: a session's key is malformed", boltfile.ErrDamaged)
+		return fmt.Errorf("%w: an item has an invalid sequence number", boltfile.ErrDamaged)
 	}
 	s := l.find(generationOf(seq))
 	if s == nil {

@@ -67,7 +67,7 @@ func (o Options) withDefaults() Options {
 // ErrClosed is returned by calls on a closed Machine, and by an Apply that was blocked when the Machine was closed.
 var ErrClosed = errors.New("state machine is closed")
 
-var errAbandoned = errors.New("state machine is abandoned")
+var errAbandoned = errors.New("state machine was closed without a flush")
 
 // A Machine is the replicated state machine. Apply, Advance and Install must not be called concurrently with each
 // other. All other methods are safe for concurrent use.
@@ -233,7 +233,8 @@ func (m *Machine) Apply(index, term uint64, data []byte) ([]entry.Result, error)
 // mustFlush reports whether Apply must wait for the flusher, because too much data is unflushed or because generation
 // numbers are running out until old items are deleted from the file.
 func (m *Machine) mustFlush() bool {
-	return m.unflushedBytes > m.opts.HoldBytes || m.c.hasGarbage && m.c.free < minFreeGenerations && m.opts.HoldBytes < math.MaxInt
+	return m.unflushedBytes > m.opts.HoldBytes ||
+		m.c.hasGarbage && m.c.free < minFreeGenerations && m.opts.HoldBytes < math.MaxInt
 }
 
 func (m *Machine) applyEntry(data []byte) ([]entry.Result, error) {

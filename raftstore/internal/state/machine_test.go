@@ -27,7 +27,7 @@ func TestExpiryAndOrder(t *testing.T) {
 	applyNext(t, m, at(1000), addOp("late", 500, "l"), addOp("soon", 100, "s"))
 	applyNext(t, m, at(1000), addOp("zero", 0, "z"), addOp("zero", 0, "z"))
 	if m.Len() != 2 || get(t, m, "zero") != "" {
-		t.Fatalf("%d sessions: one with a timeout of 0 is over at once", m.Len())
+		t.Fatalf("got %d sessions, want 2: a session with a TTL of 0 must expire at once", m.Len())
 	}
 	if _, next := m.Clock(); next != 1100 {
 		t.Errorf("the next expires at %d, want 1100", next)
@@ -280,7 +280,7 @@ func TestMalformedEntryStops(t *testing.T) {
 			}
 			m.Advance(4, 1)
 			if err := <-failed; !errors.Is(err, want) {
-				t.Errorf("Failed was told %v", err)
+				t.Errorf("Failed was called with %v", err)
 			}
 			m = reopen(t, m)
 			if index, _ := m.Applied(); index != 1 || m.Len() != 1 || get(t, m, "a") != "data" {
@@ -397,12 +397,13 @@ func TestSessionsGoBeforeRecords(t *testing.T) {
 		}
 	}
 	applyNext(t, m, h, lock("for ever", 0), lock("long", 60_000))
-	if got := applyNext(t, m, h, addOp("late", 3_600_000, "x")); got[0] != wire.OK || m.Len() != 3 || have(t, m, "late") {
-		t.Errorf("a session where records have all the room: %v, %d there", got[0], m.Len())
+	got := applyNext(t, m, h, addOp("late", 3_600_000, "x"))
+	if got[0] != wire.OK || m.Len() != 3 || have(t, m, "late") {
+		t.Errorf("adding a session to a store full of records: got %v and %d items", got[0], m.Len())
 	}
 	// A record that would be evicted at once must be refused, not acknowledged.
 	if got := applyNext(t, m, h, lock("late", 10_000)); got[0] != NotKept || m.Len() != 3 {
-		t.Errorf("a record that would go first: %v, %d there", got[0], m.Len())
+		t.Errorf("storing a record that would be evicted first: got %v and %d items", got[0], m.Len())
 	}
 	for _, first := range []string{"lock", "long"} {
 		applyNext(t, m, h, lock("instead of "+first, 0))
@@ -470,7 +471,7 @@ func TestLimitMuchLower(t *testing.T) {
 	}
 	if m.Len() != limit || get(t, m, "new") != "data" ||
 		get(t, m, fmt.Sprint(n-1)) != "data" || have(t, m, fmt.Sprint(n-limit)) {
-		t.Errorf("%d are left, and not those that expire last", m.Len())
+		t.Errorf("%d sessions are left, want only the sessions that expire last", m.Len())
 	}
 }
 
@@ -500,7 +501,7 @@ func TestManyExpireAtOnce(t *testing.T) {
 	m = openAt(t, path, manualFlush) // the file still holds some expired sessions
 	again := fmt.Sprint(n - 11)
 	if get(t, m, again) != "" || have(t, m, again) || get(t, m, last) != "new" || get(t, m, "later") != "there" {
-		t.Error("what has expired is there, or what is there is not")
+		t.Error("an expired session is visible, or a live session is missing")
 	}
 	for i := range 2 {
 		if _, next := m.Clock(); next > 5000 {
@@ -532,7 +533,7 @@ func TestReadAtATime(t *testing.T) {
 	}
 	applyNext(t, m, at(1100))
 	if have(t, m, "a") {
-		t.Error("it is there after the stamp at which it expires")
+		t.Error("the session is still visible at its expiry time")
 	}
 }
 
@@ -546,7 +547,7 @@ func TestDroppedAreCounted(t *testing.T) {
 	is := func(e, p int) {
 		t.Helper()
 		if expired != e || evicted != p {
-			t.Errorf("%d have expired and %d were pushed out, want %d and %d", expired, evicted, e, p)
+			t.Errorf("got %d expired and %d evicted, want %d and %d", expired, evicted, e, p)
 		}
 	}
 	applyNext(t, m, entry.Header{Stamp: 1000, Capacity: 2}, addOp("a", 1000, "x"), addOp("b", 5000, "x"))
@@ -560,7 +561,8 @@ func TestDroppedAreCounted(t *testing.T) {
 	applyNext(t, m, entry.Header{Stamp: 20000, Capacity: 2})
 	is(2, 1)
 	none := wire.Condition{}
-	applyNext(t, m, entry.Header{Stamp: 20000, Capacity: 2}, addOp("e", 5000, "x"), storeOp("f", none), storeOp("g", none))
+	applyNext(t, m, entry.Header{Stamp: 20000, Capacity: 2}, addOp("e", 5000, "x"),
+		storeOp("f", none), storeOp("g", none))
 	is(2, 2)
 	if records != 0 {
 		t.Errorf("a session was counted as %d records", records)
@@ -568,6 +570,6 @@ func TestDroppedAreCounted(t *testing.T) {
 	applyNext(t, m, entry.Header{Stamp: 20000, Capacity: 2}, storeOp("h", none))
 	is(2, 3)
 	if records != 1 {
-		t.Errorf("%d records were pushed out", records)
+		t.Errorf("got %d evicted records, want 1", records)
 	}
 }

@@ -26,7 +26,7 @@ type model struct {
 	clientSessions map[uint64]*modelClientSession
 
 	restore  string // ID of the restore in progress
-	heard    uint64 // log time of the restore's last activity
+	lastSeen uint64 // log time of the restore's last activity
 	count    uint64 // number of items that the restore has staged, including expired ones
 	staged   map[string]modelSession
 	replaced int // number of times all sessions were replaced
@@ -61,8 +61,8 @@ func parseName(name string) (in Space, id []byte) {
 }
 
 type modelClientSession struct {
-	low, heard uint64
-	results    map[uint64]entry.Result
+	low, lastSeen uint64
+	results       map[uint64]entry.Result
 }
 
 func newModel() *model {
@@ -80,12 +80,12 @@ func (m *model) apply(h entry.Header, ops []entry.Op) (results []entry.Result) {
 		}
 	}
 	for id, o := range m.clientSessions {
-		if o.heard+10*60*1000 < m.clock {
+		if o.lastSeen+10*60*1000 < m.clock {
 			delete(m.clientSessions, id)
 			m.forgotten++
 		}
 	}
-	if m.stamp >= m.heard+2*60*1000 {
+	if m.stamp >= m.lastSeen+2*60*1000 {
 		m.restore = ""
 	}
 	m.evict(h)
@@ -100,7 +100,7 @@ func (m *model) op(op entry.Op, h entry.Header) entry.Result {
 	o := m.clientSessions[op.Origin]
 	switch {
 	case op.Kind == entry.Session && o == nil:
-		m.clientSessions[op.Origin] = &modelClientSession{low: 1, heard: m.clock, results: map[uint64]entry.Result{}}
+		m.clientSessions[op.Origin] = &modelClientSession{low: 1, lastSeen: m.clock, results: map[uint64]entry.Result{}}
 		return is(wire.OK)
 	case op.Kind == entry.Session:
 		return is(wire.NotOK)
@@ -108,7 +108,7 @@ func (m *model) op(op entry.Op, h entry.Header) entry.Result {
 		m.unknown++
 		return is(wire.Disconnected)
 	}
-	o.heard, o.low = m.clock, max(o.low, op.Low)
+	o.lastSeen, o.low = m.clock, max(o.low, op.Low)
 	if op.Counter < o.low {
 		return is(wire.Disconnected)
 	}
@@ -259,13 +259,13 @@ func (m *model) change(op entry.Op, h entry.Header) (r entry.Result) {
 
 func (m *model) stage(op entry.Op) wire.Status {
 	if len(op.Data) == 0 {
-		m.restore, m.heard, m.count, m.staged = string(op.ID), m.stamp, 0, map[string]modelSession{}
+		m.restore, m.lastSeen, m.count, m.staged = string(op.ID), m.stamp, 0, map[string]modelSession{}
 		return wire.OK
 	}
 	if m.restore != string(op.ID) {
 		return wire.NotOK
 	}
-	m.heard = m.stamp
+	m.lastSeen = m.stamp
 	var r backup.Record
 	for b := op.Data; len(b) > 0; {
 		b, _ = r.Next(b)
@@ -395,7 +395,7 @@ func TestAgainstModel(t *testing.T) {
 				t.Errorf("seed %d: no client session was ever forgotten", seed)
 			}
 			if want.unknown == 0 {
-				t.Errorf("seed %d: nothing was asked of a client session that is not known", seed)
+				t.Errorf("seed %d: no request came from an unknown client session", seed)
 			}
 			if want.together < 10 {
 				t.Errorf("seed %d: several records were changed together %d times only", seed, want.together)

@@ -78,7 +78,7 @@ func (m *Machine) fetch(f *lookup, d *Data) (there bool, err error) {
 }
 
 func (m *Machine) errMissing() error {
-	return fmt.Errorf("state file %s: %w: a session is missing", m.path, boltfile.ErrDamaged)
+	return fmt.Errorf("state file %s: %w: an indexed item is missing from the file", m.path, boltfile.ErrDamaged)
 }
 
 // A lookup is a point-in-time copy of an item's index entry, with what is needed to read its data without the lock.

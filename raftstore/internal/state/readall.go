@@ -12,7 +12,8 @@ type Name struct {
 //
 // expiryPending reports whether an item has expired at time now but not yet by log time. Such an item is returned as
 // missing. See Replica.Read in package replica for how a linearizable read handles this.
-func (m *Machine) GetAll(names []Name, withData bool, maxBytes int, now uint64) (all []Data, expiryPending bool, err error) {
+func (m *Machine) GetAll(names []Name, withData bool, maxBytes int, now uint64) (all []Data,
+	expiryPending bool, err error) {
 	found, missing := make([]lookup, len(names)), uint64(0)
 	for {
 		if expiryPending, err = m.locateAll(found, names, now); err != nil {

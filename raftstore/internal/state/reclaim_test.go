@@ -82,9 +82,9 @@ func TestCancelDuringReclaim(t *testing.T) {
 	cancel()
 	c.retire(own, nil)
 	if sizeOf(t, old) == 0 {
-		t.Error("it was given back a little at a time")
+		t.Error("the old file was truncated despite the cancellation")
 	}
 	if got := dump(t, m); got != want {
-		t.Error("the state is another")
+		t.Error("compaction changed the state")
 	}
 }

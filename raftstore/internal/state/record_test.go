@@ -37,7 +37,7 @@ func TestChangedRecordIsFound(t *testing.T) {
 		changed := bytes.Clone(whole)
 		changed[bit/8] ^= 1 << (bit % 8)
 		if _, ok := readRecord(changed[:keySize], changed[keySize:]); ok {
-			t.Errorf("bit %d of byte %d is changed, and the record is taken", bit%8, bit/8)
+			t.Errorf("flipped bit %d of byte %d was not detected", bit%8, bit/8)
 		}
 	}
 	x, ok := readRecord(key[:], record)

@@ -136,7 +136,7 @@ func TestResealWhileFlushing(t *testing.T) {
 			op := storeOp("key", wire.Condition{If: wire.IfVersion, Version: before.Version})
 			op.Keep, op.Reseal, op.Data = true, true, []byte(data)
 			if s := applyNext(t, m, at(1), op); s[0] != wire.OK {
-				t.Errorf("sealed anew: %v", s[0])
+				t.Errorf("reseal: got %v, want OK", s[0])
 			}
 		}
 		m.mu.Lock()
@@ -181,7 +181,7 @@ func TestRestoreThatStops(t *testing.T) {
 		t.Errorf("the next entry is due at %d, %d bytes are held", next, m.unflushedBytes)
 	}
 	if s := applyNext(t, m, entry.Header{}, replaceOp("r", 1, true)); s[0] != wire.NotOK {
-		t.Errorf("a restore that was given up ended with %v", s[0])
+		t.Errorf("completing an aborted restore: got %v, want NotOK", s[0])
 	}
 }
 

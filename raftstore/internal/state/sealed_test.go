@@ -121,6 +121,6 @@ func TestNotSealedWithIsBounded(t *testing.T) {
 		t.Errorf("%q are not sealed, want %d", all, records)
 	}
 	if keys, from := m.NotSealedWith(seal.RingID{}, false, 0); len(keys) > 0 || from > 0 {
-		t.Errorf("%v, though those in the clear may stay", keys)
+		t.Errorf("got %v, want no plaintext records", keys)
 	}
 }

@@ -31,7 +31,8 @@ func (m *Machine) Stream() (size int64, r io.ReadCloser, err error) {
 
 // stream flushes the state, and returns the state file's size and a reader for the output of write, which runs in one
 // read transaction. If a full disk prevents the flush, stream fails only if mustBeCurrent is set.
-func (m *Machine) stream(mustBeCurrent bool, write func(*bbolt.Tx, io.Writer) error) (size int64, r io.ReadCloser, err error) {
+func (m *Machine) stream(mustBeCurrent bool, write func(*bbolt.Tx, io.Writer) error) (size int64,
+	r io.ReadCloser, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if err := m.flushUnlessFull(); err != nil && (mustBeCurrent || !errors.Is(err, errBehind)) {
@@ -44,7 +45,7 @@ func (m *Machine) stream(mustBeCurrent bool, write func(*bbolt.Tx, io.Writer) er
 // write's output. The caller must hold m.mu.
 func (m *Machine) openStream(write func(*bbolt.Tx, io.Writer) error) (size int64, r io.ReadCloser, err error) {
 	if m.replacing {
-		return 0, nil, errors.New("the state is being replaced")
+		return 0, nil, errors.New("a snapshot is being installed")
 	}
 	var tx *bbolt.Tx
 	err = boltfile.Guard(m.path, func() (err error) {
@@ -155,7 +156,8 @@ func (m *Machine) Check(received string, index uint64) error {
 		return err
 	}
 	if c.applied < index {
-		return fmt.Errorf("state file %s ends at log entry %d, before its snapshot's, %d", received, c.applied, index)
+		return fmt.Errorf("state file %s ends at log entry %d, but its snapshot requires entry %d",
+			received, c.applied, index)
 	}
 	if err := m.checkHistory(&c); err != nil {
 		return err

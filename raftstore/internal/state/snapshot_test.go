@@ -51,7 +51,7 @@ func checkCopy(t *testing.T, s takenSnapshot, log [][]byte, results [][]entry.Re
 	}
 	other.Close()
 	if other = openAt(t, other.path, manualFlush); dump(t, other) != want {
-		t.Fatal("another state after reopening")
+		t.Fatal("the state differs after reopening")
 	}
 }
 
@@ -153,19 +153,19 @@ func TestInstallFails(t *testing.T) {
 	testutil.OK(t, os.Remove(m.path))
 	testutil.OK(t, os.Mkdir(m.path, 0o700))
 	if err := installSnapshot(m, good); err == nil {
-		t.Fatal("installed")
+		t.Fatal("Install succeeded, want an error")
 	}
 	if err := <-failed; err == nil {
-		t.Error("Failed was told nothing")
+		t.Error("Failed was called with a nil error")
 	}
 	if _, _, err := m.Get(Sessions, []byte("a"), 0); err == nil {
 		t.Error("a read found data in a file that is not there")
 	}
 	if _, err := m.Apply(9, 1, encode(at(1))); err == nil {
-		t.Error("applied")
+		t.Error("Apply succeeded on a failed machine")
 	}
 	if err := m.Flush(); err == nil {
-		t.Error("flushed")
+		t.Error("Flush succeeded on a failed machine")
 	}
 	m.Flushed()
 	m.Close()
@@ -185,17 +185,17 @@ func TestFailedWrite(t *testing.T) {
 	applyNext(t, m, at(1), addOp("new", 1000, "data"))
 	why := <-failed
 	if why == nil || !strings.Contains(why.Error(), m.path) {
-		t.Errorf("Failed was told %v", why)
+		t.Errorf("Failed was called with %v", why)
 	}
 	for range 3 {
 		if _, err := m.Apply(9, 1, encode(at(1))); err == nil {
-			t.Error("applied")
+			t.Error("Apply succeeded on a failed machine")
 		}
 		if err := m.Flush(); err == nil {
-			t.Error("flushed")
+			t.Error("Flush succeeded on a failed machine")
 		}
 		if _, _, err := m.Stream(); err == nil {
-			t.Error("copied")
+			t.Error("Stream succeeded on a failed machine")
 		}
 	}
 	m.Close()
@@ -210,7 +210,7 @@ func TestDiskFull(t *testing.T) {
 	cmd := exec.Command(os.Args[0], "-test.run=^TestDiskFullChild$", "-test.v")
 	cmd.Env = append(os.Environ(), "STATE_CHILD="+t.TempDir())
 	out, err := cmd.CombinedOutput()
-	if err != nil || !bytes.Contains(out, []byte("ended in good order")) {
+	if err != nil || !bytes.Contains(out, []byte("stopped cleanly")) {
 		t.Fatalf("%v\n%.4000s", err, out)
 	}
 }
@@ -242,13 +242,13 @@ func TestDiskFullChild(t *testing.T) {
 		}
 	}
 	if err := <-failed; err == nil {
-		t.Error("Failed was told nothing")
+		t.Error("Failed was called with a nil error")
 	}
 	if err := m.Flush(); err == nil {
-		t.Error("flushed")
+		t.Error("Flush succeeded on a failed machine")
 	}
 	if _, _, err := m.Get(Sessions, []byte("old"), 0); err == nil {
-		t.Error("read")
+		t.Error("Get succeeded on a failed machine")
 	}
 	m.Close()
 	m = openAt(t, path, manualFlush)
@@ -258,5 +258,5 @@ func TestDiskFullChild(t *testing.T) {
 	if len(failed) != 0 {
 		t.Error("Failed was called more than once")
 	}
-	t.Log("ended in good order")
+	t.Log("stopped cleanly")
 }

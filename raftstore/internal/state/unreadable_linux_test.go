@@ -70,7 +70,7 @@ func TestFlushThatWasLost(t *testing.T) {
 	flushed := make(chan error, 1)
 	go func() { flushed <- m.Flush() }()
 	if err := <-full; err == nil {
-		t.Fatal("the disk has taken it")
+		t.Fatal("the flush succeeded, want a write error")
 	}
 	disk.Mend()
 	testutil.OK(t, <-flushed)
@@ -81,6 +81,6 @@ func TestFlushThatWasLost(t *testing.T) {
 	disk.Restart()
 	m = openAt(t, m.path, manualFlush)
 	if got := dump(t, m); got != want {
-		t.Errorf("opened again it is another: %d sessions", m.Len())
+		t.Errorf("the state differs after reopening: %d sessions", m.Len())
 	}
 }

@@ -70,6 +70,6 @@ func TestUnreadableBlock(t *testing.T) {
 	err = m.Flush()
 	names("to write the file", err)
 	if again := m.Flush(); !errors.Is(again, err) {
-		t.Errorf("then it says %v", again)
+		t.Errorf("second Flush: got %v, want %v", again, err)
 	}
 }

@@ -113,12 +113,12 @@ func TestVersionsAfterARecovery(t *testing.T) {
 	testutil.OK(t, survivor.SkipVersions(index+1, term))
 	survivor = reopen(t, survivor)
 	if now, _ := survivor.Applied(); now != index+1 {
-		t.Errorf("it goes on at %d, after %d", now, index)
+		t.Errorf("got applied index %d, want %d", now, index+1)
 	}
 	for range lost {
 		for _, v := range put(survivor) {
 			if given[v] || v == 0 {
-				t.Fatalf("version %d was given before", v)
+				t.Fatalf("version %d was issued before", v)
 			}
 		}
 	}
@@ -169,7 +169,7 @@ func TestVersionsAfterARecoveryOfTwo(t *testing.T) {
 		}
 		for _, v := range all[0] {
 			if given[v] || v == 0 {
-				t.Fatalf("version %d was given before", v)
+				t.Fatalf("version %d was issued before", v)
 			}
 		}
 	}
@@ -182,7 +182,7 @@ func TestVersionsNeedTheFormat(t *testing.T) {
 	applyNext(t, m, entry.Header{Stamp: 1}, addOp("session", 60_000, "data"))
 	flush(t, m)
 	if m.c.format != 0 {
-		t.Errorf("with a session it is %d", m.c.format)
+		t.Errorf("with only a session: got format %d, want 0", m.c.format)
 	}
 	erase := storeOp("gone", wire.Condition{})
 	erase.Kind, erase.Identity = entry.Erase, identity()

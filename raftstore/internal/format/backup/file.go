@@ -54,7 +54,7 @@ const (
 
 var (
 	// ErrForeign is wrapped by errors for input that is not a backup, or is a backup in an unsupported format.
-	ErrForeign = errors.New("not a backup that this program can read")
+	ErrForeign = errors.New("not a supported distcache backup")
 	// ErrDamaged is wrapped by errors for a backup that is corrupt or truncated.
 	ErrDamaged = errors.New("the backup is damaged")
 )
@@ -165,7 +165,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 	is, ours := strings.CutPrefix(strings.TrimSuffix(string(line), "\n"), title)
 	number, err := strconv.Atoi(is)
 	if !ours || err != nil || number != version && number <= level.First {
-		return nil, fmt.Errorf("%w: it does not begin like one", ErrForeign)
+		return nil, fmt.Errorf("%w: missing or invalid first line", ErrForeign)
 	}
 	if err := level.Check(number, level.Newest); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrForeign, err)
@@ -179,7 +179,7 @@ func NewReader(r io.Reader) (*Reader, error) {
 		return nil, err
 	}
 	if kind != blockInfo || json.Unmarshal(about, &b.Header) != nil {
-		return nil, fmt.Errorf("%w: it does not say where it comes from", ErrDamaged)
+		return nil, fmt.Errorf("%w: missing or invalid header block", ErrDamaged)
 	}
 	return b, nil
 }
@@ -198,7 +198,7 @@ func (r *Reader) block() (kind byte, content []byte, err error) {
 	}
 	n := binary.BigEndian.Uint32(r.buf)
 	if n > maxBlock {
-		return 0, nil, fmt.Errorf("%w: block %d has %d bytes", ErrDamaged, r.blocks, n)
+		return 0, nil, fmt.Errorf("%w: block %d is too large (%d bytes)", ErrDamaged, r.blocks, n)
 	}
 	if size := blockHeader + int(n); cap(r.buf) < size {
 		r.buf = append(make([]byte, 0, size), r.buf[:blockHeader]...)
@@ -208,7 +208,7 @@ func (r *Reader) block() (kind byte, content []byte, err error) {
 		return 0, nil, err
 	}
 	if blockSum(r.blocks, r.buf[8:]) != binary.BigEndian.Uint32(r.buf[4:]) {
-		return 0, nil, fmt.Errorf("%w: block %d is not as it was written", ErrDamaged, r.blocks)
+		return 0, nil, fmt.Errorf("%w: checksum mismatch in block %d", ErrDamaged, r.blocks)
 	}
 	r.blocks++
 	r.before, r.sum = r.sum, checksum.Continue(r.sum, r.buf)
@@ -218,7 +218,7 @@ func (r *Reader) block() (kind byte, content []byte, err error) {
 func (r *Reader) read(b []byte) error {
 	_, err := io.ReadFull(r.r, b)
 	if isTruncated(err) {
-		return fmt.Errorf("%w: it is cut off after %d sessions", ErrDamaged, r.count)
+		return fmt.Errorf("%w: truncated after %d sessions", ErrDamaged, r.count)
 	}
 	return err
 }
@@ -239,7 +239,7 @@ func (r *Reader) Next(s *Record) error {
 		case kind == blockEnd:
 			return r.end(content)
 		default:
-			return fmt.Errorf("%w: block %d is of an unknown kind", ErrDamaged, r.blocks-1)
+			return fmt.Errorf("%w: block %d has an unknown kind", ErrDamaged, r.blocks-1)
 		}
 	}
 	rest, err := s.Next(r.left)
@@ -254,11 +254,11 @@ func (r *Reader) Next(s *Record) error {
 func (r *Reader) end(content []byte) error {
 	if len(content) != endSize || binary.BigEndian.Uint64(content) != r.count ||
 		binary.BigEndian.Uint32(content[8:]) != r.before {
-		return fmt.Errorf("%w: its end does not fit the rest", ErrDamaged)
+		return fmt.Errorf("%w: the final item count or checksum does not match", ErrDamaged)
 	}
 	if _, err := r.r.ReadByte(); err != io.EOF {
 		if err == nil {
-			err = fmt.Errorf("%w: it goes on after its end", ErrDamaged)
+			err = fmt.Errorf("%w: unexpected data after the end block", ErrDamaged)
 		}
 		return err
 	}

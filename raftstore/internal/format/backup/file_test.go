@@ -54,7 +54,9 @@ func sampleRecords(n, size int) (list []Record) {
 }
 
 func TestBackup(t *testing.T) {
-	for _, want := range [][]Record{nil, sampleRecords(1, 1), sampleRecords(300, 1000), sampleRecords(5, wire.MaxData)} {
+	for _, want := range [][]Record{
+		nil, sampleRecords(1, 1), sampleRecords(300, 1000), sampleRecords(5, wire.MaxData),
+	} {
 		h, got, err := read(writeBackup(t, want...))
 		if err != nil || h != testHeader || !reflect.DeepEqual(got, want) {
 			t.Errorf("%d records: %+v, %d records, %v", len(want), h, len(got), err)
@@ -93,7 +95,7 @@ func TestBlockOrder(t *testing.T) {
 		at += n
 	}
 	if len(blocks) < 6 {
-		t.Fatalf("%d blocks", len(blocks))
+		t.Fatalf("got %d blocks, want at least 6", len(blocks))
 	}
 	for what, order := range map[string][]int{
 		"left out": {0, 1, 3, 4, 5}, "repeated": {0, 1, 2, 2, 3, 4, 5},
@@ -117,7 +119,7 @@ func TestForeign(t *testing.T) {
 	}
 	later := strings.Replace(string(writeBackup(t)), "backup 1", "backup 99", 1)
 	if _, err := NewReader(strings.NewReader(later)); !errors.Is(err, level.ErrLater) || !errors.Is(err, ErrForeign) {
-		t.Errorf("a later version: %v", err)
+		t.Errorf("newer format: got %v, want ErrLater and ErrForeign", err)
 	}
 }
 

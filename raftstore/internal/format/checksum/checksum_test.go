@@ -10,7 +10,7 @@ func TestCut(t *testing.T) {
 	where, value := []byte("where"), []byte("value")
 	summed := Append(bytes.Clone(value), where, nil, where)
 	if len(summed) != len(value)+Size {
-		t.Errorf("%d bytes", len(summed))
+		t.Errorf("got %d bytes, want %d", len(summed), len(value)+Size)
 	}
 	if got, ok := Cut(summed, where, where); !ok || !bytes.Equal(got, value) || cap(got) != len(value) {
 		t.Errorf("%q, %v", got, ok)
@@ -20,12 +20,12 @@ func TestCut(t *testing.T) {
 		changed := bytes.Clone(whole)
 		changed[bit/8] ^= 1 << (bit % 8)
 		if _, ok := Cut(changed[len(where):], changed[:len(where)], where); ok {
-			t.Errorf("bit %d has changed", bit)
+			t.Errorf("flipped bit %d was not detected", bit)
 		}
 	}
 	for n := range len(summed) {
 		if _, ok := Cut(summed[:n], where, where); ok {
-			t.Errorf("%d bytes of %d are taken", n, len(summed))
+			t.Errorf("Cut accepted the first %d of %d bytes", n, len(summed))
 		}
 	}
 }
@@ -33,6 +33,6 @@ func TestCut(t *testing.T) {
 // TestOf checks Of against the standard CRC-32C check value.
 func TestOf(t *testing.T) {
 	if got := Of([]byte("1234"), nil, []byte("56789")); got != 0xe3069283 {
-		t.Errorf("%08x", got)
+		t.Errorf("got %08x, want e3069283", got)
 	}
 }

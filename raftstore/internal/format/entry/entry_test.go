@@ -75,7 +75,7 @@ func TestRoundTrip(t *testing.T) {
 		t.Fatalf("%v, %v, %d operations", err, h, len(ops))
 	}
 	if got := build(h, ops...); !bytes.Equal(got, b) {
-		t.Error("encoding what was decoded gives another entry")
+		t.Error("re-encoding the decoded entry gave different bytes")
 	}
 	h, ops, err = decode(build(Header{Stamp: 1}))
 	if err != nil || h != (Header{Stamp: 1, Version: level.First}) || len(ops) != 0 {
@@ -172,7 +172,7 @@ func TestWaitingIsBounded(t *testing.T) {
 	_, ops, err := decode(build(Header{}, op))
 	testutil.OK(t, err)
 	if waits := ops[0].Counter - ops[0].Low; waits != 1<<32-1 {
-		t.Errorf("awaits %d, want the most that can be said", waits)
+		t.Errorf("Counter-Low = %d, want 1<<32-1", waits)
 	}
 }
 
@@ -191,12 +191,12 @@ func FuzzEntry(f *testing.F) {
 		h, ops, err := decode(b)
 		if err != nil {
 			if !errors.Is(err, ErrFormat) && !errors.Is(err, level.ErrLater) {
-				t.Fatalf("error of another kind: %v", err)
+				t.Fatalf("got %v, want ErrFormat or ErrLater", err)
 			}
 			return
 		}
 		if again := build(h, ops...); h.Version >= level.First && !bytes.Equal(again, b) {
-			t.Fatal("encoding what was decoded gives another entry")
+			t.Fatal("re-encoding the decoded entry gave different bytes")
 		}
 	})
 }

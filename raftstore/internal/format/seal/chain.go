@@ -33,7 +33,7 @@ func (r RingID) String() string { return hex.EncodeToString(r[:]) }
 func ParseRing(s string) (r RingID, err error) {
 	b, err := hex.DecodeString(s)
 	if err != nil || len(b) != len(r) {
-		return r, fmt.Errorf("%.40q is not the ID of a ring: 16 hex digits", s)
+		return r, fmt.Errorf("%.40q is not a key ring ID: want 16 hex digits", s)
 	}
 	return RingID(b), nil
 }

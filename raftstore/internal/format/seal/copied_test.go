@@ -37,7 +37,7 @@ func TestCopiedKeyFile(t *testing.T) {
 		i := rng.IntN(len(bad))
 		bad[i] = bad[i][:len(bad[i])-1]
 		if _, err := decode(textfiletest.Dress(rng, bad)); err == nil {
-			t.Fatalf("line %d was cut short, and nobody saw it", i+1)
+			t.Fatalf("truncation of line %d was not detected", i+1)
 		}
 	}
 }

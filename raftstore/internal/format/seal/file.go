@@ -70,7 +70,7 @@ func (r *ring) info() RingInfo {
 
 func newRing(epoch time.Duration, now time.Time) (*ring, error) {
 	if epoch < MinEpoch || epoch > MaxEpoch || epoch%time.Second != 0 {
-		return nil, fmt.Errorf("an epoch takes %v to %v, in whole seconds, not %v", MinEpoch, MaxEpoch, epoch)
+		return nil, fmt.Errorf("the epoch must be %v to %v, in whole seconds, not %v", MinEpoch, MaxEpoch, epoch)
 	}
 	r := &ring{length: uint64(epoch / time.Millisecond)}
 	r.secret, r.exposed = newSecret()
@@ -125,16 +125,16 @@ func decode(b []byte) (rings []*ring, err error) {
 	defer clear(body)
 	sum := sha256.Sum256(body)
 	if !ok || string(last) != base64.StdEncoding.EncodeToString(sum[:12])+"\n" {
-		return nil, errors.New("it is no seal key, or was damaged: its sum is wrong")
+		return nil, errors.New("not a seal key file, or corrupt: checksum mismatch")
 	}
 	in := bufio.NewScanner(bytes.NewReader(body))
 	if !in.Scan() {
-		return nil, errors.New("it is empty")
+		return nil, errors.New("the key file is empty")
 	}
 	is, ours := strings.CutPrefix(in.Text(), title)
 	number, err := strconv.Atoi(is)
 	if !ours || err != nil {
-		return nil, fmt.Errorf("it does not begin with %q", title+strconv.Itoa(format))
+		return nil, fmt.Errorf("the key file does not begin with %q", title+strconv.Itoa(format))
 	}
 	if err := level.Check(number, format); err != nil {
 		return nil, err
@@ -161,13 +161,13 @@ func decode(b []byte) (rings []*ring, err error) {
 		}
 		for _, other := range rings {
 			if other.id == r.id {
-				return nil, fmt.Errorf("the ring %s is there twice", r.id)
+				return nil, fmt.Errorf("key ring %s appears twice", r.id)
 			}
 		}
 		rings = append(rings, r)
 	}
 	if len(rings) == 0 || len(rings) > maxRings {
-		return nil, fmt.Errorf("it has %d rings", len(rings))
+		return nil, fmt.Errorf("the key file has %d rings; it must have 1 to %d", len(rings), maxRings)
 	}
 	return rings, nil
 }
@@ -347,7 +347,7 @@ func Add(path string, epoch time.Duration, now time.Time) (RingInfo, error) {
 	info := r.info()
 	return info, update(path, func(rings []*ring) ([]*ring, error) {
 		if len(rings) == maxRings {
-			return nil, fmt.Errorf("%s has %d rings already: drop one first", path, maxRings)
+			return nil, fmt.Errorf("%s already has the maximum of %d key rings; drop one first", path, maxRings)
 		}
 		return append(rings, r), nil
 	})
@@ -366,7 +366,7 @@ func Drop(path string, id RingID) error {
 		case len(left) == len(rings):
 			return nil, fmt.Errorf("%s has no ring %s", path, id)
 		case len(left) == 0:
-			return nil, fmt.Errorf("%s is the only ring in %s", id, path)
+			return nil, fmt.Errorf("cannot drop %s: it is the only ring in %s", id, path)
 		}
 		return left, nil
 	})

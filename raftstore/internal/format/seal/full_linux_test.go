@@ -20,7 +20,7 @@ func TestFullDisk(t *testing.T) {
 	k := keys(t, path)
 	testutil.OK(t, checkOpens(k, blob))
 	if err := k.Advance(start + hour); err == nil {
-		t.Error("nothing is said of keys that stay in the file")
+		t.Error("Advance succeeded on a full disk, want an error")
 	}
 	testutil.OK(t, checkOpens(k, blob))
 	free()

@@ -47,15 +47,15 @@ const maxSteps = 10 * 366 * 24 * 60 // ten years at the shortest epoch length
 // These errors are returned by Open, Seal and Covers.
 var (
 	// ErrClosed is returned after Close.
-	ErrClosed = errors.New("the keys are closed")
+	ErrClosed = errors.New("the seal keys are closed")
 	// ErrNoKey is returned for data that was encrypted with a key ring that is not in the key file.
-	ErrNoKey = errors.New("sealed with another ring of keys")
+	ErrNoKey = errors.New("data was sealed with a key ring that is not in the key file")
 	// ErrForgotten is returned for data whose key has been destroyed because its epoch has ended.
-	ErrForgotten = errors.New("sealed under a key that is not kept any more, since its time is over")
+	ErrForgotten = errors.New("data was sealed with a key that has expired and been destroyed")
 	// ErrDamaged is returned for data that fails authentication, because it was modified or belongs to another ID.
-	ErrDamaged = errors.New("sealed data are not as they were sealed")
+	ErrDamaged = errors.New("sealed data failed authentication")
 	// ErrFormat is returned for input that is not in the format that Seal produces.
-	ErrFormat = errors.New("not sealed data that this program can read")
+	ErrFormat = errors.New("invalid or unsupported sealed data")
 )
 
 // Keys encrypts and decrypts data with the key rings of one key file. It is safe for concurrent use.
@@ -133,7 +133,7 @@ func (k *Keys) refresh() error {
 		return err
 	}
 	if err := store(k.path, k.currentRings()); err != nil {
-		return fmt.Errorf("the seal key can't be replaced, as it has to be in each epoch: %w", err)
+		return fmt.Errorf("cannot rewrite the seal key file, which is required once per epoch: %w", err)
 	}
 	k.stale = false
 	return nil
@@ -149,7 +149,7 @@ func (k *Keys) adopt(rings []*ring) error {
 	}
 	for _, r := range rings {
 		if old := known[r.id]; old != nil && old.root != r.root {
-			return fmt.Errorf("the ring %s has other keys than before", r.id)
+			return fmt.Errorf("key ring %s has different keys in the key file than in memory", r.id)
 		}
 		if err := r.advance(k.now); err != nil {
 			return err
@@ -260,8 +260,8 @@ func (k *Keys) Rings() (infos []RingInfo) {
 // check returns an error if now, in Unix milliseconds, is implausibly far ahead of the ring's current epoch.
 func (r *ring) check(now uint64) error {
 	if epoch := now / r.length; epoch > r.epoch && epoch-r.epoch > maxSteps {
-		return fmt.Errorf("the log's time is %s, more than ten years after the seal key's epoch: a clock is wrong, or "+
-			"was",
+		return fmt.Errorf("the Raft log's time is %s, more than ten years after the seal key's epoch; "+
+			"a node's clock is or was wrong",
 			time.UnixMilli(int64(min(now, maxEnd))).UTC().Format(time.RFC3339))
 	}
 	return nil
@@ -342,7 +342,8 @@ func (k *Keys) Seal(dst []byte, namespace byte, id, data []byte, expiry uint64) 
 	rand.Read(dst[start+headerSize:])
 	extra := aadPool.Get().(*[maxAAD]byte)
 	defer aadPool.Put(extra)
-	return a.Seal(dst, dst[start+headerSize:], data, additionalData(extra, dst[start:start+headerSize], namespace, id)), nil
+	aad := additionalData(extra, dst[start:start+headerSize], namespace, id)
+	return a.Seal(dst, dst[start+headerSize:], data, aad), nil
 }
 
 // maxAAD is the maximum size of GCM's additional authenticated data: the header, the namespace and the longest ID.
@@ -379,7 +380,7 @@ func (r *ringKeys) cipher(epoch uint64) (cipher.AEAD, error) {
 	case epoch < r.epoch:
 		return nil, ErrForgotten
 	case (epoch-r.epoch)*r.length > uint64(maxAhead/time.Millisecond)+r.length:
-		return nil, fmt.Errorf("%w: its epoch is in %v or more", ErrFormat, maxAhead)
+		return nil, fmt.Errorf("%w: its epoch is at least %v in the future", ErrFormat, maxAhead)
 	}
 	return r.cached(epoch, func() key {
 		chain := r.chainAt(epoch)
@@ -455,7 +456,8 @@ func (k *Keys) Open(dst []byte, namespace byte, id, sealed []byte) ([]byte, erro
 	extra := aadPool.Get().(*[maxAAD]byte)
 	defer aadPool.Put(extra)
 	body := sealed[headerSize:]
-	out, err := a.Open(dst, body[:nonceSize], body[nonceSize:], additionalData(extra, sealed[:headerSize], namespace, id))
+	aad := additionalData(extra, sealed[:headerSize], namespace, id)
+	out, err := a.Open(dst, body[:nonceSize], body[nonceSize:], aad)
 	if err != nil {
 		return dst, ErrDamaged
 	}

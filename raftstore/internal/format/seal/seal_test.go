@@ -103,7 +103,7 @@ func TestForgotten(t *testing.T) {
 			for who, keys := range map[string]*Keys{"the node": k, "a thief": thief} {
 				err := checkOpens(keys, b)
 				if gone := uint64(i) < now; gone && !errors.Is(err, ErrForgotten) || !gone && err != nil {
-					t.Errorf("in hour %d, what expires in hour %d, to %s: %v", now, i, who, err)
+					t.Errorf("in hour %d, data expiring in hour %d, opened by %s: %v", now, i, who, err)
 				}
 			}
 		}
@@ -163,12 +163,12 @@ func TestOpenRefuses(t *testing.T) {
 		bad := bytes.Clone(b)
 		bad[i] ^= 0x40
 		if err := checkOpens(k, bad); err == nil {
-			t.Errorf("with byte %d changed it opens", i)
+			t.Errorf("Open accepted data with byte %d changed", i)
 		}
 	}
 	for n := range b {
 		if err := checkOpens(k, b[:n]); err == nil {
-			t.Errorf("cut off at %d it opens", n)
+			t.Errorf("Open accepted data truncated to %d bytes", n)
 		}
 	}
 	late := bytes.Clone(b)
@@ -205,7 +205,7 @@ func TestRings(t *testing.T) {
 	}
 	testutil.OK(t, k.Reload())
 	if id, _, _ := header(sealed(t, k, start+hour)); id != first {
-		t.Errorf("the new ring seals unasked")
+		t.Errorf("the new ring was used for sealing before Use")
 	}
 	second := k.Rings()[1].ID
 	testutil.OK(t, k.Use(second))
@@ -237,7 +237,7 @@ func TestReloadGoesNotBack(t *testing.T) {
 	testutil.OK(t, os.WriteFile(path, before, 0o600))
 	testutil.OK(t, k.Reload())
 	if err := checkOpens(k, b); !errors.Is(err, ErrForgotten) {
-		t.Errorf("what is over: %v", err)
+		t.Errorf("opening expired data: got %v, want ErrForgotten", err)
 	}
 }
 
@@ -250,10 +250,10 @@ func TestKeyFileRefused(t *testing.T) {
 		want    string
 	}{
 		"others can read it": {string(good), 0o640, "mode 0640"},
-		"empty":              {"", 0o600, "no seal key"},
+		"empty":              {"", 0o600, "not a seal key"},
 		"damaged": {strings.Replace(string(good), "epoch 3600s", "epoch 3601s", 1), 0o600,
-			"its sum is wrong"},
-		"cut off":  {string(good[:len(good)-3]), 0o600, "its sum is wrong"},
+			"checksum mismatch"},
+		"cut off":  {string(good[:len(good)-3]), 0o600, "checksum mismatch"},
 		"too long": {strings.Repeat("x", maxFile+1), 0o600, "too long"},
 	} {
 		os.WriteFile(path, []byte(c.content), 0o600)
@@ -264,7 +264,7 @@ func TestKeyFileRefused(t *testing.T) {
 		}
 		for _, word := range strings.Fields(string(good)) {
 			if err != nil && len(word) > 40 && strings.Contains(err.Error(), word) {
-				t.Errorf("%s: the error has a key", name)
+				t.Errorf("%s: the error message contains a key", name)
 			}
 		}
 	}
@@ -273,7 +273,7 @@ func TestKeyFileRefused(t *testing.T) {
 	}
 	for _, d := range []time.Duration{time.Second, 48 * time.Hour, time.Hour + time.Millisecond} {
 		if _, err := Create(path+"2", d, time.Now()); err == nil {
-			t.Errorf("epochs of %v", d)
+			t.Errorf("Create accepted an epoch of %v", d)
 		}
 	}
 }
@@ -282,7 +282,7 @@ func TestKeyFileRefused(t *testing.T) {
 func TestTimeFarAhead(t *testing.T) {
 	k := keys(t, keyFile(t))
 	if err := k.Advance(start + 1000*366*24*hour); err == nil {
-		t.Error("a thousand years ahead")
+		t.Error("Advance accepted a time a thousand years ahead")
 	}
 	testutil.OK(t, checkOpens(k, sealed(t, k, start+hour)))
 }

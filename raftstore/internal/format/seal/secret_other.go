@@ -5,7 +5,7 @@ package seal
 import "errors"
 
 func newSecret() (*secret, error) {
-	return new(secret), errors.New("this program does not know how on this system")
+	return new(secret), errors.New("locking keys in memory is not supported on this system")
 }
 
 func (*secret) free() {}
