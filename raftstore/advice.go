@@ -10,7 +10,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/walfile"
 )
 
-// advise says what to do about files that are damaged, or of another version, after what is wrong with them.
+// withAdvice appends instructions for the operator to err if err reports damaged or unrecognized files. It returns any
+// other error unchanged.
 func (c Config) withAdvice(err error) error {
 	for _, damaged := range []error{raftlog.ErrDamaged, boltfile.ErrDamaged, walfile.ErrDamaged, state.ErrForeign} {
 		if errors.Is(err, damaged) {
@@ -20,7 +21,8 @@ func (c Config) withAdvice(err error) error {
 	return err
 }
 
-// resetAdvice says what to do with a directory that this node can't go on with. Nobody can make good a log: it has votes.
+// resetAdvice tells the operator how to start again when the data directory is unusable. The advice is always to empty
+// the directory: a Raft log cannot be repaired safely, because it also stores the node's votes.
 func (c Config) resetAdvice() string {
 	switch {
 	case c.Peer == "":

@@ -13,15 +13,18 @@ import (
 )
 
 var (
-	// ErrNoBackup is returned by ReadBackup and Restore for what is no backup, or one of a later version.
+	// ErrNoBackup is returned by ReadBackup and Restore if the input is not a backup, or is a backup that a newer
+	// version wrote.
 	ErrNoBackup = backup.ErrForeign
-	// ErrBackupDamaged is returned by ReadBackup and Restore for a backup that is not as it was written.
+	// ErrBackupDamaged is returned by ReadBackup and Restore if a backup is truncated or corrupted.
 	ErrBackupDamaged = backup.ErrDamaged
 )
 
-// Backup writes all sessions with the time at which they expire, in a format of its own: see ReadBackup. It has every
-// write that was acknowledged before the call, by any node, and nothing of some that came later. Sealed data stay
-// sealed. The node serves meanwhile; its state file may grow, as what is removed makes no room in it until Backup
+// Backup writes all sessions and records to w, with their expiry times. [ReadBackup] verifies the output, and
+// [Store.Restore] loads it. The backup includes every write that any node acknowledged before the call; writes that
+// arrive during the call may be missing. Sealed (encrypted) data stays sealed.
+//
+// The node keeps serving. Its state file may grow, because the space of deleted data cannot be reused until Backup
 // returns.
 func (s *Store) Backup(ctx context.Context, w io.Writer) error {
 	n, now, err := s.upToDateNode(ctx)
@@ -42,27 +45,28 @@ func (s *Store) Backup(ctx context.Context, w io.Writer) error {
 	return nil
 }
 
-// A BackupInfo is what may be told of a backup.
+// A BackupInfo summarizes a backup. It contains no session data.
 type BackupInfo struct {
-	Time     time.Time    `json:"time"` // as of which it has the sessions
-	Node     string       `json:"node"` // that made it
+	Time     time.Time    `json:"time"` // the point in time that the backup captures
+	Node     string       `json:"node"` // the name of the node that wrote the backup
 	Version  string       `json:"version"`
-	Sessions uint64       `json:"sessions"` // and records
-	Records  uint64       `json:"records"`  // of Sessions
-	Expired  uint64       `json:"expired"`  // of them, by this machine's clock
-	Bytes    uint64       `json:"bytes"`    // of ids and data
+	Sessions uint64       `json:"sessions"` // the total number of sessions and records
+	Records  uint64       `json:"records"`  // the number of records, which Sessions includes
+	Expired  uint64       `json:"expired"`  // how many items have expired, by this machine's clock
+	Bytes    uint64       `json:"bytes"`    // the total size of all IDs and data
 	Plain    uint64       `json:"plain_sessions"`
 	Sealed   []SealedWith `json:"sealed,omitempty"`
 }
 
-// SealedWith tells how many sessions are sealed with a ring of keys.
+// SealedWith counts the sessions in a backup that are encrypted with one key ring.
 type SealedWith struct {
 	Ring     string `json:"ring"`
 	Sessions uint64 `json:"sessions"`
 }
 
-// ReadBackup reads a backup to its end, and makes sure that all is as it was written. progress, unless nil, is told now
-// and then how many sessions were read. The errors are ErrNoBackup, ErrBackupDamaged and those of r.
+// ReadBackup reads a whole backup from r, verifies its integrity, and returns a summary. If progress is not nil,
+// ReadBackup calls it periodically with the number of sessions read so far. It returns ErrNoBackup, ErrBackupDamaged or
+// an error from r.
 func ReadBackup(r io.Reader, progress func(sessions uint64)) (info BackupInfo, err error) {
 	b, err := backup.NewReader(r)
 	if err != nil {

@@ -12,14 +12,15 @@ import (
 
 var _ store.Batcher = (*Store)(nil)
 
-// Batches implements [store.Batcher]. A change of a record that depends on what the record is like stays by itself: it
-// may have to wait for another node's turn, or be sealed again.
+// Batches implements [store.Batcher]. It reports true for reads and unconditional writes. A write that has a condition
+// or keeps the record's expiry runs alone, because it may have to wait for another node's lease on the key, or be
+// encrypted again and retried.
 func (s *Store) Batches(r *store.Request) bool {
 	return r.Op.Reads() || r.Op.Changes() && r.If.If == wire.Always && !r.KeepExpiry
 }
 
-// Batch implements [store.Batcher]. Reads share one question to other nodes. Changes go to the leader in one message,
-// and into one log entry.
+// Batch implements [store.Batcher]. A batch of reads shares one quorum check. A batch of writes is sent to the leader
+// in one message, and committed in one log entry.
 func (s *Store) Batch(ctx context.Context, rs []*store.Request) []store.Result {
 	results := make([]store.Result, len(rs))
 	for i := range results {
@@ -33,14 +34,15 @@ func (s *Store) Batch(ctx context.Context, rs []*store.Request) []store.Result {
 	return results
 }
 
-// changeBatch sets the results of the changes that it has carried out, or may have.
+// changeBatch executes as many of the writes in rs as fit into one log entry. It sets results only for the writes that
+// were, or may have been, applied.
 func (s *Store) changeBatch(ctx context.Context, rs []*store.Request, results []store.Result) {
 	ops, _ := s.operations(rs)
 	if len(ops) == 0 {
 		return
 	}
 	done, err := s.writeAll(ctx, ops)
-	if errors.Is(err, errFull) { // for those that store something
+	if errors.Is(err, errFull) { // The disks are nearly full, so each write must be tried alone.
 		return
 	}
 	for i := range ops {
@@ -50,10 +52,10 @@ func (s *Store) changeBatch(ctx context.Context, rs []*store.Request, results []
 	}
 }
 
-// maxReadBatchBytes: a batch reads no further values when it has so many bytes.
+// maxReadBatchBytes limits a batch of reads: the batch stops once its values add up to this many bytes.
 const maxReadBatchBytes = 256 << 10
 
-// readBatch sets the results of the reads that this node can answer from its own state.
+// readBatch executes the reads in rs that this node can serve from its own state, and sets their results.
 func (s *Store) readBatch(ctx context.Context, rs []*store.Request, results []store.Result) {
 	type finding struct {
 		d   state.Data

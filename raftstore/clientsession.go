@@ -19,29 +19,33 @@ import (
 
 var _ store.Registrar = (*Store)(nil)
 
-// newClientSession makes a client session (Raft thesis, section 6.3) for the requests that this process takes from
-// clients. Its ID, which is an entry.Identity's Origin, is nobody else's.
+// newClientSession returns a client session (Raft thesis, section 6.3) with a random 64-bit ID. The ID becomes the
+// entry.Identity.Origin of the session's requests.
 func newClientSession() *clientsession.Session {
 	var b [8]byte
 	rand.Read(b[:])
 	return clientsession.New(binary.BigEndian.Uint64(b[:]))
 }
 
-// identityIn is what a request with that number says of itself now.
+// identityIn returns the request ID for the given sequence number in session. The ID also carries the lowest number
+// that is still in flight, so that the state machine can discard older results.
 func identityIn(session *clientsession.Session, number uint64) entry.Identity {
 	return entry.Identity{Origin: session.ID, Counter: number, Low: session.Lowest()}
 }
 
-// clientSessions has the session that is in use, once the log has it. The state machine forgets the results of a
-// session that has been silent for long, and refuses its requests from then on: the process opens another session.
+// clientSessions holds the Raft client session that this process uses to deduplicate retried writes. The state machine
+// forgets a session that has been idle for a long time and then refuses its requests, so the process opens a new
+// session when that happens.
 type clientSessions struct {
-	current atomic.Pointer[clientsession.Session] // nil: none is known to be open
+	current atomic.Pointer[clientsession.Session] // the open session, or nil if a session must be opened first
 	opening singleflight.Group
 }
 
-// get gives the open session, or has one opened: callers that ask meanwhile wait for that attempt. Each attempt is for
-// a new session, which is in the log once at most: a forgotten session can't be opened again, late, with all its
-// requests.
+// get returns the current client session. If there is none, get calls open to register a new session in the Raft log,
+// and concurrent callers wait for the same attempt.
+//
+// Each attempt uses a new session ID. Otherwise a delayed attempt could reopen a session that the state machine has
+// forgotten, and the session's requests could be applied twice.
 func (c *clientSessions) get(ctx context.Context, open func(*clientsession.Session) error) (*clientsession.Session,
 	error) {
 	if session := c.current.Load(); session != nil {
@@ -69,33 +73,35 @@ func (c *clientSessions) get(ctx context.Context, open func(*clientsession.Sessi
 	return nil, errRetry
 }
 
-// expired notes that the state machine does not know a session any more.
+// markExpired discards session, which the state machine has forgotten. The next call to get opens a new session.
 func (c *clientSessions) markExpired(session *clientsession.Session) {
 	c.current.CompareAndSwap(session, nil)
 }
 
-// newRegistrationLimiter bounds the client sessions that a node opens for its clients, to half of those that the leader lets
-// it open: the node needs some itself.
+// newRegistrationLimiter returns the rate limiter for client sessions that this node opens on behalf of its clients.
+// The limit is half of what the leader allows per node, because the node also needs sessions for itself.
 func newRegistrationLimiter() *rate.Limiter {
 	return rate.NewLimiter(rate.Every(2*peerrpc.SessionEvery), peerrpc.SessionBurst/2)
 }
 
-// Register opens a client session for a client that asks for writes under identities of its own; see
-// [store.Registrar]. [wire.Full] says that too many have asked this node for one lately.
+// Register opens a client session for a client that assigns its own request IDs to its writes, so that retried writes
+// are applied only once; see [store.Registrar]. It returns [wire.Full] if this node has received too many registrations
+// recently.
 func (s *Store) Register(ctx context.Context) (client uint64, err error) {
 	if !s.registrations.Allow() {
 		return 0, wire.Full
 	}
 	err = s.retry(ctx, func(n *node) error {
-		session := newClientSession() // each attempt is for another one: see clientSessions
+		session := newClientSession() // Each attempt needs a new session ID; see clientSessions.get.
 		client = session.ID
 		return s.openSession(ctx, n, session)
 	})
 	return client, err
 }
 
-// identified gives operations the identities under which a client asks for them, if ctx has some. Each number of the
-// client's is two in the log: the second is for data that have to be sealed again.
+// applyClientIdentities copies the client's own request IDs from ctx into ops, and reports whether ctx had any. The
+// client's request number n becomes counter 2n in the Raft log. Counter 2n+1 is reserved for a retry with data that was
+// encrypted again.
 func applyClientIdentities(ctx context.Context, ops []entry.Op) (bool, error) {
 	ids := store.Identities(ctx)
 	if len(ids) < len(ops) {
@@ -111,18 +117,19 @@ func applyClientIdentities(ctx context.Context, ops []entry.Op) (bool, error) {
 	return true, nil
 }
 
-// useResealCounter gives an operation with a client's identity the second number that it has in the log.
+// useResealCounter switches op, which carries a client's request ID, to the odd counter that is reserved for a retry
+// with re-encrypted data. It returns false if op has already used that counter.
 func useResealCounter(op *entry.Op) bool {
 	first := op.Counter%2 == 0
 	op.Counter |= 1
 	return first
 }
 
-// openSession has a client session opened, once.
+// openSession makes one attempt to register session in the Raft log.
 func (s *Store) openSession(ctx context.Context, n *node, session *clientsession.Session) error {
 	results, err := s.sendToLeader(ctx, n, []entry.Op{{Kind: entry.Session, Identity: entry.Identity{Origin: session.ID}}})
 	if err == nil && results[0].Status != wire.OK {
-		return errRetry // another has the number
+		return errRetry // The session ID is already in use.
 	}
 	return err
 }

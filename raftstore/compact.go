@@ -8,22 +8,23 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/state"
 )
 
-// Compacted tells what a Compact did to the files, in bytes.
+// Compacted reports the sizes of the state file and the Raft log, in bytes, before and after [Store.Compact].
 type Compacted struct {
 	StateBefore int64 `json:"state_bytes_before"`
 	StateAfter  int64 `json:"state_bytes_after"`
 	LogBefore   int64 `json:"log_bytes_before"`
 	LogAfter    int64 `json:"log_bytes_after"`
-	LogFree     int64 `json:"log_bytes_free,omitempty"` // of LogAfter: given back when the node next starts
+	LogFree     int64 `json:"log_bytes_free,omitempty"` // the part of LogAfter that the next start reclaims
 }
 
-// Compact gives back the room that sessions took which are there no more: it rewrites the state file, and trims the
-// log to what is kept for other nodes. The node serves meanwhile. The state file is copied beside the old one, so
-// there must be room for what is left. It takes a minute or more for each million of sessions. The file of a
-// LogBolt keeps its size until the node next starts.
+// Compact reclaims the disk space of deleted and expired data. It rewrites the state file, and trims the Raft log to
+// the entries that are kept for other nodes. The node keeps serving.
 //
-// One Compact runs at a time, and not beside Join and Leave: ErrRefused. Others are ErrBusy, ErrClosed when the
-// store has ended, that of ctx, and those of the files. An error leaves files that are whole.
+// The new state file is written next to the old file, so the disk needs free space for the live data. Compaction takes
+// a minute or more per million sessions. A [LogBolt] file keeps its size until the node next starts.
+//
+// Compact returns ErrRefused while another Compact, a Join or a Leave is running. It can also return ErrBusy, ErrClosed
+// if the store has stopped, the error of ctx, or a file error. The files are intact after any error.
 func (s *Store) Compact(ctx context.Context) (c Compacted, err error) {
 	if err := s.beginMaintenance(taskCompact); err != nil {
 		return c, err
@@ -47,7 +48,8 @@ func (s *Store) Compact(ctx context.Context) (c Compacted, err error) {
 	return c, nil
 }
 
-// wrapBusy makes the errors that say so by which callers know them.
+// wrapBusy wraps the state machine's temporary compaction errors in the public ErrBusy. It returns any other error
+// unchanged.
 func wrapBusy(err error) error {
 	for _, known := range []error{state.ErrBusy, state.ErrBehind} {
 		if errors.Is(err, known) {

@@ -17,27 +17,28 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Node is a member of a cluster that starts together.
+// A Node is one of the initial members of a cluster; see Config.Cluster.
 type Node struct {
 	Name    string
-	Address string // HOST:PORT of its peer port
+	Address string // the HOST:PORT at which other nodes reach this node
 }
 
-// A ReadMode says what a read waits for.
+// A ReadMode selects the consistency of a node's reads. The nodes of a cluster may use different modes.
 type ReadMode int
 
 const (
-	// ReadLinearizable sees every write that was acknowledged before the read began, on any node.
+	// ReadLinearizable makes a read see every write that any node acknowledged before the read began. It is the
+	// default.
 	ReadLinearizable ReadMode = iota
-	// ReadLeader spares the leader the question whether it still leads, for reads of its own clients: one that has been
-	// deposed and does not know it yet may answer them from an old state, for as long as its lease lasts. A follower's
-	// reads are linearizable. Each node may have another mode.
+	// ReadLeader lets the leader serve its own clients' reads without confirming its leadership with a quorum. A leader
+	// that has been deposed but does not know it yet may return stale data until its lease expires. Reads on a follower
+	// remain linearizable.
 	ReadLeader
-	// ReadLocal answers from whatever this node has, however old.
+	// ReadLocal serves reads from this node's own state, which may be arbitrarily stale.
 	ReadLocal
 )
 
-// String is the mode as ParseReadMode takes it.
+// String returns the name of the mode, as accepted by ParseReadMode.
 func (m ReadMode) String() string {
 	switch m {
 	case ReadLeader:
@@ -48,7 +49,7 @@ func (m ReadMode) String() string {
 	return "linearizable"
 }
 
-// ParseReadMode takes linearizable, leader or local.
+// ParseReadMode parses "linearizable", "leader" or "local".
 func ParseReadMode(s string) (ReadMode, error) {
 	for _, m := range []ReadMode{ReadLinearizable, ReadLeader, ReadLocal} {
 		if s == m.String() {
@@ -58,91 +59,108 @@ func ParseReadMode(s string) (ReadMode, error) {
 	return 0, fmt.Errorf("reads are linearizable, leader or local, not %q", s)
 }
 
-// Config is what Open needs. Dir is required, and enough for a single node.
+// Config configures a node for [Open]. Only Dir is required; with no other setting, the node runs standalone.
 type Config struct {
-	Dir string // for the node's files; made with mode 0700 when it is not there
-	// Name is the node's, unique in its cluster: letters, digits, '.', '_' and '-', at most 64. Default: the name that
-	// the node in Dir has, or the host's.
+	Dir string // Dir is the data directory. Open creates it with mode 0700 if necessary.
+	// Name identifies the node and must be unique in its cluster. It consists of at most 64 letters, digits, '.', '_'
+	// and '-'. The default is the name stored in Dir, or else the host name.
 	Name string
 
-	Peer      string   // HOST:PORT on which other nodes reach this one; empty: no port, a single node
-	Advertise string   // the address given to other nodes; default: Cluster's, or Peer
-	Cluster   []Node   // all nodes of a cluster that starts together, this one among them; the same on all
-	Join      []string // peer addresses of a cluster to join; for a member, where others that have moved may be
+	Peer string // Peer is the HOST:PORT on which to listen for other nodes. If empty, the node is standalone.
+	// Advertise is the address that other nodes dial. The default is this node's address in Cluster, or else Peer.
+	Advertise string
+	// Cluster lists the initial members of a new cluster, including this node. All of them must have the same list.
+	Cluster []Node
+	// Join lists peer addresses of an existing cluster to join. A node that is already a member uses them to find
+	// members whose addresses have changed.
+	Join []string
 
-	Version string // of the program; other nodes are told
-	Page    string // where browsers find what the node says of its cluster; other nodes are told
-	// Sessions is the most sessions and records that are kept; 0: no limit. The sessions due to expire soonest go
-	// first, and records when no session is left. The leader's setting counts.
+	Version string // Version is the program's version, which the node reports to other nodes.
+	Page    string // Page is the URL of this node's status page, which the node reports to other nodes.
+	// Sessions limits the total number of sessions and records; 0 means no limit. At the limit, the sessions that
+	// expire soonest are evicted first. Records are evicted only when no session is left. The leader's setting applies
+	// to the whole cluster.
 	Sessions uint64
-	// MaxBytes is the most bytes of ids and data that are kept; as with Sessions. 4 MiB or more; 0: no limit.
+	// MaxBytes limits the total size of all IDs and data, with the same eviction order as Sessions. It must be at least
+	// 4 MiB, or 0 for no limit.
 	MaxBytes int64
 	Reads    ReadMode
-	RaftLog  LogKind      // what a directory with another kind has to be converted to
-	Logger   *slog.Logger // default: discard
-	Network  Network      // default: TCP
-	Security Security     // see Certificates; default: none, so that whoever reaches the peer port is believed
+	// RaftLog selects the storage format of the Raft log. To change the format of an existing node, call ConvertLog.
+	RaftLog LogKind
+	Logger  *slog.Logger // Logger receives log messages. If nil, they are discarded.
+	Network Network      // Network opens the connections between nodes. If nil, TCP is used.
+	// Security authenticates and encrypts the connections between nodes; see Certificates. If nil, the node trusts
+	// anyone who can reach its peer port.
+	Security Security
 
-	// Seal is the file with the keys under which session data are sealed; see CreateSealKey. Empty: they are not
-	// sealed. The file is replaced in each epoch: its directory must be writable.
+	// Seal is the path of the key file with which data is sealed (encrypted at rest); see CreateSealKey. If empty, data
+	// is stored in plaintext. The node replaces the file at each key rotation, so its directory must be writable.
 	Seal string
-	// Insecure allows a peer port without Security at an address that other machines can reach.
+	// Insecure allows the node to run without Security even if other machines can reach its peer port.
 	Insecure bool
-	// OpenJoins lets any node that passes Security join. Otherwise a node joins if its name is a member's or stands in
-	// Cluster, or if a member was told to Grant it.
+	// OpenJoins lets any node that Security authenticates join the cluster. Otherwise a node may join only if its name
+	// belongs to a member, is listed in Cluster, or was passed to [Store.Grant] on a member.
 	OpenJoins bool
 
-	// HoldLevel keeps the cluster's level from rising while this node is a member: then all nodes can go back to the
-	// version that they ran before. See Process.Level.
+	// HoldLevel prevents the cluster's format level from rising while this node is a member, so that an upgrade can
+	// still be rolled back. See Process.Level.
 	HoldLevel bool
 
-	// Heartbeat is how long a node waits for its leader before it looks for another; 5ms or more, default 500ms. A
-	// leader that is lost is replaced within about twice that.
+	// Heartbeat is how long a follower waits to hear from the leader before it starts an election. A failed leader is
+	// replaced within about twice this time. The minimum is 5ms, and the default is 500ms.
 	Heartbeat time.Duration
-	// Lease is how long a leader waits for a majority before it steps down; 5ms to Heartbeat, default Heartbeat.
+	// Lease is how long a leader stays in office without contact with a quorum. It must be between 5ms and Heartbeat,
+	// and defaults to Heartbeat.
 	Lease time.Duration
 
-	// DiskTimeout is the longest a write to the log may take before the node gives up; 10ms or more, default 10s.
+	// DiskTimeout is how long a write to the Raft log may take before the node stops with ErrDisk. The minimum is 10ms,
+	// and the default is 10s.
 	DiskTimeout time.Duration
-	// Cleanup is how long a voter may be unreachable before the leader removes it, if the others are enough without
-	// it; 5s or more. 0: for ever. The leader's counts.
+	// Cleanup is how long a voter may be unreachable before the leader removes it, provided that enough voters remain.
+	// It must be at least 5s, or 0 to never remove voters. The leader's setting applies to the whole cluster.
 	Cleanup time.Duration
-	// SlowDisk is the time of a write to the log, on average, above which a disk is slow. A leader whose writes take a
-	// third of it for some seconds hands over to a node with a quicker disk. Less than DiskTimeout, default 500ms.
+	// SlowDisk is the average Raft log write latency above which a disk is reported as slow. A leader whose latency
+	// exceeds a third of SlowDisk for a few seconds transfers leadership to a node with a faster disk. SlowDisk must be
+	// less than DiskTimeout. The default is 500ms, or half of DiskTimeout if that is less.
 	SlowDisk time.Duration
-	// DiskReserve is how much room on the disk is kept free. A leader that has less, or whose voters have too little,
-	// answers NotOK to what would store something. Default: 256 MiB, or a quarter of the disk, if that is less;
-	// negative: none.
+	// DiskReserve is how many bytes of disk space to keep free. If the leader, or too many voters, have less, the
+	// leader refuses writes that add data. The default is 256 MiB or a quarter of the disk, whichever is less. A
+	// negative value disables the reserve.
 	DiskReserve int64
-	BatchBytes  int // of operations in a log entry; 1 B to 16 MiB, default 128 KiB
-	InFlight    int // log entries under way at once; 1 to 256, default 2
-	Waiting     int // bytes of operations that may wait for a log entry; default 256 MiB
-	// LogBytes is how much is written to the log from one snapshot to the next; more than InFlight x BatchBytes,
-	// default 64 MiB. A snapshot leaves as much of the log, or as much as the state's size.
+	// BatchBytes limits the size of the operations in one log entry. The range is 1 B to 16 MiB, and the default is 128
+	// KiB.
+	BatchBytes int
+	// InFlight limits how many log entries are replicated concurrently. The range is 1 to 256, and the default is 2.
+	InFlight int
+	// Waiting limits the total size, in bytes, of the operations queued on the leader. The default is 256 MiB.
+	Waiting int
+	// LogBytes is how many bytes are written to the Raft log between snapshots. It must exceed InFlight x BatchBytes,
+	// and the default is 64 MiB. After a snapshot, the node keeps either LogBytes of the log or as much as the size of
+	// the state.
 	LogBytes int64
-	// LogAge is the age at which session data in the clear leave the log's files; it may take twice as long. 1s or
-	// more, default 1h.
+	// LogAge is the age at which plaintext session data is purged from the Raft log's files. Purging may take up to
+	// twice as long. The minimum is 1s, and the default is 1h.
 	LogAge time.Duration
 
 	counters    *counters
-	minMaxBytes int64            // the least that MaxBytes takes; default: minMaxBytes
-	wallClock   func() time.Time // default: time.Now
-	timing      timing           // default: defaultTiming()
+	minMaxBytes int64            // the smallest valid MaxBytes; tests lower it
+	wallClock   func() time.Time // defaults to time.Now
+	timing      timing           // defaults to defaultTiming()
 	hooks       replica.Hooks
 }
 
-// timing are the times that are nobody's setting. A simulation has shorter ones, all on the scale of its heartbeats.
+// timing holds the intervals that users cannot configure. The simulation shortens them in proportion to its heartbeat.
 type timing struct {
 	cluster cluster.Timing
 	replica replica.Timing
-	seal    time.Duration // see sealing.Options.Tick
+	seal    time.Duration // the period of the background task that manages encryption keys
 }
 
 func defaultTiming() timing {
 	return timing{cluster.DefaultTiming(), replica.DefaultTiming(), time.Second}
 }
 
-// A ConfigError is a setting that can't work.
+// A ConfigError describes an invalid field of a Config.
 type ConfigError struct {
 	Setting string // the name of the Config field
 	Problem string
@@ -207,7 +225,8 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// defaultName is the name of the node in a directory, or of this host. Open tells why a directory can't be read.
+// defaultName returns the node name stored in dir, or else the host name. It ignores errors reading dir, because Open
+// reports them later.
 func defaultName(dir string) string {
 	if before, err := NodeName(dir); err == nil && before != "" {
 		return before
@@ -218,7 +237,7 @@ func defaultName(dir string) string {
 	return "node"
 }
 
-// replica are the settings of a node's replicas.
+// replicaSettings returns the part of c that package replica needs.
 func (c Config) replicaSettings() replica.Settings {
 	return replica.Settings{
 		Dir:         c.Dir,
@@ -243,10 +262,10 @@ func (c Config) replicaSettings() replica.Settings {
 	}
 }
 
-// localAddress is what the configuration has for the address of a node without a peer port.
+// localAddress is the placeholder address that the Raft configuration stores for a node without a peer port.
 const localAddress = "local"
 
-// address is the node's as its cluster knows it.
+// address returns this node's address in the Raft configuration.
 func (c Config) address() string {
 	if c.Peer == "" {
 		return localAddress
@@ -254,7 +273,7 @@ func (c Config) address() string {
 	return c.Advertise
 }
 
-// Validate is what Open says of settings before it looks at anything else: a *ConfigError, or nil.
+// Validate checks c as Open does, without opening any file or port. It returns a *ConfigError or nil.
 func (c Config) Validate() error { return c.withDefaults().validate() }
 
 func (c Config) validate() error {
@@ -305,14 +324,14 @@ func (c Config) validate() error {
 	return nil
 }
 
-// The bounds of settings. Raft takes no shorter times; a batch must fit into a file of the log.
+// Limits of the Config fields. Raft rejects shorter timeouts, and a batch must fit into one file of the Raft log.
 const (
 	minTimeout     = 5 * time.Millisecond
 	minDiskTimeout = 10 * time.Millisecond
 	minLogAge      = time.Second
 	maxBatchBytes  = 16 << 20
-	minCleanup     = 5 * time.Second // a node that is started again is away for some seconds
-	minMaxBytes    = 4 << 20         // some records of the largest size
+	minCleanup     = 5 * time.Second // a restarting node is unreachable for a few seconds
+	minMaxBytes    = 4 << 20         // enough for a few records of the maximum size
 	maxInFlight    = peernet.MaxEntries / 2
 )
 
@@ -334,7 +353,7 @@ func (c Config) validateNumbers(bad func(string, string, ...any) error) error {
 		return bad("BatchBytes", "it takes 1 to %d bytes, not %d", maxBatchBytes, c.BatchBytes)
 	case c.InFlight < 1 || c.InFlight > maxInFlight:
 		return bad("InFlight", "it takes 1 to %d log entries, not %d", maxInFlight, c.InFlight)
-	// a snapshot would come over entries that are still under way
+	// With a smaller LogBytes, a snapshot could trim log entries that are still in flight.
 	case c.LogBytes <= int64(c.InFlight)*int64(c.BatchBytes):
 		return bad("LogBytes", "it takes more than InFlight x BatchBytes, %d x %d bytes, not %d", c.InFlight,
 			c.BatchBytes, c.LogBytes)
@@ -348,8 +367,8 @@ func (c Config) validateNumbers(bad func(string, string, ...any) error) error {
 	return nil
 }
 
-// joins are the addresses of Join: this node's own, which is left out as all nodes may be given the same list, and
-// others.
+// splitJoinAddresses splits c.Join into this node's own addresses and the addresses of other nodes. A node ignores its
+// own address, so that all nodes can be given the same list.
 func (c Config) splitJoinAddresses() (own, others []string) {
 	for _, a := range c.Join {
 		if sameAddress(a, c.Advertise) || sameAddress(a, c.Peer) {
@@ -361,7 +380,7 @@ func (c Config) splitJoinAddresses() (own, others []string) {
 	return own, others
 }
 
-// sameAddress tells whether two HOST:PORT are the same in all but their spelling.
+// sameAddress reports whether a and b are spellings of the same HOST:PORT.
 func sameAddress(a, b string) bool {
 	host, port, err := net.SplitHostPort(a)
 	other, otherPort, err2 := net.SplitHostPort(b)
@@ -393,7 +412,7 @@ func (c Config) validateCluster(bad func(string, string, ...any) error) error {
 	return nil
 }
 
-// loopback tells whether an address is one of this machine alone.
+// isLoopback reports whether the host in hostPort is "localhost" or a loopback IP address.
 func isLoopback(hostPort string) bool {
 	host, _, err := net.SplitHostPort(hostPort)
 	ip := net.ParseIP(host)

@@ -6,11 +6,11 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/cluster"
 )
 
-// ErrCopy is what Err returns when the data directory is a copy of another member's: that member still runs, or has
-// stored log entries that the copy lacks. [Recover] makes an independent cluster from the copy.
+// ErrCopy is returned by [Store.Err] if the data directory is a copy of another member's directory, and that member is
+// still running or has log entries that the copy lacks. [Recover] creates an independent cluster from the copy.
 var ErrCopy = cluster.ErrCopy
 
-// stopAsCopy ends a node that runs on a copy of a member's directory.
+// stopAsCopy stops the store with ErrCopy, because its data directory is a copy of another member's directory.
 func (s *Store) stopAsCopy(reason string) {
 	s.end(fmt.Errorf(`%w: %s. To make an independent cluster from the copy, run "dc_admin recover -data %s -yes", `+
 		"start this node with addresses of its own, then start the other new nodes with empty directories. To make "+

@@ -13,26 +13,26 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Verification is the result of [Store.Verify]. It has the log index at which the members were compared, a
-// VerifiedMember for each member, and OK, which is true if all members were verified and have the same contents.
+// A Verification is the result of [Store.Verify]. It holds the log index at which the members were compared, a
+// VerifiedMember for each member, and a field OK, which is true if all members were verified and have the same data.
 type Verification = divergence.Report
 
-// A VerifiedMember is one member's part of a Verification.
+// A VerifiedMember is the result of [Store.Verify] for one member.
 type VerifiedMember = divergence.MemberReport
 
 // The values of VerifiedMember.Verdict.
 const (
-	VerdictAgrees     = divergence.Agrees     // a majority has the same contents, or all verified members have
-	VerdictDiffers    = divergence.Differs    // a majority has other contents; the member stops with ErrDiverged
-	VerdictUndecided  = divergence.Undecided  // members differ, and no contents have a majority
+	VerdictAgrees     = divergence.Agrees     // the member's data matches a majority, or all verified members
+	VerdictDiffers    = divergence.Differs    // a majority has different data; the member stops with ErrDiverged
+	VerdictUndecided  = divergence.Undecided  // members differ, and no version of the data has a majority
 	VerdictUnverified = divergence.Unverified // the member is down, too far behind, or could not read its state
 )
 
-// Verify compares the contents of all members' state files at one log index, while the cluster serves. Status shows
-// its progress. A difference is not an error: it is in the result, and in Status.Divergence.
+// Verify checks that all members have the same data at one log index. The cluster keeps serving, and Status shows the
+// progress. A difference is not an error: it is reported in the result and in Status.Divergence.
 //
-// The errors are ErrNoLeader, the error of ctx, and ErrRefused if another verification runs or the cluster's level is
-// too low.
+// Verify returns ErrNoLeader, the error of ctx, or ErrRefused if another verification is running or the cluster's
+// format level is too low.
 func (s *Store) Verify(ctx context.Context) (Verification, error) {
 	ctx, cancel := s.replicaContext(ctx)
 	defer cancel()
@@ -58,11 +58,11 @@ func (s *Store) Verify(ctx context.Context) (Verification, error) {
 	return v, err
 }
 
-// Rejoin prepares the data directory of a node that has stopped with ErrDiverged. It moves the node's files into the
-// subdirectory kept. At its next start the node joins its cluster as a new server and receives the cluster's data.
-// After an interruption, call Rejoin again.
+// Rejoin prepares the data directory of a node that has stopped with ErrDiverged. It moves the node's files into a
+// subdirectory, and returns that subdirectory as kept. At its next start, the node joins its cluster as a new server
+// and receives the cluster's data. If Rejoin is interrupted, call it again.
 //
-// The errors are ErrInUse, ErrForeign, ErrRefused if the node has not diverged, and those of the files.
+// Rejoin returns ErrInUse, ErrForeign, ErrRefused if the node has not diverged, or a file error.
 func Rejoin(dir string) (kept string, err error) {
 	lock, err := datadir.LockNode(dir)
 	if err != nil {
@@ -72,7 +72,8 @@ func Rejoin(dir string) (kept string, err error) {
 	return datadir.SetAside(dir)
 }
 
-// watchDivergence stops this node for good if a majority of its cluster has a different state.
+// watchDivergence stops this node if its state differs from the state of a majority of the cluster. It records the
+// reason in the data directory, so that the node refuses to start again.
 func (s *Store) watchDivergence() {
 	n, reason := s.monitor.Run(s.ctx)
 	if n == nil {
@@ -88,7 +89,7 @@ func (s *Store) watchDivergence() {
 		s.log.Error("could not record that this node has diverged: empty its data directory before you start it again",
 			"error", err)
 	}
-	if err := n.Close(); err != nil { // from here on, local reads fail too
+	if err := n.Close(); err != nil { // After Close, local reads fail too.
 		s.log.Warn("closing the files of the diverged node", "error", err)
 	}
 	s.monitor.Announce(s.ctx, n, others)

@@ -1,38 +1,42 @@
-// Package raftstore keeps sessions on disk and on several machines. A [Store] is a [store.Store] whose ADDs and REMOVEs
-// are entries of a Raft log, synced by a majority of the nodes before they are answered, and whose sessions live in a
-// bbolt file that every node derives from that log.
+// Package raftstore implements a durable, replicated cache on top of Raft and bbolt.
+//
+// A [Store] is one node of a cluster. It implements [store.Store], so any of the protocol servers can serve it. Each
+// write is an entry in a Raft log, and is acknowledged only after a majority of the nodes has synced it to disk. Every
+// node applies the log to its own bbolt file.
+//
+// A Store holds two kinds of data. A session is an entry of distcache's own protocol; see [Store.Add] and [Store.Get].
+// A record is a key of the Redis or memcached protocol; see [Store.Put] and [Store.Load].
+//
+// # Starting a cluster
+//
+// A standalone node needs only a directory, and opens no port:
 //
 //	s, err := raftstore.Open(raftstore.Config{Dir: "/var/lib/distcache"})
 //
-// opens a single node: durable, alone, with no port open. With Config.Peer it can grow: other nodes join it through
-// Config.Join or by a call of Join, or several start together with the same Config.Cluster.
+// To form a cluster, set Config.Peer on every node. Then either start all nodes with the same Config.Cluster, or add
+// nodes to a running node with Config.Join or [Store.Join]. [Certificates] secures the connections between nodes.
+// [Store.Leave] and [Store.RemoveNode] shrink a cluster.
 //
-// # How a write goes
+// # Writes
 //
-// Add and Remove give the request an identity and hand it to the leader: to the batcher, on the leader itself, else
-// over a connection to the leader's peer port. The batcher gathers what arrives while earlier entries are under way
-// into one log entry. When the entry is committed and applied, every request in it gets its status. When leadership
-// changes midway the request is asked again under the same identity, and the state machine answers from the recorded
-// result if it was applied before.
+// Any node accepts writes and forwards them to the leader. The leader combines concurrent writes into one log entry
+// (group commit). Each write carries a request ID. If leadership changes while a write is in flight, the node retries
+// with the same ID, and the write is applied only once (client sessions; Raft thesis, section 6.3).
 //
-// # How a read goes
+// A write that fails with [wire.Disconnected] has an unknown outcome: it may still be applied.
 //
-// Get and Have are linearizable unless Config.Reads says otherwise. The leader answers after a majority of voters has
-// confirmed, since the read arrived, that nobody else has been elected; one round of questions serves all the reads
-// that wait for it. A follower asks the leader, once for all the reads that wait, how far it must have come: it answers
-// from its own state machine if that is there, else the leader answers.
+// # Reads
 //
-// # Files
+// Reads are linearizable unless Config.Reads selects a weaker mode. The leader confirms with a quorum that it is still
+// the leader, and then reads its own state (read index; Raft thesis, section 6.4). A follower asks the leader for its
+// read index. The follower serves the read itself if it has applied exactly that much of the log, and otherwise
+// forwards the read to the leader. Concurrent reads share these round trips.
 //
-// In this package write.go is the way of a write, and read.go that of a read. start.go and join.go open a replica, and
-// another one when the node gives up its state to join a cluster. The packages below internal are the parts:
+// # Operations
 //
-//	cluster      how a cluster is founded, joined, changed and left
-//	peers        requests between nodes, over the connections of peernet
-//	replica      one Raft server, over the packages below
-//	  raftnode   owns Raft
-//	  raftlog    the log
-//	  batch      makes log entries
-//	  state      the state machine and its file
-//	  snapstore  snapshots
+// [Store.Status], [Store.Members] and [Store.Metrics] report on a running node. [Store.Backup] and [Store.Restore] save
+// and load all data. [Recover] restarts a cluster that has permanently lost its quorum.
+//
+// Config.Seal turns on encryption at rest, which this package calls sealing. The cluster's level is the version of the
+// formats that the cluster writes. It rises automatically once all members have been upgraded; see Config.HoldLevel.
 package raftstore

@@ -10,49 +10,50 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
-// Why a Store can't be opened, or has stopped. Statuses ([github.com/distcache/distcache/wire.Status]) are what its
-// calls as a Store return.
+// These errors explain why a Store cannot be opened or has stopped. The methods that read and write data return a
+// [github.com/distcache/distcache/wire.Status] instead.
 var (
-	// ErrInUse is returned by Open when another process has the data directory.
+	// ErrInUse is returned by Open if another process has locked the data directory.
 	ErrInUse = errs.ErrInUse
-	// ErrForeign is returned by Open for a directory that does not fit: another node's, of an earlier version, or files
-	// that don't belong together.
+	// ErrForeign is returned by Open if the data directory belongs to another node, has the format of an unsupported
+	// older version, or contains files that do not belong together.
 	ErrForeign = raftlog.ErrForeign
-	// ErrLeft is what Err returns after Leave, and Open for a directory whose node has left.
+	// ErrLeft is returned by Store.Err after Leave, and by Open if the directory's node has left its cluster.
 	ErrLeft = errs.ErrLeft
-	// ErrRemoved is what Err returns when the cluster has removed this node, and Open for its directory from then on.
+	// ErrRemoved is returned by Store.Err after the cluster has removed this node. From then on, Open also returns it
+	// for the node's directory.
 	ErrRemoved = errs.ErrRemoved
-	// ErrDiverged is what Err returns when this node's state differs from that of a majority of its cluster, and Open
-	// for its directory until [Rejoin] or [Recover] is called. It also matches ErrForeign.
+	// ErrDiverged is returned by Store.Err if this node's state differs from the state of a majority of the cluster.
+	// Open also returns it for the node's directory, until [Rejoin] or [Recover] is called. It matches ErrForeign too.
 	ErrDiverged = datadir.ErrDiverged
-	// ErrClosed is what Err returns after Close.
+	// ErrClosed is returned by Store.Err after Close.
 	ErrClosed = errs.ErrClosed
-	// ErrDisk is what Err returns when the log or the state file can't be written, or not in time.
+	// ErrDisk is returned by Store.Err if a write to the Raft log or the state file has failed or timed out.
 	ErrDisk = raftlog.ErrDisk
 )
 
-// What a call about membership can come to, besides an error of the context.
+// Membership changes return these errors, or the error of their context.
 var (
-	// ErrNoLeader is returned when no leader could be found in time.
+	// ErrNoLeader is returned if no leader could be reached before the timeout.
 	ErrNoLeader = errs.ErrNoLeader
-	// ErrRefused is returned, with the reason, when the leader or the node itself will not do it.
+	// ErrRefused is returned, wrapped with the reason, if the leader or this node refuses the request.
 	ErrRefused = errs.ErrRefused
-	// ErrOwnSessions is the reason for which a node with sessions does not join a cluster.
+	// ErrOwnSessions is returned by Join, together with ErrRefused, if the node has data that joining would discard.
 	ErrOwnSessions = errors.New("joining would discard them")
-	// ErrNoPeerPort is the reason for which a node that others can't reach does not join a cluster.
+	// ErrNoPeerPort is returned by Join, together with ErrRefused, if Config.Peer is empty.
 	ErrNoPeerPort = errors.New("this node has no address at which other nodes reach it")
 )
 
-// ErrBusy is returned by Compact, with the reason, when another time may be better: sessions change faster than they
-// can be copied, another node is still being sent the file as it was before the last Compact, or this one is taking
-// over a snapshot.
+// ErrBusy is returned by Compact, wrapped with the reason, if a later attempt may succeed. Either data is changing
+// faster than it can be copied, or another node is still receiving the state file from before the previous Compact, or
+// this node is installing a snapshot.
 var ErrBusy = errors.New("busy")
 
-// ErrLater is returned by Open, and by what works on a stopped node's files, for what a later version of this program
-// has written. That one reads it; nothing has been changed.
+// ErrLater is returned by Open, and by the functions that work on a stopped node's directory, if a newer version of
+// this program wrote the files. The files are left unchanged, so the newer version can still read them.
 var ErrLater = level.ErrLater
 
-// What became of a request that the leader was asked to carry out, or this node as the leader; see package batch.
+// These errors are the ways in which a request to the leader can fail. Package batch documents them.
 var (
 	errRetry          = batch.ErrRetry
 	errOutcomeUnknown = batch.ErrOutcomeUnknown

@@ -10,7 +10,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// prepare makes what the example finds: addresses, certificates, and a directory for the nodes' data.
+// prepareCluster creates what Example needs for the named nodes: free peer addresses, certificates, and a parent
+// directory for their data. remove deletes the files.
 func prepareCluster(names ...string) (members []raftstore.Node, certs, data string, remove func()) {
 	dir, err := os.MkdirTemp("", "")
 	must(err)

@@ -16,13 +16,14 @@ import (
 	"github.com/distcache/distcache/wire/server"
 )
 
-// serve runs a node for clients until ctx ends, or until the node can't go on.
+// serve opens a node and serves it on the clients listener until ctx is done or the node stops. Then it shuts down
+// gracefully.
 func serve(ctx context.Context, cfg raftstore.Config, clients net.Listener) error {
 	node, err := raftstore.Open(cfg)
 	if err != nil {
 		return err
 	}
-	defer node.Close() // at last, when nobody calls it any more
+	defer node.Close() // Close the node last, after the server has stopped using it.
 	s, err := server.New(server.Config{Store: node})
 	if err != nil {
 		return err
@@ -31,27 +32,28 @@ func serve(ctx context.Context, cfg raftstore.Config, clients net.Listener) erro
 
 	select {
 	case <-ctx.Done():
-	case <-node.Done(): // its disk has failed, or the cluster has removed it
+	case <-node.Done(): // The disk has failed, or the cluster has removed this node.
 		err = node.Err()
 	}
 
-	clients.Close() // new clients go to another node at once
+	clients.Close() // New connections fail immediately, so clients try another node.
 	for _, step := range []func(context.Context) error{
-		func(ctx context.Context) error { s.Announce(ctx); return nil }, // so do the next requests of proxies
-		node.Stepdown, // the others need not notice that their leader is gone
-		s.Shutdown,    // what has been asked is answered
+		func(ctx context.Context) error { s.Announce(ctx); return nil }, // Tell proxies to switch nodes.
+		node.Stepdown, // Transfer leadership.
+		s.Shutdown,    // Finish in-flight requests.
 	} {
 		ending, cancel := context.WithTimeout(context.Background(), 2*time.Second)
-		_ = step(ending) // whatever comes of it, the next one is taken
+		_ = step(ending) // Continue with the next step even if this step fails.
 		cancel()
 	}
 	return err
 }
 
-// Three nodes with certificates. Each would be a program on a machine of its own.
+// This example runs a cluster of three nodes that authenticate each other with certificates. In production, each node
+// would be a separate program on its own machine.
 func Example() {
-	// members are the nodes' names and peer addresses. For each node, "dc_admin certs new DIR node NAME HOST" has made
-	// a directory in certs.
+	// members holds the nodes' names and peer addresses. certs has a subdirectory for each node, as created by
+	// "dc_admin certs new DIR node NAME HOST".
 	members, certs, data, remove := prepareCluster("n1", "n2", "n3")
 	defer remove()
 
@@ -92,7 +94,8 @@ func Example() {
 			continue
 		}
 		if i == 0 {
-			for errors.Is(c.Add(ctx, id, []byte("session data"), time.Hour), wire.Disconnected) { // no leader yet
+			// Retry until the cluster has elected a leader.
+			for errors.Is(c.Add(ctx, id, []byte("session data"), time.Hour), wire.Disconnected) {
 			}
 		}
 		got, err := c.Get(ctx, id)

@@ -10,11 +10,13 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// Join has this node, which stands alone, join the cluster that the nodes at the peer addresses belong to. It gives up
-// its own state: a node that has sessions refuses, unless discard is true. It returns when the node is a member, or
-// with ctx's error when that takes too long; the node goes on trying then.
+// Join makes this standalone node join the cluster that is reachable at the given peer addresses. Joining discards the
+// node's own data, so a node that has data refuses unless discard is true.
 //
-// A node that others have joined, or are about to, refuses; and while one joins, nobody can join it.
+// Join returns once the node is a member. If ctx is done first, Join returns the error of ctx, and the node keeps
+// trying in the background.
+//
+// Join refuses if other nodes have joined this node or are about to. While Join runs, no other node can join this node.
 func (s *Store) Join(ctx context.Context, addresses []string, discard bool) error {
 	if err := s.beginMaintenance(taskJoin); err != nil {
 		return err
@@ -38,12 +40,12 @@ func (s *Store) Join(ctx context.Context, addresses []string, discard bool) erro
 		}
 		return cmp.Or(n.member.CheckStandalone(), ctx.Err())
 	}
-	if err := veto(); err != nil { // before clients have to wait
+	if err := veto(); err != nil { // Check early, so that a refusal does not interrupt clients.
 		return err
 	}
 	drain(ctx, n)
 	err := s.reopen(n, addresses, func() error {
-		err := veto() // a session or a member may have come
+		err := veto() // Check again: a write or a new member may have arrived.
 		if err == nil {
 			s.log.Info("giving up this node's own state to join a cluster", "through", addresses)
 		}
@@ -60,7 +62,7 @@ func (s *Store) Join(ctx context.Context, addresses []string, discard bool) erro
 	return cmp.Or(s.Err(), fmt.Errorf("not a member yet, still trying: %w (%s)", ctx.Err(), s.Status().Reason))
 }
 
-// during returns a context that ends with the store as well.
+// storeContext returns a child of ctx that is also canceled when the store stops.
 func (s *Store) storeContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	stop := context.AfterFunc(s.ctx, cancel)
@@ -70,8 +72,8 @@ func (s *Store) storeContext(ctx context.Context) (context.Context, context.Canc
 	}
 }
 
-// settle waits until everything that was accepted before has been applied, so that no acknowledged session is
-// overlooked. A node that has just started leads nothing yet, not even itself.
+// waitApplied waits until all previously accepted writes have been applied, so that Join does not overlook acknowledged
+// data. It retries when the leader changes, because a node that has just started has not yet elected itself.
 func (s *Store) waitApplied(ctx context.Context, n *node) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.timing.cluster.DryRun)
 	defer cancel()
@@ -91,7 +93,8 @@ func (s *Store) waitApplied(ctx context.Context, n *node) error {
 	return cmp.Or(s.Err(), ErrNoLeader)
 }
 
-// drain has a node answer what is under way, and take nothing more: all else waits for the next node.
+// drain waits until n has responded to its in-flight requests, and makes n reject new requests. Rejected requests are
+// retried on the node that replaces n.
 func drain(ctx context.Context, n *node) {
 	drained := make(chan struct{})
 	go func() {
@@ -100,13 +103,15 @@ func drain(ctx context.Context, n *node) {
 	}()
 	select {
 	case <-drained:
-	case <-ctx.Done(): // the disk may hang
+	case <-ctx.Done(): // Do not wait forever for a hung disk.
 	}
 }
 
-// reopen stops a node and opens it again: as another server, which joins through these addresses, or as the server that
-// it was, if keep returns why. When keep is called, nothing can change any more. A failure ends the store: the next
-// start may find that all is to be discarded.
+// reopen stops n and starts a new node in its place. It calls veto after n has stopped, when n's state can no longer
+// change. If veto returns nil, the data is discarded and the new node is a new Raft server, which joins through the
+// addresses in join. Otherwise the same server restarts, and reopen returns the error from veto.
+//
+// If the restart fails, reopen stops the store. The directory may already be marked for discarding at the next start.
 func (s *Store) reopen(n *node, join []string, veto func() error) error {
 	n.Halt()
 	if err := cmp.Or(n.Raft.Stopped(), s.Err()); err != nil {
@@ -127,13 +132,14 @@ func (s *Store) reopen(n *node, join []string, veto func() error) error {
 	return why
 }
 
-// withdraw makes this node another server, which founds its cluster, or joins it, anew: see cluster.Options.
+// withdraw abandons a cluster bootstrap that never got started. If harmless reports true, the node restarts as a new
+// Raft server, which bootstraps or joins again. withdraw returns false if another maintenance task is running.
 func (s *Store) withdraw(harmless func() bool) bool {
 	if s.beginMaintenance(taskJoin) != nil {
 		return false
 	}
 	defer s.endMaintenance()
-	_ = s.reopen(s.node.Load(), nil, func() error { // which ends the store if it fails
+	_ = s.reopen(s.node.Load(), nil, func() error { // reopen stops the store itself if it fails.
 		done := harmless()
 		s.log.Info("withdrawing from the founding of a cluster that did not begin", "founder", s.dir.Identity().Founder,
 			"done", done)
@@ -145,8 +151,11 @@ func (s *Store) withdraw(harmless func() bool) bool {
 	return true
 }
 
-// Leave has this node leave its cluster: leadership is handed over, the node removed, and the Store ends with ErrLeft.
-// leaving, if not nil, is called before that, while requests are still answered: clients can be sent elsewhere.
+// Leave removes this node from its cluster. If the node is the leader, it first transfers leadership. On success, the
+// Store stops with ErrLeft.
+//
+// If leaving is not nil, Leave calls it first, while the node still serves requests. Use it to redirect clients to
+// other nodes.
 func (s *Store) Leave(ctx context.Context, leaving func()) error {
 	if err := s.beginMaintenance(taskLeave); err != nil {
 		return err
@@ -169,10 +178,13 @@ func (s *Store) Leave(ctx context.Context, leaving func()) error {
 	return nil
 }
 
-// removed ends this node, which its cluster has removed, unless it is leaving, and says itself that it has left.
+// onRemoved handles the news that the cluster has removed this node, and stops the store with ErrRemoved. It does
+// nothing during a maintenance task such as Leave, which reports its own result.
 func (s *Store) onRemoved(reason string) {
 	if id, n := s.dir.Identity(), s.node.Load(); id.Phase == datadir.PhaseMember && len(id.Join) > 0 {
-		s.wg.Go(func() { s.rejoin(n) }) // it has left to merge; the caller belongs to the node that rejoin closes
+		// The node left in order to merge with another cluster. rejoin needs its own goroutine, because it waits for
+		// the current goroutine when it closes n.
+		s.wg.Go(func() { s.rejoin(n) })
 		return
 	}
 	if !s.maintenanceMu.TryLock() {

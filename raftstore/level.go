@@ -7,23 +7,25 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// How a node knows the cluster's level
+// Checking the cluster level
 //
-// Callers react to "the level is too low" by falling back to older operations, which may not be atomic. That answer
-// must therefore be true of the cluster, and not only of this node. The invariants are:
+// The cluster level is the version of the formats and operations that all members support. If the level is too low for
+// an operation, callers fall back to older operations, which may not be atomic. "Too low" must therefore be true of the
+// cluster, and not only of this node. The invariants are:
 //
 //  1. The level never falls. If this node's state has a level, the cluster has it too.
 //  2. A lower level in this node's state proves nothing, because the node may be catching up. The node obtains a read
 //     index (Raft thesis, section 6.4) after the request has arrived. The leader reports the level with the read index.
-//     If the leader's release does not, the node applies the log up to the read index and then checks its own state.
-//  3. A new cluster starts at level.First, and its leader raises the level at once. Requests wait for that, and the
-//     node is not ready until then: see cluster.Member.LevelSettled.
+//     If the leader runs a release that does not, the node applies the log up to the read index and then checks its own
+//     state.
+//  3. A new cluster starts at level.First, and its leader raises the level immediately. Requests wait for the raise,
+//     and the node is not ready until then; see cluster.Member.LevelSettled.
 //
 // Every operation that depends on the level goes through hasLevel.
 
-// hasLevel reports whether the cluster's level is at least want. It returns true once this node's state has that level,
-// which normally does not block. It returns false only after it has confirmed the level with the leader. Errors are
-// those of current.
+// hasLevel reports whether the cluster's format level is at least want. If this node's state already has that level,
+// hasLevel returns true without blocking. It returns false only after confirming the level with the leader. It returns
+// the same errors as upToDateNode.
 func (s *Store) hasLevel(ctx context.Context, want int) (has bool, err error) {
 	if has = s.node.Load().State.Level() >= want; has || mutant.OwnLevel {
 		return has, nil
@@ -51,8 +53,8 @@ func (s *Store) hasLevel(ctx context.Context, want int) (has bool, err error) {
 	return has, nil
 }
 
-// requireLevel is hasLevel for a client's request. It returns wire.UnknownRequest if the cluster's level is below want,
-// and wire.Disconnected if the level could not be confirmed.
+// requireLevel checks the cluster's format level for a client request. It returns wire.UnknownRequest if the level is
+// below want, and wire.Disconnected if the level could not be confirmed.
 func (s *Store) requireLevel(ctx context.Context, want int) error {
 	switch has, err := s.hasLevel(ctx, want); {
 	case err != nil:
@@ -63,8 +65,8 @@ func (s *Store) requireLevel(ctx context.Context, want int) error {
 	return nil
 }
 
-// requireLevelToRead is requireLevel for a read. With ReadLocal, a node that has caught up answers reads without the
-// leader, so it takes the level from its own state as well.
+// requireLevelToRead checks the cluster's format level for a read, like requireLevel. In ReadLocal mode, a node that
+// has caught up serves reads without the leader, so it also trusts the level in its own state.
 func (s *Store) requireLevelToRead(ctx context.Context, want int) error {
 	if n := s.node.Load(); s.readsLocally(n) && n.member.LevelSettled() && n.State.Level() < want {
 		return wire.UnknownRequest

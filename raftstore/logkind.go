@@ -2,19 +2,20 @@ package raftstore
 
 import "github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 
-// A LogKind says in what kind of files a node keeps its Raft log and its votes. Nodes of one cluster may differ in it.
+// A LogKind selects the file format in which a node stores its Raft log and its votes. The nodes of a cluster may use
+// different kinds.
 type LogKind = raftlog.Kind
 
 const (
-	// LogBolt is one bbolt file. A write is synced twice.
+	// LogBolt stores the log in one bbolt file. Each write needs two fsyncs.
 	LogBolt = raftlog.Bolt
-	// LogWAL is files that are only appended to. A write is synced once.
+	// LogWAL stores the log in append-only segment files. Each write needs one fsync.
 	LogWAL = raftlog.WAL
 )
 
-// ParseLogKind takes bolt or wal.
+// ParseLogKind parses "bolt" or "wal".
 func ParseLogKind(s string) (LogKind, error) { return raftlog.ParseKind(s) }
 
-// A LogKindError is the ErrForeign of a directory whose log is of another kind than Config.RaftLog: open it as that, or
-// convert it with ConvertLog.
+// A LogKindError reports that the Raft log in the data directory is not of the kind in Config.RaftLog. It matches
+// ErrForeign. Either change Config.RaftLog, or convert the log with ConvertLog.
 type LogKindError = raftlog.OtherKindError

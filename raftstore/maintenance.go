@@ -5,21 +5,21 @@ import (
 	"sync/atomic"
 )
 
-// What a node does with itself for long, in words.
+// Descriptions of the long-running maintenance tasks, as shown to operators.
 const (
 	taskJoin    = "joining a cluster"
 	taskLeave   = "leaving its cluster"
 	taskCompact = "compacting its files"
 )
 
-// claims keep apart what must not run at the same time: Join and Leave, which change what this node is, and Compact,
-// which works on its files.
+// A maintenanceLock lets only one maintenance task run at a time. The tasks are Join and Leave, which change the node's
+// membership, and Compact, which rewrites its files.
 type maintenanceLock struct {
 	maintenanceMu sync.Mutex
-	task          atomic.Pointer[string] // which of them holds changing
+	task          atomic.Pointer[string] // describes the task that holds maintenanceMu, or is nil
 }
 
-// claim locks changing for what must not run beside the others that do, and notes which it is.
+// beginMaintenance acquires the lock for task without blocking. It returns ErrRefused if another task is running.
 func (l *maintenanceLock) beginMaintenance(task string) error {
 	if !l.maintenanceMu.TryLock() {
 		return refuse("%s", busyMessage(l.maintenanceTask()))
@@ -33,7 +33,7 @@ func (l *maintenanceLock) endMaintenance() {
 	l.maintenanceMu.Unlock()
 }
 
-// maintenanceTask is what the node is doing with itself, empty if nothing.
+// maintenanceTask describes the running maintenance task. It returns "" if no task is running.
 func (l *maintenanceLock) maintenanceTask() string {
 	if what := l.task.Load(); what != nil {
 		return *what
@@ -41,7 +41,7 @@ func (l *maintenanceLock) maintenanceTask() string {
 	return ""
 }
 
-// busy says why a claim is refused.
+// busyMessage explains to an operator that a request was refused because task is running.
 func busyMessage(task string) string {
 	switch task {
 	case taskCompact:

@@ -7,16 +7,17 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
 )
 
-// A MajorityLoss is why members can't elect a leader ever again: so many voters have lost their directories that the
-// others are no majority, whoever is started. [Recover] has the cluster go on from what one of them has.
+// A MajorityLoss describes a cluster that can never elect a leader again, because so many voters have lost their data
+// directories that the rest cannot form a quorum. [Recover] restarts such a cluster from a surviving node.
 type MajorityLoss struct {
-	Lost      []string // the voters without their directories
-	Elsewhere bool     // what answers in their places belongs to another cluster
-	Silent    []string // members that do not answer, and may have more than Best
-	Best      Member   // of those that answer, the one whose log is longest; without a name if none does
+	Lost      []string // the names of the voters that have lost their data directories
+	Elsewhere bool     // whether a node at a lost voter's address now belongs to another cluster
+	Silent    []string // the names of unreachable members, which may have newer data than Best
+	Best      Member   // the reachable member with the most recent log; Name is empty if there is none
 }
 
-// MajorityLost is nil while a majority may still come together.
+// MajorityLost checks whether members, as returned by [Store.Members], have permanently lost their quorum. It returns
+// nil if a quorum is still possible.
 func MajorityLost(members []Member) *MajorityLoss {
 	var l MajorityLoss
 	voters := 0
@@ -52,7 +53,8 @@ func (l *MajorityLoss) String() string {
 		l.Best.LastIndex)
 }
 
-// DirectoriesLost is a phrase for people: that these nodes have lost their data directories. It is empty for none.
+// DirectoriesLost returns an English phrase which says that the named nodes have lost their data directories. It
+// returns "" if names is empty.
 func DirectoriesLost(names []string) string {
 	switch len(names) {
 	case 0:
@@ -63,7 +65,7 @@ func DirectoriesLost(names []string) string {
 	return joinNames(names) + " have lost their directories"
 }
 
-// and lists names as a sentence does.
+// joinNames formats names as an English list, such as "a, b and c".
 func joinNames(names []string) string {
 	if n := len(names); n > 1 {
 		return strings.Join(names[:n-1], ", ") + " and " + names[n-1]
@@ -71,7 +73,8 @@ func joinNames(names []string) string {
 	return strings.Join(names, "")
 }
 
-// majorityLost says why there can be no leader any more, for nodes that want to join; empty if there can.
+// majorityLost explains to a joining node why the cluster can never elect a leader again. It returns "" if a quorum is
+// still possible.
 func (s *Store) majorityLost(all probe.Results) string {
 	if loss := MajorityLost(s.membersOf(all)); loss != nil {
 		return loss.String()

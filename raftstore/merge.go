@@ -6,17 +6,18 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// The steps by which a node of an empty cluster moves to another cluster of its list: see cluster/split.go.
+// This file merges two clusters that were accidentally bootstrapped from the same Config.Cluster list: the nodes of the
+// empty cluster move to the other cluster. Package cluster decides when to merge.
 
-// joinIfEmpty makes a node that stands alone join through the addresses, unless it has data.
+// joinIfEmpty makes this standalone node join the cluster at addresses. It fails if the node has data.
 func (s *Store) joinIfEmpty(addresses []string) error {
 	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.timing.cluster.Change)
 	defer cancel()
 	return s.Join(ctx, addresses, false)
 }
 
-// leaveAndJoin makes a member leave its cluster, and join through the addresses as a new server. It records the
-// addresses first, so that rejoin can finish if the node crashes or the leader's response is lost.
+// leaveAndJoin makes this node leave its empty cluster and join the cluster at addresses as a new server. It stores the
+// addresses on disk first, so that the merge can be completed if the node crashes or the leader's response is lost.
 func (s *Store) leaveAndJoin(n *node, addresses []string) error {
 	if err := s.beginMaintenance(taskJoin); err != nil {
 		return err
@@ -44,14 +45,15 @@ func (s *Store) leaveAndJoin(n *node, addresses []string) error {
 	return s.joinAfterLeaving(n)
 }
 
-// rejoin finishes leaveAndJoin for a node that finds that it is no member any more.
+// rejoin completes an interrupted leaveAndJoin, after the node has learned that it is no longer a member of its old
+// cluster.
 func (s *Store) rejoin(n *node) {
 	if s.beginMaintenance(taskJoin) != nil {
-		return // the node finds it out again
+		return // The node will notice its removal again, and retry then.
 	}
 	defer s.endMaintenance()
 	if !n.Halted() {
-		_ = s.joinAfterLeaving(n) // which ends the store if it fails
+		_ = s.joinAfterLeaving(n) // A failure stops the store, so the error needs no handling.
 	}
 }
 

@@ -11,45 +11,48 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
 )
 
-// Metrics are what a node has done since it was opened, beside what Status says of its present state. They are read one
-// by one: an event that is being counted may be in some and not yet in others.
+// Metrics holds a node's counters and histograms since Open. [Status] describes the node's current state. The fields
+// are not read atomically, so a concurrent event may be counted in some fields and not yet in others.
 type Metrics struct {
-	Elections     uint64 // how often this node, without a leader, asked for votes
-	LeaderChanges uint64 // how often it has come to know another leader, itself among them
+	Elections     uint64 // the number of elections that this node has started
+	LeaderChanges uint64 // the number of times this node has seen a new leader, including itself
 
-	BatchOperations Histogram // operations in each log entry that this node proposed as the leader
-	BatchBytes      Histogram // and the entry's size
-	BatchSeconds    Histogram // and the time until it was committed and applied, or given up
-	WaitSeconds     Histogram // how long the first of its operations had waited for it
-	ApplySeconds    Histogram // applying committed entries, as a leader or not
+	BatchOperations Histogram // operations per log entry that this node proposed as the leader
+	BatchBytes      Histogram // size of each proposed log entry
+	BatchSeconds    Histogram // time from proposing a log entry until it was applied or failed
+	WaitSeconds     Histogram // time that the oldest operation of each log entry spent queued
+	ApplySeconds    Histogram // time to apply committed log entries, on a leader or a follower
 
-	RoundSeconds Histogram // until a majority of the voters said that this node still leads, or did not in time
+	RoundSeconds Histogram // duration of the quorum checks by which a leader confirms its leadership for reads
 
-	LogWriteSeconds Histogram // appending to the log, synced
-	LogWriteBytes   uint64    // of entries appended
+	LogWriteSeconds Histogram // time to append to the Raft log, including fsync
+	LogWriteBytes   uint64    // total size of the entries appended to the Raft log
 
-	FlushSeconds  Histogram // writing what has changed to the state file, synced
-	FlushSessions uint64    // sessions written
-	FlushDeletes  uint64    // sessions deleted
+	FlushSeconds  Histogram // time to flush changes to the state file, including fsync
+	FlushSessions uint64    // sessions written to the state file
+	FlushDeletes  uint64    // sessions deleted from the state file
 
-	Voters    int // members of the cluster as this node's log has it
+	Voters    int // the number of voters in this node's latest Raft configuration
 	Nonvoters int
 
-	Clocks []ClockOffset // of the members that said what time it is, by name; none while too few voters did
+	// Clocks holds the clock offset of each reachable member, sorted by name. It is empty until a majority of the
+	// voters has reported its time.
+	Clocks []ClockOffset
 }
 
-// A ClockOffset is how far a member's wall clock is ahead of the voters', or behind when it is negative.
+// A ClockOffset is how far a member's wall clock is ahead of the median of the voters' clocks. It is negative if the
+// clock is behind.
 type ClockOffset = logtime.Offset
 
-// A Histogram says how many values were at or below each bound. Buckets[i] are those above Bounds[i-1] and not above
-// Bounds[i]; the last bucket, one more than there are bounds, has the rest.
+// A Histogram counts values in buckets. Buckets[i] counts the values above Bounds[i-1] and up to Bounds[i]. There is
+// one more bucket than there are bounds, for the values above the last bound.
 type Histogram struct {
 	Bounds  []float64
 	Buckets []uint64
 	Sum     float64
 }
 
-// Count is the number of values.
+// Count returns the total number of values in h.
 func (h Histogram) Count() uint64 {
 	var n uint64
 	for _, b := range h.Buckets {
@@ -64,7 +67,7 @@ func (h *Histogram) add(v float64) {
 	h.Sum += v
 }
 
-// Metrics reads the node's figures; any goroutine may.
+// Metrics returns a copy of the node's statistics. It is safe for concurrent use.
 func (s *Store) Metrics() Metrics {
 	m := s.cfg.counters.snapshot()
 	if n := s.node.Load(); n != nil {
@@ -76,17 +79,18 @@ func (s *Store) Metrics() Metrics {
 	return m
 }
 
-// Dropped is how many sessions this node has dropped at the end of their time, and how many before it, because there
-// were too many. What the log has of earlier processes counts again when it is replayed.
+// Dropped returns how many items have expired on this node, and how many were evicted because the cache was full. The
+// counts include the log entries that were replayed at startup.
 func (s *Store) Dropped() (expired, evicted uint64) {
 	c := s.cfg.counters
 	return c.expired.Load(), c.evicted.Load()
 }
 
-// EvictedRecords is how many of those that were too many were records.
+// EvictedRecords returns how many of the evicted items were records (Redis or memcached keys); see [Store.Dropped].
 func (s *Store) EvictedRecords() uint64 { return s.cfg.counters.evictedRecords.Load() }
 
-// counters are what a node has done. A Store has one, whatever becomes of its replicas, which they observe.
+// counters collects a Store's statistics. It implements replica.Observer, and keeps its values when the Store replaces
+// its replica.
 type counters struct {
 	mu      sync.Mutex
 	metrics Metrics
@@ -124,7 +128,7 @@ func (c *counters) snapshot() Metrics {
 	return m
 }
 
-// note has f note what a replica has done.
+// update calls f with the metrics while holding the lock.
 func (c *counters) update(f func(*Metrics)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

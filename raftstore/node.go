@@ -8,16 +8,18 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
 )
 
-// A node is a replica, its place in its cluster, and how it stands to the leader as far as is known. A Store has one,
-// and gets a new one when it gives up its state to join a cluster.
+// A node combines a Raft replica with its cluster membership and its catch-up status. A Store has one node at a time,
+// and replaces the node when it discards its state to join another cluster.
 type node struct {
 	*replica.Replica
 	member  *cluster.Member
 	catchUp atomic.Pointer[catchUpStatus] // never nil
 }
 
-// ahead is how many ms the log's time is ahead of the voters' clocks, 0 for less than a second. People, and backups, go
-// by the clocks. A log's time that is behind them makes up for it with the next entry, so that is no difference.
+// logTimeAhead returns how many milliseconds the log time (the clock by which data expires) is ahead of the voters'
+// wall clocks. Callers use it to convert expiry times to wall-clock time for operators and backups. It returns 0 if the
+// difference is at most a second. It also returns 0 if the log time is behind, because the next log entry corrects
+// that.
 func (n *node) logTimeAhead() int64 {
 	if d := -n.Clock.Behind(); d > logtime.MaxSkew {
 		return d.Milliseconds()

@@ -12,12 +12,13 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/snapstore"
 )
 
-// What is done with the data directory of a node that does not run, or may not, besides Recover.
+// This file holds the functions that inspect or change a data directory without opening a Store. See also Recover.
 
-// InUse tells whether a process has a data directory open, as far as this user may know. It changes nothing.
+// InUse reports whether a process has locked the data directory dir, as far as the current user has permission to tell.
+// It changes nothing.
 func InUse(dir string) bool { return datadir.InUse(dir) }
 
-// NodeName is what the node of a data directory is called, empty where there is none yet. It is for before Open.
+// NodeName returns the name of the node stored in dir, or "" if dir has no node yet. It may be called before Open.
 func NodeName(dir string) (string, error) {
 	id, err := datadir.Read(dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -26,13 +27,13 @@ func NodeName(dir string) (string, error) {
 	return id.Name, err
 }
 
-// CheckDir refuses, with ErrForeign, a data directory that is no node's and is not empty either: it was most likely
-// given by mistake. Besides what a node makes, names that begin with a dot, lost+found, sockets and the files known to
-// the caller may be there. It is for before Open, and makes nothing; a directory that is not there is no error.
+// CheckDir returns ErrForeign if dir is neither empty nor a node's data directory, which usually means that the path is
+// wrong. It ignores files that a node creates, names that begin with a dot, lost+found, sockets, and the files in
+// known. A missing directory is not an error. Call CheckDir before Open; it creates nothing.
 func CheckDir(dir string, known ...os.FileInfo) error { return datadir.Check(dir, known) }
 
-// CheckNode refuses a data directory whose node Open would refuse to start with these settings: it has another name or
-// another kind of log, or has left its cluster. It changes nothing.
+// CheckNode returns an error if Open would refuse the node stored in c.Dir, because the node has a different name or
+// log kind, or has left its cluster. It changes nothing.
 func (c Config) CheckNode() error {
 	id, err := datadir.Read(c.Dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -47,13 +48,13 @@ func (c Config) CheckNode() error {
 	return err
 }
 
-// A Conversion is what ConvertLog has found and done.
+// A Conversion is the result of ConvertLog.
 type Conversion = raftlog.Conversion
 
-// ConvertLog makes the log in the data directory of a node that does not run one of the given kind. It may be
-// interrupted at any moment, by a crash too: the log is then one or the other, whole, and ConvertLog or Open clears
-// away what is left. Errors are ErrInUse while the node runs, ErrForeign when there is no log, or two, and those of
-// the files.
+// ConvertLog converts the Raft log of the stopped node in dir to the kind to. It is safe to interrupt, even by a crash:
+// either the old or the new log is then intact, and the next ConvertLog or Open removes the leftovers.
+//
+// ConvertLog returns ErrInUse if the node is running, ErrForeign if dir has no log or two logs, or a file error.
 func ConvertLog(ctx context.Context, dir string, to LogKind) (Conversion, error) {
 	nothing := Conversion{From: LogWAL - to, To: to}
 	lock, err := datadir.LockNode(dir)

@@ -25,18 +25,19 @@ var _ interface {
 	store.Guide
 } = (*Store)(nil)
 
-// Get returns a session's data; see [store.Store]. What it sees is Config.Reads' choice.
+// Get returns the data of the session with the given id; see [store.Store]. Config.Reads determines its consistency.
 func (s *Store) Get(ctx context.Context, id []byte) (data []byte, err error) {
 	result := s.readOne(ctx, &store.Request{Op: store.Get, ID: id})
 	return result.Data, result.Err
 }
 
-// Have says whether there is a session; see [store.Store]. What it sees is Config.Reads' choice.
+// Have returns nil if the session with the given id exists, and wire.NotOK if it does not; see [store.Store].
+// Config.Reads determines its consistency.
 func (s *Store) Have(ctx context.Context, id []byte) error {
 	return s.readOne(ctx, &store.Request{Op: store.Have, ID: id}).Err
 }
 
-// readOne carries out a Get, a Have or a Load.
+// readOne executes a single Get, Have or Load request.
 func (s *Store) readOne(ctx context.Context, r *store.Request) store.Result {
 	q, err := queryOf(r)
 	if err != nil {
@@ -49,7 +50,8 @@ func (s *Store) readOne(ctx context.Context, r *store.Request) store.Result {
 	return s.readResult(r, &d, now)
 }
 
-// queryOf is what a Get, a Have or a Load looks for. The error is NotOK if nothing can have that id.
+// queryOf converts a Get, Have or Load request to a query on the state machine. It returns an error if the request's ID
+// is invalid.
 func queryOf(r *store.Request) (q replica.Query, err error) {
 	if r.Op != store.Load {
 		return replica.Query{In: state.Sessions, ID: r.ID, Data: r.Op == store.Get}, wire.CheckID(r.ID)
@@ -60,7 +62,8 @@ func queryOf(r *store.Request) (q replica.Query, err error) {
 	return replica.Query{In: state.Records, ID: r.ID, Data: !r.Brief}, err
 }
 
-// readResult is the result of a Get, a Have or a Load that has found an item at about now.
+// readResult builds the result of the Get, Have or Load request r from the stored item d, and decrypts the value if
+// necessary. now is the approximate log time in milliseconds.
 func (s *Store) readResult(r *store.Request, d *state.Data, now uint64) (result store.Result) {
 	switch {
 	case r.Op == store.Get:
@@ -78,8 +81,8 @@ func (s *Store) readResult(r *store.Request, d *state.Data, now uint64) (result 
 	return result
 }
 
-// NonBlocking implements [store.NonBlocking]: reads do not wait on a node that is its cluster's only voter, or that
-// answers from its own state.
+// NonBlocking implements [store.NonBlocking]. It reports true for reads that need no network round trip, because this
+// node is the only voter or Config.Reads allows it to trust its own state.
 func (s *Store) NonBlocking(op store.Op) bool {
 	if !op.Reads() {
 		return false
@@ -91,9 +94,9 @@ func (s *Store) NonBlocking(op store.Op) bool {
 	return n.Leads() && (s.cfg.Reads == ReadLeader || n.Raft.SoleVoter())
 }
 
-// WhomToAsk implements [store.Guide]: the leader answers writes sooner, and reads too while there are writes. A node
-// that answers reads from its own state keeps its clients. Config.Reads is part of the names, so that no client is sent
-// to a node that promises less.
+// WhomToAsk implements [store.Guide]. It recommends the leader, which responds faster to writes, and under write load
+// also to reads. A node in ReadLocal mode recommends no other node. The returned names include Config.Reads, so that a
+// client is never redirected to a node with weaker consistency.
 func (s *Store) WhomToAsk() (self, better string) {
 	n := s.node.Load()
 	name := func(id serverid.ID) string { return fmt.Sprint(id, " ", int(s.cfg.Reads)) }
@@ -103,21 +106,23 @@ func (s *Store) WhomToAsk() (self, better string) {
 	return name(n.ID), ""
 }
 
-// An inquiry is a read of this node's clients. Its functions keep the answer. They are no interface's, so that the
-// answer needs no memory of its own.
+// A readRequest describes the ways to serve one client read; serveRead picks among them. Each function stores the
+// result for the caller. These are funcs rather than an interface, to avoid an allocation.
 type readRequest struct {
-	// here answers from a node's own state. What has expired by now is not there.
+	// readLocal reads from n's state, which is known to be up to date. Items that have expired by now, the log time in
+	// milliseconds, count as missing.
 	readLocal func(n *node, now uint64) error
-	// local is here for a node with ReadLocal. lacks tells that others may have what this node does not have.
+	// readStale reads from n's state in ReadLocal mode. If catchingUp is true, a missing item may exist on other nodes.
 	readStale func(n *node, now uint64, catchingUp bool) error
-	// there has the leader answer.
+	// forwardToLeader sends the read to the leader.
 	forwardToLeader func(ctx context.Context, n *node, leader peernet.Peer) error
-	// changes are records that the client is about to change: the leader answers, when it is this node's turn.
+	// turnKeys lists the records that the client is about to change. If it is not nil, the leader serves the read only
+	// after granting this node a turn, which is a short lease on those keys.
 	turnKeys []state.Name
 }
 
-// answer answers from this node's own state when that may be done, and otherwise has the leader answer. What has
-// expired by the leader's log clock is not there, whether or not an entry that late could be committed.
+// serveRead executes q on this node's state if that is consistent with Config.Reads, and otherwise forwards q to the
+// leader. Items that have expired by the leader's clock count as missing, even if no log entry has deleted them yet.
 func (s *Store) serveRead(ctx context.Context, q readRequest) error {
 	if s.cfg.Reads == ReadLocal {
 		return s.serveStaleRead(ctx, q)
@@ -126,7 +131,7 @@ func (s *Store) serveRead(ctx context.Context, q readRequest) error {
 		if q.turnKeys != nil && n.Leads() {
 			n.Turns.Take(ctx, n.ID, q.turnKeys)
 		}
-		if n.Leads() { // still, after the turns of others
+		if n.Leads() { // Check again: leadership may have changed during the wait.
 			if s.cfg.Reads != ReadLeader {
 				if err := n.ConfirmLeadership(ctx); err != nil {
 					return err
@@ -141,12 +146,14 @@ func (s *Store) serveRead(ctx context.Context, q readRequest) error {
 			}
 			if n.appliedExactly(at.Index) {
 				err := q.readLocal(n, at.Time)
-				if n.appliedExactly(at.Index) && !errors.Is(err, boltfile.ErrDamaged) { // the leader reads its own
+				// If the local state changed or is damaged, fall through to the leader.
+				if n.appliedExactly(at.Index) && !errors.Is(err, boltfile.ErrDamaged) {
 					return err
 				}
 			}
 		}
-		// The commit index arrives with the next AppendEntries; asking the leader is faster.
+		// This node is behind. Forwarding the read is faster than waiting for the next AppendEntries to bring the
+		// commit index.
 		leader, ok := n.Raft.Leader()
 		if !ok {
 			return errRetry
@@ -155,9 +162,9 @@ func (s *Store) serveRead(ctx context.Context, q readRequest) error {
 	})
 }
 
-// serveStaleRead answers a read of a node with ReadLocal from its own state. While the node is catching up, the leader
-// answers: what the node does not have, or still has, may be what it lacks. If no leader answers, the node returns what
-// it has, and does not say that something is not there.
+// serveStaleRead serves q from this node's own state, in ReadLocal mode. While the node is catching up, its state may
+// be far out of date, so it forwards q to the leader. If that fails, the node returns the items that it has, but never
+// reports an item as missing.
 func (s *Store) serveStaleRead(ctx context.Context, q readRequest) error {
 	n := s.node.Load()
 	catchingUp := n.isCatchingUp()
@@ -169,20 +176,23 @@ func (s *Store) serveStaleRead(ctx context.Context, q readRequest) error {
 	return q.readStale(n, n.Clock.Read(), catchingUp)
 }
 
-// appliedExactly tells whether a log entry is the last that this node has applied. A follower may have applied one before the
-// leader has, which still answers reads without it: so nobody may hear of that entry here.
+// appliedExactly reports whether index is the last log entry that this node has applied. Being ahead of a read index is
+// unsafe too: a follower can apply an entry before the leader does, and a later read on the leader would then return
+// older data.
 func (n *node) appliedExactly(index uint64) bool {
 	applied, _ := n.State.Applied()
 	return applied == index
 }
 
-// lags tells whether this node has log entries that it has not applied, as it has while others write.
+// hasUnappliedEntries reports whether this node's log has entries that it has not applied yet, which is usual under
+// write load.
 func (n *node) hasUnappliedEntries() bool {
 	applied, _ := n.State.Applied()
 	return applied < n.Raft.LastIndex()
 }
 
-// A lookup is an inquiry about one item. now is about the log's time.
+// A lookup holds the query and the result of a read of one item. Its field now is the approximate log time of the read,
+// in milliseconds.
 type lookup struct {
 	*Store
 	replica.Query
@@ -190,7 +200,8 @@ type lookup struct {
 	now uint64
 }
 
-// read looks for one item: see answer.
+// read returns the item that q selects, and the log time of the read in milliseconds. Config.Reads determines its
+// consistency.
 func (s *Store) read(ctx context.Context, q replica.Query) (d state.Data, now uint64, err error) {
 	l := lookup{Store: s, Query: q}
 	err = s.serveRead(ctx, readRequest{l.readLocal, l.readStale, l.forwardToLeader, nil})
@@ -214,8 +225,9 @@ func (l *lookup) readStale(n *node, now uint64, catchingUp bool) error {
 	return err
 }
 
-// there has the leader answer. If this node has a large value, the leader only says the version: a version is never
-// used twice, so the same one has the same value.
+// forwardToLeader reads from the leader. If this node already has a large value for the item, it first asks only for
+// the version, and uses its own copy if the versions match. Versions are never reused, so equal versions mean equal
+// values.
 func (l *lookup) forwardToLeader(ctx context.Context, n *node, leader peernet.Peer) (err error) {
 	if l.Query.Data && l.hasLargeValue(n) {
 		if l.d, l.now, err = l.peers.Read(ctx, leader, n.TermProof(), l.metadataQuery()); err != nil {
@@ -230,16 +242,17 @@ func (l *lookup) forwardToLeader(ctx context.Context, n *node, leader peernet.Pe
 	return err
 }
 
-// brief is the query without the value.
+// metadataQuery returns a query for the same item that omits the value.
 func (l *lookup) metadataQuery() replica.Query { return replica.Query{In: l.Query.In, ID: l.Query.ID} }
 
-// large tells whether this node has a large value for the item.
+// hasLargeValue reports whether n stores a value larger than fair.Large for the item.
 func (l *lookup) hasLargeValue(n *node) bool {
 	mine, _ := n.Read(l.metadataQuery(), n.Clock.Read())
 	return mine.Size > fair.Large
 }
 
-// A multiLookup is an inquiry about several records as they are at one moment. now is about the log's time.
+// A multiLookup holds the query and the result of an atomic read of several records. Its field now is the approximate
+// log time of the read, in milliseconds.
 type multiLookup struct {
 	*Store
 	replica.QueryAll
@@ -247,7 +260,8 @@ type multiLookup struct {
 	now uint64
 }
 
-// readAll gives records as they are at one moment: see answer. now is about the log's time.
+// readAll reads the named records atomically, with the consistency of Config.Reads. It also returns the approximate log
+// time of the read, in milliseconds.
 func (s *Store) readAll(ctx context.Context, names []state.Name, how store.How) (all []state.Data, now uint64,
 	err error) {
 	q := multiLookup{Store: s, QueryAll: replica.QueryAll{Names: names, How: how}}
@@ -274,7 +288,8 @@ func (l *multiLookup) readStale(n *node, now uint64, catchingUp bool) error {
 	return err
 }
 
-// there is as that of a lookup.
+// forwardToLeader reads from the leader. If this node already has large values for the records, it first asks only for
+// the versions, and uses its own copies if all versions match.
 func (l *multiLookup) forwardToLeader(ctx context.Context, n *node, leader peernet.Peer) (err error) {
 	if l.How == store.Values && l.hasLargeValues(n) {
 		brief := replica.QueryAll{Names: l.Names}
@@ -292,7 +307,7 @@ func (l *multiLookup) forwardToLeader(ctx context.Context, n *node, leader peern
 	return err
 }
 
-// large tells whether this node has large values for these names.
+// hasLargeValues reports whether n's values for the records add up to more than fair.Large bytes.
 func (l *multiLookup) hasLargeValues(n *node) bool {
 	mine, _ := n.ReadAll(replica.QueryAll{Names: l.Names}, n.Clock.Read())
 	size := 0
@@ -302,9 +317,9 @@ func (l *multiLookup) hasLargeValues(n *node) bool {
 	return size > fair.Large
 }
 
-// current gives the present node when it has applied every write that was acknowledged before the call, and the log's
-// time. The error is ErrNoLeader when no leader was found in time, that of ctx when the caller gave up, or why the
-// store has ended.
+// upToDateNode waits until this node has applied every write that was acknowledged before the call. It returns the node
+// and the log time in milliseconds. The error is ErrNoLeader on a timeout, context.Canceled if ctx was canceled, or the
+// reason why the store has stopped.
 func (s *Store) upToDateNode(ctx context.Context) (n *node, now uint64, err error) {
 	n, at, err := s.catchUp(ctx)
 	if err == wire.Disconnected {
@@ -313,7 +328,8 @@ func (s *Store) upToDateNode(ctx context.Context) (n *node, now uint64, err erro
 	return n, at.Time, err
 }
 
-// noLeader returns the reason why a wait for the leader has ended without a result: see current.
+// leaderWaitError returns the error for a failed wait for the leader: context.Canceled if ctx was canceled, the store's
+// error if the store has stopped, and otherwise ErrNoLeader.
 func (s *Store) leaderWaitError(ctx context.Context) error {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return ctx.Err()
@@ -321,7 +337,7 @@ func (s *Store) leaderWaitError(ctx context.Context) error {
 	return cmp.Or(s.Err(), ErrNoLeader)
 }
 
-// catchUp obtains a read index, and returns the present node once it has applied the log up to that index.
+// catchUp obtains a read index, and returns the current node once it has applied the log up to that index.
 func (s *Store) catchUp(ctx context.Context) (n *node, at replica.ReadIndex, err error) {
 	err = s.retry(ctx, func(present *node) (err error) {
 		n = present
@@ -333,7 +349,7 @@ func (s *Store) catchUp(ctx context.Context) (n *node, at replica.ReadIndex, err
 	return n, at, err
 }
 
-// readIndex returns the leader's read index, whether this node is the leader or not.
+// readIndex returns the leader's read index. On a follower, it sends a request to the leader.
 func (n *node) readIndex(ctx context.Context) (replica.ReadIndex, error) {
 	if n.Leads() {
 		return n.ReadIndex(ctx)
@@ -344,9 +360,9 @@ func (n *node) readIndex(ctx context.Context) (replica.ReadIndex, error) {
 // readsLocally reports whether n may answer any read from its own state, without asking the leader.
 func (s *Store) readsLocally(n *node) bool { return s.cfg.Reads == ReadLocal && !n.isCatchingUp() }
 
-// view calls read, once, with this node's state and the log's time. It serves the reads that can't be forwarded to the
-// leader, such as scans. Unless Config.Reads is ReadLocal, the read is linearizable. The error is read's, or
-// wire.Disconnected.
+// view calls read once, with this node and the log time in milliseconds. It serves the reads that cannot be forwarded
+// to the leader, such as scans. Unless Config.Reads is ReadLocal, the read is linearizable. view returns the error from
+// read, or wire.Disconnected.
 func (s *Store) view(ctx context.Context, read func(n *node, now uint64) error) error {
 	if n := s.node.Load(); s.readsLocally(n) {
 		return read(n, n.Clock.Read())
@@ -380,7 +396,7 @@ func (s *Store) view(ctx context.Context, read func(n *node, now uint64) error) 
 	return nil
 }
 
-// reach waits until this node has applied a log entry.
+// waitForIndex waits until this node has applied the log entry at index.
 func (n *node) waitForIndex(ctx context.Context, index uint64) error {
 	t := time.NewTicker(time.Millisecond)
 	defer t.Stop()

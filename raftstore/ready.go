@@ -12,24 +12,24 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// When a node is ready
+// Readiness
 //
-// A node is ready when it has applied what its leader had applied when it was asked, which is all that had been
-// acknowledged by then. The node's own commit index says nothing of that: the node may be about to hear of thousands of
-// entries, or may refuse them. A ready node also knows the cluster's level: see level.go.
+// A node is ready when it has applied the log up to the leader's read index, and therefore has every write that was
+// acknowledged before it asked. The node's own commit index proves nothing: thousands of entries may still be on their
+// way, or the node may reject them. A ready node also knows the cluster's format level; see level.go.
 //
-// CheckReady asks the leader. The node does so by itself as well, once a second, and all the time while it is not
-// ready. Everything that tells whether a node is ready, or how far it is behind, goes by what came of that: its
-// standing.
+// CheckReady asks the leader for a read index. The node also calls CheckReady in the background, once per second while
+// it is ready and ten times as often otherwise. The result is cached in a catchUpStatus, on which all reports of
+// readiness and lag are based.
 
-// A standing is what a node knows of how far it must have come.
+// A catchUpStatus is the cached result of a node's latest readiness check.
 type catchUpStatus struct {
-	leaderIndex uint64 // what the leader had applied when it was asked last
-	catchingUp  bool   // the node has not caught up with a leader since it started, or is behind
-	err         error  // why the node was not ready then; an *unready
+	leaderIndex uint64 // the leader's applied index at the latest check
+	catchingUp  bool   // whether the node is behind, or has not caught up since it started
+	err         error  // a *notReadyError if the latest check failed, or nil
 }
 
-// An unready is why a node is not ready.
+// A notReadyError explains why a node is not ready to serve clients.
 type notReadyError struct {
 	kind   error // matches store.ErrDown or store.ErrBehind
 	reason string
@@ -38,7 +38,7 @@ type notReadyError struct {
 func (e *notReadyError) Error() string { return e.reason }
 func (e *notReadyError) Unwrap() error { return e.kind }
 
-// stand changes what is known of how this node stands to its leader.
+// updateCatchUp atomically applies change to n's catch-up status. It may call change more than once.
 func (n *node) updateCatchUp(change func(*catchUpStatus)) {
 	for {
 		old := n.catchUp.Load()
@@ -49,17 +49,18 @@ func (n *node) updateCatchUp(change func(*catchUpStatus)) {
 	}
 }
 
-// lacks tells whether this node does not have, as far as is known, what its leader has.
+// isCatchingUp reports whether this node is a follower that has not caught up with the leader, according to the latest
+// readiness check.
 func (n *node) isCatchingUp() bool { return n.catchUp.Load().catchingUp && !n.Leads() }
 
-// lag is how many log entries this node is behind the leader, as far as is known.
+// lag returns how many log entries this node is behind the leader's applied index from the latest readiness check.
 func (n *node) lag() uint64 {
 	applied, _ := n.State.Applied()
 	return max(n.catchUp.Load().leaderIndex, applied) - applied
 }
 
-// unready is why this node was not ready when it last asked, nil if it was. A leader lacks nothing, whatever it lacked
-// before.
+// notReadyReason returns why this node is not ready, based on the latest readiness check, or nil if it is ready. A node
+// that has since become the leader no longer counts as behind.
 func (n *node) notReadyReason() error {
 	if err := n.catchUp.Load().err; err != nil && !(errors.Is(err, store.ErrBehind) && n.Leads()) {
 		return err
@@ -73,7 +74,7 @@ func (n *node) notReadyReason() error {
 	return n.splitBrainError()
 }
 
-// split returns why the node is not ready if the nodes of its list are in two clusters, and otherwise nil.
+// splitBrainError returns an error if the nodes in Config.Cluster have formed two separate clusters, and otherwise nil.
 func (n *node) splitBrainError() error {
 	if why := n.member.Split(); why != "" {
 		return &notReadyError{errSplit, why}
@@ -83,10 +84,12 @@ func (n *node) splitBrainError() error {
 
 var errSplit = fmt.Errorf("%w: two clusters", store.ErrDown)
 
-// errLevelUnknown is why a node that has caught up is not ready yet.
+// errLevelUnknown means that a node has caught up, but is not ready until the leader has set the cluster's format
+// level.
 var errLevelUnknown = &notReadyError{store.ErrBehind, "waiting for the leader to set the cluster's level"}
 
-// knowsLevel reports whether a node that has caught up knows the level at which the cluster is going to serve.
+// knowsLevel reports whether this node knows the format level at which the cluster will serve. The result is meaningful
+// only after the node has caught up.
 func (n *node) knowsLevel() bool { return n.member.LevelSettled() || mutant.OwnLevel }
 
 func (n *node) catchUpMessage() string {
@@ -96,8 +99,8 @@ func (n *node) catchUpMessage() string {
 	return fmt.Sprintf("catching up: %d log entries to go", n.lag())
 }
 
-// Ready implements [store.Readier]: it says what came of the last time that this node asked its leader; see CheckReady.
-// While a leader is elected, the node is ready for about as long as requests wait for the next one.
+// Ready implements [store.Readier]. It does not block: it returns the cached result of the latest background
+// [Store.CheckReady]. During an election, the node stays ready for about as long as requests wait for a new leader.
 func (s *Store) Ready() error {
 	if err := s.Err(); err != nil {
 		return &notReadyError{store.ErrDown, err.Error()}
@@ -105,9 +108,10 @@ func (s *Store) Ready() error {
 	return s.node.Load().notReadyReason()
 }
 
-// CheckReady returns nil if this node can answer its clients: it leads, or it has what the leader had when that was
-// asked, and it knows the cluster's level. It waits for a leader, for missing log entries and for the level until ctx
-// is done. Then, or at once if waiting can't help, it returns why the node is not ready: an error as Ready has it.
+// CheckReady returns nil if this node can serve clients. The node must be the leader or have caught up with the leader,
+// and must know the cluster's format level. CheckReady waits for these conditions until ctx is done, but returns
+// immediately if waiting cannot help. The error explains why the node is not ready, and matches store.ErrDown or
+// store.ErrBehind.
 func (s *Store) CheckReady(ctx context.Context) error {
 	n, at := s.node.Load(), replica.ReadIndex{}
 	err := s.retry(ctx, func(now *node) (err error) {
@@ -141,7 +145,7 @@ func (s *Store) CheckReady(ctx context.Context) error {
 // levelPoll is how often CheckReady checks whether the cluster's level is known.
 const levelPoll = 5 * time.Millisecond
 
-// leaderless says why no leader answers this node.
+// leaderlessError explains why this node could not get a read index from a leader.
 func (s *Store) leaderlessError() error {
 	st := s.Status()
 	e := &notReadyError{kind: store.ErrDown}
@@ -165,7 +169,8 @@ func (s *Store) leaderlessError() error {
 	return e
 }
 
-// watchReadiness finds out again and again how a node stands to its leader. An election ends before the node gives up.
+// watchReadiness checks n's readiness periodically and caches the result, until n stops. Each check waits long enough
+// for an election to finish.
 func (s *Store) watchReadiness(n *node) {
 	lost := false
 	for again := true; again; {
@@ -174,7 +179,8 @@ func (s *Store) watchReadiness(n *node) {
 		err := s.CheckReady(ctx)
 		cancel()
 		next := s.cfg.timing.replica.Clock
-		if err != nil && err != errLevelUnknown && !errors.Is(err, errSplit) { // unready checks these itself
+		// Level and split-brain errors are not cached, because notReadyReason checks them directly.
+		if err != nil && err != errLevelUnknown && !errors.Is(err, errSplit) {
 			next /= 10
 			n.updateCatchUp(func(s *catchUpStatus) { s.err, s.catchingUp = err, s.catchingUp || errors.Is(err, store.ErrBehind) })
 		}

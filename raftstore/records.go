@@ -10,27 +10,28 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// How clients read records. What they change is in write.go.
+// This file implements reads of records (Redis and memcached keys). Writes are in write.go.
 
 var _ interface {
 	store.Records
 	store.Keyspace
 } = (*Store)(nil)
 
-// Load returns a record; see [store.Records]. What it sees is Config.Reads' choice.
+// Load returns the record with the given key; see [store.Records]. Config.Reads determines its consistency.
 func (s *Store) Load(ctx context.Context, key []byte, value bool) (wire.Record, error) {
 	return store.Func(s.readOne).Load(ctx, key, value)
 }
 
-// record is a record without its value, as of about now.
+// record converts the stored item d to a wire.Record without a value. It computes the TTL from now, the approximate log
+// time in milliseconds.
 func (s *Store) record(d *state.Data, now uint64) wire.Record {
 	stamp, _ := s.node.Load().State.Clock()
 	return wire.Record{Flags: d.Flags, Version: d.Version, Type: d.Type, LeftOut: d.LeftOut,
 		Timeout: time.Duration(remainingTTL(d, max(now, stamp))) * time.Millisecond}
 }
 
-// left is a record's timeout at a time of the log, in ms; 0: it does not expire. It is one with which the record can be
-// stored again: a backup may have brought a later expiry.
+// remainingTTL returns the TTL of d in milliseconds at log time now, or 0 if d never expires. The result is capped at
+// wire.MaxRecordTimeout so that the record can be stored again with it; a restored backup may contain a later expiry.
 func remainingTTL(d *state.Data, now uint64) uint64 {
 	if d.Forever() {
 		return 0
@@ -38,8 +39,8 @@ func remainingTTL(d *state.Data, now uint64) uint64 {
 	return min(max(d.Expiry-min(now, d.Expiry), 1), uint64(wire.MaxRecordTimeout/time.Millisecond))
 }
 
-// RecordKeys gives the keys of records that begin with a prefix, in no order and at most so many. It sees at least the
-// writes that were acknowledged before the call.
+// RecordKeys returns at most limit keys of records that begin with prefix, in no particular order. It sees all writes
+// that were acknowledged before the call.
 func (s *Store) RecordKeys(ctx context.Context, prefix []byte, limit int) ([][]byte, error) {
 	n, now, err := s.upToDateNode(ctx)
 	if err != nil {
@@ -48,8 +49,7 @@ func (s *Store) RecordKeys(ctx context.Context, prefix []byte, limit int) ([][]b
 	return n.State.List(state.Records, prefix, now, limit)
 }
 
-// Read gives records as they were at one moment after the call; see [store.Keyspace]. What it sees is Config.Reads'
-// choice.
+// Read reads the named records atomically; see [store.Keyspace]. Config.Reads determines its consistency.
 func (s *Store) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
 	if err := s.requireLevelToRead(ctx, level.KeyspaceFirst); err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func (s *Store) records(ctx context.Context, names []state.Name, how store.How) 
 		if how&store.Values != 0 && !d.LeftOut {
 			switch r.Value, err = s.sealing.Open(name.In, name.ID, d); err {
 			case nil:
-			case wire.NotOK: // it is about to expire, and its key is gone
+			case wire.NotOK: // The record is about to expire, and its encryption key is already erased.
 				continue
 			default:
 				return nil, err
@@ -96,7 +96,7 @@ func (s *Store) records(ctx context.Context, names []state.Name, how store.How) 
 	return records, nil
 }
 
-// Scan goes through the keys of a database; see [store.Keyspace]. What it sees is Config.Reads' choice.
+// Scan iterates over the keys of database db; see [store.Keyspace]. Config.Reads determines its consistency.
 func (s *Store) Scan(ctx context.Context, db uint8, cursor uint64, count int, prefix []byte) (found []store.Found,
 	next uint64, err error) {
 	if db >= wire.Databases {
@@ -115,7 +115,7 @@ func (s *Store) Scan(ctx context.Context, db uint8, cursor uint64, count int, pr
 	return found, next, nil
 }
 
-// Count counts the records of each database; see [store.Keyspace]. What it sees is Config.Reads' choice.
+// Count returns the number of records in each database; see [store.Keyspace]. Config.Reads determines its consistency.
 func (s *Store) Count(ctx context.Context) (all [wire.Databases]store.Count, err error) {
 	err = s.requireLevelToRead(ctx, level.KeyspaceFirst)
 	if err != nil && err != wire.UnknownRequest {

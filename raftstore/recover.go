@@ -8,40 +8,40 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// A Recovery is what a node has from which Recover can have its cluster go on.
+// A Recovery describes the surviving node from which [Recover] restarts a cluster.
 type Recovery struct {
 	Node      string    `json:"node"`
-	ID        string    `json:"id"`      // the node's, which the new one replaces
-	Before    []string  `json:"before"`  // the members of the cluster, by name
-	Members   []string  `json:"members"` // those that it goes on with
+	ID        string    `json:"id"`      // the node's Raft server ID before the recovery
+	Before    []string  `json:"before"`  // the names of the members before the recovery
+	Members   []string  `json:"members"` // the names of the members after the recovery
 	LastIndex uint64    `json:"last_index"`
 	LastTerm  uint64    `json:"last_term"`
-	Time      time.Time `json:"time"`     // of the last entry that has one
-	Sessions  int       `json:"sessions"` // at that time
-	Removed   bool      `json:"removed"`  // the node was removed from its cluster
-	Done      bool      `json:"done"`     // false: Recover has only looked
+	Time      time.Time `json:"time"`     // the latest timestamp in the node's log
+	Sessions  int       `json:"sessions"` // the number of sessions at Time
+	Removed   bool      `json:"removed"`  // whether the node had been removed from its cluster
+	Done      bool      `json:"done"`     // false after a dry run
 }
 
-// ErrNoHistory is the reason for which a cluster can't be recovered from a node.
+// ErrNoHistory is returned by Recover if the node has no Raft history from which to recover a cluster.
 var ErrNoHistory = recoverer.ErrNoHistory
 
-// Recover has a cluster that has lost its majority for good go on from what one node has, whose data directory this is
-// and which does not run. All entries in the node's log count as committed from then on. The node is another server,
-// and the only member; others join it as to any cluster. Members of the cluster as it was find out, and end with
-// ErrRemoved.
+// Recover restarts a cluster that has permanently lost its quorum, using the data of the stopped node in dir. If do is
+// false, Recover is a dry run and changes nothing.
 //
-// With members, which have new addresses perhaps, the cluster goes on with these survivors: two at most, see package
-// recovery. Recover is called for each, with the same members, before any of them is started.
+// All entries in the node's log count as committed. The node gets a new Raft server ID and becomes the only member;
+// other nodes then join it as usual. Members of the old cluster stop with ErrRemoved when they find out. A node that
+// was removed from its cluster can be recovered too, because a faulty member may have removed all the others.
 //
-// A node that was removed can be recovered too: a member that has gone mad may have had all others removed.
+// To continue with up to two survivors, or with new addresses, list the survivors in members. Call Recover for each
+// survivor, with the same members, before starting any of them.
 //
-// Records get versions that none has had, also not in entries that only the lost members had: somebody may still count
-// on one. With two survivors that needs a cluster that has been raised to this version's level; before, they give the
-// versions that follow from their logs and from the time.
+// Later writes get record versions that were never used, even by log entries that only the lost members had, because a
+// client may still hold such a version. With two survivors, this guarantee requires that the cluster had reached this
+// release's format level. At an older level, versions are derived from the survivors' logs and the time.
 //
-// Recover only looks unless do is true. A crash leaves what there was before, or the recovered node, or one that can
-// only be recovered. Errors are ErrInUse, ErrForeign, ErrLeft, ErrNoHistory, ErrRefused with what is wrong with
-// members, and those of the files.
+// After a crash during Recover, the directory holds the old node, the recovered node, or a node that must be recovered
+// again. Recover returns ErrInUse, ErrForeign, ErrLeft, ErrNoHistory, ErrRefused if members is invalid, or a file
+// error.
 func Recover(ctx context.Context, dir string, members []Node, do bool) (Recovery, error) {
 	lock, err := datadir.LockNode(dir)
 	if err != nil {
@@ -51,7 +51,8 @@ func Recover(ctx context.Context, dir string, members []Node, do bool) (Recovery
 	return recoverDir(ctx, dir, members, do, nil)
 }
 
-// recoverDir is Recover in a directory that is locked. open is for the log; nil: raftlog.OpenFiles.
+// recoverDir implements Recover for a directory that the caller has locked. open opens the Raft log; if open is nil,
+// the real files are used.
 func recoverDir(ctx context.Context, dir string, members []Node, do bool, open recoverer.OpenFiles) (Recovery, error) {
 	list := make([]recoverer.Member, len(members))
 	for i, m := range members {

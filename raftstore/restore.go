@@ -14,21 +14,21 @@ import (
 )
 
 var (
-	// ErrUnknown is returned by FlushSessions, FlushRecords and Restore when it is not known whether the last log entry
-	// took effect.
+	// ErrUnknown is returned by FlushSessions, FlushRecords and Restore if the outcome is unknown: the operation may or
+	// may not have been committed.
 	ErrUnknown = restore.ErrUnknown
-	// ErrOccupied is the reason for which a cluster with sessions or records refuses a Restore.
+	// ErrOccupied is returned by Restore, together with ErrRefused, if the cluster already has data.
 	ErrOccupied = restore.ErrOccupied
 )
 
-// FlushSessions drops all sessions with one log entry, and leaves the records. When it returns, no node's linearizable
-// reads find any of them. It tells how many there were. After ErrUnknown they may be there or not.
+// FlushSessions atomically deletes all sessions and returns their number. Records are not affected. After it returns,
+// no linearizable read on any node finds the sessions. After ErrUnknown, the sessions may or may not have been deleted.
 func (s *Store) FlushSessions(ctx context.Context) (dropped int, err error) {
 	return restore.Log(s.writeClusterOp).Replace(ctx, entry.Op{Kind: entry.ClearSessions})
 }
 
-// FlushRecords drops all records of all databases, and leaves the sessions and the ticket keys; see
-// FlushSessions.
+// FlushRecords atomically deletes the records of all databases and returns their number. Sessions and TLS ticket keys
+// are not affected. It gives the same guarantees as FlushSessions.
 func (s *Store) FlushRecords(ctx context.Context) (dropped int, err error) {
 	ctx, cancel := s.replicaContext(ctx)
 	defer cancel()
@@ -46,29 +46,31 @@ func (s *Store) FlushRecords(ctx context.Context) (dropped int, err error) {
 	return restore.Log(s.writeClusterOp).Replace(ctx, op)
 }
 
-// hasDatabases reports whether the cluster's level has databases and types. Like every step of a flush or a restore, it
-// times out if there is no leader.
+// hasDatabases reports whether the cluster's format level supports multiple databases and Redis data types. Like every
+// step of a flush or a restore, it times out if there is no leader.
 func (s *Store) hasDatabases(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, restore.StepTimeout)
 	defer cancel()
 	return s.hasLevel(ctx, level.KeyspaceFirst)
 }
 
-// Restored tells what a Restore did.
+// Restored is the result of [Store.Restore].
 type Restored struct {
-	Sessions int       `json:"sessions"` // and records that are there now
-	Read     uint64    `json:"read"`     // from the backup; the others had expired
-	Time     time.Time `json:"time"`     // as of which the backup has them
+	Sessions int       `json:"sessions"` // the number of sessions and records restored
+	Read     uint64    `json:"read"`     // the number of items in the backup, including expired items
+	Time     time.Time `json:"time"`     // the point in time that the backup captures
 }
 
-// Restore reads a backup and has its sessions and records take the place of all others, on all nodes: those that have
-// expired by the log's time are left out. The sessions go into the log as they come, where nobody sees them; when all
-// have come, and were as the backup had them, one last log entry puts them in their place. So whatever is interrupted,
-// on whichever node, the sessions are those from before or those of the backup.
+// Restore replaces all sessions and records, on all nodes, with the contents of a backup. It skips items that have
+// expired.
 //
-// Unless discard is true, a cluster that has any refuses, also when some came while the backup was read. Another
-// Restore that is under way, on any node, fails. Errors are ErrRefused, with the reason, also for sessions that are
-// sealed with keys that this node does not have; ErrNoLeader, ErrUnknown, and those of ReadBackup.
+// Restore is atomic. It first stages the items through the Raft log, invisibly to clients. Once the whole backup has
+// been read and verified, one final log entry switches to the staged data. After any interruption, the cluster has
+// either the old data or the backup's data. Starting a Restore aborts any other Restore that is running on any node.
+//
+// Unless discard is true, Restore returns ErrRefused if the cluster has data, including data written during the
+// restore. It also returns ErrRefused if the backup is encrypted with keys that this node lacks. The other errors are
+// ErrNoLeader, ErrUnknown and the errors of ReadBackup.
 func (s *Store) Restore(ctx context.Context, from io.Reader, discard bool) (done Restored, err error) {
 	ctx, cancel := s.replicaContext(ctx)
 	defer cancel()
@@ -97,7 +99,7 @@ func (s *Store) Restore(ctx context.Context, from io.Reader, discard bool) (done
 	return done, err
 }
 
-// contents is how many sessions a node has, and how many records if it has any.
+// describeContents describes n's data for an error message, for example "3 sessions and 2 records".
 func (n *node) describeContents() string {
 	records, _ := n.State.Records()
 	text := fmt.Sprintf("%d sessions", n.State.Len()-records)

@@ -8,19 +8,19 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// retryPause is how long a request that could not be carried out waits before it is asked again, unless a change of
-// leadership is heard of first. It doubles each time, up to maxRetryPause: many may wait.
+// A failed request waits for retryPause before its first retry, or until the leader changes. The pause doubles with
+// each retry, up to maxRetryPause, because many requests may be retrying at once.
 const (
 	retryPause    = 20 * time.Millisecond
 	maxRetryPause = 160 * time.Millisecond
 )
 
-// retry calls f with the present node until it returns something else than errRetry, or ctx is done: then it is
-// Disconnected.
+// retry calls f with the current node until f returns something other than errRetry. It returns wire.Disconnected if
+// ctx is done or the store stops first.
 func (s *Store) retry(ctx context.Context, f func(*node) error) error {
 	for pause := retryPause; ; pause = min(2*pause, maxRetryPause) {
 		n := s.node.Load()
-		if ctx.Err() != nil { // see here
+		if ctx.Err() != nil { // Check after loading n, so that f never sees another cluster's node; see replicaContext.
 			return wire.Disconnected
 		}
 		leaderChanged := n.Raft.LeaderChanged()
@@ -47,12 +47,12 @@ func (s *Store) retry(ctx context.Context, f func(*node) error) error {
 	}
 }
 
-// here returns a context for what concerns a whole cluster, such as a flush: it ends when this node stops to join
-// another cluster, before retry gives the next node.
+// replicaContext returns a child of ctx that is canceled when the current replica stops. Cluster-wide operations such
+// as a flush use it, so that they are never retried against a different cluster after this node has joined one.
 func (s *Store) replicaContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	n := s.node.Load()
-	if !n.Go(func() { // who closes the node waits for that
+	if !n.Go(func() { // Close waits for this goroutine, so ctx is canceled before the next replica starts.
 		select {
 		case <-n.Context.Done():
 			cancel(ErrNoLeader)

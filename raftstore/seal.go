@@ -16,10 +16,10 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// ErrOtherSeal is the reason for which a node does not join: its seal key does not fit that of the cluster.
+// ErrOtherSeal means that a node cannot join because its seal key (see Config.Seal) does not match the cluster's key.
 var ErrOtherSeal = errs.ErrOtherSeal
 
-// openSealing reads the seal key, if there is one.
+// openSealing sets up encryption at rest, and reads the key file if Config.Seal names one.
 func (s *Store) openSealing() (err error) {
 	s.sealing, err = sealer.New(sealer.Options{
 		Name:       s.cfg.Name,
@@ -46,7 +46,7 @@ func (s *Store) handOver(ctx context.Context, to string) error {
 	return s.Transfer(ctx, to)
 }
 
-// goOn adds an entry to the log that changes nothing: it removes a session that is not there.
+// appendNoop commits a log entry that changes nothing, by removing a session with a random ID.
 func (s *Store) appendNoop(ctx context.Context) error {
 	id := make([]byte, 16)
 	rand.Read(id)
@@ -56,7 +56,8 @@ func (s *Store) appendNoop(ctx context.Context) error {
 	return nil
 }
 
-// sealAnew stores a record as it is, which seals it with the present ring, unless somebody changes it meanwhile.
+// resealRecord rewrites the named record unchanged, which encrypts it with the current key ring. The write is
+// conditional on the record's version, so it never overwrites a concurrent change.
 func (s *Store) resealRecord(ctx context.Context, name state.Name) error {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.timing.cluster.Change)
 	defer cancel()
@@ -65,7 +66,7 @@ func (s *Store) resealRecord(ctx context.Context, name state.Name) error {
 		return err
 	}
 	if !databases {
-		key := name.ID // of a string of database 0
+		key := name.ID // At this cluster level, every record is a string in database 0.
 		r, err := s.Load(ctx, key, true)
 		if err != nil {
 			return err
@@ -90,24 +91,27 @@ func (s *Store) resealRecord(ctx context.Context, name state.Name) error {
 	return err
 }
 
-// ReloadSeal reads the seal key again, in which rings may have been added or dropped. A ring that was added seals when
-// all members have it.
+// ReloadSeal rereads the key file in Config.Seal, to pick up key rings that were added or dropped. A new ring is used
+// for encryption once all members have it.
 func (s *Store) ReloadSeal() error { return s.sealing.Reload() }
 
-// A SealRing is what may be told of a ring of keys.
+// A SealRing describes one key ring in a key file. It contains no secrets.
 type SealRing = seal.RingInfo
 
-// CreateSealKey makes a key file with one ring, whose epochs have a length.
+// CreateSealKey creates a key file for Config.Seal at path. The file holds one key ring, whose key rotates once per
+// epoch.
 func CreateSealKey(path string, epoch time.Duration) (SealRing, error) {
 	return seal.Create(path, epoch, time.Now())
 }
 
-// AddSealRing adds a ring to a key file. It seals when all nodes have read it.
+// AddSealRing adds a key ring to the key file at path. The cluster encrypts with the new ring once all nodes have
+// loaded it; see [Store.ReloadSeal].
 func AddSealRing(path string, epoch time.Duration) (SealRing, error) {
 	return seal.Add(path, epoch, time.Now())
 }
 
-// DropSealRing removes a ring from a key file. What it has sealed can't be opened any more.
+// DropSealRing removes a key ring from the key file at path. Data that is encrypted with the ring can no longer be
+// read.
 func DropSealRing(path, ring string) error {
 	id, err := seal.ParseRing(ring)
 	if err != nil {
@@ -116,5 +120,5 @@ func DropSealRing(path, ring string) error {
 	return seal.Drop(path, id)
 }
 
-// ShowSealKey tells what may be told of a key file.
+// ShowSealKey describes the key rings in the key file at path, without revealing any keys.
 func ShowSealKey(path string) ([]SealRing, error) { return seal.Show(path) }

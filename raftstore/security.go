@@ -14,21 +14,22 @@ type Network interface {
 	Dial(ctx context.Context, address string) (net.Conn, error)
 }
 
-// Security authenticates nodes to each other and encrypts what they say. Every connection of the peer port begins with
-// its handshake. [Certificates] makes a Security.
+// Security authenticates nodes to each other and encrypts their traffic. Every connection between nodes begins with its
+// handshake. [Certificates] returns an implementation that uses TLS.
 type Security interface {
-	// Server makes the handshake on an accepted connection. name is that of the node at the other end. An error is a
-	// sentence for the log.
+	// Server performs the handshake on the accepted connection c, and returns the name of the remote node. Errors are
+	// logged, so they should be readable by an operator.
 	Server(ctx context.Context, c net.Conn) (secured net.Conn, name string, err error)
-	// Client makes the handshake on a connection to the node with a name, or to any node of the cluster if the name is
-	// empty.
+	// Client performs the handshake on the outgoing connection c, and verifies that the remote node is named want. If
+	// want is empty, it accepts any node of the cluster.
 	Client(ctx context.Context, c net.Conn, want string) (secured net.Conn, name string, err error)
 }
 
-// Certificates is the Security of the node with a name whose certificate is in a directory. "dc_admin certs new DIR
-// node NAME HOST" makes that directory, DIR/NAME, with the files cert.pem, key.pem and ca.pem. Until ctx ends they are
-// read again when they change. log, unless nil, hears of what is wrong with them, and of a certificate that is about to
-// expire.
+// Certificates returns a Security that uses mutual TLS for the node called name. dir must contain cert.pem, key.pem and
+// ca.pem; "dc_admin certs new DIR node NAME HOST" creates these files in DIR/NAME.
+//
+// Until ctx is done, the files are reloaded when they change. If log is not nil, it receives warnings about invalid
+// files and about a certificate that will expire soon.
 func Certificates(ctx context.Context, dir, name string, log *slog.Logger) (Security, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)

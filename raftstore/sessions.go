@@ -14,18 +14,20 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Session is what an operator may ask about one.
+// A Session describes one stored session, for inspection by an operator.
 type Session struct {
-	ID      string    `json:"id"` // in hex
+	ID      string    `json:"id"` // hex-encoded
 	Expires time.Time `json:"expires"`
-	Size    int       `json:"size"` // of the data
+	Size    int       `json:"size"` // the size of the data in bytes
 	Sealed  bool      `json:"sealed,omitempty"`
-	Data    string    `json:"data,omitempty"` // in hex; only if they were asked for
+	Data    string    `json:"data,omitempty"` // hex-encoded; empty unless requested
 }
 
-// Session looks a session up. What it sees is linearizable, whatever Config.Reads says. Without that session the error
-// is wire.NotOK, without a leader ErrNoLeader, and ErrRefused when the data were asked for and this node can't open
-// them.
+// Session describes the session with the given id, and includes its data if withData is true. The read is linearizable
+// regardless of Config.Reads.
+//
+// Session returns wire.NotOK if the session does not exist, ErrNoLeader if there is no leader, and ErrRefused if this
+// node cannot decrypt the requested data.
 func (s *Store) Session(ctx context.Context, id []byte, withData bool) (Session, error) {
 	if err := wire.CheckID(id); err != nil {
 		return Session{}, err
@@ -37,8 +39,8 @@ func (s *Store) Session(ctx context.Context, id []byte, withData bool) (Session,
 	return s.lookUp(n, id, now, withData)
 }
 
-// List gives the sessions whose ids begin with a prefix, by id, and at most so many of them. more tells that there
-// are others. It sees at least the writes that were acknowledged before the call.
+// List returns at most limit sessions whose IDs begin with prefix, sorted by ID. more reports whether further sessions
+// match. List sees all writes that were acknowledged before the call.
 func (s *Store) List(ctx context.Context, prefix []byte, limit int, withData bool) (list []Session, more bool,
 	err error) {
 	n, now, err := s.upToDateNode(ctx)
@@ -55,7 +57,7 @@ func (s *Store) List(ctx context.Context, prefix []byte, limit int, withData boo
 	}
 	for _, id := range ids {
 		switch one, err := s.lookUp(n, id, now, withData); {
-		case err == wire.NotOK: // it has gone meanwhile
+		case err == wire.NotOK: // The session was deleted after it was listed.
 		case err != nil:
 			return nil, false, err
 		default:

@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/replica"
 )
 
-// start opens a node on the files in the data directory, and has it take its place in its cluster.
+// start opens a replica on the data directory, makes it the current node, and starts bootstrapping or joining its
+// cluster.
 func (s *Store) start() error {
 	id := s.dir.Identity()
 	var layer *peernet.Layer
@@ -30,7 +31,7 @@ func (s *Store) start() error {
 	fail := func(err error) { s.end(s.cfg.withAdvice(err)) }
 	r, err := replica.Open(s.ctx, s.cfg.replicaSettings(), id, layer, ask, fail)
 	if err != nil {
-		if layer != nil { // no Raft takes what it is handed, which others would wait for
+		if layer != nil { // Without Raft to accept them, peers' connections would hang.
 			layer.Close()
 		}
 		return s.cfg.withAdvice(err)
@@ -50,7 +51,7 @@ func (s *Store) start() error {
 	return err
 }
 
-// membership is what the member that a replica is has to know of this node.
+// clusterOptions returns the options of the cluster.Member that manages the membership of r.
 func (s *Store) clusterOptions(r *replica.Replica) cluster.Options {
 	o := cluster.Options{
 		Replica: r,
@@ -99,8 +100,8 @@ func (s *Store) clusterOptions(r *replica.Replica) cluster.Options {
 	return o
 }
 
-// newIncarnation empties the data directory and makes the node another server, with an ID of its own, which is to join through
-// these addresses, if there are any. No node may run on the directory. An error is ErrDisk.
+// newIncarnation empties the data directory and gives the node a new Raft server ID. If join is not empty, the new
+// server will join through those addresses. The caller must have closed the current replica. Errors match ErrDisk.
 func (s *Store) newIncarnation(join []string) error {
 	if err := s.dir.Renew(join, s.sealing.HasKey()); err != nil {
 		return err
@@ -110,7 +111,7 @@ func (s *Store) newIncarnation(join []string) error {
 	return s.dir.Empty()
 }
 
-// restart closes the node, changes its files, and opens it again.
+// restart closes n, calls change to modify the data directory, and starts a new node.
 func (s *Store) restart(n *node, change func() error) error {
 	if err := n.Close(); err != nil {
 		s.log.Warn("closing the old state", "error", err)
@@ -121,7 +122,8 @@ func (s *Store) restart(n *node, change func() error) error {
 	return s.start()
 }
 
-// checkSnapshotSupport and forgot ask and tell the present member, if there is one yet.
+// checkSnapshotSupport and onLogRollback pass Raft's callbacks on to the current cluster.Member. They do nothing if the
+// first node has not started yet.
 
 func (s *Store) checkSnapshotSupport(id serverid.ID, address string) error {
 	if n := s.node.Load(); n != nil {
@@ -136,7 +138,8 @@ func (s *Store) onLogRollback(id serverid.ID, acked, last uint64) {
 	}
 }
 
-// unreached takes note that a node can't be reached at an address, where it may have been seen.
+// onUnreachable records that p could not be reached, so that the transport stops using the address at which it last saw
+// p.
 func (s *Store) onUnreachable(p peernet.Peer) {
 	if n := s.node.Load(); n != nil && n.Layer != nil {
 		n.Layer.Unseen(p)

@@ -20,143 +20,149 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// A Role is what a node is doing in its cluster.
+// A Role is a node's current function in its cluster.
 type Role string
 
 // The roles of a node.
 const (
 	RoleLeader    Role = "leader"
 	RoleFollower  Role = "follower"
-	RoleCandidate Role = "candidate" // it has no leader, and asks for votes
-	// it has not been taken into a cluster yet, or is catching up and does not vote yet
+	RoleCandidate Role = "candidate" // the node has no leader and is requesting votes
+	// RoleJoining means that the node is not a member yet, or is catching up and does not vote yet.
 	RoleJoining     Role = "joining"
-	RoleRemoved     Role = "removed"     // it was taken out of its cluster
-	RoleStopped     Role = "stopped"     // it is closing, or has failed
-	RoleUnreachable Role = "unreachable" // another node asked it and got no answer
+	RoleRemoved     Role = "removed"     // the node has left its cluster or was removed
+	RoleStopped     Role = "stopped"     // the node is closing or has failed
+	RoleUnreachable Role = "unreachable" // the node did not respond to another node
 )
 
 // Status is one node's own view of itself and its cluster.
 type Status struct {
 	Node string `json:"node"`
-	// the node's as a Raft server: its name, and which life of its disk this is
+	// ID is the Raft server ID, NAME/INCARNATION. The incarnation changes whenever the data directory is emptied.
 	ID      string `json:"id"`
-	Address string `json:"address,omitempty"` // where other nodes reach it; empty without a peer port
+	Address string `json:"address,omitempty"` // the peer address; empty without a peer port
 	Role    Role   `json:"role"`
-	Reason  string `json:"reason,omitempty"` // why it does not serve, when it does not
-	// what it was told to do and has under way: compacting its files, writing a backup, joining or leaving a cluster
+	Reason  string `json:"reason,omitempty"` // why the node is not serving; empty if it is
+	// Doing describes the running maintenance task, if any: a compaction, backup, verification, join or leave.
 	Doing     string `json:"doing,omitempty"`
 	Voter     bool   `json:"voter"`
 	Leader    string `json:"leader,omitempty"`         // the leader's name, empty while there is none
 	LeaderAt  string `json:"leader_address,omitempty"` // the leader's peer address
 	Term      uint64 `json:"term"`
-	LogFirst  uint64 `json:"first_index"` // of the log: what came before is only in the state file
+	LogFirst  uint64 `json:"first_index"` // the oldest entry in the Raft log
 	LastIndex uint64 `json:"last_index"`
-	LastTerm  uint64 `json:"last_term"` // of the entry at LastIndex
+	LastTerm  uint64 `json:"last_term"` // the term of the entry at LastIndex
 	Commit    uint64 `json:"commit_index"`
-	Applied   uint64 `json:"applied_index"`                  // of the state machine
-	Lag       uint64 `json:"lag"`                            // log entries behind the leader, which is asked for that
-	Flushed   uint64 `json:"flushed_index"`                  // what the state file holds
-	Sessions  int    `json:"sessions"`                       // and records
-	Records   int    `json:"records,omitempty"`              // of Sessions
-	Limit     uint64 `json:"sessions_limit"`                 // 0: none
-	Bytes     uint64 `json:"sessions_bytes"`                 // of the ids and data of all sessions and records
-	MaxBytes  int64  `json:"sessions_bytes_limit,omitempty"` // 0: none
-	StateSize int64  `json:"state_bytes"`                    // of the state file
-	LogKind   string `json:"log_kind"`                       // bolt or wal
-	LogSize   int64  `json:"log_bytes"`                      // of the log's files
-	LogFree   int64  `json:"log_bytes_free,omitempty"`       // of LogSize: given back when the node next starts
-	Reads     string `json:"reads"`                          // linearizable, leader or local
-	// how many of Bytes are records'
+	Applied   uint64 `json:"applied_index"`                  // the last entry applied
+	Lag       uint64 `json:"lag"`                            // log entries behind the leader
+	Flushed   uint64 `json:"flushed_index"`                  // the last entry in the state file
+	Sessions  int    `json:"sessions"`                       // the count of sessions and records
+	Records   int    `json:"records,omitempty"`              // the count of records alone
+	Limit     uint64 `json:"sessions_limit"`                 // Config.Sessions; 0 means no limit
+	Bytes     uint64 `json:"sessions_bytes"`                 // total size of all IDs and data
+	MaxBytes  int64  `json:"sessions_bytes_limit,omitempty"` // Config.MaxBytes; 0 means no limit
+	StateSize int64  `json:"state_bytes"`                    // the size of the state file
+	LogKind   string `json:"log_kind"`                       // "bolt" or "wal"
+	LogSize   int64  `json:"log_bytes"`                      // the size of the Raft log's files
+	LogFree   int64  `json:"log_bytes_free,omitempty"`       // bytes that a restart reclaims
+	Reads     string `json:"reads"`                          // the name of the ReadMode
+	// RecordsBytes is the part of Bytes that records use.
 	RecordsBytes uint64 `json:"records_bytes,omitempty"`
-	// why Level is less than ReadsLevel: what which members do; and since when a member reads no more
+	// LevelHeld explains which members keep the cluster's format level (Level) below this program's ReadsLevel. If the
+	// cause is a member that runs an older version, LevelHeldSince is when that began.
 	LevelHeld      string     `json:"level_held,omitempty"`
 	LevelHeldSince *time.Time `json:"level_held_since,omitempty"`
-	// which nodes' clocks are more than a second off the median of the voters'
+	// Clocks names the nodes whose clocks differ from the median of the voters' clocks by more than a second.
 	Clocks string `json:"clocks,omitempty"`
 	// ConflictTerm is the current term if its leader lacks a log entry that this node has applied, and otherwise 0.
 	ConflictTerm uint64 `json:"conflict_term,omitempty"`
 	Process
 }
 
-// FirstLevel is the level of a cluster of the first release.
+// FirstLevel is the cluster format level of the first release; see Process.Level.
 const FirstLevel = level.First
 
-// A Process is the program that runs a node. One of an earlier version says nothing of itself.
+// A Process describes the program that runs a node. Nodes that run older versions leave some or all fields empty.
 type Process struct {
 	Version string `json:"version,omitempty"`
 	Uptime  int64  `json:"uptime_seconds,omitempty"`
-	Page    string `json:"page,omitempty"` // Config.Page
+	Page    string `json:"page,omitempty"` // the URL of the node's status page
 
-	// the version of the formats in which the cluster writes, and the greatest that this program reads
+	// Level is the version of the formats that the cluster writes. ReadsLevel is the newest version that this program
+	// can read.
 	Level      int  `json:"level,omitempty"`
 	ReadsLevel int  `json:"reads_level,omitempty"`
-	HoldsLevel bool `json:"holds_level,omitempty"` // Config.HoldLevel
+	HoldsLevel bool `json:"holds_level,omitempty"` // the value of Config.HoldLevel
 
-	Certificate string     `json:"certificate,omitempty"`         // whose it is; empty without one
-	Expires     *time.Time `json:"certificate_expires,omitempty"` // with Certificate
-	Insecure    bool       `json:"insecure_peer,omitempty"`       // it talks to other machines without certificates
+	Certificate string     `json:"certificate,omitempty"`         // the certificate's identity, if any
+	Expires     *time.Time `json:"certificate_expires,omitempty"` // when the certificate expires
+	Insecure    bool       `json:"insecure_peer,omitempty"`       // peers are remote and unauthenticated
 
 	// ValidFrom is the start of the certificate's validity. Earlier versions do not report it.
 	ValidFrom time.Time `json:"certificate_valid_from,omitzero"`
 	// CertificateTrouble says why the certificate files on disk were refused. The previous certificate is still in use.
 	CertificateTrouble string `json:"certificate_trouble,omitempty"`
 
-	// the rings of the seal key with their fingerprints, the newest last
+	// SealedBy lists the node's encryption key rings with their fingerprints, newest last.
 	SealedBy string `json:"sealed_by,omitempty"`
-	// the ring that seals new sessions; empty while they are left in the clear
+	// SealsWith is the key ring that encrypts new data. It is empty while new data is stored in plaintext.
 	SealsWith string `json:"seals_with,omitempty"`
-	// all members answer, and have the ring SealsWith
+	// SealCommon reports whether all members are reachable and have the key ring SealsWith.
 	SealCommon bool `json:"seal_common,omitempty"`
-	// since when no file of the node has session data in the clear
+	// SealedSince is the time since which none of the node's files has contained plaintext session data.
 	SealedSince *time.Time `json:"sealed_since,omitempty"`
-	// which members' seal keys are not this node's, and what to do about it
+	// SealTrouble names the members whose encryption keys differ from this node's keys, and says how to fix that.
 	SealTrouble string `json:"seal_trouble,omitempty"`
-	Plain       int    `json:"plain_sessions,omitempty"` // with SealedBy: sessions and records that are not sealed
-	// sessions and records that are sealed with other rings than SealsWith, which are needed as long as there are any
+	// Plain is the number of sessions and records that are not encrypted. It is relevant only if SealedBy is set.
+	Plain int `json:"plain_sessions,omitempty"`
+	// OlderSessions and OlderRecords count the items that are encrypted with key rings other than SealsWith. Keep the
+	// older rings until both counts are zero.
 	OlderSessions int `json:"older_ring_sessions"`
 	OlderRecords  int `json:"older_ring_records"`
 
-	DiskFree    int64 `json:"disk_bytes_free,omitempty"`    // in the file system of the data directory
-	DiskReserve int64 `json:"disk_bytes_reserve,omitempty"` // of it, to be kept free; 0: none
-	// there is too little room, on this node's disk or, if it leads, on those of others
+	DiskFree    int64 `json:"disk_bytes_free,omitempty"`    // free space on the data directory's file system
+	DiskReserve int64 `json:"disk_bytes_reserve,omitempty"` // space to keep free; 0 means no reserve
+	// DiskTrouble is a warning that this node's disk is nearly full. On the leader, it also covers the other voters'
+	// disks.
 	DiskTrouble string `json:"disk_trouble,omitempty"`
-	DiskSlow    string `json:"disk_slow,omitempty"` // that writes to the log take long
+	DiskSlow    string `json:"disk_slow,omitempty"` // a warning that Raft log writes are slow
 
 	// Divergence describes the differences between members' states that this node has found.
 	Divergence string `json:"divergence,omitempty"`
 
-	Recent *Recent `json:"recent,omitempty"` // see Store.SetRecent
+	Recent *Recent `json:"recent,omitempty"` // load statistics; see Store.SetRecent
 }
 
-// Recent is how busy a node was in the last seconds.
+// Recent holds a node's load statistics for the last few seconds.
 type Recent = loadstats.Recent
 
-// A Member is one node of the cluster as the answering node sees it.
+// A Member describes one node of the cluster, as seen by the node on which [Store.Members] was called.
 type Member struct {
 	Name     string `json:"name"`
 	Address  string `json:"address"`
 	Voter    bool   `json:"voter"`
 	Role     Role   `json:"state"`
-	Reason   string `json:"reason,omitempty"` // why it does not serve, when it does not
+	Reason   string `json:"reason,omitempty"` // why the member is not serving; empty if it is
 	Applied  uint64 `json:"applied_index"`
 	Lag      uint64 `json:"lag"`               // log entries behind the leader
-	Sessions int    `json:"sessions"`          // and records
-	Records  int    `json:"records,omitempty"` // of Sessions
-	Error    string `json:"error,omitempty"`   // why it is unreachable
-	Doing    string `json:"doing,omitempty"`   // see Status
+	Sessions int    `json:"sessions"`          // the count of sessions and records
+	Records  int    `json:"records,omitempty"` // the count of records alone
+	Error    string `json:"error,omitempty"`   // why the member is unreachable
+	Doing    string `json:"doing,omitempty"`   // the running maintenance task, if any
 	Term     uint64 `json:"term,omitempty"`
-	// the last entry of its log
+	// LastIndex and LastTerm identify the last entry in the member's Raft log.
 	LastIndex uint64 `json:"last_index,omitempty"`
 	LastTerm  uint64 `json:"last_term,omitempty"`
-	// the server that answers in its place: the same name with another directory, so that this one's is lost
+	// Instead is set if the member has lost its data directory. It is the Raft server ID of the node that now responds
+	// under the member's name and address.
 	Instead string `json:"instead,omitempty"`
-	// with Instead: what answers there belongs to a cluster, of which this node knows nothing
+	// Elsewhere reports whether the server in Instead belongs to another cluster.
 	Elsewhere bool `json:"elsewhere,omitempty"`
 	Process
 }
 
-// SetRecent has the node say in its Status, and to the other members, how busy it was. Whoever knows calls it once a
-// second or so. r must not change afterwards.
+// SetRecent sets the load statistics that the node reports in its Status and to other members. The program that serves
+// clients should call it about once per second. The caller must not modify r afterwards.
 func (s *Store) SetRecent(r *Recent) { s.recent.Store(r) }
 
 func (s *Store) process() Process {
@@ -182,14 +188,15 @@ func (s *Store) process() Process {
 	return p
 }
 
-// Status is this node's view of itself and its cluster.
+// Status returns this node's view of itself and its cluster. It does not contact other nodes.
 func (s *Store) Status() Status {
 	n := s.node.Load()
 	if n == nil {
 		return Status{Node: s.dir.Identity().Name, Role: RoleStopped}
 	}
 	reason, stuck := n.member.Reason()
-	id, ended := s.dir.Identity(), s.Err() // after the reason, which tells of an identity before
+	// Read the identity after the reason, so that the identity is never the older of the two.
+	id, ended := s.dir.Identity(), s.Err()
 	st := Status{
 		Node:     id.Name,
 		Role:     RoleFollower,
@@ -267,7 +274,7 @@ func (s *Store) Status() Status {
 	return st
 }
 
-// progress is what the node is doing with itself, and how far that has come.
+// progress describes the running maintenance task and its progress. It returns "" if no task is running.
 func (s *Store) progress(n *node) string {
 	what := s.maintenanceTask()
 	if copied, all := n.State.CompactProgress(); what == taskCompact && all > 0 {
@@ -279,7 +286,7 @@ func (s *Store) progress(n *node) string {
 	return cmp.Or(what, s.monitor.Progress())
 }
 
-// leaderAt is the leader's peer address, empty when nobody knows it.
+// leaderAddress returns the peer address of the leader, or "" if the address is unknown.
 func (s *Store) leaderAddress(n *node, leader serverid.ID) string {
 	if leader == n.ID {
 		return s.cfg.address()
@@ -288,9 +295,9 @@ func (s *Store) leaderAddress(n *node, leader serverid.ID) string {
 	return p.Address
 }
 
-// Members asks every member for its status, all at once, and gives them by name. One that does not answer within a
-// second is unreachable; that is no error. Those are ctx's, when it ends before, and the store's own when it has ended:
-// see Err.
+// Members requests the status of all members concurrently, and returns the members sorted by name. A member that does
+// not respond within a second has the role RoleUnreachable, which is not an error. Members fails only if ctx is done or
+// the store has stopped.
 func (s *Store) Members(ctx context.Context) ([]Member, error) {
 	if err := s.Err(); err != nil {
 		return nil, err
@@ -302,7 +309,7 @@ func (s *Store) Members(ctx context.Context) ([]Member, error) {
 	return s.membersOf(all), nil
 }
 
-// membersOf are the members as they have answered.
+// membersOf converts the members' status responses to a list of Members, sorted by name.
 func (s *Store) membersOf(answers probe.Results) []Member {
 	all := make([]Member, len(answers))
 	for i, a := range answers {
@@ -311,7 +318,7 @@ func (s *Store) membersOf(answers probe.Results) []Member {
 		var st Status
 		if a.Hello != nil {
 			a.Err = json.Unmarshal(a.Hello.Status, &st)
-		} else if a.Err == nil { // this node
+		} else if a.Err == nil { // This node does not send a request to itself.
 			st = s.Status()
 		}
 		if a.Err != nil {
@@ -333,7 +340,8 @@ func (s *Store) membersOf(answers probe.Results) []Member {
 	return all
 }
 
-// missing says why a member does not answer: err, unless another node is in its place.
+// markUnreachable records that m did not respond, with err as the reason. If there is not nil, a different node
+// responded at m's address, and that becomes the reason instead.
 func (m *Member) markUnreachable(err error, there *probe.Hello) {
 	m.Role, m.Error = RoleUnreachable, err.Error()
 	switch {

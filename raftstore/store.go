@@ -26,10 +26,10 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Store is one node: a [store.Store] that is durable, and replicated when it is a member of a cluster. Any number of
-// goroutines may use it.
+// A Store is one node of a cluster. It is a durable [store.Store], which is replicated if the cluster has other
+// members. It is safe for concurrent use.
 type Store struct {
-	*storeState // programs may compare Stores
+	*storeState // a pointer keeps Store comparable, which is part of the API
 }
 
 type storeState struct {
@@ -45,22 +45,24 @@ type storeState struct {
 	monitor  *divergence.Monitor
 
 	sessions      clientSessions
-	registrations *rate.Limiter // of clients
+	registrations *rate.Limiter // limits how often clients may call Register
 	maintenanceLock
-	backups atomic.Int32           // that are being written
-	recent  atomic.Pointer[Recent] // nil: not known
+	backups atomic.Int32           // the number of backups in progress
+	recent  atomic.Pointer[Recent] // nil until SetRecent is called
 
 	node atomic.Pointer[node]
 
-	ctx    context.Context         // ends when the store can't go on, and with it what each replica does by itself
-	end    context.CancelCauseFunc // says why; only the first reason counts
+	ctx    context.Context         // canceled when the store stops, which also stops the replica's background tasks
+	end    context.CancelCauseFunc // stops the store; Err returns the cause from the first call
 	wg     sync.WaitGroup
 	closed sync.Once
 }
 
-// Open opens the node whose files are in cfg.Dir, or makes a new one there. It does not wait for a leader: until there
-// is one, calls wait for it as long as their contexts allow. A *ConfigError is a setting that can't work; other errors
-// are the group in this package, or the operating system's.
+// Open opens the node whose files are in cfg.Dir, or creates a new node there. It does not wait for a leader. Until
+// there is a leader, reads and writes block for as long as their contexts allow.
+//
+// Open returns a *ConfigError if cfg is invalid. It can also return ErrInUse, ErrForeign, ErrLeft, ErrRemoved,
+// ErrDiverged, ErrLater, or an error from the operating system.
 func Open(cfg Config) (*Store, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.validate(); err != nil {
@@ -115,8 +117,8 @@ func Open(cfg Config) (*Store, error) {
 
 func (s *Store) open() (err error) {
 	if s.cfg.Peer != "" {
-		// Requests are answered from here on, and wait for the node. A peer address that is wrong leaves no node.json
-		// with what else may be wrong beside it.
+		// Listen before initializing the data directory, so that a bad peer address does not leave behind a node.json
+		// with possibly wrong settings. Incoming connections wait until the node has started.
 		ready := make(chan struct{})
 		defer close(ready)
 		serve := func(nc net.Conn, from, to serverid.ID) {
@@ -143,8 +145,8 @@ func (s *Store) open() (err error) {
 		return err
 	}
 	if id := s.dir.Identity(); id.Discard || id.Fresh() {
-		// A leader may have taken a fresh node in without the node's knowing. Whatever the node does now, it does as
-		// another server.
+		// A leader may have added this fresh node's ID to a cluster without the node learning of it. Continuing under a
+		// new ID is safe in either case.
 		if err := s.newIncarnation(id.Join); err != nil {
 			return err
 		}
@@ -157,8 +159,8 @@ func (s *Store) open() (err error) {
 	return nil
 }
 
-// Close stops the node and closes its files; sessions applied but not yet in the state file are written first. Requests
-// that are under way are answered Disconnected: drain the listener before. It may be called twice.
+// Close stops the node, flushes applied changes to the state file, and closes the files. In-flight requests fail with
+// wire.Disconnected, so shut down the servers that use the Store first. Close may be called more than once.
 func (s *Store) Close() error {
 	var err error
 	s.closed.Do(func() {
@@ -182,25 +184,27 @@ func (s *Store) Close() error {
 	return err
 }
 
-// Done is closed when the store can't go on: its disk failed, it has left, was removed from or has diverged from its
-// cluster, or it was closed. Err says which. A store that ended by itself still has to be closed.
+// Done returns a channel that is closed when the store stops. That happens after Close or a disk failure, or when the
+// node has left, been removed from or diverged from its cluster. Err returns the reason. A store that has stopped by
+// itself must still be closed.
 func (s *Store) Done() <-chan struct{} { return s.ctx.Done() }
 
-// Err is why the store ended, nil while it has not.
+// Err returns the reason why the store has stopped, or nil while it is running.
 func (s *Store) Err() error { return context.Cause(s.ctx) }
 
-// Len is the number of sessions that this node has.
+// Len returns the number of sessions and records on this node.
 func (s *Store) Len() int { return s.node.Load().State.Len() }
 
-// Expiring is the number of sessions and records that have an expiry.
+// Expiring returns the number of sessions and records that have a TTL.
 func (s *Store) Expiring() int { return s.node.Load().State.Expiring() }
 
-// Size is how many bytes the ids, keys and data have that this node has, and Config.MaxBytes.
+// Size returns the total size in bytes of the IDs, keys and data on this node, and the limit Config.MaxBytes.
 func (s *Store) Size() (bytes, limit uint64) {
 	return s.node.Load().State.Bytes(), uint64(s.cfg.MaxBytes)
 }
 
-// watchDisk has the node give up when its disk has failed.
+// watchDisk aborts the replica if the store stops because of a disk failure, so that the other nodes can elect a new
+// leader.
 func (s *Store) watchDisk() {
 	<-s.ctx.Done()
 	if n := s.node.Load(); n != nil && errors.Is(s.Err(), ErrDisk) {
@@ -208,13 +212,15 @@ func (s *Store) watchDisk() {
 	}
 }
 
-// RemoveNode takes another node, which is gone, out of the cluster. A node that is up stops serving when it finds out.
+// RemoveNode removes the named node from the cluster. Use it for nodes that are permanently down. If the node is still
+// running, it stops with ErrRemoved when it finds out.
 func (s *Store) RemoveNode(ctx context.Context, name string) error {
 	return s.node.Load().member.Remove(ctx, name)
 }
 
-// Grant lets the node with a name join the cluster, once, within an hour. It has to be granted only if Config.Security
-// is set and OpenJoins is not, and if no member has the name and no member's Cluster lists it.
+// Grant allows the named node to join the cluster once, within the next hour. A grant is needed only if Config.Security
+// is set and Config.OpenJoins is not. Even then, it is not needed for the name of a member or a name in a member's
+// Config.Cluster.
 func (s *Store) Grant(name string) error {
 	if !serverid.ValidName(name) {
 		return refuse("%q is not a node's name", name)
@@ -222,13 +228,13 @@ func (s *Store) Grant(name string) error {
 	return s.node.Load().member.Grant(name)
 }
 
-// Transfer hands leadership to the named voter, or to any when name is empty.
+// Transfer transfers leadership to the named voter, or to any voter if name is empty.
 func (s *Store) Transfer(ctx context.Context, name string) error {
 	return s.node.Load().member.Transfer(ctx, name)
 }
 
-// Stepdown hands leadership over if this node leads others, before it stops. It returns when another node leads, or
-// with ctx's error.
+// Stepdown transfers leadership away if this node is the leader and has followers. Call it before Close, to spare the
+// cluster an election timeout. It returns once another node is the leader, or with the error of ctx.
 func (s *Store) Stepdown(ctx context.Context) error {
 	return s.node.Load().member.Stepdown(ctx)
 }

@@ -16,27 +16,28 @@ import (
 
 var _ store.Sequencer = (*Store)(nil)
 
-// What clients change: each call makes operations of the log, which writeAll has the leader carry out.
+// This file converts clients' writes to Raft log operations. writeall.go sends the operations to the leader.
 
-// Add stores a session; see [store.Store]. It returns once a majority of nodes has the session on disk. After
-// Disconnected the session may still come to be there. NotOK says that too few nodes have room on their disks.
+// Add stores a session; see [store.Store]. It returns once a majority of the nodes has synced the write to disk. After
+// wire.Disconnected, the write may still be applied. Add returns wire.NotOK if too many disks are nearly full.
 func (s *Store) Add(ctx context.Context, id, data []byte, timeout time.Duration) error {
 	return s.change(ctx, &store.Request{Op: store.Add, ID: id, Data: data, Timeout: timeout}).Err
 }
 
-// Remove deletes a session; see [store.Store]. It returns once a majority of nodes has that on disk.
+// Remove deletes a session; see [store.Store]. It returns once a majority of the nodes has synced the deletion to disk.
 func (s *Store) Remove(ctx context.Context, id []byte) error {
 	return s.change(ctx, &store.Request{Op: store.Remove, ID: id}).Err
 }
 
-// Put stores a record; see [store.Records]. It returns once a majority of nodes has the record on disk. After
-// Disconnected the record may still come to be there.
+// Put stores a record if the condition c holds; see [store.Records]. It returns once a majority of the nodes has synced
+// the write to disk. After wire.Disconnected, the write may still be applied.
 func (s *Store) Put(ctx context.Context, key []byte, r wire.Record, c wire.Condition) (version uint64, err error) {
 	done := s.change(ctx, store.PutRequest(key, &r, c))
 	return done.Version, done.Err
 }
 
-// Erase deletes a record; see [store.Records]. It returns once a majority of nodes has that on disk.
+// Erase deletes a record if the condition c holds; see [store.Records]. It returns once a majority of the nodes has
+// synced the deletion to disk.
 func (s *Store) Erase(ctx context.Context, key []byte, c wire.Condition) error {
 	return s.change(ctx, &store.Request{Op: store.Erase, ID: key, If: c}).Err
 }
@@ -45,7 +46,7 @@ func (s *Store) change(ctx context.Context, r *store.Request) store.Result {
 	return s.Change(ctx, []*store.Request{r})[0]
 }
 
-// operation is what a request that changes something is in the log.
+// operation validates the write request r and converts it to a Raft log operation.
 func operation(r *store.Request) (op entry.Op, err error) {
 	switch r.Op {
 	case store.Add:
@@ -63,21 +64,22 @@ func operation(r *store.Request) (op entry.Op, err error) {
 	default:
 		return entry.Op{Kind: entry.Remove, ID: r.ID}, wire.CheckID(r.ID)
 	}
-	if err == nil && r.If.If > wire.IfVersion { // a log entry with that would end all nodes, also at their next starts
+	// An unknown condition in the log would crash every node, again at each restart.
+	if err == nil && r.If.If > wire.IfVersion {
 		err = wire.Corrupt
 	}
 	return op, err
 }
 
-// Clear deletes all records of database 0, with one log entry.
+// Clear atomically deletes all records of database 0.
 func (s *Store) Clear(ctx context.Context) error {
 	_, err := s.writeClusterOp(ctx, entry.Op{Kind: entry.ClearRecords})
 	return err
 }
 
-// Commit changes all records, or none; see [store.Keyspace]. It returns once a majority of nodes has that on disk. If
-// there is no room, it returns [store.ErrFull]. Databases are emptied before records are stored, in whatever order the
-// parts come.
+// Commit applies all of parts atomically, or none of them; see [store.Keyspace]. It returns once a majority of the
+// nodes has synced the change to disk. It returns [store.ErrFull] if there is no space for the data. Parts that empty a
+// database take effect first, regardless of their position in parts.
 func (s *Store) Commit(ctx context.Context, parts []wire.Part) (version uint64, err error) {
 	if err := s.requireLevel(ctx, level.KeyspaceFirst); err != nil {
 		return 0, err
@@ -103,7 +105,8 @@ func flushRank(p entry.Part) int {
 	return 0
 }
 
-// commit carries out a change of several records. No log entry may be so large that the log would be cut behind it.
+// commit encodes parts as one atomic operation and writes it. It returns wire.DataRange if the operation is so large
+// that a snapshot could trim the Raft log while the entry is still in flight.
 func (s *Store) commit(ctx context.Context, parts []entry.Part) (version uint64, err error) {
 	size := 0
 	for i := range parts {
@@ -119,24 +122,25 @@ func (s *Store) commit(ctx context.Context, parts []entry.Part) (version uint64,
 	if int64(len(data)+sealed) > min(entry.MaxChange, s.cfg.LogBytes/int64(s.cfg.InFlight+1)) {
 		return 0, wire.DataRange
 	}
-	if entry.CheckChange(data) != nil { // a log entry with that would end all nodes, also at their next starts
+	if entry.CheckChange(data) != nil { // A malformed change in the log would crash every node, again at each restart.
 		return 0, wire.Corrupt
 	}
 	return s.write(ctx, entry.Op{Kind: entry.Change, Data: data})
 }
 
-// maxAtomicBytes bounds the operations that go into one log entry as a whole, as peerrpc.MaxWriteOps does. One
-// operation may be larger.
+// maxAtomicBytes limits the total size of the operations that one call puts into a single log entry. A single operation
+// may exceed the limit.
 const maxAtomicBytes = 128 << 10
 
-// Change changes sessions and records in order, with one log entry; see [store.Sequencer].
+// Change executes the writes in rs in order, as many as fit into one log entry, and returns their results; see
+// [store.Sequencer].
 func (s *Store) Change(ctx context.Context, rs []*store.Request) []store.Result {
 	ops, err := s.operations(rs)
 	if len(ops) == 0 {
 		return []store.Result{{Err: err}}
 	}
 	done, err := s.writeAll(ctx, ops)
-	if errors.Is(err, errFull) { // for those that store something
+	if errors.Is(err, errFull) { // The disks are nearly full. Try the first write alone: it may be a deletion.
 		version, err := s.write(ctx, ops[0])
 		return []store.Result{{Version: version, Err: err}}
 	}
@@ -147,8 +151,8 @@ func (s *Store) Change(ctx context.Context, rs []*store.Request) []store.Result 
 	return results
 }
 
-// operations are the first of these changes, as far as they may go into one log entry as a whole. An error is what is
-// wrong with the next change.
+// operations converts the longest prefix of rs that fits into one log entry. If the prefix ends at an invalid request,
+// operations also returns that request's error.
 func (s *Store) operations(rs []*store.Request) ([]entry.Op, error) {
 	ops := make([]entry.Op, 0, min(len(rs), peerrpc.MaxWriteOps))
 	bytes := 0
@@ -159,14 +163,15 @@ func (s *Store) operations(rs []*store.Request) ([]entry.Op, error) {
 			return ops, err
 		}
 		ops = append(ops, op)
-		if op.Keep && s.sealing.HasKey() { // it may have to be sealed again: nothing may be done behind it
+		// This operation may need a retry with re-encrypted data, so it must be the last.
+		if op.Keep && s.sealing.HasKey() {
 			break
 		}
 	}
 	return ops, nil
 }
 
-// resultOf is that of operation i, by what writeAll has returned.
+// resultOf returns the result of operation i, given the results and the error that writeAll returned.
 func resultOf(done []entry.Result, i int, err error) store.Result {
 	if i >= len(done) {
 		return store.Result{Err: err}

@@ -15,7 +15,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// write is writeAll of one operation. The version is that of a record that was stored.
+// write commits op through the leader. If op stored a record, write returns the record's new version.
 func (s *Store) write(ctx context.Context, op entry.Op) (version uint64, err error) {
 	results, err := s.writeAll(ctx, []entry.Op{op})
 	if err != nil {
@@ -24,15 +24,17 @@ func (s *Store) write(ctx context.Context, op entry.Op) (version uint64, err err
 	return results[0].Version, errorOf(results[0].Status)
 }
 
-// writeClusterOp is write of an operation that concerns the whole cluster: see here.
+// writeClusterOp commits a cluster-wide operation, such as a flush. It fails if this node switches clusters before the
+// operation commits.
 func (s *Store) writeClusterOp(ctx context.Context, op entry.Op) (uint64, error) {
 	ctx, cancel := s.replicaContext(ctx)
 	defer cancel()
 	return s.write(ctx, op)
 }
 
-// errorOf is the error of a status of the state machine. Data that are sealed for too short a time, when operations
-// behind theirs were carried out, can't be stored any more; only a jump of the clock does that.
+// errorOf converts a status from the state machine to the error for the client. state.SealAgain means that the data was
+// encrypted with a key that expires too early. It reaches this function only if later operations were already applied,
+// which rules out a retry. Only a clock jump causes that.
 func errorOf(s wire.Status) error {
 	switch s {
 	case state.NotKept:
@@ -43,12 +45,11 @@ func errorOf(s wire.Status) error {
 	return s.Err()
 }
 
-// writeAll has the leader carry out operations one directly after the other, as parts of one log entry. It asks for all
-// of them, under the same identities, until it gets answers or ctx is done: so an operation never overtakes one before
-// it that has to be asked for again. With an error, the results are those of the first operations, which were carried
-// out before.
+// writeAll commits ops through the leader, consecutively and in one log entry. It retries all of ops together, with the
+// same request IDs, until it gets results or ctx is done. An operation therefore never overtakes an earlier operation.
+// If err is not nil, done holds the results of the leading operations that were applied before the failure.
 //
-// The operations have their data in the clear, and are sealed here where the cluster seals.
+// ops must hold plaintext data. writeAll encrypts the data if the cluster uses encryption at rest.
 func (s *Store) writeAll(ctx context.Context, ops []entry.Op) (done []entry.Result, err error) {
 	r := writeRequest{Store: s, plain: ops}
 	if r.hasClientIdentity, err = applyClientIdentities(ctx, ops); err != nil {
@@ -59,19 +60,19 @@ func (s *Store) writeAll(ctx context.Context, ops []entry.Op) (done []entry.Resu
 	return r.done, err
 }
 
-// A request is what a client has asked for, until it is answered.
+// A writeRequest holds the state of one writeAll call across its retries.
 type writeRequest struct {
 	*Store
-	plain             []entry.Op             // the operations that are still to be carried out
-	ops               []entry.Op             // the same as the log gets them; nil: not sealed yet
-	hasClientIdentity bool                   // they have their client's identities: see identified
-	session           *clientsession.Session // in which they have numbers otherwise; nil: in none
-	resealing         bool                   // the data were sealed for too short a time
-	mayHaveApplied    bool                   // an attempt may have been carried out
+	plain             []entry.Op             // the operations that remain to be executed, in plaintext
+	ops               []entry.Op             // plain after encryption; nil until an attempt prepares it
+	hasClientIdentity bool                   // whether the client supplied its own request IDs
+	session           *clientsession.Session // the client session that numbered ops, or nil
+	resealing         bool                   // whether the data must be encrypted again, with a longer-lived key
+	mayHaveApplied    bool                   // whether an earlier attempt had an unknown outcome
 	done              []entry.Result
 }
 
-// try asks the leader once. The error is errRetry if that is to be done again.
+// try sends the operations to the leader once. It returns errRetry if another attempt is needed.
 func (r *writeRequest) try(ctx context.Context, n *node) (err error) {
 	if r.ops == nil {
 		if r.ops, err = r.sealedOps(ctx); err != nil {
@@ -98,8 +99,9 @@ func (r *writeRequest) try(ctx context.Context, n *node) (err error) {
 	return nil
 }
 
-// failed returns what try returns after an attempt has failed with err, so that it has no results. If any attempt may
-// have been applied, a refusal becomes wire.Disconnected: it was made without looking up the request's identity.
+// attemptError converts the error of a failed attempt to the error that try returns. If any attempt may have been
+// applied, a refusal becomes wire.Disconnected (outcome unknown), because the leader refuses without checking whether
+// it has already applied the request.
 func (r *writeRequest) attemptError(ctx context.Context, err error) error {
 	r.mayHaveApplied = r.mayHaveApplied || errors.Is(err, errOutcomeUnknown)
 	switch {
@@ -111,7 +113,8 @@ func (r *writeRequest) attemptError(ctx context.Context, err error) error {
 	return err
 }
 
-// number gives the operations their identities, in this node's client session.
+// assignRequestIDs gives each operation a request ID from this node's client session. A retry keeps the same sequence
+// numbers.
 func (r *writeRequest) assignRequestIDs(ctx context.Context, n *node) (err error) {
 	if r.session == nil {
 		open := func(o *clientsession.Session) error { return r.openSession(ctx, n, o) }
@@ -138,9 +141,10 @@ func (r *writeRequest) releaseRequestIDs() {
 	r.session = nil
 }
 
-// forgotten looks whether the state machine has forgotten the client session, and so has refused operations. If no
-// attempt before can have been carried out, they are asked for again under another session; a client that has given
-// them identities does that itself. Otherwise nobody can tell: Disconnected.
+// checkSessionExpired handles operations that the state machine refused because it has forgotten their client session.
+// If no earlier attempt can have been applied, they are safe to retry in a new session: checkSessionExpired returns
+// errRetry, or sets their status to wire.UnknownClient if the client owns the session. Otherwise the outcome is
+// unknown, and their status stays wire.Disconnected.
 func (r *writeRequest) checkSessionExpired(results []entry.Result) error {
 	switch {
 	case r.hasClientIdentity && !r.mayHaveApplied:
@@ -149,7 +153,8 @@ func (r *writeRequest) checkSessionExpired(results []entry.Result) error {
 				results[i].Status = wire.UnknownClient
 			}
 		}
-	case !r.hasClientIdentity && results[0].Status == wire.Disconnected: // and so are all
+	// All operations share one session, so checking the first is enough.
+	case !r.hasClientIdentity && results[0].Status == wire.Disconnected:
 		r.sessions.markExpired(r.session)
 		if !r.mayHaveApplied {
 			r.releaseRequestIDs()
@@ -159,10 +164,10 @@ func (r *writeRequest) checkSessionExpired(results []entry.Result) error {
 	return nil
 }
 
-// retryResealed has the last operation asked for with its data sealed anew. With the data of others that can't be done: the
-// operations behind them have been carried out.
+// retryResealed prepares to retry the last operation with its data encrypted again. before holds the results of the
+// preceding operations. Only the last operation can be retried like this without reordering writes.
 func (r *writeRequest) retryResealed(before []entry.Result) error {
-	r.releaseRequestIDs() // the answer is kept under that identity
+	r.releaseRequestIDs() // The refusal is cached under the old request ID, so the retry needs a new ID.
 	r.done, r.plain, r.ops, r.resealing = append(r.done, before...), r.plain[len(before):], nil, true
 	if r.hasClientIdentity && !useResealCounter(&r.plain[0]) {
 		return wire.Disconnected
@@ -170,7 +175,8 @@ func (r *writeRequest) retryResealed(before []entry.Result) error {
 	return errRetry
 }
 
-// sealed gives the operations as the log gets them. The error is errRetry until it is known whether the cluster seals.
+// sealedOps returns the remaining operations, encrypted if the cluster uses encryption at rest. It returns errRetry
+// until this node knows whether the cluster does.
 func (r *writeRequest) sealedOps(ctx context.Context) ([]entry.Op, error) {
 	if !r.sealing.HasKey() {
 		return r.plain, nil
@@ -189,9 +195,11 @@ func (r *writeRequest) sealedOps(ctx context.Context) ([]entry.Op, error) {
 	return ops, nil
 }
 
-// fillRemainingTTL has an operation say how long the records still have whose expiry it keeps: the request may say
-// anything, and values are sealed by it. If such a record is gone by then, the request's own timeout counts: so the
-// operation is to be refused. See failedOnExpiredRecord.
+// fillRemainingTTL sets the timeout of each write in op that keeps its record's expiry to the record's actual remaining
+// TTL. The timeout selects the encryption key, and the timeout in the client's request is arbitrary for such writes.
+//
+// It also makes these writes conditional on the record's existence. If the record disappears in the meantime, the
+// client's own timeout must apply, so the write has to fail and be retried; see failedOnExpiredRecord.
 func (s *Store) fillRemainingTTL(ctx context.Context, op *entry.Op) error {
 	if op.Keep {
 		d, now, err := s.read(ctx, replica.Query{In: state.Records, ID: op.ID})
@@ -205,7 +213,7 @@ func (s *Store) fillRemainingTTL(ctx context.Context, op *entry.Op) error {
 	if op.Kind != entry.Change {
 		return nil
 	}
-	var names []state.Name // of those records
+	var names []state.Name // the records whose expiry op keeps
 	for p := range entry.Parts(op.Data) {
 		if p.KeepExpiry {
 			names = append(names, state.Name{In: state.Database(p.DB), ID: p.Key})
@@ -239,8 +247,9 @@ func requirePresent(c *wire.Condition) {
 	}
 }
 
-// failedOnExpiredRecord tells whether an operation was refused since a record is gone whose expiry it was to keep: as its
-// client has asked for it, it has no condition that might not hold.
+// failedOnExpiredRecord reports whether an operation failed only because of the existence condition that
+// fillRemainingTTL added. That is the case if the status refused is a failed condition, although the client's original
+// operation, asked, had no condition.
 func failedOnExpiredRecord(refused wire.Status, asked *entry.Op) bool {
 	switch {
 	case refused == wire.NotOK && asked.Kind == entry.Store:
@@ -256,17 +265,17 @@ func failedOnExpiredRecord(refused wire.Status, asked *entry.Op) bool {
 	return false
 }
 
-// diskFullError is the answer to operations for which there is no room on the disks. errFull says that none was carried out:
-// each may be asked for by itself.
+// diskFullError returns the error for operations that the leader refused because disks are nearly full. The result
+// errFull means that no operation was applied, so the caller may retry each operation alone.
 func (r *writeRequest) diskFullError() error {
 	switch kind := r.ops[0].Kind; {
-	case kind == entry.Stage: // the restore is given up, whatever came of earlier attempts
+	case kind == entry.Stage: // A restore is aborted, whatever happened to earlier attempts.
 		return errFull
 	case r.mayHaveApplied:
 		return wire.Disconnected
 	case len(r.ops) > 1:
 		return errFull
-	case kind == entry.Store, kind == entry.Change: // to which NotOK would say that there is no record
+	case kind == entry.Store, kind == entry.Change: // For a record, NotOK would mean "not found".
 		return store.ErrFull
 	case kind == entry.Add:
 		return wire.NotOK
@@ -274,7 +283,8 @@ func (r *writeRequest) diskFullError() error {
 	return errFull
 }
 
-// ask has the leader carry out operations, or begin to: see errRetry and errOutcomeUnknown.
+// sendToLeader makes one attempt to commit ops, locally if n is the leader and otherwise by forwarding them. After
+// errOutcomeUnknown the operations may have been applied; after any other errRetry they were not.
 func (s *Store) sendToLeader(ctx context.Context, n *node, ops []entry.Op) ([]entry.Result, error) {
 	if n.Leads() {
 		return n.Write(ctx, ops)

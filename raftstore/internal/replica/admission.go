@@ -22,42 +22,46 @@ import (
 //     release apply the same log in the same way.
 //  2. An operation is admitted if it does not grow the data. Two small kinds of growth are exempt, because consumers
 //     cannot work without them: the overhead of moving an element to another key, and a stream's pending entries.
-//  3. The leader compares with the state that it has applied. If an operation names another version of a record, its
-//     growth is unknown. It is admitted, so that the client gets the conflict, or the result of an earlier attempt.
-//  4. An operation is admitted only if every member that reports its room can write it without using the last part of
-//     its reserve, which is kept for deletions and expiry.
+//  3. The leader measures growth against the state that it has applied. If an operation expects another version of a
+//     record, its growth is unknown. It is admitted, so that the client gets the conflict, or the result of an earlier
+//     attempt.
+//  4. An operation is admitted only if every member that reports its free space can write it without using the last
+//     part of its disk reserve, which is kept for deletions and expiry.
 //  5. Admitted operations are rate limited, so that every node trims its Raft log faster than the log grows.
 
 const (
-	// moveAllowance is how many bytes an operation may add if it also shrinks or deletes a record. It covers the key,
-	// header and seal of the record to which LMOVE, SMOVE, RENAME or a script moves data.
+	// moveAllowance is how many bytes an operation may add on a nearly full disk if it also shrinks or deletes a
+	// record. It covers the key, header and encryption overhead of the record to which LMOVE, SMOVE, RENAME or a script
+	// moves data.
 	moveAllowance = 512
-	// deletionDivisor is the fraction of the reserve that is kept for deletions and expiry.
+	// deletionDivisor sets the part of the disk reserve that is kept for deletions and expiry: reserve/deletionDivisor
+	// bytes.
 	deletionDivisor = 32
-	// drainRateDivisor is the fraction of the reserve that admitted operations may write per second.
+	// drainRateDivisor limits writes on a nearly full disk to reserve/drainRateDivisor bytes per second.
 	drainRateDivisor = 4
-	// writeAmplification is the disk space that a byte of a value may take in the Raft log, and again in the state
-	// file: both write new pages before they free old pages.
+	// writeAmplification is how many bytes of disk space each byte of a value may need in the Raft log, and again in
+	// the state file. Both files write new pages before they free old pages.
 	writeAmplification = 2
 )
 
-// drainSpace returns how many bytes the Raft log and the state file can each take for certain, if the file system has
-// free bytes and the two files have preallocated log and state bytes.
+// drainSpace returns how many bytes can be written to both the Raft log and the state file without filling the disk.
+// free is the free space of the file system; log and state are the bytes preallocated in the two files.
 func drainSpace(free, log, state int64) int64 {
 	return min(min(log, state)+free, (log+state+free)/2)
 }
 
-// recordIndex describes the records that a node has applied. It is a [state.Machine].
+// recordIndex looks up the metadata of applied records. [state.Machine] implements it.
 type recordIndex interface {
 	Have(in state.Space, id []byte, now uint64) (state.Data, bool, error)
 }
 
-// admission implements [batch.Admission]. It is safe for concurrent use.
+// admission decides which writes the leader accepts while disks are nearly full. It implements [batch.Admission], and
+// is safe for concurrent use.
 type admission struct {
 	self    serverid.ID
 	records recordIndex
 	health  *memberhealth.Members
-	reserve atomic.Int64 // the part of this node's reserve that draining relies on; 0 if it has no reserve
+	reserve atomic.Int64 // the disk reserve in bytes that admitted writes may draw on; 0 if there is none
 }
 
 // Admit reports whether op, which stores data, may be proposed although disks are nearly full.
@@ -81,7 +85,7 @@ func (a *admission) Admit(op *entry.Op) bool {
 		return false
 	}
 	need := writeAmplification * int64(len(op.Data))
-	if g.bytes > 0 { // exempt growth stops first, so that it cannot lock out the operations that free space
+	if g.bytes > 0 { // Refuse growing writes earlier, so that they cannot lock out the writes that free space.
 		need += a.reserve.Load() / deletionDivisor
 	}
 	room := a.health.MinDrainSpace(a.self, time.Now())
@@ -98,18 +102,19 @@ type growth struct {
 	records recordIndex
 
 	bytes    int  // the net growth of keys and values
-	pending  int  // the part of the growth that consumer groups caused
+	pending  int  // the bytes of growth caused by the pending entries of stream consumer groups
 	shrinks  bool // a record gets smaller or is deleted
-	conflict bool // a part names another version than the applied one
-	reseals  bool // a part only seals a value again, which can wait until there is room
+	conflict bool // a part expects a record version other than the current version
+	reseals  bool // a part only re-encrypts a value, which can wait until space is free
 }
 
-// add accounts for one part. Emptying a database earns no credit, because its space is freed only later.
+// add adds the size change of p to g. Emptying a database does not count as shrinking, because its space is freed only
+// later.
 func (g *growth) add(p *entry.Part) {
 	if p.Do == wire.DoEmpty {
 		return
 	}
-	// A failed state machine reports every record as missing. Nothing that it admits is applied.
+	// The error can be ignored: a failed state machine reports every record as missing, and applies no more writes.
 	old, exists, _ := g.records.Have(state.Database(p.DB), p.Key, 0)
 	versioned := p.If.If == wire.IfVersion
 	g.conflict = g.conflict || versioned && (!exists || old.Version != p.If.Version)
@@ -123,14 +128,15 @@ func (g *growth) add(p *entry.Part) {
 		g.bytes += len(p.Value) - old.Size
 		g.shrinks = g.shrinks || len(p.Value) < old.Size
 		if p.Type == wire.TypeStream && old.Type == wire.TypeStream {
-			g.pending += max(0, int(int32(p.Flags-old.Flags))) // see wire.Record.Flags
+			g.pending += max(0, int(int32(p.Flags-old.Flags))) // A stream's Flags count its pending bytes.
 		}
-	default: // a new record, or a blind write that does not shrink the value
+	default: // a new record, or an unconditional write that does not shrink the value
 		g.bytes += len(p.Key) + len(p.Value)
 	}
 }
 
-// drains reports whether the operation is of a kind that a nearly full disk admits.
+// drains reports whether the operation may run on a nearly full disk: it does not grow the data beyond the allowances,
+// or it will fail with a version conflict anyway.
 func (g *growth) drains() bool {
 	allowed := g.pending
 	if g.shrinks {

@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// fakeRecords is database 0 of a state machine.
+// fakeRecords is a recordIndex that holds the records of database 0.
 type fakeRecords map[string]state.Data
 
 func (f fakeRecords) Have(in state.Space, id []byte, _ uint64) (state.Data, bool, error) {
@@ -22,7 +22,7 @@ func (f fakeRecords) Have(in state.Space, id []byte, _ uint64) (state.Data, bool
 
 const testVersion = 7
 
-// testAdmission returns an admission whose node has room bytes for draining, and three records of 1000 bytes.
+// testAdmission returns an admission with three records of 1000 bytes each, on a node that can still write room bytes.
 func testAdmission(room int64) *admission {
 	a := &admission{self: "n1/1", health: memberhealth.New(), records: fakeRecords{
 		"string": {Size: 1000, Version: testVersion},
@@ -34,7 +34,8 @@ func testAdmission(room int64) *admission {
 	return a
 }
 
-// storePart stores size bytes under key. A version other than 0 is its condition.
+// storePart returns a part that stores size bytes under key. If version is not 0, the part is conditional on that
+// version.
 func storePart(key string, version uint64, size int) entry.Part {
 	p := wire.Part{Do: wire.DoStore, Key: []byte(key), Record: wire.Record{Value: make([]byte, size)}}
 	if version != 0 {
@@ -43,7 +44,8 @@ func storePart(key string, version uint64, size int) entry.Part {
 	return entry.Part{Part: p}
 }
 
-// streamPart grows the stream by some bytes, of which consumer groups have added pending bytes.
+// streamPart returns a part that grows the record "stream" by bytes, of which pending bytes are the pending entries of
+// consumer groups.
 func streamPart(bytes int, pending uint32) entry.Part {
 	p := storePart("stream", testVersion, 1000+bytes)
 	p.Type, p.Flags = wire.TypeStream, math.MaxUint32+pending
@@ -112,7 +114,8 @@ func TestAdmitNeedsSpaceOnEveryMember(t *testing.T) {
 	report := func(age time.Duration, room memberhealth.DrainSpace) {
 		a.health.Record("n2/1", logtime.Moment{At: time.Now().Add(-age)}, memberhealth.State{Low: true, Drain: room})
 	}
-	if report(-time.Hour, memberhealth.DrainSpace{Bytes: 1500, Known: true}); a.Admit(pop) { // recent on any machine
+	// A report from the future stays fresh however slowly the test runs.
+	if report(-time.Hour, memberhealth.DrainSpace{Bytes: 1500, Known: true}); a.Admit(pop) {
 		t.Error("a pop was admitted although a follower has no room for it")
 	}
 	if report(time.Hour, memberhealth.DrainSpace{Bytes: 1500, Known: true}); !a.Admit(pop) {

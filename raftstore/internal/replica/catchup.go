@@ -7,54 +7,58 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// How a member catches up while much is written
+// Throttling writes so that followers catch up
 //
-// A node that was away, or has joined, gets what it lacks about as quickly as new entries are written: both take the
-// same networks and disks. So it could stay behind for as long as clients write all they can. Therefore the leader
-// writes only a third of the bytes that a member gets which is behind: the batcher pauses between entries, as far as no
-// operation has to wait for long. With half of the bytes clients would lose as many writes, over a longer time. A
-// member that falls back all the same is too slow to keep up, and nobody waits for it.
+// A follower that was down, or has just joined, receives missing entries about as fast as the leader writes new
+// entries, because both use the same network and disks. Under full load it could stay behind forever. The leader
+// therefore applies backpressure:
+//
+//  1. New writes are limited to a third of the rate at which the slowest lagging follower receives bytes. A limit of
+//     one half would cost clients as many writes, spread over a longer time.
+//  2. The batcher enforces the limit by pausing between entries, but never while an operation has been queued for long.
+//  3. A follower that does not gain on the leader despite the limit is too slow, and is ignored.
 
 const (
-	// A member is behind when it lacks what the leader's log had laggingAfter ago, until it has what was there
-	// caughtUpAfter ago. A follower that keeps up has an entry within a few writes to its disk. One that lacks a
-	// second of the log is ready when it is asked: a check waits for two.
+	// A follower starts lagging when it lacks an entry that is older than laggingAfter, and stops lagging once it has
+	// all entries older than caughtUpAfter. A healthy follower stores an entry within a few disk writes. A follower
+	// that is one second behind still passes a readiness check, which waits for two seconds.
 	laggingAfter  = 2 * time.Second
 	caughtUpAfter = time.Second
-	// progressCheckInterval is the time in which a member must have come closer.
+	// progressCheckInterval is the time within which a lagging follower must reduce its lag, or else be ignored.
 	progressCheckInterval = 10 * time.Second
-	// writeRateDivisor of the bytes that a member gets is what may be written meanwhile.
+	// writeRateDivisor sets the write limit: a lagging follower's receive rate divided by writeRateDivisor.
 	writeRateDivisor = 3
 )
 
-// stragglers are what a leader knows of the members that are behind. The zero value is ready for use.
+// A catchUpThrottle tracks the leader's lagging followers, and computes the write rate limit that lets them catch up.
+// The zero value is ready to use.
 type catchUpThrottle struct {
-	samples []replicationSample // of the last laggingAfter, the oldest first
+	samples []replicationSample // the samples of the last laggingAfter, oldest first
 	lagging map[serverid.ID]*laggingMember
 }
 
-// A progress is how far the logs had come at a time.
+// A replicationSample records the positions of all members' Raft logs at one time.
 type replicationSample struct {
 	when      time.Time
-	lastIndex uint64                         // the end of the leader's log
-	acked     map[serverid.ID]raftnode.Acked // what the other members had acknowledged
+	lastIndex uint64                         // the index of the leader's last entry
+	acked     map[serverid.ID]raftnode.Acked // how much each follower had acknowledged
 }
 
-// A straggler is a member that is behind.
+// A laggingMember tracks a follower that is behind the leader.
 type laggingMember struct {
 	since      time.Time
-	checkedAt  time.Time // when it was looked at whether it gains
-	lag        uint64    // entries, at that time
-	notGaining bool      // it did not
+	checkedAt  time.Time // when the follower's progress was last checked
+	lag        uint64    // how many entries the follower was behind at checkedAt
+	notGaining bool      // whether the last check found that the lag had not shrunk
 }
 
-// progress is how far the members' logs have come, as far as this leader knows.
+// sampleReplication returns the current log positions of the leader and its followers.
 func (l leaderLoop) sampleReplication() replicationSample {
 	return replicationSample{time.Now(), l.Raft.LastIndex(), l.Raft.Acknowledged()}
 }
 
-// see takes note of how far the logs are. It returns how many bytes a second may be written so that all members catch
-// up, 0 for any number.
+// observe adds the sample now. It returns the write rate limit, in bytes per second, that lets all lagging followers
+// catch up, or 0 for no limit.
 func (t *catchUpThrottle) observe(now replicationSample) (rateLimit int64) {
 	t.samples = append(t.samples, now)
 	for len(t.samples) > 1 && now.when.Sub(t.samples[1].when) >= laggingAfter {
@@ -87,7 +91,9 @@ func (t *catchUpThrottle) observe(now replicationSample) (rateLimit int64) {
 	return rateLimit
 }
 
-// gains tells whether a member that lacks so many entries may catch up. It is true when the member's pace is known.
+// shouldThrottleFor records that follower id is lacks entries behind, and reports whether writes should be throttled
+// for it. It reports false if the follower is not gaining on the leader, or has not lagged long enough for its receive
+// rate to be known.
 func (t *catchUpThrottle) shouldThrottleFor(id serverid.ID, now time.Time, lacks uint64) bool {
 	m := t.lagging[id]
 	if m == nil {

@@ -8,16 +8,16 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// A member that lacks much is given time until it has caught up. One that keeps up, does not answer, or can't gain is
-// not waited for.
+// TestCatchUpThrottle checks that the leader throttles writes until a lagging follower has caught up. It must not
+// throttle for a follower that keeps up or is unreachable, and must give up on a follower that is too slow.
 func TestCatchUpThrottle(t *testing.T) {
 	const (
-		size, second = 1000, 20 // bytes of an entry, looks in a second
-		written      = 1000     // entries a second while nobody is waited for
+		size, second = 1000, 20 // bytes per entry, and samples per second
+		written      = 1000     // entries per second without throttling
 	)
 	for _, c := range []struct {
 		what        string
-		lacks, gets int // entries that the member lacks at first, and those that it gets in a second
+		lacks, gets int // the follower's initial lag in entries, and the entries it receives per second
 		waits       bool
 		catchesUp   bool
 	}{
@@ -37,7 +37,8 @@ func TestCatchUpThrottle(t *testing.T) {
 			new := uint64(written / second)
 			if pace > 0 {
 				waited, last = waited+1, i
-				new = max(new/4, min(new, uint64(pace/size/second))) // the batcher leaves no more than that
+				// The batcher never throttles below a quarter of full speed.
+				new = max(new/4, min(new, uint64(pace/size/second)))
 			}
 			now.lastIndex += new
 			got := min(now.lastIndex-has.Index, uint64(c.gets/second))

@@ -13,30 +13,31 @@ import (
 )
 
 const (
-	// clockTick is how often a node asks the others what time it is, and how long their answers may take. An answer may
-	// be behind by that.
+	// clockTick is how often a node polls the other members' clocks. It is also the timeout of each request, and
+	// therefore the maximum error of a reading.
 	clockTick = time.Second
-	// clockJump is how far the log's time goes forward before that is worth a warning.
+	// clockJump is the forward jump of the log time above which the leader logs a warning.
 	clockJump = time.Minute
-	// clockTimeout is how long a new leader waits for the voters' clocks before it goes on without them.
+	// clockTimeout is how long a new leader waits for the voters' clock readings before it proceeds without them.
 	clockTimeout = 2 * clockTick
 )
 
-// clockSignals are what a clockWatch and a new leader tell each other.
+// clockSignals holds the channels between the goroutine that polls the members' clocks (clockWatch) and the rest of the
+// replica.
 type clockSignals struct {
-	pollNow chan struct{} // the members, see clockWatch
-	agreed  chan struct{} // the voters' clocks have
-	skewed  []string      // whose clock is, that was logged; clockWatch's own
+	pollNow chan struct{} // requests an immediate poll
+	agreed  chan struct{} // signals that the median of the voters' clocks is known
+	skewed  []string      // the nodes in the last clock skew warning; only clockWatch uses it
 }
 
 func newClockSignals() *clockSignals {
 	return &clockSignals{pollNow: make(chan struct{}, 1), agreed: make(chan struct{}, 1)}
 }
 
-// A clockWatch asks the members what time it is, and tells the node.
+// A clockWatch is the background task that polls the members for their clocks and disk states.
 type clockWatch struct{ *Replica }
 
-// run asks again and again, and at once when clockSignals.ask was called.
+// run polls the members periodically, and immediately after requestPoll, until the replica stops.
 func (w clockWatch) run() {
 	t := time.NewTicker(w.settings.Timing.Clock)
 	defer t.Stop()
@@ -52,7 +53,7 @@ func (w clockWatch) run() {
 	}
 }
 
-// ask has the members asked now.
+// requestPoll asks the clockWatch to poll the members now. It does not block.
 func (c *clockSignals) requestPoll() {
 	select {
 	case c.pollNow <- struct{}{}:
@@ -60,7 +61,8 @@ func (c *clockSignals) requestPoll() {
 	}
 }
 
-// askAll asks every member, and does not wait for the answers.
+// pollMembers records this node's own clock, and sends a clock request to every other member. It does not wait for the
+// responses.
 func (w clockWatch) pollMembers() {
 	self := w.ID
 	wall := logtime.Moment{MS: logtime.Wall(w.settings.WallClock()), At: time.Now()}
@@ -89,7 +91,8 @@ func (w clockWatch) onResponse(s raftnode.Member, a ClockResponse) {
 	}
 }
 
-// agree has the log clock know what the voters' clocks agree on, and wakes a new leader that waits for that.
+// updateMedian passes the median of the voters' clocks to the log clock, and wakes a new leader that is waiting for the
+// median.
 func (w clockWatch) updateMedian() {
 	now := time.Now()
 	ms, _, ok := w.Health.Median(w.Raft.Members(), now)
@@ -103,8 +106,10 @@ func (w clockWatch) updateMedian() {
 	}
 }
 
-// knowsTime tells whether a leader, since then, may give stamps. It asks the voters' clocks first. If they don't answer
-// it goes on from the last stamp; but sessions that are added before the first stamp of all would expire at the second.
+// knowsTime reports whether a leader that was elected at since may start to timestamp entries. Normally the leader
+// needs the median of the voters' clocks. After a timeout, it continues from the last timestamp in the log instead. A
+// log without any timestamp must keep waiting, because sessions added at time zero would expire at the first real
+// timestamp.
 func (l leaderLoop) knowsTime(since time.Time) bool {
 	if l.Clock.HasMedian() {
 		return true
@@ -114,13 +119,14 @@ func (l leaderLoop) knowsTime(since time.Time) bool {
 	return stamp > 0 && time.Since(since) > l.settings.Timing.ClockTimeout
 }
 
-// ClockOffsets are the clocks of the members, by name; nil while too few of the voters' are known.
+// ClockOffsets returns each member's offset from the median of the voters' clocks, sorted by name. It returns nil until
+// a majority of the voters has reported.
 func (r *Replica) ClockOffsets() []logtime.Offset {
 	_, offsets, _ := r.Health.Median(r.Raft.Members(), time.Now())
 	return offsets
 }
 
-// warn logs which clocks are wrong, on the leader, when those are others than before.
+// warnAboutSkew logs a message whenever the set of members with skewed clocks changes. It does nothing on a follower.
 func (w clockWatch) warnAboutSkew() {
 	if !w.Leads() {
 		return
@@ -144,20 +150,25 @@ func (w clockWatch) warnAboutSkew() {
 	}
 }
 
-// A ClockResponse is what a node says when it is asked for the time: u64 its wall clock and u64 the log's time as it goes
-// on with it, both in ms since 1970; and, if it is asked for that as well, how its disk is: u8 1 if it is nearly full,
-// else 0, and u32 the ms that a write to the log takes. A [memberhealth.DrainSpace] may follow.
+// A ClockResponse is a node's decoded response to a clock request. The encoding is big-endian:
+//
+//	u64  wall clock, in Unix milliseconds
+//	u64  log time, in Unix milliseconds
+//	u8   1 if the disk is nearly full, else 0 (if requested)
+//	u32  latency of a Raft log write, in milliseconds (if requested)
+//	u32  a memberhealth.DrainSpace (if requested and known)
 type ClockResponse struct {
 	wall, log logtime.Moment
 	disk      memberhealth.State
 }
 
-// ClockRequest is the payload of this release's request. It says which response the sender can parse: an empty payload
-// asks for the two times, 1 also for the state of the disk, and 2 also for the drain room. Releases that do not know
-// the drain room treat 2 as 1.
+// ClockRequest is the payload of this release's clock request. It says which response the sender can parse: an empty
+// payload asks for the two times, 1 also for the disk state, and 2 also for the memberhealth.DrainSpace. Older releases
+// treat 2 as 1.
 var ClockRequest = []byte{2}
 
-// AppendClocks appends this node's response to question.
+// AppendClocks appends this node's response to a clock request to dst. request is the request's payload; see
+// ClockRequest.
 func (r *Replica) AppendClocks(dst, request []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, logtime.Wall(r.settings.WallClock()))
 	dst = binary.BigEndian.AppendUint64(dst, r.Clock.Read())
@@ -171,7 +182,8 @@ func (r *Replica) AppendClocks(dst, request []byte) []byte {
 	return disk.Drain.Append(dst)
 }
 
-// ParseClocks reads what a node said at a time.
+// ParseClocks decodes the clock response b, whose readings were taken at the local time at. ok is false if b is
+// malformed.
 func ParseClocks(b []byte, at time.Time) (a ClockResponse, ok bool) {
 	switch len(b) {
 	case 16:

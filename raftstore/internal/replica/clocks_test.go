@@ -9,9 +9,10 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/replica/memberhealth"
 )
 
-// What a node says of its clocks is bounded, whoever it is.
+// TestParseClocks checks that ParseClocks decodes valid clock responses, and rejects responses with a wrong length or
+// an out-of-range time.
 func TestParseClocks(t *testing.T) {
-	const noon = 1_700_000_000_000 // ms
+	const noon = 1_700_000_000_000 // Unix milliseconds
 	n := &Replica{settings: Settings{WallClock: time.Now}, ID: "n1", Health: memberhealth.New()}
 	n.Clock.Advance(noon)
 	good := n.AppendClocks(nil, nil)

@@ -14,30 +14,36 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/walfile"
 )
 
-// How a cluster deals with disks that fill up
+// Handling full disks
 //
-// Equal nodes fill their disks together, and a full disk ends a node. So each node keeps a reserve free
-// (Config.DiskReserve). When the leader has less, or too few voters have as much, the leader refuses writes that grow
-// the data (admission.go). Deletions, expiry and shrinking writes need room too: they use the reserve. Another program
-// may fill the disk to the last byte; for that case a part of the reserve is preallocated in the node's files
-// (setAside).
+// Identical nodes fill their disks at the same time, and a node stops when its disk is full. So each node keeps a
+// reserve of free space (Config.DiskReserve):
 //
-// Nodes tell each other how their disks are when they ask for the time. Package health judges what they say.
+//  1. If the leader or too many voters fall below the reserve, the leader refuses writes that grow the data; see
+//     admission.go.
+//  2. Deletions, expiry and shrinking writes also need disk space, and may use the reserve.
+//  3. Another program may fill the disk completely, so a part of the reserve is preallocated inside the node's files.
+//
+// Nodes report their disk state in their responses to clock requests. Package memberhealth evaluates the reports.
 
 const (
-	// defaultReserve has room for what is under way, and for what arrives until the leader has heard of a full disk.
+	// defaultReserve is the default number of bytes of disk space to keep free. It covers the writes in flight, and the
+	// writes that arrive before the leader learns of a full disk.
 	defaultReserve = 256 << 20
-	// smallDiskDivisor is the part of a small disk that is its reserve.
+	// smallDiskDivisor caps the default reserve at the size of the disk divided by smallDiskDivisor.
 	smallDiskDivisor = 4
-	// setAside is the part of the reserve that each of the two large files gets in advance.
+	// preallocDivisor sets how much space the Raft log and the state file each preallocate: reserve/preallocDivisor
+	// bytes.
 	preallocDivisor = 8
-	// plenty times the reserve is enough to look at the disk only as often as the others are asked for the time. With
-	// less, a node looks lowSpaceSpeedup times as often, and nearlyFullSpeedup times when the disk is nearly full.
+	// While the free space is at least ampleSpaceFactor times the reserve, a node checks its disk once per
+	// Timing.Clock. With less space it checks lowSpaceSpeedup times as often, and on a nearly full disk
+	// nearlyFullSpeedup times as often.
 	ampleSpaceFactor                   = 4
 	lowSpaceSpeedup, nearlyFullSpeedup = 10, 50
 )
 
-// A diskWatch looks at a node's disk, and has the node refuse what there is no room for.
+// A diskWatch is the background task that monitors the node's disk, and makes the batcher refuse new data while disks
+// are nearly full.
 type diskWatch struct{ *Replica }
 
 func (w diskWatch) run() {
@@ -70,13 +76,14 @@ func (w diskWatch) run() {
 			t.Reset(w.settings.Timing.Clock / nearlyFullSpeedup)
 			if w.Leads() && time.Since(asked) > w.settings.Timing.Clock/lowSpaceSpeedup {
 				asked = time.Now()
-				w.clocks.requestPoll() // the others' disks may be as full
+				w.clocks.requestPoll() // Get fresh reports: the other members' disks may be just as full.
 			}
 		}
 	}
 }
 
-// checkLatency logs that the disk has become slow, or is not any more.
+// checkLatency records the latency of Raft log writes, and reports whether the disk is slow. It logs a message if the
+// result differs from was, the previous result.
 func (w diskWatch) checkLatency(was bool) (slow bool) {
 	took := w.Log.WriteTime()
 	slow = w.Health.RecordWriteLatency(took, w.settings.SlowDisk, time.Now())
@@ -89,8 +96,8 @@ func (w diskWatch) checkLatency(was bool) (slow bool) {
 	return slow
 }
 
-// checkFreeSpace measures the room on this node's disk, and has its files set some of that aside. It logs that the disk has
-// become nearly full, or is not any more.
+// checkFreeSpace preallocates a part of the disk reserve, measures the free space, and reports whether the disk is
+// nearly full. It logs a message if the result differs from was, the previous result.
 func (w diskWatch) checkFreeSpace(was bool) (low bool) {
 	if w.settings.DiskReserve < 0 {
 		return false
@@ -103,7 +110,7 @@ func (w diskWatch) checkFreeSpace(was bool) (low bool) {
 	byDefault := min(defaultReserve, all/smallDiskDivisor)
 	reserve := cmp.Or(w.settings.DiskReserve, byDefault)
 	usable := reserve
-	if reserve > all { // preallocating a part of such a reserve would fill the disk
+	if reserve > all { // Preallocating a part of a reserve that exceeds the disk would fill the disk.
 		usable = byDefault
 	}
 	log, why := w.Log.Preallocate(usable / preallocDivisor)
@@ -112,7 +119,7 @@ func (w diskWatch) checkFreeSpace(was bool) (low bool) {
 		free = after
 	}
 	if why = errors.Join(why, stateWhy); fsutil.IsDiskFull(why) && free >= usable/preallocDivisor {
-		free = 0 // the file system has the room, so a quota is used up
+		free = 0 // Preallocation failed although the file system has space, so a quota is exhausted.
 	}
 	w.measureDrainSpace(min(usable, defaultReserve), free, log, state)
 	w.Health.RecordSpace(free, reserve, log, state, time.Now())
@@ -130,8 +137,8 @@ func (w diskWatch) checkFreeSpace(was bool) (low bool) {
 	return low
 }
 
-// measureDrainSpace records how much room admission control may use on this node. log and state are the results of
-// SetAside, which include free pages.
+// measureDrainSpace records how many bytes admission control may still write on this node. log and state are the bytes
+// that the Raft log and the state file can absorb without growing, including their free pages.
 func (w diskWatch) measureDrainSpace(reserve, free, log, state int64) {
 	w.admission.reserve.Store(reserve)
 	w.logSpace.Store(free + log)
@@ -140,9 +147,9 @@ func (w diskWatch) measureDrainSpace(reserve, free, log, state int64) {
 	switch kind := w.settings.RaftLog; {
 	case kind == raftlog.Bolt:
 		log = min(log, boltfile.Preallocated(filepath.Join(w.settings.Dir, kind.File())))
-	case log == 0: // there is no spare segment, and the next segment is allocated at once
+	case log == 0: // The WAL has no spare segment, and allocates its next segment in full.
 		log = -walfile.SegmentSize
-	default: // deletions have the spare segment, but an entry has to fit into the current segment
+	default: // Deletions can use the WAL's spare segment, but an entry must fit into the current segment.
 		log = kept + walfile.MaxOverrun
 	}
 	w.Health.SetDrainSpace(drainSpace(free, log, state) - kept)
@@ -157,8 +164,8 @@ func (w diskWatch) space() (free, all int64, err error) {
 	return fsutil.Space(w.settings.Dir)
 }
 
-// logRetention returns how many bytes of the Raft log to keep while the disk is nearly full, and otherwise 0. The log grows
-// to twice that size before it is trimmed, so the result shrinks with the room that the log has left.
+// logRetention returns how many bytes of the Raft log to keep while disk space is low, and otherwise 0. The log grows
+// to twice that size before it is trimmed, so the result shrinks with the space that the log has left.
 func (w diskWatch) logRetention() int64 {
 	if !w.Health.LowOnSpace() {
 		return 0
@@ -167,7 +174,7 @@ func (w diskWatch) logRetention() int64 {
 	return min(w.settings.LogBytes, reserve/4, max(w.logSpace.Load()/4, w.admission.reserve.Load()/deletionDivisor, 1))
 }
 
-// refusing is told that the disk does not take the state file now, and when it does again.
+// logFlushError logs that writes to the state file are failing with err, or that they work again if err is nil.
 func (w diskWatch) logFlushError(err error) {
 	switch {
 	case err == nil:

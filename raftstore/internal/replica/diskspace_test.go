@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// What a node says while its disk does not take the state file.
+// TestFlushErrorLogMessages checks the messages that a node logs when writes to the state file fail and when they
+// succeed again.
 func TestFlushErrorLogMessages(t *testing.T) {
 	var said bytes.Buffer
 	n := diskWatch{&Replica{logger: slog.New(slog.NewTextHandler(&said, nil))}}

@@ -13,11 +13,11 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// A leader proposes an entry when sessions are to be dropped, and is told when that will be if it is before it looks
-// again.
+// TestExpiryEntryIsDue checks that the leader proposes an entry when sessions must expire or be evicted, and wakes up
+// early if a session expires before the next tick.
 func TestExpiryEntryIsDue(t *testing.T) {
 	for name, c := range map[string]struct {
-		in       time.Duration // until the session expires; 0: there is none
+		in       time.Duration // the time until the session expires; 0 means no session
 		limit    uint64
 		proposes bool
 		wait     time.Duration
@@ -63,7 +63,8 @@ func TestExpiryEntryIsDue(t *testing.T) {
 	}
 }
 
-// A leader drops sessions when their time is over by the log's clock, also when that is ahead of the wall clock.
+// TestExpiryUsesLogTime checks that the leader expires sessions by the log time, even if the log time is ahead of the
+// wall clock.
 func TestExpiryUsesLogTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, err := state.Open(filepath.Join(t.TempDir(), datadir.StateFile), state.Options{})

@@ -18,9 +18,9 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/snapstore"
 )
 
-// openFiles opens the state file and the log at the same time: both are checked to the last byte, which takes a while.
+// openFiles opens the state file and the Raft log concurrently, because each is verified in full, which takes a while.
 func (r *Replica) openFiles(snapshots *snapstore.Store, fail func(error)) error {
-	// What was renamed last may have its name in memory only.
+	// Fsync the directories first: a rename by the previous process may not be durable yet.
 	for _, dir := range []string{r.settings.Dir, filepath.Join(r.settings.Dir, datadir.SnapshotDir)} {
 		if err := fsutil.SyncDir(dir); err != nil {
 			return fmt.Errorf("data directory: %w", err)
@@ -63,7 +63,7 @@ func (r *Replica) openFiles(snapshots *snapstore.Store, fail func(error)) error 
 	return nil
 }
 
-// asFailure is why a node ends that can't write its files, or not read its log.
+// asFailure wraps a fatal state machine error in raftlog.ErrDisk, unless the cause is data from a newer version.
 func asFailure(err error) error {
 	if errors.Is(err, level.ErrLater) {
 		return err
@@ -71,7 +71,7 @@ func asFailure(err error) error {
 	return fmt.Errorf("%w: %w", raftlog.ErrDisk, err)
 }
 
-// RecoverState finishes what a crash interrupted between receiving a snapshot and noting that it was installed.
+// RecoverState finishes installing a received snapshot if a crash interrupted the installation.
 func RecoverState(m *state.Machine, log *raftlog.Log, snapshots *snapstore.Store) error {
 	applied, _ := m.Applied()
 	if file := snapshots.Pending(); file != "" && snapshots.Newest() > applied {
@@ -81,7 +81,7 @@ func RecoverState(m *state.Machine, log *raftlog.Log, snapshots *snapstore.Store
 		applied, _ = m.Applied()
 	}
 	if snapshots.Newest() > applied {
-		return nil // checkFiles says what is wrong
+		return nil // CheckFiles reports this inconsistency.
 	}
 	if index, term, ok := snapshots.Unfinished(); ok {
 		if err := log.Settle(index, term); err != nil {
@@ -94,8 +94,9 @@ func RecoverState(m *state.Machine, log *raftlog.Log, snapshots *snapstore.Store
 	return nil
 }
 
-// CheckFiles refuses files that don't belong together: a member must have its votes, and the log must not begin behind
-// the state.
+// CheckFiles returns an error if the state file, the Raft log and the snapshots do not belong together. A member must
+// still have its stored term and vote, and neither the log nor the newest snapshot may begin after the end of the state
+// file.
 func CheckFiles(m *state.Machine, log *raftlog.Log, kind raftlog.Kind, snapshots *snapstore.Store,
 	member bool) error {
 	snapshot := snapshots.Newest()
@@ -122,8 +123,8 @@ func CheckFiles(m *state.Machine, log *raftlog.Log, kind raftlog.Kind, snapshots
 	return nil
 }
 
-// checkLevel refuses a log that a later version has written: the entries that are not in the state file yet are read.
-// It is called before anything is changed.
+// checkLevel returns level.ErrLater if a newer version wrote any log entry that has not been applied yet. Call it
+// before modifying any file.
 func checkLevel(m *state.Machine, log *raftlog.Log) error {
 	applied, _ := m.Applied()
 	first, last, err := log.After(applied)
@@ -132,7 +133,8 @@ func checkLevel(m *state.Machine, log *raftlog.Log) error {
 	}
 	for i := first; i <= last; i++ {
 		var e raft.Log
-		if log.GetLog(i, &e) != nil || e.Type != raft.LogCommand { // whoever needs the entry says what is wrong with it
+		// Ignore read errors here; Raft reports them when it needs the entry.
+		if log.GetLog(i, &e) != nil || e.Type != raft.LogCommand {
 			continue
 		}
 		if _, _, err := entry.ParseHeader(e.Data); errors.Is(err, level.ErrLater) {
@@ -142,8 +144,9 @@ func checkLevel(m *state.Machine, log *raftlog.Log) error {
 	return nil
 }
 
-// checkLogEnd refuses a log that ends before the state file: the disk has lost entries that it had synced. In a log of
-// kind wal, what is left of them looks like room for more. Recover goes on from the state file.
+// checkLogEnd returns an error if the Raft log ends before the state file, which means that the disk has lost synced
+// entries. A WAL cannot detect this by itself, because lost entries look like preallocated space. raftstore.Recover can
+// continue from the state file.
 func checkLogEnd(m *state.Machine, log *raftlog.Log, snapshots *snapstore.Store, cfg *Settings) error {
 	last, err := log.LastIndex()
 	if err != nil {
@@ -157,8 +160,8 @@ func checkLogEnd(m *state.Machine, log *raftlog.Log, snapshots *snapstore.Store,
 	return nil
 }
 
-// closeState closes the state file of a node that does not start. One that was made for that, and holds nothing, goes:
-// what is refused stays as it was.
+// closeState closes the state file after Open has failed. If Open created the file (made is true) and the file is still
+// empty, closeState removes it, so that a rejected directory is left unchanged.
 func closeState(m *state.Machine, dir string, made bool) {
 	applied, _ := m.Applied()
 	if err := m.Close(); err == nil && made && applied == 0 {

@@ -21,7 +21,7 @@ func testSettings(t *testing.T) Settings {
 	return Settings{
 		Dir:         t.TempDir(),
 		Logger:      slog.New(slog.DiscardHandler),
-		Heartbeat:   10 * time.Second, // nobody stands for election by itself
+		Heartbeat:   10 * time.Second, // long enough that no node starts an election on its own
 		Lease:       10 * time.Second,
 		DiskTimeout: 10 * time.Second,
 		SlowDisk:    time.Second,
@@ -35,7 +35,7 @@ func testSettings(t *testing.T) Settings {
 	}
 }
 
-// nopObserver is an observer.
+// nopObserver is an Observer that ignores all events.
 type nopObserver struct{}
 
 func (nopObserver) ObserveBatch(int, int, time.Duration, time.Duration) {}
@@ -47,10 +47,11 @@ func (nopObserver) Dropped(int, int, int)                               {}
 func (nopObserver) ObserveCampaign()                                    {}
 func (nopObserver) ObserveLeaderChange(serverid.ID)                     {}
 
-// newSession opens the client session 1.
+// newSession is the operation that opens the client session with ID 1.
 var newSession = entry.Op{Kind: entry.Session, Identity: entry.Identity{Origin: 1}}
 
-// leading starts three voters, with a nonvoter that is not there, and gives the leader, which serves.
+// startLeader starts a cluster of three voters and one unreachable nonvoter, and returns the leader once it is serving.
+// term replaces the request by which the leader asks other voters for their terms.
 func startLeader(t *testing.T, term func(context.Context, peernet.Peer, func(uint64, error)) func()) *Replica {
 	t.Helper()
 	var members []raftnode.Member
@@ -83,7 +84,7 @@ func startLeader(t *testing.T, term func(context.Context, peernet.Peer, func(uin
 	return nodes[0]
 }
 
-// punctual is a node whose clock is right.
+// accurateClock is a PeerCalls.Clock that responds with the correct time.
 func accurateClock(context.Context, peernet.Peer) (ClockResponse, error) {
 	now := time.Now()
 	return ClockResponse{wall: logtime.Moment{MS: logtime.Wall(now), At: now}, log: logtime.Moment{MS: 0, At: now}}, nil

@@ -6,12 +6,13 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
-// Hooks are what a simulated node has in the place of its machine's own, or watches. Each may be nil.
+// Hooks lets tests and the simulation replace or observe parts of a replica. Any field may be nil.
 type Hooks struct {
-	LogFiles func(path string, opts raftlog.Options) (raftlog.Files, error) // what is opened for the log
-	// Machine is what Raft has as its state machine, and elected is told at once when this node has become the leader.
+	LogFiles func(path string, opts raftlog.Options) (raftlog.Files, error) // opens the Raft log's files
+	// Machine wraps the state machine that is passed to Raft. The returned function elected is called as soon as this
+	// node becomes the leader.
 	Machine           func(*state.Machine) (_ raftnode.Machine, elected func(term uint64))
-	Started           func(*state.Machine, *raftnode.Node) // Raft runs
-	BeforeQuorumCheck func()                               // the leader is about to ask whether it still leads
-	Space             func() (free, size int64)            // of the disk, in bytes
+	Started           func(*state.Machine, *raftnode.Node) // called after Raft has started
+	BeforeQuorumCheck func()                               // called before the leader confirms its leadership for reads
+	Space             func() (free, size int64)            // returns the disk's free and total bytes
 }

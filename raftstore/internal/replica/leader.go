@@ -8,9 +8,9 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
 )
 
-// A leadership has a node do what a leader does by itself. A new leader proposes an entry of its own term, and serves
-// once that is applied. Then it sees to it that sessions expire, and those beyond the limit go, when nothing else
-// happens. While another node leads, it watches the log's time, which it will have to go on with.
+// A leaderLoop is the background task that performs a leader's duties. A new leader commits an entry in its own term,
+// and starts serving once that entry is applied. It then proposes empty entries as needed, so that expiry and eviction
+// happen even without client writes. On a follower, the loop keeps the log clock in step with the leader.
 type leaderLoop struct{ *Replica }
 
 func (l leaderLoop) run() {
@@ -56,16 +56,16 @@ func (l leaderLoop) run() {
 				due = time.After(wait)
 			}
 			if !l.Leads() {
-				takeOver() // the first attempt failed
+				takeOver() // Retry: the first entry of this term has not been applied yet.
 			}
 		}
 	}
 }
 
-// expiryTick is how often a leader looks whether sessions are to be dropped, or will be before it looks again.
+// expiryTick is how often the leader checks for data to expire or evict.
 const expiryTick = 50 * time.Millisecond
 
-// maxTimestampInterval is how long the log's time may be without a stamp while it is ahead of the voters' clocks.
+// maxTimestampInterval is the longest time between log entries while the log time is ahead of the voters' wall clocks.
 const maxTimestampInterval = time.Minute
 
 func (l leaderLoop) takeOver() {
@@ -80,7 +80,7 @@ func (l leaderLoop) takeOver() {
 	})
 }
 
-// serve notes the term in which this node leads, unless it has led in a later one since that was found.
+// markServing records that this node serves as the leader in term, unless a newer term has already been recorded.
 func (l leaderLoop) markServing(term uint64) {
 	for {
 		now := l.Serving.Load()
@@ -90,7 +90,8 @@ func (l leaderLoop) markServing(term uint64) {
 	}
 }
 
-// stamp is the next entry's.
+// nextTimestamp returns the timestamp for the next log entry, and logs a warning if it makes the log time jump far
+// forward.
 func (l leaderLoop) nextTimestamp() uint64 {
 	last, _ := l.State.Clock()
 	stamp := l.Clock.Next(last)
@@ -101,7 +102,8 @@ func (l leaderLoop) nextTimestamp() uint64 {
 	return stamp
 }
 
-// proposeIfDue proposes an entry if one is due. It returns when to look again.
+// proposeIfDue proposes an entry if one is needed to expire data or to advance the log time. It returns the time until
+// the next check.
 func (l leaderLoop) proposeIfDue() time.Duration {
 	due, wait := l.due()
 	if due {
@@ -110,8 +112,8 @@ func (l leaderLoop) proposeIfDue() time.Duration {
 	return wait
 }
 
-// due tells whether there are sessions that the next entry will drop, or the log's time is to go forward. Otherwise it
-// gives the time until there is such a session, if that is less than expiryTick.
+// due reports whether the leader should propose an entry now, to expire or evict data or to advance the log time. wait
+// is the time until the next check: expiryTick, or less if an item expires sooner.
 func (l leaderLoop) due() (due bool, wait time.Duration) {
 	stamp, next := l.State.Clock()
 	l.Clock.Advance(stamp)
@@ -120,26 +122,29 @@ func (l leaderLoop) due() (due bool, wait time.Duration) {
 	tooMany := l.settings.Sessions > 0 && uint64(l.State.Len()) > l.settings.Sessions ||
 		l.settings.MaxBytes > 0 && l.State.Bytes() > uint64(l.settings.MaxBytes)
 	switch {
-	case l.peers.EpochEnds != nil && l.peers.EpochEnds(stamp, now): // so that all nodes forget its keys
+	// An entry makes all nodes erase the expired encryption key.
+	case l.peers.EpochEnds != nil && l.peers.EpochEnds(stamp, now):
 		return true, expiryTick
 	case tooMany || next != 0 && next <= now || behind > logtime.MaxSkew:
 		return true, expiryTick
 	case behind < -logtime.MaxSkew && now-stamp > uint64(maxTimestampInterval/time.Millisecond) && stamp < entry.LastStamp:
-		return true, expiryTick // what the clocks don't know is lost when all nodes start again
+		// Persist the log time: after a full restart, it could not be derived from the wall clocks.
+		return true, expiryTick
 	case next != 0 && next-now < uint64(expiryTick/time.Millisecond):
 		return false, time.Duration(next-now) * time.Millisecond
 	}
 	return false, expiryTick
 }
 
-// Leads tells whether this node leads and serves.
+// Leads reports whether this node is the Raft leader and has applied an entry of its current term, which it must do
+// before it serves requests.
 func (r *Replica) Leads() bool {
 	term := r.Serving.Load()
 	return term != 0 && r.Raft.Role() == raftnode.Leader && r.Raft.Term() == term
 }
 
-// HasJoined tells whether this node has become a voter of its cluster, by a configuration that it has applied: so it
-// has what the leader had committed when this node asked to be taken in.
+// HasJoined reports whether this node has applied a Raft configuration in which it is a voter. It then has every entry
+// that was committed when it asked to join.
 func (r *Replica) HasJoined() bool {
 	if r.joined.Load() {
 		return true
@@ -151,8 +156,8 @@ func (r *Replica) HasJoined() bool {
 	return true
 }
 
-// A raisedLevel is what a leader writes before it has applied the first entry of that level. It is for one term: by the
-// next, other members may be there.
+// A raisedLevel is the cluster format level that a leader has decided to write, before any entry of that level has been
+// applied. The decision holds for one term only, because a later term may have different members.
 type raisedLevel struct {
 	term uint64
 	to   int
@@ -160,13 +165,13 @@ type raisedLevel struct {
 
 func (r raisedLevel) pack() uint64 { return r.term<<8 | uint64(r.to) }
 
-// Raise has the next log entry bring the cluster to a level.
+// Raise proposes a log entry that raises the cluster's format level to the given level.
 func (r *Replica) Raise(to int) {
 	r.raised.Store(raisedLevel{r.Raft.Term(), to}.pack())
 	r.Batcher.Propose(nil)
 }
 
-// Level is the version of the log entries that this node writes as the leader.
+// Level returns the format level of the log entries that this node writes as the leader.
 func (r *Replica) Level() int {
 	now := r.State.Level()
 	if raised := r.raised.Load(); raised>>8 == r.Raft.Term() {

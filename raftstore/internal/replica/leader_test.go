@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-// Who was about to note a term when another began does not undo that.
+// TestOlderTermDoesNotServe checks that a delayed markServing call for an older term does not overwrite a newer term.
 func TestOlderTermDoesNotServe(t *testing.T) {
 	n := new(Replica)
 	leaderLoop{n}.markServing(7)

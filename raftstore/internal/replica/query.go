@@ -10,18 +10,20 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A Query is a read.
+// A Query selects one session or record to read.
 type Query struct {
 	In   state.Space
 	ID   []byte
-	Data bool // wanted, not only whether the session or record is there
+	Data bool // whether to return the value as well as the metadata
 }
 
-// Read answers from this node's state. What has expired by now is not there.
+// Read looks up q in this node's state. It returns wire.NotOK if the item is missing or has expired by now, the log
+// time in milliseconds.
 //
-// A log entry under way may have an earlier stamp than now. So a STORE on condition that a record is there could still
-// succeed, and the record would be back after somebody heard that it was gone. Until an entry's stamp has ended the
-// record, which the leader sees to at once, the error is batch.ErrRetry. For a session nothing of the kind can happen.
+// If a record has expired but no log entry has deleted it yet, Read returns batch.ErrRetry instead. An in-flight entry
+// may have a timestamp earlier than now, so a conditional write in it could still find the record and revive it after a
+// client saw it missing. The leader proposes the deletion promptly. Sessions have no conditional writes, so they need
+// no such care.
 func (r *Replica) Read(q Query, now uint64) (d state.Data, err error) {
 	found := false
 	if q.Data {
@@ -29,7 +31,7 @@ func (r *Replica) Read(q Query, now uint64) (d state.Data, err error) {
 	} else {
 		d, found, err = r.State.Have(q.In, q.ID, now)
 	}
-	if errors.Is(err, state.ErrClosed) { // the node gives way to another one, or the store ends
+	if errors.Is(err, state.ErrClosed) { // The replica is being replaced, or the store is stopping.
 		return d, wire.Disconnected
 	}
 	if err != nil || found {
@@ -43,13 +45,13 @@ func (r *Replica) Read(q Query, now uint64) (d state.Data, err error) {
 	return d, wire.NotOK
 }
 
-// A QueryAll is a read of several records as they are at one moment.
+// A QueryAll selects several records to read atomically.
 type QueryAll struct {
 	Names []state.Name
 	How   store.How
 }
 
-// Changes are the records that are about to be changed.
+// Changes returns the names of the records if the client intends to change them after the read, and otherwise nil.
 func (q QueryAll) Changes() []state.Name {
 	if q.How&store.ToChange == 0 {
 		return nil
@@ -57,12 +59,12 @@ func (q QueryAll) Changes() []state.Name {
 	return q.Names
 }
 
-// ReadAll answers from this node's state. With batch.ErrRetry, for the same reason as Read's, it gives the records that
-// are there all the same.
+// ReadAll reads the records in q atomically from this node's state. Like Read, it returns batch.ErrRetry if a record
+// has expired but has not been deleted yet. In that case it still returns the other records.
 func (r *Replica) ReadAll(q QueryAll, now uint64) ([]state.Data, error) {
 	all, ending, err := r.State.GetAll(q.Names, q.How&store.Values != 0, store.MaxRead, now)
 	switch {
-	case errors.Is(err, state.ErrClosed): // the node gives way to another one, or the store ends
+	case errors.Is(err, state.ErrClosed): // The replica is being replaced, or the store is stopping.
 		return all, wire.Disconnected
 	case err == nil && ending:
 		return all, batch.ErrRetry

@@ -12,7 +12,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Nobody hears that a record has expired while a STORE under way, whose entry has an earlier stamp, may still find it.
+// TestRecordIsNotGoneTooEarly checks that Read does not report a record as expired while an in-flight conditional write
+// with an earlier timestamp could still find the record.
 func TestRecordIsNotGoneTooEarly(t *testing.T) {
 	m, err := state.Open(filepath.Join(t.TempDir(), datadir.StateFile), state.Options{})
 	testutil.OK(t, err)

@@ -7,9 +7,9 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/replica/batch"
 )
 
-// A readBatch lets reads share the answer to one question. One round is under way at a time, and serves the reads that
-// arrived before the round began. Reads that arrive meanwhile wait for the next round. The first read of an idle batch
-// asks by itself.
+// A readBatch lets concurrent reads share one network round: a quorum check or a read index request. Only one round is
+// in flight at a time, and it serves only the reads that arrived before it began. Later reads wait for the next round.
+// If no round is in flight, a read runs the round on its own goroutine.
 type readBatch struct {
 	round func(context.Context) (ReadIndex, error)
 
@@ -29,7 +29,7 @@ func newReadBatch(ask func(context.Context) (ReadIndex, error)) *readBatch {
 	return &readBatch{round: ask}
 }
 
-// close tells waiting reads to retry, and waits for the round that is under way.
+// close fails waiting and future reads with batch.ErrRetry, and waits for the round that is in flight.
 func (b *readBatch) close() {
 	b.mu.Lock()
 	b.closed = true
@@ -42,7 +42,7 @@ func (b *readBatch) close() {
 	b.wg.Wait()
 }
 
-// wait gives the answer of a round that began after the call.
+// wait returns the result of a round that began after wait was called.
 func (b *readBatch) wait(ctx context.Context) (ReadIndex, error) {
 	b.mu.Lock()
 	if b.closed {
@@ -68,7 +68,7 @@ func (b *readBatch) wait(ctx context.Context) (ReadIndex, error) {
 	}
 }
 
-// next ends a round. If reads wait, another goroutine makes the next round.
+// finishRound completes the current round. If reads are waiting, it starts the next round in a new goroutine.
 func (b *readBatch) finishRound() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

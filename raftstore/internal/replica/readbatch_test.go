@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/replica/batch"
 )
 
-// voters answer as they are told.
+// fakeVoters responds to the leader's term requests with a scripted function for each voter.
 type fakeVoters struct {
 	respond map[string]func(ctx context.Context) (uint64, error)
 	asked   atomic.Int32
@@ -27,7 +27,7 @@ func (v *fakeVoters) term(ctx context.Context, to peernet.Peer) (uint64, error) 
 	return f(ctx)
 }
 
-// start asks without waiting, as nodes do.
+// start implements PeerCalls.Term. Like the real implementation, it responds asynchronously.
 func (v *fakeVoters) start(ctx context.Context, to peernet.Peer, answered func(uint64, error)) (forget func()) {
 	go func() { answered(v.term(ctx, to)) }()
 	return func() {}
@@ -78,7 +78,8 @@ func TestQuorumCheck(t *testing.T) {
 	}
 }
 
-// A read that arrives while a round is under way is not answered by it: its questions were asked before.
+// TestReadWaitsForTheNextRound checks that a read does not use a quorum check that was already in flight when the read
+// arrived, and that waiting reads share the next check.
 func TestReadWaitsForTheNextRound(t *testing.T) {
 	t.Parallel()
 	var now atomic.Uint64
@@ -122,7 +123,8 @@ func TestReadWaitsForTheNextRound(t *testing.T) {
 	}
 }
 
-// A deposed leader must not answer, though its round went well.
+// TestDeposedDuringRound checks that a leader that is deposed during a quorum check does not serve the read, even if
+// the check succeeds.
 func TestDeposedDuringRound(t *testing.T) {
 	t.Parallel()
 	var now uint64
@@ -170,8 +172,7 @@ func TestQuorumCheckCancellation(t *testing.T) {
 	n.reads.close()
 }
 
-// A follower that asks may have to give linearizable reads: the leader makes sure that it leads, whatever its own reads
-// wait for.
+// TestReadIndexNeedsQuorum checks that a leader that cannot reach a quorum gives out no read index.
 func TestReadIndexNeedsQuorum(t *testing.T) {
 	t.Parallel()
 	down := func(context.Context) (uint64, error) { return 0, errors.New("down") }

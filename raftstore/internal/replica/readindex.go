@@ -10,16 +10,17 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/replica/batch"
 )
 
-// A ReadIndex is what a read has to see: what was applied up to a log entry, but for what has expired by a time, of the
-// leader's log clock.
+// A ReadIndex describes the state that a linearizable read must see: the log applied up to Index, without the items
+// that have expired by Time, the leader's log time in milliseconds.
 type ReadIndex struct {
 	Index, Time uint64
-	Level       int    // the cluster's level, as of Index or later; 0 if the leader's release does not report it
-	Hash        uint64 // is the leader's running hash as of Index, or 0
+	Level       int    // the cluster's format level, as of Index or later; 0 if the leader's release does not report it
+	Hash        uint64 // the leader's running hash of the log entries up to Index, or 0 if unknown
 }
 
-// ReadIndex is what a node must have reached to answer a read that arrived before the call. The leader gives it to a
-// follower. Whatever the leader's own reads wait for, the follower's may be linearizable.
+// ReadIndex returns the leader's read index, which is valid for reads that arrived before the call. It always confirms
+// leadership with a quorum, regardless of the leader's own read mode, because the follower that asks may need
+// linearizable reads.
 func (r *Replica) ReadIndex(ctx context.Context) (ReadIndex, error) {
 	if err := r.ConfirmLeadership(ctx); err != nil {
 		return ReadIndex{}, err
@@ -27,19 +28,22 @@ func (r *Replica) ReadIndex(ctx context.Context) (ReadIndex, error) {
 	return r.currentReadIndex(), nil
 }
 
-// readNow is the read index of a leader that has made sure that it leads.
+// currentReadIndex returns the read index for this node's current state. The caller must have confirmed that this node
+// is the leader.
 func (r *Replica) currentReadIndex() ReadIndex {
 	at := r.State.Checkpoint(math.MaxUint64)
 	return ReadIndex{Index: at.Index, Hash: at.Hash, Time: r.Clock.Read(), Level: r.State.Level()}
 }
 
-// quorumCheckTimeout is how long one round of questions may take.
+// quorumCheckTimeout is how long the leader waits for a quorum to confirm its leadership.
 const quorumCheckTimeout = time.Second
 
-// Confirm returns nil when this node may answer a read that arrived before the call, batch.ErrRetry when it does not
-// lead.
+// ConfirmLeadership confirms with a quorum that this node is still the leader, so that it may serve the reads that
+// arrived before the call. Concurrent calls share one quorum check. It returns batch.ErrRetry if leadership could not
+// be confirmed.
 func (r *Replica) ConfirmLeadership(ctx context.Context) error {
-	// In this order: the term of a leader that has become the only voter since may have been over before that.
+	// Call SoleVoter before Leads. In the other order, the node could lose its term and then become the only voter
+	// between the two calls.
 	alone := r.Raft.SoleVoter()
 	if !r.Leads() {
 		return batch.ErrRetry
@@ -51,13 +55,12 @@ func (r *Replica) ConfirmLeadership(ctx context.Context) error {
 	return err
 }
 
-// verifyLeadership makes sure that this node is still the leader.
+// verifyLeadership runs one quorum check. It returns nil if a majority of the voters, including this node, is still in
+// the term in which this node leads. A voter persists its term before it grants a vote, so no newer leader can have
+// been elected before that majority responded.
 //
-// A read may be answered from this node's state when, after the read arrived, a majority of voters (this node among
-// them) said that their current term is the one in which this node leads: a voter persists its term before it grants a
-// vote, so nobody can have been elected in a later term before that majority answered, and every write acknowledged
-// before the read arrived was applied here first. raft.VerifyLeader promises less in 1.7.3: it counts answers of
-// nonvoters, and answers to questions asked before the call.
+// raft.VerifyLeader in hashicorp/raft 1.7.3 is too weak for this: it counts responses from nonvoters, and responses to
+// requests that were sent before the call.
 func (r *Replica) verifyLeadership(ctx context.Context) error {
 	term := r.Serving.Load()
 	if !r.Leads() {
@@ -105,11 +108,12 @@ func (r *Replica) verifyLeadership(ctx context.Context) error {
 	return nil
 }
 
-// LeaderReadIndex asks the leader what a read has to see that arrived before the call. Reads share a question.
+// LeaderReadIndex asks the leader for a read index that is valid for reads that arrived before the call. Concurrent
+// calls share one request.
 func (r *Replica) LeaderReadIndex(ctx context.Context) (ReadIndex, error) { return r.indexes.wait(ctx) }
 
-// requestReadIndex asks the leader for its read index. A node that is known to differ from its leader gets no read index, so it
-// is not ready and does not answer from its own state.
+// requestReadIndex sends one read index request to the leader. It returns batch.ErrRetry if this node's state is known
+// to differ from the leader's state, so that a diverged node is not ready and does not serve its own data.
 func (r *Replica) requestReadIndex(ctx context.Context) (ReadIndex, error) {
 	leader, ok := r.Raft.Leader()
 	if !ok || r.Raft.Conflict() != nil {

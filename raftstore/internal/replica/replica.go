@@ -1,8 +1,8 @@
-// Package replica runs one Raft server: Raft, its log, the state machine, the batcher and the log's clock, over one set
-// of files.
+// Package replica runs one Raft server. It ties together Raft, the Raft log, the state machine, the write batcher and
+// the log clock, on one set of files.
 //
-// A [Replica] does by itself what a leader and a follower have to do. It knows no protocol between nodes: others carry
-// what it asks ([Questions]).
+// A [Replica] also runs the background tasks of a leader or follower: it expires data, compares clocks and monitors
+// disk space. The package contains no network protocol between nodes; the caller supplies the requests as [PeerCalls].
 package replica
 
 import (
@@ -30,8 +30,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/snapstore"
 )
 
-// A Replica is one life of one Raft server: Raft, its log, the state machine and the batcher over one set of files. Any
-// goroutine may use it, also while it is closed.
+// A Replica is one running Raft server, with its log, state machine and write batcher. It is safe for concurrent use,
+// even during Close.
 type Replica struct {
 	ID      serverid.ID
 	Raft    *raftnode.Node
@@ -42,9 +42,9 @@ type Replica struct {
 	Clock   logtime.Clock
 	Health  *memberhealth.Members
 	Layer   *peernet.Layer // nil without a peer port
-	// Serving is the last term in which this replica has led and applied an entry of its own; see Leads.
+	// Serving is the latest term in which this replica, as the leader, has applied an entry of that term; see Leads.
 	Serving atomic.Uint64
-	Context context.Context // ends when the replica begins to stop
+	Context context.Context // canceled when the replica begins to stop
 
 	settings  Settings
 	logger    *slog.Logger
@@ -52,23 +52,24 @@ type Replica struct {
 	recovered *recovery.Recovery
 	clocks    *clockSignals
 	admission admission
-	logSpace  atomic.Int64  // bytes that the Raft log can still take, counting its free pages
-	reads     *readBatch    // of a leader: does it still lead?
-	indexes   *readBatch    // of a follower: how far must it have come to answer?
-	joined    atomic.Bool   // a voter by a configuration that it has applied; see HasJoined
-	raised    atomic.Uint64 // a raisedLevel
-	results   sync.Pool     // of *result; not global, since a channel must stay in its synctest bubble
+	logSpace  atomic.Int64  // bytes that can still be written to the Raft log, including its free pages
+	reads     *readBatch    // batches the leader's quorum checks
+	indexes   *readBatch    // batches a follower's read index requests
+	joined    atomic.Bool   // caches a true result of HasJoined
+	raised    atomic.Uint64 // a packed raisedLevel
+	results   sync.Pool     // holds *writeResult; not global, because a channel must stay in its synctest bubble
 
-	cancel     context.CancelFunc // ends Context
-	cancelMu   sync.Mutex         // held while Context ends, and by who adds to wg what Close has to wait for
+	cancel     context.CancelFunc // cancels Context
+	cancelMu   sync.Mutex         // held to cancel Context and by Go, so that no goroutine starts after Halt
 	haltOnce   sync.Once
 	rejectOnce sync.Once
 	closeOnce  sync.Once
 	wg         sync.WaitGroup
 }
 
-// Open opens the files in cfg.Dir and starts Raft on them. When ctx ends, the replica stops what it does by itself; it
-// is still to be closed. layer is nil for a node without a peer port. fail is called when the replica can't go on.
+// Open opens the files in cfg.Dir and starts Raft on them. layer is nil for a node without a peer port. The replica
+// calls fail after a fatal error. When ctx is done, the replica's background tasks stop, but the caller must still call
+// Close.
 func Open(ctx context.Context, cfg Settings, id datadir.Identity, layer *peernet.Layer, peers PeerCalls,
 	fail func(error)) (_ *Replica, err error) {
 	r := &Replica{ID: id.ID(), Health: memberhealth.New(), Layer: layer,
@@ -83,7 +84,7 @@ func Open(ctx context.Context, cfg Settings, id datadir.Identity, layer *peernet
 		}
 	}()
 
-	if !id.Fresh() { // before an empty log is made
+	if !id.Fresh() { // Check for a lost log now, before opening creates an empty log.
 		if err := raftlog.CheckThere(cfg.Dir, cfg.RaftLog); err != nil {
 			return nil, cfg.adviseForeign(err)
 		}
@@ -100,7 +101,8 @@ func Open(ctx context.Context, cfg Settings, id datadir.Identity, layer *peernet
 		return nil, fmt.Errorf("snapshots: %w", err)
 	}
 	snapshots.Recovered(id.Recovered)
-	if recovered := id.Recovered; recovered != nil && recovered.Ahead > snapshots.Newest() { // the log is to begin behind the state file
+	// After a recovery, the log must begin after the state file.
+	if recovered := id.Recovered; recovered != nil && recovered.Ahead > snapshots.Newest() {
 		if err := snapshots.Advance(recovered.Ahead, recovered.Term, recovered.Members); err != nil {
 			return nil, fmt.Errorf("snapshots: %w", err)
 		}
@@ -143,7 +145,7 @@ func Open(ctx context.Context, cfg Settings, id datadir.Identity, layer *peernet
 	})
 	r.Turns.Settle = r.Batcher.Settle
 	r.Turns.Exists = func(in state.Space, key []byte) bool {
-		_, exists, _ := r.State.Have(in, key, 0) // a failed state machine also fails the write
+		_, exists, _ := r.State.Have(in, key, 0) // Ignore the error: a failed state machine also fails the write.
 		return exists
 	}
 	r.reads = newReadBatch(func(ctx context.Context) (ReadIndex, error) { return ReadIndex{}, r.verifyLeadership(ctx) })
@@ -183,8 +185,8 @@ func (r *Replica) raftOptions(snapshots *snapstore.Store, fail func(error)) raft
 	return opts
 }
 
-// maxSnapshot is the size of the largest snapshot that a node receives. What is there stays there until the snapshot is
-// complete.
+// maxSnapshot returns the size of the largest snapshot that this node accepts: 95% of the free space in dir. The old
+// state file does not count as free, because it is kept until the snapshot is complete.
 func maxSnapshot(dir string) int64 {
 	free, err := fsutil.Free(dir)
 	if err != nil {
@@ -193,7 +195,7 @@ func maxSnapshot(dir string) int64 {
 	return free - free/20
 }
 
-// Close stops Raft and closes the files. It may be called twice. An error is that of the files.
+// Close stops Raft and closes the files. It may be called more than once.
 func (r *Replica) Close() error {
 	var err error
 	r.closeOnce.Do(func() {
@@ -206,26 +208,28 @@ func (r *Replica) Close() error {
 	return err
 }
 
-// Abort has a replica that can't go on stand in nobody's way, without waiting for its disk, which may hang: what waits
-// here is told to ask again, and no heartbeat keeps the other nodes from electing a leader. It is still to be closed.
+// Abort takes a failed replica out of the cluster's way without waiting for its disk, which may be hung. Pending
+// requests fail with batch.ErrRetry, and heartbeats stop so that the other nodes can elect a leader. The caller must
+// still call Close.
 func (r *Replica) Abort() {
 	r.Halt()
 	r.Raft.Disconnect()
 	r.RejectPending()
 }
 
-// Halt begins to stop Raft, and what this replica does by itself.
+// Halt tells Raft and the replica's background tasks to stop. It does not wait for them.
 func (r *Replica) Halt() {
 	r.haltOnce.Do(func() {
 		r.cancelMu.Lock()
 		r.cancel()
 		r.cancelMu.Unlock()
-		r.State.BeginShutdown() // Raft waits for the flush of a snapshot
+		r.State.BeginShutdown() // Raft's shutdown waits for any flush that a snapshot has started.
 		r.Raft.Stop()
 	})
 }
 
-// Go runs f in a goroutine for which Close waits; false when the replica has begun to stop before.
+// Go runs f in a goroutine that Close waits for. If the replica is already stopping, Go returns false and does not run
+// f.
 func (r *Replica) Go(f func()) bool {
 	r.cancelMu.Lock()
 	defer r.cancelMu.Unlock()
@@ -236,12 +240,13 @@ func (r *Replica) Go(f func()) bool {
 	return true
 }
 
-// Halted tells whether this replica has begun to stop.
+// Halted reports whether this replica has begun to stop.
 func (r *Replica) Halted() bool {
 	return r.Context.Err() != nil
 }
 
-// Silence has the requests that wait in this replica asked again.
+// RejectPending fails all queued and future reads and writes with batch.ErrRetry, and waits for the requests that are
+// in flight.
 func (r *Replica) RejectPending() {
 	r.rejectOnce.Do(func() {
 		r.Batcher.Close()

@@ -13,7 +13,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
-// Settings are what a replica needs to know of its node's Config, which says more of those that have the same names.
+// Settings configures a Replica. Most fields are copied from raftstore.Config, which documents them.
 type Settings struct {
 	Dir         string
 	RaftLog     raftlog.Kind
@@ -30,56 +30,58 @@ type Settings struct {
 	Waiting     int
 	LogBytes    int64
 
-	ResetAdvice string // what to do with a directory that the node can't go on with
+	ResetAdvice string // instructions for the operator, appended to errors about an unusable data directory
 	Observer    Observer
 	WallClock   func() time.Time
 	Timing      Timing
 	Hooks       Hooks
 }
 
-// Timing are the times that are nobody's setting.
+// Timing holds the intervals that users cannot configure. Tests and the simulation shorten them.
 type Timing struct {
-	Clock        time.Duration // see clockTick
-	ClockTimeout time.Duration // see clockTimeout
-	Flush        time.Duration // of the state file; 0: what package state has
-	QuorumCheck  time.Duration // see quorumCheckTimeout
+	Clock        time.Duration // how often the members' clocks are polled
+	ClockTimeout time.Duration // how long a new leader waits for the voters' clocks
+	Flush        time.Duration // how often the state file is flushed; 0 selects the default
+	QuorumCheck  time.Duration // the timeout of one quorum check for reads
 	Raft         raftnode.Timing
 }
 
-// DefaultTiming are the times of a node that is no simulation's.
+// DefaultTiming returns the intervals that are used in production.
 func DefaultTiming() Timing {
 	return Timing{Clock: clockTick, ClockTimeout: clockTimeout, QuorumCheck: quorumCheckTimeout}
 }
 
-// An Observer counts what a replica does. Any goroutine may call it.
+// An Observer collects statistics about a replica. Its methods may be called concurrently.
 type Observer interface {
 	ObserveBatch(operations, bytes int, waited, took time.Duration)
-	Applied(took time.Duration) // entries that were committed together
+	Applied(took time.Duration) // called for each group of committed entries
 	ObserveQuorumCheck(took time.Duration)
 	ObserveLogWrite(bytes int, took time.Duration)
 	Flushed(took time.Duration, sessions, deletes int)
 	Dropped(expired, evicted, records int)
-	ObserveCampaign() // for election
+	ObserveCampaign() // called when this node starts an election
 	ObserveLeaderChange(by serverid.ID)
 }
 
-// Questions are what a replica asks other nodes, or of its Store about them. A test may leave any out.
+// PeerCalls holds the requests that a replica sends to other nodes, and its callbacks into the Store. Tests may leave
+// unused fields nil.
 type PeerCalls struct {
 	Term  func(ctx context.Context, to peernet.Peer, answered func(uint64, error)) (forget func())
 	Index func(ctx context.Context, leader peernet.Peer, proof TermProof) (ReadIndex, error)
 	Clock func(ctx context.Context, to peernet.Peer) (ClockResponse, error)
 
-	EpochEnds          func(before, now uint64) bool // whether an epoch of the seal key ends between; nil without one
-	OnSnapshotReceived func() error                  // see state.Options
+	// EpochEnds reports whether an encryption key expires between the log times before and now. It may be nil.
+	EpochEnds          func(before, now uint64) bool
+	OnSnapshotReceived func() error // passed on to state.Options
 
-	// See raftnode.Options.
+	// The remaining callbacks are passed on to raftnode.Options, which documents them.
 	Connect              func(context.Context, peernet.Peer) (<-chan struct{}, error)
 	Drop                 func(peernet.Peer)
 	CheckSnapshotSupport func(id serverid.ID, address string) error
 	OnLogRollback        func(id serverid.ID, acked, last uint64)
 }
 
-// adviseForeign says what to do about files that don't belong together, after why they don't.
+// adviseForeign appends s.ResetAdvice to err if err reports files that do not belong together.
 func (s *Settings) adviseForeign(err error) error {
 	if errors.Is(err, raftlog.ErrForeign) {
 		return fmt.Errorf("%w; %s", err, s.ResetAdvice)

@@ -7,7 +7,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/replica/batch"
 )
 
-// Write hands operations to this node's batcher and waits for their results.
+// Write submits ops to this node's batcher and waits for their results. It first waits for any reservation or lease
+// that another node holds on the same records.
 func (r *Replica) Write(ctx context.Context, ops []entry.Op) ([]entry.Result, error) {
 	delay := r.Turns.Delay(ops)
 	defer delay.Done()
@@ -36,11 +37,11 @@ func (r *Replica) Write(ctx context.Context, ops []entry.Op) ([]entry.Result, er
 		if p != nil && r.Batcher.Withdraw(p) {
 			r.results.Put(res)
 		}
-		return nil, ctx.Err() // otherwise r stays with the batcher
+		return nil, ctx.Err() // If Withdraw failed, the batcher still uses res, so res must not be pooled.
 	}
 }
 
-// A result is what a goroutine waits for.
+// A writeResult passes the outcome of a write from the batcher to the waiting goroutine.
 type writeResult struct {
 	list    []entry.Result
 	done    chan error

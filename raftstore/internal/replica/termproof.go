@@ -7,26 +7,28 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// A TermProof is what a follower sends with its request for a read index, or for a read: its term and its server ID.
+// A TermProof holds a follower's current term and server ID. The follower sends it with each forwarded read or read
+// index request.
 //
-// The follower reads its term after the reads arrived that wait for the answer. So the proof is worth as much as an
-// answer to the leader's own question (see verifyLeadership). Where leader and follower are a majority of the voters, as in a
-// cluster of three, the leader need not ask anybody.
+// The follower reads its term after the clients' reads have arrived, so the proof is as good as a response to the
+// leader's own quorum check (see verifyLeadership). If the leader and the follower form a quorum, as in a cluster of
+// three, the leader can skip the check.
 type TermProof struct {
 	term uint64
 	ID   serverid.ID
 }
 
-// TermProof is this node's, as of now.
+// TermProof returns this node's current term and ID, to be sent to the leader with a read.
 func (r *Replica) TermProof() TermProof { return TermProof{r.Raft.Term(), r.ID} }
 
-// Append gives a proof as it is sent: u64 term; the length of the ID in one byte; the ID.
+// Append appends the wire encoding of p to dst: the term as a big-endian uint64, one byte for the length of the ID, and
+// the ID.
 func (p TermProof) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, p.term)
 	return append(append(dst, byte(len(p.ID))), p.ID...)
 }
 
-// ParseTermProof reads a proof, and gives what follows it.
+// ParseTermProof decodes a TermProof from the start of b, and returns the remaining bytes.
 func ParseTermProof(b []byte) (v TermProof, rest []byte, ok bool) {
 	const head = 8 + 1
 	if len(b) < head || len(b) < head+int(b[8]) {
@@ -36,7 +38,8 @@ func ParseTermProof(b []byte) (v TermProof, rest []byte, ok bool) {
 	return TermProof{binary.BigEndian.Uint64(b), serverid.ID(b[head:n])}, b[n:], true
 }
 
-// ProvenIndex is the read index, if a follower's proof is enough to give it.
+// ProvenIndex returns the leader's read index without a quorum check. ok is true only if the follower that sent v is in
+// the leader's term and forms a quorum together with the leader.
 func (r *Replica) ProvenIndex(v TermProof) (index ReadIndex, ok bool) {
 	term := r.Serving.Load()
 	if !r.Leads() || v.term != term || v.ID == r.ID || !raftnode.Majority(r.Raft.Members(), r.ID, v.ID) {

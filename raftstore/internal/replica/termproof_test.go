@@ -7,11 +7,12 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// A follower of three and the leader are a majority, if the follower is who it says it is and has seen no later term.
+// TestProvenIndex checks that the leader of three voters skips the quorum check for a read only if the request comes
+// from another voter in the leader's own term.
 func TestProvenIndex(t *testing.T) {
 	n := startLeader(t, nil)
 	term := n.Serving.Load()
-	other := serverid.ID("n2/00000001") // n1 leads
+	other := serverid.ID("n2/00000001") // n1 is the leader
 	good := TermProof{term, other}
 	for name, c := range map[string]struct {
 		v    TermProof
