@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/wire/resp"
 )
 
-// One client, which waits for each answer, and one that sends a hundred commands at a time.
+// BenchmarkServer measures common commands from a single client, without pipelining and with pipelines of 100 commands.
 func BenchmarkServer(b *testing.B) {
 	value := strings.Repeat("v", 200)
 	key := "PHPREDIS_SESSION:" + strings.Repeat("0", 32)

@@ -13,53 +13,59 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A call is a command that is being carried out: by itself, in a transaction, or by a script. commands.go says how to
-// add one.
+// A call holds the state of one command while it executes, whether alone, in a transaction or from a script. See the
+// command type for how to add a command.
 type call struct {
 	dialect
 	s       *Server
-	client  *clientConn // whose command it is
+	client  *clientConn // connection that sent the command
 	command *command
-	args    [][]byte // with the command's name; they are lent
+	// args holds the command name and its arguments. The slices point into the read buffer until the call copies them.
+	args    [][]byte
 	db      uint8
 	arrival time.Time
-	user    *user // the client's
+	user    *user // ACL user that the client is logged in as
 	tx      *keyspace.Tx
 
-	out          []byte // the answer
-	replyCharged int    // bytes of it that are charged to memory
-	replyFull    bool   // there was no room for all of it
+	out          []byte // the RESP-encoded reply built so far
+	replyCharged int    // bytes of the reply that are charged to the memory budget
+	replyFull    bool   // whether the reply exceeded its size limit or the memory budget
 	outcome      wire.Status
-	err          error // why there is no answer
+	err          error // error that prevented a normal reply, or nil
 
-	lease   budget.Lease  // on the Work pool
-	memory  *budget.Lease // the lease of the client's command, which the commands within it share
-	scratch int           // bytes of scratch space that are charged to memory
-	copied  int           // the size of the largest value that the command has reserved copies of
-	starved bool          // other commands hold the memory that this one needs
+	lease budget.Lease // lease is this call's share of the server's memory budget for executing commands.
+	// memory points to the lease of the top-level command. Commands nested in a transaction or script share that lease.
+	memory  *budget.Lease
+	scratch int // bytes of scratch space that are charged to the memory budget
+	// copied is the size in bytes of the largest value for whose copies the command has reserved memory.
+	copied  int
+	starved bool // starved is set if the command must wait for memory that other commands hold.
 
-	direct       bool         // it is one request to the store, and this is what came of it:
-	found        wire.Record  // with a version if it was there
-	transaction  *transaction // that EXEC carries out
+	// direct is set if the command takes the fast path: a single store request, without a transaction.
+	direct       bool
+	found        wire.Record  // found is the record read on the fast path. Its Version is 0 if the key does not exist.
+	transaction  *transaction // the queued commands if this call is an EXEC, otherwise nil
 	watched      map[store.Name]uint64
-	blocking     bool          // it may wait until there is something to take
-	waited       bool          // it was tried before, and has waited for something to take
-	blockedFor   time.Duration // for how long
-	changed      []waitKey     // from which others may wait to take something
-	afterReply   func()        // what the answer means for the session
-	requestBytes int           // bytes taken of the Requests pool
-	scriptKeys   []store.Name  // by scripts when they ran before
-	scriptConn   *clientConn   // of the commands that a script calls
-	allowOOM     bool          // the script may go past maxmemory
-	results      map[nestedResult]int
-	lookups      int       // how often a record was asked for
-	argsBuf      [5][]byte // args, mostly
+	blocking     bool          // whether the command may block until data arrives, as BLPOP does
+	waited       bool          // whether this attempt is a retry after the command has blocked
+	blockedFor   time.Duration // total time that the command has spent blocked
+	changed      []waitKey     // changed lists the modified keys on which other clients may be blocked.
+	afterReply   func()        // afterReply, if not nil, updates the connection's state once the command has succeeded.
+	requestBytes int           // bytes taken from the memory pool for pending requests
+	// scriptKeys lists the keys that earlier attempts of the script accessed, so that a retry can prefetch them.
+	scriptKeys []store.Name
+	scriptConn *clientConn // scriptConn is the stand-in connection for the commands that a script calls.
+	allowOOM   bool        // whether the running script may write although maxmemory is exceeded
+	results    map[nestedResult]int
+	lookups    int       // number of record lookups so far, used to pace the timeout checks
+	argsBuf    [5][]byte // inline storage for args, which saves an allocation for short commands
 }
 
-// errType refuses a command for another type of value.
+// errType is the reply to a command whose key holds a value of the wrong type.
 const errType = staticReply("-WRONGTYPE Operation against a key holding the wrong kind of value\r\n")
 
-// checkKey refuses the keys that no client may use.
+// checkKey returns an error reply if key is empty, too long or reserved for distcache's internal use. It returns "" for
+// a valid key.
 func checkKey(key []byte) staticReply {
 	switch {
 	case wire.CheckKey(key) != nil:
@@ -70,7 +76,8 @@ func checkKey(key []byte) staticReply {
 	return ""
 }
 
-// name is the record that a key names. The error says that no client may use this key.
+// name returns the store name of key in the selected database. It returns an error reply if the key is invalid or
+// reserved.
 func (c *call) name(key []byte) (store.Name, error) {
 	if refused := checkKey(key); refused != "" {
 		return store.Name{}, refused
@@ -78,8 +85,8 @@ func (c *call) name(key []byte) (store.Name, error) {
 	return store.Name{DB: c.db, Key: string(key)}, nil
 }
 
-// get finds a record with its value, nil if there is none. Neither may be written to. One of another type than those
-// given, if any is, is refused.
+// get returns the record for key, including its value, or nil if the key does not exist. The caller must not modify the
+// record or the value. If types are given and the record has none of them, get returns a WRONGTYPE error.
 func (c *call) get(key []byte, types ...wire.Type) (*wire.Record, error) {
 	r, err := c.find(key, true)
 	if err == nil && r != nil && len(types) > 0 && !slices.Contains(types, r.Type) {
@@ -88,13 +95,15 @@ func (c *call) get(key []byte, types ...wire.Type) (*wire.Record, error) {
 	return r, err
 }
 
-// look finds a record of any type, nil if there is none. It may come without its value.
+// getMeta returns the record for key, or nil if the key does not exist. The record may have any type, and its value may
+// be omitted.
 func (c *call) getMeta(key []byte) (*wire.Record, error) { return c.find(key, false) }
 
 func (c *call) find(key []byte, value bool) (r *wire.Record, err error) {
 	switch {
 	case c.tx != nil:
-		// A command or a transaction may work on one large value thousands of times: it ends when its time is over.
+		// A command or transaction may process one large value thousands of times, so check the request's deadline on
+		// every 16th lookup.
 		if c.lookups++; c.lookups%16 == 0 && c.tx.Context().Err() != nil {
 			return nil, wire.Disconnected
 		}
@@ -115,7 +124,8 @@ func (c *call) find(key []byte, value bool) (r *wire.Record, err error) {
 	}
 	if c.outcome = wire.OK; r == nil {
 		c.outcome = wire.NotOK
-	} else if size := len(r.Value); value && c.command.writes && size > c.copied { // for the changed value
+	} else if size := len(r.Value); value && c.command.writes && size > c.copied {
+		// Reserve memory for the modified copies of the value.
 		if err := c.reserve(2 * (size - c.copied)); err != nil {
 			return nil, err
 		}
@@ -124,8 +134,8 @@ func (c *call) find(key []byte, value bool) (r *wire.Record, err error) {
 	return r, nil
 }
 
-// put stores a record, or deletes it if r is nil. To change one that is there, copy it, and change the copy: then it
-// keeps its expiry.
+// put stores r under key, or deletes the key if r is nil. To update an existing record and keep its TTL, pass a
+// modified copy of that record.
 func (c *call) put(key []byte, r *wire.Record) error {
 	if r != nil && len(r.Value) > c.s.cfg.MaxValue {
 		return tooLarge
@@ -133,7 +143,8 @@ func (c *call) put(key []byte, r *wire.Record) error {
 	return c.putAnySize(key, r)
 }
 
-// putAnySize is put without the check of Config.MaxValue. The caller has checked the size, or stores an existing value.
+// putAnySize is like put but does not enforce Config.MaxValue. Use it if the size has been checked already, or to store
+// an existing value again.
 func (c *call) putAnySize(key []byte, r *wire.Record) error {
 	n, err := c.name(key)
 	if err != nil {
@@ -146,9 +157,9 @@ func (c *call) putAnySize(key []byte, r *wire.Record) error {
 	return c.tx.Put(n, r)
 }
 
-// within carries out another command, given its words, on the records as this one sees them. The answer is in the
-// dialect d; one that begins with - is an error, and then the command has changed nothing. err is for the handler to
-// return at once: all has ended.
+// execNested executes cmd on behalf of a script, inside c's transaction, and returns the reply encoded in the RESP
+// version d. If the reply is a RESP error, cmd has changed nothing. A non-nil err aborts the whole script, and the
+// caller must return it immediately.
 func (c *call) execNested(cmd *command, args [][]byte, d dialect) (answer []byte, err error) {
 	if refused := c.s.checkWritable(cmd); refused != "" && !(c.allowOOM && refused == outOfMemory) {
 		c.noteResult(nestedResult{command: cmd, refused: true}, []byte(refused))
@@ -156,7 +167,9 @@ func (c *call) execNested(cmd *command, args [][]byte, d dialect) (answer []byte
 	}
 	sub := *c
 	sub.command, sub.args, sub.dialect, sub.out = cmd, args, d, nil
-	if c.scriptConn == nil { // the client's own session goes on if this takes too long
+	// Use a stand-in connection: if the script times out, the client's real connection moves on to its next command
+	// while the script may still be running.
+	if c.scriptConn == nil {
 		c.scriptConn = &clientConn{s: c.s, conn: c.client.conn}
 	}
 	c.scriptConn.dialect, sub.client, sub.scriptConn = d, c.scriptConn, c.scriptConn
@@ -166,7 +179,9 @@ func (c *call) execNested(cmd *command, args [][]byte, d dialect) (answer []byte
 	return sub.out, err
 }
 
-// carryOut appends the command's answer. A refusal is an answer too. The error is that of the store.
+// execute runs the command's handler and appends the reply to c.out. If the handler rejects the command, execute rolls
+// back its writes, appends the error reply and returns nil. It returns an error only if the store failed or the command
+// must wait for memory.
 func (c *call) execute() error {
 	from, mark, taken := len(c.out), 0, c.replyCharged
 	if c.tx != nil {
@@ -203,9 +218,9 @@ func (c *call) execute() error {
 	return nil
 }
 
-// handle charges the scratch space that every command needs, and calls the handler.
+// handle reserves the scratch memory that every command needs, validates the keys, and calls the command's handler.
 func (c *call) handle() error {
-	if c.direct { // The keys have been checked.
+	if c.direct { // On the fast path, the key has been validated already.
 		return c.command.do(c)
 	}
 	if c.command.do == nil {
@@ -224,7 +239,8 @@ func (c *call) handle() error {
 	return c.command.do(c)
 }
 
-// replyForError tells what the client hears of an error, unless that is the store's.
+// replyForError returns the error reply for a handler's error. The boolean is false if err is not a rejection of the
+// command but, for example, a store failure.
 func replyForError(err error) (refused staticReply, is bool) {
 	switch {
 	case errors.As(err, &refused):
@@ -237,7 +253,7 @@ func replyForError(err error) (refused staticReply, is bool) {
 	return "", false
 }
 
-// checkKeys refuses a command with a key that no client may use.
+// checkKeys returns an error reply if any key of the command is invalid or reserved.
 func (c *call) checkKeys() error {
 	for _, i := range c.command.keysOf(c.args) {
 		if refused := checkKey(c.args[i]); refused != "" {
@@ -247,7 +263,8 @@ func (c *call) checkKeys() error {
 	return nil
 }
 
-// names are the records that are read before the command is carried out, and for which it waits its turn.
+// names appends the command's valid keys to names. The engine locks and prefetches these keys before it runs the
+// handler. A blind write adds no keys.
 func (c *call) names(names []store.Name) []store.Name {
 	if c.command.blind != nil && c.command.blind(c.args) {
 		return names
@@ -260,7 +277,7 @@ func (c *call) names(names []store.Name) []store.Name {
 	return names
 }
 
-// These append to the answer, in the client's dialect.
+// The following methods append to the reply, in the RESP version that the client has chosen.
 
 func (c *call) ok()             { c.out = append(c.out, ok...) }
 func (c *call) null()           { c.out = c.appendNull(c.out) }
@@ -268,13 +285,13 @@ func (c *call) nullArray()      { c.out = c.appendNullArray(c.out) }
 func (c *call) text(s string)   { c.bulk([]byte(s)) }
 func (c *call) status(s string) { c.out = append(append(append(c.out, '+'), s...), "\r\n"...) }
 
-// array appends the head of a list. n elements follow.
+// array appends the header of an array to the reply. The caller must then append n elements.
 func (c *call) array(n int) {
 	c.prepareReply(n)
 	c.out = appendHeader(c.out, '*', n)
 }
 
-// pairs appends the head of a map. n names follow, each with its value.
+// mapHeader appends the header of a map to the reply. The caller must then append n key-value pairs.
 func (c *call) mapHeader(n int) { c.out = c.appendMap(c.out, n) }
 
 func (c *call) number(n int64) {
@@ -289,7 +306,7 @@ func (c *call) bulk(b []byte) {
 	}
 }
 
-// truth answers with 1 or 0. 0 says that nothing was there, or done.
+// boolean appends the integer 1 for true or 0 for false. A false reply is counted as a miss in the statistics.
 func (c *call) boolean(b bool) {
 	if b {
 		c.out = append(c.out, one...)
@@ -299,10 +316,11 @@ func (c *call) boolean(b bool) {
 	c.outcome = wire.NotOK
 }
 
-// is tells which of several commands with one handler this is.
+// is reports whether the command being executed has the given lower-case name. Handlers that serve several commands use
+// it to tell them apart.
 func (c *call) is(name string) bool { return c.command.name == name }
 
-// members is the head of a set with n elements: a list in RESP2.
+// setHeader appends the header of a set of n elements. RESP2 has no sets, so RESP2 clients get an array.
 func (c *call) setHeader(n int) {
 	c.prepareReply(n)
 	kind := byte('*')
@@ -312,7 +330,7 @@ func (c *call) setHeader(n int) {
 	c.out = appendHeader(c.out, kind, n)
 }
 
-// float appends a number: a text in RESP2.
+// float appends f as a RESP3 double, or as a bulk string for RESP2 clients.
 func (c *call) float(f float64) {
 	if !c.resp3 {
 		c.text(formatFloat(f))
@@ -321,7 +339,7 @@ func (c *call) float(f float64) {
 	c.out = append(append(append(c.out, ','), formatFloat(f)...), "\r\n"...)
 }
 
-// formatFloat writes a number as Redis does.
+// formatFloat formats f as Redis does: with up to 17 significant digits, or as "inf" or "-inf".
 func formatFloat(f float64) string {
 	switch {
 	case math.IsInf(f, 1):

@@ -13,7 +13,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// redis-benchmark asks for settings, and then what it measures.
+// TestBenchmarkRuns checks that redis-benchmark can read the server's settings and run its basic tests without errors
+// or warnings.
 func TestBenchmarkRuns(t *testing.T) {
 	path, err := exec.LookPath("redis-benchmark")
 	if err != nil {
@@ -28,19 +29,20 @@ func TestBenchmarkRuns(t *testing.T) {
 	testutil.OK(t, err)
 	for _, want := range []string{"PING_INLINE", "PING_MBULK", "SET", "GET", "INCR", "MSET (10 keys)"} {
 		if !strings.Contains(string(out), "\n\""+want+"\",") {
-			t.Errorf("no %s in:\n%s", want, out)
+			t.Errorf("%s is missing from:\n%s", want, out)
 		}
 	}
 	if strings.Contains(strings.ToLower(string(out)), "error") || strings.Contains(string(out), "WARN") {
-		t.Errorf("it complains:\n%s", out)
+		t.Errorf("redis-benchmark reported an error or warning:\n%s", out)
 	}
 	stats := s.Stats()
 	if n := stats.Answered("mset", wire.OK); n != 2000 {
-		t.Errorf("%d MSETs", n)
+		t.Errorf("got %d successful MSETs, want 2000", n)
 	}
 }
 
-// redis-py's lock is taken with SET NX, and released with a script, whose sum it sends first.
+// TestPython checks that redis-py's locks, transactions and pipelines work. redis-py acquires a lock with SET NX, and
+// releases it with a script that it first calls by SHA-1 digest.
 func TestPython(t *testing.T) {
 	const program = `
 import redis, sys
@@ -74,10 +76,11 @@ print("done")
 	runPython(t, program)
 }
 
-// runPython runs a program that uses redis-py, with the address of a server. At its end it prints "done".
+// runPython runs a Python program that uses redis-py, and passes it the address of a new server. The program must print
+// "done" on success.
 func runPython(t *testing.T, program string) {
 	t.Helper()
-	path := "/usr/bin/python3" // where distributions have the module
+	path := "/usr/bin/python3" // the interpreter for which Linux distributions install redis-py
 	if exec.Command(path, "-c", "import redis").Run() != nil {
 		t.Skip("redis-py is not installed")
 	}

@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// aclSubcommands are those of ACL. Who may delete all records may also make users, for as long as the server runs.
+// aclSubcommands holds the subcommands of ACL. Clients may create and delete users only if Config.AllowFlush is set.
+// Users are kept in memory and are lost when the server exits.
 var aclSubcommands = newSubcommands("acl",
 	&command{name: "whoami", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply {
 		return staticReply(appendBulk(nil, n.user.name))
@@ -46,10 +47,10 @@ var aclSubcommands = newSubcommands("acl",
 		"WHOAMI",
 		"    Return the current connection username."))
 
-// usersCost is command.scratch for a list of all users.
+// usersCost returns the bytes of scratch memory that ACL USERS and ACL LIST need to list all users.
 func usersCost(s *Server, _ [][]byte) int { return 4 * maxRules * len(s.users.names()) }
 
-// texts is a list.
+// arrayReply encodes the strings as a RESP array of bulk strings.
 func arrayReply(all []string) staticReply {
 	out := appendHeader(nil, '*', len(all))
 	for _, s := range all {
@@ -58,7 +59,7 @@ func arrayReply(all []string) staticReply {
 	return staticReply(out)
 }
 
-// getUser carries out ACL GETUSER.
+// getUser executes ACL GETUSER username.
 func (cc *clientConn) getUser(args [][]byte) staticReply {
 	r := cc.s.users.permissionsOf(string(args[2]))
 	if r == nil {
@@ -86,7 +87,7 @@ func (cc *clientConn) getUser(args [][]byte) staticReply {
 
 const userReadOnly = staticReply("-ERR this server does not let clients change this user\r\n")
 
-// setUser carries out ACL SETUSER USER [RULE]...
+// setUser executes ACL SETUSER username [rule ...].
 func (cc *clientConn) setUser(args [][]byte) staticReply {
 	name := string(args[2])
 	if !cc.s.cfg.AllowFlush || name == defaultUser {
@@ -105,7 +106,7 @@ func (cc *clientConn) setUser(args [][]byte) staticReply {
 	return ok
 }
 
-// delUser carries out ACL DELUSER USER...
+// delUser executes ACL DELUSER username [username ...].
 func (cc *clientConn) delUser(args [][]byte) staticReply {
 	if slices.ContainsFunc(args[2:], func(arg []byte) bool { return string(arg) == defaultUser }) {
 		return errorReply("The 'default' user cannot be removed")
@@ -122,7 +123,7 @@ func (cc *clientConn) delUser(args [][]byte) staticReply {
 	return staticReply(appendHeader(nil, ':', gone))
 }
 
-// categories carries out ACL CAT [CATEGORY].
+// categories executes ACL CAT [category].
 func (cc *clientConn) categories(args [][]byte) staticReply {
 	all, some := make(map[string]struct{}), make(map[string]struct{})
 	if len(args) > 3 {

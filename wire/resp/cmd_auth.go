@@ -2,7 +2,7 @@ package resp
 
 const wrongPassword = staticReply("-WRONGPASS invalid username-password pair or user is disabled.\r\n")
 
-// login takes a user's name and password.
+// login authenticates the connection as the named user, and reports whether the name and password were accepted.
 func (cc *clientConn) login(name, password []byte) bool {
 	u := cc.s.users.login(string(name), string(password))
 	if u == nil {
@@ -13,7 +13,7 @@ func (cc *clientConn) login(name, password []byte) bool {
 	return true
 }
 
-// auth carries out AUTH [USER] PASSWORD.
+// auth executes AUTH [username] password.
 func (cc *clientConn) auth(args [][]byte) staticReply {
 	user, password := []byte(defaultUser), args[1]
 	switch {
@@ -31,7 +31,7 @@ func (cc *clientConn) auth(args [][]byte) staticReply {
 	return ok
 }
 
-// hello carries out HELLO [VERSION [AUTH USER PASSWORD] [SETNAME NAME]].
+// hello executes HELLO [protover [AUTH username password] [SETNAME name]].
 func (cc *clientConn) hello(args [][]byte) staticReply {
 	resp3 := cc.resp3
 	var user, password, name []byte

@@ -7,7 +7,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// bitCommands are the commands for single bits of strings. Bit 0 is the highest of the first byte.
+// bitCommands returns the commands that treat a string as a bitmap. Bit 0 is the most significant bit of the first
+// byte.
 func bitCommands() []*command {
 	return []*command{
 		{name: "getbit", arity: 3, keys: oneKey, request: (*call).load, do: (*call).getBit},
@@ -26,7 +27,7 @@ const (
 	badBitArg    = staticReply("-ERR The bit argument must be 1 or 0.\r\n")
 )
 
-// bitOffset reads the number of a bit, which #N gives in units of size bits.
+// bitOffset parses a bit offset. If size is positive, it also accepts BITFIELD's form "#N", which means N*size.
 func bitOffset(arg []byte, size int64) (int64, error) {
 	unit := int64(1)
 	if size > 0 && len(arg) > 0 && arg[0] == '#' {
@@ -56,7 +57,7 @@ func (c *call) getBit() error {
 	return err
 }
 
-// growBits copies the value of a string, and makes it long enough for some more bits.
+// growBits returns a copy of old's value, padded with zero bytes so that it holds at least end bits.
 func (c *call) growBits(old *wire.Record, end int64) ([]byte, error) {
 	value := valueOf(old)
 	size := (end + 7) / 8
@@ -93,8 +94,8 @@ func (c *call) setBit() error {
 	return c.updateString(old, value)
 }
 
-// span reads START [END [BYTE | BIT]], and returns the first and the last bit that are meant of a value. Last is less
-// than first if that is none.
+// bitRange parses the arguments "start [end [BYTE | BIT]]" and returns the offsets of the first and last selected bits
+// of value. If the range is empty, last is less than first.
 func (c *call) bitRange(args [][]byte, value []byte) (first, last int64, err error) {
 	size, unit := int64(len(value)), int64(8)
 	if len(args) == 3 {
@@ -124,7 +125,7 @@ func (c *call) bitRange(args [][]byte, value []byte) (first, last int64, err err
 	return from * unit, (to+1)*unit - 1, nil
 }
 
-// bitCount carries out BITCOUNT KEY [START END [BYTE | BIT]].
+// bitCount executes BITCOUNT key [start end [BYTE | BIT]].
 func (c *call) bitCount() error {
 	args := c.args[2:]
 	if len(args) == 1 || len(args) > 3 {
@@ -158,7 +159,8 @@ func (c *call) bitCount() error {
 	return nil
 }
 
-// bitPos carries out BITPOS KEY BIT [START [END [BYTE | BIT]]]. Behind a value whose end was not given all bits are 0.
+// bitPos executes BITPOS key bit [start [end [BYTE | BIT]]]. If no end is given, the value counts as padded with zeros
+// on the right.
 func (c *call) bitPos() error {
 	bit, isNumber := integer(c.args[2])
 	switch {
@@ -205,7 +207,7 @@ func (c *call) bitPos() error {
 	return nil
 }
 
-// bitOp carries out BITOP AND | OR | XOR | NOT TO FROM…
+// bitOp executes BITOP AND|OR|XOR|NOT destkey key [key ...].
 func (c *call) bitOp() error {
 	var op func(a, b byte) byte
 	switch {
@@ -253,21 +255,21 @@ func (c *call) bitOp() error {
 	return c.put(c.args[2], &wire.Record{Value: result})
 }
 
-// A field is an operation of BITFIELD on a number that some bits make.
+// A bitFieldOp is one GET, SET or INCRBY operation of a BITFIELD command. It acts on an integer stored in a range of
+// bits.
 type bitFieldOp struct {
 	signed   bool
-	size     int64 // in bits
+	size     int64 // width of the integer in bits
 	offset   int64
-	op       byte // g, s or i, for GET, SET and INCRBY
+	op       byte // 'g' for GET, 's' for SET, 'i' for INCRBY
 	number   int64
-	overflow byte // w, s or f, for WRAP, SAT and FAIL
+	overflow byte // overflow mode: 'w' for WRAP, 's' for SAT, 'f' for FAIL
 }
 
-const badFieldType = staticReply("-ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported " +
-	"but " +
-	"i64 is.\r\n")
+const badFieldType = staticReply("-ERR Invalid bitfield type. Use something like i16 u8. " +
+	"Note that u64 is not supported but i64 is.\r\n")
 
-// fields reads the operations of BITFIELD.
+// parseBitFields parses the arguments of BITFIELD into a list of operations.
 func (c *call) parseBitFields() (all []bitFieldOp, err error) {
 	overflow := byte('w')
 	for rest := c.args[2:]; len(rest) > 0; {
@@ -321,8 +323,12 @@ func (c *call) parseBitFields() (all []bitFieldOp, err error) {
 	return all, nil
 }
 
-// bitField carries out BITFIELD and BITFIELD_RO KEY [GET TYPE OFFSET | SET TYPE OFFSET NUMBER | INCRBY TYPE OFFSET
-// NUMBER | OVERFLOW WRAP | SAT | FAIL]…
+// bitField executes BITFIELD and BITFIELD_RO. The key is followed by any number of these operations:
+//
+//	GET type offset
+//	SET type offset value
+//	INCRBY type offset increment
+//	OVERFLOW WRAP|SAT|FAIL
 func (c *call) bitField() error {
 	all, err := c.parseBitFields()
 	if err != nil {
@@ -377,7 +383,7 @@ func (f *bitFieldOp) read(value []byte) (n int64) {
 	return f.signExtend(n)
 }
 
-// extend gives a number the sign that its highest bit means.
+// signExtend truncates n to the field's width, and sign-extends the result if the field is signed.
 func (f *bitFieldOp) signExtend(n int64) int64 {
 	if f.signed {
 		return n << (64 - f.size) >> (64 - f.size)
@@ -385,7 +391,8 @@ func (f *bitFieldOp) signExtend(n int64) int64 {
 	return n & (1<<f.size - 1)
 }
 
-// next is the number that an operation makes, if there is one.
+// apply returns the field's new value after a SET or INCRBY, given its value before. ok is false if the result
+// overflows and the overflow mode is FAIL.
 func (f *bitFieldOp) apply(before int64) (n int64, ok bool) {
 	low, high := int64(0), int64(1)<<f.size-1
 	if f.signed {
@@ -395,7 +402,7 @@ func (f *bitFieldOp) apply(before int64) (n int64, ok bool) {
 	if f.op == 's' {
 		n = f.number
 		over, under = n > high, n < low
-		if !f.signed && n < 0 { // as the unsigned number that has these bits
+		if !f.signed && n < 0 { // A negative value is reinterpreted as unsigned, so it overflows upwards.
 			over, under = true, false
 		}
 	} else {

@@ -16,17 +16,26 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// BLPOP and its kin wait until a list or a sorted set has something to take, XREAD and XREADGROUP until a stream has
-// more. In a transaction they do not wait, and no script may call them but for the last two.
+// This file implements blocking commands. BLPOP and similar commands block until a list or sorted set has an element.
+// XREAD and XREADGROUP block until a stream has new entries. Blocking is a retry loop around the non-blocking handler:
+//
+//  1. A write through this server wakes the clients that are blocked on its key.
+//  2. Writes through other nodes are found by polling. Only the first client in each key's queue polls.
+//  3. For lists and sorted sets, only the first client in the queue is woken, and it wakes the next when it leaves. For
+//     streams, all clients are woken.
+//  4. A blocked client holds no execution memory, and pops nothing once it is known to have disconnected.
+//
+// Inside a transaction these commands do not block. Scripts may call only XREAD and XREADGROUP, without BLOCK.
 
-// first and last say which argument of a command tells how many seconds it waits. Others do not wait.
+// These values of command.blocks say which argument of a blocking command is its timeout. timeoutFirst and timeoutLast
+// mean the first and the last argument, in seconds.
 const (
 	timeoutFirst = 1 + iota
 	timeoutLast
-	blockOption // BLOCK and how many ms, if it waits at all
+	blockOption // the command blocks only if it has a BLOCK option, in milliseconds
 )
 
-// mayWait tells whether a command with these arguments may wait until there is something to take.
+// mayBlock reports whether the command, with these arguments, may block until data is available.
 func (c *command) mayBlock(args [][]byte) bool {
 	if c.blocks != blockOption {
 		return c.blocks != 0
@@ -35,10 +44,10 @@ func (c *command) mayBlock(args [][]byte) bool {
 	return r.blocks && err == nil
 }
 
-// forever is for how long a command waits that is told to wait 0 seconds.
+// forever is the timeout used when a client passes 0 to a blocking command, which means no timeout.
 const forever = 100 * 365 * 24 * time.Hour
 
-// seconds reads for how long a command waits.
+// blockTimeout parses the timeout of a blocking command from its arguments.
 func (c *command) blockTimeout(args [][]byte) (time.Duration, error) {
 	if c.blocks == blockOption {
 		r, err := parseXRead(args)
@@ -62,7 +71,8 @@ func (c *command) blockTimeout(args [][]byte) (time.Duration, error) {
 	}
 }
 
-// patient makes the handler of a command that may wait of one that does not.
+// blocking returns a handler for a blocking command that validates the timeout argument and then calls do, the
+// non-blocking handler. The waiting itself happens in blockedCall.Do.
 func blocking(do func(*call) error) func(*call) error {
 	return func(c *call) error {
 		if _, err := c.command.blockTimeout(c.args); err != nil {
@@ -72,13 +82,14 @@ func blocking(do func(*call) error) func(*call) error {
 	}
 }
 
-// nothing answers that there is nothing to take.
+// replyEmpty replies with a null array and marks the call as a miss. A blocking command then waits and retries.
 func (c *call) replyEmpty() {
 	c.outcome = wire.NotOK
 	c.nullArray()
 }
 
-// from finds a collection to take something from. To a client that waits already, one of another type is none.
+// openSource opens the collection at key for a pop command. If the client has already blocked, a key of another type
+// counts as empty instead of causing an error.
 func (c *call) openSource(key []byte, kind wire.Type) (*openCollection, error) {
 	h, err := c.open(key, kind)
 	if err == errType && c.waited {
@@ -88,7 +99,8 @@ func (c *call) openSource(key []byte, kind wire.Type) (*openCollection, error) {
 	return h, err
 }
 
-// popFirst carries out BLPOP, BRPOP, BZPOPMIN and BZPOPMAX KEY... SECONDS.
+// popFirst makes one attempt at BLPOP, BRPOP, BZPOPMIN or BZPOPMAX: it pops an element from the first key that is not
+// empty.
 func (c *call) popFirst() error {
 	kind := wire.TypeList
 	if c.command.name[1] == 'z' {
@@ -119,13 +131,14 @@ func (c *call) popFirst() error {
 	return nil
 }
 
-// What waits may do so for ever, so it must leave room for others.
+// A blocked command can hold its resources forever, so these limits keep capacity free for other commands.
 const (
-	blockedDivisor   = 16      // which part of the server's requests may wait for something to take
-	maxBlockingBytes = 4 << 10 // bytes of such a command
+	blockedDivisor   = 16      // at most MaxRequests/blockedDivisor commands may be blocked at once
+	maxBlockingBytes = 4 << 10 // maximum total bytes in the arguments of a blocking command
 )
 
-// wait begins a command that may wait.
+// beginBlocking starts a command that may block, and suspends the connection's later commands until it finishes. It
+// rejects the command if it is too large or too many clients are blocked.
 func (cc *clientConn) beginBlocking(c *call) {
 	var refused staticReply
 	switch {
@@ -139,8 +152,9 @@ func (cc *clientConn) beginBlocking(c *call) {
 		c.recordResult(wire.DataRange, []byte(refused))
 		return
 	}
-	w := &blockedCall{call: *c, waiter: waiter{clientID: cc.id, woken: make(chan struct{}, 1), unblock: make(chan staticReply, 1)}}
-	w.ExtraTimeout, _ = c.command.blockTimeout(c.args) // what is wrong with it, the first try finds too
+	w := &blockedCall{call: *c,
+		waiter: waiter{clientID: cc.id, woken: make(chan struct{}, 1), unblock: make(chan staticReply, 1)}}
+	w.ExtraTimeout, _ = c.command.blockTimeout(c.args) // Ignore an invalid timeout here; the first attempt reports it.
 	kind := wire.TypeList
 	if strings.HasPrefix(c.command.name, "bz") {
 		kind = wire.TypeSortedSet
@@ -151,7 +165,7 @@ func (cc *clientConn) beginBlocking(c *call) {
 		w.waiter.waitKeys = append(w.waiter.waitKeys, waitKey{name, kind})
 	}
 	if len(w.waiter.waitKeys) == 2 && c.command.keys == twoKeys {
-		w.waiter.waitKeys = w.waiter.waitKeys[:1] // the other one is the target
+		w.waiter.waitKeys = w.waiter.waitKeys[:1] // Wait only on the source key; the second key is the destination.
 	}
 	w.Overhead = w.call.Own(w.Keep)
 	w.call.blocking = true
@@ -162,18 +176,18 @@ func (cc *clientConn) beginBlocking(c *call) {
 	}
 }
 
-// A waiting is a command that is tried until there is something to take.
+// A blockedCall is a blocking command in progress. It is retried until data is available or its timeout expires.
 type blockedCall struct {
 	serve.Call
 	call
 	waiter
 }
 
-// pollInterval is how long the client that is the first to wait for a key waits until it looks again: another node may
-// have changed the record.
+// pollInterval is how often the first client blocked on a key retries its command, to notice writes made through other
+// nodes.
 const pollInterval = 100 * time.Millisecond
 
-// Do implements [serve.Request].
+// Do implements [serve.Request]. It retries the command until the command finds data, fails, times out or is unblocked.
 func (w *blockedCall) Do(ctx context.Context) {
 	s := w.s
 	s.waiters.add(&w.waiter)
@@ -184,7 +198,7 @@ func (w *blockedCall) Do(ctx context.Context) {
 		cancel()
 		tried := time.Now()
 		if again = w.err == nil && w.outcome == wire.NotOK; again {
-			w.Free() // A waiting client holds no memory.
+			w.Free() // A blocked client must not hold memory from the budget.
 		}
 		again = again && w.await(ctx, over.C, look.C)
 		w.blockedFor += time.Since(tried)
@@ -209,15 +223,18 @@ func (w *blockedCall) Do(ctx context.Context) {
 	w.Free()
 }
 
-// stopped is what a client hears that waits while the server stops, in Redis' words for the like.
+// unblockedByStop is the reply to a client that is blocked when the server stops. The text is Redis's message for a
+// similar situation.
 const unblockedByStop = staticReply("-UNBLOCKED force unblock from blocking operation, " +
 	"instance state changed (master -> replica?)\r\n")
 
-// backlogged ends the wait of a client that has sent more behind the blocking command than the server buffers.
+// unblockedByBacklog is the reply to a blocked client that has pipelined more input after the blocking command than the
+// server will buffer.
 const unblockedByBacklog = staticReply("-UNBLOCKED too much input is queued behind the blocking command\r\n")
 
-// await waits until there may be something to take. The result is false if the time is over, or the client has gone:
-// then nobody would have what is taken.
+// await blocks until the command should be retried, and then returns true. It returns false if the timeout fires on
+// over, or if the client is unblocked or has lost its permissions. It also returns false if the client has
+// disconnected, because a popped element would be lost. look delivers the polling ticks.
 func (w *blockedCall) await(ctx context.Context, over, look <-chan time.Time) bool {
 	for {
 		again := false
@@ -247,37 +264,40 @@ func (w *blockedCall) await(ctx context.Context, over, look <-chan time.Time) bo
 	}
 }
 
-// AppendAnswer implements [serve.Answer].
+// AppendAnswer appends the reply of the embedded call to dst, for package serve.
 func (w *blockedCall) AppendAnswer(dst []byte) []byte { return w.call.AppendAnswer(dst) }
 
-// AppendFailure implements [serve.Request].
+// AppendFailure implements [serve.Request] by forwarding to the embedded call.
 func (w *blockedCall) AppendFailure(dst []byte) []byte { return w.call.AppendFailure(dst) }
 
-// A source is a record of the type from which a command takes something.
+// A waitKey identifies what a blocked client waits for: a key, and the type of value that the client's command expects
+// there.
 type waitKey struct {
 	store.Name
 	wire.Type
 }
 
-// A waiter is a client that waits for something to take.
+// A waiter is the entry of one blocked client in the server's wait queues.
 type waiter struct {
 	clientID int64
 	waitKeys []waitKey
-	woken    chan struct{}    // has room for one
-	unblock  chan staticReply // the same; what the client hears in place of what it waits for
-	refused  staticReply      // that
+	woken    chan struct{} // signals that the command should be retried; has capacity 1
+	// unblock receives the reply that CLIENT UNBLOCK chose, where "" means a timeout. It has capacity 1.
+	unblock chan staticReply
+	refused staticReply // error reply that ended the wait, or "" for a timeout
 }
 
-// waiters are the clients that wait, by what they wait for, in the order in which they came. Only the first of those
-// who wait for the same looks for changes, so that many cost no more than one. When it leaves, it wakes the next.
+// waiters holds a FIFO queue of blocked clients for each key. Only the first client in a queue polls the store, so many
+// clients cost no more than one. When a client leaves the queue of a list or sorted set, the next client is woken.
 type waiters struct {
 	n     atomic.Int64
 	mu    sync.Mutex
 	byKey map[waitKey][]*waiter
-	seen  map[waitKey]streamPosition // of the streams among them
+	seen  map[waitKey]streamPosition // last observed state of each stream that has blocked clients
 }
 
-// A sight is how a stream was when somebody who waits for it looked.
+// A streamPosition summarizes the state of a stream when a blocked client last read it. It is compared with later reads
+// to detect changes.
 type streamPosition struct {
 	exists bool
 	last   collection.ID
@@ -305,7 +325,8 @@ func (ws *waiters) remove(w *waiter) {
 			delete(ws.byKey, s)
 			delete(ws.seen, s)
 		}
-		if s.Type != wire.TypeStream { // of which nobody takes anything away
+		// Reading a stream consumes nothing, so there is no need to wake the next client.
+		if s.Type != wire.TypeStream {
 			ws.wake(s)
 		}
 	}
@@ -318,7 +339,8 @@ func (ws *waiters) isFirst(w *waiter) bool {
 	return slices.ContainsFunc(w.waitKeys, func(s waitKey) bool { return ws.byKey[s][0] == w })
 }
 
-// saw wakes all who wait for a stream if it has changed since one of them looked.
+// observe records the current state of stream s. If the state differs from the previous observation, it wakes all
+// clients blocked on the stream.
 func (ws *waiters) observe(s waitKey, now streamPosition) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -334,7 +356,7 @@ func (ws *waiters) observe(s waitKey, now streamPosition) {
 	}
 }
 
-// changed wakes those who wait for records that have changed.
+// changed wakes the clients that are blocked on the given keys, which have just been written.
 func (ws *waiters) changed(sources []waitKey) {
 	if len(sources) == 0 || ws.n.Load() == 0 {
 		return
@@ -346,7 +368,7 @@ func (ws *waiters) changed(sources []waitKey) {
 	}
 }
 
-// unblock carries out CLIENT UNBLOCK CLIENT [TIMEOUT | ERROR]: it ends another client's wait.
+// unblock executes CLIENT UNBLOCK client-id [TIMEOUT | ERROR], which ends another client's blocking command.
 func (cc *clientConn) unblock(args [][]byte) staticReply {
 	client, isNumber := integer(args[2])
 	answer := staticReply("")
@@ -375,8 +397,8 @@ func (cc *clientConn) unblock(args [][]byte) staticReply {
 	return zero
 }
 
-// wake wakes the first who waits for a source, or all who wait for a stream: what one of them waits for may have been
-// there for another long since. The caller holds mu.
+// wake wakes the first client blocked on s. For a stream it wakes all blocked clients, because each may be waiting for
+// a different ID. The caller must hold ws.mu.
 func (ws *waiters) wake(s waitKey) {
 	queue := ws.byKey[s]
 	if s.Type != wire.TypeStream {
@@ -385,7 +407,7 @@ func (ws *waiters) wake(s waitKey) {
 	for _, w := range queue {
 		select {
 		case w.woken <- struct{}{}:
-		default: // it has not looked yet since it was woken
+		default: // A wake-up is already pending.
 		}
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// waiting waits until so many clients wait for something to take.
-func blockedCall(t *testing.T, addr string, n int) {
+// waitForBlocked waits until the server at addr reports exactly n blocked clients.
+func waitForBlocked(t *testing.T, addr string, n int) {
 	t.Helper()
 	testutil.Eventually(t, fmt.Sprint(n, " clients wait"), func() bool {
 		c := fronttest.Dial(t, addr)
@@ -24,8 +24,8 @@ func blockedCall(t *testing.T, addr string, n int) {
 	})
 }
 
-// TestWait has clients wait for lists and sorted sets, which others fill: on the same server, and on another one that
-// has the same store.
+// TestWait checks that blocking pops on lists and sorted sets return once data is added, through the same server or
+// through another server with the same store. It also checks timeouts and invalid arguments.
 func TestWait(t *testing.T) {
 	m := store.NewMemory(0)
 	t.Cleanup(func() { m.Close() })
@@ -54,7 +54,7 @@ func TestWait(t *testing.T) {
 			other.Want("+PONG\r\n")
 			client.Send(fronttest.RESP(&fronttest.Conversation{Send: []string{c.ask, "PING"}}))
 			if c.fill != "" {
-				blockedCall(t, here, 1)
+				waitForBlocked(t, here, 1)
 				other.Send(command(strings.Fields(c.fill)...))
 				other.Want(":2\r\n")
 			}
@@ -63,18 +63,19 @@ func TestWait(t *testing.T) {
 	}
 }
 
-// TestBlockedClientsAreServedInOrder has those served first who have waited longest, and nothing taken for a client that has gone.
+// TestBlockedClientsAreServedInOrder checks that blocked clients are served in arrival order, and that no element is
+// popped for a client that has disconnected.
 func TestBlockedClientsAreServedInOrder(t *testing.T) {
 	_, addr := start(t, resp.Config{})
 	var clients []fronttest.Client
 	for i := range 4 {
 		c := fronttest.Dial(t, addr)
 		c.Send(command("BLPOP", "l", "0"))
-		blockedCall(t, addr, i+1)
+		waitForBlocked(t, addr, i+1)
 		clients = append(clients, c)
 	}
 	clients[1].Close()
-	blockedCall(t, addr, 3)
+	waitForBlocked(t, addr, 3)
 	other := fronttest.Dial(t, addr)
 	for i, c := range clients {
 		if i == 1 {
@@ -86,22 +87,23 @@ func TestBlockedClientsAreServedInOrder(t *testing.T) {
 	}
 	other.Send(command("LLEN", "l") + command("MULTI") + command("BLPOP", "l", "0") + command("EXEC"))
 	other.Want(":0\r\n+OK\r\n+QUEUED\r\n*1\r\n*-1\r\n")
-	blockedCall(t, addr, 0)
+	waitForBlocked(t, addr, 0)
 }
 
-// TestStopWhileWaiting has a server stop at once though a client waits for ever.
+// TestStopWhileWaiting checks that Shutdown does not wait for a client that is blocked without a timeout, and that the
+// client gets an UNBLOCKED error.
 func TestStopWhileWaiting(t *testing.T) {
 	s, addr := start(t, resp.Config{})
 	client := fronttest.Dial(t, addr)
 	client.Send(command("BLPOP", "l", "0"))
-	blockedCall(t, addr, 1)
+	waitForBlocked(t, addr, 1)
 	testutil.OK(t, s.Shutdown(t.Context()))
 	if got := client.Rest(); !strings.HasPrefix(got, "-UNBLOCKED ") {
-		t.Errorf("the client heard %q", got)
+		t.Errorf("got reply %q, want an UNBLOCKED error", got)
 	}
 }
 
-// TestUnblock ends a client's wait from outside.
+// TestUnblock checks that CLIENT UNBLOCK ends another client's BLPOP with a timeout reply or an error.
 func TestUnblock(t *testing.T) {
 	_, addr := start(t, resp.Config{})
 	client, other := fronttest.Dial(t, addr), fronttest.Dial(t, addr)
@@ -112,17 +114,18 @@ func TestUnblock(t *testing.T) {
 		client.Send(command("CLIENT", "ID"))
 		id := client.Line()[1:]
 		client.Send(command("BLPOP", "l", "0"))
-		blockedCall(t, addr, 1)
+		waitForBlocked(t, addr, 1)
 		other.Send(command("CLIENT", "UNBLOCK", id, reason))
 		other.Want(":1\r\n")
 		client.Want(want)
-		blockedCall(t, addr, 0)
+		waitForBlocked(t, addr, 0)
 		other.Send(command("CLIENT", "UNBLOCK", id))
 		other.Want(":0\r\n")
 	}
 }
 
-// What a client waits for its work does not count as the time that the server takes: BLPOP would always be the slowest.
+// TestWaitingIsNotSlow checks that time spent blocked is excluded from a command's reported latency. Otherwise BLPOP
+// would always appear to be the slowest command.
 func TestWaitingIsNotSlow(t *testing.T) { testutil.Bubble(t, testWaitingIsNotSlow) }
 
 func testWaitingIsNotSlow(t *testing.T) {
@@ -133,6 +136,6 @@ func testWaitingIsNotSlow(t *testing.T) {
 	c.Send(fmt.Sprintf("BLPOP l %v\r\n", wait.Seconds()))
 	c.Want("*-1\r\n")
 	if took := <-times; took >= wait {
-		t.Errorf("it took %v", took)
+		t.Errorf("got latency %v, want less than the time spent blocked", took)
 	}
 }

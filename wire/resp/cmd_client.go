@@ -9,24 +9,24 @@ import (
 	"time"
 )
 
-// A client is what others may know of a connection. Its session reads it at any time, and changes it by a
-// [clients.change].
+// A clientInfo holds the state of a connection that other connections can see, for example with CLIENT LIST. The owning
+// connection may read it without a lock, but must change the non-atomic fields inside clientRegistry.withLock.
 type clientInfo struct {
 	id     int64
 	opened time.Time
 	dialect
-	name, library, version string // what the client says of itself
+	name, library, version string // set by CLIENT SETNAME and CLIENT SETINFO
 	db                     uint8
 	user                   *user
 
 	lastCommand atomic.Pointer[command]
-	lastActive  atomic.Int64 // when, as a unix time in ms
+	lastActive  atomic.Int64 // arrival of the latest command, in Unix milliseconds
 }
 
-// clients are those of a server.
+// A clientRegistry tracks a server's open connections by client ID.
 type clientRegistry struct {
 	mu     sync.Mutex
-	lastID int64 // id
+	lastID int64 // most recently assigned client ID
 	byID   map[int64]*clientConn
 }
 
@@ -49,9 +49,11 @@ func (r *clientRegistry) withLock(f func()) {
 	f()
 }
 
-// clientSubcommands are those of CLIENT.
+// clientSubcommands holds the subcommands of CLIENT.
 var clientSubcommands = newSubcommands("client",
-	&command{name: "setname", arity: 3, run: func(n *clientConn, args [][]byte) staticReply { return n.setAttribute(&n.name, args[2]) }},
+	&command{name: "setname", arity: 3, run: func(n *clientConn, args [][]byte) staticReply {
+		return n.setAttribute(&n.name, args[2])
+	}},
 	&command{name: "setinfo", arity: 4, run: (*clientConn).setInfo},
 	&command{name: "unblock", arity: -3, acl: "admin dangerous", run: (*clientConn).unblock},
 	&command{name: "getname", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply {
@@ -64,7 +66,7 @@ var clientSubcommands = newSubcommands("client",
 		if !is(args[2], "ON") && !is(args[2], "OFF") {
 			return syntaxError
 		}
-		return ok // no client is cut off for the memory that it takes
+		return ok // CLIENT NO-EVICT does nothing, because this server has no client eviction.
 	}},
 	&command{name: "id", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply {
 		return staticReply(appendHeader(nil, ':', n.id))
@@ -73,12 +75,13 @@ var clientSubcommands = newSubcommands("client",
 	&command{name: "list", arity: -2, acl: "admin dangerous", run: (*clientConn).clientList,
 		scratch: func(s *Server, _ [][]byte) int { return clientLineCost * int(s.Server.Stats().Connections) }})
 
-// clientLineCost is the memory for the copies of one line of CLIENT LIST.
+// clientLineCost is the memory in bytes reserved for each line of a CLIENT LIST reply, including its copies.
 const clientLineCost = 2 << 10
 
-const maxName = 250 // bytes of what a client says of itself
+const maxName = 250 // maximum bytes in a client name, library name or library version
 
-// set sets what a client says of itself.
+// setAttribute validates name and stores it in *to, which is the connection's client name, library name or library
+// version.
 func (cc *clientConn) setAttribute(to *string, name []byte) staticReply {
 	for _, c := range name {
 		if c < '!' || c > '~' {
@@ -92,7 +95,7 @@ func (cc *clientConn) setAttribute(to *string, name []byte) staticReply {
 	return ok
 }
 
-// setInfo carries out CLIENT SETINFO.
+// setInfo executes CLIENT SETINFO LIB-NAME|LIB-VER value.
 func (cc *clientConn) setInfo(args [][]byte) staticReply {
 	var to *string
 	switch {
@@ -106,7 +109,7 @@ func (cc *clientConn) setInfo(args [][]byte) staticReply {
 	return cc.setAttribute(to, args[3])
 }
 
-// clientList carries out CLIENT LIST [TYPE TYPE | ID ID...]. All clients are of the type normal.
+// clientList executes CLIENT LIST [TYPE type | ID id ...]. Every client has the type "normal".
 func (cc *clientConn) clientList(args [][]byte) staticReply {
 	known := &cc.s.clients
 	switch {
@@ -120,7 +123,9 @@ func (cc *clientConn) clientList(args [][]byte) staticReply {
 		}
 	case len(args) > 3 && is(args[2], "ID"):
 		var some []*clientConn
-		told := make(map[int64]bool) // each once: thousands of lines would hold up all clients
+		// List each client only once. The lines are built under a global lock, so thousands of duplicates would stall
+		// all clients.
+		told := make(map[int64]bool)
 		for _, arg := range args[3:] {
 			id, isNumber := integer(arg)
 			if !isNumber {
@@ -145,7 +150,8 @@ func (cc *clientConn) clientList(args [][]byte) staticReply {
 	return cc.describeClients(all...)
 }
 
-// describeClients has a line for each client. Libraries want all of Redis' fields. Those about memory are 0 here.
+// describeClients returns the CLIENT LIST reply for the given connections, one line each. Client libraries expect all
+// of Redis's fields, so the memory fields are present but always 0.
 func (cc *clientConn) describeClients(all ...*clientConn) staticReply {
 	var lines []byte
 	cc.s.clients.withLock(func() {

@@ -17,7 +17,8 @@ const (
 	notPositive    = staticReply("-ERR value is out of range, must be positive\r\n")
 )
 
-// on makes a command's handler of one that works on the collection which the first argument names.
+// on returns a command handler that opens the collection named by the first argument, checks that it has type kind, and
+// passes it to do.
 func on(kind wire.Type, do func(*call, *openCollection) error) func(*call) error {
 	return func(c *call) error {
 		h, err := c.open(c.args[1], kind)
@@ -28,14 +29,16 @@ func on(kind wire.Type, do func(*call, *openCollection) error) func(*call) error
 	}
 }
 
-// A held is the collection that a key has: an empty one if there is no such record.
+// An openCollection is a decoded hash, list, set or sorted set, together with its key and stored record. If the key
+// does not exist, the collection is empty and old is nil.
 type openCollection struct {
 	collection.Collection
 	key []byte
 	old *wire.Record
 }
 
-// open finds a collection of one of the types. An empty one is of the first.
+// open returns the collection stored at key, which must have one of the given types. If the key does not exist, open
+// returns an empty collection of type types[0].
 func (c *call) open(key []byte, types ...wire.Type) (*openCollection, error) {
 	r, err := c.get(key, types...)
 	if err != nil {
@@ -52,7 +55,7 @@ func (c *call) open(key []byte, types ...wire.Type) (*openCollection, error) {
 	return h, nil
 }
 
-// change stores what has become of a collection: nothing, if value is nil. It keeps its expiry.
+// storeCollection stores value as the new encoding of h and keeps the key's TTL. A nil value deletes the key.
 func (c *call) storeCollection(h *openCollection, value []byte) error {
 	switch {
 	case value == nil && h.old == nil:
@@ -69,7 +72,8 @@ func (c *call) storeCollection(h *openCollection, value []byte) error {
 	return c.putAnySize(h.key, &next)
 }
 
-// replace stores elements in place of whatever a key has, and answers with their number.
+// replace overwrites key with a new collection of the given elements, and replies with the number of elements. If there
+// are no elements, it deletes the key.
 func (c *call) replace(key []byte, kind wire.Type, all []collection.Element) error {
 	c.number(int64(len(all)))
 	if len(all) == 0 {
@@ -82,7 +86,7 @@ func (c *call) replace(key []byte, kind wire.Type, all []collection.Element) err
 	if !c.fitsCollection(kind, nil, size) {
 		return collectionFull
 	}
-	if kind == wire.TypeSortedSet { // Make sorts a copy.
+	if kind == wire.TypeSortedSet { // collection.Make sorts a copy of the elements.
 		size += elementCost * len(all)
 	}
 	if err := c.reserve(size + collection.MaxOverhead*len(all)); err != nil {
@@ -95,7 +99,8 @@ func (c *call) replace(key []byte, kind wire.Type, all []collection.Element) err
 	return c.put(key, &wire.Record{Type: kind, Value: value})
 }
 
-// every takes one of so many arguments that follow each other: the fields of fields and values, say.
+// everyNth returns args[0], args[step], args[2*step] and so on. With step 2, for example, it extracts the fields from a
+// list of field-value pairs.
 func everyNth(args [][]byte, step int) [][]byte {
 	all := make([][]byte, 0, len(args)/step)
 	for i := 0; i < len(args); i += step {
@@ -104,7 +109,8 @@ func everyNth(args [][]byte, step int) [][]byte {
 	return all
 }
 
-// between is what two places in a row of n mean, of which negative ones count from its end: from i to j, without j.
+// indexRange converts the inclusive Redis indexes first and last to a half-open range [i, j) within a sequence of n
+// elements. Negative indexes count from the end.
 func indexRange(first, last int64, n int) (i, j int) {
 	size := int64(n)
 	if first < 0 {
@@ -119,7 +125,7 @@ func indexRange(first, last int64, n int) (i, j int) {
 	return int(first), int(min(last, size-1)) + 1
 }
 
-// integers reads two numbers.
+// integers parses a and b as integers, and returns an error reply if either is invalid.
 func integers(a, b []byte) (n, m int64, err error) {
 	n, isNumber := integer(a)
 	m, isNumber2 := integer(b)
@@ -129,7 +135,7 @@ func integers(a, b []byte) (n, m int64, err error) {
 	return n, m, nil
 }
 
-// positive reads a number that is not negative, or refuses it with these words.
+// parseCount parses a non-negative integer. It returns refused as the error if arg is negative or not an integer.
 func parseCount(arg []byte, refused staticReply) (int64, error) {
 	if n, isNumber := integer(arg); isNumber && n >= 0 {
 		return n, nil
@@ -137,8 +143,8 @@ func parseCount(arg []byte, refused staticReply) (int64, error) {
 	return 0, refused
 }
 
-// keysAt reads a number of keys, and finds the keys behind it, and what follows them. many is what a client hears that
-// tells of more keys than there are.
+// keysAt parses "numkeys key [key ...]" starting at args[at], and returns the keys and the remaining arguments. It
+// returns tooMany as the error if numkeys exceeds the number of arguments.
 func keysAt(args [][]byte, at int, tooMany staticReply) (keys, rest [][]byte, err error) {
 	n, isNumber := integer(args[at])
 	args = args[at+1:]
@@ -151,7 +157,7 @@ func keysAt(args [][]byte, at int, tooMany staticReply) (keys, rest [][]byte, er
 	return args[:n], args[n:], nil
 }
 
-// limit reads [LIMIT MOST]: 0 if there is none.
+// parseLimit parses an optional "LIMIT count" argument. It returns 0 if there is no limit.
 func parseLimit(args [][]byte) (limit int, err error) {
 	for ; len(args) > 0; args = args[2:] {
 		if len(args) < 2 || !is(args[0], "LIMIT") {
@@ -166,13 +172,14 @@ func parseLimit(args [][]byte) (limit int, err error) {
 	return limit, nil
 }
 
-// length answers with the number of elements.
+// length replies with the number of elements in h. It executes HLEN, LLEN, SCARD and ZCARD.
 func (c *call) length(h *openCollection) error {
 	c.number(int64(h.Len()))
 	return nil
 }
 
-// tell answers with what there is under a key: a field's value or a member's score, or whether a set has it.
+// appendLookup appends the result of looking up one element in h: the field's value for a hash, the member's score for
+// a sorted set, or 1 or 0 for a set. has says whether the element was found.
 func (c *call) appendLookup(h *openCollection, e collection.Element, has bool) {
 	switch {
 	case h.Type() == wire.TypeSet:
@@ -186,7 +193,8 @@ func (c *call) appendLookup(h *openCollection, e collection.Element, has bool) {
 	}
 }
 
-// one carries out HGET, SISMEMBER and ZSCORE, and each their like for several keys.
+// lookupOne executes HGET, SISMEMBER and ZSCORE. lookupMany executes their multi-element forms HMGET, SMISMEMBER and
+// ZMSCORE.
 
 func (c *call) lookupOne(h *openCollection) error {
 	e, _, found := h.Find(c.args[2])
@@ -202,14 +210,14 @@ func (c *call) lookupMany(h *openCollection) error {
 	return nil
 }
 
-// has answers whether there is an element.
+// has executes HEXISTS: it replies 1 if h contains the field, and 0 otherwise.
 func (c *call) has(h *openCollection) error {
 	_, _, found := h.Find(c.args[2])
 	c.boolean(found)
 	return nil
 }
 
-// remove deletes elements by their keys, and answers how many there were.
+// remove executes HDEL, SREM and ZREM: it deletes the named elements from h and replies with the number deleted.
 func (c *call) remove(h *openCollection) error {
 	n := int64(0)
 	slots := h.Slots(c.args[2:])
@@ -225,7 +233,8 @@ func (c *call) remove(h *openCollection) error {
 	return c.storeCollection(h, slots.Value())
 }
 
-// A chooser chooses some of so many elements at random. It is asked for each element in turn.
+// A sampler picks a fixed number of elements uniformly at random in a single pass (selection sampling). Call next once
+// for each element to learn whether the element is picked.
 type sampler struct{ remaining, wanted int }
 
 func (c *sampler) next() bool {
@@ -236,7 +245,8 @@ func (c *sampler) next() bool {
 	return chosen
 }
 
-// random carries out HRANDFIELD, SRANDMEMBER and ZRANDMEMBER KEY [COUNT [WITHVALUES | WITHSCORES]].
+// random executes HRANDFIELD, SRANDMEMBER and ZRANDMEMBER, whose arguments are "key [count [WITHVALUES | WITHSCORES]]".
+// The parameter with is the option name that the command accepts.
 func (c *call) random(kind wire.Type, with string) error {
 	n, withValues := int64(1), len(c.args) == 4 && is(c.args[3], with)
 	if len(c.args) > 2 {
@@ -284,7 +294,7 @@ func (c *call) random(kind wire.Type, with string) error {
 		return err
 	}
 	c.elementsHeader(int(-n), withValues, c.resp3)
-	for range -n { // each of which may have been there before
+	for range -n { // A negative count allows the same element to be returned repeatedly.
 		if c.element(kind, all[rand.IntN(len(all))], withValues, c.resp3); c.replyFull {
 			break
 		}
@@ -292,8 +302,8 @@ func (c *call) random(kind wire.Type, with string) error {
 	return nil
 }
 
-// elements answers with elements. with tells whether they come with their values or scores, and nested whether each
-// then is a list of its own.
+// elements appends the elements to the reply as an array. If with is true, each element is followed by its value or
+// score. If nested is also true, each such pair is an array of its own.
 func (c *call) elements(kind wire.Type, all []collection.Element, with, nested bool) {
 	c.elementsHeader(len(all), with, nested)
 	for _, e := range all {
@@ -322,8 +332,9 @@ func (c *call) element(kind wire.Type, e collection.Element, with, nested bool) 
 	}
 }
 
-// scanCollection carries out HSCAN, SSCAN and ZSCAN KEY CURSOR [MATCH PATTERN] [COUNT NUMBER]. As Redis does with small
-// collections, it returns all elements at once, whatever COUNT is: they have been read anyhow.
+// scanCollection executes HSCAN, SSCAN and ZSCAN, whose arguments are "key cursor [MATCH pattern] [COUNT count]". It
+// ignores COUNT and returns all matches at once, as Redis does for small collections, because the whole collection has
+// been read anyway.
 func (c *call) scanCollection(kind wire.Type) error {
 	if _, err := strconv.ParseUint(string(c.args[2]), 10, 64); err != nil {
 		return staticReply("-ERR invalid cursor\r\n")
@@ -333,7 +344,7 @@ func (c *call) scanCollection(kind wire.Type) error {
 		return err
 	}
 	var o scanOptions
-	if h.Len() > 0 { // otherwise Redis does not complain either
+	if h.Len() > 0 { // Like Redis, do not validate the options if the key does not exist.
 		if o, err = c.scanOptions(c.args[3:]); err != nil {
 			return err
 		}

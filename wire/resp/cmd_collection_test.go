@@ -12,7 +12,8 @@ import (
 	"github.com/distcache/distcache/wire/resp"
 )
 
-// BenchmarkSession reads a session of ten fields, as Spring Session keeps it, and a string of as many bytes.
+// BenchmarkSession compares HGETALL of a ten-field hash, as stored by Spring Session, with GET of a string of the same
+// size.
 func BenchmarkSession(b *testing.B) {
 	fields, answer := []string{"HSET", "session"}, "*20\r\n"
 	for i := range 10 {
@@ -47,7 +48,8 @@ func BenchmarkSession(b *testing.B) {
 	}
 }
 
-// TestCollectionsLikeRedis compares the commands for collections with the recorded answers of redis-server.
+// TestCollectionsLikeRedis checks that the hash, list, set and sorted set commands give the replies recorded from
+// redis-server.
 func TestCollectionsLikeRedis(t *testing.T) { fronttest.Recorded(t, testCollectionsLikeRedis) }
 
 func testCollectionsLikeRedis(t *testing.T) {
@@ -59,7 +61,7 @@ func testCollectionsLikeRedis(t *testing.T) {
 		fronttest.Redis(ours, "", true))
 }
 
-// TestManySets has one large set combined with itself again and again, which is refused before it takes long.
+// TestManySets checks that a SUNION that names one large set 60,000 times is rejected instead of running for minutes.
 func TestManySets(t *testing.T) {
 	_, addr := start(t, resp.Config{})
 	p := fronttest.Dial(t, addr)
@@ -73,7 +75,8 @@ func TestManySets(t *testing.T) {
 	p.Want("-ERR these sets are too large: combine fewer at a time\r\n")
 }
 
-// TestLargestCollection has a collection grow until it has no room. What is refused changes nothing.
+// TestLargestCollection checks that a command that would grow a collection beyond Config.MaxValue is rejected and
+// changes nothing.
 func TestLargestCollection(t *testing.T) {
 	_, addr := start(t, resp.Config{MaxValue: 1000})
 	p := fronttest.Dial(t, addr)

@@ -5,14 +5,14 @@ import (
 	"slices"
 )
 
-// What COMMAND says of the table.
+// This file implements COMMAND and its subcommands, which describe the command table to clients.
 
-// command carries out COMMAND, which tells of all commands.
+// command executes COMMAND without arguments, which describes every command.
 func (cc *clientConn) command([][]byte) staticReply {
 	return cc.describe(slices.Sorted(maps.Keys(cc.s.table)))
 }
 
-// describe tells of the commands with these names.
+// describe returns the COMMAND INFO reply for the named commands.
 func (cc *clientConn) describe(names []string) staticReply {
 	all := appendHeader(nil, '*', len(names))
 	for _, name := range names {
@@ -25,7 +25,9 @@ var commandSubcommands = newSubcommands("command",
 	&command{name: "count", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply {
 		return staticReply(appendHeader(nil, ':', len(n.s.table)))
 	}},
-	&command{name: "docs", arity: -2, run: func(n *clientConn, _ [][]byte) staticReply { return staticReply(n.appendMap(nil, 0)) }},
+	&command{name: "docs", arity: -2, run: func(n *clientConn, _ [][]byte) staticReply {
+		return staticReply(n.appendMap(nil, 0))
+	}},
 	&command{name: "getkeys", arity: -4, run: (*clientConn).getKeys},
 	&command{name: "list", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply {
 		all := appendHeader(nil, '*', len(n.s.table))
@@ -45,7 +47,7 @@ var commandSubcommands = newSubcommands("command",
 		return n.describe(names)
 	}})
 
-// keysOf carries out COMMAND GETKEYS: it tells which arguments of a command are keys.
+// getKeys executes COMMAND GETKEYS, which returns the key arguments of a given command line.
 func (cc *clientConn) getKeys(args [][]byte) staticReply {
 	args = args[2:]
 	c, refused := cc.s.find(args)
@@ -55,18 +57,19 @@ func (cc *clientConn) getKeys(args [][]byte) staticReply {
 	case refused != "":
 		return "-ERR Invalid number of arguments specified for command\r\n"
 	}
-	places := c.keysOf(args)
-	if len(places) == 0 {
+	indexes := c.keysOf(args)
+	if len(indexes) == 0 {
 		return "-ERR The command has no key arguments\r\n"
 	}
-	all := appendHeader(nil, '*', len(places))
-	for _, i := range places {
+	all := appendHeader(nil, '*', len(indexes))
+	for _, i := range indexes {
 		all = appendBulk(all, args[i])
 	}
 	return staticReply(all)
 }
 
-// appendCommand appends the first six fields of what COMMAND says of a command, or null.
+// appendCommand appends the first six fields of c's COMMAND INFO entry: name, arity, flags, first key, last key and key
+// step. It appends a null if c is nil.
 func (d dialect) appendCommand(dst []byte, c *command) []byte {
 	if c == nil {
 		return d.appendNull(dst)

@@ -11,7 +11,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// configSubcommands are those of CONFIG: the few settings that programs look for.
+// configSubcommands holds the subcommands of CONFIG. They cover only the few settings that client programs commonly
+// query.
 var configSubcommands = newSubcommands("config",
 	&command{name: "get", arity: -3, acl: "admin dangerous", run: (*clientConn).configGet},
 	&command{name: "set", arity: -4, acl: "admin dangerous", run: (*clientConn).configSet},
@@ -21,7 +22,7 @@ var configSubcommands = newSubcommands("config",
 		return ok
 	}})
 
-// settings finds the values of all settings by their names.
+// settings returns the current value of every setting that CONFIG GET reports, by name.
 func (s *Server) settings() map[string]string {
 	var limit uint64
 	if c, ok := s.cfg.Store.(store.Counter); ok {
@@ -39,7 +40,7 @@ func (s *Server) settings() map[string]string {
 	if own := uint64(s.maxMemory.Load()); own > 0 {
 		all["maxmemory"] = strconv.FormatUint(own, 10)
 	}
-	if s.engine.InMemory() { // another store has replicas anyhow
+	if s.engine.InMemory() { // Only the in-memory store offers this setting. Other stores have real replicas.
 		all[minReplicas] = strconv.FormatInt(s.minReplicas.Load(), 10)
 	}
 	for name, value := range s.encodings {
@@ -49,7 +50,7 @@ func (s *Server) settings() map[string]string {
 	return all
 }
 
-// configGet carries out CONFIG GET PATTERN...
+// configGet executes CONFIG GET pattern [pattern ...].
 func (cc *clientConn) configGet(args [][]byte) staticReply {
 	settings := cc.s.settings()
 	var all []byte
@@ -64,7 +65,7 @@ func (cc *clientConn) configGet(args [][]byte) staticReply {
 		}
 		value := settings[name]
 		if is(args[2+i], name) {
-			name = string(args[2+i]) // as the client has written it
+			name = string(args[2+i]) // Echo the name in the client's own capitalization.
 		}
 		all = appendBulk(appendBulk(all, name), value)
 		found++
@@ -72,8 +73,8 @@ func (cc *clientConn) configGet(args [][]byte) staticReply {
 	return staticReply(append(cc.appendMap(nil, found), all...))
 }
 
-// configSet carries out CONFIG SET NAME VALUE [NAME VALUE]... Clients can set the encodings, and all else to what it
-// is.
+// configSet executes CONFIG SET name value [name value ...]. Clients can change the thresholds in Server.encodings and,
+// with Config.AllowFlush, maxmemory and min-replicas-to-write. Any other setting can only be set to its current value.
 func (cc *clientConn) configSet(args [][]byte) staticReply {
 	if len(args)%2 != 0 {
 		return wrongArity("config|set")
@@ -110,14 +111,14 @@ func (cc *clientConn) configSet(args [][]byte) staticReply {
 	return ok
 }
 
-// outOfMemory refuses what needs memory when the store has more than clients have set as maxmemory. The store's own
-// limit does not depend on that: past it, something else goes.
+// outOfMemory is the reply to a write when the store is full, or uses more than the limit set with CONFIG SET
+// maxmemory. The store's own size limit, at which it evicts entries, is independent of maxmemory.
 const outOfMemory = staticReply("-OOM command not allowed when used memory > 'maxmemory'.\r\n")
 
-// emptyMemory is about what a server takes that has no records.
+// emptyMemory is the approximate memory use in bytes of a server with no records.
 const emptyMemory = 1 << 20
 
-// isFull tells whether clients have set a maxmemory, and there is more.
+// isFull reports whether a client has set maxmemory and the store's memory use exceeds it.
 func (s *Server) isFull() bool {
 	limit := s.maxMemory.Load()
 	if limit == 0 {
@@ -131,12 +132,13 @@ func (s *Server) isFull() bool {
 	return bytes+emptyMemory > uint64(limit)
 }
 
-// minReplicas is a setting by which programs see what they do when nothing can be stored.
+// minReplicas names the Redis setting that applications use to test how they cope with a server that rejects writes.
 const minReplicas = "min-replicas-to-write"
 
 const noReplicas = staticReply("-NOREPLICAS Not enough good replicas to write.\r\n")
 
-// unfit refuses a command while the server is in a state that clients have set.
+// checkWritable returns an error reply if c is a write that the maxmemory or min-replicas-to-write setting forbids.
+// Otherwise it returns "".
 func (s *Server) checkWritable(c *command) staticReply {
 	switch {
 	case !c.writes || c.noScript || c.immediate:

@@ -9,7 +9,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// dump carries out DUMP.
+// dump executes DUMP key, which serializes a value in Redis's RDB format.
 func (c *call) dump() error {
 	r, err := c.get(c.args[1])
 	if r == nil || err != nil {
@@ -27,7 +27,7 @@ func (c *call) dump() error {
 	return nil
 }
 
-// reserveDump charges the payload of r, and what it takes to encode it.
+// reserveDump reserves memory for the DUMP payload of r and for the scratch space needed to encode it.
 func (c *call) reserveDump(r *wire.Record) error {
 	size := 2 * len(r.Value)
 	if r.Type == wire.TypeStream {
@@ -40,15 +40,16 @@ func (c *call) reserveDump(r *wire.Record) error {
 	return c.reserve(size)
 }
 
-// replaces tells whether RESTORE stores whatever was there before.
+// replaces reports whether the arguments of RESTORE include the REPLACE option.
 func replaces(args [][]byte) bool {
 	return slices.ContainsFunc(args[4:], func(arg []byte) bool { return is(arg, "REPLACE") })
 }
 
-// restore carries out RESTORE KEY TTL PAYLOAD [REPLACE] [ABSTTL] [IDLETIME SECONDS | FREQ NUMBER].
+// restore executes RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME seconds | FREQ frequency].
 func (c *call) restore() error {
 	t := expiry{unit: millisecond, number: c.args[2]}
-	used := "" // IDLETIME or FREQ, which are checked and mean nothing here
+	// used is "IDLETIME" or "FREQ" once that option has been seen. Both options are validated and then ignored.
+	used := ""
 	for rest := c.args[4:]; len(rest) > 0; rest = rest[1:] {
 		switch more := len(rest) > 1; {
 		case is(rest[0], "REPLACE"):

@@ -14,7 +14,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A talker asks a server one command at a time.
+// A syncClient sends one command at a time to a server and waits for each reply.
 type syncClient struct {
 	t *testing.T
 	fronttest.Client
@@ -26,14 +26,14 @@ func dialSync(t *testing.T, addr string) *syncClient {
 	return &syncClient{t, c, bufio.NewReader(c)}
 }
 
-// ask returns an answer in a form that can be compared.
+// do sends a command and returns its reply, normalized so that replies from different servers can be compared.
 func (p *syncClient) do(words ...string) string {
 	p.t.Helper()
 	p.Send(command(words...))
 	return readNormalized(p.t, p.r, words)
 }
 
-// dump is the payload of a key, empty if there is none.
+// dump returns the DUMP payload of key, or "" if the key does not exist.
 func (p *syncClient) dump(key string) string {
 	p.t.Helper()
 	p.Send(command("DUMP", key))
@@ -50,13 +50,13 @@ func (p *syncClient) dump(key string) string {
 	return string(b[:n])
 }
 
-// contents are commands that tell all of a value, by what TYPE answers.
+// contents maps each type name returned by TYPE to the command that reads a whole value of that type.
 var contents = map[string][]string{
 	"string": {"GET"}, "hash": {"HGETALL"}, "set": {"SMEMBERS"}, "list": {"LRANGE", "0", "-1"},
 	"zset": {"ZRANGE", "0", "-1", "WITHSCORES"}, "stream": {"XRANGE", "-", "+"},
 }
 
-// radix is what XINFO STREAM tells of Redis' memory.
+// radix matches the fields of XINFO STREAM that describe Redis's internal memory layout, which the tests ignore.
 var radix = regexp.MustCompile(`"radix-tree-\w+" :\d+ `)
 
 func (p *syncClient) contents(key string) string {
@@ -76,7 +76,8 @@ func (p *syncClient) contents(key string) string {
 	return all
 }
 
-// Values move between redis-server and our server, both ways.
+// TestDumpLikeRedis checks that DUMP and RESTORE move values intact between redis-server and this server, in both
+// directions.
 func TestDumpLikeRedis(t *testing.T) {
 	testutil.Large(t)
 	our, their := startWithRedis(t)
@@ -93,7 +94,7 @@ func TestDumpLikeRedis(t *testing.T) {
 			t.Errorf("%s: %s\n%.300q", want, got, payload)
 		}
 		if got := to.contents("moved"); got != want {
-			t.Errorf("%q became\n%.300s\nand not\n%.300s", payload, got, want)
+			t.Errorf("restored %q: got\n%.300s\nwant\n%.300s", payload, got, want)
 		}
 	}
 	both := func(words ...string) {
@@ -122,7 +123,7 @@ func TestDumpLikeRedis(t *testing.T) {
 		texts = append(texts, strings.Repeat("ab", size/2)+strings.Repeat("x", size%2),
 			string(bytes.Repeat([]byte{byte(size)}, size)))
 	}
-	for _, small := range []string{"0", "1000000"} { // so that Redis keeps them packed, or not
+	for _, small := range []string{"0", "1000000"} { // Cover both Redis's regular and its compact encodings.
 		both("FLUSHALL")
 		for _, name := range []string{"hash-max-listpack-entries", "hash-max-listpack-value",
 			"zset-max-listpack-entries", "zset-max-listpack-value", "set-max-intset-entries"} {
@@ -143,6 +144,6 @@ func TestDumpLikeRedis(t *testing.T) {
 		exchange("list", "set", "hash", "zset", "stream", "ints32767", "ints2147483647", "ints9223372036854775807")
 	}
 	if keys < 500 {
-		t.Errorf("only %d keys", keys)
+		t.Errorf("moved %d keys, want at least 500", keys)
 	}
 }

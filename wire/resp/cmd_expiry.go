@@ -7,23 +7,24 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// The units of an expiry, in milliseconds.
+// These are the units in which a command can give an expiry time, expressed in milliseconds.
 const (
 	millisecond = 1
 	second      = 1000
 )
 
-// atOnce is the timeout of a record that has expired when it is stored.
+// alreadyExpired is the special TTL of a record whose expiry time has already passed when it is written.
 const alreadyExpired time.Duration = -1
 
-// An expiry is when a client wants a record to end.
+// An expiry is the expiry argument of a command, such as "EX 60" or "PXAT 1700000000000".
 type expiry struct {
-	unit     int64 // 0: no expiry was given
-	absolute bool  // the number is a unix time
+	unit     int64 // milliseconds per unit of number, or 0 if no expiry was given
+	absolute bool  // whether number is a Unix time rather than a duration
 	number   []byte
 }
 
-// parse takes EX, PX, EXAT or PXAT and the number behind it. There may be one of them, also repeatedly.
+// parse reports whether args starts with an EX, PX, EXAT or PXAT option and its value, and stores the option in t. The
+// same option may be repeated, but parse returns false if t already holds a different option.
 func (t *expiry) parse(args [][]byte) bool {
 	if len(args) < 2 {
 		return false
@@ -42,7 +43,8 @@ func (t *expiry) parse(args [][]byte) bool {
 	return true
 }
 
-// left is the time from now to the expiry; atOnce if that has passed. Both are false for a number that makes no sense.
+// ttl returns the time from now until the expiry, or alreadyExpired if the expiry has passed. isNumber is false if the
+// argument is not an integer. inRange is false in that case too, and if the time overflows.
 func (t *expiry) ttl(now time.Time) (left time.Duration, isNumber, inRange bool) {
 	n, ok := integer(t.number)
 	if !ok {
@@ -70,7 +72,8 @@ func badExpiry(command string) staticReply {
 	return staticReply("-ERR invalid expire time in '" + command + "' command\r\n")
 }
 
-// timeout is the time until an expiry that must be positive, 0 if none was given.
+// timeout returns the TTL that t specifies, or 0 if no expiry was given. It returns an error reply unless t's argument
+// is a positive integer.
 func (c *call) timeout(t expiry) (time.Duration, error) {
 	if t.unit == 0 {
 		return 0, nil
@@ -85,17 +88,17 @@ func (c *call) timeout(t expiry) (time.Duration, error) {
 	return left, nil
 }
 
-// when are the conditions of a new expiry.
+// An expireCondition is a bit set of the NX, XX, GT and LT options of EXPIRE.
 type expireCondition uint8
 
 const (
-	ifNoTTL expireCondition = 1 << iota // there is none yet
+	ifNoTTL expireCondition = 1 << iota // NX: only if the key has no TTL yet
 	ifHasTTL
 	ifLater
 	ifEarlier
 )
 
-// expire carries out EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT KEY TIME [NX | XX | GT | LT].
+// expire executes EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT, whose arguments are "key time [NX | XX | GT | LT]".
 func (c *call) expire() error {
 	var on expireCondition
 	for _, arg := range c.args[3:] {
@@ -135,7 +138,8 @@ func (c *call) expire() error {
 		c.boolean(false)
 		return err
 	}
-	// How much later it would expire. Both times were measured at other moments, so the same time may differ a little.
+	// The old and new TTLs were measured at slightly different moments, so GT and LT treat expiry times less than 2 ms
+	// apart as equal.
 	const same = 2 * time.Millisecond
 	has, later := old.Timeout > 0, left-time.Since(c.arrival)-old.Timeout
 	if on&ifNoTTL != 0 && has || on&ifHasTTL != 0 && !has || on&ifLater != 0 && (!has || later < same) ||
@@ -147,7 +151,7 @@ func (c *call) expire() error {
 	return c.setTTL(old, left)
 }
 
-// retime gives a record another time until it expires.
+// setTTL stores old again with the TTL left. A TTL of 0 means no expiry, and alreadyExpired deletes the key.
 func (c *call) setTTL(old *wire.Record, left time.Duration) error {
 	if left == alreadyExpired {
 		return c.put(c.args[1], nil)
@@ -167,7 +171,7 @@ func (c *call) persist() error {
 	return c.setTTL(old, 0)
 }
 
-// getEX carries out GETEX KEY [EX | PX | EXAT | PXAT TIME | PERSIST].
+// getEX executes GETEX key [EX seconds | PX ms | EXAT time | PXAT time | PERSIST].
 func (c *call) getEX() error {
 	var t expiry
 	persist := false
@@ -195,7 +199,7 @@ func (c *call) getEX() error {
 	return c.setTTL(r, left)
 }
 
-// ttl carries out TTL, PTTL, EXPIRETIME and PEXPIRETIME.
+// ttl executes TTL, PTTL, EXPIRETIME and PEXPIRETIME.
 func (c *call) ttl() error {
 	r, err := c.getMeta(c.args[1])
 	switch {

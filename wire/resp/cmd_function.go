@@ -12,23 +12,25 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// Functions are scripts that the store keeps. Clients load libraries of them, and call them by their names. The texts
-// of all libraries are one record, a hash by their names: so all nodes call the same functions at one moment, and a
-// call sees them as they are at the moment of its other records. A cluster with nodes of the first release has no
-// hashes, and refuses to load a library.
+// functionsName names the reserved record that stores all Redis function libraries (FUNCTION LOAD), as a hash from
+// library name to source code. Because the libraries are one record, all nodes see a change atomically, and FCALL reads
+// them in the same transaction as its keys. A cluster that still has nodes of the first release cannot store hashes,
+// and refuses to load a library.
 var functionsName = store.Name{Key: internalkey.Functions}
 
-// maxLibraries is how many bytes the texts of all libraries may have. Each call reads them.
+// maxLibraries limits the total source size of all function libraries, in bytes. The limit is small because every FCALL
+// reads all of them.
 const maxLibraries = 256 << 10
 
-// functions are those of all libraries, as some version of the record has them.
+// A functions value holds all function libraries in compiled form, for one version of the record that stores their
+// source.
 type functions struct {
 	version   uint64
-	libraries []*script.Library // by their names
+	libraries []*script.Library // sorted by name
 	byName    map[string]*script.Function
 }
 
-// A functionCache has the functions that were used last, compiled.
+// A functionCache holds the most recently used version of the compiled function libraries.
 type functionCache struct{ last atomic.Pointer[functions] }
 
 func newFunctions(version uint64, libraries []*script.Library) *functions {
@@ -41,14 +43,15 @@ func newFunctions(version uint64, libraries []*script.Library) *functions {
 	return all
 }
 
-// find finds a library's place by its name, or where it belongs.
+// find returns the index of the named library, or the index at which to insert it if it does not exist.
 func (f *functions) find(name string) (i int, found bool) {
 	return slices.BinarySearchFunc(f.libraries, name, func(l *script.Library, name string) int {
 		return strings.Compare(l.Name, name)
 	})
 }
 
-// functions reads the record, and compiles the libraries that were not there before.
+// functions returns the current function libraries. It reads their source from the store, and compiles only the
+// libraries that are not cached.
 func (c *call) functions() (*functions, error) {
 	r, err := c.tx.Get(functionsName)
 	if err != nil {
@@ -98,7 +101,8 @@ func (c *call) compile(text string) (*script.Library, error) {
 	return l, nil
 }
 
-// compileLibrary compiles l, which takes two compilations and a run, within the command's memory.
+// compileLibrary compiles l and charges the memory to the command. Loading a library compiles its source twice and runs
+// it once.
 func (c *call) compileLibrary(l *script.Library) error {
 	defer c.releaseScratch(c.scratch)
 	if c.reserve(2*compileCost(len(l.Text))) != nil {
@@ -112,7 +116,7 @@ func (c *call) compileLibrary(l *script.Library) error {
 	})
 }
 
-// storeFunctions replaces all libraries.
+// storeFunctions replaces all stored function libraries with libraries.
 func (c *call) storeFunctions(libraries []*script.Library) error {
 	if len(libraries) == 0 {
 		return c.tx.Put(functionsName, nil)
@@ -128,21 +132,22 @@ func (c *call) storeFunctions(libraries []*script.Library) error {
 	return c.tx.Put(functionsName, &wire.Record{Type: wire.TypeHash, Value: value})
 }
 
-// keepFunctions returns the record of the functions, which a flush of their database stores again, or nil if there is
-// none. The record joins the read set even if it is absent, so that a concurrent FUNCTION LOAD is not flushed.
+// keepFunctions returns the record that stores the function libraries, so that FLUSHDB and FLUSHALL can write it back.
+// It returns nil if there is none. The key joins the transaction's read set even if it is absent, so that a concurrent
+// FUNCTION LOAD is not flushed.
 func (c *call) keepFunctions() (*wire.Record, error) {
 	if err := c.tx.Fetch([]store.Name{functionsName}, true); err != nil {
 		return nil, err
 	}
-	// A store of the first release has no functions, and refuses a flush that depends on a read. For a transaction that
-	// refusal is wanted: its commands then run one by one, in order.
+	// A store running the first release has no functions, and rejects a flush that depends on a read, so skip the read.
+	// Inside MULTI the rejection is useful: it makes the queued commands run one at a time, in order.
 	if !c.tx.Atomic() && c.transaction == nil {
 		return nil, nil
 	}
 	return c.tx.Get(functionsName)
 }
 
-// fcall carries out FCALL FUNCTION with the number of keys, the keys and arguments.
+// fcall executes FCALL and FCALL_RO, whose arguments are "function numkeys [key ...] [arg ...]".
 func (c *call) fcall() error {
 	all, err := c.functions()
 	if err != nil {
@@ -162,7 +167,7 @@ func (c *call) fcall() error {
 	})
 }
 
-// functionSubcommands are the parts of FUNCTION.
+// functionSubcommands holds the subcommands of FUNCTION.
 var functionSubcommands = newSubcommands("function",
 	&command{name: "load", arity: -3, writes: true, do: (*call).functionLoad},
 	&command{name: "delete", arity: 3, writes: true, do: (*call).functionDelete},
@@ -195,12 +200,12 @@ var functionSubcommands = newSubcommands("function",
 		"FLUSH [ASYNC|SYNC]",
 		"    Delete all the libraries."))
 
-// noDump refuses FUNCTION DUMP and RESTORE, whose content is in Redis' own format.
+// noDump rejects FUNCTION DUMP and FUNCTION RESTORE, because their Redis-specific payload format is not implemented.
 func noDump(*clientConn, [][]byte) staticReply {
 	return errorReply("there is no FUNCTION DUMP and RESTORE here: use FUNCTION LIST WITHCODE and FUNCTION LOAD")
 }
 
-// functionLoad carries out FUNCTION LOAD [REPLACE] TEXT.
+// functionLoad executes FUNCTION LOAD [REPLACE] code.
 func (c *call) functionLoad() error {
 	options, text := c.args[2:len(c.args)-1], c.args[len(c.args)-1]
 	for _, option := range options {
@@ -245,7 +250,7 @@ func (c *call) functionLoad() error {
 	return c.storeFunctions(libraries)
 }
 
-// functionDelete carries out FUNCTION DELETE LIBRARY.
+// functionDelete executes FUNCTION DELETE library.
 func (c *call) functionDelete() error {
 	all, err := c.functions()
 	if err != nil {
@@ -259,7 +264,7 @@ func (c *call) functionDelete() error {
 	return c.storeFunctions(slices.Delete(slices.Clone(all.libraries), i, i+1))
 }
 
-// functionList carries out FUNCTION LIST [LIBRARYNAME PATTERN] [WITHCODE].
+// functionList executes FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE].
 func (c *call) functionList() error {
 	var pattern []byte
 	withCode := false
@@ -314,7 +319,7 @@ func (c *call) functionList() error {
 	return nil
 }
 
-// function appends what FUNCTION LIST says of one.
+// function appends the name, description and flags of f to a FUNCTION LIST reply.
 func (c *call) function(f *script.Function) {
 	c.mapHeader(3)
 	c.text("name")
@@ -333,7 +338,7 @@ func (c *call) function(f *script.Function) {
 	}
 }
 
-// functionStats carries out FUNCTION STATS.
+// functionStats executes FUNCTION STATS.
 func (c *call) functionStats() error {
 	all, err := c.functions()
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestFunctionsLikeRedis compares libraries and function calls with the recorded answers of redis-server.
+// TestFunctionsLikeRedis checks that FUNCTION and FCALL give the replies recorded from redis-server.
 func TestFunctionsLikeRedis(t *testing.T) { fronttest.Recorded(t, testFunctionsLikeRedis) }
 
 func testFunctionsLikeRedis(t *testing.T) {
@@ -23,8 +23,9 @@ func testFunctionsLikeRedis(t *testing.T) {
 	fronttest.Compare(t, "testdata/functions.txt", "", theirs, fronttest.Redis(addr, "", false))
 }
 
-// TestFunctionsAreSharedByServers has clients of one server load a function again and again that writes its version, while
-// those of another call it. A call's record has the version that was in force at its moment, so versions only grow.
+// TestFunctionsAreSharedByServers checks that FCALL never runs an outdated function when two servers share a store. One
+// server keeps loading newer versions of a function that writes its version number to a key. Clients of the other
+// server call the function, and the stored number must never decrease.
 func TestFunctionsAreSharedByServers(t *testing.T) {
 	const versions, calls = 40, 100
 	m := store.NewMemory(0)
@@ -50,7 +51,7 @@ func TestFunctionsAreSharedByServers(t *testing.T) {
 				before, err := strconv.Atoi(caller.Line())
 				now, err2 := strconv.Atoi(strings.TrimPrefix(caller.Line(), ":"))
 				if err != nil || err2 != nil || before > now {
-					t.Errorf("version %d after %d: %v, %v", now, before, err, err2)
+					t.Errorf("function version %d ran after version %d (parse errors: %v, %v)", now, before, err, err2)
 				}
 			}
 		})
@@ -62,7 +63,8 @@ func TestFunctionsAreSharedByServers(t *testing.T) {
 	all.Wait()
 }
 
-// TestBusy has a server refuse commands while a script runs for longer than clients have set, until it is killed.
+// TestBusy checks that the server replies BUSY to other clients once a script has run longer than busy-reply-threshold,
+// until the script is killed.
 func TestBusy(t *testing.T) {
 	cfg := resp.Config{AllowFlush: true}
 	cfg.RequestTimeout = testutil.Patience
@@ -72,7 +74,7 @@ func TestBusy(t *testing.T) {
 		t.Helper()
 		p.Send(fronttest.Command(args...))
 		if line := p.Line(); !strings.HasPrefix(line, want) {
-			t.Errorf("%q: answer %q, want %q", args, line, want)
+			t.Errorf("%q: got reply %q, want %q", args, line, want)
 		}
 	}
 	say("+OK", "CONFIG", "SET", "busy-reply-threshold", "1")
@@ -98,7 +100,7 @@ func TestBusy(t *testing.T) {
 		say("-EXECABORT Transaction discarded because of: BUSY ", "EXEC")
 		say("+OK", one.kill, "KILL")
 		if line := runner.Line(); !strings.HasPrefix(line, "-ERR Script killed by user") {
-			t.Errorf("%q: answer %q", one.run, line)
+			t.Errorf("%q: unexpected reply %q", one.run, line)
 		}
 		say(":0", "EXISTS", "k")
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// hashCommands are the commands for hashes.
+// hashCommands returns the command table rows for hashes.
 func hashCommands() []*command {
 	return []*command{
 		{name: "hget", arity: 3, keys: oneKey, do: on(wire.TypeHash, (*call).lookupOne)},
@@ -33,7 +33,7 @@ func hashCommands() []*command {
 }
 
 func (c *call) hgetall(h *openCollection) error {
-	const head = 8 // bytes of a line with a length, mostly
+	const head = 8 // typical size in bytes of the RESP framing around a bulk string
 	size := h.Size() + 2*head*h.Len() + head
 	if !c.fits(size) {
 		return replyTooLarge
@@ -46,7 +46,7 @@ func (c *call) hgetall(h *openCollection) error {
 	return nil
 }
 
-// hkeys carries out HKEYS and HVALS KEY.
+// hkeys executes HKEYS and HVALS.
 func (c *call) hkeys(h *openCollection) error {
 	c.array(h.Len())
 	for _, e := range h.All() {
@@ -65,7 +65,7 @@ func (c *call) hstrlen(h *openCollection) error {
 	return nil
 }
 
-// hset carries out HSET and HMSET KEY FIELD VALUE [FIELD VALUE]...
+// hset executes HSET and HMSET, whose arguments are "key field value [field value ...]".
 func (c *call) hset() error {
 	if len(c.args)%2 == 1 {
 		return wrongArity(c.command.name)

@@ -15,19 +15,19 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// version is the Redis that gives the same answers.
+// redisVersion is the Redis version whose replies this server reproduces, and which it reports to clients.
 const redisVersion = "7.0.15"
 
-// evictionPolicy is Redis' name for what comes nearest to what is done at the limit.
+// evictionPolicy is the Redis maxmemory-policy that is closest to how the store evicts entries at its size limit.
 const evictionPolicy = "volatile-ttl"
 
-// A section is a part of what INFO says.
+// An infoSection is one section of the INFO reply, such as "Server" or "Memory".
 type infoSection struct {
 	name  string
 	lines func(s *Server, stats *Stats, _ dbCounts) []string
 }
 
-// counts are those of the databases.
+// dbCounts holds the key counts of each database, indexed by database number.
 type dbCounts = [wire.Databases]store.Count
 
 var sections = []infoSection{
@@ -87,7 +87,8 @@ var sections = []infoSection{
 			fmt.Sprint("total_error_replies:", failed))
 	}},
 	{"Replication", func(s *Server, _ *Stats, _ dbCounts) []string {
-		if store.Ready(s.cfg.Store) != nil { // what load balancers and clients know as a server to leave alone
+		// Report a disconnected replica, which load balancers and clients know to avoid.
+		if store.Ready(s.cfg.Store) != nil {
 			return []string{"role:slave", "master_link_status:down", "connected_slaves:0"}
 		}
 		return []string{"role:master", "connected_slaves:0"}
@@ -124,11 +125,13 @@ var sections = []infoSection{
 	}},
 }
 
-// info carries out INFO [SECTION...].
+// info executes INFO [section ...].
 func (c *call) info() error {
 	var all []string
 	var counted dbCounts
-	if store.Ready(c.s.cfg.Store) == nil { // otherwise it may not answer, and INFO says so
+	// Count keys only if the store is ready. Otherwise the count might hang, and INFO must still be able to report the
+	// outage.
+	if store.Ready(c.s.cfg.Store) == nil {
 		var err error
 		if counted, err = c.count(); err != nil && !errors.Is(err, keyspace.ErrNeedsUpgrade) {
 			return err
@@ -139,7 +142,7 @@ func (c *call) info() error {
 		stats = stats.since(before)
 	}
 	for _, s := range sections {
-		usual := s.name != "Commandstats" // which is long
+		usual := s.name != "Commandstats" // Commandstats is long, so it is not among the default sections.
 		if len(c.args) == 1 && usual || slices.ContainsFunc(c.args[1:], func(arg []byte) bool {
 			return is(arg, s.name) || usual && is(arg, "default") || is(arg, "all") || is(arg, "everything")
 		}) {

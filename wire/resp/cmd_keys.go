@@ -5,7 +5,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// keyCommands are the commands for records of any type.
+// keyCommands returns the command table rows for commands that work on keys of any type.
 func keyCommands() []*command {
 	return []*command{
 		{name: "del", arity: -2, keys: allKeys, writes: true, frees: true, metaOnly: true, splittable: true,
@@ -43,13 +43,15 @@ func keyCommands() []*command {
 	}
 }
 
-// plainDelete is command.request of DEL with one key.
+// plainDelete makes r a delete request, and reports whether the command has exactly one key. It is the fast path
+// (command.request) of DEL and UNLINK.
 func (c *call) plainDelete(r *store.Request) bool {
 	r.Op = store.Erase
 	return len(c.args) == 2
 }
 
-// countKeys carries out EXISTS and TOUCH, and DEL and UNLINK, which delete what they count.
+// countKeys executes EXISTS, TOUCH, DEL and UNLINK. It replies with the number of keys that exist; DEL and UNLINK also
+// delete those keys.
 func (c *call) countKeys() error {
 	n := 0
 	for _, key := range c.args[1:] {
@@ -70,7 +72,7 @@ func (c *call) countKeys() error {
 	return nil
 }
 
-// sum answers with how many there were. 0 says that nothing was there.
+// sum replies with the count n. A count of 0 is recorded as a miss in the statistics.
 func (c *call) sum(n int) {
 	c.number(int64(n))
 	if c.outcome = wire.OK; n == 0 {
@@ -91,7 +93,7 @@ func (c *call) typeOf() error {
 	return nil
 }
 
-// rename carries out RENAME and RENAMENX KEY NEW.
+// rename executes RENAME and RENAMENX, whose arguments are "key newkey".
 func (c *call) rename() error {
 	from, to := c.args[1], c.args[2]
 	r, err := c.get(from)
@@ -124,7 +126,7 @@ func (c *call) rename() error {
 	return nil
 }
 
-// copy carries out COPY FROM TO [DB NUMBER] [REPLACE].
+// copy executes COPY source destination [DB db] [REPLACE].
 func (c *call) copy() error {
 	from, to, db, replace := c.db, c.db, c.db, false
 	for rest := c.args[3:]; len(rest) > 0; rest = rest[1:] {
@@ -161,7 +163,7 @@ func (c *call) copy() error {
 	return c.put(c.args[2], r)
 }
 
-// move carries out MOVE KEY DATABASE.
+// move executes MOVE key db.
 func (c *call) move() error {
 	from := c.db
 	to, err := databaseOf(c.args[2])
@@ -192,7 +194,7 @@ func (c *call) move() error {
 
 const sameObject = staticReply("-ERR source and destination objects are the same\r\n")
 
-// databaseOf reads the number of a database.
+// databaseOf parses a database number, and returns an error reply if it is invalid or out of range.
 func databaseOf(arg []byte) (uint8, error) {
 	switch n, isNumber := integer(arg); {
 	case !isNumber:
@@ -206,7 +208,7 @@ func databaseOf(arg []byte) (uint8, error) {
 	}
 }
 
-// selectDB carries out SELECT.
+// selectDB executes SELECT outside transactions and scripts.
 func (cc *clientConn) selectDB(args [][]byte) staticReply {
 	db, err := databaseOf(args[1])
 	if err != nil {
@@ -216,7 +218,7 @@ func (cc *clientConn) selectDB(args [][]byte) staticReply {
 	return ok
 }
 
-// selectNested carries out SELECT in a transaction or a script.
+// selectNested executes SELECT inside a transaction or a script.
 func (c *call) selectNested() error {
 	db, err := databaseOf(c.args[1])
 	if err != nil {
@@ -228,7 +230,8 @@ func (c *call) selectNested() error {
 	return nil
 }
 
-// flush carries out FLUSHALL and FLUSHDB [ASYNC | SYNC].
+// flush executes FLUSHALL and FLUSHDB. Function libraries survive the flush, and the ASYNC and SYNC options make no
+// difference.
 func (c *call) flush() error {
 	switch {
 	case len(c.args) > 2 || len(c.args) == 2 && !is(c.args[1], "ASYNC") && !is(c.args[1], "SYNC"):

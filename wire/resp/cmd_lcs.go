@@ -2,13 +2,15 @@ package resp
 
 import "slices"
 
-// maxLCS bounds the work of LCS: so many pairs of bytes are compared at most, which takes some 50 ms and 32 MiB.
+// maxLCS is the maximum number of byte pairs that the LCS command compares. Reaching the limit takes about 50 ms and 32
+// MiB.
 const maxLCS = 16 << 20
 
-// A match is a part that two strings have in common: it ends before these places.
+// A match is a substring of size bytes that two strings have in common. a and b are its exclusive end offsets in the
+// two strings.
 type match struct{ a, b, size int }
 
-// lcs carries out LCS KEY KEY [LEN] [IDX] [MINMATCHLEN LENGTH] [WITHMATCHLEN].
+// lcs executes LCS key1 key2 [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN].
 func (c *call) lcs() error {
 	var length, places, sizes bool
 	minLen := int64(0)
@@ -75,11 +77,13 @@ func (c *call) lcs() error {
 	return nil
 }
 
-// longestCommon finds the longest sequence of bytes that both strings have in this order, and the parts of it that are
-// in one piece in both, from the last to the first.
+// longestCommon returns the longest common subsequence of a and b, using dynamic programming. It also returns the runs
+// of the subsequence that are contiguous in both strings, from last to first.
 func longestCommon(a, b []byte) (common []byte, matches []match) {
 	width := len(b) + 1
-	sizes := make([]uint16, (len(a)+1)*width) // of the longest one of a[:i] and b[:j], at most the root of maxLCS
+	// sizes[i*width+j] is the length of the longest common subsequence of a[:i] and b[:j]. It fits in 16 bits because
+	// it is at most the square root of maxLCS.
+	sizes := make([]uint16, (len(a)+1)*width)
 	for i := 1; i <= len(a); i++ {
 		for j := 1; j < width; j++ {
 			if at := i*width + j; a[i-1] == b[j-1] {

@@ -9,7 +9,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// listCommands are the commands for lists.
+// listCommands returns the command table rows for lists.
 func listCommands() []*command {
 	return []*command{
 		{name: "llen", arity: 2, keys: oneKey, do: on(wire.TypeList, (*call).length)},
@@ -40,7 +40,8 @@ func listCommands() []*command {
 	}
 }
 
-// listRange finds KEY FIRST LAST: a list, and the places of a part of it, from i to j, without j.
+// listRange parses the arguments "key start stop" of LRANGE and LTRIM. It returns the list and the selected half-open
+// index range [i, j).
 func (c *call) listRange() (h *openCollection, i, j int, err error) {
 	first, last, err := integers(c.args[2], c.args[3])
 	if err != nil {
@@ -68,7 +69,8 @@ func (c *call) lrange() error {
 	return nil
 }
 
-// place finds the element that an index means. Negative ones count from the end.
+// resolveIndex converts a list index, which counts from the end if negative, to an offset from the start. ok is false
+// if the index is out of range.
 func (h *openCollection) resolveIndex(index int64) (i int, ok bool) {
 	if index < 0 {
 		index += int64(h.Len())
@@ -77,7 +79,7 @@ func (h *openCollection) resolveIndex(index int64) (i int, ok bool) {
 }
 
 func (c *call) lindex(h *openCollection) error {
-	if h.Len() == 0 { // whatever the index is
+	if h.Len() == 0 { // A missing list yields null even if the index is invalid.
 		c.null()
 		return nil
 	}
@@ -93,7 +95,7 @@ func (c *call) lindex(h *openCollection) error {
 	return nil
 }
 
-// lpos carries out LPOS KEY ELEMENT [RANK RANK] [COUNT COUNT] [MAXLEN LENGTH].
+// lpos executes LPOS key element [RANK rank] [COUNT count] [MAXLEN length].
 func (c *call) lpos() error {
 	rank, count, maxLen, many := int64(1), int64(1), int64(0), false
 	var err error
@@ -145,8 +147,9 @@ func (c *call) lpos() error {
 	return nil
 }
 
-// positions finds where a list has an element: from the one with that rank on, so many, among the first elements that
-// are looked at. A negative rank means that all this goes from the end. 0 is no bound.
+// positions returns the indexes of the elements of list h that equal key, as LPOS does. It starts at the rank-th match,
+// returns up to count matches, and examines at most maxLen elements. A negative rank searches from the end of the list.
+// A count or maxLen of 0 means no limit.
 func (c *call) positions(h *openCollection, key []byte, rank, count, maxLen int64) ([]int, error) {
 	backwards, from, to := rank < 0, 0, h.Len()
 	if maxLen > 0 && maxLen < int64(to) {
@@ -196,9 +199,9 @@ func (c *call) positions(h *openCollection, key []byte, rank, count, maxLen int6
 	return found, nil
 }
 
-// push carries out LPUSH, RPUSH, LPUSHX and RPUSHX KEY ELEMENT...
+// push executes LPUSH, RPUSH, LPUSHX and RPUSHX, whose arguments are "key element [element ...]".
 func (c *call) push(h *openCollection) error {
-	if len(c.command.name) > len("lpush") && h.Len() == 0 { // only to a list that is there
+	if len(c.command.name) > len("lpush") && h.Len() == 0 { // LPUSHX and RPUSHX do not create a list.
 		c.boolean(false)
 		return nil
 	}
@@ -206,7 +209,8 @@ func (c *call) push(h *openCollection) error {
 	return c.storeCollection(h, h.pushed(c.command.name[0] == 'r', c.args[2:]...))
 }
 
-// with adds elements to one end of a list, one after the other.
+// pushed returns the encoding of list h after pushing the elements in keys one by one, onto the tail if last is true
+// and onto the head otherwise.
 func (h *openCollection) pushed(last bool, keys ...[]byte) []byte {
 	all := make([]collection.Element, len(keys))
 	for i, key := range keys {
@@ -219,7 +223,7 @@ func (h *openCollection) pushed(last bool, keys ...[]byte) []byte {
 	return h.Replace(0, 0, all...)
 }
 
-// lpop carries out LPOP and RPOP KEY [COUNT].
+// lpop executes LPOP and RPOP, whose arguments are "key [count]".
 func (c *call) lpop() error {
 	if len(c.args) > 3 {
 		return wrongArity(c.command.name)
@@ -247,7 +251,7 @@ func (c *call) lpop() error {
 	return err
 }
 
-// lmpop carries out LMPOP NUMBER KEY... LEFT | RIGHT [COUNT COUNT].
+// lmpop executes LMPOP numkeys key [key ...] LEFT|RIGHT [COUNT count].
 func (c *call) lmpop() error { return c.popMany(wire.TypeList, 1, "LEFT", "RIGHT") }
 
 func (c *call) lset() error {
@@ -270,7 +274,7 @@ func (c *call) lset() error {
 	return c.storeCollection(h, h.Replace(i, i+1, collection.Element{Key: c.args[3]}))
 }
 
-// linsert carries out LINSERT KEY BEFORE | AFTER PIVOT ELEMENT.
+// linsert executes LINSERT key BEFORE|AFTER pivot element.
 func (c *call) linsert() error {
 	after := is(c.args[2], "AFTER")
 	if !after && !is(c.args[2], "BEFORE") {
@@ -295,7 +299,8 @@ func (c *call) linsert() error {
 	return c.storeCollection(h, h.Replace(i, i, collection.Element{Key: c.args[4]}))
 }
 
-// lrem carries out LREM KEY COUNT ELEMENT. A negative count means the last ones, 0 all.
+// lrem executes LREM key count element. A negative count removes matches from the end of the list, and 0 removes all
+// matches.
 func (c *call) lrem() error {
 	count, isNumber := integer(c.args[2])
 	if !isNumber {
@@ -307,7 +312,8 @@ func (c *call) lrem() error {
 	}
 	rank := int64(1)
 	if count < 0 {
-		rank, count = -1, max(0, -count) // there is no -count for the least number, which means all too
+		// Negating math.MinInt64 overflows. It becomes 0 here, which removes all matches.
+		rank, count = -1, max(0, -count)
 	}
 	places, err := c.positions(h, c.args[3], rank, count, 0)
 	if err != nil {
@@ -340,7 +346,8 @@ func (c *call) ltrim() error {
 	return c.storeCollection(h, h.Without(func(k int, _ collection.Element) bool { return k < i || k >= j }))
 }
 
-// lmove carries out LMOVE SOURCE TARGET LEFT | RIGHT LEFT | RIGHT, and RPOPLPUSH SOURCE TARGET.
+// lmove executes "LMOVE source destination LEFT|RIGHT LEFT|RIGHT", "RPOPLPUSH source destination", and their blocking
+// forms.
 func (c *call) lmove() error {
 	fromLast, toLast := true, false
 	if strings.HasSuffix(c.command.name, "lmove") {
@@ -367,12 +374,13 @@ func (c *call) lmove() error {
 	if err != nil {
 		return err
 	}
-	target, err := c.open(c.args[2], wire.TypeList) // which may be the same list
+	// Open the destination again, because it may be the list that was just popped.
+	target, err := c.open(c.args[2], wire.TypeList)
 	if err != nil {
 		return err
 	}
 	if target.old != nil && string(source.key) == string(target.key) {
-		target.old = source.old // a rotation does not grow the list, so it fits at any size
+		target.old = source.old // A rotation does not grow the list, so allow it at any size.
 	}
 	c.bulk(all[0].Key)
 	return c.storeCollection(target, target.pushed(toLast, all[0].Key))

@@ -2,7 +2,8 @@ package resp
 
 import "github.com/distcache/distcache/wire"
 
-// objectSubcommands are those of OBJECT. They are about Redis' memory, but for the encoding, which tests look at.
+// objectSubcommands holds the subcommands of OBJECT. They describe Redis's memory internals, so most return fixed
+// replies. OBJECT ENCODING is emulated because test suites check it.
 var objectSubcommands = newSubcommands("object",
 	&command{name: "encoding", arity: 3, keys: subcommandKey, do: func(c *call) error {
 		return c.object(func(r *wire.Record) { c.text(c.s.encodings.of(r)) })
@@ -11,14 +12,16 @@ var objectSubcommands = newSubcommands("object",
 		return c.object(func(*wire.Record) { c.number(1) })
 	}},
 	&command{name: "idletime", arity: 3, keys: subcommandKey, metaOnly: true, do: func(c *call) error {
-		return c.object(func(*wire.Record) { c.number(0) }) // nobody takes note of reads
+		return c.object(func(*wire.Record) { c.number(0) }) // The idle time is always 0, because reads are not tracked.
 	}},
 	&command{name: "freq", arity: 3, keys: subcommandKey, metaOnly: true, do: func(c *call) error {
-		return staticReply("-ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that " +
-			"when switching between policies at runtime LRU and LFU data will take some time to adjust.\r\n")
+		return staticReply("-ERR An LFU maxmemory policy is not selected, access frequency not tracked. " +
+			"Please note that when switching between policies at runtime " +
+			"LRU and LFU data will take some time to adjust.\r\n")
 	}})
 
-// object answers about a record, or with null if there is none.
+// object reads the key of an OBJECT or MEMORY subcommand and calls the given function to build the reply. It replies
+// with null if the key does not exist.
 func (c *call) object(answer func(*wire.Record)) error {
 	r, err := c.get(c.args[2])
 	if err != nil {
@@ -32,7 +35,7 @@ func (c *call) object(answer func(*wire.Record)) error {
 	return nil
 }
 
-// memorySubcommands are those of MEMORY.
+// memorySubcommands holds the subcommands of MEMORY.
 var memorySubcommands = newSubcommands("memory",
 	&command{name: "usage", arity: -3, acl: "read", keys: subcommandKey, do: func(c *call) error {
 		if len(c.args) != 3 && (len(c.args) != 5 || !is(c.args[3], "SAMPLES")) {
@@ -41,5 +44,5 @@ var memorySubcommands = newSubcommands("memory",
 		return c.object(func(r *wire.Record) { c.number(int64(recordCost + len(c.args[2]) + len(r.Value))) })
 	}})
 
-// recordCost is about how many bytes of memory a record takes besides its key and its value.
+// recordCost is the approximate memory overhead of a record in bytes, excluding its key and value.
 const recordCost = 100

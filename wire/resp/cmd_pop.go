@@ -7,7 +7,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// popCount reads KEY [COUNT]: the count is 1 if there is none.
+// popCount parses the optional count in "key [count]". The default is 1.
 func (c *call) popCount() (int64, error) {
 	switch len(c.args) {
 	case 2:
@@ -18,7 +18,8 @@ func (c *call) popCount() (int64, error) {
 	return 0, syntaxError
 }
 
-// pop takes up to n elements off the front or the end of a list or sorted set.
+// pop removes and returns up to n elements of a list or sorted set, from the end if last is true and from the front
+// otherwise.
 func (c *call) pop(h *openCollection, n int64, last bool) ([]collection.Element, error) {
 	i, j := 0, int(min(n, int64(h.Len())))
 	if last {
@@ -37,8 +38,8 @@ func (c *call) pop(h *openCollection, n int64, last bool) ([]collection.Element,
 	return all, c.storeCollection(h, h.Replace(i, j))
 }
 
-// popMany carries out ZMPOP and LMPOP NUMBER KEY... FIRST | LAST [COUNT COUNT], with the number at a place. Elements
-// are taken from the first key that has some.
+// popMany executes LMPOP, ZMPOP and their blocking forms: it pops elements from the first key that is not empty. at is
+// the index of the numkeys argument. first and last are the command's words for the two ends, such as LEFT and RIGHT.
 func (c *call) popMany(kind wire.Type, at int, first, last string) error {
 	keys, fromEnd, n, err := parseMPop(c.args, at, first, last)
 	if err != nil {
@@ -62,7 +63,8 @@ func (c *call) popMany(kind wire.Type, at int, first, last string) error {
 	return nil
 }
 
-// parseMPop reads NUMBER KEY... FIRST | LAST [COUNT COUNT].
+// parseMPop parses the arguments "numkeys key [key ...] direction [COUNT count]" of LMPOP and ZMPOP, starting at
+// args[at]. The direction must be one of the words first and last.
 func parseMPop(args [][]byte, at int, first, last string) (keys [][]byte, fromEnd bool, n int64, err error) {
 	keys, rest, err := keysAt(args, at, syntaxError)
 	switch {

@@ -11,18 +11,18 @@ import (
 )
 
 const (
-	defaultScanCount = 10    // how many SCAN looks at unless it is told otherwise
-	maxScanCount     = 10000 // how many at most, whatever it is told
+	defaultScanCount = 10    // number of keys that SCAN examines if COUNT is not given
+	maxScanCount     = 10000 // maximum number of keys that one SCAN examines, whatever its COUNT
 )
 
-// scanOptions are those of SCAN, and of HSCAN and its kin, which have no types.
+// scanOptions holds the options of SCAN, HSCAN, SSCAN and ZSCAN. Only SCAN accepts TYPE.
 type scanOptions struct {
 	pattern string
 	count   int64
-	kind    string // empty: any
+	kind    string // value of the TYPE option, or "" for any type
 }
 
-// scanOptions reads [MATCH PATTERN] [COUNT NUMBER] [TYPE TYPE].
+// scanOptions parses the options [MATCH pattern] [COUNT count] [TYPE type].
 func (c *call) scanOptions(args [][]byte) (o scanOptions, err error) {
 	o = scanOptions{pattern: "*", count: defaultScanCount}
 	for ; len(args) > 0; args = args[2:] {
@@ -47,7 +47,7 @@ func (c *call) scanOptions(args [][]byte) (o scanOptions, err error) {
 	return o, nil
 }
 
-// scan carries out SCAN CURSOR [MATCH PATTERN] [COUNT NUMBER] [TYPE TYPE].
+// scan executes SCAN cursor [MATCH pattern] [COUNT count] [TYPE type].
 func (c *call) scan() error {
 	cursor, err := strconv.ParseUint(string(c.args[1]), 10, 64)
 	if err != nil {
@@ -82,8 +82,8 @@ func (c *call) scan() error {
 	return nil
 }
 
-// scanStep returns one step of a scan of the selected database. Inside a transaction or script, it makes the commit
-// depend on the set of keys.
+// scanStep returns one page of keys of the selected database, and the cursor of the next page. Inside a transaction or
+// script, it also makes the commit fail and retry if keys are created or deleted concurrently.
 func (c *call) scanStep(cursor uint64, count int, prefix string) (found []store.Found, next uint64, err error) {
 	if inScript := c.scriptConn != nil; inScript || c.transaction != nil {
 		return c.tx.Scan(c.db, cursor, count, prefix)
@@ -91,8 +91,8 @@ func (c *call) scanStep(cursor uint64, count int, prefix string) (found []store.
 	return c.tx.ScanAlone(c.db, cursor, count, prefix)
 }
 
-// listKeys runs KEYS PATTERN. It asks for all keys in one atomic step, and needs more steps only if the database
-// exceeds the limits in package scanorder.
+// listKeys executes KEYS pattern. It fetches all keys in one atomic scan request, and needs further requests only if
+// the database exceeds the limits in package scanorder.
 func (c *call) listKeys() error {
 	if err := c.reserve(maxScanCost); err != nil {
 		return err
@@ -133,7 +133,7 @@ func (c *call) listKeys() error {
 	return nil
 }
 
-// randomKey carries out RANDOMKEY: it chooses among the keys behind a random place.
+// randomKey executes RANDOMKEY. It scans about 64 keys from a random cursor position and picks one of them.
 func (c *call) randomKey() error {
 	const enough = 64
 	var all []store.Found
@@ -151,7 +151,9 @@ func (c *call) randomKey() error {
 			wrapped = true
 		}
 	}
-	if len(all) == 0 { // a key that was renamed between the steps may have been missed
+	// A key that was renamed between two scan requests may have been missed, so confirm with one atomic scan that the
+	// database is empty.
+	if len(all) == 0 {
 		err := c.reserve(maxScanCost)
 		if err != nil {
 			return err
@@ -168,14 +170,14 @@ func (c *call) randomKey() error {
 	return nil
 }
 
-// dbSize carries out DBSIZE.
+// dbSize executes DBSIZE.
 func (c *call) dbSize() error {
 	size, err := c.tx.Size(c.db, functionsName)
 	c.number(int64(size))
 	return err
 }
 
-// count counts the records of all databases, without that of the functions.
+// count returns the key counts of all databases, excluding the internal record that stores the function libraries.
 func (c *call) count() (all dbCounts, err error) {
 	if all, err = c.tx.Count(); err != nil || all[functionsName.DB].Records == 0 {
 		return all, err
@@ -187,7 +189,7 @@ func (c *call) count() (all dbCounts, err error) {
 	return all, err
 }
 
-// prefixOf is what all that a pattern matches begins with.
+// prefixOf returns the literal prefix of a glob pattern. Every string that matches the pattern starts with this prefix.
 func prefixOf(pattern string) string {
 	if i := strings.IndexAny(pattern, `*?[\`); i >= 0 {
 		return pattern[:i]
@@ -195,27 +197,27 @@ func prefixOf(pattern string) string {
 	return pattern
 }
 
-// A matcher finds what a pattern matches. It gives up when that takes too long: a long pattern that nearly matches a
-// long text at each of its places would take hours.
+// A matcher matches strings against a Redis glob pattern, and gives up after a fixed number of steps. Without that
+// limit, a long pattern that nearly matches a long string at every offset would take hours.
 type matcher struct {
 	pattern   string
-	stepsLeft int // so many bytes of the pattern are still looked at; negative: it has given up
+	stepsLeft int // remaining matching steps; negative once the matcher has given up
 }
 
 const slowPattern = staticReply("-ERR it takes too long to look for this pattern\r\n")
 
 func newMatcher(pattern string) *matcher {
-	const maxSteps = 1 << 28 // take about a second
+	const maxSteps = 1 << 28 // about one second of CPU time
 	return &matcher{pattern, maxSteps}
 }
 
 func matches(pattern, s string) bool { return newMatcher(pattern).matches(s) }
 
-// matches tells whether a pattern of Redis matches a text: * any bytes, ? any byte, [a-c] or [^a-c] one of several, and
-// a backslash before what is meant as it is.
+// matches reports whether s matches the glob pattern. "*" matches any bytes, "?" matches one byte, "[a-c]" and "[^a-c]"
+// match a byte class, and a backslash escapes the next byte.
 func (m *matcher) matches(s string) bool {
 	pattern := m.pattern
-	// After a star that could match more, all goes on from there: an earlier star needs no other try.
+	// On a mismatch, backtrack only to the most recent "*". Retrying an earlier "*" cannot produce any other match.
 	star, from := -1, 0
 	p, i := 0, 0
 	for i < len(s) {
@@ -243,7 +245,7 @@ func (m *matcher) matches(s string) bool {
 	return strings.Trim(pattern[p:], "*") == ""
 }
 
-// matchOne tells whether the first element of a pattern matches a byte, and how long the element is.
+// matchOne returns the length of the first element of the glob pattern, and whether that element matches the byte b.
 func matchOne(pattern string, b byte) (n int, ok bool) {
 	switch {
 	case pattern == "":

@@ -8,8 +8,8 @@ import (
 	"github.com/distcache/distcache/wire/resp/internal/script"
 )
 
-// scriptCommands are the commands for scripts. Package script runs them; each command that a script calls is carried
-// out as a part of EVAL, so that all takes place at one moment or not at all.
+// scriptCommands returns the command table rows for Lua scripts and functions. The commands that a script calls run in
+// the script's transaction, so they take effect atomically or not at all.
 func scriptCommands() []*command {
 	all := []*command{
 		{name: "script", arity: -2, noScript: true, keys: noKeys, subcommands: scriptSubcommands},
@@ -26,15 +26,17 @@ func scriptCommands() []*command {
 	return all
 }
 
-// scripts are those that clients have sent, and those that are known anyway.
+// scripts holds a server's Lua state: the scripts loaded by clients, the built-in lock scripts, and the compiled
+// function libraries.
 type scripts struct {
 	*script.Runner
-	release   map[string]*script.Script // lockReleaseScripts, by their sums
+	release   map[string]*script.Script // the compiled lockReleaseScripts, by SHA-1 digest
 	functions functionCache
 }
 
-// lockReleaseScripts are known without having been sent, since some clients name them by their sums alone. They release a
-// lock that was taken with SET NX: that of php-redis and many others, and that of redis-py.
+// lockReleaseScripts are built into the server, because some clients call them with EVALSHA without loading them first.
+// Both release a lock that was acquired with SET NX. The first is used by php-redis and many other clients, and the
+// second by redis-py.
 var lockReleaseScripts = []string{
 	`if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end`,
 	`
@@ -52,11 +54,11 @@ func newScripts(memory int) *scripts {
 		known, _ := s.Load([]byte(text))
 		s.release[known.Sum] = known
 	}
-	s.Flush() // clients have sent none
+	s.Flush() // The built-in scripts must not count as loaded by clients.
 	return s
 }
 
-// find gives the script with a sum; nil: it is not known.
+// find returns the cached or built-in script whose SHA-1 digest is sum, or nil if there is none.
 func (s *scripts) find(sum []byte) *script.Script {
 	if known := s.Find(string(sum)); known != nil {
 		return known
@@ -66,7 +68,8 @@ func (s *scripts) find(sum []byte) *script.Script {
 
 const noSuchScript = staticReply("-NOSCRIPT No matching script. Please use EVAL.\r\n")
 
-// script finds the script that EVAL or EVALSHA names.
+// script returns the compiled script for an EVAL or EVALSHA command. For EVAL, it compiles and caches the source if
+// necessary.
 func (c *call) script() (*script.Script, error) {
 	if strings.HasPrefix(c.command.name, "evalsha") {
 		if s := c.s.scripts.find(c.args[1]); s != nil {
@@ -88,16 +91,18 @@ func (c *call) script() (*script.Script, error) {
 	return s, nil
 }
 
-// compileCost returns the memory for compiling a text of size bytes.
+// compileCost returns the bytes of memory needed to compile size bytes of Lua source.
 func compileCost(size int) int { return compileFactor * min(size, script.MaxText) }
 
-// loadScript compiles a script and caches it. The cache may be a third as large as the Work pool.
+// loadScript compiles a script and caches it. The cache is limited to a third of the memory budget for executing
+// commands.
 func (cc *clientConn) loadScript(text []byte) (*script.Script, error) {
 	cc.s.scripts.LimitCache(cc.conn.Budget().Work.Limit() / 3)
 	return cc.s.scripts.Load(text)
 }
 
-// keyCount is how many keys a script has, the command's second argument.
+// keyCount parses and validates the numkeys argument of EVAL or FCALL. It returns noNumber as the error if the argument
+// is not an integer.
 func (c *call) keyCount(noNumber staticReply) (int, error) {
 	keys, isNumber := integer(c.args[2])
 	switch {
@@ -111,7 +116,7 @@ func (c *call) keyCount(noNumber staticReply) (int, error) {
 	return int(keys), nil
 }
 
-// eval carries out EVAL TEXT and EVALSHA SUM, each with the number of keys, the keys and arguments.
+// eval executes "EVAL script numkeys [key ...] [arg ...]", EVALSHA, and their read-only forms.
 func (c *call) eval() error {
 	if strings.HasPrefix(c.command.name, "evalsha") && len(c.args[1]) != script.SumSize {
 		return noSuchScript
@@ -129,30 +134,34 @@ func (c *call) eval() error {
 	})
 }
 
-// runScript runs a script or a function, whose answer is the command's.
+// runScript checks that a script or function with the given flags may run, calls run to execute it, and makes its
+// result the command's reply. keys is the numkeys argument, and name identifies the script in error messages.
 func (c *call) runScript(name string, flags script.Flags, keys int, run func(*script.Call) ([]byte, error)) error {
 	if !c.command.writes && flags&(script.Declared|script.NoWrites) == script.Declared {
 		return errorReply("Can not execute a script with write flag using *_ro command.")
 	}
 	c.allowOOM = flags&script.AllowOOM != 0
 	if flags&(script.Declared|script.AllowOOM|script.NoWrites) == script.Declared && c.s.isFull() {
-		return staticReply("-OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'\r\n")
+		return staticReply("-OOM allow-oom flag is not set on the script, " +
+			"can not run it when used memory > 'maxmemory'\r\n")
 	}
 	if flags&(script.Declared|script.NoWrites) == script.Declared && c.s.minReplicas.Load() > 0 {
 		return noReplicas
 	}
-	if len(c.scriptKeys) > 0 { // another writer was quicker: who reads all together has all turns together
+	// This is a retry after a write conflict. Fetch all keys of the earlier attempts in one batch, which acquires their
+	// locks together.
+	if len(c.scriptKeys) > 0 {
 		if err := c.tx.Fetch(c.scriptKeys, true); err != nil {
 			return err
 		}
 	}
-	defer func(db uint8) { c.db = db }(c.db) // which the script may change for itself
+	defer func(db uint8) { c.db = db }(c.db) // A SELECT in the script must not outlast the script.
 	rights := c.user.perms.Load()
-	if rights == nil { // the user is gone meanwhile
+	if rights == nil { // The user has been deleted since the command arrived.
 		return noAuth
 	}
 	readOnly := !c.command.writes || flags&script.NoWrites != 0
-	if err := c.reserve(sizeOf(c.args)); err != nil { // for KEYS and ARGV
+	if err := c.reserve(sizeOf(c.args)); err != nil { // memory for the script's copies of KEYS and ARGV
 		return err
 	}
 	var failed error
@@ -170,7 +179,7 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 		},
 	})
 	switch {
-	case failed != nil: // the store
+	case failed != nil: // A nested command hit a store error or must wait for memory.
 		return failed
 	case err == overMemoryLimit:
 		return errorReply(script.ErrMemory.Error() + " script: " + name)
@@ -178,12 +187,13 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 		return errorReply(err.Error() + " script: " + name)
 	}
 	c.out = out
-	c.releaseScratch(scratch) // The script has paid for its reply so far.
+	c.releaseScratch(scratch) // The reply has been charged as scratch space so far. Charge it as a reply instead.
 	c.fits(0)
 	return nil
 }
 
-// fromScript carries out a command that a script calls.
+// fromScript executes a command that a script issues with redis.call or redis.pcall, and returns the reply in the RESP
+// version d. It rejects commands that scripts may not call or that r does not permit, and writes if readOnly is set.
 func (c *call) fromScript(args [][]byte, d dialect, readOnly bool, r *permissions) ([]byte, error) {
 	cmd, refused := c.s.find(args)
 	switch {
@@ -201,7 +211,8 @@ func (c *call) fromScript(args [][]byte, d dialect, readOnly bool, r *permission
 		refused = "-ERR The user executing the script can't access at least one of the keys mentioned in the " +
 			"command arguments\r\n"
 	default:
-		if err := c.prefetch(cmd, args); err != nil && err != keyspace.ErrMemoryLimit { // The command itself is refused for that.
+		// If the prefetch exceeds the memory limit, go on: the command then fails with its own error reply.
+		if err := c.prefetch(cmd, args); err != nil && err != keyspace.ErrMemoryLimit {
 			return nil, err
 		}
 		return c.execNested(cmd, args, d)
@@ -212,10 +223,11 @@ func (c *call) fromScript(args [][]byte, d dialect, readOnly bool, r *permission
 	return []byte(refused), nil
 }
 
-// maxScriptKeys is how many records are read together when a script runs again.
+// maxScriptKeys is the maximum number of keys that are prefetched when a script is retried.
 const maxScriptKeys = 1000
 
-// ask reads the records of a command's keys together, and takes note of them.
+// prefetch reads the keys of a command issued by a script in one batch, and remembers them in case the script is
+// retried.
 func (c *call) prefetch(cmd *command, args [][]byte) error {
 	command, savedArgs := c.command, c.args
 	c.command, c.args = cmd, args
@@ -232,10 +244,10 @@ func (c *call) prefetch(cmd *command, args [][]byte) error {
 	return c.tx.Fetch(names, !cmd.metaOnly)
 }
 
-// loadCost is command.scratch of SCRIPT LOAD.
+// loadCost returns the bytes of scratch memory that SCRIPT LOAD needs to compile its argument.
 func loadCost(_ *Server, args [][]byte) int { return compileCost(len(args[2])) }
 
-// scriptSubcommands are the parts of SCRIPT.
+// scriptSubcommands holds the subcommands of SCRIPT.
 var scriptSubcommands = newSubcommands("script",
 	&command{name: "load", arity: 3, scratch: loadCost, run: func(n *clientConn, args [][]byte) staticReply {
 		s, err := n.loadScript(args[2])
@@ -264,7 +276,7 @@ var scriptSubcommands = newSubcommands("script",
 	}},
 	&command{name: "kill", arity: 2, run: func(n *clientConn, _ [][]byte) staticReply { return n.s.kill(false) }})
 
-// validFlushArgs tells whether FLUSH has the arguments that it may have.
+// validFlushArgs reports whether SCRIPT FLUSH or FUNCTION FLUSH has valid arguments: none, ASYNC or SYNC.
 func validFlushArgs(args [][]byte) bool {
 	return len(args) == 2 || len(args) == 3 && (is(args[2], "ASYNC") || is(args[2], "SYNC"))
 }

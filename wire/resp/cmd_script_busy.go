@@ -2,22 +2,25 @@ package resp
 
 import "time"
 
-// While a script runs, Redis does nothing else, and says so after a while. Here others go on. But clients can have that
-// answer too, by setting the time after which it comes.
+// This file emulates Redis's BUSY reply. Redis serves no other client while a script runs, and replies BUSY once the
+// script has run too long. This server keeps serving other clients, and replies BUSY only if a client has lowered
+// lua-time-limit.
 
 const (
-	busyScript   = staticReply("-BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.\r\n")
+	busyScript = staticReply("-BUSY Redis is busy running a script. You can only call SCRIPT KILL or " +
+		"SHUTDOWN NOSAVE.\r\n")
 	busyFunction = staticReply("-BUSY Redis is busy running a script. You can only call FUNCTION KILL or " +
 		"SHUTDOWN NOSAVE.\r\n")
 )
 
-// defaultBusyMillis is how many milliseconds a script runs until Redis answers that it is busy.
+// defaultBusyMillis is Redis's default lua-time-limit: the milliseconds that a script may run before other clients get
+// BUSY replies.
 const defaultBusyMillis = 5000
 
-// busyAfter is how long a script runs until others are refused, 0 if they never are. As that is no less than deleting
-// their records, it takes the same permission.
+// busyAfter returns how long a script may run before other clients get BUSY replies, or 0 if they never do. Locking out
+// other clients is as disruptive as deleting their data, so the feature requires Config.AllowFlush.
 func (s *Server) busyAfter() time.Duration {
-	if !s.cfg.AllowFlush { // most servers: each command asks
+	if !s.cfg.AllowFlush { // This is the common case. Keep it cheap, because every command calls busyAfter.
 		return 0
 	}
 	limit := s.encodings["lua-time-limit"].Load()
@@ -27,7 +30,8 @@ func (s *Server) busyAfter() time.Duration {
 	return time.Duration(limit) * time.Millisecond
 }
 
-// busy refuses a command while a script runs for longer than clients have set.
+// busy returns a BUSY error reply if a script has been running longer than the configured limit and command c is not
+// exempt. Otherwise it returns "".
 func (s *Server) busy(c *command) staticReply {
 	limit := s.busyAfter()
 	if limit == 0 || c == nil || c.allowedBeforeAuth {
@@ -46,7 +50,8 @@ func (s *Server) busy(c *command) staticReply {
 	return ""
 }
 
-// kill carries out SCRIPT KILL and FUNCTION KILL. What a script has changed until then does not take place.
+// kill executes FUNCTION KILL if function is true, and SCRIPT KILL otherwise. The killed script's writes are rolled
+// back.
 func (s *Server) kill(function bool) staticReply {
 	switch {
 	case s.scripts.Kill(function):

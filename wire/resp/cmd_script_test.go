@@ -13,7 +13,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestScriptsLikeRedis compares the results of scripts with the recorded answers of redis-server.
+// TestScriptsLikeRedis checks that Lua scripts give the replies recorded from redis-server.
 func TestScriptsLikeRedis(t *testing.T) { fronttest.Recorded(t, testScriptsLikeRedis) }
 
 func testScriptsLikeRedis(t *testing.T) {
@@ -24,8 +24,8 @@ func testScriptsLikeRedis(t *testing.T) {
 	fronttest.Compare(t, "testdata/scripts.txt", "", theirs, fronttest.Redis(addr, "", false))
 }
 
-// TestScriptsAreAtomic has clients of two servers move money between accounts whose keys are not declared. The
-// servers know nothing of each other, so scripts often have to run again.
+// TestScriptsAreAtomic checks that concurrent scripts that move money between undeclared keys preserve the total. The
+// clients use two servers that share only the store, so scripts often conflict and are retried.
 func TestScriptsAreAtomic(t *testing.T) {
 	const accounts, clients, transfers = 3, 6, 60
 	m := store.NewMemory(0)
@@ -57,7 +57,8 @@ func TestScriptsAreAtomic(t *testing.T) {
 	p.Want(fmt.Sprintf("*2\r\n:%d\r\n:%d\r\n", 100*accounts, clients*transfers))
 }
 
-// TestAbortedScripts has scripts that are ended: nothing that they did takes place, and the connection goes on.
+// TestAbortedScripts checks that a script that times out or is killed has no effect, and that the connection stays
+// usable.
 func TestAbortedScripts(t *testing.T) {
 	m := store.NewMemory(0)
 	t.Cleanup(func() { m.Close() })
@@ -70,10 +71,11 @@ func TestAbortedScripts(t *testing.T) {
 
 	p := fronttest.Dial(t, quick)
 	p.Send(fronttest.Command("EVAL", endless, "1", "a"))
-	// The script is stopped shortly before the request times out. On a busy machine the timeout may be noticed first.
+	// The script is stopped shortly before the request times out. On a busy machine, the request timeout may fire
+	// first.
 	if line := p.Line(); !strings.HasPrefix(line, "-ERR the script takes too long script: ") &&
 		line+"\r\n" != outcomeUnknown {
-		t.Errorf("answer %q", line)
+		t.Errorf("unexpected reply %q", line)
 	}
 	p = fronttest.Dial(t, slow)
 	p.Send(fronttest.Command("EXISTS", "a", "b"))
@@ -86,13 +88,14 @@ func TestAbortedScripts(t *testing.T) {
 		return killer.Line() == "+OK"
 	})
 	if line := p.Line(); !strings.HasPrefix(line, "-ERR Script killed by user with SCRIPT KILL... script: ") {
-		t.Errorf("answer %q", line)
+		t.Errorf("unexpected reply %q", line)
 	}
 	p.Send(fronttest.Command("EXISTS", "a", "b"))
 	p.Want(":0\r\n")
 }
 
-// TestPythonScripts has redis-py extend a lock, which it does with scripts, and run others.
+// TestPythonScripts checks that redis-py can extend and reacquire a lock, which it does with Lua scripts, and can run
+// registered scripts.
 func TestPythonScripts(t *testing.T) {
 	const program = `
 import redis, sys

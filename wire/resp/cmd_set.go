@@ -8,7 +8,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// setCommands are the commands for sets.
+// setCommands returns the command table rows for sets.
 func setCommands() []*command {
 	return []*command{
 		{name: "sismember", arity: 3, keys: oneKey, do: on(wire.TypeSet, (*call).lookupOne)},
@@ -62,7 +62,7 @@ func (c *call) sadd(h *openCollection) error {
 	return c.storeCollection(h, slots.Value())
 }
 
-// spop carries out SPOP KEY [COUNT].
+// spop executes SPOP key [count].
 func (c *call) spop() error {
 	n, err := c.popCount()
 	if err != nil {
@@ -123,7 +123,7 @@ func (c *call) smove() error {
 	return c.storeCollection(target, slots.Value())
 }
 
-// combineSets carries out SINTER, SUNION and SDIFF KEY..., and their like that store what they find: TARGET KEY...
+// combineSets executes SINTER, SUNION and SDIFF, and their STORE forms, whose first argument is the destination key.
 func (c *call) combineSets() error {
 	keys := c.args[1:]
 	if c.command.writes {
@@ -144,8 +144,8 @@ func (c *call) combineSets() error {
 	return nil
 }
 
-// sources finds the sets that are to be combined. They may be as large as an answer may be: one large set that is named
-// thousands of times would take minutes.
+// sources opens the input sets of a union, intersection or difference. It limits their total size to maxReply, because
+// a command that names one large set thousands of times would run for minutes.
 func (c *call) sources(keys [][]byte, types ...wire.Type) ([]collection.Source, error) {
 	sets, size := make([]collection.Source, len(keys)), 0
 	for i, key := range keys {
@@ -161,8 +161,8 @@ func (c *call) sources(keys [][]byte, types ...wire.Type) ([]collection.Source, 
 	return sets, c.reserve(c.combineCost(keys, sets))
 }
 
-// combineCost returns the scratch space for combining sets: an index and a list of the members that the result can
-// have.
+// combineCost returns the bytes of scratch space needed to combine sets: enough for an index and a slice of all members
+// that the result could contain.
 func (c *call) combineCost(keys [][]byte, sets []collection.Source) (size int) {
 	cost := func(s collection.Source) int { return s.Size() + s.Len()*(elementCost+indexCost) }
 	switch name := c.command.name; {
@@ -181,7 +181,7 @@ func (c *call) combineCost(keys [][]byte, sets []collection.Source) (size int) {
 	return size
 }
 
-// sinterCard carries out SINTERCARD NUMBER KEY... [LIMIT MOST].
+// sinterCard executes SINTERCARD numkeys key [key ...] [LIMIT limit].
 func (c *call) sinterCard() error {
 	keys, rest, err := keysAt(c.args, 1, "-ERR Number of keys can't be greater than number of args\r\n")
 	if err != nil {

@@ -13,18 +13,18 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A sorting is what SORT is asked for.
+// sortOptions holds the parsed options of a SORT command.
 type sortOptions struct {
-	by             []byte // nil: the elements themselves
-	noSort         bool   // in the order in which they are
+	by             []byte // the BY pattern, or nil to sort by the elements themselves
+	noSort         bool   // whether to skip sorting because the BY pattern has no "*"
 	gets           [][]byte
 	store          []byte
 	alpha, descend bool
 	offset, count  int64
 }
 
-// sortStoreKey finds the argument of SORT that is the key to store at.
-func sortStoreKey(args [][]byte) (places []int) {
+// sortStoreKey returns the index of the destination key of SORT's STORE option, or nil if there is no such option.
+func sortStoreKey(args [][]byte) (indexes []int) {
 	for i := 2; i+1 < len(args); i++ {
 		switch {
 		case is(args[i], "LIMIT"):
@@ -33,13 +33,14 @@ func sortStoreKey(args [][]byte) (places []int) {
 			i++
 		case is(args[i], "STORE"):
 			i++
-			places = []int{i} // the last one counts
+			indexes = []int{i} // If STORE is repeated, the last one wins.
 		}
 	}
-	return places
+	return indexes
 }
 
-// sorting reads [BY PATTERN] [LIMIT FROM COUNT] [GET PATTERN]… [ASC | DESC] [ALPHA] [STORE KEY].
+// parseSort parses the options of SORT: [BY pattern] [LIMIT offset count] [GET pattern ...] [ASC | DESC] [ALPHA] [STORE
+// destination].
 func (c *call) parseSort() (*sortOptions, error) {
 	s := &sortOptions{count: -1}
 	for rest := c.args[2:]; len(rest) > 0; rest = rest[1:] {
@@ -70,7 +71,8 @@ func (c *call) parseSort() (*sortOptions, error) {
 	return s, nil
 }
 
-// A derived value is that of a key, or of a hash's field, whose name is a pattern with an element in place of the star.
+// A derivedKey is the key, and optionally the hash field, obtained by substituting an element for the "*" in a BY or
+// GET pattern of SORT.
 type derivedKey struct{ key, field []byte }
 
 func derive(pattern, element []byte) (d derivedKey, ok bool) {
@@ -88,7 +90,7 @@ func derive(pattern, element []byte) (d derivedKey, ok bool) {
 	return d, true
 }
 
-// derived finds the value that a pattern means for an element, nil if there is none.
+// derived returns the value that a BY or GET pattern of SORT refers to for element, or nil if there is no such value.
 func (c *call) derived(pattern, element []byte) ([]byte, error) {
 	if string(pattern) == "#" {
 		return element, nil
@@ -116,7 +118,7 @@ func (c *call) derived(pattern, element []byte) ([]byte, error) {
 	return nil, nil
 }
 
-// notNil returns b, or an empty slice if b is nil.
+// notNil returns b, or an empty non-nil slice if b is nil.
 func notNil(b []byte) []byte {
 	if b == nil {
 		return []byte{}
@@ -124,10 +126,11 @@ func notNil(b []byte) []byte {
 	return b
 }
 
-// derivedCost is how many bytes of memory a derived value takes besides its pattern.
+// derivedCost is the estimated memory in bytes for each lookup of a SORT pattern, in addition to the pattern's length.
 const derivedCost = 32
 
-// fetch reads what the patterns mean for all elements, together. They are limited like an answer.
+// fetch reads, in batches, the keys that the SORT patterns refer to for all elements. It rejects the command if the
+// estimated memory for the lookups exceeds maxReply.
 func (c *call) fetch(patterns [][]byte, elements [][]byte) error {
 	size := 0
 	for _, p := range patterns {
@@ -155,9 +158,10 @@ func (c *call) fetch(patterns [][]byte, elements [][]byte) error {
 
 // A sorter sorts values by their weights, in place.
 type sorter struct {
-	values  [][]byte
-	weights [][]byte  // with ALPHA and BY; an element is nil if there is no weight
-	numbers []float64 // without ALPHA
+	values [][]byte
+	// weights holds the sort keys if both ALPHA and BY are given. An entry is nil if its key does not exist.
+	weights [][]byte
+	numbers []float64 // numeric sort keys, used unless ALPHA is given
 	descend bool
 }
 
@@ -202,7 +206,8 @@ func (c *call) sort() error {
 		if values, err = c.collectionElements(r); err != nil {
 			return err
 		}
-		if s.noSort && r.Type == wire.TypeSet && (s.store != nil || c.scriptConn != nil) { // always in one order
+		// Sets have no order, so sort alphabetically to give STORE and scripts a deterministic result.
+		if s.noSort && r.Type == wire.TypeSet && (s.store != nil || c.scriptConn != nil) {
 			s.noSort, s.by, s.alpha = false, nil, true
 		}
 		if s.noSort && r.Type == wire.TypeSortedSet && s.descend {
@@ -221,7 +226,7 @@ func (c *call) sort() error {
 	return c.replySort(s, values)
 }
 
-// sorted sorts elements.
+// sorted sorts values in place according to the SORT options s, and returns them.
 func (c *call) sorted(s *sortOptions, values [][]byte) ([][]byte, error) {
 	if s.by != nil {
 		if err := c.fetch([][]byte{s.by}, values); err != nil {
@@ -262,12 +267,13 @@ func (c *call) sorted(s *sortOptions, values [][]byte) ([][]byte, error) {
 	if all.weights != nil {
 		sort.Stable(all)
 	} else {
-		sort.Sort(all) // Elements that compare equal are identical.
+		sort.Sort(all) // An unstable sort is enough, because elements that compare equal are identical.
 	}
 	return values, nil
 }
 
-// replySort answers with the elements, or what is asked for in their place, or stores that as a list.
+// replySort finishes a SORT command. It applies the GET patterns to the sorted values, and then replies with the result
+// or, with STORE, saves it as a list.
 func (c *call) replySort(s *sortOptions, values [][]byte) error {
 	if s.gets != nil {
 		if err := c.fetch(s.gets, values); err != nil {
@@ -309,7 +315,7 @@ func (c *call) replySort(s *sortOptions, values [][]byte) error {
 			return tooLarge
 		}
 	}
-	size += size / 128 // for lengths of several bytes
+	size += size / 128 // Allow for length prefixes of more than one byte.
 	if err := c.reserve(size); err != nil {
 		return err
 	}

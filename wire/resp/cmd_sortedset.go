@@ -8,7 +8,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// sortedSetCommands are the commands for sorted sets.
+// sortedSetCommands returns the command table rows for sorted sets.
 func sortedSetCommands() []*command {
 	const kind = wire.TypeSortedSet
 	return []*command{
@@ -30,12 +30,14 @@ func sortedSetCommands() []*command {
 		{name: "zpopmax", arity: -2, keys: oneKey, writes: true, frees: true, do: (*call).zpop},
 		{name: "zmpop", arity: -4, keys: noKeys, moreKeys: numKeysAt(1), writes: true, frees: true, do: (*call).zmpop},
 
-		{name: "bzpopmin", arity: -3, keys: allButLast, writes: true, blocks: timeoutLast, do: blocking((*call).popFirst)},
-		{name: "bzpopmax", arity: -3, keys: allButLast, writes: true, blocks: timeoutLast, do: blocking((*call).popFirst)},
+		{name: "bzpopmin", arity: -3, keys: allButLast, writes: true, blocks: timeoutLast,
+			do: blocking((*call).popFirst)},
+		{name: "bzpopmax", arity: -3, keys: allButLast, writes: true, blocks: timeoutLast,
+			do: blocking((*call).popFirst)},
 		{name: "bzmpop", arity: -5, keys: noKeys, moreKeys: numKeysAt(2), writes: true, blocks: timeoutFirst,
 			do: blocking(func(c *call) error { return c.popMany(kind, 2, "MIN", "MAX") })},
 
-		// Those that follow are in ranges.go.
+		// The handlers of the following commands are in cmd_sortedset_range.go.
 		{name: "zrange", arity: -4, keys: oneKey, do: (*call).zrange},
 		{name: "zrevrange", arity: -4, keys: oneKey, do: (*call).zrange},
 		{name: "zrangebyscore", arity: -4, keys: oneKey, do: (*call).zrange},
@@ -47,7 +49,7 @@ func sortedSetCommands() []*command {
 		{name: "zremrangebyscore", arity: 4, keys: oneKey, writes: true, frees: true, do: (*call).zremRange},
 		{name: "zremrangebylex", arity: 4, keys: oneKey, writes: true, frees: true, do: (*call).zremRange},
 
-		// And these in combine.go.
+		// The handlers of the following commands are in cmd_sortedset_combine.go.
 		{name: "zunion", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), do: (*call).combineSorted},
 		{name: "zinter", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), do: (*call).combineSorted},
 		{name: "zdiff", arity: -3, keys: noKeys, moreKeys: numKeysAt(1), do: (*call).combineSorted},
@@ -58,13 +60,13 @@ func sortedSetCommands() []*command {
 	}
 }
 
-// double reads a number that need not be whole.
+// parseFloat parses a floating-point argument. It accepts infinities but not NaN.
 func parseFloat(arg []byte) (f float64, isNumber bool) {
 	f, err := strconv.ParseFloat(string(arg), 64)
 	return f, err == nil && !math.IsNaN(f)
 }
 
-// zrank carries out ZRANK and ZREVRANK KEY MEMBER.
+// zrank executes ZRANK and ZREVRANK, whose arguments are "key member".
 func (c *call) zrank(h *openCollection) error {
 	_, i, found := h.Find(c.args[2])
 	switch {
@@ -78,7 +80,7 @@ func (c *call) zrank(h *openCollection) error {
 	return nil
 }
 
-// A zaddOption is one of ZADD.
+// A zaddOption is a bit set of the ZADD options NX, XX, GT, LT, CH and INCR.
 type zaddOption uint8
 
 const (
@@ -93,7 +95,7 @@ const (
 var zaddOptions = map[string]zaddOption{"NX": onlyNew, "XX": onlyExisting, "GT": onlyGreater, "LT": onlyLess,
 	"CH": countChanged, "INCR": increment}
 
-// zaddArguments takes the options off the arguments of ZADD. What remains are scores, each with a member behind it.
+// zaddArguments parses the arguments of ZADD or ZINCRBY into the options and parallel slices of scores and members.
 func (c *call) zaddArguments() (options zaddOption, scores []float64, members [][]byte, err error) {
 	args := c.args[2:]
 	if c.is("zincrby") {
@@ -130,7 +132,8 @@ func (c *call) zaddArguments() (options zaddOption, scores []float64, members []
 	return options, scores, everyNth(args[1:], 2), nil
 }
 
-// zadd carries out ZADD KEY [NX | XX] [GT | LT] [CH] [INCR] SCORE MEMBER [SCORE MEMBER]..., and ZINCRBY KEY BY MEMBER.
+// zadd executes "ZADD key [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...]" and "ZINCRBY key increment
+// member".
 func (c *call) zadd() error {
 	options, scores, members, err := c.zaddArguments()
 	if err != nil {
@@ -176,7 +179,7 @@ func (c *call) zadd() error {
 	return c.storeCollection(h, slots.Value())
 }
 
-// zpop carries out ZPOPMIN and ZPOPMAX KEY [COUNT].
+// zpop executes ZPOPMIN and ZPOPMAX, whose arguments are "key [count]".
 func (c *call) zpop() error {
 	n, err := c.popCount()
 	if err != nil {
@@ -191,5 +194,5 @@ func (c *call) zpop() error {
 	return err
 }
 
-// zmpop carries out ZMPOP NUMBER KEY... MIN | MAX [COUNT COUNT].
+// zmpop executes ZMPOP numkeys key [key ...] MIN|MAX [COUNT count].
 func (c *call) zmpop() error { return c.popMany(wire.TypeSortedSet, 1, "MIN", "MAX") }

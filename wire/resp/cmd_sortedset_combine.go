@@ -8,9 +8,12 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// combineSorted carries out ZUNION, ZINTER and ZDIFF NUMBER KEY... [WEIGHTS WEIGHT...] [AGGREGATE SUM | MIN | MAX]
-// [WITHSCORES], ZINTERCARD with [LIMIT MOST], and those that store what they find: TARGET NUMBER KEY... Sets that are
-// not sorted will do too.
+// combineSorted executes the union, intersection and difference commands for sorted sets. The input keys may also hold
+// plain sets.
+//
+//	ZUNION|ZINTER|ZDIFF numkeys key ... [WEIGHTS weight ...] [AGGREGATE SUM|MIN|MAX] [WITHSCORES]
+//	ZUNIONSTORE|ZINTERSTORE|ZDIFFSTORE destination numkeys key ... [options]
+//	ZINTERCARD numkeys key ... [LIMIT limit]
 func (c *call) combineSorted() error {
 	name, at := c.command.name, 1
 	if c.command.writes {
@@ -52,7 +55,8 @@ func (c *call) combineSorted() error {
 	return nil
 }
 
-// combined is what a command makes of sets whose name says so, such as SUNION and ZUNIONSTORE.
+// combined returns the union, intersection or difference of sets. The command name, such as "sunion" or "zinterstore",
+// selects the operation.
 func combined(name string, sets []collection.Source, aggregate func(a, b float64) float64) []collection.Element {
 	switch {
 	case strings.Contains(name, "union"):
@@ -63,7 +67,7 @@ func combined(name string, sets []collection.Source, aggregate func(a, b float64
 	return collection.Subtract(sets)
 }
 
-// combineOptions reads what follows the keys, and sets the weights of the sets.
+// combineOptions parses the WEIGHTS, AGGREGATE and WITHSCORES options in rest. It stores the weights in sets.
 func (c *call) combineOptions(sets []collection.Source, rest [][]byte) (aggregate func(a, b float64) float64,
 	scores bool, err error) {
 	aggregate = collection.Sum

@@ -10,16 +10,16 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A rangeBy is what a range of a sorted set goes by.
+// A rangeBy says whether a sorted set range selects members by rank, by score or lexicographically.
 type rangeBy uint8
 
 const (
 	byRank rangeBy = iota
 	byScore
-	byLex // by the members themselves, when all scores are the same
+	byLex // lexicographically by member, assuming that all scores are equal
 )
 
-// rangeOf is what the ranges of a command go by whose name says so.
+// rangeOf returns the kind of range implied by a command name, such as byScore for "zrangebyscore".
 func rangeOf(command string) rangeBy {
 	switch {
 	case strings.HasSuffix(command, "byscore"):
@@ -30,25 +30,26 @@ func rangeOf(command string) rangeBy {
 	return byRank
 }
 
-// A bound is where a range begins or ends.
+// A bound is the lower or upper limit of a score range or lexicographic range in a sorted set.
 type bound struct {
-	compare   func(collection.Element) int // negative for what is before it
-	exclusive bool                         // the range is without it
+	// compare returns a negative number, 0 or a positive number if the element is below, at or above the bound.
+	compare   func(collection.Element) int
+	exclusive bool // whether the range excludes the bound itself
 }
 
-// before tells whether a member is before the range that begins here.
+// before reports whether e lies below the range whose lower bound is b.
 func (b *bound) before(e collection.Element) bool {
 	n := b.compare(e)
 	return n < 0 || n == 0 && b.exclusive
 }
 
-// within tells whether a member is not behind the range that ends here.
+// within reports whether e satisfies the upper bound b.
 func (b *bound) within(e collection.Element) bool {
 	n := b.compare(e)
 	return n < 0 || n == 0 && !b.exclusive
 }
 
-// scoreBound reads a score, or one with a parenthesis before it, without which the range then is.
+// scoreBound parses one limit of a score range. A leading "(" makes the bound exclusive.
 func scoreBound(arg []byte) (b bound, err error) {
 	arg, b.exclusive = bytes.CutPrefix(arg, []byte("("))
 	score, isNumber := parseFloat(arg)
@@ -59,7 +60,8 @@ func scoreBound(arg []byte) (b bound, err error) {
 	return b, nil
 }
 
-// lexBound reads [MEMBER, (MEMBER without which the range is, - for its beginning or + for its end.
+// lexBound parses one limit of a lexicographic range: "[member" is inclusive, "(member" is exclusive, and "-" and "+"
+// lie below and above all members.
 func lexBound(arg []byte) (b bound, err error) {
 	switch {
 	case string(arg) == "-", string(arg) == "+":
@@ -77,15 +79,15 @@ func lexBound(arg []byte) (b bound, err error) {
 	return b, nil
 }
 
-// A zrange is a part of a sorted set that a client means.
+// A zrange is the range of a sorted set that a command such as ZRANGE selects.
 type zrange struct {
 	by          rangeBy
-	first, last int64 // by rank
+	first, last int64 // inclusive indexes, used if the range is by rank
 	from, to    bound
 	reverse     bool
 }
 
-// read reads where the range begins and ends. A reversed one has its end first, unless it goes by rank.
+// parse parses the two limits of the range. A reversed score range or lexicographic range gives its upper limit first.
 func (z *zrange) parse(first, last []byte) (err error) {
 	if z.by == byRank {
 		z.first, z.last, err = integers(first, last)
@@ -104,7 +106,7 @@ func (z *zrange) parse(first, last []byte) (err error) {
 	return err
 }
 
-// find finds the places of the range, from i to j, without j.
+// find returns the half-open index range [i, j) of the members of h that lie in z.
 func (z *zrange) find(h *openCollection) (i, j int) {
 	switch {
 	case z.by != byRank:
@@ -117,7 +119,8 @@ func (z *zrange) find(h *openCollection) (i, j int) {
 	return indexRange(z.first, z.last, h.Len())
 }
 
-// places finds KEY FROM TO: a sorted set, and the places of the range, from i to j, without j.
+// openRange parses the arguments "key min max". It returns the sorted set and the half-open index range [i, j) of the
+// selected members.
 func (c *call) openRange(by rangeBy) (h *openCollection, i, j int, err error) {
 	z := zrange{by: by}
 	if err = z.parse(c.args[2], c.args[3]); err != nil {
@@ -130,7 +133,7 @@ func (c *call) openRange(by rangeBy) (h *openCollection, i, j int, err error) {
 	return h, i, j, nil
 }
 
-// zcount carries out ZCOUNT and ZLEXCOUNT KEY FROM TO.
+// zcount executes ZCOUNT and ZLEXCOUNT, whose arguments are "key min max".
 func (c *call) zcount() error {
 	by := byScore
 	if c.is("zlexcount") {
@@ -144,7 +147,7 @@ func (c *call) zcount() error {
 	return nil
 }
 
-// zremRange carries out ZREMRANGEBYRANK, ZREMRANGEBYSCORE and ZREMRANGEBYLEX KEY FROM TO.
+// zremRange executes ZREMRANGEBYRANK, ZREMRANGEBYSCORE and ZREMRANGEBYLEX.
 func (c *call) zremRange() error {
 	h, i, j, err := c.openRange(rangeOf(c.command.name))
 	if err != nil {
@@ -156,8 +159,8 @@ func (c *call) zremRange() error {
 	return c.storeCollection(h, h.Replace(i, j))
 }
 
-// zrange carries out ZRANGE KEY FROM TO [BYSCORE | BYLEX] [REV] [LIMIT OFFSET COUNT] [WITHSCORES], ZRANGESTORE TARGET
-// with the same, and the older commands whose names say what are options here.
+// zrange executes ZRANGE key start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]. It also executes
+// ZRANGESTORE, and older commands such as ZREVRANGEBYSCORE whose names imply the options.
 func (c *call) zrange() error {
 	name, args := c.command.name, c.args[1:]
 	stores := name == "zrangestore"
@@ -215,12 +218,12 @@ func (c *call) zrange() error {
 	return nil
 }
 
-// limited finds the places of a range without its first members, and of the others only so many, or all if count is
-// negative. A negative offset leaves nothing.
+// applyLimit returns the half-open index range [i, j) that z selects in h after applying "LIMIT offset count". A
+// negative count means no limit, and a negative offset selects nothing.
 func applyLimit(z *zrange, h *openCollection, offset, count int64) (i, j int) {
 	i, j = z.find(h)
 	if z.by == byRank {
-		return i, j // without a limit, whatever the offset is
+		return i, j // LIMIT does not apply to ranges by rank.
 	}
 	n := int64(j - i)
 	if offset < 0 || offset > n {

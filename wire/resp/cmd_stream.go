@@ -11,7 +11,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// streamCommands are the commands for streams.
+// streamCommands returns the command table rows for streams.
 func streamCommands() []*command {
 	return []*command{
 		{name: "xlen", arity: 2, keys: oneKey, do: (*call).xlen},
@@ -22,12 +22,13 @@ func streamCommands() []*command {
 		{name: "xtrim", arity: -4, keys: oneKey, writes: true, frees: true, do: (*call).xtrim},
 		{name: "xsetid", arity: -3, keys: oneKey, writes: true, do: (*call).xsetid},
 
-		// Those that follow are in streamread.go.
+		// The handlers of the following commands are in cmd_stream_read.go.
 		{name: "xread", arity: -4, keys: noKeys, moreKeys: readKeys, blocks: blockOption, do: (*call).xread},
-		{name: "xreadgroup", arity: -7, keys: noKeys, moreKeys: readKeys, blocks: blockOption, writes: true, frees: true,
-			do: (*call).xread},
+		{name: "xreadgroup", arity: -7, keys: noKeys, moreKeys: readKeys, blocks: blockOption, writes: true,
+			frees: true, do: (*call).xread},
 
-		// And these in streamgroup.go, streamclaim.go and streaminfo.go.
+		// The handlers of the following commands are in cmd_stream_group.go, cmd_stream_claim.go and
+		// cmd_stream_info.go.
 		{name: "xgroup", arity: -2, subcommands: xgroupSubcommands},
 		{name: "xack", arity: -4, keys: oneKey, writes: true, frees: true, do: (*call).xack},
 		{name: "xpending", arity: -3, keys: oneKey, do: (*call).xpending},
@@ -37,22 +38,25 @@ func streamCommands() []*command {
 	}
 }
 
-// A openStream is the stream that a key has: a new one if there is no such record.
+// An openStream is a decoded stream, together with its key and stored record. If the key does not exist, the stream is
+// empty and old is nil.
 type openStream struct {
 	*collection.Stream
 	key []byte
 	old *wire.Record
 
-	delivered bool // XREADGROUP has changed the stream
+	delivered bool // whether XREADGROUP has modified the stream, which must then be saved
 }
 
-// stream finds a stream.
+// stream returns the stream stored at key, or an empty stream if the key does not exist.
 func (c *call) stream(key []byte) (*openStream, error) {
 	r, err := c.get(key, wire.TypeStream)
 	if err != nil {
 		return nil, err
 	}
-	const groupsFactor = 12 // for the decoded groups, and the lists that commands make of their pending entries
+	// groupsFactor is the memory needed per byte of encoded consumer groups. It covers the decoded groups and the
+	// slices of pending entries that commands build.
+	const groupsFactor = 12
 	if err := c.reserve(groupsFactor * collection.GroupsSize(valueOf(r))); err != nil {
 		return nil, err
 	}
@@ -63,7 +67,8 @@ func (c *call) stream(key []byte) (*openStream, error) {
 	return &openStream{Stream: s, key: key, old: r}, nil
 }
 
-// save stores what has become of a stream. wakes tells whether that matters to those who wait for it.
+// save writes the modified stream h to the store. If wakes is true, clients blocked on the stream are woken after the
+// commit.
 func (c *call) save(h *openStream, wakes bool) error {
 	next := wire.Record{Type: wire.TypeStream}
 	if h.old != nil {
@@ -71,8 +76,11 @@ func (c *call) save(h *openStream, wakes bool) error {
 	}
 	next.Value = h.Value()
 	switch size := len(next.Value); {
-	case c.command.frees && size <= wire.MaxLongValue: // consumers may use the headroom
-		next.Flags += uint32(max(0, size-len(valueOf(h.old)))) // see wire.Record
+	// Consumer commands such as XREADGROUP may grow the stream beyond the normal size limit, so that a full stream can
+	// be drained.
+	case c.command.frees && size <= wire.MaxLongValue:
+		// For a stream, Flags accumulates the bytes added by consumers. See wire.Record.
+		next.Flags += uint32(max(0, size-len(valueOf(h.old))))
 	case !c.fitsCollection(wire.TypeStream, h.old, size):
 		return collectionFull
 	}
@@ -84,7 +92,8 @@ func (c *call) save(h *openStream, wakes bool) error {
 	return err
 }
 
-// now is the time in ms. That of a command that has waited is not when it arrived.
+// now returns the command's time in Unix milliseconds: its arrival time, or the current time if the command has been
+// blocked.
 func (c *call) now() int64 {
 	if c.waited {
 		return time.Now().UnixMilli()
@@ -94,7 +103,7 @@ func (c *call) now() int64 {
 
 const badID = staticReply("-ERR Invalid stream ID specified as stream command argument\r\n")
 
-// parseID reads an ID, TIME or TIME-NUMBER. Without a number it has the one given.
+// parseID parses a stream ID of the form "ms-seq" or "ms". The second form gets the sequence number seq.
 func parseID(arg []byte, seq uint64) (id collection.ID, err error) {
 	ms, number, both := bytes.Cut(arg, []byte("-"))
 	if id.MS, err = strconv.ParseUint(string(ms), 10, 64); err != nil {
@@ -108,7 +117,7 @@ func parseID(arg []byte, seq uint64) (id collection.ID, err error) {
 	return id, nil
 }
 
-// parseIDs reads IDs.
+// parseIDs parses a list of stream IDs. A missing sequence number defaults to 0.
 func parseIDs(args [][]byte) ([]collection.ID, error) {
 	ids := make([]collection.ID, len(args))
 	for i, arg := range args {
@@ -120,7 +129,7 @@ func parseIDs(args [][]byte) ([]collection.ID, error) {
 	return ids, nil
 }
 
-// edge reads an ID, or - for the first one that there can be and + for the last one.
+// parseBoundID parses a stream ID like parseID, and also accepts "-" and "+" for the smallest and largest possible IDs.
 func parseBoundID(arg []byte, seq uint64) (collection.ID, error) {
 	switch string(arg) {
 	case "-":
@@ -131,7 +140,8 @@ func parseBoundID(arg []byte, seq uint64) (collection.ID, error) {
 	return parseID(arg, seq)
 }
 
-// parseStartID reads where a range of IDs begins: behind the ID if that follows a parenthesis.
+// parseStartID parses the start of a stream ID range, and returns the first ID in the range. A leading "(" excludes the
+// given ID.
 func parseStartID(arg []byte) (collection.ID, error) {
 	if len(arg) < 2 || arg[0] != '(' {
 		return parseBoundID(arg, 0)
@@ -143,7 +153,8 @@ func parseStartID(arg []byte) (collection.ID, error) {
 	return id.Next(), err
 }
 
-// parseEndID reads where a range of IDs ends.
+// parseEndID parses the end of a stream ID range, and returns the last ID in the range. A leading "(" excludes the
+// given ID.
 func parseEndID(arg []byte) (collection.ID, error) {
 	if len(arg) < 2 || arg[0] != '(' {
 		return parseBoundID(arg, math.MaxUint64)
@@ -182,7 +193,7 @@ func (c *call) xlen() error {
 	return nil
 }
 
-// xrange carries out XRANGE KEY FROM TO [COUNT COUNT], and XREVRANGE KEY TO FROM [COUNT COUNT].
+// xrange executes "XRANGE key start end [COUNT count]" and "XREVRANGE key end start [COUNT count]".
 func (c *call) xrange() error {
 	first, last := c.args[2], c.args[3]
 	if c.is("xrevrange") {
@@ -222,20 +233,21 @@ func (c *call) xrange() error {
 	return nil
 }
 
-// A trimming says which of a stream's first entries are to go. XADD and XTRIM have the same options for that:
-// [MAXLEN | MINID [= | ~] BOUND [LIMIT COUNT]].
+// trimOptions holds the options with which XADD and XTRIM delete a stream's oldest entries: MAXLEN|MINID [= | ~]
+// threshold [LIMIT count].
 type trimOptions struct {
-	by          string // the bound's name; empty: none
+	by          string // "MAXLEN", "MINID", or "" for no trimming
 	length      int64
 	minID       collection.ID
 	approximate bool
 	limited     bool
 	limit       int64
 
-	noMkStream bool // XADD has NOMKSTREAM: it makes no new stream
+	noMkStream bool // whether XADD has the NOMKSTREAM option and must not create the stream
 }
 
-// trimming reads the options of XADD, behind which there is an ID, or of XTRIM.
+// parseTrim parses the options of XADD or XTRIM. For XADD, rest holds the remaining arguments, starting with the entry
+// ID.
 func (c *call) parseTrim(args [][]byte) (t trimOptions, rest [][]byte, err error) {
 	add := c.is("xadd")
 	for ; len(args) > 0 && err == nil; args = args[1:] {
@@ -268,7 +280,7 @@ func (c *call) parseTrim(args [][]byte) (t trimOptions, rest [][]byte, err error
 	return t, args, err
 }
 
-// notNegative reads an option's value.
+// notNegative parses arg as a non-negative integer. option is the option's name for the error reply.
 func notNegative(arg []byte, option string) (int64, error) {
 	n, isNumber := integer(arg)
 	switch {
@@ -280,7 +292,7 @@ func notNegative(arg []byte, option string) (int64, error) {
 	return n, nil
 }
 
-// check refuses options that have no meaning together.
+// check returns an error reply if the trimming options are combined in an invalid way.
 func (t *trimOptions) check() error {
 	switch {
 	case t.limit > 0 && t.by == "":
@@ -291,9 +303,9 @@ func (t *trimOptions) check() error {
 	return nil
 }
 
-// trim deletes what is to go, and says how much that was. Redis keeps entries in lots of a hundred, unless clients have
-// set another number. Where it may trim roughly, it deletes whole lots, and a hundred of them at most if there is no
-// LIMIT.
+// trim deletes the oldest entries of s as specified by t, and returns the number deleted. Approximate trimming ("~")
+// imitates Redis, which stores entries in nodes of stream-node-max-entries (100 by default). It deletes only whole
+// nodes, and at most 100 nodes unless LIMIT is given.
 func (c *call) trim(s *openStream, t trimOptions) (deleted int64) {
 	size := int64(s.Len())
 	switch t.by {
@@ -322,7 +334,8 @@ func (c *call) trim(s *openStream, t trimOptions) (deleted int64) {
 	return deleted
 }
 
-// streamNodeEntries is how many entries Redis would keep together.
+// streamNodeEntries returns the number of entries that Redis would store in one stream node, according to the
+// stream-node-max-entries setting.
 func (s *Server) streamNodeEntries() int64 {
 	if n := s.encodings["stream-node-max-entries"].Load(); n > 0 {
 		return n
@@ -330,14 +343,15 @@ func (s *Server) streamNodeEntries() int64 {
 	return math.MaxInt64
 }
 
-// xadd carries out XADD KEY [NOMKSTREAM] [MAXLEN | MINID ...] * | TIME-* | ID FIELD VALUE [FIELD VALUE]...
+// xadd executes XADD key [NOMKSTREAM] [MAXLEN | MINID ...] id field value [field value ...]. The id may be "*" or
+// "ms-*".
 func (c *call) xadd() error {
 	t, args, err := c.parseTrim(c.args[2:])
 	if err != nil {
 		return err
 	}
 	var id collection.ID
-	var timed, numbered bool // what of the ID is given
+	var timed, numbered bool // whether the client gave the ID's time and its sequence number
 	if len(args) > 0 && string(args[0]) != "*" {
 		ms, anyNumber := bytes.CutSuffix(args[0], []byte("-*"))
 		if id, err = parseID(ms, 0); err == nil && anyNumber && bytes.Contains(ms, []byte("-")) {
@@ -403,13 +417,13 @@ func (c *call) xtrim() error {
 	return c.save(s, false)
 }
 
-// xdel carries out XDEL KEY ID...
+// xdel executes XDEL key id [id ...].
 func (c *call) xdel() error {
 	s, err := c.stream(c.args[1])
 	if err != nil {
 		return err
 	}
-	if s.old == nil { // whatever the IDs are
+	if s.old == nil { // A missing stream yields 0 even if the IDs are invalid.
 		c.boolean(false)
 		return nil
 	}
@@ -424,7 +438,7 @@ func (c *call) xdel() error {
 	return c.save(s, false)
 }
 
-// xsetid carries out XSETID KEY LAST [ENTRIESADDED NUMBER] [MAXDELETEDID ID].
+// xsetid executes XSETID key last-id [ENTRIESADDED count] [MAXDELETEDID id].
 func (c *call) xsetid() error {
 	last, err := parseID(c.args[2], 0)
 	if err != nil {

@@ -7,17 +7,19 @@ import (
 	"github.com/distcache/distcache/internal/core/collection"
 )
 
-// A claim is what a consumer takes over from others of its group.
+// A claim holds the options of XCLAIM or XAUTOCLAIM, which transfer pending stream entries to another consumer of the
+// group.
 type claim struct {
-	consumer   []byte // of the consumer
-	minIdle    int64  // ms since an entry was delivered, at least
-	delivered  int64  // what is noted for the entries
-	retryCount int64  // the same; negative: once more
+	consumer   []byte // name of the consumer that receives the entries
+	minIdle    int64  // minimum milliseconds since an entry's last delivery
+	delivered  int64  // delivery time to record for claimed entries, in Unix milliseconds
+	retryCount int64  // delivery count to record, or negative to increment the count
 	justIDs    bool
-	force      bool // what is not pending too
+	force      bool // whether to also claim entries that are not pending
 }
 
-// take makes an entry the consumer's, unless it was delivered too short a time ago.
+// take assigns the pending entry p to the claiming consumer and returns true. It returns false if p has been idle for
+// less than cl.minIdle.
 func (cl *claim) take(g *collection.Group, p *collection.Pending, now int64) bool {
 	if cl.minIdle > 0 && now-p.Delivered < cl.minIdle {
 		return false
@@ -34,7 +36,7 @@ func (cl *claim) take(g *collection.Group, p *collection.Pending, now int64) boo
 	return true
 }
 
-// claimed answers with entries, or with their IDs.
+// claimed appends the claimed stream entries to the reply, or only their IDs if justIDs is true.
 func (c *call) claimed(all []collection.Entry, justIDs bool) {
 	if !justIDs {
 		c.entries(all)
@@ -46,8 +48,8 @@ func (c *call) claimed(all []collection.Entry, justIDs bool) {
 	}
 }
 
-// xclaim carries out XCLAIM KEY GROUP CONSUMER IDLE ID... [IDLE MS] [TIME MS] [RETRYCOUNT NUMBER] [FORCE] [JUSTID]
-// [LASTID ID].
+// xclaim executes XCLAIM key group consumer min-idle-time id [id ...] [IDLE ms] [TIME ms] [RETRYCOUNT count] [FORCE]
+// [JUSTID] [LASTID id].
 func (c *call) xclaim() error {
 	s, g, err := c.groupToClaim()
 	if err != nil {
@@ -64,7 +66,7 @@ func (c *call) xclaim() error {
 	for ; len(rest) > 0; rest = rest[1:] {
 		id, err := parseID(rest[0], 0)
 		if err != nil {
-			break // it is an option
+			break // The first argument that is not an ID starts the options.
 		}
 		ids = append(ids, id)
 	}
@@ -87,7 +89,8 @@ func (c *call) xclaim() error {
 		case there && p == nil && cl.force:
 			consumer, _ := g.Consumer(cl.consumer, true)
 			p = g.Add(id, consumer)
-			p.Delivered, p.Times = math.MinInt64/2, 1 // however long it is to be idle
+			// Use a delivery time far in the past, so that the entry satisfies any minimum idle time.
+			p.Delivered, p.Times = math.MinInt64/2, 1
 			fallthrough
 		case there && p != nil:
 			if cl.take(g, p, now) {
@@ -101,7 +104,7 @@ func (c *call) xclaim() error {
 	return c.save(s, false)
 }
 
-// options reads those of XCLAIM.
+// options parses the options of XCLAIM into cl, and returns the value of LASTID.
 func (cl *claim) options(rest [][]byte, now int64) (last collection.ID, err error) {
 	for ; len(rest) > 0; rest = rest[1:] {
 		isNumber := true
@@ -134,12 +137,12 @@ func (cl *claim) options(rest [][]byte, now int64) (last collection.ID, err erro
 		}
 	}
 	if cl.delivered < 0 || cl.delivered > now {
-		cl.delivered = now // the client's clock may be another
+		cl.delivered = now // Tolerate an impossible time, because the client's clock may differ from the server's.
 	}
 	return last, nil
 }
 
-// xautoclaim carries out XAUTOCLAIM KEY GROUP CONSUMER IDLE FROM [COUNT COUNT] [JUSTID].
+// xautoclaim executes XAUTOCLAIM key group consumer min-idle-time start [COUNT count] [JUSTID].
 func (c *call) xautoclaim() error {
 	now := c.now()
 	cl := claim{consumer: c.args[3], delivered: now, retryCount: -1}
@@ -172,8 +175,9 @@ func (c *call) xautoclaim() error {
 	return c.claimFrom(s, g, &cl, from, count)
 }
 
-// claimFrom claims entries from an ID on, and looks at ten times as many. It answers with where to go on, what was
-// claimed, and which entries are no longer pending since they have been deleted.
+// claimFrom claims up to count pending entries for XAUTOCLAIM, starting at the ID from and examining at most 10*count
+// entries. It replies with the next cursor, the claimed entries, and the IDs of pending entries that have been deleted
+// from the stream.
 func (c *call) claimFrom(s *openStream, g *collection.Group, cl *claim, from collection.ID, count int64) error {
 	pending := g.Pending()
 	for len(pending) > 0 && pending[0].ID.Compare(from) < 0 {

@@ -8,7 +8,7 @@ import (
 	"github.com/distcache/distcache/internal/core/collection"
 )
 
-// xgroupSubcommands are the parts of XGROUP.
+// xgroupSubcommands holds the subcommands of XGROUP.
 var xgroupSubcommands = newSubcommands("xgroup",
 	&command{name: "create", arity: -5, keys: subcommandKey, writes: true, do: (*call).createGroup},
 	&command{name: "setid", arity: -5, keys: subcommandKey, writes: true, frees: true, do: (*call).setGroupID},
@@ -31,7 +31,8 @@ var xgroupSubcommands = newSubcommands("xgroup",
 		"SETID <key> <groupname> <id|$> [ENTRIESREAD entries_read]",
 		"    Set the current group ID and entries_read counter."))
 
-// help is the part HELP of a command.
+// helpSubcommand returns the HELP subcommand for the command named of. It replies with the given lines, between Redis's
+// standard header and footer.
 func helpSubcommand(of string, lines ...string) *command {
 	all := appendHeader(nil, '*', len(lines)+3)
 	all = fmt.Appendf(all, "+%s <subcommand> [<arg> [value] [opt] ...]. Subcommands are:\r\n", of)
@@ -41,13 +42,14 @@ func helpSubcommand(of string, lines ...string) *command {
 	return &command{name: "help", arity: 2, run: func(*clientConn, [][]byte) staticReply { return staticReply(all) }}
 }
 
-// badSubcommand refuses the arguments of a command's part.
+// badSubcommand returns the error reply for a subcommand with invalid arguments.
 func badSubcommand(args [][]byte) staticReply {
 	return errorReply(fmt.Sprintf("unknown subcommand or wrong number of arguments for '%.128s'. Try %s HELP.",
 		args[1], strings.ToUpper(string(args[0]))))
 }
 
-// entriesRead reads [ENTRIESREAD NUMBER] and, for a new group, [MKSTREAM].
+// entriesRead parses the ENTRIESREAD option of XGROUP CREATE and XGROUP SETID. makes is true if XGROUP CREATE has the
+// MKSTREAM option.
 func (c *call) entriesRead() (read int64, makes bool, err error) {
 	read = collection.Unknown
 	for rest := c.args[5:]; len(rest) > 0; rest = rest[1:] {
@@ -69,25 +71,26 @@ func (c *call) entriesRead() (read int64, makes bool, err error) {
 	return read, makes, nil
 }
 
-// streamOfGroup finds the stream that XGROUP is about.
+// streamOfGroup returns the stream that an XGROUP subcommand names, or an error reply if the key does not exist.
 func (c *call) streamOfGroup() (*openStream, error) {
 	s, err := c.stream(c.args[2])
 	if err == nil && s.old == nil {
-		err = errorReply("The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the " +
-			"MKSTREAM option to create an empty stream automatically.")
+		err = errorReply("The XGROUP subcommand requires the key to exist. " +
+			"Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.")
 	}
 	return s, err
 }
 
-// groupOf finds the group that a part of XGROUP or XINFO is about.
+// groupOf returns the consumer group of s that an XGROUP or XINFO subcommand names, or a NOGROUP error.
 func (c *call) groupOf(s *openStream) (*collection.Group, error) {
 	if g := s.Group(c.args[3]); g != nil {
 		return g, nil
 	}
-	return nil, codedError("NOGROUP", fmt.Sprintf("No such consumer group '%s' for key name '%s'", c.args[3], c.args[2]))
+	return nil, codedError("NOGROUP",
+		fmt.Sprintf("No such consumer group '%s' for key name '%s'", c.args[3], c.args[2]))
 }
 
-// streamAndGroup finds both for a part of XGROUP.
+// streamAndGroup returns the stream and the consumer group that an XGROUP subcommand names. Both must exist.
 func (c *call) streamAndGroup() (*openStream, *collection.Group, error) {
 	s, err := c.streamOfGroup()
 	if err != nil {
@@ -97,7 +100,7 @@ func (c *call) streamAndGroup() (*openStream, *collection.Group, error) {
 	return s, g, err
 }
 
-// createGroup carries out XGROUP CREATE KEY GROUP ID | $ [MKSTREAM] [ENTRIESREAD NUMBER].
+// createGroup executes XGROUP CREATE key group id|$ [MKSTREAM] [ENTRIESREAD count].
 func (c *call) createGroup() error {
 	read, makes, err := c.entriesRead()
 	if err != nil {
@@ -124,7 +127,7 @@ func (c *call) createGroup() error {
 	return c.save(s, false)
 }
 
-// setGroupID carries out XGROUP SETID KEY GROUP ID | $ [ENTRIESREAD NUMBER].
+// setGroupID executes XGROUP SETID key group id|$ [ENTRIESREAD count].
 func (c *call) setGroupID() error {
 	read, _, err := c.entriesRead()
 	if err != nil {
@@ -188,14 +191,14 @@ func (c *call) deleteConsumer() error {
 	return c.save(s, false)
 }
 
-// xack carries out XACK KEY GROUP ID...
+// xack executes XACK key group id [id ...].
 func (c *call) xack() error {
 	s, err := c.stream(c.args[1])
 	if err != nil {
 		return err
 	}
 	g := s.Group(c.args[2])
-	if g == nil { // whatever the IDs are
+	if g == nil { // A missing group yields 0 even if the IDs are invalid.
 		c.boolean(false)
 		return nil
 	}
@@ -216,7 +219,8 @@ func (c *call) xack() error {
 	return c.save(s, false)
 }
 
-// groupToClaim finds the stream and the group that XPENDING, XCLAIM and XAUTOCLAIM are about.
+// groupToClaim returns the stream and the consumer group named by the first two arguments of XPENDING, XCLAIM or
+// XAUTOCLAIM.
 func (c *call) groupToClaim() (*openStream, *collection.Group, error) {
 	s, err := c.stream(c.args[1])
 	if err != nil {
@@ -229,7 +233,7 @@ func (c *call) groupToClaim() (*openStream, *collection.Group, error) {
 	return s, g, err
 }
 
-// xpending carries out XPENDING KEY GROUP [[IDLE MS] FROM TO COUNT [CONSUMER]].
+// xpending executes XPENDING key group [[IDLE ms] start end count [consumer]].
 func (c *call) xpending() error {
 	args := c.args[3:]
 	if len(args) == 0 {
@@ -291,7 +295,8 @@ func (c *call) xpending() error {
 	return nil
 }
 
-// pendingSummary answers how much is pending, from which ID to which, and for whom.
+// pendingSummary executes the summary form of XPENDING. It replies with the number of pending entries, their lowest and
+// highest IDs, and the count per consumer.
 func (c *call) pendingSummary() error {
 	_, g, err := c.groupToClaim()
 	if err != nil {
@@ -319,7 +324,7 @@ func (c *call) pendingSummary() error {
 	return nil
 }
 
-// countPending counts what is pending for each consumer that has something.
+// countPending returns the number of pending entries per consumer. Consumers without pending entries are omitted.
 func countPending(all []collection.Pending) map[*collection.Consumer]int {
 	counts := make(map[*collection.Consumer]int)
 	for _, p := range all {

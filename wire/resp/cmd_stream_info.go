@@ -2,7 +2,7 @@ package resp
 
 import "github.com/distcache/distcache/internal/core/collection"
 
-// xinfoSubcommands are the parts of XINFO.
+// xinfoSubcommands holds the subcommands of XINFO.
 var xinfoSubcommands = newSubcommands("xinfo",
 	&command{name: "stream", arity: -3, keys: subcommandKey, do: (*call).streamInfo},
 	&command{name: "groups", arity: 3, keys: subcommandKey, do: (*call).groupsInfo},
@@ -15,7 +15,7 @@ var xinfoSubcommands = newSubcommands("xinfo",
 		"STREAM <key> [FULL [COUNT <count>]",
 		"    Show information about the stream."))
 
-// streamForInfo finds the stream that XINFO is about.
+// streamForInfo returns the stream that an XINFO subcommand names, or an error reply if the key does not exist.
 func (c *call) streamForInfo() (*openStream, error) {
 	s, err := c.stream(c.args[2])
 	if err == nil && s.old == nil {
@@ -24,7 +24,7 @@ func (c *call) streamForInfo() (*openStream, error) {
 	return s, err
 }
 
-// These append a name and its value.
+// The following methods append one name-value pair to an XINFO reply.
 
 func (c *call) field(name string, n int64) {
 	c.text(name)
@@ -36,7 +36,7 @@ func (c *call) idField(name string, id collection.ID) {
 	c.id(id)
 }
 
-// maybe appends null for what is not known.
+// optionalField appends name and the integer n to the reply. It appends null instead of n if known is false.
 func (c *call) optionalField(name string, n int64, known bool) {
 	if c.text(name); known {
 		c.number(n)
@@ -45,7 +45,7 @@ func (c *call) optionalField(name string, n int64, known bool) {
 	}
 }
 
-// streamInfo carries out XINFO STREAM KEY [FULL [COUNT COUNT]].
+// streamInfo executes XINFO STREAM key [FULL [COUNT count]].
 func (c *call) streamInfo() error {
 	s, err := c.streamForInfo()
 	if err != nil {
@@ -69,7 +69,7 @@ func (c *call) streamInfo() error {
 	} else {
 		c.mapHeader(10)
 	}
-	nodes := int64(0) // in which Redis would have the entries
+	nodes := int64(0) // number of radix tree nodes in which Redis would store the entries
 	if n := int64(s.Len()); n > 0 {
 		nodes = 1 + (n-1)/c.s.streamNodeEntries()
 	}
@@ -105,7 +105,8 @@ func (c *call) streamInfo() error {
 	return nil
 }
 
-// position tells how far a group has read.
+// position appends the read position of consumer group g to an XINFO reply: the fields last-delivered-id, entries-read
+// and lag.
 func (c *call) position(s *openStream, g *collection.Group) {
 	c.idField("last-delivered-id", g.Last)
 	c.optionalField("entries-read", g.Read, g.Read != collection.Unknown)
@@ -113,7 +114,8 @@ func (c *call) position(s *openStream, g *collection.Group) {
 	c.optionalField("lag", lag, known)
 }
 
-// fullGroup tells all of a group, with so many of the entries pending for it, and for each consumer; 0: all.
+// fullGroup appends the description of consumer group g for XINFO STREAM FULL. It lists up to count pending entries for
+// the group and for each consumer. A count of 0 means all.
 func (c *call) fullGroup(s *openStream, g *collection.Group, count int64) {
 	pending := g.Pending()
 	each := make(map[*collection.Consumer][]collection.Pending)
@@ -144,7 +146,8 @@ func (c *call) fullGroup(s *openStream, g *collection.Group, count int64) {
 	}
 }
 
-// pending tells of entries, and for whom they are pending if that is wanted.
+// pending appends the "pending" field of XINFO STREAM FULL, which lists the given entries. If whose is true, each entry
+// includes its consumer's name.
 func (c *call) pending(all []collection.Pending, whose bool) {
 	c.text("pending")
 	c.array(len(all))

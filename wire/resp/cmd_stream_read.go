@@ -11,21 +11,22 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A reading is what the arguments of XREAD and XREADGROUP say.
+// xreadOptions holds the parsed arguments of XREAD or XREADGROUP.
 type xreadOptions struct {
 	keys, ids       [][]byte
-	firstKey        int   // the first key's place among the arguments
-	count           int64 // entries of each stream, 0: all
+	firstKey        int   // index of the first key in the command's arguments
+	count           int64 // maximum entries per stream, or 0 for no limit
 	blocks          bool
 	timeout         time.Duration
 	group, consumer []byte
 	noAck           bool
 
-	bytesLeft int  // bytes left in the commit of XREADGROUP
-	served    bool // XREADGROUP has changed a stream
+	bytesLeft int  // bytes that XREADGROUP can still add to its commit
+	served    bool // whether XREADGROUP has already delivered from one of its streams
 }
 
-// parseXRead reads [GROUP GROUP CONSUMER] [COUNT COUNT] [BLOCK MS] [NOACK] STREAMS KEY... ID...
+// parseXRead parses the arguments of XREAD or XREADGROUP: [GROUP group consumer] [COUNT count] [BLOCK ms] [NOACK]
+// STREAMS key [key ...] id [id ...].
 func parseXRead(args [][]byte) (r xreadOptions, err error) {
 	grouped, isNumber := is(args[0], "xreadgroup"), true
 	const only = "The %s option is only supported by XREADGROUP. You called XREAD instead."
@@ -74,7 +75,7 @@ func parseXRead(args [][]byte) (r xreadOptions, err error) {
 	return r, nil
 }
 
-// milliseconds reads for how long a command waits.
+// parseBlockMillis parses the value of a BLOCK option, a timeout in milliseconds. A value of 0 means to block forever.
 func parseBlockMillis(arg []byte) (time.Duration, error) {
 	switch n, isNumber := integer(arg); {
 	case !isNumber:
@@ -88,33 +89,34 @@ func parseBlockMillis(arg []byte) (time.Duration, error) {
 	}
 }
 
-// readKeys is command.more of XREAD and XREADGROUP.
-func readKeys(args [][]byte) (places []int) {
+// readKeys returns the indexes of the key arguments of XREAD or XREADGROUP.
+func readKeys(args [][]byte) (indexes []int) {
 	r, _ := parseXRead(args)
 	for i := range r.keys {
-		places = append(places, r.firstKey+i)
+		indexes = append(indexes, r.firstKey+i)
 	}
-	return places
+	return indexes
 }
 
-// A streamPart is what is asked for of a stream: the entries behind an ID.
+// A streamCursor is the position from which XREAD or XREADGROUP reads one stream. The command returns the entries whose
+// IDs are greater than after.
 type streamCursor struct {
 	*openStream
 	after   collection.ID
-	group   *collection.Group // that reads what is new to it, or nil
-	history bool              // it is what is pending for the consumer
+	group   *collection.Group // the consumer group for XREADGROUP, or nil for XREAD
+	history bool              // whether to read the consumer's pending entries instead of new entries
 }
 
-// xread carries out XREAD and XREADGROUP.
+// xread executes XREAD and XREADGROUP.
 func (c *call) xread() error {
 	r, err := parseXRead(c.args)
 	switch {
 	case err != nil:
 		return err
-	case r.blocks && c.client == c.scriptConn: // which is the session of what a script calls
+	case r.blocks && c.client == c.scriptConn: // The command was called from a script.
 		return errorReply(string(c.args[0]) + " command is not allowed with BLOCK option from scripts")
 	case c.waited && r.count == 0:
-		r.count = 1000 // as Redis has it
+		r.count = 1000 // the limit that Redis applies after a client has blocked
 	}
 	streams, parts, again := make(map[string]*openStream), make([]streamCursor, len(r.keys)), 0
 	for i, key := range r.keys {
@@ -124,7 +126,8 @@ func (c *call) xread() error {
 				return err
 			}
 			streams[string(key)] = s
-		} else if again += s.Size(); again > maxReply { // thousands of times would take minutes
+		} else if again += s.Size(); again > maxReply {
+			// Reading the same large stream thousands of times would take minutes.
 			return staticReply("-ERR these streams are too large: name each only once\r\n")
 		}
 		if parts[i], err = c.parseCursor(&r, i, s); err != nil {
@@ -154,17 +157,18 @@ func (c *call) xread() error {
 	c.out = slices.Insert(c.out, start, head...)
 	for _, p := range parts {
 		if p.delivered {
-			p.delivered = false // a stream may be named twice
+			p.delivered = false // Save each stream only once, even if the command names it twice.
 			if err := c.save(p.openStream, false); err != nil {
 				return err
 			}
 		}
 	}
-	c.outcome = wire.OK // whichever was read last
+	c.outcome = wire.OK // The command is a hit even if the last key that it read was missing.
 	return nil
 }
 
-// streamToRead finds a stream. To a client that waits already, a record of another type is none.
+// streamToRead opens the stream at key for XREAD or XREADGROUP. If the client has already blocked, a key of another
+// type counts as missing instead of causing an error.
 func (c *call) streamToRead(key []byte) (*openStream, error) {
 	s, err := c.stream(key)
 	if err == errType && c.waited {
@@ -177,7 +181,7 @@ func (c *call) streamToRead(key []byte) (*openStream, error) {
 	return s, err
 }
 
-// parseCursor finds what the ID at a place asks for.
+// parseCursor returns the position from which to read stream s, given the command's i-th ID argument.
 func (c *call) parseCursor(r *xreadOptions, i int, s *openStream) (p streamCursor, err error) {
 	p.openStream = s
 	if r.group != nil {
@@ -199,12 +203,13 @@ func (c *call) parseCursor(r *xreadOptions, i int, s *openStream) (p streamCurso
 			"this consumer by specifying a proper ID, or use the > ID to get new messages. The $ ID would just " +
 			"return an empty result set.")
 	case id == "$":
-		if p.after = s.Last; c.blocking { // and means the same when it is tried again
+		// Replace "$" with the current last ID, so that retries after blocking read from the same position.
+		if p.after = s.Last; c.blocking {
 			r.ids[i] = []byte(s.Last.String())
 		}
 	case id == ">" && r.group == nil:
-		return p, errorReply("The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> " +
-			"option.")
+		return p, errorReply("The > ID can be specified only when calling XREADGROUP using the " +
+			"GROUP <group> <consumer> option.")
 	case id == ">":
 	default:
 		p.after, err = parseID(r.ids[i], 0)
@@ -213,7 +218,8 @@ func (c *call) parseCursor(r *xreadOptions, i int, s *openStream) (p streamCurso
 	return p, err
 }
 
-// reserveRead charges the list of the entries that readPart returns, and the pending entries that it adds.
+// reserveRead reserves scratch memory for the entries that readCursor will return for p, and for the pending entries
+// that it will add.
 func (c *call) reserveRead(r *xreadOptions, p *streamCursor) error {
 	after := p.after
 	if p.group != nil && !p.history {
@@ -225,13 +231,15 @@ func (c *call) reserveRead(r *xreadOptions, p *streamCursor) error {
 	n := int64(p.Len())
 	if r.count > 0 {
 		n = min(n, r.count)
-	} else if n*streamItemCost > budget.Allowance { // Count the entries only if it matters.
+	} else if n*streamItemCost > budget.Allowance {
+		// Count the entries exactly only if the estimate is large enough to be charged.
 		n -= p.Before(after)
 	}
 	return c.reserve(int(n) * streamItemCost)
 }
 
-// readPart answers with what there is of a part, if there is something.
+// readCursor appends the stream's key and its entries after cursor p to the reply, and reports whether it appended
+// anything. For XREADGROUP it also marks the entries as delivered.
 func (c *call) readCursor(r *xreadOptions, p *streamCursor) bool {
 	if p.group != nil && !p.history {
 		p.after = p.group.Last
@@ -274,9 +282,9 @@ func (c *call) readCursor(r *xreadOptions, p *streamCursor) bool {
 	return true
 }
 
-// limitToFit returns as many of the entries as XREADGROUP can deliver without exceeding the size of a value or of a
-// commit, and subtracts their cost from r.room. The client gets the other entries with its next call. The first stream
-// always yields an entry, so that a stream without any room causes an error and does not look empty.
+// limitToFit returns as many of the entries as XREADGROUP can deliver without exceeding the size limit of a value or a
+// commit, and subtracts their cost from r.bytesLeft. The client gets the remaining entries with its next command. The
+// first stream always yields one entry, so that a completely full stream causes an error instead of looking empty.
 func (r *xreadOptions) limitToFit(p *streamCursor, entries []collection.Entry, now int64) []collection.Entry {
 	size := collection.MaxReadOverhead + len(r.consumer)
 	if !p.delivered {
@@ -301,7 +309,8 @@ func (r *xreadOptions) limitToFit(p *streamCursor, entries []collection.Entry, n
 	return entries[:n]
 }
 
-// history answers with what is pending for a consumer. Entries that have been deleted come without their fields.
+// history appends up to count of the consumer's pending entries to an XREADGROUP reply, and marks them as delivered
+// again. An entry that has been deleted from the stream is returned with its ID but no fields.
 func (c *call) history(p *streamCursor, consumer *collection.Consumer, count int64) {
 	var ids []collection.ID
 	for _, e := range p.group.Pending() {

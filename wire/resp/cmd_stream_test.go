@@ -13,7 +13,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestStreamsLikeRedis compares the commands for streams with the recorded answers of redis-server.
+// TestStreamsLikeRedis checks that the stream commands give the replies recorded from redis-server.
 func TestStreamsLikeRedis(t *testing.T) { fronttest.Recorded(t, testStreamsLikeRedis) }
 
 func testStreamsLikeRedis(t *testing.T) {
@@ -25,8 +25,9 @@ func testStreamsLikeRedis(t *testing.T) {
 		fronttest.Redis(ours, "", true))
 }
 
-// TestStreamWait has clients wait for entries that others add on the same server, and on another one with the same
-// store. All who wait get them, and a group's consumers each get their own.
+// TestStreamWait checks that clients blocked in XREAD and XREADGROUP receive a new entry, whether it is added through
+// the same server or through another server with the same store. It also checks that deleting the group or the stream
+// unblocks consumers with an error.
 func TestStreamWait(t *testing.T) {
 	m := store.NewMemory(0)
 	t.Cleanup(func() { m.Close() })
@@ -44,15 +45,17 @@ func TestStreamWait(t *testing.T) {
 		other.Want("+OK\r\n+OK\r\n$3\r\n1-0\r\n+OK\r\n+OK\r\n")
 		var clients []fronttest.Client
 		for i, ask := range []string{
-			"XREAD BLOCK 0 STREAMS s 5",          // who came first has nothing to hear yet
-			"XREAD BLOCK 0 STREAMS none s $ 1-0", // the last entry when it asks, whenever the server hears of it
+			// The first client to block waits for a later ID, and must not hold up the others.
+			"XREAD BLOCK 0 STREAMS s 5",
+			// Stream s uses an explicit ID, so the result does not depend on when the server reads it.
+			"XREAD BLOCK 0 STREAMS none s $ 1-0",
 			"XREAD BLOCK 0 STREAMS s 1-0",
 			"XREADGROUP GROUP g c BLOCK 0 STREAMS s >",
 			"XREADGROUP GROUP h c BLOCK 0 STREAMS s >",
 		} {
 			c := fronttest.Dial(t, here)
 			c.Send(command(strings.Fields(ask)...))
-			blockedCall(t, here, i+1)
+			waitForBlocked(t, here, i+1)
 			clients = append(clients, c)
 		}
 		other.Send(command("XADD", "s", "2-0", "a", "b"))
@@ -62,7 +65,7 @@ func TestStreamWait(t *testing.T) {
 		}
 		clients[1].Send(command("XREADGROUP", "GROUP", "h", "c", "BLOCK", "0", "STREAMS", "s", ">"))
 		clients[2].Send(command("XREADGROUP", "GROUP", "g", "c", "BLOCK", "0", "STREAMS", "s", ">"))
-		blockedCall(t, here, 3)
+		waitForBlocked(t, here, 3)
 		other.Send(command("XGROUP", "DESTROY", "s", "h"))
 		other.Want(":1\r\n")
 		clients[1].Want("-NOGROUP the consumer group this client was blocked on no longer exists\r\n")
@@ -72,11 +75,12 @@ func TestStreamWait(t *testing.T) {
 		other.Send(command("XADD", "s", "6-0", "a", "b"))
 		other.Want("$3\r\n6-0\r\n")
 		clients[0].Want(entry("6-0"))
-		blockedCall(t, here, 0)
+		waitForBlocked(t, here, 0)
 	}
 }
 
-// TestGroupDeliversEachEntryOnce has many consumers of a group wait at two servers for entries that come at one moment. Each gets one.
+// TestGroupDeliversEachEntryOnce checks that 20 consumers of one group, blocked on two servers, each get a different
+// entry when 20 entries are added atomically.
 func TestGroupDeliversEachEntryOnce(t *testing.T) {
 	m := store.NewMemory(0)
 	t.Cleanup(func() { m.Close() })
@@ -90,7 +94,7 @@ func TestGroupDeliversEachEntryOnce(t *testing.T) {
 		addr := []string{here, there}[i%2]
 		c := fronttest.Dial(t, addr)
 		c.Send(command("XREADGROUP", "GROUP", "g", fmt.Sprint(i), "COUNT", "1", "BLOCK", "0", "STREAMS", "s", ">"))
-		blockedCall(t, addr, i/2+1)
+		waitForBlocked(t, addr, i/2+1)
 		consumers = append(consumers, c)
 	}
 	add := command("MULTI")
@@ -105,11 +109,11 @@ func TestGroupDeliversEachEntryOnce(t *testing.T) {
 		c.Want("*2\r\n$1\r\na\r\n$1\r\nb\r\n")
 	}
 	if len(read) != len(consumers) {
-		t.Errorf("%d consumers have read %v", len(consumers), read)
+		t.Errorf("want %d distinct entries, got %v", len(consumers), read)
 	}
 }
 
-// TestStreamTimes has the server give IDs, and tell when an entry was delivered.
+// TestStreamTimes checks that the server generates time-based entry IDs and reports delivery times.
 func TestStreamTimes(t *testing.T) {
 	_, addr := start(t, resp.Config{})
 	p := fronttest.Dial(t, addr)
@@ -117,7 +121,7 @@ func TestStreamTimes(t *testing.T) {
 		p.Send(command("XADD", "s", "*", "a", "b"))
 		p.Line()
 		if id := p.Line(); !regexp.MustCompile(`^\d{13}-\d+$`).MatchString(strings.TrimSpace(id)) {
-			t.Errorf("the ID is %q", id)
+			t.Errorf("got ID %q, want the form ms-seq", id)
 		}
 	}
 	p.Send(command("XGROUP", "CREATE", "s", "g", "0") + command("XREADGROUP", "GROUP", "g", "c", "STREAMS", "s", ">") +
@@ -127,12 +131,13 @@ func TestStreamTimes(t *testing.T) {
 	for _, want := range []string{"$1\r\nc\r\n:", "$9\r\nseen-time\r\n:T\r\n", "$9\r\npel-count\r\n:3\r\n",
 		"$7\r\npending\r\n*3\r\n*4\r\n$15\r\nT\r\n$1\r\nc\r\n:T\r\n:1\r\n", "$4\r\nidle\r\n:"} {
 		if !strings.Contains(got, want) {
-			t.Errorf("no %q in %q", want, got)
+			t.Errorf("%q is missing from %q", want, got)
 		}
 	}
 }
 
-// TestManyStreams has one large stream read again and again, which is refused before it takes long.
+// TestManyStreams checks that an XREAD that names one large stream 30,000 times is rejected instead of running for
+// minutes.
 func TestManyStreams(t *testing.T) {
 	_, addr := start(t, resp.Config{})
 	p := fronttest.Dial(t, addr)
@@ -142,7 +147,8 @@ func TestManyStreams(t *testing.T) {
 	p.Want("-ERR these streams are too large: name each only once\r\n")
 }
 
-// TestLargestStream has a stream grow until it has no room. What is refused changes nothing.
+// TestLargestStream checks that an XADD that would grow a stream beyond Config.MaxValue is rejected and changes
+// nothing.
 func TestLargestStream(t *testing.T) {
 	_, addr := start(t, resp.Config{MaxValue: 1000})
 	p := fronttest.Dial(t, addr)

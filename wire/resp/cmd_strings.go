@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// stringCommands are the commands for strings.
+// stringCommands returns the command table rows for strings.
 func stringCommands() []*command {
 	return []*command{
 		{name: "get", arity: 2, keys: oneKey, request: (*call).load, do: (*call).getString},
@@ -45,7 +45,7 @@ func stringCommands() []*command {
 	}
 }
 
-// valueOf is a record's value, nil if there is no record.
+// valueOf returns r's value, or nil if r is nil.
 func valueOf(r *wire.Record) []byte {
 	if r == nil {
 		return nil
@@ -53,20 +53,21 @@ func valueOf(r *wire.Record) []byte {
 	return r.Value
 }
 
-// str finds the value of a string, and whether there is any.
+// str returns the string stored at key, and whether the key exists. It returns a WRONGTYPE error if the key holds
+// another type.
 func (c *call) str(key []byte) (value []byte, found bool, err error) {
 	r, err := c.get(key, wire.TypeString)
 	return valueOf(r), r != nil, err
 }
 
-// get1 carries out GET.
+// getString executes GET.
 func (c *call) getString() error {
 	r, err := c.get(c.args[1], wire.TypeString)
 	c.value(r)
 	return err
 }
 
-// value answers with a record's value, null if there is none.
+// value appends r's value to the reply as a bulk string, or null if r is nil.
 func (c *call) value(r *wire.Record) {
 	if r == nil {
 		c.null()
@@ -87,7 +88,7 @@ func (c *call) mget() error {
 			size += len(r.Value)
 		}
 	}
-	if !c.fits(size + 16*len(all)) { // before anything is copied
+	if !c.fits(size + 16*len(all)) { // Check the size of the whole reply before copying any value.
 		return replyTooLarge
 	}
 	c.out = slices.Grow(c.out, size+16*len(all))
@@ -105,8 +106,8 @@ func (c *call) strlen() error {
 	return err
 }
 
-// getRange carries out GETRANGE and SUBSTR KEY FIRST LAST. Negative numbers count from the end, where the last byte is
-// -1.
+// getRange executes GETRANGE and SUBSTR, whose arguments are "key start end". Negative offsets count from the end, so
+// -1 is the last byte.
 func (c *call) getRange() error {
 	first, last, err := integers(c.args[2], c.args[3])
 	if err != nil {
@@ -131,17 +132,20 @@ func (c *call) getRange() error {
 	return nil
 }
 
-// A setting is what SET and its kin are to store.
+// setOptions holds the parsed arguments of SET or one of its variants, such as SETEX.
 type setOptions struct {
 	value   []byte
-	timeout time.Duration // 0 for never, or atOnce
-	keepTTL bool          // the expiry stays as it is
+	timeout time.Duration // the TTL, 0 for no expiry, or alreadyExpired
+	keepTTL bool          // whether to keep the key's current TTL
 	cond    wire.If
-	get     bool // the answer is the old value
+	get     bool // whether to reply with the old value
 }
 
-// setting reads the arguments of SET KEY VALUE [NX | XX] [GET] [EX | PX | EXAT | PXAT TIME | KEEPTTL], SETNX and GETSET
-// KEY VALUE, SETEX and PSETEX KEY TIME VALUE.
+// parseSet parses the arguments of these commands:
+//
+//	SET key value [NX | XX] [GET] [EX|PX|EXAT|PXAT time | KEEPTTL]
+//	SETNX|GETSET key value
+//	SETEX|PSETEX key ttl value
 func (c *call) parseSet() (s setOptions, err error) {
 	s.value = c.args[2]
 	var t expiry
@@ -178,7 +182,8 @@ func (c *call) parseSet() (s setOptions, err error) {
 	return s, err
 }
 
-// isBlindWrite tells whether a command stores whatever was there before.
+// isBlindWrite reports whether a SET-like command is independent of the key's current state, because it has none of the
+// options NX, XX, GET and KEEPTTL.
 func isBlindWrite(args [][]byte) bool {
 	for _, arg := range args[min(len(args), 3):] {
 		if is(arg, "NX") || is(arg, "XX") || is(arg, "GET") || is(arg, "KEEPTTL") {
@@ -188,7 +193,8 @@ func isBlindWrite(args [][]byte) bool {
 	return true
 }
 
-// plainSet is command.request of SET.
+// plainSet fills in r as a write request, and reports whether that single request is equivalent to the command. It is
+// the fast path (command.request) of SET and its variants.
 func (c *call) plainSet(r *store.Request) bool {
 	s, err := c.parseSet()
 	r.Op, r.Data, r.Timeout, r.If.If = store.Put, s.value, s.timeout, s.cond
@@ -196,7 +202,7 @@ func (c *call) plainSet(r *store.Request) bool {
 		len(s.value) <= min(c.s.cfg.MaxValue, wire.MaxValue)
 }
 
-// replyStored answers OK, or null if the condition did not hold.
+// replyStored replies OK if done is true, or null if the write's NX or XX condition did not hold.
 func (c *call) replyStored(done bool) {
 	if done {
 		c.ok()
@@ -255,7 +261,7 @@ func (c *call) getDel() error {
 	return nil
 }
 
-// mset carries out MSET and MSETNX KEY VALUE…
+// mset executes MSET and MSETNX, whose arguments are "key value [key value ...]".
 func (c *call) mset() error {
 	if len(c.args)%2 == 0 {
 		return wrongArity(c.command.name)
@@ -280,7 +286,8 @@ func (c *call) mset() error {
 	return nil
 }
 
-// edit stores a new value in place of the old one of a string, or a new string.
+// updateString stores value under the command's key. It keeps the TTL and flags of the existing record old, which is
+// nil for a new key.
 func (c *call) updateString(old *wire.Record, value []byte) error {
 	next := wire.Record{Value: value}
 	if old != nil {
@@ -298,7 +305,7 @@ func (c *call) append() error {
 	return c.overwrite(old, int64(len(valueOf(old))), c.args[2])
 }
 
-// setRange carries out SETRANGE KEY OFFSET VALUE.
+// setRange executes SETRANGE key offset value.
 func (c *call) setRange() error {
 	at, isNumber := integer(c.args[2])
 	switch {
@@ -311,14 +318,15 @@ func (c *call) setRange() error {
 	if err != nil {
 		return err
 	}
-	if len(c.args[3]) == 0 { // then nothing changes
+	if len(c.args[3]) == 0 { // An empty value changes nothing and does not create the key.
 		c.number(int64(len(valueOf(old))))
 		return nil
 	}
 	return c.overwrite(old, at, c.args[3])
 }
 
-// overwrite replaces a part of a string, which grows if that is behind its end, and answers with its size.
+// overwrite writes part into the string old at byte offset at, padding the string with zeros if necessary. It replies
+// with the new length.
 func (c *call) overwrite(old *wire.Record, at int64, part []byte) error {
 	if at > int64(c.s.cfg.MaxValue-len(part)) {
 		return tooLarge
@@ -334,7 +342,7 @@ func (c *call) overwrite(old *wire.Record, at int64, part []byte) error {
 	return c.updateString(old, value)
 }
 
-// incr carries out INCR, DECR, INCRBY and DECRBY.
+// incr executes INCR, DECR, INCRBY and DECRBY.
 func (c *call) incr() error {
 	delta, ok := int64(1), true
 	if len(c.args) > 2 {
@@ -373,12 +381,12 @@ func addIntegers(a, b int64) (int64, error) {
 	return a + b, nil
 }
 
-// Redis counts in the long double of x86.
+// These limits imitate the x86 long double type, which Redis uses for INCRBYFLOAT.
 const (
 	floatBits        = 64
 	floatExponent    = 1 << 14
 	minFloatExponent = -16445
-	floatDigits      = 17 // behind the point
+	floatDigits      = 17 // digits after the decimal point in a result
 	floatText        = 5 << 10
 )
 
@@ -387,7 +395,7 @@ const (
 	infinite = staticReply("-ERR increment would produce NaN or Infinity\r\n")
 )
 
-// incrByFloat carries out INCRBYFLOAT KEY NUMBER.
+// incrByFloat executes INCRBYFLOAT key increment.
 func (c *call) incrByFloat() error {
 	old, err := c.get(c.args[1], wire.TypeString)
 	if err != nil {
@@ -405,7 +413,8 @@ func (c *call) incrByFloat() error {
 	return c.updateString(old, []byte(sum))
 }
 
-// addFloats adds numbers that need not be whole.
+// addFloats parses texts as decimal numbers, adds them with the precision of an x86 long double, and formats the sum as
+// Redis does.
 func addFloats(texts ...[]byte) (string, error) {
 	sum := new(big.Float).SetPrec(floatBits)
 	for _, text := range texts {
@@ -425,7 +434,7 @@ func addFloats(texts ...[]byte) (string, error) {
 		return "", infinite
 	}
 	if sum.MantExp(nil) < -floatBits {
-		sum.SetInt64(0) // which all digits that are told are; to find them takes milliseconds
+		sum.SetInt64(0) // All printed digits would be 0, and formatting such a tiny number takes milliseconds.
 	}
 	text := sum.Text('f', floatDigits)
 	text = strings.TrimSuffix(strings.TrimRight(text, "0"), ".")

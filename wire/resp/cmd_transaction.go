@@ -9,18 +9,18 @@ import (
 )
 
 const (
-	maxQueued  = 32 << 20 // bytes of memory for the commands of a transaction
-	queuedCost = 512      // bytes of it that a command takes besides its arguments
-	smallReply = 256      // bytes of an answer that is given whatever else there is
+	maxQueued  = 32 << 20 // maximum bytes of memory for a transaction's queued commands and watched keys
+	queuedCost = 512      // bytes charged per queued command, in addition to its arguments
+	smallReply = 256      // replies in a transaction up to this many bytes are never rejected for their size
 )
 
-// A queue has the commands since MULTI.
+// A queue holds the commands that a client has sent since MULTI.
 type queue struct {
 	commands []queued
-	refused  bool // a command could not be queued, so none will be carried out
+	refused  bool // whether a command could not be queued, in which case EXEC discards the transaction
 }
 
-// A queued command is one with its arguments.
+// A queued value is a command that waits for EXEC, with a copy of its arguments.
 type queued struct {
 	*command
 	args [][]byte
@@ -34,10 +34,10 @@ func (cc *clientConn) multi([][]byte) staticReply {
 	return ok
 }
 
-// enqueue keeps a command until EXEC.
+// enqueue copies a command into the transaction queue and replies QUEUED.
 func (cc *clientConn) enqueue(c *command, args [][]byte) {
 	q, size := cc.queue, sizeOf(args)
-	if q.refused { // EXEC will discard the transaction.
+	if q.refused { // EXEC will discard the transaction, so there is no need to keep the command.
 		cc.conn.Answer(staticReply("+QUEUED\r\n"))
 		return
 	}
@@ -54,8 +54,8 @@ func (cc *clientConn) enqueue(c *command, args [][]byte) {
 	cc.conn.Answer(staticReply("+QUEUED\r\n"))
 }
 
-// hold charges memory that the session keeps until the end of a transaction, or returns a refusal. It does not wait,
-// because the session may hold memory already.
+// reserveTxMemory reserves size bytes until the connection's transaction ends. It returns an error reply on failure,
+// and "" on success. It never waits for memory, because connections that wait while holding memory could deadlock.
 func (cc *clientConn) reserveTxMemory(size int) staticReply {
 	if cc.txMemory.Used()+size > maxQueued {
 		return txTooLarge
@@ -69,7 +69,7 @@ func (cc *clientConn) reserveTxMemory(size int) staticReply {
 	return ""
 }
 
-// endTransaction forgets what MULTI and WATCH have begun.
+// endTransaction discards the queued commands and the watched keys, and releases their memory.
 func (cc *clientConn) endTransaction() {
 	cc.queue, cc.watched, cc.watchPending = nil, nil, false
 	cc.txMemory.Release()
@@ -92,20 +92,22 @@ func (cc *clientConn) unwatch([][]byte) staticReply {
 
 const aborted = staticReply("-EXECABORT Transaction discarded")
 
-// A transaction is what EXEC carries out.
+// A transaction holds the commands that EXEC executes.
 type transaction struct {
 	steps  []step
 	writes bool
 }
 
-// A step is a command of a transaction, or the answer to one that has nothing to do with records.
+// A step is one command of a transaction. If the command needs no store access, it has already run and the step holds
+// its reply.
 type step struct {
 	queued
 	staticReply
-	dialect // HELLO may be among them
+	dialect // RESP version for this step, which a queued HELLO can change
 }
 
-// prepareExec makes a transaction of the queue, or says why there is none.
+// prepareExec turns the queued commands into a transaction for EXEC, and returns "". If there is nothing to execute
+// because MULTI is missing or the transaction is aborted, it returns the reply to EXEC.
 func (cc *clientConn) prepareExec([][]byte) staticReply {
 	switch {
 	case cc.queue == nil:
@@ -129,12 +131,13 @@ func (cc *clientConn) prepareExec([][]byte) staticReply {
 		}
 		t.steps[i].staticReply = cc.runQueued(c)
 	}
-	cc.current.requestBytes += cc.txMemory.Detach(math.MaxInt) // the call gives it back
+	// Hand the queue's memory to the call, which releases it after replying.
+	cc.current.requestBytes += cc.txMemory.Detach(math.MaxInt)
 	cc.current.transaction = t
 	return ""
 }
 
-// runQueued executes a queued command that needs no records, and charges its reply to the transaction.
+// runQueued executes a queued command that needs no store access, and charges its reply to the transaction's memory.
 func (cc *clientConn) runQueued(c queued) staticReply {
 	scratch := cc.conn.Budget().Work.Lease()
 	defer scratch.Release()
@@ -148,14 +151,16 @@ func (cc *clientConn) runQueued(c queued) staticReply {
 	return answer
 }
 
-// exec carries out EXEC: all commands at one moment. One that is refused has changed nothing, and the others go on.
+// exec executes the queued commands of a transaction atomically. A command that fails with an error reply changes
+// nothing, and the remaining commands still run.
 func (c *call) exec() error {
-	t, sub := c.transaction, *c // since c may be answered as failed meanwhile
+	t, sub := c.transaction, *c // Work on a copy of c, because a timeout reply may read c concurrently.
 	sub.out = appendHeader(sub.out, '*', len(t.steps))
 	for i := range t.steps {
 		st := &t.steps[i]
 		if sub.command, sub.args, sub.dialect = st.command, st.args, st.dialect; st.do == nil {
-			sub.fits(len(st.staticReply)) // The command has been executed, so it cannot be refused for the size of its reply.
+			// The command has already run, so it cannot be rejected for the size of its reply.
+			sub.fits(len(st.staticReply))
 			if c.replyCharged = sub.replyCharged; sub.starved {
 				return budget.ErrBusy
 			}
@@ -174,7 +179,7 @@ func (c *call) exec() error {
 	return nil
 }
 
-// names are those of all commands.
+// names returns the keys that must be locked and prefetched for all commands of the transaction.
 func (t *transaction) names(c *call) (names []store.Name) {
 	sub := *c
 	for i := range t.steps {
@@ -186,7 +191,7 @@ func (t *transaction) names(c *call) (names []store.Name) {
 	return names
 }
 
-// watch carries out WATCH: it notes the versions that the keys' records have, unless they are watched already.
+// watch executes WATCH. It records the current version of each key that is not already watched.
 func (c *call) watch() error {
 	versions := make(map[store.Name]uint64)
 	for _, key := range c.args[1:] {
@@ -216,7 +221,8 @@ func (c *call) watch() error {
 	return nil
 }
 
-// prepareWatch refuses WATCH where it can't be. Until it is answered nobody knows whether the records have changed.
+// prepareWatch validates a WATCH command and reserves memory for its keys. It returns an error reply, or "" to proceed.
+// It sets watchPending, so that EXEC aborts if the versions of the keys could not be read.
 func (cc *clientConn) prepareWatch(args [][]byte) staticReply {
 	if cc.queue != nil {
 		return "-ERR WATCH inside MULTI is not allowed\r\n"

@@ -10,93 +10,110 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A command is what a client can ask, such as GET, or a part of one: CLIENT ID is the part client|id of CLIENT.
+// A command is a row of the command table. It describes a Redis command such as GET, or a subcommand such as CLIENT ID,
+// whose name is "client|id".
 //
 // # How to add a command
 //
-// Add a row to the list of its group, such as hashCommands in hash.go, and write its handler, do:
+// Add a row to the list for its group, such as hashCommands in cmd_hash.go, and write its handler:
 //
 //	{name: "hstrlen", arity: 3, keys: oneKey, do: on(wire.TypeHash, (*call).hstrlen)},
 //
-//	func (c *call) hstrlen(h *held) error {
+//	func (c *call) hstrlen(h *openCollection) error {
 //		e, _, _ := h.Find(c.args[2])
 //		c.number(int64(len(e.Value)))
 //		return nil
 //	}
 //
-// A handler finds records with c.get and c.look, changes them with c.put, and appends its answer with c.number, c.bulk
-// and the like, in the client's dialect. All that it does takes place at one moment. It may be called again, when
-// another client was quicker: so it keeps nothing outside the call, and neither waits nor asks the time (that is
-// c.arrival). A refusal is an error: one of the words in reply.go, or what refusal makes. Then the client hears that
-// and nothing else, and nothing has changed. Errors of c.get and the others are returned as they are.
+// A handler reads records with c.get and c.getMeta, writes them with c.put, and appends its reply with methods such as
+// c.number and c.bulk. It runs in an optimistic transaction and must follow these rules:
 //
-// A handler that allocates more than a copy of its value and a little per argument calls c.reserve first: see
-// memory.go. Each command also needs a case in the test of internal/e2e/limits.
+//  1. All of its effects are applied atomically. After a conflict with another client it is run again, so it must not
+//     keep state outside the call, block, or read the clock (use c.arrival).
+//  2. To reject the command, it returns a staticReply from reply.go or the result of errorReply. The client then
+//     receives only that error, and the handler's writes are rolled back.
+//  3. It returns errors from c.get, c.put and similar methods unchanged.
+//  4. It calls c.reserve before it allocates more than a copy of its value plus a little per argument. See memory.go.
 //
-// The same handler serves the command in a transaction and in a script. The row says all that is to be known before:
-// how many arguments there are, and which are keys. Their records are read together before the handler is called; it
-// may ask for others, which takes more time. COMMAND and its parts answer from the row too.
+// The same handler serves the command in transactions and scripts. The row declares the number of arguments and which
+// of them are keys. The declared keys are prefetched in one batch before the handler runs. The handler may read other
+// keys, but more slowly. The replies to COMMAND are also derived from the row.
+//
+// Finally, add a test case for the command to internal/e2e/limits, and regenerate docs/redis-commands.md:
+//
+//	go test ./wire/resp -run TestCommandsPage -update-commands
 type command struct {
 	name  string
-	arity int    // arguments with the name; negative: at least so many
-	keys  [3]int // the first argument that is a key, the last (negative: from the end), and the step between them
-	// more finds the keys that keys does not tell, as places in args: after a number of keys, say.
+	arity int // arity is the number of arguments, including the command name. A negative value -n means at least n.
+	// keys locates the key arguments: the index of the first key, the index of the last key (negative values count from
+	// the end), and the step between keys.
+	keys [3]int
+	// moreKeys, if not nil, returns the indexes in args of keys whose position is not fixed, such as the keys that
+	// follow a numkeys argument.
 	moreKeys func(args [][]byte) []int
 
-	do func(*call) error // the handler of a command about records
+	do func(*call) error // handler for a command that accesses the store
 
-	writes            bool // it may change the store
-	frees             bool // and needs no memory for that
-	allowedBeforeAuth bool // it is allowed before the password has been given
-	immediate         bool // a transaction does not queue it, and no script can call it
+	writes            bool // whether the command may modify the store
+	frees             bool // whether the write is allowed even when maxmemory is exceeded
+	allowedBeforeAuth bool // whether a client may send the command before it has authenticated
+	// immediate marks a command, such as EXEC, that is not queued after MULTI. Scripts cannot call it.
+	immediate bool
 
-	noScript bool // no script can call it
+	noScript bool // whether scripts are forbidden to call the command
 
-	// in are categories by which users get rights, as in Redis, besides those that its list and its other fields tell.
+	// acl lists extra ACL categories of the command, separated by spaces. The categories implied by the command's group
+	// and its other fields are added automatically.
 	acl        string
 	categories []string
 
-	metaOnly       bool // it needs no values of its keys' records
-	undeclaredKeys bool // it asks for keys that it does not name
-	functions      bool // it reads the functions' record
-	splittable     bool // it answers with a sum over its keys, and takes each for itself
-	// blind tells whether a command goes by nothing that there was. Then the records are not read before.
+	metaOnly       bool // whether the command needs only the metadata of its keys, not the values
+	undeclaredKeys bool // whether the command reads keys that its arguments do not name, as SORT does
+	functions      bool // whether the command reads the record that stores the FUNCTION libraries
+	// splittable marks a command, such as DEL, that handles each key independently and replies with a total. It can be
+	// executed in chunks.
+	splittable bool
+	// blind, if not nil, reports whether the command is a blind write with these arguments: it overwrites its keys
+	// regardless of their current state. The keys of a blind write are not prefetched.
 	blind      func(args [][]byte) bool
-	singleRead bool // it reads the record of its first argument, and no other
-	amplifies  bool // its answer may have more bytes than the record, as that of HMGET with a field twice
-	blocks     int  // first, last or option, if it may wait until there is something to take
+	singleRead bool // whether the command only reads the key in its first argument
+	// amplifies marks a command whose reply can be larger than the stored value, such as HMGET with a repeated field.
+	amplifies bool
+	// blocks says where a blocking command has its timeout: timeoutFirst, timeoutLast or blockOption. It is 0 for other
+	// commands.
+	blocks int
 
-	// request, if not nil, makes one request to the store of a command about a string of database 0, if it is no more
-	// than that. It is the quickest way. Then do has all it needs; of a command that writes, stored is called in place
-	// of do, with whether the condition held.
+	// request, if not nil, is the fast path for a string in database 0. It fills in a single store request and reports
+	// whether that request is equivalent to the command. When the store has responded, the reply to a read is built by
+	// do. The reply to a write is built by stored, which is told whether the write's condition held.
 	request func(*call, *store.Request) bool
 	stored  func(*call, bool)
 
-	subcommands map[string]*command // by the first argument, in lower case
+	subcommands map[string]*command // subcommands by lower-case name, or nil if there are none
 
-	// run answers a command that is about the connection or the server, and has no records to do with. With do, run
-	// goes first, and do follows if it returns nothing; in a transaction or script there is only do. The arguments are
-	// lent.
+	// run handles a command that concerns the connection or the server and does not access the store. If do is also
+	// set, run is called first, and do is called only if run returns an empty reply. Inside a transaction or script,
+	// such a command uses do alone. run must not retain args.
 	run func(n *clientConn, args [][]byte) staticReply
 
-	// scratch, if not nil, returns the memory that run needs beyond a few copies of the arguments.
+	// scratch, if not nil, returns the bytes of memory that run needs beyond a few copies of the arguments.
 	scratch func(s *Server, args [][]byte) int
 
 	stats *commandCounter
 }
 
-// What command.keys is for most commands.
+// These are the common values of command.keys, each in the form {first key, last key, step}.
 var (
 	noKeys        = [3]int{}
 	oneKey        = [3]int{1, 1, 1}
 	twoKeys       = [3]int{1, 2, 1}
 	allKeys       = [3]int{1, -1, 1}
-	keyPairs      = [3]int{1, -1, 2} // each with a value behind it
+	keyPairs      = [3]int{1, -1, 2} // alternating keys and values, as in MSET
 	allButLast    = [3]int{1, -2, 1}
-	subcommandKey = [3]int{2, 2, 1} // of a part such as XGROUP CREATE
+	subcommandKey = [3]int{2, 2, 1} // one key after a subcommand name, as in XGROUP CREATE
 )
 
-// keysOf finds which arguments are keys.
+// keysOf returns the indexes of the arguments that are keys.
 func (c *command) keysOf(args [][]byte) (indexes []int) {
 	last := c.keys[1]
 	if last < 0 {
@@ -111,35 +128,42 @@ func (c *command) keysOf(args [][]byte) (indexes []int) {
 	return indexes
 }
 
-// numbered is command.more for commands that have the number of their keys at a place, and the keys behind it.
+// numKeysAt returns a command.moreKeys function for commands in which args[at] is a count of keys, and the keys follow
+// the count.
 func numKeysAt(at int) func(args [][]byte) []int {
-	return func(args [][]byte) (places []int) {
+	return func(args [][]byte) (indexes []int) {
 		if at >= len(args) {
 			return nil
 		}
 		n, _ := integer(args[at])
 		for i := at + 1; i < len(args) && n > 0; i, n = i+1, n-1 {
-			places = append(places, i)
+			indexes = append(indexes, i)
 		}
-		return places
+		return indexes
 	}
 }
 
-// commands makes the table of all commands, by name.
-func newCommandTable() map[string]*command {
-	lists := map[string][]*command{
+// commandGroups returns the rows of the command table, keyed by the ACL category of their group. The server commands
+// have the key "", because they share no category.
+func commandGroups() map[string][]*command {
+	return map[string][]*command{
 		"string": stringCommands(), "bitmap": bitCommands(), "keyspace": keyCommands(), "hash": hashCommands(),
 		"set": setCommands(), "sortedset": sortedSetCommands(), "list": listCommands(), "stream": streamCommands(),
 		"scripting": scriptCommands(), "transaction": transactionCommands(),
 		"connection": connectionCommands(), "": serverCommands(),
 	}
+}
+
+// newCommandTable returns a new table of all commands, keyed by lower-case name.
+func newCommandTable() map[string]*command {
 	byName := make(map[string]*command)
-	for category, list := range lists {
+	for category, list := range commandGroups() {
 		for _, c := range list {
 			byName[c.name] = c
 			c.finish(category)
 			c.subcommands = maps.Clone(c.subcommands)
-			for name, p := range c.subcommands { // which servers share but for the figures
+			// Copy the subcommands, because their definitions are global but each server keeps its own statistics.
+			for name, p := range c.subcommands {
 				own := *p
 				c.subcommands[name] = &own
 				own.finish(category)
@@ -149,12 +173,13 @@ func newCommandTable() map[string]*command {
 	return byName
 }
 
-// finish makes what follows from the fields of a row.
+// finish initializes the derived fields of c: its counters, singleRead and its ACL categories. category is the ACL
+// category of the command's group.
 func (c *command) finish(category string) {
 	c.stats = new(commandCounter)
 	c.singleRead = !c.writes && c.keys == oneKey && c.moreKeys == nil && !c.metaOnly && !c.undeclaredKeys
 	if c.categories = strings.Fields(c.acl); c.subcommands != nil && c.run == nil {
-		return // its parts have categories
+		return // A pure container such as CONFIG has no categories; its subcommands have them.
 	}
 	c.categories = append(c.categories, category)
 	if c.blocks != 0 {
@@ -195,7 +220,8 @@ func connectionCommands() []*command {
 	}
 }
 
-// serverCommands are the commands about the server, and those that have no category to themselves.
+// serverCommands returns the commands that concern the server itself, plus SORT and SORT_RO, which belong to no single
+// data type.
 func serverCommands() []*command {
 	return []*command{
 		{name: "time", arity: 1, run: serverTime},
@@ -212,15 +238,16 @@ func serverCommands() []*command {
 	}
 }
 
-// inCategory tells whether a command is in a category.
+// inCategory reports whether the command belongs to the given ACL category.
 func (c *command) inCategory(category string) bool {
 	return category == "all" || category != "" && slices.Contains(c.categories, category)
 }
 
-// fits tells whether a command may have so many arguments, with its name.
+// acceptsArgs reports whether n arguments, including the command name, satisfy the command's arity.
 func (c *command) acceptsArgs(n int) bool { return n == c.arity || c.arity < 0 && n >= -c.arity }
 
-// takes is how many bytes of memory it takes to carry out a command for several keys, 0 for one key.
+// multiKeyCost estimates the bytes of memory needed to execute a command with a variable number of keys, such as MGET.
+// It returns 0 for other commands, and for a single key.
 func (c *command) multiKeyCost(args [][]byte) (size int) {
 	if c.keys[1] < 0 && len(args) > 2 {
 		for _, arg := range args {
@@ -230,12 +257,13 @@ func (c *command) multiKeyCost(args [][]byte) (size int) {
 	return size
 }
 
-// is tells whether an argument is a word, in any case.
+// is reports whether arg equals word, ignoring case.
 func is(arg []byte, word string) bool {
 	return len(arg) == len(word) && strings.EqualFold(string(arg), word)
 }
 
-// find finds the command that a client asks for, or says why it is refused.
+// find returns the command or subcommand that args names. If the name is unknown, it returns nil and an error reply. If
+// the number of arguments is wrong, it returns the command and an error reply.
 func (s *Server) find(args [][]byte) (c *command, refused staticReply) {
 	c = s.lookup(args[0])
 	if c == nil {
@@ -255,7 +283,7 @@ func (s *Server) find(args [][]byte) (c *command, refused staticReply) {
 	return c, ""
 }
 
-// named finds a command by its name in any case, or returns nil.
+// lookup returns the command with the given name, ignoring case, or nil if there is none.
 func (s *Server) lookup(name []byte) *command {
 	var lower [16]byte
 	if len(name) > len(lower) {
@@ -270,7 +298,8 @@ func (s *Server) lookup(name []byte) *command {
 	return s.table[string(lower[:len(name)])]
 }
 
-// noCluster tells a client that looks for a Redis cluster that this is none. What is behind the store does not matter.
+// noCluster rejects the Redis Cluster commands. The server always presents itself as a standalone Redis, even if its
+// store is replicated.
 func noCluster(*clientConn, [][]byte) staticReply {
 	return "-ERR This instance has cluster support disabled\r\n"
 }
@@ -279,7 +308,8 @@ func wrongArity(name string) staticReply {
 	return staticReply("-ERR wrong number of arguments for '" + name + "' command\r\n")
 }
 
-// unknown refuses a command that there is not, and shows 128 bytes of it.
+// unknownCommand returns the error reply for an unknown command. The reply quotes up to 128 bytes of the name and about
+// 128 bytes of the arguments.
 func unknownCommand(args [][]byte) staticReply {
 	shown := func(b []byte, limit int) []byte {
 		b, _, _ = bytes.Cut(b, []byte{0})
@@ -295,15 +325,18 @@ func unknownCommand(args [][]byte) staticReply {
 	return errorReply(fmt.Sprintf("unknown command '%s', with args beginning with: %s", shown(args[0], 128), rest))
 }
 
-// refusal is an error with a text that may have come from the client in part.
+// errorReply returns an error reply with the code ERR. The text may contain client input: line breaks are replaced with
+// spaces.
 func errorReply(text string) staticReply { return codedError("ERR", text) }
 
-// failure is an error with a code, by which clients tell what to do.
+// codedError returns an error reply that starts with code, such as NOPERM, which clients use to classify the error.
+// Line breaks in text are replaced with spaces.
 func codedError(code, text string) staticReply {
 	return staticReply("-" + code + " " + strings.NewReplacer("\r", " ", "\n", " ").Replace(text) + "\r\n")
 }
 
-// newSubcommands names the parts of a command. Scripts can call those that are about records, and those of COMMAND.
+// newSubcommands indexes the subcommands of the command name, and renames each to "name|subcommand". Scripts may call
+// only the subcommands of OBJECT, XGROUP, XINFO and COMMAND.
 func newSubcommands(name string, parts ...*command) map[string]*command {
 	all, forScripts := make(map[string]*command, len(parts)), []string{"object", "xgroup", "xinfo", "command"}
 	for _, p := range parts {

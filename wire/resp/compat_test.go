@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestLikeRedis compares our server's answers with the recorded answers of redis-server.
+// TestLikeRedis checks that the server gives the replies recorded from redis-server, with and without a password.
 func TestLikeRedis(t *testing.T) {
 	for name, password := range map[string]string{"commands": "", "password": "secret"} {
 		t.Run(name, func(t *testing.T) {
@@ -26,7 +26,7 @@ func likeRedis(t *testing.T, file, password string) {
 	testutil.OK(t, err)
 	m := store.NewMemory(0)
 	t.Cleanup(func() { m.Close() })
-	// Servers with a store that answers at once, one for which callers wait, and one that calls back.
+	// Test with three kinds of store: in-memory, blocking and asynchronous.
 	var ours []fronttest.Partner
 	for _, s := range fronttest.Wrap(m) {
 		_, addr := startAt(t, resp.Config{Store: s, AllowFlush: true, Password: password}, "unix")
@@ -35,7 +35,8 @@ func likeRedis(t *testing.T, file, password string) {
 	fronttest.Compare(t, file, string(docs), fronttest.RealRedis(t, password), ours...)
 }
 
-// Users get rights by categories, which have the commands that they have in Redis.
+// TestCategories checks that each ACL category contains the same commands as in redis-server, among the commands that
+// this server supports.
 func TestCategories(t *testing.T) {
 	our, their := startWithRedis(t)
 	ours, theirs := dialSync(t, our), dialSync(t, their)
@@ -49,10 +50,11 @@ func TestCategories(t *testing.T) {
 		})
 		slices.Sort(want)
 		got := slices.DeleteFunc(list(ours, "ACL", "CAT", category), func(name string) bool {
-			return strings.HasSuffix(name, "|help") || name == "client|setinfo" // which only later versions have
+			// CLIENT SETINFO is newer than Redis 7.0.
+			return strings.HasSuffix(name, "|help") || name == "client|setinfo"
 		})
 		if !slices.Equal(got, want) {
-			t.Errorf("%s has\n%s\nand not\n%s", category, got, want)
+			t.Errorf("category %s: got\n%s\nwant\n%s", category, got, want)
 		}
 	}
 }

@@ -13,21 +13,22 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A session reads the commands of one connection.
+// A clientConn holds the protocol state of one client connection. It parses the connection's commands and dispatches
+// them.
 type clientConn struct {
 	s    *Server
 	conn *serve.Conn
 	in   parser
 	clientInfo
 
-	current call // the command that is being taken
+	current call // the command being dispatched
 
-	drainFirst   bool // the last command must end before others begin
+	drainFirst   bool // whether the previous command must finish before the next is parsed
 	queue        *queue
-	watched      map[store.Name]uint64 // the versions that records had when they were watched
-	watchPending bool                  // the store has not answered a WATCH
-	txMemory     budget.Lease          // on the Requests pool, for queue and watched
-	closeErr     error                 // the connection ends, and why
+	watched      map[store.Name]uint64 // version of each watched key at the time of its WATCH
+	watchPending bool                  // watchPending is set while a WATCH has not succeeded. EXEC aborts if it is set.
+	txMemory     budget.Lease          // memory reserved for queued commands and watched keys
+	closeErr     error                 // if not nil, the reason for closing the connection
 }
 
 func (s *Server) newSession(c *serve.Conn) *clientConn {
@@ -39,7 +40,8 @@ func (s *Server) newSession(c *serve.Conn) *clientConn {
 	return n
 }
 
-// Next implements [serve.Session].
+// Next parses and dispatches at most one command from b, and returns the number of bytes consumed. Package serve calls
+// it with the received input, and closes the connection if it returns an error.
 func (cc *clientConn) Next(b []byte) (taken int, err error) {
 	if cc.closeErr != nil {
 		return 0, cc.closeErr
@@ -73,25 +75,27 @@ func (cc *clientConn) Next(b []byte) (taken int, err error) {
 	return taken, nil
 }
 
-// Ended implements [serve.Ender].
+// Ended releases the connection's transaction state and unregisters the client. Package serve calls it when the
+// connection has closed.
 func (cc *clientConn) Ended() {
 	cc.endTransaction()
 	cc.s.clients.remove(cc)
 }
 
-// refuse answers a command that is not carried out. Nor is the transaction then that it belongs to.
+// refuse sends the error reply w for a command that is not executed. If a MULTI is open, it also marks the transaction
+// to be discarded by EXEC.
 func (cc *clientConn) refuse(w staticReply) {
 	if cc.queue != nil {
 		cc.queue.refused, cc.queue.commands, cc.watched = true, nil, nil
-		cc.txMemory.Release() // so that other transactions can complete
+		cc.txMemory.Release() // Release the memory now, so that other transactions can complete.
 	}
 	cc.reply(w)
 }
 
-// answer answers a command that has nothing to do with records, or is refused.
+// reply sends w as the reply to a command that was rejected or needs no store access.
 func (cc *clientConn) reply(w staticReply) { cc.replyPrepaid(w, 0) }
 
-// replyPrepaid is answer for a reply that has prepaid bytes of the Work pool.
+// replyPrepaid sends the reply w, for which prepaid bytes have already been taken from the memory budget.
 func (cc *clientConn) replyPrepaid(w staticReply, prepaid int) {
 	if w[0] == '-' {
 		cc.s.errors.add(codeOf([]byte(w)))
@@ -101,10 +105,11 @@ func (cc *clientConn) replyPrepaid(w staticReply, prepaid int) {
 
 const noAuth = staticReply("-NOAUTH Authentication required.\r\n")
 
-// take carries out a command, or queues it.
+// handleCommand looks up a parsed command and checks that it is allowed. It then executes the command, or queues it if
+// a MULTI is open.
 func (cc *clientConn) handleCommand(args [][]byte) {
 	rights := cc.user.perms.Load()
-	if rights == nil { // the user is gone
+	if rights == nil { // The user has been deleted, so close the connection.
 		cc.closeErr = io.EOF
 		return
 	}
@@ -128,7 +133,8 @@ func (cc *clientConn) handleCommand(args [][]byte) {
 	}
 	switch {
 	case c == nil && (is(args[0], "POST") || is(args[0], "HOST:")):
-		// A browser that was lured here sends an HTTP request, and commands in its body.
+		// Guard against cross-protocol attacks: a web page can make a browser send an HTTP request here with Redis
+		// commands in its body.
 		cc.closeErr = wrongProtocol("HTTP")
 	case refused != "" && c != nil && c.name == "exec":
 		cc.endTransaction()
@@ -142,8 +148,8 @@ func (cc *clientConn) handleCommand(args [][]byte) {
 	}
 }
 
-// unfit is [Server.unfit], which refuses EXEC if it refuses one of the commands, or if the user has lost the right to
-// one.
+// checkWritable returns an error reply if the server's settings forbid command c, and "" otherwise. For EXEC it checks
+// every queued command, and also that the user still has permission to run them.
 func (cc *clientConn) checkWritable(c *command) (refused staticReply) {
 	if c.name != "exec" || cc.queue == nil {
 		return cc.s.checkWritable(c)
@@ -156,7 +162,9 @@ func (cc *clientConn) checkWritable(c *command) (refused staticReply) {
 
 func (cc *clientConn) execute(c *command, args [][]byte) {
 	if c.run != nil && strings.Contains(c.name, "|") {
-		cc.conn.Drain() // SCRIPT FLUSH, CONFIG SET and the like must not affect earlier commands.
+		// Wait for earlier commands to finish, so that subcommands such as SCRIPT FLUSH and CONFIG SET cannot affect
+		// them.
+		cc.conn.Drain()
 	}
 	memory := cc.conn.Budget()
 	if c.do == nil {
@@ -185,7 +193,7 @@ func (cc *clientConn) quit([][]byte) staticReply {
 	return ok
 }
 
-// reset makes the connection a new one.
+// reset executes RESET, which returns the connection to its initial state.
 func (cc *clientConn) reset([][]byte) staticReply {
 	cc.endTransaction()
 	cc.s.clients.withLock(func() { cc.dialect, cc.name, cc.db, cc.user = dialect{}, "", 0, cc.s.users.defaultUser })
@@ -193,7 +201,8 @@ func (cc *clientConn) reset([][]byte) staticReply {
 	return "+RESET\r\n"
 }
 
-// ping carries out PING, with which load balancers and pools of connections find out whether a server is of any use.
+// ping executes PING. Load balancers and connection pools use it as a health check, so it returns an error while the
+// store is not ready.
 func (cc *clientConn) ping(args [][]byte) staticReply {
 	switch err := store.Ready(cc.s.cfg.Store); {
 	case len(args) > 2:
@@ -210,7 +219,7 @@ func (cc *clientConn) ping(args [][]byte) staticReply {
 
 func (cc *clientConn) echo(args [][]byte) staticReply { return staticReply(appendBulk(nil, args[1])) }
 
-// role carries out ROLE, which says what INFO says of that.
+// role executes ROLE. Like INFO, it reports a master if the store is ready, and a disconnected replica otherwise.
 func (cc *clientConn) role([][]byte) staticReply {
 	if store.Ready(cc.s.cfg.Store) != nil {
 		return "*5\r\n$5\r\nslave\r\n$0\r\n\r\n:0\r\n$7\r\nconnect\r\n:-1\r\n"
@@ -218,7 +227,7 @@ func (cc *clientConn) role([][]byte) staticReply {
 	return "*3\r\n$6\r\nmaster\r\n:0\r\n*0\r\n"
 }
 
-// now carries out TIME.
+// serverTime executes TIME.
 func serverTime(*clientConn, [][]byte) staticReply {
 	t := time.Now()
 	all := appendBulk(appendHeader(nil, '*', 2), strconv.FormatInt(t.Unix(), 10))

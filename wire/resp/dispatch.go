@@ -13,24 +13,29 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A call is a [keyspace.Order].
+// This file connects commands to the keyspace engine, which schedules them against the store. The call type implements
+// [keyspace.Command].
 
-// begin executes a command about records, after all earlier commands of the connection.
+// dispatch executes a command that accesses the store. The command takes effect after all earlier commands of the
+// connection.
 func (cc *clientConn) dispatch(c *command, args [][]byte) {
 	o := &cc.current
-	o.dialect, o.s, o.client, o.command, o.args, o.db, o.arrival = cc.dialect, cc.s, cc, c, args, cc.db, cc.conn.Arrival()
+	o.dialect, o.s, o.client, o.command, o.args = cc.dialect, cc.s, cc, c, args
+	o.db, o.arrival = cc.db, cc.conn.Arrival()
 	o.user, o.lease = cc.user, cc.conn.Budget().Work.Lease()
 	if c.mayBlock(args) {
-		cc.conn.Drain() // The command's timeout starts when the earlier commands have finished.
+		cc.conn.Drain() // A blocking command's timeout starts only when the earlier commands have finished.
 		cc.beginBlocking(o)
 	} else {
-		cc.drainFirst = c.immediate // WATCH and EXEC change the state with which later commands are parsed.
+		// WATCH and EXEC change the connection's state, so they must finish before the next command is parsed.
+		cc.drainFirst = c.immediate
 		keyspace.Dispatch(cc.s.engine, cc.conn, o)
 	}
 	cc.current = call{}
 }
 
-// Request implements [keyspace.Order]: a string of database 0 is read, stored or deleted directly.
+// Request implements [keyspace.Command]. It returns a single store request, and true, if the command only reads, writes
+// or deletes one string in database 0.
 func (c *call) Request() (store.Request, bool) {
 	if c.command.request == nil || c.db != 0 || checkKey(c.args[1]) != "" {
 		return store.Request{}, false
@@ -40,20 +45,21 @@ func (c *call) Request() (store.Request, bool) {
 	return r, c.direct
 }
 
-// load is command.request of a command that reads a string.
+// load makes r a read request. It is the fast path (command.request) of commands that read one string, such as GET.
 func (c *call) load(r *store.Request) bool {
 	r.Op = store.Load
 	return true
 }
 
-// Heard implements [keyspace.Order].
+// OnResult implements [keyspace.Command]. It saves the store's response to the fast-path request.
 func (c *call) OnResult(r store.Result) {
 	c.outcome = wire.OK
 	c.found = wire.Record{Value: r.Data, Flags: r.Flags, Timeout: r.Timeout, Version: r.Version}
 	switch {
 	case r.Err == nil:
 	case !c.command.writes && errors.Is(r.Err, wire.OtherType):
-		c.found = wire.Record{Version: 1, Type: wire.TypeHash} // or another that is no string
+		// The actual type is unknown. Any type other than string produces the same WRONGTYPE reply.
+		c.found = wire.Record{Version: 1, Type: wire.TypeHash}
 	default:
 		if c.err = c.s.engine.Status(c.command.name, r.Err); c.err == wire.NotOK || c.err == wire.MatchingSession {
 			c.outcome, c.err = c.err.(wire.Status), nil
@@ -61,7 +67,7 @@ func (c *call) OnResult(r store.Result) {
 	}
 }
 
-// Do implements [keyspace.Order].
+// Do implements [keyspace.Command]. It executes the command by itself, without sharing a commit with other commands.
 func (c *call) Do(ctx context.Context) {
 	var err error
 	switch {
@@ -81,7 +87,7 @@ func (c *call) Do(ctx context.Context) {
 	c.err = c.s.engine.Status(c.command.name, err)
 }
 
-// read carries out a command that needs one record and no more.
+// read executes a read-only command that needs exactly one record. If memory is short, it waits and retries.
 func (c *call) read(ctx context.Context) (err error) {
 	c.memory = &c.lease
 	for {
@@ -95,13 +101,14 @@ func (c *call) read(ctx context.Context) (err error) {
 	}
 }
 
-// maxDirectValue is the largest value whose reply and scratch space are small enough not to be charged.
+// maxDirectValue is the size in bytes of the largest value that a read can return without charging the memory budget.
 const maxDirectValue = 4 << 10
 
-// tryRead is read without waiting for memory.
+// tryRead makes one attempt to execute a read-only command that needs a single record. It returns budget.ErrBusy rather
+// than waiting for memory.
 func (c *call) tryRead(ctx context.Context) (err error) {
 	c.direct, c.starved = false, false
-	if checkKey(c.args[1]) == "" { // otherwise carryOut refuses it
+	if checkKey(c.args[1]) == "" { // An invalid key is rejected by execute below.
 		name := store.Name{DB: c.db, Key: string(c.args[1])}
 		if err = c.s.engine.Expect(c.memory, name); err != nil {
 			return err
@@ -110,7 +117,7 @@ func (c *call) tryRead(ctx context.Context) (err error) {
 			return err
 		}
 		if !c.command.amplifies && len(c.found.Value) <= maxDirectValue && c.requestBytes == 0 {
-			c.direct = true // the answer is made where it goes
+			c.direct = true // The reply is built later, directly in the connection's output buffer.
 			return nil
 		}
 	}
@@ -124,14 +131,14 @@ func (c *call) tryRead(ctx context.Context) (err error) {
 	return err
 }
 
-// work executes the command as a transaction of its own.
+// runTxn executes the command in a transaction of its own, which prefetches the records in names.
 func (c *call) runTxn(ctx context.Context, names []store.Name) error {
 	err := c.s.engine.Do(ctx, c.newTxn(names))
 	c.endTxn(err)
 	return err
 }
 
-// newWork returns a work that executes the command, starting with the records of names.
+// newTxn returns a transaction that prefetches the records in names and then executes the command.
 func (c *call) newTxn(names []store.Name) *keyspace.Txn {
 	db, w := c.db, &keyspace.Txn{Names: names, Writes: c.command.writes, Brief: c.command.metaOnly,
 		Watched: c.watched, Memory: &c.lease}
@@ -159,17 +166,21 @@ func (c *call) newTxn(names []store.Name) *keyspace.Txn {
 	return w
 }
 
-// endTxn wakes the clients that wait for what the command has stored.
+// endTxn detaches the call from its finished transaction. If err is nil, it wakes the clients that are blocked on keys
+// that the command changed.
 func (c *call) endTxn(err error) {
 	if c.tx = nil; err == nil {
 		c.s.waiters.changed(c.changed)
 	}
 }
 
-// maxGroupedArgs is the most arguments of a command that shares a commit with its neighbours in a pipeline.
+// maxGroupedArgs is the maximum number of arguments of a command that shares a commit with adjacent commands in a
+// pipeline.
 const maxGroupedArgs = 1024
 
-// Work implements [keyspace.Order]. Scripts and the commands that name all their keys can be part of a group.
+// Txn implements [keyspace.Command]. It returns a transaction that can share a commit with adjacent commands in a
+// pipeline. It returns nil if the command must execute alone. Only scripts and commands that name all their keys can
+// share a commit.
 func (c *call) Txn() *keyspace.Txn {
 	if cmd := c.command; cmd.keys == noKeys && cmd.moreKeys == nil || cmd.undeclaredKeys || cmd.immediate ||
 		len(c.args) > maxGroupedArgs {
@@ -180,26 +191,28 @@ func (c *call) Txn() *keyspace.Txn {
 	w.Run = func(tx *keyspace.Tx) error {
 		err := run(tx)
 		if err == nil && (string(c.out) == string(replyTooLarge) || string(c.out) == string(overMemoryLimit)) {
-			return keyspace.ErrMemoryLimit // There may be enough memory when the command is executed alone.
+			return keyspace.ErrMemoryLimit // There may be enough memory when the command is retried alone.
 		}
 		return err
 	}
 	return w
 }
 
-// Worked implements [keyspace.Order].
+// OnTxnDone implements [keyspace.Command]. It receives the outcome of the commit that the command shared with other
+// commands.
 func (c *call) OnTxnDone(err error) {
 	c.endTxn(err)
 	c.err = c.s.engine.Status(c.command.name, err)
 }
 
-// Writes implements [keyspace.Order].
+// Writes implements [keyspace.Command]. It reports whether the command may modify the store.
 func (c *call) Writes() bool { return c.command.writes }
 
-// InDoubt implements [keyspace.Order].
+// InDoubt implements [keyspace.Command]. It reports whether the command's outcome is unknown because the store did not
+// respond.
 func (c *call) InDoubt() bool { return c.err == wire.Disconnected }
 
-// Size implements [keyspace.Order].
+// Size implements [keyspace.Command]. It returns the approximate size of the reply in bytes.
 func (c *call) Size() int {
 	if c.direct {
 		return len(c.found.Value)
@@ -207,7 +220,8 @@ func (c *call) Size() int {
 	return len(c.out)
 }
 
-// Own implements [keyspace.Order].
+// Own implements [keyspace.Command]. It uses keep to copy the arguments out of the connection's read buffer. It returns
+// the bytes allocated in addition to the copy.
 func (c *call) Own(keep func(parts ...[]byte) []byte) (overhead int) {
 	kept, args := keep(c.args...), slices.Grow(c.argsBuf[:0], len(c.args))
 	for _, arg := range c.args {
@@ -220,7 +234,7 @@ func (c *call) Own(keep func(parts ...[]byte) []byte) (overhead int) {
 	return overhead
 }
 
-// AppendAnswer implements [serve.Answer].
+// AppendAnswer appends the command's encoded reply to dst for package serve, and records the result in the statistics.
 func (c *call) AppendAnswer(dst []byte) []byte {
 	from := len(dst)
 	switch {
@@ -237,7 +251,7 @@ func (c *call) AppendAnswer(dst []byte) []byte {
 		dst = c.out
 	default:
 		c.out = dst
-		c.execute() // which has all that it needs
+		c.execute() // This cannot fail or block, because the record has been read already.
 		dst = c.out
 	}
 	if c.afterReply != nil && c.err == nil {
@@ -247,21 +261,22 @@ func (c *call) AppendAnswer(dst []byte) []byte {
 	return dst
 }
 
-// Free implements [keyspace.Order].
+// Free implements [keyspace.Command]. It drops the reply and returns the call's memory to the budget.
 func (c *call) Free() {
 	c.lease.Release()
 	c.replyCharged, c.out, c.tx = 0, nil, nil
 }
 
-// AppendFailure implements [serve.Request].
+// AppendFailure implements [serve.Request]. It appends the error reply for a command that did not finish in time.
 func (c *call) AppendFailure(dst []byte) []byte {
 	c.client.conn.Budget().Requests.Give(c.requestBytes)
 	c.s.errors.add("ERR")
-	c.s.countOne(c.command, wire.Disconnected, time.Since(c.arrival)) // without endings, which may still change
+	// Do not count nested commands: the call may still be running and adding to c.results.
+	c.s.countOne(c.command, wire.Disconnected, time.Since(c.arrival))
 	return appendError(dst, c.command, wire.Disconnected)
 }
 
-// end is called when the command is answered.
+// recordResult updates the statistics and releases the request's memory once the reply is complete.
 func (c *call) recordResult(outcome wire.Status, answer []byte) {
 	c.client.conn.Budget().Requests.Give(c.requestBytes)
 	c.s.count(c, outcome, answer)

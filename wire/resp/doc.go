@@ -1,23 +1,28 @@
-// Package resp serves records to programs that speak to Redis: RESP2, RESP3 and inline commands, in front of any
-// [store.Records]. docs/frontends.md lists what differs from Redis, with the reasons.
+// Package resp implements a Redis-compatible server on top of any [store.Records]. It accepts RESP2, RESP3 and inline
+// commands.
 //
-//	records := store.NewMemory(1000000)
-//	s, err := resp.New(resp.Config{Store: records})
-//	...
-//	go s.Serve(l)        // for each listener
-//	...
-//	s.Shutdown(ctx)      // answers what was asked, then closes
-//	records.Close()
+// Create a [Server] with [New], call [Server.Serve] for each listener, and stop the server with [Server.Shutdown] or
+// [Server.Close]. The caller owns the store and closes it after the server has stopped.
 //
-// # From bytes to the store
+// The server supports strings, bitmaps, hashes, lists, sets, sorted sets, streams, transactions, Lua scripts and
+// functions. In the repository, docs/redis-commands.md lists the commands, and docs/frontends.md explains the
+// differences from Redis. This documentation calls a Redis key with its value and TTL a record.
 //
-// input.go takes a command's arguments off what has arrived. commands.go has the rows of all commands, and how to add
-// one. The handler of a row (in strings.go, keys.go, hash.go and others) works on a call (call.go), which is a part of
-// what package internal/core/keyspace carries out at one moment: the command, a transaction (transaction.go) or a script
-// (script.go). carry.go begins a call. A string of database 0 is read and stored by one request, without all that.
+// # Ordering
 //
-// # Order
+// The commands of one connection take effect, and receive their replies, in the order in which they were sent.
+// Consecutive commands in a pipeline share one commit to the store where possible.
 //
-// The commands of a connection take effect, and are answered, in the order in which they were sent. Consecutive
-// commands share a commit where possible: see package internal/core/keyspace. Package internal/core/serve describes the listener.
+// # Implementation
+//
+// A command passes through these files:
+//
+//   - parser.go splits the received bytes into arguments.
+//   - conn.go looks the command up, checks permissions, and queues the command if a MULTI is open.
+//   - commands.go holds the command table, and explains how to add a command.
+//   - dispatch.go hands the command to package internal/core/keyspace, which executes each command, transaction or
+//     script atomically. Simple reads and writes of a string in database 0 take a fast path of one store request.
+//   - The cmd_*.go files hold the handlers, which use the methods in call.go to access records and build replies.
+//
+// Package internal/core/serve manages the listeners and connections.
 package resp

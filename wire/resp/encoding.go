@@ -7,9 +7,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// encodings has the sizes up to which Redis keeps collections in compact forms, by the names of its settings. Here they
-// decide nothing but what OBJECT ENCODING answers, by which programs check that their collections are small, and how
-// streams are trimmed roughly.
+// encodings holds, by Redis setting name, the size thresholds below which Redis uses compact encodings. They do not
+// affect storage here. They only determine the reply to OBJECT ENCODING, which programs use to check that collections
+// are small, and the granularity of approximate stream trimming. The map also holds lua-time-limit.
 type encodings map[string]*atomic.Int64
 
 func newEncodings() encodings {
@@ -17,21 +17,22 @@ func newEncodings() encodings {
 	for name, value := range map[string]int64{
 		"hash-max-listpack-entries": 512, "hash-max-listpack-value": 64, "set-max-intset-entries": 512,
 		"zset-max-listpack-entries": 128, "zset-max-listpack-value": 64,
-		"list-max-listpack-size": -2, "list-compress-depth": 0, // which nothing tells of
+		// The two list settings are accepted but have no effect.
+		"list-max-listpack-size": -2, "list-compress-depth": 0,
 		"stream-node-max-entries": 100,
 		"lua-time-limit":          defaultBusyMillis,
 	} {
 		e[name] = new(atomic.Int64)
 		e[name].Store(value)
 	}
-	e["busy-reply-threshold"] = e["lua-time-limit"] // as Redis 7 calls it
+	e["busy-reply-threshold"] = e["lua-time-limit"] // Redis 7's name for the same setting
 	return e
 }
 
-// maxEmbstr is up to how many bytes a string is in one piece with its head in Redis.
+// maxEmbstr is the length in bytes of the longest string that Redis stores with the "embstr" encoding.
 const maxEmbstr = 44
 
-// of names the form in which Redis would keep a value.
+// of returns the name of the encoding that Redis would use for r, as reported by OBJECT ENCODING.
 func (e encodings) of(r *wire.Record) string {
 	switch r.Type {
 	case wire.TypeString:
@@ -80,7 +81,7 @@ func allElements(c *collection.Collection, is func(collection.Element) bool) boo
 	return true
 }
 
-// collectionElements are a collection's elements as SORT has them.
+// collectionElements returns the elements of the list, set or sorted set in r, without scores, as the input for SORT.
 func (c *call) collectionElements(r *wire.Record) ([][]byte, error) {
 	elements, err := collection.Open(r.Type, r.Value)
 	if err != nil {

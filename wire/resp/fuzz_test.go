@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// answers are those of a server without any records to what is sent in pieces of that size.
+// runInput sends in to a new, empty server in chunks of piece bytes, and returns everything that the server replies.
 func runInput(t *testing.T, in []byte, piece int) []byte {
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -22,7 +22,7 @@ func runInput(t *testing.T, in []byte, piece int) []byte {
 	return fronttest.Answers(s, in, piece)
 }
 
-// answer takes an answer off b, or returns nil if that is none.
+// skipReply returns the bytes after the first RESP reply in b, or nil if b does not start with a well-formed reply.
 func skipReply(b []byte) (rest []byte) {
 	head, rest, found := bytes.Cut(b, []byte("\r\n"))
 	if !found || len(head) == 0 {
@@ -64,7 +64,8 @@ func skipReply(b []byte) (rest []byte) {
 
 var nondeterministic = regexp.MustCompile(`(?i)info|xadd|xpend|ttl|time|px|pexp|psetex|rand|spop`)
 
-// FuzzCommands sends anything. Each answer is whole, and does not depend on how the commands arrive.
+// FuzzCommands checks that any input produces well-formed replies, and that the replies do not depend on how the input
+// is split into chunks.
 func FuzzCommands(f *testing.F) {
 	for _, name := range []string{"commands", "password", "streams"} {
 		for _, c := range fronttest.Read(f, "testdata/"+name+".txt") {
@@ -75,16 +76,16 @@ func FuzzCommands(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, in []byte, piece uint8) {
 		if len(in) > 2000 {
-			t.Skip() // how much of a long line arrives at a time does matter
+			t.Skip() // For very long lines, the reply legitimately depends on the chunk size.
 		}
 		whole := runInput(t, in, len(in)+1)
 		for rest := whole; len(rest) > 0; {
 			if rest = skipReply(rest); rest == nil {
-				t.Fatalf("%q is answered %q", in, whole)
+				t.Fatalf("input %q got the malformed reply %q", in, whole)
 			}
 		}
 		if nondeterministic.Match(in) {
-			return // figures and times
+			return // Replies with statistics, times or random elements differ between runs.
 		}
 		if pieces := runInput(t, in, int(piece)+1); !bytes.Equal(whole, pieces) {
 			t.Errorf("%q\nin pieces of %d:\n%q\nwhole:\n%q", in, int(piece)+1, pieces, whole)

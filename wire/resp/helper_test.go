@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// start serves cfg, with a store in memory unless there is one, until the test has ended.
+// start runs a server on a local TCP port until the test ends, and returns the server and its address. It uses a new
+// in-memory store if cfg.Store is nil.
 func start(t testing.TB, cfg resp.Config) (*resp.Server, string) {
 	t.Helper()
 	return startAt(t, cfg, "tcp")
@@ -23,7 +24,8 @@ func startAt(t testing.TB, cfg resp.Config, network string) (*resp.Server, strin
 		cfg.Store = m
 	}
 	if cfg.RequestTimeout == 0 {
-		cfg.RequestTimeout = testutil.Patience // a busy machine is no reason to answer that there is no answer
+		// Use a generous timeout, so that requests do not time out on a busy machine.
+		cfg.RequestTimeout = testutil.Patience
 	}
 	s, err := resp.New(cfg)
 	testutil.OK(t, err)
@@ -32,5 +34,5 @@ func startAt(t testing.TB, cfg resp.Config, network string) (*resp.Server, strin
 	return s, l.Addr().String()
 }
 
-// command is a command as clients send it.
+// command encodes args as a RESP command.
 func command(args ...string) string { return fronttest.Command(args...) }

@@ -20,9 +20,9 @@ import (
 // An interleavedStore lets a test write at exact points between the store calls of a command.
 type interleavedStore struct {
 	store.Keyspace
-	// hook is called with "Read" and "Scan" after these methods, and with "Commit" before a Commit or Put.
+	// hook is called with "Read" or "Scan" after the method of that name, and with "Commit" before Commit or Put.
 	hook atomic.Pointer[func(method string)]
-	// noKeySet makes the virtual record absent, as it is on a server of the previous release.
+	// noKeySet hides the virtual record that versions the set of keys, imitating an older release that lacks it.
 	noKeySet bool
 }
 
@@ -80,7 +80,7 @@ func (s *interleavedStore) once(method string, f func()) {
 	s.always(method, func() { s.hook.Store(nil); f() })
 }
 
-// write atomically deletes the key remove, unless it is empty, and creates the keys add.
+// write atomically deletes the key named remove, unless remove is "", and creates the keys listed in add.
 func (s *interleavedStore) write(t *testing.T, remove string, add ...string) {
 	var parts []wire.Part
 	if remove != "" {
@@ -135,7 +135,7 @@ func (c replyClient) do(args ...string) any {
 	return c.reply()
 }
 
-// multi runs commands, which are separated by semicolons, as a transaction.
+// multi runs the semicolon-separated commands between MULTI and EXEC, and returns their replies.
 func (c replyClient) multi(commands string) []any {
 	c.Helper()
 	c.do("MULTI")
@@ -167,7 +167,8 @@ func TestTransactionSeesItsOwnKeys(t *testing.T) {
 		s := newInterleavedStore(t)
 		s.noKeySet = noKeySet
 		c := s.dial(t)
-		c.do("FUNCTION", "LOAD", keySetLibrary) // its record must stay hidden
+		// The internal record that stores the library must not appear in key counts or listings.
+		c.do("FUNCTION", "LOAD", keySetLibrary)
 		for _, test := range []struct{ commands, want string }{
 			{"SET a 1; SET b 1; DBSIZE", "[OK OK 3]"},
 			{"SET old 1; DBSIZE; KEYS *", "[OK 1 [old]]"},
@@ -191,7 +192,8 @@ func TestTransactionSeesItsOwnKeys(t *testing.T) {
 	}
 }
 
-// A scan may start in the transaction that writes the keys, and continue after it.
+// TestScanContinuesAfterTransaction checks that a SCAN that starts in the transaction that writes the keys, and
+// continues after it, returns every key exactly once.
 func TestScanContinuesAfterTransaction(t *testing.T) {
 	t.Parallel()
 	s := newInterleavedStore(t)
@@ -247,7 +249,8 @@ func TestReadOnlyTransactionSeesOneKeySet(t *testing.T) {
 	}
 }
 
-// The key is renamed after every step of a scan, so KEYS can neither take several steps nor wait for a quiet moment.
+// TestKeysDuringRename checks that KEYS sees a consistent snapshot. A key is renamed after every scan request, so KEYS
+// can neither combine several requests nor retry until the store is quiet.
 func TestKeysDuringRename(t *testing.T) {
 	t.Parallel()
 	s := newInterleavedStore(t)

@@ -21,8 +21,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A value that is declared larger than any may be is refused before it comes, and takes no memory when it does. The
-// connection stays usable.
+// TestDeclaredLengths checks that an argument with an oversized declared length is rejected before its data arrives.
+// The data must be discarded without being buffered, and the connection must stay usable.
 func TestDeclaredLengths(t *testing.T) {
 	_, addr := start(t, resp.Config{})
 	chunk := bytes.Repeat([]byte("x"), 1<<20)
@@ -37,11 +37,12 @@ func TestDeclaredLengths(t *testing.T) {
 		p.Send("\r\nGET a\r\n")
 		p.Want("$-1\r\n")
 	}); n > 8<<20 {
-		t.Errorf("64 MiB that nobody wants took %d bytes of memory", n)
+		t.Errorf("discarding 64 MiB allocated %d bytes, want at most 8 MiB", n)
 	}
 }
 
-// What has no end, or is no RESP, ends the connection, and takes little memory before.
+// TestMalformedInputClosesConnection checks that the server closes a connection that sends an unterminated command or
+// another protocol, and allocates little memory for it.
 func TestMalformedInputClosesConnection(t *testing.T) {
 	s, addr := start(t, resp.Config{})
 	other := fronttest.Dial(t, addr)
@@ -73,14 +74,14 @@ func TestMalformedInputClosesConnection(t *testing.T) {
 					t.Error("the connection is still open")
 				}
 			}); n > 4<<20 {
-				t.Errorf("%d bytes of memory", n)
+				t.Errorf("used too much memory: %d bytes", n)
 			}
 			if got := make([]byte, len(c.answer)+1); c.answer != "" {
 				if n, _ := p.Read(got); string(got[:n]) != c.answer {
-					t.Errorf("answered %q", got[:n])
+					t.Errorf("unexpected reply %q", got[:n])
 				}
 			} else if n, err := p.Read(got); n > 0 || err == nil {
-				t.Errorf("answered %q", got[:n])
+				t.Errorf("unexpected reply %q", got[:n])
 			}
 			other.Send("EXISTS a\r\n")
 			other.Want(":0\r\n")
@@ -91,7 +92,8 @@ func TestMalformedInputClosesConnection(t *testing.T) {
 	}
 }
 
-// A million arguments that are refused are skipped, and take no memory.
+// TestTooManyArguments checks that a command with a million arguments is rejected, and that its arguments are skipped
+// without being buffered.
 func TestTooManyArguments(t *testing.T) {
 	testutil.Large(t)
 	_, addr := start(t, resp.Config{})
@@ -107,11 +109,12 @@ func TestTooManyArguments(t *testing.T) {
 		p.Send("PING\r\n")
 		p.Want("+PONG\r\n")
 	}); n > 4<<20 {
-		t.Errorf("%d bytes of memory", n)
+		t.Errorf("used too much memory: %d bytes", n)
 	}
 }
 
-// Values that are too large together are refused as well.
+// TestLongCommand checks that a command is rejected if its arguments together exceed 4 MiB, although each is within the
+// limit.
 func TestLongCommand(t *testing.T) {
 	_, addr := start(t, resp.Config{})
 	p := fronttest.Dial(t, addr)
@@ -122,7 +125,8 @@ func TestLongCommand(t *testing.T) {
 	p.Want("+OK\r\n:3\r\n")
 }
 
-// What a client queues is bounded. The transaction then does not take place, and the memory is free again.
+// TestLargeTransaction checks that a transaction is discarded if its queued commands exceed the size limit, and that
+// its memory is released.
 func TestLargeTransaction(t *testing.T) {
 	testutil.Large(t)
 	_, addr := start(t, resp.Config{})
@@ -144,7 +148,7 @@ func TestLargeTransaction(t *testing.T) {
 	p.Want("+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n")
 }
 
-// Clients make transactions of thousands of small commands.
+// TestLongTransaction checks that a transaction of 50,000 small commands succeeds.
 func TestLongTransaction(t *testing.T) {
 	testutil.Large(t)
 	_, addr := start(t, resp.Config{Limits: resp.Limits{RequestTimeout: time.Minute}})
@@ -158,7 +162,8 @@ func TestLongTransaction(t *testing.T) {
 	p.Want("+OK\r\n" + strings.Repeat("+QUEUED\r\n", many) + "*50000\r\n" + strings.Repeat("+OK\r\n", many))
 }
 
-// A short command can ask for any number of large values. What is too much is refused, not gathered.
+// TestLargeReplies checks that a short MGET whose reply would exceed the size limit is rejected instead of being
+// buffered.
 func TestLargeReplies(t *testing.T) {
 	testutil.Large(t)
 	m := store.NewMemory(0)
@@ -170,20 +175,23 @@ func TestLargeReplies(t *testing.T) {
 			p.Send(command("SET", "a", strings.Repeat("x", 1<<20)))
 			p.Want("+OK\r\n")
 			much := "-ERR the answer would be too large: ask for fewer keys at a time\r\n"
-			for range 8 { // more than all connections may gather, if what was given up counted on
+			// Repeat often enough to exhaust the server's memory budget if rejected replies leaked memory.
+			for range 8 {
 				p.Send("MGET" + strings.Repeat(" a", 1000) + "\r\n")
 				p.Want(much)
 			}
 			p.Send("MULTI\r\nMGET" + strings.Repeat(" a", 1000) + "\r\nEXISTS a\r\nEXEC\r\n")
 			p.Want("+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n" + much + ":1\r\n")
-			p.Send("MULTI\r\nMGET" + strings.Repeat(" a", 20) + "\r\nEXEC\r\n") // half of what is too much
+			// A 20 MiB reply is within the 32 MiB limit.
+			p.Send("MULTI\r\nMGET" + strings.Repeat(" a", 20) + "\r\nEXEC\r\n")
 			p.Want("+OK\r\n+QUEUED\r\n*1\r\n*20\r\n" +
 				strings.Repeat("$1048576\r\n"+strings.Repeat("x", 1<<20)+"\r\n", 20))
 		})
 	}
 }
 
-// A server that has little memory refuses what is too much for it, and the connection goes on.
+// TestLargeRepliesWithLittleMemory checks that a server with a small output buffer limit rejects a reply that does not
+// fit, and keeps the connection open.
 func TestLargeRepliesWithLittleMemory(t *testing.T) {
 	_, addr := start(t, resp.Config{Limits: resp.Limits{MaxUntaken: 8 << 20}})
 	p := fronttest.Dial(t, addr)
@@ -193,7 +201,8 @@ func TestLargeRepliesWithLittleMemory(t *testing.T) {
 	p.Want("-ERR the answer would be too large: ask for fewer keys at a time\r\n+PONG\r\n")
 }
 
-// Clients may ask for many large values at once, and read late: they get them all, with little memory too.
+// TestLargeRepliesReadLate checks that a client that pipelines many large reads, and is slow to read the replies,
+// receives all of them even if the server's output buffer limit is small.
 func TestLargeRepliesReadLate(t *testing.T) {
 	testutil.Large(t)
 	m := store.NewMemory(0)
@@ -206,7 +215,7 @@ func TestLargeRepliesReadLate(t *testing.T) {
 		p.Send(command("SET", "a", value))
 		p.Want("+OK\r\n")
 		p.Send(strings.Repeat("MGET a a a\r\n", 10) + strings.Repeat("GET a\r\nSET b c\r\nGET b\r\n", 30))
-		testutil.Eventually(t, "answers wait", func() bool { return s.Stats().Untaken > 4<<20 })
+		testutil.Eventually(t, "replies are buffered", func() bool { return s.Stats().Untaken > 4<<20 })
 		value = fmt.Sprintf("$%d\r\n%s\r\n", len(value), value)
 		for range 10 {
 			p.Want("*3\r\n" + strings.Repeat(value, 3))
@@ -217,8 +226,8 @@ func TestLargeRepliesReadLate(t *testing.T) {
 	}
 }
 
-// copying is a store that does not answer from memory, and counts what it reads. With look, it calls that before it
-// reads.
+// A copyingStore imitates a remote store by returning a copy of each value, and counts the loads. It calls beforeLoad,
+// if not nil, before each load.
 type copyingStore struct {
 	store.Records
 	loads      atomic.Int64
@@ -234,7 +243,8 @@ func (c *copyingStore) Load(ctx context.Context, key []byte, value bool) (wire.R
 	return r, err
 }
 
-// A transaction keeps none of the values that it has read, and reads no more when its answer is too large.
+// TestLargeValuesInTransaction checks that a transaction does not retain the values that it has read, and stops reading
+// once its reply is too large.
 func TestLargeValuesInTransaction(t *testing.T) {
 	testutil.Large(t)
 	m := store.NewMemory(0)
@@ -255,7 +265,7 @@ func TestLargeValuesInTransaction(t *testing.T) {
 			var mem runtime.MemStats
 			runtime.GC()
 			if runtime.ReadMemStats(&mem); mem.HeapAlloc > 50<<20 {
-				t.Errorf("%d bytes of memory", mem.HeapAlloc)
+				t.Errorf("used too much memory: %d bytes", mem.HeapAlloc)
 			}
 		}
 	}
@@ -273,12 +283,13 @@ func TestLargeValuesInTransaction(t *testing.T) {
 			}
 		}
 		if n := c.loads.Load(); n > 33 {
-			t.Errorf("%d values were read for %q", n, ask)
+			t.Errorf("read %d values for %q, want at most 33", n, ask)
 		}
 	}
 }
 
-// The answers that need no store, as to COMMAND, count for the size of a transaction.
+// TestStaticRepliesInTransaction checks that replies that need no store access, such as the reply to COMMAND, count
+// towards a transaction's memory limit.
 func TestStaticRepliesInTransaction(t *testing.T) {
 	testutil.Large(t)
 	const many = 8000
@@ -287,9 +298,9 @@ func TestStaticRepliesInTransaction(t *testing.T) {
 	c := &copyingStore{Records: m, beforeLoad: func(int64) {
 		var mem runtime.MemStats
 		runtime.GC()
-		runtime.GC() // the first leaves what pools have
+		runtime.GC() // A second collection is needed to empty sync.Pool caches.
 		if runtime.ReadMemStats(&mem); mem.HeapAlloc > 90<<20 {
-			t.Errorf("%d bytes of memory", mem.HeapAlloc)
+			t.Errorf("used too much memory: %d bytes", mem.HeapAlloc)
 		}
 	}}
 	_, addr := start(t, resp.Config{Store: c, Limits: resp.Limits{RequestTimeout: time.Minute}})
@@ -298,7 +309,8 @@ func TestStaticRepliesInTransaction(t *testing.T) {
 	p.Want("+OK\r\n" + strings.Repeat("+QUEUED\r\n", many+1) + "*8001\r\n:0\r\n")
 }
 
-// A transaction deletes and replaces no value that its answer has no room for.
+// TestLostValuesInTransaction checks that GETDEL, GETSET and SET ... GET in a transaction leave a key unchanged if its
+// old value does not fit in the reply.
 func TestLostValuesInTransaction(t *testing.T) {
 	testutil.Large(t)
 	for _, ask := range []string{"GETDEL %d\r\n", "GETSET %d \"\"\r\n", "SET %d \"\" GET\r\n"} {
@@ -321,18 +333,18 @@ func TestLostValuesInTransaction(t *testing.T) {
 			}
 		}
 		if n := len(slices.DeleteFunc(slices.Clone(told), func(told bool) bool { return !told })); n < 30 || n == many {
-			t.Errorf("%q: %d values were told", ask, n)
+			t.Errorf("%q: got %d values in the reply, want 30 to 39", ask, n)
 		}
 		for k, told := range told {
 			p.Send(fmt.Sprintf("STRLEN %d\r\n", k))
 			if there := p.Line() == ":1048576"; there == told {
-				t.Errorf("%q: value %d was told: %v, and is there: %v", ask, k, told, there)
+				t.Errorf("%q: value %d: returned=%v, still stored=%v; want exactly one", ask, k, told, there)
 			}
 		}
 	}
 }
 
-// A short number with a far exponent takes neither memory nor time.
+// TestExtremeExponents checks that INCRBYFLOAT cheaply rejects short numbers with huge exponents, such as 1e600000000.
 func TestExtremeExponents(t *testing.T) {
 	_, addr := start(t, resp.Config{})
 	p := fronttest.Dial(t, addr)
@@ -346,7 +358,7 @@ func TestExtremeExponents(t *testing.T) {
 	}
 }
 
-// Ten thousand idle connections are no burden to one that works.
+// TestIdle checks that 10,000 idle connections do not hinder an active connection.
 func TestIdle(t *testing.T) {
 	fronttest.Idle(t, func(maxConns int) (string, func() uint64) {
 		s, addr := start(t, resp.Config{Limits: resp.Limits{MaxConns: maxConns}})
@@ -357,7 +369,8 @@ func TestIdle(t *testing.T) {
 	})
 }
 
-// A long pattern that nearly matches a long member would keep a processor busy for hours.
+// TestSlowPatterns checks that SSCAN gives up on a long pattern that nearly matches a long member. Matching it to the
+// end would use a CPU for hours.
 func TestSlowPatterns(t *testing.T) {
 	testutil.Large(t)
 	_, addr := start(t, resp.Config{})

@@ -5,36 +5,39 @@ import (
 	"github.com/distcache/distcache/internal/core/collection"
 )
 
-// Commands take their memory from the server's budget (package budget) before they allocate it.
+// This file implements memory accounting. A command reserves memory from the server's budget (package budget) before it
+// allocates the memory.
 //
-//  1. The arguments are charged when the command is admitted, or queued by MULTI.
-//  2. The engine charges the values that are read and written.
-//  3. carryOut charges scratch space in proportion to the arguments, and find in proportion to the largest value that a
-//     writing command reads. A handler that needs more calls reserve. Scratch space is free again when it returns.
-//  4. The functions that append to the reply call fits.
+//  1. The arguments are charged when the command is admitted, or when MULTI queues it.
+//  2. The keyspace engine charges the values that are read and written.
+//  3. call.handle charges scratch space in proportion to the arguments. For a write, call.find also charges scratch
+//     space in proportion to the largest value read. A handler that needs more calls call.reserve. Scratch space is
+//     released when the handler returns.
+//  4. The methods that append to the reply charge it through call.fits.
 //  5. If other commands hold the memory, the whole command, transaction or script is rolled back, waits, and runs
-//     again. No handler can turn that into a reply. Only a need that the budget can never meet refuses a single
-//     command.
+//     again. A handler cannot turn this condition into a reply. An individual command is rejected only if it needs more
+//     than the budget can ever provide.
 
 const (
-	argumentCost   = 128 // per argument of an admitted command: its slice headers and its name
-	argumentWork   = 320 // per argument of a running command: its slot in a collection, or the like
-	elementCost    = 56  // per collection.Element
-	indexCost      = 56  // per key of a map
-	sliceCost      = 24  // per slice header
-	streamItemCost = 96  // per entry of a stream in a growing slice
-	compileFactor  = 128 // per byte of a script's text, while it is compiled
-	foundCost      = 320 // per key that a step of a scan returns
-	// maxScanCost is the memory for the largest step of a scan.
+	argumentCost   = 128 // bytes per argument of an admitted command, for slice headers and the key name
+	argumentWork   = 320 // bytes of scratch space per argument of a running command
+	elementCost    = 56  // bytes per collection.Element
+	indexCost      = 56  // bytes per map key
+	sliceCost      = 24  // bytes per slice header
+	streamItemCost = 96  // bytes per stream entry in a growing slice
+	compileFactor  = 128 // bytes needed to compile each byte of script source
+	foundCost      = 320 // bytes per key returned by a scan
+	// maxScanCost is the memory in bytes reserved for the largest possible result of one scan request.
 	maxScanCost = 16 << 20
 )
 
 const (
-	memoryBusy      = staticReply("-ERR too many large commands are under way: try again, or with fewer keys at a time\r\n")
+	memoryBusy = staticReply("-ERR too many large commands are under way: try again, " +
+		"or with fewer keys at a time\r\n")
 	overMemoryLimit = staticReply("-ERR this command needs more memory than the server's -memory-limit allows\r\n")
 )
 
-// memoryRefusal returns the reply for an error of package budget.
+// memoryRefusal returns the error reply for a failure to reserve memory from the budget.
 func memoryRefusal(err error) staticReply {
 	if err == budget.ErrTooLarge {
 		return overMemoryLimit
@@ -49,8 +52,8 @@ func sizeOf(args [][]byte) (size int) {
 	return size
 }
 
-// admit waits for size bytes of pool, unless that is within the allowance, and returns the number of bytes taken. If
-// the wait fails, it refuses the command.
+// admit takes size bytes from pool, waiting if necessary, and returns the number of bytes taken. Sizes up to
+// budget.Allowance are not charged. If the wait fails, admit sends an error reply and returns false.
 func (cc *clientConn) admit(pool *budget.Pool, size int) (taken int, ok bool) {
 	if size <= budget.Allowance {
 		return 0, true
@@ -62,7 +65,7 @@ func (cc *clientConn) admit(pool *budget.Pool, size int) (taken int, ok bool) {
 	return size, true
 }
 
-// runCost returns the memory for command.run, whose reply may repeat the arguments.
+// runCost returns the bytes of memory to reserve before calling c.run, whose reply may echo the arguments.
 func (c *command) runCost(s *Server, args [][]byte) int {
 	size := 4*sizeOf(args) + argumentWork*len(args)
 	if c.scratch != nil {
@@ -71,10 +74,10 @@ func (c *command) runCost(s *Server, args [][]byte) int {
 	return size
 }
 
-// Lease implements [keyspace.Order].
+// Lease implements [keyspace.Command]. It returns the call's share of the memory budget.
 func (c *call) Lease() *budget.Lease { return &c.lease }
 
-// grow charges n bytes to the lease. The error is for the handler to return.
+// grow charges n bytes to the command's memory lease. The handler must return any error unchanged.
 func (c *call) grow(n int) error {
 	switch err := c.memory.Grow(n); err {
 	case budget.ErrTooLarge:
@@ -86,9 +89,11 @@ func (c *call) grow(n int) error {
 	return nil
 }
 
-// reserve charges n bytes of scratch space that the handler is about to allocate. The error is for it to return.
+// reserve charges n bytes of scratch space that the handler is about to allocate. The handler must return any error
+// unchanged.
 func (c *call) reserve(n int) error {
-	if c.direct { // The value and the arguments are small, or the handler needs no scratch space.
+	// The fast path is not charged: either the value and arguments are small, or the handler needs no scratch space.
+	if c.direct {
 		return nil
 	}
 	err := c.grow(n)
@@ -98,7 +103,7 @@ func (c *call) reserve(n int) error {
 	return err
 }
 
-// releaseScratch cancels the charges for scratch space beyond the first keep bytes.
+// releaseScratch returns the command's scratch space to the memory budget, except for keep bytes.
 func (c *call) releaseScratch(keep int) {
 	if c.scratch > keep {
 		c.memory.Shrink(c.scratch - keep)
@@ -106,7 +111,7 @@ func (c *call) releaseScratch(keep int) {
 	}
 }
 
-// slice returns the elements of h from i to j, without j, in scratch space.
+// slice returns the elements of h in the index range [i, j), and charges the slice as scratch space.
 func (c *call) slice(h *openCollection, i, j int) ([]collection.Element, error) {
 	if err := c.reserve(max(j-i, 0) * elementCost); err != nil {
 		return nil, err
@@ -114,7 +119,7 @@ func (c *call) slice(h *openCollection, i, j int) ([]collection.Element, error) 
 	return h.Slice(i, j), nil
 }
 
-// reserveEntries charges a list of up to count entries of s. A count of 0 means all.
+// reserveEntries reserves scratch space for a slice of up to count entries of stream s. A count of 0 means all entries.
 func (c *call) reserveEntries(s *openStream, count int64) error {
 	n := int64(s.Len())
 	if count > 0 && count < n/2 {
@@ -123,11 +128,12 @@ func (c *call) reserveEntries(s *openStream, count int64) error {
 	return c.reserve(int(n) * streamItemCost)
 }
 
-// replyCopies is how often a reply is in memory: in the call, and in the connection's buffer.
+// replyCopies is the number of copies of a reply in memory: one in the call and one in the connection's output buffer.
 const replyCopies = 2
 
-// fits charges n more bytes of the reply, and reports whether they may be appended. If not, the command is refused when
-// its handler returns. A handler whose reply has no other bound must stop when c.full is set.
+// fits charges n more bytes of reply to the memory budget, and reports whether they may be appended. If not, it sets
+// c.replyFull, and the command is rejected when its handler returns. A handler whose reply is otherwise unbounded must
+// stop once c.replyFull is set.
 func (c *call) fits(n int) bool {
 	if c.direct || c.replyFull {
 		return !c.replyFull
@@ -142,8 +148,8 @@ func (c *call) fits(n int) bool {
 	return !c.replyFull
 }
 
-// expect takes the memory for a reply of n typical elements in advance. A command that would run out of memory halfway
-// then waits before it has done the work.
+// prepareReply reserves memory in advance for a reply of n typical elements. If memory is short, the command then waits
+// before doing its work rather than halfway through.
 func (c *call) prepareReply(n int) {
 	const typicalSize = 16
 	if n <= unchargedReply/typicalSize || c.direct || c.replyFull {
@@ -154,7 +160,7 @@ func (c *call) prepareReply(n int) {
 	}
 }
 
-// releaseReply cancels the charges for the reply beyond its first keep bytes.
+// releaseReply returns the memory charged for the reply to the budget, except for the charge for the first keep bytes.
 func (c *call) releaseReply(keep int) {
 	if c.replyCharged > keep {
 		c.memory.Shrink(replyCopies * (c.replyCharged - keep))

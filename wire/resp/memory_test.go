@@ -14,7 +14,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// withBudget runs test with a server on each kind of store, and checks that all memory is returned in the end.
+// withBudget runs test once for each kind of store, against a server with an 8 MiB memory budget. It then checks that
+// all memory has been returned to the budget.
 func withBudget(t *testing.T, limits resp.Limits, test func(t *testing.T, b *budget.Budget, addr string)) {
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -36,13 +37,14 @@ func withBudget(t *testing.T, limits resp.Limits, test func(t *testing.T, b *bud
 	}
 }
 
-// exhaust takes all of a pool, and returns a function that gives it back.
+// exhaust takes all the memory in pool p, and returns a function that releases it.
 func exhaust(t *testing.T, p *budget.Pool) (release func()) {
 	testutil.OK(t, p.Take(t.Context(), p.Limit()))
 	return func() { p.Give(p.Limit()) }
 }
 
-// A large command waits for memory and then takes effect once. Small commands are served meanwhile.
+// TestLargeCommandsWaitForMemory checks that a large command waits for memory and then takes effect exactly once, while
+// small commands continue to be served.
 func TestLargeCommandsWaitForMemory(t *testing.T) {
 	value := strings.Repeat("x", 200_000)
 	bulk := "$200000\r\n" + value + "\r\n"
@@ -75,7 +77,8 @@ func TestLargeCommandsWaitForMemory(t *testing.T) {
 	})
 }
 
-// A value that is known to be large is not read until there is memory for it.
+// TestMemoryIsTakenBeforeReading checks that a value known to be large is not read from the store until memory is
+// available for it.
 func TestMemoryIsTakenBeforeReading(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -96,14 +99,15 @@ func TestMemoryIsTakenBeforeReading(t *testing.T) {
 		c.Send(test[0] + "\r\n")
 		testutil.Eventually(t, "the command waits", func() bool { return b.Work.Waiting() == 1 })
 		if records.loads.Load() != loads {
-			t.Errorf("%s has read the value", test[0])
+			t.Errorf("%s read the value before memory was available", test[0])
 		}
 		release()
 		c.Want(test[1])
 	}
 }
 
-// A command that can never have enough memory is refused and changes nothing.
+// TestCommandsBeyondTheBudget checks that a command that needs more memory than the whole budget is rejected and
+// changes nothing.
 func TestCommandsBeyondTheBudget(t *testing.T) {
 	const (
 		needsMore = "-ERR this command needs more memory than the server's -memory-limit allows\r\n"
@@ -130,7 +134,8 @@ func TestCommandsBeyondTheBudget(t *testing.T) {
 	})
 }
 
-// The earlier versions of a value that a script changes many times are not kept.
+// TestReplacedValuesAreNotCharged checks that a script that rewrites a large value many times is not charged for the
+// superseded versions.
 func TestReplacedValuesAreNotCharged(t *testing.T) {
 	withBudget(t, resp.Limits{}, func(t *testing.T, _ *budget.Budget, addr string) {
 		c := fronttest.Dial(t, addr)
@@ -140,7 +145,7 @@ func TestReplacedValuesAreNotCharged(t *testing.T) {
 	})
 }
 
-// A transaction that finds no memory for its queue is discarded.
+// TestQueueWithoutMemory checks that a transaction is discarded if there is no memory to queue one of its commands.
 func TestQueueWithoutMemory(t *testing.T) {
 	withBudget(t, resp.Limits{}, func(t *testing.T, b *budget.Budget, addr string) {
 		defer exhaust(t, b.Requests)()
@@ -153,7 +158,8 @@ func TestQueueWithoutMemory(t *testing.T) {
 	})
 }
 
-// Requests and replies that exceed MaxHeld and MaxUntaken use the budget, and their connections stay open.
+// TestBudgetExtendsConnectionLimits checks that requests and replies that exceed the buffer limits MaxHeld and
+// MaxUntaken draw on the memory budget, and that their connections stay open.
 func TestBudgetExtendsConnectionLimits(t *testing.T) {
 	value := strings.Repeat("x", 400_000)
 	limits := resp.Limits{MaxHeld: 100_000, MaxUntaken: 100_000}
@@ -167,7 +173,8 @@ func TestBudgetExtendsConnectionLimits(t *testing.T) {
 	})
 }
 
-// A command that finds no memory in time is refused, at whichever stage, and the connection goes on.
+// TestRefusalWithoutMemory checks that a command that times out waiting for any of the memory pools is rejected, and
+// that the connection stays usable.
 func TestRefusalWithoutMemory(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -190,6 +197,6 @@ func TestRefusalWithoutMemory(t *testing.T) {
 		release()
 	}
 	if m.Len() != 0 {
-		t.Errorf("%d records were stored", m.Len())
+		t.Errorf("got %d stored records, want 0", m.Len())
 	}
 }

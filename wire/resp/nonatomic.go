@@ -13,11 +13,12 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// What follows is for stores that change records one by one, as a cluster does while it has nodes of the first release.
-// There a transaction is its commands one after the other, and a command like DEL is one for each key.
+// This file is the fallback for stores that cannot change several records atomically, such as a cluster that still has
+// nodes of the first release. On such a store, a transaction executes its commands one after another, and a command
+// like DEL executes once per key.
 
-// executeNonAtomic carries out a command that can't be carried out at one moment. The error is [keyspace.ErrNeedsUpgrade] if it can't be
-// carried out in parts either.
+// executeNonAtomic executes a transaction or multi-key command in separate steps, because the store cannot apply it
+// atomically. It returns [keyspace.ErrNeedsUpgrade] if the command cannot be split.
 func (c *call) executeNonAtomic(ctx context.Context) error {
 	switch {
 	case c.transaction != nil:
@@ -28,7 +29,8 @@ func (c *call) executeNonAtomic(ctx context.Context) error {
 	return c.executeInChunks(ctx, 1)
 }
 
-// executeInChunks carries out a command that answers with a sum over its keys, such as DEL, for some keys at a time.
+// executeInChunks executes a multi-key command such as DEL on up to size keys at a time, and replies with the sum of
+// the results.
 func (c *call) executeInChunks(ctx context.Context, size int) error {
 	var sum atomic.Int64
 	some := func(keys [][]byte) error {
@@ -48,7 +50,8 @@ func (c *call) executeInChunks(ctx context.Context, size int) error {
 		return err
 	}
 	var rest [][]byte
-	for _, key := range c.args[1:] { // those that are watched first, since nothing takes place if one has changed
+	// Handle the watched keys first, because nothing may be applied if one of them has changed.
+	for _, key := range c.args[1:] {
 		if _, is := c.watched[store.Name{DB: c.db, Key: string(key)}]; !is {
 			rest = append(rest, key)
 		} else if err := some([][]byte{key}); err != nil {
@@ -63,10 +66,10 @@ func (c *call) executeInChunks(ctx context.Context, size int) error {
 	if err := errors.Join(errs...); !errors.Is(err, budget.ErrBusy) {
 		return err
 	}
-	return wire.Disconnected // Other parts may have been applied.
+	return wire.Disconnected // The outcome is unknown, because other chunks may have been applied.
 }
 
-// watch1 makes the call depend on the version of the record of a key, if that is watched.
+// inheritWatch makes c conditional on the version that watched holds for key. It does nothing if key is not watched.
 func (c *call) inheritWatch(watched map[store.Name]uint64, key []byte) {
 	n := store.Name{DB: c.db, Key: string(key)}
 	if version, is := watched[n]; is {
@@ -77,14 +80,15 @@ func (c *call) inheritWatch(watched map[store.Name]uint64, key []byte) {
 	}
 }
 
-// part is a call for a part of what this one does.
+// subcall returns a call that runs cmd on behalf of c, with its own memory lease.
 func (c *call) subcall(cmd *command, args [][]byte) *call {
 	return &call{dialect: c.dialect, s: c.s, client: c.client, command: cmd, args: args, db: c.db, arrival: c.arrival,
 		lease: c.client.conn.Budget().Work.Lease()}
 }
 
-// execStepwise carries out a transaction. The first change of a watched record is on condition of its version, so that
-// two transactions that watch the record they change can't both take place.
+// execStepwise executes a transaction command by command, on a store without atomic multi-key commits. The first write
+// to a watched key is conditional on the key's version, so two transactions that watch and write the same key cannot
+// both succeed.
 func (c *call) execStepwise(ctx context.Context) error {
 	if err := c.s.engine.Do(ctx, &keyspace.Txn{Watched: c.watched,
 		Run: func(*keyspace.Tx) error { return nil }}); err != nil {
@@ -94,7 +98,7 @@ func (c *call) execStepwise(ctx context.Context) error {
 	c.out = appendHeader(c.out[:0], '*', len(t.steps))
 	for rest := t.steps; len(rest) > 0; {
 		if ctx.Err() != nil {
-			return wire.Disconnected // which the client has heard already
+			return wire.Disconnected // The client has already received a timeout error.
 		}
 		n := c.concurrentSteps(rest)
 		subs := make([]*call, n)
@@ -117,7 +121,7 @@ func (c *call) execStepwise(ctx context.Context) error {
 	return nil
 }
 
-// step carries out a command of a transaction.
+// step executes one command of a non-atomic transaction, and returns the finished call that holds its reply.
 func (c *call) step(ctx context.Context, st *step) *call {
 	sub := c.subcall(st.command, st.args)
 	sub.dialect = st.dialect
@@ -143,8 +147,9 @@ func (c *call) step(ctx context.Context, st *step) *call {
 	return sub
 }
 
-// alike is how many of the next steps can be carried out at the same time: the same command for different keys, as when
-// a client stores many records at once. One after the other, a few hundred would take longer than the server has.
+// concurrentSteps returns how many of the leading steps can execute concurrently because they are the same command on
+// distinct, unwatched keys. Clients send such transactions to store many keys at once, and a few hundred sequential
+// writes would exceed the request timeout.
 func (c *call) concurrentSteps(steps []step) int {
 	const maxSteps = 64
 	keys := make(map[string]struct{})

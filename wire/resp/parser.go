@@ -11,55 +11,58 @@ import (
 )
 
 const (
-	maxInline    = 64 << 10 // bytes of an inline command
-	maxHeader    = 64       // bytes of a line with a length
-	maxArguments = 1 << 16  // of a command
-	maxCount     = 1 << 20  // arguments of a command that is refused; with more, the connection is closed
+	maxInline    = 64 << 10 // maximum bytes in an inline command
+	maxHeader    = 64       // maximum bytes in a header line such as "*3" or "$5"
+	maxArguments = 1 << 16  // maximum number of arguments in a command
+	// maxCount is the most arguments that the parser skips in a rejected command. A larger count closes the connection.
+	maxCount = 1 << 20
 
-	// As in Redis, a client that has not given the password may send only what is needed for that.
+	// As in Redis, an unauthenticated client is limited to small commands: these constants bound the number of
+	// arguments and the bytes per argument.
 	maxUnauthArgs = 10
 	maxUnauthBulk = 16 << 10
 )
 
-// An input takes commands off the bytes that have arrived:
+// A parser incrementally extracts commands from the bytes received on a connection. It accepts two forms:
 //
-//	*2\r\n$3\r\nGET\r\n$1\r\nk\r\n    two arguments, each with its length
-//	GET k\r\n                         the same inline, with quotes as a shell has them
+//	*2\r\n$3\r\nGET\r\n$1\r\nk\r\n    an array of length-prefixed arguments
+//	GET k\r\n                         an inline command, with shell-like quoting
 //
-// It remembers how much of an unfinished command it has looked at, so that a command that arrives in many pieces costs
-// no more than one that arrives whole.
+// The parser remembers its position in an incomplete command, so a command that arrives in many pieces costs no more to
+// parse than one that arrives whole.
 type parser struct {
 	maxValue  int
-	needsAuth bool // the password is still to be given
+	needsAuth bool // whether the client has yet to authenticate
 
-	offset   int    // so many bytes of the command have been looked at
-	argsLeft int    // arguments still to come
-	spans    []span // the arguments that are there
+	offset   int    // bytes of the current command that have been parsed
+	argsLeft int    // arguments of the current command that have not arrived yet
+	spans    []span // positions of the complete arguments in the input buffer
 	args     [][]byte
 
-	skipArgs  int // arguments still to come of a command that was refused
-	skipBytes int // bytes still to come of one of them, with the line end behind it
+	skipArgs  int // arguments of a rejected command that remain to be discarded
+	skipBytes int // bytes of the current argument that remain to be discarded, including CRLF
 }
 
 type span struct{ from, to int32 }
 
 var (
-	// A command that is too large is skipped, and the connection goes on.
+	// The parser returns these errors for an oversized argument or command. It skips the command, and the connection
+	// stays open.
 	errLarge = errors.New("a value is too large")
 	errLong  = errors.New("a command is too long")
 )
 
-// foreign is the error for a client that speaks another protocol.
+// wrongProtocol returns the error for a client that speaks the protocol named other instead of RESP.
 func wrongProtocol(other string) error { return serve.WrongProtocol("Redis' protocol", other) }
 
-// A protocolError ends the connection. The client hears Redis' words for that; detail, which quotes the client, is not
-// logged.
+// A protocolError describes malformed input, and closes the connection. The client receives text and detail, worded as
+// in Redis. Only text is logged, because detail quotes the client's input.
 type protocolError struct{ text, detail string }
 
 func (e protocolError) Error() string { return "RESP: " + e.text }
 
-// next takes a command, or a part of one that was refused. There are no arguments when no command has been taken. They
-// are lent until the next call.
+// next parses a command from b, or discards part of a rejected command, and returns the number of bytes consumed. args
+// is empty unless a command is complete. The arguments are valid only until the next call.
 func (p *parser) next(b []byte) (taken int, args [][]byte, err error) {
 	switch {
 	case p.skipBytes > 0:
@@ -118,8 +121,9 @@ func (p *parser) next(b []byte) (taken int, args [][]byte, err error) {
 	return taken, args, nil
 }
 
-// skip abandons the incomplete command, and returns how many of its bytes are taken. The others are skipped as they
-// arrive. The result is false for an inline command, which is short.
+// skip abandons the partly received command and returns the number of bytes to consume now. The rest of the command is
+// discarded as it arrives. ok is false if no array-form command is in progress; inline commands are short and are never
+// skipped.
 func (p *parser) skip() (taken int, ok bool) {
 	if p.argsLeft == 0 {
 		return 0, false
@@ -129,7 +133,7 @@ func (p *parser) skip() (taken int, ok bool) {
 	return taken, true
 }
 
-// clear forgets the command. It keeps the memory for the next one unless that is much.
+// clear resets the parser for the next command. It reuses the argument slices unless they have grown large.
 func (p *parser) clear() {
 	p.offset, p.argsLeft, p.spans = 0, 0, p.spans[:0]
 	if cap(p.spans) > 64 {
@@ -137,7 +141,8 @@ func (p *parser) clear() {
 	}
 }
 
-// line finds the line at a place, without its first byte, and where the next begins: 0 if the line is not whole.
+// headerLine returns the RESP header line that starts at b[at], without its type byte and CRLF, and the offset that
+// follows the line. next is 0 if the line is incomplete.
 func headerLine(b []byte, at int) (rest []byte, next int, tooLong bool) {
 	b = b[at:]
 	end := bytes.IndexByte(b[:min(len(b), maxHeader)], '\r')
@@ -150,7 +155,8 @@ func headerLine(b []byte, at int) (rest []byte, next int, tooLong bool) {
 	return b[min(1, end):end], at + end + 2, false
 }
 
-// count reads how many arguments a command has.
+// count parses the "*N" header of a command, and returns N and the offset that follows the header. next is 0 if the
+// header is incomplete.
 func (p *parser) count(b []byte) (count, next int, err error) {
 	rest, next, tooLong := headerLine(b, 0)
 	if tooLong {
@@ -169,7 +175,8 @@ func (p *parser) count(b []byte) (count, next int, err error) {
 	return int(max(n, 0)), next, nil
 }
 
-// bulk reads how long the argument at a place is.
+// bulk parses the "$N" header at b[at], and returns N and the offset of the argument's data. next is 0 if the header is
+// incomplete.
 func (p *parser) bulk(b []byte, at int) (size, next int, err error) {
 	rest, next, tooLong := headerLine(b, at)
 	if tooLong {
@@ -191,7 +198,8 @@ func (p *parser) bulk(b []byte, at int) (size, next int, err error) {
 	return int(n), next, nil
 }
 
-// inline takes an inline command.
+// inline parses an inline command, which is one line of space-separated arguments. It consumes nothing if the line is
+// incomplete.
 func (p *parser) inline(b []byte) (taken int, args [][]byte, err error) {
 	if b[0] >= 0x80 || b[0] < ' ' && !isSpace(b[0]) {
 		if other := serve.DetectProtocol(b); other != "" {
@@ -220,7 +228,8 @@ func (p *parser) inline(b []byte) (taken int, args [][]byte, err error) {
 
 func isSpace(c byte) bool { return c == ' ' || c >= '\t' && c <= '\r' }
 
-// split finds the words of an inline command. The result is false if a quote has no end, or no space behind its end.
+// splitInline splits an inline command into arguments. ok is false if a quote is not closed, or if a closing quote is
+// followed by anything but a space.
 func splitInline(line []byte) (words [][]byte, ok bool) {
 	line, _, _ = bytes.Cut(line, []byte{0})
 	for {
@@ -230,7 +239,7 @@ func splitInline(line []byte) (words [][]byte, ok bool) {
 		if len(line) == 0 {
 			return words, true
 		}
-		word := []byte{} // an empty one in quotes is a word too
+		word := []byte{} // not nil, because an empty quoted string is an argument too
 		for len(line) > 0 && !isSpace(line[0]) {
 			quote := line[0]
 			if quote != '"' && quote != '\'' {
@@ -246,7 +255,8 @@ func splitInline(line []byte) (words [][]byte, ok bool) {
 	}
 }
 
-// unquote appends what stands before the closing quote to word. Rest is what is behind it.
+// unquote appends the unescaped text of line, up to the closing quote, to word. It returns the extended word and the
+// rest of the line. ok is false if there is no closing quote.
 func unquote(word, line []byte, quote byte) (_, rest []byte, ok bool) {
 	for len(line) > 0 {
 		c := line[0]
@@ -267,7 +277,8 @@ func unquote(word, line []byte, quote byte) (_, rest []byte, ok bool) {
 	return nil, nil, false
 }
 
-// escaped is the byte that stands behind a backslash.
+// escaped decodes the escape sequence at the start of line, which follows a backslash. It returns the decoded byte and
+// the rest of the line.
 func escaped(line []byte) (c byte, rest []byte) {
 	if line[0] == 'x' && len(line) > 2 {
 		if n, err := strconv.ParseUint(string(line[1:3]), 16, 8); err == nil {
@@ -280,13 +291,13 @@ func escaped(line []byte) (c byte, rest []byte) {
 	return line[0], line[1:]
 }
 
-// integer reads a number as Redis does: without spaces, plus sign or leading zeros.
+// integer parses a decimal integer as strictly as Redis does: spaces, a plus sign and leading zeros are invalid.
 func integer(b []byte) (n int64, ok bool) {
 	digits := bytes.TrimPrefix(b, []byte("-"))
 	if len(digits) == 0 || len(digits) > 19 || digits[0] == '0' {
 		return 0, len(b) == 1 && b[0] == '0'
 	}
-	var sum uint64 // has room for 19 digits
+	var sum uint64 // 19 decimal digits cannot overflow a uint64
 	for _, c := range digits {
 		if c < '0' || c > '9' {
 			return 0, false

@@ -16,14 +16,16 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// host serves s inside a bubble.
+// serveInBubble starts a server for store s inside a testing/synctest bubble, and returns a function that connects to
+// it.
 func serveInBubble(t *testing.T, s store.Records) (dial func() fronttest.Client) {
 	srv, err := resp.New(resp.Config{Store: s, AllowFlush: true})
 	testutil.OK(t, err)
 	return fronttest.Host(t, srv)
 }
 
-// A slow first write is not overtaken by later commands, whatever their keys.
+// TestPipelineTakesEffectInOrder checks that later commands of a connection do not overtake a slow write, even if they
+// use other keys.
 func TestPipelineTakesEffectInOrder(t *testing.T) {
 	const release = "return redis.call('DEL', KEYS[1])"
 	for _, second := range []string{command("PEXPIRE", "lock", "0"), command("EVAL", release, "1", "lock")} {
@@ -69,8 +71,8 @@ func TestPipelineSharesRequests(t *testing.T) {
 	}
 }
 
-// The commands that have arrived behind a write with an unknown outcome are not executed, since that write may still
-// take effect.
+// TestNothingOvertakesAWriteInDoubt checks that commands pipelined after a write with an unknown outcome are not
+// executed, because that write may still take effect.
 func TestNothingOvertakesAWriteInDoubt(t *testing.T) {
 	for _, write := range []struct{ send, want string }{
 		{"SET session new\r\n", ""},
@@ -97,8 +99,8 @@ func TestNothingOvertakesAWriteInDoubt(t *testing.T) {
 	}
 }
 
-// A random pipeline gets the same responses as its commands one at a time, also if the store refuses shared commits or
-// has other clients that cause conflicts.
+// TestPipelineRepliesLikeSingleCommands checks that a random pipeline gets the same replies as its commands executed
+// one at a time, even if the store rejects shared commits or reports conflicts.
 func TestPipelineRepliesLikeSingleCommands(t *testing.T) {
 	big := strings.Repeat("x", 400<<10)
 	formats := []string{"SET K V", "SET K V NX", "SET K V XX GET", "SET K 7", "GET K", "DEL K", "DEL K K", "INCR K",
@@ -142,7 +144,8 @@ func TestPipelineRepliesLikeSingleCommands(t *testing.T) {
 	}
 }
 
-// A refusesGroups store fails every second commit that is too long for a single command of the test.
+// A refusesGroups store fails every second commit with err if the commit has more than three parts. In the test, only
+// commits shared by several commands are that large.
 type refusesGroups struct {
 	store.Keyspace
 	err   error
@@ -156,7 +159,8 @@ func (s *refusesGroups) Commit(ctx context.Context, parts []wire.Part) (uint64, 
 	return s.Keyspace.Commit(ctx, parts)
 }
 
-// A client that disconnects while it is blocked takes no item, whatever it sent behind the blocking command.
+// TestDisconnectedClientTakesNoItem checks that a client that disconnects during BRPOP pops no element, whatever it has
+// pipelined after the BRPOP.
 func TestDisconnectedClientTakesNoItem(t *testing.T) {
 	for name, behind := range map[string]string{
 		"nothing": "", "a command": "PING\r\n", "half a command": "*1\r\n", "another pop": "RPOP jobs\r\n",
@@ -189,7 +193,8 @@ func TestDisconnectedClientTakesNoItem(t *testing.T) {
 	})
 }
 
-// Commands behind a blocking command run when it has finished. If there are too many to buffer, the wait ends.
+// TestCommandsBehindABlockingCommand checks that commands pipelined after BRPOP run only when it has finished, and that
+// BRPOP is unblocked with an error if they overflow the input buffer.
 func TestCommandsBehindABlockingCommand(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		dial := serveInBubble(t, fronttest.NewRemote(t))

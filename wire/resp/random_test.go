@@ -18,8 +18,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// phrases are commands about collections as TestRandomLikeRedis makes them. Each word in capital letters that words has
-// stands for any of its words, one with a plus for one to four of them. Those behind a bar may be there or not.
+// commandTemplates lists the patterns from which random collection commands are generated. A word that is a key of
+// vocabulary is replaced by one of its values, or by one to four values if it ends in "+". Each part after a "|" is
+// optional.
 var commandTemplates = strings.Split(strings.TrimSpace(`
 HSET K F M|F M
 HMSET K F M
@@ -160,7 +161,8 @@ var vocabulary = map[string][]string{
 	"F": strings.Fields("a b c 1 ff"),
 	"M": strings.Fields("a b c d 1 2 -3 07 1.5 ab aa"),
 	"N": strings.Fields("0 1 2 3 -1 -2 -3 100 -100 x 1.0 9223372036854775807 -9223372036854775808 9223372036854775808"),
-	"I": strings.Fields("0 1 2 -1 -2 100 -9223372036854775807 x"), // for the number below, Redis has no rule
+	// math.MinInt64 is left out, because Redis does not define its behaviour as a rank.
+	"I": strings.Fields("0 1 2 -1 -2 100 -9223372036854775807 x"),
 	"C": strings.Fields("100 0 -1 x"),
 	"D": strings.Fields("0 1 2 2.5 -1 1e3 0.1 3 +inf -inf x 1e400 1.5e-7 nan 12345678901234567 3.0"),
 	"B": strings.Fields("0 1 2 (1 (2 2.5 -inf +inf (3 x 1e3 inf"),
@@ -180,7 +182,8 @@ var vocabulary = map[string][]string{
 	"U": strings.Fields("c d e"),
 }
 
-// phrase makes a command. Most keys are those that have the type which the command is about.
+// randomCommand generates a command from a random template. It usually picks keys that hold the type that the command
+// expects.
 func randomCommand(r *rand.Rand) []string {
 	var words []string
 	any := func(of string) string { return vocabulary[of][r.IntN(len(vocabulary[of]))] }
@@ -212,7 +215,8 @@ func randomCommand(r *rand.Rand) []string {
 	return words
 }
 
-// startWithRedis starts a server of ours and redis-server. The test is skipped where that is not installed.
+// startWithRedis starts this package's server and a real redis-server, and returns both addresses. It skips the test if
+// redis-server is not installed.
 func startWithRedis(t *testing.T) (our, their string) {
 	t.Helper()
 	if their = fronttest.RedisServer(t); their == "" {
@@ -222,8 +226,8 @@ func startWithRedis(t *testing.T) (our, their string) {
 	return our, their
 }
 
-// TestRandomLikeRedis has many random commands about collections carried out by our server and by redis-server, and
-// compares the answers.
+// TestRandomLikeRedis checks that this server and redis-server give the same replies to random sequences of collection
+// commands.
 func TestRandomLikeRedis(t *testing.T) {
 	testutil.Large(t)
 	our, their := startWithRedis(t)
@@ -248,7 +252,7 @@ func TestRandomLikeRedis(t *testing.T) {
 			got, want := readNormalized(t, readers[0], words), readNormalized(t, readers[1], words)
 			if i > 0 && got != want && same {
 				t.Errorf("seed %d: %q\ngot  %q\nwant %q\nafter %q", seed, words, got, want, all[max(2, i-8):i])
-				same = false // what follows differs for the same reason
+				same = false // Report only the first difference per seed; later ones follow from it.
 				if different++; different > 20 {
 					t.FailNow()
 				}
@@ -257,11 +261,13 @@ func TestRandomLikeRedis(t *testing.T) {
 	}
 }
 
-// unordered are the commands whose answers have no order, with how many elements belong together in RESP2.
+// unordered lists the commands whose reply elements may come in any order. The value is the number of consecutive
+// elements that form one item in RESP2, such as 2 for a field and its value.
 var unordered = map[string]int{"HGETALL": 2, "HKEYS": 1, "HVALS": 1, "HSCAN": 2, "SMEMBERS": 1, "SSCAN": 1, "SPOP": 1,
 	"SRANDMEMBER": 1, "SINTER": 1, "SUNION": 1, "SDIFF": 1, "HRANDFIELD": 1, "ZRANDMEMBER": 1}
 
-// comparable reads an answer in a form that can be compared.
+// readNormalized reads the reply to the command words from r and returns it as text. Unordered replies are sorted, so
+// that replies from different servers can be compared.
 func readNormalized(t *testing.T, r *bufio.Reader, words []string) string {
 	t.Helper()
 	group := unordered[words[0]]
@@ -314,8 +320,8 @@ func readNormalized(t *testing.T, r *bufio.Reader, words []string) string {
 	return read(0)
 }
 
-// TestDamagedCollections has random commands carried out on collections whose bytes are wrong, or in no order. Each is
-// answered.
+// TestDamagedCollections checks that random commands still get a reply when the stored collections are corrupt or out
+// of order.
 func TestDamagedCollections(t *testing.T) {
 	testutil.Large(t)
 	m := store.NewMemory(0)

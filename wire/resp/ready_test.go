@@ -13,7 +13,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// Load balancers ask PING and INFO. A server whose store does not answer is not one to send clients to.
+// TestUnready checks that PING and INFO, which load balancers use as health checks, report a server as unavailable
+// while its store is down or catching up.
 func TestUnready(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -21,7 +22,7 @@ func TestUnready(t *testing.T) {
 	_, addr := start(t, resp.Config{Store: s})
 	for _, c := range []struct {
 		why        error
-		ping, with string // the answers to PING and PING x
+		ping, with string // expected replies to "PING" and "PING x"
 		info       []string
 	}{
 		{nil, "+PONG\r\n", "$1\r\nx\r\n", []string{"role:master", "loading:0"}},
@@ -40,13 +41,13 @@ func TestUnready(t *testing.T) {
 		info := p.Rest()
 		for _, line := range c.info {
 			if !strings.Contains(info, "\r\n"+line+"\r\n") {
-				t.Errorf("%v: INFO does not say %s:\n%s", c.why, line, info)
+				t.Errorf("%v: INFO lacks %s:\n%s", c.why, line, info)
 			}
 		}
 	}
 }
 
-// Clients neither read nor change the records of distcache's own programs.
+// TestReservedKeys checks that clients can neither read nor write the keys that distcache reserves for internal use.
 func TestReservedKeys(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -69,11 +70,12 @@ func TestReservedKeys(t *testing.T) {
 	}
 	r, err := m.Load(context.Background(), []byte(own), true)
 	if err != nil || string(r.Value) != "9" {
-		t.Errorf("then the record is %q, %v", r.Value, err)
+		t.Errorf("the reserved record changed: got %q, %v", r.Value, err)
 	}
 }
 
-// What monitors read of INFO is there whether the store knows its size or not, as that behind a proxy does not.
+// TestInfoForMonitors checks that INFO and CLIENT INFO contain the fields that monitoring tools read, even if the store
+// cannot report its size, as is the case behind a proxy.
 func TestInfoForMonitors(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -93,7 +95,7 @@ func TestInfoForMonitors(t *testing.T) {
 		for _, want := range append(c.want, "blocked_clients:0", "maxmemory:0", "maxmemory_policy:volatile-ttl",
 			" addr=127.", " laddr="+addr+" ", " age=0 ", " qbuf=") {
 			if !strings.Contains(got, want) {
-				t.Errorf("no %s in:\n%s", want, got)
+				t.Errorf("%s is missing from:\n%s", want, got)
 			}
 		}
 	}

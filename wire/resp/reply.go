@@ -9,16 +9,17 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// words are an answer that does not depend on the store.
+// A staticReply is a complete, RESP-encoded reply that can be sent to the client as it is.
 type staticReply string
 
-// AppendAnswer implements [serve.Answer].
+// AppendAnswer appends the reply to dst, which lets package serve send a staticReply.
 func (w staticReply) AppendAnswer(dst []byte) []byte { return append(dst, w...) }
 
-// Error makes words an error: a refusal, of which the client hears nothing but these words.
+// Error returns the encoded reply. It lets a handler reject a command by returning a staticReply as an error; the
+// client then receives only that reply.
 func (w staticReply) Error() string { return string(w) }
 
-// The answers that several commands have, in Redis' words where Redis has any.
+// These replies are shared by several commands. They use Redis's wording where Redis has an equivalent.
 const (
 	ok          = staticReply("+OK\r\n")
 	zero        = staticReply(":0\r\n")
@@ -37,11 +38,12 @@ const (
 	txTooLarge     = staticReply("-ERR the transaction is too large\r\n")
 )
 
-// notYet begins what is refused as long as the store has nodes of the first release. Clients do not pass over it:
-// php-redis returns false for an error that begins with ERR, and throws any other.
+// notYetPrefix starts the error reply to a command that is unavailable while the cluster has nodes of the first
+// release. The code is not ERR so that clients cannot overlook it: php-redis returns false for ERR, but throws an
+// exception for other codes.
 const notYetPrefix = "-NOTYET "
 
-// appendError appends the answer to a command that has failed.
+// appendError appends to dst the error reply for command c, which has failed with err.
 func appendError(dst []byte, c *command, err error) []byte {
 	switch {
 	case err == keyspace.ErrNeedsUpgrade:
@@ -56,7 +58,7 @@ func appendError(dst []byte, c *command, err error) []byte {
 		return append(dst, outOfMemory...)
 	case err == wire.DataRange:
 		return append(dst, tooLarge...)
-	case err == wire.NotOK && c.writes && c.keys == noKeys: // the store does not allow it
+	case err == wire.NotOK && c.writes && c.keys == noKeys: // The store has refused a FLUSHALL or FLUSHDB.
 		return append(dst, noFlush...)
 	case c.writes:
 		return append(dst, outcomeUnknown...)
@@ -69,9 +71,10 @@ func appendBulk[T string | []byte](dst []byte, s T) []byte {
 	return append(append(dst, s...), "\r\n"...)
 }
 
-// appendHeader appends a line with a number: what follows is so long, or that is all.
+// appendHeader appends a RESP line that consists of the type byte kind and the number n. Depending on kind, n is a
+// length or an integer reply.
 func appendHeader[T int | int64](dst []byte, kind byte, n T) []byte {
-	if n >= 0 && n < 100 { // as most are
+	if n >= 0 && n < 100 { // fast path for the common case of one or two digits
 		if n < 10 {
 			return append(dst, kind, '0'+byte(n), '\r', '\n')
 		}
@@ -80,7 +83,7 @@ func appendHeader[T int | int64](dst []byte, kind byte, n T) []byte {
 	return append(strconv.AppendInt(append(dst, kind), int64(n), 10), "\r\n"...)
 }
 
-// A dialect is the version of RESP that a client has chosen.
+// A dialect is the protocol version, RESP2 or RESP3, that a client has chosen.
 type dialect struct{ resp3 bool }
 
 func (d dialect) protocol() int64 {
@@ -97,7 +100,7 @@ func (d dialect) appendNull(dst []byte) []byte {
 	return append(dst, "$-1\r\n"...)
 }
 
-// appendNullArray appends the answer of a transaction that was not carried out.
+// appendNullArray appends a null array, which is the reply to an aborted EXEC or to a blocking command that timed out.
 func (d dialect) appendNullArray(dst []byte) []byte {
 	if d.resp3 {
 		return append(dst, "_\r\n"...)
@@ -105,7 +108,8 @@ func (d dialect) appendNullArray(dst []byte) []byte {
 	return append(dst, "*-1\r\n"...)
 }
 
-// appendMap appends the head of a map with n entries. A list of names and values is what RESP2 has for that.
+// appendMap appends the header of a map with n entries. RESP2 has no maps, so RESP2 clients get an array of alternating
+// keys and values.
 func (d dialect) appendMap(dst []byte, n int) []byte {
 	if d.resp3 {
 		return appendHeader(dst, '%', n)
@@ -113,7 +117,7 @@ func (d dialect) appendMap(dst []byte, n int) []byte {
 	return appendHeader(dst, '*', 2*n)
 }
 
-// appendText appends a text for people.
+// appendVerbatim appends human-readable text as a RESP3 verbatim string, or as a bulk string for RESP2 clients.
 func (d dialect) appendVerbatim(dst []byte, s string) []byte {
 	if d.resp3 {
 		dst = appendHeader(dst, '=', len(s)+len("txt:"))

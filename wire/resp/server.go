@@ -2,9 +2,11 @@ package resp
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"sync/atomic"
 	"time"
 
@@ -14,74 +16,87 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// ErrClosed is what Serve and ServeConn return when the server has been shut down before they were called.
+// ErrClosed is returned by Serve and ServeConn if they are called after the server has been shut down or closed.
 var ErrClosed = serve.ErrClosed
 
-// ErrMaxConns is what ServeConn returns when the server has Limits.MaxConns connections already.
+// ErrMaxConns is returned by ServeConn if the server already has Limits.MaxConns open connections.
 var ErrMaxConns = serve.ErrMaxConns
 
-// Limits bound what clients may take up; package wire/server has the fields. The zero value of each means its default.
+// Limits bounds the connections, memory and time that clients may use. A zero field selects its default. See package
+// wire/server for the fields.
 type Limits = serve.Limits
 
-// A Config is what [New] builds a server from. Only Store is required; elsewhere the zero value means the default.
+// Config holds the settings for [New]. Only Store is required; any other field selects its default if it is zero.
 type Config struct {
-	// Store answers the requests. Closing it is up to the caller, after the server is closed.
+	// Store holds the keys and values. The caller must close it after the server has stopped.
 	Store store.Records
-	// Logger hears of bad connections, failing stores and refused work. Default: nobody does.
+	// Logger receives messages about bad connections, store failures and rejected requests. If it is nil, nothing is
+	// logged.
 	Logger *slog.Logger
-	// Observe, if not nil, is told of each command that was for the store: its name in lower case, what came of it, and
-	// the time from its arrival, but for what it waited for something to take. Those within a transaction or a script
-	// share its time. It is called on the serving goroutines, many at a time, and must be quick.
+	// Observe, if not nil, is called for each command that accesses the store, with the command's lower-case name, its
+	// status and its latency. The latency is measured from the command's arrival, and excludes the time that a command
+	// such as BLPOP spends blocked. The commands of a transaction or script each get an equal share of its latency.
+	// Observe is called concurrently from the serving goroutines, and must return quickly.
 	Observe func(command string, status wire.Status, took time.Duration)
-	// Password is what a client has to give with AUTH or HELLO before anything else, as the user "default" or without a
-	// name. Default: none is asked for.
+	// Password is the password of the user "default". If it is not empty, clients must authenticate with AUTH or HELLO
+	// before sending other commands.
 	Password string
-	// AllowFlush lets clients delete all records, with FLUSHALL and FLUSHDB.
+	// AllowFlush lets clients delete all keys with FLUSHALL and FLUSHDB. It also lets them manage ACL users and change
+	// the CONFIG settings that can lock out other clients.
 	AllowFlush bool
-	// MaxValue is the most bytes of a value. Default, and most: wire.MaxLongValue.
+	// MaxValue is the maximum size of a value in bytes. The default, which is also the highest allowed setting, is
+	// [wire.MaxLongValue].
 	MaxValue int
-	// Limits bound what clients may take up. A command past them is answered with an error.
+	// Limits bounds the resources that clients may use. A command that exceeds a limit gets an error reply.
 	Limits
 }
 
 const (
-	maxCommand      = 4 << 20   // bytes of a command with all its arguments
-	maxReply        = 32 << 20  // bytes of an answer
-	unchargedReply  = 64 << 10  // bytes of one for which no room is taken
-	maxScriptMemory = 512 << 20 // bytes that one script may allocate, if the budget has that many
-	keyCost         = 200       // bytes of memory that it takes to carry out a command, for each key
+	maxCommand      = 4 << 20   // maximum bytes in a command, including all arguments
+	maxReply        = 32 << 20  // maximum bytes in a reply
+	unchargedReply  = 64 << 10  // replies up to this many bytes are not charged to the memory budget
+	maxScriptMemory = 512 << 20 // maximum bytes that one script may allocate, if the memory budget allows
+	keyCost         = 200       // estimated bytes of memory that a command needs per key
 )
 
-// A Server serves one store on any number of listeners and connections. Make one with [New]. All its methods may be
-// called at once.
+// A Server serves one store to Redis clients, on any number of listeners and connections. Create a Server with [New].
+// Its methods are safe for concurrent use.
 type Server struct {
 	*serve.Server
-	cfg           Config
-	engine        *keyspace.Engine
-	table         map[string]*command
-	scripts       *scripts
-	started       time.Time
-	statsBaseline atomic.Pointer[Stats] // what INFO does not count, since CONFIG RESETSTAT
-	errors        errorCounter
-	maxMemory     atomic.Int64 // what clients have set as maxmemory, or 0
-	clients       clientRegistry
-	users         *users
-	minReplicas   atomic.Int64 // the same as min-replicas-to-write
-	encodings     encodings
-	waiters       waiters // for something to take
+	*serverState
 }
 
-// New makes a server. It fails when the configuration makes no sense, and starts nothing.
+// serverState holds the Redis-specific state of a Server. It is behind a pointer so that methods with a value receiver,
+// such as Server.Serve, do not copy its locks and counters.
+type serverState struct {
+	cfg     Config
+	engine  *keyspace.Engine
+	table   map[string]*command
+	scripts *scripts
+	started time.Time
+	// statsBaseline holds the statistics at the last CONFIG RESETSTAT. INFO subtracts them from the current values.
+	statsBaseline atomic.Pointer[Stats]
+	errors        errorCounter
+	maxMemory     atomic.Int64 // bytes set with CONFIG SET maxmemory, or 0 for no limit
+	clients       clientRegistry
+	users         *users
+	minReplicas   atomic.Int64 // value set with CONFIG SET min-replicas-to-write
+	encodings     encodings
+	waiters       waiters // clients blocked in commands such as BLPOP
+}
+
+// New returns a Server for cfg, or an error if cfg is invalid. The server accepts no connections until [Server.Serve]
+// is called.
 func New(cfg Config) (*Server, error) {
 	cfg.MaxValue = cmp.Or(cfg.MaxValue, wire.MaxLongValue)
 	switch {
 	case cfg.Store == nil:
-		return nil, errors.New("resp: no store given")
+		return nil, errors.New("resp: Config.Store is nil")
 	case cfg.MaxValue < 0 || cfg.MaxValue > wire.MaxLongValue:
-		return nil, fmt.Errorf("resp: MaxValue is not from 1 to %d: %d", wire.MaxLongValue, cfg.MaxValue)
+		return nil, fmt.Errorf("resp: Config.MaxValue must be between 1 and %d, got %d", wire.MaxLongValue, cfg.MaxValue)
 	}
-	s := &Server{cfg: cfg, table: newCommandTable(), encodings: newEncodings(), started: time.Now(),
-		users: newUsers(cfg.Password)}
+	s := &Server{serverState: &serverState{cfg: cfg, table: newCommandTable(), encodings: newEncodings(),
+		started: time.Now(), users: newUsers(cfg.Password)}}
 	_, async := cfg.Store.(store.AsyncStore)
 	var err error
 	s.Server, err = serve.New(serve.Config{
@@ -100,3 +115,19 @@ func New(cfg Config) (*Server, error) {
 	s.engine = keyspace.New(cfg.Store, s.Limits().MaxUntaken, s.RateLimited("store errors"))
 	return s, nil
 }
+
+// Serve accepts connections from l and serves them. It blocks until the server is shut down or closed, which closes l,
+// or until l returns io.EOF, and then returns nil. It retries after temporary accept errors, such as running out of
+// file descriptors, and returns any other error. If the server has already stopped, Serve closes l and returns
+// [ErrClosed]. Serve may be called concurrently for several listeners.
+func (s Server) Serve(l net.Listener) error { return s.Server.Serve(l) }
+
+// Shutdown stops the server gracefully. It closes the listeners, replies to the commands that have already arrived, and
+// closes the connections. Clients that are blocked in commands such as BLPOP receive an UNBLOCKED error. If ctx is done
+// first, Shutdown closes all connections immediately and returns ctx's error. Shutdown does not close the store.
+func (s Server) Shutdown(ctx context.Context) error { return s.Server.Shutdown(ctx) }
+
+// Close stops the server immediately. It closes the listeners and connections, cancels the commands in flight, and
+// waits for them to return. It may be called more than once, and during or after [Server.Shutdown]. Close does not
+// close the store.
+func (s Server) Close() error { return s.Server.Close() }

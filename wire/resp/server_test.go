@@ -20,7 +20,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A store without transactions gets the commands of a pipeline one at a time, in order.
+// TestOrder checks that a store without transactions receives the commands of a pipeline one at a time, in order.
 func TestOrder(t *testing.T) {
 	fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
 		_, addr := start(t, resp.Config{Store: as})
@@ -30,7 +30,7 @@ func TestOrder(t *testing.T) {
 		p.Want("+OK\r\n+OK\r\n+PONG\r\n$1\r\nA\r\n")
 
 		p.Send("APPEND a !\r\nGET a\r\n")
-		s.Next(1)["a"].End <- nil // its load
+		s.Next(1)["a"].End <- nil // Complete the read that APPEND starts with.
 		put := s.Next(1)["a"]
 		if put.Op != store.Put {
 			t.Errorf("a GET overtakes an APPEND of its key")
@@ -41,7 +41,8 @@ func TestOrder(t *testing.T) {
 	})
 }
 
-// The keys of one command are asked for at the same time. The commands before and behind it are not.
+// TestSeveralKeys checks that the keys of one MGET are read concurrently, but not concurrently with the commands before
+// and after it.
 func TestSeveralKeys(t *testing.T) {
 	fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
 		_, addr := start(t, resp.Config{Store: as})
@@ -60,8 +61,8 @@ func TestSeveralKeys(t *testing.T) {
 	})
 }
 
-// Where records change one by one, a transaction is carried out one command after the other, but the same command for
-// different keys at the same time. What depends on nothing that there was is stored at the same time too.
+// TestTransactionInOrder checks how a transaction runs on a store without atomic multi-key commits. Commands run in
+// order, except that blind writes, and runs of the same command on different keys, are sent concurrently.
 func TestTransactionInOrder(t *testing.T) {
 	fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
 		_, addr := start(t, resp.Config{Store: as})
@@ -71,7 +72,7 @@ func TestTransactionInOrder(t *testing.T) {
 		for _, want := range []string{"ab", "ab", "ab", "ab", "a"} {
 			calls := s.Next(len(want))
 			if len(s.Calls) > 0 {
-				t.Fatalf("more than the calls for %q", want)
+				t.Fatalf("got extra store calls, want only the keys %q", want)
 			}
 			for _, key := range want {
 				calls[string(key)].End <- nil
@@ -87,7 +88,8 @@ const (
 	outcomeUnknown = "-ERR no answer from the store: the change may still take effect\r\n"
 )
 
-// A store that does not answer, or fails, is told as an error, and the connection stays usable.
+// TestFailures checks that the client gets an error reply if the store times out or fails, and that the connection
+// stays usable.
 func TestFailures(t *testing.T) {
 	for _, c := range []struct{ name, send, want string }{
 		{"GET", "GET a\r\n", storeFailed},
@@ -106,12 +108,12 @@ func TestFailures(t *testing.T) {
 				cfg.RequestTimeout = 20 * time.Millisecond
 				_, addr := start(t, cfg)
 				p := fronttest.Dial(t, addr)
-				p.Send(c.send) // never answered
+				p.Send(c.send) // The store never responds to this command.
 				p.Want(c.want)
 				p.Send("PING\r\n")
 				p.Want("+PONG\r\n")
 				if log.String() != "" {
-					t.Errorf("logged: %s", log.String())
+					t.Errorf("unexpected log output: %s", log.String())
 				}
 			})
 			fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
@@ -123,14 +125,14 @@ func TestFailures(t *testing.T) {
 				p.Send(c.send + "PING\r\n")
 				p.Want(c.want + "+PONG\r\n")
 				if !strings.Contains(log.String(), "disk on fire") {
-					t.Errorf("not logged: %s", log.String())
+					t.Errorf("the store error is missing from the log: %s", log.String())
 				}
 			})
 		})
 	}
 }
 
-// A store without room is told in Redis' words for that.
+// TestFullStore checks that writes to a full store get Redis's OOM error reply.
 func TestFullStore(t *testing.T) {
 	fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
 		srv, addr := start(t, resp.Config{Store: as})
@@ -140,12 +142,13 @@ func TestFullStore(t *testing.T) {
 		p.Want(strings.Repeat("-OOM command not allowed when used memory > 'maxmemory'.\r\n", 3))
 		stats := srv.Stats()
 		if n := stats.Answered("set", wire.Disconnected); n != 1 {
-			t.Errorf("%d failures were counted", n)
+			t.Errorf("counted %d failed SETs, want 1", n)
 		}
 	})
 }
 
-// A transaction fails as a whole if its commit does. What is left when the time is over is not carried out.
+// TestFailureInTransaction checks that EXEC fails as a whole if one of its writes fails, and that the remaining
+// commands are not executed after a timeout.
 func TestFailureInTransaction(t *testing.T) {
 	fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
 		_, addr := start(t, resp.Config{Store: as})
@@ -165,12 +168,13 @@ func TestFailureInTransaction(t *testing.T) {
 		p.Want("+OK\r\n+QUEUED\r\n+QUEUED\r\n" + outcomeUnknown)
 		srv.Close()
 		if n := len(s.Calls); n != 1 {
-			t.Errorf("the store had %d calls", n)
+			t.Errorf("got %d store calls, want 1", n)
 		}
 	})
 }
 
-// Of clients that watch, read and write a key, one at a time has its way.
+// TestWatchedCounter checks that no update is lost when concurrent clients increment a counter with WATCH, MULTI and
+// EXEC.
 func TestWatchedCounter(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -188,7 +192,8 @@ func TestWatchedCounter(t *testing.T) {
 						p.Want("+OK\r\n")
 						n := 0
 						if size := p.Line(); size == ":0" {
-							if got := p.Line(); got != "$-1" { // another one was first
+							// Another client created the key after STRLEN, so start again.
+							if got := p.Line(); got != "$-1" {
 								p.Line()
 								p.Send("UNWATCH\r\n")
 								p.Want("+OK\r\n")
@@ -215,7 +220,8 @@ func TestWatchedCounter(t *testing.T) {
 	}
 }
 
-// A watched record that somebody changes when the transaction has begun ends it, also where records change one by one.
+// TestChangedInTransaction checks that EXEC is aborted if a watched key changes after EXEC has started, even on a store
+// without atomic multi-key commits.
 func TestChangedInTransaction(t *testing.T) {
 	for _, queue := range []string{"SET a A", "MSET b B a A c C", "DEL b a", "GET b\r\nSET a A", "SET b B\r\nSET a A",
 		"APPEND a A"} {
@@ -244,7 +250,8 @@ func TestChangedInTransaction(t *testing.T) {
 	}
 }
 
-// What has more keys than one change of the store may have takes place all the same, but for what depends on them all.
+// TestManyKeys checks that MSET and DEL succeed with more keys than fit in one commit, and that MSETNX, which cannot be
+// split, is rejected.
 func TestManyKeys(t *testing.T) {
 	testutil.Large(t)
 	m := store.NewMemory(0)
@@ -267,7 +274,7 @@ func TestManyKeys(t *testing.T) {
 	}
 }
 
-// Nobody's increment is lost.
+// TestIncrementsAdd checks that no concurrent INCR is lost, inside or outside a transaction.
 func TestIncrementsAdd(t *testing.T) {
 	_, addr := start(t, resp.Config{})
 	var callers sync.WaitGroup
@@ -287,7 +294,7 @@ func TestIncrementsAdd(t *testing.T) {
 	p.Want("$3\r\n800\r\n")
 }
 
-// The times to live that change while a test runs.
+// TestTTLs checks that commands set, keep and report TTLs correctly, allowing for the time that passes during the test.
 func TestTTLs(t *testing.T) {
 	_, addr := start(t, resp.Config{})
 	p := fronttest.Dial(t, addr)
@@ -321,7 +328,7 @@ func TestTTLs(t *testing.T) {
 			slack = passed.Milliseconds() + 2
 		}
 		if err != nil || got > c.most+slack || got < c.most-slack {
-			t.Errorf("%q: %d, %v, want %d, give or take %d", c.command, got, err, c.most, slack)
+			t.Errorf("%q: got %d, %v, want %d, give or take %d", c.command, got, err, c.most, slack)
 		}
 	}
 }
@@ -334,7 +341,7 @@ func TestFlushIsRefused(t *testing.T) {
 	p.Want("+OK\r\n" + no + no + "+OK\r\n+QUEUED\r\n*1\r\n" + no + "$1\r\nA\r\n")
 }
 
-// noClear is a store that lets nobody delete all records, as a server may that is asked over the network.
+// noClear is a store that refuses to delete all records, as a remote server may do.
 type noClear struct{ store.Records }
 
 func (noClear) Clear(context.Context) error { return wire.NotOK }
@@ -355,7 +362,7 @@ func TestMaxValue(t *testing.T) {
 	p.Send(command("SET", "a", strings.Repeat("x", 20)) + command("SET", "b", strings.Repeat("x", 21)) +
 		command("APPEND", "a", "x") + command("STRLEN", "a") + "SET b " + strings.Repeat("y", 21) + "\r\nEXISTS b\r\n")
 	p.Want("+OK\r\n" + grown + grown + ":20\r\n" + grown + ":0\r\n")
-	// A transaction that lacks a command must not take place.
+	// A transaction must be discarded if one of its commands was rejected.
 	p.Send("MULTI\r\n" + command("SET", "b", strings.Repeat("x", 21)) + "SET a 1\r\nEXEC\r\n")
 	p.Want("+OK\r\n" + grown + "+QUEUED\r\n-EXECABORT Transaction discarded because of previous errors.\r\n")
 }
@@ -370,12 +377,13 @@ func TestConfig(t *testing.T) {
 		{Store: m, Limits: resp.Limits{MaxConns: -1}},
 	} {
 		if s, err := resp.New(cfg); err == nil || !strings.HasPrefix(err.Error(), "resp: ") {
-			t.Errorf("%+v: %v, %v", cfg, s, err)
+			t.Errorf("New(%+v) = %v, %v; want an error", cfg, s, err)
 		}
 	}
 }
 
-// What was asked is counted by command and outcome, and told to an observer. INFO has the sums.
+// TestStats checks that commands are counted by name and status, are reported to Config.Observe, and appear in the
+// totals of INFO.
 func TestStats(t *testing.T) {
 	var mu sync.Mutex
 	observed := make(map[string]int)
@@ -414,12 +422,13 @@ func TestStats(t *testing.T) {
 		"\r\nevicted_keys:0\r\n", "\r\nused_memory:2\r\n", "\r\nmaxmemory:0\r\n",
 		"\r\nredis_version:7.0.15\r\n", "\r\n$0\r\n\r\n", "\r\ntxt:id=2 "} {
 		if !strings.Contains(all, want) {
-			t.Errorf("no %q in:\n%s", want, all)
+			t.Errorf("%q is missing from:\n%s", want, all)
 		}
 	}
 }
 
-// INFO tells monitors what came of each command, also of those in scripts, and each error once.
+// TestCommandStats checks that INFO commandstats includes the commands called by scripts, and that INFO errorstats
+// counts each error once.
 func TestCommandStats(t *testing.T) {
 	_, addr := start(t, resp.Config{})
 	p := fronttest.Dial(t, addr)
@@ -430,15 +439,16 @@ func TestCommandStats(t *testing.T) {
 		"get:calls=0,T,rejected_calls=2,failed_calls=0", "incr:calls=1,T,rejected_calls=0,failed_calls=1",
 		"eval:calls=3,T,rejected_calls=0,failed_calls=3"} {
 		if !strings.Contains(all, "\r\ncmdstat_"+want+"\r\n") {
-			t.Errorf("no %q", want)
+			t.Errorf("%q is missing from INFO", want)
 		}
 	}
 	if want := "# Errorstats\r\nerrorstat_ERR:count=4\r\nerrorstat_OWN:count=1\r\n"; !strings.Contains(all, want) {
-		t.Errorf("no %q in:\n%s", want, all)
+		t.Errorf("%q is missing from:\n%s", want, all)
 	}
 }
 
-// The commands of a script share its time. If each took all of it, one slow script would look like many slow requests.
+// TestTimeOfScripts checks that a script's or transaction's latency is divided among its commands. If each reported the
+// full latency, one slow script would look like many slow requests.
 func TestTimeOfScripts(t *testing.T) {
 	var all, whole atomic.Int64
 	_, addr := start(t, resp.Config{Observe: func(name string, _ wire.Status, took time.Duration) {
@@ -450,11 +460,12 @@ func TestTimeOfScripts(t *testing.T) {
 	p.Send("EVAL \"for i = 1, 5000 do redis.call('get', 'a') end\" 0\r\nMULTI\r\nGET a\r\nGET b\r\nEXEC\r\nQUIT\r\n")
 	p.Rest()
 	if all, whole := time.Duration(all.Load()), time.Duration(whole.Load()); all > 2*whole || whole == 0 {
-		t.Errorf("%v for a script and a transaction, and with their commands %v", whole, all)
+		t.Errorf("top-level latency is %v, total is %v; want a total of at most twice as much", whole, all)
 	}
 }
 
-// Programs can see what they do when a server refuses to write, unless others keep their records there.
+// TestMinReplicas checks that setting min-replicas-to-write makes the server reject writes, and that the setting exists
+// only with an in-memory store.
 func TestMinReplicas(t *testing.T) {
 	const set = "CONFIG SET min-replicas-to-write 1\r\n"
 	_, addr := start(t, resp.Config{AllowFlush: true})
@@ -471,7 +482,7 @@ func TestMinReplicas(t *testing.T) {
 	p.Want("-ERR Unknown option or number of arguments for CONFIG SET - 'min-replicas-to-write'\r\n")
 }
 
-// A user has few rules, however they are given.
+// TestManyRules checks that a user's ACL rules are limited to 4 KiB, whether they are set by one command or by several.
 func TestManyRules(t *testing.T) {
 	_, addr := start(t, resp.Config{AllowFlush: true})
 	p := fronttest.Dial(t, addr)
@@ -484,7 +495,8 @@ func TestManyRules(t *testing.T) {
 	p.Want("+OK\r\n" + refused)
 }
 
-// What ACL LIST says of a user makes another one with the same rights.
+// TestUserFromList checks that passing a user's rules from ACL LIST to ACL SETUSER creates a user with the same
+// permissions and passwords.
 func TestUserFromList(t *testing.T) {
 	_, addr := start(t, resp.Config{AllowFlush: true})
 	p := fronttest.Dial(t, addr)
@@ -502,8 +514,8 @@ func TestUserFromList(t *testing.T) {
 		"hexadecimal characters\r\n")
 }
 
-// Who loses a right has no use of it any more: not by a transaction that was begun before, nor by waiting for something
-// to take.
+// TestRevokedPermissions checks that revoking a permission also affects a transaction that is already queued and a
+// BLPOP that is already blocked.
 func TestRevokedPermissions(t *testing.T) {
 	_, addr := start(t, resp.Config{AllowFlush: true})
 	admin, u := fronttest.Dial(t, addr), fronttest.Dial(t, addr)
@@ -525,7 +537,7 @@ func TestRevokedPermissions(t *testing.T) {
 		u = fronttest.Dial(t, addr)
 		u.Send(login + "BLPOP l 0\r\n")
 		u.Want("+OK\r\n")
-		blockedCall(t, addr, 1)
+		waitForBlocked(t, addr, 1)
 		admin.Send(c.loses + "RPUSH l a\r\n")
 		admin.Line()
 		admin.Want(":1\r\n")
@@ -535,7 +547,8 @@ func TestRevokedPermissions(t *testing.T) {
 	}
 }
 
-// CLIENT LIST tells of all connections that there are.
+// TestClientList checks that CLIENT LIST describes every open connection, applies its filters, and omits closed
+// connections.
 func TestClientList(t *testing.T) {
 	_, addr := start(t, resp.Config{})
 	first, second := fronttest.Dial(t, addr), fronttest.Dial(t, addr)
@@ -559,7 +572,7 @@ func TestClientList(t *testing.T) {
 	})
 }
 
-// keeper tells whether the records that are stored keep the expiry that there was.
+// An expirySpy is a store that sends the KeepExpiry flag of every written record to the channel keep.
 type expirySpy struct {
 	store.Records
 	keep chan bool
@@ -570,8 +583,8 @@ func (k expirySpy) Put(ctx context.Context, key []byte, r wire.Record, c wire.Co
 	return k.Records.Put(ctx, key, r, c)
 }
 
-// What only changes a value leaves the expiry to the store. If the time that is left were stored anew, a counter that
-// is always in use would never expire.
+// TestExpiryIsKept checks that a command that changes only the value asks the store to keep the expiry time. If each
+// write stored the remaining TTL again, a frequently updated counter would never expire.
 func TestExpiryIsKept(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -588,12 +601,12 @@ func TestExpiryIsKept(t *testing.T) {
 		{"SET n 5 KEEPTTL", "+OK", true},
 		{"EXPIRE n 100", ":1", false},
 		{"PERSIST n", ":1", false},
-		{"GETSET n 1", "$1\r\n5", true}, // there was none
+		{"GETSET n 1", "$1\r\n5", true}, // The key had no TTL, so there is nothing to clear.
 	} {
 		p.Send(c.command + "\r\n")
 		p.Want(c.answer + "\r\n")
 		if keeps := <-k.keep; keeps != c.keeps {
-			t.Errorf("%s: %v", c.command, keeps)
+			t.Errorf("%s: got KeepExpiry %v, want %v", c.command, keeps, c.keeps)
 		}
 	}
 }

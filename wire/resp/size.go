@@ -2,9 +2,9 @@ package resp
 
 import "github.com/distcache/distcache/wire"
 
-// drainHeadroom is how far below [wire.MaxLongValue] lists, sets, sorted sets and streams stop growing. Consumers need
-// that room to drain a full collection: XREADGROUP adds pending entries to the stream, and LMOVE, SMOVE and queue
-// scripts write a second collection in the same commit.
+// drainHeadroom is how many bytes below [wire.MaxLongValue] lists, sets, sorted sets and streams stop growing.
+// Consumers need the spare bytes to drain a full collection: XREADGROUP adds pending entries to the stream, and LMOVE,
+// SMOVE and queue scripts write a second collection in the same commit.
 const drainHeadroom = 128 << 10
 
 // fitsCollection reports whether a command may store a collection of size bytes in place of old, which may be nil.

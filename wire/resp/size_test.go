@@ -16,7 +16,8 @@ import (
 
 const collectionFull = "-ERR this collection would be too large for one key here\r\n"
 
-// startWithRecords starts a server whose store already has the records, whatever their size, and connects to it.
+// startWithRecords starts a server and connects to it. The records are written directly to its store, so they may
+// exceed cfg.MaxValue.
 func startWithRecords(t *testing.T, cfg resp.Config, records map[string]wire.Record) fronttest.Client {
 	t.Helper()
 	m := store.NewMemory(0)
@@ -37,7 +38,8 @@ func expectResponse(c fronttest.Client, line, want string) {
 	c.Want(want)
 }
 
-// fillCollection sends the command with ever shorter last arguments, until even the shortest is refused.
+// fillCollection grows a collection to its size limit. It repeats the command args with an extra element, halving the
+// element's size from 2 MiB down to 1 byte.
 func fillCollection(c fronttest.Client, args ...string) {
 	c.Helper()
 	for size := 2 << 20; size > 0; size /= 2 {
@@ -48,8 +50,8 @@ func fillCollection(c fronttest.Client, args ...string) {
 	}
 }
 
-// paddedStream returns a stream of exactly size bytes. Group g has read its first entry, which is the padding, and has
-// yet to read the entries 2-0 to 9-0.
+// paddedStream returns a stream record of exactly size bytes. Its first entry is padding and has been read by the
+// consumer group "g". The entries 2-0 to 9-0 are unread.
 func paddedStream(size int) wire.Record {
 	build := func(padding int) []byte {
 		s := new(collection.Stream)
@@ -64,7 +66,8 @@ func paddedStream(size int) wire.Record {
 	return wire.Record{Type: wire.TypeStream, Value: build(padding + size - len(build(padding)))}
 }
 
-// deliveredEntries is the response to XREADGROUP with the entries first to last of a paddedStream.
+// deliveredEntries returns the expected XREADGROUP reply for the entries with the IDs first-0 to last-0 of a stream
+// built by paddedStream.
 func deliveredEntries(key string, first, last int) string {
 	all := fmt.Sprintf("*1\r\n*2\r\n$%d\r\n%s\r\n*%d\r\n", len(key), key, last-first+1)
 	for ms := first; ms <= last; ms++ {
@@ -97,7 +100,7 @@ func TestGroupReadDeliversWhatFits(t *testing.T) {
 	expectResponse(c, "XREADGROUP GROUP g w STREAMS full >", collectionFull)
 	expectResponse(c, "XDEL full 9", ":1\r\n")
 
-	// Both streams together exceed a commit.
+	// The two streams do not fit in one commit, so each XREADGROUP delivers only one of them.
 	expectResponse(c, "XREADGROUP GROUP g w STREAMS a b > >", deliveredEntries("a", 2, 9))
 	expectResponse(c, "XREADGROUP GROUP g w STREAMS a b > >", deliveredEntries("b", 2, 9))
 }
@@ -111,7 +114,8 @@ func TestMoveFromFullList(t *testing.T) {
 	expectResponse(c, "LMOVE jobs work LEFT RIGHT", "$1\r\na\r\n")
 }
 
-// A value may be over the limit because an earlier release stored it, or because MaxValue was lowered.
+// TestShrinkOversizedValue checks that a collection above the size limit can still be renamed, given a TTL and shrunk.
+// Such a value exists if an older release stored it or MaxValue was lowered.
 func TestShrinkOversizedValue(t *testing.T) {
 	for limit, size := range map[int]int{100: 1000, wire.MaxLongValue: wire.MaxLongValue - 100} {
 		elements := []collection.Element{{Key: make([]byte, size)}, {Key: []byte("a")}, {Key: []byte("b")}}

@@ -12,13 +12,14 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// endless connects to a server with the given request timeout. The server has a list of many equal elements, a large
-// hash that SORT finds by them, and a large string.
+// startWithLargeValues starts a server with the given request timeout and connects to it. Its store holds a list "l" of
+// 60,000 copies of "a", a large hash "wa" that the SORT pattern "w*" finds for each list element, and a 3 MB string
+// "s".
 func startWithLargeValues(t *testing.T, timeout time.Duration) fronttest.Client {
 	m := store.NewMemory(0)
 	t.Cleanup(func() { m.Close() })
 	cfg := resp.Config{Store: m}
-	_, addr := start(t, cfg) // a separate server, so that the timeout does not apply to filling the store
+	_, addr := start(t, cfg) // Fill the store through a separate server, to which the timeout does not apply.
 	p := fronttest.Dial(t, addr)
 	list, hash := []string{"RPUSH", "l"}, []string{"HSET", "wa"}
 	for i := range 30000 {
@@ -31,8 +32,8 @@ func startWithLargeValues(t *testing.T, timeout time.Duration) fronttest.Client 
 	return fronttest.Dial(t, addr)
 }
 
-// TestSlowCommandsTimeOut has commands read the same large value again and again, which would take long: they end when there is
-// no more time for them.
+// TestSlowCommandsTimeOut checks that commands that read the same large value thousands of times are stopped by the
+// request timeout.
 func TestSlowCommandsTimeOut(t *testing.T) {
 	testutil.Large(t)
 	p := startWithLargeValues(t, 100*time.Millisecond)
@@ -43,16 +44,17 @@ func TestSlowCommandsTimeOut(t *testing.T) {
 	} {
 		p.Send(ask)
 		line := p.Line()
-		for strings.HasPrefix(line, "+") { // MULTI, and what it queues
+		for strings.HasPrefix(line, "+") { // Skip the replies to MULTI and to the queued commands.
 			line = p.Line()
 		}
 		if line != "-ERR no answer from the store: the change may still take effect" {
-			t.Errorf("%.40q: answer %q", ask, line)
+			t.Errorf("%.40q: got reply %q, want a timeout error", ask, line)
 		}
 	}
 }
 
-// TestSortExceedsReplyLimit has SORT derive so many values that there is no memory for them.
+// TestSortExceedsReplyLimit checks that SORT is rejected if its BY or GET patterns expand to more data than a reply may
+// hold.
 func TestSortExceedsReplyLimit(t *testing.T) {
 	testutil.Large(t)
 	p := startWithLargeValues(t, testutil.Patience)

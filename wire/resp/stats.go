@@ -12,28 +12,30 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Stats are a server's figures since it was made. They are read one by one: a request that is being counted may be in
-// some and not yet in others.
+// Stats holds a server's statistics since its creation. The counters are not read atomically as a group, so a
+// concurrent request may be included in some counters but not in others.
 type Stats struct {
-	serve.Stats // of connections and bytes
+	serve.Stats // connection and byte counters
 
 	commands map[string]commandStats
-	errors   map[string]uint64 // that clients have heard, by their first words
+	errors   map[string]uint64 // number of error replies by error code, such as "ERR"
 }
 
 type commandStats struct {
 	keyspace.OutcomeCounts
-	refused uint64        // times that it was not carried out
-	took    time.Duration // in all, from the arrivals to the answers, but for the time that they waited
+	refused uint64        // number of calls rejected before execution
+	took    time.Duration // total latency of all calls, excluding time spent blocked
 }
 
-// Answered is how often a command for the store, named in lower case, ended with a status.
+// Answered returns how many calls of the named command finished with status. The name must be in lower case. Only
+// commands that access the store are counted.
 func (s *Stats) Answered(command string, status wire.Status) uint64 {
 	c := s.commands[command]
 	return c.Of(status)
 }
 
-// Each calls f for each command for the store that there was and each status, with how often there was that.
+// Each calls f for every combination of command and status, with the number of calls that finished with that status. It
+// covers only the commands that access the store and have been executed at least once.
 func (s *Stats) Each(f func(command string, status wire.Status, n uint64)) {
 	for name, c := range s.commands {
 		if c.OutcomeCounts == (keyspace.OutcomeCounts{}) {
@@ -45,7 +47,7 @@ func (s *Stats) Each(f func(command string, status wire.Status, n uint64)) {
 	}
 }
 
-// since is what has been counted since then.
+// since returns the statistics accumulated between the earlier snapshot before and s.
 func (s *Stats) since(before *Stats) Stats {
 	now := *s
 	now.Accepted -= before.Accepted
@@ -68,20 +70,21 @@ func (s *Stats) since(before *Stats) Stats {
 	return now
 }
 
-// A counter counts what came of a command.
+// A commandCounter accumulates the statistics of one command: calls by status, rejected calls and total latency.
 type commandCounter struct {
 	keyspace.OutcomeCounter
 	refused atomic.Uint64
 	took    atomic.Int64
 }
 
-// errorCounter counts what clients hear as errors, by the first words. A script may make such words.
+// An errorCounter counts the error replies sent to clients by error code, which is the first word of the reply. Scripts
+// can invent their own codes.
 type errorCounter struct {
 	mu     sync.Mutex
 	byCode map[string]uint64
 }
 
-// maxCodes bounds how many first words are counted.
+// maxCodes limits the number of distinct error codes that INFO errorstats tracks.
 const maxCodes = 128
 
 func (e *errorCounter) add(code string) {
@@ -98,7 +101,8 @@ func (e *errorCounter) add(code string) {
 	}
 }
 
-// codeOf is the first word of an answer that is an error, empty for any other.
+// codeOf returns the error code of a RESP error reply, which is its first word. It returns "" if the reply is not an
+// error.
 func codeOf(answer []byte) string {
 	const maxLen = 32
 	if len(answer) == 0 || answer[0] != '-' {
@@ -111,15 +115,16 @@ func codeOf(answer []byte) string {
 	return string(code)
 }
 
-// An ending is what came of a command of a transaction or script.
+// A nestedResult is the outcome of a command that ran inside a transaction or script. It is used for statistics.
 type nestedResult struct {
 	*command
 	outcome wire.Status
-	code    string // of the error that was the answer
-	refused bool   // it was not carried out
+	code    string // error code of the reply, or "" on success
+	refused bool   // whether the command was rejected before execution
 }
 
-// note keeps an ending, which is counted when the transaction or script is answered.
+// noteResult records the outcome of a nested command. The outcome is added to the server's statistics when the
+// enclosing transaction or script replies.
 func (c *call) noteResult(e nestedResult, answer []byte) {
 	if c.results == nil {
 		c.results = make(map[nestedResult]int)
@@ -128,8 +133,8 @@ func (c *call) noteResult(e nestedResult, answer []byte) {
 	c.results[e]++
 }
 
-// count takes note of what came of a command, and of those within it, which share its time. A script that ends with the
-// error of one of these is no other error.
+// count adds a finished call to the statistics, including the commands nested in it, which each get an equal share of
+// its latency. If a script fails with the error of a nested command, the error is counted only once.
 func (s *Server) count(c *call, outcome wire.Status, answer []byte) {
 	code, took, within := codeOf(answer), time.Since(c.arrival)-c.blockedFor, 0
 	for e, n := range c.results {
@@ -165,7 +170,7 @@ func (s *Server) countOne(c *command, outcome wire.Status, took time.Duration) {
 	}
 }
 
-// Stats reads the server's figures; any goroutine may.
+// Stats returns a snapshot of the server's statistics. It is safe for concurrent use.
 func (s *Server) Stats() Stats {
 	stats := Stats{Stats: s.Server.Stats(), commands: make(map[string]commandStats)}
 	add := func(c *command) {

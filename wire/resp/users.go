@@ -11,30 +11,32 @@ import (
 	"sync/atomic"
 )
 
-// A user is somebody as whom clients log in, with rights. As in Redis, each server has its own users.
+// A user is an ACL account that clients can log in as. As in Redis, users belong to one server and are not replicated.
 type user struct {
 	name  string
-	perms atomic.Pointer[permissions] // nil: the user is gone
+	perms atomic.Pointer[permissions] // current permissions, or nil once the user has been deleted
 }
 
-// rights are what a user may do. They never change: a user gets others.
+// permissions holds the ACL rules of a user. A published value is immutable: ACL SETUSER replaces it with a new one.
 type permissions struct {
-	unrestricted        bool // whatever there is
+	unrestricted        bool // whether all commands and keys are allowed, so that checks can be skipped
 	enabled, noPassword bool
-	passwords           []string // their SHA-256 in hex
-	commands            []string // rules such as +get and -@dangerous, of which the last one counts that is about a command
-	keys, channels      []string // patterns
+	passwords           []string // SHA-256 digests of the passwords, in hex
+	// commands lists rules such as "+get" and "-@dangerous". The last rule that matches a command wins.
+	commands       []string
+	keys, channels []string // glob patterns of the allowed keys and channels
 }
 
-// everything are the rights of the user default.
-var allPermissions = permissions{unrestricted: true, enabled: true, commands: []string{"+@all"}, keys: []string{"*"}, channels: []string{"*"}}
+// allPermissions allows everything. The user "default" has these permissions.
+var allPermissions = permissions{unrestricted: true, enabled: true, commands: []string{"+@all"},
+	keys: []string{"*"}, channels: []string{"*"}}
 
-// nothing are the rights of a new user.
+// noPermissions allows nothing. A newly created user starts with these permissions.
 var noPermissions = permissions{commands: []string{"-@all"}}
 
-// users are those of a server, by name.
+// users is the table of a server's ACL users.
 type users struct {
-	defaultUser *user // default
+	defaultUser *user // the user "default", which every connection starts as
 	mu          sync.Mutex
 	byName      map[string]*user
 }
@@ -42,7 +44,7 @@ type users struct {
 const (
 	defaultUser = "default"
 	maxUsers    = 1000
-	maxRules    = 4 << 10 // bytes of a user's rights
+	maxRules    = 4 << 10 // maximum total bytes of one user's ACL rules
 )
 
 func newUsers(password string) *users {
@@ -60,7 +62,7 @@ func hashPassword(password string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// permissionsOf are those of the user with a name, nil if there is none.
+// permissionsOf returns the permissions of the named user, or nil if there is no such user.
 func (us *users) permissionsOf(name string) *permissions {
 	us.mu.Lock()
 	defer us.mu.Unlock()
@@ -76,7 +78,8 @@ func (us *users) names() []string {
 	return slices.Sorted(maps.Keys(us.byName))
 }
 
-// set makes or changes a user, by all rules or by none. With an error it returns the wrong rule.
+// set creates or updates the named user by applying the ACL rules, either all or none. On failure it returns the
+// offending rule, or the user's name if a size limit was exceeded.
 func (us *users) set(name string, rules []string, table map[string]*command) (wrong string, err error) {
 	us.mu.Lock()
 	defer us.mu.Unlock()
@@ -85,7 +88,8 @@ func (us *users) set(name string, rules []string, table map[string]*command) (wr
 		r = *u.perms.Load()
 	}
 	tooMany := func(rules []string) bool { return len(strings.Join(rules, " "))+len(name) > maxRules }
-	if tooMany(rules) || u == nil && len(us.byName) >= maxUsers { // before time is spent on them
+	// Check the limits before spending time on parsing the rules.
+	if tooMany(rules) || u == nil && len(us.byName) >= maxUsers {
 		return name, errACLLimit
 	}
 	for _, rule := range rules {
@@ -116,7 +120,7 @@ func (us *users) remove(name string) (was bool) {
 	return u != nil
 }
 
-// login finds the user with a password, nil if it is a wrong one.
+// login returns the named user if the user exists, is enabled and accepts password. Otherwise it returns nil.
 func (us *users) login(name, password string) *user {
 	us.mu.Lock()
 	defer us.mu.Unlock()
@@ -135,7 +139,8 @@ func (us *users) login(name, password string) *user {
 	return u
 }
 
-// covers tells whether a rule is about a command, or about the one that it is a part of.
+// covers reports whether an ACL rule such as "+get" or "-@admin" applies to c. A rule that names a command also covers
+// its subcommands.
 func covers(rule string, c *command) bool {
 	name := rule[1:]
 	if category, is := strings.CutPrefix(name, "@"); is {
@@ -145,7 +150,7 @@ func covers(rule string, c *command) bool {
 	return is && (rest == "" || rest[0] == '|')
 }
 
-// mayRun tells whether a user may give a command, whatever its keys.
+// mayRun reports whether the permissions allow command c, regardless of its keys.
 func (perm *permissions) mayRun(c *command) bool {
 	if perm.unrestricted {
 		return true
@@ -155,10 +160,10 @@ func (perm *permissions) mayRun(c *command) bool {
 			return c.allowedBeforeAuth || rule[0] == '+'
 		}
 	}
-	return false // the first rule is about all commands
+	return false // This is unreachable, because the first rule is always "+@all" or "-@all".
 }
 
-// mayUse tells whether a user may use the keys of a command.
+// mayUse reports whether the permissions allow access to all keys of command c with the given arguments.
 func (perm *permissions) mayUse(c *command, args [][]byte) bool {
 	if perm.unrestricted || slices.Contains(perm.keys, "*") {
 		return true
@@ -169,10 +174,11 @@ func (perm *permissions) mayUse(c *command, args [][]byte) bool {
 			return false
 		}
 	}
-	return !c.undeclaredKeys // it finds other keys by itself
+	// A command such as SORT reads keys that cannot be checked in advance, so it requires access to all keys.
+	return !c.undeclaredKeys
 }
 
-// forbid refuses what a user may not do.
+// check returns a NOPERM error reply if the permissions forbid command c or one of its keys, and "" otherwise.
 func (perm *permissions) check(c *command, args [][]byte) staticReply {
 	switch {
 	case !perm.mayRun(c):
@@ -183,27 +189,28 @@ func (perm *permissions) check(c *command, args [][]byte) staticReply {
 	return ""
 }
 
-// forbid refuses what the user may not do any more that was allowed when the client asked for it.
+// check returns an error reply if the user's current permissions forbid command c, and "" otherwise. It rechecks queued
+// and blocked commands, because permissions may have changed since they arrived.
 func (u *user) check(c *command, args [][]byte) staticReply {
 	if r := u.perms.Load(); r != nil {
 		return r.check(c, args)
 	}
-	return noAuth // the user is gone meanwhile
+	return noAuth // The user has been deleted since the command arrived.
 }
 
-// What is wrong with a rule, in Redis' words where Redis has any.
+// These errors describe invalid ACL rules. They use Redis's wording where Redis has an equivalent.
 const (
 	errACLLimit      = staticReply("there are up to 1000 users here, with 4 KiB of rules each")
 	errRule          = staticReply("Syntax error")
-	errAfterWildcard = staticReply("Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does not have any " +
-		"effect. Try 'resetkeys' to start with an empty list of patterns")
+	errAfterWildcard = staticReply("Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid " +
+		"and does not have any effect. Try 'resetkeys' to start with an empty list of patterns")
 	errCommand      = staticReply("Unknown command or category name in ACL")
-	errPasswordHash = staticReply("The password hash must be exactly 64 characters and contain only lowercase hexadecimal " +
-		"characters")
+	errPasswordHash = staticReply("The password hash must be exactly 64 characters and contain only lowercase " +
+		"hexadecimal characters")
 	errPassword = staticReply("The password you are trying to remove from the user does not exist")
 )
 
-// with has the rights that a rule of ACL SETUSER leaves.
+// applyRule returns a copy of the permissions with one ACL SETUSER rule applied.
 func (perm permissions) applyRule(rule string, table map[string]*command) (permissions, error) {
 	if rule == "" {
 		return perm, errRule
@@ -247,12 +254,13 @@ func (perm permissions) applyRule(rule string, table map[string]*command) (permi
 
 var synonyms = map[string]string{"allkeys": "~*", "allchannels": "&*", "allcommands": "+@all", "nocommands": "-@all"}
 
-// without has all but one, in memory of its own.
+// without returns a copy of the slice all from which every occurrence of the string one is removed.
 func without(all []string, one string) []string {
 	return slices.DeleteFunc(slices.Clone(all), func(s string) bool { return s == one })
 }
 
-// changePassword adds a password (>), or the sum of one as ACL LIST tells it (#), or takes one away (< and !).
+// changePassword applies an ACL password rule whose first character is how. '>' and '<' add and remove a plaintext
+// password. '#' and '!' add and remove a password given as its SHA-256 digest.
 func (perm *permissions) changePassword(how byte, password string) error {
 	sum := password
 	if how == '>' || how == '<' {
@@ -284,7 +292,7 @@ func addPattern(to *[]string, pattern string) error {
 	return nil
 }
 
-// allow adds a rule for commands, in lower case.
+// allow adds a lower-case command rule such as "+get" or "-@admin". It fails if the rule matches no command in table.
 func (perm *permissions) allow(rule string, table map[string]*command) error {
 	known := false
 	for _, c := range table {
@@ -304,7 +312,7 @@ func (perm *permissions) allow(rule string, table map[string]*command) error {
 	return nil
 }
 
-// rules are those that give a user these rights, as ACL LIST tells them.
+// rules returns the ACL rules that reproduce these permissions, in the form shown by ACL LIST.
 func (perm *permissions) rules() []string {
 	all := []string{"off"}
 	if perm.enabled {
