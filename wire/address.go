@@ -170,7 +170,7 @@ func (a Address) tcpNetwork() string {
 func (a Address) Listen(ctx context.Context) (net.Listener, error) {
 	switch a.Network() {
 	case "":
-		return nil, &addressError{"", "there is none"}
+		return nil, &addressError{"", "no address given"}
 	case "unix":
 		return listenUnix(ctx, a.path)
 	case "fd":
@@ -192,13 +192,13 @@ func (a Address) Listen(ctx context.Context) (net.Listener, error) {
 func (a Address) CheckDial() error {
 	switch {
 	case a.IsZero():
-		return &addressError{"", "there is none"}
+		return &addressError{"", "no address given"}
 	case a.Network() != "tcp":
 		return nil
 	case a.host == "":
-		return &addressError{a.String(), "it names no host to connect to; it is for listening"}
+		return &addressError{a.String(), "it names no host to connect to, so it can be used only for listening"}
 	case a.port == 0:
-		return &addressError{a.String(), "port 0 is none to connect to"}
+		return &addressError{a.String(), "cannot connect to port 0"}
 	}
 	return nil
 }
@@ -238,5 +238,5 @@ func (a Address) Resolve() (net.Addr, error) {
 	case "unix":
 		return &net.UnixAddr{Name: a.path, Net: "unix"}, nil
 	}
-	return nil, &addressError{a.String(), "where a descriptor leads to is not known"}
+	return nil, &addressError{a.String(), "cannot resolve a file descriptor to a network address"}
 }

@@ -74,19 +74,19 @@ func TestParseAddressNamesTheBadPart(t *testing.T) {
 		"IPv6:127.0.0.1:9001":       "not an IPv6 address",
 		"IP:300.1.1.1:9001":         "not an IPv4 address",
 		"IP:1.2.3:9001":             "not an IPv4 address",
-		"IP:a b:9001":               "not the name of a host",
-		"IP:http//x:9001":           "not the name of a host",
+		"IP:a b:9001":               "not a valid host name",
+		"IP:http//x:9001":           "not a valid host name",
 		"UNIX:":                     "path is missing",
 		"UNIX:@abstract":            "begins with @",
 		"UNIX:/a\x00b":              "zero byte",
-		"UNIX:/" + long(107):        "has 108 bytes, a unix socket's may have 107",
+		"UNIX:/" + long(107):        "is 108 bytes long; the limit for a Unix socket is 107",
 		"FD:":                       `descriptor ""`,
 		"FD:-1":                     `descriptor "-1"`,
 		"FD:+1":                     `descriptor "+1"`,
 		"FD:0:":                     `descriptor ""`,
 		"FD:0:1:2":                  `descriptor "1:2"`,
 		"FD:99999999999":            `descriptor "99999999999"`,
-		"IP:" + long(254) + ":9001": "not the name of a host",
+		"IP:" + long(254) + ":9001": "not a valid host name",
 	} {
 		_, err := wire.ParseAddress(in)
 		if err == nil || !strings.Contains(err.Error(), want) {
@@ -150,10 +150,10 @@ func TestListenAndDial(t *testing.T) {
 		}
 	}
 	if _, err := (wire.Address{}).Listen(ctx); err == nil {
-		t.Error("listened nowhere")
+		t.Error("Listen on the zero Address succeeded")
 	}
 	if _, err := (wire.Address{}).Dial(ctx); err == nil {
-		t.Error("dialled nowhere")
+		t.Error("Dial of the zero Address succeeded")
 	}
 }
 
@@ -169,7 +169,7 @@ func TestListenUnix(t *testing.T) {
 		t.Errorf("on a live socket: %v", err)
 	}
 	if l.Close(); exists(path) {
-		t.Error("the socket is there after Close")
+		t.Error("the socket file still exists after Close")
 	}
 
 	dead, err := net.Listen("unix", path)
@@ -186,11 +186,11 @@ func TestListenUnix(t *testing.T) {
 	l.Close()
 
 	testutil.OK(t, os.WriteFile(path, []byte("precious"), 0o600))
-	if _, err := a.Listen(ctx); err == nil || !strings.Contains(err.Error(), "no socket") {
+	if _, err := a.Listen(ctx); err == nil || !strings.Contains(err.Error(), "not a socket") {
 		t.Errorf("on a file: %v", err)
 	}
 	if b, _ := os.ReadFile(path); string(b) != "precious" {
-		t.Error("a file that is no socket was replaced")
+		t.Error("Listen replaced a regular file")
 	}
 }
 
@@ -259,7 +259,7 @@ func TestAddressParts(t *testing.T) {
 		}
 	}
 	if zero := (wire.Address{}); zero.Network() != "" || zero.AllInterfaces() {
-		t.Error("the zero Address is somewhere")
+		t.Error("the zero Address has a network or listens on all interfaces")
 	}
 }
 

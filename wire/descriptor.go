@@ -41,7 +41,7 @@ func (a Address) dialDescriptor() (net.Conn, error) {
 			return nil, err
 		}
 		if listening {
-			return nil, &addressError{a.String(), "the socket listens, it is not connected"}
+			return nil, &addressError{a.String(), "cannot connect through a listening socket"}
 		}
 		f, err := claimDescriptor(a.read, a)
 		if err != nil {
@@ -76,7 +76,7 @@ func (a Address) isListening() (bool, error) {
 	switch {
 	case errors.Is(err, unix.ENOTSOCK):
 		return false, &addressError{a.String(), fmt.Sprintf(
-			"descriptor %d is not a socket; a read and a write descriptor are FD:READ:WRITE", a.read)}
+			"descriptor %d is not a socket; use FD:READ:WRITE for a pair of pipes or files", a.read)}
 	case err != nil:
 		return false, &addressError{a.String(), fmt.Sprintf("descriptor %d: %v", a.read, err)}
 	}
@@ -136,7 +136,7 @@ func redirectToDevNull(fd int) error {
 
 func errAlreadyClaimed(fd int, a Address) error {
 	return &addressError{a.String(), fmt.Sprintf(
-		"descriptor %d has been taken over already, which can be done once", fd)}
+		"descriptor %d is already in use; an inherited descriptor can be used only once", fd)}
 }
 
 // A pairConn is a net.Conn that reads from one file and writes to another, such as stdin and stdout. The two may be the
@@ -200,7 +200,8 @@ type singleConnListener struct {
 }
 
 func newSingleConnListener(nc net.Conn) *singleConnListener {
-	l := &singleConnListener{nc.LocalAddr(), make(chan net.Conn, 1), make(chan struct{}), make(chan struct{}), sync.Once{}}
+	l := &singleConnListener{addr: nc.LocalAddr(), conn: make(chan net.Conn, 1)}
+	l.connClosed, l.closed = make(chan struct{}), make(chan struct{})
 	l.conn <- &notifyingConn{Conn: nc, connClosed: l.connClosed}
 	return l
 }

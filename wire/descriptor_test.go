@@ -167,10 +167,10 @@ func TestDescriptorIsTakenOnce(t *testing.T) {
 	for range 20 { // open enough files to fill every free descriptor number
 		another, other := connectedPair(t)
 		for _, a := range []wire.Address{single, pair} {
-			if nc, err := a.Dial(ctx); !strings.Contains(errString(err), "taken over already") {
+			if nc, err := a.Dial(ctx); !strings.Contains(errString(err), "already in use") {
 				t.Fatalf("%v, dialled again: %v, %v", a, nc, err)
 			}
-			if l, err := a.Listen(ctx); !strings.Contains(errString(err), "taken over already") {
+			if l, err := a.Listen(ctx); !strings.Contains(errString(err), "already in use") {
 				t.Fatalf("%v, listened on after that: %v, %v", a, l, err)
 			}
 		}

@@ -35,7 +35,7 @@ func readOne(t testing.TB, b []byte, response bool) wire.Message {
 		t.Fatalf("reading %d bytes: %v", len(b), err)
 	}
 	if err := r.Wait(); err == nil {
-		t.Fatal("bytes are left behind the message")
+		t.Fatal("unexpected bytes after the message")
 	}
 	return m
 }
@@ -174,7 +174,7 @@ func TestNames(t *testing.T) {
 func TestMemoryOfLargeMessages(t *testing.T) {
 	m := wire.Message{Op: wire.OpLoad, Payload: make([]byte, 1<<20)}
 	if n := testing.AllocsPerRun(10, func() { wire.AppendMessage(nil, &m) }); n > 2 {
-		t.Errorf("a message is made in %v pieces of memory", n)
+		t.Errorf("encoding took %v allocations, want at most 2", n)
 	}
 	b, rules := wire.AppendMessage(nil, &m), wire.Requests.WithState()
 	rules.Later = true
@@ -189,6 +189,6 @@ func TestMemoryOfLargeMessages(t *testing.T) {
 		testutil.OK(t, r.Read(got))
 	})
 	if n > 20 || len(got.Payload) != len(m.Payload) {
-		t.Errorf("%d bytes are read into %v pieces of memory", len(got.Payload), n)
+		t.Errorf("decoded %d bytes with %v allocations, want 1 MiB with at most 20", len(got.Payload), n)
 	}
 }

@@ -52,11 +52,11 @@ func checkPath(path string) string {
 	case path == "":
 		return "the path is missing: UNIX:/path"
 	case len(path) > maxPath:
-		return fmt.Sprintf("the path has %d bytes, a unix socket's may have %d", len(path), maxPath)
+		return fmt.Sprintf("the path is %d bytes long; the limit for a Unix socket is %d", len(path), maxPath)
 	case strings.ContainsRune(path, 0):
 		return "the path contains a zero byte"
 	case path[0] == '@':
-		return "a path that begins with @ is none in the file system; write ./@ for a file of that name"
+		return "abstract sockets are not supported; use ./@NAME for a file whose name begins with @"
 	}
 	return ""
 }
@@ -78,7 +78,7 @@ func (a *Address) parseDescriptors(s string) string {
 func parseDescriptor(s string) (int, string) {
 	n, err := strconv.ParseUint(s, 10, 31)
 	if err != nil || !allDigits(s) {
-		return 0, fmt.Sprintf("descriptor %q is not a number: FD:N, or FD:READ:WRITE", s)
+		return 0, fmt.Sprintf("descriptor %q is not a number; use FD:N or FD:READ:WRITE", s)
 	}
 	return int(n), ""
 }
@@ -105,7 +105,7 @@ func (a *Address) parseHostPort(s string) string {
 		return "the port is missing: it must be a number up to 65535"
 	case err != nil || !allDigits(port):
 		if host == "" && !bracketed {
-			return fmt.Sprintf("port %q is not a number up to 65535; with a host it is HOST:PORT", port)
+			return fmt.Sprintf("port %q is not a number up to 65535; to specify a host, use HOST:PORT", port)
 		}
 		return fmt.Sprintf("port %q is not a number up to 65535", port)
 	}
@@ -127,7 +127,7 @@ func (a *Address) checkHost(bracketed bool) string {
 	case bracketed:
 		return ""
 	case strings.Contains(a.host, ":"):
-		return fmt.Sprintf("%q contains a colon; an IPv6 address stands in brackets, [::1]:9001", a.host)
+		return fmt.Sprintf("%q contains a colon; put an IPv6 address in brackets, as in [::1]:9001", a.host)
 	case err == nil && a.version() == 6:
 		return fmt.Sprintf("%q is not an IPv6 address", a.host)
 	case err == nil:
@@ -135,7 +135,7 @@ func (a *Address) checkHost(bracketed bool) string {
 	case allDigits(strings.ReplaceAll(a.host, ".", "")):
 		return fmt.Sprintf("%q is not an IPv4 address", a.host)
 	case len(a.host) > 253 || strings.ContainsFunc(a.host, invalidHostRune):
-		return fmt.Sprintf("%q is not the name of a host", a.host)
+		return fmt.Sprintf("%q is not a valid host name", a.host)
 	}
 	return ""
 }

@@ -52,11 +52,11 @@ func TestParseAddOrder(t *testing.T) {
 			t.Errorf("%s: an error and a result", x.name)
 		}
 		if err == nil && !bytes.Equal(wire.AppendAdd(nil, id, data, timeout), x.payload) {
-			t.Errorf("%s: written otherwise than read", x.name)
+			t.Errorf("%s: re-encoding changed the payload", x.name)
 		}
 	}
 	if !errors.Is(wire.ErrShortAdd, wire.ErrCorrupt) {
-		t.Error("a short ADD is no corruption")
+		t.Error("ErrShortAdd does not match ErrCorrupt")
 	}
 }
 
@@ -126,10 +126,10 @@ func FuzzParseAdd(f *testing.F) {
 			return
 		}
 		if err := wire.CheckAdd(id, data, timeout); err != nil {
-			t.Fatalf("let through: %v", err)
+			t.Fatalf("ParseAdd accepted an invalid ADD: %v", err)
 		}
 		if !bytes.Equal(wire.AppendAdd(nil, id, data, timeout), payload) {
-			t.Fatal("written otherwise than read")
+			t.Fatal("re-encoding changed the payload")
 		}
 	})
 }

@@ -90,7 +90,8 @@ func TestRules(t *testing.T) {
 		})
 	}
 	t.Run("request to a client", func(t *testing.T) {
-		if n, err := feedByteByByte(t, unhex(t, "00110000 00"+rest), wire.Responses); err != wire.ErrDirection || n != 5 {
+		n, err := feedByteByByte(t, unhex(t, "00110000 00"+rest), wire.Responses)
+		if err != wire.ErrDirection || n != 5 {
 			t.Errorf("%v after %d bytes", err, n)
 		}
 	})
@@ -155,7 +156,7 @@ func TestReaderAllocations(t *testing.T) {
 			t.Fatalf("%d bytes kept for a frame that never came", cap(m.Payload))
 		}
 	}); n != 0 {
-		t.Errorf("%v allocations on a peer's word", n)
+		t.Errorf("got %v allocations for a truncated frame, want 0", n)
 	}
 
 	b := wire.AppendMessage(nil, &wire.Message{Op: wire.OpAdd, Payload: make([]byte, wire.MaxPayload)})
@@ -167,10 +168,10 @@ func TestReaderAllocations(t *testing.T) {
 		testutil.OK(t, r.Read(&m))
 		out = wire.AppendMessage(out[:0], &m)
 	}); n != 0 {
-		t.Errorf("%v allocations for a message in memory that was there", n)
+		t.Errorf("got %v allocations with preallocated buffers, want 0", n)
 	}
 	if !bytes.Equal(out, b) {
-		t.Error("the message has changed on its way")
+		t.Error("the message changed in a round trip")
 	}
 }
 
@@ -198,7 +199,7 @@ func FuzzFrameHeader(f *testing.F) {
 		case good && whole != nil, !good && whole == nil:
 			t.Fatalf("%x: %v", b, whole)
 		case whole != nil && whole != io.EOF && !errors.Is(whole, wire.ErrCorrupt):
-			t.Fatalf("%v is no corruption", whole)
+			t.Fatalf("%v does not match ErrCorrupt", whole)
 		}
 	})
 }
@@ -232,7 +233,7 @@ func FuzzReader(f *testing.F) {
 			rest = rest[n:]
 			if err != nil {
 				if err != io.EOF && !errors.Is(err, wire.ErrCorrupt) {
-					t.Fatalf("%v is no corruption", err)
+					t.Fatalf("%v does not match ErrCorrupt", err)
 				}
 				if err == io.EOF && taken > len(b) {
 					t.Fatalf("%d bytes read of %d", taken, len(b))
@@ -240,7 +241,7 @@ func FuzzReader(f *testing.F) {
 				return
 			}
 			if len(m.Payload) > wire.MaxPayload || m.Response != response || m.Op >= wire.UserOps {
-				t.Fatalf("%+v was let through", m)
+				t.Fatalf("accepted the invalid message %+v", m)
 			}
 			taken += wire.Size(len(m.Payload))
 			again := readOne(t, wire.AppendMessage(nil, &m), response)

@@ -47,17 +47,17 @@ const (
 var statuses = map[Status]struct{ name, text string }{
 	OK:              {"OK", "ok"},
 	NotOK:           {"NOTOK", "no such session"},
-	Disconnected:    {"DISCONNECTED", "disconnected: no answer from the cache"},
+	Disconnected:    {"DISCONNECTED", "disconnected: no response from the cache"},
 	Corrupt:         {"CORRUPT", "corrupt request"},
 	MatchingSession: {"MATCHING_SESSION", "a session with that id exists"},
 	TimeoutRange:    {"TIMEOUT_RANGE", "timeout out of range"},
 	IDRange:         {"ID_RANGE", "session id length out of range"},
 	DataRange:       {"DATA_RANGE", "session data length out of range"},
 	OtherVersion:    {"VERSION", "the record has another version"},
-	UnknownRequest:  {"UNKNOWN_REQUEST", "this server does not know that operation: a later version may"},
+	UnknownRequest:  {"UNKNOWN_REQUEST", "operation not supported by this server; it may need an upgrade"},
 	OtherType:       {"OTHER_TYPE", "the record is of another type"},
-	Full:            {"FULL", "no room for another record"},
-	UnknownClient:   {"UNKNOWN_CLIENT", "the client was forgotten: it has to register again"},
+	Full:            {"FULL", "store is full: record not stored"},
+	UnknownClient:   {"UNKNOWN_CLIENT", "client session expired; register again"},
 }
 
 // Error returns a description of the status.

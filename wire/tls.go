@@ -48,7 +48,7 @@ func (l *tlsListener) Accept() (net.Conn, error) {
 // checkTLS returns an error if a has the prefix TLS: but has not been given a configuration with WithTLS.
 func (a Address) checkTLS() error {
 	if a.Secure() && (a.tls == nil || a.tls.Config == nil) {
-		return &addressError{a.String(), "it needs a certificate"}
+		return &addressError{a.String(), "a TLS address needs a certificate, but none is configured"}
 	}
 	return nil
 }

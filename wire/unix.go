@@ -58,7 +58,7 @@ func listenUnix(ctx context.Context, path string) (net.Listener, error) {
 	case statErr != nil:
 		return nil, err
 	case info.Mode().Type() != os.ModeSocket:
-		return nil, fmt.Errorf("%w: %s is there and no socket", err, path)
+		return nil, fmt.Errorf("%w: %s exists and is not a socket", err, path)
 	}
 	var d net.Dialer
 	nc, dialErr := d.DialContext(ctx, "unix", path)
@@ -67,10 +67,10 @@ func listenUnix(ctx context.Context, path string) (net.Listener, error) {
 		return nil, fmt.Errorf("%w: another process listens there", err)
 	}
 	if !errors.Is(dialErr, syscall.ECONNREFUSED) {
-		return nil, fmt.Errorf("%w: and it can't be told whether another process listens there: %w", err, dialErr)
+		return nil, fmt.Errorf("%w: cannot check whether another process listens there: %w", err, dialErr)
 	}
 	if err := os.Remove(path); err != nil {
-		return nil, fmt.Errorf("replacing a socket that nobody listens on: %w", err)
+		return nil, fmt.Errorf("cannot remove stale socket: %w", err)
 	}
 	return bindUnix(ctx, path)
 }

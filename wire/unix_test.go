@@ -38,7 +38,7 @@ func TestOneReplacesDeadSocket(t *testing.T) {
 			l.Close()
 		}
 		if n != 1 {
-			t.Fatalf("%d listen there", n)
+			t.Fatalf("got %d listeners, want 1", n)
 		}
 	}
 }

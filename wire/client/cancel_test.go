@@ -45,7 +45,7 @@ func TestCancelUnsent(t *testing.T) {
 			}
 		}
 		if got := c.InFlight(); got != 1+n-len(given) {
-			t.Errorf("%d requests are under way, want %d", got, 1+n-len(given))
+			t.Errorf("got %d requests in flight, want %d", got, 1+n-len(given))
 		}
 		p.request()
 		slices.Sort(given)
@@ -54,7 +54,7 @@ func TestCancelUnsent(t *testing.T) {
 				continue
 			}
 			if got, want := string(p.request().Payload), fmt.Sprint("id", i); got != want {
-				t.Fatalf("%q goes out, want %q", got, want)
+				t.Fatalf("sent %q, want %q", got, want)
 			}
 		}
 		synctest.Wait()

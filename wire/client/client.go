@@ -124,7 +124,7 @@ func At(a wire.Address, opts ...Option) (*Client, error) {
 func (c *Client) setAddress(a wire.Address) error {
 	if c.tls != nil {
 		if c.dial != nil || !a.Secure() {
-			return errors.New("client: WithTLS is for an address TLS:HOST:PORT, without WithDialer")
+			return errors.New("client: WithTLS requires a TLS:HOST:PORT address and cannot be used with WithDialer")
 		}
 		a = a.WithTLS(c.tls)
 	}

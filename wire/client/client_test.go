@@ -96,21 +96,21 @@ func TestResponses(t *testing.T) {
 			c, s := newClient(t, respondAlways(tt.answer))
 			ctx := t.Context()
 			if _, err := c.Get(ctx, id); err != tt.get {
-				t.Errorf("answer %q: Get says %v, want %v", tt.answer, err, tt.get)
+				t.Errorf("response %q: Get returned %v, want %v", tt.answer, err, tt.get)
 			}
 			for name, err := range map[string]error{
 				"Add": c.Add(ctx, id, data, time.Second), "Remove": c.Remove(ctx, id), "Have": c.Have(ctx, id),
 			} {
 				if name == "Add" && tt.status == wire.NotOK {
 					if !errors.Is(err, wire.NotOK) || !strings.Contains(err.Error(), "refused") {
-						t.Errorf("an ADD that was refused ends with %v", err)
+						t.Errorf("refused ADD returned %v, want NotOK with an explanation", err)
 					}
 				} else if err != tt.status {
-					t.Errorf("answer %q: %s says %v, want %v", tt.answer, name, err, tt.status)
+					t.Errorf("response %q: %s returned %v, want %v", tt.answer, name, err, tt.status)
 				}
 			}
 			if n := s.dialled(); n != 1 {
-				t.Errorf("%d connections for answers that are in order", n)
+				t.Errorf("got %d connections after valid responses, want 1", n)
 			}
 		})
 	}
@@ -124,7 +124,7 @@ func TestStatusOfTwoBytes(t *testing.T) {
 		synctest.Wait()
 		_, err = c.Get(t.Context(), []byte("id"))
 		if err != nil || s.dialled() != 2 {
-			t.Errorf("after a corrupt answer: %v, %d connections", err, s.dialled())
+			t.Errorf("after a corrupt response: %v, %d connections", err, s.dialled())
 		}
 	})
 }
@@ -296,7 +296,7 @@ func TestServerThatOnlyAccepts(t *testing.T) {
 		for range 1000 {
 			synctest.Wait()
 			if err := c.Have(t.Context(), []byte("id")); err == nil {
-				t.Error("answered by nobody")
+				t.Error("Have succeeded although the server never responds")
 			}
 			time.Sleep(10 * time.Millisecond)
 		}
@@ -360,7 +360,7 @@ func TestDialErrors(t *testing.T) {
 	_, err := Dial("IP:x:1", WithDialer(func(context.Context) (net.Conn, error) { return nil, refused }))
 	wantErrors(t, err, refused)
 	if _, err := Dial("localhost"); err == nil {
-		t.Error("an address without its kind was taken")
+		t.Error("Dial accepted an address without a prefix")
 	}
 	_, err = Dial("IP:x:1", WithDialTimeout(time.Millisecond), WithDialer(func(ctx context.Context) (net.Conn, error) {
 		<-ctx.Done()
@@ -389,7 +389,7 @@ func TestWithTLS(t *testing.T) {
 			t.Errorf("without a configuration: %v", err)
 		}
 		if _, err = connect(secure.WithTLS(new(wire.TLS))); err == nil {
-			t.Error("an address without a configuration was taken")
+			t.Error("a TLS address without a configuration was accepted")
 		}
 		plain := testutil.Address(t, "IP:"+web.Listener.Addr().String())
 		if _, err = connect(plain, WithTLS(trusting)); err == nil {
@@ -397,7 +397,7 @@ func TestWithTLS(t *testing.T) {
 		}
 		dialer := WithDialer(func(ctx context.Context) (net.Conn, error) { return plain.Dial(ctx) })
 		if _, err = connect(secure, WithTLS(trusting), dialer); err == nil {
-			t.Error("a connection of a dialer was used without TLS")
+			t.Error("WithTLS was accepted together with WithDialer")
 		}
 	}
 }

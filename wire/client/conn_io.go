@@ -119,7 +119,7 @@ func (c writeSource) Wrote(n int, err error) {
 		}
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		err = fmt.Errorf("the peer took nothing for %v: %w", c.writeTimeout, err)
+		err = fmt.Errorf("write timed out: the peer read nothing for %v: %w", c.writeTimeout, err)
 	}
 	c.markLost(err)
 }
@@ -187,9 +187,9 @@ func (c *Conn) matchResponse(m *wire.Message) (*call, error) {
 	case k == nil:
 		return nil, nil
 	case k.list != nil:
-		return nil, fmt.Errorf("%w: answer to a request that was not sent", wire.ErrCorrupt)
+		return nil, fmt.Errorf("%w: response to a request that was not sent", wire.ErrCorrupt)
 	case k.op != m.Op:
-		return nil, fmt.Errorf("%w: answer for operation %d to a request for operation %d", wire.ErrCorrupt, m.Op, k.op)
+		return nil, fmt.Errorf("%w: response has operation %d, request had %d", wire.ErrCorrupt, m.Op, k.op)
 	}
 	delete(c.pending, m.UID)
 	return k, nil

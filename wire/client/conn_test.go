@@ -69,7 +69,7 @@ func TestResponseIsCopied(t *testing.T) {
 		_, _ = c.Do(t.Context(), wire.OpGet, []byte("another one"))
 	}
 	if string(first) != "the first" {
-		t.Errorf("an answer changed under its owner: %q", first)
+		t.Errorf("later requests overwrote the first response: %q", first)
 	}
 }
 
@@ -97,7 +97,7 @@ func TestContextDone(t *testing.T) {
 		p.respond(m, "too late")
 		p.respond(n, "in time")
 		if r := <-next; r.err != nil || string(r.payload) != "in time" {
-			t.Errorf("after a late answer: %q, %v", r.payload, r.err)
+			t.Errorf("after a late response: %q, %v", r.payload, r.err)
 		}
 	})
 }
@@ -308,7 +308,7 @@ func TestStart(t *testing.T) {
 			t.Error(s)
 		}
 		if canceled, _ := c.Cancel(gone); canceled {
-			t.Error("canceled a request that had ended")
+			t.Error("Cancel succeeded for a finished request")
 		}
 		if len(got) != 0 {
 			t.Errorf("called for a canceled request: %s", <-got)
@@ -321,7 +321,7 @@ func TestSilence(t *testing.T) {
 		c, p := newConnPair(t, ConnConfig{})
 		time.Sleep(time.Hour)
 		if s := c.Silence(); s != 0 {
-			t.Errorf("silent for %v, and nothing was asked", s)
+			t.Errorf("Silence() = %v without any request, want 0", s)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -362,7 +362,7 @@ func TestRequestAgainstTheRules(t *testing.T) {
 	_, err = c.Do(t.Context(), wire.OpAdd, make([]byte, wire.MaxPayload+1))
 	wantErrors(t, err, ErrRequest, ErrNotSent)
 	if c.InFlight() != 0 || c.Err() != nil {
-		t.Error("a bad request left something behind")
+		t.Error("an invalid request stayed in flight or closed the connection")
 	}
 }
 
@@ -392,7 +392,7 @@ func TestFarewellTwice(t *testing.T) {
 	p.respond(m, "\x02")
 	<-leaving
 	if again := c.AskFarewell(); again != leaving {
-		t.Error("a second question has another answer")
+		t.Error("the second AskFarewell returned a different channel")
 	}
 	p.respond(m, "\x02")
 	answered := doAsync(t.Context(), c, wire.OpHave, "id")

@@ -59,7 +59,7 @@ func Example() {
 	fmt.Println("remove:", c.Remove(ctx, id))
 
 	_, err = c.Get(ctx, id)
-	fmt.Println("get:", err, errors.Is(err, wire.NotOK))
+	fmt.Println("get:", err, errors.Is(err, client.ErrNotFound))
 
 	// Output:
 	// add: <nil>
@@ -132,11 +132,11 @@ func ExampleClient_errors() {
 	case err == nil:
 		fmt.Println("removed")
 	case errors.As(err, &response):
-		fmt.Println("the server answered:", response)
+		fmt.Println("the server responded:", response)
 	case errors.Is(err, client.ErrNotSent):
-		fmt.Println("nothing was sent: it can be tried elsewhere, or later")
+		fmt.Println("not sent: safe to retry, on any server")
 	case errors.Is(err, client.ErrTimeout), errors.Is(err, client.ErrLost):
-		fmt.Println("sent, and no answer: it may have been removed or not")
+		fmt.Println("no response: the session may or may not have been removed")
 	}
-	// Output: nothing was sent: it can be tried elsewhere, or later
+	// Output: not sent: safe to retry, on any server
 }

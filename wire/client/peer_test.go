@@ -29,7 +29,7 @@ func (p *peer) request() wire.Message {
 	p.t.Helper()
 	var m wire.Message
 	if err := p.r.Read(&m); err != nil {
-		p.t.Errorf("peer reads a request: %v", err)
+		p.t.Errorf("reading a request: %v", err)
 	}
 	return m
 }
@@ -38,7 +38,7 @@ func (p *peer) respond(m wire.Message, payload string) {
 	p.t.Helper()
 	m.Response, m.Payload = true, []byte(payload)
 	if _, err := p.nc.Write(wire.AppendMessage(nil, &m)); err != nil {
-		p.t.Errorf("peer answers: %v", err)
+		p.t.Errorf("writing the response: %v", err)
 	}
 }
 

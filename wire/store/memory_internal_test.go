@@ -33,17 +33,17 @@ func TestMemoryReclaimsExpired(t *testing.T) {
 		time.Sleep(4 * time.Second)
 		synctest.Wait()
 		if n := held(); n != 10+3*sweepBatch {
-			t.Errorf("%d held after the first have expired", n)
+			t.Errorf("got %d items after 4 s, want only the unexpired ones", n)
 		}
 		time.Sleep(57 * time.Second)
 		synctest.Wait()
 		if n := held(); n != 10 {
-			t.Errorf("%d held after the many have expired", n)
+			t.Errorf("got %d items after 61 s, want 10", n)
 		}
 		time.Sleep(time.Hour)
 		synctest.Wait()
 		if n := held(); n != 0 || m.nextToExpire() != nil {
-			t.Errorf("%d held in the end", n)
+			t.Errorf("got %d items after all expired, want 0", n)
 		}
 	})
 }

@@ -71,7 +71,7 @@ func TestMemoryCountsWhatItDrops(t *testing.T) {
 		is := func(expired, evicted uint64) {
 			t.Helper()
 			if e, p := m.Dropped(); e != expired || p != evicted {
-				t.Errorf("%d have expired and %d were pushed out, want %d and %d", e, p, expired, evicted)
+				t.Errorf("got %d expired and %d evicted, want %d and %d", e, p, expired, evicted)
 			}
 		}
 		mustAdd(t, m, "a", time.Second)
@@ -103,7 +103,7 @@ func TestMemoryExpiry(t *testing.T) {
 		mustAdd(t, m, "week", wire.MaxTimeout)
 		time.Sleep(time.Second - 1)
 		if !has(m, "id") || m.Len() != 2 {
-			t.Fatal("gone too early")
+			t.Fatal("the session expired too early")
 		}
 		time.Sleep(time.Nanosecond)
 		_, err := m.Get(background, id)
@@ -118,7 +118,7 @@ func TestMemoryExpiry(t *testing.T) {
 		mustAdd(t, m, "id", 0)
 		mustAdd(t, m, "id", time.Second) // replaces a session that has expired
 		if !has(m, "id") {
-			t.Error("the second life is lost")
+			t.Error("a session that replaced an expired one is missing")
 		}
 		time.Sleep(wire.MaxTimeout)
 		if n := m.Len(); n != 0 {
@@ -143,13 +143,13 @@ func TestMemoryLimit(t *testing.T) {
 		}
 		for k := range n {
 			if want := k >= n-limit; has(m, fmt.Sprint(k)) != want {
-				t.Errorf("session %d: there should be %v", k, want)
+				t.Errorf("session %d: want present = %v", k, want)
 			}
 		}
 		m.Remove(background, fmt.Append(nil, n-1))
 		mustAdd(t, m, "in the gap", time.Second)
 		if !has(m, fmt.Sprint(n-limit)) || !has(m, "in the gap") {
-			t.Error("a gap was not used")
+			t.Error("a session was evicted although the store had free capacity")
 		}
 
 		ties := store.NewMemory(2)
@@ -158,7 +158,7 @@ func TestMemoryLimit(t *testing.T) {
 			mustAdd(t, ties, id, time.Minute)
 		}
 		if has(ties, "1") || !has(ties, "2") || !has(ties, "3") {
-			t.Error("of equals, not the oldest went")
+			t.Error("among sessions with the same expiry, the oldest was not evicted first")
 		}
 	})
 }

@@ -34,7 +34,7 @@ var ErrFull error = fullError{}
 
 type fullError struct{}
 
-func (fullError) Error() string { return "no room for another record" }
+func (fullError) Error() string { return "store is full: record not stored" }
 
 func (fullError) Unwrap() error { return wire.Disconnected }
 

@@ -45,7 +45,7 @@ func TestMemoryLimitOfRecords(t *testing.T) {
 		mustAdd(t, m, "second", time.Hour)
 		put("lock", time.Second)
 		if !there("lock") || has(m, "first") || !has(m, "second") {
-			t.Error("no session went for the lock")
+			t.Error("storing a record did not evict the oldest session")
 		}
 		if n := m.EvictedRecords(); n != 0 {
 			t.Errorf("a session was counted as %d records", n)
@@ -53,22 +53,22 @@ func TestMemoryLimitOfRecords(t *testing.T) {
 		put("old", 0)
 		put("young", 0)
 		if there("lock") || m.Len() != 2 {
-			t.Error("the record that expires soonest did not go first")
+			t.Error("the record that expires soonest was not evicted first")
 		}
 		if n := m.EvictedRecords(); n != 1 {
 			t.Errorf("%d records were evicted", n)
 		}
 		lock := wire.Record{Timeout: time.Second}
 		if _, err := m.Put(background, []byte("lock"), lock, wire.Condition{}); err != store.ErrFull {
-			t.Errorf("a record that would go first: %v", err)
+			t.Errorf("Put of a record that would be evicted at once: got %v, want ErrFull", err)
 		}
 		mustAdd(t, m, "session", wire.MaxTimeout)
 		if !there("old") || !there("young") || has(m, "session") {
-			t.Error("the session did not go first")
+			t.Error("the session was not evicted first")
 		}
 		put("youngest", 0)
 		if there("old") || !there("young") || !there("youngest") {
-			t.Error("the oldest record did not go first")
+			t.Error("the oldest record was not evicted first")
 		}
 		time.Sleep(1000 * time.Hour)
 		if !there("young") || m.Len() != 2 {
@@ -175,7 +175,7 @@ func TestTurns(t *testing.T) {
 		ctx, cancel := context.WithCancel(background)
 		cancel()
 		if _, err := turns.Update(ctx, s, []byte("k"), more); err != wire.Disconnected {
-			t.Errorf("a second turn: %v", err)
+			t.Errorf("canceled update waiting for the key lock: got %v, want Disconnected", err)
 		}
 		return nil, nil
 	})
@@ -186,15 +186,15 @@ func TestTurns(t *testing.T) {
 // version from before a restart cannot match a newer record.
 func TestMemoryVersionsAcrossRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		key, heard := []byte("key"), map[uint64]bool{}
+		key, seen := []byte("key"), map[uint64]bool{}
 		for life := range 20 {
 			m := store.NewMemory(0)
 			for range 100 {
 				version, err := m.Put(background, key, wire.Record{}, wire.Condition{})
-				if err != nil || heard[version] {
-					t.Fatalf("life %d: %v, or version %d was there before", life, err, version)
+				if err != nil || seen[version] {
+					t.Fatalf("restart %d: error %v, or version %d was reused", life, err, version)
 				}
-				heard[version] = true
+				seen[version] = true
 			}
 			m.Close()
 			time.Sleep(time.Millisecond) // a real restart takes at least this long

@@ -191,7 +191,7 @@ type Batcher interface {
 
 // ErrAlone is the result of a request that [Batcher.Batch] did not execute. The caller should resubmit the request
 // individually.
-var ErrAlone = errors.New("not carried out in a batch")
+var ErrAlone = errors.New("request not executed in the batch; resubmit it individually")
 
 // A Guide is a [Store] that is one of several replicas and knows which replica responds fastest, usually the leader.
 // The server passes this routing hint to proxies that request it.

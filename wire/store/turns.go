@@ -53,7 +53,7 @@ func (t *Turns) Update(ctx context.Context, s Records, key []byte, change Change
 }
 
 // errUnchanged aborts the write of a batch in which every update failed, so that there is nothing to store.
-var errUnchanged = errors.New("the record stays as it is")
+var errUnchanged = errors.New("record unchanged")
 
 // maxBatchValueBytes limits the memory used by one batch of updates. The batch ends once the values that its updates
 // have produced exceed this many bytes in total.

@@ -136,7 +136,7 @@ func TestTurnsBatching(t *testing.T) {
 			versions = append(versions, c.version)
 		}
 		if u.calls != "lplp" {
-			t.Errorf("the store was asked for %s", u.calls)
+			t.Errorf("unexpected sequence of store calls: %s", u.calls)
 		}
 		r, err := u.m.Load(background, []byte("k"), true)
 		if string(r.Value) != "21" || r.Timeout == 0 || err != nil {
@@ -144,7 +144,7 @@ func TestTurnsBatching(t *testing.T) {
 		}
 		for _, v := range versions[:len(versions)-1] {
 			if v == r.Version {
-				t.Errorf("version %d is that of an earlier value too", v)
+				t.Errorf("the final version %d was also given to an earlier value", v)
 			}
 		}
 		if versions[0] != versions[1] || versions[len(versions)-1] != r.Version {
@@ -225,7 +225,7 @@ func TestTurnsCanceled(t *testing.T) {
 		cancelFirst()
 		synctest.Wait()
 		if len(a) > 0 || len(b) > 0 {
-			t.Error("one was canceled, and the other did not go on")
+			t.Error("the batch ended although only one of its updates was canceled")
 		}
 		cancelSecond()
 		if a, b := <-a, <-b; a.err != wire.Disconnected || b.err != wire.Disconnected {
@@ -292,7 +292,7 @@ func TestTurnsValues(t *testing.T) {
 			t.Errorf("the old values were %v", seen)
 		}
 		if u.calls != "lplplplp" {
-			t.Errorf("the store was asked for %s", u.calls)
+			t.Errorf("unexpected sequence of store calls: %s", u.calls)
 		}
 	})
 }
