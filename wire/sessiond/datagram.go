@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// The layout of a datagram.
+// These constants define the datagram format: the protocol version, the field sizes in bytes, and the response types.
 const (
 	protocolVersion = 1
 	headerSize      = 4
@@ -19,7 +19,7 @@ const (
 	notFound = 0x80
 )
 
-// A command is the type of a request.
+// A command is the type byte of a request: NEW, GET or REMOVE.
 type command uint8
 
 const (
@@ -32,14 +32,14 @@ const (
 
 func (c command) String() string { return [numCommands]string{"new", "get", "remove"}[c] }
 
-// A datagram is a request, and has room for its answer.
+// A datagram holds one received request. Its buffer is reused for the response.
 type datagram struct {
-	bytes   [maxSize + 1]byte // one more, to know what is too long
+	bytes   [maxSize + 1]byte // the extra byte detects oversized datagrams
 	size    int
 	from    netip.AddrPort
-	waited  time.Duration // from its arrival at this machine until it was read
-	arrival time.Time     // when it was read
-	oob     [64]byte      // what the system says of its arrival
+	waited  time.Duration // time spent in the kernel's receive queue
+	arrival time.Time     // when the server read the datagram
+	oob     [64]byte      // control messages with the kernel's receive timestamp
 }
 
 func (d *datagram) valid() bool {
@@ -54,7 +54,7 @@ func (d *datagram) timeout() time.Duration {
 	return time.Duration(binary.BigEndian.Uint16(d.bytes[2:])) * time.Second
 }
 
-// receive reads the next datagram.
+// receive reads the next datagram from c into d.
 func (d *datagram) receive(c *net.UDPConn) error {
 	n, oobLen, _, from, err := c.ReadMsgUDPAddrPort(d.bytes[:], d.oob[:])
 	d.size, d.from, d.arrival = n, from, time.Now()
@@ -62,7 +62,8 @@ func (d *datagram) receive(c *net.UDPConn) error {
 	return err
 }
 
-// answer makes the answer of the request.
+// response overwrites the request in d with its response, and returns the encoded bytes. ok says whether the session
+// was found.
 func (d *datagram) response(ok bool, value []byte) []byte {
 	if d.bytes[1] = notFound; ok {
 		d.bytes[1] = found

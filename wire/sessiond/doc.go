@@ -1,29 +1,30 @@
-// Package sessiond serves TLS sessions to stunnel, which asks for them by UDP, in front of any [store.Store].
+// Package sessiond implements stunnel's sessiond protocol, a TLS session cache over UDP, on top of any [store.Store].
 //
 //	sessions := store.NewMemory(1000000)
 //	s, err := sessiond.New(sessiond.Config{Store: sessions})
 //	...
-//	go s.Serve(conn)     // for each UDP socket
+//	go s.Serve(conn) // once for each UDP socket
 //	...
-//	s.Shutdown(ctx)      // ends what has begun
+//	s.Shutdown(ctx) // waits for the requests in flight
 //	sessions.Close()
 //
 // # Protocol
 //
-// A request is a datagram, and so is the answer, which only a GET has:
+// Each request is one datagram. Only GET has a response, which has the same layout:
 //
 //	u8 version, 1 | u8 type | u16 timeout in seconds | 32 bytes key | value, up to 512 bytes
 //
-//	NEW     0     stores a session; its id is the key, with NULs behind it if it is shorter
-//	GET     1     is answered with the type 0x81 and the value, or with 0x80 and none; the key is the request's
-//	REMOVE  2     stunnel sends it also when its own cache is full: see Config.AllowRemove
+//	NEW     0     stores a session; the key is the session ID, padded with NUL bytes
+//	GET     1     the response repeats the key, with type 0x81 and the value, or type 0x80 if not found
+//	REMOVE  2     deletes a session; stunnel also sends it when its own cache is full (see Config.AllowRemove)
 //
-// stunnel waits a few milliseconds for an answer, and then does a full handshake. So what can't be done soon is not
-// done at all: a datagram that has waited for longer than Config.MaxWait, or for which there is no room, is dropped.
+// stunnel waits only a few milliseconds for a response, and then falls back to a full handshake. So the server drops
+// requests that it cannot serve promptly: those that have been queued for longer than Config.MaxWait, and those that
+// exceed Config.MaxRequests.
 //
-// # Who may ask
+// # Access control
 //
-// Nothing in a datagram proves who has sent it, and whoever gets an answer has the keys of a TLS session. An answer
-// with a value is up to 15 times as long as its request, so a server that answers everybody could be used to flood
-// others in whose name requests are forged. Requests are therefore heard from [Config.Clients] only.
+// Datagrams are not authenticated, and a response contains the keys of a TLS session. A response is also up to 15 times
+// as large as its request, so an open server could be abused for amplification attacks with forged source addresses.
+// The server therefore accepts requests only from [Config.Clients].
 package sessiond

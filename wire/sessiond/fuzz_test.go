@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/wire/sessiond"
 )
 
-// FuzzDatagram sends anything. Only a GET is answered, with its key, and the next request is served.
+// FuzzDatagram sends arbitrary datagrams. It checks that only a valid GET gets a response, that the response repeats
+// the key, and that the server still serves the next request.
 func FuzzDatagram(f *testing.F) {
 	f.Add(datagram(add, 300, "k", "value"))
 	f.Add(datagram(get, 0, "k", ""))

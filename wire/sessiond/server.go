@@ -17,42 +17,45 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// ErrClosed is what Serve returns when the server has been shut down before it was called.
+// ErrClosed is returned by Serve if it is called after Shutdown or Close.
 var ErrClosed = errors.New("sessiond: closed")
 
-// A Config is what [New] builds a server from. Only Store is required; elsewhere the zero value means the default.
+// A Config configures a [Server]. Only Store is required; any other zero field selects its default.
 type Config struct {
-	// Store answers the requests. Closing it is up to the caller, after the server is closed.
+	// Store holds the sessions. The caller must close it after closing the server.
 	Store store.Store
-	// Logger hears of failing stores and of requests that are dropped. Default: nobody does.
+	// Logger receives warnings about store failures and dropped requests. If it is nil, nothing is logged.
 	Logger *slog.Logger
-	// Observe, if not nil, is told of each request that was for the store: "new", "get" or "remove", what came of it,
-	// and the time since it was read. It is called on the serving goroutines, many at a time, and must be quick.
+	// Observe, if not nil, is called after each request that reached the store. It receives the command ("new", "get"
+	// or "remove"), the resulting status, and the time since the request was read. It is called concurrently from the
+	// serving goroutines, and must be fast.
 	Observe func(command string, status wire.Status, took time.Duration)
-	// Clients are the networks whose requests are heard. Default: the loopback, and private and link-local addresses.
+	// Clients lists the networks from which requests are accepted. The default is loopback, private and link-local
+	// addresses.
 	Clients []netip.Prefix
-	// AllowRemove lets clients delete sessions. stunnel does that also when its own cache is full, with sessions that
-	// others may still want.
+	// AllowRemove lets clients delete sessions. It is off by default, because stunnel also sends REMOVE when it evicts
+	// a session from its own full cache, although other servers may still need that session.
 	AllowRemove bool
-	// MaxWait is the longest that a request may have waited to be read, as after the process was suspended. Older ones
-	// are dropped, where the system tells when they arrived, as Linux does. Default 1 s.
+	// MaxWait is the maximum time that a request may spend in the socket's receive queue, for example while the process
+	// is suspended. Older requests are dropped. This needs kernel receive timestamps, which are used only on Linux. The
+	// default is 1 s.
 	MaxWait time.Duration
-	// RequestTimeout is the longest that the store may take. Default 2 s.
+	// RequestTimeout is the timeout for each store operation. The default is 2 s.
 	RequestTimeout time.Duration
-	// MaxRequests is the most requests at a time. One more is dropped. Default 1024.
+	// MaxRequests is the maximum number of concurrent requests. Further requests are dropped. The default is 1024.
 	MaxRequests int
 }
 
-// A Server serves one store on any number of sockets. Make one with [New]. All its methods may be called at once.
+// A Server serves one store on any number of UDP sockets. It is safe for concurrent use. Create one with [New].
 type Server struct {
 	cfg         Config
-	nonBlocking store.NonBlocking // the store, if it is one
-	slots       chan struct{}     // one for each request under way
-	pool        sync.Pool         // of *datagram
+	nonBlocking store.NonBlocking // cfg.Store, if it implements store.NonBlocking; otherwise nil
+	slots       chan struct{}     // a semaphore with one element per request in flight
+	pool        sync.Pool         // reusable *datagram values
 	counters    counters
 	log         *ratelog.Logger
 
-	ctx    context.Context // of the requests
+	ctx    context.Context // the parent context of all requests
 	cancel context.CancelFunc
 
 	mu      sync.Mutex
@@ -61,7 +64,7 @@ type Server struct {
 	serving sync.WaitGroup
 }
 
-// New makes a server. It fails when the configuration makes no sense, and starts nothing.
+// New returns a Server for cfg. It starts no goroutines. It fails if cfg.Store is nil or a limit is negative.
 func New(cfg Config) (*Server, error) {
 	switch {
 	case cfg.Store == nil:
@@ -82,7 +85,8 @@ func New(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// Serve answers the requests that arrive at c until the server is closed. Then it returns nil. It closes c.
+// Serve serves the requests that arrive on c. It returns nil when the server is shut down, or an error if reading from
+// c fails. Serve always closes c.
 func (s *Server) Serve(c *net.UDPConn) error {
 	defer c.Close()
 	s.mu.Lock()
@@ -127,7 +131,8 @@ func (s *Server) Serve(c *net.UDPConn) error {
 	}
 }
 
-// admit tells whether a request is to be carried out. It has a slot then.
+// admit reports whether the request d should be executed, and if so acquires a slot in s.slots for it. Otherwise it
+// counts the reason for dropping d.
 func (s *Server) admit(d *datagram) bool {
 	f := &s.counters
 	switch {
@@ -156,7 +161,7 @@ func (s *Server) admit(d *datagram) bool {
 	}
 }
 
-// hears tells whether a client may have that address.
+// isAllowedClient reports whether Config.Clients allows requests from the address a.
 func (s *Server) isAllowedClient(a netip.Addr) bool {
 	a = a.Unmap().WithZone("")
 	if s.cfg.Clients == nil {
@@ -165,12 +170,12 @@ func (s *Server) isAllowedClient(a netip.Addr) bool {
 	return slices.ContainsFunc(s.cfg.Clients, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
-// isNonBlocking tells whether the store answers the request from memory.
+// isNonBlocking reports whether the store can execute the request d from memory, without blocking.
 func (s *Server) isNonBlocking(d *datagram) bool {
 	return s.nonBlocking != nil && s.nonBlocking.NonBlocking([...]store.Op{store.Add, store.Get, store.Remove}[d.command()])
 }
 
-// carryOut has the store do what a request says, and answers a GET.
+// execute runs the request d on the store, and sends the response if d is a GET. It then releases d and its slot.
 func (s *Server) execute(ctx context.Context, c *net.UDPConn, d *datagram) {
 	var value []byte
 	var err error
@@ -191,18 +196,19 @@ func (s *Server) execute(ctx context.Context, c *net.UDPConn, d *datagram) {
 		}
 	}
 	if len(value) > maxValue {
-		value, status = nil, wire.DataRange // another front end has stored it
+		value, status = nil, wire.DataRange // a client of another protocol stored a value that is too large for stunnel
 	}
 	s.count(d, command, status)
 	if command == get {
-		_, _ = c.WriteToUDPAddrPort(d.response(status == wire.OK, value), d.from) // who has lost it does a full handshake
+		// Ignore send errors: without a response, stunnel falls back to a full handshake.
+		_, _ = c.WriteToUDPAddrPort(d.response(status == wire.OK, value), d.from)
 	}
 	s.pool.Put(d)
 	<-s.slots
 }
 
-// Shutdown stops reading, and returns when the requests under way have ended. When ctx ends before, Shutdown ends them
-// and returns ctx's error.
+// Shutdown stops reading requests and waits for the requests in flight to finish. If ctx is done first, Shutdown
+// cancels those requests and returns ctx's error.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.mu.Lock()
 	s.stopped = true
@@ -226,8 +232,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 }
 
-// Close stops reading, ends the requests under way and waits for them. It may be called more than once, also after
-// Shutdown.
+// Close stops reading requests, cancels the requests in flight, and waits for them to return. It may be called more
+// than once, and after Shutdown.
 func (s *Server) Close() error {
 	s.cancel()
 	return s.Shutdown(context.Background())

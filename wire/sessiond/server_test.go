@@ -17,14 +17,15 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// The types of requests.
+// These are the request type codes of the sessiond protocol.
 const (
 	add = iota
 	get
 	remove
 )
 
-// start serves cfg, with a store in memory unless there is one, until the test has ended.
+// start runs a server for cfg on a loopback port until the test finishes. If cfg.Store is nil, it uses an in-memory
+// store.
 func start(t testing.TB, cfg sessiond.Config) (*sessiond.Server, netip.AddrPort) {
 	t.Helper()
 	if cfg.Store == nil {
@@ -47,7 +48,7 @@ func start(t testing.TB, cfg sessiond.Config) (*sessiond.Server, netip.AddrPort)
 	return s, c.LocalAddr().(*net.UDPAddr).AddrPort()
 }
 
-// A client sends datagrams.
+// A client is a test client that sends sessiond requests over UDP.
 type client struct {
 	testing.TB
 	*net.UDPConn
@@ -74,7 +75,8 @@ func (c client) send(kind byte, seconds uint16, key, value string) {
 	testutil.OK(c, err)
 }
 
-// want reads the answer to a GET; an empty value stands for none.
+// want reads the response to a GET, and fails the test unless it contains key and value. An empty value means that a
+// miss is expected.
 func (c client) want(key, value string) {
 	c.Helper()
 	b := make([]byte, 1000)
@@ -124,7 +126,7 @@ func TestRemove(t *testing.T) {
 	p.want("short", "")
 }
 
-// The timeout is in seconds.
+// TestTimeout checks that the timeout field of a NEW request is interpreted as seconds.
 func TestTimeout(t *testing.T) {
 	s := ttlRecorder{timeouts: make(chan time.Duration, 1)}
 	_, addr := start(t, sessiond.Config{Store: s})
@@ -134,7 +136,7 @@ func TestTimeout(t *testing.T) {
 	}
 }
 
-// A recorder is a store that tells the timeouts.
+// A ttlRecorder is a fake store that sends the TTL of each added session to a channel.
 type ttlRecorder struct {
 	store.Store
 	timeouts chan time.Duration
@@ -145,7 +147,7 @@ func (r ttlRecorder) Add(_ context.Context, _, _ []byte, timeout time.Duration) 
 	return nil
 }
 
-// What is no request is not answered: neither an error nor a miss.
+// TestMalformedDatagrams checks that malformed datagrams are counted and get no response at all.
 func TestMalformedDatagrams(t *testing.T) {
 	s, addr := start(t, sessiond.Config{})
 	p := dial(t, addr)
@@ -163,7 +165,8 @@ func TestMalformedDatagrams(t *testing.T) {
 	}
 }
 
-// A hung store is one that answers at once until it does not.
+// A hangingStore is an in-memory store whose Get blocks for keys that start with "h". Get signals on in, and then waits
+// for a value on out.
 type hangingStore struct {
 	*store.Memory
 	in, out chan struct{}
@@ -180,8 +183,8 @@ func (h hangingStore) Get(ctx context.Context, id []byte) ([]byte, error) {
 	return h.Memory.Get(ctx, id)
 }
 
-// Requests that waited while the server was frozen are dropped: nobody waits for their answers, and what they say is
-// old.
+// TestStaleRequestsAreDropped checks that requests queued for longer than MaxWait while the server was blocked are
+// dropped. Their clients have given up, and their data may be outdated.
 func TestStaleRequestsAreDropped(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -189,7 +192,8 @@ func TestStaleRequestsAreDropped(t *testing.T) {
 	const wait = time.Second
 	s, addr := start(t, sessiond.Config{Store: h, MaxWait: wait})
 	p := dial(t, addr)
-	// The kernel begins to note the times of arrival some time after it was asked to, so the first try may fail.
+	// The kernel starts timestamping datagrams only a short time after the option is set, so the first attempt may
+	// fail.
 	testutil.Until(t, func() error {
 		before, ignored, stored := s.Stats().Late, s.Stats().Ignored, m.Len()
 		p.send(get, 0, "hang", "")
@@ -200,11 +204,11 @@ func TestStaleRequestsAreDropped(t *testing.T) {
 		}
 		p.send(add, 300, fmt.Sprint("late", before), "value")
 		p.send(get, 0, "late", "")
-		sent := time.Now().Round(0) // by the wall clock, as the kernel's times
+		sent := time.Now().Round(0) // use the wall clock, as the kernel's timestamps do
 		testutil.Eventually(t, "time", func() bool { return time.Now().Round(0).Sub(sent) > wait })
 		h.out <- struct{}{}
 		testutil.Eventually(t, "the last request", func() bool {
-			p.send(remove, 0, "last", "") // which may be late as well
+			p.send(remove, 0, "last", "") // sent repeatedly, because it may be dropped as stale too
 			return s.Stats().Ignored > ignored
 		})
 		if late := s.Stats().Late - before; late != 2 || m.Len() != stored {
@@ -214,7 +218,8 @@ func TestStaleRequestsAreDropped(t *testing.T) {
 	})
 }
 
-// There are never more requests under way than allowed, and none is left hanging.
+// TestOverload checks that requests beyond MaxRequests are dropped, and that the admitted requests still get their
+// responses.
 func TestOverload(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -234,7 +239,8 @@ func TestOverload(t *testing.T) {
 	}
 }
 
-// A store that fails means a full handshake, at once.
+// TestFailure checks that a store error is counted and is reported to the client as a miss, so that stunnel can start a
+// full handshake without waiting.
 func TestFailure(t *testing.T) {
 	m := store.NewMemory(0)
 	s, addr := start(t, sessiond.Config{Store: m})
@@ -253,7 +259,8 @@ func TestFailure(t *testing.T) {
 	}
 }
 
-// Requests from elsewhere are not answered: their sender may be forged, and is told no session.
+// TestDisallowedClients checks that requests from outside Config.Clients are dropped, and that requests from inside get
+// a response.
 func TestDisallowedClients(t *testing.T) {
 	s, addr := start(t, sessiond.Config{Clients: []netip.Prefix{netip.MustParsePrefix("127.0.0.2/32")}})
 	dial(t, addr).send(get, 0, "k", "")

@@ -7,19 +7,19 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// statuses are what can come of a request.
+// statuses lists the result statuses under which requests are counted.
 var statuses = [...]wire.Status{
 	wire.OK, wire.NotOK, wire.MatchingSession, wire.TimeoutRange, wire.DataRange, wire.Disconnected,
 }
 
-// Stats are a server's figures since it was made.
+// Stats holds a server's statistics. Counters are totals since the server was created.
 type Stats struct {
 	Strangers  uint64 // requests dropped because they came from outside Config.Clients
-	Late       uint64 // requests dropped because they had waited for longer than Config.MaxWait
-	Broken     uint64 // requests dropped because they were none
-	Ignored    uint64 // REMOVEs, without Config.AllowRemove
-	Overloaded uint64 // requests dropped because Config.MaxRequests were under way
-	InFlight   int    // requests under way
+	Late       uint64 // requests dropped because they were queued for longer than Config.MaxWait
+	Broken     uint64 // datagrams dropped because they were malformed
+	Ignored    uint64 // REMOVE requests ignored because Config.AllowRemove is false
+	Overloaded uint64 // requests dropped because Config.MaxRequests were in flight
+	InFlight   int    // requests currently executing
 
 	outcomes [numCommands][len(statuses)]uint64
 }
@@ -30,7 +30,8 @@ type counters struct {
 	outcomes [numCommands][len(statuses)]atomic.Uint64
 }
 
-// Each calls f for each command, "new", "get" and "remove", and each status, with how often there was that.
+// Each calls f for every combination of command ("new", "get" or "remove") and result status. n is the number of
+// requests with that command and status.
 func (s *Stats) Each(f func(command string, status wire.Status, n uint64)) {
 	for c := range s.outcomes {
 		for i, n := range s.outcomes[c] {
@@ -39,7 +40,7 @@ func (s *Stats) Each(f func(command string, status wire.Status, n uint64)) {
 	}
 }
 
-// count takes note of what came of a request.
+// count records the result status of the request d in the statistics, and calls Config.Observe.
 func (s *Server) count(d *datagram, c command, status wire.Status) {
 	i := len(statuses) - 1
 	for j := range statuses {
@@ -53,7 +54,7 @@ func (s *Server) count(d *datagram, c command, status wire.Status) {
 	}
 }
 
-// Stats reads the server's figures; any goroutine may.
+// Stats returns the server's current statistics. It is safe for concurrent use.
 func (s *Server) Stats() Stats {
 	f := &s.counters
 	stats := Stats{Strangers: f.strangers.Load(), Late: f.late.Load(), Broken: f.broken.Load(),

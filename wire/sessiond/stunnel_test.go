@@ -15,7 +15,7 @@ import (
 	"github.com/distcache/distcache/wire/sessiond"
 )
 
-// A session that one stunnel has made resumes at another one.
+// TestStunnel checks that a TLS session created through one stunnel process can be resumed through another.
 func TestStunnel(t *testing.T) {
 	for _, program := range []string{"stunnel4", "openssl"} {
 		if _, err := exec.LookPath(program); err != nil {
@@ -54,7 +54,7 @@ func TestStunnel(t *testing.T) {
 			if !strings.Contains(first, "New, "+version) {
 				t.Fatalf("no new session:\n%s", first)
 			}
-			// stunnel waits for some 5 ms, which may be too short on a busy machine.
+			// Retry, because stunnel waits only about 5 ms for the cache, which may be too short on a busy machine.
 			testutil.Until(t, func() error {
 				second := connect(t, tunnels[1], "-sess_in", session)
 				if !strings.Contains(second, "Reused, "+version) {
@@ -66,7 +66,7 @@ func TestStunnel(t *testing.T) {
 	}
 }
 
-// connect makes a connection, and returns what openssl says of it.
+// connect makes a TLS connection to addr with "openssl s_client", and returns that command's output.
 func connect(t *testing.T, addr string, more ...string) string {
 	t.Helper()
 	args := append([]string{"s_client", "-connect", addr, "-ign_eof"}, more...)
@@ -77,7 +77,7 @@ func connect(t *testing.T, addr string, more ...string) string {
 	return string(out)
 }
 
-// startStunnel starts a stunnel without tickets, and returns its address.
+// startStunnel starts a stunnel process with session tickets disabled, and returns its listening address.
 func startStunnel(t *testing.T, dir, version string, behind net.Addr, sessions string) string {
 	addrs, err := procs.FreeAddresses(1)
 	testutil.OK(t, err)

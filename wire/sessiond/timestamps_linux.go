@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// enableTimestamps has the kernel say when each datagram has arrived. The kernel begins with that a moment later: datagrams
-// that arrived before count as new.
+// enableTimestamps asks the kernel to attach a receive timestamp to each datagram on c. The option takes effect after a
+// short delay; datagrams that arrive earlier appear to have just arrived.
 func enableTimestamps(c *net.UDPConn) error {
 	raw, err := c.SyscallConn()
 	if err != nil {
@@ -23,8 +23,8 @@ func enableTimestamps(c *net.UDPConn) error {
 	return errors.Join(err, failed)
 }
 
-// waited is how long ago a datagram arrived, by what the kernel says of it: a time in seconds and nanoseconds. It is 0
-// if that is not known.
+// queueDelay returns the time from a datagram's arrival until now, based on the kernel's receive timestamp in the
+// control messages oob. It returns 0 if there is no timestamp.
 func queueDelay(oob []byte, now time.Time) time.Duration {
 	for len(oob) > 0 {
 		header, data, rest, err := unix.ParseOneSocketControlMessage(oob)
@@ -35,7 +35,7 @@ func queueDelay(oob []byte, now time.Time) time.Duration {
 			switch n := binary.NativeEndian; len(data) {
 			case 16:
 				return now.Sub(time.Unix(int64(n.Uint64(data)), int64(n.Uint64(data[8:]))))
-			case 8: // of a 32-bit system
+			case 8: // the timespec layout of 32-bit systems
 				return now.Sub(time.Unix(int64(n.Uint32(data)), int64(n.Uint32(data[4:]))))
 			}
 		}

@@ -1,4 +1,4 @@
-// Package atomicfile writes the files that people name, whole or not at all.
+// Package atomicfile writes output files atomically: a reader sees either the old file or the complete new file.
 package atomicfile
 
 import (
@@ -10,14 +10,15 @@ import (
 	"path/filepath"
 )
 
-// A File is written beside the one that it replaces in the end, so that nobody sees half of it.
+// A File is a temporary file in the directory of its destination. Commit renames it to the destination, so readers
+// never see a partly written file.
 type File struct {
 	*os.File
 	path string
 }
 
-// Create begins a file that is to be at the path. A symbolic link stays one: the file that it leads to is replaced.
-// Whatever is there and no regular file, such as a device, is refused.
+// Create opens a temporary file that replaces path when it is committed. If path is a symbolic link, the link is kept
+// and its target is replaced. Create fails if path exists and is not a regular file, such as a device.
 func Create(path string, mode fs.FileMode) (*File, error) {
 	path, err := resolveTarget(path)
 	if err != nil {
@@ -25,7 +26,8 @@ func Create(path string, mode fs.FileMode) (*File, error) {
 	}
 	dir, name := filepath.Split(path)
 	f, err := os.OpenFile(filepath.Join(dir, "."+name+"."+rand.Text()[:8]), os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
-	if pathErr := (*fs.PathError)(nil); errors.As(err, &pathErr) { // whose path is that of the file for the time being
+	// Drop the temporary file's name from the error, because it means nothing to the user.
+	if pathErr := (*fs.PathError)(nil); errors.As(err, &pathErr) {
 		return nil, fmt.Errorf("a file can't be made in %s: %w", filepath.Dir(path), pathErr.Err)
 	} else if err != nil {
 		return nil, err
@@ -33,7 +35,8 @@ func Create(path string, mode fs.FileMode) (*File, error) {
 	return &File{f, path}, nil
 }
 
-// target is the path of the file to replace.
+// resolveTarget returns the path of the file to replace, following symbolic links. It rejects dangling links and files
+// that are not regular.
 func resolveTarget(path string) (string, error) {
 	switch info, err := os.Stat(path); {
 	case err == nil && !info.Mode().IsRegular():
@@ -49,7 +52,7 @@ func resolveTarget(path string) (string, error) {
 	return path, nil
 }
 
-// Commit puts the file in its place, when it is on disk.
+// Commit fsyncs the temporary file, renames it to the destination path, and fsyncs the directory.
 func (f *File) Commit() error {
 	err := f.Sync()
 	if err == nil {
@@ -68,6 +71,6 @@ func (f *File) Commit() error {
 // Close closes the file, and removes it if it was not committed.
 func (f *File) Close() error {
 	err := f.File.Close()
-	_ = os.Remove(f.Name()) // fails if it was renamed
+	_ = os.Remove(f.Name()) // fails harmlessly after Commit has renamed the file
 	return err
 }

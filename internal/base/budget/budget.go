@@ -29,14 +29,14 @@ var (
 	ErrTooLarge = errors.New("the request needs more memory than the limit allows")
 )
 
-// A Budget is the memory that all front ends of a process share. It is divided by the stages of a request, so that
-// requests which wait for a later stage cannot take the memory that the requests ahead of them need to finish.
+// A Budget is the memory that all protocol servers of a process share. It has one pool per stage of a request, so that
+// requests in an early stage cannot take the memory that requests in a later stage need to finish.
 type Budget struct {
-	// Input is for large messages that are still arriving.
+	// Input is the pool for large messages that are still being received.
 	Input *Pool
-	// Requests is for the arguments of requests that have arrived, including those queued in a transaction.
+	// Requests is the pool for the arguments of received requests, including requests queued in a transaction.
 	Requests *Pool
-	// Work is for executing requests: values read and written, scratch space, scripts and replies.
+	// Work is the pool for executing requests: values read and written, scratch space, scripts and replies.
 	Work *Pool
 }
 
@@ -46,5 +46,5 @@ func New(size int) *Budget {
 	return &Budget{Input: NewPool(input), Requests: NewPool(requests), Work: NewPool(size - input - requests)}
 }
 
-// Used returns the number of bytes that are taken.
+// Used returns the number of bytes in use in all three pools.
 func (b *Budget) Used() int { return b.Input.Used() + b.Requests.Used() + b.Work.Used() }

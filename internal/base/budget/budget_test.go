@@ -67,7 +67,8 @@ func TestOldestFirst(t *testing.T) {
 	})
 }
 
-// Requests that each need most of the pool, in steps, all finish.
+// TestProgress checks that concurrent requests all finish, although each needs most of the pool and acquires it in
+// steps.
 func TestProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := budget.NewPool(10 * mib)

@@ -7,12 +7,13 @@ type Lease struct {
 	pool   *Pool
 	used   int    // bytes charged by the request
 	held   int    // bytes taken from the pool
-	wanted int    // what used would have been after the largest charge that failed with ErrBusy
-	ticket uint64 // the request's age; 0 until it first needs the pool
+	wanted int    // wanted is the largest total, in bytes, that a charge has failed to reach with ErrBusy.
+	ticket uint64 // ticket orders requests by age: lower is older. It is 0 until the request first needs the pool.
 }
 
-// Grow charges n bytes that the request is about to allocate. It never waits. After [ErrBusy] the request may roll back
-// and call [Lease.Wait]. The only other error is [ErrTooLarge].
+// Grow charges the lease for n bytes that the request is about to allocate. It never blocks. It returns [ErrBusy] if
+// other requests hold the memory; the request may then roll back and call [Lease.Wait]. The only other error is
+// [ErrTooLarge].
 func (l *Lease) Grow(n int) error {
 	if n <= max(l.held, Allowance)-l.used {
 		l.used += n
@@ -26,7 +27,8 @@ func (l *Lease) growPool(n int) error {
 		return ErrTooLarge
 	}
 	total := l.used + n
-	held := total + min(Allowance, l.pool.limit-total) // so that a series of small charges rarely locks the pool
+	// Take some extra memory, so that a series of small charges rarely locks the pool.
+	held := total + min(Allowance, l.pool.limit-total)
 	if !l.pool.try(held-l.held, held, &l.ticket) {
 		l.wanted = max(l.wanted, total)
 		return ErrBusy
@@ -35,8 +37,9 @@ func (l *Lease) growPool(n int) error {
 	return nil
 }
 
-// Prepare takes the memory for later charges of n bytes, for a request that only estimates its needs. It never waits.
-// The error is [ErrBusy], as for Grow. An estimate that exceeds the pool is ignored.
+// Prepare reserves n bytes for later calls of Grow, without charging them. It is for a request that can only estimate
+// its needs. It never blocks, and returns [ErrBusy] if other requests hold the memory. An estimate that exceeds the
+// pool's size is ignored.
 func (l *Lease) Prepare(n int) error {
 	switch err := l.Grow(n); err {
 	case nil:
@@ -53,9 +56,9 @@ func (l *Lease) Shrink(n int) { l.used -= n }
 // Used returns the number of bytes that are charged.
 func (l *Lease) Used() int { return l.used }
 
-// Wait releases the lease, and then waits until it holds enough for the charge that has failed. The request must have
-// dropped all that it had charged. Wait asks for up to twice as much, so that a request runs again only a few times.
-// The error is [ErrBusy].
+// Wait releases the lease, and then blocks until the lease holds enough memory for the call of Grow that failed. The
+// request must first drop everything that it had charged. Wait asks for up to twice the needed amount, so that a
+// request is retried only a few times. It returns [ErrBusy] if the wait times out.
 func (l *Lease) Wait(ctx context.Context) error {
 	n := max(l.wanted, min(2*l.wanted, l.pool.limit/4*3))
 	l.Release()
@@ -66,8 +69,8 @@ func (l *Lease) Wait(ctx context.Context) error {
 	return nil
 }
 
-// Detach releases the lease except for up to n bytes, and returns their number. They pass to the caller, who returns
-// them with [Pool.Give].
+// Detach transfers up to n bytes from the lease to the caller, and releases the rest of the lease. It returns the
+// number of bytes transferred, which the caller must later return with [Pool.Give].
 func (l *Lease) Detach(n int) int {
 	n = min(n, l.held)
 	l.held -= n

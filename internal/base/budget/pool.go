@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// overtakingShare limits overtaking: a lease of up to limit/overtakingShare bytes need not queue behind older requests.
+// overtakingShare defines which requests are small enough to skip the queue: a lease of at most 1/overtakingShare of
+// the pool need not wait behind older requests.
 const overtakingShare = 64
 
 // A Pool is a number of bytes that concurrent requests share. All methods may be called concurrently.
@@ -17,7 +18,7 @@ type Pool struct {
 
 	mu      sync.Mutex
 	used    int
-	tickets uint64    // the last ticket issued
+	tickets uint64    // the last sequence number given to a request; orders requests by age
 	waiters []*waiter // ordered by ticket
 }
 
@@ -63,7 +64,7 @@ func (p *Pool) Take(ctx context.Context, n int) error {
 	return p.wait(ctx, n, ticket)
 }
 
-// Give returns n bytes that came from [Pool.Take] or [Lease.Detach].
+// Give returns to the pool n bytes that were obtained from [Pool.Take] or [Lease.Detach].
 func (p *Pool) Give(n int) {
 	if n == 0 {
 		return
@@ -74,8 +75,8 @@ func (p *Pool) Give(n int) {
 	p.grant()
 }
 
-// try takes n bytes without waiting, for a request that will then hold total bytes. It gives the request a ticket if it
-// has none.
+// try takes n bytes from the pool without blocking, and reports whether it succeeded. total is the number of bytes that
+// the request would then hold. If *ticket is 0, try assigns the request its sequence number.
 func (p *Pool) try(n, total int, ticket *uint64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -91,7 +92,8 @@ func (p *Pool) try(n, total int, ticket *uint64) bool {
 	return true
 }
 
-// wait takes n bytes once all older waiters have been served.
+// wait blocks until all older waiters have been served and n bytes are free, and takes those bytes. It returns ErrBusy
+// if ctx is canceled or half of the time until ctx's deadline has passed.
 func (p *Pool) wait(ctx context.Context, n int, ticket uint64) error {
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
@@ -114,7 +116,7 @@ func (p *Pool) wait(ctx context.Context, n int, ticket uint64) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if at = slices.Index(p.waiters, w); at < 0 { // granted in the meantime
+	if at = slices.Index(p.waiters, w); at < 0 { // the memory was granted just as ctx expired
 		return nil
 	}
 	p.waiters = slices.Delete(p.waiters, at, at+1)

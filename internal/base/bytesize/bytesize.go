@@ -1,4 +1,4 @@
-// Package bytesize reads and writes numbers of bytes as people do: 512MiB.
+// Package bytesize parses and formats human-readable byte counts, such as 512MiB.
 package bytesize
 
 import (
@@ -11,11 +11,11 @@ import (
 	"github.com/distcache/distcache/internal/base/textfile"
 )
 
-// Takes says what Parse reads.
+// Syntax describes the input that Parse accepts, for use in error messages.
 const Syntax = "a size such as 512MiB or 2GiB"
 
-// Parse reads a number of bytes, with or without a unit, in capitals or not. MB and M are MiB, as in the settings of
-// memcached, PostgreSQL and systemd, and so is Mi, as in Kubernetes.
+// Parse parses a byte count with an optional, case-insensitive unit. All units are binary: MB and M mean MiB, as in the
+// settings of memcached, PostgreSQL and systemd, and so does Mi, as in Kubernetes.
 func Parse(s string) (int64, error) {
 	number := strings.ToLower(textfile.CompactUnits(s))
 	unit := int64(1)
@@ -42,7 +42,7 @@ func Parse(s string) (int64, error) {
 	return n * unit, nil
 }
 
-// Format writes a number of bytes with the unit that suits it.
+// Format formats a byte count with a suitable binary unit, for example "1.5 KiB".
 func Format(bytes int64) string {
 	if bytes < 1<<10 {
 		return fmt.Sprintf("%d B", bytes)

@@ -1,5 +1,19 @@
-// Package combiner has changes of the same things wait for each other. Whoever has the turn also carries out the changes
-// that wait for it, as far as they are about the same things. So many changes take the time of one.
+// Package combiner serializes updates per key. The goroutine that holds the key locks also executes the queued updates
+// of the same keys, as one batch, so many updates take the time of one. The technique is flat combining (Hendler,
+// Incze, Shavit and Tzafrir, 2010).
+//
+// # Invariants
+//
+//  1. An update is executed only by a goroutine that holds all of the update's key locks. An update has one lock per
+//     key, up to maxLocks.
+//  2. Key locks are acquired in ascending order of key hash, so there is no deadlock.
+//  3. A waiting update is queued on its first lock only. The goroutine that removes the update from that queue owns it,
+//     so no update is executed twice.
+//  4. A lock holder takes only queued updates whose locks it already holds. Before it unlocks, it marks each of them as
+//     done or returns it to the front of its queue.
+//  5. Do returns false only if the update was not executed and never will be. Once another goroutine has taken the
+//     update, Do waits for the outcome even if its context expires.
+//  6. A panic during a batch releases the locks and fails every update of the batch, so no caller is left waiting.
 package combiner
 
 import (
@@ -10,40 +24,42 @@ import (
 	"time"
 )
 
-// maxLocks limits the locks that one update takes. An update of more keys locks only those with the lowest hashes. That
-// is safe, since the locks only avoid conflicts: the conditions of the commit decide.
+// maxLocks limits the number of key locks that one update takes. An update of more keys locks only the keys with the
+// lowest hashes. This is safe because the locks only reduce conflicts: correctness comes from the version checks of the
+// caller's commit.
 const maxLocks = 256
 
-// Turns are those of works of type W. Make them with [New].
+// A Combiner serializes updates of type W per key, and executes queued updates in batches. Create one with [New].
 type Combiner[W any] struct{ locks lockTable[W] }
 
-// A line is the lock of one key, with the queue of the updates for which it is the first lock.
+// A keyLock is the lock of one key. It also queues the waiting updates for which it is the first lock to acquire.
 type keyLock[W any] struct {
-	held    chan struct{} // holds an element while somebody has the turn
+	held    chan struct{} // a semaphore: contains one element while the lock is held
 	mu      sync.Mutex
 	waiting []*waiter[W]
 
-	hash  uint64 // of the key
-	users int    // how many calls of Do use the line; guarded by the shard of the lockTable
+	hash  uint64 // the hash of the key
+	users int    // the number of Do calls that have pinned this lock; guarded by the lockTable shard's mutex
 }
 
 type waiter[W any] struct {
 	update W
-	locks  []*keyLock[W]  // that it needs, in ascending order of their hashes, which is how all take them
-	done   chan struct{}  // closed when the work has been carried out
-	inline [2]*keyLock[W] // lines, mostly
+	locks  []*keyLock[W]  // the locks that the update needs, in acquisition order (ascending key hash)
+	done   chan struct{}  // closed when the update has been executed
+	inline [2]*keyLock[W] // backing array for locks, which avoids an allocation for up to two keys
 }
 
-// New makes Turns for any number of callers.
+// New returns a Combiner that is safe for concurrent use.
 func New[W any]() *Combiner[W] { return new(Combiner[W]) }
 
-// Do has a work carried out when nobody else changes the things that it is about, which are given by their hashes. It
-// returns false if ctx ended before that had begun. It may reorder and overwrite things.
+// Do executes update while holding the locks of the keys in keyHashes, which must not be empty. It returns false if ctx
+// expires before execution starts. Do may reorder and overwrite keyHashes.
 //
-// carryOut is given a function that returns works which are about no other things than these: at first this one, behind
-// it others that wait. Called again, the function adds those that have come since. carryOut returns how many works it
-// has carried out, at least one; the rest wait on. It may also be called by another call of Do, with this work among
-// the others. If it panics, spoil is called with each of these works.
+// The goroutine that acquires the locks calls its own execute function, so update may be executed by another call of
+// Do. execute receives a function that returns the current batch: the lock holder's update, followed by the queued
+// updates that need no other keys. Calling that function again appends the updates that have arrived since. execute
+// returns how many updates of the batch it has executed, at least one; the remaining updates go back to the queue. If
+// execute panics, onPanic is called for every update of the batch.
 func (c *Combiner[W]) Do(ctx context.Context, keyHashes []uint64, update W, execute func(all func() []W) int,
 	onPanic func(W)) bool {
 	u := &waiter[W]{update: update, done: make(chan struct{})}
@@ -57,13 +73,13 @@ func (c *Combiner[W]) Do(ctx context.Context, keyHashes []uint64, update W, exec
 	first := u.locks[0]
 	first.enqueue(u)
 	select {
-	case first.held <- struct{}{}: // without asking ctx for a channel, which may cost a timer
+	case first.held <- struct{}{}: // Fast path: avoid calling ctx.Done, which may start a timer.
 	default:
 		if locked, done := first.wait(ctx, u); !locked {
 			return done
 		}
 	}
-	if !first.dequeue(u) { // another has carried it out, or does so now
+	if !first.dequeue(u) { // Another goroutine has taken this update, and has executed it or is executing it.
 		<-first.held
 		<-u.done
 		return true
@@ -85,7 +101,8 @@ func (c *Combiner[W]) Do(ctx context.Context, keyHashes []uint64, update W, exec
 	return true
 }
 
-// wait waits for the turn, or until the work has been carried out, or until ctx ends before that has begun.
+// wait blocks until the caller acquires l (locked is true), or another goroutine has executed u (done is true), or ctx
+// expires while u is still queued (both are false).
 func (l *keyLock[W]) wait(ctx context.Context, u *waiter[W]) (locked, done bool) {
 	for ctxDone := ctx.Done(); ; ctxDone = nil {
 		select {
@@ -107,12 +124,13 @@ func (c *Combiner[W]) release(held []*keyLock[W]) {
 	}
 }
 
-// use uses the turn: works are carried out.
+// combine calls execute on a batch that consists of u and the queued updates that need only u's locks. It then wakes
+// the executed updates and requeues the others. The caller holds all of u's locks.
 func (c *Combiner[W]) combine(u *waiter[W], execute func(func() []W) int, onPanic func(W)) {
 	batch, updates := []*waiter[W]{u}, []W(nil)
 	n := 0
 	defer func() {
-		if n == 0 { // a panic
+		if n == 0 { // execute panicked
 			n = len(batch)
 			for _, u := range batch {
 				onPanic(u.update)
@@ -142,7 +160,7 @@ func (l *keyLock[W]) enqueue(u *waiter[W]) {
 	l.mu.Unlock()
 }
 
-// take takes all out of the line that need no other lines than those that are held.
+// takeCovered removes from l's queue every waiter that needs only locks in held, and appends those waiters to all.
 func (l *keyLock[W]) takeCovered(all []*waiter[W], held []*keyLock[W]) []*waiter[W] {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -160,14 +178,14 @@ func (l *keyLock[W]) takeCovered(all []*waiter[W], held []*keyLock[W]) []*waiter
 
 func compareLocks[W any](a, b *keyLock[W]) int { return cmp.Compare(a.hash, b.hash) }
 
-// giveBack puts one who was taken, and whose work was not carried out, at the front of the line.
+// requeue puts u back at the front of l's queue, after u was taken into a batch but not executed.
 func (l *keyLock[W]) requeue(u *waiter[W]) {
 	l.mu.Lock()
 	l.waiting = slices.Insert(l.waiting, 0, u)
 	l.mu.Unlock()
 }
 
-// leave takes one out of the line who is still there.
+// dequeue removes u from l's queue, and reports whether u was still queued.
 func (l *keyLock[W]) dequeue(u *waiter[W]) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -178,8 +196,8 @@ func (l *keyLock[W]) dequeue(u *waiter[W]) bool {
 	return i >= 0
 }
 
-// Together is a context for works that are carried out together. It lasts as long as the last of theirs, so that none
-// fails because another has little time left.
+// SharedContext returns a context for a batch of updates. It is done only when all of contexts are done, so that no
+// update fails because another update has an earlier deadline.
 func SharedContext(contexts []context.Context) (context.Context, context.CancelFunc) {
 	if len(contexts) == 1 {
 		return contexts[0], func() {}
@@ -207,7 +225,7 @@ func mergeContexts(contexts []context.Context) (ctx context.Context, cancel cont
 	return ctx, cancel
 }
 
-// lastDeadline is the latest deadline of the contexts, if all have one.
+// lastDeadline returns the latest deadline of the contexts. ok is false if any context has no deadline.
 func lastDeadline(contexts []context.Context) (end time.Time, ok bool) {
 	for _, ctx := range contexts {
 		t, ok := ctx.Deadline()

@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// Whoever comes while another prepares what both want shares its turn.
+// TestLateUpdateJoinsBatch checks that an update that arrives while its key is locked is executed in the lock holder's
+// batch.
 func TestLateUpdateJoinsBatch(t *testing.T) {
 	c := New[int]()
 	keyHashes, onPanic := []uint64{7}, func(int) { t.Error("a work is spoiled") }
@@ -40,7 +41,8 @@ func TestLateUpdateJoinsBatch(t *testing.T) {
 	}
 }
 
-// A slow update of many keys delays no update of other keys, however their hashes are distributed.
+// TestOtherKeysDoNotWait checks that a slow update of many keys does not delay updates of other keys, however the key
+// hashes are distributed.
 func TestOtherKeysDoNotWait(t *testing.T) {
 	c := New[int]()
 	var many []uint64
@@ -48,7 +50,7 @@ func TestOtherKeysDoNotWait(t *testing.T) {
 		many = append(many, hash)
 	}
 	ended, cancel := context.WithCancel(t.Context())
-	cancel() // so that Do fails instead of waiting
+	cancel() // a canceled context makes Do fail instead of waiting
 	one := func(func() []int) int { return 1 }
 	c.Do(t.Context(), many, 1, func(func() []int) int {
 		for hash := uint64(5000); hash < 10_000; hash++ {

@@ -4,7 +4,7 @@ import "sync"
 
 const (
 	shardCount   = 64
-	maxFreeLocks = 16 // per shard
+	maxFreeLocks = 16 // the number of unused locks that each shard keeps for reuse
 )
 
 // A lockTable holds a lock for each key that is in use. Unlike a fixed array of striped locks, it never makes an update
@@ -13,11 +13,12 @@ type lockTable[W any] struct {
 	shards [shardCount]struct {
 		mu    sync.Mutex
 		inUse map[uint64]*keyLock[W]
-		free  []*keyLock[W] // kept for reuse, to avoid two allocations per update
+		free  []*keyLock[W] // unused locks, kept to avoid two allocations per update
 	}
 }
 
-// pin returns the lock for a key hash, and keeps it in the table until unpin.
+// pin returns the lock for a key hash, creating the lock if necessary. The lock stays in the table until the matching
+// call of unpin. pin does not acquire the lock.
 func (t *lockTable[W]) pin(hash uint64) *keyLock[W] {
 	s := &t.shards[hash%shardCount]
 	s.mu.Lock()
@@ -38,7 +39,7 @@ func (t *lockTable[W]) pin(hash uint64) *keyLock[W] {
 	return l
 }
 
-// unpin undoes pin for each of lines, and removes the locks that are no longer in use.
+// unpin undoes one call of pin for each of locks, and removes from the table the locks that are no longer in use.
 func (t *lockTable[W]) unpin(locks []*keyLock[W]) {
 	for _, l := range locks {
 		s := &t.shards[l.hash%shardCount]

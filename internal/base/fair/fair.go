@@ -1,6 +1,7 @@
-// Package fair shares among clients what is limited. When there are too many connections, it says which one is closed:
-// the oldest of the address that has the most. So whoever opens connections without end from one machine shuts out
-// nobody else. The package also says from which size on a request is large, and waits in a lane of its own.
+// Package fair shares limited resources fairly among clients. When there are too many connections, [Conns] chooses the
+// connection to close: the oldest one from the address that has the most. So a machine that floods the server with
+// connections cannot lock out other machines. The package also defines [Large], the size above which requests are
+// queued separately.
 package fair
 
 import (
@@ -9,15 +10,15 @@ import (
 	"net/netip"
 )
 
-// Large is how many bytes a small request, operation or value has at most. Larger ones wait by themselves wherever many
-// share a line; see "Who waits for whom" in docs/architecture.md.
+// Large is the maximum size in bytes of a small request, operation or value. Larger ones use separate queues, so that
+// they do not delay small ones (head-of-line blocking). See docs/architecture.md.
 const Large = 16 << 10
 
-// Conns are connections that may have to go. The zero value is ready for use. Its methods are not to be called at the
-// same time.
+// Conns is a set of connections that are candidates for eviction, grouped by source address. The zero value is an empty
+// set. It is not safe for concurrent use.
 type Conns[C comparable] struct {
 	elements map[C]*list.Element
-	bySource map[netip.Addr]*list.List // of entries, the oldest first
+	bySource map[netip.Addr]*list.List // the connections of each source address, oldest first
 }
 
 type entry[C comparable] struct {
@@ -25,10 +26,10 @@ type entry[C comparable] struct {
 	from netip.Addr
 }
 
-// Len is how many there are.
+// Len returns the number of connections in the set.
 func (s *Conns[C]) Len() int { return len(s.elements) }
 
-// Add adds a connection from an address, as the newest.
+// Add adds c to the set as the newest connection from the address from.
 func (s *Conns[C]) Add(c C, from net.Addr) {
 	if s.elements == nil {
 		s.elements, s.bySource = make(map[C]*list.Element), make(map[netip.Addr]*list.List)
@@ -43,7 +44,7 @@ func (s *Conns[C]) Add(c C, from net.Addr) {
 	s.elements[c] = l.PushBack(e)
 }
 
-// Remove takes a connection out, if it is there.
+// Remove removes c from the set, if it is present.
 func (s *Conns[C]) Remove(c C) {
 	at := s.elements[c]
 	if at == nil {
@@ -57,7 +58,8 @@ func (s *Conns[C]) Remove(c C) {
 	}
 }
 
-// Take takes out the connection that is to go; false if there is none.
+// Take removes and returns the connection to evict: the oldest connection of the source address that has the most
+// connections. ok is false if the set is empty.
 func (s *Conns[C]) Take() (c C, ok bool) {
 	var longest *list.List
 	for _, l := range s.bySource {
@@ -73,8 +75,8 @@ func (s *Conns[C]) Take() (c C, ok bool) {
 	return c, true
 }
 
-// source is the machine that an address belongs to. A machine may have all addresses of an IPv6 network of 64 bits. All
-// clients of a unix socket count as one.
+// source returns the IP address that identifies the client machine behind a. IPv6 addresses are grouped by /64 prefix,
+// because one machine may own the whole prefix. All Unix socket clients count as one machine.
 func source(a net.Addr) netip.Addr {
 	t, ok := a.(*net.TCPAddr)
 	if !ok {
@@ -82,15 +84,15 @@ func source(a net.Addr) netip.Addr {
 	}
 	ip := t.AddrPort().Addr().Unmap().WithZone("")
 	if ip.Is6() {
-		network, _ := ip.Prefix(64) // fails only for IPv4
+		network, _ := ip.Prefix(64) // Prefix(64) cannot fail for an IPv6 address
 		return network.Addr()
 	}
 	return ip
 }
 
-// Cut closes a connection that has to go without telling a TLS peer first: the peer may not read.
+// CloseAbruptly closes nc without sending a TLS close_notify alert, which could block if the peer is not reading.
 func CloseAbruptly(nc net.Conn) {
-	if t, ok := nc.(interface{ NetConn() net.Conn }); ok { // of TLS
+	if t, ok := nc.(interface{ NetConn() net.Conn }); ok { // unwrap a TLS connection
 		nc = t.NetConn()
 	}
 	nc.Close()

@@ -16,7 +16,7 @@ func TestTake(t *testing.T) {
 		s.Add(i, at(ip))
 	}
 	s.Add(7, &net.UnixAddr{})
-	s.Add(3, at("2001:db8::1")) // it is the newest now
+	s.Add(3, at("2001:db8::1")) // adding connection 3 again makes it the newest
 	s.Remove(6)
 	s.Remove(6)
 	if got, _ := s.Take(); got != 4 {

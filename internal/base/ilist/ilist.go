@@ -5,7 +5,7 @@ package ilist
 // Links are embedded in a type to make it an element of a List. An element can be in one list at a time.
 type Links[T any] struct{ prev, next *T }
 
-// InList returns the element's links, for List.
+// InList returns the element's links. Only List should call it.
 func (l *Links[T]) InList() *Links[T] { return l }
 
 // An Element is a pointer to a type that embeds Links.
@@ -17,13 +17,13 @@ type Element[T any] interface {
 // A List holds elements in the order in which they were pushed. The zero value is empty.
 type List[T any, E Element[T]] struct{ first, last *T }
 
-// First is the oldest element, nil when the list is empty.
+// First returns the oldest element, or nil if the list is empty.
 func (l *List[T, E]) First() *T { return l.first }
 
-// Next is the element that follows e, nil when e is the last. e must be in the list.
+// Next returns the element after e, or nil if e is the last element. e must be in the list.
 func (l *List[T, E]) Next(e *T) *T { return E(e).InList().next }
 
-// Push adds an element, which must not be in a list, at the end.
+// Push appends e to the list. e must not already be in a list.
 func (l *List[T, E]) Push(e *T) {
 	*E(e).InList() = Links[T]{prev: l.last}
 	if l.last == nil {
@@ -34,7 +34,7 @@ func (l *List[T, E]) Push(e *T) {
 	l.last = e
 }
 
-// Remove removes an element, which must be in the list.
+// Remove removes e, which must be in the list.
 func (l *List[T, E]) Remove(e *T) {
 	at := E(e).InList()
 	if at.prev == nil {

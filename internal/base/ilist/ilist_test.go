@@ -11,7 +11,7 @@ type item struct {
 	n int
 }
 
-// A list behaves as a slice does, when elements are added and removed at both ends and in the middle, and added again.
+// TestList checks a List against a slice while elements are pushed, removed at random positions, and pushed again.
 func TestList(t *testing.T) {
 	var l List[item, *item]
 	var want, out []*item

@@ -1,11 +1,11 @@
-// Package internalkey identifies internal records: the records that distcache's own programs keep, such as ticket keys
-// and the functions of the Redis front end. Every store applies these rules to them:
+// Package internalkey identifies internal records: key-value entries that distcache stores for its own use, such as TLS
+// ticket keys and Redis function libraries. Every store applies these rules to them:
 //
 //  1. Internal records are never evicted, and do not count towards the store's limits. They have their own limits,
 //     [MaxRecords] and [MaxBytes].
-//  2. A flush keeps them, and the count of a database omits them.
-//  3. The record [Functions] is exempt from rule 2. The Redis front end stores it again when it flushes, and subtracts
-//     it from counts. Released proxies do the same, so a store must not do it a second time.
+//  2. Flushing a database keeps them, and a database's key count omits them.
+//  3. The record [Functions] is exempt from rule 2. The Redis front end writes it back after a flush, and subtracts it
+//     from key counts. Released proxies do the same, so a store must not do it a second time.
 package internalkey
 
 const (
@@ -18,7 +18,7 @@ const (
 // A store refuses a write that would make its internal records exceed one of these limits.
 const (
 	MaxRecords = 1 << 16
-	MaxBytes   = 32 << 20 // of keys and values
+	MaxBytes   = 32 << 20 // the total size of keys and values
 )
 
 // Is reports whether key is the key of an internal record.
@@ -26,10 +26,10 @@ func Is[K string | []byte](key K) bool {
 	return len(key) >= len(Prefix) && string(key[:len(Prefix)]) == Prefix
 }
 
-// SurvivesFlush reports whether a flush keeps the record with this key.
+// SurvivesFlush reports whether the record with this key is kept when its database is flushed (emptied).
 func SurvivesFlush[K string | []byte](key K) bool { return Is(key) && string(key) != Functions }
 
-// A Usage is a number of records and the size of their keys and values, or a change in both.
+// A Usage is a number of records and the total size of their keys and values. It can also express a change in both.
 type Usage struct{ Records, Bytes int }
 
 // Add adds records and bytes, which may be negative, to u.
@@ -38,7 +38,8 @@ func (u *Usage) Add(records, bytes int) {
 	u.Bytes += bytes
 }
 
-// Allows reports whether internal records with the usage u may change by growth. They may always shrink.
+// Allows reports whether adding growth to the current usage u stays within MaxRecords and MaxBytes. Shrinking is always
+// allowed.
 func (u Usage) Allows(growth Usage) bool {
 	return (growth.Records <= 0 || u.Records+growth.Records <= MaxRecords) &&
 		(growth.Bytes <= 0 || u.Bytes+growth.Bytes <= MaxBytes)

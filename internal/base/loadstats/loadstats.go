@@ -1,5 +1,5 @@
-// Package loadstats is the JSON in which a daemon tells how busy it is: to dc_admin, to its page, to scripts and to other
-// nodes. Package metrics fills it in, from the counters that Prometheus reads too.
+// Package loadstats defines the JSON types in which a daemon reports its load to dc_admin, the admin web page, scripts
+// and other nodes. Package metrics fills them in from the same counters that it exports to Prometheus.
 package loadstats
 
 import (
@@ -7,49 +7,53 @@ import (
 	"slices"
 )
 
-// Recent is how busy a daemon was in the last seconds. What is absent is not known, or did not happen.
+// Recent describes a daemon's load over the last few seconds. A field is zero if its value is unknown or the event did
+// not occur.
 type Recent struct {
-	Requests // of all protocols
+	Requests // totals over all protocols
 
-	// how long these took on average: to append entries to the log and sync it; to write and sync the state file; for a
-	// majority of the voters to answer the leader, for a read or a write
+	// LogSync, Flush and Round are average durations in seconds. LogSync is the time to append entries to the Raft log
+	// and fsync it. Flush is the time to write and fsync the state file. Round is the time for a quorum to respond to
+	// the leader, for a read or a write.
 	LogSync float64 `json:"log_sync_seconds,omitempty"`
 	Flush   float64 `json:"flush_seconds,omitempty"`
 	Round   float64 `json:"voters_round_seconds,omitempty"`
 
-	// how much of the time of all of the machine's processors was taken, by whatever program: 0 to 1
+	// Busy is the CPU utilization of the whole machine, by all programs, from 0 to 1.
 	Busy float64 `json:"machine_busy,omitempty"`
-	// how much of the time in which the daemon had work it waited for a processor: 0 to 1
+	// Waits is the fraction of the daemon's runnable time that it spent waiting for a CPU, from 0 to 1.
 	Waits float64 `json:"processor_wait,omitempty"`
-	// how many processors the daemon itself kept busy
+	// Processors is the daemon's own CPU usage, in cores.
 	Processors float64 `json:"processors,omitempty"`
-	Memory     int64   `json:"memory_bytes,omitempty"`    // resident
-	DiskFree   int64   `json:"disk_bytes_free,omitempty"` // in the file system of the data directory
+	Memory     int64   `json:"memory_bytes,omitempty"`    // resident memory in bytes
+	DiskFree   int64   `json:"disk_bytes_free,omitempty"` // free bytes in the data directory's file system
 
-	// the slowest requests of the last minute come first, and say so for how long they took
+	// Slowest lists the slowest request of each kind in the last minute, slowest first.
 	Slowest []Slow `json:"slowest,omitempty"`
 
-	// the client that sends more requests than all others together, and its part of all: 0 to 1
+	// Busiest names the client, if any, that sends more requests than all other clients together. BusiestPart is that
+	// client's fraction of all requests, from 0 to 1.
 	Busiest     string  `json:"busiest_client,omitempty"`
 	BusiestPart float64 `json:"busiest_client_part,omitempty"`
 }
 
-// A Slow says how long the slowest request of its kind took in the last minute. Of a leader's writes it also says where
-// the time went, on average, in the second in which they took longest.
+// A Slow reports the latency, in seconds, of the slowest request of one kind in the last minute. For a leader's writes
+// it also breaks the latency down by stage, averaged over the second in which writes were slowest.
 type Slow struct {
-	Node     string  `json:"node,omitempty"` // in a cluster's overview
-	Request  string  `json:"request"`        // the protocol and the command, or Writes
+	Node     string  `json:"node,omitempty"` // the node's name; set only in a cluster overview
+	Request  string  `json:"request"`        // the protocol and command, or the constant Writes
 	Took     float64 `json:"seconds"`
-	Waited   float64 `json:"waiting_seconds,omitempty"`  // for a place in a log entry
-	Log      float64 `json:"log_seconds,omitempty"`      // until the leader had synced the entry
-	Majority float64 `json:"majority_seconds,omitempty"` // and then until a majority had
-	Apply    float64 `json:"apply_seconds,omitempty"`    // and then until the leader had applied it
+	Waited   float64 `json:"waiting_seconds,omitempty"`  // time queued before joining a Raft log entry
+	Log      float64 `json:"log_seconds,omitempty"`      // time until the leader had fsynced the entry
+	Majority float64 `json:"majority_seconds,omitempty"` // further time until a quorum had the entry
+	Apply    float64 `json:"apply_seconds,omitempty"`    // further time until the leader had applied it
 }
 
-// Writes is the kind of request that stands for all that a leader writes to its log.
+// Writes is the value of Slow.Request that stands for all writes to the leader's Raft log.
 const Writes = "writes"
 
-// SortSlow puts what took longest first, and writes last: they explain the others.
+// SortSlow sorts all by descending latency. Entries of kind Writes go last, because they explain the latency of the
+// other entries.
 func SortSlow(all []Slow) {
 	slices.SortStableFunc(all, func(a, b Slow) int {
 		switch {
@@ -62,33 +66,34 @@ func SortSlow(all []Slow) {
 	})
 }
 
-// Requests are what clients asked for in the last seconds, and how long the answers took.
+// Requests holds the rates and latencies of client requests over the last few seconds.
 type Requests struct {
 	Rate        float64 `json:"requests_per_second"`
-	Hits        float64 `json:"hits_per_second"`     // of reads: something was there
-	Misses      float64 `json:"misses_per_second"`   // of reads: nothing was there
-	Failed      float64 `json:"failures_per_second"` // the store could not do what it was asked
+	Hits        float64 `json:"hits_per_second"`     // reads that found their key
+	Misses      float64 `json:"misses_per_second"`   // reads that did not find their key
+	Failed      float64 `json:"failures_per_second"` // requests that the store failed to execute
 	P50         float64 `json:"p50_seconds"`
 	P99         float64 `json:"p99_seconds"`
-	Connections int64   `json:"connections"` // open now
+	Connections int64   `json:"connections"` // currently open connections
 }
 
-// A Protocol is what the clients of one protocol asked for.
+// A Protocol holds the request statistics of one client protocol.
 type Protocol struct {
 	Name string `json:"protocol"`
 	Requests
 }
 
-// Figures are what GET /v1/figures answers.
+// Figures is the response body of GET /v1/figures: a daemon's current load and its recent history.
 type Figures struct {
 	Recent    Recent     `json:"recent"`
 	Protocols []Protocol `json:"protocols"`
 	History   History    `json:"history"`
 }
 
-// A History has a series of values for each figure, up to an hour long, the newest last. All are equally long.
+// A History holds one time series per statistic, covering up to an hour, with the newest value last. All series have
+// the same length.
 type History struct {
-	Step     int       `json:"step_seconds"` // from one value to the next
+	Step     int       `json:"step_seconds"` // seconds between consecutive values
 	Rate     []float64 `json:"requests_per_second"`
 	Failed   []float64 `json:"failures_per_second"`
 	P99      []float64 `json:"p99_seconds"`
@@ -98,7 +103,7 @@ type History struct {
 	DiskFree []int64   `json:"disk_bytes_free"`
 }
 
-// NewHistory makes a History of steps.
+// NewHistory builds a History from the samples in steps, which were taken the given number of seconds apart.
 func NewHistory(seconds int, steps []Recent) History {
 	h := History{Step: seconds}
 	h.Rate = series(steps, func(r *Recent) float64 { return r.Rate })
@@ -119,9 +124,9 @@ func series[T any](steps []Recent, get func(*Recent) T) []T {
 	return values
 }
 
-// A Problem is one thing that is not well.
+// A Problem describes one health problem of a node, a cluster or a proxy.
 type Problem struct {
-	Node string `json:"node,omitempty"` // empty: the whole cluster, or a proxy
-	Kind string `json:"kind"`           // scripts may tell problems apart by it
+	Node string `json:"node,omitempty"` // empty for a problem of the whole cluster or a proxy
+	Kind string `json:"kind"`           // a stable identifier for scripts
 	Text string `json:"text"`
 }

@@ -1,14 +1,14 @@
-// Package nodename has the rule for names of nodes, clusters and machines, which stand in files, flags, certificates and
-// log lines.
+// Package nodename validates the names of nodes, clusters and machines. These names appear in files, flags,
+// certificates and log messages.
 package nodename
 
 import "regexp"
 
-// Rule is the rule in words, for messages.
+// Rule describes a valid name in words, for use in error messages.
 const Rule = "1 to 64 letters, digits, '.', '_' and '-', the first neither '.' nor '-'"
 
-// A name may be that of a directory, and an argument of a command.
+// valid matches names that are safe to use as a directory name and as a command-line argument.
 var valid = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9._-]{0,63}$`)
 
-// Valid tells whether a name is one by the rule.
+// Valid reports whether s is a valid name, as described by Rule.
 func Valid(s string) bool { return valid.MatchString(s) }

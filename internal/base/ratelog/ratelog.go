@@ -1,4 +1,4 @@
-// Package ratelog limits how many log lines clients and peers can cause.
+// Package ratelog rate-limits the log messages that clients and peers can trigger.
 package ratelog
 
 import (
@@ -11,33 +11,34 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// maxLimiters is for how many messages a Logger has a limit of their own, and for how many callers. Messages are
-// constants, so there are far fewer; those beyond share one limit.
+// maxLimiters is the maximum number of rate limiters in each of a Logger's two maps (per message and per client). Any
+// further keys share one limiter. Messages are constants, so normally there are far fewer.
 const maxLimiters = 64
 
-// callerInterval is how long the same is not said again of one caller.
+// callerInterval is the minimum time between two identical warnings about the same client or peer.
 const callerInterval = 10 * time.Minute
 
-// A Logger logs a burst of lines with the same message, then one a second: whoever causes many lines of one kind does
-// not keep others out of the log. Each line says how many lines were left out before it. Any number of goroutines may
-// use it.
+// A Logger rate-limits warnings. Each distinct message may be logged 10 times in a burst and then once per second, so a
+// flood of one message does not hide other messages. Each logged line reports how many lines were suppressed before it.
+// A Logger is safe for concurrent use.
 type Logger struct {
 	log        *slog.Logger
 	suppressed atomic.Uint64
 
 	mu       sync.Mutex
 	messages limiters
-	callers  limiters // by caller and message
+	callers  limiters // the limiters of WarnOf, keyed by caller and message
 }
 
-// New makes a Logger that writes to log.
+// New returns a Logger that writes to log.
 func New(log *slog.Logger) *Logger {
 	return &Logger{log: log, messages: make(limiters), callers: make(limiters)}
 }
 
 type limiters map[string]*rate.Limiter
 
-// of is the limit of a key: a burst of lines, then one in each pause.
+// get returns the rate limiter for key. A new limiter allows burst lines at once, and then one line per interval. If
+// the map is full even after idle limiters are removed, get returns a shared overflow limiter.
 func (l limiters) get(key string, interval time.Duration, burst int) *rate.Limiter {
 	if l[key] == nil && len(l) >= maxLimiters {
 		maps.DeleteFunc(l, func(_ string, old *rate.Limiter) bool { return old.Tokens() >= float64(old.Burst()) })
@@ -51,7 +52,7 @@ func (l limiters) get(key string, interval time.Duration, burst int) *rate.Limit
 	return l[key]
 }
 
-// Warn logs a warning, or counts it as left out.
+// Warn logs a warning. If msg has exceeded its rate limit, Warn only counts the warning as suppressed.
 func (l *Logger) Warn(msg string, args ...any) {
 	l.mu.Lock()
 	limit := l.messages.get(msg, time.Second, 10)
@@ -59,8 +60,8 @@ func (l *Logger) Warn(msg string, args ...any) {
 	l.warn(limit, msg, args)
 }
 
-// WarnOf is Warn about a caller who tries again and again, such as a node that is refused: the same is said of each
-// caller once, and again after ten minutes.
+// WarnOf logs a warning about a client or peer that keeps retrying, such as a rejected node. It logs each combination
+// of caller and msg at most once per ten minutes.
 func (l *Logger) WarnOf(caller, msg string, args ...any) {
 	l.mu.Lock()
 	limit := l.callers.get(caller+": "+msg, callerInterval, 1)
@@ -79,7 +80,8 @@ func (l *Logger) warn(limit *rate.Limiter, msg string, args []any) {
 	l.log.Warn(msg, args...)
 }
 
-// Close logs how many lines were left out since the last line, if any. The message is msg.
+// Close logs msg with the number of warnings suppressed since the last logged line. It logs nothing if none were
+// suppressed.
 func (l *Logger) Close(msg string) {
 	if n := l.suppressed.Swap(0); n > 0 {
 		l.log.Warn(msg, "suppressed", n)

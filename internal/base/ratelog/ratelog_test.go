@@ -31,7 +31,8 @@ func TestLimit(t *testing.T) {
 	})
 }
 
-// A flood of one message does not keep another out of the log.
+// TestFloodDoesNotSuppressOtherMessages checks that a flood of one message does not keep a different message out of the
+// log.
 func TestFloodDoesNotSuppressOtherMessages(t *testing.T) {
 	var out strings.Builder
 	log := New(slog.New(slog.NewTextHandler(&out, nil)))
@@ -50,7 +51,8 @@ func TestFloodDoesNotSuppressOtherMessages(t *testing.T) {
 	}
 }
 
-// Of each caller the same is said once in a while, and many callers cause few lines.
+// TestSameCaller checks that WarnOf logs each combination of caller and message once per callerInterval, and that many
+// distinct callers cannot flood the log.
 func TestSameCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder

@@ -1,5 +1,5 @@
-// Package rawconn reads and writes sockets at less cost than package net does, and can do so without waiting for a slow
-// peer.
+// Package rawconn reads and writes sockets with less CPU overhead than package net. It also offers non-blocking reads
+// and writes, so that a slow peer need not block the caller.
 package rawconn
 
 import (
@@ -10,14 +10,14 @@ import (
 	"time"
 )
 
-// A Conn is a connection that is read and written through its descriptor. One goroutine may read from it, and one may
-// write to it, at a time.
+// A Conn is a net.Conn that reads and writes its socket with direct system calls. One reader and one writer may use it
+// concurrently.
 type Conn struct {
 	net.Conn
 	*stream
 }
 
-// Wrap returns a Conn of nc if there can be one, else nc.
+// Wrap returns nc wrapped in a [Conn] if nc is a plain TCP or Unix socket. Otherwise it returns nc unchanged.
 func Wrap(nc net.Conn) net.Conn {
 	if c := Of(nc); c != nil {
 		return c
@@ -25,8 +25,8 @@ func Wrap(nc net.Conn) net.Conn {
 	return nc
 }
 
-// Of returns a Conn of nc, or nc if it is one. It returns nil if nc is no plain socket, as with TLS. Deadlines and
-// Close remain those of nc.
+// Of wraps nc in a Conn. If nc is already a Conn, Of returns nc itself. It returns nil if nc is not a plain TCP or Unix
+// socket, for example a TLS connection. Deadlines and Close are still handled by nc.
 func Of(nc net.Conn) *Conn {
 	var raw syscall.RawConn
 	var err error
@@ -52,9 +52,10 @@ func (c *Conn) Read(b []byte) (int, error) { return c.stream.Read(b) }
 // Write implements net.Conn.
 func (c *Conn) Write(b []byte) (int, error) { return c.stream.Write(b) }
 
-// SetUserTimeout bounds how long data sent over TCP may stay unacknowledged before the connection is lost (RFC 5482),
-// in whole milliseconds. By default that is a quarter of an hour, and after a network failure TCP may wait as long
-// again as the failure lasted before it sends anything. On systems other than Linux SetUserTimeout does nothing.
+// SetUserTimeout sets the TCP user timeout (RFC 5482): how long sent data may stay unacknowledged before the kernel
+// drops the connection. d is truncated to milliseconds. The kernel's default is about 15 minutes, and after a network
+// outage TCP's backoff can delay the next retransmission by as long as the outage lasted. SetUserTimeout does nothing
+// on systems other than Linux.
 func (c *Conn) SetUserTimeout(d time.Duration) error {
 	var err error
 	if controlErr := c.raw.Control(func(fd uintptr) { err = setUserTimeout(fd, d) }); controlErr != nil {
@@ -63,20 +64,21 @@ func (c *Conn) SetUserTimeout(d time.Duration) error {
 	return err
 }
 
-// CloseWrite tells the peer that no more comes.
+// CloseWrite shuts down the sending side of the connection, so that the peer reads EOF.
 func (c *Conn) CloseWrite() error { return c.Conn.(interface{ CloseWrite() error }).CloseWrite() }
 
-// A stream reads and writes a descriptor.
+// A stream reads and writes a socket's file descriptor through a syscall.RawConn.
 type stream struct {
-	raw       syscall.RawConn
-	in, out   transfer
-	writeOnce func(fd uintptr) bool // out.write, which always says that it is done
+	raw     syscall.RawConn
+	in, out transfer
+	// writeOnce calls out.write and always returns true, so that RawConn.Write never waits for the socket.
+	writeOnce func(fd uintptr) bool
 }
 
-// A transfer is a read or a write under way.
+// A transfer holds the state of one read or write in progress.
 type transfer struct {
 	b   []byte
-	n   int // of b
+	n   int // the number of bytes of b transferred so far
 	err error
 	try func(fd uintptr) (done bool)
 }
@@ -107,7 +109,8 @@ func (s *stream) Read(b []byte) (int, error) {
 	return t.n, nil
 }
 
-// ReadNow reads what has arrived, even past the read deadline. The error is syscall.EAGAIN when nothing has.
+// ReadNow reads the bytes that have already arrived, without blocking and regardless of the read deadline. It returns
+// syscall.EAGAIN if there are none.
 func (s *stream) ReadNow(b []byte) (n int, err error) {
 	if failed := s.raw.Control(func(fd uintptr) { n, err = readNow(fd, b) }); failed != nil {
 		return 0, failed
@@ -150,8 +153,8 @@ func (s *stream) Write(b []byte) (int, error) {
 	return t.n, err
 }
 
-// WriteNow hands as much of b to the kernel as is possible without waiting, and returns how much. It returns no error:
-// the next Write finds it. Past the write deadline it hands over nothing.
+// WriteNow writes as much of b as the kernel accepts without blocking, and returns the number of bytes written. It does
+// not report errors; the next Write does. It writes nothing once the write deadline has passed.
 func (s *stream) WriteNow(b []byte) int {
 	t := &s.out
 	t.b, t.n, t.err = b, 0, nil
@@ -160,7 +163,8 @@ func (s *stream) WriteNow(b []byte) int {
 	return t.n
 }
 
-// read is done when something was read, or the end, or an error.
+// read tries one non-blocking read from fd into t.b. It returns false if the read would block, and true after data, EOF
+// or an error.
 func (t *transfer) read(fd uintptr) bool {
 	n, err := read(fd, t.b)
 	if err == syscall.EAGAIN {
@@ -174,7 +178,8 @@ func (t *transfer) read(fd uintptr) bool {
 	return true
 }
 
-// write is done when all has been written, or after an error.
+// write writes the rest of t.b to fd. It returns false if the write would block, and true when all bytes are written or
+// an error has occurred.
 func (t *transfer) write(fd uintptr) bool {
 	for t.n < len(t.b) {
 		n, err := write(fd, t.b[t.n:])

@@ -8,15 +8,16 @@ import (
 	"slices"
 )
 
-// An OwnerError says that an unexpected user listens on a unix socket.
+// An OwnerError reports that the process listening on a Unix socket belongs to an untrusted user.
 type OwnerError struct{ User int }
 
 func (e *OwnerError) Error() string {
 	return fmt.Sprintf("user %d listens there, who is neither root nor this user nor was named", e.User)
 }
 
-// OwnedBy returns dial with a check: it refuses a unix socket unless root, the user of this process or one of the given
-// users listens there. Otherwise anybody could listen at a path in /tmp before the right server does.
+// OwnedBy wraps dial so that it rejects a Unix socket unless the listening process belongs to root, to the current
+// user, or to one of the user IDs in users. Without this check, any local user could impersonate the server by binding
+// its path in a world-writable directory first.
 func OwnedBy(dial func(context.Context) (net.Conn, error), users ...int) func(context.Context) (net.Conn, error) {
 	return func(ctx context.Context) (net.Conn, error) {
 		c, err := dial(ctx)

@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Process is the process at the other end of a unix socket, and its user: the process that connected, or that began to
-// listen.
+// PeerProcess returns the process ID and user ID of the peer of a Unix socket, as of the peer's connect or listen call.
+// ok is false if c is not a Unix socket or the credentials are unavailable.
 func PeerProcess(c net.Conn) (pid, uid int, ok bool) {
 	if wrapped, is := c.(*Conn); is {
 		c = wrapped.Conn

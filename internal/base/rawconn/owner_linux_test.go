@@ -13,7 +13,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A unix socket on which another user listens is refused, unless that user was named.
+// TestOwnedBy checks that OwnedBy rejects a Unix socket on which another user listens, unless that user is explicitly
+// allowed.
 func TestOwnedBy(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can listen as another user")
@@ -61,7 +62,7 @@ func TestOwnedBy(t *testing.T) {
 	}
 }
 
-// TestListenHelper is what TestOwnedBy runs as another user.
+// TestListenHelper is not a real test. TestOwnedBy runs it in a subprocess to listen on a socket as another user.
 func TestListenHelper(t *testing.T) {
 	path := os.Getenv("OWNER_TEST_LISTEN")
 	if path == "" {

@@ -4,5 +4,6 @@ package rawconn
 
 import "net"
 
-// Process is the process at the other end of a unix socket. It is not known on systems other than Linux.
+// PeerProcess would return the process ID and user ID of a Unix socket's peer. Only Linux supports this, so ok is
+// always false here.
 func PeerProcess(net.Conn) (pid, uid int, ok bool) { return 0, 0, false }

@@ -4,8 +4,9 @@ package rawconn
 
 import "syscall"
 
-// For the race detector, what happens before a write happens before what follows the read of it: package syscall tells
-// the detector so. These empty calls of package syscall do it for our own calls.
+// Package syscall tells the race detector that a socket write happens before the read that receives the data. This
+// package's raw system calls bypass those annotations, so the functions below trigger them with empty calls of
+// syscall.Read and syscall.Write.
 
 func raceAfterRead(fd uintptr) { _, _ = syscall.Read(int(fd), nil) }
 

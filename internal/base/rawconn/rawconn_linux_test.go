@@ -78,7 +78,7 @@ func TestConn(t *testing.T) {
 	}
 }
 
-// The kernel gives a connection up when what was sent is not acknowledged in time.
+// TestUserTimeout checks that SetUserTimeout sets the TCP_USER_TIMEOUT socket option, and fails on a closed connection.
 func TestUserTimeout(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	testutil.OK(t, err)
@@ -101,8 +101,8 @@ func TestUserTimeout(t *testing.T) {
 	}
 }
 
-// A descriptor may have been made blocking, as the method File of a connection does. Reads and writes must not block in
-// the kernel then: that would stop the whole process.
+// TestNeverBlocks checks that read and write return EAGAIN even on a descriptor in blocking mode, which a connection's
+// File method can cause. Blocking in a raw system call would stall the whole process.
 func TestNeverBlocks(t *testing.T) {
 	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	testutil.OK(t, err)
@@ -119,7 +119,8 @@ func TestNeverBlocks(t *testing.T) {
 	}
 }
 
-// No descriptors are received from a peer, if the kernel can refuse them.
+// TestNoDescriptors checks that a peer cannot send file descriptors after RefuseDescriptors, if the kernel supports
+// SO_PASSRIGHTS.
 func TestNoDescriptors(t *testing.T) {
 	l := listen(t)
 	RefuseDescriptors(l)

@@ -10,10 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// No call here waits, whether or not the descriptor is non-blocking, which other processes may change. So a call takes
-// no longer than its work, and the scheduler need not know of it: syscall.RawSyscall does not tell it. syscall.Syscall
-// does; that wakes the scheduler's monitor thread when the process was idle, which then polls every 20 µs. With short
-// connections that cost a quarter of a proxy's processor time.
+// The system calls in this file never block. They pass MSG_DONTWAIT instead of relying on the descriptor's non-blocking
+// flag, which other processes can change. So they can use syscall.RawSyscall, which does not notify the Go scheduler.
+// syscall.Syscall does notify it, which in an idle process wakes the runtime's monitor thread (sysmon), and that thread
+// then polls every 20 µs. With short connections, the polling cost a quarter of a proxy's CPU time.
 
 func read(fd uintptr, b []byte) (int, syscall.Errno) {
 	for {
@@ -26,7 +26,8 @@ func read(fd uintptr, b []byte) (int, syscall.Errno) {
 	}
 }
 
-// write does not raise SIGPIPE: the runtime would have to ignore it.
+// write sends b on the socket fd without blocking. It passes MSG_NOSIGNAL to avoid a SIGPIPE, which the runtime would
+// only have to ignore.
 func write(fd uintptr, b []byte) (int, syscall.Errno) {
 	raceBeforeWrite()
 	for {
@@ -38,12 +39,13 @@ func write(fd uintptr, b []byte) (int, syscall.Errno) {
 	}
 }
 
-// soPassRights is SO_PASSRIGHTS of Linux 6.16. 0 keeps a peer from sending descriptors.
+// soPassRights is the socket option SO_PASSRIGHTS, added in Linux 6.16. Setting it to 0 stops a peer from sending file
+// descriptors.
 const soPassRights = 83
 
-// RefuseDescriptors has the kernel refuse descriptors that are sent over connections from l, if it is a unix socket.
-// Otherwise a read closes them, which may take as long as the peer likes, and the scheduler does not know of the read.
-// Older kernels than Linux 6.16 can't refuse them.
+// RefuseDescriptors tells the kernel to reject file descriptors that peers send over connections accepted from l, if l
+// is a Unix socket. Otherwise a read closes the received descriptors, and a peer can make that block indefinitely
+// without the Go scheduler knowing. RefuseDescriptors has no effect before Linux 6.16.
 func RefuseDescriptors(l net.Listener) {
 	if socket, ok := l.(syscall.Conn); ok {
 		if raw, err := socket.SyscallConn(); err == nil {

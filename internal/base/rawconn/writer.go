@@ -6,65 +6,66 @@ import (
 	"time"
 )
 
-// writeSize is the most that is written under one deadline.
+// writeSize is the maximum number of bytes that a Writer writes under one write deadline.
 const writeSize = 1 << 16
 
-// A Destination is the connection that a [Writer] writes to: the part of net.Conn that it needs.
+// A Destination is the subset of net.Conn that a [Writer] needs for writing.
 type Destination interface {
 	io.Writer
 	SetWriteDeadline(time.Time) error
 }
 
-// A Source has what a [Writer] is to write. Its methods are called with the Writer's lock held.
+// A Source supplies the bytes that a [Writer] writes. Its methods are called with the Writer's lock held.
 type Source interface {
-	// Take returns what to write next, nil for nothing. The bytes must not change until Wrote is called.
+	// Take returns the next bytes to write, or nil if there are none. The bytes must not change until Wrote is called.
 	Take() []byte
-	// Wrote says how many bytes of what Take returned have been written. After an error, which is the connection's,
-	// Take must return nil.
+	// Wrote reports that n bytes of the last Take have been written. err is the connection's write error, if any. After
+	// an error, Take must return nil.
 	Wrote(n int, err error)
 }
 
-// A Writer lets many goroutines write to one connection, without a goroutine for writing. A goroutine that finds the
-// connection free writes, also what others add in the meantime. A Writer shares a lock with its owner. All methods are
-// called with the lock held, and release it while they write.
+// A Writer lets many goroutines write to one connection without a dedicated writer goroutine. The first goroutine that
+// finds the connection idle does the writing, including the data that other goroutines add meanwhile. A Writer shares a
+// lock with its owner. All methods must be called with that lock held, and they release it during I/O.
 type Writer struct {
 	nc          Destination
-	nonBlocking interface{ WriteNow(b []byte) int } // nc, if it has WriteNow
-	timeout     time.Duration                       // for the peer to take writeSize
+	nonBlocking interface{ WriteNow(b []byte) int } // nc, if it supports non-blocking writes; otherwise nil
+	timeout     time.Duration                       // the write timeout for each writeSize bytes
 	mu          sync.Locker
 	src         Source
 
-	busy    bool // a goroutine writes, or is about to
+	busy    bool // whether a goroutine is writing or has claimed the Writer
 	out     []byte
-	written int // of out
+	written int // the number of bytes of out written so far
 }
 
-// Init makes the Writer ready. The peer may take timeout for each 64 KiB. mu is the lock.
+// Init prepares w to write data from src to nc. timeout is the write timeout for each 64 KiB. mu is the lock that w
+// shares with its owner.
 func (w *Writer) Init(nc Destination, timeout time.Duration, mu sync.Locker, src Source) {
 	w.nc, w.timeout, w.mu, w.src = nc, timeout, mu, src
 	w.nonBlocking, _ = nc.(interface{ WriteNow(b []byte) int })
 }
 
-// Busy tells whether a goroutine writes.
+// Busy reports whether a goroutine is writing or has claimed the Writer.
 func (w *Writer) Busy() bool { return w.busy }
 
-// Claim makes the caller the one who writes, unless another goroutine does. After a successful Claim the caller must
-// call Resume.
+// Claim makes the caller the writing goroutine and returns true, unless another goroutine is already writing. After a
+// successful Claim the caller must call Resume.
 func (w *Writer) Claim() bool {
 	claimed := !w.busy
 	w.busy = true
 	return claimed
 }
 
-// Flush writes until there is nothing to write, unless another goroutine writes.
+// Flush writes all pending data, blocking if necessary. It returns immediately if another goroutine is already writing.
 func (w *Writer) Flush() {
 	if w.Claim() {
 		w.Resume()
 	}
 }
 
-// FlushNow writes what the kernel takes without waiting. The result is false when something is left: then the caller
-// must have Resume called, by a goroutine that may wait for the peer.
+// FlushNow writes as much pending data as the kernel accepts without blocking. It returns false if data remains. The
+// caller must then arrange for Resume to be called on a goroutine that may block.
 func (w *Writer) FlushNow() bool {
 	if !w.Claim() {
 		return true
@@ -82,7 +83,8 @@ func (w *Writer) FlushNow() bool {
 	return true
 }
 
-// Resume writes until there is nothing to write. It is called after Claim, or after FlushNow has returned false.
+// Resume writes all pending data, blocking if necessary. Call it after a successful Claim, or after FlushNow has
+// returned false.
 func (w *Writer) Resume() {
 	for w.out != nil || w.take() {
 		w.mu.Unlock()
@@ -93,26 +95,26 @@ func (w *Writer) Resume() {
 	w.busy = false
 }
 
-// take takes what to write next from the source. The result is false if there is nothing.
+// take fetches the next bytes to write from the Source into w.out, and reports whether there are any.
 func (w *Writer) take() bool {
 	w.out, w.written = w.src.Take(), 0
 	return w.out != nil
 }
 
-// wrote tells the source what has become of out.
+// wrote reports the result of writing w.out to the Source, and clears w.out.
 func (w *Writer) wrote(err error) {
 	w.src.Wrote(w.written, err)
 	w.out = nil
 }
 
-// writeNow writes what the kernel takes of out without waiting.
+// writeNow writes as much of w.out as the kernel accepts without blocking.
 func (w *Writer) writeNow() {
 	if w.nonBlocking != nil {
 		w.written += w.nonBlocking.WriteNow(w.out[w.written:])
 	}
 }
 
-// write writes the rest of out. Deadlines cost a timer, so there is none for what the kernel takes at once.
+// write writes the rest of w.out. It tries a non-blocking write first, because setting a write deadline costs a timer.
 func (w *Writer) write() error {
 	if w.writeNow(); w.written == len(w.out) {
 		return nil
@@ -128,7 +130,7 @@ func (w *Writer) write() error {
 		}
 	}
 	if w.nonBlocking != nil {
-		_ = w.nc.SetWriteDeadline(time.Time{}) // a deadline that has passed would stop WriteNow
+		_ = w.nc.SetWriteDeadline(time.Time{}) // an expired deadline would make later WriteNow calls fail
 	}
 	return nil
 }

@@ -9,11 +9,12 @@ import (
 	"time"
 )
 
-// An outlet takes some bytes at once, and the rest in Write.
+// A fakeDestination is a Destination that records the bytes written to it. WriteNow accepts a limited number of bytes,
+// and Write accepts the rest.
 type fakeDestination struct {
 	mu          sync.Mutex
 	got         []byte
-	bufferSpace int // for WriteNow
+	bufferSpace int // the number of bytes that WriteNow still accepts
 	fail        error
 	deadline    time.Time
 }
@@ -23,7 +24,7 @@ func (o *fakeDestination) WriteNow(b []byte) int {
 	defer o.mu.Unlock()
 	n := min(len(b), o.bufferSpace)
 	if !o.deadline.IsZero() {
-		n = 0 // as with a deadline that has passed
+		n = 0 // treat any deadline as expired
 	}
 	o.bufferSpace -= n
 	o.got = append(o.got, b[:n]...)
@@ -52,7 +53,7 @@ func (o *fakeDestination) SetWriteDeadline(t time.Time) error {
 	return nil
 }
 
-// A talk is a Source to which several goroutines add.
+// A fakeSource is a Source to which several goroutines append data.
 type fakeSource struct {
 	mu    sync.Mutex
 	w     Writer
@@ -78,7 +79,8 @@ func (k *fakeSource) Wrote(n int, err error) {
 	}
 }
 
-// What many goroutines add goes out whole and in order, in whichever way it is written.
+// TestWriter checks that data added by concurrent goroutines is written completely and in order, with any mix of Flush,
+// FlushNow and Claim.
 func TestWriter(t *testing.T) {
 	o, k := new(fakeDestination), new(fakeSource)
 	k.w.Init(o, time.Minute, &k.mu, k)
@@ -123,7 +125,8 @@ func TestWriter(t *testing.T) {
 	}
 }
 
-// An error is reported with the number of bytes written before it, and ends the writing.
+// TestWriterFails checks that a write error is reported with the number of bytes written before it, and that nothing is
+// written afterwards.
 func TestWriterFails(t *testing.T) {
 	o, k := &fakeDestination{fail: os.ErrDeadlineExceeded}, &fakeSource{next: make([]byte, 3*writeSize)}
 	k.w.Init(o, time.Minute, &k.mu, k)

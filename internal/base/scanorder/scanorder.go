@@ -23,19 +23,19 @@ func Hash[K string | []byte](key K) uint64 {
 	return h ^ h>>33
 }
 
-// Position returns the position of key in the scan order. A step from cursor to next covers the positions from cursor
-// up to, but not including, next.
+// Position returns the position of key in the scan order. A scan step that starts at cursor and returns the cursor next
+// covers the positions in [cursor, next).
 func Position(key string) uint64 { return Hash(key) >> (64 - CursorBits) }
 
-// All is the count that asks a store for all remaining keys in one step, which the store reads atomically. The step
-// ends early if it reaches MaxExamined or MaxBytes, and on a server that predates All.
+// All is the scan count that requests all remaining keys in one atomic step. The step still stops early if it reaches
+// MaxExamined or MaxBytes, or if the server is too old to know All.
 const All = math.MaxInt32
 
 const (
 	// MaxExamined limits the records that one step examines. Writes wait while a step runs.
 	MaxExamined = 1 << 20
-	// MaxBytes limits the total Cost of the keys that one step returns, so that they fit into one response. Both limits
-	// are checked between hash buckets.
+	// MaxBytes limits the total [Cost] of the keys that one scan step returns, so that they fit into one response.
+	// MaxBytes and MaxExamined are checked only between hash buckets.
 	MaxBytes = 4 << 20
 )
 

@@ -7,10 +7,12 @@ import (
 	"unicode/utf8"
 )
 
-// Secret reads the secret that is the first line of a file: what says what it is, as in "password". Clients have to
-// give it to the last character, so nothing is dropped from it by guess. There is one way to write each secret: as it
-// stands; or, if it then looked like something else (a blank at its end, quotes around it, a comment), in double
-// quotes.
+// Secret reads a secret from the first line of the file at path. what names the secret in error messages, for example
+// "password".
+//
+// Clients must present the secret exactly, so Secret never strips characters by guesswork. A secret is normally written
+// as is. If it could be misread, because it has leading or trailing white space, surrounding quotes or a comment
+// marker, it must be enclosed in double quotes.
 func Secret(path, what string) (string, error) {
 	b, err := ReadFile(path)
 	if err != nil {
@@ -38,7 +40,8 @@ func parseSecret(line, what string) (string, error) {
 	return line, nil
 }
 
-// secretAmbiguity says what in a line may be there by mistake: empty if the line can only be the secret.
+// secretAmbiguity describes the part of line that may not be meant as part of the secret, such as trailing white space
+// or quotes. It returns "" if line is unambiguous.
 func secretAmbiguity(line string) string {
 	first, _ := utf8.DecodeRuneInString(line)
 	last, size := utf8.DecodeLastRuneInString(line)

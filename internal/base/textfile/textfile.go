@@ -1,10 +1,10 @@
-// Package textfile reads the text that people write: settings files, values of the environment, password files, keys and
-// certificates that were copied by hand. Editors, shells, spreadsheets and word processors change such text in ways
-// that their users don't see. A file that was changed in one of these ways reads like the clean one, or is refused with
-// its name, the line and the cure; what could be meant in two ways is refused with both ways to write it.
+// Package textfile parses hand-written text: settings files, environment variables, password files, and pasted keys and
+// certificates. Editors, shells, spreadsheets and word processors alter such text in ways that users cannot see. This
+// package either reads the altered file like the clean one, or rejects it with the file name, the line number and the
+// fix. Ambiguous text is rejected with instructions for writing each meaning.
 //
-// [ReadFile] gives a file's lines, whatever editor has saved them. [Cut], [Value], [Fields] and [Command] read
-// settings, [Secret] a password. No error has any text of the file in it: it may be a secret.
+// [ReadFile] normalizes a file's encoding and line endings. [Cut], [Value], [Fields] and [Command] parse settings, and
+// [Secret] reads a password. Errors never quote the file's contents, which may be secret.
 package textfile
 
 import (
@@ -18,15 +18,16 @@ import (
 	"unicode/utf16"
 )
 
-// The bounds of a file. What is longer is not what was meant, and is refused without being read to its end.
+// MaxFile and MaxLine are the maximum sizes, in bytes, of a file and of a line. A larger file is probably the wrong
+// file, and is rejected without being read to its end.
 const (
 	MaxFile = 1 << 20
 	MaxLine = 64 << 10
 )
 
-// An Error is what is wrong with a text, and what to do about it. It has none of the text in it.
+// An Error describes a problem in a text and how to fix it. It never quotes the text, which may be secret.
 type Error struct {
-	Line    int // from 1; 0: the whole text
+	Line    int // the line number, starting at 1; 0 if the problem concerns the whole text
 	Problem string
 }
 
@@ -39,7 +40,8 @@ func (e *Error) Error() string {
 
 func errorf(format string, args ...any) error { return &Error{Problem: fmt.Sprintf(format, args...)} }
 
-// At adds a file's name to an error of this package's, as in FILE:LINE.
+// WithPath prefixes err with path, in the form FILE:LINE if err is an [Error] with a line number. It returns nil if err
+// is nil.
 func WithPath(path string, err error) error {
 	var bad *Error
 	switch {
@@ -51,7 +53,7 @@ func WithPath(path string, err error) error {
 	return fmt.Errorf("%s: %w", path, err)
 }
 
-// ReadFile reads a file as [Decode] does. Errors name the file.
+// ReadFile reads the file at path and normalizes its contents with [Decode]. Errors include the file name.
 func ReadFile(path string) ([]byte, error) {
 	b, err := Load(path)
 	if err != nil {
@@ -61,7 +63,7 @@ func ReadFile(path string) ([]byte, error) {
 	return clean, WithPath(path, err)
 }
 
-// Load reads a file of at most [MaxFile] bytes as it is.
+// Load returns the raw contents of the file at path. It fails if the file is larger than [MaxFile].
 func Load(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -78,8 +80,8 @@ func Load(path string) ([]byte, error) {
 	return b, nil
 }
 
-// Decode makes text of the bytes of a file: UTF-8 without a byte-order mark, with "\n" between lines. Bytes that are no
-// UTF-8 stay as they are: they may be a part of a file's name. The result may be in b's place.
+// Decode converts the contents of a text file to UTF-8 with "\n" line endings and no byte-order mark. Invalid UTF-8
+// bytes are kept, because they may be part of a file name. Decode may overwrite b.
 func Decode(b []byte) ([]byte, error) {
 	switch {
 	case bytes.HasPrefix(b, []byte{0xff, 0xfe, 0, 0}), bytes.HasPrefix(b, []byte{0, 0, 0xfe, 0xff}):
@@ -94,7 +96,8 @@ func Decode(b []byte) ([]byte, error) {
 	return normalizeLines(b)
 }
 
-// looksLikeUTF16 tells whether every other byte is mostly 0, and none of those between.
+// looksLikeUTF16 reports whether b looks like mostly ASCII text in UTF-16: most bytes at even offsets are zero and no
+// byte at an odd offset is, or the reverse.
 func looksLikeUTF16(b []byte) bool {
 	var zeros [2]int
 	for i, c := range b {
@@ -124,12 +127,13 @@ func decodeUTF16(b []byte, order binary.ByteOrder) ([]byte, error) {
 }
 
 const (
-	byteOrderMark = "\ufeff" // the byte-order mark in UTF-8
+	byteOrderMark = "\ufeff" // U+FEFF, encoded as UTF-8
 	escape        = 0x1b
 )
 
-// lines makes "\n" of the ends of lines that Windows and old Macs have, and drops byte-order marks: joined files have
-// one in the middle; and what a terminal shows as colours. It works in place, so that a secret is not left in copies.
+// normalizeLines converts CRLF and CR line endings to "\n". It removes terminal color codes, and byte-order marks at
+// the start of any line, as found in concatenated files. It rejects overlong lines and NUL bytes. It works in place, so
+// that no copy of a secret is left in memory.
 func normalizeLines(b []byte) ([]byte, error) {
 	out := b[:0]
 	for i := 0; i < len(b); i++ {
@@ -139,7 +143,7 @@ func normalizeLines(b []byte) ([]byte, error) {
 			out = append(out, '\n')
 		case (len(out) == 0 || out[len(out)-1] == '\n') && bytes.HasPrefix(b[i:], []byte(byteOrderMark)):
 			i += len(byteOrderMark) - 1
-		case b[i] == escape && i+1 < len(b) && b[i+1] == '[': // a terminal's colour, which ends in a letter
+		case b[i] == escape && i+1 < len(b) && b[i+1] == '[': // Skip an ANSI color sequence, which ends in a letter.
 			for i++; i+1 < len(b) && !isLetter(b[i]); i++ {
 			}
 		default:
@@ -160,8 +164,8 @@ func normalizeLines(b []byte) ([]byte, error) {
 	return b, nil
 }
 
-// Trim removes the blanks around each line, and empty lines, and makes one space of all blanks between words. It is for
-// text in which they mean nothing else: keys and certificates.
+// Trim removes empty lines and the white space around each line, and collapses white space between words to one space.
+// Use it for text in which white space is insignificant, such as keys and certificates.
 func Trim(b []byte) []byte {
 	out := make([]byte, 0, len(b)+1)
 	for line := range bytes.Lines(b) {
@@ -176,8 +180,8 @@ func Trim(b []byte) []byte {
 	return out
 }
 
-// Units writes a number with its unit as parsers take it: without blanks at letters, as "64 MB" and "1 h 30 min" have
-// them.
+// CompactUnits removes the spaces between numbers and their units, so that "64 MB" becomes "64MB" and "1 h 30 min"
+// becomes "1h30min".
 func CompactUnits(s string) string {
 	var out strings.Builder
 	before := byte(0)

@@ -148,7 +148,8 @@ func TestFields(t *testing.T) {
 	}
 }
 
-// writeSecret is how the manual page says that a secret is written.
+// writeSecret formats secret for a password file as the manual page describes: in double quotes only if it would
+// otherwise be ambiguous.
 func writeSecret(secret string) string {
 	if got, err := parseSecret(secret, "password"); err == nil && got == secret {
 		return secret
@@ -156,7 +157,8 @@ func writeSecret(secret string) string {
 	return `"` + secret + `"`
 }
 
-// Each secret can be written, in one way, whatever editor saves the file; and no error tells any of it.
+// TestSecret checks that any secret can be written to a file and read back in every supported encoding, and that no
+// error message reveals the secret.
 func TestSecret(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	parts := []string{"hunter2", "x", " ", "\t", `"`, "'", "#", ";", " # ", "“", "–", "\u00a0", "\\",
@@ -176,7 +178,7 @@ func TestSecret(t *testing.T) {
 		if got, err := parseSecret(line, "password"); err != nil || got != secret {
 			t.Fatalf("%q in %q: %q, %v", secret, file, got, err)
 		}
-		got, err := parseSecret(secret, "password") // as it stands
+		got, err := parseSecret(secret, "password") // parse the secret without adding quotes
 		var told *Error
 		switch {
 		case err == nil && got != secret && `"`+got+`"` != secret:

@@ -7,22 +7,22 @@ import (
 	"unicode/utf8"
 )
 
-// Characters that stand for each other. Word processors put one in the place of another, and few readers see it.
+// These are sets of look-alike characters. Word processors silently substitute one for another, and few readers notice.
 const (
 	doubleQuotes = `"“”„‟«»`
 	singleQuotes = `'‘’‚‛`
 	dashes       = "‐‑‒–—―−"
 )
 
-// Empty tells whether a line of a settings file has nothing on it, or only a comment.
+// Empty reports whether a line of a settings file is blank or contains only a comment.
 func Empty(line string) bool {
 	line = strings.TrimSpace(line)
 	return line == "" || isComment(line)
 }
 
-// Cut cuts a line of a settings file into a setting's name, in lower case and with "-" between its words, and the text
-// of its value for [Value] or [Fields]. Between the two are blanks, "=", or ":" at the name. The line of a setting that
-// was copied from a command begins with a dash.
+// Cut splits a line of a settings file into the setting's name and the unparsed value, for [Value] or [Fields]. The
+// separator is white space, "=", or a ":" directly after the name. The name is converted to lower case, with "_"
+// replaced by "-". Leading dashes are removed, so that a flag copied from a command line works.
 func Cut(line string) (name, rest string) {
 	line = strings.TrimSpace(line)
 	name = line
@@ -34,8 +34,9 @@ func Cut(line string) (name, rest string) {
 	return strings.TrimLeft(name, "-"), strings.TrimSpace(rest)
 }
 
-// Plain writes a text that has no use for other characters in ASCII: it replaces blanks, dashes and quotes of word
-// processors, and drops what can't be seen.
+// ToASCII replaces Unicode spaces and typographic dashes and quotes in s with their ASCII equivalents, and removes
+// invisible characters. Other characters are unchanged. Use it only on text in which the replaced characters cannot be
+// intended.
 func ToASCII(s string) string {
 	return strings.Map(func(r rune) rune {
 		switch {
@@ -58,7 +59,8 @@ func ToASCII(s string) string {
 
 func isInvisible(r rune) bool { return unicode.Is(unicode.Cf, r) || unicode.IsControl(r) }
 
-// Dash makes a flag of a word whose first dashes a word processor has changed.
+// NormalizeDash replaces typographic dashes at the start of word with one ASCII "-". This repairs a command-line flag
+// that was copied from a word processor.
 func NormalizeDash(word string) string {
 	if rest := strings.TrimLeft(word, dashes); rest != word {
 		return "-" + strings.TrimLeft(rest, "-")
@@ -66,7 +68,8 @@ func NormalizeDash(word string) string {
 	return word
 }
 
-// Typed refuses a value of the command line that the shell has not read as it was meant.
+// CheckArgument rejects a command-line argument that the shell has probably misread: one that ends in a carriage return
+// or begins with a typographic quote.
 func CheckArgument(s string) error {
 	r, _ := utf8.DecodeRuneInString(s)
 	switch {
@@ -78,12 +81,12 @@ func CheckArgument(s string) error {
 	return nil
 }
 
-// isComment tells whether what follows a blank is a comment.
+// isComment reports whether s starts with a comment marker, "#" or ";".
 func isComment(s string) bool { return s != "" && (s[0] == '#' || s[0] == ';') }
 
-// Value reads the one value that stands behind a setting's name. It may be in quotes, double or single; then it is what
-// is between them, as it stands. A comment behind it, after a blank, is no part of it. A value without quotes that may
-// mean two things is an [Error], which says how either is written.
+// Value parses the value of a setting. A value in double or single quotes is the literal text between the quotes. A
+// trailing comment, preceded by white space, is removed. If an unquoted value is ambiguous, Value returns an [Error]
+// that explains how to write each meaning.
 func Value(s string) (string, error) {
 	s = strings.TrimSpace(s)
 	if kind := closingQuotes(s); kind != "" {
@@ -101,8 +104,9 @@ func Value(s string) (string, error) {
 	return s, nil
 }
 
-// Command reads a value that is a command for a shell, which reads quotes and comments in it by itself. Quotes around
-// all of it are dropped: to the shell they would make one word of it.
+// Command parses a setting whose value is a shell command. It leaves inner quotes and comments for the shell to
+// interpret. It removes quotes that enclose the whole value, because the shell would treat such a value as a single
+// word.
 func Command(s string) string {
 	s = strings.TrimSpace(s)
 	if n := len(s); n > 1 && (s[0] == '"' || s[0] == '\'') && strings.IndexByte(s[1:], s[0]) == n-2 {
@@ -111,8 +115,8 @@ func Command(s string) string {
 	return s
 }
 
-// Fields reads a list: words with commas, blanks or new lines between them. A word may be in quotes, or what follows
-// "=" or ":" in it; blanks and commas are a part of it there. Comments go to the end of their line.
+// Fields parses a list of words separated by commas, white space or newlines. A whole word, or its part after "=" or
+// ":", may be quoted so that it can contain spaces and commas. Comments extend to the end of their line.
 func Fields(s string) (words []string, err error) {
 	for line := range strings.Lines(s) {
 		for {
@@ -132,13 +136,13 @@ func Fields(s string) (words []string, err error) {
 
 func isSeparator(r rune) bool { return r == ',' || unicode.IsSpace(r) }
 
-// field reads the word with which a line begins.
+// field parses the first word of line, and returns the word and the rest of the line.
 func field(line string) (word, rest string, err error) {
 	end := strings.IndexFunc(line, isSeparator)
 	if end < 0 {
 		end = len(line)
 	}
-	at := 0 // where a quote may open
+	at := 0 // the index at which an opening quote is allowed
 	if i := strings.IndexAny(line[:end], "=:"); i >= 0 && closingQuotes(line) == "" {
 		at = i + 1
 	}
@@ -150,7 +154,7 @@ func field(line string) (word, rest string, err error) {
 		return line[:at] + value, rest, nil
 	}
 	word = line[:end]
-	if !strings.Contains(word, "/") { // no file's name
+	if !strings.Contains(word, "/") { // The word is not a file path, so normalizing it is safe.
 		word = ToASCII(word)
 	} else if what := suspiciousChar(word); what != "" {
 		return "", "", errorf("%s: write it without, or, if that belongs to a name, put the whole in quotes", what)
@@ -158,7 +162,8 @@ func field(line string) (word, rest string, err error) {
 	return word, line[end:], nil
 }
 
-// quote is the quotes that could close the one with which a text begins; empty if it begins with none.
+// closingQuotes returns the set of characters that can close the quote at the start of s. It returns "" if s does not
+// start with a quote.
 func closingQuotes(s string) string {
 	r, _ := utf8.DecodeRuneInString(s)
 	for _, kind := range []string{doubleQuotes, singleQuotes} {
@@ -169,8 +174,9 @@ func closingQuotes(s string) string {
 	return ""
 }
 
-// unquote cuts a text that begins with a quote behind the one that closes it: the first after which the value can't go
-// on. So quotes within need nothing before them.
+// unquote splits s, which starts with a quote, into the quoted value and the rest. The closing quote is the first
+// character of the set kind that is followed by white space, a comma, a comment or the end of s. So inner quotes need
+// no escaping.
 func unquote(s, kind string) (value, rest string, ok bool) {
 	_, first := utf8.DecodeRuneInString(s)
 	for i, r := range s[first:] {
@@ -186,7 +192,7 @@ func unquote(s, kind string) (value, rest string, ok bool) {
 	return "", "", false
 }
 
-// uncomment cuts a comment and the blanks before it.
+// stripComment removes a trailing comment, and the white space before it, from s.
 func stripComment(s string) string {
 	blank := true
 	for i, r := range s {
@@ -198,7 +204,8 @@ func stripComment(s string) string {
 	return s
 }
 
-// doubt says what in a text without quotes may be there by mistake: it is empty if the text can only mean itself.
+// ambiguity describes the part of the unquoted value s that may be a mistake, such as a trailing comma. It returns ""
+// if s is unambiguous.
 func ambiguity(s string) string {
 	if s == "" {
 		return ""
@@ -212,7 +219,8 @@ func ambiguity(s string) string {
 	return suspiciousChar(s)
 }
 
-// odd names the first character that word processors, browsers or terminals have put in the place of another.
+// suspiciousChar describes the first character in s that a word processor, browser or terminal has probably substituted
+// or inserted, such as a typographic quote. It returns "" if there is none.
 func suspiciousChar(s string) string {
 	for i, r := range s {
 		switch {
@@ -237,5 +245,5 @@ func suspiciousChar(s string) string {
 	return ""
 }
 
-// windows1252 has the quotes, dashes and the non-breaking space of that encoding.
+// windows1252 lists the bytes that encode quotes, dashes and the non-breaking space in Windows-1252.
 const windows1252 = "\x82\x84\x91\x92\x93\x94\x96\x97\xa0\xab\xbb"

@@ -32,8 +32,8 @@ func TestNumbers(t *testing.T) {
 	lowest(5)
 }
 
-// Nobody waits for less than Lowest, which never falls, and no number is given twice. What is kept does not grow with
-// the writes that have ended.
+// TestNumbersAtRandom checks that sequence numbers are unique, that Lowest never decreases or exceeds a pending number,
+// and that finished writes use no memory.
 func TestNumbersAtRandom(t *testing.T) {
 	const seed = 3
 	r := rand.New(rand.NewPCG(seed, seed))
@@ -49,7 +49,7 @@ func TestNumbersAtRandom(t *testing.T) {
 			last, waiting[n] = n, true
 			continue
 		}
-		for n := range waiting { // whichever comes
+		for n := range waiting { // pick an arbitrary pending write
 			lowest := s.Lowest()
 			if lowest < low {
 				t.Fatalf("seed %d: the lowest fell from %d to %d", seed, low, lowest)

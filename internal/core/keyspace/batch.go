@@ -12,55 +12,55 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// errConflict says that what was read is no longer so, or never was at one moment: all has to be done again.
+// errConflict means that a record changed after the batch read it, so the batch must be retried.
 var errConflict = errors.New("a record has changed meanwhile")
 
-// A batch has the records that works see and change which share a commit.
+// A batch holds the records that are read and written by a set of transactions that share one commit.
 type batch struct {
 	e       *Engine
 	ctx     context.Context
-	retry   retrier // lasts from one attempt to the next
+	retry   retrier // state that is kept across retries
 	entries []*entry
-	index   map[store.Name]*entry // the same, when there are many
+	index   map[store.Name]*entry // entries by name; nil while there are few entries
 
-	started     time.Time // when the first work of this attempt began to run
-	shared      bool      // the batch has several commands, so it must be atomic or not happen at all
-	legacyStore bool      // a read has fallen back to the requests of the first release
-	conditional bool      // a work has depended on a record, so the batch cannot be committed in pieces
-	late        bool      // a work that has run arrived after the batch's first read
+	started     time.Time // when the first transaction of this attempt started
+	shared      bool      // whether the batch has several commands, and so must commit atomically or not at all
+	legacyStore bool      // whether a read found that the store supports only single-key requests
+	conditional bool      // whether a transaction depends on a stored record, which rules out a split commit
+	late        bool      // whether an executed transaction arrived after the batch's first read
 
 	emptied       [wire.Databases]bool
-	readCount     int   // how often records were read: at different moments
-	producedBytes int   // bytes of the values that the works have made
-	last          bool  // no other work follows that could see the changes of this one
-	failed        error // of the store, or errConflict
+	readCount     int   // the number of separate store reads; several reads may be mutually inconsistent
+	producedBytes int   // total bytes of the values that the transactions have produced
+	last          bool  // whether the running transaction is the last of the batch
+	failed        error // a store error or errConflict that aborts this attempt
 
 	readBytes int // bytes of the values that were read
 	written   int // bytes of the written values that the entries and the undo log refer to
 	overhead  int // bytes of the entries and the undo log
-	charged   int // the sum of charges
+	charged   int // total bytes charged to the transactions' memory leases
 	charges   []charge
-	payer     *budget.Lease // of the work that is running
-	dropped   error         // why the last value was dropped: see reserveMemory
+	payer     *budget.Lease // the memory lease of the running transaction
+	dropped   error         // the memory error that caused the last value read to be discarded, if any
 }
 
-// An entry is a record as the works see it.
+// An entry is a batch's view of one record: the state read from the store, plus any uncommitted change.
 type entry struct {
 	name store.Name
 
-	known   bool          // what the store has was read:
-	version uint64        // 0 if it has none
-	ttl     time.Duration // until it expires, 0 for never
+	known   bool          // whether version and ttl have been read from the store
+	version uint64        // the stored version; 0 if the key does not exist
+	ttl     time.Duration // the stored record's remaining TTL; 0 if it never expires
 
-	inReadSet bool         // somebody has gone by that, so it must still be so at the commit
-	current   *wire.Record // nil: there is none
-	hasValue  bool         // now has its value
-	changed   bool         // now is what a work has made
-	changedBy *Txn         // the last that did
-	saved     int          // so many entries its Tx.undo had when this one was last saved there
+	inReadSet bool         // whether a transaction used the stored state, so the commit must check the version
+	current   *wire.Record // the record as transactions see it; nil if the key does not exist
+	hasValue  bool         // whether current includes the value, and not only metadata
+	changed   bool         // whether a transaction of the batch has written or deleted the record
+	changedBy *Txn         // the last transaction that changed the record
+	saved     int          // the length of changedBy's undo log just after this entry was last saved to it
 }
 
-// find finds what is known of a record, nil if that is nothing.
+// find returns the batch's entry for the record n, or nil if there is none.
 func (b *batch) find(n store.Name) *entry {
 	if b.index != nil {
 		return b.index[n]
@@ -73,7 +73,7 @@ func (b *batch) find(n store.Name) *entry {
 	return nil
 }
 
-// entry finds a record, or makes room for what is to be known of it.
+// entry returns the batch's entry for the record n, creating an empty entry if necessary.
 func (b *batch) entry(n store.Name) *entry {
 	const few = 8
 	if e := b.find(n); e != nil {
@@ -93,7 +93,7 @@ func (b *batch) entry(n store.Name) *entry {
 	return e
 }
 
-// begin reads what works begin with.
+// prefetch reads the records that txns declare in Names, Reads and Watched, in as few store requests as possible.
 func (b *batch) prefetch(txns []*Txn) {
 	how := store.How(0)
 	var names, others []store.Name
@@ -150,8 +150,8 @@ func (b *batch) get(n store.Name, value bool) (*wire.Record, error) {
 	return e.current, b.failed
 }
 
-// read reads the records that are not known yet, or without their values. The error is that for which all ends, or
-// that of reserveMemory.
+// read loads into the batch the named records that it has not read yet, or whose values it needs but lacks. It returns
+// the error that aborts the batch (b.failed), or an error from reserveMemory.
 func (b *batch) read(names []store.Name, how store.How) error {
 	missing, hasNew := names, false
 	turn := store.How(0)
@@ -168,7 +168,9 @@ func (b *batch) read(names []store.Name, how store.How) error {
 			if !e.changed && (!e.known || how&store.Values != 0 && !e.hasValue) {
 				missing = append(missing, n)
 				hasNew = hasNew || !e.known
-				if e.known { // This node has the turn already, and would wait for itself.
+				// The first read of this record already took its turn (a short lease on the key). Asking again would
+				// make this node wait for its own lease.
+				if e.known {
 					turn = 0
 				}
 			}
@@ -193,7 +195,7 @@ func (b *batch) read(names []store.Name, how store.How) error {
 			b.failed = err
 			break
 		}
-		if hasNew { // a value that was left out is of the moment of its version
+		if hasNew { // Fetching only the values of known versions does not count as a separate read.
 			b.readCount++
 		}
 		for i := range records {
@@ -215,7 +217,9 @@ func compareNames(a, b store.Name) int {
 	return 0
 }
 
-// learn takes note of a record that was read.
+// recordRead stores in e the record r that was read from the store; value says whether the read requested values. If e
+// was read before with a different version, the batch fails with errConflict. A value that exceeds the memory limits is
+// discarded.
 func (b *batch) recordRead(e *entry, r *wire.Record, value bool) {
 	if e.known && e.version != r.Version {
 		b.failed = errConflict
@@ -240,7 +244,7 @@ func (b *batch) recordRead(e *entry, r *wire.Record, value bool) {
 	e.current = r
 }
 
-// empty deletes all records of a database.
+// empty deletes all records of database db within the batch, and logs the change in t's undo log.
 func (b *batch) empty(db uint8, t *Tx) {
 	t.undo = append(t.undo, entry{name: store.Name{DB: db}, changed: b.emptied[db]})
 	wasEmptied := b.emptied[db]
@@ -253,7 +257,8 @@ func (b *batch) empty(db uint8, t *Tx) {
 	}
 }
 
-// restore takes back a change: an entry as it was, or whether a database was emptied, which has no key.
+// restore rolls back one element of an undo log. was is either the earlier state of an entry or, if its key is empty,
+// the earlier "emptied" flag of a database.
 func (b *batch) restore(was *entry) {
 	if was.name.Key != "" {
 		e := b.entry(was.name)
@@ -263,7 +268,7 @@ func (b *batch) restore(was *entry) {
 		return
 	}
 	b.emptied[was.name.DB] = was.changed
-	for _, e := range b.entries { // those that were unknown before
+	for _, e := range b.entries { // Reset the entries that were first accessed after the database was emptied.
 		if e.name.DB == was.name.DB && !was.changed && e.changed && e.changedBy == nil {
 			*e = entry{name: e.name}
 		}

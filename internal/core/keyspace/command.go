@@ -13,43 +13,47 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// An Order is what a client's command wants of the store. Its methods are called one after the other, but for
-// AppendFailure, which may be called while any runs.
+// A Command is a parsed client command that [Dispatch] can execute on the store. Its methods are not called
+// concurrently, except for AppendFailure, which may be called at any time.
 type Command interface {
-	// Request is the order as one request to the store, which is the quickest way. The result is false if it takes a
-	// [Work].
+	// Request returns the command as a single store request, which is the fastest way to execute it. The boolean is
+	// false if the command needs a transaction instead.
 	Request() (r store.Request, single bool)
-	// Heard takes the result of that request.
+	// OnResult receives the result of the store request that Request returned.
 	OnResult(store.Result)
-	// Do carries the order out by a Work, and returns when that is done. The order may be carried out again if it has
+	// Do executes the command as a transaction and returns when it has finished. Do may be called again if the command
 	// changed nothing.
 	Do(ctx context.Context)
-	// Work returns the order as a work that can share a commit with its neighbours in a pipeline, or nil if the order
-	// must be executed alone. It must be quick and must change nothing. The work may be dropped without being run.
+	// Txn returns the command as a transaction that can share a commit with adjacent pipelined commands, or nil if the
+	// command must be executed alone. It must be fast and have no side effects, because the transaction may be
+	// discarded without being run.
 	Txn() *Txn
-	// Worked takes the result of that work, in place of Heard or Do.
+	// OnTxnDone receives the result of the transaction that Txn returned. It is called instead of OnResult or Do.
 	OnTxnDone(error)
-	// Writes reports whether the order may change records.
+	// Writes reports whether the command may change records.
 	Writes() bool
-	// InDoubt reports whether the order has ended without an answer from the store.
+	// InDoubt reports whether the command's outcome is unknown because the store did not respond.
 	InDoubt() bool
 	// Size returns the size of the response in bytes, or 0 if it is small.
 	Size() int
-	// Own has the order keep copies of what it has of the client's message, joined: it calls keep once. What it had is
-	// lent until then. Own returns the size of any other memory that it has allocated for the message.
+	// Own makes the command independent of the connection's read buffer, which is reused afterwards. It must call keep
+	// once with all the slices of that buffer that it needs; keep returns a concatenated copy. Own returns the size in
+	// bytes of any other memory that the command has allocated for the request.
 	Own(keep func(parts ...[]byte) []byte) (overhead int)
 
-	// Lease returns the order's lease on the Work pool, which pays for its response. Free releases it.
+	// Lease returns the command's memory lease on the budget's Work pool. The response is charged to this lease, and
+	// Free releases it.
 	Lease() *budget.Lease
-	// Free gives up the memory of an answer that was told, or that nobody wants any more, or not yet.
+	// Free releases the memory of the command's response, after the response has been sent, discarded or deferred.
 	Free()
 
 	serve.Answer
 	AppendFailure(dst []byte) []byte
 }
 
-// Carry executes an order after all earlier orders of the connection: at once if that needs no waiting, and otherwise
-// in the background while the connection is read further. The order is borrowed until Carry returns.
+// Dispatch executes cmd after all earlier commands of the connection c. If cmd cannot block, it runs immediately.
+// Otherwise it runs in the background while the connection keeps reading. Dispatch copies cmd if necessary, so the
+// caller may reuse it afterwards.
 func Dispatch[T any, O interface {
 	*T
 	Command
@@ -68,8 +72,8 @@ func Dispatch[T any, O interface {
 	c.Begin(j, queue)
 }
 
-// respondNow executes and answers an order on the connection's goroutine. It reports false if the order reads a value
-// for which there is no memory, and must wait in the background.
+// respondNow executes cmd and queues its response on the connection's own goroutine. It returns false if there is no
+// memory for the value that cmd reads; cmd must then wait for memory in the background.
 func (e *Engine) respondNow(c *serve.Conn, cmd Command, r *store.Request, single bool) bool {
 	ctx := c.NewContext()
 	defer ctx.Cancel()
@@ -90,7 +94,8 @@ func (e *Engine) respondNow(c *serve.Conn, cmd Command, r *store.Request, single
 	return true
 }
 
-// isNonBlocking tells whether the store answers an order from memory.
+// isNonBlocking reports whether the store can execute a command from memory, without blocking. If single is true, the
+// command is the store request r; otherwise it is a transaction.
 func (e *Engine) isNonBlocking(r *store.Request, single bool) bool {
 	if single {
 		return e.nonBlocking != nil && e.nonBlocking.NonBlocking(r.Op)
@@ -98,7 +103,7 @@ func (e *Engine) isNonBlocking(r *store.Request, single bool) bool {
 	return e.inMemory
 }
 
-// A job is an order that is carried out while its connection goes on.
+// A job is a command that executes in the background while its connection keeps reading requests.
 type job[T any, O interface {
 	*T
 	Command
@@ -108,13 +113,14 @@ type job[T any, O interface {
 	cmd          T
 	storeRequest store.Request
 
-	// running is held by Do. After HasRoom has returned false, the next call of Do may begin before this one has ended.
+	// running serializes calls of Do. When HasRoom defers a job, the retry may call Do before the previous call has
+	// returned.
 	running sync.Mutex
 
-	txn   *Txn         // the order as a member of a group; nil until it is needed
-	alone bool         // the order must not be part of a group
-	group []*job[T, O] // this job and the jobs that have joined it; nil if none has
-	names int          // the number of records that the works of group name
+	txn   *Txn         // the command as a transaction, for running in a group; nil until needed
+	alone bool         // whether the command must not be grouped with other commands
+	group []*job[T, O] // this job and the pipelined jobs that have joined it; nil if none has
+	names int          // the total number of records named by the transactions of group
 }
 
 // Do implements [serve.Request].
@@ -150,8 +156,8 @@ func (j *job[T, O]) Done(result store.Result) {
 	j.handleResult(result)
 }
 
-// readLargeValue reads a value that is too long for the answer to a LOAD, or for which there was no memory. In that case it
-// waits for memory first.
+// readLargeValue reads the job's key through Engine.Load, after a single LOAD request could not be used because the
+// value was too large or memory was short. If wait is true, it first waits for memory.
 func (j *job[T, O]) readLargeValue(wait bool) {
 	ctx, cancel := context.WithDeadline(context.Background(), j.Deadline())
 	defer cancel()
@@ -186,14 +192,15 @@ func (j *job[T, O]) handleResult(result store.Result) {
 	}
 }
 
-// prepay passes the memory for the response and its copy to the connection, and releases the rest of the lease.
+// prepay transfers the memory for the response, and for its encoded copy, from the command's lease to the connection.
+// It releases the rest of the lease.
 func (j *job[T, O]) prepay() {
 	cmd := O(&j.cmd)
 	j.Prepaid += cmd.Lease().Detach(2 * cmd.Size())
 }
 
-// finish ends the job. A write whose outcome is unknown may still be applied, so the commands that wait behind it fail
-// rather than overtake it (invariant 7).
+// finish completes the job. A write whose outcome is unknown may still be applied later, so finish fails the commands
+// queued behind such a write rather than let them overtake it.
 func (j *job[T, O]) finish() {
 	if cmd := O(&j.cmd); cmd.Writes() && cmd.InDoubt() {
 		j.FailFollowers()
@@ -207,8 +214,9 @@ func (j *job[T, O]) AppendAnswer(dst []byte) []byte { return O(&j.cmd).AppendAns
 // AppendFailure implements [serve.Request].
 func (j *job[T, O]) AppendFailure(dst []byte) []byte { return O(&j.cmd).AppendFailure(dst) }
 
-// Status is what an error means to a client: one of this package or of the front end stays as it is, [store.ErrFull]
-// too, and any other is a status of the store. It logs what nobody expects.
+// Status converts err into the error to report to the client. The errors in own, the errors of this package,
+// [store.ErrFull] and [budget.ErrBusy] are returned unwrapped, as is a [wire.Status]. Any other error becomes
+// [wire.Disconnected], and is logged with command unless it is a context error.
 func (e *Engine) Status(command string, err error, own ...error) error {
 	if err == nil {
 		return nil

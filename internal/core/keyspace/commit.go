@@ -8,12 +8,12 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A commit has what a batch changes.
+// A commit is the list of writes and version checks that a batch sends to the store.
 type commit struct {
 	parts         []wire.Part
-	entries       []*entry // of the parts, nil for an emptied database
-	changes       int      // parts that do not only check
-	unconditional bool     // there is no condition
+	entries       []*entry // entries[i] belongs to parts[i]; nil if that part empties a database
+	changes       int      // the number of parts that write, as opposed to only checking a version
+	unconditional bool     // whether no part has a condition
 	size          int
 }
 
@@ -47,7 +47,8 @@ func (b *batch) changes() commit {
 		case e.current != nil:
 			p.Do, p.Record = wire.DoStore, *e.current
 			p.KeepExpiry = e.inReadSet && e.version != 0 && p.Timeout == e.ttl
-		case b.emptied[e.name.DB], e.inReadSet && e.version == 0: // The commit itself ensures that the record is absent.
+		// No delete is needed: the commit already empties the database, or checks that the record is absent.
+		case b.emptied[e.name.DB], e.inReadSet && e.version == 0:
 		default:
 			p.Do = wire.DoErase
 		}
@@ -59,8 +60,8 @@ func (b *batch) changes() commit {
 	return c
 }
 
-// commit establishes the batch's linearization point (invariants 3 and 4). It returns errConflict if the read set is no
-// longer valid.
+// commit commits the batch's writes, or validates its reads if there are no writes (invariants 3 and 4 in doc.go). It
+// returns errConflict if a record that the batch read has changed.
 func (b *batch) commit() error {
 	c := b.changes()
 	switch {
@@ -78,10 +79,11 @@ func (b *batch) commit() error {
 	return b.commitInPieces(&c)
 }
 
-// fits reports whether the store accepts c as one commit.
+// fits reports whether c is within the store's limits on the number of parts and bytes in one commit.
 func (c *commit) fits() bool { return len(c.parts) <= wire.MaxParts && c.size <= wire.MaxChange }
 
-// needsValidation reports whether the read set of a batch without changes has to be read again (invariant 4).
+// needsValidation reports whether a read-only batch must read its records' versions again. It must if a transaction
+// arrived after the first read, or if the records came from several reads (invariant 4 in doc.go).
 func (b *batch) needsValidation(c *commit) bool {
 	if b.late {
 		return true
@@ -89,7 +91,7 @@ func (b *batch) needsValidation(c *commit) bool {
 	return b.readCount > 1 && len(c.parts) > 1 && (len(c.parts) <= wire.MaxParts || b.shared)
 }
 
-// validate reads the versions of the read set again, and returns errConflict if one has changed.
+// validate reads the versions of c's records again, and returns errConflict if any has changed.
 func (b *batch) validate(c *commit) error {
 	for entries := range slices.Chunk(c.entries, wire.MaxParts) {
 		names := make([]store.Name, len(entries))
@@ -109,8 +111,8 @@ func (b *batch) validate(c *commit) error {
 	return nil
 }
 
-// pieces commits what is too large for one commit, and has no condition, in several. Clients send thousands of records
-// in what they call a transaction only to save time.
+// commitInPieces splits an oversized commit that has no conditions into several commits, giving up atomicity. This
+// supports clients that wrap thousands of writes in a transaction only for speed.
 func (b *batch) commitInPieces(c *commit) error {
 	for from := 0; from < len(c.parts); {
 		piece, first := commit{unconditional: true}, from == 0
@@ -123,7 +125,7 @@ func (b *batch) commitInPieces(c *commit) error {
 		}
 		if err := b.send(&piece); err != nil {
 			if !first {
-				return wire.Disconnected // invariant 6
+				return wire.Disconnected // earlier pieces were applied, so report an unknown outcome
 			}
 			return err
 		}
@@ -131,7 +133,8 @@ func (b *batch) commitInPieces(c *commit) error {
 	return nil
 }
 
-// stored replaces the provisional versions of the stored records by the real ones. version is that of the last record.
+// setVersions replaces the provisional versions of the records that c wrote with their committed versions. The store
+// numbers them consecutively, and version belongs to the last written record.
 func (c *commit) setVersions(version uint64) {
 	for i := len(c.parts) - 1; i >= 0; i-- {
 		if c.parts[i].Do == wire.DoStore {
@@ -141,6 +144,6 @@ func (c *commit) setVersions(version uint64) {
 	}
 }
 
-// unseen returns a provisional version, which no stored record has. A record keeps it if a later work of the same batch
-// replaces the record.
+// provisionalVersion returns a random version for an uncommitted record. Its top bit is set, so it differs from every
+// stored version. A record keeps this version if a later transaction of the same batch overwrites the record.
 func provisionalVersion() uint64 { return rand.Uint64() | 1<<63 }

@@ -16,52 +16,55 @@ import (
 )
 
 var (
-	// ErrWatched says that a record of Work.Watched has another version. Nothing has changed.
+	// ErrWatched means that a record in Txn.Watched no longer has the expected version. The transaction had no effect.
 	ErrWatched = errors.New("a watched record has changed")
-	// ErrLarge says that a work changes more than a commit may have. Nothing has changed.
+	// ErrTooLarge means that a transaction exceeds the size limits of one commit. The transaction had no effect.
 	ErrTooLarge = errors.New("a transaction can change up to 1024 records, with 4 MiB, here")
-	// ErrMemoryLimit says that a work has asked for more values than there is memory for.
+	// ErrMemoryLimit means that the values a transaction tried to read exceed the memory limit.
 	ErrMemoryLimit = errors.New("too many values at a time")
-	// ErrNeedsUpgrade says that the store has only strings of database 0 as yet, which change one by one.
+	// ErrNeedsUpgrade means that the operation needs a newer store. A store of the first release supports only
+	// single-key operations on strings in database 0.
 	ErrNeedsUpgrade = errors.New("a node or server of an older version can't do that yet")
-	// ErrAbandoned means that Work.Abandoned returned true. Nothing has changed.
+	// ErrAbandoned means that the client disconnected, as reported by Txn.Abandoned. The transaction had no effect.
 	ErrAbandoned = errors.New("the client has disconnected")
 )
 
-// A Work is something to be done with records.
+// A Txn describes a transaction for [Engine.Do]: the function to run, and the records (keys) that it expects to use.
 type Txn struct {
-	Names  []store.Name // the records that Run begins with, which are read together
-	Brief  bool         // Run needs no values of these
-	Reads  []store.Name // others that Run reads and seldom changes: it takes no turns for these
-	Writes bool         // Run may change records; it waits until nobody else on this node changes those of Names
+	Names  []store.Name // the records that Run uses, prefetched in one read
+	Brief  bool         // whether Run needs only the metadata of Names, not their values
+	Reads  []store.Name // further records to prefetch, which Run rarely writes; they are not locked
+	Writes bool         // whether Run may write; if so, it runs with this node's key locks on Names
 
-	// Watched are the versions that records must have, 0 for none.
+	// Watched maps records to the versions that they must still have, as in the Redis WATCH command. Version 0 means
+	// that the key must not exist.
 	Watched map[store.Name]uint64
 
-	// Run does the work. If it returns an error, nothing changes.
+	// Run is the body of the transaction. It may be called several times. If it returns an error, its changes are
+	// rolled back.
 	Run func(*Tx) error
 
-	// Abandoned, if not nil, reports whether the client has gone. It is called before Run and again just before the
-	// commit. An abandoned work changes nothing and ends with ErrAbandoned.
+	// Abandoned, if not nil, reports whether the client has disconnected. It is called before Run and again just before
+	// the commit. An abandoned transaction has no effect and fails with ErrAbandoned.
 	Abandoned func() bool
 
-	// Memory pays for the records that the work reads and writes. If Run returns [budget.ErrBusy], it must have dropped
-	// all that it has charged to Memory: Do then waits for memory and runs the work again. If Memory is nil, the work
-	// uses the engine's own pool.
+	// Memory is the lease that is charged for the records that the transaction reads and writes. If Memory is nil, the
+	// engine's own pool is used. If Run returns [budget.ErrBusy], it must have dropped everything that it charged to
+	// Memory; Engine.Do then waits for memory and retries the transaction.
 	Memory *budget.Lease
 
-	group bool // Run executes the works of several pipelined commands
+	group bool // whether Run executes the transactions of several pipelined commands
 	ctx   context.Context
 	err   error
 }
 
-// An Engine carries out works. Make one with [New]. Any number of goroutines may use it at once.
+// An Engine executes transactions on a store. It is safe for concurrent use. Create one with [New].
 type Engine struct {
 	store       store.Records
-	keyspace    store.Keyspace // the same, if it is one
+	keyspace    store.Keyspace // store, if it supports multi-key operations; otherwise nil
 	nonBlocking store.NonBlocking
 	async       store.AsyncStore
-	inMemory    bool // it answers everything from memory
+	inMemory    bool // whether the store serves all requests from memory, without blocking
 	log         *ratelog.Logger
 	pool        *budget.Pool
 	combiner    *combiner.Combiner[*Txn]
@@ -70,12 +73,13 @@ type Engine struct {
 
 	sizes sizeHints
 
-	// contested has, by the hashes of names, the unix times in ns until which other nodes are taken to change them too.
+	// contested is a table, indexed by key hash, of the keys that recently had write conflicts. Each slot holds the
+	// Unix time in nanoseconds until which other nodes are assumed to be writing the key too.
 	contested [1024]atomic.Int64
 }
 
-// New returns an engine on a store. Works without a lease share a pool of memory bytes. Failures of the store go to
-// log.
+// New returns an Engine on the store s. memory is the size in bytes of the pool shared by transactions that have no
+// lease of their own. Store failures are logged to log.
 func New(s store.Records, memory int, log *ratelog.Logger) *Engine {
 	e := &Engine{store: s, log: log, pool: budget.NewPool(memory), combiner: combiner.New[*Txn](), seed: maphash.MakeSeed(),
 		helpers: make(chan struct{}, maxHelpers)}
@@ -87,11 +91,12 @@ func New(s store.Records, memory int, log *ratelog.Logger) *Engine {
 	return e
 }
 
-// InMemory tells whether the store answers everything from the memory of this process.
+// InMemory reports whether the store serves all requests from this process's memory, without blocking.
 func (e *Engine) InMemory() bool { return e.inMemory }
 
-// Do carries out a work. The error is that of Run, or one of this package, or one of the store: then nobody knows
-// whether the records have changed, unless it is [store.ErrFull] or [budget.ErrBusy].
+// Do executes txn, retrying it after conflicts and when it has to wait for memory. It returns the error of txn.Run, an
+// error of this package, or a store error. After a store error the outcome is unknown, except for [store.ErrFull] and
+// [budget.ErrBusy], which mean that nothing changed.
 func (e *Engine) Do(ctx context.Context, txn *Txn) error {
 	if txn.Memory == nil {
 		lease := e.pool.Lease()
@@ -102,14 +107,14 @@ func (e *Engine) Do(ctx context.Context, txn *Txn) error {
 		}()
 	}
 	for {
-		// The members of a group wait by themselves.
+		// A group of pipelined commands does not wait for memory here: each of its commands waits individually.
 		if err := e.try(ctx, txn); err != budget.ErrBusy || txn.group || txn.Memory.Wait(ctx) != nil {
 			return err
 		}
 	}
 }
 
-// try is Do without waiting for memory.
+// try executes txn like Do, but returns budget.ErrBusy instead of waiting for memory.
 func (e *Engine) try(ctx context.Context, txn *Txn) error {
 	txn.ctx, txn.err = ctx, nil
 	if !txn.Writes || len(txn.Names) == 0 && len(txn.Watched) == 0 {
@@ -131,15 +136,16 @@ func (e *Engine) try(ctx context.Context, txn *Txn) error {
 
 func (e *Engine) hash(n *store.Name) uint64 { return maphash.String(e.seed, n.Key) + uint64(n.DB) }
 
-// spoil ends a work that was carried out with one that has panicked.
+// failAfterPanic fails a transaction whose batch panicked. Its outcome is reported as unknown.
 func (txn *Txn) failAfterPanic() { txn.err = wire.Disconnected }
 
 const (
-	maxParallelCalls = 64   // requests of a work that are carried out at the same time
-	maxHelpers       = 1024 // goroutines of all works that do so
+	maxParallelCalls = 64   // the maximum number of concurrent calls in one Engine.Each
+	maxHelpers       = 1024 // the maximum number of helper goroutines across all calls of Engine.Each
 )
 
-// Each calls f with the numbers up to n. If the store is one that has to be waited for, several calls run at a time.
+// Each calls f(i) for every i from 0 to n-1, and waits for the calls to finish. Unless the store is in memory, the
+// calls run concurrently.
 func (e *Engine) Each(n int, f func(i int)) {
 	var next atomic.Int64
 	work := func() {
@@ -164,7 +170,7 @@ func (e *Engine) Each(n int, f func(i int)) {
 	helpers.Wait()
 }
 
-// Versions finds the versions of records, 0 for those that are not there.
+// Versions returns the current version of each named record, or 0 for a record that does not exist.
 func (e *Engine) Versions(ctx context.Context, names []store.Name) ([]uint64, error) {
 	lease := e.pool.Lease()
 	defer lease.Release()

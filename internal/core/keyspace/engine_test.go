@@ -21,7 +21,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A counting store counts what it is asked, waits a little each time, and calls before ahead of each Read and Commit.
+// A countingStore wraps a store, counts calls of Read and Commit, and delays each by a millisecond. If the hook before
+// is set, it runs at the start of each call.
 type countingStore struct {
 	store.Keyspace
 	reads, commits atomic.Int64
@@ -53,7 +54,8 @@ func newEngine(t *testing.T) (*keyspace.Engine, *countingStore) {
 	return keyspace.New(c, 64<<20, nil), c
 }
 
-// name is a record of database 1, whose changes are always Commits.
+// name returns the name of key in database 1. The engine always writes to that database through Commit, never through
+// single-key requests.
 func name(key string) store.Name { return store.Name{DB: 1, Key: key} }
 
 func names(keys string) (all []store.Name) {
@@ -71,7 +73,7 @@ func put(t *testing.T, s store.Keyspace, key, value string) {
 	testutil.OK(t, err)
 }
 
-// get is a record's value, "none" if there is no record.
+// get returns the value of key in tx, or "none" if the key does not exist.
 func get(tx *keyspace.Tx, key string) (string, error) {
 	r, err := tx.Get(name(key))
 	if r == nil {
@@ -80,7 +82,7 @@ func get(tx *keyspace.Tx, key string) (string, error) {
 	return string(r.Value), err
 }
 
-// add adds to a number.
+// add adds delta to the decimal integer stored in record n.
 func add(tx *keyspace.Tx, n store.Name, delta int) error {
 	next := wire.Record{}
 	old, err := tx.Get(n)
@@ -95,12 +97,12 @@ func add(tx *keyspace.Tx, n store.Name, delta int) error {
 	return tx.Put(n, &next)
 }
 
-// Nobody's change is lost, whatever keys the others change, and whoever else does so beside the engine. Many changes
-// share a commit.
+// TestConcurrentUpdates checks that no update is lost when two engines concurrently update overlapping keys, and that
+// updates share commits.
 func TestConcurrentUpdates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, s := newEngine(t)
-		other := keyspace.New(s, 64<<20, nil) // as on another node
+		other := keyspace.New(s, 64<<20, nil) // a second engine, which simulates another node
 		const callers, each = 16, 20
 		var group sync.WaitGroup
 		for i := range callers {
@@ -138,13 +140,14 @@ func TestConcurrentUpdates(t *testing.T) {
 	})
 }
 
-// What a work sees is of one moment, though it reads one record after the other.
+// TestConsistentReads checks that a transaction sees a consistent snapshot, although it reads its records one at a time
+// during concurrent writes.
 func TestConsistentReads(t *testing.T) {
 	e, s := newEngine(t)
 	put(t, s.Keyspace, "a", "0")
 	put(t, s.Keyspace, "b", "0")
 	i := 0
-	s.before = func(bool) { // moves both on before each request, but not for ever
+	s.before = func(bool) { // Overwrite both keys before each of the first five store requests.
 		if i++; i < 6 {
 			for _, key := range []string{"a", "b"} {
 				put(t, s.Keyspace, key, strconv.Itoa(i))
@@ -168,7 +171,8 @@ func TestConsistentReads(t *testing.T) {
 	}
 }
 
-// A work that fails changes nothing, and neither does what it has taken back. Those that share its commit go on.
+// TestUndo checks that a failed transaction has no effect, and that Undo rolls back only the changes made since its
+// savepoint.
 func TestUndo(t *testing.T) {
 	e, s := newEngine(t)
 	put(t, s, "a", "A")
@@ -206,7 +210,8 @@ func TestUndo(t *testing.T) {
 	}
 }
 
-// A watched record that has changed ends a work, whoever has changed it.
+// TestWatched checks that a transaction fails with ErrWatched if another writer changes a watched record just before
+// the commit.
 func TestWatched(t *testing.T) {
 	e, s := newEngine(t)
 	put(t, s, "a", "A")
@@ -230,7 +235,8 @@ func TestWatched(t *testing.T) {
 	}
 }
 
-// More than fits into a commit is refused, unless it depends on nothing: clients send that only to save time.
+// TestOversizedCommit checks that a transaction too large for one commit is rejected if it depends on a read, and is
+// split into several commits otherwise.
 func TestOversizedCommit(t *testing.T) {
 	e, s := newEngine(t)
 	for _, reads := range []bool{false, true} {
@@ -256,7 +262,8 @@ func TestOversizedCommit(t *testing.T) {
 	}
 }
 
-// Values of any size are read, though a store gives only some of them at a time, up to what there is memory for.
+// TestLargeValues checks that a transaction can read 32 MiB of values, more than one store read returns, and that
+// further values fail with ErrMemoryLimit.
 func TestLargeValues(t *testing.T) {
 	e, s := newEngine(t)
 	keys := ""
@@ -284,7 +291,7 @@ func TestLargeValues(t *testing.T) {
 	}
 }
 
-// Scan and Get know of the changes of their Tx, and of no keys of distcache's own.
+// TestScanInTx checks that Scan reflects the transaction's uncommitted changes and omits distcache's internal keys.
 func TestScanInTx(t *testing.T) {
 	e, s := newEngine(t)
 	for _, key := range []string{"a", "b", store.OwnPrefix + "k"} {
@@ -324,7 +331,8 @@ func TestScanInTx(t *testing.T) {
 	}
 }
 
-// A store of the first release has strings of database 0, and changes them one by one.
+// TestLegacyStore checks which transactions succeed on a store of the first release, which supports only single-key
+// operations on strings in database 0.
 func TestLegacyStore(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -364,7 +372,7 @@ func TestLegacyStore(t *testing.T) {
 	}
 }
 
-// A work that panics leaves nobody waiting.
+// TestPanic checks that a panicking transaction does not leave other transactions on the same keys blocked.
 func TestPanic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, _ := newEngine(t)

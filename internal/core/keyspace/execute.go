@@ -12,15 +12,16 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A batch accepts no further work once it has reached one of these limits.
+// A batch accepts no more transactions once it has reached one of these limits.
 const (
-	maxBatchBytes   = 1 << 20 // of the values that its works have written
+	maxBatchBytes   = 1 << 20 // total size of the values that the batch has written
 	maxBatchRecords = wire.MaxParts / 2
 	maxBatchRunTime = 10 * time.Millisecond
 )
 
-// execute runs a batch of works and returns how many it has finished, which is at least one. waiting returns the works
-// that may join the batch; a later call returns the same works followed by those that have arrived since.
+// execute runs a batch of transactions, retrying after conflicts, and returns how many it has finished, which is at
+// least one. waiting returns the transactions that may join the batch; each later call returns the same transactions
+// followed by any new arrivals.
 func (e *Engine) execute(waiting func() []*Txn) int {
 	txns := waiting()
 	b := &batch{e: e, retry: retrier{takeTurn: txns[0].Writes && e.isContested(txns)}}
@@ -29,7 +30,7 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 	for alone := false; ; b.free() {
 		b.ctx, b.shared = txns[0].ctx, len(txns) > 1 || txns[0].group
 		b.prefetch(txns)
-		early := len(txns) // the works that arrived before the first read
+		early := len(txns) // the number of transactions that arrived before the first read
 		if !alone && b.failed == nil {
 			if txns = waiting(); len(txns) > early {
 				b.shared = true
@@ -44,7 +45,8 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 		case len(txns) > 1 && mayFitAlone(err):
 			alone, txns = true, txns[:1]
 		default:
-			for _, txn := range txns[:n] { // invariant 5
+			// All transactions fail together, since each may depend on the uncommitted changes of the earlier ones.
+			for _, txn := range txns[:n] {
 				txn.err = err
 			}
 			return n
@@ -52,14 +54,15 @@ func (e *Engine) execute(waiting func() []*Txn) int {
 	}
 }
 
-// mayFitAlone reports whether err refuses a batch as a whole, so that a part of the batch may still be accepted.
-// Nothing has changed after such an error.
+// mayFitAlone reports whether err rejected a batch as a whole, so that its transactions might succeed if run
+// individually. A batch that failed with such an error had no effect.
 func mayFitAlone(err error) bool {
 	return errors.Is(err, ErrTooLarge) || errors.Is(err, ErrNeedsUpgrade) || errors.Is(err, store.ErrFull)
 }
 
-// attempt runs the first n works of all and commits their changes. Works from index early on arrived after the batch
-// had started to read. The error is errConflict if the works have to run again.
+// attempt runs txns in order until the batch is full, commits their changes, and returns the number n of transactions
+// that it ran. The transactions in txns[early:] arrived after the batch's first read. err is errConflict if the batch
+// must be retried.
 func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 	ctx, cancel := sharedContext(txns)
 	defer cancel()
@@ -75,7 +78,7 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 	b.late = n > early && !mutant.TrustOldReads
 	if err = b.failed; err == nil {
 		if slices.ContainsFunc(txns[:n], func(txn *Txn) bool { return txn.err == nil && txn.isAbandoned() }) {
-			return n, errConflict // The next attempt leaves that work out.
+			return n, errConflict // retry the batch without the transaction whose client has disconnected
 		}
 		err = b.commit()
 	}
@@ -89,13 +92,14 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 	return n, err
 }
 
-// isFull reports whether the batch should be committed before another work runs.
+// isFull reports whether the batch has reached a size or time limit, and should be committed before another transaction
+// runs.
 func (b *batch) isFull() bool {
 	return b.producedBytes > maxBatchBytes || len(b.entries) >= maxBatchRecords || time.Since(b.started) > maxBatchRunTime
 }
 
-// run runs w on the records as the earlier works of the batch have left them, and sets w.err. If w fails, its changes
-// are rolled back, but its reads stay in the read set.
+// run runs txn on the batch's records, including the changes of earlier transactions, and sets txn.err. If txn fails,
+// its changes are rolled back, but its reads stay in the read set.
 func (b *batch) run(txn *Txn) {
 	t := &Tx{b: b, txn: txn}
 	b.payer = txn.Memory
@@ -111,7 +115,7 @@ func (b *batch) run(txn *Txn) {
 
 func (txn *Txn) isAbandoned() bool { return txn.Abandoned != nil && txn.Abandoned() }
 
-// sharedContext returns a context that lasts until the contexts of all works have ended.
+// sharedContext returns a context that is done only when the contexts of all txns are done.
 func sharedContext(txns []*Txn) (context.Context, context.CancelFunc) {
 	contexts := make([]context.Context, len(txns))
 	for i, txn := range txns {

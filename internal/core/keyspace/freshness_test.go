@@ -15,7 +15,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A hookedStore calls afterRead between a Read and its response, and lets failCommit refuse a Commit.
+// A hookedStore wraps a store with two test hooks: afterRead runs just before Read returns, and failCommit can make
+// Commit fail.
 type hookedStore struct {
 	store.Keyspace
 	afterRead  func()
@@ -46,7 +47,7 @@ func newHookedEngine(t *testing.T) (*keyspace.Engine, *hookedStore) {
 	return keyspace.New(s, 64<<20, nil), s
 }
 
-// stored returns the value of a record in s, or "none".
+// stored returns the value of key in s, or "none" if the key does not exist.
 func stored(t *testing.T, s store.Keyspace, key string) string {
 	t.Helper()
 	records, err := s.Read(t.Context(), names(key), store.Values)
@@ -57,8 +58,8 @@ func stored(t *testing.T, s store.Keyspace, key string) string {
 	return string(records[0].Value)
 }
 
-// joinLate has a batch read the absent record k, then stores k, and only then submits late, which joins that batch. It
-// returns the result of late.
+// joinLate pauses a batch after it has read the missing key k, writes k directly to the store, and then submits the
+// transaction from late, which joins the paused batch. It returns that transaction's error.
 func joinLate(t *testing.T, e *keyspace.Engine, s *hookedStore, late func() *keyspace.Txn) error {
 	respond := make(chan struct{})
 	s.afterRead = func() { <-respond }
@@ -82,7 +83,8 @@ func joinLate(t *testing.T, e *keyspace.Engine, s *hookedStore, late func() *key
 	return err
 }
 
-// A work that joins a batch after the batch has read still sees every write acknowledged before it arrived.
+// TestLateTxnSeesAcknowledgedWrite checks that a transaction that joins a batch after the batch's read still sees every
+// write acknowledged before the transaction arrived.
 func TestLateTxnSeesAcknowledgedWrite(t *testing.T) {
 	errMissing := errors.New("the work saw no record")
 	require := func(tx *keyspace.Tx) error {
@@ -128,7 +130,8 @@ func TestLateTxnSeesAcknowledgedWrite(t *testing.T) {
 	}
 }
 
-// A work that is committed in pieces must not report "full", which means that nothing changed, after its first piece.
+// TestPartialCommitIsAnUnknownOutcome checks that a split commit that fails after its first piece reports an unknown
+// outcome. It must not report ErrFull, which promises that nothing changed.
 func TestPartialCommitIsAnUnknownOutcome(t *testing.T) {
 	e, s := newHookedEngine(t)
 	commits := 0
@@ -149,7 +152,8 @@ func TestPartialCommitIsAnUnknownOutcome(t *testing.T) {
 	}
 }
 
-// The engine uses transactions again as soon as the store knows them.
+// TestUnknownRequestIsNotCached checks that the engine uses multi-key commits as soon as the store is upgraded to
+// support them.
 func TestUnknownRequestIsNotCached(t *testing.T) {
 	e, s := newHookedEngine(t)
 	txn := &keyspace.Txn{Writes: true, Run: func(tx *keyspace.Tx) error { return add(tx, name("k"), 1) }}
@@ -161,7 +165,8 @@ func TestUnknownRequestIsNotCached(t *testing.T) {
 	testutil.OK(t, e.Do(t.Context(), txn))
 }
 
-// Slow works finish beside a writer that changes their record more often than they can run, and the writer resumes.
+// TestSlowTxnDoesNotStarve checks that a slow transaction finishes although another writer constantly overwrites its
+// record, and that the other writer resumes afterwards.
 func TestSlowTxnDoesNotStarve(t *testing.T) {
 	for _, writes := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -196,7 +201,7 @@ func TestSlowTxnDoesNotStarve(t *testing.T) {
 	}
 }
 
-// A slowClear is a store of the first release whose Clear takes a while.
+// A slowClear is a store without transaction support whose Clear takes one second.
 type slowClear struct{ store.Records }
 
 func (s slowClear) Clear(ctx context.Context) error {
@@ -204,7 +209,8 @@ func (s slowClear) Clear(ctx context.Context) error {
 	return s.Records.Clear(ctx)
 }
 
-// On a store without transactions, a flush does not delete what its own work stores afterwards.
+// TestLegacyStoreFlushesBeforeItStores checks that, on a store without transaction support, a flush does not delete a
+// record that the same transaction writes after the flush.
 func TestLegacyStoreFlushesBeforeItStores(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := store.NewMemory(0)

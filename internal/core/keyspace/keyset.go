@@ -12,20 +12,19 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// This file lists and counts keys.
+// This file lists and counts keys within a transaction.
 //
 //  1. Every result includes all uncommitted changes of the batch.
 //  2. A batch that has listed or counted the keys of a database has that database's virtual record [virtualkey.KeySet]
-//     in its read set. If another client creates or deletes a key before the commit (a phantom), the record's version
-//     changes and the batch runs again.
-//  3. There are three exceptions to rule 2. A scan that is a whole request, and is not preceded by anything in its
-//     batch, needs no check. Count only provides statistics. A store that reports the virtual record as absent cannot
-//     check it.
+//     in its read set. If another client creates or deletes a key before the commit (a phantom), that record's version
+//     changes and the batch is retried.
+//  3. Rule 2 has three exceptions. A scan that is a whole request, and comes first in its batch, needs no check. Count
+//     only provides statistics. An older store, which reports the virtual record as absent, cannot check it.
 
 func keySetName(db uint8) store.Name { return store.Name{DB: db, Key: virtualkey.KeySet} }
 
-// Scan returns one step of a scan of a database, like the Scan method of [store.Keyspace]. It omits the keys for which
-// [store.IsOwn] is true. The work runs again if the set of keys changes before it commits.
+// Scan returns one step of a scan of database db, like the Scan method of [store.Keyspace]. It omits distcache's
+// internal keys (see [store.IsOwn]). The transaction is retried if a key is created or deleted before it commits.
 func (t *Tx) Scan(db uint8, cursor uint64, count int, prefix string) (found []store.Found, next uint64, err error) {
 	b := t.b
 	if b.emptied[db] || mutant.NoPhantomCheck {
@@ -40,8 +39,8 @@ func (t *Tx) Scan(db uint8, cursor uint64, count int, prefix string) (found []st
 		return found, next, err
 	}
 	if keySet.inReadSet {
-		// A read-only batch with a single record in its read set is not validated at the end, so check here that this
-		// step agrees with the earlier ones.
+		// Check now that the set of keys has not changed since the previous scan step. The final validation skips a
+		// read-only batch that has only one record in its read set.
 		records, err := b.readStored([]store.Name{keySet.name})
 		if err != nil {
 			return nil, 0, err
@@ -52,8 +51,8 @@ func (t *Tx) Scan(db uint8, cursor uint64, count int, prefix string) (found []st
 	return found, next, b.failed
 }
 
-// ScanAlone is Scan for a work that does nothing but scan. Each step is atomic, but different steps may see different
-// sets of keys. In return, concurrent writes never make the work run again, unless it shares its batch.
+// ScanAlone is like Scan, for a transaction that only scans. Each step is atomic, but different steps may see different
+// sets of keys. In return, concurrent writes never force a retry, unless the transaction shares its batch with others.
 func (t *Tx) ScanAlone(db uint8, cursor uint64, count int, prefix string) ([]store.Found, uint64, error) {
 	if len(t.b.entries) > 0 || slices.Contains(t.b.emptied[:], true) {
 		return t.Scan(db, cursor, count, prefix)
@@ -61,7 +60,7 @@ func (t *Tx) ScanAlone(db uint8, cursor uint64, count int, prefix string) ([]sto
 	return t.b.scan(db, cursor, count, prefix)
 }
 
-// scan reads one step from the store and applies the changes of the batch to it.
+// scan reads one scan step from the store, and merges the batch's uncommitted changes into the result.
 func (b *batch) scan(db uint8, cursor uint64, count int, prefix string) (found []store.Found, next uint64, err error) {
 	if b.failed == nil && !b.emptied[db] {
 		found, next, b.failed = b.e.scan(b.ctx, db, cursor, count, prefix)
@@ -70,7 +69,7 @@ func (b *batch) scan(db uint8, cursor uint64, count int, prefix string) (found [
 	if b.failed != nil {
 		return nil, 0, b.failed
 	}
-	stored := make(map[*entry]bool) // the changed entries that the store has returned
+	stored := make(map[*entry]bool) // the changed entries whose keys the store's scan returned
 	found = slices.DeleteFunc(found, func(f store.Found) bool {
 		e := b.find(store.Name{DB: db, Key: f.Key})
 		if e != nil && e.changed {
@@ -82,8 +81,8 @@ func (b *batch) scan(db uint8, cursor uint64, count int, prefix string) (found [
 		if e.name.DB != db || !e.changed || e.current == nil || !strings.HasPrefix(e.name.Key, prefix) {
 			continue
 		}
-		// A new key belongs to the step that will return it once it is committed: the client may continue the scan
-		// after the commit.
+		// Return an uncommitted new key in the scan step that covers its position. The client may continue the scan
+		// after the commit, and must see the key exactly once.
 		if at := scanorder.Position(e.name.Key); stored[e] || at >= cursor && (at < next || next == 0) {
 			found = append(found, store.Found{Key: e.name.Key, Type: e.current.Type})
 		}
@@ -91,11 +90,12 @@ func (b *batch) scan(db uint8, cursor uint64, count int, prefix string) (found [
 	return slices.DeleteFunc(found, func(f store.Found) bool { return store.IsOwn([]byte(f.Key)) }), next, nil
 }
 
-// Size returns the number of records in a database, not counting the record hidden. The work runs again if the set of
-// keys changes before it commits.
+// Size returns the number of records in database db, excluding the record named by hidden. The transaction is retried
+// if a key is created or deleted before it commits.
 func (t *Tx) Size(db uint8, hidden store.Name) (uint64, error) {
 	b := t.b
-	// The result is the stored count, minus the stored records that are replaced or hidden, plus the batch's records.
+	// The result is the store's count, minus the stored records that are hidden or changed by the batch, plus the
+	// records that the batch has written.
 	names, size := []store.Name{keySetName(db)}, int64(0)
 	if hidden.DB == db {
 		names = append(names, hidden)
@@ -120,7 +120,8 @@ func (t *Tx) Size(db uint8, hidden store.Name) (uint64, error) {
 			size--
 		}
 	}
-	if records[0].Version == 0 { // the store has no virtual record
+	// The store is too old to have the virtual record that holds the count, so ask it for statistics.
+	if records[0].Version == 0 {
 		all, err := b.countStored()
 		return uint64(max(size+int64(all[db].Records), 0)), err
 	}
@@ -132,8 +133,8 @@ func (t *Tx) Size(db uint8, hidden store.Name) (uint64, error) {
 	return uint64(max(size+int64(records[0].Flags), 0)), b.failed
 }
 
-// Count returns statistics for all databases. Concurrent writes do not make the work run again, so the numbers may be
-// inexact while other clients write.
+// Count returns key statistics for all databases. Concurrent writes do not force a retry of the transaction, so the
+// numbers may be inexact while other clients write.
 func (t *Tx) Count() ([wire.Databases]store.Count, error) {
 	b := t.b
 	all, err := b.countStored()
@@ -169,7 +170,8 @@ func (t *Tx) Count() ([wire.Databases]store.Count, error) {
 	return all, err
 }
 
-// countStored returns the store's counts. ErrNeedsUpgrade does not fail the batch, because INFO continues without the counts.
+// countStored returns the store's key counts per database. An error aborts the batch, except for ErrNeedsUpgrade,
+// because the Redis INFO command can continue without the counts.
 func (b *batch) countStored() (all [wire.Databases]store.Count, err error) {
 	if b.failed != nil {
 		return all, b.failed
@@ -180,8 +182,8 @@ func (b *batch) countStored() (all [wire.Databases]store.Count, err error) {
 	return all, err
 }
 
-// readStored reads records, without their values, as the store has them now. It ignores the changes of the batch and
-// adds nothing to the read set. Up to [wire.MaxParts] records are read atomically.
+// readStored reads the current metadata of the named records from the store, without values. It ignores the batch's
+// uncommitted changes and adds nothing to the read set. Up to [wire.MaxParts] records are read atomically.
 func (b *batch) readStored(names []store.Name) (all []wire.Record, err error) {
 	for chunk := range slices.Chunk(names, wire.MaxParts) {
 		if b.failed != nil {

@@ -9,9 +9,10 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A store of the first release, or a cluster that has a node of it, knows strings of database 0, and changes them one
-// by one. So what reads them, and what changes one of them or depends on none, takes place there too, though not at one
-// moment. All else is refused with [ErrNeedsUpgrade]; nothing has changed then.
+// This file is the fallback for legacy stores: a store of the first release, or a cluster that still has a node of that
+// release. A legacy store holds only strings in database 0, and writes them one at a time. The fallback supports reads,
+// a conditional write of one record, and unconditional writes, but not atomically. Any other transaction fails with
+// [ErrNeedsUpgrade] and has no effect.
 
 func (e *Engine) readLegacy(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
 	records, errs := make([]wire.Record, len(names)), make([]error, len(names))
@@ -26,7 +27,8 @@ func (e *Engine) readLegacy(ctx context.Context, names []store.Name, how store.H
 		switch {
 		case errors.Is(err, wire.NotOK):
 			return
-		case errors.Is(err, wire.OtherType): // whose type is not known here
+		// The record is not a string, and this older request cannot return other types.
+		case errors.Is(err, wire.OtherType):
 			err = ErrNeedsUpgrade
 		}
 		r.LeftOut = how&store.Values != 0 && !value
@@ -35,14 +37,16 @@ func (e *Engine) readLegacy(ctx context.Context, names []store.Name, how store.H
 	return records, errors.Join(errs...)
 }
 
-// commitLegacy sends the parts of c as separate requests. At most one of them may be a barrier, which is a change with a
-// condition or a flush. The barrier goes first, and the other requests follow concurrently.
+// commitLegacy sends the parts of c as separate requests, for a store that has no multi-key commits. At most one part
+// may be a barrier, that is, a conditional write or a flush. The barrier is sent first, and the other requests follow
+// concurrently.
 func (e *Engine) commitLegacy(ctx context.Context, c *commit) error {
 	requests, barriers := make([]*store.Request, 0, len(c.parts)), 0
 	for i := range c.parts {
 		r, ok := singleRequest(&c.parts[i])
 		switch {
-		case !ok && c.parts[i].Do == wire.DoEmpty: // there is no other database than 0
+		// A legacy store has only database 0, so the other databases are already empty.
+		case !ok && c.parts[i].Do == wire.DoEmpty:
 			continue
 		case !ok:
 			return ErrNeedsUpgrade
@@ -68,7 +72,7 @@ func (e *Engine) commitLegacy(ctx context.Context, c *commit) error {
 	err := errors.Join(errs...)
 	notRefused := func(err error) bool { return !errors.Is(err, store.ErrFull) }
 	if err != nil && len(requests) > 1 && (barriers > 0 || slices.ContainsFunc(errs, notRefused)) {
-		return wire.Disconnected // Some requests may have been applied (invariant 6).
+		return wire.Disconnected // Some requests may have been applied, so report an unknown outcome.
 	}
 	return err
 }

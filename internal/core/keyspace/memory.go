@@ -5,36 +5,39 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// The memory of a batch is charged to the leases of its works: each work pays for what the batch grows by while it
-// runs, and the first work pays for the initial read. A batch never waits for memory, because it holds turns. A work
-// that finds none is rolled back, and waits in Engine.Do.
+// A batch's memory is charged to the leases of its transactions. Each transaction pays for the memory that the batch
+// allocates while the transaction runs, and the first transaction also pays for the initial read. A batch never waits
+// for memory, because it holds key locks. A transaction that cannot get memory is rolled back, and waits in Engine.Do.
 
 const (
-	// maxReadBytes is the most bytes of values that one batch may read.
+	// maxReadBytes limits the total size of the values that one batch may read.
 	maxReadBytes = 32 << 20
-	// maxWritten is the most bytes of values that a batch with conditions may have written. It exceeds the size of a
-	// commit, because a transaction may store intermediate results and delete them again.
+	// maxWritten limits the total bytes of values written by a batch that also depends on reads. It exceeds the maximum
+	// size of a commit, because a transaction may write intermediate results and delete them again.
 	maxWritten = 8 * wire.MaxChange
-	// entryCost is the memory for one record of a batch besides its key and value: the entry, its index and its part of
-	// the commit.
+	// entryCost is the estimated memory overhead, in bytes, of one record in a batch: its entry, its index slot and its
+	// part of the commit. It excludes the key and the value.
 	entryCost = 384
-	// undoCost is the memory for one element of the undo log.
+	// undoCost is the estimated memory, in bytes, of one element of the undo log.
 	undoCost = 192
-	// commitCopies is how many copies of a commit the store makes: to seal it, for the log, and for its state.
+	// commitCopies is the number of copies that the store makes of a commit: one each for encryption, the Raft log and
+	// the state machine.
 	commitCopies = 3
 )
 
-// A charge is what one work has paid for its batch.
+// A charge records how many bytes of a batch's memory were charged to one transaction's lease.
 type charge struct {
 	lease *budget.Lease
 	size  int
 }
 
-// reserveMemory makes sure that the batch's memory is paid for, with extra bytes that it is about to allocate. The
-// error is [budget.ErrBusy] or ErrMemoryLimit.
+// reserveMemory charges the running transaction's lease for the batch's uncharged memory, plus extra bytes that are
+// about to be allocated. It fails with [budget.ErrBusy] or ErrMemoryLimit.
 func (b *batch) reserveMemory(extra int) error {
 	need := b.readBytes + b.overhead + b.written + commitCopies*min(b.written, wire.MaxChange) + extra
-	size := need - budget.Allowance - b.charged // Small works may share a batch without paying for each other.
+	// The first Allowance bytes are free, so that small transactions can share a batch without being charged for each
+	// other.
+	size := need - budget.Allowance - b.charged
 	if size <= 0 {
 		return nil
 	}
@@ -53,7 +56,7 @@ func (b *batch) reserveMemory(extra int) error {
 	return nil
 }
 
-// free forgets all records of the batch, and cancels its charges.
+// free discards all records of the batch and refunds its memory charges. It keeps the retry state.
 func (b *batch) free() {
 	for _, c := range b.charges {
 		c.lease.Shrink(c.size)
@@ -61,7 +64,7 @@ func (b *batch) free() {
 	*b = batch{e: b.e, ctx: b.ctx, retry: b.retry}
 }
 
-// writtenSize returns the size of the value that a work has stored in e.
+// writtenSize returns the size in bytes of the uncommitted value in e, or 0 if there is none.
 func (e *entry) writtenSize() int {
 	if !e.changed || e.current == nil {
 		return 0

@@ -6,25 +6,25 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Outcomes are what can come of a command. DataRange is any refusal of its value, and OtherVersion a condition that did
-// not hold.
+// Outcomes lists the statuses under which commands are counted. DataRange covers every rejected value, and OtherVersion
+// covers every failed condition.
 var Outcomes = [...]wire.Status{
 	wire.OK, wire.NotOK, wire.MatchingSession, wire.OtherVersion, wire.DataRange, wire.Disconnected,
 }
 
-// Answers count how often a command ended with each of the [Outcomes].
+// OutcomeCounts holds, for each status in [Outcomes], the number of commands that finished with that status.
 type OutcomeCounts [len(Outcomes)]uint64
 
-// Of is how often there was an outcome.
+// Of returns the number of commands that finished with status.
 func (a *OutcomeCounts) Of(status wire.Status) uint64 { return a[indexOf(status)] }
 
-// An OutcomeCounter counts Answers.
+// An OutcomeCounter counts commands by their final status. It is safe for concurrent use.
 type OutcomeCounter [len(Outcomes)]atomic.Uint64
 
-// Add takes note of an outcome.
+// Add counts one command that finished with status.
 func (c *OutcomeCounter) Add(status wire.Status) { c[indexOf(status)].Add(1) }
 
-// Load reads the counts.
+// Load returns a snapshot of the counts.
 func (c *OutcomeCounter) Load() (a OutcomeCounts) {
 	for i := range c {
 		a[i] = c[i].Load()

@@ -9,21 +9,24 @@ import (
 	"github.com/distcache/distcache/internal/core/serve"
 )
 
-// All commands of a connection wait in one queue, so they take effect in order (invariant 7). To keep pipelines fast,
-// the command at the head of the queue takes the commands behind it into a group, which needs one read and one commit
-// (group commit). This is safe because a group is a transaction: its commands run in order, each on the results of the
-// earlier ones, and take effect at one instant between the arrival of the last and the response to the first.
+// This file implements group commit for pipelined commands. All commands of a connection wait in one queue, so they
+// take effect in order (invariant 7 in doc.go). To keep pipelines fast, the command at the head of the queue forms a
+// group with the commands behind it, and the group needs only one read and one commit.
 //
-// A group must not change any response. So each command succeeds or fails by itself, and if the store refuses the group
-// as a whole, its commands are executed one at a time.
+//  1. A group is one transaction. Its commands run in order, each on the results of the earlier ones, and take effect
+//     at one instant between the arrival of the last command and the response to the first.
+//  2. Grouping never changes a response. Each command succeeds or fails individually, and if the store rejects the
+//     group as a whole, its commands are executed one at a time.
 
-// Queue is the key under which every request about records is passed to [serve.Conn.Begin].
+// Queue is the ordering key that all commands on records pass to [serve.Conn.Begin]. Sharing one key makes a
+// connection's commands execute in order.
 const Queue uint64 = 0
 
-// maxGroup limits both the commands of a group and the records that they name.
+// maxGroup limits the number of pipelined commands that share one commit, and also the number of records that they
+// name.
 const maxGroup = 256
 
-// groupTxn returns the job's work, or nil if the job cannot be part of a group.
+// groupTxn returns the job's command as a transaction, or nil if the command cannot share a commit with other commands.
 func (j *job[T, O]) groupTxn() *Txn {
 	if j.txn == nil && !j.alone {
 		j.txn = O(&j.cmd).Txn()
@@ -35,8 +38,9 @@ func (j *job[T, O]) groupTxn() *Txn {
 	return j.txn
 }
 
-// Join implements [serve.Joiner]. No group forms while memory for responses is short, because a read that precedes a
-// write in its group cannot wait for room.
+// Join implements [serve.Joiner]: it adds the next pipelined request to j's group, if possible. No group forms while
+// the server's output buffers are nearly full, because a read that is grouped with a later write cannot be deferred
+// until there is space.
 func (j *job[T, O]) Join(request serve.Request) bool {
 	next, ok := request.(*job[T, O])
 	if !ok || !j.Leads || j.Crowded() || j.groupTxn() == nil || next.groupTxn() == nil {
@@ -52,8 +56,8 @@ func (j *job[T, O]) Join(request serve.Request) bool {
 	return true
 }
 
-// doGroup executes and finishes as many jobs of the group as fit into one commit, and returns the rest to the queue. It
-// reports false if it has executed none: then the caller executes j alone.
+// doGroup executes and finishes as many jobs of j's group as fit into one commit, and returns the rest to the
+// connection's queue. It returns false if it executed no job; the caller then executes j alone.
 func (j *job[T, O]) doGroup(ctx context.Context) bool {
 	jobs := j.group
 	j.group = nil
@@ -72,14 +76,15 @@ func (j *job[T, O]) doGroup(ctx context.Context) bool {
 	}
 	jobs[max(n, 1)-1].Split()
 	for _, unfinished := range jobs[n:] {
-		O(&unfinished.cmd).Free() // It may have run in an attempt that was discarded.
+		O(&unfinished.cmd).Free() // The command may hold memory from a discarded attempt.
 	}
 	finishGroup(jobs[:n], err)
 	return n > 0
 }
 
-// combine returns one work that runs the works of jobs in order. It stops early when the batch is full or the responses
-// are large, and before a work for which there is no memory. Each run sets *n to the number of works that it completed.
+// combine returns one transaction that runs the transactions of jobs in order. It stops early when the batch is full,
+// the responses are large, or a transaction runs out of memory. Each run sets *n to the number of jobs that it
+// completed.
 func combine[T any, O interface {
 	*T
 	Command
@@ -97,7 +102,7 @@ func combine[T any, O interface {
 	}
 	whole.Run = func(tx *Tx) error {
 		b, responses := tx.b, 0
-		b.last = false // Later works see the values that these works store.
+		b.last = false // Later transactions read the values written here, so Put must copy them.
 		*n = 0
 		for _, j := range jobs {
 			if b.run(j.txn); b.failed != nil || errors.Is(j.txn.err, ErrMemoryLimit) || j.txn.err == budget.ErrBusy {
@@ -113,7 +118,8 @@ func combine[T any, O interface {
 	return whole
 }
 
-// hasRoom is [serve.Call.HasRoom] for the responses of jobs, which have size bytes together.
+// hasRoom reports whether the connection has output buffer space for the responses of jobs, which total size bytes. If
+// not, the first job is deferred; see [serve.Call.HasRoom].
 func hasRoom[T any, O interface {
 	*T
 	Command
@@ -122,7 +128,7 @@ func hasRoom[T any, O interface {
 	return jobs[0].HasRoom(size)
 }
 
-// finishGroup hands out the results of jobs, which were executed together. err is the error of their commit.
+// finishGroup delivers the results of jobs, which were executed in one commit. err is the error of that commit.
 func finishGroup[T any, O interface {
 	*T
 	Command
@@ -133,7 +139,8 @@ func finishGroup[T any, O interface {
 		cmd.OnTxnDone(cmp.Or(err, j.txn.err))
 		writes, responses = writes || cmd.Writes(), responses+cmd.Size()
 	}
-	// Without room for the responses the jobs are executed again later, which is safe only if none of them writes.
+	// If the responses do not fit the output buffer, the jobs are executed again later. That is safe only if no job
+	// writes.
 	deferred := len(jobs) > 0 && !writes && err == nil && !hasRoom(jobs, responses)
 	for _, j := range jobs {
 		if !deferred {

@@ -12,7 +12,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// What works read besides their own records comes with these, and works with the same Reads don't wait for each other.
+// TestReads checks that the records in Txn.Reads are fetched in the same read as Txn.Names, and that transactions do
+// not block each other on Txn.Reads.
 func TestReads(t *testing.T) {
 	e, s := newEngine(t)
 	put(t, s, "a", "old")
@@ -38,7 +39,7 @@ func TestReads(t *testing.T) {
 	testutil.OK(t, change("a", func() { testutil.OK(t, change("c", func() {})) }))
 }
 
-// A turned store notes for which records a turn was asked, and which Read was without one.
+// A recordingStore wraps a store and records the flags of every Read.
 type recordingStore struct {
 	*countingStore
 	modes []store.How
@@ -49,8 +50,9 @@ func (s *recordingStore) Read(ctx context.Context, names []store.Name, how store
 	return s.countingStore.Read(ctx, names, how)
 }
 
-// Who has the turn to change a record does not ask for another one to read its value: that would begin when this one is
-// over, and somebody else's may come between them.
+// TestTurnIsRequestedOnce checks that a transaction that holds a turn (a short lease on a key) does not request a
+// second turn to read the key's value. The second turn would start only after the first expired, and another node could
+// write in between.
 func TestTurnIsRequestedOnce(t *testing.T) { synctest.Test(t, testTurnIsRequestedOnce) }
 
 func testTurnIsRequestedOnce(t *testing.T) {
@@ -58,7 +60,7 @@ func testTurnIsRequestedOnce(t *testing.T) {
 	s := &recordingStore{countingStore: c}
 	e := keyspace.New(s, 64<<20, nil)
 	put(t, c, "a", "1")
-	quicker := true // another node, once
+	quicker := true // simulate one conflicting write by another node
 	testutil.OK(t, e.Do(t.Context(), &keyspace.Txn{Names: names("a"), Writes: true, Brief: true,
 		Run: func(tx *keyspace.Tx) error {
 			if _, err := tx.Get(name("a")); err != nil {

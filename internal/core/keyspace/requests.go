@@ -8,14 +8,15 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// The engine's requests to the store. When the store does not know a request, the engine falls back to the requests of
-// the first release (old.go). That answer is never cached: the next request may reach an upgraded cluster.
+// This file sends the engine's requests to the store. If the store does not support a request, the engine falls back to
+// the single-key requests of the first release (legacy.go). The lack of support is never cached, because the next
+// request may reach an upgraded cluster.
 
-// isUnknownRequest reports whether the store refused a request because it does not know it. Nothing has changed then.
+// isUnknownRequest reports whether err means that the store does not support the request. Such a request has no effect.
 func isUnknownRequest(err error) bool { return errors.Is(err, wire.UnknownRequest) }
 
-// fetch reads records from the store. The fallback reads each record at a different instant, so a batch of several
-// commands gets ErrNeedsUpgrade instead.
+// fetch reads the named records from the store. A store of an older release cannot read several records atomically, so
+// there a batch of several commands that needs several records fails with ErrNeedsUpgrade.
 func (b *batch) fetch(names []store.Name, how store.How) ([]wire.Record, error) {
 	if b.e.keyspace != nil {
 		if records, err := b.e.keyspace.Read(b.ctx, names, how); !isUnknownRequest(err) {
@@ -34,7 +35,7 @@ func (b *batch) fetch(names []store.Name, how store.How) ([]wire.Record, error) 
 	return b.e.readLegacy(b.ctx, names, how)
 }
 
-// Load reads one record. It has version 0 if there is none.
+// Load reads the record named n. The returned record has version 0 if the key does not exist.
 func (e *Engine) Load(ctx context.Context, n store.Name) (wire.Record, error) {
 	b := batch{e: e, ctx: ctx}
 	records, err := b.fetch([]store.Name{n}, store.Values)
@@ -44,7 +45,7 @@ func (e *Engine) Load(ctx context.Context, n store.Name) (wire.Record, error) {
 	return records[0], nil
 }
 
-// send submits a commit to the store. It returns errConflict if a condition did not hold.
+// send submits c to the store. It returns errConflict if one of c's version conditions failed.
 func (b *batch) send(c *commit) error {
 	e, ctx := b.e, b.ctx
 	for _, changed := range c.entries {
@@ -75,13 +76,14 @@ func (b *batch) send(c *commit) error {
 			return err
 		}
 	}
-	if b.shared { // The fallback is neither atomic nor ordered.
+	if b.shared { // The fallback for older stores is neither atomic nor ordered, so it cannot commit several commands.
 		return ErrNeedsUpgrade
 	}
 	return e.commitLegacy(ctx, c)
 }
 
-// request is a part as one request that any store knows. The result is false if there is none.
+// singleRequest converts the operation p of a commit into a single-key request that stores of every release support. ok
+// is false if there is no equivalent request.
 func singleRequest(p *wire.Part) (r *store.Request, ok bool) {
 	switch {
 	case p.DB != 0 || p.Type != wire.TypeString || len(p.Value) > wire.MaxValue:
@@ -96,7 +98,7 @@ func singleRequest(p *wire.Part) (r *store.Request, ok bool) {
 	return nil, false
 }
 
-// one commits a part as a request of its own.
+// doSingle executes the write r as a standalone store request. It returns errConflict if r's condition failed.
 func (e *Engine) doSingle(ctx context.Context, r *store.Request) (version uint64, err error) {
 	result := store.Do(ctx, e.store, r)
 	var status wire.Status

@@ -12,35 +12,40 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A batch that loses a conflict escalates in two steps (invariant 8). First it asks for a turn with its reads
-// (store.ToChange), which costs no extra request but is short and does not hold back unconditional writes. If it is too
-// slow for a turn, or loses again and again, it reserves its records (package reservation).
+// This file prevents starvation (invariant 8 in doc.go). A batch that loses a conflict escalates in two steps. First,
+// its reads ask for a turn, which is a short lease on a key (store.ToChange). A turn costs no extra request, but it
+// expires quickly and does not block unconditional writes. Second, if the batch is too slow for a turn or keeps losing,
+// it reserves its records (package reservation).
 
 const (
-	// contestedTime is how long batches on a record ask for a turn from the start, after a conflict on that record.
+	// contestedTime is how long a record counts as contended after a conflict. During that time, batches request a turn
+	// (a short lease on the key) with their first read.
 	contestedTime = time.Second
-	// A batch reserves its records after this many conflicts, or after one if its works ran for longer than slowRun.
+	// A batch reserves its records after maxConflicts conflicts, or after any conflict in which its transactions ran
+	// for longer than slowRun.
 	maxConflicts = 3
 	slowRun      = 5 * time.Millisecond
-	// The first lease is leaseFactor times the run time of the works, plus leaseMargin for reading and committing. The
-	// lease matters only if the holder dies or is slower than expected: normally the holder releases the records.
+	// A batch's first reservation lasts leaseFactor times the run time of its transactions, plus leaseMargin for
+	// reading and committing. The duration matters only if the holder crashes or is slower than expected: normally the
+	// holder releases the reservation.
 	leaseFactor = 4
 	leaseMargin = 100 * time.Millisecond
 )
 
-// A retrier holds what a batch remembers from one attempt to the next.
+// A retrier holds the state that a batch keeps across retries after conflicts.
 type retrier struct {
-	takeTurn  bool // reads ask for a turn
+	takeTurn  bool // whether reads request a turn (a short lease on their keys)
 	conflicts int
 
 	reserved bool
 	marker   reservation.Marker
-	names    map[store.Name]struct{} // the records that the lost attempts have read
+	names    map[store.Name]struct{} // the records that the failed attempts have read
 	lease    time.Duration
 	expires  time.Time
 }
 
-// lostConflict prepares the next attempt after works, which ran for runTime, have lost a conflict.
+// lostConflict prepares the batch's next attempt after txns have lost a write conflict. runTime is how long they ran.
+// It reserves the records if the batch is slow or has lost repeatedly.
 func (b *batch) lostConflict(txns []*Txn, runTime time.Duration) {
 	r := &b.retry
 	b.e.markContested(txns)
@@ -51,8 +56,9 @@ func (b *batch) lostConflict(txns []*Txn, runTime time.Duration) {
 	r.takeTurn = !r.reserved
 }
 
-// reserve reserves the records that the batch has read, unless its current reservation will do for another attempt. A
-// failure is not reported, since the next attempt is correct without a reservation.
+// reserve asks the store to delay other writes to the records that the batch has read. It does nothing if the current
+// reservation covers those records and lasts long enough for another attempt. Failures are ignored, because a retry is
+// correct without a reservation.
 func (b *batch) reserve(runTime time.Duration) {
 	r := &b.retry
 	if b.e.keyspace == nil || mutant.NoReservations {
@@ -63,12 +69,12 @@ func (b *batch) reserve(runTime time.Duration) {
 	}
 	before := len(r.names)
 	for _, e := range b.entries {
-		if e.known && len(r.names) < wire.MaxParts-1 { // The marker takes one name of the request.
+		if e.known && len(r.names) < wire.MaxParts-1 { // Leave space in the request for the reservation's marker.
 			r.names[e.name] = struct{}{}
 		}
 	}
 	if r.reserved && len(r.names) == before && time.Until(r.expires) > 2*runTime {
-		return // A write that was already in flight caused the conflict.
+		return // The reservation still holds; the conflict came from a write that was already in flight.
 	}
 	b.releaseReservation(b.ctx)
 	r.lease = min(max(2*r.lease, leaseFactor*runTime+leaseMargin), reservation.MaxLease)
@@ -81,8 +87,8 @@ func (b *batch) reserve(runTime time.Duration) {
 	r.reserved, r.expires = err == nil, time.Now().Add(r.lease)
 }
 
-// claimReservation marks c as the commit of the reservation's holder, so that the store does not delay it. If c has no
-// room for the marker, the reservation is released instead.
+// claimReservation adds the batch's reservation marker to c, so that the store recognizes the holder's commit and does
+// not delay it. If the marker would make c too large, the reservation is released instead.
 func (b *batch) claimReservation(c *commit) {
 	if !b.retry.reserved {
 		return
@@ -97,7 +103,8 @@ func (b *batch) claimReservation(c *commit) {
 	}
 }
 
-// releaseReservation ends the batch's reservation, if it has one. If the request fails, the lease ends it.
+// releaseReservation releases the batch's reservation, if it has one. If the request fails, the reservation expires by
+// itself.
 func (b *batch) releaseReservation(ctx context.Context) {
 	if r := &b.retry; r.reserved {
 		r.reserved = false
@@ -105,7 +112,7 @@ func (b *batch) releaseReservation(ctx context.Context) {
 	}
 }
 
-// isContested reports whether a record of the works has had a conflict within contestedTime.
+// isContested reports whether any record named by txns has had a write conflict within the last contestedTime.
 func (e *Engine) isContested(txns []*Txn) bool {
 	now := int64(0)
 	for _, txn := range txns {
@@ -123,7 +130,7 @@ func (e *Engine) isContested(txns []*Txn) bool {
 	return false
 }
 
-// markContested records that the works have lost a conflict.
+// markContested marks the records named by txns as contended for the next contestedTime.
 func (e *Engine) markContested(txns []*Txn) {
 	until := time.Now().Add(contestedTime).UnixNano()
 	for _, txn := range txns {

@@ -7,19 +7,20 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A store does not tell the size of a value before it is read. So the engine remembers the sizes of the large values
-// that it has recently read or written, and takes that much memory before it reads them again. The size is only a hint:
-// each value is charged again when it has arrived, and is dropped at once if that fails.
+// A store does not reveal the size of a value before the value is read. So the engine remembers the sizes of the large
+// values that it has recently read or written, and reserves that much memory before it reads them again. The size is
+// only a hint: each value is charged at its real size when it arrives, and is discarded immediately if that charge
+// fails.
 
 // sizeHints is a direct-mapped cache of the sizes of large values.
 type sizeHints struct {
-	used  atomic.Bool         // some value was large, so lookups are worth a hash
-	slots [4096]atomic.Uint64 // the high half of a name's hash, and the size
+	used  atomic.Bool         // whether any large value has been seen; until then lookups skip hashing
+	slots [4096]atomic.Uint64 // each slot packs the upper 32 bits of a key's hash with the value's size
 }
 
 const sizeMask = 1<<32 - 1
 
-// noteSize records that the value of n has size bytes.
+// noteSize updates the size cache with the size, in bytes, of the value of record n.
 func (e *Engine) noteSize(n store.Name, size int) {
 	large := size > budget.Allowance
 	if !large && !e.sizes.used.Load() {
@@ -35,7 +36,7 @@ func (e *Engine) noteSize(n store.Name, size int) {
 	}
 }
 
-// sizeHint returns the size that the value of n last had, or 0 if it was small or is unknown.
+// sizeHint returns the last known size in bytes of the value of record n, or 0 if the value was small or is unknown.
 func (e *Engine) sizeHint(n store.Name) int {
 	if !e.sizes.used.Load() {
 		return 0
@@ -47,7 +48,7 @@ func (e *Engine) sizeHint(n store.Name) int {
 	return 0
 }
 
-// readHint returns how many bytes of values a read of names is expected to return.
+// readHint estimates how many bytes of values a read of the named records will return.
 func (e *Engine) readHint(names []store.Name) (size int) {
 	for _, n := range names {
 		if size += e.sizeHint(n); size > store.MaxRead && len(names) > 1 {
@@ -57,11 +58,12 @@ func (e *Engine) readHint(names []store.Name) (size int) {
 	return size
 }
 
-// Expect makes l hold the memory for the expected value of n and a copy of it, before the caller reads it with Load.
-// The error is [budget.ErrBusy].
+// Expect reserves memory in l for twice the last known size of record n: the value and one copy. Call it before Load.
+// It returns [budget.ErrBusy] if the memory is not available.
 func (e *Engine) Expect(l *budget.Lease, n store.Name) error { return l.Prepare(2 * e.sizeHint(n)) }
 
-// expectRequest is Expect for a single request. For a write it updates the hint.
+// expectRequest prepares for the store request r. For a read, it reserves memory in l for the expected value. For a
+// write, it updates the size cache.
 func (e *Engine) expectRequest(l *budget.Lease, r *store.Request) error {
 	switch {
 	case !e.sizes.used.Load() && len(r.Data) <= budget.Allowance:
@@ -73,7 +75,8 @@ func (e *Engine) expectRequest(l *budget.Lease, r *store.Request) error {
 	return nil
 }
 
-// chargeResult charges the value that a single request has read, and its copy in the response.
+// chargeResult charges l for a large value that the store request r returned, and for the value's copy in the response.
+// It also updates the size cache.
 func (e *Engine) chargeResult(l *budget.Lease, r *store.Request, result *store.Result) error {
 	large := len(result.Data) > budget.Allowance
 	if r.Op == store.Load && !r.Brief && (large || e.sizes.used.Load()) {

@@ -8,28 +8,29 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A Tx is what a [Work] does: it sees records as they were at one moment, with its own changes, and all changes take
-// place together when it has ended. What its methods return as an error is for Run to return. Only one goroutine may
-// use a Tx at a time.
+// A Tx is the handle through which a running [Txn] reads and writes records. It sees a consistent snapshot plus its own
+// writes, and the writes are committed atomically when Txn.Run returns. Run should return any error that a method of Tx
+// returns. A Tx is not safe for concurrent use.
 type Tx struct {
 	b     *batch
 	txn   *Txn
-	undo  []entry // as they were before the changes of this Tx
-	marks []int   // places in undo to which Undo may still return
+	undo  []entry // the undo log: the state of entries before this Tx changed them
+	marks []int   // the open savepoints, as indexes into undo
 }
 
-// Context is done when the work has no more time.
+// Context returns a context that is done when the transaction times out.
 func (t *Tx) Context() context.Context { return t.b.ctx }
 
-// Get returns a record, nil if there is none. It must not be written to, nor its value: copy the struct, change the
-// copy, and give that to Put. A record that the batch has written has a provisional version, which is replaced in place
-// by the real version when the batch commits.
+// Get returns the record named n, or nil if it does not exist. The caller must not modify the record or its value: copy
+// the struct, change the copy, and pass that to Put. A record that the batch has written has a provisional version,
+// which is replaced in place by the real version when the batch commits.
 func (t *Tx) Get(n store.Name) (*wire.Record, error) { return t.b.get(n, true) }
 
-// Look is Get for one who needs no value: there may be none in the record.
+// Look is like Get, for a caller that needs only metadata. The returned record may lack its value.
 func (t *Tx) Look(n store.Name) (*wire.Record, error) { return t.b.get(n, false) }
 
-// Fetch reads records together that Get and Look will ask for. It saves time, and is never needed.
+// Fetch prefetches the named records in one read, so that later calls of Get and Look need no round trip. It reads
+// their values too if values is true. Fetch is only an optimization.
 func (t *Tx) Fetch(names []store.Name, values bool) error {
 	how := store.How(0)
 	if values {
@@ -38,9 +39,9 @@ func (t *Tx) Fetch(names []store.Name, values bool) error {
 	return t.b.read(names, how)
 }
 
-// Put stores a record, or deletes it if r is nil. A record whose Timeout is as Get has returned it keeps its expiry to
-// the millisecond. The Tx keeps r and its value until the work has ended. The error is that of [wire.CheckRecord],
-// ErrLarge or [budget.ErrBusy]: then nothing has changed.
+// Put writes r under the name n, or deletes the record if r is nil. If r.Timeout is unchanged from Get, the record
+// keeps its exact expiry time. The Tx retains r and its value until the transaction finishes. Put fails, without
+// effect, with an error of [wire.CheckRecord], ErrTooLarge or [budget.ErrBusy].
 func (t *Tx) Put(n store.Name, r *wire.Record) error {
 	size := 0
 	if r != nil {
@@ -54,7 +55,8 @@ func (t *Tx) Put(n store.Name, r *wire.Record) error {
 	}
 	if r != nil {
 		next := *r
-		if !t.b.last { // other works see the value, for longer than this one may have it
+		// Copy the value, because later transactions of the batch may read it after this one has reused its buffer.
+		if !t.b.last {
 			next.Value = bytes.Clone(r.Value)
 		}
 		next.Version = provisionalVersion()
@@ -68,7 +70,7 @@ func (t *Tx) Put(n store.Name, r *wire.Record) error {
 	return nil
 }
 
-// reserveWrite charges a value of size bytes that Put is about to keep.
+// reserveWrite charges the memory budget for a value of size bytes that Put is about to store.
 func (t *Tx) reserveWrite(size int) error {
 	b := t.b
 	if b.written+size > maxWritten && b.conditional {
@@ -85,27 +87,28 @@ func (t *Tx) reserveWrite(size int) error {
 	return err
 }
 
-// Empty deletes all records of a database.
+// Empty deletes all records of database db.
 func (t *Tx) Empty(db uint8) { t.b.empty(db, t) }
 
-// save keeps an entry as it is, for Undo.
+// save appends the current state of e to the undo log.
 func (t *Tx) save(e *entry) {
 	if e.changedBy != t.txn {
-		e.saved = 0 // by another Tx
+		e.saved = 0 // e.saved refers to another transaction's undo log
 	}
 	t.undo = append(t.undo, *e)
 	t.b.overhead += undoCost
 }
 
-// Mark is a place to which Undo can return, until Undo or Keep is called for it. Marks end in the reverse order.
+// Mark opens a savepoint and returns it for use with Undo. Savepoints nest: each call of Undo or Keep closes the most
+// recent one.
 func (t *Tx) Mark() int {
 	t.marks = append(t.marks, len(t.undo))
 	return len(t.undo)
 }
 
-// Keep ends the last Mark: what was done since then stays, or is taken back with what was done before. So of the values
-// that a record has had between two marks, only the first is still needed: a transaction may change a large one
-// thousands of times.
+// Keep closes the most recent savepoint and keeps the changes made since. Rolling back an enclosing savepoint still
+// undoes them. Keep frees the intermediate values that no rollback can restore, because a transaction may rewrite a
+// large record thousands of times.
 func (t *Tx) Keep() {
 	last, from := len(t.marks)-1, 0
 	mark := t.marks[last]
@@ -113,7 +116,8 @@ func (t *Tx) Keep() {
 		from = t.marks[last-1]
 	}
 	for i := mark; i < len(t.undo); i++ {
-		if was := &t.undo[i]; was.saved > from { // Undo would replace this value by an earlier one.
+		// The undo log has an earlier value of this record, so no rollback needs this value.
+		if was := &t.undo[i]; was.saved > from {
 			t.b.written -= was.writtenSize()
 			was.current = nil
 		}
@@ -125,7 +129,8 @@ func (t *Tx) Keep() {
 	}
 }
 
-// Undo takes back all changes since a Mark; since the beginning, if that is 0.
+// Undo rolls back all changes since the savepoint mark, and closes the savepoint. A mark of 0 rolls back the whole
+// transaction.
 func (t *Tx) Undo(mark int) {
 	if last := len(t.marks) - 1; last >= 0 {
 		t.marks = t.marks[:last]
@@ -137,7 +142,7 @@ func (t *Tx) Undo(mark int) {
 	}
 }
 
-// watched tells whether the records that are watched have the versions that they must have.
+// checkWatched returns ErrWatched unless every record in Txn.Watched still has its expected version.
 func (t *Tx) checkWatched() error {
 	for n, version := range t.txn.Watched {
 		r, err := t.Look(n)

@@ -12,7 +12,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// TestMarks changes records between marks, within each other, that are kept or undone at random.
+// TestMarks checks a transaction against a map while it randomly writes records and opens, keeps and rolls back nested
+// savepoints.
 func TestMarks(t *testing.T) {
 	for seed := range uint64(200) {
 		r := rand.New(rand.NewPCG(seed, 0))
@@ -20,7 +21,7 @@ func TestMarks(t *testing.T) {
 		err := e.Do(t.Context(), &keyspace.Txn{Writes: true, Run: func(tx *keyspace.Tx) error {
 			now := make(map[string]string)
 			var marks []int
-			var then []map[string]string // what there was at the marks
+			var then []map[string]string // the expected contents at each open savepoint
 			for i := range 200 {
 				key, last := fmt.Sprint("k", r.IntN(4)), len(marks)-1
 				switch n := r.IntN(12); {
@@ -60,8 +61,8 @@ func TestMarks(t *testing.T) {
 	}
 }
 
-// TestManyChanges has a work change a large record thousands of times, as a transaction does that fills a list. It does
-// not keep what the record was in between.
+// TestManyChanges checks that a transaction does not retain the intermediate values when it rewrites a large record
+// thousands of times, as it does when filling a list.
 func TestManyChanges(t *testing.T) {
 	e, _ := newEngine(t)
 	testutil.OK(t, e.Do(t.Context(), &keyspace.Txn{Writes: true, Run: func(tx *keyspace.Tx) error {

@@ -1,4 +1,5 @@
-// Package remote implements [store.Keyspace] by requests to a server, for packages wire/client and proxy.
+// Package remote implements the methods of [store.Keyspace] by sending requests to a server. Packages wire/client and
+// proxy use it.
 package remote
 
 import (
@@ -11,9 +12,12 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A Keyspace has a server carry out an operation that came after the first release. message has
-// [wire.OnceOverhead] bytes for the caller's use before the payload. answer is what the server's answer has behind the
-// status OK; any other status is the error. The methods are those of [store.Keyspace] that [store.Records] lacks.
+// A Keyspace is a function that sends one request to a server. Its methods use it to implement the multi-key operations
+// that [store.Keyspace] adds to [store.Records].
+//
+// message is the request payload, preceded by [wire.OnceOverhead] spare bytes that the function may overwrite. If the
+// server responds with status OK, the function returns the rest of the response. Any other status is returned as the
+// error.
 type Keyspace func(ctx context.Context, op wire.Op, message []byte) (answer []byte, err error)
 
 // Read implements [store.Keyspace].
@@ -118,5 +122,6 @@ func (k Keyspace) Count(ctx context.Context) (all [wire.Databases]store.Count, e
 	return all, nil
 }
 
-// begin makes a message for a payload of so many bytes.
+// newMessage returns a request buffer that holds wire.OnceOverhead spare bytes and has capacity for size bytes of
+// payload.
 func newMessage(size int) []byte { return make([]byte, wire.OnceOverhead, wire.OnceOverhead+size) }

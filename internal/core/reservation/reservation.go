@@ -1,18 +1,20 @@
 // Package reservation keeps optimistic transactions from starving. A transaction that keeps losing conflicts reserves
-// the records that it reads, and the store delays other writes to those records until the transaction has committed.
+// the records (keys) that it reads, and the store delays other writes to those records until the transaction has
+// committed.
 //
-// A reservation is a lease on a phase-fair lock (Brandenburg and Anderson, 2009), with these rules:
+// A reservation is a lease on a phase-fair lock (Brandenburg and Anderson, 2009), with these invariants:
 //
-//  1. Reservations affect only timing. The conditions of a commit decide whether it is correct, so a reservation may
-//     expire, be refused, or be lost with the leader.
-//  2. All records of a reservation are granted at once, and overlapping reservations in the order of their arrival. So
-//     there is no deadlock.
+//  1. Reservations affect only timing. Correctness comes from the commit's version checks, so a reservation may expire,
+//     be refused, or be lost when the leader changes.
+//  2. All records of a reservation are granted at once, and overlapping reservations are granted in order of arrival.
+//     So there is no deadlock.
 //  3. The writes that a reservation has delayed finish before the next reservation of those records is granted. So
-//     reservations cannot starve plain writes.
+//     reservations cannot starve ordinary writes.
 //
-// Reservations need no request of their own. A [Marker] is the name of a record that never exists. A READ with
+// Reservations need no new request type. A [Marker] is the name of a record that never exists. A READ with
 // store.ToChange that includes a marker reserves the other records of that READ. A commit that includes a check of the
-// marker belongs to the holder and is not delayed. A server that does not know reservations sees only a missing record.
+// marker belongs to the holder and is not delayed. An older server that does not support reservations sees only a
+// missing record.
 package reservation
 
 import (
@@ -30,15 +32,18 @@ import (
 )
 
 const (
-	// MaxLease is the longest time for which a reservation is granted.
+	// MaxLease is the maximum duration of a reservation.
 	MaxLease = 10 * time.Second
-	// maxDrain is how long the next reservation waits at most for the writes that the previous one delayed.
+	// maxDrain is the maximum time that the next reservation waits for the writes delayed by the previous reservation
+	// to finish.
 	maxDrain = time.Second
-	// maxReservations and maxNames bound a Table. A request beyond either limit reserves nothing.
+	// maxReservations and maxNames limit the number of reservations and of reserved records in a Table. A request that
+	// would exceed either limit reserves nothing.
 	maxReservations = 1 << 10
 	maxNames        = 1 << 16
 
-	// markerPrefix starts with store.OwnPrefix, so clients of the Redis and memcached protocols cannot name a marker.
+	// markerPrefix starts the key of every Marker. It begins with the prefix of internal keys, so Redis and memcached
+	// clients cannot forge a marker.
 	markerPrefix = internalkey.Prefix + "reserve\x00"
 )
 
@@ -48,10 +53,11 @@ type Name struct {
 	Key string
 }
 
-// A Marker identifies a reservation in a request.
+// A Marker identifies a reservation. It is sent in read and commit requests, encoded as the name of a nonexistent
+// record.
 type Marker struct {
 	token string
-	lease time.Duration // 0 releases the reservation
+	lease time.Duration // the requested duration; 0 releases the reservation
 }
 
 // NewMarker returns a unique marker that requests a reservation for the duration of lease.
@@ -59,10 +65,10 @@ func NewMarker(lease time.Duration) Marker {
 	return Marker{rand.Text(), max(lease, time.Millisecond)}
 }
 
-// Release returns the marker that ends m's reservation when it is read with store.ToChange.
+// Release returns a marker that releases m's reservation when it is sent in a read with store.ToChange.
 func (m Marker) Release() Marker { return Marker{token: m.token} }
 
-// Name encodes m as the name of a record: the prefix, the token, a colon and the lease in milliseconds.
+// Name encodes m as a record name: markerPrefix, the token, a colon and the lease duration in milliseconds.
 func (m Marker) Name() Name {
 	return Name{Key: markerPrefix + m.token + ":" + strconv.FormatInt(m.lease.Milliseconds(), 10)}
 }
@@ -73,7 +79,7 @@ func IsMarker(key string) bool {
 	return ok
 }
 
-// parseMarker is the inverse of [Marker.Name]. It reports whether n is a marker.
+// parseMarker decodes a record name produced by [Marker.Name]. It returns false if n is not a marker.
 func parseMarker(n Name) (Marker, bool) {
 	rest, ok := strings.CutPrefix(n.Key, markerPrefix)
 	if !ok {
@@ -86,11 +92,12 @@ func parseMarker(n Name) (Marker, bool) {
 
 // A Table holds the reservations of one store. The zero value is an empty table. It is safe for concurrent use.
 type Table struct {
-	size atomic.Int64 // the number of names in queue
+	size atomic.Int64 // the total number of records in all queued reservations
 
-	mu      sync.Mutex
-	queue   []*reservation        // waiting, granted and draining reservations, in the order of arrival
-	granted map[Name]*reservation // the current holder of each record
+	mu sync.Mutex
+	// All reservations (waiting, granted, or released with unfinished delayed writes), oldest first.
+	queue   []*reservation
+	granted map[Name]*reservation // the current holder of each reserved record
 }
 
 type reservation struct {
@@ -105,9 +112,10 @@ type reservation struct {
 // Empty reports whether there are no reservations. It is cheap enough to be called before every write.
 func (t *Table) Empty() bool { return t.size.Load() == 0 }
 
-// Request handles the names of a READ with store.ToChange. If they include a marker, Request releases that marker's
-// reservation, or waits until the other names are reserved or ctx ends. It reports whether there was a marker, and
-// whether a reservation was granted.
+// Request processes the record names of a read with store.ToChange. If names includes a [Marker] that requests a
+// reservation, Request blocks until the other names are reserved or ctx is done. If it includes a release marker,
+// Request releases that reservation. marked reports whether there was a marker, and granted whether a reservation was
+// granted.
 func (t *Table) Request(ctx context.Context, names iter.Seq[Name]) (marked, granted bool) {
 	var marker Marker
 	for n := range names {
@@ -137,8 +145,8 @@ func (t *Table) Request(ctx context.Context, names iter.Seq[Name]) (marked, gran
 	return true, t.grant(r, marker.lease)
 }
 
-// enqueue adds a reservation to the queue, and returns it with the earlier reservations that overlap it. It returns nil
-// if the table is full, or if the request is a retry of one that is in the queue.
+// enqueue adds a reservation of names to the queue, and returns it with the earlier reservations that overlap it. It
+// returns nil if the table is full, or if a reservation with the same token is already queued (a retried request).
 func (t *Table) enqueue(marker Marker, names iter.Seq[Name]) (r *reservation, earlier []*reservation) {
 	r = &reservation{token: marker.token, names: make(map[Name]struct{}), released: make(chan struct{}),
 		removed: make(chan struct{})}
@@ -180,7 +188,7 @@ func (t *Table) find(token string) *reservation {
 	return nil
 }
 
-// grant starts r's lease. It reports false if r was released while it waited.
+// grant gives r its records and starts its expiry timer. It returns false if r was released while it was waiting.
 func (t *Table) grant(r *reservation, lease time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -197,7 +205,7 @@ func (t *Table) grant(r *reservation, lease time.Duration) bool {
 	return true
 }
 
-// releaseToken ends the reservation with the token, whether it is granted or still waiting.
+// releaseToken releases the reservation identified by token, whether it is granted or still waiting.
 func (t *Table) releaseToken(token string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -223,7 +231,7 @@ func (t *Table) releaseToken(token string) {
 	})
 }
 
-// remove takes a released reservation out of the queue. It may be called twice. The caller holds mu.
+// remove deletes the released reservation r from the queue. It is idempotent. The caller holds mu.
 func (t *Table) remove(r *reservation) {
 	if isClosed(r.removed) {
 		return
@@ -245,14 +253,14 @@ func isClosed(c chan struct{}) bool {
 	}
 }
 
-// A Delay is a write that has to wait for reservations. A nil Delay is a write that does not have to wait.
+// A Delay tracks the reservations that a write must wait for. A nil Delay means that the write need not wait.
 type Delay struct {
 	table   *Table
 	holders []*reservation
 }
 
-// Delay returns what a write of the named records has to wait for, or nil. It does not block. The caller calls
-// [Delay.Wait] before the write and [Delay.Done] after it.
+// Delay returns the reservations that a write to the named records must wait for, or nil if there are none. It does not
+// block. The caller must call [Delay.Wait] before the write and [Delay.Done] after it.
 func (t *Table) Delay(names iter.Seq[Name]) *Delay {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -274,7 +282,7 @@ func (t *Table) Delay(names iter.Seq[Name]) *Delay {
 	return &Delay{t, holders}
 }
 
-// Wait blocks until the reservations have ended. It returns ctx's error if ctx ends first.
+// Wait blocks until all reservations that delay the write are released. It returns ctx's error if ctx is done first.
 func (d *Delay) Wait(ctx context.Context) error {
 	if d == nil {
 		return nil
@@ -289,7 +297,7 @@ func (d *Delay) Wait(ctx context.Context) error {
 	return nil
 }
 
-// Done records that the write has finished or was given up. It must be called at most once.
+// Done records that the delayed write has finished or was abandoned. It must be called at most once.
 func (d *Delay) Done() {
 	if d == nil {
 		return

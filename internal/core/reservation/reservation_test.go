@@ -15,7 +15,7 @@ import (
 
 var a, b = reservation.Name{Key: "a"}, reservation.Name{Key: "b"}
 
-// request starts a request and returns a channel that receives whether it was granted.
+// request requests a reservation in a new goroutine, and returns a channel that reports whether it was granted.
 func request(ctx context.Context, table *reservation.Table, m reservation.Marker, names ...reservation.Name) chan bool {
 	result := make(chan bool, 1)
 	go func() {
@@ -65,7 +65,8 @@ func TestDelayedWritesGoBeforeTheNextReservation(t *testing.T) {
 	})
 }
 
-// Neither a dead holder, a cancelled request nor a write that never finishes leaves anything in the table.
+// TestEverythingExpires checks that the table becomes empty again despite a holder that never releases, a canceled
+// request, and a delayed write that never finishes.
 func TestEverythingExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var table reservation.Table

@@ -10,12 +10,13 @@ import (
 	"github.com/distcache/distcache/internal/base/ratelog"
 )
 
-// An acceptor accepts connections. The worker that has accepted a connection serves it, and another worker accepts the
-// next: a request that arrives with its connection need not wait for a worker to wake.
+// An acceptor is the worker task that accepts connections from one listener. The worker that accepts a connection
+// serves it, and hands the acceptor to another worker. So a request that arrives with its connection need not wait for
+// a goroutine to wake up.
 type acceptor struct {
 	s      *Server
 	l      net.Listener
-	result chan<- error // why no more are accepted
+	result chan<- error // receives the accept loop's final error, or nil after a clean stop
 }
 
 func (a *acceptor) run() {
@@ -33,9 +34,9 @@ func (a *acceptor) run() {
 	}
 }
 
-// Accept accepts a connection from l. It logs an error that may pass, such as running out of file descriptors, and
-// tries again after a pause. Both results are nil when no more connections will come: stopped is closed, or l has ended
-// with io.EOF.
+// Accept returns the next connection from l. It logs temporary errors, such as running out of file descriptors, and
+// retries with backoff. It returns nil, nil if no more connections will arrive, because stopped is closed or l has
+// returned io.EOF.
 func Accept(l net.Listener, stopped <-chan struct{}, log *ratelog.Logger) (net.Conn, error) {
 	for pause := time.Duration(0); ; {
 		nc, err := l.Accept()
@@ -64,13 +65,14 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// longer logs an error of Accept that may pass. It returns the pause to make, given the pause before.
+// nextBackoff logs the temporary accept error err, and returns the delay before the next attempt: twice the previous
+// pause, between 5 ms and 1 s.
 func nextBackoff(pause time.Duration, l net.Listener, err error, log *ratelog.Logger) time.Duration {
 	log.Warn("cannot accept a connection", "listener", l.Addr().String(), "error", err)
 	return min(max(2*pause, 5*time.Millisecond), time.Second)
 }
 
-// passing tells whether an error of Accept may be gone the next time.
+// isTemporary reports whether the accept error err may go away on a retry.
 func isTemporary(err error) bool {
 	var errno syscall.Errno
 	return errors.As(err, &errno) && (errno.Temporary() || errno == syscall.ENOBUFS || errno == syscall.ENOMEM)

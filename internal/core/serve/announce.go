@@ -2,14 +2,15 @@ package serve
 
 import "context"
 
-// An Announcer is a [Session] whose client may have asked to be told when the server is about to stop.
+// An Announcer is a [Session] whose client can subscribe to a notice that the server is about to shut down.
 type Announcer interface {
-	// Announcement is what to tell the client, nil if it has not asked. Any goroutine may call it.
+	// Announcement returns the shutdown notice for the client, or nil if the client has not subscribed. It may be
+	// called from any goroutine.
 	Announcement() Answer
 }
 
-// Announce tells the clients that have asked for it that the server is about to stop. It returns when they have closed
-// their connections, or ctx is done. Requests are served as before: Shutdown is the next step.
+// Announce sends a shutdown notice to the clients that have subscribed to one. It returns when those clients have
+// closed their connections, or when ctx is done. The server keeps serving requests; call Shutdown next.
 func (s *Server) Announce(ctx context.Context) {
 	announcements := make(map[*Conn]Answer)
 	s.mu.Lock()

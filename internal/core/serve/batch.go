@@ -6,31 +6,32 @@ import (
 	"github.com/distcache/distcache/internal/base/fair"
 )
 
-// A Batched is a [Request] that can be carried out in a batch: together with others that have arrived with it, have
-// other keys, and have the same Call.Batch.
+// A Batched is a [Request] that can execute in one batch with other requests that arrived with it. The requests of a
+// batch have different keys and the same Call.Batch.
 type Batched interface {
 	Request
-	// DoBatch is Do for two requests or more, of which this is the first. It is called by a worker. It returns the
-	// requests that it has left out: each of them is carried out by itself then. ctx may end when the last of all is
-	// finished.
+	// DoBatch is like Do for the two or more requests in all. It is called on the first of them, by a worker. It
+	// returns the requests that it did not execute, which are then executed individually. ctx may be canceled when the
+	// last request of all finishes.
 	DoBatch(ctx context.Context, all []Request) (left []Request)
 }
 
 const (
-	// BatchKinds is the greatest Call.Batch.
+	// BatchKinds is the number of kinds of batch, and so the maximum value of Call.Batch.
 	BatchKinds = 3
-	// batchCost is what a request counts beside the bytes that it keeps. A store adds less to a request, so that a
-	// batch of at most fair.Large is small wherever small and large ones wait apart.
+	// batchCost is the overhead in bytes that each request adds to its batch's size. It exceeds a store's own overhead
+	// per request, so a store never treats a batch of up to fair.Large bytes as a large request.
 	batchCost = 160
 )
 
-// A batch has requests that one worker carries out. Until release, it belongs to the goroutine that reads.
+// A batch is a list of requests that one worker executes together. The connection's reading goroutine owns it until the
+// batch is started.
 type batch struct {
 	requests []Request
 	bytes    int
 }
 
-// hold puts a request into the batch of its kind.
+// addToBatch adds call to the connection's pending batch of the same kind. If that batch is full, it is started first.
 func (c *Conn) addToBatch(k *Call) {
 	b, bytes := &c.batches[k.Batch-1], len(*k.kept)+batchCost
 	if b.bytes+bytes > fair.Large {
@@ -39,7 +40,8 @@ func (c *Conn) addToBatch(k *Call) {
 	b.requests, b.bytes = append(b.requests, k.request), b.bytes+bytes
 }
 
-// release begins the batches. The reading goroutine calls it before it may wait for anything.
+// startPending hands the connection's pending batches, and any request delayed by Call.Leads, to workers. The reading
+// goroutine must call it before it blocks.
 func (c *Conn) startPending() {
 	for i := range c.batches {
 		c.batches[i].begin()
@@ -50,8 +52,8 @@ func (c *Conn) startPending() {
 	}
 }
 
-// startLeader starts the request that Call.Leads has delayed. Unlike release it may execute the request on the reading
-// goroutine, so the caller must not hold mu.
+// startLeader starts the request that Call.Leads has delayed so that later requests could join it. Unlike startPending,
+// it may execute the request on the reading goroutine, so the caller must not hold c.mu.
 func (c *Conn) startLeader() {
 	if k := c.leader; k != nil {
 		c.leader = nil
@@ -59,7 +61,7 @@ func (c *Conn) startLeader() {
 	}
 }
 
-// begin hands the requests to a worker, and leaves the batch empty.
+// begin hands the batch's requests to a worker, and resets the batch.
 func (b *batch) begin() {
 	switch len(b.requests) {
 	case 0:
@@ -76,7 +78,7 @@ func (b *batch) begin() {
 }
 
 func (b batch) run() {
-	last := b.requests[len(b.requests)-1].call() // its time is up last
+	last := b.requests[len(b.requests)-1].call() // the last request has the latest deadline
 	for _, r := range b.requests[0].(Batched).DoBatch(&last.ctx, b.requests) {
 		r.call().begin()
 	}

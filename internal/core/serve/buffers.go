@@ -2,10 +2,13 @@ package serve
 
 import "sync"
 
-// Buffers grow as needed. Requests and answers have separate pools. Hundreds of requests may wait on a connection, and
-// MaxHeld counts the bytes in them, so a request's buffer must not be much larger than its request: those that grew
-// large are left to the garbage collector. The buffers of large answers are in a pool of their own, from which only
-// answers that fill half of one take it.
+// These are the size classes of pooled buffers, in bytes. Buffers start at smallBuffer and grow as needed. Requests and
+// responses use separate pools.
+//
+// Hundreds of requests may be queued on a connection, and MaxHeld counts only the bytes that they use, so a request's
+// buffer must not be much larger than the request. Request buffers above maxPooledRequest are therefore not pooled.
+// Response buffers of largeResponse or more have their own pool, and are reused only for responses that fill at least
+// half of the buffer.
 const (
 	smallBuffer      = 1 << 10
 	maxPooledRequest = 1 << 11
@@ -31,7 +34,8 @@ func putBuffer(b *[]byte) {
 	}
 }
 
-// getResponseBuffer gives a buffer for an answer of about so many bytes, and others behind it.
+// getResponseBuffer returns an empty buffer for a response of about size bytes. Further responses may be appended to
+// it.
 func getResponseBuffer(size int) *[]byte {
 	if size < largeResponse {
 		return responseBuffers.Get().(*[]byte)
@@ -39,7 +43,7 @@ func getResponseBuffer(size int) *[]byte {
 	if b, _ := largeBuffers.Get().(*[]byte); b != nil && cap(*b) <= 2*size {
 		return b
 	}
-	b := make([]byte, 0, size+size/32) // with the heads of frames
+	b := make([]byte, 0, size+size/32) // allow extra space for frame headers
 	return &b
 }
 

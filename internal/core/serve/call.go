@@ -8,99 +8,109 @@ import (
 	"github.com/distcache/distcache/internal/base/ilist"
 )
 
-// An Answer is an answer that encodes itself.
+// An Answer is a response that can encode itself.
 type Answer interface {
-	// AppendAnswer appends the answer to dst; nothing, if there is none to give. It is called once. It is called with
-	// the connection's lock held, so it must be quick and must not call the Conn.
+	// AppendAnswer appends the encoded response to dst, or nothing if the request has no response. It is called once,
+	// with the connection's lock held, so it must be fast and must not call methods of the Conn.
 	AppendAnswer(dst []byte) []byte
 }
 
-// A Request is a request that is carried out while its connection goes on. Its type embeds a [Call].
+// A Request is a client request that executes in the background while its connection keeps reading. Implementations
+// must embed a [Call].
 type Request interface {
 	Answer
-	// Do carries the request out, and sees to it that Call.Finish is called, in Do or later. With Config.Inline it must
-	// not wait for anything, unless Call.Waits is set. Do is not called if the request is overdue before its turn
-	// comes.
+	// Do executes the request, and must ensure that Call.Finish is called, either in Do or later. With Config.Inline,
+	// Do must not block unless Call.Waits is set. Do is not called if the request times out while it is still queued.
 	Do(ctx context.Context)
-	// AppendFailure appends the answer to a request that is overdue, or for which there is no room. It may be called
-	// while Do runs. Otherwise it is as AppendAnswer, and only one of the two is called.
+	// AppendFailure appends the error response for a request that has timed out or was rejected because of overload. It
+	// may be called concurrently with Do. The rules of AppendAnswer apply, and only one of the two methods is called.
 	AppendFailure(dst []byte) []byte
 
 	call() *Call
 }
 
-// A Joiner is a [Request] that can be carried out together with requests behind it that wait for it.
+// A Joiner is a [Request] that can execute together with the requests queued behind it under the same key.
 type Joiner interface {
 	Request
-	// Join takes in the next request with the same key, if that can be: then Do carries that one out too, and sees to
-	// it that Finish is called on both, on the earlier one first. It is called before Do, with the connection's lock
-	// held, so it must be quick and must not call the Conn.
+	// Join offers the next request with the same key, and reports whether it was accepted. If so, Do must also execute
+	// next, and ensure that Finish is called on both requests, in order of arrival. Join is called before Do, with the
+	// connection's lock held, so it must be fast and must not call methods of the Conn.
 	Join(next Request) bool
 }
 
-// failure is the Answer of a request that was not carried out.
+// failure adapts a Request into an Answer that encodes the request's error response.
 type failure struct{ Request }
 
 func (f failure) AppendAnswer(dst []byte) []byte { return f.AppendFailure(dst) }
 
-// A Call is what the Conn keeps for a request. The fields from answered on are under the connection's mu.
+// A Call holds the connection's bookkeeping for one request in flight. The fields from responded onward are guarded by
+// the connection's mu.
 type Call struct {
-	// Waits says that Do may wait though the server is Inline: a worker carries the request out. Set it before Begin.
+	// Waits indicates that Request.Do may block. The request then runs on a worker even if Config.Inline is set. Set it
+	// before Begin.
 	Waits bool
-	// Longer is how much more time than RequestTimeout the request has: it waits for what another client does. Set it
+	// ExtraTimeout is added to RequestTimeout for a blocking request, which waits for another client's write. Set it
 	// before Begin.
 	ExtraTimeout time.Duration
-	// Batch is the kind of batch, from 1 to BatchKinds, in which a [Batched] is carried out; 0: none. Set it before
-	// Begin.
+	// Batch selects the kind of batch, from 1 to BatchKinds, in which a [Batched] request executes. Zero disables
+	// batching. Set it before Begin.
 	Batch uint8
-	// Leads delays the start of a [Joiner] until the requests that have arrived with it are begun, so that they can
+	// Leads delays the start of a [Joiner] until the requests that arrived with it have been parsed, so that they can
 	// join it. Set it before Begin.
 	Leads bool
-	// Overhead is the memory that the request holds besides the bytes of Keep. It counts toward MaxHeld. Set it before
-	// Begin.
+	// Overhead is the memory, in bytes, that the request holds in addition to the copy made by Keep. It counts toward
+	// Limits.MaxHeld. Set it before Begin.
 	Overhead int
-	// Prepaid is the number of bytes of the Work pool that pay for the answer. The request may set it before HasRoom or
-	// Finish, which take the bytes over.
+	// Prepaid is the number of bytes that the request has already taken from the memory budget's Work pool for its
+	// response. The request may set it before HasRoom or Finish, which take ownership of those bytes.
 	Prepaid int
 
 	c       *Conn
 	request Request
-	kept    *[]byte // copy of a part of the request's message
-	key     uint64  // in calls.tails
+	kept    *[]byte // the request bytes copied by Keep
+	key     uint64  // the ordering key passed to Begin
 	ctx     Context
 
 	responded      bool
-	queuedResponse *[]byte // the answer, while an earlier request's answer must go out first
-	follower       *Call   // the next request with the same key, which waits for this one
-	deadlinePaused bool    // waits for an earlier request with its key, or for its client; its own time begins after that
-	joined         bool    // after is carried out together with this one
-	size           int     // of the answer, once it had to have room; see HasRoom
-	reserved       int     // bytes that are promised to the answer
-	prepays        bool    // the request pays for its answer, so it needs no promise once the answer is due
-	number         int     // of the request on its connection
+	queuedResponse *[]byte // the encoded response, while it waits for an earlier request's response
+	follower       *Call   // the next request with the same key, which waits for this request
+	// deadlinePaused is true while the request cannot time out, because it waits for an earlier request with the same
+	// key or for its client to read responses.
+	deadlinePaused bool
+	joined         bool // whether follower executes together with this request
+	size           int  // the response size in bytes, as passed to HasRoom
+	reserved       int  // bytes of output buffer reserved for the response
+	// prepays is true if the request pays for its response from the memory budget. It then needs no output buffer
+	// reservation once the client is waiting for that response.
+	prepays bool
+	number  int // the request's sequence number on its connection
 
-	ilist.Links[Call] // in calls.list
+	ilist.Links[Call] // links the request into calls.list
 }
 
 func (call *Call) call() *Call { return call }
 
-// calls are the requests of a connection that have been begun, under the connection's mu.
+// calls tracks a connection's requests in flight. It is guarded by the connection's mu.
 type calls struct {
-	list         ilist.List[Call, *Call] // requests not answered, or whose answers wait for an earlier one, as they arrived
-	tails        map[uint64]*Call        // the last request with each key
-	timer        *time.Timer             // fires at armed: at the first deadline, or before
-	timerAt      time.Time
-	lastProgress time.Time // when a request last finished in time, or a client's pause was over; zero unless Ordered
-	begun        int       // requests so far
-	open         int       // requests in list
-	held         int       // bytes of messages that these requests keep
+	// list holds, in order of arrival, the requests that have no response yet or whose response waits for an earlier
+	// response.
+	list    ilist.List[Call, *Call]
+	tails   map[uint64]*Call // the most recent request for each ordering key
+	timer   *time.Timer      // fires at timerAt, no later than the earliest request deadline
+	timerAt time.Time
+	// lastProgress is when a request last finished before its deadline, or the client last resumed reading. Request
+	// timeouts restart from this time. It is zero unless Config.Ordered is set.
+	lastProgress time.Time
+	begun        int // the number of requests begun so far
+	open         int // the number of requests in list
+	held         int // bytes of memory held by unfinished requests
 
-	deferred []*Call // requests for whose answers there was no room, as they arrived; see HasRoom
-	reserved int     // bytes that are promised to answers which are to come
+	deferred []*Call // requests waiting for output buffer space, oldest first; see HasRoom
+	reserved int     // bytes of output buffer reserved for future responses
 }
 
-// Keep copies what a request needs of its message, joined, to memory that is the request's until it is finished. It may
-// be called once, before Begin.
+// Keep returns a concatenated copy of parts, which stays valid until the request finishes. Use it for the bytes of the
+// read buffer that the request needs later. It may be called once, before Begin.
 func (call *Call) Keep(parts ...[]byte) []byte {
 	size := 0
 	for _, p := range parts {
@@ -114,13 +124,14 @@ func (call *Call) Keep(parts ...[]byte) []byte {
 	return *call.kept
 }
 
-// heldSize returns the bytes that the request counts toward MaxHeld.
+// heldSize returns the number of bytes that the request counts toward Limits.MaxHeld.
 func (call *Call) heldSize() int { return len(*call.kept) + call.Overhead }
 
-// Deadline is when the request has to be answered.
+// Deadline returns the time at which the request times out.
 func (call *Call) Deadline() time.Time { return call.ctx.deadline }
 
-// Begin has a request carried out, after all that were begun with the same key.
+// Begin executes r in the background, after all earlier requests on this connection that have the same key. If
+// Limits.MaxRequests are already in flight, r gets its failure response instead.
 func (c *Conn) Begin(r Request, key uint64) {
 	s, k := c.s, r.call()
 	k.c, k.request, k.key = c, r, key
@@ -172,8 +183,9 @@ func (c *Conn) Begin(r Request, key uint64) {
 	}
 }
 
-// MustBegin tells whether a request with this key can't be answered at once: one before it is under way, or it may have
-// to wait until the answers to others are taken.
+// MustBegin reports whether a request with this key must go through Begin instead of being executed immediately. That
+// is the case if an earlier request with the key is in flight, or if the response may have to wait for output buffer
+// space.
 func (c *Conn) MustBegin(key uint64) bool {
 	switch {
 	case c.s.overSoftLimit():
@@ -186,10 +198,11 @@ func (c *Conn) MustBegin(key uint64) bool {
 	return c.calls.tails[key] != nil || c.out.size >= flushSize
 }
 
-// Crowded reports whether so many responses wait for their clients that every further response needs [Call.HasRoom].
+// Crowded reports whether the server's output buffers are nearly full, so that [Call.HasRoom] may defer even a small
+// response.
 func (call *Call) Crowded() bool { return call.c.s.overSoftLimit() }
 
-// begin has the request carried out: by a worker, or at once with Config.Inline.
+// begin starts the request on a worker, or on the calling goroutine if Config.Inline allows that.
 func (call *Call) begin() {
 	if call.c.s.cfg.Inline && !call.Waits && !(call.Leads && call.hasFollower()) {
 		call.execute(false)
@@ -198,18 +211,18 @@ func (call *Call) begin() {
 	}
 }
 
-// hasFollower reports whether a later request waits for k.
+// hasFollower reports whether a later request with the same key is queued behind call.
 func (call *Call) hasFollower() bool {
 	call.c.mu.Lock()
 	defer call.c.mu.Unlock()
 	return call.follower != nil
 }
 
-// run implements task.
+// run executes the request on a worker goroutine. It implements task.
 func (call *Call) run() { call.execute(true) }
 
-// execute executes the request, unless it became overdue while it waited for another with its key. Other requests join
-// it only on a worker, because executing several requests may block.
+// execute runs the request, or fails it if its context expired while it was queued. Queued requests may join it only if
+// onWorker is true, because executing several requests together may block.
 func (call *Call) execute(onWorker bool) {
 	switch {
 	case call.ctx.Err() != nil:
@@ -221,8 +234,8 @@ func (call *Call) execute(onWorker bool) {
 	}
 }
 
-// gather has the requests that wait for this one join it, as far as they can. It returns the last of them, whose time
-// is up last.
+// joinFollowers offers the requests queued behind call to call's [Joiner], until one is refused. It returns the last
+// request of the resulting group, which has the latest deadline.
 func (call *Call) joinFollowers() (last *Call) {
 	j, ok := call.request.(Joiner)
 	if !ok {
@@ -237,14 +250,15 @@ func (call *Call) joinFollowers() (last *Call) {
 	return last
 }
 
-// Split detaches the requests that have joined behind k. They start in the normal way when k has finished.
+// Split removes the requests after call from the group that they have joined. They start in the normal way when call
+// has finished.
 func (call *Call) Split() {
 	call.c.mu.Lock()
 	defer call.c.mu.Unlock()
 	call.split()
 }
 
-// split is Split for a caller that holds mu.
+// split is like Split, for a caller that holds the connection's mu.
 func (call *Call) split() {
 	for last := call; last.joined; last = last.follower {
 		last.joined = false
@@ -252,9 +266,9 @@ func (call *Call) split() {
 	}
 }
 
-// FailFollowers makes the requests that have arrived behind k fail without being executed, including those that are not
-// parsed yet. A request calls it before Finish if its write may still take effect later: the requests behind it must
-// not overtake that write.
+// FailFollowers fails the requests that have arrived behind call without executing them, including requests that are
+// not parsed yet. Call it before Finish if the request's write may still take effect later, because the following
+// requests must not overtake that write.
 func (call *Call) FailFollowers() {
 	call.c.mu.Lock()
 	defer call.c.mu.Unlock()
@@ -264,7 +278,8 @@ func (call *Call) FailFollowers() {
 	}
 }
 
-// start begins the time of a request that has waited: it has at least until deadline. The caller holds mu.
+// resumeDeadline lets a queued request time out again, and extends its deadline to at least the given deadline. The
+// caller holds the connection's mu.
 func (call *Call) resumeDeadline(deadline time.Time) {
 	call.deadlinePaused = false
 	if deadline.After(call.ctx.deadline) {
@@ -272,9 +287,9 @@ func (call *Call) resumeDeadline(deadline time.Time) {
 	}
 }
 
-// HasRoom tells whether there is room for an answer of n bytes. If not, the request is carried out again when there is,
-// and must not be finished now: until then its answer takes no memory. It is for requests that change nothing, or whose
-// n is 0.
+// HasRoom reports whether a response of n bytes fits the output buffer limits. If it returns false, the caller must
+// discard the response and must not call Finish: the request is deferred, and executed again when there is space. So
+// only a request without side effects may pass an n greater than 0.
 func (call *Call) HasRoom(n int) bool {
 	c := call.c
 	if n == 0 || n <= smallResponse && !c.s.overSoftLimit() {
@@ -299,14 +314,15 @@ func (call *Call) HasRoom(n int) bool {
 	return false
 }
 
-// promise keeps room for a request's answer, if there is any. The bytes count as untaken from now on. The caller holds
-// mu.
+// reserve tries to reserve output buffer space for call's response, and reports whether it succeeded. The reserved
+// bytes count toward Limits.MaxUntaken immediately. The caller holds c.mu.
 func (c *Conn) reserve(k *Call) bool {
 	size, limit := c.out.size+c.calls.reserved, c.s.softOutputLimit()
 	switch {
 	case !c.s.cfg.Ordered && size > 0 && size+k.size > maxConnBuffer:
 		return false
-	case c.s.cfg.Ordered && c.isDue(k): // the answers behind this one can't go out before
+	// Allow a higher limit, because all later responses are blocked behind this response.
+	case c.s.cfg.Ordered && c.isDue(k):
 		limit = max(c.s.cfg.MaxUntaken, 5*maxConnBuffer)
 	}
 	for all := &c.s.counters.untaken; ; {
@@ -322,7 +338,8 @@ func (c *Conn) reserve(k *Call) bool {
 	}
 }
 
-// isDue tells whether the client has taken all that it can, and waits for the answer to k. The caller holds mu.
+// isDue reports whether all available responses have been written, so that the client is now waiting for the response
+// to call. The caller holds c.mu.
 func (c *Conn) isDue(k *Call) bool {
 	switch {
 	case c.out.buf != nil || c.out.writing != nil:
@@ -334,8 +351,8 @@ func (c *Conn) isDue(k *Call) bool {
 	}
 }
 
-// redeem ends the promise to a request's answer. It returns how many bytes that was, which still count as untaken. The
-// caller holds mu.
+// unreserve clears call's output buffer reservation and returns its size in bytes. Those bytes stay in the server-wide
+// count, which the caller must adjust. The caller holds c.mu.
 func (c *Conn) unreserve(k *Call) int {
 	n := k.reserved
 	k.reserved = 0
@@ -343,8 +360,8 @@ func (c *Conn) unreserve(k *Call) int {
 	return n
 }
 
-// again has requests carried out again for whose answers there is room now: the first ones, and small ones behind a
-// large one that finds none. The caller holds mu.
+// retryDeferred reruns the deferred requests whose responses now fit the output buffer. It proceeds in order of
+// arrival, except that small responses may overtake a large response that still does not fit. The caller holds c.mu.
 func (c *Conn) retryDeferred() {
 	calls := &c.calls
 	for i := 0; i < len(calls.deferred); {
@@ -355,7 +372,8 @@ func (c *Conn) retryDeferred() {
 		}
 		dead := c.broken != nil || k.responded
 		due, found := c.isDue(k), !dead && c.reserve(k)
-		if k.deadlinePaused && (due || found) { // the client's pause is over
+		// The request no longer waits for the client to read, so restart its timeout.
+		if k.deadlinePaused && (due || found) {
 			calls.lastProgress = time.Now()
 			k.resumeDeadline(calls.lastProgress.Add(c.s.cfg.RequestTimeout))
 			c.armTimer(k.ctx.deadline)
@@ -364,7 +382,7 @@ func (c *Conn) retryDeferred() {
 		case dead:
 			k.ctx.Cancel()
 		case !found && !(due && k.prepays):
-			if due { // other connections have all the room
+			if due { // Other connections use all the output buffer space, so check again shortly.
 				c.armTimer(time.Now().Add(deferredRetryInterval))
 			}
 			i++
@@ -375,8 +393,8 @@ func (c *Conn) retryDeferred() {
 	}
 }
 
-// Finish says that the request has been carried out: its answer may be appended. Past the deadline the answer is
-// dropped. With Config.Inline, Finish does not wait for the client.
+// Finish marks the request as executed and queues its response. If the request has already received a timeout response,
+// the result is discarded. With Config.Inline, Finish never blocks on a slow client.
 func (call *Call) Finish() { call.finish(call.request) }
 
 func (call *Call) finish(a Answer) {
@@ -388,7 +406,7 @@ func (call *Call) finish(a Answer) {
 	after := call.follower
 	switch {
 	case call.joined:
-		after = nil // it has begun
+		after = nil // the follower joined this request, so it has already started
 	case after == nil:
 		delete(c.calls.tails, call.key)
 	}
@@ -402,7 +420,7 @@ func (call *Call) finish(a Answer) {
 	}
 	c.respond(call, a, call.Prepaid)
 	call.Prepaid = 0
-	if call.reserved > 0 { // there was no answer any more
+	if call.reserved > 0 { // The response was discarded, so release its reserved buffer space.
 		s.counters.untaken.Add(-int64(c.unreserve(call)))
 	}
 	c.retryDeferred()
@@ -415,7 +433,7 @@ func (call *Call) finish(a Answer) {
 	c.flushSoon(!s.cfg.Inline)
 }
 
-// arm has the timer fire when something is due, or before. The caller holds mu.
+// armTimer ensures that the connection's timer fires no later than due. The caller holds c.mu.
 func (c *Conn) armTimer(due time.Time) {
 	if !c.calls.timerAt.IsZero() && !due.Before(c.calls.timerAt) {
 		return
@@ -428,9 +446,10 @@ func (c *Conn) armTimer(due time.Time) {
 	}
 }
 
-// expire answers the requests that are overdue and ends their contexts. The requests may still be being carried out;
-// their results are dropped. expire writes nothing itself. Unless Ordered, requests are overdue in the order in which
-// they came, so that expire need not look at thousands each time.
+// expire runs when the connection's timer fires. It cancels the requests that have timed out and queues their failure
+// responses, which a worker writes. Those requests may still be executing; their results are discarded. Without
+// Config.Ordered, deadlines follow the order of arrival, so expire stops at the first unexpired request instead of
+// scanning thousands.
 func (c *Conn) expire() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -459,6 +478,7 @@ func (c *Conn) expire() {
 	}
 	c.retryDeferred()
 	if c.out.buf != nil && c.writer.Claim() {
-		c.s.workers.run(flushTask{c}) // for which Close waits, as it would not for the timer's goroutine
+		// Write on a worker, because Server.Close waits for workers but not for timer goroutines.
+		c.s.workers.run(flushTask{c})
 	}
 }

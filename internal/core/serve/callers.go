@@ -7,14 +7,14 @@ import (
 	"github.com/distcache/distcache/internal/base/rawconn"
 )
 
-// Callers tells how many requests have come on each connection that is open, and from whom. Those of one caller may be
-// told in parts.
+// Callers calls add for each open connection that has received requests, with the client's name and the number of
+// requests. A client with several connections is reported once per connection.
 func (s *Server) Callers(add func(caller string, requests uint64)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.conns {
 		if n := c.requestCount.Load(); n > 0 {
-			if c.caller == "" { // once: it may take a system call
+			if c.caller == "" { // cache the name, because finding it may need a system call
 				c.caller = clientName(c.nc)
 			}
 			add(c.caller, n)
@@ -22,7 +22,7 @@ func (s *Server) Callers(add func(caller string, requests uint64)) {
 	}
 }
 
-// caller names a machine by its address, and at the other end of a unix socket the process.
+// clientName identifies the client of nc: by IP address for TCP, and by process and user ID for a Unix socket.
 func clientName(nc net.Conn) string {
 	if at, ok := nc.RemoteAddr().(*net.TCPAddr); ok {
 		return at.IP.String()

@@ -29,7 +29,7 @@ func TestCallers(t *testing.T) {
 	nc, err := net.Dial("unix", unix.Addr().String())
 	testutil.OK(t, err)
 	defer nc.Close()
-	c := &Conn{nc: rawconn.Wrap(nc)} // as newConn has it
+	c := &Conn{nc: rawconn.Wrap(nc)} // wrap the socket as Server.newConn does
 	c.requestCount.Store(3)
 	s.conns[c] = struct{}{}
 	got := map[string]uint64{}

@@ -16,13 +16,13 @@ import (
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 )
 
-// lingerTime is how long a connection that is closed under its peer is still read, and what comes thrown away.
-// Otherwise the peer could get a reset before it has read its last answers.
+// lingerTime is how long the server keeps reading and discarding input before it closes a connection. Closing with
+// unread input would send a TCP reset, and the client could lose its last responses.
 const lingerTime = 250 * time.Millisecond
 
-// yieldInterval is how many messages of a connection are taken before other goroutines have a turn. The scheduler takes
-// the processor from a goroutine that never waits only after 10 ms: among hundreds of connections that flood the
-// server, each would be served only every few seconds.
+// yieldInterval is the number of requests after which a connection's reader yields the CPU. The Go scheduler preempts a
+// busy goroutine only after 10 ms, so among hundreds of flooding connections each would otherwise be served only every
+// few seconds.
 const yieldInterval = 64
 
 var (
@@ -38,68 +38,75 @@ var (
 	errHandshakeEvicted  = errors.New("not finished, and too many others wait to be")
 )
 
-// A protocolError is an error of a Session: the peer broke the protocol.
+// A protocolError wraps an error that means the client violated the protocol, such as an error from Session.Next.
 type protocolError struct{ error }
 
 func (e protocolError) Unwrap() error { return e.error }
 
-// A Session reads one connection's requests. One goroutine at a time calls its methods. Next may hold that goroutine up
-// only by [Conn.Drain], or by a request that it answers at once.
+// A Session parses the requests of one connection. Its methods are never called concurrently. Next may block only in
+// [Conn.Drain], or to execute a request that it responds to immediately.
 type Session interface {
-	// Next takes one request off b, and answers or begins it. b is what has arrived and has not been taken. Next
-	// returns the length of the request, 0 when not all of it has arrived. Next should find what is wrong with a
-	// request as soon as its bytes are there. It should look at little of a request that is not whole, as it is called
-	// again whenever more arrives. An error says that the peer broke the protocol; the connection is closed when the
-	// answers that are due have been written. io.EOF closes the connection in the same way, but is not logged. A Next
-	// that fails has begun nothing, and may be called again. b is lent, but may be written to.
+	// Next parses one request from b, the received bytes that are not consumed yet, and passes it to Conn.Answer or
+	// Conn.Begin. It returns the length of the request, or 0 if the request is incomplete. Next may modify b, but must
+	// not retain it.
+	//
+	// Next should reject an invalid request as early as possible. It should do little work on an incomplete request,
+	// because it is called again whenever more bytes arrive.
+	//
+	// An error means that the client violated the protocol; the connection is closed after the pending responses have
+	// been written. io.EOF closes the connection in the same way, but is not logged. A call that fails must not have
+	// begun a request, and may be repeated.
 	Next(b []byte) (taken int, err error)
 }
 
-// An Ender is a [Session] that hears when its connection has ended. Requests may still be under way.
+// An Ender is a [Session] that is notified when its connection has closed. Some of its requests may still be in flight
+// then.
 type Ender interface {
-	// Ended is called once, and Next is not called any more.
+	// Ended is called once, after the connection has closed. Next is not called afterwards.
 	Ended()
 }
 
-// A Conn is a client's connection. The goroutine in run reads. The fields under mu are shared with the goroutines that
-// carry out the connection's requests.
+// A Conn is a client connection. One goroutine, in Conn.run, reads from it. The fields guarded by mu are shared with
+// the goroutines that execute the connection's requests.
 type Conn struct {
-	s            *Server
-	nc           net.Conn
-	session      Session
-	in           inbox             // used by the reading goroutine only
-	shared       bool              // workers have used this connection, so mu is needed; used by the reading goroutine only
-	multiplexed  bool              // see ForMany; used by the reading goroutine only
-	batches      [BatchKinds]batch // requests that are not begun yet; used by the reading goroutine only
+	s       *Server
+	nc      net.Conn
+	session Session
+	in      inbox // the input buffer; used by the reading goroutine only
+	// Whether other goroutines have used the Conn, so that mu is needed; used by the reading goroutine only.
+	shared       bool
+	multiplexed  bool              // whether ForMany was called; used by the reading goroutine only
+	batches      [BatchKinds]batch // batches that are still being collected; used by the reading goroutine only
 	leader       *Call             // a request delayed by Call.Leads; used by the reading goroutine only
-	closed       chan struct{}     // closed when the connection has ended
-	readDone     atomic.Bool       // no more requests will be read
-	failing      atomic.Bool       // requests fail until the buffered input is used up; see Call.FailFollowers
-	requestCount atomic.Uint64     // requests
-	caller       string            // for Callers, under the server's lock
+	closed       chan struct{}     // closed when the connection has been closed
+	readDone     atomic.Bool       // set when no more requests will be read
+	failing      atomic.Bool       // set by Call.FailFollowers: new requests fail until the input buffer is empty
+	requestCount atomic.Uint64     // the number of requests parsed so far
+	caller       string            // the client's name, cached by Server.Callers; guarded by Server.mu
 
 	mu       sync.Mutex
-	progress sync.Cond // the reader waits here until calls or out shrink
+	progress sync.Cond // wakes the reading goroutine when a request finishes or output is written
 	calls    calls
 	out      outbox
 	writer   rawconn.Writer
 	watch    watch
-	broken   error // why no more can be written; nil while more can
+	broken   error // the error that made the connection unwritable, or nil
 }
 
-// ForMany says that the connection has the requests of many clients, as a proxy's has: slow ones must not hold up the
-// others. So it may have a sixteenth of the requests of the whole server, and not more: a Raft follower has room for a
-// quarter of them on its way to the leader, and reads need that too. A session calls it from Next.
+// ForMany marks the connection as multiplexing many clients, as a proxy's connection does. Its limit on requests in
+// flight rises to a sixteenth of Limits.MaxRequests, so that slow requests do not block the others. The limit is no
+// higher because a Raft follower can forward only a quarter of MaxRequests to the leader, and reads need that capacity
+// too. Call ForMany from Session.Next.
 func (c *Conn) ForMany() { c.multiplexed = true }
 
-// Addrs are the client's address and the one that it has connected to.
+// Addrs returns the connection's remote (client) and local addresses.
 func (c *Conn) Addrs() (client, own net.Addr) { return c.nc.RemoteAddr(), c.nc.LocalAddr() }
 
-// Arrival is when the request that Next is given arrived.
+// Arrival returns the time at which the request that Session.Next is parsing was received.
 func (c *Conn) Arrival() time.Time { return c.in.arrival }
 
-// deadline is when the request that Next is given has to be answered. RequestTimeout counts from the arrival, or from
-// when an earlier request finished, if that is later. The caller holds mu if others use the connection.
+// deadline returns the deadline of the request being parsed: RequestTimeout after its arrival, or after the connection
+// last made progress, whichever is later. The caller holds c.mu if c.shared is set.
 func (c *Conn) deadline() time.Time {
 	from := c.in.arrival
 	if c.calls.lastProgress.After(from) {
@@ -108,7 +115,8 @@ func (c *Conn) deadline() time.Time {
 	return from.Add(c.s.cfg.RequestTimeout)
 }
 
-// NewContext makes the context of a request that the session carries out in Next. Cancel must be called on it.
+// NewContext returns the context for a request that the session executes synchronously in Next. The caller must call
+// Cancel on it.
 func (c *Conn) NewContext() *Context {
 	if c.shared {
 		c.mu.Lock()
@@ -117,13 +125,14 @@ func (c *Conn) NewContext() *Context {
 	return &Context{deadline: c.deadline()}
 }
 
-// run serves the connection until it ends.
+// run serves the connection, from the TLS handshake until it is closed.
 func (c *Conn) run() {
 	defer c.s.removeConn(c)
 	defer c.nc.Close()
 	err := c.handshake()
 	switch {
-	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET): // a look at whether the port is open
+	// Probably a health check that only tests whether the port is open.
+	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
 		c.s.cfg.Logger.Debug("connection lost", "remote", remoteName(c.nc), "error", err)
 		return
 	case err != nil:
@@ -137,12 +146,12 @@ func (c *Conn) run() {
 	c.finish(err)
 }
 
-// A handshaker is a TLS connection.
+// A handshaker is a connection that needs a handshake, such as a *tls.Conn.
 type handshaker interface {
 	HandshakeContext(context.Context) error
 }
 
-// handshake does the handshake of a TLS connection, within MessageTimeout.
+// handshake performs the TLS handshake, if the connection needs one. It times out after Limits.MessageTimeout.
 func (c *Conn) handshake() error {
 	t, ok := c.nc.(handshaker)
 	if !ok {
@@ -158,7 +167,8 @@ func (c *Conn) handshake() error {
 	return err
 }
 
-// serve reads requests and has them carried out. It returns why the connection can't be read further.
+// serve is the connection's read loop: it reads, parses and dispatches requests. It returns the error that stopped the
+// loop.
 func (c *Conn) serve() error {
 	for turn := 1; ; turn++ {
 		if c.shared {
@@ -185,7 +195,8 @@ func (c *Conn) serve() error {
 	}
 }
 
-// take has the session take one request off what has arrived. The result is false if there is none.
+// parseNext lets the session parse and dispatch one request from the input buffer. It returns false if the buffer holds
+// no complete request.
 func (c *Conn) parseNext() (bool, error) {
 	b := c.in.bytes()
 	if len(b) == 0 {
@@ -211,10 +222,10 @@ func (c *Conn) parseNext() (bool, error) {
 	return true, nil
 }
 
-// read writes the answers that are due, and waits until more has arrived.
+// read flushes the pending responses, and then blocks until more input arrives.
 func (c *Conn) read() error {
 	if c.leader != nil && c.in.readRest(c) {
-		return nil // The rest of a long pipeline can still join its first request.
+		return nil // Parse the new input first, so that the rest of a long pipeline can still join its first request.
 	}
 	c.startLeader()
 	if err := c.flush(); err != nil {
@@ -242,7 +253,8 @@ func (c *Conn) read() error {
 	}
 }
 
-// await waits until another message begins.
+// awaitMessage blocks until the first bytes of the next request arrive. It returns errIdle if the connection stays idle
+// for Limits.IdleTimeout.
 func (c *Conn) awaitMessage() error {
 	idle := c.s.cfg.IdleTimeout
 	if idle == 0 {
@@ -268,8 +280,9 @@ func (c *Conn) awaitMessage() error {
 	}
 }
 
-// awaitCapacity waits while the connection has as many open requests as it may have, or holds too much memory for them and
-// for answers. With Ordered, that may be the client's pause, which does not count as the time of what it has sent.
+// awaitCapacity applies backpressure: it blocks while the connection has too many requests in flight, or holds too much
+// memory for requests or responses. With Config.Ordered, time spent waiting for the client to read responses does not
+// count toward the timeouts of the buffered requests.
 func (c *Conn) awaitCapacity() error {
 	paused := false
 	err := c.awaitUntil(func() bool {
@@ -283,39 +296,47 @@ func (c *Conn) awaitCapacity() error {
 	return err
 }
 
-// minOpenRequests is how many requests a connection may have open when others have opened very many.
+// minOpenRequests is the lower bound to which a connection's limit on requests in flight shrinks when the server is
+// heavily loaded.
 const minOpenRequests = 4
 
-// maxOpenRequests is how many requests the connection may have open. With many answers untaken there are none more, unless the
-// answers come in order: then the client may send all its requests before it reads an answer, and when half of what the
-// server may have is open, the other half is for all connections alike. The caller holds mu.
+// maxOpenRequests returns the connection's current limit on requests in flight. The caller holds c.mu.
+//
+// On an unordered connection, the limit is 0 while many responses are unread. An ordered connection cannot be stopped
+// that way, because its client may send a whole pipeline before it reads. Instead, once half of MaxRequests are in
+// flight, the other half is divided equally among all possible connections.
 func (c *Conn) maxOpenRequests() int {
 	l := &c.s.cfg.Limits
 	switch open := c.s.counters.inFlight.Load(); {
-	case !c.s.cfg.Ordered && c.out.size > 2*maxConnBuffer: // more than the one large value that may wait
+	// More output is buffered than one maximum-size value would explain.
+	case !c.s.cfg.Ordered && c.out.size > 2*maxConnBuffer:
 		return 0
-	case c.multiplexed && open < int64(l.MaxRequests/8): // the rest is for everybody
+	// Raise the limit only under light load, to leave capacity for other connections.
+	case c.multiplexed && open < int64(l.MaxRequests/8):
 		return max(l.MaxInFlight, l.MaxRequests/16)
-	case c.s.cfg.Ordered && open >= int64(l.MaxRequests/2): // which may wait until their clients take answers
+	// These requests may stay open until their clients read responses.
+	case c.s.cfg.Ordered && open >= int64(l.MaxRequests/2):
 		return min(l.MaxInFlight, max(minOpenRequests, l.MaxRequests/2/l.MaxConns))
 	default:
 		return l.MaxInFlight
 	}
 }
 
-// canBufferOutput tells whether the connection may have more answers that its client has not taken. The caller holds mu.
+// canBufferOutput reports whether the connection may buffer more responses that its client has not read. The caller
+// holds c.mu.
 func (c *Conn) canBufferOutput() bool {
 	return !c.s.overSoftLimit() && c.out.paid == 0 || c.out.size <= c.s.fairShare(c.s.softOutputLimit())
 }
 
-// Drain waits until all requests that have been begun are answered. A session calls it from Next, before a request that
-// must see the effects of all requests before, whatever their keys.
+// Drain blocks until every request begun on the connection has its response. A session calls it from Next, before a
+// request that must see the effects of all earlier requests, whatever their keys.
 func (c *Conn) Drain() {
-	_ = c.awaitUntil(func() bool { return c.calls.open == 0 }) // the next read or write finds a broken connection
+	// If the connection has failed, the next read or write reports the error.
+	_ = c.awaitUntil(func() bool { return c.calls.open == 0 })
 }
 
-// awaitUntil writes, or waits for the goroutine that writes, until ok is true or the connection is broken. It calls ok
-// with the lock held.
+// awaitUntil blocks until ok returns true or the connection fails, and writes pending responses meanwhile. It calls ok
+// with c.mu held, and returns the connection's error, if any.
 func (c *Conn) awaitUntil(ok func() bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -330,11 +351,13 @@ func (c *Conn) awaitUntil(ok func() bool) error {
 	return c.broken
 }
 
-// maxHeldBytes is how many bytes of requests the connection may hold before it is no longer read.
+// maxHeldBytes returns how many bytes of requests in flight the connection may hold before the server stops reading
+// from it.
 func (c *Conn) maxHeldBytes() int {
 	maxBytes, limit := maxConnBuffer, c.s.cfg.MaxHeld
 	if c.multiplexed {
-		maxBytes = max(maxBytes, limit/4*3) // what a store can't do in time it refuses
+		// A high limit is safe, because the store rejects requests that it cannot execute in time.
+		maxBytes = max(maxBytes, limit/4*3)
 	}
 	if c.s.counters.held.Load() > int64(limit) {
 		maxBytes = min(maxBytes, c.s.fairShare(limit))
@@ -342,7 +365,7 @@ func (c *Conn) maxHeldBytes() int {
 	return maxBytes
 }
 
-// setReadDeadline sets the deadline of reads, unless the server is stopping: then stop's deadline stays.
+// setReadDeadline sets the connection's read deadline to t. During shutdown it keeps the shutdown deadline instead.
 func (c *Conn) setReadDeadline(t time.Time) {
 	c.nc.SetReadDeadline(t)
 	if c.s.stopping.Load() {
@@ -350,7 +373,7 @@ func (c *Conn) setReadDeadline(t time.Time) {
 	}
 }
 
-// readError is err, but errStopping if the deadline is that of a server that is stopping.
+// readError returns errStopping if err is a read timeout caused by shutdown. Otherwise it returns err.
 func (c *Conn) readError(err error) error {
 	if err != nil && c.s.stopping.Load() && errors.Is(err, os.ErrDeadlineExceeded) {
 		return errStopping
@@ -358,7 +381,8 @@ func (c *Conn) readError(err error) error {
 	return err
 }
 
-// end writes the answers that are still due, and counts and logs why the connection ended.
+// finish runs after the read loop has stopped with the error why. It counts and logs the reason, and then waits until
+// all pending responses have been written.
 func (c *Conn) finish(why error) {
 	c.readDone.Store(true)
 	n, s := &c.s.counters, c.s
@@ -399,17 +423,19 @@ func (c *Conn) finish(why error) {
 	}
 }
 
-// logClosed logs why the server closes a connection.
+// logClosed logs a rate-limited warning that the server is closing the connection for the reason why.
 func (c *Conn) logClosed(why error, more ...any) {
 	c.s.badPeerLog.Warn("connection closed", append([]any{"remote", remoteName(c.nc), "reason", why}, more...)...)
 }
 
-// unanswered tells whether answers are still to come, or to be written. The caller holds mu.
+// hasPendingResponses reports whether requests are still in flight or responses are still unwritten. It returns false
+// if the connection has failed. The caller holds c.mu.
 func (c *Conn) hasPendingResponses() bool {
 	return c.broken == nil && (c.calls.open > 0 || c.out.buf != nil || c.writer.Busy())
 }
 
-// linger gives the peer time to read what was written, before the connection is closed.
+// linger half-closes the connection and discards input for up to lingerTime, so that the client can read its last
+// responses before the socket is closed.
 func (c *Conn) linger() {
 	w, ok := c.nc.(interface{ CloseWrite() error })
 	if !ok || w.CloseWrite() != nil {
@@ -425,7 +451,7 @@ func (c *Conn) linger() {
 	}
 }
 
-// abort closes the connection and ends the contexts of its requests.
+// abort closes the connection immediately and cancels the contexts of its requests.
 func (c *Conn) abort() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -6,11 +6,12 @@ import (
 	"time"
 )
 
-// A Context is the context of a request. It is done at the deadline, when the server is closed, or when the request has
-// been carried out. Unless Done is called, it costs no timer and no channel.
+// A Context is the context.Context of one request. It is done when its deadline passes, the server is closed, or the
+// request finishes. It allocates no timer and no channel unless Done is called.
 type Context struct {
 	deadline time.Time
-	// watched says that the Conn calls end at the deadline; otherwise Done sets a timer.
+	// watched is true if the connection's timer expires this context at its deadline. Otherwise Done starts a timer of
+	// its own.
 	watched bool
 
 	mu    sync.Mutex
@@ -27,7 +28,7 @@ func (c *Context) Deadline() (time.Time, bool) {
 	return c.deadline, true
 }
 
-// setDeadline moves the deadline of a request that has waited. The caller holds the connection's mu.
+// setDeadline moves the deadline to t, for a request that was queued. The caller holds the connection's mu.
 func (c *Context) setDeadline(t time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -59,10 +60,10 @@ func (c *Context) Err() error {
 	return c.err
 }
 
-// Cancel ends the context. It is called when the request has been carried out.
+// Cancel cancels the context. Call it when the request has finished.
 func (c *Context) Cancel() { c.end(context.Canceled) }
 
-// end ends the context, with err unless it has ended before.
+// end marks the context as done with the error err. It has no effect if the context is already done.
 func (c *Context) end(err error) {
 	c.mu.Lock()
 	c.endLocked(err)

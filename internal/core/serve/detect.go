@@ -5,7 +5,8 @@ import (
 	"errors"
 )
 
-// Foreign is the error of a [Session] whose client speaks another protocol than its own; other may be empty.
+// WrongProtocol returns the error for a client that does not speak the server's protocol, own. other names the protocol
+// that the client appears to speak, and is empty if that is unknown.
 func WrongProtocol(own, other string) error {
 	if other == "" {
 		return errors.New("the client does not speak " + own)
@@ -13,11 +14,12 @@ func WrongProtocol(own, other string) error {
 	return errors.New("the client speaks " + other + ", not " + own)
 }
 
-// Speaks names the protocol that a client begins with these bytes, empty if it is none that is known here.
+// DetectProtocol guesses a client's protocol from b, the first bytes that the client sent. It returns the protocol's
+// name, or "" if it is not recognized.
 func DetectProtocol(b []byte) string {
 	switch {
 	case len(b) == 0:
-	case b[0] == 0x16: // a handshake
+	case b[0] == 0x16: // the type byte of a TLS handshake record
 		return "TLS"
 	case b[0] == 0x80:
 		return "memcached's binary protocol"

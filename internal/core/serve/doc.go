@@ -1,47 +1,60 @@
-// Package serve has what all listeners have in common, whatever protocol they speak: it accepts connections within
-// limits, reads requests, has them carried out, writes the answers, and shuts down without dropping a request.
+// Package serve is the protocol-independent core of distcache's servers. It accepts connections within limits, reads
+// requests, executes them, writes the responses, and shuts down gracefully without dropping a request.
 //
-// A protocol brings two things. A [Session], one for each connection, takes requests off the bytes that have arrived. A
-// [Request] is a request that is carried out while the connection goes on; it encodes its own answer:
+// A protocol implements two interfaces. A [Session], one per connection, parses requests from the received bytes. A
+// [Request] executes in the background while the connection keeps reading, and encodes its own response:
 //
 //	open := func(c *serve.Conn) serve.Session { return &session{c} }
 //	s, err := serve.New(serve.Config{Open: open, MaxMessage: 1 << 20})
 //	...
 //	func (s *session) Next(b []byte) (taken int, err error) {
-//		... parse one request off b; 0 bytes are taken when it is not whole ...
-//		s.conn.Answer(reply)             // what is known at once
-//		s.conn.Begin(request, key)       // what has to wait: for a disk, for others
+//		... parse one request from b; return 0 if it is incomplete ...
+//		s.conn.Answer(reply)       // respond immediately, or
+//		s.conn.Begin(request, key) // execute a request that may block
 //	}
 //
-// # Order
+// # Ordering
 //
-// Requests that were begun under one key are carried out one after the other, in the order in which they came; those
-// that wait can be carried out together ([Joiner]). All others are carried out at the same time. Answers go out as they
-// are ready, or with [Config.Ordered] in the order of the requests, for protocols whose answers have no number.
-// [Conn.Drain] waits for all earlier requests. [Conn.Suspend] holds back later requests while one blocks.
+// Requests that were begun with the same key execute one after another, in order of arrival; queued requests can also
+// execute together ([Joiner]). Requests with different keys execute concurrently. Responses are written as soon as they
+// are ready. With [Config.Ordered], for protocols without request IDs, they are written in request order. [Conn.Drain]
+// waits for all earlier requests. [Conn.Suspend] holds back later requests while one request blocks.
 //
-// Clients whose answers come in order may send all their requests before they read an answer. So their connections are
-// read on while answers wait to be taken, as far as [Limits].MaxUntaken allows.
+// A client of an ordered protocol may send its whole pipeline before it reads a response. So the server keeps reading
+// its connection while responses are buffered, as far as [Limits].MaxUntaken allows.
 //
-// Large answers for which there is no room wait until clients have taken those before ([Call.HasRoom]). Meanwhile
-// nothing is kept: the store is asked again.
+// If a large response does not fit the output buffer limit, its request is deferred until clients have read earlier
+// responses ([Call.HasRoom]). The response is not kept in the meantime: the request is executed again.
 //
-// # Who runs what
+// # Goroutines
 //
-// One goroutine, a worker, reads a connection and calls Session.Next. Another worker carries a request out, or several
-// that have arrived together ([Batched]). With [Config.Inline], for stores that call back, the goroutine that begins a
-// request carries it out, and the request ends on the goroutine that the store calls back. No goroutine is kept for
-// writing: the one that ends a connection's last open request writes the answer. While others are open a worker does,
-// and takes along all answers that are ready by then.
+// One pooled goroutine, a worker, reads a connection and calls Session.Next. Another worker executes a request, or
+// several requests that arrived together ([Batched]). With [Config.Inline], for asynchronous stores, the goroutine that
+// begins a request starts its execution, and the store's callback finishes it. There is no dedicated writer goroutine.
+// The goroutine that finishes a connection's last open request writes the response. While other requests are still
+// open, a worker writes instead, and includes all responses that are ready by then.
 //
-// # Whose memory
+// # Memory
 //
-// The bytes that Next is given belong to the Conn, and are only lent: [Call.Keep] copies what a request needs later.
-// Answers are appended to a buffer of the Conn. All this memory is pooled, and counted. A server may also share a
-// budget with others ([SetBudget]), from which large messages, and the requests of its protocol, take their memory.
+// The bytes passed to Next belong to the Conn and are valid only during the call; [Call.Keep] copies the parts that a
+// request needs later. Responses are appended to a buffer of the Conn. All these buffers are pooled and counted against
+// the limits. Several servers may also share a memory budget ([SetBudget]) for large messages and for executing
+// requests.
 //
-// # Bounds
+// # Connection life cycle
 //
-// A peer's bytes are hostile. Bytes that break the protocol end the connection on which they arrive, and no other.
-// [Limits] bound each wait for a peer, each queue and each size.
+// A connection is registered, completes its TLS handshake if it has one, is read until an error or shutdown, writes its
+// remaining responses, and is closed (Conn.run). These invariants hold:
+//
+//  1. Only the connection's reading goroutine touches the input buffer and calls Session.Next. State that it shares
+//     with requests is guarded by Conn.mu.
+//  2. Every begun request gets exactly one response: its result, or a failure if it times out or is rejected. A result
+//     that arrives after the timeout response is discarded.
+//  3. At most one goroutine writes to a connection at a time, and it does not hold Conn.mu during the write.
+//  4. When reading stops, for whatever reason, the connection stays open until all begun requests have their responses
+//     written, or until the connection fails.
+//  5. Failure (Conn.broken) is permanent. Nothing more is written, and buffered responses are freed. Running requests
+//     may outlive the connection, and their responses are discarded.
+//  6. Client input is untrusted. A protocol error closes only the connection on which it occurs. [Limits] bound the
+//     waits for a client, the queues and the buffers.
 package serve

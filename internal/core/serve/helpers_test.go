@@ -15,30 +15,31 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// patience bounds a test's wait for what must happen; nothing is asserted on it.
+// testTimeout bounds a test's wait for an event that must happen. No assertion depends on its value.
 const testTimeout = time.Minute
 
-// maxLine is the longest line of the toy protocol.
+// maxLine is the maximum request size, in bytes, of the line-based test protocol.
 const maxLine = 1 << 20
 
-// lines is a toy protocol. Each request is a line, and so is its answer, in the order of the requests:
+// lines is a line-based protocol for tests. Each request and each response is one line, and responses are ordered. The
+// requests are:
 //
-//	say TEXT    TEXT, at once
-//	do KEY      what the test says, when the test says so
-//	load KEY    the same, unless there is no room for the answer: then it begins again
-//	hush KEY    the same, without an answer
-//	wait KEY    as do, by a goroutine that waits, also if the server is inline
-//	last KEY    as do, when all before has been answered
-//	drain       "drained", when all before has been answered
-//	quit        nothing; the connection ends
+//	say TEXT    responds with TEXT immediately
+//	do KEY      responds when the test calls job.complete
+//	load KEY    like do, but is executed again if the response does not fit the output buffer
+//	hush KEY    like do, but has no response
+//	wait KEY    like do, but blocks a worker even if the server is inline
+//	last KEY    like do, but starts after all earlier requests have their responses
+//	drain       responds with "drained" after all earlier requests have their responses
+//	quit        closes the connection without a response
 type lines struct {
 	seed  maphash.Seed
-	begun chan *job // the jobs that are carried out
+	begun chan *job // receives each job when it starts executing
 }
 
 func newLines() *lines { return &lines{maphash.MakeSeed(), make(chan *job, 1<<16)} }
 
-// config is that of a server of this protocol.
+// config returns the configuration of a server that speaks the test protocol.
 func (l *lines) config() Config {
 	return Config{Open: func(c *Conn) Session { return lineSession{l, c} }, MaxMessage: maxLine, Ordered: true}
 }
@@ -79,19 +80,19 @@ func (s lineSession) Next(b []byte) (int, error) {
 	return len(line) + 1, nil
 }
 
-// text is an answer.
+// text is a response that consists of one line.
 type text []byte
 
 func (t text) AppendAnswer(dst []byte) []byte { return append(append(dst, t...), '\n') }
 
-// A job is a request that is carried out when the test says so.
+// A job is a request of the test protocol. It stays in flight until the test calls complete.
 type job struct {
 	Call
 	*lines
 	verb     string
 	key      []byte
 	response string
-	result   chan string // for Do, unless it is inline
+	result   chan string // passes the response from complete to a blocked Do
 }
 
 func (j *job) Do(ctx context.Context) {
@@ -114,10 +115,10 @@ func (j *job) done(answer string) {
 	}
 }
 
-// calledBack tells whether the job ends by a call, not by Do.
+// calledBack reports whether the job is asynchronous: Do returns immediately, and complete finishes the job.
 func (j *job) calledBack() bool { return j.c.s.cfg.Inline && !j.Waits }
 
-// end carries the job out.
+// complete finishes the job with the given response.
 func (j *job) complete(answer string) {
 	if j.calledBack() {
 		j.done(answer)
@@ -135,7 +136,7 @@ func (j *job) AppendAnswer(dst []byte) []byte {
 
 func (j *job) AppendFailure(dst []byte) []byte { return text("failed").AppendAnswer(dst) }
 
-// next are the next jobs to be begun, by key.
+// next waits until n more jobs have started, and returns them indexed by key.
 func (l *lines) next(n int) map[string]*job {
 	all := make(map[string]*job)
 	for range n {
@@ -145,7 +146,7 @@ func (l *lines) next(n int) map[string]*job {
 	return all
 }
 
-// An instance is a server under test with one listener.
+// A testServer is a Server that speaks the line-based test protocol on one listener.
 type testServer struct {
 	*Server
 	*lines
@@ -153,17 +154,18 @@ type testServer struct {
 	log  *testutil.Buffer
 }
 
-// kinds are what start knows: a server with workers or one that is inline, on a unix socket or over TCP.
+// kinds lists the server variants that start accepts: Unix socket or TCP, each with and without Config.Inline.
 var kinds = []string{"unix", "tcp", "unix inline", "tcp inline"}
 
-// forEachKindInBubble is like each, for a test of timeouts: it runs on a fake clock and an in-memory network.
+// forEachKindInBubble is like forEachKind, but runs test with a fake clock and an in-memory network. Use it for tests
+// of timeouts.
 func forEachKindInBubble(t *testing.T, test func(t *testing.T, kind string)) {
 	for _, kind := range kinds {
 		testutil.RunBubble(t, kind, func(t *testing.T) { test(t, kind) })
 	}
 }
 
-// each runs a test with each kind of server.
+// forEachKind runs test as a subtest for each server variant in kinds.
 func forEachKind(t *testing.T, test func(t *testing.T, kind string)) {
 	for _, kind := range kinds {
 		t.Run(kind, func(t *testing.T) { test(t, kind) })
@@ -175,7 +177,7 @@ func start(t *testing.T, kind string, limits Limits) *testServer {
 	network, _, inline := strings.Cut(kind, " ")
 	i := &testServer{lines: newLines(), log: new(testutil.Buffer)}
 	if limits.RequestTimeout == 0 {
-		limits.RequestTimeout = testTimeout // the default would expire on a busy machine
+		limits.RequestTimeout = testTimeout // the default timeout could expire on a busy machine
 	}
 	cfg := i.config()
 	cfg.Inline, cfg.Limits, cfg.Logger = inline, limits, slog.New(slog.NewTextHandler(i.log, nil))
@@ -183,7 +185,7 @@ func start(t *testing.T, kind string, limits Limits) *testServer {
 	if i.Server, err = New(cfg); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { // after the server is closed
+	t.Cleanup(func() { // check for leaks after the server has closed
 		if s := i.Stats(); s.Connections != 0 || s.Untaken != 0 || i.counters.unfinished.Load() != 0 {
 			t.Errorf("in the end: %+v", s)
 		}
@@ -194,7 +196,8 @@ func start(t *testing.T, kind string, limits Limits) *testServer {
 	return i
 }
 
-// until waits until the server's figures are as they should be.
+// waitForStats waits until ok returns true for the server's statistics. what describes the condition in the failure
+// message.
 func (i *testServer) waitForStats(t testing.TB, what string, ok func(Stats) bool) {
 	t.Helper()
 	testutil.Eventually(t, what, func() bool { return ok(i.Stats()) })
@@ -206,7 +209,7 @@ func (i *testServer) dial(t *testing.T) *peer {
 	return &peer{t, nc}
 }
 
-// served is a server that is closed when the test ends.
+// newServer returns a Server for cfg that is closed when the test finishes.
 func newServer(t *testing.T, cfg Config) *Server {
 	t.Helper()
 	s, err := New(cfg)
@@ -215,14 +218,14 @@ func newServer(t *testing.T, cfg Config) *Server {
 	return s
 }
 
-// dialed starts a server and connects to it.
+// startAndDial starts a test server and returns it with a connected client.
 func startAndDial(t *testing.T, kind string, limits Limits) (*testServer, *peer) {
 	t.Helper()
 	i := start(t, kind, limits)
 	return i, i.dial(t)
 }
 
-// A peer is a client of the toy protocol.
+// A peer is a client of the line-based test protocol.
 type peer struct {
 	t *testing.T
 	net.Conn
@@ -235,7 +238,7 @@ func (p *peer) send(lines ...string) {
 	}
 }
 
-// want reads what must come next, and no more.
+// want reads the next responses, and fails the test unless they equal lines.
 func (p *peer) want(lines ...string) {
 	p.t.Helper()
 	want := strings.Join(lines, "\n") + "\n"
@@ -245,7 +248,7 @@ func (p *peer) want(lines ...string) {
 	}
 }
 
-// wantClosed fails the test unless the server closes the connection without a further word.
+// wantClosed fails the test unless the server closes the connection without sending more data.
 func (p *peer) wantClosed() {
 	p.t.Helper()
 	var timeout net.Error
@@ -254,7 +257,7 @@ func (p *peer) wantClosed() {
 	}
 }
 
-// piped is a connection to a server that has no listener.
+// dialPipe connects to s through an in-memory pipe, and returns the client's side.
 func dialPipe(s *Server) net.Conn {
 	ours, theirs := net.Pipe()
 	go s.ServeConn(theirs)

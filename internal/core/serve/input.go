@@ -11,30 +11,33 @@ import (
 )
 
 const (
-	readBuffer       = 4096     // bytes of memory that every connection has for what arrives
-	busyBuffer       = 32 << 10 // what a connection keeps whose requests have filled that; see canKeepBusyBuffer
-	maxShutdownReads = 16       // how many reads a stopping server makes for bytes that had arrived: a peer may go on sending
+	readBuffer = 4096     // the initial size in bytes of a connection's read buffer
+	busyBuffer = 32 << 10 // the read buffer size for a connection that has filled its initial buffer
+	// The limit on extra non-blocking reads during shutdown, since a client may keep sending.
+	maxShutdownReads = 16
 )
 
 var readBuffers = sync.Pool{New: func() any { return new([readBuffer]byte) }}
 
-// An inbox holds what has arrived and has not been taken: buf[from:to].
+// An inbox is a connection's read buffer. buf[from:to] holds the bytes that have been received but not yet consumed.
 type inbox struct {
-	small         *[readBuffer]byte // the memory of buf, unless a message needs more
-	large         int               // the size of buf if a message needs more
-	borrowed      int               // bytes of the Input pool that pay for buf; large is 0 then
+	small *[readBuffer]byte // the pooled array behind buf; nil if buf is a larger allocation
+	// The size of buf if it is a larger allocation that counts toward MaxHeld; otherwise 0.
+	large         int
+	borrowed      int // bytes taken from the budget's Input pool for buf; if not 0, large is 0
 	buf           []byte
 	from, to      int
-	arrival       time.Time     // when the last bytes were read
-	unfinished    bool          // buf begins with a part of a message, for which there is a deadline
-	starved       bool          // see Conn.Starved
-	timeLeft      time.Duration // for the rest of that message, while the server reads
-	shutdownReads int           // the number of such reads so far, up to maxShutdownReads
+	arrival       time.Time     // when the most recent bytes were read
+	unfinished    bool          // whether buf starts with an incomplete request, so that MessageTimeout applies
+	starved       bool          // whether there was no memory for the rest of that request
+	timeLeft      time.Duration // the unused part of MessageTimeout; it runs only while the server is reading
+	shutdownReads int           // the number of non-blocking reads made during shutdown
 }
 
 func (in *inbox) bytes() []byte { return in.buf[in.from:in.to] }
 
-// read reads more.
+// read blocks until it has appended more bytes from the connection to the buffer. If there is no memory to grow the
+// buffer, it may return nil without reading, so that the session can reject the request.
 func (in *inbox) read(c *Conn) error {
 	if err := in.ensureSpace(c); err == errStarved {
 		return nil
@@ -52,7 +55,7 @@ func (in *inbox) read(c *Conn) error {
 		in.to += n
 		c.s.counters.bytesIn.Add(uint64(n))
 		in.arrival = time.Now()
-		return nil // the next read finds the error again
+		return nil // any error is reported again by the next read
 	}
 	if err == nil {
 		err = io.ErrNoProgress
@@ -60,14 +63,14 @@ func (in *inbox) read(c *Conn) error {
 	return err
 }
 
-// readRest reads without waiting if the last read filled the buffer, and reports whether it got more bytes. It leaves a
-// large message to read, which may wait for memory.
+// readRest does a non-blocking read if the previous read filled the buffer, and reports whether it got more bytes. It
+// does not grow the buffer for a large request, because that may block waiting for memory.
 func (in *inbox) readRest(c *Conn) bool {
 	now, ok := c.nc.(nonBlockingReader)
 	if !ok || in.to < len(in.buf) || in.from == 0 && in.to >= budget.Allowance || in.ensureSpace(c) != nil {
 		return false
 	}
-	n, _ := now.ReadNow(in.buf[in.to:]) // The next blocking read finds an error again.
+	n, _ := now.ReadNow(in.buf[in.to:]) // Any error is reported again by the next blocking read.
 	in.to += n
 	c.s.counters.bytesIn.Add(uint64(n))
 	return n > 0
@@ -75,7 +78,7 @@ func (in *inbox) readRest(c *Conn) bool {
 
 type nonBlockingReader interface{ ReadNow([]byte) (int, error) }
 
-// makeRoom makes room for more in buf.
+// ensureSpace makes space at the end of the read buffer by allocating, compacting or growing the buffer.
 func (in *inbox) ensureSpace(c *Conn) error {
 	switch {
 	case in.small != nil && in.to == readBuffer && c.s.canKeepBusyBuffer(busyBuffer):
@@ -97,7 +100,8 @@ func (in *inbox) ensureSpace(c *Conn) error {
 	return nil
 }
 
-// grow doubles the memory for a message that does not fit. All connections together may use MaxHeld for such messages.
+// grow doubles the read buffer for a request that does not fit. The grown buffers of all connections together are
+// limited by Limits.MaxHeld.
 func (in *inbox) grow(c *Conn) error {
 	s, size := c.s, min(2*len(in.buf), c.s.cfg.MaxMessage)
 	if size <= len(in.buf) {
@@ -116,22 +120,23 @@ func (in *inbox) grow(c *Conn) error {
 	}
 }
 
-// move puts what has not been taken into memory of another size. The caller has counted the difference in size.
+// move copies the unconsumed bytes into a new buffer of size bytes. The caller has already updated the server's memory
+// counter.
 func (in *inbox) move(c *Conn, size int) {
 	grown := make([]byte, size)
 	to := copy(grown, in.bytes())
-	in.large = 0 // so that drop leaves the count alone
+	in.large = 0 // stop release from subtracting the old size a second time
 	in.release(c)
 	in.buf, in.to, in.large = grown, to, size
 }
 
-// canKeepBusyBuffer tells whether connections may have so many bytes more than they need, to take many requests with one read.
-// Most of MaxHeld stays for messages that don't fit.
+// canKeepBusyBuffer reports whether the read buffers may grow by more bytes just to read many small requests per system
+// call. Such buffers may use only a sixteenth of Limits.MaxHeld; the rest is for large requests.
 func (s *Server) canKeepBusyBuffer(more int) bool {
 	return s.cfg.MaxMessage >= busyBuffer && s.counters.unfinished.Load()+int64(more) <= int64(s.cfg.MaxHeld/16)
 }
 
-// drop gives back the memory, with what is in it.
+// release frees the read buffer and discards its contents.
 func (in *inbox) release(c *Conn) {
 	if in.small != nil {
 		readBuffers.Put(in.small)

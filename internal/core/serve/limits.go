@@ -8,39 +8,45 @@ import (
 	"time"
 )
 
-// Limits bound what peers and requests may take up. The zero value of a limit means its default.
+// Limits bounds the time, memory and connections that clients may use. A zero field selects the default.
 type Limits struct {
-	// RequestTimeout is the longest that a request may take from its arrival. Then it is answered as failed. With
-	// Config.Ordered, the time begins anew when an earlier request on the connection ends in time. Default 2 s.
+	// RequestTimeout is the maximum time from a request's arrival to its response. A request that takes longer gets a
+	// failure response. With Config.Ordered, the timeout restarts whenever an earlier request on the connection
+	// finishes in time. The default is 2 s.
 	RequestTimeout time.Duration
-	// MaxConns is the most connections at a time. One more is closed at once, so that its client, a web server in the
-	// middle of a handshake, goes on without the cache rather than wait. Default: 65536, or what the open file limit
-	// allows when some files are left for other uses. A quarter of them may be in their TLS handshakes. Those make room
-	// for others, as package fair has it: whoever has no certificate keeps out nobody who has one.
+	// MaxConns is the maximum number of open connections. Further connections are closed immediately, so that a client,
+	// such as a web server in the middle of a TLS handshake, continues without the cache instead of waiting. The
+	// default is 65536, or less if the open file limit requires it, leaving some files for other uses.
+	//
+	// Up to a quarter of the connections may be in their TLS handshake. At either limit, the oldest handshake of the
+	// address with the most handshakes is dropped, so clients without a certificate cannot lock out clients that have
+	// one.
 	MaxConns int
-	// MaxInFlight is the most requests at a time on one connection. With so many, the connection is not read. Default
-	// 512. Connections that are for many clients may have more; see Conn.ForMany.
+	// MaxInFlight is the maximum number of concurrent requests on one connection. At the limit, the server stops
+	// reading from the connection. The default is 512. Connections that multiplex many clients may have more; see
+	// Conn.ForMany.
 	MaxInFlight int
-	// MaxRequests is the most requests at a time in the whole server. One more is answered as failed at once. Default
-	// 65536.
+	// MaxRequests is the maximum number of concurrent requests in the whole server. Further requests fail immediately.
+	// The default is 65536.
 	MaxRequests int
-	// MaxUntaken is the most bytes of answers in the whole server that wait for their clients to take them. Past three
-	// quarters of that, a connection with more than its share of them, and more than 64 KiB, is not read. Past the
-	// whole, it is closed when it has another answer. Answers to reads wait for room instead, without taking memory:
-	// see Call.HasRoom. Default 256 MiB.
+	// MaxUntaken is the output buffer limit: the maximum total bytes of responses that wait to be written to clients.
+	// Above three quarters of the limit, the server stops reading from connections that buffer more than their fair
+	// share and more than 64 KiB. Above the limit, such a connection is closed when it gets another response. Read
+	// requests are instead deferred until there is space; see Call.HasRoom. The default is 256 MiB.
 	MaxUntaken int
-	// MaxHeld is the most bytes of requests in the whole server that are being carried out. Past that, a connection
-	// with its share of them, and 64 KiB, is not read until it has less. The same limit holds separately for messages
-	// that have not arrived whole; past it, a connection with more than its share of them is closed. Default 256 MiB.
+	// MaxHeld is the maximum total bytes of the requests in flight in the whole server. Above the limit, the server
+	// stops reading from connections that hold more than their fair share and more than 64 KiB. The same limit applies
+	// separately to partly received requests; above it, a connection that needs more than its fair share is closed. The
+	// default is 256 MiB.
 	MaxHeld int
-	// MessageTimeout is how long a peer may take to finish a message that it has begun, or a TLS handshake.
-	// Default 10 s.
+	// MessageTimeout is how long a client may take to finish sending a request, or to complete a TLS handshake. The
+	// default is 10 s.
 	MessageTimeout time.Duration
-	// WriteTimeout is how long a peer may take to accept an answer. With Config.Ordered, the time begins anew when the
-	// peer sends something, for ten times as long at most. Default 10 s.
+	// WriteTimeout is how long a client may take to accept a response. With Config.Ordered, the timeout restarts
+	// whenever the client sends data, up to a total of about ten times WriteTimeout. The default is 10 s.
 	WriteTimeout time.Duration
-	// IdleTimeout is how long a connection may have no request open before it is closed, give or take a half. Default
-	// 0: no limit.
+	// IdleTimeout is approximately how long a connection may have no request in flight before it is closed. The actual
+	// time may differ by up to half. The default, 0, means no limit.
 	IdleTimeout time.Duration
 }
 
@@ -54,7 +60,7 @@ const (
 	defaultMaxHeld        = 256 << 20
 )
 
-// withDefaults checks the limits and sets the defaults.
+// withDefaults returns l with its zero fields set to their defaults. It fails if a limit is negative.
 func (l Limits) withDefaults() (Limits, error) {
 	err := errors.Join(
 		applyDefault("RequestTimeout", &l.RequestTimeout, defaultRequestTimeout),
@@ -70,7 +76,7 @@ func (l Limits) withDefaults() (Limits, error) {
 	return l, err
 }
 
-// limit sets a limit to its default unless it is given.
+// applyDefault sets *value to deflt if it is zero. If *value is negative, it returns an error that mentions name.
 func applyDefault[T int | time.Duration](name string, value *T, deflt T) error {
 	if *value < 0 {
 		return fmt.Errorf("%s is negative: %v", name, *value)
@@ -79,8 +85,8 @@ func applyDefault[T int | time.Duration](name string, value *T, deflt T) error {
 	return nil
 }
 
-// MaxConns is the default of Limits.MaxConns for each of so many servers in this process. An eighth of the open files,
-// and at least 32, are left for other uses.
+// MaxConns returns the default of Limits.MaxConns for a process that runs the given number of servers. It divides the
+// open file limit among them, after setting aside an eighth, and at least 32 files, for other uses.
 func MaxConns(servers int) int {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
@@ -90,5 +96,5 @@ func MaxConns(servers int) int {
 	return max(1, min(defaultMaxConns, (files-max(32, files/8))/servers))
 }
 
-// maxHandshakes is the most connections whose TLS handshake is under way.
+// maxHandshakes returns the maximum number of concurrent TLS handshakes.
 func (l *Limits) maxHandshakes() int { return max(1, l.MaxConns/4) }

@@ -20,7 +20,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A connection with MaxInFlight requests isn't read; answers that wait for their turn count.
+// TestInFlightInOrder checks that the server stops reading from a connection that has MaxInFlight requests. Finished
+// requests still count while their responses wait for an earlier response.
 func TestInFlightInOrder(t *testing.T) {
 	forEachKind(t, func(t *testing.T, kind string) {
 		i, p := startAndDial(t, kind, Limits{MaxInFlight: 3})
@@ -39,8 +40,8 @@ func TestInFlightInOrder(t *testing.T) {
 	})
 }
 
-// A connection that is for many clients may have a sixteenth of all requests. However many there are of these, there is
-// room for the requests of others.
+// TestMultiplexedConnections checks that a connection marked with ForMany may use a sixteenth of MaxRequests, and that
+// further such connections fall back to MaxInFlight under load.
 func TestMultiplexedConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lines := newLines()
@@ -72,7 +73,8 @@ func TestMultiplexedConnections(t *testing.T) {
 	})
 }
 
-// Past MaxRequests a request is answered as failed at once, in its place.
+// TestOverloadInOrder checks that a request beyond MaxRequests fails immediately, and that its failure response keeps
+// its position in the response order.
 func TestOverloadInOrder(t *testing.T) {
 	forEachKind(t, func(t *testing.T, kind string) {
 		i, p := startAndDial(t, kind, Limits{MaxRequests: 2})
@@ -88,7 +90,7 @@ func TestOverloadInOrder(t *testing.T) {
 	})
 }
 
-// A peer that takes nothing is dropped after WriteTimeout.
+// TestSlowPeer checks that a client that never reads its responses is disconnected after WriteTimeout.
 func TestSlowPeer(t *testing.T) {
 	forEachKind(t, func(t *testing.T, kind string) {
 		i, p := startAndDial(t, kind, Limits{WriteTimeout: 50 * time.Millisecond, MaxUntaken: 1 << 20})
@@ -104,7 +106,8 @@ func TestSlowPeer(t *testing.T) {
 	})
 }
 
-// A client that has not read its answers yet is not cut off while it sends requests, however long that takes.
+// TestSendingPeerIsNotSlow checks that a client that has not read its responses yet is not disconnected after
+// WriteTimeout while it is still sending requests.
 func TestSendingPeerIsNotSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const timeout = time.Second
@@ -123,7 +126,8 @@ func TestSendingPeerIsNotSlow(t *testing.T) {
 	})
 }
 
-// A client that sends for ever and takes nothing is slow in the end.
+// TestSendingForEverIsSlow checks that a client that keeps sending requests but never reads a response is eventually
+// disconnected.
 func TestSendingForEverIsSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const timeout = time.Second
@@ -141,7 +145,8 @@ func TestSendingForEverIsSlow(t *testing.T) {
 	})
 }
 
-// What breaks the protocol closes the connection, after the answers that are due.
+// TestBrokenProtocol checks that a protocol error closes the connection, after the responses to earlier requests have
+// been written.
 func TestBrokenProtocol(t *testing.T) {
 	forEachKind(t, func(t *testing.T, kind string) {
 		for text, want := range map[string]string{
@@ -167,7 +172,7 @@ func TestBrokenProtocol(t *testing.T) {
 	})
 }
 
-// A message may be as long as MaxMessage, and come in any pieces.
+// TestLongMessage checks that a request of MaxMessage bytes is accepted when it arrives in fragments of various sizes.
 func TestLongMessage(t *testing.T) {
 	forEachKind(t, func(t *testing.T, kind string) {
 		_, p := startAndDial(t, kind, Limits{})
@@ -184,7 +189,8 @@ func TestLongMessage(t *testing.T) {
 	})
 }
 
-// What messages take that are not finished is bounded for all connections together: those that have most are closed.
+// TestUnfinishedMessages checks that MaxHeld bounds the total memory of partly received requests, and that connections
+// that exceed their share are closed.
 func TestUnfinishedMessages(t *testing.T) {
 	t.Run("one by one", func(t *testing.T) { unfinishedMessages(t, false) })
 	t.Run("concurrently", func(t *testing.T) { unfinishedMessages(t, true) })
@@ -212,15 +218,15 @@ func unfinishedMessages(t *testing.T, concurrently bool) {
 		if n := s.counters.unfinished.Load(); n > limit {
 			t.Errorf("%d bytes are held", n)
 		}
-		// Connections that reach the limit at the same moment may all be closed.
+		// If the connections reach the limit concurrently, all of them may be closed.
 		if n := s.Stats().Stalled; n == 0 || n == 8 && !concurrently {
 			t.Errorf("%d connections were closed", n)
 		}
 	})
 }
 
-// The time for the rest of a message is that in which the server reads the connection, not that in which the client
-// takes its answers.
+// TestMessageTimeoutExcludesBackpressure checks that MessageTimeout runs only while the server is reading, and not
+// while it waits for the client to read responses.
 func TestMessageTimeoutExcludesBackpressure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lines := newLines()
@@ -248,7 +254,8 @@ func TestMessageTimeoutExcludesBackpressure(t *testing.T) {
 	})
 }
 
-// What many connections have under way takes bounded memory together, and those that have little are served meanwhile.
+// TestMaxHeld checks that MaxHeld bounds the total memory of requests in flight, and that a connection that holds
+// little memory is still served at the limit.
 func TestMaxHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const conns, limit = 32, 2 << 20
@@ -266,9 +273,9 @@ func TestMaxHeld(t *testing.T) {
 			defer nc.Close()
 			all = append(all, nc)
 		}
-		synctest.Wait() // a connection's share depends on how many there are
+		synctest.Wait() // wait for all connections to register, since their number sets each one's share
 		for _, nc := range all {
-			go nc.Write(burst) // not all of it will be taken
+			go nc.Write(burst) // blocks, because the server stops reading partway
 		}
 		synctest.Wait()
 
@@ -297,7 +304,8 @@ func TestMaxHeld(t *testing.T) {
 	})
 }
 
-// The time that a request waits for an earlier one of its connection is not its own, unless that one is overdue.
+// TestRequestTimeoutExcludesQueueing checks that, on an ordered connection, time spent queued behind an earlier request
+// does not count toward RequestTimeout, unless that earlier request times out.
 func TestRequestTimeoutExcludesQueueing(t *testing.T) {
 	for _, inline := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -331,7 +339,8 @@ func TestRequestTimeoutExcludesQueueing(t *testing.T) {
 	}
 }
 
-// With a protocol whose answers may come in any order, waiting does cost a request its time.
+// TestUnorderedTimeoutIncludesQueueing checks that, without Config.Ordered, time spent queued behind an earlier request
+// counts toward RequestTimeout.
 func TestUnorderedTimeoutIncludesQueueing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lines := newLines()
@@ -351,7 +360,8 @@ func TestUnorderedTimeoutIncludesQueueing(t *testing.T) {
 	})
 }
 
-// A request has its time limit also if the one before it ended late, and the timer fired even later.
+// TestDeadlineAfterLateRequest checks that a queued request still times out if its predecessor finishes at its own
+// deadline, before the connection's timer has fired.
 func TestDeadlineAfterLateRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lines := newLines()
@@ -375,11 +385,12 @@ func TestDeadlineAfterLateRequest(t *testing.T) {
 	})
 }
 
-// Clients that take no answers are not cut off for what they have asked. When they do take them, they get them all.
+// TestManyUnreadResponses checks that clients that delay reading many responses are not disconnected, that the buffered
+// responses stay bounded, and that the clients eventually receive every response.
 func TestManyUnreadResponses(t *testing.T) {
 	for _, c := range []struct {
 		ordered     bool
-		conns, size int // of an answer
+		conns, size int // the number of connections, and the size of each response in bytes
 	}{
 		{false, 1, 8 << 10}, {true, 1, 8 << 10}, {true, 1, 64 << 10}, {true, 1, 1 << 20},
 		{true, 10, 8 << 10}, {true, 10, 64 << 10},
@@ -423,8 +434,8 @@ func TestManyUnreadResponses(t *testing.T) {
 			completeAll(answer)
 			maxBytes := limit
 			if c.conns > 1 {
-				// When some connections have used up the pool, each of the others is still entitled to its share of
-				// the pool's size, besides the response that is being written.
+				// After some connections have reached the output buffer limit, each other connection may still buffer
+				// its fair share of that limit, plus the response that is being written.
 				maxBytes = 2*s.softOutputLimit() + c.conns*max(c.size, 2*flushSize)
 			}
 			if n := int(s.Stats().Untaken); c.ordered && n < limit/2 || n > maxBytes {
@@ -442,7 +453,8 @@ func TestManyUnreadResponses(t *testing.T) {
 	}
 }
 
-// Requests that wait for a store which does not answer all fail after the time for one.
+// TestAllFailAtOnce checks that pipelined requests to an unresponsive store all fail after a single RequestTimeout, not
+// after one timeout each.
 func TestAllFailAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lines := newLines()
@@ -461,7 +473,8 @@ func TestAllFailAtOnce(t *testing.T) {
 	})
 }
 
-// A client may take its answers after a pause. What the server has read and not begun meanwhile is carried out then.
+// TestRequestTimeoutExcludesClientPause checks that buffered requests do not time out while the client pauses reading,
+// and are executed when it resumes.
 func TestRequestTimeoutExcludesClientPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const all, limit = 30, 1 << 20
@@ -491,7 +504,8 @@ func TestRequestTimeoutExcludesClientPause(t *testing.T) {
 	})
 }
 
-// Large answers are freed once they are written, also while others wait behind them.
+// TestWrittenResponsesAreFreed checks that a large response buffer can be garbage collected once it is written, even
+// while later responses are still queued.
 func TestWrittenResponsesAreFreed(t *testing.T) {
 	s, err := New(newLines().config())
 	testutil.OK(t, err)
@@ -503,14 +517,15 @@ func TestWrittenResponsesAreFreed(t *testing.T) {
 	c.out.bufferFor(0)
 	c.Wrote(len(c.Take()), nil)
 	runtime.GC()
-	runtime.GC() // the pool forgets a buffer that nobody has taken since the one before
+	runtime.GC() // sync.Pool drops an unused buffer only at the second collection
 	if first.Value() != nil {
 		t.Error("the first answer is still in memory")
 	}
 	runtime.KeepAlive(c.Conn)
 }
 
-// Requests that wait hold about what they take, not what answers or larger requests took before in the same memory.
+// TestWaitingRequestsHoldLittle checks that small requests in flight do not pin large pooled buffers left over from
+// earlier responses or requests.
 func TestWaitingRequestsHoldLittle(t *testing.T) {
 	const many = defaultMaxInFlight
 	for range many {
@@ -547,7 +562,7 @@ func TestWaitingRequestsHoldLittle(t *testing.T) {
 	}
 }
 
-// A stalledHandshakeConn is a connection with a handshake that never ends by itself.
+// A stalledHandshakeConn is a connection whose TLS handshake blocks until its context is done.
 type stalledHandshakeConn struct{ net.Conn }
 
 func (stalledHandshakeConn) HandshakeContext(ctx context.Context) error {
@@ -555,7 +570,7 @@ func (stalledHandshakeConn) HandshakeContext(ctx context.Context) error {
 	return errors.New("no handshake came")
 }
 
-// A handshake is done before anything is read, within the time that a message may take.
+// TestHandshake checks that a connection whose TLS handshake stalls is closed after MessageTimeout.
 func TestHandshake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := newLines().config()
@@ -578,12 +593,13 @@ func TestHandshake(t *testing.T) {
 	})
 }
 
-// An portCheckConn is a connection that its client closes without a handshake.
+// A portCheckConn simulates a client that connects and then disconnects without starting a TLS handshake.
 type portCheckConn struct{ net.Conn }
 
 func (portCheckConn) HandshakeContext(context.Context) error { return io.EOF }
 
-// Whoever only looks whether a TLS port is open, as load balancers do, has broken nothing.
+// TestPortCheck checks that a client that only tests whether a TLS port is open, as load balancers do, is not counted
+// as a protocol error.
 func TestPortCheck(t *testing.T) {
 	s, err := New(newLines().config())
 	testutil.OK(t, err)
@@ -598,7 +614,7 @@ func TestPortCheck(t *testing.T) {
 	}
 }
 
-// A server stops although a client keeps the TLS beneath its connection from being closed.
+// TestStuckConnection checks that Close returns even if a client makes closing its TLS connection block.
 func TestStuckConnection(t *testing.T) {
 	s, err := New(newLines().config())
 	testutil.OK(t, err)
@@ -610,7 +626,8 @@ func TestStuckConnection(t *testing.T) {
 	testutil.Returns(t, "closing the server", func() { s.Close() })
 }
 
-// Clients that ask for much and take no answers leave the others room for their requests.
+// TestStalledClientsDoNotExhaustMaxRequests checks that a new client is still served while other clients pipeline more
+// unfinished requests than MaxRequests allows.
 func TestStalledClientsDoNotExhaustMaxRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lines := newLines()
@@ -635,7 +652,8 @@ func TestStalledClientsDoNotExhaustMaxRequests(t *testing.T) {
 	})
 }
 
-// A small answer does not wait behind a large one for which others leave no room.
+// TestSmallResponseOvertakesLarge checks that, on an unordered connection, a small response does not wait behind a
+// large response that is deferred for lack of output buffer space.
 func TestSmallResponseOvertakesLarge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit, others = 4 << 20, 5
@@ -656,7 +674,7 @@ func TestSmallResponseOvertakesLarge(t *testing.T) {
 		const first = 700_000
 		p := &peer{t, dialPipe(s)}
 		jobs := []*job{ask(p), ask(p), ask(p), ask(p)}
-		answer(jobs[0], first) // which is being written
+		answer(jobs[0], first) // this response is now blocked in a write
 		answer(jobs[1], first)
 		for range others {
 			nc := dialPipe(s)
@@ -677,7 +695,8 @@ func TestSmallResponseOvertakesLarge(t *testing.T) {
 	})
 }
 
-// Connections that send much at once keep more memory for it, but little all together.
+// TestBusyConnectionsKeepLittle checks that connections that pipeline many requests get larger read buffers, and that
+// these buffers total at most a sixteenth of MaxHeld.
 func TestBusyConnectionsKeepLittle(t *testing.T) {
 	const connections, keeping = 10, 3
 	i := start(t, kinds[0], Limits{MaxHeld: 16 * keeping * busyBuffer})

@@ -9,18 +9,21 @@ import (
 	"github.com/distcache/distcache/internal/base/budget"
 )
 
-// A server with a budget uses it where its own Limits would make it close a connection.
+// A server that has a memory budget falls back on the budget in two cases where its own Limits would make it close a
+// connection.
 //
-//  1. A message that finds MaxHeld exhausted waits for the size of the largest message from the Input pool. It never
-//     needs to wait again, so it is sure to arrive. After RequestTimeout the session may refuse the message instead
-//     (Conn.Starved). Otherwise the connection waits for MessageTimeout more, and is then closed.
-//  2. A request may hand over the part of the Work pool in which it has built a large response (Call.Prepaid). If the
-//     response does not fit into MaxUntaken, the connection keeps that memory until the response is written.
+//  1. If a partly received request would exceed MaxHeld, the connection waits for enough memory from the Input pool to
+//     hold the largest possible request. So it never has to wait twice. After RequestTimeout the session may reject the
+//     request instead (Conn.Starved). Otherwise the connection waits for another MessageTimeout, and is then closed.
+//  2. A request may hand over the Work pool memory in which it has built a large response (Call.Prepaid). If the
+//     response would exceed MaxUntaken, the connection keeps that memory until the response is written.
 
-// maxPaid is the most bytes of the Work pool that a connection may keep for several responses.
+// maxPaid limits the bytes of the budget's Work pool that one connection may keep for unwritten responses. A single
+// response may exceed it.
 const maxPaid = 32 << 20
 
-// NewBudget returns the budget for servers that together have the limit MaxUntaken of l.
+// NewBudget returns a memory budget for servers whose combined output buffer limit is l.MaxUntaken. The budget is five
+// times that limit, and at least 40 MiB.
 func NewBudget(l Limits) *budget.Budget {
 	const (
 		factor    = 5
@@ -32,17 +35,18 @@ func NewBudget(l Limits) *budget.Budget {
 	return budget.New(max(minBudget, factor*min(l.MaxUntaken, math.MaxInt/(2*factor))))
 }
 
-// SetBudget makes s use b, which other servers may share. Call it before s serves. It is not a method, because public
-// packages export the methods of Server.
+// SetBudget makes s use the memory budget b, which other servers may share. Call it before s starts serving. It is not
+// a method, because the methods of Server are part of the public API through embedding.
 func SetBudget(s *Server, b *budget.Budget) { s.budget = b }
 
 // Budget returns the server's budget, or nil if it has none.
 func (c *Conn) Budget() *budget.Budget { return c.s.budget }
 
-// Admit waits for n bytes of pool for the request that Next is given. The error is that of [budget.Pool.Take].
+// Admit blocks until it has taken n bytes from pool for the request that Session.Next is parsing, or until the wait
+// times out. It returns the error of [budget.Pool.Take].
 func (c *Conn) Admit(pool *budget.Pool, n int) error {
-	// Earlier requests and their responses must not wait too: they may hold the memory. The next read or write finds a
-	// broken connection.
+	// Start earlier requests and flush their responses before blocking, because they may hold the memory that this
+	// request needs. A write error is reported again by the next read or write.
 	c.startLeader()
 	_ = c.flush()
 	ctx := c.NewContext()
@@ -50,24 +54,28 @@ func (c *Conn) Admit(pool *budget.Pool, n int) error {
 	return pool.Take(ctx, n)
 }
 
-// Starved reports whether there is no memory for the rest of the incomplete request that Next is given. A session
-// should then refuse the request and skip its bytes, if its protocol allows that.
+// Starved reports whether there is no memory to receive the rest of the incomplete request that Session.Next is
+// parsing. The session should then reject the request and skip its bytes, if its protocol allows that.
 func (c *Conn) Starved() bool { return c.in.starved }
 
-// errStarved means that Next must be called again before more is read.
+// errStarved means that there is no memory to grow the read buffer. Session.Next must get a chance to reject the
+// request before the next read.
 var errStarved = errors.New("no memory for the message")
 
-// awaitInput replaces the inbox by one for the largest message, with memory of the Input pool.
+// awaitInput waits for memory from the budget's Input pool, and then grows the read buffer to the maximum request size.
+// It returns errStarved after the first timeout, and errReadBufferLimit after the second.
 func (in *inbox) awaitInput(c *Conn) error {
 	s := c.s
-	if s.budget == nil || c.watch.reading { // A suspended connection could keep the memory for ever.
+	// A connection that is suspended by a blocking command could hold the pool's memory indefinitely.
+	if s.budget == nil || c.watch.reading {
 		return errReadBufferLimit
 	}
 	wait := s.cfg.MessageTimeout
 	if !in.starved {
 		wait = min(wait, s.cfg.RequestTimeout)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 2*wait) // Take waits for half of this.
+	// Pool.Take waits for only half of the context's timeout.
+	ctx, cancel := context.WithTimeout(context.Background(), 2*wait)
 	defer cancel()
 	go func() {
 		select {
@@ -78,7 +86,8 @@ func (in *inbox) awaitInput(c *Conn) error {
 	}()
 	began, n := time.Now(), min(s.cfg.MaxMessage, s.budget.Input.Limit())
 	err := s.budget.Input.Take(ctx, n)
-	c.setReadDeadline(time.Now().Add(in.timeLeft)) // The wait does not count against the peer.
+	// The wait for memory does not count toward the client's MessageTimeout.
+	c.setReadDeadline(time.Now().Add(in.timeLeft))
 	in.timeLeft += time.Since(began)
 	if err != nil && in.starved {
 		return errReadBufferLimit
@@ -92,7 +101,8 @@ func (in *inbox) awaitInput(c *Conn) error {
 	return nil
 }
 
-// shrink gives up the memory of a large message that has been taken, unless much of the next message has arrived.
+// shrink switches back to a small read buffer after a large request has been consumed, unless the remaining input would
+// not fit.
 func (in *inbox) shrink(c *Conn) {
 	in.starved = false
 	if rest := in.bytes(); len(in.buf) > budget.Allowance && len(rest) <= readBuffer {
@@ -102,13 +112,14 @@ func (in *inbox) shrink(c *Conn) {
 	}
 }
 
-// AnswerPrepaid is Answer for a response that has prepaid bytes of the Work pool, which pass to the connection.
+// AnswerPrepaid is like Answer, for a response whose memory was already taken from the budget's Work pool. The
+// connection takes ownership of those prepaid bytes.
 func (c *Conn) AnswerPrepaid(a Answer, prepaid int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
 	case c.broken != nil:
-		a.AppendAnswer(nil) // still called: it may count the answer
+		a.AppendAnswer(nil) // the output is discarded, but the call may update statistics
 		c.s.refund(&prepaid)
 	case c.s.cfg.Ordered && c.calls.list.First() != nil:
 		k := &Call{c: c}
@@ -123,7 +134,7 @@ func (c *Conn) AnswerPrepaid(a Answer, prepaid int) {
 	}
 }
 
-// refund returns prepaid bytes to the Work pool.
+// refund returns *prepaid bytes to the budget's Work pool and sets *prepaid to 0.
 func (s *Server) refund(prepaid *int) {
 	if *prepaid > 0 {
 		s.budget.Work.Give(*prepaid)
@@ -131,8 +142,8 @@ func (s *Server) refund(prepaid *int) {
 	}
 }
 
-// keepPaid makes n bytes of responses count against the Work pool instead of MaxUntaken, and reports whether the
-// connection may have that many. The caller holds mu.
+// keepPaid tries to charge n bytes of buffered responses to the budget's Work pool instead of Limits.MaxUntaken. It
+// returns false if n is 0 or the connection would keep too much of the pool. The caller holds c.mu.
 func (c *Conn) keepPaid(n int) bool {
 	if n == 0 || c.out.paid > 0 && c.out.paid+n > min(maxPaid, c.s.budget.Work.Limit()/4) {
 		return false
@@ -142,7 +153,8 @@ func (c *Conn) keepPaid(n int) bool {
 	return true
 }
 
-// drop gives back the memory of answers that have been written, or never will be. The caller holds mu.
+// releaseOutput frees a buffer of responses that have been written or discarded, and updates the memory accounting. The
+// caller holds c.mu.
 func (c *Conn) releaseOutput(out *[]byte) {
 	paid := min(c.out.paid, len(*out))
 	c.out.paid -= paid

@@ -13,8 +13,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// Answers go out in the order of the requests, whatever ends first. Those with one key are carried out one after the
-// other.
+// TestOrdered checks that responses are written in request order, whichever request finishes first, and that requests
+// with the same key execute sequentially.
 func TestOrdered(t *testing.T) {
 	forEachKind(t, func(t *testing.T, kind string) {
 		i, p := startAndDial(t, kind, Limits{})
@@ -25,7 +25,7 @@ func TestOrdered(t *testing.T) {
 		jobs["b"].complete("b done")
 		other := i.dial(t)
 		other.send("say it")
-		other.want("it") // another connection is not held up
+		other.want("it") // the blocked requests do not delay another connection
 		if len(i.begun) > 0 {
 			t.Error("two requests with one key are under way")
 		}
@@ -36,7 +36,7 @@ func TestOrdered(t *testing.T) {
 	})
 }
 
-// A long pipeline, whose requests end in any order.
+// TestPipeline checks that the responses to a long pipeline arrive in order when its requests finish in random order.
 func TestPipeline(t *testing.T) {
 	forEachKind(t, func(t *testing.T, kind string) {
 		i, p := startAndDial(t, kind, Limits{RequestTimeout: testTimeout})
@@ -81,7 +81,8 @@ func TestPipeline(t *testing.T) {
 	})
 }
 
-// A client may send a long pipeline before it reads the first answer.
+// TestPipelineIsReadLater checks that a client can send a long pipeline before it reads the first response, without
+// deadlock.
 func TestPipelineIsReadLater(t *testing.T) {
 	forEachKind(t, func(t *testing.T, kind string) {
 		i, p := startAndDial(t, kind, Limits{RequestTimeout: testTimeout, WriteTimeout: testTimeout})
@@ -109,7 +110,7 @@ func TestPipelineIsReadLater(t *testing.T) {
 	})
 }
 
-// Drain waits for the answers to all requests before.
+// TestDrain checks that Conn.Drain holds back later requests until all earlier requests have their responses.
 func TestDrain(t *testing.T) {
 	forEachKindInBubble(t, func(t *testing.T, kind string) {
 		i, p := startAndDial(t, kind, Limits{})
@@ -127,7 +128,8 @@ func TestDrain(t *testing.T) {
 	})
 }
 
-// A request whose time is up is answered as failed, in its place; what comes of it later is dropped.
+// TestOverdue checks that a request that times out gets a failure response in the right position, and that its late
+// result is discarded.
 func TestOverdue(t *testing.T) {
 	forEachKindInBubble(t, func(t *testing.T, kind string) {
 		i, p := startAndDial(t, kind, Limits{RequestTimeout: 50 * time.Millisecond})
@@ -145,7 +147,8 @@ func TestOverdue(t *testing.T) {
 	})
 }
 
-// Shutdown answers all that has arrived, in order, and closes the connection.
+// TestShutdownInOrder checks that Shutdown responds to all received requests, in order, before it closes the
+// connection.
 func TestShutdownInOrder(t *testing.T) {
 	forEachKindInBubble(t, func(t *testing.T, kind string) {
 		i, p := startAndDial(t, kind, Limits{})
@@ -166,7 +169,8 @@ func TestShutdownInOrder(t *testing.T) {
 	})
 }
 
-// A connection that breaks gives back what its answers took that had to wait.
+// TestBrokenInOrder checks that aborting a connection frees the memory of responses that were waiting for an earlier
+// response.
 func TestBrokenInOrder(t *testing.T) {
 	forEachKind(t, func(t *testing.T, kind string) {
 		i, p := startAndDial(t, kind, Limits{})
@@ -184,7 +188,8 @@ func TestBrokenInOrder(t *testing.T) {
 	})
 }
 
-// Shutdown answers what has arrived, also when that is on many connections at once.
+// TestShutdownRespondsOnManyConnections checks that Shutdown responds to the requests that have just arrived on 1,000
+// connections.
 func TestShutdownRespondsOnManyConnections(t *testing.T) {
 	forEachKind(t, func(t *testing.T, kind string) {
 		i := start(t, kind, Limits{})
@@ -203,7 +208,8 @@ func TestShutdownRespondsOnManyConnections(t *testing.T) {
 	})
 }
 
-// A request that waits holds up neither its connection nor others, also if the server is inline.
+// TestWaits checks that a request with Call.Waits set blocks neither its own connection nor other connections, even
+// with Config.Inline.
 func TestWaits(t *testing.T) {
 	forEachKind(t, func(t *testing.T, kind string) {
 		i := start(t, kind, Limits{})
@@ -219,7 +225,8 @@ func TestWaits(t *testing.T) {
 	})
 }
 
-// Close does not wait for a request that begins when those before it have been ended.
+// TestCloseWhileDraining checks that Close does not wait for a request that Conn.Drain held back and that begins only
+// after the connection was aborted.
 func TestCloseWhileDraining(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lines := newLines()

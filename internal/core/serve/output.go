@@ -10,29 +10,34 @@ import (
 )
 
 const (
-	// flushSize: while more requests are there, the reader gathers so many bytes of answers before it writes.
+	// flushSize is how many bytes of responses the reading goroutine accumulates before it writes them, while more
+	// requests are waiting to be parsed.
 	flushSize = 1 << 16
-	// maxConnBuffer is how many bytes of requests a connection may hold before it is no longer read, unless all connections
-	// together hold too many. It is the same for answers, unless they go out in order.
+	// maxConnBuffer is how many bytes of requests one connection may hold before the server stops reading from it. The
+	// limit is lower when the whole server exceeds MaxHeld. On unordered connections it also limits buffered responses.
 	maxConnBuffer = 1 << 20
-	// smallResponse is the most bytes of an answer that need not wait for room, unless too many wait in the whole server.
+	// smallResponse is the size in bytes up to which a response needs no output buffer reservation, unless the server's
+	// output buffers are nearly full.
 	smallResponse = 4 << 10
-	// deferredRetryInterval is after how long a connection looks again whether others have left room for its answers.
+	// deferredRetryInterval is how often a connection checks whether other connections have freed output buffer space
+	// for its deferred requests.
 	deferredRetryInterval = 10 * time.Millisecond
 )
 
-// An outbox holds a connection's answers until the kernel has taken them. It is under the connection's mu.
+// An outbox buffers a connection's responses until they are written to the socket. It is guarded by the connection's
+// mu.
 type outbox struct {
-	buf          *[]byte   // the last answers that can be written; nil for none
-	full         []*[]byte // those before them
-	writing      *[]byte   // answers being written
-	size         int       // bytes of answers that are not being written, also of those that wait for an earlier one
-	paid         int       // bytes of answers that count against the Work pool instead of MaxUntaken
+	buf          *[]byte   // the buffer to which new responses are appended; nil if nothing is queued
+	full         []*[]byte // the filled buffers that precede buf, oldest first
+	writing      *[]byte   // the buffer that is currently being written
+	size         int       // bytes of queued responses, including those held back for ordering but excluding writing
+	paid         int       // bytes of responses charged to the budget's Work pool instead of MaxUntaken
 	lastResponse time.Time
-	blockedSince time.Time // when the reader first found that taken was still being written; zero if it has not
+	blockedSince time.Time // when the reading goroutine first found the current write unfinished, or zero
 }
 
-// room is the buffer for another answer, of about so many bytes if it is large.
+// bufferFor returns the buffer to which the next response should be appended. size is the response's expected size in
+// bytes, or 0 if it is small.
 func (o *outbox) bufferFor(size int) *[]byte {
 	if o.buf != nil && (len(*o.buf) >= flushSize || size >= largeResponse) {
 		o.full = append(o.full, o.buf)
@@ -44,7 +49,7 @@ func (o *outbox) bufferFor(size int) *[]byte {
 	return o.buf
 }
 
-// add adds answers that are in a buffer of their own.
+// add queues a buffer of already encoded responses, and takes ownership of the buffer.
 func (o *outbox) add(answers *[]byte) {
 	if len(*answers) < largeResponse {
 		buf := o.bufferFor(0)
@@ -58,11 +63,12 @@ func (o *outbox) add(answers *[]byte) {
 	o.buf = answers
 }
 
-// Answer answers the request that Next has taken. The answer is written with those that follow, and not later than when
-// the reader waits.
+// Answer queues a as the response to the request that Session.Next is parsing. The response is written together with
+// later responses, at the latest when the connection waits for more input.
 func (c *Conn) Answer(a Answer) { c.AnswerPrepaid(a, 0) }
 
-// answer takes the answer to a request that was begun, unless it is answered already. The caller holds mu.
+// respond queues a as the response to call, unless call already has a response. With Config.Ordered, it holds the
+// response back until all earlier requests have theirs. The caller holds c.mu.
 func (c *Conn) respond(k *Call, a Answer, prepaid int) {
 	if k.responded || c.broken != nil {
 		c.s.refund(&prepaid)
@@ -94,9 +100,9 @@ func (c *Conn) respond(k *Call, a Answer, prepaid int) {
 	c.progress.Signal()
 }
 
-// encode appends an answer to buf, to which so many bytes were promised. If there were none, too many bytes wait in the
-// server then, and this connection has more than its share, it gives the connection up, unless the answer is prepaid.
-// The caller holds mu.
+// encode appends the response a to buf and updates the memory accounting. reserved is the output buffer space reserved
+// for a, and prepaid is its memory from the Work pool, both in bytes. If a has neither, the server exceeds MaxUntaken,
+// and this connection exceeds its fair share, encode closes the connection. The caller holds c.mu.
 func (c *Conn) encode(buf *[]byte, a Answer, reserved, prepaid int) {
 	if c.s.cfg.IdleTimeout > 0 {
 		c.out.lastResponse = time.Now()
@@ -119,20 +125,22 @@ func (c *Conn) encode(buf *[]byte, a Answer, reserved, prepaid int) {
 	c.s.refund(&prepaid)
 }
 
-// softOutputLimit is how many bytes of answers may wait before the server makes requests wait. Past MaxUntaken it closes
-// connections.
+// softOutputLimit returns the total bytes of buffered responses above which the server applies backpressure: three
+// quarters of MaxUntaken. Above MaxUntaken itself, the server closes connections.
 func (s *Server) softOutputLimit() int { return s.cfg.MaxUntaken / 4 * 3 }
 
-// crowded tells whether more wait.
+// overSoftLimit reports whether the server's buffered responses exceed softOutputLimit.
 func (s *Server) overSoftLimit() bool { return s.counters.untaken.Load() > int64(s.softOutputLimit()) }
 
-// share is how many bytes one connection may hold when all together hold more than limit.
+// fairShare returns the bytes that one connection may use when the server exceeds limit: an equal share of limit, but
+// at least 64 KiB.
 func (s *Server) fairShare(limit int) int {
 	return max(flushSize, limit/int(max(1, s.counters.connections.Load())))
 }
 
-// flush writes what is there. It may leave that to another goroutine. The reader calls it each time that something has
-// arrived: a client that sends on is not slow, but may read its answers when it has sent all its requests.
+// flush writes the queued responses, or hands them to another goroutine to write. The reading goroutine calls it after
+// each read. With Config.Ordered it also extends the write deadline, because a client that is still sending a pipeline
+// may not read responses until it has sent everything.
 func (c *Conn) flush() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -141,7 +149,8 @@ func (c *Conn) flush() error {
 		if c.out.blockedSince.IsZero() {
 			c.out.blockedSince = now
 		}
-		if now.Sub(c.out.blockedSince) < 10*timeout { // a client that sends for ever is slow
+		// Cap the extensions, so that a client that never reads still times out.
+		if now.Sub(c.out.blockedSince) < 10*timeout {
 			c.nc.SetWriteDeadline(now.Add(timeout))
 		}
 	}
@@ -149,9 +158,10 @@ func (c *Conn) flush() error {
 	return c.broken
 }
 
-// push is flush, for the reading goroutine with mu held. Clients whose answers come in order may send all that they ask
-// before they read the first answer: then the goroutine must go on reading, and not wait for them. Nor does it wait
-// until a proxy has taken a large answer.
+// flushLocked writes the queued responses from the reading goroutine, which must hold c.mu. It hands a write that would
+// block to a worker in two cases. On an ordered connection, reading must continue, because the client may send its
+// whole pipeline before it reads a response. On a proxy's connection, a large response must not delay other clients'
+// requests.
 func (c *Conn) flushLocked() {
 	c.startPending()
 	switch {
@@ -163,14 +173,14 @@ func (c *Conn) flushLocked() {
 	}
 }
 
-// flushSoon has answers written; mayWait says that the caller may wait for the client. While other requests of the
-// connection are under way, a worker writes: a store often has many answers at the same moment, which then go out in
-// one write.
+// flushSoon makes sure that the queued responses get written. mayWait says whether the calling goroutine may block on a
+// slow client. While other requests of the connection are in flight, a worker does the writing, because a store often
+// completes many requests at once and their responses can share one write.
 func (c *Conn) flushSoon(mayWait bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case c.out.buf == nil: // another goroutine has written it
+	case c.out.buf == nil: // another goroutine has already taken the responses
 	case c.calls.open > 0:
 		if c.writer.Claim() {
 			c.s.workers.run(flushTask{c})
@@ -182,17 +192,18 @@ func (c *Conn) flushSoon(mayWait bool) {
 	}
 }
 
-// A rest is the task of writing a connection's answers, for which the writer has been claimed.
+// A flushTask is a worker task that writes a connection's queued responses. The connection's Writer must already be
+// claimed.
 type flushTask struct{ c *Conn }
 
 func (t flushTask) run() {
-	runtime.Gosched() // others that can run may add to the first write
+	runtime.Gosched() // yield, so that other goroutines can add their responses to this write
 	t.c.mu.Lock()
 	defer t.c.mu.Unlock()
 	t.c.writer.Resume()
 }
 
-// A source is a Conn as the Source of its Writer.
+// An outputSource adapts a Conn to [rawconn.Source], supplying its queued responses to the Writer.
 type outputSource struct{ *Conn }
 
 func (c outputSource) Take() []byte {
@@ -200,7 +211,7 @@ func (c outputSource) Take() []byte {
 		return nil
 	}
 	if len(c.out.full) > 0 {
-		c.out.writing, c.out.full[0] = c.out.full[0], nil // so that the memory can be freed
+		c.out.writing, c.out.full[0] = c.out.full[0], nil // clear the slot, so that the buffer can be garbage collected
 		c.out.full = c.out.full[1:]
 	} else {
 		c.out.writing, c.out.buf, c.out.full = c.out.buf, nil, nil
@@ -225,7 +236,8 @@ func (c outputSource) Wrote(n int, err error) {
 	c.progress.Signal()
 }
 
-// breakOff gives the connection up: it wakes the reader, and nothing more is written. The caller holds mu.
+// fail marks the connection as broken by err. It discards the queued responses, closes the socket and wakes the reading
+// goroutine. The caller holds c.mu.
 func (c *Conn) fail(err error) {
 	if c.broken != nil {
 		return

@@ -15,62 +15,63 @@ import (
 	"github.com/distcache/distcache/internal/base/rawconn"
 )
 
-// ErrClosed is what Serve and ServeConn return when the server was shut down before they were called.
+// ErrClosed is returned by Serve and ServeConn if they are called after Shutdown or Close.
 var ErrClosed error = closedError{}
 
 type closedError struct{}
 
 func (closedError) Error() string { return "server: closed" }
 
-// Is makes ErrClosed match net.ErrClosed, for callers that know only sockets.
+// Is makes errors.Is(ErrClosed, net.ErrClosed) true, for callers that check only for the standard error.
 func (closedError) Is(target error) bool { return target == net.ErrClosed }
 
-// ErrMaxConns is what ServeConn returns when the server has Limits.MaxConns connections already.
+// ErrMaxConns is returned by ServeConn if the server already has Limits.MaxConns connections.
 var ErrMaxConns = errors.New("server: too many connections are open")
 
-// shutdownReadTime is how long connections are still read once Shutdown has begun: requests that have arrived by then are
-// answered.
+// shutdownReadTime is how long the server keeps reading from connections after Shutdown is called. Requests that arrive
+// within this time still get responses.
 const shutdownReadTime = 10 * time.Millisecond
 
-// A Config is what [New] builds a server from. MaxMessage is required, and Open unless all connections come by
+// A Config configures a [Server]. MaxMessage is required. Open is required too, unless all connections are passed to
 // ServeSession.
 type Config struct {
-	// Open makes the session for a new connection.
+	// Open returns the Session that parses the requests of a new connection.
 	Open func(*Conn) Session
-	// MaxMessage is the most bytes of one request on the wire.
+	// MaxMessage is the maximum size in bytes of one encoded request.
 	MaxMessage int
-	// Ordered makes the answers on a connection go out in the order of the requests.
+	// Ordered makes the server write each connection's responses in request order.
 	Ordered bool
-	// Inline makes the goroutine that begins a request carry it out, rather than a worker: Request.Do must not wait.
+	// Inline makes Conn.Begin call Request.Do on the calling goroutine instead of on a worker. Request.Do must not
+	// block then.
 	Inline bool
-	// Logger hears of bad connections and refused requests. Default: no log.
+	// Logger receives warnings about misbehaving connections and rejected requests. If it is nil, nothing is logged.
 	Logger *slog.Logger
 	Limits
 }
 
-// A Server serves one protocol on any number of listeners and connections. Make one with [New]. All methods may be
-// called at the same time.
+// A Server serves one protocol on any number of listeners and connections. It is safe for concurrent use. Create one
+// with [New].
 type Server struct {
 	cfg      Config
 	workers  workers
 	counters counters
-	budget   *budget.Budget // nil: the Limits are the only bounds
+	budget   *budget.Budget // the shared memory budget; nil if only the Limits apply
 
 	badPeerLog, overloadLog *ratelog.Logger
 	limitedLogs             []limitedLog
 
 	stopping atomic.Bool
-	stopAt   time.Time     // when connections are no longer read; set before stopping is
+	stopAt   time.Time     // the read deadline during shutdown; written before stopping is set
 	stopped  chan struct{} // closed when stopping is set
 
 	mu          sync.Mutex
 	listeners   map[net.Listener]struct{}
 	conns       map[*Conn]struct{}
-	handshaking fair.Conns[*Conn] // those of conns whose TLS handshake is under way
-	wg          sync.WaitGroup    // for the connections
+	handshaking fair.Conns[*Conn] // the connections whose TLS handshake is in progress
+	wg          sync.WaitGroup    // counts the open connections
 }
 
-// New makes a server. It starts nothing. It fails when a limit makes no sense.
+// New returns a Server for cfg. It starts no goroutines. It fails if a limit is negative.
 func New(cfg Config) (*Server, error) {
 	var err error
 	if cfg.Limits, err = cfg.withDefaults(); err != nil {
@@ -90,26 +91,28 @@ func New(cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// Limits are the server's limits, with the defaults where none were given.
+// Limits returns the server's effective limits, with the defaults filled in.
 func (s *Server) Limits() Limits { return s.cfg.Limits }
 
-// limited is a rate-limited log, with the message for the lines that were left out in the end.
+// A limitedLog is a rate-limited logger, with the message under which its remaining suppressed lines are counted at
+// shutdown.
 type limitedLog struct {
 	*ratelog.Logger
 	msg string
 }
 
-// RateLimited makes a log for what clients can cause. When the server is closed, a line with msg counts the lines that
-// were left out. RateLimited is called before the server serves.
+// RateLimited returns a rate-limited logger for warnings that clients can trigger. When the server is closed, msg is
+// logged with the number of suppressed lines that were not yet reported. Call RateLimited before the server starts
+// serving.
 func (s *Server) RateLimited(msg string) *ratelog.Logger {
 	l := limitedLog{ratelog.New(s.cfg.Logger), msg}
 	s.limitedLogs = append(s.limitedLogs, l)
 	return l.Logger
 }
 
-// Serve accepts connections from l and serves them until the server is closed, which closes l, or until l ends with
-// io.EOF. Then it returns nil. It sits out errors of l that may pass, such as running out of file descriptors; any
-// other error ends it. Several listeners may be served at the same time.
+// Serve accepts connections from l and serves them. It returns nil when the server is shut down or l returns io.EOF. It
+// retries after temporary errors, such as running out of file descriptors, and returns any other error of l. Serve
+// always closes l. It may be called concurrently for several listeners.
 func (s *Server) Serve(l net.Listener) error {
 	rawconn.RefuseDescriptors(l)
 	ended := make(chan error, 1)
@@ -132,11 +135,12 @@ func (s *Server) Serve(l net.Listener) error {
 	return <-ended
 }
 
-// ServeConn serves one connection until it ends, and closes it. The error is ErrClosed or ErrMaxConns if the connection
-// was not served. Otherwise it is nil: what goes wrong on a connection is logged.
+// ServeConn serves the connection nc until it is finished, and then closes it. It returns ErrClosed or ErrMaxConns if
+// the connection was rejected. Otherwise it returns nil; errors on the connection are only logged.
 func (s *Server) ServeConn(nc net.Conn) error { return s.ServeSession(nc, s.cfg.Open) }
 
-// ServeSession is ServeConn with a session that open makes: for a connection of which more is known than a Conn tells.
+// ServeSession is like ServeConn, but creates the connection's Session with open instead of Config.Open. Use it to give
+// the Session additional information about the connection.
 func (s *Server) ServeSession(nc net.Conn, open func(*Conn) Session) error {
 	c := s.newConn(nc, open)
 	switch {
@@ -149,7 +153,8 @@ func (s *Server) ServeSession(nc net.Conn, open func(*Conn) Session) error {
 	return ErrMaxConns
 }
 
-// newConn registers a connection, or closes it and returns nil.
+// newConn registers nc with the server and returns its Conn. If the server is stopping or has too many connections,
+// newConn closes nc and returns nil.
 func (s *Server) newConn(nc net.Conn, open func(*Conn) Session) *Conn {
 	s.mu.Lock()
 	if s.stopping.Load() {
@@ -183,7 +188,8 @@ func (s *Server) newConn(nc net.Conn, open func(*Conn) Session) *Conn {
 	return c
 }
 
-// evictHandshake closes a connection whose handshake is under way, if there is one. Called with mu held.
+// evictHandshake closes one connection that is still in its TLS handshake, if there is any, to admit a new connection.
+// The caller holds s.mu.
 func (s *Server) evictHandshake() {
 	if c, ok := s.handshaking.Take(); ok {
 		delete(s.conns, c)
@@ -191,14 +197,14 @@ func (s *Server) evictHandshake() {
 	}
 }
 
-// greeted notes that a connection's handshake is over.
+// handshakeDone records that c's TLS handshake has succeeded or failed, so that c can no longer be evicted.
 func (s *Server) handshakeDone(c *Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.handshaking.Remove(c)
 }
 
-// ended removes a connection that has ended.
+// removeConn unregisters the closed connection c, and notifies its session if that is an [Ender].
 func (s *Server) removeConn(c *Conn) {
 	s.mu.Lock()
 	delete(s.conns, c)
@@ -211,9 +217,9 @@ func (s *Server) removeConn(c *Conn) {
 	s.wg.Done()
 }
 
-// Shutdown stops the server without dropping a request: it closes the listeners, answers the requests that have
-// arrived, closes the connections, and returns when all workers are done. When ctx ends before, Shutdown closes
-// everything at once and returns ctx's error, without waiting for the requests.
+// Shutdown stops the server gracefully. It closes the listeners, responds to the requests that have already arrived,
+// closes the connections, and waits for the server's goroutines to exit. If ctx is done first, Shutdown closes all
+// connections immediately and returns ctx's error, without waiting for the requests.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stop(time.Now().Add(shutdownReadTime))
 	done := make(chan struct{})
@@ -230,8 +236,8 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 }
 
-// Close closes the listeners and the connections at once, ends the contexts of the requests under way, and waits for
-// the workers that carry them out. It may be called more than once, also after or during Shutdown.
+// Close immediately closes all listeners and connections, cancels the requests in flight, and waits for the server's
+// goroutines to exit. It may be called more than once, and during or after Shutdown.
 func (s *Server) Close() error {
 	s.stop(time.Now())
 	s.abort()
@@ -239,7 +245,7 @@ func (s *Server) Close() error {
 	return nil
 }
 
-// stop ends accepting at once, and reading at the given time.
+// stop closes the listeners, and makes all connections stop reading at readUntil. Only the first call has an effect.
 func (s *Server) stop(readUntil time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -257,7 +263,7 @@ func (s *Server) stop(readUntil time.Time) {
 	}
 }
 
-// abort closes all connections and ends the contexts of their requests.
+// abort closes all connections and cancels the contexts of their requests.
 func (s *Server) abort() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -266,7 +272,7 @@ func (s *Server) abort() {
 	}
 }
 
-// wait waits until the connections have ended, and all goroutines with them.
+// wait blocks until all connections are closed and all workers have exited. It then closes the rate-limited loggers.
 func (s *Server) wait() {
 	s.wg.Wait()
 	s.workers.close()
@@ -276,7 +282,8 @@ func (s *Server) wait() {
 	}
 }
 
-// remote names a connection's peer for the log. Peers on unix sockets have no name of their own.
+// remoteName describes the client of nc for log messages. Unix socket clients usually have no address, so they are
+// described by the server's socket path.
 func remoteName(nc net.Conn) string {
 	if a := nc.RemoteAddr(); a != nil && a.String() != "" && a.String() != "@" {
 		return a.String()

@@ -2,34 +2,34 @@ package serve
 
 import "sync/atomic"
 
-// Stats are a server's counts since it was made. They are read one by one: a request that is being counted may be in
-// some and not yet in others.
+// Stats holds a server's statistics. Counters are totals since the server was created. The fields are not read
+// atomically, so a request may appear in one field and not yet in another.
 type Stats struct {
-	Connections int64  // open now
-	MaxConns    int    // the most that may be open
-	Accepted    uint64 // connections taken, in all
-	Refused     uint64 // connections closed at once because MaxConns were open
-	Broken      uint64 // connections closed because the peer broke the protocol
-	Stalled     uint64 // connections closed because the peer took too long to finish a message or to take an answer
-	Idled       uint64 // connections closed after IdleTimeout
-	InFlight    int64  // requests being carried out now, without those answered at once
-	Overloaded  uint64 // requests answered as failed at once because MaxRequests were in flight
+	Connections int64  // connections currently open
+	MaxConns    int    // the limit on open connections
+	Accepted    uint64 // connections accepted
+	Refused     uint64 // connections closed immediately because MaxConns were open
+	Broken      uint64 // connections closed because of a protocol error or a failed TLS handshake
+	Stalled     uint64 // connections closed because the client sent a request or read responses too slowly
+	Idled       uint64 // connections closed because they were idle for IdleTimeout
+	InFlight    int64  // requests currently executing in the background
+	Overloaded  uint64 // requests rejected because MaxRequests were in flight
 	BytesIn     uint64
 	BytesOut    uint64
-	Untaken     int64 // bytes of answers that wait for their clients to take them
-	Held        int64 // bytes of requests that are being carried out
+	Untaken     int64 // bytes of responses waiting to be written to clients
+	Held        int64 // bytes of memory held by requests in flight
 }
 
-// counters are the source of Stats.
+// counters holds the live values from which Server.Stats takes its snapshot.
 type counters struct {
 	accepted, refused, broken, stalled, idled, overloaded, bytesIn, bytesOut atomic.Uint64
 
 	connections, inFlight, untaken, held atomic.Int64
 
-	unfinished atomic.Int64 // bytes of memory for messages that have not arrived whole, beyond readBuffer for each
+	unfinished atomic.Int64 // total bytes of the read buffers that have grown beyond their initial size
 }
 
-// Stats returns the server's counts. Any goroutine may call it.
+// Stats returns the server's current statistics. It is safe for concurrent use.
 func (s *Server) Stats() Stats {
 	c := &s.counters
 	return Stats{

@@ -7,23 +7,24 @@ import (
 	"time"
 )
 
-// While a blocking request waits, the reader must not execute the requests behind it, but it has to notice when the
-// client disconnects. The end of a stream becomes visible only after all earlier bytes were read, so the reader buffers
-// those bytes without parsing them.
+// This file detects disconnects during a blocking request, such as BLPOP. While that request waits, the reading
+// goroutine must not execute the requests behind it, but it must notice when the client disconnects. EOF becomes
+// visible only after all earlier bytes have been read, so the goroutine buffers those bytes without parsing them.
 
 // A watch is the state of a connection that is suspended by a blocking request.
 type watch struct {
-	wanted     bool        // Suspend was called; used by the reading goroutine only
-	reading    bool        // the reader is in watchClient; guarded by the connection's mu
-	backlogged atomic.Bool // see Conn.Backlogged
+	wanted     bool        // whether Suspend was called; used by the reading goroutine only
+	reading    bool        // whether the reading goroutine is in watchClient; guarded by Conn.mu
+	backlogged atomic.Bool // whether the read buffer filled up while the connection was suspended
 }
 
-// Suspend stops the parsing of further requests until all begun requests are answered. Unlike [Conn.Drain] it returns
-// at once, and the connection is still watched for a disconnect. A session calls it from Next after it has begun a
-// request that may block for long. If the client disconnects meanwhile, the requests behind that one are dropped.
+// Suspend stops the parsing of further requests until all requests in flight have their responses. Unlike [Conn.Drain]
+// it returns immediately, and a disconnect is still detected. A session calls it from Next after it has begun a request
+// that may block for a long time. If the client disconnects meanwhile, the requests behind the blocking request are
+// dropped.
 func (c *Conn) Suspend() { c.watch.wanted = true }
 
-// Over reports whether the client has closed its side of the connection, or the server no longer reads from it.
+// Over reports whether the client has closed its side of the connection, or the server has stopped reading from it.
 func (c *Conn) Over() bool {
 	if c.readDone.Load() {
 		return true
@@ -33,18 +34,18 @@ func (c *Conn) Over() bool {
 	return ok && socket.PeerClosed()
 }
 
-// Backlogged reports whether the client of a suspended connection has sent more than can be buffered. A disconnect
-// would go unnoticed from then on, so the blocking request must end.
+// Backlogged reports whether the read buffer has filled up while the connection is suspended by a blocking request. The
+// server can no longer detect a disconnect then, so the blocking request must stop waiting.
 func (c *Conn) Backlogged() bool { return c.watch.backlogged.Load() }
 
-// watchClient buffers what the client sends until all begun requests are answered. It returns an error if the
-// connection has ended.
+// watchClient buffers the client's input, without parsing it, until all requests in flight have their responses. It
+// returns an error if the client disconnects or the connection fails.
 func (c *Conn) watchClient() error {
 	c.watch.wanted = false
 	err := c.flush()
 	for err == nil && c.keepWatching() {
 		if err = c.readError(c.in.read(c)); errors.Is(err, os.ErrDeadlineExceeded) {
-			err = nil // woken by wakeWatcher
+			err = nil // wakeWatcher interrupted the read
 		}
 	}
 	c.mu.Lock()
@@ -52,7 +53,7 @@ func (c *Conn) watchClient() error {
 	c.mu.Unlock()
 	c.setReadDeadline(time.Time{})
 	switch {
-	case err == errStopping: // The requests that have arrived are still answered.
+	case err == errStopping: // During shutdown, the requests that have already arrived still get responses.
 		c.readDone.Store(true)
 	case err == errReadBufferLimit || errors.Is(err, errTooLong):
 		c.watch.backlogged.Store(true)
@@ -65,7 +66,8 @@ func (c *Conn) watchClient() error {
 	return nil
 }
 
-// keepWatching prepares a read that wakeWatcher can interrupt. It reports false if no request is open any more.
+// keepWatching reports whether watchClient should keep reading, because requests are still in flight. If so, it
+// prepares a read that wakeWatcher can interrupt.
 func (c *Conn) keepWatching() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -74,7 +76,8 @@ func (c *Conn) keepWatching() bool {
 	return c.watch.reading
 }
 
-// wakeWatcher interrupts the read of watchClient once the last open request is answered. The caller holds mu.
+// wakeWatcher interrupts the blocked read in watchClient once the connection's last request has its response. The
+// caller holds c.mu.
 func (c *Conn) wakeWatcher() {
 	if c.watch.reading && c.calls.open == 0 {
 		c.nc.SetReadDeadline(time.Unix(1, 0))

@@ -5,20 +5,21 @@ import (
 	"time"
 )
 
-// A task is what a worker runs: a connection, a request, or the writing of answers.
+// A task is a unit of work for a worker goroutine, such as serving a connection, executing a request or writing
+// responses.
 type task interface{ run() }
 
-// workerIdle is about how long a worker is kept idle.
+// workerIdle is roughly how long an idle worker goroutine is kept before it exits.
 const workerIdle = 10 * time.Second
 
-// workers are goroutines that are kept when their task is done, with the stack that they have grown. The worker that
-// became idle last is used first. Those at the bottom, which have not been needed for a while, end.
+// workers is a goroutine pool. Reusing goroutines avoids growing a new stack for each task. Idle workers are reused in
+// LIFO order, so surplus workers stay idle and eventually exit.
 type workers struct {
-	wg sync.WaitGroup // of the goroutines
+	wg sync.WaitGroup // counts the worker goroutines
 
 	mu     sync.Mutex
 	idle   []*worker
-	unused int // the fewest idle since the last trim: so many at the bottom have not been needed
+	unused int // the minimum length of idle since the last trim, which is the number of surplus workers
 	timer  *time.Timer
 	armed  bool
 	closed bool
@@ -26,8 +27,8 @@ type workers struct {
 
 type worker struct{ tasks chan task }
 
-// run gives t to a worker and does not wait for t. After close, t runs in a goroutine that nobody waits for: only late
-// answers of a store still come, and their connections are gone.
+// run starts t on an idle or new worker, and does not wait for t. After close, t runs on an untracked goroutine; that
+// happens only for late store results whose connections are already closed.
 func (p *workers) run(t task) {
 	p.mu.Lock()
 	if p.closed {
@@ -41,7 +42,7 @@ func (p *workers) run(t task) {
 		p.idle = p.idle[:n]
 		p.unused = min(p.unused, n)
 		p.mu.Unlock()
-		w.tasks <- t // has room: an idle worker has no task
+		w.tasks <- t // never blocks: an idle worker's channel is empty
 		return
 	}
 	p.wg.Add(1)
@@ -80,7 +81,7 @@ func (p *workers) park(w *worker) bool {
 	return true
 }
 
-// trim ends the workers that have not been needed since the last trim.
+// trim stops the workers that have been idle since the previous trim.
 func (p *workers) trim() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -100,7 +101,7 @@ func (p *workers) trim() {
 	}
 }
 
-// close ends idle workers now, and the others when their task is done. It does not wait.
+// close stops the idle workers, and makes busy workers exit after their current task. It does not wait for them.
 func (p *workers) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

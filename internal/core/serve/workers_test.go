@@ -10,7 +10,7 @@ type taskFunc func()
 
 func (f taskFunc) run() { f() }
 
-// Workers are kept for the next task and end when nobody has needed them for a while, or at close.
+// TestWorkers checks that workers are reused, and that they exit after being idle or when the pool is closed.
 func TestWorkers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p workers
@@ -31,7 +31,7 @@ func TestWorkers(t *testing.T) {
 		if n := idle(); n != 10 {
 			t.Fatalf("%d idle, want 10", n)
 		}
-		// One at a time needs one worker: the others go.
+		// Sequential tasks need only one worker, so the other workers exit.
 		for range 60 {
 			time.Sleep(workerIdle / 20)
 			p.run(taskFunc(func() {}))

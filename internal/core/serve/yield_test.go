@@ -9,11 +9,11 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// An endlessConn always has another request to read, and takes all answers.
+// An endlessConn is a connection that supplies an endless stream of requests and discards all responses.
 type endlessConn struct {
 	net.Conn
 	request   []byte
-	remaining int // bytes of the last request that are still to be read
+	remaining int // bytes of the current request that have not been read yet
 	read      *atomic.Int64
 }
 
@@ -32,7 +32,8 @@ func (c *endlessConn) Read(p []byte) (n int, err error) {
 
 func (c *endlessConn) Write(p []byte) (int, error) { return len(p), nil }
 
-// A connection that never runs dry leaves others their turns: it is not served for as long as the scheduler lets it.
+// TestFloodingConnectionYields checks that a connection that always has input yields the CPU regularly, instead of
+// running until the scheduler preempts it.
 func TestFloodingConnectionYields(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	s, err := New(newLines().config())
@@ -53,7 +54,7 @@ func TestFloodingConnectionYields(t *testing.T) {
 	for range turns {
 		runtime.Gosched()
 	}
-	// What is read ahead, 64 KiB at most, comes on top.
+	// The bound includes an allowance for up to 64 KiB of read-ahead.
 	if requests := (read.Load() - before) / int64(len(request)); requests > 2*turns*yieldInterval+1<<16 {
 		t.Errorf("%d requests in %d turns", requests, turns)
 	}

@@ -1,8 +1,9 @@
-// Package virtualkey names the virtual records of a store: records that are computed instead of stored. The Read method
-// of a store.Keyspace returns them, and a commit can depend on their versions through parts of the kind wire.DoCheck.
-// They therefore need no request of their own, and pass through any proxy. All other operations ignore them.
+// Package virtualkey names a store's virtual records, which are computed on demand instead of stored. The Read method
+// of a store.Keyspace returns them, and a commit can check their versions with parts of kind wire.DoCheck. So they need
+// no new request type, and pass through any proxy. All other operations ignore them.
 //
-// A server that predates a virtual record, or a cluster that has not reached its level, reports it as absent.
+// A server that is too old to know a virtual record reports it as absent. So does a cluster whose format level is too
+// low.
 package virtualkey
 
 import (
@@ -15,14 +16,15 @@ import (
 //   - Its version changes whenever a write creates or deletes a key, and never returns to an earlier value. It does not
 //     change when a record is overwritten, expires or is evicted. A transaction that has listed or counted keys checks
 //     this version to detect phantoms.
-//   - Its flags are the number of records in the database, as the store's Count method has it.
+//   - Its flags hold the number of records in the database, as reported by the store's Count method.
 //   - It has no value and no expiry.
 //
-// The key starts with store.OwnPrefix, so Redis and memcached clients cannot name it.
+// The key starts with store.OwnPrefix, so Redis and memcached clients cannot access it.
 const KeySet = internalkey.Prefix + "key-set"
 
-// ChangesKeySet reports whether the action do changes the set of keys, given whether its record exists. Such a write
-// waits while another transaction has reserved KeySet. Writes that only overwrite records do not.
+// ChangesKeySet reports whether the operation do creates or deletes a key. exists says whether the operation's key
+// currently exists. Such an operation must wait while another transaction has reserved KeySet; a plain overwrite need
+// not wait.
 func ChangesKeySet(do wire.Do, exists bool) bool {
 	return do == wire.DoEmpty || do == wire.DoStore && !exists || do == wire.DoErase && exists
 }
