@@ -58,13 +58,13 @@ func ParseHostPort(text string, optionalHost bool) (string, error) {
 		return "", err
 	}
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
-		return "", fmt.Errorf("%q: the port is a number from 1 to 65535", text)
+		return "", fmt.Errorf("%q: the port must be a number from 1 to 65535", text)
 	}
 	if host == "" && !optionalHost {
 		return "", fmt.Errorf("%q names no host", text)
 	}
 	if strings.ContainsAny(host, " \t,=/@") {
-		return "", fmt.Errorf("%q is not a host's name or address", host)
+		return "", fmt.Errorf("%q is not a valid host name or IP address", host)
 	}
 	if _, err := netip.ParseAddr(host); err != nil && strings.Contains(host, ":") {
 		return "", fmt.Errorf("%q is not an IPv6 address", host)
@@ -87,7 +87,7 @@ func (s *Set) Addresses(p *[]wire.Address, name, usage string, aliases ...string
 	}
 	s.Func(name, "ADDR", addressSyntax, "", usage, add)
 	for _, alias := range aliases {
-		s.Func(alias, "ADDR", addressSyntax, "", "the same as -"+name, add)
+		s.Func(alias, "ADDR", addressSyntax, "", "alias for -"+name, add)
 	}
 	for _, each := range append(aliases, name) {
 		s.flags[each].isList = true

@@ -54,7 +54,7 @@ func (s *Set) complete(w io.Writer, words []string) {
 			}
 		}
 		offer("-version", "print the version")
-		offer("-help", "print the flags")
+		offer("-help", "print this help")
 	case s.Completer.Operands != nil:
 		for _, word := range s.Completer.Operands(operands) {
 			offer(word, "")
@@ -88,7 +88,7 @@ func Shells() []string { return []string{"bash", "zsh"} }
 func Completion(w io.Writer, shell string, tools []string) error {
 	text := bashScript
 	if i := slices.Index(Shells(), shell); i < 0 {
-		return Usagef("there are completions for %s, not for %q", strings.Join(Shells(), " and "), shell)
+		return Usagef("completion is available for %s, not for %q", strings.Join(Shells(), " and "), shell)
 	} else if i == 1 {
 		text = zshScript
 	}
@@ -98,7 +98,7 @@ func Completion(w io.Writer, shell string, tools []string) error {
 
 // bashScript is the completion script for bash. It splits the command line at white space itself, because bash also
 // splits words at colons, which would break up addresses.
-const bashScript = `# For bash. Each tool is asked what the word could be.
+const bashScript = `# For bash. The tool itself supplies the candidates.
 _distcache() {
 	local line=${COMP_LINE:0:COMP_POINT} offer words
 	read -ra words <<<"$line"
@@ -118,7 +118,7 @@ complete -o default -F _distcache TOOLS
 `
 
 const zshScript = `#compdef TOOLS
-# For zsh. Each tool is asked what the word could be.
+# For zsh. The tool itself supplies the candidates.
 _distcache() {
 	local offer
 	local -a offers

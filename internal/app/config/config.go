@@ -33,7 +33,7 @@ import (
 
 // ErrDone is returned by [Set.Parse] after it has printed the help or the version, when the tool should exit. [Exit]
 // treats it as success.
-var ErrDone = errors.New("nothing more to do")
+var ErrDone = errors.New("done")
 
 // A UsageError reports an invalid command line or setting. [Exit] maps it to exit status 2.
 type UsageError struct{ Err error }
@@ -71,7 +71,7 @@ func (e *StatusError) Unwrap() error { return e.Err }
 var ErrInterrupted = errors.New("interrupted")
 
 // ErrAlreadyReported signals a failure whose message has already been printed. [Exit] prints nothing and returns 1.
-var ErrAlreadyReported = errors.New("said before")
+var ErrAlreadyReported = errors.New("error already reported")
 
 // Main is the entry point of the tools that are not daemons. It calls run with a context that is canceled on SIGINT or
 // SIGTERM, passes the error to [Exit], and returns the exit status. A second signal kills the process immediately.
@@ -97,7 +97,7 @@ func Exit(program string, err error, stderr io.Writer) int {
 		fmt.Fprintln(stderr, hint.Hint)
 	}
 	if errors.As(err, &usage) {
-		fmt.Fprintf(stderr, "\"%s -h\" explains its use.\n", program)
+		fmt.Fprintf(stderr, "Run \"%s -h\" for usage.\n", program)
 		return 2
 	}
 	var status *StatusError
@@ -155,9 +155,9 @@ func (s *Set) Group(title string) { s.groups = append(s.groups, &group{title: ti
 
 // File adds the flags -config, which names a configuration file, and -settings, which prints a template for that file.
 func (s *Set) File() {
-	s.String(&s.file, "config", "FILE", "the path of a file", "read settings from this file: on each line a flag's "+
-		`name without the dash, white space or "=", and its value, in quotes if need be; what follows "#" is a comment`)
-	s.Action(&s.template, "settings", "print a file for -config, in which each setting is a comment with its default")
+	s.String(&s.file, "config", "FILE", "the path of a file", "read settings from this file; each line has a flag "+
+		`name without the dash, then a space or "=", then the value, quoted if necessary; "#" starts a comment`)
+	s.Action(&s.template, "settings", "print a template for -config, with every setting commented out at its default")
 }
 
 // Given reports whether the named flag was set on the command line, in the environment or in the configuration file.

@@ -139,7 +139,7 @@ func TestParseErrors(t *testing.T) {
 			want: `-least takes a number of milliseconds from 0 to 1000, or a duration such as 5s, not "2s"`},
 		{name: "mistyped flag", args: "-wiat 1s", want: "unknown flag -wiat: did you mean -wait?"},
 		{name: "mistyped setting", file: "mdoe slow\n",
-			want: `FILE:1: there is no setting "mdoe": did you mean "mode"?`},
+			want: `FILE:1: unknown setting "mdoe": did you mean "mode"?`},
 		{name: "number", args: "-count -1", want: `-count takes a whole number from 0 to 1048576, not "-1"`},
 		{name: "choice", args: "-mode other", want: `-mode takes slow, quick or both, not "other"`},
 		{name: "bool", args: "-quiet=maybe", want: `-quiet takes true or false, not "maybe"`},
@@ -148,17 +148,17 @@ func TestParseErrors(t *testing.T) {
 			want: `-peer-at takes HOST:PORT such as 10.0.0.1:7001 or :7001: "host": missing port in address`},
 		{name: "port", args: "-peer-at host:http",
 			want: `-peer-at takes HOST:PORT such as 10.0.0.1:7001 or :7001: ` +
-				`"host:http": the port is a number from 1 to 65535`},
+				`"host:http": the port must be a number from 1 to 65535`},
 		{name: "port 0", args: "-join host:0",
-			want: `-join takes HOST:PORT, or several with commas between them: ` +
-				`"host:0": the port is a number from 1 to 65535`},
+			want: `-join takes a comma-separated list of HOST:PORT: ` +
+				`"host:0": the port must be a number from 1 to 65535`},
 		{name: "no host", args: "-join a:1,:2",
-			want: `-join takes HOST:PORT, or several with commas between them: ":2" names no host`},
+			want: `-join takes a comma-separated list of HOST:PORT: ":2" names no host`},
 		{name: "odd host", args: "-join http://a:1",
-			want: `-join takes HOST:PORT, or several with commas between them: ` +
+			want: `-join takes a comma-separated list of HOST:PORT: ` +
 				`"http://a:1": too many colons in address`},
 		{name: "no hosts", args: "-join ,",
-			want: `-join takes HOST:PORT, or several with commas between them, not ","`},
+			want: `-join takes a comma-separated list of HOST:PORT, not ","`},
 		{name: "the first mistake counts", args: "-wait x -count y",
 			want: `-wait takes a duration above 0 such as 2s or 500ms, not "x"`},
 		{name: "environment", env: map[string]string{"DC_TOOL_PEER_AT": "h"},
@@ -166,14 +166,15 @@ func TestParseErrors(t *testing.T) {
 				`-peer-at takes HOST:PORT such as 10.0.0.1:7001 or :7001: "h": missing port in address`},
 		{name: "file", file: "\nwait x\n", want: `FILE:2: -wait takes a duration above 0 such as 2s or 500ms, not "x"`},
 		{name: "unknown setting", file: "colour red\n",
-			want: `FILE:1: there is no setting "colour": a setting is a flag's name without the dash`},
+			want: `FILE:1: unknown setting "colour": use a flag name without the dash`},
 		{name: "unfinished setting", file: "wait\n",
 			want: `FILE:1: wait needs a value: it takes a duration above 0 such as 2s or 500ms`},
-		{name: "file in file", file: "config other\n", want: `FILE:1: a file of settings cannot name another`},
+		{name: "file in file", file: "config other\n", want: `FILE:1: a configuration file cannot include another ` +
+			`configuration file`},
 		{name: "twice in a file", file: "count 3\njoin a:1\njoin b:2\ncount 4\n",
-			want: `FILE:4: count is there twice: line 1 has it too`},
+			want: `FILE:4: count is already set on line 1`},
 		{name: "no file", args: "-config /nonexistent/settings",
-			want: "-config: there is no file /nonexistent/settings"},
+			want: "-config: file /nonexistent/settings does not exist"},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -225,21 +226,20 @@ Places:
 
 Rest:
   -quiet                  say nothing
-  -log-format text|json   the form of the log (default text)
+  -log-format text|json   log format (default text)
   -log-level debug|info|warn|error
-                          the least that is logged (default info)
-  -config FILE            read settings from this file: on each line a flag's
-                          name without the dash, white space or "=", and its
-                          value, in quotes if need be; what follows "#" is a
-                          comment
-  -settings               print a file for -config, in which each setting is a
-                          comment with its default
+                          minimum level of log messages (default info)
+  -config FILE            read settings from this file; each line has a flag
+                          name without the dash, then a space or "=", then the
+                          value, quoted if necessary; "#" starts a comment
+  -settings               print a template for -config, with every setting
+                          commented out at its default
 
   -version                print the version
-  -h, -help, -?           print this
+  -h, -help, -?           print this help
 
-A flag that is not given is looked for in the environment, there named like
-DC_TOOL_WAIT, and then in the file that -config names.
+Flags can also be set with environment variables such as DC_TOOL_WAIT, or in the
+-config file. The command line takes precedence, then the environment.
 `
 
 func TestUsage(t *testing.T) {
@@ -334,7 +334,7 @@ func TestExit(t *testing.T) {
 	}
 	if err := fmt.Errorf("wrapped: %w", &StatusError{errors.New("no luck"), 3}); Exit("dc_tool", err, &stderr) != 3 ||
 		err.Error() != "wrapped: no luck" {
-		t.Errorf("%v has another exit status than its own", err)
+		t.Errorf("%v did not produce its own exit status", err)
 	}
 	_, set := newSettings()
 	if err := set.ParseFlags([]string{"-quiet", "word"}, nil); Exit("dc_tool", err, &stderr) != 2 {
@@ -342,7 +342,7 @@ func TestExit(t *testing.T) {
 	}
 	testutil.OK(t, set.ParseFlags([]string{"-quiet"}, nil))
 	if err := fmt.Errorf("wrapped: %w", ErrInterrupted); Exit("dc_tool", err, &stderr) != 130 {
-		t.Error("an interruption has another exit status than a shell's")
+		t.Error("ErrInterrupted did not produce exit status 130")
 	}
 }
 
@@ -354,10 +354,10 @@ func TestLogging(t *testing.T) {
 	}
 	var out bytes.Buffer
 	log := logging.Logger(&out)
-	log.Info("unheard")
-	log.Warn("heard")
-	if got := out.String(); !strings.HasPrefix(got, "{") || !strings.Contains(got, `"msg":"heard"`) ||
-		strings.Contains(got, "unheard") {
+	log.Info("hidden")
+	log.Warn("shown")
+	if got := out.String(); !strings.HasPrefix(got, "{") || !strings.Contains(got, `"msg":"shown"`) ||
+		strings.Contains(got, "hidden") {
 		t.Errorf("got %s", got)
 	}
 }

@@ -16,7 +16,7 @@ import (
 func (s *Set) readFile() error {
 	b, err := textfile.ReadFile(s.file)
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("-config: there is no file %s", s.file)
+		return fmt.Errorf("-config: file %s does not exist", s.file)
 	} else if err != nil {
 		return fmt.Errorf("-config: %w", err)
 	}
@@ -39,13 +39,13 @@ func (s *Set) readLine(line string, n int) error {
 	f := s.flags[name]
 	switch {
 	case f == nil && !strings.HasPrefix(name, "-") && s.nearestSetting(name) != "":
-		return fmt.Errorf("there is no setting %q: did you mean %q?", name, s.nearestSetting(name))
+		return fmt.Errorf("unknown setting %q: did you mean %q?", name, s.nearestSetting(name))
 	case f == nil || f.isAction:
-		return fmt.Errorf("there is no setting %q: a setting is a flag's name without the dash", name)
+		return fmt.Errorf("unknown setting %q: use a flag name without the dash", name)
 	case name == "config":
-		return errors.New("a file of settings cannot name another")
+		return errors.New("a configuration file cannot include another configuration file")
 	case f.line > 0 && !f.isList && !f.repeatable:
-		return fmt.Errorf("%s is there twice: line %d has it too", name, f.line)
+		return fmt.Errorf("%s is already set on line %d", name, f.line)
 	}
 	f.line = n
 	values, err := f.read(rest)
@@ -100,6 +100,7 @@ func (v *value) resolveAmbiguousPath(raw, meant string, err error) (string, erro
 	case v.arg == "PATH": // the program creates this file itself
 		return meant, nil
 	}
-	return "", fmt.Errorf("may mean two things, as something is there whose whole name is %q: to mean that, put the "+
-		"whole in quotes; to mean %q, write it without quotes, and the comment on a line of its own", raw, meant)
+	return "", fmt.Errorf("is ambiguous, because a file or directory exists with the literal name %q: to use that "+
+		"name, quote the whole value; to use %q, write it without quotes and move any comment to its own line", raw,
+		meant)
 }

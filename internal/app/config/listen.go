@@ -23,15 +23,16 @@ func ExplainListen(err error, path string) error {
 	case errors.As(err, new(*HintError)): // err already has more specific advice
 		return err
 	case errors.Is(err, syscall.EADDRINUSE) && path != "" && !isSocket(path):
-		return Hint(err, "Another file is in the way: remove it, or give another address.")
+		return Hint(err, "A file that is not a socket exists at that path. Remove it, or use another address.")
 	case errors.Is(err, fs.ErrNotExist) && path != "":
-		return Hint(err, "There is no directory %s: make it first, as with \"install -d %[1]s\".", filepath.Dir(path))
+		return Hint(err, "The directory %s does not exist. Create it, for example with \"install -d %[1]s\".",
+			filepath.Dir(path))
 	case errors.Is(err, syscall.EADDRINUSE):
-		return Hint(err, "Another process listens there: stop it, or give another address.")
+		return Hint(err, "Another process is listening on that address. Stop it, or use another address.")
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return Hint(err, "No interface of this machine has that address.")
+		return Hint(err, "No network interface on this machine has that address.")
 	case errors.Is(err, fs.ErrPermission):
-		return Hint(err, "This user may not listen there.")
+		return Hint(err, "This user does not have permission to listen on that address.")
 	}
 	return err
 }

@@ -14,8 +14,8 @@ type Logging struct {
 // Logging adds -log-format and -log-level.
 func (s *Set) Logging() *Logging {
 	l := &Logging{format: "text", level: "info"}
-	s.Choice(&l.format, []string{"text", "json"}, "log-format", "the form of the log")
-	s.Choice(&l.level, []string{"debug", "info", "warn", "error"}, "log-level", "the least that is logged")
+	s.Choice(&l.format, []string{"text", "json"}, "log-format", "log format")
+	s.Choice(&l.level, []string{"debug", "info", "warn", "error"}, "log-level", "minimum level of log messages")
 	return l
 }
 

@@ -14,7 +14,8 @@ func CheckNoLoop(listen []ListenAddr, servers []wire.Address) error {
 	for _, s := range servers {
 		for _, l := range listen {
 			if reaches(s, l.At) {
-				return Usagef("-server %v is what %s says, %s: it would ask itself", s, l.Flag, l.Text)
+				return Usagef("-server %v is the same address as %s %s: requests would loop back to this process", s,
+					l.Flag, l.Text)
 			}
 		}
 	}

@@ -32,7 +32,7 @@ func CheckNoOverlap(lists ...[]ListenAddr) error {
 			case before.At == p.At && before.Flag == p.Flag:
 				return Usagef("%s %s is given twice", p.Flag, p.Text)
 			default:
-				return Usagef("%s %s and %s %s are the same place: each needs one of its own",
+				return Usagef("%s %s and %s %s overlap: use a different address for each",
 					before.Flag, before.Text, p.Flag, p.Text)
 			}
 		}

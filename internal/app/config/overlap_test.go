@@ -31,13 +31,13 @@ func TestCheckNoOverlap(t *testing.T) {
 		{[]string{"IP:9001", "IP::9001"}, nil, "-listen IP:9001 is given twice"},
 		{[]string{"UNIX:/a", "UNIX:/a"}, nil, "-listen UNIX:/a is given twice"},
 		{[]string{"UNIX:/a"}, []string{"UNIX:/x/../a"},
-			"-listen UNIX:/a and -admin UNIX:/x/../a are the same place: each needs one of its own"},
+			"-listen UNIX:/a and -admin UNIX:/x/../a overlap: use a different address for each"},
 		{[]string{"IP:localhost:1"}, []string{"IP:LOCALHOST:1"},
-			"-listen IP:localhost:1 and -admin IP:LOCALHOST:1 are the same place: each needs one of its own"},
+			"-listen IP:localhost:1 and -admin IP:LOCALHOST:1 overlap: use a different address for each"},
 		{[]string{"IP:127.0.0.1:1"}, []string{"IP:1"},
-			"-listen IP:127.0.0.1:1 and -admin IP:1 are the same place: each needs one of its own"},
+			"-listen IP:127.0.0.1:1 and -admin IP:1 overlap: use a different address for each"},
 		{[]string{"IP:[::]:1"}, []string{"IP:127.0.0.1:1"},
-			"-listen IP:[::]:1 and -admin IP:127.0.0.1:1 are the same place: each needs one of its own"},
+			"-listen IP:[::]:1 and -admin IP:127.0.0.1:1 overlap: use a different address for each"},
 	} {
 		got := ""
 		if err := CheckNoOverlap(ListenAddrs("-listen", addresses(t, test.listen...)),

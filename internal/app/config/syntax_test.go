@@ -78,7 +78,7 @@ func TestAmbiguousPath(t *testing.T) {
 		{"", odd, plain},
 		{"", `"` + plain + `"`, plain},
 		{plain, odd, plain},
-		{odd, odd, "!may mean two things, as something is there whose whole name is " + fmt.Sprintf("%q", odd)},
+		{odd, odd, "!is ambiguous, because a file or directory exists with the literal name " + fmt.Sprintf("%q", odd)},
 		{odd, `"` + odd + `"`, odd},
 		{odd, plain, plain},
 		{plain + ";", plain + ";", plain + ";"},

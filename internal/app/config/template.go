@@ -9,9 +9,9 @@ import (
 // Template prints a configuration file for -config in which every setting is commented out and preceded by its
 // description. Host-dependent defaults are omitted, so the output is the same on every machine.
 func (s *Set) Template(w io.Writer) {
-	wrapText(w, fileWidth, "# ", "# ", "Settings of "+s.program+", a line for each: its name and its value. Each is a "+
-		"comment here, with its default, or in capitals what it takes: to set one, remove the \"#\" before its name. "+
-		"\""+s.program+" -check -config FILE\" says whether the settings would do.")
+	wrapText(w, fileWidth, "# ", "# ", "Configuration file for "+s.program+". Each setting is shown commented out, "+
+		"with its default or a placeholder in capitals. To change a setting, remove the \"#\" before its name. "+
+		"Run \""+s.program+" -check -config FILE\" to validate the file.")
 	for _, g := range s.groups {
 		title := "\n\n# " + g.title + "\n"
 		for _, f := range g.flags {

@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-const templateStart = `# Settings of dc_tool, a line for each: its name and its value. Each is a comment here, with its
-# default, or in capitals what it takes: to set one, remove the "#" before its name. "dc_tool -check
-# -config FILE" says whether the settings would do.
+const templateStart = `# Configuration file for dc_tool. Each setting is shown commented out, with its default or a
+# placeholder in capitals. To change a setting, remove the "#" before its name. Run "dc_tool -check
+# -config FILE" to validate the file.
 
 
 # Work
@@ -44,12 +44,12 @@ func TestTemplate(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !strings.HasPrefix(out.String(), templateStart) {
-		t.Errorf("got\n%swant at its start\n%s", &out, templateStart)
+		t.Errorf("got\n%swant prefix\n%s", &out, templateStart)
 	}
 	want, _ := newSettings()
 	active := regexp.MustCompile(`(?m)^#(\w[\w-]* [a-z0-9])`).ReplaceAllString(out.String(), "$1")
 	if !strings.Contains(active, "\nwait 2s\n") {
-		t.Errorf("no setting is left in\n%s", active)
+		t.Errorf("no setting was uncommented in\n%s", active)
 	}
 	for _, text := range []string{out.String(), active} {
 		got, set := newSettings()
@@ -89,7 +89,7 @@ func TestActionFlags(t *testing.T) {
 	}
 	_, set = newSettings()
 	if _, err := set.Parse([]string{"-config", writeFile(t, "settings\n")}, nil); err == nil ||
-		!strings.Contains(err.Error(), `there is no setting "settings"`) {
+		!strings.Contains(err.Error(), `unknown setting "settings"`) {
 		t.Errorf("in a file: %v", err)
 	}
 }

@@ -29,20 +29,22 @@ func (s *Set) TLS(listens bool) *TLS {
 	t := &TLS{min: "1.3"}
 	s.Group("Certificates")
 	s.String(&t.dir, "certs", "DIR", "the path of a directory",
-		"the directory with this machine's certificate, cert.pem, its key, key.pem, and the CA's certificate, ca.pem, "+
-			"as \"dc_admin certs\" makes it; needed for addresses TLS:HOST:PORT")
+		"directory with this machine's certificate (cert.pem), its private key (key.pem) and the CA certificate "+
+			"(ca.pem), as created by \"dc_admin certs\"; required for TLS:HOST:PORT addresses")
 	s.String(&t.files.Cert, "tls-cert", "FILE", "the path of a file",
-		"the certificate, if it is not in the -certs directory")
-	s.String(&t.files.Key, "tls-key", "FILE", "the path of a file", "its key")
-	s.String(&t.files.CA, "tls-ca", "FILE", "the path of a file", "the CA's certificate")
-	s.String(&t.server, "tls-name", "HOST", "a host's name or address",
-		"the host that a server's certificate must be for, if it is not the one in the address")
+		"certificate file, if not in the -certs directory")
+	s.String(&t.files.Key, "tls-key", "FILE", "the path of a file", "private key file, if not in the -certs directory")
+	s.String(&t.files.CA, "tls-ca", "FILE", "the path of a file",
+		"CA certificate file, if not in the -certs directory")
+	s.String(&t.server, "tls-name", "HOST", "a host name or IP address",
+		"host name to verify in the server's certificate, if it differs from the host in the address")
 	if listens {
-		s.List("tls-allow", "NAME,…", "names, with commas between them",
-			"the names of the certificates whose holders may connect; without it, all of the cluster's",
+		s.List("tls-allow", "NAME,…", "a comma-separated list of names",
+			"accept only clients whose certificate has one of these names; by default, all of the cluster's "+
+				"certificates are accepted",
 			func(word string) error { t.allow = append(t.allow, word); return nil })
 	}
-	s.Choice(&t.min, []string{"1.2", "1.3"}, "tls-min", "the oldest version of TLS for clients")
+	s.Choice(&t.min, []string{"1.2", "1.3"}, "tls-min", "minimum TLS version for client connections")
 	return t
 }
 
@@ -55,7 +57,7 @@ func (t *TLS) RequireCerts(flag string, addresses []wire.Address) error {
 	for _, a := range addresses {
 		if a.Secure() && !t.Given() {
 			return Usagef("%s %v needs a certificate: "+
-				"give -certs DIR, a directory that \"dc_admin certs new\" has made", flag, a)
+				"set -certs to a directory created by \"dc_admin certs new\"", flag, a)
 		}
 	}
 	return nil
@@ -115,7 +117,7 @@ func (t *TLS) Reload(log *slog.Logger) {
 		return
 	}
 	if err := t.source.Reload(); err != nil {
-		log.Warn("the certificates can't be read again; those before stay in use", "error", err, "cure",
+		log.Warn("cannot reload certificates; keeping the current certificates", "error", err, "cure",
 			tlsconf.Cure(err))
 	}
 }
@@ -124,8 +126,8 @@ func (t *TLS) Reload(log *slog.Logger) {
 func WarnPlain(log *slog.Logger, flag string, addresses []wire.Address) {
 	for _, a := range addresses {
 		if a.Network() == "tcp" && !a.Secure() && !a.Loopback() {
-			log.Warn("sessions cross the network unencrypted, and anybody who reaches this address can read and "+
-				"change them: TLS:HOST:PORT and -certs prevent that", "flag", flag, "address", a.String())
+			log.Warn("traffic on this address is unencrypted, and anyone who can reach it can read and change "+
+				"sessions; use TLS:HOST:PORT with -certs", "flag", flag, "address", a.String())
 		}
 	}
 }
@@ -140,13 +142,14 @@ func (t *TLS) version() uint16 {
 // ConfigureListeners attaches a server TLS configuration to each TLS address in addresses, in place. Call it after
 // Load. Clients must present a certificate with one of the given roles. If restrictNames is true and -tls-allow is set,
 // the certificate's name must also be listed there.
-func (t *TLS) ConfigureListeners(flag string, addresses []wire.Address, restrictNames bool, roles ...tlsconf.Role) error {
+func (t *TLS) ConfigureListeners(flag string, addresses []wire.Address, restrictNames bool,
+	roles ...tlsconf.Role) error {
 	for i, a := range addresses {
 		if !a.Secure() {
 			continue
 		}
 		if t.source.Identity() == (tlsconf.Identity{}) {
-			return Usagef("%s %v needs a certificate and its key, not only the CA's certificate: give -certs DIR",
+			return Usagef("%s %v needs a certificate and its key, not only the CA certificate: set -certs DIR",
 				flag, a)
 		}
 		if err := t.source.CanServe(); err != nil {

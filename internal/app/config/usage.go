@@ -21,13 +21,13 @@ func (s *Set) Usage(w io.Writer) {
 	Text(w, s.intro)
 	s.Flags(w)
 	example := s.Variable(s.groups[0].flags[0].name)
-	flag := "A flag"
+	flag := "Flags"
 	if s.Completer.Refuses != nil { // with subcommands, only global flags are read from the environment
-		flag = "A flag of all commands"
+		flag = "Global flags"
 	}
-	last := flag + " that is not given is looked for in the environment, there named like " + example
+	last := flag + " can also be set with environment variables such as " + example
 	if s.flags["config"] != nil {
-		last += ", and then in the file that -config names"
+		last += ", or in the -config file. The command line takes precedence, then the environment"
 	}
 	fmt.Fprintln(w)
 	Text(w, last+".")
@@ -89,7 +89,7 @@ func (s *Set) Flags(w io.Writer, names ...string) {
 	}
 	fmt.Fprintln(w)
 	printRow(w, left, "-version", "print the version")
-	printRow(w, left, "-h, -help, -?", "print this")
+	printRow(w, left, "-h, -help, -?", "print this help")
 }
 
 func (v *value) synopsis() string { return strings.TrimSpace("-" + v.name + " " + v.arg) }

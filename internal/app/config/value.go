@@ -34,7 +34,7 @@ type value struct {
 
 // ErrInvalidValue is returned by a flag's set function to reject a value without further detail. The user then sees a
 // message that says which values the flag accepts.
-var ErrInvalidValue = errors.New("not that")
+var ErrInvalidValue = errors.New("invalid value")
 
 // describeError turns the error from parsing text into a message that names the flag and the values it accepts. It
 // returns nil if err is nil.
@@ -178,7 +178,8 @@ func ParseDuration(s string) (time.Duration, error) {
 	case err != nil:
 		return 0, ErrInvalidValue
 	case strings.Contains(strings.ReplaceAll(strings.ReplaceAll(typed, "MS", ""), "Ms", ""), "M"):
-		return 0, fmt.Errorf("%q could be minutes or months: write minutes with a small m, and months as hours", s)
+		return 0, fmt.Errorf("%q could mean minutes or months: use a lower-case m for minutes, and write months as "+
+			"hours", s)
 	}
 	return d, nil
 }
@@ -195,7 +196,8 @@ func (s *Set) Seconds(p *time.Duration, maxValue time.Duration, name, usage stri
 
 // numberOrDuration adds a duration flag that also accepts a bare number, which it multiplies by unit. The value must be
 // a whole number of milliseconds, the resolution of the wire protocol.
-func (s *Set) numberOrDuration(p *time.Duration, unit, minValue, maxValue time.Duration, name, arg, units, usage string) {
+func (s *Set) numberOrDuration(p *time.Duration, unit, minValue, maxValue time.Duration, name, arg, units,
+	usage string) {
 	takes := fmt.Sprintf("a number of %s from %d to %d, or a duration such as 5s", units, minValue/unit, maxValue/unit)
 	s.Func(name, arg, takes, strconv.FormatInt(int64(*p/unit), 10), usage, func(text string) error {
 		d, err := ParseDuration(text)
@@ -245,7 +247,7 @@ func (s *Set) HostPort(p *string, optionalHost bool, name, usage string) {
 
 // HostPorts adds a repeatable flag that takes a list of HOST:PORT addresses and appends them to *p.
 func (s *Set) HostPorts(p *[]string, name, usage string) {
-	s.List(name, "HOST:PORT,…", "HOST:PORT, or several with commas between them", usage, func(word string) error {
+	s.List(name, "HOST:PORT,…", "a comma-separated list of HOST:PORT", usage, func(word string) error {
 		hostPort, err := ParseHostPort(word, false)
 		*p = append(*p, hostPort)
 		return err

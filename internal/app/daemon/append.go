@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-var errNoReader = errors.New("it is a pipe that nobody reads from")
+var errNoReader = errors.New("named pipe has no reader")
 
 // Append opens path for appending, creating the file if necessary. If path is a named pipe, it must have a reader.
 // While the process is still root and -user is set, Append does not follow a symbolic link that a non-root user could
@@ -36,8 +36,8 @@ func openToAppend(path string, perms fs.FileMode, followLinks bool) (*os.File, e
 	case errors.Is(err, unix.ENXIO):
 		return fail(errNoReader)
 	case errors.Is(err, unix.ELOOP) && !followLinks:
-		return fail(errors.New("it is a symbolic link, which -user does not go with, " +
-			"as others than root may write to its directory"))
+		return fail(errors.New("refusing to follow a symbolic link with -user, because a user other than root could " +
+			"have created it"))
 	case err != nil:
 		return fail(err)
 	}

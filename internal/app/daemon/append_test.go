@@ -19,7 +19,7 @@ func TestLogPipeWithoutAReader(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "pipe")
 	testutil.OK(t, unix.Mkfifo(path, 0o600))
 	if _, err := openToAppend(path, 0o640, true); !errors.Is(err, errNoReader) {
-		t.Errorf("opened a pipe that nobody reads from: %v", err)
+		t.Errorf("opening a pipe with no reader: got %v, want errNoReader", err)
 	}
 	r, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	testutil.OK(t, err)
@@ -28,7 +28,7 @@ func TestLogPipeWithoutAReader(t *testing.T) {
 	testutil.OK(t, err)
 	defer w.Close()
 	if flags, err := unix.FcntlInt(w.Fd(), unix.F_GETFL, 0); err != nil || flags&unix.O_NONBLOCK != 0 {
-		t.Errorf("lines are refused when the pipe is full: %v", err)
+		t.Errorf("the pipe is still non-blocking (fcntl error: %v)", err)
 	}
 }
 
@@ -65,7 +65,7 @@ func TestLogLinks(t *testing.T) {
 		}
 		again, err := openToAppend(log, 0o640, true)
 		if err != nil {
-			t.Errorf("%s: not followed by its own user: %v", try.who, err)
+			t.Errorf("%s: link not followed with followLinks set: %v", try.who, err)
 			continue
 		}
 		again.Close()
@@ -81,7 +81,7 @@ func TestStartupErrorIsLogged(t *testing.T) {
 		testutil.OK(t, os.WriteFile(taken, nil, 0o600))
 		out, err := testd(t, dir, append(more, "-log-file", "log", "-listen", "UNIX:"+taken)...).CombinedOutput()
 		if exitCode(err) != 1 || !strings.Contains(string(out), "address already in use") {
-			t.Errorf("%v: status %d, said %q", more, exitCode(err), out)
+			t.Errorf("%v: exit status %d, output %q", more, exitCode(err), out)
 		}
 		if b, _ := os.ReadFile(filepath.Join(dir, "log")); strings.Count(string(b), "address already in use") != 1 {
 			t.Errorf("%v: the log file holds %q", more, b)
@@ -133,7 +133,7 @@ func TestLogOnAFullDisk(t *testing.T) {
 	disk.full = false
 	log.Info("after")
 	log.Info("at last")
-	if got := disk.String(); strings.Count(got, "left out") != 1 || !strings.Contains(got, "lines=3") ||
+	if got := disk.String(); strings.Count(got, "were dropped") != 1 || !strings.Contains(got, "lines=3") ||
 		!strings.Contains(got, "msg=after") {
 		t.Errorf("got %s", got)
 	}

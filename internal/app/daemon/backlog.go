@@ -18,7 +18,7 @@ const (
 //
 //  1. A background goroutine writes the lines in order.
 //  2. A logging goroutine waits until its line is written, so that a crash does not lose the line.
-//  3. It waits for at most logWriteTimeout. After one timeout, nobody waits until the queue has drained.
+//  3. It waits for at most logWriteTimeout. After one timeout, logging stops waiting until the queue drains.
 //  4. Lines that do not fit in maxBacklog bytes are dropped, and their number is logged later.
 type backlog struct {
 	reportDropped func(lines uint64) // logs the number of dropped lines

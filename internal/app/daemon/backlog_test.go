@@ -61,12 +61,12 @@ func TestStuckLog(t *testing.T) {
 			t.Errorf("%d lines of %d were kept, want about half", got, many)
 		}
 		lines := strings.Split(strings.TrimSpace(g.String()), "\n")
-		if last := lines[len(lines)-1]; !strings.Contains(last, "log lines were left out") {
+		if last := lines[len(lines)-1]; !strings.Contains(last, "log lines were dropped") {
 			t.Errorf("the last line is %q", last)
 		}
 		log.Info("after")
 		if !strings.Contains(g.String(), "msg=after") {
-			t.Error("a line is not there when it has been logged")
+			t.Error("a line was not written by the time the log call returned")
 		}
 	})
 }

@@ -26,7 +26,7 @@ func (o *Options) Check(program string, stdout, stderr io.Writer, rest func(*slo
 	if err != nil {
 		return o.Checked(err)
 	}
-	_, err = fmt.Fprintf(stdout, "%s: the settings would do\n", program)
+	_, err = fmt.Fprintf(stdout, "%s: configuration OK\n", program)
 	return err
 }
 

@@ -58,7 +58,7 @@ func startDetached(ctx context.Context) error {
 		return fmt.Errorf("-daemon: %w", err)
 	}
 	if ws, ok := state.Sys().(syscall.WaitStatus); ok && ws.Signaled() {
-		return fmt.Errorf("-daemon: the process in the background was ended by a signal: %v", ws.Signal())
+		return fmt.Errorf("-daemon: the background process was killed by a signal: %v", ws.Signal())
 	}
 	if state.Success() { // stopped by a signal before it became ready
 		return exitStatus(1)
@@ -76,11 +76,11 @@ func parentPipe() (*os.File, error) {
 	os.Unsetenv(parentPipeVariable)
 	fd, err := strconv.Atoi(text)
 	if err != nil {
-		return nil, fmt.Errorf("%s is for this program's own use", parentPipeVariable)
+		return nil, fmt.Errorf("%s is reserved for internal use; unset it", parentPipeVariable)
 	}
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil || st.Mode&unix.S_IFMT != unix.S_IFIFO {
-		return nil, fmt.Errorf("%s is for this program's own use", parentPipeVariable)
+		return nil, fmt.Errorf("%s is reserved for internal use; unset it", parentPipeVariable)
 	}
 	unix.CloseOnExec(fd)
 	return os.NewFile(uintptr(fd), "caller"), nil
@@ -93,7 +93,7 @@ func (p *Process) detach() error {
 		return nil
 	}
 	if err := p.output.captureCrashes(); err != nil {
-		p.Log.Warn("a crash would not be logged", "error", err)
+		p.Log.Warn("cannot redirect crash reports to the log file", "error", err)
 	}
 	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
 	if err != nil {

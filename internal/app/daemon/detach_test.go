@@ -18,7 +18,7 @@ func TestDetachedDaemon(t *testing.T) {
 	dir := testutil.ShortDir(t)
 	pid := startDetachedTestd(t, dir, "-pidfile", "run.pid", "-log-file", "log")
 	if sid, err := unix.Getsid(pid); err != nil || sid != pid {
-		t.Errorf("its session is %d (%v), not one of its own, %d", sid, err, pid)
+		t.Errorf("got session ID %d (%v), want %d", sid, err, pid)
 	}
 	for fd := range 3 {
 		to, err := os.Readlink("/proc/" + strconv.Itoa(pid) + "/fd/" + strconv.Itoa(fd))
@@ -27,7 +27,7 @@ func TestDetachedDaemon(t *testing.T) {
 		}
 	}
 	if env, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/comm"); strings.TrimSpace(string(env)) == "exe" {
-		t.Error("the process has lost its name")
+		t.Error("the process is named exe, want the program name")
 	}
 	info, err := os.Stat(filepath.Join(dir, "run.pid"))
 	if err != nil || info.Mode().Perm() != 0o644 {
@@ -59,15 +59,15 @@ func TestDetachedDaemonReportsStartupError(t *testing.T) {
 	cmd := testd(t, dir, "-daemon", "-listen", "IP:127.0.0.1:"+port, "-pidfile", "run.pid")
 	out, err := cmd.CombinedOutput()
 	if exitCode(err) != 1 || !strings.Contains(string(out), "address already in use") {
-		t.Errorf("status %d, said %q", exitCode(err), out)
+		t.Errorf("exit status %d, output %q", exitCode(err), out)
 	}
 	if left, _ := filepath.Glob(filepath.Join(dir, "*")); len(left) > 0 {
-		t.Errorf("it has left %v", left)
+		t.Errorf("files left behind: %v", left)
 	}
 
 	out, err = testd(t, dir, "-daemon", "-sockperms", "888").CombinedOutput()
 	if exitCode(err) != 2 || !strings.Contains(string(out), "-sockperms takes permissions in octal") {
-		t.Errorf("status %d, said %q", exitCode(err), out)
+		t.Errorf("exit status %d, output %q", exitCode(err), out)
 	}
 }
 
@@ -91,7 +91,7 @@ func TestDetachedDaemonKeepsInheritedSockets(t *testing.T) {
 	}
 	pid := pidOf(path)
 	if pid == 0 {
-		t.Fatal("nobody answers on the inherited socket")
+		t.Fatal("no response on the inherited socket")
 	}
 	syscall.Kill(pid, syscall.SIGTERM)
 	testutil.Ended(t, pid)

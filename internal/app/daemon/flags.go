@@ -43,32 +43,32 @@ func Flags(set *config.Set) *Options {
 	o := &Options{set: set}
 	set.Group("Daemon")
 	set.Action(&o.check, "check",
-		"say whether the settings would do, with exit status 0 or 2, and start nothing; "+
-			"to be run as the service's user")
+		"validate the configuration and exit with status 0 if it is valid, or 2 if not; run this as the service's user")
 	set.Bool(&o.detach, "daemon",
-		"run in the background, detached from the terminal; the command returns when the service is up, or with an "+
-			"error when it can't start")
+		"run in the background, detached from the terminal; the command returns once the service has started or "+
+			"failed to start")
 	set.String(&o.pidFile, "pidfile", "PATH", "the path of a file",
-		"write the process id to this file, and remove it on a clean stop; a file that another running process has "+
-			"written is an error")
-	set.String(&o.user, "user", "USER", "a user's name or number, or USER:GROUP",
-		"become this user, with its groups or with the one group given, once the sockets are open; only root can")
-	set.Bool(&o.killable, "killable", "let SIGUSR1 and SIGUSR2 stop the service cleanly, as SIGTERM and SIGINT always "+
-		"do; without it they are ignored")
+		"write the process ID to this file, and remove the file on a clean shutdown; fails if another running "+
+			"process holds the file")
+	set.String(&o.user, "user", "USER", "a user name or UID, or USER:GROUP",
+		"switch to this user after opening the sockets; USER:GROUP replaces the user's groups with GROUP; requires "+
+			"root")
+	set.Bool(&o.killable, "killable", "shut down cleanly on SIGUSR1 and SIGUSR2, as on SIGTERM and SIGINT; by "+
+		"default they are ignored")
 	set.String(&o.logFile, "log-file", "PATH", "the path of a file",
-		"append the log to this file, which SIGHUP opens anew; without it the log goes to standard error, or with "+
-			"-daemon to syslog")
+		"append log messages to this file, and reopen it on SIGHUP; by default they go to standard error, or to "+
+			"syslog with -daemon")
 	o.logging = set.Logging()
 	set.Func("memory-limit", "SIZE", bytesize.Syntax, "",
-		"the memory that the process keeps to, by collecting garbage more often and by bounds on what waits; "+
-			"by default nine tenths of its control group's limit, if there is one",
+		"soft memory limit, enforced by collecting garbage more often and by limiting buffers; by default 90% of "+
+			"the cgroup's memory limit, if there is one",
 		setMemory(&o.memory))
 
 	set.Group("Unix sockets that clients connect to")
-	set.String(&o.sockOwner, "sockowner", "USER", "a user's name or number", "who owns them")
-	set.String(&o.sockGroup, "sockgroup", "GROUP", "a group's name or number", "which group they belong to")
+	set.String(&o.sockOwner, "sockowner", "USER", "a user name or UID", "owner of the sockets")
+	set.String(&o.sockGroup, "sockgroup", "GROUP", "a group name or GID", "group of the sockets")
 	set.Func("sockperms", "OCTAL", "permissions in octal such as 660", "",
-		"their permissions: who may write to one may connect; by default the umask decides",
+		"permissions of the sockets; clients need write permission to connect; by default the umask decides",
 		func(text string) error {
 			n, err := strconv.ParseUint(text, 8, 16)
 			if err != nil || n > 0o777 {
@@ -81,4 +81,4 @@ func Flags(set *config.Set) *Options {
 	return o
 }
 
-var errNotPerms = errors.New("that is not an octal number from 0 to 777")
+var errNotPerms = errors.New("not an octal number from 0 to 777")

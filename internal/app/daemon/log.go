@@ -33,8 +33,8 @@ func (o *Options) openLog(program string, stderr io.Writer, owner *account) (out
 	}
 	w, err := syslog.New(syslog.LOG_DAEMON|syslog.LOG_INFO, program)
 	if err != nil {
-		fmt.Fprintf(stderr, "%s: there is no syslog on this machine, and the log is lost: -log-file PATH keeps it\n",
-			program)
+		fmt.Fprintf(stderr, "%s: cannot connect to syslog, so log messages will be discarded; use -log-file PATH to "+
+			"keep them\n", program)
 		return stream{slog.New(slog.DiscardHandler), newBacklog(nil)}, nil
 	}
 	return syslogOutput{newSyslogger(w, o.logging), w}, nil
@@ -43,7 +43,7 @@ func (o *Options) openLog(program string, stderr io.Writer, owner *account) (out
 // newBacklog returns a backlog that reports dropped lines to log. log must not write through the same backlog.
 func newBacklog(log *slog.Logger) *backlog {
 	return &backlog{reportDropped: func(lines uint64) {
-		log.Warn("log lines were left out: what takes the log was stuck or full", "lines", lines)
+		log.Warn("log lines were dropped because the log output was blocked or full", "lines", lines)
 	}}
 }
 

@@ -135,10 +135,10 @@ func startCommand(t *testing.T, cmd *exec.Cmd) {
 			t.Logf("standard error:\n%s", stderr.String())
 		}
 	})
-	testutil.Eventually(t, "the daemon answers", func() bool {
+	testutil.Eventually(t, "the daemon responds", func() bool {
 		select {
 		case <-ended:
-			t.Fatalf("it ended with %v", cmd.ProcessState)
+			t.Fatalf("the daemon exited with %v", cmd.ProcessState)
 		default:
 		}
 		return pidOf(filepath.Join(cmd.Dir, "up.sock")) == cmd.Process.Pid
@@ -156,7 +156,7 @@ func startDetachedTestd(t *testing.T, dir string, args ...string) int {
 	}
 	pid := pidOf(filepath.Join(dir, "up.sock")) // no need to poll: -daemon returns only when ready
 	if pid == 0 {
-		t.Fatal("the command has returned and the service does not answer")
+		t.Fatal("-daemon returned, but the daemon does not respond")
 	}
 	t.Cleanup(func() {
 		syscall.Kill(pid, syscall.SIGKILL)

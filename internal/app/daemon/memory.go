@@ -19,7 +19,7 @@ func setMemory(p *int64) func(string) error {
 	return func(text string) error {
 		n, err := bytesize.Parse(text)
 		if err == nil && n < minMemory {
-			err = errors.New("that is too little to work with: 64MiB is the least")
+			err = errors.New("the minimum is 64MiB")
 		}
 		*p = n
 		return err

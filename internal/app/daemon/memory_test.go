@@ -32,7 +32,7 @@ func TestMemoryLimit(t *testing.T) {
 	for _, text := range []string{"", "1", "63MiB", "-1", "x", "99999999999GiB", "9223372036854775807KiB"} {
 		var o Options
 		if err := setMemory(&o.memory)(text); err == nil {
-			t.Errorf("%q is taken for %d", text, o.memory)
+			t.Errorf("%q was accepted as %d, want an error", text, o.memory)
 		}
 	}
 	debug.SetMemoryLimit(math.MaxInt64)

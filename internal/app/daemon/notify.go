@@ -18,7 +18,7 @@ func (p *Process) Ready(alive healthz.Check) error {
 	p.notify(sd.SdNotifyReady)
 	interval, err := sd.SdWatchdogEnabled(false)
 	if err != nil {
-		p.Log.Warn("systemd's watchdog", "error", err)
+		p.Log.Warn("cannot read systemd's watchdog settings", "error", err)
 	}
 	if interval > 0 {
 		p.watchdog = startWatchdog(p.Log, interval, alive, p.notify)
@@ -28,7 +28,7 @@ func (p *Process) Ready(alive healthz.Check) error {
 
 func (p *Process) notify(state string) {
 	if _, err := sd.SdNotify(false, state); err != nil {
-		p.Log.Warn("systemd was not notified", "state", state, "error", err)
+		p.Log.Warn("cannot notify systemd", "state", state, "error", err)
 	}
 }
 
@@ -54,7 +54,7 @@ func startWatchdog(log *slog.Logger, interval time.Duration, alive healthz.Check
 			case <-t.C:
 			}
 			if err := alive(ctx); err != nil && ctx.Err() == nil {
-				log.Error("the service is stuck; systemd's watchdog is not told that it is alive", "error", err)
+				log.Error("liveness check failed; not pinging systemd's watchdog", "error", err)
 				continue
 			}
 			notify(sd.SdNotifyWatchdog)

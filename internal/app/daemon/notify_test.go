@@ -41,7 +41,7 @@ func TestSystemdNotifications(t *testing.T) {
 	cmd := startTestd(t, testutil.ShortDir(t))
 	for _, want := range []string{"READY=1", "WATCHDOG=1", "WATCHDOG=1"} {
 		if got := readNotification(t, c); got != want {
-			t.Fatalf("systemd was told %q, want %q", got, want)
+			t.Fatalf("got notification %q, want %q", got, want)
 		}
 	}
 	cmd.Process.Signal(syscall.SIGTERM)
@@ -50,7 +50,7 @@ func TestSystemdNotifications(t *testing.T) {
 		got = readNotification(t, c)
 	}
 	if got != "STOPPING=1" {
-		t.Errorf("systemd was told %q", got)
+		t.Errorf("got notification %q, want STOPPING=1", got)
 	}
 }
 
@@ -76,21 +76,21 @@ func TestWatchdogSkipsStuckService(t *testing.T) {
 			return told.Load() - before
 		}
 		if n := in(10*time.Second + time.Millisecond); n != 10 {
-			t.Errorf("told %d times in 10 s of a service that is well", n)
+			t.Errorf("healthy service: got %d pings in 10 s, want 10", n)
 		}
 		fails.Store(true)
 		if n := in(10 * time.Second); n != 0 {
-			t.Errorf("told %d times of one that fails", n)
+			t.Errorf("failing service: got %d pings, want 0", n)
 		}
 		fails.Store(false)
 		hangs.Store(true)
 		if n := in(10 * time.Second); n != 0 {
-			t.Errorf("told %d times of one that hangs", n)
+			t.Errorf("hung service: got %d pings, want 0", n)
 		}
 		hangs.Store(false)
 		close(release)
 		if n := in(10 * time.Second); n < 9 {
-			t.Errorf("told %d times of one that has recovered", n)
+			t.Errorf("recovered service: got %d pings, want at least 9", n)
 		}
 		w.close()
 	})

@@ -42,7 +42,7 @@ func takePIDFile(path string) (*pidFile, error) {
 }
 
 // errRaced means that another process changed the PID file concurrently, and the attempt must be retried.
-var errRaced = errors.New("the file has changed meanwhile")
+var errRaced = errors.New("PID file was changed concurrently")
 
 func tryPIDFile(path string) (*pidFile, error) {
 	old, err := os.OpenFile(path, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
@@ -96,7 +96,7 @@ func checkStale(old *os.File, path string) error {
 	}
 	pid, err := strconv.Atoi(string(bytes.TrimSpace(text)))
 	if err != nil && len(bytes.TrimSpace(text)) > 0 {
-		return fmt.Errorf("%s is there and holds no process id: it is left alone", path)
+		return fmt.Errorf("%s exists and holds no process id: refusing to overwrite it", path)
 	}
 	if err := unix.Flock(int(old.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return fmt.Errorf("%s is held by process %d, which is running", path, pid)

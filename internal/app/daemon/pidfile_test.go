@@ -24,7 +24,7 @@ func TestPIDFileOfARunningProcessIsAnError(t *testing.T) {
 	for _, how := range [][]string{nil, {"-daemon"}} {
 		out, err := testd(t, dir, append(how, "-pidfile", path, "-listen", "UNIX:up.sock")...).CombinedOutput()
 		if exitCode(err) != 1 || !strings.Contains(string(out), "is held by process "+text+", which is running") {
-			t.Errorf("with %v: status %d, said %q", how, exitCode(err), out)
+			t.Errorf("with %v: exit status %d, output %q", how, exitCode(err), out)
 		}
 	}
 	if b, _ := os.ReadFile(path); string(b) != text+"\n" {
@@ -94,7 +94,7 @@ func TestPIDFileHasOneHolder(t *testing.T) {
 		}
 		wg.Wait()
 		if len(held) != 1 {
-			t.Errorf("%d hold the file", len(held))
+			t.Errorf("got %d holders of the PID file, want 1", len(held))
 		}
 		for _, p := range held {
 			p.remove()

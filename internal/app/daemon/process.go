@@ -108,7 +108,7 @@ func (o *Options) Run(ctx context.Context, program string, stderr io.Writer,
 		}
 	}
 	for _, name := range o.set.UnknownVariables() {
-		p.Log.Warn("a variable in the environment is named like a setting, and there is none of that name",
+		p.Log.Warn("ignoring environment variable that matches no setting",
 			"variable", name)
 	}
 	p.Memory = o.limitMemory()
@@ -177,7 +177,7 @@ func (p *Process) DropPrivileges() error {
 	if paths := p.rootOnlyPaths(); len(paths) > 0 {
 		r, err := startRemover(paths)
 		if err != nil {
-			return fmt.Errorf("-user: start the process that removes %s: %w", paths[0], err)
+			return fmt.Errorf("-user: cannot start the helper process that removes %s at shutdown: %w", paths[0], err)
 		}
 		p.remover = r
 	}
@@ -240,7 +240,7 @@ func (p *Process) finish(err error) {
 	p.watchdog.close()
 	if p.pid != nil && !p.remover.remove(p.pid.path) {
 		if err := p.pid.remove(); err != nil {
-			p.Log.Warn("the -pidfile was not removed", "error", err)
+			p.Log.Warn("cannot remove the -pidfile", "error", err)
 		}
 	}
 	p.remover.close()

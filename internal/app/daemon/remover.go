@@ -57,7 +57,7 @@ func startRemover(paths []string) (*remover, error) {
 	}
 	defer null.Close()
 	// Starting the helper through /proc/self/exe gives it a different process name, so killall on the daemon misses it.
-	name := filepath.Base(os.Args[0]) + ": removes at the end"
+	name := filepath.Base(os.Args[0]) + ": cleanup helper"
 	proc, err := os.StartProcess("/proc/self/exe", append([]string{name}, paths...), &os.ProcAttr{
 		Dir:   "/",
 		Env:   append(os.Environ(), removerVariable+"=1", "GOMAXPROCS=1"),
@@ -73,7 +73,7 @@ func startRemover(paths []string) (*remover, error) {
 	replyW.Close()
 	if _, err := r.replies.ReadString('\n'); err != nil {
 		r.close()
-		return nil, fmt.Errorf("it ended: %w", err)
+		return nil, fmt.Errorf("helper exited: %w", err)
 	}
 	return r, nil
 }

@@ -87,7 +87,7 @@ func (s *Service) ServeClients(serve map[string]func(net.Listener) error, keepRu
 			err := serve[l.flag](l.Listener)
 			s.listenerStopped("clients", l, err)
 			if left.Add(-1) == 0 && err == nil && !keepRunning && !s.stopping.Load() {
-				s.process.Log.Info("the clients that there were have gone, and no others can come")
+				s.process.Log.Info("stopping: all inherited client connections have closed")
 				s.requestStop(nil)
 			}
 		})

@@ -70,12 +70,12 @@ func (o *Options) signals(ctx context.Context, p *Process) (stopped context.Cont
 
 func (p *Process) reopenLog() {
 	if err := p.output.reopen(); err != nil {
-		p.Log.Warn("the log file was not opened anew: the log goes on in the old one", "error", err)
+		p.Log.Warn("cannot reopen the log file; still writing to the old file", "error", err)
 		return
 	}
 	if p.detached {
 		if err := p.output.captureCrashes(); err != nil {
-			p.Log.Warn("a crash would not be logged", "error", err)
+			p.Log.Warn("cannot redirect crash reports to the log file", "error", err)
 		}
 	}
 }

@@ -53,14 +53,14 @@ func TestSignals(t *testing.T) {
 			if !c.stops {
 				// Pending signals are delivered in numeric order, not in the order sent, so wait until this signal has
 				// been delivered before sending the next.
-				testutil.Eventually(t, "the signal was taken", func() bool {
+				testutil.Eventually(t, "the signal is delivered", func() bool {
 					return strings.Trim(strings.Join(processStatus(t, cmd.Process.Pid)["ShdPnd"], ""), "0") == ""
 				})
 				if pidOf(filepath.Join(dir, "up.sock")) != cmd.Process.Pid {
-					t.Fatal("it does not answer any more")
+					t.Fatal("the daemon stopped responding")
 				}
 				if slices.Contains(c.args, "-reload") {
-					testutil.Eventually(t, "it reads its files again", func() bool {
+					testutil.Eventually(t, "the daemon reloads", func() bool {
 						_, err := os.Stat(filepath.Join(dir, "again"))
 						return err == nil
 					})
@@ -69,7 +69,7 @@ func TestSignals(t *testing.T) {
 			}
 			testutil.Ended(t, cmd.Process.Pid)
 			if _, err := os.Lstat(filepath.Join(dir, "run.pid")); !os.IsNotExist(err) {
-				t.Errorf("it did not stop cleanly: %v", err)
+				t.Errorf("unclean shutdown, the PID file remains: %v", err)
 			}
 		})
 	}
@@ -87,7 +87,7 @@ func TestHangupBeforeReady(t *testing.T) {
 	testutil.OK(t, syscall.Kill(os.Getpid(), syscall.SIGHUP))
 	<-out.entered
 	if len(reloads) > 0 || stopped.Err() != nil {
-		t.Error("files were read again by a service that has not started, or it was stopped")
+		t.Error("SIGHUP before Ready reloaded or stopped the service")
 	}
 	close(p.ready)
 	<-reloads
@@ -97,7 +97,7 @@ func TestLogFileIsReopened(t *testing.T) {
 	dir := testutil.ShortDir(t)
 	log := filepath.Join(dir, "log")
 	pid := startDetachedTestd(t, dir, "-log-file", "log")
-	testutil.Eventually(t, "it says that it is ready", func() bool { // -daemon may return before this is logged
+	testutil.Eventually(t, "the daemon logs that it is ready", func() bool { // -daemon may return before this is logged
 		b, err := os.ReadFile(log)
 		return err == nil && strings.Contains(string(b), "msg=ready")
 	})
@@ -140,7 +140,7 @@ func TestSyslogHasTheLevelsAndNoTime(t *testing.T) {
 		"warning: level=WARN msg=c node=n1\n" +
 		"err: level=ERROR+4 msg=d node=n1\n"
 	if f.String() != want {
-		t.Errorf("syslog was told\n%s, want\n%s", f.String(), want)
+		t.Errorf("syslog received\n%s, want\n%s", f.String(), want)
 	}
 }
 
@@ -155,7 +155,7 @@ func TestSignalSentTwice(t *testing.T) {
 		}
 		testutil.Ended(t, cmd.Process.Pid)
 		if _, err := os.Lstat(filepath.Join(dir, "run.pid")); !os.IsNotExist(err) {
-			t.Fatalf("it did not stop cleanly: %v", err)
+			t.Fatalf("unclean shutdown, the PID file remains: %v", err)
 		}
 	}
 }

@@ -23,13 +23,13 @@ func (a access) setOwnerAndMode(path string, perms fs.FileMode) error {
 		return &fs.PathError{Op: "stat", Path: path, Err: err}
 	}
 	if st.Mode&unix.S_IFMT != unix.S_IFSOCK {
-		return fmt.Errorf("%s is no longer the socket that was made there", path)
+		return fmt.Errorf("%s was replaced and is no longer a socket", path)
 	}
 	if err := unix.Fchownat(fd, "", a.uid, a.gid, unix.AT_EMPTY_PATH); err != nil {
 		err = &fs.PathError{Op: "chown", Path: path, Err: err}
 		if os.Geteuid() != 0 {
-			return config.Hint(err, "Only root can give a socket to any user or group, and others to a group of their "+
-				"own:\nin a service's unit SupplementaryGroups= adds groups.")
+			return config.Hint(err, "Only root can change a socket's owner. Other users can only choose one of "+
+				"their own groups.\nIn a systemd unit, add the group with SupplementaryGroups=.")
 		}
 		return err
 	}

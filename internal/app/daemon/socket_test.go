@@ -52,7 +52,7 @@ func TestSocketStaleOrLive(t *testing.T) {
 	testutil.OK(t, err)
 	out, err := testd(t, dir, "-daemon", "-listen", "UNIX:up.sock", "-sockperms", "600").CombinedOutput()
 	if exitCode(err) != 1 || !strings.Contains(string(out), "another process listens there") {
-		t.Errorf("over a live socket: status %d, said %q", exitCode(err), out)
+		t.Errorf("over a live socket: exit status %d, output %q", exitCode(err), out)
 	}
 	l.(*net.UnixListener).SetUnlinkOnClose(false)
 	l.Close()
@@ -70,7 +70,7 @@ func TestSetOwnerAndModeRejectsLinks(t *testing.T) {
 	testutil.OK(t, os.Symlink(target, link))
 	for _, path := range []string{link, target} {
 		if err := (access{uid: 65534, gid: -1}).setOwnerAndMode(path, 0o666); err == nil {
-			t.Errorf("%s was handed over", path)
+			t.Errorf("setOwnerAndMode(%s) succeeded, want an error", path)
 		}
 	}
 	info, err := os.Stat(target)

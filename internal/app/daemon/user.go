@@ -34,7 +34,7 @@ func lookupAccount(text string) (*account, error) {
 	case grouped && isID(name):
 		a.uid, _ = strconv.Atoi(name)
 	case isID(name):
-		return nil, fmt.Errorf("there is no user %s, whose group would be known: give UID:GROUP", name)
+		return nil, fmt.Errorf("UID %s is not in the password database, so its group is unknown: use UID:GROUP", name)
 	default:
 		return nil, err
 	}
@@ -50,7 +50,7 @@ func lookupAccount(text string) (*account, error) {
 	}
 	ids, err := u.GroupIds()
 	if err != nil {
-		return nil, fmt.Errorf("the groups of %s: %w", name, err)
+		return nil, fmt.Errorf("cannot look up the groups of %s: %w", name, err)
 	}
 	for _, id := range ids {
 		gid, err := strconv.Atoi(id)
@@ -139,16 +139,16 @@ func (a *account) become() error {
 		return nil // already running as that user
 	}
 	if err := syscall.Setgroups(a.groups); err != nil {
-		return fmt.Errorf("-user %s: set the groups: %w", a.name, err)
+		return fmt.Errorf("-user %s: cannot set supplementary groups: %w", a.name, err)
 	}
 	if err := syscall.Setgid(a.gid); err != nil {
-		return fmt.Errorf("-user %s: set the group: %w", a.name, err)
+		return fmt.Errorf("-user %s: cannot set the GID: %w", a.name, err)
 	}
 	if err := syscall.Setuid(a.uid); err != nil {
-		return fmt.Errorf("-user %s: set the user: %w", a.name, err)
+		return fmt.Errorf("-user %s: cannot set the UID: %w", a.name, err)
 	}
 	if a.uid != 0 && syscall.Setuid(0) == nil {
-		return fmt.Errorf("-user %s: the process could still become root again", a.name)
+		return fmt.Errorf("-user %s: failed to drop privileges: the process can still regain root", a.name)
 	}
 	return nil
 }

@@ -97,13 +97,13 @@ func TestDropPrivileges(t *testing.T) {
 func TestUnknownUser(t *testing.T) {
 	for user, want := range map[string]string{
 		"no-such-user":        `there is no user "no-such-user"`,
-		"4000000":             "give UID:GROUP",
+		"4000000":             "use UID:GROUP",
 		"root:no-such-group":  `there is no group "no-such-group"`,
 		"no-such-user:nobody": `there is no user "no-such-user"`,
 	} {
 		out, err := testd(t, testutil.ShortDir(t), "-daemon", "-user", user, "-listen", "UNIX:up.sock").CombinedOutput()
 		if exitCode(err) != 2 || !strings.Contains(string(out), want) {
-			t.Errorf("-user %s: status %d, said %q", user, exitCode(err), out)
+			t.Errorf("-user %s: exit status %d, output %q", user, exitCode(err), out)
 		}
 	}
 }
@@ -121,6 +121,6 @@ func TestOnlyRootCanSwitchUser(t *testing.T) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
 	out, err := cmd.CombinedOutput()
 	if exitCode(err) != 1 || !strings.Contains(string(out), "only root can become another user") {
-		t.Errorf("status %d, said %q", exitCode(err), out)
+		t.Errorf("exit status %d, output %q", exitCode(err), out)
 	}
 }

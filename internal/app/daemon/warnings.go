@@ -14,15 +14,15 @@ func (p *Process) warnAboutSocketFlags() {
 	switch {
 	case len(flags) == 0:
 	case p.clientSocket == "":
-		p.Log.Warn("no -listen is a unix socket that this process makes: what says who may connect to one has no "+
-			"effect", "flags", strings.Join(flags, ", "))
+		p.Log.Warn("this process creates no Unix socket for clients, so setting the socket owner or permissions has "+
+			"no effect", "flags", strings.Join(flags, ", "))
 	default:
 		info, err := os.Lstat(p.clientSocket)
 		if err != nil {
 			return // the socket was removed
 		}
 		for _, who := range p.options.lockedOut(info.Mode()) {
-			p.Log.Warn(who+" can't connect: that takes the right to write to the socket, as -sockperms 660 gives it",
+			p.Log.Warn(who+" cannot connect without write permission on the socket; use -sockperms 660, for example",
 				"socket", p.clientSocket, "permissions", fmt.Sprintf("%o", info.Mode().Perm()))
 		}
 	}
@@ -46,8 +46,8 @@ func (o *Options) lockedOut(mode fs.FileMode) (list []string) {
 		bits fs.FileMode
 		flag string
 	}{
-		{"the sockets' owner", mode >> 6 & 7, o.sockOwner},
-		{"the sockets' group", mode >> 3 & 7, o.sockGroup},
+		{"the socket's owner", mode >> 6 & 7, o.sockOwner},
+		{"the socket's group", mode >> 3 & 7, o.sockGroup},
 	} {
 		if who.bits&2 == 0 && (who.flag != "" || o.sockPerms != nil && who.bits != 0) {
 			list = append(list, who.name)

@@ -20,10 +20,10 @@ func TestLockedOut(t *testing.T) {
 		{Options{sockPerms: perms(0o660)}, 0o660, ""},
 		{Options{sockPerms: perms(0o600)}, 0o600, ""},
 		{Options{sockPerms: perms(0o222)}, 0o222, ""},
-		{Options{sockPerms: perms(0o440)}, 0o440, "the sockets' owner, the sockets' group"},
-		{Options{sockPerms: perms(0o640)}, 0o640, "the sockets' group"},
-		{Options{sockPerms: perms(0o600), sockGroup: "www"}, 0o600, "the sockets' group"},
-		{Options{sockGroup: "www"}, 0o755, "the sockets' group"}, // mode set by the umask
+		{Options{sockPerms: perms(0o440)}, 0o440, "the socket's owner, the socket's group"},
+		{Options{sockPerms: perms(0o640)}, 0o640, "the socket's group"},
+		{Options{sockPerms: perms(0o600), sockGroup: "www"}, 0o600, "the socket's group"},
+		{Options{sockGroup: "www"}, 0o755, "the socket's group"}, // mode set by the umask
 		{Options{sockOwner: "www"}, 0o755, ""},
 	} {
 		if got := strings.Join(test.options.lockedOut(test.mode), ", "); got != test.want {
@@ -40,7 +40,7 @@ func TestStartupWarnings(t *testing.T) {
 		args []string
 		want string
 	}{
-		"permissions": {[]string{"-sockperms", "440"}, "the sockets' group can't connect"},
+		"permissions": {[]string{"-sockperms", "440"}, "the socket's group cannot connect"},
 		"no socket":   {[]string{"-sockperms", "660"}, "has no effect\" flags=-sockperms"},
 		"variable":    {nil, "variable=TESTD_SOCKPERM"},
 	} {
@@ -58,7 +58,7 @@ func TestStartupWarnings(t *testing.T) {
 			killLater(t, filepath.Join(dir, "pid"))
 			log, err := os.ReadFile(filepath.Join(dir, "log"))
 			if err != nil || strings.Count(string(log), test.want) != 1 {
-				t.Errorf("%v, and the log is without %q, or has it more than once:\n%s", err, test.want, log)
+				t.Errorf("read error %v; want %q exactly once in the log:\n%s", err, test.want, log)
 			}
 		})
 	}

@@ -35,18 +35,18 @@ type Options struct {
 func Flags(set *config.Set) *Options {
 	o := &Options{set: set, maxValue: wire.MaxLongValue}
 	set.Group("Clients of other protocols")
-	set.Addresses(&o.memcached, "memcached", "where programs that speak to memcached connect; may be repeated")
-	set.Addresses(&o.redis, "redis", "where programs that speak to Redis connect; may be repeated")
+	set.Addresses(&o.memcached, "memcached", "address to listen on for memcached clients; may be repeated")
+	set.Addresses(&o.redis, "redis", "address to listen on for Redis clients; may be repeated")
 	set.List("sessiond", "UDP:HOST:PORT", "UDP:HOST:PORT, or UDP:PORT for all interfaces",
-		"where stunnel asks for sessions; may be repeated", o.addSessiond)
-	set.Bool(&o.allowFlush, "allow-flush", "let clients delete all that programs keep here: flush_all of memcached, "+
-		"FLUSHALL and FLUSHDB of Redis; sessions of TLS stay")
+		"address to listen on for stunnel's session cache requests; may be repeated", o.addSessiond)
+	set.Bool(&o.allowFlush, "allow-flush", "let clients delete all Redis and memcached keys with FLUSHALL, FLUSHDB "+
+		"or flush_all; TLS sessions are kept")
 	set.String(&o.passwordFile, "redis-password-file", "FILE", "the path of a file",
-		"the password that clients of -redis have to give is the first line of this file")
+		"require Redis clients to authenticate with the password on the first line of this file")
 	set.Bool(&o.allowRemove, "sessiond-remove",
-		"let stunnel delete sessions, which it does also when its own cache is full")
+		"let stunnel delete sessions; note that it also deletes them when its local cache is full")
 	set.Func("max-value", "SIZE", "a size from 1 to 4095KiB such as 64KiB", "4095KiB",
-		"the largest value that clients of -redis can store, and up to 1MiB also those of -memcached", o.setMaxValue)
+		"maximum size of a Redis or memcached value; memcached values never exceed 1MiB", o.setMaxValue)
 	return o
 }
 
@@ -102,7 +102,8 @@ func (o *Options) Check(tls *config.TLS) error {
 	for _, at := range o.sessiond {
 		sockets = append(sockets, config.ListenAddr{Flag: "-sessiond", Text: formatUDP(at), At: at})
 	}
-	return cmp.Or(tls.RequireCerts("-memcached", o.memcached), tls.RequireCerts("-redis", o.redis), config.CheckNoOverlap(sockets))
+	return cmp.Or(tls.RequireCerts("-memcached", o.memcached), tls.RequireCerts("-redis", o.redis),
+		config.CheckNoOverlap(sockets))
 }
 
 // ListenAddrs returns the memcached and Redis listen addresses, so that the caller can check them for conflicts with
@@ -119,8 +120,8 @@ func (o *Options) LoadCredentials(tls *config.TLS, user int, log *slog.Logger) e
 	config.WarnPlain(log, "-redis", o.redis)
 	for _, at := range o.sessiond {
 		if !at.Loopback() {
-			log.Warn("sessions cross the network unencrypted, and anybody who reaches this address can read and "+
-				"change them: a dc_client on stunnel's machine, with -sessiond UDP:127.0.0.1:PORT, prevents that",
+			log.Warn("traffic on this address is unencrypted, and anyone who can reach it can read and change "+
+				"sessions; run dc_client on stunnel's machine with -sessiond UDP:127.0.0.1:PORT",
 				"flag", "-sessiond", "address", formatUDP(at))
 		}
 	}
@@ -141,13 +142,13 @@ func (o *Options) readPassword(user int) error {
 		o.password, err = textfile.Secret(o.passwordFile, "password")
 	}
 	if err == nil && len(o.password) > maxPassword {
-		err = fmt.Errorf("%s:1: the line has %d bytes, a password may have %d", o.passwordFile, len(o.password),
+		err = fmt.Errorf("%s:1: the password is %d bytes long; the maximum is %d", o.passwordFile, len(o.password),
 			maxPassword)
 	}
 	dir := filepath.Dir(o.passwordFile)
 	// Do not print the value: it may be the password itself.
 	if errors.Is(err, fs.ErrNotExist) && (dir == "." || dir == "/") {
-		err = errors.New("there is no such file: the flag takes the path of a file with the password")
+		err = errors.New("no such file: the flag takes the path of a file that contains the password")
 	}
 	return config.UnusableFile("-redis-password-file", err)
 }

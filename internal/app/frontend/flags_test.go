@@ -25,14 +25,16 @@ func parseFlags(args ...string) (*Options, *config.TLS, error) {
 }
 
 func TestFlags(t *testing.T) {
-	o, _, err := parseFlags(strings.Fields(`-memcached IP:11211 -memcached UNIX:/m -redis IP:6379 -sessiond UDP:1,udp:[::1]:2
-		-allow-flush -max-value 64KiB`)...)
+	o, _,
+		err := parseFlags(strings.Fields(`-memcached IP:11211 -memcached UNIX:/m -redis IP:6379
+		-sessiond UDP:1,udp:[::1]:2 -allow-flush -max-value 64KiB`)...)
 	testutil.OK(t, err)
-	if len(o.memcached) != 2 || len(o.redis) != 1 || !o.allowFlush || o.maxValue != 64<<10 || len(o.ListenAddrs()) != 3 {
+	if len(o.memcached) != 2 || len(o.redis) != 1 || !o.allowFlush || o.maxValue != 64<<10 ||
+		len(o.ListenAddrs()) != 3 {
 		t.Errorf("got %+v", o)
 	}
 	if len(o.sessiond) != 2 || formatUDP(o.sessiond[0]) != "UDP:1" || formatUDP(o.sessiond[1]) != "UDP:[::1]:2" {
-		t.Errorf("stunnel asks at %v", o.sessiond)
+		t.Errorf("got -sessiond addresses %v", o.sessiond)
 	}
 }
 
@@ -41,15 +43,15 @@ func TestBadFlags(t *testing.T) {
 		"-sessiond TLS:9": `-sessiond takes UDP:HOST:PORT, or UDP:PORT for all interfaces: not "TLS:9"`,
 		"-sessiond UDP:h:x": `-sessiond takes UDP:HOST:PORT, or UDP:PORT for all interfaces: address "IP:h:x": ` +
 			`port "x" is not a number up to 65535`,
-		"-sessiond IP:9 -sessiond 127.0.0.1:9": "-sessiond UDP:9 and -sessiond UDP:127.0.0.1:9 are the same " +
-			"place: each needs one of its own",
+		"-sessiond IP:9 -sessiond 127.0.0.1:9": "-sessiond UDP:9 and -sessiond UDP:127.0.0.1:9 overlap: use a " +
+			"different address for each",
 		"-redis IP:1 -max-value 4MiB":      `-max-value takes a size from 1 to 4095KiB such as 64KiB, not "4MiB"`,
 		"-redis IP:1 -max-value 0":         `-max-value takes a size from 1 to 4095KiB such as 64KiB, not "0"`,
 		"-max-value 1":                     "-max-value has no effect without -memcached or -redis",
 		"-memcached IP:1 -sessiond-remove": "-sessiond-remove has no effect without -sessiond",
 		"-redis-password-file /p":          "-redis-password-file has no effect without -redis",
-		"-memcached TLS:h:1": "-memcached TLS:h:1 needs a certificate: give -certs DIR, a directory that \"dc_admin " +
-			"certs new\" has made",
+		"-memcached TLS:h:1": "-memcached TLS:h:1 needs a certificate: set -certs to a directory created by " +
+			"\"dc_admin certs new\"",
 	} {
 		if _, _, err := parseFlags(strings.Fields(args)...); err == nil || err.Error() != want {
 			t.Errorf("%q: got  %v\nwant %s", args, err, want)
@@ -63,7 +65,7 @@ func TestPasswordFile(t *testing.T) {
 		"\ufeffsecret\r\n": "", "s\x00e\x00c\x00r\x00e\x00t\x00": "is in UTF-16",
 		"\nsecret": ":1: the line is empty", "": ":1: the line is empty",
 		"secret \n": ":1: the line ends in a blank", `"secret"`: ":1: the line is in quotes",
-		strings.Repeat("x", 513): ":1: the line has 513 bytes, a password may have 512",
+		strings.Repeat("x", 513): ":1: the password is 513 bytes long; the maximum is 512",
 	} {
 		path := filepath.Join(t.TempDir(), "password")
 		testutil.OK(t, os.WriteFile(path, []byte(text), 0o600))

@@ -13,7 +13,7 @@ func (s *Servers) collect(out metrics.Out) {
 			return
 		}
 		out.Counter("frontend_requests_total",
-			"Commands of other protocols, by protocol, command and what came of them.", float64(n),
+			"Redis, memcached and stunnel requests, by protocol, command and status.", float64(n),
 			"protocol", protocol, "command", command, "status", metrics.Status(status))
 	}
 	if s.memcached != nil {
@@ -34,8 +34,8 @@ func (s *Servers) collect(out metrics.Out) {
 		for reason, n := range map[string]uint64{"stranger": stats.Strangers, "late": stats.Late,
 			"malformed": stats.Broken, "remove": stats.Ignored, "overload": stats.Overloaded} {
 			out.Counter("frontend_requests_dropped_total",
-				"Requests of stunnel that were not carried out: from outside private networks, too late, malformed, "+
-					"a removal that is not allowed, or too many at a time.",
+				"Dropped stunnel requests, by reason: source outside private networks, too late, malformed, removal "+
+					"not allowed, or overload.",
 				float64(n), "protocol", "sessiond", "reason", reason)
 		}
 	}

@@ -29,7 +29,7 @@ func passed(err error) (remark Remark, ok bool) { return remark, err == nil || e
 const pollInterval = 100 * time.Millisecond
 
 // ErrStuck is returned when a health check times out.
-var ErrStuck = errors.New("no answer in time")
+var ErrStuck = errors.New("health check timed out")
 
 // Shared wraps check so that it returns within timeout, even if check hangs. Concurrent calls share a single run of
 // check (singleflight), so hung checks do not pile up.

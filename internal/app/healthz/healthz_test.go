@@ -37,10 +37,10 @@ func TestSharedRunsCheckOnce(t *testing.T) {
 		close(release)
 		wg.Wait()
 		if asked.Load() != 1 {
-			t.Errorf("asked %d times at once", asked.Load())
+			t.Errorf("check ran %d times, want 1", asked.Load())
 		}
 		if err := check(t.Context()); err != bad || asked.Load() != 2 {
-			t.Errorf("the next one: %v, asked %d times", err, asked.Load())
+			t.Errorf("next call: got %v after %d runs, want the error after 2", err, asked.Load())
 		}
 	})
 }
@@ -60,12 +60,12 @@ func TestSharedGivesUpOnACheckThatHangs(t *testing.T) {
 			}
 		}
 		if asked.Load() != 1 {
-			t.Errorf("%d calls hang", asked.Load())
+			t.Errorf("got %d hung checks, want 1", asked.Load())
 		}
 		close(release)
 		synctest.Wait()
 		if err := check(t.Context()); err != nil {
-			t.Errorf("after it came back: %v", err)
+			t.Errorf("after the check recovered: %v", err)
 		}
 	})
 }
@@ -79,15 +79,15 @@ func TestHandler(t *testing.T) {
 		return w.Code, w.Body.String()
 	}
 	if code, body := ask(); code != 200 || body != "ok\n" {
-		t.Errorf("well: %d %q", code, body)
+		t.Errorf("healthy: got %d %q", code, body)
 	}
 	err = errors.New("no leader")
 	if code, body := ask(); code != 503 || body != "no leader\n" {
-		t.Errorf("not well: %d %q", code, body)
+		t.Errorf("unhealthy: got %d %q", code, body)
 	}
 	err = healthz.Remark("the disk is nearly full")
 	if code, body := ask(); code != 200 || body != "ok, but the disk is nearly full\n" {
-		t.Errorf("well, with a remark: %d %q", code, body)
+		t.Errorf("healthy with a remark: got %d %q", code, body)
 	}
 }
 
@@ -104,7 +104,7 @@ func TestAwait(t *testing.T) {
 			return nil
 		})
 		if err != nil || asked != 4 {
-			t.Errorf("asked %d times: %v", asked, err)
+			t.Errorf("got %d checks and error %v, want 4 and nil", asked, err)
 		}
 		testutil.OK(t, healthz.Await(ctx, func(context.Context) error { return healthz.Remark("not all is well") }))
 		err = healthz.Await(ctx, func(context.Context) error { return errors.New("never") })

@@ -110,7 +110,7 @@ func TestManyRequests(t *testing.T) {
 	close(end)
 	for range maxBusy {
 		if got := <-ended; !strings.HasPrefix(got, "200") {
-			t.Errorf("a request that was being answered: %s", got)
+			t.Errorf("in-flight request: got %s, want 200", got)
 		}
 	}
 	if code, err := get(t, "tcp", at, "/v1/status"); err != nil || code != http.StatusOK {

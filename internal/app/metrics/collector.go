@@ -55,24 +55,24 @@ func (out Out) Listener(prefix string, s *serve.Stats, labels ...string) {
 	counter := func(name, help string, v float64, more ...string) {
 		out.Counter(prefix+name, help, v, append(more, labels...)...)
 	}
-	gauge("requests_in_flight", "Requests that the store is busy with.", float64(s.InFlight))
-	gauge("requests_in_flight_bytes", "Bytes of requests that the store is busy with.", float64(s.Held))
+	gauge("requests_in_flight", "Requests currently being executed.", float64(s.InFlight))
+	gauge("requests_in_flight_bytes", "Total size of the requests currently being executed.", float64(s.Held))
 	counter("requests_overload_total",
-		"Requests answered as failed at once because too many were in flight.", float64(s.Overloaded))
-	gauge("connections", "Clients' connections that are open.", float64(s.Connections))
+		"Requests rejected because too many were in flight.", float64(s.Overloaded))
+	gauge("connections", "Open client connections.", float64(s.Connections))
 	gauge("connections_limit",
-		"The most clients' connections that may be open; more are closed at once.", float64(s.MaxConns))
-	counter("connections_accepted_total", "Clients' connections taken.", float64(s.Accepted))
+		"Maximum number of open client connections; further connections are refused.", float64(s.MaxConns))
+	counter("connections_accepted_total", "Client connections accepted.", float64(s.Accepted))
 	counter("connections_refused_total",
-		"Clients' connections closed at once because too many were open.", float64(s.Refused))
+		"Client connections refused because too many were open.", float64(s.Refused))
 	for reason, n := range map[string]uint64{"malformed": s.Broken, "stalled": s.Stalled, "idle": s.Idled} {
-		counter("connections_dropped_total", "Clients' connections that this side closed: malformed traffic, "+
-			"stalled in the middle of a message or an answer, or idle.", float64(n), "reason", reason)
+		counter("connections_dropped_total", "Client connections closed by the server, by reason: malformed "+
+			"traffic, stalled during a request or response, or idle.", float64(n), "reason", reason)
 	}
 	counter("received_bytes_total", "Bytes received from clients.", float64(s.BytesIn))
 	counter("sent_bytes_total", "Bytes sent to clients.", float64(s.BytesOut))
 	gauge("untaken_answer_bytes",
-		"Bytes of answers that wait for their clients to take them.", float64(s.Untaken))
+		"Bytes of buffered responses that clients have not read yet.", float64(s.Untaken))
 }
 
 func desc(name, help string, labels []string) *prometheus.Desc {

@@ -67,12 +67,12 @@ func checkExpr(report func(format string, args ...any), where, expr string, samp
 		}
 	}
 	if !found {
-		report("%s: %q names no metric of ours", where, expr)
+		report("%s: %q uses no known metric", where, expr)
 	}
 	for _, m := range by.FindAllStringSubmatch(expr, -1) {
 		for name := range strings.SplitSeq(m[1], ",") {
 			if name = strings.TrimSpace(name); name != "" && !slices.Contains(known, name) {
-				report("%s: nothing in it has a label %s", where, name)
+				report("%s: no metric in the expression has the label %s", where, name)
 			}
 		}
 	}
@@ -144,11 +144,11 @@ func TestDashboardNamesMetricsThatExist(t *testing.T) {
 	queries := 0
 	for _, p := range board.Panels {
 		if ids[p.ID] {
-			t.Errorf("panel %q has another's id", p.Title)
+			t.Errorf("panel %q has a duplicate id", p.Title)
 		}
 		ids[p.ID] = true
 		if p.GridPos.X+p.GridPos.W > 24 {
-			t.Errorf("panel %q reaches over the edge", p.Title)
+			t.Errorf("panel %q is wider than the grid", p.Title)
 		}
 		if p.Type != "row" && len(p.Targets) == 0 {
 			t.Errorf("panel %q shows nothing", p.Title)

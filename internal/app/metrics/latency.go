@@ -32,7 +32,7 @@ const endOfOps = wire.OpLoad + wire.StateOpsNow
 func NewLatency(reg prometheus.Registerer) *Latency {
 	vec := prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name:    "distcache_request_duration_seconds",
-		Help:    "Time from a request's arrival to its answer.",
+		Help:    "Time from receiving a request to responding to it.",
 		Buckets: Latencies,
 	}, []string{"operation"})
 	l := new(Latency)
@@ -67,8 +67,8 @@ func (l *Latency) Observe(op wire.Op, _ wire.Status, took time.Duration) {
 func Observe[Command any](reg prometheus.Registerer, protocol string) func(Command, wire.Status, time.Duration) {
 	h := prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name: "distcache_frontend_request_duration_seconds",
-		Help: "Time from the arrival of a command of another protocol to its end, but for what it waited for " +
-			"something to take.",
+		Help: "Duration of Redis, memcached and stunnel requests, excluding the time that blocking commands wait " +
+			"for data.",
 		Buckets:     Latencies,
 		ConstLabels: prometheus.Labels{"protocol": protocol},
 	})
@@ -125,9 +125,9 @@ func (s *slowest) collector(protocol string) Collector {
 				delete(s.byCommand, command)
 				continue
 			}
-			out.Gauge("slowest_request_duration_seconds", "How long the slowest request of the last minute took, for "+
-				"commands that had the slowest one for a while.", one.took.Seconds(), "protocol", protocol,
-				"command", command)
+			out.Gauge("slowest_request_duration_seconds", "Duration of the slowest request in the last minute, by "+
+				"command. Only requests that set a new maximum since the previous collection are considered.",
+				one.took.Seconds(), "protocol", protocol, "command", command)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func New() *prometheus.Registry {
 	reg := prometheus.NewRegistry()
 	build := prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "distcache_build_info",
-		Help: "The version of the program and of Go; always 1.",
+		Help: "Always 1; the labels give the program version and the Go version.",
 	}, []string{"version", "goversion"})
 	build.WithLabelValues(config.Version(), runtime.Version()).Set(1)
 	reg.MustRegister(build)
@@ -52,7 +52,7 @@ func Handler(reg *prometheus.Registry) http.Handler {
 		promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes, Timeout: scrapeTimeout})
 }
 
-const requestsHelp = "Requests answered, by operation and the answer's status."
+const requestsHelp = "Completed requests, by operation and response status."
 
 // AddServer registers the request and connection metrics of a distcache protocol server. stats is called on each
 // scrape.
@@ -91,12 +91,12 @@ type Sessions interface {
 func AddSessions(reg prometheus.Registerer, store Sessions, limit uint64) {
 	reg.MustRegister(Collector(func(out Out) {
 		expired, evicted := store.Dropped()
-		out.Gauge("sessions", "Live sessions and records that this process has.", float64(store.Len()))
-		out.Gauge("sessions_limit", "The most sessions and records kept, 0 for no limit.", float64(limit))
+		out.Gauge("sessions", "Unexpired sessions and records stored by this process.", float64(store.Len()))
+		out.Gauge("sessions_limit", "Maximum number of sessions and records, or 0 for no limit.", float64(limit))
 		out.Counter("sessions_expired_total",
-			"Sessions that this process has dropped at the end of their time.", float64(expired))
+			"Sessions removed because they expired.", float64(expired))
 		out.Counter("sessions_evicted_total",
-			"Sessions that this process has pushed out before the end of their time, to keep to the limit.",
+			"Sessions evicted before their expiry to stay within the limits.",
 			float64(evicted))
 	}))
 }
@@ -104,7 +104,7 @@ func AddSessions(reg prometheus.Registerer, store Sessions, limit uint64) {
 // AddCertificate registers gauges for the remaining and total validity of the program's certificate, in days.
 func AddCertificate(reg prometheus.Registerer, daysLeft, lifetimeDays func() float64) {
 	reg.MustRegister(Collector(func(out Out) {
-		out.Gauge("certificate_days_left", "For how many days this program's certificate is valid.", daysLeft())
+		out.Gauge("certificate_days_left", "Days until this program's certificate expires.", daysLeft())
 		out.Gauge("certificate_lifetime_days", "The whole validity period of this program's certificate, in days.",
 			lifetimeDays())
 	}))

@@ -165,36 +165,36 @@ func TestUpstreamMetrics(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	upstream.Add(reg, func() proxy.Status { return status })
 	want := `
-# HELP distcache_proxy_requests_refused_total Requests answered DISCONNECTED because no server took them.
+# HELP distcache_proxy_requests_refused_total Requests that failed with DISCONNECTED because no server was available.
 # TYPE distcache_proxy_requests_refused_total counter
 distcache_proxy_requests_refused_total 1
-# HELP distcache_proxy_requests_retried_total Requests asked once more, of another server or on another connection.
+# HELP distcache_proxy_requests_retried_total Requests retried on another server or connection.
 # TYPE distcache_proxy_requests_retried_total counter
 distcache_proxy_requests_retried_total 2
-# HELP distcache_proxy_writes_unknown_total Writes answered DISCONNECTED because their fate is unknown.
+# HELP distcache_proxy_writes_unknown_total Writes that failed with DISCONNECTED because their outcome is unknown.
 # TYPE distcache_proxy_writes_unknown_total counter
 distcache_proxy_writes_unknown_total 3
-# HELP distcache_upstream_reachable 1 while the server is there, whether or not it can answer for its sessions.
+# HELP distcache_upstream_reachable 1 if the server is reachable, even if it is not ready to serve requests.
 # TYPE distcache_upstream_reachable gauge
 distcache_upstream_reachable{server="IP:a:1"} 1
 distcache_upstream_reachable{server="IP:b:1"} 1
 distcache_upstream_reachable{server="IP:c:1"} 0
-# HELP distcache_upstream_requests_in_flight Requests that the server owes an answer.
+# HELP distcache_upstream_requests_in_flight Requests sent to the server that are waiting for a response.
 # TYPE distcache_upstream_requests_in_flight gauge
 distcache_upstream_requests_in_flight{server="IP:a:1"} 7
 distcache_upstream_requests_in_flight{server="IP:b:1"} 0
 distcache_upstream_requests_in_flight{server="IP:c:1"} 0
-# HELP distcache_upstream_state_change_timestamp_seconds When the server was last found to be there, or not to be.
+# HELP distcache_upstream_state_change_timestamp_seconds Unix time of the server's last state change.
 # TYPE distcache_upstream_state_change_timestamp_seconds gauge
 distcache_upstream_state_change_timestamp_seconds{server="IP:a:1"} 1.7000000005e+09
 distcache_upstream_state_change_timestamp_seconds{server="IP:b:1"} 1.7000000005e+09
 distcache_upstream_state_change_timestamp_seconds{server="IP:c:1"} 1.7000000005e+09
-# HELP distcache_upstream_up 1 while the server is there and can answer for its sessions.
+# HELP distcache_upstream_up 1 if the server is reachable and ready to serve requests.
 # TYPE distcache_upstream_up gauge
 distcache_upstream_up{server="IP:a:1"} 1
 distcache_upstream_up{server="IP:b:1"} 0
 distcache_upstream_up{server="IP:c:1"} 0
-# HELP distcache_upstream_used 1 for the server that requests go to.
+# HELP distcache_upstream_used 1 for the server that currently receives requests.
 # TYPE distcache_upstream_used gauge
 distcache_upstream_used{server="IP:a:1"} 1
 distcache_upstream_used{server="IP:b:1"} 0
@@ -212,6 +212,6 @@ func TestLatencyIgnoresOtherOperations(t *testing.T) {
 	l.Observe(wire.OpHave, wire.OK, time.Second)
 	n, err := promtest.GatherAndCount(reg, "distcache_request_duration_seconds")
 	if err != nil || n != wire.ClientOps {
-		t.Errorf("%d operations are told apart, %v", n, err)
+		t.Errorf("got %d operation labels, error %v; want wire.ClientOps", n, err)
 	}
 }

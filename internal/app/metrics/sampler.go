@@ -21,12 +21,12 @@ import (
 
 const (
 	sampleInterval   = time.Second
-	recentSamples    = 5   // number of samples that loadstats.Recent covers
-	samplesPerStep   = 10  // number of samples that each history point covers
-	historySteps     = 360 // number of history points kept, one hour in total
-	slowWriteSamples = 60  // number of samples searched for the slowest writes
-	maxSlowRequests  = 3   // maximum number of commands listed in loadstats.Recent.Slowest
-	minSlowSeconds   = 1e-3
+	recentSamples    = 5    // number of samples that loadstats.Recent covers
+	samplesPerStep   = 10   // number of samples that each history point covers
+	historySteps     = 360  // number of history points kept, one hour in total
+	slowWriteSamples = 60   // number of samples searched for the slowest writes
+	maxSlowRequests  = 3    // maximum number of commands listed in loadstats.Recent.Slowest
+	minSlowSeconds   = 1e-3 // faster requests are not listed as slow
 )
 
 // A Sampler computes the process's load statistics for the last few seconds and the last hour. Once per second it reads
@@ -107,7 +107,8 @@ func (s *Sampler) slowest(next, last *sample) []loadstats.Slow {
 func (s *Sampler) Stats() loadstats.Figures {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return loadstats.Figures{Recent: s.recent, Protocols: s.protocols, History: loadstats.NewHistory(samplesPerStep, s.history)}
+	history := loadstats.NewHistory(samplesPerStep, s.history)
+	return loadstats.Figures{Recent: s.recent, Protocols: s.protocols, History: history}
 }
 
 // ServeHTTP responds with the current load statistics as JSON.
@@ -143,7 +144,8 @@ type histogram struct {
 
 // takeSample reads the current counters. If a collector fails, its metrics are missing from the sample.
 func (s *Sampler) takeSample() *sample {
-	now := &sample{at: time.Now(), protocols: map[string]*tally{}, callers: map[string]uint64{}, resourceUsage: readResourceUsage()}
+	now := &sample{at: time.Now(), protocols: map[string]*tally{}, callers: map[string]uint64{},
+		resourceUsage: readResourceUsage()}
 	s.callers(func(caller string, requests uint64) { now.callers[caller] += requests })
 	families, _ := s.reg.Gather()
 	for _, f := range families {

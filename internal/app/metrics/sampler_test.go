@@ -65,17 +65,17 @@ func TestSampler(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	if r.P50 < 250e-6 || r.P50 > 500e-6 || r.P99 < 10e-3 || r.P99 > 25e-3 {
-		t.Errorf("half within %v s, 99 %% within %v s", r.P50, r.P99)
+		t.Errorf("got p50 %v s and p99 %v s, want 250-500 µs and 10-25 ms", r.P50, r.P99)
 	}
 	if !reflect.DeepEqual(*told, r) || len(last.Protocols) != 1 || last.Protocols[0].Requests != r.Requests {
-		t.Errorf("told %+v, and by protocol %+v", *told, last.Protocols)
+		t.Errorf("callback got %+v, per-protocol statistics are %+v; want both to match Recent", *told, last.Protocols)
 	}
 	if want := (loadstats.Slow{Request: "distcache get", Took: 0.02}); len(r.Slowest) != 2 || r.Slowest[0] != want {
 		t.Errorf("the slowest requests are %+v", r.Slowest)
 	}
 	want := loadstats.Slow{Request: loadstats.Writes, Took: 0.2, Waited: 0.05, Log: 0.04, Majority: 0.1, Apply: 0.01}
 	if len(r.Slowest) != 2 || r.Slowest[1] != want || r.Round != want.Majority {
-		t.Errorf("%+v: the writes are not; the voters take %v s", r.Slowest, r.Round)
+		t.Errorf("wrong write latency breakdown: got %+v, quorum time %v s", r.Slowest, r.Round)
 	}
 	if h := last.History; len(h.Rate) != 2 || len(h.Memory) != 2 || h.Rate[0] != 100 || h.Rate[1] != 100 {
 		t.Errorf("the history is %+v", h)
@@ -97,7 +97,7 @@ func TestParseProc(t *testing.T) {
 		t.Errorf("ran %v, waited %v", ran, waited)
 	}
 	if parseStatm("1000 0 5 1 0 9 0") != 0 || parseStatm("1000 2 5") <= 0 {
-		t.Error("statm")
+		t.Error("parseStatm did not return the second field")
 	}
 	for _, text := range []string{"", "cpu", "x y", "\n"} { // unexpected formats must not cause a panic
 		parseStat(text)
