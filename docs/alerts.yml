@@ -1,7 +1,9 @@
-# Alert rules for Prometheus, over the metrics of dc_server and dc_client (their -admin address, /metrics). The job label
-# is taken to be one cluster, and one job of its own the proxies. Load them with rule_files; "for" and the bounds are
-# starting points. What is down exposes nothing: the first group goes by the jobs' names, distcache for the servers and
-# distcache-proxies for the proxies, as in daemons.md. Put yours there, and take out the job that there is none of.
+# Prometheus alert rules for dc_server and dc_client, which serve /metrics on their -admin address. Load this file with
+# rule_files. The thresholds and "for" durations are starting points.
+#
+# The rules assume one job per cluster and a separate job for the proxies. A process that is down exports no metrics, so
+# the first group matches on job names: distcache for the servers and distcache-proxies for the proxies, as in
+# daemons.md. Substitute your own job names, and remove any job that you do not have.
 groups:
   - name: distcache-up
     rules:
@@ -11,21 +13,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.job }} is down"
-          description: "It is not running, or its -admin address can't be reached. A cluster goes on while a majority is up; the web server whose proxy it is does full handshakes."
+          description: "The process is not running, or its -admin address is unreachable. A cluster keeps serving while a quorum is up. A web server whose proxy is down falls back to full TLS handshakes."
       - alert: DistcacheAllDown
         expr: max by (job) (up{job=~"distcache.*"}) == 0
         for: 15s
         labels: {severity: critical}
         annotations:
           summary: "All of {{ $labels.job }} is down"
-          description: "Nothing resumes: every handshake is a full one. If they run, what is between them and Prometheus is down."
+          description: "No TLS session can be resumed. If the processes are running, check the network between them and Prometheus."
       - alert: DistcacheNotScraped
         expr: absent(up{job="distcache"}) or absent(up{job="distcache-proxies"})
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Prometheus knows of no {{ $labels.job }}"
-          description: "The job has another name in scrape_configs, no targets, or is gone: no other alert of it can fire."
+          summary: "Prometheus has no targets for {{ $labels.job }}"
+          description: "The job is missing from scrape_configs, has a different name, or has no targets. None of its other alerts can fire."
 
   - name: distcache-server
     rules:
@@ -35,15 +37,15 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no leader"
-          description: "Everything that this node is asked is answered DISCONNECTED. If all nodes say so, a majority of the voters is down or cut off; if one does, it is cut off."
+          description: "All requests to this node fail with DISCONNECTED. If every node reports this, the cluster has lost its quorum. If only one node does, that node is cut off from the others."
       - alert: DistcacheMajorityDown
         expr: |
           sum by (job) (distcache_raft_voter) < floor(max by (job) (distcache_raft_members{kind="voter"}) / 2) + 1
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.job }} has {{ $value }} voters left, fewer than a majority"
-          description: "Everything is answered DISCONNECTED. Start the nodes that are down: it recovers by itself when a majority is up."
+          summary: "{{ $labels.job }} has {{ $value }} voters left and has lost its quorum"
+          description: "All requests fail with DISCONNECTED. Start the nodes that are down. The cluster recovers automatically once a majority is up."
       - alert: DistcacheOneFailureFromStopping
         expr: |
           sum by (job) (distcache_raft_voter) == floor(max by (job) (distcache_raft_members{kind="voter"}) / 2) + 1
@@ -52,76 +54,76 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} has {{ $value }} voters left, and needs all of them"
-          description: "Bring the missing nodes back, or replace those that are gone: dc_admin members, dc_admin remove."
+          description: "One more failure will stop the cluster. Restart the missing nodes, or replace them: see dc_admin members and dc_admin remove."
       - alert: DistcacheDiverged
         expr: max by (job) (distcache_raft_diverged) == 1
         labels: {severity: critical}
         annotations:
           summary: "Members of {{ $labels.job }} have different data"
-          description: "dc_admin check names them. A member that differs from a majority has stopped, and its log gives the command that makes it rejoin."
+          description: "Run dc_admin check to identify them. A member that differs from the majority has stopped, and its log shows the command to rejoin the cluster."
       - alert: DistcacheNodeNotServing
         expr: distcache_raft_role{role=~"joining|removed|stopped"} == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is {{ $labels.role }}"
-          description: "dc_admin status on that node says why."
+          description: "Run dc_admin status on that node to see why."
       - alert: DistcacheLeaderUnsteady
         expr: increase(distcache_raft_leader_changes_total[15m]) > 4
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has seen {{ $value | humanize }} leaders in 15 minutes"
-          description: "Requests wait at each change. Look for slow disks (DistcacheSlowLog), a lossy network, or too little processor time."
+          description: "Requests stall during each leader change. Check for slow disks (DistcacheSlowLog), packet loss, or a shortage of CPU."
       - alert: DistcacheReplicaBehind
         expr: max by (job) (distcache_raft_applied_index) - on (job) group_right () distcache_raft_applied_index > 10000
         for: 2m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is {{ $value | humanize }} log entries behind"
-          description: "It can't keep up, or is cut off from the leader. What it holds does not protect against the loss of another node."
+          description: "The node cannot keep up or is cut off from the leader. Until it catches up, it provides no redundancy for recent writes."
       - alert: DistcacheUpgradeUnfinished
         expr: max by (job) (distcache_raft_level_held) == 1
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "Some nodes of {{ $labels.job }} still run an earlier version"
-          description: "dc_admin status names them. Until they are upgraded, the cluster does without what needs the later one."
+          summary: "Some nodes of {{ $labels.job }} still run an older version"
+          description: "Run dc_admin status to identify them. Features that need the newer version stay disabled until all nodes are upgraded."
       - alert: DistcacheVersionTooEarly
         expr: distcache_raft_reads_level < on (job) group_left () max by (job) (distcache_raft_level)
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} runs a version that can't read what its cluster writes"
-          description: "It gets nothing any more, and does not protect against the loss of another node. Start the later version there."
+          description: "The node no longer receives updates and provides no redundancy. Upgrade it."
       - alert: DistcacheSlowLog
         expr: |
           histogram_quantile(0.99, sum by (job, instance, le) (rate(distcache_log_write_duration_seconds_bucket[5m]))) > 0.1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Writes to the log of {{ $labels.instance }} take {{ $value | humanizeDuration }}"
-          description: "Every ADD and REMOVE waits for the log to be on the disks of a majority."
+          summary: "Raft log writes on {{ $labels.instance }} take {{ $value | humanizeDuration }}"
+          description: "Every write waits until a quorum has fsynced its Raft log, so slow disks delay all writes."
       - alert: DistcacheDiskNearlyFull
         expr: distcache_disk_nearly_full == 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "The disk of {{ $labels.instance }} is nearly full"
-          description: "New sessions are refused while that is so for the leader or a majority; reads and removals go on. dc_admin status says what is free. Make room: it recovers by itself."
+          description: "While the leader or a majority is low on disk space, new sessions are rejected; reads and deletions still work. dc_admin status shows the free space. Free some space, and the cluster recovers automatically."
       - alert: DistcacheDiskFillsUp
         expr: distcache_disk_free_bytes < 2 * distcache_disk_reserve_bytes
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} has {{ $value | humanize1024 }}B free"
-          description: "Soon new sessions will be refused. Make room, or let fewer sessions be kept (-sessions)."
+          description: "New sessions will soon be rejected. Free some disk space, or lower -sessions."
       - alert: DistcacheDiskSlow
         expr: distcache_disk_slow == 1
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} is slow"
-          description: "Writes to the log take longer than -slow-disk. Its node hands leadership over if another's disk is quicker. Look at the disk before it fails."
+          description: "Raft log writes take longer than -slow-disk. If this node is the leader, it transfers leadership to a node with a faster disk. Check the disk, which may be failing."
       - alert: DistcacheFlushesStopped
         expr: |
           distcache_raft_applied_index - distcache_raft_flushed_index > 0
@@ -129,15 +131,15 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} does not write its state file"
-          description: "Nothing is lost, as the log has it all; but the log can't be trimmed."
+          summary: "{{ $labels.instance }} has stopped flushing its state file"
+          description: "No data is lost, because all writes are in the Raft log. However, the log cannot be truncated and will keep growing."
       - alert: DistcacheClockWrong
         expr: abs(distcache_clock_offset_seconds) > 5
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: "The clock of {{ $labels.node }} is {{ $value | humanizeDuration }} from the other voters'"
-          description: "One wrong clock changes nothing. When those of a majority are ahead, sessions expire early. Run NTP on all nodes."
+          summary: "The clock of {{ $labels.node }} differs from the voters' median by {{ $value | humanizeDuration }}"
+          description: "A single wrong clock is harmless. If the clocks of a majority are ahead, sessions expire early. Run NTP on all nodes."
       - alert: DistcacheFull
         expr: |
           distcache_sessions / (distcache_sessions_limit > 0) > 0.95
@@ -145,8 +147,8 @@ groups:
         for: 15m
         labels: {severity: info}
         annotations:
-          summary: "{{ $labels.instance }} holds {{ $value | humanizePercentage }} of the sessions it may"
-          description: "At the limit those that expire soonest are dropped early. Raise -sessions or -max-bytes on every node if the memory and the disk allow."
+          summary: "{{ $labels.instance }} is at {{ $value | humanizePercentage }} of its capacity"
+          description: "At the limit, the sessions closest to expiry are evicted. Raise -sessions or -max-bytes on every node if the memory and the disk allow."
       - alert: DistcacheFullOfRecords
         expr: |
           distcache_records / (distcache_sessions_limit > 0) > 0.8
@@ -155,7 +157,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has records at {{ $value | humanizePercentage }} of its limit"
-          description: "At the limit there is no room for TLS sessions, records are dropped, such as logins, and locks are refused. Raise -sessions or -max-bytes on every node."
+          description: "At the limit, TLS sessions cannot be stored, records such as login sessions are evicted, and new locks are rejected. Raise -sessions or -max-bytes on every node."
 
   - name: distcache-clients
     rules:
@@ -169,7 +171,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the requests to {{ $labels.instance }} fail"
-          description: "They are answered DISCONNECTED, or with an error in another protocol. Handshakes go on, without resumption."
+          description: "Clients receive DISCONNECTED, or an error in the Redis and memcached protocols. TLS handshakes still succeed, but without resumption."
       - alert: DistcacheSlow
         expr: |
           histogram_quantile(0.99, sum by (job, instance, operation, le) (rate(distcache_request_duration_seconds_bucket[5m]))) > 0.5
@@ -178,26 +180,26 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.operation }}{{ $labels.protocol }} takes {{ $value | humanizeDuration }} on {{ $labels.instance }}"
-          description: "A TLS handshake, or another program, waits for each request."
+          description: "The 99th percentile latency is high. Each slow request delays a TLS handshake or an application."
       - alert: DistcacheTooManyConnections
         expr: increase(distcache_connections_refused_total[5m]) > 0 or increase(distcache_frontend_connections_refused_total[5m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} turns connections away"
-          description: "Too many are open. Raise the open file limit, or close idle ones (dc_client -idle)."
+          summary: "{{ $labels.instance }} is refusing connections"
+          description: "Too many connections are open. Raise the open file limit, or close idle connections (dc_client -idle)."
       - alert: DistcacheOverloaded
         expr: increase(distcache_requests_overload_total[5m]) > 0 or increase(distcache_frontend_requests_overload_total[5m]) > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has more requests in flight than it takes"
-          description: "What is too much is refused at once."
+          summary: "{{ $labels.instance }} has too many requests in flight"
+          description: "Requests over the limit are rejected immediately."
       - alert: DistcacheMalformedTraffic
         expr: rate(distcache_connections_dropped_total{reason="malformed"}[5m]) > 1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "Something that does not speak distcache connects to {{ $labels.instance }}"
-          description: "Its log says from where; dc_snoop shows what."
+          summary: "{{ $labels.instance }} is receiving malformed traffic"
+          description: "A client is not speaking the distcache protocol. The log shows its address, and dc_snoop shows what it sends."
       - alert: DistcacheCertificateExpires
         # The last quarter of the certificate's lifetime, and at most 14 days.
         expr: distcache_certificate_days_left < 14 unless distcache_certificate_days_left >= distcache_certificate_lifetime_days / 4
@@ -205,7 +207,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.instance }} is valid for {{ $value | humanize }} more days"
-          description: "After that it gets no new connection over TLS. Certificates that were made together expire together. Replace the files (dc_admin certs new -force): no restart is needed."
+          description: "After it expires, new TLS connections fail. Other certificates issued at the same time expire too. Replace the files with dc_admin certs new -force; no restart is needed."
 
   - name: distcache-proxy
     rules:
@@ -214,12 +216,12 @@ groups:
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: "The proxy {{ $labels.instance }} has no server to ask"
-          description: "Everything it is asked is answered DISCONNECTED."
+          summary: "The proxy {{ $labels.instance }} has no usable server"
+          description: "All requests to this proxy fail with DISCONNECTED."
       - alert: DistcacheUpstreamDown
         expr: distcache_upstream_up == 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.server }} can't be used by {{ $labels.instance }}"
-          description: "Down, unreachable or without a leader; another server is used meanwhile, if there is one."
+          description: "The server is down, unreachable or has no leader. The proxy uses another server if one is available."

@@ -1,4 +1,4 @@
-# What the rules of alerts.yml say of a cluster of which more and more is down: promtool test rules alerts_test.yml
+# Unit tests for the rules in alerts.yml. Run them with: promtool test rules alerts_test.yml
 rule_files: [alerts.yml]
 evaluation_interval: 15s
 
@@ -17,7 +17,7 @@ tests:
           - exp_labels: {severity: critical, job: distcache}
             exp_annotations:
               summary: "Members of distcache have different data"
-              description: "dc_admin check names them. A member that differs from a majority has stopped, and its log gives the command that makes it rejoin."
+              description: "Run dc_admin check to identify them. A member that differs from the majority has stopped, and its log shows the command to rejoin the cluster."
       - {eval_time: 6m, alertname: DistcacheDiverged}
 
   - name: one of five is down, then a second, a third, and all
@@ -42,7 +42,7 @@ tests:
           - exp_labels: {severity: warning, job: distcache, instance: n5}
             exp_annotations:
               summary: "n5 of distcache is down"
-              description: "It is not running, or its -admin address can't be reached. A cluster goes on while a majority is up; the web server whose proxy it is does full handshakes."
+              description: "The process is not running, or its -admin address is unreachable. A cluster keeps serving while a quorum is up. A web server whose proxy is down falls back to full TLS handshakes."
       - {eval_time: 4m, alertname: DistcacheOneFailureFromStopping}
       - eval_time: 9m
         alertname: DistcacheOneFailureFromStopping
@@ -50,7 +50,7 @@ tests:
           - exp_labels: {severity: warning, job: distcache}
             exp_annotations:
               summary: "distcache has 3 voters left, and needs all of them"
-              description: "Bring the missing nodes back, or replace those that are gone: dc_admin members, dc_admin remove."
+              description: "One more failure will stop the cluster. Restart the missing nodes, or replace them: see dc_admin members and dc_admin remove."
       - {eval_time: 9m, alertname: DistcacheMajorityDown}
       - {eval_time: 14m, alertname: DistcacheOneFailureFromStopping}
       - eval_time: 14m
@@ -58,8 +58,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: distcache}
             exp_annotations:
-              summary: "distcache has 2 voters left, fewer than a majority"
-              description: "Everything is answered DISCONNECTED. Start the nodes that are down: it recovers by itself when a majority is up."
+              summary: "distcache has 2 voters left and has lost its quorum"
+              description: "All requests fail with DISCONNECTED. Start the nodes that are down. The cluster recovers automatically once a majority is up."
       - {eval_time: 14m, alertname: DistcacheAllDown}
       - eval_time: 18m
         alertname: DistcacheAllDown
@@ -67,7 +67,7 @@ tests:
           - exp_labels: {severity: critical, job: distcache}
             exp_annotations:
               summary: "All of distcache is down"
-              description: "Nothing resumes: every handshake is a full one. If they run, what is between them and Prometheus is down."
+              description: "No TLS session can be resumed. If the processes are running, check the network between them and Prometheus."
       - {eval_time: 18m, alertname: DistcacheNotScraped}
 
   - name: a single node, and no proxies
@@ -86,8 +86,8 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: distcache-proxies}
             exp_annotations:
-              summary: "Prometheus knows of no distcache-proxies"
-              description: "The job has another name in scrape_configs, no targets, or is gone: no other alert of it can fire."
+              summary: "Prometheus has no targets for distcache-proxies"
+              description: "The job is missing from scrape_configs, has a different name, or has no targets. None of its other alerts can fire."
 
   - name: many records, or few and large ones
     interval: 15s
@@ -107,13 +107,13 @@ tests:
           - exp_labels: {severity: warning, instance: many}
             exp_annotations:
               summary: "many has records at 90% of its limit"
-              description: &full "At the limit there is no room for TLS sessions, records are dropped, such as logins, and locks are refused. Raise -sessions or -max-bytes on every node."
+              description: &full "At the limit, TLS sessions cannot be stored, records such as login sessions are evicted, and new locks are rejected. Raise -sessions or -max-bytes on every node."
           - exp_labels: {severity: warning, instance: large}
             exp_annotations:
               summary: "large has records at 85% of its limit"
               description: *full
 
-  - name: a server of memcached that fails, and a certificate that ends
+  - name: failing memcached requests and an expiring certificate
     interval: 15s
     input_series:
       - {series: 'distcache_requests_total{job="distcache", instance="n1", status="ok"}', values: '0+10x80'}
@@ -129,7 +129,7 @@ tests:
           - exp_labels: {severity: critical, job: distcache, instance: n1, protocol: memcached}
             exp_annotations:
               summary: "10% of the requests to n1 fail"
-              description: "They are answered DISCONNECTED, or with an error in another protocol. Handshakes go on, without resumption."
+              description: "Clients receive DISCONNECTED, or an error in the Redis and memcached protocols. TLS handshakes still succeed, but without resumption."
       - {eval_time: 10m, alertname: DistcacheSlow}
       - eval_time: 70m
         alertname: DistcacheCertificateExpires
@@ -137,4 +137,4 @@ tests:
           - exp_labels: {severity: warning, job: distcache, instance: n1}
             exp_annotations:
               summary: "The certificate of n1 is valid for 13.5 more days"
-              description: "After that it gets no new connection over TLS. Certificates that were made together expire together. Replace the files (dc_admin certs new -force): no restart is needed."
+              description: "After it expires, new TLS connections fail. Other certificates issued at the same time expire too. Replace the files with dc_admin certs new -force; no restart is needed."

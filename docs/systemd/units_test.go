@@ -1,4 +1,4 @@
-// Package systemd holds the units against what the programs do.
+// Package systemd tests that the systemd units match the behavior of the programs.
 package systemd
 
 import (
@@ -19,11 +19,11 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A service is what a unit says of how its program is run, and when it is not started again.
+// A service holds the settings of a systemd unit that control how its program is run and restarted.
 type service struct {
 	program string
 	env     []string
-	prevent []string // exit statuses
+	prevent []string // exit statuses that prevent a restart
 }
 
 func parse(t *testing.T, unit string) (s service) {
@@ -46,8 +46,8 @@ func parse(t *testing.T, unit string) (s service) {
 	return s
 }
 
-// startedAgain tells whether systemd would start the program again (Restart=on-failure).
-func (s service) startedAgain(t *testing.T, err error) bool {
+// wouldRestart reports whether systemd, with Restart=on-failure, would restart a program that exited with err.
+func (s service) wouldRestart(t *testing.T, err error) bool {
 	t.Helper()
 	var exit *exec.ExitError
 	if err == nil {
@@ -64,23 +64,23 @@ func (s service) startedAgain(t *testing.T, err error) bool {
 	return true
 }
 
-// No number of starts is the last, and the user's other groups are there, to which a socket may be given.
+// TestUnits checks that the units restart without limit, and keep the supplementary groups that -sockgroup needs.
 func TestUnits(t *testing.T) {
 	for _, unit := range []string{"dc_server.service", "dc_client.service"} {
 		text, err := os.ReadFile(unit)
 		testutil.OK(t, err)
 		if !bytes.Contains(text, []byte("\nStartLimitIntervalSec=0\n")) {
-			t.Errorf("%s is given up after some starts", unit)
+			t.Errorf("%s limits the number of restarts", unit)
 		}
 		if bytes.Contains(text, []byte("\nPrivateUsers=yes\n")) {
-			t.Errorf("%s has no groups but one: -sockgroup can't name another", unit)
+			t.Errorf("%s sets PrivateUsers, which hides the groups that -sockgroup needs", unit)
 		}
 	}
 }
 
-// What systemd's watchdog ends (with SIGABRT, as a crash of Go's runtime does) is started again, and what has wrong
-// settings is not.
-func TestStartedAgain(t *testing.T) {
+// TestRestartPolicy checks that systemd restarts a program killed by SIGABRT (from the watchdog or a Go runtime crash),
+// but not a program that exits because of invalid settings or an unusable data directory.
+func TestRestartPolicy(t *testing.T) {
 	bin, err := testutil.Programs(t.TempDir(), "dc_server", "dc_client")
 	testutil.OK(t, err)
 	for unit, args := range map[string][]string{
@@ -94,14 +94,14 @@ func TestStartedAgain(t *testing.T) {
 				cmd.Env = append(os.Environ(), s.env...)
 				return cmd
 			}
-			if err := command("-nonsense").Run(); err == nil || s.startedAgain(t, err) {
-				t.Errorf("with wrong settings: %v, and systemd tries again", err)
+			if err := command("-nonsense").Run(); err == nil || s.wouldRestart(t, err) {
+				t.Errorf("with wrong settings: %v; want a failure that systemd does not restart", err)
 			}
 
 			if s.program == "dc_server" {
-				for what, err := range endings(t, command) {
-					if err == nil || s.startedAgain(t, err) {
-						t.Errorf("%s: %v, and systemd tries again", what, err)
+				for what, err := range permanentFailures(t, command) {
+					if err == nil || s.wouldRestart(t, err) {
+						t.Errorf("%s: %v; want a failure that systemd does not restart", what, err)
 					}
 				}
 			}
@@ -118,18 +118,18 @@ func TestStartedAgain(t *testing.T) {
 			}
 			for lines.Scan() {
 			}
-			if err := cmd.Wait(); !s.startedAgain(t, err) {
-				t.Errorf("ended by the watchdog: %v, and systemd does not start it again", err)
+			if err := cmd.Wait(); !s.wouldRestart(t, err) {
+				t.Errorf("killed by the watchdog: %v; want a failure that systemd restarts", err)
 			}
 		})
 	}
 }
 
-// endings are how a node ends that somebody has to see to before it can be started again.
-func endings(t *testing.T, command func(...string) *exec.Cmd) map[string]error {
+// permanentFailures runs dc_server in each state that needs an operator's action, and returns the exit errors by case.
+func permanentFailures(t *testing.T, command func(...string) *exec.Cmd) map[string]error {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
-	args := []string{"-data", dir, "-listen", "FD:0:1"} // whose one client has gone: it ends by itself
+	args := []string{"-data", dir, "-listen", "FD:0:1"} // the only client is at EOF, so dc_server exits
 	if out, err := command(append(args, "-node", "n1")...).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -148,8 +148,8 @@ func endings(t *testing.T, command func(...string) *exec.Cmd) map[string]error {
 	return ends
 }
 
-// The services run as a user that exists before they start: certificates with a private key can be its own. The guide
-// says how that user is made, and is given the certificates.
+// TestUserOfCertificates checks that the services run as a static user, which can own the private keys, and that
+// daemons.md shows how to create that user and give it the certificates.
 func TestUserOfCertificates(t *testing.T) {
 	guide, err := os.ReadFile("../daemons.md")
 	testutil.OK(t, err)
@@ -169,7 +169,7 @@ func TestUserOfCertificates(t *testing.T) {
 	}
 }
 
-// settings returns the values of a key in a unit, in order.
+// settings returns all values of key in the given unit file, in order.
 func settings(t *testing.T, unit, key string) (values []string) {
 	t.Helper()
 	text, err := os.ReadFile(unit)
@@ -182,7 +182,8 @@ func settings(t *testing.T, unit, key string) (values []string) {
 	return values
 }
 
-// -sockgroup and -tickets-owner call chown. The last filter that covers a system call decides.
+// TestChownIsAllowed checks that the units' system call filters allow chown, which -sockgroup and -tickets-owner need.
+// The last filter that matches a system call takes effect.
 func TestChownIsAllowed(t *testing.T) {
 	for _, unit := range []string{"dc_server.service", "dc_client.service"} {
 		allowed := false
@@ -197,7 +198,8 @@ func TestChownIsAllowed(t *testing.T) {
 	}
 }
 
-// The node can write the directory that the guide names for the seal key, and stopping a service does not delete it.
+// TestSealKeySurvivesRestart checks that dc_server can write to the directory that security.md recommends for the
+// at-rest encryption key (-seal), and that stopping a service does not delete the directory.
 func TestSealKeySurvivesRestart(t *testing.T) {
 	guide, err := os.ReadFile("../security.md")
 	testutil.OK(t, err)
