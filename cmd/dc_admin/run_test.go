@@ -24,7 +24,7 @@ func checkUsageErrors(t *testing.T, lines map[string]string) {
 	t.Setenv("DC_ADMIN_CONNECT", "UNIX:"+filepath.Join(t.TempDir(), "nobody"))
 	for line, want := range lines {
 		err := run(t.Context(), strings.Fields(line), io.Discard, io.Discard)
-		want = "dc_admin: " + want + "\n\"dc_admin -h\" explains its use.\n"
+		want = "dc_admin: " + want + "\nRun \"dc_admin -h\" for usage.\n"
 		if got := errorOutput(t, err); got != want {
 			t.Errorf("%q: got  %s\nwant %s", line, got, want)
 		}
@@ -46,7 +46,7 @@ func TestUsageErrors(t *testing.T) {
 		"status -conect x": "unknown flag -conect: did you mean -connect?",
 		"flush recods": "flush takes one argument: sessions or records\n" +
 			`Did you mean "dc_admin flush records"?`,
-		"status -connect IP:9":  `-connect: address "IP:9": it names no host to connect to; it is for listening`,
+		"status -connect IP:9":  `-connect: address "IP:9": it names no host to connect to, so it can be used only for listening`,
 		"help stat":             `unknown command "stat": did you mean "status"?`,
 		"status now":            `status takes no arguments, but was given "now"`,
 		"members all":           `members takes no arguments, but was given "all"`,

@@ -110,7 +110,7 @@ func TestBackupAndRestore(t *testing.T) {
 		"-discard to replace the existing data.")
 	cut := filepath.Join(dir, "cut")
 	testutil.OK(t, os.WriteFile(cut, whole[:len(whole)-3], 0o600))
-	refused(cut, "cut: the backup is damaged: it is cut off after 2 sessions")
+	refused(cut, "cut: the backup is damaged: truncated after 2 sessions")
 	refused(filepath.Join(dir, "none"), "no such file")
 
 	if code, _, notes := runWithStatus(t, "flush", "sessions"); code != 2 || !strings.Contains(notes, "deletes all 2 "+
