@@ -211,7 +211,7 @@ func (c *call) fromScript(args [][]byte, d dialect, readOnly bool, r *permission
 		refused = "-ERR The user executing the script can't access at least one of the keys mentioned in the " +
 			"command arguments\r\n"
 	default:
-		// If the prefetch exceeds the memory limit, go on: the command then fails with its own error reply.
+		// If the prefetch exceeds the memory limit, continue: the command then fails with its own error reply.
 		if err := c.prefetch(cmd, args); err != nil && err != keyspace.ErrMemoryLimit {
 			return nil, err
 		}

@@ -93,7 +93,7 @@ func New(cfg Config) (*Server, error) {
 	case cfg.Store == nil:
 		return nil, errors.New("resp: Config.Store is nil")
 	case cfg.MaxValue < 0 || cfg.MaxValue > wire.MaxLongValue:
-		return nil, fmt.Errorf("resp: Config.MaxValue must be between 1 and %d, got %d", wire.MaxLongValue, cfg.MaxValue)
+		return nil, fmt.Errorf("resp: MaxValue must be between 1 and %d, got %d", wire.MaxLongValue, cfg.MaxValue)
 	}
 	s := &Server{serverState: &serverState{cfg: cfg, table: newCommandTable(), encodings: newEncodings(),
 		started: time.Now(), users: newUsers(cfg.Password)}}

@@ -1,0 +1,120 @@
+package resp
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/distcache/distcache/internal/testkit/testutil"
+)
+
+var updateCommands = flag.Bool("update-commands", false, "rewrite docs/redis-commands.md from the command table")
+
+const updateCommandLine = "go test ./wire/resp -run TestCommandsPage -update-commands"
+
+// groupTitles maps the keys of commandGroups to their headings in docs/redis-commands.md, in the order of the page.
+var groupTitles = []struct{ group, title string }{
+	{"string", "Strings"}, {"bitmap", "Bitmaps"}, {"hash", "Hashes"}, {"list", "Lists"}, {"set", "Sets"},
+	{"sortedset", "Sorted sets"}, {"stream", "Streams"}, {"keyspace", "Keys and expiry"},
+	{"transaction", "Transactions"}, {"scripting", "Scripts and functions"}, {"connection", "Connections"},
+	{"", "Server and sorting"},
+}
+
+// TestCommandsPage checks that docs/redis-commands.md matches the command table. With the flag -update-commands, it
+// rewrites the page instead.
+func TestCommandsPage(t *testing.T) {
+	path, want := testutil.SourcePath("docs/redis-commands.md"), commandsPage(t)
+	if *updateCommands {
+		testutil.OK(t, os.WriteFile(path, []byte(want), 0o644))
+	}
+	got, err := os.ReadFile(path)
+	testutil.OK(t, err)
+	if string(got) != want {
+		t.Errorf("docs/redis-commands.md does not match the command table; run: %s", updateCommandLine)
+	}
+}
+
+// commandsPage returns the Markdown text of docs/redis-commands.md.
+func commandsPage(t *testing.T) string {
+	groups := commandGroups()
+	var sections, refused strings.Builder
+	total := 0
+	for _, g := range groupTitles {
+		var names []string
+		for _, c := range withSubcommands(groups[g.group]) {
+			name := "`" + strings.ToUpper(strings.ReplaceAll(c.name, "|", " ")) + "`"
+			if reason := refusalReason(c); reason != "" {
+				fmt.Fprintf(&refused, "| %s | %s |\n", name, reason)
+			} else {
+				names = append(names, name)
+			}
+		}
+		total += len(names)
+		fmt.Fprintf(&sections, "## %s\n\n%s\n\n", g.title, wrapList(names))
+		delete(groups, g.group)
+	}
+	if len(groups) > 0 {
+		t.Fatalf("the command groups %q are missing from groupTitles", slices.Sorted(maps.Keys(groups)))
+	}
+	return fmt.Sprintf(`# Redis commands
+
+<!-- Generated from the command table. Do not edit. Run: %s -->
+
+distcache supports the %d Redis commands and subcommands below, over RESP2 and RESP3. Its replies follow Redis %s.
+See [the Redis section of the front ends guide](frontends.md#redis) for the limits and the differences from Redis.
+
+Any command or subcommand that is not on this page gets an "unknown command" or "unknown subcommand" error. This
+includes publish/subscribe and the geospatial and HyperLogLog commands.
+
+%s## Recognized but refused
+
+The server knows these commands, but always replies with an error.
+
+| Command | Reason |
+|---|---|
+%s`, updateCommandLine, total, redisVersion, &sections, &refused)
+}
+
+// withSubcommands returns the commands and their subcommands, sorted by name. It omits commands such as CONFIG that
+// cannot be called without a subcommand.
+func withSubcommands(commands []*command) (all []*command) {
+	for _, c := range commands {
+		if c.run != nil || c.do != nil {
+			all = append(all, c)
+		}
+		all = slices.AppendSeq(all, maps.Values(c.subcommands))
+	}
+	slices.SortFunc(all, func(a, b *command) int { return strings.Compare(a.name, b.name) })
+	return all
+}
+
+// refusalReason explains why the server always replies to c with an error. It returns "" if c is supported.
+func refusalReason(c *command) string {
+	switch run := reflect.ValueOf(c.run).Pointer(); {
+	case run == reflect.ValueOf(noCluster).Pointer():
+		return "The server presents itself as a standalone Redis, not as a Redis Cluster."
+	case run == reflect.ValueOf(noDump).Pointer():
+		return "The payload format is not implemented. Use `FUNCTION LIST WITHCODE` and `FUNCTION LOAD`."
+	case c.name == "object|freq":
+		return "The server does not track how often keys are accessed."
+	}
+	return ""
+}
+
+// wrapList joins items with commas, and breaks the text into lines of at most 120 columns.
+func wrapList(items []string) string {
+	var lines []string
+	for _, item := range items {
+		if last := len(lines) - 1; last >= 0 && len(lines[last])+len(", ,")+len(item) <= 120 {
+			lines[last] += ", " + item
+		} else {
+			lines = append(lines, item)
+		}
+	}
+	return strings.Join(lines, ",\n")
+}
