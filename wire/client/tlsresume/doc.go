@@ -1,12 +1,12 @@
-// Package tlsresume has the servers of a fleet resume each other's TLS sessions.
+// Package tlsresume lets a fleet of Go TLS servers resume each other's sessions. It offers two mechanisms.
 //
-// [Keys] are the keys of session tickets that the cluster keeps ("dc_admin tickets create NAME" makes such a set) and
-// changes by itself. That is what most servers want: nothing is asked during a handshake.
+// [Keys] shares session ticket keys, which the distcache cluster stores and rotates. Create a key set with "dc_admin
+// tickets create NAME". This suits most servers, because a handshake never waits for the cache.
 //
 //	keys := tlsresume.Follow(cache, "web", nil)
 //	defer keys.Close()
 //	listener = keys.Listener(listener, config)
 //
-// [Sessions] are kept in the cluster instead of in the client's ticket, for servers that have each session resume only
-// once, or that revoke sessions. A handshake then asks the cache, for a bounded time.
+// [Sessions] stores each session in the cluster instead of in the client's ticket. Use it for single-use or revocable
+// sessions. A handshake then waits for the cache, for a limited time.
 package tlsresume

@@ -10,8 +10,8 @@ import (
 	"github.com/distcache/distcache/wire/client/tlsresume"
 )
 
-// A web server resumes what any other with the same set of keys has negotiated. "dc_admin tickets create web" makes the
-// set; dc_client runs on each machine.
+// This example runs a web server that resumes the sessions of every other server that uses the key set "web". It
+// assumes that "dc_admin tickets create web" has created the set, and that dc_client runs on each machine.
 func Example() {
 	cache, err := client.New("UNIX:/run/distcache/tickets") // a dc_client without -private-tickets
 	if err != nil {
@@ -31,7 +31,8 @@ func Example() {
 	log.Fatal(server.ListenAndServeTLS("", ""))
 }
 
-// Each session resumes once, at any of the servers. When the cache does not answer in time, ticket keys do.
+// This example lets each session resume only once, on any server. If the cache is slow, the server falls back to
+// ordinary encrypted tickets.
 func ExampleSessions() {
 	cache, err := client.New("UNIX:/run/distcache/scache")
 	if err != nil {

@@ -13,10 +13,11 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// initialLoadTimeout is how long Follow waits for the set at most.
+// initialLoadTimeout is the maximum time that Follow waits for the first load of the ticket keys.
 const initialLoadTimeout = time.Second
 
-// Keys are a set of ticket keys as it is in the cluster. Make them with [Follow]. All methods may be called at once.
+// Keys is a local copy of a set of TLS session ticket keys, kept up to date as the cluster rotates them. Create it with
+// [Follow]. It is safe for concurrent use.
 type Keys struct {
 	latest atomic.Pointer[[][32]byte]
 	stop   context.CancelFunc
@@ -24,11 +25,14 @@ type Keys struct {
 	once   sync.Once
 }
 
-// Follow follows the set of a name until Close. The store is a [client.Client], or any other that has records; it must
-// stay open until then. While the set is not there, and when its keys' time is over without an answer of the store, the
-// keys are random ones of this process: then it resumes its own sessions only. A nil logger says nothing.
+// Follow loads the ticket key set called name from s, and refreshes it in the background until Close is called. It
+// waits up to one second for the first load. s is usually a [client.Client], and must stay open until Close. If log is
+// nil, nothing is logged.
 //
-// Connect the client to a node, or to a dc_client without -private-tickets.
+// If the key set does not exist, or if its keys expire while s is unreachable, Follow falls back to random keys. The
+// server can then resume only its own sessions.
+//
+// Connect the client to a node, or to a dc_client that runs without -private-tickets.
 //
 // [client.Client]: https://pkg.go.dev/github.com/distcache/distcache/wire/client#Client
 func Follow(s store.Records, name string, log *slog.Logger) *Keys {
@@ -58,7 +62,8 @@ func Follow(s store.Records, name string, log *slog.Logger) *Keys {
 	return k
 }
 
-// step does what is due, and returns when something is due next.
+// refresh reloads the key set from s if a reload is due, publishes the currently valid keys, and returns the time of
+// the next refresh.
 func (k *Keys) refresh(ctx context.Context, f *tickets.Follower, s store.Records) time.Time {
 	next := f.Look(ctx, s, time.Now())
 	ring, _, changes := f.Ring(time.Now())
@@ -70,21 +75,23 @@ func (k *Keys) refresh(ctx context.Context, f *tickets.Follower, s store.Records
 	return next
 }
 
-// Close ends the following. Configurations that use the keys keep the last ones.
+// Close stops refreshing the keys. TLS configurations that use k keep the last keys.
 func (k *Keys) Close() error {
 	k.once.Do(k.stop)
 	<-k.done
 	return nil
 }
 
-// Current returns the keys of now, as [tls.Config.SetSessionTicketKeys] takes them: the first seals, all open.
+// Current returns the current keys in the form that [tls.Config.SetSessionTicketKeys] takes: the first key encrypts new
+// tickets, and all keys decrypt tickets.
 func (k *Keys) Current() [][32]byte { return *k.latest.Load() }
 
-// Config returns a configuration for servers that has each handshake use the keys of its time. It is made of a copy of
-// base, in which everything must be that a handshake needs, NextProtos and certificates among them: what
-// [http.Server.ServeTLS] adds by itself comes too late. For HTTP/2, NextProtos are "h2" and "http/1.1".
+// Config returns a server configuration, derived from a copy of base, in which every handshake uses the current ticket
+// keys. Prefer it to calling SetSessionTicketKeys yourself, which has no effect on a server that has cloned the
+// configuration.
 //
-// Changing the keys of a configuration by SetSessionTicketKeys does not reach servers that have cloned it.
+// base must contain everything that a handshake needs, including the certificates and NextProtos, because the settings
+// that [http.Server.ServeTLS] adds later are not used. For HTTP/2, set NextProtos to "h2" and "http/1.1".
 //
 // [http.Server.ServeTLS]: https://pkg.go.dev/net/http#Server.ServeTLS
 func (k *Keys) Config(base *tls.Config) *tls.Config {
@@ -105,18 +112,19 @@ func (k *Keys) Config(base *tls.Config) *tls.Config {
 	return out
 }
 
-// Listener accepts TLS connections on l with Config(base).
+// Listener returns a listener that accepts TLS connections on l, using the configuration k.Config(base).
 func (k *Keys) Listener(l net.Listener, base *tls.Config) net.Listener {
 	return tls.NewListener(l, k.Config(base))
 }
 
-// A current is a configuration with the keys of now.
+// A configCache caches a clone of base with the current ticket keys, and rebuilds the clone when the keys are
+// refreshed.
 type configCache struct {
 	keys *Keys
 	base *tls.Config
 
 	mu         sync.Mutex
-	cachedKeys *[][32]byte // the keys of made
+	cachedKeys *[][32]byte // the ticket keys that cached was built with
 	cached     *tls.Config
 }
 

@@ -10,27 +10,28 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// DefaultBudget is how long a handshake may wait for the store in all, unless Sessions.Budget is given.
+// DefaultBudget is the default for Sessions.Budget: the total time that one handshake may wait for the store.
 const DefaultBudget = 50 * time.Millisecond
 
-// Sessions keep TLS sessions in a store; the client's ticket is only the ID of one. Whoever removes a session from the
-// store has revoked it.
+// Sessions keeps TLS sessions in a shared store, and gives each client a ticket that contains only the session's ID.
+// Removing a session from the store revokes it.
 type Sessions struct {
-	Store  store.Store   // such as a client.Client
-	Life   time.Duration // of a session; 24 hours unless given
-	Budget time.Duration // for the store in one handshake; DefaultBudget unless given
-	Once   bool          // a session resumes once, whichever servers are asked
+	Store  store.Store   // holds the sessions; usually a *client.Client
+	Life   time.Duration // session lifetime; 0 means 24 hours
+	Budget time.Duration // total time that one handshake may wait for Store; 0 means DefaultBudget
+	Once   bool          // whether each session can be resumed only once, across all servers
 
-	// Keys seal sessions into the client's ticket when the store does not answer in time. Such a session can be neither
-	// revoked nor held to resuming once. Without Keys its client makes a full handshake next time.
+	// Keys, if not nil, is the fallback when Store fails or is slow: the session is then encrypted into the client's
+	// ticket. Such a session cannot be revoked or limited to a single use. Without Keys, the client needs a full
+	// handshake next time.
 	Keys *Keys
 }
 
-// idSize is the size of a session's ID. Tickets that are sealed are longer.
+// idSize is the size of a session ID in bytes. Encrypted tickets are longer, so the length tells the two apart.
 const idSize = 32
 
-// Config returns a configuration for servers that keep their sessions so. What Keys.Config says of base holds here too.
-// A store that fails or is slow never ends a handshake: the session is not resumed then, or can't be later.
+// Config returns a server configuration that keeps its sessions in s.Store. As with [Keys.Config], base must contain
+// everything that a handshake needs. A slow or failing store never fails a handshake; it only prevents resumption.
 func (s *Sessions) Config(base *tls.Config) *tls.Config {
 	out := base.Clone()
 	out.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
@@ -71,14 +72,15 @@ func (s *Sessions) life() time.Duration {
 	return 24 * time.Hour
 }
 
-// A handshake has what is left of its time for the store.
+// A handshake holds the state of one TLS handshake, including how much longer it may wait for the store.
 type handshake struct {
 	*Sessions
 	config    *tls.Config
 	remaining atomic.Int64
 }
 
-// ask calls the store within the time that is left.
+// callStore runs call with the handshake's remaining time budget as its timeout, and deducts the time used from the
+// budget.
 func (h *handshake) callStore(call func(context.Context) error) error {
 	left := time.Duration(h.remaining.Load())
 	if left <= 0 {
@@ -92,7 +94,8 @@ func (h *handshake) callStore(call func(context.Context) error) error {
 	return err
 }
 
-// wrap makes a ticket. It returns no error: that would end the connection.
+// wrap implements tls.Config.WrapSession: it stores the session and returns its ID as the ticket, or falls back to an
+// encrypted ticket. It never returns an error, because an error would abort the handshake.
 func (h *handshake) wrap(state tls.ConnectionState, session *tls.SessionState) ([]byte, error) {
 	id := make([]byte, idSize)
 	rand.Read(id)
@@ -105,10 +108,11 @@ func (h *handshake) wrap(state tls.ConnectionState, session *tls.SessionState) (
 			return sealed, nil
 		}
 	}
-	return id, nil // without the session in the store, a ticket that resumes nothing
+	return id, nil // if storing failed, this ticket simply cannot resume a session
 }
 
-// unwrap gives the session of a ticket, nil for a full handshake. It returns no error: that would end the connection.
+// unwrap implements tls.Config.UnwrapSession: it returns the session for ticket, or nil to force a full handshake. It
+// never returns an error, because an error would abort the handshake.
 func (h *handshake) unwrap(ticket []byte, state tls.ConnectionState) (*tls.SessionState, error) {
 	if len(ticket) != idSize {
 		if h.Keys == nil {
@@ -123,7 +127,7 @@ func (h *handshake) unwrap(ticket []byte, state tls.ConnectionState) (*tls.Sessi
 	var data []byte
 	err := h.callStore(func(ctx context.Context) (err error) {
 		if data, err = h.Store.Get(ctx, ticket); err == nil && h.Once {
-			err = h.Store.Remove(ctx, ticket) // of two servers that are asked at once, one removes it
+			err = h.Store.Remove(ctx, ticket) // if two servers race to resume, only one Remove succeeds
 		}
 		return err
 	})

@@ -31,7 +31,7 @@ func certificate(t *testing.T) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
-// serve runs an HTTP server, and returns its address.
+// serve starts an HTTP server on l that responds with the request's protocol version, and returns the server's address.
 func serve(t *testing.T, l net.Listener) string {
 	t.Helper()
 	s := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -42,7 +42,7 @@ func serve(t *testing.T, l net.Listener) string {
 	return l.Addr().String()
 }
 
-// A browser has one session for all servers, as if they had one name.
+// A browser is a TLS client that offers the same cached session to every server, as if all servers had the same name.
 type browser struct {
 	version uint16
 	cache   tls.ClientSessionCache
@@ -50,7 +50,8 @@ type browser struct {
 
 func newBrowser(version uint16) *browser { return &browser{version, tls.NewLRUClientSessionCache(1)} }
 
-// visit gets a page, and tells whether the session was resumed.
+// visit fetches a page from the address at, and returns whether the TLS session was resumed and which HTTP version was
+// used.
 func (b *browser) visit(t *testing.T, at string) (resumed bool, proto string) {
 	t.Helper()
 	tr := &http.Transport{ForceAttemptHTTP2: true, TLSClientConfig: &tls.Config{ServerName: "test",
@@ -97,7 +98,7 @@ func TestKeysAreShared(t *testing.T) {
 	}
 }
 
-// A slow store answers when its time is over, if it is to.
+// A slowStore is a store whose Get and Add block until their context is done, while hang is set.
 type slowStore struct {
 	store.Store
 	hang atomic.Bool
