@@ -16,29 +16,32 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// Two clusters on one list
+// Merging two clusters that share one -cluster list
 //
 // New nodes bootstrap a cluster when they are a majority of their list. A listed node that they could not reach may
-// have a cluster already, typically as a single node. So members keep asking the listed nodes that are not members.
+// already have a cluster, typically as a single node. So members keep probing the listed nodes that are not members.
 //
-//  1. Only an empty cluster dissolves. Of two empty clusters the smaller one does: see compareClusters.
-//  2. Its followers leave by ordinary membership changes, and join the other cluster. So the nodes that remain have
-//     every write that was acknowledged meanwhile.
-//  3. Its last node stops serving, and only then checks that it is still empty. If a write has arrived, it keeps it.
+//  1. Only an empty cluster dissolves. If both are empty, the smaller cluster dissolves (see compareClusters).
+//  2. Its followers leave through ordinary membership changes and join the other cluster. The remaining nodes therefore
+//     have every write that was acknowledged in the meantime.
+//  3. Its last node stops serving, and only then checks that it is still empty. If a write has arrived, the node keeps
+//     its data.
 //  4. A node is not ready while its cluster dissolves, or while both clusters have data.
 //
-// There is one exception to rule 4. A cluster with data stays ready if the other cluster consists of nodes whose names
-// are its own members'. It reports those members as unreachable. So one node's mistake does not stop its service.
+// Rule 4 has one exception. A cluster with data stays ready if all nodes of the other cluster have the names of its own
+// members. It reports those members as unreachable, so that one misconfigured node does not stop the service.
 
-// A splitWatch finds other clusters among the listed nodes, and merges with them if it can.
+// A splitWatch detects that nodes of the -cluster list belong to a different cluster, and merges this node's cluster
+// into that cluster if possible.
 type splitWatch struct {
 	*Member
-	problem atomic.Pointer[string] // why the node is not ready
-	failure atomic.Pointer[string] // why the last attempt to merge failed
+	problem atomic.Pointer[string] // problem explains why the split makes this node not ready.
+	failure atomic.Pointer[string] // failure explains why the last attempt to merge failed.
 	merging atomic.Bool
 }
 
-// Split returns why this node is not ready because the listed nodes are in two clusters, or "" if it is.
+// Split returns a description of the problem if this node is not ready because the nodes of its -cluster list form two
+// clusters. Otherwise it returns "".
 func (m *Member) Split() string {
 	if p := m.split.problem.Load(); p != nil {
 		return *p
@@ -59,7 +62,8 @@ func (o *Options) summary() *probe.Summary {
 	return s
 }
 
-// compareClusters orders clusters by their right to remain: those with data first, then the larger ones.
+// compareClusters returns a negative number if cluster a should survive a merge with b. A cluster with data wins, then
+// the larger cluster, then the cluster with the lowest member ID.
 func compareClusters(a, b *probe.Summary) int {
 	switch {
 	case a.Empty == b.Empty:
@@ -70,7 +74,7 @@ func compareClusters(a, b *probe.Summary) int {
 	return -1
 }
 
-// Every implements [probe.Watcher].
+// Interval implements [probe.Watcher].
 func (w *splitWatch) Interval() time.Duration {
 	if len(w.Cluster) < 2 || w.summary() == nil {
 		return 0
@@ -83,7 +87,7 @@ func (w *splitWatch) Interval() time.Duration {
 	return w.Timing.Leaderless
 }
 
-// Look implements [probe.Watcher].
+// Observe implements [probe.Watcher].
 func (w *splitWatch) Observe(all probe.Results) {
 	others := w.foreignMembers(all)
 	own := w.summary()
@@ -116,9 +120,10 @@ func (w *splitWatch) Observe(all probe.Results) {
 		`backup" if you need it, then stop all nodes of the other, empty their data directories and start them again`)
 }
 
-// strangers returns the nodes that have this node's list, and are members of another cluster that has a leader.
+// foreignMembers returns the listed nodes that have the same -cluster list as this node, but belong to a different
+// cluster that has a leader.
 func (w *splitWatch) foreignMembers(all probe.Results) []listedNode {
-	heard := make([]listedNode, len(w.Cluster))
+	nodes := make([]listedNode, len(w.Cluster))
 	var wg sync.WaitGroup
 	for i, l := range w.Cluster {
 		answered := func(m probe.Result) bool { return m.Err == nil && m.ID.Name() == l.Name }
@@ -127,21 +132,21 @@ func (w *splitWatch) foreignMembers(all probe.Results) []listedNode {
 		}
 		wg.Go(func() {
 			if h, err := w.Others.Probe(w.Context, peernet.Peer{Address: l.Address}); err == nil && h.Name() == l.Name {
-				heard[i] = listedNode{h, l.Address}
+				nodes[i] = listedNode{h, l.Address}
 			}
 		})
 	}
 	wg.Wait()
-	heard = slices.DeleteFunc(heard, func(l listedNode) bool {
+	nodes = slices.DeleteFunc(nodes, func(l listedNode) bool {
 		return l.Phase != datadir.PhaseMember || l.ClusterListHash != w.clusterListHash() || l.Leader.ID == "" ||
 			w.Raft.Knows(l.ID) || w.Raft.Knows(l.Leader.ID) || l.Cluster == nil && l.Instance != ""
 	})
-	for i := range heard {
-		if heard[i].Cluster == nil { // an earlier release, which may have data
-			heard[i].Cluster = new(probe.Summary)
+	for i := range nodes {
+		if nodes[i].Cluster == nil { // older releases send no summary, so assume that the cluster has data
+			nodes[i].Cluster = new(probe.Summary)
 		}
 	}
-	return heard
+	return nodes
 }
 
 func (w *splitWatch) describe(others []listedNode) string {
@@ -153,7 +158,8 @@ func (w *splitWatch) describe(others []listedNode) string {
 		strings.Join(names, ", "))
 }
 
-// report sets why this node is not ready, and logs a change.
+// report records why this node is not ready, and logs a warning if the problem is new. An empty problem clears the
+// state.
 func (w *splitWatch) report(problem string) {
 	before := w.Split()
 	w.problem.Store(&problem)
@@ -162,7 +168,7 @@ func (w *splitWatch) report(problem string) {
 	}
 }
 
-// merge takes this node's next step in dissolving its cluster into that of others[0].
+// merge performs this node's next step in dissolving its empty cluster and joining the cluster of others[0].
 func (w *splitWatch) merge(others []listedNode) {
 	defer w.merging.Store(false)
 	ctx, cancel := context.WithTimeout(w.Context, w.Timing.Change)
@@ -191,7 +197,8 @@ func (w *splitWatch) merge(others []listedNode) {
 	}
 }
 
-// removeForeignMembers removes the members whose places nodes of another cluster have taken. They can't leave by themselves.
+// removeForeignMembers removes each member whose name and address now belong to a node of another cluster. Such a
+// member no longer runs, so it cannot leave by itself.
 func (w *splitWatch) removeForeignMembers(ctx context.Context, others []listedNode) error {
 	for _, l := range others {
 		if m, in := w.Raft.Named(l.Name()); in && m.Address == l.Address && !w.admission.isReachable(ctx, m) {
@@ -203,7 +210,8 @@ func (w *splitWatch) removeForeignMembers(ctx context.Context, others []listedNo
 	return nil
 }
 
-// cancelMerge withdraws the intent that LeaveAndJoin has recorded, once the leader confirms this node as a member.
+// cancelMerge clears the join addresses that LeaveAndJoin persisted, once the leader confirms that this node is still a
+// member.
 func (w *splitWatch) cancelMerge() {
 	w.failure.Store(nil)
 	if id := w.Dir.Identity(); id.Phase != datadir.PhaseMember || len(id.Join) == 0 || w.merging.Load() {

@@ -20,7 +20,7 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// ask sends a request and gives the answer's code and the rest of it.
+// roundTrip sends a request to a peer, and returns the response's status code and body.
 func (p *Peers) roundTrip(ctx context.Context, to peernet.Peer, op wire.Op, payload []byte) (code byte, body []byte,
 	err error) {
 	conn, err := p.get(ctx, to)
@@ -30,20 +30,21 @@ func (p *Peers) roundTrip(ctx context.Context, to peernet.Peer, op wire.Op, payl
 	return roundTripOn(ctx, conn, op, payload)
 }
 
-func roundTripOn(ctx context.Context, conn *client.Conn, op wire.Op, payload []byte) (code byte, body []byte, err error) {
-	answer, err := conn.Do(ctx, op, payload)
+func roundTripOn(ctx context.Context, conn *client.Conn, op wire.Op, payload []byte) (code byte, body []byte,
+	err error) {
+	resp, err := conn.Do(ctx, op, payload)
 	if err != nil {
 		return 0, nil, err
 	}
-	if len(answer) == 0 {
-		conn.Abort(errors.New("a peer's answer is empty"))
+	if len(resp) == 0 {
+		conn.Abort(errors.New("empty response from peer"))
 		return 0, nil, wire.ErrCorrupt
 	}
-	return answer[0], answer[1:], nil
+	return resp[0], resp[1:], nil
 }
 
-// do sends a client's request to the leader; batch.ErrRetry or batch.ErrLost when it has to be asked again,
-// batch.ErrFull when there is no room for it.
+// forward sends a client's request to the leader and returns the response body. It returns batch.ErrRetry or
+// batch.ErrOutcomeUnknown if the request must be retried, and batch.ErrFull if the disks are nearly full.
 func (p *Peers) forward(ctx context.Context, to peernet.Peer, op wire.Op, payload []byte) ([]byte, error) {
 	conn, err := p.get(ctx, to)
 	if err != nil {
@@ -56,7 +57,7 @@ func (p *Peers) forward(ctx context.Context, to peernet.Peer, op wire.Op, payloa
 	return body, errorOf(to, code, body)
 }
 
-// Call sends a request whose question and answer are JSON.
+// Call sends in to a peer as a JSON request, and decodes the JSON response into out unless out is nil.
 func (p *Peers) Call(ctx context.Context, to peernet.Peer, op wire.Op, in, out any) error {
 	payload, err := json.Marshal(in)
 	if err != nil {
@@ -72,7 +73,7 @@ func (p *Peers) Call(ctx context.Context, to peernet.Peer, op wire.Op, in, out a
 	return json.Unmarshal(body, out)
 }
 
-// Write has the leader carry out operations: see do.
+// Write forwards ops to the leader for execution and returns one result per operation. Errors are as for forward.
 func (p *Peers) Write(ctx context.Context, leader peernet.Peer, ops []entry.Op) ([]entry.Result, error) {
 	payload := getBuffer()
 	defer putBuffer(payload)
@@ -80,51 +81,53 @@ func (p *Peers) Write(ctx context.Context, leader peernet.Peer, ops []entry.Op) 
 	for i := range ops {
 		*payload = entry.AppendOp(*payload, &ops[i])
 	}
-	answer, err := p.forward(ctx, leader, OpWrite, *payload)
+	resp, err := p.forward(ctx, leader, OpWrite, *payload)
 	if err != nil {
 		return nil, err
 	}
-	return parseResults(answer, len(ops))
+	return parseResults(resp, len(ops))
 }
 
-// Read has the leader answer a read: see do. The time is the leader's: a node that lags may know nothing of it.
+// Read forwards a read of one key to the leader. It also returns the leader's log time (the cluster's clock for
+// expiry), because this node's may be stale. Errors are as for forward.
 func (p *Peers) Read(ctx context.Context, leader peernet.Peer, proof replica.TermProof, q replica.Query) (d state.Data,
 	now uint64, err error) {
 	payload := getBuffer()
 	defer putBuffer(payload)
 	*payload = appendQuery(proof.Append((*payload)[:0]), q)
-	answer, err := p.forward(ctx, leader, OpRead, *payload)
+	resp, err := p.forward(ctx, leader, OpRead, *payload)
 	if err != nil {
 		return d, 0, err
 	}
-	return parseFound(answer)
+	return parseFound(resp)
 }
 
-// ReadAll is read of several records.
+// ReadAll is like Read, but reads several records atomically.
 func (p *Peers) ReadAll(ctx context.Context, leader peernet.Peer, proof replica.TermProof,
 	q replica.QueryAll) (all []state.Data, now uint64, err error) {
 	payload := getBuffer()
 	defer putBuffer(payload)
 	*payload = appendQueryAll(proof.Append((*payload)[:0]), q)
-	answer, err := p.forward(ctx, leader, OpReadAll, *payload)
+	resp, err := p.forward(ctx, leader, OpReadAll, *payload)
 	if err != nil {
 		return nil, 0, err
 	}
-	return parseFoundAll(answer, len(q.Names))
+	return parseFoundAll(resp, len(q.Names))
 }
 
-// Term asks a node for its term.
-func (p *Peers) Term(ctx context.Context, to peernet.Peer, answered func(uint64, error)) (forget func()) {
-	parse := func(answer []byte, err error) {
+// Term requests a peer's current Raft term asynchronously, and passes the result to answered. Calling forget cancels
+// the request.
+func (p *Peers) Term(ctx context.Context, to peernet.Peer, callback func(uint64, error)) (forget func()) {
+	parse := func(resp []byte, err error) {
 		var term uint64
 		switch {
 		case err != nil:
-		case len(answer) != 1+8:
+		case len(resp) != 1+8:
 			err = wire.ErrCorrupt
 		default:
-			term = binary.BigEndian.Uint64(answer[1:])
+			term = binary.BigEndian.Uint64(resp[1:])
 		}
-		answered(term, err)
+		callback(term, err)
 	}
 	if conn := p.live(to); conn != nil {
 		if uid, err := conn.Start(OpTerm, nil, parse); err == nil {
@@ -134,17 +137,18 @@ func (p *Peers) Term(ctx context.Context, to peernet.Peer, answered func(uint64,
 	if !p.spawn(func() {
 		conn, err := p.get(ctx, to)
 		if err != nil {
-			answered(0, err)
+			callback(0, err)
 			return
 		}
 		parse(conn.Do(ctx, OpTerm, nil))
 	}) {
-		answered(0, errs.ErrClosed)
+		callback(0, errs.ErrClosed)
 	}
-	return func() {} // ctx does that
+	return func() {} // this request is canceled through ctx instead
 }
 
-// ReadIndex asks the leader how far a node must have come to answer the reads that wait for this.
+// ReadIndex requests a read index from the leader: the Raft log index that this node must have applied before it can
+// serve linearizable reads.
 func (p *Peers) ReadIndex(ctx context.Context, leader peernet.Peer, proof replica.TermProof) (replica.ReadIndex,
 	error) {
 	body, err := p.forward(ctx, leader, OpIndex, append(proof.Append(nil), wantLevel, wantHash))
@@ -164,8 +168,8 @@ func (p *Peers) ReadIndex(ctx context.Context, leader peernet.Peer, proof replic
 	return at, nil
 }
 
-// Clock asks a node what time it is. The answer is taken for that of the moment at which it arrives: its clock says no
-// less by then, so that a slow answer takes no session's time away.
+// Clock requests a peer's current time. The reading is treated as taken when the response arrives. The peer's clock is
+// at least that far by then, so a slow response never makes a session expire early.
 func (p *Peers) Clock(ctx context.Context, to peernet.Peer) (replica.ClockResponse, error) {
 	code, body, err := p.roundTrip(ctx, to, OpClock, replica.ClockRequest)
 	a, ok := replica.ParseClocks(body, time.Now())
@@ -175,7 +179,7 @@ func (p *Peers) Clock(ctx context.Context, to peernet.Peer) (replica.ClockRespon
 	return a, err
 }
 
-// Connected connects to a node, unless it is connected, and gives what is closed when the connection ends.
+// Connected connects to a peer if necessary, and returns a channel that is closed when the connection ends.
 func (p *Peers) Connected(ctx context.Context, to peernet.Peer) (<-chan struct{}, error) {
 	conn, err := p.get(ctx, to)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// A slowNetwork takes a while to connect to anybody, unless it gives up before.
+// A slowNetwork is a fake network whose Dial takes a fixed time, unless its context is done first.
 type slowNetwork struct {
 	after  time.Duration
 	fails  error
@@ -48,20 +48,20 @@ func (n *slowNetwork) Dial(ctx context.Context, _ string) (net.Conn, error) {
 	return ours, nil
 }
 
-// A got is what get gave, and when.
+// A getResult holds the results of Peers.get and how long the call took.
 type getResult struct {
 	conn *client.Conn
 	err  error
 	took time.Duration
 }
 
-// noID is the ID of a server that connects without one.
+// noID returns an empty server ID, for tests that do not need one.
 func noID() serverid.ID { return "" }
 
-// at is whichever node is at an address.
+// peerAt returns a Peer that matches any server at address.
 func peerAt(address string) peernet.Peer { return peernet.Peer{Address: address} }
 
-// getting calls get in the background, with a context of so much time.
+// getAsync calls p.get in a new goroutine with the timeout within, and returns a channel that receives the result.
 func getAsync(p *Peers, to string, within time.Duration) <-chan getResult {
 	c := make(chan getResult, 1)
 	began := time.Now()
@@ -75,8 +75,8 @@ func getAsync(p *Peers, to string, within time.Duration) <-chan getResult {
 	return c
 }
 
-// Those that wait for a connection share one attempt, and each waits as long as its own context allows: the one who
-// came first has no part in how the others fare.
+// TestDialIsShared checks that concurrent callers share one dial, and that the first caller's short timeout does not
+// affect the other callers.
 func TestDialIsShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &slowNetwork{after: 900 * time.Millisecond}
@@ -84,7 +84,7 @@ func TestDialIsShared(t *testing.T) {
 		defer p.Close()
 		short, long := getAsync(p, "a", 50*time.Millisecond), getAsync(p, "a", time.Hour)
 		if p.live(peerAt("a")) != nil {
-			t.Error("a connection that is being opened is said to be live")
+			t.Error("live returned a connection while the dial was in flight")
 		}
 		if g := <-short; g.err != context.DeadlineExceeded || g.took != 50*time.Millisecond {
 			t.Errorf("%v after %v, with 50 ms", g.err, g.took)
@@ -109,7 +109,7 @@ func TestDialFails(t *testing.T) {
 		n := &slowNetwork{after: time.Millisecond, fails: &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}}
 		p := New(n, nil, noID)
 		defer p.Close()
-		for i := range 3 { // the last two in the pause after the first
+		for i := range 3 { // the last two calls fall within redialPause and must not dial
 			if g := <-getAsync(p, "a", time.Hour); !errors.Is(g.err, syscall.ECONNREFUSED) || n.dialed.Load() != 1 {
 				t.Errorf("call %d: %v after %d attempts", i, g.err, n.dialed.Load())
 			}
@@ -122,8 +122,8 @@ func TestDialFails(t *testing.T) {
 	})
 }
 
-// Requests that wait for a connection to the leader are told at once when another leads, and the connection is not
-// kept.
+// TestDropDuringDial checks that Drop immediately fails the requests that wait for a dial, and that the connection is
+// closed when the dial completes.
 func TestDropDuringDial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &slowNetwork{after: 900 * time.Millisecond}
@@ -168,10 +168,10 @@ func TestPeersClose(t *testing.T) {
 		if _, err := p.get(context.Background(), peerAt("a")); err != errs.ErrClosed {
 			t.Errorf("after close: %v", err)
 		}
-		var heard error
-		p.Term(context.Background(), peerAt("a"), func(_ uint64, err error) { heard = err })
-		if heard != errs.ErrClosed {
-			t.Errorf("a question after close: %v", heard)
+		var gotErr error
+		p.Term(context.Background(), peerAt("a"), func(_ uint64, err error) { gotErr = err })
+		if gotErr != errs.ErrClosed {
+			t.Errorf("Term after Close: got %v, want ErrClosed", gotErr)
 		}
 		synctest.Wait()
 		if n.open.Load() != 0 {
@@ -181,7 +181,7 @@ func TestPeersClose(t *testing.T) {
 	})
 }
 
-// The connections to nodes long gone don't stay open.
+// TestPeersAreBounded checks that old connections are closed when the number of peers exceeds maxConns.
 func TestPeersAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &slowNetwork{}
@@ -197,7 +197,7 @@ func TestPeersAreBounded(t *testing.T) {
 		}
 		n.after = time.Minute
 		old := p.connFor(peerAt("old"))
-		old.close() // as it is when the number of connections is too large, and somebody has it in hand
+		old.close() // simulate an eviction while a caller still holds the peerConn
 		if conn, a, err := p.liveOrDial(old, peerAt("old")); conn != nil || a != nil || err != errAbandoned {
 			t.Errorf("%v, %v, %v", conn, a, err)
 		}
@@ -209,7 +209,7 @@ func TestPeersAreBounded(t *testing.T) {
 	})
 }
 
-// What the peers have started has ended when close returns.
+// TestPeersCloseWaits checks that Close does not return until the background goroutines have finished.
 func TestPeersCloseWaits(t *testing.T) {
 	p := New(&slowNetwork{fails: io.EOF}, nil, noID)
 	asked, let, closed := make(chan struct{}), make(chan struct{}), make(chan struct{})

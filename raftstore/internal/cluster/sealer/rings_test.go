@@ -7,7 +7,7 @@ import (
 )
 
 func TestChooseRing(t *testing.T) {
-	heard := func(rings ...string) (v memberKeys) {
+	withRings := func(rings ...string) (v memberKeys) {
 		v.voters, v.votes = 3, true
 		for _, r := range rings {
 			v.responded = append(v.responded, member{name: "n", voter: true, rings: parseRings(r)})
@@ -22,19 +22,19 @@ func TestChooseRing(t *testing.T) {
 		want    string
 		outside bool
 	}{
-		"all have it":               {heard("a", "a"), "a", "a", false},
-		"one has no key":            {heard("a", ""), "a", "", false},
-		"one has no key any more":   {seals(heard("a", "")), "a", "a", false},
-		"new here":                  {heard("a", "a"), "a b", "a", false},
-		"new on two":                {heard("a b", "a"), "a b", "a", false},
-		"new on all":                {heard("a b", "a b"), "a b", "b", false},
-		"new on those that answer":  {heard("a b"), "a b", "b", false},
-		"the old dropped by others": {heard("b", "b"), "a b", "b", false},
-		"not new here":              {heard("a b", "a b"), "a", "a", false},
-		"another than the others":   {heard("a", "a"), "c", "c", true},
-		"without a key":             {heard("a", "a"), "", "", true},
-		"all different":             {heard("a", "b"), "c", "c", false},
-		"one of two alike":          {heard("a", "b"), "a", "a", false},
+		"all have it":               {withRings("a", "a"), "a", "a", false},
+		"one has no key":            {withRings("a", ""), "a", "", false},
+		"one has no key any more":   {seals(withRings("a", "")), "a", "a", false},
+		"new here":                  {withRings("a", "a"), "a b", "a", false},
+		"new on two":                {withRings("a b", "a"), "a b", "a", false},
+		"new on all":                {withRings("a b", "a b"), "a b", "b", false},
+		"new on those that answer":  {withRings("a b"), "a b", "b", false},
+		"the old dropped by others": {withRings("b", "b"), "a b", "b", false},
+		"not new here":              {withRings("a b", "a b"), "a", "a", false},
+		"another than the others":   {withRings("a", "a"), "c", "c", true},
+		"without a key":             {withRings("a", "a"), "", "", true},
+		"all different":             {withRings("a", "b"), "c", "c", false},
+		"one of two alike":          {withRings("a", "b"), "a", "a", false},
 	} {
 		if got := c.v.choose(parseRings(c.own), nil); got != c.want {
 			t.Errorf("%s: seals with %q, want %q", name, got, c.want)
@@ -48,11 +48,12 @@ func TestChooseRing(t *testing.T) {
 	}
 }
 
-// Old rings are needed while a member does not answer, or lacks the ring that seals.
+// TestCommonRing checks that a key ring counts as common only if every member responds and has it. Until then old rings
+// must be kept.
 func TestCommonRing(t *testing.T) {
 	v := memberKeys{others: 2, responded: []member{{rings: ringSet{"a", "b"}}}}
 	if v.common("a") {
-		t.Error("one of two answers, and both are said to have it")
+		t.Error("the ring counts as common although only one of two members responded")
 	}
 	v.responded = append(v.responded, member{rings: ringSet{"a"}})
 	if !v.common("a") || v.common("b") {
@@ -60,7 +61,8 @@ func TestCommonRing(t *testing.T) {
 	}
 }
 
-// TestOversizedRingListIsIgnored: what a member may answer is a megabyte, and all members' rings are compared each second.
+// TestOversizedRingListIsIgnored checks that a huge list of key rings from a faulty member is ignored. A response can
+// be a megabyte, and all lists are compared every second.
 func TestOversizedRingListIsIgnored(t *testing.T) {
 	t.Parallel()
 	var b strings.Builder
@@ -72,6 +74,6 @@ func TestOversizedRingListIsIgnored(t *testing.T) {
 		v.responded = append(v.responded, member{name: name, voter: true, rings: parseRings(b.String())})
 	}
 	if in := v.majorityRingHolder(ringSet{"own"}); in != "" {
-		t.Errorf("%s is believed to have a ring", in)
+		t.Errorf("the oversized ring list of %s was not ignored", in)
 	}
 }

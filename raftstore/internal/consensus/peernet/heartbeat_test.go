@@ -8,8 +8,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// A heartbeat that would change nothing is answered while Raft is busy, and Raft hears of it later. Any other one is
-// for Raft.
+// TestHeartbeatsDontWaitForRaft checks that the transport itself responds to a heartbeat from the current leader and
+// term, and forwards it to Raft later. All other requests are left to Raft.
 func TestHeartbeatsDontWaitForRaft(t *testing.T) {
 	tr := NewTransport("n1/1", nil, Hooks{Follows: func(leader serverid.ID, term uint64) (uint64, bool) {
 		return 42, leader == "n2/1" && term == 7
@@ -41,7 +41,7 @@ func TestHeartbeatsDontWaitForRaft(t *testing.T) {
 	}
 	go tr.forwardHeartbeats()
 	defer close(tr.done)
-	if heard := (<-tr.Consumer()).Command.(*raft.AppendEntriesRequest); !isHeartbeat(heard) || heard.Term != 7 {
-		t.Errorf("Raft heard %+v", heard)
+	if forwarded := (<-tr.Consumer()).Command.(*raft.AppendEntriesRequest); !isHeartbeat(forwarded) || forwarded.Term != 7 {
+		t.Errorf("Raft received %+v, want a heartbeat of term 7", forwarded)
 	}
 }

@@ -18,43 +18,43 @@ import (
 
 // Which senders Raft accepts
 //
-// A connection is for one server ID, so every request that arrives was meant for this life of this disk (package
-// peernet). A server accepts
+// Each connection is addressed to one server ID, so every incoming request was meant for this server (see package
+// peernet). A server accepts:
 //
-//   - entries, heartbeats and snapshots from a member of the newest configuration in its log, from the leader that it
-//     follows, and, while it knows no other leader, from one of a later term than the term of its last entry;
-//   - vote requests from a voter of that configuration, and from any candidate with a longer log: a log whose last
-//     entry has a later term, or the same term and a greater index;
-//   - the request to take over leadership from the leader that it follows.
+//  1. Entries, heartbeats and snapshots from a member of the newest configuration in its log, or from the leader that
+//     it follows. While it knows no other leader, it also accepts them from any sender whose term is newer than the
+//     term of its last entry.
+//  2. Vote requests from a voter of that configuration, or from any candidate whose log is more up to date: its last
+//     entry has a newer term, or the same term and a higher index.
+//  3. A request to take over leadership only from the leader that it follows.
 //
-// Raft itself needs no such rule (thesis, section 4.1: servers process requests without consulting their
-// configuration). hashicorp/raft has a stricter rule, which can leave two of three voters unable to elect a leader
-// when the third is gone. The rule above shuts out removed servers and nobody else, because a log determines a
-// configuration:
+// Raft itself needs no such rules (thesis, section 4.1: servers process requests without consulting their
+// configuration). hashicorp/raft has a stricter rule, which can leave two of three voters unable to elect a leader when
+// the third is down. The rules above exclude only removed servers, because a log determines a configuration:
 //
-//   - A candidate that became a voter by an entry that this server lacks has the longer log. If the two logs end with
-//     the same entry, the two servers have the same configuration. A candidate with a shorter log gets no vote anyway.
-//     So it makes no difference whether the entry that made the candidate a voter was committed or applied.
-//   - A leader's log has an entry of the leader's own term. If this server's last entry is of an earlier term, the
-//     leader's log is longer. If this server's last entry is of the same term, it came from that leader, and this log
-//     has everything that precedes the entry in the leader's log, including the configuration that elected the leader.
-//     A leader that is being removed leads until its removal is committed. A former leader is forgotten after a
-//     heartbeat timeout.
+//   - A candidate that became a voter through an entry that this server lacks has the more up-to-date log. If both logs
+//     end with the same entry, both servers have the same configuration. A candidate with an older log gets no vote
+//     anyway. So it does not matter whether the entry that made the candidate a voter was committed or applied.
+//   - A leader's log has an entry of the leader's own term. If this server's last entry has an older term, the leader's
+//     log is more up to date. If it has the same term, it came from that leader, so this log has everything that
+//     precedes it in the leader's log, including the configuration that elected the leader. A leader that is being
+//     removed leads until its removal commits. A former leader is forgotten after a heartbeat timeout.
 //
-// An empty log has no members, and every other log is longer. An empty server's ID is known only to the leader of a
-// cluster that adds the server or bootstraps with it.
+// An empty log has no members, and every other log is more up to date. An empty server's ID is known only to the leader
+// of a cluster that adds the server or bootstraps with it.
 
 var (
 	errSender   = errors.New("the sender is not a member of this node's cluster")
-	errHandOver = errors.New("only the leader hands leadership over")
+	errHandOver = errors.New("only the leader can transfer leadership")
 )
 
-// admits tells whether to pass another node's request to Raft. If not, admits sees that the request is answered.
+// admits reports whether the transport should pass an incoming request to Raft. If it returns false, admits itself
+// arranges for the response.
 func (n *Node) admits(rpc raft.RPC) bool {
 	var from serverid.ID
 	if command, ok := rpc.Command.(raft.WithRPCHeader); ok {
 		header := command.GetRPCHeader()
-		// Raft stores and compares votes by Addr, which is the sender's ID too: see peernet.Transport.
+		// Raft stores and compares votes by Addr, so Addr must equal the sender's ID (see peernet.Transport).
 		if bytes.Equal(header.Addr, header.ID) || mutant.VoteByAddress {
 			from = serverid.ID(header.ID)
 		}
@@ -74,15 +74,16 @@ func (n *Node) admits(rpc raft.RPC) bool {
 	}
 	switch req := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
-		n.health.heard(from)
+		n.health.markAlive(from)
 		n.noteLeaderTerm(from, req.Term)
-		// Raft would also commit entries of this node beyond those that the leader has compared with its own.
+		// Cap the commit index. Raft would otherwise commit local entries beyond the range that this request has
+		// matched with the leader's log.
 		req.LeaderCommitIndex = min(req.LeaderCommitIndex, req.PrevLogEntry+uint64(len(req.Entries)))
 		return true
 	case *raft.InstallSnapshotRequest:
-		n.health.heard(from)
+		n.health.markAlive(from)
 		n.noteLeaderTerm(from, req.Term)
-		go n.install(rpc, req) // ends with the request, or the transport
+		go n.install(rpc, req) // exits when the request completes or the transport closes
 		return false
 	case *raft.RequestVoteRequest:
 		return n.admitsVote(rpc, from, req)
@@ -101,21 +102,21 @@ func (n *Node) admits(rpc raft.RPC) bool {
 	return false
 }
 
-// reject answers a request with an error. The bytes of a snapshot follow its request on the connection, so they are
-// read first.
+// reject responds to rpc with err. For a snapshot request, it first drains the snapshot data that follows on the
+// connection.
 func reject(rpc raft.RPC, err error) {
 	if rpc.Reader == nil {
 		rpc.Respond(nil, err)
 		return
 	}
-	go func() { // ends with the connection
+	go func() { // exits at the latest when the connection closes
 		_, _ = io.Copy(io.Discard, rpc.Reader)
 		rpc.Respond(nil, err)
 	}()
 }
 
-// mayLead tells whether a server may lead this node in a request's term, by the rule above. It is true of requests that
-// others than leaders send.
+// mayLead reports whether this node accepts the server id as a leader for the given AppendEntries or InstallSnapshot
+// request, by the rules at the top of this file. It returns true for all other requests.
 func (n *Node) mayLead(id serverid.ID, command any) bool {
 	var term uint64
 	switch req := command.(type) {
@@ -140,16 +141,17 @@ func (n *Node) mayLead(id serverid.ID, command any) bool {
 	return term > last
 }
 
-// admitsVote lets Raft answer a vote request, unless its sender can't be a voter.
+// admitsVote forwards a vote request to Raft, unless the sender cannot be a voter. It always returns false, because it
+// arranges for the response itself.
 //
-// Until a heartbeat timeout Raft refuses vote requests while it knows a leader, except for a leadership transfer. A
-// leader whose process this node knows to be gone does not count as a leader, so its vote requests are marked as those
-// of a transfer.
+// Raft refuses vote requests until a heartbeat timeout has passed without a leader, except during a leadership
+// transfer. If this node knows that the leader's process has died, admitsVote marks the request as a transfer so that
+// Raft votes immediately.
 func (n *Node) admitsVote(rpc raft.RPC, from serverid.ID, req *raft.RequestVoteRequest) bool {
 	switch {
 	case n.Voter(from):
 	case n.isMoreUpToDate(req.LastLogIndex, req.LastLogTerm):
-		req.ID = nil // without an ID, Raft does not look for the candidate in its configuration
+		req.ID = nil // without an ID, Raft does not check the candidate against its configuration
 		req.LeadershipTransfer = false
 	default:
 		rpc.Respond(&raft.RequestVoteResponse{RPCHeader: n.header(), Term: n.raft.CurrentTerm()}, nil)
@@ -161,11 +163,11 @@ func (n *Node) admitsVote(rpc raft.RPC, from serverid.ID, req *raft.RequestVoteR
 	if index, term := n.LastEntry(); req.LastLogTerm > term || req.LastLogTerm == term && req.LastLogIndex >= index {
 		n.health.mayVote(from, time.Now(), n.opts.Heartbeat)
 	}
-	go n.vote(rpc, from, req) // ends with the request, or the transport
+	go n.vote(rpc, from, req) // exits when the request completes or the transport closes
 	return false
 }
 
-// vote lets Raft answer a vote request, and notes whether it has voted.
+// vote passes a vote request to Raft, records whether the vote was granted, and sends the response.
 func (n *Node) vote(rpc raft.RPC, from serverid.ID, req *raft.RequestVoteRequest) {
 	a := n.peers.CallLocal(raft.RPC{Command: req})
 	resp, ok := a.Response.(*raft.RequestVoteResponse)
@@ -173,8 +175,8 @@ func (n *Node) vote(rpc raft.RPC, from serverid.ID, req *raft.RequestVoteRequest
 	rpc.Respond(a.Response, a.Error)
 }
 
-// handlePreVote tells a candidate whether this node would vote for it. It answers the pre-votes of election.go and
-// those of Raft itself, by the same rules as votes.
+// handlePreVote tells a candidate whether this node would vote for it, by the same rules as for real votes. It handles
+// pre-vote requests from both StartElection and Raft itself.
 func (n *Node) handlePreVote(rpc raft.RPC, from serverid.ID, req *raft.RequestPreVoteRequest) {
 	resp := &raft.RequestPreVoteResponse{RPCHeader: n.header(), Term: n.raft.CurrentTerm()}
 	defer func() { rpc.Respond(resp, nil) }()
@@ -184,14 +186,14 @@ func (n *Node) handlePreVote(rpc raft.RPC, from serverid.ID, req *raft.RequestPr
 	}
 	resp.Term = req.Term
 	if index, term := n.LastEntry(); !longer && (req.LastLogIndex != index || req.LastLogTerm != term) {
-		n.health.skipWait() // this node has the longer log
+		n.health.skipWait() // this node's log is more up to date, so it should campaign now
 		return
 	}
 	resp.Granted = n.health.grantPreVote(n.id < from && !longer, n.opts.Heartbeat/2)
 }
 
-// hasLeader tells whether this node is the leader, or follows a leader other than the candidate, or has just voted for
-// one. It checks whether that one's process is gone rather than wait until this node notices by itself.
+// hasLeader reports whether this node is the leader, follows a leader other than candidate, or has just voted for
+// another node. It dials that leader to check whether its process has died, instead of waiting for a timeout.
 func (n *Node) hasLeader(candidate serverid.ID) bool {
 	leader := n.LeaderID()
 	if leader == "" || n.health.isGone(leader) {
@@ -203,27 +205,29 @@ func (n *Node) hasLeader(candidate serverid.ID) bool {
 	case n.id:
 		return true
 	}
-	m, _ := n.Member(leader) // which may lead and be no member yet
+	m, _ := n.Member(leader) // the leader may not be in this node's configuration yet
 	m.ID = leader
 	if n.health.isGone(leader) || n.refused(n.Peer(m)) {
-		n.health.lost(leader)
+		n.health.markDead(leader)
 		return false
 	}
 	return true
 }
 
-// header is the RPC header of this node's own requests and answers.
+// header returns the RPC header for this node's own requests and responses.
 func (n *Node) header() raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.id), Addr: []byte(n.id)}
 }
 
-// longer tells whether a log with the given last entry is longer than this node's.
+// isMoreUpToDate reports whether a log whose last entry has the given index and term is more up to date than this
+// node's log.
 func (n *Node) isMoreUpToDate(index, term uint64) bool {
 	ownIndex, ownTerm := n.LastEntry()
 	return term > ownTerm || term == ownTerm && index > ownIndex
 }
 
-// preVotes tells whether a majority of voters, including this node, would vote for this node in the next term.
+// preVotes runs a pre-vote round, and reports whether a majority of the voters, including this node, would vote for
+// this node in the next term.
 func (n *Node) preVotes(ctx context.Context) bool {
 	index, last := n.LastEntry()
 	req := &raft.RequestPreVoteRequest{RPCHeader: n.header(), Term: n.raft.CurrentTerm() + 1,
@@ -236,7 +240,7 @@ func (n *Node) preVotes(ctx context.Context) bool {
 			continue
 		}
 		asked++
-		go func() { // ends with the transport's time limit
+		go func() { // exits at the latest when the transport times out
 			var resp raft.RequestPreVoteResponse
 			err := n.transport.RequestPreVote(raft.ServerID(m.ID), raft.ServerAddress(m.Address), req, &resp)
 			if err != nil || !resp.Granted {
@@ -266,27 +270,28 @@ func (n *Node) preVotes(ctx context.Context) bool {
 	return true
 }
 
-// What Raft is given to store
+// Validating what Raft stores
 //
-// Raft trusts a leader: it stores any entry, replaces entries that it has committed, and panics at a configuration that
-// it can't decode, again at each start. So a member that has gone mad, or a forger, could end all nodes for good. What
-// can be checked without knowing who was elected is checked here, before Raft gets the request. Package peernet bounds
-// the sizes.
+// hashicorp/raft trusts the leader. It stores any entry, overwrites committed entries, and panics on a configuration
+// that it cannot decode, again at every restart. A faulty member or a forged request could therefore disable all nodes
+// permanently. The functions below check everything that can be checked without knowing who was elected, before Raft
+// sees the request. Package peernet limits the request sizes.
 
-// errInvalidRequest is what a leader is told whose request must not be stored.
-var errInvalidRequest = errors.New("the request is not what a leader of this program sends")
+// errInvalidRequest is the response to a Raft request that fails validation.
+var errInvalidRequest = errors.New("invalid Raft request")
 
 const (
-	// MaxMembers bounds the servers of a configuration.
+	// MaxMembers is the maximum number of servers in a Raft configuration.
 	MaxMembers = 64
-	// maxConfiguration bounds the bytes of a configuration, of which MaxMembers servers take half at most.
+	// maxConfiguration is the maximum size, in bytes, of an encoded Raft configuration. MaxMembers servers need at most
+	// half of it.
 	maxConfiguration = 64 << 10
-	// maxTermsAhead bounds how far a request's term may be ahead of this node's. Terms count elections. Without a bound
-	// a single request could bring the term to its greatest value, after which there is no election.
+	// maxTermsAhead is how far a request's term may be ahead of this node's term. Without a limit, one request could
+	// raise the term to its maximum value, after which no election is possible.
 	maxTermsAhead = math.MaxUint32
 )
 
-// fits refuses a request to append entries or to install a snapshot that Raft would take and should not.
+// validate returns an error if an incoming Raft request is malformed in a way that hashicorp/raft would not detect.
 func (n *Node) validate(command any) error {
 	switch req := command.(type) {
 	case *raft.AppendEntriesRequest:
@@ -329,7 +334,7 @@ func (n *Node) validateAppend(req *raft.AppendEntriesRequest) error {
 	return nil
 }
 
-// readable tells whether a log entry can be read by whoever will have to.
+// validateEntry returns an error if Raft or the state machine would be unable to decode the log entry e.
 func validateEntry(e *raft.Log) error {
 	if len(e.Extensions) > 0 {
 		return errors.New("it has extensions")
@@ -364,14 +369,15 @@ func (n *Node) validateSnapshot(req *raft.InstallSnapshotRequest) error {
 	return nil
 }
 
-// validateConfiguration tells whether bytes are a configuration that Raft can decode and this program could have written.
+// validateConfiguration returns an error unless b is a Raft configuration that can be decoded and that this program
+// could have written.
 func validateConfiguration(b []byte) (err error) {
 	defer func() {
-		if p := recover(); p != nil { // raft.DecodeConfiguration has no other way to say so
+		if p := recover(); p != nil { // raft.DecodeConfiguration reports errors by panicking
 			err = fmt.Errorf("a configuration that can't be decoded: %v", p)
 		}
 	}()
-	if len(b) > maxConfiguration { // decoded, it takes fifty times as much
+	if len(b) > maxConfiguration { // decoding could need fifty times as much memory
 		return fmt.Errorf("a configuration of %d bytes", len(b))
 	}
 	servers := raft.DecodeConfiguration(b).Servers

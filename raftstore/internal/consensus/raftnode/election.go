@@ -14,56 +14,60 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// A leader that stops sending heartbeats is replaced after Options.Heartbeat or more. A leader whose process is gone
-// is replaced at once: the connection to it breaks, and its machine refuses a new connection. One node's observation
-// is not enough for an election, since a firewall may refuse connections too: a majority must have lost the leader.
-// So the node asks for pre-votes. Each voter checks for itself whether the leader is gone, and refuses while the
-// leader is there. The node's term rises only after a majority of pre-votes.
+// Fast failover
 //
-// Nobody becomes a candidate without a pre-vote, except the voter that the leader asks to take over.
+// A leader that stops sending heartbeats is replaced after at least Options.Heartbeat. A leader whose process has died
+// is replaced immediately: its connection breaks, and its machine refuses new connections.
 //
-// Rival candidates split the votes, and one that comes late deposes the leader that was just elected. Both happen when
-// processes get little processor time, so that an election takes longer than the pauses between them. So
+//  1. One node's observation is not enough, because a firewall can also refuse connections. The node first runs a
+//     pre-vote (Raft thesis, section 9.6). Each voter checks the leader itself, and refuses while the leader is alive.
+//  2. No node raises its term or becomes a candidate without a majority of pre-votes, except a voter that the leader
+//     asks to take over.
 //
-//   - of two nodes that ask each other for pre-votes, one gives way, whether election.go or Raft itself asks;
-//   - a node that votes for another one waits for that one to lead, for a heartbeat timeout, as it would wait for a
-//     leader: until then it grants nobody else a pre-vote and asks for none, unless the process of the one it voted for
-//     is gone.
+// Rival candidates split the vote, and a late candidate deposes the newly elected leader. Both happen when processes
+// are starved of CPU, so that an election takes longer than the pause between elections. Two more rules prevent this:
+//
+//  3. If two nodes request pre-votes from each other, one of them yields. This also applies to Raft's own pre-votes.
+//  4. A node that votes for a candidate waits one heartbeat timeout for that candidate to lead. Until then it neither
+//     grants pre-votes to other nodes nor requests any, unless the candidate's process has died.
 
 const (
-	// campaignStagger is the head start that each voter gives to the voter before it, and the pause between two
-	// attempts.
+	// campaignStagger is the delay between successive voters' attempts to replace a dead leader, so that they do not
+	// split the vote. It is also the unit of the delay between retries.
 	campaignStagger = 50 * time.Millisecond
 	// leaderRedial is the pause after a failed attempt to connect to the leader.
 	leaderRedial = 20 * time.Millisecond
-	// preVoteTimeout is the time limit for a round of pre-votes.
+	// preVoteTimeout is the time limit for one round of pre-votes.
 	preVoteTimeout = 500 * time.Millisecond
-	// leaderProbeTimeout is the time limit for a voter to find out whether the leader is gone.
+	// leaderProbeTimeout is the time limit for the dial with which a voter checks whether the leader's process has
+	// died.
 	leaderProbeTimeout = 100 * time.Millisecond
 )
 
-// leaderHealth is what a node knows about the health of the leader that it follows, and the state of its attempts to
-// replace a leader that is gone.
+// leaderHealth tracks whether the leader's process has died, and this node's recent campaigns and votes. It keeps
+// candidates from competing with each other.
 type leaderHealth struct {
-	mu          sync.Mutex
-	gone        serverid.ID   // the leader whose process is gone; empty: none
-	skip        chan struct{} // has an element after skipWait, even if nobody was waiting then
-	campaigning bool          // this node is asking for pre-votes
-	campaigned  time.Time     // when this node last asked for votes
-	granted     time.Time     // when this node last granted another node a pre-vote, or may have voted for it
-	choice      serverid.ID   // for whom this node voted last, or is about to vote
-	chosen      time.Time     // since when
+	mu   sync.Mutex
+	gone serverid.ID // gone is the leader whose process is known to have died, or "".
+	// skip receives an element from skipWait. It is buffered, so the signal is kept if no goroutine is waiting.
+	skip        chan struct{}
+	campaigning bool      // campaigning is set while this node is requesting pre-votes.
+	campaigned  time.Time // campaigned is when this node last requested votes.
+	// granted is when this node last granted a pre-vote, or may have granted a vote, to another node.
+	granted time.Time
+	choice  serverid.ID // choice is the candidate that this node last voted for, or is about to vote for.
+	chosen  time.Time   // chosen is when choice was set.
 }
 
-// lost notes that a leader's process is gone.
-func (h *leaderHealth) lost(id serverid.ID) {
+// lost records that the process of the leader id has died.
+func (h *leaderHealth) markDead(id serverid.ID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.gone = id
 }
 
-// heard notes that a leader has sent a request, so its process is there.
-func (h *leaderHealth) heard(id serverid.ID) {
+// heard records a request from the leader id, which proves that its process is alive.
+func (h *leaderHealth) markAlive(id serverid.ID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.gone == id {
@@ -71,15 +75,15 @@ func (h *leaderHealth) heard(id serverid.ID) {
 	}
 }
 
-// isGone tells whether this node knows that a leader's process is gone.
+// isGone reports whether the process of the leader id is known to have died.
 func (h *leaderHealth) isGone(id serverid.ID) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return id != "" && h.gone == id
 }
 
-// skipWait makes this node ask for pre-votes without waiting for its turn. It is called when a voter with an earlier
-// turn has a shorter log and can't win.
+// skipWait makes this node request pre-votes without waiting for its staggered delay. It is called when another voter
+// campaigns with an older log, and so cannot win.
 func (h *leaderHealth) skipWait() {
 	select {
 	case h.skip <- struct{}{}:
@@ -87,8 +91,8 @@ func (h *leaderHealth) skipWait() {
 	}
 }
 
-// beginCampaign notes that this node asks for pre-votes. It is false when this node granted a pre-vote to another node
-// less than patience ago: two candidates at the same time would split the votes, and both would have to try again.
+// beginCampaign records that this node starts requesting pre-votes. It returns false if this node granted a pre-vote to
+// another node within window, because two concurrent candidates would split the vote.
 func (h *leaderHealth) beginCampaign(now time.Time, window time.Duration) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -99,8 +103,8 @@ func (h *leaderHealth) beginCampaign(now time.Time, window time.Duration) bool {
 	return true
 }
 
-// endCampaign notes that this node no longer asks for pre-votes. It tells whether this node has granted no pre-vote
-// since the campaign began.
+// endCampaign records that this node has finished requesting pre-votes. It returns false if this node has granted a
+// pre-vote to a rival since began.
 func (h *leaderHealth) endCampaign(began time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -108,7 +112,8 @@ func (h *leaderHealth) endCampaign(began time.Time) bool {
 	return h.granted.Before(began)
 }
 
-// mayVote notes that this node may vote for another one, which Raft does when it has stored the term and the vote.
+// mayVote records that this node may be about to vote for the candidate id. Raft grants the vote only after it has
+// persisted the term and the vote, which takes time.
 func (h *leaderHealth) mayVote(id serverid.ID, now time.Time, window time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -118,7 +123,7 @@ func (h *leaderHealth) mayVote(id serverid.ID, now time.Time, window time.Durati
 	}
 }
 
-// voted notes whether Raft has voted for a node that mayVote was called for.
+// voted records whether Raft granted its vote to the candidate id, for which mayVote was called earlier.
 func (h *leaderHealth) voted(id serverid.ID, granted bool, now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -129,7 +134,8 @@ func (h *leaderHealth) voted(id serverid.ID, granted bool, now time.Time) {
 	}
 }
 
-// expects is the node for which this one votes, or has voted less than patience ago; empty if there is none.
+// expectedLeader returns the candidate that this node is voting for or has voted for within window, or "" if there is
+// none.
 func (h *leaderHealth) expectedLeader(now time.Time, window time.Duration) serverid.ID {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -139,23 +145,24 @@ func (h *leaderHealth) expectedLeader(now time.Time, window time.Duration) serve
 	return h.choice
 }
 
-// yieldedSince tells whether this node has granted another one a pre-vote, or may have voted for it, since a time.
+// yieldedSince reports whether this node has granted a pre-vote, or may have granted a vote, to another node since the
+// given time.
 func (h *leaderHealth) yieldedSince(since time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return !h.granted.Before(since)
 }
 
-// stands notes that this node asks for votes, or that Raft itself asks for pre-votes.
+// noteCampaign records that this node is requesting votes, or that Raft itself is requesting pre-votes.
 func (h *leaderHealth) noteCampaign(now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.campaigned = now
 }
 
-// grantPreVote tells whether this node may grant a pre-vote to another node, and notes that it does. first says that
-// this node takes precedence: of two nodes that ask each other at the same time, only the other one grants. A node that
-// has asked for votes less than patience ago is asking: voters may take a while to store their votes.
+// grantPreVote reports whether this node may grant a pre-vote to another node, and records the grant. first means that
+// this node has priority over the requester, in which case it refuses while it is campaigning itself. A campaign counts
+// for window after its vote requests, because voters need time to persist their votes.
 func (h *leaderHealth) grantPreVote(first bool, window time.Duration) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -166,13 +173,15 @@ func (h *leaderHealth) grantPreVote(first bool, window time.Duration) bool {
 	return true
 }
 
-// A ballot is the transport as Raft itself has it, which asks for pre-votes when no leader was heard for long.
+// A preVoteTransport wraps the transport so that the pre-votes which Raft starts after an election timeout also yield
+// to rival candidates.
 type preVoteTransport struct {
 	*peernet.Transport
 	health *leaderHealth
 }
 
-// RequestPreVote asks for a pre-vote. It counts as refused if this node has given way to another one meanwhile.
+// RequestPreVote sends a pre-vote request. It treats the pre-vote as refused if this node has yielded to a rival
+// candidate in the meantime.
 func (t preVoteTransport) RequestPreVote(id raft.ServerID, address raft.ServerAddress, req *raft.RequestPreVoteRequest,
 	resp *raft.RequestPreVoteResponse) error {
 	began := time.Now()
@@ -184,7 +193,7 @@ func (t preVoteTransport) RequestPreVote(id raft.ServerID, address raft.ServerAd
 	return err
 }
 
-// refused tells whether a node's machine refuses connections to the node, which means that the node's process is gone.
+// refused reports whether a connection to p is refused, which indicates that p's process has died.
 func (n *Node) refused(p peernet.Peer) bool {
 	if n.opts.Connect == nil {
 		return false
@@ -195,16 +204,16 @@ func (n *Node) refused(p peernet.Peer) bool {
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// watchLeader keeps a connection to the leader, and starts an election when the leader's process is gone.
+// watchLeader keeps a connection to the leader open, and starts an election when the leader's process dies.
 //
-// When the leader changes, watchLeader drops the connection to the former leader. The former leader's process may be
-// frozen; requests that wait there are then sent to the new leader.
+// When the leader changes, watchLeader drops the connection to the former leader. That process may be frozen, and
+// dropping the connection lets pending requests be retried on the new leader.
 func (n *Node) watchLeader() {
 	ctx := n.ctx
 	var last peernet.Peer
 	for ctx.Err() == nil {
 		changed := n.LeaderChanged()
-		leader, _ := n.leader() // a new node has no members yet
+		leader, _ := n.leader() // accept a non-member leader, because a new node has no configuration yet
 		if leader != last && last.ID != "" && n.opts.Drop != nil {
 			n.opts.Drop(last)
 		}
@@ -218,7 +227,7 @@ func (n *Node) watchLeader() {
 		case errors.Is(err, syscall.ECONNREFUSED):
 			n.replaceLeader(ctx, leader)
 			sleep(ctx, changed, n.opts.Timing.Redial)
-		case err != nil: // not refused, but a reset connection may be the last that a dying process accepted
+		case err != nil: // retry soon: a dying process may reset its last connection instead of refusing it
 			sleep(ctx, changed, n.opts.Timing.Redial)
 		default:
 			connected := time.Now()
@@ -235,7 +244,7 @@ func (n *Node) watchLeader() {
 	}
 }
 
-// sleep waits until changed is ready or ctx ends, for at most d unless d is 0.
+// sleep blocks until changed is ready, ctx is done, or d has elapsed. If d is 0, there is no timeout.
 func sleep(ctx context.Context, changed <-chan struct{}, d time.Duration) {
 	var after <-chan time.Time
 	if d > 0 {
@@ -250,8 +259,8 @@ func sleep(ctx context.Context, changed <-chan struct{}, d time.Duration) {
 	}
 }
 
-// replaceLeader stands for election again and again until there is a leader: a new one, or the one that was thought to
-// be gone. Voters take turns in the order of their IDs, so that they don't compete.
+// replaceLeader starts elections repeatedly until there is a new leader, or the lost leader turns out to be alive.
+// Voters stagger their attempts in the order of their IDs, so that they do not split the vote.
 func (n *Node) replaceLeader(ctx context.Context, lost peernet.Peer) {
 	gone := lost.ID
 	var voters []serverid.ID
@@ -265,7 +274,7 @@ func (n *Node) replaceLeader(ctx context.Context, lost peernet.Peer) {
 	if turn < 0 {
 		return
 	}
-	n.health.lost(gone)
+	n.health.markDead(gone)
 	for pause := time.Duration(turn) * n.opts.Timing.Stagger; ; pause = time.Duration(1+turn) * n.opts.Timing.Stagger {
 		if pause > 0 {
 			sleep(ctx, n.health.skip, pause)
@@ -277,10 +286,11 @@ func (n *Node) replaceLeader(ctx context.Context, lost peernet.Peer) {
 	}
 }
 
-// Stand makes this node a candidate if a majority would vote for it. It does nothing if this node is a candidate or the
-// leader already, or has a leader or is about to have one: another election would only raise the term. Nor does it if
-// the term has risen while the others were asked: then another node is a candidate, or leads already, perhaps with this
-// node's vote.
+// StartElection runs a pre-vote, and makes this node a candidate if a majority would vote for it.
+//
+// It does nothing unless this node is a follower that neither has nor expects a leader, because another election would
+// only raise the term. It also gives up if the term rises during the pre-vote, which means that another node is already
+// a candidate or the leader.
 func (n *Node) StartElection(ctx context.Context) {
 	began, term := time.Now(), n.Term()
 	if n.Role() != Follower || n.hasLeader(n.id) || !n.health.beginCampaign(began, n.opts.Timing.Stagger) {
@@ -290,14 +300,14 @@ func (n *Node) StartElection(ctx context.Context) {
 	if free := n.health.endCampaign(began); !granted || !free || n.Role() != Follower || n.Term() != term {
 		return
 	}
-	n.log.Info("a majority has no leader: asking for votes", "term", n.Term()+1)
+	n.log.Info("a majority has no leader: starting an election", "term", n.Term()+1)
 	n.health.noteCampaign(time.Now())
 	if err := n.transport.Campaign(); err != nil {
-		n.log.Debug("asking for votes failed", "error", err)
+		n.log.Debug("cannot start an election", "error", err)
 	}
 }
 
-// TakeOver makes this node ask for votes although there may be a leader, as if the leader had asked it to take over.
+// TakeOver starts an election even if there is a leader, as if that leader had transferred leadership to this node.
 func (n *Node) TakeOver() error {
 	if n.peers != nil {
 		n.peers.HandedOver(n.Term() + 1)
