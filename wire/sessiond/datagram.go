@@ -43,7 +43,8 @@ type datagram struct {
 }
 
 func (d *datagram) valid() bool {
-	return d.size >= headerSize+keySize && d.size <= maxSize && d.bytes[0] == protocolVersion && d.bytes[1] < numCommands
+	return d.size >= headerSize+keySize && d.size <= maxSize &&
+		d.bytes[0] == protocolVersion && d.bytes[1] < numCommands
 }
 
 func (d *datagram) command() command { return command(d.bytes[1]) }

@@ -33,13 +33,13 @@ func FuzzDatagram(f *testing.F) {
 		testutil.OK(t, err)
 		if len(b) >= 36 && len(b) <= 548 && b[0] == 1 && b[1] == get {
 			if n < 36 || n > 548 || answer[1] != 0x80 && answer[1] != 0x81 || !bytes.Equal(answer[4:36], b[4:36]) {
-				t.Fatalf("%q is answered %q", b, answer[:n])
+				t.Fatalf("request %q got the unexpected response %q", b, answer[:n])
 			}
 			n, err = p.Read(answer)
 			testutil.OK(t, err)
 		}
 		if n < 36 || answer[4] != 0 || string(answer[5:9]) != "last" {
-			t.Fatalf("%q is answered %q", b, answer[:n])
+			t.Fatalf("request %q got the unexpected response %q", b, answer[:n])
 		}
 	})
 }

@@ -138,14 +138,14 @@ func (s *Server) admit(d *datagram) bool {
 	switch {
 	case !s.isAllowedClient(d.from.Addr()):
 		f.strangers.Add(1)
-		s.log.Warn("request dropped: it is from no client's network", "remote", d.from.String())
+		s.log.Warn("request dropped: sender is not in an allowed network", "remote", d.from.String())
 		return false
 	case d.waited > s.cfg.MaxWait:
 		f.late.Add(1)
 		return false
 	case !d.valid():
 		f.broken.Add(1)
-		s.log.Warn("request dropped: it is not of stunnel's protocol", "remote", d.from.String(), "bytes", d.size)
+		s.log.Warn("request dropped: not a valid sessiond datagram", "remote", d.from.String(), "bytes", d.size)
 		return false
 	case d.command() == remove && !s.cfg.AllowRemove:
 		f.ignored.Add(1)
@@ -156,7 +156,7 @@ func (s *Server) admit(d *datagram) bool {
 		return true
 	default:
 		f.overloaded.Add(1)
-		s.log.Warn("request dropped: too many are under way", "limit", s.cfg.MaxRequests)
+		s.log.Warn("request dropped: too many are in flight", "limit", s.cfg.MaxRequests)
 		return false
 	}
 }
@@ -172,7 +172,8 @@ func (s *Server) isAllowedClient(a netip.Addr) bool {
 
 // isNonBlocking reports whether the store can execute the request d from memory, without blocking.
 func (s *Server) isNonBlocking(d *datagram) bool {
-	return s.nonBlocking != nil && s.nonBlocking.NonBlocking([...]store.Op{store.Add, store.Get, store.Remove}[d.command()])
+	return s.nonBlocking != nil &&
+		s.nonBlocking.NonBlocking([...]store.Op{store.Add, store.Get, store.Remove}[d.command()])
 }
 
 // execute runs the request d on the store, and sends the response if d is a GET. It then releases d and its slot.

@@ -109,7 +109,7 @@ func TestSessions(t *testing.T) {
 			p.send(get, 0, key, "")
 			p.want(key, value)
 			if n := srv.Stats().Ignored; n != 1 {
-				t.Errorf("%d REMOVEs were ignored", n)
+				t.Errorf("got %d ignored REMOVE requests, want 1", n)
 			}
 		})
 	}
@@ -132,7 +132,7 @@ func TestTimeout(t *testing.T) {
 	_, addr := start(t, sessiond.Config{Store: s})
 	dial(t, addr).send(add, 64800, "a", "value")
 	if got := <-s.timeouts; got != 18*time.Hour {
-		t.Errorf("stored for %v", got)
+		t.Errorf("got TTL %v, want 18h", got)
 	}
 }
 
@@ -161,7 +161,7 @@ func TestMalformedDatagrams(t *testing.T) {
 	p.send(get, 0, "last", "")
 	p.want("last", "")
 	if n := s.Stats().Broken; n != uint64(len(all)) {
-		t.Errorf("%d of %d were found out", n, len(all))
+		t.Errorf("got %d malformed datagrams, want %d", n, len(all))
 	}
 }
 
@@ -200,7 +200,7 @@ func TestStaleRequestsAreDropped(t *testing.T) {
 		select {
 		case <-h.in:
 		case <-time.After(2 * wait):
-			return errors.New("the server is not frozen: the request came too late itself")
+			return errors.New("the server did not block: the blocking request was itself dropped as stale")
 		}
 		p.send(add, 300, fmt.Sprint("late", before), "value")
 		p.send(get, 0, "late", "")
@@ -231,7 +231,7 @@ func TestOverload(t *testing.T) {
 	}
 	testutil.Eventually(t, "dropped requests", func() bool { return s.Stats().Overloaded == 3 })
 	if n := s.Stats().InFlight; n != 2 {
-		t.Errorf("%d requests are under way", n)
+		t.Errorf("got %d requests in flight, want 2", n)
 	}
 	for range 2 {
 		h.out <- struct{}{}
@@ -255,7 +255,7 @@ func TestFailure(t *testing.T) {
 		}
 	})
 	if n != 1 {
-		t.Errorf("%d failures were counted", n)
+		t.Errorf("got %d failed GET requests, want 1", n)
 	}
 }
 

@@ -28,7 +28,7 @@ func Create(path string, mode fs.FileMode) (*File, error) {
 	f, err := os.OpenFile(filepath.Join(dir, "."+name+"."+rand.Text()[:8]), os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 	// Drop the temporary file's name from the error, because it means nothing to the user.
 	if pathErr := (*fs.PathError)(nil); errors.As(err, &pathErr) {
-		return nil, fmt.Errorf("a file can't be made in %s: %w", filepath.Dir(path), pathErr.Err)
+		return nil, fmt.Errorf("cannot create a file in %s: %w", filepath.Dir(path), pathErr.Err)
 	} else if err != nil {
 		return nil, err
 	}
@@ -47,7 +47,7 @@ func resolveTarget(path string) (string, error) {
 		return "", err
 	}
 	if _, err := os.Lstat(path); err == nil {
-		return "", fmt.Errorf("%s is a symbolic link to a file that is not there", path)
+		return "", fmt.Errorf("%s is a symbolic link to a file that does not exist", path)
 	}
 	return path, nil
 }

@@ -31,7 +31,7 @@ func TestAllowance(t *testing.T) {
 	p.Give(mib)
 	want(t, "the rest of the pool", l.Grow(mib-budget.Allowance), nil)
 	if n := l.Detach(100); n != 100 || p.Used() != 100 {
-		t.Errorf("detached %d bytes, and %d are used", n, p.Used())
+		t.Errorf("got %d bytes detached and %d in use, want 100 and 100", n, p.Used())
 	}
 }
 
@@ -44,7 +44,7 @@ func TestWaitLeavesTimeToReply(t *testing.T) {
 		want(t, "second", p.Take(ctx, 1), budget.ErrBusy)
 		want(t, "its context", ctx.Err(), nil)
 		if p.Waiting() != 0 || p.Used() != mib {
-			t.Errorf("%d waiters, %d bytes", p.Waiting(), p.Used())
+			t.Errorf("got %d waiters and %d bytes in use, want no waiters and 1 MiB", p.Waiting(), p.Used())
 		}
 	})
 }
@@ -82,14 +82,14 @@ func TestProgress(t *testing.T) {
 						want(t, "wait", l.Wait(t.Context()), nil)
 					}
 					if p.Used() > p.Limit() {
-						t.Errorf("%d bytes are used", p.Used())
+						t.Errorf("got %d bytes in use, want at most the pool's limit", p.Used())
 					}
 					time.Sleep(time.Millisecond)
 				}
 			})
 		}
 		if wg.Wait(); p.Used() != 0 {
-			t.Errorf("%d bytes are still used", p.Used())
+			t.Errorf("got %d bytes in use after all releases, want 0", p.Used())
 		}
 	})
 }

@@ -12,12 +12,12 @@ import (
 // batch.
 func TestLateUpdateJoinsBatch(t *testing.T) {
 	c := New[int]()
-	keyHashes, onPanic := []uint64{7}, func(int) { t.Error("a work is spoiled") }
+	keyHashes, onPanic := []uint64{7}, func(int) { t.Error("onPanic was called without a panic") }
 	began, calls := make(chan struct{}), 0
 	execute := func(all func() []int) int {
 		calls++
 		if got := all(); !slices.Equal(got, []int{1}) {
-			t.Errorf("works at first: %v", got)
+			t.Errorf("got initial batch %v, want [1]", got)
 		}
 		close(began)
 		got := all()
@@ -29,7 +29,7 @@ func TestLateUpdateJoinsBatch(t *testing.T) {
 	var wg sync.WaitGroup
 	do := func(update int) {
 		if !c.Do(t.Context(), keyHashes, update, execute, onPanic) {
-			t.Errorf("work %d was not carried out", update)
+			t.Errorf("update %d was not executed", update)
 		}
 	}
 	wg.Go(func() { do(1) })
@@ -37,7 +37,7 @@ func TestLateUpdateJoinsBatch(t *testing.T) {
 	wg.Go(func() { do(2) })
 	wg.Wait()
 	if calls != 1 {
-		t.Errorf("%d turns for two works", calls)
+		t.Errorf("got %d batches for two updates, want 1", calls)
 	}
 }
 

@@ -35,7 +35,7 @@ func TestList(t *testing.T) {
 			got = append(got, e)
 		}
 		if !slices.Equal(got, want) {
-			t.Fatalf("the list has %d elements, not these %d in this order", len(got), len(want))
+			t.Fatalf("the list differs from the slice: got %d elements, want %d", len(got), len(want))
 		}
 	}
 }

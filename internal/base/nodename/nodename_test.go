@@ -12,7 +12,7 @@ func TestValid(t *testing.T) {
 		strings.Repeat("n", 65): false, "é": false,
 	} {
 		if got := Valid(s); got != want {
-			t.Errorf("%q: %t", s, got)
+			t.Errorf("Valid(%q) = %t, want %t", s, got, want)
 		}
 	}
 }

@@ -17,7 +17,7 @@ func TestLimit(t *testing.T) {
 			log.Warn("flood")
 		}
 		if n := strings.Count(out.String(), "flood"); n != 10 {
-			t.Errorf("%d lines of a flood of 100", n)
+			t.Errorf("got %d lines for 100 identical warnings, want 10", n)
 		}
 		time.Sleep(time.Second)
 		log.Warn("later")
@@ -26,7 +26,7 @@ func TestLimit(t *testing.T) {
 		}
 		n := out.Len()
 		if log.Close("rest"); out.Len() != n {
-			t.Error("a rest of nothing was reported")
+			t.Error("Close logged a line although nothing was suppressed")
 		}
 	})
 }
@@ -47,7 +47,7 @@ func TestFloodDoesNotSuppressOtherMessages(t *testing.T) {
 		log.Warn(strconv.Itoa(i))
 	}
 	if n := strings.Count(out.String(), "\n"); n > 10*(maxLimiters+1) {
-		t.Errorf("%d lines", n)
+		t.Errorf("got %d lines, want at most %d", n, 10*(maxLimiters+1))
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 type OwnerError struct{ User int }
 
 func (e *OwnerError) Error() string {
-	return fmt.Sprintf("user %d listens there, who is neither root nor this user nor was named", e.User)
+	return fmt.Sprintf("the socket belongs to user %d, who is not root, the current user or an allowed user", e.User)
 }
 
 // OwnedBy wraps dial so that it rejects a Unix socket unless the listening process belongs to root, to the current

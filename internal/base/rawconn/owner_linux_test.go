@@ -52,7 +52,7 @@ func TestOwnedBy(t *testing.T) {
 		t.Errorf("another user's socket: %v", err)
 	}
 	for name, dial := range map[string]func(context.Context) (net.Conn, error){
-		"one that was named": OwnedBy(theirs, 1, other), "our own": OwnedBy(ours)} {
+		"an allowed user": OwnedBy(theirs, 1, other), "our own": OwnedBy(ours)} {
 		c, err := dial(t.Context())
 		if err != nil {
 			t.Errorf("%s: %v", name, err)

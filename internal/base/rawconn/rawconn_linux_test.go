@@ -41,16 +41,16 @@ func TestConn(t *testing.T) {
 	defer nc.Close()
 	server := Of(nc)
 	if client == nil || server == nil {
-		t.Fatal("not of a unix socket")
+		t.Fatal("Of returned nil for a Unix socket")
 	}
 	if Of(&net.IPConn{}) != nil {
-		t.Error("of another kind")
+		t.Error("Of wrapped an unsupported connection type")
 	}
 	payload := bytes.Repeat([]byte("0123456789abcdef"), 1<<19)
 	go func() {
 		taken := server.WriteNow(payload)
 		if taken <= 0 || taken >= len(payload) {
-			t.Errorf("%d bytes taken at once", taken)
+			t.Errorf("WriteNow wrote %d bytes, want a partial write", taken)
 		}
 		if n, err := server.Write(payload[taken:]); n != len(payload)-taken || err != nil {
 			t.Errorf("%d bytes, %v", n, err)
@@ -67,14 +67,14 @@ func TestConn(t *testing.T) {
 	}
 	client.Close()
 	if _, err := server.Write(payload); !errors.Is(err, syscall.EPIPE) {
-		t.Errorf("to nobody: %v", err)
+		t.Errorf("write to a closed peer: got %v, want EPIPE", err)
 	}
 	server.Close()
 	if _, err := server.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
-		t.Errorf("closed: %v", err)
+		t.Errorf("after Close: got %v, want net.ErrClosed", err)
 	}
 	if n := server.WriteNow(payload); n != 0 {
-		t.Errorf("%d bytes taken when closed", n)
+		t.Errorf("WriteNow wrote %d bytes after Close, want 0", n)
 	}
 }
 
@@ -97,7 +97,7 @@ func TestUserTimeout(t *testing.T) {
 	}
 	nc.Close()
 	if err := c.SetUserTimeout(time.Second); !errors.Is(err, net.ErrClosed) {
-		t.Errorf("closed: %v", err)
+		t.Errorf("after Close: got %v, want net.ErrClosed", err)
 	}
 }
 
@@ -133,10 +133,10 @@ func TestNoDescriptors(t *testing.T) {
 	if err != nil {
 		t.Skipf("this kernel has no SO_PASSRIGHTS: %v", err)
 	} else if on != 0 {
-		t.Error("they are taken")
+		t.Error("SO_PASSRIGHTS is still enabled")
 	}
 	client := dial(t, l)
 	if _, _, err := client.WriteMsgUnix([]byte("x"), unix.UnixRights(0), nil); !errors.Is(err, syscall.EPERM) {
-		t.Errorf("sent: %v", err)
+		t.Errorf("sending a descriptor: got %v, want EPERM", err)
 	}
 }

@@ -9,14 +9,14 @@ import (
 )
 
 func read(fd uintptr, b []byte) (int, syscall.Errno) {
-	return result(func() (int, error) { return syscall.Read(int(fd), b) })
+	return retryOnEINTR(func() (int, error) { return syscall.Read(int(fd), b) })
 }
 
 func write(fd uintptr, b []byte) (int, syscall.Errno) {
-	return result(func() (int, error) { return syscall.Write(int(fd), b) })
+	return retryOnEINTR(func() (int, error) { return syscall.Write(int(fd), b) })
 }
 
-func result(call func() (int, error)) (int, syscall.Errno) {
+func retryOnEINTR(call func() (int, error)) (int, syscall.Errno) {
 	for {
 		n, err := call()
 		switch err := err.(type) {

@@ -40,7 +40,7 @@ func (o *fakeDestination) Write(b []byte) (int, error) {
 	case o.deadline.IsZero():
 		return 0, errors.New("no deadline")
 	case len(b) > writeSize:
-		return 0, errors.New("too much at once")
+		return 0, errors.New("write exceeds writeSize")
 	}
 	o.got = append(o.got, b...)
 	return len(b), nil
@@ -121,7 +121,7 @@ func TestWriter(t *testing.T) {
 		t.Errorf("%d bytes arrived, %d were counted, of %d; %v", len(o.got), k.wrote, len(want), k.err)
 	}
 	if k.w.Busy() {
-		t.Error("busy in the end")
+		t.Error("the Writer is still busy after all writes")
 	}
 }
 
@@ -134,7 +134,7 @@ func TestWriterFails(t *testing.T) {
 	defer k.mu.Unlock()
 	o.bufferSpace = 10
 	if k.w.FlushNow() {
-		t.Error("all was taken")
+		t.Error("FlushNow returned true, want a partial write")
 	}
 	k.w.Resume()
 	if k.err != os.ErrDeadlineExceeded || k.wrote != 11 || k.w.Busy() {
@@ -142,6 +142,6 @@ func TestWriterFails(t *testing.T) {
 	}
 	k.next = []byte("more")
 	if k.w.Flush(); k.wrote != 11 {
-		t.Error("it goes on")
+		t.Error("the Writer kept writing after an error")
 	}
 }

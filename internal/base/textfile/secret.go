@@ -27,15 +27,15 @@ func Secret(path, what string) (string, error) {
 func parseSecret(line, what string) (string, error) {
 	n := len(line)
 	if strings.TrimSpace(line) == "" || line == `""` {
-		return "", &Error{1, "is empty, and should be the " + what}
+		return "", &Error{1, "is empty, but must contain the " + what}
 	}
 	problem := secretAmbiguity(line)
 	if n > 2 && line[0] == '"' && line[n-1] == '"' && secretAmbiguity(line[1:n-1]) != "" {
 		return line[1 : n-1], nil
 	}
 	if problem != "" {
-		return "", &Error{1, fmt.Sprintf("%s: if that is no part of the %s, delete it; if it is, put the whole line, "+
-			"as it stands, in double quotes", problem, what)}
+		return "", &Error{1, fmt.Sprintf("%s: remove that if it is not part of the %s; otherwise enclose the whole "+
+			"line, unchanged, in double quotes", problem, what)}
 	}
 	return line, nil
 }
@@ -49,13 +49,13 @@ func secretAmbiguity(line string) string {
 	case line == "":
 		return ""
 	case unicode.IsSpace(first):
-		return "begins with a blank"
+		return "begins with white space"
 	case unicode.IsSpace(last):
-		return "ends in a blank"
+		return "ends in white space"
 	case len(line) > size && (containsBoth(doubleQuotes, first, last) || containsBoth(singleQuotes, first, last)):
 		return "is in quotes"
 	case stripComment("x"+line) != "x"+line, isComment(line) && len(line) > 1 && line[1] == ' ':
-		return "has what looks like a comment"
+		return "seems to contain a comment"
 	}
 	return suspiciousChar(line)
 }

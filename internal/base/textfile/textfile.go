@@ -75,7 +75,7 @@ func Load(path string) ([]byte, error) {
 		return nil, err
 	}
 	if len(b) > MaxFile {
-		return nil, fmt.Errorf("%s is longer than %d KiB: it is not the file that is meant", path, MaxFile>>10)
+		return nil, fmt.Errorf("%s is longer than %d KiB: check that it is the right file", path, MaxFile>>10)
 	}
 	return b, nil
 }
@@ -110,7 +110,7 @@ func looksLikeUTF16(b []byte) bool {
 
 func decodeUTF16(b []byte, order binary.ByteOrder) ([]byte, error) {
 	if len(b)%2 != 0 {
-		return nil, errorf("it is in UTF-16, and was cut short: save it as UTF-8")
+		return nil, errorf("it is in UTF-16 and is truncated: save it as UTF-8")
 	}
 	units := make([]uint16, len(b)/2)
 	for i := range units {
@@ -158,7 +158,7 @@ func normalizeLines(b []byte) ([]byte, error) {
 		case len(line) > MaxLine:
 			return nil, &Error{n, fmt.Sprintf("is longer than %d KiB", MaxLine>>10)}
 		case bytes.IndexByte(line, 0) >= 0:
-			return nil, &Error{n, "has a NUL byte: the file is no text, or was damaged; write the line anew"}
+			return nil, &Error{n, "has a NUL byte: the file is binary or corrupt; retype the line"}
 		}
 	}
 	return b, nil

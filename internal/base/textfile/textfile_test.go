@@ -42,7 +42,7 @@ func TestDecodeRefuses(t *testing.T) {
 		string(little[2:]):                       "UTF-16 without a byte-order mark: save it as UTF-8",
 		string(big[2:]):                          "UTF-16 without a byte-order mark: save it as UTF-8",
 		"\xff\xfe\x00\x00a\x00\x00\x00":          "UTF-32: save it as UTF-8",
-		"\xff\xfea":                              "cut short",
+		"\xff\xfea":                              "truncated",
 		"one\ntwo\x00 and more\n":                "line 2 has a NUL byte",
 		"one\n" + strings.Repeat("x", MaxLine+1): "line 2 is longer than 64 KiB",
 	} {
@@ -84,28 +84,28 @@ func TestValue(t *testing.T) {
 		"# none":                          "",
 		"":                                "",
 		"/srv/my disk":                    "/srv/my disk",
-		`"/srv/x`:                         "!quote that is not closed",
-		`"/srv/x" and more`:               "!quote that is not closed",
+		`"/srv/x`:                         "!unclosed quote",
+		`"/srv/x" and more`:               "!unclosed quote",
 		"/srv/x;":                         "!ends in ';'",
 		"/srv/x,":                         "!ends in ','",
 		`/srv/x \`:                        `!ends in '\\'`,
-		`/srv/"my disk"`:                  "!has quotes within",
-		"/srv/my\u00a0disk":               "!has a blank of a special kind (U+00A0)",
+		`/srv/"my disk"`:                  "!contains quotes",
+		"/srv/my\u00a0disk":               "!has a non-standard space character (U+00A0)",
 		"/srv/my–disk":                    "!has a word processor's dash (U+2013)",
 		"/srv/it’s":                       "!has a word processor's quote (U+2019)",
-		"/srv/x\u200b":                    "!has a character that can't be seen (U+200B)",
+		"/srv/x\u200b":                    "!has an invisible character (U+200B)",
 		"/srv/my\x96disk":                 "!has the byte 0x96",
 		"/srv/x\ufffd":                    "!was lost when the text was converted",
-		"/srv/x\x1b[0m":                   "!has a character that can't be seen (U+001B)",
+		"/srv/x\x1b[0m":                   "!has an invisible character (U+001B)",
 		"/srv/x\u00a0  # a special blank": "/srv/x",
 	} {
 		got, err := Value(text)
 		if problem, bad := strings.CutPrefix(want, "!"); bad {
 			if err == nil || !strings.Contains(err.Error(), problem) {
-				t.Errorf("%q: %q, %v, want %s", text, got, err, problem)
+				t.Errorf("%q: got %q, %v, want %s", text, got, err, problem)
 			}
 		} else if err != nil || got != want {
-			t.Errorf("%q: %q, %v, want %q", text, got, err, want)
+			t.Errorf("%q: got %q, %v, want %q", text, got, err, want)
 		}
 	}
 }
@@ -134,16 +134,16 @@ func TestFields(t *testing.T) {
 		"UNIX:/run/it's":               "UNIX:/run/it's",
 		"my–host:7001":                 "my-host:7001",
 		"UNIX:/run/my–dir":             "!has a word processor's dash",
-		`"a`:                           "!has a quote that is not closed",
+		`"a`:                           "!has an unclosed quote",
 		"# none":                       "",
 	} {
 		got, err := Fields(text)
 		if problem, bad := strings.CutPrefix(want, "!"); bad {
 			if err == nil || !strings.Contains(err.Error(), problem) {
-				t.Errorf("%q: %q, %v, want %s", text, got, err, problem)
+				t.Errorf("%q: got %q, %v, want %s", text, got, err, problem)
 			}
 		} else if err != nil || strings.Join(got, "|") != want {
-			t.Errorf("%q: %q, %v, want %q", text, got, err, want)
+			t.Errorf("%q: got %q, %v, want %q", text, got, err, want)
 		}
 	}
 }
@@ -190,25 +190,25 @@ func TestSecret(t *testing.T) {
 		}
 	}
 	if refused < 1000 {
-		t.Errorf("only %d were refused as they stand", refused)
+		t.Errorf("got %d secrets rejected without quotes, want at least 1000", refused)
 	}
 }
 
 func TestAmbiguousSecret(t *testing.T) {
 	for line, want := range map[string]string{
 		"hunter2": "hunter2", "#hunter2": "#hunter2", "it's;mine#2": "it's;mine#2", `"hunter2 "`: "hunter2 ",
-		`""hunter2""`: `"hunter2"`, "hunter2 ": "!ends in a blank", `"hunter2"`: "!is in quotes",
-		"'hunter2'": "!is in quotes", "hunter2 # of Redis": "!has what looks like a comment",
-		"# of Redis": "!has what looks like a comment", "hunter–2": "!has a word processor's dash", "": "!is empty",
+		`""hunter2""`: `"hunter2"`, "hunter2 ": "!ends in white space", `"hunter2"`: "!is in quotes",
+		"'hunter2'": "!is in quotes", "hunter2 # of Redis": "!seems to contain a comment",
+		"# of Redis": "!seems to contain a comment", "hunter–2": "!has a word processor's dash", "": "!is empty",
 		" ": "!is empty", `""`: "!is empty",
 	} {
 		got, err := parseSecret(line, "password")
 		if problem, bad := strings.CutPrefix(want, "!"); bad {
 			if err == nil || !strings.Contains(err.Error(), problem) {
-				t.Errorf("%q: %q, %v, want %s", line, got, err, problem)
+				t.Errorf("%q: got %q, %v, want %s", line, got, err, problem)
 			}
 		} else if err != nil || got != want {
-			t.Errorf("%q: %q, %v, want %q", line, got, err, want)
+			t.Errorf("%q: got %q, %v, want %q", line, got, err, want)
 		}
 	}
 }
@@ -237,7 +237,8 @@ func FuzzDecode(f *testing.F) {
 		for line := range strings.Lines(string(clean)) {
 			Cut(line)
 			if v, err := Value(line); err == nil && v != "" {
-				if again, err := Value(`"` + v + `"`); !strings.ContainsAny(v, doubleQuotes) && (err != nil || again != v) {
+				again, err := Value(`"` + v + `"`)
+				if !strings.ContainsAny(v, doubleQuotes) && (err != nil || again != v) {
 					t.Errorf("%q: %q, in quotes %q, %v", line, v, again, err)
 				}
 			}

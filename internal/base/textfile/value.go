@@ -74,9 +74,9 @@ func CheckArgument(s string) error {
 	r, _ := utf8.DecodeRuneInString(s)
 	switch {
 	case strings.HasSuffix(s, "\r"):
-		return errorf("ends in a carriage return: save the script that has this command with Unix ends of lines")
+		return errorf("ends in a carriage return: save the script that has this command with Unix line endings")
 	case r >= utf8.RuneSelf && closingQuotes(s) != "":
-		return errorf("begins with a word processor's quote (%U), which means nothing to a shell: type it anew", r)
+		return errorf("begins with a typographic quote (%U), which the shell does not recognize: retype the quote", r)
 	}
 	return nil
 }
@@ -92,13 +92,13 @@ func Value(s string) (string, error) {
 	if kind := closingQuotes(s); kind != "" {
 		value, rest, ok := unquote(s, kind)
 		if rest = strings.Trim(rest, ", \t"); !ok || rest != "" && !isComment(rest) {
-			return "", errorf("has a quote that is not closed: put the whole in quotes, or none")
+			return "", errorf("has an unclosed quote: quote the whole value, or remove the quotes")
 		}
 		return value, nil
 	}
 	s = stripComment(s)
 	if what := ambiguity(s); what != "" {
-		return "", errorf("has a value that %s: write it without, or, if that belongs to it, put the whole in quotes",
+		return "", errorf("has a value that %s: remove that, or quote the whole value if it is intended",
 			what)
 	}
 	return s, nil
@@ -149,7 +149,7 @@ func field(line string) (word, rest string, err error) {
 	if kind := closingQuotes(line[at:]); kind != "" {
 		value, rest, ok := unquote(line[at:], kind)
 		if !ok {
-			return "", "", errorf("has a quote that is not closed: close it, or write none")
+			return "", "", errorf("has an unclosed quote: close it or remove it")
 		}
 		return line[:at] + value, rest, nil
 	}
@@ -157,7 +157,7 @@ func field(line string) (word, rest string, err error) {
 	if !strings.Contains(word, "/") { // The word is not a file path, so normalizing it is safe.
 		word = ToASCII(word)
 	} else if what := suspiciousChar(word); what != "" {
-		return "", "", errorf("%s: write it without, or, if that belongs to a name, put the whole in quotes", what)
+		return "", "", errorf("%s: remove it, or quote the whole path if it is intended", what)
 	}
 	return word, line[end:], nil
 }
@@ -214,7 +214,7 @@ func ambiguity(s string) string {
 	case end == ',' || end == ';' || end == '\\':
 		return fmt.Sprintf("ends in %q", end)
 	case strings.Contains(s, `"`) || strings.Count(s, "'") > 1:
-		return "has quotes within"
+		return "contains quotes"
 	}
 	return suspiciousChar(s)
 }
@@ -229,17 +229,17 @@ func suspiciousChar(s string) string {
 				return "has a character that was lost when the text was converted (U+FFFD)"
 			}
 			if strings.IndexByte(windows1252, s[i]) >= 0 {
-				return fmt.Sprintf("has the byte %#x, a word processor's quote, dash or blank in Windows-1252", s[i])
+				return fmt.Sprintf("has the byte %#x, a Windows-1252 quote, dash or non-breaking space", s[i])
 			}
 		case r == ' ' || r == '\t':
 		case unicode.IsSpace(r):
-			return fmt.Sprintf("has a blank of a special kind (%U)", r)
+			return fmt.Sprintf("has a non-standard space character (%U)", r)
 		case strings.ContainsRune(dashes, r):
 			return fmt.Sprintf("has a word processor's dash (%U)", r)
 		case r >= utf8.RuneSelf && strings.ContainsRune(doubleQuotes+singleQuotes, r):
 			return fmt.Sprintf("has a word processor's quote (%U)", r)
 		case isInvisible(r):
-			return fmt.Sprintf("has a character that can't be seen (%U)", r)
+			return fmt.Sprintf("has an invisible character (%U)", r)
 		}
 	}
 	return ""

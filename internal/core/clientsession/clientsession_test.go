@@ -15,7 +15,7 @@ func TestNumbers(t *testing.T) {
 	lowest := func(want uint64) {
 		t.Helper()
 		if got := s.Lowest(); got != want {
-			t.Errorf("the lowest that waits is %d, want %d", got, want)
+			t.Errorf("Lowest() = %d, want %d", got, want)
 		}
 	}
 	lowest(1)
@@ -57,7 +57,7 @@ func TestNumbersAtRandom(t *testing.T) {
 			low = lowest
 			for w := range waiting {
 				if w < low {
-					t.Fatalf("seed %d: %d waits, below %d", seed, w, low)
+					t.Fatalf("seed %d: pending number %d is below Lowest() = %d", seed, w, low)
 				}
 			}
 			s.End(n)
@@ -65,7 +65,7 @@ func TestNumbersAtRandom(t *testing.T) {
 			break
 		}
 		if len(waiting) == 0 && len(s.pending) != 0 {
-			t.Fatalf("seed %d: %d are kept and none waits", seed, len(s.pending))
+			t.Fatalf("seed %d: %d entries are kept although no write is pending", seed, len(s.pending))
 		}
 	}
 	for n := range waiting {
@@ -75,6 +75,6 @@ func TestNumbersAtRandom(t *testing.T) {
 		s.End(s.Begin())
 	}
 	if len(s.pending) != 0 || cap(s.pending) > 4096 {
-		t.Errorf("%d are kept, %d allocated", len(s.pending), cap(s.pending))
+		t.Errorf("got %d entries with capacity %d, want 0 with capacity at most 4096", len(s.pending), cap(s.pending))
 	}
 }

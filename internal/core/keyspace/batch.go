@@ -13,7 +13,7 @@ import (
 )
 
 // errConflict means that a record changed after the batch read it, so the batch must be retried.
-var errConflict = errors.New("a record has changed meanwhile")
+var errConflict = errors.New("conflict: a record changed after it was read")
 
 // A batch holds the records that are read and written by a set of transactions that share one commit.
 type batch struct {

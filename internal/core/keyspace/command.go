@@ -221,8 +221,8 @@ func (e *Engine) Status(command string, err error, own ...error) error {
 	if err == nil {
 		return nil
 	}
-	for _, is := range append(own, ErrWatched, ErrAbandoned, ErrTooLarge, ErrMemoryLimit, ErrNeedsUpgrade, store.ErrFull,
-		budget.ErrBusy) {
+	for _, is := range append(own, ErrWatched, ErrAbandoned, ErrTooLarge, ErrMemoryLimit, ErrNeedsUpgrade,
+		store.ErrFull, budget.ErrBusy) {
 		if errors.Is(err, is) {
 			return is
 		}

@@ -81,13 +81,13 @@ type Engine struct {
 // New returns an Engine on the store s. memory is the size in bytes of the pool shared by transactions that have no
 // lease of their own. Store failures are logged to log.
 func New(s store.Records, memory int, log *ratelog.Logger) *Engine {
-	e := &Engine{store: s, log: log, pool: budget.NewPool(memory), combiner: combiner.New[*Txn](), seed: maphash.MakeSeed(),
-		helpers: make(chan struct{}, maxHelpers)}
+	e := &Engine{store: s, log: log, pool: budget.NewPool(memory), combiner: combiner.New[*Txn](),
+		seed: maphash.MakeSeed(), helpers: make(chan struct{}, maxHelpers)}
 	e.keyspace, _ = s.(store.Keyspace)
 	e.nonBlocking, _ = s.(store.NonBlocking)
 	e.async, _ = s.(store.AsyncStore)
-	e.inMemory = e.nonBlocking != nil && e.nonBlocking.NonBlocking(store.Load) && e.nonBlocking.NonBlocking(store.Put) &&
-		e.nonBlocking.NonBlocking(store.Erase)
+	e.inMemory = e.nonBlocking != nil && e.nonBlocking.NonBlocking(store.Load) &&
+		e.nonBlocking.NonBlocking(store.Put) && e.nonBlocking.NonBlocking(store.Erase)
 	return e
 }
 

@@ -132,10 +132,10 @@ func TestConcurrentUpdates(t *testing.T) {
 			return nil
 		}}))
 		if sum != 0 || left != callers*each {
-			t.Errorf("the sum is %d, and %d of %d were moved", sum, left, callers*each)
+			t.Errorf("got sum %d and %d transfers, want sum 0 and %d transfers", sum, left, callers*each)
 		}
 		if n := s.commits.Load(); n >= callers*each {
-			t.Errorf("%d commits for %d changes", n, callers*each)
+			t.Errorf("got %d commits for %d updates, want fewer commits than updates", n, callers*each)
 		}
 	})
 }
@@ -166,7 +166,7 @@ func TestConsistentReads(t *testing.T) {
 			return err
 		}})
 		if err != nil || seen != "55" {
-			t.Errorf("writes %v: it saw %s, %v", writes, seen, err)
+			t.Errorf("writes=%v: the transaction read %s, %v, want 55", writes, seen, err)
 		}
 	}
 }
@@ -181,7 +181,7 @@ func TestUndo(t *testing.T) {
 		return errors.Join(tx.Put(name("a"), nil), tx.Put(name("b"), &wire.Record{}), odd)
 	}})
 	if !errors.Is(err, odd) {
-		t.Errorf("it failed with %v", err)
+		t.Errorf("got %v, want the error returned by Run", err)
 	}
 	var in []string
 	testutil.OK(t, e.Do(t.Context(), &keyspace.Txn{Names: names("a"), Writes: true, Run: func(tx *keyspace.Tx) error {
@@ -202,11 +202,11 @@ func TestUndo(t *testing.T) {
 		return nil
 	}}))
 	if fmt.Sprint(in) != "[Cnone AB]" {
-		t.Errorf("it saw %v", in)
+		t.Errorf("the transaction read %v, want [Cnone AB]", in)
 	}
 	all, err := s.Read(t.Context(), names("a b"), store.Values)
 	if err != nil || string(all[0].Value)+string(all[1].Value) != "AB" {
-		t.Errorf("in the end there is %+v, %v", all, err)
+		t.Errorf("got final records %+v, %v, want the values A and B", all, err)
 	}
 }
 
@@ -231,7 +231,7 @@ func TestWatched(t *testing.T) {
 		}
 	}
 	if err := e.Do(t.Context(), txn); err != keyspace.ErrWatched || ran != 2 {
-		t.Errorf("it ran %d times, and ended with %v", ran, err)
+		t.Errorf("got %d runs and error %v, want 2 runs and ErrWatched", ran, err)
 	}
 }
 
@@ -287,7 +287,7 @@ func TestLargeValues(t *testing.T) {
 		return nil
 	}}))
 	if size != 32<<20 || refused != 8 {
-		t.Errorf("%d bytes were read, and %d values were too much", size, refused)
+		t.Errorf("got %d bytes read and %d values refused, want 32 MiB and 8", size, refused)
 	}
 }
 
@@ -324,7 +324,7 @@ func TestScanInTx(t *testing.T) {
 		return nil
 	}}))
 	if fmt.Sprint(seen) != "[ab bc e]" {
-		t.Errorf("found %v", seen)
+		t.Errorf("the scans found %v, want [ab bc e]", seen)
 	}
 	if counts, err := s.Count(t.Context()); err != nil || counts[1].Records != 1 || counts[2].Records != 1 {
 		t.Errorf("%+v, %v", counts, err)
@@ -343,11 +343,11 @@ func TestLegacyStore(t *testing.T) {
 		run  func(*keyspace.Tx) error
 		want error
 	}{
-		{"one that depends on itself", func(tx *keyspace.Tx) error { return add(tx, a, 1) }, nil},
-		{"any that depend on nothing", func(tx *keyspace.Tx) error {
+		{"one read-modify-write", func(tx *keyspace.Tx) error { return add(tx, a, 1) }, nil},
+		{"several unconditional writes", func(tx *keyspace.Tx) error {
 			return errors.Join(tx.Put(a, &wire.Record{}), tx.Put(b, &wire.Record{}))
 		}, nil},
-		{"two that depend on themselves", func(tx *keyspace.Tx) error {
+		{"two read-modify-writes", func(tx *keyspace.Tx) error {
 			return errors.Join(add(tx, a, 1), add(tx, b, 1))
 		}, keyspace.ErrNeedsUpgrade},
 		{"another database", func(tx *keyspace.Tx) error { return add(tx, other, 1) }, keyspace.ErrNeedsUpgrade},
@@ -355,7 +355,8 @@ func TestLegacyStore(t *testing.T) {
 			keyspace.ErrNeedsUpgrade},
 		{"a collection", func(tx *keyspace.Tx) error { return tx.Put(a, &wire.Record{Type: wire.TypeHash}) },
 			keyspace.ErrNeedsUpgrade},
-		{"a scan", func(tx *keyspace.Tx) error { _, _, err := tx.Scan(0, 0, 1, ""); return err }, keyspace.ErrNeedsUpgrade},
+		{"a scan", func(tx *keyspace.Tx) error { _, _, err := tx.Scan(0, 0, 1, ""); return err },
+			keyspace.ErrNeedsUpgrade},
 		{"all deleted", func(tx *keyspace.Tx) error {
 			for db := range uint8(wire.Databases) {
 				tx.Empty(db)
@@ -387,7 +388,7 @@ func TestPanic(t *testing.T) {
 				ended <- e.Do(t.Context(), &keyspace.Txn{Names: names("a b"), Writes: true,
 					Run: func(tx *keyspace.Tx) error {
 						if i%2 == 0 {
-							panic("in a work")
+							panic("test panic in a transaction")
 						}
 						return add(tx, name("a"), 1)
 					}})

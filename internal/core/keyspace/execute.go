@@ -95,7 +95,8 @@ func (b *batch) attempt(txns []*Txn, early int) (n int, err error) {
 // isFull reports whether the batch has reached a size or time limit, and should be committed before another transaction
 // runs.
 func (b *batch) isFull() bool {
-	return b.producedBytes > maxBatchBytes || len(b.entries) >= maxBatchRecords || time.Since(b.started) > maxBatchRunTime
+	return b.producedBytes > maxBatchBytes || len(b.entries) >= maxBatchRecords ||
+		time.Since(b.started) > maxBatchRunTime
 }
 
 // run runs txn on the batch's records, including the changes of earlier transactions, and sets txn.err. If txn fails,

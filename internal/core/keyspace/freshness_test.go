@@ -86,7 +86,7 @@ func joinLate(t *testing.T, e *keyspace.Engine, s *hookedStore, late func() *key
 // TestLateTxnSeesAcknowledgedWrite checks that a transaction that joins a batch after the batch's read still sees every
 // write acknowledged before the transaction arrived.
 func TestLateTxnSeesAcknowledgedWrite(t *testing.T) {
-	errMissing := errors.New("the work saw no record")
+	errMissing := errors.New("the transaction did not see the record")
 	require := func(tx *keyspace.Tx) error {
 		r, err := tx.Get(name("k"))
 		if err == nil && r == nil {

@@ -34,7 +34,7 @@ func TestReads(t *testing.T) {
 	before := s.reads.Load()
 	testutil.OK(t, change("a", func() {}))
 	if n := s.reads.Load() - before; n != 1 {
-		t.Errorf("%d reads", n)
+		t.Errorf("got %d store reads, want 1", n)
 	}
 	testutil.OK(t, change("a", func() { testutil.OK(t, change("c", func() {})) }))
 }

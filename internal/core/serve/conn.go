@@ -28,14 +28,14 @@ const yieldInterval = 64
 var (
 	errStopping          = errors.New("server is stopping")
 	errIdle              = errors.New("idle")
-	errStalled           = errors.New("message not finished in time")
+	errStalled           = errors.New("incomplete request: read timed out")
 	errTruncated         = errors.New("connection ended within a message")
 	errTooLong           = errors.New("message is over its largest size")
-	errReadBufferLimit   = errors.New("message not finished, and too many others wait to be")
-	errSlow              = errors.New("answers not taken in time")
-	errOutputBufferLimit = errors.New("answers not taken, and too many wait")
+	errReadBufferLimit   = errors.New("incomplete request: read buffer limit exceeded")
+	errSlow              = errors.New("slow client: write timed out")
+	errOutputBufferLimit = errors.New("slow client: output buffer limit exceeded")
 	errAborted           = errors.New("connection closed by the server")
-	errHandshakeEvicted  = errors.New("not finished, and too many others wait to be")
+	errHandshakeEvicted  = errors.New("too many TLS handshakes in progress")
 )
 
 // A protocolError wraps an error that means the client violated the protocol, such as an error from Session.Next.
@@ -137,7 +137,8 @@ func (c *Conn) run() {
 		return
 	case err != nil:
 		c.s.counters.broken.Add(1)
-		c.s.badPeerLog.Warn("connection closed: handshake failed", "remote", remoteName(c.nc), "error", tlsconf.Explain(err))
+		c.s.badPeerLog.Warn("connection closed: handshake failed", "remote", remoteName(c.nc),
+			"error", tlsconf.Explain(err))
 		return
 	}
 	err = c.serve()

@@ -187,7 +187,7 @@ func start(t *testing.T, kind string, limits Limits) *testServer {
 	}
 	t.Cleanup(func() { // check for leaks after the server has closed
 		if s := i.Stats(); s.Connections != 0 || s.Untaken != 0 || i.counters.unfinished.Load() != 0 {
-			t.Errorf("in the end: %+v", s)
+			t.Errorf("connections or buffers leaked after Close: %+v", s)
 		}
 	})
 	l := testutil.Listen(t, network)

@@ -29,9 +29,9 @@ func TestInFlightInOrder(t *testing.T) {
 		jobs := i.next(3)
 		jobs["b"].complete("b")
 		jobs["c"].complete("c")
-		testutil.Eventually(t, "answers wait", func() bool { return i.Stats().Untaken == 4 })
+		testutil.Eventually(t, "two responses are buffered", func() bool { return i.Stats().Untaken == 4 })
 		if len(i.begun) > 0 {
-			t.Error("a fourth was let in")
+			t.Error("a fourth request started despite MaxInFlight = 3")
 		}
 		jobs["a"].complete("a")
 		p.want("a", "b", "c")
@@ -63,7 +63,7 @@ func TestMultiplexedConnections(t *testing.T) {
 			go io.WriteString(nc, requests.String())
 			synctest.Wait()
 			if n := s.Stats().InFlight; n != want {
-				t.Errorf("%d requests are under way, want %d", n, want)
+				t.Errorf("got %d requests in flight, want %d", n, want)
 			}
 		}
 		s.abort()
@@ -85,7 +85,7 @@ func TestOverloadInOrder(t *testing.T) {
 		jobs["a"].complete("a")
 		p.want("a", "b", "failed", "d")
 		if n := i.Stats().Overloaded; n != 1 {
-			t.Errorf("%d overloaded", n)
+			t.Errorf("got Overloaded = %d, want 1", n)
 		}
 	})
 }
@@ -100,9 +100,9 @@ func TestSlowPeer(t *testing.T) {
 			_, err = p.Write(long)
 		}
 		if os.IsTimeout(err) {
-			t.Fatal("the peer may write on and on")
+			t.Fatal("the server did not disconnect a client that never reads")
 		}
-		i.waitForStats(t, "it is gone", func(s Stats) bool { return s.Connections == 0 && s.Stalled == 1 })
+		i.waitForStats(t, "disconnected", func(s Stats) bool { return s.Connections == 0 && s.Stalled == 1 })
 	})
 }
 
@@ -157,9 +157,9 @@ func TestBrokenProtocol(t *testing.T) {
 			go io.WriteString(p, "say hello\n"+text)
 			p.want("hello")
 			p.wantClosed()
-			i.waitForStats(t, "it is gone", func(s Stats) bool { return s.Connections == 0 && s.Broken == 1 })
+			i.waitForStats(t, "disconnected", func(s Stats) bool { return s.Connections == 0 && s.Broken == 1 })
 			if log := i.log.String(); !strings.Contains(log, want) {
-				t.Errorf("log: %.200s, not %s", log, want)
+				t.Errorf("got log %.200s, want it to contain %s", log, want)
 			}
 		}
 		i, p := startAndDial(t, kind, Limits{})
@@ -216,11 +216,11 @@ func unfinishedMessages(t *testing.T, concurrently bool) {
 		}
 		synctest.Wait()
 		if n := s.counters.unfinished.Load(); n > limit {
-			t.Errorf("%d bytes are held", n)
+			t.Errorf("got %d bytes of read buffers, want at most %d", n, limit)
 		}
 		// If the connections reach the limit concurrently, all of them may be closed.
 		if n := s.Stats().Stalled; n == 0 || n == 8 && !concurrently {
-			t.Errorf("%d connections were closed", n)
+			t.Errorf("got %d of 8 connections closed, want some but not all", n)
 		}
 	})
 }
@@ -290,7 +290,7 @@ func TestMaxHeld(t *testing.T) {
 		go nc.Write([]byte("do another\n"))
 		synctest.Wait()
 		if s.Stats().InFlight != before+1 {
-			t.Error("the request of a connection that holds little was not taken")
+			t.Error("the request of a connection that holds little memory was not started")
 		}
 
 		s.abort()
@@ -299,7 +299,7 @@ func TestMaxHeld(t *testing.T) {
 		}
 		synctest.Wait()
 		if held := s.Stats().Held; held != 0 {
-			t.Errorf("%d bytes are held with no request under way", held)
+			t.Errorf("got %d bytes held with no request in flight, want 0", held)
 		}
 	})
 }
@@ -330,7 +330,7 @@ func TestRequestTimeoutExcludesQueueing(t *testing.T) {
 			began := time.Now()
 			p.want("failed", "failed", "failed")
 			if took := time.Since(began); took > time.Second {
-				t.Errorf("three requests failed in %v", took)
+				t.Errorf("three requests took %v to fail, want at most 1s", took)
 			}
 			if j := <-lines.begun; inline {
 				j.complete("too late")
@@ -355,7 +355,7 @@ func TestUnorderedTimeoutIncludesQueueing(t *testing.T) {
 		first.complete("done")
 		p.want("done", "failed")
 		if took := time.Since(began); took != time.Second {
-			t.Errorf("the second took %v", took)
+			t.Errorf("the second request failed after %v, want 1s", took)
 		}
 	})
 }
@@ -439,12 +439,12 @@ func TestManyUnreadResponses(t *testing.T) {
 				maxBytes = 2*s.softOutputLimit() + c.conns*max(c.size, 2*flushSize)
 			}
 			if n := int(s.Stats().Untaken); c.ordered && n < limit/2 || n > maxBytes {
-				t.Errorf("%+v: %d bytes wait", c, n)
+				t.Errorf("%+v: got %d bytes of buffered responses, outside the expected range", c, n)
 			}
 			for taken := range all {
 				for _, nc := range conns {
 					if _, err := io.CopyN(io.Discard, nc, int64(c.size)); err != nil {
-						t.Fatalf("%+v: after %d answers: %v", c, taken, err)
+						t.Fatalf("%+v: after %d responses: %v", c, taken, err)
 					}
 					completeAll(answer)
 				}
@@ -468,7 +468,7 @@ func TestAllFailAtOnce(t *testing.T) {
 		}
 		p.want(strings.Fields(strings.Repeat("failed ", 100))...)
 		if took := time.Since(began); took != time.Second {
-			t.Errorf("that took %v", took)
+			t.Errorf("the requests failed after %v, want 1s", took)
 		}
 	})
 }
@@ -519,7 +519,7 @@ func TestWrittenResponsesAreFreed(t *testing.T) {
 	runtime.GC()
 	runtime.GC() // sync.Pool drops an unused buffer only at the second collection
 	if first.Value() != nil {
-		t.Error("the first answer is still in memory")
+		t.Error("the first response is still in memory")
 	}
 	runtime.KeepAlive(c.Conn)
 }
@@ -581,13 +581,13 @@ func TestHandshake(t *testing.T) {
 		began := time.Now()
 		testutil.OK(t, s.ServeConn(stalledHandshakeConn{theirs}))
 		if took := time.Since(began); took != time.Second {
-			t.Errorf("given up after %v", took)
+			t.Errorf("the handshake timed out after %v, want 1s", took)
 		}
 		if _, err := ours.Read(make([]byte, 1)); err != io.EOF {
-			t.Errorf("the other side reads %v", err)
+			t.Errorf("the client read %v, want EOF", err)
 		}
 		if n := s.Stats().Broken; n != 1 {
-			t.Errorf("%d broken", n)
+			t.Errorf("unexpected Stats.Broken = %d", n)
 		}
 		s.Close()
 	})
@@ -606,11 +606,11 @@ func TestPortCheck(t *testing.T) {
 	ours, theirs := net.Pipe()
 	testutil.OK(t, s.ServeConn(portCheckConn{theirs}))
 	if _, err := ours.Read(make([]byte, 1)); err != io.EOF {
-		t.Errorf("the other side reads %v", err)
+		t.Errorf("the client read %v, want EOF", err)
 	}
 	s.Close()
 	if n := s.Stats().Broken; n != 0 {
-		t.Errorf("%d broken", n)
+		t.Errorf("unexpected Stats.Broken = %d", n)
 	}
 }
 
@@ -690,7 +690,7 @@ func TestSmallResponseOvertakesLarge(t *testing.T) {
 		(<-lines.begun).complete(strings.Repeat("x", 9))
 		p.want(strings.Repeat("x", 9))
 		if took := time.Since(began); took > 100*time.Millisecond {
-			t.Errorf("the small answer came after %v", took)
+			t.Errorf("the small response took %v, want at most 100ms", took)
 		}
 	})
 }

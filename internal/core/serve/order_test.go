@@ -27,7 +27,7 @@ func TestOrdered(t *testing.T) {
 		other.send("say it")
 		other.want("it") // the blocked requests do not delay another connection
 		if len(i.begun) > 0 {
-			t.Error("two requests with one key are under way")
+			t.Error("two requests with the same key are executing concurrently")
 		}
 		jobs["a"].complete("a done")
 		p.want("a done", "b done", "c")
@@ -74,7 +74,7 @@ func TestPipeline(t *testing.T) {
 				continue
 			}
 			if line, err := r.ReadString('\n'); err != nil || line != fmt.Sprintln(k) {
-				t.Fatalf("answer %d is %q, %v", k, line, err)
+				t.Fatalf("response %d is %q, %v", k, line, err)
 			}
 		}
 		p.wantClosed()
@@ -103,7 +103,7 @@ func TestPipelineIsReadLater(t *testing.T) {
 		for k := range n {
 			for _, want := range []string{text, text, "drained"} {
 				if line, err := r.ReadString('\n'); err != nil || line != want+"\n" {
-					t.Fatalf("answer %d is %.20q, %v", k, line, err)
+					t.Fatalf("response %d is %.20q, %v", k, line, err)
 				}
 			}
 		}
@@ -119,7 +119,7 @@ func TestDrain(t *testing.T) {
 		jobs["b"].complete("b")
 		time.Sleep(time.Millisecond)
 		if len(i.begun) > 0 {
-			t.Error("a request that comes later has begun")
+			t.Error("a request after the drain started too early")
 		}
 		jobs["a"].complete("a")
 		p.want("a", "b", "drained")
@@ -138,9 +138,9 @@ func TestOverdue(t *testing.T) {
 		jobs["b"].complete("b")
 		p.want("failed", "b", "failed", "c")
 		jobs["a"].complete("a")
-		testutil.Eventually(t, "nothing is under way", func() bool { return i.Stats().InFlight == 0 })
+		testutil.Eventually(t, "no request is in flight", func() bool { return i.Stats().InFlight == 0 })
 		if len(i.begun) > 0 {
-			t.Error("a request was begun that had been answered")
+			t.Error("a request was executed after its timeout response")
 		}
 		p.send("say d")
 		p.want("d")
@@ -177,10 +177,10 @@ func TestBrokenInOrder(t *testing.T) {
 		p.send("do a", "do b", "say c")
 		jobs := i.next(2)
 		jobs["b"].complete("b")
-		testutil.Eventually(t, "answers wait", func() bool { return i.Stats().Untaken == 4 })
+		testutil.Eventually(t, "two responses are buffered", func() bool { return i.Stats().Untaken == 4 })
 		i.abort()
 		if n := i.Stats().Untaken; n != 0 {
-			t.Errorf("%d bytes wait", n)
+			t.Errorf("got %d bytes of buffered responses after abort, want 0", n)
 		}
 		jobs["a"].complete("a")
 		p.wantClosed()

@@ -25,7 +25,7 @@ func TestWorkers(t *testing.T) {
 			p.run(taskFunc(func() { <-gate }))
 		}
 		if n := idle(); n != 0 {
-			t.Fatalf("%d idle with 10 at work", n)
+			t.Fatalf("got %d idle workers while all 10 are busy, want 0", n)
 		}
 		close(gate)
 		if n := idle(); n != 10 {
@@ -41,7 +41,7 @@ func TestWorkers(t *testing.T) {
 		}
 		time.Sleep(3 * workerIdle)
 		if n := idle(); n != 0 {
-			t.Errorf("%d idle after none", n)
+			t.Errorf("got %d idle workers after a long pause, want 0", n)
 		}
 		ran := false
 		p.run(taskFunc(func() { ran = true }))

@@ -56,7 +56,7 @@ func TestFloodingConnectionYields(t *testing.T) {
 	}
 	// The bound includes an allowance for up to 64 KiB of read-ahead.
 	if requests := (read.Load() - before) / int64(len(request)); requests > 2*turns*yieldInterval+1<<16 {
-		t.Errorf("%d requests in %d turns", requests, turns)
+		t.Errorf("the connection read %d requests in %d scheduler rounds: it does not yield", requests, turns)
 	}
 	s.abort()
 	<-done
