@@ -24,10 +24,10 @@ type call struct {
 	onReply  func([]byte, error) // the method reply, kept because each use of a method as a value allocates
 
 	// Of a write; see once.go.
-	session  *clientsession.Session // with number its identity; nil: none
-	number   uint64
-	once     bool // sent under that identity, as it is now
-	doubtful bool // an attempt before may have been carried out
+	session        *clientsession.Session // with number its identity; nil: none
+	number         uint64
+	once           bool // sent under that identity, as it is now
+	outcomeUnknown bool // an attempt before may have been carried out
 
 	// Set by link.start.
 	link *link
@@ -37,12 +37,12 @@ type call struct {
 	ilist.Links[call] // in the link's wheel, under link.mu
 }
 
-// mayRepeatOn reports whether the request may be sent again on l. A read may. A write may if it was sent with an
+// canRetryOn reports whether the request may be sent again on l. A read may. A write may if it was sent with an
 // identity, and l's server deduplicates writes.
-func (c *call) mayRepeatOn(l *link) bool { return client.IsRead(c.op) || c.once && l.takesOnce() }
+func (c *call) canRetryOn(l *link) bool { return client.IsRead(c.op) || c.once && l.deduplicates() }
 
 // end ends the call with a status, without data.
-func (c *call) end(status error) { c.finish(store.Result{Err: status}) }
+func (c *call) fail(status error) { c.finish(store.Result{Err: status}) }
 
 // finish ends the call.
 func (c *call) finish(r store.Result) {
@@ -54,17 +54,17 @@ func (c *call) finish(r store.Result) {
 
 // refuse ends a call that no server can answer, or whose outcome stays unknown.
 func (c *call) refuse() {
-	if c.doubtful {
+	if c.outcomeUnknown {
 		c.p.unknown.Add(1)
 	} else {
 		c.p.refused.Add(1)
 	}
-	c.end(wire.Disconnected)
+	c.fail(wire.Disconnected)
 }
 
 // send sends the call on the link in use. If that link turns out to be lost, it tries the next.
 func (p *Proxy) send(c *call) {
-	for ; c.tries <= int(p.tries.Load()); c.tries++ {
+	for ; c.tries <= int(p.maxRetries.Load()); c.tries++ {
 		if c.tries > 0 && !time.Now().Before(c.deadline) {
 			break
 		}
@@ -72,36 +72,36 @@ func (p *Proxy) send(c *call) {
 		if l == nil {
 			break
 		}
-		if !l.takes(c) {
-			p.wg.Go(func() { p.sendState(c, l) })
+		if !l.supportKnown(c) {
+			p.wg.Go(func() { p.sendRecordRequest(c, l) })
 			return
 		}
 		err := l.start(c)
 		if err == nil {
 			return
 		}
-		if errors.Is(err, wire.UnknownRequest) && !c.doubtful {
-			c.end(wire.UnknownRequest)
+		if errors.Is(err, wire.UnknownRequest) && !c.outcomeUnknown {
+			c.fail(wire.UnknownRequest)
 			return
 		}
 		if l.conn.Err() == nil {
 			break // too many are under way, or the server can't say what became of the write
 		}
-		p.lost(l)
+		p.markLost(l)
 	}
 	c.refuse()
 }
 
-// sendState sends a request for shared state when it is known that the link's server takes such, or that the link is
+// sendRecordRequest sends a request for shared state when it is known that the link's server takes such, or that the link is
 // lost, so that another server is to be asked.
-func (p *Proxy) sendState(c *call, l *link) {
-	takes, lost := l.takesState(), l.conn.Err() != nil
+func (p *Proxy) sendRecordRequest(c *call, l *link) {
+	takes, lost := l.supportsRecords(), l.conn.Err() != nil
 	switch {
 	case p.ctx.Err() != nil, !takes && !lost:
 		c.refuse()
 		return
 	case !takes:
-		p.lost(l)
+		p.markLost(l)
 		c.tries++
 	}
 	p.send(c)
@@ -112,35 +112,35 @@ func (c *call) reply(payload []byte, err error) {
 	l := c.link
 	l.remove(c)
 	if err == nil {
-		c.answer(l, payload)
+		c.handleResponse(l, payload)
 		return
 	}
-	c.p.lost(l)
+	c.p.markLost(l)
 	c.retry(err)
 }
 
 // answer passes an answer on to whoever asked, or tries again.
-func (c *call) answer(l *link, payload []byte) {
+func (c *call) handleResponse(l *link, payload []byte) {
 	result, err := client.Decode(c.op, payload)
 	switch {
 	case err != nil:
 		l.conn.Abort(err)
-		c.p.lost(l)
+		c.p.markLost(l)
 		c.retry(err)
 	case result.Err == wire.Disconnected:
 		l.bad.Add(1)
 		if client.IsRead(c.op) && c.retryElsewhere(l) {
 			return
 		}
-		c.end(result.Err)
+		c.fail(result.Err)
 	case c.once && result.Err == wire.UnknownClient:
-		c.forgotten()
-	case c.doubtful && !isRecorded(c.op, result.Err) && !mutant.ForgetUnknown:
+		c.handleExpiredSession()
+	case c.outcomeUnknown && !isRecorded(c.op, result.Err) && !mutant.ForgetUnknown:
 		l.good.Add(1)
 		c.refuse()
 	case result.Err == wire.Full:
 		l.good.Add(1)
-		c.end(store.ErrFull)
+		c.fail(store.ErrFull)
 	default:
 		l.good.Add(1)
 		c.finish(result)
@@ -151,7 +151,7 @@ func (c *call) answer(l *link, payload []byte) {
 // received some has an unknown fate, and is not sent again.
 func (c *call) retry(err error) {
 	if c.op.Writes() && !errors.Is(err, client.ErrNotSent) {
-		c.doubtful = true
+		c.outcomeUnknown = true
 		if !c.once {
 			c.refuse()
 			return
@@ -166,17 +166,17 @@ func (c *call) retry(err error) {
 // false if there is none.
 func (c *call) retryElsewhere(l *link) bool {
 	c.tries++
-	if c.tries > int(c.p.tries.Load()) || !time.Now().Before(c.deadline) {
+	if c.tries > int(c.p.maxRetries.Load()) || !time.Now().Before(c.deadline) {
 		return false
 	}
 	other := c.p.readyExcept(l.u)
 	switch {
 	case other == nil:
 		return false
-	case !other.takes(c):
+	case !other.supportKnown(c):
 		c.p.wg.Go(func() {
-			if !other.takesState() || other.start(c) != nil {
-				c.end(wire.Disconnected)
+			if !other.supportsRecords() || other.start(c) != nil {
+				c.fail(wire.Disconnected)
 			}
 		})
 	case other.start(c) != nil:

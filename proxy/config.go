@@ -83,20 +83,20 @@ func checkServers(servers []Server) error {
 }
 
 // bounds are what follows from Config.Timeout.
-type bounds struct {
-	silence  time.Duration // a server that owes answers and has sent none for so long is pinged
-	verdict  time.Duration // how long the server then has to answer
-	tick     time.Duration // how often a server is checked
-	interval time.Duration // how often a server without other traffic is asked a question
-	patience time.Duration // how long requests wait for servers of which none is ready
+type timing struct {
+	silence       time.Duration // a server that owes answers and has sent none for so long is pinged
+	probeTimeout  time.Duration // how long the server then has to answer
+	tick          time.Duration // how often a server is checked
+	interval      time.Duration // how often a server without other traffic is asked a question
+	failFastAfter time.Duration // how long requests wait for servers of which none is ready
 }
 
 const (
-	leastSilence = 20 * time.Millisecond
-	mostSilence  = time.Second
+	minSilence = 20 * time.Millisecond
+	maxSilence = time.Second
 )
 
-func boundsOf(timeout time.Duration) bounds {
-	s := min(max(timeout/6, leastSilence), mostSilence)
-	return bounds{silence: s, verdict: s, tick: s / 5, interval: 2 * s, patience: timeout - 2*s}
+func timingFor(timeout time.Duration) timing {
+	s := min(max(timeout/6, minSilence), maxSilence)
+	return timing{silence: s, probeTimeout: s, tick: s / 5, interval: 2 * s, failFastAfter: timeout - 2*s}
 }

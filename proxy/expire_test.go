@@ -13,7 +13,7 @@ import (
 )
 
 // dropLost makes a server that never answers requests for "lost…", and all others.
-func dropLost(_ wire.Op, id []byte) verdict {
+func dropLost(_ wire.Op, id []byte) action {
 	if strings.HasPrefix(string(id), "lost") {
 		return drop
 	}
@@ -21,30 +21,30 @@ func dropLost(_ wire.Op, id []byte) verdict {
 }
 
 // An ended records when a request ended, and how.
-type ended struct {
+type timedCompletion struct {
 	began time.Time
 	done  chan outcome
 }
 
-func (e ended) Done(r store.Result) { e.done <- outcome{r.Err, time.Since(e.began)} }
+func (e timedCompletion) Done(r store.Result) { e.done <- outcome{r.Err, time.Since(e.began)} }
 
 // start starts a request as the listener does, with this much time.
-func (w *world) start(op store.Op, id string, within time.Duration) ended {
-	e := ended{time.Now(), make(chan outcome, 1)}
+func (w *testEnv) start(op store.Op, id string, within time.Duration) timedCompletion {
+	e := timedCompletion{time.Now(), make(chan outcome, 1)}
 	w.Start(&store.Request{Op: op, ID: []byte(id)}, e.began.Add(within), e)
 	return e
 }
 
-// lookedAt is how often a proxy with the default timeout looks for requests that are overdue.
-const lookedAt = 100 * time.Millisecond
+// expiryInterval is how often a proxy with the default timeout looks for requests that are overdue.
+const expiryInterval = 100 * time.Millisecond
 
 // A request that is not answered is given up at its deadline, whatever was sent before and after it.
 func TestEachHasItsDeadline(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, w *world) {
+	withProxy(t, 1, func(t *testing.T, w *testEnv) {
 		w.servers[0].set(dropLost)
 		const n = 2000
 		type asked struct {
-			ended
+			timedCompletion
 			within time.Duration
 		}
 		var all []asked
@@ -60,14 +60,14 @@ func TestEachHasItsDeadline(t *testing.T) {
 				within = -rand.N(time.Second)
 			}
 			if i%100 == 0 {
-				time.Sleep(rand.N(lookedAt))
+				time.Sleep(rand.N(expiryInterval))
 			}
 			all = append(all, asked{w.start(store.Get, "lost", within), within})
 		}
 		synctest.Wait()
 		for _, a := range all {
 			o := <-a.done
-			if o.err != wire.Disconnected || o.took < a.within || o.took > max(0, a.within)+2*lookedAt {
+			if o.err != wire.Disconnected || o.took < a.within || o.took > max(0, a.within)+2*expiryInterval {
 				t.Fatalf("%v after %v, want %v after %v", o.err, o.took, wire.Disconnected, a.within)
 			}
 		}
@@ -80,7 +80,7 @@ func TestEachHasItsDeadline(t *testing.T) {
 
 // After a server was lost, its requests are sent to the next server after newer ones, and have less time left.
 func TestDeadlinesAfterFailover(t *testing.T) {
-	bubble(t, 2, func(t *testing.T, w *world) {
+	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		a, b := w.servers[0], w.servers[1]
 		a.set(dropLost)
 		b.set(dropLost)
@@ -92,6 +92,6 @@ func TestDeadlinesAfterFailover(t *testing.T) {
 		a.stop()
 		synctest.Wait()
 		w.wantUsed("b")
-		(<-old.done).want(t, wire.Disconnected, proxy.DefaultTimeout+2*lookedAt)
+		(<-old.done).want(t, wire.Disconnected, proxy.DefaultTimeout+2*expiryInterval)
 	})
 }

@@ -19,7 +19,7 @@ import (
 const silentWithin = 1200 * time.Millisecond
 
 func TestServerDies(t *testing.T) {
-	bubble(t, 2, func(t *testing.T, w *world) {
+	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		testServerDies(t, w, nil)
 		if s := w.Status(); s.Unknown != 0 || s.Again != 4 {
 			t.Errorf("status is %+v", s)
@@ -29,7 +29,7 @@ func TestServerDies(t *testing.T) {
 
 // A server of the first release can't tell whether a write that is sent again was carried out before.
 func TestServerOfFirstReleaseDies(t *testing.T) {
-	bubble(t, 2, func(t *testing.T, w *world) {
+	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		firstRelease(w.servers...)
 		testServerDies(t, w, wire.Disconnected)
 		if s := w.Status(); s.Unknown != 2 || s.Again != 2 {
@@ -39,21 +39,21 @@ func TestServerOfFirstReleaseDies(t *testing.T) {
 }
 
 // testServerDies has a server die with requests under way. Writes are to end with the error.
-func testServerDies(t *testing.T, w *world, writes error) {
+func testServerDies(t *testing.T, w *testEnv, writes error) {
 	w.want(nil, wire.OpAdd, "x")
 	w.want(nil, wire.OpAdd, "old")
 	a, b := w.servers[0], w.servers[1]
 	a.freeze() // so that the requests are under way
 	add, get := w.begin(wire.OpAdd, "y"), w.begin(wire.OpGet, "x")
 	remove, have := w.begin(wire.OpRemove, "old"), w.begin(wire.OpHave, "x")
-	a.heard()
-	b.heard()
+	a.takeOps()
+	b.takeOps()
 	a.stop()
 	(<-get).want(t, nil, 0)
 	(<-have).want(t, nil, 0)
 	(<-add).want(t, writes, 0)
 	(<-remove).want(t, writes, 0)
-	asked := b.heard()
+	asked := b.takeOps()
 	if sent := slices.Contains(asked, wire.OpAdd) || slices.Contains(asked, wire.OpRemove); sent != (writes == nil) {
 		t.Errorf("the other server was asked %v", asked)
 	}
@@ -68,7 +68,7 @@ func testServerDies(t *testing.T, w *world, writes error) {
 }
 
 func TestServerFreezes(t *testing.T) {
-	bubble(t, 2, func(t *testing.T, w *world) {
+	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		w.want(nil, wire.OpAdd, "x")
 		w.want(nil, wire.OpAdd, "old")
 		w.servers[0].freeze()
@@ -87,7 +87,7 @@ func TestServerFreezes(t *testing.T) {
 
 // A standby that freezes is known to be down before it is needed.
 func TestStandbyFreezes(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	withProxy(t, 3, func(t *testing.T, w *testEnv) {
 		w.servers[1].freeze()
 		time.Sleep(5 * time.Second)
 		if s := w.Status().Servers[1]; s.State != proxy.Down || !strings.Contains(s.Error, "no answer") {
@@ -100,7 +100,7 @@ func TestStandbyFreezes(t *testing.T) {
 }
 
 func TestOnlyServerFreezes(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, w *world) {
+	withProxy(t, 1, func(t *testing.T, w *testEnv) {
 		for range 10 {
 			time.Sleep(proxy.DefaultTimeout) // it has proved itself
 			w.servers[0].freeze()
@@ -122,7 +122,7 @@ func TestOnlyServerFreezes(t *testing.T) {
 }
 
 func TestFirstChoiceReturns(t *testing.T) {
-	bubble(t, 2, func(t *testing.T, w *world) {
+	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		a, b := w.servers[0], w.servers[1]
 		time.Sleep(2 * time.Minute)
 		a.stop()
@@ -130,7 +130,7 @@ func TestFirstChoiceReturns(t *testing.T) {
 		w.wantUsed("b")
 
 		gate := make(chan struct{})
-		b.set(func(_ wire.Op, id []byte) verdict {
+		b.set(func(_ wire.Op, id []byte) action {
 			if string(id) == "slow" {
 				<-gate
 			}
@@ -145,9 +145,9 @@ func TestFirstChoiceReturns(t *testing.T) {
 		}
 		close(gate)
 		(<-slow).want(t, nil, proxy.DefaultTimeout)
-		a.heard()
+		a.takeOps()
 		w.want(nil, wire.OpGet, "x")
-		if asked := a.heard(); len(asked) != 1 {
+		if asked := a.takeOps(); len(asked) != 1 {
 			t.Errorf("the first choice was asked %v", asked)
 		}
 		a.stop()
@@ -157,7 +157,7 @@ func TestFirstChoiceReturns(t *testing.T) {
 
 // A preferred server that comes and goes is used again less and less often.
 func TestFlappingFirstChoice(t *testing.T) {
-	bubble(t, 2, func(t *testing.T, w *world) {
+	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		a := w.servers[0]
 		moves, last := 0, ""
 		for range 5 * 60 {
@@ -182,11 +182,11 @@ func TestFlappingFirstChoice(t *testing.T) {
 
 // A whole cluster that waits for an election is slow, not silent: the proxy stays, and so do the requests.
 func TestElection(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	withProxy(t, 3, func(t *testing.T, w *testEnv) {
 		w.want(nil, wire.OpAdd, "x")
 		over := make(chan struct{})
 		for _, f := range w.servers {
-			f.set(func(wire.Op, []byte) verdict { <-over; return serve })
+			f.set(func(wire.Op, []byte) action { <-over; return serve })
 		}
 		get, add := w.begin(wire.OpGet, "x"), w.begin(wire.OpAdd, "y")
 		for range 180 {
@@ -197,10 +197,10 @@ func TestElection(t *testing.T) {
 		(<-get).want(t, nil, 1800*time.Millisecond)
 		(<-add).want(t, nil, 1800*time.Millisecond)
 		for i, f := range w.servers {
-			if n := f.brought(); n != 1 {
+			if n := f.connCount(); n != 1 {
 				t.Errorf("server %d was connected to %d times", i, n)
 			}
-			if asked := f.heard(); i > 0 && len(asked) > 0 {
+			if asked := f.takeOps(); i > 0 && len(asked) > 0 {
 				t.Errorf("server %d was asked %v", i, asked)
 			}
 		}
@@ -210,12 +210,12 @@ func TestElection(t *testing.T) {
 
 // A cluster without a leader for so long that requests have run out of time is no longer waited for, until it answers.
 func TestNoLeaderForLong(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	withProxy(t, 3, func(t *testing.T, w *testEnv) {
 		w.want(nil, wire.OpAdd, "x")
 		for round := range 3 {
 			over := make(chan struct{})
 			for _, f := range w.servers {
-				f.set(func(wire.Op, []byte) verdict {
+				f.set(func(wire.Op, []byte) action {
 					select {
 					case <-over:
 						return serve
@@ -251,9 +251,9 @@ func TestNoLeaderForLong(t *testing.T) {
 
 // Servers that come and go, and never answer requests, are not waited for each time that they come.
 func TestServersThatComeAndGo(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, w *world) {
+	withProxy(t, 1, func(t *testing.T, w *testEnv) {
 		a := w.servers[0]
-		a.set(func(wire.Op, []byte) verdict { time.Sleep(2 * time.Second); return refuse })
+		a.set(func(wire.Op, []byte) action { time.Sleep(2 * time.Second); return refuse })
 		time.Sleep(proxy.DefaultTimeout)
 		for range 5 {
 			time.Sleep(proxy.DefaultTimeout)
@@ -269,10 +269,10 @@ func TestServersThatComeAndGo(t *testing.T) {
 
 // One server is cut off from its cluster and leaves requests unanswered. It is left for a server that answers.
 func TestMinority(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	withProxy(t, 3, func(t *testing.T, w *testEnv) {
 		w.want(nil, wire.OpAdd, "x")
 		a := w.servers[0]
-		a.set(func(wire.Op, []byte) verdict { time.Sleep(2 * time.Second); return refuse })
+		a.set(func(wire.Op, []byte) action { time.Sleep(2 * time.Second); return refuse })
 		get, add := w.begin(wire.OpGet, "x"), w.begin(wire.OpAdd, "y")
 		(<-get).want(t, nil, silentWithin)
 		(<-add).want(t, nil, silentWithin)
@@ -288,7 +288,7 @@ func TestMinority(t *testing.T) {
 
 // A node that leaves its cluster says farewell, and takes connections until it has been removed.
 func TestServerLeaves(t *testing.T) {
-	bubble(t, 2, func(t *testing.T, w *world) {
+	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		time.Sleep(2 * time.Minute)
 		w.wantUsed("a")
 		w.servers[0].sayFarewell()
@@ -301,9 +301,9 @@ func TestServerLeaves(t *testing.T) {
 
 // A server that answers DISCONNECTED at once is left for a server that is ready; no read fails meanwhile.
 func TestServerRefuses(t *testing.T) {
-	bubble(t, 2, func(t *testing.T, w *world) {
+	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		w.want(nil, wire.OpAdd, "x")
-		w.servers[0].set(func(wire.Op, []byte) verdict { return refuse })
+		w.servers[0].set(func(wire.Op, []byte) action { return refuse })
 		(<-w.begin(wire.OpGet, "x")).want(t, nil, 0)
 		(<-w.begin(wire.OpAdd, "y")).want(t, wire.Disconnected, 0)
 		time.Sleep(time.Second)
@@ -311,7 +311,7 @@ func TestServerRefuses(t *testing.T) {
 		(<-w.begin(wire.OpAdd, "y")).want(t, nil, 0)
 
 		// When no server is ready, DISCONNECTED is passed on to the client.
-		w.servers[1].set(func(wire.Op, []byte) verdict { return refuse })
+		w.servers[1].set(func(wire.Op, []byte) action { return refuse })
 		for range 1000 {
 			(<-w.begin(wire.OpGet, "x")).want(t, wire.Disconnected, 0)
 		}
@@ -322,11 +322,11 @@ func TestServerRefuses(t *testing.T) {
 }
 
 // A server whose answer takes long to arrive is there, and what waits behind that answer is no reason to leave it.
-func TestLargeAnswer(t *testing.T) {
-	bubble(t, 2, func(t *testing.T, w *world) {
+func TestLargeResponse(t *testing.T) {
+	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		a := w.servers[0]
 		w.want(nil, wire.OpAdd, "large")
-		a.set(func(op wire.Op, _ []byte) verdict {
+		a.set(func(op wire.Op, _ []byte) action {
 			if op == wire.OpGet {
 				return slowly
 			}
@@ -334,40 +334,40 @@ func TestLargeAnswer(t *testing.T) {
 		})
 		(<-w.begin(wire.OpGet, "large")).want(t, nil, proxy.DefaultTimeout)
 		w.wantUsed("a")
-		if asked := a.heard(); len(asked) != 2 || a.brought() != 1 {
-			t.Errorf("asked %v, on %d connections", asked, a.brought())
+		if asked := a.takeOps(); len(asked) != 2 || a.connCount() != 1 {
+			t.Errorf("asked %v, on %d connections", asked, a.connCount())
 		}
 	})
 }
 
 // Nothing comes on one connection, but a second one to the same server works: the first is dead and is replaced.
 func TestDeadConnection(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, w *world) {
+	withProxy(t, 1, func(t *testing.T, w *testEnv) {
 		w.want(nil, wire.OpAdd, "x")
 		f := w.servers[0]
 		f.mu.Lock()
-		f.deafTo = f.made
+		f.silentUpTo = f.made
 		f.mu.Unlock()
 		get, add := w.begin(wire.OpGet, "x"), w.begin(wire.OpAdd, "y")
 		(<-get).want(t, nil, silentWithin)
 		(<-w.begin(wire.OpGet, "x")).want(t, nil, 0)
 		(<-add).want(t, nil, silentWithin)
 		time.Sleep(time.Second)
-		if n := f.brought(); n != 2 {
+		if n := f.connCount(); n != 2 {
 			t.Errorf("connected %d times", n)
 		}
 	})
 }
 
-func TestWrongAnswers(t *testing.T) {
-	for name, wrong := range map[string]verdict{
-		"two bytes": twoBytes, "operation": wrongOp, "garbage": garbage, "close": hang,
+func TestMalformedResponses(t *testing.T) {
+	for name, wrong := range map[string]action{
+		"two bytes": twoBytes, "operation": wrongOp, "garbage": garbage, "close": closeConn,
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, 2, func(t *testing.T, w *world) {
+			withProxy(t, 2, func(t *testing.T, w *testEnv) {
 				w.want(nil, wire.OpAdd, "x")
-				w.servers[0].set(func(_ wire.Op, id []byte) verdict {
-					if len(id) == questionLen {
+				w.servers[0].set(func(_ wire.Op, id []byte) action {
+					if len(id) == healthCheckIDLen {
 						return serve
 					}
 					return wrong
@@ -379,7 +379,7 @@ func TestWrongAnswers(t *testing.T) {
 					time.Sleep(30 * time.Second)
 					w.want(nil, wire.OpHave, "x")
 				}
-				if n := w.servers[0].brought(); n > 22 {
+				if n := w.servers[0].connCount(); n > 22 {
 					t.Errorf("connected %d times", n)
 				}
 			})
@@ -389,8 +389,8 @@ func TestWrongAnswers(t *testing.T) {
 
 // A server that does not speak the protocol is never used.
 func TestForeignServer(t *testing.T) {
-	bubble(t, 2, func(t *testing.T, w *world) {
-		w.servers[0].set(func(wire.Op, []byte) verdict { return garbage })
+	withProxy(t, 2, func(t *testing.T, w *testEnv) {
+		w.servers[0].set(func(wire.Op, []byte) action { return garbage })
 		time.Sleep(time.Minute)
 		w.wantUsed("b")
 		(<-w.begin(wire.OpHave, "x")).want(t, wire.NotOK, 0)
@@ -398,18 +398,18 @@ func TestForeignServer(t *testing.T) {
 }
 
 // A slow server is sent no request twice.
-func TestLateAnswers(t *testing.T) {
-	bubble(t, 2, func(t *testing.T, w *world) {
+func TestSlowResponses(t *testing.T) {
+	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		w.want(nil, wire.OpAdd, "x")
 		for _, f := range w.servers {
-			f.heard()
-			f.set(func(wire.Op, []byte) verdict { time.Sleep(450 * time.Millisecond); return serve })
+			f.takeOps()
+			f.set(func(wire.Op, []byte) action { time.Sleep(450 * time.Millisecond); return serve })
 		}
 		for range 10 {
 			(<-w.begin(wire.OpGet, "x")).want(t, nil, 450*time.Millisecond)
 			(<-w.begin(wire.OpAdd, "x")).want(t, wire.MatchingSession, 450*time.Millisecond)
 		}
-		if n := len(w.servers[0].heard()); n != 20 {
+		if n := len(w.servers[0].takeOps()); n != 20 {
 			t.Errorf("the server was asked %d times", n)
 		}
 		w.wantUsed("a")

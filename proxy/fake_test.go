@@ -20,38 +20,38 @@ import (
 
 // A fake is a server whose behaviour the test decides. It reads requests off its connections at all times, as a kernel
 // does, and answers each when decide has returned.
-type fake struct {
+type fakeServer struct {
 	name  string
 	store store.Store
-	done  *results // nil: the server is one of the first release
+	dedup *dedupTable // nil: the server is one of the first release
 	// decide is called before each answer but those to pings, and may block. It says what to do with the request.
-	decide func(op wire.Op, id []byte) verdict
+	decide func(op wire.Op, id []byte) action
 
-	mu     sync.Mutex
-	down   bool
-	thawed chan struct{} // closed unless frozen
-	conns  []*fakeConn
-	dials  []time.Time
-	asked  []wire.Op // what clients asked, pings and questions left out
-	pings  int
-	curt   bool // it closes the connection instead of answering wire.Farewell
-	deafTo int  // connections up to this one get no answers
-	made   int  // connections
+	mu              sync.Mutex
+	down            bool
+	thawed          chan struct{} // closed unless frozen
+	conns           []*fakeConn
+	dials           []time.Time
+	ops             []wire.Op // what clients asked, pings and questions left out
+	pings           int
+	closeOnFarewell bool // it closes the connection instead of answering wire.Farewell
+	silentUpTo      int  // connections up to this one get no answers
+	made            int  // connections
 
 	open  atomic.Int32               // connections
 	guide atomic.Pointer[wire.Guide] // nil: it has none
 }
 
 // A verdict is what a fake does with a request.
-type verdict int
+type action int
 
 const (
-	serve  verdict = iota
-	drop           // no answer, ever
-	hang           // close the connection
-	unsaid         // carry the request out, and close the connection
-	refuse         // DISCONNECTED
-	slowly         // the answer takes more than 2 s to arrive, a byte after the other
+	serve            action = iota
+	drop                    // no answer, ever
+	closeConn               // close the connection
+	executeThenClose        // carry the request out, and close the connection
+	refuse                  // DISCONNECTED
+	slowly                  // the answer takes more than 2 s to arrive, a byte after the other
 	twoBytes
 	wrongOp
 	garbage
@@ -59,40 +59,40 @@ const (
 )
 
 // reject is the verdict to respond with status, without carrying the request out or looking up its identity.
-func reject(status wire.Status) verdict { return rejected + verdict(status) }
+func reject(status wire.Status) action { return rejected + action(status) }
 
 type fakeConn struct {
 	net.Conn
-	n     int
-	turn  chan struct{} // has an element while an answer is written; a mutex would stop a bubble's clock
-	queue chan wire.Message
-	asked wire.Message // for a farewell; under fake.mu
+	n               int
+	writeLock       chan struct{} // has an element while an answer is written; a mutex would stop a bubble's clock
+	queue           chan wire.Message
+	farewellRequest wire.Message // for a farewell; under fake.mu
 }
 
 // results are what the writes of clients that have registered have come to. The servers of a cluster share them.
-type results struct {
-	mu      sync.Mutex
-	clients uint64 // that have registered
-	known   uint64 // the first client that is not forgotten
-	answers map[[2]uint64][]byte
-	again   int // writes that were asked for again
+type dedupTable struct {
+	mu         sync.Mutex
+	clients    uint64 // that have registered
+	known      uint64 // the first client that is not forgotten
+	answers    map[[2]uint64][]byte
+	duplicates int // writes that were asked for again
 }
 
-func (r *results) register() []byte {
+func (r *dedupTable) register() []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.clients++
 	return wire.AppendStored(nil, r.clients)
 }
 
-func (r *results) forget() {
+func (r *dedupTable) forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.known = r.clients + 1
 }
 
 // once answers a write that was answered before as it was then.
-func (r *results) once(id wire.Identity, carryOut func() []byte) []byte {
+func (r *dedupTable) once(id wire.Identity, execute func() []byte) []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if id.Client < r.known || id.Client > r.clients {
@@ -100,25 +100,25 @@ func (r *results) once(id wire.Identity, carryOut func() []byte) []byte {
 	}
 	key := [2]uint64{id.Client, id.Number}
 	if r.answers[key] == nil {
-		r.answers[key] = carryOut()
+		r.answers[key] = execute()
 	} else {
-		r.again++
+		r.duplicates++
 	}
 	return r.answers[key]
 }
 
-func newFake(t *testing.T, name string, store store.Store) *fake {
-	f := &fake{name: name, store: store, thawed: make(chan struct{})}
+func newFake(t *testing.T, name string, store store.Store) *fakeServer {
+	f := &fakeServer{name: name, store: store, thawed: make(chan struct{})}
 	close(f.thawed)
 	t.Cleanup(func() { f.thaw(); f.stop() })
 	return f
 }
 
-func (f *fake) server() proxy.Server { return proxy.Server{Name: f.name, Dial: f.dial} }
+func (f *fakeServer) server() proxy.Server { return proxy.Server{Name: f.name, Dial: f.dial} }
 
 var errRefused = errors.New("connection refused")
 
-func (f *fake) dial(context.Context) (net.Conn, error) {
+func (f *fakeServer) dial(context.Context) (net.Conn, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.dials = append(f.dials, time.Now())
@@ -128,7 +128,7 @@ func (f *fake) dial(context.Context) (net.Conn, error) {
 	a, b := net.Pipe()
 	f.made++
 	f.open.Add(1)
-	c := &fakeConn{Conn: b, n: f.made, turn: make(chan struct{}, 1), queue: make(chan wire.Message, 1<<16)}
+	c := &fakeConn{Conn: b, n: f.made, writeLock: make(chan struct{}, 1), queue: make(chan wire.Message, 1<<16)}
 	f.conns = append(f.conns, c)
 	go c.read()
 	go f.answer(c)
@@ -147,21 +147,21 @@ func (c *fakeConn) read() {
 	}
 }
 
-func (f *fake) answer(c *fakeConn) {
+func (f *fakeServer) answer(c *fakeConn) {
 	defer f.open.Add(-1)
 	defer c.Close()
 	for m := range c.queue {
 		f.mu.Lock()
-		thawed, decide, deaf, curt := f.thawed, f.decide, c.n <= f.deafTo, f.curt
+		thawed, decide, deaf, curt := f.thawed, f.decide, c.n <= f.silentUpTo, f.closeOnFarewell
 		id, _, _, _ := parse(m)
 		switch {
 		case m.Op == wire.OpRegister, string(id) == wire.WhomToAsk:
 		case len(m.Payload) == 0:
 			f.pings++
 		case string(id) == wire.Farewell:
-			c.asked = m
-		case len(id) != questionLen:
-			f.asked = append(f.asked, opOf(m))
+			c.farewellRequest = m
+		case len(id) != healthCheckIDLen:
+			f.ops = append(f.ops, opOf(m))
 		}
 		f.mu.Unlock()
 		<-thawed
@@ -169,39 +169,39 @@ func (f *fake) answer(c *fakeConn) {
 		case deaf:
 		case curt && string(m.Payload) == wire.Farewell:
 			return
-		case f.done != nil && string(m.Payload) == wire.Farewell:
+		case f.dedup != nil && string(m.Payload) == wire.Farewell:
 			c.reply(m, []byte{byte(wire.NotOK), wire.StateOpsNow})
 		case m.Op == wire.OpRegister:
-			c.reply(m, f.done.register())
+			c.reply(m, f.dedup.register())
 		case string(id) == wire.WhomToAsk && f.guide.Load() != nil:
 			c.reply(m, wire.AppendGuide(nil, *f.guide.Load()))
 		case len(m.Payload) == 0, string(id) == wire.Farewell, string(id) == wire.WhomToAsk:
 			c.reply(m, []byte{byte(wire.NotOK)})
 		case decide == nil:
-			c.reply(m, f.carryOut(m))
+			c.reply(m, f.execute(m))
 		default:
 			go f.follow(c, m, decide)
 		}
 	}
 }
 
-// questionLen is the length of the ids in the proxy's own questions. The tests use shorter ids.
-const questionLen = 32
+// healthCheckIDLen is the length of the ids in the proxy's own questions. The tests use shorter ids.
+const healthCheckIDLen = 32
 
-func (f *fake) follow(c *fakeConn, m wire.Message, decide func(wire.Op, []byte) verdict) {
+func (f *fakeServer) follow(c *fakeConn, m wire.Message, decide func(wire.Op, []byte) action) {
 	id, _, _, _ := parse(m)
 	switch v := decide(opOf(m), id); v {
 	case serve:
-		c.reply(m, f.carryOut(m))
-	case hang:
+		c.reply(m, f.execute(m))
+	case closeConn:
 		c.Close()
-	case unsaid:
-		f.carryOut(m)
+	case executeThenClose:
+		f.execute(m)
 		c.Close()
 	case slowly:
-		m.Response, m.Payload = true, f.carryOut(m)
-		c.turn <- struct{}{}
-		defer func() { <-c.turn }()
+		m.Response, m.Payload = true, f.execute(m)
+		c.writeLock <- struct{}{}
+		defer func() { <-c.writeLock }()
 		for piece := range slices.Chunk(wire.AppendMessage(nil, &m), 1) {
 			time.Sleep(100 * time.Millisecond)
 			c.Write(piece)
@@ -214,8 +214,8 @@ func (f *fake) follow(c *fakeConn, m wire.Message, decide func(wire.Op, []byte) 
 		m.Op ^= 1
 		c.reply(m, []byte{0})
 	case garbage:
-		c.turn <- struct{}{}
-		defer func() { <-c.turn }()
+		c.writeLock <- struct{}{}
+		defer func() { <-c.writeLock }()
 		c.Write(bytes.Repeat([]byte("HTTP/1.1 "), 100))
 	case drop:
 	default:
@@ -225,8 +225,8 @@ func (f *fake) follow(c *fakeConn, m wire.Message, decide func(wire.Op, []byte) 
 
 func (c *fakeConn) reply(m wire.Message, payload []byte) {
 	m.Response, m.Payload = true, payload
-	c.turn <- struct{}{}
-	defer func() { <-c.turn }()
+	c.writeLock <- struct{}{}
+	defer func() { <-c.writeLock }()
 	c.Write(wire.AppendMessage(nil, &m))
 }
 
@@ -248,10 +248,10 @@ func parse(m wire.Message) (id, data []byte, timeout time.Duration, err error) {
 	return m.Payload, nil, 0, nil
 }
 
-func (f *fake) carryOut(m wire.Message) []byte {
+func (f *fakeServer) execute(m wire.Message) []byte {
 	if m.Op == wire.OpOnce {
 		id, op, payload, _ := wire.ParseOnce(m.Payload)
-		return f.done.once(id, func() []byte { return f.carryOut(wire.Message{Op: op, Payload: payload}) })
+		return f.dedup.once(id, func() []byte { return f.execute(wire.Message{Op: op, Payload: payload}) })
 	}
 	id, data, timeout, err := parse(m)
 	if err == nil {
@@ -267,20 +267,20 @@ func (f *fake) carryOut(m wire.Message) []byte {
 	return []byte{byte(status)}
 }
 
-func (f *fake) set(decide func(op wire.Op, id []byte) verdict) {
+func (f *fakeServer) set(decide func(op wire.Op, id []byte) action) {
 	f.mu.Lock()
 	f.decide = decide
 	f.mu.Unlock()
 }
 
 // freeze acts as SIGSTOP: connections can be made, and nothing is answered.
-func (f *fake) freeze() {
+func (f *fakeServer) freeze() {
 	f.mu.Lock()
 	f.thawed = make(chan struct{})
 	f.mu.Unlock()
 }
 
-func (f *fake) thaw() {
+func (f *fakeServer) thaw() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	select {
@@ -291,7 +291,7 @@ func (f *fake) thaw() {
 }
 
 // stop acts as SIGKILL.
-func (f *fake) stop() {
+func (f *fakeServer) stop() {
 	f.mu.Lock()
 	f.down = true
 	conns := f.conns
@@ -303,51 +303,51 @@ func (f *fake) stop() {
 }
 
 // sayFarewell tells the clients that the server is about to stop. It goes on as before.
-func (f *fake) sayFarewell() {
+func (f *fakeServer) sayFarewell() {
 	f.mu.Lock()
 	conns := slices.Clone(f.conns)
 	f.mu.Unlock()
 	for _, c := range conns {
-		c.reply(c.asked, []byte{byte(wire.Disconnected)})
+		c.reply(c.farewellRequest, []byte{byte(wire.Disconnected)})
 	}
 }
 
-func (f *fake) start() {
+func (f *fakeServer) start() {
 	f.mu.Lock()
 	f.down = false
 	f.mu.Unlock()
 }
 
 // heard is what clients have asked the server since heard was last called.
-func (f *fake) heard() []wire.Op {
+func (f *fakeServer) takeOps() []wire.Op {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	asked := f.asked
-	f.asked = nil
+	asked := f.ops
+	f.ops = nil
 	return asked
 }
 
 // brought is how many connections have been made to the server.
-func (f *fake) brought() int {
+func (f *fakeServer) connCount() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.made
 }
 
 // A world is a proxy with its servers, which share one store as the nodes of a cluster do.
-type world struct {
+type testEnv struct {
 	*proxy.Proxy
 	t       *testing.T
-	servers []*fake
+	servers []*fakeServer
 	store   *store.Memory
-	done    *results
+	dedup   *dedupTable
 	log     *bytes.Buffer
 }
 
 // bubble runs a test on a clock of its own, in a world of n servers that are up.
-func bubble(t *testing.T, n int, test func(t *testing.T, w *world)) {
+func withProxy(t *testing.T, n int, test func(t *testing.T, w *testEnv)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, n)
+		w := newTestEnv(t, n)
 		w.open(proxy.Config{})
 		if !w.Settle(t.Context()) {
 			t.Fatal("no server is used")
@@ -358,10 +358,10 @@ func bubble(t *testing.T, n int, test func(t *testing.T, w *world)) {
 }
 
 // firstRelease makes servers such of the first release, which know no identities of writes.
-func firstRelease(servers ...*fake) {
+func firstRelease(servers ...*fakeServer) {
 	for _, f := range servers {
 		f.mu.Lock()
-		f.done = nil
+		f.dedup = nil
 		f.mu.Unlock()
 		f.stop()
 		f.start()
@@ -369,19 +369,19 @@ func firstRelease(servers ...*fake) {
 	time.Sleep(time.Minute)
 }
 
-func newWorld(t *testing.T, n int) *world {
-	w := &world{t: t, store: store.NewMemory(0), log: new(bytes.Buffer),
-		done: &results{answers: make(map[[2]uint64][]byte)}}
+func newTestEnv(t *testing.T, n int) *testEnv {
+	w := &testEnv{t: t, store: store.NewMemory(0), log: new(bytes.Buffer),
+		dedup: &dedupTable{answers: make(map[[2]uint64][]byte)}}
 	t.Cleanup(func() { w.store.Close() })
 	for i := range n {
 		f := newFake(t, string(rune('a'+i)), w.store)
-		f.done = w.done
+		f.dedup = w.dedup
 		w.servers = append(w.servers, f)
 	}
 	return w
 }
 
-func (w *world) open(cfg proxy.Config) {
+func (w *testEnv) open(cfg proxy.Config) {
 	w.t.Helper()
 	for _, f := range w.servers {
 		cfg.Servers = append(cfg.Servers, f.server())
@@ -400,7 +400,7 @@ func (w *world) open(cfg proxy.Config) {
 }
 
 // used is the name of the server in use, empty if there is none.
-func (w *world) used() string {
+func (w *testEnv) used() string {
 	for _, s := range w.Status().Servers {
 		if s.Used {
 			return s.Name
@@ -409,7 +409,7 @@ func (w *world) used() string {
 	return ""
 }
 
-func (w *world) wantUsed(name string) {
+func (w *testEnv) wantUsed(name string) {
 	w.t.Helper()
 	if got := w.used(); got != name {
 		w.t.Fatalf("server %q is used, want %q", got, name)
@@ -417,7 +417,7 @@ func (w *world) wantUsed(name string) {
 }
 
 // request makes one request as the listener does.
-func (w *world) request(op wire.Op, id string) error {
+func (w *testEnv) request(op wire.Op, id string) error {
 	ctx, cancel := context.WithTimeout(w.t.Context(), proxy.DefaultTimeout)
 	defer cancel()
 	data := []byte("data of " + id)
@@ -428,7 +428,7 @@ func (w *world) request(op wire.Op, id string) error {
 	return r.Err
 }
 
-func (w *world) want(want error, op wire.Op, id string) {
+func (w *testEnv) want(want error, op wire.Op, id string) {
 	w.t.Helper()
 	if err := w.request(op, id); !errors.Is(err, want) {
 		w.t.Errorf("%v %s: %v, want %v", op, id, err, want)
@@ -442,7 +442,7 @@ type outcome struct {
 }
 
 // begin makes a request in the background and returns when it is under way.
-func (w *world) begin(op wire.Op, id string) <-chan outcome {
+func (w *testEnv) begin(op wire.Op, id string) <-chan outcome {
 	done := make(chan outcome, 1)
 	began := time.Now()
 	go func() {

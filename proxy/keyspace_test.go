@@ -20,7 +20,7 @@ func TestServerWithoutKeyspace(t *testing.T) {
 	old := func(ctx context.Context) (net.Conn, error) {
 		dials <- struct{}{}
 		c, err := dial(ctx)
-		return original{c}, err
+		return legacyConn{c}, err
 	}
 	p, err := proxy.New(proxy.Config{Servers: []proxy.Server{{Name: "old", Dial: old}}})
 	testutil.OK(t, err)

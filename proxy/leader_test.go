@@ -11,7 +11,7 @@ import (
 )
 
 // elect has these servers say that one leads them.
-func elect(leader *fake, servers ...*fake) {
+func elect(leader *fakeServer, servers ...*fakeServer) {
 	for _, f := range servers {
 		g := wire.Guide{Self: uint64(f.name[0])}
 		if f != leader {
@@ -22,9 +22,9 @@ func elect(leader *fake, servers ...*fake) {
 }
 
 // led runs a test in a world of so many servers, once prepare has said who leads and the proxy has heard of it.
-func led(t *testing.T, n int, cfg proxy.Config, prepare func(servers []*fake), test func(t *testing.T, w *world)) {
+func withLeader(t *testing.T, n int, cfg proxy.Config, prepare func(servers []*fakeServer), test func(t *testing.T, w *testEnv)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, n)
+		w := newTestEnv(t, n)
 		prepare(w.servers)
 		w.open(cfg)
 		w.Settle(t.Context())
@@ -33,12 +33,12 @@ func led(t *testing.T, n int, cfg proxy.Config, prepare func(servers []*fake), t
 	})
 }
 
-func lastLeads(servers []*fake) { elect(servers[len(servers)-1], servers...) }
+func lastLeads(servers []*fakeServer) { elect(servers[len(servers)-1], servers...) }
 
 // The proxy asks the leader, and follows when another leads, whether it is busy or not.
-func TestLeaderIsAsked(t *testing.T) {
+func TestFollowsLeader(t *testing.T) {
 	for _, pause := range []time.Duration{10 * time.Millisecond, 1500 * time.Millisecond} {
-		led(t, 3, proxy.Config{}, lastLeads, func(t *testing.T, w *world) {
+		withLeader(t, 3, proxy.Config{}, lastLeads, func(t *testing.T, w *testEnv) {
 			w.wantUsed("c")
 			for _, next := range []int{1, 0, 2} {
 				elect(w.servers[next], w.servers...)
@@ -56,23 +56,23 @@ func TestLeaderIsAsked(t *testing.T) {
 }
 
 // The order counts where no leader can be used in the first server's stead.
-func TestOrderCounts(t *testing.T) {
-	stranger := &fake{name: "z"}
+func TestPreferenceOrderWithoutLeader(t *testing.T) {
+	stranger := &fakeServer{name: "z"}
 	for name, c := range map[string]struct {
 		cfg     proxy.Config
-		prepare func([]*fake)
+		prepare func([]*fakeServer)
 	}{
 		"it is to be kept":              {proxy.Config{KeepOrder: true}, lastLeads},
-		"the leader is down":            {prepare: func(s []*fake) { lastLeads(s); s[2].stop() }},
-		"the first is older":            {prepare: func(s []*fake) { lastLeads(s[1:]) }},
-		"others are of another cluster": {prepare: func(s []*fake) { elect(stranger, s[0]); lastLeads(s[1:]) }},
-		"the leader does not answer": {prepare: func(s []*fake) {
+		"the leader is down":            {prepare: func(s []*fakeServer) { lastLeads(s); s[2].stop() }},
+		"the first is older":            {prepare: func(s []*fakeServer) { lastLeads(s[1:]) }},
+		"others are of another cluster": {prepare: func(s []*fakeServer) { elect(stranger, s[0]); lastLeads(s[1:]) }},
+		"the leader does not answer": {prepare: func(s []*fakeServer) {
 			lastLeads(s)
-			s[2].set(func(wire.Op, []byte) verdict { return refuse })
+			s[2].set(func(wire.Op, []byte) action { return refuse })
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			led(t, 3, c.cfg, c.prepare, func(t *testing.T, w *world) {
+			withLeader(t, 3, c.cfg, c.prepare, func(t *testing.T, w *testEnv) {
 				time.Sleep(time.Minute)
 				w.wantUsed("a")
 			})
@@ -84,12 +84,12 @@ func TestOrderCounts(t *testing.T) {
 // would give up a silent server.
 func TestLeaderIsGone(t *testing.T) {
 	const election = 700 * time.Millisecond
-	for name, end := range map[string]func(*fake){"killed": (*fake).stop, "frozen": (*fake).freeze} {
+	for name, end := range map[string]func(*fakeServer){"killed": (*fakeServer).stop, "frozen": (*fakeServer).freeze} {
 		t.Run(name, func(t *testing.T) {
-			led(t, 3, proxy.Config{}, lastLeads, func(t *testing.T, w *world) {
+			withLeader(t, 3, proxy.Config{}, lastLeads, func(t *testing.T, w *testEnv) {
 				elected := make(chan struct{})
 				for _, f := range w.servers[:2] {
-					f.set(func(wire.Op, []byte) verdict { <-elected; return serve })
+					f.set(func(wire.Op, []byte) action { <-elected; return serve })
 				}
 				end(w.servers[2])
 				write := w.begin(wire.OpAdd, "id")
@@ -105,8 +105,8 @@ func TestLeaderIsGone(t *testing.T) {
 }
 
 // A leader that is no longer one of the servers is given up like any other.
-func TestLeaderIsUnwanted(t *testing.T) {
-	led(t, 3, proxy.Config{}, lastLeads, func(t *testing.T, w *world) {
+func TestLeaderRemovedFromServers(t *testing.T) {
+	withLeader(t, 3, proxy.Config{}, lastLeads, func(t *testing.T, w *testEnv) {
 		testutil.OK(t, w.SetServers([]proxy.Server{w.servers[0].server(), w.servers[1].server()}))
 		time.Sleep(time.Second)
 		w.wantUsed("a")

@@ -17,12 +17,12 @@ type link struct {
 
 	good, bad atomic.Uint64 // answers; Disconnected is a bad one
 
-	guide atomic.Pointer[wire.Guide] // what the server has said last; nil: nothing
-	mute  atomic.Bool                // the server has been asked for that, and has not said
+	leaderHint  atomic.Pointer[wire.Guide] // what the server has said last; nil: nothing
+	hintPending atomic.Bool                // the server has been asked for that, and has not said
 
-	state    atomic.Bool   // the server takes requests for shared state
-	asking   chan struct{} // holds an element while the server is asked about that
-	deniedAt time.Time     // when the server last did not say that it does; for who asks
+	recordsOK atomic.Bool   // the server takes requests for shared state
+	probing   chan struct{} // holds an element while the server is asked about that
+	deniedAt  time.Time     // when the server last did not say that it does; for who asks
 
 	// mu is taken before the mutex of conn. The connection does not hold its mutex when it calls call.reply.
 	mu    sync.Mutex
@@ -32,14 +32,14 @@ type link struct {
 }
 
 func newLink(u *upstream, conn *client.Conn) *link {
-	return &link{u: u, conn: conn, asking: make(chan struct{}, 1), calls: newWheel(u.p.bounds.tick),
+	return &link{u: u, conn: conn, probing: make(chan struct{}, 1), calls: newWheel(u.p.timing.tick),
 		leaving: conn.AskFarewell()}
 }
 
-// takes tells whether it is known what the server does with a call of this class. If it is not known, takesState asks.
-func (l *link) takes(c *call) bool {
+// takes tells whether it is known what the server does with a call of this class. If it is not known, supportsRecords asks.
+func (l *link) supportKnown(c *call) bool {
 	n, _ := l.conn.StateOps()
-	return c.op.Class() != wire.ClassState || n > 0 || l.state.Load() || c.op >= wire.OpRead
+	return c.op.Class() != wire.ClassState || n > 0 || l.recordsOK.Load() || c.op >= wire.OpRead
 }
 
 // start sends a call that the server takes. After an error nothing of it was sent.
@@ -47,8 +47,8 @@ func (l *link) start(c *call) error {
 	c.link = l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.identify(c) {
-		return errFate
+	if !l.assignRequestID(c) {
+		return errOutcomeUnknown
 	}
 	op, payload := c.request()
 	uid, err := l.conn.Start(op, payload, c.onReply)
@@ -60,22 +60,22 @@ func (l *link) start(c *call) error {
 	return nil
 }
 
-// takesState tells whether the server takes requests for shared state. One that has not said so by itself is asked the
+// supportsRecords tells whether the server takes requests for shared state. One that has not said so by itself is asked the
 // first time. If it takes none it closes the connection, so it is asked on another. So does one that has too many: a
 // server that did not say yes is asked again after a while. The question ends when the link is lost.
-func (l *link) takesState() bool {
+func (l *link) supportsRecords() bool {
 	if n, said := l.conn.StateOps(); said {
 		return n > 0
 	}
 	select {
-	case l.asking <- struct{}{}:
+	case l.probing <- struct{}{}:
 	case <-l.conn.Done():
 		return false
 	}
-	defer func() { <-l.asking }()
+	defer func() { <-l.probing }()
 	u := l.u
-	if l.state.Load() || !l.deniedAt.IsZero() && time.Since(l.deniedAt) < u.p.cfg.Retry {
-		return l.state.Load()
+	if l.recordsOK.Load() || !l.deniedAt.IsZero() && time.Since(l.deniedAt) < u.p.cfg.Retry {
+		return l.recordsOK.Load()
 	}
 	ctx, cancel := context.WithCancel(u.p.ctx)
 	defer cancel()
@@ -91,7 +91,7 @@ func (l *link) takesState() bool {
 	conn, err := u.open(bounded, wire.OpLoad, wire.AppendLoad(nil, nil, false))
 	switch {
 	case err == nil:
-		l.state.Store(true)
+		l.recordsOK.Store(true)
 		_ = conn.Close()
 	case ctx.Err() == nil:
 		l.deniedAt = time.Now()
@@ -107,7 +107,7 @@ func (l *link) remove(c *call) {
 }
 
 // end closes the connection if no call is under way. No other call can begin then.
-func (l *link) end(why error) bool {
+func (l *link) closeIfIdle(why error) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.calls.count > 0 {
@@ -123,27 +123,27 @@ func (l *link) inFlight() int {
 	return l.calls.count
 }
 
-// takeRepeatable takes back the calls that may be sent again on next. The others keep waiting for l's server.
-func (l *link) takeRepeatable(next *link) []*call {
-	return l.takeBack(func(c *call) bool { return c.mayRepeatOn(next) })
+// withdrawRetryable takes back the calls that may be sent again on next. The others keep waiting for l's server.
+func (l *link) withdrawRetryable(next *link) []*call {
+	return l.withdrawIf(func(c *call) bool { return c.canRetryOn(next) })
 }
 
-// takeAll takes back all calls.
-func (l *link) takeAll() []*call { return l.takeBack(func(*call) bool { return true }) }
+// withdrawAll takes back all calls.
+func (l *link) withdrawAll() []*call { return l.withdrawIf(func(*call) bool { return true }) }
 
-func (l *link) takeBack(which func(*call) bool) (taken []*call) {
+func (l *link) withdrawIf(which func(*call) bool) (taken []*call) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.calls.all(func(c *call) {
 		if which(c) {
-			taken = l.take(taken, c)
+			taken = l.withdraw(taken, c)
 		}
 	})
 	return taken
 }
 
 // take takes a call back and appends it to taken, unless its answer is being handled at this moment.
-func (l *link) take(taken []*call, c *call) []*call {
+func (l *link) withdraw(taken []*call, c *call) []*call {
 	if canceled, _ := l.conn.Cancel(c.uid); !canceled {
 		return taken
 	}
@@ -156,9 +156,9 @@ func (l *link) take(taken []*call, c *call) []*call {
 func (l *link) expire(now time.Time) {
 	l.mu.Lock()
 	var overdue []*call
-	l.calls.overdue(now, func(c *call) { overdue = l.take(overdue, c) })
+	l.calls.overdue(now, func(c *call) { overdue = l.withdraw(overdue, c) })
 	l.mu.Unlock()
 	for _, c := range overdue {
-		c.end(wire.Disconnected)
+		c.fail(wire.Disconnected)
 	}
 }

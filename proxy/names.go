@@ -20,9 +20,9 @@ type Resolver interface {
 
 // How often names are looked up: after lookupInterval, and when a server fails, but lookupPause after the last time.
 const (
-	lookupInterval = 30 * time.Second
-	lookupPause    = time.Second
-	lookupTimeout  = 5 * time.Second
+	lookupInterval    = 30 * time.Second
+	minLookupInterval = time.Second
+	lookupTimeout     = 5 * time.Second
 )
 
 // Names makes servers of addresses, and keeps a proxy's servers those that the hosts' names lead to. A name with
@@ -38,12 +38,12 @@ type Names struct {
 	once      sync.Once // of ready
 	mu        sync.Mutex
 	addresses []wire.Address
-	found     map[string]lookedUp // by address
-	changed   chan struct{}       // receives after Set
+	found     map[string]lookupResult // by address
+	changed   chan struct{}           // receives after Set
 }
 
-// lookedUp is what is known of a name.
-type lookedUp struct {
+// lookupResult is what is known of a name.
+type lookupResult struct {
 	ips []netip.Addr // from the last lookup that found any
 	err string       // of the last lookup
 }
@@ -54,13 +54,13 @@ var errNoAddress = errors.New("it has no address")
 func NewNames(addresses []wire.Address) *Names { return &Names{addresses: addresses} }
 
 // ready makes what the zero Names lacks.
-func (n *Names) ready() {
-	n.once.Do(func() { n.found, n.changed = map[string]lookedUp{}, make(chan struct{}, 1) })
+func (n *Names) lazyInit() {
+	n.once.Do(func() { n.found, n.changed = map[string]lookupResult{}, make(chan struct{}, 1) })
 }
 
 // Set replaces the addresses. Follow sees to the rest.
 func (n *Names) Set(addresses []wire.Address) {
-	n.ready()
+	n.lazyInit()
 	n.mu.Lock()
 	n.addresses = slices.Clone(addresses)
 	n.mu.Unlock()
@@ -72,7 +72,7 @@ func (n *Names) Set(addresses []wire.Address) {
 
 // Follow looks the names up again from time to time, and when a server fails, until ctx ends.
 func (n *Names) Follow(ctx context.Context, p *Proxy) {
-	n.ready()
+	n.lazyInit()
 	for {
 		last := time.Now()
 		again := time.NewTimer(lookupInterval)
@@ -81,7 +81,7 @@ func (n *Names) Follow(ctx context.Context, p *Proxy) {
 		case <-n.changed:
 		case <-again.C:
 		case <-p.Trouble():
-			again.Reset(lookupPause - time.Since(last))
+			again.Reset(minLookupInterval - time.Since(last))
 			select {
 			case <-ctx.Done():
 			case <-n.changed:
@@ -100,7 +100,7 @@ func (n *Names) Follow(ctx context.Context, p *Proxy) {
 
 // Servers looks the names up and returns the servers. A name that can't be looked up leads where it did before.
 func (n *Names) Servers(ctx context.Context) (list []Server) {
-	n.ready()
+	n.lazyInit()
 	n.mu.Lock()
 	addresses := n.addresses
 	n.mu.Unlock()
@@ -117,11 +117,11 @@ func (n *Names) Servers(ctx context.Context) (list []Server) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	told := map[string]bool{}
+	seen := map[string]bool{}
 	for _, a := range addresses {
 		for _, one := range expand(a, n.found[a.String()].ips) {
-			if !told[one.String()] { // two names may lead to one server
-				told[one.String()] = true
+			if !seen[one.String()] { // two names may lead to one server
+				seen[one.String()] = true
 				list = append(list, server(one))
 			}
 		}
@@ -156,7 +156,7 @@ func (n *Names) lookup(ctx context.Context, a wire.Address) {
 	defer n.mu.Unlock()
 	now := n.found[a.String()]
 	if err == nil {
-		now = lookedUp{ips: keepOrder(now.ips, oneVersion(ips))}
+		now = lookupResult{ips: keepOrder(now.ips, oneIPFamily(ips))}
 	} else if text := err.Error(); text != now.err {
 		now.err = text
 		if n.Logger != nil {
@@ -166,7 +166,7 @@ func (n *Names) lookup(ctx context.Context, a wire.Address) {
 	n.found[a.String()] = now
 }
 
-func oneVersion(ips []netip.Addr) []netip.Addr {
+func oneIPFamily(ips []netip.Addr) []netip.Addr {
 	var v4, v6 []netip.Addr
 	for _, ip := range ips {
 		if ip = ip.Unmap(); ip.Is4() {

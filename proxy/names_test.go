@@ -17,7 +17,7 @@ import (
 )
 
 // names are what status has, in order of preference.
-func (w *world) names() string {
+func (w *testEnv) names() string {
 	var list []string
 	for _, s := range w.Status().Servers {
 		list = append(list, s.Name)
@@ -27,11 +27,11 @@ func (w *world) names() string {
 
 // Servers are replaced while requests are under way: each is answered as if nothing had happened.
 func TestSetServers(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	withProxy(t, 3, func(t *testing.T, w *testEnv) {
 		a, b, c := w.servers[0], w.servers[1], w.servers[2]
 		w.want(nil, wire.OpAdd, "x")
 		slow := make(chan struct{})
-		a.set(func(_ wire.Op, id []byte) verdict {
+		a.set(func(_ wire.Op, id []byte) action {
 			if string(id) == "slow" {
 				<-slow
 			}
@@ -59,9 +59,9 @@ func TestSetServers(t *testing.T) {
 			t.Errorf("servers are %s", w.names())
 		}
 		time.Sleep(time.Minute)
-		for _, f := range []*fake{a, b, c} {
-			if f.brought() != 1 || f.open.Load() != 0 {
-				t.Errorf("server %s: %d connections, %d of them open", f.name, f.brought(), f.open.Load())
+		for _, f := range []*fakeServer{a, b, c} {
+			if f.connCount() != 1 || f.open.Load() != 0 {
+				t.Errorf("server %s: %d connections, %d of them open", f.name, f.connCount(), f.open.Load())
 			}
 		}
 	})
@@ -69,7 +69,7 @@ func TestSetServers(t *testing.T) {
 
 // Many requests are under way while the servers change all the time, and none fails.
 func TestSetServersUnderLoad(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	withProxy(t, 3, func(t *testing.T, w *testEnv) {
 		var wg sync.WaitGroup
 		over := time.Now().Add(1500 * time.Millisecond)
 		for i := range 10 {
@@ -94,7 +94,7 @@ func TestSetServersUnderLoad(t *testing.T) {
 }
 
 func TestNoServers(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, w *world) {
+	withProxy(t, 1, func(t *testing.T, w *testEnv) {
 		if err := w.SetServers(nil); err == nil {
 			t.Error("no error")
 		}
@@ -108,19 +108,19 @@ func TestNoServers(t *testing.T) {
 }
 
 // A book is a resolver whose names the test writes.
-type book struct {
+type fakeResolver struct {
 	mu      sync.Mutex
 	names   map[string]string // addresses with blanks between them
 	lookups int
 }
 
-func (b *book) set(name, ips string) {
+func (b *fakeResolver) set(name, ips string) {
 	b.mu.Lock()
 	b.names[name] = ips
 	b.mu.Unlock()
 }
 
-func (b *book) LookupNetIP(_ context.Context, network, host string) (all []netip.Addr, err error) {
+func (b *fakeResolver) LookupNetIP(_ context.Context, network, host string) (all []netip.Addr, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.lookups++
@@ -138,7 +138,7 @@ func (b *book) LookupNetIP(_ context.Context, network, host string) (all []netip
 
 // What a name leads to: as many servers as it has addresses, in an order that stays.
 func TestNames(t *testing.T) {
-	b := &book{names: map[string]string{}}
+	b := &fakeResolver{names: map[string]string{}}
 	n := &proxy.Names{Resolver: b}
 	for _, try := range []struct{ addresses, many, want string }{
 		{"IP:many:9", "", "IP:many:9"},
@@ -171,12 +171,12 @@ func TestNames(t *testing.T) {
 // The servers behind a name get new addresses, one after the other and then all at once. The proxy finds them.
 func TestFollow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 0)
-		var farm []*fake // by the end of their addresses
+		w := newTestEnv(t, 0)
+		var farm []*fakeServer // by the end of their addresses
 		for i := range 9 {
 			farm = append(farm, newFake(t, fmt.Sprint(i), w.store))
 		}
-		b := &book{names: map[string]string{"farm": "10.0.0.0 10.0.0.1 10.0.0.2"}}
+		b := &fakeResolver{names: map[string]string{"farm": "10.0.0.0 10.0.0.1 10.0.0.2"}}
 		n := proxy.NewNames([]wire.Address{testutil.Address(t, "IP:farm:9")})
 		n.Resolver = b
 		n.Server = func(a wire.Address) proxy.Server {

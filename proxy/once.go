@@ -30,8 +30,8 @@ func isRecorded(op wire.Op, err error) bool {
 	return false
 }
 
-// takesOnce tells whether the server carries out a write once, however often it is asked for.
-func (l *link) takesOnce() bool {
+// deduplicates tells whether the server carries out a write once, however often it is asked for.
+func (l *link) deduplicates() bool {
 	n, _ := l.conn.StateOps()
 	return n > int(wire.OpOnce&0xff)
 }
@@ -40,7 +40,7 @@ func (l *link) takesOnce() bool {
 // Until that is done, writes go without one: none waits for it.
 func (p *Proxy) register() {
 	l := p.current.Load()
-	if p.client.Load() != nil || l == nil || !l.takesOnce() {
+	if p.client.Load() != nil || l == nil || !l.deduplicates() {
 		return
 	}
 	p.mu.Lock()
@@ -50,13 +50,13 @@ func (p *Proxy) register() {
 	if !begin {
 		return
 	}
-	if _, err := l.conn.Start(wire.OpRegister, nil, p.registered); err != nil {
-		p.registered(nil, err)
+	if _, err := l.conn.Start(wire.OpRegister, nil, p.handleRegisterResponse); err != nil {
+		p.handleRegisterResponse(nil, err)
 	}
 }
 
 // registered takes the answer to a REGISTER.
-func (p *Proxy) registered(payload []byte, err error) {
+func (p *Proxy) handleRegisterResponse(payload []byte, err error) {
 	var id uint64
 	if err == nil {
 		id, err = wire.ParseRegistered(payload)
@@ -75,22 +75,22 @@ func (p *Proxy) registered(payload []byte, err error) {
 
 // identify gives a write an identity, if that can be. The result is false if the write may have been carried out under
 // one that means nothing to this server.
-func (l *link) identify(c *call) bool {
+func (l *link) assignRequestID(c *call) bool {
 	if !c.op.Writes() {
 		return true
 	}
-	takes := l.takesOnce()
+	takes := l.deduplicates()
 	if takes && c.session == nil {
 		if c.session = c.p.client.Load(); c.session != nil {
 			c.number = c.session.Begin()
 		}
 	}
 	c.once = takes && c.session != nil
-	return c.once || !c.doubtful
+	return c.once || !c.outcomeUnknown
 }
 
-// errFate is why a write is not sent.
-var errFate = errors.New("it may have been carried out, and the server can't tell")
+// errOutcomeUnknown is why a write is not sent.
+var errOutcomeUnknown = errors.New("it may have been carried out, and the server can't tell")
 
 // request is the message that asks for the call.
 func (c *call) request() (op wire.Op, payload []byte) {
@@ -104,9 +104,9 @@ func (c *call) request() (op wire.Op, payload []byte) {
 
 // forgotten sends a write again that was refused since the servers have forgotten the proxy, unless an attempt before
 // may have been carried out.
-func (c *call) forgotten() {
+func (c *call) handleExpiredSession() {
 	c.p.client.CompareAndSwap(c.session, nil)
-	if c.doubtful {
+	if c.outcomeUnknown {
 		c.refuse()
 		return
 	}

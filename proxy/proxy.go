@@ -17,22 +17,22 @@ import (
 // A Proxy is a [store.Keyspace] that asks servers. Make one with [New]; any number of goroutines may use it at once.
 type Proxy struct {
 	calls    // the methods of store.Records, which all call ask
-	keyspace // the others of store.Keyspace, which call askLater
+	keyspace // the others of store.Keyspace, which call executeExtended
 	cfg      Config
-	bounds   bounds
+	timing   timing
 	current  atomic.Pointer[link] // where requests go; nil: nowhere. Changed under mu.
 	trouble  chan struct{}        // see Trouble
 
-	refused atomic.Uint64 // requests answered Disconnected because no server took them
-	retried atomic.Uint64 // requests sent once more
-	unknown atomic.Uint64 // writes whose fate is unknown
-	tries   atomic.Int32  // how often a call may be sent again: the number of servers
+	refused    atomic.Uint64 // requests answered Disconnected because no server took them
+	retried    atomic.Uint64 // requests sent once more
+	unknown    atomic.Uint64 // writes whose fate is unknown
+	maxRetries atomic.Int32  // how often a call may be sent again: the number of servers
 
 	client atomic.Pointer[clientsession.Session] // under which writes are sent; nil: under none
 
-	ctx context.Context
-	end context.CancelFunc
-	wg  sync.WaitGroup
+	ctx    context.Context
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
 
 	mu        sync.Mutex // taken before link.mu and the mutex of a connection
 	closed    bool
@@ -63,16 +63,16 @@ func New(cfg Config) (*Proxy, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &Proxy{cfg: cfg, bounds: boundsOf(cfg.Timeout), trouble: make(chan struct{}, 1), settled: make(chan struct{}),
+	p := &Proxy{cfg: cfg, timing: timingFor(cfg.Timeout), trouble: make(chan struct{}, 1), settled: make(chan struct{}),
 		readyAt: time.Now()}
-	p.calls, p.keyspace = p.ask, p.askLater
-	p.ctx, p.end = context.WithCancel(context.Background())
+	p.calls, p.keyspace = p.execute, p.executeExtended
+	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, s := range cfg.Servers {
 		p.upstreams = append(p.upstreams, p.newUpstream(s))
 	}
-	p.order()
+	p.reindex()
 	return p, nil
 }
 
@@ -92,18 +92,18 @@ func (p *Proxy) Close() error {
 	p.closed = true
 	p.current.Store(nil)
 	p.mu.Unlock()
-	p.end()
+	p.cancel()
 	p.wg.Wait()
 	return nil
 }
 
 // ask starts a request and waits for its end, or for that of ctx.
-func (p *Proxy) ask(ctx context.Context, r *store.Request) store.Result {
+func (p *Proxy) execute(ctx context.Context, r *store.Request) store.Result {
 	return p.wait(ctx, func(deadline time.Time, done store.Completion) { p.Start(r, deadline, done) })
 }
 
-// askLater is ask for the operations that came after the first release.
-func (p *Proxy) askLater(ctx context.Context, op wire.Op, message []byte) ([]byte, error) {
+// executeExtended is ask for the operations that came after the first release.
+func (p *Proxy) executeExtended(ctx context.Context, op wire.Op, message []byte) ([]byte, error) {
 	result := p.wait(ctx, func(deadline time.Time, done store.Completion) {
 		c := p.newCall(deadline, done)
 		c.op, c.message = op, message
@@ -140,7 +140,7 @@ func (p *Proxy) Start(r *store.Request, deadline time.Time, done store.Completio
 	c := p.newCall(deadline, done)
 	var err error
 	if c.op, c.message, err = client.Encode(c.small[:wire.OnceOverhead], r); err != nil {
-		c.end(err)
+		c.fail(err)
 		return
 	}
 	p.send(c)

@@ -14,7 +14,7 @@ import (
 )
 
 func TestOperations(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, w *world) {
+	withProxy(t, 1, func(t *testing.T, w *testEnv) {
 		w.want(wire.NotOK, wire.OpGet, "x")
 		w.want(nil, wire.OpAdd, "x")
 		w.want(wire.MatchingSession, wire.OpAdd, "x")
@@ -35,7 +35,7 @@ func TestOperations(t *testing.T) {
 }
 
 func TestManyInFlight(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, w *world) {
+	withProxy(t, 1, func(t *testing.T, w *testEnv) {
 		const many = 4096
 		for i := range many {
 			id := fmt.Sprint(i)
@@ -43,7 +43,7 @@ func TestManyInFlight(t *testing.T) {
 		}
 		gate, n := make(chan struct{}), 0
 		f := w.servers[0]
-		f.set(func(wire.Op, []byte) verdict { <-gate; return serve })
+		f.set(func(wire.Op, []byte) action { <-gate; return serve })
 		done := make(chan error, many)
 		for i := range many {
 			go func() { done <- w.request(wire.OpGet, fmt.Sprint(i)) }()
@@ -56,7 +56,7 @@ func TestManyInFlight(t *testing.T) {
 		for range many {
 			testutil.OK(t, <-done)
 		}
-		if n := f.brought(); n != 1 {
+		if n := f.connCount(); n != 1 {
 			t.Errorf("%d connections", n)
 		}
 	})
@@ -64,7 +64,7 @@ func TestManyInFlight(t *testing.T) {
 
 func TestTooManyInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
+		w := newTestEnv(t, 1)
 		w.open(proxy.Config{MaxInFlight: 2})
 		w.Settle(t.Context())
 		synctest.Wait()
@@ -79,8 +79,8 @@ func TestTooManyInFlight(t *testing.T) {
 
 // One request is never answered: its place is free again when its time is up.
 func TestLostRequest(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, w *world) {
-		w.servers[0].set(func(_ wire.Op, id []byte) verdict {
+	withProxy(t, 1, func(t *testing.T, w *testEnv) {
+		w.servers[0].set(func(_ wire.Op, id []byte) action {
 			if string(id) == "lost" {
 				return drop
 			}
@@ -97,7 +97,7 @@ func TestLostRequest(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		w.want(wire.NotOK, wire.OpHave, "x")
-		if n := w.servers[0].brought(); n != 1 {
+		if n := w.servers[0].connCount(); n != 1 {
 			t.Errorf("the server was connected to %d times", n)
 		}
 	})
@@ -105,7 +105,7 @@ func TestLostRequest(t *testing.T) {
 
 func TestNoServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 2)
+		w := newTestEnv(t, 2)
 		w.servers[0].stop()
 		w.servers[1].stop()
 		w.open(proxy.Config{Retry: 2 * time.Second})
@@ -140,7 +140,7 @@ func TestNoServer(t *testing.T) {
 
 func TestSettle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
+		w := newTestEnv(t, 1)
 		w.servers[0].freeze()
 		w.open(proxy.Config{})
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -159,7 +159,7 @@ func TestSettle(t *testing.T) {
 }
 
 func TestClose(t *testing.T) {
-	bubble(t, 2, func(t *testing.T, w *world) {
+	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		w.servers[0].freeze()
 		var under []<-chan outcome
 		for _, op := range allOps {

@@ -13,7 +13,7 @@ import (
 // A proxy is ready while requests wait for a server, and not when they are answered DISCONNECTED at once.
 func TestReady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWorld(t, 1)
+		w := newTestEnv(t, 1)
 		w.open(proxy.Config{})
 		time.Sleep(time.Minute)
 		w.servers[0].stop()

@@ -35,9 +35,9 @@ func listen(t *testing.T, s store.Store) func(context.Context) (net.Conn, error)
 
 // An original is a connection to a server that does not know the question of [wire.Farewell], and so does not say what
 // it takes.
-type original struct{ net.Conn }
+type legacyConn struct{ net.Conn }
 
-func (o original) Write(b []byte) (int, error) {
+func (o legacyConn) Write(b []byte) (int, error) {
 	other := bytes.Repeat([]byte("x"), len(wire.Farewell))
 	return o.Conn.Write(bytes.ReplaceAll(b, []byte(wire.Farewell), other))
 }
@@ -68,7 +68,7 @@ func TestServerWithoutRecords(t *testing.T) {
 	counted := func(ctx context.Context) (net.Conn, error) {
 		dials <- struct{}{}
 		c, err := dial(ctx)
-		return original{c}, err
+		return legacyConn{c}, err
 	}
 	p, err := proxy.New(proxy.Config{Servers: []proxy.Server{{Name: "old", Dial: counted}}})
 	testutil.OK(t, err)
@@ -88,9 +88,9 @@ func TestServerWithoutRecords(t *testing.T) {
 }
 
 // unable has records that can't be read.
-type unable struct{ store.Records }
+type failingLoads struct{ store.Records }
 
-func (unable) Load(context.Context, []byte, bool) (wire.Record, error) {
+func (failingLoads) Load(context.Context, []byte, bool) (wire.Record, error) {
 	return wire.Record{}, wire.Disconnected
 }
 
@@ -108,7 +108,7 @@ func TestRecordsElsewhere(t *testing.T) {
 			}
 			log := new(testutil.Buffer)
 			p, err := proxy.New(proxy.Config{Logger: slog.New(slog.NewTextHandler(log, nil)), Servers: []proxy.Server{
-				{Name: "a", Dial: listen(t, unable{m})}, {Name: "b", Dial: listen(t, other)}}})
+				{Name: "a", Dial: listen(t, failingLoads{m})}, {Name: "b", Dial: listen(t, other)}}})
 			testutil.OK(t, err)
 			defer p.Close()
 			synctest.Wait()
@@ -191,7 +191,7 @@ func TestAllFreezeWithRecords(t *testing.T) {
 }
 
 // A server that did not say in time whether it takes requests for shared state is asked again.
-func TestAskedAgainForRecords(t *testing.T) {
+func TestRecordSupportIsProbedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := store.NewMemory(0)
 		defer m.Close()
@@ -201,7 +201,7 @@ func TestAskedAgainForRecords(t *testing.T) {
 				return nil, errRefused
 			}
 			c, err := dial(ctx)
-			return original{c}, err
+			return legacyConn{c}, err
 		}
 		p, err := proxy.New(proxy.Config{Servers: []proxy.Server{{Name: "a", Dial: second}}})
 		testutil.OK(t, err)

@@ -26,16 +26,16 @@ func (p *Proxy) SetServers(servers []Server) error {
 			p.upstreams = append(p.upstreams, p.newUpstream(s))
 			continue
 		}
-		before[i].unwanted = false
+		before[i].removed = false
 		p.upstreams = append(p.upstreams, before[i])
 		before = slices.Delete(before, i, i+1)
 	}
 	for _, u := range before {
-		u.unwanted = true
+		u.removed = true
 	}
 	p.upstreams = append(p.upstreams, before...)
-	p.order()
-	moved := p.choose()
+	p.reindex()
+	moved := p.selectServer()
 	p.mu.Unlock()
 	p.resend(moved)
 	return nil
@@ -44,7 +44,7 @@ func (p *Proxy) SetServers(servers []Server) error {
 // Trouble receives after a server was lost or could not be reached: it may have another address now.
 func (p *Proxy) Trouble() <-chan struct{} { return p.trouble }
 
-func (p *Proxy) troubled() {
+func (p *Proxy) signalTrouble() {
 	select {
 	case p.trouble <- struct{}{}:
 	default:
@@ -55,35 +55,35 @@ func (p *Proxy) troubled() {
 func (p *Proxy) newUpstream(s Server) *upstream {
 	u := &upstream{p: p, server: s, nudged: make(chan struct{}, 1), since: time.Now(),
 		log: p.cfg.Logger.With("server", s.Name)}
-	u.ctx, u.end = context.WithCancel(p.ctx)
+	u.ctx, u.cancel = context.WithCancel(p.ctx)
 	p.untried++
 	p.wg.Go(u.run)
 	return u
 }
 
 // order notes the order of the servers. The caller holds mu.
-func (p *Proxy) order() {
+func (p *Proxy) reindex() {
 	for i, u := range p.upstreams {
 		u.index = i
 	}
-	p.tries.Store(int32(len(p.upstreams)))
+	p.maxRetries.Store(int32(len(p.upstreams)))
 }
 
 // giveUp gives the servers up that are no longer wanted, but not the one in use. The caller holds mu.
-func (p *Proxy) giveUp() {
+func (p *Proxy) pruneRemoved() {
 	cur := p.current.Load()
 	kept := slices.DeleteFunc(p.upstreams, func(u *upstream) bool {
-		if !u.unwanted || cur != nil && cur.u == u {
+		if !u.removed || cur != nil && cur.u == u {
 			return false
 		}
 		u.log.Info("server is no longer one to ask")
 		u.link = nil
 		p.markTried(u)
-		u.end()
+		u.cancel()
 		return true
 	})
 	if len(kept) < len(p.upstreams) {
 		p.upstreams = kept
-		p.order()
+		p.reindex()
 	}
 }

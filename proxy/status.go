@@ -49,7 +49,7 @@ func (p *Proxy) Status() Status {
 func (p *Proxy) Ready() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.closed || p.hopeless(time.Now()) {
+	if p.closed || p.shouldFailFast(time.Now()) {
 		return fmt.Errorf("%w: no server answers requests", store.ErrDown)
 	}
 	return nil

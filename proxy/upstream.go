@@ -19,24 +19,24 @@ type upstream struct {
 	log    *slog.Logger
 	nudged chan struct{}   // connect, or ask a question, now
 	ctx    context.Context // ends when the server is no longer one of the proxy's
-	end    context.CancelFunc
+	cancel context.CancelFunc
 
 	// Under Proxy.mu.
-	index     int
-	unwanted  bool // to be given up as soon as another server is used
-	tried     bool
-	link      *link // nil when down
-	state     State
-	since     time.Time     // of state
-	provenAt  time.Time     // when the server last answered a question or a client's request
-	doubtedAt time.Time     // when the present trouble was noticed; zero without one
-	chosenAt  time.Time     // when the server was last put to use
-	hold      time.Duration // how long the server has to be ready to be preferred to the one in use
-	err       error         // why the server is down, or was last
+	index         int
+	removed       bool // to be given up as soon as another server is used
+	tried         bool
+	link          *link // nil when down
+	state         State
+	since         time.Time     // of state
+	healthyAt     time.Time     // when the server last answered a question or a client's request
+	suspectSince  time.Time     // when the present trouble was noticed; zero without one
+	chosenAt      time.Time     // when the server was last put to use
+	failbackDelay time.Duration // how long the server has to be ready to be preferred to the one in use
+	err           error         // why the server is down, or was last
 }
 
-// firstPause is the pause after the second failed attempt to connect in a row. After the first there is none.
-const firstPause = 50 * time.Millisecond
+// initialBackoff is the pause after the second failed attempt to connect in a row. After the first there is none.
+const initialBackoff = 50 * time.Millisecond
 
 var (
 	errSilent   = errors.New("no answer, also to a ping")
@@ -60,18 +60,18 @@ func (u *upstream) run() {
 			if u.server.Explain != nil {
 				err = u.server.Explain(u.ctx, err)
 			}
-			u.p.failed(u, err)
+			u.p.markConnectFailed(u, err)
 		default:
 			began := time.Now()
-			u.p.connected(u, l)
+			u.p.markConnected(u, l)
 			for l != nil {
 				l = u.watch(l)
 			}
-			if time.Since(began) > u.p.bounds.interval {
+			if time.Since(began) > u.p.timing.interval {
 				failures = 0
 			}
 		}
-		if !u.pause(failures) {
+		if !u.backoff(failures) {
 			return
 		}
 		failures++
@@ -79,11 +79,11 @@ func (u *upstream) run() {
 }
 
 // pause waits before the next attempt to connect. The result is false when there is to be none.
-func (u *upstream) pause(failures int) bool {
+func (u *upstream) backoff(failures int) bool {
 	if failures == 0 {
 		return u.ctx.Err() == nil
 	}
-	d := min(firstPause<<min(failures-1, 20), u.p.cfg.Retry)
+	d := min(initialBackoff<<min(failures-1, 20), u.p.cfg.Retry)
 	t := time.NewTimer(d/2 + rand.N(d/2+1)) // so that a thousand proxies don't come back together
 	defer t.Stop()
 	select {
@@ -136,24 +136,24 @@ func (u *upstream) open(ctx context.Context, op wire.Op, payload []byte) (*clien
 }
 
 // A watch is what the upstream's goroutine remembers of the link that it watches.
-type watch struct {
+type watcher struct {
 	*upstream
-	l         *link
-	good, bad uint64     // the link's counts at the last check
-	goodAt    time.Time  // when a question or a client's request was last answered well
-	refusedAt time.Time  // when the question was asked that was last answered badly
-	guidedAt  time.Time  // when askWhom has asked last
-	asked     time.Time  // when the question under way was asked; zero without one
-	question  uint32     // the uid of that question
-	replies   chan error // to questions
+	l               *link
+	good, bad       uint64     // the link's counts at the last check
+	goodAt          time.Time  // when a question or a client's request was last answered well
+	refusedAt       time.Time  // when the question was asked that was last answered badly
+	hintRequestedAt time.Time  // when requestLeaderHint has asked last
+	checkSentAt     time.Time  // when the question under way was asked; zero without one
+	checkUID        uint32     // the uid of that question
+	replies         chan error // to questions
 }
 
 // watch watches a link until the link is lost, or replaced by another, which watch returns.
 func (u *upstream) watch(l *link) *link {
-	w := &watch{upstream: u, l: l, goodAt: time.Now(), replies: make(chan error, 1)}
-	tick := time.NewTicker(u.p.bounds.tick)
+	w := &watcher{upstream: u, l: l, goodAt: time.Now(), replies: make(chan error, 1)}
+	tick := time.NewTicker(u.p.timing.tick)
 	defer tick.Stop()
-	w.ask()
+	w.startHealthCheck()
 	leaving := l.leaving
 	for {
 		select {
@@ -166,13 +166,13 @@ func (u *upstream) watch(l *link) *link {
 			u.retire(l)
 			return nil
 		case <-l.conn.Done():
-			u.p.lost(l)
+			u.p.markLost(l)
 			_ = l.conn.Close()
 			return nil
 		case <-u.nudged:
-			w.ask()
+			w.startHealthCheck()
 		case err := <-w.replies:
-			w.replied(err)
+			w.handleHealthCheck(err)
 		case now := <-tick.C:
 			if next, done := w.check(now); done {
 				return next
@@ -183,48 +183,48 @@ func (u *upstream) watch(l *link) *link {
 
 // check judges the server by what has happened since the last check. When done is true the link is given up, and next
 // is the link to watch instead, if any.
-func (w *watch) check(now time.Time) (next *link, done bool) {
+func (w *watcher) check(now time.Time) (next *link, done bool) {
 	w.l.expire(now)
 	good, bad := w.l.good.Load(), w.l.bad.Load()
 	if good > w.good {
 		w.goodAt = now
 		w.p.setState(w.l, Ready)
-		if now.Sub(w.guidedAt) >= w.p.bounds.interval {
-			w.askWhom(now)
+		if now.Sub(w.hintRequestedAt) >= w.p.timing.interval {
+			w.requestLeaderHint(now)
 		}
 	}
 	if bad > w.bad {
-		w.p.doubt(w.l)
-		w.ask()
+		w.p.markSuspect(w.l)
+		w.startHealthCheck()
 	}
 	w.good, w.bad = good, bad
-	if w.l.conn.Silence() >= w.p.bounds.silence {
-		w.p.doubt(w.l)
-		w.ask()
+	if w.l.conn.Silence() >= w.p.timing.silence {
+		w.p.markSuspect(w.l)
+		w.startHealthCheck()
 		if next, done := w.probe(); done {
 			return next, true
 		}
 	}
-	if !w.asked.IsZero() && now.Sub(w.asked) >= w.p.bounds.verdict && now.Sub(w.goodAt) >= w.p.bounds.verdict &&
+	if !w.checkSentAt.IsZero() && now.Sub(w.checkSentAt) >= w.p.timing.probeTimeout && now.Sub(w.goodAt) >= w.p.timing.probeTimeout &&
 		!w.l.conn.Midway() {
 		w.p.setState(w.l, Waiting)
 	}
-	if now.Sub(w.goodAt) >= w.p.bounds.interval && now.Sub(w.refusedAt) >= w.p.bounds.interval {
-		w.ask()
+	if now.Sub(w.goodAt) >= w.p.timing.interval && now.Sub(w.refusedAt) >= w.p.timing.interval {
+		w.startHealthCheck()
 	}
-	w.p.rechoose()
+	w.p.reselect()
 	w.p.register()
 	return nil, false
 }
 
 // ask puts a question to the server, unless one is under way.
-func (w *watch) ask() {
+func (w *watcher) startHealthCheck() {
 	now := time.Now()
-	if !w.asked.IsZero() {
-		if now.Sub(w.asked) < 2*w.p.cfg.Timeout {
+	if !w.checkSentAt.IsZero() {
+		if now.Sub(w.checkSentAt) < 2*w.p.cfg.Timeout {
 			return
 		}
-		w.l.conn.Cancel(w.question)
+		w.l.conn.Cancel(w.checkUID)
 	}
 	var id [32]byte
 	for i := range id {
@@ -240,19 +240,19 @@ func (w *watch) ask() {
 		}
 	})
 	if err == nil {
-		w.asked, w.question = now, uid
+		w.checkSentAt, w.checkUID = now, uid
 	}
 }
 
 // replied handles the answer to a question.
-func (w *watch) replied(err error) {
-	asked := w.asked
-	w.asked = time.Time{}
+func (w *watcher) handleHealthCheck(err error) {
+	asked := w.checkSentAt
+	w.checkSentAt = time.Time{}
 	switch {
 	case err == nil || err == wire.NotOK:
 		w.goodAt = time.Now()
 		w.p.setState(w.l, Ready)
-		w.askWhom(w.goodAt)
+		w.requestLeaderHint(w.goodAt)
 	case w.l.conn.Err() != nil: // watch learns of it from conn.Done
 	case errors.Is(err, wire.ErrCorrupt):
 		w.l.conn.Abort(err)
@@ -265,14 +265,14 @@ func (w *watch) replied(err error) {
 // probe finds out whether a server that owes answers and gives none is still there: it pings the server on this
 // connection and, without a quick answer, on a second one. When done is true the link is given up, and next is the link
 // to watch instead, if any.
-func (w *watch) probe() (next *link, done bool) {
-	ctx, cancel := context.WithTimeout(w.p.ctx, w.p.bounds.verdict)
+func (w *watcher) probe() (next *link, done bool) {
+	ctx, cancel := context.WithTimeout(w.p.ctx, w.p.timing.probeTimeout)
 	defer cancel()
 	pinged := time.Now()
 	heard := make(chan struct{}, 1)
 	_, _ = w.l.conn.Start(wire.OpHave, nil, func([]byte, error) { heard <- struct{}{} })
 
-	quick := time.NewTimer(w.p.bounds.verdict / 4)
+	quick := time.NewTimer(w.p.timing.probeTimeout / 4)
 	defer quick.Stop()
 	select {
 	case <-heard:
@@ -282,7 +282,7 @@ func (w *watch) probe() (next *link, done bool) {
 	}
 	second := make(chan *link, 1)
 	go func() {
-		l, err := w.connect(ctx, w.p.bounds.verdict)
+		l, err := w.connect(ctx, w.p.timing.probeTimeout)
 		if err != nil {
 			l = nil
 		}
@@ -305,17 +305,17 @@ func (w *watch) probe() (next *link, done bool) {
 		w.p.replace(w.l, other)
 		return other, true
 	}
-	w.l.conn.Abort(fmt.Errorf("%w for %v", errSilent, w.p.bounds.silence+w.p.bounds.verdict))
-	w.p.lost(w.l)
+	w.l.conn.Abort(fmt.Errorf("%w for %v", errSilent, w.p.timing.silence+w.p.timing.probeTimeout))
+	w.p.markLost(w.l)
 	_ = w.l.conn.Close()
 	return nil, true
 }
 
 // retire keeps a link that is no longer used until its writes are answered or overdue, and closes it.
 func (u *upstream) retire(l *link) {
-	tick := time.NewTicker(u.p.bounds.tick)
+	tick := time.NewTicker(u.p.timing.tick)
 	defer tick.Stop()
-	for !l.end(errReplaced) {
+	for !l.closeIfIdle(errReplaced) {
 		select {
 		case now := <-tick.C:
 			l.expire(now)

@@ -14,11 +14,11 @@ const wheelSlots = 64
 // without a look at the others. Calls may be added in any order. Every method but all takes a time that does not depend
 // on the number of calls.
 type wheel struct {
-	tick  time.Duration
-	began time.Time
-	turn  int64 // overdue was last called in this tick; calls may have been added to its list since
-	count int
-	slots [wheelSlots]ilist.List[call, *call] // of the calls due in ticks that leave this remainder
+	tick     time.Duration
+	began    time.Time
+	lastTick int64 // overdue was last called in this tick; calls may have been added to its list since
+	count    int
+	slots    [wheelSlots]ilist.List[call, *call] // of the calls due in ticks that leave this remainder
 }
 
 func newWheel(tick time.Duration) wheel { return wheel{tick: tick, began: time.Now()} }
@@ -28,7 +28,7 @@ func (w *wheel) tickOf(t time.Time) int64 { return int64(t.Sub(w.began) / w.tick
 
 // add adds a call. If the call is overdue already, the next overdue finds it.
 func (w *wheel) add(c *call) {
-	c.slot = int(max(w.tickOf(c.deadline), w.turn) % wheelSlots)
+	c.slot = int(max(w.tickOf(c.deadline), w.lastTick) % wheelSlots)
 	w.slots[c.slot].Push(c)
 	w.count++
 }
@@ -42,20 +42,20 @@ func (w *wheel) remove(c *call) {
 // overdue calls do for each call whose deadline is before now. do may remove the call.
 func (w *wheel) overdue(now time.Time, do func(*call)) {
 	last := w.tickOf(now)
-	for t := max(w.turn, last-wheelSlots+1); t <= last; t++ {
+	for t := max(w.lastTick, last-wheelSlots+1); t <= last; t++ {
 		w.each(t, func(c *call) {
 			if c.deadline.Before(now) {
 				do(c)
 			}
 		})
 	}
-	w.turn = max(w.turn, last)
+	w.lastTick = max(w.lastTick, last)
 }
 
 // all calls do for each call, roughly in the order of their deadlines. do may remove the call.
 func (w *wheel) all(do func(*call)) {
 	for i := range int64(wheelSlots) {
-		w.each(w.turn+i, do)
+		w.each(w.lastTick+i, do)
 	}
 }
 

@@ -44,7 +44,7 @@ func leader(t *testing.T, ctx context.Context, servers []*procs.Server) *procs.S
 }
 
 // A strain is a load on the proxy: reads, none of which may fail, and writes, which may if their fate is unknown.
-type strain struct {
+type workload struct {
 	t        *testing.T
 	path     string
 	stop     atomic.Bool
@@ -59,8 +59,8 @@ type strain struct {
 
 func session(id string) []byte { return []byte("the session " + id) }
 
-func newStrain(t *testing.T, ctx context.Context, path string) *strain {
-	s := &strain{t: t, path: path, settings: []client.Option{client.WithTimeout(testutil.Patience)}}
+func startWorkload(t *testing.T, ctx context.Context, path string) *workload {
+	s := &workload{t: t, path: path, settings: []client.Option{client.WithTimeout(testutil.Patience)}}
 	c := s.dial()
 	const there = 100
 	for i := range there {
@@ -88,20 +88,20 @@ func newStrain(t *testing.T, ctx context.Context, path string) *strain {
 	return s
 }
 
-func (s *strain) dial() *client.Client {
+func (s *workload) dial() *client.Client {
 	c, err := client.Dial("UNIX:"+s.path, s.settings...)
 	testutil.OK(s.t, err)
 	s.t.Cleanup(func() { c.Close() })
 	return c
 }
 
-func (s *strain) took(began time.Time) {
+func (s *workload) took(began time.Time) {
 	d := int64(time.Since(began))
 	for old := s.longest.Load(); d > old && !s.longest.CompareAndSwap(old, d); old = s.longest.Load() {
 	}
 }
 
-func (s *strain) read(ctx context.Context, c *client.Client, id string) {
+func (s *workload) read(ctx context.Context, c *client.Client, id string) {
 	began := time.Now()
 	data, err := c.Get(ctx, []byte(id))
 	s.took(began)
@@ -111,7 +111,7 @@ func (s *strain) read(ctx context.Context, c *client.Client, id string) {
 	s.reads.Add(1)
 }
 
-func (s *strain) write(ctx context.Context, c *client.Client, id string) {
+func (s *workload) write(ctx context.Context, c *client.Client, id string) {
 	began := time.Now()
 	err := c.Add(ctx, []byte(id), session(id), time.Hour)
 	s.took(began)
@@ -128,7 +128,7 @@ func (s *strain) write(ctx context.Context, c *client.Client, id string) {
 }
 
 // flow waits until the load goes on.
-func (s *strain) flow() {
+func (s *workload) waitForProgress() {
 	s.t.Helper()
 	s.mu.Lock()
 	acked, reads := len(s.acked), s.reads.Load()
@@ -170,7 +170,7 @@ func (f *farm) allReady() bool {
 			Used        bool
 		}
 	}
-	ask(f.t, f.admin, "/v1/status", &status)
+	getJSON(f.t, f.admin, "/v1/status", &status)
 	n := 0
 	for _, s := range status.Servers {
 		if s.State == "ready" {
@@ -197,27 +197,27 @@ func TestRollingRestart(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Patience)
 	defer cancel()
 	f := newFarm(t, ctx)
-	load := newStrain(t, ctx, f.path)
-	load.flow()
+	load := startWorkload(t, ctx, f.path)
+	load.waitForProgress()
 	for _, s := range f.servers {
 		if err := s.Stop(); err != nil {
 			t.Error(err)
 		}
-		load.flow()
+		load.waitForProgress()
 		testutil.OK(t, s.Start())
 		testutil.Eventually(t, "three servers ready", f.allReady)
 	}
 	f.allReady()
 	testutil.OK(t, f.used.Admin().Leave(ctx))
-	load.flow()
-	load.end(ctx)
+	load.waitForProgress()
+	load.stopAndVerify(ctx)
 	if n := load.unknown.Load(); n > 0 {
 		t.Errorf("%d of %d writes were answered DISCONNECTED", n, len(load.acked))
 	}
 }
 
 // end ends the load, and looks for all that was acknowledged.
-func (s *strain) end(ctx context.Context) {
+func (s *workload) stopAndVerify(ctx context.Context) {
 	s.stop.Store(true)
 	s.wg.Wait()
 	c := s.dial()
@@ -237,7 +237,7 @@ func TestCluster(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Patience)
 	defer cancel()
 	f := newFarm(t, ctx)
-	load := newStrain(t, ctx, f.path)
+	load := startWorkload(t, ctx, f.path)
 	for _, step := range []struct {
 		what string
 		who  func() *procs.Server
@@ -253,12 +253,12 @@ func TestCluster(t *testing.T) {
 			}
 		}},
 	} {
-		load.flow()
+		load.waitForProgress()
 		load.longest.Store(0)
 		before := load.unknown.Load()
 		victim := step.who()
 		step.hit(victim)
-		load.flow()
+		load.waitForProgress()
 		t.Logf("%s: longest wait %v, %d writes of unknown fate", step.what, time.Duration(load.longest.Load()),
 			load.unknown.Load()-before)
 		if victim.Running() {
@@ -268,5 +268,5 @@ func TestCluster(t *testing.T) {
 		}
 		testutil.Eventually(t, "three servers ready", f.allReady)
 	}
-	load.end(ctx)
+	load.stopAndVerify(ctx)
 }

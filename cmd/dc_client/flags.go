@@ -44,11 +44,11 @@ type options struct {
 	daemon     *daemon.Options
 
 	fromFile bool                     // there is a file of settings
-	again    func() (*options, error) // reads all settings again
+	reparse  func() (*options, error) // reads all settings again
 }
 
-// mostIdle is the longest -idle: a year.
-const mostIdle = 365 * 24 * time.Hour
+// maxIdle is the longest -idle: a year.
+const maxIdle = 365 * 24 * time.Hour
 
 func defaults() *options {
 	return &options{timeout: proxy.DefaultTimeout, retry: proxy.DefaultRetry, sockUser: -1}
@@ -66,7 +66,7 @@ func (o *options) flags() *config.Set {
 	set.Millis(&o.minTimeout, 0, wire.MaxTimeout, "mintimeout",
 		"raise shorter timeouts of added sessions to this; needed for Apache httpd's mod_socache_dc, "+
 			"which asks for less than a second whatever its configuration says")
-	set.Millis(&o.idle, 0, mostIdle, "idle", "close connections of clients that have been idle for so long; 0 is never")
+	set.Millis(&o.idle, 0, maxIdle, "idle", "close connections of clients that have been idle for so long; 0 is never")
 
 	o.front = frontend.Flags(set)
 	set.Group("Servers")

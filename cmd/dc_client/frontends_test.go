@@ -14,7 +14,7 @@ import (
 )
 
 // say sends a request to where a protocol is served, and wants an answer.
-func say(t *testing.T, c net.Conn, request, want string) {
+func wantReply(t *testing.T, c net.Conn, request, want string) {
 	t.Helper()
 	c.SetDeadline(time.Now().Add(testutil.Patience))
 	if _, err := io.WriteString(c, request); err != nil {
@@ -54,15 +54,15 @@ func TestOtherProtocols(t *testing.T) {
 	}
 
 	cached := connect(t, p, "tcp", "listening for clients of memcached")
-	say(t, cached, "set k 0 0 5\r\nvalue\r\n", "STORED\r\n")
-	say(t, cached, "set k 0 0 11\r\nvalue value\r\n", "SERVER_ERROR object too large for cache\r\n")
-	say(t, cached, "set k 0 0 5\r\nvalue\r\n", "STORED\r\n")
+	wantReply(t, cached, "set k 0 0 5\r\nvalue\r\n", "STORED\r\n")
+	wantReply(t, cached, "set k 0 0 11\r\nvalue value\r\n", "SERVER_ERROR object too large for cache\r\n")
+	wantReply(t, cached, "set k 0 0 5\r\nvalue\r\n", "STORED\r\n")
 
 	redis := connect(t, other, "tcp", "listening for clients of Redis")
-	say(t, redis, "GET k\r\n", "-NOAUTH Authentication required.\r\n")
-	say(t, redis, "AUTH sesame\r\n", "+OK\r\n")
-	say(t, redis, "GET k\r\n", "$5\r\nvalue\r\n")
-	say(t, redis, "FLUSHALL\r\n", "-")
+	wantReply(t, redis, "GET k\r\n", "-NOAUTH Authentication required.\r\n")
+	wantReply(t, redis, "AUTH sesame\r\n", "+OK\r\n")
+	wantReply(t, redis, "GET k\r\n", "$5\r\nvalue\r\n")
+	wantReply(t, redis, "FLUSHALL\r\n", "-")
 
 	key := strings.Repeat("k", 32)
 	stunnel := connect(t, p, "udp", "listening for stunnel")

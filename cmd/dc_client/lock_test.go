@@ -18,7 +18,7 @@ type lock struct {
 	t     *testing.T
 	name  string
 	redis bool
-	life  time.Duration // after which it is free again
+	ttl   time.Duration // after which it is free again
 	began time.Time
 
 	mu    sync.Mutex
@@ -34,46 +34,46 @@ type hold struct {
 }
 
 func newLock(t *testing.T, name string, redis bool, life time.Duration) *lock {
-	return &lock{t: t, name: "lock-" + name, redis: redis, life: life, began: time.Now(), lost: map[string]bool{}}
+	return &lock{t: t, name: "lock-" + name, redis: redis, ttl: life, began: time.Now(), lost: map[string]bool{}}
 }
 
 // expires tells whether some of the callers let the lock expire.
-func (l *lock) expires() bool { return l.life < time.Minute }
+func (l *lock) expires() bool { return l.ttl < time.Minute }
 
 // take takes the lock if it is free. The version is that of the record, from memcached.
-func (l *lock) take(c *talker, token string) (taken bool, version string, known bool) {
+func (l *lock) take(c *textClient, token string) (taken bool, version string, known bool) {
 	if l.redis {
-		answer, _, known := c.ask(command("SET", l.name, token, "NX", "PX", fmt.Sprint(l.life.Milliseconds())))
+		answer, _, known := c.roundTrip(command("SET", l.name, token, "NX", "PX", fmt.Sprint(l.ttl.Milliseconds())))
 		return answer == "+OK", "", known
 	}
-	answer, _, known := c.ask(fmt.Sprintf("ms %s %d ME c T%.0f\r\n%s\r\n", l.name, len(token), l.life.Seconds(), token))
+	answer, _, known := c.roundTrip(fmt.Sprintf("ms %s %d ME c T%.0f\r\n%s\r\n", l.name, len(token), l.ttl.Seconds(), token))
 	version, taken = strings.CutPrefix(answer, "HD c")
 	return taken, version, known
 }
 
 // holder is the token in the lock, empty if it is free.
-func (l *lock) holder(c *talker) (token, version string, known bool) {
+func (l *lock) holder(c *textClient) (token, version string, known bool) {
 	if l.redis {
-		_, token, known = c.ask(command("GET", l.name))
+		_, token, known = c.roundTrip(command("GET", l.name))
 		return token, "", known
 	}
-	answer, token, known := c.ask("mg " + l.name + " v c\r\n")
+	answer, token, known := c.roundTrip("mg " + l.name + " v c\r\n")
 	_, version, _ = strings.Cut(answer, " c")
 	return token, version, known
 }
 
 // release frees the lock if it has this token, or this version.
-func (l *lock) release(c *talker, token, version string) (released, known bool) {
+func (l *lock) release(c *textClient, token, version string) (released, known bool) {
 	if l.redis {
-		answer, _, known := c.ask(command("EVAL", releaseScript, "1", l.name, token))
+		answer, _, known := c.roundTrip(command("EVAL", releaseScript, "1", l.name, token))
 		return answer == ":1", known
 	}
-	answer, _, known := c.ask("md " + l.name + " C" + version + "\r\n")
+	answer, _, known := c.roundTrip("md " + l.name + " C" + version + "\r\n")
 	return answer == "HD", known
 }
 
 // caller takes the lock and releases it until the talker's context ends.
-func (l *lock) caller(c *talker, name string) {
+func (l *lock) runClient(c *textClient, name string) {
 	defer c.close()
 	for i := 0; c.ctx.Err() == nil; i++ {
 		token := fmt.Sprintf("%s-%d", name, i)
@@ -95,10 +95,10 @@ func (l *lock) caller(c *talker, name string) {
 func pause() { <-time.After(rand.N(60 * time.Millisecond)) }
 
 // hold holds the lock, for some time or for so long that it is another's, and releases it.
-func (l *lock) hold(c *talker, token, version string, began time.Time) {
+func (l *lock) hold(c *textClient, token, version string, began time.Time) {
 	h := hold{token: token, from: time.Since(l.began)}
 	// Half of its life is certain, whatever the clocks of the servers do.
-	mine := func() bool { return time.Since(began) < l.life/2 }
+	mine := func() bool { return time.Since(began) < l.ttl/2 }
 	if !mine() {
 		return
 	}
@@ -106,7 +106,7 @@ func (l *lock) hold(c *talker, token, version string, began time.Time) {
 	for again := true; again; again = late {
 		pause()
 		there, _, known := l.holder(c)
-		h.to = min(time.Since(l.began), began.Add(l.life/2).Sub(l.began))
+		h.to = min(time.Since(l.began), began.Add(l.ttl/2).Sub(l.began))
 		if known && there != token {
 			if mine() {
 				l.t.Errorf("%s, of %s: %q is in the lock while %s holds it", l.name, c, there, token)
@@ -142,7 +142,7 @@ func (l *lock) lose(token string) {
 }
 
 // clear releases the lock for somebody who does not know that it has it.
-func (l *lock) clear(c *talker) {
+func (l *lock) clear(c *textClient) {
 	token, version, known := l.holder(c)
 	l.mu.Lock()
 	lost := l.lost[token]
@@ -153,7 +153,7 @@ func (l *lock) clear(c *talker) {
 }
 
 // goesOn returns a function that tells whether the callers have gone on since.
-func (l *lock) goesOn() func() bool {
+func (l *lock) progressCheck() func() bool {
 	count := func() (holds, late int) {
 		l.mu.Lock()
 		defer l.mu.Unlock()

@@ -12,11 +12,11 @@ import (
 
 func main() {
 	if os.Getenv("GOMAXPROCS") == "" {
-		runtime.GOMAXPROCS(processors(runtime.GOMAXPROCS(0)))
+		runtime.GOMAXPROCS(defaultMaxProcs(runtime.GOMAXPROCS(0)))
 	}
 	os.Exit(daemon.Main(program, run))
 }
 
 // processors is how many of the machine's processors to use. A proxy does so little for a request that waking another
 // processor costs more than it saves. And the machine is there for the web server.
-func processors(all int) int { return max(1, min(all/4, 4)) }
+func defaultMaxProcs(all int) int { return max(1, min(all/4, 4)) }

@@ -25,7 +25,7 @@ const (
 	ticketKeys = "tickets"
 )
 
-func (s *service) answerOverview(w http.ResponseWriter, r *http.Request) {
+func (s *service) handleOverview(w http.ResponseWriter, r *http.Request) {
 	o := overview{Problems: []loadstats.Problem{}, Recent: s.sampler.Stats().Recent, status: s.status()}
 	if err := s.ready(r.Context()); err != nil {
 		o.Problems = append(o.Problems, loadstats.Problem{Kind: noServer, Text: err.Error()})

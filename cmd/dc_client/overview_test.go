@@ -31,7 +31,7 @@ func TestOverview(t *testing.T) {
 				Used bool
 			}
 		}
-		ask(t, dir+"/admin", "/v1/overview", &o)
+		getJSON(t, dir+"/admin", "/v1/overview", &o)
 		if len(o.Servers) != 2 || !o.Servers[0].Used || len(o.Problems) != 1 ||
 			o.Problems[0].Node != o.Servers[1].Name {
 			return fmt.Errorf("%+v", o)

@@ -70,7 +70,7 @@ func TestHangup(t *testing.T) {
 	p := start(t, "-config", file, "-listen", "UNIX:"+dir+"/c", "-admin", "UNIX:"+dir+"/admin")
 	servers := func() string {
 		var status struct{ Servers []struct{ Name string } }
-		ask(t, dir+"/admin", "/v1/status", &status)
+		getJSON(t, dir+"/admin", "/v1/status", &status)
 		var names []string
 		for _, s := range status.Servers {
 			names = append(names, strings.TrimPrefix(s.Name, "UNIX:"+dir))

@@ -25,8 +25,8 @@ const (
 	settleTimeout = time.Second
 	// drainTimeout is added to -timeout: together they bound how long a stop waits for requests under way.
 	drainTimeout = time.Second
-	// endTimeout is how long a stop waits for calls to the admin listener.
-	endTimeout = time.Second
+	// shutdownStepTimeout is how long a stop waits for calls to the admin listener.
+	shutdownStepTimeout = time.Second
 )
 
 // run runs dc_client until ctx is done.
@@ -38,7 +38,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if opts.daemon.CheckOnly() {
 		return opts.daemon.Check(program, stdout, stderr, opts.check)
 	}
-	opts.again = func() (*options, error) { return parse(args, io.Discard) }
+	opts.reparse = func() (*options, error) { return parse(args, io.Discard) }
 	return opts.daemon.Run(ctx, program, stderr, func(ctx context.Context, p *daemon.Process) error {
 		s := &service{Service: daemon.NewService(p), opts: opts, process: p, log: p.Log}
 		s.clients = frontend.New(opts.front, s.Service)
@@ -70,7 +70,7 @@ type service struct {
 
 // start opens the sockets, which may need root, gives up privileges, connects to the servers and lets clients in.
 func (s *service) start(ctx context.Context, p *daemon.Process) error {
-	if err := s.opts.certify(s.log); err != nil {
+	if err := s.opts.loadCertificates(s.log); err != nil {
 		return err
 	}
 	s.names = proxy.NewNames(s.opts.servers)
@@ -122,10 +122,12 @@ func (s *service) start(ctx context.Context, p *daemon.Process) error {
 }
 
 // check checks the certificates, for -check.
-func (o *options) check(log *slog.Logger) error { return cmp.Or(o.certify(log), o.tls.CheckHosts()) }
+func (o *options) check(log *slog.Logger) error {
+	return cmp.Or(o.loadCertificates(log), o.tls.CheckHosts())
+}
 
 // certify reads the certificates and gives the addresses what they need.
-func (o *options) certify(log *slog.Logger) error {
+func (o *options) loadCertificates(log *slog.Logger) error {
 	if err := o.tls.Load(o.daemon.User(), log); err != nil {
 		return err
 	}
@@ -151,7 +153,7 @@ func (s *service) reload() {
 	if !s.opts.fromFile {
 		return
 	}
-	now, err := s.opts.again()
+	now, err := s.opts.reparse()
 	if err == nil && s.opts.tls.RequireCerts("-server", now.servers) != nil { // the file has certificates now
 		err = errors.New("-certs counts from the next start: restart dc_client")
 	}
@@ -197,7 +199,7 @@ func (s *service) open(ctx context.Context) (err error) {
 func (s *service) stop() error {
 	s.CloseClients()
 	if s.clients.Distcache != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), endTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), shutdownStepTimeout)
 		s.clients.Announce(ctx)
 		cancel()
 	}
@@ -207,7 +209,7 @@ func (s *service) stop() error {
 	}
 	cancel()
 	if s.admin != nil {
-		ctx, cancel := context.WithTimeout(context.Background(), endTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), shutdownStepTimeout)
 		_ = s.admin.Shutdown(ctx)
 		cancel()
 	}

@@ -83,7 +83,7 @@ func TestProxy(t *testing.T) {
 		}
 	}
 	for { // until the second server has been tried
-		ask(t, dir+"/admin", "/v1/status", &status)
+		getJSON(t, dir+"/admin", "/v1/status", &status)
 		if s := status.Servers; len(s) != 2 || s[1].Error != "" || ctx.Err() != nil {
 			break
 		}
@@ -100,7 +100,7 @@ func TestProxy(t *testing.T) {
 }
 
 // ask makes a call on the admin socket.
-func ask(t *testing.T, socket, path string, into any) {
+func getJSON(t *testing.T, socket, path string, into any) {
 	t.Helper()
 	code, text := testutil.Page(t, "unix", socket, path)
 	if err := json.Unmarshal([]byte(text), into); err != nil || code != http.StatusOK {
@@ -196,7 +196,7 @@ func TestClientGoesAway(t *testing.T) {
 	close(g.open)
 	var status struct{ Servers []struct{ In_Flight int } }
 	for status.Servers == nil || status.Servers[0].In_Flight > 0 {
-		ask(t, dir+"/admin", "/v1/status", &status)
+		getJSON(t, dir+"/admin", "/v1/status", &status)
 	}
 	if err := c.Have(t.Context(), []byte("quick")); err != wire.NotOK {
 		t.Error(err)
@@ -275,7 +275,7 @@ func TestAddressInUse(t *testing.T) {
 }
 
 // A start that fails is not said to have stopped as well.
-func TestFailedStartIsSaidOnce(t *testing.T) {
+func TestFailedStartIsReportedOnce(t *testing.T) {
 	var log bytes.Buffer
 	err := run(t.Context(), []string{"-server", "IP:127.0.0.1:1", "-listen",
 		"UNIX:" + filepath.Join(t.TempDir(), "none", "s")}, io.Discard, &log)

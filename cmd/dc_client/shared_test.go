@@ -18,13 +18,13 @@ import (
 )
 
 // A door is where a memcached or a Redis listens that is ours.
-type door struct {
+type endpoint struct {
 	owner string // a node, or the proxy
 	redis bool
 	path  string // of its socket
 }
 
-func (d door) String() string {
+func (d endpoint) String() string {
 	if d.redis {
 		return "Redis at " + d.owner
 	}
@@ -32,14 +32,14 @@ func (d door) String() string {
 }
 
 // A talker speaks to memcached or to Redis, and connects anew when its connection has ended.
-type talker struct {
+type textClient struct {
 	ctx context.Context
-	door
+	endpoint
 	conn net.Conn
 	in   *bufio.Reader
 }
 
-func (c *talker) close() {
+func (c *textClient) close() {
 	if c.conn != nil {
 		c.conn.Close()
 	}
@@ -49,7 +49,7 @@ func (c *talker) close() {
 // ask sends a request, to a server that is started again if need be. It returns the first line of the answer, and a
 // value that follows. known is false if the request may have been carried out, or will be; but for that it is true
 // unless ctx has ended.
-func (c *talker) ask(request string) (answer, value string, known bool) {
+func (c *textClient) roundTrip(request string) (answer, value string, known bool) {
 	for !c.connected() {
 		if c.ctx.Err() != nil {
 			return "", "", false
@@ -66,7 +66,7 @@ func (c *talker) ask(request string) (answer, value string, known bool) {
 
 // connected connects if need be. A server that has just started closes connections until its store is open, so it is
 // asked something that changes nothing first.
-func (c *talker) connected() bool {
+func (c *textClient) connected() bool {
 	if c.conn != nil {
 		return true
 	}
@@ -82,7 +82,7 @@ func (c *talker) connected() bool {
 	return c.conn != nil
 }
 
-func (c *talker) exchange(request string) (answer, value string, err error) {
+func (c *textClient) exchange(request string) (answer, value string, err error) {
 	if _, err := io.WriteString(c.conn, request); err != nil {
 		return "", "", err
 	}
@@ -115,10 +115,10 @@ func TestSharedState(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 4*testutil.Patience)
 	defer cancel()
 	dir := testutil.ShortDir(t)
-	var doors []door
+	var doors []endpoint
 	// flags has two front ends listen in the directory.
 	flags := func(owner string) (flags []string) {
-		for _, d := range []door{{owner, false, filepath.Join(dir, owner+".m")}, {owner, true,
+		for _, d := range []endpoint{{owner, false, filepath.Join(dir, owner+".m")}, {owner, true,
 			filepath.Join(dir, owner+".r")}} {
 			doors = append(doors, d)
 			flags = append(flags, map[bool]string{false: "-memcached", true: "-redis"}[d.redis], "UNIX:"+d.path)
@@ -139,10 +139,10 @@ func TestSharedState(t *testing.T) {
 	run, stop := context.WithCancel(ctx)
 	for i := range 16 {
 		d := doors[i%len(doors)]
-		callers.Go(func() { count.caller(&talker{ctx: run, door: d}) })
+		callers.Go(func() { count.runClient(&textClient{ctx: run, endpoint: d}) })
 		for _, l := range locks {
 			if d.redis == l.redis {
-				callers.Go(func() { l.caller(&talker{ctx: run, door: d}, fmt.Sprint("caller", i)) })
+				callers.Go(func() { l.runClient(&textClient{ctx: run, endpoint: d}, fmt.Sprint("caller", i)) })
 			}
 		}
 	}
@@ -150,9 +150,9 @@ func TestSharedState(t *testing.T) {
 		t.Helper()
 		goOn := make(map[string]func() bool)
 		for _, l := range locks {
-			goOn[l.name] = l.goesOn()
+			goOn[l.name] = l.progressCheck()
 		}
-		count.flow()
+		count.waitForProgress()
 		for name, ok := range goOn {
 			testutil.Eventually(t, "more holders of "+name, ok)
 		}
@@ -163,21 +163,21 @@ func TestSharedState(t *testing.T) {
 		t.Logf("%s %s", trouble, victim.Name)
 		if trouble == "kill" {
 			victim.Kill()
-			count.flow()
+			count.waitForProgress()
 			testutil.OK(t, victim.Start())
 			continue
 		}
 		testutil.OK(t, victim.Signal(syscall.SIGSTOP))
-		count.flow()
+		count.waitForProgress()
 		testutil.OK(t, victim.Signal(syscall.SIGCONT))
 	}
 	flow()
 	stop()
 	callers.Wait()
 	for _, d := range doors {
-		count.check(&talker{ctx: ctx, door: d})
+		count.check(&textClient{ctx: ctx, endpoint: d})
 	}
-	t.Logf("the counter has %d steps and %d of unknown outcome", len(count.heard), count.unknown)
+	t.Logf("the counter has %d steps and %d of unknown outcome", len(count.acked), count.unknown)
 	for _, l := range locks {
 		l.check()
 	}

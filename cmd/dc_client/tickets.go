@@ -124,7 +124,7 @@ func (s *service) status() status {
 	return out
 }
 
-func (s *service) answerStatus(w http.ResponseWriter, _ *http.Request) {
+func (s *service) handleStatus(w http.ResponseWriter, _ *http.Request) {
 	httpd.WriteJSON(w, http.StatusOK, s.status())
 }
 

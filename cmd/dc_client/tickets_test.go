@@ -42,18 +42,18 @@ func TestPrivateTickets(t *testing.T) {
 
 	const library = "#!lua name=l\nredis.register_function('f', function() return 7 end)"
 	redis := connect(t, private, "unix", "listening for clients of Redis")
-	say(t, redis, fmt.Sprintf("*3\r\n$8\r\nFUNCTION\r\n$4\r\nLOAD\r\n$%d\r\n%s\r\n", len(library), library),
+	wantReply(t, redis, fmt.Sprintf("*3\r\n$8\r\nFUNCTION\r\n$4\r\nLOAD\r\n$%d\r\n%s\r\n", len(library), library),
 		"$1\r\nl\r\n")
-	say(t, redis, "FLUSHALL\r\n", "+OK\r\n")
-	say(t, redis, "DBSIZE\r\n", ":0\r\n")
+	wantReply(t, redis, "FLUSHALL\r\n", "+OK\r\n")
+	wantReply(t, redis, "DBSIZE\r\n", ":0\r\n")
 	_, _, err = tickets.Load(t.Context(), memory, "web")
 	testutil.OK(t, err)
 
 	chained := startReady(t, "-server", "UNIX:"+dir+"/private", "-redis", "UNIX:"+dir+"/chained", "-timeout", "1m")
 	redis = connect(t, chained, "unix", "listening for clients of Redis")
-	say(t, redis, "FCALL f 0\r\n", ":7\r\n")
-	say(t, redis, "MULTI\r\nINCR n\r\nDBSIZE\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:1\r\n")
-	say(t, redis, "FUNCTION FLUSH\r\n", "-")
+	wantReply(t, redis, "FCALL f 0\r\n", ":7\r\n")
+	wantReply(t, redis, "MULTI\r\nINCR n\r\nDBSIZE\r\nEXEC\r\n", "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n:1\r\n")
+	wantReply(t, redis, "FUNCTION FLUSH\r\n", "-")
 }
 
 func TestWarningOfExposedTicketKeys(t *testing.T) {
@@ -127,7 +127,7 @@ func TestTicketKeys(t *testing.T) {
 	testutil.OK(t, err)
 	b, err := os.ReadFile(files[1])
 	testutil.OK(t, err)
-	ask(t, filepath.Join(dir, "a.admin"), "/v1/status", &said)
+	getJSON(t, filepath.Join(dir, "a.admin"), "/v1/status", &said)
 	if len(a) != 80 || string(a) != string(b) || len(said.Tickets) != 1 || !said.Tickets[0].Shared {
 		t.Errorf("they have started without the keys of the set: %+v", said.Tickets)
 	}

@@ -17,11 +17,11 @@ import (
 type asyncStore struct {
 	store.Store
 	t       *testing.T
-	started chan *started
+	started chan *startedRequest
 }
 
 // A started is a request that has begun.
-type started struct {
+type startedRequest struct {
 	op   store.Op
 	id   string
 	data []byte
@@ -32,7 +32,7 @@ func (s *asyncStore) Start(asked *store.Request, deadline time.Time, done store.
 	if time.Until(deadline) > time.Minute {
 		s.t.Errorf("deadline in %v", time.Until(deadline))
 	}
-	r := &started{asked.Op, string(asked.ID), bytes.Clone(asked.Data), done}
+	r := &startedRequest{asked.Op, string(asked.ID), bytes.Clone(asked.Data), done}
 	if r.id == "at once" {
 		r.done.Done(store.Result{Err: wire.NotOK})
 		return
@@ -41,7 +41,7 @@ func (s *asyncStore) Start(asked *store.Request, deadline time.Time, done store.
 }
 
 func startAsync(t *testing.T, network string, cfg server.Config) (*instance, *asyncStore) {
-	async := &asyncStore{newMemory(t), t, make(chan *started, 10000)}
+	async := &asyncStore{newMemory(t), t, make(chan *startedRequest, 10000)}
 	cfg.Store = async
 	return start(t, network, cfg), async
 }
@@ -92,14 +92,14 @@ func TestAsyncOrder(t *testing.T) {
 
 // A client that does not read holds nobody up, and has its answers when it does.
 func TestAsyncSlowReader(t *testing.T) {
-	i, async := startAsync(t, "unix", server.Config{Limits: server.Limits{RequestTimeout: patience}})
+	i, async := startAsync(t, "unix", server.Config{Limits: server.Limits{RequestTimeout: testTimeout}})
 	slow, quick := i.dial(t), i.dial(t)
 	const n = 64
 	data := bytes.Repeat([]byte("0123456789abcdef"), wire.MaxPayload/16)
 	for id := range n {
 		slow.send(uint32(id), wire.OpGet, fmt.Append(nil, id))
 	}
-	var begun []*started
+	var begun []*startedRequest
 	for range n {
 		begun = append(begun, <-async.started)
 	}

@@ -18,18 +18,20 @@ import (
 
 // batching is a gateStore that is a Batcher. It takes no id that begins with "apart", and leaves out those that begin
 // with "left".
-type batching struct {
+type batchingStore struct {
 	*gateStore
 
 	mu      sync.Mutex
 	batches []string // the ids of each, with their numbers if they have identities
 }
 
-func (s *batching) Batches(r *store.Request) bool { return !strings.HasPrefix(string(r.ID), "apart") }
+func (s *batchingStore) Batches(r *store.Request) bool {
+	return !strings.HasPrefix(string(r.ID), "apart")
+}
 
-func (s *batching) Register(context.Context) (uint64, error) { return 1, nil }
+func (s *batchingStore) Register(context.Context) (uint64, error) { return 1, nil }
 
-func (s *batching) Batch(ctx context.Context, rs []*store.Request) (results []store.Result) {
+func (s *batchingStore) Batch(ctx context.Context, rs []*store.Request) (results []store.Result) {
 	var ids []string
 	for _, r := range rs {
 		ids = append(ids, string(r.ID))
@@ -50,7 +52,7 @@ func (s *batching) Batch(ctx context.Context, rs []*store.Request) (results []st
 	return results
 }
 
-func (s *batching) seen() []string {
+func (s *batchingStore) seen() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Sorted(slices.Values(s.batches))
@@ -58,7 +60,7 @@ func (s *batching) seen() []string {
 
 // withRecords has a listener take the operations of class 1 too, of which ONCE is one.
 type withRecords struct {
-	*batching
+	*batchingStore
 	onlyRecords
 }
 
@@ -69,13 +71,13 @@ type onlyRecords interface {
 	Clear(context.Context) error
 }
 
-func startBatching(t *testing.T, limits server.Limits, gated ...string) (*batching, *instance) {
-	s := &batching{gateStore: newGateStore(t, gated...)}
+func startBatching(t *testing.T, limits server.Limits, gated ...string) (*batchingStore, *instance) {
+	s := &batchingStore{gateStore: newGateStore(t, gated...)}
 	return s, start(t, "unix", server.Config{Store: withRecords{s, newMemory(t)}, Limits: limits})
 }
 
 // answers reads so many answers, and gives them by their uids.
-func (c *client) answers(n int) map[uint32]string {
+func (c *client) readResponses(n int) map[uint32]string {
 	c.t.Helper()
 	c.r = wire.NewReader(c.Conn, wire.Responses.WithState())
 	all := make(map[uint32]string)
@@ -89,7 +91,7 @@ func (c *client) answers(n int) map[uint32]string {
 // Of what arrives together, reads, changes, and changes with identities are a batch each. A request waits for an
 // earlier one with its id, and what a batch leaves out is carried out all the same.
 func TestBatches(t *testing.T) {
-	s, i := startBatching(t, server.Limits{RequestTimeout: patience}, "a")
+	s, i := startBatching(t, server.Limits{RequestTimeout: testTimeout}, "a")
 	testutil.OK(t, s.Store.Add(t.Context(), []byte("there"), []byte("its data"), time.Hour))
 	once := func(number uint64, id string) []byte {
 		identity := wire.Identity{Client: 1, Number: number, Lowest: 1}
@@ -117,11 +119,11 @@ func TestBatches(t *testing.T) {
 	}
 	c := i.dial(t)
 	c.write(all)
-	i.until(t, "only the changes wait, and the GET behind one", func(s server.Stats) bool {
+	i.waitForStats(t, "only the changes wait, and the GET behind one", func(s server.Stats) bool {
 		return s.Requests() == 5 && s.InFlight == 4
 	})
 	close(s.gates["a"])
-	for uid, got := range c.answers(len(asked)) {
+	for uid, got := range c.readResponses(len(asked)) {
 		if want := asked[uid].answer; got != want {
 			t.Errorf("request %d: %q, want %q", uid, got, want)
 		}
@@ -141,11 +143,11 @@ func TestBatchesWaitForNothing(t *testing.T) {
 		"nonsense":       []byte("\x00nonsense"),
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, i := startBatching(t, server.Limits{RequestTimeout: 2 * patience, MessageTimeout: 2 * patience,
+			_, i := startBatching(t, server.Limits{RequestTimeout: 2 * testTimeout, MessageTimeout: 2 * testTimeout,
 				MaxInFlight: map[bool]int{true: 2}[name == "no room"]})
 			c := i.dial(t)
 			c.write(slices.Concat(two, behind))
-			if got := c.answers(2); got[1] != "\x01" || got[2] != "\x01" {
+			if got := c.readResponses(2); got[1] != "\x01" || got[2] != "\x01" {
 				t.Errorf("answers %q and %q", got[1], got[2])
 			}
 		})
@@ -154,7 +156,7 @@ func TestBatchesWaitForNothing(t *testing.T) {
 
 // No batch is so large that it would wait among large requests.
 func TestBatchesAreSmall(t *testing.T) {
-	s, i := startBatching(t, server.Limits{RequestTimeout: patience})
+	s, i := startBatching(t, server.Limits{RequestTimeout: testTimeout})
 	const n, size = 200, 1000
 	var all []byte
 	for uid := range n {
@@ -163,7 +165,7 @@ func TestBatchesAreSmall(t *testing.T) {
 	}
 	c := i.dial(t)
 	c.write(all)
-	c.answers(n)
+	c.readResponses(n)
 	most := 0
 	for _, b := range s.seen() {
 		most = max(most, len(strings.Fields(b)))
@@ -174,14 +176,14 @@ func TestBatchesAreSmall(t *testing.T) {
 }
 
 // The requests of a batch that hangs are answered at their deadline, and the store is told.
-func TestBatchIsOverdue(t *testing.T) { testutil.Bubble(t, testBatchIsOverdue) }
+func TestBatchTimeout(t *testing.T) { testutil.Bubble(t, testBatchTimeout) }
 
-func testBatchIsOverdue(t *testing.T) {
+func testBatchTimeout(t *testing.T) {
 	_, i := startBatching(t, server.Limits{RequestTimeout: 50 * time.Millisecond}, "a")
 	c := i.dial(t)
 	c.write(slices.Concat(request(1, wire.OpHave, []byte("a")), request(2, wire.OpHave, []byte("b"))))
-	if got := c.answers(2); got[1] != "\x02" || got[2] != "\x02" {
+	if got := c.readResponses(2); got[1] != "\x02" || got[2] != "\x02" {
 		t.Errorf("answers %q and %q", got[1], got[2])
 	}
-	i.until(t, "nothing is under way", func(s server.Stats) bool { return s.InFlight == 0 })
+	i.waitForStats(t, "nothing is under way", func(s server.Stats) bool { return s.InFlight == 0 })
 }

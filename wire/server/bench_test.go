@@ -13,7 +13,7 @@ import (
 )
 
 func benchStores(b *testing.B, f func(b *testing.B, i *instance)) {
-	for name, s := range ways(b) {
+	for name, s := range storeVariants(b) {
 		b.Run(name, func(b *testing.B) {
 			for n := range 100 {
 				err := s.Add(context.Background(), benchID(n), make([]byte, 200), time.Hour)

@@ -42,9 +42,9 @@ func TestOutOfOrder(t *testing.T) {
 }
 
 // A proxy's requests are answered while others of its connection, many or large, wait for the store.
-func TestProxyIsReadOn(t *testing.T) {
+func TestProxyConnectionKeepsReading(t *testing.T) {
 	fronttest.Slowly(t, func(t *testing.T, _ *fronttest.Slow, as store.Records) {
-		limits := server.Limits{RequestTimeout: patience}
+		limits := server.Limits{RequestTimeout: testTimeout}
 		c := start(t, "unix", server.Config{Store: as, Limits: limits}).dial(t)
 		c.askFarewell(wire.StateOpsNow)
 		put := func(uid uint32, size int) {
@@ -183,7 +183,7 @@ func TestLargeValuesInOrder(t *testing.T) {
 }
 
 // A request whose answer finds no room in time is answered Disconnected, and leaves nothing behind.
-func TestLargeValuesInTime(t *testing.T) {
+func TestLargeValuesTimeOut(t *testing.T) {
 	for kind := range 3 {
 		synctest.Test(t, func(t *testing.T) {
 			m := store.NewMemory(0)
@@ -243,7 +243,7 @@ func TestSameIDInOrder(t *testing.T) {
 
 // The order holds also where one request is answered from memory and the one before it is not.
 func TestSameIDInOrderAcrossPaths(t *testing.T) {
-	store := promptGets{newGateStore(t, "a")}
+	store := nonBlockingGets{newGateStore(t, "a")}
 	c := start(t, "unix", server.Config{Store: store}).dial(t)
 	c.send(1, wire.OpAdd, add("a", "one", time.Minute))
 	if id := <-store.entered; id != "a" {
@@ -268,9 +268,9 @@ func TestSameIDInOrderAcrossPaths(t *testing.T) {
 	}
 }
 
-type promptGets struct{ *gateStore }
+type nonBlockingGets struct{ *gateStore }
 
-func (promptGets) NonBlocking(op store.Op) bool { return op == store.Get }
+func (nonBlockingGets) NonBlocking(op store.Op) bool { return op == store.Get }
 
 // Many requests for few ids, with a model of what each must say.
 func TestOrderUnderLoad(t *testing.T) {
@@ -318,7 +318,7 @@ func TestRequestTimeout(t *testing.T) { testutil.Bubble(t, testRequestTimeout) }
 func testRequestTimeout(t *testing.T) {
 	for _, deaf := range []bool{false, true} {
 		store := newGateStore(t, "stuck")
-		store.deaf = deaf
+		store.ignoreContext = deaf
 		i := start(t, "unix", server.Config{Store: store, Limits: server.Limits{RequestTimeout: 50 * time.Millisecond}})
 		c := i.dial(t)
 		c.send(1, wire.OpHave, []byte("stuck"))

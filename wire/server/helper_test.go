@@ -16,7 +16,7 @@ import (
 )
 
 // patience bounds a test's wait for what must happen; nothing is asserted on it.
-const patience = time.Minute
+const testTimeout = time.Minute
 
 // An instance is a server under test with one listener.
 type instance struct {
@@ -39,10 +39,10 @@ func start(t testing.TB, network string, cfg server.Config) *instance {
 		cfg.Store = newMemory(t)
 	}
 	if cfg.RequestTimeout == 0 {
-		cfg.RequestTimeout = patience // the default would expire on a busy machine
+		cfg.RequestTimeout = testTimeout // the default would expire on a busy machine
 	}
 	if network == "async" {
-		network, cfg.Store = "unix", starting{cfg.Store}
+		network, cfg.Store = "unix", asyncAdapter{cfg.Store}
 	}
 	s, err := server.New(cfg)
 	testutil.OK(t, err)
@@ -62,14 +62,14 @@ func newMemory(t testing.TB) *store.Memory {
 type slowPath struct{ store.Store }
 
 // ways are a store in memory, and the same by way of workers.
-func ways(t testing.TB) map[string]store.Store {
+func storeVariants(t testing.TB) map[string]store.Store {
 	return map[string]store.Store{"prompt": newMemory(t), "workers": slowPath{newMemory(t)}}
 }
 
 // starting makes any store an AsyncStore.
-type starting struct{ store.Store }
+type asyncAdapter struct{ store.Store }
 
-func (s starting) Start(asked *store.Request, deadline time.Time, done store.Completion) {
+func (s asyncAdapter) Start(asked *store.Request, deadline time.Time, done store.Completion) {
 	r := *asked
 	r.ID, r.Data = bytes.Clone(r.ID), bytes.Clone(r.Data)
 	go func() {
@@ -87,7 +87,7 @@ type client struct {
 }
 
 // until waits until the server's figures are as they should be.
-func (i *instance) until(t testing.TB, what string, ok func(server.Stats) bool) {
+func (i *instance) waitForStats(t testing.TB, what string, ok func(server.Stats) bool) {
 	t.Helper()
 	testutil.Eventually(t, what, func() bool { return ok(i.Stats()) })
 }
@@ -111,7 +111,7 @@ func (c *client) send(uid uint32, op wire.Op, payload []byte) {
 
 func (c *client) recv() wire.Message {
 	c.t.Helper()
-	c.SetReadDeadline(time.Now().Add(patience)) // which is for one answer, not for all that the test asks
+	c.SetReadDeadline(time.Now().Add(testTimeout)) // which is for one answer, not for all that the test asks
 	var m wire.Message
 	if err := c.r.Read(&m); err != nil {
 		c.t.Fatalf("reading an answer: %v", err)
@@ -120,7 +120,7 @@ func (c *client) recv() wire.Message {
 }
 
 // ask sends a request and returns its answer's payload.
-func (c *client) ask(op wire.Op, payload []byte) []byte {
+func (c *client) roundTrip(op wire.Op, payload []byte) []byte {
 	c.t.Helper()
 	c.send(7, op, payload)
 	m := c.recv()
@@ -133,7 +133,7 @@ func (c *client) ask(op wire.Op, payload []byte) []byte {
 // want asks and fails the test unless the answer is that status.
 func (c *client) want(status wire.Status, op wire.Op, payload []byte) {
 	c.t.Helper()
-	if got := c.ask(op, payload); len(got) != 1 || wire.Status(got[0]) != status {
+	if got := c.roundTrip(op, payload); len(got) != 1 || wire.Status(got[0]) != status {
 		c.t.Fatalf("%v: %d bytes %.8x, want status %v", op, len(got), got, status)
 	}
 }
@@ -160,9 +160,9 @@ func add(id, data string, timeout time.Duration) []byte {
 // gateStore is a store whose calls wait until the test lets them go; none answers from memory by its own account.
 type gateStore struct {
 	store.Store
-	deaf    bool                // calls don't heed their context
-	entered chan string         // ids, as their calls begin
-	gates   map[string]chan int // a call with such an id waits for its gate
+	ignoreContext bool                // calls don't heed their context
+	entered       chan string         // ids, as their calls begin
+	gates         map[string]chan int // a call with such an id waits for its gate
 }
 
 func newGateStore(t testing.TB, gated ...string) *gateStore {
@@ -179,7 +179,7 @@ func (g *gateStore) pass(ctx context.Context, id []byte) error {
 	if gate == nil {
 		return nil
 	}
-	if g.deaf {
+	if g.ignoreContext {
 		<-gate
 		return nil
 	}

@@ -42,13 +42,13 @@ func TestKeyspaceRequestsOutOfRange(t *testing.T) {
 		t.Log(bad.name)
 		c.want(bad.want, bad.op, bad.payload)
 	}
-	if version, err := wire.ParseStored(c.ask(wire.OpChange, stored)); version == 0 || err != nil {
+	if version, err := wire.ParseStored(c.roundTrip(wire.OpChange, stored)); version == 0 || err != nil {
 		t.Errorf("CHANGE: %d, %v", version, err)
 	}
 }
 
 // A store that has no databases, and one that has none yet, say the same.
-func TestKeyspaceIsNotThere(t *testing.T) {
+func TestKeyspaceUnsupported(t *testing.T) {
 	records := store.Func(func(context.Context, *store.Request) store.Result { return store.Result{} })
 	for _, s := range []store.Store{records, noDatabases{newMemory(t)}} {
 		c := start(t, "tcp", server.Config{Store: s}).dial(t)

@@ -35,17 +35,17 @@ func once(number uint64, op wire.Op, payload []byte) []byte {
 	return append(wire.AppendOnce(nil, wire.Identity{Client: 99, Number: number, Lowest: 1}, op), payload...)
 }
 
-func TestWritesHaveIdentities(t *testing.T) {
+func TestWritesHaveRequestIDs(t *testing.T) {
 	r := newRegistrar(t)
 	s := start(t, "tcp", server.Config{Store: r})
 	c := s.dial(t)
 	c.r = wire.NewReader(c, wire.Responses.WithState())
-	if client, err := wire.ParseRegistered(c.ask(wire.OpRegister, nil)); client != 99 || err != nil {
+	if client, err := wire.ParseRegistered(c.roundTrip(wire.OpRegister, nil)); client != 99 || err != nil {
 		t.Fatalf("REGISTER: %d, %v", client, err)
 	}
 	key, rec := []byte("key"), &wire.Record{}
 	c.want(wire.OK, wire.OpOnce, once(1, wire.OpAdd, wire.AppendAdd(nil, key, key, 1e9)))
-	if version, err := wire.ParseStored(c.ask(wire.OpOnce, once(2, wire.OpStore, wire.AppendStore(nil, key, rec,
+	if version, err := wire.ParseStored(c.roundTrip(wire.OpOnce, once(2, wire.OpStore, wire.AppendStore(nil, key, rec,
 		wire.Condition{})))); version == 0 || err != nil {
 		t.Errorf("STORE: %d, %v", version, err)
 	}

@@ -12,11 +12,11 @@ import (
 const errPrivate = wire.IDRange
 
 // private reports whether key is, or starts, the key of a record that clients may not access freely.
-func (s *Server) private(key []byte) bool { return s.cfg.PrivateRecords && internalkey.Is(key) }
+func (s *Server) isPrivate(key []byte) bool { return s.cfg.PrivateRecords && internalkey.Is(key) }
 
 // mayRead reports whether a READ, or a condition of a CHANGE, may name key. The client may be another proxy, whose
 // Redis front end needs the virtual records for its transactions and the functions for FCALL. None of them is secret.
 func (s *Server) mayRead(key []byte) bool {
-	return !s.private(key) || string(key) == virtualkey.KeySet || string(key) == internalkey.Functions ||
+	return !s.isPrivate(key) || string(key) == virtualkey.KeySet || string(key) == internalkey.Functions ||
 		reservation.IsMarker(string(key))
 }

@@ -31,7 +31,7 @@ func TestPrivateRecords(t *testing.T) {
 	for _, do := range []wire.Do{wire.DoCheck, wire.DoStore, wire.DoErase} {
 		c.want(wire.IDRange, wire.OpChange, append(part(wire.DoStore, "public"), part(do, secret)...))
 	}
-	keys := c.ask(wire.OpScan, wire.AppendScan(nil, 0, 0, 10, nil))
+	keys := c.roundTrip(wire.OpScan, wire.AppendScan(nil, 0, 0, 10, nil))
 	if bytes.Contains(keys, []byte(secret)) || !bytes.Contains(keys, []byte("public")) {
 		t.Errorf("SCAN returns %q", keys)
 	}
@@ -39,11 +39,11 @@ func TestPrivateRecords(t *testing.T) {
 	// The Redis front end of another proxy reads and checks these records.
 	marker := reservation.NewMarker(time.Second).Name().Key
 	for _, key := range []string{virtualkey.KeySet, internalkey.Functions, marker} {
-		if status := wire.Status(c.ask(wire.OpRead, wire.AppendName([]byte{1}, 0, key))[0]); status != wire.OK {
+		if status := wire.Status(c.roundTrip(wire.OpRead, wire.AppendName([]byte{1}, 0, key))[0]); status != wire.OK {
 			t.Errorf("READ of %q: %v", key, status)
 		}
 		change := append(part(wire.DoStore, "public"), part(wire.DoCheck, key)...)
-		if status := wire.Status(c.ask(wire.OpChange, change)[0]); status != wire.OK {
+		if status := wire.Status(c.roundTrip(wire.OpChange, change)[0]); status != wire.OK {
 			t.Errorf("CHANGE that checks %q: %v", key, status)
 		}
 		c.want(wire.IDRange, wire.OpChange, part(wire.DoStore, key))

@@ -14,40 +14,40 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// inOrder is a gateStore that is a Sequencer, of at most a few requests at a time.
-type inOrder struct {
+// sequencer is a gateStore that is a Sequencer, of at most a few requests at a time.
+type sequencerStore struct {
 	*gateStore
-	most int
+	maxRequests int
 
 	mu    sync.Mutex
 	lists []int // how many requests came together
 }
 
-func (s *inOrder) Change(ctx context.Context, rs []*store.Request) (results []store.Result) {
+func (s *sequencerStore) Change(ctx context.Context, rs []*store.Request) (results []store.Result) {
 	s.mu.Lock()
 	s.lists = append(s.lists, len(rs))
 	s.mu.Unlock()
-	for _, r := range rs[:min(len(rs), s.most)] {
+	for _, r := range rs[:min(len(rs), s.maxRequests)] {
 		results = append(results, store.Do(ctx, s, r))
 	}
 	return results
 }
 
-func (s *inOrder) seen() []int {
+func (s *sequencerStore) seen() []int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.lists)
 }
 
-func startInOrder(t *testing.T, limits server.Limits) (*inOrder, *instance) {
-	s := &inOrder{gateStore: newGateStore(t, "id"), most: 4}
+func startSequencer(t *testing.T, limits server.Limits) (*sequencerStore, *instance) {
+	s := &sequencerStore{gateStore: newGateStore(t, "id"), maxRequests: 4}
 	return s, start(t, "unix", server.Config{Store: s, Limits: limits})
 }
 
 // ADDs and REMOVEs that wait for another with their id are handed to the store together; a GET waits for them, and they
 // for a GET.
-func TestTogether(t *testing.T) {
-	s, i := startInOrder(t, server.Limits{RequestTimeout: patience})
+func TestJoinedWrites(t *testing.T) {
+	s, i := startSequencer(t, server.Limits{RequestTimeout: testTimeout})
 	c := i.dial(t)
 	const ops = "ARARARGARR"
 	for n, op := range ops {
@@ -63,7 +63,7 @@ func TestTogether(t *testing.T) {
 			<-s.entered // alone, since nothing waits
 		}
 	}
-	i.until(t, "all have arrived", func(s server.Stats) bool { return s.InFlight == int64(len(ops)) })
+	i.waitForStats(t, "all have arrived", func(s server.Stats) bool { return s.InFlight == int64(len(ops)) })
 	close(s.gates["id"])
 	for n := range ops {
 		want := wire.OK
@@ -81,11 +81,11 @@ func TestTogether(t *testing.T) {
 }
 
 // Those that are overdue when their turn comes are not carried out, and hold up nothing.
-func TestTogetherOverdue(t *testing.T) { testutil.Bubble(t, testTogetherOverdue) }
+func TestJoinedWritesTimeOut(t *testing.T) { testutil.Bubble(t, testJoinedWritesTimeOut) }
 
-func testTogetherOverdue(t *testing.T) {
-	s, i := startInOrder(t, server.Limits{RequestTimeout: 50 * time.Millisecond})
-	s.deaf = true
+func testJoinedWritesTimeOut(t *testing.T) {
+	s, i := startSequencer(t, server.Limits{RequestTimeout: 50 * time.Millisecond})
+	s.ignoreContext = true
 	c := i.dial(t)
 	const n = 20
 	for k := range n {
@@ -147,9 +147,9 @@ func TestRecordsOfSessionsOnly(t *testing.T) {
 
 // Changes of a record that wait for each other are handed to the store together, and each has its own answer. Reads
 // between them that ask for the same are one for the store.
-func TestRecordsTogether(t *testing.T) {
+func TestJoinedRecordRequests(t *testing.T) {
 	s := newGatedRecords(t)
-	i := start(t, "unix", server.Config{Store: s, Limits: server.Limits{RequestTimeout: patience}})
+	i := start(t, "unix", server.Config{Store: s, Limits: server.Limits{RequestTimeout: testTimeout}})
 	c := i.dial(t)
 	c.r = wire.NewReader(c.Conn, wire.Responses.WithState())
 	key := []byte("key")
@@ -180,7 +180,7 @@ func TestRecordsTogether(t *testing.T) {
 			<-s.calls // alone, since nothing waits
 		}
 	}
-	i.until(t, "all have arrived", func(s server.Stats) bool { return s.InFlight == int64(len(asked)) })
+	i.waitForStats(t, "all have arrived", func(s server.Stats) bool { return s.InFlight == int64(len(asked)) })
 	close(s.gate)
 	var versions []uint64
 	for n, a := range asked {

@@ -49,20 +49,20 @@ type Config struct {
 // called at once.
 type Server struct {
 	*serve.Server
-	cfg      Config
-	rules    wire.Rules        // of requests
-	prompt   store.NonBlocking // the store, if it is one
-	async    store.AsyncStore  // the same
-	inOrder  store.Sequencer   // the same
-	batcher  store.Batcher     // the same, unless it is async
-	seed     maphash.Seed
-	answers  answers
-	progress atomic.Pointer[progress]
-	badStore *ratelog.Logger
+	cfg            Config
+	rules          wire.Rules        // of requests
+	nonBlocking    store.NonBlocking // the store, if it is one
+	async          store.AsyncStore  // the same
+	sequencer      store.Sequencer   // the same
+	batcher        store.Batcher     // the same, unless it is async
+	seed           maphash.Seed
+	responseCounts responseCounters
+	progress       atomic.Pointer[progress]
+	storeErrorLog  *ratelog.Logger
 
 	registrar store.Registrar // the store, if it is one
 	keyspace  store.Keyspace  // the same
-	guiding   store.Guide     // the same
+	guide     store.Guide     // the same
 }
 
 // New makes a server. It fails when the configuration makes no sense, and starts nothing.
@@ -77,24 +77,24 @@ func New(cfg Config) (*Server, error) {
 			wire.MaxTimeout, cfg.MinTimeout)
 	}
 	s := &Server{cfg: cfg, rules: wire.Requests, seed: maphash.MakeSeed()}
-	longest := wire.MaxPayload
+	maxPayload := wire.MaxPayload
 	if _, ok := cfg.Store.(store.Records); ok {
-		s.rules, longest = s.rules.WithState(), wire.MaxLaterPayload
+		s.rules, maxPayload = s.rules.WithState(), wire.MaxLaterPayload
 		s.rules.Later = true
 	}
-	s.prompt, _ = cfg.Store.(store.NonBlocking)
+	s.nonBlocking, _ = cfg.Store.(store.NonBlocking)
 	s.async, _ = cfg.Store.(store.AsyncStore)
-	s.inOrder, _ = cfg.Store.(store.Sequencer)
+	s.sequencer, _ = cfg.Store.(store.Sequencer)
 	if s.async == nil {
 		s.batcher, _ = cfg.Store.(store.Batcher)
 	}
 	s.registrar, _ = cfg.Store.(store.Registrar)
 	s.keyspace, _ = cfg.Store.(store.Keyspace)
-	s.guiding, _ = cfg.Store.(store.Guide)
+	s.guide, _ = cfg.Store.(store.Guide)
 	var err error
 	s.Server, err = serve.New(serve.Config{
-		Open:       func(c *serve.Conn) serve.Session { return &session{s: s, conn: c, now: reply{s: s}} },
-		MaxMessage: wire.Size(longest),
+		Open:       func(c *serve.Conn) serve.Session { return &session{s: s, conn: c, current: reply{s: s}} },
+		MaxMessage: wire.Size(maxPayload),
 		Inline:     s.async != nil,
 		Logger:     cfg.Logger,
 		Limits:     cfg.Limits,
@@ -102,6 +102,6 @@ func New(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("server: %w", err)
 	}
-	s.badStore = s.RateLimited("store errors")
+	s.storeErrorLog = s.RateLimited("store errors")
 	return s, nil
 }

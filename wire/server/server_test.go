@@ -22,7 +22,7 @@ import (
 // Every operation and status that the protocol has, over both networks, from memory and by workers.
 func TestOperations(t *testing.T) {
 	for _, network := range networks {
-		for way, store := range ways(t) {
+		for way, store := range storeVariants(t) {
 			t.Run(network+"/"+way, func(t *testing.T) {
 				operations(t, start(t, network, server.Config{Store: store}).dial(t))
 			})
@@ -40,7 +40,7 @@ func operations(t *testing.T, c *client) {
 	c.want(wire.MatchingSession, wire.OpAdd, add("a", "hello", time.Minute))
 	c.want(wire.MatchingSession, wire.OpAdd, add("a", "other", time.Minute))
 	c.want(wire.OK, wire.OpHave, []byte("a"))
-	if got := c.ask(wire.OpGet, []byte("a")); string(got) != "hello" {
+	if got := c.roundTrip(wire.OpGet, []byte("a")); string(got) != "hello" {
 		t.Errorf("GET gave %d bytes", len(got))
 	}
 	c.want(wire.OK, wire.OpRemove, []byte("a"))
@@ -48,11 +48,11 @@ func operations(t *testing.T, c *client) {
 	c.want(wire.NotOK, wire.OpGet, []byte("a"))
 
 	c.want(wire.OK, wire.OpAdd, add(id32, largest, wire.MaxTimeout))
-	if got := c.ask(wire.OpGet, []byte(id32)); string(got) != largest {
+	if got := c.roundTrip(wire.OpGet, []byte(id32)); string(got) != largest {
 		t.Errorf("GET of the largest gave %d bytes", len(got))
 	}
 	c.want(wire.OK, wire.OpAdd, add(id32+id32, "d", time.Minute))
-	if got := c.ask(wire.OpGet, []byte(id32+id32)); string(got) != "d" {
+	if got := c.roundTrip(wire.OpGet, []byte(id32+id32)); string(got) != "d" {
 		t.Errorf("GET of one byte gave %d", len(got))
 	}
 
@@ -80,10 +80,10 @@ func addLen(n uint32, rest string) []byte {
 
 // A session of 32768 bytes can't come by ADD, but a store may have one, and it fits an answer; one that doesn't is not
 // sent.
-func TestLargeAnswers(t *testing.T) {
+func TestLargeResponses(t *testing.T) {
 	i := start(t, "unix", server.Config{Store: fixedStore{}})
 	c := i.dial(t)
-	if got := c.ask(wire.OpGet, []byte("32768")); len(got) != wire.MaxPayload {
+	if got := c.roundTrip(wire.OpGet, []byte("32768")); len(got) != wire.MaxPayload {
 		t.Errorf("%d bytes", len(got))
 	}
 	c.want(wire.Disconnected, wire.OpGet, []byte("32769"))
@@ -96,7 +96,7 @@ func TestLargeAnswers(t *testing.T) {
 // fixedStore answers a GET with as many bytes as the id says, and all else with the error of that name.
 type fixedStore struct{}
 
-var errSecretive = errors.New("disk on fire")
+var errStoreFailure = errors.New("disk on fire")
 
 func (f fixedStore) Get(ctx context.Context, id []byte) ([]byte, error) {
 	var n int
@@ -116,7 +116,7 @@ func (fixedStore) Have(_ context.Context, id []byte) error {
 	case "canceled":
 		return context.Canceled
 	}
-	return errSecretive
+	return errStoreFailure
 }
 
 // A store's statuses are passed on; its other errors are Disconnected, and logged unless they are a context's.
@@ -161,7 +161,7 @@ func TestStats(t *testing.T) {
 	c := i.dial(t)
 	c.want(wire.OK, wire.OpAdd, add("a", "hello", time.Minute))
 	c.want(wire.MatchingSession, wire.OpAdd, add("a", "hello", time.Minute))
-	c.ask(wire.OpGet, []byte("a"))
+	c.roundTrip(wire.OpGet, []byte("a"))
 	c.want(wire.NotOK, wire.OpHave, []byte("b"))
 	in, out := uint64(2*wire.Size(14)+2*wire.Size(1)), uint64(3*wire.Size(1)+wire.Size(5))
 	testutil.Eventually(t, "all answers' bytes are counted", func() bool { return i.Stats().BytesOut == out })

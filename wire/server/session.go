@@ -18,33 +18,33 @@ var operations = [wire.ClientOps]store.Op{store.Add, store.Get, store.Remove, st
 
 // A session reads the requests of one connection.
 type session struct {
-	s    *Server
-	conn *serve.Conn
-	now  reply // to the request that Next has taken, when the answer is known at once
+	s       *Server
+	conn    *serve.Conn
+	current reply // to the request that Next has taken, when the answer is known at once
 
-	apart uint64 // counts requests that wait for no other
+	lastKey uint64 // counts requests that wait for no other
 
-	farewell atomic.Uint64 // 1 + the uid of the HAVE that is to be answered again before the server stops; 0: none
+	farewellUID atomic.Uint64 // 1 + the uid of the HAVE that is to be answered again before the server stops; 0: none
 }
 
 // Announcement implements [serve.Announcer].
-func (n *session) Announcement() serve.Answer {
-	uid := n.farewell.Load()
+func (sess *session) Announcement() serve.Answer {
+	uid := sess.farewellUID.Load()
 	if uid == 0 {
 		return nil
 	}
-	return farewell(uid - 1)
+	return shutdownNotice(uid - 1)
 }
 
 // abilities are the first answer to the HAVE of wire.Farewell that has this uid.
-type abilities struct {
+type capabilities struct {
 	s       *Server
 	uid     uint32
 	arrival time.Time
 }
 
 // AppendAnswer implements [serve.Answer].
-func (a abilities) AppendAnswer(dst []byte) []byte {
+func (a capabilities) AppendAnswer(dst []byte) []byte {
 	a.s.count(wire.OpHave, wire.NotOK, a.arrival)
 	ops := byte(0)
 	if a.s.rules.State {
@@ -55,75 +55,75 @@ func (a abilities) AppendAnswer(dst []byte) []byte {
 }
 
 // A farewell is the second answer to the HAVE of wire.Farewell that has this uid.
-type farewell uint32
+type shutdownNotice uint32
 
 // AppendAnswer implements [serve.Answer].
-func (uid farewell) AppendAnswer(dst []byte) []byte {
+func (uid shutdownNotice) AppendAnswer(dst []byte) []byte {
 	m := wire.Message{Response: true, UID: uint32(uid), Op: wire.OpHave, Payload: []byte{byte(wire.Disconnected)}}
 	return wire.AppendMessage(dst, &m)
 }
 
 // Next implements [serve.Session].
-func (n *session) Next(b []byte) (taken int, err error) {
+func (sess *session) Next(b []byte) (taken int, err error) {
 	var m wire.Message
-	if taken, err = n.s.rules.Parse(&m, b); taken == 0 || err != nil {
+	if taken, err = sess.s.rules.Parse(&m, b); taken == 0 || err != nil {
 		if err == wire.ErrVersion && b[0] != 0 { // no version of this protocol has another first byte
 			err = serve.WrongProtocol("distcache's protocol", serve.DetectProtocol(b))
 		}
 		return 0, err
 	}
-	s := n.s
-	n.now.uid, n.now.op, n.now.id, n.now.arrival = m.UID, m.Op, wire.Identity{}, n.conn.Arrival()
+	s := sess.s
+	sess.current.uid, sess.current.op, sess.current.id, sess.current.arrival = m.UID, m.Op, wire.Identity{}, sess.conn.Arrival()
 	if m.Op == wire.OpHave && string(m.Payload) == wire.Farewell {
-		n.farewell.Store(uint64(m.UID) + 1)
-		n.conn.ForMany() // only proxies ask for this
-		n.conn.Answer(abilities{s, m.UID, n.now.arrival})
+		sess.farewellUID.Store(uint64(m.UID) + 1)
+		sess.conn.ForMany() // only proxies ask for this
+		sess.conn.Answer(capabilities{s, m.UID, sess.current.arrival})
 		return taken, nil
 	}
-	if m.Op == wire.OpHave && s.guiding != nil && string(m.Payload) == wire.WhomToAsk {
-		n.conn.Answer(s.guide(m.UID))
+	if m.Op == wire.OpHave && s.guide != nil && string(m.Payload) == wire.WhomToAsk {
+		sess.conn.Answer(s.leaderHintFor(m.UID))
 		return taken, nil
 	}
-	if err = n.handle(&m); err == nil {
+	if err = sess.handle(&m); err == nil {
 		return taken, nil
 	}
 	var ok bool
-	if n.now.status, ok = err.(wire.Status); !ok {
+	if sess.current.status, ok = err.(wire.Status); !ok {
 		return 0, err
 	}
-	n.conn.Answer(&n.now)
+	sess.conn.Answer(&sess.current)
 	return taken, nil
 }
 
 // handle has a request carried out. An error is a status to answer, or corruption.
-func (n *session) handle(m *wire.Message) (err error) {
-	s := n.s
+func (sess *session) handle(m *wire.Message) (err error) {
+	s := sess.s
 	if m.Op == wire.OpOnce {
-		if n.now.id, m.Op, m.Payload, err = wire.ParseOnce(m.Payload); err != nil {
+		if sess.current.id, m.Op, m.Payload, err = wire.ParseOnce(m.Payload); err != nil {
 			return err
 		}
 		if s.registrar == nil || !m.Op.Writes() {
 			return wire.UnknownRequest
 		}
-		n.now.op = m.Op
+		sess.current.op = m.Op
 	}
 	if m.Op.Index() == wire.ClientOps {
-		return n.handleLater(m)
+		return sess.handleExtended(m)
 	}
 	r, err := s.parse(m)
 	if err != nil {
 		return err
 	}
 	key := maphash.Bytes(s.seed, r.ID)
-	if n.now.id.Client != 0 || s.prompt == nil || !s.prompt.NonBlocking(r.Op) || n.conn.MustBegin(key) {
-		n.begin(r, key)
+	if sess.current.id.Client != 0 || s.nonBlocking == nil || !s.nonBlocking.NonBlocking(r.Op) || sess.conn.MustBegin(key) {
+		sess.begin(r, key)
 		return nil
 	}
-	ctx := n.conn.NewContext()
-	n.now.set(store.Do(ctx, s.cfg.Store, &r))
+	ctx := sess.conn.NewContext()
+	sess.current.set(store.Do(ctx, s.cfg.Store, &r))
 	ctx.Cancel()
-	n.conn.Answer(&n.now)
-	n.now.Result = store.Result{}
+	sess.conn.Answer(&sess.current)
+	sess.current.Result = store.Result{}
 	return nil
 }
 
@@ -153,7 +153,7 @@ func (s *Server) parse(m *wire.Message) (r store.Request, err error) {
 	default:
 		err = wire.CheckID(r.ID)
 	}
-	if err == nil && (r.Op == store.Load || r.Op == store.Put || r.Op == store.Erase) && s.private(r.ID) {
+	if err == nil && (r.Op == store.Load || r.Op == store.Put || r.Op == store.Erase) && s.isPrivate(r.ID) {
 		err = errPrivate
 	}
 	return r, err
@@ -161,12 +161,12 @@ func (s *Server) parse(m *wire.Message) (r store.Request, err error) {
 
 // begin has the request carried out while the connection goes on. Ids whose keys are the same are taken for one, which
 // does no harm.
-func (n *session) begin(r store.Request, key uint64) {
-	w := &request{reply: n.now, Request: r}
+func (sess *session) begin(r store.Request, key uint64) {
+	w := &request{reply: sess.current, Request: r}
 	kept := w.Keep(r.ID, r.Data)
 	w.ID, w.Data = kept[:len(r.ID)], kept[len(r.ID):]
 	w.Batch = w.batchKind()
-	n.conn.Begin(w, key)
+	sess.conn.Begin(w, key)
 }
 
 // A request is one that is carried out while its connection goes on.
@@ -174,7 +174,7 @@ type request struct {
 	serve.Call
 	store.Request
 	reply
-	behind []serve.Request // which are carried out together with this one, in order
+	joined []serve.Request // which are carried out together with this one, in order
 }
 
 // Do implements [serve.Request].
@@ -182,25 +182,25 @@ func (r *request) Do(ctx context.Context) {
 	switch s := r.s; {
 	case s.async != nil:
 		s.async.Start(&r.Request, r.Deadline(), r)
-	case len(r.behind) > 0 && r.Request.Op.Changes():
+	case len(r.joined) > 0 && r.Request.Op.Changes():
 		r.changeAll(ctx)
 	default:
-		ctx = r.once(ctx)
-		same := r.behind
-		r.behind = nil // if there is no room for the answer, r is carried out again
+		ctx = r.withRequestID(ctx)
+		same := r.joined
+		r.joined = nil // if there is no room for the answer, r is carried out again
 		result := store.Do(ctx, s.cfg.Store, &r.Request)
-		for ok := r.done(result); ok && len(same) > 0; same = same[1:] {
-			ok = same[0].(*request).done(result)
+		for ok := r.respond(result); ok && len(same) > 0; same = same[1:] {
+			ok = same[0].(*request).respond(result)
 		}
 	}
 }
 
 // Done implements [store.Completion].
-func (r *request) Done(result store.Result) { r.done(result) }
+func (r *request) Done(result store.Result) { r.respond(result) }
 
 // done answers the request. The result is false if there is no room for the answer: then the request, and those behind
 // it, will be carried out again.
-func (r *request) done(result store.Result) bool {
+func (r *request) respond(result store.Result) bool {
 	if !r.HasRoom(len(result.Data)) {
 		return false
 	}
@@ -221,26 +221,28 @@ type reply struct {
 }
 
 // once gives a store the identity of a write that came in a ONCE.
-func (r *reply) once(ctx context.Context) context.Context {
+func (r *reply) withRequestID(ctx context.Context) context.Context {
 	if r.id.Client == 0 {
 		return ctx
 	}
 	return store.Once(ctx, r.id)
 }
 
-// fromLater tells whether the client knows the statuses that came after the first release.
-func (r *reply) fromLater() bool { return r.id.Client != 0 || r.op.Index() == wire.ClientOps }
+// knowsExtendedStatuses tells whether the client knows the statuses that came after the first release.
+func (r *reply) knowsExtendedStatuses() bool {
+	return r.id.Client != 0 || r.op.Index() == wire.ClientOps
+}
 
 // set makes a reply of what a store returned.
 func (r *reply) set(result store.Result) {
 	r.status, r.Result = wire.OK, result
 	switch {
-	case result.Err != nil && r.fromLater() && errors.Is(result.Err, store.ErrFull):
+	case result.Err != nil && r.knowsExtendedStatuses() && errors.Is(result.Err, store.ErrFull):
 		r.status = wire.Full
 	case result.Err != nil:
-		var loud bool
-		if r.status, loud = statusOf(result.Err); loud {
-			r.s.badStore.Warn("store failed", "operation", r.op.String(), "error", result.Err)
+		var shouldLog bool
+		if r.status, shouldLog = statusOf(result.Err); shouldLog {
+			r.s.storeErrorLog.Warn("store failed", "operation", r.op.String(), "error", result.Err)
 		}
 		if r.op == wire.OpGet && r.status != wire.NotOK { // clients take any other status for a session's data
 			r.status = wire.Disconnected
@@ -248,7 +250,7 @@ func (r *reply) set(result store.Result) {
 	case r.op == wire.OpLoad && len(r.Data) > wire.MaxValue: // a READ has it
 		r.status = wire.DataRange
 	case r.op == wire.OpGet && (len(r.Data) == 0 || len(r.Data) > wire.MaxPayload):
-		r.s.badStore.Warn("session not sent: no message holds it", "bytes", len(r.Data))
+		r.s.storeErrorLog.Warn("session not sent: no message holds it", "bytes", len(r.Data))
 		r.status = wire.Disconnected
 	}
 }
@@ -284,7 +286,7 @@ func (r *reply) append(dst []byte, status wire.Status) []byte {
 }
 
 // statusOf is what to tell the client about a store's error, and whether the log should hear of it.
-func statusOf(err error) (status wire.Status, loud bool) {
+func statusOf(err error) (status wire.Status, shouldLog bool) {
 	if errors.As(err, &status) {
 		return status, false
 	}

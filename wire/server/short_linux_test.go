@@ -32,7 +32,7 @@ func TestShortConnections(t *testing.T) {
 				ask := func(op wire.Op, payload []byte, want string) {
 					c := i.dial(t)
 					defer c.Close()
-					if got := c.ask(op, payload); string(got) != want {
+					if got := c.roundTrip(op, payload); string(got) != want {
 						t.Errorf("%v: %d bytes instead of %d", op, len(got), len(want))
 					}
 				}
@@ -45,7 +45,7 @@ func TestShortConnections(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	i.until(t, "all is given back", func(s server.Stats) bool { return s.Connections == 1 && s.InFlight == 0 })
+	i.waitForStats(t, "all is given back", func(s server.Stats) bool { return s.Connections == 1 && s.InFlight == 0 })
 	testutil.Eventually(t, "no descriptor is left open", func() bool { return descriptors(t) <= before })
 	if s := i.Stats(); s.Accepted != 1+16*20*4 || s.Broken+s.Refused+s.Stalled != 0 || i.log.String() != "" {
 		t.Errorf("%+v; log: %s", s, i.log)
@@ -90,7 +90,7 @@ func TestIdleKeepsNothing(t *testing.T) {
 func TestListenerClosed(t *testing.T) {
 	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
 	testutil.OK(t, err)
-	s, err := server.New(server.Config{Store: starting{store.NewMemory(0)}})
+	s, err := server.New(server.Config{Store: asyncAdapter{store.NewMemory(0)}})
 	testutil.OK(t, err)
 	defer s.Close()
 	served := make(chan error)
@@ -105,7 +105,7 @@ func TestListenerClosed(t *testing.T) {
 		if !errors.Is(err, net.ErrClosed) {
 			t.Errorf("Serve: %v", err)
 		}
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Error("Serve goes on")
 	}
 }

@@ -23,15 +23,15 @@ type Stats struct {
 	// Programs use this type, so it keeps its size.
 	Answers [wire.ClientOps][10]uint64
 
-	later [laterOps][10]uint64 // the same for the operations that came later; the last is for those not known here
+	extended [extendedOps][10]uint64 // the same for the operations that came later; the last is for those not known here
 }
 
-const laterOps = wire.StateOpsNow - wire.StateOps + 1
+const extendedOps = wire.StateOpsNow - wire.StateOps + 1
 
-// laterIndex numbers the operations that are not in Stats.Answers.
-func laterIndex(op wire.Op) int {
+// extendedIndex numbers the operations that are not in Stats.Answers.
+func extendedIndex(op wire.Op) int {
 	if op < wire.OpRead || op >= wire.ClassState.Op(wire.StateOpsNow) {
-		return laterOps - 1
+		return extendedOps - 1
 	}
 	return int(op - wire.OpRead)
 }
@@ -47,7 +47,7 @@ func (s *Stats) Requests() uint64 {
 			sum += n
 		}
 	}
-	for _, op := range s.later {
+	for _, op := range s.extended {
 		for _, n := range op {
 			sum += n
 		}
@@ -61,7 +61,7 @@ func (s *Stats) Answered(op wire.Op, status wire.Status) uint64 {
 	if i := op.Index(); i < len(s.Answers) {
 		return s.Answers[i][statusIndex(status)]
 	}
-	return s.later[laterIndex(op)][statusIndex(status)]
+	return s.extended[extendedIndex(op)][statusIndex(status)]
 }
 
 func statusIndex(s wire.Status) int {
@@ -75,18 +75,18 @@ func statusIndex(s wire.Status) int {
 }
 
 // answers are what Stats.Answers is read from, and behind that the same for the operations that came later.
-type answers [wire.ClientOps + laterOps][len(statuses) + 1]atomic.Uint64
+type responseCounters [wire.ClientOps + extendedOps][len(statuses) + 1]atomic.Uint64
 
 // Stats reads the server's figures; any goroutine may.
 func (s *Server) Stats() Stats {
 	stats := Stats{Stats: s.Server.Stats()}
-	for op := range s.answers {
-		to := &stats.later[max(0, op-len(stats.Answers))]
+	for op := range s.responseCounts {
+		to := &stats.extended[max(0, op-len(stats.Answers))]
 		if op < len(stats.Answers) {
 			to = &stats.Answers[op]
 		}
-		for i := range s.answers[op] {
-			to[i] = s.answers[op][i].Load()
+		for i := range s.responseCounts[op] {
+			to[i] = s.responseCounts[op][i].Load()
 		}
 	}
 	return stats
@@ -96,9 +96,9 @@ func (s *Server) Stats() Stats {
 func (s *Server) count(op wire.Op, status wire.Status, arrival time.Time) {
 	i := op.Index()
 	if i == wire.ClientOps {
-		i += laterIndex(op)
+		i += extendedIndex(op)
 	}
-	s.answers[i][statusIndex(status)].Add(1)
+	s.responseCounts[i][statusIndex(status)].Add(1)
 	if s.cfg.Observe != nil {
 		s.cfg.Observe(op, status, time.Since(arrival))
 	}

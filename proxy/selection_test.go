@@ -11,38 +11,38 @@ import (
 // Another server may be chosen at the moment when a third one is lost, or comes back. The reads that are then taken
 // from the server that can't answer are sent again too.
 func TestChoiceWhenThirdServerIsLost(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		w.servers[2].set(func(wire.Op, []byte) verdict { return drop })
-		testChoice(t, w, func(c *fake) { c.stop() })
+	withProxy(t, 3, func(t *testing.T, w *testEnv) {
+		w.servers[2].set(func(wire.Op, []byte) action { return drop })
+		testChoice(t, w, func(c *fakeServer) { c.stop() })
 	})
 }
 
 func TestChoiceWhenThirdServerReturns(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
+	withProxy(t, 3, func(t *testing.T, w *testEnv) {
 		c := w.servers[2]
 		c.freeze()
 		c.stop()
 		c.start()
-		testChoice(t, w, func(c *fake) { c.thaw() })
+		testChoice(t, w, func(c *fakeServer) { c.thaw() })
 	})
 }
 
 // testChoice has server a keep a read unanswered, and calls happen before anything else in which server b could be
 // chosen.
-func testChoice(t *testing.T, w *world, happen func(c *fake)) {
+func testChoice(t *testing.T, w *testEnv, happen func(c *fakeServer)) {
 	w.want(nil, wire.OpAdd, "x")
 	a, b, c := w.servers[0], w.servers[1], w.servers[2]
 	over, asked := make(chan struct{}), make(chan struct{}, 100)
 	defer close(over)
-	a.set(func(_ wire.Op, id []byte) verdict {
-		if len(id) == questionLen {
+	a.set(func(_ wire.Op, id []byte) action {
+		if len(id) == healthCheckIDLen {
 			return refuse
 		}
 		<-over
 		return drop
 	})
-	b.set(func(_ wire.Op, id []byte) verdict {
-		if len(id) == questionLen {
+	b.set(func(_ wire.Op, id []byte) action {
+		if len(id) == healthCheckIDLen {
 			asked <- struct{}{}
 			time.Sleep(5 * time.Millisecond)
 		}

@@ -17,29 +17,29 @@ func TestWritesOutliveTheirServer(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Patience)
 	defer cancel()
-	redis := door{"proxy", true, filepath.Join(testutil.ShortDir(t), "redis")}
+	redis := endpoint{"proxy", true, filepath.Join(testutil.ShortDir(t), "redis")}
 	f := newFarm(t, ctx, "-redis", "UNIX:"+redis.path)
-	load, count := newStrain(t, ctx, f.path), newCounter(t)
+	load, count := startWorkload(t, ctx, f.path), newCounter(t)
 	run, stop := context.WithCancel(ctx)
 	var callers sync.WaitGroup
 	for range 4 {
-		callers.Go(func() { count.caller(&talker{ctx: run, door: redis}) })
+		callers.Go(func() { count.runClient(&textClient{ctx: run, endpoint: redis}) })
 	}
 	for range 2 {
-		load.flow()
-		count.flow()
+		load.waitForProgress()
+		count.waitForProgress()
 		victim := f.used
 		victim.Kill()
-		load.flow()
-		count.flow()
+		load.waitForProgress()
+		count.waitForProgress()
 		testutil.OK(t, victim.Start())
 		testutil.Eventually(t, "three servers ready", f.allReady)
 	}
 	stop()
 	callers.Wait()
-	load.end(ctx)
-	count.check(&talker{ctx: ctx, door: redis})
+	load.stopAndVerify(ctx)
+	count.check(&textClient{ctx: ctx, endpoint: redis})
 	if n, m := load.unknown.Load(), count.unknown; n > 0 || m > 0 {
-		t.Errorf("%d of %d ADDs and %d of %d INCRs were not answered OK", n, len(load.acked), m, len(count.heard))
+		t.Errorf("%d of %d ADDs and %d of %d INCRs were not answered OK", n, len(load.acked), m, len(count.acked))
 	}
 }

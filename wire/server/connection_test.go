@@ -44,7 +44,7 @@ func TestBadInput(t *testing.T) {
 	}
 	for _, network := range networks {
 		for _, x := range cases {
-			for way, store := range ways(t) {
+			for way, store := range storeVariants(t) {
 				t.Run(network+"/"+x.name+"/"+way, func(t *testing.T) {
 					i := start(t, network, server.Config{Store: store})
 					other := i.dial(t)
@@ -129,7 +129,7 @@ func TestByteByByte(t *testing.T) {
 // A peer that never reads its answers is dropped after WriteTimeout, whether they come from memory or from workers, and
 // keeps nobody else.
 func TestNeverReads(t *testing.T) {
-	for _, store := range ways(t) {
+	for _, store := range storeVariants(t) {
 		i := start(t, "unix", server.Config{Store: store, Limits: server.Limits{WriteTimeout: 50 * time.Millisecond}})
 		other := i.dial(t)
 		other.want(wire.OK, wire.OpAdd, add("a", strings.Repeat("x", 30000), time.Minute))
@@ -146,7 +146,7 @@ func TestNeverReads(t *testing.T) {
 			t.Errorf("log: %s", i.log)
 		}
 		other.want(wire.OK, wire.OpHave, []byte("a"))
-		i.until(t, "nothing is left of it", func(s server.Stats) bool {
+		i.waitForStats(t, "nothing is left of it", func(s server.Stats) bool {
 			return s.Connections == 1 && s.InFlight == 0 && s.Stalled == 1
 		})
 	}
@@ -205,7 +205,7 @@ func TestHalfClose(t *testing.T) {
 }
 
 // A peer that goes away with requests in flight does no harm.
-func TestGoneWithRequestsOpen(t *testing.T) {
+func TestDisconnectWithRequestsInFlight(t *testing.T) {
 	for _, network := range networks {
 		t.Run(network, func(t *testing.T) {
 			store := newGateStore(t, "a")
@@ -219,7 +219,7 @@ func TestGoneWithRequestsOpen(t *testing.T) {
 			for range 20 {
 				store.gates["a"] <- 1
 			}
-			i.until(t, "all is given back", func(s server.Stats) bool { return s.Connections == 0 && s.InFlight == 0 })
+			i.waitForStats(t, "all is given back", func(s server.Stats) bool { return s.Connections == 0 && s.InFlight == 0 })
 			i.dial(t).want(wire.NotOK, wire.OpHave, []byte("b"))
 		})
 	}
@@ -279,7 +279,7 @@ func TestMaxUntaken(t *testing.T) {
 		i.dial(t).write(bytes.Repeat(both, 256))
 	}
 	for i.Stats().Stalled < 4 {
-		if got := good.ask(wire.OpGet, []byte("large")); string(got) != large {
+		if got := good.roundTrip(wire.OpGet, []byte("large")); string(got) != large {
 			t.Fatalf("%d bytes for an answer of %d", len(got), len(large))
 		}
 		if n := i.Stats().Untaken; n > 2*limit { // beyond the limit, each may have its share

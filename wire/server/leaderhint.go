@@ -8,20 +8,20 @@ import (
 )
 
 // A guide is the answer to a HAVE of wire.WhomToAsk. It is not counted: no client has looked for a session.
-type guide struct {
+type leaderHint struct {
 	uid uint32
 	wire.Guide
 }
 
 // guide asks the store, which is a store.Guide.
-func (s *Server) guide(uid uint32) guide {
-	self, better := s.guiding.WhomToAsk()
-	return guide{uid, wire.Guide{Self: s.numberOf(self), Better: s.numberOf(better)}}
+func (s *Server) leaderHintFor(uid uint32) leaderHint {
+	self, better := s.guide.WhomToAsk()
+	return leaderHint{uid, wire.Guide{Self: s.serverID(self), Better: s.serverID(better)}}
 }
 
-// numberOf is what stands for a server on the wire. The settings that change answers are part of it, so that clients go
+// serverID is what stands for a server on the wire. The settings that change answers are part of it, so that clients go
 // only to a server that has the same as this one.
-func (s *Server) numberOf(name string) uint64 {
+func (s *Server) serverID(name string) uint64 {
 	if name == "" {
 		return 0
 	}
@@ -31,7 +31,7 @@ func (s *Server) numberOf(name string) uint64 {
 }
 
 // AppendAnswer implements [serve.Answer].
-func (g guide) AppendAnswer(dst []byte) []byte {
+func (g leaderHint) AppendAnswer(dst []byte) []byte {
 	m := wire.Message{Response: true, UID: g.uid, Op: wire.OpHave, Payload: wire.AppendGuide(nil, g.Guide)}
 	return wire.AppendMessage(dst, &m)
 }

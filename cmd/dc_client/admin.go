@@ -38,8 +38,8 @@ func (s *service) newAdmin(reg *prometheus.Registry) *httpd.Server {
 		addTicketMetrics(reg, s.tickets)
 	}
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /v1/status", s.answerStatus)
-	mux.HandleFunc("GET /v1/overview", s.answerOverview)
+	mux.HandleFunc("GET /v1/status", s.handleStatus)
+	mux.HandleFunc("GET /v1/overview", s.handleOverview)
 	s.sampler = metrics.NewSampler(reg, nil, s.clients.Callers)
 	mux.Handle("GET /v1/figures", s.sampler)
 	web.Handle(mux)

@@ -14,7 +14,7 @@ import (
 )
 
 // What a later version of the protocol may ask for is refused, and the connection goes on.
-func TestLaterOperation(t *testing.T) {
+func TestUnknownOperation(t *testing.T) {
 	s := start(t, "tcp", server.Config{Store: newMemory(t)})
 	later := wire.ClassState.Op(200)
 	rules := wire.Responses.WithState()
@@ -41,13 +41,13 @@ func TestLaterOperation(t *testing.T) {
 // askFarewell asks as a proxy does, and is told how many operations on shared state the server takes.
 func (c *client) askFarewell(ops byte) {
 	c.t.Helper()
-	if got := c.ask(wire.OpHave, []byte(wire.Farewell)); string(got) != string([]byte{byte(wire.NotOK), ops}) {
+	if got := c.roundTrip(wire.OpHave, []byte(wire.Farewell)); string(got) != string([]byte{byte(wire.NotOK), ops}) {
 		c.t.Fatalf("the farewell's question is answered %x", got)
 	}
 }
 
 // A proxy learns what a server does not take before it sends that, and loses no connection by it.
-func TestServerTellsWhatItTakes(t *testing.T) {
+func TestServerReportsOperations(t *testing.T) {
 	sessions := store.Func(func(context.Context, *store.Request) store.Result { return store.Result{Err: wire.NotOK} })
 	for want, keeps := range map[int]store.Store{0: struct{ store.Store }{sessions}, wire.StateOpsNow: sessions} {
 		s := start(t, "tcp", server.Config{Store: keeps})

@@ -12,10 +12,10 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// handleLater has a request carried out for an operation that came after the first release. These take place in any
+// handleExtended has a request carried out for an operation that came after the first release. These take place in any
 // order, but for REGISTER: a connection registers one client at a time.
-func (n *session) handleLater(m *wire.Message) error {
-	s, key := n.s, uint64(0)
+func (sess *session) handleExtended(m *wire.Message) error {
+	s, key := sess.s, uint64(0)
 	switch m.Op {
 	case wire.OpRegister:
 		if s.registrar == nil {
@@ -25,28 +25,28 @@ func (n *session) handleLater(m *wire.Message) error {
 		if s.keyspace == nil {
 			return wire.UnknownRequest
 		}
-		n.apart++
-		key = n.apart
+		sess.lastKey++
+		key = sess.lastKey
 	default:
 		return wire.UnknownRequest
 	}
-	w := &later{reply: n.now}
+	w := &extendedRequest{reply: sess.current}
 	w.payload = w.Keep(m.Payload)
 	w.Waits = true
-	n.conn.Begin(w, key)
+	sess.conn.Begin(w, key)
 	return nil
 }
 
 // A later is a request for an operation that came after the first release.
-type later struct {
+type extendedRequest struct {
 	serve.Call
 	reply
 	payload []byte
 }
 
 // Do implements [serve.Request].
-func (r *later) Do(ctx context.Context) {
-	result := r.carryOut(r.once(ctx))
+func (r *extendedRequest) Do(ctx context.Context) {
+	result := r.execute(r.withRequestID(ctx))
 	if r.HasRoom(len(result.Data)) { // writes have no data
 		r.set(result)
 		r.Finish()
@@ -55,7 +55,7 @@ func (r *later) Do(ctx context.Context) {
 
 // carryOut does what the request asks for. The data of the result are what the answer has behind the status, unless
 // that is only a number.
-func (r *later) carryOut(ctx context.Context) (result store.Result) {
+func (r *extendedRequest) execute(ctx context.Context) (result store.Result) {
 	switch r.op {
 	case wire.OpRegister:
 		result.Version, result.Err = r.s.registrar.Register(ctx)
@@ -72,7 +72,7 @@ func (r *later) carryOut(ctx context.Context) (result store.Result) {
 }
 
 // change carries out a CHANGE.
-func (r *later) change(ctx context.Context) (version uint64, err error) {
+func (r *extendedRequest) change(ctx context.Context) (version uint64, err error) {
 	var parts []wire.Part
 	seen := make(map[store.Name]bool)
 	for b := r.payload; len(b) > 0; {
@@ -86,7 +86,7 @@ func (r *later) change(ctx context.Context) (version uint64, err error) {
 		if p.Do == wire.DoEmpty && !r.s.cfg.AllowClear {
 			return 0, wire.NotOK
 		}
-		if r.s.private(p.Key) && (p.Do != wire.DoCheck || !r.s.mayRead(p.Key)) {
+		if r.s.isPrivate(p.Key) && (p.Do != wire.DoCheck || !r.s.mayRead(p.Key)) {
 			return 0, errPrivate
 		}
 		n := store.Name{DB: p.DB, Key: string(p.Key)}
@@ -99,7 +99,7 @@ func (r *later) change(ctx context.Context) (version uint64, err error) {
 }
 
 // read carries out a READ.
-func (r *later) read(ctx context.Context) (answer []byte, err error) {
+func (r *extendedRequest) read(ctx context.Context) (response []byte, err error) {
 	if len(r.payload) == 0 {
 		return nil, wire.Corrupt
 	}
@@ -128,48 +128,48 @@ func (r *later) read(ctx context.Context) (answer []byte, err error) {
 	for i := range records {
 		size += wire.StateOverhead + len(records[i].Value)
 	}
-	answer = make([]byte, 0, size)
+	response = make([]byte, 0, size)
 	for i := range records {
-		answer = wire.AppendRead(answer, &records[i])
+		response = wire.AppendRead(response, &records[i])
 	}
-	return answer, nil
+	return response, nil
 }
 
-// maxFound limits the count of a SCAN, unless it is scanorder.All.
-const maxFound = 4096
+// maxScanCount limits the count of a SCAN, unless it is scanorder.All.
+const maxScanCount = 4096
 
 // scan carries out a SCAN.
-func (r *later) scan(ctx context.Context) (answer []byte, err error) {
+func (r *extendedRequest) scan(ctx context.Context) (response []byte, err error) {
 	db, cursor, count, prefix, err := wire.ParseScan(r.payload)
 	if err != nil || db >= wire.Databases || len(prefix) > wire.MaxKey {
 		return nil, wire.Corrupt
 	}
-	if r.s.private(prefix) {
+	if r.s.isPrivate(prefix) {
 		return nil, errPrivate
 	}
 	if count != scanorder.All {
-		count = min(count, maxFound)
+		count = min(count, maxScanCount)
 	}
 	found, next, err := r.s.keyspace.Scan(ctx, db, cursor, int(count), prefix)
 	if err != nil {
 		return nil, err
 	}
-	answer = binary.BigEndian.AppendUint64(nil, next)
+	response = binary.BigEndian.AppendUint64(nil, next)
 	for _, f := range found {
 		if !r.s.cfg.PrivateRecords || !internalkey.Is(f.Key) {
-			answer = wire.AppendName(answer, uint8(f.Type), f.Key)
+			response = wire.AppendName(response, uint8(f.Type), f.Key)
 		}
 	}
-	return answer, nil
+	return response, nil
 }
 
 // countAll carries out a COUNT.
-func (r *later) countAll(ctx context.Context) (answer []byte, err error) {
+func (r *extendedRequest) countAll(ctx context.Context) (response []byte, err error) {
 	counts, err := r.s.keyspace.Count(ctx)
 	for _, c := range counts {
-		answer = binary.BigEndian.AppendUint64(answer, c.Records)
-		answer = binary.BigEndian.AppendUint64(answer, c.Expiring)
-		answer = binary.BigEndian.AppendUint64(answer, uint64(c.Left/time.Millisecond))
+		response = binary.BigEndian.AppendUint64(response, c.Records)
+		response = binary.BigEndian.AppendUint64(response, c.Expiring)
+		response = binary.BigEndian.AppendUint64(response, uint64(c.Left/time.Millisecond))
 	}
-	return answer, err
+	return response, err
 }

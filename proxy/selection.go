@@ -24,12 +24,12 @@ func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
 // Bounds of upstream.hold, in probe intervals.
 const (
-	maxHold    = 32
-	forgetHold = 64 // a server that was in use for so long before trouble came starts again without a hold
+	maxFailbackIntervals   = 32
+	failbackResetIntervals = 64 // a server that was in use for so long before trouble came starts again without a hold
 )
 
 // failed records a failed attempt to connect.
-func (p *Proxy) failed(u *upstream, err error) {
+func (p *Proxy) markConnectFailed(u *upstream, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !u.tried || u.err == nil || u.err.Error() != err.Error() {
@@ -38,16 +38,16 @@ func (p *Proxy) failed(u *upstream, err error) {
 		u.log.Debug("server is still down", "error", err)
 	}
 	u.err = err
-	p.troubled()
+	p.signalTrouble()
 	p.markTried(u)
 }
 
 // connected puts a new link to a server into use.
-func (p *Proxy) connected(u *upstream, l *link) {
+func (p *Proxy) markConnected(u *upstream, l *link) {
 	p.mu.Lock()
-	u.link, u.state, u.since, u.doubtedAt = l, Waiting, time.Now(), time.Now()
+	u.link, u.state, u.since, u.suspectSince = l, Waiting, time.Now(), time.Now()
 	u.log.Info("server is there")
-	moved := p.choose()
+	moved := p.selectServer()
 	p.markTried(u)
 	p.mu.Unlock()
 	p.resend(moved)
@@ -70,13 +70,13 @@ func (p *Proxy) markTried(u *upstream) {
 
 // lost marks a link's server as down because the connection is lost. Each of the link's calls does so before it is sent
 // elsewhere, so that no call waits for the goroutine that watches the link.
-func (p *Proxy) lost(l *link) { p.drop(l, l.conn.Err()) }
+func (p *Proxy) markLost(l *link) { p.drop(l, l.conn.Err()) }
 
 var (
 	// errLeaving is why no more requests are sent to a server that still answers.
 	errLeaving = errors.New("the server is about to stop")
-	// errGivenUp is why a request is taken back from a server that may still answer it.
-	errGivenUp = errors.New("the server has not answered so far")
+	// errWithdrawn is why a request is taken back from a server that may still answer it.
+	errWithdrawn = errors.New("the server has not answered so far")
 )
 
 // leave has all further requests go to another server, since l's is about to stop, and tells whether there is one.
@@ -99,7 +99,7 @@ func (p *Proxy) drop(l *link, why error) {
 	u.link, u.state, u.since, u.err = nil, Down, time.Now(), why
 	if !p.closed {
 		u.log.Warn("server is lost", "error", u.err)
-		p.troubled()
+		p.signalTrouble()
 	}
 	if p.current.Load() == l {
 		p.demote(u)
@@ -110,9 +110,9 @@ func (p *Proxy) drop(l *link, why error) {
 		}
 	}
 	if why == errLeaving {
-		u.hold = maxHold / 2 * p.bounds.interval // the server may take connections until it stops
+		u.failbackDelay = maxFailbackIntervals / 2 * p.timing.interval // the server may take connections until it stops
 	}
-	moved := p.choose()
+	moved := p.selectServer()
 	p.mu.Unlock()
 	p.resend(moved)
 }
@@ -123,25 +123,25 @@ func (p *Proxy) replace(old, l *link) {
 	p.mu.Lock()
 	switch {
 	case u.link == nil: // lost a moment ago
-		u.state, u.since, u.doubtedAt = Waiting, time.Now(), time.Now()
+		u.state, u.since, u.suspectSince = Waiting, time.Now(), time.Now()
 	case p.current.Load() == old:
 		p.current.Store(l)
 	}
 	u.link = l
-	moved := append(old.takeRepeatable(l), p.choose()...)
+	moved := append(old.withdrawRetryable(l), p.selectServer()...)
 	p.mu.Unlock()
 	p.wg.Go(func() { u.retire(old) })
 	p.resend(moved)
 }
 
 // doubt notes that a server may not be able to answer. If the server is in use, the others are asked whether they can.
-func (p *Proxy) doubt(l *link) {
+func (p *Proxy) markSuspect(l *link) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if l.u.link != l || !l.u.doubtedAt.IsZero() {
+	if l.u.link != l || !l.u.suspectSince.IsZero() {
 		return
 	}
-	l.u.doubtedAt = time.Now()
+	l.u.suspectSince = time.Now()
 	if p.current.Load() != l {
 		return
 	}
@@ -169,7 +169,7 @@ func (p *Proxy) setState(l *link, s State) {
 		return
 	}
 	if s == Ready {
-		u.provenAt, u.doubtedAt = now, time.Time{}
+		u.healthyAt, u.suspectSince = now, time.Time{}
 	}
 	if u.state == s {
 		p.mu.Unlock()
@@ -177,23 +177,23 @@ func (p *Proxy) setState(l *link, s State) {
 	}
 	u.state, u.since = s, now
 	if s == Waiting {
-		if u.doubtedAt.IsZero() {
-			u.doubtedAt = now
+		if u.suspectSince.IsZero() {
+			u.suspectSince = now
 		}
 		u.log.Warn("server is there but does not answer requests")
 	} else {
 		u.log.Info("server is ready")
 	}
-	moved := p.choose()
+	moved := p.selectServer()
 	p.mu.Unlock()
 	p.resend(moved)
 	p.register()
 }
 
 // rechoose chooses again, since time has gone by or a server has given advice: another may be the best now.
-func (p *Proxy) rechoose() {
+func (p *Proxy) reselect() {
 	p.mu.Lock()
-	moved := p.choose()
+	moved := p.selectServer()
 	p.mu.Unlock()
 	p.resend(moved)
 }
@@ -201,24 +201,24 @@ func (p *Proxy) rechoose() {
 // resend sends calls to the server that is now in use. Writes without an identity end here.
 func (p *Proxy) resend(calls []*call) {
 	for _, c := range calls {
-		c.retry(errGivenUp)
+		c.retry(errWithdrawn)
 	}
 }
 
 // hopeless tells whether no server has been ready for long. A request that would wait for one is likely to wait in
 // vain, and so are the next ones of the same program. The caller holds mu.
-func (p *Proxy) hopeless(now time.Time) bool {
+func (p *Proxy) shouldFailFast(now time.Time) bool {
 	for _, u := range p.upstreams {
 		if u.state == Ready {
 			p.readyAt = now
 		}
 	}
-	return now.Sub(p.readyAt) >= p.bounds.patience
+	return now.Sub(p.readyAt) >= p.timing.failFastAfter
 }
 
 // choose decides which server is used. It returns the calls that it took from a server that can't answer, which the
 // caller has to pass to resend. The caller holds mu.
-func (p *Proxy) choose() (moved []*call) {
+func (p *Proxy) selectServer() (moved []*call) {
 	if p.closed {
 		return nil
 	}
@@ -226,9 +226,9 @@ func (p *Proxy) choose() (moved []*call) {
 	if cur != nil && cur.u.link != cur {
 		cur = nil
 	}
-	best, hopeless := p.bestReady(cur, now), p.hopeless(now)
+	best, hopeless := p.bestReady(cur, now), p.shouldFailFast(now)
 	if best != nil {
-		best = p.advised(best, cur, now)
+		best = p.followLeaderHint(best, cur, now)
 	} else if !hopeless {
 		best = p.bestWaiting(cur)
 	}
@@ -241,17 +241,17 @@ func (p *Proxy) choose() (moved []*call) {
 		if cur != nil && cur.u.state == Waiting {
 			p.demote(cur.u)
 		}
-		if cur != nil && !cur.u.doubtedAt.IsZero() { // as it is of every server that is waiting
-			moved = cur.takeRepeatable(best.link)
+		if cur != nil && !cur.u.suspectSince.IsZero() { // as it is of every server that is waiting
+			moved = cur.withdrawRetryable(best.link)
 		}
 	case p.current.Swap(nil) == nil:
 	case hopeless && cur != nil:
 		p.cfg.Logger.Error("no server answers requests: they are answered DISCONNECTED at once until one does")
-		moved = cur.takeAll()
+		moved = cur.withdrawAll()
 	default:
 		p.cfg.Logger.Error("no server is left: requests are answered DISCONNECTED until one is")
 	}
-	p.giveUp()
+	p.pruneRemoved()
 	return moved
 }
 
@@ -264,8 +264,8 @@ func (p *Proxy) bestReady(cur *link, now time.Time) (best *upstream) {
 		switch {
 		case u.state != Ready || best != nil:
 		case cur == nil || u == cur.u,
-			cur.u.state == Ready && u.index < cur.u.index && now.Sub(u.since) >= u.hold,
-			cur.u.state == Waiting && !u.provenAt.Before(cur.u.doubtedAt) && now.Sub(u.since) >= p.bounds.tick:
+			cur.u.state == Ready && u.index < cur.u.index && now.Sub(u.since) >= u.failbackDelay,
+			cur.u.state == Waiting && !u.healthyAt.Before(cur.u.suspectSince) && now.Sub(u.since) >= p.timing.tick:
 			best = u
 		}
 	}
@@ -288,11 +288,11 @@ func (p *Proxy) bestWaiting(cur *link) *upstream {
 // demote sets how long a server that was left because of trouble must be ready before it is preferred again: longer
 // each time, unless the server was in use for long. The caller holds mu.
 func (p *Proxy) demote(u *upstream) {
-	i := p.bounds.interval
-	if time.Since(u.chosenAt) > forgetHold*i {
-		u.hold = 0
+	i := p.timing.interval
+	if time.Since(u.chosenAt) > failbackResetIntervals*i {
+		u.failbackDelay = 0
 	} else {
-		u.hold = min(max(2*u.hold, i), maxHold*i)
+		u.failbackDelay = min(max(2*u.failbackDelay, i), maxFailbackIntervals*i)
 	}
 }
 
