@@ -18,27 +18,39 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// An admission carries out, on the leader, what it is asked for about the membership.
+// An admission validates and executes membership requests (join, move, remove, transfer) on the leader.
+//
+// Membership changes keep these invariants:
+//
+//  1. Only the leader changes the Raft configuration, one server at a time and under configMu.
+//  2. A request is validated without the lock, because validation contacts other nodes. The request is executed only if
+//     the configuration is still the same, and is otherwise retried.
+//  3. A new server joins as a nonvoter, and is promoted when it has caught up (promotion.go).
+//  4. A voter is removed only if a majority of the remaining voters is reachable (removal.go).
+//  5. No two members have the same name or the same address.
 type admission struct {
 	*Options
-	configMu wait.Mutex // held while the membership is changed
+	configMu wait.Mutex // configMu is held while the Raft configuration is being changed.
 	grants   grants
 	copies   *copyGuard
 
-	validating  sync.Map                // nodes whose requests are being looked into, by name
-	lastDryJoin atomic.Pointer[dryJoin] // with the last that was told so
-	rolledBack  sync.Map                // by ID, members whose logs lack what they had acknowledged, and what that is
+	// validating holds the names of the nodes whose join or move request is being validated.
+	validating  sync.Map
+	lastDryJoin atomic.Pointer[dryJoin] // lastDryJoin is the most recent dry-run join request that this node accepted.
+	// rolledBack holds the members whose Raft logs have lost entries that they had acknowledged. It maps each server ID
+	// to a description of the loss.
+	rolledBack sync.Map
 }
 
-// An agreement is whom a leader has told that it would take it in.
+// A dryJoin records that the leader accepted a node's dry-run join request, and so expects the real request soon.
 type dryJoin struct {
-	name string // the name
+	name string // name is the name of the joining node.
 	when time.Time
 }
 
-// do carries out a request that only the leader can; batch.ErrRetry on every other node.
+// do executes a membership request. It returns batch.ErrRetry if this node is not the leader.
 func (a *admission) do(ctx context.Context, op wire.Op, req *request) (out response, err error) {
-	if op == peerrpc.OpMove && !a.Leads() { // a leader records the address instead
+	if op == peerrpc.OpMove && !a.Leads() { // the leader writes the address to the Raft configuration instead
 		a.noteAnnouncedAddress(req)
 	}
 	if op == peerrpc.OpJoin && a.Joining() {
@@ -51,24 +63,24 @@ func (a *admission) do(ctx context.Context, op wire.Op, req *request) (out respo
 		a.awaitPendingChange()
 		return a.isMember(ctx, req)
 	}
-	// Other nodes are asked before, since they may take their time to answer.
+	// Validate before taking the lock, because validation contacts other nodes, which may be slow.
 	before := a.Raft.Members()
 	ready, err := a.validate(ctx, op, req)
 	if err != nil {
 		return out, err
 	}
-	// Whatever is being decided is committed, or not, before anything else is said or done.
+	// Wait until any membership change in flight has committed or failed.
 	a.configMu.Lock()
 	defer a.configMu.Unlock()
 	if ctx.Err() != nil {
-		return out, ctx.Err() // nobody waits for it any more
+		return out, ctx.Err() // the requester has stopped waiting
 	}
 	if !a.Leads() || !slices.Equal(before, a.Raft.Members()) {
 		return out, batch.ErrRetry
 	}
 	if _, in := a.Raft.Member(req.By); !in && req.By != "" && req.By != req.ID &&
 		(op == peerrpc.OpDrop || op == peerrpc.OpTransfer) {
-		return out, errs.Refuse("%s, which was asked for it, is not a member any more", req.By.Name())
+		return out, errs.Refuse("the requesting node %s is no longer a member", req.By.Name())
 	}
 	err = ready()
 	if errors.Is(err, raftnode.ErrNotLeader) {
@@ -80,13 +92,14 @@ func (a *admission) do(ctx context.Context, op wire.Op, req *request) (out respo
 	return out, err
 }
 
-// decided returns when what was being decided is committed, or not.
+// awaitPendingChange blocks until any membership change in flight has committed or failed.
 func (a *admission) awaitPendingChange() {
 	a.configMu.Lock()
 	defer a.configMu.Unlock()
 }
 
-// isMember tells a node whether it still belongs to the cluster. It must be sure: a node that does not stops for good.
+// isMember tells the requesting node whether it still belongs to the cluster. It first confirms leadership with a
+// quorum, because a node that is told no stops permanently.
 func (a *admission) isMember(ctx context.Context, req *request) (out response, err error) {
 	if err := a.ConfirmLeadership(ctx); err != nil {
 		return out, batch.ErrRetry
@@ -103,8 +116,9 @@ func (a *admission) isMember(ctx context.Context, req *request) (out response, e
 	return out, nil
 }
 
-// vet looks into a request, which may mean to ask other nodes, and returns what carries it out. That is called with the
-// membership as it was when vet was called. One request of a node is looked into at a time.
+// validate checks a membership request, possibly by contacting other nodes, and returns a function that executes the
+// request. The caller must call ready only if the Raft configuration has not changed in between. Only one join or move
+// request per node is validated at a time.
 func (a *admission) validate(ctx context.Context, op wire.Op, req *request) (ready func() error, err error) {
 	switch op {
 	case peerrpc.OpDrop:
@@ -125,17 +139,18 @@ func (a *admission) validate(ctx context.Context, op wire.Op, req *request) (rea
 	return nil, errors.New("unknown request")
 }
 
-// admit takes a new server into the cluster as a nonvoter; the leader makes it a voter when it has caught up. A node
-// that lost its files is a new server under its old name: the old one, which can't come back, is removed first.
+// admit validates a join request and returns a function that adds the server as a nonvoter. The leader promotes the
+// server once it has caught up. A node that lost its files joins with a new server ID under its old name; the old
+// server can never return, so it is removed first.
 func (a *admission) admit(ctx context.Context, req *request) (ready func() error, err error) {
 	if !req.ID.Valid() {
-		return nil, errs.Refuse("%q is not a node's ID", req.ID)
+		return nil, errs.Refuse("%q is not a valid server ID", req.ID)
 	}
 	if m, in := a.Raft.Member(req.ID); in {
 		if m.Address == req.Address || req.Dry {
 			return func() error { return nil }, nil
 		}
-		return a.move(ctx, req) // it asks again, from another address
+		return a.move(ctx, req) // a retried join request from a different address
 	}
 	name := req.name()
 	if !a.mayJoin(ctx, name) {
@@ -147,14 +162,14 @@ func (a *admission) admit(ctx context.Context, req *request) (ready func() error
 	}
 	for _, m := range a.Raft.Members() {
 		if m.Address == req.Address && m.ID.Name() != name {
-			return nil, errs.Refuse("the address %s belongs to node %s; if that one is gone, remove it first",
+			return nil, errs.Refuse("the address %s belongs to node %s; if that node is gone, remove it first",
 				m.Address, m.ID.Name())
 		}
 	}
 	if err := a.checkNodeAt(ctx, name, req.Address); err != nil {
-		a.PeerLog.WarnOf(name+" at "+req.Address, "a node that wants to join was refused", "node", name, "address",
+		a.PeerLog.WarnOf(name+" at "+req.Address, "join request refused", "node", name, "address",
 			req.Address, "error", err)
-		return nil, errs.Refuse("node %s can't reach %s at %s; its log has more", a.Name, name, req.Address)
+		return nil, errs.Refuse("node %s can't reach %s at %s; see its log for details", a.Name, name, req.Address)
 	}
 	old, known := a.Raft.Named(name)
 	if known {
@@ -176,7 +191,8 @@ func (a *admission) admit(ctx context.Context, req *request) (ready func() error
 			return nil
 		}
 		if known {
-			// Should another node lead before the new server is in, it would find no member of that name.
+			// Grant the name first. If leadership changes between the removal and the addition, the new leader finds no
+			// member with this name and would refuse the join.
 			_ = a.grants.give(name, time.Now())
 			if err := a.Raft.Remove(old.ID); err != nil {
 				return err
@@ -190,28 +206,31 @@ func (a *admission) admit(ctx context.Context, req *request) (ready func() error
 	}, nil
 }
 
-// isGone refuses to have a new server take the place of a member of its name that is up, or may only be starting again:
-// the new one may run on a copy of its machine.
+// checkReplaceable returns an error if the member old is up or may just be restarting, in which case a new server with
+// the same name must not replace it. The new server might be running on a clone of the member's machine.
 func (a *admission) checkReplaceable(ctx context.Context, old raftnode.Member) error {
 	name, up := old.ID.Name(), old.ID == a.ID
-	if !up { // at the new one's address too: a server answers nobody who means another
+	// This is safe even if the new server has the same address, because a server ignores requests for other server IDs.
+	if !up {
 		up = a.isReachable(ctx, old)
 	}
 	if up {
-		return errs.Refuse("a node called %s is a member already and is up, at %s: the new one needs another name",
+		return errs.Refuse("a member named %s is already running at %s: give the new node a different name",
 			name, old.Address)
 	}
-	if there := a.Others.Replacement(ctx, old); there != nil && there.Name() == name { // the old one's directory is gone
+	// The node at the old address has a new server ID, so the old data directory is gone.
+	if there := a.Others.Replacement(ctx, old); there != nil && there.Name() == name {
 		return nil
 	}
 	if silence := a.Health.Silence(old.ID, time.Now()); silence < a.Timing.Replace {
-		return errs.Refuse("a node called %s is a member already, at %s, and may come back: another one takes its "+
-			"place when it has not answered for %v, or was removed", name, old.Address, a.Timing.Replace)
+		return errs.Refuse("a member named %s already exists at %s and may come back: it can be replaced once "+
+			"it has been unreachable for %v or has been removed", name, old.Address, a.Timing.Replace)
 	}
 	return nil
 }
 
-// answers reports whether a member answers, at the address that it has announced or at its configured one.
+// isReachable reports whether the member m responds, either at the address that it last announced or at its address in
+// the Raft configuration.
 func (a *admission) isReachable(ctx context.Context, m raftnode.Member) bool {
 	p := a.Raft.Peer(m)
 	_, err := a.Others.Probe(ctx, p)
@@ -221,8 +240,9 @@ func (a *admission) isReachable(ctx context.Context, m raftnode.Member) bool {
 	return err == nil
 }
 
-// move notes a member's new address. Where it was another member's, that one is not there any more, and tells its own
-// when it is up: addresses may go round among nodes.
+// move validates a member's new address and returns a function that writes it to the Raft configuration. Nodes may swap
+// addresses. If another member is recorded at the new address, that member gets a placeholder address until it
+// announces its own.
 func (a *admission) move(ctx context.Context, req *request) (ready func() error, err error) {
 	m, ok := a.Raft.Member(req.ID)
 	if !ok {
@@ -252,7 +272,7 @@ func (a *admission) move(ctx context.Context, req *request) (ready func() error,
 	}, nil
 }
 
-// checkServerAt refuses an address at which a server can't be reached.
+// checkServerAt returns an error unless the server id, or a node with the same name, responds at address.
 func (a *admission) checkServerAt(ctx context.Context, id serverid.ID, address string) error {
 	if peernet.CheckAddress(address) == nil {
 		if _, err := a.Others.Probe(ctx, peernet.Peer{ID: id, Address: address}); err == nil {
@@ -262,25 +282,28 @@ func (a *admission) checkServerAt(ctx context.Context, id serverid.ID, address s
 	return a.checkNodeAt(ctx, id.Name(), address)
 }
 
-// checkNodeAt refuses an address at which no node of a name can be reached.
+// checkNodeAt returns an error unless a node with the given name responds at address.
 func (a *admission) checkNodeAt(ctx context.Context, name, address string) error {
 	if err := peernet.CheckAddress(address); err != nil {
-		return errs.Refuse("the address that a node advertises: %v", err)
+		return errs.Refuse("invalid advertised address: %v", err)
 	}
 	h, err := a.Others.Probe(ctx, peernet.Peer{Address: address})
 	if err != nil {
 		return errs.Refuse("node %s can't reach %s at %s: %v", a.Name, name, address, err)
 	}
 	if h.Name() != name {
-		return errs.Refuse("another node, %s, answers at %s, which %s advertises", h.Name(), address, name)
+		return errs.Refuse("a different node, %s, responds at %s, the address that %s advertises", h.Name(), address,
+			name)
 	}
 	return nil
 }
 
-// nowhere stands for the address of a member that is not where it was: no two may have the same, and none can be empty.
+// placeholderAddress returns the address to record for a member whose real address is unknown. Raft requires every
+// member's address to be unique and non-empty.
 func placeholderAddress(id serverid.ID) string { return "unknown:" + string(id) }
 
-// noteAnnouncedAddress takes note of where another member says that it is.
+// noteAnnouncedAddress remembers the address that another member announces in req, so that this node can reach the
+// member there.
 func (a *admission) noteAnnouncedAddress(req *request) {
 	if _, in := a.Raft.Member(req.ID); in && req.ID != a.ID && a.Layer != nil &&
 		peernet.CheckAddress(req.Address) == nil {

@@ -13,19 +13,21 @@ import (
 )
 
 const (
-	// cleanupPause is the time between two attempts to remove a voter, the next one or the same.
+	// cleanupPause is the minimum time between two attempts to remove an unreachable voter.
 	cleanupPause = 5 * time.Second
-	// yieldPause is how long a node that has handed leadership over because of its disk does not do so again.
+	// yieldPause is the minimum time between two leadership transfers that a node starts because its disk is slow or
+	// full.
 	yieldPause = time.Minute
-	// yieldRetry is how long it waits after an attempt that failed.
+	// yieldRetry is the delay before a failed leadership transfer is retried.
 	yieldRetry = 5 * time.Second
 )
 
-// An upkeep is what a leader does about the members by itself, in the membership loop.
+// An autopilot performs the leader's automatic maintenance. It removes dead or rolled-back members, and transfers
+// leadership to a voter with a healthier disk.
 type autopilot struct {
 	*admission
-	nextYield   time.Time // when this node may hand leadership over again because of its disk
-	nextCleanup time.Time // when it may look for a voter to remove again
+	nextYield   time.Time // nextYield is the earliest time of the next leadership transfer caused by this node's disk.
+	nextCleanup time.Time // nextCleanup is the earliest time of the next attempt to remove an unreachable voter.
 }
 
 func (a *autopilot) tick() {
@@ -34,22 +36,24 @@ func (a *autopilot) tick() {
 	a.yieldLeadership()
 }
 
-// remove removes a member because of what it does. It is false when that could not be done.
+// remove removes the member id and reports whether it succeeded. because describes the member's fault, for the warning
+// that is logged on failure.
 func (a *autopilot) remove(id serverid.ID, because string) bool {
 	ctx, cancel := context.WithTimeout(a.Context, a.Timing.Change)
 	defer cancel()
 	_, err := a.do(ctx, peerrpc.OpDrop, &request{ID: id})
 	if err != nil && !errors.Is(err, batch.ErrRetry) {
-		a.PeerLog.WarnOf(id.Name()+": "+err.Error(), "a member that "+because+" is not removed", "node", id.Name(), "error",
+		a.PeerLog.WarnOf(id.Name()+": "+err.Error(), "cannot remove a member that "+because, "node", id.Name(), "error",
 			err)
 	}
 	return err == nil
 }
 
-// removeRolledBack removes servers that have forgotten what they acknowledged, as if their disks had been lost.
+// removeRolledBack removes members whose Raft logs have lost entries that they had acknowledged, as if their disks had
+// been lost.
 //
-// One of the last two voters stays. Every quorum then includes this node, which has all committed entries, so the other
-// voter can't do harm, and Raft sends it the entries again.
+// It keeps such a voter if only two voters remain. Every quorum then includes this node, which has all committed
+// entries. The other voter can therefore do no harm, and Raft sends it the entries again.
 func (a *autopilot) removeRolledBack() {
 	for id := range a.rolledBack.Range {
 		m, in := a.Raft.Member(id.(serverid.ID))
@@ -57,7 +61,7 @@ func (a *autopilot) removeRolledBack() {
 		switch {
 		case !in:
 		case !m.Voter || voters > 2:
-			a.remove(m.ID, "has forgotten what it had acknowledged")
+			a.remove(m.ID, "has lost acknowledged log entries")
 		case a.hasCaughtUp(m):
 			a.rolledBack.Delete(id)
 			a.Logger.Warn("a member that had lost log entries has them again, and stays as one of the last two voters",
@@ -73,8 +77,9 @@ func (a *autopilot) hasCaughtUp(m raftnode.Member) bool {
 	return err == nil && h.LastIndex >= acked
 }
 
-// removeDeadVoter removes a voter that has not answered for Config.Cleanup, if the others are enough without it. There is one
-// attempt at a time, and a pause after it: what the removal of one means for the others is known before the next goes.
+// removeDeadVoter removes a voter that has been unreachable for Config.Cleanup, provided that the remaining voters have
+// a quorum. It removes one voter at a time and then pauses, so that the effect of each removal is known before the
+// next.
 func (a *autopilot) removeDeadVoter() {
 	if a.Cleanup == 0 || time.Now().Before(a.nextCleanup) {
 		return
@@ -84,16 +89,16 @@ func (a *autopilot) removeDeadVoter() {
 		return
 	}
 	a.nextCleanup = time.Now().Add(cleanupPause)
-	if a.isReachable(a.Context, m) { // this node itself was away
+	if a.isReachable(a.Context, m) { // the voter is up; it was this node that was cut off or suspended
 		return
 	}
-	if a.remove(m.ID, "does not answer") {
-		a.Logger.Warn("a voter that did not answer for too long was removed", "node", m.ID.Name(), "id", m.ID,
+	if a.remove(m.ID, "is unreachable") {
+		a.Logger.Warn("removed a voter that was unreachable for too long", "node", m.ID.Name(), "id", m.ID,
 			"address", m.Address, "silent", silence.Round(time.Second))
 	}
 }
 
-// yield hands leadership to a voter with a better disk, if there is one.
+// yieldLeadership transfers leadership to a voter with a healthier disk, if there is one.
 func (a *autopilot) yieldLeadership() {
 	if time.Now().Before(a.nextYield) {
 		return
@@ -102,24 +107,24 @@ func (a *autopilot) yieldLeadership() {
 	if to == "" {
 		return
 	}
-	a.Logger.Warn("handing leadership over", "to", to.Name(), "reason", why)
+	a.Logger.Warn("transferring leadership", "to", to.Name(), "reason", why)
 	ctx, cancel := context.WithTimeout(a.Context, a.Timing.Change)
 	defer cancel()
 	a.nextYield = time.Now().Add(yieldPause)
 	if _, err := a.do(ctx, peerrpc.OpTransfer, &request{Name: to.Name()}); err != nil {
 		a.nextYield = time.Now().Add(yieldRetry)
-		a.Logger.Warn("leadership was not handed over", "to", to.Name(), "error", err)
+		a.Logger.Warn("leadership transfer failed", "to", to.Name(), "error", err)
 	}
 }
 
-// Forgot takes note, on the leader, of a member whose log has become shorter than it had acknowledged: it may have
-// forgotten votes as well. It does not block. A node that does not lead knows nothing of that: the next leader has
-// brought the members' logs up to its own.
+// ReportRollback records that the Raft log of member id ends at index last, although the member had acknowledged index
+// acked. Such a member may have lost its votes too, so the leader will remove it. ReportRollback does not block. The
+// record is dropped when this node loses leadership, because the next leader brings the members' logs up to date.
 func (m *Member) ReportRollback(id serverid.ID, acked, last uint64) {
 	problem := fmt.Sprintf("its log ended at entry %d, and it had acknowledged entry %d: its directory was restored "+
-		"from an older copy, or its disk lost what it said it had written", last, acked)
+		"from an older copy, or its disk lost data after fsync", last, acked)
 	if _, known := m.admission.rolledBack.LoadOrStore(id, problem); !known {
-		m.Logger.Error("a member has forgotten what it had acknowledged, and counts as one that lost its disk", "node",
+		m.Logger.Error("a member has lost acknowledged log entries; treating it as having lost its disk", "node",
 			id.Name(), "id", id, "problem", problem)
 	}
 }

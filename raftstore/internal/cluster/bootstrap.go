@@ -21,45 +21,46 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// How a cluster is founded
+// Cluster bootstrap
 //
-// Nodes with the same -cluster list found a cluster once. One of them, the founder, writes the first log entry: a
-// configuration whose voters are the founder and the nodes that have promised themselves to it. The others get that
-// entry as any other.
+// Nodes with the same -cluster list bootstrap a cluster exactly once. One of them, the founder, writes the first Raft
+// log entry. That entry is a configuration whose voters are the founder and the nodes that have promised to follow it.
+// The other nodes receive the entry through normal replication.
 //
-//   - A node promises itself to one founder at a time, and notes that in node.json before it says so. It promises
-//     nothing once it is a member of a cluster.
-//   - The founder needs the promises of a majority of the list, itself included. Two founders can't both have one.
-//   - A node that has not heard of its founder for a while may withdraw: it becomes another server, by a new
-//     incarnation, if its log is still empty. The server that had promised never answers again, as if its disk had been
-//     lost before anything was on it. One that has voted withdraws only when all others on the list answer and have no
-//     log either: otherwise one of them may need its vote, to go on with what it has acknowledged. So does any node of
-//     a list of which those that went on without it might leave a majority: see leavesMajority.
-//   - A founder whose cluster can't begin, since too many of its voters withdrew or lost their disks, does the
-//     same. Until a leader has been elected it says that it is new.
-//   - All others that are on the list join, as do those that come later, or with an empty directory.
+//  1. A node promises to follow only one founder at a time, and persists the promise in node.json before it responds. A
+//     member of a cluster makes no promises.
+//  2. The founder needs promises from a majority of the list, including itself. Two founders cannot both have a
+//     majority.
+//  3. A node that has not heard from its founder for a while may withdraw its promise if its Raft log is still empty.
+//     It does so by taking a new server ID. The old ID never responds again, as if its disk had been lost while empty.
+//  4. A node that has voted withdraws only if all other listed nodes respond and have empty logs. Otherwise one of them
+//     may need its vote to keep entries that were acknowledged. The same restriction applies to every node if the list
+//     is long enough for two clusters to form (see leavesMajority).
+//  5. A founder also withdraws if its cluster cannot start, because too many of its voters withdrew or lost their
+//     disks. The founder reports itself as new until a leader has been elected.
+//  6. All other listed nodes join the cluster normally, as do nodes that start later or with an empty directory.
 
-// founding is how this node founds its cluster with others.
+// A bootstrapper creates a new cluster together with the other nodes of the -cluster list.
 type bootstrapper struct{ *Member }
 
-// A listed is what a node of the -cluster list says of itself.
+// A listedNode is the hello response and the address of one node of the -cluster list.
 type listedNode struct {
 	probe.Hello
 	Address string
 }
 
-// listSurvey are what a node has heard of the others on the list.
+// A listSurvey is the result of probing all other nodes of the -cluster list.
 type listSurvey struct {
 	responded []listedNode
-	fresh     []listedNode // of those, the ones that belong to no cluster
+	fresh     []listedNode // fresh holds the responding nodes that do not belong to any cluster yet.
 	problems  []string
-	missing   []string // the nodes that do not answer, each with its error
+	missing   []string // missing holds the name and the error of each node that did not respond.
 }
 
-// exists tells whether a cluster was founded.
+// clusterExists reports whether any listed node already belongs to a cluster.
 func (v listSurvey) clusterExists() bool { return len(v.responded) > len(v.fresh) }
 
-// surveyList asks all others on the list who they are.
+// surveyList sends a hello request to every other node of the -cluster list and classifies the responses.
 func (b bootstrapper) surveyList(ctx context.Context) (v listSurvey) {
 	for _, c := range b.Cluster {
 		if c.Name == b.Name {
@@ -70,14 +71,14 @@ func (b bootstrapper) surveyList(ctx context.Context) (v listSurvey) {
 		case err != nil:
 			v.missing = append(v.missing, fmt.Sprintf("%s (%v)", c.Name, err))
 		case h.Phase != datadir.PhaseNew && b.isListed(h.Name()):
-			// members may have moved, to each other's addresses too
+			// The name need not match the address, because members may have moved or swapped addresses.
 			v.responded = append(v.responded, listedNode{h, c.Address})
 		case h.Name() != c.Name:
 			v.problems = append(v.problems, "the node at "+c.Address+" is called "+h.Name()+", not "+c.Name+
-				" as in the list of the cluster's nodes")
+				" as in the -cluster list")
 		case h.ClusterListHash != b.clusterListHash():
 			v.problems = append(v.problems, "the node "+c.Name+" at "+c.Address+
-				" was started with another list of the cluster's nodes, which must be the same on all")
+				" was started with a different -cluster list; the list must be the same on all nodes")
 		default:
 			v.responded = append(v.responded, listedNode{h, c.Address})
 			v.fresh = append(v.fresh, listedNode{h, c.Address})
@@ -86,13 +87,13 @@ func (b bootstrapper) surveyList(ctx context.Context) (v listSurvey) {
 	return v
 }
 
-// found has a new node found its cluster with others, or join it if it was founded before.
+// run bootstraps a cluster with the other listed nodes, or joins their cluster if it already exists.
 func (b bootstrapper) run() {
 	began := time.Now()
-	heard := began  // of the founder that this node has promised itself to
-	absent := began // when no cluster was last found to exist
+	heard := began  // when the founder that this node promised to follow last responded
+	absent := began // when a survey last found no existing cluster
 	for again := true; again; again = wait.For(b.Context, b.Timing.BootstrapRetry) {
-		if len(b.Raft.Members()) > 0 { // the founder's entry has come
+		if len(b.Raft.Members()) > 0 { // the founder's first log entry has arrived
 			return
 		}
 		v, id := b.surveyList(b.Context), b.Dir.Identity()
@@ -118,7 +119,7 @@ func (b bootstrapper) run() {
 					return
 				}
 				v.problems = append(v.problems, fmt.Sprintf("this node has voted for %s, which is gone: all nodes of "+
-					"the list have to be up", id.Founder.Name()))
+					"the -cluster list must be running", id.Founder.Name()))
 			}
 		case len(v.fresh)+1 == len(b.Cluster), late && len(v.fresh)+1 > len(b.Cluster)/2:
 			if done, err := b.propose(&v); err != nil {
@@ -132,13 +133,15 @@ func (b bootstrapper) run() {
 	}
 }
 
-// joinExisting joins a cluster that listed nodes belong to. It reports false if it has to be called again.
+// joinExisting joins the cluster that other listed nodes already belong to. It returns false if the caller must retry.
 //
-// That cluster may not be the one of this node's founder: see split.go. One server ID must never be in two clusters. So
-// the node makes no promise from now on, and withdraws one that it has made unless the cluster has it as a member.
+// That cluster may not have been bootstrapped by the node that this node promised to follow (see split.go), and one
+// server ID must never be in two clusters. So this node makes no further promises, and withdraws an earlier promise
+// unless the cluster already has this node as a member.
 func (b bootstrapper) joinExisting(v listSurvey) (done bool) {
 	var founder serverid.ID
-	err := b.Dir.ChangeOf(b.ID, func(id *datadir.Identity) { // which waits for a promise that is being recorded
+	// ChangeOf waits for any promise that is being persisted concurrently.
+	err := b.Dir.ChangeOf(b.ID, func(id *datadir.Identity) {
 		b.foundCluster.Store(true)
 		founder = id.Founder
 	})
@@ -146,7 +149,9 @@ func (b bootstrapper) joinExisting(v listSurvey) (done bool) {
 		b.Fail(err)
 		return true
 	}
-	known := slices.ContainsFunc(v.responded, func(l listedNode) bool { return l.Phase != datadir.PhaseNew && l.KnowsRequester() })
+	known := slices.ContainsFunc(v.responded, func(l listedNode) bool {
+		return l.Phase != datadir.PhaseNew && l.KnowsRequester()
+	})
 	if founder != "" && founder != b.ID && !known {
 		return b.Withdraw(func() bool { return b.Raft.LastIndex() == 0 })
 	}
@@ -155,11 +160,12 @@ func (b bootstrapper) joinExisting(v listSurvey) (done bool) {
 	return true
 }
 
-// reason says what a new node waits for. That has no kind, and so is not logged, before it is late.
+// reason describes what a new node is waiting for before it can bootstrap. kind is the part of the text that stays
+// stable. It is empty, so that nothing is logged, until late is set or a misconfiguration is found.
 func (v listSurvey) reason(late bool) (kind, reason string) {
 	reason = "waiting for the cluster's nodes to be up"
 	switch {
-	case len(v.problems) > 0: // which say more than that others are missing
+	case len(v.problems) > 0: // a misconfiguration is more informative than missing nodes
 		kind = strings.Join(v.problems, "; ")
 		reason = kind
 	case late:
@@ -167,37 +173,40 @@ func (v listSurvey) reason(late bool) (kind, reason string) {
 		reason = kind
 	}
 	if len(v.missing) > 0 {
-		reason += ": no answer from " + strings.Join(v.missing, ", ")
+		reason += ": no response from " + strings.Join(v.missing, ", ")
 	}
 	return kind, reason
 }
 
-// founds tells whether a founder is up, is that server still, and has founded the cluster or is about to.
+// founderActive reports whether founder, the server that bootstraps the cluster, has responded with the same server ID
+// and either has bootstrapped or is still trying to.
 func (v listSurvey) founderActive(founder serverid.ID) bool {
 	return slices.ContainsFunc(v.responded, func(l listedNode) bool {
 		return l.ID == founder && (l.Phase != datadir.PhaseNew || l.Founder == founder)
 	})
 }
 
-// blank tells whether all others on the list have answered, and have no log entry: so nobody has acknowledged anything.
+// allLogsEmpty reports whether all other nodes of list have responded and have empty Raft logs, which proves that no
+// write has been acknowledged.
 func (v listSurvey) allLogsEmpty(list []Listed) bool {
 	return len(v.fresh)+1 == len(list) &&
 		!slices.ContainsFunc(v.fresh, func(l listedNode) bool { return l.LastIndex > 0 })
 }
 
-// leavesMajority tells whether a cluster may begin on so few nodes of a list that the others could found another: three
-// of five may be its first voters, and two of these three are enough to lead it.
+// leavesMajority reports whether, among list nodes, a cluster can run on so few that the rest are a majority and could
+// bootstrap a second cluster. For example, three of five nodes may be the initial voters, and two of those three are a
+// quorum.
 func leavesMajority(list int) bool {
 	voters := list/2 + 1
 	return list-(voters/2+1) > list/2
 }
 
-// propose makes this node the founder if no other new node comes before it by name. It is done when the cluster's first
-// entry is written.
+// propose tries to bootstrap the cluster from this node, unless another new node's name sorts first. It collects
+// promises from the other nodes, and returns true once it has written the cluster's first log entry.
 func (b bootstrapper) propose(v *listSurvey) (done bool, err error) {
 	for _, l := range v.fresh {
 		if l.Name() < b.Name || l.Founder != "" && l.Founder != b.ID {
-			// That node is the founder, or another one is already. Nothing has come of this node's own proposal.
+			// Another node will bootstrap the cluster or is already doing so. Abandon this node's own attempt.
 			return false, b.promiseTo("")
 		}
 	}
@@ -216,7 +225,7 @@ func (b bootstrapper) propose(v *listSurvey) (done bool, err error) {
 	if len(voters) <= len(b.Cluster)/2 {
 		return false, nil
 	}
-	b.Logger.Info("founding the cluster", "voters", len(voters), "nodes", len(b.Cluster))
+	b.Logger.Info("bootstrapping the cluster", "voters", len(voters), "nodes", len(b.Cluster))
 	if err := b.bootstrap(voters); err != nil {
 		return false, err
 	}
@@ -225,7 +234,8 @@ func (b bootstrapper) propose(v *listSurvey) (done bool, err error) {
 	return true, nil
 }
 
-// promiseTo notes to which founder this node has promised itself.
+// promiseTo persists founder as the only server with which this node will bootstrap a cluster. An empty ID clears the
+// promise.
 func (b bootstrapper) promiseTo(founder serverid.ID) error {
 	if b.Dir.Identity().Founder == founder {
 		return nil
@@ -233,7 +243,7 @@ func (b bootstrapper) promiseTo(founder serverid.ID) error {
 	return b.Dir.ChangeOf(b.ID, func(id *datadir.Identity) { id.Founder = founder })
 }
 
-// promised asks a new node to promise itself to a founder.
+// requestPromise asks the new node l to promise that it will bootstrap only with founder, and reports whether l agreed.
 func (b bootstrapper) requestPromise(ctx context.Context, l listedNode, founder serverid.ID) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, b.Timing.Hello)
 	defer cancel()
@@ -243,10 +253,11 @@ func (b bootstrapper) requestPromise(ctx context.Context, l listedNode, founder 
 	return err == nil && out.Member, err
 }
 
-// promise answers a founder that asks this node to promise itself to it.
+// handlePromiseRequest handles a request from a node that wants to bootstrap a cluster with this node as a voter. It
+// agrees if this node is new and has not made that promise to another node.
 func (b bootstrapper) handlePromiseRequest(req *request) (out response, err error) {
 	if !req.ID.Valid() || req.ClusterListHash == "" || req.ClusterListHash != b.clusterListHash() {
-		return out, errs.Refuse("this node was started with another list of the cluster's nodes")
+		return out, errs.Refuse("this node was started with a different -cluster list")
 	}
 	if err := b.Keys.CheckCompatible(req.name(), req.SealedBy); err != nil {
 		return out, err
@@ -268,27 +279,29 @@ func (b bootstrapper) handlePromiseRequest(req *request) (out response, err erro
 	return response{Member: granted}, nil
 }
 
-// hasOnlyBootstrapEntry tells whether this node's log has nothing but the entry that founds a cluster of several.
+// hasOnlyBootstrapEntry reports whether this node's Raft log contains only the initial configuration of a multi-node
+// cluster.
 func (o *Options) hasOnlyBootstrapEntry() bool {
 	return o.Raft.LastIndex() == 1 && len(o.Raft.Members()) > 1
 }
 
-// watch has a founder whose cluster can't begin found another, or join the one that the others have founded
-// without it.
+// watch runs while this node's Raft log has only the bootstrap entry. If that cluster can never elect a leader, or the
+// other nodes have bootstrapped a different one, watch gives this node a new server ID so that it starts over.
 func (b bootstrapper) watch() {
 	for range wait.Ticks(b.Context, b.Timing.BootstrapTimeout) {
 		if !b.hasOnlyBootstrapEntry() {
 			return
 		}
 		v, voters := b.surveyList(b.Context), b.Raft.Members()
-		if (v.clusterExists() && !v.hasStarted(voters) || v.quorumImpossible(voters)) && b.Withdraw(b.hasOnlyBootstrapEntry) {
+		hopeless := v.clusterExists() && !v.hasStarted(voters) || v.quorumImpossible(voters)
+		if hopeless && b.Withdraw(b.hasOnlyBootstrapEntry) {
 			return
 		}
 	}
 }
 
-// begun tells whether the cluster of these voters has: one of them is a member. Then each of them counts there, and
-// waits for the log.
+// hasStarted reports whether the cluster with these initial voters has started, which is the case when one of them
+// reports being a member. Every voter then counts towards that cluster's quorum and must wait for its log.
 func (v listSurvey) hasStarted(voters []raftnode.Member) bool {
 	return slices.ContainsFunc(v.responded, func(l listedNode) bool {
 		return l.Phase == datadir.PhaseMember &&
@@ -296,7 +309,8 @@ func (v listSurvey) hasStarted(voters []raftnode.Member) bool {
 	})
 }
 
-// hopeless tells whether too few of a cluster's founding voters are still the servers that they were.
+// quorumImpossible reports whether so many of the initial voters now have a new server ID that the rest can never form
+// a quorum.
 func (v listSurvey) quorumImpossible(voters []raftnode.Member) bool {
 	left := len(voters)
 	for _, l := range v.responded {
@@ -309,8 +323,8 @@ func (v listSurvey) quorumImpossible(voters []raftnode.Member) bool {
 	return left <= len(voters)/2
 }
 
-// founding tells one list of nodes from another: nodes that begin with different ones would each have a first log entry
-// of their own, and Raft could not tell. Empty without a list.
+// clusterListHash returns a short hash of the -cluster list, or "" if there is no list. Nodes compare it before they
+// bootstrap: with different lists they could write different first log entries, which Raft would not detect.
 func (o *Options) clusterListHash() string {
 	if len(o.Cluster) == 0 {
 		return ""
@@ -323,14 +337,14 @@ func (o *Options) clusterListHash() string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// bootstrap makes an empty node the member of a new cluster. One that is its only voter notes that before anything is
-// acknowledged.
+// bootstrap writes the initial Raft configuration of a new cluster to this node's empty log. If this node is the only
+// voter, bootstrap also persists its membership, before any write is acknowledged.
 func (m *Member) bootstrap(voters []raftnode.Member) error {
 	err := m.Raft.Bootstrap(voters)
 	if errors.Is(err, raftnode.ErrStopped) && m.Context.Err() != nil {
 		return context.Cause(m.Context)
 	}
-	if err != nil { // that the log is not empty, too: nobody else knows this server's ID
+	if err != nil { // a non-empty log is an error too, since no other node knows this server ID
 		return fmt.Errorf("start a new cluster: %w", err)
 	}
 	if len(voters) == 1 {

@@ -8,8 +8,9 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// A founding voter that has only the first entry becomes another server when a cluster was founded without it, not when
-// its own has begun: without its vote the others of the list could found a second one.
+// TestHasStarted checks that a newly bootstrapped cluster counts as started only if one of its initial voters reports
+// being a member. The other voters must then keep their server IDs, or the remaining listed nodes could bootstrap a
+// second cluster.
 func TestHasStarted(t *testing.T) {
 	t.Parallel()
 	voters := []raftnode.Member{{ID: "n1/00000001"}, {ID: "n2/00000002"}, {ID: "n5/00000005"}}
@@ -24,7 +25,7 @@ func TestHasStarted(t *testing.T) {
 	} {
 		v := listSurvey{responded: []listedNode{{Hello: c.has}}}
 		if got := v.hasStarted(voters); got != c.want {
-			t.Errorf("%s: begun: %v", name, got)
+			t.Errorf("%s: hasStarted = %v, want %v", name, got, c.want)
 		}
 	}
 }

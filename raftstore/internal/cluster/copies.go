@@ -20,39 +20,46 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/replica/batch"
 )
 
-// Copies of a data directory
+// Detecting copies of a data directory
 //
-// A copy has the server ID of its original, so Raft can't tell the two apart. The member is the process that answers
-// at the member's address in the configuration. Every other process with that ID is a copy or a member that has moved.
+// A node that runs on a copy of a data directory has the same server ID as the original, so Raft cannot tell the two
+// apart. The real member is the process that responds at the member's address in the Raft configuration. Any other
+// process with that ID is either a copy or the member at a new address.
 //
-//  1. A node that may not be at its configured address sends and accepts no Raft request until it has asked who is
-//     there. It stops if another process answers with its ID. This protects members of earlier releases too.
-//  2. A node accepts a member at another address, for Raft requests or for a move, only if no other process with that
-//     ID answers at the configured address.
-//  3. It also requires that the log at the new address has every committed entry that the member is known to have had.
-//     This stops an outdated copy while its original is down.
+//  1. A node that might not be at its configured address neither sends nor accepts Raft requests until it has probed
+//     that address. It stops if another process responds there with its ID. This also protects members that run older
+//     releases.
+//  2. A node accepts a member at a different address, for Raft requests or for a move, only if no other process with
+//     that ID responds at the configured address.
+//  3. The Raft log at the new address must also contain every committed entry that the member is known to have stored.
+//     This rejects an outdated copy while the original is down.
 //  4. A node that has a leader accepts no Raft request from a new address until that leader has recorded the move. A
-//     node that has just started waits for its cluster first. So copies that elected a leader can't take it over.
-//  5. A node stops when the leader finds that it is a copy. It records nothing, so it can be started again.
+//     node that has just started first waits to hear from its cluster. Copies that elected their own leader therefore
+//     cannot take over the node.
+//  5. A node stops when the leader finds that it is a copy. It persists nothing about this, so it can be started again.
 //
-// An up-to-date copy that starts while its original is down is a move. The original is then the one that stops.
+// An up-to-date copy that starts while the original is down counts as a move. If the original then returns, the
+// original stops.
 
-// ErrCopy is the reason for which a node stops whose data directory is a copy of a member's.
+// ErrCopy is the error with which a node stops when its data directory is a copy of another member's directory.
 var ErrCopy = errors.New("this data directory is a copy of a cluster member's directory")
 
-// startGrace is for how many times Timing.Doubt a node that has just started waits for its cluster: see rule 4.
+// startGrace is how long a node that has just started waits to hear from its cluster before it accepts members at new
+// addresses, as a multiple of Timing.Leaderless.
 const startGrace = 2
 
-// A copyGuard applies the rules above.
+// A copyGuard detects nodes that run on a copy of a member's data directory, and keeps them out of the cluster. It
+// enforces the rules at the top of this file.
 type copyGuard struct {
 	*Options
-	instance  string // random; tells this process from others with the same server ID
+	instance  string // instance is a random string that distinguishes this process from others with the same server ID.
 	started   time.Time
-	origin    string      // this node's address in the configuration when it started
-	hadLeader atomic.Bool // this node has had a leader
+	origin    string      // origin is the address that the Raft configuration had for this node at startup.
+	hadLeader atomic.Bool // hadLeader is set once this node has known a leader.
 
-	mu       sync.Mutex
-	stored   map[serverid.ID]uint64 // a committed index that each member has had in its log
+	mu sync.Mutex
+	// stored is the highest committed index that each member is known to have had in its Raft log.
+	stored   map[serverid.ID]uint64
 	accepted map[serverid.ID]acceptance
 }
 
@@ -71,10 +78,11 @@ func newCopyGuard(o *Options) *copyGuard {
 	return g
 }
 
-// moved reports whether this node was started at another address than the configuration had.
+// moved reports whether this node was started at an address other than its address in the Raft configuration.
 func (g *copyGuard) moved() bool { return g.origin != g.Address }
 
-// release lets Raft talk to other nodes after the check of rule 1. It reports false if this node is a copy.
+// release checks that this node is not running on a copy of another member's data directory, and then enables Raft
+// traffic. It returns false if this node is a copy.
 func (g *copyGuard) release() bool {
 	if g.stopIfCopy() {
 		return false
@@ -85,12 +93,13 @@ func (g *copyGuard) release() bool {
 	return true
 }
 
-// refuseCopy returns the refusal by which a leader tells a node that it is a copy.
+// refuseCopy returns the error with which a leader tells a node that its data directory is a copy.
 func refuseCopy(format string, args ...any) error {
 	return errs.Refuse("%v: %s", ErrCopy, fmt.Sprintf(format, args...))
 }
 
-// copyReason returns the reason that was given to refuseCopy. Only the text of a refusal passes between nodes.
+// copyReason extracts the reason from an error that refuseCopy created. It parses the error text, because only the text
+// is sent between nodes.
 func copyReason(err error) (reason string, ok bool) {
 	if !errors.Is(err, errs.ErrRefused) {
 		return "", false
@@ -100,12 +109,14 @@ func copyReason(err error) (reason string, ok bool) {
 	return reason[:min(len(reason), maxReason)], ok
 }
 
-// stillRunningReason is the reason for which a node is a copy of the member m.
+// stillRunningReason returns a message saying that the member m is still running at its configured address, which
+// proves that a second process with its ID is a copy.
 func stillRunningReason(m raftnode.Member) string {
 	return fmt.Sprintf("%s is running at %s with the same server ID, %s", m.ID.Name(), m.Address, m.ID)
 }
 
-// probeConfigured greets a member at its address in the configuration.
+// probeConfigured sends a hello request to m at its address in the Raft configuration, ignoring any address that m has
+// announced.
 func (o *Options) probeConfigured(ctx context.Context, m raftnode.Member) (probe.Hello, error) {
 	if m.Address == placeholderAddress(m.ID) || peernet.CheckAddress(m.Address) != nil {
 		return probe.Hello{}, errors.New("the member has no address")
@@ -113,14 +124,15 @@ func (o *Options) probeConfigured(ctx context.Context, m raftnode.Member) (probe
 	return o.Others.Probe(ctx, peernet.Peer{ID: m.ID, Address: m.Address})
 }
 
-// mayBeCopy reports whether another process may be listening at this node's configured address. The copy of a cluster's
-// only member has nobody to harm.
+// mayBeCopy reports whether another process might be listening at this node's configured address. It returns false in a
+// single-member cluster, where a copy can do no harm.
 func (g *copyGuard) mayBeCopy() bool {
 	self, in := g.Raft.Member(g.ID)
 	return in && g.Layer != nil && len(g.Raft.Members()) > 1 && self.Address != g.Listen
 }
 
-// stopIfCopy stops this node if another process has its ID at its configured address, and reports whether it did.
+// stopIfCopy stops this node if another process with the same server ID responds at this node's configured address. It
+// reports whether it stopped the node.
 func (g *copyGuard) stopIfCopy() bool {
 	if !g.mayBeCopy() {
 		return false
@@ -134,8 +146,8 @@ func (g *copyGuard) stopIfCopy() bool {
 	return true
 }
 
-// stopIfRefused stops this node if err is a leader's verdict that it is a copy. The other members must agree on a
-// leader, so that one faulty member can't stop a node.
+// stopIfRefused stops this node, and returns true, if err is a leader's response that this node's data directory is a
+// copy. The other members must agree on who the leader is, so that one faulty member cannot stop a node.
 func (g *copyGuard) stopIfRefused(err error) bool {
 	reason, ok := copyReason(err)
 	if !ok || !agreeOnLeader(g.Others.All(g.Context, g.Replica)) {
@@ -145,12 +157,13 @@ func (g *copyGuard) stopIfRefused(err error) bool {
 	return true
 }
 
-// checkRequester refuses a process that asks in the name of the member m while another process answers as m.
+// checkRequester returns an error if a request claims to come from the member m, but a process with a different
+// instance ID responds at m's configured address.
 func (g *copyGuard) checkRequester(ctx context.Context, m raftnode.Member, instance string) error {
-	if instance == "" { // an earlier release
+	if instance == "" { // older releases send no instance ID
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, g.Timing.Hello/2) // the asker waits for its answer
+	ctx, cancel := context.WithTimeout(ctx, g.Timing.Hello/2) // respond before the requester times out
 	defer cancel()
 	if h, err := g.probeConfigured(ctx, m); err == nil && h.Instance != instance {
 		return refuseCopy("%s", stillRunningReason(m))
@@ -158,8 +171,9 @@ func (g *copyGuard) checkRequester(ctx context.Context, m raftnode.Member, insta
 	return nil
 }
 
-// checkMove applies rules 2 and 3 to a process that claims to be the member m at another address. It returns that
-// process's hello, or nil if the process also answers at the configured address.
+// checkMove verifies that a process which claims to be the member m at a new address is not a copy: the original must
+// not respond, and the Raft log must not be outdated (rules 2 and 3). It returns the process's hello response, or nil
+// if the same process also responds at the configured address.
 func (g *copyGuard) checkMove(ctx context.Context, m raftnode.Member, address string) (*probe.Hello, error) {
 	if m.ID == g.ID {
 		if address != g.Address {
@@ -191,8 +205,8 @@ func (g *copyGuard) checkMove(ctx context.Context, m raftnode.Member, address st
 	return &h, nil
 }
 
-// checkLeadersMove is checkMove on the leader. It also refuses a log with entries from a later term than the leader's:
-// copies have elected the leader that wrote them.
+// checkLeadersMove is the leader's version of checkMove. It also refuses a node whose Raft log has entries from a term
+// newer than the leader's, because only a leader elected by copies could have written them.
 func (g *copyGuard) checkLeadersMove(ctx context.Context, m raftnode.Member, address string) error {
 	h, err := g.checkMove(ctx, m, address)
 	if err != nil || h == nil || h.LastTerm <= g.Raft.Term() {
@@ -204,11 +218,11 @@ func (g *copyGuard) checkLeadersMove(ctx context.Context, m raftnode.Member, add
 	return refuseCopy("its Raft log has entries of term %d, which the cluster has not reached", h.LastTerm)
 }
 
-// accepts reports whether this node may exchange Raft requests with a server at the address that the server announces.
-// It may wait for other nodes.
+// accepts reports whether this node may exchange Raft requests with the server p at the address that p announces. It
+// may block while it probes other nodes.
 func (g *copyGuard) accepts(p peernet.Peer) bool {
 	m, in := g.Raft.Member(p.ID)
-	if !in || m.Address == p.Address { // package raftnode decides about servers that are no members
+	if !in || m.Address == p.Address { // package raftnode filters requests from non-members
 		return true
 	}
 	g.mu.Lock()
@@ -231,7 +245,9 @@ func (g *copyGuard) accepts(p peernet.Peer) bool {
 	return h == nil || !g.waitsForMove(p)
 }
 
-// waitsForMove applies rule 4. A node does not wait for its cluster if it has moved too, or its settings name p.
+// waitsForMove reports whether this node must refuse p at its new address until the leader has recorded the move (rule
+// 4). A node without a leader waits only briefly after startup, and not at all if it has moved too or its -cluster list
+// contains p.
 func (g *copyGuard) waitsForMove(p peernet.Peer) bool {
 	if leader := g.Raft.LeaderID(); leader != "" {
 		return leader != p.ID
@@ -244,16 +260,18 @@ func (g *copyGuard) waitsForMove(p peernet.Peer) bool {
 	return !g.hadLeader.Load() && !g.moved() && time.Since(g.started) < startGrace*g.Timing.Leaderless
 }
 
-// seen makes this node look for a member at the address that the member announces, if accepts allows it.
+// seen records the address that the member p announces, so that this node dials p there. It ignores an address that
+// fails the check for copied data directories.
 func (g *copyGuard) seen(p peernet.Peer) {
 	if g.accepts(p) {
 		g.Layer.Seen(p)
 	}
 }
 
-// noteProgress records which committed entries the leader has, or on the leader, which the followers have.
+// noteProgress records the committed index that the leader is known to have stored. On the leader, it also records that
+// index for each follower.
 func (g *copyGuard) noteProgress() {
-	applied, _ := g.State.Applied() // first: every later leader has these entries
+	applied, _ := g.State.Applied() // read before the leader ID: any later leader has these entries
 	leader := g.Raft.LeaderID()
 	if leader == "" {
 		return
@@ -273,13 +291,14 @@ func (g *copyGuard) noteStored(id serverid.ID, index uint64) {
 	g.stored[id] = max(g.stored[id], index)
 }
 
-// A copyWatch repeats the checks while the node runs, because an original may be unreachable at first.
+// A copyWatch periodically repeats the check for a copied data directory, because the original node may have been
+// unreachable at startup.
 type copyWatch struct{ *Member }
 
-// Every implements [probe.Watcher].
+// Interval implements [probe.Watcher].
 func (w copyWatch) Interval() time.Duration { return w.Timing.Leaderless }
 
-// Look implements [probe.Watcher].
+// Observe implements [probe.Watcher].
 func (w copyWatch) Observe(all probe.Results) {
 	g := w.copies
 	if g.stopIfCopy() {
@@ -292,7 +311,8 @@ func (w copyWatch) Observe(all probe.Results) {
 			continue
 		}
 		g.noteStored(m.ID, m.Hello.Applied)
-		// Copies that were a majority have recorded their own moves. A member that was not copied has another leader.
+		// If a majority of the nodes was copied, the copies have elected a leader and recorded their own moves. A
+		// member that was not copied then reports a different leader, so ask that leader.
 		if !g.moved() || own.ID == "" || m.Hello.Leader.ID == "" || m.Hello.Leader == own {
 			continue
 		}
@@ -304,13 +324,14 @@ func (w copyWatch) Observe(all probe.Results) {
 	}
 }
 
-// answersAtOrigin reports whether another process has this node's ID at the address from which this node moved.
+// answersAtOrigin reports whether another process with this node's server ID responds at the address that this node had
+// before it moved.
 func (g *copyGuard) answersAtOrigin() bool {
 	h, err := g.probeConfigured(g.Context, raftnode.Member{ID: g.ID, Address: g.origin})
 	return err == nil && h.Instance != g.instance
 }
 
-// forgetFormerMembers bounds what the guard remembers.
+// forgetFormerMembers deletes the guard's entries for servers that are no longer members, to bound its memory.
 func (g *copyGuard) forgetFormerMembers() {
 	current := make(map[serverid.ID]bool)
 	for _, m := range g.Raft.Members() {

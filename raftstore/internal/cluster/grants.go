@@ -9,14 +9,14 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/cluster/peerrpc"
 )
 
-// grantTTL is how long a node may wait with joining after a Grant.
+// grantTTL is how long a permission to join the cluster, given by Grant, stays valid.
 const grantTTL = time.Hour
 
-// maxGrants bounds the grants that a node keeps.
+// maxGrants is the maximum number of unused join permissions that a node keeps.
 const maxGrants = 64
 
-// grants are the names of nodes that may join, once. They are kept by the node that was told so, in memory only: after
-// a restart it has to be told again.
+// grants holds the names of the nodes that have a one-time permission to join the cluster. A grant exists only in the
+// memory of the node that received it, so it must be repeated after that node restarts.
 type grants struct {
 	mu    sync.Mutex
 	until map[string]time.Time
@@ -34,13 +34,14 @@ func (g *grants) give(name string, now time.Time) error {
 		}
 	}
 	if len(g.until) >= maxGrants {
-		return errs.Refuse("%d nodes may join already", maxGrants)
+		return errs.Refuse("too many unused grants: the limit is %d", maxGrants)
 	}
 	g.until[name] = now.Add(grantTTL)
 	return nil
 }
 
-// has tells whether a node may join, and ends that if take is true.
+// has reports whether the named node has an unexpired permission to join. If take is true, has also consumes the
+// permission.
 func (g *grants) has(name string, take bool, now time.Time) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -51,7 +52,7 @@ func (g *grants) has(name string, take bool, now time.Time) bool {
 	return ok && !now.After(until)
 }
 
-// Grant lets the node with a name join, once, within an hour. This is for clusters with Options.Grants.
+// Grant permits the named node to join the cluster once, within an hour. It is needed only if Options.Grants is set.
 func (m *Member) Grant(name string) error {
 	if err := m.checkIsMember(); err != nil {
 		return err
@@ -59,20 +60,21 @@ func (m *Member) Grant(name string) error {
 	return m.admission.grants.give(name, time.Now())
 }
 
-// mayJoin tells whether a node of a name may join the cluster that this node leads.
+// mayJoin reports whether the named node may join the cluster that this node leads.
 func (a *admission) mayJoin(ctx context.Context, name string) bool {
 	_, member := a.Raft.Named(name)
 	return !a.Grants || member || a.isListed(name) || a.granted(ctx, request{Name: name, Dry: true, By: a.ID})
 }
 
-// useGrant ends the grant of a node that has been taken in.
+// useGrant consumes, on all members, the join permission of a node that has just been admitted.
 func (a *admission) useGrant(name string) {
 	if a.Grants {
 		a.granted(a.Context, request{Name: name, By: a.ID})
 	}
 }
 
-// granted tells whether any member was told that a node may join, and ends that unless the request is dry.
+// granted reports whether any member holds a join permission for req.Name. It consumes the permission unless req is a
+// dry run.
 func (a *admission) granted(ctx context.Context, req request) (found bool) {
 	found = a.grants.has(req.Name, !req.Dry, time.Now())
 	for _, m := range a.Raft.Members() {

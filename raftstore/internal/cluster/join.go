@@ -15,7 +15,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// join has a cluster take this empty node in, trying its members until one does.
+// join asks the nodes at addresses to admit this empty node to their cluster, and retries until this node is in the
+// Raft configuration.
 func (m *Member) join(addresses []string) {
 	for again := true; again; {
 		if _, in := m.Raft.Member(m.ID); in {
@@ -31,7 +32,7 @@ func (m *Member) join(addresses []string) {
 	}
 }
 
-// joinOnce asks for an admission, and notes it.
+// joinOnce sends one join request and, if the cluster accepts it, persists the admission in node.json.
 func (m *Member) joinOnce(addresses []string) error {
 	if err := m.requestJoin(m.Context, addresses, request{ID: m.ID}); err != nil {
 		return err
@@ -50,7 +51,7 @@ func (m *Member) joinOnce(addresses []string) error {
 	return err
 }
 
-// ask asks a cluster to take a server of this node in.
+// requestJoin sends a join request to the leader of the cluster that is reachable at addresses.
 func (m *Member) requestJoin(ctx context.Context, addresses []string, req request) error {
 	var through []peernet.Peer
 	for _, a := range addresses {
@@ -59,14 +60,15 @@ func (m *Member) requestJoin(ctx context.Context, addresses []string, req reques
 		}
 	}
 	if len(through) == 0 {
-		return errors.New("no address to join through but this node's own")
+		return errors.New("cannot join: the only address given is this node's own")
 	}
 	req.Address, req.SealedBy, req.ReadsLevel = m.Address, m.Keys.Rings(), level.Newest
 	_, err := m.callLeaderVia(ctx, through, peerrpc.OpJoin, req)
 	return err
 }
 
-// MayJoin makes sure, as far as can be known before anything is given up, that another cluster will take this node.
+// MayJoin checks, before this node discards its own state, that it can join the cluster at addresses. It returns an
+// error if the join would be refused, as far as that can be known in advance.
 func (m *Member) MayJoin(ctx context.Context, addresses []string) error {
 	if len(addresses) == 0 {
 		return errs.Refuse("the peer address of a member is needed")
@@ -80,26 +82,27 @@ func (m *Member) MayJoin(ctx context.Context, addresses []string) error {
 		return err
 	}
 	if a := m.admission.lastDryJoin.Load(); a != nil && time.Since(a.when) < m.Timing.Agreement {
-		return errs.Refuse("this node has just agreed to take %s in", a.name)
+		return errs.Refuse("node %s is about to join this node's cluster", a.name)
 	}
 	return m.wouldAdmit(ctx, addresses)
 }
 
-// wouldAdmit asks the cluster at the addresses whether it would admit a new server with this node's name.
+// wouldAdmit sends a dry-run join request to the cluster at addresses. It returns nil if the cluster would admit a new
+// server with this node's name.
 func (m *Member) wouldAdmit(ctx context.Context, addresses []string) error {
-	// A cluster that is electing a leader, or has just taken another node in, will answer in a moment.
+	// Retry briefly, because the cluster may be electing a leader or admitting another node.
 	ctx, cancel := context.WithTimeout(ctx, m.Timing.DryRun)
 	defer cancel()
 	var previous error
 	for {
-		// The node will have another ID when it joins.
+		// Use a fresh server ID, because the node will get a new ID when it joins.
 		next := serverid.New(m.Name, serverid.NewIncarnation())
 		err := m.requestJoin(ctx, addresses, request{ID: next, Dry: true})
 		if err == nil || errors.Is(err, errs.ErrRefused) {
 			return err
 		}
 		if ctx.Err() != nil && previous != nil {
-			return previous // it says what is wrong, while the last attempt was only cut short
+			return previous // the last attempt only timed out, so the previous error says more
 		}
 		if !wait.Poll(ctx, nil) {
 			return err
@@ -108,11 +111,11 @@ func (m *Member) wouldAdmit(ctx context.Context, addresses []string) error {
 	}
 }
 
-// CheckStandalone refuses for a node that is not alone in its cluster.
+// CheckStandalone returns an error unless this node is the only member of its cluster.
 func (o *Options) CheckStandalone() error {
 	switch servers := o.Raft.Members(); {
 	case len(servers) > 1:
-		return errs.Refuse("this node is a member of a cluster already, with %s; it would have to leave first",
+		return errs.Refuse("this node is already a member of a cluster with %s; leave that cluster first",
 			o.Names())
 	case len(servers) == 0:
 		return errs.Refuse("this node is joining a cluster already")
@@ -120,7 +123,7 @@ func (o *Options) CheckStandalone() error {
 	return nil
 }
 
-// belongs refuses what only a member can ask for.
+// checkIsMember returns an error if this node does not belong to a cluster yet.
 func (o *Options) checkIsMember() error {
 	if len(o.Raft.Members()) == 0 {
 		return errs.Refuse("this node is not a member of a cluster yet")
@@ -128,13 +131,13 @@ func (o *Options) checkIsMember() error {
 	return nil
 }
 
-// Leave has the leader take this node out of the cluster.
+// Leave asks the leader to remove this node from the cluster.
 func (m *Member) Leave(ctx context.Context) error {
 	_, err := m.callLeader(ctx, peerrpc.OpDrop, request{ID: m.ID})
 	return err
 }
 
-// MayLeave refuses for a node that is not one of several members.
+// MayLeave returns an error unless this node belongs to a cluster with at least two members.
 func (o *Options) MayLeave() error {
 	switch len(o.Raft.Members()) {
 	case 0:
@@ -145,23 +148,24 @@ func (o *Options) MayLeave() error {
 	return nil
 }
 
-// Remove has the leader take another node out of the cluster.
+// Remove asks the leader to remove the named node, which must not be this node, from the cluster.
 func (m *Member) Remove(ctx context.Context, name string) error {
 	if name == m.Name {
-		return errs.Refuse("%s is this node itself; say leave here instead", name)
+		return errs.Refuse("%s is this node; use leave instead of remove", name)
 	}
 	if err := m.checkIsMember(); err != nil {
 		return err
 	}
 	req := request{Name: name}
-	if other, ok := m.Raft.Named(name); ok { // asked again, the leader knows that this one is gone
+	// Send the server ID, so that a retry succeeds if the member was already removed.
+	if other, ok := m.Raft.Named(name); ok {
 		req = request{ID: other.ID}
 	}
 	_, err := m.callLeader(ctx, peerrpc.OpDrop, req)
 	return err
 }
 
-// Transfer hands leadership to the named voter, or to any when name is empty.
+// Transfer transfers leadership to the named voter, or to any suitable voter if name is empty.
 func (m *Member) Transfer(ctx context.Context, name string) error {
 	if err := m.checkIsMember(); err != nil {
 		return err
@@ -170,12 +174,13 @@ func (m *Member) Transfer(ctx context.Context, name string) error {
 	return err
 }
 
-// Stepdown hands leadership over if this node leads others. It returns when another node leads, or with ctx's error.
+// Stepdown transfers leadership to another voter and waits until there is a new leader or ctx is done. It does nothing
+// if this node is not the leader or is the only voter.
 func (m *Member) Stepdown(ctx context.Context) error {
 	if m.Raft.Role() != raftnode.Leader || m.Raft.SoleVoter() {
 		return nil
 	}
-	// When the others are stopping too, nobody takes over.
+	// Limit the wait, because no node takes over if the whole cluster is shutting down.
 	ctx, cancel := context.WithTimeout(ctx, 3*m.Heartbeat)
 	defer cancel()
 	handOver, err := m.admission.transfer(ctx, "")

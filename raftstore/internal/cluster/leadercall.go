@@ -20,24 +20,26 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// leaderWaitHeartbeats is for how many times Heartbeat a change waits for a leader. A new one takes a few.
+// leaderWaitHeartbeats is how many heartbeat timeouts a membership change waits for a leader. An election takes a few.
 const leaderWaitHeartbeats = 20
 
-// askLeader has the leader do something, whoever that is, trying until it answers, there has been none for long, or ctx
-// is done.
+// callLeader sends a membership request to the current leader, which may be this node. It retries until the leader
+// accepts or refuses the request, the cluster has had no leader for leaderWaitHeartbeats heartbeat timeouts, or ctx is
+// done.
 func (m *Member) callLeader(ctx context.Context, op wire.Op, req request) (out response, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(m.Context, cancel)()
 	req.By = m.ID
-	seen := time.Now()    // when there last was a leader
-	var asked serverid.ID // the leader that was asked first
+	seen := time.Now()    // when a leader was last known
+	var asked serverid.ID // the first leader that the request was sent to
 	for {
 		news := m.Raft.LeaderChanged()
 		if now := m.Raft.LeaderID(); asked == "" {
 			asked = now
 		} else if op == peerrpc.OpTransfer && req.Name == "" && now != "" && now != asked {
-			return out, nil // it has handed over, and its answer was lost; the new leader would hand back
+			// The transfer succeeded but its response was lost. A retry would transfer leadership again.
+			return out, nil
 		}
 		if m.Leads() {
 			out, err = m.admission.do(ctx, op, &req)
@@ -63,22 +65,23 @@ func (m *Member) callLeader(ctx context.Context, op wire.Op, req request) (out r
 	}
 }
 
-// callLeaderVia has the leader do something that other nodes know, be it that of another cluster. They are all asked at
-// once who that is. An error is that of each of them.
+// callLeaderVia asks the nodes in others concurrently who their leader is, and sends the request to that leader. The
+// leader may belong to another cluster. If no attempt succeeds, callLeaderVia returns the errors of all attempts,
+// joined.
 func (m *Member) callLeaderVia(ctx context.Context, others []peernet.Peer, op wire.Op, req request) (out response,
 	err error) {
-	type heard struct {
+	type probed struct {
 		probe.Hello
 		err error
 	}
-	all := make([]heard, len(others))
+	all := make([]probed, len(others))
 	var wg sync.WaitGroup
 	for i, to := range others {
 		wg.Go(func() { all[i].Hello, all[i].err = m.Others.Probe(ctx, to) })
 	}
 	wg.Wait()
-	// A server that one cluster has admitted must not ask another: see split.go.
-	admits := func(h heard) bool { return h.Phase == datadir.PhaseMember && h.Leader.ID != "" && h.KnowsRequester() }
+	// A server that one cluster has already admitted must not try to join a different cluster (see split.go).
+	admits := func(h probed) bool { return h.Phase == datadir.PhaseMember && h.Leader.ID != "" && h.KnowsRequester() }
 	admitted := op == peerrpc.OpJoin && !req.Dry && slices.ContainsFunc(all, admits)
 	var problems []error
 	asked := make(map[peernet.Peer]bool)
@@ -106,9 +109,9 @@ func (m *Member) callLeaderVia(ctx context.Context, others []peernet.Peer, op wi
 	return out, errors.Join(problems...)
 }
 
-var errNotMember = errors.New("the node there is not a member of a cluster")
+var errNotMember = errors.New("the node at this address is not a member of a cluster")
 
-// callLeaderOf has the leader do something that another node knows.
+// callLeaderOf sends a membership request to the leader named in another node's hello response h.
 func (m *Member) callLeaderOf(ctx context.Context, h *probe.Hello, op wire.Op, req *request) (out response, err error) {
 	switch {
 	case h.Phase == datadir.PhaseNew:
@@ -126,8 +129,9 @@ func (m *Member) callLeaderOf(ctx context.Context, h *probe.Hello, op wire.Op, r
 	return out, err
 }
 
-// otherMembers are where the other members may be: each where the configuration has it, or where it was seen. Each
-// answers nobody who means another.
+// otherMembers returns the IDs and addresses of all members except this node. An address that a member announced
+// recently takes precedence over the Raft configuration. A wrong address is harmless, because a server ignores requests
+// for other server IDs.
 func (o *Options) otherMembers() (list []peernet.Peer) {
 	for _, m := range o.Raft.Members() {
 		if m.ID != o.ID {

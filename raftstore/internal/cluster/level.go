@@ -17,47 +17,49 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// levelSpeedup is how many times as often the members are asked after a change of leadership.
+// levelSpeedup is the factor by which members are polled more often for their supported format level just after a
+// leader change.
 const levelSpeedup = 16
 
-// levelWaitRounds is for how many times Timing.Level a node waits for members that do not answer, before it accepts that
-// the level stays as it is.
+// levelWaitRounds is how many Timing.Level intervals a node waits for unreachable members before it stops expecting the
+// cluster's format level to rise.
 const levelWaitRounds = 3
 
-// levels has the leader raise the cluster's level when all members read a greater one: see package level. Every node
-// looks, so that each can say what the level waits for.
+// A levelRaiser raises the cluster's format level (see package level) once all members support a newer one. It runs on
+// every node, so that each can report what blocks the upgrade, but only the leader raises the level.
 type levelRaiser struct {
 	*admission
 	held    atomic.Pointer[HeldLevel]
-	settled atomic.Bool // this node has stopped waiting for the level to rise
+	settled atomic.Bool // settled is set once this node has stopped waiting for the cluster's format level to rise.
 
-	leader      serverid.ID // at the last look
-	changed     time.Time   // since when
-	firstLeader time.Time   // when this node first knew a leader; zero until then
-	term        uint64      // the last term in which this node has looked as the leader
+	leader      serverid.ID // leader is the leader at the last check.
+	changed     time.Time   // changed is when the leader last changed.
+	firstLeader time.Time   // firstLeader is when this node first knew a leader, or zero.
+	term        uint64      // term is the last term in which this node, as the leader, checked the members' levels.
 }
 
-// A HeldLevel says why a cluster's level could be greater and is not.
+// A HeldLevel explains why the cluster's format level is lower than the newest level that this node supports.
 type HeldLevel struct {
-	Why   string // which member does what
-	Reads bool   // a member reads no more
+	Why   string // Why names the members that block the upgrade, each with its reason.
+	Reads bool   // Reads is set if a member's release supports nothing newer than the current level.
 	Since time.Time
 
-	lasting bool // a member holds the level or reads no more; otherwise members are only silent
+	// lasting is set if a member pins the level or runs an older release. Otherwise members are merely unreachable.
+	lasting bool
 }
 
-// HeldLevel is nil while nothing holds the cluster's level.
+// HeldLevel returns what prevents the cluster's format level from rising, or nil if nothing does.
 func (m *Member) HeldLevel() *HeldLevel { return m.levels.held.Load() }
 
-// LevelSettled reports whether this node has no reason to expect that the cluster's level is about to rise. That is so
-// when the node's state has the newest level, when a member prevents a rise, or when the node has waited long enough.
-// Once true, the result stays true.
+// LevelSettled reports whether this node no longer expects the cluster's format level to rise soon. That is the case
+// when its state has the newest level, when a member blocks the upgrade, or when the node has waited long enough. Once
+// true, the result stays true.
 func (m *Member) LevelSettled() bool {
 	return m.levels.settled.Load() || m.State.Level() >= level.Newest
 }
 
-// limitWait settles the level if the cluster has had a leader for a while and the level has not risen. The wait is
-// short if members are silent. It is longer if this node sees no obstacle, though the leader may see one.
+// limitWait stops waiting for the format level to rise once the cluster has had a leader for a while. The wait is short
+// if members are unreachable. It is longer if this node sees no obstacle, although the leader may see one.
 func (l *levelRaiser) limitWait() {
 	if !l.hasLeader() {
 		return
@@ -71,7 +73,8 @@ func (l *levelRaiser) limitWait() {
 	}
 }
 
-// Every is the time between two looks while this node reads more than the cluster's level.
+// Interval implements [probe.Watcher]. It returns 0 once the cluster has the newest format level that this node
+// supports.
 func (l *levelRaiser) Interval() time.Duration {
 	if l.State.Level() >= level.Newest {
 		l.held.Store(nil)
@@ -81,13 +84,14 @@ func (l *levelRaiser) Interval() time.Duration {
 		l.leader, l.changed = now, time.Now()
 	}
 	l.limitWait()
-	if l.Leads() && l.term != l.Raft.Term() { // requests are waiting for the new leader to raise the level
+	if l.Leads() && l.term != l.Raft.Term() { // client requests are waiting for the new leader to raise the level
 		return time.Millisecond
 	}
 	return min(max(time.Since(l.changed), l.Timing.Level/levelSpeedup), l.Timing.Level)
 }
 
-// Look raises the level if nothing is in the way.
+// Observe implements [probe.Watcher]. It records what blocks a format level upgrade, and on the leader raises the level
+// if nothing does.
 func (l *levelRaiser) Observe(all probe.Results) {
 	next, held := l.commonLevel(all)
 	if old := l.held.Load(); held != nil && held.Reads && old != nil && old.Reads {
@@ -105,7 +109,8 @@ func (l *levelRaiser) Observe(all probe.Results) {
 	}
 }
 
-// common gives the greatest level that all members read, or what is in the way of a greater one than now.
+// commonLevel returns the highest format level that all members support. If a member blocks the upgrade, it returns the
+// current level and the reason.
 func (l *levelRaiser) commonLevel(all probe.Results) (next int, held *HeldLevel) {
 	now := l.State.Level()
 	var why []string
@@ -117,8 +122,8 @@ func (l *levelRaiser) commonLevel(all probe.Results) (next int, held *HeldLevel)
 			h = &probe.Hello{Facts: probe.Facts{Self: l.Name, ReadsLevel: level.Newest, HoldsLevel: l.HoldLevel}}
 		}
 		switch {
-		case h == nil || !h.KnowsRequester(): // it tells members only what it reads
-			why = append(why, m.ID.Name()+" does not answer")
+		case h == nil || !h.KnowsRequester(): // a node reveals its supported level only to members
+			why = append(why, m.ID.Name()+" is unreachable")
 		case h.HoldsLevel:
 			why, holds = append(why, m.ID.Name()+" holds it"), true
 		case h.Reads() <= now:
@@ -134,7 +139,8 @@ func (l *levelRaiser) commonLevel(all probe.Results) (next int, held *HeldLevel)
 	return now, &HeldLevel{Why: strings.Join(why, ", "), Reads: old, Since: time.Now(), lasting: old || holds}
 }
 
-// raise has the next log entry bring the cluster to a level, which these members read. Nobody is taken in meanwhile.
+// raise makes the next log entry raise the cluster's format level to the given value, provided that the membership
+// still equals members. It holds configMu, so that no node is admitted concurrently.
 func (l *levelRaiser) raise(members []raftnode.Member, to int) {
 	l.configMu.Lock()
 	defer l.configMu.Unlock()
@@ -142,10 +148,11 @@ func (l *levelRaiser) raise(members []raftnode.Member, to int) {
 		return
 	}
 	l.Raise(to)
-	l.Logger.Info("all members read later formats: they are written from now on", "level", to)
+	l.Logger.Info("raising the cluster level: all members support the newer formats", "level", to)
 }
 
-// recordLevel has node.json say the level of the directory's files. On a full disk, the next tick does.
+// recordLevel writes the format level of the data directory's files to node.json. If the disk is full, the next tick
+// retries.
 func (m *Member) recordLevel() {
 	format := datadir.FormatAt(m.State.Level())
 	if m.Dir.Identity().Format >= format {
@@ -157,7 +164,8 @@ func (m *Member) recordLevel() {
 	}
 }
 
-// CheckSnapshotReadable refuses a member that can't read this node's state: it would be sent the whole again and again.
+// CheckSnapshotReadable returns an error if the given member's release is too old to read a snapshot of this node's
+// state. Without this check, Raft would send the whole snapshot over and over.
 func (m *Member) CheckSnapshotReadable(id serverid.ID, address string) error {
 	now := m.State.Level()
 	if now == level.First {
@@ -165,19 +173,19 @@ func (m *Member) CheckSnapshotReadable(id serverid.ID, address string) error {
 	}
 	h, err := m.Others.Probe(m.Context, peernet.Peer{ID: id, Address: address})
 	if err == nil && h.KnowsRequester() && h.Reads() < now {
-		return fmt.Errorf("%s reads level %d, and the state is of level %d: a later version is needed there", id.Name(),
+		return fmt.Errorf("%s supports only level %d, but the state has level %d: upgrade that node", id.Name(),
 			h.Reads(), now)
 	}
-	return nil // an error is that of the connection, which Raft will find
+	return nil // ignore connection errors, which Raft will run into itself
 }
 
-// checkJoinerLevel refuses a node that does not read what this cluster writes.
+// checkJoinerLevel returns an error if the joining node's release does not support the cluster's format level.
 func (a *admission) checkJoinerLevel(req *request) error {
 	reads := max(req.ReadsLevel, level.First)
 	if now := a.Level(); reads < now {
-		a.PeerLog.WarnOf(req.name(), "a node that wants to join was refused: it runs too early a version", "node",
+		a.PeerLog.WarnOf(req.name(), "join request refused: the node's version is too old", "node",
 			req.name(), "reads", reads, "level", now)
-		return errs.Refuse("this cluster is at level %d, and %s reads %d: start a later version of the program there",
+		return errs.Refuse("this cluster is at level %d, but %s supports only level %d: upgrade that node",
 			now, req.name(), reads)
 	}
 	return nil

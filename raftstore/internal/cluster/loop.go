@@ -14,18 +14,18 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// A loop is the membership loop: what every node does by itself about its place in its cluster.
+// A loop is the background membership task that runs on every node.
 type loop struct {
 	*Member
 	autopilot    autopilot
-	removedSince time.Time // when a leader began to say that this node was removed
+	removedSince time.Time // removedSince is when a leader first reported that this node was removed, or zero.
 }
 
-// run sees to what follows from this node's place in its cluster: the leader removes whom it has to, and hands over
-// when another should lead; every node notes that it has become a member, tells the leader a new address, and finds out
-// when it has been removed.
+// run performs the periodic membership duties until the replica stops. Every node persists that it has become a member,
+// announces a changed address to the leader, and checks whether it was removed. The leader also removes failed members,
+// and transfers leadership if another voter is better suited.
 func (l *loop) run() {
-	defer l.recordLevel() // what has risen since the last tick
+	defer l.recordLevel() // the format level may have risen since the last tick
 	if !l.copies.release() {
 		return
 	}
@@ -33,9 +33,10 @@ func (l *loop) run() {
 	for range wait.Ticks(l.Context, l.Timing.Tick) {
 		l.recordLevel()
 		l.copies.noteProgress()
-		applied, _ := l.State.Applied() // first: the log's configuration may change meanwhile
+		applied, _ := l.State.Applied() // read first, because the Raft configuration may change concurrently
 		self, in := l.Raft.Member(l.ID)
-		// An admission counts when it is committed; a founding, by the first entry, when its cluster has a leader.
+		// A joining node is a member once its admission has committed. An initial voter is a member once the new
+		// cluster has elected a leader.
 		if in && !l.hasOnlyBootstrapEntry() && l.Log.Configured() <= max(applied, 1) {
 			l.recordMembership()
 		}
@@ -61,8 +62,8 @@ func (l *loop) run() {
 	}
 }
 
-// announceAddress tells the leader this node's new address. A node that has moved may not have heard of a leader, which
-// calls it at the old one: then the other members know the leader. If no member knows one, there is none.
+// announceAddress sends this node's new address to the leader. A node that has moved may know no leader, because the
+// leader still dials the old address. In that case it finds the leader through the other members.
 func (l *loop) announceAddress() {
 	ctx, cancel := context.WithTimeout(l.Context, l.Timing.Change)
 	defer cancel()
@@ -77,22 +78,22 @@ func (l *loop) announceAddress() {
 	if !errors.Is(err, errs.ErrRefused) || l.copies.stopIfRefused(err) {
 		return
 	}
-	l.PeerLog.WarnOf(err.Error(), "the cluster does not take this node's address", "address", l.Address, "error", err)
-	if l.Leads() { // the others would look for their leader there
+	l.PeerLog.WarnOf(err.Error(), "the cluster rejected this node's address", "address", l.Address, "error", err)
+	if l.Leads() { // the followers would keep dialing their leader at the old address
 		if err := l.Transfer(ctx, ""); err != nil {
-			l.Logger.Warn("a leader that others can't find did not hand over", "error", err)
+			l.Logger.Warn("cannot transfer leadership after this node's address was rejected", "error", err)
 		}
 	}
 }
 
-// findMembers looks for the other members, and tells those that it finds where this node is, so that they can elect a
-// leader. They may be anywhere that any of them was, or where the settings have them.
+// findMembers searches for the other members and tells them this node's address, so that they can elect a leader. It
+// tries every address in the Raft configuration and in the settings, because members may have swapped addresses.
 func (l *loop) findMembers(ctx context.Context) {
 	if l.Layer == nil {
 		return
 	}
 	var wg sync.WaitGroup
-	for _, address := range l.addresses() { // at once: old addresses may swallow what is sent to them
+	for _, address := range l.addresses() { // probe concurrently, because stale addresses may time out
 		wg.Go(func() {
 			h, err := l.Others.Probe(ctx, peernet.Peer{Address: address})
 			if _, in := l.Raft.Member(h.ID); err != nil || !in || h.ID == l.ID {
@@ -102,14 +103,14 @@ func (l *loop) findMembers(ctx context.Context) {
 			l.copies.seen(there)
 			ctx, cancel := context.WithTimeout(ctx, l.Timing.Hello)
 			defer cancel()
-			// Who does not lead only takes note.
+			// A node that is not the leader only remembers the address, so ignore its error.
 			_ = l.Peers.Call(ctx, there, peerrpc.OpMove, request{ID: l.ID, Address: l.Address}, nil)
 		})
 	}
 	wg.Wait()
 }
 
-// addresses are those at which members may be, but for this node's own.
+// addresses returns every known address at which another member might be listening.
 func (l *loop) addresses() (list []string) {
 	for _, other := range l.Raft.Members() {
 		if other.Address != placeholderAddress(other.ID) {

@@ -1,8 +1,9 @@
-// Package cluster is a replica's place in its cluster: who founds it, joins, votes, leads, moves, leaves and is
-// removed.
+// Package cluster manages a node's cluster membership: bootstrap, joining, promotion to voter, leadership transfer,
+// address changes, leaving and removal.
 //
-// A [Member] does by itself what follows from that place. It asks the leader for changes, and carries them out when it
-// leads (admission).
+// Each node runs one [Member], which performs the background duties, forwards membership requests to the leader, and
+// executes them when it is the leader. The invariants are described in bootstrap.go, admission.go (membership changes),
+// copies.go (copied data directories) and split.go (two clusters on one list).
 package cluster
 
 import (
@@ -23,7 +24,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// Options are what a Member needs. Of those settings that have the same names, raftstore.Config says more.
+// Options configures a Member. Fields that also exist in raftstore.Config are documented there.
 type Options struct {
 	*replica.Replica
 	Dir     *datadir.Dir
@@ -31,51 +32,60 @@ type Options struct {
 	Others  *probe.Prober
 	Keys    *sealer.Sealer
 	Logger  *slog.Logger
-	PeerLog *ratelog.Logger // of what the peer port hears
-	Tasks   *sync.WaitGroup // has what may end the replica, which would wait for itself
+	PeerLog *ratelog.Logger // PeerLog rate-limits warnings caused by peers.
+	// Tasks tracks goroutines that may stop the replica. They cannot run under Replica.Go, because stopping would then
+	// wait for itself.
+	Tasks *sync.WaitGroup
 
 	Name      string
-	Address   string // of this node, as its cluster knows it
-	Listen    string // the address of its peer port
+	Address   string // Address is the address that this node advertises to the cluster.
+	Listen    string // Listen is the address on which this node listens for peers.
 	Cluster   []Listed
 	Join      []string
 	Cleanup   time.Duration
 	SlowDisk  time.Duration
 	Heartbeat time.Duration
 	HoldLevel bool
-	Grants    bool // a node that is neither a member nor in Cluster has to be granted
-	Timing    Timing
+	// Grants requires a joining node to have a permission from Grant, unless it is already a member or is in Cluster.
+	Grants bool
+	Timing Timing
 
-	Fail      func(error)         // the node can't go on
-	OnRemoved func(reason string) // the cluster has removed this node
-	OnCopy    func(reason string) // this node runs on a copy of a member's directory
-	// JoinIfEmpty makes this node, which stands alone, join through the addresses unless it has data.
+	Fail      func(error)         // Fail stops the node after a fatal error.
+	OnRemoved func(reason string) // OnRemoved is called when the cluster has removed this node.
+	// OnCopy is called when this node turns out to run on a copy of a member's data directory.
+	OnCopy func(reason string)
+	// JoinIfEmpty makes this standalone node join the cluster at addresses, unless the node has data.
 	JoinIfEmpty func(addresses []string) error
-	// LeaveAndJoin makes this node leave its cluster, unless that has data, and join through the addresses.
+	// LeaveAndJoin makes this node leave its cluster and join the cluster at addresses, unless its cluster has data.
 	LeaveAndJoin func(addresses []string) error
-	// Withdraw makes this node another server, if harmless still says so when Raft takes nothing any more. It is false
-	// when the node is busy with something else.
-	Withdraw         func(harmless func() bool) bool
-	Joining          func() bool                // the replica is about to be given up, to join another cluster
-	Status           func(member bool) any      // raftstore.Status for another node
-	QuorumLossReason func(probe.Results) string // why there can be no leader any more; empty if there can
+	// Withdraw gives this node a new server ID, provided that harmless still returns true after Raft has stopped. It
+	// returns false if the node is busy with another operation.
+	Withdraw func(harmless func() bool) bool
+	// Joining reports whether this node is about to discard its replica to join another cluster.
+	Joining func() bool
+	// Status returns the raftstore.Status to send to another node, which may or may not be a member.
+	Status func(member bool) any
+	// QuorumLossReason explains why no leader can ever be elected again, or returns "" if one still can.
+	QuorumLossReason func(probe.Results) string
 }
 
-// A Listed is a node of a cluster that starts together.
+// A Listed is one entry of the -cluster list, which names the nodes that bootstrap a cluster together.
 type Listed struct{ Name, Address string }
 
-// A Member is a replica's place in its cluster. Make it with [New]. Any goroutine may use it.
+// A Member manages one replica's membership in its cluster. Create it with [New]. It is safe for concurrent use.
 type Member struct {
 	*Options
-	admission    *admission
-	levels       *levelRaiser
-	copies       *copyGuard
-	split        *splitWatch
-	reason       reason
-	foundCluster atomic.Bool // this node has found a cluster to join, and takes no part in founding one
+	admission *admission
+	levels    *levelRaiser
+	copies    *copyGuard
+	split     *splitWatch
+	reason    reason
+	// foundCluster is set once this node has discovered an existing cluster to join. It then refuses to take part in a
+	// bootstrap.
+	foundCluster atomic.Bool
 }
 
-// New makes a Member of a replica, which does nothing by itself until Start.
+// New returns a Member for the replica in o. No background work runs until Start is called.
 func New(o Options) *Member {
 	a := &admission{Options: &o, copies: newCopyGuard(&o)}
 	m := &Member{Options: &o, admission: a, levels: &levelRaiser{admission: a}, copies: a.copies}
@@ -83,18 +93,20 @@ func New(o Options) *Member {
 	return m
 }
 
-// Start has the member do what it does by itself, until the replica stops. another tells that the node has to become
-// another server first: it was started differently before, and may be one of its cluster's voters then.
+// Start launches the background membership tasks, which run until the replica stops, and bootstraps or joins a cluster
+// if needed. If another is true, the caller must first give the node a new server ID: the node took part in a bootstrap
+// under earlier settings, and may be a voter of that cluster.
 func (m *Member) Start(watchers ...probe.Watcher) (another bool, err error) {
 	m.Go((&loop{Member: m, autopilot: autopilot{admission: m.admission}}).run)
 	m.Go(func() {
 		m.Others.Watch(m.Replica, m.Timing.Tick, append(watchers,
-			&promotion{admission: m.admission}, m.levels, &quorumLossDetector{Member: m, lastLeader: time.Now()}, copyWatch{m}, m.split))
+			&promotion{admission: m.admission}, m.levels, &quorumLossDetector{Member: m, lastLeader: time.Now()},
+			copyWatch{m}, m.split))
 	})
 	id := m.Dir.Identity()
 	switch servers := m.Raft.Members(); {
 	case m.Raft.SoleVoter():
-		m.Raft.StartElection(m.Context) // there is no leader to wait for
+		m.Raft.StartElection(m.Context) // the only voter need not wait for an election timeout
 		return false, nil
 	case m.hasOnlyBootstrapEntry():
 		m.Tasks.Go(bootstrapper{m}.watch)
@@ -106,7 +118,7 @@ func (m *Member) Start(watchers ...probe.Watcher) (another bool, err error) {
 	if len(join) == 0 {
 		join = m.Join
 	}
-	if id.Phase == datadir.PhaseAdmitted { // the members may have moved since
+	if id.Phase == datadir.PhaseAdmitted { // the members may have moved since this node was admitted
 		join = slices.Concat(join, m.Join, m.listedAddresses())
 	}
 	switch {
@@ -125,7 +137,7 @@ func (m *Member) Start(watchers ...probe.Watcher) (another bool, err error) {
 	return false, nil
 }
 
-// recordMembership notes in node.json that this node is in a cluster.
+// recordMembership persists in node.json that this node has become a member of a cluster.
 func (m *Member) recordMembership() {
 	if p := m.Dir.Identity().Phase; p != datadir.PhaseNew && p != datadir.PhaseAdmitted {
 		return
@@ -138,12 +150,12 @@ func (m *Member) recordMembership() {
 	m.setJoinReason("", "")
 	what := "member of a cluster"
 	if !m.Raft.Voter(m.ID) {
-		what = "taken into a cluster; this node votes when it has caught up"
+		what = "joined a cluster; this node becomes a voter when it has caught up"
 	}
 	m.Logger.Info(what, "node", m.Name, "id", m.ID, "members", m.Names())
 }
 
-// Names are the members', for people.
+// Names returns the members' names as a comma-separated list, for use in messages.
 func (o *Options) Names() string {
 	var names []string
 	for _, m := range o.Raft.Members() {
@@ -152,7 +164,8 @@ func (o *Options) Names() string {
 	return strings.Join(names, ", ")
 }
 
-// hasLeader tells whether this node leads or follows a leader, be it one that its log does not have yet.
+// hasLeader reports whether this node is the leader or follows one, even a leader that is not yet in this node's Raft
+// configuration.
 func (o *Options) hasLeader() bool { return o.Raft.LeaderID() != "" }
 
 // leader returns the leader that this node follows, or this node if it leads.
@@ -164,7 +177,7 @@ func (o *Options) leader() (peernet.Peer, bool) {
 	return leader, ok
 }
 
-// listed are the addresses of the nodes that start together.
+// listedAddresses returns the addresses in the -cluster list.
 func (o *Options) listedAddresses() (list []string) {
 	for _, l := range o.Cluster {
 		list = append(list, l.Address)
@@ -172,7 +185,7 @@ func (o *Options) listedAddresses() (list []string) {
 	return list
 }
 
-// lists tells whether a node of a name is one of those that start together.
+// isListed reports whether the -cluster list contains a node with the given name.
 func (o *Options) isListed(name string) bool {
 	return slices.ContainsFunc(o.Cluster, func(l Listed) bool { return l.Name == name })
 }

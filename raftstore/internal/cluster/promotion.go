@@ -8,17 +8,19 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// A promotion has the leader make a voter of each nonvoter that has what the leader had applied before. One at a time,
-// the next when all voters have the last in their logs: voters that don't know each other's votes could not elect one
-// of them.
+// A promotion runs on the leader and promotes nonvoters that have caught up to voters. It promotes one node at a time,
+// and waits until all voters have stored the previous promotion. Voters that do not know each other as voters could not
+// elect a leader.
 type promotion struct {
 	*admission
-	before uint64    // what this node had applied at the last look; 0: there was none lately
-	last   uint64    // the log index of the last promotion
-	when   time.Time // of that
+	// before is the leader's applied index at the previous check, which a nonvoter must reach. It is 0 if there was no
+	// recent check.
+	before uint64
+	last   uint64    // last is the Raft log index of the last promotion.
+	when   time.Time // when is the time of the last promotion.
 }
 
-// Every is the time between two looks while this node leads and a member does not vote.
+// Interval implements [probe.Watcher]. It returns 0 unless this node is the leader and the cluster has a nonvoter.
 func (p *promotion) Interval() time.Duration {
 	all := p.Raft.Members()
 	if voters, _ := raftnode.Count(all); p.Leads() && voters < len(all) {
@@ -28,19 +30,19 @@ func (p *promotion) Interval() time.Duration {
 	return 0
 }
 
-// Look makes one of them a voter.
+// Observe implements [probe.Watcher]. It promotes at most one nonvoter that has caught up.
 func (p *promotion) Observe(all probe.Results) {
 	before := p.before
 	p.before, _ = p.State.Applied()
 	for _, m := range all {
 		h := m.Hello
 		if m.Voter || before == 0 || h == nil || h.Phase == datadir.PhaseNew || h.Applied < before ||
-			!p.Keys.Compatible(h.SealedBy) { // its key is another than it joined with
+			!p.Keys.Compatible(h.SealedBy) { // the node's encryption key has changed since it joined
 			continue
 		}
 		if lacks := p.laggingVoter(all); lacks != "" {
-			p.Logger.Debug("a node that has caught up does not vote yet: another voter has not heard of the last one "+
-				"that was made a voter",
+			p.Logger.Debug("promotion delayed: another voter has not yet stored "+
+				"the previous promotion",
 				"node", m.ID.Name(), "waits for", lacks)
 			return
 		}
@@ -49,7 +51,8 @@ func (p *promotion) Observe(all probe.Results) {
 	}
 }
 
-// lacking names a voter whose log does not have the last promotion.
+// laggingVoter returns the name of a voter that has not yet stored the last promotion in its Raft log, or "" if there
+// is none. An unreachable voter counts only for Timing.Promotion.
 func (p *promotion) laggingVoter(all probe.Results) string {
 	for _, m := range all {
 		if p.last == 0 || !m.Voter || m.ID == p.ID {
@@ -70,9 +73,9 @@ func (p *promotion) promote(m raftnode.Member) {
 	}
 	index, err := p.Raft.Promote(m)
 	if err != nil {
-		p.Logger.Warn("a node that has caught up was not made a voter", "node", m.ID.Name(), "error", err)
+		p.Logger.Warn("cannot promote a caught-up node to voter", "node", m.ID.Name(), "error", err)
 		return
 	}
 	p.last, p.when = index, time.Now()
-	p.Logger.Info("a node has caught up and votes", "node", m.ID.Name(), "id", m.ID, "address", m.Address)
+	p.Logger.Info("node has caught up and is now a voter", "node", m.ID.Name(), "id", m.ID, "address", m.Address)
 }

@@ -8,23 +8,23 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// replacedWaitFactor is for how many times Timing.Doubt a node is without a leader before it believes that its cluster
-// goes on without it.
+// replacedWaitFactor is how long a node must be without a leader, as a multiple of Timing.Leaderless, before it accepts
+// that its cluster was recovered without it.
 const replacedWaitFactor = 5
 
-// A losses finds out what has become of members that do not answer: whether they have lost their directories, and too
-// many for a leader ever to be elected again; and whether they go on without this node, in a cluster that was
-// recovered.
+// A quorumLossDetector investigates unreachable members. It detects that so many of them have lost their data
+// directories that no leader can ever be elected. It also detects that they were recovered into a new cluster without
+// this node.
 type quorumLossDetector struct {
 	*Member
-	lastLeader  time.Time // when there last was a leader
-	twoClusters bool      // that was said
+	lastLeader  time.Time // lastLeader is when this node last knew a leader.
+	twoClusters bool      // twoClusters is set once the error about two clusters has been logged.
 }
 
-// Every is the time between two looks.
+// Interval implements [probe.Watcher].
 func (d *quorumLossDetector) Interval() time.Duration { return d.Timing.Leaderless }
 
-// Look asks who is in the places of members that do not answer.
+// Observe implements [probe.Watcher]. It checks which nodes now respond at the addresses of unreachable members.
 func (d *quorumLossDetector) Observe(all probe.Results) {
 	if d.hasLeader() {
 		d.lastLeader = time.Now()
@@ -37,7 +37,8 @@ func (d *quorumLossDetector) Observe(all probe.Results) {
 		if d.hasLeader() {
 			d.logTwoClusters(m.Replacement.Name())
 		} else if time.Since(d.lastLeader) >= replacedWaitFactor*d.Timing.Leaderless {
-			d.OnRemoved("the cluster was recovered from what " + m.Replacement.Name() + " had, and goes on without this node")
+			d.OnRemoved("the cluster was recovered from the data of " + m.Replacement.Name() +
+				" and continues without this node")
 			return
 		}
 	}
@@ -48,11 +49,11 @@ func (d *quorumLossDetector) Observe(all probe.Results) {
 	d.setStuck(why)
 }
 
-// replaced tells whether a node says that this one, self, has no part any more in its cluster, which was recovered from
-// what another member had.
+// replaced reports whether by, the hello response of a node that has a member's name, says that the cluster was
+// recovered without the server self.
 //
-// A majority that has a leader goes on: it has what was acknowledged, and neither a recovery by mistake nor a member
-// that has gone mad may end it. Nor may they while it elects another leader.
+// The caller must not stop this node while it has a leader or is electing one. A working majority has all acknowledged
+// writes, and must survive both a mistaken recovery and a faulty member.
 func replaced(self serverid.ID, all probe.Results, by *probe.Hello) bool {
 	return by != nil && slices.Contains(by.Replaced, self) &&
 		slices.ContainsFunc(all, func(m probe.Result) bool { return m.ID.Name() == by.Name() })
@@ -61,7 +62,7 @@ func replaced(self serverid.ID, all probe.Results, by *probe.Hello) bool {
 func (d *quorumLossDetector) logTwoClusters(other string) {
 	if !d.twoClusters {
 		d.twoClusters = true
-		d.Logger.Error("there are two clusters: one was recovered from what a member had, while the others go on; "+
-			"stop one of the two, and empty its directories", "recovered from", other)
+		d.Logger.Error("there are two clusters: one was recovered from a member's data while the original kept "+
+			"running; stop one of the two, and empty its directories", "recovered from", other)
 	}
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// A node has no part any more in a cluster that was recovered without it, if a member of that name says so.
+// TestReplaced checks that a node believes that its cluster was recovered without it only if a node with a member's
+// name says so.
 func TestReplaced(t *testing.T) {
 	t.Parallel()
 	all := probe.Results{{Member: raftnode.Member{ID: "n1/00000001"}}, {Member: raftnode.Member{ID: "n2/00000002"}}}
@@ -16,13 +17,13 @@ func TestReplaced(t *testing.T) {
 		by   probe.Hello
 		want bool
 	}{
-		"nobody is there":         {probe.Hello{}, false},
+		"no response":             {probe.Hello{}, false},
 		"a recovered member":      {probe.Hello{ID: "n2/0000000f", Replaced: []serverid.ID{"n1/00000001"}}, true},
 		"it has replaced another": {probe.Hello{ID: "n2/0000000f", Replaced: []serverid.ID{"n3/00000003"}}, false},
 		"it never was a member":   {probe.Hello{ID: "n4/0000000f", Replaced: []serverid.ID{"n1/00000001"}}, false},
 	} {
 		if got := replaced("n1/00000001", all, &c.by); got != c.want {
-			t.Errorf("%s: %v", what, got)
+			t.Errorf("%s: got %v, want %v", what, got, c.want)
 		}
 	}
 }

@@ -7,32 +7,32 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// A reason is why a node has not been taken into a cluster yet, or has no leader.
+// A reason holds the explanations of why this node has not joined a cluster yet, or can never have a leader again.
 type reason struct {
-	mu        sync.Mutex // never held while a disk is waited for
-	notJoined string     // why it has not been taken in
-	kind      string     // of joins; it stays the same while the details change
-	stuck     string     // why there can be no leader any more
+	mu        sync.Mutex // mu is never held during disk I/O.
+	notJoined string     // notJoined explains why this node has not been admitted to a cluster.
+	kind      string     // kind is the category of notJoined. It stays the same while the details change.
+	stuck     string     // stuck explains why no leader can be elected any more.
 }
 
-// Reason is why this node has not been taken into a cluster yet, and why there can be no leader any more. Both are
-// empty where all is well.
+// Reason returns why this node has not been admitted to a cluster yet (joins), and why no leader can be elected any
+// more (stuck). Both are empty on a healthy member.
 func (m *Member) Reason() (joins, stuck string) {
 	m.reason.mu.Lock()
 	defer m.reason.mu.Unlock()
 	return m.reason.notJoined, m.reason.stuck
 }
 
-// maxReason bounds the reason that a node gives for not being a member.
+// maxReason is the maximum length, in bytes, of the explanation of why a node is not a member.
 const maxReason = 4 << 10
 
-// setJoinReason notes why this node has not been taken into a cluster. The details may change at any time: the reason is
-// logged when its kind is another than before, unless the kind is empty.
+// setJoinReason records why this node has not been admitted to a cluster. Because the details change often, it logs a
+// warning only when kind changes to a new non-empty value.
 func (m *Member) setJoinReason(kind, why string) {
-	why = strings.ReplaceAll(why, "\n", "; ") // of several addresses, one each
-	why = why[:min(len(why), maxReason)]      // other nodes have a say in it, and are told it
+	why = strings.ReplaceAll(why, "\n", "; ") // a joined error has one line per address
+	why = why[:min(len(why), maxReason)]      // the text may come from peers, and is sent to peers
 	m.reason.mu.Lock()
-	if m.Dir.Identity().Phase == datadir.PhaseMember { // it was taken in while somebody found out why it was not
+	if m.Dir.Identity().Phase == datadir.PhaseMember { // this node was admitted in the meantime
 		kind, why = "", ""
 	}
 	changed := m.reason.kind != kind
@@ -43,7 +43,7 @@ func (m *Member) setJoinReason(kind, why string) {
 	}
 }
 
-// setStuck notes why there can be no leader, empty if there can.
+// setStuck records why no leader can be elected any more. An empty string clears the reason.
 func (m *Member) setStuck(why string) {
 	m.reason.mu.Lock()
 	news := m.reason.stuck == "" && why != ""

@@ -9,7 +9,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// waiting is a member whose node has just come to a phase.
+// newMemberInPhase returns a Member whose data directory is in the given phase.
 func newMemberInPhase(t *testing.T, phase datadir.Phase) *Member {
 	dir, err := datadir.Open(t.TempDir())
 	testutil.OK(t, err)
@@ -19,20 +19,22 @@ func newMemberInPhase(t *testing.T, phase datadir.Phase) *Member {
 	return &Member{Options: &Options{Dir: dir, Logger: slog.New(slog.DiscardHandler)}}
 }
 
-// What a member gives as its reason may be a megabyte.
+// TestReasonIsBounded checks that the reason for not having joined is truncated, since a peer can supply up to a
+// megabyte of text.
 func TestReasonIsBounded(t *testing.T) {
 	m := newMemberInPhase(t, datadir.PhaseNew)
 	m.setJoinReason("", strings.Repeat("no ", 1<<18))
 	if why, _ := m.Reason(); len(why) != maxReason {
-		t.Errorf("the reason has %d bytes", len(why))
+		t.Errorf("got a reason of %d bytes, want %d", len(why), maxReason)
 	}
 }
 
-// Who waits for the cluster may note the reason when it has just taken this node in. A member has none.
+// TestMemberHasNoJoinReason checks that a reason for not having joined is discarded if it is set just after the node
+// became a member.
 func TestMemberHasNoJoinReason(t *testing.T) {
 	m := newMemberInPhase(t, datadir.PhaseMember)
 	m.setJoinReason("", "waiting for the cluster's nodes to be up")
 	if why, _ := m.Reason(); why != "" {
-		t.Errorf("a member says: %s", why)
+		t.Errorf("got reason %q for a member, want none", why)
 	}
 }

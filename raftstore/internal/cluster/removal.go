@@ -11,10 +11,11 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/replica/batch"
 )
 
-// drop takes a member out of the cluster. A leader that is to go hands over first.
+// drop validates a request to remove a member and returns a function that executes it. If the member is the leader, the
+// function transfers leadership and returns batch.ErrRetry.
 func (a *admission) drop(ctx context.Context, req *request) (ready func() error, err error) {
 	if req.ID != "" && !req.ID.Valid() {
-		return nil, errs.Refuse("%q is not a node's ID", req.ID)
+		return nil, errs.Refuse("%q is not a valid server ID", req.ID)
 	}
 	m, ok := a.Raft.Member(req.ID)
 	if req.ID == "" {
@@ -24,7 +25,7 @@ func (a *admission) drop(ctx context.Context, req *request) (ready func() error,
 		if _, other := a.Raft.Named(req.name()); other {
 			return nil, errs.Refuse("the node called %s was replaced by another", req.name())
 		}
-		return func() error { return nil }, nil // it left, asked again since the answer was lost
+		return func() error { return nil }, nil // already removed; this is a retry after a lost response
 	}
 	if !ok {
 		return nil, errs.Refuse("there is no node %s; the members are %s", req.Name, a.Names())
@@ -52,21 +53,21 @@ func (a *admission) drop(ctx context.Context, req *request) (ready func() error,
 	return func() error { return a.Raft.Remove(m.ID) }, nil
 }
 
-// checkIsDown refuses to remove a member that answers because another one says so: that one may have gone mad, and a node
-// that was removed ends for good.
+// checkIsDown returns an error if the member m is still reachable. It guards removals requested by another member,
+// because the requester may be faulty and a removed node stops permanently.
 func (a *admission) checkIsDown(ctx context.Context, m raftnode.Member) error {
-	if m.ID == a.ID { // which removes others for its own users, but never itself
-		return errs.Refuse("%s is up, and leads: let it leave", a.Name)
+	if m.ID == a.ID { // the leader never removes itself at another member's request
+		return errs.Refuse("%s is running and is the leader: run leave on that node", a.Name)
 	}
 	if !a.isReachable(ctx, m) {
 		return nil
 	}
-	return errs.Refuse("%s answers node %s, which leads: let it leave, or remove it on %[2]s itself", m.ID.Name(),
+	return errs.Refuse("%s is still reachable from the leader %s: run leave on %[1]s, or remove on %[2]s", m.ID.Name(),
 		a.Name)
 }
 
-// checkQuorumWithout refuses to remove a voter when too few of the others are up: the cluster could not go on, nor be helped
-// by adding nodes.
+// checkQuorumWithout returns an error unless a majority of the voters other than id is reachable. Otherwise removing id
+// would leave a cluster that can neither commit nor add nodes.
 func (a *admission) checkQuorumWithout(ctx context.Context, id serverid.ID) error {
 	voters, up := 0, 0
 	var down []string

@@ -12,11 +12,12 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// removalWaitFactor is for how many times Timing.Doubt a removal waits for voters that do not answer.
+// removalWaitFactor is how long a node waits for unreachable voters to confirm its removal, as a multiple of
+// Timing.Leaderless.
 const removalWaitFactor = 20
 
-// checkRemoved asks the cluster whether this node still belongs to it, and where. Only the leader's word counts. A node
-// that never belonged to it asks to be taken in.
+// checkRemoved asks the leader whether this node is still a member, and at which address. It stops the node if the
+// removal is confirmed. A node that was never a member asks to join instead.
 func (l *loop) checkRemoved() {
 	ctx, cancel := context.WithTimeout(l.Context, 2*l.Timing.Hello)
 	defer cancel()
@@ -25,11 +26,12 @@ func (l *loop) checkRemoved() {
 		return
 	}
 	if err != nil && !errors.Is(err, errs.ErrRefused) {
-		// The others may have moved, or have taken this node's address for another's, and look for it nowhere.
+		// The other members may have moved. They may also have assigned this node's address to another member, and so
+		// have no address for this node.
 		l.findMembers(l.Context)
 	}
 	if err == nil && out.Member && out.Address != l.Address {
-		l.announceAddress() // nobody calls here, as long as the others have another one
+		l.announceAddress() // the other members are still dialing the old address
 	}
 	if out.Member {
 		l.removedSince = time.Time{}
@@ -41,7 +43,7 @@ func (l *loop) checkRemoved() {
 	if !agreeOnLeader(all) {
 		return
 	}
-	if l.Dir.Identity().Fresh() { // nobody has taken this node in: the admission in its log was never committed
+	if l.Dir.Identity().Fresh() { // the admission in this node's Raft log was never committed
 		if err := l.joinOnce(l.addresses()); err != nil {
 			l.setJoinReason(err.Error(), err.Error())
 		}
@@ -52,9 +54,9 @@ func (l *loop) checkRemoved() {
 	}
 }
 
-// agreeOnLeader tells whether more nodes name one leader than contradict: one that has gone mad could say that it
-// leads. Who takes no part in the cluster any more knows of no leader, and does not contradict: the status, which is
-// for members, is missing in what such a node and this one say to each other.
+// agreeOnLeader reports whether more nodes name the same leader than contradict it. This guards against a faulty node
+// that claims to be the leader. A node that does not regard this node as a member, for example because it was removed
+// itself, does not count as contradicting.
 func agreeOnLeader(all probe.Results) bool {
 	names := make(map[serverid.ID]int)
 	var leader serverid.ID
@@ -75,15 +77,16 @@ func agreeOnLeader(all probe.Results) bool {
 	return names[leader] > against
 }
 
-// confirmed tells whether this node was removed as a leader says, by what other nodes have answered.
+// removalConfirmed reports whether the other nodes' hello responses confirm a leader's claim that this node was
+// removed.
 //
-// A node that was removed ends for good, so the word of one that has gone mad must not be enough: most other voters of
-// the last configuration that this node has must say so too. They do so in their answer to hello, as in every release:
-// who takes part in the cluster names its leader, and says how it is to members only.
+// A removed node stops permanently, so the claim of one possibly faulty node is not enough. A majority of the other
+// voters in this node's last configuration must agree. A voter agrees by naming a leader while withholding its status,
+// which every release sends only to members.
 //
-// Voters that are silent may have been removed too, or be lost, and would never confirm what is true. After a minute
-// nobody waits for them any more. If one that has gone mad is the only other node which answers for so long, the
-// cluster has no majority without it, and has to be recovered in any case: Recover takes a node that was removed.
+// Unreachable voters may have been removed or lost themselves, and would never confirm. So the claim is accepted
+// without them after a minute. If a faulty node is the only one that responds for that long, the cluster has no quorum
+// without it and must be recovered anyway, and Recover accepts a removed node.
 func (l *loop) removalConfirmed(all probe.Results) bool {
 	if l.removedSince.IsZero() {
 		l.removedSince = time.Now()
@@ -94,8 +97,8 @@ func (l *loop) removalConfirmed(all probe.Results) bool {
 	return time.Since(l.removedSince) > removalWaitFactor*l.Timing.Leaderless
 }
 
-// majorityConfirms tells whether most voters say that the node self is no member. For a voter that has lost its disk, the
-// node of that name does which is in its place. self does not count.
+// majorityConfirms reports whether a majority of the voters other than self say that self is not a member. If a voter
+// has lost its disk, the node with the same name at its address counts instead.
 func majorityConfirms(self serverid.ID, all probe.Results) bool {
 	voters, confirm := 0, 0
 	for _, m := range all {
@@ -103,7 +106,8 @@ func majorityConfirms(self serverid.ID, all probe.Results) bool {
 			continue
 		}
 		voters++
-		if h := cmp.Or(m.Hello, m.Replacement); h != nil && h.Name() == m.ID.Name() && h.Leader.ID != "" && !h.KnowsRequester() {
+		h := cmp.Or(m.Hello, m.Replacement)
+		if h != nil && h.Name() == m.ID.Name() && h.Leader.ID != "" && !h.KnowsRequester() {
 			confirm++
 		}
 	}

@@ -10,7 +10,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// says is the answer of a node that names a leader, to a node that is a member or not.
+// helloFrom returns a probe result in which the voter id names leader as its leader. member says whether the voter
+// regards the requester as a member.
 func helloFrom(id, leader serverid.ID, member bool) probe.Result {
 	h := &probe.Hello{ID: id, Leader: peernet.Peer{ID: leader}}
 	if member {
@@ -19,29 +20,30 @@ func helloFrom(id, leader serverid.ID, member bool) probe.Result {
 	return probe.Result{Member: raftnode.Member{ID: id, Voter: true}, Hello: h}
 }
 
-// Members that are in their places outvote one that says to lead. Nodes that were removed themselves have no say.
+// TestAgreeOnLeader checks that working members can outvote a node that falsely claims to be the leader, and that
+// removed nodes do not count against a leader.
 func TestAgreeOnLeader(t *testing.T) {
 	for what, c := range map[string]struct {
-		heard  probe.Results
-		agrees bool
+		results probe.Results
+		agrees  bool
 	}{
-		"nobody answers":              {probe.Results{{Err: io.EOF}}, false},
-		"there is no leader":          {probe.Results{helloFrom("n1", "", true), helloFrom("n2", "", true)}, false},
-		"this node was removed":       {probe.Results{helloFrom("n1", "n1", false), helloFrom("n2", "n1", false)}, true},
-		"one is mad":                  {probe.Results{helloFrom("n1", "n1", false), helloFrom("n2", "", true)}, false},
-		"one is mad, another leads":   {probe.Results{helloFrom("n1", "n1", false), helloFrom("n2", "n2", true)}, false},
-		"another was removed as well": {probe.Results{helloFrom("n1", "n1", false), helloFrom("n2", "", false)}, true},
-		"another was away as well": {probe.Results{helloFrom("n1", "n1", false), helloFrom("n4", "n1", false),
+		"no responses":        {probe.Results{{Err: io.EOF}}, false},
+		"there is no leader":  {probe.Results{helloFrom("n1", "", true), helloFrom("n2", "", true)}, false},
+		"this node is out":    {probe.Results{helloFrom("n1", "n1", false), helloFrom("n2", "n1", false)}, true},
+		"one is faulty":       {probe.Results{helloFrom("n1", "n1", false), helloFrom("n2", "", true)}, false},
+		"two claim to lead":   {probe.Results{helloFrom("n1", "n1", false), helloFrom("n2", "n2", true)}, false},
+		"another was removed": {probe.Results{helloFrom("n1", "n1", false), helloFrom("n2", "", false)}, true},
+		"another was down": {probe.Results{helloFrom("n1", "n1", false), helloFrom("n4", "n1", false),
 			helloFrom("n2", "", true)}, true},
 	} {
-		if got := agreeOnLeader(c.heard); got != c.agrees {
+		if got := agreeOnLeader(c.results); got != c.agrees {
 			t.Errorf("%s: %v", what, got)
 		}
 	}
 }
 
-// One voter's word that this node was removed is not enough where there are more, and neither is that of nodes that do
-// not vote, or have no part in the cluster.
+// TestMajorityConfirmsRemoval checks that a node accepts its removal only if a majority of the other voters confirm it.
+// Nonvoters and nodes that know no leader do not count.
 func TestMajorityConfirmsRemoval(t *testing.T) {
 	self := helloFrom("n3", "n1", false)
 	silent := func(id serverid.ID) probe.Result {

@@ -13,23 +13,25 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A request asks the leader about, or to do something with, one node: by its ID, or by the name that people know.
+// A request is the JSON payload of a membership request. It identifies the node that it concerns by server ID or by
+// name.
 type request struct {
-	ID              serverid.ID `json:"id,omitempty"`
-	Name            string      `json:"name,omitempty"`
-	Address         string      `json:"address,omitempty"`
-	Dry             bool        `json:"dry,omitempty"`      // only say whether it would be done
-	By              serverid.ID `json:"by,omitempty"`       // the asker
-	ClusterListHash string      `json:"founding,omitempty"` // with OpBootstrap
-	// the rings of the node's seal key, with OpJoin and OpBootstrap
+	ID      serverid.ID `json:"id,omitempty"`
+	Name    string      `json:"name,omitempty"`
+	Address string      `json:"address,omitempty"`
+	Dry     bool        `json:"dry,omitempty"` // Dry validates the request without executing it.
+	By      serverid.ID `json:"by,omitempty"`  // By is the server ID of the sender.
+	// ClusterListHash is the hash of the sender's -cluster list. It is sent with OpBootstrap.
+	ClusterListHash string `json:"founding,omitempty"`
+	// SealedBy lists the key rings that the node has for encryption at rest. It is sent with OpJoin and OpBootstrap.
 	SealedBy string `json:"sealed_by,omitempty"`
-	// the greatest level that the node reads, with OpJoin
+	// ReadsLevel is the highest cluster format level that the node supports. It is sent with OpJoin.
 	ReadsLevel int `json:"reads_level,omitempty"`
-	// Instance is the asker's probe.Hello.Instance, with OpMember.
+	// Instance is the random ID of the sending process (probe.Hello.Instance). It is sent with OpMember.
 	Instance string `json:"instance,omitempty"`
 }
 
-// name is that of the node that a request is about.
+// name returns the name of the node that the request concerns.
 func (r *request) name() string {
 	if r.ID != "" {
 		return r.ID.Name()
@@ -39,11 +41,12 @@ func (r *request) name() string {
 
 type response struct {
 	Member  bool   `json:"member"`
-	Address string `json:"address,omitempty"` // at which the cluster looks for the member
-	Reason  string `json:"reason,omitempty"`  // why it is none any more, if there is more to be said
+	Address string `json:"address,omitempty"` // Address is the member's address in the leader's Raft configuration.
+	Reason  string `json:"reason,omitempty"`  // Reason optionally explains why the node was removed.
 }
 
-// Answer answers another node. It may wait for Raft.
+// HandleRequest executes a hello or membership request from the server from, and returns the response to encode as
+// JSON. It may block until Raft commits a change.
 func (m *Member) HandleRequest(ctx context.Context, from serverid.ID, op wire.Op, payload []byte) (any, error) {
 	if op == peerrpc.OpHello {
 		return m.hello(from)
@@ -53,16 +56,16 @@ func (m *Member) HandleRequest(ctx context.Context, from serverid.ID, op wire.Op
 		return nil, errors.New("malformed request")
 	}
 	if !req.senderMatches(from, op) {
-		m.PeerLog.WarnOf(from.Name(), "peer port: request refused: it is in the name of another node", "from", from,
+		m.PeerLog.WarnOf(from.Name(), "peer port: request refused: the sender claims to be another node", "from", from,
 			"request", opNames[op], "id", req.ID, "name", req.Name, "by", req.By)
-		return nil, errs.Refuse("the request is in the name of another node")
+		return nil, errs.Refuse("the sender of the request claims to be another node")
 	}
 	switch op {
 	case peerrpc.OpBootstrap:
-		if !m.isListed(from.Name()) { // its certificate is not enough
-			m.PeerLog.WarnOf(from.Name(), "peer port: request refused: to found a cluster, by a node that is not in its "+
+		if !m.isListed(from.Name()) { // a valid certificate is not enough to take part in a bootstrap
+			m.PeerLog.WarnOf(from.Name(), "peer port: bootstrap request refused: the sender is not in the -cluster "+
 				"list", "from", from)
-			return nil, errs.Refuse("%s is not in the list of the cluster's nodes", from.Name())
+			return nil, errs.Refuse("%s is not in the -cluster list", from.Name())
 		}
 		return bootstrapper{m}.handlePromiseRequest(&req)
 	case peerrpc.OpGranted:
@@ -71,12 +74,12 @@ func (m *Member) HandleRequest(ctx context.Context, from serverid.ID, op wire.Op
 	return m.admission.do(ctx, op, &req)
 }
 
-// hello is what this node says of itself to another. The status is for members.
+// hello returns this node's response to a hello request from the server to. Only members receive the full status.
 func (m *Member) hello(to serverid.ID) (h probe.Hello, err error) {
 	id := m.Dir.Identity()
 	leader, ok := m.leader()
-	h = probe.Hello{ID: id.ID(), Phase: id.Phase, Founder: id.Founder, ClusterListHash: m.Options.clusterListHash(), Leader: leader,
-		Instance: m.copies.instance, Halted: m.Halted()}
+	h = probe.Hello{ID: id.ID(), Phase: id.Phase, Founder: id.Founder, ClusterListHash: m.Options.clusterListHash(),
+		Leader: leader, Instance: m.copies.instance, Halted: m.Halted()}
 	if m.isListed(to.Name()) {
 		h.Cluster = m.summary()
 	}
@@ -90,16 +93,18 @@ func (m *Member) hello(to serverid.ID) (h probe.Hello, err error) {
 	return h, err
 }
 
-// opNames are for the log.
+// opNames maps membership operations to their names in log messages.
 var opNames = map[wire.Op]string{
 	peerrpc.OpJoin: "join", peerrpc.OpMove: "move", peerrpc.OpDrop: "remove", peerrpc.OpTransfer: "transfer",
 	peerrpc.OpMember: "ask whether it is a member", peerrpc.OpBootstrap: "found", peerrpc.OpGranted: "ask for a grant",
 }
 
-// senderMatches tells whether a request about a node comes from that node, or from the node in whose name it is made.
+// senderMatches reports whether the sender that the request claims is the server from, which sent it. This prevents one
+// node from acting on behalf of another.
 func (r *request) senderMatches(from serverid.ID, op wire.Op) bool {
 	switch op {
-	case peerrpc.OpJoin, peerrpc.OpMove, peerrpc.OpMember: // a node has another ID when it joins
+	// Compare only names, because a node gets a new server ID when it joins.
+	case peerrpc.OpJoin, peerrpc.OpMove, peerrpc.OpMember:
 		return r.ID.Name() == from.Name()
 	case peerrpc.OpBootstrap:
 		return r.ID == from

@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// FuzzMemberRequest reads what another node may ask about membership.
+// FuzzMemberRequest checks that decoding and authorizing an arbitrary membership request does not panic.
 func FuzzMemberRequest(f *testing.F) {
 	f.Add(byte(peerrpc.OpJoin&0xff), []byte(`{"id":"n2/00000001","address":"127.0.0.1:1"}`))
 	f.Fuzz(func(t *testing.T, number byte, b []byte) {
@@ -23,13 +23,13 @@ func FuzzMemberRequest(f *testing.F) {
 	})
 }
 
-// The names in requests and answers are the protocol between nodes, of other versions too.
+// TestRequestEncoding checks the JSON field names of membership requests and responses, which other releases depend on.
 func TestRequestEncoding(t *testing.T) {
 	t.Parallel()
 	for want, v := range map[string]any{
 		`{"id":"n1/1","name":"n1","address":"h:1","dry":true,"by":"n2/2","founding":"f","sealed_by":"r",` +
-			`"reads_level":9}`: request{ID: "n1/1", Name: "n1", Address: "h:1", Dry: true, By: "n2/2", ClusterListHash: "f",
-			SealedBy: "r", ReadsLevel: 9},
+			`"reads_level":9}`: request{ID: "n1/1", Name: "n1", Address: "h:1", Dry: true, By: "n2/2",
+			ClusterListHash: "f", SealedBy: "r", ReadsLevel: 9},
 		`{"member":true,"address":"h:1","reason":"r"}`: response{true, "h:1", "r"},
 		`{"id":"n1/1","phase":"new","founder":"n2/2","founding":"f","leader":{"ID":"n3/3","Address":"h:3"},` +
 			`"stuck":"s","status":{"id":"n1/1"},"replaced":["n4/4"]}`: probe.Hello{ID: "n1/1",

@@ -2,37 +2,37 @@ package cluster
 
 import "time"
 
-// Timing are the times that are nobody's setting.
+// Timing holds the membership intervals and timeouts that users cannot configure.
 type Timing struct {
-	Tick   time.Duration // of the membership loop
-	Hello  time.Duration // for an answer of another node
-	Change time.Duration // for Raft to commit a change of membership
-	// Doubt is how long a node is without a leader before it asks whether it is still a member.
+	Tick   time.Duration // Tick is the interval of the background membership loop.
+	Hello  time.Duration // Hello is the timeout for a hello request to another node.
+	Change time.Duration // Change is the timeout for committing a membership change.
+	// Leaderless is how long a node goes without a leader before it asks whether it is still a member.
 	Leaderless time.Duration
-	Join       time.Duration // between two attempts to join
-	// JoinTimeout is how long an admitted node waits for the log before it asks again.
+	Join       time.Duration // Join is the delay between failed attempts to join a cluster.
+	// JoinTimeout is how long an admitted node waits for the Raft log before it repeats its join request.
 	JoinTimeout time.Duration
-	// Dry is how long a cluster may take to say whether it would take a node in.
+	// DryRun is the timeout for asking a cluster whether it would admit this node.
 	DryRun time.Duration
-	// Agreement is how long a node keeps to having said that it would take another one in: that one asks for it at
-	// once.
+	// Agreement is how long a node refuses to join another cluster after it has accepted a dry-run join request. The
+	// real join request follows immediately.
 	Agreement      time.Duration
-	BootstrapRetry time.Duration // between two attempts to found a cluster
-	// BootstrapTimeout is how long a new node waits for all the others to be there before a majority will do, and how long
-	// the founder that it has promised itself to may be silent.
+	BootstrapRetry time.Duration // BootstrapRetry is the delay between attempts to bootstrap a cluster.
+	// BootstrapTimeout is how long a new node waits for all listed nodes before it bootstraps with only a majority. It
+	// is also how long a node waits for an unresponsive node that it has promised to bootstrap with.
 	BootstrapTimeout time.Duration
-	// Replace is how long a member must be silent before a node at another address may take its name. A restart takes
-	// less.
+	// Replace is how long a member must be unreachable before a node at another address may take its name. It is longer
+	// than a restart takes.
 	Replace time.Duration
-	// Promotion is how long the next promotion waits for a voter that does not answer to have heard of the last one.
-	// The cluster must grow, or be repaired, while one is down.
+	// Promotion is how long the leader waits for an unreachable voter to store the previous promotion before it
+	// promotes the next node. The wait is bounded so that the cluster can grow or be repaired while a voter is down.
 	Promotion time.Duration
-	// Level is how often the members are asked what they read. After a change of leadership they are asked sooner, so
-	// that a new cluster has the newest level as soon as it serves.
+	// Level is how often members are polled for the format level that they support. Polling is faster just after a
+	// leader change, so that a new cluster reaches the newest level as soon as it starts serving.
 	Level time.Duration
 }
 
-// DefaultTiming are the times of a node that is no simulation's.
+// DefaultTiming returns the values used in production. Simulations use other values.
 func DefaultTiming() Timing {
 	return Timing{
 		Tick:             200 * time.Millisecond,

@@ -10,9 +10,9 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 )
 
-// transfer hands leadership to the named voter, or to whichever answers and has most of the log, one with a quick disk
-// if there is any. It asks before it hands over: no writes are taken while a successor gets what it lacks, which may be
-// a snapshot.
+// transfer chooses a successor and returns a function that transfers leadership to it. If name is empty, transfer picks
+// the reachable voter with the highest applied index, preferring voters with fast disks. It first waits for the
+// successor to catch up, because writes are blocked during the transfer and catching up may need a snapshot.
 func (a *admission) transfer(ctx context.Context, name string) (ready func() error, err error) {
 	if name == a.Name {
 		return func() error { return nil }, nil
@@ -20,7 +20,7 @@ func (a *admission) transfer(ctx context.Context, name string) (ready func() err
 	here, _ := a.State.Applied()
 	var best raftnode.Member
 	var applied uint64
-	var bestSlow bool // its disk is
+	var bestSlow bool // whether the best candidate has a slow disk
 	var problem error
 	for _, m := range a.Others.All(ctx, a.Replica) {
 		if m.ID == a.ID || name != "" && m.ID.Name() != name {
@@ -31,7 +31,7 @@ func (a *admission) transfer(ctx context.Context, name string) (ready func() err
 			continue
 		}
 		if m.Err != nil {
-			problem = errs.Refuse("%s does not answer at %s", m.ID.Name(), m.Address)
+			problem = errs.Refuse("%s is unreachable at %s", m.ID.Name(), m.Address)
 			continue
 		}
 		slow := a.Health.TooSlow(m.ID, a.SlowDisk, time.Now())
@@ -60,7 +60,7 @@ func (a *admission) transfer(ctx context.Context, name string) (ready func() err
 	return func() error { return a.Raft.HandOver(ctx, best) }, nil
 }
 
-// caughtUp waits a moment until a member has applied the log up to an index.
+// awaitApplied waits, for at most Timing.Hello, until the member m has applied the Raft log up to index.
 func (a *admission) awaitApplied(ctx context.Context, m raftnode.Member, index uint64) error {
 	const pause = 20 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, a.Timing.Hello)
@@ -70,5 +70,5 @@ func (a *admission) awaitApplied(ctx context.Context, m raftnode.Member, index u
 			return nil
 		}
 	}
-	return fmt.Errorf("leadership was not handed over: %s has not caught up: %w", m.ID.Name(), ctx.Err())
+	return fmt.Errorf("leadership transfer failed: %s has not caught up: %w", m.ID.Name(), ctx.Err())
 }

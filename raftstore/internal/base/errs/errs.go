@@ -1,5 +1,5 @@
-// Package errs has the errors that several packages of a node return or tell apart. Package raftstore gives them to its
-// callers under the same names.
+// Package errs defines the errors that several packages of a cluster node return or test for. Package raftstore exports
+// them under the same names.
 package errs
 
 import (
@@ -11,27 +11,28 @@ import (
 var (
 	// ErrClosed is returned when the Store has been closed.
 	ErrClosed = errors.New("store is closed")
-	// ErrInUse is returned when another process has the data directory.
+	// ErrInUse is returned when another process has locked the data directory.
 	ErrInUse = errors.New("data directory is in use by another process")
-	// ErrLeft is why a node is not in its cluster any more: it left.
+	// ErrLeft is returned after this node has left its cluster at its own request.
 	ErrLeft = errors.New("this node has left its cluster")
-	// ErrRemoved is why a node is not in its cluster any more: the others have removed it.
+	// ErrRemoved is returned after the other members have removed this node from the cluster.
 	ErrRemoved = errors.New("this node was removed from its cluster")
 	// ErrNoLeader is returned when no leader could be found in time.
 	ErrNoLeader = errors.New("the cluster has no leader")
-	// ErrRefused is returned, with the reason, when the leader or the node itself will not do what it was asked for.
+	// ErrRefused is returned when the leader or this node rejects a request. The wrapping error gives the reason.
 	ErrRefused = errors.New("refused")
-	// ErrOtherSeal is the reason for which a node is refused whose seal key does not fit that of the cluster.
-	ErrOtherSeal = errors.New("the seal keys do not fit")
+	// ErrOtherSeal is returned when a node is refused because its seal key (the key for encryption at rest) does not
+	// match the cluster's key.
+	ErrOtherSeal = errors.New("the seal keys do not match")
 )
 
-// Refuse is an ErrRefused with its reason.
+// Refuse returns an error that wraps ErrRefused and has the formatted text as its reason.
 func Refuse(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrRefused, fmt.Sprintf(format, args...))
 }
 
-// OtherSeal is an ErrRefused because of an ErrOtherSeal.
+// OtherSeal returns an error that wraps both ErrRefused and ErrOtherSeal, with why as the explanation.
 func OtherSeal(why string) error { return fmt.Errorf("%w: %w: %s", ErrRefused, ErrOtherSeal, why) }
 
-// Reason is a refusal's text without that of ErrRefused.
+// Reason returns the text of err without the "refused: " prefix that Refuse adds.
 func Reason(err error) string { return strings.TrimPrefix(err.Error(), ErrRefused.Error()+": ") }

@@ -6,8 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Space is the number of bytes that can still be written to the file system of a directory, and the number of all that
-// it can hold.
+// Space returns the free space and the total size, in bytes, of the file system that holds dir.
 func Space(dir string) (free, size int64, err error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {
@@ -17,8 +16,8 @@ func Space(dir string) (free, size int64, err error) {
 	return free, size, nil
 }
 
-// space counts in fragments, as statvfs has it. Bsize is the best size of a transfer, which on network file systems is
-// far more.
+// space converts the block counts in st to bytes. As in statvfs, the unit is the fragment size, Frsize. Bsize is only
+// the preferred I/O size, which is far larger on network file systems.
 func space(st unix.Statfs_t) (free, size int64) {
 	unit := int64(st.Frsize)
 	if unit == 0 {
@@ -27,14 +26,14 @@ func space(st unix.Statfs_t) (free, size int64) {
 	return int64(st.Bavail) * unit, int64(st.Blocks) * unit
 }
 
-// Allocate sets room on the disk aside for a part of a file, which may be behind its end: it can then be written
-// however full the disk is. The file's size stays as it is. File systems that write everything to a new place can't
-// promise that.
+// Allocate reserves disk space for a byte range of f, so that the range can be written even when the disk is full. The
+// range may lie beyond the end of the file, and the file size does not change. Copy-on-write file systems cannot give
+// this guarantee.
 func Allocate(f *os.File, from, bytes int64) error {
 	return unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_KEEP_SIZE, from, bytes)
 }
 
-// Allocated is the number of bytes that a file takes up on the disk.
+// Allocated returns the number of bytes that f occupies on disk.
 func Allocated(f *os.File) (int64, error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(int(f.Fd()), &st); err != nil {
@@ -43,10 +42,11 @@ func Allocated(f *os.File) (int64, error) {
 	return st.Blocks * 512, nil
 }
 
-// Forget has the kernel forget what it has in memory of a file from a page's beginning on, unless it is still to be
-// written. After a write to allocated blocks has failed, ext4 takes them for written: what is written there again, and
-// synced without an error, is zeros after a restart of the machine. That does not happen to pages that the kernel has
-// forgotten.
+// DropPageCache evicts a file's clean pages from the kernel's page cache, starting at the page-aligned offset from.
+//
+// This works around an ext4 problem. After a write to preallocated blocks fails, ext4 treats the blocks as written.
+// Data that is written there again reads back as zeros after a reboot, even though fsync succeeded. Evicted pages are
+// not affected.
 func DropPageCache(path string, from int64) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -56,7 +56,7 @@ func DropPageCache(path string, from int64) error {
 	return unix.Fadvise(int(f.Fd()), from, 0, unix.FADV_DONTNEED)
 }
 
-// exchange has two files take each other's name.
+// exchange atomically swaps the files at paths a and b.
 func exchange(a, b string) error {
 	return unix.Renameat2(unix.AT_FDCWD, a, unix.AT_FDCWD, b, unix.RENAME_EXCHANGE)
 }

@@ -7,7 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A file server says what size of a transfer is best, and counts its blocks in another unit.
+// TestSpaceIsCountedInFragments checks that space uses the fragment size as its unit, not the much larger preferred I/O
+// size that a network file system reports.
 func TestSpaceIsCountedInFragments(t *testing.T) {
 	free, size := space(unix.Statfs_t{Bsize: 1 << 20, Frsize: 4 << 10, Blocks: 1 << 18, Bavail: 25600})
 	if free != 100<<20 || size != 1<<30 {

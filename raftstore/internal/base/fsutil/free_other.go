@@ -8,17 +8,16 @@ import (
 	"os"
 )
 
-// Space is the number of bytes that can still be written to the file system of a directory, and the number of all that
-// it can hold, where that can be told.
+// Space returns math.MaxInt64 as both the free space and the size, because disk space is measured only on Linux.
 func Space(string) (free, size int64, err error) { return math.MaxInt64, math.MaxInt64, nil }
 
-// Allocate sets room on the disk aside for a part of a file, where that can be done.
+// Allocate returns errors.ErrUnsupported, because disk space is preallocated only on Linux.
 func Allocate(*os.File, int64, int64) error { return errors.ErrUnsupported }
 
-// Allocated is the number of bytes that a file takes up on the disk, where that can be told.
+// Allocated returns errors.ErrUnsupported, because a file's disk usage is measured only on Linux.
 func Allocated(*os.File) (int64, error) { return 0, errors.ErrUnsupported }
 
-// Forget has the kernel forget what it has in memory of a file from a place on, where that can be done.
+// DropPageCache does nothing on systems other than Linux.
 func DropPageCache(string, int64) error { return nil }
 
 func exchange(string, string) error { return errors.ErrUnsupported }

@@ -1,4 +1,5 @@
-// Package fsutil has functions for replacing files so that a crash leaves the old file or the new one.
+// Package fsutil provides file system helpers: atomic, crash-safe file replacement, free space queries and
+// preallocation.
 package fsutil
 
 import (
@@ -9,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// SyncDir syncs a directory, so that a crash leaves its files with the names that they have now.
+// SyncDir fsyncs a directory, so that earlier file creations and renames in it survive a crash.
 func SyncDir(path string) error {
 	d, err := os.Open(path)
 	if err != nil {
@@ -18,7 +19,7 @@ func SyncDir(path string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// WriteAt writes to a part of a file that is there, and syncs the file.
+// WriteAt writes data to an existing file at the given offset, and fsyncs the file.
 func WriteAt(path string, data []byte, at int64) error {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
@@ -31,7 +32,7 @@ func WriteAt(path string, data []byte, at int64) error {
 	return errors.Join(err, f.Close())
 }
 
-// Remove removes a file if it is there.
+// Remove removes a file. It returns nil if the file does not exist.
 func Remove(path string) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
@@ -39,15 +40,16 @@ func Remove(path string) error {
 	return nil
 }
 
-// Replace writes a small file, mode 0600, so that a crash leaves the old one or the new one, whole. The new one belongs
-// to whom the old one did: root may work on another user's files.
+// Replace atomically replaces a small file with data, using mode 0600. A crash leaves either the old or the new file
+// intact. The new file keeps the old file's owner, because root may be working on another user's files.
 func Replace(path string, data []byte) error {
 	tmp := path + ".new"
 	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
-	if err = chownLike(f, path); err == nil { // first: a file that stays after an error must not be root's
+	// Change the owner first, so that a failed write does not leave a temporary file owned by root.
+	if err = chownLike(f, path); err == nil {
 		_, err = f.Write(data)
 	}
 	if err == nil {
@@ -62,8 +64,8 @@ func Replace(path string, data []byte) error {
 	return err
 }
 
-// Renew is Replace for a file that has to be replaced on a full disk as well: the one before stays, with the suffix
-// .new, and its blocks take the next one.
+// ReplaceReusingBlocks is like Replace, but also works on a full disk. It keeps the previous file under the suffix
+// .new, and the next call overwrites that file's blocks instead of allocating new blocks.
 func ReplaceReusingBlocks(path string, data []byte) error {
 	tmp := path + ".new"
 	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_WRONLY, 0o600)
@@ -82,7 +84,7 @@ func ReplaceReusingBlocks(path string, data []byte) error {
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	if exchange(tmp, path) != nil { // it is the first one, or the file system can't
+	if exchange(tmp, path) != nil { // path does not exist yet, or the file system cannot swap files
 		if err := os.Rename(tmp, path); err != nil {
 			return err
 		}
@@ -91,7 +93,8 @@ func ReplaceReusingBlocks(path string, data []byte) error {
 	return SyncDir(filepath.Dir(path))
 }
 
-// own gives a file to the user and group of another, which may not be there.
+// chownLike gives f the owner and group of the file named like. It does nothing if that file does not exist or the
+// process is not root.
 func chownLike(f *os.File, like string) error {
 	var st unix.Stat_t
 	if os.Geteuid() != 0 || unix.Stat(like, &st) != nil {
@@ -100,7 +103,7 @@ func chownLike(f *os.File, like string) error {
 	return f.Chown(int(st.Uid), int(st.Gid))
 }
 
-// Exists tells whether there is something of that name.
+// Exists reports whether path exists. It does not follow symbolic links.
 func Exists(path string) (bool, error) {
 	_, err := os.Lstat(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -109,14 +112,14 @@ func Exists(path string) (bool, error) {
 	return err == nil, err
 }
 
-// Full tells whether an error says that there is no room on the disk, or that a quota leaves none.
+// IsDiskFull reports whether err means that the disk is full or a disk quota is exceeded.
 func IsDiskFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 
-// Refused tells whether an error says that a file takes nothing now and may take everything later: the disk is full, or
-// was made read-only.
+// IsUnwritable reports whether err means that writes fail now but may succeed later, because the disk is full or was
+// remounted read-only.
 func IsUnwritable(err error) bool { return IsDiskFull(err) || errors.Is(err, unix.EROFS) }
 
-// Free is the number of bytes that can still be written to the file system of a directory.
+// Free returns the free space, in bytes, of the file system that holds dir.
 func Free(dir string) (int64, error) {
 	free, _, err := Space(dir)
 	return free, err

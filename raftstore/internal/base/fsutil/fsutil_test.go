@@ -13,7 +13,7 @@ func TestRemove(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "file")
 	testutil.OK(t, os.WriteFile(file, nil, 0o600))
-	for range 2 { // there, and not there
+	for range 2 { // the second Remove finds no file
 		if err := Remove(file); err != nil {
 			t.Error(err)
 		}
@@ -55,7 +55,7 @@ func TestReplace(t *testing.T) {
 	}
 	testutil.OK(t, os.Mkdir(path+".new", 0o700))
 	if err := Replace(path, []byte("no")); err == nil {
-		t.Error("written, with no place for the temporary file")
+		t.Error("Replace succeeded although the temporary file could not be created")
 	}
 	if got, _ := os.ReadFile(path); string(got) != "another" {
 		t.Errorf("after an error the file has %q", got)

@@ -8,7 +8,7 @@ import "sync"
 // fake clock of a test therefore advances, and the holder's wait can end.
 type Mutex struct {
 	once sync.Once
-	held chan struct{} // has an element while the Mutex is locked
+	held chan struct{} // held contains one element while the Mutex is locked.
 }
 
 // Lock blocks until it holds m. Waiting goroutines get the lock in the order in which they arrived.

@@ -1,4 +1,5 @@
-// Package wait has a node's loops and calls wait no longer than their contexts allow.
+// Package wait provides sleeps and tickers that stop when a context is done, and a mutex that works with
+// testing/synctest.
 package wait
 
 import (
@@ -7,7 +8,8 @@ import (
 	"time"
 )
 
-// Ticks goes on again and again, with a pause before each time, until ctx is done.
+// Ticks returns an iterator that yields the current time once per pause, until ctx is done. The first value comes after
+// one pause.
 func Ticks(ctx context.Context, pause time.Duration) iter.Seq[time.Time] {
 	return func(yield func(time.Time) bool) {
 		t := time.NewTicker(pause)
@@ -25,7 +27,8 @@ func Ticks(ctx context.Context, pause time.Duration) iter.Seq[time.Time] {
 	}
 }
 
-// Until waits for a time, or until news is closed if that is earlier; false when ctx is done before. news may be nil.
+// Until blocks until wake is closed or timeout has elapsed, and returns true. It returns false if ctx is done first.
+// wake may be nil.
 func Until(ctx context.Context, wake <-chan struct{}, timeout time.Duration) bool {
 	t := time.NewTimer(timeout)
 	defer t.Stop()
@@ -38,11 +41,12 @@ func Until(ctx context.Context, wake <-chan struct{}, timeout time.Duration) boo
 	return true
 }
 
-// For waits for a time; false when ctx is done before.
+// For sleeps for pause and returns true. It returns false if ctx is done first.
 func For(ctx context.Context, pause time.Duration) bool { return Until(ctx, nil, pause) }
 
-// moment is how long News waits at most.
+// pollInterval is the longest time that Poll blocks.
 const pollInterval = 200 * time.Millisecond
 
-// News is Until for a moment.
+// Poll blocks until wake is closed or pollInterval has elapsed, and returns true. It returns false if ctx is done
+// first. wake may be nil.
 func Poll(ctx context.Context, wake <-chan struct{}) bool { return Until(ctx, wake, pollInterval) }

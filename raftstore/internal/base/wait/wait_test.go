@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Who waits goes on when the time is over or news come, whichever is first, and hears when there is no more time.
+// TestUntil checks that Until returns true at the timeout or when the channel is closed, and false when the context
+// expires first.
 func TestUntil(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		news := make(chan struct{})
@@ -19,7 +20,7 @@ func TestUntil(t *testing.T) {
 			news  chan struct{}
 			most  time.Duration
 			again bool
-			ends  time.Duration // after it all began
+			ends  time.Duration // when Until should return, measured from the start of the test
 		}{
 			{news, time.Hour, true, time.Second},
 			{nil, time.Second, true, 2 * time.Second},
@@ -32,7 +33,7 @@ func TestUntil(t *testing.T) {
 	})
 }
 
-// A loop of ticks has a pause before each, and ends with its context.
+// TestTicks checks that Ticks pauses before each tick and stops when its context is done.
 func TestTicks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3500*time.Millisecond)

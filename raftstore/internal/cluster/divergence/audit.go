@@ -14,11 +14,12 @@ import (
 
 const (
 	markerSize = 16
-	// auditLease is how long a member goes on with a verification after the coordinator's last request.
+	// auditLease is how long a member continues a data verification after the last request from the coordinating node.
 	auditLease = 15 * time.Second
 )
 
-// An audit is one member's part in a verification. Monitor.mu guards its fields.
+// An audit is this node's part of a cluster-wide data verification: it computes a digest of the local state. Monitor.mu
+// guards its fields.
 type audit struct {
 	*state.Audit
 	replica     *replica.Replica
@@ -29,11 +30,11 @@ type audit struct {
 	status      auditStatus
 }
 
-// An auditStatus says how far a member has come with a verification.
+// An auditStatus is one member's progress and result in a data verification.
 type auditStatus struct {
 	Marker []byte             `json:"marker,omitempty"`
-	Done   uint64             `json:"done,omitempty"`  // counts the items that were read
-	Total  uint64             `json:"total,omitempty"` // counts all items
+	Done   uint64             `json:"done,omitempty"`  // Done is the number of items read so far.
+	Total  uint64             `json:"total,omitempty"` // Total is the number of items to read.
 	Result *state.AuditResult `json:"result,omitempty"`
 	Error  string             `json:"error,omitempty"`
 }
@@ -77,7 +78,8 @@ func (m *Monitor) renewAudit(marker []byte) {
 	}
 }
 
-// endAudit ends the verification with the given marker. A result stays, and is compared with those of the others.
+// endAudit ends the data verification with the given marker. The result is kept, so that it can be compared with the
+// other members' results.
 func (m *Monitor) endAudit(marker []byte) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -101,7 +103,8 @@ func (m *Monitor) expireAudit() {
 	}
 }
 
-// auditStatus returns the status of the latest verification of n, and whether that verification has ended.
+// auditStatus returns the status of the latest data verification of the replica n, and whether that verification has
+// ended.
 func (m *Monitor) auditStatus(n *replica.Replica) (status auditStatus, ended bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -11,18 +11,19 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/state"
 )
 
-// compareStates compares this node's running hash, and its digest from the latest verification, with those of the
-// answering members. It returns why this node must stop, or "".
+// compareStates compares this node's running hash of applied entries, and its digest from the latest verification, with
+// the values of the reachable members. It returns why this node must stop, or "".
 func (m *Monitor) compareStates(n *replica.Replica, all, answering []raftnode.Member) (reason string) {
 	answers := m.callAll(n.Context, n, answering, request{Index: n.State.Checkpoint(math.MaxUint64).Index})
 	if reason := m.compareDigests(n, all, answers); reason != "" {
 		return reason
 	}
-	var first state.Checkpoint // is this node's hash at the lowest index at which a member differs
+	var first state.Checkpoint // this node's hash at the lowest index at which a member differs
 	for id, a := range answers {
 		own := n.State.Checkpoint(a.Checkpoint.Index)
 		switch {
-		case own.Index != a.Checkpoint.Index || own.Hash == 0 || a.Checkpoint.Hash == 0: // not comparable
+		// The hashes cannot be compared.
+		case own.Index != a.Checkpoint.Index || own.Hash == 0 || a.Checkpoint.Hash == 0:
 		case own.Hash == a.Checkpoint.Hash:
 			m.note(id, byHash, "")
 		default:
@@ -35,7 +36,8 @@ func (m *Monitor) compareStates(n *replica.Replica, all, answering []raftnode.Me
 	if first.Index == 0 {
 		return ""
 	}
-	// Members that are behind have answered for different indexes. Ask again for an index that all of them have.
+	// Lagging members have returned hashes for different indexes. Query again at an index that all of them have
+	// applied.
 	hashes := make(map[serverid.ID]uint64)
 	for id, a := range m.callAll(n.Context, n, answering, request{Index: first.Index}) {
 		if a.Checkpoint.Index == first.Index && a.Checkpoint.Hash != 0 {

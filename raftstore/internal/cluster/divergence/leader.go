@@ -10,7 +10,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/replica"
 )
 
-// logStatus is the part of a member's raftstore.Status that describes its Raft log. Reading it needs no cluster level.
+// logStatus is the part of a member's raftstore.Status that describes its Raft log. It is available at every cluster
+// format level.
 type logStatus struct {
 	Role         string `json:"role"`
 	Term         uint64 `json:"term"`
@@ -21,9 +22,12 @@ type logStatus struct {
 
 const rollbackHint = "disks were probably restored from snapshots"
 
-// compareLogs looks for a leader that lacks an applied entry. If a majority has accepted entries of that leader's term,
-// the member that applied the entry must stop. If a majority refuses the leader's entries, the leader must stop.
-// applied and term are this node's, from before the members were asked. It returns why this node must stop, or "".
+// compareLogs detects a leader whose Raft log lacks an entry that a member has applied. If a majority has accepted
+// entries of that leader's term, the member must stop. If a majority refuses the leader's entries, the leader must
+// stop.
+//
+// applied and term are this node's values, read before the members were probed. compareLogs returns why this node must
+// stop, or "".
 func (m *Monitor) compareLogs(n *replica.Replica, all probe.Results, applied, term uint64) (reason string) {
 	var leader serverid.ID
 	var leaderLast uint64

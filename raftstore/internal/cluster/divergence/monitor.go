@@ -1,13 +1,13 @@
-// Package divergence finds members whose state differs from that of the others, as etcd's corruption check does.
+// Package divergence detects members whose state differs from the rest of the cluster, like etcd's corruption check.
 //
 // There are three kinds of evidence: a leader whose log lacks an entry that a member has applied (leader.go), different
 // running hashes at one log index (hash.go), and different digests of the contents at one log index (verify.go).
 //
-//  1. A node stops only by its own decision, from answers to questions that it has asked itself. No request stops it.
+//  1. A node stops only by its own decision, based on responses to its own requests. No incoming request can stop it.
 //  2. A node stops only if a majority of the voters, not counting itself, contradicts it. Members whose hashes or
 //     digests differ from each other do not add up to a majority.
-//  3. Without such a majority nobody stops, and the members that see the difference report it.
-//  4. A reported difference stays until the member agrees again or is no longer a member, even if it does not answer.
+//  3. Without such a majority no node stops, and the members that see the difference report it.
+//  4. A difference stays reported until the member agrees again or is removed, even while the member is unreachable.
 //  5. Nothing is written to the Raft log, except for one entry per verification.
 package divergence
 
@@ -33,27 +33,29 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/state"
 )
 
-// Options are what a Monitor needs.
+// Options configures a Monitor.
 type Options struct {
-	Replica  func() *replica.Replica // returns the node's current replica
+	Replica  func() *replica.Replica // Replica returns the node's current replica.
 	Others   *probe.Prober
 	Logger   *slog.Logger
-	Interval time.Duration // is the time between two comparisons
+	Interval time.Duration // Interval is the time between two comparisons with the other members.
 }
 
-// A Monitor compares a node with the other members. It is safe for concurrent use.
+// A Monitor compares this node's state with the other members' states to detect divergence. It is safe for concurrent
+// use.
 type Monitor struct {
 	Options
-	wake      chan struct{} // asks for a comparison now
-	shortTerm uint64        // is the term of a leader whose log was too short in the last comparison; for Run only
+	wake chan struct{} // wake triggers an immediate comparison.
+	// shortTerm is the term of a leader whose Raft log was too short in the last comparison, or 0. Only Run uses it.
+	shortTerm uint64
 
 	mu       sync.Mutex
 	findings map[finding]string
-	audit    *audit // is this node's part in the latest verification, or nil
-	progress string // describes the verification that this node coordinates
+	audit    *audit // audit is this node's part of the latest data verification, or nil.
+	progress string // progress describes the data verification that this node is coordinating.
 }
 
-// A finding identifies a reported difference.
+// A finding identifies a reported divergence by the member concerned and the kind of evidence.
 type finding struct {
 	member serverid.ID
 	kind   evidence
@@ -65,10 +67,11 @@ const (
 	byLog evidence = iota
 	byHash
 	byContents
-	byNotice // the member has said that it stops
+	byNotice // the member announced that it is stopping because it has diverged
 )
 
-// New returns a Monitor that answers other members. It asks them only while Run runs.
+// New returns a Monitor that can respond to other members immediately. It starts its own comparisons only when Run is
+// called.
 func New(o Options) *Monitor {
 	return &Monitor{Options: o, wake: make(chan struct{}, 1), findings: make(map[finding]string)}
 }
@@ -141,22 +144,23 @@ func (m *Monitor) Findings() string {
 	return strings.Join(slices.Sorted(maps.Values(m.findings)), "; ")
 }
 
-// A question is the payload of peerrpc.OpCompare. Exactly one field is set.
+// A request is the payload of peerrpc.OpCompare. Exactly one field is set.
 type request struct {
-	Index    uint64 `json:"index,omitempty"`    // asks for the running hash as of this index
-	Begin    []byte `json:"begin,omitempty"`    // prepares the verification with this marker
-	Poll     []byte `json:"poll,omitempty"`     // asks how far that verification is
-	End      []byte `json:"end,omitempty"`      // ends that verification
-	Stopping bool   `json:"stopping,omitempty"` // says that the sender stops because it has diverged
+	Index uint64 `json:"index,omitempty"` // Index requests the running hash as of this Raft log index.
+	Begin []byte `json:"begin,omitempty"` // Begin starts the data verification with this marker.
+	Poll  []byte `json:"poll,omitempty"`  // Poll requests the progress of the data verification with this marker.
+	End   []byte `json:"end,omitempty"`   // End ends the data verification with this marker.
+	// Stopping announces that the sender is stopping because its state has diverged.
+	Stopping bool `json:"stopping,omitempty"`
 }
 
-// An answer is the response to a question.
+// A response is the result of a peerrpc.OpCompare request.
 type response struct {
 	Checkpoint state.Checkpoint `json:"checkpoint"`
 	Audit      auditStatus      `json:"audit"`
 }
 
-// Answer responds to a member's peerrpc.OpCompare request.
+// HandleRequest responds to a member's peerrpc.OpCompare request.
 func (m *Monitor) HandleRequest(from serverid.ID, payload []byte) (any, error) {
 	var q request
 	if err := json.Unmarshal(payload, &q); err != nil {
@@ -184,7 +188,8 @@ func (m *Monitor) handle(n *replica.Replica, from serverid.ID, q request) (respo
 	return response{Checkpoint: n.State.Checkpoint(q.Index), Audit: status}, nil
 }
 
-// stillRuns reports whether a member's Raft server runs. A notice that it stops then came from a copy of its directory.
+// stillRuns reports whether the Raft server of member id is running. If it is, a shutdown notice with that ID came from
+// a process on a copy of the member's data directory.
 func (m *Monitor) stillRuns(n *replica.Replica, id serverid.ID) bool {
 	member, in := n.Raft.Member(id)
 	if !in {
@@ -194,7 +199,7 @@ func (m *Monitor) stillRuns(n *replica.Replica, id serverid.ID) bool {
 	return err == nil && !h.Halted
 }
 
-// ask puts a question to a member, which may be this node.
+// call sends a comparison request to a member, which may be this node.
 func (m *Monitor) call(ctx context.Context, n *replica.Replica, to raftnode.Member, q request) (a response, err error) {
 	if to.ID == n.ID {
 		return m.handle(n, n.ID, q)
@@ -205,7 +210,8 @@ func (m *Monitor) call(ctx context.Context, n *replica.Replica, to raftnode.Memb
 	return a, err
 }
 
-// callAll puts a question to several members concurrently, and returns the answers of those that respond.
+// callAll sends a comparison request to several members concurrently, and returns the successful responses by server
+// ID.
 func (m *Monitor) callAll(ctx context.Context, n *replica.Replica, to []raftnode.Member,
 	q request) map[serverid.ID]response {
 	answers := make(map[serverid.ID]response)
@@ -224,14 +230,15 @@ func (m *Monitor) callAll(ctx context.Context, n *replica.Replica, to []raftnode
 	return answers
 }
 
-// Announce tells the other members that this node stops as diverged, so that they can report it afterwards.
+// Announce tells the other members that this node is stopping because its state has diverged, so that they can keep
+// reporting it.
 func (m *Monitor) Announce(ctx context.Context, n *replica.Replica, others []raftnode.Member) {
 	if n.State.Level() >= level.RunningHash {
 		m.callAll(ctx, n, others, request{Stopping: true})
 	}
 }
 
-// quorumValue returns the value that a majority of the voters has, and the members that have it. The list is empty if
+// quorumValue returns the value that a majority of the voters share, and the members that have it. holders is nil if
 // there is no such value.
 func quorumValue(all []raftnode.Member, values map[serverid.ID]uint64) (value uint64, holders []serverid.ID) {
 	groups := make(map[uint64][]serverid.ID)
@@ -246,7 +253,7 @@ func quorumValue(all []raftnode.Member, values map[serverid.ID]uint64) (value ui
 	return 0, nil
 }
 
-// names lists members for a message.
+// names returns the sorted, comma-separated node names of ids, for use in messages.
 func names(ids []serverid.ID) string {
 	list := make([]string, len(ids))
 	for i, id := range ids {
@@ -256,7 +263,7 @@ func names(ids []serverid.ID) string {
 	return strings.Join(list, ", ")
 }
 
-// difference describes that two members differ.
+// difference returns a message saying that the members a and b differ at a Raft log index.
 func difference(what string, a, b serverid.ID, index uint64) string {
 	return fmt.Sprintf("the %s of %s and %s differ at log index %d", what, a.Name(), b.Name(), index)
 }

@@ -20,7 +20,7 @@ import (
 
 const (
 	pollInterval = 100 * time.Millisecond
-	// markTimeout is how long the coordinator waits for the marker to be committed. It is shorter than auditLease.
+	// markTimeout is how long a data verification waits for its marker entry to commit. It is shorter than auditLease.
 	markTimeout = 10 * time.Second
 	// stallTimeout is how long the coordinator waits for a member that makes no progress.
 	stallTimeout = 30 * time.Second
@@ -29,18 +29,19 @@ const (
 // A Verdict is the result of a verification for one member.
 type Verdict string
 
-// The verdicts.
+// These are the possible results of verifying one member's data.
 const (
-	Agrees     Verdict = "ok"         // a majority has the same contents, or all members that were verified have
-	Differs    Verdict = "differs"    // a majority has other contents
-	Undecided  Verdict = "undecided"  // members differ, and no contents have a majority
-	Unverified Verdict = "unverified" // the member has delivered no digest
+	// Agrees means that the member matches a majority, or that all verified members match.
+	Agrees     Verdict = "ok"
+	Differs    Verdict = "differs"    // Differs means that a majority has different contents.
+	Undecided  Verdict = "undecided"  // Undecided means that members differ and no contents have a majority.
+	Unverified Verdict = "unverified" // Unverified means that the member did not deliver a digest.
 )
 
-// A Report is the result of a verification.
+// A Report is the result of comparing the data of all members.
 type Report struct {
-	OK      bool           `json:"ok"`    // all members were verified and have the same contents
-	Index   uint64         `json:"index"` // is the log index at which the members were compared
+	OK      bool           `json:"ok"`    // OK is set if all members were verified and have the same contents.
+	Index   uint64         `json:"index"` // Index is the Raft log index at which the members were compared.
 	Members []MemberReport `json:"members"`
 }
 
@@ -48,16 +49,18 @@ type Report struct {
 type MemberReport struct {
 	Name    string  `json:"name"`
 	Verdict Verdict `json:"result"`
-	Items   uint64  `json:"items"`            // counts sessions and records, including internal records
-	Digest  string  `json:"digest,omitempty"` // is comparable only within one report
-	Error   string  `json:"error,omitempty"`  // says why the member is unverified
+	// Items is the number of sessions and records, including internal records.
+	Items uint64 `json:"items"`
+	// Digest is a hash of the member's contents. It is comparable only within one report.
+	Digest string `json:"digest,omitempty"`
+	Error  string `json:"error,omitempty"` // Error explains why the member could not be verified.
 }
 
-// A participant is a member as the coordinator of a verification sees it.
+// A participant is the coordinator's record of one member's progress in a data verification.
 type participant struct {
 	raftnode.Member
 	auditStatus
-	advanced time.Time // is when the member last made progress
+	advanced time.Time // advanced is when the member last made progress.
 }
 
 // Verify compares the contents of all members at one log index. mark must commit a log entry that removes the session
@@ -71,7 +74,8 @@ func (m *Monitor) Verify(ctx context.Context, n *replica.Replica, mark func(cont
 	var begun []raftnode.Member
 	defer func() { m.callAll(context.WithoutCancel(ctx), n, begun, request{End: marker}) }()
 
-	// All coordinators ask in the same order, so the first member decides between concurrent verifications.
+	// All coordinators contact the members in the same order, so the first member decides which of two concurrent
+	// verifications runs.
 	parts := make([]participant, len(all))
 	for i, member := range all {
 		parts[i] = participant{Member: member, advanced: time.Now()}
@@ -106,7 +110,7 @@ func (m *Monitor) Verify(ctx context.Context, n *replica.Replica, mark func(cont
 func (m *Monitor) poll(ctx context.Context, n *replica.Replica, marker []byte, parts []participant) (running bool) {
 	var asked []raftnode.Member
 	for _, p := range parts {
-		if p.Error == "" { // also those that have finished, to renew their leases
+		if p.Error == "" { // poll finished members too, to renew their leases
 			asked = append(asked, p.Member)
 		}
 	}
@@ -135,7 +139,8 @@ func (m *Monitor) poll(ctx context.Context, n *replica.Replica, marker []byte, p
 
 // report compares the participants' results, and records the differences from this node's result.
 func (m *Monitor) report(n *replica.Replica, all []raftnode.Member, parts []participant) Report {
-	// A retried marker can be in the log twice. A member that has skipped the first entry has a later index.
+	// A retry can put the marker into the Raft log twice. A member that skipped the first entry reports a higher index,
+	// so use the lowest.
 	var r Report
 	for _, p := range parts {
 		if p.Result != nil && (r.Index == 0 || p.Result.Index < r.Index) {

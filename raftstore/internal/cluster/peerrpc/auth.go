@@ -11,19 +11,21 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A process opens a client session when it starts and after failures. These bound how many a node may open.
+// These constants limit the rate at which each node may open client sessions (Raft thesis, section 6.3). A process
+// normally opens one at startup and one after a failure.
 const (
 	SessionBurst = 64
 	SessionEvery = 4 * time.Second
 )
 
-// maxLimitedNodes bounds the nodes that are told apart by sessionLimits.
+// maxLimitedNodes is the maximum number of nodes for which sessionLimits keeps a rate limiter.
 const maxLimitedNodes = 16
 
-// sessionLimits bound the client sessions that each node opens, since the state machine keeps them for a while.
+// sessionLimits limits the rate at which each node opens Raft client sessions, because the state machine retains every
+// client session for a while.
 type sessionLimits struct {
 	mu    sync.Mutex
-	nodes map[string]*rate.Limiter // by name
+	nodes map[string]*rate.Limiter // nodes maps each node name to its rate limiter.
 }
 
 func (l *sessionLimits) allow(from serverid.ID) bool {
@@ -40,12 +42,11 @@ func (l *sessionLimits) allow(from serverid.ID) bool {
 	return limit.Allow()
 }
 
-// isAuthorized tells whether a server may make a request to this node.
+// isAuthorized reports whether the server from may send the operation op to this node.
 //
-// A connection is one server's: its greeting has the ID, and with certificates the name is proved. Members may ask for
-// everything. Whoever is no member may say hello, ask to be taken in, ask whether it is a member, and ask a new node to
-// found a cluster with it. What a request says of a node, or in whose name it asks, must be the asker's own: whoever
-// answers about membership sees to that.
+// Each connection belongs to one server: its header carries the server ID, and TLS, if enabled, proves the name.
+// Members may send any request. Other servers may only send hello, join, membership query and bootstrap requests. The
+// membership handler separately checks that a payload does not impersonate another node.
 func isAuthorized(n *replica.Replica, from serverid.ID, op wire.Op) bool {
 	switch op {
 	case OpHello, OpJoin, OpMember, OpBootstrap:

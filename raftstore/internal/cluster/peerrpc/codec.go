@@ -13,13 +13,13 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// The bits of a query's first byte.
+// These are the flag bits in the first byte of an encoded query.
 const (
 	queryRecord = 1 << iota
 	queryData
 )
 
-// appendQuery gives a query as it is sent: a byte of bits; the id.
+// appendQuery appends the wire encoding of q to dst: one byte of flags, followed by the key.
 func appendQuery(dst []byte, q replica.Query) []byte {
 	what := byte(0)
 	if q.In == state.Records {
@@ -45,8 +45,8 @@ func parseQuery(b []byte) (q replica.Query, ok bool) {
 
 const foundSize = 8 + 1 + 8 + 8 + 4
 
-// appendFound gives what a query has found as it is sent: u64, the log's time now; u8, 1 if the data are sealed,
-// plus type*16; u64 expiry; u64 version; u32 flags; the data.
+// appendFound appends the wire encoding of a read result to dst: u64 current log time, u8 type*16 (plus 1 if the data
+// is encrypted), u64 expiry, u64 version, u32 flags, and the data.
 func appendFound(dst []byte, now uint64, d *state.Data) []byte {
 	form := byte(d.Type) << 4
 	if d.Sealed {
@@ -72,7 +72,8 @@ func parseFound(b []byte) (d state.Data, now uint64, err error) {
 	}, binary.BigEndian.Uint64(b), nil
 }
 
-// appendQueryAll gives a QueryAll as it is sent: a byte of bits; the names of the records as a READ has them.
+// appendQueryAll appends the wire encoding of q to dst: one byte of flags, followed by each record's name as encoded by
+// wire.AppendName.
 func appendQueryAll(dst []byte, q replica.QueryAll) []byte {
 	dst = append(dst, byte(q.How))
 	for _, n := range q.Names {
@@ -96,17 +97,17 @@ func parseQueryAll(b []byte) (q replica.QueryAll, ok bool) {
 	return q, len(q.Names) > 0
 }
 
-// The bits of the first byte of a record that a QueryAll has found.
+// These are the flag bits in the first byte of each record in an OpReadAll response.
 const (
 	foundRecord = 1 << iota
 	foundSealed
-	foundValueOmitted // the value was left out
+	foundValueOmitted // the response omits the value
 )
 
 const foundAllSize = 1 + 1 + 8 + 8 + 4 + 4
 
-// appendFoundAll gives what a QueryAll has found as it is sent: u64, the log's time now; for each record a byte of
-// bits, u8 type, u64 expiry, u64 version, u32 flags, u32 length and the value.
+// appendFoundAll appends the wire encoding of an OpReadAll response to dst: u64 current log time, then for each record
+// u8 flag bits, u8 type, u64 expiry, u64 version, u32 flags, u32 length and the value.
 func appendFoundAll(dst []byte, now uint64, all []state.Data) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, now)
 	for i := range all {
@@ -130,7 +131,7 @@ func appendFoundAll(dst []byte, now uint64, all []state.Data) []byte {
 	return dst
 }
 
-// parseFoundAll reads what a QueryAll of n records has found.
+// parseFoundAll decodes an OpReadAll response that must contain exactly n records.
 func parseFoundAll(b []byte, n int) (all []state.Data, now uint64, err error) {
 	if len(b) < 8+n*foundAllSize {
 		return nil, 0, wire.ErrCorrupt
@@ -165,7 +166,7 @@ func parseFoundAll(b []byte, n int) (all []state.Data, now uint64, err error) {
 	return all, now, nil
 }
 
-// resultSize is the length of an operation's result in the answer to an OpWrite.
+// resultSize is the size in bytes of one operation's result in an OpWrite response.
 const resultSize = 1 + 8
 
 func appendResults(dst []byte, results []entry.Result) []byte {
@@ -175,7 +176,7 @@ func appendResults(dst []byte, results []entry.Result) []byte {
 	return dst
 }
 
-// parseResults reads the results of n operations.
+// parseResults decodes an OpWrite response that must contain exactly n results.
 func parseResults(b []byte, n int) ([]entry.Result, error) {
 	if len(b) != n*resultSize {
 		return nil, wire.ErrCorrupt
@@ -188,11 +189,13 @@ func parseResults(b []byte, n int) ([]entry.Result, error) {
 	return results, nil
 }
 
-// MaxWriteOps bounds the operations that go to the leader in one message, and into one log entry as a whole.
+// MaxWriteOps is the maximum number of operations in one write request to the leader. They all go into the same Raft
+// log entry.
 const MaxWriteOps = 1024
 
-// parseWrite reads the operations that another node sends, and holds them to the bounds of what clients may ask for.
-// Only those that change one session or record come together. The level is the cluster's.
+// parseWrite decodes the operations in a peer's write request, and enforces the same limits as for clients. A request
+// may contain several operations only if each changes a single session or record. Operations that need a newer format
+// level than clusterLevel are rejected.
 func parseWrite(b []byte, clusterLevel int) (ops []entry.Op, err error) {
 	for more := true; more; more = len(b) > 0 {
 		var op entry.Op
@@ -200,7 +203,8 @@ func parseWrite(b []byte, clusterLevel int) (ops []entry.Op, err error) {
 		if err != nil || op.Counter-op.Low >= state.MaxWindow || len(ops) == MaxWriteOps {
 			return nil, wire.Corrupt
 		}
-		if clusterLevel < level.KeyspaceFirst && (op.Kind == entry.Change || op.Kind == entry.Stage && backup.Later(op.Data)) {
+		if clusterLevel < level.KeyspaceFirst &&
+			(op.Kind == entry.Change || op.Kind == entry.Stage && backup.Later(op.Data)) {
 			return nil, wire.Corrupt
 		}
 		if op.Kind == entry.Add && op.Timeout > uint64(wire.MaxTimeout/time.Millisecond) {

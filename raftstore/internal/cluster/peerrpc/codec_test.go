@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// What nodes of the first release can't read is refused while there are some: they would end at the log entry.
+// TestWritesWaitForTheirLevel checks that operations which the first release cannot decode are rejected until the
+// cluster's format level allows them. An old node would stop at such a log entry.
 func TestWritesWaitForTheirLevel(t *testing.T) {
 	stage := func(r backup.Record) entry.Op {
 		r.State, r.ID = true, []byte("key")
@@ -18,7 +19,7 @@ func TestWritesWaitForTheirLevel(t *testing.T) {
 	part := entry.Part{Part: wire.Part{Do: wire.DoErase, Key: []byte("key")}}
 	for name, c := range map[string]struct {
 		op    entry.Op
-		first bool // which the first release knows
+		first bool // whether the first release supports op
 	}{
 		"a string":     {stage(backup.Record{Data: make([]byte, wire.MaxValue)}), true},
 		"a database":   {stage(backup.Record{DB: 1}), false},

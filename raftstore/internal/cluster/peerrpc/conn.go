@@ -1,4 +1,5 @@
-// Package peerrpc has what nodes say to each other, beside Raft's own requests: [Peers] asks, and a [Service] answers.
+// Package peerrpc implements the requests that nodes send each other in addition to Raft's own RPCs, such as forwarded
+// reads and writes and membership changes. [Peers] is the client, and [Service] is the server.
 package peerrpc
 
 import (
@@ -16,23 +17,24 @@ import (
 
 const (
 	dialTimeout = time.Second
-	redialPause = 50 * time.Millisecond // after a failed dial, before the next to the same address
+	// redialPause is the minimum delay between a failed dial and the next dial to the same peer.
+	redialPause = 50 * time.Millisecond
 	maxInFlight = 1 << 14
 	maxConns    = 64
 )
 
 var (
-	errOtherLeader = errors.New("another node leads")
-	errAbandoned   = errors.New("connection given up")
+	errOtherLeader = errors.New("the leader has changed")
+	errAbandoned   = errors.New("connection abandoned")
 )
 
-// Peers keeps one connection to each node that this one asks things.
+// Peers sends requests to other nodes, and keeps one connection to each. It is safe for concurrent use.
 type Peers struct {
 	network  peernet.Network
 	security peernet.Security
 	self     func() serverid.ID
-	Failed   func(peernet.Peer) // nil, or told of each node that could not be reached; must not block
-	ctx      context.Context    // ends with close
+	Failed   func(peernet.Peer) // Failed, if not nil, is called when a peer cannot be dialed. It must not block.
+	ctx      context.Context    // ctx is canceled by Close.
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
 
@@ -47,8 +49,8 @@ func New(network peernet.Network, security peernet.Security, self func() serveri
 	return p
 }
 
-// Close closes the connections and waits for what the peers have started. Requests under way fail, as do all later
-// ones.
+// Close closes all connections and waits for the background goroutines. Requests in flight fail, as do all later
+// requests.
 func (p *Peers) Close() {
 	p.mu.Lock()
 	p.closed = true
@@ -58,7 +60,8 @@ func (p *Peers) Close() {
 	p.wg.Wait()
 }
 
-// Reset closes the connections, which are in the name of the server that this node was. Requests open new ones.
+// Reset closes all connections, and later requests open new ones. Call it after this node's server ID changes, because
+// each connection is bound to that ID.
 func (p *Peers) Reset() {
 	p.mu.Lock()
 	conns := p.conns
@@ -69,7 +72,7 @@ func (p *Peers) Reset() {
 	}
 }
 
-// spawn runs f in a goroutine for which close waits; false when it has been called.
+// spawn runs f in a goroutine that Close waits for. It returns false, without running f, if Close has been called.
 func (p *Peers) spawn(f func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -80,7 +83,7 @@ func (p *Peers) spawn(f func()) bool {
 	return true
 }
 
-// to is what there is of a connection to a node, nil after close.
+// connFor returns the connection state for a peer, and creates it if necessary. It returns nil after Close.
 func (p *Peers) connFor(to peernet.Peer) *peerConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -89,7 +92,9 @@ func (p *Peers) connFor(to peernet.Peer) *peerConn {
 	}
 	c := p.conns[to]
 	if c == nil {
-		if len(p.conns) >= maxConns { // of nodes long gone, most of them; those in use come back
+		// Most entries are for nodes that no longer exist, so drop them all. Connections that are still needed are
+		// reopened.
+		if len(p.conns) >= maxConns {
 			for _, old := range p.conns {
 				p.wg.Go(old.close)
 			}
@@ -101,14 +106,14 @@ func (p *Peers) connFor(to peernet.Peer) *peerConn {
 	return c
 }
 
-// known is what there is of a connection to a node already, nil for nothing.
+// lookup returns the existing connection state for a peer, or nil.
 func (p *Peers) lookup(to peernet.Peer) *peerConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.conns[to]
 }
 
-// live is the connection to a node, if there is one already.
+// live returns the open connection to a peer, or nil. It never dials.
 func (p *Peers) live(to peernet.Peer) *client.Conn {
 	c := p.lookup(to)
 	if c == nil {
@@ -119,7 +124,7 @@ func (p *Peers) live(to peernet.Peer) *client.Conn {
 	return c.live()
 }
 
-// NameAt is the name that the node at the other end of a connection has proved, empty if it has proved none.
+// NameAt returns the node name that the peer proved with its TLS certificate, or "" if it has not proved one.
 func (p *Peers) NameAt(to peernet.Peer) string {
 	c := p.lookup(to)
 	if c == nil {
@@ -130,14 +135,14 @@ func (p *Peers) NameAt(to peernet.Peer) string {
 	return c.name
 }
 
-// Drop closes the connection to a node: requests under way there fail, as do those that wait for it to be opened.
+// Drop closes the connection to a peer. Requests that are in flight or waiting for the dial fail.
 func (p *Peers) Drop(to peernet.Peer) {
 	if c := p.lookup(to); c != nil {
 		c.drop(errOtherLeader)
 	}
 }
 
-// get finds a live connection to a node, or waits until one has been opened, for as long as ctx allows.
+// get returns an open connection to a peer, dialing if necessary. It waits until the dial ends or ctx is done.
 func (p *Peers) get(ctx context.Context, to peernet.Peer) (*client.Conn, error) {
 	c := p.connFor(to)
 	if c == nil {
@@ -155,8 +160,8 @@ func (p *Peers) get(ctx context.Context, to peernet.Peer) (*client.Conn, error) 
 	}
 }
 
-// begin finds a live connection, or the attempt to open one that is to be waited for, which it begins unless one is
-// under way.
+// liveOrDial returns the open connection of c if there is one. Otherwise it returns the dial attempt to wait for, and
+// starts one unless one is already in flight.
 func (p *Peers) liveOrDial(c *peerConn, to peernet.Peer) (*client.Conn, *attempt, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -179,8 +184,8 @@ func (p *Peers) liveOrDial(c *peerConn, to peernet.Peer) (*client.Conn, *attempt
 	return nil, a, nil
 }
 
-// connect carries out an attempt. Its time limit is its own, not that of the call that happened to come first. The
-// connection before it is lost; this waits for its end.
+// connect dials the peer and completes the attempt a. It uses its own timeout, because several callers share the
+// attempt. It then closes lost, the previous connection, if there was one.
 func (p *Peers) connect(to peernet.Peer, c *peerConn, a *attempt, lost *client.Conn) {
 	ctx, cancel := context.WithTimeout(p.ctx, dialTimeout)
 	nc, name, err := peernet.DialPeer(ctx, p.network, p.security, p.self(), to)
@@ -194,20 +199,20 @@ func (p *Peers) connect(to peernet.Peer, c *peerConn, a *attempt, lost *client.C
 	}
 }
 
-// A peerConn is the connection to one node. mu is held for moments only, whatever the network does.
+// A peerConn holds the connection to one peer, or the attempt to open it. mu is never held during network I/O.
 type peerConn struct {
 	mu      sync.Mutex
 	conn    *client.Conn
-	name    string   // of the node at the other end, if that was proved
-	attempt *attempt // under way, instead of conn
+	name    string   // name is the node name that the peer proved with its certificate, or "".
+	attempt *attempt // attempt is the dial in flight, or nil.
 	closed  bool
-	failed  time.Time // when the last attempt failed
-	err     error     // of that
+	failed  time.Time // failed is when the last dial failed.
+	err     error     // err is the error of the last dial.
 }
 
-// An attempt to connect is shared by all that wait for it.
+// An attempt is one dial to a peer. All callers that need the connection share it.
 type attempt struct {
-	done chan struct{} // closed when it has ended, with one of these
+	done chan struct{} // done is closed once conn or err has been set.
 	conn *client.Conn
 	err  error
 }
@@ -217,7 +222,7 @@ func (a *attempt) end(conn *client.Conn, err error) {
 	close(a.done)
 }
 
-// live is the connection unless there is none or it is lost. Called with mu held.
+// live returns the connection, or nil if there is none or it has failed. c.mu must be held.
 func (c *peerConn) live() *client.Conn {
 	if c.conn == nil || c.conn.Err() != nil {
 		return nil
@@ -225,7 +230,7 @@ func (c *peerConn) live() *client.Conn {
 	return c.conn
 }
 
-// opened ends an attempt, unless it was given up meanwhile.
+// opened completes the dial attempt a with its result. If the attempt was abandoned in the meantime, opened closes nc.
 func (c *peerConn) opened(a *attempt, nc net.Conn, name string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -245,7 +250,7 @@ func (c *peerConn) opened(a *attempt, nc net.Conn, name string, err error) {
 	a.end(c.conn, err)
 }
 
-// drop gives the connection up, or the attempt to open one, because of err.
+// drop aborts the connection, or the dial in flight, with err.
 func (c *peerConn) drop(err error) {
 	c.mu.Lock()
 	conn, a := c.conn, c.attempt
@@ -259,7 +264,7 @@ func (c *peerConn) drop(err error) {
 	}
 }
 
-// close drops the connection for good, and waits for its end.
+// close closes the connection permanently and waits until it has shut down.
 func (c *peerConn) close() {
 	c.mu.Lock()
 	c.closed = true

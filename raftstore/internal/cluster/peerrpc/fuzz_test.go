@@ -10,7 +10,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// FuzzRequest reads what another node may send. What is accepted has the sizes that an entry may have.
+// FuzzRequest checks that decoding arbitrary peer messages does not panic, and that accepted writes form a valid log
+// entry.
 func FuzzRequest(f *testing.F) {
 	id := entry.Identity{Origin: 1, Counter: 2, Low: 1}
 	for _, op := range []entry.Op{

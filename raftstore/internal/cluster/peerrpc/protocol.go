@@ -12,28 +12,28 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// What nodes say to each other on a connection of wire frames of wire.ClassPeer. Integers are big-endian.
+// These are the operations of the peer protocol. Nodes send them as wire frames of class wire.ClassPeer. Integers are
+// big-endian, and times are Unix milliseconds.
 //
-//	op           request                                                       answer, after its code
-//	OpWrite      operations, as package entry has them, for one log entry      of each: u8 status, u64 version
-//	OpRead       term proof, query                                             what was found
-//	OpTerm       nothing                                                       u64 term
-//	OpIndex      term proof, [wantLevel, [wantHash]]                           u64 index, u64 log time, [u8 level,
-//	                                                                           [u64 running hash]]
-//	OpHello      JSON hello                                                    JSON hello
-//	OpJoin…      JSON                                                          JSON
-//	OpGranted…   JSON                                                          JSON
-//	OpClock      replica.ClockRequest, or nothing                             replica.ClockResponse
-//	OpReadAll    term proof, query about records                                 what was found
-//	OpCompare    JSON, see package divergence                                  JSON
+//	op          request                                  response, after its status code
+//	OpWrite     operations (package entry), one entry    for each operation: u8 status, u64 version
+//	OpRead      term proof, query                        see appendFound
+//	OpTerm      nothing                                  u64 term
+//	OpIndex     term proof, [wantLevel, [wantHash]]      u64 index, u64 log time, [u8 level, [u64 running hash]]
+//	OpHello     JSON                                     JSON, see package probe
+//	OpJoin…     JSON                                     JSON, see package cluster
+//	OpGranted   JSON                                     JSON, see package cluster
+//	OpClock     a clock request, or nothing              the node's clocks, see package replica
+//	OpReadAll   term proof, query for several records    see appendFoundAll
+//	OpCompare   JSON                                     JSON, see package divergence
 //
-// A connection says which node it is for (see peernet): whoever else is there now does not answer. Only OpHello and
-// OpJoin, from a node that knows addresses and no IDs, are sent to whichever node is there.
+// The status code is a wire.Status or one of the Code constants.
 //
-// Nodes of the first release close the connection at a request that they don't know, and later ones answer with
-// CodeUnknown. So a new request waits for its level: see package level.
+// Each connection names the server that it is intended for (see package peernet), and any other server closes it. Only
+// a node that knows addresses but no server IDs sends OpHello and OpJoin to whichever server is listening.
 //
-// Times are in ms since 1970. The code is a wire.Status, or one of those below.
+// Nodes of the first release close the connection on an unknown request, and newer nodes respond with CodeUnknown. So a
+// new request must not be sent before the cluster has reached its format level (see package level).
 const (
 	OpWrite wire.Op = wire.Op(wire.ClassPeer)<<8 + iota
 	OpRead
@@ -48,32 +48,34 @@ const (
 	OpBootstrap
 	OpClock
 	OpGranted
-	OpReadAll // from level.KeyspaceFirst on
-	OpCompare // from level.RunningHash on
+	OpReadAll // OpReadAll requires the cluster format level level.KeyspaceFirst.
+	OpCompare // OpCompare requires the cluster format level level.RunningHash.
 
 	opCount = iota
 )
 
-// wantLevel is an optional byte of an OpIndex request. It asks the leader to add the cluster's level to the
-// response. It needs no level of its own: a leader that does not know the byte ignores it, and omits the level.
+// wantLevel is an optional byte of an OpIndex request. It asks the leader to add the cluster's format level to the
+// response. It is safe to send to any release, because an older leader ignores the byte and omits the level.
 const wantLevel = 1
 
-// wantHash may follow wantLevel. It asks the leader to add its running hash, if it has one.
+// wantHash is an optional byte of an OpIndex request that may follow wantLevel. It asks the leader to add its running
+// hash of applied entries, if it has one.
 const wantHash = 2
 
-// Codes of answers that are no statuses of the protocol.
+// These response codes of the peer protocol supplement the wire.Status values.
 const (
-	CodeRetry   = 200 // this node does not lead: ask again, under the same identity
-	CodeRefused = 201 // with the reason as text
-	CodeFailed  = 202 // with the reason as text
-	CodeSeal    = 204 // refused, with the reason as text: the seal keys do not fit
-	CodeFull    = 205 // the disks are nearly full: it was not carried out
-	CodeBusy    = 206 // as CodeRetry, but it would have to wait for very long
-	CodeLost    = 203 // as CodeRetry, but this node has lost leadership midway: it may have been carried out
-	CodeUnknown = 207 // with the reason as text: a later version may know the request
+	CodeRetry   = 200 // CodeRetry means that this node is not the leader. Retry with the same request ID.
+	CodeRefused = 201 // CodeRefused means that the request was rejected. The body is the reason.
+	CodeFailed  = 202 // CodeFailed means that the request failed. The body is the error text.
+	CodeSeal    = 204 // CodeSeal means that the two nodes' encryption keys do not match. The body is the reason.
+	CodeFull    = 205 // CodeFull means that the write was not executed because the disks are nearly full.
+	CodeBusy    = 206 // CodeBusy is like CodeRetry, but means that the leader is overloaded.
+	CodeLost    = 203 // CodeLost is like CodeRetry, but leadership was lost midway, so the write may have been applied.
+	CodeUnknown = 207 // CodeUnknown means that this release does not support the request. The body is the reason.
 )
 
-// maxPayload holds the largest operation, and the values that are found together.
+// maxPayload is the maximum payload size of a peer message. It fits the largest write operation and the largest
+// multi-record read response.
 const maxPayload = entry.MaxChange + wire.MaxFrameData
 
 var (
@@ -81,7 +83,7 @@ var (
 	Responses = wire.Rules{Response: true, Class: wire.ClassPeer, Ops: opCount, MaxPayload: maxPayload}
 )
 
-// codeOf is how another node is told an error: a code, and the reason as text where the code has one.
+// codeOf converts err to the response code to send to a peer, and to a reason text if the code carries one.
 func codeOf(err error) (code byte, reason []byte) {
 	status, ok := err.(wire.Status)
 	switch {
@@ -103,7 +105,7 @@ func codeOf(err error) (code byte, reason []byte) {
 	return CodeFailed, []byte(err.Error())
 }
 
-// errorOf is the error that a node has told, nil for OK.
+// errorOf converts a peer's response code and reason text back to an error. It returns nil for wire.OK.
 func errorOf(from peernet.Peer, code byte, reason []byte) error {
 	switch code {
 	case CodeLost:

@@ -24,48 +24,54 @@ import (
 )
 
 const (
-	messageTimeout = 10 * time.Second // to finish a message, and to take an answer
-	readTimeout    = 5 * time.Second  // for a read that a follower forwarded
-	memberTimeout  = 60 * time.Second // for a change of membership
+	// messageTimeout is how long a peer may take to finish sending a request, or to read a response.
+	messageTimeout = 10 * time.Second
+	readTimeout    = 5 * time.Second  // readTimeout is the timeout for a read that a follower has forwarded.
+	memberTimeout  = 60 * time.Second // memberTimeout is the timeout for a membership change.
 
-	MaxMemberRequests = 64 // questions about membership under way on a connection; they may be as long as an ADD
+	// MaxMemberRequests is the maximum number of membership requests in flight per connection. It bounds memory, since
+	// each request may be as large as a client's write.
+	MaxMemberRequests = 64
 )
 
-// A Service answers other nodes. Make one with [NewService].
+// A Service serves requests from other nodes. Create one with [NewService].
 type Service struct {
 	Options
 	server *serve.Server
 	limits sessionLimits
 }
 
-// Options are what a Service needs.
+// Options configures a Service.
 type Options struct {
-	Replica func() *replica.Replica // the present one
-	Tasks   *sync.WaitGroup         // has changes of membership, which may go on when the Service is closed
-	// Member answers a question about membership with what JSON can carry. It may wait for Raft.
+	Replica func() *replica.Replica // Replica returns the node's current replica.
+	// Tasks tracks the goroutines of membership requests, which may outlive the Service.
+	Tasks *sync.WaitGroup
+	// Member handles a membership request and returns a response to encode as JSON. It may block until Raft commits a
+	// change.
 	Member  func(ctx context.Context, from serverid.ID, op wire.Op, payload []byte) (any, error)
 	Logger  *slog.Logger
-	PeerLog *ratelog.Logger // of what the peer port hears
+	PeerLog *ratelog.Logger // PeerLog rate-limits warnings caused by peers.
 }
 
-// NewService makes a Service.
+// NewService returns a Service with the given options.
 func NewService(o Options) *Service {
 	s := &Service{Options: o}
 	s.server, _ = serve.New(serve.Config{
 		MaxMessage: wire.Size(maxPayload),
 		Inline:     true,
 		Logger:     o.Logger.With("port", "peer"),
-		// A node that has gone mad has 32 connections at most: it leaves room for the requests of others.
+		// A node can open at most 32 connections, so even a faulty node can use only half of MaxRequests.
 		Limits: serve.Limits{RequestTimeout: memberTimeout, MaxInFlight: maxInFlight, MaxRequests: 64 * maxInFlight,
 			MessageTimeout: messageTimeout, WriteTimeout: messageTimeout},
 	})
 	return s
 }
 
-// Close ends the connections, and waits for the reads under way.
+// Close closes all connections and waits for the reads in flight.
 func (s *Service) Close() { s.server.Close() }
 
-// Serve answers the requests of another node, from, on one connection, which is for the node to, if that is not empty.
+// Serve serves the requests that the server from sends on nc. to is the server ID that the connection is intended for,
+// or empty for any server.
 func (s *Service) Serve(nc net.Conn, from, to serverid.ID) {
 	_ = s.server.ServeSession(nc, func(c *serve.Conn) serve.Session {
 		c.ForMany()
@@ -74,14 +80,15 @@ func (s *Service) Serve(nc net.Conn, from, to serverid.ID) {
 	})
 }
 
-// A session has the requests of one connection.
+// A session holds the server's state for one peer connection.
 type session struct {
 	*Service
-	from, to serverid.ID // to may be empty
+	from, to serverid.ID // from and to are the server IDs of the sender and the intended receiver. to may be empty.
 	remote   string
 	conn     *serve.Conn
-	count    uint64        // of requests, none of which waits for another
-	member   chan struct{} // one element for each question about membership under way
+	// count numbers the requests. Each gets its own ordering key, so that none waits for another.
+	count  uint64
+	member chan struct{} // member is a semaphore with one element per membership request in flight.
 }
 
 // Next implements [serve.Session].
@@ -91,7 +98,7 @@ func (s *session) Next(b []byte) (taken int, err error) {
 		return 0, err
 	}
 	n := s.Replica()
-	if s.to != "" && s.to != n.ID { // it has become another server since
+	if s.to != "" && s.to != n.ID { // this node's server ID has changed since the connection was opened
 		return 0, io.EOF
 	}
 	r := &request{session: s, n: n, uid: m.UID, op: m.Op}
@@ -104,14 +111,14 @@ func (s *session) Next(b []byte) (taken int, err error) {
 	return taken, nil
 }
 
-// A request is one of another node, with its answer.
+// A request is one request from a peer, together with its response.
 type request struct {
 	serve.Call
 	*session
 	n    *replica.Replica
 	uid  uint32
 	op   wire.Op
-	do   func(context.Context) // nil: it was answered at once
+	do   func(context.Context) // do executes the request asynchronously. It is nil if the response is already set.
 	code byte
 	body []byte
 }
@@ -129,7 +136,7 @@ func (r *request) append(dst []byte, code byte, body []byte) []byte {
 	return wire.AppendParts(dst, &wire.Message{Response: true, UID: r.uid, Op: r.op, Payload: body}, []byte{code})
 }
 
-// answer has a request answered with what it came to.
+// respond sets the response to body, or to the code and reason for err if err is not nil.
 func (r *request) respond(body []byte, err error) {
 	r.code, r.body = byte(wire.OK), body
 	if err != nil {
@@ -137,15 +144,16 @@ func (r *request) respond(body []byte, err error) {
 	}
 }
 
-// take answers a request that can be answered at once. For any other it sets do.
+// dispatch sets the response if the request can be handled without blocking. Otherwise it sets r.do to the function
+// that executes the request.
 func (r *request) dispatch(payload []byte) {
 	switch {
 	case r.op >= OpWrite+opCount:
-		r.code, r.body = CodeUnknown, []byte("this node's version does not know the request: start a later one")
+		r.code, r.body = CodeUnknown, []byte("this node's version does not support the request: upgrade it")
 	case !isAuthorized(r.n, r.from, r.op):
 		r.PeerLog.WarnOf(r.from.Name(), "peer port: request refused: the node is not a member", "remote", r.remote,
 			"from", r.from)
-		if r.forLeader() { // its clients' requests are asked again, since the node may become a member
+		if r.forLeader() { // let the sender retry its clients' requests, since it may become a member
 			r.respond(nil, batch.ErrRetry)
 		} else {
 			r.respond(nil, errs.Refuse("this node is not a member"))
@@ -166,14 +174,16 @@ func (r *request) dispatch(payload []byte) {
 	}
 }
 
-// forLeader tells whether the request is one of the node's clients, which the leader answers.
+// forLeader reports whether the request is a client's read or write that a follower has forwarded, which only the
+// leader can serve.
 func (r *request) forLeader() bool {
 	return r.op == OpWrite || r.op == OpRead || r.op == OpReadAll || r.op == OpIndex
 }
 
-// write submits operations that another node has taken from its clients, under the identities that came with them.
+// write proposes the operations that a follower has forwarded from its clients. They keep their original request IDs,
+// so that retries are deduplicated.
 func (r *request) write(payload []byte) {
-	ops, err := parseWrite(payload, r.n.Level()) // a follower may have applied a new level before this node
+	ops, err := parseWrite(payload, r.n.Level()) // a follower may have applied a new format level before this node
 	if err != nil {
 		r.respond(nil, err)
 		return
@@ -196,7 +206,7 @@ func (r *request) write(payload []byte) {
 	r.Waits = over != nil
 	r.do = func(context.Context) {
 		if over != nil {
-			<-over // soon: a turn does not last long
+			<-over // another node holds a short lease on these keys
 		}
 		r.submit(ops, nil)
 	}
@@ -205,14 +215,15 @@ func (r *request) write(payload []byte) {
 func (r *request) submit(ops []entry.Op, delay *reservation.Delay) {
 	r.n.Batcher.Submit(ops, func(results []entry.Result, err error) {
 		delay.Done()
-		r.n.Turns.Release(r.from, ops) // or was refused: others may go on
+		r.n.Turns.Release(r.from, ops) // release the sender's lease on the keys, even if the write failed
 		r.respond(appendResults(nil, results), err)
 		r.Finish()
 	})
 }
 
-// read answers a question for a read index at once where the term proof that comes with it is enough. All else may take
-// a while.
+// read handles a follower's read or read index request. It responds to a read index request immediately if the
+// follower's term, sent with the request, already proves that this node is the leader. All other reads run
+// asynchronously.
 func (r *request) read(payload []byte) {
 	proof, rest, ok := replica.ParseTermProof(payload)
 	var changes []state.Name
@@ -265,14 +276,15 @@ func (r *request) read(payload []byte) {
 		if err == nil {
 			body, err = readAt(at)
 		}
-		if err != nil || r.HasRoom(len(body)) { // otherwise it is done again when there is room
+		if err != nil || r.HasRoom(len(body)) { // otherwise the read is retried when the output buffer has space
 			r.respond(body, err)
 			r.Finish()
 		}
 	}
 }
 
-// readIndex is that of a follower's read. Where the term proof is not enough, this node makes sure that it leads.
+// readIndex returns the read index for a follower's read. If proof, which carries the follower's term, does not
+// establish that this node is still the leader, readIndex confirms leadership with a quorum.
 func (r *request) readIndex(ctx context.Context, proof replica.TermProof) (replica.ReadIndex, error) {
 	if at, ok := r.n.ProvenIndex(proof); ok {
 		return at, nil
@@ -286,7 +298,8 @@ func (r *request) readIndex(ctx context.Context, proof replica.TermProof) (repli
 	return at, err
 }
 
-// handleMembership answers a question about membership, if not too many are under way.
+// handleMembership runs a membership request in a new goroutine. It tells the peer to retry if the connection already
+// has MaxMemberRequests in flight.
 func (r *request) handleMembership(ctx context.Context, payload []byte) {
 	select {
 	case r.member <- struct{}{}:

@@ -8,7 +8,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A node closes although another one keeps the TLS beneath its connection from being closed.
+// TestCloseWithStuckConnection checks that Service.Close returns even if a peer blocks the TLS shutdown of its
+// connection.
 func TestCloseWithStuckConnection(t *testing.T) {
 	s := NewService(Options{Logger: slog.New(slog.DiscardHandler)})
 	ours, theirs := net.Pipe()

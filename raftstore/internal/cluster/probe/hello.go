@@ -1,4 +1,5 @@
-// Package probe asks the other members of a cluster who and how they are. What they say of themselves is a [Hello].
+// Package probe queries other nodes for their identity and status. A node's response is a [Hello]. [Prober.Watch] polls
+// all members periodically and shares the results among several watchers.
 package probe
 
 import (
@@ -11,37 +12,42 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// A Hello is what nodes tell each other of themselves.
+// A Hello is a node's description of itself, sent in response to a hello request.
 type Hello struct {
-	ID              serverid.ID   `json:"id"`
-	Phase           datadir.Phase `json:"phase"`
-	Founder         serverid.ID   `json:"founder,omitempty"`  // see cluster/found.go
-	ClusterListHash string        `json:"founding,omitempty"` // the node's list of its cluster's nodes, in short
-	Leader          peernet.Peer  `json:"leader"`             // empty while there is none
-	Stuck           string        `json:"stuck,omitempty"`    // why there can be none any more
-	// Status is the node's raftstore.Status. Who is no member gets an empty one. The facts are read from it.
+	ID    serverid.ID   `json:"id"`
+	Phase datadir.Phase `json:"phase"`
+	// Founder is the server with which this node has promised to bootstrap a cluster.
+	Founder         serverid.ID `json:"founder,omitempty"`
+	ClusterListHash string      `json:"founding,omitempty"` // ClusterListHash is a hash of the node's -cluster list.
+	// Leader is the leader that the node knows, or the zero Peer.
+	Leader peernet.Peer `json:"leader"`
+	Stuck  string       `json:"stuck,omitempty"` // Stuck explains why no leader can be elected any more.
+	// Status is the node's raftstore.Status as JSON, from which Facts is decoded. Non-members receive an empty status.
 	Status json.RawMessage `json:"status"`
 	Facts  `json:"-"`
-	// Replaced are servers that have no part any more in this node's cluster, which was recovered without them.
+	// Replaced lists the servers that were excluded when this node's cluster was recovered from a loss of quorum.
 	Replaced []serverid.ID `json:"replaced,omitempty"`
-	// Instance tells processes with the same ID apart: see cluster/copies.go. Earlier releases omit it.
+	// Instance is a random string that distinguishes processes with the same server ID (see cluster/copies.go). Older
+	// releases omit it.
 	Instance string `json:"instance,omitempty"`
 	// Halted is set once the node's Raft server has begun to stop. Earlier releases omit it.
 	Halted bool `json:"halted,omitempty"`
-	// Cluster is sent to the nodes of the -cluster list: see cluster/split.go. Earlier releases omit it.
+	// Cluster summarizes the node's cluster, so that a split can be detected (see cluster/split.go). It is sent only to
+	// nodes of the -cluster list. Older releases omit it.
 	Cluster *Summary `json:"cluster,omitempty"`
 }
 
 // A Summary describes a cluster, so that two clusters can decide which one merges into the other.
 type Summary struct {
-	Empty bool        `json:"empty"` // it has no sessions and no records
-	Size  int         `json:"size"`  // the number of members
-	First serverid.ID `json:"first"` // the lowest ID of a member
+	Empty bool        `json:"empty"` // Empty is set if the cluster stores no data.
+	Size  int         `json:"size"`  // Size is the number of members.
+	First serverid.ID `json:"first"` // First is the lowest server ID among the members.
 }
 
-// Facts are what other members go by in a node's status. raftstore.Status says more of them.
+// Facts holds the fields of a node's status that other members act on. They are documented in raftstore.Status.
 type Facts struct {
-	Self        string     `json:"id"` // empty where the node does not know the asker for a member
+	// Self is the node's server ID. It is empty if the node does not regard the requester as a member.
+	Self        string     `json:"id"`
 	Address     string     `json:"address"`
 	LastTerm    uint64     `json:"last_term"`
 	Applied     uint64     `json:"applied_index"`
@@ -53,16 +59,16 @@ type Facts struct {
 	SealedSince *time.Time `json:"sealed_since"`
 }
 
-// Name is the node's.
+// Name returns the name of the node.
 func (h *Hello) Name() string { return h.ID.Name() }
 
-// Knows tells whether the node knows the asker for a member: it tells others nothing of its state.
+// KnowsRequester reports whether the responding node regards the requester as a member. If it does not, Facts is empty.
 func (h *Hello) KnowsRequester() bool { return h.Self != "" }
 
-// Reads is the greatest level that the node reads.
+// Reads returns the highest cluster format level that the node supports.
 func (f *Facts) Reads() int { return max(f.ReadsLevel, level.First) }
 
-// A Greeting is what a node says of itself when it asks a member who that is. Nodes of the first release go by it.
+// A Greeting is the payload of a hello request. Nodes of the first release depend on it.
 type Greeting struct {
-	SealedBy string `json:"sealed_by,omitempty"` // the rings of its seal key
+	SealedBy string `json:"sealed_by,omitempty"` // SealedBy lists the sender's key rings for encryption at rest.
 }

@@ -17,20 +17,21 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// An Asker asks other nodes who they are.
+// A Prober sends hello requests to other nodes to learn their identity and status.
 type Prober struct {
 	Peers   *peerrpc.Peers
-	Rings   func() string // of this node's seal key, for members to know
-	Secure  bool          // this node has certificates
-	Timeout time.Duration // for an answer
+	Rings   func() string // Rings returns the list of this node's encryption key rings, which is sent to members.
+	Secure  bool          // Secure is set if this node uses TLS for peer connections.
+	Timeout time.Duration // Timeout is the timeout for one hello request.
 }
 
-// Greet asks a node, or whichever is at an address, who it is.
+// Probe sends a hello request to a node and returns its validated response. If to.ID is empty, any node at to.Address
+// may respond.
 func (p *Prober) Probe(ctx context.Context, to peernet.Peer) (h Hello, err error) {
 	ctx, cancel := context.WithTimeout(ctx, p.Timeout)
 	defer cancel()
 	var own Greeting
-	if to.ID != "" { // otherwise anybody may be there
+	if to.ID != "" { // do not reveal the key rings to an unknown node
 		own.SealedBy = p.Rings()
 	}
 	err = p.Peers.Call(ctx, to, peerrpc.OpHello, own, &h)
@@ -41,19 +42,21 @@ func (p *Prober) Probe(ctx context.Context, to peernet.Peer) (h Hello, err error
 		err = p.explain(err)
 	}
 	if err == nil && (!h.ID.Valid() || to.ID != "" && to.ID != h.ID) {
-		err = fmt.Errorf("node at %s: it says that it is %q", to.Address, h.ID)
+		err = fmt.Errorf("node at %s: it reports the unexpected server ID %q", to.Address, h.ID)
 	}
 	if name := p.Peers.NameAt(to); err == nil && name != "" && name != h.Name() {
-		err = fmt.Errorf("node at %s: it says that it is %s, and has the certificate of %s", to.Address, h.Name(), name)
+		err = fmt.Errorf("node at %s: it claims to be %s but has the certificate of %s", to.Address, h.Name(), name)
 	}
 	return h, err
 }
 
-// explain adds to an error what is wrong, most likely, where something takes connections and does not answer a node.
+// explain adds the likely cause to err if the remote end accepted the connection but did not respond: a wrong port, or
+// TLS on only one side.
 func (p *Prober) explain(err error) error {
 	switch {
 	case !errors.Is(err, client.ErrLost) && !errors.Is(err, client.ErrNotSent) && !errors.Is(err, client.ErrTimeout) &&
-		!errors.Is(err, syscall.EPIPE) && !errors.Is(err, syscall.ECONNRESET): // closed before the greeting was sent
+		// The peer closed the connection before the header was sent.
+		!errors.Is(err, syscall.EPIPE) && !errors.Is(err, syscall.ECONNRESET):
 		return err
 	case !p.Secure:
 		return fmt.Errorf("%w: it may not be a node's peer port, or has certificates while this node has none", err)
@@ -61,18 +64,19 @@ func (p *Prober) explain(err error) error {
 	return fmt.Errorf("%w: it may not be a node's peer port, or has no certificates while this node has some", err)
 }
 
-// An Answer is what a member said when all were asked at once.
+// A Result is the outcome of sending a hello request to one member.
 type Result struct {
-	raftnode.Member        // as it was when it was asked
-	Hello           *Hello // nil if it did not answer, or is this node
-	Err             error  // why it did not answer
-	Replacement     *Hello // of who answered in its place: see Asker.Instead
+	raftnode.Member        // Member is the member's entry in the Raft configuration at the time of the request.
+	Hello           *Hello // Hello is the response. It is nil if the member did not respond or is this node.
+	Err             error  // Err is the error if the member did not respond.
+	// Replacement is the response of a different server at the member's address. Prober.WithReplacements sets it.
+	Replacement *Hello
 }
 
-// Answers are those of all members.
+// Results holds one Result for each member of the cluster.
 type Results []Result
 
-// All asks all members but this node who they are.
+// All probes all other members concurrently. The results include an entry for this node, with a nil Hello.
 func (p *Prober) All(ctx context.Context, n *replica.Replica) Results {
 	var all Results
 	for _, m := range n.Raft.Members() {
@@ -91,9 +95,10 @@ func (p *Prober) All(ctx context.Context, n *replica.Replica) Results {
 	return all
 }
 
-// WithReplacements adds who is in the places of the members that did not answer.
+// WithReplacements returns a copy of all in which Replacement is set for each unreachable member whose address is now
+// used by a different server.
 func (p *Prober) WithReplacements(ctx context.Context, all Results) Results {
-	all = slices.Clone(all) // others look at them
+	all = slices.Clone(all) // other watchers share the slice
 	all.each(func(m *Result) {
 		if m.Err != nil {
 			m.Replacement = p.Replacement(ctx, m.Member)
@@ -102,7 +107,8 @@ func (p *Prober) WithReplacements(ctx context.Context, all Results) Results {
 	return all
 }
 
-// Instead is the node that answers at a member's address and is not that member, nil if none does.
+// Replacement returns the hello response of a different server that now listens at m's address, or nil if there is
+// none.
 func (p *Prober) Replacement(ctx context.Context, m raftnode.Member) *Hello {
 	h, err := p.Probe(ctx, peernet.Peer{Address: m.Address})
 	if err != nil || h.ID == m.ID {
@@ -111,7 +117,7 @@ func (p *Prober) Replacement(ctx context.Context, m raftnode.Member) *Hello {
 	return &h
 }
 
-// each calls f for all at once.
+// each calls f concurrently for every result, and waits for all calls to return.
 func (all Results) each(f func(*Result)) {
 	var wg sync.WaitGroup
 	for i := range all {
@@ -120,7 +126,7 @@ func (all Results) each(f func(*Result)) {
 	wg.Wait()
 }
 
-// Members are those that were asked, and this node.
+// Members returns the members that the results describe, including this node.
 func (all Results) Members() (list []raftnode.Member) {
 	for _, m := range all {
 		list = append(list, m.Member)

@@ -8,14 +8,16 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/replica"
 )
 
-// A Watcher goes by what the other members say of themselves again and again. One of its functions is called at a time.
+// A Watcher periodically receives the hello responses of all members. Its methods are never called concurrently.
 type Watcher interface {
-	Interval() time.Duration // how often it wants to hear them now; 0: not at all
-	Observe(Results)         // may take long; others look at the same ones
+	Interval() time.Duration // Interval returns how often the watcher currently wants results, or 0 for never.
+	// Observe processes one round of results. It may block, and must not modify the results, which other watchers
+	// share.
+	Observe(Results)
 }
 
-// Watch asks the other members whenever a watcher wants to hear them, until the replica stops. It looks at the
-// watchers' wishes again after a pause, and when another node leads.
+// Watch probes all members whenever a watcher is due, and passes the results to the due watchers, until the replica
+// stops. It rereads the watchers' intervals at least once per pause, and whenever the leader changes.
 func (p *Prober) Watch(n *replica.Replica, pause time.Duration, watchers []Watcher) {
 	last := make([]time.Time, len(watchers))
 	looking := make([]atomic.Bool, len(watchers))

@@ -1,5 +1,5 @@
-// Package recoverer has a cluster that has lost its majority go on from what its surviving members have. Package
-// recovery says why that is safe.
+// Package recoverer rebuilds a cluster that has permanently lost its quorum from the data directories of the surviving
+// members. Package recovery explains why this is safe.
 package recoverer
 
 import (
@@ -28,31 +28,31 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/snapstore"
 )
 
-// ErrNoHistory is the reason for which a cluster can't be recovered from a node.
+// ErrNoHistory is returned when a node's files contain no cluster state to recover from.
 var ErrNoHistory = errors.New("this node has no history of a cluster")
 
-// A Member is one that the cluster goes on with.
+// A Member is a surviving node that will belong to the recovered cluster.
 type Member struct{ Name, Address string }
 
-// Found is what a node has, and what becomes of it.
+// Found describes the contents of a node's data directory and the outcome of its recovery.
 type Found struct {
 	Node      string
-	ID        string   // the node's, which the new one replaces
-	Before    []string // the members of the cluster, by name
-	Members   []string // those that it goes on with
+	ID        string   // ID is the node's server ID before the recovery.
+	Before    []string // Before holds the members' names before the recovery.
+	Members   []string // Members holds the members' names after the recovery.
 	LastIndex uint64
 	LastTerm  uint64
-	Time      time.Time // of the last entry that has one
-	Sessions  int       // at that time
-	Removed   bool      // the node was removed from its cluster
-	Done      bool      // false: Recover has only looked
+	Time      time.Time // Time is the timestamp of the last log entry that has one.
+	Sessions  int       // Sessions is the number of sessions stored at that timestamp.
+	Removed   bool      // Removed is set if the node had been removed from its cluster.
+	Done      bool      // Done is set if the recovery was applied, and false for a dry run.
 }
 
-// OpenFiles opens a log's files; nil is raftlog.OpenFiles.
+// OpenFiles is a function that opens the files of a Raft log. A nil value means raftlog.OpenFiles.
 type OpenFiles = func(string, raftlog.Options) (raftlog.Files, error)
 
-// Recover looks at the directory of a node, which is locked, and makes the node a survivor if do is true. The cluster
-// goes on with these members, or with the node alone if there are none.
+// Recover inspects the data directory dir, which the caller must have locked. If apply is true, it also rewrites the
+// node's identity for a recovered cluster that consists of members, or of this node alone if members is empty.
 func Recover(ctx context.Context, dir string, members []Member, apply bool, open OpenFiles) (found Found, err error) {
 	id, err := datadir.Read(dir)
 	if err != nil {
@@ -67,10 +67,11 @@ func Recover(ctx context.Context, dir string, members []Member, apply bool, open
 		if r, refused = s.planRecovery(id, members); refused != nil || !apply {
 			return nil
 		}
-		if len(r.Members) > 1 { // see package recovery
+		if len(r.Members) > 1 { // package recovery explains why the term must be raised
 			return log.ReachTerm(recovery.FirstTerm(s.term))
 		}
-		// The log ends here. Whoever joins gets the state, since its versions do not follow from the log any more.
+		// Leave a gap after the Raft log, so that joining nodes get a snapshot. Replaying the log would no longer
+		// produce the same record versions.
 		r.Ahead = s.last + 1
 		return m.SkipVersions(r.Ahead, s.term)
 	})
@@ -95,25 +96,25 @@ func Recover(ctx context.Context, dir string, members []Member, apply bool, open
 	if !apply {
 		return found, nil
 	}
-	if err := id.Save(dir); err != nil { // from here on it is the recovered node
+	if err := id.Save(dir); err != nil { // this write commits the recovery
 		return found, err
 	}
 	found.Done = true
 	return found, nil
 }
 
-// remains are what a node's files have, with everything in its log carried out.
+// A nodeState summarizes a node's files after its whole Raft log has been applied.
 type nodeState struct {
-	owner      serverid.ID   // of the log
-	members    []raft.Server // by the newest configuration that has the node
-	last, term uint64        // of the last entry
+	owner      serverid.ID   // owner is the server ID recorded in the Raft log.
+	members    []raft.Server // members is the newest Raft configuration that includes this node.
+	last, term uint64        // last and term identify the last log entry.
 	logTime    uint64
 	sessions   int
-	ahead      uint64 // last, if the log ends before it
+	ahead      uint64 // ahead equals last if the state machine is ahead of the Raft log, and is 0 otherwise.
 }
 
-// inspect reads a node's files. It changes them no more than the node's next start would, unless end does, which is
-// given the state with everything in the log carried out, and the log.
+// inspect opens a node's files, applies the whole Raft log in memory, and calls end with the result. Apart from what
+// end does, it modifies the files no more than a normal startup would.
 func inspect(ctx context.Context, dir string, id datadir.Identity, open OpenFiles,
 	end func(*nodeState, *state.Machine, *raftlog.Log) error) (r nodeState, err error) {
 	kind, err := raftlog.KindOf(dir)
@@ -134,7 +135,7 @@ func inspect(ctx context.Context, dir string, id datadir.Identity, open OpenFile
 		return r, err
 	}
 	defer func() { err = errors.Join(err, log.Close()) }()
-	// What the log has is not committed yet: nothing of it may get into the file.
+	// Disable flushing: the log may contain uncommitted entries, which must not reach the state file.
 	m, err := state.Open(filepath.Join(dir, datadir.StateFile), state.Options{FlushInterval: math.MaxInt64,
 		FlushBytes: math.MaxInt, HoldBytes: math.MaxInt})
 	if err != nil {
@@ -175,7 +176,7 @@ func inspect(ctx context.Context, dir string, id datadir.Identity, open OpenFile
 	return r, end(&r, m, log)
 }
 
-// replay carries out the log's entries after the newest snapshot.
+// replay applies the Raft log entries that follow the newest snapshot to m.
 func (r *nodeState) replay(ctx context.Context, m *state.Machine, log *raftlog.Log, self serverid.ID) error {
 	first, last, err := log.After(r.last)
 	if err != nil {
@@ -205,7 +206,8 @@ func (r *nodeState) replay(ctx context.Context, m *state.Machine, log *raftlog.L
 	return nil
 }
 
-// recovered is what becomes of the node when its cluster goes on with these members, or it alone.
+// planRecovery returns the recovery record for a cluster that continues with members, or with this node alone if
+// members is empty.
 func (r *nodeState) planRecovery(id datadir.Identity, members []Member) (*recovery.Recovery, error) {
 	own := slices.IndexFunc(r.members, func(m raft.Server) bool { return m.ID == raft.ServerID(id.ID()) })
 	if own < 0 {
@@ -220,7 +222,7 @@ func (r *nodeState) planRecovery(id datadir.Identity, members []Member) (*recove
 	} else {
 		rec.Members = r.survivors(members)
 	}
-	if id.Recovered != nil { // before
+	if id.Recovered != nil { // keep the servers that an earlier recovery excluded
 		rec.Replaced = id.Recovered.Replaced
 	}
 	for _, m := range r.members {
@@ -241,7 +243,7 @@ func (r *nodeState) checkSurvivors(id datadir.Identity, members []Member) error 
 			return errs.Refuse("%s: %v", m.Name, err)
 		}
 		if _, ok := r.named(m.Name); !ok {
-			return errs.Refuse("%s has never heard of a member %s: let it join with an empty directory", id.Name,
+			return errs.Refuse("%s has no record of a member %s: let that node join with an empty directory", id.Name,
 				m.Name)
 		}
 		if names[m.Name] || addresses[m.Address] {
@@ -253,8 +255,8 @@ func (r *nodeState) checkSurvivors(id datadir.Identity, members []Member) error 
 	case !names[id.Name]:
 		return errs.Refuse("this node, %s, is not among the members", id.Name)
 	case len(members) > recovery.MaxMembers:
-		return errs.Refuse("a cluster goes on with %d survivors at most, for more could outvote the one that has the "+
-			"most: give those whose last entries are the latest, and let the others join with empty directories",
+		return errs.Refuse("at most %d survivors can be recovered, because more could outvote the node with the "+
+			"newest log: list the nodes with the newest logs, and let the others join with empty directories",
 			recovery.MaxMembers)
 	}
 	return nil
@@ -268,8 +270,8 @@ func (r *nodeState) named(name string) (raft.Server, bool) {
 	return r.members[i], true
 }
 
-// survivors are the members that a cluster goes on with. Each survivor comes to the same IDs by itself: they follow
-// from the list and from the IDs before.
+// survivors returns the Raft configuration of the recovered cluster. The new server IDs are hashes of the old IDs and
+// the addresses, so every survivor computes the same configuration independently.
 func (r *nodeState) survivors(members []Member) (list []raft.Server) {
 	members = slices.Clone(members)
 	slices.SortFunc(members, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })

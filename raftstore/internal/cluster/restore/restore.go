@@ -1,8 +1,8 @@
-// Package restore puts the sessions and records of a backup, or none, in the place of all others.
+// Package restore atomically replaces all sessions and records with the contents of a backup, or with nothing.
 //
-// They go into the log as they come, where nobody sees them. When all have come, and were as the backup had them, one
-// last log entry puts them in their place. So whatever is interrupted, on whichever node, there are those from before
-// or those of the backup.
+// The items are first staged through the Raft log, where clients cannot see them. Once all items have arrived intact,
+// one final log entry makes them the live data. After an interruption on any node, the cluster therefore has either the
+// old data or the backup's data.
 package restore
 
 import (
@@ -29,34 +29,37 @@ import (
 )
 
 var (
-	// ErrUnknown is returned when it is not known whether the last log entry took effect.
+	// ErrUnknown is returned when it is unknown whether the final log entry of a restore or flush was applied.
 	ErrUnknown = errors.New("it is not known whether it took effect")
-	// ErrOccupied is the reason for which a cluster with sessions or records refuses a restore.
+	// ErrOccupied is returned when a restore is refused because the cluster already has data.
 	ErrOccupied = errors.New("a restore would discard them")
 
-	errAbandoned = errs.Refuse("the restore was given up, since another has begun, all sessions were dropped, or it " +
-		"stood still for two minutes; nothing was changed")
+	errAbandoned = errs.Refuse("the restore was aborted because another restore began, the cache was flushed, or it " +
+		"stalled for two minutes; nothing was changed")
 )
 
 const (
-	pieceSize = 32 << 10 // of a backup in a log operation, or one record that is larger
-	writers   = 64       // log operations in flight
+	// pieceSize is the maximum number of backup bytes per log operation, unless a single item is larger.
+	pieceSize = 32 << 10
+	writers   = 64 // writers is the number of log operations that a restore keeps in flight.
 )
 
-// StepTimeout limits each log operation of a restore or a flush, so that it ends when there is no leader.
+// StepTimeout is the timeout for each log operation of a restore or flush, so that neither hangs when there is no
+// leader.
 const StepTimeout = 30 * time.Second
 
-// A Log has the leader carry out an operation, as one that concerns the whole cluster.
+// A Log is a function that commits a cluster-wide operation through the leader and returns its numeric result.
 type Log func(context.Context, entry.Op) (uint64, error)
 
-// Replace carries out a Replace or a Clear, and returns how many items were restored or deleted.
+// Replace commits op, which is an entry.Replace or entry.Clear operation, and returns the number of items restored or
+// deleted.
 func (l Log) Replace(ctx context.Context, op entry.Op) (n int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, StepTimeout)
 	defer cancel()
 	count, err := l(ctx, op)
 	switch err {
 	case wire.NotOK:
-		return 0, errs.Refuse("not all sessions have come, or another restore has begun; nothing was changed")
+		return 0, errs.Refuse("the backup did not arrive completely, or another restore began; nothing was changed")
 	case state.Occupied:
 		return 0, fmt.Errorf("%w: some were added while the backup was read: %w", errs.ErrRefused, ErrOccupied)
 	case wire.Disconnected:
@@ -65,8 +68,8 @@ func (l Log) Replace(ctx context.Context, op entry.Op) (n int, err error) {
 	return int(count), err
 }
 
-// stage adds records to those of a restore. Without records, stage begins a restore. What another restore has staged is
-// discarded.
+// stage adds encoded records to the staging area of the restore with the given id. If records is empty, stage begins
+// that restore and discards whatever another restore has staged.
 func (l Log) stage(ctx context.Context, id, records []byte) error {
 	ctx, cancel := context.WithTimeout(ctx, StepTimeout)
 	defer cancel()
@@ -77,31 +80,33 @@ func (l Log) stage(ctx context.Context, id, records []byte) error {
 	case wire.NotOK:
 		return errAbandoned
 	case wire.MatchingSession:
-		return fmt.Errorf("%w: it has a session twice", backup.ErrDamaged)
+		return fmt.Errorf("%w: it contains a duplicate session", backup.ErrDamaged)
 	case wire.Disconnected:
 		return errs.ErrNoLeader
 	}
 	return err
 }
 
-// Options are what a restore needs to know of its node.
+// Options holds the node's settings and dependencies for a restore.
 type Options struct {
 	Log       Log
 	Sealing   *sealer.Sealer
-	Databases bool   // all nodes know databases and types
-	Ahead     int64  // how many ms the log's time is ahead of the clocks, by which a backup goes
-	Sessions  uint64 // the most that are kept, with records; 0: no limit
-	MaxBytes  int64  // the same of their ids and data
+	Databases bool // Databases is set if all nodes support multiple databases and typed values.
+	// Ahead is how many milliseconds the cluster's log time is ahead of the wall clock. Expiry times in a backup use
+	// the wall clock.
+	Ahead    int64
+	Sessions uint64 // Sessions is the maximum number of sessions and records, or 0 for no limit.
+	MaxBytes int64  // MaxBytes is the maximum total size of keys and values, or 0 for no limit.
 
-	ProtectsInternal bool // internal records do not count towards the limits
+	ProtectsInternal bool // ProtectsInternal is set if internal records do not count towards the limits.
 }
 
-// Run has the items of a backup take the place of all others. It returns how many it has read, and how many of them are
-// there now. Unless discard is true, it refuses when there are others by then.
+// Run replaces all data with the items of a backup. It returns the number of items read and the number that are now
+// live. Unless discard is true, it refuses to replace a cluster that has data.
 func (o *Options) Run(ctx context.Context, from *backup.Reader, discard bool) (read uint64, live int, err error) {
 	id := make([]byte, 8)
 	rand.Read(id)
-	if err := o.Log.stage(ctx, id, nil); err != nil { // the restore begins
+	if err := o.Log.stage(ctx, id, nil); err != nil { // an empty stage operation begins the restore
 		return 0, 0, err
 	}
 	replace := func(ctx context.Context, count uint64) (int, error) {
@@ -112,14 +117,14 @@ func (o *Options) Run(ctx context.Context, from *backup.Reader, discard bool) (r
 	}
 	switch {
 	case err == nil, errors.Is(err, errAbandoned), errors.Is(err, errs.ErrNoLeader), errors.Is(err, ErrUnknown):
-	default: // what was staged takes room from everybody
-		const givenUp = math.MaxUint64 // which never come
+	default: // discard the staged items, which take up space on every node
+		const givenUp = math.MaxUint64 // an item count that never matches, which aborts the restore
 		_, _ = replace(context.WithoutCancel(ctx), givenUp)
 	}
 	return read, live, err
 }
 
-// stageAll sends all items of a backup to the log, and returns how many there are when they are there.
+// stageAll stages all items of a backup through the Raft log, and returns their number once they are committed.
 func (o *Options) stageAll(ctx context.Context, id []byte, from *backup.Reader) (items uint64, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -154,11 +159,11 @@ func (o *Options) stageAll(ctx context.Context, id []byte, from *backup.Reader) 
 	return items, context.Cause(ctx)
 }
 
-// cut cuts a backup into pieces for a log operation each. If seals is set, it seals what is not sealed. As soon as that
-// is more than the limits allow, it refuses.
+// split divides a backup into pieces of one log operation each, and passes them to send. If seals is set, it encrypts
+// plaintext items. It fails as soon as the unexpired items exceed the configured limits.
 func (o *Options) split(from *backup.Reader, seals bool, send func([]byte) error) (items uint64, err error) {
 	var piece []byte
-	var live, bytes uint64 // of what has not expired
+	var live, bytes uint64 // count and total size of the unexpired items
 	now := o.Sealing.Expiry(0)
 	for {
 		var one backup.Record
@@ -196,10 +201,11 @@ func (o *Options) split(from *backup.Reader, seals bool, send func([]byte) error
 	}
 }
 
-// prepare seals an item that is to be sealed. It refuses what some node does not know, or this one can't open.
+// prepare encrypts the backup item r if seals is set and r is plaintext. It returns an error if some node's release
+// does not support r, or if r is encrypted with a key that this node lacks.
 func (o *Options) prepare(r *backup.Record, seals bool) (err error) {
 	if r.Later() && !o.Databases {
-		return errs.Refuse("the backup has records that some node's version does not know; nothing was changed")
+		return errs.Refuse("the backup has records that some node's version does not support; nothing was changed")
 	}
 	if !r.Sealed {
 		if seals {
@@ -225,7 +231,8 @@ func (o *Options) prepare(r *backup.Record, seals bool) (err error) {
 	return nil
 }
 
-// fits refuses what would be evicted as soon as it is there.
+// checkLimits returns an error if the given item count or size exceeds the node's limits, because the restored items
+// would be evicted immediately.
 func (o *Options) checkLimits(items, bytes uint64) error {
 	what := ""
 	switch {
@@ -236,5 +243,5 @@ func (o *Options) checkLimits(items, bytes uint64) error {
 	default:
 		return nil
 	}
-	return errs.Refuse("the backup has more than %s, which is the most that this node keeps; nothing was changed", what)
+	return errs.Refuse("the backup has more than %s, which is this node's limit; nothing was changed", what)
 }

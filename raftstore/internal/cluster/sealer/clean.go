@@ -14,44 +14,46 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
-// How session data in the clear leave the files
+// Purging plaintext from a node's files
 //
-// The bytes of sessions that are over stay in deleted log entries and free pages until their place is used again, which
-// on a quiet node is never. Two things end that:
+// The bytes of expired sessions stay in deleted log entries and free pages until that space is reused, which may never
+// happen on a quiet node. Two mechanisms remove them:
 //
-//   - Entries that are older than Config.LogAge are deleted, and the log's files written anew. So the log has nothing
-//     of a session that was added more than twice that time ago. This is for all nodes, and costs an idle one nothing.
-//   - When sealing was turned on and the last session in the clear is gone, the state file is compacted, and the log
-//     keeps only what came after that. From then on no file of the node has session data in the clear. The node notes
-//     that in node.json, and begins again if a session in the clear comes all the same.
+//  1. Entries older than Config.LogAge are deleted, and the Raft log's files are rewritten. The log therefore holds
+//     nothing of a session that was added more than twice that time ago. This applies to all nodes, and costs an idle
+//     node nothing.
+//  2. Once sealing (encryption at rest) is enabled and the last plaintext session is gone, the state file is compacted
+//     and the log keeps only later entries. From then on none of the node's files contain plaintext. The node records
+//     this in node.json, and starts over if another plaintext session arrives.
 //
-// An interruption at any moment does no harm: what is not noted is done again.
+// An interruption at any point is harmless, because any step that was not recorded is repeated.
 
 const (
-	// cleanPause is the time after an attempt that failed. It doubles each time, up to maxCleanPause.
+	// cleanPause is the delay after a failed attempt to purge plaintext. It doubles with each failure, up to
+	// maxCleanPause.
 	cleanPause    = 10 * time.Second
 	maxCleanPause = 30 * time.Minute
-	// replicationTimeout is how long the others have to get entries that are about to be deleted. A member that is down is
-	// sent the state when it comes back.
+	// replicationTimeout is how long the cleaner waits for the other members to receive log entries that it is about to
+	// delete. A member that is down gets a snapshot when it returns.
 	replicationTimeout = 30 * time.Second
 )
 
-// cleaner removes session data in the clear from this node's files.
+// A cleaner purges leftover plaintext session data from this node's Raft log and state file.
 type cleaner struct {
 	*Sealer
 	*replica.Replica
 
-	mark  logMark       // entries up to it are deleted when it is old enough
-	plain uint64        // operations with data in the clear that there had been when the log was cleaned last
-	clean bool          // the log was cleaned since the node was opened
-	next  time.Time     // of the next attempt
-	pause time.Duration // after it
+	mark  logMark       // mark is the position up to which the Raft log is purged once the mark is LogAge old.
+	plain uint64        // plain is the count of plaintext writes at the last purge of the Raft log.
+	clean bool          // clean is set once the Raft log has been purged since startup.
+	next  time.Time     // next is the earliest time of the next purge attempt.
+	pause time.Duration // pause is the delay that follows the next failed attempt.
 }
 
-// A logMark is how far the log was at some time.
+// A logMark records the last index of the Raft log at a point in time.
 type logMark struct {
 	index uint64
-	plain uint64 // operations with data in the clear
+	plain uint64 // plain is the number of plaintext writes applied so far.
 	when  time.Time
 }
 
@@ -79,32 +81,34 @@ func (c *cleaner) run() {
 		}
 		c.next = time.Now().Add(c.pause)
 		if c.Context.Err() == nil {
-			c.Logger.Info("session data in the clear were not removed from this node's files yet", "reason", err,
+			c.Logger.Info("cannot purge plaintext session data from this node's files yet", "reason", err,
 				"again_in", c.pause)
 		}
 		c.pause = min(2*c.pause, maxCleanPause)
 	}
 }
 
-// checkStillSealed takes note of sessions in the clear that have come after there were none.
+// checkStillSealed clears the record that this node's files are free of plaintext if a plaintext session has arrived
+// since.
 func (c *cleaner) checkStillSealed() error {
 	if c.State.Plain() == 0 && c.State.PlainOps() == c.plain {
 		return nil
 	}
-	c.Logger.Warn("a session in the clear was added, by a member that does not seal")
+	c.Logger.Warn("a plaintext session was added by a member that does not seal")
 	return c.noteSealed(nil)
 }
 
-// plaintextGone tells whether no session in the clear is left, and none is to be expected.
+// plaintextGone reports whether no plaintext session is left and none is expected, because encryption is on and every
+// member has a key.
 func (c *cleaner) plaintextGone() bool {
 	d := c.decided.Load()
 	return d != nil && d.seals && !d.keyless && c.State.Plain() == 0
 }
 
-// cleanAll removes all session data in the clear from the files.
+// cleanAll purges all leftover plaintext from the state file and the Raft log, and records the time in node.json.
 func (c *cleaner) cleanAll() error {
 	plain := c.State.PlainOps()
-	if err := c.State.Flush(); err != nil { // the last sessions in the clear may still be in the file
+	if err := c.State.Flush(); err != nil { // the state file may still hold the last plaintext sessions
 		return err
 	}
 	if _, _, err := c.State.Compact(c.Context); err != nil {
@@ -114,26 +118,26 @@ func (c *cleaner) cleanAll() error {
 		return err
 	}
 	if c.plain = c.State.PlainOps(); c.plain != plain || c.State.Plain() > 0 {
-		return errors.New("another session in the clear has come")
+		return errors.New("a new plaintext session arrived during the purge")
 	}
 	now := time.Now().UTC().Truncate(time.Second)
 	if err := c.noteSealed(&now); err != nil {
 		return err
 	}
-	c.Logger.Info("this node's files have no session data in the clear any more")
+	c.Logger.Info("this node's files no longer contain plaintext session data")
 	return nil
 }
 
-// cleanLog removes from the log what is older than LogAge.
+// cleanLog purges entries older than LogAge from the Raft log's files.
 func (c *cleaner) cleanLog() error {
 	if time.Since(c.mark.when) < c.LogAge {
 		return nil
 	}
-	plain := c.State.PlainOps() // first: all of these are up to the index
+	plain := c.State.PlainOps() // read first, so that all counted writes precede the index read below
 	now := logMark{c.Raft.LastIndex(), plain, time.Now()}
-	if !c.clean || c.mark.plain != c.plain { // something has come
+	if !c.clean || c.mark.plain != c.plain { // this is the first purge, or new plaintext was written
 		err := c.cleanLogTo(c.mark.index)
-		if err != nil && !errors.Is(err, raftlog.ErrTooLong) { // then the place of what was deleted is soon used again
+		if err != nil && !errors.Is(err, raftlog.ErrTooLong) { // a long log soon overwrites the deleted entries anyway
 			return err
 		}
 		c.clean, c.plain = true, c.mark.plain
@@ -142,14 +146,15 @@ func (c *cleaner) cleanLog() error {
 	return nil
 }
 
-// cleanLogTo removes the log's entries up to an index from its files.
+// cleanLogTo deletes the Raft log entries up to index and rewrites the log's files, so that no bytes of those entries
+// remain.
 func (c *cleaner) cleanLogTo(index uint64) error {
 	if err := c.trimTo(index); err != nil {
 		return err
 	}
 	rest, err := c.Log.Renew()
 	if err != nil {
-		return fmt.Errorf("renew the log: %w", err)
+		return fmt.Errorf("rewrite the Raft log: %w", err)
 	}
 	if rest == 0 {
 		return nil
@@ -167,8 +172,8 @@ func (c *cleaner) trimTo(index uint64) error {
 	return nil
 }
 
-// advancePast has the log go on beyond an entry, which can't be deleted while it is the last. It waits until the members
-// have that entry.
+// advancePast appends a no-op entry so that the entry at index can be deleted, because Raft always keeps its last
+// entry. It then waits, for at most replicationTimeout, until all members have applied an entry after index.
 func (c *cleaner) advancePast(index uint64) error {
 	ctx, cancel := context.WithTimeout(c.Context, replicationTimeout)
 	defer cancel()
@@ -192,13 +197,14 @@ func (c *cleaner) allBeyond(ctx context.Context, index uint64) bool {
 	})
 }
 
-// noteSealed notes since when this node's files have no session data in the clear, nil if they have.
+// noteSealed persists the time since which this node's files have been free of plaintext. A nil time means that they
+// may contain plaintext.
 func (s *Sealer) noteSealed(since *time.Time) error {
 	return s.Dir.Change(func(id *datadir.Identity) { id.SealedSince = since })
 }
 
-// Received takes note of a state file that another member has sent. It may have session data in the clear in its
-// free pages, unless all members' files have none.
+// Received must be called when this node receives a snapshot. The snapshot's free pages may contain plaintext, so
+// Received marks this node's files for another purge, unless all members' files are known to be free of plaintext.
 func (s *Sealer) Received() error {
 	if d := s.decided.Load(); s.Dir.Identity().SealedSince == nil || d != nil && d.clean {
 		return nil

@@ -10,20 +10,21 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// slack is how much later than this node thinks an item may come to expire: the leader's stamp decides.
+// expirySlack is how much later an item may expire than this node estimates, because the leader's timestamp determines
+// the actual expiry.
 const expirySlack = 15 * time.Second
 
-// Expiry is when something expires at the latest that is stored now with a timeout, in ms since 1970.
+// Expiry returns an upper bound, in Unix milliseconds, on the expiry of an item that is stored now with the given TTL.
 func (s *Sealer) Expiry(timeout time.Duration) uint64 {
 	now := s.Replica().Clock.Read()
-	if now == 0 { // nothing was heard of the log's time yet
+	if now == 0 { // this node does not know the cluster's log time yet
 		now = uint64(s.WallClock().UnixMilli())
 	}
 	return now + uint64((timeout+expirySlack)/time.Millisecond)
 }
 
-// Seal seals what an operation has in the clear for clients, if the cluster seals. The error is batch.ErrRetry until
-// that is known.
+// Seal encrypts the client values in op, in place, if the cluster has encryption at rest enabled. It returns
+// batch.ErrRetry until this node knows whether that is the case.
 func (s *Sealer) Seal(op *entry.Op) error {
 	if !op.Stores() {
 		return nil
@@ -40,7 +41,7 @@ func (s *Sealer) Seal(op *entry.Op) error {
 		op.Data, err = s.seal(state.Records, wire.TypeString, op.ID, op.Data, op.Timeout)
 		op.Sealed = true
 	case entry.Change:
-		data := make([]byte, 0, len(op.Data)+seal.Overhead) // enough for one value
+		data := make([]byte, 0, len(op.Data)+seal.Overhead) // enough capacity for one encrypted value
 		for p := range entry.Parts(op.Data) {
 			if p.Do == wire.DoStore {
 				timeout := uint64(p.Timeout / time.Millisecond)
@@ -56,7 +57,7 @@ func (s *Sealer) Seal(op *entry.Op) error {
 	return err
 }
 
-// seal seals the data of a session or record that is stored with a timeout in ms.
+// seal encrypts the value of a session or record. timeout is the item's TTL in milliseconds.
 func (s *Sealer) seal(in state.Space, t wire.Type, id, data []byte, timeout uint64) ([]byte, error) {
 	expiry := s.Expiry(time.Duration(timeout) * time.Millisecond)
 	if in != state.Sessions && entry.Lasts(timeout) {
@@ -66,15 +67,15 @@ func (s *Sealer) seal(in state.Space, t wire.Type, id, data []byte, timeout uint
 	if err != nil {
 		return nil, err
 	}
-	if ok, _ := seal.Covers(sealed, expiry); !ok { // the state machine would refuse that again and again
-		s.warnLog.Warn("a session can't be stored: the seal key begins long after the log's time")
+	if ok, _ := seal.Covers(sealed, expiry); !ok { // the state machine would reject this value on every retry
+		s.warnLog.Warn("cannot store a session: the seal key is not valid yet at the current log time")
 		return nil, wire.Disconnected
 	}
 	return sealed, nil
 }
 
-// SealUntil seals the data of a session or record that comes with its expiry. No session lives longer than an ADD can
-// ask for, whatever its expiry.
+// SealUntil encrypts the value of a session or record that has an absolute expiry. For a session, the expiry is capped
+// at wire.MaxTimeout from now.
 func (s *Sealer) SealUntil(in state.Space, t wire.Type, id, data []byte, expiry uint64) ([]byte, error) {
 	if longest := s.Expiry(wire.MaxTimeout); expiry > longest {
 		expiry = longest
@@ -85,11 +86,13 @@ func (s *Sealer) SealUntil(in state.Space, t wire.Type, id, data []byte, expiry 
 	return s.keys.Seal(nil, namespace(in, t), id, data, expiry)
 }
 
-// namespace is what sealed data say of where they belong, so that nobody can put them elsewhere.
+// namespace encodes an item's key space and type in one byte. The byte is authenticated with the ciphertext, so that a
+// value cannot be moved to another key space or type.
 func namespace(in state.Space, t wire.Type) byte { return byte(in) + byte(t)*32 }
 
-// Open gives an item's data as its client has stored them. A session that can't be opened is not there: its client
-// makes a full handshake. For a record that is an error: whoever hears that it is not there would make another one.
+// Open returns an item's plaintext, decrypting it if necessary. A session that cannot be decrypted is reported as
+// missing, and its client falls back to a full TLS handshake. For a record Open returns an error instead, because a
+// client that was told that the record is missing might recreate it.
 func (s *Sealer) Open(in state.Space, id []byte, d *state.Data) ([]byte, error) {
 	if !d.Sealed {
 		return d.Bytes, nil
@@ -101,7 +104,7 @@ func (s *Sealer) Open(in state.Space, id []byte, d *state.Data) ([]byte, error) 
 			return data, nil
 		}
 	}
-	if errors.Is(err, seal.ErrForgotten) { // which may be: it is about to expire
+	if errors.Is(err, seal.ErrForgotten) { // the key was erased on schedule, so the item is about to expire anyway
 		return nil, wire.NotOK
 	}
 	s.noteUnopened(d.Bytes, err)
@@ -111,13 +114,14 @@ func (s *Sealer) Open(in state.Space, id []byte, d *state.Data) ([]byte, error) 
 	return nil, wire.NotOK
 }
 
-// noteUnopened logs why data can't be opened: now and then for each ring that this node does not have.
+// noteUnopened logs why data could not be decrypted. The warning is rate-limited separately for each key ring that this
+// node lacks.
 func (s *Sealer) noteUnopened(sealed []byte, why error) {
 	ring, err := seal.RingOf(sealed)
 	if err != nil || !errors.Is(why, seal.ErrNoKey) {
-		s.warnLog.Warn("sealed data can't be opened", "error", why)
+		s.warnLog.Warn("cannot decrypt sealed data", "error", why)
 		return
 	}
-	s.warnLog.WarnOf(ring.String(), "data are sealed with a ring of keys that this node does not have: such sessions "+
-		"are not there for its clients, and reading such records is an error", "ring", ring)
+	s.warnLog.WarnOf(ring.String(), "data is sealed with a key ring that this node does not have: such sessions "+
+		"are reported as missing, and reading such records fails", "ring", ring)
 }

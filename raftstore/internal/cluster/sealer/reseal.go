@@ -13,24 +13,26 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// When an old ring can be dropped
+// Resealing, so that old key rings can be dropped
 //
-// What is sealed stays under the ring that has sealed it. Sessions expire, within a week. A record may stay for ever.
-// So the leader seals records anew that are under another ring than the one that seals now, or in the clear from before
-// sealing was turned on. That goes through the log, on the condition that the record is as it was read. The record
-// keeps its version and its expiry, so that no client notices.
+// Sealed (encrypted) data stays under the key ring that sealed it. Sessions expire within a week, but a record may live
+// forever. So the leader reseals records that use a ring other than the current one, or that are still plaintext from
+// before sealing was enabled.
 //
-// This waits while a member does not answer, or lacks the ring that seals: its clients could not read the records.
+//  1. Each record is rewritten through the Raft log with a compare-and-swap, so concurrent updates are never lost.
+//  2. The record keeps its version and expiry, so clients notice nothing.
+//  3. Resealing pauses while a member is unreachable or lacks the current ring, because that member's clients could not
+//     read the records.
 
 const (
-	// resealPause is the least pause after some records were sealed anew at once. The pause is as long as that took, or
-	// longer: so half of a disk is left to clients.
+	// resealPause is the minimum pause after re-encrypting one batch of records. The pause also lasts at least as long
+	// as the batch took, which leaves half of the disk's time to clients.
 	resealPause = 50 * time.Millisecond
-	// resealRetry is the time until the next attempt when some records could not be sealed anew.
+	// resealRetry is the delay before the next pass when some records could not be re-encrypted.
 	resealRetry = time.Minute
 )
 
-// resealLoop has a leader seal anew what is not sealed with the present ring.
+// resealLoop calls ResealAll periodically while this node is the leader, until the replica stops.
 func (s *Sealer) resealLoop(n *replica.Replica) {
 	var next time.Time
 	for range wait.Ticks(n.Context, s.Tick) {
@@ -40,7 +42,8 @@ func (s *Sealer) resealLoop(n *replica.Replica) {
 	}
 }
 
-// ResealAll has a leader go over all records once. It returns false if some could not be sealed anew.
+// ResealAll makes one pass over all records on the leader, and re-encrypts any that do not use the current key ring. It
+// returns false if some records could not be re-encrypted.
 func (s *Sealer) ResealAll(n *replica.Replica) bool {
 	var failed atomic.Bool
 	for from := uint64(0); n.Leads(); {
@@ -67,15 +70,15 @@ func (s *Sealer) ResealAll(n *replica.Replica) bool {
 	return !failed.Load()
 }
 
-// mayGrow tells whether all records have room when those in the clear are sealed, which makes each larger. Otherwise
-// some would be evicted.
+// mayGrow reports whether all records would still fit in MaxBytes after the plaintext records are encrypted, which
+// makes each of them larger. If they would not fit, encrypting them would cause evictions.
 func (s *Sealer) mayGrow(n *replica.Replica) bool {
 	need, most := n.State.SealedRecords(), uint64(s.MaxBytes)
 	if most == 0 || need <= most {
 		return true
 	}
 	s.warnNoSpace.Do(func() {
-		s.Logger.Warn("records stay in the clear: sealed, they would have no room, and some would be dropped",
+		s.Logger.Warn("records stay in plaintext: sealing them would exceed the size limit and cause evictions",
 			"bytes", bytesize.Format(int64(need)), "limit", bytesize.Format(s.MaxBytes))
 	})
 	return false

@@ -10,37 +10,40 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/seal"
 )
 
-// Whose keys fit, and which ring seals
+// Key compatibility and the choice of key ring
 //
-// Members ask each other once a second which rings of keys they have. Two nodes fit if they have a ring in common, or
-// if neither has a key.
+// Members poll each other once per second for the key rings that they have. Two nodes are compatible if they share a
+// ring, or if neither has a key.
 //
-//   - A node that does not fit the leader is not taken in, and not made a voter: neither could open what the other
-//     seals.
-//   - A member keeps its place and its vote whatever key it has. Its log and its votes don't depend on keys, so taking
-//     them away would protect nothing. It would cost the majority when sealing is turned on by restarting one node
-//     after the other, or when a wrong file is copied. Such a member is named in the log and the status of both sides.
-//     It does not go on leading if a majority has a ring in common that it lacks, since the leader's key decides who
-//     joins.
-//   - A node seals with that of its rings which the most members have, the newest of these. So a ring that is added to
-//     one key file after the other seals when all have it, and not before. Only members that answer count. Records are
-//     sealed anew, and old rings can be dropped, only when all members answer and have the ring: see anew.go. A ring
-//     whose keys begin long after the log's time seals only if there is no other; then most ADDs fail.
-//   - Sealing begins when a majority answers and no member is without a key, as far as members have answered lately.
-//     Until then nodes with a key leave sessions in the clear, as they were before, so that all can read them. Once a
-//     node seals, all that have a key do, and none of them stops again. Otherwise whoever starts a node without a key
-//     would turn sealing off for all.
+//  1. A node that is incompatible with the leader is neither admitted nor promoted, because neither node could decrypt
+//     the other's data.
+//  2. An existing member keeps its membership and its vote whatever key it has. Its log and its votes do not depend on
+//     keys, so removing it would protect nothing. Removal would also cost the quorum when sealing is enabled by a
+//     rolling restart, or when the wrong file is copied. Both sides report the mismatch in their log messages and
+//     status.
+//  3. A leader steps down if a majority shares a ring that it lacks, because the leader's key decides which nodes may
+//     join.
+//  4. A node seals with whichever of its rings the most reachable members have, preferring the newest. A ring that is
+//     added to one key file after another is therefore used only once all members have it. A ring whose keys start long
+//     after the log time is used only if there is no other, and most ADD requests then fail.
+//  5. Records are resealed, and old rings can be dropped, only when all members respond and have the current ring (see
+//     reseal.go).
+//  6. Sealing starts when a majority responds and no member has recently reported that it has no key. Until then, nodes
+//     with a key keep writing plaintext, so that every member can read the data.
+//  7. Once one node seals, all nodes with a key seal, and none stops again. Otherwise starting one node without a key
+//     would disable sealing for the whole cluster.
 //
-// A node that has just started does not know yet whether to seal. Its writes wait until a majority has answered, which
+// A node that has just started does not yet know whether to seal. Its writes wait until a majority has responded, which
 // they need anyway.
 
-// maxRingsText bounds what a node says of its rings.
+// maxRingsText is the maximum length, in bytes, of the list of key rings that a peer may send.
 const maxRingsText = 512
 
-// A ringSet are the rings of a node's key, each as ID:FINGERPRINT, the newest last. It is empty without a key.
+// A ringSet lists a node's encryption key rings, each as ID:FINGERPRINT, with the newest last. It is empty if the node
+// has no key.
 type ringSet []string
 
-// parseRings reads what a node says of its rings. One that says too much has none.
+// parseRings parses a peer's space-separated list of key rings. It treats an oversized list as empty.
 func parseRings(s string) ringSet {
 	if len(s) > maxRingsText {
 		return nil
@@ -54,13 +57,13 @@ func (r ringSet) compatible(other ringSet) bool {
 	return len(r) == 0 && len(other) == 0 || slices.ContainsFunc(r, other.has)
 }
 
-// idOf is the ID of a ring in a set.
+// idOf returns the ID part of a key ring name of the form ID:FINGERPRINT.
 func idOf(ring string) string {
 	id, _, _ := strings.Cut(ring, ":")
 	return id
 }
 
-// rings are the rings of this node's key.
+// rings returns this node's key rings, or nil if it has no key.
 func (s *Sealer) rings() (all ringSet) {
 	if s.keys == nil {
 		return nil
@@ -73,19 +76,20 @@ func (s *Sealer) rings() (all ringSet) {
 
 func nameOf(r seal.RingInfo) string { return r.ID.String() + ":" + r.Fingerprint }
 
-// Rings is what this node says of its key to others: see Fits.
+// Rings returns this node's key rings as a space-separated list, the format that peers pass to Compatible.
 func (s *Sealer) Rings() string { return strings.Join(s.rings(), " ") }
 
-// Fits tells whether the key of a node that says to have these rings fits this one's.
+// Compatible reports whether a node with the given key rings shares a ring with this node, or neither node has a key.
 func (s *Sealer) Compatible(rings string) bool { return s.rings().compatible(parseRings(rings)) }
 
-// early are those of this node's rings that can't seal yet.
+// earlyRings returns this node's key rings that cannot be used yet, because their keys start too far in the future.
 func (s *Sealer) earlyRings() (all ringSet) {
 	clock := &s.Replica().Clock
 	if s.keys == nil || !clock.HasMedian() {
 		return nil
 	}
-	now := s.Expiry(0) + uint64(max(0, clock.Behind())/time.Millisecond) // the log's time stands while all are down
+	// The log time stops while all nodes are down, so add its lag.
+	now := s.Expiry(0) + uint64(max(0, clock.Behind())/time.Millisecond)
 	for _, r := range s.keys.Rings() {
 		if r.Early(now) {
 			all = append(all, nameOf(r))
@@ -94,7 +98,8 @@ func (s *Sealer) earlyRings() (all ringSet) {
 	return all
 }
 
-// misfit says why the keys of two nodes don't fit, and what to do about it. It is empty if they do.
+// describeMismatch explains why the encryption keys of nodes a and b are incompatible, and how to fix that. It returns
+// "" if they are compatible.
 func describeMismatch(a string, aHas ringSet, b string, bHas ringSet) string {
 	switch {
 	case aHas.compatible(bHas):
@@ -104,11 +109,12 @@ func describeMismatch(a string, aHas ringSet, b string, bHas ringSet) string {
 	case len(bHas) == 0:
 		return fmt.Sprintf("%s has no seal key, and %s has one: %s needs a copy of that key file", b, a, b)
 	}
-	return fmt.Sprintf("%s has another seal key than %s, and neither opens what the other seals: "+
+	return fmt.Sprintf("%s has a different seal key than %s, so neither can decrypt the other's data: "+
 		"both need the same key file", b, a)
 }
 
-// Refuse refuses another node whose key does not fit this one's.
+// CheckCompatible returns an error, and logs a warning, if the named node's key rings are incompatible with this
+// node's.
 func (s *Sealer) CheckCompatible(name, rings string) error {
 	if len(rings) > maxRingsText {
 		return errs.Refuse("malformed request")
@@ -123,26 +129,27 @@ func (s *Sealer) CheckCompatible(name, rings string) error {
 	return errs.OtherSeal(why)
 }
 
-// memberKeys are what a node has heard of the other members' keys.
+// memberKeys summarizes the other members' encryption keys, from one round of hello responses.
 type memberKeys struct {
-	voters    int  // of the cluster, this node included if it is one
-	votes     bool // this node is a voter
-	others    int  // members, whether they answer or not
-	seals     bool // a member seals already, perhaps this one
+	voters    int  // voters is the number of voters, including this node if it is one.
+	votes     bool // votes is set if this node is a voter.
+	others    int  // others is the number of other members, reachable or not.
+	seals     bool // seals is set if any member, including this node, already encrypts new data.
 	responded []member
 
-	keyless bool // a member has no key, or had none when it last answered, a moment ago
+	keyless bool // keyless is set if a member has recently reported that it has no key.
 }
 
-// A member is another one that has answered.
+// A member describes the encryption keys of another member that responded.
 type member struct {
 	name  string
 	voter bool
 	rings ringSet
-	clean bool // its files have no session data in the clear
+	clean bool // clean is set if the member's files contain no plaintext session data.
 }
 
-// having counts the members that have a ring, among the others.
+// countWithRing returns how many of the other responding members have the given key ring. If onlyVoters is set, it
+// counts only voters.
 func (v *memberKeys) countWithRing(ring string, onlyVoters bool) (n int) {
 	for _, m := range v.responded {
 		if m.rings.has(ring) && (m.voter || !onlyVoters) {
@@ -152,15 +159,15 @@ func (v *memberKeys) countWithRing(ring string, onlyVoters bool) (n int) {
 	return n
 }
 
-// common tells whether all other members have answered, and have a ring.
+// common reports whether all other members have responded and have the given key ring.
 func (v *memberKeys) common(ring string) bool { return v.countWithRing(ring, false) == v.others }
 
-// clean tells whether no member has session data in the clear in its files.
+// clean reports whether the files of all responding members are free of plaintext session data.
 func (v *memberKeys) clean() bool {
 	return !slices.ContainsFunc(v.responded, func(m member) bool { return !m.clean })
 }
 
-// majority tells whether a majority of the voters has answered.
+// majority reports whether a majority of the voters, counting this node, has responded.
 func (v *memberKeys) majority() bool {
 	n := 0
 	if v.votes {
@@ -174,8 +181,9 @@ func (v *memberKeys) majority() bool {
 	return 2*n > v.voters
 }
 
-// choose gives that of this node's rings which seals; none while sessions are left in the clear. One that is early does
-// only if all are.
+// choose returns the key ring from own to encrypt new data with, or "" if data must stay plaintext. It picks the ring
+// that the most members have, preferring the newest. It picks a ring from early, which is not yet valid, only if there
+// is no other.
 func (v *memberKeys) choose(own, early ringSet) (ring string) {
 	if !v.seals && v.keyless {
 		return ""
@@ -193,8 +201,8 @@ func (v *memberKeys) choose(own, early ringSet) (ring string) {
 	return ring
 }
 
-// outside tells whether a majority of the voters has a ring in common, and this node has none that so many have. It
-// names one of them.
+// majorityRingHolder detects that this node's key is in the minority. If a majority of the voters shares a key ring and
+// no ring in own has such a majority, it returns the name of one of those voters. Otherwise it returns "".
 func (v *memberKeys) majorityRingHolder(own ringSet) (inside string) {
 	for _, m := range v.responded {
 		for _, r := range m.rings {

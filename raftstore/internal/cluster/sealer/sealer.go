@@ -1,8 +1,9 @@
-// Package sealer has a node seal what its clients store, with a ring of keys that the members have in common, and
-// keeps data in the clear out of the node's files.
+// Package sealer implements a node's encryption at rest, called sealing. It encrypts client data with a key ring that
+// the members share, and purges leftover plaintext from the node's files.
 //
-// Data are sealed where a request enters the store, and opened where a read leaves it. Everything between has
-// ciphertext only: the log, the state file, snapshots, and what nodes tell each other. Package seal has the keys.
+// Data is encrypted where a write enters the store and decrypted where a read leaves it. Everything in between holds
+// only ciphertext: the Raft log, the state file, snapshots, and messages between nodes. Package seal manages the keys.
+// The invariants are described in rings.go, reseal.go and clean.go.
 package sealer
 
 import (
@@ -23,45 +24,46 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// Options are the settings of a node that count here, and what it does for its Sealing.
+// Options holds the node's settings and callbacks that a Sealer needs.
 type Options struct {
-	Name      string // the node's
-	KeyFile   string // empty: the node has no key, and seals nothing
+	Name      string // Name is the name of this node.
+	KeyFile   string // KeyFile is the path of the encryption key file. If it is empty, the node encrypts nothing.
 	Dir       *datadir.Dir
 	Logger    *slog.Logger
 	WallClock func() time.Time
-	MaxBytes  int64         // of all sessions and records; 0: no limit
-	LogAge    time.Duration // see Config.LogAge
-	// Tick is how often the other members' rings are asked for, the log's time is looked at for an epoch's end, and
-	// this node looks for what is to be sealed anew or to leave its files.
+	MaxBytes  int64         // MaxBytes is the limit on the total size of sessions and records, or 0 for no limit.
+	LogAge    time.Duration // LogAge is the age at which Raft log entries are purged (see raftstore.Config.LogAge).
+	// Tick is the interval of the background tasks: polling the members' key rings, erasing expired keys, re-encrypting
+	// records and purging plaintext.
 	Tick time.Duration
 
-	// Replica is the present one.
+	// Replica returns the node's current replica.
 	Replica func() *replica.Replica
 	Others  *probe.Prober
-	// HandOver has a member lead in the place of this node.
+	// HandOver transfers leadership to the named member.
 	HandOver func(ctx context.Context, to string) error
-	// Reseal stores a record again as it is, unless somebody changes it meanwhile.
+	// Reseal re-encrypts a record with the current key, unless the record is modified concurrently.
 	Reseal func(context.Context, state.Name) error
-	// AppendNoop adds an entry to the log that changes nothing.
+	// AppendNoop commits a Raft log entry that changes nothing.
 	AppendNoop func(context.Context) error
-	// Fail ends the node.
+	// Fail stops the node after a fatal error.
 	Fail func(error)
 }
 
-// A Sealing is what a node does with its seal key. Any goroutine may use it.
+// A Sealer encrypts and decrypts a node's client data, and coordinates the choice of key with the other members. It is
+// safe for concurrent use.
 type Sealer struct {
 	Options
-	keys        *seal.Keys      // nil: the node has no key
-	warnLog     *ratelog.Logger // of data that can't be opened
+	keys        *seal.Keys      // keys is nil if the node has no key file.
+	warnLog     *ratelog.Logger // warnLog rate-limits warnings about encryption and decryption failures.
 	decided     atomic.Pointer[decision]
-	warnNoSpace sync.Once // of the warning that records stay in the clear
+	warnNoSpace sync.Once // warnNoSpace logs, only once, that records stay plaintext for lack of space.
 
 	mu     sync.Mutex
-	logged map[string]string // what was logged last of each member's key
+	logged map[string]string // logged maps each node name to the key problem that was last logged for it.
 }
 
-// New reads the key file, if there is one.
+// New returns a Sealer, and loads o.KeyFile if it is set.
 func New(o Options) (*Sealer, error) {
 	s := &Sealer{Options: o, warnLog: ratelog.New(o.Logger), logged: make(map[string]string)}
 	id := s.Dir.Identity()
@@ -69,7 +71,7 @@ func New(o Options) (*Sealer, error) {
 		if !id.Sealing && id.SealedSince == nil {
 			return s, nil
 		}
-		// With a key again, this node leaves it to the others whether they seal.
+		// Clear the persisted encryption state, so that this node follows the other members if it is given a key again.
 		return s, s.Dir.Change(func(id *datadir.Identity) { id.Sealing, id.SealedSince = false, nil })
 	}
 	keys, err := seal.Open(s.KeyFile)
@@ -82,30 +84,31 @@ func New(o Options) (*Sealer, error) {
 	for _, r := range keys.Rings() {
 		s.Logger.Info("seal key", "ring", r.ID, "fingerprint", r.Fingerprint, "epoch", r.Epoch)
 	}
-	if id.Sealing && len(keys.Rings()) == 1 { // whatever the others have
+	if id.Sealing && len(keys.Rings()) == 1 { // with only one key ring, there is no need to wait for the other members
 		s.decided.Store(&decision{seals: true})
 	}
 	s.keys = keys
 	return s, nil
 }
 
-// Close forgets the keys.
+// Close erases the keys from memory.
 func (s *Sealer) Close() {
 	if s.keys != nil {
 		s.keys.Close()
 	}
 }
 
-// HasKey tells whether the node has a seal key.
+// HasKey reports whether the node has a key for encryption at rest.
 func (s *Sealer) HasKey() bool { return s.keys != nil }
 
-// HasRing tells whether a ring is in the node's key, without which nothing that it has sealed can be opened.
+// HasRing reports whether this node has the key ring id, which it needs to decrypt data that was encrypted with that
+// ring.
 func (s *Sealer) HasRing(id seal.RingID) bool {
 	return s.keys != nil && slices.ContainsFunc(s.keys.Rings(), func(r seal.RingInfo) bool { return r.ID == id })
 }
 
-// Reload reads the key file again, in which rings may have been added or dropped. A ring that was added seals when all
-// members have it.
+// Reload rereads the key file, in which key rings may have been added or dropped. A new ring is used for encryption
+// once all members have it.
 func (s *Sealer) Reload() error {
 	if s.keys == nil {
 		return nil
@@ -113,18 +116,20 @@ func (s *Sealer) Reload() error {
 	return s.keys.Reload()
 }
 
-// Renew has a node that becomes another server wait for what the members of its next cluster do.
+// Reset discards the decision on whether to encrypt. It is called when the node gets a new server ID, so that the node
+// follows the members of its next cluster.
 func (s *Sealer) Reset() { s.decided.Store(nil) }
 
-// Run does what a node does by itself about its keys and files, until its replica begins to stop. The watcher is to be
-// given what the other members say.
+// Run starts the background tasks that re-encrypt records and purge plaintext, which run until the replica n stops. The
+// caller must feed the members' hello responses to the returned watcher.
 func (s *Sealer) Run(n *replica.Replica) probe.Watcher {
 	n.Go(func() { s.resealLoop(n) })
 	n.Go(func() { newCleaner(s, n).run() })
 	return &watcher{Sealer: s, n: n}
 }
 
-// Seals tells whether new data are sealed. The error is batch.ErrRetry until that is known.
+// Seals reports whether new data is encrypted. It returns batch.ErrRetry until this node has probed enough members
+// to know.
 func (s *Sealer) Seals() (bool, error) {
 	if s.keys == nil {
 		return false, nil
@@ -136,19 +141,19 @@ func (s *Sealer) Seals() (bool, error) {
 	return d.seals, nil
 }
 
-// EpochEnds tells whether an epoch of the keys ends between two times of the log, in ms.
+// EpochEnds reports whether a key epoch ends between the log times before and now, both in Unix milliseconds.
 func (s *Sealer) EpochEnds(before, now uint64) bool { return s.keys != nil && s.keys.Due(before, now) }
 
-// A Status is what a node says of its sealing.
+// A Status describes the state of a node's encryption at rest.
 type Status struct {
-	Rings   string     // of its key: what Fits takes
-	With    string     // the ring that seals new data; empty while they are left in the clear
-	Common  bool       // all members answer, and have that ring
-	Since   *time.Time // no file of the node has session data in the clear
-	Trouble string     // which members' keys are not this node's, and what to do about it
+	Rings   string     // Rings lists the node's key rings, in the format that Compatible accepts.
+	With    string     // With is the key ring that encrypts new data, or "" while new data stays plaintext.
+	Common  bool       // Common is set if all members are reachable and have the current key ring.
+	Since   *time.Time // Since is when the node's files became free of plaintext session data, or nil.
+	Trouble string     // Trouble describes any key mismatches between members, and how to fix them.
 }
 
-// Status is what this node says of its sealing.
+// Status returns the state of this node's encryption at rest.
 func (s *Sealer) Status() (st Status) {
 	if d := s.decided.Load(); d != nil {
 		st.Common, st.Trouble = d.common != nil, d.trouble

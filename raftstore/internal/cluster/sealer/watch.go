@@ -13,49 +13,51 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// keylessTimeout is how long a member that said it has no key counts as one without, though it does not answer:
-// sealing begins for good, and one slow answer must not begin it.
+// keylessTimeout is how long a member that reported having no key still counts as keyless after it stops responding.
+// Enabling encryption is irreversible, so one slow response must not trigger it.
 const keylessTimeout = 10 * time.Second
 
-// A decision is what follows from what a majority has said last.
+// A decision is this node's encryption state, derived from the last round of probes to which a majority responded.
 type decision struct {
-	seals   bool         // new data are sealed
-	common  *seal.RingID // the ring that seals if all members have it; nil also while one does not answer
-	keyless bool         // a member has no key
-	clean   bool         // no member has session data in the clear in its files
-	trouble string       // what is not well with the members' keys
+	seals   bool         // seals is set if new data is encrypted.
+	common  *seal.RingID // common is the current key ring if all members are reachable and have it, and nil otherwise.
+	keyless bool         // keyless is set if a member has no encryption key.
+	clean   bool         // clean is set if no member has plaintext session data in its files.
+	trouble string       // trouble describes any problems with the members' keys.
 }
 
-// A watcher moves the keys on with the log's time, and compares them with those of the other members.
+// A watcher erases this node's expired keys, and compares its key rings with the other members' rings to decide which
+// ring to encrypt with.
 type watcher struct {
 	*Sealer
 	n       *replica.Replica
-	keyless map[serverid.ID]time.Time // when members last said that they have no key
+	keyless map[serverid.ID]time.Time // keyless records when each member last reported that it has no key.
 }
 
-// Every is the time between two looks.
+// Interval implements [probe.Watcher].
 func (w *watcher) Interval() time.Duration {
 	switch {
 	case w.keys == nil:
 		return 3 * w.Tick
-	case w.decided.Load() == nil: // it is not known yet whether to seal
+	case w.decided.Load() == nil: // poll faster, because writes wait until the node knows whether to encrypt
 		return w.Tick / 10
 	}
 	return w.Tick
 }
 
-// forget moves the keys on when the log's time has left an epoch.
+// advanceKeys erases the keys of the epochs that have ended according to the cluster's log time.
 func (s *Sealer) advanceKeys(n *replica.Replica) {
 	if s.keys == nil {
 		return
 	}
 	stamp, _ := n.State.Clock()
 	if err := s.keys.Advance(stamp); err != nil {
-		s.warnLog.Warn("keys whose time is over are still in the key file", "error", err)
+		s.warnLog.Warn("cannot erase expired keys from the key file", "error", err)
 	}
 }
 
-// Look does what follows from the other members' rings when a majority has answered.
+// Observe implements [probe.Watcher]. If a majority has responded, it decides whether to encrypt and with which key
+// ring.
 func (w *watcher) Observe(all probe.Results) {
 	s, n := w.Sealer, w.n
 	s.advanceKeys(n)
@@ -84,14 +86,14 @@ func (w *watcher) Observe(all probe.Results) {
 	}
 	s.decided.Store(&d)
 	if to := v.majorityRingHolder(own); to != "" && n.Leads() {
-		s.Logger.Warn("this node's seal key is not that of the other members: leadership is handed over", "to", to)
+		s.Logger.Warn("this node's seal key differs from the other members' key: transferring leadership", "to", to)
 		if err := s.HandOver(n.Context, to); err != nil {
-			s.Logger.Warn("leadership was not handed over", "error", err)
+			s.Logger.Warn("leadership transfer failed", "error", err)
 		}
 	}
 }
 
-// heard is what all members but this node, self, say of their rings.
+// collectKeys summarizes the key rings that all members other than self report in their hello responses.
 func (w *watcher) collectKeys(self serverid.ID, all probe.Results, now time.Time) (v memberKeys) {
 	before := w.keyless
 	w.keyless = make(map[serverid.ID]time.Time)
@@ -120,8 +122,8 @@ func (w *watcher) collectKeys(self serverid.ID, all probe.Results, now time.Time
 	return v
 }
 
-// problems says which members' keys don't fit this node's, which lack a ring, and which rings can't seal yet. What has
-// changed is logged.
+// problems describes which members have incompatible keys, which members lack a key ring, and which rings are not valid
+// yet. It logs each problem when it changes.
 func (s *Sealer) problems(v *memberKeys, own, early ringSet) string {
 	var all []string
 	s.mu.Lock()
@@ -139,18 +141,19 @@ func (s *Sealer) problems(v *memberKeys, own, early ringSet) string {
 	}
 	why := ""
 	for _, r := range early {
-		why = "the ring " + idOf(r) + " of the seal key can't seal yet, since the clock was ahead where it was made: " +
-			"add another, and drop it"
+		why = "the ring " + idOf(r) + " of the seal key is not valid yet, because it was created with a fast clock: " +
+			"add a new ring, then drop this one"
 		all = append(all, why)
 	}
 	s.logKeyProblem(s.Name, why)
 	return strings.Join(all, "; ")
 }
 
-// maxLoggedNodes bounds the nodes of whose keys is kept what was logged.
+// maxLoggedNodes is the maximum number of nodes for which the last logged key problem is remembered.
 const maxLoggedNodes = 16
 
-// say logs what is not well with the key of another node, when that is something else than before. Called with mu held.
+// logKeyProblem logs why as the problem with a node's encryption key, unless it was already logged. An empty why means
+// that the problem is resolved. s.mu must be held.
 func (s *Sealer) logKeyProblem(node, why string) {
 	before := s.logged[node]
 	if before == why {
@@ -161,13 +164,13 @@ func (s *Sealer) logKeyProblem(node, why string) {
 	}
 	s.logged[node] = why
 	if why != "" {
-		s.Logger.Warn("something is wrong with the seal keys", "node", node, "problem", why)
+		s.Logger.Warn("seal key problem", "node", node, "problem", why)
 	} else {
-		s.Logger.Info("nothing is wrong with the seal keys any more", "node", node)
+		s.Logger.Info("seal key problem resolved", "node", node)
 	}
 }
 
-// use has new data sealed with a ring.
+// use selects the key ring that encrypts new data, and persists that encryption is enabled.
 func (s *Sealer) use(ring string) (id seal.RingID, err error) {
 	if id, err = seal.ParseRing(ring); err != nil {
 		return id, err
@@ -180,6 +183,6 @@ func (s *Sealer) use(ring string) (id seal.RingID, err error) {
 	} else if id != s.keys.Sealing() {
 		s.Logger.Info("new sessions are sealed with another ring", "ring", id)
 	}
-	_ = s.keys.Use(id) // if it was dropped just now, the newest seals until the next look
+	_ = s.keys.Use(id) // If the ring was just dropped from the key file, the newest ring is used until the next check.
 	return id, nil
 }

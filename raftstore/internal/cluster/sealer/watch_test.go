@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 )
 
-// A member without a key that misses a question does not have the others begin to seal, which they would never end.
+// TestKeylessMemberMissesProbe checks that a member without a key still counts as keyless after it misses a probe.
+// Otherwise the other members would enable encryption, which is irreversible.
 func TestKeylessMemberMissesProbe(t *testing.T) {
 	answers := func(rings string, err error) probe.Results {
 		n2 := probe.Result{Member: raftnode.Member{ID: "n2/00000001", Voter: true}, Err: err}

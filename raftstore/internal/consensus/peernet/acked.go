@@ -6,17 +6,19 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// acked is the last index that each node has acknowledged to this node, as the leader of one term. During a leader's
-// term no node's log gets shorter, unless the node was restored from an older copy or its disk has lost synced data.
-// The zero value is ready for use.
+// acked tracks the highest Raft log index that each follower has acknowledged to this leader in the current term.
+// Within one term a follower's log never shrinks, unless the follower was restored from an older copy or its disk lost
+// synced data. The zero value is ready for use.
 type acked struct {
 	mu    sync.Mutex
 	term  uint64
 	index map[serverid.ID]uint64
-	bytes map[serverid.ID]int64 // of all entries that were acknowledged, in any term
+	// bytes is the total size of the entries that each follower has acknowledged, over all terms.
+	bytes map[serverid.ID]int64
 }
 
-// note notes that a node has acknowledged an index in a term, with a request of so many bytes.
+// note records that the follower id has acknowledged entries up to index in term. bytes is the size of the entries in
+// the request.
 func (a *acked) note(id serverid.ID, term, index uint64, bytes int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -36,8 +38,8 @@ func (a *acked) note(id serverid.ID, term, index uint64, bytes int) {
 	a.index[id] = max(a.index[id], index)
 }
 
-// of is the index that a node's log must reach from now on, in a term, and how many bytes the entries had that the node
-// has acknowledged since this one started. index is 0 when the node has acknowledged nothing.
+// of returns the highest index that the follower id has acknowledged in term, or 0 if there is none. It also returns
+// the total size of the entries that the follower has acknowledged since this node started.
 func (a *acked) of(id serverid.ID, term uint64) (index uint64, bytes int64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -47,8 +49,8 @@ func (a *acked) of(id serverid.ID, term uint64) (index uint64, bytes int64) {
 	return index, a.bytes[id]
 }
 
-// Acknowledged is the last index that a node has acknowledged to this node, as the leader of a term, and how many bytes
-// the entries had that it has acknowledged since this node started. index is 0 when there is none.
+// Acknowledged returns the highest index that the follower id has acknowledged to this leader in term, or 0 if there is
+// none. It also returns the total size of the entries that the follower has acknowledged since this node started.
 func (t *Transport) Acknowledged(id serverid.ID, term uint64) (index uint64, bytes int64) {
 	return t.acked.of(id, term)
 }

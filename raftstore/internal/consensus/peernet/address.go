@@ -5,7 +5,7 @@ import (
 	"net"
 )
 
-// CheckAddress refuses what another node could not connect to.
+// CheckAddress returns an error unless a is a HOST:PORT address that another node could dial.
 func CheckAddress(a string) error {
 	host, port, err := net.SplitHostPort(a)
 	switch {
@@ -15,7 +15,7 @@ func CheckAddress(a string) error {
 		return fmt.Errorf("%q has no host", a)
 	}
 	if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
-		return fmt.Errorf("%q names every interface, not one", a)
+		return fmt.Errorf("%q is a wildcard address, which other nodes cannot dial", a)
 	}
 	return nil
 }

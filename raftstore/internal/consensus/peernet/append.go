@@ -9,9 +9,10 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// answered notes which entries a node has acknowledged. It returns when this node has them on its own disk: until then
-// Raft does not get the answer.
-func (t *Transport) handleAppendResponse(id raft.ServerID, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+// handleAppendResponse records which entries a follower has acknowledged. It then blocks until this node has fsynced
+// the same entries, so that Raft does not count the response too early.
+func (t *Transport) handleAppendResponse(id raft.ServerID, req *raft.AppendEntriesRequest,
+	resp *raft.AppendEntriesResponse) error {
 	if !resp.Success {
 		return nil
 	}
@@ -26,7 +27,7 @@ func (t *Transport) handleAppendResponse(id raft.ServerID, req *raft.AppendEntri
 	return t.hooks.Durable(req.Entries[len(req.Entries)-1].Index)
 }
 
-// AppendEntries sends entries, or a heartbeat, to another node and waits for its answer.
+// AppendEntries sends entries or a heartbeat to another node and waits for the response.
 func (t *Transport) AppendEntries(id raft.ServerID, address raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if isHeartbeat(req) {
@@ -35,7 +36,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, address raft.ServerAddress,
 		return err
 	}
 	if over := t.health.outage(serverid.ID(id), req.Term); over != nil && t.hooks.Sends != nil {
-		req.Entries = nil // frees them, since an outage may be long; Raft reads them again when it retries
+		req.Entries = nil // free the entries during a possibly long outage; Raft rereads them when it retries
 		waitWhileDown(over, func() bool { return t.hooks.Sends(serverid.ID(id), string(address), req.Term) })
 		return errDown
 	}
@@ -48,8 +49,8 @@ func (t *Transport) AppendEntries(id raft.ServerID, address raft.ServerAddress,
 	return t.handleAppendResponse(id, req, resp)
 }
 
-// send sends a request and waits for the answer. The answer says where the node's log ended before the request. In this
-// leader's term, that must not be before an entry that the node has acknowledged.
+// send sends an AppendEntries request and waits for the response. It calls Hooks.OnRollback if the response shows that
+// the follower's log has lost entries that it acknowledged in this term.
 func (t *Transport) send(id raft.ServerID, address raft.ServerAddress,
 	req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	has, _ := t.acked.of(serverid.ID(id), req.Term)
@@ -60,7 +61,7 @@ func (t *Transport) send(id raft.ServerID, address raft.ServerAddress,
 	return err
 }
 
-// AppendEntriesPipeline opens a pipeline, which sends entries without waiting for each answer.
+// AppendEntriesPipeline opens a pipeline, which sends entries without waiting for each response.
 func (t *Transport) AppendEntriesPipeline(id raft.ServerID, address raft.ServerAddress) (raft.AppendPipeline, error) {
 	p, err := t.NetworkTransport.AppendEntriesPipeline(id, target(id, address))
 	if err != nil {
@@ -71,7 +72,8 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, address raft.ServerA
 	}), nil
 }
 
-// A pipeline sends each request as fit has changed it, and passes each answer to Raft after wait has returned for it.
+// A pipeline wraps a raft.AppendPipeline. It calls fit to resize each request before sending it, and calls wait on each
+// response before passing it to Raft.
 type pipeline struct {
 	raft.AppendPipeline
 	fit       func(*raft.AppendEntriesRequest) error
@@ -89,9 +91,9 @@ func newPipeline(inner raft.AppendPipeline, fit func(*raft.AppendEntriesRequest)
 	return p
 }
 
-// pass passes answers on in order. It closes the pipeline when wait fails, since Raft must not count the answer, and
-// after a refusal, since Raft takes no answers after that: Raft may be waiting for room to send more, which it would
-// never get.
+// pass forwards responses to Raft in order. It closes the pipeline if wait fails, because Raft must not count that
+// response. It also closes the pipeline after a rejected request: Raft stops reading responses then, and could
+// otherwise block forever on a full pipeline.
 func (p *pipeline) pass() {
 	for {
 		select {
@@ -116,7 +118,7 @@ func (p *pipeline) pass() {
 	}
 }
 
-// AppendEntries sends a request.
+// AppendEntries resizes req and sends it without waiting for the response.
 func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture,
 	error) {
 	if err := p.fit(req); err != nil {
@@ -125,10 +127,10 @@ func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 	return p.AppendPipeline.AppendEntries(req, resp)
 }
 
-// Consumer gives the answers that Raft may count.
+// Consumer returns the channel of responses that Raft may count towards a commit.
 func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
 
-// Close ends the pipeline. It may be called twice.
+// Close closes the pipeline. It is safe to call more than once.
 func (p *pipeline) Close() (err error) {
 	p.once.Do(func() {
 		close(p.closed)
@@ -137,10 +139,10 @@ func (p *pipeline) Close() (err error) {
 	return err
 }
 
-// fit leaves out of a request the entries beyond sendBytes, but not the first one, so that receivers can bound what
-// they take. Where Raft has stopped at ReadEntries and there is room, fit adds the entries that follow: Raft itself
-// bounds their number only, and would read hundreds of large ones for a few that are sent. Raft looks at the request
-// for what was sent.
+// fit resizes an AppendEntries request to at most sendBytes of entries, or a single entry, so that receivers can bound
+// the request size. If Raft stopped at ReadEntries and there is space left, fit adds the entries that follow. This is
+// needed because Raft limits only the number of entries, and would read hundreds of large entries to send a few. Raft
+// learns what was sent from the modified request.
 func (t *Transport) fit(req *raft.AppendEntriesRequest) error {
 	t.resize(req)
 	if t.hooks.Leads != nil && !t.hooks.Leads(req.Term) {
@@ -149,13 +151,13 @@ func (t *Transport) fit(req *raft.AppendEntriesRequest) error {
 	return nil
 }
 
-var errLeadershipLost = errors.New("this node leads no more in the term of the request")
+var errLeadershipLost = errors.New("leadership lost")
 
 func (t *Transport) resize(req *raft.AppendEntriesRequest) {
 	size := 0
 	for i, e := range req.Entries {
 		if size += len(e.Data); size > sendBytes && i > 0 {
-			clear(req.Entries[i:]) // frees them while the request is under way
+			clear(req.Entries[i:]) // free the dropped entries while the request is in flight
 			req.Entries = req.Entries[:i]
 			return
 		}
@@ -172,7 +174,7 @@ func (t *Transport) resize(req *raft.AppendEntriesRequest) {
 	}
 }
 
-// acknowledged is the index up to which a node that accepted a request has the sender's log.
+// acknowledged returns the index up to which a follower's log matches the leader's once the follower has accepted req.
 func acknowledged(req *raft.AppendEntriesRequest) uint64 {
 	if n := len(req.Entries); n > 0 {
 		return req.Entries[n-1].Index
@@ -180,7 +182,7 @@ func acknowledged(req *raft.AppendEntriesRequest) uint64 {
 	return req.PrevLogEntry
 }
 
-// isHeartbeat tells Raft's heartbeats from its requests to append: these name the entry before, or have the first
+// isHeartbeat reports whether req is a heartbeat. A real append request either has entries or refers to a previous
 // entry.
 func isHeartbeat(req *raft.AppendEntriesRequest) bool {
 	return len(req.Entries) == 0 && req.PrevLogEntry == 0

@@ -6,7 +6,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A request is sent without the entries that receivers would not take with the rest.
+// TestRequestIsCut checks that an AppendEntries request is truncated to sendBytes but keeps its first entry, and that
+// the dropped entries are freed.
 func TestRequestIsCut(t *testing.T) {
 	for _, c := range []struct{ sizes, want []int }{
 		{[]int{1, 2, 3}, []int{1, 2, 3}},
@@ -30,13 +31,14 @@ func TestRequestIsCut(t *testing.T) {
 	}
 }
 
-// A request for a node that is behind brings as much as there is and fits, of which Raft reads little itself.
+// TestRequestIsFilled checks that an AppendEntries request for a lagging follower is extended beyond the few entries
+// that Raft read, up to the size and count limits.
 func TestRequestIsFilled(t *testing.T) {
 	for _, c := range []struct{ read, size, last, want int }{
 		{ReadEntries, 100, 30, 30},
 		{ReadEntries, 100, 2 * MaxEntries, MaxEntries},
 		{ReadEntries, sendBytes / 20, 30, 20},
-		{ReadEntries - 1, 100, 30, ReadEntries - 1}, // Raft has found no more
+		{ReadEntries - 1, 100, 30, ReadEntries - 1}, // Raft read fewer than its limit, so it reached the end of the log
 		{0, 100, 30, 0},
 	} {
 		entry := func(index uint64) *raft.Log {
@@ -54,7 +56,7 @@ func TestRequestIsFilled(t *testing.T) {
 			if n := len(req.Entries); n != c.want || n > 0 && acknowledged(&req) != uint64(n) {
 				t.Errorf("%+v: %d entries, want %d", c, n, c.want)
 			}
-			if (err == nil) != leads { // the entries may be another leader's, or some of them
+			if (err == nil) != leads { // after losing leadership, the entries might come from another leader
 				t.Errorf("this node leads: %v, %v", leads, err)
 			}
 		}

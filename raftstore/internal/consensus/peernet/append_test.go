@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// answered is the future of a request that another node has answered.
+// A completedFuture is a fake raft.AppendFuture whose response has already arrived.
 type completedFuture struct{ req *raft.AppendEntriesRequest }
 
 func (completedFuture) Error() error                          { return nil }
@@ -18,13 +18,14 @@ func (completedFuture) Start() time.Time                      { return time.Time
 func (a completedFuture) Request() *raft.AppendEntriesRequest { return a.req }
 func (completedFuture) Response() *raft.AppendEntriesResponse { return new(raft.AppendEntriesResponse) }
 
-// A full pipeline accepts no entries until it is closed.
+// A fullPipeline is a fake raft.AppendPipeline whose AppendEntries blocks until the pipeline is closed.
 type fullPipeline struct {
 	answers chan raft.AppendFuture
 	closed  chan struct{}
 }
 
-func (f fullPipeline) AppendEntries(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+func (f fullPipeline) AppendEntries(*raft.AppendEntriesRequest, *raft.AppendEntriesResponse) (raft.AppendFuture,
+	error) {
 	<-f.closed
 	return nil, raft.ErrPipelineShutdown
 }
@@ -36,8 +37,8 @@ func (f fullPipeline) Close() error {
 	return nil
 }
 
-// When this node's disk has failed, no more answers are counted. A sender that waits for room in the pipeline must not
-// wait for ever, or Raft could not be stopped.
+// TestDiskFailureClosesPipeline checks that after a local disk failure no response reaches Raft, and a sender blocked
+// on the full pipeline is released. Otherwise Raft could not shut down.
 func TestDiskFailureClosesPipeline(t *testing.T) {
 	f := fullPipeline{make(chan raft.AppendFuture, 1), make(chan struct{})}
 	f.answers <- completedFuture{&raft.AppendEntriesRequest{Entries: []*raft.Log{{Index: 5}}}}
@@ -54,13 +55,14 @@ func TestDiskFailureClosesPipeline(t *testing.T) {
 	}
 	select {
 	case <-p.Consumer():
-		t.Error("an answer was counted for which this node has nothing on disk")
+		t.Error("a response reached Raft although the local write failed")
 	default:
 	}
 	testutil.OK(t, p.Close())
 }
 
-// After a refusal Raft takes no more answers, and may be waiting for room in the pipeline.
+// TestRefusalEndsThePipeline checks that a rejected request closes the pipeline. Raft stops reading responses after a
+// rejection, so a blocked sender would otherwise wait forever.
 func TestRefusalEndsThePipeline(t *testing.T) {
 	f := fullPipeline{make(chan raft.AppendFuture, 1), make(chan struct{})}
 	f.answers <- completedFuture{new(raft.AppendEntriesRequest)}

@@ -8,40 +8,43 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// Bounds of the connections that a peer port has open. When one is reached, a connection of the same kind is closed, so
-// that whoever opens many shuts nobody else out: the oldest of a node; of the others, one that package fair chooses.
+// These constants limit the connections that the peer port keeps open. At a limit, an existing connection of the same
+// category is closed, so that a flood cannot lock out other nodes. For a single node that is its oldest connection;
+// otherwise package fair chooses.
 const (
-	maxUnidentified = 128 // that have not said yet whose they are, or not proved it
-	maxPerNode      = 32  // of one node; a node of this program has about ten
-	maxNonMembers   = 64  // of all nodes together that are no members of this node's cluster
+	maxUnidentified = 128 // maxUnidentified limits the connections that have not yet sent and proved a server ID.
+	maxPerNode      = 32  // maxPerNode limits the connections from one node. A healthy node has about ten.
+	maxNonMembers   = 64  // maxNonMembers limits the total connections from nodes that are not members of this cluster.
 )
 
-// An accepted connection counts towards the limits of its Mux until it is closed.
+// An accepted is an incoming connection on the peer port. It counts towards the Mux's connection limits until it is
+// closed.
 type accepted struct {
-	net.Conn          // with TLS, if the port has that
-	raw      net.Conn // without
+	net.Conn          // Conn includes the TLS layer if TLS is enabled.
+	raw      net.Conn // raw is the underlying connection, without TLS.
 	at       *conns
 
-	from  serverid.ID // the sender; empty while it greets
-	since uint64      // increases from connection to connection
+	from  serverid.ID // from is the sender's server ID. It is empty until the connection header has been read.
+	since uint64      // since is a sequence number that orders connections by age.
 }
 
-// Close may be called by any goroutine, and more than once.
+// Close closes the connection and stops tracking it. It is safe to call concurrently and more than once.
 func (c *accepted) Close() error {
 	c.at.leave(c)
 	return c.Conn.Close()
 }
 
-// NetConn is the connection beneath TLS, as that of tls.Conn. Closing it never waits for the peer.
+// NetConn returns the connection beneath TLS, like tls.Conn.NetConn. Closing the returned connection never blocks on
+// the peer.
 func (c *accepted) NetConn() net.Conn { return c.raw }
 
-// drop closes the connection without a last word to the peer, who may not take it.
+// drop closes the connection without sending a TLS close alert, which could block if the peer is not reading.
 func (c *accepted) drop() {
 	c.at.leave(c)
 	c.raw.Close()
 }
 
-// conns are the open connections of a peer port.
+// conns tracks the open connections of a peer port and enforces the connection limits.
 type conns struct {
 	mu           sync.Mutex
 	open         map[*accepted]struct{}
@@ -53,7 +56,7 @@ type conns struct {
 
 func newConns() *conns { return &conns{open: make(map[*accepted]struct{})} }
 
-// enter adds a new connection; false after close.
+// enter starts tracking a new connection. It returns false if close has been called.
 func (p *conns) enter(c *accepted) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -67,7 +70,8 @@ func (p *conns) enter(c *accepted) bool {
 	return true
 }
 
-// greeted notes whose a connection is.
+// identified records that the connection c belongs to the server from, and applies the per-node and non-member
+// connection limits.
 func (p *conns) identified(c *accepted, from serverid.ID, member bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -82,7 +86,8 @@ func (p *conns) identified(c *accepted, from serverid.ID, member bool) {
 	}
 }
 
-// add adds a connection to those of its kind, and closes one of them if there are so many. Called with mu held.
+// add adds c to the connection group kind. If the group has reached limit, add first closes another of its connections.
+// p.mu must be held.
 func (p *conns) add(kind *fair.Conns[*accepted], limit int, c *accepted) {
 	if kind.Len() >= limit {
 		if other, ok := kind.Take(); ok {
@@ -92,7 +97,8 @@ func (p *conns) add(kind *fair.Conns[*accepted], limit int, c *accepted) {
 	kind.Add(c, c.raw.RemoteAddr())
 }
 
-// evictOldest closes the oldest connection of a node that has too many. Called with mu held.
+// evictOldest closes the oldest connection of the server from if that server has reached maxPerNode connections. p.mu
+// must be held.
 func (p *conns) evictOldest(from serverid.ID) {
 	var oldest *accepted
 	n := 0
@@ -109,13 +115,13 @@ func (p *conns) evictOldest(from serverid.ID) {
 	}
 }
 
-// drop closes a connection without a last word to the peer, who may not take it. Called with mu held.
+// drop closes c without sending a TLS close alert, which could block if the peer is not reading. p.mu must be held.
 func (p *conns) drop(c *accepted) {
 	p.forget(c)
 	c.raw.Close()
 }
 
-// forget takes a connection out. Called with mu held.
+// forget stops tracking the connection c. p.mu must be held.
 func (p *conns) forget(c *accepted) {
 	delete(p.open, c)
 	p.unidentified.Remove(c)
@@ -128,7 +134,7 @@ func (p *conns) leave(c *accepted) {
 	p.forget(c)
 }
 
-// has tells whether a connection is open.
+// has reports whether the connection c is still open.
 func (p *conns) has(c *accepted) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -136,7 +142,7 @@ func (p *conns) has(c *accepted) bool {
 	return ok
 }
 
-// close closes all connections, and those that come later.
+// close closes all open connections, and makes enter reject new connections.
 func (p *conns) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// headerFrom is the greeting of a connection with peer requests.
+// headerFrom returns the encoded header of a non-Raft peer connection from the given server.
 func headerFrom(t testing.TB, from serverid.ID) []byte {
 	t.Helper()
 	b, err := connHeader{kind: kindPeer, from: Peer{ID: from}}.bytes()
@@ -22,7 +22,7 @@ func headerFrom(t testing.TB, from serverid.ID) []byte {
 	return b
 }
 
-// isOpenConn tells whether the other end of a connection has it open. The other end sends nothing.
+// isOpenConn reports whether the remote end still has c open. The remote end must not send any data.
 func isOpenConn(c net.Conn) bool {
 	c.SetReadDeadline(time.Now().Add(time.Nanosecond))
 	_, err := c.Read(make([]byte, 1))
@@ -30,12 +30,13 @@ func isOpenConn(c net.Conn) bool {
 	return isTimeout(err)
 }
 
-// Whoever opens connections without end closes their own oldest ones, and nobody else's.
+// TestManyConnections checks that a connection flood evicts the flooder's own oldest connections, and never another
+// member's.
 func TestManyConnections(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		bound int
-		from  func(i int) serverid.ID // empty: no greeting
+		from  func(i int) serverid.ID // the sender of connection i; empty means that no header is sent
 	}{
 		{"that never greet", maxUnidentified, func(int) serverid.ID { return "" }},
 		{"of one stranger", maxPerNode, func(int) serverid.ID { return "x/00000001" }},
@@ -90,14 +91,15 @@ func TestManyConnections(t *testing.T) {
 	}
 }
 
-// stuck is a Security whose accepted connections can't be closed but by closing the socket beneath.
+// stuck is a Security whose accepted connections block in Close until the underlying socket is closed.
 type stuck struct{ plain }
 
 func (stuck) Server(_ context.Context, nc net.Conn) (net.Conn, string, error) {
 	return testutil.NewStuckTLS(nc), "", nil
 }
 
-// Whoever serves a connection can end it without waiting for the peer.
+// TestCutStuckConnection checks that the server can abort a connection without waiting for the peer to finish the TLS
+// shutdown.
 func TestCutStuckConnection(t *testing.T) {
 	served := make(chan net.Conn)
 	m, err := Listen("127.0.0.1:0", Options{Network: TCP{}, Security: stuck{}, Logger: discard,
@@ -118,12 +120,13 @@ func TestCutStuckConnection(t *testing.T) {
 	testutil.Returns(t, "cutting the connection", func() { fair.CloseAbruptly(c) })
 }
 
-// writesNow is a connection without TLS, as package rawconn has them.
+// writesNow is a fake plaintext connection that has the non-blocking WriteNow method of package rawconn.
 type writesNow struct{ net.Conn }
 
 func (writesNow) WriteNow(b []byte) int { return len(b) }
 
-// Answers are written without waiting where there is no TLS. Where there is, nobody tries.
+// TestServedWritesNow checks that a served connection offers the non-blocking WriteNow method only if the underlying
+// connection does, which a TLS connection does not.
 func TestServedWritesNow(t *testing.T) {
 	for _, c := range []struct {
 		conn net.Conn

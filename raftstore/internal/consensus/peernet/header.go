@@ -7,33 +7,34 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// Every connection between nodes begins with a greeting: one byte for the kind of the connection, then strings, each
-// preceded by its length in one byte.
+// These constants identify the kind of a connection between nodes. Every connection starts with a header: one byte for
+// the kind, followed by strings that each have a one-byte length prefix.
 //
 //	kind      strings
-//	kindPeer  the sender's ID, the ID of the node that is addressed; empty: whichever node is there
-//	kindRaft  the sender's ID, the sender's HOST:PORT, the ID of the node that is addressed
+//	kindPeer  sender's ID, receiver's ID (empty for any server)
+//	kindRaft  sender's ID, sender's HOST:PORT, receiver's ID
 //
-// With TLS, the greeting follows the handshake, and the sender's ID must have the name in its certificate.
+// With TLS, the header follows the handshake, and the name in the sender's ID must match its certificate.
 //
-// A node with another ID closes the connection. An ID is one life of a disk. So neither another member at the same
-// address, nor a node of another cluster, nor a wiped node of the same name gets or answers requests that are not for
-// it.
+// A server closes a connection whose receiver ID is not its own. A server ID changes when the data directory is wiped.
+// So a request never reaches another member at the same address, a node of another cluster, or a wiped node with the
+// same name.
 const (
 	kindRaft = 'R'
 	kindPeer = 'p'
 )
 
-// maxID is the longest ID in a greeting. An address may have up to 255 bytes.
+// maxID is the maximum length, in bytes, of a server ID in a connection header. An address may have up to 255 bytes.
 const maxID = 80
 
-var errHeader = errors.New("malformed greeting")
+var errHeader = errors.New("malformed connection header")
 
-// A connHeader is the greeting of a connection of some kind.
+// A connHeader is the header that starts every connection between nodes. It identifies the protocol, the sender and the
+// intended receiver.
 type connHeader struct {
 	kind byte
-	from Peer        // with kindPeer, without address
-	to   serverid.ID // of the node that is addressed
+	from Peer        // from is the sender. Its address is empty for kindPeer.
+	to   serverid.ID // to is the server ID of the intended receiver.
 }
 
 func (g connHeader) bytes() ([]byte, error) {
@@ -47,7 +48,7 @@ func (g connHeader) bytes() ([]byte, error) {
 	return appendString(b, string(g.to)), nil
 }
 
-// readHeader reads a greeting after its kind.
+// readHeader reads the rest of a connection header whose first byte, kind, has already been read.
 func readHeader(r io.Reader, kind byte) (g connHeader, err error) {
 	g.kind = kind
 	if g.from.ID, err = readID(r); err != nil {

@@ -8,36 +8,41 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// Raft retries sending entries to a node that is down less and less often, in the end every ten seconds. So a node that
-// is up again would get no entries for as long, and if another node died meanwhile, nothing could be committed.
-// Heartbeats go on, two in each heartbeat timeout. So sending entries to a node that does not answer heartbeats fails
-// only when the node answers heartbeats again: then Raft retries at once.
+// Avoiding replication backoff
+//
+// hashicorp/raft retries replication to an unreachable follower with exponential backoff, up to ten seconds. A follower
+// that comes back could get no entries for that long, and if another node failed in the meantime, nothing could be
+// committed.
+//
+// Heartbeats do not back off that far: two are sent per heartbeat timeout. So the transport blocks replication to a
+// follower that misses heartbeats, and returns the error only when heartbeats succeed again. Raft then retries
+// immediately.
 
-var errDown = errors.New("the node does not answer heartbeats")
+var errDown = errors.New("the node is not responding to heartbeats")
 
-// downPoll is how often a sender checks whether it still has to wait.
+// downPoll is how often a sender that is blocked on an unreachable follower checks whether it still needs to wait.
 const downPoll = 100 * time.Millisecond
 
-// followerHealth knows which nodes do not answer heartbeats. Any number of goroutines may use it.
+// followerHealth tracks which followers are not responding to heartbeats. It is safe for concurrent use.
 type followerHealth struct {
 	mu   sync.Mutex
 	down map[serverid.ID]outage
 }
 
-// An outage begins when a node misses a heartbeat. It counts for one term: a leader of a later term waits only after it
-// has tried itself.
+// An outage is a period during which a follower misses heartbeats. It applies to one term only, so a leader of a later
+// term makes its own attempt before it waits.
 type outage struct {
 	term uint64
 	over chan struct{}
 }
 
-// heartbeat notes the outcome of a heartbeat.
+// heartbeat records the outcome of a heartbeat to the follower id. A failure starts an outage, and a success ends it.
 func (h *followerHealth) heartbeat(id serverid.ID, term uint64, err error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	o, ok := h.down[id]
 	if ok && o.term > term {
-		return // a heartbeat of a former leader
+		return // ignore a heartbeat from an earlier term
 	}
 	if ok && (err == nil || o.term < term) {
 		close(o.over)
@@ -52,8 +57,8 @@ func (h *followerHealth) heartbeat(id serverid.ID, term uint64, err error) {
 	}
 }
 
-// outage returns a channel that is closed when a node that has missed a heartbeat answers one. It is nil when the node
-// answered the last heartbeat.
+// outage returns a channel that is closed when the follower id responds to heartbeats again. It returns nil if the
+// follower has no outage in term.
 func (h *followerHealth) outage(id serverid.ID, term uint64) <-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -63,7 +68,7 @@ func (h *followerHealth) outage(id serverid.ID, term uint64) <-chan struct{} {
 	return nil
 }
 
-// waitWhileDown returns when an outage is over, or when the caller no longer needs to send to the node.
+// waitWhileDown blocks until over is closed or needed returns false.
 func waitWhileDown(over <-chan struct{}, needed func() bool) {
 	t := time.NewTicker(downPoll)
 	defer t.Stop()

@@ -17,7 +17,8 @@ import (
 
 var errUnreachable = errors.New("it is down")
 
-// Entries for a node that is down wait for its next heartbeat, and for nothing else.
+// TestFollowerHealth checks that replication blocks only for a follower that missed a heartbeat in the current term,
+// and resumes when the outage or the term ends.
 func TestFollowerHealth(t *testing.T) {
 	const id, term = "n2", 7
 	type beat struct {
@@ -28,9 +29,9 @@ func TestFollowerHealth(t *testing.T) {
 	cases := []struct {
 		name   string
 		before []beat
-		waits  bool   // whether sending waits then
-		after  []beat // the heartbeats during the wait
-		stops  bool   // whether the leader then no longer needs to send
+		waits  bool   // whether replication should block after the heartbeats in before
+		after  []beat // the heartbeats that happen while replication is blocked
+		stops  bool   // whether the wait ends only because the leader stops replicating
 	}{
 		{"nothing is known of it", nil, false, nil, false},
 		{"it answers", []beat{{id, term, nil}}, false, nil, false},
@@ -85,14 +86,15 @@ func TestFollowerHealth(t *testing.T) {
 	}
 }
 
-// unreachable is a network on which every connection fails.
+// unreachable is a raft.StreamLayer on which every dial fails.
 type unreachable struct{ net.Listener }
 
 func (unreachable) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
 	return nil, errUnreachable
 }
 
-// The entries for a node that is down are not kept in memory, since the outage may be long.
+// TestSilentNodeGetsNoEntries checks that entries for an unreachable follower are freed while replication is blocked,
+// since the outage may be long.
 func TestSilentNodeGetsNoEntries(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	testutil.OK(t, err)
@@ -134,7 +136,7 @@ func TestSilentNodeGetsNoEntries(t *testing.T) {
 	}
 }
 
-// A request with the first entry of a log is no heartbeat, nor is one that follows on an entry.
+// TestIsHeartbeat checks that a request that has entries, or refers to a previous entry, is not treated as a heartbeat.
 func TestIsHeartbeat(t *testing.T) {
 	for _, c := range []struct {
 		req  raft.AppendEntriesRequest

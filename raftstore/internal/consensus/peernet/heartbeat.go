@@ -6,32 +6,33 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// Heartbeats don't wait for disks
+// Responding to heartbeats without waiting for the disk
 //
-// Raft answers all requests from one goroutine, which also writes to the disk and receives snapshots. A leader whose
-// heartbeats wait behind that takes the follower for lost, and steps down when a majority of disks are slow. The
-// library's own remedy handles heartbeats beside that goroutine, and so changes the term beside it
+// hashicorp/raft handles all requests on one goroutine, which also writes to disk and receives snapshots. If heartbeats
+// queue behind that work, the leader considers the follower lost, and steps down when a majority of disks are slow. The
+// library's own fast path handles heartbeats concurrently with that goroutine, and therefore races on the term
 // (hashicorp/raft#695).
 //
-// Here the transport answers a heartbeat itself if the heartbeat would change nothing: it is in this node's current
-// term, and from the leader that this node follows (Hooks.Follows). Any other heartbeat goes to Raft. Raft hears of an
-// answered one as soon as it is free, so that it knows when it last heard from the leader.
+// Instead, the transport responds to a heartbeat itself if the heartbeat would change nothing: it is for this node's
+// current term and from the leader that this node follows (Hooks.Follows). Every other heartbeat goes to Raft. Raft
+// also receives the handled heartbeat as soon as it is free, so that it can reset its election timer.
 //
-// Why that is safe:
+// This is safe for the following reasons:
 //
-//   - Terms, votes and entries: the transport changes none. If Raft is about to enter a later term, it has forgotten
-//     its leader before it writes that term, so the answer is one that was true when the heartbeat arrived.
-//   - What the leader does with the answer: it keeps its lease, and sends entries to a node that answers (see
-//     followerHealth). A heartbeat's answer acknowledges no entry. The lease decides only when a leader steps down by
-//     itself; nothing is read or committed because of it.
-//   - Reads: a leader proves that it still leads by the terms that voters tell it over the peer connections, or send
-//     with their questions (stillLeads and termProof in package raftstore), never by heartbeats.
-//   - Leader changes: a follower that is busy with its disk can't vote until it is free, as before. One that gives up
-//     its leader stops answering that leader's heartbeats at the same moment.
-//   - Removed servers: Admit has refused whoever may not lead this node, before.
-//   - A process that is suspended or gone answers nothing. One whose disk hangs ends itself (package raftlog).
+//  1. The transport changes no term, vote or entry. Raft forgets its leader before it persists a newer term, so the
+//     response was true when the heartbeat arrived.
+//  2. A heartbeat response acknowledges no entry. The leader uses it only to keep its lease and to resume replication
+//     (see followerHealth). The lease determines only when a leader steps down; no read or commit depends on it.
+//  3. Reads never rely on heartbeats. A leader confirms its leadership from the terms that voters report over the peer
+//     connections (see package replica).
+//  4. A follower that is busy with its disk still cannot vote until it is free. A follower that gives up on its leader
+//     stops responding to that leader's heartbeats in the same step.
+//  5. Hooks.Admit has already rejected removed servers and any other sender that may not lead this node.
+//  6. A suspended or dead process responds to nothing, and a process whose disk hangs stops itself (see package
+//     raftlog).
 
-// respondToHeartbeat answers a heartbeat that would change nothing, and has Raft hear of it later.
+// respondToHeartbeat responds to rpc directly if it is a heartbeat from the current leader in the current term, and
+// queues a copy for Raft. It reports whether it responded.
 func (t *Transport) respondToHeartbeat(rpc raft.RPC) bool {
 	req, ok := rpc.Command.(*raft.AppendEntriesRequest)
 	if !ok || !isHeartbeat(req) || t.hooks.Follows == nil {
@@ -45,12 +46,13 @@ func (t *Transport) respondToHeartbeat(rpc raft.RPC) bool {
 	rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: header, Term: req.Term, LastLog: last, Success: true}, nil)
 	select {
 	case t.heartbeats <- raft.RPC{Command: req, RespChan: make(chan raft.RPCResponse, 1)}:
-	default: // Raft has yet to hear of an earlier one
+	default: // an earlier heartbeat is still queued for Raft
 	}
 	return true
 }
 
-// forwardHeartbeats passes heartbeats to Raft that were answered.
+// forwardHeartbeats passes heartbeats that the transport has already responded to on to Raft, so that Raft resets its
+// election timer.
 func (t *Transport) forwardHeartbeats() {
 	for {
 		select {
@@ -62,7 +64,7 @@ func (t *Transport) forwardHeartbeats() {
 	}
 }
 
-// pass hands Raft a request, when Raft is free.
+// pass delivers rpc to Raft. It blocks until Raft receives the request or the transport is closed.
 func (t *Transport) pass(rpc raft.RPC) {
 	select {
 	case t.inbox <- rpc:

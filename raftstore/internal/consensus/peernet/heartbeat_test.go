@@ -41,7 +41,8 @@ func TestHeartbeatsDontWaitForRaft(t *testing.T) {
 	}
 	go tr.forwardHeartbeats()
 	defer close(tr.done)
-	if forwarded := (<-tr.Consumer()).Command.(*raft.AppendEntriesRequest); !isHeartbeat(forwarded) || forwarded.Term != 7 {
+	forwarded := (<-tr.Consumer()).Command.(*raft.AppendEntriesRequest)
+	if !isHeartbeat(forwarded) || forwarded.Term != 7 {
 		t.Errorf("Raft received %+v, want a heartbeat of term 7", forwarded)
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// A Layer is one Raft instance's share of the peer port. Close closes the connections that were handed to it, and
-// leaves the port open.
+// A Layer is the raft.StreamLayer of one Raft instance, on top of the shared peer port. Closing the Layer closes its
+// connections but leaves the port open.
 type Layer struct {
 	mux      *Mux
 	self     Peer
@@ -23,10 +23,10 @@ type Layer struct {
 	done     chan struct{}
 	once     sync.Once
 
-	owner atomic.Pointer[owner] // nil until Start
+	owner atomic.Pointer[owner] // owner is nil until Start is called.
 
-	released chan struct{}   // nil unless the Layer was made by HeldLayer; closed by Release
-	accepts  func(Peer) bool // set by Release
+	released chan struct{}   // released is closed by Release. It is nil unless the Layer was created by HeldLayer.
+	accepts  func(Peer) bool // accepts filters incoming connections. Release sets it.
 
 	mu    sync.Mutex
 	conns []*accepted
@@ -35,11 +35,11 @@ type Layer struct {
 
 var _ raft.StreamLayer = (*Layer)(nil)
 
-// Layer makes a new Layer for the Raft instance with this ID and advertised address. The new Layer replaces the former.
-// Its connections wait for Accept.
+// Layer returns a new Layer for the Raft instance with the ID and advertised address in self. The new Layer replaces
+// any previous Layer, and its incoming connections wait for Accept.
 func (m *Mux) Layer(self Peer) *Layer { return m.newLayer(self, nil) }
 
-// HeldLayer is like Layer, but the new Layer neither opens nor accepts a connection until Release.
+// HeldLayer is like Layer, but the new Layer neither dials nor accepts connections until Release is called.
 func (m *Mux) HeldLayer(self Peer) *Layer { return m.newLayer(self, make(chan struct{})) }
 
 func (m *Mux) newLayer(self Peer, released chan struct{}) *Layer {
@@ -50,14 +50,16 @@ func (m *Mux) newLayer(self Peer, released chan struct{}) *Layer {
 	return l
 }
 
-// Release ends the hold of a Layer from HeldLayer, and must be called at most once. From then on, accepts decides about
-// each incoming connection by the sender's ID and announced address. It may block, and any goroutine may call it.
+// Release enables connections on a Layer that HeldLayer created, and must be called at most once. From then on, accepts
+// decides whether to allow each incoming connection, given the sender's ID and announced address. accepts may block,
+// and may be called concurrently.
 func (l *Layer) Release(accepts func(Peer) bool) {
 	l.accepts = accepts
 	close(l.released)
 }
 
-// awaitRelease waits while the Layer is held. It reports false if ctx ends or the Layer is closed first.
+// awaitRelease blocks until Release has been called, if the Layer was created by HeldLayer. It returns false if ctx is
+// done or the Layer is closed first.
 func (l *Layer) awaitRelease(ctx context.Context) bool {
 	if l.released == nil {
 		return true
@@ -72,19 +74,20 @@ func (l *Layer) awaitRelease(ctx context.Context) bool {
 	return false
 }
 
-// admits reports whether Raft may get a connection from a node.
+// admits reports whether an incoming connection from the given peer may be passed to Raft.
 func (l *Layer) admits(ctx context.Context, from Peer) bool {
 	return l.awaitRelease(ctx) && (l.accepts == nil || l.accepts(from))
 }
 
-// An owner is what a Layer asks the node whose Raft instance it serves.
+// An owner holds the callbacks through which a Layer queries its Raft node.
 type owner struct {
 	isMember    func(serverid.ID) bool
 	maxSnapshot func() int64
 }
 
-// Start is called before Accept. isMember tells whether a server is a member of the newest configuration in this node's
-// log, maxSnapshot the largest snapshot that is received. Both may be called by any goroutine.
+// Start installs the Layer's callbacks, and must be called before Accept. isMember reports whether a server is in this
+// node's newest Raft configuration. maxSnapshot returns the size, in bytes, of the largest snapshot to accept. Both may
+// be called concurrently.
 func (l *Layer) Start(isMember func(serverid.ID) bool, maxSnapshot func() int64) {
 	l.owner.Store(&owner{isMember, maxSnapshot})
 }
@@ -101,7 +104,8 @@ func (l *Layer) maxSnapshot() int64 {
 	return 0
 }
 
-// hand gives Raft a connection.
+// hand passes the connection c, wrapped as asRaft, to Accept. It returns false if the Layer or the port is closed
+// first.
 func (l *Layer) hand(c *accepted, asRaft net.Conn) bool {
 	l.mu.Lock()
 	l.conns = append(slices.DeleteFunc(l.conns, func(c *accepted) bool { return !l.mux.conns.has(c) }), c)
@@ -110,18 +114,18 @@ func (l *Layer) hand(c *accepted, asRaft net.Conn) bool {
 	case l.accepted <- asRaft:
 	case <-l.done:
 		return false
-	case <-l.mux.ended: // there may never have been a Raft instance
+	case <-l.mux.ended: // the port may close before any Raft instance calls Accept
 		return false
 	}
 	select {
-	case <-l.done: // Close may have missed this connection
+	case <-l.done: // a concurrent Close may have missed this connection
 		c.Close()
 	default:
 	}
 	return true
 }
 
-// Accept returns the next connection that another node's Raft opened.
+// Accept returns the next incoming Raft connection.
 func (l *Layer) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.accepted:
@@ -131,7 +135,7 @@ func (l *Layer) Accept() (net.Conn, error) {
 	}
 }
 
-// Close ends Accept and closes the connections.
+// Close closes the Layer's connections and unblocks Accept.
 func (l *Layer) Close() error {
 	l.once.Do(func() {
 		close(l.done)
@@ -144,18 +148,20 @@ func (l *Layer) Close() error {
 	return nil
 }
 
-// Addr is the address at which other nodes reach this node.
+// Addr returns the address that this node advertises to other nodes.
 func (l *Layer) Addr() net.Addr { return address(l.self.Address) }
 
 var errHeld = errors.New("this node is still checking that it is not a copy of another")
 
-// dialTimeout bounds Dial. TCP retransmits a lost packet after one second, then after two, four and so on; a new
-// connection, dialed after dialTimeout, gets through sooner.
+// dialTimeout is the maximum duration of Dial. TCP retransmits a lost packet after one second, then two, four and so
+// on, so a new connection attempt gets through sooner than a longer wait.
 const dialTimeout = 2 * time.Second
 
-// Dial connects to another node's Raft: at the address that the node announced lately, or else at the
-// configuration's. It fails once the Layer is closed. Raft's heartbeat goroutines go on until its main goroutine
-// ends, which may be waiting for the disk; without connections they send nothing.
+// Dial opens a Raft connection to another node. It tries the address that the node announced recently, if any, and then
+// the address in the Raft configuration.
+//
+// Dial fails once the Layer is closed. This silences Raft's heartbeat goroutines, which keep running until Raft's main
+// goroutine exits, and that goroutine may be blocked on the disk.
 func (l *Layer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	select {
 	case <-l.done:
@@ -180,8 +186,8 @@ func (l *Layer) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, er
 	return c, err
 }
 
-// An announced connection is one to an address that a node has announced, and that may be another node's: that one
-// closes the connection without an answer.
+// An announced is a connection to an address that a node has announced. If the connection is closed without any
+// response, a different node is probably listening there, so the address is marked as unusable.
 type announced struct {
 	net.Conn
 	l        *Layer
@@ -204,20 +210,20 @@ func (c *announced) Close() error {
 	return c.Conn.Close()
 }
 
-// announcedTTL is for how long an announced address is used. After a failed connection the address is ignored for as long.
-// A node announces a new address again and again until the address is in the cluster's configuration.
+// announcedTTL is how long a node's announced address is used, and also how long the address is ignored after a failed
+// connection. A node keeps announcing its new address until the Raft configuration has it.
 const announcedTTL = 5 * time.Second
 
-// maxSeen bounds the nodes whose announced addresses are remembered. A cluster has far fewer.
+// maxSeen is the maximum number of nodes whose announced addresses are remembered. A cluster has far fewer members.
 const maxSeen = 256
 
 type sighting struct {
 	address string
-	when    time.Time // it was announced
-	missed  time.Time // the node was not there
+	when    time.Time // when is the time of the last announcement.
+	missed  time.Time // missed is when a connection to the announced address last failed.
 }
 
-// Seen notes the address that a node announces, which may not be in the cluster's configuration yet.
+// Seen records the address that a node announces, which may not be in the Raft configuration yet.
 func (l *Layer) Seen(p Peer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -232,7 +238,7 @@ func (l *Layer) Seen(p Peer) {
 	l.seen[p.ID] = s
 }
 
-// Unseen notes that a node can't be reached at its announced address.
+// Unseen records that a node could not be reached at its announced address.
 func (l *Layer) Unseen(p Peer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -242,7 +248,8 @@ func (l *Layer) Unseen(p Peer) {
 	}
 }
 
-// LastSeen is the address that a node announced within announcedTTL, unless the node was missed there.
+// LastSeen returns the address that the server id announced within announcedTTL. ok is false if there is none, or if a
+// connection to it has failed recently.
 func (l *Layer) LastSeen(id serverid.ID) (address string, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -7,7 +7,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// The port of a node that could not be opened closes, also while another node's Raft waits to be heard.
+// TestCloseWithoutRaft checks that the peer port can be closed when Raft never started, even while an incoming Raft
+// connection is waiting for Accept.
 func TestCloseWithoutRaft(t *testing.T) {
 	m, err := open(TCP{}, "127.0.0.1:0", discard, refuseAll)
 	testutil.OK(t, err)
@@ -27,6 +28,6 @@ func TestCloseWithoutRaft(t *testing.T) {
 	case err := <-done:
 		testutil.OK(t, err)
 	case <-time.After(testutil.Patience):
-		t.Fatal("it does not close")
+		t.Fatal("timed out waiting for Close")
 	}
 }

@@ -1,6 +1,8 @@
-// Package peernet is a node's peer port, on which other nodes connect. A [Mux] owns the port. The first byte of each
-// connection tells its kind: Raft connections go to the [Layer] of the running Raft instance, and connections with peer
-// requests to a function of the owner. [Transport] wraps Raft's own transport to work around known trouble.
+// Package peernet implements the peer port, on which the nodes of a cluster connect to each other.
+//
+// A [Mux] owns the port and routes each connection by its first byte. Raft connections go to the [Layer] of the running
+// Raft instance, and all other peer requests go to [Options.Serve]. [Transport] wraps hashicorp/raft's network
+// transport to work around known problems in that library.
 package peernet
 
 import (
@@ -20,8 +22,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// handshakeTimeout is the time limit for the handshake and greeting of a connection, and again for the first byte after the
-// greeting.
+// handshakeTimeout is the time limit for a new connection's TLS handshake and header. It applies again to the first
+// byte after the header.
 const handshakeTimeout = 5 * time.Second
 
 // A Network opens the connections between nodes.
@@ -30,7 +32,7 @@ type Network interface {
 	Dial(ctx context.Context, address string) (net.Conn, error)
 }
 
-// TCP is the plain network.
+// TCP is the Network that uses real TCP sockets.
 type TCP struct{}
 
 // Listen listens on HOST:PORT.
@@ -46,17 +48,18 @@ func (TCP) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return rawconn.Wrap(c), nil
 }
 
-// Options are what a peer port needs.
+// Options configures a peer port.
 type Options struct {
 	Network  Network
-	Security Security // nil: whoever reaches the port is believed
+	Security Security // Security authenticates peers. If it is nil, every connection is trusted.
 	Logger   *slog.Logger
-	// Serve serves a connection with peer requests, in a goroutine of its own, and closes it. from is the sender, to
-	// the node that is addressed, which may be empty.
+	// Serve handles a connection that carries non-Raft peer requests, and must close it. Each call runs in its own
+	// goroutine. from is the sender, and to is the intended receiver, which may be empty.
 	Serve func(nc net.Conn, from, to serverid.ID)
 }
 
-// A Mux is the peer port. Close stops it and closes every connection it accepted.
+// A Mux listens on the peer port and routes each connection to Raft or to Options.Serve. Close stops it and closes
+// every connection that it accepted.
 type Mux struct {
 	Options
 	l     net.Listener
@@ -64,7 +67,7 @@ type Mux struct {
 	conns *conns
 	slots *largeRPCSlots
 	wg    sync.WaitGroup
-	ended chan struct{} // closed by Close
+	ended chan struct{} // ended is closed by Close.
 	end   sync.Once
 
 	mu    sync.Mutex
@@ -87,16 +90,17 @@ func Listen(address string, opts Options) (*Mux, error) {
 	return m, nil
 }
 
-// Addr is the address of the port.
+// Addr returns the address on which the peer port listens.
 func (m *Mux) Addr() net.Addr { return m.l.Addr() }
 
-// Close closes the port and its connections, and waits until all calls of Serve have returned. It may be called twice.
+// Close closes the port and its connections, and waits until all calls of Serve have returned. It is safe to call more
+// than once.
 func (m *Mux) Close() error {
 	m.end.Do(func() { close(m.ended) })
 	m.conns.close()
 	err := m.l.Close()
 	m.wg.Wait()
-	m.log.Close("peer port: connections turned away")
+	m.log.Close("peer port: connections rejected")
 	if errors.Is(err, net.ErrClosed) {
 		return nil
 	}
@@ -115,7 +119,7 @@ func (m *Mux) accept() {
 			if m.conns.isClosed() {
 				return
 			}
-			time.Sleep(50 * time.Millisecond) // most likely out of descriptors, until others have closed some
+			time.Sleep(50 * time.Millisecond) // probably out of file descriptors, so wait for some to be closed
 			continue
 		}
 		nc = rawconn.Wrap(nc)
@@ -132,8 +136,8 @@ func (m *Mux) accept() {
 	}
 }
 
-// greet makes the handshake of a connection, reads its greeting, and hands it on by its kind; false if it is to be
-// closed.
+// handshake authenticates a new connection, reads its header, and routes it to Raft or to Serve. It returns false if
+// the caller must close the connection.
 func (m *Mux) handshake(c *accepted) bool {
 	deadline := time.Now().Add(handshakeTimeout)
 	ctx, cancel := context.WithDeadline(context.Background(), deadline)
@@ -142,7 +146,7 @@ func (m *Mux) handshake(c *accepted) bool {
 		return false
 	}
 	secured, name, err := m.Security.Server(ctx, c.raw)
-	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) { // somebody looks whether the port is open
+	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) { // probably a health check or a port scan
 		m.Logger.Debug("peer port: connection closed in the handshake", "remote", c.RemoteAddr().String())
 		return false
 	}
@@ -161,20 +165,20 @@ func (m *Mux) handshake(c *accepted) bool {
 	}
 	g, err := readHeader(c, kind[0])
 	if errors.Is(err, net.ErrClosed) && !m.conns.isClosed() {
-		err = errors.New("it has not greeted, and too many others had not")
+		err = errors.New("too many connections waiting to identify themselves")
 	}
 	if err != nil {
 		m.log.Warn("peer port: connection refused", "remote", c.RemoteAddr().String(), "error", err)
 		return false
 	}
 	if !speaksFor(name, g.from.ID) {
-		m.log.Warn("peer port: connection refused: its certificate is another node's",
+		m.log.Warn("peer port: connection refused: its certificate belongs to another node",
 			"remote", c.RemoteAddr().String(), "from", g.from.ID, "certificate", name)
 		return false
 	}
 	layer := m.current()
 	if layer != nil && g.to != "" && g.to != layer.self.ID {
-		m.log.Warn("peer port: a connection for another node was turned away",
+		m.log.Warn("peer port: rejected a connection addressed to another node",
 			"remote", c.RemoteAddr().String(), "from", g.from.ID, "to", g.to)
 		return false
 	}
@@ -193,7 +197,8 @@ func (m *Mux) handshake(c *accepted) bool {
 	return layer.hand(c, m.scanned(c, layer))
 }
 
-// refused logs that a connection's handshake has failed. A node that was shut out by name tries again and again.
+// refused logs a failed handshake. Warnings about a node on the deny list are rate-limited separately, because such a
+// node keeps retrying.
 func (m *Mux) refused(c *accepted, err error) {
 	const msg = "peer port: connection refused"
 	var shut interface{ Denied() string }
@@ -204,7 +209,7 @@ func (m *Mux) refused(c *accepted, err error) {
 	}
 }
 
-// scanned is a connection as Raft gets it.
+// scanned wraps c so that its requests are validated and size-limited before Raft reads them.
 func (m *Mux) scanned(c *accepted, layer *Layer) net.Conn {
 	return &rpcConn{
 		Conn: &firstByteConn{accepted: c},
@@ -221,46 +226,51 @@ func (m *Mux) scanned(c *accepted, layer *Layer) net.Conn {
 	}
 }
 
-// current is the Layer of the running Raft instance, nil when there is none.
+// current returns the Layer of the running Raft instance, or nil if there is none.
 func (m *Mux) current() *Layer {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.layer
 }
 
-// tlsHandshake is the first byte of a connection with TLS.
+// tlsHandshake is the first byte that a TLS client sends.
 const tlsHandshake = 0x16
 
-// rejectForeign logs a connection that is not from a node. first is its first byte, which has been read. A client that
-// asks whether a server is there is told that this is a peer port.
+// rejectForeign logs a connection that does not speak the peer protocol. first is its first byte, which has already
+// been read. If the connection is a cache client's liveness check, the response tells the client that this is a peer
+// port.
 func (m *Mux) rejectForeign(c *accepted, first byte) {
-	what := "a connection that is not a node's"
+	what := "rejected a connection with an unknown protocol"
 	var msg wire.Message
 	if first == tlsHandshake {
 		what = "the other end speaks TLS, and this node has no certificates: give them to all nodes, or to none"
 	} else if wire.NewReader(io.MultiReader(bytes.NewReader([]byte{first}), c.Conn), wire.Requests).Read(&msg) == nil {
-		what = "a client of the cache, which has to use the port for clients"
-		if msg.Op == wire.OpHave && len(msg.Payload) == 0 && c.SetWriteDeadline(time.Now().Add(handshakeTimeout)) == nil {
+		what = "rejected a cache client, which must use the client port"
+		if msg.Op == wire.OpHave && len(msg.Payload) == 0 &&
+			c.SetWriteDeadline(time.Now().Add(handshakeTimeout)) == nil {
 			msg.Response, msg.Payload = true, []byte(wire.PeerPort)
-			_, _ = c.Write(wire.AppendMessage(nil, &msg)) // the client may be gone
+			_, _ = c.Write(wire.AppendMessage(nil, &msg)) // ignore the error, since the client may have disconnected
 		}
 	}
 	m.log.Warn("peer port: "+what, "remote", c.RemoteAddr().String())
 }
 
-// peerUserTimeout is how long a connection for peer requests may have unacknowledged data before it is closed. Callers give
-// up earlier; the limit is for callers that come when the network works again.
+// peerUserTimeout is the TCP user timeout of non-Raft peer connections: a connection is closed when sent data stays
+// unacknowledged for this long. Requests time out sooner. The limit ensures that requests made after a network outage
+// get a fresh connection.
 const peerUserTimeout = 3 * time.Second
 
-// DialPeer connects to another node's peer port for peer requests, in the name of the server from. name is that of the
-// node which answered, if that was proved.
+// DialPeer opens a connection for non-Raft requests to another node's peer port, identifying this node as from. name is
+// the node name that the peer proved with its certificate, or "".
 func DialPeer(ctx context.Context, network Network, s Security, from serverid.ID, to Peer) (nc net.Conn, name string,
 	err error) {
-	return dial(ctx, network, s, to.Address, connHeader{kind: kindPeer, from: Peer{ID: from}, to: to.ID}, peerUserTimeout)
+	header := connHeader{kind: kindPeer, from: Peer{ID: from}, to: to.ID}
+	return dial(ctx, network, s, to.Address, header, peerUserTimeout)
 }
 
-// dial connects, makes the handshake and greets. lost is how long sent data may stay unacknowledged before the
-// connection is closed: a snapshot holds pages of the state file until it is received.
+// dial connects to address, performs the security handshake and sends the header g. lost is the TCP user timeout: how
+// long sent data may stay unacknowledged before the connection is closed. It matters because a stalled snapshot
+// transfer pins pages of the state file.
 func dial(ctx context.Context, network Network, s Security, address string, g connHeader, lost time.Duration) (net.Conn,
 	string, error) {
 	hello, err := g.bytes()
@@ -279,9 +289,9 @@ func dial(ctx context.Context, network Network, s Security, address string, g co
 	return c, name, nil
 }
 
-func clientHandshake(ctx context.Context, raw net.Conn, s Security, to serverid.ID, hello []byte, lost time.Duration) (net.Conn,
-	string, error) {
-	if tcp := rawconn.Of(raw); tcp != nil { // which is not to be had of a connection with TLS
+func clientHandshake(ctx context.Context, raw net.Conn, s Security, to serverid.ID, hello []byte,
+	lost time.Duration) (net.Conn, string, error) {
+	if tcp := rawconn.Of(raw); tcp != nil { // set the socket option before TLS hides the TCP connection
 		if err := tcp.SetUserTimeout(lost); err != nil {
 			return nil, "", err
 		}
@@ -304,23 +314,24 @@ func clientHandshake(ctx context.Context, raw net.Conn, s Security, to serverid.
 	return c, name, raw.SetDeadline(time.Time{})
 }
 
-// spoken is an accepted connection after its greeting. A node connects when it has something to send, so the first byte
-// has a time limit; after that byte there is none.
+// A firstByteConn is an accepted connection that clears its read deadline when the first byte after the header arrives.
+// A node connects only when it has something to send, but may then stay idle indefinitely.
 type firstByteConn struct {
 	*accepted
-	spoke bool // only used by Read, which one goroutine calls
+	spoke bool // spoke is set once a byte has arrived. Only Read uses it, from a single goroutine.
 }
 
 func (c *firstByteConn) Read(p []byte) (int, error) {
 	n, err := c.accepted.Read(p)
 	if n > 0 && !c.spoke {
 		c.spoke = true
-		_ = c.SetReadDeadline(time.Time{}) // an error is the next Read's too
+		_ = c.SetReadDeadline(time.Time{}) // if this fails, the next Read fails too
 	}
 	return n, err
 }
 
-// served is the connection for whoever answers its requests. Without TLS it has the WriteNow of package rawconn.
+// served wraps c for Options.Serve. For a connection without TLS, the result keeps the non-blocking WriteNow method of
+// package rawconn.
 func (c *accepted) served() net.Conn {
 	type now interface{ WriteNow(b []byte) int }
 	if plain, ok := c.Conn.(now); ok {

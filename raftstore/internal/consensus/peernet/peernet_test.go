@@ -24,7 +24,7 @@ import (
 
 var discard = slog.New(slog.DiscardHandler)
 
-// listen opens a peer port on the loopback.
+// listen opens a peer port on the loopback interface, and closes it when the test ends.
 func listen(t *testing.T, serve func(net.Conn)) *Mux {
 	t.Helper()
 	m, err := open(TCP{}, "127.0.0.1:0", discard, serve)
@@ -35,19 +35,19 @@ func listen(t *testing.T, serve func(net.Conn)) *Mux {
 
 func refuseAll(c net.Conn) { c.Close() }
 
-// open opens a peer port without security.
+// open opens a peer port without TLS.
 func open(network Network, address string, log *slog.Logger, serve func(net.Conn)) (*Mux, error) {
 	return Listen(address, Options{Network: network, Logger: log,
 		Serve: func(c net.Conn, _, _ serverid.ID) { serve(c) }})
 }
 
-// dialPeer connects in the name of n2.
+// dialPeer opens a non-Raft peer connection, identifying the sender as node n2.
 func dialPeer(ctx context.Context, network Network, to Peer) (net.Conn, error) {
 	c, _, err := DialPeer(ctx, network, nil, "n2/00000001", to)
 	return c, err
 }
 
-// layer starts a layer that knows no members.
+// layer returns a started Layer that treats every server as a non-member.
 func layer(m *Mux, self Peer) *Layer {
 	l := m.Layer(self)
 	l.Start(func(serverid.ID) bool { return false }, func() int64 { return 1 << 20 })
@@ -71,7 +71,8 @@ func dialTo(t *testing.T, m *Mux, first ...byte) net.Conn {
 	return c
 }
 
-// A client that connects to the peer port by mistake is told so, and the node logs it.
+// TestClientOnPeerPort checks that a cache client that connects to the peer port by mistake is told so, and that the
+// node logs the mistake.
 func TestClientOnPeerPort(t *testing.T) {
 	log := new(testutil.Buffer)
 	m, err := open(TCP{}, "127.0.0.1:0", slog.New(slog.NewTextHandler(log, nil)), refuseAll)
@@ -88,18 +89,18 @@ func TestClientOnPeerPort(t *testing.T) {
 	if err := r.Read(&answer); !errors.Is(err, io.EOF) {
 		t.Errorf("then %v", err)
 	}
-	if !strings.Contains(log.String(), "a client of the cache, which has to use the port for clients") {
+	if !strings.Contains(log.String(), "rejected a cache client, which must use the client port") {
 		t.Errorf("logged %s", log)
 	}
-	// To a client, an answer of that length to a GET would be a session.
+	// Other requests must get no response, because a client would mistake the explanation for session data.
 	expectClosed(t, dialTo(t, m, wire.AppendMessage(nil, &wire.Message{Op: wire.OpGet, Payload: []byte("an id")})...))
 	expectClosed(t, dialTo(t, m, wire.AppendMessage(nil, &wire.Message{Op: wire.OpHave, Payload: []byte("an id")})...))
-	if n := strings.Count(log.String(), "a client of the cache"); n != 3 {
+	if n := strings.Count(log.String(), "a cache client"); n != 3 {
 		t.Errorf("%d clients are logged: %s", n, log)
 	}
 }
 
-// closed waits until the other side has closed.
+// expectClosed fails the test unless the remote end closes c in time.
 func expectClosed(t *testing.T, c net.Conn) {
 	t.Helper()
 	c.SetReadDeadline(time.Now().Add(testutil.Patience))
@@ -119,10 +120,10 @@ func (m *Mux) open() int {
 	return len(m.conns.open)
 }
 
-// eventually waits until a condition holds that another goroutine brings about.
+// eventually polls f until it returns true, and fails the test on timeout.
 func eventually(t *testing.T, f func() bool) {
 	t.Helper()
-	testutil.Eventually(t, "it comes to be", f)
+	testutil.Eventually(t, "the condition holds", f)
 }
 
 func TestPeerRequests(t *testing.T) {
@@ -149,7 +150,7 @@ func TestDialFails(t *testing.T) {
 		t.Error("connected to a closed port")
 	}
 	if _, err := open(TCP{}, "no such address", discard, echo); err == nil {
-		t.Error("listens on no address")
+		t.Error("Listen accepted an invalid address")
 	}
 }
 
@@ -161,7 +162,7 @@ func TestUnknownKind(t *testing.T) {
 	eventually(t, func() bool { return m.open() == 0 })
 }
 
-// pipes is a network of in-memory connections, for synctest's clock.
+// pipes is a Network of in-memory connections, which work with synctest's fake clock.
 type pipes struct{ accepted chan net.Conn }
 
 func (p pipes) Listen(string) (net.Listener, error) {
@@ -192,8 +193,8 @@ func (l *pipeListener) Accept() (net.Conn, error) {
 func (l *pipeListener) Close() error   { l.once.Do(func() { close(l.done) }); return nil }
 func (l *pipeListener) Addr() net.Addr { return address("pipe") }
 
-// A connection without a greeting, or with nothing after its greeting, is closed after a while. After the first byte a
-// connection may be idle for ever.
+// TestFirstBytesHaveADeadline checks that a connection is closed if it sends no header, or nothing after its header.
+// Once it has sent one more byte, it may stay idle indefinitely.
 func TestFirstBytesHaveADeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := pipes{make(chan net.Conn)}
@@ -216,13 +217,13 @@ func TestFirstBytesHaveADeadline(t *testing.T) {
 				t.Errorf("got %v", err)
 			}
 			if d := time.Since(begun); d != handshakeTimeout {
-				t.Errorf("turned away after %v, want %v", d, handshakeTimeout)
+				t.Errorf("closed after %v, want %v", d, handshakeTimeout)
 			}
 		}
 		time.Sleep(10 * handshakeTimeout)
 		go spoke.Write([]byte("x"))
 		if _, err := spoke.Read(make([]byte, 1)); err != nil {
-			t.Errorf("a connection that had said what it is for: %v", err)
+			t.Errorf("an idle connection that had sent data was closed: %v", err)
 		}
 		if n := m.open(); n != 1 {
 			t.Errorf("%d connections are kept", n)
@@ -231,7 +232,7 @@ func TestFirstBytesHaveADeadline(t *testing.T) {
 	})
 }
 
-// After a temporary error of the listener, Accept is called again.
+// TestAcceptFails checks that the peer port keeps accepting connections after temporary listener errors.
 func TestAcceptFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := pipes{make(chan net.Conn)}
@@ -269,11 +270,11 @@ func (f *flaky) Accept() (net.Conn, error) {
 	return f.Listener.Accept()
 }
 
-// A Raft connection is accepted when it is for the running server, and not before that server runs. The connection
-// works in both directions.
+// TestRaftConnection checks that a Raft connection is accepted only while the server that it is addressed to is
+// running, and that it delivers requests.
 func TestRaftConnection(t *testing.T) {
 	m := listen(t, refuseAll)
-	expectClosed(t, dialTo(t, m, headerForSelf...)) // no layer at all
+	expectClosed(t, dialTo(t, m, headerForSelf...)) // refused, because no Layer exists yet
 	l := layer(m, self)
 	if l.Addr().String() != "node:1" || l.Addr().Network() != "tcp" {
 		t.Errorf("address %v", l.Addr())
@@ -304,7 +305,7 @@ func TestRaftConnection(t *testing.T) {
 		t.Errorf("dial on a closed layer: %v", err)
 	}
 	expectClosed(t, dialTo(t, m, headerForSelf...))
-	// The next layer takes its place, for another server.
+	// A new Layer with a different server ID replaces the closed Layer.
 	next := layer(m, Peer{"n1/00000002", "node:1"})
 	expectClosed(t, dialTo(t, m, headerForSelf...))
 	dialTo(t, m, headerFor(t, "n1/00000002")...)
@@ -313,7 +314,7 @@ func TestRaftConnection(t *testing.T) {
 	}
 }
 
-// No connection outlives its layer, whatever the order of events.
+// TestLayerClosesWhileConnectionsCome checks that connections that arrive concurrently with Layer.Close are all closed.
 func TestLayerClosesWhileConnectionsCome(t *testing.T) {
 	m := listen(t, refuseAll)
 	for range 50 {
@@ -339,7 +340,7 @@ func TestLayerClosesWhileConnectionsCome(t *testing.T) {
 	eventually(t, func() bool { return m.open() == 0 })
 }
 
-// A layer forgets closed connections.
+// TestLayerForgets checks that a Layer does not keep references to closed connections.
 func TestLayerForgets(t *testing.T) {
 	m := listen(t, refuseAll)
 	l := layer(m, self)
@@ -356,7 +357,7 @@ func TestLayerForgets(t *testing.T) {
 	}
 }
 
-// Close closes connections in every state, and waits until all calls of serve have returned.
+// TestClose checks that Mux.Close closes connections in every state, and waits until all calls of Serve have returned.
 func TestClose(t *testing.T) {
 	before := runtime.NumGoroutine()
 	var serving sync.WaitGroup
@@ -367,19 +368,19 @@ func TestClose(t *testing.T) {
 	})
 	l := layer(m, self)
 	conns := []net.Conn{
-		dialTo(t, m),           // has not said what it is for
-		dialTo(t, m, kindPeer), // has not said whose it is
-		dialTo(t, m, headerFrom(t, "n2/00000001")...), // being served
-		dialTo(t, m, headerForSelf...),                // waits for Accept
-		dialTo(t, m, headerForSelf...),                // another
-		dialTo(t, m, 'x', 0, 1),                       // turned away
+		dialTo(t, m),           // has sent nothing
+		dialTo(t, m, kindPeer), // has sent an incomplete header
+		dialTo(t, m, headerFrom(t, "n2/00000001")...), // is being served
+		dialTo(t, m, headerForSelf...),                // is accepted by the Layer below
+		dialTo(t, m, headerForSelf...),                // is still waiting for Accept
+		dialTo(t, m, 'x', 0, 1),                       // is rejected as an unknown protocol
 	}
 	if _, err := l.Accept(); err != nil {
 		t.Fatal(err)
 	}
 	l.Close()
 	testutil.OK(t, m.Close())
-	serving.Wait() // all have returned, since Close has
+	serving.Wait() // does not block, because Close has waited for the handlers
 	if err := m.Close(); err != nil {
 		t.Errorf("the second time: %v", err)
 	}
@@ -392,14 +393,15 @@ func TestClose(t *testing.T) {
 	eventually(t, func() bool { return runtime.NumGoroutine() <= before })
 }
 
-// hangsUp is a Security whose clients close the connection in the handshake.
+// hangsUp is a Security that behaves as if every client disconnected during the handshake.
 type hangsUp struct{ plain }
 
 func (hangsUp) Server(context.Context, net.Conn) (net.Conn, string, error) {
 	return nil, "", fmt.Errorf("no handshake: %w", io.EOF)
 }
 
-// That somebody looks whether the port is open is no warning, and a node with certificates is told from a stranger.
+// TestRejectedConnectionLogging checks that a port probe is logged only at debug level, and that a TLS client gets a
+// different log message than an unknown protocol.
 func TestRejectedConnectionLogging(t *testing.T) {
 	for _, c := range []struct {
 		security Security
@@ -408,14 +410,14 @@ func TestRejectedConnectionLogging(t *testing.T) {
 	}{
 		{hangsUp{}, 'x', "level=DEBUG"},
 		{nil, tlsHandshake, "the other end speaks TLS, and this node has no certificates"},
-		{nil, 'x', "a connection that is not a node's"},
+		{nil, 'x', "rejected a connection with an unknown protocol"},
 	} {
 		log := new(testutil.Buffer)
 		m, err := Listen("127.0.0.1:0", Options{Network: TCP{}, Security: c.security,
 			Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))})
 		testutil.OK(t, err)
 		nc := dialTo(t, m, c.first)
-		_ = nc.(*net.TCPConn).CloseWrite() // an error means that it is closed
+		_ = nc.(*net.TCPConn).CloseWrite() // this fails only if the connection is already closed
 		expectClosed(t, nc)
 		m.Close()
 		if !strings.Contains(log.String(), c.want) {
@@ -424,7 +426,7 @@ func TestRejectedConnectionLogging(t *testing.T) {
 	}
 }
 
-// Connections can't flood the log.
+// TestLogIsLimited checks that warnings about rejected connections are rate-limited.
 func TestLogIsLimited(t *testing.T) {
 	var log testutil.Buffer
 	m, err := open(TCP{}, "127.0.0.1:0", slog.New(slog.NewTextHandler(&log, nil)), echo)
@@ -442,10 +444,10 @@ func TestLogIsLimited(t *testing.T) {
 // self is the server under test.
 var self = Peer{"n1/00000001", "node:1"}
 
-// headerForSelf is a greeting for the server under test.
+// headerForSelf is an encoded Raft connection header from node n2 to the server under test.
 var headerForSelf = []byte("R\x0bn2/00000001\x06node:2\x0bn1/00000001")
 
-// headerFor is a greeting for any server.
+// headerFor returns an encoded Raft connection header from node n2 to the server id.
 func headerFor(t *testing.T, id serverid.ID) []byte {
 	t.Helper()
 	b, err := connHeader{kindRaft, Peer{"n2/00000001", "node:2"}, id}.bytes()
@@ -453,8 +455,8 @@ func headerFor(t *testing.T, id serverid.ID) []byte {
 	return b
 }
 
-// A server refuses connections for another server that was at its address before, and for an earlier life of its own
-// disk.
+// TestWrongServerIDIsRefused checks that a server refuses connections addressed to any other server ID, including an
+// earlier ID of the same node, and connections with malformed IDs.
 func TestWrongServerIDIsRefused(t *testing.T) {
 	m := listen(t, echo)
 	here := raft.ServerAddress(m.Addr().String())
@@ -475,7 +477,7 @@ func TestWrongServerIDIsRefused(t *testing.T) {
 	}
 	expectClosed(t, dialTo(t, m, kindRaft, maxID+1))
 	expectClosed(t, dialTo(t, m, append(headerForSelf[:len(headerForSelf)-12:len(headerForSelf)-12], maxID+1)...))
-	expectClosed(t, dialTo(t, m, kindRaft, 0, 0, 0)) // IDs are not empty
+	expectClosed(t, dialTo(t, m, kindRaft, 0, 0, 0)) // the sender's ID must not be empty
 	expectClosed(t, dialTo(t, m, kindPeer, maxID+1))
 	long := strings.Repeat("n", maxID+1)
 	if _, err := others.Dial(target(raft.ServerID(long), here), testutil.Patience); err == nil {
@@ -486,7 +488,7 @@ func TestWrongServerIDIsRefused(t *testing.T) {
 	}
 }
 
-// A node that announces a new address is dialed there first, and then at its address in the configuration.
+// TestSeen checks that a node is dialed at its announced address first, and at its configured address if that fails.
 func TestSeen(t *testing.T) {
 	m := listen(t, refuseAll)
 	l := layer(m, self)
@@ -505,7 +507,7 @@ func TestSeen(t *testing.T) {
 	reached("127.0.0.1:1")
 	others.Seen(Peer{"n1/00000001", "127.0.0.1:1"})
 	reached(here)
-	// Another node answers at the address that it announces, again and again.
+	// The node keeps announcing an address at which a different node is listening.
 	wrong := listen(t, refuseAll)
 	layer(wrong, Peer{"n3/00000001", "node:3"})
 	others.Seen(Peer{"n1/00000001", wrong.Addr().String()})
@@ -523,13 +525,13 @@ func TestSeen(t *testing.T) {
 	}
 }
 
-// acked knows the highest acknowledged index of each node, in the leader's current term.
+// TestAcked checks that acked tracks each follower's highest acknowledged index, for the current term only.
 func TestAcked(t *testing.T) {
 	var a acked
 	a.note("n2/00000001", 3, 10, 0)
 	a.note("n2/00000001", 3, 7, 0)
 	a.note("n3/00000001", 3, 5, 0)
-	a.note("n2/00000001", 2, 99, 0) // an answer from an earlier term
+	a.note("n2/00000001", 2, 99, 0) // a late response from an earlier term
 	for _, c := range []struct {
 		id   serverid.ID
 		term uint64
@@ -542,7 +544,7 @@ func TestAcked(t *testing.T) {
 	}
 	a.note("n3/00000001", 4, 1, 0)
 	if got, _ := a.of("n2/00000001", 3); got != 0 {
-		t.Errorf("of a term that is over: %d", got)
+		t.Errorf("got index %d for a past term, want 0", got)
 	}
 	if got := acknowledged(&raft.AppendEntriesRequest{PrevLogEntry: 4}); got != 4 {
 		t.Errorf("without entries: %d", got)

@@ -8,49 +8,51 @@ import (
 )
 
 const (
-	// rpcTimeout bounds the time from the first byte of a Raft request to its last. A sender gives up earlier:
-	// see transportTimeout in package raftnode.
+	// rpcTimeout is the maximum time between the first and the last byte of an incoming Raft request. It is longer than
+	// the sender's timeout (transportTimeout in package raftnode).
 	rpcTimeout = 15 * time.Second
 
-	// pieceTimeout bounds the wait for each further pieceSize bytes of a snapshot. Raft answers nobody meanwhile, and
-	// this node may be needed to replace the leader that sends it.
+	// pieceTimeout is the maximum wait for each pieceSize bytes of an incoming snapshot. It is short because Raft
+	// handles no other request during a snapshot, and this node's vote may be needed to replace the sending leader.
 	pieceTimeout = 3 * time.Second
 	pieceSize    = 64 << 10
 
-	// smallRPC is how long a request may be without a turn.
+	// smallRPC is the size, in bytes, above which an incoming Raft request must acquire one of the largeRPCSlots.
 	smallRPC = 1 << 20
 
-	// largeRPCs bounds the memory for longer requests: so many of members are received and handled at once, and one of
-	// all other senders.
+	// largeRPCs is how many Raft requests larger than smallRPC are received from members concurrently, which bounds
+	// their memory. All non-members together get one more.
 	largeRPCs = 3
 )
 
-var errNoSlot = errors.New("too many long Raft requests at once")
+var errNoSlot = errors.New("too many concurrent large Raft requests")
 
-// turns are taken by connections with long requests.
+// largeRPCSlots holds the semaphores that limit concurrent large Raft requests, one for members and one for all other
+// senders.
 type largeRPCSlots struct{ members, others chan struct{} }
 
 func newLargeRPCSlots() *largeRPCSlots {
 	return &largeRPCSlots{members: make(chan struct{}, largeRPCs), others: make(chan struct{}, 1)}
 }
 
-// An rpcConn is a connection whose Raft requests are scanned before Raft gets their bytes. One goroutine reads.
+// An rpcConn is an incoming connection that validates Raft requests before Raft reads their bytes, and limits their
+// size and duration. Only one goroutine may read from it.
 type rpcConn struct {
 	net.Conn
 	scan   *scanner
-	slots  func() chan struct{} // those that the sender may take
-	refuse func(error)          // logs why the connection is closed
+	slots  func() chan struct{} // slots returns the semaphore that limits this sender's large requests.
+	refuse func(error)          // refuse logs why the connection is being closed.
 
-	timed  bool          // a read deadline is set
-	piece  int           // bytes of a snapshot since the last whole piece
-	waited time.Duration // for them
-	slot   chan struct{} // where a turn was taken last
+	timed  bool          // timed is set while a read deadline is active.
+	piece  int           // piece counts the snapshot bytes received since the last multiple of pieceSize.
+	waited time.Duration // waited is the time spent waiting for the bytes counted in piece.
+	slot   chan struct{} // slot is the semaphore from which a slot was last acquired.
 	taken  atomic.Bool
 	closed atomic.Bool
 }
 
 func (c *rpcConn) Read(p []byte) (int, error) {
-	if !c.isLarge() { // Raft reads on when it has answered the request before
+	if !c.isLarge() { // Raft reads again only after it has responded to the previous request.
 		c.releaseSlot()
 	}
 	began, inSnapshot := time.Now(), c.scan.inSnapshot()
@@ -79,12 +81,12 @@ func (c *rpcConn) Read(p []byte) (int, error) {
 	return n, errors.Join(err, c.setDeadline())
 }
 
-// long tells whether the request that is being read is a long one.
+// isLarge reports whether the request being read has exceeded smallRPC bytes.
 func (c *rpcConn) isLarge() bool {
 	return !c.scan.between() && !c.scan.inSnapshot() && c.scan.size > smallRPC
 }
 
-// setDeadline limits the time for the rest of a request.
+// setDeadline sets a read deadline when a request begins, and clears it when the request is complete.
 func (c *rpcConn) setDeadline() error {
 	switch between := c.scan.between(); {
 	case between && c.timed:
@@ -122,7 +124,7 @@ func (c *rpcConn) releaseSlot() {
 	}
 }
 
-// Close may be called by any goroutine, and more than once.
+// Close closes the connection and releases its large-request slot. It is safe to call concurrently and more than once.
 func (c *rpcConn) Close() error {
 	c.closed.Store(true)
 	err := c.Conn.Close()

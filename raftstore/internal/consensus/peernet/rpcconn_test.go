@@ -11,14 +11,16 @@ import (
 	"time"
 )
 
-// scanning is a connection with its two ends: what is written to one is read, as Raft reads, from the other.
+// newScannedPipe returns the two ends of an in-memory connection. Data written to there can be read from here, which
+// validates it as Raft requests.
 func newScannedPipe(turns *largeRPCSlots) (there net.Conn, here *rpcConn) {
 	there, nc := net.Pipe()
 	return there, &rpcConn{Conn: nc, scan: newScanner(scannedID, func() int64 { return 1 << 20 }),
 		slots: func() chan struct{} { return turns.members }, refuse: func(error) {}}
 }
 
-// A request that stops midway ends its connection; between two requests a connection may be silent.
+// TestRequestStopsMidway checks that a connection times out in the middle of a request, but may stay idle between
+// requests.
 func TestRequestStopsMidway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for name, b := range requests(t) {
@@ -38,8 +40,9 @@ func TestRequestStopsMidway(t *testing.T) {
 	})
 }
 
-// While a snapshot comes in, Raft answers nobody else: it waits for each piece for a few seconds only. How long the
-// disk takes for the one before does not count. What comes byte by byte is no piece.
+// TestSnapshotStops checks that a stalled snapshot transfer times out within seconds, because Raft handles nothing else
+// meanwhile. Time spent writing to the local disk does not count, and trickling single bytes does not extend the
+// deadline.
 func TestSnapshotStops(t *testing.T) {
 	const size = 5 * pieceSize
 	b := binary.BigEndian.AppendUint32(append(header(rpcInstallSnapshot, 2), "\xa4Size\xce"...), size)
@@ -74,7 +77,7 @@ func TestSnapshotStops(t *testing.T) {
 	}
 }
 
-// slowly is a disk that takes long for what it writes.
+// slowWriter is an io.Writer that simulates a very slow disk.
 type slowWriter struct{}
 
 func (slowWriter) Write(b []byte) (int, error) {
@@ -82,7 +85,8 @@ func (slowWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Long requests take turns. A turn ends with the answer to the request, or with the connection.
+// TestLargeRequestsAreLimited checks that at most largeRPCs large requests are read concurrently, and that a slot is
+// released after the response or when the connection closes.
 func TestLargeRequestsAreLimited(t *testing.T) {
 	long := append(header(0, 2), 0xa1, 'x', 0xc6, 0, 0x20, 0, 0)
 	synctest.Test(t, func(t *testing.T) {
@@ -106,16 +110,16 @@ func TestLargeRequestsAreLimited(t *testing.T) {
 		if len(done) != largeRPCs {
 			t.Fatalf("%d requests were read at once, want %d", len(done), largeRPCs)
 		}
-		go conns[<-done].Read(make([]byte, 1)) // as Raft does when it has answered
+		go conns[<-done].Read(make([]byte, 1)) // read again, as Raft does after it has responded
 		synctest.Wait()
 		if len(done) != largeRPCs {
-			t.Errorf("the next request did not get the turn")
+			t.Errorf("the next request did not get the free slot")
 		}
 		for _, c := range conns {
 			c.Close()
 		}
 		if n := len(turns.members); n != 0 {
-			t.Errorf("%d turns are lost", n)
+			t.Errorf("%d slots were not released", n)
 		}
 	})
 }

@@ -10,21 +10,24 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// Bounds of one request of Raft's transport. A sender puts at most sendBytes of entries into a request, or one entry
-// (see fit), so that a request of this program is never over maxRPC.
+// These constants limit the size of one Raft request. A sender includes at most sendBytes of entries, or a single entry
+// (see Transport.fit), so a legitimate request never exceeds maxRPC.
 const (
-	maxRPC      = 20 << 20 // bytes, without those of a snapshot
-	maxRPCItems = 1 << 14  // values in a request: an entry has 13
-	maxRPCDepth = 4        // a request, its entries, an entry, its fields
+	maxRPC = 20 << 20 // maxRPC is the maximum request size in bytes, excluding snapshot data.
+	// maxRPCItems is the maximum number of MessagePack values in a request. Each log entry has 13.
+	maxRPCItems = 1 << 14
+	// maxRPCDepth is the maximum nesting depth: a request, its entry list, an entry, and its fields.
+	maxRPCDepth = 4
 	sendBytes   = 4 << 20
 
-	// MaxEntries is the most entries in one request.
+	// MaxEntries is the maximum number of log entries in one request.
 	MaxEntries = 512
-	// ReadEntries is how many of them Raft reads itself, whatever their size.
+	// ReadEntries is how many log entries Raft itself reads per request, regardless of their size. The transport adds
+	// more if they fit.
 	ReadEntries = 8
 )
 
-// Raft's requests, by their first byte (package raft, net_transport.go).
+// These constants are the first byte of each kind of Raft request, as defined in hashicorp/raft's net_transport.go.
 const (
 	rpcAppendEntries = iota
 	rpcRequestVote
@@ -36,35 +39,35 @@ const (
 
 var errRPC = errors.New("malformed Raft request")
 
-// A scanner follows the bytes of a connection's Raft requests before Raft decodes them. Raft's decoder has no bounds of
-// its own: it would take any length that a request announces, and would not notice whose ID a request bears.
+// A scanner validates the byte stream of a connection's Raft requests before Raft decodes it. Raft's own decoder
+// accepts any announced length, and does not check that a request's sender ID matches the connection.
 //
-// A request is a byte for its kind and a MessagePack map of the fields of a struct in package raft. The bytes of a
-// snapshot follow its request.
+// A request is one byte for its kind, followed by a MessagePack map of the fields of a struct in package raft. Snapshot
+// data follows directly after its request.
 type scanner struct {
-	from        serverid.ID // every request's header must bear this ID
+	from        serverid.ID // from is the server ID that every request's header must carry.
 	maxSnapshot func() int64
 
-	kind  int // of the request that is being read; -1 between two
-	size  int // bytes of the request so far
-	items int // values so far
+	kind  int // kind is the kind of the current request, or -1 between requests.
+	size  int // size is the number of bytes in the current request so far.
+	items int // items is the number of values in the current request so far.
 	stack []level
-	field field        // the field whose value is next, of a request itself
-	keep  []byte       // a scalar's bytes, or a short string's, which may come in pieces
-	skip  int64        // bytes of a string, or of a snapshot, that still follow
-	do    func() error // what is done when keep is whole; nil: nothing is kept
-	want  int          // how long keep will be
-	raw   int64        // bytes of a snapshot that follow the request
-	hasID bool         // the request has borne the sender's ID
+	field field        // field identifies the top-level field whose value comes next.
+	keep  []byte       // keep buffers a scalar or short string, which may span several reads.
+	skip  int64        // skip is the number of string or snapshot bytes still to be skipped.
+	do    func() error // do is called once keep is complete. It is nil while nothing is being buffered.
+	want  int          // want is the length at which keep is complete.
+	raw   int64        // raw is the size of the snapshot data that follows the current request.
+	hasID bool         // hasID is set once the current request has carried the sender's ID.
 }
 
-// A level is an array or a map that is being read.
+// A level is a MessagePack array or map that the scanner is currently inside.
 type level struct {
-	left  int64 // values that follow, keys included
+	left  int64 // left is the number of values remaining, including map keys.
 	isMap bool
 }
 
-// A field is one of those whose value matters here.
+// A field identifies a request field whose value the scanner validates.
 type field int
 
 const (
@@ -77,13 +80,13 @@ func newScanner(from serverid.ID, maxSnapshot func() int64) *scanner {
 	return &scanner{from: from, maxSnapshot: maxSnapshot, kind: -1}
 }
 
-// between tells whether the last request, with what follows it, is whole.
+// between reports whether the scanner is between two requests, with no snapshot data outstanding.
 func (s *scanner) between() bool { return s.kind < 0 && s.skip == 0 }
 
-// inSnapshot tells whether the bytes of a snapshot are being read.
+// inSnapshot reports whether the scanner is reading snapshot data.
 func (s *scanner) inSnapshot() bool { return s.kind < 0 && s.skip > 0 }
 
-// scan reads more bytes of the connection.
+// scan validates the next bytes received on the connection.
 func (s *scanner) scan(b []byte) error {
 	for len(b) > 0 {
 		switch {
@@ -124,7 +127,7 @@ func (s *scanner) scan(b []byte) error {
 	return nil
 }
 
-// value begins a value by its first byte.
+// value starts scanning a MessagePack value, given its first byte.
 func (s *scanner) value(first byte) error {
 	if s.items++; s.items > maxRPCItems {
 		return fmt.Errorf("%w: more than %d values", errRPC, maxRPCItems)
@@ -133,10 +136,11 @@ func (s *scanner) value(first byte) error {
 		return err
 	}
 	if len(s.stack) == 0 && first>>4 != 0x8 && first != 0xde && first != 0xdf {
-		return fmt.Errorf("%w: it is no map", errRPC)
+		return fmt.Errorf("%w: it is not a map", errRPC)
 	}
-	if len(s.stack) == 1 && s.stack[0].left%2 == 0 { // a field's name
-		// The decoder takes other things for a string too, such as a list of small integers.
+	if len(s.stack) == 1 && s.stack[0].left%2 == 0 { // a top-level map key, which names a field
+		// Accept only short strings here. Raft's decoder would also read other types as a string, such as an array of
+		// small integers.
 		if first <= 0xa0 || first > 0xbf {
 			return fmt.Errorf("%w: a field's name begins with 0x%02x", errRPC, first)
 		}
@@ -155,9 +159,9 @@ func (s *scanner) value(first byte) error {
 		return s.integer(math.MaxUint64)
 	}
 	switch first {
-	case 0xc0, 0xc2, 0xc3: // nil, booleans
+	case 0xc0, 0xc2, 0xc3: // nil and booleans
 		return s.other(0)
-	case 0xca, 0xcb: // floats
+	case 0xca, 0xcb: // float32 and float64
 		return s.other(4 << (first - 0xca))
 	case 0xcc, 0xcd, 0xce, 0xcf, 0xd0, 0xd1, 0xd2, 0xd3:
 		return s.fixed(1<<((first-0xcc)&3), func(n uint64, width int) error {
@@ -166,13 +170,13 @@ func (s *scanner) value(first byte) error {
 			}
 			return s.integer(n)
 		})
-	case 0xd4, 0xd5, 0xd6, 0xd7, 0xd8: // extensions: a type, and 1 to 16 bytes
+	case 0xd4, 0xd5, 0xd6, 0xd7, 0xd8: // fixed-size extensions: a type byte and 1 to 16 data bytes
 		return s.other(1 + 1<<(first-0xd4))
-	case 0xc4, 0xc5, 0xc6: // binary
+	case 0xc4, 0xc5, 0xc6: // byte strings
 		return s.fixed(1<<(first-0xc4), func(n uint64, _ int) error { return s.text(int64(n)) })
-	case 0xd9, 0xda, 0xdb: // strings
+	case 0xd9, 0xda, 0xdb: // text strings
 		return s.fixed(1<<(first-0xd9), func(n uint64, _ int) error { return s.text(int64(n)) })
-	case 0xc7, 0xc8, 0xc9: // extensions: a length, a type
+	case 0xc7, 0xc8, 0xc9: // variable-size extensions: a length, a type byte and the data
 		return s.fixed(1<<(first-0xc7), func(n uint64, _ int) error { return s.other(1 + int64(n)) })
 	case 0xdc, 0xdd:
 		return s.fixed(2<<(first-0xdc), func(n uint64, _ int) error { return s.container(int64(n), false) })
@@ -182,7 +186,7 @@ func (s *scanner) value(first byte) error {
 	return fmt.Errorf("%w: a value begins with 0x%02x", errRPC, first)
 }
 
-// fixed reads an integer of so many bytes, which is a value or precedes one.
+// fixed reads a big-endian integer of width bytes, which is either a value or a length prefix, and passes it to do.
 func (s *scanner) fixed(width int, do func(n uint64, width int) error) error {
 	return s.collect(width, func() error {
 		var b [8]byte
@@ -191,7 +195,7 @@ func (s *scanner) fixed(width int, do func(n uint64, width int) error) error {
 	})
 }
 
-// whole keeps the next n bytes and then calls do.
+// collect buffers the next n bytes in s.keep and then calls do.
 func (s *scanner) collect(n int, do func() error) error {
 	if err := s.grow(int64(n)); err != nil {
 		return err
@@ -200,7 +204,7 @@ func (s *scanner) collect(n int, do func() error) error {
 	return nil
 }
 
-// grow counts bytes of the request, before they are read.
+// grow adds n bytes to the request's size before they are read, and fails if the size would exceed maxRPC.
 func (s *scanner) grow(n int64) error {
 	if n > maxRPC || s.size+int(n) > maxRPC {
 		return fmt.Errorf("%w: over %d bytes", errRPC, maxRPC)
@@ -209,11 +213,11 @@ func (s *scanner) grow(n int64) error {
 	return nil
 }
 
-// integer is a whole integer; those below 0 are given as the greatest.
+// integer handles a complete integer value. Callers pass math.MaxUint64 for negative numbers.
 func (s *scanner) integer(n uint64) error {
 	if s.field == fieldSize {
 		if most := s.maxSnapshot(); n > uint64(most) {
-			return fmt.Errorf("%w: a snapshot of %d bytes, of which at most %d are taken", errRPC, n, most)
+			return fmt.Errorf("%w: a snapshot of %d bytes, but at most %d are allowed", errRPC, n, most)
 		}
 		s.raw = int64(n)
 		s.field = fieldOther
@@ -221,21 +225,22 @@ func (s *scanner) integer(n uint64) error {
 	return s.other(0)
 }
 
-// text begins a string of n bytes: a field, or part of an entry.
+// text starts scanning a string of n bytes. If the string is the ID field, text checks it against the connection's
+// sender.
 func (s *scanner) text(n int64) error {
 	if s.field != fieldID || n == 0 || n > maxID {
 		return s.other(n)
 	}
 	return s.collect(int(n), func() error {
 		if string(s.keep) != string(s.from) {
-			return fmt.Errorf("%w: it bears the ID %.80q, on the connection of %q", errRPC, s.keep, s.from)
+			return fmt.Errorf("%w: it has the ID %.80q, on the connection of %q", errRPC, s.keep, s.from)
 		}
 		s.hasID = true
 		return s.ended()
 	})
 }
 
-// key notes which field follows.
+// key validates the field name in s.keep and records which field's value follows.
 func (s *scanner) key() error {
 	if bytes.ContainsFunc(s.keep, func(c rune) bool { return (c|0x20) < 'a' || (c|0x20) > 'z' }) {
 		return fmt.Errorf("%w: a field's name is %q", errRPC, s.keep)
@@ -252,7 +257,7 @@ func (s *scanner) key() error {
 	return err
 }
 
-// other skips a value of n bytes.
+// other skips a value of n bytes that needs no validation. It fails if an ID or a snapshot size was expected.
 func (s *scanner) other(n int64) error {
 	if s.field != fieldOther {
 		return fmt.Errorf("%w: a field is of another type", errRPC)
@@ -267,7 +272,7 @@ func (s *scanner) other(n int64) error {
 	return nil
 }
 
-// container begins an array of n values, or a map of n pairs.
+// container starts scanning an array of n values, or a map of n pairs.
 func (s *scanner) container(n int64, isMap bool) error {
 	if s.field != fieldOther || len(s.stack) >= maxRPCDepth {
 		return fmt.Errorf("%w: values within values", errRPC)
@@ -286,7 +291,7 @@ func (s *scanner) container(n int64, isMap bool) error {
 	return nil
 }
 
-// ended notes that a value is whole, and with it perhaps what it is part of.
+// ended records the end of a value, and of every enclosing array, map or request that the value completes.
 func (s *scanner) ended() error {
 	s.field = fieldOther
 	for len(s.stack) > 0 {
@@ -297,7 +302,7 @@ func (s *scanner) ended() error {
 		s.stack = s.stack[:len(s.stack)-1]
 	}
 	if !s.hasID {
-		return fmt.Errorf("%w: it bears no ID", errRPC)
+		return fmt.Errorf("%w: it has no ID", errRPC)
 	}
 	s.kind = -1
 	s.skip = s.raw

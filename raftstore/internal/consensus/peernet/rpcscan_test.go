@@ -20,7 +20,7 @@ import (
 
 const scannedID = serverid.ID("n1/00000001")
 
-// encoded is a request as Raft's transport sends it.
+// encoded returns req in the wire encoding of Raft's network transport.
 func encoded(t testing.TB, kind byte, req any) []byte {
 	t.Helper()
 	b := bytes.NewBuffer([]byte{kind})
@@ -30,14 +30,14 @@ func encoded(t testing.TB, kind byte, req any) []byte {
 	return b.Bytes()
 }
 
-// requests are one of each kind.
+// requests returns one encoded Raft request of each kind, by name.
 func requests(t testing.TB) map[string][]byte {
 	h := raft.RPCHeader{ProtocolVersion: 3, ID: []byte(scannedID), Addr: []byte(scannedID)}
 	var entries []*raft.Log
 	for i := range 300 {
 		size := i
 		if i%100 == 99 {
-			size = i * 300 // so that each form of a length is there
+			size = i * 300 // exercise every size of MessagePack length prefix
 		}
 		entries = append(entries, &raft.Log{Index: uint64(i + 7), Term: 1 << 40, Data: make([]byte, size),
 			Extensions: []byte("x"), AppendedAt: time.Now()})
@@ -56,7 +56,8 @@ func requests(t testing.TB) map[string][]byte {
 	}
 }
 
-// Requests of Raft's own transport pass, in whatever pieces they come.
+// TestScanRequests checks that the scanner accepts every kind of valid Raft request, however the bytes are split across
+// reads.
 func TestScanRequests(t *testing.T) {
 	for name, b := range requests(t) {
 		for _, piece := range []int{1, 2, 3, 100, 4096, len(b)} {
@@ -84,7 +85,8 @@ func TestScanRequests(t *testing.T) {
 	}
 }
 
-// header is the beginning of a request: a map of so many pairs, the first of which is the sender's ID.
+// header returns the start of an encoded Raft request: the kind, a map header for the given number of pairs, and the
+// first pair, which is the sender's ID.
 func header(kind byte, pairs byte) []byte {
 	b := []byte{kind, 0x80 | pairs, 0xa2, 'I', 'D', 0xa0 | byte(len(scannedID))}
 	return append(b, scannedID...)
@@ -96,13 +98,13 @@ func TestScanRefuses(t *testing.T) {
 		name, why string
 		bytes     []byte
 	}{
-		{"another ID", `bears the ID "n2/00000001"`, other},
+		{"another ID", `has the ID "n2/00000001"`, other},
 		{"no ID", "no ID", encoded(t, rpcRequestVote, &struct{ Term int }{5})},
 		{"an empty ID", "another type", encoded(t, rpcRequestVote, &raft.RequestVoteRequest{Term: 5})},
 		{"a number for an ID", "another type", []byte{0, 0x81, 0xa2, 'I', 'D', 5}},
 		{"a list for an ID", "within", []byte{0, 0x81, 0xa2, 'I', 'D', 0x91}},
 		{"an unknown kind", "kind", []byte{5}},
-		{"a list", "no map", []byte{0, 0x91}},
+		{"a list", "not a map", []byte{0, 0x91}},
 		{"4 GiB announced", "over", append(header(0, 2), 0xa4, 'T', 'e', 'r', 'm', 0xc6, 0xff, 0xff, 0xff, 0xff)},
 		{"2^32 entries", "more than", append(header(0, 2), 0xa7, 'E', 'n', 't', 'r', 'i', 'e', 's', 0xdd, 0xff, 0xff,
 			0xff, 0xff)},
@@ -125,7 +127,7 @@ func TestScanRefuses(t *testing.T) {
 			t.Errorf("%s: %v", c.name, err)
 		}
 	}
-	// Many strings, each of a length that is allowed, are too much together.
+	// Strings that are each within the size limit are rejected when their total exceeds it.
 	s := newScanner(scannedID, func() int64 { return 0 })
 	err := s.scan(header(0, 15))
 	for i := 0; err == nil && i < 10; i++ {
@@ -136,12 +138,13 @@ func TestScanRefuses(t *testing.T) {
 	}
 }
 
-// What passes is read by Raft's decoder in the same way: a request ends where the scanner says, and bears that ID.
+// FuzzRequests checks that Raft's decoder agrees with the scanner on every accepted request: it ends at the same byte
+// and has the same sender ID.
 func FuzzRequests(f *testing.F) {
 	for _, b := range requests(f) {
 		f.Add(b[:min(len(b), 4000)])
 	}
-	// The decoder takes a list of small integers for a string.
+	// Raft's decoder reads an array of small integers as a string, which could smuggle in a second ID field.
 	f.Add(append(header(rpcRequestVote, 2), "\x92ID\xabn2/00000001"...))
 	f.Add(append(header(rpcRequestVote, 2), "\xa9RPCHeader\x81\xa2ID\xabn2/00000001"...))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -185,7 +188,6 @@ func FuzzRequests(f *testing.F) {
 	})
 }
 
-// A connection with half a request is closed after a while, and gives its turn back.
 var _ = fmt.Sprint
 var _ net.Conn
 var _ io.Reader

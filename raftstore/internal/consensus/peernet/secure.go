@@ -7,18 +7,18 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// Security authenticates nodes to each other and encrypts what they say. Every connection of the peer port begins with
-// a handshake; all that is said after it is said by the node whose name the handshake has proved.
+// Security authenticates and encrypts connections between nodes. Every connection on the peer port starts with a
+// handshake, and all later data is attributed to the node whose name the handshake proved.
 type Security interface {
-	// Server makes the handshake on an accepted connection. name is that of the node at the other end. An error is a
-	// sentence for the log.
+	// Server performs the handshake on an accepted connection, and returns the name of the remote node. The text of an
+	// error must be suitable for a log message.
 	Server(ctx context.Context, c net.Conn) (secured net.Conn, name string, err error)
-	// Client makes the handshake on a connection to the node with a name, or to any node of the cluster if the name is
-	// empty.
+	// Client performs the handshake on a dialed connection. The remote node must be named want, or may be any node of
+	// the cluster if want is empty.
 	Client(ctx context.Context, c net.Conn, want string) (secured net.Conn, name string, err error)
 }
 
-// plain is no security: a name is not proved.
+// plain is a Security that neither authenticates nor encrypts.
 type plain struct{}
 
 func (plain) Server(_ context.Context, c net.Conn) (net.Conn, string, error) { return c, "", nil }
@@ -27,5 +27,6 @@ func (plain) Client(_ context.Context, c net.Conn, _ string) (net.Conn, string, 
 	return c, "", nil
 }
 
-// speaksFor tells whether a connection may speak for a server, when its handshake has proved a name.
+// speaksFor reports whether a connection that was authenticated as name may claim the server ID id. An empty name means
+// that authentication is disabled.
 func speaksFor(name string, id serverid.ID) bool { return name == "" || id.Name() == name }

@@ -13,78 +13,84 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// A Transport is Raft's network transport, changed in these points:
+// A Transport wraps hashicorp/raft's network transport, with these changes:
 //
-//   - Servers are known by ID, never by address. Raft stores the result of EncodePeer as a vote, and compares the
-//     result of LocalAddr to detect another leader; both are IDs here. Two nodes may exchange addresses, and a node's
-//     address may change during a term.
-//   - Requests of other nodes pass Admit before Raft gets them.
-//   - Heartbeats are answered while Raft is busy with its disk: see respondToHeartbeat.
-//   - Other nodes' answers to entries wait until this node has the entries on its own disk; see Durable.
-//   - Entries for a node that does not answer heartbeats wait for its next answer; see followerHealth.
-//   - Only a transfer that the leader has asked for lets a candidate ask for votes past the leader; see HandedOver.
-//   - A node whose log is shorter than it has acknowledged before is reported; see Forgot.
+//   - Servers are identified by ID, never by address, because nodes may swap addresses or move during a term. Raft
+//     stores the result of EncodePeer as its vote, and compares the result of LocalAddr to detect another leader, so
+//     both return IDs.
+//   - Incoming requests are filtered by Hooks.Admit before Raft sees them.
+//   - Heartbeats get a response even while Raft is blocked on its disk (see respondToHeartbeat).
+//   - Followers' acknowledgements are withheld until this node has fsynced the same entries (see Hooks.Durable).
+//   - Replication to a follower that misses heartbeats blocks until it responds again (see followerHealth).
+//   - Vote requests are marked as a leadership transfer only if the leader asked for one (see HandedOver).
+//   - A follower whose log has lost acknowledged entries is reported (see Hooks.OnRollback).
 type Transport struct {
 	*raft.NetworkTransport
-	id         raft.ServerID
-	hooks      Hooks
-	health     followerHealth
-	acked      acked
-	inbox      chan raft.RPC
-	heartbeats chan raft.RPC // heartbeats that were answered, for Raft
+	id     raft.ServerID
+	hooks  Hooks
+	health followerHealth
+	acked  acked
+	inbox  chan raft.RPC
+	// heartbeats queues the heartbeats that already have a response and must still be passed to Raft.
+	heartbeats chan raft.RPC
 	done       chan struct{}
 	once       sync.Once
-	handed     atomic.Uint64 // the term in which this node may take leadership over from a leader that hands over
+	handed     atomic.Uint64 // handed is the term in which the leader has asked this node to take over.
 }
 
-// Hooks are what a Transport asks of its owner. Any of them may be nil.
+// Hooks are the callbacks from a Transport to its Raft node. Any of them may be nil.
 type Hooks struct {
-	// Admit tells whether to pass another node's request to Raft. If not, Admit answers the request, at once or later.
-	// It must not block. It may change the request. nil: Raft gets every request.
+	// Admit reports whether to pass an incoming request to Raft. If it returns false, it must respond to the request
+	// itself, immediately or later. It may modify the request, and must not block. If Admit is nil, Raft receives every
+	// request.
 	Admit func(raft.RPC) bool
 
-	// Follows tells whether this node follows a leader in its current term, which is the given one, and where this
-	// node's log ends. It must not wait for Raft. nil: Raft answers all heartbeats.
+	// Follows reports whether this node follows leader and term is its current term. It also returns the last index of
+	// this node's log. It must not wait for Raft. If Follows is nil, Raft handles all heartbeats.
 	Follows func(leader serverid.ID, term uint64) (last uint64, ok bool)
 
-	// Durable waits until this node has the entries up to an index on disk. Until then, other nodes' answers to entries
-	// are withheld from Raft. An error means that the entries may never be on disk. nil: no answer is withheld.
+	// Durable blocks until this node has fsynced the entries up to index. Followers' acknowledgements are withheld from
+	// Raft until then. An error means that the entries may never reach the disk. If Durable is nil, nothing is
+	// withheld.
 	Durable func(index uint64) error
 
-	// Entry reads an entry that Raft has in its log, nil when there is none. If Entry is nil, requests have what Raft
-	// has read.
+	// Entry returns the Raft log entry at index, or nil if there is none. If Entry is nil, requests contain only the
+	// entries that Raft has read itself.
 	Entry func(index uint64) *raft.Log
 
-	// Leads tells whether this node still leads in a term. If it does not, another leader may have replaced entries
-	// while they were read for a request, which is not sent then. nil: it does.
+	// Leads reports whether this node is still the leader in term. If not, a request is not sent, because another
+	// leader may have replaced its entries while they were being read. If Leads is nil, the check is skipped.
 	Leads func(term uint64) bool
 
-	// Sends tells whether this node still leads in a term and the configuration has a member at this address. Entries
-	// for a member that does not answer heartbeats wait as long as Sends is true. nil: they are sent all the same.
+	// Sends reports whether this node is still the leader in term and the member id is still configured at address.
+	// Replication to an unreachable member blocks as long as Sends returns true. If Sends is nil, replication never
+	// blocks.
 	Sends func(id serverid.ID, address string, term uint64) bool
 
-	// Reads says why a member can't read a snapshot, which is not sent then. nil: all can.
+	// CheckSnapshotReadable returns an error if a member cannot read this node's snapshot format, in which case no
+	// snapshot is sent. If it is nil, snapshots are always sent.
 	CheckSnapshotReadable func(id serverid.ID, address string) error
 
-	// Forgot is called when a node's log ends at the index last although that node has acknowledged the index acked in
+	// OnRollback is called when a follower's log ends at index last, although the follower acknowledged index acked in
 	// the same term. It must not block.
 	OnRollback func(id serverid.ID, acked, last uint64)
 }
 
-// NewTransport makes the transport of the server with an ID, over Raft's own transport. Close closes both.
+// NewTransport returns a Transport for the server id that wraps network. Closing the Transport also closes network.
 func NewTransport(id raft.ServerID, network *raft.NetworkTransport, hooks Hooks) *Transport {
 	return &Transport{NetworkTransport: network, id: id, hooks: hooks,
 		inbox: make(chan raft.RPC), heartbeats: make(chan raft.RPC, 1), done: make(chan struct{})}
 }
 
-// Start begins to accept requests of other nodes, which wait until then. It is called once, when Admit may be called.
+// Start begins to process incoming requests, which are blocked until then. Call it once, when Hooks.Admit is ready to
+// be called.
 func (t *Transport) Start() {
 	go t.receive()
 	go t.forwardHeartbeats()
 }
 
-// receive passes requests of other nodes on to Raft. While Raft is busy they wait in goroutines of their own, one for
-// each connection at most.
+// receive passes incoming requests to Raft. While Raft is busy, each request waits in its own goroutine; there is at
+// most one per connection.
 func (t *Transport) receive() {
 	for {
 		select {
@@ -103,16 +109,16 @@ func (t *Transport) receive() {
 	}
 }
 
-// Close closes the transport. It may be called twice.
+// Close closes the transport. It is safe to call more than once.
 func (t *Transport) Close() error {
 	t.once.Do(func() { close(t.done) })
 	return t.NetworkTransport.Close()
 }
 
-// Consumer gives Raft the requests that it is to answer.
+// Consumer returns the channel from which Raft receives incoming requests.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.inbox }
 
-// LocalAddr is this server's ID.
+// LocalAddr returns this server's ID, which Raft uses in place of a network address.
 func (t *Transport) LocalAddr() raft.ServerAddress {
 	if mutant.VoteByAddress {
 		return t.NetworkTransport.LocalAddr()
@@ -120,7 +126,7 @@ func (t *Transport) LocalAddr() raft.ServerAddress {
 	return raft.ServerAddress(t.id)
 }
 
-// EncodePeer is a server's ID.
+// EncodePeer returns the server's ID, so that Raft stores votes by ID instead of by address.
 func (t *Transport) EncodePeer(id raft.ServerID, address raft.ServerAddress) []byte {
 	if mutant.VoteByAddress {
 		return []byte(address)
@@ -128,13 +134,13 @@ func (t *Transport) EncodePeer(id raft.ServerID, address raft.ServerAddress) []b
 	return []byte(id)
 }
 
-// DecodePeer is the reverse of EncodePeer.
+// DecodePeer is the inverse of EncodePeer.
 func (t *Transport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
-// SetHeartbeatHandler does nothing: see respondToHeartbeat.
+// SetHeartbeatHandler does nothing, because respondToHeartbeat replaces Raft's heartbeat fast path.
 func (*Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
-// Ask hands Raft a request of this node's own and waits for the answer.
+// CallLocal delivers rpc to this node's own Raft instance and waits for the response.
 func (t *Transport) CallLocal(rpc raft.RPC) raft.RPCResponse {
 	answer := make(chan raft.RPCResponse, 1)
 	rpc.RespChan = answer
@@ -151,21 +157,23 @@ func (t *Transport) CallLocal(rpc raft.RPC) raft.RPCResponse {
 	}
 }
 
-// Campaign makes this node a candidate at once, without a pre-vote: the caller has already got a majority of
-// pre-votes. It returns when Raft has accepted the request.
+// Campaign makes this node a candidate immediately, skipping the pre-vote. The caller must already have a majority of
+// pre-votes. Campaign returns once Raft has accepted the request.
 func (t *Transport) Campaign() error { return t.CallLocal(raft.RPC{Command: timeoutNow(t.id)}).Error }
 
-// timeoutNow is the request by which a leader hands over to its successor. Here a node sends the request to itself.
+// timeoutNow returns a TimeoutNow request from the server id. A leader normally sends this request to its successor;
+// here a node sends it to itself to start an election.
 func timeoutNow(id raft.ServerID) *raft.TimeoutNowRequest {
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(id)}
 	return &raft.TimeoutNowRequest{RPCHeader: header}
 }
 
-// HandedOver notes that the leader has asked this node to take over in a term. In that term only, this node marks its
-// vote requests as those of a transfer; without that mark voters refuse while they have a leader.
+// HandedOver records that the leader has asked this node to take over in term. Only in that term does this node mark
+// its vote requests as a leadership transfer. Without the mark, voters refuse to vote while they have a leader.
 func (t *Transport) HandedOver(term uint64) { t.handed.Store(term) }
 
-// RequestVote asks for a vote.
+// RequestVote sends a vote request. It clears the leadership transfer flag unless the leader asked this node to take
+// over in this term.
 func (t *Transport) RequestVote(id raft.ServerID, address raft.ServerAddress,
 	req *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	asked := *req
@@ -173,7 +181,7 @@ func (t *Transport) RequestVote(id raft.ServerID, address raft.ServerAddress,
 	return t.NetworkTransport.RequestVote(id, target(id, address), &asked, resp)
 }
 
-// RequestPreVote asks for a pre-vote.
+// RequestPreVote sends a pre-vote request to another node.
 func (t *Transport) RequestPreVote(id raft.ServerID, address raft.ServerAddress,
 	req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	return t.NetworkTransport.RequestPreVote(id, target(id, address), req, resp)
@@ -196,38 +204,38 @@ func (t *Transport) TimeoutNow(id raft.ServerID, address raft.ServerAddress,
 	return t.NetworkTransport.TimeoutNow(id, target(id, address), req, resp)
 }
 
-// A Lone is the transport of a node without a peer port. Servers are known by ID here too, since the node may get a
-// peer port later.
+// A SingleNodeTransport is the Raft transport of a node that has no peer port. Like Transport, it identifies servers by
+// ID, because the node may be given a peer port later.
 type SingleNodeTransport struct {
 	*raft.InmemTransport
 	id raft.ServerID
 }
 
-// NewSingleNodeTransport makes the transport of the server with an ID.
+// NewSingleNodeTransport returns an in-memory transport for the server id.
 func NewSingleNodeTransport(id raft.ServerID) *SingleNodeTransport {
 	address, t := raft.NewInmemTransport("")
 	t.Connect(address, t)
 	return &SingleNodeTransport{t, id}
 }
 
-// LocalAddr is this server's ID.
+// LocalAddr returns this server's ID, which Raft uses in place of a network address.
 func (s *SingleNodeTransport) LocalAddr() raft.ServerAddress { return raft.ServerAddress(s.id) }
 
-// EncodePeer is a server's ID.
+// EncodePeer returns the server's ID, so that Raft stores votes by ID instead of by address.
 func (s *SingleNodeTransport) EncodePeer(id raft.ServerID, _ raft.ServerAddress) []byte {
 	return []byte(id)
 }
 
-// DecodePeer is the reverse of EncodePeer.
+// DecodePeer is the inverse of EncodePeer.
 func (s *SingleNodeTransport) DecodePeer(b []byte) raft.ServerAddress { return raft.ServerAddress(b) }
 
-// Campaign makes this node a candidate at once.
+// Campaign makes this node a candidate immediately.
 func (s *SingleNodeTransport) Campaign() error {
 	return s.TimeoutNow(s.id, s.InmemTransport.LocalAddr(), timeoutNow(s.id), &raft.TimeoutNowResponse{})
 }
 
-// target is the address that a [Transport] passes to Raft's network transport, which keeps connections by address. It
-// is a Peer's String; [Layer.Dial] splits it again.
+// target combines a server ID and an address into the string ID=HOST:PORT. Raft's network transport pools connections
+// by address, so this keeps different servers at one address apart. [Layer.Dial] splits the string again.
 func target(id raft.ServerID, address raft.ServerAddress) raft.ServerAddress {
 	return raft.ServerAddress(Peer{serverid.ID(id), string(address)}.String())
 }

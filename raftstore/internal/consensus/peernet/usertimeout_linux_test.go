@@ -12,7 +12,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// After a failure of the network, or of the other node, a connection is closed in time.
+// TestConnectionsAreNotStuck checks that dialed connections have a TCP user timeout, so that they are closed promptly
+// after a network or peer failure.
 func TestConnectionsAreNotStuck(t *testing.T) {
 	m := listen(t, refuseAll)
 	c, err := dialPeer(t.Context(), TCP{}, Peer{Address: m.Addr().String()})

@@ -6,13 +6,14 @@ import (
 	"testing"
 )
 
-// A configuration has few servers, and is refused by its size before it is decoded: each byte could be a server.
+// TestLongConfiguration checks that an oversized configuration is rejected before it is decoded, because each byte
+// could decode to a whole server struct.
 func TestLongConfiguration(t *testing.T) {
 	const servers = 4 << 20
 	b := append([]byte{0x81, 0xa7}, "Servers"...)
 	b = binary.BigEndian.AppendUint32(append(b, 0xdd), servers)
 	for range servers {
-		b = append(b, 0x80) // without fields
+		b = append(b, 0x80) // an empty map, which decodes to one server
 	}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)

@@ -12,16 +12,18 @@ import (
 
 // Applied entries are never replaced
 //
-// Raft guarantees that a leader has every committed entry (thesis, section 3.6), unless disks have gone back in time.
-// hashicorp/raft does not check that: it truncates its log, and the state machine keeps the old entries' effects.
+// Raft guarantees that a leader has every committed entry (thesis, section 3.6), unless disks were rolled back.
+// hashicorp/raft does not check this: it truncates its log, while the state machine keeps the effects of the old
+// entries.
 //
-//  1. A request of the current or a later term is refused if it shows that the sender's log lacks an entry that this
-//     node has applied. The reference is the state machine's applied index, which survives a restart and compaction;
-//     Raft's commit index does not. The state machine checks the contents of a snapshot: see Node.install.
-//  2. A request of an earlier term proves nothing. Raft rejects it, and the sender steps down.
-//  3. A refusal alone never stops a node: the request may be forged, or the leader may be the node that differs. It is
-//     recorded as a Conflict, and package divergence asks the other members.
-//  4. A conflict ends when the leader sends a request that agrees with the applied entry, or when its term is over.
+//  1. A request of the current or a newer term is refused if it shows that the sender's log lacks an entry that this
+//     node has applied. The reference is the state machine's applied index, which survives restarts and compaction,
+//     unlike Raft's commit index. The state machine checks the contents of a snapshot (see Node.install).
+//  2. A request of an older term proves nothing. Raft rejects it, and the sender steps down.
+//  3. A refusal alone never stops a node, because the request may be forged or the leader may be the node that
+//     diverged. The refusal is recorded as a Conflict, and package divergence consults the other members.
+//  4. A conflict ends when the leader sends a request that agrees with the applied entry, or when the leader's term is
+//     over.
 
 // errConflict is the error for a request that contradicts a committed entry.
 var errConflict = errors.New("it conflicts with a committed entry")
@@ -37,8 +39,8 @@ func (p position) excludes(q position) bool {
 // A Conflict says that the leader's log lacks an entry that this node has applied.
 type Conflict struct {
 	Leader  serverid.ID
-	Term    uint64 // is the leader's term
-	Applied uint64 // is this node's applied index
+	Term    uint64 // Term is the leader's term.
+	Applied uint64 // Applied is this node's applied index.
 	// Persistent is set once the leader has repeated the conflict for a heartbeat timeout, with no request in between
 	// that agrees with this node.
 	Persistent bool
@@ -57,7 +59,7 @@ func (n *Node) Conflict() *Conflict {
 // checkApplied returns an errConflict if a leader's request contradicts an entry that this node has committed.
 func (n *Node) checkApplied(from serverid.ID, command any) error {
 	var term uint64
-	var base position // precedes the entries, or ends the snapshot
+	var base position // the entry that precedes the request's entries, or the snapshot's last entry
 	var entries []*raft.Log
 	switch req := command.(type) {
 	case *raft.AppendEntriesRequest:
@@ -88,10 +90,10 @@ func (n *Node) checkApplied(from serverid.ID, command any) error {
 	return nil
 }
 
-// replaces reports whether this node's log has another committed entry at the index of p.
+// replaces reports whether the entry p would overwrite a different, committed entry in this node's log.
 //
-// A state that came with a snapshot may be ahead of the Raft log, which may then still have entries that were never
-// committed. The log is known to have the applied entries only if it has the last of them.
+// After a snapshot is installed, the state machine may be ahead of the Raft log, and the log may still contain entries
+// that were never committed. So the log is trusted to hold the applied entries only if it holds the last of them.
 func (n *Node) replaces(p, applied position, committed uint64) bool {
 	if p.index > committed && (p.index > applied.index || !n.holds(applied)) {
 		return false
@@ -106,8 +108,8 @@ func (n *Node) holds(p position) bool {
 	return n.logs.GetLog(p.index, &own) == nil && own.Term == p.term
 }
 
-// noteConflict records a conflict if the sender is the leader that this node follows. A new leader becomes that with
-// its first heartbeat, and repeats the request.
+// noteConflict records that the sender's log lacks an applied entry, but only if the sender is this node's current
+// leader. A new leader is recognized at its first heartbeat and then repeats the request, so no conflict is missed.
 func (n *Node) noteConflict(from serverid.ID, term, applied uint64) {
 	if from != n.LeaderID() || term != n.Term() {
 		return

@@ -1,47 +1,47 @@
-// Package raftnode is the only owner of a *raft.Raft. It offers the store what the store needs from Raft, in the
-// store's own terms: proposing entries ([Node.Propose]), the leader ([Node.Leader], [Node.LeaderChanged]), the
-// members ([Node.Members]) and membership changes, snapshots, and figures for the status.
+// Package raftnode wraps hashicorp/raft, and is the only package that holds a *raft.Raft. It provides proposals
+// ([Node.Propose]), leader tracking ([Node.Leader], [Node.LeaderChanged]), membership ([Node.Members]) and membership
+// changes, snapshots, and statistics.
 //
-// The package works around hashicorp/raft 1.7.3 in the following points. Each line has the symptom, the library's issue
-// or the section of the Raft thesis, the file, and the test that fails without the workaround.
+// The package works around the following problems in hashicorp/raft 1.7.3. Each item gives the symptom, the library's
+// issue or the section of the Raft thesis, the location of the workaround, and the test that fails without it.
 //
-//   - A future never ends when Raft is shut down while an entry is on its way to the state machine: Node.await;
+//   - A future never completes if Raft shuts down while its entry is queued for the state machine: Node.await in
 //     node.go; TestNothingWaitsForAStoppedNode.
-//   - Raft panics when it can't read its log or write its term: startRaft here, and package raftlog, which ends the
+//   - Raft panics when it cannot read its log or write its term: startRaft, and package raftlog, which exits the
 //     goroutine instead; TestStartOnABrokenDisk.
-//   - A node that dies while it writes a cluster's first entry can never write it: undoBootstrap in node.go;
+//   - A node that crashes while writing a cluster's first entry can never bootstrap again: undoBootstrap in node.go;
 //     TestBootstrapWasCutOff.
-//   - A leadership transfer waits for the leader's own disk, or begins and does not end (hashicorp/raft#696):
+//   - A leadership transfer waits for the leader's own disk, or starts and never finishes (hashicorp/raft#696):
 //     handover.go; TestSlowLeaderHandsOver in raftstore.
-//   - A heartbeat waits for the follower's disk; the library's fast path changes the term outside Raft's main loop
-//     (hashicorp/raft#695): package peernet, heartbeat.go; TestFollowersWaitForTheirDisks in raftstore.
-//   - A leader that was replaced answers nobody until it has stored the new term: awaitWhileLeader in propose.go, following in
-//     handover.go; TestSlowLeaderHandsOver in raftstore.
-//   - Replication to a node that has refused entries can wait for ever for room in its pipeline: package peernet, pass
-//     in append.go; TestRefusalEndsThePipeline.
-//   - Raft waits for a hung disk for ever (hashicorp/raft#503): package raftlog; TestLeaderGivesUpWithItsDisk in
+//   - Heartbeats wait for the follower's disk, and the library's fast path changes the term outside Raft's main loop
+//     (hashicorp/raft#695): heartbeat.go in package peernet; TestFollowersWaitForTheirDisks in raftstore.
+//   - A deposed leader responds to no request until it has persisted the new term: awaitWhileLeader in propose.go and
+//     following in handover.go; TestSlowLeaderHandsOver in raftstore.
+//   - Replication to a follower that has rejected entries can block forever on a full pipeline: pipeline.pass in
+//     package peernet; TestRefusalEndsThePipeline.
+//   - Raft waits forever for a hung disk (hashicorp/raft#503): package raftlog; TestLeaderGivesUpWithItsDisk in
 //     raftstore.
-//   - Raft retries a node that was down less and less often, in the end every ten seconds: package peernet, health.go;
+//   - Raft backs off for up to ten seconds when retrying a follower that was down: health.go in package peernet;
 //     TestSilentNodeGetsNoEntries.
-//   - Raft reads as many entries for each request as it may have, however large they are: package peernet, fit in
-//     append.go; TestLargeEntriesForAFollowerThatIsBehind in raftstore.
-//   - Votes are kept by address, so that two nodes that exchange addresses can both lead in one term: package peernet,
-//     EncodePeer; TestVotesAreKeptByID in raftstore.
-//   - A voter refuses a candidate that is not a voter by the voter's configuration, even if a later configuration makes
-//     the candidate a voter (thesis, section 4.1): admit.go; TestVoteForOneNotKnownToVote in raftstore.
+//   - Raft reads the maximum number of entries for each request, regardless of their size: Transport.fit in package
+//     peernet; TestLargeEntriesForAFollowerThatIsBehind in raftstore.
+//   - Votes are stored by address, so two nodes that swap addresses can both lead in one term: EncodePeer in package
+//     peernet; TestVotesAreKeptByID in raftstore.
+//   - A voter rejects a candidate that is not a voter in the voter's own configuration, even if a newer configuration
+//     makes it one (thesis, section 4.1): admit.go; TestVoteForOneNotKnownToVote in raftstore.
 //   - Any node may tell another node to take over leadership: admit.go; TestWhoHandsOver in raftstore.
-//   - A leader whose process is gone is replaced only after one or two heartbeat timeouts: election.go;
-//     "make bench-failover".
-//   - An installed snapshot leaves conflicting entries in the log, and the index and term of the last one in memory
-//     (thesis, figure 5.3): machine.go, and Settle in package raftlog; TestSnapshotOverConflictingEntries in raftstore.
-//   - Raft replaces entries that were applied, if a leader lacks them after disks were rolled back: conflict.go;
-//     TestRollback in raftstore.
-//   - Raft writes an entry to its own disk before it sends it (thesis, section 10.2.1): package raftlog;
+//   - A leader whose process has died is replaced only after one or two heartbeat timeouts: election.go; "make
+//     bench-failover".
+//   - Installing a snapshot leaves conflicting entries in the log, and the index and term of the last of them in memory
+//     (thesis, figure 5.3): machine.go, and package raftlog; TestSnapshotOverConflictingEntries in raftstore.
+//   - Raft overwrites applied entries if a leader lacks them after disks were rolled back: conflict.go; TestRollback in
+//     raftstore.
+//   - Raft writes an entry to its own disk before it sends the entry (thesis, section 10.2.1): package raftlog;
 //     TestUnsyncedLeader.
-//   - Raft logs the same message about an unreachable node many times a second, logs ordinary events as errors, and
-//     uses keys that a log line has already: logger.go; TestRaftLinesHaveEachKeyOnce.
+//   - Raft logs an unreachable node many times per second, logs routine events as errors, and reuses keys that every
+//     log message already has: logger.go; TestRaftLinesHaveEachKeyOnce.
 //
-// The race detector may report that updateLastAppended reads a peer while startStopReplication writes it: an answer
-// arrives while the leader changes that member's address. Only the ID is used, which stays the same. Tests that
-// change addresses therefore run without the race detector.
+// The race detector may report that updateLastAppended reads a peer while startStopReplication writes it. This happens
+// when a response arrives while the leader changes that member's address. Only the ID is read, and it does not change.
+// Tests that change addresses therefore run without the race detector.
 package raftnode

@@ -7,7 +7,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// Of two nodes that ask each other for pre-votes, one gives way: it grants one, and does not count what it gets.
+// TestOneRivalYields checks that when two nodes request pre-votes from each other, only the node without priority
+// grants one and abandons its own campaign.
 func TestOneRivalYields(t *testing.T) {
 	const window = time.Hour
 	var first, second leaderHealth
@@ -15,17 +16,18 @@ func TestOneRivalYields(t *testing.T) {
 	first.noteCampaign(began)
 	second.noteCampaign(began)
 	if first.grantPreVote(true, window) || first.yieldedSince(began) {
-		t.Error("the first gives way")
+		t.Error("the node with priority yielded")
 	}
 	if !second.grantPreVote(false, window) || !second.yieldedSince(began) {
-		t.Error("the second does not give way")
+		t.Error("the node without priority did not yield")
 	}
 	if second.yieldedSince(time.Now().Add(time.Second)) {
-		t.Error("the second gives way for ever")
+		t.Error("the node without priority still yields in a later campaign")
 	}
 }
 
-// A node waits for the one that it votes for as long as for a leader.
+// TestExpectedLeader checks that a node expects the candidate that it voted for to become the leader, but only for a
+// limited time.
 func TestExpectedLeader(t *testing.T) {
 	const window = time.Second
 	var h leaderHealth
@@ -33,11 +35,11 @@ func TestExpectedLeader(t *testing.T) {
 	expects := func(after time.Duration, want serverid.ID) {
 		t.Helper()
 		if got := h.expectedLeader(now.Add(after), window); got != want {
-			t.Errorf("after %v it expects %q, not %q", after, got, want)
+			t.Errorf("after %v: got expected leader %q, want %q", after, got, want)
 		}
 	}
 	h.mayVote("n2/1", now, window)
-	h.mayVote("n3/1", now, window) // a rival, which comes too late
+	h.mayVote("n3/1", now, window) // a rival candidate whose request arrives second
 	expects(0, "n2/1")
 	h.voted("n3/1", false, now)
 	expects(0, "n2/1")

@@ -11,34 +11,37 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// Handing leadership over
+// Leadership transfer
 //
-// A leader asks a voter to campaign (Raft thesis, section 3.10). That voter is elected if its log has all that the
-// others have. So the leader takes no entries from when the successor has the last one until it leads.
+// The leader asks a voter to start an election (Raft thesis, section 3.10).
 //
-// hashicorp/raft has a transfer of its own, which is not used. It counts an entry of the successor only when this
-// leader has synced the entry too (see package raftlog), so that a leader with a slow disk never gets to its end in
-// time. It can also begin and not end, and refuses entries meanwhile (hashicorp/raft#696).
+//  1. The successor wins only if its log is complete, so the leader first waits until the successor has the last entry.
+//  2. The leader accepts no new entries until the successor leads or the transfer fails.
+//
+// hashicorp/raft's own transfer is not used. It counts an entry as replicated only once the leader has fsynced it too
+// (see package raftlog), so a leader with a slow disk never finishes in time. It can also start and never finish,
+// rejecting entries meanwhile (hashicorp/raft#696).
 
 const (
-	// handOverTicks is the time limit for the successor to have the last entry, in heartbeat timeouts. No entry is
-	// taken for as long.
+	// handOverTicks is how many heartbeat timeouts a leadership transfer waits for the successor to receive the last
+	// entry. Proposals are blocked during that time.
 	handOverTicks = 2
-	// takeOverTicks is the time limit for the successor to lead, which has to store its term and its vote before.
+	// takeOverTicks is how many heartbeat timeouts a leadership transfer waits for the successor to win the election,
+	// for which it must persist its term and vote.
 	takeOverTicks = 10
-	// handOverPause is the pause between two looks at the successor's log.
+	// handOverPause is the interval at which a leadership transfer polls the successor's last log index.
 	handOverPause = 2 * time.Millisecond
 )
 
-var errBehind = errors.New("it does not get the newest entries in time, so its disk or the network is slow")
+var errBehind = errors.New("the successor did not catch up in time: its disk or the network is slow")
 
-// HandOver has a voter lead in this node's place, and returns when it does. The voter must have applied an entry of
-// this leader's term. Propose waits meanwhile.
+// HandOver transfers leadership to the voter to, and returns once that voter is the leader. The voter must have applied
+// an entry of the current term. Propose blocks during the transfer.
 func (n *Node) HandOver(ctx context.Context, to Member) error {
 	n.proposeMu.Lock()
 	defer n.proposeMu.Unlock()
 	if err := n.handOver(ctx, to); err != nil {
-		return fmt.Errorf("leadership was not handed over to %s: %w", to.ID.Name(), err)
+		return fmt.Errorf("leadership transfer to %s failed: %w", to.ID.Name(), err)
 	}
 	return nil
 }
@@ -51,8 +54,9 @@ func (n *Node) handOver(ctx context.Context, to Member) error {
 	if err := n.awaitLog(ctx, to, term); err != nil {
 		return err
 	}
-	// What follows can't be taken back, also when who asked for it is gone, as a follower that is to lead itself: it
-	// drops its connection to this leader. An entry that was taken too early would cost the successor its votes.
+	// The transfer cannot be undone from here on, so ignore cancellation. The requester may be the successor itself,
+	// which drops its connection to this leader. Accepting a new entry too early would make the successor lose the
+	// election.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), takeOverTicks*n.opts.Heartbeat)
 	defer cancel()
 	req := &raft.TimeoutNowRequest{RPCHeader: n.header()}
@@ -75,19 +79,19 @@ func (n *Node) handOver(ctx context.Context, to Member) error {
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return errors.New("it does not lead in time")
+			return errors.New("the successor was not elected in time")
 		case <-n.ctx.Done():
 			return ErrStopped
 		}
 	}
 }
 
-// awaitLog waits until a member's log has this leader's last entry. The answer to a heartbeat says where it ends,
-// whether or not this node has synced its own entries.
+// awaitLog waits until the log of the member to contains this leader's last entry. It polls with heartbeats, whose
+// responses carry the member's last index even if this node has not fsynced its own entries yet.
 func (n *Node) awaitLog(ctx context.Context, to Member, term uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, handOverTicks*n.opts.Heartbeat)
 	defer cancel()
-	// Raft may still have to give indexes to entries that it has accepted. It has done so when a majority has answered.
+	// Raft may not have assigned indexes to all accepted entries yet. It has done so by the time VerifyLeader returns.
 	if err := n.within(ctx, func() error { return n.raft.VerifyLeader().Error() }); err != nil {
 		return err
 	}
@@ -115,7 +119,8 @@ func (n *Node) awaitLog(ctx context.Context, to Member, term uint64) error {
 	}
 }
 
-// within calls f, which ends with the transport's time limit, and waits for it as long as ctx lasts and the node runs.
+// within runs f in a new goroutine and waits until f returns, ctx is done, or the node stops. f must eventually return
+// by itself, for example through the transport's timeout.
 func (n *Node) within(ctx context.Context, f func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- f() }()
@@ -123,20 +128,21 @@ func (n *Node) within(ctx context.Context, f func() error) error {
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		return errors.New("it does not answer in time")
+		return errors.New("timed out waiting for a response")
 	case <-n.ctx.Done():
 		return ErrStopped
 	}
 }
 
-// A newLeader leads in a term that Raft has not entered yet, because it has to store the term before. While the disk is
-// slow, clients' requests need not wait for that.
+// A newLeader is the leader of a term that this node's Raft has not entered yet, because it must first persist the
+// term. Tracking it lets client requests reach the new leader without waiting for a slow disk.
 type newLeader struct {
 	id   serverid.ID
 	term uint64
 }
 
-// hears notes that a server which may lead this node has sent a request as the leader of a term.
+// noteLeaderTerm records that the server from has sent a request as the leader of term, if that term is newer than
+// Raft's current term.
 func (n *Node) noteLeaderTerm(from serverid.ID, term uint64) {
 	if term <= n.raft.CurrentTerm() {
 		return
@@ -147,7 +153,8 @@ func (n *Node) noteLeaderTerm(from serverid.ID, term uint64) {
 	}
 }
 
-// following is the newest leader that this node has heard of, empty when there is none. Raft may not follow it yet.
+// following returns the newest leader that has contacted this node, or "" if there is none. Raft itself may not follow
+// that leader yet.
 func (n *Node) following() serverid.ID {
 	if l := n.newest.Load(); l != nil && l.term > n.raft.CurrentTerm() {
 		return l.id

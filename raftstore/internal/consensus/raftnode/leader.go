@@ -11,10 +11,10 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// A Role is Raft's state.
+// A Role is a node's Raft state: follower, candidate, leader or stopped.
 type Role int
 
-// Roles.
+// These are the possible roles of a node.
 const (
 	Follower Role = iota
 	Candidate
@@ -22,7 +22,7 @@ const (
 	Stopped
 )
 
-// Role is this node's role.
+// Role returns this node's current Raft role.
 func (n *Node) Role() Role {
 	switch n.raft.State() {
 	case raft.Leader:
@@ -35,20 +35,20 @@ func (n *Node) Role() Role {
 	return Follower
 }
 
-// ID is this node's server ID.
+// ID returns this node's server ID.
 func (n *Node) ID() serverid.ID { return n.id }
 
-// Term is Raft's current term.
+// Term returns the current Raft term.
 func (n *Node) Term() uint64 { return n.raft.CurrentTerm() }
 
-// LastIndex is the index of the last entry, in the log or in a snapshot.
+// LastIndex returns the index of the last entry in the log or in a snapshot.
 func (n *Node) LastIndex() uint64 { return n.raft.LastIndex() }
 
-// CommitIndex is the index of the last entry that this node knows to be committed.
+// CommitIndex returns the index of the last entry that this node knows to be committed.
 func (n *Node) CommitIndex() uint64 { return n.raft.CommitIndex() }
 
-// LastEntry is the index and term of the last entry, in the log or in a snapshot. Raft reports the term only in its
-// statistics.
+// LastEntry returns the index and term of the last entry in the log or in a snapshot. It parses Raft's statistics,
+// because Raft exposes that term nowhere else.
 func (n *Node) LastEntry() (index, term uint64) {
 	stats := n.raft.Stats()
 	number := func(key string) uint64 {
@@ -62,14 +62,15 @@ func (n *Node) LastEntry() (index, term uint64) {
 	return index, term
 }
 
-// LeaderID is the leader's server ID, empty when this node knows no leader.
+// LeaderID returns the leader's server ID, or "" if this node knows no leader.
 func (n *Node) LeaderID() serverid.ID {
 	_, id := n.raft.LeaderWithID()
 	return serverid.ID(id)
 }
 
-// Leader is the leader's ID and address. It is false when this node is the leader, knows no leader, or follows one that
-// is not a member by its log: clients' sessions are not for a node that only says that it leads.
+// Leader returns the ID and address of the leader to forward requests to. It returns false if this node is the leader
+// or knows no leader. It also returns false if the leader is not in this node's configuration, because client data must
+// not go to a node that merely claims to lead.
 func (n *Node) Leader() (peernet.Peer, bool) {
 	p, member := n.leader()
 	if !member {
@@ -78,8 +79,8 @@ func (n *Node) Leader() (peernet.Peer, bool) {
 	return p, true
 }
 
-// leader is Leader, and gives the address of a leader that is not a member too, if this node knows it. The result is
-// kept for some milliseconds: each forwarded request calls leader, for which Raft copies its configuration.
+// leader is like Leader, but also returns a leader that is not in this node's configuration. The result is cached for
+// leaderCacheTTL, because every forwarded request needs it and each lookup copies Raft's configuration.
 func (n *Node) leader() (p peernet.Peer, member bool) {
 	id := n.following()
 	if id == "" || id == n.id {
@@ -97,33 +98,35 @@ func (n *Node) leader() (p peernet.Peer, member bool) {
 	return p, member
 }
 
-// A knownLeader is a result of Leader, and its time.
+// A knownLeader is a cached result of Leader, with the time of the lookup.
 type knownLeader struct {
 	peer peernet.Peer
 	when time.Time
 }
 
-// leaderCacheTTL is how long a result of Leader is kept. It is short against every timeout that depends on the address.
+// leaderCacheTTL is how long the leader's address is cached. It is much shorter than any timeout that depends on the
+// address.
 const leaderCacheTTL = 10 * time.Millisecond
 
-// Leads receives true when this node becomes the leader, and false when it stops being the leader. Only one goroutine
-// may receive.
+// Leads returns a channel that receives true when this node becomes the leader, and false when it loses leadership.
+// Only one goroutine may receive from it.
 func (n *Node) Leads() <-chan bool { return n.raft.LeaderCh() }
 
-// observations are Raft's events about leadership.
+// observations holds the state for observing Raft's leadership events.
 type observations struct {
 	observer *raft.Observer
 	observed chan raft.Observation
 
 	mu      sync.Mutex
-	changed chan struct{} // see LeaderChanged; closed and replaced
+	changed chan struct{} // changed is closed and replaced at each leader change (see LeaderChanged).
 }
 
 func (n *Node) observe() {
 	n.observed = make(chan raft.Observation, 16)
 	n.observer = raft.NewObserver(n.observed, false, n.observes)
 	n.raft.RegisterObserver(n.observer)
-	if n.opts.OnElected != nil && n.raft.State() == raft.Leader { // elected before the observer was registered
+	// This node was elected before the observer was registered.
+	if n.opts.OnElected != nil && n.raft.State() == raft.Leader {
 		n.opts.OnElected(n.raft.CurrentTerm())
 	}
 	n.wg.Go(func() {
@@ -138,8 +141,8 @@ func (n *Node) observe() {
 	})
 }
 
-// observes is a filter that Raft calls synchronously for each of its events. It passes on the changes of the leader and
-// of this node's role.
+// observes is the filter that Raft calls synchronously for each event. It runs the callbacks in Options, and returns
+// true for changes of the leader or of this node's role.
 func (n *Node) observes(o *raft.Observation) bool {
 	switch d := o.Data.(type) {
 	case raft.RaftState:
@@ -159,14 +162,15 @@ func (n *Node) observes(o *raft.Observation) bool {
 	return false
 }
 
-// LeaderChanged returns a channel that is closed when the leader changes, or what this node knows about the leader.
+// LeaderChanged returns a channel that is closed at the next change of the leader or of this node's knowledge about the
+// leader.
 func (n *Node) LeaderChanged() <-chan struct{} {
 	n.observations.mu.Lock()
 	defer n.observations.mu.Unlock()
 	return n.observations.changed
 }
 
-// NotifyLeaderChanged closes the channel that LeaderChanged has returned.
+// NotifyLeaderChanged wakes all goroutines that are waiting on a channel from LeaderChanged.
 func (n *Node) NotifyLeaderChanged() {
 	n.observations.mu.Lock()
 	defer n.observations.mu.Unlock()

@@ -13,30 +13,31 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Logger sends the messages of Raft's own logger to log.
+// Logger returns an hclog.Logger that forwards hashicorp/raft's log messages to log.
 func Logger(log *slog.Logger) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Level: hclog.Debug, Output: io.Discard})
 	l.RegisterSink(&sink{log: log.With("from", "raft"), logged: make(map[string]*repeats)})
 	return l
 }
 
-// taken are keys that each log line has already, with their replacements for Raft's arguments of the same names. Of two
-// equal keys in a JSON object most readers keep only the last.
+// reservedKeys maps the attribute keys that every log message already has to the names used for Raft's arguments with
+// those keys. Most JSON parsers keep only the last of two duplicate keys.
 var reservedKeys = map[string]string{
 	"from": "raft-from", slog.TimeKey: "raft-time", slog.LevelKey: "raft-level", slog.MessageKey: "raft-msg",
 }
 
-// Raft repeats the same message about an unreachable node many times a second.
+// These constants rate-limit Raft's log messages, because Raft reports an unreachable node many times per second.
 const (
 	repeatPeriod = 10 * time.Second
-	repeatLimit  = 3 // of one message in a period
+	repeatLimit  = 3 // repeatLimit is how often the same message is logged per repeatPeriod.
 )
 
 type sink struct {
 	log *slog.Logger
 
-	mu     sync.Mutex
-	logged map[string]*repeats // by message; Raft has a fixed set of them
+	mu sync.Mutex
+	// logged counts the repetitions of each message. It is bounded, because Raft has a fixed set of messages.
+	logged map[string]*repeats
 }
 
 type repeats struct {
@@ -44,8 +45,8 @@ type repeats struct {
 	count int
 }
 
-// mute tells whether to suppress a message because it has been logged often enough lately. before is the number of
-// times that the message was suppressed in the previous period.
+// mute reports whether msg has exceeded its rate limit and must be suppressed. before is the number of times that msg
+// was suppressed in the previous period.
 func (s *sink) mute(msg string) (mute bool, before int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -62,8 +63,8 @@ func (s *sink) mute(msg string) (mute bool, before int) {
 	return r.count > repeatLimit, before
 }
 
-// ordinary lowers the level of messages about events that are normal in any cluster: connections end when a node stops,
-// leaders step down, nodes fail to get pre-votes, and logs of followers are shorter than the leader's.
+// routineMessages lowers the log level of Raft messages about events that are normal in any cluster: closed
+// connections, leaders stepping down, failed pre-votes, and lagging followers.
 var routineMessages = map[string]slog.Level{
 	"failed to decode incoming command":         slog.LevelDebug,
 	"failed to flush response":                  slog.LevelDebug,
@@ -82,7 +83,7 @@ var routineMessages = map[string]slog.Level{
 	"rejecting pre-vote request since our last index is greater": slog.LevelDebug,
 }
 
-// Accept passes one message on.
+// Accept implements hclog.SinkAdapter by forwarding one message to the slog logger.
 func (s *sink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	ctx := context.Background()
 	l, ok := routineMessages[msg]
@@ -97,7 +98,7 @@ func (s *sink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	} else if before > 0 {
 		args = append(args, "left out before", before)
 	}
-	args = slices.Clone(args) // other sinks may have the same slice
+	args = slices.Clone(args) // other sinks may share the slice
 	for i := 0; i < len(args); i += 2 {
 		if key, ok := args[i].(string); ok && reservedKeys[key] != "" {
 			args[i] = reservedKeys[key]
@@ -109,7 +110,8 @@ func (s *sink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	s.log.Log(ctx, l, msg, args...)
 }
 
-// formatArg is an argument as people read it. A JSON log would have its fields, or none.
+// formatArg converts a Raft log argument to readable text where needed. A JSON log handler would otherwise print the
+// struct's exported fields, or nothing.
 func formatArg(arg any) any {
 	switch a := arg.(type) {
 	case hclog.Format:

@@ -10,8 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Failed pre-votes, which repeat as long as there is no majority, are logged at DEBUG, and so is what Raft says when a
-// follower's log is shorter: the Store logs what operators need to know.
+// TestRoutineEventsLogAtDebug checks that Raft's messages about failed pre-votes and lagging followers are logged at
+// debug level. They repeat often, and the Store logs what operators need to know.
 func TestRoutineEventsLogAtDebug(t *testing.T) {
 	var out bytes.Buffer
 	log := Logger(slog.New(slog.NewTextHandler(&out, nil)))
@@ -27,11 +27,12 @@ func TestRoutineEventsLogAtDebug(t *testing.T) {
 	}
 	log.Warn("rejecting pre-vote request since node is not in configuration", "from", "127.0.0.1:1")
 	if out.Len() == 0 {
-		t.Error("that a stranger asks is not logged")
+		t.Error("a pre-vote request from a non-member was not logged")
 	}
 }
 
-// Of two equal keys in a JSON object most readers keep only the last.
+// TestRaftLinesHaveEachKeyOnce checks that Raft's log messages contain no duplicate keys, because most JSON parsers
+// keep only the last value.
 func TestRaftLinesHaveEachKeyOnce(t *testing.T) {
 	var out bytes.Buffer
 	log := Logger(slog.New(slog.NewJSONHandler(&out, nil)))
@@ -44,7 +45,7 @@ func TestRaftLinesHaveEachKeyOnce(t *testing.T) {
 			}
 		}
 		if !strings.Contains(line, `"from":"raft"`) {
-			t.Errorf("not said to be Raft's: %s", line)
+			t.Errorf("missing from=raft attribute: %s", line)
 		}
 	}
 	for _, want := range []string{
@@ -57,7 +58,7 @@ func TestRaftLinesHaveEachKeyOnce(t *testing.T) {
 	}
 }
 
-// A JSON log has what people read, not the fields of Raft's own types.
+// TestRaftLogArgumentsAreFormatted checks that Raft's own types appear in a JSON log as readable text, not as structs.
 func TestRaftLogArgumentsAreFormatted(t *testing.T) {
 	var out bytes.Buffer
 	log := Logger(slog.New(slog.NewJSONHandler(&out, nil)))
@@ -69,7 +70,7 @@ func TestRaftLogArgumentsAreFormatted(t *testing.T) {
 	}
 }
 
-// named is a type whose fields say nothing, as *raft.Raft is.
+// named is a fmt.Stringer without exported fields, like *raft.Raft.
 type named struct{ name string }
 
 func (n named) String() string { return n.name }

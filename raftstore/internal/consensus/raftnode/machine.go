@@ -17,24 +17,25 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/snapstore"
 )
 
-// A Machine is the state machine. Raft calls Apply, Advance and Install from one goroutine, in the order of the log.
-// The machine itself reports, to whoever made it, that it can't go on.
+// A Machine is the replicated state machine. Raft calls Apply, Advance and Install from one goroutine, in log order.
+// The machine reports fatal errors directly to its creator.
 type Machine interface {
 	// Apply applies a committed entry and returns the result of each operation.
 	Apply(index, term uint64, data []byte) ([]entry.Result, error)
-	// Advance sets the applied index to an entry that does not change the state: a configuration.
+	// Advance moves the applied index past a configuration entry, which does not change the state.
 	Advance(index, term uint64)
-	// Install replaces the state by the state file that another node sent.
+	// Install replaces the state with a state file received from another node.
 	Install(file string) error
-	// Flush writes everything that was applied to the machine's file.
+	// Flush writes all applied changes to the state file.
 	Flush() error
-	// Applied is the applied index, and the term of that entry.
+	// Applied returns the index and term of the last applied entry.
 	Applied() (index, term uint64)
-	// Flushed is the applied index in the machine's file, and the file's size.
+	// Flushed returns the applied index that is stored in the state file, and the file's size in bytes.
 	Flushed() (index uint64, size int64)
 }
 
-// applied is the response of an entry's future: the result of each operation, or the error of Apply.
+// applied is the outcome of applying one log entry, as returned through Raft's future: one result per operation, or an
+// error.
 type applied struct {
 	results []entry.Result
 	err     error
@@ -44,12 +45,12 @@ type applied struct {
 type fsm struct {
 	m       Machine
 	log     *raftlog.Log
-	applied func(took time.Duration) // see Options
-	// last is the machine's last applied entry. The transport reads it here, since it must not wait for the machine.
+	applied func(took time.Duration) // applied is the callback Options.Applied, and may be nil.
+	// last caches the state machine's last applied entry for the transport, which must not block on the state machine.
 	last atomic.Pointer[position]
 }
 
-// noteApplied updates f.last.
+// noteApplied copies the state machine's last applied index and term to f.last.
 func (f *fsm) noteApplied() {
 	index, term := f.m.Applied()
 	f.last.Store(&position{index, term})
@@ -81,12 +82,13 @@ func (f *fsm) ApplyBatch(ls []*raft.Log) []any {
 	return results
 }
 
-// Snapshot captures nothing: a snapshot is the machine's file at the time of Persist, at or past this index.
+// Snapshot implements raft.FSM without copying any state. The state file itself serves as the snapshot, and Persist
+// ensures that it is at or past the snapshot's index.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) { return snapshot{f.m}, nil }
 
-// Restore installs a snapshot that another node sent, and deletes log entries that conflict with it. The snapshot
-// brings another configuration. The snapshot is recorded as installed at the end: after a crash in between, the next
-// start repeats both steps.
+// Restore installs a snapshot received from another node, which may change the configuration, and deletes the log
+// entries that conflict with it. The snapshot is marked as installed last, so that the next startup repeats both steps
+// after a crash.
 func (f *fsm) Restore(r io.ReadCloser) error {
 	defer r.Close()
 	f.log.VotersUnknown()
@@ -110,7 +112,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 
 type snapshot struct{ m Machine }
 
-// Persist makes sure that the machine's file is at or past the snapshot's index. Nothing is copied.
+// Persist flushes the state file, so that it is at or past the snapshot's index. It copies no data.
 func (s snapshot) Persist(sink raft.SnapshotSink) error {
 	own, ok := sink.(*snapstore.Sink)
 	if !ok {
@@ -123,10 +125,10 @@ func (s snapshot) Persist(sink raft.SnapshotSink) error {
 	return own.Close()
 }
 
-// Release does nothing.
+// Release implements raft.FSMSnapshot. There is nothing to release.
 func (snapshot) Release() {}
 
-// Snapshot takes a snapshot and trims the log to so many entries.
+// Snapshot takes a snapshot and truncates the log, keeping the given number of trailing entries, but at least one.
 func (n *Node) Snapshot(entries uint64) error {
 	c := n.raft.ReloadableConfig()
 	c.TrailingLogs = max(entries, 1)
@@ -141,10 +143,11 @@ func (n *Node) Snapshot(entries uint64) error {
 	return err
 }
 
-// install lets Raft install a snapshot that another node sends. The answer is an error when Raft still has the wrong
-// last entry afterwards, so that the leader sends the snapshot again.
+// install passes an incoming snapshot to Raft and sends the response. If Raft's cached last entry is still wrong
+// afterwards, the response is an error, so that the leader resends the snapshot.
 func (n *Node) install(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
-	// A snapshot that can't be one is not taken in to its end; the connection ends with it.
+	// The reader fails early if the data cannot be a state file of the announced size, and the connection is then
+	// closed.
 	a := n.peers.CallLocal(raft.RPC{Command: req, Reader: boltfile.Announced(rpc.Reader, req.Size)})
 	if errors.Is(a.Error, state.ErrOtherHistory) {
 		n.noteConflict(serverid.ID(req.ID), req.Term, n.fsm.last.Load().index)
@@ -155,8 +158,9 @@ func (n *Node) install(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
 	rpc.Respond(a.Response, a.Error)
 }
 
-// fixLastEntry makes Raft take the snapshot's last entry for the last entry of the log. It sends Raft a request to append
-// that entry in the name of the snapshot's leader: see PretendEnd in package raftlog.
+// fixLastEntry corrects Raft's cached last log entry after a snapshot has been installed. It sends Raft a synthetic
+// request, in the name of the snapshot's leader, to append the snapshot's last entry. Package raftlog only pretends to
+// store that entry.
 func (n *Node) fixLastEntry(req *raft.InstallSnapshotRequest) error {
 	end := &raft.Log{Index: req.LastLogIndex, Term: req.LastLogTerm, Type: raft.LogNoop}
 	n.logs.PretendEnd(end)
@@ -164,7 +168,7 @@ func (n *Node) fixLastEntry(req *raft.InstallSnapshotRequest) error {
 	a := n.peers.CallLocal(raft.RPC{Command: &raft.AppendEntriesRequest{
 		RPCHeader: req.RPCHeader, Term: req.Term, Entries: []*raft.Log{end}}})
 	if a.Error == nil && n.logs.Stale() {
-		return errors.New("the leader of the snapshot was overtaken while it was installed")
+		return errors.New("the leader changed while its snapshot was being installed")
 	}
 	return a.Error
 }

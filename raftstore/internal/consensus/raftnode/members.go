@@ -12,18 +12,18 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// A Member is a server of the cluster's configuration.
+// A Member is a server in the cluster's Raft configuration.
 type Member struct {
 	ID      serverid.ID
-	Address string // HOST:PORT
+	Address string // Address is the member's peer address, as HOST:PORT.
 	Voter   bool
 }
 
-// ErrNotLeader is returned by a membership change when this node is not the leader, or not any more. The change may
+// ErrNotLeader is returned by a membership change when this node is not, or is no longer, the leader. The change may
 // still take effect.
-var ErrNotLeader = errors.New("this node does not lead")
+var ErrNotLeader = errors.New("this node is not the leader")
 
-// changeTimeout is how long Raft may take to begin a change of membership.
+// changeTimeout is how long a membership change may wait for Raft to start processing it.
 const changeTimeout = 10 * time.Second
 
 func (n *Node) servers() []raft.Server {
@@ -34,7 +34,7 @@ func (n *Node) servers() []raft.Server {
 	return f.Configuration().Servers
 }
 
-// Members are the servers of the newest configuration in this node's log.
+// Members returns the servers of the newest configuration in this node's log, which may not be committed yet.
 func (n *Node) Members() []Member {
 	servers := n.servers()
 	members := make([]Member, len(servers))
@@ -53,39 +53,40 @@ func (n *Node) find(f func(Member) bool) (Member, bool) {
 	return members[i], true
 }
 
-// Member finds a member by ID.
+// Member returns the member with the given server ID, and whether there is one.
 func (n *Node) Member(id serverid.ID) (Member, bool) {
 	return n.find(func(m Member) bool { return m.ID == id })
 }
 
-// Knows tells whether a server is a member, or the leader that this node follows. A node without a log knows everybody.
+// Knows reports whether the server id is a member or this node's current leader. A node that has no configuration yet
+// returns true for every server.
 func (n *Node) Knows(id serverid.ID) bool {
 	members := n.Members()
 	in := slices.ContainsFunc(members, func(m Member) bool { return m.ID == id })
 	return in || len(members) == 0 || n.LeaderID() == id
 }
 
-// Named finds a member by its node's name.
+// Named returns the member with the given node name, and whether there is one.
 func (n *Node) Named(name string) (Member, bool) {
 	return n.find(func(m Member) bool { return m.ID.Name() == name })
 }
 
-// MemberAt finds a member by address.
+// MemberAt returns the member with the given address, and whether there is one.
 func (n *Node) MemberAt(address string) (Member, bool) {
 	return n.find(func(m Member) bool { return m.Address == address })
 }
 
-// Voter tells whether a server votes.
+// Voter reports whether the server id is a voting member.
 func (n *Node) Voter(id serverid.ID) bool {
 	m, in := n.Member(id)
 	return in && m.Voter
 }
 
-// SoleVoter tells whether this node is the only voter, so that nobody else can have been elected. It may be false for a
-// moment although this node is the only voter.
+// SoleVoter reports whether this node is the only voter, so that no other node can have been elected. It may briefly
+// return false even though this node is the only voter.
 func (n *Node) SoleVoter() bool { return n.logs.SoleVoter() }
 
-// Count is the number of voters, and the number of voters with an ID in ids.
+// Count returns the number of voters in members, and how many of those voters are listed in ids.
 func Count(members []Member, ids ...serverid.ID) (voters, these int) {
 	for _, m := range members {
 		if m.Voter {
@@ -98,14 +99,14 @@ func Count(members []Member, ids ...serverid.ID) (voters, these int) {
 	return voters, these
 }
 
-// Majority tells whether these servers are more than half of the voters.
+// Majority reports whether ids includes more than half of the voters in members.
 func Majority(members []Member, ids ...serverid.ID) bool {
 	voters, these := Count(members, ids...)
 	return these > voters/2
 }
 
-// Bootstrap writes the first entry of a new cluster to the log: a configuration of voters. It is an error if the log is
-// not empty.
+// Bootstrap writes a new cluster's first log entry, a configuration with the given voters. It fails if the log is not
+// empty.
 func (n *Node) Bootstrap(voters []Member) error {
 	var c raft.Configuration
 	for _, m := range voters {
@@ -116,7 +117,7 @@ func (n *Node) Bootstrap(voters []Member) error {
 	select {
 	case err := <-done:
 		return err
-	case <-n.ctx.Done(): // Raft does not answer when its disk has failed
+	case <-n.ctx.Done(): // the future never completes if the disk has failed
 		return ErrStopped
 	}
 }
@@ -130,12 +131,12 @@ func (n *Node) Promote(m Member) (index uint64, err error) {
 	return f.Index(), nil
 }
 
-// AddNonvoter adds a server that does not vote yet.
+// AddNonvoter adds a server to the cluster as a nonvoter.
 func (n *Node) AddNonvoter(id serverid.ID, address string) error {
 	return n.changed(n.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(address), 0, n.opts.Timing.Change))
 }
 
-// SetAddress gives a member another address.
+// SetAddress changes a member's address in the Raft configuration.
 func (n *Node) SetAddress(m Member, address string) error {
 	if m.Address = address; m.Voter {
 		_, err := n.Promote(m)
@@ -144,16 +145,17 @@ func (n *Node) SetAddress(m Member, address string) error {
 	return n.AddNonvoter(m.ID, address)
 }
 
-// Remove removes a member.
+// Remove removes a member from the Raft configuration.
 func (n *Node) Remove(id serverid.ID) error {
 	return n.changed(n.raft.RemoveServer(raft.ServerID(id), 0, n.opts.Timing.Change))
 }
 
-// notLeading are the errors of a change whose leader is not the leader, or not any more.
+// notLeading lists the errors that mean that a membership change failed because this node is not, or is no longer, the
+// leader.
 var notLeading = []error{raft.ErrNotLeader, raft.ErrLeadershipLost, raft.ErrRaftShutdown, ErrStopped,
 	raft.ErrEnqueueTimeout}
 
-// changed waits for a membership change.
+// changed waits for a membership change to complete, and wraps any loss of leadership in ErrNotLeader.
 func (n *Node) changed(f raft.IndexFuture) error {
 	err := n.await(f)
 	switch {
@@ -165,7 +167,8 @@ func (n *Node) changed(f raft.IndexFuture) error {
 	return fmt.Errorf("change of membership: %w", err)
 }
 
-// Peer is a member's ID and address: the address that the member announced lately, or else the configuration's.
+// Peer returns the ID and address at which to dial m. An address that m announced recently takes precedence over the
+// Raft configuration.
 func (n *Node) Peer(m Member) peernet.Peer {
 	p := peernet.Peer{ID: m.ID, Address: m.Address}
 	if n.opts.Layer != nil {
@@ -176,15 +179,15 @@ func (n *Node) Peer(m Member) peernet.Peer {
 	return p
 }
 
-// An Acked is what a member has acknowledged to this node, as the leader: the last entry, and since this node started
-// so many bytes of entries.
+// An Acked describes a follower's replication progress: the last index that it has acknowledged to this leader, and the
+// total size of the entries that it has acknowledged since this node started.
 type Acked struct {
 	Index uint64
 	Bytes int64
 }
 
-// Acknowledged is what the other members have acknowledged to this node since it leads. Those that have acknowledged
-// nothing are missing.
+// Acknowledged returns the replication progress of each follower that has acknowledged an entry to this node in the
+// current term.
 func (n *Node) Acknowledged() map[serverid.ID]Acked {
 	all := make(map[serverid.ID]Acked)
 	if n.peers == nil {

@@ -16,8 +16,9 @@ func TestMajority(t *testing.T) {
 		{[]serverid.ID{"n1", "n2"}, []serverid.ID{"n1", "n9"}, false},
 		{[]serverid.ID{"n1", "n2"}, []serverid.ID{"n1", "n2"}, true},
 		{[]serverid.ID{"n1", "n2", "n3"}, []serverid.ID{"n1", "n2"}, true},
-		{[]serverid.ID{"n1", "n2", "n3"}, []serverid.ID{"n1", "n4"}, false}, // n4 has no vote
-		{[]serverid.ID{"n2", "n3", "n5"}, []serverid.ID{"n1", "n2"}, false}, // n1 leads, and is being removed
+		{[]serverid.ID{"n1", "n2", "n3"}, []serverid.ID{"n1", "n4"}, false}, // n4 is a nonvoter
+		// n1 is a leader that is being removed, so it does not count.
+		{[]serverid.ID{"n2", "n3", "n5"}, []serverid.ID{"n1", "n2"}, false},
 		{[]serverid.ID{"n1", "n2", "n3", "n5"}, []serverid.ID{"n1", "n2"}, false},
 		{[]serverid.ID{"n1", "n2", "n3", "n5", "n6"}, []serverid.ID{"n1", "n2"}, false},
 	} {

@@ -20,10 +20,11 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/snapstore"
 )
 
-// Raft settings that users can't change. In a burst of one entry more than peernet.MaxEntries, the last entry would
-// wait for commitTimeout; the store has so many entries under way only where Config.InFlight is above a hundred. An
-// idle leader also sends its commit index once in each commitTimeout: three idle nodes use a seventh of a core with
-// 5ms, a sixteenth with 25ms.
+// These are the Raft settings that users cannot change.
+//
+// commitTimeout is a trade-off. In a burst of more than peernet.MaxEntries entries, the last entry waits for
+// commitTimeout, but that needs Config.InFlight above one hundred. An idle leader also sends its commit index once per
+// commitTimeout: three idle nodes use a seventh of a CPU core at 5ms, and a sixteenth at 25ms.
 const (
 	commitTimeout    = 25 * time.Millisecond
 	transportPool    = 3
@@ -31,54 +32,62 @@ const (
 	stopTimeout      = 10 * time.Second
 )
 
-// ErrStopped is returned by calls that are waiting when the node is stopped.
+// ErrStopped is returned by calls that are still blocked when the node stops.
 var ErrStopped = errors.New("raft was stopped")
 
-// Options are what a Node needs. All but Layer, the functions and Timing are required.
+// Options configures a Node. All fields except Layer, Timing and the functions are required.
 type Options struct {
 	ID        serverid.ID
 	Log       *raftlog.Log
 	Machine   Machine
 	Snapshots *snapstore.Store
-	Layer     *peernet.Layer // nil without a peer port
+	Layer     *peernet.Layer // Layer carries Raft's connections. It is nil if the node has no peer port.
 	Logger    *slog.Logger
 
-	Heartbeat time.Duration // a follower without heartbeats for so long starts an election
-	Lease     time.Duration // a leader without answers from a majority for so long steps down
-	LogBytes  int64         // a snapshot is taken for each LogBytes of log; as much is kept, or the state's size
-	Timing    Timing
+	Heartbeat time.Duration // Heartbeat is how long a follower goes without heartbeats before it starts an election.
+	Lease     time.Duration // Lease is how long a leader goes without responses from a majority before it steps down.
+	// LogBytes is how much the log grows between snapshots. Truncation keeps this many bytes, or the size of the state
+	// if that is larger.
+	LogBytes int64
+	Timing   Timing
 
-	KeepLess    func() int64 // how much of the log to keep while the disk is nearly full, 0 while it is not; may be nil
-	MaxSnapshot func() int64 // the largest snapshot that is received now; with Layer
+	// KeepLess returns how many bytes of log to keep while the disk is nearly full, and 0 otherwise. It may be nil.
+	KeepLess func() int64
+	// MaxSnapshot returns the size, in bytes, of the largest snapshot to accept. It is required if Layer is set.
+	MaxSnapshot func() int64
 
-	// Connect opens a connection to a node, or finds an open one. ended is closed when the connection ends. If Connect
-	// is nil, a leader whose process is gone is replaced after Heartbeat.
+	// Connect opens or reuses a connection to a node, and returns a channel that is closed when the connection ends. It
+	// is used to detect a dead leader quickly. If Connect is nil, a dead leader is replaced only after Heartbeat.
 	Connect func(context.Context, peernet.Peer) (ended <-chan struct{}, err error)
 	// Drop closes the connection to a former leader.
 	Drop func(peernet.Peer)
-	// Reads says why a member can't read a snapshot of this node's; nil: all can. It may ask the member.
+	// CheckSnapshotReadable returns an error if a member cannot read this node's snapshot format. It may contact the
+	// member, and may be nil.
 	CheckSnapshotReadable func(id serverid.ID, address string) error
-	// Forgot is called when a member's log ends before an entry that the member has acknowledged. It must not block.
+	// OnRollback is called when a member's log has lost entries that the member had acknowledged. It must not block.
 	OnRollback func(id serverid.ID, acked, last uint64)
-	// Applied is told how long it took to apply entries that were committed together. It may be nil.
+	// Applied is called with the time taken to apply each batch of committed entries. It may be nil.
 	Applied func(took time.Duration)
 
-	Fail        func(error)       // called when the node can't go on
-	OnCandidate func()            // called when this node becomes a candidate
-	OnLeader    func(serverid.ID) // called when another node, or this one, becomes the leader
-	OnElected   func(term uint64) // called when this node becomes the leader, before anything else happens
+	Fail        func(error)       // Fail is called after a fatal error.
+	OnCandidate func()            // OnCandidate is called when this node becomes a candidate.
+	OnLeader    func(serverid.ID) // OnLeader is called when any node, including this one, becomes the leader.
+	// OnElected is called synchronously when this node becomes the leader, before it does anything as the leader.
+	OnElected func(term uint64)
 }
 
-// Timing are times that users can't set. A simulation sets shorter ones. Zero values mean the defaults.
+// Timing holds the intervals and timeouts that users cannot configure. Simulations shorten them. A zero field selects
+// its default.
 type Timing struct {
-	Commit      time.Duration // commitTimeout
-	Transport   time.Duration // transportTimeout
-	Stagger     time.Duration // campaignStagger
-	LeaderProbe time.Duration // leaderProbeTimeout
-	Redial      time.Duration // leaderRedial
-	PreVote     time.Duration // preVoteTimeout
-	Trim        time.Duration // trimTick
-	Change      time.Duration // changeTimeout
+	Commit    time.Duration // Commit is Raft's commit timeout. The default is commitTimeout.
+	Transport time.Duration // Transport is the I/O timeout of Raft's requests. The default is transportTimeout.
+	Stagger   time.Duration // Stagger is the delay between voters' campaigns. The default is campaignStagger.
+	// LeaderProbe is the timeout for checking whether the leader is dead. The default is leaderProbeTimeout.
+	LeaderProbe time.Duration
+	Redial      time.Duration // Redial is the delay between dials to the leader. The default is leaderRedial.
+	PreVote     time.Duration // PreVote is the timeout for a pre-vote round. The default is preVoteTimeout.
+	Trim        time.Duration // Trim is how often the log's size is checked. The default is trimTick.
+	Change      time.Duration // Change is the timeout for starting a membership change. The default is changeTimeout.
 }
 
 func (t Timing) withDefaults() Timing {
@@ -94,7 +103,7 @@ func (t Timing) withDefaults() Timing {
 	}
 }
 
-// A Node is a running Raft instance. Any number of goroutines may use it.
+// A Node is a running Raft instance. It is safe for concurrent use.
 type Node struct {
 	opts      Options
 	id        serverid.ID
@@ -103,33 +112,37 @@ type Node struct {
 	logs      *raftlog.Log
 	fsm       *fsm
 	transport transport
-	peers     *peernet.Transport // the same; nil without a peer port
-	started   atomic.Bool        // n.raft is set
+	peers     *peernet.Transport // peers is transport with its concrete type, or nil if the node has no peer port.
+	started   atomic.Bool        // started is set once the raft field may be used.
 
 	health   leaderHealth
-	leaderAt atomic.Pointer[knownLeader] // see Leader
-	newest   atomic.Pointer[newLeader]   // see following
-	conflict atomic.Pointer[Conflict]    // see Conflict
+	leaderAt atomic.Pointer[knownLeader] // leaderAt caches the result of Leader.
+	// newest is the leader of the highest term seen in an incoming request (see following).
+	newest atomic.Pointer[newLeader]
+	// conflict is the latest leader request that contradicted an applied entry (see Conflict).
+	conflict atomic.Pointer[Conflict]
 	observations
-	proposeMu wait.Mutex      // held while Raft is handed an entry, and by HandOver
-	rejectLog *ratelog.Logger // of requests that were refused by fits
+	// proposeMu is held while an entry is passed to Raft, and throughout a leadership transfer.
+	proposeMu wait.Mutex
+	rejectLog *ratelog.Logger // rejectLog rate-limits warnings about invalid Raft requests.
 
 	trimAsked chan trimRequest
-	ctx       context.Context // ends when the node begins to stop
+	ctx       context.Context // ctx is canceled when the node begins to stop.
 	end       context.CancelFunc
-	shut      raft.Future // of Raft's shutdown, set by Stop
+	shut      raft.Future // shut is the future of Raft's shutdown. Stop sets it.
 	stopping  sync.Once
 	wg        sync.WaitGroup
 }
 
-// A transport is Raft's transport, which can also make this node a candidate at once.
+// A transport is a Raft transport that can also make this node a candidate immediately.
 type transport interface {
 	raft.Transport
 	raft.WithPreVote
 	Campaign() error
 }
 
-// Start starts Raft on a log, a state machine and snapshots that belong together. The caller closes these after Close.
+// Start starts Raft on the log, state machine and snapshot store in opts, which must be consistent with each other. The
+// caller must close them after it has closed the Node.
 func Start(opts Options) (*Node, error) {
 	opts.Timing = opts.Timing.withDefaults()
 	n := &Node{opts: opts, id: opts.ID, log: opts.Logger, logs: opts.Log,
@@ -145,7 +158,7 @@ func Start(opts Options) (*Node, error) {
 		}
 		return nil, fmt.Errorf("start raft: %w", err)
 	}
-	n.logs.Follow(n.servers()) // before t.Start below lets other nodes change the configuration
+	n.logs.Follow(n.servers()) // must precede n.peers.Start, which lets other nodes change the configuration
 	n.started.Store(true)
 	n.logs.Started(n.mayBeUnsynced)
 	n.observe()
@@ -159,9 +172,9 @@ func Start(opts Options) (*Node, error) {
 	return n, nil
 }
 
-// undoBootstrap takes back what is left of a Bootstrap that did not come to its end. Raft writes term 1 before the
-// first entry, and writes no entry where there is a term. No other server can have told this one of term 1: the first
-// leader has a later one.
+// undoBootstrap resets the term to 0 if an earlier Bootstrap was interrupted. Raft persists term 1 before the first
+// entry, and refuses to bootstrap once a term is stored. Term 1 cannot have come from another server, because the first
+// leader has a higher term.
 func (n *Node) undoBootstrap() error {
 	last, err := n.logs.LastIndex()
 	if err != nil || last > 0 {
@@ -176,7 +189,8 @@ func (n *Node) undoBootstrap() error {
 	return n.logs.SetUint64([]byte("CurrentTerm"), 0)
 }
 
-// startRaft starts Raft. It turns Raft's panic, when Raft can't read its log or write its term, into an error.
+// startRaft creates the Raft instance. Raft panics if it cannot read its log or write its term, and startRaft converts
+// that panic to an error.
 func (n *Node) startRaft() (err error) {
 	defer func() {
 		p := recover()
@@ -193,10 +207,10 @@ func (n *Node) startRaft() (err error) {
 	c.LeaderLeaseTimeout = n.opts.Lease
 	c.CommitTimeout = n.opts.Timing.Commit
 	c.MaxAppendEntries = peernet.ReadEntries
-	c.BatchApplyCh = true // entries that are proposed together are stored together
+	c.BatchApplyCh = true // write concurrent proposals to the log in one batch
 	c.NoSnapshotRestoreOnStart = true
-	c.ShutdownOnRemove = false    // the Store notices, and says why it stops
-	c.SnapshotThreshold = 1 << 62 // trim decides
+	c.ShutdownOnRemove = false    // the Store detects the removal itself and reports why it stops
+	c.SnapshotThreshold = 1 << 62 // disable automatic snapshots; Node.trim schedules them
 	c.Logger = Logger(n.log)
 	c.NoLegacyTelemetry = true
 	if err := n.undoBootstrap(); err != nil {
@@ -236,7 +250,7 @@ func (n *Node) newTransport() transport {
 	return n.peers
 }
 
-// entry reads an entry of the log, nil when Raft does not have it.
+// entry returns the log entry at index, or nil if Raft does not have it.
 func (n *Node) entry(index uint64) *raft.Log {
 	e := new(raft.Log)
 	if !n.started.Load() || index > n.raft.LastIndex() || n.logs.GetLog(index, e) != nil {
@@ -245,18 +259,19 @@ func (n *Node) entry(index uint64) *raft.Log {
 	return e
 }
 
-// sends tells whether this node leads in the given term and the configuration has the member at this address.
+// sends reports whether this node is the leader in term and the member id is configured at address.
 func (n *Node) sends(id serverid.ID, address string, term uint64) bool {
 	m, ok := n.Member(id)
 	return ok && m.Address == address && n.leadsIn(term)
 }
 
-// leadsIn tells whether this node leads in a term.
+// leadsIn reports whether this node is the leader in the given term.
 func (n *Node) leadsIn(term uint64) bool {
 	return n.started.Load() && n.raft.State() == raft.Leader && n.raft.CurrentTerm() == term
 }
 
-// follows tells whether this node follows a leader in its current term, which is the given one, and where its log ends.
+// follows reports whether this node follows leader and term is its current term. It also returns the last index of this
+// node's log.
 func (n *Node) follows(leader serverid.ID, term uint64) (last uint64, ok bool) {
 	if !n.started.Load() || n.raft.State() != raft.Follower || n.LeaderID() != leader {
 		return 0, false
@@ -265,7 +280,8 @@ func (n *Node) follows(leader serverid.ID, term uint64) (last uint64, ok bool) {
 	return last, n.raft.CurrentTerm() == term
 }
 
-// mayBeUnsynced tells whether entries may be unsynced: see package raftlog.
+// mayBeUnsynced reports whether new entries may be replicated before they are fsynced locally (see package raftlog).
+// That is allowed only on a leader with at least one other voter.
 func (n *Node) mayBeUnsynced() bool {
 	if n.raft.State() != raft.Leader {
 		return false
@@ -274,9 +290,9 @@ func (n *Node) mayBeUnsynced() bool {
 	return voters >= 2
 }
 
-// Stop begins to stop the node without waiting for its disk, which may hang: Raft accepts nothing more, and sends no
-// heartbeats that would keep the other nodes from electing a leader. The caller must still call Close. Stop may be
-// called twice.
+// Stop begins to stop the node without waiting for its disk, which may be hung. Raft accepts no more requests and sends
+// no more heartbeats, so the other nodes can elect a leader. The caller must still call Close. Stop is safe to call
+// more than once.
 func (n *Node) Stop() {
 	n.stopping.Do(func() {
 		n.end()
@@ -285,7 +301,8 @@ func (n *Node) Stop() {
 	})
 }
 
-// Disconnect calls Stop and closes Raft's connections, which Raft itself closes only after it has stopped.
+// Disconnect calls Stop and closes Raft's connections immediately. Raft itself would close them only after it has fully
+// stopped.
 func (n *Node) Disconnect() {
 	n.Stop()
 	if n.peers != nil {
@@ -294,8 +311,8 @@ func (n *Node) Disconnect() {
 	}
 }
 
-// Stopped waits, after Stop, until Raft has stopped, so that its log and term no longer change. It returns an error
-// after stopTimeout.
+// Stopped waits until Raft has fully stopped, so that its log and term no longer change. It must be called after Stop,
+// and returns an error after stopTimeout.
 func (n *Node) Stopped() error {
 	done := make(chan error, 1)
 	go func() { done <- n.shut.Error() }()
@@ -307,8 +324,8 @@ func (n *Node) Stopped() error {
 	}
 }
 
-// Close stops the node and waits until it has stopped. It may be called twice. Callers that wait in Propose return at
-// once, with ErrLost.
+// Close stops the node and waits until it has stopped. Pending proposals fail immediately with ErrLost. Close is safe
+// to call more than once.
 func (n *Node) Close() error {
 	n.Stop()
 	err := n.Stopped()
@@ -319,8 +336,8 @@ func (n *Node) Close() error {
 	return err
 }
 
-// await waits for a future until the node is stopped: hashicorp/raft 1.7.3 forgets futures when it is shut down, so
-// that they never end. Each such future then leaks one goroutine.
+// await waits until f completes or the node stops. hashicorp/raft 1.7.3 never completes some futures after a shutdown,
+// and each such future leaks one goroutine.
 func (n *Node) await(f raft.Future) error {
 	done := make(chan error, 1)
 	go func() { done <- f.Error() }()

@@ -9,22 +9,26 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-// proposeTimeout is how long Raft may take to accept an entry.
+// proposeTimeout is how long Propose waits for Raft to accept an entry.
 const proposeTimeout = 5 * time.Second
 
-// Errors of a proposal.
+// These errors are returned by the wait function of Propose.
 var (
-	// ErrNotProposed means that the entry is not in the log, and will not be.
-	ErrNotProposed = errors.New("the entry was not taken")
-	// ErrLost means that the entry may be committed, or not.
-	ErrLost = errors.New("what became of the entry is not known")
+	// ErrNotProposed means that the entry is not in the log and never will be, so it is safe to retry.
+	ErrNotProposed = errors.New("the entry was not accepted")
+	// ErrLost means that it is unknown whether the entry will be committed.
+	ErrLost = errors.New("the outcome of the entry is unknown")
 )
 
-// Propose hands a log entry to Raft, and returns when Raft has accepted or refused the entry. wait must be called once:
-// it waits until the entry has been applied on this node, and returns the result of each operation. When this node
-// leads no more, wait returns at once: Raft itself first stores the new term. Nobody may change data any more.
+// Propose submits data as a log entry, and returns once Raft has accepted or refused it. The caller must not modify
+// data afterwards.
 //
-// The entries behind, a few at most, follow the entry in the log and are stored together with it. Nobody hears of them.
+// The caller must call wait exactly once. wait blocks until this node has applied the entry, and returns the result of
+// each operation. If this node loses leadership, wait returns immediately, without waiting for Raft to persist the new
+// term.
+//
+// padding holds at most a few extra entries that are appended after data and stored together with it. Their results are
+// discarded.
 func (n *Node) Propose(data []byte, padding ...[]byte) (wait func() ([]entry.Result, error)) {
 	n.proposeMu.Lock()
 	defer n.proposeMu.Unlock()
@@ -48,7 +52,7 @@ func (n *Node) Propose(data []byte, padding ...[]byte) (wait func() ([]entry.Res
 	}
 }
 
-// awaitWhileLeader waits for a future as long as this node leads in a term.
+// awaitWhileLeader waits for f to complete. It returns ErrLost as soon as this node is no longer the leader in term.
 func (n *Node) awaitWhileLeader(f raft.Future, term uint64) error {
 	done := make(chan error, 1)
 	go func() { done <- f.Error() }()

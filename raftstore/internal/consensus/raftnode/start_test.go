@@ -17,7 +17,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/snapstore"
 )
 
-// A machine applies nothing. Apply of each entry waits until the test releases it.
+// A machine is a fake state machine whose Apply blocks until the test releases it.
 type machine struct {
 	entered chan struct{}
 	let     chan struct{}
@@ -36,7 +36,7 @@ func (m *machine) Flush() error                  { return nil }
 func (m *machine) Applied() (index, term uint64) { return m.applied.Load(), 1 }
 func (m *machine) Flushed() (uint64, int64)      { return m.applied.Load(), 0 }
 
-// options are the options of a single node on an empty directory.
+// options returns the Options for a single node in an empty temporary directory.
 func options(t *testing.T, m Machine, log raftlog.Options) Options {
 	t.Helper()
 	log.Dir, log.Self = t.TempDir(), "n1/00000001"
@@ -47,15 +47,15 @@ func options(t *testing.T, m Machine, log raftlog.Options) Options {
 	testutil.OK(t, err)
 	return Options{ID: log.Self, Log: logs, Machine: m, Snapshots: snapshots, Logger: slog.New(slog.DiscardHandler),
 		Heartbeat: 50 * time.Millisecond, Lease: 50 * time.Millisecond, LogBytes: 1 << 20,
-		Fail: func(err error) { t.Errorf("the node was given up: %v", err) }}
+		Fail: func(err error) { t.Errorf("unexpected fatal error: %v", err) }}
 }
 
-// unwritable is a log that can't store a vote.
+// unwritable is a log store whose Set method always fails with EIO.
 type unwritable struct{ raftlog.Files }
 
 func (unwritable) Set([]byte, []byte) error { return syscall.EIO }
 
-// Raft writes its term when it is started. A write error must not become a panic.
+// TestStartOnABrokenDisk checks that Start returns an error instead of panicking when Raft cannot persist its term.
 func TestStartOnABrokenDisk(t *testing.T) {
 	var failed atomic.Pointer[error]
 	n, err := Start(options(t, &machine{}, raftlog.Options{
@@ -69,11 +69,12 @@ func TestStartOnABrokenDisk(t *testing.T) {
 		t.Errorf("started with %v", err)
 	}
 	if why := failed.Load(); why == nil || !errors.Is(*why, syscall.EIO) {
-		t.Errorf("the node is told %v", why)
+		t.Errorf("Fail was called with %v, want EIO", why)
 	}
 }
 
-// When the node is stopped, nobody waits for an entry for ever: Raft forgets entries on their way to the state machine.
+// TestNothingWaitsForAStoppedNode checks that every pending proposal returns after Stop, although Raft abandons entries
+// that are queued for the state machine.
 func TestNothingWaitsForAStoppedNode(t *testing.T) {
 	m := &machine{entered: make(chan struct{}, 100), let: make(chan struct{})}
 	n, err := Start(options(t, m, raftlog.Options{}))
@@ -92,18 +93,19 @@ func TestNothingWaitsForAStoppedNode(t *testing.T) {
 	close(m.let)
 	for _, wait := range waits {
 		if _, err := wait(); err != nil && !errors.Is(err, ErrLost) && !errors.Is(err, ErrNotProposed) {
-			t.Errorf("an entry came to %v", err)
+			t.Errorf("unexpected proposal error: %v", err)
 		}
 	}
 	testutil.OK(t, n.Close())
 }
 
-// A node that was killed while it wrote the first entry of its cluster can do so when it is started again, unless it
-// has voted.
+// TestBootstrapWasCutOff checks that a node that crashed during Bootstrap can bootstrap again after a restart, unless
+// it has voted.
 func TestBootstrapWasCutOff(t *testing.T) {
 	for voted, want := range map[bool]error{false: nil, true: raft.ErrCantBootstrap} {
 		o := options(t, &machine{}, raftlog.Options{})
-		testutil.OK(t, o.Log.SetUint64([]byte("CurrentTerm"), 1)) // Raft writes the term before the entry
+		// Simulate a crash after Raft wrote the term but before the first entry.
+		testutil.OK(t, o.Log.SetUint64([]byte("CurrentTerm"), 1))
 		if voted {
 			testutil.OK(t, o.Log.SetUint64([]byte("LastVoteTerm"), 1))
 			testutil.OK(t, o.Log.Set([]byte("LastVoteCand"), []byte("n1")))

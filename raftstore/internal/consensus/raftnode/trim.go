@@ -8,19 +8,22 @@ import (
 )
 
 const (
-	trimTick   = time.Second
-	logEntries = 1 << 16 // the most entries between snapshots, and the most that must be kept, however small they are
-	// tightTrimFactor is how many times as often the log's size is checked while the disk is nearly full.
+	trimTick = time.Second
+	// logEntries is the number of entries that triggers a snapshot regardless of their size. Truncation also never
+	// needs to keep more entries than this.
+	logEntries = 1 << 16
+	// tightTrimFactor is the factor by which the log's size is checked more often while the disk is nearly full.
 	tightTrimFactor = 10
 )
 
-// trim takes a snapshot each time that the log has grown by LogBytes. A snapshot costs a flush and a small file, and
-// bounds how much of the log a restart must read. With each snapshot Raft trims the front of the log.
+// trim takes a snapshot whenever the log has grown by LogBytes, after which Raft deletes the oldest entries. A snapshot
+// costs only a flush and a small file, and limits how much of the log a restart must read. newest is the index of the
+// latest existing snapshot.
 func (n *Node) trim(newest uint64) {
 	t := time.NewTicker(n.opts.Timing.Trim)
 	defer t.Stop()
 	log := newTail(newest)
-	spared := int64(-1) // where the log ended when it was trimmed for a disk that is nearly full; -1: it was not
+	spared := int64(-1) // the log's byte count at the last trim for a nearly full disk, or -1
 	tight := false
 	for {
 		var asked trimRequest
@@ -73,14 +76,15 @@ func (n *Node) trim(newest uint64) {
 	}
 }
 
-// A trimRequest asks for a snapshot, after which the log has no entries up to upTo, or what is kept of it if that is 0.
+// A trimRequest asks the trim goroutine to take a snapshot and delete the log entries up to the index upTo. If upTo is
+// 0, the usual amount of log is kept.
 type trimRequest struct {
 	upTo uint64
 	done chan<- error
 }
 
-// TrimTo takes a snapshot and deletes the log's entries up to an index, but for the last entry of the log. The error is
-// ErrNotTrimmed when entries are left, since nothing was applied yet, or not so far.
+// TrimTo takes a snapshot and deletes the log entries up to index, but never the last entry of the log. It returns
+// ErrNotTrimmed if some of those entries remain because they have not been applied yet.
 func (n *Node) TrimTo(ctx context.Context, index uint64) error {
 	if err := n.askTrim(ctx, index); err != nil {
 		return err
@@ -92,11 +96,12 @@ func (n *Node) TrimTo(ctx context.Context, index uint64) error {
 	return err
 }
 
-// ErrNotTrimmed is returned by TrimTo: another time will do.
+// ErrNotTrimmed is returned by TrimTo when some entries could not be deleted yet. A later retry may succeed.
 var ErrNotTrimmed = errors.New("not all entries could be deleted yet")
 
-// TrimNow takes a snapshot and trims the log. It reads the log to find out exactly how many entries to keep, where trim
-// estimates. TrimNow returns when ctx ends, even if Raft waits for a hung disk.
+// TrimNow takes a snapshot and truncates the log immediately. Unlike the periodic trim, which estimates, it reads the
+// log to determine exactly how many entries to keep. It returns when ctx is done, even if Raft is blocked on a hung
+// disk.
 func (n *Node) TrimNow(ctx context.Context) error { return n.askTrim(ctx, 0) }
 
 func (n *Node) askTrim(ctx context.Context, upTo uint64) error {
@@ -116,10 +121,10 @@ func (n *Node) askTrim(ctx context.Context, upTo uint64) error {
 	}
 }
 
-// A tail knows the size of the log behind some of its entries, the oldest first.
+// A tail is a list of marks, oldest first, from which the size of the log after a given entry can be estimated.
 type tail []mark
 
-// A mark is the number of bytes that had been written to the log when it ended with an entry.
+// A mark records the total number of bytes that had been written to the log when index was its last entry.
 type mark struct {
 	index uint64
 	grown int64
@@ -127,17 +132,19 @@ type mark struct {
 
 func newTail(newest uint64) *tail { return &tail{{index: newest}} }
 
-// newest is the entry with which the newest snapshot ends.
+// newest returns the log index of the most recent snapshot.
 func (t tail) newest() uint64 { return t[len(t)-1].index }
 
-// due tells whether it is time for a snapshot.
+// due reports whether a snapshot is due, because the log has grown by step bytes or by logEntries entries since the
+// last one. last is the last log index, and grown is the total number of bytes written.
 func (t tail) due(last uint64, grown, step int64) bool {
 	latest := t[len(t)-1]
 	return last > latest.index && (grown-latest.grown >= step || last-latest.index >= logEntries)
 }
 
-// keep returns the index of the entry behind which the log must be kept, so that at least so many bytes are kept. It
-// returns 0 when the marks don't reach back far enough: the size of the log before the oldest mark is unknown.
+// keep returns the highest marked index up to which the log can be deleted while keeping at least the given number of
+// bytes, or logEntries entries. It returns 0 if no mark is old enough, because the log's size before the oldest mark is
+// unknown.
 func (t *tail) keep(last uint64, grown, bytes int64) uint64 {
 	enough := func(m mark) bool { return grown-m.grown >= bytes || last-m.index >= logEntries }
 	i := 0
@@ -151,5 +158,5 @@ func (t *tail) keep(last uint64, grown, bytes int64) uint64 {
 	return (*t)[0].index
 }
 
-// note remembers where the log ended.
+// note adds a mark for a snapshot taken at index last, when grown bytes had been written to the log.
 func (t *tail) note(last uint64, grown int64) { *t = append(*t, mark{last, grown}) }

@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-// TestTail lets a log grow in steps, and compares what would be kept of it with what was asked for.
+// TestTail checks that, as the log grows, tail.keep retains at least the requested number of bytes and not much more.
 func TestTail(t *testing.T) {
 	const step, bytes = 64, 300
 	log := newTail(1000)
@@ -30,7 +30,8 @@ func TestTail(t *testing.T) {
 	}
 }
 
-// TestTailOfSmallEntries: entries are counted too.
+// TestTailOfSmallEntries checks that the number of entries triggers snapshots and truncation even when the byte limit
+// is never reached.
 func TestTailOfSmallEntries(t *testing.T) {
 	log, taken := newTail(0), 0
 	for last := uint64(1); last < 5*logEntries; last++ {
