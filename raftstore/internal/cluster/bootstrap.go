@@ -31,7 +31,7 @@ import (
 //     member of a cluster makes no promises.
 //  2. The founder needs promises from a majority of the list, including itself. Two founders cannot both have a
 //     majority.
-//  3. A node that has not heard from its founder for a while may withdraw its promise if its Raft log is still empty.
+//  3. A node whose founder has not responded for a while may withdraw its promise if its Raft log is still empty.
 //     It does so by taking a new server ID. The old ID never responds again, as if its disk had been lost while empty.
 //  4. A node that has voted withdraws only if all other listed nodes respond and have empty logs. Otherwise one of them
 //     may need its vote to keep entries that were acknowledged. The same restriction applies to every node if the list
@@ -90,8 +90,8 @@ func (b bootstrapper) surveyList(ctx context.Context) (v listSurvey) {
 // run bootstraps a cluster with the other listed nodes, or joins their cluster if it already exists.
 func (b bootstrapper) run() {
 	began := time.Now()
-	heard := began  // when the founder that this node promised to follow last responded
-	absent := began // when a survey last found no existing cluster
+	founderSeen := began // when the founder that this node promised to follow last responded
+	absent := began      // when a survey last found no existing cluster
 	for again := true; again; again = wait.For(b.Context, b.Timing.BootstrapRetry) {
 		if len(b.Raft.Members()) > 0 { // the founder's first log entry has arrived
 			return
@@ -113,8 +113,8 @@ func (b bootstrapper) run() {
 					b.Raft.Term() == 0 && !leavesMajority(len(b.Cluster)))
 			}
 			if v.founderActive(id.Founder) {
-				heard = time.Now()
-			} else if time.Since(heard) > b.Timing.BootstrapTimeout {
+				founderSeen = time.Now()
+			} else if time.Since(founderSeen) > b.Timing.BootstrapTimeout {
 				if unused() && b.Withdraw(unused) {
 					return
 				}

@@ -34,7 +34,7 @@ import (
 //  3. The Raft log at the new address must also contain every committed entry that the member is known to have stored.
 //     This rejects an outdated copy while the original is down.
 //  4. A node that has a leader accepts no Raft request from a new address until that leader has recorded the move. A
-//     node that has just started first waits to hear from its cluster. Copies that elected their own leader therefore
+//     node that has just started first waits for its cluster's leader. Copies that elected their own leader therefore
 //     cannot take over the node.
 //  5. A node stops when the leader finds that it is a copy. It persists nothing about this, so it can be started again.
 //
@@ -44,7 +44,7 @@ import (
 // ErrCopy is the error with which a node stops when its data directory is a copy of another member's directory.
 var ErrCopy = errors.New("this data directory is a copy of a cluster member's directory")
 
-// startGrace is how long a node that has just started waits to hear from its cluster before it accepts members at new
+// startGrace is how long a node that has just started waits for its cluster's leader before it accepts members at new
 // addresses, as a multiple of Timing.Leaderless.
 const startGrace = 2
 

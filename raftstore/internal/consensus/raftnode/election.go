@@ -59,14 +59,14 @@ type leaderHealth struct {
 	chosen  time.Time   // chosen is when choice was set.
 }
 
-// lost records that the process of the leader id has died.
+// markDead records that the process of the leader id has died.
 func (h *leaderHealth) markDead(id serverid.ID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.gone = id
 }
 
-// heard records a request from the leader id, which proves that its process is alive.
+// markAlive records a request from the leader id, which proves that its process is alive.
 func (h *leaderHealth) markAlive(id serverid.ID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
