@@ -17,6 +17,19 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
+// Exactly-once writes with client sessions (Raft thesis, section 6.3)
+//
+// A node that gets no response from the leader cannot tell whether its write was applied, so it retries. Client
+// sessions make the retry safe. The invariants are:
+//
+//  1. Every write carries a request ID: the ID of a client session and a sequence number. A retry uses the same ID.
+//  2. The state machine stores the result of each request, and returns the stored result for a duplicate.
+//  3. Each request also carries the lowest sequence number still in flight, so older results can be discarded.
+//  4. A session is opened by a log entry, at most once. The state machine forgets an idle session and then refuses its
+//     requests, so a forgotten request is never applied twice.
+//  5. A refused write moves to a new session only if no earlier attempt can have been applied. Otherwise the client
+//     gets wire.Disconnected, which means that the outcome is unknown.
+
 var _ store.Registrar = (*Store)(nil)
 
 // newClientSession returns a client session (Raft thesis, section 6.3) with a random 64-bit ID. The ID becomes the
@@ -127,7 +140,8 @@ func useResealCounter(op *entry.Op) bool {
 
 // openSession makes one attempt to register session in the Raft log.
 func (s *Store) openSession(ctx context.Context, n *node, session *clientsession.Session) error {
-	results, err := s.sendToLeader(ctx, n, []entry.Op{{Kind: entry.Session, Identity: entry.Identity{Origin: session.ID}}})
+	op := entry.Op{Kind: entry.Session, Identity: entry.Identity{Origin: session.ID}}
+	results, err := s.sendToLeader(ctx, n, []entry.Op{op})
 	if err == nil && results[0].Status != wire.OK {
 		return errRetry // The session ID is already in use.
 	}

@@ -56,7 +56,7 @@ func ParseReadMode(s string) (ReadMode, error) {
 			return m, nil
 		}
 	}
-	return 0, fmt.Errorf("reads are linearizable, leader or local, not %q", s)
+	return 0, fmt.Errorf("the read mode must be linearizable, leader or local, not %q", s)
 }
 
 // Config configures a node for [Open]. Only Dir is required; with no other setting, the node runs standalone.
@@ -106,7 +106,7 @@ type Config struct {
 	// still be rolled back. See Process.Level.
 	HoldLevel bool
 
-	// Heartbeat is how long a follower waits to hear from the leader before it starts an election. A failed leader is
+	// Heartbeat is how long a follower waits for the leader before it starts an election. A failed leader is
 	// replaced within about twice this time. The minimum is 5ms, and the default is 500ms.
 	Heartbeat time.Duration
 	// Lease is how long a leader stays in office without contact with a quorum. It must be between 5ms and Heartbeat,
@@ -281,7 +281,7 @@ func (c Config) validate() error {
 		return &ConfigError{Setting: setting, Problem: fmt.Sprintf(problem, args...)}
 	}
 	if c.Dir == "" {
-		return bad("Dir", "a data directory is needed")
+		return bad("Dir", "a data directory is required")
 	}
 	if !serverid.ValidName(c.Name) {
 		return bad("Name", "a node's name is %s, not %q", nodename.Rule, c.Name)
@@ -296,13 +296,13 @@ func (c Config) validate() error {
 		return nil
 	}
 	if _, port, err := net.SplitHostPort(c.Peer); err != nil || port == "" {
-		return bad("Peer", "HOST:PORT is needed, not %q", c.Peer)
+		return bad("Peer", "must be HOST:PORT, not %q", c.Peer)
 	}
 	if err := peernet.CheckAddress(c.Advertise); err != nil {
 		return bad("Advertise", "other nodes need an address to reach this one: %v", err)
 	}
 	if len(c.Cluster) > 0 && len(c.Join) > 0 {
-		return bad("Join", "a node starts with a cluster or joins one, not both")
+		return bad("Join", "a node can either bootstrap a new cluster or join an existing cluster, not both")
 	}
 	for _, a := range c.Join {
 		if err := peernet.CheckAddress(a); err != nil {
@@ -310,8 +310,8 @@ func (c Config) validate() error {
 		}
 	}
 	if own, others := c.splitJoinAddresses(); len(own) > 0 && len(others) == 0 {
-		return bad("Join", "%s is this node's own address: it takes that of another node, a member of the cluster; "+
-			"the first node of a new cluster starts without it",
+		return bad("Join", "%s is this node's own address; give the address of another cluster member, "+
+			"or omit this setting on the first node of a new cluster",
 			strings.Join(own, ","))
 	}
 	if err := c.validateCluster(bad); err != nil {
@@ -338,31 +338,31 @@ const (
 func (c Config) validateNumbers(bad func(string, string, ...any) error) error {
 	switch {
 	case c.Heartbeat < minTimeout:
-		return bad("Heartbeat", "it takes a time of %v or more, not %v", minTimeout, c.Heartbeat)
+		return bad("Heartbeat", "must be at least %v, not %v", minTimeout, c.Heartbeat)
 	case c.Lease < minTimeout || c.Lease > c.Heartbeat:
-		return bad("Lease", "it takes a time of %v to that of Heartbeat, %v, not %v", minTimeout, c.Heartbeat, c.Lease)
+		return bad("Lease", "must be between %v and Heartbeat (%v), not %v", minTimeout, c.Heartbeat, c.Lease)
 	case c.DiskTimeout < minDiskTimeout:
-		return bad("DiskTimeout", "it takes a time of %v or more, not %v", minDiskTimeout, c.DiskTimeout)
+		return bad("DiskTimeout", "must be at least %v, not %v", minDiskTimeout, c.DiskTimeout)
 	case c.MaxBytes != 0 && c.MaxBytes < c.minMaxBytes:
-		return bad("MaxBytes", "it takes %d bytes or more, not %d", c.minMaxBytes, c.MaxBytes)
+		return bad("MaxBytes", "must be at least %d bytes, not %d", c.minMaxBytes, c.MaxBytes)
 	case c.Cleanup != 0 && c.Cleanup < minCleanup:
-		return bad("Cleanup", "it takes a time of %v or more, not %v", minCleanup, c.Cleanup)
+		return bad("Cleanup", "must be at least %v, not %v", minCleanup, c.Cleanup)
 	case c.SlowDisk < time.Millisecond || c.SlowDisk >= c.DiskTimeout:
-		return bad("SlowDisk", "it takes a time from 1ms to less than %v, not %v", c.DiskTimeout, c.SlowDisk)
+		return bad("SlowDisk", "must be at least 1ms and less than %v, not %v", c.DiskTimeout, c.SlowDisk)
 	case c.BatchBytes < 1 || c.BatchBytes > maxBatchBytes:
-		return bad("BatchBytes", "it takes 1 to %d bytes, not %d", maxBatchBytes, c.BatchBytes)
+		return bad("BatchBytes", "must be 1 to %d bytes, not %d", maxBatchBytes, c.BatchBytes)
 	case c.InFlight < 1 || c.InFlight > maxInFlight:
-		return bad("InFlight", "it takes 1 to %d log entries, not %d", maxInFlight, c.InFlight)
+		return bad("InFlight", "must be 1 to %d log entries, not %d", maxInFlight, c.InFlight)
 	// With a smaller LogBytes, a snapshot could trim log entries that are still in flight.
 	case c.LogBytes <= int64(c.InFlight)*int64(c.BatchBytes):
-		return bad("LogBytes", "it takes more than InFlight x BatchBytes, %d x %d bytes, not %d", c.InFlight,
+		return bad("LogBytes", "must be more than InFlight x BatchBytes (%d x %d bytes), not %d", c.InFlight,
 			c.BatchBytes, c.LogBytes)
 	case c.LogAge < minLogAge:
-		return bad("LogAge", "it takes a time of %v or more, not %v", minLogAge, c.LogAge)
+		return bad("LogAge", "must be at least %v, not %v", minLogAge, c.LogAge)
 	case c.RaftLog != LogBolt && c.RaftLog != LogWAL:
-		return bad("RaftLog", "it takes LogBolt or LogWAL, not %d", c.RaftLog)
+		return bad("RaftLog", "must be LogBolt or LogWAL, not %d", c.RaftLog)
 	case c.Reads < ReadLinearizable || c.Reads > ReadLocal:
-		return bad("Reads", "it takes ReadLinearizable, ReadLeader or ReadLocal, not %d", c.Reads)
+		return bad("Reads", "must be ReadLinearizable, ReadLeader or ReadLocal, not %d", c.Reads)
 	}
 	return nil
 }

@@ -90,7 +90,7 @@ func (s *Store) watchDivergence() {
 			"error", err)
 	}
 	if err := n.Close(); err != nil { // After Close, local reads fail too.
-		s.log.Warn("closing the files of the diverged node", "error", err)
+		s.log.Warn("cannot close the files of the diverged node", "error", err)
 	}
 	s.monitor.Announce(s.ctx, n, others)
 	s.end(d.Err(s.cfg.Dir))

@@ -41,7 +41,7 @@ var (
 	// ErrOwnSessions is returned by Join, together with ErrRefused, if the node has data that joining would discard.
 	ErrOwnSessions = errors.New("joining would discard them")
 	// ErrNoPeerPort is returned by Join, together with ErrRefused, if Config.Peer is empty.
-	ErrNoPeerPort = errors.New("this node has no address at which other nodes reach it")
+	ErrNoPeerPort = errors.New("this node has no peer address, so other nodes cannot reach it")
 )
 
 // ErrBusy is returned by Compact, wrapped with the reason, if a later attempt may succeed. Either data is changing

@@ -81,7 +81,7 @@ func Example() {
 				Security: security,
 			}, clients)
 			if err != nil {
-				fmt.Println(m.Name, "has ended:", err)
+				fmt.Println(m.Name, "stopped:", err)
 			}
 		})
 	}

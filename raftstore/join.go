@@ -141,8 +141,8 @@ func (s *Store) withdraw(harmless func() bool) bool {
 	defer s.endMaintenance()
 	_ = s.reopen(s.node.Load(), nil, func() error { // reopen stops the store itself if it fails.
 		done := harmless()
-		s.log.Info("withdrawing from the founding of a cluster that did not begin", "founder", s.dir.Identity().Founder,
-			"done", done)
+		s.log.Info("withdrawing from a cluster bootstrap that did not complete",
+			"founder", s.dir.Identity().Founder, "done", done)
 		if !done {
 			return errRetry
 		}
@@ -195,7 +195,7 @@ func (s *Store) onRemoved(reason string) {
 		return
 	}
 	if err := s.dir.Change(func(id *datadir.Identity) { id.Phase = datadir.PhaseRemoved }); err != nil {
-		s.log.Error("could not note that this node was removed", "error", err)
+		s.log.Error("cannot record in the data directory that this node was removed", "error", err)
 	}
 	why := error(ErrRemoved)
 	if reason != "" {

@@ -45,9 +45,9 @@ func (l *maintenanceLock) maintenanceTask() string {
 func busyMessage(task string) string {
 	switch task {
 	case taskCompact:
-		return "this node is " + task + "; stopping the node ends that, harmlessly"
+		return "this node is " + task + "; it is safe to cancel the compaction by stopping the node"
 	case "":
-		return "this node looks whether it still is a member of its cluster; ask again in a moment"
+		return "this node is checking whether it is still a member of its cluster; retry in a moment"
 	}
 	return "this node is " + task
 }

@@ -151,7 +151,7 @@ func (c *counters) ObserveLogWrite(bytes int, took time.Duration) {
 	})
 }
 
-func (c *counters) Flushed(took time.Duration, sessions, deletes int) {
+func (c *counters) ObserveFlush(took time.Duration, sessions, deletes int) {
 	c.update(func(m *Metrics) {
 		m.FlushSeconds.add(took.Seconds())
 		m.FlushSessions += uint64(sessions)
@@ -159,7 +159,7 @@ func (c *counters) Flushed(took time.Duration, sessions, deletes int) {
 	})
 }
 
-func (c *counters) Applied(took time.Duration) {
+func (c *counters) ObserveApply(took time.Duration) {
 	c.update(func(m *Metrics) { m.ApplySeconds.add(took.Seconds()) })
 }
 func (c *counters) ObserveQuorumCheck(took time.Duration) {
@@ -168,7 +168,7 @@ func (c *counters) ObserveQuorumCheck(took time.Duration) {
 func (c *counters) ObserveCampaign()                { c.update(func(m *Metrics) { m.Elections++ }) }
 func (c *counters) ObserveLeaderChange(serverid.ID) { c.update(func(m *Metrics) { m.LeaderChanges++ }) }
 
-func (c *counters) Dropped(expired, evicted, records int) {
+func (c *counters) ObserveDrop(expired, evicted, records int) {
 	c.expired.Add(uint64(expired))
 	c.evicted.Add(uint64(evicted))
 	c.evictedRecords.Add(uint64(records))

@@ -18,6 +18,19 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
+// Linearizable reads with a read index (Raft thesis, section 6.4)
+//
+// Reads do not go through the Raft log. In ReadLinearizable mode, the invariants are:
+//
+//  1. The leader serves a read only after confirming its leadership with a quorum, after the read has arrived.
+//  2. A follower serves a read only if its applied index equals the leader's read index, both before and after it reads
+//     its state. Otherwise it forwards the read to the leader.
+//  3. No client sees a log entry before the leader has applied it. A read that cannot be forwarded, such as a scan,
+//     holds its result until then.
+//  4. Expiry is judged by the leader's log time, so all nodes agree on which items have expired.
+//
+// Package replica implements the quorum check.
+
 var _ interface {
 	store.Store
 	store.NonBlocking

@@ -29,7 +29,8 @@ type catchUpStatus struct {
 	err         error  // a *notReadyError if the latest check failed, or nil
 }
 
-// A notReadyError explains why a node is not ready to serve clients.
+// A notReadyError explains why a node is not ready to serve clients. Its text is sent to Redis clients in LOADING and
+// MASTERDOWN replies.
 type notReadyError struct {
 	kind   error // matches store.ErrDown or store.ErrBehind
 	reason string
@@ -182,11 +183,13 @@ func (s *Store) watchReadiness(n *node) {
 		// Level and split-brain errors are not cached, because notReadyReason checks them directly.
 		if err != nil && err != errLevelUnknown && !errors.Is(err, errSplit) {
 			next /= 10
-			n.updateCatchUp(func(s *catchUpStatus) { s.err, s.catchingUp = err, s.catchingUp || errors.Is(err, store.ErrBehind) })
+			n.updateCatchUp(func(s *catchUpStatus) {
+				s.err, s.catchingUp = err, s.catchingUp || errors.Is(err, store.ErrBehind)
+			})
 		}
 		switch {
 		case err != nil && before == nil && n.Context.Err() == nil:
-			s.log.Warn("this node is not ready any more", "reason", err)
+			s.log.Warn("this node is no longer ready", "reason", err)
 			lost = true
 		case err == nil && lost:
 			s.log.Info("this node is ready again")

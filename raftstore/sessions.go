@@ -81,7 +81,7 @@ func (s *Store) lookUp(n *node, id []byte, now uint64, withData bool) (one Sessi
 	if withData {
 		data, err := s.sealing.Open(state.Sessions, id, &d)
 		if err != nil {
-			return one, refuse("the data are sealed, and this node can't open them")
+			return one, refuse("the session data is encrypted, and this node cannot decrypt it")
 		}
 		one.Data = hex.EncodeToString(data)
 	}

@@ -41,7 +41,7 @@ func (s *Store) start() error {
 	s.node.Store(n)
 	if s.mux == nil && len(n.Raft.Members()) > 1 {
 		return &ConfigError{Setting: "Peer", Problem: fmt.Sprintf("this node is a member of a cluster, with %s: it "+
-			"needs an address, HOST:PORT, at which they reach it", n.member.Names())}
+			"needs a peer address (HOST:PORT) so that they can reach it", n.member.Names())}
 	}
 	n.Go(func() { s.watchReadiness(n) })
 	another, err := n.member.Start(s.sealing.Run(r))
@@ -114,7 +114,7 @@ func (s *Store) newIncarnation(join []string) error {
 // restart closes n, calls change to modify the data directory, and starts a new node.
 func (s *Store) restart(n *node, change func() error) error {
 	if err := n.Close(); err != nil {
-		s.log.Warn("closing the old state", "error", err)
+		s.log.Warn("cannot close the node's files before restarting Raft", "error", err)
 	}
 	if err := change(); err != nil {
 		return err

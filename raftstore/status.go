@@ -265,7 +265,7 @@ func (s *Store) Status() Status {
 		st.Reason = cmp.Or(st.Reason, stuck)
 	default:
 		if _, known := n.Raft.Member(leader); !known {
-			st.Reason = "it is catching up: its log does not have the leader among the members yet"
+			st.Reason = "it is catching up: its Raft configuration does not include the leader yet"
 		}
 	}
 	if err := n.notReadyReason(); err != nil && st.Reason == "" && (st.Role == RoleLeader || st.Role == RoleFollower) {
@@ -348,9 +348,9 @@ func (m *Member) markUnreachable(err error, there *probe.Hello) {
 	case there == nil:
 	case there.Name() == m.Name:
 		m.Instead, m.Elsewhere = string(there.ID), there.Phase != datadir.PhaseNew
-		m.Error = "a node of that name answers there, with another directory: it is not this member"
+		m.Error = "the node at this address has the member's name but a different data directory"
 	default:
-		m.Error = fmt.Sprintf("another node, %s, answers there", there.Name())
+		m.Error = fmt.Sprintf("another node, %s, responds at this address", there.Name())
 	}
 }
 

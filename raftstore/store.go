@@ -69,8 +69,8 @@ func Open(cfg Config) (*Store, error) {
 		return nil, err
 	}
 	if limit := boltfile.AddressSpace(); limit > 0 {
-		cfg.Logger.Warn("the address space of the process is limited (ulimit -v): the node ends when its files, "+
-			"which are mapped, and its memory outgrow it", "limit", bytesize.Format(limit))
+		cfg.Logger.Warn("the address space of the process is limited (ulimit -v): the node will exit when its "+
+			"memory and its memory-mapped files exceed the limit", "limit", bytesize.Format(limit))
 	}
 	dir, err := datadir.Open(cfg.Dir)
 	if err != nil {
@@ -78,7 +78,7 @@ func Open(cfg Config) (*Store, error) {
 	}
 	own, others := cfg.splitJoinAddresses()
 	if cfg.Join = others; len(own) > 0 {
-		cfg.Logger.Warn("the addresses to join through have this node's own, which is left out", "address", own,
+		cfg.Logger.Warn("ignoring this node's own address in the list of join addresses", "address", own,
 			"others", others)
 	}
 	s := &Store{&storeState{

@@ -105,18 +105,18 @@ func TestAdmitByGrowth(t *testing.T) {
 func TestAdmitNeedsSpaceOnEveryMember(t *testing.T) {
 	pop, read := changeOp(storePart("list", testVersion, 999)), changeOp(streamPart(1, 1))
 	if testAdmission(1500).Admit(pop) {
-		t.Error("a pop was admitted without room to write it")
+		t.Error("a pop was admitted without the space to write it")
 	}
 	a := testAdmission(2500)
 	if !a.Admit(pop) || a.Admit(read) {
-		t.Error("with little room, a pop must be admitted and a group read must not")
+		t.Error("with little space, a pop must be admitted and a group read must not")
 	}
 	report := func(age time.Duration, room memberhealth.DrainSpace) {
 		a.health.Record("n2/1", logtime.Moment{At: time.Now().Add(-age)}, memberhealth.State{Low: true, Drain: room})
 	}
 	// A report from the future stays fresh however slowly the test runs.
 	if report(-time.Hour, memberhealth.DrainSpace{Bytes: 1500, Known: true}); a.Admit(pop) {
-		t.Error("a pop was admitted although a follower has no room for it")
+		t.Error("a pop was admitted although a follower has no space for it")
 	}
 	if report(time.Hour, memberhealth.DrainSpace{Bytes: 1500, Known: true}); !a.Admit(pop) {
 		t.Error("a follower that is gone blocks a pop")

@@ -45,10 +45,10 @@ func TestCatchUpThrottle(t *testing.T) {
 			has.Index, has.Bytes = has.Index+got, has.Bytes+int64(got*size)
 		}
 		if waited > 0 != c.waits {
-			t.Errorf("a member that %s: it was waited for %d times", c.what, waited)
+			t.Errorf("a member that %s: writes were throttled in %d samples", c.what, waited)
 		}
 		if last > 40*second {
-			t.Errorf("a member that %s: it is still waited for", c.what)
+			t.Errorf("a member that %s: writes are still throttled", c.what)
 		}
 		if lacks := now.lastIndex - has.Index; lacks <= 2*written != c.catchesUp {
 			t.Errorf("a member that %s lacks %d entries at the end", c.what, lacks)

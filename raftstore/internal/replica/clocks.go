@@ -143,7 +143,7 @@ func (w clockWatch) warnAboutSkew() {
 	}
 	w.clocks.skewed = names
 	if len(names) > 0 {
-		w.logger.Warn("clocks of nodes differ from the median of the voters', which the log's time follows", "clocks",
+		w.logger.Warn("clock skew: some nodes' clocks differ from the median of the voters' clocks", "clocks",
 			logtime.DescribeSkew(offsets))
 	} else {
 		w.logger.Info("the clocks of all nodes agree again")

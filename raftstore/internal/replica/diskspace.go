@@ -63,9 +63,9 @@ func (w diskWatch) run() {
 		w.Batcher.SetDiskFull(full)
 		if why := w.Health.RefusalReason(time.Now()); w.Leads() && (why != "") != refuses {
 			if refuses = why != ""; refuses {
-				w.logger.Error("new sessions are refused until there is room on the disk", "reason", why)
+				w.logger.Error("refusing new data until disk space is freed", "reason", why)
 			} else {
-				w.logger.Info("there is room on the disks: new sessions are stored again")
+				w.logger.Info("enough disk space is free: accepting new data again")
 			}
 		}
 		t.Reset(w.settings.Timing.Clock)
@@ -91,7 +91,7 @@ func (w diskWatch) checkLatency(was bool) (slow bool) {
 	case slow && !was:
 		w.logger.Warn("the disk is slow", "write", took.Round(time.Millisecond), "limit", w.settings.SlowDisk)
 	case was && !slow:
-		w.logger.Info("the disk is quick again", "write", took.Round(time.Millisecond))
+		w.logger.Info("the disk is no longer slow", "write", took.Round(time.Millisecond))
 	}
 	return slow
 }
@@ -104,7 +104,7 @@ func (w diskWatch) checkFreeSpace(was bool) (low bool) {
 	}
 	free, all, err := w.space()
 	if err != nil {
-		w.logger.Debug("the room on the disk is not known", "error", err)
+		w.logger.Debug("cannot measure free disk space", "error", err)
 		return was
 	}
 	byDefault := min(defaultReserve, all/smallDiskDivisor)
@@ -132,7 +132,7 @@ func (w diskWatch) checkFreeSpace(was bool) (low bool) {
 		}
 		w.logger.Warn("the disk is nearly full", about...)
 	case was && !low:
-		w.logger.Info("there is room on the disk again", "data", w.settings.Dir, "free", bytesize.Format(free))
+		w.logger.Info("the disk is no longer nearly full", "data", w.settings.Dir, "free", bytesize.Format(free))
 	}
 	return low
 }
@@ -178,12 +178,12 @@ func (w diskWatch) logRetention() int64 {
 func (w diskWatch) logFlushError(err error) {
 	switch {
 	case err == nil:
-		w.logger.Info("the state file is written again")
+		w.logger.Info("state file writes succeed again")
 	case fsutil.IsDiskFull(err):
-		w.logger.Error("the disk is full: what changes is in the log, and goes to the state file when there is room",
+		w.logger.Error("the disk is full: cannot write the state file; changes stay in the Raft log; will retry",
 			"error", err)
 	default:
-		w.logger.Error("the disk takes nothing: what changes is in the log, and goes to the state file when it can",
+		w.logger.Error("state file write failed; changes stay in the Raft log; will retry",
 			"error", err)
 	}
 }

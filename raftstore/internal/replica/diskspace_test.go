@@ -17,14 +17,14 @@ func TestFlushErrorLogMessages(t *testing.T) {
 		n.logFlushError(err)
 	}
 	for _, want := range []string{
-		`msg="the disk is full: what changes is in the log, and goes to the state file when there is room" ` +
+		`msg="the disk is full: cannot write the state file; changes stay in the Raft log; will retry" ` +
 			`error="no space left on device"`,
-		`msg="the disk takes nothing: what changes is in the log, and goes to the state file when it can" ` +
+		`msg="state file write failed; changes stay in the Raft log; will retry" ` +
 			`error="read-only file system"`,
-		`msg="the state file is written again"`,
+		`msg="state file writes succeed again"`,
 	} {
 		if !strings.Contains(said.String(), want) {
-			t.Errorf("the log does not say %s:\n%s", want, &said)
+			t.Errorf("log output does not contain %s:\n%s", want, &said)
 		}
 	}
 }

@@ -89,7 +89,7 @@ func TestExpiryUsesLogTime(t *testing.T) {
 		}
 		time.Sleep(time.Millisecond)
 		if due, _ := n.due(); !due {
-			t.Error("no entry is due for a session whose time is over")
+			t.Error("no entry is due for a session that has expired")
 		}
 	})
 }

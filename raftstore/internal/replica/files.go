@@ -33,8 +33,8 @@ func (r *Replica) openFiles(snapshots *snapstore.Store, fail func(error)) error 
 			FlushInterval: r.settings.Timing.Flush,
 			Failed:        func(err error) { fail(asFailure(err)) },
 			Full:          diskWatch{r}.logFlushError,
-			Flushed:       r.settings.Observer.Flushed,
-			Dropped:       r.settings.Observer.Dropped,
+			Flushed:       r.settings.Observer.ObserveFlush,
+			Dropped:       r.settings.Observer.ObserveDrop,
 			Received:      r.peers.OnSnapshotReceived,
 		})
 		opened <- err
@@ -153,8 +153,8 @@ func checkLogEnd(m *state.Machine, log *raftlog.Log, snapshots *snapstore.Store,
 		return fmt.Errorf("raft log: %w", err)
 	}
 	if applied, _ := m.Applied(); applied > max(last, snapshots.Ahead()) {
-		return fmt.Errorf("%w: %s holds log entry %d, and %s ends at %d: the disk has lost what it had synced; if no "+
-			"other node has the sessions, dc_admin recover -data %s keeps them; otherwise %s", raftlog.ErrForeign,
+		return fmt.Errorf("%w: %s holds log entry %d, and %s ends at %d: the disk has lost synced writes; if no "+
+			"other node has the data, run dc_admin recover -data %s to keep it; otherwise %s", raftlog.ErrForeign,
 			datadir.StateFile, applied, cfg.RaftLog.File(), last, cfg.Dir, cfg.ResetAdvice)
 	}
 	return nil

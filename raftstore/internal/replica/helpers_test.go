@@ -39,11 +39,11 @@ func testSettings(t *testing.T) Settings {
 type nopObserver struct{}
 
 func (nopObserver) ObserveBatch(int, int, time.Duration, time.Duration) {}
-func (nopObserver) Applied(time.Duration)                               {}
+func (nopObserver) ObserveApply(time.Duration)                          {}
 func (nopObserver) ObserveQuorumCheck(time.Duration)                    {}
 func (nopObserver) ObserveLogWrite(int, time.Duration)                  {}
-func (nopObserver) Flushed(time.Duration, int, int)                     {}
-func (nopObserver) Dropped(int, int, int)                               {}
+func (nopObserver) ObserveFlush(time.Duration, int, int)                {}
+func (nopObserver) ObserveDrop(int, int, int)                           {}
 func (nopObserver) ObserveCampaign()                                    {}
 func (nopObserver) ObserveLeaderChange(serverid.ID)                     {}
 
@@ -76,7 +76,7 @@ func startLeader(t *testing.T, term func(context.Context, peernet.Peer, func(uin
 	for _, n := range nodes {
 		testutil.OK(t, n.Raft.Bootstrap(members))
 	}
-	testutil.Eventually(t, "the first leads", func() bool {
+	testutil.Eventually(t, "n1 is the leader", func() bool {
 		nodes[0].Raft.StartElection(t.Context())
 		return nodes[0].Leads()
 	})

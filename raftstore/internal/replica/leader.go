@@ -96,8 +96,8 @@ func (l leaderLoop) nextTimestamp() uint64 {
 	last, _ := l.State.Clock()
 	stamp := l.Clock.Next(last)
 	if now := l.Clock.Read(); stamp > now && stamp-now > uint64(clockJump/time.Millisecond) && l.Leads() {
-		l.logger.Warn("the voters' clocks have gone forward, and the log's time with them: sessions expire early by "+
-			"as much, unless the machines were suspended", "by", time.Duration(stamp-now)*time.Millisecond)
+		l.logger.Warn("the voters' clocks have jumped forward: data will expire early by the same amount, "+
+			"unless the machines were suspended", "by", time.Duration(stamp-now)*time.Millisecond)
 	}
 	return stamp
 }
@@ -127,7 +127,8 @@ func (l leaderLoop) due() (due bool, wait time.Duration) {
 		return true, expiryTick
 	case tooMany || next != 0 && next <= now || behind > logtime.MaxSkew:
 		return true, expiryTick
-	case behind < -logtime.MaxSkew && now-stamp > uint64(maxTimestampInterval/time.Millisecond) && stamp < entry.LastStamp:
+	case behind < -logtime.MaxSkew && now-stamp > uint64(maxTimestampInterval/time.Millisecond) &&
+		stamp < entry.LastStamp:
 		// Persist the log time: after a full restart, it could not be derived from the wall clocks.
 		return true, expiryTick
 	case next != 0 && next-now < uint64(expiryTick/time.Millisecond):

@@ -10,6 +10,6 @@ func TestOlderTermDoesNotServe(t *testing.T) {
 	leaderLoop{n}.markServing(7)
 	leaderLoop{n}.markServing(5)
 	if got := n.Serving.Load(); got != 7 {
-		t.Errorf("it serves in term %d", got)
+		t.Errorf("Serving = %d, want 7", got)
 	}
 }

@@ -112,14 +112,14 @@ func TestReadWaitsForTheNextRound(t *testing.T) {
 	<-questions
 	<-questions
 	if len(second) != 0 {
-		t.Error("a read was answered by questions from before it came")
+		t.Error("a read used a quorum check that began before the read arrived")
 	}
 	answers <- struct{}{}
 	for range cap(second) {
 		testutil.OK(t, <-second)
 	}
 	if asked := v.asked.Load(); asked != 4 {
-		t.Errorf("%d questions for two rounds of two others", asked)
+		t.Errorf("got %d term requests, want 4 for two rounds with two followers", asked)
 	}
 }
 
@@ -136,10 +136,10 @@ func TestDeposedDuringRound(t *testing.T) {
 	_, n = startLeaderWithVoters(t, other, other)
 	now = n.Serving.Load()
 	if err := n.ConfirmLeadership(context.Background()); err != batch.ErrRetry {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want ErrRetry", err)
 	}
 	if err := n.ConfirmLeadership(context.Background()); err != batch.ErrRetry {
-		t.Errorf("after that: %v", err)
+		t.Errorf("second read: got %v, want ErrRetry", err)
 	}
 }
 
@@ -159,15 +159,15 @@ func TestQuorumCheckCancellation(t *testing.T) {
 	go func() { waits <- n.ConfirmLeadership(context.Background()) }()
 	cancel()
 	if err := <-gaveUp; err != context.Canceled {
-		t.Errorf("a read whose time is over: %v", err)
+		t.Errorf("canceled read: got %v, want context.Canceled", err)
 	}
 	n.Halt()
 	n.reads.close()
 	if err := <-waits; err != batch.ErrRetry {
-		t.Errorf("a read that waited: %v", err)
+		t.Errorf("waiting read: got %v, want ErrRetry", err)
 	}
 	if err := n.ConfirmLeadership(context.Background()); err != batch.ErrRetry {
-		t.Errorf("a read after the end: %v", err)
+		t.Errorf("read after Halt: got %v, want ErrRetry", err)
 	}
 	n.reads.close()
 }

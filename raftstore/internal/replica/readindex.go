@@ -10,6 +10,16 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/replica/batch"
 )
 
+// The read index protocol (Raft thesis, section 6.4)
+//
+// A linearizable read must see every write that was acknowledged before the read arrived. The invariants are:
+//
+//  1. A leader serves reads only after it has applied an entry of its own term, and with it all earlier entries.
+//  2. The leader acknowledges a write only after applying it, so its applied index is a valid read index.
+//  3. After a read arrives, a quorum of voters must confirm that it is still in the leader's term. No newer leader can
+//     then have acknowledged a write before the read arrived. A follower's TermProof counts as its confirmation.
+//  4. Concurrent reads share a quorum check, but only a check that began after they arrived; see readBatch.
+
 // A ReadIndex describes the state that a linearizable read must see: the log applied up to Index, without the items
 // that have expired by Time, the leader's log time in milliseconds.
 type ReadIndex struct {

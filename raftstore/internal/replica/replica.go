@@ -174,7 +174,7 @@ func (r *Replica) raftOptions(snapshots *snapstore.Store, fail func(error)) raft
 		Drop:                  r.peers.Drop,
 		CheckSnapshotReadable: r.peers.CheckSnapshotSupport,
 		OnRollback:            r.peers.OnLogRollback,
-		Applied:               r.settings.Observer.Applied,
+		Applied:               r.settings.Observer.ObserveApply,
 		Fail:                  fail,
 		OnCandidate:           r.settings.Observer.ObserveCampaign,
 		OnLeader:              r.settings.Observer.ObserveLeaderChange,

@@ -54,11 +54,11 @@ func DefaultTiming() Timing {
 // An Observer collects statistics about a replica. Its methods may be called concurrently.
 type Observer interface {
 	ObserveBatch(operations, bytes int, waited, took time.Duration)
-	Applied(took time.Duration) // called for each group of committed entries
+	ObserveApply(took time.Duration) // called for each group of committed entries
 	ObserveQuorumCheck(took time.Duration)
 	ObserveLogWrite(bytes int, took time.Duration)
-	Flushed(took time.Duration, sessions, deletes int)
-	Dropped(expired, evicted, records int)
+	ObserveFlush(took time.Duration, sessions, deletes int)
+	ObserveDrop(expired, evicted, records int)
 	ObserveCampaign() // called when this node starts an election
 	ObserveLeaderChange(by serverid.ID)
 }

@@ -30,12 +30,12 @@ func TestProvenIndex(t *testing.T) {
 		applied, _ := n.State.Applied()
 		index, ok := n.ProvenIndex(c.v)
 		if ok != c.want || ok && index.Index < applied {
-			t.Errorf("%s: %+v, %v", name, index, ok)
+			t.Errorf("%s: got %+v, %v, want ok = %v", name, index, ok, c.want)
 		}
 	}
 	n.Serving.Store(0)
 	if _, ok := n.ProvenIndex(good); ok {
-		t.Error("a leader that does not serve yet gave a read index")
+		t.Error("got a read index from a leader that is not serving yet")
 	}
 	n.Serving.Store(term - 1)
 	if _, ok := n.ProvenIndex(TermProof{term - 1, other}); ok {
@@ -56,7 +56,7 @@ func TestParseTermProof(t *testing.T) {
 	}
 }
 
-func FuzzParseVouch(f *testing.F) {
+func FuzzParseTermProof(f *testing.F) {
 	f.Add(TermProof{3, "n1/01234567"}.Append(nil))
 	f.Add(append(TermProof{term: 3}.Append(nil), "id"...))
 	f.Add([]byte{0, 0, 0, 0, 0, 0, 0, 1, 9, 'n'})

@@ -8,7 +8,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-// admitKey admits the operations on one key, at 1 MiB per second.
+// admitKey is an Admission that admits only the operations on one key, at 1 MiB per second.
 type admitKey string
 
 func (k admitKey) Admit(op *entry.Op) bool { return string(op.ID) == string(k) }
@@ -34,7 +34,7 @@ func TestAdmittedOperationsAreRateLimited(t *testing.T) {
 			return time.Since(began)
 		}
 		if took := write("queue", nil); took > 100*time.Millisecond {
-			t.Errorf("1 MiB took %v although there is room", took)
+			t.Errorf("1 MiB took %v although the disk is not full", took)
 		}
 		b.SetDiskFull(true)
 		write("other", ErrFull)

@@ -1,11 +1,17 @@
-// Package batch gathers the operations that reach a leader into log entries.
+// Package batch implements group commit: it combines the operations that reach a leader into Raft log entries.
 //
-// Operations wait in two lanes, so that small ones don't wait for all the large ones that came before. An entry has
-// operations of one lane, in the order in which they came. Whatever arrives while earlier entries are under way goes
-// into the next one, which also waits a moment for callers that come back (comeback.go).
+// Operations wait in two FIFO queues, called lanes, so that small operations do not wait behind all earlier large
+// operations. Operations that arrive while earlier entries are in flight go into the next entry. That entry may also
+// wait briefly for the clients that were just served; see groupCommitDelay. The invariants are:
 //
-// A large entry is under way by itself. After it, small operations that have waited meanwhile go first, for as long as
-// that entry took. So a small operation waits for one large entry, and either lane has half of the time if it needs it.
+//  1. An entry holds operations from one lane, in arrival order. The operations of one Submit call are consecutive in
+//     one entry.
+//  2. At most Options.InFlight entries are in flight. While any entry is in flight, only a full entry is proposed.
+//  3. An entry from the large lane is always in flight alone.
+//  4. After a large entry, the small operations that were already queued have priority for as long as that entry took.
+//     A small operation therefore waits for about one large entry, and each lane gets half of the time if it needs it.
+//  5. Each Waiter is called exactly once, unless its proposal is withdrawn.
+//  6. Queues are bounded in count, bytes and waiting time. Excess operations are rejected and never applied.
 package batch
 
 import (
@@ -22,35 +28,37 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-// What a [Waiter] hears of operations that have no result.
+// A [Waiter] receives these errors when its operations have no results.
 var (
-	// ErrRetry means that a request was not carried out, and will not be: ask again, under the same identity.
-	ErrRetry = errors.New("not carried out here")
-	// ErrLost is an ErrRetry for a request that may have been carried out, or may still be.
-	ErrOutcomeUnknown = fmt.Errorf("%w, as far as is known", ErrRetry)
-	// ErrBusy is an ErrRetry of a request that would have to wait for very long.
-	ErrBusy = fmt.Errorf("%w: too many wait", ErrRetry)
-	// ErrFull means that a request was not carried out because disks are nearly full.
-	ErrFull = errors.New("there is no room on the disks")
+	// ErrRetry means that the request was not applied and will not be. The caller should retry with the same request
+	// ID.
+	ErrRetry = errors.New("proposal failed")
+	// ErrOutcomeUnknown means that the request may have been applied, or may still be. It matches ErrRetry, because a
+	// retry with the same request ID is safe.
+	ErrOutcomeUnknown = fmt.Errorf("%w: outcome unknown", ErrRetry)
+	// ErrBusy means that the request was rejected because it would be queued for too long. It matches ErrRetry.
+	ErrBusy = fmt.Errorf("%w: the leader's write queue is overloaded", ErrRetry)
+	// ErrFull means that the request was rejected because disks are nearly full.
+	ErrFull = errors.New("not enough free disk space")
 )
 
 const (
-	// maxLargeEntryBytes is the most bytes of an entry with large operations, unless one operation alone has more.
+	// maxLargeEntryBytes limits the size of a log entry of large operations. A single operation may exceed the limit.
 	maxLargeEntryBytes = 1 << 20
-	// maxPause is the longest turn of small operations, and the longest pause. An entry may have taken much longer
-	// because the process was stopped.
+	// maxPause caps both a rate-limit pause and the time for which small operations have priority after a large entry.
+	// Both derive from an entry's latency, which can be huge if the process was suspended.
 	maxPause = 100 * time.Millisecond
-	// noPauseAfter: there are no pauses while an operation has waited for so long. With a pause and two entries, large
-	// ones at that, it is carried out within a second.
+	// noPauseAfter disables rate-limit pauses while any operation has been queued for this long. Even after one pause
+	// and two large entries, the operation then completes within a second.
 	noPauseAfter = 500 * time.Millisecond
-	// maxPauseFactor is in times of what the entry before took.
+	// maxPauseFactor caps a rate-limit pause at this multiple of the previous entry's latency.
 	maxPauseFactor = 3
 	// maxDrainPause is the longest pause that enforces [Admission].Rate. It is well below the queue timeout.
 	maxDrainPause = 500 * time.Millisecond
 )
 
-// A Waiter hears, once, what became of its operations: the result of each, or ErrRetry, ErrBusy, ErrLost or ErrFull for
-// all of them. It must not block.
+// A Waiter is called once with the outcome of submitted operations: either one result per operation, or one of
+// ErrRetry, ErrBusy, ErrOutcomeUnknown and ErrFull for all of them. It must not block.
 type Waiter func([]entry.Result, error)
 
 // An Admission decides which operations may store data while disks are nearly full. Its methods must not block, and
@@ -62,53 +70,56 @@ type Admission interface {
 	Rate() int64
 }
 
-// Options are what [New] builds a Batcher from.
+// Options configures a [Batcher].
 type Options struct {
 	Raft      Proposer
-	Timestamp func() uint64 // of the next entry
-	Level     func() int    // of the next entry; see package level
-	// Observe is told of each entry, how long its first operation waited for it, and how long it took from then on.
+	Timestamp func() uint64 // returns the timestamp for the next entry
+	Level     func() int    // returns the cluster format level for the next entry
+	// Observe is called when an entry completes. waited is how long its first operation was queued, and took is the
+	// time from proposal to completion.
 	Observe  func(operations, bytes int, waited, took time.Duration)
-	Capacity uint64 // the most sessions, for the entries' headers; 0: no limit
-	MaxBytes uint64 // the same for their bytes
-	Limit    int    // bytes of an entry with small operations
-	InFlight int    // entries under way at a time
-	Waiting  int    // bytes of operations that may wait; 0: maxWaitingBytes
-	LogBytes int64  // the growth after which the log is cut; the entries under way stay below it
+	Capacity uint64 // the cache's limit on items, written into each entry's header; 0 means no limit
+	MaxBytes uint64 // the cache's limit on bytes, written into each entry's header; 0 means no limit
+	Limit    int    // the maximum size of an entry of small operations, in bytes
+	InFlight int    // the maximum number of entries in flight
+	Waiting  int    // the maximum bytes of queued operations; 0 selects maxWaitingBytes
+	LogBytes int64  // the log growth that triggers a snapshot; the entries in flight stay below this size
 
-	Admission Admission // nil admits nothing
+	Admission Admission // if nil, no operation may store data while disks are nearly full
 }
 
-// A Batcher gathers operations into log entries on the leader. Make one with [New]. All methods may be called at once.
+// A Batcher combines operations into Raft log entries on the leader (group commit). Create it with [New]. It is safe
+// for concurrent use.
 type Batcher struct {
 	opts Options
 
 	mu            sync.Mutex
 	small, large  lane
-	inFlight      int  // entries under way
-	largeInFlight bool // one of them is large: no other is sent
+	inFlight      int  // the number of entries proposed but not yet completed
+	largeInFlight bool // whether a large entry is in flight, which blocks all other entries
 	smallFirst    priorityWindow
-	pausedUntil   time.Time // no entry is sent until then; see Leave
+	pausedUntil   time.Time // no entry is proposed before this time; see SetRateLimit
 	delay         groupCommitDelay
 	closed        bool
 
 	diskFull  atomic.Bool
-	rateLimit atomic.Int64 // see Leave
+	rateLimit atomic.Int64 // bytes per second; 0 means no limit
 
 	kick chan struct{}
 	done chan struct{}
 	wg   sync.WaitGroup
 }
 
-// A turn is that of the small operations after a large entry: those that came before it go first until its end.
+// A priorityWindow is the period after a large log entry during which small operations go first. It applies to the
+// small operations that were queued before began.
 type priorityWindow struct{ began, ends time.Time }
 
-// A Proposer is a [raftnode.Node].
+// A Proposer appends entries to the Raft log. [raftnode.Node] implements it.
 type Proposer interface {
 	Propose(data []byte, behind ...[]byte) (wait func() ([]entry.Result, error))
 }
 
-// New starts a Batcher.
+// New starts a Batcher. Call Close to stop it.
 func New(opts Options) *Batcher {
 	maxBytes := cmp.Or(opts.Waiting, maxWaitingBytes) / 2
 	large := max(opts.Limit, min(maxLargeEntryBytes, int(opts.LogBytes)/(opts.InFlight+1)))
@@ -124,7 +135,8 @@ func New(opts Options) *Batcher {
 	return b
 }
 
-// Close ends the batcher when Raft begins to stop: everything that waits is told to retry.
+// Close rejects all queued operations with ErrRetry, and waits for the entries in flight. Call it after Raft has begun
+// to stop.
 func (b *Batcher) Close() {
 	b.mu.Lock()
 	if b.closed {
@@ -146,13 +158,13 @@ func (b *Batcher) Close() {
 	b.wg.Wait()
 }
 
-// Submit takes operations that belong into one log entry, one directly after the other. w hears of them, from another
-// goroutine or this one. ops must stay as they are until w has heard, or Withdraw has been called with the result,
-// which is nil if w has heard already.
+// Submit queues ops, to be committed consecutively in one log entry. It calls w with the outcome, possibly on the
+// calling goroutine. The returned Proposal can be passed to Withdraw; it is nil if ops were rejected and w has already
+// been called. The caller must not modify ops until w has been called or the Proposal has been withdrawn.
 func (b *Batcher) Submit(ops []entry.Op, w Waiter) *Proposal {
 	p := &Proposal{ops: ops, count: len(ops), size: sizeOf(ops), waiter: w}
 	l := &b.small
-	if p.size > fair.Large || ops[0].Kind == entry.Stage { // those of a restore always are
+	if p.size > fair.Large || ops[0].Kind == entry.Stage { // The operations of a restore always count as large.
 		l = &b.large
 	}
 	err := ErrFull
@@ -166,8 +178,8 @@ func (b *Batcher) Submit(ops []entry.Op, w Waiter) *Proposal {
 	return p
 }
 
-// Propose sees to it that a log entry is committed, an empty one unless operations wait. w, unless nil, hears when it
-// has been applied.
+// Propose ensures that a log entry is committed, even an empty entry if no operations are queued. If w is not nil, it
+// is called once the entry has been applied or has failed.
 func (b *Batcher) Propose(w Waiter) {
 	if w == nil {
 		w = func([]entry.Result, error) {}
@@ -178,7 +190,8 @@ func (b *Batcher) Propose(w Waiter) {
 	}
 }
 
-// Settle waits until the operations that were submitted before are carried out, but for large ones, or ctx ends.
+// Settle waits until all small operations that were submitted before the call have completed, or until ctx is done. It
+// does not wait for queued large operations.
 func (b *Batcher) Settle(ctx context.Context) {
 	b.mu.Lock()
 	idle := b.inFlight == 0 && b.small.First() == nil
@@ -194,7 +207,7 @@ func (b *Batcher) Settle(ctx context.Context) {
 	}
 }
 
-// join puts operations into a lane.
+// enqueue adds p to lane l, and wakes the run loop if an entry can be proposed now.
 func (b *Batcher) enqueue(l *lane, p *Proposal) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -211,8 +224,8 @@ func (b *Batcher) enqueue(l *lane, p *Proposal) error {
 	return nil
 }
 
-// Withdraw takes operations back. Their waiter hears nothing then. It is false when they have left the lane before, and
-// may be carried out.
+// Withdraw removes p from the queue, after which p's Waiter is never called. It returns false if p has already left the
+// queue, in which case p may still be applied.
 func (b *Batcher) Withdraw(p *Proposal) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -227,12 +240,13 @@ func (b *Batcher) Withdraw(p *Proposal) bool {
 // Options.Admission admits them.
 func (b *Batcher) SetDiskFull(full bool) { b.diskFull.Store(full) }
 
-// Leave has the batcher leave the nodes time for other entries than new ones: so many bytes a second are written at
-// most, 0 for as many as can be. A pause after an entry is at most maxPauseFactor times as long as the entry took, and
-// there is none while an operation has waited for long.
+// SetRateLimit caps new writes at bytesPerSecond, so that lagging followers can catch up; 0 removes the limit. The
+// limit is best effort: the pause after an entry is at most maxPauseFactor times the entry's latency, and is skipped
+// while any operation has been queued for noPauseAfter.
 func (b *Batcher) SetRateLimit(bytesPerSecond int64) { b.rateLimit.Store(bytesPerSecond) }
 
-// rest is the pause after an entry. Called with mu held.
+// rateLimitPause returns how long to pause to stay within the rate limit, after an entry of the given size in bytes
+// that completed in took. The caller must hold b.mu.
 func (b *Batcher) rateLimitPause(now time.Time, bytes int, took time.Duration) time.Duration {
 	bound := b.rateLimit.Load()
 	if bound == 0 || b.longestWait(now) >= noPauseAfter {
@@ -242,7 +256,7 @@ func (b *Batcher) rateLimitPause(now time.Time, bytes int, took time.Duration) t
 	return max(0, min(due-took, maxPauseFactor*took, maxPause))
 }
 
-// waited is how long the operation has waited that came first. Called with mu held.
+// longestWait returns how long the oldest queued operation has been waiting. The caller must hold b.mu.
 func (b *Batcher) longestWait(now time.Time) (longest time.Duration) {
 	for _, l := range []*lane{&b.small, &b.large} {
 		if p := l.First(); p != nil {
@@ -252,7 +266,7 @@ func (b *Batcher) longestWait(now time.Time) (longest time.Duration) {
 	return longest
 }
 
-// refuses reports whether one of the operations would store data for which there is no room.
+// refuses reports whether ops must be rejected because they store data while disks are nearly full.
 func (b *Batcher) refuses(ops []entry.Op) bool {
 	if !b.diskFull.Load() {
 		return false
@@ -265,7 +279,8 @@ func (b *Batcher) refuses(ops []entry.Op) bool {
 	return false
 }
 
-// drainPause returns the pause after x that keeps admitted operations within their rate limit.
+// drainPause returns how long to pause after the entry x, so that writes on a nearly full disk stay within
+// Admission.Rate.
 func (b *Batcher) drainPause(x *batch, took time.Duration) time.Duration {
 	if x.admitted == 0 || b.opts.Admission == nil {
 		return 0
@@ -281,7 +296,7 @@ func (b *Batcher) nudge() {
 	}
 }
 
-// run hands entries to Raft, a few at a time.
+// run builds log entries from the queues and proposes them to Raft, until the Batcher is closed.
 func (b *Batcher) run() {
 	defer close(b.done)
 	for range b.kick {
@@ -304,7 +319,8 @@ func (b *Batcher) run() {
 	}
 }
 
-// take makes the entry that may be sent now, if any; late are operations that have waited for too long.
+// take builds the next entry, or returns a nil x if no entry may be proposed now. late holds the proposals that were
+// dropped from the queues, which the caller must reject.
 func (b *Batcher) take() (x *batch, late []*Proposal, closed bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -325,16 +341,17 @@ func (b *Batcher) take() (x *batch, late []*Proposal, closed bool) {
 	return x, late, false
 }
 
-// next is the lane from which an entry may be sent now, nil if there is none. Beside another entry only a full one is
-// sent: an entry costs the nodes as much as dozens of operations, and small ones would take the time from each other.
-// Called with mu held.
+// next returns the lane from which an entry may be proposed now, or nil. While another entry is in flight, only a full
+// entry is proposed: each entry costs the nodes as much as dozens of operations, so small entries would slow each other
+// down. The caller must hold b.mu.
 func (b *Batcher) next(now time.Time) *lane {
 	small := b.small.First()
 	switch {
 	case b.largeInFlight, b.inFlight >= b.opts.InFlight, now.Before(b.pausedUntil):
 		return nil
-	case b.large.First() != nil && (small == nil || !small.queuedAt.Before(b.smallFirst.began) || !now.Before(b.smallFirst.ends)):
-		if b.inFlight > 0 { // Raft may send both at once, and the small ones would wait for the large one
+	case b.large.First() != nil &&
+		(small == nil || !small.queuedAt.Before(b.smallFirst.began) || !now.Before(b.smallFirst.ends)):
+		if b.inFlight > 0 { // Raft might replicate both entries together, which would delay the small operations.
 			return nil
 		}
 		return &b.large
@@ -347,13 +364,13 @@ func (b *Batcher) next(now time.Time) *lane {
 	return &b.small
 }
 
-// await tells an entry's waiters what became of it.
+// await waits for the entry x to complete, updates the scheduling state, and passes the results to x's waiters.
 func (b *Batcher) await(wait func() ([]entry.Result, error), x *batch) {
 	results, err := wait()
 	took := time.Since(x.proposed)
 	b.opts.Observe(x.count, len(x.buf), x.proposed.Sub(x.began), took)
 	b.mu.Lock()
-	now := time.Now() // no earlier: another entry may have ended since, and set the pause
+	now := time.Now() // Read the time under the lock: another entry may just have set pausedUntil.
 	b.inFlight--
 	rest := max(b.rateLimitPause(now, len(x.buf), took), b.drainPause(x, took))
 	if until := now.Add(rest); until.After(b.pausedUntil) {

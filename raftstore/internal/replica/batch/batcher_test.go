@@ -11,21 +11,22 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-// A gate carries out entries in order, each when it is let: it answers OK to each operation.
+// A gatedProposer is a fake Proposer that commits entries in order, each when the test releases it. Every operation
+// succeeds.
 type gatedProposer struct {
-	entered chan []byte   // an entry's turn has come
-	release chan struct{} // nil: always
+	entered chan []byte   // receives each entry when it is next to commit
+	release chan struct{} // each receive lets one entry commit; if nil, entries commit immediately
 	stopped chan struct{}
 
 	mu   sync.Mutex
-	last <-chan struct{} // closed when the entry proposed last has been carried out
+	last <-chan struct{} // closed when the most recently proposed entry has completed
 }
 
 func newGatedProposer(entries int) *gatedProposer {
 	return &gatedProposer{entered: make(chan []byte, entries), stopped: make(chan struct{})}
 }
 
-// Propose takes an entry.
+// Propose implements Proposer.
 func (g *gatedProposer) Propose(data []byte, _ ...[]byte) func() ([]entry.Result, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -49,13 +50,14 @@ func (g *gatedProposer) Propose(data []byte, _ ...[]byte) func() ([]entry.Result
 	}
 }
 
-// small are settings of a batcher.
+// testOptions returns Options for a Batcher that proposes to g, with at most bytes per entry and inFlight concurrent
+// entries.
 func testOptions(g *gatedProposer, bytes, inFlight int) Options {
 	return Options{Raft: g, Timestamp: func() uint64 { return 0 }, Level: func() int { return 0 }, Limit: bytes,
 		LogBytes: 1 << 20, InFlight: inFlight, Observe: func(int, int, time.Duration, time.Duration) {}}
 }
 
-// count hears what became of operations.
+// A resultCounter counts the submissions that succeed and fail.
 type resultCounter struct {
 	mu      sync.Mutex
 	ok, bad int
@@ -78,7 +80,7 @@ func (c *resultCounter) waiter() Waiter {
 
 func removeOps(id string) []entry.Op { return []entry.Op{{Kind: entry.Remove, ID: []byte(id)}} }
 
-// Whatever arrives while the entries in flight are under way goes into the next ones, none of which is over the bound.
+// TestBatchesAreBounded checks that queued operations are committed in order, in entries that respect the size limit.
 func TestBatchesAreBounded(t *testing.T) {
 	g := newGatedProposer(1000)
 	g.release = make(chan struct{})
@@ -88,12 +90,12 @@ func TestBatchesAreBounded(t *testing.T) {
 	for i := range ops {
 		b.Submit(removeOps(fmt.Sprintf("session %03d", i)), c.waiter())
 	}
-	// An operation that is over the bound by itself goes alone.
+	// An operation that exceeds the limit gets its own entry.
 	b.Submit([]entry.Op{{Kind: entry.Add, ID: []byte("big"), Data: make([]byte, 5*limit)}}, c.waiter())
 	close(g.release)
 	c.all.Wait()
 	if c.ok != ops+1 {
-		t.Errorf("%d of %d carried out", c.ok, ops+1)
+		t.Errorf("%d of %d operations succeeded", c.ok, ops+1)
 	}
 	seen, next := 0, 0
 	for seen < ops+1 {
@@ -110,7 +112,7 @@ func TestBatchesAreBounded(t *testing.T) {
 			}
 			if op.Kind == entry.Remove {
 				if want := fmt.Sprintf("session %03d", next); string(op.ID) != want {
-					t.Fatalf("%s where %s should be", op.ID, want)
+					t.Fatalf("got %s, want %s", op.ID, want)
 				}
 				next++
 			}
@@ -120,13 +122,14 @@ func TestBatchesAreBounded(t *testing.T) {
 	closeInTime(t, b)
 }
 
-// What waits is carried out when the entry before it ends, also if another entry ended a moment earlier.
+// TestEntriesEndTogether checks that a queued operation is proposed when the previous entry completes, even if another
+// entry completes at almost the same time.
 func TestEntriesEndTogether(t *testing.T) {
 	g := newGatedProposer(2)
 	g.release = make(chan struct{})
 	opts := testOptions(g, 1000, 2)
 	var b *Batcher
-	opts.Observe = func(int, int, time.Duration, time.Duration) { // as the end of the other entry does
+	opts.Observe = func(int, int, time.Duration, time.Duration) { // Simulate the completion of a concurrent entry.
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		b.pausedUntil = time.Now()
@@ -141,7 +144,7 @@ func TestEntriesEndTogether(t *testing.T) {
 	testutil.Returns(t, "the second operation", c.all.Wait)
 }
 
-// Beside an entry that is under way another is not sent before it is full.
+// TestSmallBatchesWait checks that while one entry is in flight, a second entry is proposed only once it is full.
 func TestSmallBatchesWait(t *testing.T) {
 	g := newGatedProposer(100)
 	g.release = make(chan struct{})
@@ -150,11 +153,11 @@ func TestSmallBatchesWait(t *testing.T) {
 	defer closeInTime(t, b)
 	var c resultCounter
 	b.Submit(removeOps("the first"), c.waiter())
-	<-g.entered // and stays
+	<-g.entered // The first entry is now in flight, and stays blocked.
 	b.Submit(removeOps("the second"), c.waiter())
 	b.Submit(removeOps("the third"), c.waiter())
 	if x, _, _ := b.take(); x != nil {
-		t.Fatalf("%d operations are sent beside an entry that is under way", x.count)
+		t.Fatalf("%d operations were proposed while an entry is in flight, want none", x.count)
 	}
 	n := 3
 	for ; n < limit/entry.Size(1, 0)+4; n++ {
@@ -172,11 +175,11 @@ func TestSmallBatchesWait(t *testing.T) {
 		t.Errorf("the second entry has %d operations, %v", h.Count, err)
 	}
 	if c.ok != n {
-		t.Errorf("%d of %d carried out", c.ok, n)
+		t.Errorf("%d of %d operations succeeded", c.ok, n)
 	}
 }
 
-// What waits is carried out in its order, unless it was taken back.
+// TestOrder checks that queued operations are committed in order, and that withdrawn operations are not committed.
 func TestOrder(t *testing.T) {
 	const ops = 600
 	g := newGatedProposer(ops)
@@ -187,12 +190,12 @@ func TestOrder(t *testing.T) {
 	for i := range ops {
 		waiting = append(waiting, b.Submit(removeOps(fmt.Sprintf("%060d", i)), c.waiter()))
 	}
-	<-g.entered // the first, which is under way
+	<-g.entered // Wait until the first operation is in flight.
 	withdrawn := 0
 	for i, p := range waiting {
 		if i%3 == 1 {
 			if !b.Withdraw(p) || b.Withdraw(p) {
-				t.Error("an operation that waits can be taken back, once")
+				t.Error("Withdraw of a queued operation must succeed exactly once")
 			}
 			withdrawn++
 			c.all.Done()
@@ -201,11 +204,11 @@ func TestOrder(t *testing.T) {
 	close(g.release)
 	c.all.Wait()
 	if c.bad != 0 || c.ok != ops-withdrawn {
-		t.Errorf("%d were carried out, %d were not; %d of %d were taken back", c.ok, c.bad, withdrawn, ops)
+		t.Errorf("%d operations succeeded and %d failed; %d of %d were withdrawn", c.ok, c.bad, withdrawn, ops)
 	}
 	for _, p := range waiting {
 		if b.Withdraw(p) {
-			t.Error("one that has been carried out can be taken back")
+			t.Error("Withdraw succeeded for a completed operation")
 		}
 	}
 	closeInTime(t, b)
@@ -227,7 +230,8 @@ func TestOrder(t *testing.T) {
 	}
 }
 
-// A lane that is too long is not joined, and nobody waits for ever.
+// TestLaneIsBounded checks that a lane rejects operations beyond maxWaitingOps, and drops operations that have been
+// queued for longer than queueTimeout.
 func TestLaneIsBounded(t *testing.T) {
 	b := newIdleBatcher(1 << 20)
 	var c resultCounter
@@ -236,26 +240,27 @@ func TestLaneIsBounded(t *testing.T) {
 		b.Submit(removeOps("one of many"), c.waiter())
 	}
 	if c.bad != 0 {
-		t.Errorf("%d were turned away before that", c.bad)
+		t.Errorf("%d operations were rejected below the limit", c.bad)
 	}
 	if p := b.Submit(removeOps("another"), c.waiter()); p != nil || c.bad != 1 {
-		t.Errorf("the next waits: %v, %d were turned away", p != nil, c.bad)
+		t.Errorf("beyond the limit: queued = %v, rejected = %d, want false, 1", p != nil, c.bad)
 	}
 	x, late := b.gather(&b.small, before)
 	if len(late) != 0 || x == nil {
-		t.Errorf("%d are said to have waited for too long", len(late))
+		t.Errorf("%d operations timed out, want 0", len(late))
 	}
 	none, late := b.gather(&b.small, time.Now().Add(queueTimeout+time.Second))
 	if len(late) != maxWaitingOps-x.count || none != nil || b.small.count != 0 {
-		t.Errorf("%d have waited for too long, and %d go on", len(late), b.small.count)
+		t.Errorf("%d operations timed out and %d are still queued, want all to time out", len(late), b.small.count)
 	}
 	reject(late, ErrRetry)
 	if c.bad != 1+len(late) {
-		t.Errorf("%d were turned away", c.bad)
+		t.Errorf("%d operations were rejected", c.bad)
 	}
 }
 
-// Everybody hears when the batcher is closed, whatever had become of the entries.
+// TestCloseWithEntriesInFlight checks that every waiter is called when the batcher closes, whether its operations were
+// queued or in flight.
 func TestCloseWithEntriesInFlight(t *testing.T) {
 	for range 12 {
 		g := newGatedProposer(100)
@@ -271,7 +276,7 @@ func TestCloseWithEntriesInFlight(t *testing.T) {
 		closeInTime(t, b)
 		c.all.Wait()
 		if c.ok+c.bad != 21 {
-			t.Errorf("%d heard", c.ok+c.bad)
+			t.Errorf("%d waiters were called, want 21", c.ok+c.bad)
 		}
 	}
 }
@@ -285,13 +290,13 @@ func TestClosedBatcher(t *testing.T) {
 	b.Propose(nil)
 	c.all.Wait()
 	if c.bad != 2 {
-		t.Errorf("%d were turned away, want 2", c.bad)
+		t.Errorf("%d operations were rejected, want 2", c.bad)
 	}
 	b.Close()
 }
 
-// The stamp is never less than what the state machine has seen, whatever the clock says, and goes on from there as time
-// does.
+// TestTimestampsAreMonotonic checks that entry headers carry the timestamp from Options.Timestamp, even if it is ahead
+// of the wall clock, and that timestamps never decrease.
 func TestTimestampsAreMonotonic(t *testing.T) {
 	g := newGatedProposer(10)
 	began := time.Now()
@@ -307,7 +312,7 @@ func TestTimestampsAreMonotonic(t *testing.T) {
 		l := <-g.entered
 		h, _, err := entry.ParseHeader(l)
 		if most := future + uint64(time.Since(began).Milliseconds()); err != nil || h.Stamp < last || h.Stamp > most {
-			t.Errorf("the stamp is %d, %v: want %d to %d", h.Stamp, err, last, most)
+			t.Errorf("timestamp = %d, %v, want %d to %d", h.Stamp, err, last, most)
 		}
 		if h.Capacity != 7 || h.Count != 0 {
 			t.Errorf("%+v: want a limit of 7, and no operations", h)
@@ -324,6 +329,6 @@ func closeInTime(t *testing.T, b *Batcher) {
 	select {
 	case <-done:
 	case <-time.After(time.Minute):
-		t.Fatal("close does not return")
+		t.Fatal("Close did not return")
 	}
 }

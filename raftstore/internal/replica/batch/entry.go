@@ -7,20 +7,20 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-// A batch is a log entry, with who waits for it.
+// A batch is one encoded log entry, together with the proposals that wait for its results.
 type batch struct {
 	lane     *lane
 	buf      []byte
-	count    int // of operations
-	admitted int // bytes of the operations that store data although disks are nearly full
+	count    int // the number of operations in buf
+	admitted int // the bytes of data that were admitted although disks are nearly full
 	waiting  []*Proposal
-	began    time.Time // when the first of its operations came
+	began    time.Time // when the first operation was queued
 	proposed time.Time
 }
 
-// gather makes an entry of the first operations of a lane: as many as fit, and at least one. late are those that have
-// waited for too long, or for which there is no room any more. They are not in the entry, which is nil if no others
-// wait. Called with mu held.
+// gather builds an entry from the front of lane l, with as many proposals as fit and at least one. It drops the
+// proposals that have timed out or that a nearly full disk no longer admits, and returns them in late. x is nil if no
+// other proposal was queued. The caller must hold b.mu.
 func (b *Batcher) gather(l *lane, now time.Time) (x *batch, late []*Proposal) {
 	for p := l.First(); p != nil; p = l.First() {
 		if p.count > 0 && now.Sub(p.queuedAt) > queueTimeout || b.refuses(p.ops) {
@@ -48,15 +48,16 @@ func (b *Batcher) gather(l *lane, now time.Time) (x *batch, late []*Proposal) {
 }
 
 const (
-	// minPaddedBytes is what an entry has at least that is followed by spacers.
+	// minPaddedBytes is the size from which a log entry is followed by empty padding entries; see pagePadding.
 	minPaddedBytes = 32 << 10
-	// paddingEntries is how many these are, the fewest after which bbolt begins another page.
+	// paddingEntries is the number of empty entries that follow a large entry. It is the smallest number that makes
+	// bbolt start a new page.
 	paddingEntries = 4
 )
 
-// spacers are empty entries to follow an entry of so many bytes with this header. A log in a bbolt file has up to four
-// entries in a page, however large they are, and writes the last page anew with each entry that comes. Behind a large
-// entry, empty ones are the last page, and so the large one is written once.
+// pagePadding returns the empty entries to append after an entry with the given size and header, or nil if the entry is
+// small. bbolt keeps up to four entries in a page regardless of their size, and rewrites the last page on every append.
+// The padding moves a large entry off the last page, so that it is written only once.
 func pagePadding(bytes int, h entry.Header) [][]byte {
 	if bytes < minPaddedBytes {
 		return nil
@@ -67,7 +68,7 @@ func pagePadding(bytes int, h entry.Header) [][]byte {
 	return slices.Repeat([][]byte{empty}, paddingEntries)
 }
 
-// turnAway tells the waiters of operations why they are not carried out.
+// reject calls the Waiter of each proposal in all with the error why.
 func reject(all []*Proposal, why error) {
 	for _, p := range all {
 		p.waiter(nil, why)

@@ -11,13 +11,14 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-// Small operations don't wait for all the large ones that others have sent, and are not refused because of them. The
-// large ones go on, each client's in their order, and are refused only if there are more than can be carried out.
+// TestSmallBesideLarge checks that a backlog of large operations neither delays small operations for long nor causes
+// their rejection. Large operations must still make progress, stay in order per client, and be rejected only under
+// overload.
 func TestSmallBesideLarge(t *testing.T) {
-	const lasts, each = 5 * time.Second, 30 * time.Millisecond // the time that a large entry takes
+	const lasts, each = 5 * time.Second, 30 * time.Millisecond // each is the latency of one large entry
 	for _, clients := range []int{24, 200} {
 		synctest.Test(t, func(t *testing.T) {
-			var took time.Duration // by the entry that was proposed last
+			var took time.Duration // the latency of the most recently proposed entry
 			l := &slowLeader{took: func() time.Duration { return took }}
 			last := make(map[string]uint64)
 			opts := testOptions(nil, 64<<10, 1)
@@ -34,7 +35,7 @@ func TestSmallBesideLarge(t *testing.T) {
 					ops, err = entry.NextOp(ops, &op)
 					testutil.OK(t, err)
 					if last[string(op.ID)] >= op.Counter {
-						t.Errorf("operation %d of %s is overtaken", op.Counter, op.ID)
+						t.Errorf("operation %d of %s was reordered", op.Counter, op.ID)
 					}
 					last[string(op.ID)] = op.Counter
 				}
@@ -73,7 +74,7 @@ func TestSmallBesideLarge(t *testing.T) {
 			}
 			o, can := sum(many), int(lasts/each)
 			if o.succeeded+o.late < can/2 || clients*int(each) < int(maxExpectedWait) && o.refused > 0 {
-				t.Errorf("large operations of %d clients: %+v; %d could be carried out", clients, o, can)
+				t.Errorf("large operations of %d clients: %+v; the capacity is %d entries", clients, o, can)
 			}
 		})
 	}
@@ -88,13 +89,14 @@ func sum(all []loadResult) (o loadResult) {
 	return o
 }
 
-// A restore leaves others who write their turns, and takes all of the time when nobody does.
+// TestRestoreSharesTheLog checks that a restore uses about half of the log entries while other clients write, and all
+// of them otherwise.
 func TestRestoreSharesTheLog(t *testing.T) {
 	for _, others := range []bool{true, false} {
 		const took, lasts = 10 * time.Millisecond, 2 * time.Second
 		restoring := 0
 		synctest.Test(t, func(t *testing.T) {
-			last := make(chan struct{}, 1) // holds an element while an entry is carried out
+			last := make(chan struct{}, 1) // a semaphore that lets one entry commit at a time
 			b := New(testOptions(nil, 1<<10, 2))
 			b.opts.Raft = proposerFunc(func(data []byte) func() ([]entry.Result, error) {
 				h, ops, err := entry.ParseHeader(data)
@@ -144,14 +146,15 @@ func TestRestoreSharesTheLog(t *testing.T) {
 	}
 }
 
-// After a large entry that took long, since the process was stopped, others don't wait for as long.
+// TestPriorityWindowIsBounded checks that small operations keep priority for at most maxPause, even after a large entry
+// that took an hour because the process was suspended.
 func TestPriorityWindowIsBounded(t *testing.T) {
 	b := New(testOptions(newGatedProposer(10), 1<<10, 2))
 	defer closeInTime(t, b)
 	b.await(func() ([]entry.Result, error) { return nil, nil },
 		&batch{lane: &b.large, proposed: time.Now().Add(-time.Hour)})
 	if left := time.Until(b.smallFirst.ends); left > maxPause {
-		t.Errorf("small operations go first for %v", left)
+		t.Errorf("small operations have priority for %v, want at most maxPause", left)
 	}
 }
 

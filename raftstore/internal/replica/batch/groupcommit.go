@@ -2,33 +2,34 @@ package batch
 
 import "time"
 
-// A comeback has the next entry wait for the callers of the last one.
+// groupCommitDelay briefly holds the next log entry, so that the clients just served can join it.
 //
-// Callers that write one thing after the other are back soon after they were answered. If the next entry does not wait
-// for them, they fall into two groups that take turns: each operation waits for two entries, and the nodes write twice
-// as many. Callers that are independent of each other don't come back, and a wait only delays them. So after each wait
-// in vain, twice as many entries go out without one.
+// A client that writes sequentially sends its next write soon after each response. Without the delay, such clients
+// split into two alternating groups: each write waits for two entries, and the nodes write twice as many entries.
+// Independent clients do not return like this, and the delay only slows them down. So each time a delay times out, the
+// number of entries that skip the delay doubles (exponential backoff).
 type groupCommitDelay struct {
-	wake func() // is called when a wait has been in vain
+	wake func() // called when a delay times out
 
-	want     int       // waiting operations that end the wait; 0: there is no wait
-	deadline time.Time // when it has been in vain
+	want     int       // the number of queued operations that ends the delay; 0 if no delay is active
+	deadline time.Time // when the active delay times out
 	timer    *time.Timer
-	backoff  int // entries without a wait, after the last wait in vain
-	skip     int // how many of these are still to come
+	backoff  int // how many entries skip the delay after a timeout
+	skip     int // how many more entries will skip the delay
 }
 
 const (
-	// maxGroupCommitDelay is the longest wait. A wait is no longer than the last entry took, either: then it gains nothing.
+	// maxGroupCommitDelay is the longest time for which an entry is held to collect more writes. The delay is also
+	// capped at the previous entry's latency, beyond which waiting gains nothing.
 	maxGroupCommitDelay = 5 * time.Millisecond
-	// maxDelayBackoff bounds comeback.rest.
+	// maxDelayBackoff is the maximum number of consecutive entries that skip the group commit delay.
 	maxDelayBackoff = 127
 )
 
-// expect begins a wait, unless there are to be none for now. The last entry took so long and has answered so many
-// operations, and so many others wait.
+// start begins a delay after an entry has completed, unless the delay is backing off. took is the entry's latency,
+// completed is its number of operations, and waiting is the number of operations already queued.
 func (d *groupCommitDelay) start(now time.Time, took time.Duration, completed, waiting int) {
-	want := waiting + completed - completed/8 // some are always late
+	want := waiting + completed - completed/8 // Do not wait for the slowest eighth of the clients.
 	if d.skip > 0 || completed == 0 || want == 1 {
 		d.skip = max(0, d.skip-1)
 		return
@@ -37,12 +38,13 @@ func (d *groupCommitDelay) start(now time.Time, took time.Duration, completed, w
 	d.want, d.deadline, d.timer = want, now.Add(delay), time.AfterFunc(delay, d.wake)
 }
 
-// holds tells whether so many operations are to wait for more.
+// holds reports whether the next entry should still be delayed, given that waiting operations are queued.
 func (d *groupCommitDelay) holds(now time.Time, waiting int) bool {
 	return waiting < d.want && now.Before(d.deadline)
 }
 
-// end ends the wait, if there is one: an entry goes out.
+// end is called when an entry is proposed. It stops the active delay, if any, and adjusts the backoff according to
+// whether the delay timed out.
 func (d *groupCommitDelay) end(now time.Time) {
 	if d.want == 0 {
 		return

@@ -11,10 +11,11 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-// entryTime is what an entry takes in these tests, on a clock that is not real.
+// entryTime is the latency of one log entry in these tests, on the fake clock.
 const entryTime = 4 * time.Millisecond
 
-// averageWrite has callers write, and tells how long a write took on average, in times of an entry's.
+// averageWrite runs the workload callers against a Batcher, and returns the average write latency as a multiple of
+// entryTime.
 func averageWrite(t *testing.T, callers func(wg *sync.WaitGroup, write func())) float64 {
 	var writes, took atomic.Int64
 	synctest.Test(t, func(t *testing.T) {
@@ -37,7 +38,8 @@ func averageWrite(t *testing.T, callers func(wg *sync.WaitGroup, write func())) 
 	return float64(took.Load()) / float64(writes.Load()) / float64(entryTime)
 }
 
-// Callers that write one thing after the other share entries. If they took turns, each write would take 1.9 entries.
+// TestClosedLoopClientsShareEntries checks that clients that write sequentially share log entries. If they split into
+// two alternating groups, each write would take 1.9 times the latency of an entry.
 func TestClosedLoopClientsShareEntries(t *testing.T) {
 	for callers, most := range map[int]float64{1: 1, 2: 1.1, 7: 1.1, 64: 1.25} {
 		got := averageWrite(t, func(wg *sync.WaitGroup, write func()) {
@@ -57,8 +59,9 @@ func TestClosedLoopClientsShareEntries(t *testing.T) {
 	}
 }
 
-// Callers that come at random lose next to nothing. Without any wait a write would take its own entry, and half of
-// another if one is under way: at a rate of r for each entry's time, that is so for the part r/(r+e^-r) of the time.
+// TestOpenLoopClientsAreNotDelayed checks that the group commit delay adds at most 5% latency for clients that arrive
+// at random. Without any delay, a write waits for its own entry, plus half an entry if another entry is in flight. At r
+// arrivals per entry time, an entry is in flight for the fraction r/(r+e^-r) of the time.
 func TestOpenLoopClientsAreNotDelayed(t *testing.T) {
 	for rate, without := range map[float64]float64{0.1: 1.05, 0.5: 1.226, 1: 1.366, 3: 1.492, 30: 1.5} {
 		got := averageWrite(t, func(wg *sync.WaitGroup, write func()) {
@@ -69,7 +72,7 @@ func TestOpenLoopClientsAreNotDelayed(t *testing.T) {
 			}
 		})
 		if got > 1.05*without {
-			t.Errorf("%v for each entry: a write takes %.3f entries, and would take %.3f", rate, got, without)
+			t.Errorf("%v writes per entry: a write takes %.3f entries, want about %.3f", rate, got, without)
 		}
 	}
 }

@@ -9,41 +9,42 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-// Bounds of a lane. Nothing else on this node bounds the operations that other nodes forward; each of those nodes
-// bounds its own.
+// Limits on queued operations. Nothing else on the leader limits the operations that followers forward; each follower
+// limits only its own.
 const (
 	maxWaitingOps   = 1 << 17
-	maxWaitingBytes = 256 << 20 // of both lanes, unless Options.Waiting is given
+	maxWaitingBytes = 256 << 20 // the default total for both lanes; see Options.Waiting
 )
 
-// queueTimeout is how long an operation waits. Operations of this node's clients are taken back at their deadline; a
-// node that has forwarded an operation can't take it back, and has given up by then.
+// queueTimeout is how long an operation may stay queued before it is rejected. Local clients withdraw their operations
+// at their own deadline. A follower cannot withdraw an operation that it has forwarded, but has given up by this time.
 const queueTimeout = 2 * time.Second
 
-// Queued are operations that wait, and belong into one log entry. They stay their owner's until they have left the
-// lane.
+// A Proposal is a group of queued operations that must go into the same log entry. The Batcher does not copy the
+// operations while they are queued.
 type Proposal struct {
-	ops      []entry.Op // nil when they have left
-	count    int        // of ops; 0: w waits for an entry as such
-	size     int        // the most that ops add to an entry
+	ops      []entry.Op // nil after the proposal has left the queue
+	count    int        // len(ops); 0 if the waiter only needs some entry to commit
+	size     int        // an upper bound on the encoded size of ops
 	waiter   Waiter
 	queuedAt time.Time
-	lane     *lane // nil: they have left
+	lane     *lane // the queue that holds the proposal, or nil after it has left
 
 	ilist.Links[Proposal]
 }
 
-// A lane has the operations that wait for a log entry, in the order in which they came.
+// A lane is a FIFO queue of proposals that wait for a log entry. A Batcher has one lane for small operations and one
+// for large operations.
 type lane struct {
 	ilist.List[Proposal, *Proposal]
-	limit    int // bytes of an entry
-	maxBytes int // bytes that may wait
-	count    int // of those that wait
-	bytes    int // of those that wait
+	limit    int // the maximum size of a log entry from this lane, in bytes
+	maxBytes int // the maximum total size of the queued operations
+	count    int // the number of queued operations
+	bytes    int // the total size of the queued operations
 	latency  latencyEWMA
 }
 
-// sizeOf is an upper bound of what operations add to an entry.
+// sizeOf returns an upper bound on the encoded size of ops, in bytes.
 func sizeOf(ops []entry.Op) (n int) {
 	for i := range ops {
 		n += entry.Size(len(ops[i].ID), len(ops[i].Data))
@@ -51,10 +52,10 @@ func sizeOf(ops []entry.Op) (n int) {
 	return n
 }
 
-// join puts operations at the end, unless they would wait for too long, or too many wait.
+// enqueue appends p to the lane. It returns ErrBusy if the expected wait is too long, and ErrRetry if the lane is full.
 func (l *lane) enqueue(p *Proposal) error {
 	switch {
-	case p.count == 0: // an entry that must be, to lead for example
+	case p.count == 0: // Always accept an empty proposal: a new leader, for example, must commit an entry.
 	case l.busy():
 		return ErrBusy
 	case l.count+p.count > maxWaitingOps || l.bytes+p.size > l.maxBytes:
@@ -67,7 +68,7 @@ func (l *lane) enqueue(p *Proposal) error {
 	return nil
 }
 
-// leave takes operations out.
+// dequeue removes p from the lane.
 func (l *lane) dequeue(p *Proposal) {
 	l.Remove(p)
 	l.count -= p.count
@@ -75,27 +76,28 @@ func (l *lane) dequeue(p *Proposal) {
 	p.lane, p.ops = nil, nil
 }
 
-// maxExpectedWait is how long an operation may have to wait, as far as can be told. In fact it may wait for longer: an
-// estimate that is a little short would have every answer come too late.
+// maxExpectedWait is the estimated queueing time above which new operations are rejected. It leaves a margin below
+// queueTimeout, because otherwise a slightly low estimate would make every response late.
 const maxExpectedWait = queueTimeout / 4 * 3
 
-// busy tells whether an operation that comes now would wait for too long. Entries are counted, not bytes: a small one
-// takes almost as long as one that is full.
+// busy reports whether a new operation would be expected to wait longer than maxExpectedWait. The estimate is per entry
+// rather than per byte, because a small entry takes almost as long as a full entry.
 func (l *lane) busy() bool {
 	return time.Duration(l.bytes/l.limit)*l.latency.average > maxExpectedWait
 }
 
-// A pace is how quickly the entries of a lane are carried out.
+// A latencyEWMA is an exponentially weighted moving average of the time that a lane needs per log entry.
 type latencyEWMA struct {
-	average time.Duration // from one entry to the next, while others wait
-	last    time.Time     // when one was carried out last
+	average time.Duration // the average time between completed entries while the lane is busy
+	last    time.Time     // when the last entry completed
 }
 
-// One measurement counts as 4 times the average at most, or as 4 times minLatency if that is more.
+// minLatency lets the latency average grow from zero: each sample is capped at 4 times the larger of the average and
+// minLatency.
 const minLatency = time.Millisecond
 
-// done notes that an entry has been carried out whose first operation came at began. One slow write means little,
-// however slow it was: only several in a row do.
+// observe adds a sample for an entry that completed at now, and whose first operation was queued at began. Samples are
+// capped, so that one slow write barely moves the average; only a series of slow writes does.
 func (e *latencyEWMA) observe(began, now time.Time) {
 	if began.Before(e.last) {
 		began = e.last
@@ -105,8 +107,9 @@ func (e *latencyEWMA) observe(began, now time.Time) {
 	e.average += (took - e.average) / 32
 }
 
-// Hopeless tells whether err says that a request would wait past its deadline. It is refused at once then: its client
-// can go on without the cache, and those that have waited get their answers in time.
+// ShouldShed reports whether a request that failed with err should be rejected instead of retried (load shedding). That
+// is the case if the queue is overloaded and ctx would expire during the wait. The client can then continue without the
+// cache, and the queued requests still complete in time.
 func ShouldShed(ctx context.Context, err error) bool {
 	deadline, ok := ctx.Deadline()
 	return errors.Is(err, ErrBusy) && ok && time.Until(deadline) <= queueTimeout

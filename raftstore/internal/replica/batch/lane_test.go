@@ -13,27 +13,28 @@ import (
 func TestLatencyEWMA(t *testing.T) {
 	var p latencyEWMA
 	now := time.Now()
-	for range 100 { // two under way at a time, one carried out every 10 ms
+	for range 100 { // Two entries are in flight at a time, and one completes every 10 ms.
 		now = now.Add(10 * time.Millisecond)
 		p.observe(now.Add(-20*time.Millisecond), now)
 	}
 	if p.average < 9*time.Millisecond || p.average > 11*time.Millisecond {
-		t.Errorf("an entry every %v, want 10 ms", p.average)
+		t.Errorf("average = %v, want 10 ms", p.average)
 	}
-	now = now.Add(time.Hour) // without any
+	now = now.Add(time.Hour) // an idle hour
 	p.observe(now.Add(-10*time.Millisecond), now)
 	if p.average > 11*time.Millisecond {
-		t.Errorf("after an hour without entries, one every %v", p.average)
+		t.Errorf("average after an idle hour = %v, want 10 ms", p.average)
 	}
 }
 
-// idle is a Batcher that sends nothing.
+// newIdleBatcher returns a Batcher that queues operations but never proposes an entry.
 func newIdleBatcher(limit int) *Batcher {
 	l := lane{limit: limit, maxBytes: maxWaitingBytes / 2}
 	return &Batcher{small: l, large: l, largeInFlight: true, kick: make(chan struct{}, 1)}
 }
 
-// What would wait for too long is refused at once; what was there before keeps its place.
+// TestBusyIsRefused checks that an operation is rejected immediately with ErrBusy if its expected wait is too long, and
+// that queued operations and the other lane are unaffected.
 func TestBusyIsRefused(t *testing.T) {
 	const entries = 10
 	one := removeOps("a session")
@@ -52,7 +53,7 @@ func TestBusyIsRefused(t *testing.T) {
 			t.Errorf("an entry every %v: the first is refused behind %d operations", each, b.small.count)
 		}
 		if b.Submit(addOps("a large one", 2*fair.Large), func([]entry.Result, error) {}) == nil {
-			t.Errorf("a large operation is refused for what the small ones wait for")
+			t.Errorf("a large operation was rejected because the small lane is busy")
 		}
 	}
 }
@@ -63,10 +64,10 @@ func TestShouldShed(t *testing.T) {
 	later, cancel := context.WithTimeout(t.Context(), time.Hour)
 	defer cancel()
 	if !ShouldShed(soon, ErrBusy) || ShouldShed(soon, ErrRetry) {
-		t.Error("a request that would wait past its deadline is refused, and no other")
+		t.Error("a request with a near deadline must be shed after ErrBusy, but not after ErrRetry")
 	}
 	if ShouldShed(later, ErrBusy) || !errors.Is(ErrBusy, ErrRetry) {
-		t.Error("a request that has time to wait is not asked again")
+		t.Error("a request with a distant deadline must be retried after ErrBusy")
 	}
 }
 
@@ -74,41 +75,43 @@ func addOps(id string, bytes int) []entry.Op {
 	return []entry.Op{{Kind: entry.Add, ID: []byte(id), Data: make([]byte, bytes)}}
 }
 
-// full lets operations wait until one is turned away, and returns the others.
+// fillLane submits ops repeatedly until the lane rejects them, and returns the queued proposals.
 func fillLane(t *testing.T, b *Batcher, ops []entry.Op) (waiting []*Proposal) {
 	t.Helper()
 	for range maxWaitingOps + 1 {
-		turnedAway := false
-		p := b.Submit(ops, func(_ []entry.Result, err error) { turnedAway = err == ErrRetry })
-		if (p == nil) != turnedAway {
-			t.Fatalf("waits: %v, turned away: %v", p != nil, turnedAway)
+		rejected := false
+		p := b.Submit(ops, func(_ []entry.Result, err error) { rejected = err == ErrRetry })
+		if (p == nil) != rejected {
+			t.Fatalf("queued = %v, rejected = %v, want exactly one", p != nil, rejected)
 		}
-		if turnedAway {
+		if rejected {
 			return waiting
 		}
 		waiting = append(waiting, p)
 	}
-	t.Fatal("nothing is turned away")
+	t.Fatal("the lane never rejected an operation")
 	return nil
 }
 
-// The lanes are bounded in bytes too: with large sessions they would have many gigabytes else. What leaves makes room.
+// TestLaneIsBoundedInBytes checks that each lane limits the bytes it queues, and that withdrawn operations free their
+// share. A limit on the count alone would let large values use many gigabytes.
 func TestLaneIsBoundedInBytes(t *testing.T) {
 	b := newIdleBatcher(1 << 20)
 	var held, want int
-	for _, ops := range [][]entry.Op{addOps("large", 32<<10), addOps("small", 2<<10)} { // one array for all of them
+	// All submissions share one data buffer, to save memory.
+	for _, ops := range [][]entry.Op{addOps("large", 32<<10), addOps("small", 2<<10)} {
 		waiting := fillLane(t, b, ops)
 		held += len(waiting) * len(ops[0].Data)
 		if want += maxWaitingBytes / 2; held > want || held < want-want/32 {
-			t.Errorf("%d bytes wait, want %d", held, want)
+			t.Errorf("%d bytes are queued, want %d", held, want)
 		}
 		for _, p := range waiting[:len(waiting)/2] {
 			if !b.Withdraw(p) {
-				t.Fatal("an operation that waits can't be taken back")
+				t.Fatal("Withdraw failed for a queued operation")
 			}
 		}
 		if again := fillLane(t, b, ops); len(again) < len(waiting)/2 || len(again) > len(waiting)/2+1 {
-			t.Errorf("%d of %d were taken back, and %d found room", len(waiting)/2, len(waiting), len(again))
+			t.Errorf("withdrew %d of %d operations, then %d more fit", len(waiting)/2, len(waiting), len(again))
 		}
 	}
 	for _, l := range []*lane{&b.small, &b.large} {

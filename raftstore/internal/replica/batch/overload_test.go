@@ -9,11 +9,11 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-// A slowLeader carries out one entry after the other.
+// A slowLeader is a fake Proposer that commits entries one at a time, each after a delay.
 type slowLeader struct {
 	last   <-chan struct{}
-	took   func() time.Duration // how long the next entry takes
-	maxOps int                  // operations of an entry
+	took   func() time.Duration // returns the latency of the next entry
+	maxOps int                  // the largest number of operations seen in one entry
 }
 
 func (l *slowLeader) Propose(data []byte, _ ...[]byte) func() ([]entry.Result, error) {
@@ -31,14 +31,15 @@ func (l *slowLeader) Propose(data []byte, _ ...[]byte) func() ([]entry.Result, e
 	}
 }
 
-// An outcome is what became of a load.
+// A loadResult counts the operations of a load test by their outcome.
 type loadResult struct {
 	sent, succeeded, refused, late int
 }
 
-// load sends operations of clients that wait for two seconds each, one after the other at the same intervals.
+// runLoad submits one operation per interval every, for the duration lasts, and counts the outcomes. Each simulated
+// client gives up after queueTimeout.
 func runLoad(t *testing.T, l *slowLeader, opts Options, every, lasts time.Duration) (o loadResult) {
-	var mu sync.Mutex // o's
+	var mu sync.Mutex // guards o
 	synctest.Test(t, func(t *testing.T) {
 		opts.Raft = l
 		b := New(opts)
@@ -76,21 +77,21 @@ func runLoad(t *testing.T, l *slowLeader, opts Options, every, lasts time.Durati
 	return o
 }
 
-// A leader that is asked for more than it can carry out carries out as much as it can, in time, and refuses the rest at
-// once.
+// TestOverload checks that an overloaded leader keeps committing at nearly its full rate, and rejects the excess
+// operations immediately.
 func TestOverload(t *testing.T) {
 	const each, lasts = 20 * time.Millisecond, 5 * time.Second
 	for _, every := range []time.Duration{time.Millisecond, 100 * time.Microsecond} {
 		l := &slowLeader{took: func() time.Duration { return each }}
 		o := runLoad(t, l, testOptions(nil, 500, 2), every, lasts)
 		can := int(lasts/each) * l.maxOps
-		if o.succeeded < can*9/10 || o.refused == 0 { // some are late until the leader knows its pace
-			t.Errorf("an operation every %v: %+v; it can do %d", every, o, can)
+		if o.succeeded < can*9/10 || o.refused == 0 { // Some operations time out before the latency estimate converges.
+			t.Errorf("an operation every %v: %+v, want about %d successes", every, o, can)
 		}
 	}
 }
 
-// A leader that could do a little more refuses nobody because one write took long.
+// TestOneSlowWrite checks that a leader just below its capacity sheds no load because of an occasional slow entry.
 func TestOneSlowWrite(t *testing.T) {
 	n := 0
 	l := &slowLeader{took: func() time.Duration {
@@ -100,6 +101,6 @@ func TestOneSlowWrite(t *testing.T) {
 		return 20 * time.Millisecond
 	}}
 	if o := runLoad(t, l, testOptions(nil, 500, 2), 4*time.Millisecond, 30*time.Second); o.succeeded != o.sent {
-		t.Errorf("%+v: all could have been answered", o)
+		t.Errorf("got %+v, want all operations to succeed", o)
 	}
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltlog"
 )
 
-// With its spacers, a large entry is written to a bbolt log once, and a little more; without them several times.
+// TestLargeEntriesAreWrittenOnce checks that a bbolt log writes a large entry about once if padding entries follow it,
+// and at least three times otherwise.
 func TestLargeEntriesAreWrittenOnce(t *testing.T) {
 	const entries, size = 30, 4 * minPaddedBytes
 	written := func(behind [][]byte) float64 {
@@ -32,17 +33,18 @@ func TestLargeEntriesAreWrittenOnce(t *testing.T) {
 		return float64(after.TxStats.GetPageAlloc()-before.TxStats.GetPageAlloc()) / (entries * size)
 	}
 	if n := written(pagePadding(size, entry.Header{})); n > 1.3 {
-		t.Errorf("with spacers %.1f times", n)
+		t.Errorf("with padding, entries were written %.1f times, want at most 1.3", n)
 	}
 	if n := written(nil); n < 3 {
-		t.Errorf("without them %.1f times: are they needed?", n)
+		t.Errorf("without padding, entries were written only %.1f times; is padding still needed?", n)
 	}
 }
 
-// Spacers are entries that change nothing, and follow large entries alone.
+// TestPagePadding checks that only large entries get padding entries, and that a padding entry has the same header but
+// no operations.
 func TestPagePadding(t *testing.T) {
 	if s := pagePadding(minPaddedBytes-1, entry.Header{}); s != nil {
-		t.Errorf("%d behind a small entry", len(s))
+		t.Errorf("got %d padding entries after a small entry, want 0", len(s))
 	}
 	want := entry.Header{Stamp: 77, Capacity: 5, Bytes: 6, Version: 9}
 	with := want

@@ -9,8 +9,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-// While the nodes are to have time for other entries, new ones take as much as they may, or a quarter of the time, and
-// no operation waits for long.
+// TestRateLimit checks that SetRateLimit throttles writes to about the limit, but never below about a quarter of full
+// speed, and that no operation waits for more than a second.
 func TestRateLimit(t *testing.T) {
 	const size, lasts = 32 << 10, 2 * time.Second
 	run := func(clients int, pace int64) (bytes int64, longest time.Duration) {
@@ -44,10 +44,10 @@ func TestRateLimit(t *testing.T) {
 	}
 	most, _ := run(8, 0)
 	if got, _ := run(8, most/2); got < most/3 || got > most*2/3 {
-		t.Errorf("%d bytes a second, of %d that may be half", got, most)
+		t.Errorf("got %d bytes per second, want about half of %d", got, most)
 	}
 	if got, _ := run(8, 1); got < most/5 || got > most/2 {
-		t.Errorf("%d bytes a second in a quarter of the time, of %d", got, most)
+		t.Errorf("got %d bytes per second at the lowest limit, want about a quarter of %d", got, most)
 	}
 	if _, longest := run(500, 1); longest > time.Second {
 		t.Errorf("an operation waited for %v", longest)

@@ -11,7 +11,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// reserve acquires or releases a reservation. It reports false if names have no reservation marker.
+// reserve acquires or releases a reservation if names include a reservation marker, and reports whether they did.
 func (t *Turns) reserve(ctx context.Context, names []state.Name) bool {
 	marked, granted := t.reservations.Request(ctx, func(yield func(reservation.Name) bool) {
 		for _, n := range names {
@@ -38,7 +38,8 @@ func (t *Turns) Delay(ops []entry.Op) *reservation.Delay {
 	return t.reservations.Delay(slices.Values(names))
 }
 
-// changedKeySets returns the virtual records of the key sets that ops would change if they were applied now.
+// changedKeySets returns the name of the key set of each database in which ops would create or delete a key. A key set
+// is a virtual record that stands for all keys of a database.
 func (t *Turns) changedKeySets(ops []entry.Op) (names []reservation.Name) {
 	var changed [wire.Databases]bool
 	note := func(do wire.Do, db uint8, key []byte) {

@@ -1,14 +1,18 @@
-// Package contention lets nodes that change the same records do so one after the other.
+// Package contention gives nodes fair access to records that several nodes update concurrently.
 //
-// Who changes a record reads it, and has the change made on condition that the record is as it was read. When clients
-// of several nodes do so with one record, those of the leader are quicker, and the others would hardly ever get
-// through. So whoever was too late says with the next read that a change follows (store.ToChange). The leader answers
-// such reads in the order in which they came, each when the change that follows the one before has been made.
+// Updates use optimistic concurrency control: a node reads a record, and then writes it on the condition that its
+// version has not changed. On a contended record, the leader's own clients are faster and would almost always win. So a
+// node that has lost a race flags its next read with store.ToChange, which requests a turn: a short lease on the keys,
+// granted by the leader. The invariants are:
 //
-// A turn is short, and writes without a condition ignore it. A transaction for which that is not enough asks for a
-// reservation (package reservation), which the leader also keeps here.
+//  1. Turns on a key are granted in the order of their requests. The leader responds to the read when its turn begins.
+//  2. A turn covers all of its keys at once, so turns cannot deadlock.
+//  3. A turn ends when its owner's write has been applied, or when its lease expires.
+//  4. Conditional writes from other nodes wait until the turn ends. Unconditional writes ignore turns.
+//  5. Turns affect only timing; the version conditions ensure correctness. A turn may therefore end early or be lost.
 //
-// Turns decide who is quick, not who is right: the conditions do that. So a turn may end early or be forgotten.
+// A transaction that keeps losing despite turns requests a reservation, which delays all other writes (see package
+// reservation). The leader keeps the reservations here too.
 package contention
 
 import (
@@ -28,31 +32,33 @@ import (
 )
 
 const (
-	// turnLease is how long a node has a turn whose change does not come.
+	// turnLease is how long a node may hold its turn on a key before its write arrives at the leader.
 	turnLease = 20 * time.Millisecond
-	// commitLease is how long the turn lasts at most when the change has come.
+	// commitLease is how long a node's turn on a key is extended when its write arrives, so that the write can commit.
 	commitLease = 10 * turnLease
-	// turnWaitTimeout is how long a read waits for its turn at most.
+	// turnWaitTimeout is how long a read waits for its turn on a key before it proceeds without the turn.
 	turnWaitTimeout = time.Second
-	// maxTurns bounds the records for which reads wait, or have their turn. With more, others get no turn.
+	// maxTurns limits the total number of keys in active and waiting turns. Beyond the limit, reads proceed without a
+	// turn.
 	maxTurns = 1 << 16
 )
 
-// Turns are those that a leader gives. The zero value is ready.
+// Turns is the leader's table of turns, which are short leases on keys. It is safe for concurrent use, and the zero
+// value is ready to use.
 type Turns struct {
-	// Settle, if not nil, waits until the changes that have come are carried out. A turn that follows no other begins
-	// with that: otherwise a change that came before, without a turn, could come between its read and its change.
+	// Settle, if not nil, waits until all submitted writes have been applied. A turn that did not have to queue calls
+	// Settle first. Otherwise an earlier write without a turn could be applied between the owner's read and its write.
 	Settle func(context.Context)
 	// Exists, if not nil, reports whether a record exists. Without it, reserving a key set does not delay the writes
 	// that create or delete keys.
 	Exists func(in state.Space, key []byte) bool
 
-	count atomic.Int64 // of records in lines
+	count atomic.Int64 // the total length of all queues
 
 	reservations reservation.Table
 
 	mu     sync.Mutex
-	queues map[recordName][]*turn // the first one may have its turn
+	queues map[recordName][]*turn // the turns on each record, in request order; only the first can be active
 }
 
 type recordName struct {
@@ -60,20 +66,21 @@ type recordName struct {
 	key string
 }
 
-// A turn is for several records at once: so nobody has some of them and waits for others.
+// A turn is one node's short lease on a set of records. It becomes active on all of its records at once, which prevents
+// deadlocks.
 type turn struct {
 	owner        serverid.ID
 	names        []recordName
-	atHead       int           // of the lines of its names, in which it is the first
-	needsSettle  bool          // it follows no other, and changes that have come are waited for
-	begun        chan struct{} // closed when it is the first in all
-	timer        *time.Timer   // ends it; nil before it begins
-	writeArrived bool          // the change has, for which it lasts longer
-	done         chan struct{} // closed when it has ended
+	atHead       int           // the number of queues in which this turn is first
+	needsSettle  bool          // whether the turn began without queuing, so that Take must call Settle
+	begun        chan struct{} // closed when the turn becomes active
+	timer        *time.Timer   // ends the turn when its lease expires; nil until the turn is active
+	writeArrived bool          // whether the owner's write has arrived and extended the lease
+	done         chan struct{} // closed when the turn has ended
 }
 
-// Take waits until it is a node's turn to change these records. If names include a reservation marker, Take acquires or
-// releases that reservation instead.
+// Take blocks until the node by holds a turn (a short lease) on the named records, ctx is done, or turnWaitTimeout has
+// passed. If names include a reservation marker, Take acquires or releases that reservation instead.
 func (t *Turns) Take(ctx context.Context, by serverid.ID, names []state.Name) {
 	if t.reserve(ctx, names) {
 		return
@@ -100,14 +107,15 @@ func (t *Turns) Take(ctx context.Context, by serverid.ID, names []state.Name) {
 	}
 }
 
-// lasts has a turn that has begun, and is not over, last for so long from now on. Called with mu held.
+// resetLease makes the active turn t expire after d, unless it has already ended. The caller must hold Turns.mu.
 func (t *turn) resetLease(d time.Duration) {
 	if t.timer.Stop() {
 		t.timer.Reset(d)
 	}
 }
 
-// join puts a turn into the lines of its records. It returns nil if there are too many.
+// enqueue creates a turn for the node by, and appends it to the queue of each named record. It returns nil if that
+// would exceed maxTurns.
 func (t *Turns) enqueue(by serverid.ID, names []state.Name) *turn {
 	mine := &turn{owner: by, begun: make(chan struct{}), done: make(chan struct{})}
 	for _, n := range names {
@@ -137,7 +145,7 @@ func (t *Turns) enqueue(by serverid.ID, names []state.Name) *turn {
 	return mine
 }
 
-// begin begins a turn that is the first in all its lines. Called with mu held.
+// begin activates x and starts its lease, if x is first in all of its queues. The caller must hold t.mu.
 func (t *Turns) begin(x *turn) {
 	if x.atHead == len(x.names) && x.timer == nil {
 		close(x.begun)
@@ -145,7 +153,7 @@ func (t *Turns) begin(x *turn) {
 	}
 }
 
-// end ends a turn, whether or not it has begun. It may be called twice.
+// end removes x from its queues, whether it is active or waiting, and activates the next turns. It is idempotent.
 func (t *Turns) end(x *turn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -179,9 +187,12 @@ func (t *Turns) endLocked(x *turn) {
 	}
 }
 
-// Others is called for changes that have come. It is closed when the turn of another node for what they are about is
-// over; nil if there is none. A change that depends on what a record is like waits for that, and most likely comes too
-// late then: if it went first, so would the change of the node whose turn it is.
+// BlockingTurn is called when the writes ops arrive from the node by. If a conditional write touches a record on which
+// another node holds a turn (a short lease), BlockingTurn returns a channel that is closed when that turn ends.
+// Otherwise it returns nil. It also extends the turns that by holds on the records.
+//
+// A write that waits will probably fail its version check. If it went first, the write of the turn's owner would fail
+// instead.
 func (t *Turns) BlockingTurn(by serverid.ID, ops []entry.Op) (over <-chan struct{}) {
 	if t.count.Load() == 0 {
 		return nil
@@ -192,7 +203,8 @@ func (t *Turns) BlockingTurn(by serverid.ID, ops []entry.Op) (over <-chan struct
 		queue := t.queues[n]
 		switch {
 		case len(queue) == 0 || queue[0].timer == nil:
-		case queue[0].owner == by && !queue[0].writeArrived: // once: the turn ends also if no change is ever carried out
+		// Extend only once, so that the turn ends even if no write ever commits.
+		case queue[0].owner == by && !queue[0].writeArrived:
 			queue[0].writeArrived = true
 			queue[0].resetLease(commitLease)
 		case queue[0].owner == by:
@@ -203,7 +215,7 @@ func (t *Turns) BlockingTurn(by serverid.ID, ops []entry.Op) (over <-chan struct
 	return nil
 }
 
-// Wrote ends the turns that a node has had for what it has written now.
+// Release ends the turns (short leases) that the node by holds on the records in ops. Call it when ops have completed.
 func (t *Turns) Release(by serverid.ID, ops []entry.Op) {
 	if t.count.Load() == 0 {
 		return
@@ -217,7 +229,7 @@ func (t *Turns) Release(by serverid.ID, ops []entry.Op) {
 	}
 }
 
-// recordsOf gives the records that operations are about, and the conditions.
+// recordsOf returns an iterator over the records that ops touch, each with its write condition.
 func recordsOf(ops []entry.Op) iter.Seq2[recordName, wire.Condition] {
 	return func(yield func(recordName, wire.Condition) bool) {
 		for i := range ops {

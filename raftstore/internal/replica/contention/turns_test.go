@@ -29,7 +29,7 @@ func TestTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var x Turns
 		var mu sync.Mutex
-		got := make(map[serverid.ID]time.Duration) // when each got its turn
+		got := make(map[serverid.ID]time.Duration) // when each node's Take returned
 		has := func() map[serverid.ID]time.Duration {
 			synctest.Wait()
 			mu.Lock()
@@ -56,17 +56,19 @@ func TestTurns(t *testing.T) {
 			t.Fatalf("turns %v, %d records", has(), x.count.Load())
 		}
 		leave()
-		if x.BlockingTurn("b", putIf("2", wire.IfVersion)) == nil || x.BlockingTurn("b", putIf("2", wire.Always)) != nil ||
-			x.BlockingTurn("a", putIf("2", wire.IfVersion)) != nil || x.BlockingTurn("a", putIf("5", wire.IfVersion)) != nil {
-			t.Error("a change waits, or does not, for the wrong turn")
+		if x.BlockingTurn("b", putIf("2", wire.IfVersion)) == nil ||
+			x.BlockingTurn("b", putIf("2", wire.Always)) != nil ||
+			x.BlockingTurn("a", putIf("2", wire.IfVersion)) != nil ||
+			x.BlockingTurn("a", putIf("5", wire.IfVersion)) != nil {
+			t.Error("only a conditional write must wait, and only for another node's turn")
 		}
 		time.Sleep(turnLease / 2)
-		x.Release("b", putIf("2", wire.IfVersion)) // out of turn
+		x.Release("b", putIf("2", wire.IfVersion)) // b does not hold the turn
 		if len(has()) != 3 {
-			t.Errorf("somebody else has ended a turn: %v", has())
+			t.Errorf("a node released a turn that it did not hold: %v", has())
 		}
 		over := x.BlockingTurn("c", putIf("1", wire.IfVersion))
-		x.Release("a", putIf("1", wire.IfVersion)) // which is all that a changes
+		x.Release("a", putIf("1", wire.IfVersion)) // writing one key releases a's whole turn
 		<-over
 		if has()["b"] != turnLease/2 || has()["c"] != turnLease/2 {
 			t.Errorf("after the first change: %v", has())
@@ -74,17 +76,17 @@ func TestTurns(t *testing.T) {
 		take(t.Context(), "e", "1", "2", "3", "4")
 		time.Sleep(2 * turnLease)
 		if has()["e"] != turnLease/2*3 {
-			t.Errorf("nobody changes anything: %v", has())
+			t.Errorf("after the leases expired: %v", has())
 		}
 		time.Sleep(turnLease)
 		if x.count.Load() != 0 || len(x.queues) != 0 {
-			t.Errorf("%d records are left in %d lines", x.count.Load(), len(x.queues))
+			t.Errorf("%d records are left in %d queues", x.count.Load(), len(x.queues))
 		}
 	})
 }
 
-// A turn lasts while its change is carried out, and begins when the changes that came before have been, however long
-// both take.
+// TestTurnCoversSlowWrites checks that a turn (a lease on a key) begins only after earlier writes have been applied,
+// and lasts until its owner's write completes, even if both take longer than turnLease.
 func TestTurnCoversSlowWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const slow = 3 * turnLease
@@ -109,7 +111,8 @@ func TestTurnCoversSlowWrites(t *testing.T) {
 	})
 }
 
-// A turn does not last for ever because changes come, none of which is carried out.
+// TestTurnExpiresWithoutCommit checks that a node cannot extend its lease on a key forever by sending writes that never
+// complete.
 func TestTurnExpiresWithoutCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var x Turns
@@ -122,7 +125,7 @@ func TestTurnExpiresWithoutCommit(t *testing.T) {
 		select {
 		case <-over:
 		default:
-			t.Error("the turn is not over")
+			t.Error("the turn did not expire")
 		}
 	})
 }

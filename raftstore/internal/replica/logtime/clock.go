@@ -1,5 +1,12 @@
-// Package logtime has the time by which sessions expire: that of the log's stamps, which goes on between them
-// ([Clock]), and what the voters' wall clocks have to say about it ([Voters]).
+// Package logtime implements the log time, the cluster-wide clock by which sessions and records expire.
+//
+// Each Raft log entry carries a timestamp, in Unix milliseconds. The invariants are:
+//
+//  1. Between entries, each node's [Clock] advances with its monotonic clock, so the log time never stops.
+//  2. The leader gives a new entry the later of the log time and the median of the voters' wall clocks. Timestamps
+//     therefore never decrease, and one wrong wall clock has no effect.
+//  3. Wall clocks affect reads only through committed timestamps, so a read never uses a time that the next leader does
+//     not know.
 package logtime
 
 import (
@@ -11,40 +18,41 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-// A Moment is what some clock said at one time, in ms since 1970. That time has a monotonic reading.
+// A Moment is a reading of some clock: the clock showed MS, in Unix milliseconds, at the local time At. At includes a
+// monotonic clock reading.
 type Moment struct {
 	MS uint64
 	At time.Time
 }
 
-// On is what the clock says later, if it goes as fast as this machine's monotonic clock.
+// Extrapolate returns what m's clock shows at the local time now, assuming that it runs at the rate of this machine's
+// monotonic clock.
 func (m Moment) Extrapolate(now time.Time) uint64 {
 	return m.MS + uint64(max(0, now.Sub(m.At))/time.Millisecond)
 }
 
-// MaxReportAge is how long what the voters' clocks agreed on counts.
+// MaxReportAge is how long a member's clock or disk report, and the median computed from such reports, remain valid.
 const MaxReportAge = 5 * time.Second
 
-// slewing bounds how much a follower's log clock loses against its monotonic clock: one part in so many. Quartz clocks
-// are off by a tenth of that at most.
+// slewDivisor limits how fast a follower slows its log clock to match the leader's clock: by at most one part in
+// slewDivisor. Quartz clocks drift by at most a tenth of that.
 const slewDivisor = 1000
 
-// A Clock is the time by which sessions expire, in ms since 1970, as this node goes on with it: from a stamp in the
-// log, as fast as its monotonic clock. So the log's time never stands still, and never goes back.
+// A Clock is this node's view of the log time, the cluster-wide clock by which data expires, in Unix milliseconds. It
+// starts from a timestamp in the Raft log and advances with the local monotonic clock, so it never stands still.
 //
-// The voters' wall clocks have their say in the stamps of new entries only, see Next. A leader reads by stamps that
-// have been committed, and a new leader has those in its log: reads never go by a time that the next leader does not
-// know. The zero value is ready for use.
+// The voters' wall clocks affect only the timestamps of new entries; see Next. Reads depend only on committed
+// timestamps, so they never use a time that the next leader does not know. The zero value is ready to use.
 type Clock struct {
-	base atomic.Pointer[Moment] // what reads go by; nil: no stamp has been seen; stored with mu held
+	base atomic.Pointer[Moment] // the reading that Read extrapolates; nil before the first timestamp; written under mu
 
 	mu     sync.Mutex
-	median Moment    // what the voters' clocks said last; its at is zero: they have not agreed yet
-	seen   uint64    // the last stamp that Follow was told
-	slewed time.Time // when this clock was last held against the leader's, or was the leader's
+	median Moment    // the latest median of the voters' wall clocks; zero until it is known
+	seen   uint64    // the latest timestamp received as a follower
+	slewed time.Time // when this clock was last synchronized with the leader's clock
 }
 
-// Read is the log's time now, 0 before the first stamp.
+// Read returns the current log time in Unix milliseconds, or 0 if no timestamp has been seen yet.
 func (c *Clock) Read() uint64 {
 	b := c.base.Load()
 	if b == nil {
@@ -53,7 +61,8 @@ func (c *Clock) Read() uint64 {
 	return b.Extrapolate(time.Now())
 }
 
-// Reach notes a stamp that has been applied, on a node that leads.
+// Advance moves the clock forward to stamp, if the clock is behind it. The leader calls Advance with the timestamp of
+// its last applied entry.
 func (c *Clock) Advance(stamp uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -62,24 +71,30 @@ func (c *Clock) Advance(stamp uint64) {
 	c.slewed = now
 }
 
-// forward has the clock say no less than a stamp. Called with mu held.
+// forward sets the clock to stamp if stamp is later than the clock's reading at now. The caller must hold c.mu.
 func (c *Clock) forward(stamp uint64, now time.Time) {
 	if b := c.base.Load(); stamp > 0 && (b == nil || stamp > b.Extrapolate(now)) {
 		c.base.Store(&Moment{stamp, now})
 	}
 }
 
-// Follow notes a stamp that was applied while another node leads. Should this node come to lead, it goes on from there.
-// News may be late, so the latest is not always the best; but what makes this clock faster than the leader's in the
-// long run is its own pace, and that is corrected slowly.
+// Follow synchronizes a follower's clock with stamp, the timestamp of its last applied entry, so that the follower can
+// continue the log time if it becomes the leader.
+//
+// If stamp is ahead, the clock jumps forward. If stamp is behind, the entry may only have been delayed, so the clock
+// slews back slowly. That is enough to correct drift.
 func (c *Clock) Follow(stamp uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.followLocked(stamp, time.Now())
 }
 
-// Told notes what the leader says the log's time is, when the last stamp applied is known. While the log's time is
-// ahead of the voters' clocks there are stamps every minute, so a leader that says much more has gone mad.
+// FollowReported synchronizes a follower's clock with ms, the log time that the leader has reported. last is the
+// timestamp of the last applied entry.
+//
+// FollowReported ignores a time that is more than entry.LeapStep ahead of both last and the voters' clocks. A correct
+// leader whose log time is ahead of the voters' clocks writes a timestamp every minute, so such a report comes from a
+// faulty leader.
 func (c *Clock) FollowReported(ms, last uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -100,21 +115,22 @@ func (c *Clock) followLocked(stamp uint64, now time.Time) {
 	c.seen, c.slewed = stamp, now
 }
 
-// Agree notes what the voters' clocks say now.
+// SetMedian records that the median of the voters' wall clocks was ms at the local time now.
 func (c *Clock) SetMedian(ms uint64, now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.median = Moment{ms, now}
 }
 
-// Agrees tells whether the voters' clocks have agreed lately.
+// HasMedian reports whether a recent median of the voters' wall clocks is known.
 func (c *Clock) HasMedian() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.wall(time.Now()) > 0
 }
 
-// wall is the time of the voters' clocks, 0 when it is not known. Called with mu held.
+// wall returns the median of the voters' wall clocks at now, or 0 if no recent median is known. The caller must hold
+// c.mu.
 func (c *Clock) wall(now time.Time) uint64 {
 	if c.median.At.IsZero() || now.Sub(c.median.At) > MaxReportAge {
 		return 0
@@ -122,8 +138,8 @@ func (c *Clock) wall(now time.Time) uint64 {
 	return c.median.Extrapolate(now)
 }
 
-// Next is the stamp of the next entry, when that of the last one applied is known. It is the time of the voters'
-// clocks, unless the log's time is ahead of that.
+// Next returns the timestamp for the next log entry: the later of the log time and the median of the voters' wall
+// clocks. last is the timestamp of the last applied entry.
 func (c *Clock) Next(last uint64) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -136,11 +152,11 @@ func (c *Clock) nextLocked(last uint64, now time.Time) uint64 {
 	if b := c.base.Load(); b != nil {
 		stamp = max(stamp, b.Extrapolate(now))
 	}
-	return min(stamp, entry.LastStamp) // which a leader that has gone mad may have reached
+	return min(stamp, entry.LastStamp) // A faulty leader may already have used the maximum timestamp.
 }
 
-// Behind is how far the log's time is behind the voters' clocks: the next entry's stamp makes up for it. It is less
-// than 0 when the log's time is ahead, and 0 while the clocks are not known.
+// Behind returns how far the log time is behind the median of the voters' wall clocks. The timestamp of the next entry
+// closes that gap. The result is negative if the log time is ahead, and 0 if the median is unknown.
 func (c *Clock) Behind() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -156,5 +172,5 @@ func (c *Clock) Behind() time.Duration {
 	return time.Duration(max(-maxMillis, int64(wall-read))) * time.Millisecond
 }
 
-// Wall is a time of a wall clock in ms since 1970, 0 for one before that.
+// Wall returns t in Unix milliseconds, or 0 if t is before 1970.
 func Wall(t time.Time) uint64 { return uint64(max(0, t.UnixMilli())) }

@@ -9,11 +9,11 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-const noon = 1_700_000_000_000 // ms
+const noon = 1_700_000_000_000 // Unix milliseconds
 
 func ms(d time.Duration) uint64 { return noon + uint64(d.Milliseconds()) }
 
-// says makes sure of what a clock reads, from noon on, and what it gives as the next stamp.
+// checkClock checks that c.Read returns read and that c.Next(last) returns next. what labels the failure message.
 func checkClock(t *testing.T, c *Clock, what string, last, read, next uint64) {
 	t.Helper()
 	if r, n, again := c.Read(), c.Next(last), c.Read(); r != read || n != next || again != read {
@@ -22,8 +22,8 @@ func checkClock(t *testing.T, c *Clock, what string, last, read, next uint64) {
 	}
 }
 
-// TestMaxTimestamp: a leader that has gone mad may have given the latest stamp that there is. Others give that again: no
-// node could read an entry with a later one.
+// TestMaxTimestamp checks that Next never exceeds entry.LastStamp, even after a faulty leader has used that timestamp.
+// No node could decode an entry with a later timestamp.
 func TestMaxTimestamp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := new(Clock)
@@ -33,18 +33,18 @@ func TestMaxTimestamp(t *testing.T) {
 	})
 }
 
-// A leader's time goes on from the last stamp. What the voters' clocks say is for the next entry, and is read by when
-// that has been applied.
+// TestLeaderClock checks that a leader's log time advances from the last timestamp, and that the voters' wall clocks
+// affect reads only after an entry with their time has been applied.
 func TestLeaderClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const s, h = time.Second, time.Hour
 		c := new(Clock)
 		if r, n := c.Read(), c.Next(0); r != 0 || n != 0 || c.HasMedian() {
-			t.Errorf("a clock that knows nothing reads %d, and gives %d", r, n)
+			t.Errorf("zero Clock: Read = %d, Next = %d, want 0, 0", r, n)
 		}
 		c.SetMedian(noon, time.Now())
 		if r, n := c.Read(), c.Next(0); r != 0 || n != noon || !c.HasMedian() {
-			t.Errorf("of a new cluster it reads %d, and gives %d", r, n)
+			t.Errorf("new cluster: Read = %d, Next = %d, want 0, noon", r, n)
 		}
 		c.Advance(noon)
 		time.Sleep(s)
@@ -52,25 +52,26 @@ func TestLeaderClock(t *testing.T) {
 		c.SetMedian(ms(h), time.Now())
 		checkClock(t, c, "the clocks are put forward", noon, ms(s), ms(h))
 		if b := c.Behind(); b != h-s {
-			t.Errorf("it is behind by %v", b)
+			t.Errorf("Behind = %v", b)
 		}
 		time.Sleep(s)
 		c.Advance(ms(h))
-		checkClock(t, c, "an entry has said so", ms(h), ms(h), ms(h+s))
+		checkClock(t, c, "the new time is applied", ms(h), ms(h), ms(h+s))
 		c.SetMedian(ms(0), time.Now())
-		checkClock(t, c, "and back", ms(h), ms(h), ms(h))
+		checkClock(t, c, "the clocks are set back", ms(h), ms(h), ms(h))
 		time.Sleep(5 * s)
-		checkClock(t, c, "time goes on from there", ms(h), ms(h+5*s), ms(h+5*s))
+		checkClock(t, c, "five seconds later", ms(h), ms(h+5*s), ms(h+5*s))
 		if b := c.Behind(); b != -h {
-			t.Errorf("it is behind by %v", b)
+			t.Errorf("Behind = %v", b)
 		}
 		c.SetMedian(ms(2*h), time.Now())
 		time.Sleep(MaxReportAge + time.Millisecond)
-		checkClock(t, c, "nobody has answered for too long", ms(h), ms(h+10*s+time.Millisecond), ms(h+10*s+time.Millisecond))
+		checkClock(t, c, "the median is stale", ms(h), ms(h+10*s+time.Millisecond), ms(h+10*s+time.Millisecond))
 	})
 }
 
-// Another leader's time is heard of, and its successor goes on from the best that it knows of it.
+// TestFollowerClock checks that a follower's log clock jumps forward to the leader's timestamps, and slews back slowly
+// if it runs ahead of them.
 func TestFollowerClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const s, h = time.Second, time.Hour
@@ -94,14 +95,15 @@ func TestFollowerClock(t *testing.T) {
 		c.Follow(noon + passed())
 		within("one that is quicker", c, 0, 0)
 		time.Sleep(h)
-		c.Follow(noon + passed() - 500) // by the leader's clock it is half a second less
+		c.Follow(noon + passed() - 500) // The leader's clock has fallen half a second behind.
 		within("its own pace is corrected", c, -500*time.Millisecond, -500*time.Millisecond)
 		c.Follow(noon + passed() + uint64(h.Milliseconds()))
 		within("the leader's time has gone forward", c, h, h)
 	})
 }
 
-// What a leader says is believed as far as a stamp or the voters' clocks may be behind its own clock.
+// TestImplausibleLeaderTime checks that a follower ignores a time reported by the leader if it is far ahead of both the
+// last timestamp and the voters' clocks.
 func TestImplausibleLeaderTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const m, h = time.Minute, time.Hour
@@ -111,18 +113,18 @@ func TestImplausibleLeaderTime(t *testing.T) {
 			{entry.LastStamp, noon, noon}, {ms(h), noon, noon}, {ms(m), noon, ms(m)}, {ms(h), ms(h - m), ms(h)},
 		} {
 			if c.FollowReported(said.told, said.last); c.Read() != said.want {
-				t.Errorf("told %d after %d it reads %d, want %d", said.told, said.last, c.Read(), said.want)
+				t.Errorf("after FollowReported(%d, %d): Read = %d, want %d", said.told, said.last, c.Read(), said.want)
 			}
 		}
 		c.SetMedian(ms(5*h), time.Now())
 		if c.FollowReported(ms(5*h+m), noon); c.Read() != ms(5*h+m) {
-			t.Errorf("it does not follow a leader that goes by the voters' clocks: %d", c.Read())
+			t.Errorf("Read = %d, want the leader's time, which matches the voters' clocks", c.Read())
 		}
 	})
 }
 
-// However the clocks jump and whatever comes from elsewhere, what is read never falls, and never rises by less than
-// time passes, also when it is asked more often than every millisecond; no stamp is below that.
+// TestClockIsMonotonic checks that, under random wall-clock jumps, the log time advances at least as fast as real time,
+// even if it is read several times per millisecond. It also checks that no new timestamp is below the log time.
 func TestClockIsMonotonic(t *testing.T) {
 	const seed = 5
 	synctest.Test(t, func(t *testing.T) {
@@ -139,7 +141,7 @@ func TestClockIsMonotonic(t *testing.T) {
 			read := c.Read()
 			stamp := c.Next(read - uint64(r.IntN(10)))
 			if read < least || stamp < read {
-				t.Fatalf("%d: it reads %d, %d ms too little, and gives %d", i, read, int64(least-read), stamp)
+				t.Fatalf("step %d: Read = %d (%d ms too low), Next = %d", i, read, int64(least-read), stamp)
 			}
 			if r.IntN(10) == 0 {
 				c.Advance(stamp)
@@ -153,6 +155,6 @@ func TestClockIsMonotonic(t *testing.T) {
 
 func TestWallBeforeEpoch(t *testing.T) {
 	if w := Wall(time.Unix(-5, 0)); w != 0 {
-		t.Errorf("before 1970 it is %d", w)
+		t.Errorf("Wall before 1970 = %d, want 0", w)
 	}
 }

@@ -6,17 +6,19 @@ import (
 	"time"
 )
 
-// Slack is how far a clock may differ from the voters' before something is done or said about it: more than an answer
-// may be wrong.
+// MaxSkew is how far a clock may differ from the median of the voters' clocks before the difference is corrected or
+// reported. It exceeds the measurement error of a clock request.
 const MaxSkew = time.Second
 
-// An Offset is how far a member's wall clock is ahead of the voters', or behind when it is negative.
+// An Offset is how far a member's wall clock is ahead of the median of the voters' clocks. It is negative if the clock
+// is behind.
 type Offset struct {
 	Node   string
 	Offset time.Duration
 }
 
-// Wrong says which clocks differ from the voters', empty when none does.
+// DescribeSkew describes the offsets that exceed MaxSkew, for example "n1 is 5s ahead". It returns "" if there are
+// none.
 func DescribeSkew(offsets []Offset) string {
 	var parts []string
 	for _, o := range offsets {

@@ -12,16 +12,18 @@ import (
 )
 
 const (
-	// fullGracePeriod is how long a disk must be nearly full: those of other nodes may be in a moment.
+	// fullGracePeriod is how long the leader's disk must be nearly full before it transfers leadership. The other
+	// nodes' disks may be about to fill up too.
 	fullGracePeriod = 2 * time.Second
-	// fullCooldown is how long a disk must not have been nearly full for its node to be handed leadership.
+	// fullCooldown is how long a node is ineligible as the next leader after it last reported a nearly full disk.
 	fullCooldown = time.Minute
-	// quicker is how many times as quick a follower's disk must be to be worth it.
+	// minSpeedup is how many times faster a follower's disk must be to justify a leadership transfer.
 	minSpeedup = 2
 )
 
-// Judge finds out whether this node, as the leader, may have something stored: it has room, and so have enough voters
-// to go on with when the others' disks are full. Where no disk is, voters that are down don't matter.
+// CheckWritable decides whether the leader self may accept writes that add data. It returns the reason to refuse them,
+// or "" to accept them. The leader needs free space itself. If any voter's disk is nearly full, a quorum of reachable
+// voters must also have free space.
 func (m *Members) CheckWritable(self serverid.ID, members []raftnode.Member, now time.Time) (refuses string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -55,7 +57,8 @@ func (m *Members) CheckWritable(self serverid.ID, members []raftnode.Member, now
 	return refuses
 }
 
-// Successor is a voter that should lead in this node's place, and why; empty if there is none.
+// Successor returns the voter to which the leader self should transfer leadership because its own disk is nearly full
+// or slow, and the reason. It returns empty values if no transfer is needed or no voter is better.
 func (m *Members) Successor(self serverid.ID, members []raftnode.Member, now time.Time) (to serverid.ID, why string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -68,10 +71,11 @@ func (m *Members) Successor(self serverid.ID, members []raftnode.Member, now tim
 	default:
 		return "", ""
 	}
-	best := m.own.Write/minSpeedup + 1 // a disk with room may be slower
+	best := m.own.Write/minSpeedup + 1 // If this disk is full, the loop also accepts a slower disk.
 	for _, member := range members {
 		rep := m.reports[member.ID]
-		if !member.Voter || member.ID == self || now.Sub(rep.clock.At) > logtime.MaxReportAge || now.Sub(rep.wasFull) < fullCooldown {
+		if !member.Voter || member.ID == self || now.Sub(rep.clock.At) > logtime.MaxReportAge ||
+			now.Sub(rep.wasFull) < fullCooldown {
 			continue
 		}
 		if rep.Write < best || full && to == "" {
@@ -84,8 +88,8 @@ func (m *Members) Successor(self serverid.ID, members []raftnode.Member, now tim
 	return to, why
 }
 
-// TooSlow tells whether a member should not lead because of its disk: writes to its log take longer than limit, and
-// twice as long as this node's. If it led, Successor would soon name this node.
+// TooSlow reports whether the disk of member id is too slow for a leader: its Raft log writes take longer than limit,
+// and more than twice as long as this node's writes. Such a leader would soon transfer leadership back.
 func (m *Members) TooSlow(id serverid.ID, limit time.Duration, now time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -93,8 +97,8 @@ func (m *Members) TooSlow(id serverid.ID, limit time.Duration, now time.Time) bo
 	return now.Sub(rep.clock.At) <= logtime.MaxReportAge && rep.Write > limit && rep.Write > minSpeedup*m.own.Write
 }
 
-// Silent is the voter that has not answered for longest, and for how long. One that was never heard of counts from when
-// it was first looked for here.
+// LongestSilent returns the voter, other than self, that has not responded for the longest time, and that time. For a
+// member that has never responded, the time counts from the first call that asked about the member.
 func (m *Members) LongestSilent(self serverid.ID, members []raftnode.Member, now time.Time) (member raftnode.Member,
 	silence time.Duration) {
 	m.mu.Lock()
@@ -110,14 +114,15 @@ func (m *Members) LongestSilent(self serverid.ID, members []raftnode.Member, now
 	return member, silence
 }
 
-// Silence is for how long a member has not answered. One that was never heard of counts as in Silent.
+// Silence returns how long member id has not responded. For a member that has never responded, the time counts from the
+// first call that asked about the member.
 func (m *Members) Silence(id serverid.ID, now time.Time) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.silence(id, now)
 }
 
-// silence is called with mu held.
+// silence implements Silence. The caller must hold m.mu.
 func (m *Members) silence(id serverid.ID, now time.Time) time.Duration {
 	rep := m.reports[id]
 	if rep.silentSince.IsZero() {

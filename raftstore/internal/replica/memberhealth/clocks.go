@@ -11,9 +11,12 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
 )
 
-// Median is the median of the voters' clocks, of an even number the lower of the two in the middle; so one wrong
-// clock of three takes the time nowhere, and of two the lesser counts. It needs a majority of the voters, lest a leader
-// with a wrong clock that reaches nobody goes by that alone.
+// Median returns the median of the voters' wall clocks in Unix milliseconds, and each member's offset from the median.
+// One wrong clock out of three therefore has no effect. With an even number of clocks, Median picks the lower of the
+// middle two.
+//
+// ok is false unless a majority of the voters has reported recently, so that an isolated leader does not rely on its
+// own, possibly wrong, clock.
 func (m *Members) Median(servers []raftnode.Member, now time.Time) (median uint64, offsets []logtime.Offset, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -10,12 +10,13 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
 )
 
-// The median of the voters' clocks is their time, once a majority of them is known.
+// TestMedianClock checks that Median returns the median of the voters' clocks, but only if a majority of the voters has
+// reported recently.
 func TestMedianClock(t *testing.T) {
 	const unknown, noon = 1 << 40, 1_700_000_000_000
 	for _, c := range []struct {
-		voters []int // seconds after noon
-		want   int   // unknown: they do not agree
+		voters []int // each voter's clock, in seconds after noon
+		want   int   // the median in seconds after noon, or unknown if there is none
 	}{
 		{nil, unknown},
 		{[]int{7}, 7},
@@ -60,10 +61,10 @@ func TestMedianClock(t *testing.T) {
 			}
 		}
 		if _, _, ok := v.Median(servers, now.Add(logtime.MaxReportAge+1)); ok {
-			t.Errorf("voters %v still agree when they have not been heard of for long", c.voters)
+			t.Errorf("voters %v: got a median from stale reports", c.voters)
 		}
 		if _, kept := v.reports["gone"]; kept {
-			t.Error("who is no member is kept")
+			t.Error("the report of a removed member was kept")
 		}
 	}
 }

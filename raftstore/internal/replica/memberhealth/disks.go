@@ -1,6 +1,6 @@
-// Package memberhealth has what the members of a cluster said last of their clocks and disks. From that follow the voters'
-// time, which disks are nearly full or slow, whether the leader may still have something stored, and who should lead
-// instead.
+// Package memberhealth tracks the latest clock and disk reports of a cluster's members. From the reports it derives the
+// median of the voters' clocks, which disks are nearly full or slow, whether the leader may accept new data, and which
+// voter should take over from a leader with a bad disk.
 package memberhealth
 
 import (
@@ -14,17 +14,18 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
 )
 
-// A State is what a node says of its disk.
+// A State is a node's report about its own disk.
 type State struct {
-	Low   bool          // there is less room than the reserve
-	Write time.Duration // what a write to the log takes
+	Low   bool          // whether the free space is below the disk reserve
+	Write time.Duration // the latency of a write to the Raft log
 	Drain DrainSpace    // not encoded by Append
 }
 
-// StateSize is the size of what Append appends: u8 1 if Low, else 0; u32 Write in ms.
+// StateSize is the size of an encoded State: one byte that is 1 if Low is set, then Write in milliseconds as a
+// big-endian uint32.
 const StateSize = 5
 
-// Append appends a state as it is sent.
+// Append appends the wire encoding of s to dst.
 func (s State) Append(dst []byte) []byte {
 	low := byte(0)
 	if s.Low {
@@ -33,35 +34,35 @@ func (s State) Append(dst []byte) []byte {
 	return binary.BigEndian.AppendUint32(append(dst, low), uint32(s.Write.Milliseconds()))
 }
 
-// ParseState reads the StateSize bytes of a state.
+// ParseState decodes the first StateSize bytes of b.
 func ParseState(b []byte) State {
 	return State{Low: b[0] == 1, Write: time.Duration(binary.BigEndian.Uint32(b[1:])) * time.Millisecond}
 }
 
-// Members are those of the cluster, as they said last that they are, and this node's disk as it was measured. Make them
-// with [New]. All methods may be called at once.
+// Members holds the latest clock and disk report of each cluster member, and the measurements of this node's own disk.
+// Create it with [New]. It is safe for concurrent use.
 type Members struct {
 	mu            sync.Mutex
-	free          int64 // on the file system
-	reserve       int64 // 0: none
-	available     int64 // free, and what is free in this node's files
+	free          int64 // free bytes on this node's file system
+	reserve       int64 // bytes to keep free; 0 means no reserve
+	available     int64 // free plus the reusable bytes inside this node's files
 	own           State
-	fullSince     time.Time // since when own.Low is true; zero: it is not
-	slowSince     time.Time // since when writes to the log are slow; zero: they are not
-	degradedSince time.Time // since when they take lagging's part of what is slow; zero: they don't
+	fullSince     time.Time // when own.Low became true; zero while it is false
+	slowSince     time.Time // when the write latency exceeded the limit; zero while it does not
+	degradedSince time.Time // like slowSince, for the lower threshold limit/degradedDivisor
 	reports       map[serverid.ID]report
-	isLow         stickyWarning // own.Low, as it is reported
-	refuses       stickyWarning // why this node would store nothing as the leader, as it is reported
+	isLow         stickyWarning // the warning that this node's disk is nearly full
+	refuses       stickyWarning // the reason why this node, as the leader, refuses new data
 }
 
-// A lasting is a trouble that is reported for a while after it was over: when a node stores as much as expires, its
-// disk is nearly full many times a minute.
+// A stickyWarning is a warning that stays active for warningHoldTime after its cause has ended. This prevents flapping:
+// a node that stores data as fast as it expires crosses the disk threshold many times per minute.
 type stickyWarning struct {
 	text string
 	last time.Time
 }
 
-// calm is how long a trouble must be over.
+// warningHoldTime is how long a disk warning stays active after its cause has ended.
 const warningHoldTime = 10 * time.Second
 
 func (w *stickyWarning) set(what string, now time.Time) {
@@ -77,20 +78,20 @@ func (w *stickyWarning) get(now time.Time) string {
 	return w.text
 }
 
-// A report is what a member said last.
+// A report is the latest disk state and clock reading received from a member.
 type report struct {
 	State
-	clock       logtime.Moment // when it said so; zero: never
-	silentSince time.Time      // since when it has not answered: then, or when it was first looked for; see Silent
-	wasFull     time.Time      // when it last said that it was nearly full
+	clock       logtime.Moment // the member's wall clock and the time of the report; zero if it has never reported
+	silentSince time.Time      // the time of the last report, or else of the first query about the member
+	wasFull     time.Time      // when the member last reported a nearly full disk
 }
 
-// New makes Members of which nothing is known.
+// New returns a Members with no reports.
 func New() *Members {
 	return &Members{reports: make(map[serverid.ID]report)}
 }
 
-// Heard notes what a member's clock and disk said.
+// Record stores the wall-clock reading and the disk state that member id has reported.
 func (m *Members) Record(id serverid.ID, clock logtime.Moment, s State) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -101,31 +102,34 @@ func (m *Members) Record(id serverid.ID, clock logtime.Moment, s State) {
 	m.reports[id] = w
 }
 
-// Space is how many bytes are free on this node's file system, and how many should be; 0 for no reserve.
+// Space returns the free bytes on this node's file system, and the number of bytes to keep free. A reserve of 0 means
+// no reserve.
 func (m *Members) Space() (free, reserve int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.free, m.reserve
 }
 
-// State is what this node says of its own disk.
+// State returns the latest measurements of this node's own disk.
 func (m *Members) State() State {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.own
 }
 
-// Trouble says what is wrong with the room on this node's disk, or on the others' if this node leads.
+// SpaceWarning returns a warning for operators if this node's disk is nearly full, and otherwise "". If leads is true,
+// the warning also covers the other voters' disks.
 func (m *Members) SpaceWarning(leads bool, now time.Time) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if why := m.refuses.get(now); leads && why != "" {
-		return why + "; new sessions are refused until there is room"
+		return why + "; new data is refused until disk space is freed"
 	}
 	return m.isLow.get(now)
 }
 
-// Refusing says why this node refuses, or has just refused, to store anything as the leader.
+// RefusalReason returns why this node, as the leader, refuses new data or did so within warningHoldTime. Otherwise it
+// returns "".
 func (m *Members) RefusalReason(now time.Time) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -133,15 +137,16 @@ func (m *Members) RefusalReason(now time.Time) string {
 }
 
 func (m *Members) lowText() string {
-	// What is in memory only will take room as well.
+	// available can be less than free, because it accounts for changes that have yet to be flushed.
 	free := max(0, min(m.free, m.available))
 	return fmt.Sprintf("the disk is nearly full: %s free, and the reserve is %s", bytesize.Format(free),
 		bytesize.Format(m.reserve))
 }
 
-// Measure takes note of this node's disk: free bytes, and how much can be written to the log and the state file without
-// taking more. What goes into one goes into the other, so that more room in only one of them is of no use. A disk that
-// was low counts as low until there is a quarter more.
+// RecordSpace records this node's free disk space, and decides whether the disk is nearly full. log and state are how
+// many bytes the Raft log and the state file can absorb without growing. Every write goes to both files, so each file
+// counts for at most half of the reserve. To prevent flapping, a nearly full disk recovers only when it has 25% more
+// than the reserve.
 func (m *Members) RecordSpace(free, reserve, log, state int64, now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -163,17 +168,18 @@ func (m *Members) RecordSpace(free, reserve, log, state int64, now time.Time) {
 }
 
 const (
-	// slowGracePeriod is how long writes to the log must be slow to have the disk called so.
+	// slowGracePeriod is how long Raft log writes must exceed the latency limit before the disk is reported as slow.
 	slowGracePeriod = 5 * time.Second
-	// lagging is the part of a slow write's time from which a leader looks for a quicker disk. All clients wait for the
-	// leader's disk, and handing over costs them less than one such write.
+	// degradedDivisor sets the latency at which a leader looks for a successor with a faster disk: the slow-disk limit
+	// divided by degradedDivisor. All clients wait for the leader's disk, and a leadership transfer costs them less
+	// than one such write.
 	degradedDivisor = 3
-	// degradedGracePeriod is how long writes must take as much.
+	// degradedGracePeriod is how long the leader's write latency must stay high before it transfers leadership.
 	degradedGracePeriod = 3 * time.Second
 )
 
-// Timed takes note of how long a write to the log takes. It tells whether the disk is slow, which is when writes take
-// longer than limit.
+// RecordWriteLatency records write as the current latency of Raft log writes. It reports whether the disk is slow,
+// which means that the latency has exceeded limit for slowGracePeriod.
 func (m *Members) RecordWriteLatency(write, limit time.Duration, now time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -183,7 +189,8 @@ func (m *Members) RecordWriteLatency(write, limit time.Duration, now time.Time) 
 	return m.isSlow(now)
 }
 
-// since keeps the time from which on something is true.
+// trackSince maintains *t as the time at which a condition became true. It resets *t to zero while the condition is
+// false.
 func trackSince(t *time.Time, is bool, now time.Time) {
 	switch {
 	case !is:
@@ -193,12 +200,12 @@ func trackSince(t *time.Time, is bool, now time.Time) {
 	}
 }
 
-// isSlow is called with mu held.
+// isSlow reports whether this node's disk has been slow for at least slowGracePeriod. The caller must hold m.mu.
 func (m *Members) isSlow(now time.Time) bool {
 	return !m.slowSince.IsZero() && now.Sub(m.slowSince) >= slowGracePeriod
 }
 
-// Slowness says that this node's disk is slow; empty when it is not.
+// SlowDiskWarning returns a warning for operators if this node's disk is slow, and otherwise "".
 func (m *Members) SlowDiskWarning() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -212,7 +219,7 @@ func (m *Members) slowText() string {
 	return fmt.Sprintf("the disk is slow: a write to the log takes %v", m.own.Write.Round(time.Millisecond))
 }
 
-// Tight tells whether the reserve will soon be used up, or is.
+// LowOnSpace reports whether this node has less than twice its disk reserve available.
 func (m *Members) LowOnSpace() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
 )
 
-// makeMembers are members n1, n2, … and a nonvoter.
+// makeMembers returns n voters named n1, n2 and so on, followed by the nonvoter n9.
 func makeMembers(n int) (members []raftnode.Member) {
 	for _, id := range []serverid.ID{"n1/1", "n2/1", "n3/1", "n4/1", "n5/1"}[:n] {
 		members = append(members, raftnode.Member{ID: id, Voter: true})
@@ -17,23 +17,24 @@ func makeMembers(n int) (members []raftnode.Member) {
 	return append(members, raftnode.Member{ID: "n9/1"})
 }
 
-// Who has room, who has not and who says nothing decides whether something is stored, and who leads.
+// TestCheckWritable checks, for combinations of full, healthy and unreachable voters, whether the leader accepts writes
+// and to which voter it transfers leadership.
 func TestCheckWritable(t *testing.T) {
 	now := time.Now()
 	for _, try := range []struct {
 		voters int
-		own    bool   // this node, n1, has room
-		others string // for each further voter: '+' it has room, '-' it has not, '.' it was not heard of
+		own    bool   // whether the leader, n1, has free space
+		others string // one character per other voter: '+' has free space, '-' is nearly full, '.' is unreachable
 		stores bool
-		to     serverid.ID // whom leadership goes to
+		to     serverid.ID // the expected new leader, or "" for no transfer
 	}{
 		{1, true, "", true, ""},
 		{1, false, "", false, ""},
 		{3, true, "++", true, ""},
 		{3, true, "-+", true, ""},
 		{3, true, "--", false, ""},
-		{3, true, "-.", false, ""}, // the two that are left would fill up
-		{3, true, "..", true, ""},  // of which nobody is low
+		{3, true, "-.", false, ""}, // a quorum would need the nearly full voter
+		{3, true, "..", true, ""},  // no disk is known to be nearly full
 		{3, false, "++", false, "n2/1"},
 		{3, false, "-+", false, "n3/1"},
 		{3, false, "--", false, ""},
@@ -67,7 +68,8 @@ func TestCheckWritable(t *testing.T) {
 	}
 }
 
-// A leader whose disk lags goes on for some seconds, and then looks for the quickest of those that are quicker.
+// TestSlowDisk checks that a leader with a slow disk waits for a grace period, and then picks the voter with the
+// fastest disk as its successor.
 func TestSlowDisk(t *testing.T) {
 	const limit = 500 * time.Millisecond
 	now := time.Now()
@@ -95,8 +97,8 @@ func TestSlowDisk(t *testing.T) {
 	d.RecordWriteLatency(limit+1, limit, now)
 	now = now.Add(slowGracePeriod)
 	for _, try := range []struct {
-		writes [3]time.Duration // of the others
-		low    bool             // the last of them
+		writes [3]time.Duration // the write latency of each other voter
+		low    bool             // whether the last voter's disk is nearly full
 		to     serverid.ID
 	}{
 		{[3]time.Duration{limit, limit, limit}, false, ""},
@@ -111,14 +113,15 @@ func TestSlowDisk(t *testing.T) {
 		}
 	}
 	if d.RecordWriteLatency(limit/degradedDivisor, limit, now) {
-		t.Error("it is still slow")
+		t.Error("the disk is still reported as slow")
 	}
 	if to, _ := d.Successor("n1/1", members, now); to != "" {
-		t.Errorf("it is not slow, and leadership goes to %q", to)
+		t.Errorf("successor = %q although the disk is not slow", to)
 	}
 }
 
-// Who has a slow disk while this node's is quick should not lead.
+// TestTooSlow checks that a member is unfit to lead only if a recent report shows that its disk exceeds the latency
+// limit and is more than twice as slow as this node's disk.
 func TestTooSlow(t *testing.T) {
 	const limit = 500 * time.Millisecond
 	now := time.Now()
@@ -141,17 +144,17 @@ func TestTooSlow(t *testing.T) {
 		}
 	}
 	if New().TooSlow("n2/1", limit, now) {
-		t.Error("one that was never heard of has a slow disk")
+		t.Error("TooSlow = true for a member that has never reported")
 	}
 }
 
-// What is free in both files counts as room, what is free in one of them does not; and a disk that was low is not
-// before there is more.
+// TestRecordSpace checks when a disk counts as nearly full. Space that is free inside the Raft log and the state file
+// counts only if both files have it, and a nearly full disk must free extra space to recover.
 func TestRecordSpace(t *testing.T) {
 	const reserve = 100
 	for _, try := range []struct {
 		free, log, state int64
-		low, still       bool // still: after it was low
+		low, still       bool // whether the disk is nearly full, if it was not before (low) and if it was (still)
 	}{
 		{1000, 0, 0, false, false},
 		{100, 0, 0, false, true},
@@ -162,7 +165,7 @@ func TestRecordSpace(t *testing.T) {
 		{0, 1000, 1000, false, false},
 		{0, 1000, 49, true, true},
 		{0, 49, 1000, true, true},
-		{150, 0, -60, true, true}, // that much is yet to be written
+		{150, 0, -60, true, true}, // a negative value is data that has yet to be flushed
 	} {
 		for _, was := range []bool{false, true} {
 			d := New()

@@ -9,17 +9,17 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/replica/logtime"
 )
 
-// A DrainSpace is how many bytes a node can certainly write to its Raft log, and again to its state file, for operations
-// that drain data from a nearly full disk.
+// A DrainSpace is how many bytes a node can safely write, to both its Raft log and its state file, for operations that
+// shrink the data on a nearly full disk.
 type DrainSpace struct {
 	Bytes int64
-	Known bool // false for a node that has no reserve, or whose release does not report the room
+	Known bool // false if the node has no disk reserve, or runs a release that does not report this value
 }
 
-// DrainSpaceSize is the size of an encoded DrainSpace: u32 KiB.
+// DrainSpaceSize is the size of an encoded DrainSpace, which is a big-endian uint32 in units of KiB.
 const DrainSpaceSize = 4
 
-// Append appends the encoded room to dst. It appends nothing if the room is unknown.
+// Append appends the encoding of s to dst. It appends nothing if s.Known is false.
 func (s DrainSpace) Append(dst []byte) []byte {
 	if !s.Known {
 		return dst
@@ -32,15 +32,15 @@ func ParseDrainSpace(b []byte) DrainSpace {
 	return DrainSpace{Bytes: int64(binary.BigEndian.Uint32(b)) << 10, Known: true}
 }
 
-// SetDrainSpace records the room of this node.
+// SetDrainSpace records how many bytes this node can still write for operations that shrink the data.
 func (m *Members) SetDrainSpace(bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.own.Drain = DrainSpace{Bytes: bytes, Known: true}
 }
 
-// MinDrainSpace returns the smallest room of this node and of the members that have reported recently. Every member
-// stores every log entry, and a member that runs out of disk space stops.
+// MinDrainSpace returns the smallest DrainSpace among this node and the members that have reported recently. The
+// minimum matters because every member stores every log entry, and a member that runs out of disk space stops.
 func (m *Members) MinDrainSpace(self serverid.ID, now time.Time) DrainSpace {
 	m.mu.Lock()
 	defer m.mu.Unlock()
