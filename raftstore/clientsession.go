@@ -19,7 +19,7 @@ import (
 
 // Exactly-once writes with client sessions (Raft thesis, section 6.3)
 //
-// A node that gets no response from the leader cannot tell whether its write was applied, so it retries. Client
+// A node that gets no response from the leader cannot know whether its write was applied, so it retries. Client
 // sessions make the retry safe. The invariants are:
 //
 //  1. Every write carries a request ID: the ID of a client session and a sequence number. A retry uses the same ID.
