@@ -22,18 +22,18 @@ import (
 
 // A backend is the store behind the listener, with what the daemon needs besides.
 type backend struct {
-	store    store.Records
-	node     admin.Node
-	done     <-chan struct{}             // closed when the store can't go on; nil if that can't happen
-	err      func() error                // why done is closed
-	ready    func(context.Context) error // why clients are not answered
-	stepdown func(context.Context) error // hands leadership to another node
-	close    func() error
-	reload   func() error                // reads the seal key again; nil without one
-	register func(prometheus.Registerer) // registers the store's metrics
-	recent   func(*raftstore.Recent)     // is told how busy the daemon is
-	dropped  func() (expired, evicted uint64)
-	leaving  func() // sends clients elsewhere, before the node leaves its cluster
+	store       store.Records
+	node        admin.Node
+	done        <-chan struct{}             // closed when the store can't go on; nil if that can't happen
+	err         func() error                // why done is closed
+	ready       func(context.Context) error // why clients are not answered
+	stepdown    func(context.Context) error // hands leadership to another node
+	close       func() error
+	reload      func() error                // reads the seal key again; nil without one
+	register    func(prometheus.Registerer) // registers the store's metrics
+	setRecent   func(*raftstore.Recent)     // is told how busy the daemon is
+	dropped     func() (expired, evicted uint64)
+	beforeLeave func() // sends clients elsewhere, before the node leaves its cluster
 }
 
 func openBackend(opts *options, log *slog.Logger) (*backend, error) {
@@ -53,12 +53,12 @@ func openMemory(opts *options) *backend {
 		node: admin.Memory{Name: opts.Name, Limit: opts.Sessions, Sessions: store.Len,
 			Version: config.Release(), Started: time.Now(), Recent: recent.Load,
 			Records: store},
-		ready:    func(context.Context) error { return nil },
-		stepdown: func(context.Context) error { return nil },
-		close:    store.Close,
-		register: func(reg prometheus.Registerer) { metrics.AddSessions(reg, store, opts.Sessions) },
-		recent:   recent.Store,
-		dropped:  store.Dropped,
+		ready:     func(context.Context) error { return nil },
+		stepdown:  func(context.Context) error { return nil },
+		close:     store.Close,
+		register:  func(reg prometheus.Registerer) { metrics.AddSessions(reg, store, opts.Sessions) },
+		setRecent: recent.Store,
+		dropped:   store.Dropped,
 	}
 }
 
@@ -68,7 +68,7 @@ type durableNode struct {
 	back *backend
 }
 
-func (n durableNode) Leave(ctx context.Context) error { return n.Store.Leave(ctx, n.back.leaving) }
+func (n durableNode) Leave(ctx context.Context) error { return n.Store.Leave(ctx, n.back.beforeLeave) }
 
 func (n durableNode) Join(ctx context.Context, peers []string, discard bool) error {
 	err := n.Store.Join(ctx, peers, discard)
@@ -89,15 +89,15 @@ func openDurable(opts *options, log *slog.Logger) (*backend, error) {
 	if err := opts.checkSeal(); err != nil {
 		return nil, err
 	}
-	if b := opts.begins(); b != nil {
-		if b.before != "" && config.StateDir() != "" {
+	if b := opts.detectNewStore(); b != nil {
+		if b.previous != "" && config.StateDir() != "" {
 			log.Warn("this node begins with a new, empty store, and there was one before", "data", b.dir, "before",
-				b.before)
+				b.previous)
 		} else {
 			log.Info("this node begins with a new, empty store", "data", b.dir)
 		}
 	}
-	cfg := opts.store()
+	cfg := opts.storeConfig()
 	cfg.Logger = log
 	store, err := raftstore.Open(cfg)
 	var network *net.OpError
@@ -105,11 +105,11 @@ func openDurable(opts *options, log *slog.Logger) (*backend, error) {
 	case errors.As(err, &network) && network.Op == "listen":
 		return nil, config.ExplainListen(fmt.Errorf("-peer: %w", err), "")
 	case errors.Is(err, os.ErrPermission):
-		return nil, explainData(err)
+		return nil, withDataDirHint(err)
 	case err != nil:
 		return nil, opts.explain(err)
 	}
-	if err := opts.noteStore(); err != nil {
+	if err := opts.saveStoreLocation(); err != nil {
 		log.Debug("the data directory was not noted", "error", err)
 	}
 	back := &backend{
@@ -124,15 +124,15 @@ func openDurable(opts *options, log *slog.Logger) (*backend, error) {
 			metrics.AddSessions(reg, store, opts.Sessions)
 			node.Add(reg, store)
 		},
-		recent:  store.SetRecent,
-		dropped: store.Dropped,
+		setRecent: store.SetRecent,
+		dropped:   store.Dropped,
 	}
 	back.node = durableNode{store, back}
 	return back, nil
 }
 
-// explainData adds advice to an error about a data directory that this user can't use.
-func explainData(err error) error {
+// withDataDirHint adds advice to an error about a data directory that this user can't use.
+func withDataDirHint(err error) error {
 	if errors.Is(err, os.ErrPermission) {
 		return config.Hint(err, "This user must be able to write to the data directory, -data.")
 	}

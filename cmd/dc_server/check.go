@@ -18,7 +18,7 @@ import (
 
 // check looks, for -check, at the files that the settings name, and says what a start would make anew.
 func (o *options) check(log *slog.Logger, stdout io.Writer) error {
-	if err := cmp.Or(o.certify(log), o.tls.CheckHosts()); err != nil || o.memory {
+	if err := cmp.Or(o.loadCerts(log), o.tls.CheckHosts()); err != nil || o.memory {
 		return err
 	}
 	if err := o.checkSeal(); err != nil {
@@ -33,26 +33,26 @@ func (o *options) check(log *slog.Logger, stdout io.Writer) error {
 			return fmt.Errorf("-seal: the directory of the key must be writable, as the key is replaced: %w", err)
 		}
 	}
-	if err := cmp.Or(o.checkPlace(), o.ask(), o.explain(o.store().CheckNode())); err != nil {
+	if err := cmp.Or(o.checkDataDir(), o.checkNewStoreAllowed(), o.explain(o.storeConfig().CheckNode())); err != nil {
 		return err
 	}
-	if b := o.begins(); b != nil {
-		_, err := fmt.Fprintf(stdout, "%s: a start would %s\n", program, o.describe(b))
+	if b := o.detectNewStore(); b != nil {
+		_, err := fmt.Fprintf(stdout, "%s: a start would %s\n", program, o.describeNewStore(b))
 		return err
 	}
 	return nil
 }
 
 // describe says what a start would do.
-func (o *options) describe(b *beginning) string {
+func (o *options) describeNewStore(b *pendingStore) string {
 	text := "make a new, empty store in " + b.dir
 	if len(o.Cluster)+len(o.Join) > 0 {
 		text += ", and be a new node of its cluster"
 	}
-	if b.before != "" && b.before != b.dir {
-		text += "; there is one of a node of this name in " + b.before
+	if b.previous != "" && b.previous != b.dir {
+		text += "; there is one of a node of this name in " + b.previous
 	}
-	if !o.placed && config.StateDir() == "" {
+	if !o.dataGiven && config.StateDir() == "" {
 		text += "; as a service of systemd, it would be in that service's state directory"
 	}
 	return text
@@ -70,9 +70,9 @@ func (o *options) checkSeal() error {
 	return config.UnusableFile("-seal", err)
 }
 
-// checkPlace checks the data directory before any file is made. Files left by a failed start
+// checkDataDir checks the data directory before any file is made. Files left by a failed start
 // would be in the way of the next start with corrected flags.
-func (o *options) checkPlace() error {
+func (o *options) checkDataDir() error {
 	var known []os.FileInfo
 	for _, path := range append(o.daemon.Files(), "/dev/stdout", "/dev/stderr") {
 		if info, err := os.Stat(path); err == nil {
@@ -83,7 +83,7 @@ func (o *options) checkPlace() error {
 		if errors.Is(err, raftstore.ErrForeign) {
 			return config.Hint(err, "-data takes a directory for this node alone: one that is empty, or not there yet.")
 		}
-		return explainData(err)
+		return withDataDirHint(err)
 	}
 	return nil
 }

@@ -13,16 +13,16 @@ import (
 // A voter that is gone is removed after -cleanup, unless the others would not be enough; and the cluster goes on.
 func TestCleanup(t *testing.T) {
 	t.Parallel()
-	ctx := bounded(t)
-	servers := newCluster(t, ctx, processes(t), 5, "-timeout", long, "-cleanup", "5s")
+	ctx := testContext(t)
+	servers := newCluster(t, ctx, processConfig(t), 5, "-timeout", longTimeout, "-cleanup", "5s")
 	add := func(s *procs.Server, id string) {
 		t.Helper()
 		c := connect(t, s)
-		testutil.OK(t, answered(func() error { return c.Add(ctx, []byte(id), []byte("hello"), time.Hour) }))
+		testutil.OK(t, retryDisconnected(func() error { return c.Add(ctx, []byte(id), []byte("hello"), time.Hour) }))
 	}
 	for _, s := range servers { // each has the log
 		add(s, s.Name)
-		settled(t, ctx, s)
+		waitSettled(t, ctx, s)
 	}
 	servers[3].Kill()
 	servers[4].Kill()
@@ -41,11 +41,11 @@ func TestCleanup(t *testing.T) {
 	voters(3)
 	servers[2].Kill()
 	voters(2)
-	leader := serving(t, ctx, servers[:2]...)
+	leader := waitLeader(t, ctx, servers[:2]...)
 	testutil.Eventually(t, "the log says that a node was removed", func() bool {
 		return strings.Contains(servers[0].Log()+servers[1].Log(), "was removed")
 	})
 	add(leader, "id")
 	testutil.OK(t, servers[2].Start()) // the two voters that it knows of answer: it waits for no silent one
-	died(t, ctx, servers[2], 3, "this node was removed from its cluster")
+	wantExit(t, ctx, servers[2], 3, "this node was removed from its cluster")
 }

@@ -13,9 +13,9 @@ import (
 
 var compactCrashes = testutil.Times(3, 6)
 
-// compactAlways has the servers compact their files one after the other, again and again, whether they are up or not.
+// compactContinuously has the servers compact their files one after the other, again and again, whether they are up or not.
 // The returned function waits until at least n compactions are done, and then ends that.
-func compactAlways(t *testing.T, ctx context.Context, servers []*procs.Server) (stop func(n int)) {
+func compactContinuously(t *testing.T, ctx context.Context, servers []*procs.Server) (stop func(n int)) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	var done atomic.Int64
@@ -47,19 +47,19 @@ func compactAlways(t *testing.T, ctx context.Context, servers []*procs.Server) (
 // TestKillWhileCompacting: whichever files a crash leaves, old or new, nothing acknowledged is missing.
 func TestKillWhileCompacting(t *testing.T) {
 	t.Parallel()
-	ctx, servers := cluster(t)
-	ledger, stop := load(t, ctx, servers)
-	acknowledged(t, ledger, 100)
-	compacted := compactAlways(t, ctx, servers)
+	ctx, servers := startCluster(t)
+	ledger, stop := startLoad(t, ctx, servers)
+	waitAcknowledged(t, ledger, 100)
+	compacted := compactContinuously(t, ctx, servers)
 	for i := range compactCrashes {
 		s := servers[i%len(servers)]
 		s.Kill()
-		acknowledged(t, ledger, 100)
+		waitAcknowledged(t, ledger, 100)
 		testutil.OK(t, s.Start())
-		acknowledged(t, ledger, 100)
+		waitAcknowledged(t, ledger, 100)
 	}
-	restart(t, servers)
-	acknowledged(t, ledger, 100)
+	restartAll(t, servers)
+	waitAcknowledged(t, ledger, 100)
 	compacted(compactCrashes)
 	stop()
 	verify(t, ctx, ledger, servers...)
@@ -70,19 +70,19 @@ func TestKillWhileCompacting(t *testing.T) {
 // TestStopWhileCompacting: a node that is asked to stop does not finish its copy first.
 func TestStopWhileCompacting(t *testing.T) {
 	t.Parallel()
-	ctx := bounded(t)
-	s, err := procs.NewServer(processes(t), "one")
+	ctx := testContext(t)
+	s, err := procs.NewServer(processConfig(t), "one")
 	testutil.OK(t, err)
 	servers := []*procs.Server{s}
 	startAll(t, servers)
-	ledger, stop := load(t, ctx, servers)
-	compacted := compactAlways(t, ctx, servers)
+	ledger, stop := startLoad(t, ctx, servers)
+	compacted := compactContinuously(t, ctx, servers)
 	for range 3 {
-		acknowledged(t, ledger, 200)
+		waitAcknowledged(t, ledger, 200)
 		testutil.OK(t, s.Stop())
 		testutil.OK(t, s.Start())
 	}
-	acknowledged(t, ledger, 1)
+	waitAcknowledged(t, ledger, 1)
 	stop()
 	compacted(1)
 	verify(t, ctx, ledger, s)

@@ -19,15 +19,15 @@ func TestMoreConnectionsThanFiles(t *testing.T) {
 	const files = 250
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
 	defer cancel()
-	cfg := processes(t)
+	cfg := processConfig(t)
 	cfg.Program = append([]string{"sh", "-c", `ulimit -n 250 && exec "$@"`, "sh"}, cfg.Program...)
 	s, err := procs.NewServer(cfg, "n1")
 	testutil.OK(t, err)
 	at, err := procs.FreeAddresses(2)
 	testutil.OK(t, err)
-	s.Flags("-memcached", "IP:"+at[0], "-redis", "IP:"+at[1], "-timeout", long)
+	s.Flags("-memcached", "IP:"+at[0], "-redis", "IP:"+at[1], "-timeout", longTimeout)
 	startAll(t, []*procs.Server{s})
-	serving(t, ctx, s)
+	waitLeader(t, ctx, s)
 	own := connect(t, s)
 	memcached, redis := fronttest.Dial(t, at[0]), fronttest.Dial(t, at[1])
 	work := func() {

@@ -17,14 +17,14 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// asServer makes this test binary run as dc_server: real processes, under the race detector if the tests are.
-const asServer = "DC_SERVER_TEST_PROCESS"
+// serverModeEnv makes this test binary run as dc_server: real processes, under the race detector if the tests are.
+const serverModeEnv = "DC_SERVER_TEST_PROCESS"
 
 // environment has it so. The race detector would have every process wait for a second before it ends.
-var environment = []string{asServer + "=1", "GORACE=atexit_sleep_ms=0"}
+var serverEnv = []string{serverModeEnv + "=1", "GORACE=atexit_sleep_ms=0"}
 
 func TestMain(m *testing.M) {
-	if os.Getenv(asServer) != "" {
+	if os.Getenv(serverModeEnv) != "" {
 		main()
 		return
 	}
@@ -39,11 +39,11 @@ var (
 	crashesWAL = testutil.Times(2, 3)
 )
 
-func processes(t *testing.T) procs.Config {
+func processConfig(t *testing.T) procs.Config {
 	t.Helper()
 	self, err := os.Executable()
 	testutil.OK(t, err)
-	return procs.Config{Program: []string{self}, Env: environment, Dir: t.TempDir()}
+	return procs.Config{Program: []string{self}, Env: serverEnv, Dir: t.TempDir()}
 }
 
 // startAll starts the servers, kills them when the test ends, and shows what they said if it failed.
@@ -63,28 +63,28 @@ func startAll(t *testing.T, servers []*procs.Server) {
 }
 
 // bounded is the context of a test that starts processes.
-func bounded(t *testing.T) context.Context {
+func testContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
 
 // cluster starts three nodes with these flags, and waits until they serve.
-func cluster(t *testing.T, flags ...string) (context.Context, []*procs.Server) {
+func startCluster(t *testing.T, flags ...string) (context.Context, []*procs.Server) {
 	t.Helper()
-	ctx := bounded(t)
-	return ctx, newCluster(t, ctx, processes(t), 3, flags...)
+	ctx := testContext(t)
+	return ctx, newCluster(t, ctx, processConfig(t), 3, flags...)
 }
 
-// steadyCluster is like cluster, for tests that need the leader to stay the leader. Long timeouts keep a busy machine
+// startStableCluster is like cluster, for tests that need the leader to stay the leader. Long timeouts keep a busy machine
 // from causing an election. A leader that is killed is still replaced at once, because its port refuses connections.
-func steadyCluster(t *testing.T, flags ...string) (context.Context, []*procs.Server) {
+func startStableCluster(t *testing.T, flags ...string) (context.Context, []*procs.Server) {
 	t.Helper()
-	return cluster(t, steady(flags...)...)
+	return startCluster(t, stableFlags(flags...)...)
 }
 
-// steady returns flags followed by the flags of a steadyCluster.
-func steady(flags ...string) []string {
+// steady returns flags followed by the flags of a startStableCluster.
+func stableFlags(flags ...string) []string {
 	return append(slices.Clip(flags), "-heartbeat", "10s", "-slow-disk", "9s")
 }
 
@@ -93,12 +93,12 @@ func newCluster(t *testing.T, ctx context.Context, cfg procs.Config, n int, flag
 	servers, err := procs.NewCluster(cfg, n, flags...)
 	testutil.OK(t, err)
 	startAll(t, servers)
-	serving(t, ctx, servers...)
+	waitLeader(t, ctx, servers...)
 	return servers
 }
 
 // restart kills all servers before it starts the first one again.
-func restart(t *testing.T, servers []*procs.Server) {
+func restartAll(t *testing.T, servers []*procs.Server) {
 	t.Helper()
 	for _, s := range servers {
 		s.Kill()
@@ -110,7 +110,7 @@ func restart(t *testing.T, servers []*procs.Server) {
 
 // load runs a ledger against the servers until the returned function is called, which fails the test when an answer
 // was wrong.
-func load(t *testing.T, ctx context.Context, servers []*procs.Server) (*loadtest.Ledger, func()) {
+func startLoad(t *testing.T, ctx context.Context, servers []*procs.Server) (*loadtest.Ledger, func()) {
 	t.Helper()
 	var addresses []wire.Address
 	for _, s := range servers {
@@ -130,7 +130,7 @@ func load(t *testing.T, ctx context.Context, servers []*procs.Server) (*loadtest
 }
 
 // acknowledged waits until n more ADDs have been acknowledged.
-func acknowledged(t *testing.T, ledger *loadtest.Ledger, n uint64) {
+func waitAcknowledged(t *testing.T, ledger *loadtest.Ledger, n uint64) {
 	t.Helper()
 	goal := ledger.Counts().Added + n
 	testutil.Until(t, func() error {
@@ -155,19 +155,19 @@ func TestKillSingleNodeWAL(t *testing.T) { killSingleNode(t, crashesWAL, "-raft-
 
 func killSingleNode(t *testing.T, crashes int, flags ...string) {
 	t.Parallel()
-	ctx := bounded(t)
-	s, err := procs.NewServer(processes(t), "one")
+	ctx := testContext(t)
+	s, err := procs.NewServer(processConfig(t), "one")
 	testutil.OK(t, err)
 	s.Flags(flags...)
 	servers := []*procs.Server{s}
 	startAll(t, servers)
-	ledger, stop := load(t, ctx, servers)
+	ledger, stop := startLoad(t, ctx, servers)
 	for range crashes {
-		acknowledged(t, ledger, 200)
+		waitAcknowledged(t, ledger, 200)
 		s.Kill()
 		testutil.OK(t, s.Start())
 	}
-	acknowledged(t, ledger, 1)
+	waitAcknowledged(t, ledger, 1)
 	stop()
 	verify(t, ctx, ledger, s)
 	c := ledger.Counts()
@@ -179,22 +179,22 @@ func TestKillLeaderWAL(t *testing.T) { killLeader(t, crashesWAL, "-raft-log", "w
 
 func killLeader(t *testing.T, crashes int, flags ...string) {
 	t.Parallel()
-	ctx, servers := cluster(t, flags...)
-	ledger, stop := load(t, ctx, servers)
-	acknowledged(t, ledger, 100)
+	ctx, servers := startCluster(t, flags...)
+	ledger, stop := startLoad(t, ctx, servers)
+	waitAcknowledged(t, ledger, 100)
 	for range crashes {
-		leader := serving(t, ctx, servers...)
+		leader := waitLeader(t, ctx, servers...)
 		ledger.ResetGap()
 		leader.Kill()
-		acknowledged(t, ledger, 100)
+		waitAcknowledged(t, ledger, 100)
 		t.Logf("killed %s: %v without an answer", leader.Name, ledger.LongestGap())
 		testutil.OK(t, leader.Start())
 	}
 	stop()
 	verify(t, ctx, ledger, servers...)
 
-	restart(t, servers)
-	serving(t, ctx, servers...)
+	restartAll(t, servers)
+	waitLeader(t, ctx, servers...)
 	verify(t, ctx, ledger, servers...)
 	c := ledger.Counts()
 	t.Logf("%d acknowledged, %d removed, %d of unknown fate", c.Added, c.Removed, c.Unknown)
@@ -203,14 +203,14 @@ func killLeader(t *testing.T, crashes int, flags ...string) {
 // SIGTERM hands leadership over first: nothing is lost, and nobody waits for an election.
 func TestStopLeader(t *testing.T) {
 	t.Parallel()
-	ctx, servers := cluster(t)
-	ledger, stop := load(t, ctx, servers)
-	acknowledged(t, ledger, 100)
+	ctx, servers := startCluster(t)
+	ledger, stop := startLoad(t, ctx, servers)
+	waitAcknowledged(t, ledger, 100)
 	for range 3 {
-		leader := serving(t, ctx, servers...)
+		leader := waitLeader(t, ctx, servers...)
 		ledger.ResetGap()
 		testutil.OK(t, leader.Stop())
-		acknowledged(t, ledger, 100)
+		waitAcknowledged(t, ledger, 100)
 		t.Logf("stopped %s: %v without an answer", leader.Name, ledger.LongestGap())
 		testutil.OK(t, leader.Start())
 	}

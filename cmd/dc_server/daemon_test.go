@@ -23,7 +23,7 @@ func daemonCommand(t *testing.T, args ...string) *exec.Cmd {
 	self, err := os.Executable()
 	testutil.OK(t, err)
 	cmd := exec.Command(self, append(args, "-daemon")...)
-	cmd.Env = append(os.Environ(), environment...)
+	cmd.Env = append(os.Environ(), serverEnv...)
 	return cmd
 }
 
@@ -36,7 +36,7 @@ func TestDaemonOfAnotherUser(t *testing.T) {
 	testutil.OK(t, os.Chmod(dir, 0o755))
 	pidFile, socket, data := filepath.Join(dir, "pid"), filepath.Join(dir, "sock"), filepath.Join(dir, "data")
 	args := []string{"-listen", "UNIX:" + socket, "-sockperms", "666", "-user", "nobody", "-pidfile", pidFile,
-		"-data", data, "-node", "n1", "-timeout", long, "-log-file", filepath.Join(dir, "log")}
+		"-data", data, "-node", "n1", "-timeout", longTimeout, "-log-file", filepath.Join(dir, "log")}
 	if out, err := daemonCommand(t, args...).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -68,14 +68,14 @@ func TestDaemonOfAnotherUser(t *testing.T) {
 	client, err := net.Dial("unix", socket)
 	testutil.OK(t, err)
 	defer client.Close()
-	wantAnswer(t, client, wire.OpAdd, wire.AppendAdd(nil, []byte("id"), []byte("data"), wire.MaxTimeout), "\x00")
+	wantResponse(t, client, wire.OpAdd, wire.AppendAdd(nil, []byte("id"), []byte("data"), wire.MaxTimeout), "\x00")
 
 	// The same once more: it says why not, and leaves the first alone.
 	out, err := daemonCommand(t, args...).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), fmt.Sprintf("held by process %d", pid)) {
 		t.Errorf("a second one: %v, %s", err, out)
 	}
-	wantAnswer(t, client, wire.OpGet, []byte("id"), "data")
+	wantResponse(t, client, wire.OpGet, []byte("id"), "data")
 
 	syscall.Kill(pid, syscall.SIGTERM)
 	testutil.Ended(t, pid)

@@ -17,23 +17,23 @@ import (
 
 // What a node says of faults of its disk, and what it has afterwards. The guide's table of failures has these lines.
 
-// onFaultyDisk starts a node on a disk that can fail, and gives it some sessions, which are in its state file.
-func onFaultyDisk(t *testing.T, flags ...string) (ctx context.Context, s *procs.Server, disk *testutil.FaultyDisk) {
+// startOnFaultyDisk starts a node on a disk that can fail, and gives it some sessions, which are in its state file.
+func startOnFaultyDisk(t *testing.T, flags ...string) (ctx context.Context, s *procs.Server, disk *testutil.FaultyDisk) {
 	disk = testutil.NewFaultyDisk(t)
-	ctx, cfg := bounded(t), processes(t)
+	ctx, cfg := testContext(t), processConfig(t)
 	cfg.Dir = disk.Dir
 	s, err := procs.NewServer(cfg, "n1")
 	testutil.OK(t, err)
-	s.Flags(append(flags, "-disk-reserve", "0", "-timeout", long)...)
+	s.Flags(append(flags, "-disk-reserve", "0", "-timeout", longTimeout)...)
 	startAll(t, []*procs.Server{s})
-	serving(t, ctx, s)
+	waitLeader(t, ctx, s)
 	addMany(t, ctx, s, faultSessions, faultData)
-	flushed(t, ctx, s)
+	waitFlushed(t, ctx, s)
 	return ctx, s, disk
 }
 
 // flushed waits until the state file has all that the node has applied.
-func flushed(t *testing.T, ctx context.Context, s *procs.Server) {
+func waitFlushed(t *testing.T, ctx context.Context, s *procs.Server) {
 	t.Helper()
 	st, err := s.Status(ctx)
 	testutil.OK(t, err)
@@ -48,7 +48,7 @@ const faultSessions = 100
 var faultData = bytes.Repeat([]byte("0123456789"), 1000)
 
 // answers tells how many of the sessions are there, and how many the node can't tell of.
-func answers(t *testing.T, ctx context.Context, s *procs.Server) (there, unknown int) {
+func countSessions(t *testing.T, ctx context.Context, s *procs.Server) (there, unknown int) {
 	c := connect(t, s)
 	for i := range faultSessions {
 		switch data, err := c.Get(ctx, fmt.Append(nil, "id", i)); {
@@ -63,37 +63,37 @@ func answers(t *testing.T, ctx context.Context, s *procs.Server) (there, unknown
 	return there, unknown
 }
 
-func says(t *testing.T, s *procs.Server, line string) {
+func wantLog(t *testing.T, s *procs.Server, line string) {
 	t.Helper()
 	if !strings.Contains(s.Log(), line) {
 		t.Errorf("the log does not say %q:\n%s", line, s.Log())
 	}
 }
 
-func TestDiskCantReadABlock(t *testing.T) {
+func TestDiskUnreadableBlock(t *testing.T) {
 	t.Parallel()
-	ctx, s, disk := onFaultyDisk(t, "-memory-limit", "64MiB")
+	ctx, s, disk := startOnFaultyDisk(t, "-memory-limit", "64MiB")
 	others := connect(t, s)
 	for i := range 200 { // which take the place of the first ones in memory
 		testutil.OK(t, others.Add(ctx, fmt.Append(nil, "other", i), make([]byte, 32000), time.Hour))
 	}
-	flushed(t, ctx, s)
+	waitFlushed(t, ctx, s)
 	disk.Break(filepath.Join(s.Dir, "state.db"), 512<<10)
-	if there, unknown := answers(t, ctx, s); unknown == 0 { // all are if the block has keys only
+	if there, unknown := countSessions(t, ctx, s); unknown == 0 { // all are if the block has keys only
 		t.Errorf("%d sessions are there, although the disk can't read a part of the file", there)
 	}
-	says(t, s, `msg="store failed"`)
-	says(t, s, "read state file "+s.Dir+"/state.db: the disk can't read the block of the file at byte ")
+	wantLog(t, s, `msg="store failed"`)
+	wantLog(t, s, "read state file "+s.Dir+"/state.db: the disk can't read the block of the file at byte ")
 	c := connect(t, s)
 	for i := range faultSessions { // to delete them, the node needs the block
 		if c.Remove(ctx, fmt.Append(nil, "id", i)) != nil {
 			break
 		}
 	}
-	died(t, ctx, s, 1, "disk failed: write state file "+s.Dir+"/state.db: ")
-	says(t, s, "; empty "+s.Dir+" and start the node again")
+	wantExit(t, ctx, s, 1, "disk failed: write state file "+s.Dir+"/state.db: ")
+	wantLog(t, s, "; empty "+s.Dir+" and start the node again")
 	testutil.OK(t, s.Start())
-	died(t, ctx, s, 1, "state file: "+s.Dir+"/state.db: ")
+	wantExit(t, ctx, s, 1, "state file: "+s.Dir+"/state.db: ")
 }
 
 func TestDiskLosesAWrite(t *testing.T) {
@@ -104,7 +104,7 @@ func TestDiskLosesAWrite(t *testing.T) {
 
 func diskLosesAWrite(t *testing.T, kind, log string, part int64) {
 	t.Parallel()
-	ctx, s, disk := onFaultyDisk(t, "-raft-log", kind)
+	ctx, s, disk := startOnFaultyDisk(t, "-raft-log", kind)
 	files, err := filepath.Glob(filepath.Join(s.Dir, log))
 	if err != nil || len(files) != 1 {
 		t.Fatal(files, err)
@@ -113,13 +113,13 @@ func diskLosesAWrite(t *testing.T, kind, log string, part int64) {
 	if err := connect(t, s).Add(ctx, []byte("more"), faultData, time.Hour); err == nil {
 		t.Error("the disk has lost a write, and it was acknowledged")
 	}
-	died(t, ctx, s, 1, "disk failed: write to the log: ")
+	wantExit(t, ctx, s, 1, "disk failed: write to the log: ")
 	disk.Mend()
 	more := make([]bool, 2)
 	for i := range more {
 		testutil.OK(t, s.Start())
-		serving(t, ctx, s)
-		if there, _ := answers(t, ctx, s); there != faultSessions {
+		waitLeader(t, ctx, s)
+		if there, _ := countSessions(t, ctx, s); there != faultSessions {
 			t.Errorf("%d of %d sessions are there", there, faultSessions)
 		}
 		err := connect(t, s).Have(ctx, []byte("more"))
@@ -134,13 +134,13 @@ func diskLosesAWrite(t *testing.T, kind, log string, part int64) {
 
 func TestDiskIsReadOnly(t *testing.T) {
 	t.Parallel()
-	ctx, s, disk := onFaultyDisk(t)
+	ctx, s, disk := startOnFaultyDisk(t)
 	disk.ReadOnly()
-	if there, _ := answers(t, ctx, s); there != faultSessions {
+	if there, _ := countSessions(t, ctx, s); there != faultSessions {
 		t.Errorf("%d of %d sessions are there", there, faultSessions)
 	}
 	if err := connect(t, s).Add(ctx, []byte("more"), faultData, time.Hour); err == nil {
 		t.Error("the disk takes nothing, and a write was acknowledged")
 	}
-	died(t, ctx, s, 1, "disk failed: write to the log: write "+s.Dir+"/raft.db: read-only file system")
+	wantExit(t, ctx, s, 1, "disk failed: write to the log: write "+s.Dir+"/raft.db: read-only file system")
 }

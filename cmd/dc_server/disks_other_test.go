@@ -8,4 +8,4 @@ import (
 	"github.com/distcache/distcache/internal/testkit/procs"
 )
 
-func ownDisks(*testing.T, procs.Config, ...string) []ownDisk { return nil }
+func mountNodeDisks(*testing.T, procs.Config, ...string) []nodeDisk { return nil }

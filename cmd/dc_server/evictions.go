@@ -7,16 +7,16 @@ import (
 )
 
 const (
-	evictionTick  = time.Second // between two looks at the counter
-	evictionPause = time.Hour   // between two warnings
+	evictionPollInterval = time.Second // between two looks at the counter
+	evictionWarnInterval = time.Hour   // between two warnings
 )
 
 // watchEvictions warns when the store begins to evict, and once an hour while that lasts.
 func watchEvictions(ctx context.Context, dropped func() (expired, evicted uint64), limit uint64, log *slog.Logger) {
-	t := time.NewTicker(evictionTick)
+	t := time.NewTicker(evictionPollInterval)
 	defer t.Stop()
 	var warned time.Time
-	var told, seen uint64
+	var reported, seen uint64
 	for {
 		select {
 		case <-ctx.Done():
@@ -24,12 +24,12 @@ func watchEvictions(ctx context.Context, dropped func() (expired, evicted uint64
 		case <-t.C:
 		}
 		_, evicted := dropped()
-		goesOn := evicted > seen
+		evicting := evicted > seen
 		seen = evicted
-		if goesOn && (warned.IsZero() || time.Since(warned) >= evictionPause) {
+		if evicting && (warned.IsZero() || time.Since(warned) >= evictionWarnInterval) {
 			log.Warn("sessions or records are evicted before they expire, to keep to the limits (-sessions, "+
-				"-max-bytes)", "evicted", evicted-told, "limit", limit)
-			warned, told = time.Now(), evicted
+				"-max-bytes)", "evicted", evicted-reported, "limit", limit)
+			warned, reported = time.Now(), evicted
 		}
 	}
 }

@@ -20,7 +20,7 @@ func TestWarnsOfEvictions(t *testing.T) {
 		go watchEvictions(t.Context(), dropped, 100, slog.New(slog.NewTextHandler(log, nil)))
 		is := func(after time.Duration, more uint64, warnings int, last string) {
 			t.Helper()
-			for end := time.Now().Add(after); time.Now().Before(end); time.Sleep(evictionTick) {
+			for end := time.Now().Add(after); time.Now().Before(end); time.Sleep(evictionPollInterval) {
 				evicted.Add(more)
 			}
 			synctest.Wait()
@@ -28,7 +28,7 @@ func TestWarnsOfEvictions(t *testing.T) {
 				t.Errorf("%d warnings, want %d and %q:\n%s", n, warnings, last, log)
 			}
 		}
-		time.Sleep(evictionTick / 2) // so that it does not look just when the count changes
+		time.Sleep(evictionPollInterval / 2) // so that it does not look just when the count changes
 		is(time.Minute, 0, 0, "")
 		is(time.Minute, 2, 1, "evicted=2")
 		is(58*time.Minute, 2, 1, "")

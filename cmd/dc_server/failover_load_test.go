@@ -23,32 +23,32 @@ const (
 // A session is what is added and read.
 type session struct{ id, data []byte }
 
-func newAsker(s *procs.Server) (*client.Client, error) {
+func newFailoverClient(s *procs.Server) (*client.Client, error) {
 	return client.New(s.Listen.String(), client.WithTimeout(failoverTimeout))
 }
 
 // A questioning is two callers at each of some nodes, one that adds and one that reads, each with one request after the
 // other.
-type questioning struct {
-	callers int
-	answers chan reply
+type probeLoad struct {
+	clients int
+	replies chan reply
 	cancel  context.CancelFunc
 	wg      sync.WaitGroup
 }
 
 // A reply is when a caller asked and was answered, or why it has ended.
 type reply struct {
-	caller       int
-	asked, heard time.Time
-	err          error
+	client         int
+	sent, received time.Time
+	err            error
 }
 
 // ask begins. Callers that add come first.
-func (f *fleet) ask(ctx context.Context, nodes []*procs.Server) (*questioning, error) {
+func (f *failoverCluster) startProbes(ctx context.Context, nodes []*procs.Server) (*probeLoad, error) {
 	ctx, cancel := context.WithCancel(ctx)
-	q := &questioning{callers: 2 * len(nodes), answers: make(chan reply, 1<<12), cancel: cancel}
-	for i := range q.callers {
-		c, err := newAsker(nodes[i%len(nodes)])
+	q := &probeLoad{clients: 2 * len(nodes), replies: make(chan reply, 1<<12), cancel: cancel}
+	for i := range q.clients {
+		c, err := newFailoverClient(nodes[i%len(nodes)])
 		if err != nil {
 			q.stop()
 			return nil, err
@@ -65,39 +65,39 @@ func (f *fleet) ask(ctx context.Context, nodes []*procs.Server) (*questioning, e
 		}
 		q.wg.Go(func() {
 			defer c.Close()
-			q.call(ctx, i, request)
+			q.runClient(ctx, i, request)
 		})
 	}
 	return q, nil
 }
 
-// A wrongAnswer is one that no failure excuses.
-type wrongAnswer struct{ data []byte }
+// A wrongDataError is one that no failure excuses.
+type wrongDataError struct{ data []byte }
 
-func (w wrongAnswer) Error() string { return fmt.Sprintf("GET was answered with %q", w.data) }
+func (w wrongDataError) Error() string { return fmt.Sprintf("GET was answered with %q", w.data) }
 
-func (f *fleet) read(ctx context.Context, c *client.Client) error {
+func (f *failoverCluster) read(ctx context.Context, c *client.Client) error {
 	data, err := c.Get(ctx, f.known.id)
 	if err == nil && !bytes.Equal(data, f.known.data) {
-		return wrongAnswer{data}
+		return wrongDataError{data}
 	}
 	return err
 }
 
 // call asks until ctx is done.
-func (q *questioning) call(ctx context.Context, caller int, request func() error) {
+func (q *probeLoad) runClient(ctx context.Context, caller int, request func() error) {
 	pause := time.NewTicker(failoverPause)
 	defer pause.Stop()
 	for {
-		r := reply{caller: caller, asked: time.Now()}
+		r := reply{client: caller, sent: time.Now()}
 		err := request()
-		r.heard = time.Now()
-		if errors.As(err, new(wrongAnswer)) {
+		r.received = time.Now()
+		if errors.As(err, new(wrongDataError)) {
 			r.err = err
 		}
 		if err == nil || r.err != nil {
 			select {
-			case q.answers <- r:
+			case q.replies <- r:
 			case <-ctx.Done():
 				return
 			}
@@ -112,26 +112,26 @@ func (q *questioning) call(ctx context.Context, caller int, request func() error
 
 // first waits until each caller has been answered something that it asked since a moment, and tells how long after that
 // moment it was.
-func (q *questioning) first(ctx context.Context, since time.Time) ([]time.Duration, error) {
-	took := make([]time.Duration, q.callers)
-	for missing := q.callers; missing > 0; {
+func (q *probeLoad) waitFirstReplies(ctx context.Context, since time.Time) ([]time.Duration, error) {
+	took := make([]time.Duration, q.clients)
+	for missing := q.clients; missing > 0; {
 		select {
-		case r := <-q.answers:
+		case r := <-q.replies:
 			if r.err != nil {
 				return nil, r.err
 			}
-			if took[r.caller] == 0 && !r.asked.Before(since) {
-				took[r.caller] = r.heard.Sub(since)
+			if took[r.client] == 0 && !r.sent.Before(since) {
+				took[r.client] = r.received.Sub(since)
 				missing--
 			}
 		case <-ctx.Done():
-			return nil, fmt.Errorf("%d of %d callers are not answered: %w", missing, q.callers, ctx.Err())
+			return nil, fmt.Errorf("%d of %d callers are not answered: %w", missing, q.clients, ctx.Err())
 		}
 	}
 	return took, nil
 }
 
-func (q *questioning) stop() {
+func (q *probeLoad) stop() {
 	q.cancel()
 	q.wg.Wait()
 }
@@ -143,7 +143,7 @@ func loadAverage() string {
 	return average
 }
 
-func clockOf(t time.Time) string { return t.Format("15:04:05.000") }
+func formatClock(t time.Time) string { return t.Format("15:04:05.000") }
 
 // loggedBetween are the lines of a log, in the text form, of some time.
 func loggedBetween(log string, from, to time.Time) string {

@@ -29,9 +29,9 @@ const (
 )
 
 const (
-	slowFailover  = 300 * time.Millisecond
-	failoverBound = time.Minute // for each step, or the test fails
-	failoverPhase = 50 * time.Millisecond
+	slowFailover        = 300 * time.Millisecond
+	failoverStepTimeout = time.Minute // for each step, or the test fails
+	failoverPhase       = 50 * time.Millisecond
 )
 
 // TestFailovers kills the leader of three nodes with SIGKILL, again and again, and measures how long it takes until the
@@ -47,10 +47,10 @@ func TestFailovers(t *testing.T) {
 	for _, kind := range []raftstore.LogKind{raftstore.LogBolt, raftstore.LogWAL} {
 		t.Run(kind.String(), func(t *testing.T) {
 			before := loadAverage()
-			cfg := processes(t)
-			fleets := []*fleet{newFleet(t, ctx, "this build", cfg, kind)}
+			cfg := processConfig(t)
+			fleets := []*failoverCluster{newFailoverCluster(t, ctx, "this build", cfg, kind)}
 			if other := os.Getenv(failoverOther); other != "" {
-				fleets = append(fleets, newFleet(t, ctx, other, procs.Config{Program: []string{other},
+				fleets = append(fleets, newFailoverCluster(t, ctx, other, procs.Config{Program: []string{other},
 					Dir: t.TempDir()}, kind))
 			}
 			for i := range kills {
@@ -66,19 +66,19 @@ func TestFailovers(t *testing.T) {
 }
 
 // A fleet is three nodes of one program.
-type fleet struct {
+type failoverCluster struct {
 	name    string
 	servers []*procs.Server
 	known   session // that is read
 	added   uint64
-	kills   []kill
+	kills   []killResult
 }
 
-func newFleet(t *testing.T, ctx context.Context, name string, cfg procs.Config, kind raftstore.LogKind) *fleet {
+func newFailoverCluster(t *testing.T, ctx context.Context, name string, cfg procs.Config, kind raftstore.LogKind) *failoverCluster {
 	t.Helper()
-	f := &fleet{name: fmt.Sprintf("%s, %s", kind, name), known: session{[]byte("known"), []byte("to all")},
+	f := &failoverCluster{name: fmt.Sprintf("%s, %s", kind, name), known: session{[]byte("known"), []byte("to all")},
 		servers: newCluster(t, ctx, cfg, 3, "-raft-log", kind.String())}
-	a, err := newAsker(f.servers[0])
+	a, err := newFailoverClient(f.servers[0])
 	testutil.OK(t, err)
 	defer a.Close()
 	testutil.OK(t, a.Add(ctx, f.known.id, f.known.data, 24*time.Hour))
@@ -86,7 +86,7 @@ func newFleet(t *testing.T, ctx context.Context, name string, cfg procs.Config, 
 }
 
 // A kill is how a leader was replaced.
-type kill struct {
+type killResult struct {
 	victim    string
 	survivors []*procs.Server
 	add, get  [2]time.Duration // from the kill to the first answer of each survivor
@@ -94,9 +94,9 @@ type kill struct {
 }
 
 // slowest is when both survivors answered everything.
-func (k *kill) slowest() time.Duration { return max(slices.Max(k.add[:]), slices.Max(k.get[:])) }
+func (k *killResult) slowest() time.Duration { return max(slices.Max(k.add[:]), slices.Max(k.get[:])) }
 
-func (k *kill) String() string {
+func (k *killResult) String() string {
 	s := fmt.Sprintf("%s was killed", k.victim)
 	for i, server := range k.survivors {
 		s += fmt.Sprintf("; %s: ADD %d ms, GET %d ms", server.Name, k.add[i].Milliseconds(), k.get[i].Milliseconds())
@@ -105,55 +105,55 @@ func (k *kill) String() string {
 }
 
 // measure kills the leader, and starts it again.
-func (f *fleet) measure(t *testing.T, ctx context.Context) {
+func (f *failoverCluster) measure(t *testing.T, ctx context.Context) {
 	t.Helper()
-	step, cancel := context.WithTimeout(ctx, failoverBound)
+	step, cancel := context.WithTimeout(ctx, failoverStepTimeout)
 	defer cancel()
 	victim, err := procs.Leader(step, f.servers)
 	if err != nil {
 		t.Fatalf("%s: %v", f.name, err)
 	}
-	k := kill{victim: victim.Name, survivors: slices.DeleteFunc(slices.Clone(f.servers),
+	k := killResult{victim: victim.Name, survivors: slices.DeleteFunc(slices.Clone(f.servers),
 		func(s *procs.Server) bool { return s == victim })}
-	if err := f.replace(step, victim, &k); err != nil {
+	if err := f.killAndMeasure(step, victim, &k); err != nil {
 		t.Fatalf("%s: %s was killed: %v", f.name, k.victim, err)
 	}
 	f.kills = append(f.kills, k)
-	if err := f.bringBack(ctx, victim); err != nil {
+	if err := f.restartNode(ctx, victim); err != nil {
 		t.Fatalf("%s: %s has not caught up: %v", f.name, k.victim, err)
 	}
 }
 
 // replace kills the leader while both survivors are asked.
-func (f *fleet) replace(ctx context.Context, victim *procs.Server, k *kill) error {
-	q, err := f.ask(ctx, k.survivors)
+func (f *failoverCluster) killAndMeasure(ctx context.Context, victim *procs.Server, k *killResult) error {
+	q, err := f.startProbes(ctx, k.survivors)
 	if err != nil {
 		return err
 	}
 	defer q.stop()
-	if _, err := q.first(ctx, time.Now()); err != nil {
+	if _, err := q.waitFirstReplies(ctx, time.Now()); err != nil {
 		return err
 	}
 	<-time.After(rand.N(failoverPhase)) // a kill comes at any time between two heartbeats
 	killed := time.Now()
 	victim.Kill()
-	took, err := q.first(ctx, killed)
+	took, err := q.waitFirstReplies(ctx, killed)
 	if err != nil {
 		return err
 	}
 	k.add, k.get = [2]time.Duration(took[:2]), [2]time.Duration(took[2:])
 	if end := killed.Add(k.slowest()); k.slowest() > slowFailover && os.Getenv(failoverLogs) != "" {
 		for _, s := range k.survivors {
-			k.logs += fmt.Sprintf("\n  %s, from %s to %s, logged:\n%s", s.Name, clockOf(killed), clockOf(end),
+			k.logs += fmt.Sprintf("\n  %s, from %s to %s, logged:\n%s", s.Name, formatClock(killed), formatClock(end),
 				loggedBetween(s.Log(), killed, end))
 		}
 	}
 	return nil
 }
 
-// bringBack starts a node again and waits until it has what the leader has.
-func (f *fleet) bringBack(ctx context.Context, s *procs.Server) error {
-	ctx, cancel := context.WithTimeout(ctx, failoverBound)
+// restartNode starts a node again and waits until it has what the leader has.
+func (f *failoverCluster) restartNode(ctx context.Context, s *procs.Server) error {
+	ctx, cancel := context.WithTimeout(ctx, failoverStepTimeout)
 	defer cancel()
 	if err := s.Start(); err != nil {
 		return err
@@ -181,19 +181,19 @@ func (f *fleet) bringBack(ctx context.Context, s *procs.Server) error {
 }
 
 // String are the figures, and the slow ones.
-func (f *fleet) String() string {
+func (f *failoverCluster) String() string {
 	var out strings.Builder
 	w := tabwriter.NewWriter(&out, 0, 0, 3, ' ', tabwriter.AlignRight)
 	fmt.Fprintf(w, "%s: %d kills, ms\tmin\tmedian\tp90\tmax\tover %d\t\n", f.name, len(f.kills),
 		slowFailover.Milliseconds())
 	for _, r := range []struct {
 		figure string
-		of     func(kill) time.Duration
+		of     func(killResult) time.Duration
 	}{
-		{"next ADD, at either survivor", func(k kill) time.Duration { return slices.Min(k.add[:]) }},
-		{"next ADD, at both", func(k kill) time.Duration { return slices.Max(k.add[:]) }},
-		{"next GET, at either survivor", func(k kill) time.Duration { return slices.Min(k.get[:]) }},
-		{"next GET, at both", func(k kill) time.Duration { return slices.Max(k.get[:]) }},
+		{"next ADD, at either survivor", func(k killResult) time.Duration { return slices.Min(k.add[:]) }},
+		{"next ADD, at both", func(k killResult) time.Duration { return slices.Max(k.add[:]) }},
+		{"next GET, at either survivor", func(k killResult) time.Duration { return slices.Min(k.get[:]) }},
+		{"next GET, at both", func(k killResult) time.Duration { return slices.Max(k.get[:]) }},
 	} {
 		var list []time.Duration
 		slow := 0

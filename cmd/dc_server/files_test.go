@@ -14,8 +14,8 @@ import (
 // A node does not start on files that are damaged, or not its own, and says what is wrong with them.
 func TestBadFiles(t *testing.T) {
 	t.Parallel()
-	ctx := bounded(t)
-	s := single(t, ctx, "n1")
+	ctx := testContext(t)
+	s := startSingle(t, ctx, "n1")
 	addMany(t, ctx, s, 50, bytes.Repeat([]byte("secret"), 100))
 	testutil.OK(t, s.Stop())
 	whole := s.Dir + ".whole"
@@ -83,7 +83,7 @@ func TestBadFiles(t *testing.T) {
 		if x.foreign {
 			status = 3
 		}
-		died(t, ctx, s, status, x.says)
+		wantExit(t, ctx, s, status, x.says)
 		if strings.Contains(s.Log(), "secretsecret") {
 			t.Errorf("%s: session data in the log", name)
 		}

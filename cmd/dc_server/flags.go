@@ -50,7 +50,7 @@ type options struct {
 
 	raftstore.Config       // of the replicated store; see store
 	memory           bool  // there is none
-	placed           bool  // -data was given
+	dataGiven        bool  // -data was given
 	reserve          int64 // -disk-reserve; -1: not given
 	coreDumps        bool
 	denied           []string // nodes
@@ -186,41 +186,41 @@ func (o *options) read(set *config.Set, args []string, stdout io.Writer) (*optio
 		return nil, config.Usagef("-listen is needed: where clients connect, such as -listen IP:127.0.0.1:9001 or " +
 			"-listen UNIX:/run/distcache.sock; or -memcached, -redis or -sessiond")
 	}
-	if err := o.certified(); err != nil {
+	if err := o.requireCerts(); err != nil {
 		return nil, err
 	}
 	if o.memory {
-		if err := memoryAlone(set); err != nil {
+		if err := checkMemoryFlags(set); err != nil {
 			return nil, err
 		}
-		return o, o.places()
+		return o, o.checkAddressOverlap()
 	}
-	o.placed = set.Given("data")
-	if err := o.name(set); err != nil {
+	o.dataGiven = set.Given("data")
+	if err := o.resolveName(set); err != nil {
 		return nil, err
 	}
-	if err := o.place(); err != nil {
+	if err := o.resolvePeerAddress(); err != nil {
 		return nil, err
 	}
-	if err := o.deniable(); err != nil {
+	if err := o.checkPeerDeny(); err != nil {
 		return nil, err
 	}
-	if err := o.adminSocket(); err != nil {
+	if err := o.addAdminSocket(); err != nil {
 		return nil, err
 	}
-	if err := o.places(); err != nil {
+	if err := o.checkAddressOverlap(); err != nil {
 		return nil, err
 	}
-	return o, o.explain(o.store().Validate())
+	return o, o.explain(o.storeConfig().Validate())
 }
 
 // certified refuses addresses of TLS without certificates.
-func (o *options) certified() error {
+func (o *options) requireCerts() error {
 	return cmp.Or(o.tls.RequireCerts("-listen", o.listen), o.tls.RequireCerts("-admin", o.admin), o.front.Check(o.tls))
 }
 
 // deniable refuses a -peer-deny that shuts out nobody, or this node.
-func (o *options) deniable() error {
+func (o *options) checkPeerDeny() error {
 	switch {
 	case len(o.denied) > 0 && !o.tls.Given():
 		return config.Usagef("-peer-deny needs -certs: without certificates a node can say any name")
@@ -232,7 +232,7 @@ func (o *options) deniable() error {
 
 // adminSocket adds the admin socket in the data directory, unless -admin names another socket. A node always needs
 // one: nothing can be changed over IP.
-func (o *options) adminSocket() error {
+func (o *options) addAdminSocket() error {
 	for _, a := range o.admin {
 		if a.Network() != "tcp" {
 			return nil
@@ -249,7 +249,7 @@ func (o *options) adminSocket() error {
 }
 
 // places refuses two addresses of which only one can be listened on.
-func (o *options) places() error {
+func (o *options) checkAddressOverlap() error {
 	var peer []config.ListenAddr
 	if o.Peer != "" {
 		at, err := wire.ParseAddress("IP:" + o.Peer)
@@ -262,12 +262,12 @@ func (o *options) places() error {
 }
 
 // store returns the whole configuration of the replicated store.
-func (o *options) store() raftstore.Config {
+func (o *options) storeConfig() raftstore.Config {
 	cfg := o.Config
 	if o.tls.Given() {
 		cfg.Security = tlsconf.Nodes{Source: o.tls.Source(), Denied: o.denied}
 	}
-	cfg.DiskReserve, cfg.Page = o.diskReserve(), pageAt(o.admin, o.Advertise)
+	cfg.DiskReserve, cfg.Page = o.diskReserve(), statusPageURL(o.admin, o.Advertise)
 	return cfg
 }
 
@@ -282,8 +282,8 @@ func (o *options) diskReserve() int64 {
 	return o.reserve
 }
 
-// memoryAlone refuses the flags that have no effect with -memory.
-func memoryAlone(set *config.Set) error {
+// checkMemoryFlags refuses the flags that have no effect with -memory.
+func checkMemoryFlags(set *config.Set) error {
 	for _, name := range []string{"data", "raft-log", "raft-log-age", "peer", "advertise", "cluster", "join",
 		"insecure-peer", "peer-deny", "open-joins", "seal", "core-dumps", "disk-reserve", "slow-disk", "cleanup",
 		"max-bytes", "hold-level", "heartbeat"} {
@@ -298,13 +298,13 @@ func memoryAlone(set *config.Set) error {
 
 // name settles the node's name: -node, else the name in the data directory, else the host's name. The host's name
 // comes last because a container has a new one after each start.
-func (o *options) name(set *config.Set) error {
+func (o *options) resolveName(set *config.Set) error {
 	if set.Given("node") {
 		return nil
 	}
 	before, err := raftstore.NodeName(o.Dir)
 	if err != nil {
-		return explainData(err)
+		return withDataDirHint(err)
 	}
 	if before != "" {
 		o.Name = before
@@ -316,13 +316,13 @@ func (o *options) name(set *config.Set) error {
 }
 
 // place settles the node's peer address and the address that it advertises.
-func (o *options) place() error {
+func (o *options) resolvePeerAddress() error {
 	switch {
 	case len(o.Cluster) > 0 && len(o.Join) > 0:
 		return config.Usagef("-cluster and -join don't go together: a node starts with its cluster, or joins an " +
 			"existing one")
 	case len(o.Cluster) > 0:
-		return o.placeInCluster()
+		return o.resolvePeerFromCluster()
 	case o.Peer == "" && len(o.Join) > 0:
 		return config.Usagef("-join needs -peer: the address, HOST:PORT, where the cluster reaches this node")
 	case o.Peer == "" && o.Advertise != "":
@@ -344,7 +344,7 @@ func (o *options) place() error {
 	return nil
 }
 
-func (o *options) placeInCluster() error {
+func (o *options) resolvePeerFromCluster() error {
 	var names []string
 	own := ""
 	for _, n := range o.Cluster {
@@ -377,7 +377,7 @@ func namesHost(hostPort string) bool {
 }
 
 // settings maps fields of raftstore.Config, as a ConfigError names them, to their flags.
-var settings = map[string]string{
+var flagByConfigField = map[string]string{
 	"Dir": "-data", "Name": "-node", "Peer": "-peer", "Advertise": "-advertise", "Cluster": "-cluster", "Join": "-join",
 	"Seal": "-seal", "Sessions": "-sessions", "Reads": "-reads", "RaftLog": "-raft-log",
 	"MaxBytes": "-max-bytes", "SlowDisk": "-slow-disk", "Heartbeat": "-heartbeat", "Cleanup": "-cleanup",
@@ -392,7 +392,7 @@ func (o *options) explain(err error) error {
 			return config.Hint(config.Usagef("-peer: %s", bad.Problem),
 				"-certs DIR gives the node a certificate: see \"dc_admin help certs\". -insecure-peer goes without.")
 		}
-		if name := settings[bad.Setting]; name != "" {
+		if name := flagByConfigField[bad.Setting]; name != "" {
 			return config.Usagef("%s: %s", name, bad.Problem)
 		}
 		return config.Usagef("%w", err)

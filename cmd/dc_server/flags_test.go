@@ -52,7 +52,7 @@ func TestEveryFlag(t *testing.T) {
 	got.listen, got.admin, got.daemon, got.tls, got.front = nil, nil, nil, nil, nil
 	want := &options{
 		timeout: 500 * time.Millisecond, minTimeout: 5 * time.Minute, progress: 100, coreDumps: true, reserve: 1 << 30,
-		placed: true,
+		dataGiven: true,
 		Config: raftstore.Config{
 			Sessions: 5, MaxBytes: 8 << 30, Dir: "/d", Reads: raftstore.ReadLocal, RaftLog: raftstore.LogWAL,
 			Name: "n2", Peer: ":7001", Advertise: "h:7002", Join: []string{"a:1", "b:2"}, Insecure: true,
@@ -100,10 +100,10 @@ func TestNameOfTheDataDirectory(t *testing.T) {
 		}
 	}
 	testutil.OK(t, os.WriteFile(filepath.Join(dir, "node.json"), []byte("{"), 0o600))
-	wantFailure(t, refuses(t, args...), statusForGood, "is not readable as a node's identity")
+	wantFailure(t, startError(t, args...), permanentExitStatus, "is not readable as a node's identity")
 }
 
-func TestPlace(t *testing.T) {
+func TestResolvePeerAddress(t *testing.T) {
 	const cluster = " -cluster n1=h1:1,n2=h2:2"
 	for args, want := range map[string][2]string{ // peer, advertise
 		"":                                   {"", ""},

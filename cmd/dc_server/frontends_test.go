@@ -12,7 +12,7 @@ import (
 // A node may serve other protocols only. A flush needs -allow-flush.
 func TestOtherProtocolsOnly(t *testing.T) {
 	for _, allowed := range []bool{false, true} {
-		args := []string{"-data", t.TempDir(), "-node", "n1", "-memcached", "IP:127.0.0.1:0", "-timeout", long}
+		args := []string{"-data", t.TempDir(), "-node", "n1", "-memcached", "IP:127.0.0.1:0", "-timeout", longTimeout}
 		flushed, left := "CLIENT_ERROR flush_all not allowed\r\n", "VALUE k 0 5\r\nvalue\r\nEND\r\n"
 		if allowed {
 			args = append(args, "-allow-flush")

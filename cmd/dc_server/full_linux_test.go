@@ -35,8 +35,8 @@ func fillLog(t *testing.T, ctx context.Context, c *client.Client) (stored int) {
 // A node whose disk is full stops, saying so, and has all that it acknowledged when there is room again.
 func TestDiskFull(t *testing.T) {
 	t.Parallel()
-	ctx := bounded(t)
-	s := single(t, ctx, "n1")
+	ctx := testContext(t)
+	s := startSingle(t, ctx, "n1")
 	fi, err := os.Stat(filepath.Join(s.Dir, "raft.db"))
 	testutil.OK(t, err)
 	// No file may grow beyond what the log has now: to the program that is much the same as a full disk.
@@ -47,9 +47,9 @@ func TestDiskFull(t *testing.T) {
 	const stored = 50
 	addMany(t, ctx, s, stored, data)
 	records := fillLog(t, ctx, c)
-	died(t, ctx, s, 1, "disk failed: write")
+	wantExit(t, ctx, s, 1, "disk failed: write")
 	testutil.OK(t, s.Start())
-	serving(t, ctx, s)
+	waitLeader(t, ctx, s)
 	for i := range stored {
 		if got, err := c.Get(ctx, fmt.Append(nil, "id", i)); err != nil || !bytes.Equal(got, data) {
 			t.Fatalf("session %d of %d: %d bytes, %v", i, stored, len(got), err)
@@ -67,15 +67,15 @@ func TestDiskFull(t *testing.T) {
 // that.
 func TestLeadersDiskFull(t *testing.T) {
 	t.Parallel()
-	ctx, servers := steadyCluster(t, "-timeout", long)
-	leader := serving(t, ctx, servers...)
+	ctx, servers := startStableCluster(t, "-timeout", longTimeout)
+	leader := waitLeader(t, ctx, servers...)
 	fi, err := os.Stat(filepath.Join(leader.Dir, "raft.db"))
 	testutil.OK(t, err)
 	limit := unix.Rlimit{Cur: uint64(fi.Size()), Max: unix.RLIM_INFINITY}
 	testutil.OK(t, unix.Prlimit(leader.Pid(), unix.RLIMIT_FSIZE, &limit, nil))
 	c := connect(t, leader)
 	fillLog(t, ctx, c) // one at a time: nothing has it try again
-	died(t, ctx, leader, 1, "disk failed: write")
+	wantExit(t, ctx, leader, 1, "disk failed: write")
 	if strings.Contains(leader.Log(), "within") {
 		t.Errorf("its last words:\n%s", leader.Log()[max(0, len(leader.Log())-1000):])
 	}

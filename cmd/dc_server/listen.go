@@ -20,12 +20,12 @@ import (
 
 // listen opens all listeners and serves none.
 func (s *service) listen(ctx context.Context) error {
-	if err := s.opts.certify(s.log); err != nil {
+	if err := s.opts.loadCerts(s.log); err != nil {
 		return err
 	}
 	s.opts.Waiting = s.process.Buffers()
 	if !s.opts.memory {
-		if err := cmp.Or(s.opts.checkPlace(), s.opts.ask()); err != nil {
+		if err := cmp.Or(s.opts.checkDataDir(), s.opts.checkNewStoreAllowed()); err != nil {
 			return err
 		}
 		if err := s.opts.awaitHost(ctx, net.DefaultResolver.LookupHost, s.log); err != nil {
@@ -40,15 +40,15 @@ func (s *service) listen(ctx context.Context) error {
 	}
 	if !s.opts.memory {
 		if err := s.process.OwnDirectory(s.opts.Dir); err != nil {
-			return explainData(fmt.Errorf("data directory: %w", err))
+			return withDataDirHint(fmt.Errorf("data directory: %w", err))
 		}
 	}
 	// Whoever can connect to these can change the cluster.
-	return s.ListenAdmins(ctx, "dc_admin", s.opts.admin, s.cannotAdmin)
+	return s.ListenAdmins(ctx, "dc_admin", s.opts.admin, s.adminListenError)
 }
 
 // certify reads the certificates and gives the addresses what they need.
-func (o *options) certify(log *slog.Logger) error {
+func (o *options) loadCerts(log *slog.Logger) error {
 	if err := o.tls.Load(o.daemon.User(), log); err != nil {
 		return err
 	}
@@ -64,8 +64,8 @@ func (o *options) certify(log *slog.Logger) error {
 		o.tls.ConfigureListeners("-admin", o.admin, false, tlsconf.Admin, tlsconf.Node, tlsconf.Monitor))
 }
 
-// lookupPause is the time between two attempts to find the address of a name.
-const lookupPause = 500 * time.Millisecond
+// lookupRetryInterval is the time between two attempts to find the address of a name.
+const lookupRetryInterval = 500 * time.Millisecond
 
 // awaitHost waits until the host in -peer has an address. A container's own name may get one only some time after the
 // container has started.
@@ -74,42 +74,42 @@ func (o *options) awaitHost(ctx context.Context, lookup lookupFunc, log *slog.Lo
 	if err != nil || host == "" {
 		return nil // raftstore.Open reports what is wrong with the address
 	}
-	for said := false; ; said = true {
+	for warned := false; ; warned = true {
 		addresses, err := lookup(ctx, host)
 		if err == nil {
 			o.avoidLoopback(ctx, addresses, lookup, log)
 			return nil
 		}
-		if !said {
+		if !warned {
 			log.Warn("waiting for this node's own name, in -peer, to have an address; \"-peer :PORT -advertise "+
 				"HOST:PORT\" needs none", "peer", o.Peer, "error", err)
 		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(lookupPause):
+		case <-time.After(lookupRetryInterval):
 		}
 	}
 }
 
-// cannotAdmin is config.CannotListen for an admin address. If the socket in the data directory is in use, so is the
+// adminListenError is config.CannotListen for an admin address. If the socket in the data directory is in use, so is the
 // directory; if this user may not make the socket, the user may not use the directory either. So these errors speak
 // of the directory.
-func (s *service) cannotAdmin(at wire.Address, err error) error {
+func (s *service) adminListenError(at wire.Address, err error) error {
 	if !s.opts.memory && at.Path() != "" && filepath.Dir(filepath.Clean(at.Path())) == filepath.Clean(s.opts.Dir) {
 		switch {
 		case errors.Is(err, syscall.EADDRINUSE):
 			return fmt.Errorf("%w: %s", raftstore.ErrInUse, s.opts.Dir)
 		case errors.Is(err, os.ErrPermission):
-			return explainData(fmt.Errorf("data directory: %s: %w", s.opts.Dir, os.ErrPermission))
+			return withDataDirHint(fmt.Errorf("data directory: %s: %w", s.opts.Dir, os.ErrPermission))
 		}
 	}
 	return config.CannotListen("-admin", at, err)
 }
 
-// turnAway closes all connections that arrive until stop is called. It is for the time before the store is open:
+// rejectConnections closes all connections that arrive until stop is called. It is for the time before the store is open:
 // clients then go on without a session, or ask another node, and don't wait.
-func turnAway(l net.Listener) (stop func()) {
+func rejectConnections(l net.Listener) (stop func()) {
 	d, ok := l.(interface{ SetDeadline(time.Time) error })
 	if !ok {
 		return func() {}

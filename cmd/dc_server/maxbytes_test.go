@@ -14,7 +14,7 @@ import (
 // limit.
 func TestMaxBytes(t *testing.T) {
 	t.Parallel()
-	ctx, servers := steadyCluster(t, "-timeout", long, "-max-bytes", "6MiB")
+	ctx, servers := startStableCluster(t, "-timeout", longTimeout, "-max-bytes", "6MiB")
 	data := bytes.Repeat([]byte("0123456789"), 3000)
 	const all = 300
 	addMany(t, ctx, servers[0], all, data)
@@ -31,7 +31,7 @@ func TestMaxBytes(t *testing.T) {
 			})
 			c := connect(t, s)
 			for i, want := range map[int]error{all - want: nil, all - want - 1: wire.NotOK} {
-				if err := answered(func() error { return c.Have(ctx, fmt.Append(nil, "id", i)) }); err != want {
+				if err := retryDisconnected(func() error { return c.Have(ctx, fmt.Append(nil, "id", i)) }); err != want {
 					t.Errorf("%s: session %d: %v, want %v", s.Name, i, err, want)
 				}
 			}
@@ -43,6 +43,6 @@ func TestMaxBytes(t *testing.T) {
 		s.Command[slices.Index(s.Command, "6MiB")] = "4MiB"
 		testutil.OK(t, s.Start())
 	}
-	serving(t, ctx, servers...)
+	waitLeader(t, ctx, servers...)
 	keepTo(4 << 20)
 }

@@ -23,15 +23,15 @@ import (
 // by hand has just typed the directory; the log says that the store is new, and -check says it before.
 
 // A beginning is a store that is not there yet.
-type beginning struct {
-	dir     string // absolute
-	missing bool   // there is no such directory
-	before  string // where this node's store may be instead; empty: nowhere
-	unmount string // where the disk that had the store is not mounted; empty: it is, or there was none
+type pendingStore struct {
+	dir          string // absolute
+	missing      bool   // there is no such directory
+	previous     string // where this node's store may be instead; empty: nowhere
+	missingMount string // where the disk that had the store is not mounted; empty: it is, or there was none
 }
 
 // begins looks whether a start would make a new store; nil if not.
-func (o *options) begins() *beginning {
+func (o *options) detectNewStore() *pendingStore {
 	dir, err := filepath.Abs(o.Dir)
 	if err != nil {
 		return nil // raftstore.Open says what is wrong
@@ -40,22 +40,22 @@ func (o *options) begins() *beginning {
 		return nil
 	}
 	_, err = os.Stat(dir)
-	b := &beginning{dir: dir, missing: errors.Is(err, fs.ErrNotExist)}
-	last, mount := lastStore()
+	b := &pendingStore{dir: dir, missing: errors.Is(err, fs.ErrNotExist)}
+	last, mount := lastStoreLocation()
 	if last == dir && mount != "" && mount != mountPoint(mount) {
-		b.unmount = mount
+		b.missingMount = mount
 	}
 	if last == "" {
-		last = o.beside(dir)
+		last = o.findSiblingStore(dir)
 	}
 	if last == dir || last != "" && !raftstore.InUse(last) {
-		b.before = last
+		b.previous = last
 	}
 	return b
 }
 
 // beside is a data directory next to this one that is of a node of this name and is not in use.
-func (o *options) beside(dir string) string {
+func (o *options) findSiblingStore(dir string) string {
 	list, err := os.ReadDir(filepath.Dir(dir))
 	if err != nil {
 		return ""
@@ -70,24 +70,24 @@ func (o *options) beside(dir string) string {
 }
 
 // ask is the question whether an installed service may begin with a new store; nil if there is nothing to ask.
-func (o *options) ask() error {
-	b := o.begins()
+func (o *options) checkNewStoreAllowed() error {
+	b := o.detectNewStore()
 	if b == nil || config.StateDir() == "" {
 		return nil
 	}
-	anew := fmt.Sprintf("For a new, empty store, make the directory: \"install -d -m 700 -o %s %s\".",
+	createHint := fmt.Sprintf("For a new, empty store, make the directory: \"install -d -m 700 -o %s %s\".",
 		tlsconf.UserName(o.daemon.User()), b.dir)
 	switch {
-	case b.unmount != "": // the service is started again until the disk is there
-		return config.Hint(fmt.Errorf("the disk of the data directory %s is not mounted at %s", b.dir, b.unmount),
-			"Mount it, and the service goes on. For a new, empty store without that disk, remove %s.", notePath())
-	case b.missing && b.before == b.dir:
+	case b.missingMount != "": // the service is started again until the disk is there
+		return config.Hint(fmt.Errorf("the disk of the data directory %s is not mounted at %s", b.dir, b.missingMount),
+			"Mount it, and the service goes on. For a new, empty store without that disk, remove %s.", locationPath())
+	case b.missing && b.previous == b.dir:
 		return config.Hint(fmt.Errorf("%w: %s is gone, where this service had its sessions",
-			raftstore.ErrForeign, b.dir), "Put it back. %s", anew)
-	case b.missing && b.before != "":
+			raftstore.ErrForeign, b.dir), "Put it back. %s", createHint)
+	case b.missing && b.previous != "":
 		return config.Hint(fmt.Errorf("%w: there is no %s, and this service has its sessions in %s",
-			raftstore.ErrForeign, b.dir, b.before), "If the name is misspelled, correct -data. To take the sessions "+
-			"along, move that directory. %s", anew)
+			raftstore.ErrForeign, b.dir, b.previous), "If the name is misspelled, correct -data. To take the sessions "+
+			"along, move that directory. %s", createHint)
 	case b.missing && !filepath.IsAbs(o.Dir):
 		return config.Hint(config.Usagef("-data %s is a relative path, and would be %s for this service", o.Dir, b.dir),
 			"Give the whole path, or none for %s.", config.StateDir())
@@ -95,19 +95,19 @@ func (o *options) ask() error {
 	return nil
 }
 
-// noteFile is where an installed service notes which data directory it has, if that is not its state directory. A name
+// locationFile is where an installed service notes which data directory it has, if that is not its state directory. A name
 // that begins with a dot is in no store's way.
-const noteFile = ".data-directory"
+const locationFile = ".data-directory"
 
-func notePath() string { return filepath.Join(config.StateDir(), noteFile) }
+func locationPath() string { return filepath.Join(config.StateDir(), locationFile) }
 
-// lastStore is where an installed service had its store last, and where the disk of that was mounted.
-func lastStore() (dir, mount string) {
+// lastStoreLocation is where an installed service had its store last, and where the disk of that was mounted.
+func lastStoreLocation() (dir, mount string) {
 	home := config.StateDir()
 	if home == "" {
 		return "", ""
 	}
-	if b, err := os.ReadFile(notePath()); err == nil {
+	if b, err := os.ReadFile(locationPath()); err == nil {
 		dir, mount, _ = strings.Cut(strings.TrimSpace(string(b)), "\n")
 		return dir, mount
 	}
@@ -117,23 +117,23 @@ func lastStore() (dir, mount string) {
 	return "", ""
 }
 
-// noteStore notes where the store is that has been opened.
-func (o *options) noteStore() error {
+// saveStoreLocation notes where the store is that has been opened.
+func (o *options) saveStoreLocation() error {
 	home := config.StateDir()
 	dir, err := filepath.Abs(o.Dir)
 	if home == "" || err != nil {
 		return err
 	}
 	if dir == filepath.Clean(home) {
-		if err := os.Remove(notePath()); !errors.Is(err, fs.ErrNotExist) {
+		if err := os.Remove(locationPath()); !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		return nil
 	}
-	if last, mount := lastStore(); last == dir && mount == mountPoint(dir) {
+	if last, mount := lastStoreLocation(); last == dir && mount == mountPoint(dir) {
 		return nil
 	}
-	return os.WriteFile(notePath(), []byte(dir+"\n"+mountPoint(dir)+"\n"), 0o600)
+	return os.WriteFile(locationPath(), []byte(dir+"\n"+mountPoint(dir)+"\n"), 0o600)
 }
 
 // mountPoint is where the file system of a path begins. What is not there yet counts as its parent.
@@ -143,13 +143,13 @@ func mountPoint(path string) string {
 		err := syscall.Stat(path, &st)
 		return uint64(st.Dev), err == nil
 	}
-	here, there := device(path)
+	dev, exists := device(path)
 	for path != "/" {
-		above, ok := device(filepath.Dir(path))
-		if there && (!ok || above != here) {
+		parentDev, ok := device(filepath.Dir(path))
+		if exists && (!ok || parentDev != dev) {
 			return path
 		}
-		path, here, there = filepath.Dir(path), above, ok
+		path, dev, exists = filepath.Dir(path), parentDev, ok
 	}
 	return path
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // checked runs -check, and gives what it prints and its exit status.
-func checked(t *testing.T, args ...string) (out string, status int) {
+func runCheck(t *testing.T, args ...string) (out string, status int) {
 	t.Helper()
 	var b bytes.Buffer
 	err := run(t.Context(), append(args, "-listen", "IP:127.0.0.1:0", "-check"), &b, &b)
@@ -30,7 +30,7 @@ func TestServiceDoesNotLoseItsStore(t *testing.T) {
 	refused := func(name, want string, args ...string) {
 		t.Helper()
 		args = append(args, "-node", "n1")
-		if out, status := checked(t, args...); status != 2 || !strings.Contains(out, want) {
+		if out, status := runCheck(t, args...); status != 2 || !strings.Contains(out, want) {
 			t.Errorf("%s: -check: status %d, %s, want %s", name, status, out, want)
 		}
 		var log bytes.Buffer
@@ -40,7 +40,7 @@ func TestServiceDoesNotLoseItsStore(t *testing.T) {
 		}
 	}
 
-	if out, status := checked(t, "-node", "n1", "-data", first); status != 0 ||
+	if out, status := runCheck(t, "-node", "n1", "-data", first); status != 0 ||
 		!strings.Contains(out, "would make a new, empty store in "+first) {
 		t.Errorf("a first boot: status %d, %s", status, out)
 	}
@@ -56,7 +56,7 @@ func TestServiceDoesNotLoseItsStore(t *testing.T) {
 	refused("the store before, gone too", "has its sessions in "+wrong, "-data", filepath.Join(disks, "x"))
 
 	// Of a disk that was mounted there is a note.
-	testutil.OK(t, os.WriteFile(notePath(), []byte(disks+"/disk\n"+disks+"\n"), 0o600))
+	testutil.OK(t, os.WriteFile(locationPath(), []byte(disks+"/disk\n"+disks+"\n"), 0o600))
 	testutil.OK(t, os.Mkdir(disks+"/disk", 0o700))
 	refused("not mounted", "is not mounted at "+disks, "-data", disks+"/disk")
 }
@@ -72,17 +72,17 @@ func mustAbs(t *testing.T, path string) string {
 func TestServiceLeavesItsStateDirectory(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("STATE_DIRECTORY", home)
-	if out, status := checked(t, "-node", "n1", "-data", "data"); status != 2 ||
+	if out, status := runCheck(t, "-node", "n1", "-data", "data"); status != 2 ||
 		!strings.Contains(out, "-data data is a relative path, and would be "+mustAbs(t, "data")) {
 		t.Errorf("a relative path: status %d, %s", status, out)
 	}
 	start(t, "-listen", "IP:127.0.0.1:0", "-node", "n1", "-data", home).Stop()
 	elsewhere := filepath.Join(t.TempDir(), "data")
-	if out, status := checked(t, "-node", "n1", "-data", elsewhere); status != 2 ||
+	if out, status := runCheck(t, "-node", "n1", "-data", elsewhere); status != 2 ||
 		!strings.Contains(out, "has its sessions in "+home) {
 		t.Errorf("status %d, %s", status, out)
 	}
-	if _, err := os.Stat(notePath()); !os.IsNotExist(err) {
+	if _, err := os.Stat(locationPath()); !os.IsNotExist(err) {
 		t.Errorf("a note of the state directory itself: %v", err)
 	}
 }
@@ -101,7 +101,7 @@ func TestCheckNamesANewStore(t *testing.T) {
 		"-node n2 -data " + a: "go on with its sessions, also in a cluster of several, give it -node n1",
 		"-node n2 -insecure-peer -cluster n1=h1:1,n2=h2:2 -data " + b: b + ", and be a new node of its cluster\n",
 	} {
-		out, status := checked(t, strings.Fields(args)...)
+		out, status := runCheck(t, strings.Fields(args)...)
 		if !strings.Contains(out, want) || want == "" && strings.Contains(out, "new, empty") ||
 			(status == 0) == strings.Contains(want, "go on") {
 			t.Errorf("%s: status %d, %s, want %s", args, status, out, want)

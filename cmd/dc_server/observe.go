@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	// aliveProbe bounds the read with which alive probes the store. It need not be answered in this time.
-	aliveProbe = 100 * time.Millisecond
-	// readyProbe is how long a node may take to have what its leader had when it was asked.
-	readyProbe = time.Second
+	// aliveProbeTimeout bounds the read with which alive probes the store. It need not be answered in this time.
+	aliveProbeTimeout = 100 * time.Millisecond
+	// readyProbeTimeout is how long a node may take to have what its leader had when it was asked.
+	readyProbeTimeout = time.Second
 )
 
 // probeID is the id of no client's session, which health checks read.
@@ -30,7 +30,7 @@ func (s *service) observe(reg *prometheus.Registry) {
 		metrics.AddCertificate(reg, source.DaysLeft, source.LifetimeDays)
 	}
 	s.admin.Handle("GET /metrics", metrics.Handler(reg))
-	s.sampler = metrics.NewSampler(reg, s.back.recent, s.clients.Callers)
+	s.sampler = metrics.NewSampler(reg, s.back.setRecent, s.clients.Callers)
 	s.admin.Handle("GET /v1/figures", s.sampler)
 	web.Handle(s.admin)
 	healthz.Handle(s.admin, s.alive, s.ready)
@@ -39,7 +39,7 @@ func (s *service) observe(reg *prometheus.Registry) {
 // alive is nil when nothing hangs. A node without a leader is alive: a restart would not help.
 func (s *service) alive(ctx context.Context) error {
 	s.back.node.Status()
-	ctx, cancel := context.WithTimeout(ctx, aliveProbe)
+	ctx, cancel := context.WithTimeout(ctx, aliveProbeTimeout)
 	defer cancel()
 	_ = s.back.store.Have(ctx, probeID)
 	return nil
@@ -51,7 +51,7 @@ func (s *service) ready(ctx context.Context) error {
 	if s.Stopping() {
 		return errors.New("stopping")
 	}
-	ctx, cancel := context.WithTimeout(ctx, readyProbe)
+	ctx, cancel := context.WithTimeout(ctx, readyProbeTimeout)
 	defer cancel()
 	if err := s.back.ready(ctx); err != nil {
 		return err

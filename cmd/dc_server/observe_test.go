@@ -28,10 +28,10 @@ import (
 
 func TestNodeIsObservedOverTCPAndBesideTheLocalSocket(t *testing.T) {
 	dir := t.TempDir()
-	p := start(t, "-listen", "IP:127.0.0.1:0", "-data", dir, "-node", "n1", "-timeout", long, "-admin",
+	p := start(t, "-listen", "IP:127.0.0.1:0", "-data", dir, "-node", "n1", "-timeout", longTimeout, "-admin",
 		"UNIX:"+dir+"/a",
 		"-admin", "IP:127.0.0.1:0")
-	if _, err := adminOf(t, p.admins[0]).Status(t.Context()); err != nil {
+	if _, err := dialAdmin(t, p.admins[0]).Status(t.Context()); err != nil {
 		t.Error(err)
 	}
 	testutil.Until(t, func() error {
@@ -40,7 +40,7 @@ func TestNodeIsObservedOverTCPAndBesideTheLocalSocket(t *testing.T) {
 		}
 		return nil
 	})
-	wantAnswer(t, p.dial(), wire.OpAdd, wire.AppendAdd(nil, []byte("id"), []byte("data"), wire.MaxTimeout), "\x00")
+	wantResponse(t, p.dial(), wire.OpAdd, wire.AppendAdd(nil, []byte("id"), []byte("data"), wire.MaxTimeout), "\x00")
 	if code, body := testutil.Page(t, "tcp", p.admins[1], "/healthz"); code != http.StatusOK || body != "ok\n" {
 		t.Errorf("health: %d %q", code, body)
 	}
@@ -133,12 +133,12 @@ func TestReady(t *testing.T) {
 }
 
 // Clients that come before the store is open are not kept waiting.
-func TestClientsAreTurnedAwayUntilTheStoreIsOpen(t *testing.T) {
+func TestClientsAreRejectedUntilStoreIsOpen(t *testing.T) {
 	opts, err := parse([]string{"-memory", "-listen", "IP:" + testcluster.FreeAddress(t), "-log-format", "json"},
 		io.Discard)
 	testutil.OK(t, err)
 	at := opts.listen[0]
-	p := started(t, func(ctx context.Context, stdout, stderr io.Writer) error {
+	p := startFunc(t, func(ctx context.Context, stdout, stderr io.Writer) error {
 		return opts.daemon.Run(ctx, program, stderr, func(ctx context.Context, p *daemon.Process) error {
 			return serve(ctx, opts, p, func(opts *options, log *slog.Logger) (*backend, error) {
 				nc, err := at.Dial(ctx)
@@ -155,7 +155,7 @@ func TestClientsAreTurnedAwayUntilTheStoreIsOpen(t *testing.T) {
 			}, stdout)
 		})
 	})
-	wantAnswer(t, p.dial(), wire.OpHave, []byte("id"), "\x01")
+	wantResponse(t, p.dial(), wire.OpHave, []byte("id"), "\x01")
 }
 
 // SIGHUP while the store opens, which may take long, does not stop the server: it reads its certificate when it has
@@ -165,7 +165,7 @@ func TestHangupWhileTheStoreOpens(t *testing.T) {
 	opts, err := parse([]string{"-memory", "-listen", "TLS:127.0.0.1:0", "-certs", filepath.Join(ca, "n1"),
 		"-log-format", "json"}, io.Discard)
 	testutil.OK(t, err)
-	p := started(t, func(ctx context.Context, stdout, stderr io.Writer) error {
+	p := startFunc(t, func(ctx context.Context, stdout, stderr io.Writer) error {
 		return opts.daemon.Run(ctx, program, stderr, func(ctx context.Context, p *daemon.Process) error {
 			return serve(ctx, opts, p, func(opts *options, log *slog.Logger) (*backend, error) {
 				testutil.OK(t, os.Remove(filepath.Join(ca, "n1", "cert.pem")))

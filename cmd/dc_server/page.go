@@ -7,16 +7,16 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// pageAt is where browsers on other machines find this node's page, for when another node's has ended. That takes an
+// statusPageURL is where browsers on other machines find this node's page, for when another node's has ended. That takes an
 // admin listener that they reach. One on all interfaces has the host that other nodes are told.
-func pageAt(admins []wire.Address, advertise string) string {
-	told, _ := wire.ParseAddress("IP:" + advertise)
+func statusPageURL(admins []wire.Address, advertise string) string {
+	advertised, _ := wire.ParseAddress("IP:" + advertise)
 	for _, a := range admins {
 		host := a.Host()
 		if a.AllInterfaces() {
-			host = told.Host()
+			host = advertised.Host()
 		}
-		if a.Network() != "tcp" || host == "" || a.Loopback() && !told.Loopback() {
+		if a.Network() != "tcp" || host == "" || a.Loopback() && !advertised.Loopback() {
 			continue
 		}
 		scheme := "http://"

@@ -8,7 +8,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-func TestPageAt(t *testing.T) {
+func TestStatusPageURL(t *testing.T) {
 	for _, test := range []struct{ admins, advertise, want string }{
 		{"UNIX:/run/admin.sock", "h1:7001", ""},
 		{"UNIX:/run/admin.sock TLS:9003", "h1:7001", "https://h1:9003/"},
@@ -21,7 +21,7 @@ func TestPageAt(t *testing.T) {
 		for text := range strings.FieldsSeq(test.admins) {
 			admins = append(admins, testutil.Address(t, text))
 		}
-		if got := pageAt(admins, test.advertise); got != test.want {
+		if got := statusPageURL(admins, test.advertise); got != test.want {
 			t.Errorf("%s: %q, not %q", test.admins, got, test.want)
 		}
 	}

@@ -49,8 +49,8 @@ func pipeline(t *testing.T, ctx context.Context, s *procs.Server, pairs int) (fa
 // entry, through every node.
 func TestDeepPipelineOnOneID(t *testing.T) {
 	t.Parallel()
-	ctx, servers := steadyCluster(t, "-timeout", long)
-	leader := serving(t, ctx, servers...)
+	ctx, servers := startStableCluster(t, "-timeout", longTimeout)
+	leader := waitLeader(t, ctx, servers...)
 	for _, s := range servers {
 		before, err := leader.Status(ctx)
 		testutil.OK(t, err)

@@ -13,17 +13,17 @@ import (
 const progressTimeout = time.Second
 
 // A reporter writes progress lines until stop. A nil reporter writes none.
-type reporter struct {
-	log   *slog.Logger
-	end   context.CancelFunc
-	ended chan struct{}
+type progressReporter struct {
+	log    *slog.Logger
+	cancel context.CancelFunc
+	done   chan struct{}
 }
 
-func report(s *server.Server, stdout io.Writer, every uint64, log *slog.Logger) *reporter {
+func startProgress(s *server.Server, stdout io.Writer, every uint64, log *slog.Logger) *progressReporter {
 	ctx, cancel := context.WithCancel(context.Background())
-	r := &reporter{log: log, end: cancel, ended: make(chan struct{})}
+	r := &progressReporter{log: log, cancel: cancel, done: make(chan struct{})}
 	go func() {
-		defer close(r.ended)
+		defer close(r.done)
 		if err := s.ReportProgress(ctx, stdout, every); err != nil {
 			log.Warn("no more progress lines", "error", err)
 		}
@@ -32,13 +32,13 @@ func report(s *server.Server, stdout io.Writer, every uint64, log *slog.Logger) 
 }
 
 // stop ends the progress lines. It does not wait for ever: the output may be stuck, as a pager's is.
-func (r *reporter) stop() {
+func (r *progressReporter) stop() {
 	if r == nil {
 		return
 	}
-	r.end()
+	r.cancel()
 	select {
-	case <-r.ended:
+	case <-r.done:
 	case <-time.After(progressTimeout):
 		r.log.Warn("standard output is stuck: the last progress line was not written")
 	}

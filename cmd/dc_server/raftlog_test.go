@@ -11,7 +11,7 @@ import (
 )
 
 // A log of the other kind is refused with a sentence that says what to do.
-func TestOtherKindOfLog(t *testing.T) {
+func TestRaftLogKindMismatch(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	args := []string{"-listen", "IP:127.0.0.1:0", "-data", dir}
 	start(t, append(args, "-raft-log", "wal")...).Stop()

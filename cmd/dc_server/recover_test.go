@@ -24,10 +24,10 @@ func TestRecoverUnderLoad(t *testing.T) {
 
 func recoverUnderLoad(t *testing.T, kind string) {
 	t.Parallel()
-	ctx, servers := steadyCluster(t, "-timeout", "1s", "-raft-log", kind)
-	ledger, stop := load(t, ctx, servers)
-	acknowledged(t, ledger, 300)
-	left := serving(t, ctx, servers...)
+	ctx, servers := startStableCluster(t, "-timeout", "1s", "-raft-log", kind)
+	ledger, stop := startLoad(t, ctx, servers)
+	waitAcknowledged(t, ledger, 300)
+	left := waitLeader(t, ctx, servers...)
 	lost := slices.DeleteFunc(slices.Clone(servers), func(s *procs.Server) bool { return s == left })
 	for _, s := range lost {
 		s.Kill()
@@ -61,15 +61,15 @@ func recoverUnderLoad(t *testing.T, kind string) {
 	run, end := context.WithCancel(ctx)
 	done := make(chan error, 1)
 	go func() { done <- ledger.Run(run) }()
-	acknowledged(t, ledger, 100)
+	waitAcknowledged(t, ledger, 100)
 	end()
 	testutil.OK(t, <-done)
 
-	backup, err := managing(t, left).Backup(ctx)
+	backup, err := adminClient(t, left).Backup(ctx)
 	testutil.OK(t, err)
 	defer backup.Close()
-	_, others := steadyCluster(t, "-timeout", long, "-raft-log", kind)
-	restored, err := managing(t, others[0]).Restore(ctx, backup, false)
+	_, others := startStableCluster(t, "-timeout", longTimeout, "-raft-log", kind)
+	restored, err := adminClient(t, others[0]).Restore(ctx, backup, false)
 	if err != nil || restored.Read == 0 {
 		t.Fatalf("%+v, %v", restored, err)
 	}

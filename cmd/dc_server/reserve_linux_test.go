@@ -22,18 +22,18 @@ func smallDisks(t *testing.T, cfg procs.Config, size int, servers ...string) (di
 	t.Helper()
 	for _, name := range servers {
 		disk := testutil.SmallDisk(t, size)
-		onDisk(t, cfg, disk, name)
+		placeOnDisk(t, cfg, disk, name)
 		disks = append(disks, disk)
 	}
 	return disks
 }
 
 // fill adds sessions until the servers refuse one for want of room, and gives their number.
-func fill(t *testing.T, ctx context.Context, s *procs.Server, name string, data []byte) (stored int) {
+func fillUntilRefused(t *testing.T, ctx context.Context, s *procs.Server, name string, data []byte) (stored int) {
 	t.Helper()
 	c := connect(t, s)
 	for {
-		err := answered(func() error { return c.Add(ctx, fmt.Append(nil, name, stored), data, time.Hour) })
+		err := retryDisconnected(func() error { return c.Add(ctx, fmt.Append(nil, name, stored), data, time.Hour) })
 		if errors.Is(err, wire.NotOK) {
 			return stored
 		}
@@ -53,19 +53,19 @@ func TestNearlyFullDisks(t *testing.T) {
 
 func nearlyFullDisks(t *testing.T, flags ...string) {
 	t.Parallel()
-	ctx := bounded(t)
-	cfg := processes(t)
+	ctx := testContext(t)
+	cfg := processConfig(t)
 	disks := smallDisks(t, cfg, 160<<20, "n1", "n2", "n3")
-	servers := newCluster(t, ctx, cfg, 3, steady(append(flags, "-timeout", long)...)...)
-	leader := serving(t, ctx, servers...)
+	servers := newCluster(t, ctx, cfg, 3, stableFlags(append(flags, "-timeout", longTimeout)...)...)
+	leader := waitLeader(t, ctx, servers...)
 	var free []func()
 	for _, disk := range disks {
 		free = append(free, testutil.FillDisk(t, disk, 48<<20)) // of which 40 MiB are the reserve
 	}
 	data := bytes.Repeat([]byte("0123456789"), 3000)
-	stored := fill(t, ctx, servers[0], "first", data)
+	stored := fillUntilRefused(t, ctx, servers[0], "first", data)
 	t.Logf("%d sessions stored", stored)
-	warned(t, ctx, leader)
+	waitDiskWarning(t, ctx, leader)
 	testutil.Eventually(t, "a leader logs that it refuses sessions", func() bool { // another node may lead by now
 		return slices.ContainsFunc(servers, func(s *procs.Server) bool {
 			return strings.Contains(s.Log(), "new sessions are refused")
@@ -77,7 +77,7 @@ func nearlyFullDisks(t *testing.T, flags ...string) {
 		for i, s := range servers {
 			c := connect(t, s)
 			id := fmt.Append(nil, "first", remaining-1-i)
-			err := answered(func() error {
+			err := retryDisconnected(func() error {
 				got, err := c.Get(ctx, id)
 				if err == nil && !bytes.Equal(got, data) {
 					err = errors.New("other data")
@@ -91,7 +91,7 @@ func nearlyFullDisks(t *testing.T, flags ...string) {
 		for range min(50, remaining/3) {
 			remaining--
 			id := fmt.Append(nil, "first", remaining)
-			if err := answered(func() error { return connect(t, servers[0]).Remove(ctx, id) }); err != nil {
+			if err := retryDisconnected(func() error { return connect(t, servers[0]).Remove(ctx, id) }); err != nil {
 				t.Fatalf("%s: remove %s: %v", when, id, err)
 			}
 		}
@@ -102,11 +102,11 @@ func nearlyFullDisks(t *testing.T, flags ...string) {
 		free = append(free, testutil.FillDisk(t, disk, 0))
 	}
 	for _, s := range servers {
-		warned(t, ctx, s)
+		waitDiskWarning(t, ctx, s)
 	}
 	goesOn("full to the last byte")
-	restart(t, servers)
-	serving(t, ctx, servers...)
+	restartAll(t, servers)
+	waitLeader(t, ctx, servers...)
 	goesOn("started on a full disk")
 	for i, s := range servers {
 		testutil.OK(t, os.Remove(filepath.Join(disks[i], "filler1")))
@@ -126,17 +126,17 @@ func nearlyFullDisks(t *testing.T, flags ...string) {
 // A leader whose disk alone is nearly full hands over, and sessions are stored again.
 func TestLeadersDiskNearlyFull(t *testing.T) {
 	t.Parallel()
-	ctx := bounded(t)
-	cfg := processes(t)
+	ctx := testContext(t)
+	cfg := processConfig(t)
 	disks := smallDisks(t, cfg, 100<<20, "n1", "n2", "n3")
-	servers := newCluster(t, ctx, cfg, 3, steady("-timeout", long)...)
-	leader := serving(t, ctx, servers...)
+	servers := newCluster(t, ctx, cfg, 3, stableFlags("-timeout", longTimeout)...)
+	leader := waitLeader(t, ctx, servers...)
 	for i, s := range servers {
 		if s == leader {
 			testutil.FillDisk(t, disks[i], 8<<20)
 		}
 	}
-	warned(t, ctx, leader)
+	waitDiskWarning(t, ctx, leader)
 	testutil.Until(t, func() error {
 		st, err := leader.Status(ctx)
 		if err == nil && (st.Leader == leader.Name || st.Leader == "") {
@@ -145,11 +145,11 @@ func TestLeadersDiskNearlyFull(t *testing.T) {
 		return err
 	})
 	testutil.Until(t, func() error { return connect(t, leader).Add(ctx, []byte("id"), []byte("hello"), time.Hour) })
-	warned(t, ctx, leader)
+	waitDiskWarning(t, ctx, leader)
 }
 
 // warned makes sure that a server says that its disk is nearly full.
-func warned(t *testing.T, ctx context.Context, s *procs.Server) {
+func waitDiskWarning(t *testing.T, ctx context.Context, s *procs.Server) {
 	t.Helper()
 	testutil.Until(t, func() error {
 		st, err := s.Status(ctx)

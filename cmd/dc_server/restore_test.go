@@ -16,10 +16,10 @@ import (
 // none.
 func TestKillWhileRestoring(t *testing.T) {
 	t.Parallel()
-	ctx, servers := steadyCluster(t, "-timeout", long)
+	ctx, servers := startStableCluster(t, "-timeout", longTimeout)
 	const many = 500
 	addMany(t, ctx, servers[0], many, make([]byte, 2000))
-	from, err := managing(t, servers[1]).Backup(ctx)
+	from, err := adminClient(t, servers[1]).Backup(ctx)
 	testutil.OK(t, err)
 	backup, err := io.ReadAll(from)
 	testutil.OK(t, err)
@@ -31,7 +31,7 @@ func TestKillWhileRestoring(t *testing.T) {
 		t.Helper()
 		for _, s := range servers {
 			testutil.Until(t, func() error {
-				list, err := managing(t, s).List(ctx, nil, 2*many, false)
+				list, err := adminClient(t, s).List(ctx, nil, 2*many, false)
 				if err == nil && len(list.Sessions) != want {
 					t.Fatalf("%s has %d sessions, want %d", s.Name, len(list.Sessions), want)
 				}
@@ -40,51 +40,51 @@ func TestKillWhileRestoring(t *testing.T) {
 		}
 	}
 	sessions(many)
-	n, err := managing(t, servers[2]).Flush(ctx, false)
+	n, err := adminClient(t, servers[2]).Flush(ctx, false)
 	if err != nil || n != many {
 		t.Fatalf("%d sessions were dropped, %v", n, err)
 	}
 	sessions(0)
 
 	gone := errors.New("the client is gone")
-	if _, err := managing(t, servers[0]).Restore(ctx, half(backup, func() error { return gone }), false); err == nil {
+	if _, err := adminClient(t, servers[0]).Restore(ctx, interruptHalfway(backup, func() error { return gone }), false); err == nil {
 		t.Error("half a backup was restored")
 	}
 	sessions(0)
 
-	leader := serving(t, ctx, servers...)
-	_, err = managing(t, leader).Restore(ctx, half(backup, func() error { leader.Kill(); return nil }), false)
+	leader := waitLeader(t, ctx, servers...)
+	_, err = adminClient(t, leader).Restore(ctx, interruptHalfway(backup, func() error { leader.Kill(); return nil }), false)
 	if err == nil {
 		t.Error("a node that was killed has restored a backup")
 	}
 	testutil.OK(t, leader.Start())
-	serving(t, ctx, servers...)
+	waitLeader(t, ctx, servers...)
 	sessions(0)
 
-	leader = serving(t, ctx, servers...)
+	leader = waitLeader(t, ctx, servers...)
 	through := servers[0]
 	if through == leader {
 		through = servers[1]
 	}
-	done, err := managing(t, through).Restore(ctx, half(backup, func() error { leader.Kill(); return nil }), false)
+	done, err := adminClient(t, through).Restore(ctx, interruptHalfway(backup, func() error { leader.Kill(); return nil }), false)
 	if err != nil || done.Read != many {
 		t.Fatalf("%+v, %v", done, err)
 	}
 	testutil.OK(t, leader.Start())
-	serving(t, ctx, servers...)
+	waitLeader(t, ctx, servers...)
 	sessions(many)
-	restart(t, servers)
+	restartAll(t, servers)
 	sessions(many)
 }
 
-func managing(t *testing.T, s *procs.Server) *admin.Client {
+func adminClient(t *testing.T, s *procs.Server) *admin.Client {
 	a := s.Admin()
 	t.Cleanup(a.Close)
 	return a
 }
 
 // half gives a reader that calls a function in the middle, whose error is the reader's.
-func half(b []byte, then func() error) io.Reader {
+func interruptHalfway(b []byte, then func() error) io.Reader {
 	return io.MultiReader(bytes.NewReader(b[:len(b)/2]), readerFunc(then), bytes.NewReader(b[len(b)/2:]))
 }
 

@@ -19,7 +19,7 @@ import (
 // The bounds on each step of stopping. Together they stay well below the time after which service managers kill a
 // process.
 const (
-	farewellTimeout = time.Second
+	announceTimeout = time.Second
 	stepdownTimeout = 4 * time.Second
 	drainTimeout    = 4 * time.Second
 	adminTimeout    = 2 * time.Second
@@ -31,13 +31,13 @@ const (
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	opts, err := parse(args, stdout)
 	if err != nil {
-		return forGood(err)
+		return permanentExit(err)
 	}
 	if opts.daemon.CheckOnly() {
 		return opts.daemon.Check(program, stdout, stderr, func(log *slog.Logger) error {
 			err := opts.check(log, stdout)
 			if errors.Is(err, raftstore.ErrLater) { // the settings are not what is wrong
-				err = forGood(err)
+				err = permanentExit(err)
 			}
 			return err
 		})
@@ -46,18 +46,18 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		p.Log.Info("starting", "version", config.Version(), "node", opts.Name)
 		return serve(ctx, opts, p, openBackend, stdout)
 	})
-	return forGood(err)
+	return permanentExit(err)
 }
 
-// statusForGood is the exit status of a node whose data directory needs an operator: a restart would not help. The
+// permanentExitStatus is the exit status of a node whose data directory needs an operator: a restart would not help. The
 // units in docs/systemd tell systemd not to try.
-const statusForGood = 3
+const permanentExitStatus = 3
 
-func forGood(err error) error {
-	for _, end := range []error{raftstore.ErrRemoved, raftstore.ErrLeft, raftstore.ErrForeign, raftstore.ErrLater,
+func permanentExit(err error) error {
+	for _, permanent := range []error{raftstore.ErrRemoved, raftstore.ErrLeft, raftstore.ErrForeign, raftstore.ErrLater,
 		raftstore.ErrCopy} {
-		if errors.Is(err, end) {
-			return &config.StatusError{Err: err, Status: statusForGood}
+		if errors.Is(err, permanent) {
+			return &config.StatusError{Err: err, Status: permanentExitStatus}
 		}
 	}
 	return err
@@ -94,7 +94,7 @@ type service struct {
 	admin    *admin.Server
 	sampler  *metrics.Sampler
 	serving  bool
-	progress *reporter // nil without -progress
+	progress *progressReporter // nil without -progress
 }
 
 // start opens the sockets, which may need root, gives up privileges, opens the store, whose files must belong to the
@@ -114,12 +114,12 @@ func (s *service) start(ctx context.Context, open opener, stdout io.Writer) erro
 	if err := s.process.DropPrivileges(); err != nil {
 		return err
 	}
-	var letIn []func()
+	var stopRejecting []func()
 	for _, l := range s.Listeners() {
-		letIn = append(letIn, turnAway(l))
+		stopRejecting = append(stopRejecting, rejectConnections(l))
 	}
 	err := s.open(open)
-	for _, f := range letIn {
+	for _, f := range stopRejecting {
 		f()
 	}
 	if err != nil {
@@ -154,7 +154,7 @@ func (s *service) open(open opener) (err error) {
 	if err != nil {
 		return err
 	}
-	s.back.leaving = s.sayFarewell
+	s.back.beforeLeave = s.announceShutdown
 	s.admin = admin.NewServer(s.back.node, s.log)
 	s.observe(reg)
 	return nil
@@ -182,13 +182,13 @@ func (s *service) serve(stdout io.Writer) {
 	s.clients.Serve(s.opts.Peer != "") // other nodes may need this one
 	s.ServeAdmins("dc_admin", s.admin.Serve)
 	if s.opts.progress > 0 {
-		s.progress = report(s.clients.Distcache, stdout, s.opts.progress, s.log)
+		s.progress = startProgress(s.clients.Distcache, stdout, s.opts.progress, s.log)
 	}
 }
 
 // wait returns when there is a reason to stop. The error is nil for a signal and for a node that has left its cluster.
 func (s *service) wait(ctx context.Context) error {
-	if err := s.Wait(ctx, s.back.done); err != nil || !s.storeEnded() {
+	if err := s.Wait(ctx, s.back.done); err != nil || !s.storeStopped() {
 		return err
 	}
 	err := s.back.err()
@@ -213,8 +213,8 @@ func (s *service) wait(ctx context.Context) error {
 // Each step is bounded. If a step fails, the next one is still taken.
 func (s *service) stop() error {
 	s.CloseClients()
-	if s.serving && !s.storeEnded() {
-		s.sayFarewell()
+	if s.serving && !s.storeStopped() {
+		s.announceShutdown()
 		ctx, cancel := context.WithTimeout(context.Background(), stepdownTimeout)
 		if err := s.back.stepdown(ctx); err != nil {
 			s.log.Warn("stopping without handing leadership over", "error", err)
@@ -244,8 +244,8 @@ func (s *service) stop() error {
 }
 
 // sayFarewell has the proxies send their next requests to another node.
-func (s *service) sayFarewell() {
-	ctx, cancel := context.WithTimeout(context.Background(), farewellTimeout)
+func (s *service) announceShutdown() {
+	ctx, cancel := context.WithTimeout(context.Background(), announceTimeout)
 	defer cancel()
 	s.clients.Announce(ctx)
 }
@@ -264,7 +264,7 @@ func (s *service) abandon() error {
 	}
 }
 
-func (s *service) storeEnded() bool {
+func (s *service) storeStopped() bool {
 	select {
 	case <-s.back.done:
 		return true

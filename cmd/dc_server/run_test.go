@@ -32,12 +32,12 @@ type process struct {
 // start runs dc_server until it says that it has started.
 func start(t *testing.T, args ...string) *process {
 	t.Helper()
-	return started(t, func(ctx context.Context, stdout, stderr io.Writer) error {
+	return startFunc(t, func(ctx context.Context, stdout, stderr io.Writer) error {
 		return run(ctx, append(args, "-log-format", "json"), stdout, stderr)
 	})
 }
 
-func started(t *testing.T, run func(ctx context.Context, stdout, stderr io.Writer) error) *process {
+func startFunc(t *testing.T, run func(ctx context.Context, stdout, stderr io.Writer) error) *process {
 	t.Helper()
 	d := testutil.Start(t, run)
 	return &process{d, t, d.Logged["listening for clients"], d.Logged["listening for dc_admin"]}
@@ -56,7 +56,7 @@ func (p *process) dial() net.Conn {
 	return c
 }
 
-func wantAnswer(t *testing.T, c net.Conn, op wire.Op, payload []byte, want string) {
+func wantResponse(t *testing.T, c net.Conn, op wire.Op, payload []byte, want string) {
 	t.Helper()
 	if got, err := testutil.Exchange(c, op, payload); err != nil || string(got) != want {
 		t.Errorf("answer is %q, %v; want %q", got, err, want)
@@ -71,8 +71,8 @@ func TestMemoryServer(t *testing.T) {
 		t.Fatalf("listens on %q and %q", p.clients, p.admins)
 	}
 	c := p.dial()
-	wantAnswer(t, c, wire.OpAdd, wire.AppendAdd(nil, []byte("id"), []byte("data"), wire.MaxTimeout), "\x00")
-	wantAnswer(t, c, wire.OpGet, []byte("id"), "data")
+	wantResponse(t, c, wire.OpAdd, wire.AppendAdd(nil, []byte("id"), []byte("data"), wire.MaxTimeout), "\x00")
+	wantResponse(t, c, wire.OpGet, []byte("id"), "data")
 	testutil.Eventually(t, "a line of progress", func() bool { return strings.Contains(p.Out.String(), "sessions 1") })
 	testutil.OK(t, p.Stop())
 	if _, err := net.Dial("tcp", p.clients[0]); err == nil {
@@ -82,14 +82,14 @@ func TestMemoryServer(t *testing.T) {
 
 func TestDurableServer(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
-	args := []string{"-listen", "IP:127.0.0.1:0", "-data", dir, "-node", "n1", "-timeout", long}
+	args := []string{"-listen", "IP:127.0.0.1:0", "-data", dir, "-node", "n1", "-timeout", longTimeout}
 	p := start(t, args...)
-	wantAnswer(t, p.dial(), wire.OpAdd, wire.AppendAdd(nil, []byte("id"), []byte("data"), wire.MaxTimeout), "\x00")
+	wantResponse(t, p.dial(), wire.OpAdd, wire.AppendAdd(nil, []byte("id"), []byte("data"), wire.MaxTimeout), "\x00")
 	socket := filepath.Join(dir, "admin.sock")
 	if info, err := os.Stat(socket); err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("the admin socket is %v, %v", info, err)
 	}
-	status, err := adminOf(t, socket).Status(t.Context())
+	status, err := dialAdmin(t, socket).Status(t.Context())
 	if err != nil || status.Node != "n1" || status.Sessions != 1 {
 		t.Errorf("status is %+v, %v", status, err)
 	}
@@ -98,12 +98,12 @@ func TestDurableServer(t *testing.T) {
 		t.Errorf("the admin socket is left: %v", err)
 	}
 	p = start(t, args...)
-	wantAnswer(t, p.dial(), wire.OpGet, []byte("id"), "data")
+	wantResponse(t, p.dial(), wire.OpGet, []byte("id"), "data")
 
-	wantFailure(t, refuses(t, args...), 1, "data directory is in use by another process")
+	wantFailure(t, startError(t, args...), 1, "data directory is in use by another process")
 }
 
-func adminOf(t *testing.T, socket string) *admin.Client {
+func dialAdmin(t *testing.T, socket string) *admin.Client {
 	client := admin.NewClient(func(ctx context.Context) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "unix", socket)
 	})
@@ -112,7 +112,7 @@ func adminOf(t *testing.T, socket string) *admin.Client {
 }
 
 // refuses runs a dc_server that must not start, and returns its error.
-func refuses(t *testing.T, args ...string) error {
+func startError(t *testing.T, args ...string) error {
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience) // in case it does start
 	defer cancel()
 	return run(ctx, args, io.Discard, io.Discard)
@@ -136,7 +136,7 @@ func TestAddressInUse(t *testing.T) {
 		{"-data", t.TempDir(), "-node", "n1", "-listen", at},
 		{"-data", t.TempDir(), "-node", "n1", "-listen", "IP:127.0.0.1:0", "-peer", l.Addr().String()},
 	} {
-		err := refuses(t, args...)
+		err := startError(t, args...)
 		wantFailure(t, err, 1, "address already in use")
 		if err != nil && !strings.Contains(err.Error(), l.Addr().String()) {
 			t.Errorf("the address is not named: %v", err)
@@ -145,7 +145,7 @@ func TestAddressInUse(t *testing.T) {
 	}
 	file := filepath.Join(t.TempDir(), "file")
 	testutil.OK(t, os.WriteFile(file, nil, 0o600))
-	err = refuses(t, "-memory", "-listen", "UNIX:"+file)
+	err = startError(t, "-memory", "-listen", "UNIX:"+file)
 	wantFailure(t, err, 1, "no socket")
 	wantHint(t, err, "in the way")
 }
@@ -163,12 +163,12 @@ func TestBadDataDirectory(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	testutil.OK(t, os.WriteFile(file, []byte("x"), 0o600))
 	for _, dir := range []string{file, filepath.Join(file, "data"), "/proc/data"} {
-		wantFailure(t, refuses(t, "-listen", "IP:127.0.0.1:0", "-node", "n1", "-data", dir), 1, "data directory: ")
+		wantFailure(t, startError(t, "-listen", "IP:127.0.0.1:0", "-node", "n1", "-data", dir), 1, "data directory: ")
 	}
 }
 
 func TestBadNodeName(t *testing.T) {
-	wantFailure(t, refuses(t, "-listen", "IP:127.0.0.1:0", "-node", "n 1", "-data", t.TempDir()), 2, "-node: ")
+	wantFailure(t, startError(t, "-listen", "IP:127.0.0.1:0", "-node", "n 1", "-data", t.TempDir()), 2, "-node: ")
 }
 
 // withBackend runs the daemon over a backend of the test's.
@@ -177,7 +177,7 @@ func withBackend(t *testing.T, back *backend) *process {
 	opts, err := parse([]string{"-memory", "-listen", "IP:" + testcluster.FreeAddress(t), "-admin",
 		"UNIX:" + filepath.Join(t.TempDir(), "admin"), "-log-format", "json"}, io.Discard)
 	testutil.OK(t, err)
-	return started(t, func(ctx context.Context, stdout, stderr io.Writer) error {
+	return startFunc(t, func(ctx context.Context, stdout, stderr io.Writer) error {
 		return opts.daemon.Run(ctx, program, stderr, func(ctx context.Context, p *daemon.Process) error {
 			return serve(ctx, opts, p, func(*options, *slog.Logger) (*backend, error) { return back, nil }, stdout)
 		})
@@ -196,8 +196,8 @@ func TestOrderOfStopping(t *testing.T) {
 		if _, err := net.Dial("tcp", p.clients[0]); err == nil {
 			t.Error("a new connection was accepted while leadership is handed over")
 		}
-		wantAnswer(t, c, wire.OpHave, []byte("id"), "\x01")
-		if _, err := adminOf(t, p.admins[0]).Status(context.Background()); err != nil {
+		wantResponse(t, c, wire.OpHave, []byte("id"), "\x01")
+		if _, err := dialAdmin(t, p.admins[0]).Status(context.Background()); err != nil {
 			t.Errorf("no status while leadership is handed over: %v", err)
 		}
 		return errors.New("nobody to hand over to")
@@ -207,21 +207,21 @@ func TestOrderOfStopping(t *testing.T) {
 		if _, err := testutil.Exchange(c, wire.OpHave, []byte("id")); err == nil {
 			t.Error("a request was answered when the store was closing")
 		}
-		if _, err := adminOf(t, p.admins[0]).Status(context.Background()); err == nil {
+		if _, err := dialAdmin(t, p.admins[0]).Status(context.Background()); err == nil {
 			t.Error("status was answered when the store was closing")
 		}
 		return store.Close()
 	}
 	p = withBackend(t, back)
 	c = p.dial()
-	wantAnswer(t, c, wire.OpHave, []byte("id"), "\x01")
+	wantResponse(t, c, wire.OpHave, []byte("id"), "\x01")
 	testutil.OK(t, p.Stop())
 	if got := strings.Join(steps, ", "); got != "step down, close" {
 		t.Errorf("steps were %s", got)
 	}
 }
 
-func TestStoreEnds(t *testing.T) {
+func TestExitStatusWhenStoreStops(t *testing.T) {
 	for _, test := range []struct {
 		why  error
 		code int

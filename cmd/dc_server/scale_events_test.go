@@ -17,9 +17,9 @@ import (
 )
 
 // follower is a node that does not lead, or the only one.
-func (s *scale) follower(f *farm) *procs.Server {
+func (s *scaleBench) follower(f *benchCluster) *procs.Server {
 	s.Helper()
-	leader := serving(s.T, s.ctx, f.servers...)
+	leader := waitLeader(s.T, s.ctx, f.servers...)
 	for _, server := range f.servers {
 		if server != leader {
 			return server
@@ -28,14 +28,14 @@ func (s *scale) follower(f *farm) *procs.Server {
 	return leader
 }
 
-func (s *scale) status(server *procs.Server) raftstore.Status {
+func (s *scaleBench) status(server *procs.Server) raftstore.Status {
 	s.Helper()
 	st, err := server.Status(s.ctx)
 	s.check(err)
 	return st
 }
 
-func (s *scale) usage(server *procs.Server) procs.Usage {
+func (s *scaleBench) usage(server *procs.Server) procs.Usage {
 	s.Helper()
 	u, err := server.Usage()
 	s.check(err)
@@ -43,7 +43,7 @@ func (s *scale) usage(server *procs.Server) procs.Usage {
 }
 
 // restarts ends a node in the middle of writes and starts it again.
-func (s *scale) restarts() {
+func (s *scaleBench) measureRestarts() {
 	for _, end := range []struct {
 		how string
 		do  func(*procs.Server)
@@ -53,30 +53,30 @@ func (s *scale) restarts() {
 	} {
 		var wall, cpu [2]series
 		for range scaleRounds {
-			for i, f := range []*farm{s.few, s.many} {
+			for i, f := range []*benchCluster{s.few, s.many} {
 				server := s.follower(f)
 				s.check(f.warm("*.db"))
-				s.do(f, task{adds: 100}, func() {
+				s.do(f, loadSpec{adds: 100}, func() {
 					s.sleep(time.Second)
 					end.do(server)
 				})
-				took, used := s.firstAnswer(f, server)
+				took, used := s.timeToFirstResponse(f, server)
 				wall[i], cpu[i] = append(wall[i], took.Seconds()), append(cpu[i], used.Seconds())
 				if i == 1 {
 					s.Logf("restart after %s: %v", end.how, took)
 				}
-				serving(s.T, s.ctx, f.servers...)
+				waitLeader(s.T, s.ctx, f.servers...)
 				s.check(f.settle(s.ctx))
 			}
 		}
-		s.found.add("restart after "+end.how+", s", wall[0], wall[1]).atMost(3, wall[1])
-		s.found.add("restart after "+end.how+", processor time, s", cpu[0], cpu[1])
+		s.bySize.add("restart after "+end.how+", s", wall[0], wall[1]).atMost(3, wall[1])
+		s.bySize.add("restart after "+end.how+", processor time, s", cpu[0], cpu[1])
 	}
-	s.memory("after restarts")
+	s.recordMemory("after restarts")
 }
 
-// firstAnswer starts a node and tells how long it took, and how much processor time, until it could answer.
-func (s *scale) firstAnswer(f *farm, server *procs.Server) (took, cpu time.Duration) {
+// timeToFirstResponse starts a node and tells how long it took, and how much processor time, until it could answer.
+func (s *scaleBench) timeToFirstResponse(f *benchCluster, server *procs.Server) (took, cpu time.Duration) {
 	s.Helper()
 	began := time.Now()
 	s.check(server.Start())
@@ -101,19 +101,19 @@ func (s *scale) firstAnswer(f *farm, server *procs.Server) (took, cpu time.Durat
 }
 
 // third is a task at a third of the rate that the farm can do: what goes on beside it has the rest of the machine.
-func (s *scale) third(f *farm, adds int) task {
+func (s *scaleBench) thirdOfCapacity(f *benchCluster, adds int) loadSpec {
 	s.Helper()
-	o := s.run(f, task{adds: adds}, scaleTime)
+	o := s.run(f, loadSpec{adds: adds}, scaleTime)
 	s.check(f.settle(s.ctx))
-	return task{adds: adds, rate: o.Total.PerSecond / 3}
+	return loadSpec{adds: adds, rate: o.Total.PerSecond / 3}
 }
 
 // joins has new nodes join, one after the other, while there is a load.
-func (s *scale) joins() {
-	f, k := s.many, s.third(s.many, 50)
+func (s *scaleBench) measureJoins() {
+	f, k := s.many, s.thirdOfCapacity(s.many, 50)
 	var seconds, cpu series
 	var rate, get, add, refused [2]series
-	note := func(i int, o *outcome) {
+	note := func(i int, o *loadResult) {
 		rate[i], refused[i] = append(rate[i], o.Total.PerSecond), append(refused[i], float64(o.refused()))
 		get[i] = append(get[i], o.p99(wire.OpGet))
 		add[i] = append(add[i], o.p99(wire.OpAdd))
@@ -123,10 +123,10 @@ func (s *scale) joins() {
 		server, err := procs.NewServer(s.cfg, fmt.Sprintf("joiner%d", i))
 		s.check(err)
 		server.Flags("-peer", server.Peer, "-join", f.servers[0].Peer, "-sessions", "0")
-		note(1, s.until(f, k, func() {
+		note(1, s.runDuring(f, k, func() {
 			began := time.Now()
 			startAll(s.T, []*procs.Server{server})
-			s.joined(f, server.Name)
+			s.waitJoined(f, server.Name)
 			seconds = append(seconds, time.Since(began).Seconds())
 			cpu = append(cpu, s.usage(server).CPU.Seconds())
 		}))
@@ -150,7 +150,7 @@ func (s *scale) joins() {
 }
 
 // joined waits until a node is a voter and has all but the newest writes.
-func (s *scale) joined(f *farm, name string) {
+func (s *scaleBench) waitJoined(f *benchCluster, name string) {
 	const near = 64 // log entries
 	a := f.servers[0].Admin()
 	defer a.Close()
@@ -167,10 +167,10 @@ func (s *scale) joined(f *farm, name string) {
 }
 
 // backups has a follower write a backup while there is a load, and restore it.
-func (s *scale) backups() {
-	f, k := s.many, s.third(s.many, 50)
+func (s *scaleBench) measureBackups() {
+	f, k := s.many, s.thirdOfCapacity(s.many, 50)
 	path := filepath.Join(s.cfg.Dir, "backup")
-	s.beside(f, k, "backup", func(a *admin.Client) error {
+	s.measureUnderLoad(f, k, "backup", func(a *admin.Client) error {
 		from, err := a.Backup(s.ctx)
 		if err != nil {
 			return err
@@ -183,7 +183,7 @@ func (s *scale) backups() {
 		_, err = raftstore.ReadBackup(io.TeeReader(from, to), nil)
 		return errors.Join(err, to.Sync(), to.Close())
 	})
-	s.beside(f, k, "restore", func(a *admin.Client) error {
+	s.measureUnderLoad(f, k, "restore", func(a *admin.Client) error {
 		from, err := os.Open(path)
 		if err != nil {
 			return err
@@ -195,19 +195,19 @@ func (s *scale) backups() {
 }
 
 // beside has a follower do something several times while there is a load.
-func (s *scale) beside(f *farm, k task, what string, do func(*admin.Client) error) {
+func (s *scaleBench) measureUnderLoad(f *benchCluster, k loadSpec, what string, do func(*admin.Client) error) {
 	var seconds series
 	var get, add [2]series
 	for range scaleRepeats {
 		before := s.run(f, k, scaleLonger)
 		a := s.follower(f).Admin()
-		during := s.until(f, k, func() {
+		during := s.runDuring(f, k, func() {
 			began := time.Now()
 			s.check(do(a))
 			seconds = append(seconds, time.Since(began).Seconds())
 		})
 		a.Close()
-		for i, o := range []*outcome{before, during} {
+		for i, o := range []*loadResult{before, during} {
 			get[i], add[i] = append(get[i], o.p99(wire.OpGet)), append(add[i], o.p99(wire.OpAdd))
 		}
 		s.check(f.settle(s.ctx))
@@ -221,22 +221,22 @@ func (s *scale) beside(f *farm, k task, what string, do func(*admin.Client) erro
 
 // compacts has the leader make its files smaller while there is a load: with all that it was filled with, several
 // times, and after most of it was removed.
-func (s *scale) compacts() {
-	f, k := s.many, s.third(s.many, 100)
+func (s *scaleBench) measureCompactions() {
+	f, k := s.many, s.thirdOfCapacity(s.many, 100)
 	s.compact(f, k, "full", scaleRepeats)
 	s.check(f.load.Keep(s.ctx, f.load.Sessions/10))
 	s.check(f.settle(s.ctx))
 	s.compact(f, k, "a tenth left", 1)
 }
 
-func (s *scale) compact(f *farm, k task, what string, times int) {
+func (s *scaleBench) compact(f *benchCluster, k loadSpec, what string, times int) {
 	var seconds series
 	var state, log, rate, refused, p99 [2]series
 	for range times {
 		before := s.run(f, k, scaleLonger)
-		leader := serving(s.T, s.ctx, f.servers...)
+		leader := waitLeader(s.T, s.ctx, f.servers...)
 		var c raftstore.Compacted
-		during := s.until(f, k, func() {
+		during := s.runDuring(f, k, func() {
 			a := leader.Admin()
 			defer a.Close()
 			began := time.Now()
@@ -245,7 +245,7 @@ func (s *scale) compact(f *farm, k task, what string, times int) {
 			s.check(err)
 			seconds = append(seconds, time.Since(began).Seconds())
 		})
-		for i, o := range []*outcome{before, during} {
+		for i, o := range []*loadResult{before, during} {
 			rate[i], refused[i] = append(rate[i], o.Total.PerSecond), append(refused[i], float64(o.refused()))
 			p99[i] = append(p99[i], o.p99(wire.OpAdd))
 			state[i] = append(state[i], float64([]int64{c.StateBefore, c.StateAfter}[i])/(1<<20))

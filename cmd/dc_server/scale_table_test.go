@@ -27,13 +27,13 @@ func (s series) String() string {
 	case 0:
 		return "-"
 	case 1:
-		return digits(s[0])
+		return formatNumber(s[0])
 	}
-	return fmt.Sprintf("%s (%s-%s)", digits(s.median()), digits(slices.Min(s)), digits(slices.Max(s)))
+	return fmt.Sprintf("%s (%s-%s)", formatNumber(s.median()), formatNumber(slices.Min(s)), formatNumber(slices.Max(s)))
 }
 
 // over divides each by the one that was measured beside it, if there is one that is not 0.
-func (s series) over(t series) (ratios series) {
+func (s series) divide(t series) (ratios series) {
 	for i := range min(len(s), len(t)) {
 		if t[i] != 0 {
 			ratios = append(ratios, s[i]/t[i])
@@ -43,7 +43,7 @@ func (s series) over(t series) (ratios series) {
 }
 
 // digits writes three of them, and all that are before the point.
-func digits(x float64) string {
+func formatNumber(x float64) string {
 	if math.Abs(x) >= 999.5 {
 		return fmt.Sprintf("%.0f", x)
 	}
@@ -59,26 +59,26 @@ type table struct {
 
 // A row is one figure, measured in two cases. Either may be missing.
 type row struct {
-	figure   string
+	metric   string
 	one, two series
-	aim      string // and whether it was reached
+	target   string // and whether it was reached
 }
 
 func (t *table) add(figure string, one, two series) *row {
-	t.rows = append(t.rows, row{figure: figure, one: one, two: two})
+	t.rows = append(t.rows, row{metric: figure, one: one, two: two})
 	return &t.rows[len(t.rows)-1]
 }
 
-func (r *row) ratio() series { return r.two.over(r.one) }
+func (r *row) ratio() series { return r.two.divide(r.one) }
 
 // atLeast and atMost say what a figure should be, and whether it is.
 func (r *row) atLeast(limit float64, s series) { r.judge(">=", limit, s.median() >= limit) }
 func (r *row) atMost(limit float64, s series)  { r.judge("<=", limit, s.median() <= limit) }
 
 func (r *row) judge(how string, limit float64, met bool) {
-	r.aim = fmt.Sprintf("%s %s", how, digits(limit))
+	r.target = fmt.Sprintf("%s %s", how, formatNumber(limit))
 	if !met {
-		r.aim += ", missed"
+		r.target += ", missed"
 	}
 }
 
@@ -90,7 +90,7 @@ func (t *table) String() string {
 	w := tabwriter.NewWriter(&out, 0, 0, 3, ' ', 0)
 	fmt.Fprintf(w, "%s\t%s\t%s\tratio\taim\n", t.title, t.one, t.two)
 	for _, r := range t.rows {
-		fmt.Fprintf(w, "%s\t%v\t%v\t%v\t%s\n", r.figure, r.one, r.two, r.ratio(), r.aim)
+		fmt.Fprintf(w, "%s\t%v\t%v\t%v\t%s\n", r.metric, r.one, r.two, r.ratio(), r.target)
 	}
 	w.Flush()
 	return out.String()

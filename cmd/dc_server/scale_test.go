@@ -45,31 +45,31 @@ func TestScale(t *testing.T) {
 	defer stop()
 	t.Logf("%d processors, load average %s", runtime.NumCPU(), loadAverage())
 	for _, nodes := range []int{1, 3} {
-		t.Run(fmt.Sprintf("nodes=%d", nodes), func(t *testing.T) { scaleOf(ctx, t, nodes, many) })
+		t.Run(fmt.Sprintf("nodes=%d", nodes), func(t *testing.T) { runScaleBench(ctx, t, nodes, many) })
 	}
 }
 
 // A scale is the benchmark of farms of so many nodes.
-type scale struct {
+type scaleBench struct {
 	*testing.T
 	ctx       context.Context
 	cfg       procs.Config
-	few, many *farm
-	found     table // with few and many sessions
+	few, many *benchCluster
+	bySize    table // with few and many sessions
 	during    table // before and during something
 }
 
-func scaleOf(ctx context.Context, t *testing.T, nodes, many int) {
-	s := &scale{T: t, ctx: ctx, cfg: processes(t)}
-	s.found = table{title: fmt.Sprintf("nodes: %d", nodes), one: fmt.Sprintf("%d sessions", fewSessions),
+func runScaleBench(ctx context.Context, t *testing.T, nodes, many int) {
+	s := &scaleBench{T: t, ctx: ctx, cfg: processConfig(t)}
+	s.bySize = table{title: fmt.Sprintf("nodes: %d", nodes), one: fmt.Sprintf("%d sessions", fewSessions),
 		two: fmt.Sprintf("%d sessions", many)}
 	s.during = table{title: fmt.Sprintf("nodes: %d, sessions: %d", nodes, many), one: "before", two: "during"}
 	parts := s.parts(nodes)
 	if len(parts) == 0 {
 		t.Skip("none of its parts is wanted")
 	}
-	defer func() { t.Logf("\n%v\n%v", &s.found, &s.during) }()
-	s.few, s.many = s.farm("few", nodes), s.farm("many", nodes)
+	defer func() { t.Logf("\n%v\n%v", &s.bySize, &s.during) }()
+	s.few, s.many = s.startBenchCluster("few", nodes), s.startBenchCluster("many", nodes)
 	s.fill([]int{fewSessions, many})
 	for _, p := range parts {
 		began, load := time.Now(), loadAverage()
@@ -86,14 +86,14 @@ type scalePart struct {
 }
 
 // parts are those that are wanted, in order.
-func (s *scale) parts(nodes int) []scalePart {
+func (s *scaleBench) parts(nodes int) []scalePart {
 	all := []scalePart{
-		{"get", func() { s.rates("GET", task{}) }},
-		{"add", func() { s.rates("ADD", task{adds: 100}) }},
-		{"restart", s.restarts},
-		{"join", s.joins},
-		{"backup", s.backups},
-		{"compact", s.compacts},
+		{"get", func() { s.measureThroughput("GET", loadSpec{}) }},
+		{"add", func() { s.measureThroughput("ADD", loadSpec{adds: 100}) }},
+		{"restart", s.measureRestarts},
+		{"join", s.measureJoins},
+		{"backup", s.measureBackups},
+		{"compact", s.measureCompactions},
 	}
 	wanted := os.Getenv(scaleParts)
 	return slices.DeleteFunc(all, func(p scalePart) bool {
@@ -101,13 +101,13 @@ func (s *scale) parts(nodes int) []scalePart {
 	})
 }
 
-func (s *scale) check(err error) {
+func (s *scaleBench) check(err error) {
 	s.Helper()
 	testutil.OK(s, err)
 }
 
 // farm starts nodes.
-func (s *scale) farm(name string, nodes int) *farm {
+func (s *scaleBench) startBenchCluster(name string, nodes int) *benchCluster {
 	cfg := s.cfg
 	cfg.Dir += "/" + name
 	servers, err := procs.NewCluster(cfg, nodes, "-sessions", "0")
@@ -116,13 +116,13 @@ func (s *scale) farm(name string, nodes int) *farm {
 		servers[0].Flags("-sessions", "0")
 	}
 	startAll(s.T, servers)
-	serving(s.T, s.ctx, servers...)
-	return &farm{servers: servers}
+	waitLeader(s.T, s.ctx, servers...)
+	return &benchCluster{servers: servers}
 }
 
 // fill fills both farms and tells what that cost.
-func (s *scale) fill(sessions []int) {
-	perSession := func(f *farm, figure func(*procs.Server) int64) series {
+func (s *scaleBench) fill(sessions []int) {
+	perSession := func(f *benchCluster, figure func(*procs.Server) int64) series {
 		var most int64
 		for _, server := range f.servers {
 			most = max(most, figure(server))
@@ -130,7 +130,7 @@ func (s *scale) fill(sessions []int) {
 		return series{float64(most) / float64(f.load.Sessions)}
 	}
 	var seconds, state, log, written [2]series
-	for i, f := range []*farm{s.few, s.many} {
+	for i, f := range []*benchCluster{s.few, s.many} {
 		began := time.Now()
 		s.check(f.fill(s.ctx, sessions[i]))
 		seconds[i] = series{time.Since(began).Seconds()}
@@ -142,46 +142,46 @@ func (s *scale) fill(sessions []int) {
 	}
 	const stored = scaleData + 32
 	perByte := func(list series) series { return series{list[0] / stored} }
-	s.found.add("fill, s", seconds[0], seconds[1])
-	s.found.add("state file, bytes for each stored", perByte(state[0]), perByte(state[1]))
-	s.found.add("log, bytes for each stored", perByte(log[0]), perByte(log[1]))
-	s.found.add("written to disk by a node, bytes a session", written[0], written[1])
-	s.memory("after the fill")
+	s.bySize.add("fill, s", seconds[0], seconds[1])
+	s.bySize.add("state file, bytes for each stored", perByte(state[0]), perByte(state[1]))
+	s.bySize.add("log, bytes for each stored", perByte(log[0]), perByte(log[1]))
+	s.bySize.add("written to disk by a node, bytes a session", written[0], written[1])
+	s.recordMemory("after the fill")
 }
 
 // rates measures a task on both farms in turn.
-func (s *scale) rates(what string, k task) {
+func (s *scaleBench) measureThroughput(what string, k loadSpec) {
 	var rate, p50, p99, cpu, faults [2]series
 	for round := range scaleRounds {
 		for i := range 2 {
 			i = (i + round) % 2
-			f := []*farm{s.few, s.many}[i]
+			f := []*benchCluster{s.few, s.many}[i]
 			o := s.run(f, k, scaleTime)
 			rate[i] = append(rate[i], o.Total.PerSecond)
 			p50[i] = append(p50[i], o.Total.Latency.P50/1e3)
 			p99[i] = append(p99[i], o.Total.Latency.P99/1e3)
-			cpu[i] = append(cpu[i], o.each(o.cpu.Microseconds()))
-			faults[i] = append(faults[i], o.each(o.faults))
+			cpu[i] = append(cpu[i], o.perRequest(o.cpu.Microseconds()))
+			faults[i] = append(faults[i], o.perRequest(o.faults))
 			s.check(f.settle(s.ctx))
 		}
 	}
-	r := s.found.add(what+", a second", rate[0], rate[1])
+	r := s.bySize.add(what+", a second", rate[0], rate[1])
 	r.atLeast(0.85, r.ratio())
-	s.found.add(what+", p50, ms", p50[0], p50[1])
-	s.found.add(what+", p99, ms", p99[0], p99[1])
-	s.found.add(what+", processor time of the nodes, us each", cpu[0], cpu[1])
-	s.found.add(what+", page faults that read the disk, each", faults[0], faults[1])
-	s.memory("after " + what)
+	s.bySize.add(what+", p50, ms", p50[0], p50[1])
+	s.bySize.add(what+", p99, ms", p99[0], p99[1])
+	s.bySize.add(what+", processor time of the nodes, us each", cpu[0], cpu[1])
+	s.bySize.add(what+", page faults that read the disk, each", faults[0], faults[1])
+	s.recordMemory("after " + what)
 }
 
 // run has a farm do a task for a while.
-func (s *scale) run(f *farm, k task, d time.Duration) *outcome {
+func (s *scaleBench) run(f *benchCluster, k loadSpec, d time.Duration) *loadResult {
 	s.Helper()
-	return s.until(f, k, func() { s.sleep(d) })
+	return s.runDuring(f, k, func() { s.sleep(d) })
 }
 
 // until has a farm do a task until something else is over. Wrong answers fail the test.
-func (s *scale) until(f *farm, k task, other func()) *outcome {
+func (s *scaleBench) runDuring(f *benchCluster, k loadSpec, other func()) *loadResult {
 	s.Helper()
 	s.check(f.warm("state.db"))
 	s.do(f, k, func() { s.sleep(ramp) })
@@ -195,14 +195,14 @@ func (s *scale) until(f *farm, k task, other func()) *outcome {
 	return o
 }
 
-func (s *scale) do(f *farm, k task, other func()) *outcome {
+func (s *scaleBench) do(f *benchCluster, k loadSpec, other func()) *loadResult {
 	s.Helper()
-	o, err := f.do(s.ctx, k, other)
+	o, err := f.runLoad(s.ctx, k, other)
 	s.check(err)
 	return o
 }
 
-func (s *scale) sleep(d time.Duration) {
+func (s *scaleBench) sleep(d time.Duration) {
 	select {
 	case <-time.After(d):
 	case <-s.ctx.Done():
@@ -210,9 +210,9 @@ func (s *scale) sleep(d time.Duration) {
 }
 
 // memory notes how much the node uses that uses most of its own.
-func (s *scale) memory(when string) {
+func (s *scaleBench) recordMemory(when string) {
 	var anon, file [2]series
-	for i, f := range []*farm{s.few, s.many} {
+	for i, f := range []*benchCluster{s.few, s.many} {
 		var most procs.Usage
 		for _, server := range f.servers {
 			if u := s.usage(server); u.Anon > most.Anon {
@@ -221,6 +221,6 @@ func (s *scale) memory(when string) {
 		}
 		anon[i], file[i] = series{float64(most.Anon) / (1 << 20)}, series{float64(most.File) / (1 << 20)}
 	}
-	s.found.add("RssAnon "+when+", MiB", anon[0], anon[1]).atMost(300, anon[1])
-	s.found.add("RssFile "+when+", MiB", file[0], file[1])
+	s.bySize.add("RssAnon "+when+", MiB", anon[0], anon[1]).atMost(300, anon[1])
+	s.bySize.add("RssFile "+when+", MiB", file[0], file[1])
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// scheduleMovers are clients that change several records at once, in a database of their own.
-const scheduleMovers = 2
+// scheduleTransferClients are clients that change several records at once, in a database of their own.
+const scheduleTransferClients = 2
 
 // mover moves amounts between accounts until ctx ends. The client repeats a move whose server dies: it must take place
 // once.
-func (h *history) mover(ctx context.Context, number uint64) {
+func (h *history) runTransferClient(ctx context.Context, number uint64) {
 	rng := rand.New(rand.NewPCG(h.seed, 1000+number))
 	var conns []*client.Client
 	for _, s := range h.servers {
@@ -39,7 +39,7 @@ func (h *history) mover(ctx context.Context, number uint64) {
 		h.calls.RUnlock()
 		if errors.Is(err, lincheck.ErrAccounts) {
 			h.mu.Lock()
-			h.wrong = append(h.wrong, fmt.Sprintf("%s: %v", h.servers[to].Name, err))
+			h.violations = append(h.violations, fmt.Sprintf("%s: %v", h.servers[to].Name, err))
 			h.mu.Unlock()
 		}
 	}

@@ -34,22 +34,22 @@ type history struct {
 	began   time.Time
 	calls   sync.RWMutex // held for reading during each call
 
-	accounts lincheck.Accounts
-	wrong    []string // what was told of accounts that can't be true
+	accounts   lincheck.Accounts
+	violations []string // what was told of accounts that can't be true
 
-	mu     sync.Mutex
-	ops    [][]lincheck.Op // by id
-	heard  []uint64        // by id, the version of a record that somebody heard of last
-	using  [scheduleIDs]int
-	begun  [scheduleIDs]int
-	values uint64
+	mu          sync.Mutex
+	ops         [][]lincheck.Op // by id
+	lastVersion []uint64        // by id, the version of a record that somebody heard of last
+	slotID      [scheduleIDs]int
+	slotCalls   [scheduleIDs]int
+	values      uint64
 }
 
 func newHistory(seed uint64, servers []*procs.Server) *history {
 	h := &history{seed: seed, servers: servers, began: time.Now(), accounts: lincheck.Accounts{DB: 1},
-		ops: make([][]lincheck.Op, scheduleIDs), heard: make([]uint64, scheduleIDs)}
-	for i := range h.using {
-		h.using[i] = i
+		ops: make([][]lincheck.Op, scheduleIDs), lastVersion: make([]uint64, scheduleIDs)}
+	for i := range h.slotID {
+		h.slotID[i] = i
 	}
 	return h
 }
@@ -61,8 +61,8 @@ func (h *history) run() (stop func()) {
 	for i := range scheduleClients {
 		wg.Go(func() { h.client(ctx, uint64(i)) })
 	}
-	for i := range scheduleMovers {
-		wg.Go(func() { h.mover(ctx, uint64(i)) })
+	for i := range scheduleTransferClients {
+		wg.Go(func() { h.runTransferClient(ctx, uint64(i)) })
 	}
 	return func() {
 		cancel()
@@ -71,7 +71,7 @@ func (h *history) run() (stop func()) {
 }
 
 // hold waits until no call is under way, and lets none begin before the function that is returned is called.
-func (h *history) hold() (goOn func()) {
+func (h *history) pauseClients() (goOn func()) {
 	h.calls.Lock()
 	return h.calls.Unlock
 }
@@ -81,27 +81,27 @@ func (h *history) hold() (goOn func()) {
 func (h *history) choose(slot int) (id int, value, heard uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.begun[slot]++; h.begun[slot] > scheduleCalls {
-		h.begun[slot], h.using[slot] = 1, len(h.ops)
-		h.ops, h.heard = append(h.ops, nil), append(h.heard, 0)
+	if h.slotCalls[slot]++; h.slotCalls[slot] > scheduleCalls {
+		h.slotCalls[slot], h.slotID[slot] = 1, len(h.ops)
+		h.ops, h.lastVersion = append(h.ops, nil), append(h.lastVersion, 0)
 	}
 	h.values++
-	id = h.using[slot]
-	return id, h.values, h.heard[id]
+	id = h.slotID[slot]
+	return id, h.values, h.lastVersion[id]
 }
 
 func isRecord(id int) bool { return id%2 == 1 }
 
 func (h *history) client(ctx context.Context, number uint64) {
 	rng := rand.New(rand.NewPCG(h.seed, 1+number))
-	var conns []door
+	var conns []nodeClient
 	for _, s := range h.servers {
 		c, err := client.New(s.Listen.String(), client.WithTimeout(3*time.Second))
 		if err != nil {
 			panic(err) // the address is the server's own
 		}
 		defer c.Close()
-		conns = append(conns, door{c, redisSocket(s)})
+		conns = append(conns, nodeClient{c, redisSocket(s)})
 	}
 	kinds := []wire.Op{wire.OpAdd, wire.OpAdd, wire.OpAdd, wire.OpRemove, wire.OpRemove, wire.OpHave, wire.OpGet,
 		wire.OpGet, wire.OpGet}
@@ -129,7 +129,7 @@ func (h *history) client(ctx context.Context, number uint64) {
 }
 
 // do makes a call and notes it, unless it is known to have had no effect and to say nothing.
-func (h *history) do(ctx context.Context, d door, id int, o lincheck.Op) (err error) {
+func (h *history) do(ctx context.Context, d nodeClient, id int, o lincheck.Op) (err error) {
 	key, data := fmt.Append(nil, "session ", id), binary.BigEndian.AppendUint64(nil, o.Value)
 	o.Call = time.Since(h.began)
 	if o.Swap {
@@ -145,18 +145,18 @@ func (h *history) do(ctx context.Context, d door, id int, o lincheck.Op) (err er
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.ops[id] = append(h.ops[id], o)
-	h.heard[id] = max(h.heard[id], o.Version)
+	h.lastVersion[id] = max(h.lastVersion[id], o.Version)
 	return err
 }
 
 // A door is where a client comes in: a server's own protocol, and that of Redis.
-type door struct {
+type nodeClient struct {
 	*client.Client
 	redis string // a socket
 }
 
 // swap stores a record with GETSET, and returns the value that was there, 0 if there was none.
-func (d door) swap(ctx context.Context, key, data []byte) (old uint64, err error) {
+func (d nodeClient) swap(ctx context.Context, key, data []byte) (old uint64, err error) {
 	var dialer net.Dialer
 	c, err := dialer.DialContext(ctx, "unix", d.redis)
 	if err != nil {
@@ -182,13 +182,13 @@ func (d door) swap(ctx context.Context, key, data []byte) (old uint64, err error
 func (h *history) readAll(ctx context.Context, t *testing.T) {
 	t.Helper()
 	for i, s := range h.servers {
-		c := door{Client: connect(t, s)}
+		c := nodeClient{Client: connect(t, s)}
 		for id := i; id < len(h.ops); id += len(h.servers) {
 			o := lincheck.Op{Kind: wire.OpGet, By: "end " + s.Name}
 			if isRecord(id) {
 				o.Kind = wire.OpLoad
 			}
-			err := answered(func() error { return h.do(ctx, c, id, o) })
+			err := retryDisconnected(func() error { return h.do(ctx, c, id, o) })
 			if !errors.Is(err, wire.NotOK) {
 				testutil.OK(t, err)
 			}
@@ -214,7 +214,7 @@ func (h *history) check(verdicts *lincheck.Tally, broken func(what string, ops [
 	if err := lincheck.VersionTwice(byID); err != nil {
 		broken(err.Error(), nil)
 	}
-	for _, w := range h.wrong {
+	for _, w := range h.violations {
 		broken(w, nil)
 	}
 	return calls, unknown

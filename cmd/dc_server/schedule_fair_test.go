@@ -22,40 +22,40 @@ import (
 )
 
 const (
-	besideClients = 64 // with small records
-	besideTime    = 10 * time.Second
-	besideMost    = time.Second // that one of their requests may take
+	smallClients     = 64 // with small records
+	fairnessDuration = 10 * time.Second
+	maxSmallLatency  = time.Second // that one of their requests may take
 )
 
 // A burden is what others do, until ctx ends. It returns how much of it was done.
-type burden func(t *testing.T, ctx context.Context, servers []*procs.Server, ask []store.Records) int
+type backgroundLoad func(t *testing.T, ctx context.Context, servers []*procs.Server, ask []store.Records) int
 
 // Clients with small records are refused nothing, and wait for little, whatever others do meanwhile, who go on too:
 // directly and through a proxy.
-func TestSchedulesBesideOthers(t *testing.T) {
+func TestSchedulesFairness(t *testing.T) {
 	if os.Getenv(scheduleCount) == "" {
 		t.Skipf("%s is not set; make soak sets it", scheduleCount)
 	}
-	for name, others := range map[string]burden{
+	for name, others := range map[string]backgroundLoad{
 		"large writes": largeWrites, "large reads": largeReads, "a restore": restores, "a join": joins,
 		"a deep pipeline": deepPipeline,
 	} {
 		for _, through := range []string{"directly", "through a proxy"} {
 			t.Run(name+" "+through, func(t *testing.T) {
-				ctx, servers := cluster(t)
-				ask := stores(t, servers, through == "directly")
+				ctx, servers := startCluster(t)
+				ask := connectStores(t, servers, through == "directly")
 				theirs := ask
 				if through == "directly" { // each client has a connection of its own
-					theirs = stores(t, servers, true)
+					theirs = connectStores(t, servers, true)
 				}
-				beside(t, ctx, ask, func(ctx context.Context) int { return others(t, ctx, servers, theirs) })
+				checkFairness(t, ctx, ask, func(ctx context.Context) int { return others(t, ctx, servers, theirs) })
 			})
 		}
 	}
 }
 
 // stores are the ways to a cluster: each node, or a proxy.
-func stores(t *testing.T, servers []*procs.Server, directly bool) (all []store.Records) {
+func connectStores(t *testing.T, servers []*procs.Server, directly bool) (all []store.Records) {
 	if directly {
 		for _, s := range servers {
 			c, err := client.At(s.Listen)
@@ -82,15 +82,15 @@ func stores(t *testing.T, servers []*procs.Server, directly bool) (all []store.R
 	return []store.Records{p}
 }
 
-func beside(t *testing.T, ctx context.Context, ask []store.Records, others func(context.Context) int) {
+func checkFairness(t *testing.T, ctx context.Context, ask []store.Records, others func(context.Context) int) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	writeMuch(t, ctx, ask)
-	took := make([][]time.Duration, besideClients)
+	writeFiller(t, ctx, ask)
+	took := make([][]time.Duration, smallClients)
 	var wg sync.WaitGroup
 	for i := range took {
 		wg.Go(func() {
-			for began, n := time.Now(), 0; time.Since(began) < besideTime; n++ {
+			for began, n := time.Now(), 0; time.Since(began) < fairnessDuration; n++ {
 				<-time.After(time.Duration(i%20+10) * time.Millisecond)
 				key, sent := fmt.Appendf(nil, "small %d %d", i, n%50), time.Now()
 				_, err := ask[i%len(ask)].Put(ctx, key, wire.Record{Value: key, Timeout: time.Hour}, wire.Condition{})
@@ -114,13 +114,13 @@ func beside(t *testing.T, ctx context.Context, ask []store.Records, others func(
 	slices.Sort(all)
 	median, most := all[len(all)/2], all[len(all)*99/100]
 	t.Logf("%d small writes and reads: median %v, 99%% within %v; beside %d", len(all), median, most, n)
-	if most > besideMost || n == 0 {
-		t.Errorf("small requests have to take less than %v, and the others have to go on", besideMost)
+	if most > maxSmallLatency || n == 0 {
+		t.Errorf("small requests have to take less than %v, and the others have to go on", maxSmallLatency)
 	}
 }
 
 // many has so many do something again and again until ctx ends, and counts what succeeds.
-func many(ctx context.Context, clients int, do func(client, n int) error) int {
+func repeatConcurrently(ctx context.Context, clients int, do func(client, n int) error) int {
 	done := make([]int, clients)
 	var wg sync.WaitGroup
 	for i := range done {
@@ -142,7 +142,7 @@ func many(ctx context.Context, clients int, do func(client, n int) error) int {
 
 func largeWrites(_ *testing.T, ctx context.Context, _ []*procs.Server, ask []store.Records) int {
 	r := wire.Record{Value: make([]byte, wire.MaxValue), Timeout: time.Hour}
-	return many(ctx, 24, func(i, n int) error {
+	return repeatConcurrently(ctx, 24, func(i, n int) error {
 		_, err := ask[i%len(ask)].Put(ctx, fmt.Appendf(nil, "large %d %d", i, n%4), r, wire.Condition{})
 		return err
 	})
@@ -152,14 +152,14 @@ func largeReads(t *testing.T, ctx context.Context, _ []*procs.Server, ask []stor
 	r := wire.Record{Value: make([]byte, wire.MaxValue), Timeout: time.Hour}
 	_, err := ask[0].Put(ctx, []byte("large"), r, wire.Condition{})
 	testutil.OK(t, err)
-	return many(ctx, 24, func(i, _ int) error {
+	return repeatConcurrently(ctx, 24, func(i, _ int) error {
 		_, err := ask[i%len(ask)].Load(ctx, []byte("large"), true)
 		return err
 	})
 }
 
-// writeMuch writes some 100 MB, more than the log keeps.
-func writeMuch(t *testing.T, ctx context.Context, ask []store.Records) {
+// writeFiller writes some 100 MB, more than the log keeps.
+func writeFiller(t *testing.T, ctx context.Context, ask []store.Records) {
 	r := wire.Record{Value: make([]byte, 16<<10), Timeout: time.Hour}
 	var wg sync.WaitGroup
 	for i := range 16 {
@@ -176,26 +176,26 @@ func writeMuch(t *testing.T, ctx context.Context, ask []store.Records) {
 }
 
 func restores(t *testing.T, ctx context.Context, servers []*procs.Server, _ []store.Records) int {
-	from, err := managing(t, servers[0]).Backup(ctx)
+	from, err := adminClient(t, servers[0]).Backup(ctx)
 	testutil.OK(t, err)
 	backup, err := io.ReadAll(from)
 	testutil.OK(t, err)
-	return many(ctx, 1, func(int, int) error {
-		_, err := managing(t, servers[1]).Restore(context.WithoutCancel(ctx), bytes.NewReader(backup), true)
+	return repeatConcurrently(ctx, 1, func(int, int) error {
+		_, err := adminClient(t, servers[1]).Restore(context.WithoutCancel(ctx), bytes.NewReader(backup), true)
 		return err
 	})
 }
 
 func joins(t *testing.T, ctx context.Context, servers []*procs.Server, _ []store.Records) int {
-	s, err := procs.NewServer(processes(t), "n4")
+	s, err := procs.NewServer(processConfig(t), "n4")
 	testutil.OK(t, err)
 	s.Flags("-peer", s.Peer, "-join", servers[0].Peer)
-	testutil.OK(t, managing(t, servers[0]).Grant(ctx, s.Name))
+	testutil.OK(t, adminClient(t, servers[0]).Grant(ctx, s.Name))
 	startAll(t, []*procs.Server{s})
 	testutil.Until(t, func() error {
 		st, err := s.Status(t.Context())
 		if err == nil && !st.Voter {
-			err = errNotWhole(s.Name)
+			err = notHealthyError(s.Name)
 		}
 		return err
 	})
@@ -210,7 +210,7 @@ func deepPipeline(t *testing.T, ctx context.Context, servers []*procs.Server, _ 
 	c := client.NewConn(nc, client.ConnConfig{MaxInFlight: 1 << 13})
 	defer c.Close()
 	value := strings.Repeat("x", 1000)
-	return many(ctx, 1<<13, func(i, n int) error {
+	return repeatConcurrently(ctx, 1<<13, func(i, n int) error {
 		key := fmt.Appendf(nil, "deep %d %d", i, n%4)
 		op, payload, err := client.Encode(nil, &store.Request{Op: store.Put, ID: key, Data: []byte(value),
 			Timeout: time.Hour})

@@ -16,30 +16,30 @@ var faults = []struct {
 	happens func(*schedule)
 }{
 	{"kill", func(s *schedule) {
-		s.restart(s.some(), func(n *procs.Server) { n.Kill() })
+		s.restart(s.randomNodes(), func(n *procs.Server) { n.Kill() })
 	}},
 	{"stop", func(s *schedule) {
-		s.restart(s.some(), func(n *procs.Server) { testutil.OK(s.t, n.Stop()) })
+		s.restart(s.randomNodes(), func(n *procs.Server) { testutil.OK(s.t, n.Stop()) })
 	}},
 	{"freeze", func(s *schedule) {
-		victims := s.some()
+		victims := s.randomNodes()
 		for _, n := range victims {
 			testutil.OK(s.t, n.Signal(syscall.SIGSTOP))
 		}
-		pause(s.rng, 3000)
+		randomPause(s.rng, 3000)
 		for _, n := range victims {
 			testutil.OK(s.t, n.Signal(syscall.SIGCONT))
 		}
 	}},
 	{"wipe", func(s *schedule) {
-		s.restart(s.some()[:1], func(n *procs.Server) {
+		s.restart(s.randomNodes()[:1], func(n *procs.Server) {
 			n.Kill()
 			s.wipe(n)
 		})
 	}},
 	{"leave, join", func(s *schedule) {
-		s.restart(s.some()[:1], func(n *procs.Server) {
-			a := managing(s.t, n)
+		s.restart(s.randomNodes()[:1], func(n *procs.Server) {
+			a := adminClient(s.t, n)
 			testutil.Until(s.t, func() error { return a.Leave(s.ctx) })
 			_, err := n.Wait(s.ctx)
 			testutil.OK(s.t, err)
@@ -47,26 +47,26 @@ var faults = []struct {
 		})
 	}},
 	{"move", func(s *schedule) {
-		s.restart(s.some(), func(n *procs.Server) {
+		s.restart(s.randomNodes(), func(n *procs.Server) {
 			n.Kill()
 			to, err := procs.FreeAddresses(1)
 			testutil.OK(s.t, err)
 			n.Peer = to[0]
-			s.list()
+			s.setClusterFlags()
 		})
 	}},
 	{"recover", recoverOne},
 	{"transfer", func(s *schedule) {
 		// It may fail, as when the node is not up to date.
-		_ = managing(s.t, s.some()[0]).Transfer(s.ctx, s.some()[0].Name)
+		_ = adminClient(s.t, s.randomNodes()[0]).Transfer(s.ctx, s.randomNodes()[0].Name)
 	}},
 	{"compact", func(s *schedule) {
-		_, err := managing(s.t, s.some()[0]).Compact(s.ctx)
+		_, err := adminClient(s.t, s.randomNodes()[0]).Compact(s.ctx)
 		testutil.OK(s.t, err)
 	}},
 	{"backup", func(s *schedule) {
 		testutil.Until(s.t, func() error { // there may be no leader for a moment
-			from, err := managing(s.t, s.some()[0]).Backup(s.ctx)
+			from, err := adminClient(s.t, s.randomNodes()[0]).Backup(s.ctx)
 			if err != nil {
 				return err
 			}
@@ -83,7 +83,7 @@ var faults = []struct {
 		for _, i := range s.rng.Perm(len(s.disks))[:1+s.rng.IntN(len(s.disks))] {
 			free = append(free, testutil.FillDisk(s.t, s.disks[i].dir, int64(s.rng.IntN(20<<20))))
 		}
-		pause(s.rng, 4000)
+		randomPause(s.rng, 4000)
 		for _, f := range free {
 			f()
 		}
@@ -97,7 +97,7 @@ var faults = []struct {
 		for _, i := range slow {
 			s.disks[i].slow.Store(true)
 		}
-		pause(s.rng, 4000)
+		randomPause(s.rng, 4000)
 		for _, i := range slow {
 			s.disks[i].slow.Store(false)
 		}
@@ -105,7 +105,7 @@ var faults = []struct {
 }
 
 // some chooses nodes, one at least, in any order.
-func (s *schedule) some() (list []*procs.Server) {
+func (s *schedule) randomNodes() (list []*procs.Server) {
 	for _, i := range s.rng.Perm(len(s.servers))[:1+s.rng.IntN(len(s.servers))] {
 		list = append(list, s.servers[i])
 	}
@@ -118,19 +118,19 @@ func (s *schedule) restart(list []*procs.Server, end func(*procs.Server)) {
 		end(n)
 	}
 	for _, n := range list {
-		pause(s.rng, 500)
+		randomPause(s.rng, 500)
 		testutil.OK(s.t, n.Start())
 	}
 }
 
 // list sets the flags of all nodes. When they are started next, they know where each is now.
-func (s *schedule) list() {
+func (s *schedule) setClusterFlags() {
 	var members []string
 	for _, n := range s.servers {
 		members = append(members, n.Name+"="+n.Peer)
 	}
 	for _, n := range s.servers {
-		n.Flags("-cluster", strings.Join(members, ","), "-raft-log", s.log, "-redis", "UNIX:"+redisSocket(n),
+		n.Flags("-cluster", strings.Join(members, ","), "-raft-log", s.logKind, "-redis", "UNIX:"+redisSocket(n),
 			"-allow-flush")
 	}
 }
@@ -140,9 +140,9 @@ func redisSocket(n *procs.Server) string { return n.Dir + ".redis" }
 // recoverOne has two nodes lose their disks, and the cluster go on from what the third one has. That is all that was
 // acknowledged, as nobody asks anything meanwhile.
 func recoverOne(s *schedule) {
-	goOn := s.history.hold()
+	goOn := s.history.pauseClients()
 	defer goOn()
-	left := s.some()[0]
+	left := s.randomNodes()[0]
 	testutil.Until(s.t, func() error {
 		var last uint64
 		for _, n := range s.servers {
@@ -153,7 +153,7 @@ func recoverOne(s *schedule) {
 			last = max(last, st.LastIndex)
 		}
 		if st, err := left.Status(s.ctx); err != nil || st.LastIndex < last {
-			return errNotWhole(left.Name)
+			return notHealthyError(left.Name)
 		}
 		return nil
 	})

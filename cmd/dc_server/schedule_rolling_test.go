@@ -20,11 +20,11 @@ import (
 )
 
 const (
-	rollingLink    = 200e6 / 8 // bytes a second from one node to another, each way
-	rollingMissed  = 350 << 20 // bytes that are written while the first node is down
-	rollingSession = 32_000    // bytes of a session
-	rollingWriters = 8
-	rollingWait    = time.Second // the most that a write may take
+	rollingLink     = 200e6 / 8 // bytes a second from one node to another, each way
+	rollingMissed   = 350 << 20 // bytes that are written while the first node is down
+	rollingSession  = 32_000    // bytes of a session
+	rollingWriters  = 8
+	maxWriteLatency = time.Second // the most that a write may take
 )
 
 // All nodes are restarted one after the other, as an orchestrator does it: the next is stopped as soon as the last says
@@ -33,11 +33,11 @@ func TestSchedulesRollingRestart(t *testing.T) {
 	if os.Getenv(scheduleCount) == "" {
 		t.Skipf("%s is not set; make soak sets it", scheduleCount)
 	}
-	servers, err := procs.NewCluster(processes(t), 3)
+	servers, err := procs.NewCluster(processConfig(t), 3)
 	testutil.OK(t, err)
 	var list []string
 	for _, s := range servers {
-		list = append(list, s.Name+"="+narrow(t, s.Peer))
+		list = append(list, s.Name+"="+throttledAddress(t, s.Peer))
 	}
 	for _, s := range servers {
 		s.Flags("-cluster", strings.Join(list, ","), "-peer", s.Peer)
@@ -46,7 +46,7 @@ func TestSchedulesRollingRestart(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	for _, s := range servers {
-		untilReady(t, ctx, s)
+		waitReady(t, ctx, s)
 	}
 	w := startWriting(t, servers)
 	for i, s := range servers {
@@ -65,18 +65,18 @@ func TestSchedulesRollingRestart(t *testing.T) {
 		}
 		testutil.OK(t, s.Start())
 		began := time.Now()
-		untilReady(t, ctx, s)
+		waitReady(t, ctx, s)
 		t.Logf("%s is ready after %v; the longest write took %v", s.Name, time.Since(began).Round(time.Millisecond),
 			time.Duration(w.longest.Load()).Round(time.Millisecond))
 	}
 	w.stop()
-	if took := time.Duration(w.longest.Load()); took > rollingWait {
+	if took := time.Duration(w.longest.Load()); took > maxWriteLatency {
 		t.Errorf("a write took %v", took)
 	}
 	t.Logf("%d MB written", w.bytes.Load()>>20)
 }
 
-func untilReady(t *testing.T, ctx context.Context, s *procs.Server) {
+func waitReady(t *testing.T, ctx context.Context, s *procs.Server) {
 	t.Helper()
 	c := s.Admin()
 	defer c.Close()
@@ -93,12 +93,12 @@ func untilReady(t *testing.T, ctx context.Context, s *procs.Server) {
 }
 
 // A writing is what clients of all nodes write, and how long that takes.
-type writing struct {
+type writeLoad struct {
 	bytes, longest atomic.Int64
 	stop           func()
 }
 
-func startWriting(t *testing.T, servers []*procs.Server) *writing {
+func startWriting(t *testing.T, servers []*procs.Server) *writeLoad {
 	var cfg proxy.Config
 	for _, s := range servers {
 		cfg.Servers = append(cfg.Servers, proxy.At(s.Listen))
@@ -111,7 +111,7 @@ func startWriting(t *testing.T, servers []*procs.Server) *writing {
 		}
 		return nil
 	})
-	w := new(writing)
+	w := new(writeLoad)
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	data := make([]byte, rollingSession)
@@ -145,7 +145,7 @@ func startWriting(t *testing.T, servers []*procs.Server) *writing {
 }
 
 // narrow gives an address that leads to another through a link of rollingLink.
-func narrow(t *testing.T, to string) string {
+func throttledAddress(t *testing.T, to string) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	testutil.OK(t, err)
 	t.Cleanup(func() { l.Close() })
@@ -186,7 +186,7 @@ type link struct {
 const linkBurst = 10 * time.Millisecond
 
 // take returns when the link has taken n more bytes.
-func (l *link) take(n int) {
+func (l *link) transmit(n int) {
 	l.mu.Lock()
 	if idle := time.Now().Add(-linkBurst); l.free.Before(idle) {
 		l.free = idle
@@ -202,7 +202,7 @@ func (l *link) copy(to io.Writer, from io.Reader) {
 	for {
 		n, err := from.Read(b)
 		if n > 0 {
-			l.take(n)
+			l.transmit(n)
 			if _, err := to.Write(b[:n]); err != nil {
 				return
 			}

@@ -22,7 +22,7 @@ func slowFollowers(s *schedule) {
 		}
 	}
 	slow(true)
-	pause(s.rng, 4000)
+	randomPause(s.rng, 4000)
 	after, err := leader.Status(s.ctx)
 	slow(false)
 	testutil.OK(s.t, err)

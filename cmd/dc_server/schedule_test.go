@@ -59,23 +59,23 @@ type schedule struct {
 	ctx     context.Context
 	rng     *rand.Rand
 	servers []*procs.Server
-	disks   []ownDisk // nil where none can be mounted
-	log     string    // its kind, of all nodes
+	disks   []nodeDisk // nil where none can be mounted
+	logKind string     // its kind, of all nodes
 	history *history
 }
 
 func runSchedule(t *testing.T, seed uint64, programs string, results *workload.Results) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	cfg := processes(t)
-	s := &schedule{t: t, ctx: ctx, rng: rand.New(rand.NewPCG(seed, 0)), disks: ownDisks(t, cfg, "n1", "n2", "n3"),
-		log: []string{"bolt", "wal"}[seed%2]}
+	cfg := processConfig(t)
+	s := &schedule{t: t, ctx: ctx, rng: rand.New(rand.NewPCG(seed, 0)), disks: mountNodeDisks(t, cfg, "n1", "n2", "n3"),
+		logKind: []string{"bolt", "wal"}[seed%2]}
 	var err error
 	s.servers, err = procs.NewCluster(cfg, 3)
 	testutil.OK(t, err)
-	s.list()
+	s.setClusterFlags()
 	startAll(t, s.servers)
-	s.whole()
+	s.waitHealthy()
 	s.history = newHistory(seed, s.servers)
 	stop, finishRedis := s.history.run(), s.startRedis(programs, results)
 	var done []string
@@ -83,9 +83,9 @@ func runSchedule(t *testing.T, seed uint64, programs string, results *workload.R
 		f := faults[s.rng.IntN(len(faults))]
 		done = append(done, f.name)
 		t.Logf("%5.1f s: %s", time.Since(began).Seconds(), f.name)
-		pause(s.rng, 500)
+		randomPause(s.rng, 500)
 		f.happens(s)
-		s.whole()
+		s.waitHealthy()
 	}
 	stop()
 	finishRedis()
@@ -97,10 +97,12 @@ func runSchedule(t *testing.T, seed uint64, programs string, results *workload.R
 }
 
 // pause waits for up to so many milliseconds: any moment will do for what comes next.
-func pause(rng *rand.Rand, most int) { <-time.After(time.Duration(rng.IntN(most)) * time.Millisecond) }
+func randomPause(rng *rand.Rand, maxMillis int) {
+	<-time.After(time.Duration(rng.IntN(maxMillis)) * time.Millisecond)
+}
 
 // whole waits until all nodes are voters again and know a leader.
-func (s *schedule) whole() {
+func (s *schedule) waitHealthy() {
 	s.t.Helper()
 	testutil.Until(s.t, func() error {
 		for _, n := range s.servers {
@@ -112,22 +114,22 @@ func (s *schedule) whole() {
 				return err
 			}
 			if !st.Voter || st.Leader == "" {
-				return errNotWhole(n.Name)
+				return notHealthyError(n.Name)
 			}
 		}
 		return nil
 	})
 }
 
-// An ownDisk is a node's: it can be filled, and be slow.
-type ownDisk struct {
+// An nodeDisk is a node's: it can be filled, and be slow.
+type nodeDisk struct {
 	dir  string
 	slow *atomic.Bool
 }
 
-type errNotWhole string
+type notHealthyError string
 
-func (e errNotWhole) Error() string { return string(e) + " is not a voter of a whole cluster" }
+func (e notHealthyError) Error() string { return string(e) + " is not a voter of a whole cluster" }
 
 // wipe empties the data directory of a node that does not run.
 func (s *schedule) wipe(n *procs.Server) {

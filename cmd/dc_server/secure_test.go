@@ -41,7 +41,7 @@ func renew(t *testing.T, dir string, role tlsconf.Role, name string) {
 }
 
 // holder connects as the holder of a certificate.
-func holder(t *testing.T, dir, name string) *wire.TLS {
+func clientTLS(t *testing.T, dir, name string) *wire.TLS {
 	t.Helper()
 	s, err := tlsconf.Load(tlsconf.Dir(filepath.Join(dir, name)), slog.New(slog.DiscardHandler))
 	testutil.OK(t, err)
@@ -49,7 +49,7 @@ func holder(t *testing.T, dir, name string) *wire.TLS {
 		Config: s.Client(tlsconf.ClientOptions{Host: "127.0.0.1", Roles: []tlsconf.Role{tlsconf.Node}})}
 }
 
-func use(t *testing.T, at wire.Address) error {
+func addAndGet(t *testing.T, at wire.Address) error {
 	t.Helper()
 	c, err := client.At(at)
 	if err != nil {
@@ -74,7 +74,7 @@ func TestClientsOverTLS(t *testing.T) {
 	for name, want := range map[string]string{
 		"web1": "", "me": "", "n1": "", "web2": "refuses this side's certificate", "watch": "refuses this side's " +
 			"certificate"} {
-		err := use(t, at.WithTLS(holder(t, dir, name)))
+		err := addAndGet(t, at.WithTLS(clientTLS(t, dir, name)))
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -82,11 +82,11 @@ func TestClientsOverTLS(t *testing.T) {
 	none, err := tlsconf.Load(tlsconf.Files{CA: filepath.Join(dir, "ca.pem")}, slog.New(slog.DiscardHandler))
 	testutil.OK(t, err)
 	bare := &wire.TLS{Explain: tlsconf.Explain, Config: none.Client(tlsconf.ClientOptions{Roles: tlsconf.Roles})}
-	if err := use(t, at.WithTLS(bare)); err == nil ||
+	if err := addAndGet(t, at.WithTLS(bare)); err == nil ||
 		!strings.Contains(err.Error(), "wants a certificate, and this side has none") {
 		t.Errorf("without a certificate: %v", err)
 	}
-	if err := use(t, testutil.Address(t, "IP:"+p.clients[0])); !errors.Is(err, client.ErrLost) {
+	if err := addAndGet(t, testutil.Address(t, "IP:"+p.clients[0])); !errors.Is(err, client.ErrLost) {
 		t.Errorf("without TLS: %v", err)
 	}
 	for _, line := range []string{"client/web2 has another name than is needed here: web1, me, n1",
@@ -104,7 +104,7 @@ func TestAdminOverTLS(t *testing.T) {
 		"-certs", filepath.Join(dir, "n1"))
 	at := testutil.Address(t, "TLS:"+p.admins[0])
 	as := func(name string) *admin.Client {
-		c := admin.NewClient(at.WithTLS(holder(t, dir, name)).Dial)
+		c := admin.NewClient(at.WithTLS(clientTLS(t, dir, name)).Dial)
 		t.Cleanup(c.Close)
 		return c
 	}
@@ -123,7 +123,7 @@ func TestAdminOverTLS(t *testing.T) {
 		!strings.Contains(err.Error(), "refuses this side's certificate") {
 		t.Errorf("a client at the admin listener: %v", err)
 	}
-	web := http.Client{Transport: &http.Transport{TLSClientConfig: holder(t, dir, "watch").Config}}
+	web := http.Client{Transport: &http.Transport{TLSClientConfig: clientTLS(t, dir, "watch").Config}}
 	for _, path := range []string{"/metrics", "/", "/v1/overview", "/v1/figures"} {
 		resp, err := web.Get("https://" + p.admins[0] + path)
 		if err != nil || resp.StatusCode != http.StatusOK {
@@ -150,7 +150,7 @@ func TestCheckCertificateHost(t *testing.T) {
 func TestCertificateIsReplacedUnderLoad(t *testing.T) {
 	dir := certificates(t, map[string]tlsconf.Role{"n1": tlsconf.Node, "web1": tlsconf.Client})
 	p := start(t, "-memory", "-listen", "TLS:127.0.0.1:0", "-certs", filepath.Join(dir, "n1"))
-	at := testutil.Address(t, "TLS:"+p.clients[0]).WithTLS(holder(t, dir, "web1"))
+	at := testutil.Address(t, "TLS:"+p.clients[0]).WithTLS(clientTLS(t, dir, "web1"))
 	serial := func() string {
 		nc, err := at.Dial(t.Context())
 		testutil.OK(t, err)
@@ -174,7 +174,7 @@ func TestCertificateIsReplacedUnderLoad(t *testing.T) {
 					return
 				}
 				if n%50 == 0 { // and new connections all the time
-					if err := use(t, at); err != nil {
+					if err := addAndGet(t, at); err != nil {
 						t.Errorf("a new connection: %v", err)
 						return
 					}
@@ -190,7 +190,7 @@ func TestCertificateIsReplacedUnderLoad(t *testing.T) {
 }
 
 // Off the loopback, a listener without TLS is warned about.
-func TestPlainListenerIsWarnedAbout(t *testing.T) {
+func TestWarnsOfPlaintextListener(t *testing.T) {
 	for listen, warned := range map[string]bool{"IP:127.0.0.1:0": false, "IP:0": true} {
 		out := new(testutil.Buffer)
 		ctx, cancel := context.WithCancel(t.Context())

@@ -12,11 +12,11 @@ import (
 // A leader whose disk has become slow, and works, hands over to a node with a quicker one.
 func TestSlowDiskHandsOver(t *testing.T) {
 	t.Parallel()
-	ctx := bounded(t)
-	cfg := processes(t)
+	ctx := testContext(t)
+	cfg := processConfig(t)
 	disk, slow := testutil.SlowDisk(t, 200<<20, 400*time.Millisecond)
-	onDisk(t, cfg, disk, "n1")
-	servers := newCluster(t, ctx, cfg, 3, "-timeout", long, "-slow-disk", "200ms", "-heartbeat", "10s")
+	placeOnDisk(t, cfg, disk, "n1")
+	servers := newCluster(t, ctx, cfg, 3, "-timeout", longTimeout, "-slow-disk", "200ms", "-heartbeat", "10s")
 	a := servers[0].Admin()
 	defer a.Close()
 	testutil.OK(t, a.Transfer(ctx, "n1"))
@@ -25,7 +25,7 @@ func TestSlowDiskHandsOver(t *testing.T) {
 	leader := func() string {
 		t.Helper()
 		added++
-		testutil.OK(t, answered(func() error { return c.Add(ctx, fmt.Append(nil, added), []byte("hello"), time.Hour) }))
+		testutil.OK(t, retryDisconnected(func() error { return c.Add(ctx, fmt.Append(nil, added), []byte("hello"), time.Hour) }))
 		st, err := servers[1].Status(ctx)
 		testutil.OK(t, err)
 		return st.Leader

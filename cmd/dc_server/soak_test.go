@@ -27,14 +27,14 @@ func TestSoak(t *testing.T) {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
-	servers := newCluster(t, ctx, processes(t), 3)
+	servers := newCluster(t, ctx, processConfig(t), 3)
 	rounds := 0
 	for began := time.Now(); time.Since(began) < d; rounds++ {
-		ledger, stop := load(t, ctx, servers)
-		acknowledged(t, ledger, 50+r.Uint64N(300))
+		ledger, stop := startLoad(t, ctx, servers)
+		waitAcknowledged(t, ledger, 50+r.Uint64N(300))
 		for range 1 + r.IntN(4) {
-			trouble(t, ctx, r, servers)
-			acknowledged(t, ledger, 1+r.Uint64N(200))
+			injectFault(t, ctx, r, servers)
+			waitAcknowledged(t, ledger, 1+r.Uint64N(200))
 		}
 		stop()
 		if _, err := procs.Leader(ctx, servers); err != nil {
@@ -46,7 +46,7 @@ func TestSoak(t *testing.T) {
 }
 
 // trouble does something bad to some of the servers, and makes it good again.
-func trouble(t *testing.T, ctx context.Context, r *rand.Rand, servers []*procs.Server) {
+func injectFault(t *testing.T, ctx context.Context, r *rand.Rand, servers []*procs.Server) {
 	t.Helper()
 	victims := make([]*procs.Server, 0, len(servers))
 	for _, i := range r.Perm(len(servers))[:1+r.IntN(len(servers))] {

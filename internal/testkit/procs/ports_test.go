@@ -22,7 +22,7 @@ func TestFreeAddressesOfSeveralProcesses(t *testing.T) {
 		os.Stdin.Read(make([]byte, 1)) // keeps the addresses until the other process closes its end
 		return
 	}
-	taken := elsewhere(t)
+	taken := addressesOfOtherProcess(t)
 	_, first, _ := strings.Cut(taken[0], ":")
 	port, err := strconv.Atoi(first)
 	testutil.OK(t, err)
@@ -39,7 +39,7 @@ func TestFreeAddressesOfSeveralProcesses(t *testing.T) {
 }
 
 // elsewhere returns addresses that another process was given. That process runs until the test ends.
-func elsewhere(t *testing.T) []string {
+func addressesOfOtherProcess(t *testing.T) []string {
 	t.Helper()
 	cmd := exec.Command(os.Args[0], "-test.run", "^"+t.Name()+"$")
 	cmd.Env = append(os.Environ(), "PROCS_TEST_ADDRESSES=1")

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	keepLog     = 64 << 10 // how many bytes of a process's output are kept
+	maxLogBytes = 64 << 10 // how many bytes of a process's output are kept
 	stopTimeout = 30 * time.Second
 )
 
@@ -29,7 +29,7 @@ type Process struct {
 
 	cmd    *exec.Cmd
 	exited chan struct{}
-	log    *tail
+	log    *tailBuffer
 }
 
 // Start starts the process. It does not wait for anything.
@@ -37,8 +37,8 @@ func (p *Process) Start() error {
 	if p.Running() {
 		return fmt.Errorf("%s runs already", p.Name)
 	}
-	cmd, log := exec.Command(p.Command[0], p.Command[1:]...), &tail{}
-	cmd.Env = append(environment(os.Environ()), p.Env...)
+	cmd, log := exec.Command(p.Command[0], p.Command[1:]...), &tailBuffer{}
+	cmd.Env = append(filterEnv(os.Environ()), p.Env...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = dieWithParent()
 	if err := cmd.Start(); err != nil {
@@ -53,7 +53,7 @@ func (p *Process) Start() error {
 }
 
 // environment leaves out the variables that set servers' flags.
-func environment(all []string) []string {
+func filterEnv(all []string) []string {
 	return slices.DeleteFunc(all, func(v string) bool {
 		return strings.HasPrefix(v, "ETCD") || strings.HasPrefix(v, "DC_SERVER_")
 	})
@@ -94,7 +94,7 @@ func (p *Process) Stop() error {
 		p.Kill()
 		return fmt.Errorf("%s did not stop within %v", p.Name, stopTimeout)
 	}
-	if p.cmd.ProcessState.ExitCode() != 0 && !p.unborn() {
+	if p.cmd.ProcessState.ExitCode() != 0 && !p.killedBeforeStartup() {
 		return p.Died()
 	}
 	return nil
@@ -102,7 +102,7 @@ func (p *Process) Stop() error {
 
 // unborn tells whether SIGTERM ended the process before the process had begun to handle signals: Start does not wait
 // for that. Such a process has printed nothing.
-func (p *Process) unborn() bool {
+func (p *Process) killedBeforeStartup() bool {
 	status, ok := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
 	return ok && status.Signaled() && status.Signal() == syscall.SIGTERM && p.Log() == ""
 }
@@ -140,22 +140,22 @@ func (p *Process) Log() string {
 }
 
 // A tail keeps the end of what is written to it.
-type tail struct {
+type tailBuffer struct {
 	mu  sync.Mutex
 	buf []byte
 }
 
-func (t *tail) Write(p []byte) (int, error) {
+func (t *tailBuffer) Write(p []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.buf = append(t.buf, p...)
-	if n := len(t.buf) - keepLog; n > 0 {
+	if n := len(t.buf) - maxLogBytes; n > 0 {
 		t.buf = append(t.buf[:0], t.buf[n:]...)
 	}
 	return len(p), nil
 }
 
-func (t *tail) String() string {
+func (t *tailBuffer) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return string(bytes.TrimRight(t.buf, "\n"))

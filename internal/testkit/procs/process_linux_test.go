@@ -16,11 +16,11 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// asParent makes this test binary start a process, print its id, and wait to be killed.
-const asParent = "PROCS_TEST_PARENT"
+// parentModeEnv makes this test binary start a process, print its id, and wait to be killed.
+const parentModeEnv = "PROCS_TEST_PARENT"
 
 func TestMain(m *testing.M) {
-	if os.Getenv(asParent) != "" {
+	if os.Getenv(parentModeEnv) != "" {
 		p := Process{Command: []string{"sleep", "1000"}}
 		if err := p.Start(); err != nil {
 			fmt.Println(err)
@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 }
 
 // ends tells whether a process ends within a time.
-func ends(t *testing.T, pidfd int, within time.Duration) bool {
+func exitsWithin(t *testing.T, pidfd int, within time.Duration) bool {
 	t.Helper()
 	for {
 		n, err := unix.Poll([]unix.PollFd{{Fd: int32(pidfd), Events: unix.POLLIN}}, int(within.Milliseconds()))
@@ -50,7 +50,7 @@ func TestServersDieWithParent(t *testing.T) {
 	self, err := os.Executable()
 	testutil.OK(t, err)
 	cmd := exec.Command(self)
-	cmd.Env = append(os.Environ(), asParent+"=1")
+	cmd.Env = append(os.Environ(), parentModeEnv+"=1")
 	out, err := cmd.StdoutPipe()
 	testutil.OK(t, err)
 	testutil.OK(t, cmd.Start())
@@ -63,18 +63,18 @@ func TestServersDieWithParent(t *testing.T) {
 	testutil.OK(t, err)
 	defer unix.Close(pidfd)
 	defer unix.PidfdSendSignal(pidfd, unix.SIGKILL, nil, 0)
-	if ends(t, pidfd, 0) {
+	if exitsWithin(t, pidfd, 0) {
 		t.Error("it ended before its parent")
 	}
 	_ = cmd.Process.Kill()
 	_ = cmd.Wait()
-	if !ends(t, pidfd, testutil.Patience) {
+	if !exitsWithin(t, pidfd, testutil.Patience) {
 		t.Error("it lives on")
 	}
 }
 
 // The error for a server that ends by itself quotes what it printed.
-func TestDiedSaysWhy(t *testing.T) {
+func TestDiedQuotesOutput(t *testing.T) {
 	p := Process{Name: "n1", Command: []string{"sh", "-c", "echo the disk is full; exit 3"}}
 	testutil.OK(t, p.Start())
 	if status, err := p.Wait(t.Context()); status != 3 || err != nil {
@@ -98,7 +98,7 @@ func TestKill(t *testing.T) {
 
 // A server that is stopped just after its start has not yet begun to handle signals. That is no failure; a server that
 // has begun to work and dies of SIGTERM is one.
-func TestStopAtOnce(t *testing.T) {
+func TestStopRightAfterStart(t *testing.T) {
 	p := Process{Name: "n1", Command: []string{"sleep", "1000"}}
 	testutil.OK(t, p.Start())
 	testutil.OK(t, p.Stop())
@@ -111,8 +111,8 @@ func TestStopAtOnce(t *testing.T) {
 }
 
 // Only their flags set what servers do.
-func TestEnvironment(t *testing.T) {
-	got := environment([]string{"PATH=/bin", "ETCD_NAME=x", "ETCDCTL_API=3", "DC_SERVER_READS=local", "GOGC=50"})
+func TestFilterEnv(t *testing.T) {
+	got := filterEnv([]string{"PATH=/bin", "ETCD_NAME=x", "ETCDCTL_API=3", "DC_SERVER_READS=local", "GOGC=50"})
 	if want := []string{"PATH=/bin", "GOGC=50"}; !slices.Equal(got, want) {
 		t.Errorf("%q", got)
 	}

@@ -54,18 +54,18 @@ func parseUsage(stat, status, io string) (u Usage, err error) {
 			u.CPU += time.Duration(n) * procTick
 		}
 	}
-	if u.Anon, err = number(status, "RssAnon"); err != nil {
+	if u.Anon, err = parseField(status, "RssAnon"); err != nil {
 		return u, err
 	}
-	if u.File, err = number(status, "RssFile"); err != nil {
+	if u.File, err = parseField(status, "RssFile"); err != nil {
 		return u, err
 	}
-	u.Written, err = number(io, "write_bytes")
+	u.Written, err = parseField(io, "write_bytes")
 	return u, err
 }
 
 // number finds the value of a line "name: 12" or "name: 12 kB".
-func number(text, name string) (int64, error) {
+func parseField(text, name string) (int64, error) {
 	for line := range strings.Lines(text) {
 		key, value, _ := strings.Cut(line, ":")
 		if key != name {

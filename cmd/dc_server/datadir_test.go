@@ -20,7 +20,7 @@ import (
 )
 
 // A start that fails for what it was told leaves nothing behind.
-func TestMistakesMakeNoDirectory(t *testing.T) {
+func TestBadFlagsCreateNoDirectory(t *testing.T) {
 	for args, status := range map[string]int{
 		"-peer nosuch.invalid:7001":                                   2,
 		"-node n/1":                                                   2,
@@ -98,7 +98,7 @@ func TestDirectoryWithItsOwnLog(t *testing.T) {
 	for _, name := range []string{"log", "pid"} {
 		testutil.OK(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 	}
-	testutil.OK(t, opts.checkPlace())
+	testutil.OK(t, opts.checkDataDir())
 }
 
 // What is said of the admin socket in the data directory is said of the directory, which is what was given.
@@ -106,7 +106,7 @@ func TestAdminSocketThatIsRefused(t *testing.T) {
 	opts, err := parse([]string{"-listen", "IP:127.0.0.1:0", "-data", "/d/x/"}, io.Discard)
 	testutil.OK(t, err)
 	s := &service{opts: opts}
-	err = s.cannotAdmin(opts.admin[0], &os.SyscallError{Syscall: "bind", Err: syscall.EACCES})
+	err = s.adminListenError(opts.admin[0], &os.SyscallError{Syscall: "bind", Err: syscall.EACCES})
 	if got := err.Error(); got != "data directory: /d/x/: permission denied" {
 		t.Errorf("got %s", got)
 	}
@@ -114,12 +114,12 @@ func TestAdminSocketThatIsRefused(t *testing.T) {
 	if !errors.As(err, &hint) || !strings.Contains(hint.Hint, "-data") {
 		t.Errorf("got %v", err)
 	}
-	if err := s.cannotAdmin(opts.admin[0], syscall.EADDRINUSE); !errors.Is(err, raftstore.ErrInUse) {
+	if err := s.adminListenError(opts.admin[0], syscall.EADDRINUSE); !errors.Is(err, raftstore.ErrInUse) {
 		t.Errorf("got %v", err)
 	}
 }
 
-func TestDirectoryThatOthersSee(t *testing.T) {
+func TestWarnsOfDirectoryPermissions(t *testing.T) {
 	dir := t.TempDir()
 	for mode, warned := range map[os.FileMode]bool{0o777: true, 0o750: true, 0o700: false} {
 		testutil.OK(t, os.Chmod(dir, mode))

@@ -30,22 +30,22 @@ func connect(t *testing.T, s *procs.Server) *client.Client {
 }
 
 // long is a bound of requests for tests that need an answer, however busy the machine is.
-const long = "60s"
+const longTimeout = "60s"
 
 // single starts one node, with a peer port, and waits until it serves.
-func single(t *testing.T, ctx context.Context, name string) *procs.Server {
+func startSingle(t *testing.T, ctx context.Context, name string) *procs.Server {
 	t.Helper()
-	s, err := procs.NewServer(processes(t), name)
+	s, err := procs.NewServer(processConfig(t), name)
 	testutil.OK(t, err)
-	s.Flags(steady("-peer", s.Peer, "-timeout", long)...)
+	s.Flags(stableFlags("-peer", s.Peer, "-timeout", longTimeout)...)
 	startAll(t, []*procs.Server{s})
-	serving(t, ctx, s)
+	waitLeader(t, ctx, s)
 	return s
 }
 
 // answered has a node asked again while it answers Disconnected: one whose cluster elects a leader may need longer than
 // its bound.
-func answered(ask func() error) error {
+func retryDisconnected(ask func() error) error {
 	for {
 		if err := ask(); !errors.Is(err, wire.Disconnected) {
 			return err
@@ -61,7 +61,7 @@ func addMany(t *testing.T, ctx context.Context, s *procs.Server, n int, data []b
 	all.SetLimit(16)
 	for i := range n {
 		all.Go(func() error {
-			err := answered(func() error {
+			err := retryDisconnected(func() error {
 				return c.Add(ctx, fmt.Append(nil, "id", i), data, time.Hour+time.Duration(i)*time.Second)
 			})
 			if errors.Is(err, wire.MatchingSession) { // of an attempt whose fate was unknown
@@ -74,7 +74,7 @@ func addMany(t *testing.T, ctx context.Context, s *procs.Server, n int, data []b
 }
 
 // serving waits until the servers that run serve, and gives their leader.
-func serving(t *testing.T, ctx context.Context, servers ...*procs.Server) *procs.Server {
+func waitLeader(t *testing.T, ctx context.Context, servers ...*procs.Server) *procs.Server {
 	t.Helper()
 	leader, err := procs.Leader(ctx, servers)
 	testutil.OK(t, err)
@@ -82,7 +82,7 @@ func serving(t *testing.T, ctx context.Context, servers ...*procs.Server) *procs
 }
 
 // died waits for a server to end by itself, with a status and a sentence that has a part.
-func died(t *testing.T, ctx context.Context, s *procs.Server, status int, part string) {
+func wantExit(t *testing.T, ctx context.Context, s *procs.Server, status int, part string) {
 	t.Helper()
 	code, err := s.Wait(ctx)
 	if err != nil {
@@ -98,13 +98,13 @@ func died(t *testing.T, ctx context.Context, s *procs.Server, status int, part s
 }
 
 // A leader that was frozen while others elected another answers from what they have, at once when it goes on.
-func TestFrozenLeaderReadsNothingOld(t *testing.T) {
+func TestFrozenLeaderServesNoStaleReads(t *testing.T) {
 	t.Parallel()
-	ctx, servers := cluster(t, "-timeout", long)
+	ctx, servers := startCluster(t, "-timeout", longTimeout)
 	const n = 20
 	id := func(i int) []byte { return fmt.Append(nil, "id", i) }
 	for round := range 2 {
-		old := serving(t, ctx, servers...)
+		old := waitLeader(t, ctx, servers...)
 		other := servers[0]
 		if other == old {
 			other = servers[1]
@@ -142,7 +142,7 @@ func TestFrozenLeaderReadsNothingOld(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		serving(t, ctx, servers...)
+		waitLeader(t, ctx, servers...)
 		for i := range n {
 			testutil.OK(t, here.Remove(ctx, id(i)))
 		}
@@ -150,16 +150,16 @@ func TestFrozenLeaderReadsNothingOld(t *testing.T) {
 }
 
 // A node that is left alone answers everything, with Disconnected, and serves again when it is not alone.
-func TestMinorityAnswersAndRecovers(t *testing.T) {
+func TestMinorityRespondsAndRecovers(t *testing.T) {
 	t.Parallel()
-	ctx, servers := cluster(t, "-timeout", "500ms")
+	ctx, servers := startCluster(t, "-timeout", "500ms")
 	c := connect(t, servers[0])
-	err := answered(func() error { return c.Add(ctx, []byte("id"), []byte("hello"), time.Hour) })
+	err := retryDisconnected(func() error { return c.Add(ctx, []byte("id"), []byte("hello"), time.Hour) })
 	if err != nil && !errors.Is(err, wire.MatchingSession) { // which an Add of unknown fate has left
 		t.Fatal(err)
 	}
 	for _, down := range []bool{true, false} { // the leader is down, or it is left
-		leader := serving(t, ctx, servers...)
+		leader := waitLeader(t, ctx, servers...)
 		left := leader
 		if down {
 			left = servers[0]
@@ -198,9 +198,9 @@ func TestMinorityAnswersAndRecovers(t *testing.T) {
 			}
 		}
 		testutil.OK(t, back.Start())
-		serving(t, ctx, left, back)
+		waitLeader(t, ctx, left, back)
 		var got []byte
-		err := answered(func() (err error) {
+		err := retryDisconnected(func() (err error) {
 			got, err = c.Get(ctx, []byte("id"))
 			return err
 		})
@@ -219,14 +219,14 @@ func TestMinorityAnswersAndRecovers(t *testing.T) {
 // alone with all that it had, or a member with what the cluster has.
 func TestKillDuringJoin(t *testing.T) {
 	t.Parallel()
-	ctx := bounded(t)
-	first := single(t, ctx, "n1")
+	ctx := testContext(t)
+	first := startSingle(t, ctx, "n1")
 	for i := range 3 {
 		testutil.OK(t, connect(t, first).Add(ctx, fmt.Append(nil, "theirs", i), []byte("hello"), time.Hour))
 	}
 	alone, member := 0, 0
 	for round := range 5 {
-		s := single(t, ctx, fmt.Sprintf("joiner%d", round))
+		s := startSingle(t, ctx, fmt.Sprintf("joiner%d", round))
 		testutil.OK(t, connect(t, s).Add(ctx, []byte("own"), []byte("hello"), time.Hour))
 		joined := make(chan error, 1)
 		go func() {
@@ -239,7 +239,7 @@ func TestKillDuringJoin(t *testing.T) {
 		s.Kill()
 		<-joined
 		testutil.OK(t, s.Start())
-		st := settled(t, ctx, s)
+		st := waitSettled(t, ctx, s)
 		switch {
 		case st.Sessions == 1 && st.Leader == s.Name:
 			alone++
@@ -252,13 +252,13 @@ func TestKillDuringJoin(t *testing.T) {
 		default:
 			t.Fatalf("round %d: neither alone nor a member: %+v", round, st)
 		}
-		serving(t, ctx, first)
+		waitLeader(t, ctx, first)
 	}
 	t.Logf("%d times alone, %d times a member", alone, member)
 }
 
 // settled waits until a node has a leader and what that has, and gives its status.
-func settled(t *testing.T, ctx context.Context, s *procs.Server) raftstore.Status {
+func waitSettled(t *testing.T, ctx context.Context, s *procs.Server) raftstore.Status {
 	t.Helper()
 	c := connect(t, s)
 	var st raftstore.Status

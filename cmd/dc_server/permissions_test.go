@@ -16,7 +16,7 @@ import (
 
 // Files that root has copied for a service of another user are told from all other faults, with the command that mends
 // it. The exit status is that of wrong settings, with -check and without: systemd does not try again.
-func TestFilesThatRootHasCopied(t *testing.T) {
+func TestUnreadableRootOwnedFiles(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can run the service as another user")
 	}

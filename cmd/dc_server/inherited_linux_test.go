@@ -6,7 +6,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-func TestEndsWithInheritedConnection(t *testing.T) {
+func TestExitsWithInheritedConnection(t *testing.T) {
 	testutil.EndsWithInheritedConnection(t, func(listen string) *testutil.Daemon {
 		return start(t, "-listen", listen, "-memory").Daemon
 	})

@@ -14,11 +14,11 @@ import (
 )
 
 // A node says at a glance how busy it is, whatever keeps its sessions, in the words of its requests.
-func TestFiguresOfRequests(t *testing.T) {
+func TestRequestStatistics(t *testing.T) {
 	for name, args := range map[string][]string{"memory": {"-memory"}, "durable": {"-data", t.TempDir()}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := start(t, append(args, "-listen", "IP:127.0.0.1:0", "-node", "n1", "-timeout", long, "-admin",
+			p := start(t, append(args, "-listen", "IP:127.0.0.1:0", "-node", "n1", "-timeout", longTimeout, "-admin",
 				"IP:127.0.0.1:0")...)
 			if code, page := testutil.Page(t, "tcp", p.admins[0], "/"); code != http.StatusOK ||
 				!strings.HasPrefix(page, "<!DOCTYPE html>") {
@@ -26,7 +26,7 @@ func TestFiguresOfRequests(t *testing.T) {
 			}
 			c := p.dial()
 			testutil.Until(t, func() error {
-				wantAnswer(t, c, wire.OpGet, []byte("nothing"), "\x01")
+				wantResponse(t, c, wire.OpGet, []byte("nothing"), "\x01")
 				var f loadstats.Figures
 				var o admin.Overview
 				_, text := testutil.Page(t, "tcp", p.admins[0], "/v1/figures")
