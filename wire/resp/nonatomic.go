@@ -133,7 +133,10 @@ func (c *call) step(ctx context.Context, st *step) *call {
 	if st.writes {
 		for _, i := range st.keysOf(st.args) {
 			sub.inheritWatch(c.watched, st.args[i])
-			delete(c.watched, store.Name{DB: c.db, Key: string(st.args[i])})
+		}
+		// Steps that run concurrently have no watched keys, so they only read the shared map.
+		for name := range sub.watched {
+			delete(c.watched, name)
 		}
 	}
 	err := sub.runTxn(ctx, names)
