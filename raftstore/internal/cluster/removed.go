@@ -51,7 +51,9 @@ func (l *loop) checkRemoved() {
 	}
 	if l.removalConfirmed(all) {
 		l.OnRemoved(out.Reason)
+		return
 	}
+	l.findMembers(l.Context) // a voter that could confirm the removal may have moved
 }
 
 // agreeOnLeader reports whether more nodes name the same leader than contradict it. This guards against a faulty node
