@@ -26,12 +26,12 @@ func (c Config) withAdvice(err error) error {
 func (c Config) resetAdvice() string {
 	switch {
 	case c.Peer == "":
-		return fmt.Sprintf("empty %s and start the node again: it begins without sessions", c.Dir)
+		return fmt.Sprintf("empty %s and start the node again: it starts with no data", c.Dir)
 	case len(c.Cluster) > 1 || len(c.Join) > 0:
-		return fmt.Sprintf("empty %s and start the node again: it joins its cluster anew and gets everything from the "+
-			"others", c.Dir)
+		return fmt.Sprintf("empty %s and start the node again: it rejoins its cluster and copies the data from the "+
+			"other members", c.Dir)
 	default:
-		return fmt.Sprintf("empty %s and start the node with the address of another member to join; one that was "+
-			"alone starts without sessions", c.Dir)
+		return fmt.Sprintf("empty %s and start the node with the address of another member to join; a standalone "+
+			"node starts with no data", c.Dir)
 	}
 }

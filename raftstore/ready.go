@@ -95,7 +95,7 @@ func (n *node) knowsLevel() bool { return n.member.LevelSettled() || mutant.OwnL
 
 func (n *node) catchUpMessage() string {
 	if n.catchUp.Load().leaderIndex == 0 {
-		return "catching up: no leader has said yet what there is"
+		return "catching up: the leader has not reported its commit index yet"
 	}
 	return fmt.Sprintf("catching up: %d log entries to go", n.lag())
 }
@@ -159,9 +159,9 @@ func (s *Store) leaderlessError() error {
 	case st.Role == RoleRemoved, st.Role == RoleStopped:
 		e.reason = string(st.Role) + ": " + st.Reason
 	case st.Role == RoleLeader:
-		e.reason = "no majority of the voters answers this node, which leads"
+		e.reason = "this node is the leader, but cannot reach a majority of the voters"
 	case st.Leader != "":
-		e.reason = "the leader, " + st.Leader + ", does not answer this node"
+		e.reason = "the leader, " + st.Leader + ", does not respond to this node"
 	case st.Reason != "":
 		e.reason = "no leader: " + st.Reason
 	default:

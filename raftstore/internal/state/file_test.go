@@ -44,7 +44,7 @@ func TestForeignAndDamagedFiles(t *testing.T) {
 			b, _ := tx.CreateBucket(metaBucket)
 			return b.Put([]byte("k"), []byte("v"))
 		}, ErrForeign},
-		"a later format": {func(tx *bbolt.Tx) error {
+		"oldest format without a sessions bucket": {func(tx *bbolt.Tx) error {
 			b, _ := tx.CreateBucket(metaBucket)
 			return b.Put(formatKey, []byte("distcache state 5"))
 		}, ErrForeign},

@@ -183,8 +183,8 @@ func TestHoldBytes(t *testing.T) {
 	}
 }
 
-// TestCloseEndsWaitingApply checks that an Apply waiting for a flush returns an error when the machine stops.
-func TestCloseEndsWaitingApply(t *testing.T) {
+// TestFailureEndsWaitingApply checks that an Apply waiting for a flush returns an error when the machine stops.
+func TestFailureEndsWaitingApply(t *testing.T) {
 	o := manualFlush
 	o.HoldBytes = 1
 	m := newMachine(t, o)

@@ -128,7 +128,7 @@ func TestUnknownRecord(t *testing.T) {
 	r := Record{ID: []byte("x"), Data: []byte("data")}
 	b := r.Append(nil)
 	kind := bytes.Clone(b)
-	kind[4] = 2
+	kind[4] = 0x7f
 	field := append(bytes.Clone(b), 1)
 	field[3]++
 	for what, b := range map[string][]byte{"kind": kind, "field": field} {

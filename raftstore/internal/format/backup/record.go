@@ -128,15 +128,15 @@ func (r *Record) Append(dst []byte) []byte {
 // Next decodes the first item in b into r and returns the remaining bytes.
 func (r *Record) Next(b []byte) (rest []byte, err error) {
 	if len(b) < lengthSize {
-		return nil, fmt.Errorf("%w: it is cut off", ErrFormat)
+		return nil, fmt.Errorf("%w: truncated", ErrFormat)
 	}
 	n := uint64(binary.BigEndian.Uint32(b))
 	if b = b[lengthSize:]; n > uint64(len(b)) {
-		return nil, fmt.Errorf("%w: it is cut off", ErrFormat)
+		return nil, fmt.Errorf("%w: truncated", ErrFormat)
 	}
 	b, rest = b[:n:n], b[n:]
 	if n < 1 || b[0] < kindSession || b[0] > kindTyped {
-		return nil, fmt.Errorf("%w: it is of a kind that this program does not know", ErrFormat)
+		return nil, fmt.Errorf("%w: unknown kind", ErrFormat)
 	}
 	kind := b[0]
 	*r = Record{State: kind != kindSession}
@@ -145,7 +145,7 @@ func (r *Record) Next(b []byte) (rest []byte, err error) {
 		minData, maxID, maxData = 0, wire.MaxKey, wire.MaxLongValue
 	}
 	if n < fixedSize || b[1] > 1 {
-		return nil, fmt.Errorf("%w: its fields are not of its kind", ErrFormat)
+		return nil, fmt.Errorf("%w: its fields do not match its kind", ErrFormat)
 	}
 	r.Sealed, r.Expiry = b[1] == 1, binary.BigEndian.Uint64(b[2:])
 	id := int(b[10])
@@ -168,7 +168,7 @@ func (r *Record) Next(b []byte) (rest []byte, err error) {
 	}
 	r.Data = b[:len(b):len(b)]
 	if uint64(size) != uint64(len(b)) || len(b) < minData || len(b) > maxData {
-		return nil, fmt.Errorf("%w: its data have %d bytes, and %d are there", ErrFormat, size, len(b))
+		return nil, fmt.Errorf("%w: the data length is %d bytes, but %d remain", ErrFormat, size, len(b))
 	}
 	return rest, nil
 }
@@ -177,12 +177,12 @@ func (r *Record) Next(b []byte) (rest []byte, err error) {
 func (r *Record) readDBAndType(b []byte) (before []byte, err error) {
 	last := len(b) - dbTypeSize
 	if last < flagsSize {
-		return nil, fmt.Errorf("%w: it is cut off", ErrFormat)
+		return nil, fmt.Errorf("%w: truncated", ErrFormat)
 	}
 	r.DB, r.Type = b[last]&0xf, wire.Type(b[last]>>4)
 	p := wire.Part{Do: wire.DoErase, DB: r.DB, Key: r.ID, Record: wire.Record{Type: r.Type}}
 	if p.Check() != nil || r.kind() != kindTyped {
-		return nil, fmt.Errorf("%w: its type is not known", ErrFormat)
+		return nil, fmt.Errorf("%w: unknown type", ErrFormat)
 	}
 	return b[:last], nil
 }

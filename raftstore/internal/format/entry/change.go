@@ -77,7 +77,7 @@ func CheckChange(b []byte) error {
 		case p.Do != wire.DoEmpty:
 			others = true
 		case others || emptied[p.DB]:
-			return fmt.Errorf("%w: a change empties a database late", ErrFormat)
+			return fmt.Errorf("%w: a change flushes a database after its other parts", ErrFormat)
 		default:
 			emptied[p.DB] = true
 		}

@@ -296,10 +296,10 @@ func ParseHeader(b []byte) (h Header, ops []byte, err error) {
 			level.Newest)
 	}
 	if len(b) < headerSize {
-		return h, nil, fmt.Errorf("%w: header cut off at %d bytes", ErrFormat, len(b))
+		return h, nil, fmt.Errorf("%w: header truncated at %d bytes", ErrFormat, len(b))
 	}
 	if !intact(b) {
-		return h, nil, fmt.Errorf("%w: it is not as it was written", ErrFormat)
+		return h, nil, fmt.Errorf("%w: checksum mismatch", ErrFormat)
 	}
 	if err := level.Check(int(b[0]), level.Newest); err != nil {
 		return h, nil, fmt.Errorf("log entry: %w", err)
@@ -311,7 +311,7 @@ func ParseHeader(b []byte) (h Header, ops []byte, err error) {
 		Version:  b[0],
 	}
 	if h.Stamp > LastStamp {
-		return h, nil, fmt.Errorf("%w: its stamp is %d", ErrFormat, h.Stamp)
+		return h, nil, fmt.Errorf("%w: invalid timestamp %d", ErrFormat, h.Stamp)
 	}
 	ops = b[headerSize:]
 	count := binary.BigEndian.Uint32(b[17:])
@@ -338,7 +338,7 @@ func NextOp(b []byte, op *Op) (rest []byte, err error) {
 	op.Counter = binary.BigEndian.Uint64(b[9:])
 	waiting := uint64(binary.BigEndian.Uint32(b[17:]))
 	if waiting > op.Counter {
-		return nil, fmt.Errorf("%w: request %d waits for %d before it", ErrFormat, op.Counter, waiting)
+		return nil, fmt.Errorf("%w: request %d has %d pending predecessors", ErrFormat, op.Counter, waiting)
 	}
 	op.Low = op.Counter - waiting
 	n, longest := int(b[21]), wire.MaxID
@@ -463,4 +463,4 @@ func End(rest []byte) error {
 	return nil
 }
 
-func errTruncated() error { return fmt.Errorf("%w: cut off within an operation", ErrFormat) }
+func errTruncated() error { return fmt.Errorf("%w: truncated within an operation", ErrFormat) }
