@@ -19,7 +19,7 @@ import (
 
 // costly is a certificate that seems to be signed by one of n that come with it, which seem to be the CA's. To find out
 // that it is not takes an operation with a large key for each.
-func costly(t *testing.T, n int) tls.Certificate {
+func expensiveChain(t *testing.T, n int) tls.Certificate {
 	t.Helper()
 	own, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	testutil.OK(t, err)
@@ -57,14 +57,14 @@ func costly(t *testing.T, n int) tls.Certificate {
 
 // A stranger's certificates take little of the processor.
 func TestCostlyCertificates(t *testing.T) {
-	before(t, 64<<20)
-	victim, sent := our.servers[0], costly(t, 100)
+	expectUnharmed(t, 64<<20)
+	victim, sent := cluster.servers[0], expensiveChain(t, 100)
 	cfg := &tls.Config{InsecureSkipVerify: true,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &sent, nil }}
 	was, err := victim.Usage()
 	testutil.OK(t, err)
 	n := 0
-	says(t, victim, func() {
+	attackUntilLogged(t, victim, func() {
 		for range 20 {
 			c := tls.Client(dial(t, "tcp", victim.Peer), cfg)
 			_, _ = io.ReadAll(c) // it is refused

@@ -27,7 +27,7 @@ import (
 )
 
 // A farm is three nodes and a proxy with certificates, as an operator starts them.
-type farm struct {
+type testCluster struct {
 	bin, dir string
 	servers  []*procs.Server
 	tcp      []string // the nodes' admin listeners over IP
@@ -36,16 +36,16 @@ type farm struct {
 	socket   string // of the proxy
 }
 
-// asUsersRun has programs collect garbage as they do by default. With what "make test" sets they would take twice the
+// defaultGCEnv has programs collect garbage as they do by default. With what "make test" sets they would take twice the
 // memory, and the tests bound that.
-var asUsersRun = []string{"GOGC=100"}
+var defaultGCEnv = []string{"GOGC=100"}
 
 // our is the farm that all tests attack.
-var our = new(farm)
+var cluster = new(testCluster)
 
 // many is how often something is done: n times with "make attack", else a quarter of that, which is enough to reach the
 // bounds.
-func many(n int) int {
+func scaled(n int) int {
 	if os.Getenv("DISTCACHE_ATTACK") != "" {
 		return n
 	}
@@ -61,9 +61,9 @@ func onlyWithMakeAttack(t *testing.T) {
 	}
 }
 
-func TestMain(m *testing.M) { testutil.Around(m, our.start, our.stop) }
+func TestMain(m *testing.M) { testutil.Around(m, cluster.start, cluster.stop) }
 
-func (f *farm) stop() {
+func (f *testCluster) stop() {
 	for _, s := range f.servers {
 		s.Kill()
 	}
@@ -73,7 +73,7 @@ func (f *farm) stop() {
 }
 
 // start makes certificates and starts the processes.
-func (f *farm) start(dir string) (err error) {
+func (f *testCluster) start(dir string) (err error) {
 	f.dir = dir
 	if f.bin, err = testutil.Programs(filepath.Join(dir, "bin"), "dc_server", "dc_client", "dc_admin"); err != nil {
 		return err
@@ -97,17 +97,17 @@ func (f *farm) start(dir string) (err error) {
 		servers = append(servers, s.Listen.String())
 	}
 	f.socket = filepath.Join(f.dir, "scache")
-	f.proxy = &procs.Process{Name: "proxy", Env: asUsersRun, Command: []string{filepath.Join(f.bin, "dc_client"),
+	f.proxy = &procs.Process{Name: "proxy", Env: defaultGCEnv, Command: []string{filepath.Join(f.bin, "dc_client"),
 		"-listen", "UNIX:" + f.socket, "-server", strings.Join(servers, ","),
 		"-certs", filepath.Join(f.dir, "ca", "web1"), "-timeout", "60s"}}
 	if err := f.proxy.Start(); err != nil {
 		return err
 	}
-	return f.await(f.socket)
+	return f.waitForSocket(f.socket)
 }
 
 // await waits until something listens at a socket.
-func (f *farm) await(socket string) error {
+func (f *testCluster) waitForSocket(socket string) error {
 	t := time.NewTicker(10 * time.Millisecond)
 	defer t.Stop()
 	for deadline := time.Now().Add(testutil.Patience); ; <-t.C {
@@ -121,8 +121,8 @@ func (f *farm) await(socket string) error {
 	}
 }
 
-func (f *farm) startNodes() (err error) {
-	if f.servers, f.tcp, f.tls, err = f.nodes(f.dir); err != nil {
+func (f *testCluster) startNodes() (err error) {
+	if f.servers, f.tcp, f.tls, err = f.newNodes(f.dir); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Patience)
@@ -132,8 +132,8 @@ func (f *farm) startNodes() (err error) {
 }
 
 // nodes are three nodes that are to be one cluster, and their admin listeners over IP and TLS. None of them runs.
-func (f *farm) nodes(dir string) (servers []*procs.Server, tcp, tls []string, err error) {
-	cfg := procs.Config{Program: []string{filepath.Join(f.bin, "dc_server")}, Dir: dir, Env: asUsersRun}
+func (f *testCluster) newNodes(dir string) (servers []*procs.Server, tcp, tls []string, err error) {
+	cfg := procs.Config{Program: []string{filepath.Join(f.bin, "dc_server")}, Dir: dir, Env: defaultGCEnv}
 	var members []string
 	for i := range 3 {
 		s, err := procs.NewServer(cfg, fmt.Sprintf("n%d", i+1))
@@ -160,7 +160,7 @@ func (f *farm) nodes(dir string) (servers []*procs.Server, tcp, tls []string, er
 }
 
 // admin runs dc_admin in the farm's directory.
-func (f *farm) admin(args ...string) (string, error) {
+func (f *testCluster) admin(args ...string) (string, error) {
 	cmd := exec.Command(filepath.Join(f.bin, "dc_admin"), args...)
 	cmd.Dir = f.dir
 	out, err := cmd.CombinedOutput()
@@ -168,7 +168,7 @@ func (f *farm) admin(args ...string) (string, error) {
 }
 
 // leads is the node that leads, and others are the others.
-func (f *farm) leads(t *testing.T) (leader *procs.Server, others []*procs.Server) {
+func (f *testCluster) findLeader(t *testing.T) (leader *procs.Server, others []*procs.Server) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
 	defer cancel()
@@ -178,7 +178,7 @@ func (f *farm) leads(t *testing.T) (leader *procs.Server, others []*procs.Server
 }
 
 // id is the Raft server ID of a node.
-func id(t *testing.T, s *procs.Server) string {
+func serverID(t *testing.T, s *procs.Server) string {
 	t.Helper()
 	st, err := s.Status(t.Context())
 	testutil.OK(t, err)
@@ -186,17 +186,17 @@ func id(t *testing.T, s *procs.Server) string {
 }
 
 // holds is the certificate of one party, made by the cluster's CA or another.
-func holds(t *testing.T, ca, name string) *tlsconf.Source {
+func loadCert(t *testing.T, ca, name string) *tlsconf.Source {
 	t.Helper()
-	s, err := tlsconf.Load(tlsconf.Dir(filepath.Join(our.dir, ca, name)), slog.New(slog.DiscardHandler))
+	s, err := tlsconf.Load(tlsconf.Dir(filepath.Join(cluster.dir, ca, name)), slog.New(slog.DiscardHandler))
 	testutil.OK(t, err)
 	return s
 }
 
 // client connects to a node as a web server does.
-func (f *farm) client(t *testing.T, s *procs.Server) *client.Client {
+func (f *testCluster) client(t *testing.T, s *procs.Server) *client.Client {
 	t.Helper()
-	tls := &wire.TLS{Config: holds(t, "ca", "web1").Client(tlsconf.ClientOptions{Host: "127.0.0.1",
+	tls := &wire.TLS{Config: loadCert(t, "ca", "web1").Client(tlsconf.ClientOptions{Host: "127.0.0.1",
 		Roles: []tlsconf.Role{tlsconf.Node}})}
 	c, err := client.At(s.Listen.WithTLS(tls), client.WithTimeout(testutil.Patience))
 	testutil.OK(t, err)
@@ -204,7 +204,7 @@ func (f *farm) client(t *testing.T, s *procs.Server) *client.Client {
 }
 
 // A watch is what a cluster was like before an attack.
-type watch struct {
+type baseline struct {
 	t       *testing.T
 	members string
 	pids    []int
@@ -217,24 +217,24 @@ var planted = []byte("a session that nobody may see")
 
 // before plants a session, and notes what the cluster is like. When the test ends, the cluster must be the same, and
 // no process may have had more than some bytes of memory above what it had.
-func before(t *testing.T, more int64) *watch {
+func expectUnharmed(t *testing.T, maxGrowth int64) *baseline {
 	t.Helper()
 	// The ID is unique, because the cluster outlives a test that -count repeats.
-	w := &watch{t: t, members: memberList(t), planted: fmt.Appendf(nil, "planted %d", time.Now().UnixNano())}
-	c := our.client(t, our.servers[0])
+	w := &baseline{t: t, members: memberList(t), planted: fmt.Appendf(nil, "planted %d", time.Now().UnixNano())}
+	c := cluster.client(t, cluster.servers[0])
 	defer c.Close()
 	testutil.OK(t, c.Add(t.Context(), w.planted, planted, time.Hour))
-	for _, p := range our.processes() {
+	for _, p := range cluster.processes() {
 		w.pids = append(w.pids, p.Pid())
 		// The kernel counts the most memory anew from here.
 		testutil.OK(t, os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", p.Pid()), []byte("5"), 0))
-		w.memory = append(w.memory, peak(t, p))
+		w.memory = append(w.memory, peakMemory(t, p))
 	}
-	t.Cleanup(func() { w.unharmed(more) })
+	t.Cleanup(func() { w.verify(maxGrowth) })
 	return w
 }
 
-func (f *farm) processes() (all []*procs.Process) {
+func (f *testCluster) processes() (all []*procs.Process) {
 	for _, s := range f.servers {
 		all = append(all, &s.Process)
 	}
@@ -242,7 +242,7 @@ func (f *farm) processes() (all []*procs.Process) {
 }
 
 // peak is the most memory that a process has had since before.
-func peak(t *testing.T, p *procs.Process) int64 {
+func peakMemory(t *testing.T, p *procs.Process) int64 {
 	t.Helper()
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Pid()))
 	testutil.OK(t, err)
@@ -259,7 +259,7 @@ func peak(t *testing.T, p *procs.Process) int64 {
 
 func memberList(t *testing.T) string {
 	t.Helper()
-	c := our.servers[0].Admin()
+	c := cluster.servers[0].Admin()
 	defer c.Close()
 	members, err := c.Members(context.Background())
 	testutil.OK(t, err)
@@ -271,32 +271,32 @@ func memberList(t *testing.T) string {
 }
 
 // unharmed tells whether the cluster is what it was, and serves.
-func (w *watch) unharmed(more int64) {
+func (w *baseline) verify(maxGrowth int64) {
 	t := w.t
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Patience)
 	defer cancel()
-	for i, p := range our.processes() {
+	for i, p := range cluster.processes() {
 		testutil.OK(t, p.Died())
 		if p.Pid() != w.pids[i] {
 			t.Errorf("%s was started again", p.Name)
 		}
-		most := peak(t, p)
+		most := peakMemory(t, p)
 		t.Logf("%s: %d MiB before, %d MiB at most", p.Name, w.memory[i]>>20, most>>20)
-		if most > w.memory[i]+more {
+		if most > w.memory[i]+maxGrowth {
 			t.Errorf("%s had %d MiB, from %d MiB", p.Name, most>>20, w.memory[i]>>20)
 		}
 	}
 	clients := []*client.Client{}
-	for _, s := range our.servers {
-		clients = append(clients, our.client(t, s))
+	for _, s := range cluster.servers {
+		clients = append(clients, cluster.client(t, s))
 	}
-	proxied, err := client.At(testutil.Address(t, "UNIX:"+our.socket))
+	proxied, err := client.At(testutil.Address(t, "UNIX:"+cluster.socket))
 	testutil.OK(t, err)
 	clients = append(clients, proxied)
 	began := time.Now()
 	for i, c := range clients {
 		defer c.Close()
-		name := our.processes()[i].Name
+		name := cluster.processes()[i].Name
 		n := 0
 		testutil.Until(t, func() error { // what an attack has left to be done may have to be done first
 			n++
@@ -323,7 +323,7 @@ func (w *watch) unharmed(more int64) {
 
 // says makes an attack until the victim's log has a line with all these words. There may have been so many others like
 // it that the first was left out. The lines must not be many.
-func says(t *testing.T, s *procs.Server, attack func(), words ...string) {
+func attackUntilLogged(t *testing.T, s *procs.Server, attack func(), words ...string) {
 	t.Helper()
 	count := func() (n int) {
 		for line := range strings.Lines(s.Log()) {
@@ -354,7 +354,7 @@ func dial(t *testing.T, network, at string) net.Conn {
 }
 
 // silent fails the test if a peer says anything before it closes the connection.
-func silent(t *testing.T, what string, c net.Conn) {
+func expectSilentClose(t *testing.T, what string, c net.Conn) {
 	t.Helper()
 	testutil.OK(t, c.SetReadDeadline(time.Now().Add(testutil.Patience)))
 	got, err := io.ReadAll(c)

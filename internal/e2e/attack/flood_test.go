@@ -53,15 +53,15 @@ func flood(t *testing.T, at string) (stop func() int64) {
 // Whoever opens connections to the peer port without end does not keep members out.
 func TestFloodOfConnections(t *testing.T) {
 	onlyWithMakeAttack(t)
-	before(t, 100<<20)
-	m, victims := member(t)
+	expectUnharmed(t, 100<<20)
+	m, victims := rogueMember(t)
 	victim := victims[0]
-	hello := question(m.id, opHello, "{}")
+	hello := encodePeerRequest(m.id, opHello, "{}")
 	stop := flood(t, victim.Peer)
 	served := 0
-	calls := many(40)
+	calls := scaled(40)
 	for range calls {
-		c, err := m.secured(victim)
+		c, err := m.dialTLS(victim)
 		if err == nil {
 			_, err = c.Write(hello)
 		}
@@ -83,8 +83,8 @@ func TestHalfOpenHandshakes(t *testing.T) {
 	free, err := procs.FreeAddresses(1)
 	testutil.OK(t, err)
 	p := &procs.Process{Name: "few", Command: []string{"sh", "-c", `ulimit -n 256 && exec "$@"`, "sh",
-		filepath.Join(our.bin, "dc_server"), "-memory", "-listen", "TLS:" + free[0],
-		"-certs", filepath.Join(our.dir, "ca", "n1")}}
+		filepath.Join(cluster.bin, "dc_server"), "-memory", "-listen", "TLS:" + free[0],
+		"-certs", filepath.Join(cluster.dir, "ca", "n1")}}
 	testutil.OK(t, p.Start())
 	t.Cleanup(p.Kill)
 	testutil.Until(t, func() error {
@@ -94,11 +94,11 @@ func TestHalfOpenHandshakes(t *testing.T) {
 		}
 		return err
 	})
-	for range many(2000) {
+	for range scaled(2000) {
 		dial(t, "tcp", free[0])
 	}
 	for range 20 {
-		c := tls.Client(dial(t, "tcp", free[0]), blind(holds(t, "ca", "web1")))
+		c := tls.Client(dial(t, "tcp", free[0]), unverifiedTLS(loadCert(t, "ca", "web1")))
 		if err := c.HandshakeContext(t.Context()); err != nil {
 			t.Fatalf("a client does not get through: %v\n%s", err, p.Log())
 		}
@@ -106,23 +106,23 @@ func TestHalfOpenHandshakes(t *testing.T) {
 }
 
 // Members that ask and do not read the answers have them kept for a while only.
-func TestUnreadAnswersOfNodes(t *testing.T) {
+func TestUnreadPeerResponses(t *testing.T) {
 	onlyWithMakeAttack(t)
-	before(t, 700<<20)
-	leader, _ := our.leads(t)
-	c := our.client(t, leader)
+	expectUnharmed(t, 700<<20)
+	leader, _ := cluster.findLeader(t)
+	c := cluster.client(t, leader)
 	defer c.Close()
-	big := large(t, c)
-	m, _ := member(t)
+	big := addLargestSession(t, c)
+	m, _ := rogueMember(t)
 	var gets, hellos []byte
 	for i := range uint32(5000) {
 		gets = wire.AppendMessage(gets, &wire.Message{UID: i, Op: opRead, Payload: append(make([]byte, 9), big...)})
 		hellos = wire.AppendMessage(hellos, &wire.Message{UID: i, Op: opHello, Payload: []byte("{}")})
 	}
 	var all sync.WaitGroup
-	for range many(32) {
-		for by, sent := range map[mad][]byte{m: gets, outsider(t): hellos} {
-			c := by.call(leader)
+	for range scaled(32) {
+		for by, sent := range map[rogueNode][]byte{m: gets, outsider(t): hellos} {
+			c := by.dialPeerRPC(leader)
 			all.Go(func() { _, _ = c.c.Write(sent) }) // it may be cut off before it has sent all
 		}
 	}

@@ -19,7 +19,7 @@ import (
 )
 
 // web is an HTTP client that connects to one address.
-func web(t *testing.T, network, at string, cfg *tls.Config) *http.Client {
+func httpClient(t *testing.T, network, at string, cfg *tls.Config) *http.Client {
 	tr := &http.Transport{DisableKeepAlives: true, TLSClientConfig: cfg,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			var d net.Dialer
@@ -30,18 +30,18 @@ func web(t *testing.T, network, at string, cfg *tls.Config) *http.Client {
 
 // Half-open and idle requests at an admin listener keep no health check waiting.
 func TestHalfOpenAdminRequests(t *testing.T) {
-	before(t, 64<<20)
-	victim := our.servers[0]
-	watch := holds(t, "ca", "watch").Client(tlsconf.ClientOptions{Host: "127.0.0.1", Roles: tlsconf.Roles})
+	expectUnharmed(t, 64<<20)
+	victim := cluster.servers[0]
+	watch := loadCert(t, "ca", "watch").Client(tlsconf.ClientOptions{Host: "127.0.0.1", Roles: tlsconf.Roles})
 	for _, l := range []struct {
 		network, at, url string
 		cfg              *tls.Config
 	}{
-		{"tcp", our.tcp[0], "http://127.0.0.1/healthz", nil},
+		{"tcp", cluster.tcp[0], "http://127.0.0.1/healthz", nil},
 		{"unix", victim.Dir + "/admin.sock", "http://127.0.0.1/healthz", nil},
-		{"tcp", our.tls[0], "https://127.0.0.1/healthz", watch},
+		{"tcp", cluster.tls[0], "https://127.0.0.1/healthz", watch},
 	} {
-		for i := range many(300) {
+		for i := range scaled(300) {
 			c := dial(t, l.network, l.at)
 			sent := []string{"", "GET /healthz HTTP/1.1\r\nHost: 127.0.0.1\r\n",
 				"GET /healthz HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n"}[i%3]
@@ -50,13 +50,13 @@ func TestHalfOpenAdminRequests(t *testing.T) {
 			}
 		}
 		began := time.Now()
-		resp, err := web(t, l.network, l.at, l.cfg).Get(l.url)
+		resp, err := httpClient(t, l.network, l.at, l.cfg).Get(l.url)
 		if err != nil {
 			t.Errorf("%s: %v", l.url, err)
 			continue
 		}
 		resp.Body.Close()
-		t.Logf("%s at %s with %d other connections: %s after %v", l.url, l.at, many(300),
+		t.Logf("%s at %s with %d other connections: %s after %v", l.url, l.at, scaled(300),
 			resp.Status, time.Since(began))
 		if resp.StatusCode != http.StatusOK {
 			t.Errorf("%s: %s", l.url, resp.Status)
@@ -65,7 +65,7 @@ func TestHalfOpenAdminRequests(t *testing.T) {
 }
 
 // large adds a session of the largest size, and gives its id.
-func large(t *testing.T, c *client.Client) []byte {
+func addLargestSession(t *testing.T, c *client.Client) []byte {
 	t.Helper()
 	id := []byte(t.Name())
 	testutil.OK(t, c.Add(t.Context(), id, make([]byte, wire.MaxPayload-8-len(id)), time.Minute))
@@ -75,24 +75,24 @@ func large(t *testing.T, c *client.Client) []byte {
 // Clients that ask and never read have no answers kept for long, at a node and at the proxy.
 func TestClientsThatNeverRead(t *testing.T) {
 	onlyWithMakeAttack(t)
-	before(t, 900<<20)
-	c := our.client(t, our.servers[0])
+	expectUnharmed(t, 900<<20)
+	c := cluster.client(t, cluster.servers[0])
 	defer c.Close()
-	get := wire.AppendMessage(nil, &wire.Message{Op: 1, Payload: large(t, c)})
+	get := wire.AppendMessage(nil, &wire.Message{Op: 1, Payload: addLargestSession(t, c)})
 	var all []byte
 	for range 512 {
 		all = append(all, get...)
 	}
 	open := map[string]func() net.Conn{
 		"n1": func() net.Conn {
-			c := dial(t, "tcp", strings.TrimPrefix(our.servers[0].Listen.String(), "TLS:"))
-			return tls.Client(c, blind(holds(t, "ca", "web1")))
+			c := dial(t, "tcp", strings.TrimPrefix(cluster.servers[0].Listen.String(), "TLS:"))
+			return tls.Client(c, unverifiedTLS(loadCert(t, "ca", "web1")))
 		},
-		"the proxy": func() net.Conn { return dial(t, "unix", our.socket) },
+		"the proxy": func() net.Conn { return dial(t, "unix", cluster.socket) },
 	}
 	for who, dial := range open {
 		var conns []net.Conn
-		for range many(200) {
+		for range scaled(200) {
 			c := dial()
 			testutil.OK(t, c.SetDeadline(time.Now().Add(testutil.Patience)))
 			_, _ = c.Write(all) // it may be cut off before it has sent all
@@ -109,12 +109,12 @@ func TestClientsThatNeverRead(t *testing.T) {
 }
 
 // Clients that begin large requests and stop have little of them kept.
-func TestHalfRequests(t *testing.T) {
+func TestIncompleteRequests(t *testing.T) {
 	onlyWithMakeAttack(t)
-	before(t, 700<<20)
+	expectUnharmed(t, 700<<20)
 	store := wire.AppendMessage(nil, &wire.Message{Op: wire.OpStore, Payload: make([]byte, wire.MaxValue)})
-	for range many(1500) {
-		c := dial(t, "unix", our.socket)
+	for range scaled(1500) {
+		c := dial(t, "unix", cluster.socket)
 		testutil.OK(t, c.SetWriteDeadline(time.Now().Add(testutil.Patience)))
 		_, _ = c.Write(store[:len(store)-1]) // it may be cut off before it has sent all
 	}
@@ -122,7 +122,7 @@ func TestHalfRequests(t *testing.T) {
 
 // The pages of other sites change nothing by way of an admin's browser: not with a name that leads to this machine, nor
 // with the certificate that the browser has.
-func TestOtherSitesPages(t *testing.T) {
+func TestCrossSiteRequests(t *testing.T) {
 	host, err := os.Hostname()
 	testutil.OK(t, err)
 	ask := func(c *http.Client, r *http.Request) {
@@ -138,10 +138,10 @@ func TestOtherSitesPages(t *testing.T) {
 	for _, name := range []string{host + ".evil.example", "127.0.0.1.evil.example", "localhost.evil.example"} {
 		r := httptest.NewRequest(http.MethodPost, "http://127.0.0.1/v1/grant", strings.NewReader(`{"name":"evil"}`))
 		r.RequestURI, r.Host = "", name
-		ask(web(t, "tcp", our.tcp[0], nil), r)
+		ask(httpClient(t, "tcp", cluster.tcp[0], nil), r)
 	}
 	r := httptest.NewRequest(http.MethodPost, "https://127.0.0.1/v1/grant", strings.NewReader(`{"name":"evil"}`))
 	r.RequestURI = ""
 	r.Header.Set("Origin", "https://evil.example")
-	ask(web(t, "tcp", our.tls[0], blind(holds(t, "ca", "me"))), r)
+	ask(httpClient(t, "tcp", cluster.tls[0], unverifiedTLS(loadCert(t, "ca", "me"))), r)
 }

@@ -18,11 +18,11 @@ import (
 )
 
 // answers are those that a peer port gives.
-var answers = wire.Rules{Response: true, Class: wire.ClassPeer, Ops: 32, MaxPayload: wire.MaxPayload +
+var peerResponseRules = wire.Rules{Response: true, Class: wire.ClassPeer, Ops: 32, MaxPayload: wire.MaxPayload +
 	wire.MaxFrameData}
 
 // A caller makes peer requests on a connection.
-type caller struct {
+type peerClient struct {
 	t    *testing.T
 	c    net.Conn
 	r    *wire.Reader
@@ -30,38 +30,38 @@ type caller struct {
 }
 
 // call opens a connection for peer requests to a node.
-func (m mad) call(to *procs.Server) *caller {
+func (m rogueNode) dialPeerRPC(to *procs.Server) *peerClient {
 	m.t.Helper()
-	c, err := m.secured(to)
+	c, err := m.dialTLS(to)
 	if err == nil {
-		_, err = c.Write([]byte("p" + text(m.id) + text(id(m.t, to))))
+		_, err = c.Write([]byte("p" + lengthPrefixed(m.id) + lengthPrefixed(serverID(m.t, to))))
 	}
 	if err == nil {
 		err = c.SetDeadline(time.Now().Add(testutil.Patience))
 	}
 	testutil.OK(m.t, err)
-	return &caller{m.t, c, wire.NewReader(c, answers), 0}
+	return &peerClient{m.t, c, wire.NewReader(c, peerResponseRules), 0}
 }
 
 // send sends a request and does not wait for its answer.
-func (c *caller) send(op wire.Op, payload []byte) error {
+func (c *peerClient) send(op wire.Op, payload []byte) error {
 	c.next++
 	_, err := c.c.Write(wire.AppendMessage(nil, &wire.Message{UID: c.next, Op: op, Payload: payload}))
 	return err
 }
 
 // hear is the next answer: its code, and the rest.
-func (c *caller) hear() (byte, string) {
+func (c *peerClient) receive() (byte, string) {
 	c.t.Helper()
 	var m wire.Message
 	testutil.OK(c.t, c.r.Read(&m))
 	return m.Payload[0], string(m.Payload[1:])
 }
 
-func (c *caller) ask(op wire.Op, payload []byte) (byte, string) {
+func (c *peerClient) roundTrip(op wire.Op, payload []byte) (byte, string) {
 	c.t.Helper()
 	testutil.OK(c.t, c.send(op, payload))
-	return c.hear()
+	return c.receive()
 }
 
 // The kinds of operation, and a read that wants the data, as package raftstore has them.
@@ -72,7 +72,7 @@ const (
 )
 
 // operation is one as the log has it: kind, client session, counter, how far back the window reaches, the id.
-func operation(kind byte, session, counter uint64, window uint32, id string) []byte {
+func encodeOperation(kind byte, session, counter uint64, window uint32, id string) []byte {
 	b := binary.BigEndian.AppendUint64([]byte{kind}, session)
 	b = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(b, counter), window)
 	return append(append(b, byte(len(id))), id...)
@@ -86,30 +86,30 @@ func asJSON(t *testing.T, v map[string]any) []byte {
 }
 
 // Whoever is no member has no request carried out, and hears nothing of the sessions and the nodes' state.
-func TestRequestsOfNoMember(t *testing.T) {
-	w := before(t, 64<<20)
-	leader, others := our.leads(t)
+func TestNonMemberRequests(t *testing.T) {
+	w := expectUnharmed(t, 64<<20)
+	leader, others := cluster.findLeader(t)
 	m := outsider(t)
 	for _, victim := range []*procs.Server{leader, others[0]} {
-		c := m.call(victim)
+		c := m.dialPeerRPC(victim)
 		for what, ask := range map[string]struct {
 			op      wire.Op
 			payload []byte
 		}{
 			"a read":       {opRead, append(append(make([]byte, 9), asksData), w.planted...)},
-			"a removal":    {opWrite, operation(remove, 7, 1, 0, string(w.planted))},
-			"a session":    {opWrite, operation(openSession, 7, 0, 0, "")},
+			"a removal":    {opWrite, encodeOperation(remove, 7, 1, 0, string(w.planted))},
+			"a session":    {opWrite, encodeOperation(openSession, 7, 0, 0, "")},
 			"a removal of": {opDrop, asJSON(t, map[string]any{"name": others[1].Name, "by": m.id})},
 			"a transfer":   {opTransfer, asJSON(t, map[string]any{"name": others[1].Name, "by": m.id})},
-			"a move": {opMove, asJSON(t, map[string]any{"id": id(t, others[1]), "address": "127.0.0.1:1",
+			"a move": {opMove, asJSON(t, map[string]any{"id": serverID(t, others[1]), "address": "127.0.0.1:1",
 				"by": m.id})},
 			"to join": {opJoin, asJSON(t, map[string]any{"id": m.id, "address": "127.0.0.1:1"})},
 		} {
-			if code, said := c.ask(ask.op, ask.payload); code < 200 || strings.Contains(said, string(planted)) {
+			if code, said := c.roundTrip(ask.op, ask.payload); code < 200 || strings.Contains(said, string(planted)) {
 				t.Errorf("%s of no member, at %s: %d, %q", what, victim.Name, code, said)
 			}
 		}
-		if code, said := c.ask(opHello, []byte("{}")); code != 0 || strings.Contains(said, `"sessions":1`) {
+		if code, said := c.roundTrip(opHello, []byte("{}")); code != 0 || strings.Contains(said, `"sessions":1`) {
 			t.Errorf("%s tells no member its state: %d, %s", victim.Name, code, said)
 		}
 	}
@@ -117,18 +117,18 @@ func TestRequestsOfNoMember(t *testing.T) {
 
 // Removals in the name of invented client sessions leave nothing behind, whatever window they announce.
 func TestInventedSessions(t *testing.T) {
-	before(t, 300<<20)
-	leader, _ := our.leads(t)
-	m, _ := member(t)
-	c := m.call(leader)
-	n := many(300)
+	expectUnharmed(t, 300<<20)
+	leader, _ := cluster.findLeader(t)
+	m, _ := rogueMember(t)
+	c := m.dialPeerRPC(leader)
+	n := scaled(300)
 	all := func(what string, payload func(session uint64) []byte) map[byte]int {
 		for i := range uint64(n) {
 			testutil.OK(t, c.send(opWrite, payload(1000+i)))
 		}
 		codes := map[byte]int{}
 		for range n {
-			code, result := c.hear()
+			code, result := c.receive()
 			if code == 0 {
 				code = result[0] // the status of the operation
 			}
@@ -138,14 +138,14 @@ func TestInventedSessions(t *testing.T) {
 		return codes
 	}
 	removal := func(window uint32) func(uint64) []byte {
-		return func(session uint64) []byte { return operation(remove, session, uint64(window)+1, window, "none") }
+		return func(session uint64) []byte { return encodeOperation(remove, session, uint64(window)+1, window, "none") }
 	}
 	all("removals with a window of 2^20", removal(1<<20))
 	if codes := all("removals with a window of 2^18", removal(1<<18-1)); codes[0] > 0 {
 		t.Errorf("%d removals of invented client sessions were carried out", codes[0])
 	}
 	codes := all("new client sessions", func(session uint64) []byte {
-		return operation(openSession, session, 0, 0, "")
+		return encodeOperation(openSession, session, 0, 0, "")
 	})
 	all("removals of these", removal(1<<18-1))
 	if codes[0] > 100 {
@@ -154,10 +154,10 @@ func TestInventedSessions(t *testing.T) {
 }
 
 // Joins do not make the leader connect to whatever they name, nor say what is there, nor keep the membership's lock.
-func TestJoinsDialNowhere(t *testing.T) {
+func TestForgedJoins(t *testing.T) {
 	onlyWithMakeAttack(t)
-	before(t, 100<<20)
-	leader, others := our.leads(t)
+	expectUnharmed(t, 100<<20)
+	leader, others := cluster.findLeader(t)
 	inside := testutil.Listen(t, "tcp") // a service that the attacker can't reach itself
 	var calls atomic.Int64
 	go func() {
@@ -171,12 +171,12 @@ func TestJoinsDialNowhere(t *testing.T) {
 		}
 	}()
 	var asked sync.WaitGroup
-	for i := range many(180) {
-		m := mad{t, "n9", fmt.Sprintf("n9/%08x", i)}
+	for i := range scaled(180) {
+		m := rogueNode{t, "n9", fmt.Sprintf("n9/%08x", i)}
 		if i%2 == 0 {
-			m = mad{t, others[0].Name, fmt.Sprintf("%s/%08x", others[0].Name, i)} // may join: it is a member's name
+			m = rogueNode{t, others[0].Name, fmt.Sprintf("%s/%08x", others[0].Name, i)} // may join: it is a member's name
 		}
-		c := m.call(leader)
+		c := m.dialPeerRPC(leader)
 		testutil.OK(t, c.send(opJoin, asJSON(t, map[string]any{"id": m.id, "address": inside.Addr().String()})))
 		asked.Go(func() {
 			var a wire.Message
@@ -186,7 +186,7 @@ func TestJoinsDialNowhere(t *testing.T) {
 		})
 	}
 	began := time.Now()
-	out, err := our.admin("-connect", "UNIX:"+leader.Dir+"/admin.sock", "transfer", others[1].Name)
+	out, err := cluster.admin("-connect", "UNIX:"+leader.Dir+"/admin.sock", "transfer", others[1].Name)
 	if err != nil {
 		t.Errorf("a transfer meanwhile: %v: %s", err, out)
 	}
@@ -198,8 +198,8 @@ func TestJoinsDialNowhere(t *testing.T) {
 }
 
 // Whoever has a certificate of a node, and is not one of those that found a cluster, founds none with them.
-func TestFounderOfNoCluster(t *testing.T) {
-	servers, _, _, err := our.nodes(t.TempDir())
+func TestOutsiderCannotBootstrap(t *testing.T) {
+	servers, _, _, err := cluster.newNodes(t.TempDir())
 	testutil.OK(t, err)
 	start := func(s *procs.Server) {
 		testutil.OK(t, s.Start())
@@ -212,14 +212,14 @@ func TestFounderOfNoCluster(t *testing.T) {
 		return err
 	})
 	m := outsider(t)
-	c := m.call(first)
-	_, said := c.ask(opHello, []byte("{}"))
+	c := m.dialPeerRPC(first)
+	_, said := c.roundTrip(opHello, []byte("{}"))
 	var hello struct{ Founding string }
 	if err := json.Unmarshal([]byte(said), &hello); err != nil || hello.Founding == "" {
 		t.Fatalf("%v: %s", err, said)
 	}
-	says(t, first, func() {
-		code, said := c.ask(opFound, asJSON(t, map[string]any{"id": m.id, "founding": hello.Founding}))
+	attackUntilLogged(t, first, func() {
+		code, said := c.roundTrip(opBootstrap, asJSON(t, map[string]any{"id": m.id, "founding": hello.Founding}))
 		if code != 201 {
 			t.Errorf("the answer is %d, %q", code, said)
 		}
@@ -235,13 +235,13 @@ func TestFounderOfNoCluster(t *testing.T) {
 }
 
 // A member that has gone mad can't have the leader remove those that are well, which would end them.
-func TestMadMemberRemovesNobody(t *testing.T) {
-	before(t, 64<<20)
-	leader, others := our.leads(t)
-	m := mad{t, others[0].Name, id(t, others[0])}
-	c := m.call(leader)
+func TestRogueMemberCannotRemoveNodes(t *testing.T) {
+	expectUnharmed(t, 64<<20)
+	leader, others := cluster.findLeader(t)
+	m := rogueNode{t, others[0].Name, serverID(t, others[0])}
+	c := m.dialPeerRPC(leader)
 	for victim, why := range map[*procs.Server]string{others[1]: " answers", leader: " is up, and leads"} {
-		code, said := c.ask(opDrop, asJSON(t, map[string]any{"name": victim.Name, "by": m.id}))
+		code, said := c.roundTrip(opDrop, asJSON(t, map[string]any{"name": victim.Name, "by": m.id}))
 		if code != 201 || !strings.Contains(said, victim.Name+why) {
 			t.Errorf("%s had %s removed: %d, %q", m.id, victim.Name, code, said)
 		}

@@ -18,59 +18,59 @@ import (
 )
 
 // A mad member has a certificate of a node, and says what it likes.
-type mad struct {
+type rogueNode struct {
 	t    *testing.T
 	cert string // whose certificate
 	id   string // for whom it speaks
 }
 
 // greeting is that of a connection for Raft, to a node with an ID.
-func (m mad) greeting(to string) []byte {
+func (m rogueNode) connHeader(to string) []byte {
 	address := "127.0.0.1:1"
-	for _, s := range our.servers { // a member is refused at any other address than its own
+	for _, s := range cluster.servers { // a member is refused at any other address than its own
 		if s.Name == m.cert {
 			address = s.Peer
 		}
 	}
-	return []byte("R" + text(m.id) + text(address) + text(to))
+	return []byte("R" + lengthPrefixed(m.id) + lengthPrefixed(address) + lengthPrefixed(to))
 }
 
 // secured connects to a node's peer port and makes the handshake.
-func (m mad) secured(to *procs.Server) (net.Conn, error) {
+func (m rogueNode) dialTLS(to *procs.Server) (net.Conn, error) {
 	c, err := net.Dial("tcp", to.Peer)
 	if err != nil {
 		return nil, err
 	}
 	m.t.Cleanup(func() { c.Close() })
-	s := tls.Client(c, blind(holds(m.t, "ca", m.cert)))
+	s := tls.Client(c, unverifiedTLS(loadCert(m.t, "ca", m.cert)))
 	return s, s.HandshakeContext(m.t.Context())
 }
 
 // dial opens a connection for Raft.
-func (m mad) dial(to *procs.Server) net.Conn {
+func (m rogueNode) dialRaft(to *procs.Server) net.Conn {
 	m.t.Helper()
-	c, err := m.secured(to)
+	c, err := m.dialTLS(to)
 	if err == nil {
-		_, err = c.Write(m.greeting(id(m.t, to)))
+		_, err = c.Write(m.connHeader(serverID(m.t, to)))
 	}
 	testutil.OK(m.t, err)
 	return c
 }
 
 // A stream is how Raft's own transport opens connections.
-type stream struct {
+type streamLayer struct {
 	net.Listener
 	open func() (net.Conn, error)
 }
 
-func (s stream) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) { return s.open() }
+func (s streamLayer) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) { return s.open() }
 
-func (m mad) transport(to *procs.Server) *raft.NetworkTransport {
+func (m rogueNode) transport(to *procs.Server) *raft.NetworkTransport {
 	m.t.Helper()
-	tr := raft.NewNetworkTransport(stream{testutil.Listen(m.t, "tcp"), func() (net.Conn, error) {
-		c, err := m.secured(to)
+	tr := raft.NewNetworkTransport(streamLayer{testutil.Listen(m.t, "tcp"), func() (net.Conn, error) {
+		c, err := m.dialTLS(to)
 		if err == nil {
-			_, err = c.Write(m.greeting(id(m.t, to)))
+			_, err = c.Write(m.connHeader(serverID(m.t, to)))
 		}
 		return c, err
 	}}, 1, 10*time.Second, io.Discard)
@@ -78,35 +78,35 @@ func (m mad) transport(to *procs.Server) *raft.NetworkTransport {
 	return tr
 }
 
-func (m mad) header() raft.RPCHeader {
+func (m rogueNode) header() raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(m.id), Addr: []byte(m.id)}
 }
 
 // member is a member that has gone mad, and those that have not.
-func member(t *testing.T) (mad, []*procs.Server) {
+func rogueMember(t *testing.T) (rogueNode, []*procs.Server) {
 	t.Helper()
-	_, others := our.leads(t)
+	_, others := cluster.findLeader(t)
 	m := others[0]
 	var victims []*procs.Server
-	for _, s := range our.servers {
+	for _, s := range cluster.servers {
 		if s != m {
 			victims = append(victims, s)
 		}
 	}
-	return mad{t, m.Name, id(t, m)}, victims
+	return rogueNode{t, m.Name, serverID(t, m)}, victims
 }
 
 // A node that has a certificate and is no member.
-func outsider(t *testing.T) mad { return mad{t, "n9", "n9/00000009"} }
+func outsider(t *testing.T) rogueNode { return rogueNode{t, "n9", "n9/00000009"} }
 
 // Entries that can't be read, or that would replace what is committed, are not stored.
 func TestForgedRequests(t *testing.T) {
-	before(t, 64<<20)
-	m, victims := member(t)
+	expectUnharmed(t, 64<<20)
+	m, victims := rogueMember(t)
 	for _, victim := range victims {
 		st, err := victim.Status(t.Context())
 		testutil.OK(t, err)
-		for who, by := range map[string]mad{"a member": m, "no member": outsider(t)} {
+		for who, by := range map[string]rogueNode{"a member": m, "no member": outsider(t)} {
 			tr := by.transport(victim)
 			var resp raft.AppendEntriesResponse
 			for what, req := range map[string]*raft.AppendEntriesRequest{
@@ -124,7 +124,7 @@ func TestForgedRequests(t *testing.T) {
 				}
 			}
 		}
-		says(t, victim, func() {}, "a node's Raft request was refused", "from="+m.id)
+		attackUntilLogged(t, victim, func() {}, "a node's Raft request was refused", "from="+m.id)
 		by := outsider(t)
 		tr := by.transport(victim)
 		var vote raft.RequestVoteResponse
@@ -144,7 +144,7 @@ func TestForgedRequests(t *testing.T) {
 }
 
 // request begins a Raft request: its kind, and a map whose first field is the sender's ID.
-func (m mad) request(kind byte) []byte {
+func (m rogueNode) request(kind byte) []byte {
 	b := append([]byte{kind, 0x83, 0xa2}, "ID"...)
 	return append(append(b, 0xc4, byte(len(m.id))), m.id...)
 }
@@ -157,13 +157,13 @@ func field(name string, n uint32) []byte {
 
 // Fields of 512 MiB, and lengths of 4 GiB, are refused before there is memory for them.
 func TestHugeRequests(t *testing.T) {
-	before(t, 400<<20)
-	m, victims := member(t)
+	expectUnharmed(t, 400<<20)
+	m, victims := rogueMember(t)
 	victim, chunk := victims[0], make([]byte, 1<<20)
 	var all sync.WaitGroup
-	for _, by := range []mad{m, outsider(t)} {
-		for i := range many(12) {
-			c := by.dial(victim)
+	for _, by := range []rogueNode{m, outsider(t)} {
+		for i := range scaled(12) {
+			c := by.dialRaft(victim)
 			begin := append(by.request(0), field("Addr", []uint32{512 << 20, 1<<32 - 1, 19 << 20}[i%3])...)
 			all.Go(func() {
 				if _, err := c.Write(begin); err != nil {
@@ -179,22 +179,22 @@ func TestHugeRequests(t *testing.T) {
 		}
 	}
 	all.Wait()
-	says(t, victim, func() {}, "connection dropped", "from="+m.id, "over 20971520 bytes")
+	attackUntilLogged(t, victim, func() {}, "connection dropped", "from="+m.id, "over 20971520 bytes")
 }
 
 // A snapshot is refused by its announced size.
 func TestHugeSnapshot(t *testing.T) {
-	before(t, 100<<20)
-	m, victims := member(t)
+	expectUnharmed(t, 100<<20)
+	m, victims := rogueMember(t)
 	for _, victim := range victims {
-		says(t, victim, func() {
-			c := m.dial(victim)
+		attackUntilLogged(t, victim, func() {
+			c := m.dialRaft(victim)
 			// 2^62 bytes, which no disk has
 			b := append(m.request(2), "\xa4Size\xcf\x40\x00\x00\x00\x00\x00\x00\x00"...)
 			if _, err := c.Write(b); err != nil {
 				t.Fatal(err)
 			}
-			silent(t, "a snapshot of 2^62 bytes", c)
+			expectSilentClose(t, "a snapshot of 2^62 bytes", c)
 		}, "connection dropped", "from="+m.id, "a snapshot of 4611686018427387904 bytes")
 		// 2 GiB, of a state that nobody has.
 		st, err := victim.Status(t.Context())
@@ -203,7 +203,7 @@ func TestHugeSnapshot(t *testing.T) {
 			Address: "127.0.0.1:1"}}})
 		req := &raft.InstallSnapshotRequest{RPCHeader: m.header(), SnapshotVersion: 1, Term: st.Term,
 			LastLogIndex: st.LastIndex + 10, LastLogTerm: st.Term, Configuration: conf, Size: 2 << 30}
-		sent := &counted{Reader: zeros{}}
+		sent := &countingReader{Reader: zeros{}}
 		var resp raft.InstallSnapshotResponse
 		err = m.transport(victim).InstallSnapshot("", "", req, &resp, io.LimitReader(sent, 2<<30))
 		if err == nil && resp.Success {
@@ -217,12 +217,12 @@ type zeros struct{}
 
 func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }
 
-type counted struct {
+type countingReader struct {
 	io.Reader
 	n int
 }
 
-func (c *counted) Read(p []byte) (int, error) {
+func (c *countingReader) Read(p []byte) (int, error) {
 	n, err := c.Reader.Read(p)
 	c.n += n
 	return n, err
@@ -231,15 +231,15 @@ func (c *counted) Read(p []byte) (int, error) {
 // Connections that begin and say nothing more keep no place that others need.
 func TestManyConnections(t *testing.T) {
 	onlyWithMakeAttack(t)
-	before(t, 150<<20)
-	m, victims := member(t)
+	expectUnharmed(t, 150<<20)
+	m, victims := rogueMember(t)
 	victim := victims[0]
-	to := id(t, victim)
+	to := serverID(t, victim)
 	open := func(what string, n int, f func() (net.Conn, error)) {
 		for range n {
 			_, _ = f() // it may have been closed to make room for the next
 		}
-		t.Logf("%d connections %s: %s has %d open files", n, what, victim.Name, descriptors(t, victim))
+		t.Logf("%d connections %s: %s has %d open files", n, what, victim.Name, countOpenFiles(t, victim))
 	}
 	plain := func(first string) func() (net.Conn, error) {
 		return func() (net.Conn, error) {
@@ -248,17 +248,17 @@ func TestManyConnections(t *testing.T) {
 			return c, err
 		}
 	}
-	open("that say nothing", many(1100), plain(""))
-	open("that stop after a type byte", many(1100), plain("R"))
+	open("that say nothing", scaled(1100), plain(""))
+	open("that stop after a type byte", scaled(1100), plain("R"))
 	// The beginning of a ClientHello of 512 bytes.
-	open("that stop within the handshake", many(1100), plain("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"))
-	for who, by := range map[string]mad{"a member": m, "no member": outsider(t)} {
+	open("that stop within the handshake", scaled(1100), plain("\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"))
+	for who, by := range map[string]rogueNode{"a member": m, "no member": outsider(t)} {
 		for what, sent := range map[string][]byte{
 			"the type byte":             {'R'},
-			"the beginning of requests": append(by.greeting(to), by.request(0)[:4]...),
+			"the beginning of requests": append(by.connHeader(to), by.request(0)[:4]...),
 		} {
-			open("of "+who+" that stop after "+what, many(300), func() (net.Conn, error) {
-				c, err := by.secured(victim)
+			open("of "+who+" that stop after "+what, scaled(300), func() (net.Conn, error) {
+				c, err := by.dialTLS(victim)
 				if err == nil {
 					_, err = c.Write(sent)
 				}
@@ -266,13 +266,13 @@ func TestManyConnections(t *testing.T) {
 			})
 		}
 	}
-	if n := descriptors(t, victim); n > 400 {
+	if n := countOpenFiles(t, victim); n > 400 {
 		t.Errorf("%s has %d open files", victim.Name, n)
 	}
 }
 
 // descriptors is how many files a process has open.
-func descriptors(t *testing.T, s *procs.Server) int {
+func countOpenFiles(t *testing.T, s *procs.Server) int {
 	t.Helper()
 	list, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", s.Pid()))
 	testutil.OK(t, err)

@@ -24,7 +24,7 @@ const (
 // Programs written against a release compile with this build: nothing that its packages export is gone or changed.
 func TestAPI(t *testing.T) {
 	t.Parallel()
-	compare(t, apiFile, apiOf(t, testutil.SourcePath(".")))
+	compareWithReleases(t, apiFile, apiOf(t, testutil.SourcePath(".")))
 }
 
 // apiOf lists what the packages of a source tree export, a line for each name, as the files in Go's own api directory
@@ -71,7 +71,7 @@ type api struct {
 func (a *api) add(format string, args ...any) { a.known[fmt.Sprintf(format, args...)] = true }
 
 // show gives a type with the packages' paths and without the names of parameters, which nobody relies on.
-func (a *api) show(t types.Type) string {
+func (a *api) typeString(t types.Type) string {
 	return types.TypeString(unnamed(t), func(p *types.Package) string {
 		return strings.TrimPrefix(p.Path(), module+"/")
 	})
@@ -107,23 +107,23 @@ func (a *api) object(o types.Object) {
 	name := strings.TrimPrefix(o.Pkg().Path(), module+"/") + "." + o.Name()
 	switch o := o.(type) {
 	case *types.Const:
-		a.add("const %s %s = %s", name, a.show(o.Type()), o.Val().ExactString())
+		a.add("const %s %s = %s", name, a.typeString(o.Type()), o.Val().ExactString())
 	case *types.Var:
-		a.add("var %s %s", name, a.show(o.Type()))
+		a.add("var %s %s", name, a.typeString(o.Type()))
 	case *types.Func:
-		a.add("func %s%s", name, strings.TrimPrefix(a.show(o.Type()), "func"))
+		a.add("func %s%s", name, strings.TrimPrefix(a.typeString(o.Type()), "func"))
 	case *types.TypeName:
 		if o.IsAlias() {
-			a.add("type %s = %s", name, a.show(types.Unalias(o.Type())))
+			a.add("type %s = %s", name, a.typeString(types.Unalias(o.Type())))
 		} else {
-			a.named(name, o.Type())
+			a.addNamedType(name, o.Type())
 		}
 	}
-	a.reach(o.Type())
+	a.addInternalTypes(o.Type())
 }
 
 // named lists what a type is, its exported fields and its methods.
-func (a *api) named(name string, t types.Type) {
+func (a *api) addNamedType(name string, t types.Type) {
 	switch u := t.Underlying().(type) {
 	case *types.Struct:
 		a.add("type %s struct", name)
@@ -132,12 +132,12 @@ func (a *api) named(name string, t types.Type) {
 		}
 		for f := range u.Fields() {
 			if f.Exported() {
-				a.add("type %s struct, %s %s", name, f.Name(), a.show(f.Type()))
-				a.reach(f.Type())
+				a.add("type %s struct, %s %s", name, f.Name(), a.typeString(f.Type()))
+				a.addInternalTypes(f.Type())
 			}
 		}
 	default: // with one method more, the types of others do not implement an interface
-		a.add("type %s %s", name, a.show(u))
+		a.add("type %s %s", name, a.typeString(u))
 	}
 	if types.IsInterface(t) {
 		return
@@ -149,29 +149,29 @@ func (a *api) named(name string, t types.Type) {
 			if own.Lookup(f.Pkg(), f.Name()) == nil {
 				receiver = "*" + name
 			}
-			a.add("method (%s) %s%s", receiver, f.Name(), strings.TrimPrefix(a.show(f.Type()), "func"))
-			a.reach(f.Type())
+			a.add("method (%s) %s%s", receiver, f.Name(), strings.TrimPrefix(a.typeString(f.Type()), "func"))
+			a.addInternalTypes(f.Type())
 		}
 	}
 }
 
 // reach lists the internal types in a type: programs can use them, whatever their packages are called.
-func (a *api) reach(t types.Type) {
+func (a *api) addInternalTypes(t types.Type) {
 	switch t := types.Unalias(t).(type) {
 	case *types.Named:
 		if o := t.Obj(); o.Pkg() != nil && internal(o.Pkg().Path()) && strings.HasPrefix(o.Pkg().Path(), module) &&
 			!a.seen[o] {
 			a.seen[o] = true
-			a.named(strings.TrimPrefix(o.Pkg().Path(), module+"/")+"."+o.Name(), t)
+			a.addNamedType(strings.TrimPrefix(o.Pkg().Path(), module+"/")+"."+o.Name(), t)
 		}
 	case interface{ Elem() types.Type }: // pointers, slices, arrays, maps and channels
-		a.reach(t.Elem())
+		a.addInternalTypes(t.Elem())
 	case *types.Signature:
 		for v := range t.Params().Variables() {
-			a.reach(v.Type())
+			a.addInternalTypes(v.Type())
 		}
 		for v := range t.Results().Variables() {
-			a.reach(v.Type())
+			a.addInternalTypes(v.Type())
 		}
 	}
 }

@@ -77,7 +77,7 @@ func sumOf(b []byte) string {
 }
 
 // must gives an error unless a request came to what it has to.
-func must(what string, err error, want ...wire.Status) error {
+func checkStatus(what string, err error, want ...wire.Status) error {
 	for _, status := range want {
 		if errors.Is(err, status) {
 			return nil
@@ -94,11 +94,11 @@ const week = wire.MaxTimeout - time.Second
 func (c *contents) add(ctx context.Context, to store.Store, name string, idSize, size int) error {
 	value := data(name, size)
 	c.Sessions = append(c.Sessions, session{hex.EncodeToString(id(name, idSize)), size, sumOf(value)})
-	return must("ADD "+name, to.Add(ctx, id(name, idSize), value, week))
+	return checkStatus("ADD "+name, to.Add(ctx, id(name, idSize), value, week))
 }
 
 // begin adds the sessions that are in a backup, are flushed, and restored.
-func (c *contents) begin(ctx context.Context, to store.Records) error {
+func (c *contents) addInitialSessions(ctx context.Context, to store.Records) error {
 	for i := range 3 {
 		if err := c.add(ctx, to, fmt.Sprintf("r%d", i), 32, 100); err != nil {
 			return err
@@ -122,11 +122,11 @@ func (c *contents) fill(ctx context.Context, to store.Records) error {
 		}
 	}
 	gone := [][]byte{id("gone0", 32), id("gone1", 32), id("over", 32)}
-	err := must("ADD of an ID that is there", to.Add(ctx, id("s1", 32), []byte("x"), time.Second), wire.MatchingSession)
+	err := checkStatus("ADD of an ID that is there", to.Add(ctx, id("s1", 32), []byte("x"), time.Second), wire.MatchingSession)
 	for _, id := range gone[:2] {
-		err = errors.Join(err, must("ADD", to.Add(ctx, id, []byte("x"), week)), must("REMOVE", to.Remove(ctx, id)))
+		err = errors.Join(err, checkStatus("ADD", to.Add(ctx, id, []byte("x"), week)), checkStatus("REMOVE", to.Remove(ctx, id)))
 	}
-	err = errors.Join(err, must("ADD", to.Add(ctx, gone[2], []byte("x"), 100*time.Millisecond)))
+	err = errors.Join(err, checkStatus("ADD", to.Add(ctx, gone[2], []byte("x"), 100*time.Millisecond)))
 	for _, id := range gone {
 		c.Absent.Sessions = append(c.Absent.Sessions, hex.EncodeToString(id))
 	}
@@ -141,7 +141,7 @@ func (c *contents) fill(ctx context.Context, to store.Records) error {
 
 func (c *contents) fillRecords(ctx context.Context, to store.Records) error {
 	_, err := to.Put(ctx, []byte("cleared"), wire.Record{Value: []byte("x")}, wire.Condition{})
-	if err := errors.Join(must("STORE", err), must("CLEAR", to.Clear(ctx))); err != nil {
+	if err := errors.Join(checkStatus("STORE", err), checkStatus("CLEAR", to.Clear(ctx))); err != nil {
 		return err
 	}
 	for _, r := range []struct {
@@ -158,18 +158,18 @@ func (c *contents) fillRecords(ctx context.Context, to store.Records) error {
 		for n := 0; err == nil && r.key == "counter" && n < 42; n++ {
 			version, err = to.Put(ctx, []byte(r.key), is, wire.Condition{If: wire.IfVersion, Version: version})
 		}
-		if err := must("STORE of "+r.key, err); err != nil {
+		if err := checkStatus("STORE of "+r.key, err); err != nil {
 			return err
 		}
 		c.Records = append(c.Records, record{r.key, r.size, sumOf(is.Value), r.flags, version, r.life == 0})
 	}
 	_, err = to.Put(ctx, []byte("erased"), wire.Record{Value: []byte("x")}, wire.Condition{})
 	c.Absent.Records = []string{"cleared", "erased"}
-	return errors.Join(must("STORE", err), must("ERASE", to.Erase(ctx, []byte("erased"), wire.Condition{})))
+	return errors.Join(checkStatus("STORE", err), checkStatus("ERASE", to.Erase(ctx, []byte("erased"), wire.Condition{})))
 }
 
 // missing says what of the contents a store does not have, or has and should not. Restored records have other versions.
-func (c *contents) missing(ctx context.Context, in store.Records, restored bool) error {
+func (c *contents) verify(ctx context.Context, in store.Records, restored bool) error {
 	var wrong []error
 	bad := func(format string, args ...any) { wrong = append(wrong, fmt.Errorf(format, args...)) }
 	for _, s := range c.Sessions {

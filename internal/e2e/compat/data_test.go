@@ -18,7 +18,7 @@ import (
 const contentsFile = "contents.json"
 
 // archives calls f, in parallel, for each recorded archive whose name begins so.
-func archives(t *testing.T, prefix string, f func(t *testing.T, archive string)) {
+func forEachArchive(t *testing.T, prefix string, f func(t *testing.T, archive string)) {
 	t.Helper()
 	list, err := filepath.Glob(filepath.Join("testdata", "*", prefix+"*.tar.bz2"))
 	testutil.OK(t, err)
@@ -73,33 +73,33 @@ func (n node) open(t *testing.T) *raftstore.Store {
 }
 
 // has makes sure that a store has all that was recorded.
-func (c *contents) has(t *testing.T, s *raftstore.Store, restored bool) {
+func (c *contents) mustBeIn(t *testing.T, s *raftstore.Store, restored bool) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
 	defer cancel()
-	testutil.OK(t, c.missing(ctx, s, restored))
+	testutil.OK(t, c.verify(ctx, s, restored))
 }
 
 func TestDataDirectories(t *testing.T) {
 	t.Parallel()
-	archives(t, "one-", func(t *testing.T, archive string) {
-		n := nodeIn(t, recorded(t, archive), "one")
-		n.held.has(t, n.open(t), false)
+	forEachArchive(t, "one-", func(t *testing.T, archive string) {
+		n := nodeIn(t, unpackRecorded(t, archive), "one")
+		n.held.mustBeIn(t, n.open(t), false)
 		if _, err := os.Stat(filepath.Join(n.Dir, "snapshots", "meta.json")); err == nil {
 			return
 		}
 		// The whole log again, without the state file.
-		n = nodeIn(t, recorded(t, archive), "one")
+		n = nodeIn(t, unpackRecorded(t, archive), "one")
 		testutil.OK(t, os.Remove(filepath.Join(n.Dir, "state.db")))
-		n.held.has(t, n.open(t), false)
+		n.held.mustBeIn(t, n.open(t), false)
 	})
 }
 
 // The nodes of a cluster find each other at new addresses. n3 lacks the end of the log.
 func TestClusters(t *testing.T) {
 	t.Parallel()
-	archives(t, "three-", func(t *testing.T, archive string) {
-		dir := recorded(t, archive)
+	forEachArchive(t, "three-", func(t *testing.T, archive string) {
+		dir := unpackRecorded(t, archive)
 		places, err := procs.FreeAddresses(3)
 		testutil.OK(t, err)
 		var list []raftstore.Node
@@ -112,7 +112,7 @@ func TestClusters(t *testing.T) {
 			s := n.open(t) // until all have been looked at
 			t.Run(at.Name, func(t *testing.T) {
 				t.Parallel()
-				n.held.has(t, s, false)
+				n.held.mustBeIn(t, s, false)
 			})
 		}
 	})
@@ -121,21 +121,21 @@ func TestClusters(t *testing.T) {
 // One node of three, with either kind of log, has everything when the others are lost.
 func TestRecovery(t *testing.T) {
 	t.Parallel()
-	archives(t, "three-", func(t *testing.T, archive string) {
-		dir := recorded(t, archive)
+	forEachArchive(t, "three-", func(t *testing.T, archive string) {
+		dir := unpackRecorded(t, archive)
 		for _, name := range []string{"n1", "n2"} {
 			n := nodeIn(t, dir, name)
 			_, err := raftstore.Recover(t.Context(), n.Dir, nil, true)
 			testutil.OK(t, err)
-			n.held.has(t, n.open(t), false)
+			n.held.mustBeIn(t, n.open(t), false)
 		}
 	})
 }
 
 func TestBackups(t *testing.T) {
 	t.Parallel()
-	archives(t, "backup-", func(t *testing.T, archive string) {
-		dir := recorded(t, archive)
+	forEachArchive(t, "backup-", func(t *testing.T, archive string) {
+		dir := unpackRecorded(t, archive)
 		backup, err := os.Open(filepath.Join(dir, "one.backup"))
 		testutil.OK(t, err)
 		defer backup.Close()
@@ -152,15 +152,15 @@ func TestBackups(t *testing.T) {
 		if n.Seal != "" { // the epochs of sealed sessions are too far ahead of the clock
 			n.held.Sessions = nil
 		}
-		n.held.has(t, s, true)
+		n.held.mustBeIn(t, s, true)
 	})
 }
 
 // A CA goes on making certificates, and those that it made are read.
 func TestCertificates(t *testing.T) {
 	t.Parallel()
-	archives(t, "certs", func(t *testing.T, archive string) {
-		ca := filepath.Join(recorded(t, archive), "ca")
+	forEachArchive(t, "certs", func(t *testing.T, archive string) {
+		ca := filepath.Join(unpackRecorded(t, archive), "ca")
 		info, err := tlsconf.Show(filepath.Join(ca, "n1"))
 		if err != nil || info.Identity != (tlsconf.Identity{Cluster: "distcache", Role: "node", Name: "n1"}) {
 			t.Errorf("got %+v, %v", info, err)

@@ -60,7 +60,7 @@ func writeSparse(path string, r io.Reader, h *tar.Header) error {
 }
 
 // recorded unpacks a recorded archive into a new directory.
-func recorded(t *testing.T, archive string) (dir string) {
+func unpackRecorded(t *testing.T, archive string) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	f, err := os.Open(archive)

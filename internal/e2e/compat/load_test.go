@@ -27,7 +27,7 @@ const (
 
 // A load is a set of clients that write through proxies while a cluster is upgraded.
 type load struct {
-	*fleet
+	*upgradeCluster
 	ledger   *loadtest.Ledger
 	counters []*counterClient
 	stop     context.CancelFunc
@@ -36,7 +36,7 @@ type load struct {
 }
 
 // startProxy starts the dc_client in bin, and returns its addresses for distcache's protocol and for Redis clients.
-func (f *fleet) startProxy(name, bin string, flags []string) (listen wire.Address, redis string) {
+func (f *upgradeCluster) startProxy(name, bin string, flags []string) (listen wire.Address, redis string) {
 	f.t.Helper()
 	free, err := procs.FreeAddresses(2)
 	testutil.OK(f.t, err)
@@ -62,9 +62,9 @@ func (f *fleet) startProxy(name, bin string, flags []string) (listen wire.Addres
 
 // startLoad starts clients that write sessions through a proxy of the earlier version. If that version has Redis
 // transactions, more clients run transactions through proxies of both versions.
-func (f *fleet) startLoad(after string, proxyFlags []string) *load {
+func (f *upgradeCluster) startLoad(after string, proxyFlags []string) *load {
 	f.t.Helper()
-	l := &load{fleet: f}
+	l := &load{upgradeCluster: f}
 	listen, redis := f.startProxy("earlier proxy", f.bin, proxyFlags)
 	if f.hasKeyspace(f.servers[0]) {
 		_, laterRedis := f.startProxy("later proxy", after, proxyFlags)
@@ -80,12 +80,12 @@ func (f *fleet) startLoad(after string, proxyFlags []string) *load {
 	for _, c := range l.counters {
 		go func() { l.ended <- c.run(ctx) }()
 	}
-	l.progress()
+	l.waitForProgress()
 	return l
 }
 
 // progress waits until every kind of client has had more writes acknowledged.
-func (l *load) progress() {
+func (l *load) waitForProgress() {
 	l.t.Helper()
 	const writes = 20
 	await := func(what string, count func() int64) {
@@ -109,7 +109,7 @@ func (l *load) step(what string, do func()) {
 	l.t.Helper()
 	l.ledger.ResetGap()
 	do()
-	l.progress()
+	l.waitForProgress()
 	gap := l.ledger.LongestGap()
 	l.stalled = l.stalled || gap >= silenceLimit
 	l.t.Logf("%s: the longest time without a response was %v", what, gap.Round(time.Millisecond))

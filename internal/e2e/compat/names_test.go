@@ -31,11 +31,11 @@ func TestNames(t *testing.T) {
 	t.Parallel()
 	bin, err := testutil.Programs(t.TempDir(), "dc_admin", "dc_client", "dc_server", "dc_snoop", "dc_test")
 	testutil.OK(t, err)
-	compare(t, namesFile, namesOf(t, bin, testutil.SourcePath(".")))
+	compareWithReleases(t, namesFile, namesOf(t, bin, testutil.SourcePath(".")))
 }
 
 // compare reports the lines of a recorded file that are gone or changed.
-func compare(t *testing.T, file string, now []string) {
+func compareWithReleases(t *testing.T, file string, now []string) {
 	t.Helper()
 	list, err := filepath.Glob(filepath.Join("testdata", "*", file))
 	testutil.OK(t, err)
@@ -88,7 +88,7 @@ var (
 // namesOf asks the programs in bin for all their names. The source says which routes there may be.
 func namesOf(t *testing.T, bin, source string) []string {
 	t.Helper()
-	n := &namer{t: t, bin: bin, dir: t.TempDir(), known: map[string]bool{}}
+	n := &nameCollector{t: t, bin: bin, dir: t.TempDir(), known: map[string]bool{}}
 	for _, tool := range []string{"dc_server", "dc_client", "dc_snoop", "dc_test"} {
 		n.flags(tool, "-h")
 	}
@@ -99,14 +99,14 @@ func namesOf(t *testing.T, bin, source string) []string {
 	}
 	for _, tool := range []string{"dc_server", "dc_client", "dc_snoop"} {
 		text, _ := n.run(tool, "-settings")
-		n.valued(tool+" setting", settingLine, text)
+		n.addMatches(tool+" setting", settingLine, text)
 	}
-	n.serve(source)
+	n.addRuntimeNames(source)
 	return slices.Sorted(maps.Keys(n.known))
 }
 
 // A namer collects names.
-type namer struct {
+type nameCollector struct {
 	t     *testing.T
 	bin   string
 	dir   string
@@ -114,10 +114,10 @@ type namer struct {
 	known map[string]bool
 }
 
-func (n *namer) add(format string, args ...any) { n.known[fmt.Sprintf(format, args...)] = true }
+func (n *nameCollector) add(format string, args ...any) { n.known[fmt.Sprintf(format, args...)] = true }
 
 // run gives what a program prints, and its exit status.
-func (n *namer) run(tool string, args ...string) (out string, status int) {
+func (n *nameCollector) run(tool string, args ...string) (out string, status int) {
 	n.t.Helper()
 	cmd := exec.Command(filepath.Join(n.bin, tool), args...)
 	cmd.Env = append(os.Environ(), n.env...)
@@ -130,7 +130,7 @@ func (n *namer) run(tool string, args ...string) (out string, status int) {
 }
 
 // valued adds the names that a pattern finds, and whether they take a value.
-func (n *namer) valued(kind string, pattern *regexp.Regexp, text string) {
+func (n *nameCollector) addMatches(kind string, pattern *regexp.Regexp, text string) {
 	for _, m := range pattern.FindAllStringSubmatch(text, -1) {
 		if m[2] != "" {
 			m[1] += " VALUE"
@@ -139,13 +139,13 @@ func (n *namer) valued(kind string, pattern *regexp.Regexp, text string) {
 	}
 }
 
-func (n *namer) flags(tool string, args ...string) {
+func (n *nameCollector) flags(tool string, args ...string) {
 	text, _ := n.run(tool, args...)
-	n.valued(strings.TrimSuffix(tool+" "+strings.Join(args[1:], " "), " "), flagLine, text)
+	n.addMatches(strings.TrimSuffix(tool+" "+strings.Join(args[1:], " "), " "), flagLine, text)
 }
 
 // serve looks at the names that a server and a proxy have while they serve.
-func (n *namer) serve(source string) {
+func (n *nameCollector) addRuntimeNames(source string) {
 	t, ctx := n.t, n.t.Context()
 	t.Helper()
 	cfg := procs.Config{Program: []string{filepath.Join(n.bin, "dc_server")}, Dir: n.dir}
@@ -182,8 +182,8 @@ func (n *namer) serve(source string) {
 		}
 	}
 	_, page := testutil.Page(t, "unix", proxyAdmin, "/v1/status")
-	n.fields("dc_client status", page)
-	n.routes(source, node)
+	n.addJSONFields("dc_client status", page)
+	n.addRoutes(source, node)
 
 	testutil.OK(t, os.Mkdir(filepath.Join(n.dir, "foreign"), 0o700))
 	testutil.OK(t, os.WriteFile(filepath.Join(n.dir, "foreign", "raft.db"), []byte("x"), 0o600))
@@ -193,13 +193,13 @@ func (n *namer) serve(source string) {
 		out, status := n.run(args[0], args[1:]...)
 		n.add("%s: exit status %d", line, status)
 		if slices.Contains(args, "-json") {
-			n.fields(line, out)
+			n.addJSONFields(line, out)
 		}
 	}
 }
 
 // routes adds what the admin listener answers.
-func (n *namer) routes(source, socket string) {
+func (n *nameCollector) addRoutes(source, socket string) {
 	candidates := []string{"GET /healthz", "GET /readyz", "GET /metrics"}
 	testutil.OK(n.t, filepath.WalkDir(adminSource(source), func(path string, d fs.DirEntry,
 		err error) error {
@@ -231,7 +231,7 @@ func (n *namer) routes(source, socket string) {
 }
 
 // fields adds the names in a JSON text.
-func (n *namer) fields(of, text string) {
+func (n *nameCollector) addJSONFields(of, text string) {
 	d := json.NewDecoder(bytes.NewReader([]byte(text)))
 	for d.More() {
 		var value any
@@ -243,7 +243,7 @@ func (n *namer) fields(of, text string) {
 	}
 }
 
-func (n *namer) walk(at string, value any) {
+func (n *nameCollector) walk(at string, value any) {
 	switch value := value.(type) {
 	case map[string]any:
 		for name, inner := range value {

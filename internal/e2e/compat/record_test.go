@@ -42,11 +42,11 @@ func TestRecord(t *testing.T) {
 	r := recorder{t, build(t, source, commit), to}
 	for _, seal := range []string{"plain", "sealed"} {
 		for _, log := range []string{"bolt", "wal"} {
-			r.one(log, seal)
+			r.recordStandalone(log, seal)
 		}
-		r.three(seal)
+		r.recordCluster(seal)
 	}
-	r.certificates()
+	r.recordCertificates()
 }
 
 // setClocks has the programs of a source tree run in the year 2100.
@@ -161,7 +161,7 @@ func (r recorder) fill(held *contents, s *procs.Server, redis string) {
 }
 
 // key makes a seal key if there is to be one, and gives the flags for it.
-func (r recorder) key(dir, name, seal string) []string {
+func (r recorder) sealFlags(dir, name, seal string) []string {
 	flags := []string{"-disk-reserve", "0"}
 	if seal == "plain" {
 		return flags
@@ -177,20 +177,20 @@ func (r recorder) key(dir, name, seal string) []string {
 
 // one records a node alone, whose log has every kind of operation, and its backup. With a log of kind wal the node has
 // been compacted, so that there is a snapshot.
-func (r recorder) one(log, seal string) {
+func (r recorder) recordStandalone(log, seal string) {
 	ctx, dir := r.t.Context(), r.t.TempDir()
 	s, err := procs.NewServer(r.config(dir), "one")
 	testutil.OK(r.t, err)
 	flags, redis := r.redisFlags()
-	s.Flags(slices.Concat(r.key(dir, "key", seal), flags, []string{"-raft-log", log, "-allow-flush"})...)
+	s.Flags(slices.Concat(r.sealFlags(dir, "key", seal), flags, []string{"-raft-log", log, "-allow-flush"})...)
 	r.start(s)
 	c, held, socket := r.connect(s), contents{}, "UNIX:"+filepath.Join(s.Dir, "admin.sock")
-	testutil.OK(r.t, held.begin(ctx, c))
+	testutil.OK(r.t, held.addInitialSessions(ctx, c))
 	r.admin(dir, "-connect", socket, "backup", "first.backup")
 	r.admin(dir, "-connect", socket, "flush", "sessions", "-yes")
 	r.admin(dir, "-connect", socket, "restore", "first.backup")
 	r.fill(&held, s, redis)
-	testutil.OK(r.t, held.missing(ctx, c, false))
+	testutil.OK(r.t, held.verify(ctx, c, false))
 	testutil.OK(r.t, held.write(filepath.Join(dir, contentsFile)))
 	if log == "bolt" {
 		r.admin(dir, "-connect", socket, "backup", "one.backup")
@@ -205,7 +205,7 @@ func (r recorder) one(log, seal string) {
 }
 
 // three records a cluster. The log of n2 is of the other kind, and n3 was away at the end.
-func (r recorder) three(seal string) {
+func (r recorder) recordCluster(seal string) {
 	ctx, dir := r.t.Context(), r.t.TempDir()
 	servers, err := procs.NewCluster(r.config(dir), 3)
 	testutil.OK(r.t, err)
@@ -215,7 +215,7 @@ func (r recorder) three(seal string) {
 	}
 	redisFlags, redis := r.redisFlags()
 	for i, s := range servers {
-		flags := append(r.key(dir, "key-"+s.Name, seal), "-allow-flush", "-cluster", strings.Join(list, ","))
+		flags := append(r.sealFlags(dir, "key-"+s.Name, seal), "-allow-flush", "-cluster", strings.Join(list, ","))
 		if i == 1 {
 			flags = slices.Concat(flags, redisFlags, []string{"-raft-log", "wal"})
 		}
@@ -223,10 +223,10 @@ func (r recorder) three(seal string) {
 	}
 	r.start(servers...)
 	held := contents{}
-	testutil.OK(r.t, held.begin(ctx, r.connect(servers[0])))
+	testutil.OK(r.t, held.addInitialSessions(ctx, r.connect(servers[0])))
 	servers[2].Kill()
 	r.fill(&held, servers[1], redis)
-	testutil.OK(r.t, held.missing(ctx, r.connect(servers[0]), false))
+	testutil.OK(r.t, held.verify(ctx, r.connect(servers[0]), false))
 	testutil.OK(r.t, held.write(filepath.Join(dir, contentsFile)))
 	for _, s := range servers {
 		s.Kill()
@@ -235,7 +235,7 @@ func (r recorder) three(seal string) {
 }
 
 // certificates records what "dc_admin certs" makes.
-func (r recorder) certificates() {
+func (r recorder) recordCertificates() {
 	dir := r.t.TempDir()
 	r.admin(dir, "certs", "init", "ca")
 	r.admin(dir, "certs", "new", "ca", "node", "n1", "127.0.0.1", "-days", "825")

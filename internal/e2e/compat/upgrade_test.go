@@ -40,29 +40,33 @@ func TestUpgrades(t *testing.T) {
 	})
 	t.Run("second to now", func(t *testing.T) { // the second release recognizes later formats
 		before := build(t, sourceOf(t, second), second)
-		t.Run("bolt", func(t *testing.T) { refused(t, before, upgrade(t, before, now, "bolt", false, comesLate)) })
+		t.Run("bolt", func(t *testing.T) {
+			checkDowngradeRefused(t, before, upgrade(t, before, now, "bolt", false, checkOldNodeCannotJoin))
+		})
 		t.Run("wal, sealed, with certificates", func(t *testing.T) {
-			refused(t, before, upgrade(t, before, now, "wal", true))
+			checkDowngradeRefused(t, before, upgrade(t, before, now, "wal", true))
 		})
 	})
 	t.Run("now to next", func(t *testing.T) {
 		t.Run("bolt, sealed, with certificates", func(t *testing.T) {
-			refused(t, now, upgrade(t, now, next, "bolt", true))
+			checkDowngradeRefused(t, now, upgrade(t, now, next, "bolt", true))
 		})
-		t.Run("wal", func(t *testing.T) { refused(t, now, upgrade(t, now, next, "wal", false, comesLate)) })
+		t.Run("wal", func(t *testing.T) {
+			checkDowngradeRefused(t, now, upgrade(t, now, next, "wal", false, checkOldNodeCannotJoin))
+		})
 	})
 }
 
 // A fleet is a cluster whose nodes run one of two versions.
-type fleet struct {
-	recorder // of the earlier version, for its helpers
-	ctx      context.Context
-	servers  []*procs.Server
-	later    string // a backup by the later version
+type upgradeCluster struct {
+	recorder    // of the earlier version, for its helpers
+	ctx         context.Context
+	servers     []*procs.Server
+	newerBackup string // a backup by the later version
 }
 
 // configure gives the servers their flags, and returns their addresses for a proxy.
-func (f *fleet) configure(dir, log string, secure bool) (at []string) {
+func (f *upgradeCluster) configure(dir, log string, secure bool) (at []string) {
 	f.t.Helper()
 	var list []string
 	for _, s := range f.servers {
@@ -81,7 +85,7 @@ func (f *fleet) configure(dir, log string, secure bool) (at []string) {
 			free, err := procs.FreeAddresses(1)
 			testutil.OK(f.t, err)
 			reach = "TLS:" + free[0]
-			flags = append(f.key(dir, "key-"+s.Name, "sealed"), append(flags[2:], "-certs",
+			flags = append(f.sealFlags(dir, "key-"+s.Name, "sealed"), append(flags[2:], "-certs",
 				filepath.Join(dir, "ca", s.Name), "-listen", reach)...)
 		}
 		s.Flags(flags...)
@@ -91,13 +95,13 @@ func (f *fleet) configure(dir, log string, secure bool) (at []string) {
 }
 
 // become has a node go on with the programs in a directory, and waits until it is ready.
-func (f *fleet) become(bin string, s *procs.Server) {
+func (f *upgradeCluster) restartWith(bin string, s *procs.Server) {
 	f.t.Helper()
 	testutil.OK(f.t, s.Stop())
-	f.begin(bin, s)
+	f.startWith(bin, s)
 }
 
-func (f *fleet) begin(bin string, s *procs.Server) {
+func (f *upgradeCluster) startWith(bin string, s *procs.Server) {
 	f.t.Helper()
 	s.Command[0] = filepath.Join(bin, "dc_server")
 	testutil.OK(f.t, s.Start())
@@ -113,8 +117,8 @@ func (f *fleet) begin(bin string, s *procs.Server) {
 }
 
 // lead has each node lead until the clients have made progress.
-func (l *load) lead() {
-	f := l.fleet
+func (l *load) rotateLeadership() {
+	f := l.upgradeCluster
 	f.t.Helper()
 	for _, s := range f.servers {
 		testutil.Until(f.t, func() error {
@@ -129,20 +133,20 @@ func (l *load) lead() {
 			}
 			return err
 		})
-		l.progress()
+		l.waitForProgress()
 	}
 }
 
 // risen waits until all nodes are at the newest level that they read.
-func (f *fleet) risen() {
+func (f *upgradeCluster) waitForNewestLevel() {
 	f.t.Helper()
 	for _, s := range f.servers {
 		f.newestLevel(s)
 	}
 }
 
-// comesLate has a node of the earlier version ask a cluster that it can't read to take it in. Both ends say why not.
-func comesLate(f *fleet) {
+// checkOldNodeCannotJoin has a node of the earlier version ask a cluster that it can't read to take it in. Both ends say why not.
+func checkOldNodeCannotJoin(f *upgradeCluster) {
 	f.t.Helper()
 	s, err := procs.NewServer(f.config(f.t.TempDir()), "n4")
 	testutil.OK(f.t, err)
@@ -167,11 +171,11 @@ func comesLate(f *fleet) {
 
 // upgrade takes a cluster from one version to another, and does with it what follows. It returns the cluster, which is
 // stopped.
-func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(*fleet)) *fleet {
+func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(*upgradeCluster)) *upgradeCluster {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	t.Cleanup(cancel)
 	dir := t.TempDir()
-	f := &fleet{recorder: recorder{t: t, bin: before}, ctx: ctx}
+	f := &upgradeCluster{recorder: recorder{t: t, bin: before}, ctx: ctx}
 	var err error
 	f.servers, err = procs.NewCluster(f.config(dir), 3)
 	testutil.OK(t, err)
@@ -187,17 +191,17 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 		}
 	}()
 	f.start(f.servers...)
-	f.risen()
+	f.waitForNewestLevel()
 	l := f.startLoad(after, proxyFlags)
 	n1, n2, n3 := f.servers[0], f.servers[1], f.servers[2]
 	l.step("n1 is upgraded, goes back, and forth again", func() {
-		f.become(after, n1)
-		l.lead()
-		f.become(before, n1)
-		f.become(after, n1)
+		f.restartWith(after, n1)
+		l.rotateLeadership()
+		f.restartWith(before, n1)
+		f.restartWith(after, n1)
 	})
-	l.step("n2 is upgraded", func() { f.become(after, n2) })
-	l.step("each leads", l.lead)
+	l.step("n2 is upgraded", func() { f.restartWith(after, n2) })
+	l.step("each leads", l.rotateLeadership)
 	// n3 leads, and its version may not report the level with a read index. n1 must find out the level all the same.
 	var want error
 	if !f.hasKeyspace(n3) {
@@ -209,17 +213,17 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 	l.step("n3 loses its disk, and joins as before", func() {
 		testutil.OK(t, n3.Stop())
 		testutil.OK(t, os.RemoveAll(n3.Dir))
-		f.begin(before, n3)
+		f.startWith(before, n3)
 	})
-	l.step("n3 is upgraded", func() { f.become(after, n3) })
-	l.step("the level rises", f.risen)
-	l.step("each leads", l.lead)
+	l.step("n3 is upgraded", func() { f.restartWith(after, n3) })
+	l.step("the level rises", f.waitForNewestLevel)
+	l.step("each leads", l.rotateLeadership)
 	l.finish()
 	for _, do := range then {
 		do(f)
 	}
-	f.later = filepath.Join(dir, "later.backup")
-	recorder{t: t, bin: after}.admin(dir, "-connect", "UNIX:"+filepath.Join(n1.Dir, "admin.sock"), "backup", f.later)
+	f.newerBackup = filepath.Join(dir, "later.backup")
+	recorder{t: t, bin: after}.admin(dir, "-connect", "UNIX:"+filepath.Join(n1.Dir, "admin.sock"), "backup", f.newerBackup)
 	for _, s := range f.servers {
 		testutil.OK(t, s.Stop())
 	}
@@ -228,7 +232,7 @@ func upgrade(t *testing.T, before, after, log string, secure bool, then ...func(
 
 // refused makes sure that the programs in bin, which are earlier than the files of a fleet, say so with exit status 3
 // and change nothing.
-func refused(t *testing.T, bin string, f *fleet) {
+func checkDowngradeRefused(t *testing.T, bin string, f *upgradeCluster) {
 	t.Helper()
 	n1 := f.servers[0]
 	serve, opened := append([]string{"dc_server"}, n1.Command[1:]...), ""
@@ -253,7 +257,7 @@ func refused(t *testing.T, bin string, f *fleet) {
 	other := map[bool]string{true: "wal", false: "bolt"}[exists(filepath.Join(n1.Dir, "raft.db"))]
 	try("convert-log", "dc_admin", "convert-log", "-data", n1.Dir, "-to", other)
 	try("recover", "dc_admin", "recover", "-data", n1.Dir)
-	try("backup -verify", "dc_admin", "backup", "-verify", f.later)
+	try("backup -verify", "dc_admin", "backup", "-verify", f.newerBackup)
 
 	// Each file refuses by itself, should node.json not say it yet. Opening a log of kind bolt writes pages in it, and
 	// no entries.
@@ -275,11 +279,11 @@ func exists(path string) bool {
 }
 
 // filesOf lists the files of a directory with their sums, but for the lock, the socket and one more.
-func filesOf(t *testing.T, dir, but string) string {
+func filesOf(t *testing.T, dir, except string) string {
 	t.Helper()
 	var b strings.Builder
 	testutil.OK(t, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || !d.Type().IsRegular() || d.Name() == "lock" || d.Name() == but {
+		if err != nil || !d.Type().IsRegular() || d.Name() == "lock" || d.Name() == except {
 			return err
 		}
 		content, err := os.ReadFile(path)

@@ -20,7 +20,7 @@ import (
 
 // All that "make dist" makes has what docs/deploy.md says, for both architectures.
 func TestArchives(t *testing.T) {
-	if os.Getenv(asked) == "" {
+	if os.Getenv(enableEnv) == "" {
 		t.Skip("it builds all tools: \"make dist-check\" runs it")
 	}
 	const version = "1.2.3-rc1"
@@ -56,7 +56,7 @@ func TestArchives(t *testing.T) {
 		}
 		var deb map[string][]byte
 		if _, err := exec.LookPath("dpkg-deb"); err == nil {
-			file := one(t, dir, "distcache_1.2.3~rc1_"+arch+".deb")
+			file := globOne(t, dir, "distcache_1.2.3~rc1_"+arch+".deb")
 			out, err := exec.Command("dpkg-deb", "--field", file, "Architecture").Output()
 			if strings.TrimSpace(string(out)) != arch {
 				t.Errorf("%s is for %s, %v", file, out, err)

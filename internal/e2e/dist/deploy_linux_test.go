@@ -22,7 +22,7 @@ var deploy = testutil.SourcePath("docs/deploy") + "/"
 
 // A farm runs containers as docs/deploy describes them: each has a file system and an address of its own, and knows the
 // others by their names.
-type farm struct {
+type deployment struct {
 	t     *testing.T
 	tools string // the directory of the programs
 	certs string // what "dc_admin certs" made
@@ -46,9 +46,9 @@ type container struct {
 }
 
 // newFarm builds the programs and reads the Containerfile.
-func newFarm(t *testing.T) *farm {
+func newDeployment(t *testing.T) *deployment {
 	t.Helper()
-	if os.Getenv(asked) == "" {
+	if os.Getenv(enableEnv) == "" {
 		t.Skip("it builds all tools: \"make dist-check\" runs it")
 	}
 	needs(t, "unshare", "nsenter", "setpriv", "ip")
@@ -56,7 +56,7 @@ func newFarm(t *testing.T) *farm {
 		t.Skip("only root can make networks")
 	}
 	newMachine(t) // or skip
-	f := &farm{t: t, tools: t.TempDir(), certs: filepath.Join(t.TempDir(), "ca")}
+	f := &deployment{t: t, tools: t.TempDir(), certs: filepath.Join(t.TempDir(), "ca")}
 	cmd := exec.Command("go", "build", "-trimpath", "-o", f.tools, testutil.SourcePath("cmd/..."))
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -82,7 +82,7 @@ func newFarm(t *testing.T) *farm {
 	return f
 }
 
-func (f *farm) admin(args ...string) {
+func (f *deployment) admin(args ...string) {
 	f.t.Helper()
 	if out, err := exec.Command(filepath.Join(f.tools, "dc_admin"), args...).CombinedOutput(); err != nil {
 		f.t.Fatalf("dc_admin %q: %v\n%s", args, err, out)
@@ -90,13 +90,13 @@ func (f *farm) admin(args ...string) {
 }
 
 // add makes a container. The first one's network is the one that connects all.
-func (f *farm) add(c *container) {
+func (f *deployment) add(c *container) {
 	f.t.Helper()
 	c.machine = newMachine(f.t)
 	tools, err := os.ReadDir(f.tools)
 	testutil.OK(f.t, err)
 	for _, tool := range tools {
-		c.take(filepath.Join(f.tools, tool.Name()), "/usr/bin/"+tool.Name())
+		c.copyIn(filepath.Join(f.tools, tool.Name()), "/usr/bin/"+tool.Name())
 		c.run("chmod", "755", "/usr/bin/"+tool.Name())
 	}
 	c.run("install", "-d", "-o", "65532", "/var/lib/distcache", "/run/distcache")
@@ -110,11 +110,11 @@ func (f *farm) add(c *container) {
 	}
 	c.run("ip", "link", "set", "eth0", "up")
 	f.all = append(f.all, c)
-	f.move(c)
+	f.assignAddress(c)
 }
 
 // move gives a container a new address, which the others find by its names.
-func (f *farm) move(c *container) {
+func (f *deployment) assignAddress(c *container) {
 	f.t.Helper()
 	f.next++
 	c.address = fmt.Sprint("10.77.0.", f.next)
@@ -130,12 +130,12 @@ func (f *farm) move(c *container) {
 }
 
 // certify gives a container a certificate, in a directory below /certs.
-func (f *farm) certify(c *container, dir, role, name string, hosts ...string) {
+func (f *deployment) certify(c *container, dir, role, name string, hosts ...string) {
 	f.t.Helper()
 	f.admin(append([]string{"certs", "new", f.certs, role, name}, hosts...)...)
 	c.run("mkdir", "-p", dir)
 	for _, file := range []string{"cert.pem", "key.pem", "ca.pem"} {
-		c.take(filepath.Join(f.certs, name, file), dir+"/"+file)
+		c.copyIn(filepath.Join(f.certs, name, file), dir+"/"+file)
 	}
 	// A secret in Kubernetes is root's, and its group's to read.
 	c.run("chown", "-R", "root:65532", dir)
@@ -143,7 +143,7 @@ func (f *farm) certify(c *container, dir, role, name string, hosts ...string) {
 }
 
 // inside is a command in a container, by the image's user.
-func (f *farm) inside(c *container, args ...string) *exec.Cmd {
+func (f *deployment) commandIn(c *container, args ...string) *exec.Cmd {
 	cmd := c.machine.command(append([]string{"setpriv", "--reuid", "65532", "--regid", "65532", "--clear-groups"},
 		args...)...)
 	env, variable := maps.Clone(f.image.env), regexp.MustCompile(`\$\((\w+)\)`)
@@ -157,9 +157,9 @@ func (f *farm) inside(c *container, args ...string) *exec.Cmd {
 	return cmd
 }
 
-func (f *farm) start(c *container) {
+func (f *deployment) start(c *container) {
 	f.t.Helper()
-	c.process, c.log = f.inside(c, c.command...), new(testutil.Buffer)
+	c.process, c.log = f.commandIn(c, c.command...), new(testutil.Buffer)
 	c.process.Stderr = c.log
 	c.process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	testutil.OK(f.t, c.process.Start())
@@ -174,21 +174,21 @@ func (f *farm) start(c *container) {
 }
 
 // restart restarts a container at a new address.
-func (f *farm) restart(c *container) {
+func (f *deployment) restart(c *container) {
 	f.t.Helper()
 	testutil.OK(f.t, c.process.Process.Signal(syscall.SIGTERM))
 	if err := c.process.Wait(); err != nil {
 		f.t.Errorf("%s: %v", c.names[0], err)
 	}
-	f.move(c)
+	f.assignAddress(c)
 	f.start(c)
 }
 
 // well waits until a command in a container succeeds.
-func (f *farm) well(c *container, args ...string) {
+func (f *deployment) waitForSuccess(c *container, args ...string) {
 	f.t.Helper()
 	testutil.Until(f.t, func() error {
-		out, err := f.inside(c, args...).CombinedOutput()
+		out, err := f.commandIn(c, args...).CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("%s: %q: %w: %s", c.names[0], args, err, out)
 		}
@@ -197,7 +197,7 @@ func (f *farm) well(c *container, args ...string) {
 }
 
 // try starts all containers, the last of which is a proxy, and restarts each node at another address.
-func (f *farm) try() {
+func (f *deployment) checkRollingRestart() {
 	f.t.Helper()
 	for _, c := range f.all {
 		f.start(c)
@@ -206,14 +206,14 @@ func (f *farm) try() {
 	check := func() {
 		f.t.Helper()
 		for _, c := range f.all {
-			f.well(c, "dc_admin", "check", "-ready")
+			f.waitForSuccess(c, "dc_admin", "check", "-ready")
 		}
 		for _, c := range nodes {
-			f.well(c, "dc_admin", "check")
-			f.well(proxy, "dc_admin", "check", "-ready", "-connect", "IP:"+c.address+":9100")
-			f.well(proxy, "bash", "-c", "</dev/tcp/"+c.address+"/6379")
+			f.waitForSuccess(c, "dc_admin", "check")
+			f.waitForSuccess(proxy, "dc_admin", "check", "-ready", "-connect", "IP:"+c.address+":9100")
+			f.waitForSuccess(proxy, "bash", "-c", "</dev/tcp/"+c.address+"/6379")
 		}
-		f.well(proxy, "dc_test", "-connect", "UNIX:/run/distcache/scache", "-ops", "100", "-mintimeout", "300000")
+		f.waitForSuccess(proxy, "dc_test", "-connect", "UNIX:/run/distcache/scache", "-ops", "100", "-mintimeout", "300000")
 	}
 	check()
 	for _, c := range nodes {
@@ -243,7 +243,7 @@ func TestCompose(t *testing.T) {
 		}
 	}
 	read(t, "compose.yaml", &file)
-	f := newFarm(t)
+	f := newDeployment(t)
 	for _, name := range slices.Sorted(maps.Keys(file.Services)) { // the proxy is the last
 		s := file.Services[name]
 		if s.Entrypoint == nil {
@@ -257,7 +257,7 @@ func TestCompose(t *testing.T) {
 		}
 		f.certify(c, "/certs", role, name, name)
 	}
-	f.try()
+	f.checkRollingRestart()
 }
 
 func TestStatefulSet(t *testing.T) {
@@ -281,7 +281,7 @@ func TestStatefulSet(t *testing.T) {
 		}
 	}
 	read(t, "kubernetes.yaml", &service, &budget, &set)
-	f := newFarm(t)
+	f := newDeployment(t)
 	domain := set.Spec.ServiceName
 	for i := range set.Spec.Replicas {
 		pod := fmt.Sprint(set.Metadata.Name, "-", i)
@@ -301,5 +301,5 @@ func TestStatefulSet(t *testing.T) {
 			"-certs", "/certs", "-server", "TLS:" + domain + ":9001", "-mintimeout", "300000"}}
 	f.add(web)
 	f.certify(web, "/certs", "client", "web")
-	f.try()
+	f.checkRollingRestart()
 }

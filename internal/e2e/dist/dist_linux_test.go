@@ -41,11 +41,11 @@ func needs(t *testing.T, programs ...string) {
 }
 
 // asked is set by "make dist-check", for tests that take minutes.
-const asked = "DISTCACHE_DIST"
+const enableEnv = "DISTCACHE_DIST"
 
 // The Debian package as its users meet it: installed, configured, started, upgraded, removed, purged.
 func TestPackage(t *testing.T) {
-	if os.Getenv(asked) == "" {
+	if os.Getenv(enableEnv) == "" {
 		t.Skip("it builds all tools: \"make dist-check\" runs it")
 	}
 	needs(t, "dpkg", "dpkg-deb", "unshare", "nsenter", "setpriv")
@@ -53,23 +53,23 @@ func TestPackage(t *testing.T) {
 		t.Skip("only root can install packages")
 	}
 	m := newMachine(t)
-	m.take(one(t, build(t, "1.2.3-rc1", runtime.GOARCH), "*.deb"), "/tmp/first.deb")
+	m.copyIn(globOne(t, build(t, "1.2.3-rc1", runtime.GOARCH), "*.deb"), "/tmp/first.deb")
 	// The next version has other settings too.
-	m.want(`set -e; cd /tmp; dpkg-deb --raw-extract first.deb next; sed -i 's/~rc1$//' next/DEBIAN/control
+	m.expectOutput(`set -e; cd /tmp; dpkg-deb --raw-extract first.deb next; sed -i 's/~rc1$//' next/DEBIAN/control
 		echo '# new' >>next/etc/distcache/dc_server.conf; echo '# new' >>next/etc/distcache/dc_client.conf
 		dpkg-deb --root-owner-group -Znone --build next second.deb >/dev/null`, "")
 
-	m.want("rm -f /var/lib/man-db/auto-update", "") // else an index of all manual pages is made each time
+	m.expectOutput("rm -f /var/lib/man-db/auto-update", "") // else an index of all manual pages is made each time
 	if said := m.install("/tmp/first.deb"); !strings.Contains(said, "nothing runs yet") {
 		t.Errorf("after the installation it said %s", said)
 	}
-	m.want("stat -c '%U:%G %a' /var/lib/distcache /var/log/distcache",
+	m.expectOutput("stat -c '%U:%G %a' /var/lib/distcache /var/log/distcache",
 		"distcache:distcache 700\ndistcache:distcache 750")
-	m.want("find /etc/systemd/system -name 'dc_*'", "")
-	m.want("grep -hv '^#' /etc/distcache/*.conf | sort -u", "data /var/lib/distcache")
-	m.want("dpkg-query -W -f '${Conffiles}' distcache | awk '{ print $1 }' | xargs",
+	m.expectOutput("find /etc/systemd/system -name 'dc_*'", "")
+	m.expectOutput("grep -hv '^#' /etc/distcache/*.conf | sort -u", "data /var/lib/distcache")
+	m.expectOutput("dpkg-query -W -f '${Conffiles}' distcache | awk '{ print $1 }' | xargs",
 		"/etc/distcache/dc_client.conf /etc/distcache/dc_server.conf /etc/logrotate.d/distcache")
-	if out, err := m.unit("dc_server").CombinedOutput(); !strings.Contains(string(out), "-listen is needed") {
+	if out, err := m.unitCommand("dc_server").CombinedOutput(); !strings.Contains(string(out), "-listen is needed") {
 		t.Errorf("without settings it says %s, %v", out, err)
 	}
 
@@ -78,29 +78,29 @@ func TestPackage(t *testing.T) {
 	const session = "dc_test -connect UNIX:/var/lib/distcache/s -persistent -ops 50 >/dev/null && " +
 		"dc_admin -connect UNIX:/var/lib/distcache/admin.sock check -ready"
 	stop := m.start("dc_server")
-	m.want(session, "")
-	m.want("stat -c %U /var/lib/distcache/state.db", "distcache")
+	m.expectOutput(session, "")
+	m.expectOutput("stat -c %U /var/lib/distcache/state.db", "distcache")
 
 	// An upgrade leaves what runs alone, and settings that were changed.
 	m.install("/tmp/second.deb")
-	m.want("dpkg-query -W -f '${Version} ${Status}' distcache", "1.2.3 install ok installed")
-	m.want("grep -l '# new' /etc/distcache/*.conf", "/etc/distcache/dc_client.conf")
-	m.want(session, "")
+	m.expectOutput("dpkg-query -W -f '${Version} ${Status}' distcache", "1.2.3 install ok installed")
+	m.expectOutput("grep -l '# new' /etc/distcache/*.conf", "/etc/distcache/dc_client.conf")
+	m.expectOutput(session, "")
 	stop()
 	stop = m.start("dc_server")
-	m.want(session, "")
+	m.expectOutput(session, "")
 	stop()
 
 	m.run("dpkg", "--remove", "distcache")
-	m.want("ls /usr/bin/dc_* 2>/dev/null", "")
-	m.want("grep ^listen /etc/distcache/dc_server.conf", "listen UNIX:/var/lib/distcache/s")
-	m.want("test -s /var/lib/distcache/state.db && echo there", "there")
+	m.expectOutput("ls /usr/bin/dc_* 2>/dev/null", "")
+	m.expectOutput("grep ^listen /etc/distcache/dc_server.conf", "listen UNIX:/var/lib/distcache/s")
+	m.expectOutput("test -s /var/lib/distcache/state.db && echo there", "there")
 
 	if said := m.run("dpkg", "--purge", "distcache"); !strings.Contains(said, "removing this machine's sessions") {
 		t.Errorf("at the purge it said %s", said)
 	}
-	m.want("ls -d /etc/distcache /var/lib/distcache /var/log/distcache /etc/logrotate.d/distcache 2>/dev/null", "")
-	m.want("dpkg --audit", "")
+	m.expectOutput("ls -d /etc/distcache /var/lib/distcache /var/log/distcache /etc/logrotate.d/distcache 2>/dev/null", "")
+	m.expectOutput("dpkg --audit", "")
 }
 
 // install installs a package, without waiting for a disk, and returns what is printed.
@@ -110,7 +110,7 @@ func (m *machine) install(deb string) string {
 }
 
 // one is the only file that matches.
-func one(t *testing.T, dir, pattern string) string {
+func globOne(t *testing.T, dir, pattern string) string {
 	t.Helper()
 	list, err := filepath.Glob(filepath.Join(dir, pattern))
 	if err != nil || len(list) != 1 {
@@ -120,7 +120,7 @@ func one(t *testing.T, dir, pattern string) string {
 }
 
 // want has a shell on the machine print something.
-func (m *machine) want(script, want string) {
+func (m *machine) expectOutput(script, want string) {
 	m.t.Helper()
 	out, _ := m.command("sh", "-c", script).CombinedOutput()
 	if got := strings.TrimSpace(string(out)); got != want {
@@ -129,7 +129,7 @@ func (m *machine) want(script, want string) {
 }
 
 // unit is the command that a service's unit has, run as systemd would run it: by its user, with its directory.
-func (m *machine) unit(service string) *exec.Cmd {
+func (m *machine) unitCommand(service string) *exec.Cmd {
 	m.t.Helper()
 	at := "/usr/lib/systemd/system/" + service + ".service"
 	text := m.run("cat", at)
@@ -149,7 +149,7 @@ func (m *machine) unit(service string) *exec.Cmd {
 // start starts a service, and returns what stops it.
 func (m *machine) start(service string) (stop func()) {
 	m.t.Helper()
-	cmd := m.unit(service)
+	cmd := m.unitCommand(service)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	r, w := io.Pipe()
 	cmd.Stderr = w

@@ -25,7 +25,7 @@ type machine struct {
 }
 
 // enter is the command that keeps a machine's mounts until its standard input ends: $1 is where they go.
-const enter = `set -e
+const mountScript = `set -e
 mount -t tmpfs none "$1"
 mkdir "$1/upper" "$1/work" "$1/root"
 mount -t overlay overlay -o "lowerdir=/,upperdir=$1/upper,workdir=$1/work" "$1/root"
@@ -39,7 +39,7 @@ func newMachine(t *testing.T) *machine {
 	t.Helper()
 	dir := t.TempDir()
 	// The mounts and the network are in namespaces of their own, and gone with the process.
-	cmd := exec.Command("unshare", "--mount", "--net", "--propagation", "private", "sh", "-c", enter, "sh", dir)
+	cmd := exec.Command("unshare", "--mount", "--net", "--propagation", "private", "sh", "-c", mountScript, "sh", dir)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	runtime.LockOSThread() // the parent that counts for Pdeathsig is the thread
 	t.Cleanup(runtime.UnlockOSThread)
@@ -86,7 +86,7 @@ func (m *machine) run(args ...string) string {
 }
 
 // take copies a file of this machine to the other.
-func (m *machine) take(path, to string) {
+func (m *machine) copyIn(path, to string) {
 	m.t.Helper()
 	f, err := os.Open(path)
 	testutil.OK(m.t, err)

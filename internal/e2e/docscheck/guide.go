@@ -45,7 +45,7 @@ const (
 var (
 	logged = regexp.MustCompile(`^(level=|dc_\w+: )`)
 	// ends finds the status in the sentence that leads to what is indented below it.
-	ends = regexp.MustCompile(`^.*\bstatus (\d+)\b[^.]*:$`)
+	statusSentence = regexp.MustCompile(`^.*\bstatus (\d+)\b[^.]*:$`)
 )
 
 // parse finds the steps of a guide.
@@ -116,7 +116,7 @@ func (p *parser) block() {
 		block[i] = strings.TrimRight(strings.TrimPrefix(block[i], indent), " ")
 	}
 	status := 0
-	if found := ends.FindStringSubmatch(p.before); found != nil {
+	if found := statusSentence.FindStringSubmatch(p.before); found != nil {
 		status, _ = strconv.Atoi(found[1])
 	}
 	commands := p.commands

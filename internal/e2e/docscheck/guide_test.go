@@ -67,7 +67,7 @@ A paragraph
 	}
 }
 
-func TestAgree(t *testing.T) {
+func TestMatchOutput(t *testing.T) {
 	const (
 		head = "NAME   ADDRESS          STATE      SESSIONS   UPTIME"
 		node = "n1     127.0.0.1:7001   leader     8          1m12s"
@@ -95,18 +95,18 @@ func TestAgree(t *testing.T) {
 		{"in 59m56s", "in 2.5ms", true},
 		{"in 59m56s", "in 59", false},
 	} {
-		if _, got := agree(strings.Split(c.shown, "\n"), c.printed+"\n"); got != c.want {
+		if _, got := matchOutput(strings.Split(c.shown, "\n"), c.printed+"\n"); got != c.want {
 			t.Errorf("%q and %q: agree is %v", c.shown, c.printed, got)
 		}
 	}
-	if _, ok := agree(nil, ""); !ok {
+	if _, ok := matchOutput(nil, ""); !ok {
 		t.Error("nothing and nothing do not agree")
 	}
-	if _, ok := agree(nil, "a warning\n"); ok {
+	if _, ok := matchOutput(nil, "a warning\n"); ok {
 		t.Error("nothing agrees with a warning")
 	}
 
-	ids, ok := agree([]string{"id n1/5b1c77e0", "0261361c32b5b321 is one", "5b1c77e0 again"},
+	ids, ok := matchOutput([]string{"id n1/5b1c77e0", "0261361c32b5b321 is one", "5b1c77e0 again"},
 		"id n1/00000001\n0000000000000002 is one\n00000001 again\n")
 	if want := map[string]string{"5b1c77e0": "00000001", "0261361c32b5b321": "0000000000000002"}; !ok ||
 		!reflect.DeepEqual(ids, want) {
@@ -114,7 +114,7 @@ func TestAgree(t *testing.T) {
 	}
 }
 
-func TestLogs(t *testing.T) {
+func TestLogContains(t *testing.T) {
 	log := "time=2026-12-18T18:03:58.816Z level=INFO msg=started\n" +
 		"time=2026-12-18T18:03:58.816Z level=INFO msg=\"member of a cluster\" node=n1 id=n1/156f6a9e\ndc_server: no\n"
 	for line, want := range map[string]bool{
@@ -125,7 +125,7 @@ func TestLogs(t *testing.T) {
 		`msg=started`:                                                 false,
 		`dc_server: no`:                                               true,
 	} {
-		if got := logs(line, log); got != want {
+		if got := logContains(line, log); got != want {
 			t.Errorf("%s: in the log is %v", line, got)
 		}
 	}

@@ -42,17 +42,17 @@ func TestGuides(t *testing.T) {
 		}
 		name := strings.TrimPrefix(guide, testutil.SourcePath(".")+"/")
 		t.Run(name, func(t *testing.T) {
-			r := &reader{shell: newShell(t, bin), guide: name, ids: map[string]string{}}
+			r := &guideRunner{shell: newShell(t, bin), guide: name, ids: map[string]string{}}
 			for _, s := range steps {
-				r.follow(s)
+				r.runStep(s)
 			}
-			r.settle()
+			r.reportUnexpectedExits()
 		})
 	}
 }
 
 // A reader does what a guide says, and compares.
-type reader struct {
+type guideRunner struct {
 	*shell
 	guide string
 	step  step              // the present one
@@ -61,26 +61,26 @@ type reader struct {
 
 var (
 	// looks finds the commands that change nothing.
-	looks = regexp.MustCompile(`^curl |^\S+ (?:-connect \S+ )?(?:members|status|check|list|get|have)\b`)
+	readOnlyCommand = regexp.MustCompile(`^curl |^\S+ (?:-connect \S+ )?(?:members|status|check|list|get|have)\b`)
 	// signals finds the commands that are carried out here.
-	signals = regexp.MustCompile(`^(?:stop|crash|again) `)
+	controlCommand = regexp.MustCompile(`^(?:stop|crash|again) `)
 )
 
-func (r *reader) follow(s step) {
+func (r *guideRunner) runStep(s step) {
 	r.t.Helper()
 	r.step = s
 	if s.command == "" {
-		r.find()
+		r.waitForLog()
 		return
 	}
-	r.settle()
+	r.reportUnexpectedExits()
 	fmt.Fprintf(r.t.Output(), "%s:%d: %s\n", r.guide, s.line, s.command)
 	command := s.command
 	for shown, printed := range r.ids {
 		command = strings.ReplaceAll(command, shown, printed)
 	}
 	switch {
-	case signals.MatchString(command):
+	case controlCommand.MatchString(command):
 		words := strings.Fields(command)
 		for _, word := range words[1:] {
 			r.signal(words[0], word)
@@ -88,7 +88,7 @@ func (r *reader) follow(s step) {
 	case isDaemon.MatchString(command):
 		r.start(command)
 		if len(s.output) > 0 || s.status != 0 {
-			r.find()
+			r.waitForLog()
 		}
 	default:
 		r.compare(command)
@@ -96,7 +96,7 @@ func (r *reader) follow(s step) {
 }
 
 // compare runs a command that ends by itself.
-func (r *reader) compare(command string) {
+func (r *guideRunner) compare(command string) {
 	r.t.Helper()
 	var printed string
 	var status int
@@ -105,7 +105,7 @@ func (r *reader) compare(command string) {
 		if status != r.step.status || !r.step.shown {
 			return status == r.step.status
 		}
-		ids, ok := agree(r.step.output, printed)
+		ids, ok := matchOutput(r.step.output, printed)
 		for shown, printed := range ids {
 			r.ids[shown] = printed
 		}
@@ -113,30 +113,30 @@ func (r *reader) compare(command string) {
 	}
 	tool, _, _ := strings.Cut(command, " ")
 	switch {
-	case agrees() || looks.MatchString(command) && until(agrees):
+	case agrees() || readOnlyCommand.MatchString(command) && pollUntil(agrees):
 	case status == 127 && !strings.Contains(tool, "dc_"):
 		fmt.Fprintf(r.t.Output(), "%s:%d: not compared: %s is not installed\n", r.guide, r.step.line, tool)
 	case !r.step.shown:
-		r.wrong("it ended with status %d, not %d, and printed\n%s", status, r.step.status, printed)
+		r.errorf("it ended with status %d, not %d, and printed\n%s", status, r.step.status, printed)
 	default:
-		r.wrong("it ended with status %d and printed\n%s\nThe guide has status %d and\n%s",
+		r.errorf("it ended with status %d and printed\n%s\nThe guide has status %d and\n%s",
 			status, printed, r.step.status, strings.Join(r.step.output, "\n"))
 	}
 }
 
 // find waits until the output of the present step is in the log of a daemon that is not settled, and until that has
 // ended if the step has a status.
-func (r *reader) find() {
+func (r *guideRunner) waitForLog() {
 	r.t.Helper()
-	found := until(func() bool {
+	found := pollUntil(func() bool {
 		for _, d := range r.daemons {
-			log, has := r.read(d.log), !d.settled
+			log, has := r.read(d.log), !d.exitHandled
 			for _, line := range r.step.output {
-				has = has && logs(line, log)
+				has = has && logContains(line, log)
 			}
 			if has && r.step.status != 0 {
-				has = r.hasEnded(d) && d.status == r.step.status
-				d.settled = has
+				has = r.hasExited(d) && d.status == r.step.status
+				d.exitHandled = has
 			}
 			if has {
 				return true
@@ -145,25 +145,25 @@ func (r *reader) find() {
 		return false
 	})
 	if !found {
-		r.wrong("no daemon has logged all of this, and ended so if a status is given: %d\n%s", r.step.status,
+		r.errorf("no daemon has logged all of this, and ended so if a status is given: %d\n%s", r.step.status,
 			strings.Join(r.step.output, "\n"))
 	}
 }
 
 // settle reports the daemons that have ended with an error of which the guide does not speak.
-func (r *reader) settle() {
+func (r *guideRunner) reportUnexpectedExits() {
 	r.t.Helper()
 	for _, d := range r.daemons {
-		if !d.settled && r.hasEnded(d) {
-			d.settled = true
+		if !d.exitHandled && r.hasExited(d) {
+			d.exitHandled = true
 			if d.status != 0 {
-				r.wrong("before it, this ended with status %d: %s\n%s", d.status, d.command, r.read(d.log))
+				r.errorf("before it, this ended with status %d: %s\n%s", d.status, d.command, r.read(d.log))
 			}
 		}
 	}
 }
 
-func (r *reader) wrong(format string, args ...any) {
+func (r *guideRunner) errorf(format string, args ...any) {
 	r.t.Helper()
 	r.t.Errorf("%s:%d: %s\n%s", r.guide, r.step.line, r.step.command, fmt.Sprintf(format, args...))
 }

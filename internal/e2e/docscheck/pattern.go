@@ -7,7 +7,7 @@ import (
 
 // kinds is what may be different each time, and what agrees with it then. Of two that begin at the same place the first
 // counts.
-var kinds = []struct{ shown, like string }{
+var variableParts = []struct{ shown, like string }{
 	{`…`, `.*`},
 	{` +`, ` +`},
 	{`\b\d{4}-\d\d-\d\dT[0-9:.]+Z\b`, `\d{4}-\d\d-\d\dT[0-9:.]+Z`},
@@ -22,7 +22,7 @@ var kinds = []struct{ shown, like string }{
 // varying has a group for each kind.
 var varying = func() *regexp.Regexp {
 	var all []string
-	for _, k := range kinds {
+	for _, k := range variableParts {
 		all = append(all, "("+k.shown+")")
 	}
 	return regexp.MustCompile(strings.Join(all, "|"))
@@ -42,7 +42,7 @@ func pattern(line string) (p string, ids []string) {
 		shown := line[found[0]:found[1]]
 		p += regexp.QuoteMeta(line[at:found[0]])
 		at = found[1]
-		for i, k := range kinds {
+		for i, k := range variableParts {
 			switch {
 			case found[2+2*i] < 0:
 			case k.like == "" || shown == "0": // none is none
@@ -60,7 +60,7 @@ func pattern(line string) (p string, ids []string) {
 
 // agree compares all that a command printed with what a guide shows, where an ellipsis alone stands for any lines. It
 // returns the ids that were printed, by those which the guide has in their place.
-func agree(shown []string, printed string) (ids map[string]string, ok bool) {
+func matchOutput(shown []string, printed string) (ids map[string]string, ok bool) {
 	all, known := `^`, []string{}
 	for _, line := range shown {
 		if strings.TrimSpace(line) == "…" {
@@ -86,7 +86,7 @@ func agree(shown []string, printed string) (ids map[string]string, ok bool) {
 }
 
 // logs tells whether a line that a guide shows is in a log, whose lines begin with the time.
-func logs(line, log string) bool {
+func logContains(line, log string) bool {
 	p, _ := pattern(line)
 	return regexp.MustCompile(`(?m)^(?:time=\S+ )?` + p + `$`).MatchString(log)
 }

@@ -18,12 +18,12 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-const limit = 2 * time.Minute // how long a command may take
+const commandTimeout = 2 * time.Minute // how long a command may take
 
 // machine gives the namespaces that bash is started in the addresses and directories of the guides; $1 is where these
 // are. Then it carries out the files whose names it reads, all in this shell. After each it prints the status, and
 // which process was last put into the background.
-const machine = `set -e
+const shellScript = `set -e
 mount --make-rprivate /
 for dir in etc run var/lib; do
 	mkdir -p "$1/$dir"
@@ -44,22 +44,22 @@ done`
 // A shell carries out the commands of one guide as its reader does: one after the other, daemons in terminals of
 // their own.
 type shell struct {
-	t       *testing.T
-	dir     string // for the commands' files and output
-	in      io.Writer
-	answers chan string
-	steps   int
-	daemons []*daemon // the newest is the last
+	t         *testing.T
+	dir       string // for the commands' files and output
+	in        io.Writer
+	responses chan string
+	steps     int
+	daemons   []*daemon // the newest is the last
 }
 
 // A daemon is one of which a guide has the command.
 type daemon struct {
-	command string
-	pid     int
-	log     string // the file
-	ended   bool
-	status  int
-	settled bool // it has ended as it should, or that is reported
+	command     string
+	pid         int
+	log         string // the file
+	exited      bool
+	status      int
+	exitHandled bool // it has ended as it should, or that is reported
 }
 
 // newShell starts a shell, in which bin has the programs. It ends with the test, and whatever it has started ends
@@ -71,7 +71,7 @@ func newShell(t *testing.T, bin string) *shell {
 	for _, err := range []error{os.Mkdir(work, 0o700), os.Symlink(bin, filepath.Join(work, "bin"))} {
 		testutil.OK(t, err)
 	}
-	cmd := exec.Command("bash", "-c", machine, "bash", filepath.Join(dir, "root"))
+	cmd := exec.Command("bash", "-c", shellScript, "bash", filepath.Join(dir, "root"))
 	cmd.Dir = work
 	cmd.Env = []string{"PATH=" + bin + ":/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=" + work,
 		"LC_ALL=C.UTF-8"}
@@ -94,20 +94,20 @@ func newShell(t *testing.T, bin string) *shell {
 	if err := cmd.Start(); err != nil {
 		t.Skip(lacking, err)
 	}
-	s := &shell{t: t, dir: dir, in: in, answers: make(chan string)}
+	s := &shell{t: t, dir: dir, in: in, responses: make(chan string)}
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
-		for range s.answers { // until it is closed
+		for range s.responses { // until it is closed
 		}
 		_ = cmd.Wait()
 	})
 	go func() {
-		defer close(s.answers)
+		defer close(s.responses)
 		for lines := bufio.NewScanner(out); lines.Scan(); {
-			s.answers <- lines.Text()
+			s.responses <- lines.Text()
 		}
 	}()
-	if <-s.answers != "ready" {
+	if <-s.responses != "ready" {
 		_ = cmd.Wait()
 		t.Skip(lacking, &why)
 	}
@@ -135,12 +135,12 @@ func (s *shell) source(script string) (output string, status, background int) {
 		s.t.Fatal(err)
 	}
 	select {
-	case answer := <-s.answers:
+	case answer := <-s.responses:
 		if n, _ := fmt.Sscan(answer, &status, &background); n == 0 {
 			s.t.Fatalf("the shell has ended at %s", script)
 		}
-	case <-time.After(limit):
-		s.t.Fatalf("it has not ended after %v: %s\n%s", limit, script, s.read(file+".out"))
+	case <-time.After(commandTimeout):
+		s.t.Fatalf("it has not ended after %v: %s\n%s", commandTimeout, script, s.read(file+".out"))
 	}
 	return file + ".out", status, background
 }
@@ -153,7 +153,7 @@ func (s *shell) read(file string) string {
 }
 
 // until repeats something until it is so, and tells whether that has come to be.
-func until(f func() bool) bool {
+func pollUntil(f func() bool) bool {
 	for deadline := time.Now().Add(testutil.Patience); !f(); time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			return false
@@ -176,21 +176,21 @@ func (s *shell) start(command string) {
 	testutil.OK(s.t, os.WriteFile(d.log, nil, 0o600))
 	_, _, d.pid = s.source(fmt.Sprintf("( exec %s\n) >%s 2>&1 &", command, d.log))
 	s.daemons = append(s.daemons, d)
-	if !until(func() bool { return isUp.MatchString(s.read(d.log)) || s.hasEnded(d) }) {
+	if !pollUntil(func() bool { return isUp.MatchString(s.read(d.log)) || s.hasExited(d) }) {
 		s.t.Fatalf("it has not started after %v: %s\n%s", testutil.Patience, command, s.read(d.log))
 	}
 }
 
-// hasEnded tells whether a daemon has ended, and notes its status.
-func (s *shell) hasEnded(d *daemon) bool {
+// hasExited tells whether a daemon has ended, and notes its status.
+func (s *shell) hasExited(d *daemon) bool {
 	s.t.Helper()
-	if !d.ended {
+	if !d.exited {
 		if _, status := s.run(fmt.Sprint("kill -0 ", d.pid)); status != 0 {
 			_, d.status = s.run(fmt.Sprint("wait ", d.pid))
-			d.ended = true
+			d.exited = true
 		}
 	}
-	return d.ended
+	return d.exited
 }
 
 // signal carries out "stop", "crash" and "again" for the newest daemon that has a word in its command.
@@ -208,15 +208,15 @@ func (s *shell) signal(verb, word string) {
 	}
 	switch verb {
 	case "again":
-		if !until(func() bool { return s.hasEnded(d) }) {
+		if !pollUntil(func() bool { return s.hasExited(d) }) {
 			s.t.Fatalf("again %s: it has not ended", word)
 		}
 		s.start(d.command)
 	case "crash":
 		s.run(fmt.Sprintf("kill -9 %d; wait %[1]d", d.pid))
-		d.ended, d.settled = true, true
+		d.exited, d.exitHandled = true, true
 	default:
 		_, d.status = s.run(fmt.Sprintf("kill %d; wait %[1]d", d.pid))
-		d.ended = true
+		d.exited = true
 	}
 }

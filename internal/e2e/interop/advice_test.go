@@ -12,14 +12,14 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// TestAdvice has an operator ask pairs of nginx whether they resume each other's sessions.
-func TestAdvice(t *testing.T) {
+// TestResumeDiagnosis has an operator ask pairs of nginx whether they resume each other's sessions.
+func TestResumeDiagnosis(t *testing.T) {
 	needs(t, "nginx", "openssl")
 	t.Parallel()
 	makeCertificate(t)
-	nginx := kinds[slices.IndexFunc(kinds, func(k kind) bool { return k.name == "nginx" })]
+	nginx := serverKinds[slices.IndexFunc(serverKinds, func(k serverKind) bool { return k.name == "nginx" })]
 	start := func(m *machine, change *strings.Replacer) string {
-		s, _ := m.place(t, nginx, "")
+		s, _ := m.configureServer(t, nginx, "")
 		file := s.Command[len(s.Command)-1]
 		conf, err := os.ReadFile(file)
 		testutil.OK(t, err)

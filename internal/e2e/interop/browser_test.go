@@ -18,11 +18,11 @@ type browser struct {
 	in      io.Writer
 	out     *bufio.Reader
 	session string // of the page
-	asked   int    // commands so far
+	lastID  int    // commands so far
 }
 
 // browse starts a browser, which runs until the test has ended and asks nobody but this machine.
-func browse(t *testing.T) *browser {
+func startBrowser(t *testing.T) *browser {
 	t.Helper()
 	theirIn, in, err := os.Pipe()
 	testutil.OK(t, err)
@@ -55,8 +55,8 @@ func browse(t *testing.T) *browser {
 // do has the browser carry out a command, and reads the result.
 func (b *browser) do(method string, params map[string]any, result any) {
 	b.t.Helper()
-	b.asked++
-	command, err := json.Marshal(map[string]any{"id": b.asked, "method": method, "params": params})
+	b.lastID++
+	command, err := json.Marshal(map[string]any{"id": b.lastID, "method": method, "params": params})
 	testutil.OK(b.t, err)
 	if b.session != "" {
 		command = fmt.Appendf(command[:len(command)-1], `,"sessionId":%q}`, b.session)
@@ -72,7 +72,7 @@ func (b *browser) do(method string, params map[string]any, result any) {
 		}
 		testutil.OK(b.t, json.Unmarshal(message[:len(message)-1], &answer))
 		switch {
-		case answer.ID != b.asked: // an event
+		case answer.ID != b.lastID: // an event
 		case answer.Error != nil:
 			b.t.Fatalf("%s: %s", method, answer.Error)
 		default:
@@ -96,7 +96,7 @@ func (b *browser) resize(width, height int) {
 }
 
 // says evaluates an expression in the page, to text.
-func (b *browser) says(expression string) string {
+func (b *browser) eval(expression string) string {
 	b.t.Helper()
 	var answer struct{ Result struct{ Value any } }
 	b.do("Runtime.evaluate", map[string]any{"expression": expression}, &answer)

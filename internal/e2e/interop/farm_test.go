@@ -19,13 +19,13 @@ import (
 )
 
 // asked is set by "make interop". Without it the tests are skipped: they need much time, and may install packages.
-var asked = os.Getenv("DISTCACHE_INTEROP") != ""
+var enabled = os.Getenv("DISTCACHE_INTEROP") != ""
 
 // scratch is a directory for files of all tests; bin is where our programs are.
 var scratch, bin string
 
 func TestMain(m *testing.M) {
-	if !asked {
+	if !enabled {
 		os.Exit(m.Run())
 	}
 	testutil.Around(m, func(dir string) (err error) {
@@ -39,10 +39,10 @@ func TestMain(m *testing.M) {
 }
 
 // A place is where a program finds memcached, Redis and sessiond, or what answers in their stead: HOST:PORT of each.
-type place struct{ memcached, redis, sessiond string }
+type endpoints struct{ memcached, redis, sessiond string }
 
-// freePlace finds free ports.
-func freePlace(t *testing.T) place {
+// freeEndpoints finds free ports.
+func freeEndpoints(t *testing.T) endpoints {
 	t.Helper()
 	at, err := procs.FreeAddresses(2)
 	testutil.OK(t, err)
@@ -50,35 +50,35 @@ func freePlace(t *testing.T) place {
 	c, err := net.ListenPacket("udp", "127.0.0.1:0")
 	testutil.OK(t, err)
 	defer c.Close()
-	return place{at[0], at[1], c.LocalAddr().String()}
+	return endpoints{at[0], at[1], c.LocalAddr().String()}
 }
 
 // flags have one of our programs serve at a place.
-func (p place) flags() []string {
+func (p endpoints) flags() []string {
 	return []string{"-memcached", "IP:" + p.memcached, "-redis", "IP:" + p.redis, "-sessiond", "UDP:" + p.sessiond,
 		"-allow-flush"} // for memccapable
 }
 
 // A farm is a cluster, and machines: dc_clients, each as it runs beside an instance of a program.
-type farm struct {
-	nodes    []*procs.Server
-	machines []*procs.Process
-	places   []place // of the machines
+type testCluster struct {
+	nodes   []*procs.Server
+	proxies []*procs.Process
+	places  []endpoints // of the machines
 }
 
 // newFarm starts a farm, which runs until the test has ended. The settings are those of all its processes.
-func newFarm(t *testing.T, nodes, machines int, settings ...string) *farm {
+func newTestCluster(t *testing.T, nodes, machines int, settings ...string) *testCluster {
 	t.Helper()
-	f := &farm{}
+	f := &testCluster{}
 	cfg := procs.Config{Program: []string{filepath.Join(bin, "dc_server")}, Dir: t.TempDir()}
 	var err error
 	f.nodes, err = procs.NewCluster(cfg, nodes, append(settings, "-allow-flush")...)
 	testutil.OK(t, err)
 	t.Cleanup(func() {
 		if t.Failed() {
-			f.logs(t)
+			f.dumpLogs(t)
 		}
-		for _, m := range f.machines {
+		for _, m := range f.proxies {
 			m.Kill()
 		}
 		for _, n := range f.nodes {
@@ -91,35 +91,35 @@ func newFarm(t *testing.T, nodes, machines int, settings ...string) *farm {
 		servers = append(servers, n.Listen.String())
 	}
 	for i := range machines {
-		at := freePlace(t)
+		at := freeEndpoints(t)
 		m := &procs.Process{Name: fmt.Sprintf("machine%d", i+1), Command: slices.Concat([]string{
 			filepath.Join(bin, "dc_client"), "-server", strings.Join(servers, ",")}, at.flags(), settings)}
 		testutil.OK(t, m.Start())
-		f.machines, f.places = append(f.machines, m), append(f.places, at)
+		f.proxies, f.places = append(f.proxies, m), append(f.places, at)
 		servers = append(servers[1:], servers[0]) // each machine prefers another server
 	}
-	f.whole(t)
+	f.ensureRunning(t)
 	return f
 }
 
 // whole has all nodes run, and waits until they have a leader and each machine is answered.
-func (f *farm) whole(t *testing.T) {
+func (f *testCluster) ensureRunning(t *testing.T) {
 	t.Helper()
 	for _, n := range f.nodes {
 		if !n.Running() {
 			testutil.OK(t, n.Start())
 		}
 	}
-	f.leads(t)
+	f.waitForLeader(t)
 	for i, at := range f.places {
-		testutil.Eventually(t, f.machines[i].Name+" is answered", func() bool {
-			return say(at.redis, "SET a 1") == "+OK"
+		testutil.Eventually(t, f.proxies[i].Name+" is answered", func() bool {
+			return redisCommand(at.redis, "SET a 1") == "+OK"
 		})
 	}
 }
 
 // leads waits for the leader.
-func (f *farm) leads(t *testing.T) *procs.Server {
+func (f *testCluster) waitForLeader(t *testing.T) *procs.Server {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
 	defer cancel()
@@ -129,9 +129,9 @@ func (f *farm) leads(t *testing.T) *procs.Server {
 }
 
 // flush deletes what programs have stored.
-func (f *farm) flush(t *testing.T) {
+func (f *testCluster) flush(t *testing.T) {
 	t.Helper()
-	c := f.leads(t).Admin()
+	c := f.waitForLeader(t).Admin()
 	defer c.Close()
 	for _, records := range []bool{true, false} {
 		testutil.Until(t, func() error {
@@ -142,11 +142,11 @@ func (f *farm) flush(t *testing.T) {
 }
 
 // settles waits until the cluster stores nothing more: some programs go on before their store has answered.
-func (f *farm) settles(t *testing.T) {
+func (f *testCluster) waitForWrites(t *testing.T) {
 	t.Helper()
 	last, same := -1, 0
 	testutil.Eventually(t, "nothing more is stored", func() bool {
-		st, err := f.leads(t).Status(t.Context())
+		st, err := f.waitForLeader(t).Status(t.Context())
 		if same++; err != nil || st.Sessions != last {
 			last, same = st.Sessions, 0
 		}
@@ -168,19 +168,19 @@ func freeze(t *testing.T, all ...*procs.Process) (thaw func()) {
 }
 
 // logs shows the end of each process's log.
-func (f *farm) logs(t *testing.T) {
+func (f *testCluster) dumpLogs(t *testing.T) {
 	t.Helper()
 	show := func(name, log string) { t.Logf("%s:\n%s", name, log[max(0, len(log)-2000):]) }
 	for _, n := range f.nodes {
 		show(n.Name, n.Log())
 	}
-	for _, m := range f.machines {
+	for _, m := range f.proxies {
 		show(m.Name, m.Log())
 	}
 }
 
 // say has a server that speaks Redis' protocol carry out a command, and returns the first line of its answer.
-func say(at, command string) string {
+func redisCommand(at, command string) string {
 	c, err := net.Dial("tcp", at)
 	if err != nil {
 		return err.Error()

@@ -21,7 +21,7 @@ import (
 
 // A fleet is two machines, each with a dc_client that brings the keys of one set to a server of each kind.
 type fleet struct {
-	every    time.Duration // how long a key encrypts; a ticket lives for twice as long
+	period   time.Duration // how long a key encrypts; a ticket lives for twice as long
 	machines [2]*machine
 }
 
@@ -29,11 +29,11 @@ type machine struct {
 	up      sync.RWMutex // held while it boots
 	agent   *procs.Process
 	dir     string // what it keeps in memory
-	servers []*served
+	servers []*tlsServer
 }
 
-type served struct {
-	kind
+type tlsServer struct {
+	serverKind
 	*procs.Process
 	at *resumecheck.Server
 }
@@ -41,23 +41,23 @@ type served struct {
 // keysFile is the machine's file with the keys in the raw format, the one that encrypts first.
 func (m *machine) keysFile() string { return filepath.Join(m.dir, "raw") }
 
-func newFleet(t *testing.T, f *farm, set string, every time.Duration, kinds ...kind) *fleet {
-	leader := f.leads(t).Admin()
+func newFleet(t *testing.T, f *testCluster, set string, every time.Duration, kinds ...serverKind) *fleet {
+	leader := f.waitForLeader(t).Admin()
 	defer leader.Close()
 	testutil.OK(t, leader.CreateTickets(t.Context(), set, every, 2*every))
 	var nodes []string
 	for _, n := range f.nodes {
 		nodes = append(nodes, n.Listen.String())
 	}
-	fl := &fleet{every: every}
+	fl := &fleet{period: every}
 	for i := range fl.machines {
 		m := &machine{dir: testutil.ShortDir(t)}
 		fl.machines[i] = m
 		command := []string{filepath.Join(bin, "dc_client"), "-server", strings.Join(nodes, ","),
 			"-listen", "UNIX:" + filepath.Join(m.dir, "cache"), "-tickets", set + "=raw:" + m.keysFile()}
 		for _, k := range kinds {
-			if k.needs == "" || there(k.needs) {
-				s, flags := m.place(t, k, set)
+			if k.needs == "" || isInstalled(k.needs) {
+				s, flags := m.configureServer(t, k, set)
 				m.servers = append(m.servers, s)
 				command = append(command, flags...)
 			}
@@ -70,7 +70,7 @@ func newFleet(t *testing.T, f *farm, set string, every time.Duration, kinds ...k
 }
 
 // place writes the configuration of a server, and gives the flags that have dc_client bring its keys.
-func (m *machine) place(t *testing.T, k kind, set string) (s *served, flags []string) {
+func (m *machine) configureServer(t *testing.T, k serverKind, set string) (s *tlsServer, flags []string) {
 	t.Helper()
 	dir := t.TempDir()
 	at, err := procs.FreeAddresses(2)
@@ -83,7 +83,7 @@ func (m *machine) place(t *testing.T, k kind, set string) (s *served, flags []st
 		"CERTIFICATE", certificateFile(), "PRIVATE", certificateKey(), "BOTH", bothFile(),
 		"SECRET", base64.StdEncoding.EncodeToString(secret), "GOSERVER", goServer())
 	testutil.OK(t, os.WriteFile(conf, []byte(strings.TrimSpace(fill.Replace(k.conf))+"\n"), 0o600))
-	s = &served{k, &procs.Process{Name: k.name}, &resumecheck.Server{Address: at[0], Name: host}}
+	s = &tlsServer{k, &procs.Process{Name: k.name}, &resumecheck.Server{Address: at[0], Name: host}}
 	for _, word := range k.command {
 		s.Command = append(s.Command, fill.Replace(word))
 	}
@@ -94,8 +94,8 @@ func (m *machine) place(t *testing.T, k kind, set string) (s *served, flags []st
 		}
 		flags = append(flags, "-tickets", target)
 	}
-	if k.run != "" {
-		flags = append(flags, "-tickets-run", fill.Replace(k.run))
+	if k.reloadCommand != "" {
+		flags = append(flags, "-tickets-run", fill.Replace(k.reloadCommand))
 	}
 	return s, flags
 }
@@ -146,7 +146,7 @@ func (m *machine) stop(t *testing.T) {
 
 // rotates waits until the first machine's servers are to seal with another key, so many times, and then until all
 // machines know the next one, too.
-func (fl *fleet) rotates(t *testing.T, times int) {
+func (fl *fleet) waitForRotations(t *testing.T, times int) {
 	t.Helper()
 	read := func() string {
 		b, err := os.ReadFile(fl.machines[0].keysFile())
@@ -156,12 +156,12 @@ func (fl *fleet) rotates(t *testing.T, times int) {
 	for range times {
 		before := read()
 		testutil.Eventually(t, "the key changes", func() bool { return read() != before })
-		time.Sleep(fl.every / 2)
+		time.Sleep(fl.period / 2)
 	}
 }
 
 // agree waits until the servers of both machines seal with the same keys.
-func (fl *fleet) agree(t *testing.T) {
+func (fl *fleet) waitForSameKeys(t *testing.T) {
 	t.Helper()
 	for k, s := range fl.machines[0].servers {
 		other := fl.machines[1].servers[k]
@@ -171,7 +171,7 @@ func (fl *fleet) agree(t *testing.T) {
 				return false
 			}
 			y, err := resumecheck.Begin(t.Context(), other.at, resumecheck.Ticket13)
-			if err != nil || !s.noName && !bytes.Equal(x.KeyName(), y.KeyName()) {
+			if err != nil || !s.noKeyName && !bytes.Equal(x.KeyName(), y.KeyName()) {
 				return false
 			}
 			ok, err := resumecheck.Resumes(t.Context(), other.at, x)
@@ -193,43 +193,43 @@ func TestFleet(t *testing.T) {
 	needs(t, "openssl")
 	t.Parallel()
 	makeCertificate(t)
-	f := newFarm(t, 3, 0)
+	f := newTestCluster(t, 3, 0)
 	began := time.Now()
 	slow := newFleet(t, f, "slow", 145*time.Second, lighttpd)
 	slowly := slow.watch(t)
-	fl := newFleet(t, f, "quick", 15*time.Second, kinds...)
-	fl.agree(t)
+	fl := newFleet(t, f, "quick", 15*time.Second, serverKinds...)
+	fl.waitForSameKeys(t)
 	w := fl.watch(t)
 
-	fl.rotates(t, 2)
-	f.leads(t).Kill()
-	fl.rotates(t, 1)
-	f.whole(t)
+	fl.waitForRotations(t, 2)
+	f.waitForLeader(t).Kill()
+	fl.waitForRotations(t, 1)
+	f.ensureRunning(t)
 
-	var e events
+	var e freezeEvents
 	thaw := freeze(t, fl.machines[1].agent)
 	for i := range e.missed {
-		fl.rotates(t, 1)
-		e.missed[i] = time.Now().Add(-fl.every / 2)
+		fl.waitForRotations(t, 1)
+		e.missed[i] = time.Now().Add(-fl.period / 2)
 	}
 	thaw()
 	e.thawed = time.Now()
-	fl.rotates(t, 2)
+	fl.waitForRotations(t, 2)
 
 	fl.machines[1].boot(t)
-	fl.rotates(t, 3)
-	w.judge(t, e, 10)
+	fl.waitForRotations(t, 3)
+	w.verify(t, e, 10)
 
 	rotations := slowRotations(t)
-	time.Sleep(time.Until(began.Add(time.Duration(rotations)*slow.every + 15*time.Second)))
-	slowly.judge(t, events{}, rotations)
+	time.Sleep(time.Until(began.Add(time.Duration(rotations)*slow.period + 15*time.Second)))
+	slowly.verify(t, freezeEvents{}, rotations)
 
 	for _, n := range f.nodes {
 		n.Kill()
 	}
 	fl.machines[1].boot(t) // with keys of its own
-	f.whole(t)
-	fl.agree(t)
+	f.ensureRunning(t)
+	fl.waitForSameKeys(t)
 }
 
 // goServer is the program in testdata/server.

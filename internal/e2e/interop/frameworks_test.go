@@ -50,12 +50,12 @@ func frameworks() []framework {
 func TestFrameworks(t *testing.T) {
 	needs(t)
 	t.Parallel()
-	f := newFarm(t, 3, 2, "-timeout", "20s") // a busy machine may be long without a leader
+	f := newTestCluster(t, 3, 2, "-timeout", "20s") // a busy machine may be long without a leader
 	var all []func(context.Context) error
 	for _, w := range frameworks() {
 		t.Run(w.name, func(t2 *testing.T) {
 			needs(t2, w.needs...)
-			run := w.on(t, t2, f)
+			run := w.runner(t, t2, f)
 			testutil.OK(t2, run(t2.Context()))
 			all = append(all, run)
 		})
@@ -74,15 +74,15 @@ func TestFrameworks(t *testing.T) {
 				}
 			})
 		}
-		f.leads(t).Kill()
-		f.whole(t)
+		f.waitForLeader(t).Kill()
+		f.ensureRunning(t)
 		whole.Store(true)
 		running.Wait()
 	})
 }
 
 // on is how to run the framework on the farm's machines. Without its modules the test is skipped.
-func (w *framework) on(t, skipped *testing.T, f *farm) func(context.Context) error {
+func (w *framework) runner(t, skipped *testing.T, f *testCluster) func(context.Context) error {
 	modules := t.TempDir()
 	if w.modules != nil {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

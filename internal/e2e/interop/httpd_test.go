@@ -39,7 +39,7 @@ SSLSessionCacheTimeout 300
 func httpd(module string) program {
 	return program{
 		name: "httpd " + module, needs: []string{"apache2"}, store: original[module],
-		start: func(t *testing.T, at place) instance {
+		start: func(t *testing.T, at endpoints) instance {
 			return configured(t, "apache2", []string{"apache2", "-X", "-f"}, func(dir, listen string) string {
 				return fmt.Sprintf(httpdConf, dir, listen, certificateFile(), certificateKey(), module, at.of(module))
 			})
@@ -52,7 +52,7 @@ func httpd(module string) program {
 var original = map[string]string{"memcache": "memcached", "redis": "redis"}
 
 // of is where a program's module of that name finds its store.
-func (p place) of(module string) string {
+func (p endpoints) of(module string) string {
 	if original[module] == "redis" {
 		return p.redis
 	}

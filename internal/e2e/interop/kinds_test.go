@@ -3,7 +3,7 @@ package interop
 import "time"
 
 // A kind of server resumes the tickets of others by keys that its machine's dc_client brings.
-type kind struct {
+type serverKind struct {
 	name  string
 	needs string // a program or a file
 	// format is that of the file with its keys; a Go server has none.
@@ -12,17 +12,17 @@ type kind struct {
 	conf    string
 	command []string // CONF is the file with the configuration
 	// run has it take the keys when its file has changed. Empty: it does so by itself.
-	run    string
-	socket bool          // it is told the keys by a socket in its directory
-	polls  time.Duration // how often it looks whether its file has changed
-	noName bool          // its tickets do not name their key
+	reloadCommand string
+	socket        bool          // it is told the keys by a socket in its directory
+	pollInterval  time.Duration // how often it looks whether its file has changed
+	noKeyName     bool          // its tickets do not name their key
 }
 
 // signalled has a server that has written its process ID read its keys. At a boot it is not there yet.
-func signalled(name string) string { return "test ! -e PID || kill -" + name + " $(cat PID)" }
+func signalCommand(name string) string { return "test ! -e PID || kill -" + name + " $(cat PID)" }
 
-var kinds = []kind{
-	{name: "nginx", needs: "nginx", format: "nginx", run: signalled("HUP"), command: []string{"nginx", "-c", "CONF"},
+var serverKinds = []serverKind{
+	{name: "nginx", needs: "nginx", format: "nginx", reloadCommand: signalCommand("HUP"), command: []string{"nginx", "-c", "CONF"},
 		conf: `
 daemon off;
 pid PID;
@@ -57,7 +57,7 @@ frontend fleet
 	bind LISTEN ssl crt BOTH tls-ticket-keys KEYS
 	http-request return status 200
 `},
-	{name: "Apache httpd", needs: "apache2", format: "apache", run: signalled("USR1"),
+	{name: "Apache httpd", needs: "apache2", format: "apache", reloadCommand: signalCommand("USR1"),
 		command: []string{"apache2", "-DFOREGROUND", "-f", "CONF"}, conf: `
 ServerRoot /usr/lib/apache2
 PidFile PID
@@ -77,13 +77,13 @@ SSLCertificateFile CERTIFICATE
 SSLCertificateKeyFile PRIVATE
 SSLSessionTicketKeyFile KEYS
 `},
-	{name: "h2o", needs: "h2o", format: "h2o", polls: 10 * time.Second, command: []string{"h2o", "-c", "CONF"}, conf: `
+	{name: "h2o", needs: "h2o", format: "h2o", pollInterval: 10 * time.Second, command: []string{"h2o", "-c", "CONF"}, conf: `
 user: root
 ssl-session-resumption: {mode: ticket, ticket-store: file, ticket-file: KEYS}
 listen: {host: 127.0.0.1, port: PORT, ssl: {certificate-file: CERTIFICATE, key-file: PRIVATE}}
 hosts: {"interop.test:443": {paths: {/: {file.dir: /usr/share/doc/openssl}}}}
 `},
-	{name: "nghttpx", needs: "nghttpx", format: "nghttpx", run: signalled("HUP"),
+	{name: "nghttpx", needs: "nghttpx", format: "nghttpx", reloadCommand: signalCommand("HUP"),
 		command: []string{"nghttpx", "--conf=CONF"}, conf: `
 frontend=127.0.0.1,PORT
 backend=127.0.0.1,1
@@ -96,14 +96,14 @@ tls-ticket-key-file=KEYS.1
 tls-ticket-key-file=KEYS.2
 `},
 	{name: "dnsdist", needs: "dnsdist", format: "dnsdist",
-		run:     `test ! -e PID || dnsdist -C CONF -e 'getTLSContext(0):loadTicketsKeys("KEYS")'`,
-		command: []string{"sh", "-c", "echo >PID; exec dnsdist --supervised -C CONF"}, conf: `
+		reloadCommand: `test ! -e PID || dnsdist -C CONF -e 'getTLSContext(0):loadTicketsKeys("KEYS")'`,
+		command:       []string{"sh", "-c", "echo >PID; exec dnsdist --supervised -C CONF"}, conf: `
 setSecurityPollSuffix("")
 controlSocket("OTHER")
 setKey("SECRET")
 addTLSLocal("LISTEN", "CERTIFICATE", "PRIVATE", {ticketKeyFile="KEYS", ticketsKeysRotationDelay=0})
 `},
-	{name: "Node.js", needs: "node", format: "node", run: signalled("HUP"), command: []string{"node", "CONF"}, conf: `
+	{name: "Node.js", needs: "node", format: "node", reloadCommand: signalCommand("HUP"), command: []string{"node", "CONF"}, conf: `
 const fs = require("fs");
 const server = require("https").createServer({
 	cert: fs.readFileSync("CERTIFICATE"), key: fs.readFileSync("PRIVATE"),
@@ -112,13 +112,13 @@ const server = require("https").createServer({
 process.on("SIGHUP", () => server.setTicketKeys(fs.readFileSync("KEYS")));
 server.listen(PORT, "127.0.0.1", () => fs.writeFileSync("PID", String(process.pid)));
 `},
-	{name: "Go", noName: true,
+	{name: "Go", noKeyName: true,
 		command: []string{"GOSERVER", "CACHE", "SET", "LISTEN", "CERTIFICATE", "PRIVATE"}},
 }
 
 // lighttpd looks for new keys once in 64 s. So it has machines of its own, whose keys change seldom.
-var lighttpd = kind{name: "lighttpd", needs: "/usr/lib/lighttpd/mod_openssl.so", format: "lighttpd",
-	polls: 64 * time.Second, command: []string{"lighttpd", "-D", "-f", "CONF"}, conf: `
+var lighttpd = serverKind{name: "lighttpd", needs: "/usr/lib/lighttpd/mod_openssl.so", format: "lighttpd",
+	pollInterval: 64 * time.Second, command: []string{"lighttpd", "-D", "-f", "CONF"}, conf: `
 server.document-root = "DIR"
 server.bind = "127.0.0.1"
 server.port = PORT

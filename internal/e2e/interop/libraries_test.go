@@ -20,10 +20,10 @@ func library(name, store, interpreter, pkg string) program {
 }
 
 // scripts makes visits of users who run a command with an address, what they want to do, and a name.
-func scripts(name, store string, command func() []string) func(*testing.T, [2]string, [2]place) []*visit {
-	return func(_ *testing.T, _ [2]string, places [2]place) []*visit {
+func scripts(name, store string, command func() []string) func(*testing.T, [2]string, [2]endpoints) []*visit {
+	return func(_ *testing.T, _ [2]string, places [2]endpoints) []*visit {
 		var users atomic.Int32
-		act := func(ctx context.Context, at place, what string) (string, error) {
+		act := func(ctx context.Context, at endpoints, what string) (string, error) {
 			address := at.memcached
 			if store == "redis" {
 				address = at.redis
@@ -40,12 +40,12 @@ func scripts(name, store string, command func() []string) func(*testing.T, [2]st
 			return said, nil
 		}
 		return []*visit{{name: name, heavy: true,
-			leave: func(ctx context.Context) error {
+			write: func(ctx context.Context) error {
 				users.Add(1)
 				_, err := act(ctx, places[0], "leave")
 				return err
 			},
-			find: func(ctx context.Context) (bool, error) {
+			lookup: func(ctx context.Context) (bool, error) {
 				said, err := act(ctx, places[1], "find")
 				return said == "found", err
 			},

@@ -21,9 +21,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestTicketKeysAreNowhereElse looks for the keys of tickets, and the secrets that they are made of, in all files of a
+// TestTicketKeysDoNotLeak looks for the keys of tickets, and the secrets that they are made of, in all files of a
 // cluster, in the logs, and in what goes between its machines. They are in the files for servers only.
-func TestTicketKeysAreNowhereElse(t *testing.T) {
+func TestTicketKeysDoNotLeak(t *testing.T) {
 	needs(t, "dumpcap")
 	t.Parallel()
 	dir, memory := t.TempDir(), testutil.SmallDisk(t, 1<<20)

@@ -43,7 +43,7 @@ func oauth2Proxy() program {
 	var idp *identityProvider
 	return program{
 		name: "oauth2-proxy", needs: []string{oauth2ProxyPath()}, store: "redis",
-		start: func(t *testing.T, at place) instance {
+		start: func(t *testing.T, at endpoints) instance {
 			if idp == nil {
 				idp = newIdentityProvider(t)
 			}
@@ -57,11 +57,11 @@ func oauth2Proxy() program {
 				"--redis-connection-url=redis://" + at.redis, "--cookie-refresh=1s",
 				"--set-xauthrequest", "--pass-access-token"}}, listen[0]}
 		},
-		visits: func(_ *testing.T, at [2]string, _ [2]place) []*visit {
+		visits: func(_ *testing.T, at [2]string, _ [2]endpoints) []*visit {
 			user := &http.Client{}
 			var first string // the token of the login
 			return []*visit{{name: "oauth2-proxy",
-				leave: func(ctx context.Context) (err error) {
+				write: func(ctx context.Context) (err error) {
 					user.Jar, _ = cookiejar.New(nil)
 					first, err = login(ctx, user, at[0])
 					if err == nil && first == "" {
@@ -69,7 +69,7 @@ func oauth2Proxy() program {
 					}
 					return err
 				},
-				find: func(ctx context.Context) (bool, error) {
+				lookup: func(ctx context.Context) (bool, error) {
 					again := *user
 					again.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 					for {

@@ -57,7 +57,7 @@ var packages = map[string]string{
 func install() {
 	var missing []string
 	for file, name := range packages {
-		if !there(file) {
+		if !isInstalled(file) {
 			missing = append(missing, name)
 		}
 	}
@@ -95,11 +95,11 @@ func build() {
 // needs skips a test without "make interop", or without files that it needs.
 func needs(t *testing.T, files ...string) {
 	t.Helper()
-	if !asked {
+	if !enabled {
 		t.Skip("only with \"make interop\"")
 	}
 	for _, f := range files {
-		if there(f) {
+		if isInstalled(f) {
 			continue
 		}
 		if packages[f] == "" {
@@ -109,7 +109,7 @@ func needs(t *testing.T, files ...string) {
 	}
 }
 
-func there(file string) bool {
+func isInstalled(file string) bool {
 	_, err := exec.LookPath(file)
 	return err == nil || exists(file)
 }

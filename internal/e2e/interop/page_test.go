@@ -13,22 +13,22 @@ import (
 func TestPage(t *testing.T) {
 	needs(t, "chromium")
 	t.Parallel()
-	f := newFarm(t, 3, 0)
+	f := newTestCluster(t, 3, 0)
 	free, err := procs.FreeAddresses(len(f.nodes))
 	testutil.OK(t, err)
 	for i, n := range f.nodes {
 		testutil.OK(t, n.Stop())
 		n.Command = append(n.Command, "-admin", "IP:"+free[i])
 	}
-	f.whole(t)
-	b := browse(t)
+	f.ensureRunning(t)
+	b := startBrowser(t)
 	b.resize(1280, 900)
 	b.open("http://" + free[0] + "/")
 	see := func(want ...string) {
 		t.Helper()
 		var page string
 		testutil.Eventually(t, "the page says "+strings.Join(want, ", "), func() bool {
-			page = b.says("document.documentElement.outerHTML")
+			page = b.eval("document.documentElement.outerHTML")
 			for _, w := range want {
 				if !regexp.MustCompile(w).MatchString(page) {
 					return false
@@ -47,16 +47,16 @@ func TestPage(t *testing.T) {
 		const box = th.getBoundingClientRect();
 		return [th.textContent, box.x, box.y];
 	}).join(" ")`
-	before := b.says(layout)
+	before := b.eval(layout)
 	b.resize(360, 740)
-	if b.says("document.documentElement.scrollWidth <= innerWidth") != "true" {
+	if b.eval("document.documentElement.scrollWidth <= innerWidth") != "true" {
 		t.Error("on a small screen the page has to be moved sideways")
 	}
 	b.resize(1280, 900)
 	f.nodes[0].Kill()
 	see("as n[23] sees it", `id="verdict"[^>]*>n1 is down\. The cluster is serving with 2 of 3 nodes\.`,
 		"<li>n1: no answer from it", `class="wrong"><th [^>]*>n1</th>`)
-	if after := b.says(layout); after != before {
+	if after := b.eval(layout); after != before {
 		t.Errorf("the table has moved from\n%s\nto\n%s", before, after)
 	}
 }

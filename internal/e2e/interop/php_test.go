@@ -42,7 +42,7 @@ type phpPage struct {
 func pageOf(name string, settings ...string) phpPage { return phpPage{name, settings} }
 
 // open opens the page on a machine, for a session, and returns what the session has counted.
-func (p phpPage) open(ctx context.Context, at place, session string) (int, error) {
+func (p phpPage) open(ctx context.Context, at endpoints, session string) (int, error) {
 	path := at.memcached
 	if strings.Contains(p.name, "redis") {
 		path = "tcp://" + at.redis
@@ -64,15 +64,15 @@ func (p phpPage) open(ctx context.Context, at place, session string) (int, error
 }
 
 // pages makes visits of users who open a page on one machine, and then on the other.
-func pages(all ...phpPage) func(*testing.T, [2]string, [2]place) []*visit {
-	return func(t *testing.T, _ [2]string, places [2]place) (visits []*visit) {
+func pages(all ...phpPage) func(*testing.T, [2]string, [2]endpoints) []*visit {
+	return func(t *testing.T, _ [2]string, places [2]endpoints) (visits []*visit) {
 		for _, p := range all {
 			var sessions atomic.Int32
 			var known, unknown int // the count, and how many pages may have counted, too
 			session := func() string { return fmt.Sprintf("%s%d", strings.Map(letters, p.name), sessions.Load()) }
 			v := &visit{
 				name: p.name, heavy: true,
-				leave: func(ctx context.Context) error {
+				write: func(ctx context.Context) error {
 					sessions.Add(1)
 					n, err := p.open(ctx, places[0], session())
 					if err == nil && n != 1 {
@@ -81,7 +81,7 @@ func pages(all ...phpPage) func(*testing.T, [2]string, [2]place) []*visit {
 					known, unknown = n, 0
 					return err
 				},
-				find: func(ctx context.Context) (bool, error) {
+				lookup: func(ctx context.Context) (bool, error) {
 					if known == 0 { // the page has made a new session in place of the one that was gone
 						return false, nil
 					}
@@ -102,7 +102,7 @@ func pages(all ...phpPage) func(*testing.T, [2]string, [2]place) []*visit {
 				},
 			}
 			if strings.Contains(strings.Join(p.settings, " "), "lock") {
-				v.crowd = func(ctx context.Context) error { return p.crowd(ctx, places, v.name) }
+				v.concurrent = func(ctx context.Context) error { return p.checkLocking(ctx, places, v.name) }
 			}
 			visits = append(visits, v)
 		}
@@ -112,7 +112,7 @@ func pages(all ...phpPage) func(*testing.T, [2]string, [2]place) []*visit {
 
 // crowd opens pages of one session on both machines at the same time. With locks, none misses what another counts.
 // There is more than one try, because on a busy machine a lock may expire under a page.
-func (p phpPage) crowd(ctx context.Context, places [2]place, name string) (err error) {
+func (p phpPage) checkLocking(ctx context.Context, places [2]endpoints, name string) (err error) {
 	p.settings = append(slices.Clone(p.settings), "redis.session.lock_retries=1000")
 	for i := range 5 {
 		if err = p.together(ctx, places, fmt.Sprintf("%scrowd%d", strings.Map(letters, name), i)); err == nil {
@@ -122,7 +122,7 @@ func (p phpPage) crowd(ctx context.Context, places [2]place, name string) (err e
 	return err
 }
 
-func (p phpPage) together(ctx context.Context, places [2]place, session string) error {
+func (p phpPage) together(ctx context.Context, places [2]endpoints, session string) error {
 	const pages = 10
 	var all sync.WaitGroup
 	var answered atomic.Int32

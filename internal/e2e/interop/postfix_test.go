@@ -47,7 +47,7 @@ proxymap unix       - - n - - proxymap
 // postfix answers on the sockets of its directory.
 var postfix = program{
 	name: "Postfix", needs: []string{master}, root: true, store: "memcached",
-	start: func(t *testing.T, at place) instance {
+	start: func(t *testing.T, at endpoints) instance {
 		dir := testutil.ShortDir(t)
 		testutil.OK(t, os.Chmod(dir, 0o755))
 		for name, text := range map[string]string{"master.cf": masterCF,

@@ -38,7 +38,7 @@ func proftpd(module string) program {
 	return program{
 		name: "ProFTPD " + module, needs: []string{"proftpd", "/usr/lib/proftpd/mod_tls_redis.so"},
 		store: original[module],
-		start: func(t *testing.T, at place) instance {
+		start: func(t *testing.T, at endpoints) instance {
 			return configured(t, "proftpd", []string{"proftpd", "-n", "-c"}, func(dir, listen string) string {
 				return fmt.Sprintf(proftpdConf, dir, module, port(listen), settings[module]+at.of(module),
 					certificateFile(), certificateKey())

@@ -20,9 +20,9 @@ type program struct {
 	// store is the original of the store that the program asks, empty if there is none to compare with.
 	store string
 	// start makes an instance that finds its store at a place; nil if the program only runs while it is used.
-	start func(t *testing.T, at place) instance
+	start func(t *testing.T, at endpoints) instance
 	// visits are what users do with two instances, or with two places.
-	visits func(t *testing.T, instances [2]string, places [2]place) []*visit
+	visits func(t *testing.T, instances [2]string, places [2]endpoints) []*visit
 }
 
 // An instance of a program listens at an address: HOST:PORT, or the path of a socket.
@@ -49,10 +49,10 @@ func TestPrograms(t *testing.T) {
 	t.Parallel()
 	makeCertificate(t)
 	buildOAuth2Proxy(t)
-	our := newFarm(t, 3, 2)
+	our := newTestCluster(t, 3, 2)
 	their := originals(t)
 	var ours, theirs []*visit
-	var all crew
+	var all instanceGroup
 	t.Cleanup(func() { all.stop(t) })
 	for _, p := range programs() {
 		t.Run(p.name, func(t2 *testing.T) {
@@ -60,27 +60,27 @@ func TestPrograms(t *testing.T) {
 			if p.root && os.Geteuid() != 0 {
 				t2.Skip("it starts only as root")
 			}
-			our, at := [2]place(our.places), their.place()
+			our, at := [2]endpoints(our.places), their.place()
 			opened := all.open(t, t2, p, our)
 			if p.store != "" && their[p.store] != nil {
-				theirs = append(theirs, all.open(t, t2, p, [2]place{at, at})...)
+				theirs = append(theirs, all.open(t, t2, p, [2]endpoints{at, at})...)
 			}
 			ours = append(ours, opened...)
 		})
 	}
 
-	each(t, "what one instance has, the other finds", ours, (*visit).goesOn)
-	t.Run("with the leader killed in between", func(t *testing.T) { survives(t, our, ours) })
-	t.Run("but not when the store has lost it", func(t *testing.T) { forgets(t, our, ours) })
-	each(t, "many at a time", ours, (*visit).crowds)
-	waits(t, our, ours, their, theirs)
+	forEachVisit(t, "what one instance has, the other finds", ours, (*visit).writeAndFind)
+	t.Run("with the leader killed in between", func(t *testing.T) { checkLeaderFailure(t, our, ours) })
+	t.Run("but not when the store has lost it", func(t *testing.T) { checkFlush(t, our, ours) })
+	forEachVisit(t, "many at a time", ours, (*visit).runConcurrent)
+	measureFrozenWaits(t, our, ours, their, theirs)
 }
 
 // Stores are the originals that ours are compared with, by the names of their protocols. Those that are not installed
 // are missing.
 type stores map[string]*procs.Process
 
-func (s stores) place() (p place) {
+func (s stores) place() (p endpoints) {
 	for name, at := range map[string]*string{"memcached": &p.memcached, "redis": &p.redis} {
 		if s[name] != nil {
 			*at = "127.0.0.1:" + s[name].Command[len(s[name].Command)-1]
@@ -91,12 +91,12 @@ func (s stores) place() (p place) {
 
 func originals(t *testing.T) stores {
 	all := make(stores)
-	at := freePlace(t)
+	at := freeEndpoints(t)
 	for name, command := range map[string][]string{
 		"memcached": {"memcached", "-u", "nobody", "-l", "127.0.0.1", "-U", "0", "-p", port(at.memcached)},
 		"redis":     {"redis-server", "--bind", "127.0.0.1", "--save", "", "--port", port(at.redis)},
 	} {
-		if there(command[0]) {
+		if isInstalled(command[0]) {
 			all[name] = &procs.Process{Name: name, Command: command}
 			testutil.OK(t, all[name].Start())
 			t.Cleanup(all[name].Kill)
@@ -106,16 +106,16 @@ func originals(t *testing.T) stores {
 }
 
 // A crew is the instances that run until the test has ended.
-type crew []*instance
+type instanceGroup []*instance
 
 // open starts a program with its stores at two places, and returns what its users do. A program that does not start is
 // skipped: it does that without us.
-func (c *crew) open(t, skipped *testing.T, p program, places [2]place) []*visit {
+func (c *instanceGroup) open(t, skipped *testing.T, p program, places [2]endpoints) []*visit {
 	var at [2]string
 	if p.start == nil {
 		return p.visits(t, at, places)
 	}
-	var started crew
+	var started instanceGroup
 	for i := range at {
 		one := p.start(t, places[i])
 		at[i] = one.at
@@ -139,7 +139,7 @@ func (c *crew) open(t, skipped *testing.T, p program, places [2]place) []*visit 
 }
 
 // stop stops all at the same time, and shows their logs if the test has failed.
-func (c crew) stop(t *testing.T) {
+func (c instanceGroup) stop(t *testing.T) {
 	var stopped sync.WaitGroup
 	for _, one := range c {
 		stopped.Go(func() { one.Stop() })

@@ -21,7 +21,7 @@ func nghttpxAt(t *testing.T, options ...string) instance {
 
 var nghttpx = program{
 	name: "nghttpx", needs: []string{"nghttpx"}, store: "memcached",
-	start: func(t *testing.T, at place) instance {
+	start: func(t *testing.T, at endpoints) instance {
 		return nghttpxAt(t, "--tls-session-cache-memcached="+comma(at.memcached))
 	},
 	visits: tls("nghttpx", withoutTicket),
@@ -42,7 +42,7 @@ options = NO_TICKET
 // stunnel forwards to what speaks memcached's protocol.
 var stunnel = program{
 	name: "stunnel", needs: []string{"stunnel"},
-	start: func(t *testing.T, at place) instance {
+	start: func(t *testing.T, at endpoints) instance {
 		return configured(t, "stunnel", []string{"stunnel"}, func(_, listen string) string {
 			return fmt.Sprintf(stunnelConf, listen, at.memcached, certificateFile(), certificateKey(), at.sessiond)
 		})
@@ -73,7 +73,7 @@ hosts:
 `
 
 // h2oAt makes an instance of h2o whose sessions are in a cache, or whose tickets' keys are.
-func h2oAt(t *testing.T, at place, mode, protocol string) instance {
+func h2oAt(t *testing.T, at endpoints, mode, protocol string) instance {
 	return configured(t, "h2o", []string{"h2o", "-c"}, func(_, listen string) string {
 		return fmt.Sprintf(h2oConf, port(listen), certificateFile(), certificateKey(), mode, mode, port(at.memcached),
 			protocol)
@@ -83,7 +83,7 @@ func h2oAt(t *testing.T, at place, mode, protocol string) instance {
 func h2oSessions(protocol string) program {
 	return program{
 		name: "h2o " + protocol, needs: []string{"h2o"}, store: "memcached",
-		start:  func(t *testing.T, at place) instance { return h2oAt(t, at, "cache", protocol) },
+		start:  func(t *testing.T, at endpoints) instance { return h2oAt(t, at, "cache", protocol) },
 		visits: tls("h2o "+protocol, withoutTicket),
 	}
 }

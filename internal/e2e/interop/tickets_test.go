@@ -17,11 +17,11 @@ import (
 
 // ticketsOf makes visits of clients that get a ticket from one instance of a server, and want to resume with it at the
 // other. That works if both have the same keys, which only the store can have brought them.
-func ticketsOf(name string) func(*testing.T, [2]string, [2]place) []*visit {
-	return func(t *testing.T, at [2]string, places [2]place) []*visit {
+func ticketsOf(name string) func(*testing.T, [2]string, [2]endpoints) []*visit {
+	return func(t *testing.T, at [2]string, places [2]endpoints) []*visit {
 		all := tls(name, browsers...)(t, at, places)
 		for _, v := range all {
-			v.keys = true
+			v.keysOnly = true
 		}
 		return all
 	}
@@ -31,22 +31,22 @@ func ticketsOf(name string) func(*testing.T, [2]string, [2]place) []*visit {
 // and takes the keys that are there.
 var h2oTickets = program{
 	name: "h2o tickets", needs: []string{"h2o"},
-	start:  func(t *testing.T, at place) instance { return h2oAt(t, at, "ticket", "BINARY") },
+	start:  func(t *testing.T, at endpoints) instance { return h2oAt(t, at, "ticket", "BINARY") },
 	visits: ticketsOf("h2o tickets"),
 }
 
 // nghttpxTickets only read their keys. The commands in docs/frontends.md write them.
 var nghttpxTickets = program{
 	name: "nghttpx tickets", needs: []string{"nghttpx", "redis-cli"},
-	start: func(t *testing.T, at place) instance {
+	start: func(t *testing.T, at endpoints) instance {
 		testutil.OK(t, rotate(t.Context(), at))
 		return nghttpxAt(t, "--tls-ticket-key-memcached="+comma(at.memcached), "--tls-ticket-key-memcached-interval=1s")
 	},
-	visits: func(t *testing.T, at [2]string, places [2]place) []*visit {
+	visits: func(t *testing.T, at [2]string, places [2]endpoints) []*visit {
 		all := ticketsOf("nghttpx tickets")(t, at, places)
 		for _, v := range all {
-			leave := v.leave
-			v.leave = func(ctx context.Context) error { // the second instance then opens the ticket with an older key
+			leave := v.write
+			v.write = func(ctx context.Context) error { // the second instance then opens the ticket with an older key
 				if err := leave(ctx); err != nil {
 					return err
 				}
@@ -71,7 +71,7 @@ func TestKeysAreKept(t *testing.T) {
 	testutil.OK(t, err)
 	l := testutil.Listen(t, "tcp")
 	testutil.Serve(t, l, s)
-	at := place{redis: l.Addr().String()}
+	at := endpoints{redis: l.Addr().String()}
 
 	for i, want := range []int{1, 2, 3, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 12} {
 		records.failing.Store(i == 3)
@@ -99,7 +99,7 @@ func (u *unreadable) Load(ctx context.Context, key []byte, value bool) (wire.Rec
 }
 
 // rotate makes a new key for nghttpx with the commands of the documentation.
-func rotate(ctx context.Context, at place) error {
+func rotate(ctx context.Context, at endpoints) error {
 	docs, err := os.ReadFile(testutil.SourcePath("docs/frontends.md"))
 	if err != nil {
 		return err

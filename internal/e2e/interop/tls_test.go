@@ -66,13 +66,13 @@ var browsers = []client{{"TLS 1.2", []string{"-tls1_2"}, page}, {"TLS 1.3", []st
 var withoutTicket = client{"TLS 1.2", []string{"-tls1_2", "-no_ticket"}, page}
 
 // tls makes visits of clients that get a session from one instance of a server, and want to resume it at the other.
-func tls(name string, clients ...client) func(*testing.T, [2]string, [2]place) []*visit {
-	return func(t *testing.T, at [2]string, _ [2]place) (all []*visit) {
+func tls(name string, clients ...client) func(*testing.T, [2]string, [2]endpoints) []*visit {
+	return func(t *testing.T, at [2]string, _ [2]endpoints) (all []*visit) {
 		for _, c := range clients {
 			session := filepath.Join(t.TempDir(), "session")
 			all = append(all, &visit{
 				name: name + ", " + c.name,
-				leave: func(ctx context.Context) error {
+				write: func(ctx context.Context) error {
 					resumed, err := c.handshake(ctx, at[0], "", session+".new")
 					if err != nil {
 						return err
@@ -85,7 +85,7 @@ func tls(name string, clients ...client) func(*testing.T, [2]string, [2]place) [
 					}
 					return os.Rename(session+".new", session)
 				},
-				find: func(ctx context.Context) (bool, error) { return c.handshake(ctx, at[1], session, "") },
+				lookup: func(ctx context.Context) (bool, error) { return c.handshake(ctx, at[1], session, "") },
 			})
 		}
 		return all

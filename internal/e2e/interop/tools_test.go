@@ -18,12 +18,12 @@ func TestTools(t *testing.T) {
 	needs(t)
 	t.Parallel()
 	slow := []string{"-timeout", "60s"}
-	f := newFarm(t, 1, 1, slow...)
-	node, at := f.nodes[0], freePlace(t)
+	f := newTestCluster(t, 1, 1, slow...)
+	node, at := f.nodes[0], freeEndpoints(t)
 	testutil.OK(t, node.Stop())
 	node.Flags(append(at.flags(), slow...)...)
-	f.whole(t)
-	for name, at := range map[string]place{"dc_server": at, "dc_client": f.places[0]} {
+	f.ensureRunning(t)
+	for name, at := range map[string]endpoints{"dc_server": at, "dc_client": f.places[0]} {
 		t.Run(name, func(t *testing.T) {
 			t.Run("memccapable", func(t *testing.T) { memccapable(t, at) })
 			t.Run("libmemcached", func(t *testing.T) { libmemcached(t, at) })
@@ -44,7 +44,7 @@ func output(t *testing.T, command ...string) string {
 }
 
 // memccapable has a test for each command of memcached's text and binary protocols.
-func memccapable(t *testing.T, at place) {
+func memccapable(t *testing.T, at endpoints) {
 	needs(t, "memccapable")
 	out := output(t, "memccapable", "-h", "127.0.0.1", "-p", port(at.memcached))
 	if passed := strings.Count(out, "[pass]"); passed != 54 {
@@ -53,7 +53,7 @@ func memccapable(t *testing.T, at place) {
 }
 
 // libmemcached's tools copy a file to the store and back, and put some load on it.
-func libmemcached(t *testing.T, at place) {
+func libmemcached(t *testing.T, at endpoints) {
 	needs(t, "memccapable")
 	servers := "--servers=" + at.memcached
 	file := filepath.Join(t.TempDir(), "file")
@@ -87,7 +87,7 @@ func libmemcached(t *testing.T, at place) {
 	}
 }
 
-func redisBenchmark(t *testing.T, at place) {
+func redisBenchmark(t *testing.T, at endpoints) {
 	needs(t, "redis-benchmark")
 	out := output(t, "redis-benchmark", "-p", port(at.redis), "-t", "ping,set,get,incr,mset", "-n", "1000", "-r",
 		"100000", "--csv")
@@ -103,7 +103,7 @@ func redisBenchmark(t *testing.T, at place) {
 
 // conversations has the same said to ours and to the originals, byte for byte. The packages of the protocols have the
 // conversations, and docs/frontends.md the reason for each difference.
-func conversations(t *testing.T, at place, client bool) {
+func conversations(t *testing.T, at endpoints, client bool) {
 	docs, err := os.ReadFile(testutil.SourcePath("docs/frontends.md"))
 	testutil.OK(t, err)
 	// Without the original, ours is held to what it has answered before.

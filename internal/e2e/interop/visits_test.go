@@ -15,16 +15,16 @@ import (
 // A visit is what a user does with two instances of a program. A user leaves something at the first, and finds it at
 // the second, or does not find it.
 type visit struct {
-	name  string
-	leave func(context.Context) error
-	find  func(context.Context) (bool, error)
-	keys  bool // the store has only keys, which the instances remember
-	heavy bool // a user is a process that needs much time to start: leave is not measured
-	crowd func(context.Context) error
+	name       string
+	write      func(context.Context) error
+	lookup     func(context.Context) (bool, error)
+	keysOnly   bool // the store has only keys, which the instances remember
+	heavy      bool // a user is a process that needs much time to start: leave is not measured
+	concurrent func(context.Context) error
 }
 
 // each has all users do something at the same time.
-func each(t *testing.T, what string, visits []*visit, do func(*visit, context.Context) error) {
+func forEachVisit(t *testing.T, what string, visits []*visit, do func(*visit, context.Context) error) {
 	t.Helper()
 	t.Run(what, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Patience) // h2o looks for keys once a minute
@@ -44,8 +44,8 @@ func each(t *testing.T, what string, visits []*visit, do func(*visit, context.Co
 var errNotFound = errors.New("the other instance does not find it")
 
 // looks returns an error if the user does not find what was left.
-func (v *visit) looks(ctx context.Context) error {
-	found, err := v.find(ctx)
+func (v *visit) expectFound(ctx context.Context) error {
+	found, err := v.lookup(ctx)
 	if err == nil && !found {
 		err = errNotFound
 	}
@@ -53,9 +53,9 @@ func (v *visit) looks(ctx context.Context) error {
 }
 
 // leaves leaves something, as often as is needed: a busy machine may be slower than a program's patience.
-func (v *visit) leaves(ctx context.Context) (err error) {
+func (v *visit) writeWithRetry(ctx context.Context) (err error) {
 	for ctx.Err() == nil {
-		if err = v.leave(ctx); err == nil {
+		if err = v.write(ctx); err == nil {
 			return nil
 		}
 		time.Sleep(50 * time.Millisecond)
@@ -65,13 +65,13 @@ func (v *visit) leaves(ctx context.Context) (err error) {
 
 // goesOn leaves something, and looks for it until it is found. Some servers don't wait for their store: their user may
 // be sooner at the second instance than the session.
-func (v *visit) goesOn(ctx context.Context) (err error) {
+func (v *visit) writeAndFind(ctx context.Context) (err error) {
 	for ctx.Err() == nil {
-		if err = v.leaves(ctx); err != nil {
+		if err = v.writeWithRetry(ctx); err != nil {
 			return err
 		}
 		for range 5 {
-			if err = v.looks(ctx); err == nil {
+			if err = v.expectFound(ctx); err == nil {
 				return nil
 			}
 		}
@@ -80,23 +80,23 @@ func (v *visit) goesOn(ctx context.Context) (err error) {
 }
 
 // crowds has many users come at the same time, if that is of interest.
-func (v *visit) crowds(ctx context.Context) error {
-	if v.crowd == nil {
+func (v *visit) runConcurrent(ctx context.Context) error {
+	if v.concurrent == nil {
 		return nil
 	}
-	return v.crowd(ctx)
+	return v.concurrent(ctx)
 }
 
 // rounds has users leave something, something happen to the store, and users look. Those for whom it does not end as it
 // should have another try, because a program that does not wait for its store may have stored too late.
-func rounds(t *testing.T, our *farm, visits []*visit, happens func(), ends func(*visit, context.Context) error) {
+func rounds(t *testing.T, our *testCluster, visits []*visit, happens func(), ends func(*visit, context.Context) error) {
 	for range 5 {
-		each(t, "leave", visits, (*visit).leaves)
-		our.settles(t)
+		forEachVisit(t, "leave", visits, (*visit).writeWithRetry)
+		our.waitForWrites(t)
 		happens()
 		var mu sync.Mutex
 		var again []*visit
-		each(t, "find", visits, func(v *visit, ctx context.Context) error {
+		forEachVisit(t, "find", visits, func(v *visit, ctx context.Context) error {
 			if err := ends(v, ctx); err != nil {
 				t.Logf("%s, at first: %v", v.name, err)
 				mu.Lock()
@@ -105,7 +105,7 @@ func rounds(t *testing.T, our *farm, visits []*visit, happens func(), ends func(
 			}
 			return nil
 		})
-		our.whole(t)
+		our.ensureRunning(t)
 		if visits = again; len(visits) == 0 {
 			return
 		}
@@ -116,9 +116,9 @@ func rounds(t *testing.T, our *farm, visits []*visit, happens func(), ends func(
 }
 
 // survives checks that what was left is found when the leader has been killed. The first to look waits for a new one.
-func survives(t *testing.T, our *farm, visits []*visit) {
-	rounds(t, our, visits, func() { our.leads(t).Kill() }, func(v *visit, ctx context.Context) error {
-		err := v.looks(ctx)
+func checkLeaderFailure(t *testing.T, our *testCluster, visits []*visit) {
+	rounds(t, our, visits, func() { our.waitForLeader(t).Kill() }, func(v *visit, ctx context.Context) error {
+		err := v.expectFound(ctx)
 		if err == nil {
 			return nil
 		}
@@ -127,7 +127,7 @@ func survives(t *testing.T, our *farm, visits []*visit) {
 			return err
 		}
 		for range 10 {
-			if err = v.looks(ctx); err == nil {
+			if err = v.expectFound(ctx); err == nil {
 				return nil
 			}
 		}
@@ -136,11 +136,11 @@ func survives(t *testing.T, our *farm, visits []*visit) {
 }
 
 // forgets checks that nobody finds what the store has lost, which shows that it was the store's.
-func forgets(t *testing.T, our *farm, visits []*visit) {
-	visits = slices.DeleteFunc(slices.Clone(visits), func(v *visit) bool { return v.keys })
+func checkFlush(t *testing.T, our *testCluster, visits []*visit) {
+	visits = slices.DeleteFunc(slices.Clone(visits), func(v *visit) bool { return v.keysOnly })
 	rounds(t, our, visits, func() { our.flush(t) }, func(v *visit, ctx context.Context) error {
 		for {
-			found, err := v.find(ctx)
+			found, err := v.lookup(ctx)
 			switch {
 			case found:
 				return errors.New("something else than the store has it")

@@ -15,7 +15,7 @@ import (
 )
 
 // longest is how long a user of a program waits at most, with a store that does not answer.
-func longest(t *testing.T) time.Duration {
+func maxWait(t *testing.T) time.Duration {
 	t.Helper()
 	s := os.Getenv("DISTCACHE_INTEROP_WAIT")
 	if s == "" {
@@ -28,12 +28,12 @@ func longest(t *testing.T) time.Duration {
 
 // waits measures how long users wait when all nodes are frozen, and how long when the original of the store is. Nothing
 // is asserted on it, but that our side ends a user's wait.
-func waits(t *testing.T, our *farm, ours []*visit, their stores, theirs []*visit) {
-	each(t, "and all is well again", ours, (*visit).goesOn)
-	each(t, "with the originals", theirs, (*visit).goesOn)
+func measureFrozenWaits(t *testing.T, our *testCluster, ours []*visit, their stores, theirs []*visit) {
+	forEachVisit(t, "and all is well again", ours, (*visit).writeAndFind)
+	forEachVisit(t, "with the originals", theirs, (*visit).writeAndFind)
 	// What a server has asked the store for, it may still know: the last sessions have only been left.
-	each(t, "leave", append(ours[:len(ours):len(ours)], theirs...), (*visit).leaves)
-	limit := longest(t)
+	forEachVisit(t, "leave", append(ours[:len(ours):len(ours)], theirs...), (*visit).writeWithRetry)
+	limit := maxWait(t)
 	var nodes, originals []*procs.Process
 	for _, n := range our.nodes {
 		nodes = append(nodes, &n.Process)
@@ -51,7 +51,7 @@ func waits(t *testing.T, our *farm, ours []*visit, their stores, theirs []*visit
 					t.Errorf("%s: the user still waits after %v", name, limit)
 				}
 			}
-			our.whole(t)
+			our.ensureRunning(t)
 		}
 	})
 	without := measure(t, theirs, limit, originals)
@@ -106,12 +106,12 @@ func measure(t *testing.T, visits []*visit, limit time.Duration, frozen []*procs
 		})
 	}
 	for _, v := range visits {
-		if v.keys {
+		if v.keysOnly {
 			continue
 		}
-		come(v.name, v.looks)
+		come(v.name, v.expectFound)
 		if !v.heavy {
-			come(v.name+", new", v.leave)
+			come(v.name+", new", v.write)
 		}
 	}
 	all.Wait()
