@@ -41,12 +41,12 @@ func measured(t *testing.T, cfg BenchConfig, enough func(*Result) bool) *Result 
 	t.Helper()
 	cfg.Duration = time.Hour
 	if cfg.RequestTimeout == 0 {
-		cfg.RequestTimeout = testutil.Patience
+		cfg.RequestTimeout = testutil.Timeout
 	}
 	b, err := NewBench(t.Context(), cfg)
 	testutil.OK(t, err)
 	b.ready()
-	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	var watch sync.WaitGroup
 	defer watch.Wait()

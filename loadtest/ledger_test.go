@@ -14,7 +14,7 @@ import (
 
 func newLedger(t *testing.T, addresses ...wire.Address) *Ledger {
 	t.Helper()
-	l, err := NewLedger(LedgerConfig{Addresses: addresses, Writers: 4, RequestTimeout: testutil.Patience})
+	l, err := NewLedger(LedgerConfig{Addresses: addresses, Writers: 4, RequestTimeout: testutil.Timeout})
 	testutil.OK(t, err)
 	return l
 }
@@ -22,7 +22,7 @@ func newLedger(t *testing.T, addresses ...wire.Address) *Ledger {
 // runLedger runs a ledger until done is true, or an answer is wrong.
 func runLedger(t *testing.T, l *Ledger, done func(Counts) bool) error {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Timeout)
 	defer cancel()
 	out := make(chan error, 1)
 	go func() { out <- l.Run(ctx) }()

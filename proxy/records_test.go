@@ -22,7 +22,7 @@ import (
 
 // listen serves a store, and returns what connects to the server.
 func listen(t *testing.T, s store.Store) func(context.Context) (net.Conn, error) {
-	limits := server.Limits{RequestTimeout: testutil.Patience}
+	limits := server.Limits{RequestTimeout: testutil.Timeout}
 	srv, err := server.New(server.Config{Store: s, AllowClear: true, Limits: limits})
 	testutil.OK(t, err)
 	t.Cleanup(func() { srv.Close() })
@@ -46,12 +46,12 @@ func (o legacyConn) Write(b []byte) (int, error) {
 func TestRecords(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
-	p, err := proxy.New(proxy.Config{Timeout: testutil.Patience,
+	p, err := proxy.New(proxy.Config{Timeout: testutil.Timeout,
 		Servers: []proxy.Server{{Name: "one", Dial: listen(t, m)}}})
 	testutil.OK(t, err)
 	defer p.Close()
 	p.Settle(t.Context())
-	c, err := client.Dial("", client.WithDialer(listen(t, p)), client.WithTimeout(testutil.Patience))
+	c, err := client.Dial("", client.WithDialer(listen(t, p)), client.WithTimeout(testutil.Timeout))
 	testutil.OK(t, err)
 	defer c.Close()
 	storetest.Records(t, c, p)

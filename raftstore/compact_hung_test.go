@@ -48,7 +48,7 @@ func testCloseEndsCompactOnHungDisk(t *testing.T) {
 		if err == nil {
 			t.Error("Compact did it all")
 		}
-	case <-time.After(testutil.Patience):
+	case <-time.After(testutil.Timeout):
 		t.Error("Compact goes on")
 	}
 	close(release)

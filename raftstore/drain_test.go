@@ -84,7 +84,7 @@ func redisExchanges(c fronttest.Client, lines ...string) {
 func TestRedisDrainsOnFullDisk(t *testing.T) {
 	t.Parallel()
 	s, fill := fillableStore(t)
-	front, err := resp.New(resp.Config{Store: s, Limits: resp.Limits{RequestTimeout: testutil.Patience}})
+	front, err := resp.New(resp.Config{Store: s, Limits: resp.Limits{RequestTimeout: testutil.Timeout}})
 	testutil.OK(t, err)
 	c := fronttest.Dial(t, serveOnLoopback(t, front))
 	redisExchanges(c,
@@ -110,7 +110,7 @@ func TestRedisDrainsOnFullDisk(t *testing.T) {
 func TestMemcachedShrinksOnFullDisk(t *testing.T) {
 	t.Parallel()
 	s, fill := fillableStore(t)
-	front, err := memcache.New(memcache.Config{Store: s, Limits: memcache.Limits{RequestTimeout: testutil.Patience}})
+	front, err := memcache.New(memcache.Config{Store: s, Limits: memcache.Limits{RequestTimeout: testutil.Timeout}})
 	testutil.OK(t, err)
 	c := fronttest.Dial(t, serveOnLoopback(t, front))
 	ask := func(request, want string) {
@@ -137,7 +137,7 @@ func TestDrainAtRecordLimit(t *testing.T) {
 	memory := store.NewMemory(2)
 	t.Cleanup(func() { memory.Close() })
 	for _, s := range []store.Records{replicated, memory} {
-		front, err := resp.New(resp.Config{Store: s, Limits: resp.Limits{RequestTimeout: testutil.Patience}})
+		front, err := resp.New(resp.Config{Store: s, Limits: resp.Limits{RequestTimeout: testutil.Timeout}})
 		testutil.OK(t, err)
 		redisExchanges(fronttest.Dial(t, serveOnLoopback(t, front)),
 			"RPUSH l a b c => :3", "RPUSH work d => :1", "SET new v EX 1000 => "+redisOOM,

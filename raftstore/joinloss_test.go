@@ -46,7 +46,7 @@ func testLateWriteIsNotLostByJoin(t *testing.T) {
 	var second *Store
 	var late func()
 	first, second := joiner(t, func() { late() })
-	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	if err := second.Remove(ctx, []byte("none")); err != wire.NotOK { // which opens a client session
 		t.Fatal(err)
@@ -79,7 +79,7 @@ func TestFlushDoesNotFollowAJoin(t *testing.T) {
 	}
 	for name, flush := range flushes {
 		testutil.RunBubble(t, name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
+			ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 			defer cancel()
 			var second *Store
 			flushed := make(chan error, 1)
@@ -105,7 +105,7 @@ func TestFlushDoesNotFollowAJoin(t *testing.T) {
 func TestWritesWhileJoining(t *testing.T) {
 	t.Parallel()
 	first, second := joiner(t, func() {})
-	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	joined := make(chan struct{})
 	var wg sync.WaitGroup

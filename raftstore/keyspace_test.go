@@ -28,7 +28,7 @@ func TestKeyspaceOnEveryNode(t *testing.T) { testutil.Bubble(t, testKeyspaceOnEv
 func testKeyspaceOnEveryNode(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	c.Newest()
-	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	names := []store.Name{{DB: 0, Key: "a"}, {DB: 3, Key: "a"}, {DB: 0, Key: "none"}}
 	for _, writer := range c.Running() {

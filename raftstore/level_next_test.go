@@ -51,9 +51,9 @@ func testLevelRises(t *testing.T) {
 	n2.Start()
 	levels(t, c, level.Newest)
 	add(t, c.Leader().Store, 1)
-	all := c.Running()
-	c.Stop(all...)
-	for _, n := range all { // so that an earlier version finds out first of all
+	recordGlobal := c.Running()
+	c.Stop(recordGlobal...)
+	for _, n := range recordGlobal { // so that an earlier version finds out first of all
 		b, err := os.ReadFile(filepath.Join(n.Config.Dir, "node.json"))
 		if err != nil || !strings.Contains(string(b), fmt.Sprintf(`"format": %d`, level.Newest)) {
 			t.Errorf("node.json of %s: %s, %v", n.Config.Name, b, err)

@@ -211,10 +211,10 @@ func testFourthJoinsAndLeaves(t *testing.T) {
 		t.Fatalf("after leaving: %v", err)
 	}
 	first.Voters("n1", "n2", "n3")
-	if err := first.AskToLeave(ctxFor(t, testutil.Patience), n4.ID()); err != nil {
+	if err := first.AskToLeave(ctxFor(t, testutil.Timeout), n4.ID()); err != nil {
 		t.Errorf("to leave again, the answer having been lost: %v", err)
 	}
-	if err := first.AskToLeave(ctxFor(t, testutil.Patience), "n4/another"); !errors.Is(err, raftstore.ErrRefused) {
+	if err := first.AskToLeave(ctxFor(t, testutil.Timeout), "n4/another"); !errors.Is(err, raftstore.ErrRefused) {
 		t.Errorf("for another to leave: %v", err)
 	}
 	n4.IsRemoved() // as it may have begun to while it left

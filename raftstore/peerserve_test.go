@@ -183,7 +183,7 @@ func testReadOfNoID(t *testing.T) {
 	s, _, let := holding(t)
 	defer close(let)
 	conn, _ := served(t, s)
-	ctx, cancel := context.WithTimeout(context.Background(), testutil.Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	for what, most := range map[byte]int{0: wire.MaxID, 2: wire.MaxID, 1: wire.MaxKey} {
 		for _, n := range []int{0, most + 1, wire.MaxPayload} {

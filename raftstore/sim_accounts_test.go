@@ -9,12 +9,12 @@ import (
 	"github.com/distcache/distcache/internal/testkit/lincheck"
 )
 
-// simMovers are clients that change several records at once. They have a database of their own, as other clients delete
+// simAccountClients are clients that change several records at once. They have a database of their own, as other clients delete
 // all records of the first.
-const simMovers = 4
+const simAccountClients = 4
 
 // mover moves amounts between accounts, and counts, until ctx ends, through all nodes.
-func (s *sim) mover(ctx context.Context, number int) {
+func (s *sim) accountClient(ctx context.Context, number int) {
 	rng := rand.New(rand.NewPCG(s.seed, uint64(1000+number)))
 	for ctx.Err() == nil {
 		time.Sleep(time.Duration(rng.IntN(8)) * time.Millisecond)
@@ -22,21 +22,21 @@ func (s *sim) mover(ctx context.Context, number int) {
 		if p == nil {
 			continue
 		}
-		call, cancel := context.WithTimeout(context.Background(), simCall)
+		call, cancel := context.WithTimeout(context.Background(), simCallTimeout)
 		switch rng.IntN(5) {
 		case 0:
-			s.counted(p, s.accounts.Look(call, p))
+			s.recordAccountResult(p, s.accounts.CheckSum(call, p))
 		case 1, 2:
-			s.counted(p, s.accounts.Move(call, p, rng))
+			s.recordAccountResult(p, s.accounts.Move(call, p, rng))
 		default:
-			s.counted(p, s.increase(call, p))
+			s.recordAccountResult(p, s.incrementCounter(call, p))
 		}
 		cancel()
 	}
 }
 
 // counted notes what a call on accounts has come to.
-func (s *sim) counted(p *process, err error) {
+func (s *sim) recordAccountResult(p *process, err error) {
 	s.calls.Add(1)
 	if errors.Is(err, lincheck.ErrAccounts) {
 		s.fail("not linearizable", "%s: %v", p.who, err)
@@ -45,12 +45,12 @@ func (s *sim) counted(p *process, err error) {
 	}
 }
 
-// lookAtAccounts reads all accounts through each node.
-func (s *sim) lookAtAccounts() {
+// checkAccounts reads all accounts through each node.
+func (s *sim) checkAccounts() {
 	for _, n := range s.members() {
 		if p := n.running(); p != nil {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-			s.counted(p, s.accounts.Look(ctx, p))
+			s.recordAccountResult(p, s.accounts.CheckSum(ctx, p))
 			cancel()
 		}
 	}

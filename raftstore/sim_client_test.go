@@ -18,10 +18,10 @@ import (
 // What clients do: each makes a call at a time, on one of a few ids, all of which are left for new ones after a while,
 // so that the story of an id is short.
 const (
-	simClients = 6
-	simIDs     = 6 // in use at a time
-	simIDCalls = 40
-	simCall    = 150 * time.Millisecond // how long a client waits
+	simClients     = 6
+	simIDs         = 6 // in use at a time
+	simCallsPerID  = 40
+	simCallTimeout = 150 * time.Millisecond // how long a client waits
 	// a session may end so long before its end: as much as a clock's answer takes, see peers.clock
 	simEarly = 40 * time.Millisecond
 	// a session may be returned for so long after its end: a tenth of what is promised
@@ -33,13 +33,13 @@ type clientHistory struct {
 	s      *sim
 	values atomic.Uint64
 
-	mu    sync.Mutex
-	ops   map[int][]lincheck.Op // by id
-	wide  []wideOp
-	slots [simIDs]int    // the ids in use
-	begun map[int]int    // calls
-	seen  map[int]uint64 // the version of a record that somebody heard of last
-	next  int
+	mu     sync.Mutex
+	ops    map[int][]lincheck.Op // by id
+	global []globalOp
+	slots  [simIDs]int    // the ids in use
+	begun  map[int]int    // calls
+	seen   map[int]uint64 // the version of a record that somebody heard of last
+	next   int
 }
 
 func newHistory(s *sim) *clientHistory {
@@ -51,12 +51,12 @@ func newHistory(s *sim) *clientHistory {
 }
 
 // choose gives the id of a slot, a new one when enough was done with the one before.
-func (h *clientHistory) choose(slot int) int {
+func (h *clientHistory) idForSlot(slot int) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	id := h.slots[slot]
 	h.begun[id]++
-	if h.begun[id] >= simIDCalls {
+	if h.begun[id] >= simCallsPerID {
 		h.slots[slot], h.next = h.next, h.next+1
 	}
 	return id
@@ -64,7 +64,7 @@ func (h *clientHistory) choose(slot int) int {
 
 // client makes calls until ctx ends.
 func (h *clientHistory) client(ctx context.Context, number int) {
-	rng, known := rand.New(rand.NewPCG(h.s.seed, uint64(number))), registered{}
+	rng, known := rand.New(rand.NewPCG(h.s.seed, uint64(number))), simClientSession{}
 	for ctx.Err() == nil {
 		slot, what, where, pause := rng.IntN(simIDs), rng.IntN(10), rng.IntN(1<<16), rng.IntN(4)
 		timeout := time.Hour
@@ -91,25 +91,25 @@ func (h *clientHistory) client(ctx context.Context, number int) {
 		case what < 7:
 			o.Kind = wire.OpHave
 		}
-		id := h.choose(slot)
+		id := h.idForSlot(slot)
 		if isRecord(id) {
-			o.Kind, o.Cond = lincheck.RecordKind(what), lincheck.RecordCondition(cond, h.heard(id))
+			o.Kind, o.Cond = lincheck.RecordKind(what), lincheck.RecordCondition(cond, h.latestVersion(id))
 			o.Keep = o.Kind == wire.OpStore && size%3 == 0
 		}
 		switch {
 		case size%2 == 0 && (o.Kind == wire.OpRemove || o.Kind == wire.OpErase):
 			h.doList(p, id, o, 2+size%5)
 		case size%3 == 0 && o.Kind != wire.OpGet && o.Kind != wire.OpHave && o.Kind != wire.OpLoad:
-			h.doOnce(&known, p, id, o, size)
+			h.doWithRetries(&known, p, id, o, size)
 		default:
-			h.do(p, id, o, size, simCall)
+			h.do(p, id, o, size, simCallTimeout)
 		}
 	}
 }
 
 // doList deletes and stores a session or a record in turn, several times, in one call.
 func (h *clientHistory) doList(p *process, id int, o lincheck.Op, n int) {
-	ctx, cancel := context.WithTimeout(context.Background(), simCall)
+	ctx, cancel := context.WithTimeout(context.Background(), simCallTimeout)
 	defer cancel()
 	o.List, o.Call = h.values.Add(1), h.s.now()
 	ops, rs := make([]lincheck.Op, n), make([]*store.Request, n)
@@ -132,28 +132,28 @@ func (h *clientHistory) doList(p *process, id int, o lincheck.Op, n int) {
 	}
 	for i, result := range p.Change(ctx, rs) {
 		ops[i].Version = result.Version
-		h.note(id, ops[i], result.Err)
+		h.record(id, ops[i], result.Err)
 	}
 }
 
 func simKey(id int) []byte { return fmt.Appendf(nil, "session %d", id) }
 
 // do makes a call and notes it.
-func (h *clientHistory) do(p *process, id int, o lincheck.Op, size int, patience time.Duration) (answered bool) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+func (h *clientHistory) do(p *process, id int, o lincheck.Op, size int, timeout time.Duration) (answered bool) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	data := h.data(&o, size)
+	data := h.newValue(&o, size)
 	o.Call = h.s.now()
 	rings := p.addedRings()
-	err := o.Do(ctx, p.asked(size), simKey(id), data)
+	err := o.Do(ctx, p.maybeBatched(size), simKey(id), data)
 	if o.Kind == wire.OpGet && err == wire.NotOK && rings < int(h.s.rings.Load()) {
 		err = wire.Disconnected // says nothing: others may have sealed it with a ring that this node has yet to get
 	}
-	return h.note(id, o, err)
+	return h.record(id, o, err)
 }
 
 // asked is the process as a listener asks it: by some numbers, a request is in a batch between two others.
-func (p *process) asked(number int) store.Records {
+func (p *process) maybeBatched(number int) store.Records {
 	if number%5 >= 2 {
 		return p
 	}
@@ -173,7 +173,7 @@ func (p *process) asked(number int) store.Records {
 }
 
 // data is what a call stores, if it does.
-func (h *clientHistory) data(o *lincheck.Op, size int) []byte {
+func (h *clientHistory) newValue(o *lincheck.Op, size int) []byte {
 	if o.Kind != wire.OpAdd && o.Kind != wire.OpStore {
 		return nil
 	}
@@ -182,17 +182,17 @@ func (h *clientHistory) data(o *lincheck.Op, size int) []byte {
 }
 
 // registered is a client whose writes have identities.
-type registered struct{ client, writes uint64 }
+type simClientSession struct{ client, writes uint64 }
 
-// doOnce is do of a write that is asked for at other nodes again until there is an answer, as dc_client does.
-func (h *clientHistory) doOnce(c *registered, p *process, id int, o lincheck.Op, size int) {
-	data := h.data(&o, size)
+// doWithRetries is do of a write that is asked for at other nodes again until there is an answer, as dc_client does.
+func (h *clientHistory) doWithRetries(c *simClientSession, p *process, id int, o lincheck.Op, size int) {
+	data := h.newValue(&o, size)
 	o.Call = h.s.now()
 	var err error
 	for try := 0; ; try++ {
-		ctx, cancel := context.WithTimeout(context.Background(), simCall)
+		ctx, cancel := context.WithTimeout(context.Background(), simCallTimeout)
 		if c.client == 0 {
-			*c = registered{}
+			*c = simClientSession{}
 			c.client, err = p.Register(ctx)
 		}
 		if err == nil {
@@ -213,13 +213,13 @@ func (h *clientHistory) doOnce(c *registered, p *process, id int, o lincheck.Op,
 	if err == wire.UnknownClient {
 		c.client = 0
 	}
-	h.note(id, o, err)
+	h.record(id, o, err)
 }
 
 // note records what a call has come to.
-func (h *clientHistory) note(id int, o lincheck.Op, err error) (answered bool) {
+func (h *clientHistory) record(id int, o lincheck.Op, err error) (answered bool) {
 	o.Ret = h.s.now()
-	o.Heard(err)
+	o.SetOutcome(err)
 	if o.Kind == wire.OpLoad && o.Timeout != lincheck.Forever && strings.Contains(h.s.kinds, "weeks") {
 		o.Timeout = 0 // what is left is by a clock that may be about to jump
 	}
@@ -239,14 +239,14 @@ func (h *clientHistory) check() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for id := range h.next {
-		ops := h.story(id)
+		ops := h.opsFor(id)
 		what := lincheck.Verdict(ops, h.s.early, h.s.late)
 		if !h.s.results.Verdicts.Count(what) || what == "session lost" && h.s.maxBytes > 0 {
 			continue
 		}
-		h.s.fail(what, "session %d: %s", id, lincheck.Story(ops))
+		h.s.fail(what, "session %d: %s", id, lincheck.FormatHistory(ops))
 	}
-	if o := lincheck.VersionTwice(h.ops); o != nil {
+	if o := lincheck.CheckVersionsUnique(h.ops); o != nil {
 		h.s.fail("version used twice", "%s", o)
 	}
 }

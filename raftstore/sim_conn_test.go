@@ -45,7 +45,7 @@ func (c *simConn) Write(b []byte) (int, error) {
 	}
 	var delay time.Duration
 	r := c.out.link.rule.Load()
-	if r != nil && r.kinds&c.kindOf(b) != 0 && len(b) >= r.least {
+	if r != nil && r.kinds&c.kindOf(b) != 0 && len(b) >= r.minBytes {
 		f := c.port.f
 		f.mu.Lock()
 		delay = r.delay
@@ -60,7 +60,7 @@ func (c *simConn) Write(b []byte) (int, error) {
 			c.peer.reset(syscall.ECONNRESET)
 		}
 		f.mu.Unlock()
-		if !r.retains {
+		if !r.holds {
 			r = nil
 		}
 	} else {
@@ -102,7 +102,7 @@ func (c *simConn) SetReadDeadline(t time.Time) error {
 	c.in.mu.Lock()
 	c.in.deadline = t
 	c.in.mu.Unlock()
-	c.in.nudge()
+	c.in.wakeReader()
 	return nil
 }
 
@@ -132,7 +132,7 @@ type chunk struct {
 
 func newPipe(l *link) *pipe { return &pipe{link: l, wake: make(chan struct{}, 1)} }
 
-func (p *pipe) nudge() {
+func (p *pipe) wakeReader() {
 	select {
 	case p.wake <- struct{}{}:
 	default:
@@ -152,7 +152,7 @@ func (p *pipe) write(b []byte, delay time.Duration, until *rule) error {
 	}
 	p.last = due
 	p.chunks = append(p.chunks, chunk{append([]byte(nil), b...), now, due, until})
-	p.nudge()
+	p.wakeReader()
 	return nil
 }
 
@@ -161,7 +161,7 @@ func (p *pipe) end() {
 	p.mu.Lock()
 	p.ended = true
 	p.mu.Unlock()
-	p.nudge()
+	p.wakeReader()
 }
 
 // fail has nothing more come through.
@@ -172,11 +172,11 @@ func (p *pipe) fail(err error) {
 	}
 	p.chunks = nil
 	p.mu.Unlock()
-	p.nudge()
+	p.wakeReader()
 }
 
-// waitsSince tells whether something has not been taken since then.
-func (p *pipe) waitsSince(t time.Time) bool {
+// hasUnreadSince tells whether something has not been taken since then.
+func (p *pipe) hasUnreadSince(t time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.chunks) > 0 && p.chunks[0].due.Before(t)

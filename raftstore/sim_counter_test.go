@@ -15,7 +15,7 @@ import (
 // before.
 type simCounter struct {
 	mu       sync.Mutex
-	heard    map[uint64]bool
+	seen     map[uint64]bool
 	last     uint64
 	replaced bool // by a backup: the counter may have gone back
 }
@@ -23,7 +23,7 @@ type simCounter struct {
 var counterName = store.Name{DB: 2, Key: "counter"}
 
 // increase has a node increase the counter.
-func (s *sim) increase(ctx context.Context, p *process) error {
+func (s *sim) incrementCounter(ctx context.Context, p *process) error {
 	c := &s.counter
 	c.mu.Lock()
 	before := c.last
@@ -45,10 +45,10 @@ func (s *sim) increase(ctx context.Context, p *process) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.replaced && (c.heard[next] || next <= before) {
-		s.fail("not linearizable", "%s: the counter was %d, and %d again: %v", p.who, before, next, c.heard[next])
+	if !c.replaced && (c.seen[next] || next <= before) {
+		s.fail("not linearizable", "%s: the counter was %d, and %d again: %v", p.who, before, next, c.seen[next])
 	}
-	c.heard[next], c.last = true, max(c.last, next)
+	c.seen[next], c.last = true, max(c.last, next)
 	return nil
 }
 

@@ -16,20 +16,20 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
-var errPower = errors.New("the process is gone")
+var errProcessDead = errors.New("the process is gone")
 
 // A simDisk holds a node's Raft log and votes in memory: what was synced, which outlives the processes that wrote it.
 // It is hung from a file of the log's name in the node's directory. When that file is gone, so is what was on the disk.
 type simDisk struct {
-	mu      sync.Mutex
-	changed *sync.Cond
-	rng     *rand.Rand
-	latency time.Duration // of a write
-	hung    bool
-	bad     bool       // the next write fails
-	full    bool       // as nodes see it, which keep to their reserve
-	logs    []raft.Log // by index; there may be gaps, as behind a snapshot
-	stable  map[string][]byte
+	mu       sync.Mutex
+	changed  *sync.Cond
+	rng      *rand.Rand
+	latency  time.Duration // of a write
+	hung     bool
+	failNext bool       // the next write fails
+	full     bool       // as nodes see it, which keep to their reserve
+	logs     []raft.Log // by index; there may be gaps, as behind a snapshot
+	stable   map[string][]byte
 }
 
 func newSimDisk(seed uint64) *simDisk {
@@ -50,7 +50,7 @@ func (d *simDisk) hang(on bool) {
 func (d *simDisk) fail(on bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.bad = on
+	d.failNext = on
 }
 
 // simReserve is Config.DiskReserve of simulated nodes.
@@ -105,7 +105,7 @@ func (d *simDisk) restore(i diskImage) {
 }
 
 // open gives a process the disk.
-func (d *simDisk) open(life *diskLife, path string) (raftlog.Files, error) {
+func (d *simDisk) open(life *diskHandle, path string) (raftlog.Files, error) {
 	there, err := fsutil.Exists(path)
 	if err != nil {
 		return nil, err
@@ -115,14 +115,14 @@ func (d *simDisk) open(life *diskLife, path string) (raftlog.Files, error) {
 			return nil, err
 		}
 		if !d.format(life) {
-			return nil, errPower
+			return nil, errProcessDead
 		}
 	}
 	return life, nil
 }
 
 // format empties the disk, unless the process that has it is dead: then the disk is the next one's.
-func (d *simDisk) format(life *diskLife) bool {
+func (d *simDisk) format(life *diskHandle) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if !life.dead {
@@ -131,14 +131,14 @@ func (d *simDisk) format(life *diskLife) bool {
 	return !life.dead
 }
 
-// A diskLife is the disk as one process has it. It implements raftlog.Files.
-type diskLife struct {
+// A diskHandle is the disk as one process has it. It implements raftlog.Files.
+type diskHandle struct {
 	d    *simDisk
 	dead bool // guarded by d.mu
 }
 
 // die has everything fail from now on. A write under way may have got to the disk or not, as a whole.
-func (l *diskLife) die() {
+func (l *diskHandle) die() {
 	l.d.mu.Lock()
 	l.dead = true
 	l.d.mu.Unlock()
@@ -146,7 +146,7 @@ func (l *diskLife) die() {
 }
 
 // write carries out a write as a disk does: after a while, or never.
-func (l *diskLife) write(f func()) error {
+func (l *diskHandle) write(f func()) error {
 	d := l.d
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -164,10 +164,10 @@ func (l *diskLife) write(f func()) error {
 		if began && d.rng.IntN(2) == 0 {
 			f()
 		}
-		return errPower
+		return errProcessDead
 	}
-	if d.bad {
-		d.bad = false
+	if d.failNext {
+		d.failNext = false
 		if d.rng.IntN(2) == 0 {
 			f()
 		}
@@ -177,20 +177,20 @@ func (l *diskLife) write(f func()) error {
 	return nil
 }
 
-func (l *diskLife) read(f func() error) error {
+func (l *diskHandle) read(f func() error) error {
 	l.d.mu.Lock()
 	defer l.d.mu.Unlock()
 	if l.dead {
-		return errPower
+		return errProcessDead
 	}
 	return f()
 }
 
 // Close is raftlog.Files'.
-func (l *diskLife) Close() error { return nil }
+func (l *diskHandle) Close() error { return nil }
 
 // at is where the entry with an index is, or would be.
-func (d *simDisk) at(index uint64) (int, bool) {
+func (d *simDisk) search(index uint64) (int, bool) {
 	return slices.BinarySearchFunc(d.logs, index, func(e raft.Log, index uint64) int {
 		return cmp.Compare(e.Index,
 			index)
@@ -198,7 +198,7 @@ func (d *simDisk) at(index uint64) (int, bool) {
 }
 
 // FirstIndex is raftlog.Files'.
-func (l *diskLife) FirstIndex() (index uint64, err error) {
+func (l *diskHandle) FirstIndex() (index uint64, err error) {
 	err = l.read(func() error {
 		if len(l.d.logs) > 0 {
 			index = l.d.logs[0].Index
@@ -209,7 +209,7 @@ func (l *diskLife) FirstIndex() (index uint64, err error) {
 }
 
 // LastIndex is raftlog.Files'.
-func (l *diskLife) LastIndex() (index uint64, err error) {
+func (l *diskHandle) LastIndex() (index uint64, err error) {
 	err = l.read(func() error {
 		if n := len(l.d.logs); n > 0 {
 			index = l.d.logs[n-1].Index
@@ -220,9 +220,9 @@ func (l *diskLife) LastIndex() (index uint64, err error) {
 }
 
 // GetLog is raftlog.Files'.
-func (l *diskLife) GetLog(index uint64, e *raft.Log) error {
+func (l *diskHandle) GetLog(index uint64, e *raft.Log) error {
 	return l.read(func() error {
-		i, ok := l.d.at(index)
+		i, ok := l.d.search(index)
 		if !ok {
 			return raft.ErrLogNotFound
 		}
@@ -233,15 +233,15 @@ func (l *diskLife) GetLog(index uint64, e *raft.Log) error {
 }
 
 // StoreLog is raftlog.Files'.
-func (l *diskLife) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
+func (l *diskHandle) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 
 // StoreLogs is raftlog.Files'.
-func (l *diskLife) StoreLogs(es []*raft.Log) error {
+func (l *diskHandle) StoreLogs(es []*raft.Log) error {
 	return l.write(func() {
 		for _, e := range es {
 			c := *e
 			c.Data, c.Extensions = slices.Clone(e.Data), slices.Clone(e.Extensions)
-			if i, ok := l.d.at(e.Index); ok {
+			if i, ok := l.d.search(e.Index); ok {
 				l.d.logs[i] = c
 			} else {
 				l.d.logs = slices.Insert(l.d.logs, i, c)
@@ -251,21 +251,21 @@ func (l *diskLife) StoreLogs(es []*raft.Log) error {
 }
 
 // DeleteRange is raftlog.Files'.
-func (l *diskLife) DeleteRange(first, last uint64) error {
+func (l *diskHandle) DeleteRange(first, last uint64) error {
 	return l.write(func() {
-		from, _ := l.d.at(first)
-		to, _ := l.d.at(last + 1)
+		from, _ := l.d.search(first)
+		to, _ := l.d.search(last + 1)
 		l.d.logs = slices.Delete(l.d.logs, from, max(from, to))
 	})
 }
 
 // Set is raftlog.Files'.
-func (l *diskLife) Set(key, value []byte) error {
+func (l *diskHandle) Set(key, value []byte) error {
 	return l.write(func() { l.d.stable[string(key)] = slices.Clone(value) })
 }
 
 // Get is raftlog.Files'.
-func (l *diskLife) Get(key []byte) (value []byte, err error) {
+func (l *diskHandle) Get(key []byte) (value []byte, err error) {
 	err = l.read(func() error {
 		value = slices.Clone(l.d.stable[string(key)])
 		return nil

@@ -99,7 +99,7 @@ func (s *sim) plan(kinds []string, maxFaults int) {
 	}
 	if slices.Contains(chosen, "mutual") {
 		chosen = slices.DeleteFunc(chosen, func(k string) bool { return !slices.Contains(withMutual, k) })
-		s.planLone()
+		s.planStandalone()
 	} else {
 		s.planCluster()
 	}
@@ -118,7 +118,7 @@ func (s *sim) plan(kinds []string, maxFaults int) {
 	}
 	slices.Sort(chosen)
 	s.kinds = strings.Join(slices.Compact(slices.Clone(chosen)), " ")
-	s.say("%d nodes, faults of %s", len(s.nodes), s.kinds)
+	s.logf("%d nodes, faults of %s", len(s.nodes), s.kinds)
 	at := 20 * time.Millisecond
 	for range min(3+s.rng.IntN(8), cmp.Or(maxFaults, math.MaxInt)) {
 		kind, rng := chosen[s.rng.IntN(len(chosen))], rand.New(rand.NewPCG(s.rng.Uint64(), 0))
@@ -174,7 +174,7 @@ func (s *sim) planCluster() {
 }
 
 // some is a time in which faults last.
-func (s *sim) some() time.Duration {
+func (s *sim) randomDuration() time.Duration {
 	return time.Duration(10+s.rng.IntN([]int{60, 150, 300}[s.rng.IntN(3)])) * time.Millisecond
 }
 
@@ -213,24 +213,24 @@ func (s *sim) clock() {
 	if s.rng.IntN(2) == 0 {
 		by = -by
 	}
-	s.say("the clock of %s is off by %s", n.name, by)
+	s.logf("the clock of %s is off by %s", n.name, by)
 	n.skew.Store(int64(by))
 }
 
 // weeks has all clocks go on by up to a month, as if all that happens next, or has been under way, came so much later.
 // Whatever has an expiry ends when the leader notices.
 func (s *sim) weeks() {
-	most := 30 * 24
+	maxHours := 30 * 24
 	if s.sealKey != "" { // nodes look once a tick whether an epoch is over, and open what is sealed for the next 8 days
-		most = 18
+		maxHours = 18
 	}
-	by := time.Duration(1+s.rng.IntN(most)) * time.Hour
-	s.say("it is %s later", by)
+	by := time.Duration(1+s.rng.IntN(maxHours)) * time.Hour
+	s.logf("it is %s later", by)
 	o := lincheck.Op{Kind: wire.OpClear, Call: s.now(), Unknown: true, By: "time"}
 	for _, n := range s.nodes {
 		n.skew.Add(int64(by))
 	}
-	s.history.all(func(int) (lincheck.Op, bool) { return o, true })
+	s.history.recordGlobal(func(int) (lincheck.Op, bool) { return o, true })
 }
 
 func (s *sim) killOne(power bool) {
@@ -238,16 +238,16 @@ func (s *sim) killOne(power bool) {
 	if n == nil {
 		return
 	}
-	s.say("kill %s, power off: %v", n.name, power)
+	s.logf("kill %s, power off: %v", n.name, power)
 	n.kill(power)
-	s.later(s.some(), func() { s.say("start %s", n.name); n.restart() })
+	s.later(s.randomDuration(), func() { s.logf("start %s", n.name); n.restart() })
 }
 
 func (s *sim) killAll() {
-	s.say("kill all")
+	s.logf("kill all")
 	for _, n := range s.nodes {
 		n.kill(false)
-		s.later(s.some(), func() { s.say("start %s", n.name); n.restart() })
+		s.later(s.randomDuration(), func() { s.logf("start %s", n.name); n.restart() })
 	}
 }
 
@@ -256,13 +256,13 @@ func (s *sim) stopOne() {
 	if n == nil {
 		return
 	}
-	s.say("stop %s", n.name)
+	s.logf("stop %s", n.name)
 	n.stop()
-	s.later(s.some(), func() { s.say("start %s", n.name); n.restart() })
+	s.later(s.randomDuration(), func() { s.logf("start %s", n.name); n.restart() })
 }
 
 // each changes all links between two groups of nodes, or only those that lead from the first to the second.
-func (s *sim) each(from, to []*simNode, back bool, how func(*link)) {
+func (s *sim) changeLinks(from, to []*simNode, back bool, how func(*link)) {
 	for _, a := range from {
 		for _, b := range to {
 			s.fabric.change(a.name, b.name, how)
@@ -274,7 +274,7 @@ func (s *sim) each(from, to []*simNode, back bool, how func(*link)) {
 }
 
 // parts divides the nodes in two, the one that was picked in the first part.
-func (s *sim) parts() (a, b []*simNode) {
+func (s *sim) randomPartition() (a, b []*simNode) {
 	n := s.pick()
 	alone := s.rng.IntN(2) == 0
 	for _, m := range s.nodes {
@@ -296,81 +296,81 @@ func names(nodes []*simNode) string {
 }
 
 func (s *sim) cutSome() {
-	a, b := s.parts()
-	s.say("cut %s from %s", names(a), names(b))
-	s.each(a, b, true, func(l *link) { l.cut.Store(true) })
-	s.later(s.some(), func() {
-		s.say("%s and %s are connected again", names(a), names(b))
-		s.each(a, b, true, func(l *link) { l.cut.Store(false) })
+	a, b := s.randomPartition()
+	s.logf("cut %s from %s", names(a), names(b))
+	s.changeLinks(a, b, true, func(l *link) { l.cut.Store(true) })
+	s.later(s.randomDuration(), func() {
+		s.logf("%s and %s are connected again", names(a), names(b))
+		s.changeLinks(a, b, true, func(l *link) { l.cut.Store(false) })
 	})
 }
 
 func (s *sim) oneWay(how func(*link, bool)) {
-	a, b := s.parts()
+	a, b := s.randomPartition()
 	if s.rng.IntN(2) == 0 {
 		a, b = b, a
 	}
 	if s.rng.IntN(2) == 0 && len(b) > 0 {
 		b = b[:1]
 	}
-	s.say("nothing from %s to %s", names(a), names(b))
-	s.each(a, b, false, func(l *link) { how(l, true) })
-	s.later(s.some(), func() {
-		s.say("%s reach %s again", names(a), names(b))
-		s.each(a, b, false, func(l *link) { how(l, false) })
+	s.logf("nothing from %s to %s", names(a), names(b))
+	s.changeLinks(a, b, false, func(l *link) { how(l, true) })
+	s.later(s.randomDuration(), func() {
+		s.logf("%s reach %s again", names(a), names(b))
+		s.changeLinks(a, b, false, func(l *link) { how(l, false) })
 	})
 }
 
 // ruled has links follow a rule for a while.
-func (s *sim) ruled(r *rule) {
-	a, b := s.parts()
+func (s *sim) applyRule(r *rule) {
+	a, b := s.randomPartition()
 	if s.rng.IntN(2) == 0 {
 		a, b = b, a
 	}
 	back := s.rng.IntN(2) == 0
-	s.say("%+v from %s to %s, and back: %v", *r, names(a), names(b), back)
-	s.each(a, b, back, func(l *link) { l.rule.Store(r) })
-	s.later(s.some(), func() {
-		s.say("no more delays from %s to %s", names(a), names(b))
-		s.each(a, b, back, func(l *link) { l.rule.CompareAndSwap(r, nil) })
+	s.logf("%+v from %s to %s, and back: %v", *r, names(a), names(b), back)
+	s.changeLinks(a, b, back, func(l *link) { l.rule.Store(r) })
+	s.later(s.randomDuration(), func() {
+		s.logf("no more delays from %s to %s", names(a), names(b))
+		s.changeLinks(a, b, back, func(l *link) { l.rule.CompareAndSwap(r, nil) })
 	})
 }
 
 // delay has some kinds of messages take longer than others, so that these overtake them.
 func (s *sim) delay() {
 	r := &rule{kinds: msgKind(1 + s.rng.IntN(int(msgAll))), delay: time.Duration(s.rng.IntN(40)) * time.Millisecond,
-		jitter: s.some() / 4}
+		jitter: s.randomDuration() / 4}
 	switch s.rng.IntN(4) {
 	case 0:
 		r.kinds = 1 << s.rng.IntN(7)
-		r.delay = s.some()
+		r.delay = s.randomDuration()
 	case 1:
 		r.kinds = 1 << s.rng.IntN(7)
-		r.retains = true
+		r.holds = true
 	case 2:
-		r.kinds, r.least = msgAll, 100+s.rng.IntN(1000)
+		r.kinds, r.minBytes = msgAll, 100+s.rng.IntN(1000)
 	}
-	s.ruled(r)
+	s.applyRule(r)
 }
 
 // drop has messages lost, so that they come again later, and connections break.
 func (s *sim) drop() {
-	s.ruled(&rule{kinds: msgAll, stalls: s.rng.Float64() * 0.3,
+	s.applyRule(&rule{kinds: msgAll, stalls: s.rng.Float64() * 0.3,
 		stall:  time.Duration(5+s.rng.IntN(40)) * time.Millisecond,
 		resets: s.rng.Float64() * 0.1})
 }
 
 // ask has a node do something that takes a while, as an administrator would.
-func (s *sim) ask(n *simNode, f func(context.Context, *process) error, done func(error)) {
+func (s *sim) goAdmin(n *simNode, f func(context.Context, *process) error, done func(error)) {
 	p := n.running()
 	if p == nil {
 		return
 	}
-	s.ending.Go(func() {
+	s.background.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
 		defer cancel()
 		err := f(ctx, p)
-		s.say("%s was asked: %v", p.who, err)
+		s.logf("%s was asked: %v", p.who, err)
 		if done != nil {
 			done(err)
 		}
@@ -380,8 +380,8 @@ func (s *sim) ask(n *simNode, f func(context.Context, *process) error, done func
 // compactOne has a node make its files smaller while it serves.
 func (s *sim) compactOne() {
 	if n := s.pick(); n != nil {
-		s.say("%s is to compact its files", n.name)
-		s.ask(n, func(ctx context.Context, p *process) error {
+		s.logf("%s is to compact its files", n.name)
+		s.goAdmin(n, func(ctx context.Context, p *process) error {
 			_, err := p.Compact(ctx)
 			return err
 		}, nil)
@@ -390,7 +390,7 @@ func (s *sim) compactOne() {
 
 func (s *sim) transferOne() {
 	if n := s.pick(); n != nil {
-		s.say("transfer, asked of %s", n.name)
-		s.ask(n, func(ctx context.Context, p *process) error { return p.Transfer(ctx, "") }, nil)
+		s.logf("transfer, asked of %s", n.name)
+		s.goAdmin(n, func(ctx context.Context, p *process) error { return p.Transfer(ctx, "") }, nil)
 	}
 }

@@ -22,7 +22,7 @@ func (s *sim) members() []*simNode {
 }
 
 // fresh is a machine that is not used, nil if there is none.
-func (s *sim) fresh() *simNode {
+func (s *sim) spareNode() *simNode {
 	for _, n := range s.nodes {
 		if n.gone.Load() && n.unused {
 			return n
@@ -36,7 +36,7 @@ func (p *process) isMe(m raftnode.Member) bool { return m.ID == p.dir.Identity()
 
 // whole tells whether all members are up and vote, by the leader's and by their own word, so that one of them may lose
 // what it has: the others have promised nothing that they do not know.
-func (s *sim) whole() bool {
+func (s *sim) allVoting() bool {
 	l := s.leader()
 	if l == nil {
 		return false
@@ -51,7 +51,7 @@ func (s *sim) whole() bool {
 	}
 	for _, n := range ms {
 		p := n.running()
-		if p == nil || n.risky {
+		if p == nil || n.rolledBack {
 			return false
 		}
 		self := false
@@ -67,16 +67,16 @@ func (s *sim) whole() bool {
 
 // enter has a node with an empty directory join. Those that founded the cluster may all be gone: it is told who is
 // there.
-func (n *simNode) enter() {
+func (n *simNode) join() {
 	n.unused, n.moved = false, true
 	n.gone.Store(false)
 	n.restart()
 }
 
 // old starts a node that was removed with the files that it had then. It may find that out, and end.
-func (n *simNode) old() {
+func (n *simNode) startRemoved() {
 	if n.disk.isHung() { // it would wait for that, and hold up the schedule
-		n.s.later(20*time.Millisecond, n.old)
+		n.s.later(20*time.Millisecond, n.startRemoved)
 		return
 	}
 	if n.running() == nil {
@@ -88,14 +88,14 @@ func (n *simNode) old() {
 
 func (s *sim) wipeOne() {
 	n := s.pick()
-	if n == nil || n.gone.Load() || !s.whole() {
+	if n == nil || n.gone.Load() || !s.allVoting() {
 		return
 	}
-	s.say("wipe %s", n.name)
+	s.logf("wipe %s", n.name)
 	n.kill(s.rng.IntN(2) == 0)
 	n.wipe()
-	s.forgot++
-	s.later(s.some()/4, func() { s.say("start %s", n.name); n.restart() })
+	s.dataLosses++
+	s.later(s.randomDuration()/4, func() { s.logf("start %s", n.name); n.restart() })
 }
 
 // restoreOne puts back an older copy of a follower's files.
@@ -104,12 +104,12 @@ func (s *sim) restoreOne() {
 	if n == nil || n.gone.Load() || n == s.leader() {
 		return
 	}
-	s.say("copy the files of %s", n.name)
+	s.logf("copy the files of %s", n.name)
 	n.kill(false)
 	n.backUp()
 	n.restart()
-	s.later(s.some(), func() {
-		if n.running() == nil || n.gone.Load() || !s.whole() || n == s.leader() {
+	s.later(s.randomDuration(), func() {
+		if n.running() == nil || n.gone.Load() || !s.allVoting() || n == s.leader() {
 			return
 		}
 		l := s.leader()
@@ -117,14 +117,14 @@ func (s *sim) restoreOne() {
 			return
 		}
 		term := l.term()
-		s.say("restore %s from its copy", n.name)
+		s.logf("restore %s from its copy", n.name)
 		n.kill(false)
 		n.restore()
-		s.forgot++
+		s.dataLosses++
 		n.restart()
-		s.until(time.Second, "it is removed", func() bool {
-			n.mind()
-			return n.gone.Load() || !n.risky ||
+		s.waitUntil(time.Second, "it is removed", func() bool {
+			n.handleExit()
+			return n.gone.Load() || !n.rolledBack ||
 				l.term() != term
 		})
 		// Who has been elected meanwhile, as on a busy machine, does not know how far the log of the node reached.
@@ -151,25 +151,25 @@ func (s *sim) removeOne() {
 	if by == nil || by == n || by.gone.Load() {
 		return
 	}
-	s.say("remove %s, asked of %s", n.name, by.name)
+	s.logf("remove %s, asked of %s", n.name, by.name)
 	if s.rng.IntN(2) == 0 {
 		n.kill(false)
 	}
-	n.dismissed = true
-	if err := s.do(by, func(ctx context.Context, p *process) error { return p.RemoveNode(ctx, n.name) }); err != nil {
-		s.later(s.some(), n.restart)
+	n.removalRequested = true
+	if err := s.runAdmin(by, func(ctx context.Context, p *process) error { return p.RemoveNode(ctx, n.name) }); err != nil {
+		s.later(s.randomDuration(), n.restart)
 		return
 	}
 	n.gone.Store(true)
 	if s.rng.IntN(2) == 0 {
-		s.later(s.some(), func() { s.say("start %s, which was removed", n.name); n.old() })
+		s.later(s.randomDuration(), func() { s.logf("start %s, which was removed", n.name); n.startRemoved() })
 	}
 	if s.rng.IntN(3) > 0 {
-		s.later(100*time.Millisecond+s.some(), func() {
-			s.say("%s is to join again", n.name)
+		s.later(100*time.Millisecond+s.randomDuration(), func() {
+			s.logf("%s is to join again", n.name)
 			n.kill(false)
 			n.wipe()
-			n.enter()
+			n.join()
 		})
 	}
 }
@@ -180,31 +180,31 @@ func (s *sim) leaveOne() {
 	if n == nil || n.gone.Load() || len(s.members()) < 3 {
 		return
 	}
-	s.say("%s leaves", n.name)
-	n.dismissed = true
-	if s.do(n, func(ctx context.Context, p *process) error { return p.Leave(ctx, nil) }) != nil {
+	s.logf("%s leaves", n.name)
+	n.removalRequested = true
+	if s.runAdmin(n, func(ctx context.Context, p *process) error { return p.Leave(ctx, nil) }) != nil {
 		return
 	}
 	n.gone.Store(true)
 	n.kill(false)
-	s.later(s.some(), func() {
-		s.say("%s is to join again", n.name)
+	s.later(s.randomDuration(), func() {
+		s.logf("%s is to join again", n.name)
 		n.wipe()
-		n.enter()
+		n.join()
 	})
 }
 
 // joinOne has a new node join.
 func (s *sim) joinOne() {
-	if n := s.fresh(); n != nil {
-		s.say("%s joins", n.name)
-		n.enter()
+	if n := s.spareNode(); n != nil {
+		s.logf("%s joins", n.name)
+		n.join()
 	}
 }
 
 // located tells whether the leader knows where each member is. Then one of them may be where nobody looks for it: it
 // can tell the others.
-func (s *sim) located() bool {
+func (s *sim) addressesKnown() bool {
 	l := s.leader()
 	if l == nil {
 		return false
@@ -231,7 +231,7 @@ func (s *sim) moveOne() {
 	if a == nil || b == nil || a.gone.Load() || b.gone.Load() {
 		return
 	}
-	if a == b && !s.located() {
+	if a == b && !s.addressesKnown() {
 		return
 	}
 	a.kill(false)
@@ -239,15 +239,15 @@ func (s *sim) moveOne() {
 	if a == b {
 		s.moves++
 		a.address = fmt.Sprintf("10.0.1.%d:7000", s.moves)
-		s.say("%s moves to %s", a.name, a.address)
+		s.logf("%s moves to %s", a.name, a.address)
 	} else {
-		s.say("%s and %s take each other's addresses", a.name, b.name)
+		s.logf("%s and %s take each other's addresses", a.name, b.name)
 		b.kill(false)
 		b.moved = true
 		a.address, b.address = b.address, a.address
-		s.later(s.some(), func() { s.say("start %s", b.name); b.restart() })
+		s.later(s.randomDuration(), func() { s.logf("start %s", b.name); b.restart() })
 	}
-	s.later(s.some()/2, func() { s.say("start %s", a.name); a.restart() })
+	s.later(s.randomDuration()/2, func() { s.logf("start %s", a.name); a.restart() })
 }
 
 func (s *sim) hangOne(suspend bool) {
@@ -258,13 +258,13 @@ func (s *sim) hangOne(suspend bool) {
 	if n == nil {
 		return
 	}
-	s.say("the disk of %s hangs, suspended: %v", n.name, suspend)
+	s.logf("the disk of %s hangs, suspended: %v", n.name, suspend)
 	n.disk.hang(true)
 	if suspend {
 		s.fabric.pause(n.name, true)
 	}
-	s.later(s.some()+time.Duration(s.rng.IntN(250))*time.Millisecond, func() {
-		s.say("the disk of %s goes on", n.name)
+	s.later(s.randomDuration()+time.Duration(s.rng.IntN(250))*time.Millisecond, func() {
+		s.logf("the disk of %s goes on", n.name)
 		n.disk.hang(false)
 		if suspend {
 			s.fabric.pause(n.name, false)
@@ -280,12 +280,12 @@ func (s *sim) hangAll() {
 			return
 		}
 	}
-	s.say("all disks hang")
+	s.logf("all disks hang")
 	for _, n := range s.nodes {
 		n.disk.hang(true)
 	}
-	s.later(s.slower*(3*simLate/2+time.Duration(s.rng.IntN(150))*time.Millisecond), func() {
-		s.say("all disks go on")
+	s.later(s.slowdown*(3*simLate/2+time.Duration(s.rng.IntN(150))*time.Millisecond), func() {
+		s.logf("all disks go on")
 		for _, n := range s.nodes {
 			n.disk.hang(false)
 		}
@@ -298,20 +298,20 @@ func (s *sim) failOne() {
 	if n == nil {
 		return
 	}
-	s.say("the disk of %s fails", n.name)
+	s.logf("the disk of %s fails", n.name)
 	n.disk.fail(true)
-	s.later(20*time.Millisecond+s.some(), func() { s.say("start %s", n.name); n.restart() })
+	s.later(20*time.Millisecond+s.randomDuration(), func() { s.logf("start %s", n.name); n.restart() })
 }
 
 // fillSome has some disks be full for a while, long enough for the nodes to notice.
 func (s *sim) fillSome() {
-	a, _ := s.parts()
-	s.say("the disks of %s are full", names(a))
+	a, _ := s.randomPartition()
+	s.logf("the disks of %s are full", names(a))
 	for _, n := range a {
 		n.disk.fill(true)
 	}
-	s.later(s.slower*simTiming(time.Millisecond).replica.Clock+s.some(), func() {
-		s.say("there is room on the disks of %s", names(a))
+	s.later(s.slowdown*simTiming(time.Millisecond).replica.Clock+s.randomDuration(), func() {
+		s.logf("there is room on the disks of %s", names(a))
 		for _, n := range a {
 			n.disk.fill(false)
 		}

@@ -13,9 +13,9 @@ import (
 
 // How long a simulated network is tried: to connect, and to have a connection's data acknowledged.
 const (
-	simDialPatience = 50 * time.Millisecond
-	simLost         = 150 * time.Millisecond
-	simJanitor      = 15 * time.Millisecond
+	simDialTimeout     = 50 * time.Millisecond
+	simAckTimeout      = 150 * time.Millisecond
+	simJanitorInterval = 15 * time.Millisecond
 )
 
 // A fabric is the network between the machines of a simulation. Connections are streams, as those of TCP are: what is
@@ -44,33 +44,33 @@ func (l *link) blocked() bool { return l.cut.Load() || l.held.Load() }
 
 // A rule is what a link does to some kinds of messages.
 type rule struct {
-	kinds   msgKind
-	least   int           // bytes of a message that are concerned
-	delay   time.Duration // for each
-	jitter  time.Duration // at most, on top
-	stalls  float64       // share that is lost, and sent again after stall
-	stall   time.Duration
-	resets  float64 // share that breaks the connection
-	retains bool    // it is none: kept until the rule is gone
+	kinds    msgKind
+	minBytes int           // bytes of a message that are concerned
+	delay    time.Duration // for each
+	jitter   time.Duration // at most, on top
+	stalls   float64       // share that is lost, and sent again after stall
+	stall    time.Duration
+	resets   float64 // share that breaks the connection
+	holds    bool    // it is none: kept until the rule is gone
 }
 
 // A msgKind is what a message is, as a bit.
 type msgKind int
 
 const (
-	msgBeat     msgKind = 1 << iota // an AppendEntries with nothing in it
-	msgEntries                      // one with entries
-	msgVote                         // a vote or pre-vote is asked for
-	msgSnapshot                     // the beginning of one, and its bytes
-	msgNow                          // TimeoutNow
-	msgAnswer                       // to any of those
-	msgPeer                         // peer requests, and their answers
+	msgHeartbeat  msgKind = 1 << iota // an AppendEntries with nothing in it
+	msgEntries                        // one with entries
+	msgVote                           // a vote or pre-vote is asked for
+	msgSnapshot                       // the beginning of one, and its bytes
+	msgTimeoutNow                     // TimeoutNow
+	msgResponse                       // to any of those
+	msgPeer                           // peer requests, and their answers
 
 	msgAll = 1<<iota - 1
 )
 
-// beatSize is more than an AppendEntries takes that has no entries.
-const beatSize = 190
+// maxHeartbeatBytes is more than an AppendEntries takes that has no entries.
+const maxHeartbeatBytes = 190
 
 // kindOf tells what a write on a connection is: Raft's transport flushes once for a message.
 func (c *simConn) kindOf(b []byte) msgKind {
@@ -78,18 +78,18 @@ func (c *simConn) kindOf(b []byte) msgKind {
 	case c.shared.first.Load() != 'R':
 		return msgPeer
 	case !c.dialed:
-		return msgAnswer
+		return msgResponse
 	}
 	switch b[0] {
 	case 0:
-		if len(b) < beatSize {
-			return msgBeat
+		if len(b) < maxHeartbeatBytes {
+			return msgHeartbeat
 		}
 		return msgEntries
 	case 1, 4:
 		return msgVote
 	case 3:
-		return msgNow
+		return msgTimeoutNow
 	}
 	return msgSnapshot
 }
@@ -131,7 +131,7 @@ func (f *fabric) change(from, to string, how func(*link)) {
 	for c := range f.conns {
 		switch {
 		case c.in.link == l:
-			c.in.nudge()
+			c.in.wakeReader()
 			if l.refuse.Load() { // a firewall that rejects has the connections that are open reset
 				c.reset(syscall.ECONNRESET)
 			}
@@ -148,13 +148,13 @@ func (f *fabric) pause(machine string, on bool) {
 		l.held.Store(ends[0] != ends[1] && (f.paused[ends[0]] || f.paused[ends[1]]))
 	}
 	for c := range f.conns {
-		c.in.nudge()
+		c.in.wakeReader()
 	}
 }
 
 // janitor breaks connections whose data have not been acknowledged for long.
 func (f *fabric) janitor() {
-	t := time.NewTicker(simJanitor)
+	t := time.NewTicker(simJanitorInterval)
 	defer t.Stop()
 	for {
 		select {
@@ -163,7 +163,7 @@ func (f *fabric) janitor() {
 		case now := <-t.C:
 			f.mu.Lock()
 			for c := range f.conns {
-				if (c.in.link.cut.Load() || c.silent) && c.in.waitsSince(now.Add(-simLost)) {
+				if (c.in.link.cut.Load() || c.silent) && c.in.hasUnreadSince(now.Add(-simAckTimeout)) {
 					c.reset(syscall.ETIMEDOUT)
 					c.peer.reset(syscall.ETIMEDOUT)
 				}
@@ -209,7 +209,7 @@ func (p *port) Dial(ctx context.Context, address string) (net.Conn, error) {
 	if !lost {
 		return c, err
 	}
-	t := time.NewTimer(simDialPatience)
+	t := time.NewTimer(simDialTimeout)
 	defer t.Stop()
 	select {
 	case <-ctx.Done():
@@ -328,7 +328,7 @@ func (simAddr) Network() string  { return "tcp" }
 func (a simAddr) String() string { return string(a) }
 
 // power gives a machine its power back.
-func (f *fabric) power(machine string) {
+func (f *fabric) powerOn(machine string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.off[machine] = false

@@ -27,9 +27,9 @@ import (
 // as much, or more.
 const simHeartbeat = 40 * time.Millisecond
 
-// simBusy is the largest factor by which a simulation on the real clock slows down on a busy machine. Nodes that get no
+// simMaxSlowdown is the largest factor by which a simulation on the real clock slows down on a busy machine. Nodes that get no
 // CPU time for a whole heartbeat elect one leader after the other.
-const simBusy = 5
+const simMaxSlowdown = 5
 
 func simTiming(ms time.Duration) timing {
 	return timing{
@@ -81,13 +81,13 @@ type simNode struct {
 	mu  sync.Mutex
 	run *process // nil: it is down
 
-	gone   atomic.Bool  // it is not a member, or not any more, and not expected to answer
-	unused bool         // it never was
-	skew   atomic.Int64 // of its wall clock
-	moved  bool         // Cluster is no use to it: it has another address, or joins
-	risky  bool         // its files are older than what it has promised: it may be refused
+	gone       atomic.Bool  // it is not a member, or not any more, and not expected to answer
+	unused     bool         // it never was
+	skew       atomic.Int64 // of its wall clock
+	moved      bool         // Cluster is no use to it: it has another address, or joins
+	rolledBack bool         // its files are older than what it has promised: it may be refused
 	// dismissed is set when a removal of this node was asked for, until it has an empty directory.
-	dismissed bool
+	removalRequested bool
 	// outsider is the machine's name if the node is not one of sim.nodes. It has no clients, and the watch ignores it.
 	outsider string
 }
@@ -98,7 +98,7 @@ type process struct {
 	engine   *keyspace.Engine
 	who      string
 	port     *port
-	life     *diskLife
+	disk     *diskHandle
 	mu       sync.Mutex
 	machines []*state.Machine
 
@@ -124,10 +124,10 @@ func (n *simNode) start() error {
 	if n.running() != nil {
 		return nil
 	}
-	n.s.lives++
-	p := &process{who: fmt.Sprintf("%s.%d", n.machine(), n.s.lives), port: n.s.fabric.port(n.machine()),
-		life: &diskLife{d: n.disk}}
-	n.s.fabric.power(n.machine())
+	n.s.starts++
+	p := &process{who: fmt.Sprintf("%s.%d", n.machine(), n.s.starts), port: n.s.fabric.port(n.machine()),
+		disk: &diskHandle{d: n.disk}}
+	n.s.fabric.powerOn(n.machine())
 	replicas := 0
 	watches := map[*state.Machine]*nodeWatch{}
 	cfg := Config{
@@ -137,13 +137,13 @@ func (n *simNode) start() error {
 		Network:     p.port,
 		Seal:        n.sealKey,
 		Logger:      n.s.logger(p.who),
-		Heartbeat:   simHeartbeat * n.s.slower,
-		DiskTimeout: 400 * time.Millisecond * n.s.slower,
+		Heartbeat:   simHeartbeat * n.s.slowdown,
+		DiskTimeout: 400 * time.Millisecond * n.s.slowdown,
 		DiskReserve: simReserve,
 		BatchBytes:  1 << 10,
 		LogBytes:    n.s.logBytes,
 		MaxBytes:    n.s.maxBytes, minMaxBytes: 1,
-		timing:    simTiming(time.Millisecond * n.s.slower),
+		timing:    simTiming(time.Millisecond * n.s.slowdown),
 		wallClock: func() time.Time { return time.Now().Add(time.Duration(n.skew.Load())) },
 	}
 	switch {
@@ -158,7 +158,7 @@ func (n *simNode) start() error {
 	}
 	cfg.hooks = replica.Hooks{
 		Space:    n.disk.space,
-		LogFiles: func(path string, _ raftlog.Options) (raftlog.Files, error) { return n.disk.open(p.life, path) },
+		LogFiles: func(path string, _ raftlog.Options) (raftlog.Files, error) { return n.disk.open(p.disk, path) },
 		Machine: func(m *state.Machine) (raftnode.Machine, func(uint64)) {
 			p.mu.Lock()
 			defer p.mu.Unlock()
@@ -174,7 +174,7 @@ func (n *simNode) start() error {
 		Started: func(m *state.Machine, r *raftnode.Node) {
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			watches[m].follow(r)
+			watches[m].setRaft(r)
 		},
 	}
 	st, err := Open(cfg)
@@ -203,7 +203,7 @@ func (n *simNode) kill(power bool) {
 		return
 	}
 	p.port.die(power)
-	p.life.die()
+	p.disk.die()
 	p.mu.Lock()
 	machines := p.machines
 	p.mu.Unlock()
@@ -216,8 +216,8 @@ func (n *simNode) kill(power bool) {
 		n.s.fail("simulation", "kill %s: %v", p.who, err)
 	}
 	p.dir.Close()
-	n.s.ending.Go(p.stopServing)
-	n.s.ending.Go(func() { p.Close() })
+	n.s.background.Go(p.stopServing)
+	n.s.background.Go(func() { p.Close() })
 }
 
 // stop ends the node's process politely, unless that would wait for a disk that hangs.
@@ -241,7 +241,7 @@ func (n *simNode) stop() {
 // told who is there.
 func (n *simNode) wipe() {
 	os.RemoveAll(n.dir())
-	n.dismissed = false
+	n.removalRequested = false
 	for _, m := range n.s.nodes {
 		n.moved = n.moved || m.moved || m.gone.Load() && !m.unused
 	}
@@ -274,7 +274,7 @@ func (n *simNode) restore() {
 		n.s.fail("simulation", "restore %s: %v", n.name, err)
 	}
 	n.disk.restore(b.image)
-	n.risky = true
+	n.rolledBack = true
 }
 
 func copyDir(from, to string) error {
@@ -295,7 +295,7 @@ func copyDir(from, to string) error {
 }
 
 // mind sees to a process that has ended by itself: a node that was removed is gone, any other is to be started again.
-func (n *simNode) mind() {
+func (n *simNode) handleExit() {
 	p := n.running()
 	if p == nil {
 		return
@@ -308,10 +308,10 @@ func (n *simNode) mind() {
 		n.kill(false)
 	case errors.Is(err, ErrDisk):
 		n.kill(false)
-	case n.risky:
+	case n.rolledBack:
 		n.kill(false)
 		n.wipe()
-		n.risky = false
+		n.rolledBack = false
 		n.restart()
 	default:
 		n.s.fail("ended", "%s: %v", p.who, err)
@@ -322,7 +322,7 @@ func (n *simNode) mind() {
 // removed takes note that a node has ended since it is no member any more. A schedule must have had it removed, or have
 // made it forget what it had promised.
 func (n *simNode) removed(err error) {
-	if !n.dismissed && !n.risky {
+	if !n.removalRequested && !n.rolledBack {
 		n.s.fail("removed", "%s: %v", n.name, err)
 	}
 	n.gone.Store(true)
@@ -343,9 +343,9 @@ func (n *simNode) restart() {
 	case err == nil:
 	case errors.Is(err, ErrRemoved), errors.Is(err, ErrLeft):
 		n.removed(err)
-	case n.risky && errors.Is(err, ErrForeign):
+	case n.rolledBack && errors.Is(err, ErrForeign):
 		n.wipe()
-		n.risky = false
+		n.rolledBack = false
 		n.restart()
 	case errors.Is(err, ErrDisk), // it failed just now
 		strings.Contains(err.Error(), "in use by another process"): // which was killed while it opened its files
@@ -369,7 +369,7 @@ func (s *sim) leader() *simNode {
 }
 
 // answers makes sure that a node answers.
-func (n *simNode) answers(ctx context.Context) error {
+func (n *simNode) probe(ctx context.Context) error {
 	p := n.running()
 	if p == nil {
 		return errors.New("it is down")

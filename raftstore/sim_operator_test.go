@@ -25,7 +25,7 @@ func (s *sim) newOutsider(name string) *simNode {
 // startOutsider starts an outsider, which may have been killed while it opened its files.
 func (s *sim) startOutsider(n *simNode) {
 	var err error
-	s.until(s.patience, "it starts", func() bool { err = n.start(); return !errors.Is(err, ErrInUse) })
+	s.waitUntil(s.recoveryTimeout, "it starts", func() bool { err = n.start(); return !errors.Is(err, ErrInUse) })
 	if err != nil {
 		s.fail("start", "%v", err)
 	}
@@ -34,7 +34,7 @@ func (s *sim) startOutsider(n *simNode) {
 // await is until for a condition that must come true, unless the machine is too busy.
 func (s *sim) await(rule string, problem func() error) {
 	var err error
-	if !s.until(2*s.patience, rule, func() bool { err = problem(); return err == nil }) && !s.pulse.starves(s.slower) {
+	if !s.waitUntil(2*s.recoveryTimeout, rule, func() bool { err = problem(); return err == nil }) && !s.pulse.overloaded(s.slowdown) {
 		s.fail(rule, "%v", err)
 	}
 }
@@ -45,8 +45,8 @@ func (s *sim) runCopies() {
 	if s.faults["copies"] > 1 || s.sealKey != "" {
 		return
 	}
-	s.mend()
-	if !s.whole() || !s.located() {
+	s.healAll()
+	if !s.allVoting() || !s.addressesKnown() {
 		return
 	}
 	originals := s.members()
@@ -67,7 +67,7 @@ func (s *sim) runCopies() {
 			copies = append(copies, c)
 		}
 	}
-	if !s.settle("after the copying") || !s.until(s.patience, "all vote", s.whole) {
+	if !s.settle("after the copying") || !s.waitUntil(s.recoveryTimeout, "all vote", s.allVoting) {
 		return
 	}
 	firewall := func(closed bool) {
@@ -78,7 +78,7 @@ func (s *sim) runCopies() {
 		}
 	}
 	isolated := simMayMove && s.rng.IntN(2) == 0
-	s.say("start copies of %s, behind a firewall: %v", names(copies), isolated)
+	s.logf("start copies of %s, behind a firewall: %v", names(copies), isolated)
 	firewall(isolated)
 	for _, c := range copies {
 		c.cluster = list
@@ -86,11 +86,11 @@ func (s *sim) runCopies() {
 		defer c.kill(false)
 	}
 	if isolated {
-		time.Sleep(2 * s.some())
+		time.Sleep(2 * s.randomDuration())
 		firewall(false)
 	}
 	if isolated && count > len(originals)/2 { // they may have forgotten the originals' addresses
-		time.Sleep(2 * simTiming(time.Millisecond*s.slower).cluster.Leaderless)
+		time.Sleep(2 * simTiming(time.Millisecond*s.slowdown).cluster.Leaderless)
 	} else {
 		s.await("copy runs", func() error {
 			for _, c := range copies {
@@ -102,7 +102,7 @@ func (s *sim) runCopies() {
 		})
 	}
 	s.await("harmed by a copy", func() error {
-		if !s.whole() || !s.located() {
+		if !s.allVoting() || !s.addressesKnown() {
 			return errors.New(s.describe())
 		}
 		return nil
@@ -124,7 +124,7 @@ func (s *sim) grow() {
 	var written [][]byte
 	write := func(n *simNode) {
 		id := fmt.Appendf(nil, "session %d", s.rng.Uint64())
-		if s.do(n, func(ctx context.Context, p *process) error { return p.Add(ctx, id, id, time.Hour) }) == nil {
+		if s.runAdmin(n, func(ctx context.Context, p *process) error { return p.Add(ctx, id, id, time.Hour) }) == nil {
 			written = append(written, id)
 		}
 	}
@@ -141,21 +141,21 @@ func (s *sim) grow() {
 	}
 	for _, i := range s.rng.Perm(len(nodes)) {
 		n := nodes[i]
-		s.say("start %s with the list", n.machine())
+		s.logf("start %s with the list", n.machine())
 		n.stop()
 		n.address, n.cluster = list[i].Address, list
 		s.startOutsider(n)
-		time.Sleep(time.Duration(s.rng.IntN(3)) * s.slower * simTiming(time.Millisecond).cluster.BootstrapTimeout)
+		time.Sleep(time.Duration(s.rng.IntN(3)) * s.slowdown * simTiming(time.Millisecond).cluster.BootstrapTimeout)
 		if s.rng.IntN(4) == 0 {
 			write(n)
 		}
 	}
 	for range s.rng.IntN(4) {
-		time.Sleep(s.some() / 2)
+		time.Sleep(s.randomDuration() / 2)
 		if n := nodes[s.rng.IntN(len(nodes))]; s.rng.IntN(2) == 0 {
 			write(n)
 		} else {
-			s.say("kill %s", n.machine())
+			s.logf("kill %s", n.machine())
 			n.kill(false)
 			s.startOutsider(n)
 		}
@@ -185,7 +185,7 @@ func (s *sim) grown(nodes []*simNode, written [][]byte) error {
 	}
 	for _, id := range written {
 		has := func(n *simNode) bool {
-			return s.do(n, func(ctx context.Context, p *process) error { return p.Have(ctx, id) }) == nil
+			return s.runAdmin(n, func(ctx context.Context, p *process) error { return p.Have(ctx, id) }) == nil
 		}
 		if !slices.ContainsFunc(nodes, has) {
 			return fmt.Errorf("%s is lost: %s", id, strings.Join(states, "; "))

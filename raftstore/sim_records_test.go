@@ -4,7 +4,7 @@ package raftstore
 func isRecord(id int) bool { return id%2 == 1 }
 
 // heard is the version of a record that somebody heard of last.
-func (h *clientHistory) heard(id int) uint64 {
+func (h *clientHistory) latestVersion(id int) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.seen[id]

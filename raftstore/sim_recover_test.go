@@ -10,7 +10,7 @@ import (
 
 // moveAll starts all members at new addresses at once, with a new list of the cluster, the same on all.
 func (s *sim) moveAll() {
-	s.say("all move")
+	s.logf("all move")
 	var list []Node
 	for _, n := range s.members() {
 		n.kill(false)
@@ -20,19 +20,19 @@ func (s *sim) moveAll() {
 	}
 	for _, n := range s.members() {
 		n.cluster, n.moved = list, false
-		s.later(s.some()/2, func() { s.say("start %s at %s", n.name, n.address); n.restart() })
+		s.later(s.randomDuration()/2, func() { s.logf("start %s at %s", n.name, n.address); n.restart() })
 	}
 }
 
-// killFounders kills nodes while they found their cluster, and starts them again.
-func (s *sim) killFounders() {
+// killDuringBootstrap kills nodes while they found their cluster, and starts them again.
+func (s *sim) killDuringBootstrap() {
 	for _, n := range s.members() {
 		n.restart()
 	}
 	for range 1 + s.rng.IntN(6) {
 		time.Sleep(time.Duration(s.rng.IntN(20)) * time.Millisecond)
 		if n := s.pick(); n != nil {
-			s.say("kill %s, which founds the cluster", n.name)
+			s.logf("kill %s, which founds the cluster", n.name)
 			n.kill(s.rng.IntN(2) == 0)
 			n.restart()
 		}
@@ -42,13 +42,13 @@ func (s *sim) killFounders() {
 // recoverSome has all nodes die, and most lose their directories. The cluster goes on with the one that has the longest
 // log, which has all that was acknowledged, and perhaps a second one; the others join.
 func (s *sim) recoverSome() {
-	if !s.whole() {
+	if !s.allVoting() {
 		return
 	}
 	ms := s.members()
-	s.mend() // otherwise nobody would before the survivors have a leader
+	s.healAll() // otherwise nobody would before the survivors have a leader
 	var best *simNode
-	var most Recovery
+	var bestLog Recovery
 	for _, n := range ms {
 		n.kill(s.rng.IntN(2) == 0)
 	}
@@ -58,8 +58,8 @@ func (s *sim) recoverSome() {
 			s.fail("recover", "look at %s: %v", n.name, err)
 			return
 		}
-		if best == nil || r.LastTerm > most.LastTerm || r.LastTerm == most.LastTerm && r.LastIndex > most.LastIndex {
-			best, most = n, r
+		if best == nil || r.LastTerm > bestLog.LastTerm || r.LastTerm == bestLog.LastTerm && r.LastIndex > bestLog.LastIndex {
+			best, bestLog = n, r
 		}
 	}
 	survivors, members := []*simNode{best}, []Node(nil)
@@ -67,8 +67,8 @@ func (s *sim) recoverSome() {
 		survivors = append(survivors, other)
 		members = []Node{{best.name, best.address}, {other.name, other.address}}
 	}
-	s.say("the cluster goes on with %s, from entry %d of term %d", names(survivors), most.LastIndex, most.LastTerm)
-	s.forgot++
+	s.logf("the cluster goes on with %s, from entry %d of term %d", names(survivors), bestLog.LastIndex, bestLog.LastTerm)
+	s.dataLosses++
 	s.watch.recovered()
 	for _, n := range survivors {
 		if _, err := n.recover(members, true); err != nil {
@@ -80,18 +80,18 @@ func (s *sim) recoverSome() {
 		n.restart()
 	}
 	// Before there is a leader, a majority of empty nodes might found a cluster of their own.
-	s.until(s.patience, "the survivors have a leader", func() bool { return s.leader() != nil })
+	s.waitUntil(s.recoveryTimeout, "the survivors have a leader", func() bool { return s.leader() != nil })
 	for _, n := range ms {
 		if n.running() == nil {
 			n.wipe()
-			s.later(time.Duration(s.rng.IntN(30))*time.Millisecond, func() { s.say("start %s", n.name); n.restart() })
+			s.later(time.Duration(s.rng.IntN(30))*time.Millisecond, func() { s.logf("start %s", n.name); n.restart() })
 		}
 	}
 }
 
 // recover is Recover on the node's simulated disk.
 func (n *simNode) recover(members []Node, do bool) (Recovery, error) {
-	life := &diskLife{d: n.disk}
+	life := &diskHandle{d: n.disk}
 	defer life.die()
 	return recoverDir(context.Background(), n.dir(), members, do, func(path string, _ raftlog.Options) (raftlog.Files,
 		error) {

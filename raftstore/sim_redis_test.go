@@ -39,14 +39,14 @@ func (s *sim) planWorkloads(names []string) {
 	deletes := slices.ContainsFunc(strings.Fields(s.kinds), func(k string) bool {
 		return slices.Contains(deletingFaults, k)
 	})
-	if s.quiet || s.maxBytes > 0 || deletes || isRollback(s.kinds) {
+	if s.noClients || s.maxBytes > 0 || deletes || isRollback(s.kinds) {
 		return
 	}
 	order := rand.New(rand.NewPCG(s.seed, 'w')).Perm(len(names))
 	for _, i := range order[:min(simWorkloads, len(order))] {
 		s.workloads = append(s.workloads, names[i])
 	}
-	s.say("Redis workloads: %v", s.workloads)
+	s.logf("Redis workloads: %v", s.workloads)
 }
 
 // A frontEnd is a server of one protocol.
@@ -57,12 +57,12 @@ type frontEnd interface {
 
 // serveClients serves st on a machine, with the Redis protocol and distcache's own, until stop is called.
 func (s *sim) serveClients(at *port, st store.Records) (stop func()) {
-	limits, log := wireserver.Limits{RequestTimeout: s.slower * simRequestTimeout}, s.logger(at.machine)
+	limits, log := wireserver.Limits{RequestTimeout: s.slowdown * simRequestTimeout}, s.logger(at.machine)
 	redis := orPanic(resp.New(resp.Config{Store: st, Logger: log, Limits: limits, AllowFlush: true}))
 	own := orPanic(wireserver.New(wireserver.Config{Store: st, Logger: log, Limits: limits, AllowClear: true}))
 	for port, f := range map[string]frontEnd{simRedisPort: redis, simOwnPort: own} {
 		l := orPanic(at.Listen(at.machine + port))
-		s.ending.Go(func() { _ = f.Serve(l) })
+		s.background.Go(func() { _ = f.Serve(l) })
 	}
 	return func() {
 		redis.Close()
@@ -90,7 +90,7 @@ func (p *port) dialer(address string) func(context.Context) (net.Conn, error) {
 
 // startProxy starts the proxy on machine simProxies[i].
 func (s *sim) startProxy(i int) (stop func()) {
-	at, timeout := s.fabric.port(simProxies[i]), s.slower*simRequestTimeout
+	at, timeout := s.fabric.port(simProxies[i]), s.slowdown*simRequestTimeout
 	cfg := proxy.Config{KeepOrder: i > 0, Timeout: timeout, Retry: timeout / 20, Logger: s.logger(at.machine)}
 	for _, n := range s.nodes {
 		cfg.Servers = append(cfg.Servers, proxy.Server{Name: n.name, Dial: at.dialer(n.name + simOwnPort)})
@@ -114,8 +114,8 @@ func (s *sim) startRedis() (finish func(recovered bool)) {
 		return func(bool) {}
 	}
 	began := s.now()
-	if !s.until(s.patience, "all nodes know the level", s.atOwnLevel) {
-		if s.starved = s.pulse.starves(s.slower); !s.starved {
+	if !s.waitUntil(s.recoveryTimeout, "all nodes know the level", s.atOwnLevel) {
+		if s.starved = s.pulse.overloaded(s.slowdown); !s.starved {
 			s.fail(workload.OldLevel, "a new cluster has not reached this build's level%s", s.describe())
 		}
 		return func(bool) {}
@@ -123,7 +123,7 @@ func (s *sim) startRedis() (finish func(recovered bool)) {
 	for i := range s.queue { // the faults are for the clients, so they wait too
 		s.queue[i].at += s.now() - began
 	}
-	cfg := workload.Config{Seed: s.seed, Timeout: 2 * s.slower * simRequestTimeout, Pause: s.slower * simRedisPause,
+	cfg := workload.Config{Seed: s.seed, Timeout: 2 * s.slowdown * simRequestTimeout, Pause: s.slowdown * simRedisPause,
 		Results: s.results, Fail: s.fail}
 	clients := s.fabric.port("clients")
 	endpoint := func(machine string) workload.Endpoint {
@@ -165,7 +165,7 @@ func (s *sim) atOwnLevel() bool {
 // resend loses the responses to the proxies while the disks fill up, and then resets the proxies' connections. The
 // proxies resend writes that have been applied to nodes that now refuse new writes.
 func (s *sim) resend() {
-	s.say("responses to the proxies are lost, and all disks fill up")
+	s.logf("responses to the proxies are lost, and all disks fill up")
 	toProxies := func(how func(*link)) {
 		for _, n := range s.nodes {
 			for _, machine := range simProxies {
@@ -178,9 +178,9 @@ func (s *sim) resend() {
 			n.disk.fill(on)
 		}
 	}
-	noticed := s.slower * simTiming(time.Millisecond).replica.Clock * 3 / 2
+	noticed := s.slowdown * simTiming(time.Millisecond).replica.Clock * 3 / 2
 	toProxies(func(l *link) { l.held.Store(true) })
-	time.Sleep(s.slower * 5 * simRedisPause)
+	time.Sleep(s.slowdown * 5 * simRedisPause)
 	fill(true)
 	time.Sleep(noticed)
 	toProxies(func(l *link) { l.refuse.Store(true) }) // resets the open connections

@@ -30,11 +30,11 @@ func (s *sim) rollBack(count int) {
 		victims = members[:count]
 	}
 	for _, n := range victims {
-		s.say("take a disk snapshot of %s", n.name)
+		s.logf("take a disk snapshot of %s", n.name)
 		n.kill(false)
 		n.backUp()
 		n.restart()
-		time.Sleep(s.some())
+		time.Sleep(s.randomDuration())
 	}
 	down := victims
 	if s.rng.IntN(2) == 0 {
@@ -43,15 +43,15 @@ func (s *sim) rollBack(count int) {
 	for _, n := range down {
 		n.kill(false)
 	}
-	s.say("roll back %s", names(victims))
+	s.logf("roll back %s", names(victims))
 	for _, n := range victims {
 		n.restore()
 	}
 	for _, n := range members {
-		n.risky = true // any member may now differ from the majority; it is wiped when it stops
+		n.rolledBack = true // any member may now differ from the majority; it is wiped when it stops
 	}
 	for _, n := range down {
-		s.later(2*s.some(), func() { s.say("start %s", n.name); n.restart() })
+		s.later(2*s.randomDuration(), func() { s.logf("start %s", n.name); n.restart() })
 	}
 	s.later(600*time.Millisecond, func() {})
 }
@@ -67,8 +67,8 @@ func (s *sim) checkDivergence() {
 		return
 	}
 	var err error
-	if !s.until(s.patience, "the members agree", func() bool { err = s.silentDivergence(); return err == nil }) &&
-		!s.pulse.starves(s.slower) {
+	if !s.waitUntil(s.recoveryTimeout, "the members agree", func() bool { err = s.silentDivergence(); return err == nil }) &&
+		!s.pulse.overloaded(s.slowdown) {
 		s.fail("diverged silently", "%v%s", err, s.describe())
 	}
 }
@@ -80,7 +80,7 @@ func (s *sim) silentDivergence() error {
 	var config []raftnode.Member
 	reported := false
 	for _, n := range s.members() {
-		n.mind()
+		n.handleExit()
 		p := n.running()
 		if p == nil {
 			continue

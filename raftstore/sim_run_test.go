@@ -21,38 +21,38 @@ import (
 
 // A sim is one schedule being carried out.
 type sim struct {
-	seed     uint64
-	dir      string
-	verbose  bool
-	began    time.Time
-	rng      *rand.Rand // for the driver's goroutine
-	fabric   *fabric
-	watch    *watch
-	history  *clientHistory
-	results  *workload.Results // shared by all schedules of a run
-	accounts lincheck.Accounts
-	counter  simCounter
-	nodes    []*simNode
-	lives    int
-	logBytes int64
-	maxBytes int64        // of sessions and records; 0: no limit
-	sealKey  string       // the file with all rings; empty: data are not sealed
-	rings    atomic.Int32 // that were added to that file
-	forgot   int          // how often a node has lost what it promised
-	moves    int          // to new addresses
-	quiet    bool         // without clients
-	void     bool         // what was done is more than the store promises to stand
-	starved  bool         // the machine was too busy for the nodes to find together
-	pulse    *pulse
-	slower   time.Duration // how many times as long everything takes
-	patience time.Duration // until all answer, when nothing is wrong any more
-	early    time.Duration // so long before its end a session may be gone
-	late     time.Duration // for so long after its end a session may be returned
-	kinds    string        // of its faults
-	queue    []action
-	faults   map[string]int
-	ending   sync.WaitGroup // of what was killed, and what others were asked for
-	changing sync.WaitGroup // of what was asked for that concerns all ids
+	seed            uint64
+	dir             string
+	verbose         bool
+	began           time.Time
+	rng             *rand.Rand // for the driver's goroutine
+	fabric          *fabric
+	watch           *watch
+	history         *clientHistory
+	results         *workload.Results // shared by all schedules of a run
+	accounts        lincheck.Accounts
+	counter         simCounter
+	nodes           []*simNode
+	starts          int
+	logBytes        int64
+	maxBytes        int64        // of sessions and records; 0: no limit
+	sealKey         string       // the file with all rings; empty: data are not sealed
+	rings           atomic.Int32 // that were added to that file
+	dataLosses      int          // how often a node has lost what it promised
+	moves           int          // to new addresses
+	noClients       bool         // without clients
+	void            bool         // what was done is more than the store promises to stand
+	starved         bool         // the machine was too busy for the nodes to find together
+	pulse           *pulse
+	slowdown        time.Duration // how many times as long everything takes
+	recoveryTimeout time.Duration // until all answer, when nothing is wrong any more
+	early           time.Duration // so long before its end a session may be gone
+	late            time.Duration // for so long after its end a session may be returned
+	kinds           string        // of its faults
+	queue           []action
+	faults          map[string]int
+	background      sync.WaitGroup // of what was killed, and what others were asked for
+	globalOps       sync.WaitGroup // of what was asked for that concerns all ids
 
 	workloads []string // of the Redis clients
 
@@ -92,7 +92,7 @@ func (s *sim) fail(what, format string, args ...any) {
 	s.fails = append(s.fails, what+": "+text)
 }
 
-func (s *sim) say(format string, args ...any) {
+func (s *sim) logf(format string, args ...any) {
 	if s.verbose {
 		fmt.Printf("%9.1fms ------ %s\n", s.now().Seconds()*1000, fmt.Sprintf(format, args...))
 	}
@@ -141,7 +141,7 @@ func (s *sim) drive() {
 		s.queue = s.queue[1:]
 		time.Sleep(a.at - s.now())
 		for _, n := range s.nodes {
-			n.mind()
+			n.handleExit()
 		}
 		a.do()
 	}
@@ -171,13 +171,13 @@ func runSchedule(t *testing.T, seed uint64, opts simOptions, total *simCount) *s
 	s := &sim{seed: seed, dir: dir, verbose: opts.verbose, pulse: opts.pulse, began: time.Now(),
 		rng:    rand.New(rand.NewPCG(seed, 0)),
 		fabric: newFabric(seed), faults: map[string]int{}, results: &total.results}
-	s.slower = s.pulse.slower()
-	s.patience, s.early, s.late = s.slower*simPatience, s.slower*simEarly, s.slower*simLate
-	defer time.AfterFunc(simStuck+3*s.patience, func() {
+	s.slowdown = s.pulse.slowdown()
+	s.recoveryTimeout, s.early, s.late = s.slowdown*simRecoveryTimeout, s.slowdown*simEarly, s.slowdown*simLate
+	defer time.AfterFunc(simStuck+3*s.recoveryTimeout, func() {
 		stacks := make([]byte, 1<<22)
 		panic(fmt.Sprintf("seed %d does not end\n%s", seed, stacks[:runtime.Stack(stacks, true)]))
 	}).Stop()
-	s.watch, s.accounts.DB, s.counter.heard = newWatch(s.fail), 1, map[uint64]bool{}
+	s.watch, s.accounts.DB, s.counter.seen = newWatch(s.fail), 1, map[uint64]bool{}
 	s.history = newHistory(s)
 	s.plan(opts.kinds, opts.maxFaults)
 	s.planWorkloads(opts.workloads)
@@ -186,7 +186,7 @@ func runSchedule(t *testing.T, seed uint64, opts simOptions, total *simCount) *s
 		n.kill(false)
 	}
 	ended := make(chan struct{})
-	go func() { s.ending.Wait(); close(ended) }()
+	go func() { s.background.Wait(); close(ended) }()
 	select {
 	case <-ended:
 	case <-time.After(15 * time.Second):
@@ -236,20 +236,20 @@ func (s *sim) broken() string {
 // simStuck is more than any schedule takes besides waiting for its nodes.
 const simStuck = 90 * time.Second
 
-// simPatience is how long a cluster may take to answer when nothing is wrong any more: 150 heartbeat
+// simRecoveryTimeout is how long a cluster may take to answer when nothing is wrong any more: 150 heartbeat
 // timeouts. Of the times that are not shortened, peernet's memory of where a node was seen is the longest, 5s.
-const simPatience = 150 * simHeartbeat
+const simRecoveryTimeout = 150 * simHeartbeat
 
 // run has the clients at work while the driver does what was planned, then mends everything and looks at what there is.
 func (s *sim) run() {
-	if !s.quiet && s.rng.IntN(4) == 0 {
-		s.killFounders()
+	if !s.noClients && s.rng.IntN(4) == 0 {
+		s.killDuringBootstrap()
 	}
 	if !s.settle("at the start") {
 		return
 	}
-	if !s.quiet { // what nodes register of themselves at first is in all state files
-		s.until(s.patience, "all vote", s.whole)
+	if !s.noClients { // what nodes register of themselves at first is in all state files
+		s.waitUntil(s.recoveryTimeout, "all vote", s.allVoting)
 		for _, n := range s.members() {
 			if p := n.running(); p != nil {
 				_ = p.node.Load().State.Flush()
@@ -260,21 +260,21 @@ func (s *sim) run() {
 	ctx, cancel := context.WithCancel(context.Background())
 	var clients sync.WaitGroup
 	for i := range simClients {
-		if s.quiet {
+		if s.noClients {
 			break
 		}
 		clients.Go(func() { s.history.client(ctx, i+1) })
 	}
-	if !s.quiet && s.maxBytes == 0 { // otherwise some accounts may be dropped
-		for i := range simMovers {
-			clients.Go(func() { s.mover(ctx, i) })
+	if !s.noClients && s.maxBytes == 0 { // otherwise some accounts may be dropped
+		for i := range simAccountClients {
+			clients.Go(func() { s.accountClient(ctx, i) })
 		}
 	}
 	s.drive()
 	cancel()
 	clients.Wait()
-	s.mend()
-	s.changing.Wait()
+	s.healAll()
+	s.globalOps.Wait()
 	if isRollback(s.kinds) {
 		s.checkDivergence()
 		return
@@ -284,7 +284,7 @@ func (s *sim) run() {
 	if recovered {
 		s.history.readAll(s.rng, s.members())
 		if s.maxBytes == 0 {
-			s.lookAtAccounts()
+			s.checkAccounts()
 		}
 	}
 	s.history.check()
@@ -292,8 +292,8 @@ func (s *sim) run() {
 }
 
 // mend ends all faults that have not ended.
-func (s *sim) mend() {
-	s.say("all is mended")
+func (s *sim) healAll() {
+	s.logf("all is mended")
 	for _, a := range s.nodes {
 		for _, b := range s.nodes {
 			s.fabric.change(a.name, b.name, func(l *link) {
@@ -311,19 +311,19 @@ func (s *sim) mend() {
 
 // settle waits until all nodes answer that are not gone, starting those that are down.
 func (s *sim) settle(when string) bool {
-	deadline := time.Now().Add(s.patience)
+	deadline := time.Now().Add(s.recoveryTimeout)
 	for {
 		var bad error
 		for _, n := range s.nodes {
-			n.mind()
+			n.handleExit()
 			n.restart()
 		}
 		for _, n := range s.nodes {
 			if n.gone.Load() {
 				continue
 			}
-			ctx, cancel := context.WithTimeout(context.Background(), simCall)
-			if err := n.answers(ctx); err != nil {
+			ctx, cancel := context.WithTimeout(context.Background(), simCallTimeout)
+			if err := n.probe(ctx); err != nil {
 				bad = fmt.Errorf("%s: %w", n.name, err)
 			}
 			cancel()
@@ -335,12 +335,12 @@ func (s *sim) settle(when string) bool {
 			return true
 		}
 		if time.Now().After(deadline) {
-			if s.pulse.starves(s.slower) {
-				s.say("%s, the machine is too busy: %v%s", when, bad, s.describe())
+			if s.pulse.overloaded(s.slowdown) {
+				s.logf("%s, the machine is too busy: %v%s", when, bad, s.describe())
 				s.starved = true
 				return false
 			}
-			s.fail("does not answer", "%s, after %s: %v%s", when, s.patience, bad, s.describe())
+			s.fail("does not answer", "%s, after %s: %v%s", when, s.recoveryTimeout, bad, s.describe())
 			return false
 		}
 		time.Sleep(5 * time.Millisecond)

@@ -45,9 +45,9 @@ func (s *sim) rekey() {
 		return
 	}
 	s.rings.Add(1)
-	s.say("another ring")
+	s.logf("another ring")
 	for _, n := range s.nodes {
-		s.later(s.some()/2, func() { s.say("%s gets the rings", n.name); n.copyKey() })
+		s.later(s.randomDuration()/2, func() { s.logf("%s gets the rings", n.name); n.copyKey() })
 	}
 }
 
@@ -55,7 +55,7 @@ func (s *sim) rekey() {
 func (p *process) addedRings() int { return max(0, len(strings.Fields(p.sealing.Rings()))-1) }
 
 // opened is what a session or a string in a backup is for the clients of a node.
-func (p *process) opened(x *backup.Record) ([]byte, error) {
+func (p *process) unseal(x *backup.Record) ([]byte, error) {
 	in := state.Sessions
 	if x.State {
 		in = state.Records

@@ -17,8 +17,8 @@ import (
 type watch struct {
 	fail func(what, format string, args ...any)
 
-	apart    bool   // nodes stand alone at first
-	maxBytes uint64 // that there may be, 0: no limit
+	standalone bool   // nodes stand alone at first
+	maxBytes   uint64 // that there may be, 0: no limit
 
 	mu      sync.Mutex
 	cluster clusterWatch
@@ -26,21 +26,21 @@ type watch struct {
 
 // A clusterWatch is what is known of one cluster.
 type clusterWatch struct {
-	leaders map[uint64]string  // by term, each with the members that it knew
-	entries map[uint64]sighted // what was committed, by index
-	states  map[uint64]sighted // a digest of the state machine, by applied index
+	leaders map[uint64]string      // by term, each with the members that it knew
+	entries map[uint64]observation // what was committed, by index
+	states  map[uint64]observation // a digest of the state machine, by applied index
 }
 
 // A sighted is something and who had it first.
-type sighted struct {
+type observation struct {
 	sum  uint64
 	term uint64
 	by   string
 }
 
 func newWatch(fail func(what, format string, args ...any)) *watch {
-	return &watch{fail: fail, cluster: clusterWatch{leaders: map[uint64]string{}, entries: map[uint64]sighted{},
-		states: map[uint64]sighted{}}}
+	return &watch{fail: fail, cluster: clusterWatch{leaders: map[uint64]string{}, entries: map[uint64]observation{},
+		states: map[uint64]observation{}}}
 }
 
 // A nodeWatch watches one life of a replica: it is its state machine, as Raft has it.
@@ -50,25 +50,25 @@ type nodeWatch struct {
 	m   *state.Machine
 	raftnode.Machine
 
-	mu    sync.Mutex
-	raft  *raftnode.Node        // nil at first
-	early []func(*clusterWatch) // until it counts
+	mu      sync.Mutex
+	raft    *raftnode.Node        // nil at first
+	pending []func(*clusterWatch) // until it counts
 }
 
 // note has something checked when this replica counts.
-func (n *nodeWatch) note(f func(*clusterWatch)) {
+func (n *nodeWatch) check(f func(*clusterWatch)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.early = append(n.early, f)
-	if n.w.apart && (n.raft == nil || len(n.raft.Members()) < 2) {
+	n.pending = append(n.pending, f)
+	if n.w.standalone && (n.raft == nil || len(n.raft.Members()) < 2) {
 		return
 	}
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
-	for _, f := range n.early {
+	for _, f := range n.pending {
 		f(&n.w.cluster)
 	}
-	n.early = nil
+	n.pending = nil
 }
 
 // leads notes that a node leads in a term.
@@ -80,7 +80,7 @@ func (n *nodeWatch) leads(term uint64) {
 	if r != nil {
 		who = fmt.Sprintf("%s of %v", n.who, r.Members())
 	}
-	n.note(func(c *clusterWatch) {
+	n.check(func(c *clusterWatch) {
 		if other, ok := c.leaders[term]; ok && !strings.HasPrefix(other, n.who+" ") {
 			n.w.fail("two leaders", "%s and %s both led term %d", other, who, term)
 		}
@@ -109,18 +109,18 @@ func (n *nodeWatch) Advance(index, term uint64) {
 func (n *nodeWatch) applies(index, term uint64, data []byte) {
 	h := fnv.New64a()
 	h.Write(data)
-	seen := sighted{h.Sum64(), term, n.who}
-	n.note(func(c *clusterWatch) { n.compare(c.entries, "another entry", index, seen) })
+	seen := observation{h.Sum64(), term, n.who}
+	n.check(func(c *clusterWatch) { n.compare(c.entries, "another entry", index, seen) })
 }
 
 // digest notes the state as it is, on the goroutine that applies.
 func (n *nodeWatch) digest() {
 	applied, digest := n.m.Digest()
-	n.note(func(c *clusterWatch) { n.compare(c.states, "another state", applied, sighted{digest, 0, n.who}) })
+	n.check(func(c *clusterWatch) { n.compare(c.states, "another state", applied, observation{digest, 0, n.who}) })
 }
 
 // compare holds what this node has at an index against what others had.
-func (n *nodeWatch) compare(all map[uint64]sighted, what string, index uint64, seen sighted) {
+func (n *nodeWatch) compare(all map[uint64]observation, what string, index uint64, seen observation) {
 	first, ok := all[index]
 	if !ok {
 		all[index] = seen
@@ -142,7 +142,7 @@ func (n *nodeWatch) Install(file string) error {
 }
 
 // follow has the watch know the replica's configuration.
-func (n *nodeWatch) follow(r *raftnode.Node) {
+func (n *nodeWatch) setRaft(r *raftnode.Node) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.raft = r

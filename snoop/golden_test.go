@@ -65,7 +65,7 @@ func replay(t *testing.T, file string, cfg Config) string {
 		queue.force(cfg.append(nil, tally.interval(at.Add(10*time.Second))))
 		queue.force(cfg.append(nil, &dropped{stamp{at}, "dropped", 3}))
 	}
-	queue.close(testutil.Patience)
+	queue.close(testutil.Timeout)
 	return out.String()
 }
 
@@ -141,7 +141,7 @@ func TestSameInPieces(t *testing.T) {
 		for piece := range slicesOf(b, size) {
 			w.bytes(toServer, piece, time.Time{})
 		}
-		queue.close(testutil.Patience)
+		queue.close(testutil.Timeout)
 		return out.String()
 	}
 	if one, all := print(1), print(len(b)); one != all || !strings.Contains(one, "MALFORMED at byte 52") {

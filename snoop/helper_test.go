@@ -125,7 +125,7 @@ func (s *snooper) dial() net.Conn {
 	c, err := net.Dial(s.addr.Network(), s.addr.String())
 	testutil.OK(s.t, err)
 	s.t.Cleanup(func() { c.Close() })
-	c.SetDeadline(time.Now().Add(testutil.Patience))
+	c.SetDeadline(time.Now().Add(testutil.Timeout))
 	return c
 }
 
@@ -159,7 +159,7 @@ func serve(t testing.TB, network string, handle func(net.Conn)) net.Addr {
 			if err != nil {
 				return
 			}
-			c.SetDeadline(time.Now().Add(testutil.Patience))
+			c.SetDeadline(time.Now().Add(testutil.Timeout))
 			wg.Go(func() {
 				defer c.Close()
 				handle(c)

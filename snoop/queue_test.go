@@ -48,7 +48,7 @@ func TestQueueDrops(t *testing.T) {
 	}
 	q.force([]byte("last\n"))
 	close(out.open)
-	q.close(testutil.Patience)
+	q.close(testutil.Timeout)
 	if got, want := out.String(), "one\ntwo\nthree\n(3)\nlast\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -63,7 +63,7 @@ func TestQueueTakesOneLongLine(t *testing.T) {
 	close(out.open)
 	q := newQueue(out, 10, notice, unwanted(t))
 	q.put([]byte(strings.Repeat("x", 100) + "\n"))
-	q.close(testutil.Patience)
+	q.close(testutil.Timeout)
 	if out.Len() != 101 {
 		t.Errorf("got %q", out.String())
 	}
@@ -94,7 +94,7 @@ func TestQueueWithBrokenOutput(t *testing.T) {
 	<-failed
 	q.put([]byte("two\n"))
 	q.force([]byte("three\n"))
-	q.close(testutil.Patience)
+	q.close(testutil.Timeout)
 	if len(failed) != 0 || out.writes != 1 || q.dropped() != 1 {
 		t.Errorf("%d writes, %d dropped", out.writes, q.dropped())
 	}

@@ -33,7 +33,7 @@ func address(a net.Addr) string {
 
 func dialClient(t testing.TB, a net.Addr) *client.Client {
 	t.Helper()
-	c, err := client.Dial(address(a), client.WithTimeout(testutil.Patience))
+	c, err := client.Dial(address(a), client.WithTimeout(testutil.Timeout))
 	testutil.OK(t, err)
 	t.Cleanup(func() { c.Close() })
 	return c

@@ -235,7 +235,7 @@ func TestDescriptorsOfFiles(t *testing.T) {
 	nc, err := testutil.Address(t, "FD:"+dup(t, in)+":"+dup(t, out)).Dial(t.Context())
 	testutil.OK(t, err)
 	defer nc.Close()
-	testutil.OK(t, nc.SetDeadline(time.Now().Add(testutil.Patience)))
+	testutil.OK(t, nc.SetDeadline(time.Now().Add(testutil.Timeout)))
 	_, err = io.Copy(nc, nc)
 	testutil.OK(t, err)
 	if b, err := os.ReadFile(dir + "/out"); err != nil || string(b) != "ping" {

@@ -54,7 +54,7 @@ func newSlowCluster(t *testing.T) *slowCluster {
 			"-disk-reserve", "0", "-heartbeat", "2s")
 		t.Cleanup(n.Kill)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	_, err = procs.Start(ctx, c.nodes)
 	testutil.OK(t, err)
@@ -153,7 +153,7 @@ func TestTopNamesTheCause(t *testing.T) {
 	first := c.nodes[0]
 	leads := func(n *procs.Server) {
 		testutil.Until(t, func() error {
-			ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
+			ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 			defer cancel()
 			if l, err := procs.Leader(ctx, c.nodes); err != nil || l == n {
 				return err

@@ -80,7 +80,7 @@ func (f writerFunc) Write(b []byte) (int, error) {
 // the command, calls interrupt, and returns the resulting error message.
 func firstNoticeOf(t *testing.T, want string, interrupt func(), args ...string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	var notices string
 	err := run(ctx, args, io.Discard, writerFunc(func(text string) {
@@ -99,7 +99,7 @@ func TestStallNotices(t *testing.T) {
 	setFirstNotice(t, time.Millisecond)
 	interval, timeout := noticeInterval, diagnosisTimeout
 	t.Cleanup(func() { noticeInterval, diagnosisTimeout = interval, timeout })
-	noticeInterval, diagnosisTimeout = 10*time.Millisecond, testutil.Patience
+	noticeInterval, diagnosisTimeout = 10*time.Millisecond, testutil.Timeout
 	file := filepath.Join(t.TempDir(), "nightly")
 
 	serve(t, &stalledNode{fakeNode{status: raftstore.Status{Node: "n1", Role: raftstore.RoleCandidate},
@@ -120,7 +120,7 @@ func TestStallNotices(t *testing.T) {
 	stdin := os.Stdin
 	t.Cleanup(func() { os.Stdin = stdin })
 	os.Stdin = r
-	defer time.AfterFunc(testutil.Patience, func() { w.Close() }).Stop()
+	defer time.AfterFunc(testutil.Timeout, func() { w.Close() }).Stop()
 	firstNoticeOf(t, "waiting for input", func() { w.Close() }, "backup", "-verify", "-")
 
 	diagnosisTimeout = time.Millisecond

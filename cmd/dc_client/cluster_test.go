@@ -60,7 +60,7 @@ type workload struct {
 func session(id string) []byte { return []byte("the session " + id) }
 
 func startWorkload(t *testing.T, ctx context.Context, path string) *workload {
-	s := &workload{t: t, path: path, settings: []client.Option{client.WithTimeout(testutil.Patience)}}
+	s := &workload{t: t, path: path, settings: []client.Option{client.WithTimeout(testutil.Timeout)}}
 	c := s.dial()
 	const there = 100
 	for i := range there {
@@ -194,7 +194,7 @@ func TestRollingRestart(t *testing.T) {
 	if testing.Short() {
 		t.Skip("real processes")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Timeout)
 	defer cancel()
 	f := newFarm(t, ctx)
 	load := startWorkload(t, ctx, f.path)
@@ -234,7 +234,7 @@ func TestCluster(t *testing.T) {
 	if testing.Short() {
 		t.Skip("real processes")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Timeout)
 	defer cancel()
 	f := newFarm(t, ctx)
 	load := startWorkload(t, ctx, f.path)

@@ -15,7 +15,7 @@ func TestWritesOutliveTheirServer(t *testing.T) {
 	if testing.Short() {
 		t.Skip("real processes")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Timeout)
 	defer cancel()
 	redis := endpoint{"proxy", true, filepath.Join(testutil.ShortDir(t), "redis")}
 	f := newFarm(t, ctx, "-redis", "UNIX:"+redis.path)

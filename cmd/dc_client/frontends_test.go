@@ -16,7 +16,7 @@ import (
 // say sends a request to where a protocol is served, and wants an answer.
 func wantReply(t *testing.T, c net.Conn, request, want string) {
 	t.Helper()
-	c.SetDeadline(time.Now().Add(testutil.Patience))
+	c.SetDeadline(time.Now().Add(testutil.Timeout))
 	if _, err := io.WriteString(c, request); err != nil {
 		t.Fatal(err)
 	}
@@ -71,7 +71,7 @@ func TestOtherProtocols(t *testing.T) {
 	resuming := connect(t, other, "udp", "listening for stunnel")
 	testutil.Eventually(t, "the session is there", func() bool {
 		answer := make([]byte, 100)
-		resuming.SetDeadline(time.Now().Add(testutil.Patience))
+		resuming.SetDeadline(time.Now().Add(testutil.Timeout))
 		_, err := io.WriteString(resuming, "\x01\x01\x00\x00"+key)
 		testutil.OK(t, err)
 		n, err := resuming.Read(answer)

@@ -213,12 +213,12 @@ func TestLargeValuesForMany(t *testing.T) {
 	_, err := m.Put(t.Context(), []byte("key"), wire.Record{Value: make([]byte, wire.MaxValue)}, wire.Condition{})
 	testutil.OK(t, err)
 	s, err := server.New(server.Config{Store: fronttest.Waiting(m), Limits: server.Limits{
-		MaxUntaken: 8 << 20, RequestTimeout: testutil.Patience}})
+		MaxUntaken: 8 << 20, RequestTimeout: testutil.Timeout}})
 	testutil.OK(t, err)
 	testutil.Serve(t, testutil.Listen(t, "unix", dir+"/s"), s)
-	start(t, "-listen", "UNIX:"+dir+"/c", "-server", "UNIX:"+dir+"/s", "-timeout", testutil.Patience.String())
+	start(t, "-listen", "UNIX:"+dir+"/c", "-server", "UNIX:"+dir+"/s", "-timeout", testutil.Timeout.String())
 
-	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	var all []*client.Client
 	for range 40 {

@@ -112,7 +112,7 @@ func TestSharedState(t *testing.T) {
 	if testing.Short() {
 		t.Skip("real processes")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 4*testutil.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 4*testutil.Timeout)
 	defer cancel()
 	dir := testutil.ShortDir(t)
 	var doors []endpoint

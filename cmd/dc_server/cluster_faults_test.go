@@ -23,7 +23,7 @@ import (
 // connect is a client of a server's, for calls that take no longer than the server's own bound and a bit.
 func connect(t *testing.T, s *procs.Server) *client.Client {
 	t.Helper()
-	c, err := client.New(s.Listen.String(), client.WithTimeout(testutil.Patience))
+	c, err := client.New(s.Listen.String(), client.WithTimeout(testutil.Timeout))
 	testutil.OK(t, err)
 	t.Cleanup(func() { c.Close() })
 	return c

@@ -17,7 +17,7 @@ import (
 // and so do the node's own files and its admin socket.
 func TestMoreConnectionsThanFiles(t *testing.T) {
 	const files = 250
-	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	cfg := processConfig(t)
 	cfg.Program = append([]string{"sh", "-c", `ulimit -n 250 && exec "$@"`, "sh"}, cfg.Program...)

@@ -25,7 +25,7 @@ func TestOtherProtocolsOnly(t *testing.T) {
 		c, err := net.Dial("tcp", p.Logged["listening for clients of memcached"][0])
 		testutil.OK(t, err)
 		defer c.Close()
-		c.SetDeadline(time.Now().Add(testutil.Patience))
+		c.SetDeadline(time.Now().Add(testutil.Timeout))
 		for _, talk := range [][2]string{
 			{"set k 0 0 5\r\nvalue\r\n", "STORED\r\n"},
 			{"flush_all\r\n", flushed},

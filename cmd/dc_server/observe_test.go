@@ -146,7 +146,7 @@ func TestClientsAreRejectedUntilStoreIsOpen(t *testing.T) {
 					return nil, err
 				}
 				defer nc.Close()
-				nc.SetReadDeadline(time.Now().Add(testutil.Patience))
+				nc.SetReadDeadline(time.Now().Add(testutil.Timeout))
 				var timeout net.Error
 				if _, err := nc.Read(make([]byte, 1)); err == nil || errors.As(err, &timeout) && timeout.Timeout() {
 					t.Errorf("before the store is open, a connection gives %v", err)

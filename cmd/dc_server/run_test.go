@@ -113,7 +113,7 @@ func dialAdmin(t *testing.T, socket string) *admin.Client {
 
 // refuses runs a dc_server that must not start, and returns its error.
 func startError(t *testing.T, args ...string) error {
-	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience) // in case it does start
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout) // in case it does start
 	defer cancel()
 	return run(ctx, args, io.Discard, io.Discard)
 }

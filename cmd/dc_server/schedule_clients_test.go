@@ -141,7 +141,7 @@ func (h *history) do(ctx context.Context, d nodeClient, id int, o lincheck.Op) (
 	if errors.Is(err, client.ErrNotSent) || o.Kind == wire.OpAdd && errors.Is(err, wire.NotOK) { // there is no room
 		return err
 	}
-	o.Heard(err)
+	o.SetOutcome(err)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.ops[id] = append(h.ops[id], o)
@@ -211,7 +211,7 @@ func (h *history) check(verdicts *lincheck.Tally, broken func(what string, ops [
 			}
 		}
 	}
-	if err := lincheck.VersionTwice(byID); err != nil {
+	if err := lincheck.CheckVersionsUnique(byID); err != nil {
 		broken(err.Error(), nil)
 	}
 	for _, w := range h.violations {

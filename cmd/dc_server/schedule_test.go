@@ -91,7 +91,7 @@ func runSchedule(t *testing.T, seed uint64, programs string, results *workload.R
 	finishRedis()
 	s.history.readAll(ctx, t)
 	calls, unknown := s.history.check(&results.Verdicts, func(what string, ops []lincheck.Op) {
-		t.Errorf("seed %d (%s): %s:%s", seed, strings.Join(done, " "), what, lincheck.Story(ops))
+		t.Errorf("seed %d (%s): %s:%s", seed, strings.Join(done, " "), what, lincheck.FormatHistory(ops))
 	})
 	t.Logf("%d calls, %d of unknown outcome; %d moves between accounts", calls, unknown, s.history.accounts.Moves())
 }

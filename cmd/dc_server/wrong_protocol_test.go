@@ -36,7 +36,7 @@ func TestForeignProtocols(t *testing.T) {
 			conn, err := net.Dial("tcp", at)
 			testutil.OK(t, err)
 			defer conn.Close()
-			testutil.OK(t, conn.SetDeadline(time.Now().Add(testutil.Patience)))
+			testutil.OK(t, conn.SetDeadline(time.Now().Add(testutil.Timeout)))
 			_, err = io.WriteString(conn, c.says)
 			testutil.OK(t, err)
 			if got, err := io.ReadAll(conn); len(got) > 0 || err != nil {

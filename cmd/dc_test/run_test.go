@@ -33,7 +33,7 @@ func benchByCount(t *testing.T) {
 		if err != nil {
 			return nil, err
 		}
-		b.Duration, b.RequestTimeout = testutil.Patience, testutil.Patience
+		b.Duration, b.RequestTimeout = testutil.Timeout, testutil.Timeout
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		enough := answers.Load() + 1000
@@ -50,7 +50,7 @@ func benchByCount(t *testing.T) {
 // serve runs a server on a unix socket until the test ends.
 func serve(t *testing.T, store store.Store) (address string) {
 	t.Helper()
-	s, err := server.New(server.Config{Store: store, Limits: server.Limits{RequestTimeout: testutil.Patience},
+	s, err := server.New(server.Config{Store: store, Limits: server.Limits{RequestTimeout: testutil.Timeout},
 		Observe: func(wire.Op, wire.Status, time.Duration) { answers.Add(1) }})
 	testutil.OK(t, err)
 	l := testutil.Listen(t, "unix")

@@ -375,7 +375,7 @@ func TestWithTLS(t *testing.T) {
 	web := httptest.NewTLSServer(nil)
 	defer web.Close()
 	secure := testutil.Address(t, "TLS:"+web.Listener.Addr().String())
-	longTimeout := WithDialTimeout(testutil.Patience) // loading the system's certificates may take seconds
+	longTimeout := WithDialTimeout(testutil.Timeout) // loading the system's certificates may take seconds
 	trusting := web.Client().Transport.(*http.Transport).TLSClientConfig
 	for _, connect := range []func(wire.Address, ...Option) (*Client, error){
 		At,

@@ -81,7 +81,7 @@ func TestWriteNowLost(t *testing.T) {
 	}
 	select {
 	case <-c.Done():
-	case <-time.After(testutil.Patience):
+	case <-time.After(testutil.Timeout):
 		t.Error("the connection is not lost")
 	}
 }

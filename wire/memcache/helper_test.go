@@ -22,7 +22,7 @@ func startAt(t testing.TB, cfg memcache.Config, network string) (*memcache.Serve
 		cfg.Store = m
 	}
 	if cfg.RequestTimeout == 0 {
-		cfg.RequestTimeout = testutil.Patience // a busy machine is no reason to answer that there is no answer
+		cfg.RequestTimeout = testutil.Timeout // a busy machine is no reason to answer that there is no answer
 	}
 	s, err := memcache.New(cfg)
 	testutil.OK(t, err)

@@ -67,7 +67,7 @@ func TestFunctionsAreSharedByServers(t *testing.T) {
 // until the script is killed.
 func TestBusy(t *testing.T) {
 	cfg := resp.Config{AllowFlush: true}
-	cfg.RequestTimeout = testutil.Patience
+	cfg.RequestTimeout = testutil.Timeout
 	_, addr := start(t, cfg)
 	p, runner := fronttest.Dial(t, addr), fronttest.Dial(t, addr)
 	say := func(want string, args ...string) {

@@ -65,7 +65,7 @@ func TestAbortedScripts(t *testing.T) {
 	cfg := resp.Config{Store: m}
 	cfg.RequestTimeout = 400 * time.Millisecond
 	_, quick := start(t, cfg)
-	cfg.RequestTimeout = testutil.Patience
+	cfg.RequestTimeout = testutil.Timeout
 	_, slow := start(t, cfg)
 	const endless = "redis.call('set', 'a', 1) while true do pcall(redis.call, 'set', 'b', 2) end"
 

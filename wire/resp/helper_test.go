@@ -25,7 +25,7 @@ func startAt(t testing.TB, cfg resp.Config, network string) (*resp.Server, strin
 	}
 	if cfg.RequestTimeout == 0 {
 		// Use a generous timeout, so that requests do not time out on a busy machine.
-		cfg.RequestTimeout = testutil.Patience
+		cfg.RequestTimeout = testutil.Timeout
 	}
 	s, err := resp.New(cfg)
 	testutil.OK(t, err)

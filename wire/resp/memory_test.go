@@ -21,7 +21,7 @@ func withBudget(t *testing.T, limits resp.Limits, test func(t *testing.T, b *bud
 	defer m.Close()
 	for name, records := range fronttest.Wrap(m) {
 		t.Run(fmt.Sprint(name), func(t *testing.T) {
-			limits.RequestTimeout = testutil.Patience
+			limits.RequestTimeout = testutil.Timeout
 			s, err := resp.New(resp.Config{Store: records, AllowFlush: true, Limits: limits})
 			testutil.OK(t, err)
 			b := budget.New(8 << 20)
@@ -83,7 +83,7 @@ func TestMemoryIsTakenBeforeReading(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
 	records := &copyingStore{Records: m}
-	s, err := resp.New(resp.Config{Store: records, Limits: resp.Limits{RequestTimeout: testutil.Patience}})
+	s, err := resp.New(resp.Config{Store: records, Limits: resp.Limits{RequestTimeout: testutil.Timeout}})
 	testutil.OK(t, err)
 	b := budget.New(8 << 20)
 	serve.SetBudget(s.Server, b)

@@ -57,7 +57,7 @@ func TestSlowCommandsTimeOut(t *testing.T) {
 // hold.
 func TestSortExceedsReplyLimit(t *testing.T) {
 	testutil.Large(t)
-	p := startWithLargeValues(t, testutil.Patience)
+	p := startWithLargeValues(t, testutil.Timeout)
 	p.Send(command(strings.Fields("SORT l BY none"+strings.Repeat(" GET #", 400))...) +
 		command("SORT", "l", "BY", strings.Repeat("w", 1000)+"*") +
 		command(strings.Fields("SORT l BY none LIMIT 0 1 GET #")...))

@@ -24,7 +24,7 @@ func FuzzDatagram(f *testing.F) {
 			t.Skip()
 		}
 		p := client{t, c.UDPConn}
-		testutil.OK(t, p.SetDeadline(time.Now().Add(testutil.Patience)))
+		testutil.OK(t, p.SetDeadline(time.Now().Add(testutil.Timeout)))
 		_, err := p.Write(b)
 		testutil.OK(t, err)
 		p.send(get, 0, "\x00last", "")

@@ -59,7 +59,7 @@ func dial(t testing.TB, addr netip.AddrPort) client {
 	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(addr))
 	testutil.OK(t, err)
 	t.Cleanup(func() { c.Close() })
-	testutil.OK(t, c.SetDeadline(time.Now().Add(testutil.Patience)))
+	testutil.OK(t, c.SetDeadline(time.Now().Add(testutil.Timeout)))
 	return client{t, c}
 }
 
@@ -269,7 +269,7 @@ func TestDisallowedClients(t *testing.T) {
 	c, err := net.DialUDP("udp", from, net.UDPAddrFromAddrPort(addr))
 	testutil.OK(t, err)
 	defer c.Close()
-	testutil.OK(t, c.SetDeadline(time.Now().Add(testutil.Patience)))
+	testutil.OK(t, c.SetDeadline(time.Now().Add(testutil.Timeout)))
 	p := client{t, c}
 	p.send(get, 0, "k", "")
 	p.want("k", "")

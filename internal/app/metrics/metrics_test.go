@@ -33,7 +33,7 @@ func serve(t *testing.T, reg prometheus.Registerer, store store.Store) wire.Addr
 	t.Helper()
 	s, err := server.New(server.Config{
 		Store: store, Observe: metrics.NewLatency(reg).Observe,
-		Limits: server.Limits{RequestTimeout: testutil.Patience},
+		Limits: server.Limits{RequestTimeout: testutil.Timeout},
 	})
 	testutil.OK(t, err)
 	metrics.AddServer(reg, s.Stats)
@@ -52,10 +52,10 @@ func serverRegistry(t *testing.T) *prometheus.Registry {
 	metrics.AddSessions(reg, store, 1000)
 	node.Add(reg, store)
 	at := serve(t, reg, store)
-	c, err := client.Dial(at.String(), client.WithTimeout(2*testutil.Patience))
+	c, err := client.Dial(at.String(), client.WithTimeout(2*testutil.Timeout))
 	testutil.OK(t, err)
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Timeout)
 	defer cancel()
 	testutil.OK(t, c.Add(ctx, []byte("id"), []byte("data"), time.Hour))
 	if _, err := c.Get(ctx, []byte("id")); err != nil {

@@ -29,7 +29,7 @@ func dial(t *testing.T, l net.Listener) *net.UnixConn {
 	nc, err := net.Dial("unix", l.Addr().String())
 	testutil.OK(t, err)
 	t.Cleanup(func() { nc.Close() })
-	nc.SetDeadline(time.Now().Add(testutil.Patience))
+	nc.SetDeadline(time.Now().Add(testutil.Timeout))
 	return nc.(*net.UnixConn)
 }
 

@@ -110,7 +110,7 @@ func (f *testCluster) start(dir string) (err error) {
 func (f *testCluster) waitForSocket(socket string) error {
 	t := time.NewTicker(10 * time.Millisecond)
 	defer t.Stop()
-	for deadline := time.Now().Add(testutil.Patience); ; <-t.C {
+	for deadline := time.Now().Add(testutil.Timeout); ; <-t.C {
 		c, err := net.Dial("unix", socket)
 		if err == nil {
 			return c.Close()
@@ -125,7 +125,7 @@ func (f *testCluster) startNodes() (err error) {
 	if f.servers, f.tcp, f.tls, err = f.newNodes(f.dir); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), testutil.Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	_, err = procs.Start(ctx, f.servers)
 	return err
@@ -170,7 +170,7 @@ func (f *testCluster) admin(args ...string) (string, error) {
 // leads is the node that leads, and others are the others.
 func (f *testCluster) findLeader(t *testing.T) (leader *procs.Server, others []*procs.Server) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	leader, err := procs.Leader(ctx, f.servers)
 	testutil.OK(t, err)
@@ -198,7 +198,7 @@ func (f *testCluster) client(t *testing.T, s *procs.Server) *client.Client {
 	t.Helper()
 	tls := &wire.TLS{Config: loadCert(t, "ca", "web1").Client(tlsconf.ClientOptions{Host: "127.0.0.1",
 		Roles: []tlsconf.Role{tlsconf.Node}})}
-	c, err := client.At(s.Listen.WithTLS(tls), client.WithTimeout(testutil.Patience))
+	c, err := client.At(s.Listen.WithTLS(tls), client.WithTimeout(testutil.Timeout))
 	testutil.OK(t, err)
 	return c
 }
@@ -273,7 +273,7 @@ func memberList(t *testing.T) string {
 // unharmed tells whether the cluster is what it was, and serves.
 func (w *baseline) verify(maxGrowth int64) {
 	t := w.t
-	ctx, cancel := context.WithTimeout(context.Background(), testutil.Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	for i, p := range cluster.processes() {
 		testutil.OK(t, p.Died())
@@ -356,7 +356,7 @@ func dial(t *testing.T, network, at string) net.Conn {
 // silent fails the test if a peer says anything before it closes the connection.
 func expectSilentClose(t *testing.T, what string, c net.Conn) {
 	t.Helper()
-	testutil.OK(t, c.SetReadDeadline(time.Now().Add(testutil.Patience)))
+	testutil.OK(t, c.SetReadDeadline(time.Now().Add(testutil.Timeout)))
 	got, err := io.ReadAll(c)
 	if len(got) > 0 {
 		t.Errorf("%s: answered with %.200q", what, got)

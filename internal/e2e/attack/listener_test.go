@@ -25,7 +25,7 @@ func httpClient(t *testing.T, network, at string, cfg *tls.Config) *http.Client 
 			var d net.Dialer
 			return d.DialContext(ctx, network, at)
 		}}
-	return &http.Client{Transport: tr, Timeout: testutil.Patience}
+	return &http.Client{Transport: tr, Timeout: testutil.Timeout}
 }
 
 // Half-open and idle requests at an admin listener keep no health check waiting.
@@ -94,7 +94,7 @@ func TestClientsThatNeverRead(t *testing.T) {
 		var conns []net.Conn
 		for range scaled(200) {
 			c := dial()
-			testutil.OK(t, c.SetDeadline(time.Now().Add(testutil.Patience)))
+			testutil.OK(t, c.SetDeadline(time.Now().Add(testutil.Timeout)))
 			_, _ = c.Write(all) // it may be cut off before it has sent all
 			conns = append(conns, c)
 		}
@@ -115,7 +115,7 @@ func TestIncompleteRequests(t *testing.T) {
 	store := wire.AppendMessage(nil, &wire.Message{Op: wire.OpStore, Payload: make([]byte, wire.MaxValue)})
 	for range scaled(1500) {
 		c := dial(t, "unix", cluster.socket)
-		testutil.OK(t, c.SetWriteDeadline(time.Now().Add(testutil.Patience)))
+		testutil.OK(t, c.SetWriteDeadline(time.Now().Add(testutil.Timeout)))
 		_, _ = c.Write(store[:len(store)-1]) // it may be cut off before it has sent all
 	}
 }

@@ -37,7 +37,7 @@ func (m rogueNode) dialPeerRPC(to *procs.Server) *peerClient {
 		_, err = c.Write([]byte("p" + lengthPrefixed(m.id) + lengthPrefixed(serverID(m.t, to))))
 	}
 	if err == nil {
-		err = c.SetDeadline(time.Now().Add(testutil.Patience))
+		err = c.SetDeadline(time.Now().Add(testutil.Timeout))
 	}
 	testutil.OK(m.t, err)
 	return &peerClient{m.t, c, wire.NewReader(c, peerResponseRules), 0}
@@ -227,7 +227,7 @@ func TestOutsiderCannotBootstrap(t *testing.T) {
 	for _, s := range servers[1:] {
 		start(s)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	if _, err := procs.Leader(ctx, servers); err != nil {
 		t.Error(err)

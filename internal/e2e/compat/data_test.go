@@ -75,7 +75,7 @@ func (n node) open(t *testing.T) *raftstore.Store {
 // has makes sure that a store has all that was recorded.
 func (c *contents) mustBeIn(t *testing.T, s *raftstore.Store, restored bool) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	testutil.OK(t, c.verify(ctx, s, restored))
 }

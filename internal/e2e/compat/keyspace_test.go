@@ -111,7 +111,7 @@ func ticketsDigest(ctx context.Context, s store.Records) (string, error) {
 // check returns an error unless this build's Redis front end, on top of s, answers all queries as the release did, and
 // s has the same ticket keys.
 func (k *keyspace) check(ctx context.Context, s store.Records) (err error) {
-	server, err := resp.New(resp.Config{Store: s, Limits: resp.Limits{RequestTimeout: testutil.Patience}})
+	server, err := resp.New(resp.Config{Store: s, Limits: resp.Limits{RequestTimeout: testutil.Timeout}})
 	if err != nil {
 		return err
 	}

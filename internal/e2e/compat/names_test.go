@@ -162,7 +162,7 @@ func (n *nameCollector) addRuntimeNames(source string) {
 	testutil.OK(t, errors.Join(err, proxy.Start()))
 	var c *client.Client
 	testutil.Until(t, func() error {
-		c, err = client.Dial("IP:"+free[1], client.WithTimeout(testutil.Patience))
+		c, err = client.Dial("IP:"+free[1], client.WithTimeout(testutil.Timeout))
 		return err
 	})
 	defer c.Close()

@@ -92,7 +92,7 @@ func (r recorder) admin(dir string, args ...string) {
 
 func (r recorder) start(servers ...*procs.Server) {
 	r.t.Helper()
-	ctx, cancel := context.WithTimeout(r.t.Context(), testutil.Patience)
+	ctx, cancel := context.WithTimeout(r.t.Context(), testutil.Timeout)
 	defer cancel()
 	r.t.Cleanup(func() {
 		for _, s := range servers {
@@ -108,7 +108,7 @@ func (r recorder) connect(s *procs.Server) *client.Client {
 	r.t.Helper()
 	var c *client.Client
 	testutil.Until(r.t, func() (err error) {
-		c, err = client.Dial(s.Listen.String(), client.WithTimeout(testutil.Patience))
+		c, err = client.Dial(s.Listen.String(), client.WithTimeout(testutil.Timeout))
 		return err
 	})
 	r.t.Cleanup(func() { c.Close() })

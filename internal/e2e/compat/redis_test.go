@@ -31,7 +31,7 @@ func (e redisError) Error() string { return string(e) }
 
 // do sends a command and returns the response as text. An array is its elements in brackets, separated by spaces.
 func (c *redisConn) do(args ...string) (string, error) {
-	if err := c.SetDeadline(time.Now().Add(testutil.Patience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(testutil.Timeout)); err != nil {
 		return "", err
 	}
 	if _, err := io.WriteString(c, fronttest.Command(args...)); err != nil {

@@ -154,7 +154,7 @@ func (m *machine) start(service string) (stop func()) {
 	r, w := io.Pipe()
 	cmd.Stderr = w
 	testutil.OK(m.t, cmd.Start())
-	ctx, cancel := context.WithTimeout(m.t.Context(), testutil.Patience)
+	ctx, cancel := context.WithTimeout(m.t.Context(), testutil.Timeout)
 	context.AfterFunc(ctx, func() { _ = cmd.Process.Kill() })
 	ended := make(chan error, 1)
 	go func() {

@@ -154,7 +154,7 @@ func (s *shell) read(file string) string {
 
 // until repeats something until it is so, and tells whether that has come to be.
 func pollUntil(f func() bool) bool {
-	for deadline := time.Now().Add(testutil.Patience); !f(); time.Sleep(100 * time.Millisecond) {
+	for deadline := time.Now().Add(testutil.Timeout); !f(); time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			return false
 		}
@@ -177,7 +177,7 @@ func (s *shell) start(command string) {
 	_, _, d.pid = s.source(fmt.Sprintf("( exec %s\n) >%s 2>&1 &", command, d.log))
 	s.daemons = append(s.daemons, d)
 	if !pollUntil(func() bool { return isUp.MatchString(s.read(d.log)) || s.hasExited(d) }) {
-		s.t.Fatalf("it has not started after %v: %s\n%s", testutil.Patience, command, s.read(d.log))
+		s.t.Fatalf("it has not started after %v: %s\n%s", testutil.Timeout, command, s.read(d.log))
 	}
 }
 

@@ -121,7 +121,7 @@ func (f *testCluster) ensureRunning(t *testing.T) {
 // leads waits for the leader.
 func (f *testCluster) waitForLeader(t *testing.T) *procs.Server {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	leader, err := procs.Leader(ctx, f.nodes)
 	testutil.OK(t, err)
@@ -186,7 +186,7 @@ func redisCommand(at, command string) string {
 		return err.Error()
 	}
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(testutil.Patience))
+	c.SetDeadline(time.Now().Add(testutil.Timeout))
 	fmt.Fprintf(c, "%s\r\n", command)
 	answer := make([]byte, 512)
 	n, err := c.Read(answer)

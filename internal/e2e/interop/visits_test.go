@@ -27,7 +27,7 @@ type visit struct {
 func forEachVisit(t *testing.T, what string, visits []*visit, do func(*visit, context.Context) error) {
 	t.Helper()
 	t.Run(what, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Patience) // h2o looks for keys once a minute
+		ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Timeout) // h2o looks for keys once a minute
 		defer cancel()
 		var all sync.WaitGroup
 		for _, v := range visits {

@@ -37,10 +37,10 @@ func (v *Versions) number(version string) string {
 
 // Memcached has conversations with the server at addr, whose records it deletes first. Slowly, it sends byte by byte.
 func Memcached(addr string, codec Codec, slowly bool) Partner {
-	return func(t *testing.T, c *Conversation) string { return hold(t, c, addr, codec, slowly) }
+	return func(t *testing.T, c *Conversation) string { return converseMemcached(t, c, addr, codec, slowly) }
 }
 
-func hold(t *testing.T, c *Conversation, addr string, codec Codec, slowly bool) string {
+func converseMemcached(t *testing.T, c *Conversation, addr string, codec Codec, slowly bool) string {
 	t.Helper()
 	p := Dial(t, addr)
 	ping, pong := codec.ping()

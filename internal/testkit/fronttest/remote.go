@@ -29,7 +29,7 @@ func NewRemote(t *testing.T) *Remote {
 	return &Remote{Keyspace: m}
 }
 
-func (r *Remote) travel(write bool) error {
+func (r *Remote) roundTrip(write bool) error {
 	r.Requests.Add(1)
 	time.Sleep(time.Millisecond)
 	if r.Before != nil {
@@ -45,7 +45,7 @@ func (r *Remote) Start(request *store.Request, deadline time.Time, done store.Co
 
 // Load implements [store.Records].
 func (r *Remote) Load(ctx context.Context, key []byte, value bool) (wire.Record, error) {
-	if err := r.travel(false); err != nil {
+	if err := r.roundTrip(false); err != nil {
 		return wire.Record{}, err
 	}
 	return r.Keyspace.Load(ctx, key, value)
@@ -53,7 +53,7 @@ func (r *Remote) Load(ctx context.Context, key []byte, value bool) (wire.Record,
 
 // Put implements [store.Records].
 func (r *Remote) Put(ctx context.Context, key []byte, record wire.Record, c wire.Condition) (uint64, error) {
-	if err := r.travel(true); err != nil {
+	if err := r.roundTrip(true); err != nil {
 		return 0, err
 	}
 	return r.Keyspace.Put(ctx, key, record, c)
@@ -61,7 +61,7 @@ func (r *Remote) Put(ctx context.Context, key []byte, record wire.Record, c wire
 
 // Erase implements [store.Records].
 func (r *Remote) Erase(ctx context.Context, key []byte, c wire.Condition) error {
-	if err := r.travel(true); err != nil {
+	if err := r.roundTrip(true); err != nil {
 		return err
 	}
 	return r.Keyspace.Erase(ctx, key, c)
@@ -69,7 +69,7 @@ func (r *Remote) Erase(ctx context.Context, key []byte, c wire.Condition) error 
 
 // Read implements [store.Keyspace].
 func (r *Remote) Read(ctx context.Context, names []store.Name, how store.How) ([]wire.Record, error) {
-	if err := r.travel(false); err != nil {
+	if err := r.roundTrip(false); err != nil {
 		return nil, err
 	}
 	return r.Keyspace.Read(ctx, names, how)
@@ -77,7 +77,7 @@ func (r *Remote) Read(ctx context.Context, names []store.Name, how store.How) ([
 
 // Commit implements [store.Keyspace].
 func (r *Remote) Commit(ctx context.Context, parts []wire.Part) (uint64, error) {
-	if err := r.travel(true); err != nil {
+	if err := r.roundTrip(true); err != nil {
 		return 0, err
 	}
 	return r.Keyspace.Commit(ctx, parts)
@@ -98,7 +98,7 @@ func Host(t *testing.T, s Server) (dial func() Client) {
 	return func() Client {
 		nc, err := testutil.NetworkOf(t).Dial(t.Context(), l.Addr().String())
 		testutil.OK(t, err)
-		nc.SetDeadline(time.Now().Add(testutil.Patience))
+		nc.SetDeadline(time.Now().Add(testutil.Timeout))
 		t.Cleanup(func() { nc.Close() })
 		return Client{t, nc}
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // A script is the server's side of a connection on which a client sends what is in it, a piece at a time.
-type script struct {
+type scriptedConn struct {
 	net.Conn // nil: the server uses no more than is here
 	in       []byte
 	piece    int
@@ -17,12 +17,12 @@ type script struct {
 
 // Answers is what a server answers to a client that sends in, in pieces of that size, and nothing more.
 func Answers(s interface{ ServeConn(net.Conn) error }, in []byte, piece int) []byte {
-	c := &script{in: in, piece: piece}
+	c := &scriptedConn{in: in, piece: piece}
 	_ = s.ServeConn(c) // nil while the server is open
 	return c.out.Bytes()
 }
 
-func (s *script) Read(b []byte) (int, error) {
+func (s *scriptedConn) Read(b []byte) (int, error) {
 	if len(s.in) == 0 {
 		return 0, io.EOF
 	}
@@ -31,10 +31,10 @@ func (s *script) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-func (s *script) Write(b []byte) (int, error)      { return s.out.Write(b) }
-func (s *script) Close() error                     { return nil }
-func (s *script) LocalAddr() net.Addr              { return &net.UnixAddr{Name: "script", Net: "unix"} }
-func (s *script) RemoteAddr() net.Addr             { return s.LocalAddr() }
-func (s *script) SetDeadline(time.Time) error      { return nil }
-func (s *script) SetReadDeadline(time.Time) error  { return nil }
-func (s *script) SetWriteDeadline(time.Time) error { return nil }
+func (s *scriptedConn) Write(b []byte) (int, error)      { return s.out.Write(b) }
+func (s *scriptedConn) Close() error                     { return nil }
+func (s *scriptedConn) LocalAddr() net.Addr              { return &net.UnixAddr{Name: "script", Net: "unix"} }
+func (s *scriptedConn) RemoteAddr() net.Addr             { return s.LocalAddr() }
+func (s *scriptedConn) SetDeadline(time.Time) error      { return nil }
+func (s *scriptedConn) SetReadDeadline(time.Time) error  { return nil }
+func (s *scriptedConn) SetWriteDeadline(time.Time) error { return nil }

@@ -14,7 +14,7 @@ import (
 // Wrap makes stores of m of all kinds that a listener treats differently: one that answers at once, one for which
 // callers wait, and one that calls back.
 func Wrap(m *store.Memory) []store.Records {
-	return []store.Records{m, Waiting(m), calling{waiting{m, m}}}
+	return []store.Records{m, Waiting(m), callbackStore{waiting{m, m}}}
 }
 
 // Waiting makes a store of m for which callers wait, though it answers from memory.
@@ -33,9 +33,9 @@ func Old(m *store.Memory) store.Records {
 	}{m, m}
 }
 
-type calling struct{ waiting }
+type callbackStore struct{ waiting }
 
-func (c calling) Start(r *store.Request, deadline time.Time, done store.Completion) {
+func (c callbackStore) Start(r *store.Request, deadline time.Time, done store.Completion) {
 	callBack(c.Keyspace, r, deadline, done)
 }
 

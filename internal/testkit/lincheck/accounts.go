@@ -65,27 +65,27 @@ func (a *Accounts) read(ctx context.Context, s store.Keyspace, names []store.Nam
 	if records, err = s.Read(ctx, names, how|store.Values); err != nil {
 		return nil, nil, err
 	}
-	there := 0
+	present := 0
 	for _, r := range records {
 		if r.Version > 0 {
-			there++
+			present++
 			values = append(values, int64(binary.BigEndian.Uint64(r.Value)))
 		}
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
-	case there != 0 && there != len(records):
-		return nil, nil, fmt.Errorf("%w: %d of %d are there", ErrAccounts, there, len(records))
+	case present != 0 && present != len(records):
+		return nil, nil, fmt.Errorf("%w: %d of %d are there", ErrAccounts, present, len(records))
 	case a.replaced:
-	case there == 0 && last > 0, there > 0 && uint64(values[0]) < last:
+	case present == 0 && last > 0, present > 0 && uint64(values[0]) < last:
 		return nil, nil, fmt.Errorf("%w: after %d moves a read has found %v", ErrAccounts, last, values)
 	}
 	return values, records, nil
 }
 
 // Look reads all accounts at once, and tells whether their sum is right.
-func (a *Accounts) Look(ctx context.Context, s store.Keyspace) error {
+func (a *Accounts) CheckSum(ctx context.Context, s store.Keyspace) error {
 	values, _, err := a.read(ctx, s, a.all(), 0)
 	if err != nil || len(values) == 0 {
 		return err

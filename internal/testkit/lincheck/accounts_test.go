@@ -64,7 +64,7 @@ func TestAccounts(t *testing.T) {
 				rng := rand.New(rand.NewPCG(1, i))
 				wg.Go(func() {
 					for n := 0; n < 2000 && found.Load() == nil; n++ {
-						err := cmp.Or(a.Move(t.Context(), f, rng), a.Look(t.Context(), f))
+						err := cmp.Or(a.Move(t.Context(), f, rng), a.CheckSum(t.Context(), f))
 						if errors.Is(err, ErrAccounts) {
 							found.Store(&err)
 						}

@@ -23,11 +23,11 @@ func RecordKind(which int) wire.Op {
 
 // RecordCondition is a condition, by a number below 8. Most are on the version that somebody heard of last, 0 if nobody
 // did, so that several clients have the same.
-func RecordCondition(which int, heard uint64) wire.Condition {
-	if which <= int(wire.IfPresent) || heard == 0 {
+func RecordCondition(which int, latest uint64) wire.Condition {
+	if which <= int(wire.IfPresent) || latest == 0 {
 		return wire.Condition{If: wire.If(which % int(wire.IfVersion))}
 	}
-	return wire.Condition{If: wire.IfVersion, Version: heard}
+	return wire.Condition{If: wire.IfVersion, Version: latest}
 }
 
 // RecordTimeout is the timeout that a store is given for a record: 0, which is none, from [Forever] on.
@@ -71,13 +71,13 @@ func (o *Op) Do(ctx context.Context, s store.Records, key, data []byte) (err err
 }
 
 // Heard notes what the caller was told in the end.
-func (o *Op) Heard(err error) {
+func (o *Op) SetOutcome(err error) {
 	switch {
 	case err == nil:
 		o.OK = true
 	case errors.Is(err, wire.NotOK):
 	case errors.Is(err, wire.MatchingSession), errors.Is(err, wire.OtherVersion):
-		o.Other = true
+		o.Conflict = true
 	default:
 		o.Unknown = true
 	}

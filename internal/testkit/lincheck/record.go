@@ -12,15 +12,15 @@ func (c *checker) stepRecord(x item, i int, there, gone bool) (item, bool) {
 	holds, done := holds(o, x), o.OK || o.Unknown
 	switch {
 	case o.Kind == wire.OpLoad && o.OK:
-		if !there || c.ops[x.at].Value != o.Value || x.version != 0 && x.version != o.Version || !c.left(x, o) {
+		if !there || c.ops[x.storedBy].Value != o.Value || x.version != 0 && x.version != o.Version || !c.ttlPlausible(x, o) {
 			return x, false
 		}
 		x.version = o.Version
 		return x, true
-	case o.Other:
+	case o.Conflict:
 		return x, there && !holds
 	case o.Swap && o.OK && o.Old != 0:
-		return item{i, i, o.Version}, there && c.ops[x.at].Value == o.Old
+		return item{i, i, o.Version}, there && c.ops[x.storedBy].Value == o.Old
 	case o.Swap && o.OK:
 		return item{i, i, o.Version}, gone
 	case o.Kind == wire.OpStore && done:
@@ -34,22 +34,22 @@ func (c *checker) stepRecord(x item, i int, there, gone bool) (item, bool) {
 }
 
 // keep is step for a STORE that found a record and left its expiry as it was.
-func (c *checker) keep(x item, i int) (item, bool) {
+func (c *checker) stepKeepTTL(x item, i int) (item, bool) {
 	o := c.ops[i]
-	if !o.Keep || o.Kind != wire.OpStore || !o.OK && !o.Unknown || !c.there(x, o) || !holds(o, x) {
+	if !o.Keep || o.Kind != wire.OpStore || !o.OK && !o.Unknown || !c.mayExist(x, o) || !holds(o, x) {
 		return x, false
 	}
-	return item{i, x.ends, o.Version}, true
+	return item{i, x.expiryFrom, o.Version}, true
 }
 
 // holds tells whether a call's condition holds for the record that may be there.
 func holds(o Op, x item) bool {
-	return x.at >= 0 && o.Cond.Check(x.version) == nil && (o.Cond.If != wire.IfVersion || o.Cond.Version > 0)
+	return x.storedBy >= 0 && o.Cond.Check(x.version) == nil && (o.Cond.If != wire.IfVersion || o.Cond.Version > 0)
 }
 
 // left tells whether a record may have had so much time left as a LOAD has returned.
-func (c *checker) left(x item, o Op) bool {
-	end := c.ops[x.ends]
+func (c *checker) ttlPlausible(x item, o Op) bool {
+	end := c.ops[x.expiryFrom]
 	if o.Timeout == 0 {
 		return true
 	}
@@ -61,8 +61,8 @@ func (c *checker) left(x item, o Op) bool {
 		(to == never || o.Call+o.Timeout <= to+end.Timeout+c.late)
 }
 
-// VersionTwice looks for a version that two values have had, of all records, and tells of it.
-func VersionTwice(ops map[int][]Op) error {
+// CheckVersionsUnique looks for a version that two values have had, of all records, and tells of it.
+func CheckVersionsUnique(ops map[int][]Op) error {
 	values := map[uint64]uint64{}
 	for id, list := range ops {
 		for _, o := range list {

@@ -68,7 +68,7 @@ func TestServersDieWithParent(t *testing.T) {
 	}
 	_ = cmd.Process.Kill()
 	_ = cmd.Wait()
-	if !exitsWithin(t, pidfd, testutil.Patience) {
+	if !exitsWithin(t, pidfd, testutil.Timeout) {
 		t.Error("it lives on")
 	}
 }

@@ -48,7 +48,7 @@ func empty(t *testing.T, s store.Keyspace) {
 // commits carries out random commits on a few records, and compares the answers and what is there with a map.
 func commits(t *testing.T, clients []store.Keyspace) {
 	rng := rand.New(rand.NewPCG(3, 4))
-	there := make(map[store.Name]wire.Record)
+	stored := make(map[store.Name]wire.Record)
 	names := make([]store.Name, 0, 12)
 	for i := range cap(names) {
 		names = append(names, store.Name{DB: uint8(i % 3 * 7), Key: strconv.Itoa(i / 3)})
@@ -62,7 +62,7 @@ func commits(t *testing.T, clients []store.Keyspace) {
 		next := make(map[store.Name]wire.Record)
 		for i := range parts {
 			n, p := names[i], &parts[i]
-			old, found := there[n]
+			old, found := stored[n]
 			*p = wire.Part{Do: wire.Do(rng.IntN(3)), DB: n.DB, Key: []byte(n.Key)}
 			switch rng.IntN(8) {
 			case 0:
@@ -90,39 +90,39 @@ func commits(t *testing.T, clients []store.Keyspace) {
 		}
 		version, err := s.Commit(t.Context(), parts)
 		if holds && err != nil || !holds && err != wire.OtherVersion {
-			t.Fatalf("commit %d of %+v on %v: %v", i, parts, there, err)
+			t.Fatalf("commit %d of %+v on %v: %v", i, parts, stored, err)
 		}
 		if holds {
 			for i := len(parts) - 1; i >= 0; i-- {
 				switch p := &parts[i]; p.Do {
 				case wire.DoErase:
-					delete(there, names[i])
+					delete(stored, names[i])
 				case wire.DoStore:
 					r := next[names[i]]
 					if r.Version = version; version <= newest {
 						t.Fatalf("commit %d: version %d after %d", i, version, newest)
 					}
 					version--
-					there[names[i]] = r
+					stored[names[i]] = r
 				}
 			}
-			for _, r := range there {
+			for _, r := range stored {
 				newest = max(newest, r.Version)
 			}
 		}
-		if err := sameAll(t.Context(), clients[(i+1)%len(clients)], names, there, reads[i%len(reads)]); err != nil {
+		if err := checkRecords(t.Context(), clients[(i+1)%len(clients)], names, stored, reads[i%len(reads)]); err != nil {
 			t.Fatalf("after commit %d of %+v: %v", i, parts, err)
 		}
 	}
 	if _, err := clients[0].Commit(t.Context(), []wire.Part{{Do: wire.DoEmpty, DB: 7}}); err != nil {
 		t.Fatal(err)
 	}
-	for n := range there {
+	for n := range stored {
 		if n.DB == 7 {
-			delete(there, n)
+			delete(stored, n)
 		}
 	}
-	if err := sameAll(t.Context(), clients[0], names, there, reads...); err != nil {
+	if err := checkRecords(t.Context(), clients[0], names, stored, reads...); err != nil {
 		t.Errorf("after a database was emptied: %v", err)
 	}
 	counts, err := clients[len(clients)-1].Count(t.Context())
@@ -131,7 +131,7 @@ func commits(t *testing.T, clients []store.Keyspace) {
 	}
 	for db, c := range counts {
 		var want store.Count
-		for n, r := range there {
+		for n, r := range stored {
 			if int(n.DB) == db {
 				want.Records++
 				if r.Timeout > 0 {
@@ -146,8 +146,8 @@ func commits(t *testing.T, clients []store.Keyspace) {
 	}
 }
 
-// sameAll compares what each of some reads says of records with what there should be.
-func sameAll(ctx context.Context, s store.Keyspace, names []store.Name, there map[store.Name]wire.Record,
+// checkRecords compares what each of some reads says of records with what there should be.
+func checkRecords(ctx context.Context, s store.Keyspace, names []store.Name, stored map[store.Name]wire.Record,
 	reads ...store.How) error {
 	for _, how := range reads {
 		got, err := s.Read(ctx, names, how)
@@ -155,7 +155,7 @@ func sameAll(ctx context.Context, s store.Keyspace, names []store.Name, there ma
 			return fmt.Errorf("a Read of %d records: %d, %w", len(names), len(got), err)
 		}
 		for i, r := range got {
-			want := there[names[i]]
+			want := stored[names[i]]
 			if r.Version != want.Version || r.Flags != want.Flags || r.Type != want.Type || r.LeftOut ||
 				how&store.Values != 0 && string(r.Value) != string(want.Value) ||
 				how&store.Values == 0 && len(r.Value) > 0 ||
@@ -273,7 +273,7 @@ func large(t *testing.T, s store.Keyspace) {
 		t.Errorf("a Read of %d small records: %v", len(names), err)
 	}
 
-	value := uneven(wire.MaxLongValue)
+	value := patternValue(wire.MaxLongValue)
 	parts, names = parts[:4], names[:4]
 	parts[0].Value = value
 	if _, err := s.Commit(t.Context(), parts[:1]); err != nil {
@@ -310,7 +310,7 @@ func large(t *testing.T, s store.Keyspace) {
 }
 
 // uneven makes a value whose parts can't be mistaken for each other. The race detector would take its time with a loop.
-func uneven(size int) []byte {
+func patternValue(size int) []byte {
 	part := make([]byte, 4093) // a prime
 	for i := range part {
 		part[i] = byte(i * i)
@@ -358,7 +358,7 @@ func scan(t *testing.T, clients []store.Keyspace) {
 		}
 		for i := range stay {
 			key := "stay" + strconv.Itoa(i)
-			if there := strings.HasPrefix(key, prefix); (found[key] > 0) != there {
+			if stored := strings.HasPrefix(key, prefix); (found[key] > 0) != stored {
 				t.Errorf("%s was found %d times under %q", key, found[key], prefix)
 			}
 		}

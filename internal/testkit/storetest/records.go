@@ -20,7 +20,7 @@ import (
 func Records(t *testing.T, clients ...store.Records) {
 	t.Run("Model", func(t *testing.T) { model(t, clients) })
 	t.Run("Namespaces", func(t *testing.T) { namespaces(t, clients[0]) })
-	t.Run("Together", func(t *testing.T) { together(t, clients) })
+	t.Run("Together", func(t *testing.T) { sequences(t, clients) })
 	t.Run("Update", func(t *testing.T) { update(t, clients) })
 	t.Run("KeepExpiry", func(t *testing.T) { keepExpiry(t, clients[0]) })
 	t.Run("Bounds", func(t *testing.T) { bounds(t, clients[0]) })
@@ -29,12 +29,12 @@ func Records(t *testing.T, clients ...store.Records) {
 // model carries out random requests on a few keys, and compares each answer with what a map says.
 func model(t *testing.T, clients []store.Records) {
 	rng := rand.New(rand.NewPCG(1, 2))
-	there := make(map[string]wire.Record)
+	stored := make(map[string]wire.Record)
 	var newest uint64
 	for i := range 300 {
 		s := clients[i%len(clients)]
 		key := strconv.Itoa(rng.IntN(4))
-		old, found := there[key]
+		old, found := stored[key]
 		c := wire.Condition{If: wire.If(rng.IntN(4))}
 		if c.If == wire.IfVersion {
 			c.Version = old.Version
@@ -64,7 +64,7 @@ func model(t *testing.T, clients []store.Records) {
 					t.Fatalf("request %d: version %d after %d", i, version, newest)
 				}
 				newest, r.Version = version, version
-				there[key] = r
+				stored[key] = r
 			}
 		case 1:
 			if !found {
@@ -74,10 +74,10 @@ func model(t *testing.T, clients []store.Records) {
 				t.Fatalf("request %d: Erase on %+v of %+v: %v, want %v", i, c, old, err, want)
 			}
 			if want == nil {
-				delete(there, key)
+				delete(stored, key)
 			}
 		case 2:
-			if err := same(t.Context(), s, key, old, found); err != nil {
+			if err := checkRecord(t.Context(), s, key, old, found); err != nil {
 				t.Fatalf("request %d: %v", i, err)
 			}
 		}
@@ -85,8 +85,8 @@ func model(t *testing.T, clients []store.Records) {
 	if err := clients[0].Clear(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	for key := range there {
-		if err := same(t.Context(), clients[len(clients)-1], key, wire.Record{}, false); err != nil {
+	for key := range stored {
+		if err := checkRecord(t.Context(), clients[len(clients)-1], key, wire.Record{}, false); err != nil {
 			t.Errorf("after Clear: %v", err)
 		}
 	}
@@ -97,7 +97,7 @@ func model(t *testing.T, clients []store.Records) {
 const slack = 30 * time.Second
 
 // same compares what the store has under a key with what it should have.
-func same(ctx context.Context, s store.Records, key string, want wire.Record, found bool) error {
+func checkRecord(ctx context.Context, s store.Records, key string, want wire.Record, found bool) error {
 	for _, value := range []bool{true, false} {
 		got, err := s.Load(ctx, []byte(key), value)
 		if !found {
@@ -142,7 +142,7 @@ func namespaces(t *testing.T, s store.Records) {
 }
 
 // together: of a [store.Sequencer], requests that are made together are answered as those are that follow each other.
-func together(t *testing.T, clients []store.Records) {
+func sequences(t *testing.T, clients []store.Records) {
 	rng, one := rand.New(rand.NewPCG(3, 4)), store.NewMemory(0)
 	defer one.Close()
 	var now, before [2]uint64 // the versions of the record, here and in the other store
@@ -234,7 +234,7 @@ func update(t *testing.T, clients []store.Records) {
 		if version == 0 {
 			break
 		}
-		if time.Since(began) > testutil.Patience {
+		if time.Since(began) > testutil.Timeout {
 			t.Fatal("a record that is changed again and again does not expire")
 		}
 	}
@@ -261,17 +261,17 @@ func increment(old *wire.Record) (*wire.Record, error) {
 func keepExpiry(t *testing.T, s store.Records) {
 	ctx, key := t.Context(), []byte("kept")
 	for _, was := range []time.Duration{0, time.Minute, 30 * 24 * time.Hour} {
-		for _, says := range []time.Duration{0, time.Millisecond, 3 * 24 * time.Hour} {
+		for _, requested := range []time.Duration{0, time.Millisecond, 3 * 24 * time.Hour} {
 			if _, err := s.Put(ctx, key, wire.Record{Timeout: was}, wire.Condition{}); err != nil {
 				t.Fatal(err)
 			}
-			next := wire.Record{Value: []byte("next"), Timeout: says, KeepExpiry: true}
+			next := wire.Record{Value: []byte("next"), Timeout: requested, KeepExpiry: true}
 			if _, err := s.Put(ctx, key, next, wire.Condition{If: wire.IfPresent}); err != nil {
-				t.Errorf("a Put that says %v of a record with %v: %v", says, was, err)
+				t.Errorf("a Put that says %v of a record with %v: %v", requested, was, err)
 			}
 			r, err := s.Load(ctx, key, true)
 			if err != nil || string(r.Value) != "next" || r.Timeout > was+slack || r.Timeout < was-was/2 {
-				t.Errorf("after a Put that says %v, a record with %v has %v: %v", says, was, r.Timeout, err)
+				t.Errorf("after a Put that says %v, a record with %v has %v: %v", requested, was, r.Timeout, err)
 			}
 		}
 	}
@@ -282,7 +282,7 @@ func keepExpiry(t *testing.T, s store.Records) {
 
 // bounds: the longest key with the largest value is kept, and a record can be gone at once.
 func bounds(t *testing.T, s store.Records) {
-	ctx, key, want := t.Context(), make([]byte, wire.MaxKey), uneven(wire.MaxValue)
+	ctx, key, want := t.Context(), make([]byte, wire.MaxKey), patternValue(wire.MaxValue)
 	if _, err := s.Put(ctx, key, wire.Record{Value: want}, wire.Condition{}); err != nil {
 		t.Fatal(err)
 	}

@@ -238,8 +238,8 @@ func (c *Cluster) Newest() {
 func (c *Cluster) Followers() []*Node { return c.Others(c.Leader()) }
 
 // Others are the running nodes other than but, whoever leads now.
-func (c *Cluster) Others(but *Node) []*Node {
-	return slices.DeleteFunc(c.Running(), func(n *Node) bool { return n == but })
+func (c *Cluster) Others(except *Node) []*Node {
+	return slices.DeleteFunc(c.Running(), func(n *Node) bool { return n == except })
 }
 
 // Voters waits until the node's cluster has exactly these voters.

@@ -76,15 +76,15 @@ func (h *Hold) wait(c *conn) {
 		case <-c.closed:
 			return
 		case <-t.C:
-			if closedThere(c.Conn) {
+			if peerClosed(c.Conn) {
 				return
 			}
 		}
 	}
 }
 
-// closedThere tells whether the other end has closed the connection.
-func closedThere(c net.Conn) (closed bool) {
+// peerClosed tells whether the other end has closed the connection.
+func peerClosed(c net.Conn) (closed bool) {
 	tcp, ok := c.(*net.TCPConn)
 	if !ok { // in memnet, even an empty write fails once the other end is closed
 		_, err := c.Write(nil)

@@ -51,7 +51,7 @@ func (n Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	f := n.fabric
 	f.mu.Lock()
 	to := f.owner[address]
-	cut := f.apart(n.name, to)
+	cut := f.partitioned(n.name, to)
 	f.mu.Unlock()
 	if cut {
 		return nil, errCut
@@ -63,7 +63,7 @@ func (n Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	c := &conn{Conn: nc, fabric: f, from: n.name, to: to, closed: make(chan struct{})}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.apart(n.name, to) { // cut off while Dial connected
+	if f.partitioned(n.name, to) { // cut off while Dial connected
 		nc.Close()
 		return nil, errCut
 	}
@@ -73,7 +73,7 @@ func (n Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 }
 
 // apart tells whether two nodes can't reach each other. The caller holds mu.
-func (f *fabric) apart(from, to string) bool { return from != to && (f.cut[from] || f.cut[to]) }
+func (f *fabric) partitioned(from, to string) bool { return from != to && (f.cut[from] || f.cut[to]) }
 
 // isolate cuts a node off, or connects it again. Cutting off breaks the node's connections.
 func (f *fabric) isolate(name string, cut bool) {

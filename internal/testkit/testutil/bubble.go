@@ -42,7 +42,7 @@ func SerialBubble(t *testing.T, test func(*testing.T)) {
 		networks.Store(t, new(memnet.Network))
 		t.Cleanup(func() {
 			networks.Delete(t)
-			time.Sleep(Patience) // the clock stops with the test, so let goroutines that wait for a timeout end first
+			time.Sleep(Timeout) // the clock stops with the test, so let goroutines that wait for a timeout end first
 		})
 		test(t)
 	})

@@ -20,16 +20,16 @@ import (
 type FaultyDisk struct {
 	Dir string // where it is mounted
 
-	t     testing.TB
-	outer string // the tmpfs
-	image string
-	kept  map[int64][]byte // what was in the holes
-	fill  func()           // nil: the tmpfs has room
+	t         testing.TB
+	outer     string // the tmpfs
+	image     string
+	kept      map[int64][]byte // what was in the holes
+	freeSpace func()           // nil: the tmpfs has room
 }
 
 const (
-	faultySize = 96 << 20
-	faultyRoom = 2 << 20 // of the tmpfs, for its own records
+	faultySize     = 96 << 20
+	faultyOverhead = 2 << 20 // of the tmpfs, for its own records
 
 	faultyMount = "loop,errors=remount-ro"
 )
@@ -43,7 +43,7 @@ func NewFaultyDisk(t testing.TB) *FaultyDisk {
 	if _, err := exec.LookPath("mkfs.ext4"); err != nil {
 		t.Skip("this test needs mkfs.ext4")
 	}
-	outer := SmallDisk(t, faultySize+faultyRoom)
+	outer := SmallDisk(t, faultySize+faultyOverhead)
 	d := &FaultyDisk{t: t, outer: outer, image: filepath.Join(outer, "image"), Dir: t.TempDir()}
 	d.allocate()
 	d.run("mkfs.ext4", "-q", "-b", "4096", "-m", "0", "-J", "size=4", "-E",
@@ -95,17 +95,17 @@ func (d *FaultyDisk) Lose(path string, from, length int64) {
 		}
 		return nil
 	})
-	d.fill = FillDisk(d.t, d.outer, 0)
+	d.freeSpace = FillDisk(d.t, d.outer, 0)
 }
 
 // Mend has the disk write everything again.
 func (d *FaultyDisk) Mend() {
 	d.t.Helper()
-	if d.fill == nil {
+	if d.freeSpace == nil {
 		return
 	}
-	d.fill()
-	d.fill = nil
+	d.freeSpace()
+	d.freeSpace = nil
 	d.withImage(func(f *os.File) error {
 		for at, b := range d.kept {
 			if _, err := f.WriteAt(b, at); err != nil {
@@ -153,29 +153,29 @@ type extent struct{ physical, length int64 }
 func (d *FaultyDisk) extents(path string, from, length int64) (list []extent) {
 	d.t.Helper()
 	const (
-		ioctl  = 0xc020660b
-		synced = 1 // FIEMAP_FLAG_SYNC
-		most   = 64
+		ioctl      = 0xc020660b
+		synced     = 1 // FIEMAP_FLAG_SYNC
+		maxExtents = 64
 	)
 	var m struct {
 		start, length        uint64
 		flags, mapped, count uint32
 		_                    uint32
-		extents              [most]struct {
+		extents              [maxExtents]struct {
 			logical, physical, length uint64
 			_                         [2]uint64
 			flags                     uint32
 			_                         [3]uint32
 		}
 	}
-	m.start, m.length, m.flags, m.count = uint64(from), uint64(length), synced, most
+	m.start, m.length, m.flags, m.count = uint64(from), uint64(length), synced, maxExtents
 	f, err := os.Open(path)
 	OK(d.t, err)
 	defer f.Close()
 	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), ioctl, uintptr(unsafe.Pointer(&m))); errno != 0 {
 		d.t.Fatalf("the extents of %s: %v", path, errno)
 	}
-	if m.mapped == 0 || m.mapped == most {
+	if m.mapped == 0 || m.mapped == maxExtents {
 		d.t.Fatalf("%s has %d extents", path, m.mapped)
 	}
 	for _, e := range m.extents[:m.mapped] {

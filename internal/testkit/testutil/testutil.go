@@ -24,7 +24,7 @@ import (
 )
 
 // Patience is how long a test waits for something that must come to be. Nothing is asserted on it.
-const Patience = 90 * time.Second
+const Timeout = 90 * time.Second
 
 // Times is how often a test repeats what goes wrong by chance: short in "make test", long in "make soak", which sets
 // DISTCACHE_LONG.
@@ -53,8 +53,8 @@ func Until(t testing.TB, f func() error) {
 			return
 		}
 		waited := time.Since(began)
-		if waited > Patience {
-			t.Fatalf("not after %v: %v", Patience, err)
+		if waited > Timeout {
+			t.Fatalf("not after %v: %v", Timeout, err)
 		}
 		time.Sleep(min(max(waited/20, 2*time.Millisecond), 50*time.Millisecond)) // f takes others' processor time
 	}
@@ -81,8 +81,8 @@ func Returns(t testing.TB, what string, f func()) {
 	}()
 	select {
 	case <-returned:
-	case <-time.After(Patience):
-		t.Fatalf("%s: no end after %v", what, Patience)
+	case <-time.After(Timeout):
+		t.Fatalf("%s: no end after %v", what, Timeout)
 	}
 }
 
@@ -160,7 +160,7 @@ func Dial(t testing.TB, network, address string) net.Conn {
 	}
 	nc, err := dial(context.Background(), network, address)
 	OK(t, err)
-	nc.SetDeadline(time.Now().Add(Patience))
+	nc.SetDeadline(time.Now().Add(Timeout))
 	t.Cleanup(func() { nc.Close() })
 	return nc
 }
@@ -203,7 +203,7 @@ func CopyFile(t testing.TB, from, to string) {
 }
 
 // Damage changes a bit of some bytes wherever they are in a file, as a disk may. The file may be in use.
-func Damage(t testing.TB, path string, what []byte) {
+func Damage(t testing.TB, path string, pattern []byte) {
 	t.Helper()
 	b, err := os.ReadFile(path)
 	OK(t, err)
@@ -212,12 +212,12 @@ func Damage(t testing.TB, path string, what []byte) {
 	defer f.Close()
 	found := false
 	for at := 0; ; at++ {
-		i := bytes.Index(b[at:], what)
+		i := bytes.Index(b[at:], pattern)
 		if i < 0 {
 			break
 		}
 		found, at = true, at+i
-		_, err := f.WriteAt([]byte{what[0] ^ 4}, int64(at))
+		_, err := f.WriteAt([]byte{pattern[0] ^ 4}, int64(at))
 		OK(t, err)
 	}
 	if !found {

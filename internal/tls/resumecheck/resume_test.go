@@ -164,7 +164,7 @@ func TestOfferedID(t *testing.T) {
 		if n == 0 {
 			t.Error("what follows on the ID has moved")
 		}
-	case <-time.After(testutil.Patience):
+	case <-time.After(testutil.Timeout):
 		t.Error("a server does not take the ClientHello")
 	}
 }

@@ -86,7 +86,7 @@ func meet(t *testing.T, server, client func(net.Conn) net.Conn) (atServer, atCli
 			return
 		}
 		defer nc.Close()
-		nc.SetDeadline(time.Now().Add(testutil.Patience))
+		nc.SetDeadline(time.Now().Add(testutil.Timeout))
 		c := server(nc)
 		if tc, ok := c.(*tls.Conn); ok {
 			if err := Handshake(t.Context(), tc); err != nil {
@@ -103,7 +103,7 @@ func meet(t *testing.T, server, client func(net.Conn) net.Conn) (atServer, atCli
 	nc, err := net.Dial("tcp", l.Addr().String())
 	testutil.OK(t, err)
 	defer nc.Close()
-	nc.SetDeadline(time.Now().Add(testutil.Patience))
+	nc.SetDeadline(time.Now().Add(testutil.Timeout))
 	c := client(nc)
 	if tc, ok := c.(*tls.Conn); ok {
 		atClient = Handshake(t.Context(), tc)

@@ -132,7 +132,7 @@ func TestSessionsAreShared(t *testing.T) {
 	s := &slowStore{Store: memory}
 	var at []string
 	for range 2 {
-		sessions := &tlsresume.Sessions{Store: s, Budget: testutil.Patience, Once: true, Keys: keys}
+		sessions := &tlsresume.Sessions{Store: s, Budget: testutil.Timeout, Once: true, Keys: keys}
 		at = append(at, serve(t, tls.NewListener(testutil.Listen(t, "tcp"), sessions.Config(cfg))))
 	}
 	for name, version := range versions {

@@ -27,7 +27,7 @@ func TestCloseWithoutRaft(t *testing.T) {
 	select {
 	case err := <-done:
 		testutil.OK(t, err)
-	case <-time.After(testutil.Patience):
+	case <-time.After(testutil.Timeout):
 		t.Fatal("timed out waiting for Close")
 	}
 }

@@ -79,7 +79,7 @@ func TestClientOnPeerPort(t *testing.T) {
 	testutil.OK(t, err)
 	t.Cleanup(func() { m.Close() })
 	c := dialTo(t, m, wire.AppendMessage(nil, &wire.Message{UID: 7, Op: wire.OpHave})...)
-	c.SetReadDeadline(time.Now().Add(testutil.Patience))
+	c.SetReadDeadline(time.Now().Add(testutil.Timeout))
 	var answer wire.Message
 	r := wire.NewReader(c, wire.Responses)
 	err = r.Read(&answer)
@@ -103,7 +103,7 @@ func TestClientOnPeerPort(t *testing.T) {
 // expectClosed fails the test unless the remote end closes c in time.
 func expectClosed(t *testing.T, c net.Conn) {
 	t.Helper()
-	c.SetReadDeadline(time.Now().Add(testutil.Patience))
+	c.SetReadDeadline(time.Now().Add(testutil.Timeout))
 	if n, err := c.Read(make([]byte, 1)); err == nil || isTimeout(err) {
 		t.Errorf("read %d bytes, %v: the connection is open", n, err)
 	}
@@ -128,7 +128,7 @@ func eventually(t *testing.T, f func() bool) {
 
 func TestPeerRequests(t *testing.T) {
 	m := listen(t, echo)
-	ctx, cancel := context.WithTimeout(context.Background(), testutil.Patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	c, err := dialPeer(ctx, TCP{}, Peer{Address: m.Addr().String()})
 	testutil.OK(t, err)
@@ -280,7 +280,7 @@ func TestRaftConnection(t *testing.T) {
 		t.Errorf("address %v", l.Addr())
 	}
 	other := &Layer{mux: m, self: Peer{"n2/00000001", "node:2"}}
-	out, err := other.Dial(target("n1/00000001", raft.ServerAddress(m.Addr().String())), testutil.Patience)
+	out, err := other.Dial(target("n1/00000001", raft.ServerAddress(m.Addr().String())), testutil.Timeout)
 	testutil.OK(t, err)
 	defer out.Close()
 	in, err := l.Accept()
@@ -300,7 +300,7 @@ func TestRaftConnection(t *testing.T) {
 	if _, err := l.Accept(); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("accept on a closed layer: %v", err)
 	}
-	_, err = l.Dial(target("n2/00000001", raft.ServerAddress(m.Addr().String())), testutil.Patience)
+	_, err = l.Dial(target("n2/00000001", raft.ServerAddress(m.Addr().String())), testutil.Timeout)
 	if !errors.Is(err, net.ErrClosed) {
 		t.Errorf("dial on a closed layer: %v", err)
 	}
@@ -464,7 +464,7 @@ func TestWrongServerIDIsRefused(t *testing.T) {
 	others := &Layer{mux: m, self: Peer{"n2/00000001", "node:2"}}
 	for _, id := range []raft.ServerID{"n3/00000001", "", "n1", "n1/00000000", "n1/00000011"} {
 		for _, from := range []*Layer{others, l} {
-			c, err := from.Dial(target(id, here), testutil.Patience)
+			c, err := from.Dial(target(id, here), testutil.Timeout)
 			testutil.OK(t, err)
 			expectClosed(t, c)
 		}
@@ -480,7 +480,7 @@ func TestWrongServerIDIsRefused(t *testing.T) {
 	expectClosed(t, dialTo(t, m, kindRaft, 0, 0, 0)) // the sender's ID must not be empty
 	expectClosed(t, dialTo(t, m, kindPeer, maxID+1))
 	long := strings.Repeat("n", maxID+1)
-	if _, err := others.Dial(target(raft.ServerID(long), here), testutil.Patience); err == nil {
+	if _, err := others.Dial(target(raft.ServerID(long), here), testutil.Timeout); err == nil {
 		t.Error("an ID that is too long was sent")
 	}
 	if _, err := dialPeer(t.Context(), TCP{}, Peer{serverid.ID(long), string(here)}); err == nil {
@@ -496,7 +496,7 @@ func TestSeen(t *testing.T) {
 	here := raft.ServerAddress(m.Addr().String())
 	reached := func(address raft.ServerAddress) {
 		t.Helper()
-		c, err := others.Dial(target("n1/00000001", address), testutil.Patience)
+		c, err := others.Dial(target("n1/00000001", address), testutil.Timeout)
 		testutil.OK(t, err)
 		defer c.Close()
 		in, err := l.Accept()
@@ -511,7 +511,7 @@ func TestSeen(t *testing.T) {
 	wrong := listen(t, refuseAll)
 	layer(wrong, Peer{"n3/00000001", "node:3"})
 	others.Seen(Peer{"n1/00000001", wrong.Addr().String()})
-	c, err := others.Dial(target("n1/00000001", here), testutil.Patience)
+	c, err := others.Dial(target("n1/00000001", here), testutil.Timeout)
 	testutil.OK(t, err)
 	expectClosed(t, c)
 	c.Close()

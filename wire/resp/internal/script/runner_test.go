@@ -128,7 +128,7 @@ func TestBounds(t *testing.T) {
 	} {
 		s, err := r.Load([]byte(text))
 		testutil.OK(t, err)
-		ctx, cancel := context.WithTimeout(t.Context(), testutil.Patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 		big := "$100000\r\n" + strings.Repeat("x", 100_000) + "\r\n"
 		answer, err := r.Run(ctx, s, &script.Call{Do: func(args [][]byte, _ bool) ([]byte, error) {
 			if string(args[0]) == "big" {

@@ -25,7 +25,7 @@ type Op struct {
 	Kind      wire.Op
 	Value     uint64        // that an ADD or a STORE stored, or a GET or a LOAD returned
 	OK        bool          // ADD, STORE: stored; REMOVE, ERASE: removed; GET, HAVE, LOAD: it is there
-	Other     bool          // not carried out, since it is there, or is there with another version
+	Conflict  bool          // not carried out, since it is there, or is there with another version
 	Unknown   bool          // a write that may have been carried out, or will be
 	Timeout   time.Duration // from Forever on: none; of a LOAD what was left, 0: not known
 	Call, Ret time.Duration // when it began and ended, by one clock for all
@@ -66,7 +66,7 @@ func (o Op) String() string {
 		}
 	case o.OK:
 		out = "ok"
-	case o.Other:
+	case o.Conflict:
 		out = "there"
 	}
 	s := fmt.Sprintf("%v–%s %s %s", o.Call.Round(10*time.Microsecond), end, o.By, name)
@@ -96,17 +96,17 @@ func (o Op) String() string {
 }
 
 // bounds are what a checker lets pass.
-type bounds struct {
-	early  time.Duration // by so much a session may end before its end
-	late   time.Duration // for so long after its end a session may be returned
-	lost   bool          // a session may end at any time
-	undead bool          // a session may be returned at any time after its end
+type tolerance struct {
+	early        time.Duration // by so much a session may end before its end
+	late         time.Duration // for so long after its end a session may be returned
+	lost         bool          // a session may end at any time
+	neverExpires bool          // a session may be returned at any time after its end
 }
 
 // A checker is the sequential model of one id. A session expires after its timeout, counted from the instant at which
 // its ADD took effect.
 type checker struct {
-	bounds
+	tolerance
 	ops []Op // sorted by Call
 }
 
@@ -124,12 +124,12 @@ type state struct {
 
 // An item is the session or the record that is there, or was until it expired.
 type item struct {
-	at      int    // the ADD or STORE that stored it, -1 for none
-	ends    int    // the one from which its expiry is
-	version uint64 // 0 if nobody has heard of it
+	storedBy   int    // the ADD or STORE that stored it, -1 for none
+	expiryFrom int    // the one from which its expiry is
+	version    uint64 // 0 if nobody has heard of it
 }
 
-var none = item{at: -1, ends: -1}
+var none = item{storedBy: -1, expiryFrom: -1}
 
 // optional reports whether a prepared call may take effect at any time after it began, or never.
 func (o Op) optional() bool { return o.Ret == never }
@@ -167,8 +167,8 @@ func prepare(ops []Op) []Op {
 }
 
 // check searches for a linearization of ops.
-func check(ops []Op, b bounds) string {
-	c := &checker{bounds: b, ops: prepare(ops)}
+func check(ops []Op, b tolerance) string {
+	c := &checker{tolerance: b, ops: prepare(ops)}
 	var spans []Span
 	var end time.Duration
 	for _, o := range c.ops {
@@ -220,7 +220,7 @@ func (c *checker) outcomes(x item, i int) (items []item) {
 	if y, ok := c.step(x, i); ok {
 		items = append(items, y)
 	}
-	if y, ok := c.keep(x, i); ok {
+	if y, ok := c.stepKeepTTL(x, i); ok {
 		items = append(items, y)
 	}
 	return items
@@ -235,20 +235,20 @@ func (o Op) since() (from, to time.Duration) {
 }
 
 // there tells whether the item may be there for a call, gone whether it may have ended.
-func (c *checker) there(x item, o Op) bool {
-	if x.at < 0 {
+func (c *checker) mayExist(x item, o Op) bool {
+	if x.storedBy < 0 {
 		return false
 	}
-	_, since := c.ops[x.ends].since()
-	return c.undead || since == never || o.Call <= since+c.ops[x.ends].Timeout+c.late
+	_, since := c.ops[x.expiryFrom].since()
+	return c.neverExpires || since == never || o.Call <= since+c.ops[x.expiryFrom].Timeout+c.late
 }
 
-func (c *checker) gone(x item, o Op) bool {
-	if x.at < 0 || c.lost || o.Ret == never {
+func (c *checker) mayBeGone(x item, o Op) bool {
+	if x.storedBy < 0 || c.lost || o.Ret == never {
 		return true
 	}
-	since, _ := c.ops[x.ends].since()
-	return o.Ret >= since+c.ops[x.ends].Timeout-c.early
+	since, _ := c.ops[x.expiryFrom].since()
+	return o.Ret >= since+c.ops[x.expiryFrom].Timeout-c.early
 }
 
 // waits tells whether a call comes behind another of its list that has not had its effect yet.
@@ -266,13 +266,13 @@ func (c *checker) waits(s state, i int) bool {
 // outcome is unknown only that is of interest which changes something. Keep is about a STORE that does not.
 func (c *checker) step(x item, i int) (item, bool) {
 	o := c.ops[i]
-	there, gone := c.there(x, o), c.gone(x, o)
+	there, gone := c.mayExist(x, o), c.mayBeGone(x, o)
 	switch o.Kind {
 	case wire.OpAdd:
 		if o.OK || o.Unknown {
-			return item{at: i, ends: i}, gone
+			return item{storedBy: i, expiryFrom: i}, gone
 		}
-		return x, there || !o.Other // there was no room
+		return x, there || !o.Conflict // there was no room
 	case wire.OpRemove:
 		if o.OK || o.Unknown {
 			return none, there
@@ -280,7 +280,7 @@ func (c *checker) step(x item, i int) (item, bool) {
 		return none, gone
 	case wire.OpGet:
 		if o.OK {
-			return x, there && c.ops[x.at].Value == o.Value
+			return x, there && c.ops[x.storedBy].Value == o.Value
 		}
 	case wire.OpHave:
 		if o.OK {
@@ -297,11 +297,11 @@ func (c *checker) step(x item, i int) (item, bool) {
 // verdicts are what may be wrong with calls that are not linearizable, each with what would make them right.
 var verdicts = []struct {
 	what string
-	with func(*bounds, []Op)
+	with func(*tolerance, []Op)
 }{
-	{"expired returned", func(b *bounds, _ []Op) { b.undead = true }},
-	{"session lost", func(b *bounds, _ []Op) { b.lost = true }},
-	{"stale read", func(_ *bounds, ops []Op) { // each may have had its effect before it was called
+	{"expired returned", func(b *tolerance, _ []Op) { b.neverExpires = true }},
+	{"session lost", func(b *tolerance, _ []Op) { b.lost = true }},
+	{"stale read", func(_ *tolerance, ops []Op) { // each may have had its effect before it was called
 		for i, o := range ops {
 			if o.reads() || o.Kind == wire.OpHave {
 				ops[i].Call = 0
@@ -313,7 +313,7 @@ var verdicts = []struct {
 // Verdict checks the calls on one id. It returns [OK], [Unknown], or the name of the violation. A session may expire
 // up to early before its timeout, and may be returned up to late after its timeout.
 func Verdict(ops []Op, early, late time.Duration) string {
-	b := bounds{early: early, late: late}
+	b := tolerance{early: early, late: late}
 	if verdict := check(ops, b); verdict != NotLinearizable {
 		return verdict
 	}
@@ -328,7 +328,7 @@ func Verdict(ops []Op, early, late time.Duration) string {
 }
 
 // Story is the calls on an id, one a line.
-func Story(ops []Op) string {
+func FormatHistory(ops []Op) string {
 	var b strings.Builder
 	for _, o := range prepare(ops) {
 		fmt.Fprintf(&b, "\n\t\t%s", o)

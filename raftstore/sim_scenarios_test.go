@@ -9,33 +9,33 @@ import (
 )
 
 // until waits for something, and holds up all that is planned meanwhile.
-func (s *sim) until(d time.Duration, what string, f func() bool) bool {
+func (s *sim) waitUntil(d time.Duration, what string, f func() bool) bool {
 	for end := s.now() + d; ; time.Sleep(2 * time.Millisecond) {
 		if f() {
 			return true
 		}
 		if s.now() > end {
-			s.say("given up: %s", what)
+			s.logf("given up: %s", what)
 			return false
 		}
 	}
 }
 
 // do is ask, but waits.
-func (s *sim) do(n *simNode, f func(context.Context, *process) error) error {
+func (s *sim) runAdmin(n *simNode, f func(context.Context, *process) error) error {
 	p := n.running()
 	if p == nil {
-		return errPower
+		return errProcessDead
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
 	defer cancel()
 	err := f(ctx, p)
-	s.say("%s was asked: %v", p.who, err)
+	s.logf("%s was asked: %v", p.who, err)
 	return err
 }
 
 // hasten has a node ask for votes at once, as the leader does that hands over to it.
-func (n *simNode) hasten() {
+func (n *simNode) campaign() {
 	p := n.running()
 	if p == nil {
 		return
@@ -49,8 +49,8 @@ func (n *simNode) hasten() {
 // hastenOne is a transfer of leadership that the leader has begun, whatever has become of it.
 func (s *sim) hastenOne() {
 	if n := s.pick(); n != nil {
-		s.say("%s is to ask for votes", n.name)
-		n.hasten()
+		s.logf("%s is to ask for votes", n.name)
+		n.campaign()
 	}
 }
 
@@ -60,23 +60,23 @@ func (s *sim) lease() {
 	if l == nil {
 		return
 	}
-	s.say("answers come late to %s, whom soon nobody hears", l.name)
+	s.logf("answers come late to %s, whom soon nobody hears", l.name)
 	r := &rule{kinds: msgAll, delay: simHeartbeat/2 + time.Duration(s.rng.IntN(15))*time.Millisecond}
-	s.each(s.nodes, []*simNode{l}, false, func(k *link) { k.rule.Store(r) })
-	s.later(simHeartbeat+s.some()/4, func() {
-		s.each([]*simNode{l}, s.nodes, false, func(k *link) { k.cut.Store(true) })
+	s.changeLinks(s.nodes, []*simNode{l}, false, func(k *link) { k.rule.Store(r) })
+	s.later(simHeartbeat+s.randomDuration()/4, func() {
+		s.changeLinks([]*simNode{l}, s.nodes, false, func(k *link) { k.cut.Store(true) })
 	})
-	s.later(4*simHeartbeat+s.some()/2, func() {
-		s.each([]*simNode{l}, s.nodes, false, func(k *link) { k.cut.Store(false) })
-		s.each(s.nodes, []*simNode{l}, false, func(k *link) { k.rule.CompareAndSwap(r, nil) })
+	s.later(4*simHeartbeat+s.randomDuration()/2, func() {
+		s.changeLinks([]*simNode{l}, s.nodes, false, func(k *link) { k.cut.Store(false) })
+		s.changeLinks(s.nodes, []*simNode{l}, false, func(k *link) { k.rule.CompareAndSwap(r, nil) })
 	})
 }
 
 // ghost has a node that was removed, and knows nothing of it, meet one that was wiped and taken in again and has
 // nothing yet: together they were a majority.
 func (s *sim) ghost() {
-	l, y := s.leader(), s.fresh()
-	if l == nil || y == nil || !s.whole() {
+	l, y := s.leader(), s.spareNode()
+	if l == nil || y == nil || !s.allVoting() {
 		return
 	}
 	var others []*simNode
@@ -87,27 +87,27 @@ func (s *sim) ghost() {
 	}
 	s.rng.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
 	x, z := others[0], others[1]
-	s.say("%s is removed while it is down, %s joins, %s is wiped", x.name, y.name, z.name)
+	s.logf("%s is removed while it is down, %s joins, %s is wiped", x.name, y.name, z.name)
 	x.kill(false)
-	x.dismissed = true
-	if s.do(l, func(ctx context.Context, p *process) error { return p.RemoveNode(ctx, x.name) }) != nil {
+	x.removalRequested = true
+	if s.runAdmin(l, func(ctx context.Context, p *process) error { return p.RemoveNode(ctx, x.name) }) != nil {
 		x.restart()
 		return
 	}
 	x.gone.Store(true)
-	y.enter()
-	if !s.until(600*time.Millisecond, "the new one votes", func() bool { return s.whole() }) {
+	y.join()
+	if !s.waitUntil(600*time.Millisecond, "the new one votes", func() bool { return s.allVoting() }) {
 		return
 	}
-	hold := &rule{kinds: msgEntries | msgSnapshot, retains: true}
+	hold := &rule{kinds: msgEntries | msgSnapshot, holds: true}
 	z.kill(false)
 	z.wipe()
-	s.forgot++
+	s.dataLosses++
 	if s.rng.IntN(4) > 0 {
-		s.each(s.nodes, []*simNode{z}, false, func(k *link) { k.rule.Store(hold) })
+		s.changeLinks(s.nodes, []*simNode{z}, false, func(k *link) { k.rule.Store(hold) })
 	}
 	z.restart()
-	s.until(400*time.Millisecond, "the wiped one is taken in", func() bool {
+	s.waitUntil(400*time.Millisecond, "the wiped one is taken in", func() bool {
 		p := z.running()
 		return p == nil || p.dir.Identity().Phase != datadir.PhaseNew
 	})
@@ -115,13 +115,13 @@ func (s *sim) ghost() {
 	if l = s.leader(); l == nil || l == z {
 		return
 	}
-	s.say("%s, which leads, is killed, and %s starts with its old files", l.name, x.name)
+	s.logf("%s, which leads, is killed, and %s starts with its old files", l.name, x.name)
 	l.kill(false)
-	x.old()
+	x.startRemoved()
 	time.Sleep(time.Duration(100+s.rng.IntN(200)) * time.Millisecond)
 	l.restart()
-	s.later(s.some(), func() {
-		s.each(s.nodes, []*simNode{z}, false, func(k *link) { k.rule.CompareAndSwap(hold, nil) })
+	s.later(s.randomDuration(), func() {
+		s.changeLinks(s.nodes, []*simNode{z}, false, func(k *link) { k.rule.CompareAndSwap(hold, nil) })
 	})
 }
 
@@ -142,19 +142,19 @@ func (s *sim) swap() {
 	if a == nil || b == nil {
 		return
 	}
-	s.say("%s is cut off, %s elected; %s takes its address", b.name, a.name, b.name)
-	s.each([]*simNode{b}, s.nodes, true, func(k *link) { k.cut.Store(true) })
-	a.hasten()
-	s.until(100*time.Millisecond, "it is elected", func() bool { return s.leader() == a })
+	s.logf("%s is cut off, %s elected; %s takes its address", b.name, a.name, b.name)
+	s.changeLinks([]*simNode{b}, s.nodes, true, func(k *link) { k.cut.Store(true) })
+	a.campaign()
+	s.waitUntil(100*time.Millisecond, "it is elected", func() bool { return s.leader() == a })
 	time.Sleep(time.Duration(10+s.rng.IntN(30)) * time.Millisecond)
 	a.kill(false)
 	b.kill(false)
 	a.address, b.address = b.address, a.address
 	a.moved, b.moved = true, true
 	b.restart()
-	s.each([]*simNode{b}, s.nodes, true, func(k *link) { k.cut.Store(false) })
-	b.hasten()
-	s.later(s.some(), func() { s.say("start %s", a.name); a.restart() })
+	s.changeLinks([]*simNode{b}, s.nodes, true, func(k *link) { k.cut.Store(false) })
+	b.campaign()
+	s.later(s.randomDuration(), func() { s.logf("start %s", a.name); a.restart() })
 }
 
 // mutual has nodes that stand alone join each other at once. No clients are at work then.
@@ -165,19 +165,19 @@ func (s *sim) mutual() {
 			break
 		}
 		s.later(time.Duration(s.rng.IntN(30))*time.Millisecond, func() {
-			s.say("%s is told to join %s", n.name, to.name)
-			s.ask(n, func(ctx context.Context, p *process) error { return p.Join(ctx, []string{to.address}, true) },
+			s.logf("%s is told to join %s", n.name, to.name)
+			s.goAdmin(n, func(ctx context.Context, p *process) error { return p.Join(ctx, []string{to.address}, true) },
 				nil)
 		})
 	}
 }
 
-// planLone makes three nodes that stand alone, for joins of all kinds.
-func (s *sim) planLone() {
+// planStandalone makes three nodes that stand alone, for joins of all kinds.
+func (s *sim) planStandalone() {
 	for i := range 3 {
 		s.nodes = append(s.nodes, &simNode{s: s, name: fmt.Sprintf("n%d", i+1), address: fmt.Sprintf("10.0.0.%d:7000",
 			i+1),
 			disk: newSimDisk(s.seed + uint64(i))})
 	}
-	s.quiet, s.watch.apart = true, true
+	s.noClients, s.watch.standalone = true, true
 }

@@ -37,12 +37,12 @@ func startPulse(t *testing.T) *pulse {
 	return p
 }
 
-// slower is how many times as long everything should take, at most simBusy.
-func (p *pulse) slower() time.Duration {
-	return min(simBusy, 1+time.Duration(p.late.Load())/(simHeartbeat/2))
+// slower is how many times as long everything should take, at most simMaxSlowdown.
+func (p *pulse) slowdown() time.Duration {
+	return min(simMaxSlowdown, 1+time.Duration(p.late.Load())/(simHeartbeat/2))
 }
 
 // starves tells whether nodes with heartbeats of such a length miss some, since the machine is too busy.
-func (p *pulse) starves(slower time.Duration) bool {
+func (p *pulse) overloaded(slower time.Duration) bool {
 	return time.Duration(p.late.Load()) > slower*simHeartbeat/2
 }

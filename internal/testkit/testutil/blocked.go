@@ -6,7 +6,7 @@ import (
 )
 
 // WaitedFor makes sure that whoever closes done waits for something that goes on, which ends when let is closed.
-func WaitedFor(t *testing.T, done <-chan struct{}, let chan<- struct{}) {
+func WaitedFor(t *testing.T, done <-chan struct{}, release chan<- struct{}) {
 	t.Helper()
 	for range 10_000 {
 		runtime.Gosched()
@@ -16,6 +16,6 @@ func WaitedFor(t *testing.T, done <-chan struct{}, let chan<- struct{}) {
 		t.Error("it was not waited for")
 	default:
 	}
-	close(let)
+	close(release)
 	<-done
 }

@@ -12,7 +12,7 @@ func TestVerdicts(t *testing.T) {
 	const hour = time.Hour
 	ms := func(n int) time.Duration { return time.Duration(n) * time.Millisecond }
 	op := func(kind wire.Op, value uint64, ok bool, call, ret int) Op {
-		return Op{Kind: kind, Value: value, OK: ok, Other: kind == wire.OpAdd && !ok, Timeout: hour, Call: ms(call),
+		return Op{Kind: kind, Value: value, OK: ok, Conflict: kind == wire.OpAdd && !ok, Timeout: hour, Call: ms(call),
 			Ret: ms(ret)}
 	}
 	lost := func(o Op) Op {
@@ -48,11 +48,11 @@ func TestVerdicts(t *testing.T) {
 		return o
 	}
 	there := func(o Op) Op {
-		o.Other = true
+		o.Conflict = true
 		return o
 	}
 	refused := func(o Op) Op {
-		o.Other = false
+		o.Conflict = false
 		return o
 	}
 	listed := func(o Op) Op {
@@ -182,7 +182,7 @@ func TestVerdicts(t *testing.T) {
 			load(2, 2, 6), left(load(1, 3, 8), 0)}, ""},
 	} {
 		if got := Verdict(c.ops, time.Millisecond, 100*time.Millisecond); got != c.want {
-			t.Errorf("%s: %q, want %q%s", name, got, c.want, Story(c.ops))
+			t.Errorf("%s: %q, want %q%s", name, got, c.want, FormatHistory(c.ops))
 		}
 	}
 }

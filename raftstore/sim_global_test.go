@@ -14,18 +14,18 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A wideOp is a call that concerns all ids: what it was for one of them, false if it was nothing.
-type wideOp func(id int) (lincheck.Op, bool)
+// A globalOp is a call that concerns all ids: what it was for one of them, false if it was nothing.
+type globalOp func(id int) (lincheck.Op, bool)
 
 // all records a call that concerns all ids.
-func (h *clientHistory) all(f wideOp) {
+func (h *clientHistory) recordGlobal(f globalOp) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.wide = append(h.wide, f)
+	h.global = append(h.global, f)
 }
 
 // story is all calls that concerned an id. The caller holds mu.
-func (h *clientHistory) story(id int) []lincheck.Op {
+func (h *clientHistory) opsFor(id int) []lincheck.Op {
 	ops := h.ops[id]
 	if len(ops) == 0 {
 		return nil
@@ -35,7 +35,7 @@ func (h *clientHistory) story(id int) []lincheck.Op {
 		first = min(first, o.Call)
 	}
 	ops = ops[:len(ops):len(ops)]
-	for _, f := range h.wide {
+	for _, f := range h.global {
 		if o, ok := f(id); ok && (o.Unknown || o.Ret >= first) {
 			ops = append(ops, o)
 		}
@@ -44,22 +44,22 @@ func (h *clientHistory) story(id int) []lincheck.Op {
 }
 
 // delete records a call that deletes all records, or all sessions.
-func (h *clientHistory) delete(o lincheck.Op, err error, records bool) {
+func (h *clientHistory) recordClear(o lincheck.Op, err error, records bool) {
 	o.Kind, o.Ret, o.OK, o.Unknown = wire.OpClear, h.s.now(), err == nil, err != nil
-	h.all(func(id int) (lincheck.Op, bool) { return o, isRecord(id) == records })
+	h.recordGlobal(func(id int) (lincheck.Op, bool) { return o, isRecord(id) == records })
 }
 
 // change is ask, for what concerns all ids: what it came to is recorded before the clients' calls are checked.
-func (s *sim) change(n *simNode, f func(context.Context, *process) error, done func(error)) {
+func (s *sim) goGlobalOp(n *simNode, f func(context.Context, *process) error, done func(error)) {
 	p := n.running()
 	if p == nil {
 		return
 	}
-	s.changing.Go(func() {
+	s.globalOps.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
 		defer cancel()
 		err := f(ctx, p)
-		s.say("%s was asked: %v", p.who, err)
+		s.logf("%s was asked: %v", p.who, err)
 		done(err)
 	})
 }
@@ -70,10 +70,10 @@ func (s *sim) clearRecords() {
 	if n == nil {
 		return
 	}
-	s.say("%s is to delete all records", n.name)
+	s.logf("%s is to delete all records", n.name)
 	o := lincheck.Op{Call: s.now(), By: "clear " + n.name}
-	s.change(n, func(ctx context.Context, p *process) error { return p.Clear(ctx) },
-		func(err error) { s.history.delete(o, err, true) })
+	s.goGlobalOp(n, func(ctx context.Context, p *process) error { return p.Clear(ctx) },
+		func(err error) { s.history.recordClear(o, err, true) })
 }
 
 // clearSessions deletes all sessions.
@@ -82,27 +82,27 @@ func (s *sim) clearSessions() {
 	if n == nil {
 		return
 	}
-	s.say("%s is to delete all sessions", n.name)
+	s.logf("%s is to delete all sessions", n.name)
 	o := lincheck.Op{Call: s.now(), By: "flush " + n.name}
-	s.change(n, func(ctx context.Context, p *process) error {
+	s.goGlobalOp(n, func(ctx context.Context, p *process) error {
 		_, err := p.FlushSessions(ctx)
 		return err
-	}, func(err error) { s.history.delete(o, err, false) })
+	}, func(err error) { s.history.recordClear(o, err, false) })
 }
 
 // A copied is what a backup has of an id.
-type copied struct {
+type backupValue struct {
 	value uint64
 	left  time.Duration // from the time of the backup
 }
 
-// readCopy reads what a backup has, by id.
-func (p *process) readCopy(b []byte) (map[string]copied, error) {
+// parseBackup reads what a backup has, by id.
+func (p *process) parseBackup(b []byte) (map[string]backupValue, error) {
 	r, err := backup.NewReader(bytes.NewReader(b))
 	if err != nil {
 		return nil, err
 	}
-	all := map[string]copied{}
+	all := map[string]backupValue{}
 	for x := (backup.Record{}); ; {
 		switch err := r.Next(&x); {
 		case err == io.EOF:
@@ -113,11 +113,11 @@ func (p *process) readCopy(b []byte) (map[string]copied, error) {
 		if x.DB != 0 { // accounts
 			continue
 		}
-		data, err := p.opened(&x)
+		data, err := p.unseal(&x)
 		if err != nil { // the node does not have the ring yet
 			return nil, err
 		}
-		c := copied{binary.BigEndian.Uint64(data), lincheck.Forever}
+		c := backupValue{binary.BigEndian.Uint64(data), lincheck.Forever}
 		if x.Expiry != math.MaxUint64 {
 			c.left = time.Duration(x.Expiry-r.Time) * time.Millisecond
 		}
@@ -128,23 +128,23 @@ func (p *process) readCopy(b []byte) (map[string]copied, error) {
 // backUpAll makes a backup, which is a read of each id. Half of them are restored after a while, by the same node or
 // another.
 func (s *sim) backUpAll() {
-	from, to, after := s.pick(), s.pick(), s.some()/2
+	from, to, after := s.pick(), s.pick(), s.randomDuration()/2
 	if from == nil {
 		return
 	}
 	if s.rng.IntN(2) == 0 {
 		to = nil
 	}
-	s.say("%s is to make a backup", from.name)
+	s.logf("%s is to make a backup", from.name)
 	read := lincheck.Op{Kind: wire.OpGet, Call: s.now(), By: "backup " + from.name}
 	var b bytes.Buffer
-	var all map[string]copied
-	s.change(from, func(ctx context.Context, p *process) error {
+	var all map[string]backupValue
+	s.goGlobalOp(from, func(ctx context.Context, p *process) error {
 		err := p.Backup(ctx, &b)
 		if read.Ret = s.now(); err != nil {
 			return err
 		}
-		if all, err = p.readCopy(b.Bytes()); err != nil && s.sealKey == "" {
+		if all, err = p.parseBackup(b.Bytes()); err != nil && s.sealKey == "" {
 			s.fail("backup", "%v", err)
 		}
 		return err
@@ -152,8 +152,8 @@ func (s *sim) backUpAll() {
 		if err != nil {
 			return
 		}
-		s.history.all(func(id int) (lincheck.Op, bool) {
-			o, c := read, copied{}
+		s.history.recordGlobal(func(id int) (lincheck.Op, bool) {
+			o, c := read, backupValue{}
 			c, o.OK = all[string(simKey(id))]
 			o.Value = c.value
 			return o, true
@@ -162,15 +162,15 @@ func (s *sim) backUpAll() {
 			return
 		}
 		time.Sleep(after)
-		s.say("%s is to restore the backup of %v", to.name, read.Call)
-		s.change(to, func(ctx context.Context, p *process) error {
+		s.logf("%s is to restore the backup of %v", to.name, read.Call)
+		s.goGlobalOp(to, func(ctx context.Context, p *process) error {
 			return s.restoreAll(ctx, p, b.Bytes(), all, read)
 		}, func(error) {})
 	})
 }
 
 // restoreAll has a backup take the place of everything. It is a STORE of each id that it has, and deletes the others.
-func (s *sim) restoreAll(ctx context.Context, p *process, b []byte, all map[string]copied, read lincheck.Op) error {
+func (s *sim) restoreAll(ctx context.Context, p *process, b []byte, all map[string]backupValue, read lincheck.Op) error {
 	o := lincheck.Op{Kind: wire.OpStore, Call: s.now(), Since: read.Call, Until: read.Ret, By: "restore " + p.who}
 	s.accounts.Replaced()
 	s.counter.restored()
@@ -183,7 +183,7 @@ func (s *sim) restoreAll(ctx context.Context, p *process, b []byte, all map[stri
 		return err
 	}
 	o.Ret, o.OK, o.Unknown = s.now(), err == nil, err != nil
-	s.history.all(func(id int) (lincheck.Op, bool) {
+	s.history.recordGlobal(func(id int) (lincheck.Op, bool) {
 		o := o
 		c, ok := all[string(simKey(id))]
 		if !ok {
