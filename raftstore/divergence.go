@@ -69,7 +69,7 @@ func Rejoin(dir string) (kept string, err error) {
 		return "", err
 	}
 	defer lock.Close()
-	return datadir.SetAside(dir)
+	return datadir.Quarantine(dir)
 }
 
 // watchDivergence stops this node if its state differs from the state of a majority of the cluster. It records the
@@ -85,7 +85,7 @@ func (s *Store) watchDivergence() {
 		d.Peers = append(d.Peers, n.Raft.Peer(m).Address)
 	}
 	n.Abort()
-	if err := s.dir.ChangeOf(n.ID, func(id *datadir.Identity) { id.Diverged = d }); err != nil {
+	if err := s.dir.ChangeIfServer(n.ID, func(id *datadir.Identity) { id.Diverged = d }); err != nil {
 		s.log.Error("could not record that this node has diverged: empty its data directory before you start it again",
 			"error", err)
 	}

@@ -35,7 +35,7 @@ func (s *Store) leaveAndJoin(n *node, addresses []string) error {
 	if n.State.Live(0) {
 		return refuse("this node has %s", n.describeContents())
 	}
-	if err := s.dir.ChangeOf(n.ID, func(id *datadir.Identity) { id.Join = addresses }); err != nil {
+	if err := s.dir.ChangeIfServer(n.ID, func(id *datadir.Identity) { id.Join = addresses }); err != nil {
 		s.end(err)
 		return err
 	}

@@ -40,7 +40,7 @@ func (c Config) CheckNode() error {
 		return nil
 	}
 	if err == nil {
-		err = id.Fits(c.Dir, c.Name)
+		err = id.CheckUsable(c.Dir, c.Name)
 	}
 	if err == nil {
 		err = raftlog.CheckKind(c.Dir, c.RaftLog)

@@ -103,7 +103,7 @@ func (s *Store) clusterOptions(r *replica.Replica) cluster.Options {
 // newIncarnation empties the data directory and gives the node a new Raft server ID. If join is not empty, the new
 // server will join through those addresses. The caller must have closed the current replica. Errors match ErrDisk.
 func (s *Store) newIncarnation(join []string) error {
-	if err := s.dir.Renew(join, s.sealing.HasKey()); err != nil {
+	if err := s.dir.ResetIdentity(join, s.sealing.HasKey()); err != nil {
 		return err
 	}
 	s.peers.Reset()

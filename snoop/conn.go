@@ -25,46 +25,46 @@ type conn struct {
 	client   net.Conn
 	listener string
 
-	watching sync.Mutex // guards watch and reason
-	watch    *watch
+	tracerMu sync.Mutex // guards watch and reason
+	tracer   *connTracer
 	reason   string // why the connection ended: the first reason
 
-	mu     sync.Mutex // guards server and isCut
-	server net.Conn   // nil until connected
-	isCut  bool
+	mu      sync.Mutex // guards server and aborted
+	server  net.Conn   // nil until connected
+	aborted bool
 }
 
 func newConn(s *Snooper, client net.Conn, number uint64, listener string) *conn {
 	return &conn{s: s, client: client, listener: listener,
-		watch: newWatch(&s.cfg, s.queue, s.tally, number, time.Now())}
+		tracer: newConnTracer(&s.cfg, s.queue, s.tally, number, time.Now())}
 }
 
 // run connects to the server, when the client's TLS handshake is done, and passes on both directions until both have
 // ended.
 func (c *conn) run(ctx context.Context) {
-	c.watch.opened(peer(c.client), c.listener)
+	c.tracer.opened(peer(c.client), c.listener)
 	if err := c.handshake(ctx); err != nil {
 		fair.CloseAbruptly(c.client)
-		c.watch.closed("as the client's handshake failed: "+short(err), time.Now())
+		c.tracer.closed("as the client's handshake failed: "+shortError(err), time.Now())
 		return
 	}
 	if err := c.connect(ctx); err != nil {
 		fair.CloseAbruptly(c.client)
-		c.watch.failed("cannot connect to the server: "+short(err), time.Now())
+		c.tracer.failed("cannot connect to the server: "+shortError(err), time.Now())
 		return
 	}
 	var relays sync.WaitGroup
 	relays.Go(func() { c.relay(toServer, c.client, c.server) })
 	relays.Go(func() { c.relay(toClient, c.server, c.client) })
 	relays.Wait()
-	c.cut()
-	c.watch.closed(c.reason+c.unanswered(ctx), time.Now())
+	c.abort()
+	c.tracer.closed(c.reason+c.unanswered(ctx), time.Now())
 }
 
 // unanswered is why the server answered nothing, to follow the reason of the end; empty if it did, or the reason is not
 // known.
 func (c *conn) unanswered(ctx context.Context) string {
-	if c.s.cfg.Unanswered == nil || c.watch.messages[toServer] == 0 || c.watch.decoders[toClient].offset > 0 ||
+	if c.s.cfg.Unanswered == nil || c.tracer.messages[toServer] == 0 || c.tracer.decoders[toClient].offset > 0 ||
 		!strings.HasSuffix(c.reason, "by the server") {
 		return ""
 	}
@@ -96,17 +96,17 @@ func (c *conn) connect(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.server = server
-	if c.isCut {
+	if c.aborted {
 		server.Close()
 	}
 	return nil
 }
 
 // cut closes both connections at once.
-func (c *conn) cut() {
+func (c *conn) abort() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.isCut = true
+	c.aborted = true
 	fair.CloseAbruptly(c.client)
 	if c.server != nil {
 		fair.CloseAbruptly(c.server)
@@ -120,9 +120,9 @@ func (c *conn) relay(dir direction, src, dst net.Conn) {
 	for {
 		n, readErr := src.Read(buf)
 		if n > 0 {
-			c.passing(dir, buf[:n])
+			c.trace(dir, buf[:n])
 			if _, err := dst.Write(buf[:n]); err != nil {
-				c.ended(dir, c.why(to(dir), err), false)
+				c.ended(dir, c.describeError(to(dir), err), false)
 				stopReading(src)
 				return
 			}
@@ -132,50 +132,52 @@ func (c *conn) relay(dir direction, src, dst net.Conn) {
 		case errors.Is(readErr, io.EOF):
 			c.ended(dir, "by the "+from(dir), true)
 			if !stopWriting(dst) { // then the end is passed on when the other direction ends
-				c.cut()
+				c.abort()
 			}
 			return
 		default:
-			c.ended(dir, c.why(from(dir), readErr), !ours(readErr))
+			c.ended(dir, c.describeError(from(dir), readErr), !closedLocally(readErr))
 			passReset(readErr, dst)
-			c.cut()
+			c.abort()
 			return
 		}
 	}
 }
 
 // passing shows the watch what is about to go out.
-func (c *conn) passing(dir direction, b []byte) {
-	c.watching.Lock()
-	defer c.watching.Unlock()
-	c.watch.bytes(dir, b, time.Now())
+func (c *conn) trace(dir direction, b []byte) {
+	c.tracerMu.Lock()
+	defer c.tracerMu.Unlock()
+	c.tracer.bytes(dir, b, time.Now())
 }
 
 // ended records that a direction has ended, and why. byPeer says that the sender of that direction ended it.
 func (c *conn) ended(dir direction, reason string, byPeer bool) {
-	c.watching.Lock()
-	defer c.watching.Unlock()
+	c.tracerMu.Lock()
+	defer c.tracerMu.Unlock()
 	if byPeer {
-		c.watch.end(dir, time.Now())
+		c.tracer.end(dir, time.Now())
 	}
 	c.reason = cmp.Or(c.reason, reason)
 }
 
 // why describes the error of one side's connection, as the reason for the end of both.
-func (c *conn) why(side string, err error) string {
+func (c *conn) describeError(side string, err error) string {
 	switch {
 	case c.s.stopping.Load():
 		return "as snooping ended"
-	case ours(err):
+	case closedLocally(err):
 		return "with the other direction"
 	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
 		return "reset by the " + side
 	}
-	return "as the " + side + " failed: " + short(err)
+	return "as the " + side + " failed: " + shortError(err)
 }
 
 // ours tells whether a connection's error is that this process has closed it.
-func ours(err error) bool { return errors.Is(err, net.ErrClosed) || errors.Is(err, os.ErrClosed) }
+func closedLocally(err error) bool {
+	return errors.Is(err, net.ErrClosed) || errors.Is(err, os.ErrClosed)
+}
 
 func from(dir direction) string {
 	if dir == toServer {
@@ -207,7 +209,7 @@ func passReset(err error, nc net.Conn) {
 }
 
 // short is the error without the addresses that package net adds.
-func short(err error) string {
+func shortError(err error) string {
 	var op *net.OpError
 	if errors.As(err, &op) {
 		return op.Err.Error()

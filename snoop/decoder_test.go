@@ -147,7 +147,7 @@ func TestDecoderFaults(t *testing.T) {
 }
 
 // The error for a connection with TLS says that it is TLS.
-func TestTLSIsCalledThat(t *testing.T) {
+func TestTLSIsRecognized(t *testing.T) {
 	got := decode(false, 72, []byte{0x16, 3, 1, 2, 0, 1}, func() int { return 100 })
 	if got.fault == nil || !errors.Is(got.fault.rule, wire.ErrCorrupt) ||
 		!strings.Contains(got.fault.rule.Error(), "this is TLS") {

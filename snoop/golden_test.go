@@ -22,9 +22,9 @@ func replay(t *testing.T, file string, cfg Config) string {
 	testutil.OK(t, err)
 	var out bytes.Buffer
 	at := time.Date(2024, 5, 6, 14, 3, 7, 0, time.UTC)
-	queue := newQueue(&out, 1<<20, notice, unwanted(t))
+	queue := newQueue(&out, 1<<20, notice, failOnOutputError(t))
 	tally := newTally(at)
-	watches := make(map[string]*watch)
+	watches := make(map[string]*connTracer)
 	for line := range strings.Lines(string(text)) {
 		words := strings.Fields(line)
 		if len(words) == 0 || words[0] == "#" {
@@ -39,7 +39,7 @@ func replay(t *testing.T, file string, cfg Config) string {
 		switch what {
 		case "open":
 			conn, _ := strconv.ParseUint(name, 10, 64)
-			watches[name] = newWatch(&cfg, queue, tally, conn, at)
+			watches[name] = newConnTracer(&cfg, queue, tally, conn, at)
 			tally.count(connected, 1)
 			watches[name].opened(rest[0], "127.0.0.1:9001")
 		case ">":
@@ -63,7 +63,7 @@ func replay(t *testing.T, file string, cfg Config) string {
 		sum.dropped = 3
 		queue.force(cfg.append(nil, sum))
 		queue.force(cfg.append(nil, tally.interval(at.Add(10*time.Second))))
-		queue.force(cfg.append(nil, &dropped{stamp{at}, "dropped", 3}))
+		queue.force(cfg.append(nil, &dropped{timestamp{at}, "dropped", 3}))
 	}
 	queue.close(testutil.Timeout)
 	return out.String()
@@ -136,8 +136,8 @@ func TestSameInPieces(t *testing.T) {
 	print := func(size int) string {
 		var out bytes.Buffer
 		cfg := Config{Format: Text}
-		queue := newQueue(&out, 1<<20, notice, unwanted(t))
-		w := newWatch(&cfg, queue, newTally(time.Time{}), 1, time.Time{})
+		queue := newQueue(&out, 1<<20, notice, failOnOutputError(t))
+		w := newConnTracer(&cfg, queue, newTally(time.Time{}), 1, time.Time{})
 		for piece := range slicesOf(b, size) {
 			w.bytes(toServer, piece, time.Time{})
 		}
@@ -183,7 +183,7 @@ func TestTallyAddsUp(t *testing.T) {
 	start := time.Unix(0, 0)
 	tally := newTally(start)
 	record := func(ms int) {
-		l := &exchanged{op: wire.OpGet, wire: 10, asked: true, latency: time.Duration(ms) * time.Millisecond}
+		l := &messageLine{op: wire.OpGet, wire: 10, matched: true, latency: time.Duration(ms) * time.Millisecond}
 		tally.request(l)
 		tally.answer(l)
 	}

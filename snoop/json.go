@@ -10,10 +10,10 @@ import (
 )
 
 // A stamp is a time, in JSON of a fixed length, so that lines can be sorted by it.
-type stamp struct{ time.Time }
+type timestamp struct{ time.Time }
 
 // MarshalJSON implements json.Marshaler.
-func (s stamp) MarshalJSON() ([]byte, error) {
+func (s timestamp) MarshalJSON() ([]byte, error) {
 	return s.AppendFormat(nil, `"2006-01-02T15:04:05.000000Z07:00"`), nil
 }
 
@@ -67,7 +67,7 @@ type jsonMessage struct {
 }
 
 // MarshalJSON implements json.Marshaler.
-func (l *exchanged) MarshalJSON() ([]byte, error) {
+func (l *messageLine) MarshalJSON() ([]byte, error) {
 	m := jsonMessage{
 		place: l.place, Direction: l.dir, Op: l.op.String(), UID: l.uid,
 		DataBytes: l.data, Payload: l.size, Wire: l.wire, Data: l.payload,
@@ -80,8 +80,8 @@ func (l *exchanged) MarshalJSON() ([]byte, error) {
 		m.ID, m.IDBytes = &id, &l.id.size
 	}
 	if l.dir == toClient {
-		m.Status, m.Asked = l.status.Name(), &l.asked
-		if l.asked {
+		m.Status, m.Asked = l.status.Name(), &l.matched
+		if l.matched {
 			m.Latency = (*micros)(&l.latency)
 		}
 	}
@@ -124,9 +124,9 @@ func (s *summary) MarshalJSON() ([]byte, error) {
 		}
 	}
 	return json.Marshal(struct {
-		Time        stamp             `json:"time"`
+		Time        timestamp         `json:"time"`
 		Event       string            `json:"event"`
-		Since       stamp             `json:"since"`
+		Since       timestamp         `json:"since"`
 		Whole       bool              `json:"whole"` // since the start
 		Connections uint64            `json:"connections"`
 		Open        int               `json:"open"`
@@ -139,7 +139,7 @@ func (s *summary) MarshalJSON() ([]byte, error) {
 		ToClient    int64             `json:"to_client_bytes"`
 		Ops         map[string]jsonOp `json:"ops"`
 	}{
-		stamp{s.to}, "summary", stamp{s.from}, s.whole,
+		timestamp{s.to}, "summary", timestamp{s.from}, s.whole,
 		s.n[connected], s.open, s.n[unserved], s.n[refused], s.n[undecodable], s.n[unanswered],
 		s.dropped, s.bytes[toServer], s.bytes[toClient], ops,
 	})

@@ -36,9 +36,9 @@ func (s *sessionID) shown() []byte { return s.start[:min(s.size, shortID)] }
 
 // A place says what happened, when, and on which connection.
 type place struct {
-	At    stamp  `json:"time"`
-	Event string `json:"event"`
-	Conn  uint64 `json:"conn"` // counted from 1
+	At    timestamp `json:"time"`
+	Event string    `json:"event"`
+	Conn  uint64    `json:"conn"` // counted from 1
 }
 
 // A line is one line of output: text for people, or itself as a JSON object. The fields of the objects are an interface
@@ -68,7 +68,7 @@ type (
 		Listener string `json:"listener"`
 	}
 	// exchanged: a request or an answer went by.
-	exchanged struct {
+	messageLine struct {
 		place
 		dir     direction
 		uid     uint32
@@ -86,7 +86,7 @@ type (
 		brief   bool           // a LOAD that does not ask for the value
 		cond    wire.Condition // of a STORE or ERASE
 		status  wire.Status    // of an answer
-		asked   bool           // an answer whose request was seen
+		matched bool           // an answer whose request was seen
 		latency time.Duration  // since the request
 		payload []byte         // with Config.Data
 	}
@@ -117,15 +117,15 @@ type (
 	}
 	// dropped: the output was too slow for some lines.
 	dropped struct {
-		At    stamp  `json:"time"`
-		Event string `json:"event"`
-		Lines uint64 `json:"lines"`
+		At    timestamp `json:"time"`
+		Event string    `json:"event"`
+		Lines uint64    `json:"lines"`
 	}
 )
 
 // readRequest sets what a request's payload says. A request that the server will refuse is read as far as possible; its
 // answer tells what is wrong. The id is a part of the payload, or of the beginning of the payload that was kept.
-func (l *exchanged) readRequest(m *message) (id []byte, err error) {
+func (l *messageLine) readRequest(m *message) (id []byte, err error) {
 	l.known = true
 	switch m.Op {
 	case wire.OpAdd:
@@ -142,7 +142,7 @@ func (l *exchanged) readRequest(m *message) (id []byte, err error) {
 		id, l.cond, err = wire.ParseErase(m.payload)
 	case wire.OpClear:
 	case wire.OpRead, wire.OpChange, wire.OpScan, wire.OpCount, wire.OpRegister, wire.OpOnce:
-		return l.readLater(m), nil
+		return l.readExtendedRequest(m), nil
 	default:
 		l.id = newSessionID(m.payload, m.size)
 		return m.payload, nil
@@ -154,7 +154,7 @@ func (l *exchanged) readRequest(m *message) (id []byte, err error) {
 	return id, err
 }
 
-func (l *exchanged) readAdd(m *message) (id []byte, err error) {
+func (l *messageLine) readAdd(m *message) (id []byte, err error) {
 	if m.size < wire.AddOverhead {
 		return nil, wire.ErrShortAdd
 	}
@@ -169,10 +169,10 @@ func (l *exchanged) readAdd(m *message) (id []byte, err error) {
 	return id, nil
 }
 
-// readAnswer sets what an answer's payload says.
-func (l *exchanged) readAnswer(m *message) error {
+// readResponse sets what an answer's payload says.
+func (l *messageLine) readResponse(m *message) error {
 	if l.op.Index() == wire.ClientOps {
-		l.readLaterAnswer(m)
+		l.readExtendedResponse(m)
 		return nil
 	}
 	payload := m.payload

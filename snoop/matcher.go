@@ -13,7 +13,7 @@ import (
 const maxOpen = 4096
 
 // An asked is a request that has not been answered.
-type asked struct {
+type pendingRequest struct {
 	uid   uint32
 	op    wire.Op
 	write wire.Op // in a ONCE; otherwise op
@@ -25,19 +25,19 @@ type asked struct {
 
 // A matcher finds the request of an answer: the oldest unanswered one with the same uid and operation.
 type matcher struct {
-	open map[uint64][]*asked // by key, the oldest first
-	all  list.List           // of *asked, the oldest first
+	open map[uint64][]*pendingRequest // by key, the oldest first
+	all  list.List                    // of *asked, the oldest first
 }
 
 func key(uid uint32, op wire.Op) uint64 { return uint64(op)<<32 | uint64(uid) }
 
-func (m *matcher) request(a *asked) {
+func (m *matcher) request(a *pendingRequest) {
 	if m.open == nil {
-		m.open = make(map[uint64][]*asked)
+		m.open = make(map[uint64][]*pendingRequest)
 	}
 	if m.all.Len() >= maxOpen {
-		oldest := m.all.Front().Value.(*asked)
-		m.answer(oldest.uid, oldest.op)
+		oldest := m.all.Front().Value.(*pendingRequest)
+		m.take(oldest.uid, oldest.op)
 	}
 	k := key(a.uid, a.op)
 	m.open[k] = append(m.open[k], a)
@@ -45,7 +45,7 @@ func (m *matcher) request(a *asked) {
 }
 
 // answer removes and returns the request that is answered; nil when there is none.
-func (m *matcher) answer(uid uint32, op wire.Op) *asked {
+func (m *matcher) take(uid uint32, op wire.Op) *pendingRequest {
 	k := key(uid, op)
 	same := m.open[k]
 	switch len(same) {

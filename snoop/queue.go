@@ -119,13 +119,13 @@ func (q *queue) run() {
 
 // close waits until all lines are written, but not longer than patience. If the output is stuck for ever, the goroutine
 // that writes to it stays.
-func (q *queue) close(patience time.Duration) {
+func (q *queue) close(timeout time.Duration) {
 	q.mu.Lock()
 	q.closed = true
 	q.mu.Unlock()
 	q.signal()
 	select {
 	case <-q.done:
-	case <-time.After(patience):
+	case <-time.After(timeout):
 	}
 }

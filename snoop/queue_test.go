@@ -31,13 +31,13 @@ func (g *gate) Write(b []byte) (int, error) {
 
 func notice(dst []byte, n uint64) []byte { return fmt.Appendf(dst, "(%d)\n", n) }
 
-func unwanted(t *testing.T) func(error) {
+func failOnOutputError(t *testing.T) func(error) {
 	return func(err error) { t.Errorf("output failed: %v", err) }
 }
 
 func TestQueueDrops(t *testing.T) {
 	out := newGate()
-	q := newQueue(out, 10, notice, unwanted(t))
+	q := newQueue(out, 10, notice, failOnOutputError(t))
 	q.put([]byte("one\n"))
 	<-out.waits
 	for _, line := range []string{"two\n", "three\n", "four\n", "5\n"} {
@@ -61,7 +61,7 @@ func TestQueueDrops(t *testing.T) {
 func TestQueueTakesOneLongLine(t *testing.T) {
 	out := newGate()
 	close(out.open)
-	q := newQueue(out, 10, notice, unwanted(t))
+	q := newQueue(out, 10, notice, failOnOutputError(t))
 	q.put([]byte(strings.Repeat("x", 100) + "\n"))
 	q.close(testutil.Timeout)
 	if out.Len() != 101 {
@@ -71,7 +71,7 @@ func TestQueueTakesOneLongLine(t *testing.T) {
 
 func TestQueueGivesUpOnStuckOutput(t *testing.T) {
 	out := newGate()
-	q := newQueue(out, 10, notice, unwanted(t))
+	q := newQueue(out, 10, notice, failOnOutputError(t))
 	q.put([]byte("one\n"))
 	<-out.waits
 	q.close(time.Millisecond)

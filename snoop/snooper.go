@@ -47,7 +47,7 @@ func (s *Snooper) Run(ctx context.Context, listeners ...net.Listener) error {
 	s.tally = newTally(time.Now())
 	s.queue = newQueue(s.cfg.Output, s.cfg.MaxQueue,
 		func(dst []byte, lines uint64) []byte {
-			return s.cfg.append(dst, &dropped{stamp{time.Now()}, "dropped", lines})
+			return s.cfg.append(dst, &dropped{timestamp{time.Now()}, "dropped", lines})
 		},
 		func(err error) { s.cfg.Logger.Error("no more output; traffic goes on", "error", err) })
 
@@ -95,7 +95,7 @@ func (s *Snooper) stop(listeners []net.Listener) {
 		l.Close()
 	}
 	for c := range s.conns {
-		c.cut()
+		c.abort()
 	}
 }
 

@@ -9,8 +9,8 @@ import (
 
 // The range of latencies that histograms tell apart, in microseconds, and their precision in digits.
 const (
-	leastLatency  = 1
-	mostLatency   = int64(10 * time.Minute / time.Microsecond)
+	minLatency    = 1
+	maxLatency    = int64(10 * time.Minute / time.Microsecond)
 	latencyDigits = 3
 )
 
@@ -63,7 +63,7 @@ func (t *tally) passed(dir direction, n int) {
 	t.recent.bytes[dir] += int64(n)
 }
 
-func (t *tally) request(l *exchanged) {
+func (t *tally) request(l *messageLine) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	op := &t.recent.ops[indexOf(l.op)]
@@ -71,22 +71,22 @@ func (t *tally) request(l *exchanged) {
 	op.bytes[toServer] += l.wire
 }
 
-func (t *tally) answer(l *exchanged) {
+func (t *tally) answer(l *messageLine) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	op := &t.recent.ops[indexOf(l.op)]
 	op.answers++
 	op.bytes[toClient] += l.wire
 	op.statuses[l.status]++
-	if !l.asked {
+	if !l.matched {
 		op.unasked++
 		return
 	}
 	op.slowest = max(op.slowest, l.latency)
 	if op.latencies == nil {
-		op.latencies = hdrhistogram.New(leastLatency, mostLatency, latencyDigits)
+		op.latencies = hdrhistogram.New(minLatency, maxLatency, latencyDigits)
 	}
-	us := max(leastLatency, min(mostLatency, l.latency.Microseconds()))
+	us := max(minLatency, min(maxLatency, l.latency.Microseconds()))
 	_ = op.latencies.RecordValue(us) // it is in range
 }
 

@@ -79,7 +79,7 @@ func (l *opened) text(p style, dst []byte) []byte {
 	return finish(p.paint(dst, dim, "open   from "+l.Client+" on "+l.Listener, 0))
 }
 
-func (l *exchanged) text(p style, dst []byte) []byte {
+func (l *messageLine) text(p style, dst []byte) []byte {
 	dst = p.begin(dst, l.place, arrow(l.dir))
 	colour := plain
 	if l.dir == toServer {
@@ -98,7 +98,7 @@ func (l *exchanged) text(p style, dst []byte) []byte {
 	} else {
 		dst = p.paint(dst, statusColour(l.status), l.status.Name(), 16)
 		latency := "no request"
-		if l.asked {
+		if l.matched {
 			latency = millis(l.latency) + " ms"
 		}
 		dst = append(dst, ' ')
@@ -113,7 +113,7 @@ func (l *exchanged) text(p style, dst []byte) []byte {
 }
 
 // terms are what a message says of a record besides the value, and the timeout of an ADD.
-func (l *exchanged) terms() string {
+func (l *messageLine) terms() string {
 	var terms []string
 	say := func(is bool, format string, args ...any) {
 		if is {
@@ -142,7 +142,7 @@ func (l *exchanged) terms() string {
 var conditions = [...]string{wire.IfAbsent: "absent", wire.IfPresent: "present", wire.IfVersion: "version"}
 
 // idText is the beginning of a session id, with two dots if there is more of it.
-func idText(l *exchanged) string {
+func idText(l *messageLine) string {
 	switch {
 	case !l.known:
 		return "?"

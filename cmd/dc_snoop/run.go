@@ -27,16 +27,16 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return opts.daemon.Check(program, stdout, stderr, opts.check)
 	}
 	return opts.daemon.Run(ctx, program, stderr, func(ctx context.Context, p *daemon.Process) error {
-		return pass(ctx, opts, p, stdout)
+		return runSnooper(ctx, opts, p, stdout)
 	})
 }
 
 // pass opens the output and the sockets, which may need root, gives up privileges, and passes traffic on.
-func pass(ctx context.Context, opts *options, p *daemon.Process, stdout io.Writer) error {
+func runSnooper(ctx context.Context, opts *options, p *daemon.Process, stdout io.Writer) error {
 	if opts.tls.Given() {
 		p.OnHangup(func() { opts.tls.Reload(p.Log) })
 	}
-	if err := opts.certify(p.Log); err != nil {
+	if err := opts.configureTLS(p.Log); err != nil {
 		return err
 	}
 	cfg := opts.snoop
@@ -91,10 +91,12 @@ func pass(ctx context.Context, opts *options, p *daemon.Process, stdout io.Write
 }
 
 // check checks the certificates, for -check.
-func (o *options) check(log *slog.Logger) error { return cmp.Or(o.certify(log), o.tls.CheckHosts()) }
+func (o *options) check(log *slog.Logger) error {
+	return cmp.Or(o.configureTLS(log), o.tls.CheckHosts())
+}
 
 // certify reads the certificates and gives the addresses what they need.
-func (o *options) certify(log *slog.Logger) error {
+func (o *options) configureTLS(log *slog.Logger) error {
 	if err := o.tls.Load(o.daemon.User(), log); err != nil {
 		return err
 	}

@@ -140,8 +140,8 @@ func (b bootstrapper) run() {
 // unless the cluster already has this node as a member.
 func (b bootstrapper) joinExisting(v listSurvey) (done bool) {
 	var founder serverid.ID
-	// ChangeOf waits for any promise that is being persisted concurrently.
-	err := b.Dir.ChangeOf(b.ID, func(id *datadir.Identity) {
+	// ChangeIfServer waits for any promise that is being persisted concurrently.
+	err := b.Dir.ChangeIfServer(b.ID, func(id *datadir.Identity) {
 		b.foundCluster.Store(true)
 		founder = id.Founder
 	})
@@ -240,7 +240,7 @@ func (b bootstrapper) promiseTo(founder serverid.ID) error {
 	if b.Dir.Identity().Founder == founder {
 		return nil
 	}
-	return b.Dir.ChangeOf(b.ID, func(id *datadir.Identity) { id.Founder = founder })
+	return b.Dir.ChangeIfServer(b.ID, func(id *datadir.Identity) { id.Founder = founder })
 }
 
 // requestPromise asks the new node l to promise that it will bootstrap only with founder, and reports whether l agreed.
@@ -266,7 +266,7 @@ func (b bootstrapper) handlePromiseRequest(req *request) (out response, err erro
 		return out, batch.ErrRetry
 	}
 	granted := false
-	err = b.Dir.ChangeOf(b.ID, func(id *datadir.Identity) {
+	err = b.Dir.ChangeIfServer(b.ID, func(id *datadir.Identity) {
 		granted = id.Phase == datadir.PhaseNew && !b.foundCluster.Load() && (id.Founder == "" || id.Founder == req.ID)
 		if granted {
 			id.Founder = req.ID

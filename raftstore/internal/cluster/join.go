@@ -37,7 +37,7 @@ func (m *Member) joinOnce(addresses []string) error {
 	if err := m.requestJoin(m.Context, addresses, request{ID: m.ID}); err != nil {
 		return err
 	}
-	err := m.Dir.ChangeOf(m.ID, func(id *datadir.Identity) {
+	err := m.Dir.ChangeIfServer(m.ID, func(id *datadir.Identity) {
 		if id.Phase == datadir.PhaseNew {
 			id.Phase = datadir.PhaseAdmitted
 		}

@@ -158,7 +158,7 @@ func (m *Member) recordLevel() {
 	if m.Dir.Identity().Format >= format {
 		return
 	}
-	err := m.Dir.ChangeOf(m.ID, func(id *datadir.Identity) { id.Format = format })
+	err := m.Dir.ChangeIfServer(m.ID, func(id *datadir.Identity) { id.Format = format })
 	if err != nil && !fsutil.IsDiskFull(err) {
 		m.Fail(err)
 	}

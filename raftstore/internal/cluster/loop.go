@@ -37,7 +37,7 @@ func (l *loop) run() {
 		self, in := l.Raft.Member(l.ID)
 		// A joining node is a member once its admission has committed. An initial voter is a member once the new
 		// cluster has elected a leader.
-		if in && !l.hasOnlyBootstrapEntry() && l.Log.Configured() <= max(applied, 1) {
+		if in && !l.hasOnlyBootstrapEntry() && l.Log.ConfigurationIndex() <= max(applied, 1) {
 			l.recordMembership()
 		}
 		if in && self.Address != l.Address {

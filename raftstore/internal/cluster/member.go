@@ -142,7 +142,7 @@ func (m *Member) recordMembership() {
 	if p := m.Dir.Identity().Phase; p != datadir.PhaseNew && p != datadir.PhaseAdmitted {
 		return
 	}
-	err := m.Dir.ChangeOf(m.ID, func(id *datadir.Identity) { id.Phase, id.Join = datadir.PhaseMember, nil })
+	err := m.Dir.ChangeIfServer(m.ID, func(id *datadir.Identity) { id.Phase, id.Join = datadir.PhaseMember, nil })
 	if err != nil {
 		m.Fail(err)
 		return

@@ -222,7 +222,7 @@ func (w *splitWatch) cancelMerge() {
 	if out, err := w.callLeader(ctx, peerrpc.OpMember, request{ID: w.ID}); err != nil || !out.Member {
 		return
 	}
-	if err := w.Dir.ChangeOf(w.ID, func(id *datadir.Identity) { id.Join = nil }); err != nil {
+	if err := w.Dir.ChangeIfServer(w.ID, func(id *datadir.Identity) { id.Join = nil }); err != nil {
 		w.Fail(err)
 	}
 }

@@ -84,7 +84,7 @@ func RecoverState(m *state.Machine, log *raftlog.Log, snapshots *snapstore.Store
 		return nil // CheckFiles reports this inconsistency.
 	}
 	if index, term, ok := snapshots.Unfinished(); ok {
-		if err := log.Settle(index, term); err != nil {
+		if err := log.DropConflicting(index, term); err != nil {
 			return fmt.Errorf("raft log: %w", err)
 		}
 	}
@@ -127,7 +127,7 @@ func CheckFiles(m *state.Machine, log *raftlog.Log, kind raftlog.Kind, snapshots
 // before modifying any file.
 func checkLevel(m *state.Machine, log *raftlog.Log) error {
 	applied, _ := m.Applied()
-	first, last, err := log.After(applied)
+	first, last, err := log.RangeAfter(applied)
 	if err != nil {
 		return err
 	}

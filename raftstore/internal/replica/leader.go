@@ -150,7 +150,7 @@ func (r *Replica) HasJoined() bool {
 	if r.joined.Load() {
 		return true
 	}
-	if applied, _ := r.State.Applied(); !r.Raft.Voter(r.ID) || applied < r.Log.Configured() {
+	if applied, _ := r.State.Applied(); !r.Raft.Voter(r.ID) || applied < r.Log.ConfigurationIndex() {
 		return false
 	}
 	r.joined.Store(true)

@@ -85,7 +85,7 @@ func Open(ctx context.Context, cfg Settings, id datadir.Identity, layer *peernet
 	}()
 
 	if !id.Fresh() { // Check for a lost log now, before opening creates an empty log.
-		if err := raftlog.CheckThere(cfg.Dir, cfg.RaftLog); err != nil {
+		if err := raftlog.CheckExists(cfg.Dir, cfg.RaftLog); err != nil {
 			return nil, cfg.adviseForeign(err)
 		}
 	}
@@ -100,14 +100,14 @@ func Open(ctx context.Context, cfg Settings, id datadir.Identity, layer *peernet
 	if err != nil {
 		return nil, fmt.Errorf("snapshots: %w", err)
 	}
-	snapshots.Recovered(id.Recovered)
+	snapshots.SetRecovery(id.Recovered)
 	// After a recovery, the log must begin after the state file.
 	if recovered := id.Recovered; recovered != nil && recovered.Ahead > snapshots.Newest() {
 		if err := snapshots.Advance(recovered.Ahead, recovered.Term, recovered.Members); err != nil {
 			return nil, fmt.Errorf("snapshots: %w", err)
 		}
 	}
-	snapshots.Check(func(file string, index uint64) error { return r.State.Check(file, index) })
+	snapshots.SetCheck(func(file string, index uint64) error { return r.State.Check(file, index) })
 	if err := r.openFiles(snapshots, fail); err != nil {
 		return nil, err
 	}
@@ -116,7 +116,7 @@ func Open(ctx context.Context, cfg Settings, id datadir.Identity, layer *peernet
 	if err := checkLevel(r.State, r.Log); err != nil {
 		return nil, err
 	}
-	snapshots.Level(r.State.Level)
+	snapshots.SetLevel(r.State.Level)
 	if err := RecoverState(r.State, r.Log, snapshots); err != nil {
 		return nil, err
 	}

@@ -101,7 +101,7 @@ func (m *Machine) RunAudit(ctx context.Context, a *Audit) (AuditResult, error) {
 			return AuditResult{}, err
 		}
 		a.done.Store(totals.Items)
-		boltfile.Rest(ctx, 2*time.Since(began)) // the next batch is read during the first half of this pause
+		boltfile.Pause(ctx, 2*time.Since(began)) // the next batch is read during the first half of this pause
 	}
 	return AuditResult{}, ctx.Err()
 }

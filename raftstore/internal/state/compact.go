@@ -216,7 +216,7 @@ func (c *compaction) retire(ctx context.Context, readers []*stream) {
 	// Errors don't matter: nothing has been written to the old file since it was replaced.
 	_ = c.from.Close()
 	if c.syncErr == nil {
-		_ = boltfile.GiveBack(ctx, c.file)
+		_ = boltfile.TruncateGradually(ctx, c.file)
 	}
 	_ = c.file.Close()
 }

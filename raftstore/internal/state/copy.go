@@ -43,7 +43,7 @@ func (c *compaction) copySessions(ctx context.Context) error {
 		if next, err = c.copyFrom(next); err != nil || next == nil {
 			return err
 		}
-		boltfile.Rest(ctx, copyPauseFactor*time.Since(began))
+		boltfile.Pause(ctx, copyPauseFactor*time.Since(began))
 		if err := c.recopy(ctx, c.takeIfLarge(next), true); err != nil {
 			return err
 		}
@@ -127,7 +127,7 @@ func (c *compaction) recopy(ctx context.Context, changed [][keySize]byte, hurry 
 		if err := c.recopyBatch(some); err != nil {
 			return err
 		}
-		boltfile.Rest(ctx, rest*time.Since(began))
+		boltfile.Pause(ctx, rest*time.Since(began))
 	}
 	return nil
 }

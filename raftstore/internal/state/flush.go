@@ -248,7 +248,7 @@ func (m *Machine) commit(set *flushSet) error {
 		began := time.Now()
 		var err error
 		if retrying {
-			err = boltfile.Settle(m.db, m.path)
+			err = boltfile.Resync(m.db, m.path)
 		}
 		if err == nil {
 			err = set.commit(m.db, m.path)

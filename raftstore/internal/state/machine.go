@@ -540,7 +540,7 @@ func (m *Machine) Preallocate(bytes int64) (room int64, err error) {
 	m.mu.RLock()
 	db, held := m.db, m.unflushedBytes
 	m.mu.RUnlock()
-	room, err = boltfile.SetAside(m.path, bytes, db.Stats())
+	room, err = boltfile.Preallocate(m.path, bytes, db.Stats())
 	return room - flushAmplification*int64(held), err
 }
 

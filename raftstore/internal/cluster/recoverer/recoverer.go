@@ -68,7 +68,7 @@ func Recover(ctx context.Context, dir string, members []Member, apply bool, open
 			return nil
 		}
 		if len(r.Members) > 1 { // package recovery explains why the term must be raised
-			return log.ReachTerm(recovery.FirstTerm(s.term))
+			return log.RaiseTerm(recovery.FirstTerm(s.term))
 		}
 		// Leave a gap after the Raft log, so that joining nodes get a snapshot. Replaying the log would no longer
 		// produce the same record versions.
@@ -128,7 +128,7 @@ func inspect(ctx context.Context, dir string, id datadir.Identity, open OpenFile
 	if err != nil {
 		return r, fmt.Errorf("snapshots: %w", err)
 	}
-	snapshots.Recovered(id.Recovered)
+	snapshots.SetRecovery(id.Recovered)
 	log, err := raftlog.Open(raftlog.Options{Dir: dir, Kind: kind, Self: id.ID(), Recovered: id.Recovered, Look: true,
 		Covered: snapshots.Newest, OpenFiles: open})
 	if err != nil {
@@ -178,7 +178,7 @@ func inspect(ctx context.Context, dir string, id datadir.Identity, open OpenFile
 
 // replay applies the Raft log entries that follow the newest snapshot to m.
 func (r *nodeState) replay(ctx context.Context, m *state.Machine, log *raftlog.Log, self serverid.ID) error {
-	first, last, err := log.After(r.last)
+	first, last, err := log.RangeAfter(r.last)
 	if err != nil {
 		return err
 	}

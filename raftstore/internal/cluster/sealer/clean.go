@@ -152,7 +152,7 @@ func (c *cleaner) cleanLogTo(index uint64) error {
 	if err := c.trimTo(index); err != nil {
 		return err
 	}
-	rest, err := c.Log.Renew()
+	rest, err := c.Log.PurgeDeleted()
 	if err != nil {
 		return fmt.Errorf("rewrite the Raft log: %w", err)
 	}

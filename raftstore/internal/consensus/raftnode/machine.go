@@ -103,7 +103,7 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 		return err
 	}
 	f.noteApplied()
-	if err := f.log.Settle(received.Index, received.Term); err != nil {
+	if err := f.log.DropConflicting(received.Index, received.Term); err != nil {
 		return err
 	}
 	index, _ := f.m.Applied()
@@ -121,7 +121,7 @@ func (s snapshot) Persist(sink raft.SnapshotSink) error {
 	if err := s.m.Flush(); err != nil {
 		return err
 	}
-	own.Own()
+	own.MarkLocal()
 	return own.Close()
 }
 
@@ -148,7 +148,7 @@ func (n *Node) Snapshot(entries uint64) error {
 func (n *Node) install(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
 	// The reader fails early if the data cannot be a state file of the announced size, and the connection is then
 	// closed.
-	a := n.peers.CallLocal(raft.RPC{Command: req, Reader: boltfile.Announced(rpc.Reader, req.Size)})
+	a := n.peers.CallLocal(raft.RPC{Command: req, Reader: boltfile.NewSizeCheckReader(rpc.Reader, req.Size)})
 	if errors.Is(a.Error, state.ErrOtherHistory) {
 		n.noteConflict(serverid.ID(req.ID), req.Term, n.fsm.last.Load().index)
 	}
@@ -163,8 +163,8 @@ func (n *Node) install(rpc raft.RPC, req *raft.InstallSnapshotRequest) {
 // store that entry.
 func (n *Node) fixLastEntry(req *raft.InstallSnapshotRequest) error {
 	end := &raft.Log{Index: req.LastLogIndex, Term: req.LastLogTerm, Type: raft.LogNoop}
-	n.logs.PretendEnd(end)
-	defer n.logs.PretendEnd(nil)
+	n.logs.FakeLastEntry(end)
+	defer n.logs.FakeLastEntry(nil)
 	a := n.peers.CallLocal(raft.RPC{Command: &raft.AppendEntriesRequest{
 		RPCHeader: req.RPCHeader, Term: req.Term, Entries: []*raft.Log{end}}})
 	if a.Error == nil && n.logs.Stale() {

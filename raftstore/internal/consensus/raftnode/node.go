@@ -158,7 +158,7 @@ func Start(opts Options) (*Node, error) {
 		}
 		return nil, fmt.Errorf("start raft: %w", err)
 	}
-	n.logs.Follow(n.servers()) // must precede n.peers.Start, which lets other nodes change the configuration
+	n.logs.InitVoters(n.servers()) // must precede n.peers.Start, which lets other nodes change the configuration
 	n.started.Store(true)
 	n.logs.Started(n.mayBeUnsynced)
 	n.observe()

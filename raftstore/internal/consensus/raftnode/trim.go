@@ -59,7 +59,7 @@ func (n *Node) trim(newest uint64) {
 		case asked.upTo > 0:
 			behind = min(asked.upTo, last)
 		case asked.done != nil, spare:
-			behind = n.logs.Behind(last, keep)
+			behind = n.logs.IndexKeepingBytes(last, keep)
 		}
 		err := n.Snapshot(last - behind)
 		if spared = -1; less > 0 {

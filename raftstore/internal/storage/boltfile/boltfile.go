@@ -28,9 +28,9 @@ const (
 	maxPageSize = 1 << 16
 )
 
-// lockPatience is how long a file's lock is waited for. A process that this one starts shares its locks until it runs
+// lockTimeout is how long a file's lock is waited for. A process that this one starts shares its locks until it runs
 // its program, which takes a moment on a busy machine.
-const lockPatience = time.Second
+const lockTimeout = time.Second
 
 // initialMmap is the address space for a file: 64 GiB, or 64 MiB on 32-bit machines. It takes no memory. Since bbolt
 // never has to map the file anew, growth of the file never waits for a reader.
@@ -39,15 +39,15 @@ const initialMmap = 1 << (26 + 10*(^uint(0)>>63))
 const (
 	// spaceShare is the part of a limited address space that a file gets at first.
 	spaceShare = 8
-	// leastMmap is the least address space that is tried.
-	leastMmap = 64 << 20
+	// minMmap is the least address space that is tried.
+	minMmap = 64 << 20
 )
 
 // mmapSize is the address space for a file to begin with. A file that outgrows it is mapped anew, and waits for its
 // readers.
 func mmapSize() int {
 	size := initialMmap
-	for limit := AddressSpace(); limit > 0 && int64(size) > limit/spaceShare && size > leastMmap; {
+	for limit := AddressSpace(); limit > 0 && int64(size) > limit/spaceShare && size > minMmap; {
 		size /= 2
 	}
 	return size
@@ -60,7 +60,7 @@ var ErrDamaged = errors.New("file is damaged or not a bbolt file")
 // it when it opens the file.
 func Options() *bbolt.Options {
 	return &bbolt.Options{
-		Timeout:         lockPatience,
+		Timeout:         lockTimeout,
 		NoFreelistSync:  true,
 		FreelistType:    bbolt.FreelistMapType,
 		InitialMmapSize: mmapSize(),
@@ -88,12 +88,12 @@ func OpenChecked(path string) (db *bbolt.DB, err error) {
 // on a full disk, With removes its remains, which the next start would take for a damaged file.
 func With(path string, open func(*bbolt.Options) error) error {
 	_, missing := os.Lstat(path)
-	if err := settleUnused(path); err != nil {
+	if err := resyncIfUnlocked(path); err != nil {
 		return fmt.Errorf("open %s: %w", path, err)
 	}
 	opts := Options()
 	err := Guard(path, func() error { return open(opts) })
-	for errors.Is(err, unix.ENOMEM) && opts.InitialMmapSize > leastMmap {
+	for errors.Is(err, unix.ENOMEM) && opts.InitialMmapSize > minMmap {
 		opts.InitialMmapSize /= 2
 		err = Guard(path, func() error { return open(opts) })
 	}
@@ -116,7 +116,7 @@ func With(path string, open func(*bbolt.Options) error) error {
 // transaction's pages before it writes the meta record. If the sync of that record fails, the kernel still has the
 // record in memory, as if it were on disk: the transaction is there, until the machine is restarted. And the next one
 // would write over pages that the disk's own record needs. For what lies behind the last page see [fsutil.Forget].
-func Settle(db *bbolt.DB, path string) error {
+func Resync(db *bbolt.DB, path string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -125,10 +125,10 @@ func Settle(db *bbolt.DB, path string) error {
 	if fi, err := f.Stat(); err == nil { // what is mapped is not forgotten
 		unmap(db, fi.Size())
 	}
-	return settle(f)
+	return resync(f)
 }
 
-func settle(f *os.File) error {
+func resync(f *os.File) error {
 	m, err := newestMeta(f)
 	if err != nil {
 		return err
@@ -144,8 +144,8 @@ func settle(f *os.File) error {
 	return fsutil.WriteAt(f.Name(), page, at)
 }
 
-// settleUnused settles a file that nobody has opened, if there is one.
-func settleUnused(path string) error {
+// resyncIfUnlocked settles a file that nobody has opened, if there is one.
+func resyncIfUnlocked(path string) error {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -163,7 +163,7 @@ func settleUnused(path string) error {
 	case err != nil:
 		return err
 	}
-	return settle(f)
+	return resync(f)
 }
 
 // A Visit is given each key and value of a file, and the bucket that they are in, in the order of the keys. A

@@ -87,7 +87,7 @@ func readAll(_ []byte, b *bbolt.Bucket) error {
 	})
 }
 
-func TestOpenWhole(t *testing.T) {
+func TestOpenIntact(t *testing.T) {
 	testutil.OK(t, open(t, sample(t)))
 }
 
@@ -247,7 +247,7 @@ func TestDamagedPagesChild(t *testing.T) {
 }
 
 // A file that the disk has no room for can be made once it has.
-func TestFileThatCouldNotBeMade(t *testing.T) {
+func TestCreateOnFullDisk(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	fill := func(*bbolt.Options) error {
 		return errors.Join(os.WriteFile(path, make([]byte, 4096), 0o600), syscall.ENOSPC)

@@ -53,7 +53,7 @@ func mapped(f func() error) (panicked bool, err error) {
 		switch p := recover().(type) {
 		case nil:
 		case interface{ Addr() uintptr }: // of a fault
-			panicked, err = true, &UnreadableError{At: placeOf(p.Addr())}
+			panicked, err = true, &UnreadableError{At: fileOffset(p.Addr())}
 		default:
 			panicked, err = true, fmt.Errorf("%w (%v)", ErrDamaged, p)
 		}
@@ -111,8 +111,8 @@ func Write(path string, transaction func() error) error {
 	return Mapped(transaction)
 }
 
-// muchLonger is by how much Update makes a file longer, which takes no room: more than a transaction of ours needs.
-const muchLonger = 128 << 20
+// extendBytes is by how much Update makes a file longer, which takes no room: more than a transaction of ours needs.
+const extendBytes = 128 << 20
 
 func lengthen(path string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
@@ -121,7 +121,7 @@ func lengthen(path string) error {
 	}
 	size, err := f.Seek(0, io.SeekEnd)
 	if err == nil {
-		err = f.Truncate(size + muchLonger)
+		err = f.Truncate(size + extendBytes)
 	}
 	return errors.Join(err, f.Close())
 }

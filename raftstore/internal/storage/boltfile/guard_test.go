@@ -12,7 +12,7 @@ import (
 )
 
 // When a file can't be made longer the error is the system's, by which a full disk and a quota are known.
-func TestWhyAFileCantGrow(t *testing.T) {
+func TestGrowthErrorHasErrno(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	db, err := Open(path)
 	testutil.OK(t, err)

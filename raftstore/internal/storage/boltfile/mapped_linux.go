@@ -20,8 +20,8 @@ func unmap(db *bbolt.DB, size int64) {
 	}
 }
 
-// placeOf gives the place in its file of an address of mapped memory, -1 if that can't be told.
-func placeOf(address uintptr) int64 {
+// fileOffset gives the place in its file of an address of mapped memory, -1 if that can't be told.
+func fileOffset(address uintptr) int64 {
 	f, err := os.Open("/proc/self/maps")
 	if err != nil {
 		return -1

@@ -8,4 +8,4 @@ func populate([]byte) {}
 
 func unmap(*bbolt.DB, int64) {}
 
-func placeOf(uintptr) int64 { return -1 }
+func fileOffset(uintptr) int64 { return -1 }

@@ -32,10 +32,10 @@ const maxDepth = 100
 
 // A walker follows a file's tree from its root and holds every page on the way against the rules.
 type walker struct {
-	file []byte
-	page uint64
-	n    uint64 // pages in the file
-	seen []bool // pages that belong to the tree
+	file     []byte
+	pageSize uint64
+	n        uint64 // pages in the file
+	seen     []bool // pages that belong to the tree
 
 	depth int // of the page that is being looked at
 
@@ -48,7 +48,7 @@ func checkTree(f *os.File, m meta, visit Visit) (used int64, err error) {
 	if visit == nil {
 		visit = func(_, _, _ []byte) error { return nil }
 	}
-	w := walker{page: uint64(m.pageSize), n: m.pages, seen: make([]bool, m.pages), visit: visit}
+	w := walker{pageSize: uint64(m.pageSize), n: m.pages, seen: make([]bool, m.pages), visit: visit}
 	w.file, err = unix.Mmap(int(f.Fd()), 0, int(m.pages)*int(m.pageSize), unix.PROT_READ, unix.MAP_SHARED)
 	if err != nil {
 		return 0, fmt.Errorf("map the file: %w", err)
@@ -78,11 +78,11 @@ func damaged(page uint64, format string, args ...any) error {
 }
 
 // take finds a page with those that belong to it, and notes that it is in use.
-func (w *walker) take(id uint64) ([]byte, error) {
+func (w *walker) claim(id uint64) ([]byte, error) {
 	if id < 2 || id >= w.n {
 		return nil, damaged(id, "is none of the %d in the file", w.n)
 	}
-	p := w.file[id*w.page:]
+	p := w.file[id*w.pageSize:]
 	if said := binary.NativeEndian.Uint64(p); said != id {
 		return nil, damaged(id, "says it is page %d", said)
 	}
@@ -96,12 +96,12 @@ func (w *walker) take(id uint64) ([]byte, error) {
 		}
 		w.seen[i] = true
 	}
-	return p[:(overflow+1)*w.page], nil
+	return p[:(overflow+1)*w.pageSize], nil
 }
 
 // walk checks a page and all pages below it: keys must ascend, and be at least low and less than high. nil is no bound.
 func (w *walker) walk(id uint64, low, high []byte) error {
-	p, err := w.take(id)
+	p, err := w.claim(id)
 	if err != nil {
 		return err
 	}
@@ -249,7 +249,7 @@ func (w *walker) freelist(id uint64) error {
 	if id == noFreelist {
 		return nil
 	}
-	p, err := w.take(id)
+	p, err := w.claim(id)
 	if err != nil {
 		return err
 	}
@@ -257,7 +257,7 @@ func (w *walker) freelist(id uint64) error {
 		return damaged(id, "is no list of free pages")
 	}
 	p = p[pageHeader:]
-	n := uint64(binary.NativeEndian.Uint16(w.file[id*w.page+10:]))
+	n := uint64(binary.NativeEndian.Uint16(w.file[id*w.pageSize+10:]))
 	if n == 1<<16-1 { // the count did not fit, and comes first
 		n = binary.NativeEndian.Uint64(p)
 		p = p[8:]

@@ -16,15 +16,15 @@ import (
 const (
 	// copySuffix is added to the log's name for the copy that is made of it.
 	copySuffix = ".compact"
-	// leastFree is the least free space for which a file is compacted: it is not worth it for a small log.
-	leastFree = 1 << 20
+	// minFree is the least free space for which a file is compacted: it is not worth it for a small log.
+	minFree = 1 << 20
 	// copyBytes are copied in one transaction.
 	copyBytes = 8 << 20
 )
 
-// freeIn is how much of a file is free if that is more than half of it, otherwise 0.
-func freeIn(size, used int64) int64 {
-	if free := size - used; free > used && free >= leastFree {
+// reclaimable is how much of a file is free if that is more than half of it, otherwise 0.
+func reclaimable(size, used int64) int64 {
+	if free := size - used; free > used && free >= minFree {
 		return free
 	}
 	return 0
@@ -55,7 +55,7 @@ func (l *Log) Free() int64 {
 	if err != nil {
 		return 0
 	}
-	return freeIn(size, size-int64(l.Stats().FreeAlloc))
+	return reclaimable(size, size-int64(l.Stats().FreeAlloc))
 }
 
 // compact puts a copy of a file, without what is free in it, in the file's place. The copy is synced before that,
@@ -85,7 +85,7 @@ func replace(path string) error {
 	}
 	to, err := boltfile.OpenChecked(name)
 	if err == nil {
-		to.AllocSize = leastFree // how much bbolt grows the file at a time; the default is 16 MiB
+		to.AllocSize = minFree // how much bbolt grows the file at a time; the default is 16 MiB
 		err = errors.Join(bbolt.Compact(to, from, copyBytes), to.Close())
 	}
 	if err = errors.Join(err, from.Close()); err == nil {

@@ -14,7 +14,7 @@ import (
 )
 
 // half makes a log that is more than half free, and closes it.
-func half(t *testing.T) (path string, m *model) {
+func newHalfFreeLog(t *testing.T) (path string, m *model) {
 	t.Helper()
 	l, m := newLog(t, 1, 40)
 	for m.last-m.first < 2000 {
@@ -25,58 +25,58 @@ func half(t *testing.T) (path string, m *model) {
 	if l.Free() == 0 {
 		t.Fatal("it is not more than half free")
 	}
-	shut(t, l)
+	closeLog(t, l)
 	return l.path, m
 }
 
 // same opens a log, which must be what the model is, and no longer half free.
-func same(t *testing.T, path string, m *model) {
+func checkCompacted(t *testing.T, path string, m *model) {
 	t.Helper()
 	l := openAt(t, path)
-	m.same(t, l)
-	nothingLeft(t, path)
+	m.check(t, l)
+	checkNoCopy(t, path)
 	if l.Free() > 0 {
 		t.Errorf("%d bytes are free", l.Free())
 	}
-	shut(t, l)
+	closeLog(t, l)
 }
 
 // A file that is more than half free is smaller after it was opened, and holds the same.
 func TestCompact(t *testing.T) {
 	t.Parallel()
-	path, m := half(t)
+	path, m := newHalfFreeLog(t)
 	before, err := os.Stat(path)
 	testutil.OK(t, err)
 	l, err := Open(path, Options{}) // as for a conversion
 	testutil.OK(t, err)
 	free := l.Free()
-	m.same(t, l)
-	shut(t, l)
+	m.check(t, l)
+	closeLog(t, l)
 	l = openAt(t, path)
-	m.same(t, l)
-	inUse(t, path)
+	m.check(t, l)
+	checkInUse(t, path)
 	size, used, err := check(path)
-	if err != nil || size > before.Size()-free || l.Free() != 0 || freeIn(size, used) != 0 {
+	if err != nil || size > before.Size()-free || l.Free() != 0 || reclaimable(size, used) != 0 {
 		t.Errorf("%d bytes, %d in use, of %d, of which %d were free (%v)", size, used, before.Size(), free, err)
 	}
 	m.do(t, l, 40)
-	shut(t, l)
-	same(t, path, m)
+	closeLog(t, l)
+	checkCompacted(t, path, m)
 	if fi, err := os.Stat(path); err != nil || fi.Mode() != 0o600 {
 		t.Errorf("%v, %v", fi.Mode(), err)
 	}
 }
 
-func TestFreeIn(t *testing.T) {
+func TestReclaimable(t *testing.T) {
 	const most = 1 << 40
 	for _, c := range []struct{ size, used, want int64 }{
 		{0, 0, 0},
-		{leastFree, 0, leastFree},
-		{leastFree, 1, 0},
+		{minFree, 0, minFree},
+		{minFree, 1, 0},
 		{most, most / 2, 0},
 		{most, most/2 - 1, most/2 + 1},
 	} {
-		if got := freeIn(c.size, c.used); got != c.want {
+		if got := reclaimable(c.size, c.used); got != c.want {
 			t.Errorf("%d of %d bytes are in use: %d are given back, want %d", c.used, c.size, got, c.want)
 		}
 	}
@@ -85,27 +85,27 @@ func TestFreeIn(t *testing.T) {
 // A crash leaves the old file with some of the copy beside it, or with all of it, or the copy in its place.
 func TestCrash(t *testing.T) {
 	t.Parallel()
-	path, m := half(t)
+	path, m := newHalfFreeLog(t)
 	image := func() string {
 		to := filepath.Join(t.TempDir(), "log")
 		testutil.CopyFile(t, path, to)
 		return to
 	}
 	whole := image()
-	same(t, whole, m)
+	checkCompacted(t, whole, m)
 	for _, part := range []int64{0, 100, 100_000, 1 << 40} {
 		old := image()
 		testutil.CopyFile(t, whole, old+copySuffix)
 		fi, err := os.Stat(whole)
 		testutil.OK(t, err)
 		testutil.OK(t, os.Truncate(old+copySuffix, min(part, fi.Size())))
-		same(t, old, m)
+		checkCompacted(t, old, m)
 	}
 }
 
 // A copy that can't be made, or not to its end, is a warning, and the log is what it was.
-func TestNoRoom(t *testing.T) {
-	path, m := half(t)
+func TestCompactDiskFull(t *testing.T) {
+	path, m := newHalfFreeLog(t)
 	var old unix.Rlimit
 	testutil.OK(t, unix.Getrlimit(unix.RLIMIT_FSIZE, &old))
 	for _, room := range []uint64{0, 1 << 20} {
@@ -117,14 +117,14 @@ func TestNoRoom(t *testing.T) {
 			!strings.Contains(said.String(), unix.EFBIG.Error()) {
 			t.Errorf("room for %d bytes: it said %q", room, said.String())
 		}
-		nothingLeft(t, path)
+		checkNoCopy(t, path)
 		l, err := Open(path, Options{})
 		testutil.OK(t, err)
-		m.same(t, l)
+		m.check(t, l)
 		if l.Free() == 0 {
 			t.Error("it was compacted")
 		}
-		shut(t, l)
+		closeLog(t, l)
 	}
-	same(t, path, m)
+	checkCompacted(t, path, m)
 }

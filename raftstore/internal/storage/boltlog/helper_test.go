@@ -25,13 +25,13 @@ func openAt(t testing.TB, path string) *Log {
 	return l
 }
 
-func shut(t testing.TB, l *Log) {
+func closeLog(t testing.TB, l *Log) {
 	t.Helper()
 	testutil.OK(t, l.Close())
 }
 
-// nothingLeft makes sure that there is no copy.
-func nothingLeft(t testing.TB, path string) {
+// checkNoCopy makes sure that there is no copy.
+func checkNoCopy(t testing.TB, path string) {
 	t.Helper()
 	if _, err := os.Lstat(path + copySuffix); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a copy was left: %v", err)
@@ -71,7 +71,7 @@ func (m *model) next() func(*Log) error {
 	case k < 22:
 		return m.snapshot()
 	case k < 24:
-		return m.again()
+		return m.overwrite()
 	}
 	return m.append(1 + m.r.IntN(6))
 }
@@ -104,7 +104,7 @@ func (m *model) append(n int) func(*Log) error {
 }
 
 // again stores an entry once more that is there already, which Raft does not do.
-func (m *model) again() func(*Log) error {
+func (m *model) overwrite() func(*Log) error {
 	if m.last < m.first {
 		return m.append(1)
 	}
@@ -171,7 +171,7 @@ func (m *model) differs(l *Log) error {
 }
 
 // same makes sure that a log has what the model has.
-func (m *model) same(t testing.TB, l *Log) {
+func (m *model) check(t testing.TB, l *Log) {
 	t.Helper()
 	testutil.OK(t, m.differs(l))
 }

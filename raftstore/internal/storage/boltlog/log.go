@@ -47,7 +47,7 @@ func Open(path string, opts Options) (*Log, error) {
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
-	if opts.Compact && freeIn(size, used) > 0 {
+	if opts.Compact && reclaimable(size, used) > 0 {
 		if err := compact(path, opts.Logger); err != nil {
 			return nil, err
 		}
@@ -100,5 +100,5 @@ func foreign(format string, args ...any) error {
 // SetAside sees to it that the log can grow by so many bytes however full the disk gets, if it can. It returns how much
 // can be written to the log without taking more room on the disk. An error is why that is not more.
 func (l *Log) Preallocate(bytes int64) (room int64, err error) {
-	return boltfile.SetAside(l.path, bytes, l.Stats())
+	return boltfile.Preallocate(l.path, bytes, l.Stats())
 }

@@ -21,9 +21,9 @@ func TestKeepsEntriesAndVotes(t *testing.T) {
 	m := newModel(1)
 	for range 5 {
 		m.do(t, l, 30)
-		shut(t, l)
+		closeLog(t, l)
 		l = openAt(t, path)
-		m.same(t, l)
+		m.check(t, l)
 	}
 	if fi, err := os.Stat(path); err != nil || fi.Mode() != 0o600 {
 		t.Errorf("%v, %v", fi.Mode(), err)
@@ -39,8 +39,8 @@ func TestKeepsEntriesAndVotes(t *testing.T) {
 	if v, err := l.Get([]byte("nothing")); v != nil || err != nil {
 		t.Errorf("%x, %v", v, err)
 	}
-	shut(t, l)
-	shut(t, l)
+	closeLog(t, l)
+	closeLog(t, l)
 	if err := l.StoreLog(&raft.Log{Index: 1}); err == nil {
 		t.Error("an entry was stored in a closed log")
 	}
@@ -51,13 +51,13 @@ func TestInUse(t *testing.T) {
 	t.Parallel()
 	l, _ := newLog(t, 1, 10)
 	testutil.OK(t, os.WriteFile(l.path+copySuffix, nil, 0o600))
-	inUse(t, l.path)
+	checkInUse(t, l.path)
 	if _, err := os.Stat(l.path + copySuffix); err != nil {
 		t.Error(err)
 	}
 }
 
-func inUse(t *testing.T, path string) {
+func checkInUse(t *testing.T, path string) {
 	t.Helper()
 	l, err := Open(path, Options{})
 	if err == nil {
@@ -125,7 +125,7 @@ func TestRefused(t *testing.T) {
 			t.Errorf("%s: %v, want %v", name, err, x.want)
 		}
 		if err == nil {
-			shut(t, l)
+			closeLog(t, l)
 			continue
 		}
 		t.Logf("%s: %v", name, err)

@@ -28,7 +28,7 @@ func Check(dir string, known []os.FileInfo) error {
 		if e.Name() == IdentityFile {
 			return nil
 		}
-		if strings.HasPrefix(e.Name(), ".") || e.Type() == fs.ModeSocket || makes(e.Name()) ||
+		if strings.HasPrefix(e.Name(), ".") || e.Type() == fs.ModeSocket || isNodeFile(e.Name()) ||
 			e.Name() == "lost+found" {
 			continue
 		}
@@ -49,7 +49,7 @@ func Check(dir string, known []os.FileInfo) error {
 }
 
 // makes tells whether a node makes a file of that name, or such a one beside it on the way there.
-func makes(name string) bool {
+func isNodeFile(name string) bool {
 	for _, own := range append(raftlog.Names(), IdentityFile, StateFile, SnapshotDir, lockFile) {
 		if name == own || strings.HasPrefix(name, own+".") {
 			return true

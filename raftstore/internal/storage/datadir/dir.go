@@ -56,8 +56,8 @@ func (d *Dir) Identity() Identity {
 	return d.id
 }
 
-// ChangeOf is Change of what a server has come to, unless the node has become another server meanwhile.
-func (d *Dir) ChangeOf(server serverid.ID, f func(*Identity)) error {
+// ChangeIfServer is Change of what a server has come to, unless the node has become another server meanwhile.
+func (d *Dir) ChangeIfServer(server serverid.ID, f func(*Identity)) error {
 	return d.Change(func(id *Identity) {
 		if id.ID() == server {
 			f(id)
@@ -83,7 +83,7 @@ func (d *Dir) Change(f func(*Identity)) error {
 // Renew makes the node another server, with an ID of its own, which is to join through these addresses, if there are
 // any. seals tells that it has a seal key. No replica may run on the directory. Empty is to be called next; Discard is
 // set until then, so that the next start makes good an interruption. An error is raftlog.ErrDisk.
-func (d *Dir) Renew(join []string, seals bool) error {
+func (d *Dir) ResetIdentity(join []string, seals bool) error {
 	return d.Change(func(id *Identity) {
 		*id = NewIdentity(id.Name)
 		id.Join, id.Discard = join, true

@@ -53,10 +53,10 @@ func quote(s string) string {
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
-// SetAside moves the files of a diverged node into the subdirectory kept, and makes the node a new server that joins
+// Quarantine moves the files of a diverged node into the subdirectory kept, and makes the node a new server that joins
 // its former peers. The caller holds the directory's lock. node.json changes last, so after an interruption the node
-// still refuses to start, and SetAside can be called again.
-func SetAside(dir string) (kept string, err error) {
+// still refuses to start, and Quarantine can be called again.
+func Quarantine(dir string) (kept string, err error) {
 	id, err := Read(dir)
 	if err != nil {
 		return "", err

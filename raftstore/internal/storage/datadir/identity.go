@@ -55,7 +55,7 @@ type Identity struct {
 	Diverged *Divergence `json:"diverged,omitempty"`
 
 	// later are the fields that this build does not know. They stay in the file.
-	later map[string]json.RawMessage
+	unknown map[string]json.RawMessage
 }
 
 // ID is the node's as a Raft server.
@@ -132,11 +132,11 @@ func load(dir, name string) (Identity, error) {
 	case err != nil:
 		return Identity{}, err
 	}
-	return id, id.Fits(dir, name)
+	return id, id.CheckUsable(dir, name)
 }
 
 // Fits refuses another node's directory, and that of a node that has diverged or is no longer in its cluster.
-func (id Identity) Fits(dir, name string) error {
+func (id Identity) CheckUsable(dir, name string) error {
 	switch {
 	case id.Name != name:
 		return fmt.Errorf("%w: %s belongs to node %s, and this one is called %s", raftlog.ErrForeign, dir, id.Name,
@@ -166,7 +166,7 @@ func Read(dir string) (id Identity, err error) {
 	}
 	err = json.Unmarshal(b, &id)
 	if err == nil {
-		err = id.keepLater(b)
+		err = id.keepUnknown(b)
 	}
 	if err != nil || id.Format != format && id.Format <= level.First || !id.ID().Valid() || !id.Phase.known() {
 		return Identity{}, fmt.Errorf("%w: %s is not readable as a node's identity", raftlog.ErrForeign, path)
@@ -174,14 +174,14 @@ func Read(dir string) (id Identity, err error) {
 	return id, nil
 }
 
-// keepLater takes the fields out of node.json that the identity has no place for.
-func (id *Identity) keepLater(b []byte) error {
-	if err := json.Unmarshal(b, &id.later); err != nil {
+// keepUnknown takes the fields out of node.json that the identity has no place for.
+func (id *Identity) keepUnknown(b []byte) error {
+	if err := json.Unmarshal(b, &id.unknown); err != nil {
 		return err
 	}
 	for f := range reflect.TypeFor[Identity]().Fields() {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		delete(id.later, name)
+		delete(id.unknown, name)
 	}
 	return nil
 }
@@ -201,8 +201,8 @@ func checkEmpty(dir string) error {
 // Save replaces node.json so that a crash leaves the old one or the new one.
 func (id Identity) Save(dir string) error {
 	b, err := json.MarshalIndent(id, "", "  ")
-	if err == nil && len(id.later) > 0 {
-		all := maps.Clone(id.later)
+	if err == nil && len(id.unknown) > 0 {
+		all := maps.Clone(id.unknown)
 		if err = json.Unmarshal(b, &all); err == nil {
 			b, err = json.MarshalIndent(all, "", "  ")
 		}

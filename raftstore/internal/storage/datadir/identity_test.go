@@ -10,7 +10,7 @@ import (
 )
 
 // A field that a later version has added to node.json stays there when this one writes the file.
-func TestLaterFieldsStay(t *testing.T) {
+func TestUnknownFieldsArePreserved(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	path := filepath.Join(dir, IdentityFile)
@@ -24,22 +24,22 @@ func TestLaterFieldsStay(t *testing.T) {
 	id.Phase, id.Join = PhaseMember, nil
 	testutil.OK(t, id.Save(dir))
 	again, err := Read(dir)
-	if err != nil || again.Phase != PhaseMember || len(again.Join) > 0 || len(again.later) != 1 ||
-		strings.Join(strings.Fields(string(again.later["later"])), "") != `{"x":[1]}` {
+	if err != nil || again.Phase != PhaseMember || len(again.Join) > 0 || len(again.unknown) != 1 ||
+		strings.Join(strings.Fields(string(again.unknown["later"])), "") != `{"x":[1]}` {
 		t.Errorf("%+v, %v", again, err)
 	}
 }
 
 // What a server has come to is not noted of the one that the node has become meanwhile: it would be missed its log.
-func TestChangeOfThePast(t *testing.T) {
+func TestChangeIgnoresFormerServer(t *testing.T) {
 	t.Parallel()
 	d, err := Open(t.TempDir())
 	testutil.OK(t, err)
 	defer d.Close()
 	testutil.OK(t, d.Load("n1"))
 	before := d.Identity().ID()
-	testutil.OK(t, d.Renew(nil, false))
-	testutil.OK(t, d.ChangeOf(before, func(id *Identity) { id.Phase, id.Founder = PhaseMember, before }))
+	testutil.OK(t, d.ResetIdentity(nil, false))
+	testutil.OK(t, d.ChangeIfServer(before, func(id *Identity) { id.Phase, id.Founder = PhaseMember, before }))
 	if id := d.Identity(); !id.Fresh() {
 		t.Errorf("the new server is said to be %+v", id)
 	}

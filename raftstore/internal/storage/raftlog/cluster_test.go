@@ -60,14 +60,14 @@ func (listener) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn
 	return net.DialTimeout("tcp", address, timeout)
 }
 
-type nothing struct{}
+type nopFSM struct{}
 
-func (nothing) Apply(l *raft.Log) any               { return string(l.Data) }
-func (nothing) Snapshot() (raft.FSMSnapshot, error) { return nil, io.EOF }
-func (nothing) Restore(r io.ReadCloser) error       { return r.Close() }
+func (nopFSM) Apply(l *raft.Log) any               { return string(l.Data) }
+func (nopFSM) Snapshot() (raft.FSMSnapshot, error) { return nil, io.EOF }
+func (nopFSM) Restore(r io.ReadCloser) error       { return r.Close() }
 
 // start makes a cluster of n and waits until the first leads.
-func start(t *testing.T, n int) []*member {
+func startCluster(t *testing.T, n int) []*member {
 	t.Helper()
 	var members []*member
 	var servers []raft.Server
@@ -93,10 +93,10 @@ func newMember(t *testing.T, id raft.ServerID) *member {
 	cfg.LogOutput = io.Discard
 	// Only the first node, which is told to, becomes a candidate. It stays the leader however slow the machine is.
 	cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = time.Hour, time.Hour, time.Hour
-	log := over(t, m.disk, Options{Self: serverid.ID(id)})
+	log := openWithFiles(t, m.disk, Options{Self: serverid.ID(id)})
 	network := raft.NewNetworkTransport(listener{l}, 2, 5*time.Second, io.Discard)
 	m.send = peernet.NewTransport(id, network, peernet.Hooks{Durable: log.WaitDurable})
-	m.raft, err = raft.NewRaft(cfg, nothing{}, log, log, raft.NewInmemSnapshotStore(), m.send)
+	m.raft, err = raft.NewRaft(cfg, nopFSM{}, log, log, raft.NewInmemSnapshotStore(), m.send)
 	testutil.OK(t, err)
 	log.Started(func() bool {
 		return m.raft.State() == raft.Leader && len(m.raft.GetConfiguration().Configuration().Servers) >= 2
@@ -120,7 +120,7 @@ func (m *member) last() uint64 {
 // count towards a majority.
 func TestUnsyncedLeader(t *testing.T) {
 	for _, n := range []int{2, 3, 5} {
-		members := start(t, n)
+		members := startCluster(t, n)
 		leader := members[0]
 		// With a few entries before, Raft sends without waiting for answers; otherwise it waits for each answer.
 		for warm := range 2 {
@@ -159,7 +159,7 @@ func TestUnsyncedLeader(t *testing.T) {
 
 // TestUnsyncedOthers: the leader's copy alone commits nothing.
 func TestUnsyncedOthers(t *testing.T) {
-	members := start(t, 3)
+	members := startCluster(t, 3)
 	leader := members[0]
 	resume := []func(){members[1].disk.hang(t), members[2].disk.hang(t)}
 	f := leader.raft.Apply([]byte("x"), 0)
@@ -176,7 +176,7 @@ func TestUnsyncedOthers(t *testing.T) {
 // TestLastVoterSyncs: a leader of two voters becomes the sole voter while it has unsynced entries. That must not commit
 // them.
 func TestLastVoterSyncs(t *testing.T) {
-	members := start(t, 2)
+	members := startCluster(t, 2)
 	leader := members[0]
 	resume := leader.disk.hang(t)
 	before := leader.last()

@@ -20,7 +20,7 @@ func (l *Log) SoleVoter() bool { return l.soleVoter.Load() }
 
 // Follow initializes the tracker with the configuration that Raft found when it started. Nobody changes the
 // configuration until Follow has returned.
-func (l *Log) Follow(servers []raft.Server) { l.soleVoter.Store(l.onlyVoter(servers)) }
+func (l *Log) InitVoters(servers []raft.Server) { l.soleVoter.Store(l.onlyVoter(servers)) }
 
 // VotersUnknown makes SoleVoter false until the next configuration is stored. It is called, for example, when a
 // snapshot brings another configuration.
@@ -28,9 +28,9 @@ func (l *Log) VotersUnknown() { l.soleVoter.Store(false) }
 
 // Configured is the index of the newest configuration that was in the log, even if that entry was deleted again. It
 // may be 0 when the newest configuration came with a snapshot. That configuration is applied already.
-func (l *Log) Configured() uint64 { return l.configured.Load() }
+func (l *Log) ConfigurationIndex() uint64 { return l.configIndex.Load() }
 
-func (l *Log) sees(index uint64) { l.configured.Store(max(l.configured.Load(), index)) }
+func (l *Log) noteConfigIndex(index uint64) { l.configIndex.Store(max(l.configIndex.Load(), index)) }
 
 // onlyVoter tells whether no other server in a configuration votes.
 func (l *Log) onlyVoter(servers []raft.Server) bool {
@@ -42,9 +42,9 @@ func (l *Log) onlyVoter(servers []raft.Server) bool {
 	return len(servers) > 0
 }
 
-// willFollow looks for configurations among entries that are about to be stored. It tells whether there are any
+// trackConfigurations looks for configurations among entries that are about to be stored. It tells whether there are any
 // (changes), and whether this node is the sole voter once they are stored (sole).
-func (l *Log) willFollow(es []*raft.Log) (sole, changes bool) {
+func (l *Log) trackConfigurations(es []*raft.Log) (sole, changes bool) {
 	for _, e := range es {
 		if e.Type != raft.LogConfiguration {
 			continue
@@ -53,7 +53,7 @@ func (l *Log) willFollow(es []*raft.Log) (sole, changes bool) {
 		if !sole {
 			l.VotersUnknown()
 		}
-		l.sees(e.Index)
+		l.noteConfigIndex(e.Index)
 	}
 	return sole, changes
 }
@@ -68,14 +68,14 @@ func (l *Log) willFollow(es []*raft.Log) (sole, changes bool) {
 
 // Settle deletes the entries that conflict with a snapshot that is being installed. The snapshot's last entry has the
 // given index and term.
-func (l *Log) Settle(index, term uint64) error {
-	if err := l.settle(index, term); err != nil {
+func (l *Log) DropConflicting(index, term uint64) error {
+	if err := l.dropConflicting(index, term); err != nil {
 		return fmt.Errorf("drop log entries that do not lead to the snapshot: %w", err)
 	}
 	return nil
 }
 
-func (l *Log) settle(index, term uint64) error {
+func (l *Log) dropConflicting(index, term uint64) error {
 	first, err := l.FirstIndex()
 	if err != nil {
 		return err
@@ -102,7 +102,7 @@ func (l *Log) settle(index, term uint64) error {
 // Stale tells whether Raft still believes that the log ends with an entry that Settle has deleted.
 func (l *Log) Stale() bool { return l.stale.Load() }
 
-// PretendEnd makes the log pretend to Raft that it ends at a snapshot's index with an entry of another term, until
-// PretendEnd is called with nil. Raft then replaces that entry by the snapshot's last entry, which is e itself, and the
+// FakeLastEntry makes the log pretend to Raft that it ends at a snapshot's index with an entry of another term, until
+// FakeLastEntry is called with nil. Raft then replaces that entry by the snapshot's last entry, which is e itself, and the
 // log is no longer stale. There is no other way to make Raft forget an entry of its log.
-func (l *Log) PretendEnd(e *raft.Log) { l.end.Store(e) }
+func (l *Log) FakeLastEntry(e *raft.Log) { l.fakeLast.Store(e) }

@@ -32,7 +32,7 @@ func votersEntry(names ...raft.ServerID) []byte {
 
 func TestOnlyVoter(t *testing.T) {
 	disk := &failingLog{memoryLog: newMemoryLog()}
-	l := over(t, disk, Options{Self: "n1"})
+	l := openWithFiles(t, disk, Options{Self: "n1"})
 	var meanwhile bool
 	disk.storing = func() { meanwhile = l.SoleVoter() }
 	index := uint64(0)
@@ -75,15 +75,15 @@ func TestOnlyVoter(t *testing.T) {
 		t.Errorf("after the end of the log went: %v, %v, want false", err, l.SoleVoter())
 	}
 
-	l.Follow([]raft.Server{{ID: "n1"}})
+	l.InitVoters([]raft.Server{{ID: "n1"}})
 	if !l.SoleVoter() {
 		t.Error("not the only voter in a configuration that has no other")
 	}
 	if l.VotersUnknown(); l.SoleVoter() {
 		t.Error("still the only voter after a snapshot came")
 	}
-	if l.Configured() != index {
-		t.Errorf("the newest configuration is at %d, not %d", l.Configured(), index)
+	if l.ConfigurationIndex() != index {
+		t.Errorf("the newest configuration is at %d, not %d", l.ConfigurationIndex(), index)
 	}
 
 	disk.err = errors.New("disk full")

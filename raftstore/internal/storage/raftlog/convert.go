@@ -98,7 +98,7 @@ func (c *conversion) steps(ctx context.Context) []func() error {
 	return []func() error{
 		func() error { return c.copy(ctx) },
 		func() error { return c.verify(ctx) },
-		func() error { return c.own() },
+		func() error { return c.chownCopy() },
 		func() error { return c.rename(c.path(c.From, ""), c.path(c.From, oldSuffix)) },
 		func() error { return c.rename(c.path(c.To, newSuffix), c.path(c.To, "")) },
 		func() error { return c.remove(c.path(c.From, oldSuffix)) },
@@ -159,7 +159,7 @@ func (c *conversion) remove(path string) error {
 }
 
 // own gives the copy to the user who owns the log, since root may run the conversion.
-func (c *conversion) own() error {
+func (c *conversion) chownCopy() error {
 	uid, gid, err := c.owner()
 	if err != nil {
 		return err

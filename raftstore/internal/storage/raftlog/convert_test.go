@@ -24,8 +24,8 @@ func covers(index uint64) func() (uint64, error) { return func() (uint64, error)
 // few and many are numbers of entries; many exceeds what is copied with one write.
 const few, many = 20, 1000
 
-// aLog makes a data directory with a log of n entries from first on, at term 9.
-func aLog(t *testing.T, kind Kind, first, n uint64) string {
+// createLog makes a data directory with a log of n entries from first on, at term 9.
+func createLog(t *testing.T, kind Kind, first, n uint64) string {
 	t.Helper()
 	dir := t.TempDir()
 	f, err := Open(Options{Dir: dir, Kind: kind})
@@ -54,8 +54,8 @@ func storeEntries(t *testing.T, f *Log, first, last uint64) {
 	testutil.OK(t, f.StoreLogs(es))
 }
 
-// hasLog checks that the directory has the log that aLog made, of the given kind, and no leftovers.
-func hasLog(t *testing.T, dir string, kind Kind, first, n uint64) {
+// checkConvertedLog checks that the directory has the log that createLog made, of the given kind, and no leftovers.
+func checkConvertedLog(t *testing.T, dir string, kind Kind, first, n uint64) {
 	t.Helper()
 	f, err := Open(Options{Dir: dir, Kind: kind})
 	testutil.OK(t, err)
@@ -89,7 +89,7 @@ func hasLog(t *testing.T, dir string, kind Kind, first, n uint64) {
 }
 
 func TestConvert(t *testing.T) {
-	dir := aLog(t, Bolt, 17, many)
+	dir := createLog(t, Bolt, 17, many)
 	for _, to := range []Kind{WAL, WAL, Bolt, Bolt, WAL} {
 		before, err := fsutil.Exists(filepath.Join(dir, to.File()))
 		testutil.OK(t, err)
@@ -99,7 +99,7 @@ func TestConvert(t *testing.T) {
 			c.Term != 9 || c.Bytes == 0) {
 			t.Errorf("to %s: %+v", to, c)
 		}
-		hasLog(t, dir, to, 17, many)
+		checkConvertedLog(t, dir, to, 17, many)
 	}
 }
 
@@ -141,7 +141,7 @@ func TestConvertInterrupted(t *testing.T) {
 							continue
 						}
 						c := conversion{Conversion: Conversion{From: to.other(), To: to},
-							dir: aLog(t, to.other(), 5, few)}
+							dir: createLog(t, to.other(), 5, few)}
 						steps := c.steps(t.Context())
 						if len(steps) != all {
 							t.Fatalf("%d steps", len(steps))
@@ -194,7 +194,7 @@ func continueWith(t *testing.T, dir, next string, to Kind, past bool) {
 	if err != nil {
 		t.Fatalf("%s: %v", next, err)
 	}
-	hasLog(t, dir, kind, 5, few)
+	checkConvertedLog(t, dir, kind, 5, few)
 }
 
 func TestConvertIsRefused(t *testing.T) {
@@ -205,18 +205,18 @@ func TestConvertIsRefused(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	dir := aLog(t, Bolt, 1, few)
+	dir := createLog(t, Bolt, 1, few)
 	testutil.OK(t, os.Rename(filepath.Join(dir, "raft.db"), filepath.Join(dir, "elsewhere")))
 	refused("no log", dir, ErrForeign, "has no raft log")
 
-	dir = aLog(t, Bolt, 1, few)
+	dir = createLog(t, Bolt, 1, few)
 	testutil.OK(t, os.Mkdir(filepath.Join(dir, "wal"), 0o700))
 	refused("two logs", dir, ErrForeign, "two raft logs, raft.db and wal")
 	if f, err := Open(Options{Dir: dir, Kind: WAL}); !errors.Is(err, ErrForeign) {
 		t.Errorf("two logs: %v, %v", f, err)
 	}
 
-	dir = aLog(t, Bolt, 1, few)
+	dir = createLog(t, Bolt, 1, few)
 	f, err := Open(Options{Dir: dir, Kind: Bolt})
 	testutil.OK(t, err)
 	testutil.OK(t, errors.Join(f.SetUint64([]byte("Novelty"), 3), f.Close()))
@@ -224,14 +224,14 @@ func TestConvertIsRefused(t *testing.T) {
 }
 
 // An aborted conversion leaves the log unchanged.
-func TestConvertGivenUp(t *testing.T) {
-	dir := aLog(t, Bolt, 5, few)
+func TestConvertAborted(t *testing.T) {
+	dir := createLog(t, Bolt, 5, few)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := Convert(ctx, dir, WAL, covers(0)); !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
-	hasLog(t, dir, Bolt, 5, few)
+	checkConvertedLog(t, dir, Bolt, 5, few)
 	testutil.OK(t, os.Truncate(filepath.Join(dir, "raft.db"), 10000))
 	if _, err := Convert(t.Context(), dir, WAL, covers(0)); !errors.Is(err, boltfile.ErrDamaged) {
 		t.Fatal(err)
@@ -245,7 +245,7 @@ func TestConvertGivenUp(t *testing.T) {
 // the rest.
 func TestConvertWithGap(t *testing.T) {
 	for _, newest := range []uint64{98, 99, 120} {
-		dir := aLog(t, Bolt, 100, few)
+		dir := createLog(t, Bolt, 100, few)
 		f, err := Open(Options{Dir: dir, Kind: Bolt})
 		testutil.OK(t, err)
 		storeEntries(t, f, 10, 20)
@@ -260,7 +260,7 @@ func TestConvertWithGap(t *testing.T) {
 		if err != nil || c.First != 100 || c.Last != 99+few || c.Entries != few {
 			t.Fatalf("snapshot %d: %+v, %v", newest, c, err)
 		}
-		hasLog(t, dir, WAL, 100, few)
+		checkConvertedLog(t, dir, WAL, 100, few)
 	}
 }
 
@@ -269,7 +269,7 @@ func TestConvertKeepsOwner(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root")
 	}
-	dir := aLog(t, Bolt, 5, few)
+	dir := createLog(t, Bolt, 5, few)
 	testutil.OK(t, os.Chown(filepath.Join(dir, "raft.db"), 65534, 65533))
 	if _, err := Convert(t.Context(), dir, WAL, covers(0)); err != nil {
 		t.Fatal(err)

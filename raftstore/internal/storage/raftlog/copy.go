@@ -78,7 +78,7 @@ func (c *conversion) verify(ctx context.Context) (err error) {
 	if first != c.First || last != c.Last {
 		return fmt.Errorf("the copy has entries %d to %d, not %d to %d", first, last, c.First, c.Last)
 	}
-	for _, key := range valuesKept {
+	for _, key := range stableKeys {
 		if same, err := sameValue(src, dst, key); err != nil || !same {
 			return errors.Join(fmt.Errorf("the copy has another %s", key), err)
 		}
@@ -151,15 +151,15 @@ func (c *conversion) findEntries(ctx context.Context, src *disk) error {
 	return nil
 }
 
-// valuesKept are the keys of all values that may be kept beside the entries: Raft's term and vote, and the ID of the
+// stableKeys are the keys of all values that may be kept beside the entries: Raft's term and vote, and the ID of the
 // server that owns the log.
-var valuesKept = []string{"CurrentTerm", string(voteKey), voteTermKey, voteCandidateKey, string(ownerKey)}
+var stableKeys = []string{"CurrentTerm", string(voteKey), voteTermKey, voteCandidateKey, string(ownerKey)}
 
 // copyValues copies the values that are kept beside the entries. It refuses a key that it doesn't know, rather than
 // lose the value.
 func (c *conversion) copyValues(src, dst *disk, keys []string) (err error) {
 	for _, key := range keys {
-		if !slices.Contains(valuesKept, key) {
+		if !slices.Contains(stableKeys, key) {
 			return fmt.Errorf("the log has a value %q, which this version does not know how to convert", key)
 		}
 		v, err := src.Get([]byte(key))

@@ -33,15 +33,15 @@ type Files interface {
 // Writes are timed. Raft itself waits for a hung disk for ever (hashicorp/raft#503): the node would neither work nor be
 // replaced. An error of the disk ends the node.
 type disk struct {
-	opts  Options
-	swap  sync.RWMutex // held for writing by renew
-	files Files
-	path  string // of the file, or directory, for messages
-	limit time.Duration
-	fail  func(error)
-	wrote func(bytes int, took time.Duration)
+	opts    Options
+	swap    sync.RWMutex // held for writing by renew
+	files   Files
+	path    string // of the file, or directory, for messages
+	timeout time.Duration
+	fail    func(error)
+	wrote   func(bytes int, took time.Duration)
 
-	pace    pace
+	latency latencyEWMA
 	began   atomic.Pointer[time.Time] // when the write under way began; nil: none is under way
 	started atomic.Bool               // Raft has started, and has read the log
 	broken  atomic.Pointer[error]     // the first write error, or the first damage that was read
@@ -66,9 +66,9 @@ func openDisk(path string, opts Options) (*disk, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &disk{opts: opts, files: f, path: path, limit: opts.DiskTimeout, fail: opts.Fail, wrote: opts.Wrote,
+	d := &disk{opts: opts, files: f, path: path, timeout: opts.DiskTimeout, fail: opts.Fail, wrote: opts.Wrote,
 		stop: make(chan struct{}), done: make(chan struct{})}
-	if d.limit > 0 {
+	if d.timeout > 0 {
 		go d.watch()
 	} else {
 		close(d.done)
@@ -93,15 +93,15 @@ const watchTicks = 10
 
 func (d *disk) watch() {
 	defer close(d.done)
-	t := time.NewTicker(d.limit / watchTicks)
+	t := time.NewTicker(d.timeout / watchTicks)
 	defer t.Stop()
-	for h := (hang{}); ; {
+	for h := (hangDetector{}); ; {
 		select {
 		case <-d.stop:
 			return
 		case <-t.C:
 		}
-		if began := d.began.Load(); h.sees(began) {
+		if began := d.began.Load(); h.observe(began) {
 			d.fail(fmt.Errorf("%w: a write to the log has not ended after %s", ErrDisk,
 				time.Since(*began).Round(time.Second)))
 			return
@@ -111,13 +111,13 @@ func (d *disk) watch() {
 
 // A hang is a write that does not end. A write counts as hung after watchTicks looks, not after a time: a suspended
 // process would find every write too old.
-type hang struct {
+type hangDetector struct {
 	write *time.Time // when it began, which tells it from others
 	times int
 }
 
 // sees takes note of the write under way, if any, and tells whether it counts as hung.
-func (h *hang) sees(write *time.Time) bool {
+func (h *hangDetector) observe(write *time.Time) bool {
 	if write != h.write {
 		h.write, h.times = write, 0
 	}
@@ -128,7 +128,7 @@ func (h *hang) sees(write *time.Time) bool {
 // timed runs a write. bytes is the size of its entries. Only one write runs at a time. After an error nothing more is
 // written: what the files hold is known again when they are opened.
 func (d *disk) timed(bytes int, write func() error) error {
-	if err := d.why(); err != nil {
+	if err := d.brokenErr(); err != nil {
 		return err
 	}
 	began := time.Now()
@@ -139,40 +139,40 @@ func (d *disk) timed(bytes int, write func() error) error {
 			err = fmt.Errorf("%s: %w", d.path, err)
 		}
 		err = fmt.Errorf("%w: write to the log: %w", ErrDisk, err)
-		d.breaks(err)
+		d.markBroken(err)
 		return err
 	}
-	d.pace.wrote(began, time.Now())
+	d.latency.observe(began, time.Now())
 	d.wrote(bytes, time.Since(began))
 	return nil
 }
 
 // A pace is how long writes take lately.
-type pace struct {
+type latencyEWMA struct {
 	mu      sync.Mutex
 	average time.Duration
 	last    time.Time // when the last one ended
 }
 
 const (
-	paceWeight = 4                // one of so many parts of the average is the last write
-	paceLife   = 10 * time.Second // for how long it is true without another write
+	latencyWeight = 4                // one of so many parts of the average is the last write
+	latencyTTL    = 10 * time.Second // for how long it is true without another write
 )
 
-func (p *pace) wrote(began, ended time.Time) {
+func (p *latencyEWMA) observe(began, ended time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if ended.Sub(p.last) > paceLife {
+	if ended.Sub(p.last) > latencyTTL {
 		p.average = 0
 	}
-	p.average += (ended.Sub(began) - p.average) / paceWeight
+	p.average += (ended.Sub(began) - p.average) / latencyWeight
 	p.last = ended
 }
 
-func (p *pace) now(now time.Time) time.Duration {
+func (p *latencyEWMA) value(now time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if now.Sub(p.last) > paceLife {
+	if now.Sub(p.last) > latencyTTL {
 		return 0
 	}
 	return p.average
@@ -181,7 +181,7 @@ func (p *pace) now(now time.Time) time.Duration {
 // writeTime is how long a write takes lately, on average, or how long the one under way has taken if that is more. It
 // is 0 when there was none for a while.
 func (d *disk) writeTime() time.Duration {
-	took := d.pace.now(time.Now())
+	took := d.latency.value(time.Now())
 	if began := d.began.Load(); began != nil {
 		took = max(took, time.Since(*began))
 	}
@@ -189,7 +189,7 @@ func (d *disk) writeTime() time.Duration {
 }
 
 // breaks ends the node for an error of the disk, unless the log is being closed.
-func (d *disk) breaks(err error) {
+func (d *disk) markBroken(err error) {
 	d.broken.CompareAndSwap(nil, &err)
 	select {
 	case <-d.stop:
@@ -199,17 +199,17 @@ func (d *disk) breaks(err error) {
 }
 
 // why is the first error of the disk, nil when there was none.
-func (d *disk) why() error {
+func (d *disk) brokenErr() error {
 	if err := d.broken.Load(); err != nil {
 		return *err
 	}
 	return nil
 }
 
-// endRaft ends the calling goroutine, which is one of Raft's: Raft would panic if the error were returned to it. The
+// exitRaftGoroutine ends the calling goroutine, which is one of Raft's: Raft would panic if the error were returned to it. The
 // goroutine ends rather than blocks, because closing the node waits for it. While Raft is being started it runs in the
-// goroutine of its caller, which recovers from the panic; endRaft then does nothing.
-func (d *disk) endRaft() {
+// goroutine of its caller, which recovers from the panic; exitRaftGoroutine then does nothing.
+func (d *disk) exitRaftGoroutine() {
 	if d.started.Load() {
 		runtime.Goexit()
 	}
@@ -224,12 +224,12 @@ func (d *disk) unreadable(err error, what string, args ...any) error {
 	return fmt.Errorf("%w: %s: %s can't be read: %w", ErrDamaged, d.path, fmt.Sprintf(what, args...), err)
 }
 
-func (d *disk) changed(what string, args ...any) error {
+func (d *disk) corrupt(what string, args ...any) error {
 	return fmt.Errorf("%w: %s: %s is not as it was written", ErrDamaged, d.path, fmt.Sprintf(what, args...))
 }
 
 // use calls the files. A block of a mapped one that the disk can't read is an error.
-func (d *disk) use(f func(Files) error) error {
+func (d *disk) withFiles(f func(Files) error) error {
 	d.swap.RLock()
 	defer d.swap.RUnlock()
 	return boltfile.Mapped(func() error { return f(d.files) })
@@ -237,7 +237,7 @@ func (d *disk) use(f func(Files) error) error {
 
 // FirstIndex is the index of the oldest entry, 0 when there is none.
 func (d *disk) FirstIndex() (index uint64, err error) {
-	err = d.use(func(f Files) (err error) {
+	err = d.withFiles(func(f Files) (err error) {
 		index, err = f.FirstIndex()
 		return err
 	})
@@ -246,7 +246,7 @@ func (d *disk) FirstIndex() (index uint64, err error) {
 
 // LastIndex is the index of the newest entry, 0 when there is none.
 func (d *disk) LastIndex() (index uint64, err error) {
-	err = d.use(func(f Files) (err error) {
+	err = d.withFiles(func(f Files) (err error) {
 		index, err = f.LastIndex()
 		return err
 	})
@@ -254,7 +254,7 @@ func (d *disk) LastIndex() (index uint64, err error) {
 }
 
 // head encodes the fields of an entry that matter to Raft, without its data. AppendedAt does not matter.
-func head(e *raft.Log) []byte {
+func checksumHeader(e *raft.Log) []byte {
 	b := binary.BigEndian.AppendUint64(make([]byte, 0, 17), e.Index)
 	b = binary.BigEndian.AppendUint64(b, e.Term)
 	return append(b, byte(e.Type))
@@ -268,27 +268,27 @@ func (d *disk) StoreLogs(es []*raft.Log) error {
 	bytes := 0
 	for i, e := range es {
 		summed[i], pointers[i] = *e, &summed[i]
-		summed[i].Extensions = checksum.Append(slices.Clip(e.Extensions), head(e), e.Data)
+		summed[i].Extensions = checksum.Append(slices.Clip(e.Extensions), checksumHeader(e), e.Data)
 		bytes += len(e.Data)
 	}
 	return d.timed(bytes, func() error {
-		return d.use(func(f Files) error { return f.StoreLogs(pointers) })
+		return d.withFiles(func(f Files) error { return f.StoreLogs(pointers) })
 	})
 }
 
 // DeleteRange deletes entries. An error at the end of the log ends the node: raft-wal would take the file that it could
 // not finish for finished the next time. The front can be deleted later.
 func (d *disk) DeleteRange(first, last uint64) error {
-	if err := d.why(); err != nil {
+	if err := d.brokenErr(); err != nil {
 		return err
 	}
 	end, err := d.LastIndex()
 	if err == nil {
-		err = d.use(func(f Files) error { return f.DeleteRange(first, last) })
+		err = d.withFiles(func(f Files) error { return f.DeleteRange(first, last) })
 	}
 	if err != nil && last >= end {
 		err = fmt.Errorf("%w: delete entries at the end of the log: %w", ErrDisk, err)
-		d.breaks(err)
+		d.markBroken(err)
 	}
 	return err
 }
@@ -297,8 +297,8 @@ func (d *disk) DeleteRange(first, last uint64) error {
 func (d *disk) GetLog(index uint64, e *raft.Log) error {
 	err := d.read(index, e)
 	if errors.Is(err, ErrDisk) {
-		d.breaks(err)
-		d.endRaft()
+		d.markBroken(err)
+		d.exitRaftGoroutine()
 	}
 	return err
 }
@@ -318,12 +318,12 @@ func (d *disk) read(index uint64, e *raft.Log) error {
 // the bytes of e, which may belong to an entry that is still in use.
 func (d *disk) readAny(index uint64, e *raft.Log) error {
 	var found raft.Log
-	if err := d.use(func(f Files) error { return f.GetLog(index, &found) }); err != nil {
+	if err := d.withFiles(func(f Files) error { return f.GetLog(index, &found) }); err != nil {
 		return d.unreadable(err, "log entry %d", index)
 	}
-	extensions, ok := checksum.Cut(found.Extensions, head(&found), found.Data)
+	extensions, ok := checksum.Cut(found.Extensions, checksumHeader(&found), found.Data)
 	if !ok || found.Index != index {
-		return d.changed("log entry %d", index)
+		return d.corrupt("log entry %d", index)
 	}
 	found.Extensions = extensions
 	*e = found
@@ -333,13 +333,13 @@ func (d *disk) readAny(index uint64, e *raft.Log) error {
 // Set stores a value and syncs it.
 func (d *disk) Set(key, value []byte) error {
 	return d.timed(0, func() error {
-		return d.use(func(f Files) error { return f.Set(key, checksum.Append(slices.Clip(value), key)) })
+		return d.withFiles(func(f Files) error { return f.Set(key, checksum.Append(slices.Clip(value), key)) })
 	})
 }
 
 // Get reads a value, nil when there is none. An error is ErrDamaged.
 func (d *disk) Get(key []byte) (v []byte, err error) {
-	err = d.use(func(f Files) (err error) {
+	err = d.withFiles(func(f Files) (err error) {
 		v, err = f.Get(key)
 		return err
 	})
@@ -348,7 +348,7 @@ func (d *disk) Get(key []byte) (v []byte, err error) {
 	}
 	value, ok := checksum.Cut(v, key)
 	if !ok {
-		return nil, d.changed("the %s beside the log", key)
+		return nil, d.corrupt("the %s beside the log", key)
 	}
 	return value, nil
 }
@@ -365,7 +365,7 @@ func (d *disk) GetUint64(key []byte) (uint64, error) {
 	case err != nil || v == nil:
 		return 0, err
 	case len(v) != 8:
-		return 0, d.changed("the %s beside the log", key)
+		return 0, d.corrupt("the %s beside the log", key)
 	}
 	return binary.BigEndian.Uint64(v), nil
 }

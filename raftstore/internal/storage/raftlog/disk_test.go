@@ -26,7 +26,7 @@ func newMemoryLog() memoryLog {
 }
 
 // over opens a log over files.
-func over(t *testing.T, f Files, opts Options) *Log {
+func openWithFiles(t *testing.T, f Files, opts Options) *Log {
 	t.Helper()
 	opts.OpenFiles = func(string, Options) (Files, error) { return f, nil }
 	opts.Dir = t.TempDir()
@@ -46,7 +46,7 @@ func (m memoryLog) Get(key []byte) ([]byte, error) {
 }
 
 // Any change in an entry, including its index and type, is detected when the entry is read.
-func TestChangedLogEntryIsFound(t *testing.T) {
+func TestCorruptEntryIsDetected(t *testing.T) {
 	for name, e := range map[string]raft.Log{
 		"command": {Index: 7, Term: 3, Type: raft.LogCommand, Data: []byte("operations")},
 		"configuration": {
@@ -54,7 +54,7 @@ func TestChangedLogEntryIsFound(t *testing.T) {
 		"no-op": {Index: 7, Term: 3, Type: raft.LogNoop},
 	} {
 		m := newMemoryLog()
-		l := over(t, m, Options{}).disk
+		l := openWithFiles(t, m, Options{}).disk
 		before := e
 		testutil.OK(t, l.StoreLogs([]*raft.Log{&e}))
 		if e.Type != before.Type || !bytes.Equal(e.Extensions, before.Extensions) || !bytes.Equal(e.Data, before.Data) {
@@ -92,8 +92,8 @@ func TestChangedLogEntryIsFound(t *testing.T) {
 }
 
 // An intact entry at the wrong index is detected.
-func TestLogEntryInAnothersPlaceIsFound(t *testing.T) {
-	l := over(t, misplaced{newMemoryLog()}, Options{}).disk
+func TestMisplacedEntryIsDetected(t *testing.T) {
+	l := openWithFiles(t, misplaced{newMemoryLog()}, Options{}).disk
 	testutil.OK(t, l.StoreLogs([]*raft.Log{{Index: 1, Term: 1}, {Index: 2, Term: 1}}))
 	if err := l.GetLog(1, new(raft.Log)); !errors.Is(err, ErrDisk) {
 		t.Errorf("entry 2 for entry 1: %v", err)
@@ -106,9 +106,9 @@ type misplaced struct{ memoryLog }
 func (m misplaced) GetLog(index uint64, e *raft.Log) error { return m.memoryLog.GetLog(index+1, e) }
 
 // A changed vote is detected.
-func TestChangedVoteIsFound(t *testing.T) {
+func TestCorruptVoteIsDetected(t *testing.T) {
 	m := newMemoryLog()
-	l := over(t, m, Options{})
+	l := openWithFiles(t, m, Options{})
 	term, candidate := []byte("CurrentTerm"), []byte("LastVoteCand")
 	if n, err := l.GetUint64(term); n != 0 || err != nil {
 		t.Errorf("a term that isn't there: %d, %v", n, err)
@@ -154,7 +154,7 @@ func (b brokenLog) Get([]byte) ([]byte, error)     { return nil, b.err }
 
 // A read error of the library is ErrDamaged, with the file's name. A missing entry or value is not an error of the
 // disk.
-func TestUnreadableLogIsTheDisks(t *testing.T) {
+func TestReadErrorIsDiskError(t *testing.T) {
 	reads := map[string]func(d *disk) error{
 		"FirstIndex": func(d *disk) error { _, err := d.FirstIndex(); return err },
 		"LastIndex":  func(d *disk) error { _, err := d.LastIndex(); return err },
@@ -175,7 +175,7 @@ func TestUnreadableLogIsTheDisks(t *testing.T) {
 }
 
 // Reading into a raft.Log that was used before must not overwrite its former bytes, which may be in use elsewhere.
-func TestReadLeavesOthersAlone(t *testing.T) {
+func TestReadDoesNotReuseBuffers(t *testing.T) {
 	for _, kind := range Kinds {
 		l, err := Open(Options{Dir: t.TempDir(), Kind: kind})
 		testutil.OK(t, err)
@@ -204,7 +204,7 @@ func (unwritable) Set([]byte, []byte) error { return syscall.EIO }
 // closing the node waits for it.
 func TestVoteOnABrokenDisk(t *testing.T) {
 	failed := make(chan error, 1)
-	l := over(t, unwritable{newMemoryLog()}, Options{Fail: func(err error) { failed <- err }})
+	l := openWithFiles(t, unwritable{newMemoryLog()}, Options{Fail: func(err error) { failed <- err }})
 	l.Started(func() bool { return false })
 	ended := make(chan bool)
 	go func() {

@@ -14,29 +14,29 @@ import (
 )
 
 // failing is a log whose disk fails once, and takes everything before and after.
-type failing struct {
+type failOnceLog struct {
 	memoryLog
 	err error
 }
 
-func (f *failing) once() error {
+func (f *failOnceLog) once() error {
 	defer func() { f.err = nil }()
 	return f.err
 }
 
-func (f *failing) StoreLogs(es []*raft.Log) error {
+func (f *failOnceLog) StoreLogs(es []*raft.Log) error {
 	return errors.Join(f.once(), f.memoryLog.StoreLogs(es))
 }
 
-func (f *failing) DeleteRange(first, last uint64) error {
+func (f *failOnceLog) DeleteRange(first, last uint64) error {
 	return errors.Join(f.once(), f.memoryLog.DeleteRange(first, last))
 }
 
 // After a write that has failed nobody knows what is on the disk: nothing more is written, and the node ends.
 func TestNothingAfterAFailedWrite(t *testing.T) {
-	f := &failing{memoryLog: newMemoryLog()}
+	f := &failOnceLog{memoryLog: newMemoryLog()}
 	failed := 0
-	l := over(t, f, Options{Fail: func(error) { failed++ }})
+	l := openWithFiles(t, f, Options{Fail: func(error) { failed++ }})
 	testutil.OK(t, l.StoreLogs(entries(1, 5)))
 	f.err = syscall.EIO
 	for range 2 {
@@ -51,9 +51,9 @@ func TestNothingAfterAFailedWrite(t *testing.T) {
 
 // A log whose end could not be deleted is not tried again either; its front may stay until there is room.
 func TestFailedDelete(t *testing.T) {
-	f := &failing{memoryLog: newMemoryLog()}
+	f := &failOnceLog{memoryLog: newMemoryLog()}
 	failed := 0
-	l := over(t, f, Options{Fail: func(error) { failed++ }})
+	l := openWithFiles(t, f, Options{Fail: func(error) { failed++ }})
 	testutil.OK(t, l.StoreLogs(entries(1, 9)))
 	f.err = syscall.ENOSPC
 	if err := l.DeleteRange(1, 3); !errors.Is(err, syscall.ENOSPC) || failed != 0 {
@@ -71,7 +71,7 @@ func TestFailedDelete(t *testing.T) {
 // An entry whose place is used again while it is read was deleted: that is no damage.
 func TestDeletedWhileRead(t *testing.T) {
 	f := &overwritten{memoryLog: newMemoryLog()}
-	l := over(t, f, Options{Fail: func(err error) { t.Error("the node ends:", err) }})
+	l := openWithFiles(t, f, Options{Fail: func(err error) { t.Error("the node ends:", err) }})
 	testutil.OK(t, l.disk.StoreLogs(entries(1, 9)))
 	f.over = true
 	if err := l.disk.GetLog(3, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {

@@ -25,47 +25,47 @@ var ErrClosed = errors.New("log is closed")
 // store entries or delete entries at the end, as Raft does. Stored entries and those that GetLog returns share their
 // bytes, which nobody may change.
 type Log struct {
-	disk     *disk
-	unsynced func() bool  // whether entries may be unsynced; set by Started
-	grown    atomic.Int64 // see Grown
+	disk          *disk
+	mayBeUnsynced func() bool  // whether entries may be unsynced; set by Started
+	grown         atomic.Int64 // see Grown
 
-	mu      sync.Mutex // of the entries in memory
-	changed *sync.Cond
-	newest  []*raft.Log // the last entries of the log, in order and without a gap
-	behind  int         // the number of unsynced entries, which are the last of newest
-	err     error       // the error after which nothing more is written
-	closed  bool
-	done    chan struct{} // closed when the writing goroutine has ended
+	mu          sync.Mutex // of the entries in memory
+	changed     *sync.Cond
+	cache       []*raft.Log // the last entries of the log, in order and without a gap
+	numUnsynced int         // the number of unsynced entries, which are the last of newest
+	err         error       // the error after which nothing more is written
+	closed      bool
+	done        chan struct{} // closed when the writing goroutine has ended
 
 	voteTerm uint64 // of the vote that Raft is storing: see vote.go
 
-	kind       Kind
-	self       serverid.ID
-	recovered  *recovery.Recovery
-	soleVoter  atomic.Bool              // see SoleVoter
-	configured atomic.Uint64            // see Configured
-	stale      atomic.Bool              // see Stale
-	end        atomic.Pointer[raft.Log] // see PretendEnd
+	kind        Kind
+	self        serverid.ID
+	recovered   *recovery.Recovery
+	soleVoter   atomic.Bool              // see SoleVoter
+	configIndex atomic.Uint64            // see Configured
+	stale       atomic.Bool              // see Stale
+	fakeLast    atomic.Pointer[raft.Log] // see FakeLastEntry
 }
 
 func newLog(d *disk, opts Options) *Log {
 	l := &Log{disk: d, kind: opts.Kind, self: opts.Self, recovered: opts.Recovered,
 		done: make(chan struct{})}
 	l.changed = sync.NewCond(&l.mu)
-	go l.write()
+	go l.writeLoop()
 	return l
 }
 
 // Started tells the log that Raft has started. From now on an error of the disk ends the calling goroutine (see
-// disk.endRaft), and entries may be unsynced while mayBeUnsynced returns true.
+// disk.exitRaftGoroutine), and entries may be unsynced while mayBeUnsynced returns true.
 func (l *Log) Started(mayBeUnsynced func() bool) {
-	l.unsynced = mayBeUnsynced
+	l.mayBeUnsynced = mayBeUnsynced
 	l.stale.Store(false)
 	l.disk.started.Store(true)
 }
 
 // Broken is the first error of the disk, nil when there was none.
-func (l *Log) Broken() error { return l.disk.why() }
+func (l *Log) Broken() error { return l.disk.brokenErr() }
 
 // Grown is the size of the entries that Raft read after the last snapshot when it started, plus that of all entries
 // stored since, in bytes.
@@ -126,13 +126,13 @@ func (l *Log) StoreLogs(es []*raft.Log) error {
 	if len(es) == 0 {
 		return nil
 	}
-	if end := l.end.Load(); end != nil && len(es) == 1 && es[0] == end {
+	if end := l.fakeLast.Load(); end != nil && len(es) == 1 && es[0] == end {
 		l.stale.Store(false) // Raft now has the right last entry. The snapshot includes it, so it is not stored.
 		return nil
 	}
-	sole, changes := l.willFollow(es)
+	sole, changes := l.trackConfigurations(es)
 	var err error
-	if l.disk.started.Load() && !slices.ContainsFunc(es, changesMembers) && l.unsynced() {
+	if l.disk.started.Load() && !slices.ContainsFunc(es, changesMembers) && l.mayBeUnsynced() {
 		err = l.storeUnsynced(es)
 	} else {
 		err = l.storeSynced(es)
@@ -147,7 +147,7 @@ func changesMembers(e *raft.Log) bool { return e.Type != raft.LogCommand && e.Ty
 
 // GetLog reads an entry, synced or not. The error is raft.ErrLogNotFound when there is no such entry.
 func (l *Log) GetLog(index uint64, e *raft.Log) error {
-	if end := l.end.Load(); end != nil && end.Index == index {
+	if end := l.fakeLast.Load(); end != nil && end.Index == index {
 		*e = raft.Log{Index: index} // term 0, so that Raft replaces this entry
 		return nil
 	}
@@ -163,7 +163,7 @@ func (l *Log) GetLog(index uint64, e *raft.Log) error {
 	}
 	if e.Type == raft.LogConfiguration {
 		l.recovered.Entry(e)
-		l.sees(index)
+		l.noteConfigIndex(index)
 	}
 	return nil
 }
@@ -172,8 +172,8 @@ func (l *Log) GetLog(index uint64, e *raft.Log) error {
 func (l *Log) FirstIndex() (uint64, error) {
 	l.mu.Lock()
 	var unsynced uint64
-	if l.behind > 0 {
-		unsynced = l.newest[len(l.newest)-l.behind].Index
+	if l.numUnsynced > 0 {
+		unsynced = l.cache[len(l.cache)-l.numUnsynced].Index
 	}
 	l.mu.Unlock()
 	first, err := l.disk.FirstIndex()
@@ -186,16 +186,16 @@ func (l *Log) FirstIndex() (uint64, error) {
 // LastIndex is the index of the newest entry, 0 when there is none.
 func (l *Log) LastIndex() (uint64, error) {
 	l.mu.Lock()
-	if l.behind > 0 {
+	if l.numUnsynced > 0 {
 		defer l.mu.Unlock()
-		return l.newest[len(l.newest)-1].Index, nil
+		return l.cache[len(l.cache)-1].Index, nil
 	}
 	l.mu.Unlock()
 	return l.disk.LastIndex()
 }
 
 // After is the range of the entries behind an index, from first to last. There are none if first is greater.
-func (l *Log) After(index uint64) (first, last uint64, err error) {
+func (l *Log) RangeAfter(index uint64) (first, last uint64, err error) {
 	if first, err = l.FirstIndex(); err == nil {
 		last, err = l.LastIndex()
 	}
@@ -213,14 +213,14 @@ func (l *Log) DeleteRange(first, last uint64) error {
 	if err := l.WaitDurable(last); err != nil {
 		return err
 	}
-	l.forget(first, last)
+	l.dropFromCache(first, last)
 	return l.disk.DeleteRange(first, last)
 }
 
 // Behind counts back from the entry last, and returns the index of the entry after which the log has at least so many
 // bytes. It returns 0 when the log has fewer, and also when an entry can't be read: the node ends only when Raft itself
 // asks for a damaged entry.
-func (l *Log) Behind(last uint64, bytes int64) uint64 {
+func (l *Log) IndexKeepingBytes(last uint64, bytes int64) uint64 {
 	if l.WaitDurable(last) != nil {
 		return 0
 	}
@@ -239,8 +239,8 @@ func (l *Log) Behind(last uint64, bytes int64) uint64 {
 // Term is the node's current term, 0 when none was stored.
 func (l *Log) Term() (uint64, error) { return l.disk.term() }
 
-// ReachTerm raises the node's current term, unless it is as late. Raft does not run.
-func (l *Log) ReachTerm(term uint64) error {
+// RaiseTerm raises the node's current term, unless it is as late. Raft does not run.
+func (l *Log) RaiseTerm(term uint64) error {
 	now, err := l.Term()
 	if err != nil || now >= term {
 		return err
@@ -269,14 +269,14 @@ func (l *Log) GetUint64(key []byte) (uint64, error) {
 }
 
 // Set waits until all entries are synced, then stores a value, such as a term or vote, and syncs it. After an error it
-// does not return to Raft: see disk.endRaft.
+// does not return to Raft: see disk.exitRaftGoroutine.
 func (l *Log) Set(key, value []byte) error {
 	err := l.drain()
 	if err == nil {
-		err = l.disk.Set(l.stored(key, value))
+		err = l.disk.Set(l.encodeVote(key, value))
 	}
 	if err != nil {
-		l.disk.endRaft()
+		l.disk.exitRaftGoroutine()
 	}
 	return err
 }

@@ -51,9 +51,9 @@ func (d *slowLog) has(index uint64) bool {
 func always() bool { return true }
 func never() bool  { return false }
 
-func started(t *testing.T, d *slowLog, mayBeUnsynced func() bool) *Log {
+func startLog(t *testing.T, d *slowLog, mayBeUnsynced func() bool) *Log {
 	t.Helper()
-	l := over(t, d, Options{})
+	l := openWithFiles(t, d, Options{})
 	l.Started(mayBeUnsynced)
 	return l
 }
@@ -66,7 +66,7 @@ func entries(from, to uint64) (es []*raft.Log) {
 }
 
 // holds checks that the log has these entries and no others, on disk or not.
-func holds(t *testing.T, l *Log, from, to uint64) {
+func checkEntries(t *testing.T, l *Log, from, to uint64) {
 	t.Helper()
 	first, err := l.FirstIndex()
 	last, err2 := l.LastIndex()
@@ -84,13 +84,13 @@ func holds(t *testing.T, l *Log, from, to uint64) {
 	}
 }
 
-// TestReadersOwnWhatTheyGet: reading into a raft.Log a second time must not change the bytes of the first entry, which
+// TestGetLogPreservesSharedBytes: reading into a raft.Log a second time must not change the bytes of the first entry, which
 // others share.
-func TestReadersOwnWhatTheyGet(t *testing.T) {
+func TestGetLogPreservesSharedBytes(t *testing.T) {
 	d := newSlowLog()
-	l := started(t, d, always)
+	l := startLog(t, d, always)
 	testutil.OK(t, errors.Join(l.StoreLogs(entries(1, 1)), l.drain()))
-	l.newest = nil
+	l.cache = nil
 	resume := d.hang()
 	defer resume()
 	testutil.OK(t, l.StoreLogs(entries(2, 3)))
@@ -98,17 +98,17 @@ func TestReadersOwnWhatTheyGet(t *testing.T) {
 	for _, i := range []uint64{2, 1, 3, 1} {
 		testutil.OK(t, l.GetLog(i, &e))
 	}
-	holds(t, l, 1, 3)
+	checkEntries(t, l, 1, 3)
 }
 
 func TestUnsyncedEntries(t *testing.T) {
 	d := newSlowLog()
-	l := started(t, d, always)
+	l := startLog(t, d, always)
 	resume := d.hang()
 	for i := uint64(1); i <= 5; i++ {
 		testutil.OK(t, l.StoreLogs(entries(2*i-1, 2*i)))
 	}
-	holds(t, l, 1, 10)
+	checkEntries(t, l, 1, 10)
 	if d.has(1) {
 		t.Fatal("the disk does not hang")
 	}
@@ -121,7 +121,7 @@ func TestUnsyncedEntries(t *testing.T) {
 	if err := l.drain(); err != nil || !d.has(10) {
 		t.Errorf("drained, and the last is on disk: %v, %v", d.has(10), err)
 	}
-	holds(t, l, 1, 10)
+	checkEntries(t, l, 1, 10)
 	// Entries that arrived while the disk was busy were written together.
 	if d.writes > 2 {
 		t.Errorf("%d writes", d.writes)
@@ -132,12 +132,12 @@ func TestUnsyncedEntries(t *testing.T) {
 // on disk.
 func TestSyncedEntries(t *testing.T) {
 	d := newSlowLog()
-	if err := started(t, d, never).StoreLogs(entries(1, 3)); err != nil || !d.has(3) {
+	if err := startLog(t, d, never).StoreLogs(entries(1, 3)); err != nil || !d.has(3) {
 		t.Errorf("stored while entries may not be unsynced: on disk %v, %v", d.has(3), err)
 	}
 
 	d = newSlowLog()
-	l := started(t, d, always)
+	l := startLog(t, d, always)
 	resume := d.hang()
 	testutil.OK(t, l.StoreLogs(entries(1, 3)))
 	stored := make(chan error, 1)
@@ -156,25 +156,25 @@ func TestSyncedEntries(t *testing.T) {
 
 func TestDeleteRange(t *testing.T) {
 	d := newSlowLog()
-	l := started(t, d, always)
+	l := startLog(t, d, always)
 	testutil.OK(t, errors.Join(l.StoreLogs(entries(1, 10)), l.drain()))
 	resume := d.hang()
 	testutil.OK(t, l.StoreLogs(entries(11, 20)))
 	testutil.OK(t, l.DeleteRange(1, 5))
-	holds(t, l, 6, 20)
+	checkEntries(t, l, 6, 20)
 	deleted := make(chan error, 1)
 	go func() { deleted <- l.DeleteRange(15, 20) }()
 	resume()
 	testutil.OK(t, <-deleted)
-	holds(t, l, 6, 14)
+	checkEntries(t, l, 6, 14)
 	testutil.OK(t, errors.Join(l.StoreLogs(entries(15, 16)), l.drain()))
-	holds(t, l, 6, 16)
+	checkEntries(t, l, 6, 16)
 }
 
 func TestFailedWrite(t *testing.T) {
 	d := newSlowLog()
 	d.err = errors.New("no space left")
-	l := started(t, d, always)
+	l := startLog(t, d, always)
 	testutil.OK(t, l.StoreLogs(entries(1, 1)))
 	if err := l.WaitDurable(1); !errors.Is(err, d.err) {
 		t.Errorf("waiting for what could not be written: %v", err)
@@ -194,7 +194,7 @@ func TestFailedWrite(t *testing.T) {
 // TestClose: Close writes the unsynced entries, and ends waits that would never end.
 func TestClose(t *testing.T) {
 	d := newSlowLog()
-	l := started(t, d, always)
+	l := startLog(t, d, always)
 	resume := d.hang()
 	testutil.OK(t, l.StoreLogs(entries(1, 3)))
 	waited, closed := make(chan error, 1), make(chan error, 1)
@@ -212,7 +212,7 @@ func TestClose(t *testing.T) {
 
 func TestBoundOfUnsyncedEntries(t *testing.T) {
 	d := newSlowLog()
-	l := started(t, d, always)
+	l := startLog(t, d, always)
 	resume := d.hang()
 	testutil.OK(t, l.StoreLogs(entries(1, maxUnsynced)))
 	stored := make(chan error, 1)
@@ -226,7 +226,7 @@ func TestBoundOfUnsyncedEntries(t *testing.T) {
 // Large entries are kept in memory until they are on disk, and only a few longer.
 func TestLargeEntriesInMemory(t *testing.T) {
 	d := newSlowLog()
-	l := started(t, d, always)
+	l := startLog(t, d, always)
 	resume := d.hang()
 	inMemory := func() (n int) {
 		for i := range uint64(20) {
@@ -237,7 +237,7 @@ func TestLargeEntriesInMemory(t *testing.T) {
 		return n
 	}
 	for _, e := range entries(1, 20) {
-		e.Data = make([]byte, keptBytes/4)
+		e.Data = make([]byte, maxCachedBytes/4)
 		testutil.OK(t, l.StoreLog(e))
 	}
 	if n := inMemory(); n != 20 {
@@ -256,7 +256,7 @@ func TestNewestEntries(t *testing.T) {
 	for seed := range uint64(testutil.Times(2, 20)) {
 		r := rand.New(rand.NewPCG(seed, seed))
 		want, term := newMemoryLog(), uint64(0)
-		l := over(t, newMemoryLog(), Options{})
+		l := openWithFiles(t, newMemoryLog(), Options{})
 		l.Started(func() bool { return r.IntN(4) > 0 })
 		for range 200 {
 			first, _ := want.FirstIndex()
@@ -307,7 +307,7 @@ func sameEntries(t *testing.T, l *Log, want memoryLog) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if n := len(l.newest); n > max(keptEntries, l.behind) {
-		t.Fatalf("%d entries are in memory, %d of them unsynced", n, l.behind)
+	if n := len(l.cache); n > max(maxCachedEntries, l.numUnsynced) {
+		t.Fatalf("%d entries are in memory, %d of them unsynced", n, l.numUnsynced)
 	}
 }

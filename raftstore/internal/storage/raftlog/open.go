@@ -49,7 +49,7 @@ type Options struct {
 func Open(opts Options) (*Log, error) {
 	own, err := findLog(opts.Dir, opts.Kind)
 	if err != nil {
-		return nil, wrapped(err)
+		return nil, wrapLogError(err)
 	}
 	opts.compact = !opts.Look
 	d, err := openDisk(filepath.Join(opts.Dir, opts.Kind.File()), opts)
@@ -59,7 +59,7 @@ func Open(opts Options) (*Log, error) {
 		}
 	}
 	if err != nil {
-		return nil, wrapped(err)
+		return nil, wrapLogError(err)
 	}
 	return newLog(d, opts), nil
 }
@@ -77,7 +77,7 @@ func (e *OtherKindError) Error() string {
 func (e *OtherKindError) Unwrap() error { return ErrForeign }
 
 // wrapped adds to an error that it concerns the log. An ErrForeign says so itself.
-func wrapped(err error) error {
+func wrapLogError(err error) error {
 	if err == nil || errors.Is(err, ErrForeign) {
 		return err
 	}
@@ -123,7 +123,7 @@ func KindOf(dir string) (Kind, error) {
 	case errors.As(err, &other):
 		return other.Kind, nil
 	case err != nil:
-		return Bolt, wrapped(err)
+		return Bolt, wrapLogError(err)
 	case !own:
 		return Bolt, VotesLost(Bolt)
 	}

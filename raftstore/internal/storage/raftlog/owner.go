@@ -12,11 +12,11 @@ import (
 // ownerKey is the key, beside the votes, of the ID of the server that owns the log.
 var ownerKey = []byte("ServerID")
 
-// CheckThere refuses, with ErrForeign, a data directory without a log, before Open creates an empty log there. A node
+// CheckExists refuses, with ErrForeign, a data directory without a log, before Open creates an empty log there. A node
 // that has voted or acknowledged entries must not start with an empty log.
-func CheckThere(dir string, kind Kind) error {
+func CheckExists(dir string, kind Kind) error {
 	for _, name := range Names() { // Open sorts out the names of an interrupted conversion
-		if there, err := holdsSomething(filepath.Join(dir, name)); there || err != nil {
+		if there, err := isNonEmpty(filepath.Join(dir, name)); there || err != nil {
 			return err
 		}
 	}
@@ -58,17 +58,17 @@ func VotesLost(kind Kind) error {
 	return fmt.Errorf("%w: the %s of this node is gone or empty: its votes are lost", ErrForeign, kind.File())
 }
 
-// holdsSomething tells whether path is a file or directory that is not empty.
-func holdsSomething(path string) (bool, error) {
+// isNonEmpty tells whether path is a file or directory that is not empty.
+func isNonEmpty(path string) (bool, error) {
 	fi, err := os.Stat(path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return false, nil
 	case err != nil:
-		return false, wrapped(err)
+		return false, wrapLogError(err)
 	case !fi.IsDir():
 		return fi.Size() > 0, nil
 	}
 	names, err := os.ReadDir(path)
-	return len(names) > 0, wrapped(err)
+	return len(names) > 0, wrapLogError(err)
 }

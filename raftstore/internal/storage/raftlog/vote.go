@@ -14,7 +14,7 @@ var (
 )
 
 // stored is the key and value that are stored for one of Raft's.
-func (l *Log) stored(key, value []byte) ([]byte, []byte) {
+func (l *Log) encodeVote(key, value []byte) ([]byte, []byte) {
 	if string(key) != voteCandidateKey {
 		return key, value
 	}

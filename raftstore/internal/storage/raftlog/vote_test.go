@@ -8,12 +8,12 @@ import (
 )
 
 // Raft stores a vote's term and then its candidate. A process that is killed between the two has the vote before.
-func TestVoteIsStoredWhole(t *testing.T) {
+func TestVoteIsAtomic(t *testing.T) {
 	files := newMemoryLog()
 	term, candidate := []byte("LastVoteTerm"), []byte("LastVoteCand")
 	has := func(wantTerm uint64, want string) {
 		t.Helper()
-		l := over(t, files, Options{})
+		l := openWithFiles(t, files, Options{})
 		n, err := l.GetUint64(term)
 		got, err2 := l.Get(candidate)
 		if err := errors.Join(err, err2); err != nil || n != wantTerm || string(got) != want {
@@ -21,10 +21,10 @@ func TestVoteIsStoredWhole(t *testing.T) {
 		}
 	}
 	// A log from before has two values.
-	old := over(t, files, Options{}).disk
+	old := openWithFiles(t, files, Options{}).disk
 	testutil.OK(t, errors.Join(old.Set(term, []byte{0, 0, 0, 0, 0, 0, 0, 7}), old.Set(candidate, []byte("n1"))))
 	has(7, "n1")
-	l := over(t, files, Options{})
+	l := openWithFiles(t, files, Options{})
 	testutil.OK(t, l.SetUint64(term, 8))
 	has(7, "n1")
 	testutil.OK(t, l.Set(candidate, []byte("n2")))

@@ -14,11 +14,11 @@ func TestReceivedIsCheckedBeforeItCounts(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir)
 	k := create(t, s, 3)
-	k.Own()
+	k.MarkLocal()
 	testutil.OK(t, k.Close())
 	damaged := errors.New("damaged")
 	var checked []byte
-	s.Check(func(file string, index uint64) (err error) {
+	s.SetCheck(func(file string, index uint64) (err error) {
 		if index != 9 {
 			t.Errorf("it is checked for index %d", index)
 		}

@@ -12,7 +12,7 @@ import (
 type Sink struct {
 	store *Store
 	meta  meta
-	own   bool
+	local bool
 	file  *os.File
 	dirty int // bytes written and not synced
 	done  bool
@@ -26,7 +26,7 @@ const syncBytes = 4 << 20
 func (k *Sink) ID() string { return k.meta.ID }
 
 // Own says that this is a snapshot of this node's own state, which the state file holds: no bytes will be written.
-func (k *Sink) Own() { k.own = true }
+func (k *Sink) MarkLocal() { k.local = true }
 
 // Write takes bytes of another node's snapshot.
 func (k *Sink) Write(p []byte) (int, error) {
@@ -53,7 +53,7 @@ func (k *Sink) Close() error {
 		return nil
 	}
 	k.done = true
-	if !k.own {
+	if !k.local {
 		if err := k.complete(); err != nil {
 			return err
 		}
@@ -61,7 +61,7 @@ func (k *Sink) Close() error {
 	s := k.store
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if k.own {
+	if k.local {
 		switch {
 		case s.newest.Received:
 			return errors.New("a received snapshot has not been installed yet")

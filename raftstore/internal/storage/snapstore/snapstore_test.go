@@ -62,14 +62,14 @@ func content(t *testing.T, s *Store, index uint64) string {
 	return string(b)
 }
 
-func TestOwnSnapshotIsTheLiveFile(t *testing.T) {
+func TestLocalSnapshotIsTheLiveFile(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir)
 	if metas, err := s.List(); err != nil || len(metas) != 0 {
 		t.Fatalf("an empty store lists %v, %v", metas, err)
 	}
 	k := create(t, s, 7)
-	k.Own()
+	k.MarkLocal()
 	testutil.OK(t, k.Close())
 	for range 2 {
 		if got := content(t, s, 7); got != "live" {
@@ -93,7 +93,7 @@ func TestReceivedSnapshotKeepsItsBytesUntilInstalled(t *testing.T) {
 		s = open(t, dir)
 	}
 	k := create(t, s, 10)
-	k.Own()
+	k.MarkLocal()
 	if err := k.Close(); err == nil {
 		t.Fatal("an own snapshot took the place of a received one that was not installed")
 	}
@@ -107,13 +107,13 @@ func TestReceivedSnapshotKeepsItsBytesUntilInstalled(t *testing.T) {
 }
 
 // A snapshot of this node's own that was begun before another node's came is not the newest one, however late it ends.
-func TestOwnSnapshotIsOvertaken(t *testing.T) {
+func TestLocalSnapshotIsOvertaken(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir)
 	k := create(t, s, 7)
 	receive(t, s, 9, "received")
 	testutil.OK(t, s.Installed(12))
-	k.Own()
+	k.MarkLocal()
 	if err := k.Close(); err == nil {
 		t.Error("it took the place of a newer one")
 	}
@@ -124,7 +124,7 @@ func TestOwnSnapshotIsOvertaken(t *testing.T) {
 		s = open(t, dir)
 	}
 	k = create(t, s, 9) // nothing has been applied since
-	k.Own()
+	k.MarkLocal()
 	testutil.OK(t, k.Close())
 }
 
@@ -163,7 +163,7 @@ func TestFailedClose(t *testing.T) {
 		dir := t.TempDir()
 		s := open(t, dir)
 		k := create(t, s, 3)
-		k.Own()
+		k.MarkLocal()
 		testutil.OK(t, k.Close())
 		testutil.OK(t, os.RemoveAll(filepath.Join(dir, inTheWay)))
 		testutil.OK(t, os.MkdirAll(filepath.Join(dir, inTheWay, "directory"), 0o700))

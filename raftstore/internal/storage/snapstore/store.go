@@ -88,13 +88,13 @@ func Open(dir string, live Live) (*Store, error) {
 // Check sets the function that tells whether a received file can become the state file, as a snapshot at an index; the
 // default accepts any file. A file that is refused is dropped, since its record would replace the record with which
 // this node can start. Check is called before the first snapshot arrives.
-func (s *Store) Check(f func(file string, index uint64) error) { s.check = f }
+func (s *Store) SetCheck(f func(file string, index uint64) error) { s.check = f }
 
 // Level sets what tells the cluster's level.
-func (s *Store) Level(f func() int) { s.level = f }
+func (s *Store) SetLevel(f func() int) { s.level = f }
 
 // Recovered sets what replaces the configuration in snapshots from before. It is called before any is listed.
-func (s *Store) Recovered(r *recovery.Recovery) { s.recovered = r }
+func (s *Store) SetRecovery(r *recovery.Recovery) { s.recovered = r }
 
 func (s *Store) load() error {
 	b, err := os.ReadFile(s.path(metaFile))

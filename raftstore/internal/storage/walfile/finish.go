@@ -22,7 +22,7 @@ import (
 const maxSegments = 3
 
 // Long tells whether the log has so many files that it should not be opened again while others wait: Open reads them.
-func (l *Log) Long() (bool, error) {
+func (l *Log) HasManySegments() (bool, error) {
 	segments, err := filepath.Glob(filepath.Join(l.dir, "*.wal"))
 	return len(segments) > maxSegments, err
 }

@@ -71,7 +71,7 @@ func scanSegment(b []byte, si types.SegmentInfo) (s scan, err error) {
 	if rest := bytes.TrimRight(b[s.end:], "\x00"); len(rest) > 0 {
 		s.torn = s.end + len(rest)
 	}
-	if s.torn > 0 && anotherWrite(b, s.end) {
+	if s.torn > 0 && hasLaterWrite(b, s.end) {
 		return s, fmt.Errorf("%w: a write before the last is not as it was written (at %d)", ErrDamaged, s.end)
 	}
 	return s, nil
@@ -111,9 +111,9 @@ func scanWrite(b []byte, start, first int) (w batch, ok bool) {
 	return w, false
 }
 
-// anotherWrite tells whether a whole write begins after at. The write at at is not whole. A crash interrupts only the
+// hasLaterWrite tells whether a whole write begins after at. The write at at is not whole. A crash interrupts only the
 // last write, so a whole write after it means damage.
-func anotherWrite(b []byte, at int) bool {
+func hasLaterWrite(b []byte, at int) bool {
 	for ; at+2*frameSize <= len(b); at += frameSize {
 		if binary.LittleEndian.Uint32(b[at:]) != commitFrame {
 			continue

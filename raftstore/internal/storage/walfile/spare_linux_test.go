@@ -9,12 +9,12 @@ import (
 )
 
 // Somebody else fills the disk to the last byte: the log goes on for as long as it is trimmed, also after a restart.
-func TestGoesOnOnAFullDisk(t *testing.T) {
+func TestSpareSegmentOnFullDisk(t *testing.T) {
 	disk := testutil.SmallDisk(t, 1<<20)
 	dir := filepath.Join(disk, "wal")
 	l := open(t, dir)
 	store(t, l, 1, 10)
-	if room, err := l.Preallocate(small / 4); room != small || err != nil {
+	if room, err := l.Preallocate(testSegmentSize / 4); room != testSegmentSize || err != nil {
 		t.Fatalf("%d bytes were set aside", room)
 	}
 	free := testutil.FillDisk(t, disk, 0)
@@ -27,18 +27,18 @@ func TestGoesOnOnAFullDisk(t *testing.T) {
 		}
 		testutil.OK(t, l.Close())
 		l = open(t, dir)
-		holds(t, l, last-4, last)
+		checkEntries(t, l, last-4, last)
 	}
 	free()
 	store(t, l, last+1, last+100)
-	holds(t, l, last-4, last+100)
+	checkEntries(t, l, last-4, last+100)
 	testutil.OK(t, l.Close())
 }
 
 func TestLittleIsNotWorthASpareFile(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
-	if room, err := l.Preallocate(small/4 - 1); room != 0 || err != nil {
+	if room, err := l.Preallocate(testSegmentSize/4 - 1); room != 0 || err != nil {
 		t.Errorf("%d bytes were set aside", room)
 	}
 	if _, err := os.Stat(filepath.Join(dir, spareName)); err == nil {

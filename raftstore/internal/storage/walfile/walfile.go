@@ -58,7 +58,7 @@ type Log struct {
 	dir     string
 	covered func() uint64
 	failed  *failure
-	fs      *private
+	fs      *segmentFS
 }
 
 // Open opens the log in a directory, which is made with mode 0700 when it is not there.
@@ -78,11 +78,11 @@ func Open(dir string, opts Options) (*Log, error) {
 	if err := prepare(dir); err != nil {
 		return nil, err
 	}
-	if err := fsutil.Remove(filepath.Join(dir, spareMaking)); err != nil {
+	if err := fsutil.Remove(filepath.Join(dir, spareTemp)); err != nil {
 		return nil, err
 	}
 	failed := new(failure)
-	system := &private{FS: fs.New(), dir: dir, segment: int64(opts.segment), failed: failed}
+	system := &segmentFS{FS: fs.New(), dir: dir, segment: int64(opts.segment), failed: failed}
 	var w *wal.WAL
 	err := boltfile.Guard(dir, func() (err error) {
 		w, err = wal.Open(dir,
@@ -124,7 +124,7 @@ func (l *Log) StoreLogs(es []*raft.Log) error {
 		}
 	}
 	err = l.LogStore.StoreLogs(es)
-	if why := l.failed.why(); errors.Is(err, wal.ErrSealed) && why != nil {
+	if why := l.failed.load(); errors.Is(err, wal.ErrSealed) && why != nil {
 		return fmt.Errorf("make the next file: %w", why) // the last one is full, and the library has only logged this
 	}
 	return err
@@ -171,7 +171,7 @@ func (f *failure) note(err error) error {
 	return err
 }
 
-func (f *failure) why() error {
+func (f *failure) load() error {
 	if err := f.err.Load(); err != nil {
 		return *err
 	}
@@ -179,18 +179,18 @@ func (f *failure) why() error {
 }
 
 // private is the file system, where new files have the mode 0600.
-type private struct {
+type segmentFS struct {
 	*fs.FS
 	dir     string
 	segment int64 // the size of a file of the log
 	failed  *failure
 
-	mu    sync.Mutex // of the spare file
-	lacks bool       // it was used, and is to be replaced by a deleted one
+	mu         sync.Mutex // of the spare file
+	needsSpare bool       // it was used, and is to be replaced by a deleted one
 }
 
 // Create makes a file of the given size.
-func (p *private) Create(_, name string, size uint64) (types.WritableFile, error) {
+func (p *segmentFS) Create(_, name string, size uint64) (types.WritableFile, error) {
 	f, err := p.create(name, size)
 	if fsutil.IsDiskFull(err) && int64(size) == p.segment {
 		// The library leaves the file behind.

@@ -26,11 +26,11 @@ import (
 )
 
 // small is the size of a file in the tests: some entries.
-const small = 8192
+const testSegmentSize = 8192
 
 func open(t testing.TB, dir string) *Log {
 	t.Helper()
-	l, err := Open(dir, Options{segment: small})
+	l, err := Open(dir, Options{segment: testSegmentSize})
 	testutil.OK(t, err)
 	return l
 }
@@ -49,7 +49,7 @@ func store(t testing.TB, l *Log, from, to uint64) {
 }
 
 // holds makes sure that the log has just these entries.
-func holds(t testing.TB, l *Log, from, to uint64) {
+func checkEntries(t testing.TB, l *Log, from, to uint64) {
 	t.Helper()
 	first, err := l.FirstIndex()
 	last, err2 := l.LastIndex()
@@ -64,7 +64,7 @@ func holds(t testing.TB, l *Log, from, to uint64) {
 	}
 }
 
-func shut(t testing.TB, l *Log) {
+func closeLog(t testing.TB, l *Log) {
 	t.Helper()
 	testutil.OK(t, l.Close())
 }
@@ -85,14 +85,14 @@ func TestKeepsEntriesAndVotes(t *testing.T) {
 	testutil.OK(t, l.DeleteRange(51, 60))
 	store(t, l, 51, 55)
 	for range 2 {
-		shut(t, l)
+		closeLog(t, l)
 		l = open(t, dir)
-		holds(t, l, 31, 55)
+		checkEntries(t, l, 31, 55)
 	}
 	if n, err := l.GetUint64([]byte("CurrentTerm")); n != 7 || err != nil {
 		t.Errorf("term %d, %v", n, err)
 	}
-	shut(t, l)
+	closeLog(t, l)
 	if keys, err := Keys(dir); err != nil || fmt.Sprint(keys) != "[CurrentTerm]" {
 		t.Errorf("keys %v, %v", keys, err)
 	}
@@ -102,7 +102,7 @@ func TestFilesArePrivate(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "wal")
 	l := open(t, dir)
 	store(t, l, 1, 60)
-	shut(t, l)
+	closeLog(t, l)
 	if fi, err := os.Stat(dir); err != nil || fi.Mode().Perm() != 0o700 {
 		t.Errorf("directory: %v, %v", fi.Mode(), err)
 	}
@@ -121,34 +121,34 @@ func TestFilesArePrivate(t *testing.T) {
 func TestEntriesAfterASnapshot(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "wal")
 	snapshot := uint64(0)
-	l, err := Open(dir, Options{segment: small, Covered: func() uint64 { return snapshot }})
+	l, err := Open(dir, Options{segment: testSegmentSize, Covered: func() uint64 { return snapshot }})
 	testutil.OK(t, err)
 	store(t, l, 1, 40)
 	snapshot = 98
 	if err := l.StoreLog(logEntry(100)); err == nil {
 		t.Fatal("a gap was taken")
 	}
-	holds(t, l, 1, 40)
+	checkEntries(t, l, 1, 40)
 	snapshot = 99
 	store(t, l, 100, 140)
-	holds(t, l, 100, 140)
+	checkEntries(t, l, 100, 140)
 	store(t, l, 141, 141)
 	if err := l.StoreLog(logEntry(150)); err == nil {
 		t.Fatal("a gap was taken")
 	}
-	shut(t, l)
+	closeLog(t, l)
 	l = open(t, dir)
-	holds(t, l, 100, 141)
-	shut(t, l)
+	checkEntries(t, l, 100, 141)
+	closeLog(t, l)
 }
 
 // deaf is the list of files as a crash leaves it: what would be written from some moment on is not.
-type deaf struct {
+type crashingMeta struct {
 	metadb.BoltMetaDB
 	dead bool
 }
 
-func (d *deaf) CommitState(s types.PersistentState) error {
+func (d *crashingMeta) CommitState(s types.PersistentState) error {
 	if d.dead {
 		return errors.New("crash")
 	}
@@ -158,8 +158,8 @@ func (d *deaf) CommitState(s types.PersistentState) error {
 // The process died after the write that filled a file, before the next one was begun.
 func TestCrashBeforeNextFile(t *testing.T) {
 	dir := t.TempDir()
-	meta := new(deaf)
-	w, err := wal.Open(dir, wal.WithMetaStore(meta), wal.WithSegmentSize(small))
+	meta := new(crashingMeta)
+	w, err := wal.Open(dir, wal.WithMetaStore(meta), wal.WithSegmentSize(testSegmentSize))
 	testutil.OK(t, err)
 	meta.dead = true
 	last := uint64(0)
@@ -169,17 +169,17 @@ func TestCrashBeforeNextFile(t *testing.T) {
 	}
 	testutil.OK(t, w.Close())
 	l := open(t, dir)
-	holds(t, l, 1, last-1)
+	checkEntries(t, l, 1, last-1)
 	store(t, l, last, last+50)
-	holds(t, l, 1, last+50)
-	shut(t, l)
+	checkEntries(t, l, 1, last+50)
+	closeLog(t, l)
 	l = open(t, dir)
-	holds(t, l, 1, last+50)
-	shut(t, l)
+	checkEntries(t, l, 1, last+50)
+	closeLog(t, l)
 }
 
 // When the next file can't be made, the error says why, and the log is whole as far as it was stored.
-func TestNoNextFile(t *testing.T) {
+func TestNextSegmentFails(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
 	const obstacle = "00000000000000000024-0000000000000001.wal"
@@ -193,11 +193,11 @@ func TestNoNextFile(t *testing.T) {
 	if !errors.Is(err, os.ErrExist) || last != 24 || strings.Contains(err.Error(), "sealed") {
 		t.Fatalf("entry %d: %v", last, err)
 	}
-	shut(t, l)
+	closeLog(t, l)
 	l = open(t, dir)
-	holds(t, l, 1, last-1)
+	checkEntries(t, l, 1, last-1)
 	store(t, l, last, 60)
-	shut(t, l)
+	closeLog(t, l)
 }
 
 // unwritable is a file of names that can't be written.
@@ -206,7 +206,7 @@ type unwritable struct{ types.MetaStore }
 func (unwritable) CommitState(types.PersistentState) error { return syscall.EIO }
 
 // It may be the file of names that keeps the next one from being made.
-func TestNoNextName(t *testing.T) {
+func TestMetaWriteFails(t *testing.T) {
 	failed := new(failure)
 	l := &Log{LogStore: sealed{}, failed: failed}
 	if err := l.StoreLog(logEntry(1)); !errors.Is(err, types.ErrSealed) {
@@ -244,7 +244,7 @@ func TestTornWrite(t *testing.T) {
 				}
 				testutil.OK(t, l.StoreLogs(es))
 				torn := read(t, path)
-				shut(t, l)
+				closeLog(t, l)
 
 				// Of the last write, all sectors but one, or only some of them.
 				r := rand.New(rand.NewPCG(seed, 1))
@@ -261,25 +261,25 @@ func TestTornWrite(t *testing.T) {
 					}
 				}
 				dir2 := t.TempDir()
-				crashed(t, dir2)
+				initMetaOnly(t, dir2)
 				write(t, filepath.Join(dir2, filepath.Base(path)), torn)
 
 				l = open(t, dir2)
-				holds(t, l, 1, 5)
+				checkEntries(t, l, 1, 5)
 				store(t, l, 6, 60)
-				shut(t, l)
+				closeLog(t, l)
 				l = open(t, dir2)
-				holds(t, l, 1, 60)
-				shut(t, l)
+				checkEntries(t, l, 1, 60)
+				closeLog(t, l)
 			})
 		}
 	}
 }
 
 // crashed makes a directory whose list of files has the first one only.
-func crashed(t *testing.T, dir string) {
+func initMetaOnly(t *testing.T, dir string) {
 	t.Helper()
-	shut(t, open(t, dir))
+	closeLog(t, open(t, dir))
 	testutil.OK(t, os.Remove(segments(t, dir)[0]))
 }
 
@@ -304,7 +304,7 @@ func sample(t testing.TB) map[string][]byte {
 	testutil.OK(t, l.SetUint64([]byte("CurrentTerm"), 7))
 	testutil.OK(t, l.DeleteRange(58, 60))
 	store(t, l, 58, 63)
-	shut(t, l)
+	closeLog(t, l)
 	all := make(map[string][]byte)
 	for _, path := range append(segments(t, dir), filepath.Join(dir, metadb.FileName)) {
 		all[filepath.Base(path)] = read(t, path)
@@ -324,12 +324,12 @@ func openDamaged(t testing.TB, all map[string][]byte, name string, content []byt
 			write(t, filepath.Join(dir, n), b)
 		}
 	}
-	l, err := Open(dir, Options{segment: small})
+	l, err := Open(dir, Options{segment: testSegmentSize})
 	if err != nil {
 		return err
 	}
-	holds(t, l, 1, 63)
-	shut(t, l)
+	checkEntries(t, l, 1, 63)
+	closeLog(t, l)
 	return nil
 }
 
@@ -351,15 +351,15 @@ func TestDamage(t *testing.T) {
 		whole := all[name]
 		used := len(bytes.TrimRight(whole, "\x00"))
 		if name != tail { // that one could be missing after a crash
-			damaged(t, name+" missing", openDamaged(t, all, name, nil))
-			damaged(t, name+" of other content", openDamaged(t, all, name, []byte("something else altogether")))
+			checkDamaged(t, name+" missing", openDamaged(t, all, name, nil))
+			checkDamaged(t, name+" of other content", openDamaged(t, all, name, []byte("something else altogether")))
 			if name != metadb.FileName {
-				damaged(t, name+" empty", openDamaged(t, all, name, []byte{}))
+				checkDamaged(t, name+" empty", openDamaged(t, all, name, []byte{}))
 			}
 		}
 		for range 10 {
 			n := 1 + r.IntN(used-1)
-			damaged(t, fmt.Sprintf("%s cut at %d of %d", name, n, used), openDamaged(t, all, name, whole[:n]))
+			checkDamaged(t, fmt.Sprintf("%s cut at %d of %d", name, n, used), openDamaged(t, all, name, whole[:n]))
 		}
 		if name == metadb.FileName {
 			continue
@@ -372,12 +372,12 @@ func TestDamage(t *testing.T) {
 			b := bytes.Clone(whole)
 			at := r.IntN(lastWrite)
 			b[at] ^= byte(1 + r.IntN(255))
-			damaged(t, fmt.Sprintf("%s changed at %d of %d", name, at, used), openDamaged(t, all, name, b))
+			checkDamaged(t, fmt.Sprintf("%s changed at %d of %d", name, at, used), openDamaged(t, all, name, b))
 		}
 	}
 }
 
-func damaged(t *testing.T, what string, err error) {
+func checkDamaged(t *testing.T, what string, err error) {
 	t.Helper()
 	if !errors.Is(err, ErrDamaged) && !errors.Is(err, boltfile.ErrDamaged) && !errors.Is(err, level.ErrLater) {
 		t.Errorf("%s: %v, want ErrDamaged", what, err)
@@ -420,7 +420,7 @@ func TestDamagedList(t *testing.T) {
 		"an id to be reused": func(s *types.PersistentState) { s.NextSegmentID = 1 },
 		"another index":      func(s *types.PersistentState) { s.Segments[0].IndexStart = 32 },
 	} {
-		damaged(t, what, openDamaged(t, all, metadb.FileName, change(f)))
+		checkDamaged(t, what, openDamaged(t, all, metadb.FileName, change(f)))
 	}
 }
 
@@ -450,7 +450,7 @@ func TestLaterVersion(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
 	store(t, l, 1, 5)
-	shut(t, l)
+	closeLog(t, l)
 	path := segments(t, dir)[0]
 	whole := read(t, path)
 	end := len(bytes.TrimRight(whole, "\x00"))
@@ -464,7 +464,7 @@ func TestLaterVersion(t *testing.T) {
 	version[versionAt] = 1
 	for what, content := range map[string][]byte{"another kind of frame": another, "another version": version} {
 		write(t, path, content)
-		if _, err := Open(dir, Options{segment: small}); !errors.Is(err, level.ErrLater) {
+		if _, err := Open(dir, Options{segment: testSegmentSize}); !errors.Is(err, level.ErrLater) {
 			t.Errorf("%s: %v", what, err)
 		}
 		if !bytes.Equal(read(t, path), content) {
@@ -476,9 +476,9 @@ func TestLaterVersion(t *testing.T) {
 	copy(another[end+len(frame):], make([]byte, frameSize))
 	write(t, path, another)
 	l = open(t, dir)
-	holds(t, l, 1, 5)
+	checkEntries(t, l, 1, 5)
 	store(t, l, 6, 60)
-	shut(t, l)
+	closeLog(t, l)
 }
 
 func FuzzScan(f *testing.F) {

@@ -14,7 +14,7 @@ import (
 )
 
 // A file that a transaction has written is read whole; anything else ends with its first page.
-func TestAnnounced(t *testing.T) {
+func TestSizeCheckReader(t *testing.T) {
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, nil)
 	testutil.OK(t, err)
 	defer db.Close()
@@ -28,7 +28,7 @@ func TestAnnounced(t *testing.T) {
 	testutil.OK(t, err)
 	for _, wrap := range []func(io.Reader) io.Reader{iotest.OneByteReader, iotest.DataErrReader,
 		func(r io.Reader) io.Reader { return r }} {
-		got, err := io.ReadAll(Announced(wrap(bytes.NewReader(file.Bytes())), size))
+		got, err := io.ReadAll(NewSizeCheckReader(wrap(bytes.NewReader(file.Bytes())), size))
 		if err != nil || !bytes.Equal(got, file.Bytes()) {
 			t.Errorf("read %d of %d bytes, %v", len(got), size, err)
 		}
@@ -38,12 +38,12 @@ func TestAnnounced(t *testing.T) {
 		"zeros":         io.LimitReader(zeros{}, 1<<30),
 		"its beginning": bytes.NewReader(file.Bytes()[:50]),
 	} {
-		n, err := io.Copy(io.Discard, Announced(bad, size))
+		n, err := io.Copy(io.Discard, NewSizeCheckReader(bad, size))
 		if !errors.Is(err, ErrDamaged) || n > 64<<10 {
 			t.Errorf("%s: %d bytes, %v", name, n, err)
 		}
 	}
-	if _, err := io.Copy(io.Discard, Announced(bytes.NewReader(file.Bytes()), 2<<30)); !errors.Is(err, ErrDamaged) {
+	if _, err := io.Copy(io.Discard, NewSizeCheckReader(bytes.NewReader(file.Bytes()), 2<<30)); !errors.Is(err, ErrDamaged) {
 		t.Errorf("of another size: %v", err)
 	}
 }

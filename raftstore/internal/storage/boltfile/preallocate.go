@@ -38,10 +38,10 @@ func Preallocated(path string) int64 {
 	return max(0, allocated-int64(m.pages)*int64(m.pageSize))
 }
 
-// SetAside sees to it that a file in use can grow by so many bytes however full the disk gets, if there is room for
+// Preallocate sees to it that a file in use can grow by so many bytes however full the disk gets, if there is room for
 // that now: bbolt itself makes a file longer without taking room for it. It returns how much can be written to the file
 // without taking more room on the disk: that, and the pages that are free by the file's statistics.
-func SetAside(path string, bytes int64, of bbolt.Stats) (room int64, err error) {
+func Preallocate(path string, bytes int64, stats bbolt.Stats) (room int64, err error) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return 0, err
@@ -51,7 +51,7 @@ func SetAside(path string, bytes int64, of bbolt.Stats) (room int64, err error) 
 	if err != nil {
 		return 0, err
 	}
-	end, free := int64(m.pages)*int64(m.pageSize), int64(of.FreePageN+of.PendingPageN)*int64(m.pageSize)
+	end, free := int64(m.pages)*int64(m.pageSize), int64(stats.FreePageN+stats.PendingPageN)*int64(m.pageSize)
 	allocated, err := fsutil.Allocated(f)
 	if err != nil {
 		return free, err

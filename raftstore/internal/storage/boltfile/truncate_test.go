@@ -12,28 +12,28 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-func TestGiveBack(t *testing.T) {
+func TestTruncateGradually(t *testing.T) {
 	f, err := os.Create(filepath.Join(t.TempDir(), "file"))
 	testutil.OK(t, err)
 	defer f.Close()
-	testutil.OK(t, f.Truncate(5*giveBackBytes+1))
-	testutil.OK(t, GiveBack(t.Context(), f))
+	testutil.OK(t, f.Truncate(5*truncateStepBytes+1))
+	testutil.OK(t, TruncateGradually(t.Context(), f))
 	if fi, err := f.Stat(); err != nil || fi.Size() != 0 {
 		t.Errorf("%v, %v", fi, err)
 	}
 	testutil.OK(t, f.Close())
-	if err := GiveBack(t.Context(), f); !errors.Is(err, os.ErrClosed) {
+	if err := TruncateGradually(t.Context(), f); !errors.Is(err, os.ErrClosed) {
 		t.Errorf("a closed file: %v", err)
 	}
 }
 
 // Others have the disk for most of the time, however slow it is, and never wait for more than a small piece.
-func TestGiveBackRests(t *testing.T) {
+func TestTruncateGraduallyPauses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const slow, pieces = time.Second, 6
-		size, n := int64((pieces-1)*giveBackBytes+1), 0
+		size, n := int64((pieces-1)*truncateStepBytes+1), 0
 		began := time.Now()
-		err := giveBack(t.Context(), size, func(to int64) error {
+		err := truncateGradually(t.Context(), size, func(to int64) error {
 			if size-to > 1<<20 || size <= to {
 				t.Errorf("from %d to %d bytes in one go", size, to)
 			}
@@ -52,7 +52,7 @@ func TestGiveBackRests(t *testing.T) {
 }
 
 // It ends at once, in the middle of a rest too.
-func TestGiveBackEnds(t *testing.T) {
+func TestTruncateGraduallyCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		n := 0
@@ -63,20 +63,20 @@ func TestGiveBackEnds(t *testing.T) {
 		}
 		began := time.Now()
 		time.AfterFunc(90*time.Minute, cancel)
-		testutil.OK(t, giveBack(ctx, 9*giveBackBytes, shrink))
+		testutil.OK(t, truncateGradually(ctx, 9*truncateStepBytes, shrink))
 		if d := time.Since(began); d != 90*time.Minute || n != 1 {
 			t.Errorf("it ended after %v and %d pieces", d, n)
 		}
-		if err := giveBack(ctx, 9*giveBackBytes, shrink); err != nil || n != 1 {
+		if err := truncateGradually(ctx, 9*truncateStepBytes, shrink); err != nil || n != 1 {
 			t.Errorf("%d pieces, %v", n, err)
 		}
 	})
 }
 
-func TestGiveBackFails(t *testing.T) {
+func TestTruncateGraduallyFails(t *testing.T) {
 	failure := errors.New("failure")
 	n := 0
-	err := giveBack(t.Context(), 9*giveBackBytes, func(int64) error {
+	err := truncateGradually(t.Context(), 9*truncateStepBytes, func(int64) error {
 		n++
 		return failure
 	})

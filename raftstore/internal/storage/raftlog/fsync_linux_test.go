@@ -41,7 +41,7 @@ func TestAcknowledgedAfterAFailedSync(t *testing.T) {
 			disk.Restart()
 			l = open()
 			defer l.Close()
-			holds(t, l, 1, last)
+			checkEntries(t, l, 1, last)
 			if last != 7 {
 				t.Errorf("the restarted node found entries up to %d: the test shows nothing", last)
 			}

@@ -16,21 +16,21 @@ func TestWriteWhoseSyncFailed(t *testing.T) {
 	dir := filepath.Join(disk.Dir, "wal")
 	l := open(t, dir)
 	store(t, l, 1, 5)
-	disk.Lose(segments(t, dir)[0], 0, small)
+	disk.Lose(segments(t, dir)[0], 0, testSegmentSize)
 	if err := l.StoreLogs([]*raft.Log{logEntry(6), logEntry(7)}); err == nil {
 		t.Fatal("the disk has taken the write")
 	}
-	shut(t, l)
+	closeLog(t, l)
 	disk.Mend()
 	l = open(t, dir)
 	last, err := l.LastIndex()
 	testutil.OK(t, err)
-	shut(t, l)
+	closeLog(t, l)
 	disk.Restart()
 	l = open(t, dir)
-	holds(t, l, 1, last)
+	checkEntries(t, l, 1, last)
 	store(t, l, last+1, 60)
-	shut(t, l)
+	closeLog(t, l)
 	if last != 7 {
 		t.Errorf("the log ended at entry %d: the test shows nothing", last)
 	}

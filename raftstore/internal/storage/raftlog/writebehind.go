@@ -10,25 +10,25 @@ const (
 	// maxUnsynced is the most entries that may be unsynced. StoreLogs then waits; the batcher has so many under way
 	// only where Config.InFlight is above two hundred.
 	maxUnsynced = 1024
-	// keptEntries is the number of newest entries that are kept in memory, or fewer when they have keptBytes: Raft
+	// maxCachedEntries is the number of newest entries that are kept in memory, or fewer when they have maxCachedBytes: Raft
 	// sends them to other nodes, and applies them, soon after they are stored.
-	keptEntries = 128
-	keptBytes   = 8 << 20
+	maxCachedEntries = 128
+	maxCachedBytes   = 8 << 20
 )
 
 // write runs in a goroutine of its own. It writes all unsynced entries to the disk together, again and again.
-func (l *Log) write() {
+func (l *Log) writeLoop() {
 	defer close(l.done)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for {
-		for l.behind == 0 && !l.closed {
+		for l.numUnsynced == 0 && !l.closed {
 			l.changed.Wait()
 		}
-		if l.behind == 0 {
+		if l.numUnsynced == 0 {
 			return
 		}
-		es := slices.Clone(l.newest[len(l.newest)-l.behind:])
+		es := slices.Clone(l.cache[len(l.cache)-l.numUnsynced:])
 		l.mu.Unlock()
 		err := l.store(es)
 		l.mu.Lock()
@@ -37,8 +37,8 @@ func (l *Log) write() {
 			l.changed.Broadcast()
 			return
 		}
-		l.behind -= len(es)
-		l.forgetOldest()
+		l.numUnsynced -= len(es)
+		l.trimCache()
 		l.changed.Broadcast()
 	}
 }
@@ -63,50 +63,50 @@ func (l *Log) storeSynced(es []*raft.Log) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.keep(es)
+	l.addToCache(es)
 	return nil
 }
 
 func (l *Log) storeUnsynced(es []*raft.Log) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	err := l.until(func() bool { return l.behind == 0 || l.behind < maxUnsynced && l.follows(es) })
+	err := l.waitUntil(func() bool { return l.numUnsynced == 0 || l.numUnsynced < maxUnsynced && l.follows(es) })
 	if err != nil {
 		return err
 	}
-	l.behind += len(es)
-	l.keep(es)
+	l.numUnsynced += len(es)
+	l.addToCache(es)
 	l.changed.Broadcast()
 	return nil
 }
 
 // follows tells whether es continue the entries in memory without a gap. Called with mu held.
 func (l *Log) follows(es []*raft.Log) bool {
-	n := len(l.newest)
-	return n > 0 && es[0].Index == l.newest[n-1].Index+1
+	n := len(l.cache)
+	return n > 0 && es[0].Index == l.cache[n-1].Index+1
 }
 
 // keep adds entries to those in memory. Called with mu held.
-func (l *Log) keep(es []*raft.Log) {
+func (l *Log) addToCache(es []*raft.Log) {
 	if !l.follows(es) {
-		l.newest = nil
+		l.cache = nil
 	}
-	l.newest = append(l.newest, es...)
-	l.forgetOldest()
+	l.cache = append(l.cache, es...)
+	l.trimCache()
 }
 
-// forgetOldest drops from memory what exceeds keptEntries or keptBytes and is synced. Called with mu held.
-func (l *Log) forgetOldest() {
-	first, bytes := len(l.newest), 0
-	for first > 0 && (len(l.newest)-first < l.behind || len(l.newest)-first < keptEntries && bytes < keptBytes) {
+// trimCache drops from memory what exceeds maxCachedEntries or maxCachedBytes and is synced. Called with mu held.
+func (l *Log) trimCache() {
+	first, bytes := len(l.cache), 0
+	for first > 0 && (len(l.cache)-first < l.numUnsynced || len(l.cache)-first < maxCachedEntries && bytes < maxCachedBytes) {
 		first--
-		bytes += len(l.newest[first].Data)
+		bytes += len(l.cache[first].Data)
 	}
-	l.newest = slices.Delete(l.newest, 0, first)
+	l.cache = slices.Delete(l.cache, 0, first)
 }
 
 // until waits until f returns true, which it evaluates again after each write of unsynced entries. Called with mu held.
-func (l *Log) until(f func() bool) error {
+func (l *Log) waitUntil(f func() bool) error {
 	for l.err == nil && !f() {
 		if l.closed {
 			return ErrClosed
@@ -120,23 +120,23 @@ func (l *Log) until(f func() bool) error {
 func (l *Log) WaitDurable(index uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.until(func() bool { return l.behind == 0 || l.newest[len(l.newest)-l.behind].Index > index })
+	return l.waitUntil(func() bool { return l.numUnsynced == 0 || l.cache[len(l.cache)-l.numUnsynced].Index > index })
 }
 
 // drain blocks until no entry is unsynced.
 func (l *Log) drain() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.until(func() bool { return l.behind == 0 })
+	return l.waitUntil(func() bool { return l.numUnsynced == 0 })
 }
 
 // forget drops from memory the entries that are about to be deleted. None of them is unsynced.
-func (l *Log) forget(first, last uint64) {
+func (l *Log) dropFromCache(first, last uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if n := len(l.newest); n > 0 {
-		end := l.newest[n-1].Index
-		l.newest = slices.DeleteFunc(l.newest, func(e *raft.Log) bool {
+	if n := len(l.cache); n > 0 {
+		end := l.cache[n-1].Index
+		l.cache = slices.DeleteFunc(l.cache, func(e *raft.Log) bool {
 			return e.Index <= last && (e.Index >= first || last < end) // older entries go too, so that no gap is left
 		})
 	}
@@ -146,8 +146,8 @@ func (l *Log) forget(first, last uint64) {
 func (l *Log) inMemory(index uint64) *raft.Log {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.newest) == 0 || index < l.newest[0].Index || index-l.newest[0].Index >= uint64(len(l.newest)) {
+	if len(l.cache) == 0 || index < l.cache[0].Index || index-l.cache[0].Index >= uint64(len(l.cache)) {
 		return nil
 	}
-	return l.newest[index-l.newest[0].Index]
+	return l.cache[index-l.cache[0].Index]
 }

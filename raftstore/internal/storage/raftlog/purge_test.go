@@ -17,7 +17,7 @@ import (
 )
 
 // traces tells which files in a directory have some bytes in them.
-func traces(t *testing.T, dir string, of string) (files []string) {
+func filesContaining(t *testing.T, dir string, of string) (files []string) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {
@@ -35,7 +35,7 @@ func traces(t *testing.T, dir string, of string) (files []string) {
 
 // After Renew, no file has anything of entries that were deleted. The log goes on meanwhile, and is whole at the next
 // start.
-func TestRenew(t *testing.T) {
+func TestPurgeDeleted(t *testing.T) {
 	for _, kind := range Kinds {
 		t.Run(kind.String(), func(t *testing.T) {
 			dir := t.TempDir()
@@ -58,7 +58,7 @@ func TestRenew(t *testing.T) {
 				check(l.StoreLog(e))
 			}
 			check(l.DeleteRange(1, 60))
-			if len(traces(t, dir, "secret")) == 0 {
+			if len(filesContaining(t, dir, "secret")) == 0 {
 				t.Fatal("deleted entries have left nothing: this test looks in the wrong place")
 			}
 			var wg sync.WaitGroup
@@ -67,7 +67,7 @@ func TestRenew(t *testing.T) {
 					check(l.StoreLogs(entries(i, i)))
 				}
 			})
-			rest, err := l.Renew()
+			rest, err := l.PurgeDeleted()
 			check(err)
 			wg.Wait()
 			if rest > 0 {
@@ -77,17 +77,17 @@ func TestRenew(t *testing.T) {
 				rest = 60
 				check(l.StoreLogs(entries(201, 201)))
 			}
-			holds(t, l, rest+1, 201)
-			if files := traces(t, dir, "secret"); len(files) > 0 {
+			checkEntries(t, l, rest+1, 201)
+			if files := filesContaining(t, dir, "secret"); len(files) > 0 {
 				t.Errorf("%v have deleted entries", files)
 			}
 			check(l.Close())
-			if _, err := l.Renew(); !errors.Is(err, ErrClosed) {
+			if _, err := l.PurgeDeleted(); !errors.Is(err, ErrClosed) {
 				t.Errorf("a closed log: %v", err)
 			}
 			l = open()
 			defer l.Close()
-			holds(t, l, rest+1, 201)
+			checkEntries(t, l, rest+1, 201)
 			if term, err := l.Term(); term != 7 || err != nil {
 				t.Errorf("term %d, %v", term, err)
 			}

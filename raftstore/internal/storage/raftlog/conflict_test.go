@@ -9,7 +9,7 @@ import (
 )
 
 // TestSettle installs snapshots over logs with entries at some indexes, all of term 2.
-func TestSettle(t *testing.T) {
+func TestDropConflicting(t *testing.T) {
 	const term = 2
 	type span struct{ first, last uint64 }
 	for name, c := range map[string]struct {
@@ -30,7 +30,7 @@ func TestSettle(t *testing.T) {
 		"a gap that a later one left": {[]span{{1, 3}, {8, 9}}, 5, 3, false, []span{{8, 9}}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			log := over(t, newMemoryLog(), Options{})
+			log := openWithFiles(t, newMemoryLog(), Options{})
 			has := func(spans []span) (list map[uint64]bool) {
 				list = make(map[uint64]bool)
 				for _, s := range spans {
@@ -46,7 +46,7 @@ func TestSettle(t *testing.T) {
 				}
 				testutil.OK(t, log.StoreLog(&raft.Log{Index: index, Term: term}))
 			}
-			err := log.Settle(c.index, c.term)
+			err := log.DropConflicting(c.index, c.term)
 			if err != nil || log.Stale() != c.conflict {
 				t.Errorf("a conflict: %v, %v, want %v", log.Stale(), err, c.conflict)
 			}

@@ -50,9 +50,9 @@ func unwrapped(m *message) (*message, uint64, error) {
 	return &in, id.Number, nil
 }
 
-// readLater is readRequest of an operation that came after the first release. Of several records it tells of the first:
+// readExtendedRequest is readRequest of an operation that came after the first release. Of several records it tells of the first:
 // the decoder keeps no more of them. What the server will refuse is read as far as possible.
-func (l *exchanged) readLater(m *message) (id []byte) {
+func (l *messageLine) readExtendedRequest(m *message) (id []byte) {
 	kept, rest := m.payload, []byte(nil)
 	switch m.Op {
 	case wire.OpRead:
@@ -74,7 +74,7 @@ func (l *exchanged) readLater(m *message) (id []byte) {
 var parts = [...]string{wire.DoCheck: "check", wire.DoStore: "store", wire.DoErase: "erase", wire.DoEmpty: "empty"}
 
 // readPart reads the first part of a CHANGE. A large value may not be there.
-func (l *exchanged) readPart(m *message) (key []byte) {
+func (l *messageLine) readPart(m *message) (key []byte) {
 	p, rest, err := wire.ParsePart(m.payload, 0)
 	if int(p.Do) >= len(parts) {
 		return nil
@@ -96,8 +96,8 @@ func (l *exchanged) readPart(m *message) (key []byte) {
 	return p.Key
 }
 
-// readLaterAnswer is readAnswer of an operation that came after the first release.
-func (l *exchanged) readLaterAnswer(m *message) {
+// readExtendedResponse is readResponse of an operation that came after the first release.
+func (l *messageLine) readExtendedResponse(m *message) {
 	l.status = wire.Disconnected // as an empty answer is
 	if len(m.payload) > 0 {
 		l.status = wire.Status(m.payload[0])

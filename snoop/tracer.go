@@ -11,60 +11,60 @@ import (
 
 // A watch follows one connection: it takes bytes and puts out lines. One goroutine at a time feeds it, with a request's
 // bytes before its answer's. It takes the time from its callers.
-type watch struct {
+type connTracer struct {
 	cfg   *Config
 	queue *queue
 	tally *tally
 
-	conn     uint64
-	since    time.Time
-	decoders [2]*decoder
-	told     [2]bool // of a fault in that direction
-	messages [2]uint64
-	requests matcher
-	line     []byte
+	conn          uint64
+	since         time.Time
+	decoders      [2]*decoder
+	faultReported [2]bool // of a fault in that direction
+	messages      [2]uint64
+	requests      matcher
+	line          []byte
 }
 
 // beginning is how much of a payload is enough to read everything before the data, also where a key is too long.
-const beginning = wire.OnceOverhead + wire.StateOverhead + math.MaxUint8 - wire.MaxKey
+const payloadPrefixBytes = wire.OnceOverhead + wire.StateOverhead + math.MaxUint8 - wire.MaxKey
 
-func newWatch(cfg *Config, queue *queue, tally *tally, conn uint64, now time.Time) *watch {
-	keep := beginning
+func newConnTracer(cfg *Config, queue *queue, tally *tally, conn uint64, now time.Time) *connTracer {
+	keep := payloadPrefixBytes
 	if cfg.Data {
 		keep = wire.MaxLaterPayload
 	}
 	requests, answers := wire.Requests.WithState(), wire.Responses.WithState()
-	return &watch{
+	return &connTracer{
 		cfg: cfg, queue: queue, tally: tally, conn: conn, since: now,
 		decoders: [2]*decoder{toServer: newDecoder(requests, keep), toClient: newDecoder(answers, keep)},
 	}
 }
 
 // opened puts out that the connection was opened.
-func (w *watch) opened(client, listener string) {
-	if w.connections() {
+func (w *connTracer) opened(client, listener string) {
+	if w.showsConnections() {
 		w.put(&opened{w.place("open", w.since), client, listener})
 	}
 }
 
 // bytes takes bytes that were read.
-func (w *watch) bytes(dir direction, p []byte, at time.Time) {
+func (w *connTracer) bytes(dir direction, p []byte, at time.Time) {
 	w.tally.passed(dir, len(p))
 	w.decoders[dir].feed(p, func(m *message) error { return w.found(dir, m, at) })
 	w.fault(dir, at)
 }
 
 // end takes the end of a direction.
-func (w *watch) end(dir direction, at time.Time) {
+func (w *connTracer) end(dir direction, at time.Time) {
 	w.decoders[dir].end()
 	w.fault(dir, at)
 }
 
 // closed puts out that the connection has ended.
-func (w *watch) closed(reason string, at time.Time) {
+func (w *connTracer) closed(reason string, at time.Time) {
 	w.tally.count(ended, 1)
 	w.tally.count(unanswered, w.requests.waiting())
-	if !w.connections() {
+	if !w.showsConnections() {
 		return
 	}
 	there, back := w.decoders[toServer], w.decoders[toClient]
@@ -74,22 +74,24 @@ func (w *watch) closed(reason string, at time.Time) {
 }
 
 // failed puts out that there is no connection to the server. No filter hides that line.
-func (w *watch) failed(reason string, at time.Time) {
+func (w *connTracer) failed(reason string, at time.Time) {
 	w.tally.count(ended, 1)
 	w.tally.count(unserved, 1)
 	w.put(&failed{w.place("failed", at), reason})
 }
 
-func (w *watch) place(event string, at time.Time) place { return place{stamp{at}, event, w.conn} }
+func (w *connTracer) place(event string, at time.Time) place {
+	return place{timestamp{at}, event, w.conn}
+}
 
 // connections tells whether lines about connections are shown: not if filters pick out messages.
-func (w *watch) connections() bool {
+func (w *connTracer) showsConnections() bool {
 	return !w.cfg.Quiet && len(w.cfg.Ops) == 0 && len(w.cfg.IDPrefix) == 0
 }
 
 // found puts out a message.
-func (w *watch) found(dir direction, m *message, at time.Time) error {
-	l := &exchanged{place: w.place("request", at), dir: dir, uid: m.UID, op: m.Op, size: m.size, wire: m.end - m.start}
+func (w *connTracer) found(dir direction, m *message, at time.Time) error {
+	l := &messageLine{place: w.place("request", at), dir: dir, uid: m.UID, op: m.Op, size: m.size, wire: m.end - m.start}
 	var shown bool
 	if dir == toServer {
 		in, number, err := unwrapped(m)
@@ -101,22 +103,22 @@ func (w *watch) found(dir direction, m *message, at time.Time) error {
 		if err != nil {
 			return err
 		}
-		shown = w.picked(l.op, id)
-		w.requests.request(&asked{uid: m.UID, op: m.Op, write: l.op, id: l.id, shown: shown, at: at})
+		shown = w.matchesFilters(l.op, id)
+		w.requests.request(&pendingRequest{uid: m.UID, op: m.Op, write: l.op, id: l.id, shown: shown, at: at})
 		w.tally.request(l)
 	} else {
 		l.Event = "answer"
-		a := w.requests.answer(m.UID, m.Op)
+		a := w.requests.take(m.UID, m.Op)
 		if a != nil {
 			l.op, l.id = a.write, a.id
 		}
-		if err := l.readAnswer(m); err != nil {
+		if err := l.readResponse(m); err != nil {
 			return err
 		}
 		if a == nil {
-			shown = len(w.cfg.IDPrefix) == 0 && w.picked(m.Op, nil)
+			shown = len(w.cfg.IDPrefix) == 0 && w.matchesFilters(m.Op, nil)
 		} else {
-			l.asked, l.known, l.latency, shown = true, true, at.Sub(a.at), a.shown
+			l.matched, l.known, l.latency, shown = true, true, at.Sub(a.at), a.shown
 		}
 		w.tally.answer(l)
 	}
@@ -131,17 +133,17 @@ func (w *watch) found(dir direction, m *message, at time.Time) error {
 }
 
 // picked tells whether a message passes the filters.
-func (w *watch) picked(op wire.Op, id []byte) bool {
+func (w *connTracer) matchesFilters(op wire.Op, id []byte) bool {
 	return (len(w.cfg.Ops) == 0 || slices.Contains(w.cfg.Ops, op)) && bytes.HasPrefix(id, w.cfg.IDPrefix)
 }
 
 // fault puts out, once, that a direction can't be decoded any further. No filter hides that line.
-func (w *watch) fault(dir direction, at time.Time) {
+func (w *connTracer) fault(dir direction, at time.Time) {
 	d := w.decoders[dir]
-	if d.fault == nil || w.told[dir] {
+	if d.fault == nil || w.faultReported[dir] {
 		return
 	}
-	w.told[dir] = true
+	w.faultReported[dir] = true
 	w.tally.count(undecodable, 1)
 	l := &malformed{place: w.place("malformed", at), Dir: dir, Offset: d.fault.offset, Rule: d.fault.rule.Error()}
 	if w.cfg.Data {
@@ -151,7 +153,7 @@ func (w *watch) fault(dir direction, at time.Time) {
 }
 
 // put queues a line. If there is no room for it, the line is not even formatted.
-func (w *watch) put(l line) {
+func (w *connTracer) put(l line) {
 	if w.queue.full() {
 		return
 	}

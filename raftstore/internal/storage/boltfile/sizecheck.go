@@ -8,9 +8,9 @@ import (
 
 // Announced reads a file that is said to have size bytes. It fails with ErrDamaged as soon as the file's first page
 // shows that it is no bbolt file of that size, so that no more of it is taken in.
-func Announced(r io.Reader, size int64) io.Reader { return &announced{r: r, size: size} }
+func NewSizeCheckReader(r io.Reader, size int64) io.Reader { return &sizeCheckReader{r: r, size: size} }
 
-type announced struct {
+type sizeCheckReader struct {
 	r    io.Reader
 	size int64
 	head []byte // until the first page's record is there
@@ -18,7 +18,7 @@ type announced struct {
 	err  error
 }
 
-func (a *announced) Read(p []byte) (int, error) {
+func (a *sizeCheckReader) Read(p []byte) (int, error) {
 	if a.err != nil {
 		return 0, a.err
 	}
