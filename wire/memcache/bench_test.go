@@ -31,7 +31,7 @@ func BenchmarkServer(b *testing.B) {
 	id := []byte(key[:wire.MaxID])
 	testutil.OK(b, m.Add(context.Background(), id, []byte(value), time.Hour))
 	_, front := start(b, memcache.Config{Store: m})
-	own := startOwn(b, m)
+	own := startDistcacheServer(b, m)
 
 	message := func(code byte, extras, value string) string {
 		h := make([]byte, 24)
@@ -70,8 +70,8 @@ func BenchmarkServer(b *testing.B) {
 	}
 }
 
-// startOwn serves the same store in our own protocol.
-func startOwn(b *testing.B, m *store.Memory) string {
+// startDistcacheServer serves the same store in our own protocol.
+func startDistcacheServer(b *testing.B, m *store.Memory) string {
 	s, err := server.New(server.Config{Store: m})
 	testutil.OK(b, err)
 	l, err := net.Listen("tcp", "127.0.0.1:0")

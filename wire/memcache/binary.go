@@ -118,8 +118,8 @@ var (
 	errSizes = errors.New("a request whose sizes do not fit")
 )
 
-// takeBinary takes a request of the binary protocol.
-func (n *session) takeBinary(b []byte) (int, error) {
+// parseBinary takes a request of the binary protocol.
+func (s *session) parseBinary(b []byte) (int, error) {
 	switch {
 	case b[0] != binaryRequest:
 		return 0, errMagic
@@ -128,82 +128,82 @@ func (n *session) takeBinary(b []byte) (int, error) {
 	}
 	code, extras, key := b[1], int(b[4]), int(binary.BigEndian.Uint16(b[2:]))
 	body := int64(binary.BigEndian.Uint32(b[8:]))
-	answer := short{opcode: code, opaque: binary.BigEndian.Uint32(b[12:])}
+	reply := binaryReply{opcode: code, opaque: binary.BigEndian.Uint32(b[12:])}
 	size := body - int64(key+extras)
 	if size < 0 {
-		return n.breakOff(answer, statusUnknown)
+		return s.replyAndClose(reply, statusUnknown)
 	}
 	c, forKey := opcodes[code]
 	switch {
 	case key > wire.MaxKey, forKey && (key == 0 || extras != c.extras || !c.value && size > 0):
-		return n.breakOff(answer, statusInvalid)
+		return s.replyAndClose(reply, statusInvalid)
 	case !forKey:
-		return n.takeOther(b, answer, extras, key, body)
+		return s.parseKeyless(b, reply, extras, key, body)
 	}
 	value := headerSize + extras + key
 	if len(b) >= value && !isKey(b[value-key:value]) {
-		answer.status = statusInvalid
-		n.conn.Answer(answer)
-		n.unwanted = size
+		reply.status = statusInvalid
+		s.conn.Answer(reply)
+		s.skipBytes = size
 		return value, nil
 	}
-	large := size > int64(n.s.cfg.MaxValue)
+	large := size > int64(s.server.cfg.MaxValue)
 	partial := !large && int64(len(b)-value) < size
-	if len(b) < value || partial && !n.conn.Starved() {
+	if len(b) < value || partial && !s.conn.Starved() {
 		return 0, nil
 	}
-	n.now = op{form: form{answer: (*op).appendBinary, quiet: c.quiet, withKey: c.withKey, short: answer}}
-	o := &n.now
+	s.current = op{replyFormat: replyFormat{appendReply: (*op).appendBinary, quiet: c.quiet, withKey: c.withKey, binaryReply: reply}}
+	o := &s.current
 	o.command, o.key, o.version = c.command, b[value-key:value], binary.BigEndian.Uint64(b[16:])
-	o.exact = o.version != 0 && !c.command.gets() && c.command != Touch
-	n.readExtras(b[headerSize : headerSize+extras])
+	o.checkVersion = o.version != 0 && !c.command.returnsValue() && c.command != Touch
+	s.readExtras(b[headerSize : headerSize+extras])
 	if large {
-		n.unwanted = size
-		n.refuseLarge()
+		s.skipBytes = size
+		s.refuseLarge()
 		return value, nil
 	}
 	if partial {
-		n.unwanted = size
-		n.refuseFor(store.ErrFull)
+		s.skipBytes = size
+		s.refuseWithError(store.ErrFull)
 		return value, nil
 	}
-	if o.exact && (c.command == Set || c.command == Add || c.command == Replace) {
+	if o.checkVersion && (c.command == Set || c.command == Add || c.command == Replace) {
 		o.command = CompareAndSet
 	}
 	o.value = b[value : value+int(size)]
-	n.do()
+	s.dispatch()
 	return value + int(size), nil
 }
 
 // readExtras reads what there is beside key and value.
-func (n *session) readExtras(b []byte) {
-	o := &n.now
+func (s *session) readExtras(b []byte) {
+	o := &s.current
 	if len(b) == 0 {
 		return
 	}
 	rest := len(b) - 4
 	expiry := binary.BigEndian.Uint32(b[rest:])
-	o.timeout = timeout(int64(expiry), n.conn.Arrival())
+	o.timeout = timeout(int64(expiry), s.conn.Arrival())
 	switch o.command {
 	case Increment, Decrement:
 		o.delta, o.initial = binary.BigEndian.Uint64(b), binary.BigEndian.Uint64(b[8:])
-		o.create, o.first = expiry != neverCreate, o.timeout
+		o.create, o.initialTimeout = expiry != neverCreate, o.timeout
 	case Set, Add, Replace, CompareAndSet:
 		o.flags = binary.BigEndian.Uint32(b)
 	}
 }
 
-// breakOff answers a request that breaks the protocol. The connection ends.
-func (n *session) breakOff(answer short, status uint16) (int, error) {
-	answer.status = status
-	n.conn.Answer(answer)
+// replyAndClose answers a request that breaks the protocol. The connection ends.
+func (s *session) replyAndClose(reply binaryReply, status uint16) (int, error) {
+	reply.status = status
+	s.conn.Answer(reply)
 	return 0, errSizes
 }
 
-// takeOther takes a request that is not for a key.
-func (n *session) takeOther(b []byte, answer short, extras, key int, body int64) (int, error) {
+// parseKeyless takes a request that is not for a key.
+func (s *session) parseKeyless(b []byte, reply binaryReply, extras, key int, body int64) (int, error) {
 	fits := body == 0
-	switch answer.opcode {
+	switch reply.opcode {
 	case opQuit, opQuitQuiet, opNoop, opVersion:
 	case opFlush, opFlushQuiet:
 		fits = key == 0 && body == int64(extras) && (extras == 0 || extras == 4)
@@ -212,72 +212,72 @@ func (n *session) takeOther(b []byte, answer short, extras, key int, body int64)
 	case opStat:
 		fits = body == int64(key)
 	default:
-		answer.status = statusUnknown
-		n.conn.Answer(answer)
-		n.unwanted = body
+		reply.status = statusUnknown
+		s.conn.Answer(reply)
+		s.skipBytes = body
 		return headerSize, nil
 	}
 	if !fits {
-		return n.breakOff(answer, statusInvalid)
+		return s.replyAndClose(reply, statusInvalid)
 	}
 	taken := headerSize + int(body)
 	if len(b) < taken {
 		return 0, nil
 	}
 	args := b[headerSize:taken]
-	switch answer.opcode {
+	switch reply.opcode {
 	case opQuitQuiet:
-		n.quit()
+		s.quit()
 		return taken, nil
 	case opQuit:
-		n.quit()
+		s.quit()
 	case opVersion:
-		if answer.value = version; store.Ready(n.s.cfg.Store) != nil {
-			answer.status = statusUnavailable
+		if reply.value = version; store.Ready(s.server.cfg.Store) != nil {
+			reply.status = statusUnavailable
 		}
 	case opFlush, opFlushQuiet:
-		if !n.s.cfg.AllowFlush {
-			answer.status = statusNotAllowed
+		if !s.server.cfg.AllowFlush {
+			reply.status = statusNotAllowed
 			break
 		}
 		if len(args) > 0 && binary.BigEndian.Uint32(args) != 0 {
-			answer.status = statusInvalid
+			reply.status = statusInvalid
 			break
 		}
-		n.now = op{order: order{command: Flush}}
-		n.now.answer, n.now.quiet, n.now.short = (*op).appendBinary, answer.opcode == opFlushQuiet, answer
-		n.do()
+		s.current = op{storeCommand: storeCommand{command: Flush}}
+		s.current.appendReply, s.current.quiet, s.current.binaryReply = (*op).appendBinary, reply.opcode == opFlushQuiet, reply
+		s.dispatch()
 		return taken, nil
 	case opStat:
-		n.binaryStats(string(args), answer)
+		s.binaryStats(string(args), reply)
 		return taken, nil
 	}
-	n.conn.Answer(answer)
+	s.conn.Answer(reply)
 	return taken, nil
 }
 
 // binaryStats answers a STAT: a message for each figure, and one without a key.
-func (n *session) binaryStats(what string, answer short) {
+func (s *session) binaryStats(what string, reply binaryReply) {
 	if what == "reset" {
-		n.s.resetFigures()
-		n.conn.Answer(answer)
+		s.server.resetStats()
+		s.conn.Answer(reply)
 		return
 	}
 	var all []byte
-	if !n.s.group(what, func(name, value string) {
-		all = answer.appendHeader(all, 0, len(name), len(value), 0)
+	if !s.server.statsGroup(what, func(name, value string) {
+		all = reply.appendHeader(all, 0, len(name), len(value), 0)
 		all = append(append(all, name...), value...)
 	}) {
-		answer.status = statusNotFound
+		reply.status = statusNotFound
 	}
 	if len(all) > 0 {
-		n.conn.Answer(words(all))
+		s.conn.Answer(staticReply(all))
 	}
-	n.conn.Answer(answer)
+	s.conn.Answer(reply)
 }
 
 // A short is an answer without a key. With a status, its value is what that means.
-type short struct {
+type binaryReply struct {
 	opcode byte
 	opaque uint32
 	status uint16
@@ -285,7 +285,7 @@ type short struct {
 }
 
 // AppendAnswer implements [serve.Answer].
-func (s short) AppendAnswer(dst []byte) []byte {
+func (s binaryReply) AppendAnswer(dst []byte) []byte {
 	if s.status != statusOK {
 		s.value = statusText(s.status)
 	}
@@ -293,7 +293,7 @@ func (s short) AppendAnswer(dst []byte) []byte {
 }
 
 // appendHeader appends the header of an answer with such parts.
-func (s *short) appendHeader(dst []byte, extras, key, value int, version uint64) []byte {
+func (s *binaryReply) appendHeader(dst []byte, extras, key, value int, version uint64) []byte {
 	dst = append(dst, binaryResponse, s.opcode, byte(key>>8), byte(key), byte(extras), 0)
 	dst = binary.BigEndian.AppendUint16(dst, s.status)
 	dst = binary.BigEndian.AppendUint32(dst, uint32(extras+key+value))
@@ -303,11 +303,11 @@ func (s *short) appendHeader(dst []byte, extras, key, value int, version uint64)
 
 // appendBinary appends the answer of the binary protocol.
 func (o *op) appendBinary(dst []byte, out *outcome) []byte {
-	get := o.command.gets()
+	get := o.command.returnsValue()
 	if o.quiet && (get && out.err == wire.NotOK || !get && out.err == nil) {
 		return dst
 	}
-	s := o.short
+	s := o.binaryReply
 	s.status = o.binaryStatus(out.err)
 	switch {
 	case s.status == statusNotFound && o.withKey:
@@ -350,7 +350,7 @@ func (o *op) binaryStatus(err error) uint16 {
 		return statusExists
 	case wire.DataRange:
 		return statusTooLarge
-	case errGrown:
+	case errResultTooLarge:
 		return statusNotStored
 	case errNumber:
 		return statusNotANumber

@@ -43,37 +43,37 @@ func (c Command) String() string {
 }
 
 // gets tells whether the answer is a record with its value.
-func (c Command) gets() bool { return c == Get || c == GetAndTouch }
+func (c Command) returnsValue() bool { return c == Get || c == GetAndTouch }
 
 // counts tells whether the answer is a number.
-func (c Command) counts() bool { return c == Increment || c == Decrement }
+func (c Command) isArithmetic() bool { return c == Increment || c == Decrement }
 
 var (
-	errNumber = errors.New("the value is not a number")
-	errGrown  = errors.New("the value would be too large")
+	errNumber         = errors.New("the value is not a number")
+	errResultTooLarge = errors.New("the value would be too large")
 )
 
 // atOnce is the timeout of a record that has expired when it is stored.
-const atOnce time.Duration = -1
+const alreadyExpired time.Duration = -1
 
 // An order is a command with its arguments.
-type order struct {
-	command Command
-	key     []byte
-	value   []byte
-	most    int // bytes that a value may have
-	flags   uint32
-	timeout time.Duration // 0: never; or atOnce
-	version uint64        // of the record that the command is for, if exact is set
-	exact   bool
-	brief   bool // the value is not asked for
+type storeCommand struct {
+	command      Command
+	key          []byte
+	value        []byte
+	maxValue     int // bytes that a value may have
+	flags        uint32
+	timeout      time.Duration // 0: never; or atOnce
+	version      uint64        // of the record that the command is for, if exact is set
+	checkVersion bool
+	omitValue    bool // the value is not asked for
 
 	delta, initial uint64        // of Increment and Decrement
 	create         bool          // they make a record with the initial value if there is none
-	first          time.Duration // the timeout of that
-	retime         bool          // they set the timeout of a record that is there
+	initialTimeout time.Duration // the timeout of that
+	updateTimeout  bool          // they set the timeout of a record that is there
 
-	large bool // a Set of a value that is too large: it deletes the old one, which nobody may take for the new one
+	oversized bool // a Set of a value that is too large: it deletes the old one, which nobody may take for the new one
 }
 
 // An outcome is what came of an order.
@@ -84,11 +84,11 @@ type outcome struct {
 }
 
 // condition is what must hold for the record that the order is for.
-func (o *order) condition() wire.Condition {
+func (o *storeCommand) condition() wire.Condition {
 	switch {
 	case o.command == Add:
 		return wire.Condition{If: wire.IfAbsent}
-	case o.exact:
+	case o.checkVersion:
 		return wire.Condition{If: wire.IfVersion, Version: o.version}
 	case o.command == Set, o.command == Delete, o.create:
 		return wire.Condition{}
@@ -97,18 +97,18 @@ func (o *order) condition() wire.Condition {
 }
 
 // request is the order as one request to the store. The result is false if it takes several.
-func (o *order) request() (r store.Request, one bool) {
+func (o *storeCommand) request() (r store.Request, one bool) {
 	r = store.Request{ID: o.key}
 	switch o.command {
 	case Get:
-		r.Op, r.Brief = store.Load, o.brief
+		r.Op, r.Brief = store.Load, o.omitValue
 	case Set, Add, Replace, CompareAndSet:
-		if o.large {
+		if o.oversized {
 			r.Op = store.Erase
 			return r, true
 		}
 		r.Op, r.If, r.Data, r.Flags, r.Timeout = store.Put, o.condition(), o.value, o.flags, o.timeout
-		return r, o.timeout != atOnce
+		return r, o.timeout != alreadyExpired
 	case Delete:
 		r.Op, r.If = store.Erase, o.condition()
 	case Flush:
@@ -120,8 +120,8 @@ func (o *order) request() (r store.Request, one bool) {
 }
 
 // settle makes an outcome of the result of the one request.
-func (o *order) settle(r store.Result) outcome {
-	if o.large && (r.Err == nil || r.Err == wire.NotOK) {
+func (o *storeCommand) outcomeOf(r store.Result) outcome {
+	if o.oversized && (r.Err == nil || r.Err == wire.NotOK) {
 		r.Err = wire.DataRange
 	}
 	found := wire.Record{Value: r.Data, Flags: r.Flags, Timeout: r.Timeout, Version: r.Version}
@@ -129,13 +129,15 @@ func (o *order) settle(r store.Result) outcome {
 }
 
 // isBlind reports whether the order stores its record regardless of what is there.
-func (o *order) isBlind() bool { return o.command == Set && !o.exact && o.timeout != atOnce }
+func (o *storeCommand) isBlind() bool {
+	return o.command == Set && !o.checkVersion && o.timeout != alreadyExpired
+}
 
 // needsValue reports whether the order reads the value of its record.
-func (o *order) needsValue() bool {
+func (o *storeCommand) needsValue() bool {
 	switch o.command {
 	case Get:
-		return !o.brief
+		return !o.omitValue
 	case Set, Add, Replace, CompareAndSet, Delete:
 		return false
 	}
@@ -144,7 +146,7 @@ func (o *order) needsValue() bool {
 
 // run executes the order in a transaction. For an order that is also possible as a single request, the outcome is the
 // same as that of the request. record is the transaction's copy of what was found or stored, if anything.
-func (o *order) run(tx *keyspace.Tx, name store.Name) (out outcome, record *wire.Record, err error) {
+func (o *storeCommand) run(tx *keyspace.Tx, name store.Name) (out outcome, record *wire.Record, err error) {
 	var old *wire.Record
 	switch {
 	case o.needsValue():
@@ -168,7 +170,7 @@ func (o *order) run(tx *keyspace.Tx, name store.Name) (out outcome, record *wire
 	if out, err = o.change(old); err != nil {
 		return out, nil, err
 	}
-	if out.Timeout == atOnce {
+	if out.Timeout == alreadyExpired {
 		return out, nil, tx.Put(name, nil)
 	}
 	if err = tx.Put(name, &out.Record); err == nil {
@@ -178,7 +180,7 @@ func (o *order) run(tx *keyspace.Tx, name store.Name) (out outcome, record *wire
 }
 
 // change makes the new record of an old one, nil if there is none.
-func (o *order) change(old *wire.Record) (out outcome, err error) {
+func (o *storeCommand) change(old *wire.Record) (out outcome, err error) {
 	c := o.condition()
 	if _, replaces := o.request(); old != nil && old.Type != wire.TypeString && !replaces {
 		return out, wire.OtherType
@@ -197,9 +199,9 @@ func (o *order) change(old *wire.Record) (out outcome, err error) {
 	case Touch, GetAndTouch:
 		out.Timeout = o.timeout
 	case Append:
-		return out, out.join(out.Value, o.value, o.most)
+		return out, out.join(out.Value, o.value, o.maxValue)
 	case Prepend:
-		return out, out.join(o.value, out.Value, o.most)
+		return out, out.join(o.value, out.Value, o.maxValue)
 	case Increment, Decrement:
 		return out, o.count(&out, old == nil)
 	default:
@@ -208,22 +210,22 @@ func (o *order) change(old *wire.Record) (out outcome, err error) {
 	return out, nil
 }
 
-func (out *outcome) join(a, b []byte, most int) error {
-	if len(a)+len(b) > most {
-		return errGrown
+func (out *outcome) join(a, b []byte, maxValue int) error {
+	if len(a)+len(b) > maxValue {
+		return errResultTooLarge
 	}
 	out.Value = bytes.Join([][]byte{a, b}, nil)
 	return nil
 }
 
 // count increments or decrements. The new value is the number and no more, as other protocols' counters have it.
-func (o *order) count(out *outcome, created bool) error {
+func (o *storeCommand) count(out *outcome, created bool) error {
 	if created {
-		out.number, out.Timeout = o.initial, o.first
+		out.number, out.Timeout = o.initial, o.initialTimeout
 		out.Value = strconv.AppendUint(nil, out.number, 10)
 		return nil
 	}
-	n, ok := number(out.Value)
+	n, ok := parseUint(out.Value)
 	if !ok {
 		return errNumber
 	}
@@ -233,14 +235,14 @@ func (o *order) count(out *outcome, created bool) error {
 		n -= min(n, o.delta)
 	}
 	out.number, out.Value = n, strconv.AppendUint(nil, n, 10)
-	if o.retime {
+	if o.updateTimeout {
 		out.Timeout = o.timeout
 	}
 	return nil
 }
 
-// relativeMost is the longest expiry that is relative. A larger number is a unix time.
-const relativeMost = 30 * 24 * 60 * 60
+// maxRelativeExpiry is the longest expiry that is relative. A larger number is a unix time.
+const maxRelativeExpiry = 30 * 24 * 60 * 60
 
 // timeout is what a client's expiry means for a record that is stored now.
 func timeout(expiry int64, now time.Time) time.Duration {
@@ -248,20 +250,20 @@ func timeout(expiry int64, now time.Time) time.Duration {
 	case expiry == 0:
 		return 0
 	case expiry < 0:
-		return atOnce
-	case expiry <= relativeMost:
+		return alreadyExpired
+	case expiry <= maxRelativeExpiry:
 		return time.Duration(expiry) * time.Second
 	}
 	// In seconds, which do not overflow.
 	left := expiry - now.Unix()
 	if left <= 0 {
-		return atOnce
+		return alreadyExpired
 	}
 	return time.Duration(min(left, int64(wire.MaxRecordTimeout/time.Second))) * time.Second
 }
 
 // number reads an unsigned decimal number as memcached does: spaces may stand before it, and anything behind a space.
-func number(b []byte) (n uint64, ok bool) {
+func parseUint(b []byte) (n uint64, ok bool) {
 	b = bytes.TrimLeft(b, spaces)
 	if len(b) > 0 && b[0] == '+' {
 		b = b[1:]
@@ -284,12 +286,12 @@ func number(b []byte) (n uint64, ok bool) {
 const spaces = " \t\n\v\f\r"
 
 // integer reads a number that may be negative.
-func integer(b []byte) (int64, bool) {
+func parseInt(b []byte) (int64, bool) {
 	negative := len(b) > 1 && b[0] == '-' && b[1] != '+'
 	if negative {
 		b = b[1:]
 	}
-	n, ok := number(b)
+	n, ok := parseUint(b)
 	switch {
 	case !ok || n > 1<<63-1:
 		return 0, false

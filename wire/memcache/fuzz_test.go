@@ -14,7 +14,7 @@ import (
 )
 
 // answers are those of a server without any records to what is sent in pieces of that size.
-func answers(t *testing.T, in []byte, piece int) []byte {
+func commandCounters(t *testing.T, in []byte, piece int) []byte {
 	m := store.NewMemory(0)
 	defer m.Close()
 	s, err := memcache.New(memcache.Config{Store: m, AllowFlush: true})
@@ -25,13 +25,13 @@ func answers(t *testing.T, in []byte, piece int) []byte {
 
 var digits = regexp.MustCompile(`\d+`)
 
-// sameInPieces fails the test if the answers depend on how the requests arrive. It returns them.
-func sameInPieces(t *testing.T, in []byte, piece uint8) []byte {
+// checkChunkingIndependent fails the test if the answers depend on how the requests arrive. It returns them.
+func checkChunkingIndependent(t *testing.T, in []byte, piece uint8) []byte {
 	if len(in) > 2000 {
 		t.Skip() // how much of a long line arrives at a time does matter
 	}
-	whole := answers(t, in, len(in)+1)
-	pieces := answers(t, in, int(piece)+1)
+	whole := commandCounters(t, in, len(in)+1)
+	pieces := commandCounters(t, in, int(piece)+1)
 	if bytes.Contains(bytes.ToLower(in), []byte("stat")) || bytes.IndexByte(in, 0x10) >= 0 {
 		return whole // figures, which change
 	}
@@ -68,7 +68,7 @@ func FuzzText(f *testing.F) {
 		if len(in) == 0 || in[0] == 0x80 {
 			t.Skip()
 		}
-		if out := sameInPieces(t, in, piece); len(out) > 0 && !bytes.HasSuffix(out, []byte("\r\n")) {
+		if out := checkChunkingIndependent(t, in, piece); len(out) > 0 && !bytes.HasSuffix(out, []byte("\r\n")) {
 			t.Errorf("%q is answered %q", in, out)
 		}
 	})
@@ -81,7 +81,7 @@ func FuzzBinary(f *testing.F) {
 		if len(in) == 0 || in[0] != 0x80 {
 			t.Skip()
 		}
-		for out := sameInPieces(t, in, piece); len(out) > 0; {
+		for out := checkChunkingIndependent(t, in, piece); len(out) > 0; {
 			if len(out) < 24 || out[0] != 0x81 || len(out) < 24+int(binary.BigEndian.Uint32(out[8:])) {
 				t.Fatalf("%q is answered with %q", in, out)
 			}

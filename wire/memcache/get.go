@@ -9,60 +9,60 @@ import (
 )
 
 // keys are those of a get that are still to be taken, one after the other: a get may have any number of them.
-type keys struct {
+type multiGet struct {
 	first op
 	from  int // where they begin in the line
 	left  int // bytes of the line and of its end that are left
 }
 
 // get carries out a get of the keys that follow the first words of a line.
-func (n *session) get(line []byte, t [][]byte, first int) {
+func (s *session) get(line []byte, t [][]byte, first int) {
 	switch len(t) - first {
 	case 0:
-		n.say(endOfValues)
+		s.reply(endOfValues)
 		return
 	case 1:
-		if n.key(t[first]) {
-			n.now.end = true
-			n.do()
+		if s.key(t[first]) {
+			s.current.end = true
+			s.dispatch()
 		}
 		return
 	}
-	from := len(line) - len(behind(line, first))
+	from := len(line) - len(skipWords(line, first))
 	for rest := line[from:]; ; {
 		var key []byte
 		if key, rest = cut(rest); len(key) == 0 {
 			break
 		} else if !isKey(key) {
-			n.say(badFormat)
+			s.reply(badFormat)
 			return
 		}
 	}
-	n.keys = keys{first: n.now, from: from, left: len(line) - from}
-	n.keys.first.failed = new(atomic.Bool)
+	s.multiGet = multiGet{first: s.current, from: from, left: len(line) - from}
+	s.multiGet.first.failed = new(atomic.Bool)
 }
 
-// takeKey takes a key, or the line's end.
-func (n *session) takeKey(b []byte) int {
-	k := &n.keys
+// parseNextKey takes a key, or the line's end.
+func (s *session) parseNextKey(b []byte) int {
+	k := &s.multiGet
 	line := bytes.TrimSuffix(b[:k.left-1], []byte("\r"))
 	key, rest := cut(line)
 	if len(key) > 0 {
-		n.now = k.first
-		n.now.key = key
-		n.do()
+		s.current = k.first
+		s.current.key = key
+		s.dispatch()
 		k.left -= len(line) - len(rest)
 		return len(line) - len(rest)
 	}
 	// Whether a key has failed is known when all have been answered.
-	n.conn.Drain()
+	s.conn.Drain()
 	if k.first.failed.Load() {
-		n.conn.Answer(words(noAnswer))
+		s.conn.Answer(staticReply(temporaryFailure))
 	} else {
-		n.conn.Answer(words(endOfValues))
+		s.conn.Answer(staticReply(endOfValues))
 	}
 	taken := k.left
-	n.keys = keys{}
+	s.multiGet = multiGet{}
 	return taken
 }
 
@@ -83,7 +83,7 @@ func (o *op) appendValue(dst []byte, out *outcome) []byte {
 			o.failed.Store(true)
 			return dst
 		}
-		return append(dst, noAnswer...)
+		return append(dst, temporaryFailure...)
 	}
 	if o.end {
 		dst = append(dst, endOfValues...)

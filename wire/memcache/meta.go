@@ -18,73 +18,73 @@ const (
 
 // Refusals of the meta commands.
 const (
-	badFlag     = words("CLIENT_ERROR invalid flag\r\n")
-	badFlags    = words("CLIENT_ERROR invalid or duplicate flag\r\n")
-	doubleFlag  = words("CLIENT_ERROR duplicate flag\r\n")
-	manyFlags   = words("CLIENT_ERROR options flags too long\r\n")
-	manyFlagsMg = words("CLIENT_ERROR options flags are too long\r\n")
-	badToken    = words("CLIENT_ERROR bad token in command line format\r\n")
-	badKey      = words("CLIENT_ERROR error decoding key\r\n")
-	badMode     = words("CLIENT_ERROR incorrect length for M token\r\n")
-	badInitial  = words("CLIENT_ERROR invalid numeric initial value\r\n")
-	badMetaStep = words("CLIENT_ERROR invalid numeric delta value\r\n")
-	badOpaque   = words("CLIENT_ERROR opaque token too long\r\n")
+	badFlag     = staticReply("CLIENT_ERROR invalid flag\r\n")
+	badFlags    = staticReply("CLIENT_ERROR invalid or duplicate flag\r\n")
+	doubleFlag  = staticReply("CLIENT_ERROR duplicate flag\r\n")
+	manyFlags   = staticReply("CLIENT_ERROR options flags too long\r\n")
+	manyFlagsMg = staticReply("CLIENT_ERROR options flags are too long\r\n")
+	badToken    = staticReply("CLIENT_ERROR bad token in command line format\r\n")
+	badKey      = staticReply("CLIENT_ERROR error decoding key\r\n")
+	badMode     = staticReply("CLIENT_ERROR incorrect length for M token\r\n")
+	badInitial  = staticReply("CLIENT_ERROR invalid numeric initial value\r\n")
+	badMetaStep = staticReply("CLIENT_ERROR invalid numeric delta value\r\n")
+	badOpaque   = staticReply("CLIENT_ERROR opaque token too long\r\n")
 )
 
 // meta carries out the meta command with this letter. Its parameters are those of line.
-func (n *session) meta(letter byte, line []byte, t [][]byte, b []byte) int {
+func (s *session) meta(letter byte, line []byte, t [][]byte, b []byte) int {
 	switch letter {
 	case 'n':
-		n.conn.Answer(words("MN\r\n"))
+		s.conn.Answer(staticReply("MN\r\n"))
 		return 0
 	case 'e':
-		n.metaDebug(t)
+		s.metaDebug(t)
 		return 0
 	case 'g', 's', 'd', 'a':
 	default:
-		n.refuseMeta(unknown, t)
+		s.refuseMeta(unknown, t)
 		return 0
 	}
 	if refusal := checkMeta(letter, t); refusal != "" {
 		if letter == 's' {
-			n.refuseMeta(refusal, t)
+			s.refuseMeta(refusal, t)
 		} else {
-			n.conn.Answer(refusal)
+			s.conn.Answer(refusal)
 		}
 		return 0
 	}
-	o := &n.now
-	o.answer, o.key, o.name, o.asked = (*op).appendMeta, t[1], t[1], behind(line, 2)
+	o := &s.current
+	o.appendReply, o.key, o.rawKey, o.metaFlags = (*op).appendMeta, t[1], t[1], skipWords(line, 2)
 	if letter != 's' {
 		if refusal := o.readFlags(letter); refusal != "" {
-			n.conn.Answer(refusal)
+			s.conn.Answer(refusal)
 		} else {
-			n.do()
+			s.dispatch()
 		}
 		return 0
 	}
-	size, ok := integer(t[2])
+	size, ok := parseInt(t[2])
 	if !ok || size < 0 || size > maxSize {
-		n.refuse(badFormat, unknownSize)
+		s.refuse(badFormat, unknownSize)
 		return 0
 	}
-	o.asked = behind(line, 3)
+	o.metaFlags = skipWords(line, 3)
 	if refusal := o.readFlags(letter); refusal != "" {
-		n.refuseMeta(refusal, t)
+		s.refuseMeta(refusal, t)
 		return 0
 	}
-	return n.value(int(size), b)
+	return s.value(int(size), b)
 }
 
 // refuseMeta refuses a meta command by its line, whose words are t. ms has a value, and an unknown command may have.
-func (n *session) refuseMeta(w words, t [][]byte) {
-	n.now.quiet = false
+func (s *session) refuseMeta(w staticReply, t [][]byte) {
+	s.current.quiet = false
 	size, ok := int64(unknownSize), false
 	if len(t) > 2 {
-		size, ok = integer(t[2])
+		size, ok = parseInt(t[2])
 	}
 	if string(t[0]) != "ms" && !ok {
-		n.say(w)
+		s.reply(w)
 		return
 	}
 	for _, flag := range t[min(3, len(t)):] {
@@ -93,11 +93,11 @@ func (n *session) refuseMeta(w words, t [][]byte) {
 	if !ok || size < 0 || size > maxSize || string(t[0]) != "ms" {
 		size = unknownSize
 	}
-	n.refuse(w, size)
+	s.refuse(w, size)
 }
 
 // checkMeta looks at the number of a command's words, and at the key.
-func checkMeta(letter byte, t [][]byte) (refusal words) {
+func checkMeta(letter byte, t [][]byte) (refusal staticReply) {
 	switch {
 	case len(t) < 2:
 		return unknown
@@ -112,14 +112,14 @@ func checkMeta(letter byte, t [][]byte) (refusal words) {
 }
 
 // readFlags makes an order of the flags of a meta command.
-func (o *op) readFlags(letter byte) (refusal words) {
+func (o *op) readFlags(letter byte) (refusal staticReply) {
 	var seen [127]bool
 	mode := byte(0)
 	touch, keepValue := false, false
-	for f, rest := cut(o.asked); len(f) > 0; f, rest = cut(rest) {
+	for f, rest := cut(o.metaFlags); len(f) > 0; f, rest = cut(rest) {
 		c, ok := f[0], true
 		if int(c) >= len(seen) || seen[c] {
-			return ofFlags(letter, doubleFlag)
+			return flagError(letter, doubleFlag)
 		}
 		seen[c] = true
 		wrong := badToken
@@ -132,49 +132,49 @@ func (o *op) readFlags(letter byte) (refusal words) {
 		case 'O':
 			ok, wrong = len(f) <= maxOpaque, badOpaque
 		case 'b':
-			o.key, ok = decodeKey(o.name)
+			o.key, ok = decodeKey(o.rawKey)
 			wrong = badKey
 		case 'T':
-			touch, o.retime = true, true
-			o.timeout, ok = lifetime(f[1:])
-			o.first = o.timeout // of what N makes, unless N comes later
+			touch, o.updateTimeout = true, true
+			o.timeout, ok = parseTTL(f[1:])
+			o.initialTimeout = o.timeout // of what N makes, unless N comes later
 		case 'N':
 			if letter != 'a' {
-				return ofFlags(letter, badFlag)
+				return flagError(letter, badFlag)
 			}
 			o.create = true
-			o.first, ok = lifetime(f[1:])
+			o.initialTimeout, ok = parseTTL(f[1:])
 		case 'F':
 			var flags uint64
-			flags, ok = number(f[1:])
+			flags, ok = parseUint(f[1:])
 			ok, wrong = ok && flags <= math.MaxUint32, badFormat
-			o.order.flags = uint32(flags)
+			o.storeCommand.flags = uint32(flags)
 		case 'C':
-			o.exact = letter != 'g'
-			o.version, ok = number(f[1:])
+			o.checkVersion = letter != 'g'
+			o.version, ok = parseUint(f[1:])
 		case 'M':
 			if ok, wrong = len(f) == 2, badMode; ok {
 				mode = f[1]
 			}
 		case 'J':
-			o.initial, ok = number(f[1:])
+			o.initial, ok = parseUint(f[1:])
 			wrong = badInitial
 		case 'D':
-			o.delta, ok = number(f[1:])
+			o.delta, ok = parseUint(f[1:])
 			wrong = badMetaStep
 		default:
-			return ofFlags(letter, badFlag)
+			return flagError(letter, badFlag)
 		}
 		if !ok && (refusal == "" || c != 'F') {
 			refusal = wrong
 		}
 	}
 	if refusal != "" {
-		return ofFlags(letter, refusal)
+		return flagError(letter, refusal)
 	}
 	switch letter {
 	case 'g':
-		o.brief = !keepValue
+		o.omitValue = !keepValue
 		if touch {
 			o.command = GetAndTouch
 		}
@@ -191,15 +191,15 @@ func (o *op) readFlags(letter byte) (refusal words) {
 	return ""
 }
 
-// ofFlags is what md and ma say in place of what is wrong.
-func ofFlags(letter byte, refusal words) words {
+// flagError is what md and ma say in place of what is wrong.
+func flagError(letter byte, refusal staticReply) staticReply {
 	if letter == 'g' || letter == 's' || refusal == badOpaque {
 		return refusal
 	}
 	return badFlags
 }
 
-func (o *op) arithmeticMode(mode byte) (refusal words) {
+func (o *op) arithmeticMode(mode byte) (refusal staticReply) {
 	switch mode {
 	case 0, 'I', '+':
 		o.command = Increment
@@ -211,7 +211,7 @@ func (o *op) arithmeticMode(mode byte) (refusal words) {
 	return ""
 }
 
-func (o *op) storageMode(mode byte) (refusal words) {
+func (o *op) storageMode(mode byte) (refusal staticReply) {
 	switch mode {
 	case 0, 'S':
 		o.command = Set
@@ -229,8 +229,8 @@ func (o *op) storageMode(mode byte) (refusal words) {
 	return ""
 }
 
-func lifetime(expiry []byte) (time.Duration, bool) {
-	e, ok := integer(expiry)
+func parseTTL(expiry []byte) (time.Duration, bool) {
+	e, ok := parseInt(expiry)
 	return timeout(e, time.Now()), ok
 }
 
@@ -242,32 +242,32 @@ func decodeKey(name []byte) (key []byte, ok bool) {
 }
 
 // metaDebug carries out me KEY [b].
-func (n *session) metaDebug(t [][]byte) {
+func (s *session) metaDebug(t [][]byte) {
 	if len(t) < 2 || !isKey(t[1]) {
-		n.conn.Answer(badFormat)
+		s.conn.Answer(badFormat)
 		return
 	}
-	o := &n.now
-	o.answer, o.key, o.name = (*op).appendDebug, t[1], t[1]
+	o := &s.current
+	o.appendReply, o.key, o.rawKey = (*op).appendDebug, t[1], t[1]
 	if len(t) > 2 && string(t[2]) == "b" {
 		var ok bool
 		if o.key, ok = decodeKey(t[1]); !ok {
-			n.conn.Answer(badFormat)
+			s.conn.Answer(badFormat)
 			return
 		}
 	}
-	n.do()
+	s.dispatch()
 }
 
 func (o *op) appendDebug(dst []byte, out *outcome) []byte {
 	switch out.err {
 	case nil:
 		return fmt.Appendf(dst, "ME %s exp=%d cas=%d size=%d\r\n",
-			o.name, secondsLeft(out), out.Version, len(out.Value))
+			o.rawKey, secondsLeft(out), out.Version, len(out.Value))
 	case wire.NotOK:
 		return append(dst, "EN\r\n"...)
 	}
-	return append(dst, noAnswer...)
+	return append(dst, temporaryFailure...)
 }
 
 // secondsLeft is the time until a record expires, or -1.
@@ -275,7 +275,7 @@ func secondsLeft(out *outcome) int64 {
 	switch out.Timeout {
 	case 0:
 		return -1
-	case atOnce:
+	case alreadyExpired:
 		return 0
 	}
 	return int64((out.Timeout + time.Second - 1) / time.Second)
@@ -283,7 +283,7 @@ func secondsLeft(out *outcome) int64 {
 
 // appendMeta appends the answer to a meta command.
 func (o *op) appendMeta(dst []byte, out *outcome) []byte {
-	get, counts := o.command.gets(), o.command.counts()
+	get, counts := o.command.returnsValue(), o.command.isArithmetic()
 	if o.quiet && (get && out.err == wire.NotOK || !get && out.err == nil) {
 		return dst
 	}
@@ -295,13 +295,13 @@ func (o *op) appendMeta(dst []byte, out *outcome) []byte {
 	if counts {
 		value = strconv.AppendUint(nil, out.number, 10)
 	}
-	withValue := out.err == nil && (get || counts) && hasFlag(o.asked, 'v')
+	withValue := out.err == nil && (get || counts) && hasFlag(o.metaFlags, 'v')
 	if withValue {
 		dst = strconv.AppendInt(append(dst, "VA "...), int64(len(value)), 10)
 	} else {
 		dst = append(dst, status...)
 	}
-	for f, rest := cut(o.asked); len(f) > 0; f, rest = cut(rest) {
+	for f, rest := cut(o.metaFlags); len(f) > 0; f, rest = cut(rest) {
 		dst = o.appendFlag(dst, f, out)
 	}
 	dst = append(dst, "\r\n"...)
@@ -324,7 +324,7 @@ func (o *op) metaStatus(err error) string {
 			return "NS"
 		}
 		return "NF"
-	case wire.MatchingSession, errGrown:
+	case wire.MatchingSession, errResultTooLarge:
 		return "NS"
 	case wire.OtherVersion:
 		return "EX"
@@ -347,14 +347,14 @@ func (o *op) appendFlag(dst, f []byte, out *outcome) []byte {
 	case 'O':
 		return append(append(dst, ' '), f...)
 	case 'k':
-		dst = append(append(dst, " k"...), o.name...)
-		if !bytes.Equal(o.name, o.key) {
+		dst = append(append(dst, " k"...), o.rawKey...)
+		if !bytes.Equal(o.rawKey, o.key) {
 			dst = append(dst, " b"...)
 		}
 		return dst
 	}
-	get := o.command.gets()
-	stores := !get && !o.command.counts() && o.command != Delete
+	get := o.command.returnsValue()
+	stores := !get && !o.command.isArithmetic() && o.command != Delete
 	switch {
 	case out.err != nil && stores && f[0] == 'c':
 		return append(dst, " c0"...)
@@ -362,7 +362,7 @@ func (o *op) appendFlag(dst, f []byte, out *outcome) []byte {
 		return dst
 	case f[0] == 'c':
 		return strconv.AppendUint(append(dst, " c"...), out.Version, 10)
-	case f[0] == 't' && (get || o.command.counts()):
+	case f[0] == 't' && (get || o.command.isArithmetic()):
 		return strconv.AppendInt(append(dst, " t"...), secondsLeft(out), 10)
 	case f[0] == 's' && get:
 		return strconv.AppendInt(append(dst, " s"...), int64(len(out.Value)), 10)

@@ -14,9 +14,9 @@ import (
 // An op is an order of a client, what came of it, and how to say that.
 type op struct {
 	s *Server
-	order
+	storeCommand
 	outcome
-	form
+	replyFormat
 	arrival  time.Time
 	lease    budget.Lease // on the Work pool
 	requests *budget.Pool
@@ -25,59 +25,59 @@ type op struct {
 }
 
 // A form is how the client wants to hear of the outcome. Only the fields of its protocol are set.
-type form struct {
+type replyFormat struct {
 	// answer appends the answer to an outcome, which need not be that of the op. When the order has failed, what else
 	// the op refers to may be gone.
-	answer func(*op, []byte, *outcome) []byte
-	quiet  bool // noreply, the flag q or a quiet opcode: some answers are left out
+	appendReply func(*op, []byte, *outcome) []byte
+	quiet       bool // noreply, the flag q or a quiet opcode: some answers are left out
 
 	versions bool         // text: gets and gats
 	end      bool         // text: END follows
 	failed   *atomic.Bool // text: for a get of several keys: whether one of them has failed
 
-	short        // binary: opcode and opaque
-	withKey bool // binary: the answer has the key
+	binaryReply      // binary: opcode and opaque
+	withKey     bool // binary: the answer has the key
 
-	name  []byte // meta: the key as the client has written it
-	asked []byte // meta: the flags, as they are in the request
+	rawKey    []byte // meta: the key as the client has written it
+	metaFlags []byte // meta: the flags, as they are in the request
 }
 
 // AppendAnswer implements [serve.Answer].
 func (o *op) AppendAnswer(dst []byte) []byte {
 	o.requests.Give(o.admitted)
 	o.s.count(o.command, o.outcome.err, o.arrival)
-	return o.answer(o, dst, &o.outcome)
+	return o.appendReply(o, dst, &o.outcome)
 }
 
 // AppendFailure implements [serve.Request].
 func (o *op) AppendFailure(dst []byte) []byte {
 	o.requests.Give(o.admitted)
 	o.s.count(o.command, wire.Disconnected, o.arrival)
-	return o.answer(o, dst, &outcome{err: wire.Disconnected})
+	return o.appendReply(o, dst, &outcome{err: wire.Disconnected})
 }
 
 // An op is a [keyspace.Order].
 
 // do executes the order in n.now, after all earlier orders of the connection.
-func (n *session) do() {
-	o := &n.now
-	o.s, o.arrival, o.most = n.s, n.conn.Arrival(), n.s.cfg.MaxValue
-	o.lease, o.requests = n.conn.Budget().Work.Lease(), n.conn.Budget().Requests
-	if n.admit(o) {
-		keyspace.Dispatch(n.s.engine, n.conn, o)
+func (s *session) dispatch() {
+	o := &s.current
+	o.s, o.arrival, o.maxValue = s.server, s.conn.Arrival(), s.server.cfg.MaxValue
+	o.lease, o.requests = s.conn.Budget().Work.Lease(), s.conn.Budget().Requests
+	if s.admit(o) {
+		keyspace.Dispatch(s.server.engine, s.conn, o)
 	} else {
-		n.refuseFor(store.ErrFull)
+		s.refuseWithError(store.ErrFull)
 	}
-	n.now = op{}
+	s.current = op{}
 }
 
 // admit waits for the memory for a large value and the store's copy of it, and reports whether it has got it.
-func (n *session) admit(o *op) bool {
+func (s *session) admit(o *op) bool {
 	size := 2 * len(o.value)
 	if size <= budget.Allowance {
 		return true
 	}
-	if n.conn.Admit(o.requests, size) != nil {
+	if s.conn.Admit(o.requests, size) != nil {
 		return false
 	}
 	o.admitted = size
@@ -88,24 +88,24 @@ func (n *session) admit(o *op) bool {
 func (o *op) Lease() *budget.Lease { return &o.lease }
 
 // Request implements [keyspace.Order].
-func (o *op) Request() (store.Request, bool) { return o.order.request() }
+func (o *op) Request() (store.Request, bool) { return o.storeCommand.request() }
 
 // Heard implements [keyspace.Order].
-func (o *op) OnResult(r store.Result) { o.set(o.settle(r)) }
+func (o *op) OnResult(r store.Result) { o.set(o.outcomeOf(r)) }
 
 // Do implements [keyspace.Order].
-func (o *op) Do(ctx context.Context) { o.OnTxnDone(o.s.engine.Do(ctx, o.newWork())) }
+func (o *op) Do(ctx context.Context) { o.OnTxnDone(o.s.engine.Do(ctx, o.newTxn())) }
 
 // Work implements [keyspace.Order].
 func (o *op) Txn() *keyspace.Txn {
-	if o.command == Flush || o.large {
+	if o.command == Flush || o.oversized {
 		return nil
 	}
-	return o.newWork()
+	return o.newTxn()
 }
 
-// newWork returns a work that executes the order.
-func (o *op) newWork() *keyspace.Txn {
+// newTxn returns a work that executes the order.
+func (o *op) newTxn() *keyspace.Txn {
 	name := store.Name{Key: string(o.key)}
 	w := &keyspace.Txn{Writes: o.Writes(), Brief: !o.needsValue(), Memory: &o.lease}
 	w.Run = func(tx *keyspace.Tx) (err error) {
@@ -142,7 +142,7 @@ func (o *op) InDoubt() bool { return o.outcome.err == wire.Disconnected }
 
 // set takes the outcome. A collection is nothing that memcached's clients can see.
 func (o *op) set(out outcome) {
-	switch out.err = o.s.engine.Status(o.command.String(), out.err, errNumber, errGrown, budget.ErrTooLarge); out.err {
+	switch out.err = o.s.engine.Status(o.command.String(), out.err, errNumber, errResultTooLarge, budget.ErrTooLarge); out.err {
 	case wire.OtherType:
 		out.err = wire.NotOK
 	case budget.ErrBusy, budget.ErrTooLarge, keyspace.ErrMemoryLimit, keyspace.ErrTooLarge:
@@ -153,7 +153,7 @@ func (o *op) set(out outcome) {
 
 // Size implements [keyspace.Order].
 func (o *op) Size() int {
-	if !o.command.gets() {
+	if !o.command.returnsValue() {
 		return 0
 	}
 	return len(o.outcome.Value)
@@ -167,8 +167,8 @@ func (o *op) Free() {
 
 // Own implements [keyspace.Order].
 func (o *op) Own(keep func(parts ...[]byte) []byte) (overhead int) {
-	kept := keep(o.key, o.value, o.name, o.asked)
-	for _, part := range []*[]byte{&o.key, &o.value, &o.name, &o.asked} {
+	kept := keep(o.key, o.value, o.rawKey, o.metaFlags)
+	for _, part := range []*[]byte{&o.key, &o.value, &o.rawKey, &o.metaFlags} {
 		size := len(*part)
 		*part, kept = kept[:size:size], kept[size:]
 	}

@@ -38,7 +38,7 @@ func TestVersionFromASharedCommit(t *testing.T) {
 }
 
 // A random pipeline gets the same responses as its commands one at a time. The key c starts as a Redis list.
-func TestPipelineAnswersLikeSingleCommands(t *testing.T) {
+func TestPipelineMatchesSingleCommands(t *testing.T) {
 	formats := []string{"set K 1 0 1\r\n1", "add K 2 0 1\r\n2", "replace K 3 0 1\r\nx", "append K 0 0 1\r\n4",
 		"prepend K 0 0 1\r\n5", "cas K 0 0 1 1\r\n6", "set K 0 -1 1\r\n7", "get K", "get a b c", "delete K", "incr K 1",
 		"decr K 1", "touch K 0", "gat 0 K", "mg K", "mg K s f v", "ms K 1 F9 s\r\n8", "md K", "md K C1", "ma K N0 v"}

@@ -43,10 +43,10 @@ type Config struct {
 // called at once.
 type Server struct {
 	*serve.Server
-	cfg     Config
-	engine  *keyspace.Engine
-	started time.Time
-	answers answers
+	cfg      Config
+	engine   *keyspace.Engine
+	started  time.Time
+	counters commandCounters
 }
 
 // New makes a server. It fails when the configuration makes no sense, and starts nothing.
@@ -64,8 +64,8 @@ func New(cfg Config) (*Server, error) {
 	_, async := cfg.Store.(store.AsyncStore)
 	var err error
 	s.Server, err = serve.New(serve.Config{
-		Open:       func(c *serve.Conn) serve.Session { return &session{s: s, conn: c} },
-		MaxMessage: max(cfg.MaxValue, maxGet) + 2*maxLine,
+		Open:       func(c *serve.Conn) serve.Session { return &session{server: s, conn: c} },
+		MaxMessage: max(cfg.MaxValue, maxGetLine) + 2*maxLine,
 		Ordered:    true,
 		Inline:     async,
 		Logger:     cfg.Logger,

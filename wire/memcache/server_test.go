@@ -127,14 +127,14 @@ func TestFailureAmongSeveral(t *testing.T) {
 }
 
 // Nobody's increment is lost, whatever the protocol.
-func TestIncrementsAdd(t *testing.T) {
+func TestConcurrentIncrements(t *testing.T) {
 	_, addr := start(t, memcache.Config{})
 	p := fronttest.Dial(t, addr)
 	p.Send("set n 0 0 1\r\n0\r\n")
 	p.Want("STORED\r\n")
-	var callers sync.WaitGroup
+	var clients sync.WaitGroup
 	for i := range 8 {
-		callers.Go(func() {
+		clients.Go(func() {
 			p := fronttest.Dial(t, addr)
 			for range 100 {
 				if i%2 == 0 {
@@ -147,7 +147,7 @@ func TestIncrementsAdd(t *testing.T) {
 			p.Want("MN\r\n")
 		})
 	}
-	callers.Wait()
+	clients.Wait()
 	p.Send("get n\r\n")
 	p.Want("VALUE n 0 3\r\n800\r\nEND\r\n")
 }
@@ -276,9 +276,9 @@ func TestStatsGroups(t *testing.T) {
 }
 
 // wantStats looks for figures in what stats has answered.
-func wantStats(t *testing.T, all string, figures ...string) {
+func wantStats(t *testing.T, all string, stats ...string) {
 	t.Helper()
-	for _, want := range figures {
+	for _, want := range stats {
 		if !strings.Contains(all, "STAT "+want+"\r\n") {
 			t.Errorf("no %q in:\n%s", want, all)
 		}

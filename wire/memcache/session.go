@@ -9,69 +9,71 @@ import (
 
 // A session reads the requests of one connection.
 type session struct {
-	s    *Server
-	conn *serve.Conn
-	take func(*session, []byte) (int, error) // takes a request of the connection's protocol; nil before the first byte
-	now  op                                  // of the request that is being taken
+	server  *Server
+	conn    *serve.Conn
+	parse   func(*session, []byte) (int, error) // takes a request of the connection's protocol; nil before the first byte
+	current op                                  // of the request that is being taken
 
-	searched int   // text: so many bytes of what has arrived have no line end
-	keys     keys  // text: of a get, still to be taken
-	unwanted int64 // bytes of a value that was refused, still to come
-	lineEnd  bool  // text: a line's end must follow them
-	ended    error // the connection ends, and why
+	searched   int      // text: so many bytes of what has arrived have no line end
+	multiGet   multiGet // text: of a get, still to be taken
+	skipBytes  int64    // bytes of a value that was refused, still to come
+	expectCRLF bool     // text: a line's end must follow them
+	closeErr   error    // the connection ends, and why
 }
 
 // Next implements [serve.Session].
-func (n *session) Next(b []byte) (taken int, err error) {
+func (s *session) Next(b []byte) (taken int, err error) {
 	switch {
-	case n.ended != nil:
-		return 0, n.ended
-	case n.unwanted > 0:
-		taken = int(min(int64(len(b)), n.unwanted))
-		n.unwanted -= int64(taken)
+	case s.closeErr != nil:
+		return 0, s.closeErr
+	case s.skipBytes > 0:
+		taken = int(min(int64(len(b)), s.skipBytes))
+		s.skipBytes -= int64(taken)
 		return taken, nil
-	case n.lineEnd && len(b) < 2:
+	case s.expectCRLF && len(b) < 2:
 		return 0, nil
-	case n.lineEnd:
-		if n.lineEnd = false; string(b[:2]) != "\r\n" {
-			n.ended = errSize
-			return 0, n.ended
+	case s.expectCRLF:
+		if s.expectCRLF = false; string(b[:2]) != "\r\n" {
+			s.closeErr = errSize
+			return 0, s.closeErr
 		}
 		return 2, nil
 	}
-	if n.take == nil {
+	if s.parse == nil {
 		switch c := b[0]; {
 		case c == binaryRequest:
-			n.take = (*session).takeBinary
+			s.parse = (*session).parseBinary
 		case c == '*', c < ' ' && c != '\r' && c != '\n', c > '~': // it may never send the end of a line
-			n.ended = foreign(serve.DetectProtocol(b))
-			return 0, n.ended
+			s.closeErr = wrongProtocolError(serve.DetectProtocol(b))
+			return 0, s.closeErr
 		default:
-			n.take = (*session).takeText
+			s.parse = (*session).parseText
 		}
 	}
-	taken, err = n.take(n, b)
+	taken, err = s.parse(s, b)
 	if err == nil {
-		err = n.ended
+		err = s.closeErr
 	}
 	if err != nil {
-		n.ended = err
+		s.closeErr = err
 		return 0, err
 	}
 	return taken, nil
 }
 
 // foreign is the error for a client that speaks another protocol.
-func foreign(other string) error { return serve.WrongProtocol("memcached's protocol", other) }
+func wrongProtocolError(other string) error {
+	return serve.WrongProtocol("memcached's protocol", other)
+}
 
 // quit ends the connection when all requests are answered.
-func (n *session) quit() { n.ended = io.EOF }
+func (s *session) quit() { s.closeErr = io.EOF }
 
 // words are an answer that does not depend on the store.
-type words string
+type staticReply string
 
 // AppendAnswer implements [serve.Answer].
-func (w words) AppendAnswer(dst []byte) []byte { return append(dst, w...) }
+func (w staticReply) AppendAnswer(dst []byte) []byte { return append(dst, w...) }
 
 var (
 	errLine = errors.New("a line is too long")

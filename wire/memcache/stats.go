@@ -17,27 +17,27 @@ import (
 type Stats struct {
 	serve.Stats // of connections and bytes
 
-	answers [commands]keyspace.OutcomeCounts
+	outcomes [commands]keyspace.OutcomeCounts
 }
 
 // Answered is how often a command ended with a status. A get of several keys counts for each.
 func (s *Stats) Answered(c Command, status wire.Status) uint64 {
-	return s.answers[c].Of(status)
+	return s.outcomes[c].Of(status)
 }
 
 // Each calls f for each command and status that there can be, with how often there was.
 func (s *Stats) Each(f func(c Command, status wire.Status, n uint64)) {
-	for c := range s.answers {
-		for i, n := range s.answers[c] {
+	for c := range s.outcomes {
+		for i, n := range s.outcomes[c] {
 			f(Command(c), keyspace.Outcomes[i], n)
 		}
 	}
 }
 
 // answers are what Stats.answers is read from.
-type answers struct {
-	n     [commands]keyspace.OutcomeCounter
-	reset atomic.Pointer[Stats] // the figures when a client last set them to 0
+type commandCounters struct {
+	n        [commands]keyspace.OutcomeCounter
+	baseline atomic.Pointer[Stats] // the figures when a client last set them to 0
 }
 
 // count takes note of what came of a command.
@@ -45,14 +45,14 @@ func (s *Server) count(c Command, err error, arrival time.Time) {
 	status := wire.OK
 	switch err {
 	case nil:
-	case errNumber, errGrown:
+	case errNumber, errResultTooLarge:
 		status = wire.DataRange
 	case store.ErrFull:
 		status = wire.Disconnected
 	default:
 		status, _ = err.(wire.Status)
 	}
-	s.answers.n[c].Add(status)
+	s.counters.n[c].Add(status)
 	if s.cfg.Observe != nil {
 		s.cfg.Observe(c, status, time.Since(arrival))
 	}
@@ -61,45 +61,45 @@ func (s *Server) count(c Command, err error, arrival time.Time) {
 // Stats reads the server's figures; any goroutine may.
 func (s *Server) Stats() Stats {
 	stats := Stats{Stats: s.Server.Stats()}
-	for c := range s.answers.n {
-		stats.answers[c] = s.answers.n[c].Load()
+	for c := range s.counters.n {
+		stats.outcomes[c] = s.counters.n[c].Load()
 	}
 	return stats
 }
 
-// resetFigures sets what stats counts to 0. Stats goes on.
-func (s *Server) resetFigures() {
+// resetStats sets what stats counts to 0. Stats goes on.
+func (s *Server) resetStats() {
 	now := s.Stats()
-	s.answers.reset.Store(&now)
+	s.counters.baseline.Store(&now)
 }
 
 // stats carries out stats, with the name of a group or none, and stats reset.
-func (n *session) stats(args [][]byte) {
+func (s *session) stats(args [][]byte) {
 	group := ""
 	if len(args) > 0 {
 		group = string(args[0])
 	}
 	if group == "reset" {
-		n.s.resetFigures()
-		n.conn.Answer(words("RESET\r\n"))
+		s.server.resetStats()
+		s.conn.Answer(staticReply("RESET\r\n"))
 		return
 	}
 	var all []byte
-	if !n.s.group(group, func(name, value string) {
+	if !s.server.statsGroup(group, func(name, value string) {
 		all = append(append(append(append(append(all, "STAT "...), name...), ' '), value...), "\r\n"...)
 	}) {
-		n.conn.Answer(unknown)
+		s.conn.Answer(unknown)
 		return
 	}
-	n.conn.Answer(words(append(all, endOfValues...)))
+	s.conn.Answer(staticReply(append(all, endOfValues...)))
 }
 
 // group calls f with the name and the value of each figure of a group; it is false when there is no such group.
 // Programs that watch memcached give up when one of these groups is refused.
-func (s *Server) group(name string, f func(name, value string)) bool {
+func (s *Server) statsGroup(name string, f func(name, value string)) bool {
 	switch name {
 	case "":
-		s.figures(f)
+		s.generalStats(f)
 	case "settings":
 		s.settings(f)
 	case "items": // by slab class, of which there are none
@@ -126,8 +126,8 @@ func (s *Server) settings(f func(name, value string)) {
 }
 
 // figures calls f with memcached's name and the value of each figure that there is.
-func (s *Server) figures(f func(name, value string)) {
-	now, before := s.Stats(), s.answers.reset.Load()
+func (s *Server) generalStats(f func(name, value string)) {
+	now, before := s.Stats(), s.counters.baseline.Load()
 	if before == nil {
 		before = new(Stats)
 	}

@@ -11,59 +11,59 @@ import (
 )
 
 const (
-	maxLine   = 2048              // bytes of a line, unless it is a get
-	maxGet    = 1 << 20           // the same of a get
-	maxTokens = 24                // words of a line that are looked at, unless it is a get
-	maxSize   = math.MaxInt32 - 2 // bytes that a value may be said to have
+	maxLine    = 2048              // bytes of a line, unless it is a get
+	maxGetLine = 1 << 20           // the same of a get
+	maxTokens  = 24                // words of a line that are looked at, unless it is a get
+	maxSize    = math.MaxInt32 - 2 // bytes that a value may be said to have
 
 	version = "1.6.18" // the memcached that gives the same answers; clients read it as a number
 )
 
 // Refusals, in memcached's words.
 const (
-	unknown     = words("ERROR\r\n")
-	badFormat   = words("CLIENT_ERROR bad command line format\r\n")
-	badExpiry   = words("CLIENT_ERROR invalid exptime argument\r\n")
-	badChunk    = words("CLIENT_ERROR bad data chunk\r\n")
-	badDelta    = words("CLIENT_ERROR invalid numeric delta argument\r\n")
-	badDelete   = words("CLIENT_ERROR bad command line format.  Usage: delete <key> [noreply]\r\n")
-	noFlush     = words("CLIENT_ERROR flush_all not allowed\r\n")
-	noDelay     = words("CLIENT_ERROR flush_all takes no delay\r\n")
-	notANumber  = "CLIENT_ERROR cannot increment or decrement non-numeric value\r\n"
-	tooLarge    = "SERVER_ERROR object too large for cache\r\n"
-	noMemory    = "SERVER_ERROR out of memory storing object\r\n"
-	noAnswer    = "SERVER_ERROR temporary failure\r\n"
-	endOfValues = "END\r\n"
+	unknown          = staticReply("ERROR\r\n")
+	badFormat        = staticReply("CLIENT_ERROR bad command line format\r\n")
+	badExpiry        = staticReply("CLIENT_ERROR invalid exptime argument\r\n")
+	badChunk         = staticReply("CLIENT_ERROR bad data chunk\r\n")
+	badDelta         = staticReply("CLIENT_ERROR invalid numeric delta argument\r\n")
+	badDelete        = staticReply("CLIENT_ERROR bad command line format.  Usage: delete <key> [noreply]\r\n")
+	noFlush          = staticReply("CLIENT_ERROR flush_all not allowed\r\n")
+	noDelay          = staticReply("CLIENT_ERROR flush_all takes no delay\r\n")
+	notANumber       = "CLIENT_ERROR cannot increment or decrement non-numeric value\r\n"
+	tooLarge         = "SERVER_ERROR object too large for cache\r\n"
+	noMemory         = "SERVER_ERROR out of memory storing object\r\n"
+	temporaryFailure = "SERVER_ERROR temporary failure\r\n"
+	endOfValues      = "END\r\n"
 )
 
 // more says that the value behind a line has not arrived whole.
-const more = -1
+const needMore = -1
 
-// takeText takes a line, with the value that belongs to it, or one key of a get of several.
-func (n *session) takeText(b []byte) (int, error) {
-	if n.keys.left > 0 {
-		return n.takeKey(b), nil
+// parseText takes a line, with the value that belongs to it, or one key of a get of several.
+func (s *session) parseText(b []byte) (int, error) {
+	if s.multiGet.left > 0 {
+		return s.parseNextKey(b), nil
 	}
-	end := bytes.IndexByte(b[n.searched:], '\n')
+	end := bytes.IndexByte(b[s.searched:], '\n')
 	if end < 0 {
-		n.searched = len(b)
+		s.searched = len(b)
 		if len(b) > maxLine && !isGet(b) {
 			return 0, errLine
 		}
 		return 0, nil
 	}
-	end += n.searched
+	end += s.searched
 	line := bytes.TrimSuffix(b[:end], []byte("\r"))
 	var tokens [maxTokens][]byte
-	after := n.line(line, split(line, &tokens), b[end+1:])
-	if after == more {
-		n.searched = end
+	after := s.handleLine(line, split(line, &tokens), b[end+1:])
+	if after == needMore {
+		s.searched = end
 		return 0, nil
 	}
-	n.searched = 0
-	if n.keys.left > 0 {
-		n.keys.left += end - len(line) + 1
-		return n.keys.from, nil
+	s.searched = 0
+	if s.multiGet.left > 0 {
+		s.multiGet.left += end - len(line) + 1
+		return s.multiGet.from, nil
 	}
 	return end + 1 + after, nil
 }
@@ -95,7 +95,7 @@ func cut(line []byte) (word, rest []byte) {
 }
 
 // behind is a line without its first words.
-func behind(line []byte, words int) []byte {
+func skipWords(line []byte, words int) []byte {
 	for range words {
 		_, line = cut(line)
 	}
@@ -103,89 +103,89 @@ func behind(line []byte, words int) []byte {
 }
 
 // say answers the request that is being taken, unless it is quiet.
-func (n *session) say(w words) {
-	if !n.now.quiet {
-		n.conn.Answer(w)
+func (s *session) reply(w staticReply) {
+	if !s.current.quiet {
+		s.conn.Answer(w)
 	}
 }
 
 // line carries out the command of a line, whose words are t. b is what follows the line. The result is how much of b
 // belongs to the command, or more.
-func (n *session) line(line []byte, t [][]byte, b []byte) int {
-	n.now = op{}
+func (s *session) handleLine(line []byte, t [][]byte, b []byte) int {
+	s.current = op{}
 	if len(t) == 0 {
-		n.say(unknown)
+		s.reply(unknown)
 		return 0
 	}
 	name := string(t[0])
 	if len(name) == 2 && name[0] == 'm' {
-		return n.meta(name[1], line, t, b)
+		return s.meta(name[1], line, t, b)
 	}
 	args := len(t) - 1
-	o := &n.now
-	o.answer = (*op).appendText
+	o := &s.current
+	o.appendReply = (*op).appendText
 	switch {
 	case name == "get" && args >= 1, name == "gets" && args >= 1:
 		o.versions = name == "gets"
-		n.get(line, t, 1)
+		s.get(line, t, 1)
 		return 0
 	case name == "gat" && args >= 1, name == "gats" && args >= 1:
 		o.versions = name == "gats"
 		o.command = GetAndTouch
-		if n.expiry(t[1]) {
-			n.get(line, t, 2)
+		if s.expiry(t[1]) {
+			s.get(line, t, 2)
 		}
 		return 0
 	}
 	o.quiet = args > 0 && string(t[args]) == "noreply"
-	switch c := storage(name); {
+	switch c := storageCommand(name); {
 	case c == CompareAndSet && (args == 5 || args == 6), c != Get && c != CompareAndSet && (args == 4 || args == 5):
-		return n.store(c, t, b)
+		return s.store(c, t, b)
 	case c != Get:
 		o.quiet = false
-		n.refuse(unknown, unknownSize)
+		s.refuse(unknown, unknownSize)
 	case name == "delete" && args >= 1 && args <= 3:
-		n.delete(t)
+		s.delete(t)
 	case name == "incr" && (args == 2 || args == 3):
-		n.increment(Increment, t)
+		s.increment(Increment, t)
 	case name == "decr" && (args == 2 || args == 3):
-		n.increment(Decrement, t)
+		s.increment(Decrement, t)
 	case name == "touch" && (args == 2 || args == 3):
 		o.command = Touch
-		if n.key(t[1]) && n.expiry(t[2]) {
-			n.do()
+		if s.key(t[1]) && s.expiry(t[2]) {
+			s.dispatch()
 		}
 	case name == "flush_all" && args <= 2:
-		n.flushAll(t[1:])
+		s.flushAll(t[1:])
 	case name == "verbosity" && (args == 1 || args == 2):
-		if _, ok := number(t[1]); ok {
-			n.say("OK\r\n")
+		if _, ok := parseUint(t[1]); ok {
+			s.reply("OK\r\n")
 		} else {
-			n.say(badFormat)
+			s.reply(badFormat)
 		}
 	case name == "version": // by which clients and load balancers find out whether a server is of any use
-		if store.Ready(n.s.cfg.Store) != nil {
-			n.conn.Answer(words(noAnswer))
+		if store.Ready(s.server.cfg.Store) != nil {
+			s.conn.Answer(staticReply(temporaryFailure))
 		} else {
-			n.conn.Answer(words("VERSION " + version + "\r\n"))
+			s.conn.Answer(staticReply("VERSION " + version + "\r\n"))
 		}
 	case name == "stats":
-		n.stats(t[1:])
+		s.stats(t[1:])
 	case name == "quit":
-		n.quit()
+		s.quit()
 	case args > 0 && bytes.HasPrefix(t[args], []byte("HTTP/")):
 		// A browser that was lured here sends commands in the body of its request.
-		n.ended = foreign("HTTP")
+		s.closeErr = wrongProtocolError("HTTP")
 	default:
 		if o.quiet {
 			args--
 		}
 		o.quiet = false
-		_, ok := integer(t[args])
+		_, ok := parseInt(t[args])
 		if ok && args >= 4 && !slices.Contains(valueless, name) { // as with SET k 0 0 5
-			n.refuse(unknown, unknownSize)
+			s.refuse(unknown, unknownSize)
 		} else {
-			n.say(unknown)
+			s.reply(unknown)
 		}
 	}
 	return 0
@@ -199,17 +199,17 @@ const unknownSize = -1
 
 // refuse refuses a command by its line. The value of size bytes that follows is skipped, so that no part of it is taken
 // for a command. Where the size is not known, the connection ends.
-func (n *session) refuse(w words, size int64) {
-	n.say(w)
+func (s *session) refuse(w staticReply, size int64) {
+	s.reply(w)
 	if size == unknownSize {
-		n.ended = errSize
+		s.closeErr = errSize
 		return
 	}
-	n.unwanted, n.lineEnd = size, true
+	s.skipBytes, s.expectCRLF = size, true
 }
 
 // storage is the command with a value that has this name, or Get.
-func storage(name string) Command {
+func storageCommand(name string) Command {
 	switch name {
 	case "set":
 		return Set
@@ -231,143 +231,143 @@ func storage(name string) Command {
 func isKey(key []byte) bool { return len(key) <= wire.MaxKey && !store.IsOwn(key) }
 
 // key sets the key, or refuses the request.
-func (n *session) key(key []byte) bool {
+func (s *session) key(key []byte) bool {
 	if !isKey(key) {
-		n.say(badFormat)
+		s.reply(badFormat)
 		return false
 	}
-	n.now.key = key
+	s.current.key = key
 	return true
 }
 
 // expiry sets the timeout, or refuses the request.
-func (n *session) expiry(word []byte) bool {
-	expiry, ok := integer(word)
+func (s *session) expiry(word []byte) bool {
+	expiry, ok := parseInt(word)
 	if !ok {
-		n.say(badExpiry)
+		s.reply(badExpiry)
 		return false
 	}
-	n.now.timeout = timeout(expiry, n.conn.Arrival())
+	s.current.timeout = timeout(expiry, s.conn.Arrival())
 	return true
 }
 
 // store carries out a command with a value: NAME KEY FLAGS EXPIRY SIZE [VERSION].
-func (n *session) store(c Command, t [][]byte, b []byte) int {
-	o := &n.now
-	o.command, o.exact = c, c == CompareAndSet
-	flags, ok := number(t[2])
-	expiry, ok2 := integer(t[3])
-	size, ok3 := integer(t[4])
-	if o.exact {
+func (s *session) store(c Command, t [][]byte, b []byte) int {
+	o := &s.current
+	o.command, o.checkVersion = c, c == CompareAndSet
+	flags, ok := parseUint(t[2])
+	expiry, ok2 := parseInt(t[3])
+	size, ok3 := parseInt(t[4])
+	if o.checkVersion {
 		var ok4 bool
-		o.version, ok4 = number(t[5])
+		o.version, ok4 = parseUint(t[5])
 		ok = ok && ok4
 	}
 	switch {
 	case !ok || !ok2 || !ok3 || size < 0 || size > maxSize:
 		// Of a key with a space in it, the second word is where the flags should be: no number is what it seems.
-		n.refuse(badFormat, unknownSize)
+		s.refuse(badFormat, unknownSize)
 		return 0
 	case flags > math.MaxUint32 || !isKey(t[1]):
-		n.refuse(badFormat, size)
+		s.refuse(badFormat, size)
 		return 0
 	}
 	o.key = t[1]
-	o.flags, o.timeout = uint32(flags), timeout(expiry, n.conn.Arrival())
-	return n.value(int(size), b)
+	o.flags, o.timeout = uint32(flags), timeout(expiry, s.conn.Arrival())
+	return s.value(int(size), b)
 }
 
 // value carries out the command in n.now when its value has arrived, which is at the front of b.
-func (n *session) value(size int, b []byte) int {
+func (s *session) value(size int, b []byte) int {
 	switch {
-	case size > n.s.cfg.MaxValue:
-		n.unwanted, n.lineEnd = int64(size), true
-		n.refuseLarge()
+	case size > s.server.cfg.MaxValue:
+		s.skipBytes, s.expectCRLF = int64(size), true
+		s.refuseLarge()
 		return 0
-	case len(b) < size+2 && n.conn.Starved():
-		n.unwanted, n.lineEnd = int64(size), true
-		n.refuseFor(store.ErrFull)
+	case len(b) < size+2 && s.conn.Starved():
+		s.skipBytes, s.expectCRLF = int64(size), true
+		s.refuseWithError(store.ErrFull)
 		return 0
 	case len(b) < size+2:
-		return more
+		return needMore
 	case string(b[size:size+2]) != "\r\n":
-		if n.now.name != nil {
-			n.now.quiet = false // a meta command is quiet about success only
+		if s.current.rawKey != nil {
+			s.current.quiet = false // a meta command is quiet about success only
 		}
-		n.refuse(badChunk, unknownSize)
+		s.refuse(badChunk, unknownSize)
 	default:
-		if o := &n.now; o.exact && (o.command == Set || o.command == Replace) {
+		if o := &s.current; o.checkVersion && (o.command == Set || o.command == Replace) {
 			o.command = CompareAndSet
 		}
-		n.now.value = b[:size]
-		n.do()
+		s.current.value = b[:size]
+		s.dispatch()
 	}
 	return size + 2
 }
 
 // refuseLarge answers a command whose value is too large.
-func (n *session) refuseLarge() {
-	o := &n.now
-	if o.large = o.command == Set; o.large {
-		n.do()
+func (s *session) refuseLarge() {
+	o := &s.current
+	if o.oversized = o.command == Set; o.oversized {
+		s.dispatch()
 		return
 	}
-	n.refuseFor(wire.DataRange)
+	s.refuseWithError(wire.DataRange)
 }
 
-// refuseFor answers the order in n.now with err, without executing it.
-func (n *session) refuseFor(err error) {
-	o := &n.now
-	o.s, o.arrival, o.err = n.s, n.conn.Arrival(), err
-	n.conn.Answer(o)
+// refuseWithError answers the order in n.now with err, without executing it.
+func (s *session) refuseWithError(err error) {
+	o := &s.current
+	o.s, o.arrival, o.err = s.server, s.conn.Arrival(), err
+	s.conn.Answer(o)
 }
 
 // delete carries out delete KEY [0] [noreply]. Old clients send the 0.
-func (n *session) delete(t [][]byte) {
+func (s *session) delete(t [][]byte) {
 	zero := len(t) > 2 && string(t[2]) == "0"
-	if len(t) == 3 && !zero && !n.now.quiet || len(t) == 4 && !(zero && n.now.quiet) {
-		n.say(badDelete)
+	if len(t) == 3 && !zero && !s.current.quiet || len(t) == 4 && !(zero && s.current.quiet) {
+		s.reply(badDelete)
 		return
 	}
-	n.now.command = Delete
-	if n.key(t[1]) {
-		n.do()
+	s.current.command = Delete
+	if s.key(t[1]) {
+		s.dispatch()
 	}
 }
 
-func (n *session) increment(c Command, t [][]byte) {
-	if !n.key(t[1]) {
+func (s *session) increment(c Command, t [][]byte) {
+	if !s.key(t[1]) {
 		return
 	}
 	var ok bool
-	n.now.command = c
-	if n.now.delta, ok = number(t[2]); !ok {
-		n.say(badDelta)
+	s.current.command = c
+	if s.current.delta, ok = parseUint(t[2]); !ok {
+		s.reply(badDelta)
 		return
 	}
-	n.do()
+	s.dispatch()
 }
 
 // flushAll carries out flush_all [0] [noreply].
-func (n *session) flushAll(args [][]byte) {
-	if n.now.quiet {
+func (s *session) flushAll(args [][]byte) {
+	if s.current.quiet {
 		args = args[:len(args)-1]
 	}
-	if !n.s.cfg.AllowFlush {
-		n.say(noFlush)
+	if !s.server.cfg.AllowFlush {
+		s.reply(noFlush)
 		return
 	}
 	if len(args) > 0 {
-		if !n.expiry(args[0]) {
+		if !s.expiry(args[0]) {
 			return
 		}
-		if n.now.timeout > 0 {
-			n.say(noDelay)
+		if s.current.timeout > 0 {
+			s.reply(noDelay)
 			return
 		}
 	}
-	n.now.command = Flush
-	n.do()
+	s.current.command = Flush
+	s.dispatch()
 }
 
 // appendText appends the answer of the text protocol.
@@ -375,10 +375,10 @@ func (o *op) appendText(dst []byte, out *outcome) []byte {
 	if o.quiet {
 		return dst
 	}
-	if o.command.gets() {
+	if o.command.returnsValue() {
 		return o.appendValue(dst, out)
 	}
-	if o.command.counts() && out.err == nil {
+	if o.command.isArithmetic() && out.err == nil {
 		return append(strconv.AppendUint(dst, out.number, 10), "\r\n"...)
 	}
 	return append(dst, o.text(out.err)...)
@@ -405,7 +405,7 @@ func (o *op) text(err error) string {
 			return string(noFlush)
 		}
 		return "NOT_FOUND\r\n"
-	case wire.MatchingSession, errGrown:
+	case wire.MatchingSession, errResultTooLarge:
 		return "NOT_STORED\r\n"
 	case wire.OtherVersion:
 		return "EXISTS\r\n"
@@ -416,5 +416,5 @@ func (o *op) text(err error) string {
 	case store.ErrFull:
 		return noMemory
 	}
-	return noAnswer
+	return temporaryFailure
 }

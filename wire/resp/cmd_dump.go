@@ -99,7 +99,7 @@ func (c *call) restore() error {
 	switch {
 	case errors.Is(err, overMemoryLimit), errors.Is(err, budget.ErrBusy):
 		return err
-	case errors.Is(err, rdb.ErrLarge):
+	case errors.Is(err, rdb.ErrTooLarge):
 		return collectionFull
 	case errors.Is(err, rdb.ErrFormat):
 		return errorReply("Bad data format")

@@ -168,12 +168,12 @@ func (c *call) runScript(name string, flags script.Flags, keys int, run func(*sc
 	scratch := c.scratch
 	out, err := run(&script.Call{
 		Keys: c.args[3 : 3+keys], Args: c.args[3+keys:], Command: c.args, RESP3: c.resp3,
-		Patient: c.s.busyAfter() > 0, Reserve: c.reserve,
+		NoStepLimit: c.s.busyAfter() > 0, Reserve: c.reserve,
 		Do: func(args [][]byte, resp3 bool) (answer []byte, err error) {
 			answer, failed = c.fromScript(args, dialect{resp3: resp3}, readOnly, rights)
 			return answer, failed
 		},
-		May: func(args [][]byte) (may, known bool) {
+		Permitted: func(args [][]byte) (may, known bool) {
 			cmd, refused := c.s.find(args)
 			return refused == "" && rights.check(cmd, args) == "", cmd != nil
 		},

@@ -26,8 +26,8 @@ const version = 1
 // scoreSize is how many bytes a score has.
 const scoreSize = 8
 
-// ErrBroken says that a value is no collection of its type, or one of a later release.
-var ErrBroken = errors.New("the value is not a collection that is known here")
+// ErrCorrupt says that a value is no collection of its type, or one of a later release.
+var ErrCorrupt = errors.New("the value is not a collection that is known here")
 
 // An Element is a field of a hash with its value, a member of a set with its score, if that is sorted, or a list's
 // element, which is its Key.
@@ -52,7 +52,7 @@ func Open(kind wire.Type, value []byte) (Collection, error) {
 		return c, nil
 	}
 	if value[0] != version {
-		return c, ErrBroken
+		return c, ErrCorrupt
 	}
 	texts := 1
 	if kind == wire.TypeHash {
@@ -64,14 +64,14 @@ func Open(kind wire.Type, value []byte) (Collection, error) {
 		}
 		for range texts {
 			if at >= len(value) {
-				return c, ErrBroken
+				return c, ErrCorrupt
 			}
 			size, n := uint64(value[at]), 1
 			if size >= 0x80 {
 				size, n = binary.Uvarint(value[at:])
 			}
 			if at += n; n <= 0 || size > uint64(len(value)-at) {
-				return c, ErrBroken
+				return c, ErrCorrupt
 			}
 			at += int(size)
 		}

@@ -25,7 +25,7 @@ func open(t testing.TB, kind wire.Type, value []byte) *collection.Collection {
 }
 
 // keys makes keys of which some are the same, some are empty and some are long.
-func keys(r *rand.Rand, n int) [][]byte {
+func randomKeys(r *rand.Rand, n int) [][]byte {
 	all := make([][]byte, n)
 	for i := range all {
 		all[i] = []byte(fmt.Sprint(r.IntN(60)))
@@ -47,7 +47,7 @@ func TestKeyed(t *testing.T) {
 			for range 60 {
 				c := open(t, kind, value)
 				before := slices.Clone(value)
-				slots := c.Slots(keys(r, 1+r.IntN(40)))
+				slots := c.Slots(randomKeys(r, 1+r.IntN(40)))
 				for _, s := range slots.Each {
 					old, has := model[string(s.Key)]
 					if has != s.Has || has && (old.Score != s.Score || !bytes.Equal(old.Value, s.Value)) {
@@ -71,7 +71,7 @@ func TestKeyed(t *testing.T) {
 					t.Fatal("a value was written to")
 				}
 				value = after
-				same(t, open(t, kind, value), model)
+				checkMatchesModel(t, open(t, kind, value), model)
 				if all := open(t, kind, value); kind == wire.TypeSortedSet &&
 					!slices.IsSortedFunc(all.Slice(0, all.Len()), collection.Compare) {
 					t.Fatalf("seed %d: a sorted set is not sorted", seed)
@@ -82,7 +82,7 @@ func TestKeyed(t *testing.T) {
 }
 
 // same compares a collection with a map.
-func same(t *testing.T, c *collection.Collection, model map[string]collection.Element) {
+func checkMatchesModel(t *testing.T, c *collection.Collection, model map[string]collection.Element) {
 	t.Helper()
 	all := c.Slice(0, c.Len())
 	if len(all) != len(model) || c.Len() != len(model) {
@@ -110,7 +110,7 @@ func TestList(t *testing.T) {
 			i := r.IntN(len(model) + 1)
 			j := i + r.IntN(len(model)-i+1)
 			if r.IntN(4) == 0 {
-				gone := keys(r, 20)
+				gone := randomKeys(r, 20)
 				drop := func(key []byte) bool {
 					return slices.ContainsFunc(gone, func(k []byte) bool { return bytes.Equal(k, key) })
 				}
@@ -118,7 +118,7 @@ func TestList(t *testing.T) {
 				model = slices.DeleteFunc(model, drop)
 			} else {
 				var others []collection.Element
-				added := keys(r, 1+r.IntN(6))[1:]
+				added := randomKeys(r, 1+r.IntN(6))[1:]
 				for _, key := range added {
 					others = append(others, collection.Element{Key: key})
 				}
@@ -148,7 +148,7 @@ func TestCombine(t *testing.T) {
 		first := make(map[string]float64)
 		for i := range 1 + r.IntN(4) {
 			kind := []wire.Type{wire.TypeSet, wire.TypeSortedSet}[r.IntN(2)]
-			slots := open(t, kind, nil).Slots(keys(r, 1+r.IntN(100)))
+			slots := open(t, kind, nil).Slots(randomKeys(r, 1+r.IntN(100)))
 			for _, s := range slots.Each {
 				s.Has, s.Score = true, float64(r.IntN(100))
 			}
@@ -184,8 +184,8 @@ func TestCombine(t *testing.T) {
 				t.Fatalf("seed %d: the %s is %v instead of %v", seed, name, got, x.want)
 			}
 		}
-		if most := 1 + r.IntN(5); len(collection.Intersect(sets, collection.Sum, most)) != min(most, len(both)) {
-			t.Fatalf("seed %d: an intersection of up to %d has another size", seed, most)
+		if limit := 1 + r.IntN(5); len(collection.Intersect(sets, collection.Sum, limit)) != min(limit, len(both)) {
+			t.Fatalf("seed %d: an intersection of up to %d has another size", seed, limit)
 		}
 	}
 }

@@ -21,7 +21,7 @@ func (s *Source) members() iter.Seq[Element] {
 			if s.kind != wire.TypeSortedSet {
 				e.Score = 1
 			}
-			if e.Score = number(e.Score * s.Weight); !yield(e) {
+			if e.Score = nanToZero(e.Score * s.Weight); !yield(e) {
 				return
 			}
 		}
@@ -29,7 +29,7 @@ func (s *Source) members() iter.Seq[Element] {
 }
 
 // number is a score, or 0 if it is none: zero times infinity, or the sum of both infinities.
-func number(score float64) float64 {
+func nanToZero(score float64) float64 {
 	if math.IsNaN(score) {
 		return 0
 	}
@@ -37,7 +37,7 @@ func number(score float64) float64 {
 }
 
 // Sum adds scores.
-func Sum(a, b float64) float64 { return number(a + b) }
+func Sum(a, b float64) float64 { return nanToZero(a + b) }
 
 // Union has the members of all sets. aggregate makes one score of two.
 func Union(sets []Source, aggregate func(a, b float64) float64) []Element {
@@ -62,7 +62,7 @@ func Union(sets []Source, aggregate func(a, b float64) float64) []Element {
 }
 
 // Intersect has the members that are in each of the sets, up to most if that is not 0.
-func Intersect(sets []Source, aggregate func(a, b float64) float64, most int) []Element {
+func Intersect(sets []Source, aggregate func(a, b float64) float64, limit int) []Element {
 	small := 0
 	for i := range sets {
 		if sets[i].Len() < sets[small].Len() {
@@ -95,7 +95,7 @@ func Intersect(sets []Source, aggregate func(a, b float64) float64, most int) []
 	all := make([]Element, 0, len(states))
 	for _, e := range sets[small].All() {
 		if f := members[string(e.Key)]; f.sets == len(sets) {
-			if all = append(all, Element{Key: e.Key, Score: f.score}); len(all) == most {
+			if all = append(all, Element{Key: e.Key, Score: f.score}); len(all) == limit {
 				break
 			}
 		}

@@ -16,8 +16,8 @@ type Group struct {
 	Read      int64 // entries that were, since the stream's first one, or Unknown
 	Consumers []*Consumer
 
-	pending []Pending       // by ID, some of which may be gone
-	late    map[ID]*Pending // that have come since, and belong between them
+	pending    []Pending       // by ID, some of which may be gone
+	outOfOrder map[ID]*Pending // that have come since, and belong between them
 }
 
 // A Consumer is one of a group.
@@ -25,7 +25,7 @@ type Consumer struct {
 	Name []byte
 	Seen int64 // when it last asked for something
 
-	place int // among the group's
+	index int // among the group's
 }
 
 // A Pending is an entry that a consumer has not acknowledged yet.
@@ -38,17 +38,17 @@ type Pending struct {
 
 func (r *reader) group() *Group {
 	g := &Group{Name: r.text(), Last: r.id(), Read: int64(r.number() - 1)}
-	for n := r.number(); n > 0 && !r.broken; n-- {
+	for n := r.number(); n > 0 && !r.corrupt; n-- {
 		c := &Consumer{Name: r.text(), Seen: int64(r.number())}
 		if i := len(g.Consumers); i > 0 && bytes.Compare(c.Name, g.Consumers[i-1].Name) <= 0 {
-			r.broken = true
+			r.corrupt = true
 		}
 		g.Consumers = append(g.Consumers, c)
 	}
-	for n := r.number(); n > 0 && !r.broken; n-- {
+	for n := r.number(); n > 0 && !r.corrupt; n-- {
 		p, place := Pending{ID: r.id()}, r.number()
 		if i := len(g.pending); place >= uint64(len(g.Consumers)) || i > 0 && p.ID.Compare(g.pending[i-1].ID) <= 0 {
-			r.broken = true
+			r.corrupt = true
 			break
 		}
 		p.Consumer, p.Delivered, p.Times = g.Consumers[place], int64(r.number()), int64(r.number())
@@ -61,19 +61,19 @@ func (g *Group) append(dst []byte) []byte {
 	dst = binary.AppendUvarint(appendID(appendText(dst, g.Name), g.Last), uint64(g.Read)+1)
 	dst = binary.AppendUvarint(dst, uint64(len(g.Consumers)))
 	for i, c := range g.Consumers {
-		c.place = i
+		c.index = i
 		dst = binary.AppendUvarint(appendText(dst, c.Name), uint64(c.Seen))
 	}
 	all := g.Pending()
 	dst = binary.AppendUvarint(dst, uint64(len(all)))
 	for _, p := range all {
-		dst = binary.AppendUvarint(appendID(dst, p.ID), uint64(p.Consumer.place))
+		dst = binary.AppendUvarint(appendID(dst, p.ID), uint64(p.Consumer.index))
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(p.Delivered)), uint64(p.Times))
 	}
 	return dst
 }
 
-func (s *Stream) place(name []byte) (i int, found bool) {
+func (s *Stream) groupIndex(name []byte) (i int, found bool) {
 	return slices.BinarySearchFunc(s.Groups, name, func(g *Group, name []byte) int {
 		return bytes.Compare(g.Name, name)
 	})
@@ -81,7 +81,7 @@ func (s *Stream) place(name []byte) (i int, found bool) {
 
 // Group finds a group, or returns nil.
 func (s *Stream) Group(name []byte) *Group {
-	if i, found := s.place(name); found {
+	if i, found := s.groupIndex(name); found {
 		return s.Groups[i]
 	}
 	return nil
@@ -89,7 +89,7 @@ func (s *Stream) Group(name []byte) *Group {
 
 // AddGroup adds a group that there is not yet.
 func (s *Stream) AddGroup(g *Group) {
-	i, _ := s.place(g.Name)
+	i, _ := s.groupIndex(g.Name)
 	s.Groups = slices.Insert(s.Groups, i, g)
 }
 
@@ -124,13 +124,13 @@ func (g *Group) DeleteConsumer(c *Consumer) int {
 
 // Pending has all that is pending, by ID.
 func (g *Group) Pending() []Pending {
-	for _, p := range g.late {
+	for _, p := range g.outOfOrder {
 		g.pending = append(g.pending, *p)
 	}
-	if g.pending = slices.DeleteFunc(g.pending, func(p Pending) bool { return p.Consumer == nil }); len(g.late) > 0 {
+	if g.pending = slices.DeleteFunc(g.pending, func(p Pending) bool { return p.Consumer == nil }); len(g.outOfOrder) > 0 {
 		slices.SortFunc(g.pending, func(a, b Pending) int { return a.ID.Compare(b.ID) })
 	}
-	g.late = nil
+	g.outOfOrder = nil
 	return g.pending
 }
 
@@ -147,7 +147,7 @@ func (g *Group) find(id ID) *Pending {
 	if found {
 		return &g.pending[i]
 	}
-	return g.late[id]
+	return g.outOfOrder[id]
 }
 
 // Add makes an entry pending for a consumer, or finds it if it is pending already.
@@ -157,15 +157,15 @@ func (g *Group) Add(id ID, c *Consumer) *Pending {
 	case p != nil && p.Consumer != nil:
 	case p != nil:
 		*p = Pending{ID: id, Consumer: c}
-	case n == 0 && g.late == nil || n > 0 && id.Compare(g.pending[n-1].ID) > 0 && g.late == nil:
+	case n == 0 && g.outOfOrder == nil || n > 0 && id.Compare(g.pending[n-1].ID) > 0 && g.outOfOrder == nil:
 		g.pending = append(g.pending, Pending{ID: id, Consumer: c})
 		p = &g.pending[n]
 	default:
-		if g.late == nil {
-			g.late = make(map[ID]*Pending)
+		if g.outOfOrder == nil {
+			g.outOfOrder = make(map[ID]*Pending)
 		}
 		p = &Pending{ID: id, Consumer: c}
-		g.late[id] = p
+		g.outOfOrder[id] = p
 	}
 	return p
 }

@@ -27,8 +27,8 @@ type Slots struct {
 	all []Slot // without those that are there twice
 }
 
-// fewSlots is how many keys are compared with each element. More are found by their hashes.
-const fewSlots = 16
+// maxLinearSlots is how many keys are compared with each element. More are found by their hashes.
+const maxLinearSlots = 16
 
 // Slots finds what there is under keys.
 func (c *Collection) Slots(keys [][]byte) *Slots {
@@ -41,7 +41,7 @@ func (c *Collection) Slots(keys [][]byte) *Slots {
 		}
 		return nil
 	}
-	if len(keys) > fewSlots {
+	if len(keys) > maxLinearSlots {
 		byKey := make(map[string]*Slot, len(keys))
 		find = func(key []byte) *Slot { return byKey[string(key)] }
 		for _, key := range keys {

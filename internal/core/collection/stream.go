@@ -89,14 +89,14 @@ func (e Entry) Texts() iter.Seq[[]byte] {
 
 // A reader takes a value apart. What it finds behind the value's end is 0, and then the value is broken.
 type reader struct {
-	b      []byte
-	broken bool
+	b       []byte
+	corrupt bool
 }
 
 func (r *reader) number() uint64 {
 	u, n := binary.Uvarint(r.b)
 	if n <= 0 {
-		r.b, r.broken = nil, true
+		r.b, r.corrupt = nil, true
 		return 0
 	}
 	r.b = r.b[n:]
@@ -108,7 +108,7 @@ func (r *reader) id() ID { return ID{r.number(), r.number()} }
 func (r *reader) text() []byte {
 	n := r.number()
 	if n > uint64(len(r.b)) {
-		r.b, r.broken = nil, true
+		r.b, r.corrupt = nil, true
 		return nil
 	}
 	text := r.b[:n:n]
@@ -120,7 +120,7 @@ func (r *reader) entry() Entry {
 	e := Entry{ID: r.id()}
 	n := r.number()
 	if n > uint64(len(r.b)) {
-		r.b, r.broken = nil, true
+		r.b, r.corrupt = nil, true
 		return e
 	}
 	e.Len, e.texts = int(n), r.b
@@ -151,19 +151,19 @@ func OpenStream(value []byte) (*Stream, error) {
 	for ; len(all.b) > 0; s.n++ {
 		e := all.entry()
 		if e.ID.Compare(s.top) <= 0 {
-			return nil, ErrBroken
+			return nil, ErrCorrupt
 		}
 		s.top = e.ID
 	}
-	for len(r.b) > 0 && !r.broken {
+	for len(r.b) > 0 && !r.corrupt {
 		g := r.group()
 		if n := len(s.Groups); n > 0 && string(g.Name) <= string(s.Groups[n-1].Name) {
-			return nil, ErrBroken
+			return nil, ErrCorrupt
 		}
 		s.Groups = append(s.Groups, g)
 	}
-	if value[0] != version || r.broken || all.broken || s.top.Compare(s.Last) > 0 {
-		return nil, ErrBroken
+	if value[0] != version || r.corrupt || all.corrupt || s.top.Compare(s.Last) > 0 {
+		return nil, ErrCorrupt
 	}
 	return s, nil
 }
@@ -217,23 +217,23 @@ func (s *Stream) All() iter.Seq[Entry] {
 
 // Range has the entries between two IDs, which belong to them: the first ones, or the last ones backwards. 0 is no
 // bound.
-func (s *Stream) Range(from, to ID, most int64, backwards bool) (all []Entry) {
+func (s *Stream) Range(from, to ID, limit int64, backwards bool) (all []Entry) {
 	for e := range s.All() {
-		if e.ID.Compare(to) > 0 || !backwards && most > 0 && int64(len(all)) == most {
+		if e.ID.Compare(to) > 0 || !backwards && limit > 0 && int64(len(all)) == limit {
 			break
 		}
 		if e.ID.Compare(from) < 0 {
 			continue
 		}
-		if n := int64(len(all)); backwards && most > 0 && n/2 >= most { // so that few are kept
-			all = append(all[:0], all[n-most:]...)
+		if n := int64(len(all)); backwards && limit > 0 && n/2 >= limit { // so that few are kept
+			all = append(all[:0], all[n-limit:]...)
 		}
 		all = append(all, e)
 	}
 	if backwards {
 		slices.Reverse(all)
-		if most > 0 {
-			all = all[:min(int64(len(all)), most)]
+		if limit > 0 {
+			all = all[:min(int64(len(all)), limit)]
 		}
 	}
 	return all

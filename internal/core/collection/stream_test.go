@@ -68,7 +68,7 @@ func TestStream(t *testing.T) {
 
 func checkRanges(t *testing.T, s *collection.Stream, model []int, r *rand.Rand) {
 	t.Helper()
-	from, to, most, backwards := r.IntN(200), r.IntN(300), r.IntN(8), r.IntN(2) == 0
+	from, to, limit, backwards := r.IntN(200), r.IntN(300), r.IntN(8), r.IntN(2) == 0
 	var want []string
 	for _, n := range model {
 		if n >= from && n <= to {
@@ -78,18 +78,18 @@ func checkRanges(t *testing.T, s *collection.Stream, model []int, r *rand.Rand) 
 	if backwards {
 		slices.Reverse(want)
 	}
-	if most > 0 {
-		want = want[:min(len(want), most)]
+	if limit > 0 {
+		want = want[:min(len(want), limit)]
 	}
 	var got []string
-	for _, e := range s.Range(idOf(from), idOf(to), int64(most), backwards) {
+	for _, e := range s.Range(idOf(from), idOf(to), int64(limit), backwards) {
 		for text := range e.Texts() {
 			got = append(got, fmt.Sprintf("%v %s", e.ID, text))
 			break
 		}
 	}
 	if !slices.Equal(got, want) {
-		t.Fatalf("from %d to %d, %d at most, backwards %v: %v instead of %v", from, to, most, backwards, got, want)
+		t.Fatalf("from %d to %d, %d at most, backwards %v: %v instead of %v", from, to, limit, backwards, got, want)
 	}
 }
 

@@ -14,18 +14,18 @@ import (
 )
 
 var (
-	// ErrSum says that a payload is damaged, or of a later version than is known here.
-	ErrSum = errors.New("DUMP payload version or checksum are wrong")
+	// ErrChecksum says that a payload is damaged, or of a later version than is known here.
+	ErrChecksum = errors.New("DUMP payload version or checksum are wrong")
 	// ErrFormat says that a payload is no value, or one of a type that there is not here.
 	ErrFormat = errors.New("bad data format")
-	// ErrLarge says that a value would be too large.
-	ErrLarge = errors.New("the value would be too large")
+	// ErrTooLarge says that a value would be too large.
+	ErrTooLarge = errors.New("the value would be too large")
 )
 
 const (
-	oldest  = 9  // the format's version in Redis 5, which later ones read
-	newest  = 12 // that in Redis 7.4
-	trailer = 2 + 8
+	oldestVersion = 9  // the format's version in Redis 5, which later ones read
+	newestVersion = 12 // that in Redis 7.4
+	trailerSize   = 2 + 8
 )
 
 // The types, of which Redis has several for each of ours.
@@ -52,17 +52,17 @@ const (
 var table = crc64.MakeTable(0x95ac9329ac4bc9b5)
 
 // sum is the CRC-64 that Redis takes, which begins and ends with other bits than Go's.
-func sum(b []byte) uint64 { return ^crc64.Update(math.MaxUint64, table, b) }
+func checksum(b []byte) uint64 { return ^crc64.Update(math.MaxUint64, table, b) }
 
 // Decode makes a record's type and value, which has up to most bytes, of a payload, which may come from anybody. It
 // calls reserve before it allocates memory, and returns its error.
-func Decode(payload []byte, most int, reserve func(bytes int) error) (wire.Type, []byte, error) {
-	size := len(payload) - trailer
-	if size < 1 || binary.LittleEndian.Uint16(payload[size:]) > newest ||
-		binary.LittleEndian.Uint64(payload[size+2:]) != sum(payload[:size+2]) {
-		return 0, nil, ErrSum
+func Decode(payload []byte, maxBytes int, reserve func(bytes int) error) (wire.Type, []byte, error) {
+	size := len(payload) - trailerSize
+	if size < 1 || binary.LittleEndian.Uint16(payload[size:]) > newestVersion ||
+		binary.LittleEndian.Uint64(payload[size+2:]) != checksum(payload[:size+2]) {
+		return 0, nil, ErrChecksum
 	}
-	q := &quota{left: 2 * most, reserve: reserve, factor: memoryFactor(payload[0])} // a packed value may be larger
+	q := &quota{left: 2 * maxBytes, reserve: reserve, factor: memoryFactor(payload[0])} // a packed value may be larger
 	if err := reserve(q.factor * size); err != nil {
 		return 0, nil, err
 	}
@@ -71,9 +71,9 @@ func Decode(payload []byte, most int, reserve func(bytes int) error) (wire.Type,
 	switch {
 	case q.err != nil:
 		return 0, nil, q.err
-	case q.left < 0 || len(value) > most:
-		return 0, nil, ErrLarge
-	case r.broken || len(r.b) > 0 || kind != wire.TypeString && len(value) == 0 || !isSound(kind, value):
+	case q.left < 0 || len(value) > maxBytes:
+		return 0, nil, ErrTooLarge
+	case r.corrupt || len(r.b) > 0 || kind != wire.TypeString && len(value) == 0 || !isValid(kind, value):
 		return 0, nil, ErrFormat
 	}
 	return kind, value, nil
@@ -100,8 +100,8 @@ func memoryFactor(kind byte) int {
 	return 16
 }
 
-// isSound tells whether a collection is one, and has nothing twice.
-func isSound(kind wire.Type, value []byte) bool {
+// isValid tells whether a collection is one, and has nothing twice.
+func isValid(kind wire.Type, value []byte) bool {
 	if kind == wire.TypeString || kind == wire.TypeStream {
 		return true
 	}
@@ -124,7 +124,7 @@ func isSound(kind wire.Type, value []byte) bool {
 type reader struct {
 	b []byte
 	*quota
-	broken bool
+	corrupt bool
 }
 
 func (r *reader) value(kind byte) (wire.Type, []byte) {
@@ -140,7 +140,7 @@ func (r *reader) value(kind byte) (wire.Type, []byte) {
 	case plainSorted:
 		n := r.length()
 		all := make([]collection.Element, 0, min(n, uint64(len(r.b)/(1+8))))
-		for ; n > 0 && !r.broken; n-- {
+		for ; n > 0 && !r.corrupt; n-- {
 			all = append(all, collection.Element{Key: r.text(), Score: math.Float64frombits(r.little(8))})
 		}
 		return wire.TypeSortedSet, r.sorted(all)
@@ -163,14 +163,14 @@ func (r *reader) value(kind byte) (wire.Type, []byte) {
 	case stream5, stream7, stream72:
 		return wire.TypeStream, r.stream(kind)
 	}
-	r.broken = true
+	r.corrupt = true
 	return 0, nil
 }
 
 // take takes so many bytes.
 func (r *reader) take(n uint64) []byte {
 	if n > uint64(len(r.b)) {
-		r.b, r.broken = nil, true
+		r.b, r.corrupt = nil, true
 		return nil
 	}
 	b := r.b[:n:n]
@@ -214,14 +214,14 @@ func (r *reader) size() (n uint64, special bool) {
 	case first>>6 == 3:
 		return first & 0x3f, true
 	}
-	r.broken = true
+	r.corrupt = true
 	return 0, false
 }
 
 // length reads a length or another number.
 func (r *reader) length() uint64 {
 	n, special := r.size()
-	r.broken = r.broken || special
+	r.corrupt = r.corrupt || special
 	return n
 }
 
@@ -236,20 +236,20 @@ func (r *reader) text() []byte {
 		packed, size := r.length(), r.length()
 		return r.decompress(r.take(packed), size)
 	}
-	r.broken = true
+	r.corrupt = true
 	return nil
 }
 
 // spend takes note of bytes that are made of others, and tells whether there may be so many.
 func (r *reader) spend(n uint64) bool {
-	if r.broken || r.left < 0 || n > uint64(r.left) {
-		r.broken, r.left = true, -1
+	if r.corrupt || r.left < 0 || n > uint64(r.left) {
+		r.corrupt, r.left = true, -1
 	} else if err := r.reserve(r.factor * int(n)); err != nil {
-		r.broken, r.err = true, err
+		r.corrupt, r.err = true, err
 	} else {
 		r.left -= int(n)
 	}
-	return !r.broken
+	return !r.corrupt
 }
 
 // decompress undoes LZF: a byte says how many follow as they are, or how many to repeat, and from how far before.
@@ -269,22 +269,22 @@ func (r *reader) decompress(packed []byte, size uint64) []byte {
 			n += in.big(1)
 		}
 		from := len(all) - 1 - int(first&0x1f<<8|in.big(1))
-		if n += 2; from < 0 || in.broken || n > size-uint64(len(all)) {
-			r.broken = true
+		if n += 2; from < 0 || in.corrupt || n > size-uint64(len(all)) {
+			r.corrupt = true
 			return nil
 		}
 		for i := range int(n) {
 			all = append(all, all[from+i])
 		}
 	}
-	r.broken = r.broken || in.broken || uint64(len(all)) != size
+	r.corrupt = r.corrupt || in.corrupt || uint64(len(all)) != size
 	return all
 }
 
 // texts reads the elements of a collection, of so many texts each.
 func (r *reader) texts(each uint64) []byte {
 	value := make([]byte, 0, len(r.b))
-	for n := r.length(); n > 0 && !r.broken; n-- {
+	for n := r.length(); n > 0 && !r.corrupt; n-- {
 		for range each {
 			value = collection.Append(value, r.text())
 		}
@@ -295,7 +295,7 @@ func (r *reader) texts(each uint64) []byte {
 // sorted makes a sorted set.
 func (r *reader) sorted(all []collection.Element) []byte {
 	for _, e := range all {
-		r.broken = r.broken || math.IsNaN(e.Score)
+		r.corrupt = r.corrupt || math.IsNaN(e.Score)
 	}
 	return collection.Make(wire.TypeSortedSet, all)
 }

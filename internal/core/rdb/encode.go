@@ -38,13 +38,13 @@ func Encode(kind wire.Type, value []byte) ([]byte, error) {
 			}
 		}
 	}
-	return finish(b), nil
+	return appendTrailer(b), nil
 }
 
 // finish appends what stands behind a value.
-func finish(b []byte) []byte {
-	b = binary.LittleEndian.AppendUint16(b, oldest)
-	return binary.LittleEndian.AppendUint64(b, sum(b))
+func appendTrailer(b []byte) []byte {
+	b = binary.LittleEndian.AppendUint16(b, oldestVersion)
+	return binary.LittleEndian.AppendUint64(b, checksum(b))
 }
 
 func appendText(dst, text []byte) []byte {

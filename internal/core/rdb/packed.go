@@ -26,7 +26,7 @@ func (r *reader) open(p packing) *reader {
 		in.b = in.b[:last]
 		return in
 	}
-	r.broken = true
+	r.corrupt = true
 	return &reader{}
 }
 
@@ -35,7 +35,7 @@ func (r *reader) entries(p packing) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for in := r.open(p); len(in.b) > 0; {
 			e := p.next(in)
-			if r.broken = r.broken || in.broken; r.broken || !yield(e) {
+			if r.corrupt = r.corrupt || in.corrupt; r.corrupt || !yield(e) {
 				return
 			}
 		}
@@ -60,10 +60,10 @@ func (r *reader) packedSorted(p packing) []byte {
 			continue
 		}
 		score, err := strconv.ParseFloat(string(e), 64)
-		r.broken = r.broken || err != nil
+		r.corrupt = r.corrupt || err != nil
 		all, member = append(all, collection.Element{Key: member, Score: score}), nil
 	}
-	r.broken = r.broken || member != nil
+	r.corrupt = r.corrupt || member != nil
 	return r.sorted(all)
 }
 
@@ -71,7 +71,7 @@ func (r *reader) packedSorted(p packing) []byte {
 func (r *reader) quickList(kind byte) []byte {
 	const alone = 1
 	value := make([]byte, 0, len(r.b))
-	for n := r.length(); n > 0 && !r.broken; n-- {
+	for n := r.length(); n > 0 && !r.corrupt; n-- {
 		switch {
 		case kind == quickList:
 			value = r.packed(value, ziplist)
@@ -89,7 +89,7 @@ func (r *reader) intSet() (value []byte) {
 	in := reader{b: r.text()}
 	size, n := in.little(4), in.little(4)
 	if size != 2 && size != 4 && size != 8 || n*size != uint64(len(in.b)) {
-		r.broken = true
+		r.corrupt = true
 		return nil
 	}
 	for len(in.b) > 0 {
@@ -124,7 +124,7 @@ func (r *reader) ziplistEntry() []byte {
 	case first == 0xe0:
 		size = 8
 	default:
-		r.broken = true
+		r.corrupt = true
 		return nil
 	}
 	return strconv.AppendInt(nil, r.signed(size), 10)
@@ -148,15 +148,15 @@ func (r *reader) listpackEntry() (entry []byte) {
 	case first == 0xf4:
 		entry = strconv.AppendInt(nil, r.signed(8), 10)
 	default:
-		r.broken = true
+		r.corrupt = true
 	}
-	r.take(uint64(len(appendBack(nil, from-len(r.b)))))
+	r.take(uint64(len(appendBacklen(nil, from-len(r.b)))))
 	return entry
 }
 
-// appendBack appends the length of a listpack's entry, which stands behind it to be read from there: 7 bits in a byte,
+// appendBacklen appends the length of a listpack's entry, which stands behind it to be read from there: 7 bits in a byte,
 // all but the first with the highest bit set.
-func appendBack(dst []byte, size int) []byte {
+func appendBacklen(dst []byte, size int) []byte {
 	n := 1
 	for size > 127 && size+1 >= 1<<(7*n) { // Redis begins another byte one too early
 		n++

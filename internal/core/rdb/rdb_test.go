@@ -58,7 +58,7 @@ var payloads = []struct{ payload, value string }{
 }
 
 // tell writes a value for people.
-func tell(t *testing.T, kind wire.Type, value []byte) string {
+func describe(t *testing.T, kind wire.Type, value []byte) string {
 	all := kind.String()
 	if kind == wire.TypeString {
 		return all + " " + string(value)
@@ -101,7 +101,7 @@ func TestPayloads(t *testing.T) {
 		kind, value, err := Decode([]byte(p.payload), 1000, unlimited)
 		if err != nil {
 			t.Errorf("%s: %v", p.value, err)
-		} else if got := tell(t, kind, value); got != p.value {
+		} else if got := describe(t, kind, value); got != p.value {
 			t.Errorf("got %s, want %s", got, p.value)
 		}
 	}
@@ -112,7 +112,7 @@ func TestRefused(t *testing.T) {
 	good := []byte(payloads[1].payload)
 	damaged, later := slices.Clone(good), slices.Clone(good)
 	damaged[4] ^= 1
-	later[len(later)-trailer] = newest + 1
+	later[len(later)-trailerSize] = newestVersion + 1
 	// A stream without entries that has groups, each without consumers, or a group that has some.
 	groups := func(names ...string) []byte {
 		b := append([]byte{stream7}, "\x00\x00\x00\x00\x00\x00\x00\x00\x00"...)
@@ -129,20 +129,20 @@ func TestRefused(t *testing.T) {
 		payload []byte
 		want    error
 	}{
-		{"damaged", damaged, ErrSum},
-		{"later", later, ErrSum},
-		{"nothing", nil, ErrSum},
-		{"larger than it may be", good, ErrLarge},
-		{"compressed from 4 GB", finish(many), ErrLarge},
-		{"an empty list", finish([]byte{plainList, 0}), ErrFormat},
-		{"a member twice", finish([]byte("\x02\x02\x01a\x01a")), ErrFormat},
-		{"a field without a value", finish([]byte("\x10\x0a\x0a\x00\x00\x00\x01\x00\x81a\x02\xff")), ErrFormat},
-		{"groups", finish(groups("a", "b")), nil},
-		{"a group twice", finish(groups("a", "a")), ErrFormat},
-		{"groups out of order, which take long to sort in", finish(groups("b", "a")), ErrFormat},
-		{"consumers out of order", finish(consumers), ErrFormat},
-		{"more than a value", finish([]byte("\x00\x01ab")), ErrFormat},
-		{"no such type", finish([]byte("\x07\x01a")), ErrFormat},
+		{"damaged", damaged, ErrChecksum},
+		{"later", later, ErrChecksum},
+		{"nothing", nil, ErrChecksum},
+		{"larger than it may be", good, ErrTooLarge},
+		{"compressed from 4 GB", appendTrailer(many), ErrTooLarge},
+		{"an empty list", appendTrailer([]byte{plainList, 0}), ErrFormat},
+		{"a member twice", appendTrailer([]byte("\x02\x02\x01a\x01a")), ErrFormat},
+		{"a field without a value", appendTrailer([]byte("\x10\x0a\x0a\x00\x00\x00\x01\x00\x81a\x02\xff")), ErrFormat},
+		{"groups", appendTrailer(groups("a", "b")), nil},
+		{"a group twice", appendTrailer(groups("a", "a")), ErrFormat},
+		{"groups out of order, which take long to sort in", appendTrailer(groups("b", "a")), ErrFormat},
+		{"consumers out of order", appendTrailer(consumers), ErrFormat},
+		{"more than a value", appendTrailer([]byte("\x00\x01ab")), ErrFormat},
+		{"no such type", appendTrailer([]byte("\x07\x01a")), ErrFormat},
 	} {
 		if _, _, err := Decode(test.payload, 40, unlimited); !errors.Is(err, test.want) {
 			t.Errorf("%s: %v", test.name, err)
@@ -154,20 +154,20 @@ func TestRefused(t *testing.T) {
 // payload stands for the same.
 func FuzzDecode(f *testing.F) {
 	for _, p := range payloads {
-		f.Add([]byte(p.payload[:len(p.payload)-trailer]))
+		f.Add([]byte(p.payload[:len(p.payload)-trailerSize]))
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
-		const most = 1 << 16
-		kind, value, err := Decode(finish(bytes.Clone(body)), most, unlimited)
+		const maxBytes = 1 << 16
+		kind, value, err := Decode(appendTrailer(bytes.Clone(body)), maxBytes, unlimited)
 		if err != nil {
 			return
 		}
-		if len(value) > most {
+		if len(value) > maxBytes {
 			t.Fatalf("%d bytes", len(value))
 		}
 		payload, err := Encode(kind, value)
 		testutil.OK(t, err)
-		kind2, value2, err := Decode(payload, 4*most, unlimited)
+		kind2, value2, err := Decode(payload, 4*maxBytes, unlimited)
 		if err != nil || kind2 != kind || !bytes.Equal(value2, value) {
 			t.Errorf("%v, %v\n%q\nand not %v\n%q\nby %q", err, kind2, value2, kind, value, payload)
 		}
@@ -182,15 +182,15 @@ func TestManyElements(t *testing.T) {
 	}
 	payload, err := Encode(wire.TypeSet, value)
 	testutil.OK(t, err)
-	pieces := testing.AllocsPerRun(3, func() {
+	allocs := testing.AllocsPerRun(3, func() {
 		_, got, err := Decode(payload, len(value), unlimited)
 		testutil.OK(t, err)
 		if !bytes.Equal(got, value) {
 			t.Error("another value")
 		}
 	})
-	if pieces > 10 {
-		t.Errorf("%v pieces of memory", pieces)
+	if allocs > 10 {
+		t.Errorf("%v pieces of memory", allocs)
 	}
 }
 

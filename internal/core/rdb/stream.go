@@ -26,19 +26,19 @@ const (
 
 func (r *reader) stream(kind byte) []byte {
 	s := new(collection.Stream)
-	for n := r.length(); n > 0 && !r.broken; n-- {
-		r.lot(s)
+	for n := r.length(); n > 0 && !r.corrupt; n-- {
+		r.streamNode(s)
 	}
-	r.broken = r.broken || r.length() != uint64(s.Len())
+	r.corrupt = r.corrupt || r.length() != uint64(s.Len())
 	last := collection.ID{MS: r.length(), Seq: r.length()}
-	r.broken = r.broken || last.Compare(s.Top()) < 0
+	r.corrupt = r.corrupt || last.Compare(s.Top()) < 0
 	if s.Last = last; kind != stream5 {
 		r.length() // the first entry's ID
 		r.length()
 		s.Deleted = collection.ID{MS: r.length(), Seq: r.length()}
 		s.Added = r.length()
 	}
-	for n := r.length(); n > 0 && !r.broken; n-- {
+	for n := r.length(); n > 0 && !r.corrupt; n-- {
 		r.group(s, kind)
 	}
 	return s.Value()
@@ -50,11 +50,11 @@ func (r *reader) rawID() collection.ID { return collection.ID{MS: r.big(8), Seq:
 // number is the next element of a listpack.
 func (r *reader) number() int64 {
 	n, err := strconv.ParseInt(string(r.listpackEntry()), 10, 64)
-	r.broken = r.broken || err != nil
+	r.corrupt = r.corrupt || err != nil
 	return n
 }
 
-func (r *reader) lot(s *collection.Stream) {
+func (r *reader) streamNode(s *collection.Stream) {
 	id := reader{b: r.text(), quota: r.quota}
 	first := id.rawID()
 	in := r.open(listpack)
@@ -62,7 +62,7 @@ func (r *reader) lot(s *collection.Stream) {
 	in.number()
 	var fields [][]byte
 	size := uint64(0)
-	for n := in.number(); n > 0 && !in.broken; n-- {
+	for n := in.number(); n > 0 && !in.corrupt; n-- {
 		fields = append(fields, in.listpackEntry())
 		size += uint64(len(fields[len(fields)-1]))
 	}
@@ -77,17 +77,17 @@ func (r *reader) lot(s *collection.Stream) {
 				texts = append(texts, f, in.listpackEntry())
 			}
 		} else {
-			for n := in.number(); n > 0 && !in.broken; n-- {
+			for n := in.number(); n > 0 && !in.corrupt; n-- {
 				texts = append(texts, in.listpackEntry(), in.listpackEntry())
 			}
 		}
 		in.number()
-		in.broken = in.broken || id.Compare(s.Top()) <= 0
-		if flags&deleted == 0 && !in.broken {
+		in.corrupt = in.corrupt || id.Compare(s.Top()) <= 0
+		if flags&deleted == 0 && !in.corrupt {
 			s.Add(id, texts)
 		}
 	}
-	r.broken = r.broken || in.broken || id.broken
+	r.corrupt = r.corrupt || in.corrupt || id.corrupt
 }
 
 func (r *reader) group(s *collection.Stream, kind byte) {
@@ -96,44 +96,44 @@ func (r *reader) group(s *collection.Stream, kind byte) {
 		g.Read = int64(r.length())
 	}
 	pending := make(map[collection.ID]collection.Pending)
-	for n := r.length(); n > 0 && !r.broken; n-- {
+	for n := r.length(); n > 0 && !r.corrupt; n-- {
 		pending[r.rawID()] = collection.Pending{Delivered: int64(r.little(8)), Times: int64(r.length())}
 	}
-	for n := r.length(); n > 0 && !r.broken; n-- {
+	for n := r.length(); n > 0 && !r.corrupt; n-- {
 		name := r.text()
 		if i := len(g.Consumers); i > 0 && bytes.Compare(name, g.Consumers[i-1].Name) <= 0 {
-			r.broken = true
+			r.corrupt = true
 		}
 		c, _ := g.Consumer(name, true)
 		if c.Seen = int64(r.little(8)); kind == stream72 {
 			r.little(8) // when it has got something
 		}
-		for n := r.length(); n > 0 && !r.broken; n-- {
+		for n := r.length(); n > 0 && !r.corrupt; n-- {
 			id := r.rawID()
 			was, known := pending[id]
 			delete(pending, id) // it has one consumer
 			p := g.Add(id, c)
 			p.Delivered, p.Times = was.Delivered, was.Times
-			r.broken = r.broken || !known
+			r.corrupt = r.corrupt || !known
 		}
 	}
 	if i := len(s.Groups); len(pending) > 0 || i > 0 && bytes.Compare(g.Name, s.Groups[i-1].Name) <= 0 {
-		r.broken = true
+		r.corrupt = true
 	}
 	s.AddGroup(g)
 }
 
-// lotSize is how many entries of a stream are written together.
-const lotSize = 100
+// entriesPerNode is how many entries of a stream are written together.
+const entriesPerNode = 100
 
 func appendStream(dst []byte, s *collection.Stream) []byte {
 	all := s.Range(collection.ID{}, collection.MaxID, 0, false)
-	dst = appendLength(dst, uint64((len(all)+lotSize-1)/lotSize))
+	dst = appendLength(dst, uint64((len(all)+entriesPerNode-1)/entriesPerNode))
 	for len(all) > 0 {
-		lot := all[:min(len(all), lotSize)]
-		all = all[len(lot):]
-		dst = appendText(dst, appendRawID(nil, lot[0].ID))
-		dst = appendText(dst, lotOf(lot))
+		node := all[:min(len(all), entriesPerNode)]
+		all = all[len(node):]
+		dst = appendText(dst, appendRawID(nil, node[0].ID))
+		dst = appendText(dst, encodeNode(node))
 	}
 	for _, n := range []uint64{uint64(s.Len()), s.Last.MS, s.Last.Seq, s.First().MS, s.First().Seq, s.Deleted.MS,
 		s.Deleted.Seq, s.Added, uint64(len(s.Groups))} {
@@ -157,18 +157,18 @@ type packer struct {
 
 func (p *packer) number(n int64) {
 	p.b = binary.LittleEndian.AppendUint64(append(p.b, 0xf4), uint64(n))
-	p.b = appendBack(p.b, 1+8)
+	p.b = appendBacklen(p.b, 1+8)
 	p.n++
 }
 
 func (p *packer) text(text []byte) {
 	p.b = binary.LittleEndian.AppendUint32(append(p.b, 0xf0), uint32(len(text)))
-	p.b = appendBack(append(p.b, text...), 1+4+len(text))
+	p.b = appendBacklen(append(p.b, text...), 1+4+len(text))
 	p.n++
 }
 
-// lotOf writes entries, each with its own fields.
-func lotOf(all []collection.Entry) []byte {
+// encodeNode writes entries, each with its own fields.
+func encodeNode(all []collection.Entry) []byte {
 	p := &packer{b: make([]byte, listpack.head)}
 	p.number(int64(len(all)))
 	p.number(0)

@@ -49,13 +49,13 @@ func (t *Thread) NumberArg(args []Value, i int) float64 {
 
 // IntArg gives an argument that is a number, without its fraction. What is too large comes out as some limit.
 func (t *Thread) IntArg(args []Value, i int) int {
-	return int(max(-farAway, min(t.int64Arg(args, i), farAway)))
+	return int(max(-maxIntArg, min(t.int64Arg(args, i), maxIntArg)))
 }
 
 const (
 	maxExact = 1 << 53 // a float64 holds every integer up to this
-	// farAway is beyond all lengths, and the sum of three such values does not overflow an int.
-	farAway = min(maxExact, math.MaxInt/4)
+	// maxIntArg is beyond all lengths, and the sum of three such values does not overflow an int.
+	maxIntArg = min(maxExact, math.MaxInt/4)
 )
 
 // int64Arg is [Thread.IntArg] for an argument that is not a length. Its range is the same on 32-bit systems.
@@ -68,17 +68,17 @@ func (t *Thread) int64Arg(args []Value, i int) int64 {
 }
 
 // OptInt is [Thread.IntArg] for an argument that may be missing.
-func (t *Thread) OptInt(args []Value, i, otherwise int) int {
+func (t *Thread) OptInt(args []Value, i, defaultValue int) int {
 	if arg(args, i) == nil {
-		return otherwise
+		return defaultValue
 	}
 	return t.IntArg(args, i)
 }
 
 // OptString is [Thread.StringArg] for an argument that may be missing.
-func (t *Thread) OptString(args []Value, i int, otherwise string) string {
+func (t *Thread) OptString(args []Value, i int, defaultValue string) string {
 	if arg(args, i) == nil {
-		return otherwise
+		return defaultValue
 	}
 	return t.StringArg(args, i)
 }

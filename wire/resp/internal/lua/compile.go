@@ -32,13 +32,13 @@ func compileFunction(p *proto, globals *Table) {
 }
 
 // deeper notes how deeply the function is nested. The caller ends the level with c.depth--.
-func (c *compiler) deeper() {
+func (c *compiler) enterLevel() {
 	c.depth++
 	c.proto.levels = max(c.proto.levels, c.depth)
 }
 
 func (c *compiler) block(all []statement) step {
-	c.deeper()
+	c.enterLevel()
 	defer func() { c.depth-- }()
 	steps := make([]step, len(all))
 	for i, s := range all {
@@ -61,7 +61,7 @@ func (c *compiler) block(all []statement) step {
 }
 
 func (c *compiler) statement(s statement) step {
-	c.deeper()
+	c.enterLevel()
 	defer func() { c.depth-- }()
 	switch s := s.(type) {
 	case *call:
@@ -94,10 +94,10 @@ func (c *compiler) statement(s statement) step {
 	case *whileNode:
 		cond, body := c.expr(s.cond), c.block(s.block)
 		return func(f *frame) signal {
-			for truth(cond(f)) {
+			for isTruthy(cond(f)) {
 				f.t.Spend(1)
 				if how := body(f); how != done {
-					return leftLoop(how)
+					return afterLoopExit(how)
 				}
 			}
 			return done
@@ -108,9 +108,9 @@ func (c *compiler) statement(s statement) step {
 			for {
 				f.t.Spend(1)
 				if how := body(f); how != done {
-					return leftLoop(how)
+					return afterLoopExit(how)
 				}
-				if truth(until(f)) {
+				if isTruthy(until(f)) {
 					return done
 				}
 			}
@@ -127,7 +127,7 @@ func (c *compiler) statement(s statement) step {
 	panic("a statement that is not known")
 }
 
-func leftLoop(how signal) signal {
+func afterLoopExit(how signal) signal {
 	if how == broke {
 		return done
 	}
@@ -144,7 +144,7 @@ func (c *compiler) ifElse(s *ifNode) step {
 	}
 	return func(f *frame) signal {
 		for i, cond := range conds {
-			if truth(cond(f)) {
+			if isTruthy(cond(f)) {
 				return blocks[i](f)
 			}
 		}
@@ -216,7 +216,7 @@ func (c *compiler) target(n node, line int) target {
 			return target{set: func(f *frame, _, _, v Value) { f.vars[slot].(*cell).v = v }}
 		}
 		return target{set: func(f *frame, _, _, v Value) { f.vars[slot] = v }}
-	case *outer:
+	case *upvalue:
 		return target{set: func(f *frame, _, _, v Value) { f.fn.up[n.i].v = v }}
 	case *global:
 		return target{set: func(f *frame, _, _, v Value) {
@@ -271,9 +271,9 @@ func (c *compiler) assignment(s *assign) step {
 
 func (c *compiler) numericFor(s *numericFor) step {
 	start, end, set := c.expr(s.start), c.expr(s.end), c.declare(s.v)
-	width := func(*frame) Value { return small[1] }
-	if s.width != nil {
-		width = c.expr(s.width)
+	width := func(*frame) Value { return smallIntegers[1] }
+	if s.stepSize != nil {
+		width = c.expr(s.stepSize)
 	}
 	body := c.block(s.block)
 	return func(f *frame) signal {
@@ -292,7 +292,7 @@ func (c *compiler) numericFor(s *numericFor) step {
 			f.t.Spend(1)
 			set(f, number(i))
 			if how := body(f); how != done {
-				return leftLoop(how)
+				return afterLoopExit(how)
 			}
 		}
 		return done
@@ -337,7 +337,7 @@ func (c *compiler) genericFor(s *genericFor) step {
 			first(f, v)
 			state[2] = v
 			if how := body(f); how != done {
-				return leftLoop(how)
+				return afterLoopExit(how)
 			}
 		}
 	}
@@ -348,7 +348,7 @@ func eachPair(f *frame, t *Table, set []func(*frame, Value), body step) signal {
 	var at cursor
 	for {
 		f.t.Spend(1)
-		k, v, behind := f.t.next(t, at)
+		k, v, nextCursor := f.t.next(t, at)
 		if k == nil {
 			return done
 		}
@@ -360,9 +360,9 @@ func eachPair(f *frame, t *Table, set []func(*frame, Value), body step) signal {
 			set(f, v)
 		}
 		if how := body(f); how != done {
-			return leftLoop(how)
+			return afterLoopExit(how)
 		}
-		at = behind
+		at = nextCursor
 	}
 }
 

@@ -19,7 +19,7 @@ func (c *compiler) multi(n node) multi {
 func (c *compiler) list(nodes []node, free int) func(f *frame) []Value {
 	var last multi
 	if n := len(nodes); n > 0 && isMulti(nodes[n-1]) {
-		c.deeper()
+		c.enterLevel()
 		last, nodes = c.multi(nodes[n-1]), nodes[:n-1]
 		c.depth--
 	}
@@ -41,7 +41,7 @@ func (c *compiler) list(nodes []node, free int) func(f *frame) []Value {
 }
 
 func (c *compiler) expr(n node) expr {
-	c.deeper()
+	c.enterLevel()
 	defer func() { c.depth-- }()
 	switch n := n.(type) {
 	case *constant:
@@ -53,7 +53,7 @@ func (c *compiler) expr(n node) expr {
 			return func(f *frame) Value { return f.vars[slot].(*cell).v }
 		}
 		return func(f *frame) Value { return f.vars[slot] }
-	case *outer:
+	case *upvalue:
 		i := n.i
 		return func(f *frame) Value { return f.fn.up[i].v }
 	case *global:
@@ -68,7 +68,7 @@ func (c *compiler) expr(n node) expr {
 			}
 			return nil
 		}
-	case *single:
+	case *parenExpr:
 		return c.expr(n.a)
 	case *binary:
 		return c.binary(n)
@@ -76,7 +76,7 @@ func (c *compiler) expr(n node) expr {
 		return c.unary(n)
 	case *concat:
 		last := len(n.parts) - 1
-		parts := c.list(append(n.parts[:last:last], &single{n.parts[last]}), 0)
+		parts := c.list(append(n.parts[:last:last], &parenExpr{n.parts[last]}), 0)
 		return func(f *frame) Value {
 			stack, top := f.t.stack, f.t.top
 			v := f.t.concat(f, parts(f), n)
@@ -221,7 +221,7 @@ func (c *compiler) call(n *call) multi {
 
 // prepare finds a call's function and arguments.
 func (c *compiler) prepare(n *call) func(f *frame) (*Function, []Value) {
-	c.deeper()
+	c.enterLevel()
 	defer func() { c.depth-- }()
 	object, words := c.expr(n.f), n.args
 	n.args = nil // errors name what is called, and need no more of the tree
@@ -263,7 +263,7 @@ func (c *compiler) tailCall(n *call) step {
 			f.t.stack, f.t.top = stack, top
 			return returned
 		}
-		f.tail, f.t.moved = fn, append(f.t.moved[:0], args...)
+		f.tail, f.t.tailArgs = fn, append(f.t.tailArgs[:0], args...)
 		return tailCall
 	}
 }
@@ -272,7 +272,7 @@ func (c *compiler) unary(n *unary) expr {
 	a := c.expr(n.a)
 	switch n.op {
 	case "not":
-		return func(f *frame) Value { return !truth(a(f)) }
+		return func(f *frame) Value { return !isTruthy(a(f)) }
 	case "#":
 		return func(f *frame) Value {
 			v := a(f)
@@ -283,7 +283,7 @@ func (c *compiler) unary(n *unary) expr {
 				return number(float64(len(v.list)))
 			}
 			f.line = n.line
-			return f.t.operand(n.a, v, "get length of")
+			return f.t.failOperand(n.a, v, "get length of")
 		}
 	}
 	return func(f *frame) Value {
@@ -301,14 +301,14 @@ func (c *compiler) binary(n *binary) expr {
 	switch n.op {
 	case "and":
 		return func(f *frame) Value {
-			if v := a(f); !truth(v) {
+			if v := a(f); !isTruthy(v) {
 				return v
 			}
 			return b(f)
 		}
 	case "or":
 		return func(f *frame) Value {
-			if v := a(f); truth(v) {
+			if v := a(f); isTruthy(v) {
 				return v
 			}
 			return b(f)

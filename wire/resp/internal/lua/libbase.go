@@ -55,7 +55,7 @@ var libraries = map[string]*Table{
 // The libraries are made read-only here, because environments may be created concurrently.
 func init() {
 	for _, lib := range libraries {
-		lib.fix()
+		lib.freeze()
 	}
 }
 
@@ -64,12 +64,12 @@ func stringLibrary() *Table {
 	lib.Set("gfind", lib.Get("gmatch")) // its older name
 	stringMeta = &Table{}
 	stringMeta.Set("__index", lib)
-	stringMeta.fix()
+	stringMeta.freeze()
 	return lib
 }
 
 func baseAssert(t *Thread, args []Value) []Value {
-	if !truth(t.AnyArg(args, 0)) {
+	if !isTruthy(t.AnyArg(args, 0)) {
 		t.Fail("%s", t.OptString(args, 1, "assertion failed!"))
 	}
 	return args
@@ -106,7 +106,7 @@ func baseSetMetatable(t *Thread, args []Value) []Value {
 	if table.meta != nil && table.meta.Get("__metatable") != nil {
 		t.Fail("cannot change a protected metatable")
 	}
-	if table.fixed {
+	if table.readOnly {
 		t.failHere("Attempt to modify a readonly table")
 	}
 	table.meta = m
@@ -123,7 +123,7 @@ func basePairs(t *Thread, args []Value) []Value {
 
 func baseNext(t *Thread, args []Value) []Value {
 	table := t.TableArg(args, 0)
-	t.hash(arg(args, 1))
+	t.spendOnKey(arg(args, 1))
 	at, is := table.after(arg(args, 1))
 	if !is {
 		t.Fail("invalid key to 'next'")
@@ -223,13 +223,13 @@ func baseXpcall(t *Thread, args []Value) []Value {
 
 func baseRawEqual(t *Thread, args []Value) []Value {
 	a, b := t.AnyArg(args, 0), t.AnyArg(args, 1)
-	t.hash(a)
+	t.spendOnKey(a)
 	return t.Return(a == b)
 }
 
 func baseRawGet(t *Thread, args []Value) []Value {
 	table, key := t.TableArg(args, 0), t.AnyArg(args, 1)
-	t.hash(key)
+	t.spendOnKey(key)
 	return t.Return(table.Get(key))
 }
 
@@ -291,7 +291,7 @@ func baseToNumber(t *Thread, args []Value) []Value {
 
 func baseToString(t *Thread, args []Value) []Value {
 	v := t.AnyArg(args, 0)
-	if h := event(v, "__tostring"); h != nil {
+	if h := metamethod(v, "__tostring"); h != nil {
 		return t.Return(t.Call1(h, v))
 	}
 	return t.Return(t.String(Display(v)))

@@ -13,7 +13,7 @@ type Coroutine struct {
 
 	passed []Value // arguments of resume, then those of yield or the results
 	err    *Error
-	ends   any // what was thrown, if the run must end
+	fatal  any // what was thrown, if the run must end
 }
 
 // coroutineSize is what a coroutine takes, with its goroutine.
@@ -48,7 +48,7 @@ var coroutineLibrary = library{
 		if t.co == nil {
 			t.Fail("attempt to yield across metamethod/C-call boundary")
 		}
-		t.co.passed, t.co.status = t.keep(args), "suspended"
+		t.co.passed, t.co.status = t.copyValues(args), "suspended"
 		if !t.co.yield(struct{}{}) {
 			panic(stopped{})
 		}
@@ -72,7 +72,7 @@ func (t *Thread) coroutineArg(args []Value) *Coroutine {
 }
 
 // keep copies values that were lent.
-func (t *Thread) keep(values []Value) []Value {
+func (t *Thread) copyValues(values []Value) []Value {
 	t.Charge(16 * len(values))
 	return append([]Value(nil), values...)
 }
@@ -96,11 +96,11 @@ func (t *Thread) newCoroutine(args []Value) *Coroutine {
 			case *Error:
 				co.err = thrown
 			default:
-				co.ends = thrown
+				co.fatal = thrown
 			}
 		}()
 		co.yield = yield
-		co.passed = own.keep(own.call(co.fn, co.passed))
+		co.passed = own.copyValues(own.call(co.fn, co.passed))
 	})
 	return co
 }
@@ -114,14 +114,14 @@ func (t *Thread) resume(co *Coroutine, args []Value) ([]Value, *Error) {
 	if t.co != nil {
 		t.co.status = "normal"
 	}
-	co.passed, co.status = t.keep(args), "running"
+	co.passed, co.status = t.copyValues(args), "running"
 	_, more := co.resume()
 	if t.co != nil {
 		t.co.status = "running"
 	}
 	switch {
-	case co.ends != nil:
-		panic(co.ends)
+	case co.fatal != nil:
+		panic(co.fatal)
 	case more:
 		return co.passed, nil
 	case co.err != nil:

@@ -24,7 +24,7 @@ func (r *random) next() float64 {
 
 func mathLibrary() *Table {
 	lib := NewLibrary(library{
-		"fmod": two(math.Mod), "atan2": two(math.Atan2), "pow": two(math.Pow),
+		"fmod": binaryMathFunc(math.Mod), "atan2": binaryMathFunc(math.Atan2), "pow": binaryMathFunc(math.Pow),
 		"frexp": func(t *Thread, args []Value) []Value {
 			f, e := math.Frexp(t.NumberArg(args, 0))
 			return t.Return(f, number(float64(e)))
@@ -34,7 +34,7 @@ func mathLibrary() *Table {
 		},
 		"max": extreme(func(a, b float64) bool { return a > b }),
 		"min": extreme(func(a, b float64) bool { return a < b }),
-		"mod": two(math.Mod),
+		"mod": binaryMathFunc(math.Mod),
 		"modf": func(t *Thread, args []Value) []Value {
 			whole, rest := math.Modf(t.NumberArg(args, 0))
 			return t.Return(number(whole), number(rest))
@@ -61,7 +61,7 @@ func mathLibrary() *Table {
 	return lib
 }
 
-func two(f func(a, b float64) float64) Native {
+func binaryMathFunc(f func(a, b float64) float64) Native {
 	return func(t *Thread, args []Value) []Value {
 		return t.Return(number(f(t.NumberArg(args, 0), t.NumberArg(args, 1))))
 	}

@@ -9,7 +9,7 @@ var stringFunctions = library{
 	"byte": func(t *Thread, args []Value) []Value {
 		s := t.StringArg(args, 0)
 		first := t.OptInt(args, 1, 1)
-		from, to := between(len(s), first, t.OptInt(args, 2, fromEnd(len(s), first)))
+		from, to := substringBounds(len(s), first, t.OptInt(args, 2, absolutePosition(len(s), first)))
 		if to-from >= maxUnpack {
 			t.Fail("string slice too long")
 		}
@@ -44,7 +44,7 @@ var stringFunctions = library{
 		return t.Return(number(float64(len(t.StringArg(args, 0)))))
 	},
 	"lower": func(t *Thread, args []Value) []Value {
-		return t.mapped(args, func(c byte) byte {
+		return t.mapBytes(args, func(c byte) byte {
 			if c >= 'A' && c <= 'Z' {
 				c |= 0x20
 			}
@@ -52,7 +52,7 @@ var stringFunctions = library{
 		})
 	},
 	"upper": func(t *Thread, args []Value) []Value {
-		return t.mapped(args, func(c byte) byte {
+		return t.mapBytes(args, func(c byte) byte {
 			if c >= 'a' && c <= 'z' {
 				c &^= 0x20
 			}
@@ -65,7 +65,7 @@ var stringFunctions = library{
 		if n <= 0 || s == "" {
 			return t.Return("")
 		}
-		t.Charge(min(n, farAway/len(s)) * len(s)) // nothing near the limit can be paid for
+		t.Charge(min(n, maxIntArg/len(s)) * len(s)) // nothing near the limit can be paid for
 		return t.Return(strings.Repeat(s, n))
 	},
 	"reverse": func(t *Thread, args []Value) []Value {
@@ -77,14 +77,14 @@ var stringFunctions = library{
 	},
 	"sub": func(t *Thread, args []Value) []Value {
 		s := t.StringArg(args, 0)
-		from, to := between(len(s), t.IntArg(args, 1), t.OptInt(args, 2, -1))
+		from, to := substringBounds(len(s), t.IntArg(args, 1), t.OptInt(args, 2, -1))
 		t.Charge(16)
 		return t.Return(s[from:to])
 	},
 }
 
 // fromEnd gives a place in a string, which may be counted from its end, as counted from its start.
-func fromEnd(length, i int) int {
+func absolutePosition(length, i int) int {
 	if i < 0 {
 		return max(length+i+1, 0)
 	}
@@ -92,15 +92,15 @@ func fromEnd(length, i int) int {
 }
 
 // between gives the bounds of the part of a string from one place to another, both included.
-func between(length, first, last int) (from, to int) {
-	from, to = max(fromEnd(length, first), 1)-1, min(fromEnd(length, last), length)
+func substringBounds(length, first, last int) (from, to int) {
+	from, to = max(absolutePosition(length, first), 1)-1, min(absolutePosition(length, last), length)
 	if from >= to {
 		return 0, 0
 	}
 	return from, to
 }
 
-func (t *Thread) mapped(args []Value, f func(byte) byte) []Value {
+func (t *Thread) mapBytes(args []Value, f func(byte) byte) []Value {
 	s := t.StringArg(args, 0)
 	t.Charge(2*len(s) + 16)
 	b := []byte(s)
@@ -113,9 +113,9 @@ func (t *Thread) mapped(args []Value, f func(byte) byte) []Value {
 // find is string.find and string.match: the latter gives only what was captured.
 func (t *Thread) find(args []Value, places bool) []Value {
 	s, pattern := t.StringArg(args, 0), t.StringArg(args, 1)
-	at := min(max(fromEnd(len(s), t.OptInt(args, 2, 1)), 1)-1, len(s))
+	at := min(max(absolutePosition(len(s), t.OptInt(args, 2, 1)), 1)-1, len(s))
 	t.Spend(len(pattern) / 32)
-	if places && (truth(arg(args, 3)) || !strings.ContainsAny(pattern, "^$*+?.([%-")) {
+	if places && (isTruthy(arg(args, 3)) || !strings.ContainsAny(pattern, "^$*+?.([%-")) {
 		t.Spend((len(s) - at) / longString)
 		i := strings.Index(s[at:], pattern)
 		if i < 0 {
@@ -204,7 +204,7 @@ func (t *Thread) replacement(m *matcher, by Value, from, end int) string {
 	case *Function:
 		v = t.Call1(by, m.values(nil, from, end, true)...)
 	}
-	if !truth(v) {
+	if !isTruthy(v) {
 		return m.src[from:end]
 	}
 	s, is := ToString(v)

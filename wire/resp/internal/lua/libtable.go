@@ -80,7 +80,7 @@ func tableInsert(t *Thread, args []Value) []Value {
 	default:
 		t.Fail("wrong number of arguments to 'insert'")
 	}
-	if table.fixed || at < 1 || at >= end {
+	if table.readOnly || at < 1 || at >= end {
 		t.rawSet(table, number(float64(at)), v)
 		return nil
 	}
@@ -100,7 +100,7 @@ func tableRemove(t *Thread, args []Value) []Value {
 	}
 	v := table.list[at-1]
 	t.Spend((end - at) / 16)
-	if !table.fixed {
+	if !table.readOnly {
 		copy(table.list[at-1:], table.list[at:])
 	}
 	t.rawSet(table, number(float64(end)), nil)
@@ -108,29 +108,29 @@ func tableRemove(t *Thread, args []Value) []Value {
 }
 
 // A sorting sorts a list as the program compares. It may compare as it likes: then the order is some other one.
-type sorting struct {
+type sorter struct {
 	t    *Thread
 	list []Value
 	less Value
 }
 
-func (s *sorting) Len() int      { return len(s.list) }
-func (s *sorting) Swap(i, j int) { s.list[i], s.list[j] = s.list[j], s.list[i] }
-func (s *sorting) Less(i, j int) bool {
+func (s *sorter) Len() int      { return len(s.list) }
+func (s *sorter) Swap(i, j int) { s.list[i], s.list[j] = s.list[j], s.list[i] }
+func (s *sorter) Less(i, j int) bool {
 	s.t.Spend(1)
 	if s.less != nil {
-		return truth(s.t.Call1(s.less, s.list[i], s.list[j]))
+		return isTruthy(s.t.Call1(s.less, s.list[i], s.list[j]))
 	}
 	return s.t.less(s.list[i], s.list[j])
 }
 
 func tableSort(t *Thread, args []Value) []Value {
 	table := t.TableArg(args, 0)
-	s := &sorting{t: t}
+	s := &sorter{t: t}
 	if arg(args, 1) != nil {
 		s.less = t.functionArg(args, 1)
 	}
-	if table.fixed {
+	if table.readOnly {
 		t.failHere("Attempt to modify a readonly table")
 	}
 	// The function may change the table meanwhile, so that another list is sorted.

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// maxChained is how many tables are looked through by __index, as in Lua.
-const maxChained = 100
+// maxMetaChain is how many tables are looked through by __index, as in Lua.
+const maxMetaChain = 100
 
 // stringMeta is the metatable of all strings.
 var stringMeta *Table
@@ -23,7 +23,7 @@ func metatable(v Value) *Table {
 }
 
 // event gives what a value's metatable has for an operator.
-func event(v Value, name string) Value {
+func metamethod(v Value, name string) Value {
 	if m := metatable(v); m != nil {
 		return m.Get(name)
 	}
@@ -31,7 +31,7 @@ func event(v Value, name string) Value {
 }
 
 // operand fails because a value can't be used so. The node tells what the program calls it.
-func (t *Thread) operand(n node, v Value, action string) Value {
+func (t *Thread) failOperand(n node, v Value, action string) Value {
 	if name := nameOf(n); name != "" {
 		t.failHere("attempt to %s %s (a %s value)", action, name, TypeName(v))
 	}
@@ -53,7 +53,7 @@ func nameOf(n node) string {
 	switch n := n.(type) {
 	case *local:
 		return "local '" + n.v.name + "'"
-	case *outer:
+	case *upvalue:
 		return "upvalue '" + n.name + "'"
 	case *global:
 		return "global '" + n.name + "'"
@@ -73,7 +73,7 @@ func nameOf(n node) string {
 }
 
 // hash counts what it takes to look for a long key, or to compare it.
-func (t *Thread) hash(key Value) {
+func (t *Thread) spendOnKey(key Value) {
 	if s, is := key.(string); is && len(s) >= longString {
 		t.Spend(len(s) / longString)
 	}
@@ -81,15 +81,15 @@ func (t *Thread) hash(key Value) {
 
 // index gives a field as the program sees it. The node is where it asks, if it does.
 func (t *Thread) index(o, key Value, at *index) Value {
-	t.hash(key)
-	for range maxChained {
+	t.spendOnKey(key)
+	for range maxMetaChain {
 		table, is := o.(*Table)
 		if is {
 			if v := table.Get(key); v != nil || table.meta == nil {
 				return v
 			}
 		}
-		h := event(o, "__index")
+		h := metamethod(o, "__index")
 		if h == nil {
 			if is {
 				return nil
@@ -98,7 +98,7 @@ func (t *Thread) index(o, key Value, at *index) Value {
 			if at != nil {
 				object = at.object
 			}
-			return t.operand(object, o, "index")
+			return t.failOperand(object, o, "index")
 		}
 		if fn, is := h.(*Function); is {
 			return t.Call1(fn, o, key)
@@ -111,7 +111,7 @@ func (t *Thread) index(o, key Value, at *index) Value {
 
 // setIndex changes a field as the program sees it.
 func (t *Thread) setIndex(o, key, value Value, at *index) {
-	for range maxChained {
+	for range maxMetaChain {
 		table, is := o.(*Table)
 		var h Value
 		if is {
@@ -123,12 +123,12 @@ func (t *Thread) setIndex(o, key, value Value, at *index) {
 				t.rawSet(table, key, value)
 				return
 			}
-		} else if h = event(o, "__newindex"); h == nil {
+		} else if h = metamethod(o, "__newindex"); h == nil {
 			var object node
 			if at != nil {
 				object = at.object
 			}
-			t.operand(object, o, "index")
+			t.failOperand(object, o, "index")
 		}
 		if fn, is := h.(*Function); is {
 			t.Call(fn, o, key, value)
@@ -141,7 +141,7 @@ func (t *Thread) setIndex(o, key, value Value, at *index) {
 
 // rawSet changes a field of the table itself.
 func (t *Thread) rawSet(table *Table, key, value Value) {
-	if table.fixed {
+	if table.readOnly {
 		t.failHere("Attempt to modify a readonly table")
 	}
 	if key == nil {
@@ -150,7 +150,7 @@ func (t *Thread) rawSet(table *Table, key, value Value) {
 	if f, is := key.(float64); is && math.IsNaN(f) {
 		t.failHere("table index is NaN")
 	}
-	t.hash(key)
+	t.spendOnKey(key)
 	if grown := table.Set(key, value); grown > 0 {
 		t.Charge(grown)
 	}
@@ -158,7 +158,7 @@ func (t *Thread) rawSet(table *Table, key, value Value) {
 
 // callable finds what is called for a value that is no function.
 func (t *Thread) callable(v Value, args []Value, at *call) (*Function, []Value) {
-	h, is := event(v, "__call").(*Function)
+	h, is := metamethod(v, "__call").(*Function)
 	if !is {
 		var n node
 		if at != nil {
@@ -166,7 +166,7 @@ func (t *Thread) callable(v Value, args []Value, at *call) (*Function, []Value) 
 				n = at
 			}
 		}
-		t.operand(n, v, "call")
+		t.failOperand(n, v, "call")
 	}
 	return h, append([]Value{v}, args...)
 }
@@ -201,9 +201,9 @@ func (t *Thread) arithmetic(name string, a, b Value, left, right node) Value {
 	if isX && isY {
 		return number(byEvent[name](x, y))
 	}
-	h := event(a, name)
+	h := metamethod(a, name)
 	if h == nil {
-		h = event(b, name)
+		h = metamethod(b, name)
 	}
 	if h != nil {
 		return t.Call1(h, a, b)
@@ -211,7 +211,7 @@ func (t *Thread) arithmetic(name string, a, b Value, left, right node) Value {
 	if isX {
 		a, left = b, right
 	}
-	return t.operand(left, a, "perform arithmetic on")
+	return t.failOperand(left, a, "perform arithmetic on")
 }
 
 // concat joins values.
@@ -250,18 +250,18 @@ func (t *Thread) concatSlowly(f *frame, values []Value, n *concat) Value {
 			right = a + b
 			continue
 		}
-		h := event(left, "__concat")
+		h := metamethod(left, "__concat")
 		if h == nil {
-			h = event(right, "__concat")
+			h = metamethod(right, "__concat")
 		}
 		if h != nil {
 			right = t.Call1(h, left, right)
 			continue
 		}
 		if isA {
-			return t.operand(n.parts[i+1], right, "concatenate")
+			return t.failOperand(n.parts[i+1], right, "concatenate")
 		}
-		return t.operand(n.parts[i], left, "concatenate")
+		return t.failOperand(n.parts[i], left, "concatenate")
 	}
 	return right
 }
@@ -282,7 +282,7 @@ func (f *frame) equal(a, b Value, line int) bool {
 		if y, is := b.(*Table); is && x.meta != nil && y.meta != nil {
 			if h := x.meta.Get("__eq"); h != nil && h == y.meta.Get("__eq") {
 				f.line = line
-				return truth(f.t.Call1(h, a, b))
+				return isTruthy(f.t.Call1(h, a, b))
 			}
 		}
 	}
@@ -307,12 +307,12 @@ func (t *Thread) less(a, b Value) bool {
 		}
 	case string:
 		if y, is := b.(string); is {
-			t.hash(x)
+			t.spendOnKey(x)
 			return x < y
 		}
 	case *Table:
-		if h := event(a, "__lt"); h != nil && h == event(b, "__lt") {
-			return truth(t.Call1(h, a, b))
+		if h := metamethod(a, "__lt"); h != nil && h == metamethod(b, "__lt") {
+			return isTruthy(t.Call1(h, a, b))
 		}
 	}
 	t.incomparable(a, b)
@@ -327,16 +327,16 @@ func (f *frame) lessOrEqual(a, b Value, line int) bool {
 		}
 	case string:
 		if y, is := b.(string); is {
-			f.t.hash(x)
+			f.t.spendOnKey(x)
 			return x <= y
 		}
 	case *Table:
 		f.line = line
-		if h := event(a, "__le"); h != nil && h == event(b, "__le") {
-			return truth(f.t.Call1(h, a, b))
+		if h := metamethod(a, "__le"); h != nil && h == metamethod(b, "__le") {
+			return isTruthy(f.t.Call1(h, a, b))
 		}
-		if h := event(a, "__lt"); h != nil && h == event(b, "__lt") {
-			return !truth(f.t.Call1(h, b, a))
+		if h := metamethod(a, "__lt"); h != nil && h == metamethod(b, "__lt") {
+			return !isTruthy(f.t.Call1(h, b, a))
 		}
 	}
 	f.line = line

@@ -6,10 +6,10 @@ import (
 )
 
 const (
-	maxNesting = 200 // of blocks and expressions, as in Lua
-	maxLocals  = 200 // of a function at a time, as in Lua
-	maxOuter   = 60  // variables of enclosing functions that a function uses, as in Lua
-	maxChain   = 500 // operators or suffixes in a row, since each takes stack
+	maxNesting  = 200 // of blocks and expressions, as in Lua
+	maxLocals   = 200 // of a function at a time, as in Lua
+	maxUpvalues = 60  // variables of enclosing functions that a function uses, as in Lua
+	maxChain    = 500 // operators or suffixes in a row, since each takes stack
 )
 
 type parser struct {
@@ -20,7 +20,7 @@ type parser struct {
 	active   []binding      // the variables that are visible, or hidden by others
 	visible  map[string]int // where those are that a name stands for
 	nesting  int
-	last     int // the line of the token before
+	lastLine int // the line of the token before
 }
 
 // A scope is what is known about the function that is being parsed.
@@ -36,7 +36,7 @@ type scope struct {
 // A binding is a variable with its function, and the place of the one that it hides, if that is above 0.
 type binding struct {
 	*variable
-	of    *scope
+	owner *scope
 	hides int
 }
 
@@ -56,7 +56,7 @@ func parse(name, src string) *proto {
 func (p *parser) open(line int) { p.fn = &scope{proto: &proto{name: p.name}, outer: p.fn, line: line} }
 
 func (p *parser) advance() {
-	p.last = p.t.line
+	p.lastLine = p.t.line
 	if p.hasAhead {
 		p.t, p.hasAhead = p.ahead, false
 		return
@@ -98,7 +98,7 @@ func (p *parser) expect(kind string) {
 }
 
 // closes expects what ends a construct that began on a line.
-func (p *parser) closes(kind, opened string, line int) {
+func (p *parser) expectClosing(kind, opened string, line int) {
 	if p.t.kind != kind && line != p.t.line {
 		p.unexpected(fmt.Sprintf("'%s' expected (to close '%s' at line %d)", kind, opened, line))
 	}
@@ -126,11 +126,11 @@ func (p *parser) leave() { p.nesting-- }
 // declare makes a local variable. It is visible once it is among the active ones.
 func (p *parser) declare(name string) *variable {
 	v := &variable{name: name, slot: p.fn.used}
-	p.take(1)
+	p.allocSlots(1)
 	return v
 }
 
-func (p *parser) take(slots int) int {
+func (p *parser) allocSlots(slots int) int {
 	first := p.fn.used
 	if p.fn.used += slots; p.fn.used > maxLocals {
 		p.tooMany(p.fn, maxLocals, "local variables")
@@ -148,7 +148,7 @@ func (p *parser) tooMany(s *scope, limit int, what string) {
 	p.fail(p.t.line, fmt.Sprintf("%s has more than %d %s", name, limit, what), "")
 }
 
-func (p *parser) show(vars ...*variable) {
+func (p *parser) activate(vars ...*variable) {
 	for _, v := range vars {
 		p.active = append(p.active, binding{v, p.fn, p.visible[v.name]})
 		p.visible[v.name] = len(p.active) - 1
@@ -176,11 +176,11 @@ func (p *parser) resolve(name string) node {
 	}
 	b := p.active[i]
 	b.used = true
-	if b.of == p.fn {
+	if b.owner == p.fn {
 		return &local{b.variable}
 	}
 	b.captured = true
-	return &outer{p.capture(p.fn, b), name}
+	return &upvalue{p.capture(p.fn, b), name}
 }
 
 // capture gives the place that a variable of an enclosing function has in up.
@@ -189,11 +189,11 @@ func (p *parser) capture(s *scope, b binding) int {
 		return i
 	}
 	from := capture{from: b.variable}
-	if s.outer != b.of {
+	if s.outer != b.owner {
 		from = capture{i: p.capture(s.outer, b)}
 	}
-	if len(s.up) == maxOuter {
-		p.tooMany(s, maxOuter, "upvalues")
+	if len(s.up) == maxUpvalues {
+		p.tooMany(s, maxUpvalues, "upvalues")
 	}
 	s.up, s.names = append(s.up, from), append(s.names, b.variable)
 	return len(s.up) - 1
@@ -237,12 +237,12 @@ func (p *parser) statement() (s statement, last bool) {
 		w := &whileNode{cond: p.expression()}
 		p.expect("do")
 		w.block = p.loop()
-		p.closes("end", kind, line)
+		p.expectClosing("end", kind, line)
 		return w, false
 	case "do":
 		p.advance()
 		b := &doBlock{p.block()}
-		p.closes("end", kind, line)
+		p.expectClosing("end", kind, line)
 		return b, false
 	case "for":
 		return p.forStatement(line), false
@@ -254,7 +254,7 @@ func (p *parser) statement() (s statement, last bool) {
 		p.advance()
 		if p.accept("function") {
 			v := p.declare(p.expectName())
-			p.show(v)
+			p.activate(v)
 			return &localFunction{v, p.functionBody(line, false)}, false
 		}
 		return p.localStatement(), false
@@ -292,7 +292,7 @@ func (p *parser) ifStatement(line int) statement {
 	if p.accept("else") {
 		s.blocks = append(s.blocks, p.block())
 	}
-	p.closes("end", "if", line)
+	p.expectClosing("end", "if", line)
 	return s
 }
 
@@ -304,7 +304,7 @@ func (p *parser) repeatStatement(line int) statement {
 	p.fn.loops++
 	s := &repeatNode{block: p.statements()}
 	p.fn.loops--
-	p.closes("until", "repeat", line)
+	p.expectClosing("until", "repeat", line)
 	s.until = p.expression() // sees the block's variables
 	return s
 }
@@ -318,13 +318,13 @@ func (p *parser) forStatement(line int) statement {
 		p.expect(",")
 		s.end = p.expression()
 		if p.accept(",") {
-			s.width = p.expression()
+			s.stepSize = p.expression()
 		}
 		p.expect("do")
 		s.v = p.declare(names[0])
-		p.show(s.v)
+		p.activate(s.v)
 		s.block = p.loop()
-		p.closes("end", "for", line)
+		p.expectClosing("end", "for", line)
 		return s
 	}
 	for p.accept(",") {
@@ -336,13 +336,13 @@ func (p *parser) forStatement(line int) statement {
 	p.advance()
 	s := &genericFor{line: line, values: p.expressions()}
 	p.expect("do")
-	s.state = p.take(3)
+	s.state = p.allocSlots(3)
 	for _, name := range names {
 		s.vars = append(s.vars, p.declare(name))
 	}
-	p.show(s.vars...)
+	p.activate(s.vars...)
 	s.block = p.loop()
-	p.closes("end", "for", line)
+	p.expectClosing("end", "for", line)
 	return s
 }
 
@@ -370,7 +370,7 @@ func (p *parser) localStatement() statement {
 	for _, name := range names {
 		s.vars = append(s.vars, p.declare(name))
 	}
-	p.show(s.vars...)
+	p.activate(s.vars...)
 	return s
 }
 
@@ -379,7 +379,7 @@ func (p *parser) expressionStatement(line int) statement {
 	for more := true; more; more = p.accept(",") {
 		e := p.suffixed()
 		switch e := e.(type) {
-		case *local, *outer, *global, *index:
+		case *local, *upvalue, *global, *index:
 		case *call:
 			if s.to == nil && p.t.kind != "=" && p.t.kind != "," {
 				return e
@@ -418,16 +418,16 @@ func (p *parser) functionBody(line int, method bool) function {
 			}
 		}
 	}
-	p.show(p.fn.params...)
+	p.activate(p.fn.params...)
 	if p.fn.arg != nil {
-		p.show(p.fn.arg)
+		p.activate(p.fn.arg)
 	}
 	p.expect(")")
 	p.fn.block = p.block()
 	if p.fn.arg != nil && !p.fn.arg.used {
 		p.fn.arg = nil
 	}
-	p.closes("end", "function", line)
+	p.expectClosing("end", "function", line)
 	f := function{p.fn.proto}
 	p.end(start)
 	p.fn = p.fn.outer

@@ -47,7 +47,7 @@ func (p *parser) operation(limit int) node {
 		if !is || binds[0] <= limit {
 			return a
 		}
-		p.bound(chain)
+		p.checkChainLength(chain)
 		p.advance()
 		b := p.operation(binds[1])
 		if op != ".." {
@@ -62,7 +62,7 @@ func (p *parser) operation(limit int) node {
 	}
 }
 
-func (p *parser) bound(chain int) {
+func (p *parser) checkChainLength(chain int) {
 	if chain > maxChain {
 		p.fail(p.t.line, "chunk has too many syntax levels", "")
 	}
@@ -108,13 +108,13 @@ func (p *parser) suffixed() node {
 		p.advance()
 	case "(":
 		p.advance()
-		a = &single{p.expression()}
-		p.closes(")", "(", line)
+		a = &parenExpr{p.expression()}
+		p.expectClosing(")", "(", line)
 	default:
 		p.unexpected("unexpected symbol")
 	}
 	for chain := 0; ; chain++ {
-		p.bound(chain)
+		p.checkChainLength(chain)
 		line := p.t.line
 		switch p.t.kind {
 		case ".":
@@ -146,7 +146,7 @@ func (p *parser) arguments() []node {
 	case "{":
 		return []node{p.table()}
 	case "(":
-		if line != p.last {
+		if line != p.lastLine {
 			p.unexpected("ambiguous syntax (function call x new statement)")
 		}
 		p.advance()
@@ -154,7 +154,7 @@ func (p *parser) arguments() []node {
 			return nil
 		}
 		all := p.expressions()
-		p.closes(")", "(", line)
+		p.expectClosing(")", "(", line)
 		return all
 	}
 	p.unexpected("function arguments expected")
@@ -184,6 +184,6 @@ func (p *parser) table() node {
 			break
 		}
 	}
-	p.closes("}", "{", line)
+	p.expectClosing("}", "{", line)
 	return t
 }

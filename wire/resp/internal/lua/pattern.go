@@ -14,18 +14,18 @@ type matcher struct {
 	src, pat string
 	depth    int
 	level    int // captures, closed or not
-	captures [maxCaptures]capturing
+	captures [maxCaptures]captureSpan
 }
 
 // A capturing is a part of the text that is or was between parentheses.
-type capturing struct {
+type captureSpan struct {
 	from int
 	size int // or one of these
 }
 
 const (
-	unclosed  = -1
-	aPosition = -2
+	unclosed        = -1
+	positionCapture = -2
 )
 
 // match matches the pattern from p on to the text from s on. It returns the match's end, or -1.
@@ -39,7 +39,7 @@ func (m *matcher) match(s, p int) int {
 		switch c := m.pat[p]; {
 		case c == '(':
 			if p+1 < len(m.pat) && m.pat[p+1] == ')' {
-				return m.open(s, p+2, aPosition)
+				return m.open(s, p+2, positionCapture)
 			}
 			return m.open(s, p+1, unclosed)
 		case c == ')':
@@ -84,7 +84,7 @@ func (m *matcher) match(s, p int) int {
 			continue
 		}
 		end := m.classEnd(p)
-		fits := s < len(m.src) && m.fits(m.src[s], p, end)
+		fits := s < len(m.src) && m.matchesClass(m.src[s], p, end)
 		var repeat byte
 		if end < len(m.pat) {
 			repeat = m.pat[end]
@@ -101,11 +101,11 @@ func (m *matcher) match(s, p int) int {
 			if !fits {
 				return -1
 			}
-			return m.most(s+1, p, end)
+			return m.matchGreedy(s+1, p, end)
 		case '*':
-			return m.most(s, p, end)
+			return m.matchGreedy(s, p, end)
 		case '-':
-			return m.fewest(s, p, end)
+			return m.matchLazy(s, p, end)
 		default:
 			if !fits {
 				return -1
@@ -118,9 +118,9 @@ func (m *matcher) match(s, p int) int {
 }
 
 // most matches as many of a class as the rest of the pattern allows.
-func (m *matcher) most(s, p, end int) int {
+func (m *matcher) matchGreedy(s, p, end int) int {
 	n := 0
-	for s+n < len(m.src) && m.fits(m.src[s+n], p, end) {
+	for s+n < len(m.src) && m.matchesClass(m.src[s+n], p, end) {
 		n++
 	}
 	m.t.Spend(n / 16)
@@ -133,12 +133,12 @@ func (m *matcher) most(s, p, end int) int {
 }
 
 // fewest matches as few of a class as the rest of the pattern allows.
-func (m *matcher) fewest(s, p, end int) int {
+func (m *matcher) matchLazy(s, p, end int) int {
 	for {
 		if e := m.match(s, end+1); e >= 0 {
 			return e
 		}
-		if s >= len(m.src) || !m.fits(m.src[s], p, end) {
+		if s >= len(m.src) || !m.matchesClass(m.src[s], p, end) {
 			return -1
 		}
 		s++
@@ -149,7 +149,7 @@ func (m *matcher) open(s, p, size int) int {
 	if m.level >= maxCaptures {
 		m.t.Fail("too many captures")
 	}
-	m.captures[m.level] = capturing{s, size}
+	m.captures[m.level] = captureSpan{s, size}
 	m.level++
 	e := m.match(s, p)
 	if e < 0 {
@@ -240,7 +240,7 @@ func (m *matcher) classEnd(p int) int {
 }
 
 // fits tells whether a character is in the class between p and end.
-func (m *matcher) fits(c byte, p, end int) bool {
+func (m *matcher) matchesClass(c byte, p, end int) bool {
 	switch m.pat[p] {
 	case '.':
 		return true
@@ -333,7 +333,7 @@ func (m *matcher) value(i, from, end int) Value {
 		return m.t.String(m.src[from:end])
 	}
 	switch c := m.captures[i]; c.size {
-	case aPosition:
+	case positionCapture:
 		return number(float64(c.from + 1))
 	case unclosed:
 		m.t.Fail("unfinished capture")

@@ -83,7 +83,7 @@ func (s *scanner) next() token {
 		t.kind, t.number = numberToken, s.scanNumber()
 	case c == '"' || c == '\'':
 		t.kind, t.text = stringToken, s.quoted(c)
-	case c == '[' && s.longOpens() >= 0:
+	case c == '[' && s.longBracketLevel() >= 0:
 		t.kind, t.text = stringToken, s.long("string")
 	default:
 		t.kind = s.operator(c)
@@ -101,7 +101,7 @@ func (s *scanner) skip() {
 			s.at++
 		case c == '-' && s.peek(1) == '-':
 			s.at += 2
-			if s.peek(0) == '[' && s.longOpens() >= 0 {
+			if s.peek(0) == '[' && s.longBracketLevel() >= 0 {
 				s.long("comment")
 				continue
 			}
@@ -205,8 +205,8 @@ func (s *scanner) quoted(quote byte) string {
 	}
 }
 
-// longOpens tells how many equals signs a long bracket has that opens here; -1: none does.
-func (s *scanner) longOpens() int {
+// longBracketLevel tells how many equals signs a long bracket has that opens here; -1: none does.
+func (s *scanner) longBracketLevel() int {
 	n := 0
 	for s.peek(1+n) == '=' {
 		n++
@@ -218,7 +218,7 @@ func (s *scanner) longOpens() int {
 }
 
 func (s *scanner) long(what string) string {
-	equals := s.longOpens()
+	equals := s.longBracketLevel()
 	end := "]" + strings.Repeat("=", equals) + "]"
 	s.at += equals + 2
 	if s.at < len(s.src) && (s.src[s.at] == '\n' || s.src[s.at] == '\r') {

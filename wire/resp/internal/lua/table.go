@@ -4,20 +4,20 @@ package lua
 type Table struct {
 	list []Value // the last one is not nil
 
-	pairs []pair
-	index map[Value]int // where each key's pair is; nil while there are few
-	gone  int           // how many pairs have no value any more
-	first int           // all pairs before this one have no value
+	pairs   []pair
+	index   map[Value]int // where each key's pair is; nil while there are few
+	deleted int           // how many pairs have no value any more
+	first   int           // all pairs before this one have no value
 
 	meta *Table
 	// Fixed tables can't be changed, and threads may share them.
-	fixed bool
+	readOnly bool
 }
 
 type pair struct{ key, value Value }
 
 const (
-	fewPairs = 8 // so many are looked through without an index
+	maxUnindexedPairs = 8 // so many are looked through without an index
 
 	tableSize = 144 // bytes that a table takes
 	itemSize  = 40  // and each value of the list, with what growing leaves behind
@@ -88,7 +88,7 @@ func (t *Table) Set(key, value Value) (grown int) {
 		return 0
 	case inList && i == len(t.list) && value != nil:
 		t.list = append(t.list, value)
-		if len(t.pairs) > t.gone {
+		if len(t.pairs) > t.deleted {
 			t.remove(key)
 			t.moveToList()
 		}
@@ -98,23 +98,23 @@ func (t *Table) Set(key, value Value) (grown int) {
 	switch {
 	case at >= 0:
 		if old := t.pairs[at].value; old == nil && value != nil {
-			t.gone--
+			t.deleted--
 			t.first = min(t.first, at)
 		} else if old != nil && value == nil {
-			t.gone++
+			t.deleted++
 		}
 		t.pairs[at].value = value
 		return 0
 	case value == nil:
 		return 0
 	}
-	if len(t.pairs) == cap(t.pairs) && t.gone > len(t.pairs)/2 {
+	if len(t.pairs) == cap(t.pairs) && t.deleted > len(t.pairs)/2 {
 		t.compact()
 	}
 	t.pairs = append(t.pairs, pair{key, value})
 	if t.index != nil {
 		t.index[key] = len(t.pairs) - 1
-	} else if len(t.pairs) > fewPairs {
+	} else if len(t.pairs) > maxUnindexedPairs {
 		t.reindex()
 	}
 	return pairSize
@@ -123,20 +123,20 @@ func (t *Table) Set(key, value Value) (grown int) {
 func (t *Table) remove(key Value) {
 	if i := t.find(key); i >= 0 && t.pairs[i].value != nil {
 		t.pairs[i].value = nil
-		t.gone++
+		t.deleted++
 	}
 }
 
 // moveToList moves what follows on the list and was among the pairs, since it came earlier than what was before it.
 func (t *Table) moveToList() {
-	for len(t.pairs) > t.gone {
+	for len(t.pairs) > t.deleted {
 		i := t.find(float64(len(t.list) + 1))
 		if i < 0 || t.pairs[i].value == nil {
 			return
 		}
 		t.list = append(t.list, t.pairs[i].value)
 		t.pairs[i].value = nil
-		t.gone++
+		t.deleted++
 	}
 }
 
@@ -158,7 +158,7 @@ func (t *Table) compact() {
 		}
 	}
 	clear(t.pairs[len(left):])
-	t.pairs, t.gone, t.first = left, 0, 0
+	t.pairs, t.deleted, t.first = left, 0, 0
 	if t.index != nil {
 		t.reindex()
 	}
@@ -178,7 +178,7 @@ func (t *Table) Len() int { return len(t.list) }
 type cursor int
 
 // places counts the places before one.
-func (t *Table) places(before cursor) int {
+func (t *Table) slotsBefore(before cursor) int {
 	if before < 0 {
 		return len(t.list) + int(-before) - 1
 	}
@@ -186,7 +186,7 @@ func (t *Table) places(before cursor) int {
 }
 
 // next gives the first key with a value at or behind a place, and the place behind it. The key is nil at the end.
-func (t *Table) next(c cursor) (key, value Value, behind cursor) {
+func (t *Table) next(c cursor) (key, value Value, nextCursor cursor) {
 	if c >= 0 {
 		for i := int(c); i < len(t.list); i++ {
 			if v := t.list[i]; v != nil {
@@ -201,7 +201,7 @@ func (t *Table) next(c cursor) (key, value Value, behind cursor) {
 	}
 	for atFirst := i == t.first; i < len(t.pairs); i++ {
 		if p := &t.pairs[i]; p.value != nil {
-			if atFirst && !t.fixed {
+			if atFirst && !t.readOnly {
 				t.first = i
 			}
 			return p.key, p.value, cursor(-i - 2)
@@ -229,21 +229,21 @@ func (t *Table) after(key Value) (cursor, bool) {
 func (t *Table) Each(f func(key, value Value) bool) {
 	var c cursor
 	for {
-		k, v, behind := t.next(c)
+		k, v, nextCursor := t.next(c)
 		if k == nil || !f(k, v) {
 			return
 		}
-		c = behind
+		c = nextCursor
 	}
 }
 
 // next is [Table.next], and counts steps for the places without values that it passes.
-func (t *Thread) next(table *Table, at cursor) (key, value Value, behind cursor) {
-	key, value, behind = table.next(at)
-	if passed := table.places(behind) - table.places(at); passed >= longString {
+func (t *Thread) next(table *Table, at cursor) (key, value Value, nextCursor cursor) {
+	key, value, nextCursor = table.next(at)
+	if passed := table.slotsBefore(nextCursor) - table.slotsBefore(at); passed >= longString {
 		t.Spend(passed / longString)
 	}
-	return key, value, behind
+	return key, value, nextCursor
 }
 
 // Each is [Table.Each], and counts steps for the places without values that it passes.
@@ -253,15 +253,15 @@ func (t *Thread) Each(table *Table, f func(key, value Value) bool) {
 }
 
 // fix makes a table and all that it leads to unchangeable.
-func (t *Table) fix() {
-	if t == nil || t.fixed {
+func (t *Table) freeze() {
+	if t == nil || t.readOnly {
 		return
 	}
-	t.fixed = true
-	t.meta.fix()
+	t.readOnly = true
+	t.meta.freeze()
 	t.Each(func(_, v Value) bool {
 		if inner, is := v.(*Table); is {
-			inner.fix()
+			inner.freeze()
 		}
 		return true
 	})

@@ -29,7 +29,7 @@ type Thread struct {
 	top   int // of the chunk
 
 	results  []Value   // of the last call
-	moved    []Value   // arguments of a tail call
+	tailArgs []Value   // arguments of a tail call
 	native   *Function // of a library, that is running; nil: a function of the program is
 	byNative bool      // and was called by another one
 	thrown   *Error    // that nobody has caught yet
@@ -174,8 +174,8 @@ func (t *Thread) call(fn *Function, args []Value) []Value {
 			return f.ret
 		}
 		fn = f.tail
-		args = t.alloc(len(t.moved))
-		copy(args, t.moved)
+		args = t.alloc(len(t.tailArgs))
+		copy(args, t.tailArgs)
 	}
 }
 
@@ -183,7 +183,7 @@ func (t *Thread) call(fn *Function, args []Value) []Value {
 func (f *frame) restTable() {
 	var v Value
 	if p := f.fn.proto; !p.usesRest {
-		t := f.t.NewTable(f.t.keep(f.rest)...)
+		t := f.t.NewTable(f.t.copyValues(f.rest)...)
 		f.t.SetField(t, "n", number(float64(len(f.rest))))
 		v = t
 	}
@@ -372,7 +372,7 @@ func NewStrictEnvironment(libraries map[string]Value) *Environment {
 	g := &Table{}
 	g.Set("_G", g)
 	for _, v := range libraries {
-		v.(*Table).meta = missing()
+		v.(*Table).meta = strictMetatable()
 	}
 	return newEnvironment(g, libraries, 0)
 }
@@ -381,13 +381,13 @@ func newEnvironment(g *Table, libraries map[string]Value, variables int) *Enviro
 	for name, v := range libraries {
 		g.Set(name, v)
 	}
-	g.meta = missing()
-	g.fix()
+	g.meta = strictMetatable()
+	g.freeze()
 	return &Environment{globals: g, variables: variables}
 }
 
 // missing is the metatable of tables whose missing fields are errors.
-func missing() *Table {
+func strictMetatable() *Table {
 	t := &Table{}
 	t.Set("__index", NewFunction("__index", missingGlobal))
 	return t
@@ -429,18 +429,18 @@ func (p *Program) Run(l Limits, host any, done func(t *Thread, result Value), va
 		t.close()
 		switch thrown := recover().(type) {
 		case nil:
-			if t.tidy(len(variables)) {
+			if t.resetForReuse(len(variables)) {
 				p.env.idle.Put(t)
 			}
 		case *Error:
 			err = thrown
-		case broken:
+		case abortError:
 			err = thrown.error
 		default: // a fault of this package, which must not end the process
 			err = fmt.Errorf("the interpreter has failed: %v", thrown)
 		}
 	}()
-	t.look()
+	t.checkLimits()
 	var result Value
 	if ret := t.call(p.main, nil); len(ret) > 0 {
 		result = ret[0]
@@ -464,7 +464,7 @@ func (e *Environment) thread() *Thread {
 const maxIdleFrames = 32
 
 // tidy forgets a run. The result is false if the thread has become too large to be kept.
-func (t *Thread) tidy(variables int) bool {
+func (t *Thread) resetForReuse(variables int) bool {
 	if t.stack.next != nil || len(t.stack.values) > firstChunk || len(t.frames) > maxIdleFrames || t.coroutines != nil {
 		return false
 	}

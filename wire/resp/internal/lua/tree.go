@@ -14,7 +14,7 @@ type (
 	}
 	local struct{ v *variable }
 	// An outer is a variable of an enclosing function: the place of its cell in Function.up.
-	outer struct {
+	upvalue struct {
 		i    int
 		name string
 	}
@@ -43,7 +43,7 @@ type (
 		line int
 	}
 	// A single is an expression in parentheses, which has one value.
-	single    struct{ a node }
+	parenExpr struct{ a node }
 	tableNode struct{ fields []field }
 	function  struct{ *proto }
 )
@@ -112,10 +112,10 @@ type (
 		blocks [][]statement // one more, if there is an else
 	}
 	numericFor struct {
-		v                 *variable
-		start, end, width node
-		block             []statement
-		line              int
+		v                    *variable
+		start, end, stepSize node
+		block                []statement
+		line                 int
 	}
 	genericFor struct {
 		vars   []*variable

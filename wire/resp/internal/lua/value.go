@@ -55,7 +55,7 @@ func TypeName(v Value) string {
 }
 
 // truth tells whether a condition with this value holds.
-func truth(v Value) bool {
+func isTruthy(v Value) bool {
 	if b, is := v.(bool); is {
 		return b
 	}
@@ -63,7 +63,7 @@ func truth(v Value) bool {
 }
 
 // small has the values of small integers, so that these need not be allocated.
-var small = func() (all [1024]Value) {
+var smallIntegers = func() (all [1024]Value) {
 	for i := range all {
 		all[i] = float64(i)
 	}
@@ -72,9 +72,9 @@ var small = func() (all [1024]Value) {
 
 // number makes a value of a number.
 func number(f float64) Value {
-	if f > 0 && f < float64(len(small)) {
+	if f > 0 && f < float64(len(smallIntegers)) {
 		if i := int(f); float64(i) == f {
-			return small[i]
+			return smallIntegers[i]
 		}
 	}
 	return f

@@ -45,9 +45,9 @@ func (r Refusal) Error() string { return string(r) }
 
 func refusal(format string, args ...any) error { return Refusal(fmt.Sprintf(format, args...)) }
 
-// maxTexts is the most bytes that the texts of all cached scripts may have. Compiled, they take about 40 times as much,
+// maxCachedSourceBytes is the most bytes that the texts of all cached scripts may have. Compiled, they take about 40 times as much,
 // and at most 110 times.
-const maxTexts = 1 << 20
+const maxCachedSourceBytes = 1 << 20
 
 // maxScripts is how many scripts are kept.
 const maxScripts = 10_000
@@ -57,7 +57,7 @@ const maxScripts = 10_000
 type cache struct {
 	mu    sync.Mutex
 	size  int
-	limit int // for size, if it is less than maxTexts; 0: none
+	limit int // for size, if it is less than maxCachedSourceBytes; 0: none
 	bySum *simplelru.LRU[string, *Script]
 }
 
@@ -109,7 +109,7 @@ func (r *Runner) Load(text []byte) (*Script, error) {
 		return s, nil // somebody else was quicker
 	}
 	c.bySum.Add(sum, s)
-	for c.size += s.size; c.size > cmp.Or(c.limit, maxTexts); {
+	for c.size += s.size; c.size > cmp.Or(c.limit, maxCachedSourceBytes); {
 		c.bySum.RemoveOldest()
 	}
 	return s, nil
@@ -120,7 +120,7 @@ func (r *Runner) LimitCache(size int) {
 	const compiledFactor = 110
 	r.cache.mu.Lock()
 	defer r.cache.mu.Unlock()
-	r.cache.limit = min(max(size/compiledFactor, 2*lua.MaxText), maxTexts)
+	r.cache.limit = min(max(size/compiledFactor, 2*lua.MaxText), maxCachedSourceBytes)
 }
 
 // MaxText is the most bytes of a script or a library.

@@ -77,9 +77,9 @@ func jsonLibrary() *lua.Table {
 func config(t *lua.Thread) *jsonConfig { return &t.Host.(*run).json }
 
 // jsonInt sets an option if there is an argument for it, and gives its value.
-func jsonInt(t *lua.Thread, args []lua.Value, i int, option *int, least, most int) []lua.Value {
-	if n := t.OptInt(args, i, *option); n < least || n > most {
-		t.ArgError(i, "expected integer between "+strconv.Itoa(least)+" and "+strconv.Itoa(most))
+func jsonInt(t *lua.Thread, args []lua.Value, i int, option *int, minValue, maxValue int) []lua.Value {
+	if n := t.OptInt(args, i, *option); n < minValue || n > maxValue {
+		t.ArgError(i, "expected integer between "+strconv.Itoa(minValue)+" and "+strconv.Itoa(maxValue))
 	} else {
 		*option = n
 	}

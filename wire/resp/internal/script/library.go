@@ -29,8 +29,8 @@ type Function struct {
 	callback lua.Value // of the run that has registered it
 }
 
-// loadTime is how long a library may take to register its functions.
-const loadTime = 500 * time.Millisecond
+// loadTimeout is how long a library may take to register its functions.
+const loadTimeout = 500 * time.Millisecond
 
 // newLibraryEnvironments makes what libraries see while they are loaded, which is little, and when a function is
 // called.
@@ -107,10 +107,10 @@ func (r *Runner) Compile(ctx context.Context, l *Library, reserve func(bytes int
 	if err != nil {
 		return refusal("Error compiling function: %v", err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, loadTime)
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	host := &run{Call: &Call{Reserve: reserve}, registers: true}
-	err = r.carryOut(ctx, program, host, func(*lua.Thread, lua.Value) {})
+	host := &run{Call: &Call{Reserve: reserve}, registering: true}
+	err = r.execute(ctx, program, host, func(*lua.Thread, lua.Value) {})
 	var thrown *lua.Error
 	switch {
 	case errors.As(err, &thrown):
@@ -133,28 +133,28 @@ func (r *Runner) Compile(ctx context.Context, l *Library, reserve func(bytes int
 // CallFunction is [Runner.Run] for a function. Its library's text is run before, so that nothing is left of other
 // calls.
 func (r *Runner) CallFunction(ctx context.Context, f *Function, c *Call, dst []byte) ([]byte, error) {
-	host := &run{Call: c, registers: true}
-	err := r.carryOut(ctx, f.library.program, host, func(t *lua.Thread, _ lua.Value) {
+	host := &run{Call: c, registering: true}
+	err := r.execute(ctx, f.library.program, host, func(t *lua.Thread, _ lua.Value) {
 		i := slices.IndexFunc(host.functions, func(one *Function) bool { return one.Name == f.Name })
 		if i < 0 {
 			t.Throw("the function was not registered this time")
 		}
-		host.registers = false
-		dst = host.answer(t, t.Call1(host.functions[i].callback, stringList(c.Keys), stringList(c.Args)), dst)
+		host.registering = false
+		dst = host.appendReply(t, t.Call1(host.functions[i].callback, stringList(c.Keys), stringList(c.Args)), dst)
 	})
-	return ended(dst, err, f.Name, "@user_function")
+	return appendUncaughtError(dst, err, f.Name, "@user_function")
 }
 
 // registerFunction is redis.register_function.
 func registerFunction(t *lua.Thread, args []lua.Value) []lua.Value {
 	host := t.Host.(*run)
-	if !host.registers {
+	if !host.registering {
 		t.Fail("attempt to call field 'register_function' (a nil value)")
 	}
 	f := &Function{Flags: Declared}
 	switch len(args) {
 	case 1:
-		f.named(t, args[0])
+		f.readNamedArgs(t, args[0])
 	case 2:
 		name, is := lua.ToString(args[0])
 		if !is {
@@ -179,7 +179,7 @@ func registerFunction(t *lua.Thread, args []lua.Value) []lua.Value {
 }
 
 // named reads what redis.register_function{function_name=..., callback=...} says of a function.
-func (f *Function) named(t *lua.Thread, arg lua.Value) {
+func (f *Function) readNamedArgs(t *lua.Thread, arg lua.Value) {
 	table, is := arg.(*lua.Table)
 	if !is {
 		fail(t, "calling redis.register_function with a single argument is only applicable to Lua table "+

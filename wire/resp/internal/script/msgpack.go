@@ -8,8 +8,8 @@ import (
 	"github.com/distcache/distcache/wire/resp/internal/lua"
 )
 
-// maxPacked is how deeply packed tables are nested. What is deeper is nil.
-const maxPacked = 16
+// maxPackDepth is how deeply packed tables are nested. What is deeper is nil.
+const maxPackDepth = 16
 
 func msgpackLibrary() *lua.Table {
 	lib := lua.NewLibrary(map[string]lua.Native{
@@ -65,7 +65,7 @@ func (p *packer) value(v lua.Value, depth int) {
 	case float64:
 		p.number(v)
 	case *lua.Table:
-		if depth < maxPacked {
+		if depth < maxPackDepth {
 			p.table(v, depth+1)
 			return
 		}

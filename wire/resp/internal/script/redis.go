@@ -22,14 +22,14 @@ func redisLibrary(version string) *lua.Table {
 			return t.Return(v)
 		},
 		"error_reply": func(t *lua.Thread, args []lua.Value) []lua.Value {
-			text, is := only(args).(string)
+			text, is := soleArg(args).(string)
 			if !is {
 				return t.Return(errorTable(t, "wrong number or type of arguments"))
 			}
 			return t.Return(errorTable(t, "-"+strings.TrimPrefix(text, "-")))
 		},
 		"status_reply": func(t *lua.Thread, args []lua.Value) []lua.Value {
-			text, is := only(args).(string)
+			text, is := soleArg(args).(string)
 			if !is {
 				return t.Return(errorTable(t, "wrong number or type of arguments"))
 			}
@@ -43,7 +43,7 @@ func redisLibrary(version string) *lua.Table {
 			t.Charge(2 * len(s))
 			return t.Return(t.String(Sum([]byte(s))))
 		},
-		"log": drop,
+		"log": discardLog,
 		"setresp": func(t *lua.Thread, args []lua.Value) []lua.Value {
 			if len(args) != 1 {
 				fail(t, "redis.setresp() requires one argument.")
@@ -70,7 +70,7 @@ func redisLibrary(version string) *lua.Table {
 				fail(t, problem)
 			}
 			may, known := true, true
-			if ask := t.Host.(*run).May; ask != nil {
+			if ask := t.Host.(*run).Permitted; ask != nil {
 				may, known = ask(words)
 			}
 			if !known {
@@ -96,7 +96,7 @@ func redisLibrary(version string) *lua.Table {
 	return lib
 }
 
-func only(args []lua.Value) lua.Value {
+func soleArg(args []lua.Value) lua.Value {
 	if len(args) != 1 {
 		return nil
 	}
@@ -104,7 +104,7 @@ func only(args []lua.Value) lua.Value {
 }
 
 // drop is redis.log: what scripts say may be secret, and the log is the server's.
-func drop(t *lua.Thread, args []lua.Value) []lua.Value {
+func discardLog(t *lua.Thread, args []lua.Value) []lua.Value {
 	if len(args) < 2 {
 		fail(t, "redis.log() requires two arguments or more.")
 	}
@@ -125,12 +125,12 @@ func command(t *lua.Thread, args []lua.Value) (v lua.Value, failed bool) {
 		return errorTable(t, problem), true
 	}
 	t.Spend(10)
-	answer, err := t.Host.(*run).do(words)
+	reply, err := t.Host.(*run).do(words)
 	if err != nil {
-		t.End(err)
+		t.Abort(err)
 	}
-	p := parser{t: t, rest: answer}
-	failed = len(answer) > 0 && answer[0] == '-'
+	p := replyParser{t: t, rest: reply}
+	failed = len(reply) > 0 && reply[0] == '-'
 	return p.value(), failed
 }
 
@@ -179,10 +179,10 @@ func fail(t *lua.Thread, text string) { t.Throw(errorTable(t, text)) }
 
 // errorTable makes an error of a text, or of an answer: -CODE text.
 func errorTable(t *lua.Thread, text string) *lua.Table {
-	if answer, is := strings.CutPrefix(text, "-"); is && strings.Contains(answer, " ") {
-		text = answer
+	if reply, is := strings.CutPrefix(text, "-"); is && strings.Contains(reply, " ") {
+		text = reply
 	} else {
-		text = "ERR " + answer
+		text = "ERR " + reply
 	}
 	return tagged(t, "err", strings.TrimRight(text, "\r\n"))
 }

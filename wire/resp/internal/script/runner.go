@@ -34,8 +34,8 @@ type Runner struct {
 	cache     cache
 	scheduler *scheduler
 
-	mu   sync.Mutex
-	long map[*run]struct{} // the runs that have taken more than a moment
+	mu       sync.Mutex
+	longRuns map[*run]struct{} // the runs that have taken more than a moment
 }
 
 // New returns a runner for scripts that see a version of Redis, such as 7.0.15. A script may allocate at most half of
@@ -45,7 +45,7 @@ func New(version string, memory int) *Runner {
 		env:       lua.NewEnvironment(libraries(redisLibrary(version)), "KEYS", "ARGV"),
 		limits:    lua.Limits{Steps: maxSteps, Memory: memory / 2},
 		scheduler: newScheduler(),
-		long:      make(map[*run]struct{}),
+		longRuns:  make(map[*run]struct{}),
 	}
 	r.loading, r.calling = newLibraryEnvironments(version)
 	return r
@@ -67,13 +67,13 @@ type Call struct {
 	Function string   // its name, "" for a script
 	Command  [][]byte // what the client has sent, for [Runner.Running]
 	// Patient calls end when their time is over, however many steps they have taken.
-	Patient bool
+	NoStepLimit bool
 
 	// Do carries out a command and gives its answer, in RESP3 if the script wants that. The arguments are its own; the
 	// answer is lent until the next call. An error ends the script at once, and is what Run returns.
 	Do func(args [][]byte, resp3 bool) ([]byte, error)
 	// May tells whether the client may give a command, and whether there is such a command.
-	May func(args [][]byte) (may, known bool)
+	Permitted func(args [][]byte) (may, known bool)
 	// Reserve, if not nil, is called before the script allocates more than a little memory. An error ends the script,
 	// and is what Run returns.
 	Reserve func(bytes int) error
@@ -86,14 +86,14 @@ type run struct {
 	resp3 bool // what redis.setresp has set
 	json  jsonConfig
 
-	registers bool // a library's text runs, and not yet one of its functions
-	functions []*Function
+	registering bool // a library's text runs, and not yet one of its functions
+	functions   []*Function
 
-	ctx    context.Context
-	began  time.Time
-	until  time.Time
-	slot   slot
-	killed atomic.Bool
+	ctx      context.Context
+	began    time.Time
+	deadline time.Time
+	slot     slot
+	killed   atomic.Bool
 }
 
 // tick is called by the interpreter every thousand steps. It yields to other scripts when the time slice is used up,
@@ -102,7 +102,7 @@ func (r *run) tick() error {
 	err := r.slot.tick(r.ctx)
 	if r.slot.ticks == 2 {
 		r.r.mu.Lock()
-		r.r.long[r] = struct{}{}
+		r.r.longRuns[r] = struct{}{}
 		r.r.mu.Unlock()
 	}
 	switch {
@@ -110,17 +110,17 @@ func (r *run) tick() error {
 		return err
 	case r.killed.Load():
 		return ErrKilled
-	case !r.until.IsZero() && time.Now().After(r.until), r.ctx.Err() != nil:
+	case !r.deadline.IsZero() && time.Now().After(r.deadline), r.ctx.Err() != nil:
 		return ErrTime
 	}
 	return nil
 }
 
 // ended forgets a run.
-func (r *run) ended() {
+func (r *run) unregister() {
 	if r.slot.ticks > 1 {
 		r.r.mu.Lock()
-		delete(r.r.long, r)
+		delete(r.r.longRuns, r)
 		r.r.mu.Unlock()
 	}
 }
@@ -128,7 +128,7 @@ func (r *run) ended() {
 // oldest finds the run that has lasted for the longest, of functions or of scripts. There is none unless it has taken
 // more than a moment.
 func (r *Runner) oldest(function bool) (oldest *run) {
-	for one := range r.long {
+	for one := range r.longRuns {
 		if (one.Function != "") == function && (oldest == nil || one.began.Before(oldest.began)) {
 			oldest = one
 		}
@@ -149,11 +149,11 @@ func (r *Runner) Kill(function bool) bool {
 }
 
 // Busy tells whether a script, or a function, has been running for longer than some time.
-func (r *Runner) Busy(function bool, than time.Duration) bool {
+func (r *Runner) Busy(function bool, threshold time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	one := r.oldest(function)
-	return one != nil && time.Since(one.began) > than
+	return one != nil && time.Since(one.began) > threshold
 }
 
 // Running tells of the function that has been running for the longest: its name, the command that has called it, and
@@ -176,20 +176,20 @@ func (r *Runner) Running() (name string, command []string, took time.Duration) {
 // a bound was broken or the time is over: then nothing that the script did may stay.
 func (r *Runner) Run(ctx context.Context, s *Script, c *Call, dst []byte) ([]byte, error) {
 	host := &run{Call: c}
-	err := r.carryOut(ctx, s.program, host, func(t *lua.Thread, v lua.Value) { dst = host.answer(t, v, dst) },
+	err := r.execute(ctx, s.program, host, func(t *lua.Thread, v lua.Value) { dst = host.appendReply(t, v, dst) },
 		stringList(c.Keys), stringList(c.Args))
-	return ended(dst, err, s.Sum, "@user_script")
+	return appendUncaughtError(dst, err, s.Sum, "@user_script")
 }
 
 // answer appends what a script returns.
-func (r *run) answer(t *lua.Thread, v lua.Value, dst []byte) []byte {
-	a := answer{t: t, dst: dst, client3: r.RESP3, script3: r.resp3}
+func (r *run) appendReply(t *lua.Thread, v lua.Value, dst []byte) []byte {
+	a := replyWriter{t: t, dst: dst, client3: r.RESP3, script3: r.resp3}
 	a.append(v, 0)
 	return a.dst
 }
 
 // ended appends the error that a script did not catch, if that has ended it.
-func ended(dst []byte, err error, name, source string) ([]byte, error) {
+func appendUncaughtError(dst []byte, err error, name, source string) ([]byte, error) {
 	if e, is := err.(*lua.Error); is {
 		return appendError(dst, errorText(e)+" script: "+name+", on "+source+":"+strconv.Itoa(e.Line)+"."), nil
 	}
@@ -197,7 +197,7 @@ func ended(dst []byte, err error, name, source string) ([]byte, error) {
 }
 
 // carryOut runs a program when it is its turn, for as long as it may take.
-func (r *Runner) carryOut(ctx context.Context, p *lua.Program, host *run, done func(*lua.Thread, lua.Value),
+func (r *Runner) execute(ctx context.Context, p *lua.Program, host *run, done func(*lua.Thread, lua.Value),
 	variables ...lua.Value) error {
 	host.slot.scheduler = r.scheduler
 	if err := host.slot.acquire(ctx); err != nil {
@@ -206,13 +206,13 @@ func (r *Runner) carryOut(ctx context.Context, p *lua.Program, host *run, done f
 	defer host.slot.release()
 
 	host.r, host.json, host.ctx, host.began = r, jsonDefaults, ctx, time.Now()
-	defer host.ended()
+	defer host.unregister()
 	if deadline, is := ctx.Deadline(); is {
-		host.until = host.began.Add(deadline.Sub(host.began) * 3 / 4)
+		host.deadline = host.began.Add(deadline.Sub(host.began) * 3 / 4)
 	}
 	limits := r.limits
 	limits.Reserve = host.Reserve
-	if limits.Over = host.tick; host.Patient {
+	if limits.Interrupt = host.tick; host.NoStepLimit {
 		limits.Steps = math.MaxInt
 	}
 	return p.Run(limits, host, done, variables...)

@@ -16,19 +16,19 @@ import (
 )
 
 // run runs a script whose commands are all answered alike.
-func run(t testing.TB, r *script.Runner, text, answer string) string {
+func run(t testing.TB, r *script.Runner, text, reply string) string {
 	t.Helper()
 	s, err := r.Load([]byte(text))
 	testutil.OK(t, err)
 	got, err := r.Run(t.Context(), s, &script.Call{
-		Do: func([][]byte, bool) ([]byte, error) { return []byte(answer), nil },
+		Do: func([][]byte, bool) ([]byte, error) { return []byte(reply), nil },
 	}, nil)
 	testutil.OK(t, err)
 	return string(got)
 }
 
-// TestAnswersOfCommands has what commands answer in RESP3, and what scripts see of it.
-func TestAnswersOfCommands(t *testing.T) {
+// TestCommandReplies has what commands answer in RESP3, and what scripts see of it.
+func TestCommandReplies(t *testing.T) {
 	r := script.New("7.0.15", 256<<20)
 	for _, c := range []struct{ answer, text, want string }{
 		{"%2\r\n$1\r\na\r\n:1\r\n$1\r\nb\r\n*1\r\n:2\r\n", "return v.map.a + v.map.b[1]", ":3\r\n"},
@@ -51,8 +51,8 @@ func TestAnswersOfCommands(t *testing.T) {
 	}
 }
 
-// TestNothingIsLeft has scripts try to leave something for the next one.
-func TestNothingIsLeft(t *testing.T) {
+// TestRunsAreIsolated has scripts try to leave something for the next one.
+func TestRunsAreIsolated(t *testing.T) {
 	r := script.New("7.0.15", 256<<20)
 	for _, text := range []string{
 		"KEYS.x = 1 ARGV.x = 1", "string.x = 1", "rawset(string, 'x', 1)", "getmetatable('').x = 1",
@@ -77,8 +77,8 @@ func TestNothingIsLeft(t *testing.T) {
 	}
 }
 
-// TestManyAtATime has scripts run at the same time, which share their libraries and what was compiled.
-func TestManyAtATime(t *testing.T) {
+// TestConcurrentRuns has scripts run at the same time, which share their libraries and what was compiled.
+func TestConcurrentRuns(t *testing.T) {
 	r := script.New("7.0.15", 256<<20)
 	var all sync.WaitGroup
 	for i := range 16 {
@@ -130,7 +130,7 @@ func TestBounds(t *testing.T) {
 		testutil.OK(t, err)
 		ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 		big := "$100000\r\n" + strings.Repeat("x", 100_000) + "\r\n"
-		answer, err := r.Run(ctx, s, &script.Call{Do: func(args [][]byte, _ bool) ([]byte, error) {
+		reply, err := r.Run(ctx, s, &script.Call{Do: func(args [][]byte, _ bool) ([]byte, error) {
 			if string(args[0]) == "big" {
 				return []byte(big), nil
 			}
@@ -138,7 +138,7 @@ func TestBounds(t *testing.T) {
 		}}, nil)
 		cancel()
 		if !errors.Is(err, lua.ErrSteps) && !errors.Is(err, lua.ErrMemory) {
-			t.Errorf("%s: %.100q, %v", text, answer, err)
+			t.Errorf("%s: %.100q, %v", text, reply, err)
 		}
 	}
 }
@@ -159,8 +159,8 @@ func TestReserve(t *testing.T) {
 	}
 }
 
-// TestDeep has values nested as deeply as scripts may ask for: errors that they can catch.
-func TestDeep(t *testing.T) {
+// TestDeepNesting has values nested as deeply as scripts may ask for: errors that they can catch.
+func TestDeepNesting(t *testing.T) {
 	r := script.New("7.0.15", 256<<20)
 	for _, text := range []string{
 		"cjson.decode_max_depth(2^31-1) return pcall(cjson.decode, ('['):rep(1e6))",
@@ -179,7 +179,7 @@ func TestDeep(t *testing.T) {
 	}
 }
 
-func nothing([][]byte, bool) ([]byte, error) { return nil, nil }
+func emptyReply([][]byte, bool) ([]byte, error) { return nil, nil }
 
 // TestKilled ends scripts that would run for longer, whatever they do about errors.
 func TestKilled(t *testing.T) {
@@ -199,7 +199,7 @@ func TestKilled(t *testing.T) {
 			t.Errorf("%s: %v", text, err)
 		}
 		soon, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
-		_, err = r.Run(soon, s, &script.Call{Do: nothing}, nil)
+		_, err = r.Run(soon, s, &script.Call{Do: emptyReply}, nil)
 		if cancel(); !errors.Is(err, script.ErrTime) {
 			t.Errorf("%s: %v", text, err)
 		}
@@ -281,9 +281,9 @@ func BenchmarkLimiter(b *testing.B) {
 	one := []byte(":1\r\n")
 	answered := func([][]byte, bool) ([]byte, error) { return one, nil }
 	call := &script.Call{Keys: words("limit:42"), Args: words("60000"), Do: answered}
-	var answer []byte
+	var reply []byte
 	for b.Loop() {
-		if answer, err = r.Run(b.Context(), s, call, answer[:0]); err != nil {
+		if reply, err = r.Run(b.Context(), s, call, reply[:0]); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -31,10 +31,10 @@ func newLayout(t *lua.Thread, args []lua.Value) layout {
 }
 
 // count reads a number in the format.
-func (l *layout) count(otherwise int) int {
+func (l *layout) count(defaultValue int) int {
 	digits := len(l.format) - len(strings.TrimLeft(l.format, "0123456789"))
 	if digits == 0 {
-		return otherwise
+		return defaultValue
 	}
 	n := 0
 	for _, c := range []byte(l.format[:digits]) {
@@ -190,7 +190,7 @@ func structUnpack(t *lua.Thread, args []lua.Value) []lua.Value {
 			v = math.Float64frombits(l.integer(piece))
 		case 'c':
 			if size == 0 {
-				piece, values = l.counted(data, values)
+				piece, values = l.readCounted(data, values)
 			}
 			v = t.String(strings.Clone(piece))
 		case 's':
@@ -214,7 +214,7 @@ func structUnpack(t *lua.Thread, args []lua.Value) []lua.Value {
 }
 
 // counted takes as many bytes as the number before says.
-func (l *layout) counted(data string, values []lua.Value) (string, []lua.Value) {
+func (l *layout) readCounted(data string, values []lua.Value) (string, []lua.Value) {
 	if len(values) == 0 {
 		l.t.Fail("format 'c0' needs a previous size")
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // Clients neither read nor change the records of distcache's own programs.
-func TestOwnKeys(t *testing.T) {
+func TestReservedKeys(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
 	own := store.OwnPrefix + "k"

@@ -32,41 +32,41 @@ func TestLikeRedis(t *testing.T) {
 					}
 				}
 			}
-			return said(t, c, func(text string) string {
+			return runConversation(t, c, func(text string) string {
 				p.Send(fronttest.Command("EVAL", text, "2", "a", "b", "1", "x") + fronttest.Command("ECHO", end))
-				var answer strings.Builder
+				var reply strings.Builder
 				for {
 					line := p.Line()
 					if line == "$81" {
 						p.Want(end + "\r\n")
-						return answer.String()
+						return reply.String()
 					}
-					answer.WriteString(line + "\r\n")
+					reply.WriteString(line + "\r\n")
 				}
 			})
 		}
 	}
 	fronttest.Compare(t, "testdata/scripts.txt", "", theirs, func(t *testing.T, c *fronttest.Conversation) string {
-		r, db := script.New("7.0.15", 256<<20), &fake{records: map[string]string{}}
-		return said(t, c, func(text string) string {
+		r, db := script.New("7.0.15", 256<<20), &fakeRedis{records: map[string]string{}}
+		return runConversation(t, c, func(text string) string {
 			s, err := r.Load([]byte(text))
 			if err != nil {
 				return "-ERR " + err.Error() + "\r\n"
 			}
-			answer, err := r.Run(t.Context(), s, &script.Call{Keys: words("a", "b"), Args: words("1", "x"),
-				RESP3: strings.HasPrefix(c.Name, "RESP3"), Do: db.do, May: db.may}, nil)
+			reply, err := r.Run(t.Context(), s, &script.Call{Keys: words("a", "b"), Args: words("1", "x"),
+				RESP3: strings.HasPrefix(c.Name, "RESP3"), Do: db.do, Permitted: db.may}, nil)
 			testutil.OK(t, err)
-			return string(answer)
+			return string(reply)
 		})
 	})
 }
 
 // said has all scripts of a conversation run, and gives their answers.
-func said(t *testing.T, c *fronttest.Conversation, run func(text string) string) string {
+func runConversation(t *testing.T, c *fronttest.Conversation, run func(text string) string) string {
 	var out strings.Builder
 	for _, line := range c.Send {
-		answer := run(fronttest.Unquote(line))
-		for line := range strings.SplitSeq(strings.TrimSuffix(answer, "\r\n"), "\r\n") {
+		reply := run(fronttest.Unquote(line))
+		for line := range strings.SplitSeq(strings.TrimSuffix(reply, "\r\n"), "\r\n") {
 			out.WriteString(fronttest.Quote(line) + "\n")
 		}
 	}
@@ -81,58 +81,58 @@ func words(all ...string) (b [][]byte) {
 }
 
 // A fake has a few of Redis' commands.
-type fake struct{ records map[string]string }
+type fakeRedis struct{ records map[string]string }
 
-func (f *fake) may(args [][]byte) (may, known bool) {
+func (f *fakeRedis) may(args [][]byte) (may, known bool) {
 	return true, strings.EqualFold(string(args[0]), "GET")
 }
 
-func (f *fake) do(args [][]byte, resp3 bool) ([]byte, error) {
+func (f *fakeRedis) do(args [][]byte, resp3 bool) ([]byte, error) {
 	var key string
 	if len(args) > 1 {
 		key = string(args[1])
 	}
 	v, there := f.records[key]
 	bulk := func(s string) string { return "$" + strconv.Itoa(len(s)) + "\r\n" + s + "\r\n" }
-	answer := "-ERR Unknown Redis command called from script\r\n"
+	reply := "-ERR Unknown Redis command called from script\r\n"
 	switch name := strings.ToUpper(string(args[0])); {
 	case name == "PING":
-		answer = "+PONG\r\n"
+		reply = "+PONG\r\n"
 	case name == "ECHO":
-		answer = bulk(key)
+		reply = bulk(key)
 	case name == "GET" && len(args) != 2:
-		answer = "-ERR Wrong number of args calling Redis command from script\r\n"
+		reply = "-ERR Wrong number of args calling Redis command from script\r\n"
 	case name == "GET" && there:
-		answer = bulk(v)
+		reply = bulk(v)
 	case name == "GET" && resp3:
-		answer = "_\r\n"
+		reply = "_\r\n"
 	case name == "GET":
-		answer = "$-1\r\n"
+		reply = "$-1\r\n"
 	case name == "SET":
 		f.records[key] = string(args[2])
-		answer = "+OK\r\n"
+		reply = "+OK\r\n"
 	case name == "DEL":
 		delete(f.records, key)
-		answer = ":0\r\n"
+		reply = ":0\r\n"
 		if there {
-			answer = ":1\r\n"
+			reply = ":1\r\n"
 		}
 	case name == "INCR":
 		n, err := strconv.Atoi(v + "0"[min(len(v), 1):])
 		if err != nil {
-			answer = "-ERR value is not an integer or out of range\r\n"
+			reply = "-ERR value is not an integer or out of range\r\n"
 			break
 		}
 		f.records[key] = strconv.Itoa(n + 1)
-		answer = ":" + strconv.Itoa(n+1) + "\r\n"
+		reply = ":" + strconv.Itoa(n+1) + "\r\n"
 	case name == "MGET":
-		answer = "*" + strconv.Itoa(len(args)-1) + "\r\n"
+		reply = "*" + strconv.Itoa(len(args)-1) + "\r\n"
 		for _, key := range args[1:] {
 			one, _ := f.do([][]byte{[]byte("GET"), key}, resp3)
-			answer += string(one)
+			reply += string(one)
 		}
 	case name == "CONFIG" && resp3:
-		answer = "%1\r\n" + bulk("port") + bulk("0")
+		reply = "%1\r\n" + bulk("port") + bulk("0")
 	}
-	return []byte(answer), nil
+	return []byte(reply), nil
 }

@@ -44,7 +44,7 @@ func TestDeclaredLengths(t *testing.T) {
 }
 
 // Clients may ask for many large values at once, and read late: they get them all, with little memory too.
-func TestLargeAnswersReadLate(t *testing.T) {
+func TestLargeResponsesReadLate(t *testing.T) {
 	testutil.Large(t)
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -72,7 +72,7 @@ func TestLargeAnswersReadLate(t *testing.T) {
 }
 
 // What has no end ends the connection.
-func TestEndless(t *testing.T) {
+func TestUnterminatedRequests(t *testing.T) {
 	s, addr := start(t, memcache.Config{})
 	other := fronttest.Dial(t, addr)
 	for _, c := range []struct{ name, first, more string }{

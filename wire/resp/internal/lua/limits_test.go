@@ -51,8 +51,8 @@ func TestBounds(t *testing.T) {
 	}
 }
 
-// TestDeepText has texts that are nested so deeply that a compiler which follows them runs out of stack.
-func TestDeepText(t *testing.T) {
+// TestDeeplyNestedSource has texts that are nested so deeply that a compiler which follows them runs out of stack.
+func TestDeeplyNestedSource(t *testing.T) {
 	env := lua.NewEnvironment(nil)
 	for _, part := range [][2]string{{"(", ")"}, {"{", "}"}, {"#", ""}, {"not ", ""}, {"- ", ""}, {"2^", ""},
 		{"''..", ""}, {"1+", ""}, {"1<", ""}, {"f(", ")"},

@@ -10,19 +10,19 @@ import (
 )
 
 // A parser makes Lua's values of an answer in RESP.
-type parser struct {
+type replyParser struct {
 	t    *lua.Thread
 	rest []byte
 }
 
-func (p *parser) line() string {
+func (p *replyParser) line() string {
 	line, rest, _ := bytes.Cut(p.rest, []byte("\r\n"))
 	p.rest = rest
 	return string(line)
 }
 
 // bulk reads a text of so many bytes.
-func (p *parser) bulk(length string) string {
+func (p *replyParser) bulk(length string) string {
 	n, _ := strconv.Atoi(length)
 	n = min(max(n, 0), len(p.rest))
 	p.t.Charge(n + 16)
@@ -33,7 +33,7 @@ func (p *parser) bulk(length string) string {
 
 // value reads the next value. Bulk strings are strings, integers numbers, arrays tables; all others are tables with a
 // field that tells what they are.
-func (p *parser) value() lua.Value {
+func (p *replyParser) value() lua.Value {
 	line := p.line()
 	if line == "" {
 		return nil
@@ -80,7 +80,7 @@ func (p *parser) value() lua.Value {
 	return nil // RESP3's null
 }
 
-func (p *parser) list(length string) *lua.Table {
+func (p *replyParser) list(length string) *lua.Table {
 	n, _ := strconv.Atoi(length)
 	n = min(max(n, 0), len(p.rest)/3)
 	p.t.Charge(n * 16)
@@ -92,7 +92,7 @@ func (p *parser) list(length string) *lua.Table {
 }
 
 // pairs reads a map, or a set, whose members have the value true.
-func (p *parser) pairs(length string, isMap bool) *lua.Table {
+func (p *replyParser) pairs(length string, isMap bool) *lua.Table {
 	n, _ := strconv.Atoi(length)
 	table := p.t.NewTable()
 	for range n {
@@ -108,7 +108,7 @@ func (p *parser) pairs(length string, isMap bool) *lua.Table {
 }
 
 // An answer is what a script returns, in RESP.
-type answer struct {
+type replyWriter struct {
 	t       *lua.Thread
 	dst     []byte
 	client3 bool // the client speaks RESP3
@@ -118,7 +118,7 @@ type answer struct {
 // maxDepth is how deeply tables in an answer are nested.
 const maxDepth = 1000
 
-func (a *answer) append(v lua.Value, depth int) {
+func (a *replyWriter) append(v lua.Value, depth int) {
 	a.t.Charge(32)
 	if depth > maxDepth {
 		a.dst = append(a.dst, "-ERR reached lua stack limit\r\n"...)
@@ -147,16 +147,16 @@ func toInteger(f float64) int64 {
 	return math.MinInt64
 }
 
-func (a *answer) head(kind byte, n int64) {
+func (a *replyWriter) head(kind byte, n int64) {
 	a.dst = append(strconv.AppendInt(append(a.dst, kind), n, 10), "\r\n"...)
 }
 
-func (a *answer) bulk(kind byte, s string) {
+func (a *replyWriter) bulk(kind byte, s string) {
 	a.head(kind, int64(len(s)))
 	a.dst = append(append(a.dst, s...), "\r\n"...)
 }
 
-func (a *answer) null() {
+func (a *replyWriter) null() {
 	if a.client3 {
 		a.dst = append(a.dst, "_\r\n"...)
 	} else {
@@ -164,7 +164,7 @@ func (a *answer) null() {
 	}
 }
 
-func (a *answer) bool(v bool) {
+func (a *replyWriter) bool(v bool) {
 	switch {
 	case a.script3 && a.client3 && v:
 		a.dst = append(a.dst, "#t\r\n"...)
@@ -180,7 +180,7 @@ func (a *answer) bool(v bool) {
 }
 
 // table writes what a table is meant to be: that tells its field err, ok, double and so on; others are lists.
-func (a *answer) table(v *lua.Table, depth int) {
+func (a *replyWriter) table(v *lua.Table, depth int) {
 	if text, is := v.Get("err").(string); is {
 		a.t.Charge(len(text))
 		a.dst = appendError(a.dst, text)
@@ -236,7 +236,7 @@ func (a *answer) table(v *lua.Table, depth int) {
 	}
 }
 
-func (a *answer) double(f float64) {
+func (a *replyWriter) double(f float64) {
 	s := lua.FormatG(f, 17)
 	if a.client3 {
 		a.dst = append(append(append(a.dst, ','), s...), "\r\n"...)
@@ -246,7 +246,7 @@ func (a *answer) double(f float64) {
 }
 
 // pairs writes a map, or a set.
-func (a *answer) pairs(table *lua.Table, depth int, isMap bool) {
+func (a *replyWriter) pairs(table *lua.Table, depth int, isMap bool) {
 	n := 0
 	a.t.Each(table, func(_, _ lua.Value) bool {
 		n++
