@@ -33,13 +33,13 @@ func withoutRaceDetector(t *testing.T, test func(*testing.T)) {
 }
 
 // exchange has two stopped nodes take each other's address.
-func exchange(a, b *testcluster.Node) {
+func swapAddresses(a, b *testcluster.Node) {
 	a.Config.Peer, b.Config.Peer = b.Config.Peer, a.Config.Peer
 	a.Config.Cluster, b.Config.Cluster = nil, nil
 }
 
 // at waits until the cluster looks for each node where it is.
-func at(t *testing.T, c *testcluster.Cluster) {
+func waitForAddresses(t *testing.T, c *testcluster.Cluster) {
 	t.Helper()
 	for _, n := range c.Running() {
 		there := func(m raftstore.Member) bool { return m.Address == n.Config.Peer }
@@ -62,7 +62,7 @@ func testAloneAtAnothersAddress(t *testing.T) {
 	nodes := c.Running()
 	c.Stop()
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
-	exchange(n1, n2)
+	swapAddresses(n1, n2)
 	usual := n2.Config.Heartbeat
 	n2.Config.Heartbeat = 100 * time.Millisecond // alone, it is to stand for election often
 	n2.Start()
@@ -75,41 +75,43 @@ func testAloneAtAnothersAddress(t *testing.T) {
 	}
 	n2.Stop()
 	n2.Config.Heartbeat = usual
-	exchange(n1, n2)
+	swapAddresses(n1, n2)
 	n1.Start()
 	n3.Start()
 	add(t, c.Leader().Store, 2)
 	n2.Start()
-	found(t, n2.Store, 2)
+	wantSession(t, n2.Store, 2)
 	c.Agree()
 }
 
 // Two nodes have exchanged their addresses.
-func TestExchangedAddresses(t *testing.T) { withoutRaceDetector(t, testExchangedAddresses) }
+func TestSwappedAddresses(t *testing.T) { withoutRaceDetector(t, testSwappedAddresses) }
 
-func testExchangedAddresses(t *testing.T) {
+func testSwappedAddresses(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	add(t, c.Leader().Store, 1)
 	nodes := c.Running()
 	c.Stop()
-	exchange(nodes[0], nodes[1])
+	swapAddresses(nodes[0], nodes[1])
 	c.Start()
-	at(t, c)
+	waitForAddresses(t, c)
 	for i, n := range nodes {
 		add(t, n.Store, 2+i)
 	}
 	for _, n := range nodes {
 		for i := range 4 {
-			found(t, n.Store, 1+i)
+			wantSession(t, n.Store, 1+i)
 		}
 	}
 	c.Agree()
 }
 
 // Two nodes have exchanged their addresses and are all that is left: neither can ask a third.
-func TestTwoExchangedAddresses(t *testing.T) { withoutRaceDetector(t, testTwoExchangedAddresses) }
+func TestSwappedAddressesWithThirdNodeDown(t *testing.T) {
+	withoutRaceDetector(t, testSwappedAddressesWithThirdNodeDown)
+}
 
-func testTwoExchangedAddresses(t *testing.T) {
+func testSwappedAddressesWithThirdNodeDown(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	nodes := c.Running()
 	add(t, c.Leader().Store, 1)
@@ -118,14 +120,14 @@ func testTwoExchangedAddresses(t *testing.T) {
 	}
 	c.Agree()
 	c.Stop()
-	exchange(nodes[0], nodes[1])
+	swapAddresses(nodes[0], nodes[1])
 	nodes[0].Start()
 	nodes[1].Start()
-	at(t, c)
+	waitForAddresses(t, c)
 	add(t, nodes[0].Store, 2)
-	found(t, nodes[1].Store, 1)
+	wantSession(t, nodes[1].Store, 1)
 	nodes[2].Start()
-	found(t, nodes[2].Store, 2)
+	wantSession(t, nodes[2].Store, 2)
 	c.Agree()
 }
 
@@ -139,25 +141,27 @@ func testAddressIsGivenBack(t *testing.T) {
 	add(t, l.Store, 1)
 	a.Stop()
 	b.Stop()
-	exchange(a, b)
+	swapAddresses(a, b)
 	b.Start()
-	at(t, c)
+	waitForAddresses(t, c)
 	add(t, b.Store, 2)
 	b.Stop()
-	exchange(a, b)
+	swapAddresses(a, b)
 	a.Start()
 	b.Start()
-	at(t, c)
-	found(t, a.Store, 2)
-	found(t, b.Store, 2)
+	waitForAddresses(t, c)
+	wantSession(t, a.Store, 2)
+	wantSession(t, b.Store, 2)
 	c.Agree()
 }
 
 // A node that says that it is where another member is, and is not, is not believed. When it leads, nobody finds it
 // there: it hands over.
-func TestAddressOfSomebodyElse(t *testing.T) { withoutRaceDetector(t, testAddressOfSomebodyElse) }
+func TestAdvertisingAnotherMembersAddress(t *testing.T) {
+	withoutRaceDetector(t, testAdvertisingAnotherMembersAddress)
+}
 
-func testAddressOfSomebodyElse(t *testing.T) {
+func testAdvertisingAnotherMembersAddress(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	add(t, c.Leader().Store, 1)
 	n, other := c.Running()[0], c.Running()[1]
@@ -174,18 +178,18 @@ func testAddressOfSomebodyElse(t *testing.T) {
 	for i, m := range c.Running() {
 		add(t, m.Store, 2+i)
 	}
-	sees(t, other, other.Config.Name, "at its own address", func(m raftstore.Member) bool {
+	waitForMember(t, other, other.Config.Name, "at its own address", func(m raftstore.Member) bool {
 		return m.Address == other.Config.Peer
 	})
 }
 
 // A node was down while another one was at its address, and all others have moved since. It comes back where it was:
 // the others look for it nowhere, and it knows none of their addresses to be theirs.
-func TestBackAtAnAddressWhereNobodyLooks(t *testing.T) {
-	withoutRaceDetector(t, testBackAtAnAddressWhereNobodyLooks)
+func TestReturnToForgottenAddress(t *testing.T) {
+	withoutRaceDetector(t, testReturnToForgottenAddress)
 }
 
-func testBackAtAnAddressWhereNobodyLooks(t *testing.T) {
+func testReturnToForgottenAddress(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	add(t, c.Leader().Store, 1)
 	nodes := c.Running()
@@ -198,27 +202,27 @@ func testBackAtAnAddressWhereNobodyLooks(t *testing.T) {
 	b.Stop()
 	b.Config.Peer = third
 	b.Start()
-	at(t, c)
+	waitForAddresses(t, c)
 	add(t, a.Store, 2)
 	a.Stop()
 	b.Stop()
 	a.Config.Peer, b.Config.Peer = second, first
 	a.Start()
 	b.Start()
-	at(t, c)
+	waitForAddresses(t, c)
 	back.Start()
-	at(t, c)
-	found(t, back.Store, 2)
+	waitForAddresses(t, c)
+	wantSession(t, back.Store, 2)
 	c.Agree()
 }
 
 // A swallowing network takes what is sent to addresses that are gone, and never answers.
-type swallowing struct {
+type blackholeNetwork struct {
 	raftstore.Network
 	gone map[string]bool
 }
 
-func (n swallowing) Dial(ctx context.Context, address string) (net.Conn, error) {
+func (n blackholeNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
 	if n.gone[address] {
 		<-ctx.Done()
 		return nil, ctx.Err()
@@ -238,7 +242,7 @@ func moveAll(t *testing.T, nodes []*testcluster.Node) {
 	}
 	for _, n := range nodes {
 		n.Config.Cluster, n.Config.Join = list, nil
-		n.Config.Network = swallowing{n.Config.Network, gone}
+		n.Config.Network = blackholeNetwork{n.Config.Network, gone}
 	}
 }
 
@@ -258,10 +262,10 @@ func testAllAddressesChange(t *testing.T) {
 		for _, n := range nodes {
 			n.Start()
 		}
-		at(t, c)
+		waitForAddresses(t, c)
 	}
 	for _, n := range nodes {
-		found(t, n.Store, 1)
+		wantSession(t, n.Store, 1)
 	}
 	c.Agree()
 }
@@ -273,10 +277,10 @@ func TestAllAddressesChangeWhileOneJoins(t *testing.T) {
 
 func testAllAddressesChangeWhileOneJoins(t *testing.T) {
 	l := newLinks()
-	c := testcluster.Start(t, 3, l.through)
+	c := testcluster.Start(t, 3, l.install)
 	add(t, c.Leader().Store, 1)
 	l.sever(func(_, to string, kind byte) bool { return kind == linkRaft && to == "n4" })
-	n4 := lone(t, c, "n4", l.through, func(cfg *raftstore.Config) { cfg.Join = []string{c.Nodes["n1"].Config.Peer} })
+	n4 := startNode(t, c, "n4", l.install, func(cfg *raftstore.Config) { cfg.Join = []string{c.Nodes["n1"].Config.Peer} })
 	testcluster.Eventually(t, func() error {
 		b, err := os.ReadFile(filepath.Join(n4.Config.Dir, "node.json"))
 		if err == nil && !strings.Contains(string(b), `"admitted"`) {
@@ -293,8 +297,8 @@ func testAllAddressesChangeWhileOneJoins(t *testing.T) {
 	for _, n := range nodes[:3] {
 		n.Start()
 	}
-	at(t, c)
+	waitForAddresses(t, c)
 	n4.Start() // nobody looks for it any more
 	n4.Voters("n1", "n2", "n3", "n4")
-	found(t, n4.Store, 1)
+	wantSession(t, n4.Store, 1)
 }

@@ -20,20 +20,20 @@ import (
 )
 
 // many sessions make a backup of several blocks, which goes into the log in several pieces.
-const many = 100
+const backupSessions = 100
 
-func large(i int) []byte { return bytes.Repeat([]byte(fmt.Sprint(i, " ")), 1000) }
+func largeData(i int) []byte { return bytes.Repeat([]byte(fmt.Sprint(i, " ")), 1000) }
 
 // fill adds many sessions through all nodes in turn, and gives a backup that another node has made right after that.
-func fill(t *testing.T, c *testcluster.Cluster) []byte {
+func fillAndBackUp(t *testing.T, c *testcluster.Cluster) []byte {
 	t.Helper()
 	nodes := c.Running()
-	together(many, func(i int) {
-		if err := nodes[i%len(nodes)].Add(t.Context(), id(i), large(i), time.Hour); err != nil {
+	runConcurrently(backupSessions, func(i int) {
+		if err := nodes[i%len(nodes)].Add(t.Context(), id(i), largeData(i), time.Hour); err != nil {
 			t.Errorf("add %d: %v", i, err)
 		}
 	})
-	return backupOf(t, nodes[many%len(nodes)])
+	return backupOf(t, nodes[backupSessions%len(nodes)])
 }
 
 func backupOf(t *testing.T, n *testcluster.Node) []byte {
@@ -44,22 +44,22 @@ func backupOf(t *testing.T, n *testcluster.Node) []byte {
 }
 
 // filled makes sure that all nodes have what fill has added, and nothing else.
-func filled(t *testing.T, c *testcluster.Cluster) {
+func wantFilled(t *testing.T, c *testcluster.Cluster) {
 	t.Helper()
 	for _, n := range c.Running() {
-		together(many, func(i int) {
-			if data, err := n.Get(t.Context(), id(i)); err != nil || !bytes.Equal(data, large(i)) {
+		runConcurrently(backupSessions, func(i int) {
+			if data, err := n.Get(t.Context(), id(i)); err != nil || !bytes.Equal(data, largeData(i)) {
 				t.Errorf("%s: session %d: %d bytes, %v", n.Config.Name, i, len(data), err)
 			}
 		})
-		if list, _, err := n.List(t.Context(), nil, 2*many, false); err != nil || len(list) != many {
+		if list, _, err := n.List(t.Context(), nil, 2*backupSessions, false); err != nil || len(list) != backupSessions {
 			t.Errorf("%s has %d sessions, %v", n.Config.Name, len(list), err)
 		}
 	}
 	c.Agree()
 }
 
-func empty(t *testing.T, c *testcluster.Cluster) {
+func wantEmpty(t *testing.T, c *testcluster.Cluster) {
 	t.Helper()
 	for _, n := range c.Running() {
 		if list, _, err := n.List(t.Context(), nil, 1, false); err != nil || len(list) > 0 {
@@ -72,54 +72,54 @@ func TestBackupAndRestore(t *testing.T) { testutil.Bubble(t, testBackupAndRestor
 
 func testBackupAndRestore(t *testing.T) {
 	from := testcluster.Start(t, 3)
-	b := fill(t, from)
+	b := fillAndBackUp(t, from)
 	info, err := raftstore.ReadBackup(bytes.NewReader(b), nil)
-	if err != nil || info.Sessions != many || info.Expired != 0 || info.Plain != many {
+	if err != nil || info.Sessions != backupSessions || info.Expired != 0 || info.Plain != backupSessions {
 		t.Fatalf("%+v, %v", info, err)
 	}
 	before, err := from.Leader().Session(t.Context(), id(1), true)
-	if err != nil || before.Size != len(large(1)) {
+	if err != nil || before.Size != len(largeData(1)) {
 		t.Fatalf("%+v, %v", before, err)
 	}
 
 	c := testcluster.Start(t, 3)
 	through := c.Followers()[0]
 	done, err := through.Restore(t.Context(), bytes.NewReader(b), false)
-	if err != nil || done.Sessions != many || done.Read != many {
+	if err != nil || done.Sessions != backupSessions || done.Read != backupSessions {
 		t.Fatalf("%+v, %v", done, err)
 	}
-	filled(t, c)
+	wantFilled(t, c)
 	if after, err := through.Session(t.Context(), id(1), true); err != nil || after != before {
 		t.Errorf("%+v after, %+v before, %v", after, before, err)
 	}
-	add(t, through.Store, many+1)
+	add(t, through.Store, backupSessions+1)
 	if _, err := through.Restore(t.Context(), bytes.NewReader(b), false); !errors.Is(err, raftstore.ErrOccupied) {
 		t.Errorf("into a cluster with sessions: %v", err)
 	}
-	found(t, through.Store, many+1)
+	wantSession(t, through.Store, backupSessions+1)
 	if _, err := through.Restore(t.Context(), bytes.NewReader(b), true); err != nil {
 		t.Error(err)
 	}
-	filled(t, c)
+	wantFilled(t, c)
 	for _, n := range c.Running() {
 		n.Stop()
 	}
 	for _, n := range c.Nodes {
 		n.Start()
 	}
-	filled(t, c)
+	wantFilled(t, c)
 }
 
 // A halfway reader calls a function when half of the bytes have been read. An error of the function is its own.
-type halfway struct {
+type halfwayReader struct {
 	rest []byte
 	half int
 	then func() error
 }
 
-func readHalfway(b []byte, then func() error) io.Reader { return &halfway{b, len(b) / 2, then} }
+func readHalfway(b []byte, then func() error) io.Reader { return &halfwayReader{b, len(b) / 2, then} }
 
-func (h *halfway) Read(p []byte) (int, error) {
+func (h *halfwayReader) Read(p []byte) (int, error) {
 	if len(h.rest) <= h.half && h.then != nil {
 		then := h.then
 		h.then = nil
@@ -139,7 +139,7 @@ func (h *halfway) Read(p []byte) (int, error) {
 func TestRestoreInterrupted(t *testing.T) { testutil.Bubble(t, testRestoreInterrupted) }
 
 func testRestoreInterrupted(t *testing.T) {
-	b := fill(t, testcluster.Start(t, 1))
+	b := fillAndBackUp(t, testcluster.Start(t, 1))
 	c := testcluster.Start(t, 3)
 	through := c.Followers()[0]
 	broken := errors.New("the client is gone")
@@ -147,15 +147,15 @@ func testRestoreInterrupted(t *testing.T) {
 	if !errors.Is(err, broken) {
 		t.Error(err)
 	}
-	empty(t, c)
-	givenUp(t, c, 0)
+	wantEmpty(t, c)
+	waitForStagedDropped(t, c, 0)
 	ctx, cancel := context.WithCancel(t.Context())
 	_, err = through.Restore(ctx, readHalfway(b, func() error { cancel(); return nil }), false)
 	if !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
-	empty(t, c)
-	givenUp(t, c, 0)
+	wantEmpty(t, c)
+	waitForStagedDropped(t, c, 0)
 	damaged := slices.Clone(b)
 	damaged[len(b)-200] ^= 1
 	for what, b := range map[string][]byte{"damaged": damaged, "cut off": b[:len(b)-1]} {
@@ -163,8 +163,8 @@ func testRestoreInterrupted(t *testing.T) {
 		if !errors.Is(err, raftstore.ErrBackupDamaged) {
 			t.Errorf("%s: %v", what, err)
 		}
-		empty(t, c)
-		givenUp(t, c, 0)
+		wantEmpty(t, c)
+		waitForStagedDropped(t, c, 0)
 	}
 	_, err = through.Restore(t.Context(), strings.NewReader("#!/bin/sh"), true)
 	if !errors.Is(err, raftstore.ErrNoBackup) {
@@ -174,24 +174,24 @@ func testRestoreInterrupted(t *testing.T) {
 	leader := c.Leader()
 	through = c.Others(leader)[0]
 	done, err := through.Restore(t.Context(), readHalfway(b, func() error {
-		empty(t, c)
+		wantEmpty(t, c)
 		leader.Stop()
 		return nil
 	}), false)
-	if err != nil || done.Sessions != many {
+	if err != nil || done.Sessions != backupSessions {
 		t.Fatalf("%+v, %v", done, err)
 	}
 	leader.Start()
-	filled(t, c)
+	wantFilled(t, c)
 }
 
-// TestRestoreOvertaken: of two at the same time the later one is carried out; one that finds sessions that were added
+// TestRestoreSuperseded: of two at the same time the later one is carried out; one that finds sessions that were added
 // meanwhile is not; nor is one after all sessions were dropped.
-func TestRestoreOvertaken(t *testing.T) { testutil.Bubble(t, testRestoreOvertaken) }
+func TestRestoreSuperseded(t *testing.T) { testutil.Bubble(t, testRestoreSuperseded) }
 
-func testRestoreOvertaken(t *testing.T) {
+func testRestoreSuperseded(t *testing.T) {
 	c := testcluster.Start(t, 1)
-	b := fill(t, c)
+	b := fillAndBackUp(t, c)
 	n := c.Nodes["n1"]
 	for what, then := range map[string]func() error{
 		"another restore": func() error {
@@ -207,19 +207,19 @@ func testRestoreOvertaken(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if dropped, err := n.FlushSessions(t.Context()); err != nil || dropped != many && dropped != 0 {
+	if dropped, err := n.FlushSessions(t.Context()); err != nil || dropped != backupSessions && dropped != 0 {
 		t.Errorf("%d sessions, %v", dropped, err)
 	}
 	_, err := n.Restore(t.Context(), readHalfway(b, func() error { add(t, n.Store, 1); return nil }), false)
 	if !errors.Is(err, raftstore.ErrOccupied) {
 		t.Errorf("sessions were added meanwhile: %v", err)
 	}
-	found(t, n.Store, 1)
-	givenUp(t, c, 1)
+	wantSession(t, n.Store, 1)
+	waitForStagedDropped(t, c, 1)
 }
 
 // givenUp waits until the nodes have nothing that a restore has staged, and so many sessions.
-func givenUp(t *testing.T, c *testcluster.Cluster, sessions int) {
+func waitForStagedDropped(t *testing.T, c *testcluster.Cluster, sessions int) {
 	t.Helper()
 	for _, n := range c.Running() {
 		testcluster.Eventually(t, func() error {
@@ -237,13 +237,13 @@ func TestFlush(t *testing.T) { testutil.Bubble(t, testFlush) }
 
 func testFlush(t *testing.T) {
 	c := testcluster.Start(t, 3)
-	fill(t, c)
+	fillAndBackUp(t, c)
 	login := []byte("login")
 	_, err := c.Leader().Put(t.Context(), login, wire.Record{}, wire.Condition{})
 	testutil.OK(t, err)
 	for i, n := range c.Running() {
 		dropped, err := n.FlushSessions(t.Context())
-		if want := []int{many, 1, 1}[i]; err != nil || dropped != want {
+		if want := []int{backupSessions, 1, 1}[i]; err != nil || dropped != want {
 			t.Errorf("%s has dropped %d sessions, want %d, %v", n.Config.Name, dropped, want, err)
 		}
 		for _, n := range c.Running() {
@@ -260,7 +260,7 @@ func testFlush(t *testing.T) {
 		n.Start()
 	}
 	for _, n := range c.Running() {
-		found(t, n.Store, 1)
+		wantSession(t, n.Store, 1)
 		if err := n.Have(t.Context(), id(2)); err != wire.NotOK {
 			t.Errorf("%s has a session after a start: %v", n.Config.Name, err)
 		}
@@ -271,27 +271,27 @@ func testFlush(t *testing.T) {
 	if n, err := c.Leader().FlushRecords(t.Context()); err != nil || n != 1 {
 		t.Errorf("%d records were dropped, %v", n, err)
 	}
-	found(t, c.Leader().Store, 1)
+	wantSession(t, c.Leader().Store, 1)
 	if _, err := c.Leader().Load(t.Context(), login, true); err != wire.NotOK {
 		t.Errorf("a record that was dropped: %v", err)
 	}
 }
 
-// TestBackupOfSealed: the data stay sealed, and can be restored only where the same keys are.
-func TestBackupOfSealed(t *testing.T) { testutil.Bubble(t, testBackupOfSealed) }
+// TestSealedBackup: the data stay sealed, and can be restored only where the same keys are.
+func TestSealedBackup(t *testing.T) { testutil.Bubble(t, testSealedBackup) }
 
-func testBackupOfSealed(t *testing.T) {
+func testSealedBackup(t *testing.T) {
 	k := newKeyring(t, time.Hour)
-	b := fill(t, testcluster.Start(t, 1, k.give))
-	if bytes.Contains(b, large(1)[:20]) || !bytes.Contains(b, id(1)) {
+	b := fillAndBackUp(t, testcluster.Start(t, 1, k.install))
+	if bytes.Contains(b, largeData(1)[:20]) || !bytes.Contains(b, id(1)) {
 		t.Error("the backup has session data in the clear, or no ids")
 	}
 	info, err := raftstore.ReadBackup(bytes.NewReader(b), nil)
-	if err != nil || len(info.Sealed) != 1 || info.Sealed[0].Sessions != many {
+	if err != nil || len(info.Sealed) != 1 || info.Sealed[0].Sessions != backupSessions {
 		t.Fatalf("%+v, %v", info, err)
 	}
 	for what, change := range map[string]func(*raftstore.Config){
-		"no seal key": func(*raftstore.Config) {}, "not in this node's seal key": newKeyring(t, time.Hour).give,
+		"no seal key": func(*raftstore.Config) {}, "not in this node's seal key": newKeyring(t, time.Hour).install,
 	} {
 		n := testcluster.Start(t, 1, change).Nodes["n1"]
 		_, err := n.Restore(t.Context(), bytes.NewReader(b), false)
@@ -300,22 +300,22 @@ func testBackupOfSealed(t *testing.T) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	plain := fill(t, testcluster.Start(t, 1))
-	c := testcluster.Start(t, 1, k.give)
+	plain := fillAndBackUp(t, testcluster.Start(t, 1))
+	c := testcluster.Start(t, 1, k.install)
 	for _, b := range [][]byte{b, plain} {
 		if _, err := c.Nodes["n1"].Restore(t.Context(), bytes.NewReader(b), true); err != nil {
 			t.Fatal(err)
 		}
-		filled(t, c)
+		wantFilled(t, c)
 		if n := c.Nodes["n1"].Status().Plain; n > 0 {
 			t.Errorf("%d sessions are not sealed", n)
 		}
 	}
 }
 
-// TestRestoreOfAnotherTime: the clocks of the cluster that made the backup were a month ahead. Its sessions live for a
+// TestRestoreOfFutureExpiries: the clocks of the cluster that made the backup were a month ahead. Its sessions live for a
 // week, sealed or not, and its records for as long as it says.
-func TestRestoreOfAnotherTime(t *testing.T) {
+func TestRestoreOfFutureExpiries(t *testing.T) {
 	plainAndSealed(t, func(t *testing.T, change func(*raftstore.Config)) {
 		var b bytes.Buffer
 		w, err := backup.NewWriter(&b, backup.Header{})
@@ -340,11 +340,11 @@ func TestRestoreOfAnotherTime(t *testing.T) {
 
 // What is restored has as much time left as it would have had, however far the log's time was ahead of the clocks where
 // the backup was made, or is where it is restored.
-func TestRestoreFromAnotherLogsTime(t *testing.T) {
-	testutil.Bubble(t, testRestoreFromAnotherLogsTime)
+func TestRestoreKeepsRemainingTTL(t *testing.T) {
+	testutil.Bubble(t, testRestoreKeepsRemainingTTL)
 }
 
-func testRestoreFromAnotherLogsTime(t *testing.T) {
+func testRestoreKeepsRemainingTTL(t *testing.T) {
 	c := testcluster.New(t)
 	alone := func(*raftstore.Config) {}
 	right, ahead := c.Add("right", alone), c.Add("ahead", alone)
@@ -354,11 +354,11 @@ func testRestoreFromAnotherLogsTime(t *testing.T) {
 		if n == ahead {
 			raftstore.JumpAhead(t, n.Store, 30*24*time.Hour)
 		}
-		testutil.OK(t, n.Add(ctxFor(t, patience), id(i), data(i), time.Hour))
+		testutil.OK(t, n.Add(ctxFor(t, requestTimeout), id(i), data(i), time.Hour))
 	}
 	left := func(n *testcluster.Node, i int) {
 		t.Helper()
-		s, err := n.Session(ctxFor(t, patience), id(i), false)
+		s, err := n.Session(ctxFor(t, requestTimeout), id(i), false)
 		if left := time.Until(s.Expires); err != nil || left > time.Hour+time.Minute || left < time.Hour/2 {
 			t.Errorf("%s: session %d expires in %v, %v", n.Config.Name, i, left, err)
 		}
@@ -372,7 +372,7 @@ func testRestoreFromAnotherLogsTime(t *testing.T) {
 	testutil.OK(t, err)
 	left(ahead, 0)
 	left(right, 1)
-	if now := raftstore.LastStamp(right.Store); time.Until(now) > time.Hour {
+	if now := raftstore.LastTimestamp(right.Store); time.Until(now) > time.Hour {
 		t.Errorf("the log's time is %v", now)
 	}
 }
@@ -415,11 +415,11 @@ func testRestoreOverTheLimits(t *testing.T) {
 }
 
 // A restore that is over the limits is refused as soon as that is known, and does not end another that has begun since.
-func TestRestoreOverTheLimitsEndsNoOther(t *testing.T) {
-	testutil.Bubble(t, testRestoreOverTheLimitsEndsNoOther)
+func TestOversizedRestoreDoesNotAbortAnother(t *testing.T) {
+	testutil.Bubble(t, testOversizedRestoreDoesNotAbortAnother)
 }
 
-func testRestoreOverTheLimitsEndsNoOther(t *testing.T) {
+func testOversizedRestoreDoesNotAbortAnother(t *testing.T) {
 	n := testcluster.Start(t, 1, func(cfg *raftstore.Config) { cfg.Sessions = 200 }).Nodes["n1"]
 	of := func(sessions int) []byte {
 		var b bytes.Buffer
@@ -454,10 +454,12 @@ func testRestoreOverTheLimitsEndsNoOther(t *testing.T) {
 	}
 }
 
-// TestRestoreBesideRecords: a cluster with records only is not empty, and says so before it takes anything in.
-func TestRestoreBesideRecords(t *testing.T) { testutil.Bubble(t, testRestoreBesideRecords) }
+// TestRestoreRefusedIfRecordsExist: a cluster with records only is not empty, and says so before it takes anything in.
+func TestRestoreRefusedIfRecordsExist(t *testing.T) {
+	testutil.Bubble(t, testRestoreRefusedIfRecordsExist)
+}
 
-func testRestoreBesideRecords(t *testing.T) {
+func testRestoreRefusedIfRecordsExist(t *testing.T) {
 	n := testcluster.Start(t, 1).Nodes["n1"]
 	b := backupOf(t, n)
 	_, err := n.Put(t.Context(), []byte("key"), wire.Record{}, wire.Condition{})

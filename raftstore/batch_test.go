@@ -13,16 +13,16 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// inBatch carries requests out as a listener does, and tells how many the batch has left out.
-func inBatch(t *testing.T, s *raftstore.Store, rs ...*store.Request) (results []store.Result, left int) {
+// runBatch carries requests out as a listener does, and tells how many the batch has left out.
+func runBatch(t *testing.T, s *raftstore.Store, rs ...*store.Request) (results []store.Result, left int) {
 	t.Helper()
-	results = s.Batch(ctxFor(t, patience), rs)
+	results = s.Batch(ctxFor(t, requestTimeout), rs)
 	for i, r := range rs {
 		if !s.Batches(r) {
 			t.Fatalf("request %d may not be in a batch", i)
 		}
 		if results[i].Err == store.ErrAlone {
-			results[i] = store.Do(ctxFor(t, patience), s, r)
+			results[i] = store.Do(ctxFor(t, requestTimeout), s, r)
 			left++
 		}
 	}
@@ -45,7 +45,7 @@ func TestBatch(t *testing.T) {
 		testutil.OK(t, c.Leader().Add(t.Context(), id(0), data(0), time.Hour))
 		for i, n := range c.Running() {
 			key := fmt.Append(nil, "key ", i)
-			changed, left := inBatch(t, n.Store,
+			changed, left := runBatch(t, n.Store,
 				&store.Request{Op: store.Add, ID: id(0), Data: data(1), Timeout: time.Hour},
 				&store.Request{Op: store.Put, ID: key, Data: data(i), Flags: 5, Timeout: time.Hour},
 				&store.Request{Op: store.Remove, ID: id(100)},
@@ -58,7 +58,7 @@ func TestBatch(t *testing.T) {
 			}
 			for _, reader := range c.Nodes {
 				testutil.Eventually(t, "a node that has all entries answers a whole batch", func() bool {
-					read, left := inBatch(t, reader.Store,
+					read, left := runBatch(t, reader.Store,
 						&store.Request{Op: store.Have, ID: id(100)},
 						&store.Request{Op: store.Get, ID: id(1 + i)},
 						&store.Request{Op: store.Get, ID: make([]byte, wire.MaxID+1)},
@@ -107,24 +107,26 @@ func testBatchOfLargeValues(t *testing.T) {
 		testutil.OK(t, err)
 		rs = append(rs, &store.Request{Op: store.Load, ID: id(i)})
 	}
-	if _, left := inBatch(t, s, rs...); left != 8 {
+	if _, left := runBatch(t, s, rs...); left != 8 {
 		t.Errorf("%d values were left out", left)
 	}
 }
 
 // Data that were sealed just before the clock jumped are sealed again, wherever they are in a batch.
-func TestBatchIsSealedAgain(t *testing.T) { testutil.Bubble(t, testBatchIsSealedAgain) }
+func TestBatchIsResealedAfterClockJump(t *testing.T) {
+	testutil.Bubble(t, testBatchIsResealedAfterClockJump)
+}
 
-func testBatchIsSealedAgain(t *testing.T) {
+func testBatchIsResealedAfterClockJump(t *testing.T) {
 	var clock raftstore.WallClock
-	s := testcluster.Start(t, 1, newKeyring(t, time.Hour).give, clock.Of).Leader().Store
+	s := testcluster.Start(t, 1, newKeyring(t, time.Hour).install, clock.Install).Leader().Store
 	jumps := 0
 	testutil.Eventually(t, "the clock jumps between sealing and storing", func() bool {
 		jumps++
 		testutil.OK(t, s.Add(t.Context(), id(3*jumps), data(0), time.Minute))
 		clock.Set(time.Duration(jumps) * 3 * time.Hour)
-		raftstore.Agreed(s)
-		results, left := inBatch(t, s,
+		raftstore.SyncClock(s)
+		results, left := runBatch(t, s,
 			&store.Request{Op: store.Add, ID: id(3*jumps + 1), Data: data(1), Timeout: time.Hour},
 			&store.Request{Op: store.Add, ID: id(3*jumps + 2), Data: data(2), Timeout: time.Hour})
 		wantErrors(t, results, nil, nil)

@@ -29,7 +29,7 @@ func newID() []byte {
 }
 
 // callers runs f in n goroutines, spread over the nodes, until b.N calls have been made. Each has 10 s.
-func callers(b *testing.B, nodes []*testcluster.Node, n int, f func(context.Context, *raftstore.Store) error) {
+func runClients(b *testing.B, nodes []*testcluster.Node, n int, f func(context.Context, *raftstore.Store) error) {
 	b.Helper()
 	cpu := cpuTime(b)
 	b.ResetTimer()
@@ -81,7 +81,7 @@ func BenchmarkSecure(b *testing.B) {
 		for name, secure := range map[string]func(*raftstore.Config){
 			"plain":        func(*raftstore.Config) {},
 			"certificates": newAuthority(b).secure,
-			"sealed":       newKeyring(b, time.Hour).give,
+			"sealed":       newKeyring(b, time.Hour).install,
 		} {
 			b.Run(fmt.Sprintf("callers=%d/%s", n, name), func(b *testing.B) { benchCluster(b, 3, n, secure) })
 		}
@@ -97,27 +97,27 @@ func benchCluster(b *testing.B, nodes, n int, change func(*raftstore.Config)) {
 		testutil.OK(b, c.Leader().Add(context.Background(), ids[i], value, time.Hour))
 	}
 	b.Run("add", func(b *testing.B) {
-		callers(b, c.Running(), n, func(ctx context.Context, s *raftstore.Store) error {
+		runClients(b, c.Running(), n, func(ctx context.Context, s *raftstore.Store) error {
 			return s.Add(ctx, newID(), value, time.Hour)
 		})
 	})
 	b.Run("get", func(b *testing.B) {
 		var i atomic.Uint64
-		callers(b, c.Running(), n, func(ctx context.Context, s *raftstore.Store) error {
+		runClients(b, c.Running(), n, func(ctx context.Context, s *raftstore.Store) error {
 			_, err := s.Get(ctx, ids[i.Add(1)%uint64(len(ids))])
 			return err
 		})
 	})
 	b.Run("put", func(b *testing.B) {
 		var i atomic.Uint64
-		callers(b, c.Running(), n, func(ctx context.Context, s *raftstore.Store) error {
+		runClients(b, c.Running(), n, func(ctx context.Context, s *raftstore.Store) error {
 			_, err := s.Put(ctx, ids[i.Add(1)%uint64(len(ids))], wire.Record{Value: value[:100]}, wire.Condition{})
 			return err
 		})
 	})
 	b.Run("load", func(b *testing.B) {
 		var i atomic.Uint64
-		callers(b, c.Running(), n, func(ctx context.Context, s *raftstore.Store) error {
+		runClients(b, c.Running(), n, func(ctx context.Context, s *raftstore.Store) error {
 			_, err := s.Load(ctx, ids[i.Add(1)%uint64(len(ids))], true)
 			return err
 		})

@@ -11,12 +11,12 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// leadsOn reads from the leader for as long as two leases last, after which a leader that hears from too few has
+// checkKeepsLeading reads from the leader for as long as two leases last, after which a leader that hears from too few has
 // stepped down, and wants it to have led in the same term all the time.
-func leadsOn(t *testing.T, leader *testcluster.Node, term uint64) error {
+func checkKeepsLeading(t *testing.T, leader *testcluster.Node, term uint64) error {
 	t.Helper()
 	for began := time.Now(); time.Since(began) < 2*leader.Config.Heartbeat; {
-		if err := leader.Have(ctxFor(t, patience), id(1)); err != nil {
+		if err := leader.Have(ctxFor(t, requestTimeout), id(1)); err != nil {
 			return err
 		}
 		<-time.After(pace)
@@ -28,12 +28,12 @@ func leadsOn(t *testing.T, leader *testcluster.Node, term uint64) error {
 }
 
 // Followers whose disks take long still follow, and their leader leads on.
-func TestFollowersWaitForTheirDisks(t *testing.T) {
-	testutil.Bubble(t, testFollowersWaitForTheirDisks)
+func TestSlowFollowerDisksKeepTheLeader(t *testing.T) {
+	testutil.Bubble(t, testSlowFollowerDisksKeepTheLeader)
 }
 
-func testFollowersWaitForTheirDisks(t *testing.T) {
-	leader, others := quiet(t, func(cfg *raftstore.Config) { cfg.Heartbeat = time.Second })
+func testSlowFollowerDisksKeepTheLeader(t *testing.T) {
+	leader, others := startIdleCluster(t, func(cfg *raftstore.Config) { cfg.Heartbeat = time.Second })
 	add(t, leader.Store, 1)
 	term := leader.Status().Term
 	hang := make(chan struct{})
@@ -41,31 +41,33 @@ func testFollowersWaitForTheirDisks(t *testing.T) {
 	defer release()
 	var disks []*raftstore.Disk
 	for _, n := range others {
-		disks = append(disks, n.OnDisk(func() error { <-hang; return nil }))
+		disks = append(disks, n.OnDiskWrite(func() error { <-hang; return nil }))
 	}
 	added := make(chan error, 1)
-	go func() { added <- leader.Add(ctxFor(t, patience), id(2), data(2), time.Hour) }()
+	go func() { added <- leader.Add(ctxFor(t, requestTimeout), id(2), data(2), time.Hour) }()
 	for _, d := range disks {
 		<-d.Reached()
 	}
-	err := leadsOn(t, leader, term)
+	err := checkKeepsLeading(t, leader, term)
 	release()
 	testutil.OK(t, <-added)
 	testutil.OK(t, err)
 }
 
 // A node that is being sent a snapshot follows its leader, which leads on when the third node is lost.
-func TestReceiverFollows(t *testing.T) { testutil.Bubble(t, testReceiverFollows) }
+func TestSnapshotReceiverCountsForQuorum(t *testing.T) {
+	testutil.Bubble(t, testSnapshotReceiverCountsForQuorum)
+}
 
-func testReceiverFollows(t *testing.T) {
-	_, leader, stays, away := withAway(t, raftstore.LogBolt)
+func testSnapshotReceiverCountsForQuorum(t *testing.T) {
+	_, leader, stays, away := startSnapshotCluster(t, raftstore.LogBolt)
 	add(t, leader.Store, 1)
 	away.Stop()
 	left := leader.Status().LastIndex
-	bulk(t, leader, 4<<20)
-	trimmed(t, left, leader, stays)
+	addBulk(t, leader, 4<<20)
+	trimLogsPast(t, left, leader, stays)
 	term := leader.Status().Term
-	receiving(t, away, 3_000_000) // on each connection: the leader's questions take less
+	startWithPausedSnapshot(t, away, 3_000_000) // on each connection: the leader's questions take less
 	stays.Stop()
-	testutil.OK(t, leadsOn(t, leader, term))
+	testutil.OK(t, checkKeepsLeading(t, leader, term))
 }

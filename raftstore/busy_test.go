@@ -14,7 +14,7 @@ import (
 func TestCompactBusy(t *testing.T) { testutil.Bubble(t, testCompactBusy) }
 
 func testCompactBusy(t *testing.T) {
-	s := alone(t)
+	s := openStandalone(t)
 	_, r, err := s.node.Load().State.Stream() // as to another node
 	testutil.OK(t, err)
 	if _, err := s.Compact(t.Context()); err != nil {
@@ -35,10 +35,10 @@ func testCompactBusy(t *testing.T) {
 }
 
 // The members are those that the node could ask.
-func TestMembersOfEnded(t *testing.T) { testutil.Bubble(t, testMembersOfEnded) }
+func TestMembersAfterCancelOrClose(t *testing.T) { testutil.Bubble(t, testMembersAfterCancelOrClose) }
 
-func testMembersOfEnded(t *testing.T) {
-	s := alone(t)
+func testMembersAfterCancelOrClose(t *testing.T) {
+	s := openStandalone(t)
 	if list, err := s.Members(t.Context()); err != nil || len(list) != 1 {
 		t.Errorf("%v, %v", list, err)
 	}

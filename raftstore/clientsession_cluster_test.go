@@ -13,54 +13,54 @@ import (
 )
 
 // forgotten is longer than client sessions are remembered.
-const forgotten = 11 * time.Minute
+const pastClientSessionTTL = 11 * time.Minute
 
 // A request of a node that is suspended for so long that its client session is forgotten, and asks again then, is not
 // carried out a second time. What is asked after that is.
-func TestSuspendedNodeAsksNotTwice(t *testing.T) {
-	testutil.Bubble(t, testSuspendedNodeAsksNotTwice)
+func TestNoDuplicateAfterClientSessionExpires(t *testing.T) {
+	testutil.Bubble(t, testNoDuplicateAfterClientSessionExpires)
 }
 
-func testSuspendedNodeAsksNotTwice(t *testing.T) {
-	leader, others := quiet(t, func(cfg *raftstore.Config) { cfg.DiskTimeout = 2 * patience })
+func testNoDuplicateAfterClientSessionExpires(t *testing.T) {
+	leader, others := startIdleCluster(t, func(cfg *raftstore.Config) { cfg.DiskTimeout = 2 * requestTimeout })
 	node := others[0]
 	add(t, node.Store, 1) // which opens its client session
 
 	release := make(chan struct{})
-	disk := leader.OnDisk(func() error {
+	disk := leader.OnDiskWrite(func() error {
 		<-release
 		return nil
 	})
 	added := make(chan error, 1)
-	go func() { added <- node.Add(ctxFor(t, patience), id(2), data(2), time.Hour) }()
+	go func() { added <- node.Add(ctxFor(t, requestTimeout), id(2), data(2), time.Hour) }()
 	<-disk.Reached()
 	node.Isolate()
 	close(release)
 	add(t, leader.Store, 4) // after what had come before
-	if leader.Have(ctxFor(t, patience), id(2)) == wire.NotOK {
+	if leader.Have(ctxFor(t, requestTimeout), id(2)) == wire.NotOK {
 		t.Skip("another write had the disk, and the node was cut off before its own had come")
 	}
-	testutil.OK(t, leader.Remove(ctxFor(t, patience), id(2)))
-	raftstore.PassTime(t, leader.Store, forgotten)
+	testutil.OK(t, leader.Remove(ctxFor(t, requestTimeout), id(2)))
+	raftstore.AdvanceLogTime(t, leader.Store, pastClientSessionTTL)
 	node.Heal()
 	if err := <-added; err != wire.Disconnected {
 		t.Errorf("asked again after long: %v", err)
 	}
-	missing(t, leader.Store, 2)
+	wantNoSession(t, leader.Store, 2)
 	add(t, node.Store, 3)
-	missing(t, node.Store, 2)
+	wantNoSession(t, node.Store, 2)
 }
 
 // Nodes that were idle for longer than their client sessions are remembered serve the next writes, the leader too.
-func TestIdleForLong(t *testing.T) { testutil.Bubble(t, testIdleForLong) }
+func TestWritesAfterLongIdle(t *testing.T) { testutil.Bubble(t, testWritesAfterLongIdle) }
 
-func testIdleForLong(t *testing.T) {
+func testWritesAfterLongIdle(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	leader := c.Leader()
 	for i, n := range c.Running() {
 		add(t, n.Store, i)
 	}
-	raftstore.PassTime(t, leader.Store, forgotten)
+	raftstore.AdvanceLogTime(t, leader.Store, pastClientSessionTTL)
 	const each = 20
 	var wg sync.WaitGroup
 	errs := make(chan error, 3*each)
@@ -68,7 +68,7 @@ func testIdleForLong(t *testing.T) {
 		for j := range each {
 			wg.Go(func() {
 				k := 100*(i+1) + j
-				if err := n.Add(ctxFor(t, patience), id(k), data(k), time.Hour); err != nil {
+				if err := n.Add(ctxFor(t, requestTimeout), id(k), data(k), time.Hour); err != nil {
 					errs <- fmt.Errorf("add on %s: %w", n.Config.Name, err)
 				}
 			})

@@ -11,7 +11,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-func TestOrigin(t *testing.T) {
+func TestClientSessionRequestIDs(t *testing.T) {
 	o := newClientSession()
 	if o.ID == newClientSession().ID {
 		t.Error("two processes have one origin")
@@ -24,7 +24,7 @@ func TestOrigin(t *testing.T) {
 }
 
 // Those who write at once share an attempt to open an origin. One that fails is not made again, but another one.
-func TestOpener(t *testing.T) {
+func TestOpenClientSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p clientSessions
 		var tried []*clientsession.Session

@@ -13,92 +13,92 @@ import (
 )
 
 // gone waits until session i is not there.
-func gone(t *testing.T, s *raftstore.Store, i int) {
+func waitUntilGone(t *testing.T, s *raftstore.Store, i int) {
 	t.Helper()
 	testutil.Eventually(t, "the session is gone", func() bool {
-		return s.Have(ctxFor(t, patience), id(i)) == wire.NotOK
+		return s.Have(ctxFor(t, requestTimeout), id(i)) == wire.NotOK
 	})
 }
 
 // expires makes sure that a session of a moment comes to its end.
-func expires(t *testing.T, s *raftstore.Store, i int) {
+func wantExpiry(t *testing.T, s *raftstore.Store, i int) {
 	t.Helper()
-	testutil.OK(t, s.Add(ctxFor(t, patience), id(i), data(i), 100*time.Millisecond))
-	gone(t, s, i)
+	testutil.OK(t, s.Add(ctxFor(t, requestTimeout), id(i), data(i), 100*time.Millisecond))
+	waitUntilGone(t, s, i)
 }
 
 // The log's time goes on after a leader's clock was ahead and has gone back, also with another leader, and when all
 // have started again.
-func TestTimeGoesOnWhenAClockWentBack(t *testing.T) {
-	testutil.Bubble(t, testTimeGoesOnWhenAClockWentBack)
+func TestExpiryAfterClockGoesBack(t *testing.T) {
+	testutil.Bubble(t, testExpiryAfterClockGoesBack)
 }
 
-func testTimeGoesOnWhenAClockWentBack(t *testing.T) {
+func testExpiryAfterClockGoesBack(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	add(t, c.Leader().Store, 1)
 	raftstore.JumpAhead(t, c.Leader().Store, 30*time.Minute)
-	expires(t, c.Leader().Store, 2)
+	wantExpiry(t, c.Leader().Store, 2)
 	for _, n := range c.Followers() {
-		testutil.Eventually(t, "it sees the leader's stamps", func() bool { return raftstore.KnowsTheTime(n.Store) })
+		testutil.Eventually(t, "it sees the leader's stamps", func() bool { return raftstore.HasSeenLastTimestamp(n.Store) })
 	}
 	old := c.Leader()
-	testutil.OK(t, old.Transfer(ctxFor(t, patience), ""))
-	expires(t, old.Store, 3)
+	testutil.OK(t, old.Transfer(ctxFor(t, requestTimeout), ""))
+	wantExpiry(t, old.Store, 3)
 	c.Stop()
 	c.Start()
-	expires(t, old.Store, 4)
-	found(t, old.Store, 1)
+	wantExpiry(t, old.Store, 4)
+	wantSession(t, old.Store, 1)
 	c.Agree()
 }
 
 // Sessions expire after a leader that has given the last stamp of all, and where all start again.
-func TestTimeGoesOnAfterTheLastStamp(t *testing.T) {
-	testutil.Bubble(t, testTimeGoesOnAfterTheLastStamp)
+func TestExpiryAfterMaxTimestamp(t *testing.T) {
+	testutil.Bubble(t, testExpiryAfterMaxTimestamp)
 }
 
-func testTimeGoesOnAfterTheLastStamp(t *testing.T) {
+func testExpiryAfterMaxTimestamp(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	leader := c.Leader()
-	raftstore.Stamp(t, leader.Store, entry.LastStamp)
-	expires(t, leader.Store, 1)
-	testutil.OK(t, leader.Transfer(ctxFor(t, patience), ""))
+	raftstore.ProposeTimestamp(t, leader.Store, entry.LastStamp)
+	wantExpiry(t, leader.Store, 1)
+	testutil.OK(t, leader.Transfer(ctxFor(t, requestTimeout), ""))
 	c.Stop()
 	c.Start()
 	add(t, leader.Store, 2)
-	expires(t, leader.Store, 3)
-	gone(t, leader.Store, 1)
-	found(t, leader.Store, 2)
+	wantExpiry(t, leader.Store, 3)
+	waitUntilGone(t, leader.Store, 1)
+	wantSession(t, leader.Store, 2)
 	c.Agree()
-	before := raftstore.LastStamp(leader.Store)
-	expires(t, leader.Store, 4)
+	before := raftstore.LastTimestamp(leader.Store)
+	wantExpiry(t, leader.Store, 4)
 	testutil.Eventually(t, "the log's time goes on", func() bool {
-		return raftstore.LastStamp(leader.Store).After(before)
+		return raftstore.LastTimestamp(leader.Store).After(before)
 	})
 }
 
 // While the log's time is ahead of the clocks, the log is told of it now and then: when all nodes start again, nothing
 // else remembers.
-func TestTimeAheadIsInTheLog(t *testing.T) { testutil.Bubble(t, testTimeAheadIsInTheLog) }
+func TestLogTimeAheadIsPersisted(t *testing.T) { testutil.Bubble(t, testLogTimeAheadIsPersisted) }
 
-func testTimeAheadIsInTheLog(t *testing.T) {
+func testLogTimeAheadIsPersisted(t *testing.T) {
 	n := testcluster.New(t).Add("n1", func(*raftstore.Config) {})
 	n.Start()
 	add(t, n.Store, 1)
-	raftstore.Idle(n.Store, 2*time.Minute)
+	raftstore.SimulateIdle(n.Store, 2*time.Minute)
 	testutil.Eventually(t, "the log has the time", func() bool {
-		return time.Until(raftstore.LastStamp(n.Store)) > time.Minute
+		return time.Until(raftstore.LastTimestamp(n.Store)) > time.Minute
 	})
 }
 
 // timed starts three nodes with clocks of their own.
-func timed(t *testing.T) (*testcluster.Cluster, map[string]*raftstore.WallClock) {
+func startWithClocks(t *testing.T) (*testcluster.Cluster, map[string]*raftstore.WallClock) {
 	t.Helper()
 	clocks := map[string]*raftstore.WallClock{"n1": {}, "n2": {}, "n3": {}}
-	return testcluster.Start(t, 3, func(cfg *raftstore.Config) { clocks[cfg.Name].Of(cfg) }), clocks
+	return testcluster.Start(t, 3, func(cfg *raftstore.Config) { clocks[cfg.Name].Install(cfg) }), clocks
 }
 
 // says waits until a node says of the clocks what is wanted.
-func says(t *testing.T, n *testcluster.Node, want string) {
+func waitForClockStatus(t *testing.T, n *testcluster.Node, want string) {
 	t.Helper()
 	testcluster.Eventually(t, func() error {
 		if got := n.Status().Clocks; got != want {
@@ -108,9 +108,9 @@ func says(t *testing.T, n *testcluster.Node, want string) {
 	})
 }
 
-// onTime checks that a node's time is not ahead, and waits until it is not behind. After a start it may be behind until
+// wantCorrectLogTime checks that a node's time is not ahead, and waits until it is not behind. After a start it may be behind until
 // the leader has read the other clocks.
-func onTime(t *testing.T, n *testcluster.Node) {
+func wantCorrectLogTime(t *testing.T, n *testcluster.Node) {
 	t.Helper()
 	testutil.Until(t, func() error {
 		behind := time.Since(n.LogTime())
@@ -135,22 +135,22 @@ func TestOneClockIsWrong(t *testing.T) {
 		"behind": {-time.Hour, " is 1h0m0s behind"},
 	} {
 		testutil.RunBubble(t, name, func(t *testing.T) {
-			cluster, clocks := timed(t)
+			cluster, clocks := startWithClocks(t)
 			leader := cluster.Leader()
-			testutil.OK(t, leader.Add(ctxFor(t, patience), id(1), data(1), 30*time.Minute))
+			testutil.OK(t, leader.Add(ctxFor(t, requestTimeout), id(1), data(1), 30*time.Minute))
 			off := leader.Config.Name
 			clocks[off].Set(c.off)
 			for _, n := range cluster.Running() {
-				says(t, n, off+c.says)
+				waitForClockStatus(t, n, off+c.says)
 			}
-			expires(t, leader.Store, 2)
-			lead(t, cluster.Others(leader)[0])
-			expires(t, leader.Store, 3)
-			lead(t, leader)
-			expires(t, leader.Store, 4)
+			wantExpiry(t, leader.Store, 2)
+			makeLeader(t, cluster.Others(leader)[0])
+			wantExpiry(t, leader.Store, 3)
+			makeLeader(t, leader)
+			wantExpiry(t, leader.Store, 4)
 			for _, n := range cluster.Running() {
-				found(t, n.Store, 1)
-				onTime(t, n)
+				wantSession(t, n.Store, 1)
+				wantCorrectLogTime(t, n)
 			}
 			for _, o := range leader.Metrics().Clocks {
 				if is := o.Offset.Round(time.Minute); o.Node == off && is != c.off || o.Node != off && is != 0 {
@@ -159,7 +159,7 @@ func TestOneClockIsWrong(t *testing.T) {
 			}
 			clocks[off].Set(0)
 			for _, n := range cluster.Running() {
-				says(t, n, "")
+				waitForClockStatus(t, n, "")
 			}
 		})
 	}
@@ -176,19 +176,19 @@ func testWrongClockFromTheBeginning(t *testing.T) {
 		wrong.Set(off)
 		c := testcluster.Start(t, 3, func(cfg *raftstore.Config) {
 			if cfg.Name == "n1" {
-				wrong.Of(cfg)
+				wrong.Install(cfg)
 			}
 		})
 		n1 := c.Nodes["n1"]
-		lead(t, n1)
+		makeLeader(t, n1)
 		add(t, n1.Store, 1)
 		c.Stop()
 		c.Start()
-		lead(t, n1)
-		found(t, n1.Store, 1)
+		makeLeader(t, n1)
+		wantSession(t, n1.Store, 1)
 		for _, n := range c.Running() {
-			testcluster.Eventually(t, func() error { return n.Have(ctxFor(t, patience), id(1)) })
-			onTime(t, n)
+			testcluster.Eventually(t, func() error { return n.Have(ctxFor(t, requestTimeout), id(1)) })
+			wantCorrectLogTime(t, n)
 		}
 	}
 }
@@ -197,21 +197,21 @@ func testWrongClockFromTheBeginning(t *testing.T) {
 func TestTimeFollowsTheClocks(t *testing.T) { testutil.Bubble(t, testTimeFollowsTheClocks) }
 
 func testTimeFollowsTheClocks(t *testing.T) {
-	c, clocks := timed(t)
+	c, clocks := startWithClocks(t)
 	add(t, c.Leader().Store, 1)
 	for _, name := range []string{"n1", "n2"} {
 		clocks[name].Set(2 * time.Hour)
 	}
 	for _, n := range c.Running() {
-		gone(t, n.Store, 1)
+		waitUntilGone(t, n.Store, 1)
 	}
 
 	clock := new(raftstore.WallClock)
-	lone := testcluster.New(t).Add("lone", clock.Of)
+	lone := testcluster.New(t).Add("lone", clock.Install)
 	lone.Start()
 	add(t, lone.Store, 1)
 	clock.Set(2 * time.Hour)
-	gone(t, lone.Store, 1)
+	waitUntilGone(t, lone.Store, 1)
 	clock.Set(0)
-	expires(t, lone.Store, 2)
+	wantExpiry(t, lone.Store, 2)
 }

@@ -13,11 +13,11 @@ import (
 // JumpAhead has the log's time be ahead, as a leader does whose clock is, and which is then put right.
 func JumpAhead(t testing.TB, s *Store, d time.Duration) {
 	t.Helper()
-	Stamp(t, s, uint64(time.Now().Add(d).UnixMilli()))
+	ProposeTimestamp(t, s, uint64(time.Now().Add(d).UnixMilli()))
 }
 
 // Stamp has the log get an entry with a stamp, from a leader. It may have to lead again first, on a busy machine.
-func Stamp(t testing.TB, s *Store, stamp uint64) {
+func ProposeTimestamp(t testing.TB, s *Store, stamp uint64) {
 	t.Helper()
 	b := entry.Begin(nil)
 	entry.PutHeader(b, entry.Header{Stamp: stamp})
@@ -31,18 +31,18 @@ func Stamp(t testing.TB, s *Store, stamp uint64) {
 }
 
 // Idle has a leader's clock go on as if so much time had passed without a log entry.
-func Idle(s *Store, d time.Duration) {
+func SimulateIdle(s *Store, d time.Duration) {
 	n := s.node.Load()
 	n.Clock.Advance(n.Clock.Read() + uint64(d.Milliseconds()))
 }
 
 // Agreed has a leader hear now, and not at its next question, what its own clock says.
-func Agreed(s *Store) {
+func SyncClock(s *Store) {
 	s.node.Load().Clock.SetMedian(uint64(s.cfg.wallClock().UnixMilli()), time.Now())
 }
 
 // LastStamp is the log's time as of the last entry.
-func LastStamp(s *Store) time.Time {
+func LastTimestamp(s *Store) time.Time {
 	stamp, _ := s.node.Load().State.Clock()
 	return time.UnixMilli(int64(stamp))
 }
@@ -54,16 +54,16 @@ type WallClock struct{ ahead atomic.Int64 }
 func (w *WallClock) Set(ahead time.Duration) { w.ahead.Store(int64(ahead)) }
 
 // Of has a node go by the clock.
-func (w *WallClock) Of(cfg *Config) {
+func (w *WallClock) Install(cfg *Config) {
 	cfg.wallClock = func() time.Time { return time.Now().Add(time.Duration(w.ahead.Load())) }
 }
 
 // LogTime is the log's time as a node goes on with it.
 func (s *Store) LogTime() time.Time { return time.UnixMilli(int64(s.node.Load().Clock.Read())) }
 
-// KnowsTheTime tells whether a node that does not lead has seen the log's last stamp, so that it could go on from
+// HasSeenLastTimestamp tells whether a node that does not lead has seen the log's last stamp, so that it could go on from
 // there.
-func KnowsTheTime(s *Store) bool {
+func HasSeenLastTimestamp(s *Store) bool {
 	n := s.node.Load()
 	stamp, _ := n.State.Clock()
 	return n.Clock.Read() >= stamp

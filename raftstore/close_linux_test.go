@@ -18,19 +18,19 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
-// A flushedMachine calls a function when Raft wants it flushed, as for a snapshot.
-type flushedMachine struct {
+// A flushHookMachine calls a function when Raft wants it flushed, as for a snapshot.
+type flushHookMachine struct {
 	raftnode.Machine
 	begins func()
 }
 
-func (m flushedMachine) Flush() error {
+func (m flushHookMachine) Flush() error {
 	m.begins()
 	return m.Machine.Flush()
 }
 
 // A node whose state file has no room on the disk stops all the same, also while it takes a snapshot.
-func TestCloseWithoutRoom(t *testing.T) {
+func TestCloseOnFullDisk(t *testing.T) {
 	t.Parallel()
 	disk, logs := testutil.SmallDisk(t, 16<<20), t.TempDir()
 	cfg := Config{Dir: filepath.Join(disk, "data"), Name: "n1", DiskReserve: -1}
@@ -39,7 +39,7 @@ func TestCloseWithoutRoom(t *testing.T) {
 	}
 	flushes := make(chan struct{})
 	cfg.hooks.Machine = func(m *state.Machine) (raftnode.Machine, func(uint64)) {
-		return flushedMachine{m, sync.OnceFunc(func() { close(flushes) })}, nil
+		return flushHookMachine{m, sync.OnceFunc(func() { close(flushes) })}, nil
 	}
 	s, err := Open(cfg)
 	testutil.OK(t, err)

@@ -11,20 +11,20 @@ import (
 
 // Compact reads the log to find how much of it to keep. An entry that the disk has changed is no matter of its own: the
 // node is neither ended by that nor kept from closing.
-func TestCompactPassesAChangedEntry(t *testing.T) {
-	testutil.Bubble(t, testCompactPassesAChangedEntry)
+func TestCompactIgnoresCorruptEntry(t *testing.T) {
+	testutil.Bubble(t, testCompactIgnoresCorruptEntry)
 }
 
-func testCompactPassesAChangedEntry(t *testing.T) {
+func testCompactIgnoresCorruptEntry(t *testing.T) {
 	cfg := raftstore.Config{Dir: t.TempDir(), Name: "n1"}
 	s, err := raftstore.Open(cfg)
 	testutil.OK(t, err)
 	secret := []byte("data that are there once")
-	testutil.OK(t, s.Add(ctxFor(t, patience), id(1), secret, time.Hour))
+	testutil.OK(t, s.Add(ctxFor(t, requestTimeout), id(1), secret, time.Hour))
 	testutil.Damage(t, filepath.Join(cfg.Dir, "raft.db"), secret)
 	done := make(chan error, 2)
 	go func() {
-		_, err := s.Compact(ctxFor(t, patience))
+		_, err := s.Compact(ctxFor(t, requestTimeout))
 		done <- err
 		done <- s.Close()
 	}()
@@ -34,7 +34,7 @@ func testCompactPassesAChangedEntry(t *testing.T) {
 			if err != nil {
 				t.Errorf("%s: %v", what, err)
 			}
-		case <-time.After(patience):
+		case <-time.After(requestTimeout):
 			t.Fatalf("%s does not end; the node: %v", what, s.Err())
 		}
 	}

@@ -24,7 +24,7 @@ func testCloseEndsCompactOnHungDisk(t *testing.T) {
 	n := s.node.Load()
 	testutil.Eventually(t, "the node leads", n.Leads)
 	release := make(chan struct{})
-	disk := s.OnDisk(func() error { <-release; return nil })
+	disk := s.OnDiskWrite(func() error { <-release; return nil })
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go s.Add(ctx, []byte("id"), []byte("data"), time.Hour)

@@ -16,11 +16,11 @@ func testLogIsCompactedAtTheStart(t *testing.T) {
 	cfg := raftstore.Config{Dir: t.TempDir(), Name: "n1"}
 	s, err := raftstore.Open(cfg)
 	testutil.OK(t, err)
-	ctx := ctxFor(t, patience)
+	ctx := ctxFor(t, requestTimeout)
 	for i := range 200 {
 		testutil.OK(t, s.Add(ctx, id(i), make([]byte, 30<<10), time.Hour))
 	}
-	testutil.OK(t, s.KeepOfLog(1))
+	testutil.OK(t, s.TrimLog(1))
 	done, err := s.Compact(ctx)
 	if err != nil || done.LogFree < 3<<20 || done.LogAfter < done.LogBefore {
 		t.Errorf("compacted to %+v, %v", done, err)

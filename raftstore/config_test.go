@@ -112,5 +112,5 @@ func testDirIsEnough(t *testing.T) {
 	testutil.OK(t, err)
 	defer s.Close()
 	add(t, s, 1)
-	found(t, s, 1)
+	wantSession(t, s, 1)
 }

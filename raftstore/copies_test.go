@@ -34,8 +34,8 @@ func copyAll(t *testing.T, live *testcluster.Cluster) *testcluster.Cluster {
 	return copies
 }
 
-// stopsAsCopy waits until a node has stopped because it is a copy, and closes it.
-func stopsAsCopy(t *testing.T, n *testcluster.Node) {
+// wantStopsAsCopy waits until a node has stopped because it is a copy, and closes it.
+func wantStopsAsCopy(t *testing.T, n *testcluster.Node) {
 	t.Helper()
 	testutil.Eventually(t, "the copy of "+n.Config.Name+" stops", func() bool { return n.Err() != nil })
 	if err := n.Err(); !errors.Is(err, raftstore.ErrCopy) || !strings.Contains(err.Error(), "dc_admin recover") {
@@ -45,13 +45,13 @@ func stopsAsCopy(t *testing.T, n *testcluster.Node) {
 }
 
 // unharmed checks that three nodes vote at their own addresses, and have session 2.
-func unharmed(t *testing.T, live *testcluster.Cluster) {
+func wantUnharmed(t *testing.T, live *testcluster.Cluster) {
 	t.Helper()
 	live.Leader().Voters("n1", "n2", "n3")
-	at(t, live)
+	waitForAddresses(t, live)
 	for _, n := range live.Running() {
 		testutil.OK(t, n.Err())
-		found(t, n.Store, 2)
+		wantSession(t, n.Store, 2)
 	}
 }
 
@@ -72,10 +72,10 @@ func TestCopiesStop(t *testing.T) {
 			}
 			copies.Start()
 			for _, n := range copies.Running() {
-				stopsAsCopy(t, n)
+				wantStopsAsCopy(t, n)
 			}
 		}
-		unharmed(t, live)
+		wantUnharmed(t, live)
 		if now := live.Leader().Status(); now.Term != before.Term {
 			t.Errorf("the copies caused an election: term %d became %d", before.Term, now.Term)
 		}
@@ -94,15 +94,15 @@ func TestOutdatedCopyStopsWhileOriginalIsDown(t *testing.T) {
 				original := live.Followers()[0]
 				if role == "leader" {
 					original = live.Leader()
-					testutil.OK(t, original.Stepdown(ctxFor(t, patience)))
+					testutil.OK(t, original.Stepdown(ctxFor(t, requestTimeout)))
 					live.Agree()
 				}
 				original.Stop()
 				c := copies.Nodes[original.Config.Name]
 				c.Start()
-				stopsAsCopy(t, c)
+				wantStopsAsCopy(t, c)
 				original.Start()
-				unharmed(t, live)
+				wantUnharmed(t, live)
 			})
 		})
 	}
@@ -137,9 +137,9 @@ func TestCopyThatCannotReachItsOriginalStops(t *testing.T) {
 		for _, list := range [][]raftstore.Node{c.Config.Cluster, original.Cluster} {
 			c.Config.Cluster = list
 			c.Start()
-			stopsAsCopy(t, c)
+			wantStopsAsCopy(t, c)
 		}
-		unharmed(t, live)
+		wantUnharmed(t, live)
 	})
 }
 
@@ -161,9 +161,9 @@ func TestElectedCopiesReachALiveAddress(t *testing.T) {
 			c.Config.Network = firewall{c.Config.Network, &closed, blocked}
 			c.Start()
 		}
-		at(t, copies)
+		waitForAddresses(t, copies)
 		for copies.Leader().Status().Term <= live.Leader().Status().Term {
-			testutil.OK(t, copies.Leader().Transfer(ctxFor(t, patience), copies.Followers()[0].Config.Name))
+			testutil.OK(t, copies.Leader().Transfer(ctxFor(t, requestTimeout), copies.Followers()[0].Config.Name))
 		}
 		add(t, copies.Leader().Store, 3)
 		term := live.Leader().Status().Term
@@ -173,10 +173,10 @@ func TestElectedCopiesReachALiveAddress(t *testing.T) {
 				errors.Is(copies.Nodes["n2"].Err(), raftstore.ErrCopy)
 		})
 		for _, c := range copies.Running() {
-			stopsAsCopy(t, c)
+			wantStopsAsCopy(t, c)
 		}
-		unharmed(t, live)
-		missing(t, live.Nodes["n3"].Store, 3)
+		wantUnharmed(t, live)
+		wantNoSession(t, live.Nodes["n3"].Store, 3)
 		if now := live.Leader().Status().Term; now != term {
 			t.Errorf("the copies caused an election: term %d became %d", term, now)
 		}
@@ -195,10 +195,10 @@ func TestOldAddressComesBackAfterAMove(t *testing.T) {
 		testutil.OK(t, os.CopyFS(old.Config.Dir, os.DirFS(moved.Config.Dir)))
 		moved.Config.Peer, moved.Config.Cluster = testcluster.FreeAddress(t), nil
 		moved.Start()
-		at(t, live)
+		waitForAddresses(t, live)
 		old.Start()
-		stopsAsCopy(t, old)
-		unharmed(t, live)
+		wantStopsAsCopy(t, old)
+		wantUnharmed(t, live)
 	})
 }
 
@@ -219,10 +219,10 @@ func TestRecoveredCopyAtNewAddressIsIndependent(t *testing.T) {
 		copies.Nodes["n1"].Voters("n1", "n2", "n3")
 		add(t, live.Leader().Store, 2)
 		add(t, copies.Leader().Store, 3)
-		found(t, copies.Nodes["n3"].Store, 1)
-		missing(t, copies.Leader().Store, 2)
-		missing(t, live.Leader().Store, 3)
-		unharmed(t, live)
+		wantSession(t, copies.Nodes["n3"].Store, 1)
+		wantNoSession(t, copies.Leader().Store, 2)
+		wantNoSession(t, live.Leader().Store, 3)
+		wantUnharmed(t, live)
 	})
 }
 
@@ -239,7 +239,7 @@ func TestLastTwoVotersStay(t *testing.T) {
 		follower.Stop()
 		follower.Config.Dir = older
 		follower.Start()
-		found(t, follower.Store, 1)
+		wantSession(t, follower.Store, 1)
 		uptime := follower.Status().Uptime
 		testutil.Eventually(t, "the leader has had time to remove it", func() bool {
 			return follower.Status().Uptime > uptime+2

@@ -16,17 +16,17 @@ import (
 
 // An entry of which the disk has changed so much that it can't be decoded is an error that names the file and what to
 // do, whichever of the entries it is.
-func TestOpenRefusesAnEntryThatIsNone(t *testing.T) {
-	testutil.Bubble(t, testOpenRefusesAnEntryThatIsNone)
+func TestOpenRefusesUndecodableEntry(t *testing.T) {
+	testutil.Bubble(t, testOpenRefusesUndecodableEntry)
 }
 
-func testOpenRefusesAnEntryThatIsNone(t *testing.T) {
+func testOpenRefusesUndecodableEntry(t *testing.T) {
 	dir := t.TempDir()
 	cfg := raftstore.Config{Dir: dir, Name: "n1"}
 	s, err := raftstore.Open(cfg)
 	testutil.OK(t, err)
 	for i := range 3 {
-		testutil.OK(t, s.Add(ctxFor(t, patience), id(i), data(i), time.Hour))
+		testutil.OK(t, s.Add(ctxFor(t, requestTimeout), id(i), data(i), time.Hour))
 	}
 	testutil.OK(t, s.Close())
 	for _, name := range []string{"raft.db", "state.db"} { // without the room to grow, which takes time to copy

@@ -38,9 +38,9 @@ func testDeniedNode(t *testing.T) {
 		}
 		return nil
 	})
-	testutil.OK(t, n1.RemoveNode(ctxFor(t, patience), "n3"))
+	testutil.OK(t, n1.RemoveNode(ctxFor(t, requestTimeout), "n3"))
 	n1.Voters("n1", "n2")
-	found(t, n2.Store, 2)
+	wantSession(t, n2.Store, 2)
 	if st := n3.Status(); st.Role == raftstore.RoleLeader || st.Leader != "" {
 		t.Errorf("the node is a %s and follows %q", st.Role, st.Leader)
 	}

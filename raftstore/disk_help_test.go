@@ -54,25 +54,25 @@ func (d *Disk) GetLog(index uint64, e *raft.Log) error {
 // Reached gets something when entries are to be stored.
 func (d *Disk) Reached() <-chan struct{} { return d.reached }
 
-// OnDisk has a function called before this node, which has a Disk, stores log entries.
-func (s *Store) OnDisk(write func() error) *Disk {
+// OnDiskWrite has a function called before this node, which has a Disk, stores log entries.
+func (s *Store) OnDiskWrite(write func() error) *Disk {
 	d, _ := disks.Load(s.cfg.Dir)
 	disk := d.(*Disk)
 	disk.write.Store(&write)
 	return disk
 }
 
-// LogRead is how many bytes of log entries this node, which has a Disk, has read from it.
-func (s *Store) LogRead() int64 {
+// LogBytesRead is how many bytes of log entries this node, which has a Disk, has read from it.
+func (s *Store) LogBytesRead() int64 {
 	d, _ := disks.Load(s.cfg.Dir)
 	return d.(*Disk).read.Load()
 }
 
 // Serving overwrites the term in which this node is taken to lead.
-func (s *Store) Serving(term uint64) { s.node.Load().Serving.Store(term) }
+func (s *Store) SetServingTerm(term uint64) { s.node.Load().Serving.Store(term) }
 
 // Leads tells whether it does.
 func (s *Store) Leads() bool { return s.node.Load().Leads() }
 
-// KeepOfLog takes a snapshot and keeps so many entries of the log.
-func (s *Store) KeepOfLog(entries uint64) error { return s.node.Load().Raft.Snapshot(entries) }
+// TrimLog takes a snapshot and keeps so many entries of the log.
+func (s *Store) TrimLog(entries uint64) error { return s.node.Load().Raft.Snapshot(entries) }

@@ -75,7 +75,7 @@ func TestRollback(t *testing.T) {
 				}
 				tc.lost.run(t, c, all, 100)
 				if tc.compact {
-					testutil.OK(t, newer.KeepOfLog(1))
+					testutil.OK(t, newer.TrimLog(1))
 				}
 				c.Stop()
 				for _, n := range older {
@@ -85,16 +85,16 @@ func TestRollback(t *testing.T) {
 				tc.kept.run(t, c, older, 200)
 				if tc.compact {
 					for _, n := range older {
-						testutil.OK(t, n.KeepOfLog(1))
+						testutil.OK(t, n.TrimLog(1))
 					}
 					timeline{restarts: 1}.run(t, c, older, 0) // or the leader sends entries that it has read before
 				}
 				newer.Start()
 				stopsAndRejoins(t, c, newer)
-				found(t, newer.Store, 0)
-				missing(t, newer.Store, 100)
+				wantSession(t, newer.Store, 0)
+				wantNoSession(t, newer.Store, 100)
 				for i := range tc.kept.writes {
-					found(t, newer.Store, 200+i)
+					wantSession(t, newer.Store, 200+i)
 				}
 			})
 		})
@@ -113,7 +113,7 @@ func stopsAndRejoins(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) 
 		t.Error("the stopped node answers a read")
 	}
 	n.Stop()
-	if err := refused(t, n.Config); !errors.Is(err, raftstore.ErrDiverged) || !errors.Is(err, raftstore.ErrForeign) {
+	if err := wantOpenError(t, n.Config); !errors.Is(err, raftstore.ErrDiverged) || !errors.Is(err, raftstore.ErrForeign) {
 		t.Fatalf("after a restart: %v", err)
 	}
 	for _, other := range c.Running() {
@@ -158,7 +158,7 @@ func testForgedConflictStopsNobody(t *testing.T) {
 		}
 	}
 	for _, n := range c.Running() {
-		found(t, n.Store, 0)
+		wantSession(t, n.Store, 0)
 		if st := n.Status(); n.Err() != nil || st.Divergence != "" {
 			t.Errorf("%s: %v, %q", st.Node, n.Err(), st.Divergence)
 		}
@@ -188,7 +188,7 @@ func corrupt(t *testing.T, n *testcluster.Node) {
 }
 
 // verifies runs a verification on n and checks the members' verdicts.
-func verifies(t *testing.T, n *testcluster.Node, want string) {
+func wantVerdicts(t *testing.T, n *testcluster.Node, want string) {
 	t.Helper()
 	v, err := n.Verify(t.Context())
 	testutil.OK(t, err)
@@ -216,11 +216,11 @@ func TestVerifyFindsChangedByte(t *testing.T) {
 			testutil.Bubble(t, func(t *testing.T) {
 				c := startWithSessions(t, 3)
 				corrupt(t, c.Nodes["n2"])
-				verifies(t, c.Nodes[coordinator], "ok differs ok")
+				wantVerdicts(t, c.Nodes[coordinator], "ok differs ok")
 				stopsAndRejoins(t, c, c.Nodes["n2"])
-				found(t, c.Nodes["n2"].Store, 1)
+				wantSession(t, c.Nodes["n2"].Store, 1)
 				c.Leader().Voters("n1", "n2", "n3")
-				verifies(t, c.Nodes[coordinator], "ok ok ok")
+				wantVerdicts(t, c.Nodes[coordinator], "ok ok ok")
 			})
 		})
 	}
@@ -232,9 +232,9 @@ func testVerifyWithoutMajority(t *testing.T) {
 	c := startWithSessions(t, 3)
 	c.Nodes["n3"].Stop()
 	c.Leader()
-	verifies(t, c.Nodes["n1"], "ok ok unverified")
+	wantVerdicts(t, c.Nodes["n1"], "ok ok unverified")
 	corrupt(t, c.Nodes["n2"])
-	verifies(t, c.Nodes["n1"], "undecided undecided unverified")
+	wantVerdicts(t, c.Nodes["n1"], "undecided undecided unverified")
 	time.Sleep(5 * time.Second) // on the fake clock: several comparisons
 	for _, n := range c.Running() {
 		if st := n.Status(); n.Err() != nil || !strings.Contains(st.Divergence, "contents") {
@@ -293,7 +293,7 @@ func testVerifyConcurrently(t *testing.T) {
 	wg.Wait()
 	n.Heal()
 	testcluster.Eventually(t, func() error { return n.CheckReady(ctxFor(t, time.Second)) })
-	verifies(t, c.Leader(), "ok ok ok")
+	wantVerdicts(t, c.Leader(), "ok ok ok")
 }
 
 func TestVerifyNeedsLevel(t *testing.T) { testutil.Bubble(t, testVerifyNeedsLevel) }

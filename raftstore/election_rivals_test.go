@@ -17,14 +17,14 @@ func TestVoterWaitsForItsCandidate(t *testing.T) {
 func testVoterWaitsForItsCandidate(t *testing.T) {
 	h := &history{stamp: 1000}
 	h.members("n1", "n2", "n3")
-	h.command(adding(1, 1, "one"))
+	h.command(addOp(1, 1, "one"))
 	f := newFollower(t, h, LogBolt)
 	f.append(1, h.last())
 	f.restart() // it knows of no leader then
 	other := f.sender("n2")
 	promised := func() bool {
 		var resp raft.RequestPreVoteResponse
-		testutil.OK(t, other.RequestPreVote(server("n3"), f.address(), &raft.RequestPreVoteRequest{
+		testutil.OK(t, other.RequestPreVote(serverID("n3"), f.address(), &raft.RequestPreVoteRequest{
 			RPCHeader: headerOf(other, "n2"), Term: historyTerm + 2, LastLogIndex: h.last() + 1,
 			LastLogTerm: historyTerm}, &resp))
 		return resp.Granted
@@ -32,7 +32,7 @@ func testVoterWaitsForItsCandidate(t *testing.T) {
 	if !promised() {
 		t.Fatal("n2 is refused a vote that nobody else has asked for")
 	}
-	if _, vote := f.candidate("n1", h.last()); !vote {
+	if _, vote := f.requestVote("n1", h.last()); !vote {
 		t.Fatal("n1 gets no vote")
 	}
 	if promised() {

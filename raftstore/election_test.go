@@ -10,16 +10,16 @@ import (
 )
 
 // candidate asks a follower for its vote in the next term, as a node whose log ends at an index.
-func (f *follower) candidate(name string, last uint64) (before, vote bool) {
+func (f *follower) requestVote(name string, last uint64) (before, vote bool) {
 	f.t.Helper()
 	t := f.sender(name)
 	header := headerOf(t, name)
 	var pre raft.RequestPreVoteResponse
-	err := t.RequestPreVote(server("n3"), f.address(), &raft.RequestPreVoteRequest{
+	err := t.RequestPreVote(serverID("n3"), f.address(), &raft.RequestPreVoteRequest{
 		RPCHeader: header, Term: historyTerm + 1, LastLogIndex: last, LastLogTerm: historyTerm}, &pre)
 	testutil.OK(f.t, err)
 	var resp raft.RequestVoteResponse
-	err = t.RequestVote(server("n3"), f.address(), &raft.RequestVoteRequest{
+	err = t.RequestVote(serverID("n3"), f.address(), &raft.RequestVoteRequest{
 		RPCHeader: header, Term: historyTerm + 1, LastLogIndex: last, LastLogTerm: historyTerm}, &resp)
 	testutil.OK(f.t, err)
 	return pre.Granted, resp.Granted
@@ -27,13 +27,13 @@ func (f *follower) candidate(name string, last uint64) (before, vote bool) {
 
 // A voter that has not heard yet that a node was made a voter, or taken in at all, votes for it: the two may be all
 // that are left of three, and the other has the longer log. One that has not heard of its own vote gives it too.
-func TestVoteForOneNotKnownToVote(t *testing.T) {
+func TestVoteDespiteStaleConfiguration(t *testing.T) {
 	t.Parallel()
 	both := configuration("n1", "n3")
-	lagging := raft.Configuration{Servers: []raft.Server{{ID: server("n1"), Address: "n1"},
-		{ID: server("n2"), Address: "n2"},
-		{ID: server("n3"), Address: "n3", Suffrage: raft.Nonvoter}}}
-	nonvoter := raft.Configuration{Servers: append(both.Servers, raft.Server{ID: server("n2"), Address: "n2",
+	lagging := raft.Configuration{Servers: []raft.Server{{ID: serverID("n1"), Address: "n1"},
+		{ID: serverID("n2"), Address: "n2"},
+		{ID: serverID("n3"), Address: "n3", Suffrage: raft.Nonvoter}}}
+	nonvoter := raft.Configuration{Servers: append(both.Servers, raft.Server{ID: serverID("n2"), Address: "n2",
 		Suffrage: raft.Nonvoter})}
 	for name, c := range map[string]struct {
 		known     raft.Configuration // to the one that is asked, n3
@@ -52,12 +52,12 @@ func TestVoteForOneNotKnownToVote(t *testing.T) {
 		testutil.RunBubble(t, name, func(t *testing.T) {
 			h := &history{stamp: 1000}
 			h.append(raft.LogConfiguration, raft.EncodeConfiguration(c.known))
-			h.command(adding(1, 1, "one"))
-			h.command(adding(1, 2, "two"))
+			h.command(addOp(1, 1, "one"))
+			h.command(addOp(1, 2, "two"))
 			f := newFollower(t, h, LogBolt)
 			f.append(1, h.last())
 			f.restart() // it knows of no leader then
-			before, vote := f.candidate(c.candidate, c.last)
+			before, vote := f.requestVote(c.candidate, c.last)
 			if before != c.want || vote != c.want {
 				t.Errorf("the vote is promised: %v, given: %v, want %v", before, vote, c.want)
 			}
@@ -74,18 +74,18 @@ func TestNoVoteWhileThereIsALeader(t *testing.T) {
 func testNoVoteWhileThereIsALeader(t *testing.T) {
 	h := &history{stamp: 1000}
 	h.members("n1", "n3")
-	h.command(adding(1, 1, "one"))
+	h.command(addOp(1, 1, "one"))
 	f := newFollower(t, h, LogBolt)
 	f.append(1, h.last())
 	f.leader = f.sender("n2")
 	header := headerOf(f.leader, "n2")
 	var resp raft.RequestVoteResponse
-	err := f.leader.RequestVote(server("n3"), f.address(), &raft.RequestVoteRequest{RPCHeader: header,
+	err := f.leader.RequestVote(serverID("n3"), f.address(), &raft.RequestVoteRequest{RPCHeader: header,
 		Term: historyTerm + 1, LastLogIndex: h.last() + 1, LastLogTerm: historyTerm, LeadershipTransfer: true}, &resp)
 	if err != nil || resp.Granted {
 		t.Errorf("for one that is to take over: %v, %v", resp.Granted, err)
 	}
-	if before, vote := f.candidate("n2", h.last()+1); before || vote {
+	if before, vote := f.requestVote("n2", h.last()+1); before || vote {
 		t.Errorf("the vote is promised: %v, given: %v", before, vote)
 	}
 	if term := f.Raft.Term(); term != historyTerm {
@@ -101,24 +101,24 @@ func TestVotesAreKeptByID(t *testing.T) {
 		testutil.RunBubble(t, kind.String(), func(t *testing.T) {
 			h := &history{stamp: 1000}
 			h.members("n1", "n2", "n3")
-			h.command(adding(1, 1, "one"))
+			h.command(addOp(1, 1, "one"))
 			f := newFollower(t, h, kind)
 			f.append(1, h.last())
 			f.restart() // it knows of no leader then
-			if _, vote := f.candidate("n1", h.last()); !vote {
+			if _, vote := f.requestVote("n1", h.last()); !vote {
 				t.Fatal("n1 gets no vote")
 			}
-			if _, vote := f.candidate("n2", h.last()+5); vote {
+			if _, vote := f.requestVote("n2", h.last()+5); vote {
 				t.Error("n2 gets a vote in the term in which n1 has it")
 			}
 			f.restart()
-			if _, vote := f.candidate("n2", h.last()+5); vote {
+			if _, vote := f.requestVote("n2", h.last()+5); vote {
 				t.Error("n2 gets it when the voter was started again")
 			}
-			if got, err := f.Log.Get([]byte("LastVoteCand")); err != nil || string(got) != string(server("n1")) {
+			if got, err := f.Log.Get([]byte("LastVoteCand")); err != nil || string(got) != string(serverID("n1")) {
 				t.Errorf("the vote is kept as %q, %v", got, err)
 			}
-			if _, vote := f.candidate("n1", h.last()); !vote {
+			if _, vote := f.requestVote("n1", h.last()); !vote {
 				t.Error("n1 does not get it again")
 			}
 		})
@@ -136,34 +136,34 @@ func testNoVoteInAnotherName(t *testing.T) {
 	f.append(1, h.last())
 	f.restart() // it knows of no leader then
 	header := headerOf(f.leader, "n1")
-	header.Addr = []byte(server("n2"))
+	header.Addr = []byte(serverID("n2"))
 	var resp raft.RequestVoteResponse
-	err := f.leader.RequestVote(server("n3"), f.address(), &raft.RequestVoteRequest{RPCHeader: header,
+	err := f.leader.RequestVote(serverID("n3"), f.address(), &raft.RequestVoteRequest{RPCHeader: header,
 		Term: historyTerm + 1, LastLogIndex: h.last(), LastLogTerm: historyTerm}, &resp)
 	if err == nil || resp.Granted {
 		t.Errorf("n1 asks as n2: %v, granted: %v", err, resp.Granted)
 	}
-	if _, vote := f.candidate("n1", h.last()); !vote {
+	if _, vote := f.requestVote("n1", h.last()); !vote {
 		t.Error("n1 gets no vote in its own name")
 	}
 }
 
 // Only the leader has this node take over.
-func TestWhoHandsOver(t *testing.T) { testutil.Bubble(t, testWhoHandsOver) }
+func TestTimeoutNowOnlyFromLeader(t *testing.T) { testutil.Bubble(t, testTimeoutNowOnlyFromLeader) }
 
-func testWhoHandsOver(t *testing.T) {
+func testTimeoutNowOnlyFromLeader(t *testing.T) {
 	h := &history{stamp: 1000}
 	h.members("n1", "n2", "n3")
 	f := newFollower(t, h, LogBolt)
 	f.append(1, h.last())
 	other := f.sender("n2")
 	header := headerOf(other, "n2")
-	err := other.TimeoutNow(server("n3"), f.address(), &raft.TimeoutNowRequest{RPCHeader: header},
+	err := other.TimeoutNow(serverID("n3"), f.address(), &raft.TimeoutNowRequest{RPCHeader: header},
 		new(raft.TimeoutNowResponse))
 	if err == nil || f.Raft.Role() != raftnode.Follower {
 		t.Errorf("asked by another follower: %v, it is a %v", err, f.Raft.Role())
 	}
-	err = f.leader.TimeoutNow(server("n3"), f.address(), &raft.TimeoutNowRequest{RPCHeader: f.header()},
+	err = f.leader.TimeoutNow(serverID("n3"), f.address(), &raft.TimeoutNowRequest{RPCHeader: f.header()},
 		new(raft.TimeoutNowResponse))
 	if err != nil || f.Raft.Role() == raftnode.Follower {
 		t.Errorf("asked by the leader: %v, it is a %v", err, f.Raft.Role())

@@ -16,29 +16,29 @@ func TestExpiredWhileTheDiskHangs(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []raftstore.ReadMode{raftstore.ReadLinearizable, raftstore.ReadLeader, raftstore.ReadLocal} {
 		testutil.RunBubble(t, mode.String(), func(t *testing.T) {
-			leader, others := quiet(t, func(cfg *raftstore.Config) { cfg.DiskTimeout, cfg.Reads = 2*patience, mode })
+			leader, others := startIdleCluster(t, func(cfg *raftstore.Config) { cfg.DiskTimeout, cfg.Reads = 2*requestTimeout, mode })
 			all := append(others, leader)
 			for i, n := range all { // which opens client sessions
 				add(t, n.Store, 100+i)
 			}
-			testutil.OK(t, leader.Add(ctxFor(t, patience), id(1), data(1), 2*time.Second))
+			testutil.OK(t, leader.Add(ctxFor(t, requestTimeout), id(1), data(1), 2*time.Second))
 			add(t, leader.Store, 2)
 			for _, n := range all {
-				testcluster.Eventually(t, func() error { return n.Have(ctxFor(t, patience), id(2)) })
+				testcluster.Eventually(t, func() error { return n.Have(ctxFor(t, requestTimeout), id(2)) })
 			}
 			release := make(chan struct{})
 			defer close(release)
-			disk := leader.OnDisk(func() error {
+			disk := leader.OnDiskWrite(func() error {
 				<-release
 				return nil
 			})
-			ctx := ctxFor(t, patience)
+			ctx := ctxFor(t, requestTimeout)
 			go func() { _ = leader.Add(ctx, id(3), data(3), time.Hour) }()
 			<-disk.Reached()
 			for _, n := range all {
-				gone(t, n.Store, 1)
-				missing(t, n.Store, 1)
-				found(t, n.Store, 2)
+				waitUntilGone(t, n.Store, 1)
+				wantNoSession(t, n.Store, 1)
+				wantSession(t, n.Store, 2)
 			}
 			select {
 			case <-leader.Done():
@@ -51,11 +51,13 @@ func TestExpiredWhileTheDiskHangs(t *testing.T) {
 
 // Sessions that have expired while a node was down are dropped piece by piece. Until that is done, they keep the node
 // neither from joining a cluster nor from a restore.
-func TestManyHaveExpired(t *testing.T) { testutil.Bubble(t, testManyHaveExpired) }
+func TestExpiredBacklogBlocksNothing(t *testing.T) {
+	testutil.Bubble(t, testExpiredBacklogBlocksNothing)
+}
 
-func testManyHaveExpired(t *testing.T) {
+func testExpiredBacklogBlocksNothing(t *testing.T) {
 	c := testcluster.New(t)
-	n1, n2 := lone(t, c, "n1"), lone(t, c, "n2")
+	n1, n2 := startNode(t, c, "n1"), startNode(t, c, "n2")
 	sessions := func(n int, life time.Duration) *bytes.Buffer {
 		var b bytes.Buffer
 		w, err := backup.NewWriter(&b, backup.Header{})
@@ -78,6 +80,6 @@ func testManyHaveExpired(t *testing.T) {
 			}
 		}
 	}
-	joins(t, n2, n1, false)
-	found(t, n2.Store, 1)
+	mustJoin(t, n2, n1, false)
+	wantSession(t, n2.Store, 1)
 }

@@ -30,43 +30,43 @@ func (s *Store) ProvenIndex(by *Store) bool {
 }
 
 // Alone tells whether this node knows itself to be the only voter, so that it reads without asking anybody.
-func (s *Store) Alone() bool { return s.node.Load().Raft.SoleVoter() }
+func (s *Store) SoleVoter() bool { return s.node.Load().Raft.SoleVoter() }
 
 // Reseal has this node, as the leader, seal anew what it may.
 func (s *Store) Reseal() { s.sealing.ResealAll(s.node.Load().Replica) }
 
-// IsRemoved has this node hear that it was removed.
-func (s *Store) IsRemoved() { s.onRemoved("") }
+// NotifyRemoved has this node hear that it was removed.
+func (s *Store) NotifyRemoved() { s.onRemoved("") }
 
 // ErrRetry is what a request to a node that is not the leader comes to.
 var ErrRetry = errRetry
 
 // there is the leader that this node knows, at another address.
-func (s *Store) there(address string) peernet.Peer {
+func (s *Store) leaderAt(address string) peernet.Peer {
 	leader := s.node.Load().Raft.LeaderID()
 	return peernet.Peer{ID: leader, Address: address}
 }
 
-// AddThere and GetThere ask the node at an address, as if this one's leader were there.
-func (s *Store) AddThere(ctx context.Context, address string, id, data []byte) error {
+// AddAt and GetAt ask the node at an address, as if this one's leader were there.
+func (s *Store) AddAt(ctx context.Context, address string, id, data []byte) error {
 	o := newClientSession()
 	op := entry.Op{Kind: entry.Add, Identity: identityIn(o, o.Begin()), Timeout: 60_000, ID: id, Data: data}
-	results, err := s.peers.Write(ctx, s.there(address), []entry.Op{op})
+	results, err := s.peers.Write(ctx, s.leaderAt(address), []entry.Op{op})
 	if err != nil {
 		return err
 	}
 	return results[0].Status.Err()
 }
 
-func (s *Store) GetThere(ctx context.Context, address string, id []byte) ([]byte, error) {
-	d, _, err := s.peers.Read(ctx, s.there(address), s.node.Load().TermProof(),
+func (s *Store) GetAt(ctx context.Context, address string, id []byte) ([]byte, error) {
+	d, _, err := s.peers.Read(ctx, s.leaderAt(address), s.node.Load().TermProof(),
 		replica.Query{In: state.Sessions, ID: id, Data: true})
 	return d.Bytes, err
 }
 
-// IndexThere asks for a read index.
-func (s *Store) IndexThere(ctx context.Context, address string) (uint64, error) {
-	at, err := s.peers.ReadIndex(ctx, s.there(address), s.node.Load().TermProof())
+// ReadIndexAt asks for a read index.
+func (s *Store) ReadIndexAt(ctx context.Context, address string) (uint64, error) {
+	at, err := s.peers.ReadIndex(ctx, s.leaderAt(address), s.node.Load().TermProof())
 	return at.Index, err
 }
 
@@ -78,7 +78,7 @@ func (s *Store) askLeader(ctx context.Context, by serverid.ID, op wire.Op, req m
 		if leader, ok := n.Raft.Leader(); ok && by == n.ID {
 			err = s.peers.Call(ctx, leader, op, req, &answer)
 		} else {
-			answer, err = s.asked(ctx, by, op, req)
+			answer, err = s.handleMemberRequest(ctx, by, op, req)
 		}
 		if !errors.Is(err, errRetry) || !wait.Poll(ctx, nil) {
 			return answer, err
@@ -87,7 +87,7 @@ func (s *Store) askLeader(ctx context.Context, by serverid.ID, op wire.Op, req m
 }
 
 // asked has this node answer another about membership.
-func (s *Store) asked(ctx context.Context, by serverid.ID, op wire.Op, req map[string]string) (
+func (s *Store) handleMemberRequest(ctx context.Context, by serverid.ID, op wire.Op, req map[string]string) (
 	answer struct{ Member bool }, err error) {
 	payload, err := json.Marshal(req)
 	if err != nil {
@@ -111,7 +111,7 @@ func (s *Store) AskToLeave(ctx context.Context, id string) error {
 
 // AskToJoin asks this node, the leader, to take a server in, as one does that joins.
 func (s *Store) AskToJoin(ctx context.Context, id, address string) error {
-	_, err := s.asked(ctx, serverid.ID(id), peerrpc.OpJoin, map[string]string{"id": id, "address": address})
+	_, err := s.handleMemberRequest(ctx, serverid.ID(id), peerrpc.OpJoin, map[string]string{"id": id, "address": address})
 	return err
 }
 
@@ -120,14 +120,14 @@ func (s *Store) ID() string { return string(s.dir.Identity().ID()) }
 
 // RemoveAs asks this node, the leader, to remove a node, as another would.
 func (s *Store) RemoveAs(ctx context.Context, by, name string) error {
-	_, err := s.asked(ctx, serverid.ID(by), peerrpc.OpDrop, map[string]string{"name": name, "by": by})
+	_, err := s.handleMemberRequest(ctx, serverid.ID(by), peerrpc.OpDrop, map[string]string{"name": name, "by": by})
 	return err
 }
 
 // Vote has a new node vote for another in its first life.
 func Vote(t *testing.T, s *Store, candidate string) {
 	t.Helper()
-	from, id := (&follower{t: t}).sender(candidate), server(candidate)
+	from, id := (&follower{t: t}).sender(candidate), serverID(candidate)
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(from.LocalAddr())}
 	req := raft.RequestVoteRequest{RPCHeader: header, Term: 2, LastLogIndex: 1, LastLogTerm: 1}
 	var resp raft.RequestVoteResponse
@@ -143,13 +143,13 @@ func (s *Store) Promise(ctx context.Context, founder string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	answer, err := s.asked(ctx, serverid.ID(founder), peerrpc.OpBootstrap, map[string]string{"id": founder,
+	answer, err := s.handleMemberRequest(ctx, serverid.ID(founder), peerrpc.OpBootstrap, map[string]string{"id": founder,
 		"founding": said.(probe.Hello).ClusterListHash})
 	return answer.Member, err
 }
 
 // Found has a new node write the first entry of a cluster that others vote in.
-func (s *Store) Found(others ...string) error {
+func (s *Store) Bootstrap(others ...string) error {
 	n := s.node.Load()
 	if err := s.dir.Change(func(id *datadir.Identity) { id.Founder = n.ID }); err != nil {
 		return err
@@ -161,9 +161,9 @@ func (s *Store) Found(others ...string) error {
 	return n.Raft.Bootstrap(voters)
 }
 
-// AskLeader has the leader answer reads of a record, as this node does when it lags. own tells whether the value was
+// ReadFromLeader has the leader answer reads of a record, as this node does when it lags. own tells whether the value was
 // this node's all the same.
-func (s *Store) AskLeader(ctx context.Context, key []byte) (values [][]byte, own bool, err error) {
+func (s *Store) ReadFromLeader(ctx context.Context, key []byte) (values [][]byte, own bool, err error) {
 	n := s.node.Load()
 	leader, _ := n.Raft.Leader()
 	one := lookup{Store: s, Query: replica.Query{In: state.Records, ID: key, Data: true}}

@@ -35,11 +35,11 @@ func testMinorityIsDisconnected(t *testing.T) {
 }
 
 // A leader that is cut off must not answer a read from its state once the others may have gone on without it.
-func TestIsolatedLeaderDoesNotAnswer(t *testing.T) {
-	testutil.Bubble(t, testIsolatedLeaderDoesNotAnswer)
+func TestIsolatedLeaderServesNoReads(t *testing.T) {
+	testutil.Bubble(t, testIsolatedLeaderServesNoReads)
 }
 
-func testIsolatedLeaderDoesNotAnswer(t *testing.T) {
+func testIsolatedLeaderServesNoReads(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	old := c.Leader()
 	add(t, old.Store, 1)
@@ -47,16 +47,18 @@ func testIsolatedLeaderDoesNotAnswer(t *testing.T) {
 	if err := old.Have(ctxFor(t, 2*time.Second), id(1)); err != wire.Disconnected {
 		t.Fatalf("an isolated leader answered %v", err)
 	}
-	testcluster.Eventually(t, func() error { return leads(c.Others(old)...) })
+	testcluster.Eventually(t, func() error { return checkAnyLeads(c.Others(old)...) })
 	next := c.Others(old)[0]
-	testutil.OK(t, next.Remove(ctxFor(t, patience), id(1)))
+	testutil.OK(t, next.Remove(ctxFor(t, requestTimeout), id(1)))
 	old.Heal()
-	missing(t, old.Store, 1)
+	wantNoSession(t, old.Store, 1)
 	c.Agree()
 }
 
 // The same writes, asked again and again while leaders come and go, happen once.
-func TestWritesSurviveChangesOfLeader(t *testing.T) { bothLogs(t, testWritesSurviveChangesOfLeader) }
+func TestWritesSurviveChangesOfLeader(t *testing.T) {
+	forEachLogKind(t, testWritesSurviveChangesOfLeader)
+}
 
 func testWritesSurviveChangesOfLeader(t *testing.T, kind raftstore.LogKind) {
 	c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { cfg.RaftLog, cfg.Heartbeat = kind, time.Second })
@@ -73,14 +75,14 @@ func testWritesSurviveChangesOfLeader(t *testing.T, kind raftstore.LogKind) {
 				}
 				k := w*1_000_000 + i
 				// Nobody else adds this id: MatchingSession would mean that it was added twice.
-				if err := n.Add(ctxFor(t, patience), id(k), data(k), time.Hour); err != nil {
+				if err := n.Add(ctxFor(t, requestTimeout), id(k), data(k), time.Hour); err != nil {
 					done <- fmt.Errorf("add %d: %w", k, err)
 					return
 				}
 				if i%3 != 0 {
 					continue
 				}
-				if err := n.Remove(ctxFor(t, patience), id(k)); err != nil {
+				if err := n.Remove(ctxFor(t, requestTimeout), id(k)); err != nil {
 					done <- fmt.Errorf("remove %d: %w", k, err)
 					return
 				}
@@ -90,10 +92,10 @@ func testWritesSurviveChangesOfLeader(t *testing.T, kind raftstore.LogKind) {
 	for range 3 {
 		old := c.Leader()
 		old.Isolate()
-		testcluster.Eventually(t, func() error { return leads(c.Others(old)...) })
+		testcluster.Eventually(t, func() error { return checkAnyLeads(c.Others(old)...) })
 		old.Heal()
 		c.Leader()
-		if err := c.Leader().Transfer(ctxFor(t, patience), ""); err != nil {
+		if err := c.Leader().Transfer(ctxFor(t, requestTimeout), ""); err != nil {
 			t.Logf("transfer: %v", err)
 		}
 	}
@@ -109,13 +111,13 @@ func TestExpiry(t *testing.T) { testutil.Bubble(t, testExpiry) }
 func testExpiry(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	n := c.Followers()[0]
-	testutil.OK(t, n.Add(ctxFor(t, patience), id(1), data(1), 300*time.Millisecond))
+	testutil.OK(t, n.Add(ctxFor(t, requestTimeout), id(1), data(1), 300*time.Millisecond))
 	add(t, n.Store, 2)
 	// Nothing else happens, and it goes from every node by itself.
 	for _, n := range c.Running() {
 		testutil.Eventually(t, "one of two sessions is left", func() bool { return n.Len() == 1 })
 	}
-	missing(t, n.Store, 1)
+	wantNoSession(t, n.Store, 1)
 }
 
 func TestExpiryAcrossRestart(t *testing.T) { testutil.Bubble(t, testExpiryAcrossRestart) }
@@ -124,21 +126,23 @@ func testExpiryAcrossRestart(t *testing.T) {
 	c := testcluster.New(t)
 	n := c.Add("one", func(*raftstore.Config) {})
 	n.Start()
-	testutil.OK(t, n.Add(ctxFor(t, patience), id(1), data(1), 500*time.Millisecond))
+	testutil.OK(t, n.Add(ctxFor(t, requestTimeout), id(1), data(1), 500*time.Millisecond))
 	gone := time.Now().Add(500 * time.Millisecond)
 	add(t, n.Store, 2)
 	n.Stop()
 	<-time.After(time.Until(gone))
 	n.Start()
-	found(t, n.Store, 2)
+	wantSession(t, n.Store, 2)
 	testutil.Eventually(t, "the session has expired", func() bool {
 		return n.Have(ctxFor(t, time.Second), id(1)) == wire.NotOK
 	})
 }
 
-func TestLimit(t *testing.T) { testutil.Bubble(t, testLimit) }
+func TestSessionLimitEvictsSoonestExpiry(t *testing.T) {
+	testutil.Bubble(t, testSessionLimitEvictsSoonestExpiry)
+}
 
-func testLimit(t *testing.T) {
+func testSessionLimitEvictsSoonestExpiry(t *testing.T) {
 	const limit, total = 100, 500
 	c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { cfg.Sessions = limit })
 	n := c.Followers()[0]
@@ -146,7 +150,7 @@ func testLimit(t *testing.T) {
 	for i := range total {
 		go func() {
 			// Later ids expire later, whatever the order in which they come.
-			errs <- n.Add(ctxFor(t, patience), id(i), data(i), time.Hour+time.Duration(i)*time.Minute)
+			errs <- n.Add(ctxFor(t, requestTimeout), id(i), data(i), time.Hour+time.Duration(i)*time.Minute)
 		}()
 	}
 	for range total {
@@ -158,16 +162,16 @@ func testLimit(t *testing.T) {
 			t.Errorf("%s has %d sessions", n.Config.Name, n.Len())
 		}
 		for _, i := range []int{total - limit, total - 1} {
-			found(t, n.Store, i)
+			wantSession(t, n.Store, i)
 		}
 		for _, i := range []int{0, total - limit - 1} {
-			missing(t, n.Store, i)
+			wantNoSession(t, n.Store, i)
 		}
 	}
 }
 
 // A follower that was away for longer than the log reaches gets the state itself.
-func TestSnapshotToFollower(t *testing.T) { bothLogs(t, testSnapshotToFollower) }
+func TestSnapshotToFollower(t *testing.T) { forEachLogKind(t, testSnapshotToFollower) }
 
 func testSnapshotToFollower(t *testing.T, kind raftstore.LogKind) {
 	c := testcluster.Start(t, 3, func(cfg *raftstore.Config) {
@@ -184,8 +188,8 @@ func testSnapshotToFollower(t *testing.T, kind raftstore.LogKind) {
 	big := make([]byte, 10_000)
 	testutil.Eventually(t, "the log is compacted", func() bool {
 		for range 20 { // the log grows, the state does not
-			testutil.OK(t, leader.Add(ctxFor(t, patience), []byte("big"), big, time.Hour))
-			testutil.OK(t, leader.Remove(ctxFor(t, patience), []byte("big")))
+			testutil.OK(t, leader.Add(ctxFor(t, requestTimeout), []byte("big"), big, time.Hour))
+			testutil.OK(t, leader.Remove(ctxFor(t, requestTimeout), []byte("big")))
 		}
 		time.Sleep(time.Second) // the size of the log is checked periodically
 		return leader.Status().LogFirst > first+20
@@ -193,11 +197,11 @@ func testSnapshotToFollower(t *testing.T, kind raftstore.LogKind) {
 	away.Start()
 	c.Agree()
 	for _, k := range []int{0, 1, 10} {
-		found(t, away.Store, k)
+		wantSession(t, away.Store, k)
 	}
 	add(t, leader.Store, 11) // its log goes on after the snapshot
 	c.Agree()
 	away.Restart()
 	c.Agree()
-	found(t, away.Store, 11)
+	wantSession(t, away.Store, 11)
 }

@@ -22,14 +22,14 @@ type forger struct {
 }
 
 // greeted opens connections that begin as those of the node with an ID do.
-type greeted struct {
+type forgedStream struct {
 	net.Listener
 	network      testutil.Network
 	from, to, at string
 	announces    string // the sender's address
 }
 
-func (g greeted) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
+func (g forgedStream) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
 	c, err := g.network.Dial(context.Background(), g.at)
 	if err != nil {
 		return nil, err
@@ -56,7 +56,7 @@ func forge(t *testing.T, from string, to *testcluster.Node) *forger {
 		}
 	}
 	tr := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: greeted{l, network, from, to.ID(), to.Config.Peer, announces}, MaxPool: 1, Timeout: 5 * time.Second})
+		Stream: forgedStream{l, network, from, to.ID(), to.Config.Peer, announces}, MaxPool: 1, Timeout: 5 * time.Second})
 	t.Cleanup(func() { tr.Close() })
 	return &forger{tr, raft.ServerID(from)}
 }
@@ -66,7 +66,7 @@ func (f *forger) header() raft.RPCHeader {
 }
 
 // stamped is a log entry without operations.
-func stamped(stamp uint64) []byte {
+func emptyEntry(stamp uint64) []byte {
 	b := entry.Begin(nil)
 	entry.PutHeader(b, entry.Header{Stamp: stamp})
 	return b
@@ -108,7 +108,7 @@ func testForgedEntries(t *testing.T) {
 			"a configuration that can't be read": after(&raft.Log{Type: raft.LogConfiguration, Data: []byte{0xc1}}),
 			"a configuration without voters": after(&raft.Log{Type: raft.LogConfiguration,
 				Data: raft.EncodeConfiguration(raft.Configuration{})}),
-			"an entry at the end of time": after(&raft.Log{Data: stamped(1<<64 - 1)}),
+			"an entry at the end of time": after(&raft.Log{Data: emptyEntry(1<<64 - 1)}),
 			"an entry of an unknown type": after(&raft.Log{Type: 17}),
 			"an entry beyond a gap":       after(&raft.Log{Index: 1, Type: raft.LogNoop}),
 			"the greatest term":           {Term: 1<<64 - 1},
@@ -149,9 +149,9 @@ func testForgedEntries(t *testing.T) {
 
 // A leader that was deposed hears so from whoever has the newer term, also when it sends an entry in the place of one
 // that is committed there: otherwise it would go on for ever.
-func TestDeposedLeaderHears(t *testing.T) { testutil.Bubble(t, testDeposedLeaderHears) }
+func TestDeposedLeaderLearnsNewTerm(t *testing.T) { testutil.Bubble(t, testDeposedLeaderLearnsNewTerm) }
 
-func testDeposedLeaderHears(t *testing.T) {
+func testDeposedLeaderLearnsNewTerm(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	add(t, c.Leader().Store, 1)
 	testutil.OK(t, c.Leader().Transfer(t.Context(), "")) // so that there was a term before

@@ -19,18 +19,18 @@ type Gate struct {
 func (g *Gate) Applied() uint64 { return g.applied.Load() }
 
 // Watch puts the gate before a node's state machine.
-func (g *Gate) Watch(cfg *Config) {
+func (g *Gate) Install(cfg *Config) {
 	cfg.hooks.Machine = func(m *state.Machine) (raftnode.Machine, func(uint64)) {
-		return gated{m, g}, func(uint64) {}
+		return gatedMachine{m, g}, func(uint64) {}
 	}
 }
 
-type gated struct {
+type gatedMachine struct {
 	*state.Machine
 	gate *Gate
 }
 
-func (m gated) Apply(index, term uint64, data []byte) ([]entry.Result, error) {
+func (m gatedMachine) Apply(index, term uint64, data []byte) ([]entry.Result, error) {
 	m.gate.Lock()
 	defer m.gate.Unlock()
 	results, err := m.Machine.Apply(index, term, data)

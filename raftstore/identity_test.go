@@ -29,9 +29,9 @@ func TestUnknownIdentityIsRefused(t *testing.T) {
 
 // An ID is one life of a disk: a node that has promised nobody anything has another one each time it starts, and keeps
 // it as soon as it has.
-func TestIDIsOneLife(t *testing.T) { testutil.Bubble(t, testIDIsOneLife) }
+func TestServerIDIsStable(t *testing.T) { testutil.Bubble(t, testServerIDIsStable) }
 
-func testIDIsOneLife(t *testing.T) {
+func testServerIDIsStable(t *testing.T) {
 	dir := t.TempDir()
 	ids := map[string]int{}
 	for range 3 {

@@ -31,7 +31,7 @@ func testJoinOnAFailingDisk(t *testing.T) {
 		t.Helper()
 		select {
 		case <-n.Done():
-		case <-ctxFor(t, patience).Done():
+		case <-ctxFor(t, requestTimeout).Done():
 			t.Fatalf("%s goes on: %+v", n.Config.Name, n.Status())
 		}
 		if err := n.Err(); !errors.Is(err, raftstore.ErrDisk) {
@@ -44,7 +44,7 @@ func testJoinOnAFailingDisk(t *testing.T) {
 	add(t, alone.Store, 1) // it has noted that it is a member
 	unsaved(alone)
 	start("n1", first)
-	if err := alone.Join(ctxFor(t, patience), []string{first}, true); !errors.Is(err, raftstore.ErrDisk) {
+	if err := alone.Join(ctxFor(t, requestTimeout), []string{first}, true); !errors.Is(err, raftstore.ErrDisk) {
 		t.Errorf("n3 joins: %v", err)
 	}
 	ended(alone)

@@ -18,11 +18,11 @@ func TestRefusedJoinerIsLoggedOnce(t *testing.T) {
 func testRefusedJoinerIsLoggedOnce(t *testing.T) {
 	var log testutil.Buffer
 	c := testcluster.New(t)
-	n1 := lone(t, c, "n1", func(cfg *raftstore.Config) { cfg.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+	n1 := startNode(t, c, "n1", func(cfg *raftstore.Config) { cfg.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 	c.Leader()
 	for _, address := range []string{"127.0.0.1:1", "127.0.0.1:2"} { // where nobody answers
 		for range 20 {
-			err := n1.AskToJoin(ctxFor(t, patience), "n2/00000001", address)
+			err := n1.AskToJoin(ctxFor(t, requestTimeout), "n2/00000001", address)
 			if err == nil || !strings.Contains(err.Error(), "can't reach n2") {
 				t.Fatalf("the answer is %v", err)
 			}

@@ -17,11 +17,11 @@ import (
 )
 
 // putting is a part that stores a string.
-func putting(db uint8, key, value string, c wire.Condition) wire.Part {
+func storePart(db uint8, key, value string, c wire.Condition) wire.Part {
 	return wire.Part{Do: wire.DoStore, DB: db, Key: []byte(key), If: c, Record: wire.Record{Value: []byte(value)}}
 }
 
-func version(v uint64) wire.Condition { return wire.Condition{If: wire.IfVersion, Version: v} }
+func ifVersion(v uint64) wire.Condition { return wire.Condition{If: wire.IfVersion, Version: v} }
 
 func TestKeyspaceOnEveryNode(t *testing.T) { testutil.Bubble(t, testKeyspaceOnEveryNode) }
 
@@ -34,7 +34,7 @@ func testKeyspaceOnEveryNode(t *testing.T) {
 	for _, writer := range c.Running() {
 		hash := wire.Part{Do: wire.DoStore, DB: 3, Key: []byte("a"), Record: wire.Record{Type: wire.TypeHash, Flags: 7,
 			Value: []byte(writer.Config.Name), Timeout: time.Hour}}
-		last, err := writer.Commit(ctx, []wire.Part{putting(0, "a", "text", wire.Condition{}), hash})
+		last, err := writer.Commit(ctx, []wire.Part{storePart(0, "a", "text", wire.Condition{}), hash})
 		testutil.OK(t, err)
 		for _, n := range c.Running() {
 			got, err := n.Read(ctx, names, store.Values)
@@ -51,7 +51,7 @@ func testKeyspaceOnEveryNode(t *testing.T) {
 				t.Fatalf("%+v, %v", r, err)
 			}
 		}
-		parts := []wire.Part{putting(0, "a", "late", version(last)), {Do: wire.DoEmpty, DB: 3}}
+		parts := []wire.Part{storePart(0, "a", "late", ifVersion(last)), {Do: wire.DoEmpty, DB: 3}}
 		if _, err := writer.Commit(ctx, parts); err != wire.OtherVersion {
 			t.Fatalf("a condition that does not hold: %v", err)
 		}
@@ -64,9 +64,9 @@ func testKeyspaceOnEveryNode(t *testing.T) {
 }
 
 // Several large values are given up to a bound, one always.
-func TestReadLeavesOut(t *testing.T) { testutil.Bubble(t, testReadLeavesOut) }
+func TestReadOmitsValuesOverLimit(t *testing.T) { testutil.Bubble(t, testReadOmitsValuesOverLimit) }
 
-func testReadLeavesOut(t *testing.T) {
+func testReadOmitsValuesOverLimit(t *testing.T) {
 	c := testcluster.Start(t, 1)
 	c.Newest()
 	ctx := t.Context()
@@ -74,7 +74,7 @@ func testReadLeavesOut(t *testing.T) {
 	large := bytes.Repeat([]byte("x"), wire.MaxValue)
 	var names []store.Name
 	for _, key := range []string{"a", "b"} {
-		_, err := n.Commit(ctx, []wire.Part{putting(1, key, string(large), wire.Condition{})})
+		_, err := n.Commit(ctx, []wire.Part{storePart(1, key, string(large), wire.Condition{})})
 		testutil.OK(t, err)
 		names = append(names, store.Name{DB: 1, Key: key})
 	}
@@ -94,7 +94,7 @@ func TestKeyspaceWaitsForItsLevel(t *testing.T) { testutil.Bubble(t, testKeyspac
 func testKeyspaceWaitsForItsLevel(t *testing.T) {
 	c := testcluster.Start(t, 1, func(c *raftstore.Config) { c.HoldLevel = true })
 	n := c.Leader()
-	_, err := n.Commit(t.Context(), []wire.Part{putting(0, "a", "text", wire.Condition{})})
+	_, err := n.Commit(t.Context(), []wire.Part{storePart(0, "a", "text", wire.Condition{})})
 	_, err2 := n.Read(t.Context(), []store.Name{{Key: "a"}}, 0)
 	if !errors.Is(err, wire.UnknownRequest) || !errors.Is(err2, wire.UnknownRequest) {
 		t.Errorf("%v, %v", err, err2)
@@ -113,14 +113,14 @@ func testBackupOfDatabases(t *testing.T) {
 	n := c.Leader()
 	names := []store.Name{{DB: 0, Key: "a"}, {DB: 9, Key: "a"}, {DB: 15, Key: "gone"}}
 	hash := wire.Part{Do: wire.DoStore, DB: 9, Key: []byte("a"), Record: wire.Record{Type: wire.TypeHash, Flags: 3}}
-	_, err := n.Commit(t.Context(), []wire.Part{putting(0, "a", "text", wire.Condition{}), hash})
+	_, err := n.Commit(t.Context(), []wire.Part{storePart(0, "a", "text", wire.Condition{}), hash})
 	testutil.OK(t, err)
 	var b bytes.Buffer
 	testutil.OK(t, n.Backup(t.Context(), &b))
 	if info, err := raftstore.ReadBackup(bytes.NewReader(b.Bytes()), nil); err != nil || info.Records != 2 {
 		t.Fatalf("%+v, %v", info, err)
 	}
-	_, err = n.Commit(t.Context(), []wire.Part{{Do: wire.DoEmpty, DB: 9}, putting(15, "gone", "", wire.Condition{})})
+	_, err = n.Commit(t.Context(), []wire.Part{{Do: wire.DoEmpty, DB: 9}, storePart(15, "gone", "", wire.Condition{})})
 	testutil.OK(t, err)
 	if dropped, err := n.FlushRecords(t.Context()); err != nil || dropped != 2 {
 		t.Fatalf("%d records were dropped, %v", dropped, err)
@@ -136,7 +136,7 @@ func testBackupOfDatabases(t *testing.T) {
 		n.Restart()
 		c.Leader()
 	}
-	testRefusedByOlder(t, b.Bytes())
+	wantRefusedAtOldLevel(t, b.Bytes())
 }
 
 // Nodes of the first release end at a log entry with a value that is longer than they know.
@@ -148,10 +148,10 @@ func TestBackupOfLongValue(t *testing.T) {
 	testutil.OK(t, w.Add(&backup.Record{State: true, Expiry: math.MaxUint64, ID: []byte("a"),
 		Data: make([]byte, wire.MaxValue+1)}))
 	testutil.OK(t, w.Close())
-	testRefusedByOlder(t, b.Bytes())
+	wantRefusedAtOldLevel(t, b.Bytes())
 }
 
-func testRefusedByOlder(t *testing.T, b []byte) {
+func wantRefusedAtOldLevel(t *testing.T, b []byte) {
 	t.Helper()
 	old := testcluster.Start(t, 1, func(c *raftstore.Config) { c.HoldLevel = true }).Leader()
 	if _, err := old.Restore(t.Context(), bytes.NewReader(b), false); !errors.Is(err, raftstore.ErrRefused) {

@@ -12,11 +12,11 @@ import (
 )
 
 // A large value that a node has does not come from the leader, which only says whether it is the present one.
-func TestLargeValuesStayWhereTheyAre(t *testing.T) {
-	testutil.Bubble(t, testLargeValuesStayWhereTheyAre)
+func TestLargeValuesAreReadLocally(t *testing.T) {
+	testutil.Bubble(t, testLargeValuesAreReadLocally)
 }
 
-func testLargeValuesStayWhereTheyAre(t *testing.T) {
+func testLargeValuesAreReadLocally(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	c.Newest()
 	follower, key := c.Followers()[0], []byte("k")
@@ -24,7 +24,7 @@ func testLargeValuesStayWhereTheyAre(t *testing.T) {
 		value := bytes.Repeat([]byte{byte(i)}, 20_000)
 		_, err := c.Leader().Put(t.Context(), key, wire.Record{Value: value}, wire.Condition{})
 		testutil.OK(t, err)
-		values, _, err := follower.AskLeader(t.Context(), key)
+		values, _, err := follower.ReadFromLeader(t.Context(), key)
 		testutil.OK(t, err)
 		for _, v := range values {
 			if !bytes.Equal(v, value) {
@@ -33,7 +33,7 @@ func testLargeValuesStayWhereTheyAre(t *testing.T) {
 		}
 	}
 	testcluster.Eventually(t, func() error {
-		_, own, err := follower.AskLeader(t.Context(), key)
+		_, own, err := follower.ReadFromLeader(t.Context(), key)
 		if !own {
 			err = errors.Join(err, fmt.Errorf("the value came from the leader"))
 		}

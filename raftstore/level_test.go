@@ -24,7 +24,7 @@ var keyspaceRequests = map[string]func(context.Context, *raftstore.Store) error{
 		return err
 	},
 	"Commit": func(ctx context.Context, s *raftstore.Store) error {
-		_, err := s.Commit(ctx, []wire.Part{putting(2, "b", "text", wire.Condition{})})
+		_, err := s.Commit(ctx, []wire.Part{storePart(2, "b", "text", wire.Condition{})})
 		return err
 	},
 	"Scan": func(ctx context.Context, s *raftstore.Store) error {
@@ -53,7 +53,7 @@ func startWithGates(t *testing.T, change func(*raftstore.Config)) (*testcluster.
 	gates := make(map[string]*raftstore.Gate)
 	c := testcluster.Start(t, 3, change, func(cfg *raftstore.Config) {
 		gates[cfg.Name] = new(raftstore.Gate)
-		gates[cfg.Name].Watch(cfg)
+		gates[cfg.Name].Install(cfg)
 	})
 	for _, n := range c.Running() {
 		testutil.Until(t, n.Ready)
@@ -69,8 +69,8 @@ func TestLaggingNodeDoesNotUseItsOwnLevel(t *testing.T) {
 func testLaggingNodeDoesNotUseItsOwnLevel(t *testing.T) {
 	c, gates := startWithGates(t, func(cfg *raftstore.Config) { cfg.HoldLevel = cfg.Name == "n1" })
 	holder, leader, lagging := c.Nodes["n1"], c.Nodes["n2"], c.Nodes["n3"]
-	testutil.Until(t, func() error { return leader.Transfer(ctxFor(t, patience), "n2") })
-	wantKeyspace(t, lagging, patience, wire.UnknownRequest)
+	testutil.Until(t, func() error { return leader.Transfer(ctxFor(t, requestTimeout), "n2") })
+	wantKeyspace(t, lagging, requestTimeout, wire.UnknownRequest)
 
 	func() {
 		gates["n3"].Lock()
@@ -87,7 +87,7 @@ func testLaggingNodeDoesNotUseItsOwnLevel(t *testing.T) {
 		holder.Config.HoldLevel = false
 		holder.Restart()
 		testutil.Eventually(t, "the level has risen", func() bool { return leader.Status().Level == level.Newest })
-		_, err := leader.Commit(ctxFor(t, patience), []wire.Part{putting(1, "a", "text", wire.Condition{})})
+		_, err := leader.Commit(ctxFor(t, requestTimeout), []wire.Part{storePart(1, "a", "text", wire.Condition{})})
 		testutil.OK(t, err)
 
 		wantKeyspace(t, lagging, blockedTimeout, wire.Disconnected)
@@ -95,7 +95,7 @@ func testLaggingNodeDoesNotUseItsOwnLevel(t *testing.T) {
 			t.Error("FlushRecords succeeded at a level that has only database 0")
 		}
 	}()
-	wantKeyspace(t, lagging, patience, nil)
+	wantKeyspace(t, lagging, requestTimeout, nil)
 }
 
 // A new node is ready only when its level has risen, and requests that arrive earlier wait for that.
@@ -106,8 +106,8 @@ func TestNewNodeWaitsForItsLevel(t *testing.T) {
 func testNewNodeWaitsForItsLevel(t *testing.T) {
 	for name, request := range map[string]func(*raftstore.Store) error{
 		"Ready":      (*raftstore.Store).Ready,
-		"CheckReady": func(s *raftstore.Store) error { return s.CheckReady(ctxFor(t, patience)) },
-		"Commit":     func(s *raftstore.Store) error { return keyspaceRequests["Commit"](ctxFor(t, patience), s) },
+		"CheckReady": func(s *raftstore.Store) error { return s.CheckReady(ctxFor(t, requestTimeout)) },
+		"Commit":     func(s *raftstore.Store) error { return keyspaceRequests["Commit"](ctxFor(t, requestTimeout), s) },
 	} {
 		n := testcluster.New(t).Add("n1", func(*raftstore.Config) {})
 		n.Start()
@@ -134,8 +134,8 @@ func testReadyWhileASilentMemberHoldsTheLevel(t *testing.T) {
 	c.Nodes["n1"].Stop()
 	n := c.Nodes["n2"]
 	n.Restart()
-	testutil.OK(t, n.CheckReady(ctxFor(t, patience)))
-	wantKeyspace(t, n, patience, wire.UnknownRequest)
+	testutil.OK(t, n.CheckReady(ctxFor(t, requestTimeout)))
+	wantKeyspace(t, n, requestTimeout, wire.UnknownRequest)
 }
 
 // A follower does not scan or count a write that the leader has yet to apply: the next read could miss that write.
@@ -152,7 +152,7 @@ func testFollowerDoesNotScanAheadOfTheLeader(t *testing.T) {
 	func() {
 		gate.Lock()
 		defer gate.Unlock()
-		go func() { written <- keyspaceRequests["Commit"](ctxFor(t, patience), leader.Store) }()
+		go func() { written <- keyspaceRequests["Commit"](ctxFor(t, requestTimeout), leader.Store) }()
 		testutil.Eventually(t, "the follower has the record", func() bool { return follower.Status().Records == 1 })
 		for _, name := range []string{"Scan", "Count"} {
 			if err := keyspaceRequests[name](ctxFor(t, blockedTimeout), follower.Store); err != wire.Disconnected {
@@ -161,7 +161,7 @@ func testFollowerDoesNotScanAheadOfTheLeader(t *testing.T) {
 		}
 	}()
 	testutil.OK(t, <-written)
-	wantKeyspace(t, follower, patience, nil)
+	wantKeyspace(t, follower, requestTimeout, nil)
 }
 
 // With ReadLocal, a node that is catching up does not scan or count its own incomplete state.
@@ -173,7 +173,7 @@ func testLocalScanWaitsUntilCaughtUp(t *testing.T) {
 	c, gates := startWithGates(t, func(cfg *raftstore.Config) { cfg.Reads = raftstore.ReadLocal })
 	away := c.Followers()[0]
 	away.Stop()
-	testutil.OK(t, keyspaceRequests["Commit"](ctxFor(t, patience), c.Leader().Store))
+	testutil.OK(t, keyspaceRequests["Commit"](ctxFor(t, requestTimeout), c.Leader().Store))
 	func() {
 		gates[away.Config.Name].Lock()
 		defer gates[away.Config.Name].Unlock()
@@ -182,7 +182,7 @@ func testLocalScanWaitsUntilCaughtUp(t *testing.T) {
 			t.Errorf("Count while catching up: %v", err)
 		}
 	}()
-	if counts, err := away.Count(ctxFor(t, patience)); err != nil || counts[2].Records != 1 {
+	if counts, err := away.Count(ctxFor(t, requestTimeout)); err != nil || counts[2].Records != 1 {
 		t.Errorf("Count: %+v, %v", counts[2], err)
 	}
 }

@@ -21,21 +21,21 @@ import (
 const slots = 8
 
 // A fact is what was acknowledged last of a session, while no write of it is under way.
-type fact struct {
+type ackedState struct {
 	session int
 	there   bool
 }
 
 // A writer adds and removes sessions through one node, its own sessions only.
 type writer struct {
-	facts  [slots]atomic.Pointer[fact] // nil: a write is under way, or its fate is unknown
+	facts  [slots]atomic.Pointer[ackedState] // nil: a write is under way, or its fate is unknown
 	newest atomic.Int64
 	acked  atomic.Int64
 }
 
 // A history has writers and readers at work on nodes, and holds what the readers see against what was acknowledged
 // before they asked.
-type history struct {
+type readChecker struct {
 	t       testing.TB
 	stop    chan struct{}
 	wg      sync.WaitGroup
@@ -44,14 +44,14 @@ type history struct {
 
 	mu      sync.Mutex
 	writers []*writer
-	nodes   map[*testcluster.Node]*observed
+	nodes   map[*testcluster.Node]*checkedReads
 }
 
 // observed counts the answers of a node that could be checked.
-type observed struct{ there, gone atomic.Int64 }
+type checkedReads struct{ there, gone atomic.Int64 }
 
-func newHistory(t testing.TB) *history {
-	h := &history{t: t, stop: make(chan struct{}), nodes: map[*testcluster.Node]*observed{}}
+func newReadChecker(t testing.TB) *readChecker {
+	h := &readChecker{t: t, stop: make(chan struct{}), nodes: map[*testcluster.Node]*checkedReads{}}
 	t.Cleanup(func() {
 		close(h.stop)
 		h.wg.Wait()
@@ -60,8 +60,8 @@ func newHistory(t testing.TB) *history {
 }
 
 // begin puts a writer and readers to work on a node, until it ends.
-func (h *history) begin(n *testcluster.Node) {
-	w, o := &writer{}, &observed{}
+func (h *readChecker) startClients(n *testcluster.Node) {
+	w, o := &writer{}, &checkedReads{}
 	h.mu.Lock()
 	h.writers = append(h.writers, w)
 	h.nodes[n] = o
@@ -74,13 +74,13 @@ func (h *history) begin(n *testcluster.Node) {
 }
 
 // fail says what is wrong, unless it has said so often enough.
-func (h *history) fail(format string, args ...any) {
+func (h *readChecker) fail(format string, args ...any) {
 	if h.wrong.Add(1) <= 5 {
 		h.t.Errorf(format, args...)
 	}
 }
 
-func (h *history) until(s *raftstore.Store, f func(i int)) {
+func (h *readChecker) until(s *raftstore.Store, f func(i int)) {
 	for i := 0; ; i++ {
 		select {
 		case <-h.stop:
@@ -95,10 +95,10 @@ func (h *history) until(s *raftstore.Store, f func(i int)) {
 
 // write removes the session in a slot, or adds a new one there. A write whose fate is unknown may be carried out much
 // later: nothing more is said of its session.
-func (h *history) write(s *raftstore.Store, w *writer, slot int) {
+func (h *readChecker) write(s *raftstore.Store, w *writer, slot int) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	next := &fact{}
+	next := &ackedState{}
 	var err error
 	if f := w.facts[slot].Swap(nil); f != nil && f.there {
 		next.session = f.session
@@ -119,7 +119,7 @@ func (h *history) write(s *raftstore.Store, w *writer, slot int) {
 }
 
 // read asks a node for a session that was written a moment ago, most likely, by any of the writers.
-func (h *history) read(s *raftstore.Store, o *observed) {
+func (h *readChecker) read(s *raftstore.Store, o *checkedReads) {
 	h.mu.Lock()
 	w := h.writers[rand.IntN(len(h.writers))]
 	h.mu.Unlock()
@@ -133,7 +133,7 @@ func (h *history) read(s *raftstore.Store, o *observed) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	there, err := look(ctx, s, f.session)
+	there, err := readSession(ctx, s, f.session)
 	if err != nil {
 		if err != wire.Disconnected {
 			h.fail("a read on %s: %v", s.Status().Node, err)
@@ -154,7 +154,7 @@ func (h *history) read(s *raftstore.Store, o *observed) {
 	}
 }
 
-func look(ctx context.Context, s *raftstore.Store, session int) (there bool, err error) {
+func readSession(ctx context.Context, s *raftstore.Store, session int) (there bool, err error) {
 	if rand.IntN(2) == 0 {
 		err = s.Have(ctx, id(session))
 	} else {
@@ -171,7 +171,7 @@ func look(ctx context.Context, s *raftstore.Store, session int) (there bool, err
 }
 
 // goOn waits until writes have been acknowledged, and answers of each of these nodes checked.
-func (h *history) goOn(nodes ...*testcluster.Node) {
+func (h *readChecker) waitForProgress(nodes ...*testcluster.Node) {
 	h.t.Helper()
 	const enough = 25
 	var before [][2]int64
@@ -193,7 +193,7 @@ func (h *history) goOn(nodes ...*testcluster.Node) {
 	})
 }
 
-func (h *history) acked() (sum int64) {
+func (h *readChecker) acked() (sum int64) {
 	for _, w := range h.writers {
 		sum += w.acked.Load()
 	}
@@ -205,89 +205,89 @@ func (h *history) acked() (sum int64) {
 func TestReadsAreLinearizable(t *testing.T) { testutil.Bubble(t, testReadsAreLinearizable) }
 
 func testReadsAreLinearizable(t *testing.T) {
-	c, l, h := testcluster.New(t), newLinks(), newHistory(t)
-	first := lone(t, c, "n1", l.through)
-	h.begin(first)
-	h.goOn(first)
-	alone(t, first, true)
+	c, l, h := testcluster.New(t), newLinks(), newReadChecker(t)
+	first := startNode(t, c, "n1", l.install)
+	h.startClients(first)
+	h.waitForProgress(first)
+	wantSoleVoter(t, first, true)
 	for _, name := range []string{"n2", "n3"} {
-		n := lone(t, c, name, l.through, func(cfg *raftstore.Config) { cfg.Join = []string{first.Config.Peer} })
-		h.begin(n)
+		n := startNode(t, c, name, l.install, func(cfg *raftstore.Config) { cfg.Join = []string{first.Config.Peer} })
+		h.startClients(n)
 	}
 	first.Voters("n1", "n2", "n3")
 	all := c.Running()
-	h.goOn(all...)
-	alone(t, first, false)
+	h.waitForProgress(all...)
+	wantSoleVoter(t, first, false)
 
 	for i, old := range all[:2] {
 		rest := []*testcluster.Node{all[1-i], all[2]}
 		// With a follower's word the leader has a majority: that is how most of the reads are answered.
 		for _, n := range rest {
 			testcluster.Eventually(t, func() error {
-				lead(t, old)
+				makeLeader(t, old)
 				if !old.ProvenIndex(n.Store) {
 					return fmt.Errorf("%s does not take the word of %s", old.Config.Name, n.Config.Name)
 				}
 				return nil
 			})
 		}
-		lead(t, old)
+		makeLeader(t, old)
 		l.depose(old.Config.Name)
-		testcluster.Eventually(t, func() error { return leads(rest...) })
-		h.goOn(rest...)
+		testcluster.Eventually(t, func() error { return checkAnyLeads(rest...) })
+		h.waitForProgress(rest...)
 		l.sever(uncut)
-		h.goOn(all...)
+		h.waitForProgress(all...)
 	}
 
 	cut := c.Followers()[0]
 	cut.Isolate()
-	h.goOn(c.Leader())
+	h.waitForProgress(c.Leader())
 	cut.Heal()
-	h.goOn(all...)
-	lead(t, first)
-	h.goOn(all...)
+	h.waitForProgress(all...)
+	makeLeader(t, first)
+	h.waitForProgress(all...)
 
 	for i, n := range all[:2] {
-		leave(t, n)
+		mustLeave(t, n)
 		n.Stop()
-		h.goOn(all[i+1:]...)
+		h.waitForProgress(all[i+1:]...)
 	}
 	last := all[2]
-	alone(t, last, true)
+	wantSoleVoter(t, last, true)
 	last.Restart()
-	alone(t, last, true)
+	wantSoleVoter(t, last, true)
 }
 
-func alone(t testing.TB, n *testcluster.Node, want bool) {
+func wantSoleVoter(t testing.TB, n *testcluster.Node, want bool) {
 	t.Helper()
-	if got := n.Alone(); got != want {
+	if got := n.SoleVoter(); got != want {
 		t.Errorf("%s takes itself for the only voter: %v", n.Config.Name, got)
 	}
 }
 
 // lead has a node become the leader, unless it is.
-func lead(t testing.TB, n *testcluster.Node) {
+func makeLeader(t testing.TB, n *testcluster.Node) {
 	t.Helper()
 	testcluster.Eventually(t, func() error {
-		if leads(n) == nil {
+		if checkAnyLeads(n) == nil {
 			return nil
 		}
-		if err := n.Transfer(ctxFor(t, patience), n.Config.Name); err != nil {
+		if err := n.Transfer(ctxFor(t, requestTimeout), n.Config.Name); err != nil {
 			return err
 		}
-		return leads(n)
+		return checkAnyLeads(n)
 	})
 }
 
 // leave has a node leave its cluster, which refuses that while it takes another voter, that is slow to answer, for
 // dead.
-func leave(t testing.TB, n *testcluster.Node) {
+func mustLeave(t testing.TB, n *testcluster.Node) {
 	t.Helper()
-	testcluster.Eventually(t, func() error { return n.Leave(ctxFor(t, patience), nil) })
+	testcluster.Eventually(t, func() error { return n.Leave(ctxFor(t, requestTimeout), nil) })
 }
 
 // leads returns nil when one of these nodes leads.
-func leads(nodes ...*testcluster.Node) error {
+func checkAnyLeads(nodes ...*testcluster.Node) error {
 	for _, n := range nodes {
 		if n.Status().Role == raftstore.RoleLeader {
 			return nil

@@ -13,8 +13,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// bothLogs runs a test for each kind of log.
-func bothLogs(t *testing.T, f func(*testing.T, raftstore.LogKind)) {
+// forEachLogKind runs a test for each kind of log.
+func forEachLogKind(t *testing.T, f func(*testing.T, raftstore.LogKind)) {
 	t.Parallel()
 	for _, kind := range []raftstore.LogKind{raftstore.LogBolt, raftstore.LogWAL} {
 		testutil.RunBubble(t, kind.String(), func(t *testing.T) { f(t, kind) })
@@ -22,7 +22,7 @@ func bothLogs(t *testing.T, f func(*testing.T, raftstore.LogKind)) {
 }
 
 // used is a node that has stored session 1, stopped.
-func used(t *testing.T, kind raftstore.LogKind) *testcluster.Node {
+func newStoppedNode(t *testing.T, kind raftstore.LogKind) *testcluster.Node {
 	t.Helper()
 	n := testcluster.New(t).Add("one", func(cfg *raftstore.Config) { cfg.RaftLog = kind })
 	n.Start()
@@ -35,11 +35,11 @@ func used(t *testing.T, kind raftstore.LogKind) *testcluster.Node {
 }
 
 // The other kind's log is refused, until it is converted.
-func TestKindOfLog(t *testing.T) {
-	bothLogs(t, func(t *testing.T, kind raftstore.LogKind) {
-		n := used(t, kind)
+func TestOtherLogKindNeedsConversion(t *testing.T) {
+	forEachLogKind(t, func(t *testing.T, kind raftstore.LogKind) {
+		n := newStoppedNode(t, kind)
 		n.Config.RaftLog = raftstore.LogWAL - kind
-		err := refused(t, n.Config)
+		err := wantOpenError(t, n.Config)
 		var other *raftstore.LogKindError
 		if !errors.As(err, &other) || !errors.Is(err, raftstore.ErrForeign) ||
 			other.Dir != n.Config.Dir || other.Kind != kind {
@@ -49,19 +49,19 @@ func TestKindOfLog(t *testing.T) {
 			t.Fatal(err)
 		}
 		n.Start()
-		found(t, n.Store, 1)
+		wantSession(t, n.Store, 1)
 		add(t, n.Store, 2)
 		_, err = raftstore.ConvertLog(context.Background(), n.Config.Dir, kind)
 		if !errors.Is(err, raftstore.ErrInUse) {
 			t.Errorf("converting a running node's log: %v", err)
 		}
 		n.Restart()
-		found(t, n.Store, 2)
+		wantSession(t, n.Store, 2)
 	})
 }
 
 // Only a node's directory is converted, and nothing is made in another.
-func TestConvertNoNodesLog(t *testing.T) {
+func TestConvertLogNeedsDataDir(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "missing")
 	_, err := raftstore.ConvertLog(t.Context(), dir, raftstore.LogWAL)
@@ -74,9 +74,9 @@ func TestConvertNoNodesLog(t *testing.T) {
 }
 
 // Nodes whose logs are of different kinds are one cluster; a log is converted node by node.
-func TestMixedKinds(t *testing.T) { testutil.Bubble(t, testMixedKinds) }
+func TestMixedLogKinds(t *testing.T) { testutil.Bubble(t, testMixedLogKinds) }
 
-func testMixedKinds(t *testing.T) {
+func testMixedLogKinds(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	for i, n := range c.Running() {
 		n.Stop()
@@ -89,7 +89,7 @@ func testMixedKinds(t *testing.T) {
 		c.Agree()
 	}
 	for i := range 3 {
-		found(t, c.Leader().Store, i)
+		wantSession(t, c.Leader().Store, i)
 	}
 }
 
@@ -97,7 +97,7 @@ func testMixedKinds(t *testing.T) {
 func TestDamagedWAL(t *testing.T) { testutil.Bubble(t, testDamagedWAL) }
 
 func testDamagedWAL(t *testing.T) {
-	n := used(t, raftstore.LogWAL)
+	n := newStoppedNode(t, raftstore.LogWAL)
 	for what, damage := range map[string]func(path string) error{
 		"cut short": func(path string) error { return os.Truncate(path, 100) },
 		"emptied":   func(path string) error { return os.Truncate(path, 0) },
@@ -115,7 +115,7 @@ func testDamagedWAL(t *testing.T) {
 				t.Fatalf("%v, %v", files, err)
 			}
 			testutil.OK(t, damage(files[0]))
-			if err := refused(t, cfg); !strings.Contains(err.Error(), "wal") {
+			if err := wantOpenError(t, cfg); !strings.Contains(err.Error(), "wal") {
 				t.Errorf("%s %s: %v", pattern, what, err)
 			}
 		}
@@ -127,14 +127,14 @@ func TestDiscardWAL(t *testing.T) { testutil.Bubble(t, testDiscardWAL) }
 
 func testDiscardWAL(t *testing.T) {
 	c := testcluster.New(t)
-	n1 := lone(t, c, "n1")
-	n2 := lone(t, c, "n2", func(cfg *raftstore.Config) { cfg.RaftLog = raftstore.LogWAL })
+	n1 := startNode(t, c, "n1")
+	n2 := startNode(t, c, "n2", func(cfg *raftstore.Config) { cfg.RaftLog = raftstore.LogWAL })
 	add(t, n1.Store, 1)
 	add(t, n2.Store, 2)
-	joins(t, n2, n1, true)
+	mustJoin(t, n2, n1, true)
 	n2.Voters("n1", "n2")
-	found(t, n2.Store, 1)
-	missing(t, n2.Store, 2)
+	wantSession(t, n2.Store, 1)
+	wantNoSession(t, n2.Store, 2)
 	n2.Restart()
-	found(t, n2.Store, 1)
+	wantSession(t, n2.Store, 1)
 }

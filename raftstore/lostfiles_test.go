@@ -14,7 +14,7 @@ import (
 )
 
 // contents are a directory's files and what is in them.
-func contents(t *testing.T, dir string) map[string]string {
+func readDirContents(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
 	err := filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
@@ -31,7 +31,7 @@ func contents(t *testing.T, dir string) map[string]string {
 }
 
 // A member that has lost its log is refused, told what it can do, and left as it is.
-func TestLostLogIsRefused(t *testing.T) { bothLogs(t, testLostLogIsRefused) }
+func TestLostLogIsRefused(t *testing.T) { forEachLogKind(t, testLostLogIsRefused) }
 
 func testLostLogIsRefused(t *testing.T, kind raftstore.LogKind) {
 	cfg := raftstore.Config{Dir: t.TempDir(), Name: "n1", RaftLog: kind, Network: testutil.NetworkOf(t)}
@@ -58,14 +58,14 @@ func testLostLogIsRefused(t *testing.T, kind raftstore.LogKind) {
 				" and start the node again: it joins its cluster anew"},
 		} {
 			testutil.OK(t, errors.Join(os.RemoveAll(log), lose()))
-			before := contents(t, cfg.Dir)
+			before := readDirContents(t, cfg.Dir)
 			cfg.Peer, cfg.Join = where.peer, where.join
-			err := refused(t, cfg)
+			err := wantOpenError(t, cfg)
 			if !errors.Is(err, raftstore.ErrForeign) ||
 				!strings.Contains(err.Error(), "its votes are lost"+where.says) {
 				t.Errorf("%s, with peer %q and join %q: %v", name, where.peer, where.join, err)
 			}
-			if after := contents(t, cfg.Dir); !maps.Equal(before, after) {
+			if after := readDirContents(t, cfg.Dir); !maps.Equal(before, after) {
 				t.Errorf("%s: it has changed the directory", name)
 			}
 		}
@@ -82,11 +82,11 @@ func testLostStateIsRefused(t *testing.T) {
 	for i := range 3 {
 		add(t, s, i)
 	}
-	testutil.OK(t, s.KeepOfLog(1))
+	testutil.OK(t, s.TrimLog(1))
 	testutil.OK(t, s.Close())
 	path := filepath.Join(cfg.Dir, "state.db")
 	testutil.OK(t, os.Remove(path))
-	err = refused(t, cfg)
+	err = wantOpenError(t, cfg)
 	if !errors.Is(err, raftstore.ErrForeign) || !strings.Contains(err.Error(), "state.db ends at log entry 0") ||
 		!strings.Contains(err.Error(), "; empty ") {
 		t.Errorf("got %v", err)

@@ -31,7 +31,7 @@ func testLostEndOfLog(t *testing.T) {
 		b, err := testutil.Written(segments[0])
 		testutil.OK(t, err)
 		whole = len(bytes.TrimRight(b, "\x00"))
-		testutil.OK(t, s.Add(ctxFor(t, patience), id(i), data(i), time.Hour))
+		testutil.OK(t, s.Add(ctxFor(t, requestTimeout), id(i), data(i), time.Hour))
 	}
 	testutil.OK(t, s.Close())
 	b, err := testutil.Written(segments[0])
@@ -41,7 +41,7 @@ func testLostEndOfLog(t *testing.T) {
 	_, err = f.WriteAt(make([]byte, len(b)-whole), int64(whole))
 	testutil.OK(t, errors.Join(err, f.Close()))
 
-	err = refused(t, cfg)
+	err = wantOpenError(t, cfg)
 	if !errors.Is(err, raftstore.ErrForeign) || !strings.Contains(err.Error(), "state.db holds log entry ") ||
 		!strings.Contains(err.Error(), "dc_admin recover -data "+cfg.Dir+" keeps them; otherwise empty ") {
 		t.Errorf("got %v", err)
@@ -52,7 +52,7 @@ func testLostEndOfLog(t *testing.T) {
 		t.Fatal("recovered without node.json")
 	}
 	testutil.OK(t, os.Remove(inTheWay))
-	if err := refused(t, cfg); !errors.Is(err, raftstore.ErrForeign) {
+	if err := wantOpenError(t, cfg); !errors.Is(err, raftstore.ErrForeign) {
 		t.Errorf("after a recovery that failed: %v", err)
 	}
 	r, err := raftstore.Recover(t.Context(), cfg.Dir, nil, true)
@@ -63,11 +63,11 @@ func testLostEndOfLog(t *testing.T) {
 		s, err = raftstore.Open(cfg)
 		testutil.OK(t, err)
 		for i := range sessions {
-			if got, err := s.Get(ctxFor(t, patience), id(i)); err != nil || !bytes.Equal(got, data(i)) {
+			if got, err := s.Get(ctxFor(t, requestTimeout), id(i)); err != nil || !bytes.Equal(got, data(i)) {
 				t.Errorf("session %d: %d bytes, %v", i, len(got), err)
 			}
 		}
-		testutil.OK(t, s.Add(ctxFor(t, patience), id(sessions+start), data(0), time.Hour))
+		testutil.OK(t, s.Add(ctxFor(t, requestTimeout), id(sessions+start), data(0), time.Hour))
 		testutil.OK(t, s.Close())
 	}
 }

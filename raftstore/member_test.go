@@ -15,7 +15,7 @@ import (
 )
 
 // lone makes and starts a node that stands alone and has a peer port.
-func lone(t testing.TB, c *testcluster.Cluster, name string, change ...func(*raftstore.Config)) *testcluster.Node {
+func startNode(t testing.TB, c *testcluster.Cluster, name string, change ...func(*raftstore.Config)) *testcluster.Node {
 	n := c.Add(name, func(cfg *raftstore.Config) {
 		cfg.Peer = testcluster.FreeAddress(t)
 		for _, f := range change {
@@ -27,31 +27,31 @@ func lone(t testing.TB, c *testcluster.Cluster, name string, change ...func(*raf
 }
 
 // joins has a node that stands alone join another one. A leader that is too busy to reach the node refuses it.
-func joins(t *testing.T, n, to *testcluster.Node, discard bool) {
+func mustJoin(t *testing.T, n, to *testcluster.Node, discard bool) {
 	t.Helper()
-	testcluster.Eventually(t, func() error { return n.Join(ctxFor(t, patience), []string{to.Config.Peer}, discard) })
+	testcluster.Eventually(t, func() error { return n.Join(ctxFor(t, requestTimeout), []string{to.Config.Peer}, discard) })
 }
 
-func TestLoneNodesBecomeOneCluster(t *testing.T) {
-	testutil.Bubble(t, testLoneNodesBecomeOneCluster)
+func TestStandaloneNodesBecomeOneCluster(t *testing.T) {
+	testutil.Bubble(t, testStandaloneNodesBecomeOneCluster)
 }
 
-func testLoneNodesBecomeOneCluster(t *testing.T) {
+func testStandaloneNodesBecomeOneCluster(t *testing.T) {
 	c := testcluster.New(t)
-	n1, n2, n3 := lone(t, c, "n1"), lone(t, c, "n2"), lone(t, c, "n3")
+	n1, n2, n3 := startNode(t, c, "n1"), startNode(t, c, "n2"), startNode(t, c, "n3")
 	add(t, n1.Store, 1)
 	add(t, n3.Store, 2)
-	joins(t, n2, n1, false)
-	err := n3.Join(ctxFor(t, patience), []string{n2.Config.Peer}, false)
+	mustJoin(t, n2, n1, false)
+	err := n3.Join(ctxFor(t, requestTimeout), []string{n2.Config.Peer}, false)
 	if !errors.Is(err, raftstore.ErrRefused) || !strings.Contains(err.Error(), "1 sessions") {
 		t.Fatalf("a node with a session joined: %v", err)
 	}
-	found(t, n3.Store, 2)
-	joins(t, n3, n2, true)
+	wantSession(t, n3.Store, 2)
+	mustJoin(t, n3, n2, true)
 	n1.Voters("n1", "n2", "n3")
-	found(t, n3.Store, 1)
-	missing(t, n3.Store, 2)
-	if err := n3.Join(ctxFor(t, patience), []string{n2.Config.Peer}, true); !errors.Is(err, raftstore.ErrRefused) {
+	wantSession(t, n3.Store, 1)
+	wantNoSession(t, n3.Store, 2)
+	if err := n3.Join(ctxFor(t, requestTimeout), []string{n2.Config.Peer}, true); !errors.Is(err, raftstore.ErrRefused) {
 		t.Fatalf("a member joined again: %v", err)
 	}
 	// The same flags as before change nothing.
@@ -59,14 +59,14 @@ func testLoneNodesBecomeOneCluster(t *testing.T) {
 		n.Restart()
 	}
 	n3.Voters("n1", "n2", "n3")
-	found(t, n3.Store, 1)
+	wantSession(t, n3.Store, 1)
 }
 
 func TestJoinRefusals(t *testing.T) { testutil.Bubble(t, testJoinRefusals) }
 
 func testJoinRefusals(t *testing.T) {
 	c := testcluster.New(t)
-	n1, n2 := lone(t, c, "n1"), lone(t, c, "n2")
+	n1, n2 := startNode(t, c, "n1"), startNode(t, c, "n2")
 	c.Leader()
 	for name, at := range map[string]string{
 		"itself":      n2.Config.Peer,
@@ -84,7 +84,7 @@ func testJoinRefusals(t *testing.T) {
 		cfg.Name, cfg.Peer = "n1", testcluster.FreeAddress(t)
 	})
 	twin.Start()
-	err := twin.Join(ctxFor(t, patience), []string{n1.Config.Peer}, false)
+	err := twin.Join(ctxFor(t, requestTimeout), []string{n1.Config.Peer}, false)
 	if !errors.Is(err, raftstore.ErrRefused) || !strings.Contains(err.Error(), "n1") {
 		t.Fatalf("a node took a name that is in use: %v", err)
 	}
@@ -117,7 +117,7 @@ func testTwinOfAMember(t *testing.T) {
 func TestCopyOfAMember(t *testing.T) { testutil.Bubble(t, testCopyOfAMember) }
 
 func testCopyOfAMember(t *testing.T) {
-	c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { cfg.Network = noMirror{cfg.Network, cfg.Peer} })
+	c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { cfg.Network = noHairpinNetwork{cfg.Network, cfg.Peer} })
 	leader := c.Leader()
 	member := c.Others(leader)[0]
 	was := member.ID()
@@ -151,13 +151,13 @@ func testCopyOfAMember(t *testing.T) {
 	}
 }
 
-// noMirror is the network of a node that can't reach its own address.
-type noMirror struct {
+// noHairpinNetwork is the network of a node that can't reach its own address.
+type noHairpinNetwork struct {
 	raftstore.Network
 	own string
 }
 
-func (n noMirror) Dial(ctx context.Context, address string) (net.Conn, error) {
+func (n noHairpinNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
 	if address == n.own {
 		return nil, errors.New("no way back to this machine")
 	}
@@ -170,21 +170,21 @@ func TestAdmissionIsNotCommitted(t *testing.T) { testutil.Bubble(t, testAdmissio
 
 func testAdmissionIsNotCommitted(t *testing.T) {
 	l := newLinks()
-	c := testcluster.Start(t, 3, l.through, func(cfg *raftstore.Config) {
+	c := testcluster.Start(t, 3, l.install, func(cfg *raftstore.Config) {
 		if cfg.Name == "n1" {
 			cfg.Heartbeat = 10 * time.Second // it leads on for a while
 		}
 	})
 	old := c.Nodes["n1"]
 	others := c.Others(old)
-	lead(t, old)
+	makeLeader(t, old)
 	l.sever(func(from, to string, _ byte) bool {
 		apart := func(name string) bool { return name == old.Config.Name || name == "n4" }
 		return apart(from) != apart(to)
 	})
-	n4 := lone(t, c, "n4", l.through, func(cfg *raftstore.Config) { cfg.Join = []string{old.Config.Peer} })
-	sees(t, n4, "n4", "in its log", func(raftstore.Member) bool { return true })
-	testcluster.Eventually(t, func() error { return leads(others...) })
+	n4 := startNode(t, c, "n4", l.install, func(cfg *raftstore.Config) { cfg.Join = []string{old.Config.Peer} })
+	waitForMember(t, n4, "n4", "in its log", func(raftstore.Member) bool { return true })
+	testcluster.Eventually(t, func() error { return checkAnyLeads(others...) })
 	l.sever(uncut)
 	testcluster.Eventually(t, func() error {
 		if err := n4.Err(); err != nil {
@@ -201,11 +201,11 @@ func testFourthJoinsAndLeaves(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	first := c.Leader()
 	add(t, first.Store, 1)
-	n4 := lone(t, c, "n4", func(cfg *raftstore.Config) { cfg.Join = []string{first.Config.Peer} })
+	n4 := startNode(t, c, "n4", func(cfg *raftstore.Config) { cfg.Join = []string{first.Config.Peer} })
 	first.Voters("n1", "n2", "n3", "n4")
-	found(t, n4.Store, 1)
-	lead(t, n4)
-	leave(t, n4)
+	wantSession(t, n4.Store, 1)
+	makeLeader(t, n4)
+	mustLeave(t, n4)
 	<-n4.Done()
 	if err := n4.Err(); !errors.Is(err, raftstore.ErrLeft) {
 		t.Fatalf("after leaving: %v", err)
@@ -217,7 +217,7 @@ func testFourthJoinsAndLeaves(t *testing.T) {
 	if err := first.AskToLeave(ctxFor(t, testutil.Timeout), "n4/another"); !errors.Is(err, raftstore.ErrRefused) {
 		t.Errorf("for another to leave: %v", err)
 	}
-	n4.IsRemoved() // as it may have begun to while it left
+	n4.NotifyRemoved() // as it may have begun to while it left
 	n4.Stop()
 	if _, err := raftstore.Open(n4.Config); !errors.Is(err, raftstore.ErrLeft) {
 		t.Fatalf("a node that left started again: %v", err)
@@ -226,7 +226,7 @@ func testFourthJoinsAndLeaves(t *testing.T) {
 	testutil.OK(t, os.RemoveAll(n4.Config.Dir))
 	n4.Start()
 	first.Voters("n1", "n2", "n3", "n4")
-	found(t, n4.Store, 1)
+	wantSession(t, n4.Store, 1)
 }
 
 func TestRemoveDeadNode(t *testing.T) { testutil.Bubble(t, testRemoveDeadNode) }
@@ -237,10 +237,10 @@ func testRemoveDeadNode(t *testing.T) {
 	dead := c.Followers()[0]
 	dead.Stop()
 	other := c.Running()[0]
-	if err := other.RemoveNode(ctxFor(t, patience), "nobody"); !errors.Is(err, raftstore.ErrRefused) {
+	if err := other.RemoveNode(ctxFor(t, requestTimeout), "nobody"); !errors.Is(err, raftstore.ErrRefused) {
 		t.Fatalf("removed a node that does not exist: %v", err)
 	}
-	testutil.OK(t, other.RemoveNode(ctxFor(t, patience), dead.Config.Name))
+	testutil.OK(t, other.RemoveNode(ctxFor(t, requestTimeout), dead.Config.Name))
 	var left []string
 	for _, n := range c.Running() {
 		left = append(left, n.Config.Name)
@@ -259,7 +259,7 @@ func testRemoveDeadNode(t *testing.T) {
 	testutil.OK(t, os.RemoveAll(dead.Config.Dir))
 	dead.Start() // its -cluster flag still stands: it finds the cluster's history, and joins
 	other.Voters("n1", "n2", "n3")
-	found(t, dead.Store, 1)
+	wantSession(t, dead.Store, 1)
 }
 
 func TestRemoveRunningNode(t *testing.T) { testutil.Bubble(t, testRemoveRunningNode) }
@@ -268,10 +268,10 @@ func testRemoveRunningNode(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	leader := c.Leader()
 	gone, other := c.Others(leader)[0], c.Others(leader)[1]
-	if err := other.RemoveNode(ctxFor(t, patience), gone.Config.Name); !errors.Is(err, raftstore.ErrRefused) {
+	if err := other.RemoveNode(ctxFor(t, requestTimeout), gone.Config.Name); !errors.Is(err, raftstore.ErrRefused) {
 		t.Errorf("a node that is no leader removes one that answers: %v", err)
 	}
-	testutil.OK(t, leader.RemoveNode(ctxFor(t, patience), gone.Config.Name))
+	testutil.OK(t, leader.RemoveNode(ctxFor(t, requestTimeout), gone.Config.Name))
 	<-gone.Done()
 	if err := gone.Err(); !errors.Is(err, raftstore.ErrRemoved) {
 		t.Fatal(err)
@@ -280,7 +280,7 @@ func testRemoveRunningNode(t *testing.T) {
 		t.Fatal("a removed node answered")
 	}
 	// It may be asked for something before it finds out.
-	err := leader.RemoveAs(ctxFor(t, patience), gone.ID(), other.Config.Name)
+	err := leader.RemoveAs(ctxFor(t, requestTimeout), gone.ID(), other.Config.Name)
 	if !errors.Is(err, raftstore.ErrRefused) {
 		t.Errorf("a removed node had another one removed: %v", err)
 	}
@@ -311,7 +311,7 @@ func testWipedNodeJoinsAgain(t *testing.T) {
 	others[0].Start()
 	others[0].Voters("n1", "n2", "n3")
 	for i := range 20 {
-		found(t, wiped.Store, i)
+		wantSession(t, wiped.Store, i)
 	}
 }
 
@@ -330,13 +330,15 @@ func testNewAddress(t *testing.T) {
 			return m.Address == moved.Config.Peer && m.Role == raftstore.RoleFollower
 		})
 	})
-	found(t, moved.Store, 1)
+	wantSession(t, moved.Store, 1)
 	c.Agree()
 }
 
-func TestLoneNodeGetsAPeerPort(t *testing.T) { testutil.Bubble(t, testLoneNodeGetsAPeerPort) }
+func TestStandaloneNodeGetsAPeerPort(t *testing.T) {
+	testutil.Bubble(t, testStandaloneNodeGetsAPeerPort)
+}
 
-func testLoneNodeGetsAPeerPort(t *testing.T) {
+func testStandaloneNodeGetsAPeerPort(t *testing.T) {
 	c := testcluster.New(t)
 	n1 := c.Add("n1", func(*raftstore.Config) {})
 	n1.Start()
@@ -344,16 +346,16 @@ func testLoneNodeGetsAPeerPort(t *testing.T) {
 	n1.Stop()
 	n1.Config.Peer = testcluster.FreeAddress(t)
 	n1.Start()
-	n2 := lone(t, c, "n2", func(cfg *raftstore.Config) { cfg.Join = []string{n1.Config.Peer} })
+	n2 := startNode(t, c, "n2", func(cfg *raftstore.Config) { cfg.Join = []string{n1.Config.Peer} })
 	n1.Voters("n1", "n2")
-	found(t, n2.Store, 1)
+	wantSession(t, n2.Store, 1)
 }
 
 func TestLeaveBeforeJoining(t *testing.T) { testutil.Bubble(t, testLeaveBeforeJoining) }
 
 func testLeaveBeforeJoining(t *testing.T) {
 	c := testcluster.New(t)
-	n := lone(t, c, "n1", func(cfg *raftstore.Config) { cfg.Join = []string{testcluster.FreeAddress(t)} })
+	n := startNode(t, c, "n1", func(cfg *raftstore.Config) { cfg.Join = []string{testcluster.FreeAddress(t)} })
 	err := n.Leave(ctxFor(t, 5*time.Second), nil)
 	if !errors.Is(err, raftstore.ErrRefused) || !strings.Contains(err.Error(), "not a member of a cluster yet") {
 		t.Errorf("got %v", err)
@@ -387,8 +389,8 @@ func testAddressOfAnotherCluster(t *testing.T) {
 	gone.Stop()
 
 	b := testcluster.New(t)
-	b1 := lone(t, b, "b1", func(cfg *raftstore.Config) { cfg.Peer = gone.Config.Peer })
-	b2 := lone(t, b, "b2", func(cfg *raftstore.Config) { cfg.Join = []string{b1.Config.Peer} })
+	b1 := startNode(t, b, "b1", func(cfg *raftstore.Config) { cfg.Peer = gone.Config.Peer })
+	b2 := startNode(t, b, "b2", func(cfg *raftstore.Config) { cfg.Join = []string{b1.Config.Peer} })
 	b1.Voters("b1", "b2")
 	for i := range 5 {
 		add(t, b1.Store, 100+i)
@@ -396,13 +398,13 @@ func testAddressOfAnotherCluster(t *testing.T) {
 	// The first cluster has elections, so that its term is the higher one, and calls.
 	for range 3 {
 		l := a.Leader()
-		testcluster.Eventually(t, func() error { return l.Transfer(ctxFor(t, patience), "") })
+		testcluster.Eventually(t, func() error { return l.Transfer(ctxFor(t, requestTimeout), "") })
 		add(t, a.Leader().Store, int(time.Now().UnixNano()))
 	}
 	for i := range 5 {
-		found(t, b2.Store, 100+i)
+		wantSession(t, b2.Store, 100+i)
 	}
-	missing(t, b1.Store, 1)
+	wantNoSession(t, b1.Store, 1)
 	b1.Voters("b1", "b2")
 }
 
@@ -411,7 +413,7 @@ func TestChangesBeforeJoining(t *testing.T) { testutil.Bubble(t, testChangesBefo
 
 func testChangesBeforeJoining(t *testing.T) {
 	c := testcluster.New(t)
-	n := lone(t, c, "n1", func(cfg *raftstore.Config) {
+	n := startNode(t, c, "n1", func(cfg *raftstore.Config) {
 		cfg.Join = []string{testcluster.FreeAddress(t), testcluster.FreeAddress(t)}
 	})
 	for name, change := range map[string]func(context.Context) error{

@@ -14,9 +14,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// oneAndTwo starts n1 alone and without a peer port, and n2 and n3 with a list of all three. They bootstrap a cluster
+// startSplitCluster starts n1 alone and without a peer port, and n2 and n3 with a list of all three. They bootstrap a cluster
 // of their own. relist starts n1 again with that list.
-func oneAndTwo(t *testing.T) (c *testcluster.Cluster, relist func()) {
+func startSplitCluster(t *testing.T) (c *testcluster.Cluster, relist func()) {
 	c = testcluster.New(t)
 	var list []raftstore.Node
 	for _, name := range []string{"n1", "n2", "n3"} {
@@ -37,13 +37,13 @@ func oneAndTwo(t *testing.T) (c *testcluster.Cluster, relist func()) {
 }
 
 // merged waits until the three nodes are one cluster and ready, and checks that each has the sessions.
-func merged(t *testing.T, c *testcluster.Cluster, sessions ...int) {
+func waitForMerge(t *testing.T, c *testcluster.Cluster, sessions ...int) {
 	t.Helper()
 	for _, n := range c.Running() {
 		n.Voters("n1", "n2", "n3")
 		testutil.Until(t, n.Ready)
 		for _, i := range sessions {
-			found(t, n.Store, i)
+			wantSession(t, n.Store, i)
 		}
 	}
 }
@@ -63,14 +63,14 @@ func TestListedAddressesMergeIfOneSideIsEmpty(t *testing.T) {
 	for _, written := range []string{"n1", "n2", "nobody"} {
 		t.Run("data on "+written, func(t *testing.T) {
 			withoutRaceDetector(t, func(t *testing.T) {
-				c, relist := oneAndTwo(t)
+				c, relist := startSplitCluster(t)
 				var sessions []int
 				if n := c.Nodes[written]; n != nil {
 					add(t, n.Store, 1)
 					sessions = []int{1}
 				}
 				relist()
-				merged(t, c, sessions...)
+				waitForMerge(t, c, sessions...)
 			})
 		})
 	}
@@ -78,30 +78,30 @@ func TestListedAddressesMergeIfOneSideIsEmpty(t *testing.T) {
 
 func TestListedAddressesWithDataOnBothSides(t *testing.T) {
 	withoutRaceDetector(t, func(t *testing.T) {
-		c, relist := oneAndTwo(t)
+		c, relist := startSplitCluster(t)
 		add(t, c.Nodes["n1"].Store, 1)
 		add(t, c.Nodes["n2"].Store, 2)
 		relist()
 		for _, n := range c.Running() {
 			testutil.Until(t, func() error { return reportsSplit(n) })
-			if n.CheckReady(ctxFor(t, patience)) == nil {
+			if n.CheckReady(ctxFor(t, requestTimeout)) == nil {
 				t.Errorf("CheckReady of %s succeeds", n.Config.Name)
 			}
 		}
-		found(t, c.Nodes["n3"].Store, 2)
+		wantSession(t, c.Nodes["n3"].Store, 2)
 		for _, n := range c.Others(c.Nodes["n1"]) {
 			n.Stop()
 			testutil.OK(t, os.RemoveAll(n.Config.Dir))
 		}
 		c.Start()
-		merged(t, c, 1)
+		waitForMerge(t, c, 1)
 	})
 }
 
 // A write that the empty cluster acknowledges while it dissolves stops the merge.
 func TestListedAddressesKeepAWriteDuringTheMerge(t *testing.T) {
 	withoutRaceDetector(t, func(t *testing.T) {
-		c, relist := oneAndTwo(t)
+		c, relist := startSplitCluster(t)
 		add(t, c.Nodes["n1"].Store, 1)
 		last := c.Nodes[c.Nodes["n2"].Status().Leader]
 		relist()
@@ -113,8 +113,8 @@ func TestListedAddressesKeepAWriteDuringTheMerge(t *testing.T) {
 			}
 			return reportsSplit(last)
 		})
-		found(t, last.Store, 2)
-		found(t, c.Nodes["n1"].Store, 1)
+		wantSession(t, last.Store, 2)
+		wantSession(t, c.Nodes["n1"].Store, 1)
 	})
 }
 
@@ -129,6 +129,6 @@ func TestListedAddressGetsItsOldDirectoryBack(t *testing.T) {
 		c.Nodes["n1"].Config.Dir = alone.Config.Dir
 		c.Nodes["n1"].Restart()
 		testutil.Until(t, func() error { return c.Nodes["n2"].Have(ctxFor(t, time.Second), id(1)) })
-		merged(t, c, 1)
+		waitForMerge(t, c, 1)
 	})
 }

@@ -15,11 +15,11 @@ func TestMetricsCountWhatANodeDoes(t *testing.T) {
 
 func testMetricsCountWhatANodeDoes(t *testing.T) {
 	gates := map[string]*raftstore.Gate{"n1": {}, "n2": {}, "n3": {}}
-	c := testcluster.Start(t, 3, raftstore.WatchDisk, func(cfg *raftstore.Config) { gates[cfg.Name].Watch(cfg) })
+	c := testcluster.Start(t, 3, raftstore.WatchDisk, func(cfg *raftstore.Config) { gates[cfg.Name].Install(cfg) })
 	const n = 20
 	leader := c.Leader()
 	// On the fake clock, writing and applying an entry take time only if they wait.
-	leader.OnDisk(func() error { time.Sleep(time.Millisecond); return nil })
+	leader.OnDiskWrite(func() error { time.Sleep(time.Millisecond); return nil })
 	gate := gates[leader.Config.Name]
 	gate.Lock()
 	time.AfterFunc(10*time.Millisecond, gate.Unlock)
@@ -54,7 +54,7 @@ func testMetricsCountWhatANodeDoes(t *testing.T) {
 		return m.FlushSessions >= n && m.FlushSeconds.Count() > 0
 	})
 	for i := range 5 {
-		testutil.OK(t, leader.Remove(ctxFor(t, patience), id(i)))
+		testutil.OK(t, leader.Remove(ctxFor(t, requestTimeout), id(i)))
 	}
 	testutil.Eventually(t, "the removals are flushed", func() bool { return leader.Metrics().FlushDeletes >= 5 })
 	for _, n := range c.Running() {

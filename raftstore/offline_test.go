@@ -34,13 +34,13 @@ func TestCheckDir(t *testing.T) {
 			for _, file := range test.files {
 				testutil.OK(t, os.WriteFile(filepath.Join(dir, file), nil, 0o600))
 			}
-			check(t, raftstore.CheckDir(dir), test.want)
+			wantDirError(t, raftstore.CheckDir(dir), test.want)
 		})
 	}
-	check(t, raftstore.CheckDir(filepath.Join(t.TempDir(), "none")), "")
+	wantDirError(t, raftstore.CheckDir(filepath.Join(t.TempDir(), "none")), "")
 }
 
-func check(t *testing.T, err error, want string) {
+func wantDirError(t *testing.T, err error, want string) {
 	t.Helper()
 	switch {
 	case want == "" && err != nil:
@@ -61,6 +61,6 @@ func TestCheckDirKnowsTheCallersFiles(t *testing.T) {
 	defer log.Close()
 	info, err := log.Stat()
 	testutil.OK(t, err)
-	check(t, raftstore.CheckDir(dir), "it has log, and no node.json")
-	check(t, raftstore.CheckDir(dir, info), "")
+	wantDirError(t, raftstore.CheckDir(dir), "it has log, and no node.json")
+	wantDirError(t, raftstore.CheckDir(dir, info), "")
 }

@@ -18,22 +18,22 @@ import (
 )
 
 // listening is a network whose listener is open already, so that no other process can take its port.
-type listening struct {
+type openListenerNetwork struct {
 	Network
 	listener net.Listener
 }
 
-func (n listening) Listen(string) (net.Listener, error) { return n.listener, nil }
+func (n openListenerNetwork) Listen(string) (net.Listener, error) { return n.listener, nil }
 
 // alone opens a node that stands alone, with a peer port.
-func alone(t *testing.T, change ...func(*Config)) *Store {
+func openStandalone(t *testing.T, change ...func(*Config)) *Store {
 	t.Helper()
 	network := testutil.NetworkOf(t)
 	l, err := network.Listen("127.0.0.1:0")
 	testutil.OK(t, err)
 	t.Cleanup(func() { l.Close() })
 	cfg := Config{Dir: t.TempDir(), Name: "n1", Peer: l.Addr().String(), DiskReserve: -1,
-		Network: listening{network, l}}
+		Network: openListenerNetwork{network, l}}
 	for _, f := range change {
 		f(&cfg)
 	}
@@ -45,7 +45,7 @@ func alone(t *testing.T, change ...func(*Config)) *Store {
 }
 
 // served connects to the store as another node does. done is closed when the store has done with the connection.
-func served(t *testing.T, s *Store) (conn *client.Conn, done <-chan struct{}) {
+func dialPeerPort(t *testing.T, s *Store) (conn *client.Conn, done <-chan struct{}) {
 	t.Helper()
 	ours, theirs := net.Pipe()
 	c := make(chan struct{})
@@ -62,15 +62,15 @@ func served(t *testing.T, s *Store) (conn *client.Conn, done <-chan struct{}) {
 }
 
 // unproven asks for a read index, from a node whose word is not enough.
-func unproven() []byte {
+func unprovenIndexRequest() []byte {
 	return replica.TermProof{ID: "n2"}.Append(nil)
 }
 
 // holding is alone. The store's read rounds last until they are let go; begun tells of each.
-func holding(t *testing.T) (s *Store, begun <-chan struct{}, let chan<- struct{}) {
+func openWithBlockedQuorumChecks(t *testing.T) (s *Store, begun <-chan struct{}, let chan<- struct{}) {
 	t.Helper()
 	l, b := make(chan struct{}), make(chan struct{}, 100)
-	s = alone(t, func(cfg *Config) {
+	s = openStandalone(t, func(cfg *Config) {
 		cfg.timing = defaultTiming()
 		cfg.timing.replica.Clock = 10 * time.Second // when it is ready, the node itself asks as seldom
 		cfg.hooks.BeforeQuorumCheck = func() {
@@ -87,13 +87,13 @@ func holding(t *testing.T) (s *Store, begun <-chan struct{}, let chan<- struct{}
 func TestServeWaitsForReads(t *testing.T) { testutil.Bubble(t, testServeWaitsForReads) }
 
 func testServeWaitsForReads(t *testing.T) {
-	s, begun, let := holding(t)
-	conn, done := served(t, s)
+	s, begun, let := openWithBlockedQuorumChecks(t)
+	conn, done := dialPeerPort(t, s)
 	for _, q := range []struct {
 		op   wire.Op
 		more string
 	}{{peerrpc.OpIndex, ""}, {peerrpc.OpRead, "\x00id"}} {
-		if _, err := conn.Start(q.op, append(unproven(), q.more...), func([]byte, error) {}); err != nil {
+		if _, err := conn.Start(q.op, append(unprovenIndexRequest(), q.more...), func([]byte, error) {}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -105,15 +105,15 @@ func testServeWaitsForReads(t *testing.T) {
 	testutil.WaitedFor(t, done, let)
 }
 
-// A holdLog holds whoever logs a change of membership.
-type holdLog struct {
+// A blockingLogHandler holds whoever logs a change of membership.
+type blockingLogHandler struct {
 	slog.Handler
 	asked, let chan struct{}
 }
 
-func (h holdLog) Enabled(context.Context, slog.Level) bool { return true }
+func (h blockingLogHandler) Enabled(context.Context, slog.Level) bool { return true }
 
-func (h holdLog) Handle(_ context.Context, r slog.Record) error {
+func (h blockingLogHandler) Handle(_ context.Context, r slog.Record) error {
 	if strings.Contains(r.Message, "membership") {
 		h.asked <- struct{}{}
 		<-h.let
@@ -121,11 +121,11 @@ func (h holdLog) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// heldMove has a node carry out a change of its membership, which goes on when h.let gets something.
-func heldMove(t *testing.T) (h holdLog, s *Store, conn *client.Conn) {
-	h = holdLog{slog.DiscardHandler, make(chan struct{}), make(chan struct{})}
-	s = alone(t, func(cfg *Config) { cfg.Logger = slog.New(h) })
-	conn, _ = served(t, s)
+// startBlockedMove has a node carry out a change of its membership, which goes on when h.let gets something.
+func startBlockedMove(t *testing.T) (h blockingLogHandler, s *Store, conn *client.Conn) {
+	h = blockingLogHandler{slog.DiscardHandler, make(chan struct{}), make(chan struct{})}
+	s = openStandalone(t, func(cfg *Config) { cfg.Logger = slog.New(h) })
+	conn, _ = dialPeerPort(t, s)
 	move := fmt.Appendf(nil, `{"id":%q,"address":%q}`, s.dir.Identity().ID(), s.cfg.Advertise)
 	_, err := conn.Start(peerrpc.OpMove, move, func([]byte, error) {})
 	testutil.OK(t, err)
@@ -135,7 +135,7 @@ func heldMove(t *testing.T) (h holdLog, s *Store, conn *client.Conn) {
 
 // When a store has been closed nothing of it goes on, not even what another node's change of membership waits for.
 func TestCloseWaitsForMembership(t *testing.T) {
-	h, s, _ := heldMove(t)
+	h, s, _ := startBlockedMove(t)
 	n, closed := s.node.Load(), make(chan struct{})
 	go func() {
 		s.Close()
@@ -153,7 +153,7 @@ func TestCloseWaitsForMembership(t *testing.T) {
 func TestMembershipIsBounded(t *testing.T) { testutil.Bubble(t, testMembershipIsBounded) }
 
 func testMembershipIsBounded(t *testing.T) {
-	h, s, conn := heldMove(t) // one, for which the others wait
+	h, s, conn := startBlockedMove(t) // one, for which the others wait
 	codes := make(chan byte, 2*peerrpc.MaxMemberRequests)
 	for range 2*peerrpc.MaxMemberRequests - 1 {
 		_, err := conn.Start(peerrpc.OpMember, []byte(`{"id":"`+s.node.Load().ID+`"}`), func(b []byte, err error) {
@@ -177,17 +177,17 @@ func testMembershipIsBounded(t *testing.T) {
 }
 
 // A read that carries more than an id is not kept. Of the first byte, 1 is for a record and 2 for the data.
-func TestReadOfNoID(t *testing.T) { testutil.Bubble(t, testReadOfNoID) }
+func TestPeerReadRejectsBadIDLength(t *testing.T) { testutil.Bubble(t, testPeerReadRejectsBadIDLength) }
 
-func testReadOfNoID(t *testing.T) {
-	s, _, let := holding(t)
+func testPeerReadRejectsBadIDLength(t *testing.T) {
+	s, _, let := openWithBlockedQuorumChecks(t)
 	defer close(let)
-	conn, _ := served(t, s)
+	conn, _ := dialPeerPort(t, s)
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	for what, most := range map[byte]int{0: wire.MaxID, 2: wire.MaxID, 1: wire.MaxKey} {
 		for _, n := range []int{0, most + 1, wire.MaxPayload} {
-			answer, err := conn.Do(ctx, peerrpc.OpRead, append(append(unproven(), what), make([]byte, n)...))
+			answer, err := conn.Do(ctx, peerrpc.OpRead, append(append(unprovenIndexRequest(), what), make([]byte, n)...))
 			if err != nil || answer[0] != peerrpc.CodeFailed {
 				t.Errorf("question %d with an id of %d bytes: %x, %v", what, n, answer, err)
 			}

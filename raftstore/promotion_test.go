@@ -17,20 +17,20 @@ func TestOnePromotionAtATime(t *testing.T) { testutil.Bubble(t, testOnePromotion
 func testOnePromotionAtATime(t *testing.T) {
 	c, links, log := testcluster.New(t), newLinks(), new(testutil.Buffer)
 	shared := func(cfg *raftstore.Config) {
-		links.through(cfg)
+		links.install(cfg)
 		cfg.Logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}
-	n1 := lone(t, c, "n1", shared)
+	n1 := startNode(t, c, "n1", shared)
 	join := func(name string) *testcluster.Node {
-		n := lone(t, c, name, shared)
-		joins(t, n, n1, false)
+		n := startNode(t, c, name, shared)
+		mustJoin(t, n, n1, false)
 		return n
 	}
 	join("n2")
 	n3 := join("n3")
 	links.sever(func(from, to string, kind byte) bool { return kind == linkRaft && to == "n3" })
 	join("n4")
-	n5 := lone(t, c, "n5", shared)
+	n5 := startNode(t, c, "n5", shared)
 	joined := make(chan error, 1)
 	ctx, cancel := context.WithCancel(context.Background())
 	t.Cleanup(cancel)

@@ -21,13 +21,13 @@ import (
 func TestQuota(t *testing.T) { testutil.Bubble(t, testQuota) }
 
 func testQuota(t *testing.T) {
-	var said lines
+	var said logBuffer
 	var quota atomic.Bool
 	quota.Store(true)
 	cfg := Config{Dir: t.TempDir(), Name: "n1", DiskReserve: 1 << 20, Logger: slog.New(slog.NewTextHandler(&said, nil))}
 	cfg.hooks.LogFiles = func(path string, opts raftlog.Options) (raftlog.Files, error) {
 		f, err := raftlog.OpenFiles(path, opts)
-		return limited{f, &quota}, err
+		return quotaFiles{f, &quota}, err
 	}
 	s, err := Open(cfg)
 	testutil.OK(t, err)
@@ -49,12 +49,12 @@ func testQuota(t *testing.T) {
 }
 
 // limited are files of a log that can't set anything aside while there is a quota.
-type limited struct {
+type quotaFiles struct {
 	raftlog.Files
 	quota *atomic.Bool
 }
 
-func (l limited) Preallocate(bytes int64) (int64, error) {
+func (l quotaFiles) Preallocate(bytes int64) (int64, error) {
 	if l.quota.Load() {
 		return 0, syscall.EDQUOT
 	}
@@ -62,18 +62,18 @@ func (l limited) Preallocate(bytes int64) (int64, error) {
 }
 
 // lines is what a logger has written.
-type lines struct {
+type logBuffer struct {
 	mu sync.Mutex
 	bytes.Buffer
 }
 
-func (l *lines) Write(p []byte) (int, error) {
+func (l *logBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.Buffer.Write(p)
 }
 
-func (l *lines) String() string {
+func (l *logBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.Buffer.String()

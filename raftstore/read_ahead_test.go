@@ -18,7 +18,7 @@ func testFollowerIsAhead(t *testing.T) {
 	for _, name := range []string{"n1", "n2", "n3"} {
 		gates[name] = new(raftstore.Gate)
 	}
-	c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { gates[cfg.Name].Watch(cfg) })
+	c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { gates[cfg.Name].Install(cfg) })
 	leader := c.Leader()
 	follower := c.Others(leader)[0]
 	add(t, leader.Store, 1)
@@ -27,12 +27,12 @@ func testFollowerIsAhead(t *testing.T) {
 	gate := gates[leader.Config.Name]
 	gate.Lock()
 	removed := make(chan error, 1)
-	go func() { removed <- leader.Remove(ctxFor(t, patience), id(1)) }()
+	go func() { removed <- leader.Remove(ctxFor(t, requestTimeout), id(1)) }()
 	for gates[follower.Config.Name].Applied() == before {
 		time.Sleep(time.Millisecond)
 	}
-	there := follower.Have(ctxFor(t, patience), id(1))
-	here := leader.Have(ctxFor(t, patience), id(1))
+	there := follower.Have(ctxFor(t, requestTimeout), id(1))
+	here := leader.Have(ctxFor(t, requestTimeout), id(1))
 	gate.Unlock()
 	if there == wire.NotOK && here == nil {
 		t.Error("the leader has what a follower has said to be gone")

@@ -20,7 +20,7 @@ func TestLinearizableBehindAnotherMode(t *testing.T) {
 
 func testLinearizableBehindAnotherMode(t *testing.T) {
 	l := newLinks()
-	c := testcluster.Start(t, 5, l.through, func(cfg *raftstore.Config) {
+	c := testcluster.Start(t, 5, l.install, func(cfg *raftstore.Config) {
 		cfg.Heartbeat = 3 * time.Second // the old leader has as long to notice
 		if cfg.Name != "n2" {
 			cfg.Reads = raftstore.ReadLeader
@@ -28,14 +28,14 @@ func testLinearizableBehindAnotherMode(t *testing.T) {
 	})
 	old, asked := c.Nodes["n1"], c.Nodes["n2"]
 	rest := []*testcluster.Node{c.Nodes["n3"], c.Nodes["n4"], c.Nodes["n5"]}
-	lead(t, old)
+	makeLeader(t, old)
 	add(t, old.Store, 1)
 	c.Agree()
-	found(t, asked.Store, 1)
+	wantSession(t, asked.Store, 1)
 
 	cut := map[string]bool{"n1": true, "n2": true}
 	l.sever(func(from, to string, _ byte) bool { return cut[from] != cut[to] })
-	testcluster.Eventually(t, func() error { return leads(rest...) })
+	testcluster.Eventually(t, func() error { return checkAnyLeads(rest...) })
 	testutil.Eventually(t, "it is removed, by this or an attempt before", func() bool {
 		return rest[0].Remove(ctxFor(t, time.Second), id(1)) == wire.NotOK
 	})
@@ -47,5 +47,5 @@ func testLinearizableBehindAnotherMode(t *testing.T) {
 	t.Logf("the old leader is %s now", old.Status().Role)
 
 	l.sever(uncut)
-	gone(t, asked.Store, 1)
+	waitUntilGone(t, asked.Store, 1)
 }

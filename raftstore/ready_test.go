@@ -21,7 +21,7 @@ func gatedCluster(t *testing.T) (c *testcluster.Cluster, follower *testcluster.N
 	gates := make(map[string]*raftstore.Gate)
 	c = testcluster.Start(t, 3, func(cfg *raftstore.Config) {
 		gates[cfg.Name] = new(raftstore.Gate)
-		gates[cfg.Name].Watch(cfg)
+		gates[cfg.Name].Install(cfg)
 		cfg.Reads = raftstore.ReadLocal
 	})
 	c.Agree()
@@ -31,7 +31,7 @@ func gatedCluster(t *testing.T) (c *testcluster.Cluster, follower *testcluster.N
 }
 
 // behind tells whether a node says everywhere that it lacks log entries.
-func behind(t *testing.T, n *testcluster.Node) error {
+func checkReportsLag(t *testing.T, n *testcluster.Node) error {
 	t.Helper()
 	if err := n.Ready(); !errors.Is(err, store.ErrBehind) {
 		return fmt.Errorf("ready: %w", err)
@@ -63,16 +63,16 @@ func testReadyWhenCaughtUp(t *testing.T) {
 	add(t, c.Leader().Store, 1)
 	gate.Lock()
 	away.Start()
-	testcluster.Eventually(t, func() error { return behind(t, away) })
-	found(t, away.Store, 1)
+	testcluster.Eventually(t, func() error { return checkReportsLag(t, away) })
+	wantSession(t, away.Store, 1)
 	gate.Unlock()
-	testutil.OK(t, away.CheckReady(ctxFor(t, patience)))
+	testutil.OK(t, away.CheckReady(ctxFor(t, requestTimeout)))
 	testutil.OK(t, away.Ready())
 	if s := away.Status(); s.Lag != 0 || s.Reason != "" {
 		t.Errorf("it lags by %d, because %q", s.Lag, s.Reason)
 	}
 	c.Leader().Isolate()
-	found(t, away.Store, 1)
+	wantSession(t, away.Store, 1)
 }
 
 // A follower that does not apply what its leader sends is not ready any more. If nobody can answer for it either, it
@@ -83,11 +83,11 @@ func TestNotReadyWhileItAppliesNothing(t *testing.T) {
 
 func testNotReadyWhileItAppliesNothing(t *testing.T) {
 	c, stuck, gate := gatedCluster(t)
-	testutil.OK(t, stuck.CheckReady(ctxFor(t, patience)))
+	testutil.OK(t, stuck.CheckReady(ctxFor(t, requestTimeout)))
 	gate.Lock()
 	add(t, c.Leader().Store, 1)
-	testcluster.Eventually(t, func() error { return behind(t, stuck) })
-	found(t, stuck.Store, 1)
+	testcluster.Eventually(t, func() error { return checkReportsLag(t, stuck) })
+	wantSession(t, stuck.Store, 1)
 	stuck.Isolate()
 	testcluster.Eventually(t, func() error {
 		if err := stuck.Ready(); !errors.Is(err, store.ErrDown) {
@@ -95,7 +95,7 @@ func testNotReadyWhileItAppliesNothing(t *testing.T) {
 		}
 		return nil
 	})
-	if err := stuck.Have(ctxFor(t, patience), id(1)); err != wire.Disconnected {
+	if err := stuck.Have(ctxFor(t, requestTimeout), id(1)); err != wire.Disconnected {
 		t.Errorf("have: %v", err)
 	}
 	stuck.Heal()
@@ -109,7 +109,7 @@ func TestNotReadyWithoutAMajority(t *testing.T) { testutil.Bubble(t, testNotRead
 func testNotReadyWithoutAMajority(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	old := c.Leader()
-	testutil.OK(t, old.CheckReady(ctxFor(t, patience)))
+	testutil.OK(t, old.CheckReady(ctxFor(t, requestTimeout)))
 	others := c.Others(old)
 	old.Isolate()
 	testcluster.Eventually(t, func() error {
@@ -119,10 +119,10 @@ func testNotReadyWithoutAMajority(t *testing.T) {
 		return nil
 	})
 	for _, n := range others {
-		testutil.OK(t, n.CheckReady(ctxFor(t, patience)))
+		testutil.OK(t, n.CheckReady(ctxFor(t, requestTimeout)))
 	}
 	old.Heal()
-	testutil.OK(t, old.CheckReady(ctxFor(t, patience)))
+	testutil.OK(t, old.CheckReady(ctxFor(t, requestTimeout)))
 }
 
 // What a new node says while it begins is a whole sentence, and nothing holds it up once it serves.

@@ -34,7 +34,7 @@ func TestRecords(t *testing.T) {
 		}
 	}
 	t.Run("alone", test(1, func(*raftstore.Config) {}))
-	t.Run("sealed", test(3, newKeyring(t, time.Hour).give))
+	t.Run("sealed", test(3, newKeyring(t, time.Hour).install))
 }
 
 // TestUnknownCondition: a program that embeds a node and asks for what does not exist is refused. No node could read
@@ -44,10 +44,10 @@ func TestUnknownCondition(t *testing.T) { testutil.Bubble(t, testUnknownConditio
 func testUnknownCondition(t *testing.T) {
 	n := testcluster.Start(t, 1).Nodes["n1"]
 	c := wire.Condition{If: wire.IfVersion + 1}
-	if _, err := n.Put(ctxFor(t, patience), []byte("k"), wire.Record{}, c); err != wire.Corrupt {
+	if _, err := n.Put(ctxFor(t, requestTimeout), []byte("k"), wire.Record{}, c); err != wire.Corrupt {
 		t.Errorf("Put: %v", err)
 	}
-	if err := n.Erase(ctxFor(t, patience), []byte("k"), c); err != wire.Corrupt {
+	if err := n.Erase(ctxFor(t, requestTimeout), []byte("k"), c); err != wire.Corrupt {
 		t.Errorf("Erase: %v", err)
 	}
 	if err := n.Err(); err != nil {
@@ -61,7 +61,7 @@ func TestTimeLeftAtNewNode(t *testing.T) { testutil.Bubble(t, testTimeLeftAtNewN
 func testTimeLeftAtNewNode(t *testing.T) {
 	c := testcluster.Start(t, 1, func(cfg *raftstore.Config) { cfg.Cluster = nil })
 	key := []byte("k")
-	_, err := c.Nodes["n1"].Put(ctxFor(t, patience), key, wire.Record{Timeout: time.Hour}, wire.Condition{})
+	_, err := c.Nodes["n1"].Put(ctxFor(t, requestTimeout), key, wire.Record{Timeout: time.Hour}, wire.Condition{})
 	testutil.OK(t, err)
 	for i := range 5 {
 		n := c.Add(fmt.Sprint("new", i), func(cfg *raftstore.Config) {
@@ -69,27 +69,29 @@ func testTimeLeftAtNewNode(t *testing.T) {
 		})
 		n.Start()
 		testcluster.Eventually(t, func() error {
-			r, err := n.Load(ctxFor(t, patience), key, false)
+			r, err := n.Load(ctxFor(t, requestTimeout), key, false)
 			if err == nil && (r.Timeout > time.Hour || r.Timeout < time.Minute) {
 				t.Errorf("%v left", r.Timeout)
 			}
 			return err
 		})
 		c.Stop(n)
-		testutil.OK(t, c.Nodes["n1"].RemoveNode(ctxFor(t, patience), n.Config.Name))
+		testutil.OK(t, c.Nodes["n1"].RemoveNode(ctxFor(t, requestTimeout), n.Config.Name))
 	}
 }
 
 // A lock is refused where records without an expiry have all the room: it would be gone at once, and two could hold it.
-func TestNoRoomForALock(t *testing.T) { testutil.Bubble(t, testNoRoomForALock) }
+func TestExpiringRecordRefusedWhenFull(t *testing.T) {
+	testutil.Bubble(t, testExpiringRecordRefusedWhenFull)
+}
 
-func testNoRoomForALock(t *testing.T) {
+func testExpiringRecordRefusedWhenFull(t *testing.T) {
 	s, err := raftstore.Open(raftstore.Config{Dir: t.TempDir(), Name: "n1", Sessions: 2})
 	testutil.OK(t, err)
 	defer s.Close()
 	put := func(key string, timeout time.Duration) error {
 		r, c := wire.Record{Timeout: timeout}, wire.Condition{If: wire.IfAbsent}
-		_, err := s.Put(ctxFor(t, patience), []byte(key), r, c)
+		_, err := s.Put(ctxFor(t, requestTimeout), []byte(key), r, c)
 		return err
 	}
 	add(t, s, 1)

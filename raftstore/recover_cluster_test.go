@@ -16,7 +16,7 @@ import (
 )
 
 // recovered recovers a stopped node, and gives what it had.
-func recovered(t *testing.T, n *testcluster.Node, members ...raftstore.Node) raftstore.Recovery {
+func mustRecover(t *testing.T, n *testcluster.Node, members ...raftstore.Node) raftstore.Recovery {
 	t.Helper()
 	r, err := raftstore.Recover(t.Context(), n.Config.Dir, members, true)
 	if err != nil || !r.Done {
@@ -34,7 +34,7 @@ func testRecoverFromOne(t *testing.T) {
 	for i := range 5 {
 		add(t, c.Leader().Store, i)
 	}
-	testutil.OK(t, c.Leader().Remove(ctxFor(t, patience), id(0)))
+	testutil.OK(t, c.Leader().Remove(ctxFor(t, requestTimeout), id(0)))
 	c.Agree()
 	n1, n2, n3 := c.Nodes["n1"], c.Nodes["n2"], c.Nodes["n3"]
 	if _, err := raftstore.Recover(t.Context(), n1.Config.Dir, nil, true); !errors.Is(err, raftstore.ErrInUse) {
@@ -58,31 +58,31 @@ func testRecoverFromOne(t *testing.T) {
 	if err != nil || look.Done || look.Sessions != 4 || len(look.Before) != 3 || time.Since(look.Time) > time.Hour {
 		t.Errorf("it has %+v, %v", look, err)
 	}
-	recovered(t, n1)
+	mustRecover(t, n1)
 	n1.Start()
 	n1.Voters("n1", "n2", "n3")
 	for _, n := range c.Running() {
 		for i := range 4 {
-			found(t, n.Store, 1+i)
+			wantSession(t, n.Store, 1+i)
 		}
-		missing(t, n.Store, 0)
+		wantNoSession(t, n.Store, 0)
 	}
 	add(t, n2.Store, 9)
 	n1.Stop()
 	n1.Start() // on the log that is its own by now
-	found(t, n1.Store, 9)
+	wantSession(t, n1.Store, 9)
 
 	n2.Stop()
 	n2.Config.Dir = old
 	n2.Start()
 	select {
 	case <-n2.Done():
-	case <-time.After(patience):
+	case <-time.After(requestTimeout):
 	}
 	if err := n2.Err(); !errors.Is(err, raftstore.ErrRemoved) {
 		t.Errorf("one of the old members goes on: %v", err)
 	}
-	found(t, n3.Store, 9)
+	wantSession(t, n3.Store, 9)
 }
 
 // Three of five nodes are lost. One of the two that are left was a leader that nobody heard any more, and has many
@@ -113,7 +113,7 @@ func testRecoverFromTwo(t *testing.T) {
 		}
 		return errors.New("no new leader")
 	})
-	testutil.OK(t, next.Remove(ctxFor(t, patience), id(1)))
+	testutil.OK(t, next.Remove(ctxFor(t, requestTimeout), id(1)))
 	add(t, next.Store, 2)
 	for _, n := range c.Running() {
 		n.Stop()
@@ -130,7 +130,7 @@ func testRecoverFromTwo(t *testing.T) {
 	if _, err := raftstore.Recover(t.Context(), old.Config.Dir, more, true); !errors.Is(err, raftstore.ErrRefused) {
 		t.Errorf("recovered with four: %v", err)
 	}
-	a, b := recovered(t, old, members...), recovered(t, next, members...)
+	a, b := mustRecover(t, old, members...), mustRecover(t, next, members...)
 	if a.LastIndex < length || a.LastIndex <= b.LastIndex || a.LastTerm >= b.LastTerm {
 		t.Fatalf("the logs end at %+v and %+v, which tries nothing", a, b)
 	}
@@ -138,9 +138,9 @@ func testRecoverFromTwo(t *testing.T) {
 	next.Start()
 	old.Voters(old.Config.Name, next.Config.Name)
 	for _, n := range []*testcluster.Node{old, next} {
-		found(t, n.Store, 2)
-		missing(t, n.Store, 1)
-		missing(t, n.Store, 100)
+		wantSession(t, n.Store, 2)
+		wantNoSession(t, n.Store, 1)
+		wantNoSession(t, n.Store, 100)
 		if !recovery.Between(b.LastTerm, n.Status().Term) { // so that versions are left out
 			t.Errorf("%s: term %d does not tell of the recovery", n.Config.Name, n.Status().Term)
 		}
@@ -156,16 +156,16 @@ func testRecoverRemoved(t *testing.T) {
 	leader := c.Leader()
 	gone := c.Others(leader)[0]
 	add(t, leader.Store, 1)
-	testutil.OK(t, leader.RemoveNode(ctxFor(t, patience), gone.Config.Name))
+	testutil.OK(t, leader.RemoveNode(ctxFor(t, requestTimeout), gone.Config.Name))
 	<-gone.Done()
 	for _, n := range c.Running() {
 		n.Stop()
 	}
-	if r := recovered(t, gone); !r.Removed || len(r.Before) != 3 {
+	if r := mustRecover(t, gone); !r.Removed || len(r.Before) != 3 {
 		t.Errorf("it had %+v", r)
 	}
 	gone.Start()
-	found(t, gone.Store, 1)
+	wantSession(t, gone.Store, 1)
 }
 
 // A node that has just been made, and was never taken into a cluster, has nothing to recover.
@@ -173,7 +173,7 @@ func TestRecoverNothing(t *testing.T) { testutil.Bubble(t, testRecoverNothing) }
 
 func testRecoverNothing(t *testing.T) {
 	c := testcluster.New(t)
-	n := lone(t, c, "n1", func(cfg *raftstore.Config) { cfg.Join = []string{testcluster.FreeAddress(t)} })
+	n := startNode(t, c, "n1", func(cfg *raftstore.Config) { cfg.Join = []string{testcluster.FreeAddress(t)} })
 	n.Stop()
 	if _, err := raftstore.Recover(t.Context(), n.Config.Dir, nil, true); !errors.Is(err, raftstore.ErrNoHistory) {
 		t.Errorf("got %v", err)
@@ -193,7 +193,7 @@ func testRecoverByMistake(t *testing.T) {
 	add(t, n1.Store, 2) // an empty node would merge with the others
 	c.Agree()
 	n1.Stop()
-	recovered(t, n1)
+	mustRecover(t, n1)
 	add(t, n2.Store, 1)
 	n1.Start()
 	testcluster.Eventually(t, func() error {
@@ -202,7 +202,7 @@ func testRecoverByMistake(t *testing.T) {
 		}
 		return nil
 	})
-	found(t, n2.Store, 1)
-	found(t, n3.Store, 1)
-	missing(t, n1.Store, 1)
+	wantSession(t, n2.Store, 1)
+	wantSession(t, n3.Store, 1)
+	wantNoSession(t, n1.Store, 1)
 }

@@ -14,17 +14,17 @@ import (
 )
 
 // A client that asks for a write again, through any node, hears what became of it the first time.
-func TestWritesAreDoneOnce(t *testing.T) {
+func TestRetriedWritesApplyOnce(t *testing.T) {
 	plainAndSealed(t, func(t *testing.T, change func(*raftstore.Config)) {
 		c := testcluster.Start(t, 3, change)
-		client, err := c.Leader().Register(ctxFor(t, patience))
+		client, err := c.Leader().Register(ctxFor(t, requestTimeout))
 		testutil.OK(t, err)
 		var last uint64
 		// everywhere asks all nodes for one write and wants the same answer from each.
 		everywhere := func(what string, write func(context.Context, *raftstore.Store) (uint64, error)) {
 			t.Helper()
 			last++
-			ctx := store.Once(ctxFor(t, patience), wire.Identity{Client: client, Number: last, Lowest: last})
+			ctx := store.Once(ctxFor(t, requestTimeout), wire.Identity{Client: client, Number: last, Lowest: last})
 			var first string
 			for _, n := range c.Nodes {
 				version, err := write(ctx, n.Store)
@@ -56,7 +56,7 @@ func TestWritesAreDoneOnce(t *testing.T) {
 		})
 		ids := []wire.Identity{{Client: client, Number: 11, Lowest: 11}, {Client: client, Number: 12, Lowest: 11}}
 		for _, n := range c.Nodes {
-			done := n.Change(store.Once(ctxFor(t, patience), ids...), []*store.Request{
+			done := n.Change(store.Once(ctxFor(t, requestTimeout), ids...), []*store.Request{
 				store.PutRequest(key, &r, absent), {Op: store.Erase, ID: key}})
 			if len(done) != 2 || done[0].Err != nil || done[1].Err != nil {
 				t.Errorf("Change: %+v", done)
@@ -66,22 +66,22 @@ func TestWritesAreDoneOnce(t *testing.T) {
 }
 
 // A client that was forgotten hears so, and nothing is done in its name.
-func TestForgottenClient(t *testing.T) { testutil.Bubble(t, testForgottenClient) }
+func TestExpiredClientIsRefused(t *testing.T) { testutil.Bubble(t, testExpiredClientIsRefused) }
 
-func testForgottenClient(t *testing.T) {
+func testExpiredClientIsRefused(t *testing.T) {
 	c := testcluster.Start(t, 1)
 	n := c.Leader()
-	client, err := n.Register(ctxFor(t, patience))
+	client, err := n.Register(ctxFor(t, requestTimeout))
 	testutil.OK(t, err)
-	raftstore.PassTime(t, n.Store, forgotten)
+	raftstore.AdvanceLogTime(t, n.Store, pastClientSessionTTL)
 	for _, id := range []wire.Identity{{Client: client, Number: 1, Lowest: 1}, {Client: 7, Number: 1, Lowest: 1},
 		{Client: client, Number: 1 << 40, Lowest: 1}, {Client: client, Number: 1 << 63, Lowest: 1 << 63}} {
-		ctx := store.Once(ctxFor(t, patience), id)
+		ctx := store.Once(ctxFor(t, requestTimeout), id)
 		if err := n.Add(ctx, []byte("id"), data(1), time.Hour); err != wire.UnknownClient {
 			t.Errorf("%+v: %v", id, err)
 		}
 	}
-	if err := n.Have(ctxFor(t, patience), []byte("id")); err != wire.NotOK {
+	if err := n.Have(ctxFor(t, requestTimeout), []byte("id")); err != wire.NotOK {
 		t.Errorf("Have: %v", err)
 	}
 }
@@ -92,7 +92,7 @@ func TestManyClientsRegister(t *testing.T) { testutil.Bubble(t, testManyClientsR
 func testManyClientsRegister(t *testing.T) {
 	n := testcluster.Start(t, 1).Leader()
 	for range 1000 {
-		if _, err := n.Register(ctxFor(t, patience)); err == wire.Full {
+		if _, err := n.Register(ctxFor(t, requestTimeout)); err == wire.Full {
 			return
 		} else if err != nil {
 			t.Fatal(err)

@@ -18,9 +18,9 @@ import (
 
 // Records outlive rings of keys: those in the clear are sealed when sealing is turned on, and those under an older ring
 // are sealed with the new one. When the status says that none needs the old ring, it can be dropped.
-func TestRingIsNeededNoMore(t *testing.T) { testutil.Bubble(t, testRingIsNeededNoMore) }
+func TestOldRingCanBeDropped(t *testing.T) { testutil.Bubble(t, testOldRingCanBeDropped) }
 
-func testRingIsNeededNoMore(t *testing.T) {
+func testOldRingCanBeDropped(t *testing.T) {
 	k := newKeyring(t, time.Hour)
 	c := testcluster.Start(t, 3)
 	timeouts := map[string]time.Duration{"for ever": 0, "a month": 30 * 24 * time.Hour, "an hour": time.Hour}
@@ -28,7 +28,7 @@ func testRingIsNeededNoMore(t *testing.T) {
 	put := func(when string) {
 		for key, timeout := range timeouts {
 			r := wire.Record{Value: []byte("value of " + key), Flags: 7, Timeout: timeout}
-			version, err := c.Leader().Put(ctxFor(t, patience), []byte(key+when), r, wire.Condition{})
+			version, err := c.Leader().Put(ctxFor(t, requestTimeout), []byte(key+when), r, wire.Condition{})
 			testutil.OK(t, err)
 			versions[key+when] = version
 		}
@@ -49,27 +49,27 @@ func testRingIsNeededNoMore(t *testing.T) {
 	for _, name := range []string{"n1", "n2", "n3"} {
 		n := c.Nodes[name]
 		n.Stop()
-		k.give(&n.Config)
+		k.install(&n.Config)
 		n.Start()
 	}
-	old := ringsOf(t, k.path)[0]
+	old := ringIDs(t, k.path)[0]
 	settled(old)
 	put(", sealed")
 
 	_, err := raftstore.AddSealRing(k.path, time.Minute)
 	testutil.OK(t, err)
 	for _, n := range c.Running() {
-		reload(t, n, k.path)
+		reloadSealKey(t, n, k.path)
 	}
-	settled(ringsOf(t, k.path)[1])
+	settled(ringIDs(t, k.path)[1])
 	testutil.OK(t, raftstore.DropSealRing(k.path, old))
 	for _, n := range c.Running() {
-		reload(t, n, k.path)
+		reloadSealKey(t, n, k.path)
 	}
 	for _, n := range c.Running() {
 		for key, timeout := range timeouts {
 			for _, when := range []string{", in the clear", ", sealed"} {
-				r, err := n.Load(ctxFor(t, patience), []byte(key+when), true)
+				r, err := n.Load(ctxFor(t, requestTimeout), []byte(key+when), true)
 				if err != nil || string(r.Value) != "value of "+key || r.Flags != 7 {
 					t.Errorf("%s: %s%s: %q, flags %d, %v", n.Config.Name, key, when, r.Value, r.Flags, err)
 				}
@@ -85,23 +85,23 @@ func testRingIsNeededNoMore(t *testing.T) {
 }
 
 // Records stay under the old ring while a member is away: it may not have the new one.
-func TestRecordsAreNotSealedAnew(t *testing.T) { testutil.Bubble(t, testRecordsAreNotSealedAnew) }
+func TestNoResealWhileMemberIsDown(t *testing.T) { testutil.Bubble(t, testNoResealWhileMemberIsDown) }
 
-func testRecordsAreNotSealedAnew(t *testing.T) {
+func testNoResealWhileMemberIsDown(t *testing.T) {
 	k := newKeyring(t, time.Hour)
-	c := testcluster.Start(t, 3, k.give)
-	_, err := c.Leader().Put(ctxFor(t, patience), []byte("login"), wire.Record{Value: []byte("1")}, wire.Condition{})
+	c := testcluster.Start(t, 3, k.install)
+	_, err := c.Leader().Put(ctxFor(t, requestTimeout), []byte("login"), wire.Record{Value: []byte("1")}, wire.Condition{})
 	testutil.OK(t, err)
 	away := c.Followers()[0]
 	away.Stop()
 	_, err = raftstore.AddSealRing(k.path, time.Hour)
 	testutil.OK(t, err)
 	for _, n := range c.Running() {
-		reload(t, n, k.path)
+		reloadSealKey(t, n, k.path)
 	}
 	for _, n := range c.Running() {
 		testcluster.Eventually(t, func() error {
-			if s := n.Status(); s.SealsWith != ringsOf(t, k.path)[1] || s.SealCommon {
+			if s := n.Status(); s.SealsWith != ringIDs(t, k.path)[1] || s.SealCommon {
 				return fmt.Errorf("seals with %q, which all have: %v", s.SealsWith, s.SealCommon)
 			}
 			return nil
@@ -112,7 +112,7 @@ func testRecordsAreNotSealedAnew(t *testing.T) {
 		t.Errorf("%d records are under the old ring", s.OlderRecords)
 	}
 	away.Start()
-	r, err := away.Load(ctxFor(t, patience), []byte("login"), true)
+	r, err := away.Load(ctxFor(t, requestTimeout), []byte("login"), true)
 	if err != nil || string(r.Value) != "1" {
 		t.Errorf("the member that was away reads %q, %v", r.Value, err)
 	}
@@ -131,13 +131,13 @@ func testRecordsWithoutRoomToBeSealed(t *testing.T) {
 	const records = 5
 	for i := range records { // all but 50 bytes of the room
 		r := wire.Record{Value: make([]byte, (4<<20-50)/records-1)}
-		_, err := n.Put(ctxFor(t, patience), []byte{byte('a' + i)}, r, wire.Condition{})
+		_, err := n.Put(ctxFor(t, requestTimeout), []byte{byte('a' + i)}, r, wire.Condition{})
 		testutil.OK(t, err)
 	}
 	n.Stop()
-	newKeyring(t, time.Hour).give(&n.Config)
+	newKeyring(t, time.Hour).install(&n.Config)
 	n.Start()
-	_, err := n.Load(ctxFor(t, patience), []byte("a"), false) // when it leads
+	_, err := n.Load(ctxFor(t, requestTimeout), []byte("a"), false) // when it leads
 	testutil.OK(t, err)
 	testcluster.Eventually(t, func() error {
 		if s := n.Status(); !s.SealCommon {
@@ -160,24 +160,24 @@ func testRecordsWithoutRoomToBeSealed(t *testing.T) {
 func TestRecordOfAnotherRing(t *testing.T) { testutil.Bubble(t, testRecordOfAnotherRing) }
 
 func testRecordOfAnotherRing(t *testing.T) {
-	c := testcluster.Start(t, 3, newKeyring(t, time.Hour).give)
+	c := testcluster.Start(t, 3, newKeyring(t, time.Hour).install)
 	key := []byte("login")
-	_, err := c.Leader().Put(ctxFor(t, patience), key, wire.Record{Value: []byte("1")}, wire.Condition{})
+	_, err := c.Leader().Put(ctxFor(t, requestTimeout), key, wire.Record{Value: []byte("1")}, wire.Condition{})
 	testutil.OK(t, err)
 	add(t, c.Leader().Store, 1)
 	n, log := c.Followers()[0], new(testutil.Buffer)
 	n.Stop()
 	n.Config.Seal, n.Config.Logger = "", slog.New(slog.NewTextHandler(log, nil))
 	n.Start()
-	missing(t, n.Store, 1)
-	if _, err := n.Load(ctxFor(t, patience), key, true); err != wire.Disconnected {
+	wantNoSession(t, n.Store, 1)
+	if _, err := n.Load(ctxFor(t, requestTimeout), key, true); err != wire.Disconnected {
 		t.Errorf("a record that can't be opened: %v", err)
 	}
-	if _, err := n.Load(ctxFor(t, patience), key, false); err != nil {
+	if _, err := n.Load(ctxFor(t, requestTimeout), key, false); err != nil {
 		t.Errorf("whether it is there: %v", err)
 	}
 	tries := 0
-	_, err = store.Update(ctxFor(t, patience), n.Store, key, func(r *wire.Record) (*wire.Record, error) {
+	_, err = store.Update(ctxFor(t, requestTimeout), n.Store, key, func(r *wire.Record) (*wire.Record, error) {
 		tries++
 		return &wire.Record{}, nil
 	})
@@ -190,32 +190,32 @@ func testRecordOfAnotherRing(t *testing.T) {
 }
 
 // A record may expire later than any that is stored now: a backup has it, of a cluster whose clock was ahead.
-func TestRecordOfALaterTimeIsSealedAnew(t *testing.T) {
-	testutil.Bubble(t, testRecordOfALaterTimeIsSealedAnew)
+func TestResealOfFarFutureExpiry(t *testing.T) {
+	testutil.Bubble(t, testResealOfFarFutureExpiry)
 }
 
-func testRecordOfALaterTimeIsSealedAnew(t *testing.T) {
+func testResealOfFarFutureExpiry(t *testing.T) {
 	k := newKeyring(t, time.Hour)
-	n := testcluster.Start(t, 1, k.give).Leader()
+	n := testcluster.Start(t, 1, k.install).Leader()
 	var b bytes.Buffer
 	w, err := backup.NewWriter(&b, backup.Header{})
 	testutil.OK(t, err)
 	expiry := uint64(time.Now().Add(wire.MaxRecordTimeout + time.Hour).UnixMilli())
 	testutil.OK(t, w.Add(&backup.Record{State: true, Expiry: expiry, ID: []byte("k"), Data: []byte("value")}))
 	testutil.OK(t, w.Close())
-	_, err = n.Restore(ctxFor(t, patience), &b, false)
+	_, err = n.Restore(ctxFor(t, requestTimeout), &b, false)
 	testutil.OK(t, err)
 
 	_, err = raftstore.AddSealRing(k.path, time.Hour)
 	testutil.OK(t, err)
-	reload(t, n, k.path)
+	reloadSealKey(t, n, k.path)
 	testcluster.Eventually(t, func() error {
-		if s := n.Status(); s.SealsWith != ringsOf(t, k.path)[1] || s.OlderRecords > 0 {
+		if s := n.Status(); s.SealsWith != ringIDs(t, k.path)[1] || s.OlderRecords > 0 {
 			return fmt.Errorf("seals with %q, %d records need another ring: %v", s.SealsWith, s.OlderRecords, n.Err())
 		}
 		return nil
 	})
-	r, err := n.Load(ctxFor(t, patience), []byte("k"), true)
+	r, err := n.Load(ctxFor(t, requestTimeout), []byte("k"), true)
 	if err != nil || string(r.Value) != "value" || r.Timeout != wire.MaxRecordTimeout {
 		t.Errorf("%q, expires in %v, %v", r.Value, r.Timeout, err)
 	}

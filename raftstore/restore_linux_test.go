@@ -15,14 +15,14 @@ import (
 )
 
 // A tap gives what there is to read no faster than the node notices how much room it takes.
-type tap struct {
+type diskPacedReader struct {
 	io.Reader
 	t   *testing.T
 	s   *raftstore.Store
 	dir string
 }
 
-func (r tap) Read(b []byte) (int, error) {
+func (r diskPacedReader) Read(b []byte) (int, error) {
 	testutil.Eventually(r.t, "the node knows how much room there is", func() bool {
 		free, _, err := fsutil.Space(r.dir)
 		return err == nil && r.s.Status().DiskFree < free+2<<20
@@ -31,7 +31,7 @@ func (r tap) Read(b []byte) (int, error) {
 }
 
 // A restore for which there is no room gives up at once what it has staged: others' sessions need the room.
-func TestRestoreWithoutRoom(t *testing.T) {
+func TestRestoreOnFullDisk(t *testing.T) {
 	t.Parallel()
 	cfg := raftstore.Config{Dir: filepath.Join(testutil.SmallDisk(t, 24<<20), "data"), Name: "n1",
 		DiskReserve: 8 << 20, LogBytes: 2 << 20}
@@ -47,7 +47,7 @@ func TestRestoreWithoutRoom(t *testing.T) {
 			err = w.Add(&backup.Record{Expiry: expiry, ID: id(i), Data: make([]byte, wire.MaxData)})
 		}
 	}()
-	if _, err := s.Restore(t.Context(), tap{from, t, s, cfg.Dir}, false); !errors.Is(err, raftstore.ErrRefused) {
+	if _, err := s.Restore(t.Context(), diskPacedReader{from, t, s, cfg.Dir}, false); !errors.Is(err, raftstore.ErrRefused) {
 		t.Fatalf("restored: %v", err)
 	}
 	testutil.Until(t, func() error { return s.Add(t.Context(), id(1), data(1), time.Hour) })

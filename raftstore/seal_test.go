@@ -31,7 +31,7 @@ func newKeyring(t testing.TB, epoch time.Duration) keyring {
 	return k
 }
 
-func (k keyring) give(cfg *raftstore.Config) {
+func (k keyring) install(cfg *raftstore.Config) {
 	k.t.Helper()
 	cfg.Seal = filepath.Join(k.t.TempDir(), "seal.key")
 	testutil.CopyFile(k.t, k.path, cfg.Seal)
@@ -41,11 +41,11 @@ func (k keyring) give(cfg *raftstore.Config) {
 func plainAndSealed(t *testing.T, f func(t *testing.T, change func(*raftstore.Config))) {
 	t.Parallel()
 	testutil.RunBubble(t, "plain", func(t *testing.T) { f(t, func(*raftstore.Config) {}) })
-	testutil.RunBubble(t, "sealed", func(t *testing.T) { f(t, newKeyring(t, time.Hour).give) })
+	testutil.RunBubble(t, "sealed", func(t *testing.T) { f(t, newKeyring(t, time.Hour).install) })
 }
 
 // holds tells which files below a directory have some bytes in them.
-func holds(t testing.TB, dir string, what []byte) (files []string) {
+func filesContaining(t testing.TB, dir string, what []byte) (files []string) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.Type().IsRegular() {
@@ -65,9 +65,9 @@ func holds(t testing.TB, dir string, what []byte) (files []string) {
 
 // With a seal key, no file of any node has session data in the clear, and every node reads them, whoever took them.
 func TestSealed(t *testing.T) {
-	bothLogs(t, func(t *testing.T, kind raftstore.LogKind) {
+	forEachLogKind(t, func(t *testing.T, kind raftstore.LogKind) {
 		k := newKeyring(t, time.Hour)
-		c := testcluster.Start(t, 3, k.give, func(cfg *raftstore.Config) { cfg.RaftLog = kind })
+		c := testcluster.Start(t, 3, k.install, func(cfg *raftstore.Config) { cfg.RaftLog = kind })
 		for i, n := range c.Running() {
 			for j := range 20 {
 				add(t, n.Store, 100*i+j)
@@ -77,7 +77,7 @@ func TestSealed(t *testing.T) {
 			for _, n := range c.Running() {
 				for i := range 3 {
 					for j := range 20 {
-						found(t, n.Store, 100*i+j)
+						wantSession(t, n.Store, 100*i+j)
 					}
 				}
 				if s := n.Status(); s.SealedBy == "" || s.Plain != 0 {
@@ -89,10 +89,10 @@ func TestSealed(t *testing.T) {
 		c.Agree()
 		c.Stop()
 		for _, n := range c.Nodes {
-			if files := holds(t, n.Config.Dir, []byte("data of ")); len(files) > 0 {
+			if files := filesContaining(t, n.Config.Dir, []byte("data of ")); len(files) > 0 {
 				t.Errorf("%s has session data in %v", n.Config.Name, files)
 			}
-			if files := holds(t, n.Config.Dir, id(1)); len(files) == 0 {
+			if files := filesContaining(t, n.Config.Dir, id(1)); len(files) == 0 {
 				t.Errorf("%s has no trace of the session", n.Config.Name) // or this test looks in the wrong place
 			}
 			n.Start()
@@ -105,15 +105,15 @@ func TestSealed(t *testing.T) {
 func TestLargestSealed(t *testing.T) { testutil.Bubble(t, testLargestSealed) }
 
 func testLargestSealed(t *testing.T) {
-	c := testcluster.Start(t, 3, newKeyring(t, time.Hour).give)
+	c := testcluster.Start(t, 3, newKeyring(t, time.Hour).install)
 	large := bytes.Repeat([]byte("x"), wire.MaxData)
 	for i, n := range c.Running() {
 		for _, id := range []string{fmt.Sprint(i), strings.Repeat(fmt.Sprint(i), wire.MaxID)} {
-			if err := n.Add(ctxFor(t, patience), []byte(id), large, time.Hour); err != nil {
+			if err := n.Add(ctxFor(t, requestTimeout), []byte(id), large, time.Hour); err != nil {
 				t.Fatalf("%s, id of %d bytes: %v", n.Config.Name, len(id), err)
 			}
 			for _, reader := range c.Running() {
-				got, err := reader.Get(ctxFor(t, patience), []byte(id))
+				got, err := reader.Get(ctxFor(t, requestTimeout), []byte(id))
 				if err != nil || !bytes.Equal(got, large) {
 					t.Errorf("%s: %d bytes, %v", reader.Config.Name, len(got), err)
 				}
@@ -133,37 +133,37 @@ func testSealingIsTurnedOn(t *testing.T) {
 	for _, name := range []string{"n1", "n2", "n3"} {
 		n := c.Nodes[name]
 		n.Stop()
-		k.give(&n.Config)
+		k.install(&n.Config)
 		n.Start()
-		found(t, n.Store, 1)
+		wantSession(t, n.Store, 1)
 	}
 	for _, n := range c.Running() {
-		sealsWith(t, n, ringsOf(t, k.path)[0])
+		waitForRing(t, n, ringIDs(t, k.path)[0])
 	}
 	add(t, c.Leader().Store, 2)
 	for _, n := range c.Running() {
-		found(t, n.Store, 1)
-		found(t, n.Store, 2)
+		wantSession(t, n.Store, 1)
+		wantSession(t, n.Store, 2)
 		testutil.Eventually(t, "one session is not sealed", func() bool { return n.Status().Plain == 1 })
 	}
 	lost := c.Followers()[0]
 	lost.Stop()
 	lost.Config.Seal = ""
 	lost.Start()
-	found(t, lost.Store, 1)
-	missing(t, lost.Store, 2)
-	if err := lost.Have(ctxFor(t, patience), id(2)); err != nil {
+	wantSession(t, lost.Store, 1)
+	wantNoSession(t, lost.Store, 2)
+	if err := lost.Have(ctxFor(t, requestTimeout), id(2)); err != nil {
 		t.Errorf("have: %v", err)
 	}
 	add(t, lost.Store, 3)
-	found(t, c.Leader().Store, 3)
+	wantSession(t, c.Leader().Store, 3)
 }
 
 // A key that nodes can't use ends the start with a sentence.
 func TestSealKeyRefused(t *testing.T) {
 	k := newKeyring(t, time.Hour)
 	cfg := raftstore.Config{Dir: t.TempDir(), Name: "n1"}
-	k.give(&cfg)
+	k.install(&cfg)
 	testutil.OK(t, os.Chmod(cfg.Seal, 0o644))
 	if s, err := raftstore.Open(cfg); err == nil || !strings.Contains(err.Error(), "seal key: "+cfg.Seal) {
 		t.Errorf("with a key that others can read: %v", err)

@@ -17,8 +17,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// sealsWith waits until a node seals with a ring, or leaves sessions in the clear if that is empty.
-func sealsWith(t *testing.T, n *testcluster.Node, ring string) {
+// waitForRing waits until a node seals with a ring, or leaves sessions in the clear if that is empty.
+func waitForRing(t *testing.T, n *testcluster.Node, ring string) {
 	t.Helper()
 	testcluster.Eventually(t, func() error {
 		if s := n.Status(); s.SealsWith != ring {
@@ -28,7 +28,7 @@ func sealsWith(t *testing.T, n *testcluster.Node, ring string) {
 	})
 }
 
-func ringsOf(t *testing.T, path string) (ids []string) {
+func ringIDs(t *testing.T, path string) (ids []string) {
 	t.Helper()
 	rings, err := raftstore.ShowSealKey(path)
 	testutil.OK(t, err)
@@ -39,7 +39,7 @@ func ringsOf(t *testing.T, path string) (ids []string) {
 }
 
 // reload has a node read a copy of a key file.
-func reload(t *testing.T, n *testcluster.Node, key string) {
+func reloadSealKey(t *testing.T, n *testcluster.Node, key string) {
 	t.Helper()
 	b, err := os.ReadFile(key)
 	if err == nil {
@@ -68,19 +68,19 @@ func testRingFromAClockAhead(t *testing.T) {
 		})
 	}
 	named()
-	ctx := ctxFor(t, patience)
+	ctx := ctxFor(t, requestTimeout)
 	if err := n.Add(ctx, id(1), data(1), 5*time.Minute); err != wire.Disconnected || ctx.Err() != nil {
 		t.Errorf("with that ring alone: %v, %v", err, ctx.Err())
 	}
 	good, err := raftstore.AddSealRing(path, time.Hour)
 	testutil.OK(t, errors.Join(err, n.ReloadSeal()))
-	sealsWith(t, n, good.ID.String())
+	waitForRing(t, n, good.ID.String())
 	add(t, n.Store, 2)
 	testutil.OK(t, raftstore.DropSealRing(path, early.ID.String()))
 	early, err = seal.Add(path, time.Hour, time.Now().Add(72*time.Hour))
 	testutil.OK(t, errors.Join(err, n.ReloadSeal()))
 	named()
-	sealsWith(t, n, good.ID.String())
+	waitForRing(t, n, good.ID.String())
 	add(t, n.Store, 3)
 }
 
@@ -90,7 +90,7 @@ func TestRingSealsWhenAllHaveIt(t *testing.T) { testutil.Bubble(t, testRingSeals
 
 func testRingSealsWhenAllHaveIt(t *testing.T) {
 	k := newKeyring(t, time.Hour)
-	c := testcluster.Start(t, 3, k.give)
+	c := testcluster.Start(t, 3, k.install)
 	next := 0
 	all := func() {
 		t.Helper()
@@ -98,7 +98,7 @@ func testRingSealsWhenAllHaveIt(t *testing.T) {
 			next++
 			add(t, n.Store, next)
 			for _, reader := range c.Running() {
-				found(t, reader.Store, next)
+				wantSession(t, reader.Store, next)
 			}
 		}
 	}
@@ -106,11 +106,11 @@ func testRingSealsWhenAllHaveIt(t *testing.T) {
 	if _, err := raftstore.AddSealRing(k.path, time.Minute); err != nil {
 		t.Fatal(err)
 	}
-	rings := ringsOf(t, k.path)
+	rings := ringIDs(t, k.path)
 	for i, n := range c.Running() {
-		reload(t, n, k.path)
+		reloadSealKey(t, n, k.path)
 		if i < 2 {
-			sealsWith(t, n, rings[0])
+			waitForRing(t, n, rings[0])
 			testcluster.Eventually(t, func() error {
 				if s := n.Status(); !strings.Contains(s.SealTrouble, "n3 does not have the ring "+rings[1]) {
 					return fmt.Errorf("%s has no word of the missing ring: %q", s.Node, s.SealTrouble)
@@ -121,16 +121,16 @@ func testRingSealsWhenAllHaveIt(t *testing.T) {
 		all()
 	}
 	for _, n := range c.Running() {
-		sealsWith(t, n, rings[1])
+		waitForRing(t, n, rings[1])
 	}
 	all()
 	testutil.OK(t, raftstore.DropSealRing(k.path, rings[0]))
 	for _, n := range c.Running() {
-		reload(t, n, k.path)
+		reloadSealKey(t, n, k.path)
 		next++
 		add(t, n.Store, next)
 		for _, reader := range c.Running() {
-			found(t, reader.Store, next)
+			wantSession(t, reader.Store, next)
 		}
 	}
 }
@@ -148,20 +148,20 @@ func testSealingBeginsWhenAllHaveAKey(t *testing.T) {
 	for _, name := range []string{"n1", "n2", "n3"} {
 		n := c.Nodes[name]
 		n.Stop()
-		k.give(&n.Config)
+		k.install(&n.Config)
 		n.Start()
 		c.Leader()
 		for _, n := range c.Running() {
 			next++
 			add(t, n.Store, next)
 			for _, reader := range c.Running() {
-				found(t, reader.Store, next)
+				wantSession(t, reader.Store, next)
 			}
 		}
 	}
-	ring := ringsOf(t, k.path)[0]
+	ring := ringIDs(t, k.path)[0]
 	for _, n := range c.Running() {
-		sealsWith(t, n, ring)
+		waitForRing(t, n, ring)
 	}
 	lost := c.Nodes["n3"]
 	lost.Stop()
@@ -179,12 +179,12 @@ func testSealingBeginsWhenAllHaveAKey(t *testing.T) {
 	restarted.Stop()
 	restarted.Start()
 	for _, name := range []string{"n1", "n2"} {
-		sealsWith(t, c.Nodes[name], ring)
+		waitForRing(t, c.Nodes[name], ring)
 	}
 	next++
 	add(t, restarted.Store, next)
-	found(t, c.Nodes["n2"].Store, next)
-	missing(t, lost.Store, next)
+	wantSession(t, c.Nodes["n2"].Store, next)
+	wantNoSession(t, lost.Store, next)
 }
 
 // A node whose key does not fit that of the cluster is not taken in, and both sides say why.
@@ -200,7 +200,7 @@ func TestJoinNeedsTheSealKey(t *testing.T) {
 	} {
 		testutil.RunBubble(t, name, func(t *testing.T) {
 			give := map[string]func(*raftstore.Config){
-				"": func(*raftstore.Config) {}, "a": newKeyring(t, time.Hour).give, "b": newKeyring(t, time.Hour).give,
+				"": func(*raftstore.Config) {}, "a": newKeyring(t, time.Hour).install, "b": newKeyring(t, time.Hour).install,
 			}
 			cluster := testcluster.New(t)
 			first := cluster.Add("n1", func(cfg *raftstore.Config) {
@@ -215,7 +215,7 @@ func TestJoinNeedsTheSealKey(t *testing.T) {
 			})
 			joiner.Start()
 			testcluster.Eventually(t, func() error {
-				err := joiner.Join(ctxFor(t, patience), []string{first.Config.Peer}, false)
+				err := joiner.Join(ctxFor(t, requestTimeout), []string{first.Config.Peer}, false)
 				if !errors.Is(err, raftstore.ErrOtherSeal) || !errors.Is(err, raftstore.ErrRefused) ||
 					!strings.Contains(err.Error(), c.want) {
 					return fmt.Errorf("join: %w", err)
@@ -245,9 +245,9 @@ func TestJoinNeedsTheSealKey(t *testing.T) {
 }
 
 // A cluster is founded by nodes whose keys fit. The others wait, and say why.
-func TestFoundingNeedsTheSealKey(t *testing.T) { testutil.Bubble(t, testFoundingNeedsTheSealKey) }
+func TestBootstrapNeedsTheSealKey(t *testing.T) { testutil.Bubble(t, testBootstrapNeedsTheSealKey) }
 
-func testFoundingNeedsTheSealKey(t *testing.T) {
+func testBootstrapNeedsTheSealKey(t *testing.T) {
 	k := newKeyring(t, time.Hour)
 	c := testcluster.New(t)
 	var list []raftstore.Node
@@ -258,7 +258,7 @@ func testFoundingNeedsTheSealKey(t *testing.T) {
 		c.Add(m.Name, func(cfg *raftstore.Config) {
 			cfg.Peer, cfg.Cluster = m.Address, list
 			if i < 2 {
-				k.give(cfg)
+				k.install(cfg)
 			}
 		}).Start()
 	}
@@ -271,7 +271,7 @@ func testFoundingNeedsTheSealKey(t *testing.T) {
 		return nil
 	})
 	odd.Stop()
-	k.give(&odd.Config)
+	k.install(&odd.Config)
 	odd.Start()
 	odd.Voters("n1", "n2", "n3")
 }
@@ -281,7 +281,7 @@ func TestLeaderWithAnotherSealKey(t *testing.T) { testutil.Bubble(t, testLeaderW
 
 func testLeaderWithAnotherSealKey(t *testing.T) {
 	k, other := newKeyring(t, time.Hour), newKeyring(t, time.Hour)
-	c := testcluster.Start(t, 3, k.give)
+	c := testcluster.Start(t, 3, k.install)
 	odd := c.Leader()
 	b, err := os.ReadFile(other.path)
 	if err == nil {
@@ -307,16 +307,16 @@ func testSealingNodeJoinsWhereSomeHaveNoKey(t *testing.T) {
 	c := testcluster.Start(t, 2)
 	first := c.Nodes["n1"]
 	first.Stop()
-	k.give(&first.Config)
+	k.install(&first.Config)
 	first.Start()
-	testcluster.Eventually(t, func() error { return first.Transfer(ctxFor(t, patience), "n1") })
-	joiner := lone(t, c, "n3", k.give)
-	sealsWith(t, joiner, ringsOf(t, k.path)[0])
-	joins(t, joiner, first, false)
+	testcluster.Eventually(t, func() error { return first.Transfer(ctxFor(t, requestTimeout), "n1") })
+	joiner := startNode(t, c, "n3", k.install)
+	waitForRing(t, joiner, ringIDs(t, k.path)[0])
+	mustJoin(t, joiner, first, false)
 	var err error
 	for i := range 5 {
 		add(t, joiner.Store, i)
-		err = errors.Join(err, c.Nodes["n2"].Have(ctxFor(t, patience), id(i)))
+		err = errors.Join(err, c.Nodes["n2"].Have(ctxFor(t, requestTimeout), id(i)))
 	}
 	for _, n := range c.Running() {
 		if ring := n.Status().SealsWith; ring != "" {

@@ -54,20 +54,20 @@ func TestSimMutants(t *testing.T) {
 				opts.pulse = startPulse(t)
 			}
 			began := time.Now()
-			var found *sim
+			var wantSession *sim
 			*m.on = true
 			count := simulate(t, opts, mutantSchedules, func(s *sim) bool {
-				if found == nil && s.broke(m.rule) {
-					found = s
+				if wantSession == nil && s.broke(m.rule) {
+					wantSession = s
 				}
-				return found != nil
+				return wantSession != nil
 			})
 			*m.on = false
-			if found == nil {
+			if wantSession == nil {
 				t.Fatalf("no %s in %d schedules", m.rule, count)
 			}
 			t.Logf("found in %d schedules, %s: seed %d %s", count, time.Since(began).Round(100*time.Millisecond),
-				found.seed, found.broken())
+				wantSession.seed, wantSession.broken())
 			simulate(t, opts, count, func(s *sim) bool {
 				if s.broken() != "" {
 					t.Errorf("with it, too: seed %d %s", s.seed, s.broken())

@@ -31,39 +31,39 @@ const (
 func aheadHistory() *history {
 	h := &history{stamp: 1_000_000}
 	h.members("n1", "n3")
-	h.command(adding(1, 1, "old"), adding(1, 2, "again"))
-	h.command(adding(1, 3, "removed"))
-	h.command(adding(1, 4, "own"))
-	h.command(removing(1, 5, "own"))
+	h.command(addOp(1, 1, "old"), addOp(1, 2, "again"))
+	h.command(addOp(1, 3, "removed"))
+	h.command(addOp(1, 4, "own"))
+	h.command(removeOp(1, 5, "own"))
 	h.members("n1", "n2", "n3")
-	h.command(adding(1, 6, "last"))
+	h.command(addOp(1, 6, "last"))
 	// The snapshot is announced here.
-	h.command(adding(7, 1, "short"), removing(8, 1, "removed"))
-	h.command(removing(8, 2, "short"))
-	h.command(removing(7, 2, "again"))
+	h.command(addOp(7, 1, "short"), removeOp(8, 1, "removed"))
+	h.command(removeOp(8, 2, "short"))
+	h.command(removeOp(7, 2, "again"))
 	h.members("n1", "n2")
-	h.command(adding(8, 3, "again"))
+	h.command(addOp(8, 3, "again"))
 	for range aheadQuiet {
 		h.stamp += 5000
 		h.command()
 	}
-	h.command(adding(9, 1, "later"))
+	h.command(addOp(9, 1, "later"))
 	h.members("n1", "n3", "n4")
 	// The stream ends here.
-	h.command(adding(9, 1, "later"), removing(9, 2, "old")) // the first is asked again
-	h.command(adding(9, 3, "removed"), adding(9, 4, "again"), removing(9, 5, "short"))
+	h.command(addOp(9, 1, "later"), removeOp(9, 2, "old")) // the first is asked again
+	h.command(addOp(9, 3, "removed"), addOp(9, 4, "again"), removeOp(9, 5, "short"))
 	h.members("n1", "n3")
-	h.command(adding(9, 6, "end"))
+	h.command(addOp(9, 6, "end"))
 	return h
 }
 
 // statuses are the results of an entry's operations, as a machine that was at the entry before gives them.
 func (h *history) statuses(t *testing.T, index uint64) string {
-	return carryOut(t, h.state(t, index-1), h.entries[index-1])
+	return applyEntry(t, h.state(t, index-1), h.entries[index-1])
 }
 
-// carryOut gives a machine the next entry, and says what that came to.
-func carryOut(t testing.TB, m *state.Machine, e *raft.Log) string {
+// applyEntry gives a machine the next entry, and says what that came to.
+func applyEntry(t testing.TB, m *state.Machine, e *raft.Log) string {
 	t.Helper()
 	if e.Type == raft.LogConfiguration {
 		m.Advance(e.Index, e.Term)
@@ -82,21 +82,21 @@ func TestContentAheadOfTheIndex(t *testing.T) {
 	m := h.state(t, aheadOwn)
 	snapshots, err := snapstore.Open(t.TempDir(), m.Stream)
 	testutil.OK(t, err)
-	sink := receive(t, snapshots, h, aheadIndex, stream(t, h.state(t, aheadContent)))
+	sink := receive(t, snapshots, h, aheadIndex, readStateFile(t, h.state(t, aheadContent)))
 	testutil.OK(t, sink.Close())
 	_, r, err := snapshots.Open(sink.ID())
 	testutil.OK(t, err)
 	defer r.Close()
 	testutil.OK(t, m.Install(r.(*snapstore.Received).Name()))
 	for index := uint64(aheadIndex + 1); index <= h.last(); index++ {
-		got, want := carryOut(t, m, h.entries[index-1]), "[]"
+		got, want := applyEntry(t, m, h.entries[index-1]), "[]"
 		if e := h.entries[index-1]; index > aheadContent || e.Type == raft.LogConfiguration {
 			want = h.statuses(t, index)
 		}
 		if got != want {
 			t.Errorf("entry %d gave %v, want %v", index, got, want)
 		}
-		if err := Difference(dump(t, m), h.dump(t, max(index, aheadContent))); err != nil {
+		if err := DiffDumps(dump(t, m), h.dump(t, max(index, aheadContent))); err != nil {
 			t.Fatalf("after entry %d: %v", index, err)
 		}
 	}
@@ -105,7 +105,7 @@ func TestContentAheadOfTheIndex(t *testing.T) {
 // receive writes a snapshot into a sink, which is not closed.
 func receive(t *testing.T, snapshots *snapstore.Store, h *history, index uint64, content []byte) *snapstore.Sink {
 	t.Helper()
-	c, made := h.at(index)
+	c, made := h.configurationAt(index)
 	sink, err := snapshots.Create(1, index, historyTerm, c, made, nil)
 	testutil.OK(t, err)
 	if _, err := sink.Write(content); err != nil {
@@ -116,7 +116,7 @@ func receive(t *testing.T, snapshots *snapstore.Store, h *history, index uint64,
 
 // follows has the node get the entries of aheadHistory behind an index one by one, but for those with which nothing
 // happens, and gives the index that it is at, from the beginning on.
-func (f *follower) follows(at uint64) iter.Seq[uint64] {
+func (f *follower) replayFrom(at uint64) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		for yield(at) && at < f.h.last() {
 			first := at + 1
@@ -131,33 +131,33 @@ func (f *follower) follows(at uint64) iter.Seq[uint64] {
 // A follower that has received a snapshot goes on from the index at which it was announced, whatever its stream holds,
 // and comes to the leader's state and membership; also when it is started again somewhere on the way.
 func TestFollowerWithContentAhead(t *testing.T) {
-	eachLog(t, func(t *testing.T, kind LogKind) {
+	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := aheadHistory()
-		bytes := stream(t, h.state(t, aheadContent))
+		bytes := readStateFile(t, h.state(t, aheadContent))
 		// own is the entry after which it takes a snapshot, after the one after which it is started again; 0: never.
 		own := uint64(0)
 		for _, after := range []uint64{0, aheadIndex, aheadIndex + 2, aheadContent - 2, aheadContent, aheadContent +
 			1, h.last()} {
 			f := newFollower(t, h, kind)
 			f.append(1, aheadOwn)
-			f.holds(aheadOwn)
+			f.wantState(aheadOwn)
 			f.install(aheadIndex, bytes)
-			f.holds(aheadContent)
-			f.knows(aheadIndex)
-			for index := range f.follows(aheadIndex) {
+			f.wantState(aheadContent)
+			f.wantMembers(aheadIndex)
+			for index := range f.replayFrom(aheadIndex) {
 				if index == own {
-					f.compacts()
+					f.takeSnapshot()
 				}
-				f.knows(index)
+				f.wantMembers(index)
 				if index == after {
 					f.restart()
 					f.append(index+1, index)
-					f.holds(max(index, aheadContent))
-					f.knows(index)
+					f.wantState(max(index, aheadContent))
+					f.wantMembers(index)
 				}
 			}
-			f.holds(h.last())
-			f.endures()
+			f.wantState(h.last())
+			f.wantSurvivesRestart()
 			f.stop()
 			own = after
 		}
@@ -167,11 +167,11 @@ func TestFollowerWithContentAhead(t *testing.T) {
 // A node that has received a snapshot, and not yet the log up to what the snapshot held, is all that is left of its
 // cluster. What the cluster is asked from then on comes after that.
 func TestRecoverFromContentAhead(t *testing.T) {
-	eachLog(t, func(t *testing.T, kind LogKind) {
+	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := aheadHistory()
 		f := newFollower(t, h, kind)
 		f.append(1, aheadOwn)
-		f.install(aheadIndex, stream(t, h.state(t, aheadContent)))
+		f.install(aheadIndex, readStateFile(t, h.state(t, aheadContent)))
 		f.append(aheadIndex+1, aheadIndex+2)
 		f.stop()
 		id := datadir.NewIdentity("n3")
@@ -199,8 +199,8 @@ func TestRecoverFromContentAhead(t *testing.T) {
 	})
 }
 
-// eachLog runs a test for each kind of log.
-func eachLog(t *testing.T, f func(*testing.T, LogKind)) {
+// forEachLogKind runs a test for each kind of log.
+func forEachLogKind(t *testing.T, f func(*testing.T, LogKind)) {
 	t.Parallel()
 	for _, kind := range raftlog.Kinds {
 		testutil.RunBubble(t, kind.String(), func(t *testing.T) { f(t, kind) })

@@ -26,27 +26,27 @@ func conflictHistory() *history {
 
 // strays has a follower, which has the history up to aheadOwn, take entries of another leader up to an index. They are
 // never committed. One of them is a change of the membership.
-func (f *follower) strays(to uint64) {
+func (f *follower) appendUncommitted(to uint64) {
 	f.t.Helper()
 	req := raft.AppendEntriesRequest{RPCHeader: f.header(), Term: lostTerm, Entries: f.h.entries[:aheadOwn],
 		LeaderCommitIndex: aheadOwn}
-	f.takes(&req)
-	f.holds(aheadOwn)
+	f.mustAppend(&req)
+	f.wantState(aheadOwn)
 	lost := &history{entries: req.Entries[:aheadOwn:aheadOwn], stamp: 2_000_000}
 	lost.members("n2", "n3")
 	for lost.last() < to {
-		lost.command(adding(5, lost.last(), "lost"))
+		lost.command(addOp(5, lost.last(), "lost"))
 	}
 	strays := lost.entries[aheadOwn:]
 	for _, e := range strays {
 		e.Term = lostTerm
 	}
 	req.PrevLogEntry, req.Entries = aheadOwn, strays
-	f.takes(&req)
+	f.mustAppend(&req)
 }
 
 // agrees compares the log on disk with the history, and what Raft takes for its end.
-func (f *follower) agrees(last, term uint64) {
+func (f *follower) wantLogMatches(last, term uint64) {
 	f.t.Helper()
 	first, err := f.files.FirstIndex()
 	testutil.OK(f.t, err)
@@ -61,11 +61,11 @@ func (f *follower) agrees(last, term uint64) {
 			f.t.Fatalf("entry %d is of term %d, and not that of the history, of term %d", index, e.Term, want.Term)
 		}
 	}
-	f.ends(last, term)
+	f.wantLastEntry(last, term)
 }
 
 // ends compares what Raft takes for the end of its log.
-func (f *follower) ends(last, term uint64) {
+func (f *follower) wantLastEntry(last, term uint64) {
 	f.t.Helper()
 	index, of := f.Raft.LastEntry()
 	if (index != last || of != term) && index > 0 {
@@ -82,11 +82,11 @@ func TestCommittedBeyondWhatWasCompared(t *testing.T) {
 func testCommittedBeyondWhatWasCompared(t *testing.T) {
 	h := conflictHistory()
 	f := newFollower(t, h, LogBolt)
-	f.strays(aheadOwn + 3)
-	f.takes(&raft.AppendEntriesRequest{RPCHeader: f.header(), Term: historyTerm, PrevLogEntry: aheadOwn,
+	f.appendUncommitted(aheadOwn + 3)
+	f.mustAppend(&raft.AppendEntriesRequest{RPCHeader: f.header(), Term: historyTerm, PrevLogEntry: aheadOwn,
 		LeaderCommitIndex: aheadOwn + 3})
 	f.append(aheadOwn+1, h.last())
-	f.holds(h.last())
+	f.wantState(h.last())
 }
 
 // A follower has entries that were never committed, at the index of the snapshot that it is sent, or up to there, or
@@ -94,27 +94,27 @@ func testCommittedBeyondWhatWasCompared(t *testing.T) {
 // started again in between or not.
 func TestSnapshotOverConflictingEntries(t *testing.T) {
 	testutil.Large(t) // "make test" runs it without the race detector
-	eachLog(t, func(t *testing.T, kind LogKind) {
+	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := conflictHistory()
-		content := stream(t, h.state(t, aheadContent))
+		content := readStateFile(t, h.state(t, aheadContent))
 		for _, to := range []uint64{aheadIndex - 1, aheadIndex, aheadIndex + 2, aheadIndex + 200} {
 			for _, again := range []bool{false, true} {
 				t.Logf("up to %d, started again: %v", to, again)
 				f := newFollower(t, h, kind)
-				f.strays(to)
+				f.appendUncommitted(to)
 				f.install(aheadIndex, content)
 				if again {
 					f.restart()
 				}
 				f.append(aheadIndex+1, aheadIndex)
-				f.knows(aheadIndex)
+				f.wantMembers(aheadIndex)
 				f.append(aheadIndex+1, aheadIndex+2)
-				f.agrees(aheadIndex+2, historyTerm)
+				f.wantLogMatches(aheadIndex+2, historyTerm)
 				f.append(aheadIndex+3, h.last())
-				f.holds(h.last())
-				f.knows(h.last())
-				f.agrees(h.last(), historyTerm)
-				f.endures()
+				f.wantState(h.last())
+				f.wantMembers(h.last())
+				f.wantLogMatches(h.last(), historyTerm)
+				f.wantSurvivesRestart()
 				f.stop()
 			}
 		}
@@ -124,16 +124,16 @@ func TestSnapshotOverConflictingEntries(t *testing.T) {
 // What a follower has behind the snapshot's last entry may be committed by its word, and is kept when that entry is the
 // snapshot's (Raft thesis, figure 5.3).
 func TestSnapshotKeepsEntriesThatFollow(t *testing.T) {
-	eachLog(t, func(t *testing.T, kind LogKind) {
+	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := conflictHistory()
 		f := newFollower(t, h, kind)
 		f.appendUpTo(1, aheadIndex+3, aheadOwn)
-		f.install(aheadIndex, stream(t, h.state(t, aheadContent)))
-		f.agrees(aheadIndex+3, historyTerm)
+		f.install(aheadIndex, readStateFile(t, h.state(t, aheadContent)))
+		f.wantLogMatches(aheadIndex+3, historyTerm)
 		f.restart()
-		f.agrees(aheadIndex+3, historyTerm)
+		f.wantLogMatches(aheadIndex+3, historyTerm)
 		f.append(aheadIndex+4, h.last())
-		f.holds(h.last())
+		f.wantState(h.last())
 	})
 }
 
@@ -141,29 +141,29 @@ func TestSnapshotKeepsEntriesThatFollow(t *testing.T) {
 // unless they were left by a version that kept them: then they go with the next snapshot.
 func TestCrashOverConflictingEntries(t *testing.T) {
 	testutil.Large(t) // "make test" runs it without the race detector
-	eachLog(t, func(t *testing.T, kind LogKind) {
+	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := conflictHistory()
-		content := stream(t, h.state(t, aheadContent))
+		content := readStateFile(t, h.state(t, aheadContent))
 		for i, to := range []uint64{aheadIndex - 1, aheadIndex, aheadIndex + 2} {
-			for j, step := range steps {
+			for j, step := range crashSteps {
 				if (i+j)%testutil.Times(3, 1) != 0 {
 					continue // "make soak" has each step with each end of the log
 				}
 				t.Logf("up to %d, %s", to, step.name)
 				f := newFollower(t, h, kind)
-				f.strays(to)
+				f.appendUncommitted(to)
 				f.stop()
-				step.leave(torn{f, content})
+				step.leave(crashedDir{f, content})
 				f.start()
 				if !step.counts || step.noted {
 					f.install(aheadIndex, content)
 				}
-				f.knows(aheadIndex)
+				f.wantMembers(aheadIndex)
 				f.append(aheadIndex+1, aheadIndex+2)
-				f.agrees(aheadIndex+2, historyTerm)
+				f.wantLogMatches(aheadIndex+2, historyTerm)
 				f.append(aheadIndex+3, h.last())
-				f.holds(h.last())
-				f.endures()
+				f.wantState(h.last())
+				f.wantSurvivesRestart()
 				f.stop()
 			}
 		}

@@ -28,7 +28,7 @@ func Dump(t testing.TB, s *Store) []string { return dump(t, s.node.Load().State)
 func dump(t testing.TB, m *state.Machine) (lines []string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "dump.db")
-	testutil.OK(t, os.WriteFile(path, stream(t, m), 0o600))
+	testutil.OK(t, os.WriteFile(path, readStateFile(t, m), 0o600))
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true})
 	testutil.OK(t, err)
 	defer db.Close()
@@ -55,7 +55,7 @@ func dump(t testing.TB, m *state.Machine) (lines []string) {
 }
 
 // stream is a machine's state file, flushed. One that is replaced meanwhile by a snapshot ends, and is read again.
-func stream(t testing.TB, m *state.Machine) []byte {
+func readStateFile(t testing.TB, m *state.Machine) []byte {
 	t.Helper()
 	for {
 		_, r, err := m.Stream()
@@ -74,7 +74,7 @@ func stream(t testing.TB, m *state.Machine) []byte {
 const minute = 60 * 1000 // ms
 
 // Difference is what two dumps do not have in common, nil when they are the same.
-func Difference(got, want []string) error {
+func DiffDumps(got, want []string) error {
 	a, b := strings.Join(got, "\n"), strings.Join(want, "\n")
 	if a == b {
 		return nil
@@ -83,7 +83,7 @@ func Difference(got, want []string) error {
 }
 
 // Received is the index of the state that a node was sent last as a snapshot, 0 when it never was.
-func Received(t testing.TB, dir string) uint64 {
+func ReceivedIndex(t testing.TB, dir string) uint64 {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(dir, datadir.SnapshotDir, "meta.json"))
 	if errors.Is(err, os.ErrNotExist) {

@@ -21,26 +21,26 @@ func testOwnSnapshotIsOnDisk(t *testing.T) {
 	h := aheadHistory()
 	f := newFollower(t, h, LogBolt)
 	f.append(1, 1)
-	for to := range f.follows(1) {
-		f.reaches(to)
-		f.compacts()
+	for to := range f.replayFrom(1) {
+		f.waitForApplied(to)
+		f.takeSnapshot()
 		dir := filepath.Join(t.TempDir(), "copy")
 		testutil.OK(t, os.CopyFS(dir, os.DirFS(f.dir)))
 		crashed := startFollower(t, h, LogBolt, dir)
-		crashed.holds(to)
-		crashed.knows(to)
+		crashed.wantState(to)
+		crashed.wantMembers(to)
 		crashed.stop()
 	}
 }
 
 // A snapshot that is no whole state is not installed. The node stays what it was, and takes the next one.
 func TestDamagedSnapshotIsNotInstalled(t *testing.T) {
-	eachLog(t, func(t *testing.T, kind LogKind) {
+	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := aheadHistory()
 		f := newFollower(t, h, kind)
 		f.append(1, aheadOwn)
-		f.holds(aheadOwn)
-		content := stream(t, h.state(t, aheadContent))
+		f.wantState(aheadOwn)
+		content := readStateFile(t, h.state(t, aheadContent))
 		half := content[:len(content)/2]
 		for _, bad := range []struct {
 			name  string
@@ -57,40 +57,40 @@ func TestDamagedSnapshotIsNotInstalled(t *testing.T) {
 			if f.send(aheadIndex, bad.size, r) == nil {
 				t.Errorf("%s was installed", bad.name)
 			}
-			f.holds(aheadOwn)
-			f.knows(aheadOwn)
+			f.wantState(aheadOwn)
+			f.wantMembers(aheadOwn)
 		}
 		f.append(aheadOwn+1, aheadOwn+1) // it goes on
-		f.holds(aheadOwn + 1)
+		f.wantState(aheadOwn + 1)
 		f.install(aheadIndex, content)
-		f.holds(aheadContent)
+		f.wantState(aheadContent)
 		f.append(aheadIndex+1, h.last())
-		f.endures()
+		f.wantSurvivesRestart()
 	})
 }
 
 // A follower to whose cluster others were added, and from which it was itself taken out and taken in again, knows the
 // membership that the snapshot has, started again or not: then that which the log has after it.
 func TestMembershipOfASnapshot(t *testing.T) {
-	eachLog(t, func(t *testing.T, kind LogKind) {
+	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := aheadHistory()
 		for _, at := range []uint64{1, 11, 14, 17} {
 			f := newFollower(t, h, kind)
-			f.install(at, stream(t, h.state(t, h.last()-1)))
+			f.install(at, readStateFile(t, h.state(t, h.last()-1)))
 			for range 2 {
-				f.knows(at)
+				f.wantMembers(at)
 				if role := f.Raft.Role(); role != raftnode.Follower {
 					t.Errorf("at %d it is a %v", at, role)
 				}
 				f.restart()
 			}
-			for index := range f.follows(at) {
-				f.knows(index)
+			for index := range f.replayFrom(at) {
+				f.wantMembers(index)
 			}
 			f.restart()
-			f.knows(h.last())
+			f.wantMembers(h.last())
 			f.append(h.last()+1, h.last())
-			f.holds(h.last())
+			f.wantState(h.last())
 			f.stop()
 		}
 	})

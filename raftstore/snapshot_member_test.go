@@ -16,28 +16,28 @@ func TestMembersChangeWhileAway(t *testing.T) {
 	t.Parallel()
 	for name, before := range map[string]bool{"before the snapshot": true, "after": false} {
 		testutil.RunBubble(t, name, func(t *testing.T) {
-			c, leader, stays, away := withAway(t, raftstore.LogBolt)
-			w := load(t, leader)
+			c, leader, stays, away := startSnapshotCluster(t, raftstore.LogBolt)
+			w := startWorkload(t, leader)
 			away.Stop()
 			left := leader.Status().LastIndex
 			if !before {
-				trimmed(t, left, leader)
+				trimLogsPast(t, left, leader)
 			}
 			join := func(cfg *raftstore.Config) { cfg.Join = []string{leader.Config.Peer} }
-			lone(t, c, "n4", join)
+			startNode(t, c, "n4", join)
 			leader.Voters("n1", "n2", "n3", "n4")
 			testcluster.Eventually(t, func() error {
-				return leader.RemoveNode(ctxFor(t, patience), stays.Config.Name)
+				return leader.RemoveNode(ctxFor(t, requestTimeout), stays.Config.Name)
 			})
 			stays.Stop()
-			lone(t, c, "n5", join)
+			startNode(t, c, "n5", join)
 			names := []string{leader.Config.Name, away.Config.Name, "n4", "n5"}
 			leader.Voters(names...)
 			if before {
-				trimmed(t, leader.Status().LastIndex, leader)
+				trimLogsPast(t, leader.Status().LastIndex, leader)
 			}
 			away.Start()
-			sent(t, away, 0)
+			waitForSnapshot(t, away, 0)
 			away.Voters(names...)
 			away.Restart()
 			away.Voters(names...)
@@ -50,12 +50,12 @@ func TestMembersChangeWhileAway(t *testing.T) {
 func TestRemovedWhileAway(t *testing.T) { testutil.Bubble(t, testRemovedWhileAway) }
 
 func testRemovedWhileAway(t *testing.T) {
-	_, leader, stays, away := withAway(t, raftstore.LogBolt)
-	w := load(t, leader)
+	_, leader, stays, away := startSnapshotCluster(t, raftstore.LogBolt)
+	w := startWorkload(t, leader)
 	away.Stop()
 	// It is refused while the other follower is slow to answer.
-	testcluster.Eventually(t, func() error { return leader.RemoveNode(ctxFor(t, patience), away.Config.Name) })
-	trimmed(t, leader.Status().LastIndex, leader, stays)
+	testcluster.Eventually(t, func() error { return leader.RemoveNode(ctxFor(t, requestTimeout), away.Config.Name) })
+	trimLogsPast(t, leader.Status().LastIndex, leader, stays)
 	w.end()
 	away.Start()
 	<-away.Done()
@@ -69,19 +69,19 @@ func testRemovedWhileAway(t *testing.T) {
 func TestJoinerIsStartedAgain(t *testing.T) { testutil.Bubble(t, testJoinerIsStartedAgain) }
 
 func testJoinerIsStartedAgain(t *testing.T) {
-	c, leader, stays, away := withAway(t, raftstore.LogBolt)
-	bulk(t, leader, 1<<20)
-	w := load(t, stays)
-	trimmed(t, leader.Status().LastIndex, leader, stays, away)
+	c, leader, stays, away := startSnapshotCluster(t, raftstore.LogBolt)
+	addBulk(t, leader, 1<<20)
+	w := startWorkload(t, stays)
+	trimLogsPast(t, leader.Status().LastIndex, leader, stays, away)
 	n4 := c.Add("n4", func(cfg *raftstore.Config) {
 		cfg.Peer, cfg.Join = testcluster.FreeAddress(t), []string{leader.Config.Peer, stays.Config.Peer}
 	})
-	receiving(t, n4, 100_000)
+	startWithPausedSnapshot(t, n4, 100_000)
 	n4.Stop()
-	hold := receiving(t, n4, 300_000)
+	hold := startWithPausedSnapshot(t, n4, 300_000)
 	leader.Isolate()
 	hold.Release()
-	sent(t, n4, 0)
+	waitForSnapshot(t, n4, 0)
 	leader.Heal()
 	n4.Voters("n1", "n2", "n3", "n4")
 	w.verify(c, n4)

@@ -11,14 +11,14 @@ import (
 // A node has begun to take a snapshot of its own when it is sent a newer one. The older must not take the newer one's
 // place: the log has nothing between the two.
 func TestOwnSnapshotIsOvertaken(t *testing.T) {
-	eachLog(t, func(t *testing.T, kind LogKind) {
+	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := aheadHistory()
 		const received = aheadOwn + 1 // no change of the membership is in between, for which Raft would drop its own
 		f := newFollower(t, h, kind)
 		f.append(1, aheadOwn)
-		f.holds(aheadOwn)
+		f.wantState(aheadOwn)
 
-		b := stream(t, h.state(t, aheadContent))
+		b := readStateFile(t, h.state(t, aheadContent))
 		r, w := io.Pipe()
 		sent := make(chan error, 1)
 		go func() { sent <- f.send(received, len(b), r) }()
@@ -36,12 +36,12 @@ func TestOwnSnapshotIsOvertaken(t *testing.T) {
 		if err := <-own; err != nil {
 			t.Logf("own snapshot: %v", err)
 		}
-		f.knows(received)
+		f.wantMembers(received)
 		f.append(received+1, aheadContent+1)
-		f.holds(aheadContent + 1)
+		f.wantState(aheadContent + 1)
 		f.restart()
 		f.append(aheadContent+2, h.last())
-		f.holds(h.last())
-		f.knows(h.last())
+		f.wantState(h.last())
+		f.wantMembers(h.last())
 	})
 }

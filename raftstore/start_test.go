@@ -14,7 +14,7 @@ import (
 )
 
 // refused is why a node does not start.
-func refused(t *testing.T, cfg raftstore.Config) error {
+func wantOpenError(t *testing.T, cfg raftstore.Config) error {
 	t.Helper()
 	s, err := raftstore.Open(cfg)
 	if err == nil {
@@ -31,7 +31,7 @@ func TestWrongPeerLeavesNoIdentity(t *testing.T) {
 	testutil.OK(t, err)
 	defer taken.Close()
 	dir := t.TempDir()
-	t.Log(refused(t, raftstore.Config{Dir: dir, Name: "wrong", Peer: taken.Addr().String()}))
+	t.Log(wantOpenError(t, raftstore.Config{Dir: dir, Name: "wrong", Peer: taken.Addr().String()}))
 	if _, err := os.Stat(filepath.Join(dir, "node.json")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("node.json: %v", err)
 	}
@@ -56,7 +56,7 @@ func testJoinThroughAnotherPort(t *testing.T) {
 			nc.Close()
 		}
 	}()
-	n := lone(t, testcluster.New(t), "n1")
+	n := startNode(t, testcluster.New(t), "n1")
 	err = n.Join(t.Context(), []string{clients.Addr().String()}, false)
 	if err == nil || !strings.Contains(err.Error(), "it may not be a node's peer port") {
 		t.Errorf("got %v", err)

@@ -15,7 +15,7 @@ import (
 )
 
 // patience is how long a request may take that must come to an answer.
-const patience = time.Minute
+const requestTimeout = time.Minute
 
 func ctxFor(t testing.TB, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
@@ -25,7 +25,7 @@ func ctxFor(t testing.TB, d time.Duration) context.Context {
 
 // together calls f for each number below n at the same time. Requests that wait together share a log entry, or a round
 // to the voters: so they take little of a busy machine.
-func together(n int, f func(i int)) {
+func runConcurrently(n int, f func(i int)) {
 	var wg sync.WaitGroup
 	for i := range n {
 		wg.Go(func() { f(i) })
@@ -40,23 +40,23 @@ func data(i int) []byte { return []byte(fmt.Sprintf("data of %d", i)) }
 // add stores session i through s, which must work.
 func add(t testing.TB, s *raftstore.Store, i int) {
 	t.Helper()
-	if err := s.Add(ctxFor(t, patience), id(i), data(i), time.Hour); err != nil {
+	if err := s.Add(ctxFor(t, requestTimeout), id(i), data(i), time.Hour); err != nil {
 		t.Fatalf("add %d: %v", i, err)
 	}
 }
 
 // found makes sure that session i is there, whole.
-func found(t testing.TB, s *raftstore.Store, i int) {
+func wantSession(t testing.TB, s *raftstore.Store, i int) {
 	t.Helper()
-	got, err := s.Get(ctxFor(t, patience), id(i))
+	got, err := s.Get(ctxFor(t, requestTimeout), id(i))
 	if err != nil || string(got) != string(data(i)) {
 		t.Fatalf("get %d: %d bytes, %v", i, len(got), err)
 	}
 }
 
-func missing(t testing.TB, s *raftstore.Store, i int) {
+func wantNoSession(t testing.TB, s *raftstore.Store, i int) {
 	t.Helper()
-	if _, err := s.Get(ctxFor(t, patience), id(i)); err != wire.NotOK {
+	if _, err := s.Get(ctxFor(t, requestTimeout), id(i)); err != wire.NotOK {
 		t.Fatalf("get %d: %v, want NotOK", i, err)
 	}
 }
@@ -69,18 +69,18 @@ func testSingleNode(t *testing.T) {
 	n.Start()
 	add(t, n.Store, 1)
 	add(t, n.Store, 2)
-	found(t, n.Store, 1)
-	if err := n.Add(ctxFor(t, patience), id(1), []byte("other"), time.Hour); !errors.Is(err, wire.MatchingSession) {
+	wantSession(t, n.Store, 1)
+	if err := n.Add(ctxFor(t, requestTimeout), id(1), []byte("other"), time.Hour); !errors.Is(err, wire.MatchingSession) {
 		t.Fatalf("second add: %v", err)
 	}
-	testutil.OK(t, n.Remove(ctxFor(t, patience), id(2)))
-	if err := n.Remove(ctxFor(t, patience), id(2)); err != wire.NotOK {
+	testutil.OK(t, n.Remove(ctxFor(t, requestTimeout), id(2)))
+	if err := n.Remove(ctxFor(t, requestTimeout), id(2)); err != wire.NotOK {
 		t.Fatal(err)
 	}
 	n.Restart()
-	found(t, n.Store, 1)
-	missing(t, n.Store, 2)
-	testutil.OK(t, n.Have(ctxFor(t, patience), id(1)))
+	wantSession(t, n.Store, 1)
+	wantNoSession(t, n.Store, 2)
+	testutil.OK(t, n.Have(ctxFor(t, requestTimeout), id(1)))
 }
 
 func TestStaticCluster(t *testing.T) { testutil.Bubble(t, testStaticCluster) }
@@ -92,7 +92,7 @@ func testStaticCluster(t *testing.T) {
 		for range 5 {
 			add(t, n.Store, i)
 			for _, m := range c.Running() {
-				found(t, m.Store, i)
+				wantSession(t, m.Store, i)
 			}
 			i++
 		}
@@ -102,7 +102,7 @@ func testStaticCluster(t *testing.T) {
 	c.Start()
 	c.Leader()
 	for j := range i {
-		found(t, c.Followers()[0].Store, j)
+		wantSession(t, c.Followers()[0].Store, j)
 	}
 }
 
@@ -128,6 +128,6 @@ func testGrowByJoin(t *testing.T) {
 	leader.Stop()
 	c.Leader()
 	for i := range 100 {
-		found(t, c.Running()[i%2].Store, i)
+		wantSession(t, c.Running()[i%2].Store, i)
 	}
 }

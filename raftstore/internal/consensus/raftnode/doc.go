@@ -14,22 +14,22 @@
 //   - A leadership transfer waits for the leader's own disk, or starts and never finishes (hashicorp/raft#696):
 //     handover.go; TestSlowLeaderHandsOver in raftstore.
 //   - Heartbeats wait for the follower's disk, and the library's fast path changes the term outside Raft's main loop
-//     (hashicorp/raft#695): heartbeat.go in package peernet; TestFollowersWaitForTheirDisks in raftstore.
+//     (hashicorp/raft#695): heartbeat.go in package peernet; TestSlowFollowerDisksKeepTheLeader in raftstore.
 //   - A deposed leader responds to no request until it has persisted the new term: awaitWhileLeader in propose.go and
 //     following in handover.go; TestSlowLeaderHandsOver in raftstore.
 //   - Replication to a follower that has rejected entries can block forever on a full pipeline: pipeline.pass in
 //     package peernet; TestRefusalEndsThePipeline.
-//   - Raft waits forever for a hung disk (hashicorp/raft#503): package raftlog; TestLeaderGivesUpWithItsDisk in
+//   - Raft waits forever for a hung disk (hashicorp/raft#503): package raftlog; TestLeaderStopsOnDiskFailure in
 //     raftstore.
 //   - Raft backs off for up to ten seconds when retrying a follower that was down: health.go in package peernet;
 //     TestSilentNodeGetsNoEntries.
 //   - Raft reads the maximum number of entries for each request, regardless of their size: Transport.fit in package
-//     peernet; TestLargeEntriesForAFollowerThatIsBehind in raftstore.
+//     peernet; TestCatchUpWithLargeEntries in raftstore.
 //   - Votes are stored by address, so two nodes that swap addresses can both lead in one term: EncodePeer in package
 //     peernet; TestVotesAreKeptByID in raftstore.
 //   - A voter rejects a candidate that is not a voter in the voter's own configuration, even if a newer configuration
-//     makes it one (thesis, section 4.1): admit.go; TestVoteForOneNotKnownToVote in raftstore.
-//   - Any node may tell another node to take over leadership: admit.go; TestWhoHandsOver in raftstore.
+//     makes it one (thesis, section 4.1): admit.go; TestVoteDespiteStaleConfiguration in raftstore.
+//   - Any node may tell another node to take over leadership: admit.go; TestTimeoutNowOnlyFromLeader in raftstore.
 //   - A leader whose process has died is replaced only after one or two heartbeat timeouts: election.go; "make
 //     bench-failover".
 //   - Installing a snapshot leaves conflicting entries in the log, and the index and term of the last of them in memory

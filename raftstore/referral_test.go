@@ -17,7 +17,7 @@ import (
 )
 
 // listening serves a node to a proxy.
-func listening(t *testing.T, n *testcluster.Node, cfg server.Config) proxy.Server {
+func serveNode(t *testing.T, n *testcluster.Node, cfg server.Config) proxy.Server {
 	cfg.Store = n.Store
 	s, err := server.New(cfg)
 	testutil.OK(t, err)
@@ -37,7 +37,7 @@ func testProxyFindsTheLeader(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	var servers []proxy.Server
 	for _, n := range append(c.Followers(), c.Leader()) {
-		servers = append(servers, listening(t, n, server.Config{}))
+		servers = append(servers, serveNode(t, n, server.Config{}))
 	}
 	p, err := proxy.New(proxy.Config{Servers: servers, Timeout: time.Second})
 	testutil.OK(t, err)
@@ -60,11 +60,11 @@ func TestWhomToAsk(t *testing.T) { testutil.Bubble(t, testWhomToAsk) }
 
 func testWhomToAsk(t *testing.T) {
 	guideOf := func(n *testcluster.Node, cfg server.Config) wire.Guide {
-		nc, err := listening(t, n, cfg).Dial(t.Context())
+		nc, err := serveNode(t, n, cfg).Dial(t.Context())
 		testutil.OK(t, err)
 		conn := client.NewConn(nc, client.ConnConfig{})
 		defer conn.Close()
-		answer, err := conn.Do(ctxFor(t, patience), wire.OpHave, []byte(wire.WhomToAsk))
+		answer, err := conn.Do(ctxFor(t, requestTimeout), wire.OpHave, []byte(wire.WhomToAsk))
 		testutil.OK(t, err)
 		g, ok := wire.ParseGuide(answer)
 		if !ok {

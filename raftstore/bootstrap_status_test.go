@@ -13,12 +13,12 @@ import (
 
 // A first start names each node that it waits for, with the error: in its status at once, and in the log when it takes
 // long.
-func TestFirstStartNamesWhoIsMissing(t *testing.T) {
-	testutil.Bubble(t, testFirstStartNamesWhoIsMissing)
+func TestBootstrapNamesUnreachableNodes(t *testing.T) {
+	testutil.Bubble(t, testBootstrapNamesUnreachableNodes)
 }
 
-func testFirstStartNamesWhoIsMissing(t *testing.T) {
-	_, nodes := listed(t, 3)
+func testBootstrapNamesUnreachableNodes(t *testing.T) {
+	_, nodes := newListedNodes(t, 3)
 	log := new(testutil.Buffer)
 	nodes[0].Config.Logger = slog.New(slog.NewTextHandler(log, nil))
 	nodes[0].Start()
@@ -48,11 +48,11 @@ func testFirstStartNamesWhoIsMissing(t *testing.T) {
 
 // That a node has another -cluster list is what its operator has to know: that a majority is waited for does not take
 // its place, nor alternate with it in the log.
-func TestAnotherClusterListIsTheReasonGiven(t *testing.T) {
-	testutil.Bubble(t, testAnotherClusterListIsTheReasonGiven)
+func TestBootstrapReportsListMismatch(t *testing.T) {
+	testutil.Bubble(t, testBootstrapReportsListMismatch)
 }
 
-func testAnotherClusterListIsTheReasonGiven(t *testing.T) {
+func testBootstrapReportsListMismatch(t *testing.T) {
 	c := testcluster.New(t)
 	list := make([]raftstore.Node, 3)
 	for i := range list {

@@ -15,7 +15,7 @@ import (
 )
 
 // A disk that takes long to take node.json holds up nobody who asks what the node knows, nor its end.
-func TestHungIdentity(t *testing.T) {
+func TestHungIdentityWriteBlocksNothing(t *testing.T) {
 	t.Parallel()
 	s, err := Open(Config{Dir: t.TempDir(), Name: "n1"})
 	testutil.OK(t, err)

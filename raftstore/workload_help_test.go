@@ -19,7 +19,7 @@ import (
 )
 
 // A work is load on some nodes, that keeps account of what they acknowledged.
-type work struct {
+type workload struct {
 	t     *testing.T
 	nodes []*raftstore.Store
 	acked atomic.Int64
@@ -36,8 +36,8 @@ const (
 )
 
 // load begins to add sessions through the nodes, and to remove some.
-func load(t *testing.T, nodes ...*testcluster.Node) *work {
-	w := &work{t: t, stop: make(chan struct{}), there: map[int]bool{}}
+func startWorkload(t *testing.T, nodes ...*testcluster.Node) *workload {
+	w := &workload{t: t, stop: make(chan struct{}), there: map[int]bool{}}
 	for _, n := range nodes {
 		w.nodes = append(w.nodes, n.Store)
 	}
@@ -48,7 +48,7 @@ func load(t *testing.T, nodes ...*testcluster.Node) *work {
 	return w
 }
 
-func (w *work) run(worker int) {
+func (w *workload) run(worker int) {
 	for i := 0; ; i++ {
 		select {
 		case <-w.stop:
@@ -57,15 +57,15 @@ func (w *work) run(worker int) {
 		}
 		k := worker*1_000_000 + i
 		s := w.nodes[i%len(w.nodes)]
-		if !w.did(k, true, s.Add(ctxFor(w.t, patience), id(k), data(k), time.Hour)) || i%2 == 1 {
+		if !w.recordResult(k, true, s.Add(ctxFor(w.t, requestTimeout), id(k), data(k), time.Hour)) || i%2 == 1 {
 			continue
 		}
-		w.did(k, false, s.Remove(ctxFor(w.t, patience), id(k)))
+		w.recordResult(k, false, s.Remove(ctxFor(w.t, requestTimeout), id(k)))
 	}
 }
 
 // did notes an answer, and tells whether it was an acknowledgement.
-func (w *work) did(k int, there bool, err error) bool {
+func (w *workload) recordResult(k int, there bool, err error) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
@@ -81,14 +81,14 @@ func (w *work) did(k int, there bool, err error) bool {
 }
 
 // more waits until so many more requests have been acknowledged.
-func (w *work) more(n int64) {
+func (w *workload) waitForAcks(n int64) {
 	w.t.Helper()
 	n += w.acked.Load()
 	testutil.Eventually(w.t, "more requests are acknowledged", func() bool { return w.acked.Load() >= n })
 }
 
 // end stops the load.
-func (w *work) end() {
+func (w *workload) end() {
 	select {
 	case <-w.stop:
 	default:
@@ -98,12 +98,12 @@ func (w *work) end() {
 }
 
 // verify stops the load, compares all running nodes with each other, and holds one of them to what was acknowledged.
-func (w *work) verify(c *testcluster.Cluster, n *testcluster.Node) {
+func (w *workload) verify(c *testcluster.Cluster, n *testcluster.Node) {
 	w.t.Helper()
 	w.end()
-	same(w.t, c)
-	ctx, all := ctxFor(w.t, patience), slices.Collect(maps.Keys(w.there))
-	together(len(all), func(i int) {
+	wantSameState(w.t, c)
+	ctx, all := ctxFor(w.t, requestTimeout), slices.Collect(maps.Keys(w.there))
+	runConcurrently(len(all), func(i int) {
 		k, there := all[i], w.there[all[i]]
 		if err := n.Have(ctx, id(k)); there && err != nil || !there && err != wire.NotOK {
 			w.t.Errorf("session %d, to be there %v: %v", k, there, err)
@@ -112,7 +112,7 @@ func (w *work) verify(c *testcluster.Cluster, n *testcluster.Node) {
 }
 
 // same waits until all running nodes have applied as much, and compares all that they have.
-func same(t *testing.T, c *testcluster.Cluster) {
+func wantSameState(t *testing.T, c *testcluster.Cluster) {
 	t.Helper()
 	c.Leader()
 	testcluster.Eventually(t, func() error {
@@ -120,7 +120,7 @@ func same(t *testing.T, c *testcluster.Cluster) {
 		nodes := c.Running()
 		want := raftstore.Dump(t, nodes[0].Store)
 		for _, n := range nodes[1:] {
-			if err := raftstore.Difference(raftstore.Dump(t, n.Store), want); err != nil {
+			if err := raftstore.DiffDumps(raftstore.Dump(t, n.Store), want); err != nil {
 				return fmt.Errorf("%s: %w", n.Config.Name, err)
 			}
 		}
@@ -129,7 +129,7 @@ func same(t *testing.T, c *testcluster.Cluster) {
 }
 
 // trimmed has nodes that are written to take snapshots and trim their logs, until these begin after an index.
-func trimmed(t *testing.T, index uint64, nodes ...*testcluster.Node) {
+func trimLogsPast(t *testing.T, index uint64, nodes ...*testcluster.Node) {
 	t.Helper()
 	for _, n := range nodes {
 		testcluster.Eventually(t, func() error {
@@ -145,13 +145,13 @@ func trimmed(t *testing.T, index uint64, nodes ...*testcluster.Node) {
 }
 
 // bulk adds sessions of so many bytes together, that take a while to send.
-func bulk(t *testing.T, n *testcluster.Node, bytes int) {
+func addBulk(t *testing.T, n *testcluster.Node, bytes int) {
 	t.Helper()
 	const size = 30_000
 	errs := make(chan error)
 	for i := range bytes / size {
 		go func() {
-			errs <- n.Add(ctxFor(t, patience), fmt.Appendf(nil, "bulk %d", i), make([]byte, size), time.Hour)
+			errs <- n.Add(ctxFor(t, requestTimeout), fmt.Appendf(nil, "bulk %d", i), make([]byte, size), time.Hour)
 		}()
 	}
 	for range bytes / size {
@@ -159,8 +159,8 @@ func bulk(t *testing.T, n *testcluster.Node, bytes int) {
 	}
 }
 
-// caughtUp waits until a node has applied what another has now.
-func caughtUp(t *testing.T, n, with *testcluster.Node) {
+// waitForCatchUp waits until a node has applied what another has now.
+func waitForCatchUp(t *testing.T, n, with *testcluster.Node) {
 	t.Helper()
 	want := with.Status().Applied
 	testcluster.Eventually(t, func() error {
@@ -172,7 +172,7 @@ func caughtUp(t *testing.T, n, with *testcluster.Node) {
 }
 
 // receiving starts a node, and waits until it has been sent so many bytes of a snapshot; there the snapshot is held.
-func receiving(t *testing.T, n *testcluster.Node, bytes int) *testcluster.Hold {
+func startWithPausedSnapshot(t *testing.T, n *testcluster.Node, bytes int) *testcluster.Hold {
 	t.Helper()
 	hold := n.Hold(bytes)
 	n.Start()
@@ -185,10 +185,10 @@ func receiving(t *testing.T, n *testcluster.Node, bytes int) *testcluster.Hold {
 }
 
 // sent waits until a node was sent a snapshot whose state is beyond an index, and gives the state's index.
-func sent(t *testing.T, n *testcluster.Node, beyond uint64) (index uint64) {
+func waitForSnapshot(t *testing.T, n *testcluster.Node, beyond uint64) (index uint64) {
 	t.Helper()
 	testcluster.Eventually(t, func() error {
-		if index = raftstore.Received(t, n.Config.Dir); index <= beyond {
+		if index = raftstore.ReceivedIndex(t, n.Config.Dir); index <= beyond {
 			return fmt.Errorf("%s was not sent a snapshot of more than %d", n.Config.Name, beyond)
 		}
 		return nil

@@ -12,7 +12,7 @@ import (
 )
 
 // A node.json of a later version is refused as such by whatever reads it, however little of it can be read.
-func TestLaterIdentity(t *testing.T) {
+func TestNewerIdentityFileIsRefused(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	later := []byte(`{"format": 99, "name": ["n1"]}`)

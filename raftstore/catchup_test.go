@@ -10,17 +10,17 @@ import (
 )
 
 // A leader reads about as much of its log as it sends to a follower that is behind, however large the entries are.
-func TestLargeEntriesForAFollowerThatIsBehind(t *testing.T) {
-	testutil.Bubble(t, testLargeEntriesForAFollowerThatIsBehind)
+func TestCatchUpWithLargeEntries(t *testing.T) {
+	testutil.Bubble(t, testCatchUpWithLargeEntries)
 }
 
-func testLargeEntriesForAFollowerThatIsBehind(t *testing.T) {
+func testCatchUpWithLargeEntries(t *testing.T) {
 	c := testcluster.Start(t, 3, raftstore.WatchDisk)
 	behind := c.Followers()[0]
 	behind.Stop()
 	const entries = 3
 	for range entries {
-		_, err := c.Leader().Put(ctxFor(t, patience), []byte("key"), wire.Record{Value: make([]byte, wire.MaxValue)},
+		_, err := c.Leader().Put(ctxFor(t, requestTimeout), []byte("key"), wire.Record{Value: make([]byte, wire.MaxValue)},
 			wire.Condition{})
 		testutil.OK(t, err)
 	}
@@ -34,10 +34,10 @@ func testLargeEntriesForAFollowerThatIsBehind(t *testing.T) {
 	add(t, c.Leader().Store, 1)
 	c.Agree()
 	leader := c.Leader()
-	before := leader.LogRead()
+	before := leader.LogBytesRead()
 	behind.Start()
 	c.Agree()
-	if read := leader.LogRead() - before; read < entries*wire.MaxValue || read > 3*entries*wire.MaxValue {
+	if read := leader.LogBytesRead() - before; read < entries*wire.MaxValue || read > 3*entries*wire.MaxValue {
 		t.Errorf("%d MiB were read for %d", read>>20, entries)
 	}
 }

@@ -31,9 +31,9 @@ func testRecentReachesTheMembers(t *testing.T) {
 }
 
 // A blocked writer takes nothing until it is told to.
-type blocked struct{ begun, goOn chan struct{} }
+type blockedWriter struct{ begun, goOn chan struct{} }
 
-func (b blocked) Write(p []byte) (int, error) {
+func (b blockedWriter) Write(p []byte) (int, error) {
 	select {
 	case b.begun <- struct{}{}:
 	default:
@@ -43,15 +43,15 @@ func (b blocked) Write(p []byte) (int, error) {
 }
 
 // A node says that it writes a backup for as long as it does.
-func TestBackupIsUnderWay(t *testing.T) { testutil.Bubble(t, testBackupIsUnderWay) }
+func TestStatusReportsBackup(t *testing.T) { testutil.Bubble(t, testStatusReportsBackup) }
 
-func testBackupIsUnderWay(t *testing.T) {
+func testStatusReportsBackup(t *testing.T) {
 	s, err := raftstore.Open(raftstore.Config{Dir: t.TempDir(), Name: "n1"})
 	testutil.OK(t, err)
 	defer s.Close()
-	to := blocked{make(chan struct{}, 1), make(chan struct{})}
+	to := blockedWriter{make(chan struct{}, 1), make(chan struct{})}
 	ended := make(chan error, 1)
-	go func() { ended <- s.Backup(ctxFor(t, patience), to) }()
+	go func() { ended <- s.Backup(ctxFor(t, requestTimeout), to) }()
 	<-to.begun
 	if got := s.Status().Doing; got != "writing a backup" {
 		t.Errorf("it is %q", got)

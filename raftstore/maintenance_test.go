@@ -9,9 +9,9 @@ import (
 )
 
 // Whoever is refused hears which of the things that exclude each other is under way, and so does status.
-func TestWhatIsUnderWay(t *testing.T) { testutil.Bubble(t, testWhatIsUnderWay) }
+func TestMaintenanceTaskIsReported(t *testing.T) { testutil.Bubble(t, testMaintenanceTaskIsReported) }
 
-func testWhatIsUnderWay(t *testing.T) {
+func testMaintenanceTaskIsReported(t *testing.T) {
 	s, err := Open(Config{Dir: t.TempDir(), Name: "n1"})
 	testutil.OK(t, err)
 	defer s.Close()

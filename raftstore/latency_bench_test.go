@@ -26,18 +26,18 @@ func addLatency(b *testing.B, kind raftstore.LogKind) {
 	testutil.OK(b, c.Leader().Add(context.Background(), newID(), value, time.Hour))
 	stop := make(chan struct{})
 	var watchers sync.WaitGroup
-	var flushing, trimming busyMessage
+	var flushing, trimming intervals
 	for _, n := range c.Running() {
-		watchers.Go(func() { watch(n.Store, stop, &flushing, &trimming) })
+		watchers.Go(func() { recordActivity(n.Store, stop, &flushing, &trimming) })
 	}
 	began := time.Now()
 	var mu sync.Mutex
-	var calls []call
-	callers(b, c.Running(), 64, func(ctx context.Context, s *raftstore.Store) error {
+	var calls []timedCall
+	runClients(b, c.Running(), 64, func(ctx context.Context, s *raftstore.Store) error {
 		from := time.Since(began)
 		err := s.Add(ctx, newID(), value, time.Hour)
 		mu.Lock()
-		calls = append(calls, call{began.Add(from), time.Since(began) - from})
+		calls = append(calls, timedCall{began.Add(from), time.Since(began) - from})
 		mu.Unlock()
 		return err
 	})
@@ -62,7 +62,7 @@ func addLatency(b *testing.B, kind raftstore.LogKind) {
 	b.ReportMetric(float64(len(trimming.spans)), "trims")
 }
 
-type call struct {
+type timedCall struct {
 	began time.Time
 	took  time.Duration
 }
@@ -76,24 +76,24 @@ func p99(d []time.Duration) float64 {
 }
 
 // busy are the spans of time in which a node was at something.
-type busyMessage struct {
+type intervals struct {
 	mu    sync.Mutex
 	spans [][2]time.Time
 }
 
-func (s *busyMessage) add(from, to time.Time) {
+func (s *intervals) add(from, to time.Time) {
 	s.mu.Lock()
 	s.spans = append(s.spans, [2]time.Time{from, to})
 	s.mu.Unlock()
 }
 
-func (s *busyMessage) at(t time.Time) bool {
+func (s *intervals) at(t time.Time) bool {
 	return slices.ContainsFunc(s.spans, func(span [2]time.Time) bool { return !t.Before(span[0]) && !t.After(span[1]) })
 }
 
 // watch finds out when a node flushes, by its metrics, and when it trims its log, by the log's first entry. Trimming is
 // over in no time or takes a while: what is noted is the moment before it shows.
-func watch(s *raftstore.Store, stop chan struct{}, flushing, trimming *busyMessage) {
+func recordActivity(s *raftstore.Store, stop chan struct{}, flushing, trimming *intervals) {
 	const step = 500 * time.Microsecond
 	t := time.NewTicker(step)
 	defer t.Stop()

@@ -11,13 +11,13 @@ import (
 
 // A follower's connections to the leader are refused, as by a firewall, while the leader reaches that follower and the
 // other one. That is no proof that the leader's process is gone: nobody is elected, and all writes are taken.
-func TestRefusedConnectionsAreNoDeath(t *testing.T) {
-	testutil.Bubble(t, testRefusedConnectionsAreNoDeath)
+func TestRefusedConnectionsCauseNoElection(t *testing.T) {
+	testutil.Bubble(t, testRefusedConnectionsCauseNoElection)
 }
 
-func testRefusedConnectionsAreNoDeath(t *testing.T) {
+func testRefusedConnectionsCauseNoElection(t *testing.T) {
 	l := newLinks()
-	c := testcluster.Start(t, 3, l.through)
+	c := testcluster.Start(t, 3, l.install)
 	leader := c.Leader()
 	cut, other := c.Others(leader)[0], c.Others(leader)[1]
 	add(t, leader.Store, 0)
@@ -41,5 +41,5 @@ func testRefusedConnectionsAreNoDeath(t *testing.T) {
 		t.Errorf("%s led term %d, and is a %s of term %d", leader.Config.Name, before.Term, now.Role, now.Term)
 	}
 	l.sever(uncut)
-	found(t, cut.Store, 2*i)
+	wantSession(t, cut.Store, 2*i)
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // What members go by in each other's status has the names that it has there.
-func TestFactsOfAStatus(t *testing.T) {
+func TestStatusDecodesAsFacts(t *testing.T) {
 	t.Parallel()
 	now := time.Now().UTC()
 	b, err := json.Marshal(Status{ID: "n1/1", Applied: 2, LastIndex: 3, Process: Process{ReadsLevel: 11,

@@ -15,7 +15,7 @@ import (
 )
 
 // listed makes n nodes of one -cluster list without starting them.
-func listed(t *testing.T, n int) (c *testcluster.Cluster, nodes []*testcluster.Node) {
+func newListedNodes(t *testing.T, n int) (c *testcluster.Cluster, nodes []*testcluster.Node) {
 	t.Helper()
 	c = testcluster.New(t)
 	var list []raftstore.Node
@@ -31,7 +31,7 @@ func listed(t *testing.T, n int) (c *testcluster.Cluster, nodes []*testcluster.N
 }
 
 // promised has a new node promise itself to a founder.
-func promised(t *testing.T, n *testcluster.Node, founder string) {
+func mustPromise(t *testing.T, n *testcluster.Node, founder string) {
 	t.Helper()
 	if ok, err := n.Promise(t.Context(), founder); err != nil || !ok {
 		t.Fatalf("the promise of %s to %s: %v, %v", n.Config.Name, founder, ok, err)
@@ -39,17 +39,17 @@ func promised(t *testing.T, n *testcluster.Node, founder string) {
 }
 
 // A majority of the list founds the cluster, and the others join it when they come.
-func TestMajorityFounds(t *testing.T) { testutil.Bubble(t, testMajorityFounds) }
+func TestMajorityBootstraps(t *testing.T) { testutil.Bubble(t, testMajorityBootstraps) }
 
-func testMajorityFounds(t *testing.T) {
-	c, nodes := listed(t, 3)
+func testMajorityBootstraps(t *testing.T) {
+	c, nodes := newListedNodes(t, 3)
 	nodes[1].Start()
 	nodes[2].Start()
 	c.Leader().Voters("n2", "n3")
 	add(t, nodes[1].Store, 1)
 	nodes[0].Start()
 	c.Leader().Voters("n1", "n2", "n3")
-	found(t, nodes[0].Store, 1)
+	wantSession(t, nodes[0].Store, 1)
 }
 
 // A node keeps its promise while its founder is up, and gives it to one only; started again, it still does. When the
@@ -57,12 +57,12 @@ func testMajorityFounds(t *testing.T) {
 func TestFounderIsGone(t *testing.T) { testutil.Bubble(t, testFounderIsGone) }
 
 func testFounderIsGone(t *testing.T) {
-	c, nodes := listed(t, 3)
+	c, nodes := newListedNodes(t, 3)
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
 	n2.Start()
 	was := n2.ID()
-	promised(t, n2, "n1/0badf00d")
-	promised(t, n2, "n1/0badf00d")
+	mustPromise(t, n2, "n1/0badf00d")
+	mustPromise(t, n2, "n1/0badf00d")
 	if ok, err := n2.Promise(t.Context(), "n3/0badf00d"); ok || err != nil {
 		t.Fatalf("it promised itself to another: %v, %v", ok, err)
 	}
@@ -88,10 +88,10 @@ func testFounderIsGone(t *testing.T) {
 func TestElectedFounderIsGone(t *testing.T) { testutil.Bubble(t, testElectedFounderIsGone) }
 
 func testElectedFounderIsGone(t *testing.T) {
-	c, nodes := listed(t, 3)
+	c, nodes := newListedNodes(t, 3)
 	for _, n := range nodes[1:] {
 		n.Start()
-		promised(t, n, "n1/00000001")
+		mustPromise(t, n, "n1/00000001")
 		raftstore.Vote(t, n.Store, "n1")
 	}
 	testutil.Eventually(t, "a node says for whom it has voted", func() bool {
@@ -110,10 +110,10 @@ func testElectedFounderIsGone(t *testing.T) {
 func TestFounderMayHaveBegun(t *testing.T) { testutil.Bubble(t, testFounderMayHaveBegun) }
 
 func testFounderMayHaveBegun(t *testing.T) {
-	c, nodes := listed(t, 5)
+	c, nodes := newListedNodes(t, 5)
 	nodes[1].Start()
 	was := nodes[1].ID()
-	promised(t, nodes[1], "n1/0badf00d")
+	mustPromise(t, nodes[1], "n1/0badf00d")
 	nodes[2].Start()
 	nodes[3].Start()
 	testutil.Eventually(t, "a node says for whom it has voted", func() bool {
@@ -132,10 +132,10 @@ func testFounderMayHaveBegun(t *testing.T) {
 func TestFounderComesTooLate(t *testing.T) { testutil.Bubble(t, testFounderComesTooLate) }
 
 func testFounderComesTooLate(t *testing.T) {
-	c, nodes := listed(t, 3)
+	c, nodes := newListedNodes(t, 3)
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
 	n1.Start()
-	testutil.OK(t, n1.Found("n2/0badf00d"))
+	testutil.OK(t, n1.Bootstrap("n2/0badf00d"))
 	was := n1.ID()
 	n1.Stop()
 	n2.Start()
@@ -147,16 +147,18 @@ func testFounderComesTooLate(t *testing.T) {
 	if n1.ID() == was {
 		t.Error("it is still the server that founded another cluster")
 	}
-	found(t, n1.Store, 1)
+	wantSession(t, n1.Store, 1)
 }
 
 // The founder has written the first entry, and too few of the voters in it are left. It founds the cluster anew.
-func TestFoundingIsHopeless(t *testing.T) { testutil.Bubble(t, testFoundingIsHopeless) }
+func TestBootstrapRestartsWithoutQuorum(t *testing.T) {
+	testutil.Bubble(t, testBootstrapRestartsWithoutQuorum)
+}
 
-func testFoundingIsHopeless(t *testing.T) {
-	c, nodes := listed(t, 3)
+func testBootstrapRestartsWithoutQuorum(t *testing.T) {
+	c, nodes := newListedNodes(t, 3)
 	nodes[0].Start()
-	testutil.OK(t, nodes[0].Found("n2/0badf00d"))
+	testutil.OK(t, nodes[0].Bootstrap("n2/0badf00d"))
 	nodes[0].Stop()
 	nodes[0].Start()
 	nodes[1].Start()
@@ -172,10 +174,10 @@ func testFoundingIsHopeless(t *testing.T) {
 func TestPromiseWithoutALog(t *testing.T) { testutil.Bubble(t, testPromiseWithoutALog) }
 
 func testPromiseWithoutALog(t *testing.T) {
-	_, nodes := listed(t, 3)
+	_, nodes := newListedNodes(t, 3)
 	n := nodes[1]
 	n.Start()
-	promised(t, n, "n1/0badf00d")
+	mustPromise(t, n, "n1/0badf00d")
 	n.Stop()
 	testutil.OK(t, os.Remove(filepath.Join(n.Config.Dir, "raft.db")))
 	if _, err := raftstore.Open(n.Config); !errors.Is(err, raftstore.ErrForeign) {
@@ -189,11 +191,11 @@ func TestMutualJoin(t *testing.T) {
 	for i := range 5 {
 		testutil.RunBubble(t, fmt.Sprint(i), func(t *testing.T) {
 			c := testcluster.New(t)
-			n1, n2 := lone(t, c, "n1"), lone(t, c, "n2")
-			testcluster.Eventually(t, func() error { return errors.Join(leads(n1), leads(n2)) })
+			n1, n2 := startNode(t, c, "n1"), startNode(t, c, "n2")
+			testcluster.Eventually(t, func() error { return errors.Join(checkAnyLeads(n1), checkAnyLeads(n2)) })
 			done := make(chan error, 2)
 			join := func(a, b *testcluster.Node) {
-				done <- a.Join(ctxFor(t, patience), []string{b.Config.Peer}, true)
+				done <- a.Join(ctxFor(t, requestTimeout), []string{b.Config.Peer}, true)
 			}
 			go join(n1, n2)
 			go join(n2, n1)
@@ -223,11 +225,11 @@ func TestJoinedWhileJoining(t *testing.T) {
 	for i := range 5 {
 		testutil.RunBubble(t, fmt.Sprint(i), func(t *testing.T) {
 			c := testcluster.New(t)
-			n1, n2, n3 := lone(t, c, "n1"), lone(t, c, "n2"), lone(t, c, "n3")
-			testcluster.Eventually(t, func() error { return errors.Join(leads(n1), leads(n2), leads(n3)) })
+			n1, n2, n3 := startNode(t, c, "n1"), startNode(t, c, "n2"), startNode(t, c, "n3")
+			testcluster.Eventually(t, func() error { return errors.Join(checkAnyLeads(n1), checkAnyLeads(n2), checkAnyLeads(n3)) })
 			done := make(chan error, 2)
-			go func() { done <- n1.Join(ctxFor(t, patience), []string{n2.Config.Peer}, true) }()
-			go func() { done <- n3.Join(ctxFor(t, patience), []string{n1.Config.Peer}, true) }()
+			go func() { done <- n1.Join(ctxFor(t, requestTimeout), []string{n2.Config.Peer}, true) }()
+			go func() { done <- n3.Join(ctxFor(t, requestTimeout), []string{n1.Config.Peer}, true) }()
 			for range 2 {
 				if err := <-done; err != nil && !errors.Is(err, raftstore.ErrRefused) &&
 					!errors.Is(err, raftstore.ErrNoLeader) {
@@ -246,20 +248,20 @@ func TestJoinedWhileJoining(t *testing.T) {
 func TestWipedNodeHasOldAddresses(t *testing.T) { withoutRaceDetector(t, testWipedNodeHasOldAddresses) }
 
 func testWipedNodeHasOldAddresses(t *testing.T) {
-	c, nodes := listed(t, 3)
+	c, nodes := newListedNodes(t, 3)
 	c.Start()
 	c.Leader().Voters("n1", "n2", "n3")
 	add(t, nodes[0].Store, 1)
 	a, b, wiped := nodes[0], nodes[1], nodes[2]
 	c.Stop()
 	list := wiped.Config.Cluster
-	exchange(a, b)
+	swapAddresses(a, b)
 	a.Start()
 	b.Start()
-	at(t, c)
+	waitForAddresses(t, c)
 	wipe(t, wiped, a)
 	wiped.Config.Join, wiped.Config.Cluster = nil, list
 	wiped.Start()
 	c.Leader().Voters("n1", "n2", "n3")
-	found(t, wiped.Store, 1)
+	wantSession(t, wiped.Store, 1)
 }

@@ -30,8 +30,8 @@ func newLinks() *links {
 func uncut(string, string, byte) bool { return false }
 
 // through has a node's connections made by way of l.
-func (l *links) through(cfg *raftstore.Config) {
-	cfg.Network = linked{cfg.Network, l, cfg.Name}
+func (l *links) install(cfg *raftstore.Config) {
+	cfg.Network = linkNetwork{cfg.Network, l, cfg.Name}
 }
 
 // sever breaks the connections that cut says, and refuses new ones like them. It ends what was cut before.
@@ -51,20 +51,20 @@ func (l *links) sever(cut func(from, to string, kind byte) bool) {
 }
 
 // linked is one node's network.
-type linked struct {
+type linkNetwork struct {
 	raftstore.Network
 	l    *links
 	name string
 }
 
-func (n linked) Listen(address string) (net.Listener, error) {
+func (n linkNetwork) Listen(address string) (net.Listener, error) {
 	n.l.mu.Lock()
 	n.l.names[address] = n.name
 	n.l.mu.Unlock()
 	return n.Network.Listen(address)
 }
 
-func (n linked) Dial(ctx context.Context, address string) (net.Conn, error) {
+func (n linkNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
 	nc, err := n.Network.Dial(ctx, address)
 	if err != nil {
 		return nil, err

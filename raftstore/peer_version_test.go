@@ -13,10 +13,10 @@ import (
 )
 
 // A request of a later version is refused, and the connection goes on.
-func TestLaterPeerRequest(t *testing.T) { testutil.Bubble(t, testLaterPeerRequest) }
+func TestUnknownPeerRequest(t *testing.T) { testutil.Bubble(t, testUnknownPeerRequest) }
 
-func testLaterPeerRequest(t *testing.T) {
-	s := alone(t)
+func testUnknownPeerRequest(t *testing.T) {
+	s := openStandalone(t)
 	ours, theirs := net.Pipe()
 	go s.peerPort.Serve(theirs, s.node.Load().ID, "")
 	rules := peerrpc.Responses

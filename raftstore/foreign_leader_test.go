@@ -15,12 +15,12 @@ import (
 )
 
 // A stranger is the network of a leader of some other cluster, which takes a node for one of its own.
-type stranger struct {
+type foreignLeaderStream struct {
 	net.Listener
 	network testutil.Network
 }
 
-func (s stranger) Dial(target raft.ServerAddress, _ time.Duration) (net.Conn, error) {
+func (s foreignLeaderStream) Dial(target raft.ServerAddress, _ time.Duration) (net.Conn, error) {
 	to, address, _ := strings.Cut(string(target), "=")
 	c, err := s.network.Dial(context.Background(), address)
 	if err != nil {
@@ -36,14 +36,14 @@ func (s stranger) Dial(target raft.ServerAddress, _ time.Duration) (net.Conn, er
 	return c, nil
 }
 
-// appendTo has the leader of another cluster, in a later term, write the beginning of its log to a node, for a server
+// appendAsForeignLeader has the leader of another cluster, in a later term, write the beginning of its log to a node, for a server
 // that it knows there.
-func appendTo(t *testing.T, n *testcluster.Node, id raft.ServerID) error {
+func appendAsForeignLeader(t *testing.T, n *testcluster.Node, id raft.ServerID) error {
 	t.Helper()
 	network := testutil.NetworkOf(t)
 	l, err := network.Listen("127.0.0.1:0")
 	testutil.OK(t, err)
-	transport := peernet.NewTransport("other", raft.NewNetworkTransport(stranger{l, network}, 1, 5*time.Second, nil),
+	transport := peernet.NewTransport("other", raft.NewNetworkTransport(foreignLeaderStream{l, network}, 1, 5*time.Second, nil),
 		peernet.Hooks{})
 	defer transport.Close()
 	self := raft.ServerAddress(l.Addr().String())
@@ -62,39 +62,41 @@ func appendTo(t *testing.T, n *testcluster.Node, id raft.ServerID) error {
 
 // A cluster may go on calling at the address of a member that was removed, or that came back with an empty directory
 // and stands alone now: it must not take that node over.
-func TestLoneNodeIsNotTakenOver(t *testing.T) { testutil.Bubble(t, testLoneNodeIsNotTakenOver) }
+func TestStandaloneNodeIsNotTakenOver(t *testing.T) {
+	testutil.Bubble(t, testStandaloneNodeIsNotTakenOver)
+}
 
-func testLoneNodeIsNotTakenOver(t *testing.T) {
+func testStandaloneNodeIsNotTakenOver(t *testing.T) {
 	c := testcluster.New(t)
-	n := lone(t, c, "n1")
+	n := startNode(t, c, "n1")
 	c.Leader()
 	add(t, n.Store, 1)
 	for _, when := range []string{"new", "started again"} {
 		for _, id := range []raft.ServerID{"", "n1", "n1/00000000", raft.ServerID(n.ID() + "0")} {
-			if err := appendTo(t, n, id); err == nil {
+			if err := appendAsForeignLeader(t, n, id); err == nil {
 				t.Fatalf("%s: another cluster's leader wrote to the log of a node that stands alone, as %q", when, id)
 			}
 		}
 		if term := n.Status().Term; term >= 100 {
 			t.Fatalf("%s: the node follows another cluster, in term %d", when, term)
 		}
-		found(t, n.Store, 1)
+		wantSession(t, n.Store, 1)
 		n.Restart()
 		c.Leader()
 	}
 }
 
 // A node that stood alone and took others in becomes one among them, whose leader may be another.
-func TestLoneNodeFollowsWhomItTookIn(t *testing.T) {
-	testutil.Bubble(t, testLoneNodeFollowsWhomItTookIn)
+func TestStandaloneNodeFollowsJoiner(t *testing.T) {
+	testutil.Bubble(t, testStandaloneNodeFollowsJoiner)
 }
 
-func testLoneNodeFollowsWhomItTookIn(t *testing.T) {
+func testStandaloneNodeFollowsJoiner(t *testing.T) {
 	c := testcluster.New(t)
-	n1, n2 := lone(t, c, "n1"), lone(t, c, "n2")
-	joins(t, n2, n1, false)
+	n1, n2 := startNode(t, c, "n1"), startNode(t, c, "n2")
+	mustJoin(t, n2, n1, false)
 	n1.Voters("n1", "n2")
-	lead(t, n2)
+	makeLeader(t, n2)
 	add(t, n1.Store, 1)
-	found(t, n2.Store, 1)
+	wantSession(t, n2.Store, 1)
 }

@@ -14,7 +14,7 @@ import (
 
 // quiet starts a cluster whose leader writes nothing by itself any more, and is not replaced for being slow, and gives
 // its nodes, that one first.
-func quiet(t *testing.T, opts ...func(*raftstore.Config)) (leader *testcluster.Node, others []*testcluster.Node) {
+func startIdleCluster(t *testing.T, opts ...func(*raftstore.Config)) (leader *testcluster.Node, others []*testcluster.Node) {
 	t.Helper()
 	slow := func(cfg *raftstore.Config) { cfg.Heartbeat = 10 * time.Second }
 	c := testcluster.Start(t, 3, append([]func(*raftstore.Config){slow, raftstore.WatchDisk}, opts...)...)
@@ -25,13 +25,13 @@ func quiet(t *testing.T, opts ...func(*raftstore.Config)) (leader *testcluster.N
 
 // A leader whose disk fails, or hangs, is replaced before it is closed, and lets nobody wait. One whose disk hangs may
 // have handed over before it gives up.
-func TestLeaderGivesUpWithItsDisk(t *testing.T) {
+func TestLeaderStopsOnDiskFailure(t *testing.T) {
 	t.Parallel()
 	for name, broken := range map[string]bool{"an error": true, "hung": false} {
 		testutil.RunBubble(t, name, func(t *testing.T) {
-			leader, others := quiet(t, func(cfg *raftstore.Config) { cfg.DiskTimeout = 5 * time.Second })
+			leader, others := startIdleCluster(t, func(cfg *raftstore.Config) { cfg.DiskTimeout = 5 * time.Second })
 			release := make(chan struct{})
-			disk := leader.OnDisk(func() error {
+			disk := leader.OnDiskWrite(func() error {
 				if broken {
 					return syscall.EIO
 				}
@@ -40,7 +40,7 @@ func TestLeaderGivesUpWithItsDisk(t *testing.T) {
 			})
 			defer leader.Stop() // which says that the disk has failed
 			defer close(release)
-			ctx := ctxFor(t, patience)
+			ctx := ctxFor(t, requestTimeout)
 			added := make(chan error, 1)
 			go func() { added <- leader.Add(ctx, id(1), data(1), time.Hour) }()
 			<-disk.Reached()
@@ -55,21 +55,23 @@ func TestLeaderGivesUpWithItsDisk(t *testing.T) {
 			if err := leader.Err(); !errors.Is(err, raftstore.ErrDisk) || broken && !errors.Is(err, syscall.EIO) {
 				t.Errorf("it ended with %v", err)
 			}
-			testcluster.Eventually(t, func() error { return leads(others...) })
+			testcluster.Eventually(t, func() error { return checkAnyLeads(others...) })
 			add(t, others[0].Store, 2)
 		})
 	}
 }
 
 // A node that leads, and has noted another term in which it did, comes to serve all the same.
-func TestLeadsInANewerTerm(t *testing.T) { testutil.Bubble(t, testLeadsInANewerTerm) }
+func TestLeaderRecoversFromStaleServingTerm(t *testing.T) {
+	testutil.Bubble(t, testLeaderRecoversFromStaleServingTerm)
+}
 
-func testLeadsInANewerTerm(t *testing.T) {
+func testLeaderRecoversFromStaleServingTerm(t *testing.T) {
 	c := testcluster.New(t)
 	n := c.Add("n1", func(*raftstore.Config) {})
 	n.Start()
 	add(t, n.Store, 1)
-	n.Serving(1) // as who was about to note it long ago may do now
+	n.SetServingTerm(1) // as who was about to note it long ago may do now
 	if n.Leads() {
 		t.Fatal("it has not been overtaken")
 	}

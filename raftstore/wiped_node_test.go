@@ -25,29 +25,29 @@ func wipe(t *testing.T, n, through *testcluster.Node) {
 
 // A node that was wiped is taken in again, and has nothing of the log yet. It is another server than the voter of its
 // name, and has no vote to give to one that was removed.
-func TestWipedNodeHasNoVoteOfTheOldOne(t *testing.T) {
-	testutil.Bubble(t, testWipedNodeHasNoVoteOfTheOldOne)
+func TestWipedNodeDoesNotInheritVote(t *testing.T) {
+	testutil.Bubble(t, testWipedNodeDoesNotInheritVote)
 }
 
-func testWipedNodeHasNoVoteOfTheOldOne(t *testing.T) {
+func testWipedNodeDoesNotInheritVote(t *testing.T) {
 	l := newLinks()
 	said := new(testutil.Buffer)
-	c := testcluster.Start(t, 3, l.through, func(cfg *raftstore.Config) {
+	c := testcluster.Start(t, 3, l.install, func(cfg *raftstore.Config) {
 		if cfg.Name == "n1" {
 			cfg.Logger = slog.New(slog.NewTextHandler(said, nil))
 		}
 	})
 	n1, n2, n3 := c.Nodes["n1"], c.Nodes["n2"], c.Nodes["n3"]
-	lead(t, n3)
+	makeLeader(t, n3)
 	n1.Stop()
-	testutil.OK(t, n3.RemoveNode(ctxFor(t, patience), "n1"))
-	n4 := lone(t, c, "n4", l.through, func(cfg *raftstore.Config) { cfg.Join = []string{n3.Config.Peer} })
+	testutil.OK(t, n3.RemoveNode(ctxFor(t, requestTimeout), "n1"))
+	n4 := startNode(t, c, "n4", l.install, func(cfg *raftstore.Config) { cfg.Join = []string{n3.Config.Peer} })
 	n3.Voters("n2", "n3", "n4")
 	n2.Stop()
 	wipe(t, n2, n3)
 	l.sever(func(_, to string, kind byte) bool { return kind == linkRaft && to == "n2" })
 	n2.Start()
-	sees(t, n3, "n2", "joining", joining)
+	waitForMember(t, n3, "n2", "joining", isJoining)
 	if st := n2.Status(); st.Role != raftstore.RoleJoining || st.Voter {
 		t.Errorf("the wiped node says that it is a %s, voter %v", st.Role, st.Voter)
 	}
@@ -70,11 +70,11 @@ func testWipedNodeHasNoVoteOfTheOldOne(t *testing.T) {
 	n3.Start()
 	n4.Start()
 	for i := range 20 {
-		found(t, n3.Store, i)
+		wantSession(t, n3.Store, i)
 	}
 	n3.Voters("n2", "n3", "n4")
 	for i := range 20 {
-		found(t, n2.Store, i)
+		wantSession(t, n2.Store, i)
 	}
 	<-n1.Done()
 	if err := n1.Err(); !errors.Is(err, raftstore.ErrRemoved) {
@@ -91,18 +91,18 @@ func testWipedNodeIsJoiningUntilItVotes(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	leader := c.Leader()
 	wiped := c.Others(leader)[0]
-	bulk(t, leader, 1<<20)
+	addBulk(t, leader, 1<<20)
 	wiped.Stop()
 	wipe(t, wiped, leader)
 	hold := wiped.Hold(100_000)
 	wiped.Start()
 	<-hold.Reached()
-	sees(t, leader, wiped.Config.Name, "joining", joining)
+	waitForMember(t, leader, wiped.Config.Name, "joining", isJoining)
 	testutil.Until(t, func() error {
 		if ms, err := wiped.Members(ctxFor(t, 5*time.Second)); len(ms) == 0 {
 			return err // its log has nobody yet
 		}
-		return hasMember(wiped, wiped.Config.Name, joining)
+		return hasMember(wiped, wiped.Config.Name, isJoining)
 	})
 	if st := wiped.Status(); st.Role != raftstore.RoleJoining || st.Voter {
 		t.Errorf("it says that it is a %s, voter %v", st.Role, st.Voter)
@@ -118,7 +118,7 @@ func testWipedNodeIsJoiningUntilItVotes(t *testing.T) {
 // A directory that was restored from an older copy has forgotten entries that its server acknowledged, and perhaps
 // votes. It counts as lost.
 func TestRestoredFromAnOlderCopy(t *testing.T) {
-	bothLogs(t, func(t *testing.T, kind raftstore.LogKind) {
+	forEachLogKind(t, func(t *testing.T, kind raftstore.LogKind) {
 		said := new(testutil.Buffer)
 		c := testcluster.Start(t, 3, func(cfg *raftstore.Config) {
 			// Whoever were elected meanwhile would not know what was acknowledged.
@@ -147,7 +147,7 @@ func TestRestoredFromAnOlderCopy(t *testing.T) {
 			t.Errorf("the node says %v", err)
 		}
 		const forgot = "a member has forgotten what it had acknowledged"
-		if leads(leader) == nil && !strings.Contains(said.String(), forgot) {
+		if checkAnyLeads(leader) == nil && !strings.Contains(said.String(), forgot) {
 			t.Error("the leader says nothing of it")
 		}
 		restored.Stop()
@@ -155,7 +155,7 @@ func TestRestoredFromAnOlderCopy(t *testing.T) {
 		restored.Start()
 		c.Leader().Voters("n1", "n2", "n3")
 		for i := range 11 {
-			found(t, restored.Store, 1+i)
+			wantSession(t, restored.Store, 1+i)
 		}
 	})
 }
@@ -166,20 +166,20 @@ func TestNonvoterIsJoining(t *testing.T) { testutil.Bubble(t, testNonvoterIsJoin
 
 func testNonvoterIsJoining(t *testing.T) {
 	l := newLinks()
-	c := testcluster.Start(t, 3, l.through)
+	c := testcluster.Start(t, 3, l.install)
 	leader := c.Leader()
 	wiped := c.Others(leader)[0]
 	add(t, leader.Store, 1)
 	wiped.Stop()
 	wipe(t, wiped, leader)
 	wiped.Start()
-	sees(t, leader, wiped.Config.Name, "a nonvoter", nonvoter)
+	waitForMember(t, leader, wiped.Config.Name, "a nonvoter", isNonvoter)
 	// A leader that can't greet it does not make it a voter.
 	l.sever(func(from, to string, kind byte) bool {
 		return kind == linkPeer && from == leader.Config.Name && to == wiped.Config.Name
 	})
 	testutil.Until(t, func() error {
-		err := hasMember(wiped, wiped.Config.Name, nonvoter)
+		err := hasMember(wiped, wiped.Config.Name, isNonvoter)
 		if err != nil && wiped.Status().Voter {
 			t.Skip("it was made a voter before it could be kept from that")
 		}
@@ -194,9 +194,9 @@ func testNonvoterIsJoining(t *testing.T) {
 	leader.Voters("n1", "n2", "n3")
 }
 
-func nonvoter(m raftstore.Member) bool { return !m.Voter }
+func isNonvoter(m raftstore.Member) bool { return !m.Voter }
 
-func joining(m raftstore.Member) bool { return !m.Voter && m.Role == raftstore.RoleJoining }
+func isJoining(m raftstore.Member) bool { return !m.Voter && m.Role == raftstore.RoleJoining }
 
 // hasMember returns an error unless a node has a member with that name and property in its list.
 func hasMember(by *testcluster.Node, name string, is func(raftstore.Member) bool) error {
@@ -210,7 +210,7 @@ func hasMember(by *testcluster.Node, name string, is func(raftstore.Member) bool
 }
 
 // sees waits until a node sees a member as it should.
-func sees(t *testing.T, by *testcluster.Node, name, as string, is func(raftstore.Member) bool) {
+func waitForMember(t *testing.T, by *testcluster.Node, name, as string, is func(raftstore.Member) bool) {
 	t.Helper()
 	testutil.Until(t, func() error {
 		if err := hasMember(by, name, is); err != nil {

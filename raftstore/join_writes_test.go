@@ -16,15 +16,15 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// whenGivingUp calls f when a node is about to give up its state to join a cluster.
-type whenGivingUp struct {
+// discardHook calls f when a node is about to give up its state to join a cluster.
+type discardHook struct {
 	slog.Handler
 	f func()
 }
 
-func (h *whenGivingUp) Enabled(context.Context, slog.Level) bool { return true }
+func (h *discardHook) Enabled(context.Context, slog.Level) bool { return true }
 
-func (h *whenGivingUp) Handle(_ context.Context, r slog.Record) error {
+func (h *discardHook) Handle(_ context.Context, r slog.Record) error {
 	if strings.Contains(r.Message, "giving up this node's own state") {
 		h.f()
 	}
@@ -32,10 +32,10 @@ func (h *whenGivingUp) Handle(_ context.Context, r slog.Record) error {
 }
 
 // joiner opens a cluster of one node, and another node, which calls f when it is about to give up its state to join.
-func joiner(t *testing.T, f func()) (first, second *Store) {
+func openJoinPair(t *testing.T, f func()) (first, second *Store) {
 	t.Helper()
-	log := slog.New(&whenGivingUp{slog.DiscardHandler, f})
-	return alone(t), alone(t, func(cfg *Config) { cfg.Name, cfg.Logger = "n2", log })
+	log := slog.New(&discardHook{slog.DiscardHandler, f})
+	return openStandalone(t), openStandalone(t, func(cfg *Config) { cfg.Name, cfg.Logger = "n2", log })
 }
 
 // A write that a node takes when it is about to join a cluster is there afterwards, or was not acknowledged. Here the
@@ -45,7 +45,7 @@ func TestLateWriteIsNotLostByJoin(t *testing.T) { testutil.Bubble(t, testLateWri
 func testLateWriteIsNotLostByJoin(t *testing.T) {
 	var second *Store
 	var late func()
-	first, second := joiner(t, func() { late() })
+	first, second := openJoinPair(t, func() { late() })
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	if err := second.Remove(ctx, []byte("none")); err != wire.NotOK { // which opens a client session
@@ -83,7 +83,7 @@ func TestFlushDoesNotFollowAJoin(t *testing.T) {
 			defer cancel()
 			var second *Store
 			flushed := make(chan error, 1)
-			first, second := joiner(t, func() {
+			first, second := openJoinPair(t, func() {
 				go func() { flushed <- flush(second, ctx) }()
 				synctest.Wait() // until the flush has begun
 			})
@@ -104,7 +104,7 @@ func TestFlushDoesNotFollowAJoin(t *testing.T) {
 // Clients write while their node joins a cluster. What was acknowledged is there, before and after.
 func TestWritesWhileJoining(t *testing.T) {
 	t.Parallel()
-	first, second := joiner(t, func() {})
+	first, second := openJoinPair(t, func() {})
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	joined := make(chan struct{})

@@ -46,7 +46,7 @@ func (a authority) secure(cfg *raftstore.Config) {
 }
 
 // logging has a node's log kept.
-func logging(log *testutil.Buffer) func(*raftstore.Config) {
+func logTo(log *testutil.Buffer) func(*raftstore.Config) {
 	return func(cfg *raftstore.Config) { cfg.Logger = slog.New(slog.NewTextHandler(log, nil)) }
 }
 
@@ -76,7 +76,7 @@ func testJoiningNeedsAGrant(t *testing.T) {
 		add(t, c.Leader().Store, i)
 	}
 	join := func(cfg *raftstore.Config) { cfg.Join = []string{c.Nodes["n1"].Config.Peer} }
-	n4 := lone(t, c, "n4", a.secure, join)
+	n4 := startNode(t, c, "n4", a.secure, join)
 	refused := func() bool {
 		return strings.Contains(n4.Status().Reason,
 			`n4 may not join: it is not a member and has no grant: run "dc_admin grant n4" on a member`)
@@ -84,14 +84,14 @@ func testJoiningNeedsAGrant(t *testing.T) {
 	testutil.Eventually(t, "it is refused", refused)
 	testutil.OK(t, c.Followers()[0].Grant("n4"))
 	c.Leader().Voters("n1", "n2", "n3", "n4")
-	found(t, n4.Store, 3)
+	wantSession(t, n4.Store, 3)
 	// Its disk is lost.
 	n4.Stop()
 	wipe(t, n4, c.Nodes["n1"])
 	n4.Start()
 	testutil.Eventually(t, "it votes again", func() bool { return n4.Status().Voter })
 	// The grant was for one time.
-	testutil.OK(t, n4.Leave(ctxFor(t, patience), nil))
+	testutil.OK(t, n4.Leave(ctxFor(t, requestTimeout), nil))
 	n4.Stop()
 	wipe(t, n4, c.Nodes["n1"])
 	n4.Start()
@@ -105,7 +105,7 @@ func TestStrangersAtThePeerPort(t *testing.T) { testutil.Bubble(t, testStrangers
 func testStrangersAtThePeerPort(t *testing.T) {
 	a, other := newAuthority(t), newAuthority(t)
 	log := new(testutil.Buffer)
-	c := testcluster.Start(t, 3, a.secure, logging(log))
+	c := testcluster.Start(t, 3, a.secure, logTo(log))
 	n1 := c.Nodes["n1"]
 	hello := []byte("p\x0bx1/00000001\x00")
 	hello = wire.AppendMessage(hello, &wire.Message{Op: wire.ClassPeer.Op(6), Payload: []byte("{}")})
@@ -139,7 +139,7 @@ func testStrangersAtThePeerPort(t *testing.T) {
 	} {
 		nc, err := testutil.NetworkOf(t).Dial(t.Context(), n1.Config.Peer)
 		testutil.OK(t, err)
-		nc.SetDeadline(time.Now().Add(patience))
+		nc.SetDeadline(time.Now().Add(requestTimeout))
 		w := s.wrap(nc)
 		w.Write(hello)
 		got, _ := io.ReadAll(w)
@@ -155,18 +155,20 @@ func testStrangersAtThePeerPort(t *testing.T) {
 }
 
 // A member speaks for itself only: with its own certificate it can't make requests, or send Raft's, in another's name.
-func TestMemberSpeaksForItself(t *testing.T) { testutil.Bubble(t, testMemberSpeaksForItself) }
+func TestMemberCannotImpersonateAnother(t *testing.T) {
+	testutil.Bubble(t, testMemberCannotImpersonateAnother)
+}
 
-func testMemberSpeaksForItself(t *testing.T) {
+func testMemberCannotImpersonateAnother(t *testing.T) {
 	a := newAuthority(t)
 	log := new(testutil.Buffer)
-	c := testcluster.Start(t, 3, a.secure, logging(log))
+	c := testcluster.Start(t, 3, a.secure, logTo(log))
 	n1, n2, n3 := c.Nodes["n1"], c.Nodes["n2"], c.Nodes["n3"]
 	as := func(name string, greeting string) error {
 		nc, err := testutil.NetworkOf(t).Dial(t.Context(), n1.Config.Peer)
 		testutil.OK(t, err)
 		defer nc.Close()
-		nc.SetDeadline(time.Now().Add(patience))
+		nc.SetDeadline(time.Now().Add(requestTimeout))
 		own := a.issue(tlsconf.Node, name)
 		w := tls.Client(nc, own.Client(tlsconf.ClientOptions{Roles: []tlsconf.Role{tlsconf.Node}}))
 		if _, err := w.Write([]byte(greeting)); err != nil {

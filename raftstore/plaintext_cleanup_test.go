@@ -14,7 +14,7 @@ import (
 func removeAll(t *testing.T, s *raftstore.Store, n int) {
 	t.Helper()
 	for i := range n {
-		if err := s.Remove(ctxFor(t, patience), id(i+1)); err != nil {
+		if err := s.Remove(ctxFor(t, requestTimeout), id(i+1)); err != nil {
 			t.Fatalf("remove %d: %v", i+1, err)
 		}
 	}
@@ -22,8 +22,8 @@ func removeAll(t *testing.T, s *raftstore.Store, n int) {
 
 // When sealing was turned on and the last session in the clear is gone, no file of any node has anything of them, while
 // the nodes run. It is done once, whatever interrupts it.
-func TestNoPlainDataAreLeft(t *testing.T) {
-	bothLogs(t, func(t *testing.T, kind raftstore.LogKind) {
+func TestPlaintextIsScrubbed(t *testing.T) {
+	forEachLogKind(t, func(t *testing.T, kind raftstore.LogKind) {
 		k := newKeyring(t, time.Hour)
 		c := testcluster.Start(t, 3, func(cfg *raftstore.Config) { cfg.RaftLog = kind })
 		const plain = 50
@@ -33,15 +33,15 @@ func TestNoPlainDataAreLeft(t *testing.T) {
 		for _, name := range []string{"n1", "n2", "n3"} {
 			n := c.Nodes[name]
 			n.Stop()
-			k.give(&n.Config)
+			k.install(&n.Config)
 			n.Start()
 		}
 		for _, n := range c.Running() {
-			sealsWith(t, n, ringsOf(t, k.path)[0])
+			waitForRing(t, n, ringIDs(t, k.path)[0])
 		}
 		add(t, c.Leader().Store, plain+1)
 		for _, n := range c.Running() {
-			files, since := holds(t, n.Config.Dir, []byte("data of ")), n.Status().SealedSince
+			files, since := filesContaining(t, n.Config.Dir, []byte("data of ")), n.Status().SealedSince
 			if len(files) == 0 || since != nil {
 				t.Errorf("%s has session data in %v before they are gone, sealed since %v", n.Config.Name, files, since)
 			}
@@ -66,14 +66,14 @@ func TestNoPlainDataAreLeft(t *testing.T) {
 				since[s.Node] = *s.SealedSince
 				return nil
 			})
-			if files := holds(t, n.Config.Dir, []byte("data of ")); len(files) > 0 {
+			if files := filesContaining(t, n.Config.Dir, []byte("data of ")); len(files) > 0 {
 				t.Errorf("%s still has session data in %v", n.Config.Name, files)
 			}
 		}
 		for _, n := range c.Running() {
 			n.Stop()
 			n.Start()
-			found(t, n.Store, plain+1)
+			wantSession(t, n.Store, plain+1)
 			if s := n.Status(); s.SealedSince == nil || !s.SealedSince.Equal(since[s.Node]) {
 				t.Errorf("%s is sealed since %v, and was since %v", s.Node, s.SealedSince, since[s.Node])
 			}
@@ -82,8 +82,8 @@ func TestNoPlainDataAreLeft(t *testing.T) {
 }
 
 // A node that has nothing to do does not keep what was added and removed in its log.
-func TestQuietLogForgets(t *testing.T) {
-	bothLogs(t, func(t *testing.T, kind raftstore.LogKind) {
+func TestIdleNodeTrimsItsLog(t *testing.T) {
+	forEachLogKind(t, func(t *testing.T, kind raftstore.LogKind) {
 		n := testcluster.New(t).Add("n1", func(cfg *raftstore.Config) {
 			cfg.RaftLog, cfg.LogAge = kind, time.Second
 		})
@@ -92,13 +92,13 @@ func TestQuietLogForgets(t *testing.T) {
 		removeAll(t, n.Store, 1)
 		log := n.Config.Dir + "/" + map[raftstore.LogKind]string{
 			raftstore.LogBolt: "raft.db", raftstore.LogWAL: "wal"}[kind]
-		if len(holds(t, log, []byte("data of "))) == 0 {
+		if len(filesContaining(t, log, []byte("data of "))) == 0 {
 			t.Fatal("the log has nothing of the session")
 		}
 		forgets := func(data string) {
 			t.Helper()
 			testcluster.Eventually(t, func() error {
-				if len(holds(t, log, []byte(data))) > 0 {
+				if len(filesContaining(t, log, []byte(data))) > 0 {
 					return fmt.Errorf("the log still has %q", data)
 				}
 				return nil
@@ -107,9 +107,9 @@ func TestQuietLogForgets(t *testing.T) {
 		forgets("data of ")
 		before := n.Status().LastIndex
 		add(t, n.Store, 2)
-		found(t, n.Store, 2)
+		wantSession(t, n.Store, 2)
 		forgets("data of ")
-		if err := n.Add(ctxFor(t, patience), id(2), []byte("refused"), time.Hour); err != wire.MatchingSession {
+		if err := n.Add(ctxFor(t, requestTimeout), id(2), []byte("refused"), time.Hour); err != wire.MatchingSession {
 			t.Errorf("the same id again: %v", err)
 		}
 		forgets("refused")

@@ -10,9 +10,9 @@ import (
 
 // Where there is no room on the disks, what deletes something is carried out all the same, also behind what can't be
 // stored.
-func TestChangeWithoutRoom(t *testing.T) { testutil.Bubble(t, testChangeWithoutRoom) }
+func TestChangeDeletesOnFullDisk(t *testing.T) { testutil.Bubble(t, testChangeDeletesOnFullDisk) }
 
-func testChangeWithoutRoom(t *testing.T) {
+func testChangeDeletesOnFullDisk(t *testing.T) {
 	s, err := Open(Config{Dir: t.TempDir(), Name: "n1"})
 	testutil.OK(t, err)
 	defer s.Close()
@@ -34,9 +34,9 @@ func testChangeWithoutRoom(t *testing.T) {
 }
 
 // So it is in a batch, which leaves its changes out then.
-func TestBatchWithoutRoom(t *testing.T) { testutil.Bubble(t, testBatchWithoutRoom) }
+func TestBatchOnFullDisk(t *testing.T) { testutil.Bubble(t, testBatchOnFullDisk) }
 
-func testBatchWithoutRoom(t *testing.T) {
+func testBatchOnFullDisk(t *testing.T) {
 	s, err := Open(Config{Dir: t.TempDir(), Name: "n1"})
 	testutil.OK(t, err)
 	defer s.Close()
@@ -49,9 +49,9 @@ func testBatchWithoutRoom(t *testing.T) {
 }
 
 // No node could read a log entry that empties a database twice.
-func TestDatabaseIsEmptiedOnce(t *testing.T) { testutil.Bubble(t, testDatabaseIsEmptiedOnce) }
+func TestCommitRejectsEmptyingTwice(t *testing.T) { testutil.Bubble(t, testCommitRejectsEmptyingTwice) }
 
-func testDatabaseIsEmptiedOnce(t *testing.T) {
+func testCommitRejectsEmptyingTwice(t *testing.T) {
 	s, err := Open(Config{Dir: t.TempDir(), Name: "n1"})
 	testutil.OK(t, err)
 	defer s.Close()

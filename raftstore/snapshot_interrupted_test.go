@@ -9,26 +9,26 @@ import (
 
 // A snapshot is broken off in the middle, once because the follower is started again, and once because the leader is
 // cut off. The next leader sends its own.
-func TestBrokenOffSnapshot(t *testing.T) { testutil.Bubble(t, testBrokenOffSnapshot) }
+func TestInterruptedSnapshot(t *testing.T) { testutil.Bubble(t, testInterruptedSnapshot) }
 
-func testBrokenOffSnapshot(t *testing.T) {
-	c, leader, stays, away := withAway(t, raftstore.LogWAL)
-	bulk(t, leader, 1<<20)
-	w := load(t, stays)
+func testInterruptedSnapshot(t *testing.T) {
+	c, leader, stays, away := startSnapshotCluster(t, raftstore.LogWAL)
+	addBulk(t, leader, 1<<20)
+	w := startWorkload(t, stays)
 	away.Stop()
-	trimmed(t, leader.Status().LastIndex, leader, stays)
+	trimLogsPast(t, leader.Status().LastIndex, leader, stays)
 
-	receiving(t, away, 100_000)
+	startWithPausedSnapshot(t, away, 100_000)
 	away.Stop()
 
-	hold := receiving(t, away, 300_000)
+	hold := startWithPausedSnapshot(t, away, 300_000)
 	leader.Isolate()
 	hold.Release()
 	// The other two are a majority, and one of them has next to nothing.
-	sent(t, away, 0)
-	w.more(50)
+	waitForSnapshot(t, away, 0)
+	w.waitForAcks(50)
 	leader.Heal()
 	w.verify(c, away)
 	away.Restart()
-	same(t, c)
+	wantSameState(t, c)
 }

@@ -13,22 +13,22 @@ import (
 func TestSlowLeaderHandsOver(t *testing.T) { testutil.Bubble(t, testSlowLeaderHandsOver) }
 
 func testSlowLeaderHandsOver(t *testing.T) {
-	leader, others := quiet(t, func(cfg *raftstore.Config) { cfg.DiskTimeout = patience })
+	leader, others := startIdleCluster(t, func(cfg *raftstore.Config) { cfg.DiskTimeout = requestTimeout })
 	add(t, leader.Store, 1)
 	release := make(chan struct{})
 	defer close(release)
-	disk := leader.OnDisk(func() error { <-release; return nil })
+	disk := leader.OnDiskWrite(func() error { <-release; return nil })
 	added := make(chan error, 1)
-	go func() { added <- leader.Add(ctxFor(t, patience), id(2), data(2), time.Hour) }()
+	go func() { added <- leader.Add(ctxFor(t, requestTimeout), id(2), data(2), time.Hour) }()
 	<-disk.Reached()
-	testutil.OK(t, leader.Transfer(ctxFor(t, patience), others[0].Config.Name))
+	testutil.OK(t, leader.Transfer(ctxFor(t, requestTimeout), others[0].Config.Name))
 	if got := others[0].Status().Role; got != raftstore.RoleLeader {
 		t.Errorf("the successor is %s", got)
 	}
 	testutil.OK(t, <-added)
 	for i, n := range []*testcluster.Node{leader, others[0], others[1]} {
 		add(t, n.Store, 3+i)
-		found(t, n.Store, 2)
+		wantSession(t, n.Store, 2)
 	}
 }
 
@@ -43,7 +43,7 @@ func testTransferDoesNotComeBack(t *testing.T) {
 		testutil.Eventually(t, "the follower knows the leader", func() bool {
 			return follower.Status().Leader == before.Config.Name
 		})
-		testutil.OK(t, follower.Transfer(ctxFor(t, patience), ""))
+		testutil.OK(t, follower.Transfer(ctxFor(t, requestTimeout), ""))
 		if c.Leader() == before {
 			t.Fatalf("%s leads again", before.Config.Name)
 		}
@@ -58,14 +58,14 @@ func testHandOverUnderLoad(t *testing.T) {
 	const times = 20
 	c := testcluster.Start(t, 3)
 	leader := c.Leader()
-	w := load(t, c.Running()...)
+	w := startWorkload(t, c.Running()...)
 	before := leader.Status().Term
 	for range times {
-		w.more(20)
+		w.waitForAcks(20)
 		next := c.Others(leader)[0]
-		testutil.OK(t, next.Transfer(ctxFor(t, patience), next.Config.Name))
+		testutil.OK(t, next.Transfer(ctxFor(t, requestTimeout), next.Config.Name))
 		leader = next
-		testcluster.Eventually(t, func() error { return leads(leader) })
+		testcluster.Eventually(t, func() error { return checkAnyLeads(leader) })
 	}
 	if passed := leader.Status().Term - before; passed > times*5/4 {
 		t.Errorf("%d terms have passed with %d changes of the leader", passed, times)

@@ -43,7 +43,7 @@ func (h *history) append(kind raft.LogType, data []byte) {
 }
 
 // opening opens an origin.
-func opening(origin uint64) entry.Op {
+func openSessionOp(origin uint64) entry.Op {
 	return entry.Op{Kind: entry.Session, Identity: entry.Identity{Origin: origin}}
 }
 
@@ -55,7 +55,7 @@ func (h *history) command(ops ...entry.Op) {
 	for _, op := range ops {
 		if !h.sessions[op.Origin] {
 			h.sessions[op.Origin] = true
-			ops = append([]entry.Op{opening(op.Origin)}, ops...)
+			ops = append([]entry.Op{openSessionOp(op.Origin)}, ops...)
 		}
 	}
 	b := entry.Begin(nil)
@@ -73,30 +73,30 @@ func (h *history) members(names ...string) {
 }
 
 // server is a node's ID in its first life.
-func server(name string) raft.ServerID { return raft.ServerID(serverid.New(name, "00000001")) }
+func serverID(name string) raft.ServerID { return raft.ServerID(serverid.New(name, "00000001")) }
 
 // configuration is that of voters whose addresses are their names.
 func configuration(names ...string) (c raft.Configuration) {
 	for _, n := range names {
-		c.Servers = append(c.Servers, raft.Server{ID: server(n), Address: raft.ServerAddress(n)})
+		c.Servers = append(c.Servers, raft.Server{ID: serverID(n), Address: raft.ServerAddress(n)})
 	}
 	return c
 }
 
 // adding and removing are requests of a process, the counter-th one that it makes.
-func adding(origin, counter uint64, id string) entry.Op {
-	op := removing(origin, counter, id)
+func addOp(origin, counter uint64, id string) entry.Op {
+	op := removeOp(origin, counter, id)
 	op.Kind, op.Timeout, op.Data = entry.Add, 24*60*minute, fmt.Appendf(nil, "data of %s, %d", id, counter)
 	return op
 }
 
-func removing(origin, counter uint64, id string) entry.Op {
+func removeOp(origin, counter uint64, id string) entry.Op {
 	return entry.Op{Kind: entry.Remove, Identity: entry.Identity{Origin: origin, Counter: counter, Low: 1},
 		ID: []byte(id)}
 }
 
 // at is the configuration as of an index, and the index where it was made.
-func (h *history) at(index uint64) (c raft.Configuration, made uint64) {
+func (h *history) configurationAt(index uint64) (c raft.Configuration, made uint64) {
 	for _, e := range h.entries[:index] {
 		if e.Type == raft.LogConfiguration {
 			c, made = raft.DecodeConfiguration(e.Data), e.Index
@@ -112,7 +112,7 @@ func (h *history) state(t testing.TB, index uint64) *state.Machine {
 	testutil.OK(t, err)
 	t.Cleanup(func() { m.Close() })
 	for _, e := range h.entries[:index] {
-		carryOut(t, m, e)
+		applyEntry(t, m, e)
 	}
 	return m
 }
@@ -158,7 +158,7 @@ func startFollower(t *testing.T, h *history, kind LogKind, dir string) *follower
 // sender is what another member sends requests through.
 func (f *follower) sender(name string) *peernet.Transport {
 	_, layer := peerPort(f.t, name)
-	t := peernet.NewTransport(server(name), raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+	t := peernet.NewTransport(serverID(name), raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: layer, MaxPool: 2, Timeout: 20 * time.Second, Logger: raftnode.Logger(slog.New(slog.DiscardHandler)),
 	}), peernet.Hooks{})
 	f.t.Cleanup(func() { t.Close() })
@@ -175,7 +175,7 @@ func peerPort(t testing.TB, name string) (*peernet.Mux, *peernet.Layer) {
 	})
 	testutil.OK(t, err)
 	t.Cleanup(func() { mux.Close() })
-	return mux, mux.Layer(peernet.Peer{ID: serverid.ID(server(name)), Address: mux.Addr().String()})
+	return mux, mux.Layer(peernet.Peer{ID: serverid.ID(serverID(name)), Address: mux.Addr().String()})
 }
 
 // open opens the node. It asks for no votes by itself.
@@ -187,7 +187,7 @@ func (f *follower) open(p datadir.Phase) (n *replica.Replica, err error) {
 	}
 	mux, layer := peerPort(f.t, cfg.Name)
 	id := datadir.Identity{Name: cfg.Name, Incarnation: "00000001", Phase: p}
-	n, err = replica.Open(f.t.Context(), cfg.replicaSettings(), id, layer, replica.PeerCalls{Clock: nobody},
+	n, err = replica.Open(f.t.Context(), cfg.replicaSettings(), id, layer, replica.PeerCalls{Clock: noPeerClock},
 		func(err error) { f.t.Error("the node has failed:", err) })
 	if err != nil {
 		mux.Close()
@@ -227,7 +227,7 @@ func (f *follower) header() raft.RPCHeader { return headerOf(f.leader, "n1") }
 
 // headerOf is that of a node's requests.
 func headerOf(t *peernet.Transport, name string) raft.RPCHeader {
-	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(server(name)),
+	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(serverID(name)),
 		Addr: []byte(t.LocalAddr())}
 }
 
@@ -244,17 +244,17 @@ func (f *follower) appendUpTo(from, to, committed uint64) {
 		Entries:           f.h.entries[from-1 : to],
 		LeaderCommitIndex: committed,
 	}
-	f.takes(req)
+	f.mustAppend(req)
 }
 
 // takes sends entries, which must be taken, behind those of the history.
-func (f *follower) takes(req *raft.AppendEntriesRequest) {
+func (f *follower) mustAppend(req *raft.AppendEntriesRequest) {
 	f.t.Helper()
 	if before := req.PrevLogEntry; before > 0 {
 		req.PrevLogTerm = f.h.entries[before-1].Term
 	}
 	var resp raft.AppendEntriesResponse
-	if err := f.leader.AppendEntries(server("n3"), f.address(), req, &resp); err != nil || !resp.Success {
+	if err := f.leader.AppendEntries(serverID("n3"), f.address(), req, &resp); err != nil || !resp.Success {
 		f.t.Fatalf("%d entries behind %d were not taken: %v, last %d", len(req.Entries), req.PrevLogEntry, err,
 			resp.LastLog)
 	}
@@ -268,7 +268,7 @@ func (f *follower) install(announced uint64, content []byte) {
 
 // send is install of so many bytes from a reader.
 func (f *follower) send(announced uint64, size int, r io.Reader) error {
-	c, made := f.h.at(announced)
+	c, made := f.h.configurationAt(announced)
 	req := &raft.InstallSnapshotRequest{
 		RPCHeader:          f.header(),
 		SnapshotVersion:    1,
@@ -280,14 +280,14 @@ func (f *follower) send(announced uint64, size int, r io.Reader) error {
 		Size:               int64(size),
 	}
 	var resp raft.InstallSnapshotResponse
-	if err := f.leader.InstallSnapshot(server("n3"), f.address(), req, &resp, r); err != nil || !resp.Success {
+	if err := f.leader.InstallSnapshot(serverID("n3"), f.address(), req, &resp, r); err != nil || !resp.Success {
 		return fmt.Errorf("the snapshot at %d was not taken: %w", announced, err)
 	}
 	return nil
 }
 
 // reaches waits until the node has applied the log up to an index.
-func (f *follower) reaches(index uint64) {
+func (f *follower) waitForApplied(index uint64) {
 	f.t.Helper()
 	testutil.Until(f.t, func() error {
 		if done, _ := f.State.Applied(); done < index {
@@ -299,33 +299,33 @@ func (f *follower) reaches(index uint64) {
 
 // compacts has the node take a snapshot and trim its log, which Raft refuses until a change of the membership is
 // applied.
-func (f *follower) compacts() {
+func (f *follower) takeSnapshot() {
 	f.t.Helper()
 	testutil.Until(f.t, func() error { return f.Raft.Snapshot(1) })
 }
 
 // holds is reaches, and compares the state with that of a machine that was given the log entry by entry.
-func (f *follower) holds(index uint64) {
+func (f *follower) wantState(index uint64) {
 	f.t.Helper()
-	f.reaches(index)
-	if err := Difference(dump(f.t, f.State), f.h.dump(f.t, index)); err != nil {
+	f.waitForApplied(index)
+	if err := DiffDumps(dump(f.t, f.State), f.h.dump(f.t, index)); err != nil {
 		f.t.Fatalf("at %d: %v", index, err)
 	}
 }
 
 // endures starts the node again, which must then have the whole history.
-func (f *follower) endures() {
+func (f *follower) wantSurvivesRestart() {
 	f.t.Helper()
 	f.restart()
 	f.append(f.h.last()+1, f.h.last())
-	f.holds(f.h.last())
-	f.knows(f.h.last())
+	f.wantState(f.h.last())
+	f.wantMembers(f.h.last())
 }
 
 // knows compares the membership that the node knows with the log's as of an index.
-func (f *follower) knows(index uint64) {
+func (f *follower) wantMembers(index uint64) {
 	f.t.Helper()
-	want, _ := f.h.at(index)
+	want, _ := f.h.configurationAt(index)
 	var members []raftnode.Member
 	for _, s := range want.Servers {
 		members = append(members, raftnode.Member{ID: serverid.ID(s.ID), Address: string(s.Address),
@@ -337,6 +337,6 @@ func (f *follower) knows(index uint64) {
 }
 
 // nobody says what time it is.
-func nobody(context.Context, peernet.Peer) (replica.ClockResponse, error) {
+func noPeerClock(context.Context, peernet.Peer) (replica.ClockResponse, error) {
 	return replica.ClockResponse{}, errRetry
 }

@@ -16,7 +16,7 @@ import (
 
 // estranged starts a node again with an empty directory and without its cluster: it is of another one then, at the same
 // address and under the same name.
-func estranged(n *testcluster.Node, change ...func(*raftstore.Config)) {
+func restartAsStandalone(n *testcluster.Node, change ...func(*raftstore.Config)) {
 	n.Stop()
 	if err := os.RemoveAll(n.Config.Dir); err != nil {
 		panic(err)
@@ -43,7 +43,7 @@ func testAnotherClusterDoesNotRemoveMembers(t *testing.T) {
 	was := lost.ID()
 	other.Stop()
 	said := new(testutil.Buffer)
-	estranged(lost, func(cfg *raftstore.Config) { cfg.Logger = slog.New(slog.NewTextHandler(said, nil)) })
+	restartAsStandalone(lost, func(cfg *raftstore.Config) { cfg.Logger = slog.New(slog.NewTextHandler(said, nil)) })
 	if lost.ID() == was {
 		t.Fatal("the new server has the old one's ID")
 	}
@@ -54,33 +54,33 @@ func testAnotherClusterDoesNotRemoveMembers(t *testing.T) {
 		t.Fatalf("on another cluster's word: %v", err)
 	}
 	other.Start()
-	found(t, last.Store, 1)
+	wantSession(t, last.Store, 1)
 }
 
 // A node may take another cluster's leader for its own, for as long as it has not heard otherwise.
-func TestAnotherClustersLeaderAnswersNothing(t *testing.T) {
-	testutil.Bubble(t, testAnotherClustersLeaderAnswersNothing)
+func TestForeignLeaderRefusesForwardedRequests(t *testing.T) {
+	testutil.Bubble(t, testForeignLeaderRefusesForwardedRequests)
 }
 
-func testAnotherClustersLeaderAnswersNothing(t *testing.T) {
+func testForeignLeaderRefusesForwardedRequests(t *testing.T) {
 	c := testcluster.New(t)
-	ours, theirs := lone(t, c, "n1"), lone(t, c, "n2")
+	ours, theirs := startNode(t, c, "n1"), startNode(t, c, "n2")
 	for _, n := range []*testcluster.Node{ours, theirs} {
-		testcluster.Eventually(t, func() error { return leads(n) })
+		testcluster.Eventually(t, func() error { return checkAnyLeads(n) })
 	}
 	add(t, theirs.Store, 1)
-	ctx, there := ctxFor(t, patience), theirs.Config.Peer
-	if err := ours.AddThere(ctx, there, id(2), data(2)); !errors.Is(err, raftstore.ErrRetry) {
+	ctx, there := ctxFor(t, requestTimeout), theirs.Config.Peer
+	if err := ours.AddAt(ctx, there, id(2), data(2)); !errors.Is(err, raftstore.ErrRetry) {
 		t.Errorf("add: %v", err)
 	}
-	missing(t, theirs.Store, 2)
-	if _, err := ours.GetThere(ctx, there, id(1)); !errors.Is(err, raftstore.ErrRetry) {
+	wantNoSession(t, theirs.Store, 2)
+	if _, err := ours.GetAt(ctx, there, id(1)); !errors.Is(err, raftstore.ErrRetry) {
 		t.Errorf("get: %v", err)
 	}
-	if _, err := ours.IndexThere(ctx, there); !errors.Is(err, raftstore.ErrRetry) {
+	if _, err := ours.ReadIndexAt(ctx, there); !errors.Is(err, raftstore.ErrRetry) {
 		t.Errorf("read index: %v", err)
 	}
-	if _, err := theirs.GetThere(ctx, there, id(1)); err != nil { // its own leader, over the same way
+	if _, err := theirs.GetAt(ctx, there, id(1)); err != nil { // its own leader, over the same way
 		t.Errorf("get of its own: %v", err)
 	}
 }
@@ -94,19 +94,19 @@ func TestAnotherNodeInAVotersPlace(t *testing.T) {
 func testAnotherNodeInAVotersPlace(t *testing.T) {
 	c, l := testcluster.New(t), newLinks()
 	slow := func(cfg *raftstore.Config) { cfg.Heartbeat = 10 * time.Second } // nothing happens by itself
-	blind := func(cfg *raftstore.Config) { cfg.Heartbeat = patience }
-	old := lone(t, c, "n1", l.through, blind)
+	blind := func(cfg *raftstore.Config) { cfg.Heartbeat = requestTimeout }
+	old := startNode(t, c, "n1", l.install, blind)
 	join := func(cfg *raftstore.Config) { cfg.Join = []string{old.Config.Peer} }
-	next, voter := lone(t, c, "n2", l.through, slow, join), lone(t, c, "n3", l.through, slow, join)
+	next, voter := startNode(t, c, "n2", l.install, slow, join), startNode(t, c, "n3", l.install, slow, join)
 	old.Voters("n1", "n2", "n3")
 	add(t, old.Store, 1)
 	c.Agree()
 	l.depose("n1")
-	testcluster.Eventually(t, func() error { return leads(next, voter) })
-	lead(t, next)
-	testutil.OK(t, next.Remove(ctxFor(t, patience), id(1)))
-	estranged(voter)
-	testcluster.Eventually(t, func() error { return leads(voter) })
+	testcluster.Eventually(t, func() error { return checkAnyLeads(next, voter) })
+	makeLeader(t, next)
+	testutil.OK(t, next.Remove(ctxFor(t, requestTimeout), id(1)))
+	restartAsStandalone(voter)
+	testcluster.Eventually(t, func() error { return checkAnyLeads(voter) })
 	if was, is := old.Status(), voter.Status(); was.Role != raftstore.RoleLeader || was.Term != is.Term {
 		t.Fatalf("nothing is tested: n1 is a %s of term %d, and the new n3 is in %d", was.Role, was.Term, is.Term)
 	}

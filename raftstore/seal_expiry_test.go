@@ -17,9 +17,11 @@ import (
 
 // After the epoch in which a session expired, the files of a node and its key file together open nothing of it,
 // wherever in the files its data are left. Before, they do.
-func TestForgottenOnTime(t *testing.T) { testutil.Bubble(t, testForgottenOnTime) }
+func TestExpiredSessionsCannotBeDecrypted(t *testing.T) {
+	testutil.Bubble(t, testExpiredSessionsCannotBeDecrypted)
+}
 
-func testForgottenOnTime(t *testing.T) {
+func testExpiredSessionsCannotBeDecrypted(t *testing.T) {
 	var ahead atomic.Int64
 	key := filepath.Join(t.TempDir(), "seal.key")
 	if _, err := CreateSealKey(key, seal.MinEpoch); err != nil {
