@@ -15,7 +15,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// serveBench serves a store on a unix socket and returns its address.
+// serveBench serves store on a Unix socket and returns the socket's address.
 func serveBench(b *testing.B, store store.Store) wire.Address {
 	b.Helper()
 	s, err := server.New(server.Config{Store: store, Limits: server.Limits{RequestTimeout: time.Minute}})
@@ -27,7 +27,7 @@ func serveBench(b *testing.B, store store.Store) wire.Address {
 
 const benchData = 200
 
-// exchange asks for a session and reads the answer, without a decoder so that the proxy's cost shows.
+// exchange sends request and reads the response without decoding it, so that the benchmark measures mainly the proxy.
 func exchange(nc net.Conn, request, buf []byte) error {
 	if _, err := nc.Write(request); err != nil {
 		return err
@@ -42,8 +42,8 @@ func exchange(nc net.Conn, request, buf []byte) error {
 	return nil
 }
 
-// BenchmarkProxy is callers that read one of 100 sessions at a time through the proxy, each time on a connection of
-// its own as httpd does, or on one that they keep. Callers, proxy and server share this process.
+// BenchmarkProxy measures clients that read one of 100 sessions at a time through the proxy, either on a new connection
+// per request (as Apache httpd does) or on persistent connections. Clients, proxy and server all run in this process.
 func BenchmarkProxy(b *testing.B) {
 	for _, c := range []struct {
 		callers int

@@ -12,39 +12,40 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A call is one request under way. It belongs to whoever started it or took it off its link.
+// A call is one request in flight. It is owned by the goroutine that started it or that last removed it from its link.
 type call struct {
 	p        *Proxy
 	op       wire.Op
-	message  []byte                               // room for an identity, and the payload
-	small    [wire.OnceOverhead + wire.MaxID]byte // message's place, if it fits
+	message  []byte                               // space reserved for a request ID, followed by the payload
+	small    [wire.OnceOverhead + wire.MaxID]byte // backing array for message, if the message fits
 	deadline time.Time
 	done     store.Completion
-	tries    int                 // before this one
-	onReply  func([]byte, error) // the method reply, kept because each use of a method as a value allocates
+	tries    int                 // number of earlier attempts
+	onReply  func([]byte, error) // onReply caches the method value c.reply, because creating a method value allocates.
 
-	// Of a write; see once.go.
-	session        *clientsession.Session // with number its identity; nil: none
+	// The following fields are used only by writes, for exactly-once retries. See once.go.
+	// session and number form the request ID. session is nil if the write has no request ID.
+	session        *clientsession.Session
 	number         uint64
-	once           bool // sent under that identity, as it is now
-	outcomeUnknown bool // an attempt before may have been carried out
+	once           bool // the latest attempt carried the request ID
+	outcomeUnknown bool // an earlier attempt may have been applied
 
-	// Set by link.start.
+	// link.start sets the following fields when it sends the call.
 	link *link
 	uid  uint32
-	slot int // of the link's wheel
+	slot int // index of the call's slot in the link's timing wheel
 
-	ilist.Links[call] // in the link's wheel, under link.mu
+	ilist.Links[call] // links within the timing wheel slot; guarded by link.mu
 }
 
-// canRetryOn reports whether the request may be sent again on l. A read may. A write may if it was sent with an
-// identity, and l's server deduplicates writes.
+// canRetryOn reports whether the call may be retried on l. A read can always be retried. A write can be retried only if
+// it was sent with a request ID and l's server deduplicates writes.
 func (c *call) canRetryOn(l *link) bool { return client.IsRead(c.op) || c.once && l.deduplicates() }
 
-// end ends the call with a status, without data.
+// fail completes the call with the error status and no data.
 func (c *call) fail(status error) { c.finish(store.Result{Err: status}) }
 
-// finish ends the call.
+// finish completes the call with the result r, and releases the call's request ID.
 func (c *call) finish(r store.Result) {
 	if c.session != nil {
 		c.session.End(c.number)
@@ -52,7 +53,8 @@ func (c *call) finish(r store.Result) {
 	c.done.Done(r)
 }
 
-// refuse ends a call that no server can answer, or whose outcome stays unknown.
+// refuse fails the call with Disconnected, because no server can serve it or because its outcome is unknown, and
+// updates the corresponding counter.
 func (c *call) refuse() {
 	if c.outcomeUnknown {
 		c.p.unknown.Add(1)
@@ -62,7 +64,7 @@ func (c *call) refuse() {
 	c.fail(wire.Disconnected)
 }
 
-// send sends the call on the link in use. If that link turns out to be lost, it tries the next.
+// send sends c to the active server. If that connection turns out to be lost, send tries the next server.
 func (p *Proxy) send(c *call) {
 	for ; c.tries <= int(p.maxRetries.Load()); c.tries++ {
 		if c.tries > 0 && !time.Now().Before(c.deadline) {
@@ -85,15 +87,15 @@ func (p *Proxy) send(c *call) {
 			return
 		}
 		if l.conn.Err() == nil {
-			break // too many are under way, or the server can't say what became of the write
+			break // too many requests are in flight, or the server cannot deduplicate the retry
 		}
 		p.markLost(l)
 	}
 	c.refuse()
 }
 
-// sendRecordRequest sends a request for shared state when it is known that the link's server takes such, or that the link is
-// lost, so that another server is to be asked.
+// sendRecordRequest finds out whether l's server supports record operations, which may block, and then sends c. It
+// fails c if the server does not support them. If l is lost in the meantime, it sends c to the next server.
 func (p *Proxy) sendRecordRequest(c *call, l *link) {
 	takes, lost := l.supportsRecords(), l.conn.Err() != nil
 	switch {
@@ -107,7 +109,8 @@ func (p *Proxy) sendRecordRequest(c *call, l *link) {
 	p.send(c)
 }
 
-// reply is called by the connection with the answer, or with the reason why there is none.
+// reply is the connection's callback for the call. It receives the response payload, or the error that prevented a
+// response.
 func (c *call) reply(payload []byte, err error) {
 	l := c.link
 	l.remove(c)
@@ -119,7 +122,7 @@ func (c *call) reply(payload []byte, err error) {
 	c.retry(err)
 }
 
-// answer passes an answer on to whoever asked, or tries again.
+// handleResponse decodes the response received on l, and either completes the call or retries it.
 func (c *call) handleResponse(l *link, payload []byte) {
 	result, err := client.Decode(c.op, payload)
 	switch {
@@ -147,8 +150,8 @@ func (c *call) handleResponse(l *link, payload []byte) {
 	}
 }
 
-// retry sends the call again, after its connection was lost. A write without an identity of which the server may have
-// received some has an unknown fate, and is not sent again.
+// retry resends the call after its connection was lost or the call was withdrawn from a server. A write without a
+// request ID that may have reached the server is not resent: its outcome is unknown, so it fails with Disconnected.
 func (c *call) retry(err error) {
 	if c.op.Writes() && !errors.Is(err, client.ErrNotSent) {
 		c.outcomeUnknown = true
@@ -162,8 +165,8 @@ func (c *call) retry(err error) {
 	c.p.send(c)
 }
 
-// retryElsewhere sends the call to a server that is ready, other than that of l, which could not answer. The result is
-// false if there is none.
+// retryElsewhere resends the call to a ready server other than l's server, which could not serve it. It returns false
+// if there is no such server, or if the call has run out of attempts or time.
 func (c *call) retryElsewhere(l *link) bool {
 	c.tries++
 	if c.tries > int(c.p.maxRetries.Load()) || !time.Now().Before(c.deadline) {

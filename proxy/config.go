@@ -14,42 +14,44 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Defaults of a Config.
+// These are the default values of the corresponding [Config] fields.
 const (
 	DefaultTimeout     = 3 * time.Second
 	DefaultRetry       = 5 * time.Second
 	DefaultMaxInFlight = 1 << 16
 )
 
-// A Config is what [New] builds a proxy from. Only Servers is required; elsewhere the zero value means the default.
+// A Config configures a [Proxy]. Only Servers is required. In all other fields, the zero value selects the default.
 type Config struct {
-	// Servers are asked, in order of preference.
+	// Servers lists the servers to forward requests to, in order of preference.
 	Servers []Server
-	// KeepOrder has the proxy stay with the most preferred server that answers. By default it goes to that server's
-	// leader, if that is among Servers.
+	// KeepOrder makes the proxy use the most preferred server that is ready. By default the proxy uses that server's
+	// Raft leader instead, if the leader is in Servers.
 	KeepOrder bool
-	// Timeout is the longest a request may take. How long a server may be silent, and how often it is probed, follow
-	// from Timeout: with the default of 3 s, a silent server is left after about 1 s.
+	// Timeout is the maximum duration of a request. It also determines how often servers are probed and how long they
+	// may be silent: with the default of 3 s, the proxy fails over from a silent server after about 1 s.
 	Timeout time.Duration
-	// Retry is the longest wait between two attempts to connect to a server.
+	// Retry is the maximum delay between two attempts to connect to a server.
 	Retry time.Duration
-	// MaxInFlight is the most requests under way at one server; one more is answered Disconnected at once.
+	// MaxInFlight is the maximum number of requests in flight to one server. Further requests fail immediately with
+	// Disconnected.
 	MaxInFlight int
-	// Logger hears of servers that come and go. Default: nobody does.
+	// Logger receives messages about changes in the servers' states. By default nothing is logged.
 	Logger *slog.Logger
 }
 
-// A Server is a server that a proxy may ask. Dial connects to it; Name is its name in the log and in [Status].
+// A Server describes a server that a proxy can forward requests to. Dial connects to the server. Name identifies it in
+// the log and in [Status].
 type Server struct {
 	Name string
 	Dial func(context.Context) (net.Conn, error)
-	// Explain, if not nil, returns a better error for one with which connecting has failed, or that error. It may ask
-	// the server.
+	// Explain, if not nil, is called with the error of a failed connection attempt. It returns a more helpful error, or
+	// the same error. It may contact the server to diagnose the problem.
 	Explain func(context.Context, error) error
 }
 
-// At returns the server at an address. On a unix socket, root or this process's user must listen, or one of the users
-// given.
+// At returns the Server for the address a. If a is a Unix socket, the listening process must belong to root, to this
+// process's user, or to one of the user IDs in users.
 func At(a wire.Address, users ...int) Server {
 	return Server{Name: a.String(), Dial: rawconn.OwnedBy(a.Dial, users...),
 		Explain: func(ctx context.Context, err error) error { return tlsprobe.Explain(ctx, a, err) }}
@@ -82,13 +84,14 @@ func checkServers(servers []Server) error {
 	return nil
 }
 
-// bounds are what follows from Config.Timeout.
+// timing holds the probe intervals and timeouts that are derived from Config.Timeout.
 type timing struct {
-	silence       time.Duration // a server that owes answers and has sent none for so long is pinged
-	probeTimeout  time.Duration // how long the server then has to answer
-	tick          time.Duration // how often a server is checked
-	interval      time.Duration // how often a server without other traffic is asked a question
-	failFastAfter time.Duration // how long requests wait for servers of which none is ready
+	// silence is how long a server with requests in flight may send nothing before it is pinged.
+	silence       time.Duration
+	probeTimeout  time.Duration // how long a server has to respond to a ping or health check
+	tick          time.Duration // how often a connection's state is evaluated
+	interval      time.Duration // time between health checks of an idle server
+	failFastAfter time.Duration // how long no server may be ready before requests fail immediately
 }
 
 const (

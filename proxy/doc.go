@@ -1,50 +1,54 @@
-// Package proxy is a session store that keeps nothing itself: it asks servers. Behind the listener of package
-// wire/server it is dc_client, the local proxy that thousands of short connections share one connection to a server
-// through.
+// Package proxy implements a session store that forwards every request to distcache servers, and fails over between
+// them. Served by package wire/server, it forms dc_client, the local proxy that multiplexes thousands of short client
+// connections onto one server connection.
 //
-//	p, err := proxy.New(proxy.Config{Servers: []proxy.Server{proxy.At(first), proxy.At(second)}})
-//	...
-//	s, err := server.New(server.Config{Store: p, Limits: server.Limits{RequestTimeout: 3 * time.Second}})
-//	...
-//	p.Close() // after s
+// Create a proxy with [New], and use it like any other store. If a server is serving the proxy, stop that server before
+// you call [Proxy.Close].
 //
-// # Servers
+// # Server selection
 //
-// One server is used at a time: the most preferred one that can answer. The proxy keeps a connection to each of the
-// others too, so that it knows whether they are there before it needs them. A server is
+// The proxy sends requests to one active server at a time: the most preferred server that is ready. It also keeps a
+// connection to every other server, so that it knows their state before it needs them. Each server is in one of three
+// states:
 //
-//   - down: there is no connection on which it has answered;
-//   - waiting: it answers, but not requests that need its sessions, for instance because its cluster has no leader;
-//   - ready: it has lately answered such a request.
+//   - [Down]: the server has not responded on any open connection.
+//   - [Waiting]: the server responds, but cannot serve sessions, for example because its cluster has no leader.
+//   - [Ready]: the server has recently served a request for a session.
 //
-// Two probes tell these states apart. A ping is a HAVE of an empty id, which no session can have. A server answers a
-// ping at once, so a server that does not is frozen or cut off. A question is a HAVE of a random id: to answer it, a
-// server needs what it needs for clients' requests.
+// Two probes distinguish these states. A ping is a HAVE request for the empty ID, which no session can have. A server
+// responds to a ping immediately, so a server that does not is frozen or unreachable. A health check is a HAVE request
+// for a random ID, which the server must execute like a client's request.
 //
-// About once a second the proxy also asks each server whom it had better ask
-// ([github.com/distcache/distcache/wire.WhomToAsk]). If the server that would be used names another that is ready, that
-// one is used: a node names its leader, which answers without asking on.
+// About once per second, the proxy also asks each server for a leader hint
+// ([github.com/distcache/distcache/wire.WhomToAsk]). If the preferred server names another server that is ready, the
+// proxy uses the named server. A node names its Raft leader, which can serve requests without forwarding them.
 //
-// [Proxy.SetServers] changes the servers while requests are under way, and [Names] does so when a host's name leads
-// elsewhere.
+// [Proxy.SetServers] changes the list of servers without dropping requests. [Names] calls it when DNS records change.
 //
-// # Leaving a server
+// # Failover
 //
-// The proxy leaves a server whose connection is lost at once. When a server owes answers and sends none, the proxy
-// pings it, on the same connection and on a second one. Without an answer on either, the proxy leaves the server. With
-// an answer on the second only, the second connection replaces the first. The proxy leaves a waiting server only for
-// one that has answered a question since the trouble began: while a whole cluster waits for an election, the proxy
-// stays where it is and waits too. When no server has become ready for about [Config.Timeout], requests are no longer
-// worth the wait: all are answered Disconnected, at once, until a server answers a question.
+// When the connection to the active server is lost, the proxy fails over immediately. When a server has requests in
+// flight but stays silent, the proxy pings it on the existing connection and on a new connection. If neither ping gets
+// a response, the proxy fails over. If only the new connection responds, it replaces the old connection.
 //
-// Requests that are under way on a server that is left are sent to the next one. A node that has carried out a write
-// already answers it then as it did before: the proxy registers as a client, and gives each write an identity (see
-// [github.com/distcache/distcache/wire.OpOnce]). A write under way without one may have been carried out, and is
-// answered [github.com/distcache/distcache/wire.Disconnected], unless the connection is still there and the answer
-// comes in time: servers of the first release know no identities, nor do those that keep sessions in memory only.
-// A resent write that the next server refuses, for instance because its disk is full, is answered Disconnected too: the
-// first attempt may have been applied. Without any server, everything is answered Disconnected, at once.
+// The proxy leaves a waiting server only for a server that has passed a health check since the problem began. So while
+// the whole cluster waits for an election, the proxy stays with its server and waits too. If no server has been ready
+// for about [Config.Timeout], the proxy fails fast: all requests fail immediately with Disconnected until a server
+// passes a health check. Requests also fail immediately while all servers are down.
 //
-// A server that is preferred to the one in use is used again when it is ready; requests under way on the other server
-// end there. Each time that a server has to be left soon after that, the proxy waits longer before it is used again.
+// When a more preferred server is ready again, the proxy fails back to it, and requests in flight finish on the
+// previous server. Each time a server fails soon after a failback, the proxy waits longer before the next failback.
+//
+// # Retries
+//
+// After a failover, the proxy retries the requests that were in flight on the next server. Writes are applied at most
+// once: the proxy registers a client session and gives each write a request ID (see
+// [github.com/distcache/distcache/wire.OpOnce]), and a cluster that has already applied a write returns the original
+// result.
+//
+// Servers of the first release and in-memory servers do not support request IDs. A write in flight without a request ID
+// is not retried, because it may have been applied. It fails with [github.com/distcache/distcache/wire.Disconnected],
+// unless the old connection is still open and the response arrives in time. A retried write that the next server
+// rejects, for example because its disk is full, also fails with Disconnected, because the first attempt may have been
+// applied.
 package proxy

@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// dropLost makes a server that never answers requests for "lost…", and all others.
+// dropLost makes a fake server ignore requests whose ID starts with "lost", and serve all other requests.
 func dropLost(_ wire.Op, id []byte) action {
 	if strings.HasPrefix(string(id), "lost") {
 		return drop
@@ -20,7 +20,7 @@ func dropLost(_ wire.Op, id []byte) action {
 	return serve
 }
 
-// An ended records when a request ended, and how.
+// A timedCompletion is a store.Completion that reports a request's error and duration on the done channel.
 type timedCompletion struct {
 	began time.Time
 	done  chan outcome
@@ -28,17 +28,18 @@ type timedCompletion struct {
 
 func (e timedCompletion) Done(r store.Result) { e.done <- outcome{r.Err, time.Since(e.began)} }
 
-// start starts a request as the listener does, with this much time.
+// start starts an asynchronous request through Proxy.Start, with a deadline that is the duration within from now.
 func (w *testEnv) start(op store.Op, id string, within time.Duration) timedCompletion {
 	e := timedCompletion{time.Now(), make(chan outcome, 1)}
 	w.Start(&store.Request{Op: op, ID: []byte(id)}, e.began.Add(within), e)
 	return e
 }
 
-// expiryInterval is how often a proxy with the default timeout looks for requests that are overdue.
+// expiryInterval is how often a proxy with the default timeout checks for overdue requests.
 const expiryInterval = 100 * time.Millisecond
 
-// A request that is not answered is given up at its deadline, whatever was sent before and after it.
+// TestEachHasItsDeadline checks that each request without a response fails at its own deadline, regardless of the
+// deadlines of other requests.
 func TestEachHasItsDeadline(t *testing.T) {
 	withProxy(t, 1, func(t *testing.T, w *testEnv) {
 		w.servers[0].set(dropLost)
@@ -49,7 +50,8 @@ func TestEachHasItsDeadline(t *testing.T) {
 		}
 		var all []asked
 		for i := range n {
-			// Most have much time, as from a caller without a deadline of its own. Some have none left, or a minute.
+			// Half of the requests get the default timeout. The others get a shorter timeout, up to a minute, or a
+			// deadline in the past.
 			within := proxy.DefaultTimeout
 			switch i % 8 {
 			case 0, 1:
@@ -78,7 +80,8 @@ func TestEachHasItsDeadline(t *testing.T) {
 	})
 }
 
-// After a server was lost, its requests are sent to the next server after newer ones, and have less time left.
+// TestDeadlinesAfterFailover checks that a request keeps its original deadline when it is retried on the next server
+// together with newer requests.
 func TestDeadlinesAfterFailover(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		a, b := w.servers[0], w.servers[1]

@@ -14,8 +14,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// silentWithin is how soon a request that was under way on a silent server must be sent to the next server: well under
-// the default timeout of 3 s.
+// silentWithin is the time within which a request to a silent server must be retried on the next server. It is well
+// below the default timeout of 3 s.
 const silentWithin = 1200 * time.Millisecond
 
 func TestServerDies(t *testing.T) {
@@ -27,7 +27,8 @@ func TestServerDies(t *testing.T) {
 	})
 }
 
-// A server of the first release can't tell whether a write that is sent again was carried out before.
+// TestServerOfFirstReleaseDies checks that writes in flight fail with Disconnected when a server dies and the servers
+// cannot deduplicate retries, as in the first release.
 func TestServerOfFirstReleaseDies(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		firstRelease(w.servers...)
@@ -38,12 +39,13 @@ func TestServerOfFirstReleaseDies(t *testing.T) {
 	})
 }
 
-// testServerDies has a server die with requests under way. Writes are to end with the error.
+// testServerDies kills the active server with requests in flight. It checks that the reads succeed on the next server,
+// and that the writes return the error given by the parameter writes.
 func testServerDies(t *testing.T, w *testEnv, writes error) {
 	w.want(nil, wire.OpAdd, "x")
 	w.want(nil, wire.OpAdd, "old")
 	a, b := w.servers[0], w.servers[1]
-	a.freeze() // so that the requests are under way
+	a.freeze() // keep the requests in flight
 	add, get := w.begin(wire.OpAdd, "y"), w.begin(wire.OpGet, "x")
 	remove, have := w.begin(wire.OpRemove, "old"), w.begin(wire.OpHave, "x")
 	a.takeOps()
@@ -61,7 +63,7 @@ func testServerDies(t *testing.T, w *testEnv, writes error) {
 	for _, op := range allOps {
 		var want error
 		if op == wire.OpHave {
-			want = wire.NotOK // REMOVE came before
+			want = wire.NotOK // the preceding REMOVE deleted the session
 		}
 		(<-w.begin(op, "z")).want(t, want, 0)
 	}
@@ -81,11 +83,11 @@ func TestServerFreezes(t *testing.T) {
 		w.servers[0].thaw()
 		time.Sleep(time.Minute)
 		w.wantUsed("a")
-		(<-w.begin(wire.OpHave, "old")).want(t, nil, 0) // the late removal has had no second effect
+		(<-w.begin(wire.OpHave, "old")).want(t, nil, 0) // the delayed REMOVE was not applied a second time
 	})
 }
 
-// A standby that freezes is known to be down before it is needed.
+// TestStandbyFreezes checks that the proxy detects a frozen standby server before it needs that server.
 func TestStandbyFreezes(t *testing.T) {
 	withProxy(t, 3, func(t *testing.T, w *testEnv) {
 		w.servers[1].freeze()
@@ -102,7 +104,7 @@ func TestStandbyFreezes(t *testing.T) {
 func TestOnlyServerFreezes(t *testing.T) {
 	withProxy(t, 1, func(t *testing.T, w *testEnv) {
 		for range 10 {
-			time.Sleep(proxy.DefaultTimeout) // it has proved itself
+			time.Sleep(proxy.DefaultTimeout) // give the server time to become ready
 			w.servers[0].freeze()
 			var under []<-chan outcome
 			for _, op := range allOps {
@@ -114,7 +116,7 @@ func TestOnlyServerFreezes(t *testing.T) {
 			for range 100 {
 				(<-w.begin(wire.OpGet, "x")).want(t, wire.Disconnected, 0)
 			}
-			w.servers[0].thaw() // and the connection that waits for it is taken at once
+			w.servers[0].thaw() // the pending connection attempt now succeeds immediately
 			synctest.Wait()
 			(<-w.begin(wire.OpGet, "x")).want(t, wire.NotOK, 0)
 		}
@@ -138,7 +140,7 @@ func TestFirstChoiceReturns(t *testing.T) {
 		})
 		slow := w.begin(wire.OpAdd, "slow")
 		a.start()
-		// A write under way on the server that is left is still answered by that server.
+		// Wait for the failback to server a. The write in flight on server b must still complete there.
 		for w.used() != "a" {
 			w.want(nil, wire.OpGet, "x")
 			time.Sleep(10 * time.Millisecond)
@@ -155,7 +157,7 @@ func TestFirstChoiceReturns(t *testing.T) {
 	})
 }
 
-// A preferred server that comes and goes is used again less and less often.
+// TestFlappingFirstChoice checks that the proxy returns less and less often to a preferred server that keeps failing.
 func TestFlappingFirstChoice(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		a := w.servers[0]
@@ -180,7 +182,8 @@ func TestFlappingFirstChoice(t *testing.T) {
 	})
 }
 
-// A whole cluster that waits for an election is slow, not silent: the proxy stays, and so do the requests.
+// TestElection checks that the proxy neither fails over nor retries requests while all servers wait for a leader
+// election.
 func TestElection(t *testing.T) {
 	withProxy(t, 3, func(t *testing.T, w *testEnv) {
 		w.want(nil, wire.OpAdd, "x")
@@ -208,7 +211,8 @@ func TestElection(t *testing.T) {
 	})
 }
 
-// A cluster without a leader for so long that requests have run out of time is no longer waited for, until it answers.
+// TestNoLeaderForLong checks that requests fail immediately once the cluster has had no leader for about the request
+// timeout, and that they succeed again when the cluster recovers.
 func TestNoLeaderForLong(t *testing.T) {
 	withProxy(t, 3, func(t *testing.T, w *testEnv) {
 		w.want(nil, wire.OpAdd, "x")
@@ -219,12 +223,12 @@ func TestNoLeaderForLong(t *testing.T) {
 					select {
 					case <-over:
 						return serve
-					case <-time.After(2 * time.Second): // dc_server's -timeout
+					case <-time.After(2 * time.Second): // dc_server's default -timeout
 						return refuse
 					}
 				})
 			}
-			// A program that has several requests waits for one time-out in all, whenever it sends them.
+			// A client that sends several requests in sequence must wait for about one timeout in total.
 			began := time.Now()
 			for time.Since(began) < 2500*time.Millisecond {
 				for _, op := range allOps {
@@ -240,7 +244,7 @@ func TestNoLeaderForLong(t *testing.T) {
 				}
 				time.Sleep(100 * time.Millisecond)
 			}
-			close(over) // and the question that waits for it is answered at once
+			close(over) // the pending health check now succeeds immediately
 			time.Sleep(200 * time.Millisecond)
 			w.want(nil, wire.OpGet, "x")
 			time.Sleep(time.Minute)
@@ -249,7 +253,8 @@ func TestNoLeaderForLong(t *testing.T) {
 	})
 }
 
-// Servers that come and go, and never answer requests, are not waited for each time that they come.
+// TestServersThatComeAndGo checks that requests keep failing immediately when a server that never serves requests
+// restarts repeatedly.
 func TestServersThatComeAndGo(t *testing.T) {
 	withProxy(t, 1, func(t *testing.T, w *testEnv) {
 		a := w.servers[0]
@@ -267,7 +272,8 @@ func TestServersThatComeAndGo(t *testing.T) {
 	})
 }
 
-// One server is cut off from its cluster and leaves requests unanswered. It is left for a server that answers.
+// TestMinority checks that the proxy fails over from a server that is partitioned from its cluster, and fails back
+// after the partition heals.
 func TestMinority(t *testing.T) {
 	withProxy(t, 3, func(t *testing.T, w *testEnv) {
 		w.want(nil, wire.OpAdd, "x")
@@ -286,7 +292,8 @@ func TestMinority(t *testing.T) {
 	})
 }
 
-// A node that leaves its cluster says farewell, and takes connections until it has been removed.
+// TestServerLeaves checks that the proxy avoids a server for a while after the server announces its shutdown, even
+// though the server still accepts connections.
 func TestServerLeaves(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		time.Sleep(2 * time.Minute)
@@ -299,7 +306,8 @@ func TestServerLeaves(t *testing.T) {
 	})
 }
 
-// A server that answers DISCONNECTED at once is left for a server that is ready; no read fails meanwhile.
+// TestServerRefuses checks that the proxy fails over from a server that immediately responds with Disconnected, and
+// that no read fails in the meantime.
 func TestServerRefuses(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		w.want(nil, wire.OpAdd, "x")
@@ -310,7 +318,7 @@ func TestServerRefuses(t *testing.T) {
 		w.wantUsed("b")
 		(<-w.begin(wire.OpAdd, "y")).want(t, nil, 0)
 
-		// When no server is ready, DISCONNECTED is passed on to the client.
+		// When no server is ready, the client receives Disconnected.
 		w.servers[1].set(func(wire.Op, []byte) action { return refuse })
 		for range 1000 {
 			(<-w.begin(wire.OpGet, "x")).want(t, wire.Disconnected, 0)
@@ -321,7 +329,7 @@ func TestServerRefuses(t *testing.T) {
 	})
 }
 
-// A server whose answer takes long to arrive is there, and what waits behind that answer is no reason to leave it.
+// TestLargeResponse checks that the proxy does not fail over or reconnect while a response is arriving slowly.
 func TestLargeResponse(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		a := w.servers[0]
@@ -340,7 +348,7 @@ func TestLargeResponse(t *testing.T) {
 	})
 }
 
-// Nothing comes on one connection, but a second one to the same server works: the first is dead and is replaced.
+// TestDeadConnection checks that the proxy replaces a silent connection if a new connection to the same server works.
 func TestDeadConnection(t *testing.T) {
 	withProxy(t, 1, func(t *testing.T, w *testEnv) {
 		w.want(nil, wire.OpAdd, "x")
@@ -387,7 +395,7 @@ func TestMalformedResponses(t *testing.T) {
 	}
 }
 
-// A server that does not speak the protocol is never used.
+// TestForeignServer checks that the proxy does not use a server that speaks another protocol.
 func TestForeignServer(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		w.servers[0].set(func(wire.Op, []byte) action { return garbage })
@@ -397,7 +405,7 @@ func TestForeignServer(t *testing.T) {
 	})
 }
 
-// A slow server is sent no request twice.
+// TestSlowResponses checks that the proxy does not resend requests to a server that is merely slow.
 func TestSlowResponses(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		w.want(nil, wire.OpAdd, "x")
@@ -416,7 +424,8 @@ func TestSlowResponses(t *testing.T) {
 	})
 }
 
-// When the address of a server is a peer port, the error says so.
+// TestPeerPortIsNamed checks that the server's status explains the mistake if the proxy is pointed at a node's Raft
+// peer port instead of its client port.
 func TestPeerPortIsNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dial := func(context.Context) (net.Conn, error) {

@@ -18,64 +18,66 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A fake is a server whose behaviour the test decides. It reads requests off its connections at all times, as a kernel
-// does, and answers each when decide has returned.
+// A fakeServer is a server whose behavior the test controls. It always reads incoming requests, as a kernel socket
+// buffer would, and responds to each request after its decide function returns.
 type fakeServer struct {
 	name  string
 	store store.Store
-	dedup *dedupTable // nil: the server is one of the first release
-	// decide is called before each answer but those to pings, and may block. It says what to do with the request.
+	dedup *dedupTable // nil for a server of the first release, which cannot deduplicate writes
+	// decide, if not nil, chooses what to do with each client request or health check. It may block. It is not called
+	// for pings.
 	decide func(op wire.Op, id []byte) action
 
 	mu              sync.Mutex
 	down            bool
-	thawed          chan struct{} // closed unless frozen
+	thawed          chan struct{} // closed unless the server is frozen
 	conns           []*fakeConn
 	dials           []time.Time
-	ops             []wire.Op // what clients asked, pings and questions left out
+	ops             []wire.Op // client operations received, excluding pings and health checks
 	pings           int
-	closeOnFarewell bool // it closes the connection instead of answering wire.Farewell
-	silentUpTo      int  // connections up to this one get no answers
-	made            int  // connections
+	closeOnFarewell bool // close the connection instead of responding to wire.Farewell
+	silentUpTo      int  // connections numbered up to this value get no responses
+	made            int  // number of connections accepted
 
-	open  atomic.Int32               // connections
-	guide atomic.Pointer[wire.Guide] // nil: it has none
+	open  atomic.Int32               // number of open connections
+	guide atomic.Pointer[wire.Guide] // leader hint to return, or nil
 }
 
-// A verdict is what a fake does with a request.
+// An action tells a fakeServer how to handle a request.
 type action int
 
 const (
 	serve            action = iota
-	drop                    // no answer, ever
+	drop                    // never respond
 	closeConn               // close the connection
-	executeThenClose        // carry the request out, and close the connection
-	refuse                  // DISCONNECTED
-	slowly                  // the answer takes more than 2 s to arrive, a byte after the other
+	executeThenClose        // execute the request, then close the connection without responding
+	refuse                  // respond with Disconnected
+	slowly                  // send the response one byte at a time, over more than 2 s
 	twoBytes
 	wrongOp
 	garbage
-	rejected // see reject
+	rejected // base value for the actions that reject returns
 )
 
-// reject is the verdict to respond with status, without carrying the request out or looking up its identity.
+// reject returns the action that responds with status, without executing the request or checking its request ID.
 func reject(status wire.Status) action { return rejected + action(status) }
 
 type fakeConn struct {
 	net.Conn
-	n               int
-	writeLock       chan struct{} // has an element while an answer is written; a mutex would stop a bubble's clock
+	n int
+	// writeLock is a semaphore held while a response is written. A mutex would stop synctest's fake clock.
+	writeLock       chan struct{}
 	queue           chan wire.Message
-	farewellRequest wire.Message // for a farewell; under fake.mu
+	farewellRequest wire.Message // the client's subscription to the shutdown notice; guarded by fakeServer.mu
 }
 
-// results are what the writes of clients that have registered have come to. The servers of a cluster share them.
+// A dedupTable stores the results of writes by request ID. All fake servers of a cluster share one table.
 type dedupTable struct {
 	mu         sync.Mutex
-	clients    uint64 // that have registered
-	known      uint64 // the first client that is not forgotten
+	clients    uint64 // number of registered client sessions
+	known      uint64 // lowest client session ID that has not expired
 	answers    map[[2]uint64][]byte
-	duplicates int // writes that were asked for again
+	duplicates int // number of retried writes detected
 }
 
 func (r *dedupTable) register() []byte {
@@ -91,7 +93,7 @@ func (r *dedupTable) forget() {
 	r.known = r.clients + 1
 }
 
-// once answers a write that was answered before as it was then.
+// once calls execute the first time that it sees the request ID id, and returns the stored response for every retry.
 func (r *dedupTable) once(id wire.Identity, execute func() []byte) []byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -185,7 +187,8 @@ func (f *fakeServer) answer(c *fakeConn) {
 	}
 }
 
-// healthCheckIDLen is the length of the ids in the proxy's own questions. The tests use shorter ids.
+// healthCheckIDLen is the length of the random IDs in the proxy's health checks. The tests use shorter IDs, so that a
+// fake server can tell the two apart.
 const healthCheckIDLen = 32
 
 func (f *fakeServer) follow(c *fakeConn, m wire.Message, decide func(wire.Op, []byte) action) {
@@ -230,7 +233,7 @@ func (c *fakeConn) reply(m wire.Message, payload []byte) {
 	c.Write(wire.AppendMessage(nil, &m))
 }
 
-// opOf is what a message asks for: with ONCE that is a write.
+// opOf returns the operation of m. For a ONCE request, it returns the operation of the wrapped write.
 func opOf(m wire.Message) wire.Op {
 	if m.Op == wire.OpOnce {
 		_, m.Op, _, _ = wire.ParseOnce(m.Payload)
@@ -273,7 +276,7 @@ func (f *fakeServer) set(decide func(op wire.Op, id []byte) action) {
 	f.mu.Unlock()
 }
 
-// freeze acts as SIGSTOP: connections can be made, and nothing is answered.
+// freeze simulates SIGSTOP: the server accepts connections but sends no responses.
 func (f *fakeServer) freeze() {
 	f.mu.Lock()
 	f.thawed = make(chan struct{})
@@ -290,7 +293,7 @@ func (f *fakeServer) thaw() {
 	}
 }
 
-// stop acts as SIGKILL.
+// stop simulates SIGKILL: the server closes its connections and refuses new connections.
 func (f *fakeServer) stop() {
 	f.mu.Lock()
 	f.down = true
@@ -302,7 +305,7 @@ func (f *fakeServer) stop() {
 	}
 }
 
-// sayFarewell tells the clients that the server is about to stop. It goes on as before.
+// sayFarewell sends the shutdown notice on all connections. The server keeps running.
 func (f *fakeServer) sayFarewell() {
 	f.mu.Lock()
 	conns := slices.Clone(f.conns)
@@ -318,7 +321,7 @@ func (f *fakeServer) start() {
 	f.mu.Unlock()
 }
 
-// heard is what clients have asked the server since heard was last called.
+// takeOps returns the client operations that the server has received since the previous call to takeOps.
 func (f *fakeServer) takeOps() []wire.Op {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -327,14 +330,14 @@ func (f *fakeServer) takeOps() []wire.Op {
 	return asked
 }
 
-// brought is how many connections have been made to the server.
+// connCount returns the total number of connections that the server has accepted.
 func (f *fakeServer) connCount() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.made
 }
 
-// A world is a proxy with its servers, which share one store as the nodes of a cluster do.
+// A testEnv is a proxy with its fake servers. The servers share one store, like the nodes of a cluster.
 type testEnv struct {
 	*proxy.Proxy
 	t       *testing.T
@@ -344,7 +347,7 @@ type testEnv struct {
 	log     *bytes.Buffer
 }
 
-// bubble runs a test on a clock of its own, in a world of n servers that are up.
+// withProxy runs test under synctest's fake clock, with a proxy that is connected to n fake servers.
 func withProxy(t *testing.T, n int, test func(t *testing.T, w *testEnv)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestEnv(t, n)
@@ -357,7 +360,8 @@ func withProxy(t *testing.T, n int, test func(t *testing.T, w *testEnv)) {
 	})
 }
 
-// firstRelease makes servers such of the first release, which know no identities of writes.
+// firstRelease restarts servers as servers of the first release, which do not support request IDs, and waits for the
+// proxy to reconnect.
 func firstRelease(servers ...*fakeServer) {
 	for _, f := range servers {
 		f.mu.Lock()
@@ -399,7 +403,7 @@ func (w *testEnv) open(cfg proxy.Config) {
 	})
 }
 
-// used is the name of the server in use, empty if there is none.
+// used returns the name of the proxy's active server, or "" if there is none.
 func (w *testEnv) used() string {
 	for _, s := range w.Status().Servers {
 		if s.Used {
@@ -416,7 +420,7 @@ func (w *testEnv) wantUsed(name string) {
 	}
 }
 
-// request makes one request as the listener does.
+// request sends one request through the proxy with the default timeout, and verifies the data returned by a GET.
 func (w *testEnv) request(op wire.Op, id string) error {
 	ctx, cancel := context.WithTimeout(w.t.Context(), proxy.DefaultTimeout)
 	defer cancel()
@@ -435,13 +439,14 @@ func (w *testEnv) want(want error, op wire.Op, id string) {
 	}
 }
 
-// An outcome is how a request ended, and when.
+// An outcome is the error and the duration of a completed request.
 type outcome struct {
 	err  error
 	took time.Duration
 }
 
-// begin makes a request in the background and returns when it is under way.
+// begin sends a request in the background, and returns once the request is in flight or has completed. The channel
+// receives its outcome.
 func (w *testEnv) begin(op wire.Op, id string) <-chan outcome {
 	done := make(chan outcome, 1)
 	began := time.Now()

@@ -12,7 +12,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A server of the first release is not asked for what it would close the connection for: callers learn that at once.
+// TestServerWithoutKeyspace checks that READ and CHANGE fail immediately with UnknownRequest on a server of the first
+// release. They must not be sent, because such a server would close the connection.
 func TestServerWithoutKeyspace(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()

@@ -6,8 +6,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// requestLeaderHint asks the server whom the proxy had better ask, unless it has yet to answer that, or has no such advice. It is
-// called only when the server has just answered something: otherwise the answer would hide the server's silence.
+// requestLeaderHint asks the server which server the proxy should use. It does nothing if an earlier request is still
+// pending, or if the server does not support hints. Call it only right after the server has served a request, because
+// otherwise the response could mask the silence of a stalled server.
 func (w *watcher) requestLeaderHint(now time.Time) {
 	l := w.l
 	if w.p.cfg.KeepOrder || w.p.maxRetries.Load() < 2 || !l.hintPending.CompareAndSwap(false, true) {
@@ -26,8 +27,9 @@ func (w *watcher) requestLeaderHint(now time.Time) {
 	}
 }
 
-// advised returns the server that u advises to ask, if the proxy can, and otherwise u. Only the word of u counts, which
-// would be used otherwise: servers further down the order may be another cluster. The caller holds mu.
+// followLeaderHint returns the server that u recommends, if that server is usable, and otherwise u. It trusts only the
+// hint of u, the server that would otherwise be active, because less preferred servers may belong to another cluster.
+// The caller must hold p.mu.
 func (p *Proxy) followLeaderHint(u *upstream, cur *link, now time.Time) *upstream {
 	advice := u.link.leaderHint.Load()
 	if advice == nil || advice.Better == 0 {

@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// elect has these servers say that one leads them.
+// elect makes each of servers name leader in its leader hint.
 func elect(leader *fakeServer, servers ...*fakeServer) {
 	for _, f := range servers {
 		g := wire.Guide{Self: uint64(f.name[0])}
@@ -21,7 +21,8 @@ func elect(leader *fakeServer, servers ...*fakeServer) {
 	}
 }
 
-// led runs a test in a world of so many servers, once prepare has said who leads and the proxy has heard of it.
+// withLeader runs test under synctest's fake clock with n fake servers. It calls prepare first, to set the servers'
+// leader hints, and starts test after the proxy has received the hints.
 func withLeader(t *testing.T, n int, cfg proxy.Config, prepare func(servers []*fakeServer), test func(t *testing.T, w *testEnv)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestEnv(t, n)
@@ -35,7 +36,8 @@ func withLeader(t *testing.T, n int, cfg proxy.Config, prepare func(servers []*f
 
 func lastLeads(servers []*fakeServer) { elect(servers[len(servers)-1], servers...) }
 
-// The proxy asks the leader, and follows when another leads, whether it is busy or not.
+// TestFollowsLeader checks that the proxy uses the leader and follows leader changes, both under load and when nearly
+// idle.
 func TestFollowsLeader(t *testing.T) {
 	for _, pause := range []time.Duration{10 * time.Millisecond, 1500 * time.Millisecond} {
 		withLeader(t, 3, proxy.Config{}, lastLeads, func(t *testing.T, w *testEnv) {
@@ -55,7 +57,8 @@ func TestFollowsLeader(t *testing.T) {
 	}
 }
 
-// The order counts where no leader can be used in the first server's stead.
+// TestPreferenceOrderWithoutLeader checks that the proxy stays with the first server if KeepOrder is set, or if the
+// first server names no usable leader.
 func TestPreferenceOrderWithoutLeader(t *testing.T) {
 	stranger := &fakeServer{name: "z"}
 	for name, c := range map[string]struct {
@@ -80,8 +83,8 @@ func TestPreferenceOrderWithoutLeader(t *testing.T) {
 	}
 }
 
-// A write under way at a leader that is gone is carried out as soon as there is another: sooner than the proxy
-// would give up a silent server.
+// TestLeaderIsGone checks that a write in flight on a killed or frozen leader completes as soon as a new leader is
+// elected, without waiting for the silence timeout.
 func TestLeaderIsGone(t *testing.T) {
 	const election = 700 * time.Millisecond
 	for name, end := range map[string]func(*fakeServer){"killed": (*fakeServer).stop, "frozen": (*fakeServer).freeze} {
@@ -104,7 +107,7 @@ func TestLeaderIsGone(t *testing.T) {
 	}
 }
 
-// A leader that is no longer one of the servers is given up like any other.
+// TestLeaderRemovedFromServers checks that the proxy disconnects from the leader when SetServers removes it.
 func TestLeaderRemovedFromServers(t *testing.T) {
 	withLeader(t, 3, proxy.Config{}, lastLeads, func(t *testing.T, w *testEnv) {
 		testutil.OK(t, w.SetServers([]proxy.Server{w.servers[0].server(), w.servers[1].server()}))

@@ -10,25 +10,26 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// A link is one connection to a server, with the calls under way on it.
+// A link is one connection to a server, together with the calls in flight on it.
 type link struct {
 	u    *upstream
 	conn *client.Conn
 
-	good, bad atomic.Uint64 // answers; Disconnected is a bad one
+	good, bad atomic.Uint64 // response counts: bad counts Disconnected, good counts the rest
 
-	leaderHint  atomic.Pointer[wire.Guide] // what the server has said last; nil: nothing
-	hintPending atomic.Bool                // the server has been asked for that, and has not said
+	leaderHint  atomic.Pointer[wire.Guide] // the server's latest leader hint, or nil
+	hintPending atomic.Bool                // a leader hint was requested, but none has arrived
 
-	recordsOK atomic.Bool   // the server takes requests for shared state
-	probing   chan struct{} // holds an element while the server is asked about that
-	deniedAt  time.Time     // when the server last did not say that it does; for who asks
+	recordsOK atomic.Bool   // a probe has shown that the server supports record operations
+	probing   chan struct{} // semaphore held while probing for record support
+	deniedAt  time.Time     // when the last such probe failed; guarded by the probing semaphore
 
-	// mu is taken before the mutex of conn. The connection does not hold its mutex when it calls call.reply.
+	// mu guards calls. It must be acquired before conn's internal mutex. conn does not hold its mutex while it invokes
+	// call.reply.
 	mu    sync.Mutex
 	calls wheel
 
-	leaving <-chan struct{} // closed when the server has said that it is about to stop
+	leaving <-chan struct{} // closed when the server announces its shutdown
 }
 
 func newLink(u *upstream, conn *client.Conn) *link {
@@ -36,13 +37,14 @@ func newLink(u *upstream, conn *client.Conn) *link {
 		leaving: conn.AskFarewell()}
 }
 
-// takes tells whether it is known what the server does with a call of this class. If it is not known, supportsRecords asks.
+// supportKnown reports whether c can be started on l without first probing whether the server supports record
+// operations. If it returns false, use supportsRecords to find out.
 func (l *link) supportKnown(c *call) bool {
 	n, _ := l.conn.StateOps()
 	return c.op.Class() != wire.ClassState || n > 0 || l.recordsOK.Load() || c.op >= wire.OpRead
 }
 
-// start sends a call that the server takes. After an error nothing of it was sent.
+// start sends c on the connection. If start returns an error, no part of the request was sent.
 func (l *link) start(c *call) error {
 	c.link = l
 	l.mu.Lock()
@@ -60,9 +62,11 @@ func (l *link) start(c *call) error {
 	return nil
 }
 
-// supportsRecords tells whether the server takes requests for shared state. One that has not said so by itself is asked the
-// first time. If it takes none it closes the connection, so it is asked on another. So does one that has too many: a
-// server that did not say yes is asked again after a while. The question ends when the link is lost.
+// supportsRecords reports whether the server supports record operations, and blocks if it has to find out.
+//
+// If the server has not reported its operations, supportsRecords probes it with a LOAD. The probe uses a separate
+// connection, because a server without record support closes the connection. A server at its connection limit does the
+// same, so a negative result is cached only for Config.Retry. The probe is canceled if l is lost.
 func (l *link) supportsRecords() bool {
 	if n, said := l.conn.StateOps(); said {
 		return n > 0
@@ -106,7 +110,8 @@ func (l *link) remove(c *call) {
 	l.mu.Unlock()
 }
 
-// end closes the connection if no call is under way. No other call can begin then.
+// closeIfIdle closes the connection with the error why if no call is in flight, and reports whether it did. No call can
+// start on the link afterwards.
 func (l *link) closeIfIdle(why error) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -123,12 +128,13 @@ func (l *link) inFlight() int {
 	return l.calls.count
 }
 
-// withdrawRetryable takes back the calls that may be sent again on next. The others keep waiting for l's server.
+// withdrawRetryable removes and returns the calls that may be retried on next. All other calls keep waiting for l's
+// server.
 func (l *link) withdrawRetryable(next *link) []*call {
 	return l.withdrawIf(func(c *call) bool { return c.canRetryOn(next) })
 }
 
-// withdrawAll takes back all calls.
+// withdrawAll removes and returns all calls in flight on the link.
 func (l *link) withdrawAll() []*call { return l.withdrawIf(func(*call) bool { return true }) }
 
 func (l *link) withdrawIf(which func(*call) bool) (taken []*call) {
@@ -142,7 +148,8 @@ func (l *link) withdrawIf(which func(*call) bool) (taken []*call) {
 	return taken
 }
 
-// take takes a call back and appends it to taken, unless its answer is being handled at this moment.
+// withdraw removes c from the link and appends it to taken, unless c's response is already being handled. The caller
+// must hold l.mu.
 func (l *link) withdraw(taken []*call, c *call) []*call {
 	if canceled, _ := l.conn.Cancel(c.uid); !canceled {
 		return taken
@@ -151,8 +158,8 @@ func (l *link) withdraw(taken []*call, c *call) []*call {
 	return append(taken, c)
 }
 
-// expire ends the calls that are overdue. Their clients have been answered by then; this frees the calls' memory and
-// their places on the connection.
+// expire fails the calls whose deadline has passed. Their clients have already received a timeout response, so this
+// only frees the calls' memory and their in-flight slots on the connection.
 func (l *link) expire(now time.Time) {
 	l.mu.Lock()
 	var overdue []*call

@@ -13,52 +13,55 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Resolver finds the addresses of a host's name, as [net.Resolver] does.
+// A Resolver looks up the IP addresses of a host name. [net.Resolver] implements it.
 type Resolver interface {
 	LookupNetIP(ctx context.Context, network, host string) ([]netip.Addr, error)
 }
 
-// How often names are looked up: after lookupInterval, and when a server fails, but lookupPause after the last time.
+// Host names are resolved again every lookupInterval. They are also resolved when a server fails, but no sooner than
+// minLookupInterval after the previous lookup.
 const (
 	lookupInterval    = 30 * time.Second
 	minLookupInterval = time.Second
 	lookupTimeout     = 5 * time.Second
 )
 
-// Names makes servers of addresses, and keeps a proxy's servers those that the hosts' names lead to. A name with
-// several addresses is as many servers, which are preferred in the order in which they were found.
+// Names resolves server addresses through DNS, and keeps a proxy's server list up to date as the DNS records change. A
+// host name with several IP addresses yields one server per address. Servers are preferred in the order in which they
+// were first seen.
 //
-// A host with addresses of both versions of IP is mostly one server, so those of one version count: of that with more
-// addresses, or else of IPv4. A name that leads to one server is looked up by each connection to it.
+// A host with both IPv4 and IPv6 addresses is usually a single server, so Names uses only one address family: the
+// family with more addresses, or IPv4 on a tie. A host name with only one address is left unresolved, so that each new
+// connection looks it up.
 type Names struct {
-	Resolver Resolver                  // nil: net.DefaultResolver
-	Server   func(wire.Address) Server // nil: At
-	Logger   *slog.Logger              // nil: nobody hears of names that can't be looked up
+	Resolver Resolver                  // if nil, net.DefaultResolver is used
+	Server   func(wire.Address) Server // creates the Server for an address; if nil, At is used
+	Logger   *slog.Logger              // receives lookup failures; if nil, nothing is logged
 
-	once      sync.Once // of ready
+	once      sync.Once // guards lazyInit
 	mu        sync.Mutex
 	addresses []wire.Address
-	found     map[string]lookupResult // by address
-	changed   chan struct{}           // receives after Set
+	found     map[string]lookupResult // lookup results, keyed by configured address
+	changed   chan struct{}           // signaled by Set to wake Follow
 }
 
-// lookupResult is what is known of a name.
+// A lookupResult holds the outcome of the DNS lookups for one host name.
 type lookupResult struct {
-	ips []netip.Addr // from the last lookup that found any
-	err string       // of the last lookup
+	ips []netip.Addr // addresses from the last successful lookup
+	err string       // error of the last lookup, or empty
 }
 
 var errNoAddress = errors.New("it has no address")
 
-// NewNames returns the names in addresses.
+// NewNames returns a Names that resolves the given server addresses.
 func NewNames(addresses []wire.Address) *Names { return &Names{addresses: addresses} }
 
-// ready makes what the zero Names lacks.
+// lazyInit creates the map and the channel, so that the zero Names is usable.
 func (n *Names) lazyInit() {
 	n.once.Do(func() { n.found, n.changed = map[string]lookupResult{}, make(chan struct{}, 1) })
 }
 
-// Set replaces the addresses. Follow sees to the rest.
+// Set replaces the server addresses. A running [Names.Follow] then resolves them and updates its proxy.
 func (n *Names) Set(addresses []wire.Address) {
 	n.lazyInit()
 	n.mu.Lock()
@@ -70,7 +73,8 @@ func (n *Names) Set(addresses []wire.Address) {
 	}
 }
 
-// Follow looks the names up again from time to time, and when a server fails, until ctx ends.
+// Follow keeps p's server list up to date until ctx is done. It resolves the host names every 30 seconds, after a
+// server fails, and after [Names.Set].
 func (n *Names) Follow(ctx context.Context, p *Proxy) {
 	n.lazyInit()
 	for {
@@ -98,7 +102,8 @@ func (n *Names) Follow(ctx context.Context, p *Proxy) {
 	}
 }
 
-// Servers looks the names up and returns the servers. A name that can't be looked up leads where it did before.
+// Servers resolves the host names and returns the resulting servers. If a lookup fails, the previous addresses of that
+// name are used.
 func (n *Names) Servers(ctx context.Context) (list []Server) {
 	n.lazyInit()
 	n.mu.Lock()
@@ -120,7 +125,7 @@ func (n *Names) Servers(ctx context.Context) (list []Server) {
 	seen := map[string]bool{}
 	for _, a := range addresses {
 		for _, one := range expand(a, n.found[a.String()].ips) {
-			if !seen[one.String()] { // two names may lead to one server
+			if !seen[one.String()] { // two names may resolve to the same server
 				seen[one.String()] = true
 				list = append(list, server(one))
 			}
@@ -129,7 +134,7 @@ func (n *Names) Servers(ctx context.Context) (list []Server) {
 	return list
 }
 
-// expand returns the addresses of the servers that a name leads to.
+// expand returns one address for each IP address in found. If there are fewer than two, it returns a unchanged.
 func expand(a wire.Address, found []netip.Addr) (all []wire.Address) {
 	if len(found) < 2 {
 		return []wire.Address{a}
@@ -181,7 +186,8 @@ func oneIPFamily(ips []netip.Addr) []netip.Addr {
 	return v4
 }
 
-// keepOrder returns what is in now, first what was there before: name servers change the order with each answer.
+// keepOrder returns the addresses in now. Addresses that are also in before come first, in their previous order. This
+// keeps the server preference stable, although DNS servers reorder their responses.
 func keepOrder(before, now []netip.Addr) (all []netip.Addr) {
 	for _, ip := range slices.Concat(before, now) {
 		if slices.Contains(now, ip) && !slices.Contains(all, ip) {

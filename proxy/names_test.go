@@ -16,7 +16,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// names are what status has, in order of preference.
+// names returns the names of the proxy's servers in order of preference, separated by spaces.
 func (w *testEnv) names() string {
 	var list []string
 	for _, s := range w.Status().Servers {
@@ -25,7 +25,7 @@ func (w *testEnv) names() string {
 	return strings.Join(list, " ")
 }
 
-// Servers are replaced while requests are under way: each is answered as if nothing had happened.
+// TestSetServers checks that requests in flight complete normally when the list of servers is replaced.
 func TestSetServers(t *testing.T) {
 	withProxy(t, 3, func(t *testing.T, w *testEnv) {
 		a, b, c := w.servers[0], w.servers[1], w.servers[2]
@@ -67,7 +67,7 @@ func TestSetServers(t *testing.T) {
 	})
 }
 
-// Many requests are under way while the servers change all the time, and none fails.
+// TestSetServersUnderLoad checks that no request fails while the list of servers changes continually under load.
 func TestSetServersUnderLoad(t *testing.T) {
 	withProxy(t, 3, func(t *testing.T, w *testEnv) {
 		var wg sync.WaitGroup
@@ -107,10 +107,10 @@ func TestNoServers(t *testing.T) {
 	})
 }
 
-// A book is a resolver whose names the test writes.
+// A fakeResolver is a proxy.Resolver whose DNS records the test controls.
 type fakeResolver struct {
 	mu      sync.Mutex
-	names   map[string]string // addresses with blanks between them
+	names   map[string]string // maps a host name to its space-separated IP addresses
 	lookups int
 }
 
@@ -136,7 +136,8 @@ func (b *fakeResolver) LookupNetIP(_ context.Context, network, host string) (all
 	return all, nil
 }
 
-// What a name leads to: as many servers as it has addresses, in an order that stays.
+// TestNames checks that a host name yields one server per IP address, and that the servers keep their order across
+// lookups.
 func TestNames(t *testing.T) {
 	b := &fakeResolver{names: map[string]string{}}
 	n := &proxy.Names{Resolver: b}
@@ -144,9 +145,10 @@ func TestNames(t *testing.T) {
 		{"IP:many:9", "", "IP:many:9"},
 		{"IP:many:9", "10.0.0.1", "IP:many:9"},
 		{"IP:many:9", "10.0.0.1 fd00::1", "IP:many:9"},
-		{"IP:many:9", "10.0.0.2 10.0.0.1 fd00::1", "IP:10.0.0.1:9 IP:10.0.0.2:9"}, // the first is known
+		// 10.0.0.1 was seen earlier, so it stays first.
+		{"IP:many:9", "10.0.0.2 10.0.0.1 fd00::1", "IP:10.0.0.1:9 IP:10.0.0.2:9"},
 		{"IP:many:9", "10.0.0.3 10.0.0.2", "IP:10.0.0.2:9 IP:10.0.0.3:9"},
-		{"IP:many:9", "", "IP:10.0.0.2:9 IP:10.0.0.3:9"}, // nothing new is known
+		{"IP:many:9", "", "IP:10.0.0.2:9 IP:10.0.0.3:9"}, // a failed lookup keeps the previous addresses
 		{"IPv6:many:9", "10.0.0.3 10.0.0.2 fd00::1 fd00::2", "IPv6:[fd00::1]:9 IPv6:[fd00::2]:9"},
 		{"IP:many:9", "10.0.0.2 fd00::1 fd00::2", "IP:[fd00::1]:9 IP:[fd00::2]:9"},
 		{"UNIX:/s IP:127.0.0.1:9 IP:many:9 IP:10.0.0.3:9", "10.0.0.3 10.0.0.2",
@@ -168,11 +170,12 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// The servers behind a name get new addresses, one after the other and then all at once. The proxy finds them.
+// TestFollow checks that Names.Follow updates the proxy when the servers behind a host name change addresses, first one
+// at a time and then all at once.
 func TestFollow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestEnv(t, 0)
-		var farm []*fakeServer // by the end of their addresses
+		var farm []*fakeServer // indexed by the last byte of the IP address
 		for i := range 9 {
 			farm = append(farm, newFake(t, fmt.Sprint(i), w.store))
 		}
@@ -191,18 +194,18 @@ func TestFollow(t *testing.T) {
 		if !w.Settle(t.Context()) {
 			t.Fatal("no server")
 		}
-		time.Sleep(time.Second) // the one that connects first may be used for a moment
+		time.Sleep(time.Second) // the server that connects first may be active briefly
 		w.wantUsed("0")
 		w.want(nil, wire.OpAdd, "x")
 
-		// Nothing fails, and the name has one address more.
+		// The name gains an address while all servers are healthy.
 		b.set("farm", "10.0.0.2 10.0.0.1 10.0.0.3 10.0.0.0")
 		time.Sleep(31 * time.Second)
 		if w.names() != "0 1 2 3" {
 			t.Errorf("servers are %s", w.names())
 		}
 
-		// One comes back elsewhere.
+		// One server is replaced by a server at a new address.
 		b.set("farm", "10.0.0.1 10.0.0.2 10.0.0.3 10.0.0.4")
 		farm[0].stop()
 		w.want(nil, wire.OpGet, "x")
@@ -211,7 +214,7 @@ func TestFollow(t *testing.T) {
 			t.Errorf("servers are %s", w.names())
 		}
 
-		// All do, and the name service is slower than they are.
+		// All servers move to new addresses, and DNS is updated only later.
 		for _, f := range farm[1:5] {
 			f.stop()
 		}

@@ -8,36 +8,42 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Exactly-once writes
+// Exactly-once retries (client sessions)
 //
-// The proxy gives each write an identity, and the cluster records the result under it (Raft thesis, section 6.3). A
-// write is doubtful once an attempt has an unknown outcome: that attempt may have been applied, or may still be. The
-// invariants for a doubtful write are:
+// The proxy registers a client session and gives each write a request ID. The cluster stores the write's result under
+// that ID, and returns the stored result for a retry (Raft thesis, section 6.3). If an attempt gets no response, the
+// write's outcome is unknown: that attempt may have been applied, or may still be. The invariants are:
 //
-//  1. It is resent only under the same identity, and only to a server that deduplicates writes.
-//  2. Its client gets either a result from the cluster's state machine, or wire.Disconnected. A server's refusal says
-//     nothing about the earlier attempt, and is never passed on.
+//  1. A write with an unknown outcome is retried only with the same request ID, and only on a server that deduplicates
+//     writes.
+//  2. The client of such a write receives either a result from the cluster's state machine, or wire.Disconnected. A
+//     server's rejection says nothing about the earlier attempt, and is never passed on.
+//  3. If the cluster has expired the client session, a write is resent without its old request ID only if no earlier
+//     attempt can have been applied.
+//  4. A request ID stays open in the client session until its call completes, so that the cluster keeps the result for
+//     as long as a retry is possible.
 
 // isRecorded reports whether err, a server's response to the write op, can only have come from the state machine, which
-// first looks up the write's identity. Other responses may be refusals that were made before that lookup.
+// checks the request ID for duplicates. Any other response may be a rejection made before that check, which says
+// nothing about earlier attempts.
 func isRecorded(op wire.Op, err error) bool {
 	switch err {
 	case nil, wire.MatchingSession, wire.OtherVersion:
 		return true
-	case wire.NotOK: // to other writes, it can also mean "no room" or "flushing is not allowed"
+	case wire.NotOK: // for other writes, NotOK can also mean "store full" or "flushing is not allowed"
 		return op == wire.OpRemove || op == wire.OpErase
 	}
 	return false
 }
 
-// deduplicates tells whether the server carries out a write once, however often it is asked for.
+// deduplicates reports whether the server supports request IDs, and therefore applies a retried write only once.
 func (l *link) deduplicates() bool {
 	n, _ := l.conn.StateOps()
 	return n > int(wire.OpOnce&0xff)
 }
 
-// register makes the proxy a client under whose identity writes are sent, if it is none, through the server in use.
-// Until that is done, writes go without one: none waits for it.
+// register asks the active server for a client session, unless the proxy already has one. It does not block. Until
+// registration completes, writes are sent without request IDs.
 func (p *Proxy) register() {
 	l := p.current.Load()
 	if p.client.Load() != nil || l == nil || !l.deduplicates() {
@@ -55,7 +61,8 @@ func (p *Proxy) register() {
 	}
 }
 
-// registered takes the answer to a REGISTER.
+// handleRegisterResponse installs the client session from a REGISTER response. If the server rejected the request, it
+// delays the next attempt by Config.Retry.
 func (p *Proxy) handleRegisterResponse(payload []byte, err error) {
 	var id uint64
 	if err == nil {
@@ -73,8 +80,9 @@ func (p *Proxy) handleRegisterResponse(payload []byte, err error) {
 	}
 }
 
-// identify gives a write an identity, if that can be. The result is false if the write may have been carried out under
-// one that means nothing to this server.
+// assignRequestID gives the write c a request ID if it has none, the proxy has a client session, and l's server
+// deduplicates writes. It returns false if c must not be sent on l, because an earlier attempt may have been applied
+// and this server could not detect the duplicate.
 func (l *link) assignRequestID(c *call) bool {
 	if !c.op.Writes() {
 		return true
@@ -89,10 +97,11 @@ func (l *link) assignRequestID(c *call) bool {
 	return c.once || !c.outcomeUnknown
 }
 
-// errOutcomeUnknown is why a write is not sent.
+// errOutcomeUnknown is returned for a write that may already have been applied, and that the server could not
+// deduplicate.
 var errOutcomeUnknown = errors.New("it may have been carried out, and the server can't tell")
 
-// request is the message that asks for the call.
+// request returns the operation and payload to send for the call. A write with a request ID is wrapped in ONCE.
 func (c *call) request() (op wire.Op, payload []byte) {
 	if !c.once {
 		return c.op, c.message[wire.OnceOverhead:]
@@ -102,8 +111,9 @@ func (c *call) request() (op wire.Op, payload []byte) {
 	return wire.OpOnce, c.message
 }
 
-// forgotten sends a write again that was refused since the servers have forgotten the proxy, unless an attempt before
-// may have been carried out.
+// handleExpiredSession handles a write that was rejected because the cluster no longer knows the proxy's client
+// session. It discards the client session and resends the write. If an earlier attempt may have been applied, it fails
+// the write instead.
 func (c *call) handleExpiredSession() {
 	c.p.client.CompareAndSwap(c.session, nil)
 	if c.outcomeUnknown {

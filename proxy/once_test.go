@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// closeAfterWrites has a server lose its connection after it has carried out writes, and before it answers.
+// closeAfterWrites makes f apply each write and then close the connection without responding.
 func (w *testEnv) closeAfterWrites(f *fakeServer) {
 	f.set(func(op wire.Op, _ []byte) action {
 		if op.Writes() {
@@ -22,7 +22,8 @@ func (w *testEnv) closeAfterWrites(f *fakeServer) {
 	})
 }
 
-// A write that was carried out before its server died is answered as it would have been.
+// TestWriteIsNotRepeated checks that a write that was applied just before its connection was lost is not applied again,
+// and returns its original result.
 func TestWriteIsNotRepeated(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		w.closeAfterWrites(w.servers[0])
@@ -35,8 +36,8 @@ func TestWriteIsNotRepeated(t *testing.T) {
 	})
 }
 
-// The servers forget a proxy that has written nothing for long. Its next write is carried out all the same, and the one
-// behind it is safe again.
+// TestClientSessionExpires checks that a write succeeds after the cluster has expired the proxy's client session, and
+// that later writes are deduplicated again.
 func TestClientSessionExpires(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		w.want(nil, wire.OpAdd, "x")
@@ -49,7 +50,8 @@ func TestClientSessionExpires(t *testing.T) {
 	})
 }
 
-// A write that may have been carried out, and whose result the servers have forgotten, is not carried out again.
+// TestClientSessionExpiresDuringRetry checks that a write that may have been applied fails with Disconnected, and is
+// not applied again, if the client session expires before the retry.
 func TestClientSessionExpiresDuringRetry(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		w.closeAfterWrites(w.servers[0])
@@ -67,7 +69,8 @@ func TestClientSessionExpiresDuringRetry(t *testing.T) {
 	})
 }
 
-// A cluster may be upgraded node by node: a write that a new server has received is not sent to an old one.
+// TestOtherServerIsOfFirstRelease checks that during a rolling upgrade, a write that a new server has received is not
+// retried on an old server, which cannot deduplicate it.
 func TestOtherServerIsOfFirstRelease(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		a, b := w.servers[0], w.servers[1]
@@ -84,7 +87,8 @@ func TestOtherServerIsOfFirstRelease(t *testing.T) {
 	})
 }
 
-// writes has one write of each kind that a server may refuse before it looks up the write's identity.
+// writes maps operation names to functions that send such a write. A server may reject each of these writes before it
+// checks the request ID.
 var writes = map[string]func(context.Context, *testEnv) error{
 	"ADD": func(ctx context.Context, w *testEnv) error { return w.Add(ctx, []byte("x"), []byte("data"), time.Hour) },
 	"STORE": func(ctx context.Context, w *testEnv) error {
@@ -98,7 +102,7 @@ var writes = map[string]func(context.Context, *testEnv) error{
 	},
 }
 
-// setWriteAction gives all writes at f the verdict v.
+// setWriteAction makes f handle all writes with the action v, and serve all other requests.
 func setWriteAction(f *fakeServer, v action) {
 	f.set(func(op wire.Op, _ []byte) action {
 		if op.Writes() {
@@ -108,7 +112,8 @@ func setWriteAction(f *fakeServer, v action) {
 	})
 }
 
-// After an attempt with an unknown outcome, a refusal by the next server does not mean that nothing happened.
+// TestRefusalAfterUnknownOutcome checks that a retried write fails with Disconnected if the next server rejects it,
+// because the first attempt may have been applied.
 func TestRefusalAfterUnknownOutcome(t *testing.T) {
 	for name, write := range writes {
 		for _, status := range []wire.Status{wire.UnknownRequest, wire.Full, wire.NotOK, wire.DataRange, wire.Corrupt} {
@@ -130,7 +135,8 @@ func TestRefusalAfterUnknownOutcome(t *testing.T) {
 	}
 }
 
-// The result of a resent write is passed on if only the state machine can have produced it.
+// TestRecordedResultAfterUnknownOutcome checks that the client receives the status of a retried write if only the state
+// machine can have produced that status.
 func TestRecordedResultAfterUnknownOutcome(t *testing.T) {
 	for _, test := range []struct {
 		op     wire.Op
@@ -148,7 +154,8 @@ func TestRecordedResultAfterUnknownOutcome(t *testing.T) {
 	}
 }
 
-// A write stays with a slow server if the next server can't deduplicate it: only the slow server knows its outcome.
+// TestWriteStaysIfNextServerIsOfFirstRelease checks that a write keeps waiting for a slow server after a failover, if
+// the next server cannot deduplicate it.
 func TestWriteStaysIfNextServerIsOfFirstRelease(t *testing.T) {
 	withProxy(t, 2, func(t *testing.T, w *testEnv) {
 		a, b := w.servers[0], w.servers[1]
@@ -166,7 +173,9 @@ func TestWriteStaysIfNextServerIsOfFirstRelease(t *testing.T) {
 	})
 }
 
-// A server whose connection breaks before it has reported its operations is not taken for one of the first release.
+// TestConnectionLostBeforeServerReportsOperations checks that the proxy does not use a server that closes the
+// connection before reporting its supported operations. Such a server must not be mistaken for a server of the first
+// release.
 func TestConnectionLostBeforeServerReportsOperations(t *testing.T) {
 	withProxy(t, 1, func(t *testing.T, w *testEnv) {
 		a := w.servers[0]

@@ -14,38 +14,39 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A Proxy is a [store.Keyspace] that asks servers. Make one with [New]; any number of goroutines may use it at once.
+// A Proxy is a [store.Keyspace] that forwards requests to servers. Create one with [New]. It is safe for concurrent
+// use.
 type Proxy struct {
-	calls    // the methods of store.Records, which all call ask
-	keyspace // the others of store.Keyspace, which call executeExtended
+	calls    // provides the store.Records methods, which call execute
+	keyspace // provides the other store.Keyspace methods, which call executeExtended
 	cfg      Config
 	timing   timing
-	current  atomic.Pointer[link] // where requests go; nil: nowhere. Changed under mu.
-	trouble  chan struct{}        // see Trouble
+	current  atomic.Pointer[link] // connection to the active server, or nil; written under mu
+	trouble  chan struct{}        // the channel returned by Trouble
 
-	refused    atomic.Uint64 // requests answered Disconnected because no server took them
-	retried    atomic.Uint64 // requests sent once more
-	unknown    atomic.Uint64 // writes whose fate is unknown
-	maxRetries atomic.Int32  // how often a call may be sent again: the number of servers
+	refused    atomic.Uint64 // requests that failed because no server accepted them
+	retried    atomic.Uint64 // number of retries
+	unknown    atomic.Uint64 // writes that failed with an unknown outcome
+	maxRetries atomic.Int32  // retry limit per call, equal to the number of servers
 
-	client atomic.Pointer[clientsession.Session] // under which writes are sent; nil: under none
+	client atomic.Pointer[clientsession.Session] // client session for request IDs, or nil if not registered
 
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
-	mu        sync.Mutex // taken before link.mu and the mutex of a connection
+	mu        sync.Mutex // guards the fields below; acquire it before link.mu and a connection's mutex
 	closed    bool
 	upstreams []*upstream   // in order of preference
 	untried   int           // servers that have not been tried yet
-	settled   chan struct{} // closed when there is a server in use, or all have been tried
-	readyAt   time.Time     // when a server was last seen to be ready, or the Proxy made
+	settled   chan struct{} // closed once a server is active or all servers have been tried
+	readyAt   time.Time     // when a server was last seen ready; initially the creation time
 
-	registering bool      // as a client; see register
-	registerAt  time.Time // the earliest next attempt
+	registering bool      // a REGISTER request is in flight
+	registerAt  time.Time // earliest time for the next REGISTER request
 }
 
-// Both are embedded under names that are not exported.
+// These aliases let Proxy embed both types without exporting the embedded fields.
 type (
 	calls    = store.Func
 	keyspace = remote.Keyspace
@@ -57,7 +58,8 @@ var (
 	_ store.Readier    = (*Proxy)(nil)
 )
 
-// New makes a proxy and begins to connect to all its servers. It does not wait for any: see [Proxy.Settle].
+// New returns a proxy and starts connecting to all of its servers in the background. Use [Proxy.Settle] to wait for a
+// connection.
 func New(cfg Config) (*Proxy, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -76,7 +78,8 @@ func New(cfg Config) (*Proxy, error) {
 	return p, nil
 }
 
-// Settle waits until a server is in use, or each has been tried once, or ctx is done. It says whether one is in use.
+// Settle waits until the proxy has an active server, every server has been tried once, or ctx is done. It reports
+// whether the proxy has an active server.
 func (p *Proxy) Settle(ctx context.Context) bool {
 	select {
 	case <-p.settled:
@@ -85,8 +88,8 @@ func (p *Proxy) Settle(ctx context.Context) bool {
 	return p.current.Load() != nil
 }
 
-// Close closes the connections. Requests under way, and all later ones, are answered Disconnected. It may be called
-// twice.
+// Close closes all server connections. Requests in flight, and all later requests, fail with Disconnected. Close may be
+// called more than once.
 func (p *Proxy) Close() error {
 	p.mu.Lock()
 	p.closed = true
@@ -97,12 +100,13 @@ func (p *Proxy) Close() error {
 	return nil
 }
 
-// ask starts a request and waits for its end, or for that of ctx.
+// execute forwards r to a server, and waits until the request completes or ctx is done.
 func (p *Proxy) execute(ctx context.Context, r *store.Request) store.Result {
 	return p.wait(ctx, func(deadline time.Time, done store.Completion) { p.Start(r, deadline, done) })
 }
 
-// executeExtended is ask for the operations that came after the first release.
+// executeExtended forwards an already encoded request and waits for the response. It is used for the operations added
+// to the protocol after the first release, such as READ and CHANGE.
 func (p *Proxy) executeExtended(ctx context.Context, op wire.Op, message []byte) ([]byte, error) {
 	result := p.wait(ctx, func(deadline time.Time, done store.Completion) {
 		c := p.newCall(deadline, done)
@@ -127,7 +131,8 @@ func (p *Proxy) wait(ctx context.Context, start func(time.Time, store.Completion
 	}
 }
 
-// A waiter waits for the end of a request, and may go away before it.
+// A waiter is a store.Completion that delivers the result on a buffered channel, so that the receiver may stop waiting
+// early.
 type waiter chan store.Result
 
 func (w waiter) Done(r store.Result) {

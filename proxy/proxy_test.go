@@ -77,7 +77,8 @@ func TestTooManyInFlight(t *testing.T) {
 	})
 }
 
-// One request is never answered: its place is free again when its time is up.
+// TestLostRequest checks that a request that never gets a response releases its in-flight slot at its deadline, and
+// that the connection stays in use.
 func TestLostRequest(t *testing.T) {
 	withProxy(t, 1, func(t *testing.T, w *testEnv) {
 		w.servers[0].set(func(_ wire.Op, id []byte) action {

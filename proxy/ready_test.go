@@ -10,7 +10,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A proxy is ready while requests wait for a server, and not when they are answered DISCONNECTED at once.
+// TestReady checks that Ready returns nil during a short outage, returns ErrDown after a long outage, and returns nil
+// again after recovery.
 func TestReady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestEnv(t, 1)

@@ -20,7 +20,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// listen serves a store, and returns what connects to the server.
+// listen starts a server for the store s, and returns a dial function that connects to it through an in-memory pipe.
 func listen(t *testing.T, s store.Store) func(context.Context) (net.Conn, error) {
 	limits := server.Limits{RequestTimeout: testutil.Timeout}
 	srv, err := server.New(server.Config{Store: s, AllowClear: true, Limits: limits})
@@ -33,8 +33,8 @@ func listen(t *testing.T, s store.Store) func(context.Context) (net.Conn, error)
 	}
 }
 
-// An original is a connection to a server that does not know the question of [wire.Farewell], and so does not say what
-// it takes.
+// A legacyConn makes a server look like a server of the first release, which does not report its supported operations.
+// It does so by overwriting the [wire.Farewell] ID in outgoing requests.
 type legacyConn struct{ net.Conn }
 
 func (o legacyConn) Write(b []byte) (int, error) {
@@ -42,7 +42,7 @@ func (o legacyConn) Write(b []byte) (int, error) {
 	return o.Conn.Write(bytes.ReplaceAll(b, []byte(wire.Farewell), other))
 }
 
-// Records go through a client, a proxy's listener, the proxy and a server to the store.
+// TestRecords runs the record and keyspace conformance tests through a client, a proxy and a server.
 func TestRecords(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -58,11 +58,12 @@ func TestRecords(t *testing.T) {
 	storetest.Keyspace(t, c, p)
 }
 
-// A server without shared state closes connections on which it is asked for it. That harms no other request.
+// TestServerWithoutRecords checks that record requests do not disturb session requests if the server does not support
+// records, even though such a server closes any connection that sends a record request.
 func TestServerWithoutRecords(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
-	sessions := struct{ store.Store }{m} // and nothing else
+	sessions := struct{ store.Store }{m} // hides the record methods
 	dials := make(chan struct{}, 10)
 	dial := listen(t, sessions)
 	counted := func(ctx context.Context) (net.Conn, error) {
@@ -87,15 +88,15 @@ func TestServerWithoutRecords(t *testing.T) {
 	}
 }
 
-// unable has records that can't be read.
+// failingLoads is a record store whose Load always fails with Disconnected.
 type failingLoads struct{ store.Records }
 
 func (failingLoads) Load(context.Context, []byte, bool) (wire.Record, error) {
 	return wire.Record{}, wire.Disconnected
 }
 
-// A request for shared state that one server can't answer goes to another only if that server takes such requests: one
-// that does not would close the connection with all other requests on it.
+// TestRecordsElsewhere checks that a failed record request is retried on another server only if that server supports
+// records. A server without support would close the connection, and so fail all other requests on it.
 func TestRecordsElsewhere(t *testing.T) {
 	for _, takes := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -124,7 +125,8 @@ func TestRecordsElsewhere(t *testing.T) {
 	}
 }
 
-// A freezer makes connections to a server that is frozen or not. While it is, nothing that it sends arrives.
+// A freezer dials connections to a server that the test can freeze. While frozen is set, no data from the server is
+// delivered.
 type freezer struct {
 	dial   func(context.Context) (net.Conn, error)
 	frozen atomic.Bool
@@ -158,8 +160,8 @@ func (c *freezing) Close() error {
 	return c.Conn.Close()
 }
 
-// Requests for shared state wait for frozen servers no longer than those for sessions, although each server has to be
-// asked whether it takes them.
+// TestAllFreezeWithRecords checks that when all servers freeze, record requests fail as quickly as session requests,
+// without extra waiting for record support probes.
 func TestAllFreezeWithRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := store.NewMemory(0)
@@ -169,7 +171,7 @@ func TestAllFreezeWithRecords(t *testing.T) {
 			{Name: "b", Dial: servers[1].connect}}})
 		testutil.OK(t, err)
 		defer p.Close()
-		synctest.Wait() // the preferred server is used
+		synctest.Wait() // wait until the preferred server is active
 		load := func(want error, within time.Duration) {
 			t.Helper()
 			began := time.Now()
@@ -190,7 +192,8 @@ func TestAllFreezeWithRecords(t *testing.T) {
 	})
 }
 
-// A server that did not say in time whether it takes requests for shared state is asked again.
+// TestRecordSupportIsProbedAgain checks that the proxy probes a server for record support again after the first probe
+// failed.
 func TestRecordSupportIsProbedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := store.NewMemory(0)

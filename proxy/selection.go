@@ -5,30 +5,31 @@ import (
 	"time"
 )
 
-// A State is what is known of a server.
+// A State describes the health of a server, as seen by the proxy.
 type State int
 
-// The states of a server.
+// These are the states of a server.
 const (
-	Down    State = iota // no connection on which it answers
-	Waiting              // it answers pings, but not requests that need its sessions
-	Ready                // it answers
+	Down    State = iota // the server has not responded on any open connection
+	Waiting              // the server responds to pings, but cannot serve sessions
+	Ready                // the server serves requests
 )
 
 func (s State) String() string {
 	return [...]string{"down", "waiting", "ready"}[s]
 }
 
-// MarshalText makes the state a word in JSON.
+// MarshalText implements [encoding.TextMarshaler], so that a State appears in JSON as "down", "waiting" or "ready".
 func (s State) MarshalText() ([]byte, error) { return []byte(s.String()), nil }
 
-// Bounds of upstream.hold, in probe intervals.
+// These constants control how long a recovered server must be ready before the proxy returns to it
+// (upstream.failbackDelay). They are multiples of the health check interval.
 const (
 	maxFailbackIntervals   = 32
-	failbackResetIntervals = 64 // a server that was in use for so long before trouble came starts again without a hold
+	failbackResetIntervals = 64 // the delay is reset if the server was active this long before it failed
 )
 
-// failed records a failed attempt to connect.
+// markConnectFailed records that an attempt to connect to u failed with err.
 func (p *Proxy) markConnectFailed(u *upstream, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -42,7 +43,7 @@ func (p *Proxy) markConnectFailed(u *upstream, err error) {
 	p.markTried(u)
 }
 
-// connected puts a new link to a server into use.
+// markConnected records l as the new connection to u, and selects the active server again.
 func (p *Proxy) markConnected(u *upstream, l *link) {
 	p.mu.Lock()
 	u.link, u.state, u.since, u.suspectSince = l, Waiting, time.Now(), time.Now()
@@ -53,7 +54,8 @@ func (p *Proxy) markConnected(u *upstream, l *link) {
 	p.resend(moved)
 }
 
-// markTried records that a server has been tried once, and ends Settle when that decides it. The caller holds mu.
+// markTried records that the first attempt to connect to u is over. It unblocks Settle once a server is active or all
+// servers have been tried. The caller must hold p.mu.
 func (p *Proxy) markTried(u *upstream) {
 	if !u.tried {
 		u.tried = true
@@ -68,18 +70,20 @@ func (p *Proxy) markTried(u *upstream) {
 	}
 }
 
-// lost marks a link's server as down because the connection is lost. Each of the link's calls does so before it is sent
-// elsewhere, so that no call waits for the goroutine that watches the link.
+// markLost marks l's server as down because its connection was lost. Each call on l invokes markLost before it is
+// retried, so that retries need not wait for the goroutine that watches the connection.
 func (p *Proxy) markLost(l *link) { p.drop(l, l.conn.Err()) }
 
 var (
-	// errLeaving is why no more requests are sent to a server that still answers.
+	// errLeaving is the reason recorded for dropping a server that has announced its shutdown.
 	errLeaving = errors.New("the server is about to stop")
-	// errWithdrawn is why a request is taken back from a server that may still answer it.
+	// errWithdrawn is the reason for retrying a request that was withdrawn from a slow server, which may still execute
+	// it.
 	errWithdrawn = errors.New("the server has not answered so far")
 )
 
-// leave has all further requests go to another server, since l's is about to stop, and tells whether there is one.
+// leave stops sending requests to l's server, which has announced its shutdown. If no other server is ready, leave does
+// nothing and returns false.
 func (p *Proxy) leave(l *link) bool {
 	if p.readyExcept(l.u) == nil {
 		return false
@@ -110,19 +114,20 @@ func (p *Proxy) drop(l *link, why error) {
 		}
 	}
 	if why == errLeaving {
-		u.failbackDelay = maxFailbackIntervals / 2 * p.timing.interval // the server may take connections until it stops
+		// The server may keep accepting connections until it stops.
+		u.failbackDelay = maxFailbackIntervals / 2 * p.timing.interval
 	}
 	moved := p.selectServer()
 	p.mu.Unlock()
 	p.resend(moved)
 }
 
-// replace puts link l in the place of old, a link to the same server that is given up.
+// replace substitutes l for old, an unresponsive connection to the same server, and resends old's retryable calls.
 func (p *Proxy) replace(old, l *link) {
 	u := old.u
 	p.mu.Lock()
 	switch {
-	case u.link == nil: // lost a moment ago
+	case u.link == nil: // the old connection was lost a moment ago
 		u.state, u.since, u.suspectSince = Waiting, time.Now(), time.Now()
 	case p.current.Load() == old:
 		p.current.Store(l)
@@ -134,7 +139,8 @@ func (p *Proxy) replace(old, l *link) {
 	p.resend(moved)
 }
 
-// doubt notes that a server may not be able to answer. If the server is in use, the others are asked whether they can.
+// markSuspect records that l's server may be unable to serve requests. If it is the active server, markSuspect triggers
+// an immediate health check of all other servers.
 func (p *Proxy) markSuspect(l *link) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -152,7 +158,7 @@ func (p *Proxy) markSuspect(l *link) {
 	}
 }
 
-// nudge has the upstream's goroutine connect, or ask a question, now.
+// nudge tells the upstream's goroutine to reconnect, or to send a health check, immediately.
 func (u *upstream) nudge() {
 	select {
 	case u.nudged <- struct{}{}:
@@ -160,7 +166,7 @@ func (u *upstream) nudge() {
 	}
 }
 
-// setState sets the state of a server that answers pings.
+// setState sets the state of l's server to Waiting or Ready, and selects the active server again if the state changed.
 func (p *Proxy) setState(l *link, s State) {
 	p.mu.Lock()
 	u, now := l.u, time.Now()
@@ -190,7 +196,8 @@ func (p *Proxy) setState(l *link, s State) {
 	p.register()
 }
 
-// rechoose chooses again, since time has gone by or a server has given advice: another may be the best now.
+// reselect selects the active server again. It is called periodically and after a leader hint arrives, because either
+// can change which server is best.
 func (p *Proxy) reselect() {
 	p.mu.Lock()
 	moved := p.selectServer()
@@ -198,15 +205,15 @@ func (p *Proxy) reselect() {
 	p.resend(moved)
 }
 
-// resend sends calls to the server that is now in use. Writes without an identity end here.
+// resend retries withdrawn calls on the server that is now active. Writes without a request ID fail instead.
 func (p *Proxy) resend(calls []*call) {
 	for _, c := range calls {
 		c.retry(errWithdrawn)
 	}
 }
 
-// hopeless tells whether no server has been ready for long. A request that would wait for one is likely to wait in
-// vain, and so are the next ones of the same program. The caller holds mu.
+// shouldFailFast reports whether no server has been ready for so long that requests should fail immediately. Otherwise
+// each of a client's consecutive requests would probably wait for the full timeout. The caller must hold p.mu.
 func (p *Proxy) shouldFailFast(now time.Time) bool {
 	for _, u := range p.upstreams {
 		if u.state == Ready {
@@ -216,8 +223,8 @@ func (p *Proxy) shouldFailFast(now time.Time) bool {
 	return now.Sub(p.readyAt) >= p.timing.failFastAfter
 }
 
-// choose decides which server is used. It returns the calls that it took from a server that can't answer, which the
-// caller has to pass to resend. The caller holds mu.
+// selectServer decides which server is active. It returns the calls that it withdrew from an unhealthy server. The
+// caller must hold p.mu, and must pass these calls to resend after unlocking.
 func (p *Proxy) selectServer() (moved []*call) {
 	if p.closed {
 		return nil
@@ -241,7 +248,7 @@ func (p *Proxy) selectServer() (moved []*call) {
 		if cur != nil && cur.u.state == Waiting {
 			p.demote(cur.u)
 		}
-		if cur != nil && !cur.u.suspectSince.IsZero() { // as it is of every server that is waiting
+		if cur != nil && !cur.u.suspectSince.IsZero() { // every waiting server is also suspect
 			moved = cur.withdrawRetryable(best.link)
 		}
 	case p.current.Swap(nil) == nil:
@@ -255,10 +262,11 @@ func (p *Proxy) selectServer() (moved []*call) {
 	return moved
 }
 
-// bestReady returns the server to use if one is ready. The server in use has the link cur, nil if there is none.
+// bestReady returns the ready server that should be active, or nil if no ready server qualifies. cur is the connection
+// to the active server, or nil. The caller must hold p.mu.
 //
-// A server that has only just become ready is not preferred to the server in use, which is waiting: when an election
-// ends, all servers become ready, and some a little sooner. The caller holds mu.
+// If the active server is waiting, a server that has only just become ready does not qualify. When an election ends,
+// all servers become ready at nearly the same time, and switching would gain nothing.
 func (p *Proxy) bestReady(cur *link, now time.Time) (best *upstream) {
 	for _, u := range p.upstreams {
 		switch {
@@ -272,7 +280,8 @@ func (p *Proxy) bestReady(cur *link, now time.Time) (best *upstream) {
 	return best
 }
 
-// bestWaiting returns the server whose answers to wait for, nil if all are down. The caller holds mu.
+// bestWaiting returns the server to use while no server is ready: the active server, or else the first waiting server.
+// It returns nil if all servers are down. The caller must hold p.mu.
 func (p *Proxy) bestWaiting(cur *link) *upstream {
 	if cur != nil {
 		return cur.u
@@ -285,8 +294,8 @@ func (p *Proxy) bestWaiting(cur *link) *upstream {
 	return nil
 }
 
-// demote sets how long a server that was left because of trouble must be ready before it is preferred again: longer
-// each time, unless the server was in use for long. The caller holds mu.
+// demote updates u's failback delay after a failover away from u. The delay doubles with each failure, up to a limit,
+// and is reset if u had been active for a long time. The caller must hold p.mu.
 func (p *Proxy) demote(u *upstream) {
 	i := p.timing.interval
 	if time.Since(u.chosenAt) > failbackResetIntervals*i {
@@ -296,7 +305,7 @@ func (p *Proxy) demote(u *upstream) {
 	}
 }
 
-// readyExcept returns the link to the first server other than u that is ready; nil if there is none.
+// readyExcept returns the connection to the first ready server other than u, or nil if there is none.
 func (p *Proxy) readyExcept(u *upstream) *link {
 	p.mu.Lock()
 	defer p.mu.Unlock()

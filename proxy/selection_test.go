@@ -8,8 +8,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Another server may be chosen at the moment when a third one is lost, or comes back. The reads that are then taken
-// from the server that can't answer are sent again too.
+// TestChoiceWhenThirdServerIsLost checks that a pending read is retried when the failover from the first server to the
+// second is triggered by the loss of a third server.
 func TestChoiceWhenThirdServerIsLost(t *testing.T) {
 	withProxy(t, 3, func(t *testing.T, w *testEnv) {
 		w.servers[2].set(func(wire.Op, []byte) action { return drop })
@@ -27,8 +27,8 @@ func TestChoiceWhenThirdServerReturns(t *testing.T) {
 	})
 }
 
-// testChoice has server a keep a read unanswered, and calls happen before anything else in which server b could be
-// chosen.
+// testChoice leaves a read pending on the unhealthy server a, and calls happen with server c just before the proxy
+// would fail over to server b on its own. It checks that the read then completes on server b.
 func testChoice(t *testing.T, w *testEnv, happen func(c *fakeServer)) {
 	w.want(nil, wire.OpAdd, "x")
 	a, b, c := w.servers[0], w.servers[1], w.servers[2]

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// SetServers gives the proxy other servers, in order of preference. A server with a name that one had before is the
-// same one. No request is dropped: a server that is in use and not among the new ones is used until one of them can
-// answer, and is then given the time to answer what it was asked.
+// SetServers replaces the list of servers, which is in order of preference. A server whose name is already in the list
+// keeps its connection and state. No request is dropped: if the active server is removed, it stays active until one of
+// the new servers is ready, and its requests in flight are then allowed to finish.
 func (p *Proxy) SetServers(servers []Server) error {
 	if err := checkServers(servers); err != nil {
 		return err
@@ -41,7 +41,8 @@ func (p *Proxy) SetServers(servers []Server) error {
 	return nil
 }
 
-// Trouble receives after a server was lost or could not be reached: it may have another address now.
+// Trouble returns a channel that receives a value after a server connection is lost or cannot be established. Use it as
+// a signal to resolve the servers' addresses again.
 func (p *Proxy) Trouble() <-chan struct{} { return p.trouble }
 
 func (p *Proxy) signalTrouble() {
@@ -51,7 +52,7 @@ func (p *Proxy) signalTrouble() {
 	}
 }
 
-// newUpstream begins to connect to a server. The caller holds mu.
+// newUpstream creates the state for the server s and starts connecting to it. The caller must hold p.mu.
 func (p *Proxy) newUpstream(s Server) *upstream {
 	u := &upstream{p: p, server: s, nudged: make(chan struct{}, 1), since: time.Now(),
 		log: p.cfg.Logger.With("server", s.Name)}
@@ -61,7 +62,7 @@ func (p *Proxy) newUpstream(s Server) *upstream {
 	return u
 }
 
-// order notes the order of the servers. The caller holds mu.
+// reindex updates each server's index and the retry limit after p.upstreams has changed. The caller must hold p.mu.
 func (p *Proxy) reindex() {
 	for i, u := range p.upstreams {
 		u.index = i
@@ -69,7 +70,8 @@ func (p *Proxy) reindex() {
 	p.maxRetries.Store(int32(len(p.upstreams)))
 }
 
-// giveUp gives the servers up that are no longer wanted, but not the one in use. The caller holds mu.
+// pruneRemoved disconnects from the servers that SetServers has removed, except for the active server. The caller must
+// hold p.mu.
 func (p *Proxy) pruneRemoved() {
 	cur := p.current.Load()
 	kept := slices.DeleteFunc(p.upstreams, func(u *upstream) bool {

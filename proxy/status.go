@@ -7,25 +7,25 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A Status is the state of the proxy and its servers. It contains no session data.
+// A Status is a snapshot of the proxy's counters and of its servers' states. It contains no session data.
 type Status struct {
 	Servers []ServerStatus `json:"servers"` // in order of preference
-	Refused uint64         `json:"refused"` // requests answered DISCONNECTED because no server took them
-	Again   uint64         `json:"again"`   // requests sent once more, to another server or on another connection
-	Unknown uint64         `json:"unknown"` // writes answered DISCONNECTED because their fate is unknown
+	Refused uint64         `json:"refused"` // requests that failed with DISCONNECTED because no server accepted them
+	Again   uint64         `json:"again"`   // retries, on another server or another connection
+	Unknown uint64         `json:"unknown"` // writes that failed with DISCONNECTED and may have been applied
 }
 
 // A ServerStatus is the state of one server.
 type ServerStatus struct {
 	Name     string    `json:"name"`
 	State    State     `json:"state"`
-	Since    time.Time `json:"since"` // of State
+	Since    time.Time `json:"since"` // when the server entered its current state
 	Used     bool      `json:"used"`
 	InFlight int       `json:"in_flight"`
-	Error    string    `json:"error,omitempty"` // why it is down
+	Error    string    `json:"error,omitempty"` // why the server is down
 }
 
-// Status returns the present state. Any goroutine may call it.
+// Status returns the current state of the proxy and its servers. It is safe for concurrent use.
 func (p *Proxy) Status() Status {
 	s := Status{Refused: p.refused.Load(), Again: p.retried.Load(), Unknown: p.unknown.Load()}
 	p.mu.Lock()
@@ -44,8 +44,8 @@ func (p *Proxy) Status() Status {
 	return s
 }
 
-// Ready implements [store.Readier]. A proxy is ready as long as a request would wait for a server: while a cluster
-// elects a leader, for example.
+// Ready implements [store.Readier]. It returns an error if the proxy is closed, or if no server has been ready for
+// about [Config.Timeout]. The proxy therefore stays ready during a short outage, such as a leader election.
 func (p *Proxy) Ready() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -12,30 +12,32 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// An upstream is one server. The goroutine in run connects to it and watches the connection.
+// An upstream holds the proxy's state for one server. Its run goroutine connects to the server and monitors the
+// connection.
 type upstream struct {
 	p      *Proxy
 	server Server
 	log    *slog.Logger
-	nudged chan struct{}   // connect, or ask a question, now
-	ctx    context.Context // ends when the server is no longer one of the proxy's
+	nudged chan struct{}   // signals run to reconnect or send a health check immediately
+	ctx    context.Context // canceled when the server is dropped or the proxy is closed
 	cancel context.CancelFunc
 
-	// Under Proxy.mu.
+	// Proxy.mu guards the following fields.
 	index         int
-	removed       bool // to be given up as soon as another server is used
+	removed       bool // removed by SetServers; dropped as soon as it is not the active server
 	tried         bool
-	link          *link // nil when down
+	link          *link // nil while the server is down
 	state         State
-	since         time.Time     // of state
-	healthyAt     time.Time     // when the server last answered a question or a client's request
-	suspectSince  time.Time     // when the present trouble was noticed; zero without one
-	chosenAt      time.Time     // when the server was last put to use
-	failbackDelay time.Duration // how long the server has to be ready to be preferred to the one in use
-	err           error         // why the server is down, or was last
+	since         time.Time     // when the server entered its current state
+	healthyAt     time.Time     // when the server last served a health check or a client's request
+	suspectSince  time.Time     // when the current problem was first noticed, or zero if there is none
+	chosenAt      time.Time     // when the server last became the active server
+	failbackDelay time.Duration // how long the server must be ready before the proxy returns to it
+	err           error         // most recent reason why the server was down
 }
 
-// initialBackoff is the pause after the second failed attempt to connect in a row. After the first there is none.
+// initialBackoff is the delay after the second consecutive failure to connect. The first failure is retried
+// immediately.
 const initialBackoff = 50 * time.Millisecond
 
 var (
@@ -78,13 +80,14 @@ func (u *upstream) run() {
 	}
 }
 
-// pause waits before the next attempt to connect. The result is false when there is to be none.
+// backoff waits before the next connection attempt, for a time that grows exponentially with failures. It returns false
+// if the server was dropped or the proxy was closed.
 func (u *upstream) backoff(failures int) bool {
 	if failures == 0 {
 		return u.ctx.Err() == nil
 	}
 	d := min(initialBackoff<<min(failures-1, 20), u.p.cfg.Retry)
-	t := time.NewTimer(d/2 + rand.N(d/2+1)) // so that a thousand proxies don't come back together
+	t := time.NewTimer(d/2 + rand.N(d/2+1)) // jitter keeps many proxies from reconnecting simultaneously
 	defer t.Stop()
 	select {
 	case <-t.C:
@@ -95,7 +98,8 @@ func (u *upstream) backoff(failures int) bool {
 	return true
 }
 
-// connect opens a connection and makes sure, by a ping, that a server answers on it.
+// connect opens a connection to the server, verifies it with a ping, and learns which operations the server supports.
+// It gives up after the duration within.
 func (u *upstream) connect(ctx context.Context, within time.Duration) (*link, error) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
@@ -110,7 +114,7 @@ func (u *upstream) connect(ctx context.Context, within time.Duration) (*link, er
 	return newLink(u, conn), nil
 }
 
-// open opens a connection and waits for the answer to a first request.
+// open connects to the server, sends one request, and waits for a valid response.
 func (u *upstream) open(ctx context.Context, op wire.Op, payload []byte) (*client.Conn, error) {
 	nc, err := u.server.Dial(ctx)
 	if err != nil {
@@ -135,20 +139,21 @@ func (u *upstream) open(ctx context.Context, op wire.Op, payload []byte) (*clien
 	return conn, nil
 }
 
-// A watch is what the upstream's goroutine remembers of the link that it watches.
+// A watcher holds the state for monitoring one server connection. Only the upstream's goroutine uses it.
 type watcher struct {
 	*upstream
 	l               *link
-	good, bad       uint64     // the link's counts at the last check
-	goodAt          time.Time  // when a question or a client's request was last answered well
-	refusedAt       time.Time  // when the question was asked that was last answered badly
-	hintRequestedAt time.Time  // when requestLeaderHint has asked last
-	checkSentAt     time.Time  // when the question under way was asked; zero without one
-	checkUID        uint32     // the uid of that question
-	replies         chan error // to questions
+	good, bad       uint64     // the link's response counts at the previous check
+	goodAt          time.Time  // when a health check or client request last succeeded
+	refusedAt       time.Time  // when the last failed health check was sent
+	hintRequestedAt time.Time  // when a leader hint was last requested
+	checkSentAt     time.Time  // when the pending health check was sent, or zero if there is none
+	checkUID        uint32     // UID of the pending health check
+	replies         chan error // receives the results of health checks
 }
 
-// watch watches a link until the link is lost, or replaced by another, which watch returns.
+// watch monitors the connection l until it is lost, retired or replaced. It returns the replacement, or nil if there is
+// none.
 func (u *upstream) watch(l *link) *link {
 	w := &watcher{upstream: u, l: l, goodAt: time.Now(), replies: make(chan error, 1)}
 	tick := time.NewTicker(u.p.timing.tick)
@@ -161,7 +166,7 @@ func (u *upstream) watch(l *link) *link {
 			if u.p.leave(l) {
 				return nil
 			}
-			leaving = nil // there is no other server: this one answers for another moment
+			leaving = nil // no other server is ready, so keep using this server until it stops
 		case <-u.ctx.Done():
 			u.retire(l)
 			return nil
@@ -181,8 +186,8 @@ func (u *upstream) watch(l *link) *link {
 	}
 }
 
-// check judges the server by what has happened since the last check. When done is true the link is given up, and next
-// is the link to watch instead, if any.
+// check runs once per tick. It expires overdue calls, updates the server's state from recent responses, and sends
+// probes that are due. If done is true, the connection has been abandoned, and next is its replacement or nil.
 func (w *watcher) check(now time.Time) (next *link, done bool) {
 	w.l.expire(now)
 	good, bad := w.l.good.Load(), w.l.bad.Load()
@@ -217,7 +222,8 @@ func (w *watcher) check(now time.Time) (next *link, done bool) {
 	return nil, false
 }
 
-// ask puts a question to the server, unless one is under way.
+// startHealthCheck sends a HAVE request for a random ID, unless a health check is already pending. A health check that
+// has been pending for twice Config.Timeout is canceled and replaced.
 func (w *watcher) startHealthCheck() {
 	now := time.Now()
 	if !w.checkSentAt.IsZero() {
@@ -244,7 +250,7 @@ func (w *watcher) startHealthCheck() {
 	}
 }
 
-// replied handles the answer to a question.
+// handleHealthCheck updates the server's state from err, the result of a health check.
 func (w *watcher) handleHealthCheck(err error) {
 	asked := w.checkSentAt
 	w.checkSentAt = time.Time{}
@@ -253,7 +259,7 @@ func (w *watcher) handleHealthCheck(err error) {
 		w.goodAt = time.Now()
 		w.p.setState(w.l, Ready)
 		w.requestLeaderHint(w.goodAt)
-	case w.l.conn.Err() != nil: // watch learns of it from conn.Done
+	case w.l.conn.Err() != nil: // the watch loop handles a lost connection
 	case errors.Is(err, wire.ErrCorrupt):
 		w.l.conn.Abort(err)
 	default:
@@ -262,9 +268,9 @@ func (w *watcher) handleHealthCheck(err error) {
 	}
 }
 
-// probe finds out whether a server that owes answers and gives none is still there: it pings the server on this
-// connection and, without a quick answer, on a second one. When done is true the link is given up, and next is the link
-// to watch instead, if any.
+// probe determines whether a silent server with requests in flight is still alive. It pings the server on the existing
+// connection and, if there is no quick response, on a new connection. If done is true, the existing connection has been
+// abandoned, and next is its replacement or nil.
 func (w *watcher) probe() (next *link, done bool) {
 	ctx, cancel := context.WithTimeout(w.p.ctx, w.p.timing.probeTimeout)
 	defer cancel()
@@ -311,7 +317,7 @@ func (w *watcher) probe() (next *link, done bool) {
 	return nil, true
 }
 
-// retire keeps a link that is no longer used until its writes are answered or overdue, and closes it.
+// retire closes l, a connection that receives no new requests, once its calls in flight have completed or expired.
 func (u *upstream) retire(l *link) {
 	tick := time.NewTicker(u.p.timing.tick)
 	defer tick.Stop()

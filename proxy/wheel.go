@@ -6,34 +6,34 @@ import (
 	"github.com/distcache/distcache/internal/base/ilist"
 )
 
-// wheelSlots is how many lists a wheel has. A call is due within half a turn unless Config.Timeout is very long. Calls
-// that are due in a later turn are looked at once in each turn.
+// wheelSlots is the number of slots in the timing wheel. A call's deadline is normally within half a revolution, unless
+// Config.Timeout is very long. A call with a later deadline is examined once per revolution.
 const wheelSlots = 64
 
-// A wheel (a hashed timing wheel) keeps calls in lists by the tick of their deadline, so that overdue calls are found
-// without a look at the others. Calls may be added in any order. Every method but all takes a time that does not depend
-// on the number of calls.
+// A wheel is a hashed timing wheel. It groups calls by the tick of their deadline, so that overdue calls can be found
+// without scanning all calls. Calls may be added in any order, and add and remove take constant time.
 type wheel struct {
-	tick     time.Duration
-	began    time.Time
-	lastTick int64 // overdue was last called in this tick; calls may have been added to its list since
+	tick  time.Duration
+	began time.Time
+	// lastTick is the tick in which overdue last ran. Calls may have been added to that tick's slot since.
+	lastTick int64
 	count    int
-	slots    [wheelSlots]ilist.List[call, *call] // of the calls due in ticks that leave this remainder
+	slots    [wheelSlots]ilist.List[call, *call] // calls, indexed by deadline tick modulo wheelSlots
 }
 
 func newWheel(tick time.Duration) wheel { return wheel{tick: tick, began: time.Now()} }
 
-// tickOf is the tick in which a time lies.
+// tickOf returns the number of the tick that contains t.
 func (w *wheel) tickOf(t time.Time) int64 { return int64(t.Sub(w.began) / w.tick) }
 
-// add adds a call. If the call is overdue already, the next overdue finds it.
+// add inserts c into the wheel. If c's deadline has already passed, the next call to overdue finds it.
 func (w *wheel) add(c *call) {
 	c.slot = int(max(w.tickOf(c.deadline), w.lastTick) % wheelSlots)
 	w.slots[c.slot].Push(c)
 	w.count++
 }
 
-// remove removes a call that was added.
+// remove deletes c, which must be in the wheel.
 func (w *wheel) remove(c *call) {
 	w.slots[c.slot].Remove(c)
 	w.count--

@@ -17,18 +17,18 @@ import (
 	"github.com/distcache/distcache/proxy"
 )
 
-// adminTimeout is the longest that an answer of the admin listener may take.
+// adminTimeout limits the duration of a request to the admin HTTP server.
 const adminTimeout = 5 * time.Second
 
-// newAdmin makes the admin server, which answers over HTTP, to whatever name it is asked by, and changes nothing:
+// newAdmin returns the admin HTTP server. The server is read-only and accepts any Host header. Its routes are:
 //
-//	GET /            the page
-//	GET /v1/status   status
-//	GET /v1/overview overview
-//	GET /v1/figures  figures.Figures
-//	GET /metrics     for Prometheus
-//	GET /healthz     200 while the proxy is alive
-//	GET /readyz      200 while it has a server to ask
+//	GET /             the status page
+//	GET /v1/status    the state of the servers and ticket key files
+//	GET /v1/overview  the data for the status page
+//	GET /v1/figures   load statistics
+//	GET /metrics      Prometheus metrics
+//	GET /healthz      200 while the proxy is alive
+//	GET /readyz       200 while the active server is ready
 func (s *service) newAdmin(reg *prometheus.Registry) *httpd.Server {
 	upstream.Add(reg, s.proxy.Status)
 	if source := s.opts.tls.Source(); source != nil {
@@ -48,13 +48,15 @@ func (s *service) newAdmin(reg *prometheus.Registry) *httpd.Server {
 	return httpd.New(http.MaxBytesHandler(mux, 0), s.log, adminTimeout)
 }
 
-// alive is nil while the proxy is not stuck. A proxy without a server is alive too: a restart would not help.
+// alive is the liveness check. It returns nil, or blocks if the proxy is deadlocked. A proxy without a reachable server
+// counts as alive, because a restart would not help.
 func (s *service) alive(context.Context) error {
 	s.proxy.Status()
 	return nil
 }
 
-// ready is nil while a server can answer.
+// ready is the readiness check. It returns nil if the active server is ready, and otherwise an error that lists the
+// state of each server.
 func (s *service) ready(context.Context) error {
 	if s.Stopping() {
 		return errors.New("stopping")

@@ -16,7 +16,8 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// newCluster starts three dc_server processes that are one cluster, with flags of their own if flags gives some.
+// newCluster starts a cluster of three dc_server processes. If flags is not nil, it supplies extra flags for each
+// server.
 func newCluster(t *testing.T, ctx context.Context, flags func(*procs.Server) []string) []*procs.Server {
 	t.Helper()
 	dir := t.TempDir()
@@ -43,7 +44,8 @@ func leader(t *testing.T, ctx context.Context, servers []*procs.Server) *procs.S
 	return l
 }
 
-// A strain is a load on the proxy: reads, none of which may fail, and writes, which may if their fate is unknown.
+// A workload sends continuous reads and writes through the proxy. Reads must never fail. Writes may fail only with an
+// unknown outcome.
 type workload struct {
 	t        *testing.T
 	path     string
@@ -127,7 +129,7 @@ func (s *workload) write(ctx context.Context, c *client.Client, id string) {
 	}
 }
 
-// flow waits until the load goes on.
+// waitForProgress waits until the workload has completed more than 20 further reads and 20 further writes.
 func (s *workload) waitForProgress() {
 	s.t.Helper()
 	s.mu.Lock()
@@ -140,13 +142,13 @@ func (s *workload) waitForProgress() {
 	})
 }
 
-// A farm is a cluster with a proxy in front.
+// A farm is a three-node cluster with a dc_client proxy in front of it.
 type farm struct {
 	t       *testing.T
 	servers []*procs.Server
-	path    string // of the proxy's socket
+	path    string // path of the proxy's Unix socket
 	admin   string
-	used    *procs.Server // by the proxy, when it was asked last
+	used    *procs.Server // the proxy's active server, as of the last call to allReady
 }
 
 func newFarm(t *testing.T, ctx context.Context, flags ...string) *farm {
@@ -162,7 +164,7 @@ func newFarm(t *testing.T, ctx context.Context, flags ...string) *farm {
 	return f
 }
 
-// allReady asks the proxy whether all servers are ready.
+// allReady reports whether the proxy considers all servers ready. It also updates f.used.
 func (f *farm) allReady() bool {
 	var status struct {
 		Servers []struct {
@@ -187,8 +189,8 @@ func (f *farm) allReady() bool {
 
 func (f *farm) firstChoice() bool { return f.allReady() && f.used == f.servers[0] }
 
-// Nodes that are stopped and started again one after the other, as in an upgrade, and one that leaves for good, cost
-// the clients of a proxy nothing.
+// TestRollingRestart checks that no request through the proxy fails during a rolling restart of the nodes, or when a
+// node leaves the cluster.
 func TestRollingRestart(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
@@ -216,7 +218,7 @@ func TestRollingRestart(t *testing.T) {
 	}
 }
 
-// end ends the load, and looks for all that was acknowledged.
+// stopAndVerify stops the workload, and checks that every acknowledged write can be read back.
 func (s *workload) stopAndVerify(ctx context.Context) {
 	s.stop.Store(true)
 	s.wg.Wait()
@@ -227,8 +229,8 @@ func (s *workload) stopAndVerify(ctx context.Context) {
 	s.t.Logf("%d reads, %d writes acknowledged, %d of unknown fate", s.reads.Load(), len(s.acked), s.unknown.Load())
 }
 
-// The nodes of a cluster are killed, frozen and started again under load, the one that the proxy uses and the leader
-// among them: reads never fail, and what was acknowledged is there.
+// TestCluster kills, freezes and restarts nodes under load, including the proxy's active server and the leader. It
+// checks that reads never fail and that no acknowledged write is lost.
 func TestCluster(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {

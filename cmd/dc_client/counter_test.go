@@ -9,17 +9,17 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A counter is what callers have heard of a number that all of them count up.
+// A counter tracks the results that concurrent clients receive as they increment one shared key.
 type counter struct {
 	t       *testing.T
 	mu      sync.Mutex
-	acked   map[int]string // who was told which number
-	unknown int            // steps that may have been taken
+	acked   map[int]string // maps each returned value to the client that received it
+	unknown int            // number of increments with an unknown outcome
 }
 
 func newCounter(t *testing.T) *counter { return &counter{t: t, acked: map[int]string{}} }
 
-// caller counts until the talker's context ends.
+// runClient increments the counter through c until c's context is done.
 func (n *counter) runClient(c *textClient) {
 	defer c.close()
 	request := "incr counter 1\r\n"
@@ -28,7 +28,7 @@ func (n *counter) runClient(c *textClient) {
 	}
 	for ; c.ctx.Err() == nil; pause() {
 		answer, _, known := c.roundTrip(request)
-		if answer == "NOT_FOUND" { // memcached counts only what is there
+		if answer == "NOT_FOUND" { // memcached increments only existing keys
 			c.roundTrip("add counter 0 0 1\r\n0\r\n")
 			continue
 		}
@@ -54,15 +54,15 @@ func (n *counter) steps() int {
 	return len(n.acked)
 }
 
-// flow waits until the callers go on.
+// waitForProgress waits until 30 more increments have been acknowledged.
 func (n *counter) waitForProgress() {
 	n.t.Helper()
 	before := n.steps()
 	testutil.Eventually(n.t, "more steps of the counter", func() bool { return n.steps() >= before+30 })
 }
 
-// check reads the number when nobody counts any more. Those steps are in it that were acknowledged, and perhaps some of
-// which nobody knows.
+// check reads the counter's final value, after all clients have stopped. The value must include every acknowledged
+// increment, and may include increments with an unknown outcome.
 func (n *counter) check(c *textClient) {
 	n.t.Helper()
 	defer c.close()

@@ -11,15 +11,17 @@ import (
 	"github.com/distcache/distcache/internal/tls/tickets"
 )
 
-// exposureInterval is the time between two searches for ticket keys that other users could read.
+// exposureInterval is how often dc_client checks whether the cluster has TLS ticket keys that other local users could
+// read through the proxy.
 const exposureInterval = 30 * time.Second
 
-// watchExposure logs one warning when the cluster has ticket keys and other users can connect to one of listeners,
-// which are those of -listen. It returns at once if they cannot, or if -private-tickets is set.
+// watchExposure logs one warning if the cluster has TLS ticket keys and other users can connect to any of listeners,
+// the sockets of -listen. It returns immediately if other users cannot connect, or if -private-tickets is set.
 func (s *service) watchExposure(ctx context.Context, listeners []net.Listener) {
 	var open []string
 	for i, l := range listeners {
-		// A client of a TLS listener has a certificate, with which it can also ask a node.
+		// TLS listeners expose nothing new: their clients have certificates, and so could read the keys directly from a
+		// node.
 		if !s.opts.listen[i].Secure() && openToOthers(l.Addr()) {
 			open = append(open, l.Addr().String())
 		}
@@ -41,7 +43,7 @@ func openToOthers(addr net.Addr) bool {
 	}
 	info, err := os.Stat(addr.String())
 	if err != nil {
-		return len(addr.String()) > 1 // a socket without a name is an inherited connection
+		return len(addr.String()) > 1 // an unnamed socket is an inherited connection, which nobody else can reach
 	}
 	owner, ok := info.Sys().(*syscall.Stat_t)
 	return info.Mode()&0o022 != 0 || ok && owner.Uid != 0 && int(owner.Uid) != os.Geteuid()

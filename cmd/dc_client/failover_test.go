@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// Writes are under way on the server that the proxy uses when it is killed: all are carried out, and none twice.
+// TestWritesOutliveTheirServer kills the proxy's active server with writes in flight, and checks that every write is
+// applied exactly once.
 func TestWritesOutliveTheirServer(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {

@@ -27,13 +27,13 @@ ADDR is IP:PORT for all interfaces, IP:HOST:PORT, TLS:HOST:PORT with -certs, UNI
 
 const defaultListen = "UNIX:/tmp/scache"
 
-// options are dc_client's settings.
+// options holds dc_client's settings.
 type options struct {
 	listen     []wire.Address
 	front      *frontend.Options
 	servers    []wire.Address // in order of preference
 	keepOrder  bool
-	sockUser   int // who may listen at a server's unix socket besides; -1: nobody
+	sockUser   int // additional user ID allowed to listen on a server's Unix socket, or -1
 	retry      time.Duration
 	idle       time.Duration
 	timeout    time.Duration
@@ -43,11 +43,11 @@ type options struct {
 	tickets    ticketOptions
 	daemon     *daemon.Options
 
-	fromFile bool                     // there is a file of settings
-	reparse  func() (*options, error) // reads all settings again
+	fromFile bool                     // a config file was given
+	reparse  func() (*options, error) // parses all settings again, for a reload
 }
 
-// maxIdle is the longest -idle: a year.
+// maxIdle is the largest value allowed for -idle: one year.
 const maxIdle = 365 * 24 * time.Hour
 
 func defaults() *options {
@@ -91,7 +91,7 @@ func (o *options) flags() *config.Set {
 	return set
 }
 
-// parse reads the settings from args, the environment and a file, and checks that they go together.
+// parse reads the settings from args, the environment and the config file, and validates them.
 func parse(args []string, stdout io.Writer) (*options, error) {
 	opts := defaults()
 	set := opts.flags()

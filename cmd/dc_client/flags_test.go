@@ -65,7 +65,8 @@ func TestFromEnvironmentAndFile(t *testing.T) {
 	}
 }
 
-// The first source that names servers has all of them, under whichever of the two names.
+// TestServersFromOneSource checks that the whole server list comes from the highest-priority source (flags,
+// environment, config file) that sets -server or its alias -connect.
 func TestServersFromOneSource(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "dc_client.conf")
 	testutil.OK(t, os.WriteFile(path, []byte("connect IP:file:1\nserver IP:file:2\n"), 0o600))

@@ -13,7 +13,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// say sends a request to where a protocol is served, and wants an answer.
+// wantReply writes request to c, and fails the test unless the reply starts with want.
 func wantReply(t *testing.T, c net.Conn, request, want string) {
 	t.Helper()
 	c.SetDeadline(time.Now().Add(testutil.Timeout))
@@ -26,7 +26,8 @@ func wantReply(t *testing.T, c net.Conn, request, want string) {
 	}
 }
 
-// connect connects to the only place where the daemon said that it listens with that message.
+// connect dials the listening address that p logged with the given log message. The message must have been logged
+// exactly once.
 func connect(t *testing.T, p *process, network, message string) net.Conn {
 	t.Helper()
 	at := p.Logged[message]
@@ -39,7 +40,7 @@ func connect(t *testing.T, p *process, network, message string) net.Conn {
 	return c
 }
 
-// Programs that speak to memcached, Redis or sessiond share what a server has.
+// TestOtherProtocols checks that memcached, Redis and sessiond clients of two proxies share the data of one server.
 func TestOtherProtocols(t *testing.T) {
 	dir := t.TempDir()
 	records := store.NewMemory(0)

@@ -10,24 +10,25 @@ import (
 	"time"
 )
 
-// releaseScript deletes a key if it has a value, as the manual of Redis has it.
+// releaseScript is the unlock script from the Redis manual: it deletes a key only if the key holds the given token.
 const releaseScript = `if redis.call("get",KEYS[1]) == ARGV[1] then return redis.call("del",KEYS[1]) else return 0 end`
 
-// A lock is a record that is there while somebody holds the lock, with a token of the holder's.
+// A lock is a distributed lock under test, with its history. The lock is held while its key exists, and the key's value
+// is the holder's token.
 type lock struct {
 	t     *testing.T
 	name  string
 	redis bool
-	ttl   time.Duration // after which it is free again
+	ttl   time.Duration // time after which the lock expires
 	began time.Time
 
 	mu    sync.Mutex
 	holds []hold
-	late  int             // releases by those who were late
-	lost  map[string]bool // tokens that may be there and whose owners don't hold the lock
+	late  int             // number of release attempts made after the lock had expired
+	lost  map[string]bool // tokens that may be stored in the key, although their owners gave up
 }
 
-// A hold is when somebody held the lock for certain.
+// A hold is an interval during which the owner of token definitely held the lock.
 type hold struct {
 	token    string
 	from, to time.Duration
@@ -37,10 +38,11 @@ func newLock(t *testing.T, name string, redis bool, life time.Duration) *lock {
 	return &lock{t: t, name: "lock-" + name, redis: redis, ttl: life, began: time.Now(), lost: map[string]bool{}}
 }
 
-// expires tells whether some of the callers let the lock expire.
+// expires reports whether the lock's TTL is short enough that some clients deliberately let it expire.
 func (l *lock) expires() bool { return l.ttl < time.Minute }
 
-// take takes the lock if it is free. The version is that of the record, from memcached.
+// take tries to acquire the lock with token. version is the key's CAS value, for memcached only. known is false if the
+// outcome is unknown.
 func (l *lock) take(c *textClient, token string) (taken bool, version string, known bool) {
 	if l.redis {
 		answer, _, known := c.roundTrip(command("SET", l.name, token, "NX", "PX", fmt.Sprint(l.ttl.Milliseconds())))
@@ -51,7 +53,7 @@ func (l *lock) take(c *textClient, token string) (taken bool, version string, kn
 	return taken, version, known
 }
 
-// holder is the token in the lock, empty if it is free.
+// holder returns the token currently stored in the lock, or "" if the lock is free.
 func (l *lock) holder(c *textClient) (token, version string, known bool) {
 	if l.redis {
 		_, token, known = c.roundTrip(command("GET", l.name))
@@ -62,7 +64,7 @@ func (l *lock) holder(c *textClient) (token, version string, known bool) {
 	return token, version, known
 }
 
-// release frees the lock if it has this token, or this version.
+// release frees the lock if it still holds token (for Redis) or still has the CAS value version (for memcached).
 func (l *lock) release(c *textClient, token, version string) (released, known bool) {
 	if l.redis {
 		answer, _, known := c.roundTrip(command("EVAL", releaseScript, "1", l.name, token))
@@ -72,7 +74,7 @@ func (l *lock) release(c *textClient, token, version string) (released, known bo
 	return answer == "HD", known
 }
 
-// caller takes the lock and releases it until the talker's context ends.
+// runClient repeatedly acquires and releases the lock until c's context is done.
 func (l *lock) runClient(c *textClient, name string) {
 	defer c.close()
 	for i := 0; c.ctx.Err() == nil; i++ {
@@ -91,13 +93,15 @@ func (l *lock) runClient(c *textClient, name string) {
 	}
 }
 
-// pause is between the requests of a caller: many that ask without one have the machine do nothing else.
+// pause sleeps for a random time of up to 60 ms between a test client's requests, so that the clients do not saturate
+// the CPU.
 func pause() { <-time.After(rand.N(60 * time.Millisecond)) }
 
-// hold holds the lock, for some time or for so long that it is another's, and releases it.
+// hold keeps the acquired lock briefly, or sometimes until it expires, and then releases it. It checks that no other
+// client takes or releases the lock before it expires.
 func (l *lock) hold(c *textClient, token, version string, began time.Time) {
 	h := hold{token: token, from: time.Since(l.began)}
-	// Half of its life is certain, whatever the clocks of the servers do.
+	// Rely on only the first half of the TTL, to allow for clock differences between the servers.
 	mine := func() bool { return time.Since(began) < l.ttl/2 }
 	if !mine() {
 		return
@@ -134,14 +138,15 @@ func (l *lock) hold(c *textClient, token, version string, began time.Time) {
 	}
 }
 
-// lose notes a token that may be in the lock, now or later. Its owner does not hold the lock.
+// lose records that a request for token had an unknown outcome. The token may be stored in the lock now or later, but
+// its owner does not act as the holder.
 func (l *lock) lose(token string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lost[token] = true
 }
 
-// clear releases the lock for somebody who does not know that it has it.
+// clear releases the lock if it holds a token that its owner abandoned after a request with an unknown outcome.
 func (l *lock) clear(c *textClient) {
 	token, version, known := l.holder(c)
 	l.mu.Lock()
@@ -152,7 +157,8 @@ func (l *lock) clear(c *textClient) {
 	}
 }
 
-// goesOn returns a function that tells whether the callers have gone on since.
+// progressCheck returns a function that reports whether the lock has been held at least three more times since
+// progressCheck was called. For an expiring lock, it also requires one more late release.
 func (l *lock) progressCheck() func() bool {
 	count := func() (holds, late int) {
 		l.mu.Lock()
@@ -166,7 +172,7 @@ func (l *lock) progressCheck() func() bool {
 	}
 }
 
-// check looks for two who held the lock at the same time.
+// check fails the test if two clients held the lock at the same time.
 func (l *lock) check() {
 	slices.SortFunc(l.holds, func(a, b hold) int { return int(a.from - b.from) })
 	for i, h := range l.holds[1:] {

@@ -1,6 +1,8 @@
-// Command dc_client is the local proxy: applications connect to its unix socket, often for a single request, and
-// dc_client passes their requests to a dc_server over one permanent connection. It is the listener of package
-// wire/server over the store of package proxy. flags.go has the settings, run.go the order of start and stop.
+// Command dc_client is distcache's local proxy. Applications connect to its Unix socket, often for a single request,
+// and dc_client forwards their requests to a dc_server over one persistent connection.
+//
+// It combines the server of package wire/server with the store of package proxy. The settings are in flags.go, and the
+// startup and shutdown sequences are in run.go.
 package main
 
 import (
@@ -17,6 +19,7 @@ func main() {
 	os.Exit(daemon.Main(program, run))
 }
 
-// processors is how many of the machine's processors to use. A proxy does so little for a request that waking another
-// processor costs more than it saves. And the machine is there for the web server.
+// defaultMaxProcs returns the GOMAXPROCS value for a machine with the given number of CPUs: a quarter of them, from 1
+// to 4. The proxy does so little work per request that waking another CPU costs more than it saves, and the web server
+// on the same machine needs the CPUs.
 func defaultMaxProcs(all int) int { return max(1, min(all/4, 4)) }

@@ -10,15 +10,15 @@ import (
 	"github.com/distcache/distcache/proxy"
 )
 
-// An overview is what the page of the admin listener shows of a proxy.
+// An overview is the response of /v1/overview: the data that the proxy's status page displays.
 type overview struct {
-	Summary  string              `json:"summary"`  // says whether the proxy serves clients
-	Problems []loadstats.Problem `json:"problems"` // what fails clients comes first; empty when all is well
+	Summary  string              `json:"summary"`  // states whether the proxy is serving clients
+	Problems []loadstats.Problem `json:"problems"` // problems that affect clients come first; empty if healthy
 	Recent   loadstats.Recent    `json:"recent"`
 	status
 }
 
-// The kinds of a proxy's problems.
+// These are the values of loadstats.Problem.Kind that a proxy reports.
 const (
 	noServer   = "no-server"
 	serverDown = "server"

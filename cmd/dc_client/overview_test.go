@@ -11,7 +11,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// The page of a proxy has what it needs: which servers there are, and what is wrong with them.
+// TestOverview checks that the proxy serves its status page, and that /v1/overview lists the servers and reports the
+// unreachable server as a problem.
 func TestOverview(t *testing.T) {
 	dir := testutil.ShortDir(t)
 	store := store.NewMemory(0)

@@ -19,7 +19,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// SIGHUP while the certificates are read at the start does not stop dc_client.
+// TestHangupAtTheStart checks that a SIGHUP during startup, while the certificates are being loaded, does not stop
+// dc_client.
 func TestHangupAtTheStart(t *testing.T) {
 	ca := filepath.Join(t.TempDir(), "ca")
 	testutil.OK(t, tlsconf.InitCA(ca, "test", time.Now()))
@@ -40,7 +41,7 @@ func TestHangupAtTheStart(t *testing.T) {
 	}
 }
 
-// A hangup is a log that sends SIGHUP to this process at its first line.
+// A hangup is a log writer that sends SIGHUP to this process when the "starting" message is logged.
 type hangup struct{ io.Writer }
 
 func (h hangup) Write(b []byte) (int, error) {
@@ -52,7 +53,8 @@ func (h hangup) Write(b []byte) (int, error) {
 	return h.Writer.Write(b)
 }
 
-// At SIGHUP the servers come from the file of settings as it is then. Requests under way notice nothing.
+// TestHangup checks that SIGHUP reloads the list of servers from the config file without failing any request, and that
+// an invalid file leaves the list unchanged.
 func TestHangup(t *testing.T) {
 	dir := testutil.ShortDir(t)
 	store := store.NewMemory(0)

@@ -11,7 +11,8 @@ import (
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 )
 
-// Every server refuses a proxy that has a monitor's certificate: that is said before the start.
+// TestRoleOfCertificate checks that -check rejects a certificate with the monitor role, because every server would
+// refuse it.
 func TestRoleOfCertificate(t *testing.T) {
 	ca := t.TempDir()
 	testutil.OK(t, tlsconf.InitCA(ca, "test", time.Now()))

@@ -21,11 +21,13 @@ import (
 )
 
 const (
-	// settleTimeout is how long the start waits for a server. dc_client then starts without one.
+	// settleTimeout is how long startup waits for a server connection. After this time, dc_client starts without a
+	// server.
 	settleTimeout = time.Second
-	// drainTimeout is added to -timeout: together they bound how long a stop waits for requests under way.
+	// drainTimeout is how much longer than -timeout a shutdown waits for requests in flight.
 	drainTimeout = time.Second
-	// shutdownStepTimeout is how long a stop waits for calls to the admin listener.
+	// shutdownStepTimeout limits each of two shutdown steps: waiting for downstream proxies to leave, and waiting for
+	// admin HTTP requests.
 	shutdownStepTimeout = time.Second
 )
 
@@ -54,13 +56,13 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	})
 }
 
-// A service is dc_client while it runs.
+// A service holds the components of a running dc_client.
 type service struct {
 	*daemon.Service
 	opts    *options
 	process *daemon.Process
 	log     *slog.Logger
-	names   *proxy.Names // of the servers
+	names   *proxy.Names // resolves the servers' host names
 	proxy   *proxy.Proxy
 	clients *frontend.Servers
 	admin   *httpd.Server
@@ -68,7 +70,8 @@ type service struct {
 	tickets *tickets.Agent // nil without -tickets
 }
 
-// start opens the sockets, which may need root, gives up privileges, connects to the servers and lets clients in.
+// start opens the listening sockets (which may require root), drops privileges, connects to the servers, and starts
+// serving clients.
 func (s *service) start(ctx context.Context, p *daemon.Process) error {
 	if err := s.opts.loadCertificates(s.log); err != nil {
 		return err
@@ -77,7 +80,7 @@ func (s *service) start(ctx context.Context, p *daemon.Process) error {
 	if err := s.ListenClients(ctx, "clients", "-listen", s.opts.listen); err != nil {
 		return err
 	}
-	listeners := s.Listeners() // so far only those of -listen
+	listeners := s.Listeners() // at this point, only the sockets of -listen are open
 	if err := s.clients.Listen(ctx, s.log); err != nil {
 		return err
 	}
@@ -121,17 +124,19 @@ func (s *service) start(ctx context.Context, p *daemon.Process) error {
 	return nil
 }
 
-// check checks the certificates, for -check.
+// check validates the certificates. It implements the -check flag.
 func (o *options) check(log *slog.Logger) error {
 	return cmp.Or(o.loadCertificates(log), o.tls.CheckHosts())
 }
 
-// certify reads the certificates and gives the addresses what they need.
+// loadCertificates loads the TLS certificates and credentials, and configures the server and listener addresses to use
+// them.
 func (o *options) loadCertificates(log *slog.Logger) error {
 	if err := o.tls.Load(o.daemon.User(), log); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(o.servers, wire.Address.Secure) { // so there are certificates
+	// A TLS server address implies that certificates were loaded.
+	if slices.ContainsFunc(o.servers, wire.Address.Secure) {
 		if id := o.tls.Source().Identity(); id.Role == tlsconf.Monitor {
 			return config.Usagef("-certs: servers refuse the certificate of %v, which may only read metrics: "+
 				"one of the role client is needed", id)
@@ -147,14 +152,15 @@ func (o *options) loadCertificates(log *slog.Logger) error {
 		o.tls.ConfigureListeners("-admin", o.admin, false, tlsconf.Admin, tlsconf.Node, tlsconf.Monitor))
 }
 
-// reload reads the certificates again, and the servers from the file of settings.
+// reload handles SIGHUP. It reloads the certificates, and rereads the list of servers from the config file.
 func (s *service) reload() {
 	s.opts.tls.Reload(s.log)
 	if !s.opts.fromFile {
 		return
 	}
 	now, err := s.opts.reparse()
-	if err == nil && s.opts.tls.RequireCerts("-server", now.servers) != nil { // the file has certificates now
+	// The config file now sets -certs, which was unset at startup.
+	if err == nil && s.opts.tls.RequireCerts("-server", now.servers) != nil {
 		err = errors.New("-certs counts from the next start: restart dc_client")
 	}
 	if err != nil {
@@ -166,7 +172,7 @@ func (s *service) reload() {
 	s.log.Info("the servers were read again", "servers", now.servers)
 }
 
-// open makes the proxy and its listeners.
+// open creates the proxy, the protocol servers in front of it, and the admin server.
 func (s *service) open(ctx context.Context) (err error) {
 	s.names.Logger = s.log
 	s.names.Server = func(a wire.Address) proxy.Server { return proxy.At(a, s.opts.sockUser) }
@@ -194,8 +200,8 @@ func (s *service) open(ctx context.Context) (err error) {
 	return nil
 }
 
-// stop ends everything: it lets no new clients in, waits until the requests under way are answered, and closes the
-// connections to the servers. It may be called after a start that failed.
+// stop shuts dc_client down. It stops accepting clients, waits for the requests in flight, and closes the server
+// connections. It may be called after a failed start.
 func (s *service) stop() error {
 	s.CloseClients()
 	if s.clients.Distcache != nil {

@@ -23,13 +23,13 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A process is a dc_client that runs in this one.
+// A process is a dc_client that runs inside the test process.
 type process struct {
 	*testutil.Daemon
-	clients, admins []string // where it listens
+	clients, admins []string // addresses of the client and admin listeners
 }
 
-// start runs dc_client until it says that it has started.
+// start runs dc_client with args, and returns once it has logged that it started.
 func start(t *testing.T, args ...string) *process {
 	t.Helper()
 	d := testutil.Start(t, func(ctx context.Context, stdout, stderr io.Writer) error {
@@ -38,7 +38,7 @@ func start(t *testing.T, args ...string) *process {
 	return &process{d, d.Logged["listening for clients"], d.Logged["listening for questions of status"]}
 }
 
-// serve starts a server on a unix socket.
+// serve starts a server for store on the Unix socket at path.
 func serve(t *testing.T, path string, store store.Store) {
 	t.Helper()
 	s, err := server.New(server.Config{Store: store})
@@ -82,7 +82,7 @@ func TestProxy(t *testing.T) {
 			Used               bool
 		}
 	}
-	for { // until the second server has been tried
+	for { // poll until the proxy has tried the second server
 		getJSON(t, dir+"/admin", "/v1/status", &status)
 		if s := status.Servers; len(s) != 2 || s[1].Error != "" || ctx.Err() != nil {
 			break
@@ -99,7 +99,7 @@ func TestProxy(t *testing.T) {
 	}
 }
 
-// ask makes a call on the admin socket.
+// getJSON fetches path from the admin HTTP server on socket, and decodes the JSON response into the parameter into.
 func getJSON(t *testing.T, socket, path string, into any) {
 	t.Helper()
 	code, text := testutil.Page(t, "unix", socket, path)
@@ -108,7 +108,8 @@ func getJSON(t *testing.T, socket, path string, into any) {
 	}
 }
 
-// Without a server it starts, answers, and serves when one comes.
+// TestServerComesLater checks that dc_client starts without a reachable server, fails requests with Disconnected, and
+// becomes ready when the server starts.
 func TestServerComesLater(t *testing.T) {
 	dir := t.TempDir()
 	p := start(t, "-listen", "UNIX:"+dir+"/c", "-server", "UNIX:"+dir+"/s", "-retry", "20")
@@ -131,7 +132,7 @@ func TestServerComesLater(t *testing.T) {
 	testutil.Eventually(t, "it asks the server", func() bool { return c.Have(t.Context(), []byte("id")) == wire.NotOK })
 }
 
-// A gate holds every call that reads until it is opened.
+// A gate is a store whose Have blocks for four-byte IDs, such as "slow", until the open channel is closed.
 type gate struct {
 	store.Store
 	entered chan struct{}
@@ -146,7 +147,7 @@ func (g *gate) Have(ctx context.Context, id []byte) error {
 	return g.Store.Have(ctx, id)
 }
 
-// Told to stop, it answers what has been asked.
+// TestStopDrains checks that dc_client responds to the requests in flight before it exits.
 func TestStopDrains(t *testing.T) {
 	dir := t.TempDir()
 	store := store.NewMemory(0)
@@ -159,7 +160,7 @@ func TestStopDrains(t *testing.T) {
 	go func() { answered <- c.Have(context.Background(), []byte("slow")) }()
 	<-g.entered
 	p.Cancel()
-	for { // until it takes no more clients
+	for { // poll until dc_client stops accepting connections
 		nc, err := net.Dial("unix", dir+"/c")
 		if err != nil {
 			break
@@ -173,7 +174,8 @@ func TestStopDrains(t *testing.T) {
 	testutil.OK(t, <-p.Ended)
 }
 
-// A client that goes away with its requests in flight costs nothing.
+// TestClientGoesAway checks that a client that disconnects with a request in flight does not affect other clients or
+// leak the request.
 func TestClientGoesAway(t *testing.T) {
 	dir := t.TempDir()
 	store := store.NewMemory(0)
@@ -203,8 +205,8 @@ func TestClientGoesAway(t *testing.T) {
 	}
 }
 
-// Many clients that read large values at the same moment all get them, though the answers are more than the server may
-// have untaken and one client takes nothing.
+// TestLargeValuesForMany checks that many clients can read a large value concurrently, even though the responses exceed
+// the server's output buffer limit and one client never reads.
 func TestLargeValuesForMany(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -274,7 +276,8 @@ func TestAddressInUse(t *testing.T) {
 	}
 }
 
-// A start that fails is not said to have stopped as well.
+// TestFailedStartIsReportedOnce checks that a failed start is not also logged as "stopped" on stderr, and that it is
+// logged exactly once if there is a log file.
 func TestFailedStartIsReportedOnce(t *testing.T) {
 	var log bytes.Buffer
 	err := run(t.Context(), []string{"-server", "IP:127.0.0.1:1", "-listen",

@@ -17,11 +17,11 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A door is where a memcached or a Redis listens that is ours.
+// An endpoint is a memcached or Redis listener of a node or of the proxy.
 type endpoint struct {
-	owner string // a node, or the proxy
+	owner string // name of the node, or "proxy"
 	redis bool
-	path  string // of its socket
+	path  string // path of the Unix socket
 }
 
 func (d endpoint) String() string {
@@ -31,7 +31,7 @@ func (d endpoint) String() string {
 	return "memcached at " + d.owner
 }
 
-// A talker speaks to memcached or to Redis, and connects anew when its connection has ended.
+// A textClient is a minimal memcached or Redis client that reconnects when its connection is lost.
 type textClient struct {
 	ctx context.Context
 	endpoint
@@ -46,9 +46,9 @@ func (c *textClient) close() {
 	c.conn = nil
 }
 
-// ask sends a request, to a server that is started again if need be. It returns the first line of the answer, and a
-// value that follows. known is false if the request may have been carried out, or will be; but for that it is true
-// unless ctx has ended.
+// roundTrip sends request, first waiting for the server to come up if necessary. It returns the first line of the
+// reply, and the value that follows that line, if any. known is false if the request's outcome is unknown, or if c.ctx
+// was done before a connection was made.
 func (c *textClient) roundTrip(request string) (answer, value string, known bool) {
 	for !c.connected() {
 		if c.ctx.Err() != nil {
@@ -64,8 +64,8 @@ func (c *textClient) roundTrip(request string) (answer, value string, known bool
 	return answer, value, known
 }
 
-// connected connects if need be. A server that has just started closes connections until its store is open, so it is
-// asked something that changes nothing first.
+// connected connects if necessary, and reports whether c has a working connection. A server that has just started
+// closes connections until its store is open, so connected tests a new connection with a harmless command.
 func (c *textClient) connected() bool {
 	if c.conn != nil {
 		return true
@@ -95,7 +95,7 @@ func (c *textClient) exchange(request string) (answer, value string, err error) 
 	return answer, value, err
 }
 
-// command is a command to Redis.
+// command encodes args as a Redis command.
 func command(args ...string) string {
 	all := fmt.Sprintf("*%d\r\n", len(args))
 	for _, a := range args {
@@ -104,9 +104,9 @@ func command(args ...string) string {
 	return all
 }
 
-// Many programs count and lock through three nodes and a proxy, half of them as with memcached and half as with Redis,
-// while the leader is killed, frozen and killed again. No step of the counter is lost or taken twice, and nobody holds
-// a lock that another one has.
+// TestSharedState runs many memcached and Redis clients that increment a counter and take locks, through three nodes
+// and a proxy, while the leader is killed, frozen and killed again. It checks that no increment is lost or applied
+// twice, and that no two clients hold a lock at the same time.
 func TestSharedState(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
@@ -116,7 +116,7 @@ func TestSharedState(t *testing.T) {
 	defer cancel()
 	dir := testutil.ShortDir(t)
 	var doors []endpoint
-	// flags has two front ends listen in the directory.
+	// flags registers a memcached and a Redis endpoint for owner, and returns the flags that listen on them.
 	flags := func(owner string) (flags []string) {
 		for _, d := range []endpoint{{owner, false, filepath.Join(dir, owner+".m")}, {owner, true,
 			filepath.Join(dir, owner+".r")}} {

@@ -18,7 +18,7 @@ import (
 	"github.com/distcache/distcache/proxy"
 )
 
-// ticketOptions are the flags for keys of TLS session tickets.
+// ticketOptions holds the flags that control the distribution of TLS session ticket keys.
 type ticketOptions struct {
 	targets  []tickets.Target
 	commands []string
@@ -84,7 +84,8 @@ func (o *ticketOptions) flags(set *config.Set) {
 		})
 }
 
-// check refuses settings that do nothing.
+// check rejects the -tickets-run, -tickets-owner and -tickets-mode flags if -tickets is not set, because they would
+// have no effect.
 func (o *ticketOptions) check(set *config.Set) error {
 	for _, name := range []string{"tickets-run", "tickets-owner", "tickets-mode"} {
 		if len(o.targets) == 0 && set.Given(name) {
@@ -94,7 +95,7 @@ func (o *ticketOptions) check(set *config.Set) error {
 	return nil
 }
 
-// prepareTickets sees to it that the files are there before the servers of this machine start.
+// prepareTickets creates the ticket key files, so that they exist before the TLS servers on this machine start.
 func (s *service) prepareTickets() error {
 	if len(s.opts.tickets.targets) == 0 {
 		return nil
@@ -109,7 +110,7 @@ func (s *service) prepareTickets() error {
 	return err
 }
 
-// A status is what /v1/status answers.
+// A status is the JSON response of /v1/status.
 type status struct {
 	proxy.Status
 	Tickets []tickets.Status `json:"tickets,omitempty"`
@@ -128,7 +129,7 @@ func (s *service) handleStatus(w http.ResponseWriter, _ *http.Request) {
 	httpd.WriteJSON(w, http.StatusOK, s.status())
 }
 
-// addTicketMetrics registers how the files are.
+// addTicketMetrics registers the metrics that describe the state of the ticket key files.
 func addTicketMetrics(reg prometheus.Registerer, agent *tickets.Agent) {
 	reg.MustRegister(metrics.Collector(func(out metrics.Out) {
 		targets, command := agent.Status()
@@ -145,7 +146,7 @@ func addTicketMetrics(reg prometheus.Registerer, agent *tickets.Agent) {
 	}))
 }
 
-// seconds is a time for Prometheus; 0: never.
+// seconds converts t to Unix seconds for Prometheus. It returns 0 for the zero time.
 func seconds(t time.Time) float64 {
 	if t.IsZero() {
 		return 0

@@ -102,7 +102,7 @@ func testAddress(t *testing.T, text string) wire.Address {
 	return at
 }
 
-// TestTicketKeys has two proxies write the same keys for their machines' servers.
+// TestTicketKeys checks that two proxies write identical TLS ticket keys to their local files.
 func TestTicketKeys(t *testing.T) {
 	t.Parallel()
 	dir := testutil.ShortDir(t)

@@ -13,14 +13,14 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// asyncStore is an AsyncStore over a store in memory: it ends requests when the test says so.
+// asyncStore is a store.AsyncStore that hands each started request to the test, which decides when to complete it.
 type asyncStore struct {
 	store.Store
 	t       *testing.T
 	started chan *startedRequest
 }
 
-// A started is a request that has begun.
+// A startedRequest is a request that asyncStore has received and the test has yet to complete.
 type startedRequest struct {
 	op   store.Op
 	id   string
@@ -71,7 +71,7 @@ func TestAsync(t *testing.T) {
 	}
 }
 
-// Requests for one id begin one after the other, also when the first one ends before the second has begun.
+// TestAsyncOrder checks that requests for the same ID start one at a time, in order, on an asynchronous store.
 func TestAsyncOrder(t *testing.T) {
 	i, async := startAsync(t, "unix", server.Config{})
 	c := i.dial(t)
@@ -90,7 +90,8 @@ func TestAsyncOrder(t *testing.T) {
 	}
 }
 
-// A client that does not read holds nobody up, and has its answers when it does.
+// TestAsyncSlowReader checks that a client that does not read blocks no other client, and receives all its responses
+// once it does read.
 func TestAsyncSlowReader(t *testing.T) {
 	i, async := startAsync(t, "unix", server.Config{Limits: server.Limits{RequestTimeout: testTimeout}})
 	slow, quick := i.dial(t), i.dial(t)
@@ -113,7 +114,7 @@ func TestAsyncSlowReader(t *testing.T) {
 	}
 	wg.Wait()
 	quick.want(wire.NotOK, wire.OpHave, []byte("at once"))
-	go func() { // what there was no room for is asked again
+	go func() { // complete the requests that are rerun because the output buffer was full
 		for {
 			select {
 			case r := <-async.started:
@@ -137,14 +138,15 @@ func TestAsyncSlowReader(t *testing.T) {
 	testutil.Eventually(t, "no answer waits to be taken", func() bool { return i.Stats().Untaken == 0 })
 }
 
-// The listener does not wait for an AsyncStore past the deadline, and what comes after that is dropped.
+// TestAsyncLate checks that the server does not wait for an asynchronous store past the request deadline, and discards
+// a late result.
 func TestAsyncLate(t *testing.T) { testutil.Bubble(t, testAsyncLate) }
 
 func testAsyncLate(t *testing.T) {
 	i, async := startAsync(t, "unix", server.Config{Limits: server.Limits{RequestTimeout: 20 * time.Millisecond}})
 	c := i.dial(t)
 	c.want(wire.Disconnected, wire.OpHave, []byte("a"))
-	c.send(3, wire.OpHave, []byte("a")) // waits behind the first
+	c.send(3, wire.OpHave, []byte("a")) // queued behind the first request
 	if m := c.recv(); m.UID != 3 || m.Payload[0] != byte(wire.Disconnected) {
 		t.Errorf("answer %d is %x", m.UID, m.Payload)
 	}
@@ -155,7 +157,8 @@ func testAsyncLate(t *testing.T) {
 	}
 }
 
-// Closing does not wait for an AsyncStore, which may end its requests later.
+// TestAsyncOutlivesServer checks that Close does not wait for an asynchronous store, and that the store may complete
+// its requests afterwards.
 func TestAsyncOutlivesServer(t *testing.T) {
 	i, async := startAsync(t, "unix", server.Config{})
 	c := i.dial(t)

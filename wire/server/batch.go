@@ -9,10 +9,11 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// Requests are carried out together in two ways: those on one id that wait for each other are joined, and those on
-// different ids that arrive together are a batch.
+// The server combines requests in two ways, to save store calls. It joins queued requests for the same ID, and it
+// batches requests for different IDs that arrive together.
 
-// Join implements [serve.Joiner]: changes can be carried out together, and reads that ask for the same.
+// Join implements [serve.Joiner]. It combines next with r if both are writes from the same client and the store is a
+// store.Sequencer, or if both are identical reads and the store is not asynchronous.
 func (r *request) Join(next serve.Request) bool {
 	n := next.(*request)
 	together := r.s.sequencer != nil && n.Request.Op.Changes() && n.id.Client == r.id.Client
@@ -25,7 +26,8 @@ func (r *request) Join(next serve.Request) bool {
 	return together
 }
 
-// changeAll carries out the request and those behind it.
+// changeAll executes the write r and the writes joined to it, in order. Writes that have not been executed when ctx is
+// done fail with Disconnected.
 func (r *request) changeAll(ctx context.Context) {
 	all := append([]serve.Request{r}, r.joined...)
 	requests, ids := storeRequests(all)
@@ -41,15 +43,15 @@ func (r *request) changeAll(ctx context.Context) {
 	}
 }
 
-// The kinds of batches.
+// These are the kinds of batch. Only requests of the same kind are batched together.
 const (
 	notBatched = iota
 	readBatch
 	writeBatch
-	dedupWriteBatch // each has an identity
+	dedupWriteBatch // writes that carry request IDs
 )
 
-// batchKind is the request's [serve.Call].Batch.
+// batchKind returns the kind of batch that the request may join, for the Batch field of [serve.Call].
 func (r *request) batchKind() uint8 {
 	switch {
 	case r.s.batcher == nil || !r.s.batcher.Batches(&r.Request):
@@ -75,7 +77,7 @@ func (r *request) DoBatch(ctx context.Context, all []serve.Request) (left []serv
 	return left
 }
 
-// storeRequests is what requests ask of the store, and under which identities.
+// storeRequests returns the store request and the request ID of each element of all.
 func storeRequests(all []serve.Request) (requests []*store.Request, ids []wire.Identity) {
 	requests, ids = make([]*store.Request, len(all)), make([]wire.Identity, len(all))
 	for i, one := range all {
@@ -85,7 +87,8 @@ func storeRequests(all []serve.Request) (requests []*store.Request, ids []wire.I
 	return requests, ids
 }
 
-// under gives a store the identities of requests that are carried out with this one, if this one has any.
+// withRequestIDs attaches the request IDs of a group of combined requests to ctx, so that the store can deduplicate
+// retries. It returns ctx unchanged if r, the first request of the group, has no ID.
 func (r *request) withRequestIDs(ctx context.Context, ids []wire.Identity) context.Context {
 	if r.id.Client == 0 {
 		return ctx

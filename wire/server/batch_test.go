@@ -16,13 +16,13 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// batching is a gateStore that is a Batcher. It takes no id that begins with "apart", and leaves out those that begin
-// with "left".
+// batchingStore is a gateStore that implements store.Batcher. It declines to batch IDs that start with "apart", and
+// returns ErrAlone for IDs that start with "left".
 type batchingStore struct {
 	*gateStore
 
 	mu      sync.Mutex
-	batches []string // the ids of each, with their numbers if they have identities
+	batches []string // the IDs in each batch, with request numbers if present
 }
 
 func (s *batchingStore) Batches(r *store.Request) bool {
@@ -58,7 +58,7 @@ func (s *batchingStore) seen() []string {
 	return slices.Sorted(slices.Values(s.batches))
 }
 
-// withRecords has a listener take the operations of class 1 too, of which ONCE is one.
+// withRecords adds the methods of store.Records to a batchingStore, so that the server accepts ONCE requests.
 type withRecords struct {
 	*batchingStore
 	onlyRecords
@@ -76,7 +76,7 @@ func startBatching(t *testing.T, limits server.Limits, gated ...string) (*batchi
 	return s, start(t, "unix", server.Config{Store: withRecords{s, newMemory(t)}, Limits: limits})
 }
 
-// answers reads so many answers, and gives them by their uids.
+// readResponses reads n responses and returns their payloads, keyed by UID.
 func (c *client) readResponses(n int) map[uint32]string {
 	c.t.Helper()
 	c.r = wire.NewReader(c.Conn, wire.Responses.WithState())
@@ -88,8 +88,9 @@ func (c *client) readResponses(n int) map[uint32]string {
 	return all
 }
 
-// Of what arrives together, reads, changes, and changes with identities are a batch each. A request waits for an
-// earlier one with its id, and what a batch leaves out is carried out all the same.
+// TestBatches checks that requests arriving together form one batch each for reads, plain writes and writes with
+// request IDs. It also checks that a request waits for an earlier request with the same ID, and that a request that the
+// store leaves out of a batch is still executed.
 func TestBatches(t *testing.T) {
 	s, i := startBatching(t, server.Limits{RequestTimeout: testTimeout}, "a")
 	testutil.OK(t, s.Store.Add(t.Context(), []byte("there"), []byte("its data"), time.Hour))
@@ -133,8 +134,8 @@ func TestBatches(t *testing.T) {
 	}
 }
 
-// A batch does not wait for the rest of a message, nor for room on its connection, and is carried out when the
-// connection breaks behind it.
+// TestBatchesWaitForNothing checks that a batch is executed promptly even if it is followed by an incomplete message,
+// by a request over the in-flight limit, or by corrupt input.
 func TestBatchesWaitForNothing(t *testing.T) {
 	two := slices.Concat(request(1, wire.OpHave, []byte("a")), request(2, wire.OpHave, []byte("b")))
 	for name, behind := range map[string][]byte{
@@ -154,7 +155,8 @@ func TestBatchesWaitForNothing(t *testing.T) {
 	}
 }
 
-// No batch is so large that it would wait among large requests.
+// TestBatchesAreSmall checks that a batch never exceeds fair.Large bytes, the size above which it would be queued with
+// large requests.
 func TestBatchesAreSmall(t *testing.T) {
 	s, i := startBatching(t, server.Limits{RequestTimeout: testTimeout})
 	const n, size = 200, 1000
@@ -175,7 +177,7 @@ func TestBatchesAreSmall(t *testing.T) {
 	}
 }
 
-// The requests of a batch that hangs are answered at their deadline, and the store is told.
+// TestBatchTimeout checks that when a batch hangs, its requests fail at their deadline and the store call is canceled.
 func TestBatchTimeout(t *testing.T) { testutil.Bubble(t, testBatchTimeout) }
 
 func testBatchTimeout(t *testing.T) {

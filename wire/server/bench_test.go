@@ -17,7 +17,7 @@ func benchStores(b *testing.B, f func(b *testing.B, i *instance)) {
 		b.Run(name, func(b *testing.B) {
 			for n := range 100 {
 				err := s.Add(context.Background(), benchID(n), make([]byte, 200), time.Hour)
-				if err != wire.MatchingSession { // which the run before has left
+				if err != wire.MatchingSession { // an earlier run may have added the session
 					testutil.OK(b, err)
 				}
 			}
@@ -29,7 +29,7 @@ func benchStores(b *testing.B, f func(b *testing.B, i *instance)) {
 
 func benchID(n int) []byte { return fmt.Appendf(nil, "%032d", n) }
 
-// exchange asks for a session and reads the answer without a decoder, so that the server's cost shows.
+// exchange sends req and reads the response without decoding it, so that the benchmark measures mainly the server.
 func exchange(nc net.Conn, req, buf []byte) error {
 	if _, err := nc.Write(req); err != nil {
 		return err
@@ -44,7 +44,7 @@ func exchange(nc net.Conn, req, buf []byte) error {
 	return nil
 }
 
-// One request at a time on a connection that is kept.
+// BenchmarkPersistent measures sequential requests on persistent connections.
 func BenchmarkPersistent(b *testing.B) {
 	benchStores(b, func(b *testing.B, i *instance) {
 		b.RunParallel(func(pb *testing.PB) {
@@ -65,7 +65,7 @@ func BenchmarkPersistent(b *testing.B) {
 	})
 }
 
-// A connection for each request, which is httpd's way.
+// BenchmarkShort measures requests that each use a new connection, as Apache httpd does.
 func BenchmarkShort(b *testing.B) {
 	benchStores(b, func(b *testing.B, i *instance) {
 		b.SetParallelism(8)
@@ -87,7 +87,7 @@ func BenchmarkShort(b *testing.B) {
 	})
 }
 
-// 512 requests in flight on one connection.
+// BenchmarkPipelined measures one connection with 512 requests in flight.
 func BenchmarkPipelined(b *testing.B) {
 	const depth = 512
 	benchStores(b, func(b *testing.B, i *instance) {
@@ -127,7 +127,8 @@ func BenchmarkPipelined(b *testing.B) {
 	})
 }
 
-// Idle connections take nothing from the others: the figures are the same with a thousand of them as without.
+// BenchmarkBesideIdle measures one active connection with and without 1000 idle connections. The results should be
+// equal.
 func BenchmarkBesideIdle(b *testing.B) {
 	for _, idle := range []int{0, 1000} {
 		b.Run(fmt.Sprint(idle), func(b *testing.B) {

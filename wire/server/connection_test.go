@@ -18,15 +18,15 @@ import (
 	"github.com/distcache/distcache/wire/server"
 )
 
-// Each way to break the protocol closes that connection at once, after the answers that are due, with one line in the
-// log; other connections don't notice.
+// TestBadInput checks that each kind of protocol violation closes the connection after the pending responses are sent,
+// logs one line, and does not affect other connections.
 func TestBadInput(t *testing.T) {
 	full := "00110000 00 00000001 00 00 00 0800" + strings.Repeat("00", 2048)
 	var random [100000]byte
 	for i := range random {
 		random[i] = byte(rand.Uint32())
 	}
-	random[0] = 0xff // that it is nothing by chance
+	random[0] = 0xff // make sure the random bytes match no known protocol
 	cases := []struct{ name, hex, rule string }{
 		{"wrong version", "00100000", "version"},
 		{"http", "474554202f", "speaks HTTP"},
@@ -75,7 +75,7 @@ func TestBadInput(t *testing.T) {
 	}
 }
 
-// Many bad connections give few lines.
+// TestBadInputLogIsLimited checks that log messages about bad connections are rate-limited.
 func TestBadInputLogIsLimited(t *testing.T) {
 	i := start(t, "unix", server.Config{})
 	for range 100 {
@@ -93,7 +93,8 @@ func TestBadInputLogIsLimited(t *testing.T) {
 	}
 }
 
-// A peer that stops in the middle of a message is dropped after MessageTimeout; one that stops between two isn't.
+// TestStoppedMidMessage checks that a client that stalls in the middle of a message is disconnected after
+// MessageTimeout, but a client that pauses between messages is not.
 func TestStoppedMidMessage(t *testing.T) { testutil.Bubble(t, testStoppedMidMessage) }
 
 func testStoppedMidMessage(t *testing.T) {
@@ -115,7 +116,7 @@ func testStoppedMidMessage(t *testing.T) {
 	other.want(wire.NotOK, wire.OpHave, []byte("a"))
 }
 
-// A message may come in any pieces.
+// TestByteByByte checks that the server accepts a message that arrives one byte at a time.
 func TestByteByByte(t *testing.T) {
 	c := start(t, "unix", server.Config{}).dial(t)
 	for _, b := range request(3, wire.OpAdd, add("a", strings.Repeat("x", 2100), time.Minute)) {
@@ -126,8 +127,8 @@ func TestByteByByte(t *testing.T) {
 	}
 }
 
-// A peer that never reads its answers is dropped after WriteTimeout, whether they come from memory or from workers, and
-// keeps nobody else.
+// TestNeverReads checks that a client that never reads its responses is disconnected after WriteTimeout, and does not
+// block other clients.
 func TestNeverReads(t *testing.T) {
 	for _, store := range storeVariants(t) {
 		i := start(t, "unix", server.Config{Store: store, Limits: server.Limits{WriteTimeout: 50 * time.Millisecond}})
@@ -152,7 +153,7 @@ func TestNeverReads(t *testing.T) {
 	}
 }
 
-// An idle peer is dropped after IdleTimeout, but not with a request open.
+// TestIdle checks that an idle client is disconnected after IdleTimeout, unless it has a request in flight.
 func TestIdle(t *testing.T) {
 	for _, network := range networks {
 		testutil.RunBubble(t, network, func(t *testing.T) {
@@ -182,7 +183,8 @@ func TestIdle(t *testing.T) {
 	}
 }
 
-// A peer that has said all it has to say still gets its answers.
+// TestHalfClose checks that a client still receives its responses after it closes its side of the connection for
+// writing.
 func TestHalfClose(t *testing.T) {
 	for _, network := range networks {
 		t.Run(network, func(t *testing.T) {
@@ -204,7 +206,8 @@ func TestHalfClose(t *testing.T) {
 	}
 }
 
-// A peer that goes away with requests in flight does no harm.
+// TestDisconnectWithRequestsInFlight checks that the server releases all resources of a client that disconnects with
+// requests in flight.
 func TestDisconnectWithRequestsInFlight(t *testing.T) {
 	for _, network := range networks {
 		t.Run(network, func(t *testing.T) {
@@ -225,7 +228,8 @@ func TestDisconnectWithRequestsInFlight(t *testing.T) {
 	}
 }
 
-// Past MaxConns a connection is closed at once; there is room again when one goes.
+// TestMaxConns checks that a connection over the MaxConns limit is closed immediately, and that new connections are
+// accepted again after one closes.
 func TestMaxConns(t *testing.T) {
 	for _, network := range networks {
 		t.Run(network, func(t *testing.T) {
@@ -249,7 +253,7 @@ func TestMaxConns(t *testing.T) {
 	}
 }
 
-// A failingListener has errors instead of connections.
+// A failingListener is a net.Listener whose Accept returns the errors in errs, one per call.
 type failingListener struct{ errs []error }
 
 func (l *failingListener) Accept() (net.Conn, error) {
@@ -264,8 +268,8 @@ func emfile() error {
 	return &net.OpError{Op: "accept", Net: "unix", Err: os.NewSyscallError("accept4", syscall.EMFILE)}
 }
 
-// Clients that ask for much and take nothing hold little memory together, until they are closed for that. Those that
-// take their answers notice nothing.
+// TestMaxUntaken checks that clients that request much data and never read it use bounded memory until they are
+// disconnected, and that other clients are unaffected.
 func TestMaxUntaken(t *testing.T) {
 	const limit = 1 << 20
 	limits := server.Limits{MaxUntaken: limit, WriteTimeout: time.Second, RequestTimeout: time.Hour}
@@ -274,7 +278,9 @@ func TestMaxUntaken(t *testing.T) {
 	large := strings.Repeat("x", 32000)
 	good.want(wire.OK, wire.OpAdd, add("large", large, time.Minute))
 	good.want(wire.OK, wire.OpAdd, add("other", large, time.Minute))
-	for range 4 { // connections; of two ids, one has answers while those to the other wait for the client
+	// Each connection requests two IDs, so that responses for one ID are produced while responses for the other wait
+	// for the client.
+	for range 4 {
 		both := append(request(1, wire.OpGet, []byte("large")), request(2, wire.OpGet, []byte("other"))...)
 		i.dial(t).write(bytes.Repeat(both, 256))
 	}
@@ -282,7 +288,7 @@ func TestMaxUntaken(t *testing.T) {
 		if got := good.roundTrip(wire.OpGet, []byte("large")); string(got) != large {
 			t.Fatalf("%d bytes for an answer of %d", len(got), len(large))
 		}
-		if n := i.Stats().Untaken; n > 2*limit { // beyond the limit, each may have its share
+		if n := i.Stats().Untaken; n > 2*limit { // each connection may exceed the total limit by its own share
 			t.Fatalf("%d bytes are untaken", n)
 		}
 	}
@@ -295,7 +301,7 @@ func TestMaxUntaken(t *testing.T) {
 	}
 }
 
-// Ten thousand idle connections are no burden to one that works.
+// TestManyIdle checks that ten thousand idle connections do not hinder an active connection.
 func TestManyIdle(t *testing.T) {
 	fronttest.Idle(t, func(maxConns int) (string, func() uint64) {
 		i := start(t, "tcp", server.Config{Limits: server.Limits{MaxConns: maxConns}})

@@ -1,44 +1,42 @@
-// Package server serves sessions to distcache clients: one listener over any [store.Store].
+// Package server implements a server for distcache's wire protocol on top of any [store.Store].
 //
-// A store keeps the sessions: [store.Memory], the replicated one of package raftstore, or one that asks other servers.
-// The listener does the rest: it reads requests, checks them against the protocol, calls the store under a deadline and
-// writes the answers.
+// The store holds the sessions. It can be a [store.Memory], the replicated store of package raftstore, or a proxy that
+// forwards to other servers. The server reads and validates requests, calls the store with a deadline, and writes the
+// responses.
 //
-//	sessions := store.NewMemory(1000000)
-//	s, err := server.New(server.Config{Store: sessions})
-//	...
-//	go s.Serve(l)        // for each listener
-//	...
-//	s.Shutdown(ctx)      // answers what was asked, then closes
-//	sessions.Close()
+// Create a server with [New], call [Server.Serve] for each listener, and stop it with [Server.Shutdown] or
+// [Server.Close]. Close the store after the server has stopped.
 //
-// What is not the protocol's business (accepting, limits, workers, writing, shutdown) is package internal/core/serve.
+// # Additional methods
 //
-// # Methods and limits
+// A [Server] also has these methods, which come from the connection handling that it shares with packages memcache and
+// resp:
 //
-// A [Server] has these methods from there, as the servers of packages memcache and resp do:
+//   - ServeConn(net.Conn) error serves a single connection until it is closed.
+//   - Announce(context.Context) tells connected proxies that the server is about to stop, and waits until they have
+//     moved to other servers.
 //
-//   - Serve(net.Listener) error accepts connections and serves them until the server is closed.
-//   - ServeConn(net.Conn) error serves one connection until it ends.
-//   - Announce(context.Context) has proxies send their next requests elsewhere, and waits until they have left.
-//   - Shutdown(context.Context) error closes the listeners, answers the requests that have arrived, and closes the
-//     connections: at once when the context ends.
-//   - Close() error closes everything at once, and waits for the calls of the store.
+// # Limits
 //
-// The fields of [Limits], with their defaults, are
+// [Limits] has these fields:
 //
-//   - RequestTimeout, from a request's arrival to its answer (2 s); MessageTimeout, for a message to arrive whole, and
-//     for a TLS handshake (10 s); WriteTimeout, for a client to take an answer (10 s); IdleTimeout, for a connection
-//     without requests (none);
-//   - MaxConns, the connections (65536, or what the open file limit allows); MaxInFlight, the requests under way on one
-//     connection (512); MaxRequests, those of all (65536);
-//   - MaxUntaken, the bytes of answers that wait for their clients, and MaxHeld, those of requests (256 MiB each).
+//   - RequestTimeout limits the time from a request's arrival to its response. The default is 2 s.
+//   - MessageTimeout limits the time to receive a complete message, or to finish a TLS handshake. The default is 10 s.
+//   - WriteTimeout limits the time that a client may take to read a response. The default is 10 s.
+//   - IdleTimeout is how long a connection without requests stays open. By default there is no limit.
+//   - MaxConns limits the number of connections. The default is 65536, or fewer if the open file limit is too low.
+//   - MaxInFlight limits the requests in flight on one connection. The default is 512.
+//   - MaxRequests limits the requests in flight on all connections. The default is 65536.
+//   - MaxUntaken limits the bytes of responses that clients have not read yet. The default is 256 MiB.
+//   - MaxHeld limits the bytes of buffered requests. The default is 256 MiB.
 //
-// # One connection
+// # Concurrency and ordering
 //
-// A request that the store answers from memory ([store.NonBlocking]) is carried out by the goroutine that reads the
-// connection. One that the store only begins ([store.AsyncStore]) is answered by whoever learns of its end. Any other
-// is handed to a worker; those that arrive together share one, if the store is a [store.Batcher]. Answers go out when
-// they are ready, in any order. Requests for one session id are carried out one after the other, in the order in which
-// they came.
+// If the store can serve a request from memory ([store.NonBlocking]), the goroutine that reads the connection executes
+// the request. If the store is a [store.AsyncStore], the goroutine that completes the request also produces the
+// response. All other requests go to worker goroutines. Requests that arrive together share a worker if the store is a
+// [store.Batcher].
+//
+// Responses are sent as soon as they are ready, in any order. Requests on one connection for the same session ID are
+// executed sequentially, in the order of their arrival.
 package server

@@ -12,8 +12,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// handleExtended has a request carried out for an operation that came after the first release. These take place in any
-// order, but for REGISTER: a connection registers one client at a time.
+// handleExtended starts a request for an extended operation, that is, one added to the protocol after the first
+// release. Extended requests may execute in any order, except that a connection executes only one REGISTER at a time.
 func (sess *session) handleExtended(m *wire.Message) error {
 	s, key := sess.s, uint64(0)
 	switch m.Op {
@@ -37,7 +37,8 @@ func (sess *session) handleExtended(m *wire.Message) error {
 	return nil
 }
 
-// A later is a request for an operation that came after the first release.
+// An extendedRequest is a request for an operation added to the protocol after the first release: REGISTER, READ,
+// CHANGE, SCAN or COUNT.
 type extendedRequest struct {
 	serve.Call
 	reply
@@ -47,14 +48,14 @@ type extendedRequest struct {
 // Do implements [serve.Request].
 func (r *extendedRequest) Do(ctx context.Context) {
 	result := r.execute(r.withRequestID(ctx))
-	if r.HasRoom(len(result.Data)) { // writes have no data
+	if r.HasRoom(len(result.Data)) { // a write has no response data, so it is never executed twice
 		r.set(result)
 		r.Finish()
 	}
 }
 
-// carryOut does what the request asks for. The data of the result are what the answer has behind the status, unless
-// that is only a number.
+// execute runs the request against the store. result.Data is the part of the response that follows the status byte.
+// REGISTER and CHANGE return only a number, which is in result.Version.
 func (r *extendedRequest) execute(ctx context.Context) (result store.Result) {
 	switch r.op {
 	case wire.OpRegister:
@@ -71,7 +72,7 @@ func (r *extendedRequest) execute(ctx context.Context) (result store.Result) {
 	return result
 }
 
-// change carries out a CHANGE.
+// change validates a CHANGE request, which is an atomic update of several records, and commits it to the store.
 func (r *extendedRequest) change(ctx context.Context) (version uint64, err error) {
 	var parts []wire.Part
 	seen := make(map[store.Name]bool)
@@ -98,7 +99,7 @@ func (r *extendedRequest) change(ctx context.Context) (version uint64, err error
 	return r.s.keyspace.Commit(ctx, parts)
 }
 
-// read carries out a READ.
+// read executes a READ request, which reads several records, and returns the encoded records.
 func (r *extendedRequest) read(ctx context.Context) (response []byte, err error) {
 	if len(r.payload) == 0 {
 		return nil, wire.Corrupt
@@ -135,10 +136,10 @@ func (r *extendedRequest) read(ctx context.Context) (response []byte, err error)
 	return response, nil
 }
 
-// maxScanCount limits the count of a SCAN, unless it is scanorder.All.
+// maxScanCount caps the number of keys that one SCAN may request. The special count scanorder.All is exempt.
 const maxScanCount = 4096
 
-// scan carries out a SCAN.
+// scan executes a SCAN request, and returns the encoded next cursor and keys.
 func (r *extendedRequest) scan(ctx context.Context) (response []byte, err error) {
 	db, cursor, count, prefix, err := wire.ParseScan(r.payload)
 	if err != nil || db >= wire.Databases || len(prefix) > wire.MaxKey {
@@ -163,7 +164,7 @@ func (r *extendedRequest) scan(ctx context.Context) (response []byte, err error)
 	return response, nil
 }
 
-// countAll carries out a COUNT.
+// countAll executes a COUNT request, and returns the encoded record counts of all databases.
 func (r *extendedRequest) countAll(ctx context.Context) (response []byte, err error) {
 	counts, err := r.s.keyspace.Count(ctx)
 	for _, c := range counts {

@@ -13,7 +13,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// What a later version of the protocol may ask for is refused, and the connection goes on.
+// TestUnknownOperation checks that an operation from a future protocol version is rejected, and that the connection
+// stays usable.
 func TestUnknownOperation(t *testing.T) {
 	s := start(t, "tcp", server.Config{Store: newMemory(t)})
 	later := wire.ClassState.Op(200)
@@ -38,7 +39,8 @@ func TestUnknownOperation(t *testing.T) {
 	}
 }
 
-// askFarewell asks as a proxy does, and is told how many operations on shared state the server takes.
+// askFarewell subscribes to the shutdown notice as a proxy does, and checks that the server reports ops supported
+// record operations.
 func (c *client) askFarewell(ops byte) {
 	c.t.Helper()
 	if got := c.roundTrip(wire.OpHave, []byte(wire.Farewell)); string(got) != string([]byte{byte(wire.NotOK), ops}) {
@@ -46,7 +48,8 @@ func (c *client) askFarewell(ops byte) {
 	}
 }
 
-// A proxy learns what a server does not take before it sends that, and loses no connection by it.
+// TestServerReportsOperations checks that a client learns which operations the server supports, and so does not lose
+// its connection by sending an unsupported one.
 func TestServerReportsOperations(t *testing.T) {
 	sessions := store.Func(func(context.Context, *store.Request) store.Result { return store.Result{Err: wire.NotOK} })
 	for want, keeps := range map[int]store.Store{0: struct{ store.Store }{sessions}, wire.StateOpsNow: sessions} {

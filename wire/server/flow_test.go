@@ -18,7 +18,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// Answers come as they are ready, not in the order of the requests.
+// TestOutOfOrder checks that responses are sent as soon as they are ready, not in request order.
 func TestOutOfOrder(t *testing.T) {
 	store := newGateStore(t, "slow")
 	c := start(t, "unix", server.Config{Store: store}).dial(t)
@@ -41,7 +41,8 @@ func TestOutOfOrder(t *testing.T) {
 	}
 }
 
-// A proxy's requests are answered while others of its connection, many or large, wait for the store.
+// TestProxyConnectionKeepsReading checks that the server keeps serving a proxy's connection while many or large
+// requests on that connection wait for the store.
 func TestProxyConnectionKeepsReading(t *testing.T) {
 	fronttest.Slowly(t, func(t *testing.T, _ *fronttest.Slow, as store.Records) {
 		limits := server.Limits{RequestTimeout: testTimeout}
@@ -60,8 +61,8 @@ func TestProxyConnectionKeepsReading(t *testing.T) {
 	})
 }
 
-// Proxies whose clients ask for many large values at once get them all, however slowly they read, and small answers
-// meanwhile. What waits for them takes little memory.
+// TestManyLargeValues checks that proxies that request many large values at once receive them all, even if they read
+// slowly. Small responses must not wait behind all the large ones, and buffered responses must stay within MaxUntaken.
 func TestManyLargeValues(t *testing.T) {
 	testutil.Large(t)
 	for _, c := range []struct {
@@ -139,7 +140,8 @@ func manyValues(t *testing.T, kind string, proxies, size int) {
 	wg.Wait()
 }
 
-// Requests for one key keep their order also if large answers have to wait until the client takes them.
+// TestLargeValuesInOrder checks that requests for one key stay in order when large responses are delayed by a slow
+// client.
 func TestLargeValuesInOrder(t *testing.T) {
 	testutil.Large(t)
 	for kind := range 3 {
@@ -182,7 +184,8 @@ func TestLargeValuesInOrder(t *testing.T) {
 	}
 }
 
-// A request whose answer finds no room in time is answered Disconnected, and leaves nothing behind.
+// TestLargeValuesTimeOut checks that a request fails with Disconnected if no output buffer space is available before
+// its deadline, and that it leaks no resources.
 func TestLargeValuesTimeOut(t *testing.T) {
 	for kind := range 3 {
 		synctest.Test(t, func(t *testing.T) {
@@ -220,7 +223,7 @@ func TestLargeValuesTimeOut(t *testing.T) {
 	}
 }
 
-// Requests for one id on one connection take effect in the order in which they were sent.
+// TestSameIDInOrder checks that requests for one ID on one connection take effect in the order in which they were sent.
 func TestSameIDInOrder(t *testing.T) {
 	store := newGateStore(t, "a")
 	c := start(t, "unix", server.Config{Store: store}).dial(t)
@@ -241,7 +244,8 @@ func TestSameIDInOrder(t *testing.T) {
 	}
 }
 
-// The order holds also where one request is answered from memory and the one before it is not.
+// TestSameIDInOrderAcrossPaths checks that a non-blocking read waits for an earlier request for the same ID that runs
+// on a worker.
 func TestSameIDInOrderAcrossPaths(t *testing.T) {
 	store := nonBlockingGets{newGateStore(t, "a")}
 	c := start(t, "unix", server.Config{Store: store}).dial(t)
@@ -272,7 +276,7 @@ type nonBlockingGets struct{ *gateStore }
 
 func (nonBlockingGets) NonBlocking(op store.Op) bool { return op == store.Get }
 
-// Many requests for few ids, with a model of what each must say.
+// TestOrderUnderLoad sends many requests for a few IDs, and checks each response against a sequential model.
 func TestOrderUnderLoad(t *testing.T) {
 	c := start(t, "unix", server.Config{Store: slowPath{newMemory(t)}}).dial(t)
 	const n, ids = 5000, 7
@@ -311,8 +315,8 @@ func TestOrderUnderLoad(t *testing.T) {
 	}
 }
 
-// Past RequestTimeout the answer is Disconnected, whether the store heeds its context or not; a request that waited
-// behind the stuck one is answered at its own time and never reaches the store.
+// TestRequestTimeout checks that a request fails with Disconnected after RequestTimeout, even if the store ignores its
+// context. A request queued behind the stuck request must fail at its own deadline and never reach the store.
 func TestRequestTimeout(t *testing.T) { testutil.Bubble(t, testRequestTimeout) }
 
 func testRequestTimeout(t *testing.T) {
@@ -330,7 +334,7 @@ func testRequestTimeout(t *testing.T) {
 		}
 		c.want(wire.NotOK, wire.OpHave, []byte("free"))
 		if deaf {
-			store.gates["stuck"] <- 1 // the first call returns, and must not be heard of
+			store.gates["stuck"] <- 1 // let the first call return; its result must be discarded
 			testutil.Eventually(t, "the second has been passed over", func() bool { return i.Stats().InFlight == 0 })
 			var calls []string
 			for len(store.entered) > 0 {
@@ -351,7 +355,8 @@ func testRequestTimeout(t *testing.T) {
 	}
 }
 
-// A store sees the deadline that the request's arrival gives it, whichever way it is called.
+// TestContext checks that the store's context has a deadline of RequestTimeout after the request's arrival, for both
+// blocking and non-blocking stores.
 func TestContext(t *testing.T) {
 	for _, prompt := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
@@ -366,7 +371,7 @@ func TestContext(t *testing.T) {
 			if took := time.Since(began); took != time.Second {
 				t.Errorf("answered after %v", took)
 			}
-			synctest.Wait() // the call may return after the answer
+			synctest.Wait() // the store call may return after the response is sent
 			if deadline, ok := store.ctx.Deadline(); !ok || !deadline.Equal(began.Add(time.Second)) {
 				t.Errorf("deadline %v, %v", deadline.Sub(began), ok)
 			}
@@ -391,7 +396,7 @@ func TestContext(t *testing.T) {
 	}
 }
 
-// contextStore keeps its calls' contexts; Have waits for them.
+// contextStore records the context of its last call. Its Have method blocks until that context is done.
 type contextStore struct {
 	store.Store
 	prompt  bool
@@ -415,7 +420,8 @@ func (s *contextStore) Remove(ctx context.Context, _ []byte) error {
 	return ctx.Err()
 }
 
-// A connection with MaxInFlight requests open isn't read until one is answered.
+// TestMaxInFlight checks that the server stops reading a connection that has MaxInFlight requests in flight, until one
+// of them completes.
 func TestMaxInFlight(t *testing.T) {
 	store := newGateStore(t, "a", "b", "c", "d")
 	i := start(t, "unix", server.Config{Store: store, Limits: server.Limits{MaxInFlight: 2}})
@@ -427,7 +433,7 @@ func TestMaxInFlight(t *testing.T) {
 	if slices.Sort(open); !slices.Equal(open, []string{"a", "b"}) {
 		t.Fatalf("open: %q", open)
 	}
-	i.dial(t).want(wire.NotOK, wire.OpHave, []byte("x")) // another connection is not held up
+	i.dial(t).want(wire.NotOK, wire.OpHave, []byte("x")) // other connections are not blocked
 	if id := <-store.entered; id != "x" {
 		t.Errorf("%q was let in as the third", id)
 	}
@@ -442,7 +448,7 @@ func TestMaxInFlight(t *testing.T) {
 	}
 }
 
-// Past MaxRequests a request is answered Disconnected at once.
+// TestMaxRequests checks that a request over the MaxRequests limit fails immediately with Disconnected.
 func TestMaxRequests(t *testing.T) {
 	store := newGateStore(t, "a", "b")
 	i := start(t, "unix", server.Config{Store: store, Limits: server.Limits{MaxRequests: 2}})
@@ -463,7 +469,8 @@ func TestMaxRequests(t *testing.T) {
 	c.recv()
 }
 
-// Shutdown answers every request that has arrived, refuses new connections and closes the old ones.
+// TestShutdown checks that Shutdown responds to every request that has arrived, refuses new connections and closes
+// existing connections.
 func TestShutdown(t *testing.T) {
 	for _, network := range networks {
 		store := newGateStore(t, "a")
@@ -476,7 +483,7 @@ func TestShutdown(t *testing.T) {
 		for range n {
 			c := i.dial(t)
 			c.send(1, wire.OpHave, []byte("a"))
-			c.send(2, wire.OpAdd, add("a", "data", time.Minute)) // waits behind the first
+			c.send(2, wire.OpAdd, add("a", "data", time.Minute)) // queued behind the first request
 			clients = append(clients, c)
 		}
 		for range n {
@@ -513,7 +520,8 @@ func TestShutdown(t *testing.T) {
 	}
 }
 
-// A burst that is in the server's hands when Shutdown comes is answered to its end.
+// TestShutdownAnswersBurst checks that Shutdown responds to every request of a burst that has already reached the
+// server's socket.
 func TestShutdownAnswersBurst(t *testing.T) {
 	i := start(t, "unix", server.Config{})
 	var wg sync.WaitGroup
@@ -525,7 +533,7 @@ func TestShutdownAnswersBurst(t *testing.T) {
 		for uid := range uint32(burst) {
 			b = append(b, request(uid, wire.OpHave, []byte("a"))...)
 		}
-		c.write(b) // in the kernel's hands, as a whole
+		c.write(b) // the whole burst is now in the socket buffer
 		wg.Go(func() {
 			for range burst {
 				var m wire.Message
@@ -540,7 +548,8 @@ func TestShutdownAnswersBurst(t *testing.T) {
 	wg.Wait()
 }
 
-// Shutdown gives up when its context does; Close ends the calls' contexts and waits for them. Both may be called again.
+// TestShutdownBound checks that Shutdown returns when its context is canceled, that Close cancels the store calls and
+// waits for them, and that both methods may be called repeatedly.
 func TestShutdownBound(t *testing.T) {
 	store := newGateStore(t, "a")
 	i := start(t, "unix", server.Config{Store: store, Limits: server.Limits{RequestTimeout: time.Hour}})

@@ -15,7 +15,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// patience bounds a test's wait for what must happen; nothing is asserted on it.
+// testTimeout limits how long a test waits for an expected event. No assertion depends on its value.
 const testTimeout = time.Minute
 
 // An instance is a server under test with one listener.
@@ -25,10 +25,11 @@ type instance struct {
 	log  *testutil.Buffer
 }
 
-// networks are what start knows.
+// networks lists the values that start accepts for its network parameter.
 var networks = []string{"unix", "tcp", "async"}
 
-// start serves cfg on a unix socket or, for "tcp", on the loopback. "async" is a unix socket before an AsyncStore.
+// start starts a server for cfg. network is "unix" for a Unix socket, "tcp" for loopback TCP, or "async" for a Unix
+// socket with the store wrapped as a store.AsyncStore.
 func start(t testing.TB, network string, cfg server.Config) *instance {
 	t.Helper()
 	log := new(testutil.Buffer)
@@ -51,22 +52,22 @@ func start(t testing.TB, network string, cfg server.Config) *instance {
 	return &instance{s, l.Addr(), log}
 }
 
-// newMemory makes a store in memory that is closed when the test ends.
+// newMemory returns an in-memory store that is closed when the test ends.
 func newMemory(t testing.TB) *store.Memory {
 	m := store.NewMemory(0)
 	t.Cleanup(func() { m.Close() })
 	return m
 }
 
-// slowPath is a store whose calls have to be handed to workers.
+// slowPath hides a store's optional interfaces, so that the server executes all requests on worker goroutines.
 type slowPath struct{ store.Store }
 
-// ways are a store in memory, and the same by way of workers.
+// storeVariants returns two in-memory stores: one that the server calls inline, and one that it calls from workers.
 func storeVariants(t testing.TB) map[string]store.Store {
 	return map[string]store.Store{"prompt": newMemory(t), "workers": slowPath{newMemory(t)}}
 }
 
-// starting makes any store an AsyncStore.
+// asyncAdapter turns any store into a store.AsyncStore by running each request in its own goroutine.
 type asyncAdapter struct{ store.Store }
 
 func (s asyncAdapter) Start(asked *store.Request, deadline time.Time, done store.Completion) {
@@ -79,14 +80,15 @@ func (s asyncAdapter) Start(asked *store.Request, deadline time.Time, done store
 	}()
 }
 
-// A client speaks the protocol as plainly as can be.
+// A client is a minimal test client that sends and receives raw protocol messages.
 type client struct {
 	t testing.TB
 	net.Conn
 	r *wire.Reader
 }
 
-// until waits until the server's figures are as they should be.
+// waitForStats waits until ok returns true for the server's statistics. The string what describes the condition in a
+// failure message.
 func (i *instance) waitForStats(t testing.TB, what string, ok func(server.Stats) bool) {
 	t.Helper()
 	testutil.Eventually(t, what, func() bool { return ok(i.Stats()) })
@@ -111,7 +113,7 @@ func (c *client) send(uid uint32, op wire.Op, payload []byte) {
 
 func (c *client) recv() wire.Message {
 	c.t.Helper()
-	c.SetReadDeadline(time.Now().Add(testTimeout)) // which is for one answer, not for all that the test asks
+	c.SetReadDeadline(time.Now().Add(testTimeout)) // each response gets a fresh deadline
 	var m wire.Message
 	if err := c.r.Read(&m); err != nil {
 		c.t.Fatalf("reading an answer: %v", err)
@@ -119,7 +121,7 @@ func (c *client) recv() wire.Message {
 	return m
 }
 
-// ask sends a request and returns its answer's payload.
+// roundTrip sends a request and returns the payload of its response.
 func (c *client) roundTrip(op wire.Op, payload []byte) []byte {
 	c.t.Helper()
 	c.send(7, op, payload)
@@ -130,7 +132,7 @@ func (c *client) roundTrip(op wire.Op, payload []byte) []byte {
 	return m.Payload
 }
 
-// want asks and fails the test unless the answer is that status.
+// want sends a request and fails the test unless the response has the given status.
 func (c *client) want(status wire.Status, op wire.Op, payload []byte) {
 	c.t.Helper()
 	if got := c.roundTrip(op, payload); len(got) != 1 || wire.Status(got[0]) != status {
@@ -138,7 +140,7 @@ func (c *client) want(status wire.Status, op wire.Op, payload []byte) {
 	}
 }
 
-// wantClosed fails the test unless the server closes the connection without a further answer.
+// wantClosed fails the test unless the server closes the connection without sending another response.
 func (c *client) wantClosed() {
 	c.t.Helper()
 	var m wire.Message
@@ -157,12 +159,13 @@ func add(id, data string, timeout time.Duration) []byte {
 	return wire.AppendAdd(nil, []byte(id), []byte(data), timeout)
 }
 
-// gateStore is a store whose calls wait until the test lets them go; none answers from memory by its own account.
+// gateStore is a store whose calls for selected IDs block until the test releases them. It does not implement
+// store.NonBlocking.
 type gateStore struct {
 	store.Store
-	ignoreContext bool                // calls don't heed their context
-	entered       chan string         // ids, as their calls begin
-	gates         map[string]chan int // a call with such an id waits for its gate
+	ignoreContext bool                // blocked calls ignore context cancellation
+	entered       chan string         // receives the ID of each call as it starts
+	gates         map[string]chan int // a call for one of these IDs blocks on the ID's channel
 }
 
 func newGateStore(t testing.TB, gated ...string) *gateStore {

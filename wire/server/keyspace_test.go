@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// What no CHANGE, READ or SCAN can have is refused, and the connection goes on.
+// TestKeyspaceRequestsOutOfRange checks that invalid CHANGE, READ and SCAN requests are rejected, and that the
+// connection stays usable.
 func TestKeyspaceRequestsOutOfRange(t *testing.T) {
 	c := start(t, "tcp", server.Config{Store: newMemory(t)}).dial(t)
 	c.r = wire.NewReader(c, wire.Responses.WithState())
@@ -47,7 +48,8 @@ func TestKeyspaceRequestsOutOfRange(t *testing.T) {
 	}
 }
 
-// A store that has no databases, and one that has none yet, say the same.
+// TestKeyspaceUnsupported checks that COUNT and READ fail with UnknownRequest, both if the store does not implement
+// store.Keyspace and if the store itself returns UnknownRequest.
 func TestKeyspaceUnsupported(t *testing.T) {
 	records := store.Func(func(context.Context, *store.Request) store.Result { return store.Result{} })
 	for _, s := range []store.Store{records, noDatabases{newMemory(t)}} {

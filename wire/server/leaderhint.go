@@ -7,20 +7,23 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A guide is the answer to a HAVE of wire.WhomToAsk. It is not counted: no client has looked for a session.
+// A leaderHint is the response to the special HAVE request wire.WhomToAsk, with which a proxy asks which server it
+// should use. The response is left out of the statistics, because it is not a client's session lookup.
 type leaderHint struct {
 	uid uint32
 	wire.Guide
 }
 
-// guide asks the store, which is a store.Guide.
+// leaderHintFor asks the store which server proxies should use, and returns the response for the request uid. The store
+// must be a store.Guide.
 func (s *Server) leaderHintFor(uid uint32) leaderHint {
 	self, better := s.guide.WhomToAsk()
 	return leaderHint{uid, wire.Guide{Self: s.serverID(self), Better: s.serverID(better)}}
 }
 
-// serverID is what stands for a server on the wire. The settings that change answers are part of it, so that clients go
-// only to a server that has the same as this one.
+// serverID returns the hash that identifies the named server in a leader hint, or 0 if name is empty. The hash includes
+// the settings that affect responses, so that proxies are redirected only to a server with the same settings as this
+// one.
 func (s *Server) serverID(name string) uint64 {
 	if name == "" {
 		return 0

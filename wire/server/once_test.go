@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// registrar is a store that notes under which identities it was asked.
+// registrar is a store that records the request IDs of the writes that it receives.
 type registrar struct {
 	store.Records
 	mu  sync.Mutex
@@ -30,7 +30,7 @@ func newRegistrar(t *testing.T) *registrar {
 	return r
 }
 
-// once is the payload of a write under an identity.
+// once returns the payload of a ONCE request that wraps the write op, with the given request number.
 func once(number uint64, op wire.Op, payload []byte) []byte {
 	return append(wire.AppendOnce(nil, wire.Identity{Client: 99, Number: number, Lowest: 1}, op), payload...)
 }
@@ -65,7 +65,7 @@ func TestWritesHaveRequestIDs(t *testing.T) {
 	c.wantClosed()
 }
 
-// A store that keeps no results offers no identities.
+// TestMemoryHasNoClients checks that REGISTER and ONCE are rejected if the store cannot deduplicate writes.
 func TestMemoryHasNoClients(t *testing.T) {
 	c := start(t, "tcp", server.Config{Store: newMemory(t)}).dial(t)
 	c.r = wire.NewReader(c, wire.Responses.WithState())

@@ -8,14 +8,15 @@ import (
 )
 
 // errPrivate is the response to a request that Config.PrivateRecords forbids. Clients of all releases know this status,
-// and none takes it for a missing record or an unknown outcome.
+// and none mistakes it for a missing record or an unknown outcome.
 const errPrivate = wire.IDRange
 
-// private reports whether key is, or starts, the key of a record that clients may not access freely.
+// isPrivate reports whether Config.PrivateRecords is set and key is the key, or key prefix, of an internal record.
 func (s *Server) isPrivate(key []byte) bool { return s.cfg.PrivateRecords && internalkey.Is(key) }
 
-// mayRead reports whether a READ, or a condition of a CHANGE, may name key. The client may be another proxy, whose
-// Redis front end needs the virtual records for its transactions and the functions for FCALL. None of them is secret.
+// mayRead reports whether clients may use key in a READ, or in a condition of a CHANGE. A few internal records stay
+// readable because the client may be another proxy, whose Redis front end needs the virtual records for transactions
+// and the stored functions for FCALL. These records contain no secrets.
 func (s *Server) mayRead(key []byte) bool {
 	return !s.isPrivate(key) || string(key) == virtualkey.KeySet || string(key) == internalkey.Functions ||
 		reservation.IsMarker(string(key))

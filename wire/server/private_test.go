@@ -14,7 +14,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// The requests for single records are tested through dc_client.
+// TestPrivateRecords checks that Config.PrivateRecords hides internal records from READ, SCAN and CHANGE. The tests of
+// dc_client cover the single-record operations.
 func TestPrivateRecords(t *testing.T) {
 	const secret = store.OwnPrefix + "tickets\x00web"
 	memory := newMemory(t)
@@ -36,7 +37,8 @@ func TestPrivateRecords(t *testing.T) {
 		t.Errorf("SCAN returns %q", keys)
 	}
 
-	// The Redis front end of another proxy reads and checks these records.
+	// These internal records must stay readable, because another proxy's Redis front end reads them and uses them in
+	// conditions.
 	marker := reservation.NewMarker(time.Second).Name().Key
 	for _, key := range []string{virtualkey.KeySet, internalkey.Functions, marker} {
 		if status := wire.Status(c.roundTrip(wire.OpRead, wire.AppendName([]byte{1}, 0, key))[0]); status != wire.OK {

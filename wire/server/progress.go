@@ -11,7 +11,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// progress wakes the reporter every so many requests.
+// progress counts responses, and wakes the ReportProgress goroutine each time the count reaches a multiple of every.
 type progress struct {
 	every uint64
 	done  atomic.Uint64
@@ -22,14 +22,15 @@ func (p *progress) step() {
 	if p.done.Add(1)%p.every == 0 {
 		select {
 		case p.wake <- struct{}{}:
-		default: // the line that is due says it all
+		default: // a wakeup is already pending
 		}
 	}
 }
 
-// ReportProgress writes a line with the number of requests answered and of sessions kept to w after every so many
-// requests, and, when there were fewer, once a second if there were any. It returns when ctx is done, with nil, or when
-// w fails. A server has one reporter at a time.
+// ReportProgress writes progress lines to w, each with the number of requests served and of sessions stored. The
+// parameter every is the number of requests between two lines. Under lighter load, ReportProgress writes one line per
+// second, unless there were no requests. It returns nil when ctx is done, or the error if a write to w fails. Only one
+// call may be active per server.
 func (s *Server) ReportProgress(ctx context.Context, w io.Writer, every uint64) error {
 	if every == 0 {
 		return errors.New("server: progress every 0 requests")

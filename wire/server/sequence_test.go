@@ -14,13 +14,13 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// sequencer is a gateStore that is a Sequencer, of at most a few requests at a time.
+// sequencerStore is a gateStore that implements store.Sequencer. It executes at most maxRequests requests per call.
 type sequencerStore struct {
 	*gateStore
 	maxRequests int
 
 	mu    sync.Mutex
-	lists []int // how many requests came together
+	lists []int // number of requests passed to each Change call
 }
 
 func (s *sequencerStore) Change(ctx context.Context, rs []*store.Request) (results []store.Result) {
@@ -44,8 +44,8 @@ func startSequencer(t *testing.T, limits server.Limits) (*sequencerStore, *insta
 	return s, start(t, "unix", server.Config{Store: s, Limits: limits})
 }
 
-// ADDs and REMOVEs that wait for another with their id are handed to the store together; a GET waits for them, and they
-// for a GET.
+// TestJoinedWrites checks that queued ADDs and REMOVEs for one ID are passed to the store in one call, and that they
+// are not reordered around a GET.
 func TestJoinedWrites(t *testing.T) {
 	s, i := startSequencer(t, server.Limits{RequestTimeout: testTimeout})
 	c := i.dial(t)
@@ -60,14 +60,14 @@ func TestJoinedWrites(t *testing.T) {
 			c.send(uint32(n), wire.OpGet, []byte("id"))
 		}
 		if n == 0 {
-			<-s.entered // alone, since nothing waits
+			<-s.entered // the first request executes alone, because the queue is empty
 		}
 	}
 	i.waitForStats(t, "all have arrived", func(s server.Stats) bool { return s.InFlight == int64(len(ops)) })
 	close(s.gates["id"])
 	for n := range ops {
 		want := wire.OK
-		if n == 6 || n == 9 { // nothing is there
+		if n == 6 || n == 9 { // the session does not exist at this point
 			want = wire.NotOK
 		}
 		if m := c.recv(); m.UID != uint32(n) || len(m.Payload) != 1 || wire.Status(m.Payload[0]) != want {
@@ -77,10 +77,11 @@ func TestJoinedWrites(t *testing.T) {
 	if got, want := s.seen(), []int{5, 1, 3}; !slices.Equal(got, want) {
 		t.Errorf("the store was handed %v requests at a time, want %v", got, want)
 	}
-	c.want(wire.OK, wire.OpAdd, add("id", "data", time.Hour)) // the id is free again
+	c.want(wire.OK, wire.OpAdd, add("id", "data", time.Hour)) // no request for the ID is still queued
 }
 
-// Those that are overdue when their turn comes are not carried out, and hold up nothing.
+// TestJoinedWritesTimeOut checks that queued writes whose deadline has passed are not executed and do not stay in
+// flight.
 func TestJoinedWritesTimeOut(t *testing.T) { testutil.Bubble(t, testJoinedWritesTimeOut) }
 
 func testJoinedWritesTimeOut(t *testing.T) {
@@ -98,12 +99,12 @@ func testJoinedWritesTimeOut(t *testing.T) {
 	}
 	close(s.gates["id"])
 	testutil.Eventually(t, "nothing is under way", func() bool { return i.Stats().InFlight == 0 })
-	if lists := s.seen(); len(lists) > 1 { // some may have come while the worker began the first
+	if lists := s.seen(); len(lists) > 1 { // some writes may have been joined before the worker started
 		t.Errorf("the store was handed %v requests", lists)
 	}
 }
 
-// gatedRecords is a store of records that carries out its calls one by one, each when the test lets it.
+// gatedRecords is a record store whose calls block until the test releases them.
 type gatedRecords struct {
 	store.Func
 	memory *store.Memory
@@ -134,7 +135,8 @@ func (s *gatedRecords) Change(ctx context.Context, rs []*store.Request) (results
 	return results
 }
 
-// A store.Func has the methods of store.Records, also around a store that keeps only sessions.
+// TestRecordsOfSessionsOnly checks that a record request fails with Disconnected if a store.Func, which always has the
+// methods of store.Records, wraps a store that holds only sessions.
 func TestRecordsOfSessionsOnly(t *testing.T) {
 	sessions := slowPath{newMemory(t)}
 	c := start(t, "unix", server.Config{Store: store.Func(func(ctx context.Context, r *store.Request) store.Result {
@@ -145,8 +147,8 @@ func TestRecordsOfSessionsOnly(t *testing.T) {
 	c.want(wire.OK, wire.OpAdd, add("id", "data", time.Hour))
 }
 
-// Changes of a record that wait for each other are handed to the store together, and each has its own answer. Reads
-// between them that ask for the same are one for the store.
+// TestJoinedRecordRequests checks that queued writes to one record are passed to the store in one call and receive
+// separate responses, and that consecutive identical reads share one store call.
 func TestJoinedRecordRequests(t *testing.T) {
 	s := newGatedRecords(t)
 	i := start(t, "unix", server.Config{Store: s, Limits: server.Limits{RequestTimeout: testTimeout}})
@@ -177,7 +179,7 @@ func TestJoinedRecordRequests(t *testing.T) {
 	for n, a := range asked {
 		c.send(uint32(n), a.op, a.payload)
 		if n == 0 {
-			<-s.calls // alone, since nothing waits
+			<-s.calls // the first request executes alone, because the queue is empty
 		}
 	}
 	i.waitForStats(t, "all have arrived", func(s server.Stats) bool { return s.InFlight == int64(len(asked)) })

@@ -14,58 +14,63 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// ErrClosed is what Serve and ServeConn return when the server has been shut down before they were called.
+// ErrClosed is returned by Serve and ServeConn if they are called after the server has been shut down or closed.
 var ErrClosed = serve.ErrClosed
 
-// ErrMaxConns is what ServeConn returns when the server has Limits.MaxConns connections already.
+// ErrMaxConns is returned by ServeConn if the server already has Limits.MaxConns connections.
 var ErrMaxConns = serve.ErrMaxConns
 
-// Limits bound what clients may take up. The package comment has the fields. The zero value of each means its default.
+// Limits bounds the time, connections and memory that clients may use. The package comment lists its fields. A zero
+// field selects the default.
 type Limits = serve.Limits
 
-// A Config is what [New] builds a server from. Only Store is required; elsewhere the zero value means the default.
+// A Config configures a [Server]. Only Store is required. In all other fields, the zero value selects the default.
 type Config struct {
-	// Store answers the requests. Closing it is up to the caller, after the server is closed. If it is a store.Records,
-	// the server takes requests for shared state as well. See store.Store before you wrap one.
+	// Store executes the requests. The caller must close it after the server has stopped. If it implements
+	// store.Records, the server also accepts requests for records (the keys used by Redis and memcached clients). Read
+	// the documentation of store.Store before you wrap a store.
 	Store store.Store
-	// Logger hears of bad connections, failing stores and refused work. Default: nobody does.
+	// Logger receives messages about misbehaving connections, store errors and rejected requests. By default nothing is
+	// logged.
 	Logger *slog.Logger
-	// Observe, if not nil, is told of each answer: what was asked, what was said, and the time from the request's
-	// arrival. It is called on the serving goroutines, many at a time, and must be quick.
+	// Observe, if not nil, is called for each response with the operation, the status and the time since the request
+	// arrived. It is called concurrently from the serving goroutines, and must return quickly.
 	Observe func(op wire.Op, status wire.Status, took time.Duration)
-	// MinTimeout is the least timeout a session gets: an ADD that asks for less is given this. httpd's mod_socache_dc
-	// needs it, as it asks for less than a second whatever its settings say. Default 0: clients get what they ask for.
+	// MinTimeout is the minimum TTL of a session: the server raises a shorter timeout in an ADD to this value. Apache
+	// httpd's mod_socache_dc needs it, because that module always requests less than a second, regardless of its
+	// configuration. The default, 0, leaves timeouts unchanged.
 	MinTimeout time.Duration
-	// AllowClear has the server carry out CLEAR, which deletes all records. Otherwise it is answered NotOK.
+	// AllowClear enables the CLEAR operation, which deletes all records. If it is false, CLEAR fails with NotOK.
 	AllowClear bool
-	// PrivateRecords has the server answer IDRange to requests that read or change internal records, such as ticket
-	// keys, and omit them from SCAN: see store.OwnPrefix. The functions of the Redis front end can still be read.
+	// PrivateRecords hides internal records, such as TLS ticket keys, from clients (see store.OwnPrefix). Requests that
+	// read or change them fail with IDRange, and SCAN omits them. The stored functions of the Redis front end remain
+	// readable.
 	PrivateRecords bool
-	// Limits bound what clients may take up. A request past them is answered Disconnected.
+	// Limits bounds the resources that clients may use. A request that exceeds a limit fails with Disconnected.
 	Limits
 }
 
-// A Server serves one store on any number of listeners and connections. Make one with [New]. All its methods may be
-// called at once.
+// A Server serves one store on any number of listeners and connections. Create one with [New]. It is safe for
+// concurrent use.
 type Server struct {
 	*serve.Server
 	cfg            Config
-	rules          wire.Rules        // of requests
-	nonBlocking    store.NonBlocking // the store, if it is one
-	async          store.AsyncStore  // the same
-	sequencer      store.Sequencer   // the same
-	batcher        store.Batcher     // the same, unless it is async
+	rules          wire.Rules        // rules for parsing requests
+	nonBlocking    store.NonBlocking // cfg.Store, or nil if it lacks this interface
+	async          store.AsyncStore  // cfg.Store, or nil if it lacks this interface
+	sequencer      store.Sequencer   // cfg.Store, or nil if it lacks this interface
+	batcher        store.Batcher     // cfg.Store, or nil if it lacks this interface or is asynchronous
 	seed           maphash.Seed
 	responseCounts responseCounters
 	progress       atomic.Pointer[progress]
 	storeErrorLog  *ratelog.Logger
 
-	registrar store.Registrar // the store, if it is one
-	keyspace  store.Keyspace  // the same
-	guide     store.Guide     // the same
+	registrar store.Registrar // cfg.Store, or nil if it lacks this interface
+	keyspace  store.Keyspace  // cfg.Store, or nil if it lacks this interface
+	guide     store.Guide     // cfg.Store, or nil if it lacks this interface
 }
 
-// New makes a server. It fails when the configuration makes no sense, and starts nothing.
+// New returns a server for cfg, or an error if cfg is invalid. The server is idle until [Server.Serve] is called.
 func New(cfg Config) (*Server, error) {
 	switch {
 	case cfg.Store == nil:

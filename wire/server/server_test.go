@@ -19,7 +19,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// Every operation and status that the protocol has, over both networks, from memory and by workers.
+// TestOperations checks the session operations and their statuses on every network, with the store called both inline
+// and from workers.
 func TestOperations(t *testing.T) {
 	for _, network := range networks {
 		for way, store := range storeVariants(t) {
@@ -56,7 +57,7 @@ func operations(t *testing.T, c *client) {
 		t.Errorf("GET of one byte gave %d", len(got))
 	}
 
-	// Ranges.
+	// Check the limits on timeouts and ID lengths.
 	c.want(wire.TimeoutRange, wire.OpAdd, add("t", "data", wire.MaxTimeout+time.Millisecond))
 	c.want(wire.OK, wire.OpAdd, add("0", "data", 0))
 	c.want(wire.NotOK, wire.OpGet, []byte("0"))
@@ -73,13 +74,13 @@ func operations(t *testing.T, c *client) {
 	c.want(wire.OK, wire.OpHave, []byte(id32))
 }
 
-// addLen is an ADD payload that claims an id of n bytes.
+// addLen returns an ADD payload whose header claims an ID of n bytes, followed by rest.
 func addLen(n uint32, rest string) []byte {
 	return append([]byte{0, 0, 0, 1, byte(n >> 24), byte(n >> 16), byte(n >> 8), byte(n)}, rest...)
 }
 
-// A session of 32768 bytes can't come by ADD, but a store may have one, and it fits an answer; one that doesn't is not
-// sent.
+// TestLargeResponses checks that GET returns a stored session of 32768 bytes, the largest that fits a response, even
+// though ADD cannot create one. A larger or empty session must fail with Disconnected.
 func TestLargeResponses(t *testing.T) {
 	i := start(t, "unix", server.Config{Store: fixedStore{}})
 	c := i.dial(t)
@@ -93,7 +94,8 @@ func TestLargeResponses(t *testing.T) {
 	}
 }
 
-// fixedStore answers a GET with as many bytes as the id says, and all else with the error of that name.
+// fixedStore is a stub store. Get of a numeric ID returns that number of bytes. Every other call returns an error
+// selected by the ID.
 type fixedStore struct{}
 
 var errStoreFailure = errors.New("disk on fire")
@@ -119,13 +121,14 @@ func (fixedStore) Have(_ context.Context, id []byte) error {
 	return errStoreFailure
 }
 
-// A store's statuses are passed on; its other errors are Disconnected, and logged unless they are a context's.
+// TestStoreErrors checks that a wire status from the store is passed to the client, and that any other error becomes
+// Disconnected and is logged, unless it is a context error.
 func TestStoreErrors(t *testing.T) {
 	i := start(t, "unix", server.Config{Store: fixedStore{}})
 	c := i.dial(t)
 	c.want(wire.MatchingSession, wire.OpHave, []byte("wrapped"))
 	c.want(wire.Disconnected, wire.OpHave, []byte("canceled"))
-	c.want(wire.Disconnected, wire.OpGet, []byte("wrapped")) // clients would take another status for a session's data
+	c.want(wire.Disconnected, wire.OpGet, []byte("wrapped")) // clients would mistake any other status for session data
 	if log := i.log.String(); log != "" {
 		t.Errorf("logged: %s", log)
 	}
@@ -146,7 +149,7 @@ func TestStoreErrors(t *testing.T) {
 	}
 }
 
-// An observer and Stats are told of each answer.
+// TestStats checks that every response is reported to Config.Observe and counted in Stats.
 func TestStats(t *testing.T) {
 	var mu sync.Mutex
 	seen := make(map[string]int)
@@ -183,7 +186,8 @@ func TestStats(t *testing.T) {
 	}
 }
 
-// A timeout below MinTimeout is raised to it; one above is left.
+// TestMinTimeout checks that a session timeout below MinTimeout is raised to MinTimeout, and that a longer timeout is
+// unchanged.
 func TestMinTimeout(t *testing.T) {
 	store := &timeoutStore{Memory: newMemory(t), got: make(chan time.Duration, 1)}
 	c := start(t, "unix", server.Config{Store: store, MinTimeout: time.Minute}).dial(t)
@@ -225,7 +229,7 @@ func TestBadConfig(t *testing.T) {
 	}
 }
 
-// Several listeners and a bare connection share one server.
+// TestSeveralListeners checks that one server can serve several listeners and a ServeConn connection concurrently.
 func TestSeveralListeners(t *testing.T) {
 	i := start(t, "unix", server.Config{})
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -256,7 +260,8 @@ func TestSeveralListeners(t *testing.T) {
 	}
 }
 
-// A listener's failure ends Serve, one that passes doesn't, and its end is no failure.
+// TestAcceptErrors checks that Serve retries after a temporary accept error, returns nil on io.EOF, and returns any
+// other error.
 func TestAcceptErrors(t *testing.T) {
 	var log testutil.Buffer
 	s, err := server.New(server.Config{Store: newMemory(t), Logger: slog.New(slog.NewTextHandler(&log, nil))})
@@ -283,7 +288,7 @@ func TestProgress(t *testing.T) {
 	done := make(chan error)
 	go func() { done <- i.ReportProgress(ctx, &out, 3) }()
 	n := 0
-	testutil.Eventually(t, "a line", func() bool { // the requests before the reporter is there are in its first line
+	testutil.Eventually(t, "a line", func() bool { // the first line includes requests made before the reporter started
 		c.want(wire.OK, wire.OpAdd, add(fmt.Sprint(n), "data", time.Minute))
 		n++
 		return out.String() != ""

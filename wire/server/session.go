@@ -12,19 +12,21 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// operations are the store's names of the protocol's operations, by their index.
+// operations maps the index of a wire operation (wire.Op.Index) to the corresponding store operation.
 var operations = [wire.ClientOps]store.Op{store.Add, store.Get, store.Remove, store.Have, store.Load, store.Put,
 	store.Erase, store.Clear}
 
-// A session reads the requests of one connection.
+// A session holds the protocol state of one client connection, and parses and dispatches its requests.
 type session struct {
 	s       *Server
 	conn    *serve.Conn
-	current reply // to the request that Next has taken, when the answer is known at once
+	current reply // current is the reply under construction for the request that Next parsed last.
 
-	lastKey uint64 // counts requests that wait for no other
+	lastKey uint64 // lastKey generates unique ordering keys for requests that need not wait for any other request.
 
-	farewellUID atomic.Uint64 // 1 + the uid of the HAVE that is to be answered again before the server stops; 0: none
+	// farewellUID is 1 plus the UID of the request with which a proxy subscribed to the shutdown notice
+	// (wire.Farewell), or 0 if there is no subscription.
+	farewellUID atomic.Uint64
 }
 
 // Announcement implements [serve.Announcer].
@@ -36,7 +38,8 @@ func (sess *session) Announcement() serve.Answer {
 	return shutdownNotice(uid - 1)
 }
 
-// abilities are the first answer to the HAVE of wire.Farewell that has this uid.
+// capabilities is the immediate response to a wire.Farewell request. It tells the proxy how many record operations the
+// server supports.
 type capabilities struct {
 	s       *Server
 	uid     uint32
@@ -54,7 +57,8 @@ func (a capabilities) AppendAnswer(dst []byte) []byte {
 	return wire.AppendMessage(dst, &m)
 }
 
-// A farewell is the second answer to the HAVE of wire.Farewell that has this uid.
+// A shutdownNotice tells a proxy that the server is about to stop. It is sent as a second response to the proxy's
+// wire.Farewell request, and its value is the UID of that request.
 type shutdownNotice uint32
 
 // AppendAnswer implements [serve.Answer].
@@ -67,7 +71,7 @@ func (uid shutdownNotice) AppendAnswer(dst []byte) []byte {
 func (sess *session) Next(b []byte) (taken int, err error) {
 	var m wire.Message
 	if taken, err = sess.s.rules.Parse(&m, b); taken == 0 || err != nil {
-		if err == wire.ErrVersion && b[0] != 0 { // no version of this protocol has another first byte
+		if err == wire.ErrVersion && b[0] != 0 { // every version of this protocol starts with a zero byte
 			err = serve.WrongProtocol("distcache's protocol", serve.DetectProtocol(b))
 		}
 		return 0, err
@@ -76,7 +80,7 @@ func (sess *session) Next(b []byte) (taken int, err error) {
 	sess.current.uid, sess.current.op, sess.current.id, sess.current.arrival = m.UID, m.Op, wire.Identity{}, sess.conn.Arrival()
 	if m.Op == wire.OpHave && string(m.Payload) == wire.Farewell {
 		sess.farewellUID.Store(uint64(m.UID) + 1)
-		sess.conn.ForMany() // only proxies ask for this
+		sess.conn.ForMany() // only proxies subscribe to the shutdown notice
 		sess.conn.Answer(capabilities{s, m.UID, sess.current.arrival})
 		return taken, nil
 	}
@@ -95,7 +99,8 @@ func (sess *session) Next(b []byte) (taken int, err error) {
 	return taken, nil
 }
 
-// handle has a request carried out. An error is a status to answer, or corruption.
+// handle executes the request m, or starts it in the background. If the error is a wire.Status, the caller sends it to
+// the client. Any other error means that the request is corrupt, and closes the connection.
 func (sess *session) handle(m *wire.Message) (err error) {
 	s := sess.s
 	if m.Op == wire.OpOnce {
@@ -127,7 +132,8 @@ func (sess *session) handle(m *wire.Message) (err error) {
 	return nil
 }
 
-// parse reads a request. An error is a status to answer, or corruption.
+// parse converts the message m into a store request. If the error is a wire.Status, the caller sends it to the client.
+// Any other error means that the message is corrupt.
 func (s *Server) parse(m *wire.Message) (r store.Request, err error) {
 	r = store.Request{Op: operations[m.Op.Index()], ID: m.Payload}
 	switch m.Op {
@@ -159,8 +165,8 @@ func (s *Server) parse(m *wire.Message) (r store.Request, err error) {
 	return r, err
 }
 
-// begin has the request carried out while the connection goes on. Ids whose keys are the same are taken for one, which
-// does no harm.
+// begin executes r in the background, so that the connection can read further requests. key is a hash of the ID in r,
+// and requests with equal keys execute in order. A hash collision is harmless: it only serializes unrelated requests.
 func (sess *session) begin(r store.Request, key uint64) {
 	w := &request{reply: sess.current, Request: r}
 	kept := w.Keep(r.ID, r.Data)
@@ -169,12 +175,12 @@ func (sess *session) begin(r store.Request, key uint64) {
 	sess.conn.Begin(w, key)
 }
 
-// A request is one that is carried out while its connection goes on.
+// A request is a store operation that executes in the background while its connection reads further requests.
 type request struct {
 	serve.Call
 	store.Request
 	reply
-	joined []serve.Request // which are carried out together with this one, in order
+	joined []serve.Request // joined holds, in order, the later requests that execute together with this request.
 }
 
 // Do implements [serve.Request].
@@ -187,7 +193,7 @@ func (r *request) Do(ctx context.Context) {
 	default:
 		ctx = r.withRequestID(ctx)
 		same := r.joined
-		r.joined = nil // if there is no room for the answer, r is carried out again
+		r.joined = nil // r is executed again if its response does not fit the output buffer
 		result := store.Do(ctx, s.cfg.Store, &r.Request)
 		for ok := r.respond(result); ok && len(same) > 0; same = same[1:] {
 			ok = same[0].(*request).respond(result)
@@ -198,8 +204,8 @@ func (r *request) Do(ctx context.Context) {
 // Done implements [store.Completion].
 func (r *request) Done(result store.Result) { r.respond(result) }
 
-// done answers the request. The result is false if there is no room for the answer: then the request, and those behind
-// it, will be carried out again.
+// respond sends result to the client. It returns false if the response does not fit the output buffer; the request and
+// the requests joined to it are then executed again later.
 func (r *request) respond(result store.Result) bool {
 	if !r.HasRoom(len(result.Data)) {
 		return false
@@ -209,18 +215,19 @@ func (r *request) respond(result store.Result) bool {
 	return true
 }
 
-// A reply is what there is to say to a request.
+// A reply holds everything needed to encode the response to one request.
 type reply struct {
 	s       *Server
 	uid     uint32
 	op      wire.Op
-	id      wire.Identity // of a write that came in a ONCE
+	id      wire.Identity // request ID, if the request is a write wrapped in ONCE
 	status  wire.Status
 	arrival time.Time
 	store.Result
 }
 
-// once gives a store the identity of a write that came in a ONCE.
+// withRequestID attaches the write's request ID to ctx, so that the store can deduplicate retries. It returns ctx
+// unchanged if the request has no ID.
 func (r *reply) withRequestID(ctx context.Context) context.Context {
 	if r.id.Client == 0 {
 		return ctx
@@ -228,12 +235,13 @@ func (r *reply) withRequestID(ctx context.Context) context.Context {
 	return store.Once(ctx, r.id)
 }
 
-// knowsExtendedStatuses tells whether the client knows the statuses that came after the first release.
+// knowsExtendedStatuses reports whether the client understands the statuses added after the first release. It does if
+// it sent a request ID or used an operation that was added later.
 func (r *reply) knowsExtendedStatuses() bool {
 	return r.id.Client != 0 || r.op.Index() == wire.ClientOps
 }
 
-// set makes a reply of what a store returned.
+// set stores result in the reply, and converts the store's error to a wire status.
 func (r *reply) set(result store.Result) {
 	r.status, r.Result = wire.OK, result
 	switch {
@@ -244,10 +252,10 @@ func (r *reply) set(result store.Result) {
 		if r.status, shouldLog = statusOf(result.Err); shouldLog {
 			r.s.storeErrorLog.Warn("store failed", "operation", r.op.String(), "error", result.Err)
 		}
-		if r.op == wire.OpGet && r.status != wire.NotOK { // clients take any other status for a session's data
+		if r.op == wire.OpGet && r.status != wire.NotOK { // clients would mistake any other status for session data
 			r.status = wire.Disconnected
 		}
-	case r.op == wire.OpLoad && len(r.Data) > wire.MaxValue: // a READ has it
+	case r.op == wire.OpLoad && len(r.Data) > wire.MaxValue: // a value this large must be fetched with READ
 		r.status = wire.DataRange
 	case r.op == wire.OpGet && (len(r.Data) == 0 || len(r.Data) > wire.MaxPayload):
 		r.s.storeErrorLog.Warn("session not sent: no message holds it", "bytes", len(r.Data))
@@ -285,7 +293,7 @@ func (r *reply) append(dst []byte, status wire.Status) []byte {
 	return wire.AppendParts(dst, &m, head)
 }
 
-// statusOf is what to tell the client about a store's error, and whether the log should hear of it.
+// statusOf returns the wire status for the store error err, and reports whether err should be logged.
 func statusOf(err error) (status wire.Status, shouldLog bool) {
 	if errors.As(err, &status) {
 		return status, false

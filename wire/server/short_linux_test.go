@@ -19,7 +19,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A connection for each request, by many clients at once: each has its own answer, and nothing is left open.
+// TestShortConnections checks that when many concurrent clients open a connection per request, each receives the right
+// response and no file descriptor leaks.
 func TestShortConnections(t *testing.T) {
 	i := start(t, "async", server.Config{})
 	i.dial(t).want(wire.OK, wire.OpAdd, add("all", "of them", time.Minute))
@@ -58,14 +59,14 @@ func descriptors(t *testing.T) int {
 	return len(all)
 }
 
-// What a connection has sent at first is not kept once it has been answered.
+// TestIdleKeepsNothing checks that an idle connection does not retain the buffer of an earlier burst of requests.
 func TestIdleKeepsNothing(t *testing.T) {
 	i := start(t, "async", server.Config{})
 	const requests = 800
 	burst := bytes.Repeat(request(1, wire.OpHave, bytes.Repeat([]byte("x"), 64)), requests)
 	heap := func() int {
 		runtime.GC()
-		runtime.GC() // for what pools keep
+		runtime.GC() // a second collection empties the sync.Pools
 		var m runtime.MemStats
 		runtime.ReadMemStats(&m)
 		return int(m.HeapAlloc)
@@ -86,7 +87,7 @@ func TestIdleKeepsNothing(t *testing.T) {
 	}
 }
 
-// Serve tells of a listener that somebody else has closed.
+// TestListenerClosed checks that Serve returns net.ErrClosed if other code closes its listener.
 func TestListenerClosed(t *testing.T) {
 	l, err := net.Listen("unix", filepath.Join(t.TempDir(), "s"))
 	testutil.OK(t, err)

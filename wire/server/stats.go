@@ -8,27 +8,29 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// statuses are the answers that are counted each for itself; others that a store makes up are counted together.
+// statuses lists the response statuses that have their own counter. All other statuses share one counter.
 var statuses = [...]wire.Status{
 	wire.OK, wire.NotOK, wire.Disconnected, wire.Corrupt, wire.MatchingSession, wire.TimeoutRange, wire.IDRange,
 	wire.DataRange, wire.OtherVersion,
 }
 
-// Stats are a server's figures since it was made. They are read one by one: a request that is being counted may be in
-// some and not yet in others.
+// Stats holds a server's statistics since it was created. The counters are not read atomically as a group, so a request
+// that is just completing may be included in only some of them.
 type Stats struct {
-	serve.Stats // of connections and bytes
+	serve.Stats // connection and byte counters
 
-	// Answers counts by operation (see wire.OpAt), then in the order of Statuses; the last is for any other status.
-	// Programs use this type, so it keeps its size.
+	// Answers counts responses. The first index is the operation (see wire.OpAt). The second index follows the order of
+	// [Statuses], with a last element for all other statuses. The array's size is part of the API and does not change.
 	Answers [wire.ClientOps][10]uint64
 
-	extended [extendedOps][10]uint64 // the same for the operations that came later; the last is for those not known here
+	// extended counts responses to the operations added after the first release. Its last row counts unknown
+	// operations.
+	extended [extendedOps][10]uint64
 }
 
 const extendedOps = wire.StateOpsNow - wire.StateOps + 1
 
-// extendedIndex numbers the operations that are not in Stats.Answers.
+// extendedIndex returns the row of Stats.extended that counts op.
 func extendedIndex(op wire.Op) int {
 	if op < wire.OpRead || op >= wire.ClassState.Op(wire.StateOpsNow) {
 		return extendedOps - 1
@@ -36,10 +38,11 @@ func extendedIndex(op wire.Op) int {
 	return int(op - wire.OpRead)
 }
 
-// Statuses is the order of the second index of Stats.Answers. It stays as it is.
+// Statuses returns the statuses in the order of the second index of Stats.Answers. The list is the same in every
+// release.
 func Statuses() []wire.Status { return statuses[:] }
 
-// Requests is the number of all requests answered.
+// Requests returns the total number of requests that the server has responded to.
 func (s *Stats) Requests() uint64 {
 	var sum uint64
 	for _, op := range s.Answers {
@@ -55,8 +58,8 @@ func (s *Stats) Requests() uint64 {
 	return sum
 }
 
-// Answered is how often op was answered with status. Operations that are not known here are counted together, and so
-// are statuses that are not in Statuses.
+// Answered returns the number of responses to op that had the given status. Unknown operations share one counter, and
+// so do statuses that are not in [Statuses].
 func (s *Stats) Answered(op wire.Op, status wire.Status) uint64 {
 	if i := op.Index(); i < len(s.Answers) {
 		return s.Answers[i][statusIndex(status)]
@@ -74,10 +77,11 @@ func statusIndex(s wire.Status) int {
 	return len(statuses)
 }
 
-// answers are what Stats.Answers is read from, and behind that the same for the operations that came later.
+// responseCounters holds the live response counters, indexed by operation and status. The rows for Stats.Answers come
+// first, followed by the rows for Stats.extended.
 type responseCounters [wire.ClientOps + extendedOps][len(statuses) + 1]atomic.Uint64
 
-// Stats reads the server's figures; any goroutine may.
+// Stats returns the server's current statistics. It is safe for concurrent use.
 func (s *Server) Stats() Stats {
 	stats := Stats{Stats: s.Server.Stats()}
 	for op := range s.responseCounts {
@@ -92,7 +96,7 @@ func (s *Server) Stats() Stats {
 	return stats
 }
 
-// count takes note of an answer.
+// count records a response in the statistics, and reports it to Config.Observe and the progress reporter.
 func (s *Server) count(op wire.Op, status wire.Status, arrival time.Time) {
 	i := op.Index()
 	if i == wire.ClientOps {
