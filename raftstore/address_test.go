@@ -18,9 +18,9 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// withoutRaceDetector runs a test that changes a member's address, in a bubble. Under the race detector it skips the
-// test, because hashicorp/raft has a harmless data race there: see package raftnode. "make test" runs the tests that
-// have "Address" in their names a second time, without the race detector.
+// withoutRaceDetector runs a test that changes a member's address, in a synctest bubble (with a fake clock). Under the
+// race detector it skips the test, because hashicorp/raft has a harmless data race on address changes (see package
+// raftnode). "make test" runs the tests that have "Address" in their names a second time, without the race detector.
 func withoutRaceDetector(t *testing.T, test func(*testing.T)) {
 	if !strings.Contains(t.Name(), "Address") {
 		t.Fatal(`the name of this test must contain "Address", or "make test" never runs it`)
@@ -32,13 +32,13 @@ func withoutRaceDetector(t *testing.T, test func(*testing.T)) {
 	testutil.Bubble(t, test)
 }
 
-// exchange has two stopped nodes take each other's address.
+// swapAddresses swaps the peer addresses of two stopped nodes and clears their -cluster lists.
 func swapAddresses(a, b *testcluster.Node) {
 	a.Config.Peer, b.Config.Peer = b.Config.Peer, a.Config.Peer
 	a.Config.Cluster, b.Config.Cluster = nil, nil
 }
 
-// at waits until the cluster looks for each node where it is.
+// waitForAddresses waits until the leader's member list has the configured peer address of every running node.
 func waitForAddresses(t *testing.T, c *testcluster.Cluster) {
 	t.Helper()
 	for _, n := range c.Running() {
@@ -47,8 +47,9 @@ func waitForAddresses(t *testing.T, c *testcluster.Cluster) {
 	}
 }
 
-// A node at an address where it knows another voter to be does not take itself for that one: it would elect itself with
-// two votes of three, and have entries in its log that no other has in the same term.
+// TestAloneAtAnothersAddress checks that a node restarted at another voter's address does not count itself as that
+// voter. Otherwise it would elect itself with two of three votes, and write log entries that conflict with the other
+// nodes' entries of the same term.
 func TestAloneAtAnothersAddress(t *testing.T) { withoutRaceDetector(t, testAloneAtAnothersAddress) }
 
 func testAloneAtAnothersAddress(t *testing.T) {
@@ -64,14 +65,14 @@ func testAloneAtAnothersAddress(t *testing.T) {
 	n1, n2, n3 := nodes[0], nodes[1], nodes[2]
 	swapAddresses(n1, n2)
 	usual := n2.Config.Heartbeat
-	n2.Config.Heartbeat = 100 * time.Millisecond // alone, it is to stand for election often
+	n2.Config.Heartbeat = 100 * time.Millisecond // start elections frequently
 	n2.Start()
 	term := n2.Status().Term
-	testutil.Eventually(t, "it has stood for election again and again", func() bool {
+	testutil.Eventually(t, "the node has started five elections", func() bool {
 		return strings.Count(said[n2.Config.Name].String(), "restarting election") >= 5
 	})
 	if st := n2.Status(); st.Term != term || st.Role == raftstore.RoleLeader {
-		t.Fatalf("alone at another's address, %s is %v in term %d, and was in term %d", st.Node, st.Role, st.Term, term)
+		t.Fatalf("%s is %v in term %d, want a non-leader in term %d", st.Node, st.Role, st.Term, term)
 	}
 	n2.Stop()
 	n2.Config.Heartbeat = usual
@@ -84,7 +85,8 @@ func testAloneAtAnothersAddress(t *testing.T) {
 	c.Agree()
 }
 
-// Two nodes have exchanged their addresses.
+// TestSwappedAddresses checks that a cluster keeps its data and serves requests after two of its three nodes have
+// swapped addresses.
 func TestSwappedAddresses(t *testing.T) { withoutRaceDetector(t, testSwappedAddresses) }
 
 func testSwappedAddresses(t *testing.T) {
@@ -106,7 +108,8 @@ func testSwappedAddresses(t *testing.T) {
 	c.Agree()
 }
 
-// Two nodes have exchanged their addresses and are all that is left: neither can ask a third.
+// TestSwappedAddressesWithThirdNodeDown checks that two nodes that have swapped addresses find each other while the
+// third node is down and cannot tell them the new addresses.
 func TestSwappedAddressesWithThirdNodeDown(t *testing.T) {
 	withoutRaceDetector(t, testSwappedAddressesWithThirdNodeDown)
 }
@@ -116,7 +119,7 @@ func testSwappedAddressesWithThirdNodeDown(t *testing.T) {
 	nodes := c.Running()
 	add(t, c.Leader().Store, 1)
 	for _, n := range nodes {
-		testutil.Eventually(t, "the nodes have met", func() bool { return n.Status().Leader != "" })
+		testutil.Eventually(t, "the node knows a leader", func() bool { return n.Status().Leader != "" })
 	}
 	c.Agree()
 	c.Stop()
@@ -131,7 +134,8 @@ func testSwappedAddressesWithThirdNodeDown(t *testing.T) {
 	c.Agree()
 }
 
-// A node was at the address of another, which was down, and is back at its own, as that other is.
+// TestAddressIsGivenBack checks that a cluster recovers when a node temporarily uses the address of a stopped node, and
+// both then return to their original addresses.
 func TestAddressIsGivenBack(t *testing.T) { withoutRaceDetector(t, testAddressIsGivenBack) }
 
 func testAddressIsGivenBack(t *testing.T) {
@@ -155,8 +159,9 @@ func testAddressIsGivenBack(t *testing.T) {
 	c.Agree()
 }
 
-// A node that says that it is where another member is, and is not, is not believed. When it leads, nobody finds it
-// there: it hands over.
+// TestAdvertisingAnotherMembersAddress checks that the cluster does not believe a node that wrongly advertises another
+// member's address. If the node becomes the leader, it must hand over leadership, because it is unreachable at the
+// advertised address.
 func TestAdvertisingAnotherMembersAddress(t *testing.T) {
 	withoutRaceDetector(t, testAdvertisingAnotherMembersAddress)
 }
@@ -172,7 +177,7 @@ func testAdvertisingAnotherMembersAddress(t *testing.T) {
 	testcluster.Eventually(t, func() error {
 		return c.Leader().Transfer(ctxFor(t, time.Second), n.Config.Name)
 	})
-	testutil.Eventually(t, "who says that it is where another node is does not lead", func() bool {
+	testutil.Eventually(t, "the node with the wrong address gives up leadership", func() bool {
 		return c.Leader() != n
 	})
 	for i, m := range c.Running() {
@@ -183,8 +188,9 @@ func testAdvertisingAnotherMembersAddress(t *testing.T) {
 	})
 }
 
-// A node was down while another one was at its address, and all others have moved since. It comes back where it was:
-// the others look for it nowhere, and it knows none of their addresses to be theirs.
+// TestReturnToForgottenAddress checks that a node rejoins its cluster at its old address after a downtime in which
+// another node used that address and all other nodes moved. By then the cluster has no address for the returning node,
+// and the node's addresses for the other members are all wrong.
 func TestReturnToForgottenAddress(t *testing.T) {
 	withoutRaceDetector(t, testReturnToForgottenAddress)
 }
@@ -216,7 +222,7 @@ func testReturnToForgottenAddress(t *testing.T) {
 	c.Agree()
 }
 
-// A swallowing network takes what is sent to addresses that are gone, and never answers.
+// blackholeNetwork is a Network on which dialing an address in gone blocks until the context is done.
 type blackholeNetwork struct {
 	raftstore.Network
 	gone map[string]bool
@@ -230,7 +236,8 @@ func (n blackholeNetwork) Dial(ctx context.Context, address string) (net.Conn, e
 	return n.Network.Dial(ctx, address)
 }
 
-// moveAll gives stopped nodes new addresses. All have the same new list of the cluster.
+// moveAll gives each stopped node a new peer address and a -cluster list of all the new addresses. Connections to the
+// old addresses hang.
 func moveAll(t *testing.T, nodes []*testcluster.Node) {
 	t.Helper()
 	gone := map[string]bool{}
@@ -246,7 +253,8 @@ func moveAll(t *testing.T, nodes []*testcluster.Node) {
 	}
 }
 
-// All nodes come back at new addresses, as containers do. The list of the cluster says where they are.
+// TestAllAddressesChange checks that a cluster recovers when all nodes restart at new addresses, as containers do, with
+// an updated -cluster list.
 func TestAllAddressesChange(t *testing.T) { withoutRaceDetector(t, testAllAddressesChange) }
 
 func testAllAddressesChange(t *testing.T) {
@@ -270,7 +278,8 @@ func testAllAddressesChange(t *testing.T) {
 	c.Agree()
 }
 
-// All move when a new node has just been taken in, and has not been sent anything yet.
+// TestAllAddressesChangeWhileOneJoins checks that a cluster recovers when all nodes change addresses just after a new
+// node was admitted, before the new node has received any log entries.
 func TestAllAddressesChangeWhileOneJoins(t *testing.T) {
 	withoutRaceDetector(t, testAllAddressesChangeWhileOneJoins)
 }
@@ -280,11 +289,13 @@ func testAllAddressesChangeWhileOneJoins(t *testing.T) {
 	c := testcluster.Start(t, 3, l.install)
 	add(t, c.Leader().Store, 1)
 	l.sever(func(_, to string, kind byte) bool { return kind == linkRaft && to == "n4" })
-	n4 := startNode(t, c, "n4", l.install, func(cfg *raftstore.Config) { cfg.Join = []string{c.Nodes["n1"].Config.Peer} })
+	n4 := startNode(t, c, "n4", l.install, func(cfg *raftstore.Config) {
+		cfg.Join = []string{c.Nodes["n1"].Config.Peer}
+	})
 	testcluster.Eventually(t, func() error {
 		b, err := os.ReadFile(filepath.Join(n4.Config.Dir, "node.json"))
 		if err == nil && !strings.Contains(string(b), `"admitted"`) {
-			err = errors.New("it has not been taken in")
+			err = errors.New("n4 has not been admitted")
 		}
 		return err
 	})
@@ -298,7 +309,7 @@ func testAllAddressesChangeWhileOneJoins(t *testing.T) {
 		n.Start()
 	}
 	waitForAddresses(t, c)
-	n4.Start() // nobody looks for it any more
+	n4.Start() // the cluster no longer has an address for n4
 	n4.Voters("n1", "n2", "n3", "n4")
 	wantSession(t, n4.Store, 1)
 }

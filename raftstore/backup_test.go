@@ -19,12 +19,13 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// many sessions make a backup of several blocks, which goes into the log in several pieces.
+// backupSessions is the number of sessions in a test backup. It is large enough that the backup has several blocks and
+// is restored in several Raft log entries.
 const backupSessions = 100
 
 func largeData(i int) []byte { return bytes.Repeat([]byte(fmt.Sprint(i, " ")), 1000) }
 
-// fill adds many sessions through all nodes in turn, and gives a backup that another node has made right after that.
+// fillAndBackUp adds backupSessions sessions, spread over all nodes, and returns a backup taken immediately afterwards.
 func fillAndBackUp(t *testing.T, c *testcluster.Cluster) []byte {
 	t.Helper()
 	nodes := c.Running()
@@ -43,7 +44,7 @@ func backupOf(t *testing.T, n *testcluster.Node) []byte {
 	return b.Bytes()
 }
 
-// filled makes sure that all nodes have what fill has added, and nothing else.
+// wantFilled checks that every node has exactly the sessions that fillAndBackUp adds.
 func wantFilled(t *testing.T, c *testcluster.Cluster) {
 	t.Helper()
 	for _, n := range c.Running() {
@@ -52,7 +53,8 @@ func wantFilled(t *testing.T, c *testcluster.Cluster) {
 				t.Errorf("%s: session %d: %d bytes, %v", n.Config.Name, i, len(data), err)
 			}
 		})
-		if list, _, err := n.List(t.Context(), nil, 2*backupSessions, false); err != nil || len(list) != backupSessions {
+		if list, _, err := n.List(t.Context(), nil, 2*backupSessions, false); err != nil ||
+			len(list) != backupSessions {
 			t.Errorf("%s has %d sessions, %v", n.Config.Name, len(list), err)
 		}
 	}
@@ -75,18 +77,18 @@ func testBackupAndRestore(t *testing.T) {
 	b := fillAndBackUp(t, from)
 	info, err := raftstore.ReadBackup(bytes.NewReader(b), nil)
 	if err != nil || info.Sessions != backupSessions || info.Expired != 0 || info.Plain != backupSessions {
-		t.Fatalf("%+v, %v", info, err)
+		t.Fatalf("unexpected result %+v, error %v", info, err)
 	}
 	before, err := from.Leader().Session(t.Context(), id(1), true)
 	if err != nil || before.Size != len(largeData(1)) {
-		t.Fatalf("%+v, %v", before, err)
+		t.Fatalf("unexpected result %+v, error %v", before, err)
 	}
 
 	c := testcluster.Start(t, 3)
 	through := c.Followers()[0]
 	done, err := through.Restore(t.Context(), bytes.NewReader(b), false)
 	if err != nil || done.Sessions != backupSessions || done.Read != backupSessions {
-		t.Fatalf("%+v, %v", done, err)
+		t.Fatalf("unexpected result %+v, error %v", done, err)
 	}
 	wantFilled(t, c)
 	if after, err := through.Session(t.Context(), id(1), true); err != nil || after != before {
@@ -94,7 +96,7 @@ func testBackupAndRestore(t *testing.T) {
 	}
 	add(t, through.Store, backupSessions+1)
 	if _, err := through.Restore(t.Context(), bytes.NewReader(b), false); !errors.Is(err, raftstore.ErrOccupied) {
-		t.Errorf("into a cluster with sessions: %v", err)
+		t.Errorf("restore into a non-empty cluster: got %v, want ErrOccupied", err)
 	}
 	wantSession(t, through.Store, backupSessions+1)
 	if _, err := through.Restore(t.Context(), bytes.NewReader(b), true); err != nil {
@@ -110,7 +112,8 @@ func testBackupAndRestore(t *testing.T) {
 	wantFilled(t, c)
 }
 
-// A halfway reader calls a function when half of the bytes have been read. An error of the function is its own.
+// halfwayReader is an io.Reader that calls the function in its then field once, after half of the bytes have been read.
+// If the function fails, Read returns its error.
 type halfwayReader struct {
 	rest []byte
 	half int
@@ -135,7 +138,8 @@ func (h *halfwayReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// TestRestoreInterrupted: whatever ends it, there is nothing of it; and a leader that is lost does not end it.
+// TestRestoreInterrupted checks that a restore leaves no sessions behind if it fails because of a read error,
+// cancellation or a damaged backup. It also checks that a restore survives the loss of the leader.
 func TestRestoreInterrupted(t *testing.T) { testutil.Bubble(t, testRestoreInterrupted) }
 
 func testRestoreInterrupted(t *testing.T) {
@@ -179,14 +183,14 @@ func testRestoreInterrupted(t *testing.T) {
 		return nil
 	}), false)
 	if err != nil || done.Sessions != backupSessions {
-		t.Fatalf("%+v, %v", done, err)
+		t.Fatalf("unexpected result %+v, error %v", done, err)
 	}
 	leader.Start()
 	wantFilled(t, c)
 }
 
-// TestRestoreSuperseded: of two at the same time the later one is carried out; one that finds sessions that were added
-// meanwhile is not; nor is one after all sessions were dropped.
+// TestRestoreSuperseded checks that a restore in progress is refused if a second restore starts, if all sessions are
+// flushed, or if a client adds a session to a cluster that the restore requires to be empty.
 func TestRestoreSuperseded(t *testing.T) { testutil.Bubble(t, testRestoreSuperseded) }
 
 func testRestoreSuperseded(t *testing.T) {
@@ -212,18 +216,19 @@ func testRestoreSuperseded(t *testing.T) {
 	}
 	_, err := n.Restore(t.Context(), readHalfway(b, func() error { add(t, n.Store, 1); return nil }), false)
 	if !errors.Is(err, raftstore.ErrOccupied) {
-		t.Errorf("sessions were added meanwhile: %v", err)
+		t.Errorf("restore with a concurrent Add: got %v, want ErrOccupied", err)
 	}
 	wantSession(t, n.Store, 1)
 	waitForStagedDropped(t, c, 1)
 }
 
-// givenUp waits until the nodes have nothing that a restore has staged, and so many sessions.
+// waitForStagedDropped waits until every node holds exactly the given number of sessions, and so has discarded the
+// sessions staged by an aborted restore.
 func waitForStagedDropped(t *testing.T, c *testcluster.Cluster, sessions int) {
 	t.Helper()
 	for _, n := range c.Running() {
 		testcluster.Eventually(t, func() error {
-			if plain := n.Status().Plain; plain != sessions { // with those that are staged
+			if plain := n.Status().Plain; plain != sessions { // Plain includes staged sessions
 				return fmt.Errorf("%s has %d sessions, staged or not, want %d", n.Config.Name, plain, sessions)
 			}
 			return nil
@@ -231,8 +236,9 @@ func waitForStagedDropped(t *testing.T, c *testcluster.Cluster, sessions int) {
 	}
 }
 
-// TestFlush: once it is answered, no node has a session, and each takes new ones. Records stay: they are logins and
-// locks of programs. They can be dropped by themselves.
+// TestFlush checks that no node has any session once FlushSessions returns, and that every node accepts new sessions.
+// Records (Redis and memcached keys, which hold applications' logins and locks) must survive, and only FlushRecords
+// deletes them.
 func TestFlush(t *testing.T) { testutil.Bubble(t, testFlush) }
 
 func testFlush(t *testing.T) {
@@ -262,10 +268,10 @@ func testFlush(t *testing.T) {
 	for _, n := range c.Running() {
 		wantSession(t, n.Store, 1)
 		if err := n.Have(t.Context(), id(2)); err != wire.NotOK {
-			t.Errorf("%s has a session after a start: %v", n.Config.Name, err)
+			t.Errorf("%s: Have of a flushed session after a restart: got %v, want NotOK", n.Config.Name, err)
 		}
 		if _, err := n.Load(t.Context(), login, true); err != nil {
-			t.Errorf("%s has lost a record with the sessions: %v", n.Config.Name, err)
+			t.Errorf("%s: FlushSessions also deleted a record: %v", n.Config.Name, err)
 		}
 	}
 	if n, err := c.Leader().FlushRecords(t.Context()); err != nil || n != 1 {
@@ -273,22 +279,23 @@ func testFlush(t *testing.T) {
 	}
 	wantSession(t, c.Leader().Store, 1)
 	if _, err := c.Leader().Load(t.Context(), login, true); err != wire.NotOK {
-		t.Errorf("a record that was dropped: %v", err)
+		t.Errorf("Load of a flushed record: got %v, want NotOK", err)
 	}
 }
 
-// TestSealedBackup: the data stay sealed, and can be restored only where the same keys are.
+// TestSealedBackup checks that sealed (encrypted) data stays sealed in a backup, and can be restored only on a node
+// that has the same seal key.
 func TestSealedBackup(t *testing.T) { testutil.Bubble(t, testSealedBackup) }
 
 func testSealedBackup(t *testing.T) {
 	k := newKeyring(t, time.Hour)
 	b := fillAndBackUp(t, testcluster.Start(t, 1, k.install))
 	if bytes.Contains(b, largeData(1)[:20]) || !bytes.Contains(b, id(1)) {
-		t.Error("the backup has session data in the clear, or no ids")
+		t.Error("the backup contains plaintext session data, or lacks the session IDs")
 	}
 	info, err := raftstore.ReadBackup(bytes.NewReader(b), nil)
 	if err != nil || len(info.Sealed) != 1 || info.Sealed[0].Sessions != backupSessions {
-		t.Fatalf("%+v, %v", info, err)
+		t.Fatalf("unexpected result %+v, error %v", info, err)
 	}
 	for what, change := range map[string]func(*raftstore.Config){
 		"no seal key": func(*raftstore.Config) {}, "not in this node's seal key": newKeyring(t, time.Hour).install,
@@ -313,8 +320,8 @@ func testSealedBackup(t *testing.T) {
 	}
 }
 
-// TestRestoreOfFutureExpiries: the clocks of the cluster that made the backup were a month ahead. Its sessions live for a
-// week, sealed or not, and its records for as long as it says.
+// TestRestoreOfFutureExpiries checks the restore of a backup from a cluster whose clocks were a month ahead. Sessions,
+// sealed or not, are restored although their TTL is limited to a week. Records keep the expiry time from the backup.
 func TestRestoreOfFutureExpiries(t *testing.T) {
 	plainAndSealed(t, func(t *testing.T, change func(*raftstore.Config)) {
 		var b bytes.Buffer
@@ -338,8 +345,8 @@ func TestRestoreOfFutureExpiries(t *testing.T) {
 	})
 }
 
-// What is restored has as much time left as it would have had, however far the log's time was ahead of the clocks where
-// the backup was made, or is where it is restored.
+// TestRestoreKeepsRemainingTTL checks that restored sessions keep their remaining TTL, even if the log time (the
+// timestamp in the Raft log) is far ahead of the wall clock on the source or on the target of the backup.
 func TestRestoreKeepsRemainingTTL(t *testing.T) {
 	testutil.Bubble(t, testRestoreKeepsRemainingTTL)
 }
@@ -350,7 +357,7 @@ func testRestoreKeepsRemainingTTL(t *testing.T) {
 	right, ahead := c.Add("right", alone), c.Add("ahead", alone)
 	for i, n := range []*testcluster.Node{right, ahead} {
 		n.Start()
-		add(t, n.Store, 9) // it leads
+		add(t, n.Store, 9) // waits until the node is the leader
 		if n == ahead {
 			raftstore.JumpAhead(t, n.Store, 30*24*time.Hour)
 		}
@@ -373,11 +380,12 @@ func testRestoreKeepsRemainingTTL(t *testing.T) {
 	left(ahead, 0)
 	left(right, 1)
 	if now := raftstore.LastTimestamp(right.Store); time.Until(now) > time.Hour {
-		t.Errorf("the log's time is %v", now)
+		t.Errorf("the restore moved the log time ahead to %v", now)
 	}
 }
 
-// TestRestoreOverTheLimits: what would be evicted at once is not restored. What has expired does not count.
+// TestRestoreOverTheLimits checks that a restore is refused if the backup exceeds the node's session or byte limit,
+// because sessions would be evicted immediately. Expired sessions do not count towards the limits.
 func TestRestoreOverTheLimits(t *testing.T) { testutil.Bubble(t, testRestoreOverTheLimits) }
 
 func testRestoreOverTheLimits(t *testing.T) {
@@ -414,7 +422,8 @@ func testRestoreOverTheLimits(t *testing.T) {
 	}
 }
 
-// A restore that is over the limits is refused as soon as that is known, and does not end another that has begun since.
+// TestOversizedRestoreDoesNotAbortAnother checks that refusing a backup that exceeds the session limit does not abort a
+// second restore that has started in the meantime.
 func TestOversizedRestoreDoesNotAbortAnother(t *testing.T) {
 	testutil.Bubble(t, testOversizedRestoreDoesNotAbortAnother)
 }
@@ -447,14 +456,15 @@ func testOversizedRestoreDoesNotAbortAnother(t *testing.T) {
 	}), true)
 	close(refused)
 	if !errors.Is(err, raftstore.ErrRefused) || !strings.Contains(err.Error(), "more than 200") {
-		t.Errorf("the one over the limits: %v", err)
+		t.Errorf("oversized restore: got %v, want ErrRefused", err)
 	}
 	if err := <-other; err != nil || n.Len() != 100 {
-		t.Errorf("the other: %v; there are %d sessions", err, n.Len())
+		t.Errorf("second restore: got %v and %d sessions, want nil and 100", err, n.Len())
 	}
 }
 
-// TestRestoreRefusedIfRecordsExist: a cluster with records only is not empty, and says so before it takes anything in.
+// TestRestoreRefusedIfRecordsExist checks that a cluster with records but no sessions does not count as empty, and
+// refuses a restore before it reads the backup's contents.
 func TestRestoreRefusedIfRecordsExist(t *testing.T) {
 	testutil.Bubble(t, testRestoreRefusedIfRecordsExist)
 }
@@ -470,7 +480,8 @@ func testRestoreRefusedIfRecordsExist(t *testing.T) {
 	}
 }
 
-// Without a leader, a call says whether its caller gave up, the store has ended, or the leader was not found in time.
+// TestSessionsWithoutLeader checks that List, Session and Backup on a node without a leader return distinct errors for
+// a timeout, a canceled context and a closed store.
 func TestSessionsWithoutLeader(t *testing.T) { testutil.Bubble(t, testSessionsWithoutLeader) }
 
 func testSessionsWithoutLeader(t *testing.T) {

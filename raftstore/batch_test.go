@@ -13,13 +13,14 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// runBatch carries requests out as a listener does, and tells how many the batch has left out.
+// runBatch executes rs the way a protocol server does: first as one batch, then individually for each request that the
+// batch skipped. It returns the results and the number of skipped requests.
 func runBatch(t *testing.T, s *raftstore.Store, rs ...*store.Request) (results []store.Result, left int) {
 	t.Helper()
 	results = s.Batch(ctxFor(t, requestTimeout), rs)
 	for i, r := range rs {
 		if !s.Batches(r) {
-			t.Fatalf("request %d may not be in a batch", i)
+			t.Fatalf("request %d cannot be batched", i)
 		}
 		if results[i].Err == store.ErrAlone {
 			results[i] = store.Do(ctxFor(t, requestTimeout), s, r)
@@ -38,7 +39,7 @@ func wantErrors(t *testing.T, results []store.Result, want ...error) {
 	}
 }
 
-// Each request of a batch has its own result, on every node.
+// TestBatch checks that each request in a batch gets its own result, on every node.
 func TestBatch(t *testing.T) {
 	plainAndSealed(t, func(t *testing.T, change func(*raftstore.Config)) {
 		c := testcluster.Start(t, 3, change)
@@ -50,14 +51,14 @@ func TestBatch(t *testing.T) {
 				&store.Request{Op: store.Put, ID: key, Data: data(i), Flags: 5, Timeout: time.Hour},
 				&store.Request{Op: store.Remove, ID: id(100)},
 				&store.Request{Op: store.Add, ID: id(1 + i), Data: data(i), Timeout: time.Hour},
-				&store.Request{Op: store.Add, ID: id(101)}, // and so the next one is left out too
+				&store.Request{Op: store.Add, ID: id(101)}, // invalid, so the batch skips it and the next request
 				&store.Request{Op: store.Erase, ID: []byte("missing")})
 			wantErrors(t, changed, wire.MatchingSession, nil, wire.NotOK, nil, wire.DataRange, wire.NotOK)
 			if left != 2 {
-				t.Errorf("%d changes were left out", left)
+				t.Errorf("the batch skipped %d writes, want 2", left)
 			}
 			for _, reader := range c.Nodes {
-				testutil.Eventually(t, "a node that has all entries answers a whole batch", func() bool {
+				testutil.Eventually(t, "a caught-up node executes the whole batch", func() bool {
 					read, left := runBatch(t, reader.Store,
 						&store.Request{Op: store.Have, ID: id(100)},
 						&store.Request{Op: store.Get, ID: id(1 + i)},
@@ -67,7 +68,7 @@ func TestBatch(t *testing.T) {
 					wantErrors(t, read, wire.NotOK, nil, wire.NotOK, nil, nil)
 					if r := read[3]; !bytes.Equal(read[1].Data, data(i)) || !bytes.Equal(r.Data, data(i)) ||
 						r.Version != changed[1].Version || r.Flags != 5 || r.Timeout == 0 {
-						t.Errorf("%s has read something else than was stored", reader.Config.Name)
+						t.Errorf("%s returned data that differs from the stored data", reader.Config.Name)
 					}
 					return left == 0
 				})
@@ -76,7 +77,8 @@ func TestBatch(t *testing.T) {
 	})
 }
 
-// A node that is cut off answers no read of a batch from what it has.
+// TestBatchWithoutMajority checks that a node that is isolated from the majority does not serve batched reads from its
+// local state.
 func TestBatchWithoutMajority(t *testing.T) { testutil.Bubble(t, testBatchWithoutMajority) }
 
 func testBatchWithoutMajority(t *testing.T) {
@@ -96,7 +98,8 @@ func testBatchWithoutMajority(t *testing.T) {
 	}
 }
 
-// A batch holds few large values at a time.
+// TestBatchOfLargeValues checks that a batch of reads returns only a few large values and skips the rest, which limits
+// its memory use.
 func TestBatchOfLargeValues(t *testing.T) { testutil.Bubble(t, testBatchOfLargeValues) }
 
 func testBatchOfLargeValues(t *testing.T) {
@@ -108,11 +111,12 @@ func testBatchOfLargeValues(t *testing.T) {
 		rs = append(rs, &store.Request{Op: store.Load, ID: id(i)})
 	}
 	if _, left := runBatch(t, s, rs...); left != 8 {
-		t.Errorf("%d values were left out", left)
+		t.Errorf("the batch skipped %d reads, want 8", left)
 	}
 }
 
-// Data that were sealed just before the clock jumped are sealed again, wherever they are in a batch.
+// TestBatchIsResealedAfterClockJump checks that data sealed (encrypted) just before a jump of the clock is sealed
+// again, at any position in a batch.
 func TestBatchIsResealedAfterClockJump(t *testing.T) {
 	testutil.Bubble(t, testBatchIsResealedAfterClockJump)
 }

@@ -21,14 +21,15 @@ const benchData = 1024
 
 var benchIDs atomic.Uint64
 
-// newID is an id of 32 bytes that no other call gave.
+// newID returns a unique 32-byte session ID.
 func newID() []byte {
 	b := make([]byte, 32)
 	binary.BigEndian.PutUint64(b, benchIDs.Add(1)*0x9e3779b97f4a7c15)
 	return b
 }
 
-// callers runs f in n goroutines, spread over the nodes, until b.N calls have been made. Each has 10 s.
+// runClients calls f a total of b.N times from n goroutines, which are spread over the nodes. Each call has a 10 s
+// timeout. It reports the throughput and the CPU time per call.
 func runClients(b *testing.B, nodes []*testcluster.Node, n int, f func(context.Context, *raftstore.Store) error) {
 	b.Helper()
 	cpu := cpuTime(b)
@@ -55,8 +56,8 @@ func runClients(b *testing.B, nodes []*testcluster.Node, n int, f func(context.C
 	b.ReportMetric(float64((cpuTime(b)-cpu).Microseconds())/float64(b.N), "cpu-us/op")
 }
 
-// cpuTime is what this process, and so all nodes and callers, has taken of the processors. It says what something costs
-// where others use the machine, too.
+// cpuTime returns the CPU time used by this process, which runs all nodes and clients. Unlike elapsed time, CPU time is
+// meaningful on a shared machine.
 func cpuTime(b *testing.B) time.Duration {
 	var u unix.Rusage
 	testutil.OK(b, unix.Getrusage(unix.RUSAGE_SELF, &u))
@@ -75,7 +76,7 @@ func BenchmarkCluster(b *testing.B) {
 	}
 }
 
-// BenchmarkSecure is three nodes with certificates, and with a seal key, beside three with neither.
+// BenchmarkSecure compares three-node clusters that use TLS certificates, encryption at rest, or neither.
 func BenchmarkSecure(b *testing.B) {
 	for _, n := range []int{64, 256} {
 		for name, secure := range map[string]func(*raftstore.Config){

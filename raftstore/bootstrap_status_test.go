@@ -11,8 +11,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// A first start names each node that it waits for, with the error: in its status at once, and in the log when it takes
-// long.
+// TestBootstrapNamesUnreachableNodes checks that a node waiting to bootstrap a cluster reports each unreachable node
+// and its dial error. The report appears in Status immediately, and in the log after a delay.
 func TestBootstrapNamesUnreachableNodes(t *testing.T) {
 	testutil.Bubble(t, testBootstrapNamesUnreachableNodes)
 }
@@ -26,7 +26,7 @@ func testBootstrapNamesUnreachableNodes(t *testing.T) {
 		for _, n := range nodes[1:] {
 			want := fmt.Sprintf("%s (node at %s: dial tcp %[2]s: ", n.Config.Name, n.Config.Peer)
 			if !strings.Contains(text, want) {
-				return fmt.Errorf("%q does not have %q", text, want)
+				return fmt.Errorf("%q does not contain %q", text, want)
 			}
 		}
 		return nil
@@ -35,19 +35,20 @@ func testBootstrapNamesUnreachableNodes(t *testing.T) {
 	const waiting = "waiting for a majority"
 	testcluster.Eventually(t, func() error {
 		if !strings.Contains(log.String(), waiting) {
-			return fmt.Errorf("the log does not have it:\n%s", log)
+			return fmt.Errorf("the log lacks the message about waiting:\n%s", log)
 		}
 		return missing(log.String())
 	})
 	nodes[1].Start()
-	testutil.Eventually(t, "it waits for nobody", func() bool { return nodes[0].Status().Reason == "" })
+	testutil.Eventually(t, "the node stops waiting", func() bool { return nodes[0].Status().Reason == "" })
 	if n := strings.Count(log.String(), waiting); n != 1 {
-		t.Errorf("it is logged %d times:\n%s", n, log)
+		t.Errorf("the message was logged %d times, want 1:\n%s", n, log)
 	}
 }
 
-// That a node has another -cluster list is what its operator has to know: that a majority is waited for does not take
-// its place, nor alternate with it in the log.
+// TestBootstrapReportsListMismatch checks that a node reports a peer's different -cluster list in preference to
+// "waiting for a majority", because the operator has to fix the mismatch. The two reasons must not alternate in the
+// log.
 func TestBootstrapReportsListMismatch(t *testing.T) {
 	testutil.Bubble(t, testBootstrapReportsListMismatch)
 }
@@ -72,17 +73,17 @@ func testBootstrapReportsListMismatch(t *testing.T) {
 		t.Helper()
 		testutil.Eventually(t, "the reason is "+want, func() bool { return strings.Contains(n1.Status().Reason, want) })
 	}
-	const waiting, other = "waiting for a majority", "started with another list of the cluster's nodes"
+	const waiting, other = "waiting for a majority", "started with a different -cluster list"
 	n1.Start()
 	reason(waiting)
 	n2.Start()
 	reason(other)
 	n2.Stop()
 	reason(waiting)
-	testutil.Until(t, func() error { // a reason is logged after it has come
+	testutil.Until(t, func() error { // the log message comes shortly after the status changes
 		first, again := strings.Count(log.String(), waiting), strings.Count(log.String(), other)
 		if first != 2 || again != 1 {
-			return fmt.Errorf("one reason is logged %d times, the other %d:\n%s", first, again, log)
+			return fmt.Errorf("the reasons were logged %d and %d times, want 2 and 1:\n%s", first, again, log)
 		}
 		return nil
 	})

@@ -14,7 +14,7 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// listed makes n nodes of one -cluster list without starting them.
+// newListedNodes creates n nodes that share one -cluster list, without starting them.
 func newListedNodes(t *testing.T, n int) (c *testcluster.Cluster, nodes []*testcluster.Node) {
 	t.Helper()
 	c = testcluster.New(t)
@@ -30,7 +30,7 @@ func newListedNodes(t *testing.T, n int) (c *testcluster.Cluster, nodes []*testc
 	return c, nodes
 }
 
-// promised has a new node promise itself to a founder.
+// mustPromise makes the new node n promise to bootstrap a cluster only with the server whose ID is founder.
 func mustPromise(t *testing.T, n *testcluster.Node, founder string) {
 	t.Helper()
 	if ok, err := n.Promise(t.Context(), founder); err != nil || !ok {
@@ -38,7 +38,8 @@ func mustPromise(t *testing.T, n *testcluster.Node, founder string) {
 	}
 }
 
-// A majority of the list founds the cluster, and the others join it when they come.
+// TestMajorityBootstraps checks that a majority of the nodes in the -cluster list bootstraps the cluster, and that the
+// remaining node joins when it starts.
 func TestMajorityBootstraps(t *testing.T) { testutil.Bubble(t, testMajorityBootstraps) }
 
 func testMajorityBootstraps(t *testing.T) {
@@ -52,8 +53,9 @@ func testMajorityBootstraps(t *testing.T) {
 	wantSession(t, nodes[0].Store, 1)
 }
 
-// A node keeps its promise while its founder is up, and gives it to one only; started again, it still does. When the
-// founder is gone for good it founds the cluster with others, as another server.
+// TestFounderIsGone checks that a new node promises to bootstrap with only one founder (the node that writes the first
+// log entry), and keeps its server ID across a restart. If the founder is permanently gone, the node bootstraps with
+// other nodes under a new server ID.
 func TestFounderIsGone(t *testing.T) { testutil.Bubble(t, testFounderIsGone) }
 
 func testFounderIsGone(t *testing.T) {
@@ -64,16 +66,16 @@ func testFounderIsGone(t *testing.T) {
 	mustPromise(t, n2, "n1/0badf00d")
 	mustPromise(t, n2, "n1/0badf00d")
 	if ok, err := n2.Promise(t.Context(), "n3/0badf00d"); ok || err != nil {
-		t.Fatalf("it promised itself to another: %v, %v", ok, err)
+		t.Fatalf("promise to a second founder: got %v, %v; want false, nil", ok, err)
 	}
 	n2.Restart()
 	if n2.ID() != was {
-		t.Fatalf("a node that has promised itself was %s and is %s", was, n2.ID())
+		t.Fatalf("the server ID changed from %s to %s after a promise", was, n2.ID())
 	}
 	n3.Start()
 	c.Leader().Voters("n2", "n3")
 	if n2.ID() == was {
-		t.Error("it founds with another node under the ID that it had promised")
+		t.Error("the node bootstrapped with the ID promised to another founder")
 	}
 	n1.Start()
 	c.Leader().Voters("n1", "n2", "n3")
@@ -83,8 +85,9 @@ func testFounderIsGone(t *testing.T) {
 	c.Agree()
 }
 
-// The founder was given votes, and has lost its directory before anybody had its first entry. Nobody needs the votes
-// any more when all nodes are up and have no log.
+// TestElectedFounderIsGone checks that a cluster still bootstraps if the node that began the bootstrap received votes,
+// and then lost its data directory before replicating its first log entry. The votes can be discarded once all nodes
+// are up and none has a log.
 func TestElectedFounderIsGone(t *testing.T) { testutil.Bubble(t, testElectedFounderIsGone) }
 
 func testElectedFounderIsGone(t *testing.T) {
@@ -94,7 +97,7 @@ func testElectedFounderIsGone(t *testing.T) {
 		mustPromise(t, n, "n1/00000001")
 		raftstore.Vote(t, n.Store, "n1")
 	}
-	testutil.Eventually(t, "a node says for whom it has voted", func() bool {
+	testutil.Eventually(t, "the node reports its vote", func() bool {
 		return strings.Contains(nodes[1].Status().Reason, "has voted for n1")
 	})
 	nodes[0].Start()
@@ -105,8 +108,9 @@ func testElectedFounderIsGone(t *testing.T) {
 	c.Agree()
 }
 
-// One of five has promised itself to a founder, and hears nothing more of it. That one may have begun the cluster with
-// another, as two of three voters can: so the first does not found a second cluster with the last two of the list.
+// TestFounderMayHaveBegun checks that a node that has promised to bootstrap with a founder that is now unreachable does
+// not bootstrap with two other nodes out of five. The founder may already have started a cluster with the fifth node
+// (two of three voters), so there would be two clusters.
 func TestFounderMayHaveBegun(t *testing.T) { testutil.Bubble(t, testFounderMayHaveBegun) }
 
 func testFounderMayHaveBegun(t *testing.T) {
@@ -116,19 +120,19 @@ func testFounderMayHaveBegun(t *testing.T) {
 	mustPromise(t, nodes[1], "n1/0badf00d")
 	nodes[2].Start()
 	nodes[3].Start()
-	testutil.Eventually(t, "a node says for whom it has voted", func() bool {
+	testutil.Eventually(t, "the node reports its vote", func() bool {
 		return strings.Contains(nodes[1].Status().Reason, "has voted for n1")
 	})
 	if nodes[1].ID() != was {
-		t.Errorf("a node that has promised itself was %s and is %s", was, nodes[1].ID())
+		t.Errorf("the server ID changed from %s to %s after a promise", was, nodes[1].ID())
 	}
-	nodes[0].Start() // and it has nothing
+	nodes[0].Start() // starts with an empty data directory
 	nodes[4].Start()
 	c.Leader().Voters("n1", "n2", "n3", "n4", "n5")
 }
 
-// The founder has written the cluster's first entry and stopped before anybody had it. The others go on without it, and
-// it joins them.
+// TestFounderComesTooLate checks that, if a node writes a cluster's first log entry and stops before replicating it,
+// the other nodes bootstrap without that node, and it joins them later under a new server ID.
 func TestFounderComesTooLate(t *testing.T) { testutil.Bubble(t, testFounderComesTooLate) }
 
 func testFounderComesTooLate(t *testing.T) {
@@ -145,12 +149,13 @@ func testFounderComesTooLate(t *testing.T) {
 	n1.Start()
 	c.Leader().Voters("n1", "n2", "n3")
 	if n1.ID() == was {
-		t.Error("it is still the server that founded another cluster")
+		t.Error("n1 kept the server ID of its abandoned bootstrap")
 	}
 	wantSession(t, n1.Store, 1)
 }
 
-// The founder has written the first entry, and too few of the voters in it are left. It founds the cluster anew.
+// TestBootstrapRestartsWithoutQuorum checks that a node bootstraps the cluster again if it has written the first log
+// entry, but too few of the voters named in that entry still exist.
 func TestBootstrapRestartsWithoutQuorum(t *testing.T) {
 	testutil.Bubble(t, testBootstrapRestartsWithoutQuorum)
 }
@@ -170,7 +175,8 @@ func testBootstrapRestartsWithoutQuorum(t *testing.T) {
 	c.Agree()
 }
 
-// What a node has promised is not forgotten with its log, nor before it has one.
+// TestPromiseWithoutALog checks that Open refuses a data directory whose Raft log is missing if the node has already
+// promised to take part in a bootstrap, so that the promise cannot be forgotten.
 func TestPromiseWithoutALog(t *testing.T) { testutil.Bubble(t, testPromiseWithoutALog) }
 
 func testPromiseWithoutALog(t *testing.T) {
@@ -181,11 +187,12 @@ func testPromiseWithoutALog(t *testing.T) {
 	n.Stop()
 	testutil.OK(t, os.Remove(filepath.Join(n.Config.Dir, "raft.db")))
 	if _, err := raftstore.Open(n.Config); !errors.Is(err, raftstore.ErrForeign) {
-		t.Errorf("opened with %v", err)
+		t.Errorf("Open returned %v", err)
 	}
 }
 
-// Two that join each other both stay what they were, or one joins the other: neither gives up its state for nothing.
+// TestMutualJoin checks that, when two standalone nodes join each other concurrently, at most one join succeeds and
+// both nodes keep serving.
 func TestMutualJoin(t *testing.T) {
 	t.Parallel()
 	for i := range 5 {
@@ -208,7 +215,7 @@ func TestMutualJoin(t *testing.T) {
 				}
 			}
 			if joined > 1 {
-				t.Error("both have joined the other")
+				t.Error("both joins succeeded")
 			}
 			add(t, n1.Store, 1)
 			add(t, n2.Store, 2)
@@ -219,14 +226,16 @@ func TestMutualJoin(t *testing.T) {
 	}
 }
 
-// A node that is told to join another is joined at the same time. Nobody is left without a cluster.
+// TestJoinedWhileJoining checks that all nodes keep serving when n1 joins n2 while n3 concurrently joins n1.
 func TestJoinedWhileJoining(t *testing.T) {
 	t.Parallel()
 	for i := range 5 {
 		testutil.RunBubble(t, fmt.Sprint(i), func(t *testing.T) {
 			c := testcluster.New(t)
 			n1, n2, n3 := startNode(t, c, "n1"), startNode(t, c, "n2"), startNode(t, c, "n3")
-			testcluster.Eventually(t, func() error { return errors.Join(checkAnyLeads(n1), checkAnyLeads(n2), checkAnyLeads(n3)) })
+			testcluster.Eventually(t, func() error {
+				return errors.Join(checkAnyLeads(n1), checkAnyLeads(n2), checkAnyLeads(n3))
+			})
 			done := make(chan error, 2)
 			go func() { done <- n1.Join(ctxFor(t, requestTimeout), []string{n2.Config.Peer}, true) }()
 			go func() { done <- n3.Join(ctxFor(t, requestTimeout), []string{n1.Config.Peer}, true) }()
@@ -243,8 +252,8 @@ func TestJoinedWhileJoining(t *testing.T) {
 	}
 }
 
-// Members have exchanged addresses since the -cluster list was written. A node that lost its disk finds them with that
-// list.
+// TestWipedNodeHasOldAddresses checks that a wiped node finds its cluster using an outdated -cluster list, after the
+// other members have swapped addresses.
 func TestWipedNodeHasOldAddresses(t *testing.T) { withoutRaceDetector(t, testWipedNodeHasOldAddresses) }
 
 func testWipedNodeHasOldAddresses(t *testing.T) {

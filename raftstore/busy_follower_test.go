@@ -11,8 +11,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// checkKeepsLeading reads from the leader for as long as two leases last, after which a leader that hears from too few has
-// stepped down, and wants it to have led in the same term all the time.
+// checkKeepsLeading reads from the leader for two heartbeat timeouts, which is long enough for a leader without a
+// quorum to step down. It returns an error unless the node is still the leader in the given term.
 func checkKeepsLeading(t *testing.T, leader *testcluster.Node, term uint64) error {
 	t.Helper()
 	for began := time.Now(); time.Since(began) < 2*leader.Config.Heartbeat; {
@@ -27,7 +27,8 @@ func checkKeepsLeading(t *testing.T, leader *testcluster.Node, term uint64) erro
 	return nil
 }
 
-// Followers whose disks take long still follow, and their leader leads on.
+// TestSlowFollowerDisksKeepTheLeader checks that the leader stays in office while the disk writes of both followers are
+// blocked.
 func TestSlowFollowerDisksKeepTheLeader(t *testing.T) {
 	testutil.Bubble(t, testSlowFollowerDisksKeepTheLeader)
 }
@@ -54,7 +55,8 @@ func testSlowFollowerDisksKeepTheLeader(t *testing.T) {
 	testutil.OK(t, err)
 }
 
-// A node that is being sent a snapshot follows its leader, which leads on when the third node is lost.
+// TestSnapshotReceiverCountsForQuorum checks that a follower counts towards the leader's quorum while it receives a
+// snapshot, so that the leader survives the loss of the third node.
 func TestSnapshotReceiverCountsForQuorum(t *testing.T) {
 	testutil.Bubble(t, testSnapshotReceiverCountsForQuorum)
 }
@@ -67,7 +69,7 @@ func testSnapshotReceiverCountsForQuorum(t *testing.T) {
 	addBulk(t, leader, 4<<20)
 	trimLogsPast(t, left, leader, stays)
 	term := leader.Status().Term
-	startWithPausedSnapshot(t, away, 3_000_000) // on each connection: the leader's questions take less
+	startWithPausedSnapshot(t, away, 3_000_000) // per connection, so the smaller heartbeats still get through
 	stays.Stop()
 	testutil.OK(t, checkKeepsLeading(t, leader, term))
 }

@@ -10,31 +10,31 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/state"
 )
 
-// Who asks for what can't be done now can tell that another time may be better.
+// TestCompactBusy checks that Compact returns ErrBusy for temporary obstacles, so that the caller knows to retry later.
 func TestCompactBusy(t *testing.T) { testutil.Bubble(t, testCompactBusy) }
 
 func testCompactBusy(t *testing.T) {
 	s := openStandalone(t)
-	_, r, err := s.node.Load().State.Stream() // as to another node
+	_, r, err := s.node.Load().State.Stream() // simulate sending a snapshot to another node
 	testutil.OK(t, err)
 	if _, err := s.Compact(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.Compact(t.Context()); !errors.Is(err, ErrBusy) {
-		t.Errorf("while the file from before the last is sent: %v", err)
+		t.Errorf("Compact while the old state file is being sent: got %v, want ErrBusy", err)
 	}
 	r.Close()
 	if err := wrapBusy(fmt.Errorf("compact: %w", state.ErrBehind)); !errors.Is(err, ErrBusy) ||
 		!errors.Is(err, state.ErrBehind) {
-		t.Errorf("while too much changes: %v", err)
+		t.Errorf("got %v, want both ErrBusy and ErrBehind", err)
 	}
 	other := errors.New("another")
 	if err := wrapBusy(other); err != other {
-		t.Errorf("%v has become %v", other, err)
+		t.Errorf("wrapBusy changed %v to %v", other, err)
 	}
 }
 
-// The members are those that the node could ask.
+// TestMembersAfterCancelOrClose checks that Members returns an error if its context is canceled or the store is closed.
 func TestMembersAfterCancelOrClose(t *testing.T) { testutil.Bubble(t, testMembersAfterCancelOrClose) }
 
 func testMembersAfterCancelOrClose(t *testing.T) {
@@ -45,10 +45,10 @@ func testMembersAfterCancelOrClose(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := s.Members(ctx); err != context.Canceled {
-		t.Errorf("when its time is over: %v", err)
+		t.Errorf("Members with a canceled context: got %v, want Canceled", err)
 	}
 	s.Close()
 	if _, err := s.Members(t.Context()); err != ErrClosed {
-		t.Errorf("of a closed store: %v", err)
+		t.Errorf("Members on a closed store: got %v, want ErrClosed", err)
 	}
 }

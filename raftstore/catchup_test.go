@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A leader reads about as much of its log as it sends to a follower that is behind, however large the entries are.
+// TestCatchUpWithLargeEntries checks that a leader reads about as many bytes from its Raft log as it sends to a lagging
+// follower, even if the entries are very large.
 func TestCatchUpWithLargeEntries(t *testing.T) {
 	testutil.Bubble(t, testCatchUpWithLargeEntries)
 }
@@ -20,12 +21,13 @@ func testCatchUpWithLargeEntries(t *testing.T) {
 	behind.Stop()
 	const entries = 3
 	for range entries {
-		_, err := c.Leader().Put(ctxFor(t, requestTimeout), []byte("key"), wire.Record{Value: make([]byte, wire.MaxValue)},
+		_, err := c.Leader().Put(ctxFor(t, requestTimeout), []byte("key"),
+			wire.Record{Value: make([]byte, wire.MaxValue)},
 			wire.Condition{})
 		testutil.OK(t, err)
 	}
 	c.Agree()
-	c.Stop() // none of the entries is in memory any more
+	c.Stop() // drop the entries from the in-memory caches
 	for _, n := range c.Nodes {
 		if n != behind {
 			n.Start()
@@ -38,6 +40,6 @@ func testCatchUpWithLargeEntries(t *testing.T) {
 	behind.Start()
 	c.Agree()
 	if read := leader.LogBytesRead() - before; read < entries*wire.MaxValue || read > 3*entries*wire.MaxValue {
-		t.Errorf("%d MiB were read for %d", read>>20, entries)
+		t.Errorf("the leader read %d MiB to send %d MiB", read>>20, entries)
 	}
 }

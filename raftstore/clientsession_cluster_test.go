@@ -12,11 +12,11 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// forgotten is longer than client sessions are remembered.
+// pastClientSessionTTL is longer than the time after which an idle client session expires.
 const pastClientSessionTTL = 11 * time.Minute
 
-// A request of a node that is suspended for so long that its client session is forgotten, and asks again then, is not
-// carried out a second time. What is asked after that is.
+// TestNoDuplicateAfterClientSessionExpires checks that a forwarded write is not applied twice when the forwarding node
+// is isolated until its client session expires, and then retries the write. Later writes from the node must succeed.
 func TestNoDuplicateAfterClientSessionExpires(t *testing.T) {
 	testutil.Bubble(t, testNoDuplicateAfterClientSessionExpires)
 }
@@ -24,7 +24,7 @@ func TestNoDuplicateAfterClientSessionExpires(t *testing.T) {
 func testNoDuplicateAfterClientSessionExpires(t *testing.T) {
 	leader, others := startIdleCluster(t, func(cfg *raftstore.Config) { cfg.DiskTimeout = 2 * requestTimeout })
 	node := others[0]
-	add(t, node.Store, 1) // which opens its client session
+	add(t, node.Store, 1) // opens the node's client session
 
 	release := make(chan struct{})
 	disk := leader.OnDiskWrite(func() error {
@@ -36,22 +36,23 @@ func testNoDuplicateAfterClientSessionExpires(t *testing.T) {
 	<-disk.Reached()
 	node.Isolate()
 	close(release)
-	add(t, leader.Store, 4) // after what had come before
+	add(t, leader.Store, 4) // waits for the earlier write to be applied
 	if leader.Have(ctxFor(t, requestTimeout), id(2)) == wire.NotOK {
-		t.Skip("another write had the disk, and the node was cut off before its own had come")
+		t.Skip("the node was isolated before its write reached the leader")
 	}
 	testutil.OK(t, leader.Remove(ctxFor(t, requestTimeout), id(2)))
 	raftstore.AdvanceLogTime(t, leader.Store, pastClientSessionTTL)
 	node.Heal()
 	if err := <-added; err != wire.Disconnected {
-		t.Errorf("asked again after long: %v", err)
+		t.Errorf("retry after the client session expired: got %v, want Disconnected", err)
 	}
 	wantNoSession(t, leader.Store, 2)
 	add(t, node.Store, 3)
 	wantNoSession(t, node.Store, 2)
 }
 
-// Nodes that were idle for longer than their client sessions are remembered serve the next writes, the leader too.
+// TestWritesAfterLongIdle checks that all nodes, including the leader, accept writes after being idle for so long that
+// their client sessions have expired.
 func TestWritesAfterLongIdle(t *testing.T) { testutil.Bubble(t, testWritesAfterLongIdle) }
 
 func testWritesAfterLongIdle(t *testing.T) {

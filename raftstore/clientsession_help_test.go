@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// AdvanceLogTime has a leader's log go on by so much, as quickly as that can be: client sessions that are not heard of are
-// forgotten by a clock that goes on by some seconds with each entry.
+// AdvanceLogTime advances the timestamp in the Raft log of the leader s by d. It appends one entry per 5 s, because the
+// clock that expires idle client sessions advances by only a few seconds per entry.
 func AdvanceLogTime(t testing.TB, s *Store, d time.Duration) {
 	t.Helper()
 	for ; d > 0; d -= 5 * time.Second {

@@ -14,7 +14,7 @@ import (
 func TestClientSessionRequestIDs(t *testing.T) {
 	o := newClientSession()
 	if o.ID == newClientSession().ID {
-		t.Error("two processes have one origin")
+		t.Error("two client sessions have the same ID")
 	}
 	o.End(o.Begin())
 	o.Begin()
@@ -23,7 +23,8 @@ func TestClientSessionRequestIDs(t *testing.T) {
 	}
 }
 
-// Those who write at once share an attempt to open an origin. One that fails is not made again, but another one.
+// TestOpenClientSession checks that concurrent writers share one attempt to open a client session, and that the attempt
+// after a failure or an expiry uses a new session ID.
 func TestOpenClientSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p clientSessions
@@ -45,13 +46,13 @@ func TestOpenClientSession(t *testing.T) {
 					got <- o
 				})
 			}
-			synctest.Wait() // all wait for the first
+			synctest.Wait() // until all goroutines wait for the first attempt
 			return func() *clientsession.Session {
 				wg.Wait()
 				o := <-got
 				for range cap(got) - 1 {
 					if other := <-got; other != o {
-						t.Error("two sessions are in use")
+						t.Error("concurrent writers got different client sessions")
 					}
 				}
 				return o
@@ -61,7 +62,7 @@ func TestOpenClientSession(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		if _, err := p.get(ctx, open); err != context.Canceled {
-			t.Errorf("who can't wait: %v", err)
+			t.Errorf("get with a canceled context: got %v, want Canceled", err)
 		}
 		let <- errOutcomeUnknown
 		all()
@@ -71,15 +72,15 @@ func TestOpenClientSession(t *testing.T) {
 		if len(tried) != 2 || tried[0].ID == tried[1].ID || o != tried[1] {
 			t.Errorf("%d attempts", len(tried))
 		}
-		p.markExpired(tried[0]) // that is another
+		p.markExpired(tried[0]) // not the current client session
 		if again, err := p.get(t.Context(), open); again != o || err != nil {
-			t.Errorf("it is not kept: %v", err)
+			t.Errorf("the current client session was not reused: %v", err)
 		}
 		p.markExpired(o)
 		all = get(nil)
 		let <- nil
 		if all() == o || len(tried) != 3 {
-			t.Errorf("one that has expired is still in use, after %d attempts", len(tried))
+			t.Errorf("the expired client session is still in use after %d attempts", len(tried))
 		}
 	})
 }

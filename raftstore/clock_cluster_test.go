@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// gone waits until session i is not there.
+// waitUntilGone waits until s reports that test session i does not exist.
 func waitUntilGone(t *testing.T, s *raftstore.Store, i int) {
 	t.Helper()
 	testutil.Eventually(t, "the session is gone", func() bool {
@@ -20,15 +20,15 @@ func waitUntilGone(t *testing.T, s *raftstore.Store, i int) {
 	})
 }
 
-// expires makes sure that a session of a moment comes to its end.
+// wantExpiry adds test session i with a TTL of 100 ms and waits for it to expire.
 func wantExpiry(t *testing.T, s *raftstore.Store, i int) {
 	t.Helper()
 	testutil.OK(t, s.Add(ctxFor(t, requestTimeout), id(i), data(i), 100*time.Millisecond))
 	waitUntilGone(t, s, i)
 }
 
-// The log's time goes on after a leader's clock was ahead and has gone back, also with another leader, and when all
-// have started again.
+// TestExpiryAfterClockGoesBack checks that sessions keep expiring after the leader's clock has jumped ahead and been
+// corrected. They must also expire after a change of leader and after a restart of all nodes.
 func TestExpiryAfterClockGoesBack(t *testing.T) {
 	testutil.Bubble(t, testExpiryAfterClockGoesBack)
 }
@@ -39,7 +39,9 @@ func testExpiryAfterClockGoesBack(t *testing.T) {
 	raftstore.JumpAhead(t, c.Leader().Store, 30*time.Minute)
 	wantExpiry(t, c.Leader().Store, 2)
 	for _, n := range c.Followers() {
-		testutil.Eventually(t, "it sees the leader's stamps", func() bool { return raftstore.HasSeenLastTimestamp(n.Store) })
+		testutil.Eventually(t, "the follower has seen the leader's timestamp", func() bool {
+			return raftstore.HasSeenLastTimestamp(n.Store)
+		})
 	}
 	old := c.Leader()
 	testutil.OK(t, old.Transfer(ctxFor(t, requestTimeout), ""))
@@ -51,7 +53,8 @@ func testExpiryAfterClockGoesBack(t *testing.T) {
 	c.Agree()
 }
 
-// Sessions expire after a leader that has given the last stamp of all, and where all start again.
+// TestExpiryAfterMaxTimestamp checks that sessions keep expiring after a leader has written the largest valid timestamp
+// to the Raft log, including after a restart of all nodes.
 func TestExpiryAfterMaxTimestamp(t *testing.T) {
 	testutil.Bubble(t, testExpiryAfterMaxTimestamp)
 }
@@ -71,13 +74,13 @@ func testExpiryAfterMaxTimestamp(t *testing.T) {
 	c.Agree()
 	before := raftstore.LastTimestamp(leader.Store)
 	wantExpiry(t, leader.Store, 4)
-	testutil.Eventually(t, "the log's time goes on", func() bool {
+	testutil.Eventually(t, "the log time advances", func() bool {
 		return raftstore.LastTimestamp(leader.Store).After(before)
 	})
 }
 
-// While the log's time is ahead of the clocks, the log is told of it now and then: when all nodes start again, nothing
-// else remembers.
+// TestLogTimeAheadIsPersisted checks that the leader periodically writes its log time (the clock that expires sessions)
+// to the Raft log while that time is ahead of the wall clock. Otherwise a restart of all nodes would lose it.
 func TestLogTimeAheadIsPersisted(t *testing.T) { testutil.Bubble(t, testLogTimeAheadIsPersisted) }
 
 func testLogTimeAheadIsPersisted(t *testing.T) {
@@ -85,31 +88,31 @@ func testLogTimeAheadIsPersisted(t *testing.T) {
 	n.Start()
 	add(t, n.Store, 1)
 	raftstore.SimulateIdle(n.Store, 2*time.Minute)
-	testutil.Eventually(t, "the log has the time", func() bool {
+	testutil.Eventually(t, "the advanced time is written to the Raft log", func() bool {
 		return time.Until(raftstore.LastTimestamp(n.Store)) > time.Minute
 	})
 }
 
-// timed starts three nodes with clocks of their own.
+// startWithClocks starts three nodes that each have an adjustable wall clock. It returns the clocks by node name.
 func startWithClocks(t *testing.T) (*testcluster.Cluster, map[string]*raftstore.WallClock) {
 	t.Helper()
 	clocks := map[string]*raftstore.WallClock{"n1": {}, "n2": {}, "n3": {}}
 	return testcluster.Start(t, 3, func(cfg *raftstore.Config) { clocks[cfg.Name].Install(cfg) }), clocks
 }
 
-// says waits until a node says of the clocks what is wanted.
+// waitForClockStatus waits until the Clocks field of n's status equals want.
 func waitForClockStatus(t *testing.T, n *testcluster.Node, want string) {
 	t.Helper()
 	testcluster.Eventually(t, func() error {
 		if got := n.Status().Clocks; got != want {
-			return fmt.Errorf("%s says %q of the clocks, want %q", n.Config.Name, got, want)
+			return fmt.Errorf("%s: clock status is %q, want %q", n.Config.Name, got, want)
 		}
 		return nil
 	})
 }
 
-// wantCorrectLogTime checks that a node's time is not ahead, and waits until it is not behind. After a start it may be behind until
-// the leader has read the other clocks.
+// wantCorrectLogTime fails if n's log time is more than a minute ahead of the real time, and waits until it is at most
+// a minute behind. After a restart, the log time may lag until the leader has read the other nodes' clocks.
 func wantCorrectLogTime(t *testing.T, n *testcluster.Node) {
 	t.Helper()
 	testutil.Until(t, func() error {
@@ -124,7 +127,8 @@ func wantCorrectLogTime(t *testing.T, n *testcluster.Node) {
 	})
 }
 
-// One clock of three that is an hour ahead or behind changes nothing, whoever leads, and all name the node.
+// TestOneClockIsWrong checks that one clock of three that is an hour ahead or behind does not affect expiry, whichever
+// node leads, and that every node's status names the node with the wrong clock.
 func TestOneClockIsWrong(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -154,7 +158,7 @@ func TestOneClockIsWrong(t *testing.T) {
 			}
 			for _, o := range leader.Metrics().Clocks {
 				if is := o.Offset.Round(time.Minute); o.Node == off && is != c.off || o.Node != off && is != 0 {
-					t.Errorf("%s is said to be %v ahead", o.Node, o.Offset)
+					t.Errorf("%s: wrong clock offset %v in the metrics", o.Node, o.Offset)
 				}
 			}
 			clocks[off].Set(0)
@@ -165,7 +169,8 @@ func TestOneClockIsWrong(t *testing.T) {
 	}
 }
 
-// A cluster that begins with one wrong clock, and starts again with it, goes by the others'.
+// TestWrongClockFromTheBeginning checks that a cluster uses the time of the majority if one node's clock is already
+// wrong at bootstrap and is still wrong after a restart.
 func TestWrongClockFromTheBeginning(t *testing.T) {
 	testutil.Bubble(t, testWrongClockFromTheBeginning)
 }
@@ -193,7 +198,8 @@ func testWrongClockFromTheBeginning(t *testing.T) {
 	}
 }
 
-// Where two of three clocks agree that time has gone forward, it has. So it is on a node that stands alone.
+// TestTimeFollowsTheClocks checks that sessions expire when two of three wall clocks jump forward, and when the clock
+// of a standalone node does.
 func TestTimeFollowsTheClocks(t *testing.T) { testutil.Bubble(t, testTimeFollowsTheClocks) }
 
 func testTimeFollowsTheClocks(t *testing.T) {

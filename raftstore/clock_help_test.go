@@ -10,13 +10,15 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-// JumpAhead has the log's time be ahead, as a leader does whose clock is, and which is then put right.
+// JumpAhead moves the timestamp in the Raft log to d after the current time. It simulates a leader whose clock was
+// ahead and has since been corrected.
 func JumpAhead(t testing.TB, s *Store, d time.Duration) {
 	t.Helper()
 	ProposeTimestamp(t, s, uint64(time.Now().Add(d).UnixMilli()))
 }
 
-// Stamp has the log get an entry with a stamp, from a leader. It may have to lead again first, on a busy machine.
+// ProposeTimestamp commits an empty log entry with the given timestamp, in Unix milliseconds, through the leader s. If
+// s has lost leadership, as can happen on a busy machine, it takes leadership back and retries.
 func ProposeTimestamp(t testing.TB, s *Store, stamp uint64) {
 	t.Helper()
 	b := entry.Begin(nil)
@@ -30,39 +32,40 @@ func ProposeTimestamp(t testing.TB, s *Store, stamp uint64) {
 	})
 }
 
-// Idle has a leader's clock go on as if so much time had passed without a log entry.
+// SimulateIdle advances the log time of the leader s by d without writing a log entry.
 func SimulateIdle(s *Store, d time.Duration) {
 	n := s.node.Load()
 	n.Clock.Advance(n.Clock.Read() + uint64(d.Milliseconds()))
 }
 
-// Agreed has a leader hear now, and not at its next question, what its own clock says.
+// SyncClock sets the cluster's median time on the leader s to the leader's own wall clock, without waiting for the next
+// periodic poll of the clocks.
 func SyncClock(s *Store) {
 	s.node.Load().Clock.SetMedian(uint64(s.cfg.wallClock().UnixMilli()), time.Now())
 }
 
-// LastStamp is the log's time as of the last entry.
+// LastTimestamp returns the timestamp of the last log entry that s has applied.
 func LastTimestamp(s *Store) time.Time {
 	stamp, _ := s.node.Load().State.Clock()
 	return time.UnixMilli(int64(stamp))
 }
 
-// A WallClock is a node's that a test sets.
+// A WallClock is a wall clock for a node, which a test can set ahead of or behind the real time.
 type WallClock struct{ ahead atomic.Int64 }
 
-// Set puts the clock forward, or back, from the right time.
+// Set sets the clock's offset from the real time. A negative offset puts the clock behind.
 func (w *WallClock) Set(ahead time.Duration) { w.ahead.Store(int64(ahead)) }
 
-// Of has a node go by the clock.
+// Install makes the node configured by cfg use w as its wall clock.
 func (w *WallClock) Install(cfg *Config) {
 	cfg.wallClock = func() time.Time { return time.Now().Add(time.Duration(w.ahead.Load())) }
 }
 
-// LogTime is the log's time as a node goes on with it.
+// LogTime returns the node's current log time, which is the clock that expires sessions.
 func (s *Store) LogTime() time.Time { return time.UnixMilli(int64(s.node.Load().Clock.Read())) }
 
-// HasSeenLastTimestamp tells whether a node that does not lead has seen the log's last stamp, so that it could go on from
-// there.
+// HasSeenLastTimestamp reports whether the clock of the follower s has reached the timestamp of the last applied log
+// entry, so that s could continue from that time as the leader.
 func HasSeenLastTimestamp(s *Store) bool {
 	n := s.node.Load()
 	stamp, _ := n.State.Clock()

@@ -18,7 +18,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
-// A flushHookMachine calls a function when Raft wants it flushed, as for a snapshot.
+// flushHookMachine is a state machine that calls begins whenever Raft flushes it, for example to take a snapshot.
 type flushHookMachine struct {
 	raftnode.Machine
 	begins func()
@@ -29,7 +29,8 @@ func (m flushHookMachine) Flush() error {
 	return m.Machine.Flush()
 }
 
-// A node whose state file has no room on the disk stops all the same, also while it takes a snapshot.
+// TestCloseOnFullDisk checks that a node stops when it is closed during a snapshot, even though the disk is too full to
+// write the state file.
 func TestCloseOnFullDisk(t *testing.T) {
 	t.Parallel()
 	disk, logs := testutil.SmallDisk(t, 16<<20), t.TempDir()
@@ -51,7 +52,7 @@ func TestCloseOnFullDisk(t *testing.T) {
 		testutil.OK(t, s.Add(t.Context(), fmt.Append(nil, i), data, time.Hour))
 	}
 	if err := s.Backup(t.Context(), io.Discard); !errors.Is(err, unix.ENOSPC) {
-		t.Fatalf("the state file has room: %v", err)
+		t.Fatalf("Backup on a full disk: got %v, want ENOSPC", err)
 	}
 	go func() { _ = s.node.Load().Raft.Snapshot(1) }()
 	<-flushes

@@ -9,8 +9,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// Compact reads the log to find how much of it to keep. An entry that the disk has changed is no matter of its own: the
-// node is neither ended by that nor kept from closing.
+// TestCompactIgnoresCorruptEntry checks that a corrupt Raft log entry neither makes Compact fail nor blocks Close.
+// Compact reads the log only to decide how much of it to keep.
 func TestCompactIgnoresCorruptEntry(t *testing.T) {
 	testutil.Bubble(t, testCompactIgnoresCorruptEntry)
 }
@@ -35,7 +35,7 @@ func testCompactIgnoresCorruptEntry(t *testing.T) {
 				t.Errorf("%s: %v", what, err)
 			}
 		case <-time.After(requestTimeout):
-			t.Fatalf("%s does not end; the node: %v", what, s.Err())
+			t.Fatalf("%s did not return; node error: %v", what, s.Err())
 		}
 	}
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// A Compact that waits for Raft, which a disk holds up, does not keep the node from closing.
+// TestCloseEndsCompactOnHungDisk checks that Close interrupts a Compact that is waiting for Raft while a disk write
+// hangs.
 func TestCloseEndsCompactOnHungDisk(t *testing.T) {
 	testutil.Bubble(t, testCloseEndsCompactOnHungDisk)
 }
@@ -37,19 +38,19 @@ func testCloseEndsCompactOnHungDisk(t *testing.T) {
 		_, err := s.Compact(ctx)
 		compacted <- err
 	}()
-	testutil.Eventually(t, "Compact comes to the log", func() bool {
+	testutil.Eventually(t, "Compact has replaced the state file", func() bool {
 		now, err := os.Stat(filepath.Join(cfg.Dir, datadir.StateFile))
-		return err == nil && !os.SameFile(before, now) // the state file is done
+		return err == nil && !os.SameFile(before, now) // the state file has been compacted
 	})
 	closed := make(chan error, 1)
 	go func() { closed <- s.Close() }()
 	select {
 	case err := <-compacted:
 		if err == nil {
-			t.Error("Compact did it all")
+			t.Error("Compact succeeded, want an error")
 		}
 	case <-time.After(testutil.Timeout):
-		t.Error("Compact goes on")
+		t.Error("Close did not interrupt Compact")
 	}
 	close(release)
 	testutil.OK(t, <-closed)

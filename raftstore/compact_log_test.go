@@ -8,8 +8,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// The file of a bolt log keeps its size while the node serves. It is smaller after the next start, if most of it is
-// free.
+// TestLogIsCompactedAtTheStart checks that the bbolt file of the Raft log keeps its size while the node runs, and
+// shrinks at the next start if most of it is free space.
 func TestLogIsCompactedAtTheStart(t *testing.T) { testutil.Bubble(t, testLogIsCompactedAtTheStart) }
 
 func testLogIsCompactedAtTheStart(t *testing.T) {
@@ -32,7 +32,7 @@ func testLogIsCompactedAtTheStart(t *testing.T) {
 	}
 	defer s.Close()
 	if st := s.Status(); full.LogFree != done.LogFree || st.LogFree != 0 || st.LogSize >= full.LogSize {
-		t.Errorf("a log of %d bytes, %d of them free, has become one of %d, %d free",
+		t.Errorf("log before restart: %d bytes, %d free; after: %d bytes, %d free",
 			full.LogSize, full.LogFree, st.LogSize, st.LogFree)
 	}
 	if b, err := s.Get(ctx, id(199)); err != nil || len(b) != 30<<10 {

@@ -10,31 +10,33 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// A number that can't work is refused with the name of the setting and what it takes, before anything is opened.
+// TestNumbersAreChecked checks that Open rejects an out-of-range numeric setting with a ConfigError that names the
+// setting and its valid range.
 func TestNumbersAreChecked(t *testing.T) {
 	for _, test := range []struct {
 		setting, takes string
 		bad, good      raftstore.Config
 	}{
-		{"Heartbeat", "5ms or more", raftstore.Config{Heartbeat: time.Millisecond},
+		{"Heartbeat", "at least 5ms", raftstore.Config{Heartbeat: time.Millisecond},
 			raftstore.Config{Heartbeat: 5 * time.Millisecond}},
-		{"Heartbeat", "5ms or more", raftstore.Config{Heartbeat: -time.Second}, raftstore.Config{}},
-		{"Lease", "5ms to that of Heartbeat, 500ms", raftstore.Config{Lease: time.Second},
+		{"Heartbeat", "at least 5ms", raftstore.Config{Heartbeat: -time.Second}, raftstore.Config{}},
+		{"Lease", "between 5ms and Heartbeat (500ms)", raftstore.Config{Lease: time.Second},
 			raftstore.Config{Lease: 500 * time.Millisecond}},
-		{"Lease", "5ms to that", raftstore.Config{Lease: -1}, raftstore.Config{Lease: 5 * time.Millisecond}},
-		{"DiskTimeout", "10ms or more", raftstore.Config{DiskTimeout: -time.Second},
+		{"Lease", "between 5ms and", raftstore.Config{Lease: -1}, raftstore.Config{Lease: 5 * time.Millisecond}},
+		{"DiskTimeout", "at least 10ms", raftstore.Config{DiskTimeout: -time.Second},
 			raftstore.Config{DiskTimeout: 10 * time.Millisecond}},
-		{"DiskTimeout", "10ms or more", raftstore.Config{DiskTimeout: 9}, raftstore.Config{}}, // its tenth is no time
+		// A tenth of 9 ns rounds to zero.
+		{"DiskTimeout", "at least 10ms", raftstore.Config{DiskTimeout: 9}, raftstore.Config{}},
 		{"BatchBytes", "1 to 16777216 bytes", raftstore.Config{BatchBytes: -1}, raftstore.Config{BatchBytes: 1}},
 		{"BatchBytes", "1 to 16777216 bytes", raftstore.Config{BatchBytes: 16<<20 + 1},
 			raftstore.Config{BatchBytes: 16 << 20}},
 		{"InFlight", "1 to 256 log entries", raftstore.Config{InFlight: -1}, raftstore.Config{InFlight: 1}},
 		{"InFlight", "1 to 256 log entries", raftstore.Config{InFlight: 257}, raftstore.Config{InFlight: 256}},
-		{"LogBytes", "more than InFlight x BatchBytes, 2 x 131072 bytes", raftstore.Config{LogBytes: -1},
+		{"LogBytes", "more than InFlight x BatchBytes (2 x 131072 bytes)", raftstore.Config{LogBytes: -1},
 			raftstore.Config{LogBytes: 256<<10 + 1}},
-		{"LogBytes", "more than InFlight x BatchBytes, 2 x 3 bytes, not 6", raftstore.Config{LogBytes: 6,
+		{"LogBytes", "more than InFlight x BatchBytes (2 x 3 bytes), not 6", raftstore.Config{LogBytes: 6,
 			BatchBytes: 3}, raftstore.Config{LogBytes: 7, BatchBytes: 3}},
-		{"LogBytes", "256 x 16777216 bytes, not 67108864", raftstore.Config{BatchBytes: 16 << 20, InFlight: 256},
+		{"LogBytes", "256 x 16777216 bytes), not 67108864", raftstore.Config{BatchBytes: 16 << 20, InFlight: 256},
 			raftstore.Config{BatchBytes: 16 << 20, InFlight: 3}},
 		{"RaftLog", "LogBolt or LogWAL", raftstore.Config{RaftLog: 2}, raftstore.Config{RaftLog: raftstore.LogWAL}},
 		{"Reads", "ReadLeader or ReadLocal", raftstore.Config{Reads: 3}, raftstore.Config{Reads: raftstore.ReadLocal}},
@@ -55,7 +57,8 @@ func TestNumbersAreChecked(t *testing.T) {
 	}
 }
 
-// All nodes may have the same list of addresses to join through; one of only its own is none.
+// TestJoinThroughItself checks that Config.Join may include the node's own address, so that all nodes can share one
+// list, but must not consist only of that address.
 func TestJoinThroughItself(t *testing.T) {
 	cfg := raftstore.Config{Dir: "d", Name: "n1", Peer: "10.0.0.1:7001", Advertise: "Host1:7001", Insecure: true}
 	for join, refused := range map[string]bool{
@@ -75,7 +78,8 @@ func TestJoinThroughItself(t *testing.T) {
 	}
 }
 
-// Without certificates a node talks to others on its own machine only, unless it is told otherwise.
+// TestPeersNeedCertificates checks that a peer address outside the loopback interface requires certificates, unless
+// Config.Insecure is set.
 func TestPeersNeedCertificates(t *testing.T) {
 	for address, needed := range map[string]bool{
 		"127.0.0.1:7001": false, "[::1]:7001": false, "LocalHost:7001": false,
@@ -89,12 +93,13 @@ func TestPeersNeedCertificates(t *testing.T) {
 		}
 		cfg.Insecure = true
 		if err := cfg.Validate(); err != nil {
-			t.Errorf("%s, which is insecure and may be: %v", address, err)
+			t.Errorf("%s with Insecure set: %v", address, err)
 		}
 	}
 }
 
-// A directory is all that a single node needs. Without a name the node keeps the one that it has.
+// TestDirIsEnough checks that Config.Dir is the only setting that a standalone node needs, and that a node reopened
+// without a name keeps its stored name.
 func TestDirIsEnough(t *testing.T) { testutil.Bubble(t, testDirIsEnough) }
 
 func testDirIsEnough(t *testing.T) {
@@ -103,7 +108,7 @@ func testDirIsEnough(t *testing.T) {
 		s, err := raftstore.Open(cfg)
 		testutil.OK(t, err)
 		if name := s.Status().Node; name != "n7" {
-			t.Errorf("the node is called %q", name)
+			t.Errorf("got node name %q, want n7", name)
 		}
 		testutil.OK(t, s.Close())
 		cfg.Name = ""

@@ -18,7 +18,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// increment adds 1 to a record, as INCR does.
+// increment adds 1 to the record n in a transaction, as the Redis command INCR does.
 func increment(ctx context.Context, e *keyspace.Engine, n store.Name) error {
 	return e.Do(ctx, &keyspace.Txn{Names: []store.Name{n}, Writes: true, Run: func(t *keyspace.Tx) error {
 		old, err := t.Get(n)
@@ -33,10 +33,10 @@ func increment(ctx context.Context, e *keyspace.Engine, n store.Name) error {
 	}})
 }
 
-// BenchmarkOneKey is a key that callers on all three nodes increment all the time. It tells how many changes a second
-// each node makes, and the longest one.
+// BenchmarkOneKey measures contention on one key that clients on all three nodes increment continuously. It reports the
+// increments per second of each node, and the highest latency.
 func BenchmarkOneKey(b *testing.B) {
-	for _, db := range []uint8{0, 1} { // strings of database 0 are changed one by one
+	for _, db := range []uint8{0, 1} { // strings in database 0 are updated by single-key writes
 		b.Run(fmt.Sprint("database=", db), func(b *testing.B) {
 			c := testcluster.Start(b, 3)
 			c.Newest()

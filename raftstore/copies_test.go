@@ -16,8 +16,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// copyAll stops a cluster, and returns a second one whose nodes have copies of its directories, new addresses and a
-// list of their own. No node runs.
+// copyAll stops the live cluster and returns a second cluster whose nodes have copies of its data directories, new
+// addresses and their own -cluster list. Neither cluster is running when copyAll returns.
 func copyAll(t *testing.T, live *testcluster.Cluster) *testcluster.Cluster {
 	t.Helper()
 	live.Agree()
@@ -34,7 +34,8 @@ func copyAll(t *testing.T, live *testcluster.Cluster) *testcluster.Cluster {
 	return copies
 }
 
-// wantStopsAsCopy waits until a node has stopped because it is a copy, and closes it.
+// wantStopsAsCopy waits until n stops with ErrCopy, because its data directory is a copy of another node's, and then
+// closes n.
 func wantStopsAsCopy(t *testing.T, n *testcluster.Node) {
 	t.Helper()
 	testutil.Eventually(t, "the copy of "+n.Config.Name+" stops", func() bool { return n.Err() != nil })
@@ -44,7 +45,8 @@ func wantStopsAsCopy(t *testing.T, n *testcluster.Node) {
 	n.Stop()
 }
 
-// unharmed checks that three nodes vote at their own addresses, and have session 2.
+// wantUnharmed checks that all three nodes of the live cluster are voters at their own addresses and have test session
+// 2.
 func wantUnharmed(t *testing.T, live *testcluster.Cluster) {
 	t.Helper()
 	live.Leader().Voters("n1", "n2", "n3")
@@ -64,7 +66,8 @@ func TestCopiesStop(t *testing.T) {
 		before := live.Leader().Status()
 		for _, change := range []func(cfg *raftstore.Config){
 			func(*raftstore.Config) {},
-			func(cfg *raftstore.Config) { cfg.Cluster = live.Nodes["n1"].Config.Cluster }, // only Peer differs
+			// Only Peer differs from the original's configuration.
+			func(cfg *raftstore.Config) { cfg.Cluster = live.Nodes["n1"].Config.Cluster },
 			func(cfg *raftstore.Config) { cfg.Cluster = nil },
 		} {
 			for _, n := range copies.Nodes {
@@ -108,7 +111,7 @@ func TestOutdatedCopyStopsWhileOriginalIsDown(t *testing.T) {
 	}
 }
 
-// A firewall refuses connections to some addresses while it is closed.
+// A firewall is a Network that refuses connections to the blocked addresses while closed is true.
 type firewall struct {
 	raftstore.Network
 	closed  *atomic.Bool
@@ -122,7 +125,9 @@ func (f firewall) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return f.Network.Dial(ctx, address)
 }
 
-// A copy that can't reach its original learns from the leader what it is, even if it announces the original's address.
+// TestCopyThatCannotReachItsOriginalStops checks that a node started from a copied data directory stops even if it
+// cannot reach the original node. It must learn from the leader that it is a copy, even if it advertises the original's
+// address.
 func TestCopyThatCannotReachItsOriginalStops(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		live := testcluster.Start(t, 3)
@@ -143,7 +148,9 @@ func TestCopyThatCannotReachItsOriginalStops(t *testing.T) {
 	})
 }
 
-// Two copies elect a leader in a later term and record their moves. Then they reach the third node's original.
+// TestElectedCopiesReachALiveAddress checks that two nodes started from copied data directories stop, without harming
+// the live cluster, when they reach a live node. By then the copies have elected their own leader in a newer term and
+// committed their new addresses.
 func TestElectedCopiesReachALiveAddress(t *testing.T) {
 	withoutRaceDetector(t, func(t *testing.T) {
 		live := testcluster.Start(t, 3)
@@ -183,7 +190,8 @@ func TestElectedCopiesReachALiveAddress(t *testing.T) {
 	})
 }
 
-// After a real move, the directory at the old address is the copy.
+// TestOldAddressComesBackAfterAMove checks that, after a node has moved to a new address, a node started from the old
+// data directory at the old address stops as a copy.
 func TestOldAddressComesBackAfterAMove(t *testing.T) {
 	withoutRaceDetector(t, func(t *testing.T) {
 		live := testcluster.Start(t, 3)
@@ -202,7 +210,8 @@ func TestOldAddressComesBackAfterAMove(t *testing.T) {
 	})
 }
 
-// The procedure that the copy's error names gives a cluster with the data and without any tie to the first.
+// TestRecoveredCopyAtNewAddressIsIndependent checks that running Recover on a copied data directory, as ErrCopy
+// advises, creates a cluster that has the data and is independent of the original cluster.
 func TestRecoveredCopyAtNewAddressIsIndependent(t *testing.T) {
 	withoutRaceDetector(t, func(t *testing.T) {
 		live := testcluster.Start(t, 3)
@@ -226,7 +235,8 @@ func TestRecoveredCopyAtNewAddressIsIndependent(t *testing.T) {
 	})
 }
 
-// The leader does not remove one of the last two voters for a log that has become shorter.
+// TestLastTwoVotersStay checks that the leader of a two-node cluster does not remove the other voter when that voter's
+// log has been rolled back.
 func TestLastTwoVotersStay(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		c := testcluster.Start(t, 2)
@@ -241,7 +251,7 @@ func TestLastTwoVotersStay(t *testing.T) {
 		follower.Start()
 		wantSession(t, follower.Store, 1)
 		uptime := follower.Status().Uptime
-		testutil.Eventually(t, "the leader has had time to remove it", func() bool {
+		testutil.Eventually(t, "the leader has had time to remove the follower", func() bool {
 			return follower.Status().Uptime > uptime+2
 		})
 		leader.Voters("n1", "n2")

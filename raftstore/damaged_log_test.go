@@ -14,8 +14,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// An entry of which the disk has changed so much that it can't be decoded is an error that names the file and what to
-// do, whichever of the entries it is.
+// TestOpenRefusesUndecodableEntry checks that Open fails if any Raft log entry is too corrupt to decode, with an error
+// that names the file and the remedy.
 func TestOpenRefusesUndecodableEntry(t *testing.T) {
 	testutil.Bubble(t, testOpenRefusesUndecodableEntry)
 }
@@ -29,27 +29,28 @@ func testOpenRefusesUndecodableEntry(t *testing.T) {
 		testutil.OK(t, s.Add(ctxFor(t, requestTimeout), id(i), data(i), time.Hour))
 	}
 	testutil.OK(t, s.Close())
-	for _, name := range []string{"raft.db", "state.db"} { // without the room to grow, which takes time to copy
+	for _, name := range []string{"raft.db", "state.db"} { // cut off the preallocated space, which is slow to copy
 		end, err := boltfile.End(filepath.Join(dir, name))
 		testutil.OK(t, errors.Join(err, os.Truncate(filepath.Join(dir, name), end)))
 	}
 	whole, err := os.ReadFile(filepath.Join(dir, "raft.db"))
 	testutil.OK(t, err)
-	field := []byte("\xa4Data") // of an entry in msgpack; its value's kind follows
+	field := []byte("\xa4Data") // a log entry's msgpack field name; the value's type byte follows
 	tried := 0
 	for at := bytes.Index(whole, field); at >= 0; tried++ {
 		b := bytes.Clone(whole)
 		at += len(field)
-		b[at] = 0x12 // a number
+		b[at] = 0x12 // the msgpack encoding of an integer
 		cfg.Dir = t.TempDir()
 		path := filepath.Join(cfg.Dir, "raft.db")
 		testutil.OK(t, os.CopyFS(cfg.Dir, os.DirFS(dir)))
 		testutil.OK(t, os.WriteFile(path, b, 0o600))
-		if s, err := raftstore.Open(cfg); err == nil { // what bbolt no longer refers to may hold anything
+		// Open succeeds if the corrupted bytes are in a page that bbolt no longer uses.
+		if s, err := raftstore.Open(cfg); err == nil {
 			testutil.OK(t, s.Close())
 		} else if !errors.Is(err, raftstore.ErrDisk) || !strings.Contains(err.Error(), path+": log entry ") ||
 			!strings.Contains(err.Error(), "; empty "+cfg.Dir) {
-			t.Errorf("the bytes at %d: %v", at, err)
+			t.Errorf("corruption at offset %d: got %v", at, err)
 		}
 		next := bytes.Index(whole[at:], field)
 		if next < 0 {

@@ -12,8 +12,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// A member that the others shut out by name has no part in the cluster any more, whatever its certificate says. It can
-// be removed as one that is down. The log tells of it once.
+// TestDeniedNode checks that a member on the other nodes' deny list is excluded from the cluster despite its valid
+// certificate, and can be removed like a node that is down. Each node logs the refusal only once.
 func TestDeniedNode(t *testing.T) { testutil.Bubble(t, testDeniedNode) }
 
 func testDeniedNode(t *testing.T) {
@@ -34,7 +34,7 @@ func testDeniedNode(t *testing.T) {
 	add(t, n1.Store, 2)
 	testcluster.Eventually(t, func() error {
 		if n3.Status().Leader != "" {
-			return errors.New("it has a leader")
+			return errors.New("the denied node still has a leader")
 		}
 		return nil
 	})
@@ -49,7 +49,7 @@ func testDeniedNode(t *testing.T) {
 			return strings.Contains(log.String(), "node/n3 is shut out here")
 		})
 		if n := strings.Count(log.String(), "peer port: connection refused"); n > 1 {
-			t.Errorf("it was logged %d times", n)
+			t.Errorf("the refusal was logged %d times, want 1", n)
 		}
 	}
 }

@@ -21,7 +21,8 @@ const (
 	memcachedOOM = "SERVER_ERROR out of memory storing object"
 )
 
-// openWithDatabases opens a single node, and waits until it accepts commits.
+// openWithDatabases opens a standalone node and waits until its cluster format level supports Commit on numbered
+// databases.
 func openWithDatabases(t *testing.T, cfg raftstore.Config) *raftstore.Store {
 	t.Helper()
 	cfg.Dir, cfg.Name = t.TempDir(), "n1"
@@ -35,7 +36,8 @@ func openWithDatabases(t *testing.T, cfg raftstore.Config) *raftstore.Store {
 	return s
 }
 
-// fillableStore opens a single node. After fill has returned, the node's disk is nearly full.
+// fillableStore opens a standalone node with a simulated disk. Calling the returned fill function makes the disk nearly
+// full, and waits until the node refuses new records.
 func fillableStore(t *testing.T) (s *raftstore.Store, fill func()) {
 	t.Helper()
 	const reserve = 8 << 20
@@ -55,7 +57,7 @@ func fillableStore(t *testing.T) (s *raftstore.Store, fill func()) {
 	}
 }
 
-// serveOnLoopback serves until the test ends, and returns the address.
+// serveOnLoopback runs the server s on a loopback TCP port until the test ends, and returns the address.
 func serveOnLoopback(t *testing.T, s interface {
 	Serve(net.Listener) error
 	Close() error
@@ -65,7 +67,8 @@ func serveOnLoopback(t *testing.T, s interface {
 	return l.Addr().String()
 }
 
-// redisExchanges sends one command at a time. Each line is "COMMAND => RESPONSE", with spaces for the response's CRLFs.
+// redisExchanges sends Redis commands one at a time and checks the replies. Each line has the form "COMMAND =>
+// RESPONSE", with spaces in place of the response's CRLFs.
 func redisExchanges(c fronttest.Client, lines ...string) {
 	c.Helper()
 	for _, line := range lines {
@@ -130,7 +133,8 @@ func TestMemcachedShrinksOnFullDisk(t *testing.T) {
 	ask("set k 0 0 2\r\n10", memcachedOOM)
 }
 
-// At the limit of records, a change that shrinks a collection succeeds and evicts nothing, in both stores.
+// TestDrainAtRecordLimit checks that a Redis command that shrinks a collection succeeds and evicts nothing when the
+// store holds its maximum number of keys. It tests both the Raft store and the in-memory store.
 func TestDrainAtRecordLimit(t *testing.T) {
 	t.Parallel()
 	replicated := openWithDatabases(t, raftstore.Config{Sessions: 2, DiskReserve: -1})

@@ -8,8 +8,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// Where there is no room on the disks, what deletes something is carried out all the same, also behind what can't be
-// stored.
+// TestChangeDeletesOnFullDisk checks that a delete still succeeds on a full disk, even if it follows a refused write in
+// the requests passed to Change.
 func TestChangeDeletesOnFullDisk(t *testing.T) { testutil.Bubble(t, testChangeDeletesOnFullDisk) }
 
 func testChangeDeletesOnFullDisk(t *testing.T) {
@@ -19,7 +19,8 @@ func testChangeDeletesOnFullDisk(t *testing.T) {
 	key := []byte("key")
 	rs := []*store.Request{{Op: store.Put, ID: key}, {Op: store.Erase, ID: key}}
 	batcher := s.node.Load().Batcher
-	testutil.Eventually(t, "a record is refused", func() bool { // the node looks at its disk again and again
+	// retry, because the periodic disk check resets the flag.
+	testutil.Eventually(t, "a record is refused", func() bool {
 		_, err := s.Put(t.Context(), key, wire.Record{}, wire.Condition{})
 		testutil.OK(t, err)
 		batcher.SetDiskFull(true)
@@ -33,7 +34,8 @@ func testChangeDeletesOnFullDisk(t *testing.T) {
 	})
 }
 
-// So it is in a batch, which leaves its changes out then.
+// TestBatchOnFullDisk checks that Batch skips all of its writes with ErrAlone on a full disk, so that they are executed
+// individually and the deletes among them can succeed.
 func TestBatchOnFullDisk(t *testing.T) { testutil.Bubble(t, testBatchOnFullDisk) }
 
 func testBatchOnFullDisk(t *testing.T) {
@@ -41,14 +43,15 @@ func testBatchOnFullDisk(t *testing.T) {
 	testutil.OK(t, err)
 	defer s.Close()
 	rs := []*store.Request{{Op: store.Put, ID: []byte("one")}, {Op: store.Erase, ID: []byte("other")}}
-	testutil.Eventually(t, "a batch is refused", func() bool { // the node looks at its disk again and again
+	testutil.Eventually(t, "a batch is refused", func() bool { // retry, because the periodic disk check resets the flag
 		s.node.Load().Batcher.SetDiskFull(true)
 		results := s.Batch(t.Context(), rs)
 		return results[0].Err == store.ErrAlone && results[1].Err == store.ErrAlone
 	})
 }
 
-// No node could read a log entry that empties a database twice.
+// TestCommitRejectsEmptyingTwice checks that Commit rejects a transaction that empties the same database twice, because
+// no node could decode the resulting log entry.
 func TestCommitRejectsEmptyingTwice(t *testing.T) { testutil.Bubble(t, testCommitRejectsEmptyingTwice) }
 
 func testCommitRejectsEmptyingTwice(t *testing.T) {

@@ -10,18 +10,18 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
-// A Disk is what a test has put below the log of a node.
+// A Disk wraps the Raft log files of a node, so that a test can delay or fail writes and count reads.
 type Disk struct {
 	raftlog.Files
 	reached chan struct{}
 	write   atomic.Pointer[func() error]
-	read    atomic.Int64 // bytes of entries
+	read    atomic.Int64 // bytes of entry data read so far
 }
 
-// disks are those of nodes in tests, by data directory.
+// disks maps the data directory of each test node to its *Disk.
 var disks sync.Map
 
-// WatchDisk has a node that is started with a configuration keep its log on a Disk.
+// WatchDisk makes the node configured by cfg access its Raft log through a Disk.
 func WatchDisk(cfg *Config) {
 	cfg.hooks.LogFiles = func(path string, opts raftlog.Options) (raftlog.Files, error) {
 		f, err := raftlog.OpenFiles(path, opts)
@@ -31,7 +31,7 @@ func WatchDisk(cfg *Config) {
 	}
 }
 
-// StoreLogs does what the test says before it stores entries.
+// StoreLogs calls the hook set by OnDiskWrite, if any, and stores the entries unless the hook fails.
 func (d *Disk) StoreLogs(es []*raft.Log) error {
 	if write := d.write.Load(); write != nil {
 		select {
@@ -45,16 +45,17 @@ func (d *Disk) StoreLogs(es []*raft.Log) error {
 	return d.Files.StoreLogs(es)
 }
 
-// GetLog counts what is read.
+// GetLog reads a log entry and adds its size to the count of bytes read.
 func (d *Disk) GetLog(index uint64, e *raft.Log) error {
 	defer func() { d.read.Add(int64(len(e.Data))) }()
 	return d.Files.GetLog(index, e)
 }
 
-// Reached gets something when entries are to be stored.
+// Reached returns a channel that receives a value when StoreLogs is about to call the hook set by OnDiskWrite.
 func (d *Disk) Reached() <-chan struct{} { return d.reached }
 
-// OnDiskWrite has a function called before this node, which has a Disk, stores log entries.
+// OnDiskWrite makes the node call write before it stores log entries, and returns the node's Disk. The node must have
+// been configured with WatchDisk.
 func (s *Store) OnDiskWrite(write func() error) *Disk {
 	d, _ := disks.Load(s.cfg.Dir)
 	disk := d.(*Disk)
@@ -62,17 +63,18 @@ func (s *Store) OnDiskWrite(write func() error) *Disk {
 	return disk
 }
 
-// LogBytesRead is how many bytes of log entries this node, which has a Disk, has read from it.
+// LogBytesRead returns the number of bytes of log entries that the node has read from disk. The node must have been
+// configured with WatchDisk.
 func (s *Store) LogBytesRead() int64 {
 	d, _ := disks.Load(s.cfg.Dir)
 	return d.(*Disk).read.Load()
 }
 
-// Serving overwrites the term in which this node is taken to lead.
+// SetServingTerm overwrites the Raft term in which the node believes that it serves as the leader.
 func (s *Store) SetServingTerm(term uint64) { s.node.Load().Serving.Store(term) }
 
-// Leads tells whether it does.
+// Leads reports whether the node is serving as the leader.
 func (s *Store) Leads() bool { return s.node.Load().Leads() }
 
-// TrimLog takes a snapshot and keeps so many entries of the log.
+// TrimLog takes a snapshot and trims the Raft log to the given number of trailing entries.
 func (s *Store) TrimLog(entries uint64) error { return s.node.Load().Raft.Snapshot(entries) }

@@ -21,7 +21,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/checksum"
 )
 
-// A timeline is what a cluster does after a disk snapshot: it restarts, and then stores sessions.
+// A timeline describes what a test cluster does after its disks were copied: it restarts a number of times, and then
+// adds a number of sessions.
 type timeline struct{ restarts, writes int }
 
 func (tl timeline) run(t *testing.T, c *testcluster.Cluster, nodes []*testcluster.Node, firstID int) {
@@ -38,7 +39,8 @@ func (tl timeline) run(t *testing.T, c *testcluster.Cluster, nodes []*testcluste
 	c.Agree()
 }
 
-// Two nodes are rolled back and go on. The third node has applied entries that they have lost, and must stop.
+// TestRollback checks that a node stops as diverged if the other two nodes were rolled back to older copies of their
+// disks and continued, so that it has applied entries that they have lost.
 func TestRollback(t *testing.T) {
 	for name, tc := range map[string]struct {
 		lost, kept timeline
@@ -87,7 +89,8 @@ func TestRollback(t *testing.T) {
 					for _, n := range older {
 						testutil.OK(t, n.TrimLog(1))
 					}
-					timeline{restarts: 1}.run(t, c, older, 0) // or the leader sends entries that it has read before
+					// restart, or the leader would send entries from its cache.
+					timeline{restarts: 1}.run(t, c, older, 0)
 				}
 				newer.Start()
 				stopsAndRejoins(t, c, newer)
@@ -101,7 +104,8 @@ func TestRollback(t *testing.T) {
 	}
 }
 
-// stopsAndRejoins checks that n alone stops as diverged and stays down, and that Rejoin brings it back.
+// stopsAndRejoins checks that n, and no other node, stops with ErrDiverged, that n refuses to restart, and that Rejoin
+// brings it back into the cluster.
 func stopsAndRejoins(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) {
 	t.Helper()
 	testutil.Eventually(t, "the node stops", func() bool { return n.Err() != nil })
@@ -110,10 +114,11 @@ func stopsAndRejoins(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) 
 		t.Fatalf("the node stops with: %v", err)
 	}
 	if _, err := n.Get(ctxFor(t, time.Second), id(0)); err == nil {
-		t.Error("the stopped node answers a read")
+		t.Error("the stopped node served a read")
 	}
 	n.Stop()
-	if err := wantOpenError(t, n.Config); !errors.Is(err, raftstore.ErrDiverged) || !errors.Is(err, raftstore.ErrForeign) {
+	if err := wantOpenError(t, n.Config); !errors.Is(err, raftstore.ErrDiverged) ||
+		!errors.Is(err, raftstore.ErrForeign) {
 		t.Fatalf("after a restart: %v", err)
 	}
 	for _, other := range c.Running() {
@@ -129,7 +134,7 @@ func stopsAndRejoins(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) 
 	if _, err := raftstore.Rejoin(n.Config.Dir); !errors.Is(err, raftstore.ErrRefused) {
 		t.Errorf("a second Rejoin: %v", err)
 	}
-	n.Config.Cluster = nil // as for a first node, which has neither Cluster nor Join
+	n.Config.Cluster = nil // like a first node, which has neither Cluster nor Join
 	n.Start()
 	testcluster.Eventually(t, func() error { return n.CheckReady(ctxFor(t, time.Second)) })
 	for _, other := range c.Running() {
@@ -137,7 +142,8 @@ func stopsAndRejoins(t *testing.T, c *testcluster.Cluster, n *testcluster.Node) 
 	}
 }
 
-// Conflicting entries in the name of the real leader stop nobody, however often they are sent.
+// TestForgedConflictStopsNobody checks that repeated AppendEntries requests with conflicting entries, forged with the
+// real leader's ID, are refused and do not stop any node.
 func TestForgedConflictStopsNobody(t *testing.T) { testutil.Bubble(t, testForgedConflictStopsNobody) }
 
 func testForgedConflictStopsNobody(t *testing.T) {
@@ -154,7 +160,7 @@ func testForgedConflictStopsNobody(t *testing.T) {
 			if err := f.AppendEntries("", "", req, new(raft.AppendEntriesResponse)); err == nil {
 				t.Fatal("the entry was not refused")
 			}
-			time.Sleep(100 * time.Millisecond) // on the fake clock
+			time.Sleep(100 * time.Millisecond) // sleeps on the fake clock
 		}
 	}
 	for _, n := range c.Running() {
@@ -165,7 +171,7 @@ func testForgedConflictStopsNobody(t *testing.T) {
 	}
 }
 
-// corrupt changes one byte of session 1 in the state file of n, and corrects the checksum.
+// corrupt stops n, changes one byte of test session 1 in its state file, updates the checksum to match, and restarts n.
 func corrupt(t *testing.T, n *testcluster.Node) {
 	t.Helper()
 	n.Stop()
@@ -187,7 +193,7 @@ func corrupt(t *testing.T, n *testcluster.Node) {
 	testcluster.Eventually(t, func() error { return n.CheckReady(ctxFor(t, time.Second)) })
 }
 
-// verifies runs a verification on n and checks the members' verdicts.
+// wantVerdicts runs Verify on n and checks that the members' verdicts, joined by spaces, equal want.
 func wantVerdicts(t *testing.T, n *testcluster.Node, want string) {
 	t.Helper()
 	v, err := n.Verify(t.Context())
@@ -235,7 +241,7 @@ func testVerifyWithoutMajority(t *testing.T) {
 	wantVerdicts(t, c.Nodes["n1"], "ok ok unverified")
 	corrupt(t, c.Nodes["n2"])
 	wantVerdicts(t, c.Nodes["n1"], "undecided undecided unverified")
-	time.Sleep(5 * time.Second) // on the fake clock: several comparisons
+	time.Sleep(5 * time.Second) // fake time, long enough for several periodic comparisons
 	for _, n := range c.Running() {
 		if st := n.Status(); n.Err() != nil || !strings.Contains(st.Divergence, "contents") {
 			t.Errorf("%s: %v, %q", st.Node, n.Err(), st.Divergence)
@@ -243,7 +249,8 @@ func testVerifyWithoutMajority(t *testing.T) {
 	}
 }
 
-// Of concurrent verifications under load at least one succeeds, and an interrupted one does not block the next.
+// TestVerifyConcurrently checks that at least one of several concurrent Verify calls succeeds under load, and that an
+// interrupted Verify does not block the next one.
 func TestVerifyConcurrently(t *testing.T) { testutil.Bubble(t, testVerifyConcurrently) }
 
 func testVerifyConcurrently(t *testing.T) {
@@ -276,7 +283,7 @@ func testVerifyConcurrently(t *testing.T) {
 		t.Errorf("all were refused: %v", results)
 	}
 
-	// The isolated coordinator can't commit the marker, so its verification runs until it is interrupted.
+	// An isolated node cannot commit the log entry that starts a verification, so Verify runs until it is canceled.
 	n := c.Followers()[0]
 	n.Isolate()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -285,7 +292,9 @@ func testVerifyConcurrently(t *testing.T) {
 			t.Errorf("interrupted: %v", err)
 		}
 	})
-	testutil.Eventually(t, "it shows progress", func() bool { return strings.Contains(n.Status().Doing, "verifying") })
+	testutil.Eventually(t, "the status shows the verification", func() bool {
+		return strings.Contains(n.Status().Doing, "verifying")
+	})
 	if _, err := n.Verify(t.Context()); !errors.Is(err, raftstore.ErrRefused) {
 		t.Errorf("a second verification: %v", err)
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A node that has voted for a candidate waits for it to lead: it promises nobody else its vote, who would depose that
-// leader at once.
+// TestVoterWaitsForItsCandidate checks that a node that has just voted for a candidate refuses pre-votes to other
+// candidates, which would otherwise depose the new leader immediately.
 func TestVoterWaitsForItsCandidate(t *testing.T) {
 	testutil.Bubble(t, testVoterWaitsForItsCandidate)
 }
@@ -20,7 +20,7 @@ func testVoterWaitsForItsCandidate(t *testing.T) {
 	h.command(addOp(1, 1, "one"))
 	f := newFollower(t, h, LogBolt)
 	f.append(1, h.last())
-	f.restart() // it knows of no leader then
+	f.restart() // makes the follower forget its leader
 	other := f.sender("n2")
 	promised := func() bool {
 		var resp raft.RequestPreVoteResponse
@@ -30,12 +30,12 @@ func testVoterWaitsForItsCandidate(t *testing.T) {
 		return resp.Granted
 	}
 	if !promised() {
-		t.Fatal("n2 is refused a vote that nobody else has asked for")
+		t.Fatal("n2 was refused a pre-vote although there is no other candidate")
 	}
 	if _, vote := f.requestVote("n1", h.last()); !vote {
 		t.Fatal("n1 gets no vote")
 	}
 	if promised() {
-		t.Error("n2 is promised the next vote while n1 is about to lead")
+		t.Error("n2 was granted a pre-vote just after the vote for n1")
 	}
 }

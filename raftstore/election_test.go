@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 )
 
-// candidate asks a follower for its vote in the next term, as a node whose log ends at an index.
+// requestVote asks the follower for a pre-vote and then a vote in the next term, on behalf of the named candidate whose
+// log ends at index last. It reports whether each was granted.
 func (f *follower) requestVote(name string, last uint64) (before, vote bool) {
 	f.t.Helper()
 	t := f.sender(name)
@@ -25,8 +26,9 @@ func (f *follower) requestVote(name string, last uint64) (before, vote bool) {
 	return pre.Granted, resp.Granted
 }
 
-// A voter that has not heard yet that a node was made a voter, or taken in at all, votes for it: the two may be all
-// that are left of three, and the other has the longer log. One that has not heard of its own vote gives it too.
+// TestVoteDespiteStaleConfiguration checks that a node votes for a candidate with an up-to-date log even if, in the
+// node's configuration, the candidate is a nonvoter or unknown, or the node itself is a nonvoter. The two nodes may be
+// the only survivors of three, and the candidate has the longer log.
 func TestVoteDespiteStaleConfiguration(t *testing.T) {
 	t.Parallel()
 	both := configuration("n1", "n3")
@@ -36,7 +38,7 @@ func TestVoteDespiteStaleConfiguration(t *testing.T) {
 	nonvoter := raft.Configuration{Servers: append(both.Servers, raft.Server{ID: serverID("n2"), Address: "n2",
 		Suffrage: raft.Nonvoter})}
 	for name, c := range map[string]struct {
-		known     raft.Configuration // to the one that is asked, n3
+		known     raft.Configuration // the configuration in the log of the voting node, n3
 		candidate string
 		last      uint64
 		want      bool
@@ -56,17 +58,17 @@ func TestVoteDespiteStaleConfiguration(t *testing.T) {
 			h.command(addOp(1, 2, "two"))
 			f := newFollower(t, h, LogBolt)
 			f.append(1, h.last())
-			f.restart() // it knows of no leader then
+			f.restart() // makes the follower forget its leader
 			before, vote := f.requestVote(c.candidate, c.last)
 			if before != c.want || vote != c.want {
-				t.Errorf("the vote is promised: %v, given: %v, want %v", before, vote, c.want)
+				t.Errorf("got pre-vote %v and vote %v, want %v for both", before, vote, c.want)
 			}
 		})
 	}
 }
 
-// A node that was removed and does not know it is given no vote while there is a leader, whatever its log, and ends no
-// term by asking.
+// TestNoVoteWhileThereIsALeader checks that a follower that has a leader neither votes for a removed node, however long
+// the removed node's log is, nor advances its term because of the request.
 func TestNoVoteWhileThereIsALeader(t *testing.T) {
 	testutil.Bubble(t, testNoVoteWhileThereIsALeader)
 }
@@ -83,18 +85,18 @@ func testNoVoteWhileThereIsALeader(t *testing.T) {
 	err := f.leader.RequestVote(serverID("n3"), f.address(), &raft.RequestVoteRequest{RPCHeader: header,
 		Term: historyTerm + 1, LastLogIndex: h.last() + 1, LastLogTerm: historyTerm, LeadershipTransfer: true}, &resp)
 	if err != nil || resp.Granted {
-		t.Errorf("for one that is to take over: %v, %v", resp.Granted, err)
+		t.Errorf("vote with LeadershipTransfer set: got %v, %v; want false, nil", resp.Granted, err)
 	}
 	if before, vote := f.requestVote("n2", h.last()+1); before || vote {
-		t.Errorf("the vote is promised: %v, given: %v", before, vote)
+		t.Errorf("got pre-vote %v and vote %v, want false for both", before, vote)
 	}
 	if term := f.Raft.Term(); term != historyTerm {
 		t.Errorf("the term is %d, want %d", term, historyTerm)
 	}
 }
 
-// A vote is for a server, not for the address at which it was: another one that is there asks in vain for a vote of the
-// same term, whatever its log. The same server is given it again.
+// TestVotesAreKeptByID checks that a vote is stored under the candidate's server ID, not its address. Another server at
+// the same address gets no vote in that term, even with a longer log, but the original candidate gets the vote again.
 func TestVotesAreKeptByID(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []LogKind{LogBolt, LogWAL} {
@@ -104,29 +106,29 @@ func TestVotesAreKeptByID(t *testing.T) {
 			h.command(addOp(1, 1, "one"))
 			f := newFollower(t, h, kind)
 			f.append(1, h.last())
-			f.restart() // it knows of no leader then
+			f.restart() // makes the follower forget its leader
 			if _, vote := f.requestVote("n1", h.last()); !vote {
 				t.Fatal("n1 gets no vote")
 			}
 			if _, vote := f.requestVote("n2", h.last()+5); vote {
-				t.Error("n2 gets a vote in the term in which n1 has it")
+				t.Error("the node voted for both n1 and n2 in one term")
 			}
 			f.restart()
 			if _, vote := f.requestVote("n2", h.last()+5); vote {
-				t.Error("n2 gets it when the voter was started again")
+				t.Error("the node voted for n2 after a restart")
 			}
 			if got, err := f.Log.Get([]byte("LastVoteCand")); err != nil || string(got) != string(serverID("n1")) {
-				t.Errorf("the vote is kept as %q, %v", got, err)
+				t.Errorf("stored vote: got %q, %v; want the ID of n1", got, err)
 			}
 			if _, vote := f.requestVote("n1", h.last()); !vote {
-				t.Error("n1 does not get it again")
+				t.Error("the node did not repeat its vote for n1")
 			}
 		})
 	}
 }
 
-// Raft stores a vote under the request's address. With another member's there, two members could get this node's vote
-// in one term.
+// TestNoVoteInAnotherName checks that a vote request is refused if its address field names another member than the
+// sender. Raft stores a vote under that field, so two members could otherwise get this node's vote in one term.
 func TestNoVoteInAnotherName(t *testing.T) { testutil.Bubble(t, testNoVoteInAnotherName) }
 
 func testNoVoteInAnotherName(t *testing.T) {
@@ -134,21 +136,21 @@ func testNoVoteInAnotherName(t *testing.T) {
 	h.members("n1", "n2", "n3")
 	f := newFollower(t, h, LogBolt)
 	f.append(1, h.last())
-	f.restart() // it knows of no leader then
+	f.restart() // makes the follower forget its leader
 	header := headerOf(f.leader, "n1")
 	header.Addr = []byte(serverID("n2"))
 	var resp raft.RequestVoteResponse
 	err := f.leader.RequestVote(serverID("n3"), f.address(), &raft.RequestVoteRequest{RPCHeader: header,
 		Term: historyTerm + 1, LastLogIndex: h.last(), LastLogTerm: historyTerm}, &resp)
 	if err == nil || resp.Granted {
-		t.Errorf("n1 asks as n2: %v, granted: %v", err, resp.Granted)
+		t.Errorf("vote request from n1 with the address of n2: got %v, granted %v", err, resp.Granted)
 	}
 	if _, vote := f.requestVote("n1", h.last()); !vote {
 		t.Error("n1 gets no vote in its own name")
 	}
 }
 
-// Only the leader has this node take over.
+// TestTimeoutNowOnlyFromLeader checks that a follower accepts a leadership transfer (TimeoutNow) only from its leader.
 func TestTimeoutNowOnlyFromLeader(t *testing.T) { testutil.Bubble(t, testTimeoutNowOnlyFromLeader) }
 
 func testTimeoutNowOnlyFromLeader(t *testing.T) {
@@ -161,13 +163,13 @@ func testTimeoutNowOnlyFromLeader(t *testing.T) {
 	err := other.TimeoutNow(serverID("n3"), f.address(), &raft.TimeoutNowRequest{RPCHeader: header},
 		new(raft.TimeoutNowResponse))
 	if err == nil || f.Raft.Role() != raftnode.Follower {
-		t.Errorf("asked by another follower: %v, it is a %v", err, f.Raft.Role())
+		t.Errorf("TimeoutNow from a follower: got %v, role %v", err, f.Raft.Role())
 	}
 	err = f.leader.TimeoutNow(serverID("n3"), f.address(), &raft.TimeoutNowRequest{RPCHeader: f.header()},
 		new(raft.TimeoutNowResponse))
 	if err != nil || f.Raft.Role() == raftnode.Follower {
-		t.Errorf("asked by the leader: %v, it is a %v", err, f.Raft.Role())
+		t.Errorf("TimeoutNow from the leader: got %v, role %v", err, f.Raft.Role())
 	}
-	f.leader.Close() // which does not answer when it is asked for a vote
+	f.leader.Close() // this transport would never respond to the node's vote request
 	other.Close()
 }

@@ -11,14 +11,17 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/backup"
 )
 
-// What has expired is returned by no node while the leader's disk hangs, so that no entry can say that it has.
+// TestExpiredWhileTheDiskHangs checks that no node returns an expired session while the leader's disk hangs, although
+// no log entry can record the expiry during that time.
 func TestExpiredWhileTheDiskHangs(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []raftstore.ReadMode{raftstore.ReadLinearizable, raftstore.ReadLeader, raftstore.ReadLocal} {
 		testutil.RunBubble(t, mode.String(), func(t *testing.T) {
-			leader, others := startIdleCluster(t, func(cfg *raftstore.Config) { cfg.DiskTimeout, cfg.Reads = 2*requestTimeout, mode })
+			leader, others := startIdleCluster(t, func(cfg *raftstore.Config) {
+				cfg.DiskTimeout, cfg.Reads = 2*requestTimeout, mode
+			})
 			all := append(others, leader)
-			for i, n := range all { // which opens client sessions
+			for i, n := range all { // open each node's client session
 				add(t, n.Store, 100+i)
 			}
 			testutil.OK(t, leader.Add(ctxFor(t, requestTimeout), id(1), data(1), 2*time.Second))
@@ -42,15 +45,15 @@ func TestExpiredWhileTheDiskHangs(t *testing.T) {
 			}
 			select {
 			case <-leader.Done():
-				t.Errorf("the leader has ended: %v", leader.Err())
+				t.Errorf("the leader stopped: %v", leader.Err())
 			default:
 			}
 		})
 	}
 }
 
-// Sessions that have expired while a node was down are dropped piece by piece. Until that is done, they keep the node
-// neither from joining a cluster nor from a restore.
+// TestExpiredBacklogBlocksNothing checks that a large backlog of expired sessions, which is deleted gradually, prevents
+// neither a restore nor joining a cluster. Both operations require an empty node.
 func TestExpiredBacklogBlocksNothing(t *testing.T) {
 	testutil.Bubble(t, testExpiredBacklogBlocksNothing)
 }
@@ -76,7 +79,7 @@ func testExpiredBacklogBlocksNothing(t *testing.T) {
 		if n == n1 {
 			done, err := n.Restore(t.Context(), sessions(10, 5*time.Hour), false)
 			if err != nil || done.Sessions != 10 {
-				t.Errorf("%+v, %v", done, err)
+				t.Errorf("unexpected result %+v, error %v", done, err)
 			}
 		}
 	}

@@ -23,31 +23,33 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// ProvenIndex tells whether this node, as the leader, gives a read index on another's word, without asking further.
+// ProvenIndex reports whether the leader s can return a read index without a quorum check, based only on the current
+// term that the follower by reports.
 func (s *Store) ProvenIndex(by *Store) bool {
 	_, ok := s.node.Load().ProvenIndex(by.node.Load().TermProof())
 	return ok
 }
 
-// Alone tells whether this node knows itself to be the only voter, so that it reads without asking anybody.
+// SoleVoter reports whether the node knows that it is the only voter, in which case it serves reads without contacting
+// other nodes.
 func (s *Store) SoleVoter() bool { return s.node.Load().Raft.SoleVoter() }
 
-// Reseal has this node, as the leader, seal anew what it may.
+// Reseal makes the leader s re-encrypt all eligible records with the current ring of the seal key.
 func (s *Store) Reseal() { s.sealing.ResealAll(s.node.Load().Replica) }
 
-// NotifyRemoved has this node hear that it was removed.
+// NotifyRemoved tells the node that it has been removed from its cluster.
 func (s *Store) NotifyRemoved() { s.onRemoved("") }
 
-// ErrRetry is what a request to a node that is not the leader comes to.
+// ErrRetry is the error for a request that was forwarded to a node that is not the leader.
 var ErrRetry = errRetry
 
-// there is the leader that this node knows, at another address.
+// leaderAt returns a peer that has the ID of this node's leader and the given address.
 func (s *Store) leaderAt(address string) peernet.Peer {
 	leader := s.node.Load().Raft.LeaderID()
 	return peernet.Peer{ID: leader, Address: address}
 }
 
-// AddAt and GetAt ask the node at an address, as if this one's leader were there.
+// AddAt forwards an Add to the node at address, as if this node's leader were at that address.
 func (s *Store) AddAt(ctx context.Context, address string, id, data []byte) error {
 	o := newClientSession()
 	op := entry.Op{Kind: entry.Add, Identity: identityIn(o, o.Begin()), Timeout: 60_000, ID: id, Data: data}
@@ -64,13 +66,14 @@ func (s *Store) GetAt(ctx context.Context, address string, id []byte) ([]byte, e
 	return d.Bytes, err
 }
 
-// ReadIndexAt asks for a read index.
+// ReadIndexAt requests a read index from the node at address, as if this node's leader were at that address.
 func (s *Store) ReadIndexAt(ctx context.Context, address string) (uint64, error) {
 	at, err := s.peers.ReadIndex(ctx, s.leaderAt(address), s.node.Load().TermProof())
 	return at.Index, err
 }
 
-// askLeader asks the leader about membership, as another node does, and gives what it answers.
+// askLeader sends a membership request on behalf of the node by to the leader, retrying until there is a leader, and
+// returns the response.
 func (s *Store) askLeader(ctx context.Context, by serverid.ID, op wire.Op, req map[string]string) (
 	answer struct{ Member bool }, err error) {
 	for {
@@ -86,7 +89,8 @@ func (s *Store) askLeader(ctx context.Context, by serverid.ID, op wire.Op, req m
 	}
 }
 
-// asked has this node answer another about membership.
+// handleMemberRequest makes this node handle a membership request as if the node by had sent it, and returns the
+// decoded response.
 func (s *Store) handleMemberRequest(ctx context.Context, by serverid.ID, op wire.Op, req map[string]string) (
 	answer struct{ Member bool }, err error) {
 	payload, err := json.Marshal(req)
@@ -103,28 +107,30 @@ func (s *Store) handleMemberRequest(ctx context.Context, by serverid.ID, op wire
 	return answer, err
 }
 
-// AskToLeave asks the leader to take a server out, as one does that leaves.
+// AskToLeave asks the leader to remove the server with the given ID, using the request that a leaving node sends.
 func (s *Store) AskToLeave(ctx context.Context, id string) error {
 	_, err := s.askLeader(ctx, s.node.Load().ID, peerrpc.OpDrop, map[string]string{"id": id, "by": s.ID()})
 	return err
 }
 
-// AskToJoin asks this node, the leader, to take a server in, as one does that joins.
+// AskToJoin asks the leader s to admit the server with the given ID and address, using the request that a joining node
+// sends.
 func (s *Store) AskToJoin(ctx context.Context, id, address string) error {
-	_, err := s.handleMemberRequest(ctx, serverid.ID(id), peerrpc.OpJoin, map[string]string{"id": id, "address": address})
+	_, err := s.handleMemberRequest(ctx, serverid.ID(id), peerrpc.OpJoin,
+		map[string]string{"id": id, "address": address})
 	return err
 }
 
-// ID tells this node from others of its name.
+// ID returns the node's server ID, which distinguishes it from other nodes that have had the same name.
 func (s *Store) ID() string { return string(s.dir.Identity().ID()) }
 
-// RemoveAs asks this node, the leader, to remove a node, as another would.
+// RemoveAs asks the leader s to remove the named node, on behalf of the server whose ID is by.
 func (s *Store) RemoveAs(ctx context.Context, by, name string) error {
 	_, err := s.handleMemberRequest(ctx, serverid.ID(by), peerrpc.OpDrop, map[string]string{"name": name, "by": by})
 	return err
 }
 
-// Vote has a new node vote for another in its first life.
+// Vote makes the new node s vote for the first incarnation of the named candidate in term 2.
 func Vote(t *testing.T, s *Store, candidate string) {
 	t.Helper()
 	from, id := (&follower{t: t}).sender(candidate), serverID(candidate)
@@ -137,18 +143,20 @@ func Vote(t *testing.T, s *Store, candidate string) {
 	}
 }
 
-// Promise has a new node promise itself to a founder.
+// Promise asks the new node s to promise that it will bootstrap a cluster only with the server whose ID is founder. It
+// reports whether s made the promise.
 func (s *Store) Promise(ctx context.Context, founder string) (bool, error) {
 	said, err := s.node.Load().member.HandleRequest(ctx, "", peerrpc.OpHello, nil)
 	if err != nil {
 		return false, err
 	}
-	answer, err := s.handleMemberRequest(ctx, serverid.ID(founder), peerrpc.OpBootstrap, map[string]string{"id": founder,
-		"founding": said.(probe.Hello).ClusterListHash})
+	answer, err := s.handleMemberRequest(ctx, serverid.ID(founder), peerrpc.OpBootstrap,
+		map[string]string{"id": founder,
+			"founding": said.(probe.Hello).ClusterListHash})
 	return answer.Member, err
 }
 
-// Found has a new node write the first entry of a cluster that others vote in.
+// Bootstrap makes the new node s write the first log entry of a cluster whose voters are s and the given server IDs.
 func (s *Store) Bootstrap(others ...string) error {
 	n := s.node.Load()
 	if err := s.dir.Change(func(id *datadir.Identity) { id.Founder = n.ID }); err != nil {
@@ -161,8 +169,9 @@ func (s *Store) Bootstrap(others ...string) error {
 	return n.Raft.Bootstrap(voters)
 }
 
-// ReadFromLeader has the leader answer reads of a record, as this node does when it lags. own tells whether the value was
-// this node's all the same.
+// ReadFromLeader reads a record through the leader, as a lagging node does, once with a single-key lookup and once with
+// a multi-key lookup. own reports whether both values came from this node's local state instead of being sent by the
+// leader.
 func (s *Store) ReadFromLeader(ctx context.Context, key []byte) (values [][]byte, own bool, err error) {
 	n := s.node.Load()
 	leader, _ := n.Raft.Leader()

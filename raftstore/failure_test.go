@@ -34,7 +34,8 @@ func testMinorityIsDisconnected(t *testing.T) {
 	add(t, last.Store, 3)
 }
 
-// A leader that is cut off must not answer a read from its state once the others may have gone on without it.
+// TestIsolatedLeaderServesNoReads checks that an isolated leader does not serve reads from its local state, because the
+// other nodes may have elected a new leader.
 func TestIsolatedLeaderServesNoReads(t *testing.T) {
 	testutil.Bubble(t, testIsolatedLeaderServesNoReads)
 }
@@ -45,7 +46,7 @@ func testIsolatedLeaderServesNoReads(t *testing.T) {
 	add(t, old.Store, 1)
 	old.Isolate()
 	if err := old.Have(ctxFor(t, 2*time.Second), id(1)); err != wire.Disconnected {
-		t.Fatalf("an isolated leader answered %v", err)
+		t.Fatalf("read on an isolated leader: got %v, want Disconnected", err)
 	}
 	testcluster.Eventually(t, func() error { return checkAnyLeads(c.Others(old)...) })
 	next := c.Others(old)[0]
@@ -55,7 +56,8 @@ func testIsolatedLeaderServesNoReads(t *testing.T) {
 	c.Agree()
 }
 
-// The same writes, asked again and again while leaders come and go, happen once.
+// TestWritesSurviveChangesOfLeader checks that writes are applied exactly once, even though they are retried across
+// several changes of leader.
 func TestWritesSurviveChangesOfLeader(t *testing.T) {
 	forEachLogKind(t, testWritesSurviveChangesOfLeader)
 }
@@ -74,7 +76,7 @@ func testWritesSurviveChangesOfLeader(t *testing.T, kind raftstore.LogKind) {
 				case <-time.After(pace):
 				}
 				k := w*1_000_000 + i
-				// Nobody else adds this id: MatchingSession would mean that it was added twice.
+				// Only this goroutine adds this ID, so MatchingSession would mean that the write was applied twice.
 				if err := n.Add(ctxFor(t, requestTimeout), id(k), data(k), time.Hour); err != nil {
 					done <- fmt.Errorf("add %d: %w", k, err)
 					return
@@ -113,7 +115,7 @@ func testExpiry(t *testing.T) {
 	n := c.Followers()[0]
 	testutil.OK(t, n.Add(ctxFor(t, requestTimeout), id(1), data(1), 300*time.Millisecond))
 	add(t, n.Store, 2)
-	// Nothing else happens, and it goes from every node by itself.
+	// The session must expire on every node without any further requests.
 	for _, n := range c.Running() {
 		testutil.Eventually(t, "one of two sessions is left", func() bool { return n.Len() == 1 })
 	}
@@ -149,7 +151,7 @@ func testSessionLimitEvictsSoonestExpiry(t *testing.T) {
 	errs := make(chan error, total)
 	for i := range total {
 		go func() {
-			// Later ids expire later, whatever the order in which they come.
+			// Higher IDs expire later, regardless of the order in which the writes arrive.
 			errs <- n.Add(ctxFor(t, requestTimeout), id(i), data(i), time.Hour+time.Duration(i)*time.Minute)
 		}()
 	}
@@ -170,7 +172,8 @@ func testSessionLimitEvictsSoonestExpiry(t *testing.T) {
 	}
 }
 
-// A follower that was away for longer than the log reaches gets the state itself.
+// TestSnapshotToFollower checks that a follower catches up from a snapshot if the leader has trimmed the log entries
+// that the follower missed.
 func TestSnapshotToFollower(t *testing.T) { forEachLogKind(t, testSnapshotToFollower) }
 
 func testSnapshotToFollower(t *testing.T, kind raftstore.LogKind) {
@@ -187,7 +190,7 @@ func testSnapshotToFollower(t *testing.T, kind raftstore.LogKind) {
 	}
 	big := make([]byte, 10_000)
 	testutil.Eventually(t, "the log is compacted", func() bool {
-		for range 20 { // the log grows, the state does not
+		for range 20 { // grow the log without growing the state
 			testutil.OK(t, leader.Add(ctxFor(t, requestTimeout), []byte("big"), big, time.Hour))
 			testutil.OK(t, leader.Remove(ctxFor(t, requestTimeout), []byte("big")))
 		}
@@ -199,7 +202,7 @@ func testSnapshotToFollower(t *testing.T, kind raftstore.LogKind) {
 	for _, k := range []int{0, 1, 10} {
 		wantSession(t, away.Store, k)
 	}
-	add(t, leader.Store, 11) // its log goes on after the snapshot
+	add(t, leader.Store, 11) // the follower's log must continue after the snapshot
 	c.Agree()
 	away.Restart()
 	c.Agree()

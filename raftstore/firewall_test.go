@@ -9,8 +9,9 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// A follower's connections to the leader are refused, as by a firewall, while the leader reaches that follower and the
-// other one. That is no proof that the leader's process is gone: nobody is elected, and all writes are taken.
+// TestRefusedConnectionsCauseNoElection checks that refused connections from one follower to the leader, as caused by a
+// firewall, are not taken as proof that the leader's process has exited. While the leader reaches both followers, there
+// must be no election and all writes must succeed.
 func TestRefusedConnectionsCauseNoElection(t *testing.T) {
 	testutil.Bubble(t, testRefusedConnectionsCauseNoElection)
 }

@@ -26,11 +26,11 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
-// A history is a cluster's log, as a test has written it: the entry with index i is entries[i-1].
+// A history is a Raft log written by a test. The entry with index i is entries[i-1].
 type history struct {
 	entries  []*raft.Log
 	stamp    uint64
-	sessions map[uint64]bool // that are open
+	sessions map[uint64]bool // the IDs of the open client sessions
 	dumps    map[uint64][]string
 }
 
@@ -42,12 +42,13 @@ func (h *history) append(kind raft.LogType, data []byte) {
 	h.entries = append(h.entries, &raft.Log{Index: h.last() + 1, Term: historyTerm, Type: kind, Data: data})
 }
 
-// opening opens an origin.
+// openSessionOp returns the operation that opens the client session with ID origin.
 func openSessionOp(origin uint64) entry.Op {
 	return entry.Op{Kind: entry.Session, Identity: entry.Identity{Origin: origin}}
 }
 
-// command appends an entry of operations, which opens the sessions that are new.
+// command appends a log entry with the given operations. It prepends an operation to open each client session that is
+// not open yet.
 func (h *history) command(ops ...entry.Op) {
 	if h.sessions == nil {
 		h.sessions = map[uint64]bool{}
@@ -67,15 +68,15 @@ func (h *history) command(ops ...entry.Op) {
 	h.append(raft.LogCommand, b)
 }
 
-// members appends an entry that changes the membership.
+// members appends a configuration entry that makes the named nodes the voters.
 func (h *history) members(names ...string) {
 	h.append(raft.LogConfiguration, raft.EncodeConfiguration(configuration(names...)))
 }
 
-// server is a node's ID in its first life.
+// serverID returns the Raft server ID of the first incarnation of the named node.
 func serverID(name string) raft.ServerID { return raft.ServerID(serverid.New(name, "00000001")) }
 
-// configuration is that of voters whose addresses are their names.
+// configuration returns a Raft configuration in which the named nodes are voters. Each node's address is its name.
 func configuration(names ...string) (c raft.Configuration) {
 	for _, n := range names {
 		c.Servers = append(c.Servers, raft.Server{ID: serverID(n), Address: raft.ServerAddress(n)})
@@ -83,7 +84,7 @@ func configuration(names ...string) (c raft.Configuration) {
 	return c
 }
 
-// adding and removing are requests of a process, the counter-th one that it makes.
+// addOp returns an operation that adds the session id, as request number counter of the client session origin.
 func addOp(origin, counter uint64, id string) entry.Op {
 	op := removeOp(origin, counter, id)
 	op.Kind, op.Timeout, op.Data = entry.Add, 24*60*minute, fmt.Appendf(nil, "data of %s, %d", id, counter)
@@ -95,7 +96,7 @@ func removeOp(origin, counter uint64, id string) entry.Op {
 		ID: []byte(id)}
 }
 
-// at is the configuration as of an index, and the index where it was made.
+// configurationAt returns the Raft configuration in effect at index, and the index of the entry that set it.
 func (h *history) configurationAt(index uint64) (c raft.Configuration, made uint64) {
 	for _, e := range h.entries[:index] {
 		if e.Type == raft.LogConfiguration {
@@ -105,7 +106,7 @@ func (h *history) configurationAt(index uint64) (c raft.Configuration, made uint
 	return c, made
 }
 
-// state is a state machine that has applied the log up to an index.
+// state returns a new state machine that has applied the history up to index.
 func (h *history) state(t testing.TB, index uint64) *state.Machine {
 	t.Helper()
 	m, err := state.Open(filepath.Join(t.TempDir(), datadir.StateFile), state.Options{})
@@ -117,7 +118,7 @@ func (h *history) state(t testing.TB, index uint64) *state.Machine {
 	return m
 }
 
-// dump is the state as of an index.
+// dump returns the contents of the state machine after applying the history up to index. Results are cached.
 func (h *history) dump(t testing.TB, index uint64) []string {
 	t.Helper()
 	if h.dumps == nil {
@@ -129,13 +130,14 @@ func (h *history) dump(t testing.TB, index uint64) []string {
 	return h.dumps[index]
 }
 
-// A follower is a node on its own files, whose leader is the test: the leader says what is in a history.
+// A follower is a real replica with its own data directory, for which the test acts as the Raft leader by sending
+// entries from a history.
 type follower struct {
 	t      *testing.T
 	h      *history
 	dir    string
 	kind   LogKind
-	files  raftlog.Files // of the log
+	files  raftlog.Files // the Raft log's files
 	leader *peernet.Transport
 	mux    *peernet.Mux
 	*replica.Replica
@@ -155,7 +157,7 @@ func startFollower(t *testing.T, h *history, kind LogKind, dir string) *follower
 	return f
 }
 
-// sender is what another member sends requests through.
+// sender returns a transport that sends Raft requests as the named member.
 func (f *follower) sender(name string) *peernet.Transport {
 	_, layer := peerPort(f.t, name)
 	t := peernet.NewTransport(serverID(name), raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
@@ -165,7 +167,7 @@ func (f *follower) sender(name string) *peernet.Transport {
 	return t
 }
 
-// peerPort opens the peer port of a node in its first life, on which only Raft is served.
+// peerPort opens a peer port for the first incarnation of the named node. The port serves only Raft connections.
 func peerPort(t testing.TB, name string) (*peernet.Mux, *peernet.Layer) {
 	t.Helper()
 	mux, err := peernet.Listen("127.0.0.1:0", peernet.Options{
@@ -178,7 +180,8 @@ func peerPort(t testing.TB, name string) (*peernet.Mux, *peernet.Layer) {
 	return mux, mux.Layer(peernet.Peer{ID: serverid.ID(serverID(name)), Address: mux.Addr().String()})
 }
 
-// open opens the node. It asks for no votes by itself.
+// open opens the follower's replica in phase p. Its heartbeat timeout is an hour, so it never starts an election by
+// itself.
 func (f *follower) open(p datadir.Phase) (n *replica.Replica, err error) {
 	cfg := Config{Dir: f.dir, Name: "n3", RaftLog: f.kind, Heartbeat: time.Hour, DiskReserve: -1}.withDefaults()
 	cfg.hooks.LogFiles = func(path string, opts raftlog.Options) (_ raftlog.Files, err error) {
@@ -225,16 +228,17 @@ func (f *follower) address() raft.ServerAddress { return raft.ServerAddress(f.mu
 
 func (f *follower) header() raft.RPCHeader { return headerOf(f.leader, "n1") }
 
-// headerOf is that of a node's requests.
+// headerOf returns the header for Raft requests that the named node sends through t.
 func headerOf(t *peernet.Transport, name string) raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(serverID(name)),
 		Addr: []byte(t.LocalAddr())}
 }
 
-// append sends committed entries; none when to is before from, only that what is before from is committed.
+// append sends the history's entries with indexes from through to, and marks them as committed. If to is from-1, it
+// sends only the commit index.
 func (f *follower) append(from, to uint64) { f.t.Helper(); f.appendUpTo(from, to, to) }
 
-// appendUpTo sends entries, of which those up to an index are committed.
+// appendUpTo sends the history's entries with indexes from through to, with committed as the leader's commit index.
 func (f *follower) appendUpTo(from, to, committed uint64) {
 	f.t.Helper()
 	req := &raft.AppendEntriesRequest{
@@ -247,7 +251,7 @@ func (f *follower) appendUpTo(from, to, committed uint64) {
 	f.mustAppend(req)
 }
 
-// takes sends entries, which must be taken, behind those of the history.
+// mustAppend sets req.PrevLogTerm from the history, sends req, and fails the test unless the follower accepts it.
 func (f *follower) mustAppend(req *raft.AppendEntriesRequest) {
 	f.t.Helper()
 	if before := req.PrevLogEntry; before > 0 {
@@ -255,18 +259,20 @@ func (f *follower) mustAppend(req *raft.AppendEntriesRequest) {
 	}
 	var resp raft.AppendEntriesResponse
 	if err := f.leader.AppendEntries(serverID("n3"), f.address(), req, &resp); err != nil || !resp.Success {
-		f.t.Fatalf("%d entries behind %d were not taken: %v, last %d", len(req.Entries), req.PrevLogEntry, err,
+		f.t.Fatalf("%d entries after index %d were rejected: %v, last index %d", len(req.Entries),
+			req.PrevLogEntry, err,
 			resp.LastLog)
 	}
 }
 
-// install sends a snapshot that is announced at an index, which must be taken.
+// install sends content as a snapshot at the index announced, and fails the test unless the follower accepts it.
 func (f *follower) install(announced uint64, content []byte) {
 	f.t.Helper()
 	testutil.OK(f.t, f.send(announced, len(content), bytes.NewReader(content)))
 }
 
-// send is install of so many bytes from a reader.
+// send sends the follower a snapshot of size bytes from r, at the index announced. It returns an error unless the
+// follower accepts the snapshot.
 func (f *follower) send(announced uint64, size int, r io.Reader) error {
 	c, made := f.h.configurationAt(announced)
 	req := &raft.InstallSnapshotRequest{
@@ -281,30 +287,31 @@ func (f *follower) send(announced uint64, size int, r io.Reader) error {
 	}
 	var resp raft.InstallSnapshotResponse
 	if err := f.leader.InstallSnapshot(serverID("n3"), f.address(), req, &resp, r); err != nil || !resp.Success {
-		return fmt.Errorf("the snapshot at %d was not taken: %w", announced, err)
+		return fmt.Errorf("the snapshot at index %d was rejected: %w", announced, err)
 	}
 	return nil
 }
 
-// reaches waits until the node has applied the log up to an index.
+// waitForApplied waits until the follower has applied the log up to index.
 func (f *follower) waitForApplied(index uint64) {
 	f.t.Helper()
 	testutil.Until(f.t, func() error {
 		if done, _ := f.State.Applied(); done < index {
-			return fmt.Errorf("the node has applied %d, and should be at %d", done, index)
+			return fmt.Errorf("applied index is %d, want %d", done, index)
 		}
 		return nil
 	})
 }
 
-// compacts has the node take a snapshot and trim its log, which Raft refuses until a change of the membership is
-// applied.
+// takeSnapshot makes the follower take a snapshot and trim its log. It retries, because Raft refuses while a membership
+// change has not been applied.
 func (f *follower) takeSnapshot() {
 	f.t.Helper()
 	testutil.Until(f.t, func() error { return f.Raft.Snapshot(1) })
 }
 
-// holds is reaches, and compares the state with that of a machine that was given the log entry by entry.
+// wantState waits until the follower has applied the log up to index, and checks that its state equals that of a state
+// machine that applied the history entry by entry.
 func (f *follower) wantState(index uint64) {
 	f.t.Helper()
 	f.waitForApplied(index)
@@ -313,7 +320,7 @@ func (f *follower) wantState(index uint64) {
 	}
 }
 
-// endures starts the node again, which must then have the whole history.
+// wantSurvivesRestart restarts the follower and checks that it has the state and membership of the whole history.
 func (f *follower) wantSurvivesRestart() {
 	f.t.Helper()
 	f.restart()
@@ -322,7 +329,7 @@ func (f *follower) wantSurvivesRestart() {
 	f.wantMembers(f.h.last())
 }
 
-// knows compares the membership that the node knows with the log's as of an index.
+// wantMembers checks that the follower's membership equals the history's configuration at index.
 func (f *follower) wantMembers(index uint64) {
 	f.t.Helper()
 	want, _ := f.h.configurationAt(index)
@@ -332,11 +339,11 @@ func (f *follower) wantMembers(index uint64) {
 			Voter: s.Suffrage == raft.Voter})
 	}
 	if got := f.Raft.Members(); !slices.Equal(got, members) {
-		f.t.Fatalf("at %d the members are %v, and should be %v", index, got, members)
+		f.t.Fatalf("members at index %d: got %v, want %v", index, got, members)
 	}
 }
 
-// nobody says what time it is.
+// noPeerClock is a stub for reading a peer's clock. It always fails with errRetry.
 func noPeerClock(context.Context, peernet.Peer) (replica.ClockResponse, error) {
 	return replica.ClockResponse{}, errRetry
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// estranged starts a node again with an empty directory and without its cluster: it is of another one then, at the same
-// address and under the same name.
+// restartAsStandalone restarts n with an empty data directory and no cluster settings. The node then forms a separate
+// cluster, with the same name and address as before.
 func restartAsStandalone(n *testcluster.Node, change ...func(*raftstore.Config)) {
 	n.Stop()
 	if err := os.RemoveAll(n.Config.Dir); err != nil {
@@ -28,8 +28,8 @@ func restartAsStandalone(n *testcluster.Node, change ...func(*raftstore.Config))
 	n.Start()
 }
 
-// A node without a leader asks the others whether it is still a member. What the leader of another cluster thinks of
-// that counts for nothing, although a member was at its address before.
+// TestAnotherClusterDoesNotRemoveMembers checks that a leaderless node, which asks its peers whether it is still a
+// member, ignores another cluster's leader that now runs at a former member's address.
 func TestAnotherClusterDoesNotRemoveMembers(t *testing.T) {
 	testutil.Bubble(t, testAnotherClusterDoesNotRemoveMembers)
 }
@@ -47,17 +47,18 @@ func testAnotherClusterDoesNotRemoveMembers(t *testing.T) {
 	if lost.ID() == was {
 		t.Fatal("the new server has the old one's ID")
 	}
-	testutil.Eventually(t, "somebody has asked the new server", func() bool {
-		return last.Err() != nil || strings.Contains(said.String(), "for another node was turned away")
+	testutil.Eventually(t, "a former peer has contacted the new server", func() bool {
+		return last.Err() != nil || strings.Contains(said.String(), "rejected a connection addressed to another node")
 	})
 	if err := last.Err(); err != nil {
-		t.Fatalf("on another cluster's word: %v", err)
+		t.Fatalf("another cluster's response stopped the node: %v", err)
 	}
 	other.Start()
 	wantSession(t, last.Store, 1)
 }
 
-// A node may take another cluster's leader for its own, for as long as it has not heard otherwise.
+// TestForeignLeaderRefusesForwardedRequests checks that another cluster's leader refuses the writes, reads and read
+// index requests of a node that mistakes it for its own leader.
 func TestForeignLeaderRefusesForwardedRequests(t *testing.T) {
 	testutil.Bubble(t, testForeignLeaderRefusesForwardedRequests)
 }
@@ -80,20 +81,21 @@ func testForeignLeaderRefusesForwardedRequests(t *testing.T) {
 	if _, err := ours.ReadIndexAt(ctx, there); !errors.Is(err, raftstore.ErrRetry) {
 		t.Errorf("read index: %v", err)
 	}
-	if _, err := theirs.GetAt(ctx, there, id(1)); err != nil { // its own leader, over the same way
-		t.Errorf("get of its own: %v", err)
+	if _, err := theirs.GetAt(ctx, there, id(1)); err != nil { // the same call succeeds for the node's own leader
+		t.Errorf("read from the node's own leader: %v", err)
 	}
 }
 
-// A voter that lost its files, and was started without its cluster, is another node, whatever its name and term: a
-// leader that was deposed by the vote of the old one may not take the new one's word for it that nobody was elected.
+// TestAnotherNodeInAVotersPlace checks that a deposed leader does not count a wiped voter, restarted as a standalone
+// node with the same name, address and term, towards its read quorum. The voter's previous incarnation may have elected
+// a new leader.
 func TestAnotherNodeInAVotersPlace(t *testing.T) {
 	testutil.Bubble(t, testAnotherNodeInAVotersPlace)
 }
 
 func testAnotherNodeInAVotersPlace(t *testing.T) {
 	c, l := testcluster.New(t), newLinks()
-	slow := func(cfg *raftstore.Config) { cfg.Heartbeat = 10 * time.Second } // nothing happens by itself
+	slow := func(cfg *raftstore.Config) { cfg.Heartbeat = 10 * time.Second } // prevent spontaneous elections
 	blind := func(cfg *raftstore.Config) { cfg.Heartbeat = requestTimeout }
 	old := startNode(t, c, "n1", l.install, blind)
 	join := func(cfg *raftstore.Config) { cfg.Join = []string{old.Config.Peer} }
@@ -108,9 +110,9 @@ func testAnotherNodeInAVotersPlace(t *testing.T) {
 	restartAsStandalone(voter)
 	testcluster.Eventually(t, func() error { return checkAnyLeads(voter) })
 	if was, is := old.Status(), voter.Status(); was.Role != raftstore.RoleLeader || was.Term != is.Term {
-		t.Fatalf("nothing is tested: n1 is a %s of term %d, and the new n3 is in %d", was.Role, was.Term, is.Term)
+		t.Fatalf("setup failed: n1 is a %s in term %d, the new n3 is in term %d", was.Role, was.Term, is.Term)
 	}
 	if err := old.Have(ctxFor(t, time.Second), id(1)); err != wire.Disconnected {
-		t.Errorf("a session that was removed: %v", err)
+		t.Errorf("read on the deposed leader: got %v, want Disconnected", err)
 	}
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
 )
 
-// A stranger is the network of a leader of some other cluster, which takes a node for one of its own.
+// foreignLeaderStream is the raft.StreamLayer of another cluster's leader, which mistakes the node that it dials for
+// one of its own members.
 type foreignLeaderStream struct {
 	net.Listener
 	network testutil.Network
@@ -36,14 +37,15 @@ func (s foreignLeaderStream) Dial(target raft.ServerAddress, _ time.Duration) (n
 	return c, nil
 }
 
-// appendAsForeignLeader has the leader of another cluster, in a later term, write the beginning of its log to a node, for a server
-// that it knows there.
+// appendAsForeignLeader sends n the first log entry of another cluster, as that cluster's leader in term 100. The
+// request addresses n by the given server ID.
 func appendAsForeignLeader(t *testing.T, n *testcluster.Node, id raft.ServerID) error {
 	t.Helper()
 	network := testutil.NetworkOf(t)
 	l, err := network.Listen("127.0.0.1:0")
 	testutil.OK(t, err)
-	transport := peernet.NewTransport("other", raft.NewNetworkTransport(foreignLeaderStream{l, network}, 1, 5*time.Second, nil),
+	transport := peernet.NewTransport("other", raft.NewNetworkTransport(foreignLeaderStream{l,
+		network}, 1, 5*time.Second, nil),
 		peernet.Hooks{})
 	defer transport.Close()
 	self := raft.ServerAddress(l.Addr().String())
@@ -60,8 +62,9 @@ func appendAsForeignLeader(t *testing.T, n *testcluster.Node, id raft.ServerID) 
 	return transport.AppendEntries(id, raft.ServerAddress(n.Config.Peer), request, &raft.AppendEntriesResponse{})
 }
 
-// A cluster may go on calling at the address of a member that was removed, or that came back with an empty directory
-// and stands alone now: it must not take that node over.
+// TestStandaloneNodeIsNotTakenOver checks that a standalone node rejects log entries from another cluster's leader. A
+// cluster may keep dialing the address of a member that was removed, or that was wiped and restarted as a standalone
+// node.
 func TestStandaloneNodeIsNotTakenOver(t *testing.T) {
 	testutil.Bubble(t, testStandaloneNodeIsNotTakenOver)
 }
@@ -74,7 +77,7 @@ func testStandaloneNodeIsNotTakenOver(t *testing.T) {
 	for _, when := range []string{"new", "started again"} {
 		for _, id := range []raft.ServerID{"", "n1", "n1/00000000", raft.ServerID(n.ID() + "0")} {
 			if err := appendAsForeignLeader(t, n, id); err == nil {
-				t.Fatalf("%s: another cluster's leader wrote to the log of a node that stands alone, as %q", when, id)
+				t.Fatalf("%s: a standalone node accepted entries for %q from another cluster's leader", when, id)
 			}
 		}
 		if term := n.Status().Term; term >= 100 {
@@ -86,7 +89,8 @@ func testStandaloneNodeIsNotTakenOver(t *testing.T) {
 	}
 }
 
-// A node that stood alone and took others in becomes one among them, whose leader may be another.
+// TestStandaloneNodeFollowsJoiner checks that a formerly standalone node accepts a node that has joined it as its
+// leader.
 func TestStandaloneNodeFollowsJoiner(t *testing.T) {
 	testutil.Bubble(t, testStandaloneNodeFollowsJoiner)
 }

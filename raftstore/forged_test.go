@@ -15,18 +15,19 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/entry"
 )
 
-// A forger sends Raft requests to a node in the name of another.
+// A forger sends Raft requests to a node under another node's server ID.
 type forger struct {
 	*raft.NetworkTransport
 	from raft.ServerID
 }
 
-// greeted opens connections that begin as those of the node with an ID do.
+// forgedStream is a raft.StreamLayer whose connections begin with a header that claims to come from the server ID in
+// from.
 type forgedStream struct {
 	net.Listener
 	network      testutil.Network
 	from, to, at string
-	announces    string // the sender's address
+	announces    string // the address that the sender advertises
 }
 
 func (g forgedStream) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
@@ -50,13 +51,14 @@ func forge(t *testing.T, from string, to *testcluster.Node) *forger {
 	announces := "127.0.0.1:1"
 	members, err := to.Members(t.Context())
 	testutil.OK(t, err)
-	for _, m := range members { // a member is refused at any other address than its own
+	for _, m := range members { // a member must advertise its own address, or it is refused
 		if strings.HasPrefix(from, m.Name+"/") {
 			announces = m.Address
 		}
 	}
 	tr := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: forgedStream{l, network, from, to.ID(), to.Config.Peer, announces}, MaxPool: 1, Timeout: 5 * time.Second})
+		Stream: forgedStream{l, network, from, to.ID(), to.Config.Peer, announces}, MaxPool: 1,
+		Timeout: 5 * time.Second})
 	t.Cleanup(func() { tr.Close() })
 	return &forger{tr, raft.ServerID(from)}
 }
@@ -65,15 +67,15 @@ func (f *forger) header() raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: 3, ID: []byte(f.from), Addr: []byte(f.from)}
 }
 
-// stamped is a log entry without operations.
+// emptyEntry returns the encoding of a log entry that has the given timestamp and no operations.
 func emptyEntry(stamp uint64) []byte {
 	b := entry.Begin(nil)
 	entry.PutHeader(b, entry.Header{Stamp: stamp})
 	return b
 }
 
-// A member that has gone mad, or somebody who speaks for one, takes no other node with it: what can't be read is not
-// stored, and what is committed is not replaced.
+// TestForgedEntries checks that invalid Raft requests from a faulty or impersonated member do not harm other nodes.
+// Entries that cannot be decoded are not stored, and committed entries are not overwritten.
 func TestForgedEntries(t *testing.T) { testutil.Bubble(t, testForgedEntries) }
 
 func testForgedEntries(t *testing.T) {
@@ -87,7 +89,7 @@ func testForgedEntries(t *testing.T) {
 	mad, victims := followers[0], []*testcluster.Node{leader, followers[1]}
 	status := leader.Status()
 	next, term := status.LastIndex+1, status.Term
-	// after is a request to append one entry to the end of the log.
+	// after returns a request that appends e to the end of the log.
 	after := func(e *raft.Log) *raft.AppendEntriesRequest {
 		if e != nil {
 			e.Term, e.Index = term, next+e.Index
@@ -117,9 +119,9 @@ func testForgedEntries(t *testing.T) {
 			var resp raft.AppendEntriesResponse
 			err := f.AppendEntries("", "", req, &resp)
 			if err == nil && resp.Success {
-				t.Errorf("%s: taken by %s", name, victim.Config.Name)
+				t.Errorf("%s: accepted by %s", name, victim.Config.Name)
 			}
-			if err != nil && !strings.Contains(err.Error(), "is not what a leader") {
+			if err != nil && !strings.Contains(err.Error(), "invalid Raft request") {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
@@ -131,30 +133,30 @@ func testForgedEntries(t *testing.T) {
 		} {
 			req.RPCHeader, req.Size = f.header(), 3
 			if err := f.InstallSnapshot("", "", req, &resp, strings.NewReader("abc")); err == nil && resp.Success {
-				t.Errorf("%s: taken by %s", name, victim.Config.Name)
+				t.Errorf("%s: accepted by %s", name, victim.Config.Name)
 			}
 		}
 	}
 	add(t, leader.Store, 10)
 	for _, n := range c.Running() {
 		if err := n.Err(); err != nil {
-			t.Errorf("%s has ended: %v", n.Config.Name, err)
+			t.Errorf("%s stopped: %v", n.Config.Name, err)
 		}
 	}
 	c.Agree()
 	if s := c.Leader().Status(); s.Term > term+1000 || s.Role != raftstore.RoleLeader {
-		t.Errorf("the leader is a %s of term %d, from %d", s.Role, s.Term, term)
+		t.Errorf("the leader is a %s in term %d; the term was %d", s.Role, s.Term, term)
 	}
 }
 
-// A leader that was deposed hears so from whoever has the newer term, also when it sends an entry in the place of one
-// that is committed there: otherwise it would go on for ever.
+// TestDeposedLeaderLearnsNewTerm checks that a follower responds to a deposed leader with the newer term, even if the
+// request would overwrite a committed entry. Otherwise the deposed leader would never step down.
 func TestDeposedLeaderLearnsNewTerm(t *testing.T) { testutil.Bubble(t, testDeposedLeaderLearnsNewTerm) }
 
 func testDeposedLeaderLearnsNewTerm(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	add(t, c.Leader().Store, 1)
-	testutil.OK(t, c.Leader().Transfer(t.Context(), "")) // so that there was a term before
+	testutil.OK(t, c.Leader().Transfer(t.Context(), "")) // start a new term, so that an older term exists
 	leader := c.Leader()
 	add(t, leader.Store, 2)
 	c.Agree()
@@ -165,12 +167,12 @@ func testDeposedLeaderLearnsNewTerm(t *testing.T) {
 		PrevLogEntry: status.Commit - 1, PrevLogTerm: status.Term - 1,
 		Entries: []*raft.Log{{Index: status.Commit, Term: status.Term - 1, Type: raft.LogNoop}}}, &resp)
 	if err != nil || resp.Success || resp.Term != status.Term {
-		t.Errorf("it hears %+v, %v, and the term is %d", resp, err, status.Term)
+		t.Errorf("got %+v, %v; want a rejection with term %d", resp, err, status.Term)
 	}
 }
 
-// A node that is no member does not take a leader's place, nor are clients' sessions forwarded to it by a node that
-// has no leader and follows it.
+// TestForgedLeader checks that a non-member cannot replace the leader, and that a leaderless node that accepts the
+// non-member's heartbeats does not forward client requests to it.
 func TestForgedLeader(t *testing.T) { testutil.Bubble(t, testForgedLeader) }
 
 func testForgedLeader(t *testing.T) {
@@ -186,7 +188,7 @@ func testForgedLeader(t *testing.T) {
 	}
 	for _, victim := range []*testcluster.Node{leader, follower} {
 		if err := heartbeat(victim); err == nil {
-			t.Errorf("%s follows a node that is no member", victim.Config.Name)
+			t.Errorf("%s accepted a heartbeat from a non-member", victim.Config.Name)
 		}
 	}
 	for _, n := range c.Others(follower) {

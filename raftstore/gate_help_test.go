@@ -9,16 +9,16 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/state"
 )
 
-// A Gate holds up a node's state machine while it is locked.
+// A Gate blocks a node's state machine from applying log entries while the Gate is locked.
 type Gate struct {
 	wait.Mutex
 	applied atomic.Uint64
 }
 
-// Applied is the last log entry that has passed.
+// Applied returns the index of the last log entry that was applied through the gate.
 func (g *Gate) Applied() uint64 { return g.applied.Load() }
 
-// Watch puts the gate before a node's state machine.
+// Install puts the gate in front of the state machine of the node configured by cfg.
 func (g *Gate) Install(cfg *Config) {
 	cfg.hooks.Machine = func(m *state.Machine) (raftnode.Machine, func(uint64)) {
 		return gatedMachine{m, g}, func(uint64) {}

@@ -14,7 +14,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// A disk that takes long to take node.json holds up nobody who asks what the node knows, nor its end.
+// TestHungIdentityWriteBlocksNothing checks that a hung write of node.json does not block Status, peers' hello
+// requests, or stopping the node.
 func TestHungIdentityWriteBlocksNothing(t *testing.T) {
 	t.Parallel()
 	s, err := Open(Config{Dir: t.TempDir(), Name: "n1"})
@@ -41,13 +42,13 @@ func TestHungIdentityWriteBlocksNothing(t *testing.T) {
 		s.end(ErrDisk)
 		<-s.Done()
 		if err := s.Err(); err != ErrDisk {
-			t.Errorf("it ended with %v", err)
+			t.Errorf("the node stopped with %v", err)
 		}
 	}()
 	select {
 	case <-done:
 	case <-ctx.Done():
-		t.Error("node.json is waited for")
+		t.Error("the node blocked on the write of node.json")
 	}
 	f, err := os.Open(pipe)
 	testutil.OK(t, err)

@@ -11,7 +11,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// A node.json of a later version is refused as such by whatever reads it, however little of it can be read.
+// TestNewerIdentityFileIsRefused checks that every function that reads node.json returns ErrLater for a newer format,
+// even if the rest of the file cannot be parsed.
 func TestNewerIdentityFileIsRefused(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

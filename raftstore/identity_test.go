@@ -12,7 +12,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// A directory whose node.json can't be read, such as one from before the first release, is refused and stays as it was.
+// TestUnknownIdentityIsRefused checks that Open refuses a data directory whose node.json is unreadable, such as one
+// from before the first release, and leaves the file unchanged.
 func TestUnknownIdentityIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, datadir.IdentityFile)
@@ -20,15 +21,15 @@ func TestUnknownIdentityIsRefused(t *testing.T) {
 	testutil.OK(t, os.WriteFile(path, old, 0o600))
 	_, err := Open(Config{Dir: dir, Name: "n1"})
 	if !errors.Is(err, ErrForeign) || !strings.Contains(err.Error(), "not readable as a node's identity") {
-		t.Errorf("opened with %v", err)
+		t.Errorf("Open returned %v", err)
 	}
 	if now, err := os.ReadFile(path); err != nil || string(now) != string(old) {
 		t.Errorf("node.json is now %q, %v", now, err)
 	}
 }
 
-// An ID is one life of a disk: a node that has promised nobody anything has another one each time it starts, and keeps
-// it as soon as it has.
+// TestServerIDIsStable checks that a member keeps its server ID across restarts, and that malformed server IDs are not
+// valid.
 func TestServerIDIsStable(t *testing.T) { testutil.Bubble(t, testServerIDIsStable) }
 
 func testServerIDIsStable(t *testing.T) {
@@ -45,13 +46,13 @@ func testServerIDIsStable(t *testing.T) {
 	}
 	for id := range ids {
 		if !serverid.ID(id).Valid() || serverid.ID(id).Name() != "n1" {
-			t.Errorf("%q is no ID", id)
+			t.Errorf("%q is not a valid server ID", id)
 		}
 	}
 	for _, bad := range []string{"", "n1", "n1/", "n1/xyz", "n1/0011223", "n1/001122334", "/00112233", "n 1/00112233",
 		"n1/00112233/00112233"} {
 		if serverid.ID(bad).Valid() {
-			t.Errorf("%q is an ID", bad)
+			t.Errorf("%q was accepted as a server ID", bad)
 		}
 	}
 }

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// A node does not join through itself, however its address is spelt.
+// TestOwnAddressIsLeftOut checks that a node separates its own address from the other Config.Join addresses, ignoring
+// the case of the host name.
 func TestOwnAddressIsLeftOut(t *testing.T) {
 	c := Config{Peer: ":7001", Advertise: "h2:7001", Join: []string{"h1:7001", "H2:7001", "h3:7001", "h2:7002"}}
 	own, others := c.splitJoinAddresses()

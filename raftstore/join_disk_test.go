@@ -11,7 +11,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// A node that can't note that it was admitted, or that it gives up what it has, ends: its disk has failed.
+// TestJoinOnAFailingDisk checks that a joining node stops with ErrDisk if it cannot record in node.json that it was
+// admitted or that it is discarding its state.
 func TestJoinOnAFailingDisk(t *testing.T) { testutil.Bubble(t, testJoinOnAFailingDisk) }
 
 func testJoinOnAFailingDisk(t *testing.T) {
@@ -19,12 +20,13 @@ func testJoinOnAFailingDisk(t *testing.T) {
 	first := testcluster.FreeAddress(t)
 	start := func(name, peer string, join ...string) *testcluster.Node {
 		n := c.Add(name, func(cfg *raftstore.Config) {
-			cfg.Peer, cfg.Join, cfg.HoldLevel = peer, join, true // which would have node.json written
+			// HoldLevel avoids the write of node.json when the level rises.
+			cfg.Peer, cfg.Join, cfg.HoldLevel = peer, join, true
 		})
 		n.Start()
 		return n
 	}
-	unsaved := func(n *testcluster.Node) { // has all further writes of node.json fail
+	unsaved := func(n *testcluster.Node) { // makes all further writes of node.json fail
 		testutil.OK(t, os.Mkdir(filepath.Join(n.Config.Dir, "node.json.new"), 0o700))
 	}
 	ended := func(n *testcluster.Node) {
@@ -32,16 +34,16 @@ func testJoinOnAFailingDisk(t *testing.T) {
 		select {
 		case <-n.Done():
 		case <-ctxFor(t, requestTimeout).Done():
-			t.Fatalf("%s goes on: %+v", n.Config.Name, n.Status())
+			t.Fatalf("%s is still running: %+v", n.Config.Name, n.Status())
 		}
 		if err := n.Err(); !errors.Is(err, raftstore.ErrDisk) {
-			t.Errorf("%s ended with %v", n.Config.Name, err)
+			t.Errorf("%s stopped with %v, want ErrDisk", n.Config.Name, err)
 		}
 	}
-	joins := start("n2", testcluster.FreeAddress(t), first) // as soon as the other is there
+	joins := start("n2", testcluster.FreeAddress(t), first) // joins as soon as n1 has started
 	unsaved(joins)
 	alone := start("n3", testcluster.FreeAddress(t))
-	add(t, alone.Store, 1) // it has noted that it is a member
+	add(t, alone.Store, 1) // by now node.json records the membership
 	unsaved(alone)
 	start("n1", first)
 	if err := alone.Join(ctxFor(t, requestTimeout), []string{first}, true); !errors.Is(err, raftstore.ErrDisk) {

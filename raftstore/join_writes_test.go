@@ -16,7 +16,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// discardHook calls f when a node is about to give up its state to join a cluster.
+// discardHook is a slog.Handler that calls f when a node logs that it is about to discard its state to join a cluster.
 type discardHook struct {
 	slog.Handler
 	f func()
@@ -31,15 +31,16 @@ func (h *discardHook) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// joiner opens a cluster of one node, and another node, which calls f when it is about to give up its state to join.
+// openJoinPair opens two standalone nodes. The second node calls f when it is about to discard its state to join a
+// cluster.
 func openJoinPair(t *testing.T, f func()) (first, second *Store) {
 	t.Helper()
 	log := slog.New(&discardHook{slog.DiscardHandler, f})
 	return openStandalone(t), openStandalone(t, func(cfg *Config) { cfg.Name, cfg.Logger = "n2", log })
 }
 
-// A write that a node takes when it is about to join a cluster is there afterwards, or was not acknowledged. Here the
-// request has found the node serving before, and goes on late.
+// TestLateWriteIsNotLostByJoin checks that a write that races with Join is either preserved or not acknowledged. The
+// write passes the check that the node is serving, and continues just before the node discards its state.
 func TestLateWriteIsNotLostByJoin(t *testing.T) { testutil.Bubble(t, testLateWriteIsNotLostByJoin) }
 
 func testLateWriteIsNotLostByJoin(t *testing.T) {
@@ -48,11 +49,11 @@ func testLateWriteIsNotLostByJoin(t *testing.T) {
 	first, second := openJoinPair(t, func() { late() })
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
-	if err := second.Remove(ctx, []byte("none")); err != wire.NotOK { // which opens a client session
+	if err := second.Remove(ctx, []byte("none")); err != wire.NotOK { // opens a client session
 		t.Fatal(err)
 	}
 	n, session := second.node.Load(), second.sessions.current.Load()
-	added := errors.New("not asked")
+	added := errors.New("the write was never sent")
 	late = func() {
 		op := entry.Op{Kind: entry.Add, Timeout: 60_000, ID: []byte("id"), Data: []byte("data")}
 		op.Identity = identityIn(session, session.Begin())
@@ -65,11 +66,12 @@ func testLateWriteIsNotLostByJoin(t *testing.T) {
 	if added == nil {
 		testutil.OK(t, second.Have(ctx, []byte("id")))
 	} else if !errors.Is(added, errRetry) {
-		t.Errorf("the request was answered with %v", added)
+		t.Errorf("late write: got %v, want nil or errRetry", added)
 	}
 }
 
-// What concerns all sessions or records of a cluster does not reach the cluster that the node joins meanwhile.
+// TestFlushDoesNotFollowAJoin checks that a flush of all sessions or records, started while the node joins another
+// cluster, fails and deletes nothing in the new cluster.
 func TestFlushDoesNotFollowAJoin(t *testing.T) {
 	t.Parallel()
 	flushes := map[string]func(*Store, context.Context) error{
@@ -85,7 +87,7 @@ func TestFlushDoesNotFollowAJoin(t *testing.T) {
 			flushed := make(chan error, 1)
 			first, second := openJoinPair(t, func() {
 				go func() { flushed <- flush(second, ctx) }()
-				synctest.Wait() // until the flush has begun
+				synctest.Wait() // until the flush has started
 			})
 			testutil.OK(t, first.Add(ctx, []byte("theirs"), []byte("data"), time.Hour))
 			_, err := first.Put(ctx, []byte("theirs"), wire.Record{Value: []byte("data")}, wire.Condition{})
@@ -101,7 +103,8 @@ func TestFlushDoesNotFollowAJoin(t *testing.T) {
 	}
 }
 
-// Clients write while their node joins a cluster. What was acknowledged is there, before and after.
+// TestWritesWhileJoining checks that no acknowledged write is lost while clients write to a node that is joining a
+// cluster.
 func TestWritesWhileJoining(t *testing.T) {
 	t.Parallel()
 	first, second := openJoinPair(t, func() {})
@@ -111,7 +114,7 @@ func TestWritesWhileJoining(t *testing.T) {
 	var wg sync.WaitGroup
 	for w := range 2 {
 		wg.Go(func() {
-			left := 20 // rounds after the node has joined
+			left := 20 // iterations to run after the node has joined
 			for i := 0; left > 0 && ctx.Err() == nil; i++ {
 				select {
 				case <-joined:
@@ -120,12 +123,12 @@ func TestWritesWhileJoining(t *testing.T) {
 				}
 				id := fmt.Appendf(nil, "%d of %d", i, w)
 				if err := second.Add(ctx, id, []byte("data"), time.Hour); err == wire.Disconnected {
-					continue // it may be there, or not
+					continue // the outcome of the write is unknown
 				} else if err != nil {
 					t.Errorf("add: %v", err)
 				}
 				if err := second.Remove(ctx, id); err != nil && err != wire.Disconnected {
-					t.Errorf("a session that was acknowledged: %v", err)
+					t.Errorf("Remove of an acknowledged session: %v", err)
 				}
 			}
 		})
@@ -136,7 +139,8 @@ func TestWritesWhileJoining(t *testing.T) {
 		if err == nil {
 			break
 		}
-		if !errors.Is(err, ErrRefused) || ctx.Err() != nil { // it has sessions, or is too busy to be reached
+		// Join is refused while the node has sessions or is too busy to be reached.
+		if !errors.Is(err, ErrRefused) || ctx.Err() != nil {
 			t.Errorf("join: %v", err)
 			break
 		}

@@ -10,7 +10,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// A node that asks to join again and again does not fill the leader's log.
+// TestRefusedJoinerIsLoggedOnce checks that repeated refused join requests produce only one log message per address on
+// the leader.
 func TestRefusedJoinerIsLoggedOnce(t *testing.T) {
 	testutil.Bubble(t, testRefusedJoinerIsLoggedOnce)
 }
@@ -20,15 +21,15 @@ func testRefusedJoinerIsLoggedOnce(t *testing.T) {
 	c := testcluster.New(t)
 	n1 := startNode(t, c, "n1", func(cfg *raftstore.Config) { cfg.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 	c.Leader()
-	for _, address := range []string{"127.0.0.1:1", "127.0.0.1:2"} { // where nobody answers
+	for _, address := range []string{"127.0.0.1:1", "127.0.0.1:2"} { // nothing listens at these addresses
 		for range 20 {
 			err := n1.AskToJoin(ctxFor(t, requestTimeout), "n2/00000001", address)
 			if err == nil || !strings.Contains(err.Error(), "can't reach n2") {
-				t.Fatalf("the answer is %v", err)
+				t.Fatalf("got %v, want an error that n2 is unreachable", err)
 			}
 		}
 	}
-	if n := strings.Count(log.String(), "a node that wants to join was refused"); n != 2 {
+	if n := strings.Count(log.String(), "join request refused"); n != 2 {
 		t.Errorf("%d lines, want one for each address:\n%s", n, log.String())
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A value that is to keep a record's expiry is sealed for the time that the record has left. If the record is deleted
-// just then, the value gets its own timeout: it does not stay for ever, as the record would have.
+// TestKeptExpiryOfADeletedRecord checks a sealed (encrypted) write with KeepExpiry that races with the deletion of the
+// record. The value was sealed for the old record's unlimited TTL, but it must be stored with the write's own TTL.
 func TestKeptExpiryOfADeletedRecord(t *testing.T) {
 	testutil.Bubble(t, testKeptExpiryOfADeletedRecord)
 }

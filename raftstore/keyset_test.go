@@ -16,8 +16,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A transaction that lists and counts keys commits although another client creates and deletes keys far more often than
-// the transaction can run. Writes that only overwrite a record are not held back for it.
+// TestKeySetReaderDoesNotStarve checks that a transaction that lists and counts keys commits, even though another
+// client creates and deletes keys faster than the transaction can run. Writes that only overwrite a record must not
+// wait for the transaction.
 func TestKeySetReaderDoesNotStarve(t *testing.T) {
 	t.Run("memory", func(t *testing.T) {
 		testutil.Bubble(t, func(t *testing.T) {
@@ -55,7 +56,8 @@ func readKeySetBesideWriter(t *testing.T, reader, writer store.Keyspace) {
 			return err
 		}
 		time.Sleep(runTime)
-		// If this write waited for the reservation, the reservation would expire and the work would never commit.
+		// If this overwrite waited for the transaction's reservation of the key set, the reservation would expire and
+		// the transaction would never commit.
 		if err := put([]byte("existing")); err != nil {
 			return err
 		}
@@ -66,7 +68,8 @@ func readKeySetBesideWriter(t *testing.T, reader, writer store.Keyspace) {
 		return errors.Join(err, tx.Put(store.Name{DB: 1, Key: "result"}, &wire.Record{}))
 	}}
 
-	// Each kind of write gets its own round, so that one that waits cannot hide one that does not.
+	// Each kind of write is tested in its own round. Otherwise a write that correctly waits for the transaction could
+	// hide another kind that fails to wait.
 	const keys = 40
 	for _, round := range []struct {
 		name  string

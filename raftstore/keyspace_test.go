@@ -16,7 +16,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// putting is a part that stores a string.
+// storePart returns a transaction part that stores a string value under key in database db if condition c holds.
 func storePart(db uint8, key, value string, c wire.Condition) wire.Part {
 	return wire.Part{Do: wire.DoStore, DB: db, Key: []byte(key), If: c, Record: wire.Record{Value: []byte(value)}}
 }
@@ -45,25 +45,26 @@ func testKeyspaceOnEveryNode(t *testing.T) {
 				t.Fatalf("%s wrote, %s reads %+v, %+v", writer.Config.Name, n.Config.Name, a, b)
 			}
 			if got[2].Version != 0 {
-				t.Fatalf("%+v is there", got[2])
+				t.Fatalf("got %+v for a missing key", got[2])
 			}
 			if r, err := n.Load(ctx, []byte("a"), true); err != nil || r.Version != last-1 {
-				t.Fatalf("%+v, %v", r, err)
+				t.Fatalf("unexpected result %+v, error %v", r, err)
 			}
 		}
 		parts := []wire.Part{storePart(0, "a", "late", ifVersion(last)), {Do: wire.DoEmpty, DB: 3}}
 		if _, err := writer.Commit(ctx, parts); err != wire.OtherVersion {
-			t.Fatalf("a condition that does not hold: %v", err)
+			t.Fatalf("Commit with a false condition: got %v, want OtherVersion", err)
 		}
 		got, err := writer.Read(ctx, names, 0)
 		if err != nil || got[0].Version != last-1 || got[1].Version != last || got[0].Value != nil {
-			t.Fatalf("a part was carried out: %+v, %v", got, err)
+			t.Fatalf("a failed transaction was partly applied: %+v, %v", got, err)
 		}
 	}
 	c.Agree()
 }
 
-// Several large values are given up to a bound, one always.
+// TestReadOmitsValuesOverLimit checks that Read omits large values beyond its size limit, but always returns at least
+// one value.
 func TestReadOmitsValuesOverLimit(t *testing.T) { testutil.Bubble(t, testReadOmitsValuesOverLimit) }
 
 func testReadOmitsValuesOverLimit(t *testing.T) {
@@ -83,12 +84,12 @@ func testReadOmitsValuesOverLimit(t *testing.T) {
 		t.Fatalf("%d and %d bytes, %v", len(got[0].Value), len(got[1].Value), err)
 	}
 	if got, err = n.Read(ctx, names[1:], store.Values); err != nil || len(got[0].Value) != len(large) {
-		t.Fatalf("%+v, %v", got, err)
+		t.Fatalf("unexpected result %+v, error %v", got, err)
 	}
 }
 
-// A cluster in which a member reads no more than the first release knows no databases, and loses nothing by being
-// asked.
+// TestKeyspaceWaitsForItsLevel checks that a cluster held at the first release's format level refuses Commit and Read
+// with UnknownRequest, and stores nothing.
 func TestKeyspaceWaitsForItsLevel(t *testing.T) { testutil.Bubble(t, testKeyspaceWaitsForItsLevel) }
 
 func testKeyspaceWaitsForItsLevel(t *testing.T) {
@@ -100,11 +101,12 @@ func testKeyspaceWaitsForItsLevel(t *testing.T) {
 		t.Errorf("%v, %v", err, err2)
 	}
 	if _, err := n.Load(t.Context(), []byte("a"), true); err != wire.NotOK {
-		t.Errorf("the record is there: %v", err)
+		t.Errorf("Load after the refused Commit: got %v, want NotOK", err)
 	}
 }
 
-// A backup has databases and types. A cluster that does not know them yet refuses it, and is as it was.
+// TestBackupOfDatabases checks that a backup preserves each record's database number and type, and that a cluster at an
+// older format level refuses such a backup.
 func TestBackupOfDatabases(t *testing.T) { testutil.Bubble(t, testBackupOfDatabases) }
 
 func testBackupOfDatabases(t *testing.T) {
@@ -118,7 +120,7 @@ func testBackupOfDatabases(t *testing.T) {
 	var b bytes.Buffer
 	testutil.OK(t, n.Backup(t.Context(), &b))
 	if info, err := raftstore.ReadBackup(bytes.NewReader(b.Bytes()), nil); err != nil || info.Records != 2 {
-		t.Fatalf("%+v, %v", info, err)
+		t.Fatalf("unexpected result %+v, error %v", info, err)
 	}
 	_, err = n.Commit(t.Context(), []wire.Part{{Do: wire.DoEmpty, DB: 9}, storePart(15, "gone", "", wire.Condition{})})
 	testutil.OK(t, err)
@@ -139,7 +141,8 @@ func testBackupOfDatabases(t *testing.T) {
 	wantRefusedAtOldLevel(t, b.Bytes())
 }
 
-// Nodes of the first release end at a log entry with a value that is longer than they know.
+// TestBackupOfLongValue checks that a cluster at the first release's format level refuses a backup with a value longer
+// than wire.MaxValue. Nodes of that release would stop on a log entry with such a value.
 func TestBackupOfLongValue(t *testing.T) {
 	t.Parallel()
 	var b bytes.Buffer
@@ -155,7 +158,7 @@ func wantRefusedAtOldLevel(t *testing.T, b []byte) {
 	t.Helper()
 	old := testcluster.Start(t, 1, func(c *raftstore.Config) { c.HoldLevel = true }).Leader()
 	if _, err := old.Restore(t.Context(), bytes.NewReader(b), false); !errors.Is(err, raftstore.ErrRefused) {
-		t.Errorf("an older cluster: %v", err)
+		t.Errorf("restore at an older level: got %v, want ErrRefused", err)
 	}
 	testutil.OK(t, old.Err())
 }

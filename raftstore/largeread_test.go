@@ -11,7 +11,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A large value that a node has does not come from the leader, which only says whether it is the present one.
+// TestLargeValuesAreReadLocally checks that a follower reading through the leader uses its own copy of a large value.
+// The leader only confirms that the copy is current.
 func TestLargeValuesAreReadLocally(t *testing.T) {
 	testutil.Bubble(t, testLargeValuesAreReadLocally)
 }
@@ -28,7 +29,7 @@ func testLargeValuesAreReadLocally(t *testing.T) {
 		testutil.OK(t, err)
 		for _, v := range values {
 			if !bytes.Equal(v, value) {
-				t.Fatalf("write %d is not seen: %d bytes, the first %d", i, len(v), v[0])
+				t.Fatalf("write %d is not visible: got %d bytes, starting with %d", i, len(v), v[0])
 			}
 		}
 	}

@@ -12,8 +12,9 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// BenchmarkAddLatency has 64 callers add sessions to three nodes, and tells the p99 of the calls that began while a
-// node was flushing its state file or trimming its log from that of the others.
+// BenchmarkAddLatency measures the p99 latency of 64 clients that add sessions to three nodes. It reports separate
+// values for calls that began while a node was flushing its state file, while a node was trimming its Raft log, and at
+// other times.
 func BenchmarkAddLatency(b *testing.B) {
 	for _, kind := range []raftstore.LogKind{raftstore.LogBolt, raftstore.LogWAL} {
 		b.Run("log="+kind.String(), func(b *testing.B) { addLatency(b, kind) })
@@ -75,7 +76,7 @@ func p99(d []time.Duration) float64 {
 	return float64(d[len(d)*99/100].Microseconds()) / 1000
 }
 
-// busy are the spans of time in which a node was at something.
+// intervals records the periods during which a node was performing some activity, such as flushing.
 type intervals struct {
 	mu    sync.Mutex
 	spans [][2]time.Time
@@ -91,8 +92,9 @@ func (s *intervals) at(t time.Time) bool {
 	return slices.ContainsFunc(s.spans, func(span [2]time.Time) bool { return !t.Before(span[0]) && !t.After(span[1]) })
 }
 
-// watch finds out when a node flushes, by its metrics, and when it trims its log, by the log's first entry. Trimming is
-// over in no time or takes a while: what is noted is the moment before it shows.
+// recordActivity polls s until stop is closed, and records when s flushes its state file (from its metrics) and when it
+// trims its Raft log (from the first log index). The duration of a trim is unknown, so the recorded period runs from 50
+// ms before the trim is observed to 10 ms after.
 func recordActivity(s *raftstore.Store, stop chan struct{}, flushing, trimming *intervals) {
 	const step = 500 * time.Microsecond
 	t := time.NewTicker(step)

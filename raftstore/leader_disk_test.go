@@ -12,9 +12,10 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// quiet starts a cluster whose leader writes nothing by itself any more, and is not replaced for being slow, and gives
-// its nodes, that one first.
-func startIdleCluster(t *testing.T, opts ...func(*raftstore.Config)) (leader *testcluster.Node, others []*testcluster.Node) {
+// startIdleCluster starts three nodes with a 10 s heartbeat timeout, so that a slow leader is not replaced, and with
+// WatchDisk. It waits until the leader has no more writes of its own, and returns the leader and the followers.
+func startIdleCluster(t *testing.T,
+	opts ...func(*raftstore.Config)) (leader *testcluster.Node, others []*testcluster.Node) {
 	t.Helper()
 	slow := func(cfg *raftstore.Config) { cfg.Heartbeat = 10 * time.Second }
 	c := testcluster.Start(t, 3, append([]func(*raftstore.Config){slow, raftstore.WatchDisk}, opts...)...)
@@ -23,8 +24,9 @@ func startIdleCluster(t *testing.T, opts ...func(*raftstore.Config)) (leader *te
 	return leader, c.Others(leader)
 }
 
-// A leader whose disk fails, or hangs, is replaced before it is closed, and lets nobody wait. One whose disk hangs may
-// have handed over before it gives up.
+// TestLeaderStopsOnDiskFailure checks that a leader whose disk fails or hangs stops with ErrDisk, responds to pending
+// requests, and is replaced even before it is closed. With a hung disk, the leader may transfer leadership before it
+// stops.
 func TestLeaderStopsOnDiskFailure(t *testing.T) {
 	t.Parallel()
 	for name, broken := range map[string]bool{"an error": true, "hung": false} {
@@ -38,7 +40,7 @@ func TestLeaderStopsOnDiskFailure(t *testing.T) {
 				<-release
 				return nil
 			})
-			defer leader.Stop() // which says that the disk has failed
+			defer leader.Stop() // Stop reports the disk failure
 			defer close(release)
 			ctx := ctxFor(t, requestTimeout)
 			added := make(chan error, 1)
@@ -53,7 +55,7 @@ func TestLeaderStopsOnDiskFailure(t *testing.T) {
 			<-leader.Done()
 			answered("have", leader.Have(ctx, id(1)))
 			if err := leader.Err(); !errors.Is(err, raftstore.ErrDisk) || broken && !errors.Is(err, syscall.EIO) {
-				t.Errorf("it ended with %v", err)
+				t.Errorf("the node stopped with %v", err)
 			}
 			testcluster.Eventually(t, func() error { return checkAnyLeads(others...) })
 			add(t, others[0].Store, 2)
@@ -61,7 +63,8 @@ func TestLeaderStopsOnDiskFailure(t *testing.T) {
 	}
 }
 
-// A node that leads, and has noted another term in which it did, comes to serve all the same.
+// TestLeaderRecoversFromStaleServingTerm checks that a leader resumes serving after its record of the term in which it
+// serves was overwritten with an older term.
 func TestLeaderRecoversFromStaleServingTerm(t *testing.T) {
 	testutil.Bubble(t, testLeaderRecoversFromStaleServingTerm)
 }
@@ -71,9 +74,9 @@ func testLeaderRecoversFromStaleServingTerm(t *testing.T) {
 	n := c.Add("n1", func(*raftstore.Config) {})
 	n.Start()
 	add(t, n.Store, 1)
-	n.SetServingTerm(1) // as who was about to note it long ago may do now
+	n.SetServingTerm(1) // simulate a delayed update from an older term
 	if n.Leads() {
-		t.Fatal("it has not been overtaken")
+		t.Fatal("the node still serves despite its stale term")
 	}
 	add(t, n.Store, 2)
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 )
 
-// levels fails unless all nodes say that the cluster is at a level.
-func levels(t *testing.T, c *testcluster.Cluster, want int) {
+// waitForLevel waits until all running nodes report the cluster format level want.
+func waitForLevel(t *testing.T, c *testcluster.Cluster, want int) {
 	t.Helper()
 	testcluster.Eventually(t, func() (err error) {
 		for _, n := range c.Running() {
@@ -29,7 +29,8 @@ func levels(t *testing.T, c *testcluster.Cluster, want int) {
 	})
 }
 
-// The level rises by itself when all members read more, unless one of them holds it. It stays when all start again.
+// TestLevelRises checks that the cluster format level rises automatically once all members support a newer level,
+// unless a member sets HoldLevel. The level must survive a restart of all nodes.
 func TestLevelRises(t *testing.T) { testutil.Bubble(t, testLevelRises) }
 
 func testLevelRises(t *testing.T) {
@@ -49,17 +50,17 @@ func testLevelRises(t *testing.T) {
 	n2.Stop()
 	n2.Config.HoldLevel = false
 	n2.Start()
-	levels(t, c, level.Newest)
+	waitForLevel(t, c, level.Newest)
 	add(t, c.Leader().Store, 1)
 	recordGlobal := c.Running()
 	c.Stop(recordGlobal...)
-	for _, n := range recordGlobal { // so that an earlier version finds out first of all
+	for _, n := range recordGlobal { // node.json has the level, so that an older version refuses to start
 		b, err := os.ReadFile(filepath.Join(n.Config.Dir, "node.json"))
 		if err != nil || !strings.Contains(string(b), fmt.Sprintf(`"format": %d`, level.Newest)) {
 			t.Errorf("node.json of %s: %s, %v", n.Config.Name, b, err)
 		}
 	}
 	c.Start()
-	levels(t, c, level.Newest)
+	waitForLevel(t, c, level.Newest)
 	c.Agree()
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// blockedTimeout is the timeout of a request that must not be answered.
+// blockedTimeout is the timeout for a request that the test expects to block.
 const blockedTimeout = time.Second
 
-// keyspaceRequests are the client requests that depend on level.KeyspaceFirst.
+// keyspaceRequests holds, by name, the requests that require the cluster format level level.KeyspaceFirst.
 var keyspaceRequests = map[string]func(context.Context, *raftstore.Store) error{
 	"Read": func(ctx context.Context, s *raftstore.Store) error {
 		_, err := s.Read(ctx, []store.Name{{DB: 1, Key: "a"}}, store.Values)
@@ -37,7 +37,7 @@ var keyspaceRequests = map[string]func(context.Context, *raftstore.Store) error{
 	},
 }
 
-// wantKeyspace checks that n answers all keyspaceRequests with want.
+// wantKeyspace checks that every request in keyspaceRequests, sent to n with the given timeout, returns the error want.
 func wantKeyspace(t *testing.T, n *testcluster.Node, timeout time.Duration, want error) {
 	t.Helper()
 	for name, request := range keyspaceRequests {
@@ -47,7 +47,8 @@ func wantKeyspace(t *testing.T, n *testcluster.Node, timeout time.Duration, want
 	}
 }
 
-// startWithGates starts three nodes that each have a gate before the state machine, and waits until all are ready.
+// startWithGates starts three nodes and waits until they are ready. It returns each node's Gate, which blocks the
+// node's state machine while it is locked.
 func startWithGates(t *testing.T, change func(*raftstore.Config)) (*testcluster.Cluster, map[string]*raftstore.Gate) {
 	t.Helper()
 	gates := make(map[string]*raftstore.Gate)
@@ -61,7 +62,8 @@ func startWithGates(t *testing.T, change func(*raftstore.Config)) (*testcluster.
 	return c, gates
 }
 
-// A follower that has not applied the cluster's new level does not act on the old level in its own state.
+// TestLaggingNodeDoesNotUseItsOwnLevel checks that a follower that has not yet applied a rise of the cluster format
+// level does not serve or refuse requests based on its outdated level.
 func TestLaggingNodeDoesNotUseItsOwnLevel(t *testing.T) {
 	testutil.Bubble(t, testLaggingNodeDoesNotUseItsOwnLevel)
 }
@@ -75,8 +77,8 @@ func testLaggingNodeDoesNotUseItsOwnLevel(t *testing.T) {
 	func() {
 		gates["n3"].Lock()
 		defer gates["n3"].Unlock()
-		// The leader confirms a low level without the follower having to catch up. Count is the exception, because its
-		// caller falls back to the follower's own count.
+		// The leader confirms that the level is too low, so the follower can refuse a request without catching up.
+		// Count is the exception, because its caller then falls back to the follower's local count.
 		add(t, leader.Store, 1)
 		for name, want := range map[string]error{"Read": wire.UnknownRequest, "Count": wire.Disconnected} {
 			if err := keyspaceRequests[name](ctxFor(t, blockedTimeout), lagging.Store); err != want {
@@ -98,7 +100,8 @@ func testLaggingNodeDoesNotUseItsOwnLevel(t *testing.T) {
 	wantKeyspace(t, lagging, requestTimeout, nil)
 }
 
-// A new node is ready only when its level has risen, and requests that arrive earlier wait for that.
+// TestNewNodeWaitsForItsLevel checks that a new node becomes ready only after it has raised its cluster format level,
+// and that earlier requests wait instead of being refused.
 func TestNewNodeWaitsForItsLevel(t *testing.T) {
 	testutil.Bubble(t, testNewNodeWaitsForItsLevel)
 }
@@ -107,7 +110,9 @@ func testNewNodeWaitsForItsLevel(t *testing.T) {
 	for name, request := range map[string]func(*raftstore.Store) error{
 		"Ready":      (*raftstore.Store).Ready,
 		"CheckReady": func(s *raftstore.Store) error { return s.CheckReady(ctxFor(t, requestTimeout)) },
-		"Commit":     func(s *raftstore.Store) error { return keyspaceRequests["Commit"](ctxFor(t, requestTimeout), s) },
+		"Commit": func(s *raftstore.Store) error {
+			return keyspaceRequests["Commit"](ctxFor(t, requestTimeout), s)
+		},
 	} {
 		n := testcluster.New(t).Add("n1", func(*raftstore.Config) {})
 		n.Start()
@@ -124,7 +129,8 @@ func testNewNodeWaitsForItsLevel(t *testing.T) {
 	}
 }
 
-// An unreachable member keeps the level from rising. That delays the readiness of other nodes only for a limited time.
+// TestReadyWhileASilentMemberHoldsTheLevel checks that nodes become ready after a limited delay, even though an
+// unreachable member prevents the cluster format level from rising.
 func TestReadyWhileASilentMemberHoldsTheLevel(t *testing.T) {
 	testutil.Bubble(t, testReadyWhileASilentMemberHoldsTheLevel)
 }
@@ -138,7 +144,8 @@ func testReadyWhileASilentMemberHoldsTheLevel(t *testing.T) {
 	wantKeyspace(t, n, requestTimeout, wire.UnknownRequest)
 }
 
-// A follower does not scan or count a write that the leader has yet to apply: the next read could miss that write.
+// TestFollowerDoesNotScanAheadOfTheLeader checks that Scan and Count on a follower do not expose a write that the
+// leader has not applied yet, because a later read from the leader could miss that write.
 func TestFollowerDoesNotScanAheadOfTheLeader(t *testing.T) {
 	testutil.Bubble(t, testFollowerDoesNotScanAheadOfTheLeader)
 }
@@ -164,7 +171,8 @@ func testFollowerDoesNotScanAheadOfTheLeader(t *testing.T) {
 	wantKeyspace(t, follower, requestTimeout, nil)
 }
 
-// With ReadLocal, a node that is catching up does not scan or count its own incomplete state.
+// TestLocalScanWaitsUntilCaughtUp checks that, with ReadLocal, a node that is catching up does not count the records in
+// its incomplete state.
 func TestLocalScanWaitsUntilCaughtUp(t *testing.T) {
 	testutil.Bubble(t, testLocalScanWaitsUntilCaughtUp)
 }

@@ -17,24 +17,24 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// slots is how many sessions a writer has at a time.
+// slots is the number of sessions that each writer tracks at a time.
 const slots = 8
 
-// A fact is what was acknowledged last of a session, while no write of it is under way.
+// ackedState is the state of a session after its last acknowledged write: present or removed.
 type ackedState struct {
 	session int
 	there   bool
 }
 
-// A writer adds and removes sessions through one node, its own sessions only.
+// A writer adds and removes sessions through one node. No other writer modifies its sessions.
 type writer struct {
-	facts  [slots]atomic.Pointer[ackedState] // nil: a write is under way, or its fate is unknown
+	facts  [slots]atomic.Pointer[ackedState] // nil while a write is in flight or if its outcome is unknown
 	newest atomic.Int64
 	acked  atomic.Int64
 }
 
-// A history has writers and readers at work on nodes, and holds what the readers see against what was acknowledged
-// before they asked.
+// A readChecker runs concurrent writers and readers on nodes, and checks that every read reflects the writes that were
+// acknowledged before the read began.
 type readChecker struct {
 	t       testing.TB
 	stop    chan struct{}
@@ -47,7 +47,7 @@ type readChecker struct {
 	nodes   map[*testcluster.Node]*checkedReads
 }
 
-// observed counts the answers of a node that could be checked.
+// checkedReads counts the verified reads on one node, separately for sessions that were found and not found.
 type checkedReads struct{ there, gone atomic.Int64 }
 
 func newReadChecker(t testing.TB) *readChecker {
@@ -59,21 +59,21 @@ func newReadChecker(t testing.TB) *readChecker {
 	return h
 }
 
-// begin puts a writer and readers to work on a node, until it ends.
+// startClients starts one writer and two readers on n. They run until the node stops or the test ends.
 func (h *readChecker) startClients(n *testcluster.Node) {
 	w, o := &writer{}, &checkedReads{}
 	h.mu.Lock()
 	h.writers = append(h.writers, w)
 	h.nodes[n] = o
 	h.mu.Unlock()
-	s := n.Store // which the test may close
+	s := n.Store // the test may close n and replace n.Store
 	h.wg.Go(func() { h.until(s, func(i int) { h.write(s, w, i%slots) }) })
 	for range 2 {
 		h.wg.Go(func() { h.until(s, func(int) { h.read(s, o) }) })
 	}
 }
 
-// fail says what is wrong, unless it has said so often enough.
+// fail reports a test error. Only the first five errors are reported.
 func (h *readChecker) fail(format string, args ...any) {
 	if h.wrong.Add(1) <= 5 {
 		h.t.Errorf(format, args...)
@@ -93,8 +93,8 @@ func (h *readChecker) until(s *raftstore.Store, f func(i int)) {
 	}
 }
 
-// write removes the session in a slot, or adds a new one there. A write whose fate is unknown may be carried out much
-// later: nothing more is said of its session.
+// write removes the session in the given slot of w, or adds a new session if the slot has none. If the outcome is
+// unknown, the session is no longer checked, because the write may still be applied much later.
 func (h *readChecker) write(s *raftstore.Store, w *writer, slot int) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
@@ -109,7 +109,7 @@ func (h *readChecker) write(s *raftstore.Store, w *writer, slot int) {
 	}
 	if err != nil {
 		if err != wire.Disconnected {
-			h.fail("a write through %s, of a session that nobody else writes: %v", s.Status().Node, err)
+			h.fail("uncontended write through %s: %v", s.Status().Node, err)
 		}
 		return
 	}
@@ -118,7 +118,8 @@ func (h *readChecker) write(s *raftstore.Store, w *writer, slot int) {
 	w.acked.Add(1)
 }
 
-// read asks a node for a session that was written a moment ago, most likely, by any of the writers.
+// read reads a session of a random writer from s, usually the most recently written one, and checks the result against
+// the last acknowledged write.
 func (h *readChecker) read(s *raftstore.Store, o *checkedReads) {
 	h.mu.Lock()
 	w := h.writers[rand.IntN(len(h.writers))]
@@ -141,10 +142,10 @@ func (h *readChecker) read(s *raftstore.Store, o *checkedReads) {
 		return
 	}
 	if w.facts[slot].Load() != f {
-		return // a write has begun meanwhile
+		return // another write of the session has started
 	}
 	if there != f.there {
-		h.fail("a read on %s: session %d is there: %v; it was acknowledged before that this is %v", s.Status().Node,
+		h.fail("stale read on %s: session %d exists: got %v, want %v", s.Status().Node,
 			f.session, there, f.there)
 	}
 	if there {
@@ -170,7 +171,8 @@ func readSession(ctx context.Context, s *raftstore.Store, session int) (there bo
 	return err == nil, err
 }
 
-// goOn waits until writes have been acknowledged, and answers of each of these nodes checked.
+// waitForProgress waits until 25 more writes have been acknowledged, and each of the nodes has served 25 more verified
+// reads of both present and removed sessions.
 func (h *readChecker) waitForProgress(nodes ...*testcluster.Node) {
 	h.t.Helper()
 	const enough = 25
@@ -186,7 +188,7 @@ func (h *readChecker) waitForProgress(nodes ...*testcluster.Node) {
 		for i, n := range nodes {
 			o := h.nodes[n]
 			if there, gone := o.there.Load()-before[i][0], o.gone.Load()-before[i][1]; there < enough || gone < enough {
-				return fmt.Errorf("%s gave %d sessions and missed %d", n.Config.Name, there, gone)
+				return fmt.Errorf("%s served only %d hits and %d misses", n.Config.Name, there, gone)
 			}
 		}
 		return nil
@@ -200,8 +202,9 @@ func (h *readChecker) acked() (sum int64) {
 	return sum
 }
 
-// A read sees every write that was acknowledged before it began, on whichever node, while a cluster grows from one node
-// and shrinks to one again, and while others come to lead and those that led don't know.
+// TestReadsAreLinearizable checks that a read on any node sees every write that was acknowledged before the read began.
+// Meanwhile the cluster grows from one node to three, deposes leaders without their knowledge, and shrinks to one node
+// again.
 func TestReadsAreLinearizable(t *testing.T) { testutil.Bubble(t, testReadsAreLinearizable) }
 
 func testReadsAreLinearizable(t *testing.T) {
@@ -221,12 +224,13 @@ func testReadsAreLinearizable(t *testing.T) {
 
 	for i, old := range all[:2] {
 		rest := []*testcluster.Node{all[1-i], all[2]}
-		// With a follower's word the leader has a majority: that is how most of the reads are answered.
+		// The leader and the follower that forwards a read form a quorum. Most reads use this shortcut, so wait until
+		// it works.
 		for _, n := range rest {
 			testcluster.Eventually(t, func() error {
 				makeLeader(t, old)
 				if !old.ProvenIndex(n.Store) {
-					return fmt.Errorf("%s does not take the word of %s", old.Config.Name, n.Config.Name)
+					return fmt.Errorf("%s does not accept the term proof of %s", old.Config.Name, n.Config.Name)
 				}
 				return nil
 			})
@@ -261,11 +265,11 @@ func testReadsAreLinearizable(t *testing.T) {
 func wantSoleVoter(t testing.TB, n *testcluster.Node, want bool) {
 	t.Helper()
 	if got := n.SoleVoter(); got != want {
-		t.Errorf("%s takes itself for the only voter: %v", n.Config.Name, got)
+		t.Errorf("%s: SoleVoter wrongly returned %v", n.Config.Name, got)
 	}
 }
 
-// lead has a node become the leader, unless it is.
+// makeLeader transfers leadership to n, unless n is already the leader.
 func makeLeader(t testing.TB, n *testcluster.Node) {
 	t.Helper()
 	testcluster.Eventually(t, func() error {
@@ -279,14 +283,14 @@ func makeLeader(t testing.TB, n *testcluster.Node) {
 	})
 }
 
-// leave has a node leave its cluster, which refuses that while it takes another voter, that is slow to answer, for
-// dead.
+// mustLeave makes n leave its cluster. It retries, because the cluster refuses while it considers another, slow voter
+// to be down.
 func mustLeave(t testing.TB, n *testcluster.Node) {
 	t.Helper()
 	testcluster.Eventually(t, func() error { return n.Leave(ctxFor(t, requestTimeout), nil) })
 }
 
-// leads returns nil when one of these nodes leads.
+// checkAnyLeads returns nil if one of the nodes is the leader, and an error otherwise.
 func checkAnyLeads(nodes ...*testcluster.Node) error {
 	for _, n := range nodes {
 		if n.Status().Role == raftstore.RoleLeader {

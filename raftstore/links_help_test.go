@@ -9,16 +9,16 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// The first byte of a connection between nodes tells what it is for.
+// These are the values of the first byte of a connection between nodes, which selects Raft or peer requests.
 const (
 	linkRaft = 'R'
 	linkPeer = 'p'
 )
 
-// links are the connections between nodes, which can be cut by who opens them and what they are for.
+// links tracks the connections between test nodes, so that a test can cut them by source, destination and kind.
 type links struct {
 	mu    sync.Mutex
-	names map[string]string // by address
+	names map[string]string // node names, keyed by address
 	cut   func(from, to string, kind byte) bool
 	open  map[*link]struct{}
 }
@@ -29,12 +29,13 @@ func newLinks() *links {
 
 func uncut(string, string, byte) bool { return false }
 
-// through has a node's connections made by way of l.
+// install routes the connections of the node configured by cfg through l.
 func (l *links) install(cfg *raftstore.Config) {
 	cfg.Network = linkNetwork{cfg.Network, l, cfg.Name}
 }
 
-// sever breaks the connections that cut says, and refuses new ones like them. It ends what was cut before.
+// sever closes the connections for which cut returns true, and refuses new connections of that sort. It replaces the
+// rule of the previous call.
 func (l *links) sever(cut func(from, to string, kind byte) bool) {
 	l.mu.Lock()
 	l.cut = cut
@@ -50,7 +51,7 @@ func (l *links) sever(cut func(from, to string, kind byte) bool) {
 	}
 }
 
-// linked is one node's network.
+// linkNetwork is the Network of one node. It registers the node's address and outgoing connections with l.
 type linkNetwork struct {
 	raftstore.Network
 	l    *links
@@ -76,8 +77,8 @@ func (n linkNetwork) Dial(ctx context.Context, address string) (net.Conn, error)
 	return c, nil
 }
 
-// A link is a connection on the side that opened it. What it is for is known when something has been written; if such
-// are cut then, it looks like one that the other end refused.
+// A link is the dialing side of a connection between test nodes. The first byte written determines its kind. If
+// connections of that kind are cut, the first Write fails with ECONNREFUSED.
 type link struct {
 	net.Conn
 	l        *links
@@ -109,8 +110,8 @@ func (c *link) Close() error {
 	return c.Conn.Close()
 }
 
-// depose has another node than the leader elected, of which the leader does not hear: no word of Raft reaches it or
-// comes from it, and the others take it for dead. What it asks itself is answered as before.
+// depose makes the other nodes elect a new leader without the named leader noticing. It cuts all Raft connections to
+// and from the leader, and all peer requests to it. The leader's own peer requests still succeed.
 func (l *links) depose(leader string) {
 	l.sever(func(from, to string, kind byte) bool {
 		return kind == linkRaft && (from == leader || to == leader) ||

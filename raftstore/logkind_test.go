@@ -13,7 +13,7 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// forEachLogKind runs a test for each kind of log.
+// forEachLogKind runs f in a subtest for each Raft log backend, bbolt and WAL.
 func forEachLogKind(t *testing.T, f func(*testing.T, raftstore.LogKind)) {
 	t.Parallel()
 	for _, kind := range []raftstore.LogKind{raftstore.LogBolt, raftstore.LogWAL} {
@@ -21,7 +21,7 @@ func forEachLogKind(t *testing.T, f func(*testing.T, raftstore.LogKind)) {
 	}
 }
 
-// used is a node that has stored session 1, stopped.
+// newStoppedNode returns a stopped standalone node that has stored test session 1 using the given Raft log backend.
 func newStoppedNode(t *testing.T, kind raftstore.LogKind) *testcluster.Node {
 	t.Helper()
 	n := testcluster.New(t).Add("one", func(cfg *raftstore.Config) { cfg.RaftLog = kind })
@@ -34,7 +34,8 @@ func newStoppedNode(t *testing.T, kind raftstore.LogKind) *testcluster.Node {
 	return n
 }
 
-// The other kind's log is refused, until it is converted.
+// TestOtherLogKindNeedsConversion checks that Open refuses a data directory that has the other Raft log backend, until
+// ConvertLog has converted it.
 func TestOtherLogKindNeedsConversion(t *testing.T) {
 	forEachLogKind(t, func(t *testing.T, kind raftstore.LogKind) {
 		n := newStoppedNode(t, kind)
@@ -60,7 +61,8 @@ func TestOtherLogKindNeedsConversion(t *testing.T) {
 	})
 }
 
-// Only a node's directory is converted, and nothing is made in another.
+// TestConvertLogNeedsDataDir checks that ConvertLog refuses a path that is not a node's data directory, and does not
+// create the directory.
 func TestConvertLogNeedsDataDir(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "missing")
@@ -69,11 +71,12 @@ func TestConvertLogNeedsDataDir(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("it was made: %v", err)
+		t.Errorf("the directory was created: %v", err)
 	}
 }
 
-// Nodes whose logs are of different kinds are one cluster; a log is converted node by node.
+// TestMixedLogKinds checks that nodes with different Raft log backends work in one cluster, so that the logs can be
+// converted one node at a time.
 func TestMixedLogKinds(t *testing.T) { testutil.Bubble(t, testMixedLogKinds) }
 
 func testMixedLogKinds(t *testing.T) {
@@ -93,7 +96,8 @@ func testMixedLogKinds(t *testing.T) {
 	}
 }
 
-// What is damaged is named, with no panic.
+// TestDamagedWAL checks that Open does not panic on damaged or missing WAL files, and returns an error that mentions
+// the WAL.
 func TestDamagedWAL(t *testing.T) { testutil.Bubble(t, testDamagedWAL) }
 
 func testDamagedWAL(t *testing.T) {
@@ -122,7 +126,8 @@ func testDamagedWAL(t *testing.T) {
 	}
 }
 
-// A node that gives up its state to join gives up its log of either kind.
+// TestDiscardWAL checks that a node that discards its state to join a cluster also discards a Raft log that uses the
+// WAL backend.
 func TestDiscardWAL(t *testing.T) { testutil.Bubble(t, testDiscardWAL) }
 
 func testDiscardWAL(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// contents are a directory's files and what is in them.
+// readDirContents returns the contents of all files under dir, keyed by path. Directories map to the empty string.
 func readDirContents(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
@@ -30,7 +30,8 @@ func readDirContents(t *testing.T, dir string) map[string]string {
 	return all
 }
 
-// A member that has lost its log is refused, told what it can do, and left as it is.
+// TestLostLogIsRefused checks that Open refuses a member whose Raft log is missing or empty, names the remedy, and
+// leaves the data directory unchanged.
 func TestLostLogIsRefused(t *testing.T) { forEachLogKind(t, testLostLogIsRefused) }
 
 func testLostLogIsRefused(t *testing.T, kind raftstore.LogKind) {
@@ -52,10 +53,10 @@ func testLostLogIsRefused(t *testing.T, kind raftstore.LogKind) {
 			join []string
 			says string
 		}{
-			{"", nil, "; empty " + cfg.Dir + " and start the node again: it begins without sessions"},
+			{"", nil, "; empty " + cfg.Dir + " and start the node again: it starts with no data"},
 			{peer, nil, "; empty " + cfg.Dir + " and start the node with the address of another member to join"},
 			{peer, []string{"127.0.0.1:1"}, "; empty " + cfg.Dir +
-				" and start the node again: it joins its cluster anew"},
+				" and start the node again: it rejoins its cluster"},
 		} {
 			testutil.OK(t, errors.Join(os.RemoveAll(log), lose()))
 			before := readDirContents(t, cfg.Dir)
@@ -66,13 +67,14 @@ func testLostLogIsRefused(t *testing.T, kind raftstore.LogKind) {
 				t.Errorf("%s, with peer %q and join %q: %v", name, where.peer, where.join, err)
 			}
 			if after := readDirContents(t, cfg.Dir); !maps.Equal(before, after) {
-				t.Errorf("%s: it has changed the directory", name)
+				t.Errorf("%s: Open modified the directory", name)
 			}
 		}
 	}
 }
 
-// A log that begins where the state file ends no more is refused; a state file that was not there is not left behind.
+// TestLostStateIsRefused checks that Open refuses a data directory that has a trimmed Raft log but no state file, and
+// does not leave a new state file behind.
 func TestLostStateIsRefused(t *testing.T) { testutil.Bubble(t, testLostStateIsRefused) }
 
 func testLostStateIsRefused(t *testing.T) {

@@ -13,8 +13,9 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// A disk that has lost the end of a log that it had synced leaves zeros, which in files that are only appended to are
-// room for more. The state file has the entries all the same: the node does not start, and can be recovered.
+// TestLostEndOfLog checks the case in which a disk loses the fsynced tail of the WAL and leaves zeros, which look like
+// preallocated space. The state file still has the lost entries, so the node must refuse to start, and Recover must
+// keep all sessions.
 func TestLostEndOfLog(t *testing.T) { testutil.Bubble(t, testLostEndOfLog) }
 
 func testLostEndOfLog(t *testing.T) {
@@ -43,7 +44,7 @@ func testLostEndOfLog(t *testing.T) {
 
 	err = wantOpenError(t, cfg)
 	if !errors.Is(err, raftstore.ErrForeign) || !strings.Contains(err.Error(), "state.db holds log entry ") ||
-		!strings.Contains(err.Error(), "dc_admin recover -data "+cfg.Dir+" keeps them; otherwise empty ") {
+		!strings.Contains(err.Error(), "dc_admin recover -data "+cfg.Dir+" to keep it; otherwise empty ") {
 		t.Errorf("got %v", err)
 	}
 	inTheWay := filepath.Join(cfg.Dir, "node.json.new")
@@ -57,7 +58,7 @@ func testLostEndOfLog(t *testing.T) {
 	}
 	r, err := raftstore.Recover(t.Context(), cfg.Dir, nil, true)
 	if err != nil || r.Sessions != sessions {
-		t.Fatalf("%+v, %v", r, err)
+		t.Fatalf("unexpected result %+v, error %v", r, err)
 	}
 	for start := range 2 {
 		s, err = raftstore.Open(cfg)

@@ -8,7 +8,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// Whoever is refused hears which of the things that exclude each other is under way, and so does status.
+// TestMaintenanceTaskIsReported checks that Compact, Join and Leave are refused while another maintenance task is
+// running, and that both the error and Status name the running task.
 func TestMaintenanceTaskIsReported(t *testing.T) { testutil.Bubble(t, testMaintenanceTaskIsReported) }
 
 func testMaintenanceTaskIsReported(t *testing.T) {
@@ -18,22 +19,22 @@ func testMaintenanceTaskIsReported(t *testing.T) {
 	for _, what := range []string{taskCompact, taskJoin, taskLeave, ""} {
 		testutil.OK(t, s.beginMaintenance(what))
 		if got := s.Status().Doing; got != what {
-			t.Errorf("status has %q for %q", got, what)
+			t.Errorf("Status().Doing is %q, want %q", got, what)
 		}
 		for name, err := range map[string]error{
 			"join":  s.Join(t.Context(), []string{"127.0.0.1:1"}, false),
 			"leave": s.Leave(t.Context(), nil),
 		} {
 			if !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), busyMessage(what)) {
-				t.Errorf("%s while it is %q: %v", name, what, err)
+				t.Errorf("%s during task %q: %v", name, what, err)
 			}
 		}
 		if _, err := s.Compact(t.Context()); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), what) {
-			t.Errorf("compact while it is %q: %v", what, err)
+			t.Errorf("compact during task %q: %v", what, err)
 		}
 		s.endMaintenance()
 	}
 	if _, err := s.Compact(t.Context()); err != nil || s.Status().Doing != "" {
-		t.Errorf("afterwards: %v, under way is %q", err, s.Status().Doing)
+		t.Errorf("Compact after the tasks: %v; Status().Doing is %q", err, s.Status().Doing)
 	}
 }

@@ -2,7 +2,8 @@ package raftstore
 
 import "testing"
 
-// What a node says of a lost majority are facts. Who has commands for it adds them.
+// TestMajorityLoss checks when MajorityLost reports a lost majority, and that its text states only the facts. Callers
+// add the commands for recovery.
 func TestMajorityLoss(t *testing.T) {
 	lost := func(name string) Member {
 		return Member{Name: name, Voter: true, Role: RoleUnreachable, Instead: name + "/5b1c77e0"}
@@ -14,9 +15,9 @@ func TestMajorityLoss(t *testing.T) {
 		t.Errorf("got %v, want %s", got, want)
 	}
 	if got := MajorityLost(members[:2]); got == nil {
-		t.Error("one of two voters is a majority")
+		t.Error("losing one of two voters was not reported as a lost majority")
 	}
 	if got := MajorityLost([]Member{members[0], members[1], {Name: "n3", Voter: true}}); got != nil {
-		t.Errorf("two of three voters are no majority: %v", got)
+		t.Errorf("losing one of three voters was reported as a lost majority: %v", got)
 	}
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// lone makes and starts a node that stands alone and has a peer port.
+// startNode adds a node with a peer port to c and starts it. The node is standalone unless one of the change functions
+// sets Config.Join.
 func startNode(t testing.TB, c *testcluster.Cluster, name string, change ...func(*raftstore.Config)) *testcluster.Node {
 	n := c.Add(name, func(cfg *raftstore.Config) {
 		cfg.Peer = testcluster.FreeAddress(t)
@@ -26,10 +27,13 @@ func startNode(t testing.TB, c *testcluster.Cluster, name string, change ...func
 	return n
 }
 
-// joins has a node that stands alone join another one. A leader that is too busy to reach the node refuses it.
+// mustJoin makes the standalone node n join the cluster of the node to. It retries, because a leader that is too busy
+// to reach n refuses the join.
 func mustJoin(t *testing.T, n, to *testcluster.Node, discard bool) {
 	t.Helper()
-	testcluster.Eventually(t, func() error { return n.Join(ctxFor(t, requestTimeout), []string{to.Config.Peer}, discard) })
+	testcluster.Eventually(t, func() error {
+		return n.Join(ctxFor(t, requestTimeout), []string{to.Config.Peer}, discard)
+	})
 }
 
 func TestStandaloneNodesBecomeOneCluster(t *testing.T) {
@@ -51,10 +55,11 @@ func testStandaloneNodesBecomeOneCluster(t *testing.T) {
 	n1.Voters("n1", "n2", "n3")
 	wantSession(t, n3.Store, 1)
 	wantNoSession(t, n3.Store, 2)
-	if err := n3.Join(ctxFor(t, requestTimeout), []string{n2.Config.Peer}, true); !errors.Is(err, raftstore.ErrRefused) {
+	if err := n3.Join(ctxFor(t, requestTimeout), []string{n2.Config.Peer},
+		true); !errors.Is(err, raftstore.ErrRefused) {
 		t.Fatalf("a member joined again: %v", err)
 	}
-	// The same flags as before change nothing.
+	// Restarting with the original standalone configuration must not change the membership.
 	for _, n := range []*testcluster.Node{n2, n3} {
 		n.Restart()
 	}
@@ -79,7 +84,7 @@ func testJoinRefusals(t *testing.T) {
 			t.Errorf("joined through %s", name)
 		}
 	}
-	add(t, n2.Store, 1) // it still serves
+	add(t, n2.Store, 1) // the node still serves after the failed joins
 	twin := c.Add("twin", func(cfg *raftstore.Config) {
 		cfg.Name, cfg.Peer = "n1", testcluster.FreeAddress(t)
 	})
@@ -90,7 +95,8 @@ func testJoinRefusals(t *testing.T) {
 	}
 }
 
-// A second process with the settings of one that is a member, on another machine, must not take that one's place.
+// TestTwinOfAMember checks that a second process with a member's name and advertised address, but on another machine,
+// does not replace the member.
 func TestTwinOfAMember(t *testing.T) { testutil.Bubble(t, testTwinOfAMember) }
 
 func testTwinOfAMember(t *testing.T) {
@@ -103,8 +109,8 @@ func testTwinOfAMember(t *testing.T) {
 	})
 	twin.Start()
 	testutil.Until(t, func() error {
-		if why := twin.Status().Reason; !strings.Contains(why, "is a member already and is up") {
-			return errors.New("it says: " + why)
+		if why := twin.Status().Reason; !strings.Contains(why, "is already running at") {
+			return errors.New("unexpected reason: " + why)
 		}
 		return nil
 	})
@@ -112,8 +118,8 @@ func testTwinOfAMember(t *testing.T) {
 	leader.Voters("n1", "n2", "n3")
 }
 
-// A copy of a member's machine, with an address of its own and nothing in its directory, does not take the member's
-// place while that is started again, nor the leader's that can't reach itself.
+// TestCopyOfAMember checks that a node with a member's name, its own address and an empty data directory does not
+// replace the member. This must hold while the member restarts, and for a leader that cannot reach its own address.
 func TestCopyOfAMember(t *testing.T) { testutil.Bubble(t, testCopyOfAMember) }
 
 func testCopyOfAMember(t *testing.T) {
@@ -133,17 +139,17 @@ func testCopyOfAMember(t *testing.T) {
 		t.Helper()
 		testutil.Until(t, func() error {
 			if why := n.Status().Reason; !strings.Contains(why, want) {
-				return errors.New("it says: " + why)
+				return errors.New("unexpected reason: " + why)
 			}
 			return nil
 		})
 	}
-	refused(copies[0], "is a member already and is up")
-	refused(copies[1], "is a member already and is up")
+	refused(copies[0], "is already running at")
+	refused(copies[1], "is already running at")
 	member.Stop()
 	refused(copies[1], "may come back")
 	member.Start()
-	refused(copies[1], "is a member already and is up")
+	refused(copies[1], "is already running at")
 	leader.Voters("n1", "n2", "n3")
 	add(t, member.Store, 1)
 	if member.ID() != was {
@@ -151,7 +157,7 @@ func testCopyOfAMember(t *testing.T) {
 	}
 }
 
-// noHairpinNetwork is the network of a node that can't reach its own address.
+// noHairpinNetwork is the Network of a node that cannot connect to its own address.
 type noHairpinNetwork struct {
 	raftstore.Network
 	own string
@@ -159,20 +165,20 @@ type noHairpinNetwork struct {
 
 func (n noHairpinNetwork) Dial(ctx context.Context, address string) (net.Conn, error) {
 	if address == n.own {
-		return nil, errors.New("no way back to this machine")
+		return nil, errors.New("cannot connect to own address")
 	}
 	return n.Network.Dial(ctx, address)
 }
 
-// A leader that has just been cut off takes a node in, and another one is elected without knowing of that. The node was
-// not removed: it joins.
+// TestAdmissionIsNotCommitted checks that a node still joins if it was admitted by a partitioned leader and the next
+// leader does not know of the admission. The node must not conclude that it was removed.
 func TestAdmissionIsNotCommitted(t *testing.T) { testutil.Bubble(t, testAdmissionIsNotCommitted) }
 
 func testAdmissionIsNotCommitted(t *testing.T) {
 	l := newLinks()
 	c := testcluster.Start(t, 3, l.install, func(cfg *raftstore.Config) {
 		if cfg.Name == "n1" {
-			cfg.Heartbeat = 10 * time.Second // it leads on for a while
+			cfg.Heartbeat = 10 * time.Second // stay the leader for a while after the partition
 		}
 	})
 	old := c.Nodes["n1"]
@@ -212,17 +218,17 @@ func testFourthJoinsAndLeaves(t *testing.T) {
 	}
 	first.Voters("n1", "n2", "n3")
 	if err := first.AskToLeave(ctxFor(t, testutil.Timeout), n4.ID()); err != nil {
-		t.Errorf("to leave again, the answer having been lost: %v", err)
+		t.Errorf("retried leave request: %v", err)
 	}
 	if err := first.AskToLeave(ctxFor(t, testutil.Timeout), "n4/another"); !errors.Is(err, raftstore.ErrRefused) {
-		t.Errorf("for another to leave: %v", err)
+		t.Errorf("leave request with another ID: got %v, want ErrRefused", err)
 	}
-	n4.NotifyRemoved() // as it may have begun to while it left
+	n4.NotifyRemoved() // a removal notice may race with leaving
 	n4.Stop()
 	if _, err := raftstore.Open(n4.Config); !errors.Is(err, raftstore.ErrLeft) {
 		t.Fatalf("a node that left started again: %v", err)
 	}
-	// From an empty directory it may come back.
+	// With an empty data directory, the node may join again.
 	testutil.OK(t, os.RemoveAll(n4.Config.Dir))
 	n4.Start()
 	first.Voters("n1", "n2", "n3", "n4")
@@ -246,18 +252,18 @@ func testRemoveDeadNode(t *testing.T) {
 		left = append(left, n.Config.Name)
 	}
 	other.Voters(left...)
-	// It does not know yet when it comes back, and finds out.
+	// The removed node learns of its removal after it restarts.
 	dead.Start()
 	<-dead.Done()
 	if err := dead.Err(); !errors.Is(err, raftstore.ErrRemoved) {
-		t.Fatalf("a removed node says %v", err)
+		t.Fatalf("removed node: got %v, want ErrRemoved", err)
 	}
 	dead.Stop()
 	if _, err := raftstore.Open(dead.Config); !errors.Is(err, raftstore.ErrRemoved) {
 		t.Fatalf("a removed node started again: %v", err)
 	}
 	testutil.OK(t, os.RemoveAll(dead.Config.Dir))
-	dead.Start() // its -cluster flag still stands: it finds the cluster's history, and joins
+	dead.Start() // still has its -cluster list, finds the existing cluster, and joins
 	other.Voters("n1", "n2", "n3")
 	wantSession(t, dead.Store, 1)
 }
@@ -269,7 +275,7 @@ func testRemoveRunningNode(t *testing.T) {
 	leader := c.Leader()
 	gone, other := c.Others(leader)[0], c.Others(leader)[1]
 	if err := other.RemoveNode(ctxFor(t, requestTimeout), gone.Config.Name); !errors.Is(err, raftstore.ErrRefused) {
-		t.Errorf("a node that is no leader removes one that answers: %v", err)
+		t.Errorf("removal of a live node via a follower: got %v, want ErrRefused", err)
 	}
 	testutil.OK(t, leader.RemoveNode(ctxFor(t, requestTimeout), gone.Config.Name))
 	<-gone.Done()
@@ -277,17 +283,18 @@ func testRemoveRunningNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := gone.Have(ctxFor(t, time.Second), id(1)); err == nil {
-		t.Fatal("a removed node answered")
+		t.Fatal("a removed node served a read")
 	}
-	// It may be asked for something before it finds out.
+	// A removed node may send a membership request before it learns of its removal.
 	err := leader.RemoveAs(ctxFor(t, requestTimeout), gone.ID(), other.Config.Name)
 	if !errors.Is(err, raftstore.ErrRefused) {
-		t.Errorf("a removed node had another one removed: %v", err)
+		t.Errorf("removal requested by a removed node: got %v, want ErrRefused", err)
 	}
 	leader.Voters(leader.Config.Name, other.Config.Name)
 }
 
-// A node that lost its disk must not come back as the voter it was: it would have forgotten what it acknowledged.
+// TestWipedNodeJoinsAgain checks that a node that has lost its disk joins as a new server. It must not resume as the
+// old voter, because it has lost the entries that it acknowledged.
 func TestWipedNodeJoinsAgain(t *testing.T) { testutil.Bubble(t, testWipedNodeJoinsAgain) }
 
 func testWipedNodeJoinsAgain(t *testing.T) {
@@ -301,12 +308,12 @@ func testWipedNodeJoinsAgain(t *testing.T) {
 	others := c.Running()
 	others[0].Stop()
 	wiped.Start()
-	// One of three is left that remembers: no majority may form with the one that forgot.
+	// Only one of the three nodes is up with its data. It must not form a quorum with the wiped node.
 	if err := wiped.Have(ctxFor(t, 3*time.Second), id(1)); err == nil {
-		t.Fatal("a node without its files made a majority")
+		t.Fatal("a wiped node counted towards a quorum")
 	}
 	if st := wiped.Status(); st.Role != raftstore.RoleJoining {
-		t.Fatalf("it is %s", st.Role)
+		t.Fatalf("got role %s, want joining", st.Role)
 	}
 	others[0].Start()
 	others[0].Voters("n1", "n2", "n3")
@@ -375,11 +382,12 @@ func testMemberNeedsItsPeerPort(t *testing.T) {
 	if !errors.As(err, &bad) || bad.Setting != "Peer" || !strings.Contains(err.Error(), "n1, n2, n3") {
 		t.Fatalf("a member without a peer port: %v", err)
 	}
-	n.Start() // nothing of the attempt is left
+	n.Start() // the failed Open has left nothing behind
 	c.Agree()
 }
 
-// A cluster calls a node by an address that is another cluster's now. That one must not notice.
+// TestAddressOfAnotherCluster checks that a cluster is unaffected when one of its nodes uses the former address of
+// another cluster's member, and that other cluster keeps dialing the address.
 func TestAddressOfAnotherCluster(t *testing.T) { testutil.Bubble(t, testAddressOfAnotherCluster) }
 
 func testAddressOfAnotherCluster(t *testing.T) {
@@ -395,7 +403,7 @@ func testAddressOfAnotherCluster(t *testing.T) {
 	for i := range 5 {
 		add(t, b1.Store, 100+i)
 	}
-	// The first cluster has elections, so that its term is the higher one, and calls.
+	// Hold elections in the first cluster, so that it has the higher term and keeps dialing the reused address.
 	for range 3 {
 		l := a.Leader()
 		testcluster.Eventually(t, func() error { return l.Transfer(ctxFor(t, requestTimeout), "") })
@@ -408,7 +416,8 @@ func testAddressOfAnotherCluster(t *testing.T) {
 	b1.Voters("b1", "b2")
 }
 
-// A node that waits to be taken in asks nobody for a change, and says in one line what it waits for.
+// TestChangesBeforeJoining checks that a node that is waiting to be admitted refuses membership changes and leadership
+// transfers, and that its status gives the reason for waiting in one line.
 func TestChangesBeforeJoining(t *testing.T) { testutil.Bubble(t, testChangesBeforeJoining) }
 
 func testChangesBeforeJoining(t *testing.T) {
@@ -433,14 +442,15 @@ func testChangesBeforeJoining(t *testing.T) {
 	})
 }
 
-// Without a leader a change is given up long before its caller would.
+// TestChangesWithoutALeader checks that membership changes and leadership transfers fail with ErrNoLeader, well before
+// the caller's deadline, if there is no leader.
 func TestChangesWithoutALeader(t *testing.T) { testutil.Bubble(t, testChangesWithoutALeader) }
 
 func testChangesWithoutALeader(t *testing.T) {
 	c := testcluster.Start(t, 3)
 	left := c.Nodes["n1"]
 	c.Stop()
-	left.Config.Heartbeat = 100 * time.Millisecond // changes have so many times as long
+	left.Config.Heartbeat = 100 * time.Millisecond // the wait for a leader is a multiple of Heartbeat
 	left.Start()
 	for name, change := range map[string]func(context.Context) error{
 		"remove":   func(ctx context.Context) error { return left.RemoveNode(ctx, "nobody") },
@@ -449,7 +459,7 @@ func testChangesWithoutALeader(t *testing.T) {
 	} {
 		ctx := ctxFor(t, 2*time.Minute)
 		if err := change(ctx); !errors.Is(err, raftstore.ErrNoLeader) || ctx.Err() != nil {
-			t.Errorf("%s: %v; its time was up: %v", name, err, ctx.Err())
+			t.Errorf("%s: got %v, want ErrNoLeader; context error: %v", name, err, ctx.Err())
 		}
 	}
 }

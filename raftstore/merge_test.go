@@ -14,8 +14,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// startSplitCluster starts n1 alone and without a peer port, and n2 and n3 with a list of all three. They bootstrap a cluster
-// of their own. relist starts n1 again with that list.
+// startSplitCluster starts n1 as a standalone node without a peer port, and n2 and n3 with a -cluster list of all three
+// nodes, so that n2 and n3 bootstrap a separate cluster. Calling relist restarts n1 with the same list.
 func startSplitCluster(t *testing.T) (c *testcluster.Cluster, relist func()) {
 	c = testcluster.New(t)
 	var list []raftstore.Node
@@ -36,7 +36,8 @@ func startSplitCluster(t *testing.T) (c *testcluster.Cluster, relist func()) {
 	}
 }
 
-// merged waits until the three nodes are one cluster and ready, and checks that each has the sessions.
+// waitForMerge waits until the three nodes form one cluster and are ready, and checks that each node has the given test
+// sessions.
 func waitForMerge(t *testing.T, c *testcluster.Cluster, sessions ...int) {
 	t.Helper()
 	for _, n := range c.Running() {
@@ -48,7 +49,8 @@ func waitForMerge(t *testing.T, c *testcluster.Cluster, sessions ...int) {
 	}
 }
 
-// reportsSplit returns nil if a node is not ready because two clusters have data, and names the remedy.
+// reportsSplit returns nil if n reports that it is not ready because two separate clusters both have data, and the
+// report names the remedy.
 func reportsSplit(n *testcluster.Node) error {
 	err := n.Ready()
 	if err == nil || !strings.Contains(err.Error(), "both have data") || !strings.Contains(err.Error(), "empty their") {
@@ -57,7 +59,8 @@ func reportsSplit(n *testcluster.Node) error {
 	return nil
 }
 
-// These tests have "Address" in their names because n1 gets its first peer address.
+// The following tests have "Address" in their names so that "make test" runs them without the race detector. They need
+// this because n1's peer address changes when it gets a peer port.
 
 func TestListedAddressesMergeIfOneSideIsEmpty(t *testing.T) {
 	for _, written := range []string{"n1", "n2", "nobody"} {
@@ -98,7 +101,8 @@ func TestListedAddressesWithDataOnBothSides(t *testing.T) {
 	})
 }
 
-// A write that the empty cluster acknowledges while it dissolves stops the merge.
+// TestListedAddressesKeepAWriteDuringTheMerge checks that a write is not lost if an empty cluster acknowledges it while
+// dissolving to merge into another cluster. Such a write must stop the merge.
 func TestListedAddressesKeepAWriteDuringTheMerge(t *testing.T) {
 	withoutRaceDetector(t, func(t *testing.T) {
 		c, relist := startSplitCluster(t)
@@ -109,7 +113,7 @@ func TestListedAddressesKeepAWriteDuringTheMerge(t *testing.T) {
 		add(t, last.Store, 2)
 		testutil.Until(t, func() error {
 			if err := c.Nodes["n1"].Have(ctxFor(t, time.Second), id(2)); !errors.Is(err, wire.NotOK) {
-				return err // the write has gone to the merged cluster, or there is no answer yet
+				return err // the write reached the merged cluster, or n1 cannot respond yet
 			}
 			return reportsSplit(last)
 		})
@@ -118,7 +122,8 @@ func TestListedAddressesKeepAWriteDuringTheMerge(t *testing.T) {
 	})
 }
 
-// An empty cluster of three merges into one of its nodes that comes back with the directory that it had alone.
+// TestListedAddressGetsItsOldDirectoryBack checks that, when a node of an empty three-node cluster restarts with its
+// old standalone data directory, the other two nodes join it and get its data.
 func TestListedAddressGetsItsOldDirectoryBack(t *testing.T) {
 	withoutRaceDetector(t, func(t *testing.T) {
 		alone := testcluster.New(t).Add("n1", func(*raftstore.Config) {})

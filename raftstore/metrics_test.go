@@ -18,7 +18,7 @@ func testMetricsCountWhatANodeDoes(t *testing.T) {
 	c := testcluster.Start(t, 3, raftstore.WatchDisk, func(cfg *raftstore.Config) { gates[cfg.Name].Install(cfg) })
 	const n = 20
 	leader := c.Leader()
-	// On the fake clock, writing and applying an entry take time only if they wait.
+	// On the fake clock, writing and applying an entry take no time unless they block, so add delays to both.
 	leader.OnDiskWrite(func() error { time.Sleep(time.Millisecond); return nil })
 	gate := gates[leader.Config.Name]
 	gate.Lock()
@@ -36,7 +36,7 @@ func testMetricsCountWhatANodeDoes(t *testing.T) {
 	if m.BatchOperations.Sum < n || m.BatchOperations.Count() == 0 {
 		t.Errorf("%v operations in %d batches", m.BatchOperations.Sum, m.BatchOperations.Count())
 	}
-	// Adding one by one makes a batch of each, which what the cluster notes of itself may join.
+	// Each sequential Add gets its own batch, which may also carry the cluster's internal operations.
 	if batches := m.BatchOperations.Count() - m.BatchOperations.Buckets[0]; batches < n {
 		t.Errorf("%d batches of an operation or more: %+v", batches, m.BatchOperations)
 	}
@@ -62,7 +62,7 @@ func testMetricsCountWhatANodeDoes(t *testing.T) {
 		if m.LeaderChanges == 0 {
 			t.Errorf("%s counts no leaders", n.Config.Name)
 		}
-		if m.Elections == 0 && m.BatchOperations.Sum != 0 { // it has never led
+		if m.Elections == 0 && m.BatchOperations.Sum != 0 { // this node has never been the leader
 			t.Errorf("a follower counts %v operations in batches", m.BatchOperations.Sum)
 		}
 	}
@@ -74,7 +74,7 @@ func testMetricsCountWhatANodeDoes(t *testing.T) {
 		elections += n.Metrics().Elections
 		leaders += n.Metrics().LeaderChanges
 	}
-	if elections == 0 || leaders < 3 { // both have seen the first, and at least the new one itself
+	if elections == 0 || leaders < 3 { // both nodes saw the first leader, and at least one saw the second
 		t.Errorf("after an election the others count %d elections, %d leaders", elections, leaders)
 	}
 }

@@ -15,7 +15,7 @@ import (
 func TestCheckDir(t *testing.T) {
 	for name, test := range map[string]struct {
 		files []string
-		want  string // empty: it will do
+		want  string // a substring of the error, or empty if the directory is accepted
 	}{
 		"empty":             {nil, ""},
 		"a user's home":     {[]string{".profile", ".cache"}, ""},
@@ -24,7 +24,7 @@ func TestCheckDir(t *testing.T) {
 		"killed early":      {[]string{"lock", "node.json.new"}, ""},
 		"alike":             {[]string{"walnuts"}, "it has walnuts, and no node.json"},
 		"a node's":          {[]string{"node.json", "notes", "raft.db"}, ""},
-		"a node's, in part": {[]string{"state.db"}, ""}, // Open says what is wrong
+		"a node's, in part": {[]string{"state.db"}, ""}, // left for Open to diagnose
 		"documents":         {[]string{"a.md", "b.md"}, "is no node's: it has a.md, b.md, and no node.json"},
 		"many":              {[]string{"a", "b", "c", "d", "e"}, "it has a, b, c, …, and no node.json"},
 		"among ours":        {[]string{"lock", "x"}, "it has x, and no node.json"},
@@ -50,7 +50,8 @@ func wantDirError(t *testing.T, err error, want string) {
 	}
 }
 
-// What the process that is about to start has made there already is no stranger's.
+// TestCheckDirKnowsTheCallersFiles checks that CheckDir does not treat a socket, or a log file that the caller has
+// created and passed in, as a foreign file.
 func TestCheckDirKnowsTheCallersFiles(t *testing.T) {
 	dir := t.TempDir()
 	l, err := net.Listen("unix", filepath.Join(dir, "clients.sock"))

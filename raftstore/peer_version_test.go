@@ -12,7 +12,8 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// A request of a later version is refused, and the connection goes on.
+// TestUnknownPeerRequest checks that a peer request from a newer version is refused, and that the connection remains
+// usable.
 func TestUnknownPeerRequest(t *testing.T) { testutil.Bubble(t, testUnknownPeerRequest) }
 
 func testUnknownPeerRequest(t *testing.T) {
@@ -30,6 +31,6 @@ func testUnknownPeerRequest(t *testing.T) {
 	answer, err = conn.Do(t.Context(), peerrpc.OpTerm, nil)
 	if want := binary.BigEndian.AppendUint64([]byte{byte(wire.OK)}, s.node.Load().Raft.Term()); err != nil ||
 		!bytes.Equal(answer, want) {
-		t.Errorf("then its term was answered with %x, %v, want %x", answer, err, want)
+		t.Errorf("term request: got %x, %v; want %x", answer, err, want)
 	}
 }

@@ -17,7 +17,8 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// listening is a network whose listener is open already, so that no other process can take its port.
+// openListenerNetwork is a Network whose Listen returns a listener that is already open, so that no other process can
+// take its port.
 type openListenerNetwork struct {
 	Network
 	listener net.Listener
@@ -25,7 +26,7 @@ type openListenerNetwork struct {
 
 func (n openListenerNetwork) Listen(string) (net.Listener, error) { return n.listener, nil }
 
-// alone opens a node that stands alone, with a peer port.
+// openStandalone opens a standalone node with a peer port, and waits until the node is the leader.
 func openStandalone(t *testing.T, change ...func(*Config)) *Store {
 	t.Helper()
 	network := testutil.NetworkOf(t)
@@ -44,7 +45,8 @@ func openStandalone(t *testing.T, change ...func(*Config)) *Store {
 	return s
 }
 
-// served connects to the store as another node does. done is closed when the store has done with the connection.
+// dialPeerPort connects to the peer request handler of s, as another node would. The done channel is closed when s has
+// finished serving the connection.
 func dialPeerPort(t *testing.T, s *Store) (conn *client.Conn, done <-chan struct{}) {
 	t.Helper()
 	ours, theirs := net.Pipe()
@@ -61,29 +63,32 @@ func dialPeerPort(t *testing.T, s *Store) (conn *client.Conn, done <-chan struct
 	return conn, c
 }
 
-// unproven asks for a read index, from a node whose word is not enough.
+// unprovenIndexRequest returns the payload of a read index request that does not prove the sender's term, so that the
+// leader has to run a quorum check.
 func unprovenIndexRequest() []byte {
 	return replica.TermProof{ID: "n2"}.Append(nil)
 }
 
-// holding is alone. The store's read rounds last until they are let go; begun tells of each.
+// openWithBlockedQuorumChecks opens a standalone node whose quorum checks for reads block. Each check sends on begun,
+// and then waits to receive from let.
 func openWithBlockedQuorumChecks(t *testing.T) (s *Store, begun <-chan struct{}, let chan<- struct{}) {
 	t.Helper()
 	l, b := make(chan struct{}), make(chan struct{}, 100)
 	s = openStandalone(t, func(cfg *Config) {
 		cfg.timing = defaultTiming()
-		cfg.timing.replica.Clock = 10 * time.Second // when it is ready, the node itself asks as seldom
+		cfg.timing.replica.Clock = 10 * time.Second // make the node's own periodic checks rare once it is ready
 		cfg.hooks.BeforeQuorumCheck = func() {
 			b <- struct{}{}
 			<-l
 		}
 	})
-	testutil.Eventually(t, "the node has found itself ready", func() bool { return s.Ready() == nil })
+	testutil.Eventually(t, "the node is ready", func() bool { return s.Ready() == nil })
 	s.node.Load().Log.VotersUnknown()
 	return s, b, l
 }
 
-// When a connection has been served its reads have ended, and none is at work on a state that is about to be closed.
+// TestServeWaitsForReads checks that Serve on the peer port returns only after the connection's in-flight reads have
+// finished, so that no read uses a state machine that is about to be closed.
 func TestServeWaitsForReads(t *testing.T) { testutil.Bubble(t, testServeWaitsForReads) }
 
 func testServeWaitsForReads(t *testing.T) {
@@ -98,14 +103,16 @@ func testServeWaitsForReads(t *testing.T) {
 		}
 	}
 	<-begun
-	if _, err := conn.Do(t.Context(), peerrpc.OpTerm, nil); err != nil { // by whose answer the store has taken both reads
+	// The response to this request shows that the store has received both reads.
+	if _, err := conn.Do(t.Context(), peerrpc.OpTerm, nil); err != nil {
 		t.Fatal(err)
 	}
 	conn.Close()
 	testutil.WaitedFor(t, done, let)
 }
 
-// A blockingLogHandler holds whoever logs a change of membership.
+// blockingLogHandler is a slog.Handler that blocks any goroutine that logs a membership change. It sends on asked, and
+// then waits to receive from let.
 type blockingLogHandler struct {
 	slog.Handler
 	asked, let chan struct{}
@@ -121,7 +128,8 @@ func (h blockingLogHandler) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// startBlockedMove has a node carry out a change of its membership, which goes on when h.let gets something.
+// startBlockedMove opens a standalone node and sends it an address change request, which blocks until the test sends on
+// h.let.
 func startBlockedMove(t *testing.T) (h blockingLogHandler, s *Store, conn *client.Conn) {
 	h = blockingLogHandler{slog.DiscardHandler, make(chan struct{}), make(chan struct{})}
 	s = openStandalone(t, func(cfg *Config) { cfg.Logger = slog.New(h) })
@@ -133,7 +141,8 @@ func startBlockedMove(t *testing.T) (h blockingLogHandler, s *Store, conn *clien
 	return h, s, conn
 }
 
-// When a store has been closed nothing of it goes on, not even what another node's change of membership waits for.
+// TestCloseWaitsForMembership checks that Close waits for a membership request from another node that is still in
+// flight.
 func TestCloseWaitsForMembership(t *testing.T) {
 	h, s, _ := startBlockedMove(t)
 	n, closed := s.node.Load(), make(chan struct{})
@@ -142,18 +151,19 @@ func TestCloseWaitsForMembership(t *testing.T) {
 		close(closed)
 	}()
 	<-n.Context.Done()
-	for !s.maintenanceMu.TryLock() { // until the node is closed
+	for !s.maintenanceMu.TryLock() { // spin until the replica has been closed
 		runtime.Gosched()
 	}
 	s.maintenanceMu.Unlock()
 	testutil.WaitedFor(t, closed, h.let)
 }
 
-// Those who ask about membership can't have any number of questions under way.
+// TestMembershipIsBounded checks that at most peerrpc.MaxMemberRequests membership requests are in flight, and that
+// further requests are told to retry.
 func TestMembershipIsBounded(t *testing.T) { testutil.Bubble(t, testMembershipIsBounded) }
 
 func testMembershipIsBounded(t *testing.T) {
-	h, s, conn := startBlockedMove(t) // one, for which the others wait
+	h, s, conn := startBlockedMove(t) // this request blocks the following ones
 	codes := make(chan byte, 2*peerrpc.MaxMemberRequests)
 	for range 2*peerrpc.MaxMemberRequests - 1 {
 		_, err := conn.Start(peerrpc.OpMember, []byte(`{"id":"`+s.node.Load().ID+`"}`), func(b []byte, err error) {
@@ -167,7 +177,7 @@ func testMembershipIsBounded(t *testing.T) {
 	}
 	for range peerrpc.MaxMemberRequests {
 		if code := <-codes; code != peerrpc.CodeRetry {
-			t.Errorf("one too many was answered with %d", code)
+			t.Errorf("request over the limit: got code %d, want CodeRetry", code)
 		}
 	}
 	h.let <- struct{}{}
@@ -176,7 +186,8 @@ func testMembershipIsBounded(t *testing.T) {
 	}
 }
 
-// A read that carries more than an id is not kept. Of the first byte, 1 is for a record and 2 for the data.
+// TestPeerReadRejectsBadIDLength checks that a peer's read request fails immediately if its session ID or key is empty
+// or too long. In the request's flag byte, 1 selects a record and 2 asks for the data.
 func TestPeerReadRejectsBadIDLength(t *testing.T) { testutil.Bubble(t, testPeerReadRejectsBadIDLength) }
 
 func testPeerReadRejectsBadIDLength(t *testing.T) {
@@ -187,9 +198,10 @@ func testPeerReadRejectsBadIDLength(t *testing.T) {
 	defer cancel()
 	for what, most := range map[byte]int{0: wire.MaxID, 2: wire.MaxID, 1: wire.MaxKey} {
 		for _, n := range []int{0, most + 1, wire.MaxPayload} {
-			answer, err := conn.Do(ctx, peerrpc.OpRead, append(append(unprovenIndexRequest(), what), make([]byte, n)...))
+			answer, err := conn.Do(ctx, peerrpc.OpRead, append(append(unprovenIndexRequest(), what),
+				make([]byte, n)...))
 			if err != nil || answer[0] != peerrpc.CodeFailed {
-				t.Errorf("question %d with an id of %d bytes: %x, %v", what, n, answer, err)
+				t.Errorf("read with flags %d and an ID of %d bytes: got %x, %v", what, n, answer, err)
 			}
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// removeAll removes sessions from 1 to n.
+// removeAll removes the test sessions numbered 1 to n.
 func removeAll(t *testing.T, s *raftstore.Store, n int) {
 	t.Helper()
 	for i := range n {
@@ -20,8 +20,9 @@ func removeAll(t *testing.T, s *raftstore.Store, n int) {
 	}
 }
 
-// When sealing was turned on and the last session in the clear is gone, no file of any node has anything of them, while
-// the nodes run. It is done once, whatever interrupts it.
+// TestPlaintextIsScrubbed checks that, once sealing (encryption at rest) is enabled and the last plaintext session is
+// gone, the running nodes remove all plaintext from their files. The cleanup must survive a restart, and must run only
+// once.
 func TestPlaintextIsScrubbed(t *testing.T) {
 	forEachLogKind(t, func(t *testing.T, kind raftstore.LogKind) {
 		k := newKeyring(t, time.Hour)
@@ -43,7 +44,7 @@ func TestPlaintextIsScrubbed(t *testing.T) {
 		for _, n := range c.Running() {
 			files, since := filesContaining(t, n.Config.Dir, []byte("data of ")), n.Status().SealedSince
 			if len(files) == 0 || since != nil {
-				t.Errorf("%s has session data in %v before they are gone, sealed since %v", n.Config.Name, files, since)
+				t.Errorf("%s before the removal: plaintext in %v, sealed since %v", n.Config.Name, files, since)
 			}
 		}
 		removeAll(t, c.Leader().Store, plain)
@@ -81,7 +82,8 @@ func TestPlaintextIsScrubbed(t *testing.T) {
 	})
 }
 
-// A node that has nothing to do does not keep what was added and removed in its log.
+// TestIdleNodeTrimsItsLog checks that an idle node trims its Raft log after Config.LogAge, so that the data of removed
+// sessions does not stay on disk.
 func TestIdleNodeTrimsItsLog(t *testing.T) {
 	forEachLogKind(t, func(t *testing.T, kind raftstore.LogKind) {
 		n := testcluster.New(t).Add("n1", func(cfg *raftstore.Config) {
@@ -93,7 +95,7 @@ func TestIdleNodeTrimsItsLog(t *testing.T) {
 		log := n.Config.Dir + "/" + map[raftstore.LogKind]string{
 			raftstore.LogBolt: "raft.db", raftstore.LogWAL: "wal"}[kind]
 		if len(filesContaining(t, log, []byte("data of "))) == 0 {
-			t.Fatal("the log has nothing of the session")
+			t.Fatal("the Raft log does not contain the session")
 		}
 		forgets := func(data string) {
 			t.Helper()
@@ -114,7 +116,7 @@ func TestIdleNodeTrimsItsLog(t *testing.T) {
 		}
 		forgets("refused")
 		if before > 20 {
-			t.Errorf("a node with nothing to do has %d entries", before)
+			t.Errorf("an idle node wrote %d log entries", before)
 		}
 	})
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// While a voter that answers does not have the last promotion in its log, no other node becomes a voter.
+// TestOnePromotionAtATime checks that no further node is promoted to voter while a reachable voter lacks the previous
+// promotion in its log.
 func TestOnePromotionAtATime(t *testing.T) { testutil.Bubble(t, testOnePromotionAtATime) }
 
 func testOnePromotionAtATime(t *testing.T) {
@@ -36,7 +37,7 @@ func testOnePromotionAtATime(t *testing.T) {
 	t.Cleanup(cancel)
 	go func() { joined <- n5.Join(ctx, []string{n1.Config.Peer}, false) }()
 
-	const waits = "a node that has caught up does not vote yet"
+	const waits = "promotion delayed"
 	waiting := func() bool {
 		for line := range strings.Lines(log.String()) {
 			if strings.Contains(line, waits) && strings.Contains(line, " node=n5 ") {

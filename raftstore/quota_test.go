@@ -16,8 +16,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A file system that has plenty of room may have a quota that leaves none: new sessions are refused, as on a disk that
-// is nearly full, before the log can't be written.
+// TestQuota checks that a node treats an exhausted disk quota like a nearly full disk, even if the file system has free
+// space: it refuses new sessions before writes to the Raft log start to fail.
 func TestQuota(t *testing.T) { testutil.Bubble(t, testQuota) }
 
 func testQuota(t *testing.T) {
@@ -48,7 +48,7 @@ func testQuota(t *testing.T) {
 	testutil.Eventually(t, "a session is stored", answers(nil))
 }
 
-// limited are files of a log that can't set anything aside while there is a quota.
+// quotaFiles wraps the Raft log files so that Preallocate fails with EDQUOT while quota is true.
 type quotaFiles struct {
 	raftlog.Files
 	quota *atomic.Bool
@@ -61,7 +61,7 @@ func (l quotaFiles) Preallocate(bytes int64) (int64, error) {
 	return bytes, nil
 }
 
-// lines is what a logger has written.
+// logBuffer collects log output. Its Write and String methods are safe for concurrent use.
 type logBuffer struct {
 	mu sync.Mutex
 	bytes.Buffer

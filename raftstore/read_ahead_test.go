@@ -10,7 +10,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A follower may have applied an entry before the leader has. What it answers must not be taken back by the leader.
+// TestFollowerIsAhead checks that reads stay linearizable when a follower applies an entry before the leader does: the
+// leader must not return a session that the follower has already reported as removed.
 func TestFollowerIsAhead(t *testing.T) { testutil.Bubble(t, testFollowerIsAhead) }
 
 func testFollowerIsAhead(t *testing.T) {
@@ -35,7 +36,7 @@ func testFollowerIsAhead(t *testing.T) {
 	here := leader.Have(ctxFor(t, requestTimeout), id(1))
 	gate.Unlock()
 	if there == wire.NotOK && here == nil {
-		t.Error("the leader has what a follower has said to be gone")
+		t.Error("the leader returned a session that a follower had reported as removed")
 	}
 	if err := <-removed; err != nil {
 		t.Error(err)

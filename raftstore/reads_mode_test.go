@@ -11,9 +11,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// What a read sees is for the node to say that was asked. One that is set to linearizable reads gives no others behind
-// a leader that is set to save the round, when both are cut off, a new leader has been elected, and the old one has not
-// noticed.
+// TestLinearizableBehindAnotherMode checks that the read mode of the node that receives a request decides its
+// consistency. A follower with linearizable reads must not return stale data from a deposed leader that uses
+// ReadLeader, and so skips the quorum check, while both are partitioned from the majority.
 func TestLinearizableBehindAnotherMode(t *testing.T) {
 	testutil.Bubble(t, testLinearizableBehindAnotherMode)
 }
@@ -21,7 +21,7 @@ func TestLinearizableBehindAnotherMode(t *testing.T) {
 func testLinearizableBehindAnotherMode(t *testing.T) {
 	l := newLinks()
 	c := testcluster.Start(t, 5, l.install, func(cfg *raftstore.Config) {
-		cfg.Heartbeat = 3 * time.Second // the old leader has as long to notice
+		cfg.Heartbeat = 3 * time.Second // the old leader takes this long to notice the partition
 		if cfg.Name != "n2" {
 			cfg.Reads = raftstore.ReadLeader
 		}
@@ -36,13 +36,13 @@ func testLinearizableBehindAnotherMode(t *testing.T) {
 	cut := map[string]bool{"n1": true, "n2": true}
 	l.sever(func(from, to string, _ byte) bool { return cut[from] != cut[to] })
 	testcluster.Eventually(t, func() error { return checkAnyLeads(rest...) })
-	testutil.Eventually(t, "it is removed, by this or an attempt before", func() bool {
+	testutil.Eventually(t, "the session has been removed", func() bool {
 		return rest[0].Remove(ctxFor(t, time.Second), id(1)) == wire.NotOK
 	})
 	ctx, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
 	defer cancel()
 	if err := asked.Have(ctx, id(1)); err != wire.Disconnected {
-		t.Errorf("a session that was removed, asked of a node that is cut off: %v", err)
+		t.Errorf("read on a partitioned node: got %v, want Disconnected", err)
 	}
 	t.Logf("the old leader is %s now", old.Status().Role)
 

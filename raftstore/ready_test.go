@@ -15,7 +15,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// gatedCluster starts three nodes with ReadLocal, and gives a follower with the gate before its state machine.
+// gatedCluster starts three nodes with ReadLocal. It returns one follower, and the Gate that blocks the follower's
+// state machine while it is locked.
 func gatedCluster(t *testing.T) (c *testcluster.Cluster, follower *testcluster.Node, gate *raftstore.Gate) {
 	t.Helper()
 	gates := make(map[string]*raftstore.Gate)
@@ -26,11 +27,12 @@ func gatedCluster(t *testing.T) (c *testcluster.Cluster, follower *testcluster.N
 	})
 	c.Agree()
 	follower = c.Followers()[0]
-	testutil.Eventually(t, "nothing is wrong", func() bool { return follower.Status().Reason == "" })
+	testutil.Eventually(t, "the follower reports no problem", func() bool { return follower.Status().Reason == "" })
 	return c, follower, gates[follower.Config.Name]
 }
 
-// behind tells whether a node says everywhere that it lacks log entries.
+// checkReportsLag returns nil if Ready, CheckReady, Status and Members all report that n is catching up with the Raft
+// log.
 func checkReportsLag(t *testing.T, n *testcluster.Node) error {
 	t.Helper()
 	if err := n.Ready(); !errors.Is(err, store.ErrBehind) {
@@ -39,22 +41,23 @@ func checkReportsLag(t *testing.T, n *testcluster.Node) error {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	if err := n.CheckReady(ctx); !errors.Is(err, store.ErrBehind) && !errors.Is(err, store.ErrDown) {
-		return fmt.Errorf("asked whether it is ready: %w", err)
+		return fmt.Errorf("CheckReady: %w", err)
 	}
 	s := n.Status()
 	if s.Lag == 0 || !strings.Contains(s.Reason, "catching up") {
-		return fmt.Errorf("it lags by %d, because %q", s.Lag, s.Reason)
+		return fmt.Errorf("status has lag %d and reason %q", s.Lag, s.Reason)
 	}
 	members, err := n.Members(t.Context())
 	for _, m := range members {
 		if m.Name == s.Node && (m.Lag == 0 || !strings.Contains(m.Reason, "catching up")) {
-			err = fmt.Errorf("the members' list has a lag of %d, because %q", m.Lag, m.Reason)
+			err = fmt.Errorf("the member list has lag %d and reason %q", m.Lag, m.Reason)
 		}
 	}
 	return err
 }
 
-// A node that was away is ready when it has what it missed, and not before. Until then the leader answers its reads.
+// TestReadyWhenCaughtUp checks that a restarted node becomes ready only after it has applied the entries that it
+// missed. Until then, it forwards reads to the leader.
 func TestReadyWhenCaughtUp(t *testing.T) { testutil.Bubble(t, testReadyWhenCaughtUp) }
 
 func testReadyWhenCaughtUp(t *testing.T) {
@@ -69,14 +72,15 @@ func testReadyWhenCaughtUp(t *testing.T) {
 	testutil.OK(t, away.CheckReady(ctxFor(t, requestTimeout)))
 	testutil.OK(t, away.Ready())
 	if s := away.Status(); s.Lag != 0 || s.Reason != "" {
-		t.Errorf("it lags by %d, because %q", s.Lag, s.Reason)
+		t.Errorf("status has lag %d and reason %q", s.Lag, s.Reason)
 	}
 	c.Leader().Isolate()
 	wantSession(t, away.Store, 1)
 }
 
-// A follower that does not apply what its leader sends is not ready any more. If nobody can answer for it either, it
-// does not say that there is no such session.
+// TestNotReadyWhileItAppliesNothing checks that a follower stops being ready when it does not apply the leader's
+// entries. If it also cannot reach the leader, a read must fail with Disconnected instead of reporting a missing
+// session.
 func TestNotReadyWhileItAppliesNothing(t *testing.T) {
 	testutil.Bubble(t, testNotReadyWhileItAppliesNothing)
 }
@@ -91,7 +95,7 @@ func testNotReadyWhileItAppliesNothing(t *testing.T) {
 	stuck.Isolate()
 	testcluster.Eventually(t, func() error {
 		if err := stuck.Ready(); !errors.Is(err, store.ErrDown) {
-			return fmt.Errorf("without the others: %w", err)
+			return fmt.Errorf("Ready on an isolated node: %w", err)
 		}
 		return nil
 	})
@@ -103,7 +107,8 @@ func testNotReadyWhileItAppliesNothing(t *testing.T) {
 	testcluster.Eventually(t, stuck.Ready)
 }
 
-// A leader that nobody follows any more is not ready, and its followers are when they have elected another.
+// TestNotReadyWithoutAMajority checks that an isolated leader stops being ready, and that its followers are ready after
+// they have elected a new leader.
 func TestNotReadyWithoutAMajority(t *testing.T) { testutil.Bubble(t, testNotReadyWithoutAMajority) }
 
 func testNotReadyWithoutAMajority(t *testing.T) {
@@ -125,7 +130,8 @@ func testNotReadyWithoutAMajority(t *testing.T) {
 	testutil.OK(t, old.CheckReady(ctxFor(t, requestTimeout)))
 }
 
-// What a new node says while it begins is a whole sentence, and nothing holds it up once it serves.
+// TestReasonOfANewNode checks that the Reason in a starting node's status never ends in a dangling colon, and is empty
+// once the node serves requests.
 func TestReasonOfANewNode(t *testing.T) { testutil.Bubble(t, testReasonOfANewNode) }
 
 func testReasonOfANewNode(t *testing.T) {
@@ -140,9 +146,9 @@ func testReasonOfANewNode(t *testing.T) {
 			}
 			return st.Role == raftstore.RoleLeader && s.Add(t.Context(), []byte("id"), []byte("data"), time.Hour) == nil
 		})
-		testutil.Until(t, func() error { // it may have looked right before it led
+		testutil.Until(t, func() error { // the reason may date from just before the election
 			if st := s.Status(); st.Reason != "" {
-				return fmt.Errorf("a node that serves: %q", st.Reason)
+				return fmt.Errorf("a serving node reports the reason %q", st.Reason)
 			}
 			return nil
 		})

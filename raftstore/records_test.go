@@ -13,7 +13,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// Records are the same at a node by itself, in the clear, and through each node of a cluster that seals them.
+// TestRecords runs the storetest conformance tests for records against a standalone plaintext node, and against all
+// nodes of a cluster that encrypts its data at rest.
 func TestRecords(t *testing.T) {
 	testutil.Large(t) // "make test" runs it without the race detector
 	t.Parallel()
@@ -37,8 +38,8 @@ func TestRecords(t *testing.T) {
 	t.Run("sealed", test(3, newKeyring(t, time.Hour).install))
 }
 
-// TestUnknownCondition: a program that embeds a node and asks for what does not exist is refused. No node could read
-// such a log entry.
+// TestUnknownCondition checks that Put and Erase reject an undefined condition from a program that embeds a node. No
+// node could decode a log entry with such a condition.
 func TestUnknownCondition(t *testing.T) { testutil.Bubble(t, testUnknownCondition) }
 
 func testUnknownCondition(t *testing.T) {
@@ -51,11 +52,12 @@ func testUnknownCondition(t *testing.T) {
 		t.Errorf("Erase: %v", err)
 	}
 	if err := n.Err(); err != nil {
-		t.Errorf("the node has ended: %v", err)
+		t.Errorf("the node stopped: %v", err)
 	}
 }
 
-// A node that has just joined, and knows nothing of the log's time yet, tells how long a record has left.
+// TestTimeLeftAtNewNode checks that a node that has just joined reports a record's remaining TTL correctly, although it
+// has not seen a timestamp in the Raft log yet.
 func TestTimeLeftAtNewNode(t *testing.T) { testutil.Bubble(t, testTimeLeftAtNewNode) }
 
 func testTimeLeftAtNewNode(t *testing.T) {
@@ -80,7 +82,8 @@ func testTimeLeftAtNewNode(t *testing.T) {
 	}
 }
 
-// A lock is refused where records without an expiry have all the room: it would be gone at once, and two could hold it.
+// TestExpiringRecordRefusedWhenFull checks that a record with a TTL, such as a lock, is refused when records without a
+// TTL fill the store. The lock would be evicted immediately, so two clients could hold it.
 func TestExpiringRecordRefusedWhenFull(t *testing.T) {
 	testutil.Bubble(t, testExpiringRecordRefusedWhenFull)
 }
@@ -98,9 +101,9 @@ func testExpiringRecordRefusedWhenFull(t *testing.T) {
 	testutil.OK(t, put("a", 0))
 	testutil.OK(t, put("b", 0))
 	if err := put("lock", time.Minute); err != store.ErrFull {
-		t.Errorf("the lock: %v", err)
+		t.Errorf("Put of the lock: got %v, want ErrFull", err)
 	}
 	if n := s.Len(); n != 2 {
-		t.Errorf("there are %d", n)
+		t.Errorf("Len is %d, want 2", n)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/recovery"
 )
 
-// recovered recovers a stopped node, and gives what it had.
+// mustRecover runs Recover on the data directory of the stopped node n, and returns the report.
 func mustRecover(t *testing.T, n *testcluster.Node, members ...raftstore.Node) raftstore.Recovery {
 	t.Helper()
 	r, err := raftstore.Recover(t.Context(), n.Config.Dir, members, true)
@@ -25,8 +25,8 @@ func mustRecover(t *testing.T, n *testcluster.Node, members ...raftstore.Node) r
 	return r
 }
 
-// Two of three nodes lose their directories. The third goes on with all that it had, the others join it, and one that
-// comes back with its old directory finds out that it has no part in the cluster.
+// TestRecoverFromOne checks recovery after two of three nodes have lost their data directories. The survivor keeps all
+// of its data and the other nodes join it. A node that later restarts with its old directory stops with ErrRemoved.
 func TestRecoverFromOne(t *testing.T) { testutil.Bubble(t, testRecoverFromOne) }
 
 func testRecoverFromOne(t *testing.T) {
@@ -38,7 +38,7 @@ func testRecoverFromOne(t *testing.T) {
 	c.Agree()
 	n1, n2, n3 := c.Nodes["n1"], c.Nodes["n2"], c.Nodes["n3"]
 	if _, err := raftstore.Recover(t.Context(), n1.Config.Dir, nil, true); !errors.Is(err, raftstore.ErrInUse) {
-		t.Errorf("recovered while it runs: %v", err)
+		t.Errorf("Recover on a running node: got %v, want ErrInUse", err)
 	}
 	n2.Stop()
 	n3.Stop()
@@ -49,14 +49,14 @@ func testRecoverFromOne(t *testing.T) {
 	n3.Start()
 	testcluster.Eventually(t, func() error {
 		if why := n1.Status().Reason; why == "" {
-			return errors.New("it does not say what is wrong")
+			return errors.New("the status gives no reason")
 		}
 		return nil
 	})
 	n1.Stop()
 	look, err := raftstore.Recover(t.Context(), n1.Config.Dir, nil, false)
 	if err != nil || look.Done || look.Sessions != 4 || len(look.Before) != 3 || time.Since(look.Time) > time.Hour {
-		t.Errorf("it has %+v, %v", look, err)
+		t.Errorf("dry run of Recover: got %+v, %v", look, err)
 	}
 	mustRecover(t, n1)
 	n1.Start()
@@ -69,7 +69,7 @@ func testRecoverFromOne(t *testing.T) {
 	}
 	add(t, n2.Store, 9)
 	n1.Stop()
-	n1.Start() // on the log that is its own by now
+	n1.Start() // restart on the log written since the recovery
 	wantSession(t, n1.Store, 9)
 
 	n2.Stop()
@@ -80,14 +80,14 @@ func testRecoverFromOne(t *testing.T) {
 	case <-time.After(requestTimeout):
 	}
 	if err := n2.Err(); !errors.Is(err, raftstore.ErrRemoved) {
-		t.Errorf("one of the old members goes on: %v", err)
+		t.Errorf("node with its old directory: got %v, want ErrRemoved", err)
 	}
 	wantSession(t, n3.Store, 9)
 }
 
-// Three of five nodes are lost. One of the two that are left was a leader that nobody heard any more, and has many
-// entries that were never committed; the other has what was acknowledged after that. The cluster goes on with both,
-// from the latter.
+// TestRecoverFromTwo checks recovery from two survivors of five nodes. One is an isolated former leader with many
+// uncommitted entries, and the other has writes that were acknowledged in a newer term. The recovered cluster must have
+// both nodes and use the newer log.
 func TestRecoverFromTwo(t *testing.T) { testutil.Bubble(t, testRecoverFromTwo) }
 
 func testRecoverFromTwo(t *testing.T) {
@@ -128,11 +128,11 @@ func testRecoverFromTwo(t *testing.T) {
 	more := append([]raftstore.Node{{Name: others[0].Config.Name, Address: "h:1"},
 		{Name: others[1].Config.Name, Address: "h:2"}}, members...)
 	if _, err := raftstore.Recover(t.Context(), old.Config.Dir, more, true); !errors.Is(err, raftstore.ErrRefused) {
-		t.Errorf("recovered with four: %v", err)
+		t.Errorf("Recover with four members: got %v, want ErrRefused", err)
 	}
 	a, b := mustRecover(t, old, members...), mustRecover(t, next, members...)
 	if a.LastIndex < length || a.LastIndex <= b.LastIndex || a.LastTerm >= b.LastTerm {
-		t.Fatalf("the logs end at %+v and %+v, which tries nothing", a, b)
+		t.Fatalf("setup failed: the logs end at %+v and %+v", a, b)
 	}
 	old.Start()
 	next.Start()
@@ -141,14 +141,16 @@ func testRecoverFromTwo(t *testing.T) {
 		wantSession(t, n.Store, 2)
 		wantNoSession(t, n.Store, 1)
 		wantNoSession(t, n.Store, 100)
-		if !recovery.Between(b.LastTerm, n.Status().Term) { // so that versions are left out
-			t.Errorf("%s: term %d does not tell of the recovery", n.Config.Name, n.Status().Term)
+		// The term must reveal the recovery, so that record versions skip ahead.
+		if !recovery.Between(b.LastTerm, n.Status().Term) {
+			t.Errorf("%s: term %d does not indicate a recovery", n.Config.Name, n.Status().Term)
 		}
 	}
 	c.Agree()
 }
 
-// A leader that has gone mad may have removed a node, which has the removal in its log.
+// TestRecoverRemoved checks that Recover works on a node whose log records its own removal, because a faulty leader may
+// have removed it.
 func TestRecoverRemoved(t *testing.T) { testutil.Bubble(t, testRecoverRemoved) }
 
 func testRecoverRemoved(t *testing.T) {
@@ -162,13 +164,13 @@ func testRecoverRemoved(t *testing.T) {
 		n.Stop()
 	}
 	if r := mustRecover(t, gone); !r.Removed || len(r.Before) != 3 {
-		t.Errorf("it had %+v", r)
+		t.Errorf("Recover returned %+v", r)
 	}
 	gone.Start()
 	wantSession(t, gone.Store, 1)
 }
 
-// A node that has just been made, and was never taken into a cluster, has nothing to recover.
+// TestRecoverNothing checks that Recover returns ErrNoHistory for a new node that has never been admitted to a cluster.
 func TestRecoverNothing(t *testing.T) { testutil.Bubble(t, testRecoverNothing) }
 
 func testRecoverNothing(t *testing.T) {
@@ -180,7 +182,8 @@ func testRecoverNothing(t *testing.T) {
 	}
 }
 
-// A node is recovered by mistake, while the others are a majority. They go on when they hear of it, and say so.
+// TestRecoverByMistake checks that, if one node is recovered while the others still have a quorum, the others keep
+// serving, and a log message reports that there are two clusters.
 func TestRecoverByMistake(t *testing.T) { testutil.Bubble(t, testRecoverByMistake) }
 
 func testRecoverByMistake(t *testing.T) {
@@ -198,7 +201,7 @@ func testRecoverByMistake(t *testing.T) {
 	n1.Start()
 	testcluster.Eventually(t, func() error {
 		if !strings.Contains(said.String(), "there are two clusters") {
-			return errors.New("nobody says that there are two clusters")
+			return errors.New("no node has logged that there are two clusters")
 		}
 		return nil
 	})

@@ -13,7 +13,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/snapstore"
 )
 
-// A torn is the directory of a node that died while it received a snapshot, or installed it.
+// crashedDir builds the data directory that a follower leaves if it crashes while receiving or installing a snapshot.
+// The content field holds the snapshot's bytes.
 type crashedDir struct {
 	*follower
 	content []byte
@@ -39,44 +40,47 @@ func (d crashedDir) snapshots() *snapstore.Store {
 	return s
 }
 
-// received leaves a snapshot that counts and is not installed.
+// received leaves a snapshot that has been fully received and recorded in the snapshot store, but not installed.
 func (d crashedDir) received() {
 	d.t.Helper()
 	testutil.OK(d.t, receive(d.t, d.snapshots(), d.h, aheadIndex, d.content).Close())
 }
 
-// placed leaves one whose bytes are the state file.
+// placed leaves a received snapshot whose file has already been renamed to the state file.
 func (d crashedDir) placed() {
 	d.t.Helper()
 	d.received()
 	d.move(receivedFile, datadir.StateFile)
 }
 
-// noted leaves one that is installed, whose record says so.
+// noted leaves an installed snapshot that the snapshot store's metadata also marks as installed.
 func (d crashedDir) noted() {
 	d.t.Helper()
 	d.placed()
 	testutil.OK(d.t, d.snapshots().Installed(aheadContent))
 }
 
-// Names of the snapshot store.
+// These are the paths of the snapshot store's files, relative to the data directory.
 const (
 	recordFile   = datadir.SnapshotDir + "/meta.json"
 	incomingFile = datadir.SnapshotDir + "/incoming.db"
 	receivedFile = datadir.SnapshotDir + "/received.db"
 )
 
-// The steps from the first byte received to the note that the snapshot is installed, and what there is when the process
-// has died after each.
+// crashSteps lists the steps from receiving a snapshot's first byte to marking the snapshot as installed. Each step's
+// leave function creates the files that a crash after that step leaves behind.
 var crashSteps = []struct {
 	name   string
-	counts bool // the snapshot is the newest from here on
-	placed bool // its bytes are the state file from here on
-	noted  bool // its record says so
+	counts bool // the snapshot is recorded as the newest one
+	placed bool // the snapshot has replaced the state file
+	noted  bool // the metadata marks the snapshot as installed
 	leave  func(crashedDir)
 }{
 	{"begun", false, false, false, func(d crashedDir) { d.write(incomingFile, nil) }},
-	{"partly received", false, false, false, func(d crashedDir) { d.write(incomingFile, d.content[:len(d.content)/2]) }},
+	{"partly received", false, false, false, func(d crashedDir) {
+		d.write(incomingFile,
+			d.content[:len(d.content)/2])
+	}},
 	{"all received", false, false, false, func(d crashedDir) { d.write(incomingFile, d.content) }},
 	{"named", false, false, false, func(d crashedDir) { d.write(receivedFile, d.content) }},
 	{"record begun", false, false, false, func(d crashedDir) {
@@ -90,24 +94,26 @@ var crashSteps = []struct {
 		d.write(recordFile+".new", []byte(`{"meta":{"Versi`))
 	}},
 	{"noted", true, true, true, crashedDir.noted},
-	{"noted, its file there again", true, true, true, func(d crashedDir) { // by a power failure, on some file systems
+	// Possible after a power failure on some file systems.
+	{"noted, its file there again", true, true, true, func(d crashedDir) {
 		d.noted()
 		d.write(receivedFile, d.content)
 	}},
 }
 
-// before is what a node may have had before the snapshot came.
+// priorSnapshots holds, by description, functions that give a follower the snapshot that it had before the one under
+// test arrives.
 var priorSnapshots = map[string]func(*follower){
 	"no snapshot": func(*follower) {},
 	"a snapshot of its own": func(f *follower) {
 		testutil.OK(f.t, f.Raft.Snapshot(10240))
 	},
-	// Then its state is beyond the index of the one that comes, and its log is not.
+	// In this case the follower's state is ahead of the incoming snapshot's index, but its log is not.
 	"a received one": func(f *follower) { f.install(aheadOwn, readStateFile(f.t, f.h.state(f.t, aheadIndex+1))) },
 }
 
-// A node died while it received a snapshot, or installed it. Whatever the step was, the next start finds it as it was
-// before, or with the snapshot, and the leader goes on from there.
+// TestCrashBetweenReceivingAndInstalling checks that a follower that crashes at any step of receiving or installing a
+// snapshot restarts either in its previous state or with the snapshot, and can then accept further entries.
 func TestCrashBetweenReceivingAndInstalling(t *testing.T) {
 	testutil.Large(t) // "make test" runs it without the race detector
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
@@ -115,11 +121,11 @@ func TestCrashBetweenReceivingAndInstalling(t *testing.T) {
 		content := readStateFile(t, h.state(t, aheadContent))
 		for i, had := range slices.Sorted(maps.Keys(priorSnapshots)) {
 			if kind != LogBolt && had != "no snapshot" {
-				continue // the log has no part in what is different then
+				continue // the other cases do not depend on the log backend
 			}
 			for j, step := range crashSteps {
 				if kind == LogBolt && i != j%len(priorSnapshots) && testutil.Times(1, 2) == 1 {
-					continue // each step after one of them
+					continue // in a short run, test each step with only one prior snapshot
 				}
 				f := newFollower(t, h, kind)
 				f.append(1, aheadOwn)
@@ -153,7 +159,8 @@ func TestCrashBetweenReceivingAndInstalling(t *testing.T) {
 	})
 }
 
-// clean makes sure that nothing is left of what was received.
+// wantNoLeftovers checks that no temporary file of a received snapshot remains. The arguments label the failure
+// message.
 func (d crashedDir) wantNoLeftovers(had, step string) {
 	d.t.Helper()
 	for _, name := range []string{incomingFile, receivedFile} {
@@ -163,8 +170,9 @@ func (d crashedDir) wantNoLeftovers(had, step string) {
 	}
 }
 
-// A state file that ends before the newest snapshot, with nothing there to make it good, is refused, and so is a
-// received one that is no state, or not that of the snapshot.
+// TestStateBehindSnapshotIsRefused checks that a node refuses to open if its state file is older than its newest
+// snapshot and no received snapshot can replace the file. It must also refuse a received snapshot that is damaged or
+// too old, and missing or damaged snapshot metadata.
 func TestStateBehindSnapshotIsRefused(t *testing.T) {
 	t.Parallel()
 	h := aheadHistory()
@@ -208,7 +216,7 @@ func TestStateBehindSnapshotIsRefused(t *testing.T) {
 			n, err := f.open(datadir.PhaseMember)
 			if err == nil {
 				n.Close()
-				t.Fatal("it was taken")
+				t.Fatal("the node opened, want an error")
 			}
 			t.Log(err)
 		})

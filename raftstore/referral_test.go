@@ -16,7 +16,7 @@ import (
 	"github.com/distcache/distcache/wire/server"
 )
 
-// listening serves a node to a proxy.
+// serveNode starts a wire protocol server for n and returns the proxy.Server that dials it.
 func serveNode(t *testing.T, n *testcluster.Node, cfg server.Config) proxy.Server {
 	cfg.Store = n.Store
 	s, err := server.New(cfg)
@@ -30,7 +30,8 @@ func serveNode(t *testing.T, n *testcluster.Node, cfg server.Config) proxy.Serve
 	}}
 }
 
-// A proxy finds the leader, and the next one.
+// TestProxyFindsTheLeader checks that a proxy sends requests to the leader, and switches to the new leader after a
+// leadership transfer.
 func TestProxyFindsTheLeader(t *testing.T) { testutil.Bubble(t, testProxyFindsTheLeader) }
 
 func testProxyFindsTheLeader(t *testing.T) {
@@ -55,7 +56,8 @@ func testProxyFindsTheLeader(t *testing.T) {
 	}
 }
 
-// A follower sends its clients only to a leader that would give them the same answers.
+// TestWhomToAsk checks that a follower refers its clients to the leader only if the leader would give the same
+// responses, that is, has the same server settings and read mode.
 func TestWhomToAsk(t *testing.T) { testutil.Bubble(t, testWhomToAsk) }
 
 func testWhomToAsk(t *testing.T) {
@@ -68,7 +70,7 @@ func testWhomToAsk(t *testing.T) {
 		testutil.OK(t, err)
 		g, ok := wire.ParseGuide(answer)
 		if !ok {
-			t.Fatalf("the answer is %x", answer)
+			t.Fatalf("cannot parse the response %x", answer)
 		}
 		return g
 	}
@@ -79,9 +81,9 @@ func testWhomToAsk(t *testing.T) {
 		n.Restart()
 		return n
 	}
-	// advice is whom a follower names, and what the leader calls itself.
+	// advice returns the identifier of the server that follower n recommends, and the leader's own identifier.
 	advice := func(n *testcluster.Node, cfg server.Config) (better, leader uint64) {
-		testutil.Eventually(t, "a follower names the leader", func() bool {
+		testutil.Eventually(t, "the follower recommends the leader", func() bool {
 			l := c.Leader()
 			better, leader = guideOf(n, cfg).Better, guideOf(l, server.Config{}).Self
 			return l != n && c.Leader() == l && (better != 0 || n.Config.Reads == raftstore.ReadLocal)
@@ -89,17 +91,17 @@ func testWhomToAsk(t *testing.T) {
 		return better, leader
 	}
 	if better, leader := advice(c.Followers()[0], server.Config{}); better != leader {
-		t.Error("a follower names another than the leader")
+		t.Error("the follower recommends a node other than the leader")
 	}
 	for _, cfg := range []server.Config{{MinTimeout: time.Minute}, {AllowClear: true}} {
 		if better, leader := advice(c.Followers()[0], cfg); better == leader {
-			t.Errorf("with %+v a follower names a leader without", cfg)
+			t.Errorf("a follower with %+v recommends a leader with other settings", cfg)
 		}
 	}
 	if better, leader := advice(reads(raftstore.ReadLeader), server.Config{}); better == leader {
-		t.Error("a follower names a leader that reads in another way")
+		t.Error("the follower recommends a leader with another read mode")
 	}
 	if better, _ := advice(reads(raftstore.ReadLocal), server.Config{}); better != 0 {
-		t.Error("a node that reads from its own state names another")
+		t.Error("a node with ReadLocal recommends another node")
 	}
 }

@@ -13,14 +13,15 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A client that asks for a write again, through any node, hears what became of it the first time.
+// TestRetriedWritesApplyOnce checks that a registered client that retries a write with the same request ID, through any
+// node, gets the result of the first attempt.
 func TestRetriedWritesApplyOnce(t *testing.T) {
 	plainAndSealed(t, func(t *testing.T, change func(*raftstore.Config)) {
 		c := testcluster.Start(t, 3, change)
 		client, err := c.Leader().Register(ctxFor(t, requestTimeout))
 		testutil.OK(t, err)
 		var last uint64
-		// everywhere asks all nodes for one write and wants the same answer from each.
+		// everywhere sends the same write to every node, and checks that all responses are equal.
 		everywhere := func(what string, write func(context.Context, *raftstore.Store) (uint64, error)) {
 			t.Helper()
 			last++
@@ -33,7 +34,7 @@ func TestRetriedWritesApplyOnce(t *testing.T) {
 					first = got
 				}
 				if got != first || err != nil {
-					t.Errorf("%s: %s, and before %s", what, got, first)
+					t.Errorf("%s: got %s, first response was %s", what, got, first)
 				}
 			}
 		}
@@ -65,7 +66,8 @@ func TestRetriedWritesApplyOnce(t *testing.T) {
 	})
 }
 
-// A client that was forgotten hears so, and nothing is done in its name.
+// TestExpiredClientIsRefused checks that a write fails with UnknownClient, and is not applied, if its client session
+// has expired or never existed.
 func TestExpiredClientIsRefused(t *testing.T) { testutil.Bubble(t, testExpiredClientIsRefused) }
 
 func testExpiredClientIsRefused(t *testing.T) {
@@ -86,7 +88,8 @@ func testExpiredClientIsRefused(t *testing.T) {
 	}
 }
 
-// Nodes need client sessions themselves: their clients can't open all that there may be.
+// TestManyClientsRegister checks that Register limits how many client sessions clients can open, because the nodes need
+// client sessions for their own writes.
 func TestManyClientsRegister(t *testing.T) { testutil.Bubble(t, testManyClientsRegister) }
 
 func testManyClientsRegister(t *testing.T) {

@@ -16,8 +16,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// Records outlive rings of keys: those in the clear are sealed when sealing is turned on, and those under an older ring
-// are sealed with the new one. When the status says that none needs the old ring, it can be dropped.
+// TestOldRingCanBeDropped checks that records are re-encrypted in the background: plaintext records when sealing is
+// enabled, and sealed records when a new key ring is added. Once the status shows that no record needs the old ring,
+// dropping that ring loses nothing.
 func TestOldRingCanBeDropped(t *testing.T) { testutil.Bubble(t, testOldRingCanBeDropped) }
 
 func testOldRingCanBeDropped(t *testing.T) {
@@ -38,7 +39,7 @@ func testOldRingCanBeDropped(t *testing.T) {
 		for _, n := range c.Running() {
 			testcluster.Eventually(t, func() error {
 				if s := n.Status(); s.SealsWith != ring || s.Plain > 0 || s.OlderRecords > 0 {
-					return fmt.Errorf("%s seals with %q: %d records need another ring, %d are in the clear", s.Node,
+					return fmt.Errorf("%s seals with %q: %d records need another ring, %d are plaintext", s.Node,
 						s.SealsWith, s.OlderRecords, s.Plain)
 				}
 				return nil
@@ -84,13 +85,15 @@ func testOldRingCanBeDropped(t *testing.T) {
 	}
 }
 
-// Records stay under the old ring while a member is away: it may not have the new one.
+// TestNoResealWhileMemberIsDown checks that records stay encrypted with the old key ring while a member is down,
+// because that member may not have the new ring.
 func TestNoResealWhileMemberIsDown(t *testing.T) { testutil.Bubble(t, testNoResealWhileMemberIsDown) }
 
 func testNoResealWhileMemberIsDown(t *testing.T) {
 	k := newKeyring(t, time.Hour)
 	c := testcluster.Start(t, 3, k.install)
-	_, err := c.Leader().Put(ctxFor(t, requestTimeout), []byte("login"), wire.Record{Value: []byte("1")}, wire.Condition{})
+	_, err := c.Leader().Put(ctxFor(t, requestTimeout), []byte("login"),
+		wire.Record{Value: []byte("1")}, wire.Condition{})
 	testutil.OK(t, err)
 	away := c.Followers()[0]
 	away.Stop()
@@ -102,7 +105,7 @@ func testNoResealWhileMemberIsDown(t *testing.T) {
 	for _, n := range c.Running() {
 		testcluster.Eventually(t, func() error {
 			if s := n.Status(); s.SealsWith != ringIDs(t, k.path)[1] || s.SealCommon {
-				return fmt.Errorf("seals with %q, which all have: %v", s.SealsWith, s.SealCommon)
+				return fmt.Errorf("SealsWith is %q, SealCommon is %v", s.SealsWith, s.SealCommon)
 			}
 			return nil
 		})
@@ -118,7 +121,8 @@ func testNoResealWhileMemberIsDown(t *testing.T) {
 	}
 }
 
-// Records in the clear stay so where sealing them would have some of them dropped.
+// TestRecordsWithoutRoomToBeSealed checks that plaintext records are not sealed (encrypted) if the added overhead would
+// exceed MaxBytes and cause evictions.
 func TestRecordsWithoutRoomToBeSealed(t *testing.T) {
 	testutil.Bubble(t, testRecordsWithoutRoomToBeSealed)
 }
@@ -129,7 +133,7 @@ func testRecordsWithoutRoomToBeSealed(t *testing.T) {
 		cfg.MaxBytes, cfg.Logger = 4<<20, slog.New(slog.NewTextHandler(log, nil))
 	}).Nodes["n1"]
 	const records = 5
-	for i := range records { // all but 50 bytes of the room
+	for i := range records { // fill MaxBytes except for 50 bytes
 		r := wire.Record{Value: make([]byte, (4<<20-50)/records-1)}
 		_, err := n.Put(ctxFor(t, requestTimeout), []byte{byte('a' + i)}, r, wire.Condition{})
 		testutil.OK(t, err)
@@ -137,7 +141,7 @@ func testRecordsWithoutRoomToBeSealed(t *testing.T) {
 	n.Stop()
 	newKeyring(t, time.Hour).install(&n.Config)
 	n.Start()
-	_, err := n.Load(ctxFor(t, requestTimeout), []byte("a"), false) // when it leads
+	_, err := n.Load(ctxFor(t, requestTimeout), []byte("a"), false) // waits until the node is the leader
 	testutil.OK(t, err)
 	testcluster.Eventually(t, func() error {
 		if s := n.Status(); !s.SealCommon {
@@ -148,15 +152,16 @@ func testRecordsWithoutRoomToBeSealed(t *testing.T) {
 	n.Reseal()
 	n.Reseal()
 	if s := n.Status(); s.Records != records || s.Plain != records {
-		t.Errorf("%d records are left, %d in the clear", s.Records, s.Plain)
+		t.Errorf("%d records are left, %d of them plaintext", s.Records, s.Plain)
 	}
-	if said := strings.Count(log.String(), "records stay in the clear"); said != 1 {
-		t.Errorf("the log says so %d times:\n%s", said, log)
+	if said := strings.Count(log.String(), "records stay in plaintext"); said != 1 {
+		t.Errorf("the message was logged %d times, want 1:\n%s", said, log)
 	}
 }
 
-// A node that lacks the ring of a record does not say that the record is not there, nor try for long to change it: that
-// is an error. A session is not there, so that its client makes a full handshake. The log says why, once.
+// TestRecordOfAnotherRing checks reads on a node that lacks the key ring needed to decrypt the data. Reading or
+// updating a record must fail immediately instead of reporting a missing record. A session is reported as missing, so
+// that its client does a full TLS handshake. The cause is logged once.
 func TestRecordOfAnotherRing(t *testing.T) { testutil.Bubble(t, testRecordOfAnotherRing) }
 
 func testRecordOfAnotherRing(t *testing.T) {
@@ -171,10 +176,10 @@ func testRecordOfAnotherRing(t *testing.T) {
 	n.Start()
 	wantNoSession(t, n.Store, 1)
 	if _, err := n.Load(ctxFor(t, requestTimeout), key, true); err != wire.Disconnected {
-		t.Errorf("a record that can't be opened: %v", err)
+		t.Errorf("Load of an undecryptable record: got %v, want Disconnected", err)
 	}
 	if _, err := n.Load(ctxFor(t, requestTimeout), key, false); err != nil {
-		t.Errorf("whether it is there: %v", err)
+		t.Errorf("Load without the value: %v", err)
 	}
 	tries := 0
 	_, err = store.Update(ctxFor(t, requestTimeout), n.Store, key, func(r *wire.Record) (*wire.Record, error) {
@@ -182,14 +187,15 @@ func testRecordOfAnotherRing(t *testing.T) {
 		return &wire.Record{}, nil
 	})
 	if err != wire.Disconnected || tries > 0 {
-		t.Errorf("a change of it: %v, tried %d times", err, tries)
+		t.Errorf("Update: got %v after %d attempts, want Disconnected after 0", err, tries)
 	}
-	if said := strings.Count(log.String(), "sealed with a ring of keys that this node does not have"); said != 1 {
-		t.Errorf("the log says so %d times:\n%s", said, log)
+	if said := strings.Count(log.String(), "sealed with a key ring that this node does not have"); said != 1 {
+		t.Errorf("the message was logged %d times, want 1:\n%s", said, log)
 	}
 }
 
-// A record may expire later than any that is stored now: a backup has it, of a cluster whose clock was ahead.
+// TestResealOfFarFutureExpiry checks that a record is re-encrypted with a new key ring even if its expiry is beyond the
+// maximum TTL. Such a record can come from the backup of a cluster whose clock was ahead.
 func TestResealOfFarFutureExpiry(t *testing.T) {
 	testutil.Bubble(t, testResealOfFarFutureExpiry)
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A tap gives what there is to read no faster than the node notices how much room it takes.
+// diskPacedReader is an io.Reader that waits before each read until the node's measurement of free disk space is up to
+// date.
 type diskPacedReader struct {
 	io.Reader
 	t   *testing.T
@@ -23,14 +24,15 @@ type diskPacedReader struct {
 }
 
 func (r diskPacedReader) Read(b []byte) (int, error) {
-	testutil.Eventually(r.t, "the node knows how much room there is", func() bool {
+	testutil.Eventually(r.t, "the node has measured the free disk space", func() bool {
 		free, _, err := fsutil.Space(r.dir)
 		return err == nil && r.s.Status().DiskFree < free+2<<20
 	})
 	return r.Reader.Read(b)
 }
 
-// A restore for which there is no room gives up at once what it has staged: others' sessions need the room.
+// TestRestoreOnFullDisk checks that a restore that runs out of disk space discards its staged data, so that clients can
+// store sessions again.
 func TestRestoreOnFullDisk(t *testing.T) {
 	t.Parallel()
 	cfg := raftstore.Config{Dir: filepath.Join(testutil.SmallDisk(t, 24<<20), "data"), Name: "n1",
@@ -43,11 +45,12 @@ func TestRestoreOnFullDisk(t *testing.T) {
 	go func() {
 		w, err := backup.NewWriter(to, backup.Header{})
 		expiry := uint64(time.Now().Add(time.Hour).UnixMilli())
-		for i := 0; err == nil; i++ { // without an end
+		for i := 0; err == nil; i++ { // write until the pipe is closed
 			err = w.Add(&backup.Record{Expiry: expiry, ID: id(i), Data: make([]byte, wire.MaxData)})
 		}
 	}()
-	if _, err := s.Restore(t.Context(), diskPacedReader{from, t, s, cfg.Dir}, false); !errors.Is(err, raftstore.ErrRefused) {
+	if _, err := s.Restore(t.Context(), diskPacedReader{from, t, s, cfg.Dir},
+		false); !errors.Is(err, raftstore.ErrRefused) {
 		t.Fatalf("restored: %v", err)
 	}
 	testutil.Until(t, func() error { return s.Add(t.Context(), id(1), data(1), time.Hour) })

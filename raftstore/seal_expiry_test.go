@@ -15,8 +15,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/state"
 )
 
-// After the epoch in which a session expired, the files of a node and its key file together open nothing of it,
-// wherever in the files its data are left. Before, they do.
+// TestExpiredSessionsCannotBeDecrypted checks forward secrecy: after the key epoch in which a session expired, the
+// node's key file can no longer decrypt any copy of the session in the node's files. Before then, it can.
 func TestExpiredSessionsCannotBeDecrypted(t *testing.T) {
 	testutil.Bubble(t, testExpiredSessionsCannotBeDecrypted)
 }
@@ -33,7 +33,7 @@ func testExpiredSessionsCannotBeDecrypted(t *testing.T) {
 	testutil.OK(t, err)
 	defer func() { s.Close() }()
 	data := []byte("these are the data of a session")
-	ids := map[string]bool{} // and whether it expires soon
+	ids := map[string]bool{} // true for the sessions with a short TTL
 	for i := range 20 {
 		short, long := fmt.Sprintf("short-%02d", i), fmt.Sprintf("long-%02d", i)
 		ids[short], ids[long] = true, false
@@ -41,7 +41,8 @@ func testExpiredSessionsCannotBeDecrypted(t *testing.T) {
 			testutil.OK(t, s.Add(t.Context(), []byte(id), data, timeout))
 		}
 	}
-	// opened tells which sessions a thief can open who takes the node's files and its key.
+	// opened returns the IDs of the sessions that an attacker could decrypt with copies of the node's files and its key
+	// file.
 	opened := func() map[string]bool {
 		testutil.OK(t, s.Close())
 		stolen := filepath.Join(t.TempDir(), "stolen.key")
@@ -70,9 +71,9 @@ func testExpiredSessionsCannotBeDecrypted(t *testing.T) {
 					if err == nil && bytes.Equal(got, data) {
 						found[id] = true
 					} else if err == nil {
-						t.Errorf("opened something else: %q", got)
+						t.Errorf("decrypted unexpected data: %q", got)
 					} else if errors.Is(err, seal.ErrFormat) || errors.Is(err, seal.ErrNoKey) {
-						t.Errorf("what was found is no sealed session: %v", err)
+						t.Errorf("the bytes found are not a sealed session: %v", err)
 					}
 				}
 			}
@@ -87,7 +88,7 @@ func testExpiredSessionsCannotBeDecrypted(t *testing.T) {
 		return found
 	}
 	if found := opened(); len(found) != len(ids) {
-		t.Errorf("before any has expired, %d of %d can be opened", len(found), len(ids))
+		t.Errorf("only %d of %d unexpired sessions can be decrypted", len(found), len(ids))
 	}
 	until := func() time.Time {
 		rings, err := ShowSealKey(key)
@@ -96,13 +97,13 @@ func testExpiredSessionsCannotBeDecrypted(t *testing.T) {
 	}
 	before := until()
 	ahead.Store(int64(3 * seal.MinEpoch))
-	testutil.Eventually(t, "the keys have moved on", func() bool {
+	testutil.Eventually(t, "the keys have advanced by two epochs", func() bool {
 		return until().After(before.Add(2 * seal.MinEpoch))
 	})
 	found := opened()
 	for id, short := range ids {
 		if found[id] == short {
-			t.Errorf("%s: can be opened: %v", id, found[id])
+			t.Errorf("%s: decryptable is %v, want the opposite", id, found[id])
 		}
 		if _, err := s.Get(t.Context(), []byte(id)); (err == nil) == short {
 			t.Errorf("get %s: %v", id, err)

@@ -17,7 +17,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A keyring is a seal key of which each node gets a copy.
+// A keyring is a seal key file (for encryption at rest), of which each test node gets its own copy.
 type keyring struct {
 	t    testing.TB
 	path string
@@ -37,14 +37,15 @@ func (k keyring) install(cfg *raftstore.Config) {
 	testutil.CopyFile(k.t, k.path, cfg.Seal)
 }
 
-// plainAndSealed runs a test for nodes that keep data in the clear, and for nodes that seal them.
+// plainAndSealed runs f in two subtests: one for nodes that store plaintext, and one for nodes that seal (encrypt)
+// their data. f must apply change to each node's Config.
 func plainAndSealed(t *testing.T, f func(t *testing.T, change func(*raftstore.Config))) {
 	t.Parallel()
 	testutil.RunBubble(t, "plain", func(t *testing.T) { f(t, func(*raftstore.Config) {}) })
 	testutil.RunBubble(t, "sealed", func(t *testing.T) { f(t, newKeyring(t, time.Hour).install) })
 }
 
-// holds tells which files below a directory have some bytes in them.
+// filesContaining returns the base names of the files under dir that contain the given bytes.
 func filesContaining(t testing.TB, dir string, what []byte) (files []string) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -63,7 +64,8 @@ func filesContaining(t testing.TB, dir string, what []byte) (files []string) {
 	return files
 }
 
-// With a seal key, no file of any node has session data in the clear, and every node reads them, whoever took them.
+// TestSealed checks that, with a seal key (encryption at rest), no file of any node contains session data in plaintext,
+// and that every node can read the sessions added through any node.
 func TestSealed(t *testing.T) {
 	forEachLogKind(t, func(t *testing.T, kind raftstore.LogKind) {
 		k := newKeyring(t, time.Hour)
@@ -93,7 +95,8 @@ func TestSealed(t *testing.T) {
 				t.Errorf("%s has session data in %v", n.Config.Name, files)
 			}
 			if files := filesContaining(t, n.Config.Dir, id(1)); len(files) == 0 {
-				t.Errorf("%s has no trace of the session", n.Config.Name) // or this test looks in the wrong place
+				// IDs are plaintext, so the search itself must be broken.
+				t.Errorf("%s has no trace of the session", n.Config.Name)
 			}
 			n.Start()
 		}
@@ -101,7 +104,8 @@ func TestSealed(t *testing.T) {
 	})
 }
 
-// The largest session with the shortest id, sealed, gets through every node.
+// TestLargestSealed checks that a sealed (encrypted) session of the maximum size, with the shortest or the longest ID,
+// can be written and read through every node.
 func TestLargestSealed(t *testing.T) { testutil.Bubble(t, testLargestSealed) }
 
 func testLargestSealed(t *testing.T) {
@@ -122,8 +126,9 @@ func testLargestSealed(t *testing.T) {
 	}
 }
 
-// Sealing is turned on and off by restarts. What was stored before stays readable; without the key, sealed sessions are
-// not there, and everything else is.
+// TestSealingIsTurnedOn checks that sealing (encryption at rest) can be enabled by a rolling restart, and that older
+// plaintext sessions stay readable. A node restarted without the key reports sealed sessions as missing, and still
+// serves the others.
 func TestSealingIsTurnedOn(t *testing.T) { testutil.Bubble(t, testSealingIsTurnedOn) }
 
 func testSealingIsTurnedOn(t *testing.T) {
@@ -159,7 +164,8 @@ func testSealingIsTurnedOn(t *testing.T) {
 	wantSession(t, c.Leader().Store, 3)
 }
 
-// A key that nodes can't use ends the start with a sentence.
+// TestSealKeyRefused checks that Open fails with a descriptive error if the seal key file is missing or readable by
+// other users.
 func TestSealKeyRefused(t *testing.T) {
 	k := newKeyring(t, time.Hour)
 	cfg := raftstore.Config{Dir: t.TempDir(), Name: "n1"}

@@ -17,7 +17,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// waitForRing waits until a node seals with a ring, or leaves sessions in the clear if that is empty.
+// waitForRing waits until n encrypts new data with the key ring that has the given ID. An empty ID means that n stores
+// plaintext.
 func waitForRing(t *testing.T, n *testcluster.Node, ring string) {
 	t.Helper()
 	testcluster.Eventually(t, func() error {
@@ -38,7 +39,7 @@ func ringIDs(t *testing.T, path string) (ids []string) {
 	return ids
 }
 
-// reload has a node read a copy of a key file.
+// reloadSealKey copies the key file at the path key over n's seal key, and makes n reload it.
 func reloadSealKey(t *testing.T, n *testcluster.Node, key string) {
 	t.Helper()
 	b, err := os.ReadFile(key)
@@ -48,8 +49,8 @@ func reloadSealKey(t *testing.T, n *testcluster.Node, key string) {
 	testutil.OK(t, errors.Join(err, n.ReloadSeal()))
 }
 
-// A ring that was made where the clock was days ahead does not seal while there is another. Alone it can't, and ADDs
-// fail at once. The node names it.
+// TestRingFromAClockAhead checks that a key ring created with a clock that was days ahead is not used for encryption,
+// and that the node's status names the ring. If it is the only ring, Add fails immediately.
 func TestRingFromAClockAhead(t *testing.T) { testutil.Bubble(t, testRingFromAClockAhead) }
 
 func testRingFromAClockAhead(t *testing.T) {
@@ -61,7 +62,7 @@ func testRingFromAClockAhead(t *testing.T) {
 	named := func() {
 		t.Helper()
 		testcluster.Eventually(t, func() error {
-			if s := n.Status(); !strings.Contains(s.SealTrouble, early.ID.String()+" of the seal key can't seal yet") {
+			if s := n.Status(); !strings.Contains(s.SealTrouble, early.ID.String()+" of the seal key is not valid yet") {
 				return fmt.Errorf("%s says %q", s.Node, s.SealTrouble)
 			}
 			return nil
@@ -70,7 +71,7 @@ func testRingFromAClockAhead(t *testing.T) {
 	named()
 	ctx := ctxFor(t, requestTimeout)
 	if err := n.Add(ctx, id(1), data(1), 5*time.Minute); err != wire.Disconnected || ctx.Err() != nil {
-		t.Errorf("with that ring alone: %v, %v", err, ctx.Err())
+		t.Errorf("Add with only the future ring: got %v, context error %v", err, ctx.Err())
 	}
 	good, err := raftstore.AddSealRing(path, time.Hour)
 	testutil.OK(t, errors.Join(err, n.ReloadSeal()))
@@ -84,8 +85,8 @@ func testRingFromAClockAhead(t *testing.T) {
 	add(t, n.Store, 3)
 }
 
-// A ring that is added to one key file after the other seals when all nodes have it. Until then, and after that, each
-// node reads what any other has taken.
+// TestRingSealsWhenAllHaveIt checks that a key ring that is added to one node at a time is used for encryption only
+// after all nodes have it. At every stage, each node can read the sessions added through any other node.
 func TestRingSealsWhenAllHaveIt(t *testing.T) { testutil.Bubble(t, testRingSealsWhenAllHaveIt) }
 
 func testRingSealsWhenAllHaveIt(t *testing.T) {
@@ -113,7 +114,7 @@ func testRingSealsWhenAllHaveIt(t *testing.T) {
 			waitForRing(t, n, rings[0])
 			testcluster.Eventually(t, func() error {
 				if s := n.Status(); !strings.Contains(s.SealTrouble, "n3 does not have the ring "+rings[1]) {
-					return fmt.Errorf("%s has no word of the missing ring: %q", s.Node, s.SealTrouble)
+					return fmt.Errorf("%s does not report the missing ring: %q", s.Node, s.SealTrouble)
 				}
 				return nil
 			})
@@ -135,8 +136,9 @@ func testRingSealsWhenAllHaveIt(t *testing.T) {
 	}
 }
 
-// While sealing is turned on by restarting one node after the other, no session is a miss anywhere. When all have the
-// key, sessions are sealed, and stay so if a node is started without it.
+// TestSealingBeginsWhenAllHaveAKey checks that no read misses a session while sealing (encryption at rest) is enabled
+// by a rolling restart. Once all nodes have the key, new sessions are sealed, even if one node later restarts without
+// the key.
 func TestSealingBeginsWhenAllHaveAKey(t *testing.T) {
 	testutil.Bubble(t, testSealingBeginsWhenAllHaveAKey)
 }
@@ -187,20 +189,22 @@ func testSealingBeginsWhenAllHaveAKey(t *testing.T) {
 	wantNoSession(t, lost.Store, next)
 }
 
-// A node whose key does not fit that of the cluster is not taken in, and both sides say why.
+// TestJoinNeedsTheSealKey checks that a node is not admitted if its seal key (for encryption at rest) does not match
+// the cluster's, and that the error and the node's status give the reason.
 func TestJoinNeedsTheSealKey(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		cluster, joiner string // the name of each one's seal key; empty for none
+		cluster, joiner string // the name of each side's seal key, or empty for none
 		want            string
 	}{
 		"no key":      {"a", "", "n4 has no seal key, and n1 has one"},
-		"another key": {"a", "b", "n4 has another seal key than n1"},
+		"another key": {"a", "b", "n4 has a different seal key than n1"},
 		"the reverse": {"", "a", "n1 has no seal key, and n4 has one"},
 	} {
 		testutil.RunBubble(t, name, func(t *testing.T) {
 			give := map[string]func(*raftstore.Config){
-				"": func(*raftstore.Config) {}, "a": newKeyring(t, time.Hour).install, "b": newKeyring(t, time.Hour).install,
+				"": func(*raftstore.Config) {}, "a": newKeyring(t, time.Hour).install, "b": newKeyring(t,
+					time.Hour).install,
 			}
 			cluster := testcluster.New(t)
 			first := cluster.Add("n1", func(cfg *raftstore.Config) {
@@ -244,7 +248,8 @@ func TestJoinNeedsTheSealKey(t *testing.T) {
 	}
 }
 
-// A cluster is founded by nodes whose keys fit. The others wait, and say why.
+// TestBootstrapNeedsTheSealKey checks that only nodes with matching seal keys bootstrap a cluster together. A node
+// without the key waits, and its status gives the reason.
 func TestBootstrapNeedsTheSealKey(t *testing.T) { testutil.Bubble(t, testBootstrapNeedsTheSealKey) }
 
 func testBootstrapNeedsTheSealKey(t *testing.T) {
@@ -276,7 +281,8 @@ func testBootstrapNeedsTheSealKey(t *testing.T) {
 	odd.Voters("n1", "n2", "n3")
 }
 
-// A member whose key is another than that of the others votes, and does not go on leading.
+// TestLeaderWithAnotherSealKey checks that a leader steps down, but remains a voter, if its seal key (for encryption at
+// rest) differs from the other members' key.
 func TestLeaderWithAnotherSealKey(t *testing.T) { testutil.Bubble(t, testLeaderWithAnotherSealKey) }
 
 func testLeaderWithAnotherSealKey(t *testing.T) {
@@ -296,8 +302,8 @@ func testLeaderWithAnotherSealKey(t *testing.T) {
 	})
 }
 
-// A node that seals joins a cluster in which not all members have a key yet: it leaves sessions in the clear there, as
-// the others do, and has nobody begin to seal.
+// TestSealingNodeJoinsWhereSomeHaveNoKey checks that a node that encrypts its sessions stores plaintext after it joins
+// a cluster in which some members have no seal key, and does not cause other members to start encrypting.
 func TestSealingNodeJoinsWhereSomeHaveNoKey(t *testing.T) {
 	testutil.Bubble(t, testSealingNodeJoinsWhereSomeHaveNoKey)
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// An authority makes certificates for tests.
+// An authority is a certificate authority that issues certificates for tests.
 type authority struct {
 	t   testing.TB
 	dir string
@@ -40,17 +40,18 @@ func (a authority) issue(role tlsconf.Role, name string) *tlsconf.Source {
 	return s
 }
 
-// secure gives a node a certificate of its own.
+// secure issues a certificate for the node configured by cfg, and makes the node use it for mutual TLS with its peers.
 func (a authority) secure(cfg *raftstore.Config) {
 	cfg.Security = tlsconf.Nodes{Source: a.issue(tlsconf.Node, cfg.Name)}
 }
 
-// logging has a node's log kept.
+// logTo returns a Config option that writes the node's log messages to log.
 func logTo(log *testutil.Buffer) func(*raftstore.Config) {
 	return func(cfg *raftstore.Config) { cfg.Logger = slog.New(slog.NewTextHandler(log, nil)) }
 }
 
-// A node has to have a certificate of its own.
+// TestCertificatesOfAnother checks that Certificates loads only a node certificate that was issued for the given node
+// name.
 func TestCertificatesOfAnother(t *testing.T) {
 	t.Parallel()
 	a := newAuthority(t)
@@ -65,8 +66,8 @@ func TestCertificatesOfAnother(t *testing.T) {
 	testutil.OK(t, err)
 }
 
-// A certificate of the cluster is not enough to join: the name must be granted, once, to any member. What has been a
-// member comes back with an empty disk.
+// TestJoiningNeedsAGrant checks that a certificate from the cluster's CA is not enough to join: the node's name also
+// needs a single-use grant, issued on any member. A current member may rejoin with an empty disk without a new grant.
 func TestJoiningNeedsAGrant(t *testing.T) { testutil.Bubble(t, testJoiningNeedsAGrant) }
 
 func testJoiningNeedsAGrant(t *testing.T) {
@@ -81,25 +82,25 @@ func testJoiningNeedsAGrant(t *testing.T) {
 		return strings.Contains(n4.Status().Reason,
 			`n4 may not join: it is not a member and has no grant: run "dc_admin grant n4" on a member`)
 	}
-	testutil.Eventually(t, "it is refused", refused)
+	testutil.Eventually(t, "n4 is refused", refused)
 	testutil.OK(t, c.Followers()[0].Grant("n4"))
 	c.Leader().Voters("n1", "n2", "n3", "n4")
 	wantSession(t, n4.Store, 3)
-	// Its disk is lost.
+	// Simulate the loss of n4's disk.
 	n4.Stop()
 	wipe(t, n4, c.Nodes["n1"])
 	n4.Start()
-	testutil.Eventually(t, "it votes again", func() bool { return n4.Status().Voter })
-	// The grant was for one time.
+	testutil.Eventually(t, "n4 is a voter again", func() bool { return n4.Status().Voter })
+	// The grant was valid for one join only.
 	testutil.OK(t, n4.Leave(ctxFor(t, requestTimeout), nil))
 	n4.Stop()
 	wipe(t, n4, c.Nodes["n1"])
 	n4.Start()
-	testutil.Eventually(t, "it is refused again", refused)
+	testutil.Eventually(t, "n4 is refused again", refused)
 }
 
-// Whoever has no certificate of a node of the cluster learns nothing at a peer port and changes nothing. The node's log
-// says in a sentence why.
+// TestStrangersAtThePeerPort checks that the peer port sends no response to a client without a matching node
+// certificate from the cluster's CA, and that the node logs the reason for each refusal.
 func TestStrangersAtThePeerPort(t *testing.T) { testutil.Bubble(t, testStrangersAtThePeerPort) }
 
 func testStrangersAtThePeerPort(t *testing.T) {
@@ -145,7 +146,7 @@ func testStrangersAtThePeerPort(t *testing.T) {
 		got, _ := io.ReadAll(w)
 		nc.Close()
 		if len(got) > 0 {
-			t.Errorf("%s: answered with %d bytes: %.200q", s.name, len(got), got)
+			t.Errorf("%s: got a response of %d bytes: %.200q", s.name, len(got), got)
 		}
 		testutil.Eventually(t, s.name+": the log says "+s.said, func() bool {
 			return strings.Contains(log.String(), s.said)
@@ -154,7 +155,8 @@ func testStrangersAtThePeerPort(t *testing.T) {
 	add(t, n1.Store, 1)
 }
 
-// A member speaks for itself only: with its own certificate it can't make requests, or send Raft's, in another's name.
+// TestMemberCannotImpersonateAnother checks that a member cannot use its own certificate to send peer requests or Raft
+// requests under another member's ID.
 func TestMemberCannotImpersonateAnother(t *testing.T) {
 	testutil.Bubble(t, testMemberCannotImpersonateAnother)
 }
@@ -188,7 +190,7 @@ func testMemberCannotImpersonateAnother(t *testing.T) {
 		}
 	}
 	if !strings.Contains(log.String(), "certificate is another node's") {
-		t.Errorf("the log does not say so: %s", log)
+		t.Errorf("the log lacks the refusal: %s", log)
 	}
 	add(t, n2.Store, 1)
 	c.Agree()

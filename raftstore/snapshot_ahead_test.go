@@ -16,18 +16,20 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/snapstore"
 )
 
-// The indexes in aheadHistory.
+// These constants are log indexes and entry counts in the log that aheadHistory returns.
 const (
-	aheadOwn     = 4               // the follower was there until here
-	aheadIndex   = 7               // the leader's snapshot
-	aheadBusy    = 12              // after which nothing happens for a while
-	aheadQuiet   = 11 * 60 / 5     // entries that make a process be forgotten: no entry counts for more than 5 s
-	aheadContent = 14 + aheadQuiet // what its stream holds
+	aheadOwn   = 4  // the last entry that the follower has before the snapshot
+	aheadIndex = 7  // the index at which the leader announces its snapshot
+	aheadBusy  = 12 // the last entry before the run of empty entries
+	// aheadQuiet is the number of empty entries that it takes to expire a client session: 11 minutes, at no more than 5
+	// s per entry.
+	aheadQuiet   = 11 * 60 / 5
+	aheadContent = 14 + aheadQuiet // the last entry included in the snapshot's content
 )
 
-// aheadHistory has, between the announced index and what the stream holds, what must not happen twice. The processes
-// that asked for it have been forgotten by then: no result on record stands in for the rule that such entries are
-// skipped.
+// aheadHistory returns a Raft log for testing snapshots whose content is newer than their announced index. The entries
+// between aheadIndex and aheadContent contain writes that must not be applied twice. Their client sessions have expired
+// by aheadContent, so request deduplication cannot hide a failure to skip these entries.
 func aheadHistory() *history {
 	h := &history{stamp: 1_000_000}
 	h.members("n1", "n3")
@@ -49,20 +51,21 @@ func aheadHistory() *history {
 	}
 	h.command(addOp(9, 1, "later"))
 	h.members("n1", "n3", "n4")
-	// The stream ends here.
-	h.command(addOp(9, 1, "later"), removeOp(9, 2, "old")) // the first is asked again
+	// The snapshot's content ends here.
+	h.command(addOp(9, 1, "later"), removeOp(9, 2, "old")) // the first operation is a retry
 	h.command(addOp(9, 3, "removed"), addOp(9, 4, "again"), removeOp(9, 5, "short"))
 	h.members("n1", "n3")
 	h.command(addOp(9, 6, "end"))
 	return h
 }
 
-// statuses are the results of an entry's operations, as a machine that was at the entry before gives them.
+// statuses returns the formatted results of applying the log entry at index to a state machine that has applied all
+// earlier entries.
 func (h *history) statuses(t *testing.T, index uint64) string {
 	return applyEntry(t, h.state(t, index-1), h.entries[index-1])
 }
 
-// applyEntry gives a machine the next entry, and says what that came to.
+// applyEntry applies the log entry e to m and returns the formatted results.
 func applyEntry(t testing.TB, m *state.Machine, e *raft.Log) string {
 	t.Helper()
 	if e.Type == raft.LogConfiguration {
@@ -74,8 +77,9 @@ func applyEntry(t testing.TB, m *state.Machine, e *raft.Log) string {
 	return fmt.Sprint(statuses)
 }
 
-// What the stream of a snapshot holds beyond the index at which it was announced does not happen again when the log
-// brings it; what comes after that happens as if the log had brought it all.
+// TestContentAheadOfTheIndex checks a snapshot whose content is newer than its announced index. Log entries that the
+// content already includes must be skipped, and later entries must give the same results as on a node that applied the
+// whole log.
 func TestContentAheadOfTheIndex(t *testing.T) {
 	t.Parallel()
 	h := aheadHistory()
@@ -102,7 +106,7 @@ func TestContentAheadOfTheIndex(t *testing.T) {
 	}
 }
 
-// receive writes a snapshot into a sink, which is not closed.
+// receive creates a snapshot at the given index of h, writes content to it, and returns the sink without closing it.
 func receive(t *testing.T, snapshots *snapstore.Store, h *history, index uint64, content []byte) *snapstore.Sink {
 	t.Helper()
 	c, made := h.configurationAt(index)
@@ -114,8 +118,9 @@ func receive(t *testing.T, snapshots *snapstore.Store, h *history, index uint64,
 	return sink.(*snapstore.Sink)
 }
 
-// follows has the node get the entries of aheadHistory behind an index one by one, but for those with which nothing
-// happens, and gives the index that it is at, from the beginning on.
+// replayFrom returns an iterator that sends the follower the entries of aheadHistory after index at. It yields at
+// first, and then the follower's last index after each step. Entries are sent one by one, except that the run of empty
+// entries is sent in one step.
 func (f *follower) replayFrom(at uint64) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		for yield(at) && at < f.h.last() {
@@ -128,13 +133,15 @@ func (f *follower) replayFrom(at uint64) iter.Seq[uint64] {
 	}
 }
 
-// A follower that has received a snapshot goes on from the index at which it was announced, whatever its stream holds,
-// and comes to the leader's state and membership; also when it is started again somewhere on the way.
+// TestFollowerWithContentAhead checks that a follower continues from a snapshot's announced index, even though the
+// snapshot's content is newer, and reaches the leader's state and membership. The follower is restarted at various
+// points along the way.
 func TestFollowerWithContentAhead(t *testing.T) {
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := aheadHistory()
 		bytes := readStateFile(t, h.state(t, aheadContent))
-		// own is the entry after which it takes a snapshot, after the one after which it is started again; 0: never.
+		// The follower restarts after the entry with index after, and takes its own snapshot after the entry with index
+		// own. Zero means never.
 		own := uint64(0)
 		for _, after := range []uint64{0, aheadIndex, aheadIndex + 2, aheadContent - 2, aheadContent, aheadContent +
 			1, h.last()} {
@@ -164,8 +171,8 @@ func TestFollowerWithContentAhead(t *testing.T) {
 	})
 }
 
-// A node that has received a snapshot, and not yet the log up to what the snapshot held, is all that is left of its
-// cluster. What the cluster is asked from then on comes after that.
+// TestRecoverFromContentAhead checks Recover on a node whose state, received as a snapshot, is ahead of its Raft log.
+// New entries must get indexes beyond the state's index, so that they are not skipped.
 func TestRecoverFromContentAhead(t *testing.T) {
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := aheadHistory()
@@ -185,7 +192,7 @@ func TestRecoverFromContentAhead(t *testing.T) {
 			s, err := Open(Config{Dir: f.dir, Name: "n3", RaftLog: kind})
 			testutil.OK(t, err)
 			if last := s.Status().LastIndex; last < aheadContent {
-				t.Errorf("its log ends at %d, before what the state holds", last)
+				t.Errorf("the log ends at index %d, before the state's index", last)
 			}
 			key := fmt.Append(nil, "new ", i)
 			if err := s.Add(t.Context(), key, key, time.Hour); err != nil {
@@ -199,7 +206,7 @@ func TestRecoverFromContentAhead(t *testing.T) {
 	})
 }
 
-// forEachLogKind runs a test for each kind of log.
+// forEachLogKind runs f in a subtest for each Raft log backend.
 func forEachLogKind(t *testing.T, f func(*testing.T, LogKind)) {
 	t.Parallel()
 	for _, kind := range raftlog.Kinds {

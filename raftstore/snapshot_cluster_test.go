@@ -10,10 +10,12 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// startSnapshotCluster starts a cluster of a leader, a follower that stays, and one that is to be away, whose log is of the kind.
-// The others' are not: raft-wal gives entries that were deleted as long as others in their file were not, so that what
-// is away for a short while needs no snapshot.
-func startSnapshotCluster(t *testing.T, kind raftstore.LogKind, change ...func(*raftstore.Config)) (c *testcluster.Cluster,
+// startSnapshotCluster starts three nodes and returns the leader, a follower that stays up, and a follower that the
+// test will take away. Only the last node uses the given Raft log backend. The others use the default, because raft-wal
+// still returns deleted entries while their segment file is in use, so a briefly absent follower would not need a
+// snapshot.
+func startSnapshotCluster(t *testing.T, kind raftstore.LogKind,
+	change ...func(*raftstore.Config)) (c *testcluster.Cluster,
 	leader, stays, away *testcluster.Node) {
 	t.Helper()
 	c = testcluster.Start(t, 3, change...)
@@ -30,14 +32,14 @@ func startSnapshotCluster(t *testing.T, kind raftstore.LogKind, change ...func(*
 	return c, leader, stays, away
 }
 
-// A follower is away again and again, stopped or cut off, each time for longer than the others' logs reach, while they
-// are written to.
+// TestAwayLongerThanTheLog checks that a follower catches up by snapshot each time that it is stopped or isolated under
+// write load for so long that the other nodes trim the entries that it needs.
 func TestAwayLongerThanTheLog(t *testing.T) { forEachLogKind(t, testAwayLongerThanTheLog) }
 
 func testAwayLongerThanTheLog(t *testing.T, kind raftstore.LogKind) {
 	c, leader, stays, away := startSnapshotCluster(t, kind)
 	w := startWorkload(t, leader, stays)
-	received := uint64(0) // state
+	received := uint64(0) // the state index of the last snapshot received
 	for round := range 3 {
 		leave, back := away.Stop, away.Start
 		if round == 1 {
@@ -53,7 +55,8 @@ func testAwayLongerThanTheLog(t *testing.T, kind raftstore.LogKind) {
 	w.verify(c, away)
 }
 
-// A leader sends a snapshot while it is written to, and takes snapshots, and rewrites its files.
+// TestLeaderIsBusyWhileItSends checks that a follower catches up although the leader accepts writes, takes further
+// snapshots and compacts its files while it sends the follower a snapshot.
 func TestLeaderIsBusyWhileItSends(t *testing.T) { testutil.Bubble(t, testLeaderIsBusyWhileItSends) }
 
 func testLeaderIsBusyWhileItSends(t *testing.T) {
@@ -63,25 +66,26 @@ func testLeaderIsBusyWhileItSends(t *testing.T) {
 	away.Stop()
 	trimLogsPast(t, leader.Status().LastIndex, leader, stays)
 	hold := startWithPausedSnapshot(t, away, 100_000)
-	var gone uint64 // with the first of these snapshots the log that follows on the one that is being sent
+	var gone uint64 // the log is trimmed up to this index, past the snapshot in flight
 	for range 3 {
 		w.waitForAcks(100)
 		gone = leader.Status().LastIndex
-		trimLogsPast(t, gone, leader, stays) // also of the one that may lead by then
+		trimLogsPast(t, gone, leader, stays) // also trim the follower, which may have become the leader
 	}
 	if _, err := leader.Compact(ctxFor(t, requestTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	w.waitForAcks(100)
 	hold.Release()
-	waitForSnapshot(t, away, gone) // the next one
+	waitForSnapshot(t, away, gone) // wait for a second, newer snapshot
 	waitForCatchUp(t, away, leader)
 	w.verify(c, away)
 	away.Restart()
 	wantSameState(t, c)
 }
 
-// Leadership is not handed to a node that is being sent a snapshot: until it has all of it, nobody could write.
+// TestTransferToReceiver checks that leadership is not transferred to a node that is receiving a snapshot, because the
+// cluster could not accept writes until the snapshot was complete.
 func TestTransferToReceiver(t *testing.T) { testutil.Bubble(t, testTransferToReceiver) }
 
 func testTransferToReceiver(t *testing.T) {
@@ -92,12 +96,12 @@ func testTransferToReceiver(t *testing.T) {
 	trimLogsPast(t, left, leader)
 	hold := startWithPausedSnapshot(t, away, 100_000)
 	if err := leader.Transfer(ctxFor(t, 3*time.Second), away.Config.Name); err == nil {
-		t.Error("a node that has half of a snapshot leads")
+		t.Error("leadership was transferred to a node that is receiving a snapshot")
 	}
 	add(t, leader.Store, 2)
 	wantSession(t, stays.Store, 2)
 	hold.Release()
-	testutil.Until(t, func() error { // it is refused while a disk is slow
+	testutil.Until(t, func() error { // retry, because Transfer is refused while a disk is slow
 		return leader.Transfer(ctxFor(t, requestTimeout), away.Config.Name)
 	})
 	wantSession(t, away.Store, 2)

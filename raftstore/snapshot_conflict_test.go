@@ -9,13 +9,13 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// The terms of a conflictHistory, before the one of its later entries.
+// These are the Raft terms that precede historyTerm in the tests of conflicting entries.
 const (
 	earlyTerm = historyTerm - 2
-	lostTerm  = historyTerm - 1 // in which a leader wrote what was never committed
+	lostTerm  = historyTerm - 1 // the term of the entries that were never committed
 )
 
-// conflictHistory is aheadHistory whose first entries, up to aheadOwn, are of an earlier term.
+// conflictHistory returns the log of aheadHistory with the entries up to index aheadOwn moved to earlyTerm.
 func conflictHistory() *history {
 	h := aheadHistory()
 	for _, e := range h.entries[:aheadOwn] {
@@ -24,8 +24,8 @@ func conflictHistory() *history {
 	return h
 }
 
-// strays has a follower, which has the history up to aheadOwn, take entries of another leader up to an index. They are
-// never committed. One of them is a change of the membership.
+// appendUncommitted sends the follower the history up to index aheadOwn, followed by conflicting entries from another
+// leader up to index to. The conflicting entries are never committed, and include a membership change.
 func (f *follower) appendUncommitted(to uint64) {
 	f.t.Helper()
 	req := raft.AppendEntriesRequest{RPCHeader: f.header(), Term: lostTerm, Entries: f.h.entries[:aheadOwn],
@@ -45,7 +45,8 @@ func (f *follower) appendUncommitted(to uint64) {
 	f.mustAppend(&req)
 }
 
-// agrees compares the log on disk with the history, and what Raft takes for its end.
+// wantLogMatches checks that every entry in the follower's on-disk log matches the history, and that Raft's last entry
+// has the given index and term.
 func (f *follower) wantLogMatches(last, term uint64) {
 	f.t.Helper()
 	first, err := f.files.FirstIndex()
@@ -58,23 +59,23 @@ func (f *follower) wantLogMatches(last, term uint64) {
 			f.t.Fatalf("entry %d of %d to %d: %v", index, first, end, err)
 		}
 		if want := f.h.entries[index-1]; e.Term != want.Term || !bytes.Equal(e.Data, want.Data) {
-			f.t.Fatalf("entry %d is of term %d, and not that of the history, of term %d", index, e.Term, want.Term)
+			f.t.Fatalf("entry %d (term %d) differs from the history's entry (term %d)", index, e.Term, want.Term)
 		}
 	}
 	f.wantLastEntry(last, term)
 }
 
-// ends compares what Raft takes for the end of its log.
+// wantLastEntry checks that Raft's last log entry has the given index and term, unless the log is empty.
 func (f *follower) wantLastEntry(last, term uint64) {
 	f.t.Helper()
 	index, of := f.Raft.LastEntry()
 	if (index != last || of != term) && index > 0 {
-		f.t.Fatalf("Raft takes %d of term %d for the end of the log, want %d of term %d", index, of, last, term)
+		f.t.Fatalf("last entry: got index %d, term %d; want index %d, term %d", index, of, last, term)
 	}
 }
 
-// A leader says how far the log is committed before it has compared all of a follower's log with its own: what it has
-// not compared is not committed by that.
+// TestCommittedBeyondWhatWasCompared checks that a follower does not commit its own conflicting entries when the
+// leader's commit index is beyond the part of the log that the leader has matched so far.
 func TestCommittedBeyondWhatWasCompared(t *testing.T) {
 	testutil.Bubble(t, testCommittedBeyondWhatWasCompared)
 }
@@ -89,9 +90,9 @@ func testCommittedBeyondWhatWasCompared(t *testing.T) {
 	f.wantState(h.last())
 }
 
-// A follower has entries that were never committed, at the index of the snapshot that it is sent, or up to there, or
-// beyond. They go with all that is before them, and the leader's next entries are taken, whether the follower is
-// started again in between or not.
+// TestSnapshotOverConflictingEntries checks that installing a snapshot discards a follower's log if the log has
+// uncommitted conflicting entries that end before, at or after the snapshot's index. The follower must then accept the
+// leader's next entries, with or without a restart in between.
 func TestSnapshotOverConflictingEntries(t *testing.T) {
 	testutil.Large(t) // "make test" runs it without the race detector
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
@@ -121,8 +122,9 @@ func TestSnapshotOverConflictingEntries(t *testing.T) {
 	})
 }
 
-// What a follower has behind the snapshot's last entry may be committed by its word, and is kept when that entry is the
-// snapshot's (Raft thesis, figure 5.3).
+// TestSnapshotKeepsEntriesThatFollow checks that a follower keeps the log entries after a snapshot's last entry if its
+// log matches the snapshot at that entry. The leader may have committed them based on this follower's acknowledgement
+// (Raft thesis, figure 5.3).
 func TestSnapshotKeepsEntriesThatFollow(t *testing.T) {
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := conflictHistory()
@@ -137,8 +139,9 @@ func TestSnapshotKeepsEntriesThatFollow(t *testing.T) {
 	})
 }
 
-// A node died while it installed a snapshot over entries that were never committed. They are gone after the next start,
-// unless they were left by a version that kept them: then they go with the next snapshot.
+// TestCrashOverConflictingEntries checks a follower that crashes while installing a snapshot over uncommitted
+// conflicting entries. The entries must be gone after the restart. If the snapshot is already marked as installed, as
+// an older version would have left it, the next snapshot removes them.
 func TestCrashOverConflictingEntries(t *testing.T) {
 	testutil.Large(t) // "make test" runs it without the race detector
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
@@ -147,7 +150,7 @@ func TestCrashOverConflictingEntries(t *testing.T) {
 		for i, to := range []uint64{aheadIndex - 1, aheadIndex, aheadIndex + 2} {
 			for j, step := range crashSteps {
 				if (i+j)%testutil.Times(3, 1) != 0 {
-					continue // "make soak" has each step with each end of the log
+					continue // "make soak" tests every combination of step and log length
 				}
 				t.Logf("up to %d, %s", to, step.name)
 				f := newFollower(t, h, kind)

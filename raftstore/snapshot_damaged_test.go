@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// A snapshot of a leader whose disk has changed a bit is not taken. It leaves nothing behind that would keep the node
-// from starting again, and the next one is taken.
+// TestDamagedSnapshotDoesNotKeepFromStarting checks that a follower rejects a corrupt or truncated snapshot, leaves no
+// files that would prevent a restart, and accepts the next intact snapshot.
 func TestDamagedSnapshotDoesNotKeepFromStarting(t *testing.T) {
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := aheadHistory()
@@ -18,7 +18,7 @@ func TestDamagedSnapshotDoesNotKeepFromStarting(t *testing.T) {
 		changed[bytes.Index(changed, []byte("data of last"))] ^= 4
 		for name, bad := range map[string][]byte{"a bit changed": changed, "half of it": content[:len(content)/2]} {
 			if f.send(aheadIndex, len(bad), bytes.NewReader(bad)) == nil {
-				t.Errorf("%s: it was installed", name)
+				t.Errorf("%s: the snapshot was installed", name)
 			}
 			crashedDir{f, nil}.wantNoLeftovers("a damaged snapshot", name)
 			f.restart()

@@ -19,10 +19,11 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/datadir"
 )
 
-// Compact has a node take a snapshot and trim its log to so many entries, as it does by itself when the log has grown.
+// Compact makes s take a snapshot and trim its Raft log to the given number of trailing entries, as s does
+// automatically when the log grows.
 func Compact(s *Store, trailing uint64) error { return s.node.Load().Raft.Snapshot(trailing) }
 
-// Dump is what a node's state machine holds, one line for each thing.
+// Dump returns the contents of the state machine of s, with one line per key of its state file.
 func Dump(t testing.TB, s *Store) []string { return dump(t, s.node.Load().State) }
 
 func dump(t testing.TB, m *state.Machine) (lines []string) {
@@ -33,11 +34,12 @@ func dump(t testing.TB, m *state.Machine) (lines []string) {
 	testutil.OK(t, err)
 	defer db.Close()
 	err = db.View(func(tx *bbolt.Tx) error {
-		clock := binary.BigEndian.Uint64(tx.Bucket([]byte("meta")).Get([]byte("clock"))[16:]) // of the processes
+		// The clock that expires client sessions.
+		clock := binary.BigEndian.Uint64(tx.Bucket([]byte("meta")).Get([]byte("clock"))[16:])
 		return tx.ForEach(func(name []byte, b *bbolt.Bucket) error {
 			return b.ForEach(func(k, v []byte) error {
-				// A process that was not heard of for ten minutes is forgotten, whether its record was swept away or
-				// not.
+				// Skip client sessions that have been idle for ten minutes. They have expired, whether or not they have
+				// been deleted from the file yet.
 				if k[0] == 'o' && len(k) == 9 && binary.BigEndian.Uint64(v)+10*minute < clock {
 					return nil
 				}
@@ -54,7 +56,8 @@ func dump(t testing.TB, m *state.Machine) (lines []string) {
 	return lines
 }
 
-// stream is a machine's state file, flushed. One that is replaced meanwhile by a snapshot ends, and is read again.
+// readStateFile flushes m and returns the bytes of its state file. It retries if an incoming snapshot replaces the file
+// during the read.
 func readStateFile(t testing.TB, m *state.Machine) []byte {
 	t.Helper()
 	for {
@@ -71,18 +74,19 @@ func readStateFile(t testing.TB, m *state.Machine) []byte {
 	}
 }
 
-const minute = 60 * 1000 // ms
+const minute = 60 * 1000 // in milliseconds
 
-// Difference is what two dumps do not have in common, nil when they are the same.
+// DiffDumps returns nil if two results of Dump are equal, and otherwise an error that shows both.
 func DiffDumps(got, want []string) error {
 	a, b := strings.Join(got, "\n"), strings.Join(want, "\n")
 	if a == b {
 		return nil
 	}
-	return fmt.Errorf("the state is\n%.3000s\nand should be\n%.3000s", a, b)
+	return fmt.Errorf("got state\n%.3000s\nwant\n%.3000s", a, b)
 }
 
-// Received is the index of the state that a node was sent last as a snapshot, 0 when it never was.
+// ReceivedIndex returns the state index of the last snapshot that the node with data directory dir has received, or 0
+// if it has never received one.
 func ReceivedIndex(t testing.TB, dir string) uint64 {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(dir, datadir.SnapshotDir, "meta.json"))

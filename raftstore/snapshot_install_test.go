@@ -13,8 +13,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/consensus/raftnode"
 )
 
-// A node's own snapshot counts only when its state file holds it: the process may die the moment after, the log
-// trimmed.
+// TestOwnSnapshotIsOnDisk checks that a node flushes its state file before it records its own snapshot. The process may
+// crash immediately after the log has been trimmed.
 func TestOwnSnapshotIsOnDisk(t *testing.T) { testutil.Bubble(t, testOwnSnapshotIsOnDisk) }
 
 func testOwnSnapshotIsOnDisk(t *testing.T) {
@@ -33,7 +33,8 @@ func testOwnSnapshotIsOnDisk(t *testing.T) {
 	}
 }
 
-// A snapshot that is no whole state is not installed. The node stays what it was, and takes the next one.
+// TestDamagedSnapshotIsNotInstalled checks that an empty, truncated or invalid snapshot is not installed. The follower
+// must keep its state and accept the next intact snapshot.
 func TestDamagedSnapshotIsNotInstalled(t *testing.T) {
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := aheadHistory()
@@ -44,7 +45,7 @@ func TestDamagedSnapshotIsNotInstalled(t *testing.T) {
 		half := content[:len(content)/2]
 		for _, bad := range []struct {
 			name  string
-			size  int // as announced
+			size  int // the size announced in the request
 			bytes []byte
 			end   error
 		}{
@@ -60,7 +61,7 @@ func TestDamagedSnapshotIsNotInstalled(t *testing.T) {
 			f.wantState(aheadOwn)
 			f.wantMembers(aheadOwn)
 		}
-		f.append(aheadOwn+1, aheadOwn+1) // it goes on
+		f.append(aheadOwn+1, aheadOwn+1) // the follower still accepts entries
 		f.wantState(aheadOwn + 1)
 		f.install(aheadIndex, content)
 		f.wantState(aheadContent)
@@ -69,8 +70,9 @@ func TestDamagedSnapshotIsNotInstalled(t *testing.T) {
 	})
 }
 
-// A follower to whose cluster others were added, and from which it was itself taken out and taken in again, knows the
-// membership that the snapshot has, started again or not: then that which the log has after it.
+// TestMembershipOfASnapshot checks that a follower adopts the membership stored in a snapshot, keeps it across
+// restarts, and then applies the membership changes in the log. These changes add other nodes, and remove and readmit
+// the follower itself.
 func TestMembershipOfASnapshot(t *testing.T) {
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := aheadHistory()
@@ -80,7 +82,7 @@ func TestMembershipOfASnapshot(t *testing.T) {
 			for range 2 {
 				f.wantMembers(at)
 				if role := f.Raft.Role(); role != raftnode.Follower {
-					t.Errorf("at %d it is a %v", at, role)
+					t.Errorf("role at index %d is %v, want follower", at, role)
 				}
 				f.restart()
 			}

@@ -7,8 +7,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// A snapshot is broken off in the middle, once because the follower is started again, and once because the leader is
-// cut off. The next leader sends its own.
+// TestInterruptedSnapshot checks that a follower catches up after its snapshot transfer is interrupted twice: first by
+// stopping the follower, and then by isolating the leader. The next leader must send its own snapshot.
 func TestInterruptedSnapshot(t *testing.T) { testutil.Bubble(t, testInterruptedSnapshot) }
 
 func testInterruptedSnapshot(t *testing.T) {
@@ -24,7 +24,7 @@ func testInterruptedSnapshot(t *testing.T) {
 	hold := startWithPausedSnapshot(t, away, 300_000)
 	leader.Isolate()
 	hold.Release()
-	// The other two are a majority, and one of them has next to nothing.
+	// The two connected nodes form a quorum, although one of them has almost no data.
 	waitForSnapshot(t, away, 0)
 	w.waitForAcks(50)
 	leader.Heal()

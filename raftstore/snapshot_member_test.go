@@ -9,8 +9,9 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// While a follower is away nodes come and go, before the snapshot that it will be sent is taken, or after. It comes to
-// know the members that there are, and still does when it is started again.
+// TestMembersChangeWhileAway checks that a follower learns the current membership, and keeps it across a restart, if
+// nodes joined and left while it was down. The changes happen either before or after the snapshot that the follower
+// receives.
 func TestMembersChangeWhileAway(t *testing.T) {
 	testutil.Large(t) // "make test" runs it without the race detector
 	t.Parallel()
@@ -46,26 +47,27 @@ func TestMembersChangeWhileAway(t *testing.T) {
 	}
 }
 
-// A node that was removed while it was away finds that out, though the log that says so is gone.
+// TestRemovedWhileAway checks that a node that was removed while it was down learns of its removal, even though the log
+// entry for the removal has been trimmed.
 func TestRemovedWhileAway(t *testing.T) { testutil.Bubble(t, testRemovedWhileAway) }
 
 func testRemovedWhileAway(t *testing.T) {
 	_, leader, stays, away := startSnapshotCluster(t, raftstore.LogBolt)
 	w := startWorkload(t, leader)
 	away.Stop()
-	// It is refused while the other follower is slow to answer.
+	// Retry, because RemoveNode is refused while the other follower is slow to respond.
 	testcluster.Eventually(t, func() error { return leader.RemoveNode(ctxFor(t, requestTimeout), away.Config.Name) })
 	trimLogsPast(t, leader.Status().LastIndex, leader, stays)
 	w.end()
 	away.Start()
 	<-away.Done()
 	if err := away.Err(); !errors.Is(err, raftstore.ErrRemoved) {
-		t.Fatalf("a removed node says %v", err)
+		t.Fatalf("removed node: got %v, want ErrRemoved", err)
 	}
 }
 
-// A new node is started again while it is sent the snapshot, which does not have it among the members yet, and the
-// leader changes. It becomes a voter all the same.
+// TestJoinerIsStartedAgain checks that a joining node becomes a voter even if it restarts, and the leader changes,
+// while it receives a snapshot that does not list it as a member yet.
 func TestJoinerIsStartedAgain(t *testing.T) { testutil.Bubble(t, testJoinerIsStartedAgain) }
 
 func testJoinerIsStartedAgain(t *testing.T) {

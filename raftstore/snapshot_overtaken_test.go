@@ -8,12 +8,14 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A node has begun to take a snapshot of its own when it is sent a newer one. The older must not take the newer one's
-// place: the log has nothing between the two.
+// TestOwnSnapshotIsOvertaken checks that a follower's own snapshot, started while it receives a newer snapshot from the
+// leader, does not replace the newer one. The follower's log lacks the entries between the two snapshots.
 func TestOwnSnapshotIsOvertaken(t *testing.T) {
 	forEachLogKind(t, func(t *testing.T, kind LogKind) {
 		h := aheadHistory()
-		const received = aheadOwn + 1 // no change of the membership is in between, for which Raft would drop its own
+		// Received is the index of the leader's snapshot. No membership change lies between aheadOwn and this index,
+		// because Raft would then abandon the follower's own snapshot.
+		const received = aheadOwn + 1
 		f := newFollower(t, h, kind)
 		f.append(1, aheadOwn)
 		f.wantState(aheadOwn)
@@ -22,11 +24,12 @@ func TestOwnSnapshotIsOvertaken(t *testing.T) {
 		r, w := io.Pipe()
 		sent := make(chan error, 1)
 		go func() { sent <- f.send(received, len(b), r) }()
-		if _, err := w.Write(b[:len(b)/2]); err != nil { // Raft is busy with it now
+		if _, err := w.Write(b[:len(b)/2]); err != nil { // Raft is now busy receiving the snapshot
 			t.Fatal(err)
 		}
 		own := make(chan error, 1)
-		// is as of what has been applied, and waits for Raft to give it the configuration
+		// The follower's own snapshot uses the currently applied index, and then waits for Raft to supply the
+		// configuration.
 		go func() { own <- f.Raft.Snapshot(10240) }()
 		if _, err := io.Copy(w, bytes.NewReader(b[len(b)/2:])); err != nil {
 			t.Fatal(err)

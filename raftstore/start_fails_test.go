@@ -13,7 +13,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/consensus/peernet"
 )
 
-// A node that can't start ends with the reason, also while other nodes' Raft connects to it.
+// TestStartFailsWhileOthersConnect checks that Open returns an error, instead of hanging, if the node cannot start
+// while other nodes keep opening Raft connections to it.
 func TestStartFailsWhileOthersConnect(t *testing.T) {
 	t.Parallel()
 	cfg := Config{Dir: t.TempDir(), Name: "n1", Peer: "127.0.0.1:7001", Network: new(memnet.Network)}
@@ -54,7 +55,7 @@ func TestStartFailsWhileOthersConnect(t *testing.T) {
 		go func() {
 			defer close(ended)
 			if s, err := Open(cfg); err == nil {
-				t.Error("it has started")
+				t.Error("Open succeeded, want an error")
 				s.Close()
 			}
 		}()

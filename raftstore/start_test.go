@@ -13,18 +13,19 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// refused is why a node does not start.
+// wantOpenError returns the error of opening a node with cfg. It fails the test if the node opens.
 func wantOpenError(t *testing.T, cfg raftstore.Config) error {
 	t.Helper()
 	s, err := raftstore.Open(cfg)
 	if err == nil {
 		s.Close()
-		t.Fatal("it starts")
+		t.Fatal("Open succeeded, want an error")
 	}
 	return err
 }
 
-// A first start that fails for its peer address can be put right in everything: the directory is nobody's yet.
+// TestWrongPeerLeavesNoIdentity checks that a first start that cannot listen on its peer address writes no node.json,
+// so that the operator can still change any setting, including the name.
 func TestWrongPeerLeavesNoIdentity(t *testing.T) {
 	t.Parallel()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
@@ -40,7 +41,8 @@ func TestWrongPeerLeavesNoIdentity(t *testing.T) {
 	s.Close()
 }
 
-// Who gives another of a node's addresses to join through is told which it should be.
+// TestJoinThroughAnotherPort checks that joining through an address that is not a peer port, such as a client port,
+// fails with an error that points to the peer port.
 func TestJoinThroughAnotherPort(t *testing.T) { testutil.Bubble(t, testJoinThroughAnotherPort) }
 
 func testJoinThroughAnotherPort(t *testing.T) {

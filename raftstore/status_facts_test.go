@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/cluster/probe"
 )
 
-// What members go by in each other's status has the names that it has there.
+// TestStatusDecodesAsFacts checks that the JSON field names of probe.Facts match those of Status, because members
+// decode each other's Status into a probe.Facts.
 func TestStatusDecodesAsFacts(t *testing.T) {
 	t.Parallel()
 	now := time.Now().UTC()

@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// Members hear how busy a node is.
+// TestRecentReachesTheMembers checks that a node's recent load statistics, set with SetRecent, appear in another node's
+// member list.
 func TestRecentReachesTheMembers(t *testing.T) { testutil.Bubble(t, testRecentReachesTheMembers) }
 
 func testRecentReachesTheMembers(t *testing.T) {
@@ -23,14 +24,14 @@ func testRecentReachesTheMembers(t *testing.T) {
 			case m.Name == busy.Config.Name && (m.Recent == nil || m.Recent.LogSync != 0.04 || m.Term == 0):
 				return fmt.Errorf("%s: %+v", m.Name, m)
 			case m.Name == other.Config.Name && m.Recent != nil:
-				return fmt.Errorf("%s, which was told nothing: %+v", m.Name, m.Recent)
+				return fmt.Errorf("%s has statistics that were never set: %+v", m.Name, m.Recent)
 			}
 		}
 		return err
 	})
 }
 
-// A blocked writer takes nothing until it is told to.
+// blockedWriter is an io.Writer that signals begun and then blocks until goOn is closed.
 type blockedWriter struct{ begun, goOn chan struct{} }
 
 func (b blockedWriter) Write(p []byte) (int, error) {
@@ -42,7 +43,7 @@ func (b blockedWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// A node says that it writes a backup for as long as it does.
+// TestStatusReportsBackup checks that Status reports "writing a backup" exactly while a backup is in progress.
 func TestStatusReportsBackup(t *testing.T) { testutil.Bubble(t, testStatusReportsBackup) }
 
 func testStatusReportsBackup(t *testing.T) {
@@ -54,11 +55,11 @@ func testStatusReportsBackup(t *testing.T) {
 	go func() { ended <- s.Backup(ctxFor(t, requestTimeout), to) }()
 	<-to.begun
 	if got := s.Status().Doing; got != "writing a backup" {
-		t.Errorf("it is %q", got)
+		t.Errorf("during the backup, Status().Doing is %q", got)
 	}
 	close(to.goOn)
 	testutil.OK(t, <-ended)
 	if got := s.Status().Doing; got != "" {
-		t.Errorf("afterwards it is %q", got)
+		t.Errorf("after the backup, Status().Doing is %q", got)
 	}
 }

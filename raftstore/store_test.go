@@ -14,7 +14,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// patience is how long a request may take that must come to an answer.
+// requestTimeout is the generous timeout for a request that the test expects to complete.
 const requestTimeout = time.Minute
 
 func ctxFor(t testing.TB, d time.Duration) context.Context {
@@ -23,8 +23,8 @@ func ctxFor(t testing.TB, d time.Duration) context.Context {
 	return ctx
 }
 
-// together calls f for each number below n at the same time. Requests that wait together share a log entry, or a round
-// to the voters: so they take little of a busy machine.
+// runConcurrently calls f(0) to f(n-1) concurrently and waits for all calls. Concurrent requests share log entries and
+// quorum checks, which keeps tests fast on a busy machine.
 func runConcurrently(n int, f func(i int)) {
 	var wg sync.WaitGroup
 	for i := range n {
@@ -37,7 +37,7 @@ func id(i int) []byte { return []byte(fmt.Sprintf("session-%06d", i)) }
 
 func data(i int) []byte { return []byte(fmt.Sprintf("data of %d", i)) }
 
-// add stores session i through s, which must work.
+// add stores test session i through s, and fails the test on an error.
 func add(t testing.TB, s *raftstore.Store, i int) {
 	t.Helper()
 	if err := s.Add(ctxFor(t, requestTimeout), id(i), data(i), time.Hour); err != nil {
@@ -45,7 +45,7 @@ func add(t testing.TB, s *raftstore.Store, i int) {
 	}
 }
 
-// found makes sure that session i is there, whole.
+// wantSession checks that s returns the correct data for test session i.
 func wantSession(t testing.TB, s *raftstore.Store, i int) {
 	t.Helper()
 	got, err := s.Get(ctxFor(t, requestTimeout), id(i))
@@ -70,7 +70,8 @@ func testSingleNode(t *testing.T) {
 	add(t, n.Store, 1)
 	add(t, n.Store, 2)
 	wantSession(t, n.Store, 1)
-	if err := n.Add(ctxFor(t, requestTimeout), id(1), []byte("other"), time.Hour); !errors.Is(err, wire.MatchingSession) {
+	if err := n.Add(ctxFor(t, requestTimeout), id(1), []byte("other"),
+		time.Hour); !errors.Is(err, wire.MatchingSession) {
 		t.Fatalf("second add: %v", err)
 	}
 	testutil.OK(t, n.Remove(ctxFor(t, requestTimeout), id(2)))

@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// A leader hands over while it waits for its disk, and its clients need not wait for that disk either.
+// TestSlowLeaderHandsOver checks that a leader can transfer leadership while its disk write is blocked, and that its
+// clients' writes complete without waiting for that disk.
 func TestSlowLeaderHandsOver(t *testing.T) { testutil.Bubble(t, testSlowLeaderHandsOver) }
 
 func testSlowLeaderHandsOver(t *testing.T) {
@@ -32,7 +33,8 @@ func testSlowLeaderHandsOver(t *testing.T) {
 	}
 }
 
-// Leadership that a follower was told to have handed over, to whichever node, does not come back.
+// TestTransferDoesNotComeBack checks that Transfer, called on a follower without a target, moves leadership away from
+// the current leader and does not move it back.
 func TestTransferDoesNotComeBack(t *testing.T) { testutil.Bubble(t, testTransferDoesNotComeBack) }
 
 func testTransferDoesNotComeBack(t *testing.T) {
@@ -50,8 +52,9 @@ func testTransferDoesNotComeBack(t *testing.T) {
 	}
 }
 
-// A leader that is written to hands over at the first attempt, also to the node that asks for it, which drops its
-// connection to the leader then. A few more terms may pass on a busy machine.
+// TestHandOverUnderLoad checks that leadership transfers under write load succeed at the first attempt, even when the
+// target node requests the transfer and then drops its connection to the old leader. A few extra terms are allowed for
+// a busy machine.
 func TestHandOverUnderLoad(t *testing.T) { testutil.Bubble(t, testHandOverUnderLoad) }
 
 func testHandOverUnderLoad(t *testing.T) {
@@ -68,6 +71,6 @@ func testHandOverUnderLoad(t *testing.T) {
 		testcluster.Eventually(t, func() error { return checkAnyLeads(leader) })
 	}
 	if passed := leader.Status().Term - before; passed > times*5/4 {
-		t.Errorf("%d terms have passed with %d changes of the leader", passed, times)
+		t.Errorf("%d terms passed during %d leadership transfers", passed, times)
 	}
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// A directory of an earlier build is refused before anything in it is changed, with what it is and what to do.
+// TestEarlierStateIsRefused checks that Open refuses a state file in an older, unsupported format, with an error that
+// names the problem and the remedy.
 func TestEarlierStateIsRefused(t *testing.T) { testutil.Bubble(t, testEarlierStateIsRefused) }
 
 func testEarlierStateIsRefused(t *testing.T) {
@@ -38,13 +39,14 @@ func testEarlierStateIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = raftstore.Open(n.Config)
-	if err == nil || !strings.Contains(err.Error(), "of a version this program reads") ||
+	if err == nil || !strings.Contains(err.Error(), "of a supported version") ||
 		!strings.Contains(err.Error(), "; empty "+n.Config.Dir) {
-		t.Errorf("opened with %v", err)
+		t.Errorf("Open returned %v", err)
 	}
 }
 
-// Nodes tell each other which version they are, and since when, so that one sees a rolling upgrade to its end.
+// TestMembersTellTheirVersions checks that each node reports its version and uptime, and sees the other members'
+// versions, so that an operator can follow a rolling upgrade.
 func TestMembersTellTheirVersions(t *testing.T) { testutil.Bubble(t, testMembersTellTheirVersions) }
 
 func testMembersTellTheirVersions(t *testing.T) {

@@ -16,15 +16,15 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// wipe empties a stopped node's directory, and has it join through another.
+// wipe deletes the data directory of the stopped node n, and configures n to join the cluster via the node through.
 func wipe(t *testing.T, n, through *testcluster.Node) {
 	t.Helper()
 	testutil.OK(t, os.RemoveAll(n.Config.Dir))
 	n.Config.Cluster, n.Config.Join = nil, []string{through.Config.Peer}
 }
 
-// A node that was wiped is taken in again, and has nothing of the log yet. It is another server than the voter of its
-// name, and has no vote to give to one that was removed.
+// TestWipedNodeDoesNotInheritVote checks that a wiped node that was admitted again, but has no log yet, does not vote
+// in place of the former voter of the same name. Its vote could elect a server that has been removed.
 func TestWipedNodeDoesNotInheritVote(t *testing.T) {
 	testutil.Bubble(t, testWipedNodeDoesNotInheritVote)
 }
@@ -49,7 +49,7 @@ func testWipedNodeDoesNotInheritVote(t *testing.T) {
 	n2.Start()
 	waitForMember(t, n3, "n2", "joining", isJoining)
 	if st := n2.Status(); st.Role != raftstore.RoleJoining || st.Voter {
-		t.Errorf("the wiped node says that it is a %s, voter %v", st.Role, st.Voter)
+		t.Errorf("the wiped node reports role %s, voter %v", st.Role, st.Voter)
 	}
 	for i := range 20 {
 		add(t, n3.Store, i)
@@ -57,9 +57,9 @@ func testWipedNodeDoesNotInheritVote(t *testing.T) {
 	c.Nodes["n4"].Stop()
 	n3.Stop()
 	l.sever(uncut)
-	n1.Config.Heartbeat = 200 * time.Millisecond // it is to stand for election often
+	n1.Config.Heartbeat = 200 * time.Millisecond // start elections frequently
 	n1.Start()
-	testutil.Eventually(t, "the removed server has stood for election again and again", func() bool {
+	testutil.Eventually(t, "the removed server has started five elections", func() bool {
 		return strings.Count(said.String(), "entering candidate state") >= 5
 	})
 	for _, n := range []*testcluster.Node{n1, n2} {
@@ -78,11 +78,12 @@ func testWipedNodeDoesNotInheritVote(t *testing.T) {
 	}
 	<-n1.Done()
 	if err := n1.Err(); !errors.Is(err, raftstore.ErrRemoved) {
-		t.Errorf("the removed server says %v", err)
+		t.Errorf("removed server: got %v, want ErrRemoved", err)
 	}
 }
 
-// A node that was wiped is joining, in its own eyes too, until it votes.
+// TestWipedNodeIsJoiningUntilItVotes checks that both the leader and a wiped node itself report the node's role as
+// joining until it becomes a voter.
 func TestWipedNodeIsJoiningUntilItVotes(t *testing.T) {
 	testutil.Bubble(t, testWipedNodeIsJoiningUntilItVotes)
 }
@@ -100,28 +101,29 @@ func testWipedNodeIsJoiningUntilItVotes(t *testing.T) {
 	waitForMember(t, leader, wiped.Config.Name, "joining", isJoining)
 	testutil.Until(t, func() error {
 		if ms, err := wiped.Members(ctxFor(t, 5*time.Second)); len(ms) == 0 {
-			return err // its log has nobody yet
+			return err // the node's log has no configuration yet
 		}
 		return hasMember(wiped, wiped.Config.Name, isJoining)
 	})
 	if st := wiped.Status(); st.Role != raftstore.RoleJoining || st.Voter {
-		t.Errorf("it says that it is a %s, voter %v", st.Role, st.Voter)
+		t.Errorf("the wiped node reports role %s, voter %v", st.Role, st.Voter)
 	}
 	hold.Release()
 	leader.Voters("n1", "n2", "n3")
-	testutil.Eventually(t, "it is a follower that votes", func() bool {
+	testutil.Eventually(t, "the wiped node is a voting follower", func() bool {
 		st := wiped.Status()
 		return st.Role == raftstore.RoleFollower && st.Voter
 	})
 }
 
-// A directory that was restored from an older copy has forgotten entries that its server acknowledged, and perhaps
-// votes. It counts as lost.
+// TestRestoredFromAnOlderCopy checks that the leader removes a member whose data directory was restored from an older
+// copy, because the member has lost acknowledged entries and possibly votes.
 func TestRestoredFromAnOlderCopy(t *testing.T) {
 	forEachLogKind(t, func(t *testing.T, kind raftstore.LogKind) {
 		said := new(testutil.Buffer)
 		c := testcluster.Start(t, 3, func(cfg *raftstore.Config) {
-			// Whoever were elected meanwhile would not know what was acknowledged.
+			// A long heartbeat timeout prevents elections. A new leader would not know which entries the member had
+			// acknowledged.
 			cfg.RaftLog, cfg.Heartbeat = kind, 20*time.Second
 			cfg.Logger = slog.New(slog.NewTextHandler(said, nil))
 		})
@@ -144,11 +146,11 @@ func TestRestoredFromAnOlderCopy(t *testing.T) {
 		<-restored.Done()
 		if err := restored.Err(); !errors.Is(err, raftstore.ErrRemoved) ||
 			!strings.Contains(err.Error(), "restored from an older copy") {
-			t.Errorf("the node says %v", err)
+			t.Errorf("rolled-back node: got %v, want ErrRemoved", err)
 		}
-		const forgot = "a member has forgotten what it had acknowledged"
+		const forgot = "a member has lost acknowledged log entries"
 		if checkAnyLeads(leader) == nil && !strings.Contains(said.String(), forgot) {
-			t.Error("the leader says nothing of it")
+			t.Error("the leader did not log the rollback")
 		}
 		restored.Stop()
 		wipe(t, restored, leader)
@@ -160,8 +162,8 @@ func TestRestoredFromAnOlderCopy(t *testing.T) {
 	})
 }
 
-// A node that was taken in again has its cluster's log, and is no voter yet: it is joining, not a follower, and not
-// ready.
+// TestNonvoterIsJoining checks that a readmitted node that has the cluster's log, but is not a voter yet, reports its
+// role as joining and not as follower.
 func TestNonvoterIsJoining(t *testing.T) { testutil.Bubble(t, testNonvoterIsJoining) }
 
 func testNonvoterIsJoining(t *testing.T) {
@@ -174,21 +176,21 @@ func testNonvoterIsJoining(t *testing.T) {
 	wipe(t, wiped, leader)
 	wiped.Start()
 	waitForMember(t, leader, wiped.Config.Name, "a nonvoter", isNonvoter)
-	// A leader that can't greet it does not make it a voter.
+	// The leader does not promote a node to voter while it cannot send peer requests to that node.
 	l.sever(func(from, to string, kind byte) bool {
 		return kind == linkPeer && from == leader.Config.Name && to == wiped.Config.Name
 	})
 	testutil.Until(t, func() error {
 		err := hasMember(wiped, wiped.Config.Name, isNonvoter)
 		if err != nil && wiped.Status().Voter {
-			t.Skip("it was made a voter before it could be kept from that")
+			t.Skip("the node was promoted before the test could prevent it")
 		}
 		return err
 	})
 	if st := wiped.Status(); st.Voter {
-		t.Skip("it was made a voter before it could be asked")
+		t.Skip("the node was promoted before the test could read its status")
 	} else if st.Role != raftstore.RoleJoining {
-		t.Errorf("it says that it is a %s", st.Role)
+		t.Errorf("got role %s, want joining", st.Role)
 	}
 	l.sever(uncut)
 	leader.Voters("n1", "n2", "n3")
@@ -198,7 +200,8 @@ func isNonvoter(m raftstore.Member) bool { return !m.Voter }
 
 func isJoining(m raftstore.Member) bool { return !m.Voter && m.Role == raftstore.RoleJoining }
 
-// hasMember returns an error unless a node has a member with that name and property in its list.
+// hasMember returns nil if the member list of the node by has a member with the given name for which is returns true.
+// Otherwise it returns an error.
 func hasMember(by *testcluster.Node, name string, is func(raftstore.Member) bool) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
@@ -209,7 +212,8 @@ func hasMember(by *testcluster.Node, name string, is func(raftstore.Member) bool
 	return fmt.Errorf("%s has the members %v, %v", by.Config.Name, members, err)
 }
 
-// sees waits until a node sees a member as it should.
+// waitForMember waits until the member list of the node by has a member with the given name for which is returns true.
+// The string as describes the condition in the failure message.
 func waitForMember(t *testing.T, by *testcluster.Node, name, as string, is func(raftstore.Member) bool) {
 	t.Helper()
 	testutil.Until(t, func() error {

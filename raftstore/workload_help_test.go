@@ -18,7 +18,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A work is load on some nodes, that keeps account of what they acknowledged.
+// A workload adds and removes sessions through some nodes in the background, and tracks which writes were acknowledged.
 type workload struct {
 	t     *testing.T
 	nodes []*raftstore.Store
@@ -26,16 +26,19 @@ type workload struct {
 	stop  chan struct{}
 	wg    sync.WaitGroup
 
-	mu    sync.Mutex
-	there map[int]bool // what must be there, and what must not; what was not acknowledged may be either
+	mu sync.Mutex
+	// there records for each session whether it must exist or must not exist. A session whose last write was not
+	// acknowledged has no entry.
+	there map[int]bool
 }
 
 const (
-	workers = 8                     // of a work: as many as keep the log busy
-	pace    = 20 * time.Millisecond // between requests of one: the others' tests want the processor too
+	workers = 8                     // goroutines per workload, enough to keep the Raft log busy
+	pace    = 20 * time.Millisecond // base delay between requests, which leaves CPU for other tests
 )
 
-// load begins to add sessions through the nodes, and to remove some.
+// startWorkload starts adding sessions through the nodes, and removing every second session. The workload stops when
+// the test ends.
 func startWorkload(t *testing.T, nodes ...*testcluster.Node) *workload {
 	w := &workload{t: t, stop: make(chan struct{}), there: map[int]bool{}}
 	for _, n := range nodes {
@@ -64,7 +67,8 @@ func (w *workload) run(worker int) {
 	}
 }
 
-// did notes an answer, and tells whether it was an acknowledgement.
+// recordResult records the result err of adding (there is true) or removing session k, and reports whether the write
+// was acknowledged.
 func (w *workload) recordResult(k int, there bool, err error) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -74,20 +78,20 @@ func (w *workload) recordResult(k int, there bool, err error) bool {
 		w.acked.Add(1)
 	case errors.Is(err, wire.Disconnected):
 		delete(w.there, k)
-	default: // nobody else has anything to do with this id
-		w.t.Errorf("session %d, to be there %v: %v", k, there, err)
+	default: // unexpected, because no other worker uses this ID
+		w.t.Errorf("session %d (should exist: %v): %v", k, there, err)
 	}
 	return err == nil
 }
 
-// more waits until so many more requests have been acknowledged.
+// waitForAcks waits until n more writes have been acknowledged.
 func (w *workload) waitForAcks(n int64) {
 	w.t.Helper()
 	n += w.acked.Load()
 	testutil.Eventually(w.t, "more requests are acknowledged", func() bool { return w.acked.Load() >= n })
 }
 
-// end stops the load.
+// end stops the workload and waits for its goroutines. It may be called more than once.
 func (w *workload) end() {
 	select {
 	case <-w.stop:
@@ -97,7 +101,8 @@ func (w *workload) end() {
 	w.wg.Wait()
 }
 
-// verify stops the load, compares all running nodes with each other, and holds one of them to what was acknowledged.
+// verify stops the workload, checks that all running nodes have the same state, and checks that n reflects every
+// acknowledged write.
 func (w *workload) verify(c *testcluster.Cluster, n *testcluster.Node) {
 	w.t.Helper()
 	w.end()
@@ -106,12 +111,13 @@ func (w *workload) verify(c *testcluster.Cluster, n *testcluster.Node) {
 	runConcurrently(len(all), func(i int) {
 		k, there := all[i], w.there[all[i]]
 		if err := n.Have(ctx, id(k)); there && err != nil || !there && err != wire.NotOK {
-			w.t.Errorf("session %d, to be there %v: %v", k, there, err)
+			w.t.Errorf("session %d (should exist: %v): %v", k, there, err)
 		}
 	})
 }
 
-// same waits until all running nodes have applied as much, and compares all that they have.
+// wantSameState waits until all running nodes have applied the same log entries and their state machines have identical
+// contents.
 func wantSameState(t *testing.T, c *testcluster.Cluster) {
 	t.Helper()
 	c.Leader()
@@ -128,7 +134,8 @@ func wantSameState(t *testing.T, c *testcluster.Cluster) {
 	})
 }
 
-// trimmed has nodes that are written to take snapshots and trim their logs, until these begin after an index.
+// trimLogsPast makes each node take snapshots and trim its Raft log until the entry after index is gone. The cluster
+// must be receiving writes, or already have enough later entries.
 func trimLogsPast(t *testing.T, index uint64, nodes ...*testcluster.Node) {
 	t.Helper()
 	for _, n := range nodes {
@@ -144,7 +151,8 @@ func trimLogsPast(t *testing.T, index uint64, nodes ...*testcluster.Node) {
 	}
 }
 
-// bulk adds sessions of so many bytes together, that take a while to send.
+// addBulk adds sessions with a total size of about the given number of bytes through n, so that a snapshot takes a
+// while to send.
 func addBulk(t *testing.T, n *testcluster.Node, bytes int) {
 	t.Helper()
 	const size = 30_000
@@ -159,7 +167,7 @@ func addBulk(t *testing.T, n *testcluster.Node, bytes int) {
 	}
 }
 
-// waitForCatchUp waits until a node has applied what another has now.
+// waitForCatchUp waits until n has applied all log entries that the node with has applied at the time of the call.
 func waitForCatchUp(t *testing.T, n, with *testcluster.Node) {
 	t.Helper()
 	want := with.Status().Applied
@@ -171,7 +179,8 @@ func waitForCatchUp(t *testing.T, n, with *testcluster.Node) {
 	})
 }
 
-// receiving starts a node, and waits until it has been sent so many bytes of a snapshot; there the snapshot is held.
+// startWithPausedSnapshot starts n and waits until it has received the given number of bytes of a snapshot. The
+// transfer stays paused until the returned Hold is released.
 func startWithPausedSnapshot(t *testing.T, n *testcluster.Node, bytes int) *testcluster.Hold {
 	t.Helper()
 	hold := n.Hold(bytes)
@@ -184,12 +193,13 @@ func startWithPausedSnapshot(t *testing.T, n *testcluster.Node, bytes int) *test
 	return hold
 }
 
-// sent waits until a node was sent a snapshot whose state is beyond an index, and gives the state's index.
+// waitForSnapshot waits until n has received a snapshot whose state index is greater than beyond, and returns that
+// index.
 func waitForSnapshot(t *testing.T, n *testcluster.Node, beyond uint64) (index uint64) {
 	t.Helper()
 	testcluster.Eventually(t, func() error {
 		if index = raftstore.ReceivedIndex(t, n.Config.Dir); index <= beyond {
-			return fmt.Errorf("%s was not sent a snapshot of more than %d", n.Config.Name, beyond)
+			return fmt.Errorf("%s has not received a snapshot beyond index %d", n.Config.Name, beyond)
 		}
 		return nil
 	})

@@ -8,7 +8,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Once a forwarded write may have been applied, no later refusal by a leader is reported as "nothing happened".
+// TestRefusalAfterLostAttempt checks that, once a forwarded write may have been applied, a later refusal is reported as
+// Disconnected (outcome unknown) and not as a definite failure.
 func TestRefusalAfterLostAttempt(t *testing.T) {
 	for _, refusal := range []error{errFull, wire.Corrupt, wire.TimeoutRange, refuse("not a member")} {
 		r := writeRequest{ops: []entry.Op{{Kind: entry.Change}}}
