@@ -18,8 +18,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// Requests of 200 bytes to a store in memory, from one client that waits for each answer, and from one that sends a
-// hundred at a time. The GET of our own protocol stands beside them.
+// BenchmarkServer measures gets and sets of 200-byte values against an in-memory store, from one client with a pipeline
+// depth of 1 and of 100. A GET in distcache's own protocol is included for comparison.
 func BenchmarkServer(b *testing.B) {
 	value, key := strings.Repeat("v", 200), "mod_ssl-sess:"+strings.Repeat("0", 64)
 	m := store.NewMemory(0)
@@ -70,7 +70,7 @@ func BenchmarkServer(b *testing.B) {
 	}
 }
 
-// startDistcacheServer serves the same store in our own protocol.
+// startDistcacheServer serves m over distcache's own wire protocol, and returns the server's address.
 func startDistcacheServer(b *testing.B, m *store.Memory) string {
 	s, err := server.New(server.Config{Store: m})
 	testutil.OK(b, err)

@@ -9,17 +9,18 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// Messages of the binary protocol. In a request's place of the status is a number that means nothing.
+// These constants describe the packets of memcached's binary protocol. In a request, the status field is ignored. The
+// layout is:
 //
-//	u8 0x80 or 0x81, u8 opcode, u16 size of the key, u8 size of the extras, u8 0, u16 status, u32 size of all that
-//	follows, u32 opaque, u64 version; extras, key, value
+//	u8 magic (0x80 or 0x81), u8 opcode, u16 key length, u8 extras length, u8 0, u16 status,
+//	u32 total body length, u32 opaque, u64 version (CAS); then extras, key and value
 const (
 	binaryRequest  = 0x80
 	binaryResponse = 0x81
 	headerSize     = 24
 )
 
-// Statuses of the binary protocol.
+// These are the response status codes of the binary protocol.
 const (
 	statusOK          = 0x00
 	statusNotFound    = 0x01
@@ -34,7 +35,7 @@ const (
 	statusUnavailable = 0x86
 )
 
-// statusText is the value of an answer with that status.
+// statusText returns the error message that forms the body of a binary response with the given status.
 func statusText(status uint16) string {
 	switch status {
 	case statusNotFound:
@@ -61,7 +62,7 @@ func statusText(status uint16) string {
 	return ""
 }
 
-// Opcodes that are not for a key.
+// These are the binary protocol's opcodes for requests that do not operate on a key.
 const (
 	opQuit       = 0x07
 	opFlush      = 0x08
@@ -73,12 +74,12 @@ const (
 	opVerbosity  = 0x1b
 )
 
-// An opcode says what a request for a key asks for, and what it looks like.
+// An opcode describes a binary request that operates on a key: its command and the expected packet layout.
 type opcode struct {
 	command Command
 	extras  int
-	value   bool // a value may follow
-	withKey bool // the answer has the key
+	value   bool // whether the request may carry a value
+	withKey bool // whether the response includes the key
 	quiet   bool
 }
 
@@ -110,7 +111,8 @@ var opcodes = map[byte]opcode{
 	0x24: {command: GetAndTouch, extras: 4, withKey: true, quiet: true},
 }
 
-// neverCreate is the expiry with which an increment makes no record.
+// neverCreate is the special expiry value that tells a binary increment or decrement to fail on a missing key instead
+// of creating it.
 const neverCreate = math.MaxUint32
 
 var (
@@ -118,7 +120,8 @@ var (
 	errSizes = errors.New("a request whose sizes do not fit")
 )
 
-// parseBinary takes a request of the binary protocol.
+// parseBinary parses and handles the binary protocol request at the start of b. It returns the number of bytes
+// consumed, or 0 if the request is incomplete.
 func (s *session) parseBinary(b []byte) (int, error) {
 	switch {
 	case b[0] != binaryRequest:
@@ -175,7 +178,7 @@ func (s *session) parseBinary(b []byte) (int, error) {
 	return value + int(size), nil
 }
 
-// readExtras reads what there is beside key and value.
+// readExtras decodes the extras section b of a binary request (expiry, flags or counter arguments) into the current op.
 func (s *session) readExtras(b []byte) {
 	o := &s.current
 	if len(b) == 0 {
@@ -193,14 +196,15 @@ func (s *session) readExtras(b []byte) {
 	}
 }
 
-// replyAndClose answers a request that breaks the protocol. The connection ends.
+// replyAndClose responds to a malformed binary request with status, and returns an error that closes the connection.
 func (s *session) replyAndClose(reply binaryReply, status uint16) (int, error) {
 	reply.status = status
 	s.conn.Answer(reply)
 	return 0, errSizes
 }
 
-// parseKeyless takes a request that is not for a key.
+// parseKeyless handles a binary request that does not operate on a key, such as noop, flush or stat. It returns the
+// number of bytes consumed, or 0 if the request is incomplete.
 func (s *session) parseKeyless(b []byte, reply binaryReply, extras, key int, body int64) (int, error) {
 	fits := body == 0
 	switch reply.opcode {
@@ -256,7 +260,8 @@ func (s *session) parseKeyless(b []byte, reply binaryReply, extras, key int, bod
 	return taken, nil
 }
 
-// binaryStats answers a STAT: a message for each figure, and one without a key.
+// binaryStats responds to a binary STAT request with one packet per statistic, followed by a terminating packet without
+// a key.
 func (s *session) binaryStats(what string, reply binaryReply) {
 	if what == "reset" {
 		s.server.resetStats()
@@ -276,7 +281,8 @@ func (s *session) binaryStats(what string, reply binaryReply) {
 	s.conn.Answer(reply)
 }
 
-// A short is an answer without a key. With a status, its value is what that means.
+// A binaryReply is a binary protocol response without a key or extras. If status is an error, the body is the status's
+// message instead of value.
 type binaryReply struct {
 	opcode byte
 	opaque uint32
@@ -292,7 +298,8 @@ func (s binaryReply) AppendAnswer(dst []byte) []byte {
 	return append(s.appendHeader(dst, 0, 0, len(s.value), 0), s.value...)
 }
 
-// appendHeader appends the header of an answer with such parts.
+// appendHeader appends a binary response header to dst. extras, key and value are the lengths of the body's sections in
+// bytes.
 func (s *binaryReply) appendHeader(dst []byte, extras, key, value int, version uint64) []byte {
 	dst = append(dst, binaryResponse, s.opcode, byte(key>>8), byte(key), byte(extras), 0)
 	dst = binary.BigEndian.AppendUint16(dst, s.status)
@@ -301,7 +308,8 @@ func (s *binaryReply) appendHeader(dst []byte, extras, key, value int, version u
 	return binary.BigEndian.AppendUint64(dst, version)
 }
 
-// appendBinary appends the answer of the binary protocol.
+// appendBinary appends the binary protocol response for the outcome out to dst. A quiet get omits the response to a
+// miss, and other quiet commands omit the response to a success.
 func (o *op) appendBinary(dst []byte, out *outcome) []byte {
 	get := o.command.returnsValue()
 	if o.quiet && (get && out.err == wire.NotOK || !get && out.err == nil) {
@@ -333,7 +341,7 @@ func (o *op) appendBinary(dst []byte, out *outcome) []byte {
 	return s.appendHeader(dst, 0, 0, 0, out.Version)
 }
 
-// binaryStatus is the binary protocol's for what came of the command.
+// binaryStatus maps the command's error to a status code of the binary protocol.
 func (o *op) binaryStatus(err error) uint16 {
 	switch err {
 	case nil:
@@ -342,7 +350,7 @@ func (o *op) binaryStatus(err error) uint16 {
 		switch o.command {
 		case Append, Prepend:
 			return statusNotStored
-		case Flush: // the store does not allow it
+		case Flush: // the store refused the flush
 			return statusNotAllowed
 		}
 		return statusNotFound

@@ -11,10 +11,11 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A Command is what can be asked of the store, in any of the protocols.
+// A Command identifies a memcached operation on the store, independently of the protocol (text, meta or binary) that
+// requested it.
 type Command uint8
 
-// The commands.
+// These are the commands that the server executes on the store.
 const (
 	Get Command = iota
 	GetAndTouch
@@ -33,7 +34,7 @@ const (
 	commands = iota
 )
 
-// String is the command's name in the text protocol.
+// String returns the command's name in the text protocol, such as "get" or "flush_all".
 func (c Command) String() string {
 	if c >= commands {
 		return "unknown"
@@ -42,10 +43,10 @@ func (c Command) String() string {
 		"delete", "flush_all"}[c]
 }
 
-// gets tells whether the answer is a record with its value.
+// returnsValue reports whether the response to c contains the stored value.
 func (c Command) returnsValue() bool { return c == Get || c == GetAndTouch }
 
-// counts tells whether the answer is a number.
+// isArithmetic reports whether c is Increment or Decrement, whose response is a number.
 func (c Command) isArithmetic() bool { return c == Increment || c == Decrement }
 
 var (
@@ -53,37 +54,41 @@ var (
 	errResultTooLarge = errors.New("the value would be too large")
 )
 
-// atOnce is the timeout of a record that has expired when it is stored.
+// alreadyExpired is a sentinel TTL for a record that expires immediately, because the client gave a negative expiry or
+// a time in the past.
 const alreadyExpired time.Duration = -1
 
-// An order is a command with its arguments.
+// A storeCommand is a parsed memcached command with its arguments, in a form that is independent of the client's
+// protocol.
 type storeCommand struct {
 	command      Command
 	key          []byte
 	value        []byte
-	maxValue     int // bytes that a value may have
+	maxValue     int // maximum value size in bytes
 	flags        uint32
-	timeout      time.Duration // 0: never; or atOnce
-	version      uint64        // of the record that the command is for, if exact is set
+	timeout      time.Duration // TTL; 0 means no expiry, and alreadyExpired means immediate expiry
+	version      uint64        // expected version (CAS token), used if checkVersion is set
 	checkVersion bool
-	omitValue    bool // the value is not asked for
+	omitValue    bool // whether the client needs only metadata, not the value
 
-	delta, initial uint64        // of Increment and Decrement
-	create         bool          // they make a record with the initial value if there is none
-	initialTimeout time.Duration // the timeout of that
-	updateTimeout  bool          // they set the timeout of a record that is there
+	delta, initial uint64        // step and initial value for Increment and Decrement
+	create         bool          // whether Increment and Decrement create a missing record
+	initialTimeout time.Duration // TTL of a record that Increment or Decrement creates
+	updateTimeout  bool          // whether Increment and Decrement set an existing record's TTL
 
-	oversized bool // a Set of a value that is too large: it deletes the old one, which nobody may take for the new one
+	// oversized marks a Set whose value is too large. Such a Set deletes the old value, so that clients cannot mistake
+	// stale data for the new value.
+	oversized bool
 }
 
-// An outcome is what came of an order.
+// An outcome is the result of executing a storeCommand.
 type outcome struct {
-	wire.Record        // that was found, or is there now
-	number      uint64 // of Increment and Decrement
+	wire.Record        // the record that was read or written
+	number      uint64 // new counter value after Increment or Decrement
 	err         error
 }
 
-// condition is what must hold for the record that the order is for.
+// condition returns the precondition that the stored record must satisfy for the command to succeed.
 func (o *storeCommand) condition() wire.Condition {
 	switch {
 	case o.command == Add:
@@ -96,7 +101,8 @@ func (o *storeCommand) condition() wire.Condition {
 	return wire.Condition{If: wire.IfPresent}
 }
 
-// request is the order as one request to the store. The result is false if it takes several.
+// request translates the command to a single store request. one is false if that is not possible and the command needs
+// a transaction.
 func (o *storeCommand) request() (r store.Request, one bool) {
 	r = store.Request{ID: o.key}
 	switch o.command {
@@ -119,7 +125,7 @@ func (o *storeCommand) request() (r store.Request, one bool) {
 	return r, true
 }
 
-// settle makes an outcome of the result of the one request.
+// outcomeOf converts the store's result for a single-request command to an outcome.
 func (o *storeCommand) outcomeOf(r store.Result) outcome {
 	if o.oversized && (r.Err == nil || r.Err == wire.NotOK) {
 		r.Err = wire.DataRange
@@ -128,12 +134,12 @@ func (o *storeCommand) outcomeOf(r store.Result) outcome {
 	return outcome{Record: found, err: r.Err}
 }
 
-// isBlind reports whether the order stores its record regardless of what is there.
+// isBlind reports whether the command is a blind write, which stores its value without reading the existing record.
 func (o *storeCommand) isBlind() bool {
 	return o.command == Set && !o.checkVersion && o.timeout != alreadyExpired
 }
 
-// needsValue reports whether the order reads the value of its record.
+// needsValue reports whether the command must read the value of the existing record, and not only its metadata.
 func (o *storeCommand) needsValue() bool {
 	switch o.command {
 	case Get:
@@ -144,8 +150,8 @@ func (o *storeCommand) needsValue() bool {
 	return true
 }
 
-// run executes the order in a transaction. For an order that is also possible as a single request, the outcome is the
-// same as that of the request. record is the transaction's copy of what was found or stored, if anything.
+// run executes the command in the transaction tx. If the command could also be sent as a single store request, the
+// outcome is the same either way. record is the transaction's copy of the record that was read or written, or nil.
 func (o *storeCommand) run(tx *keyspace.Tx, name store.Name) (out outcome, record *wire.Record, err error) {
 	var old *wire.Record
 	switch {
@@ -179,7 +185,7 @@ func (o *storeCommand) run(tx *keyspace.Tx, name store.Name) (out outcome, recor
 	return out, record, err
 }
 
-// change makes the new record of an old one, nil if there is none.
+// change computes the record that results from applying the command to old. old is nil if the key does not exist.
 func (o *storeCommand) change(old *wire.Record) (out outcome, err error) {
 	c := o.condition()
 	if _, replaces := o.request(); old != nil && old.Type != wire.TypeString && !replaces {
@@ -218,7 +224,8 @@ func (out *outcome) join(a, b []byte, maxValue int) error {
 	return nil
 }
 
-// count increments or decrements. The new value is the number and no more, as other protocols' counters have it.
+// count applies an increment or decrement to out, or sets the initial value if created is true. The new value is stored
+// as plain decimal digits without padding, like the counters of the other protocols.
 func (o *storeCommand) count(out *outcome, created bool) error {
 	if created {
 		out.number, out.Timeout = o.initial, o.initialTimeout
@@ -241,10 +248,12 @@ func (o *storeCommand) count(out *outcome, created bool) error {
 	return nil
 }
 
-// maxRelativeExpiry is the longest expiry that is relative. A larger number is a unix time.
+// maxRelativeExpiry is the largest expiry, in seconds (30 days), that memcached treats as relative. A larger expiry is
+// a Unix timestamp.
 const maxRelativeExpiry = 30 * 24 * 60 * 60
 
-// timeout is what a client's expiry means for a record that is stored now.
+// timeout converts a memcached expiry, which is relative seconds or a Unix timestamp, to a TTL that starts at now. It
+// returns 0 for no expiry, and alreadyExpired for an expiry in the past.
 func timeout(expiry int64, now time.Time) time.Duration {
 	switch {
 	case expiry == 0:
@@ -254,7 +263,7 @@ func timeout(expiry int64, now time.Time) time.Duration {
 	case expiry <= maxRelativeExpiry:
 		return time.Duration(expiry) * time.Second
 	}
-	// In seconds, which do not overflow.
+	// Compute in seconds, because a time.Duration could overflow.
 	left := expiry - now.Unix()
 	if left <= 0 {
 		return alreadyExpired
@@ -262,7 +271,8 @@ func timeout(expiry int64, now time.Time) time.Duration {
 	return time.Duration(min(left, int64(wire.MaxRecordTimeout/time.Second))) * time.Second
 }
 
-// number reads an unsigned decimal number as memcached does: spaces may stand before it, and anything behind a space.
+// parseUint parses an unsigned decimal number as memcached does. It skips leading white space, and ignores everything
+// from the first white space after the digits.
 func parseUint(b []byte) (n uint64, ok bool) {
 	b = bytes.TrimLeft(b, spaces)
 	if len(b) > 0 && b[0] == '+' {
@@ -285,7 +295,7 @@ func parseUint(b []byte) (n uint64, ok bool) {
 
 const spaces = " \t\n\v\f\r"
 
-// integer reads a number that may be negative.
+// parseInt is like parseUint, but also accepts negative numbers. The result must fit in an int64.
 func parseInt(b []byte) (int64, bool) {
 	negative := len(b) > 1 && b[0] == '-' && b[1] != '+'
 	if negative {

@@ -10,7 +10,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// TestLikeMemcached compares our server's answers with the recorded answers of memcached.
+// TestLikeMemcached checks that the server's responses match the responses recorded from a real memcached.
 func TestLikeMemcached(t *testing.T) {
 	codecs := map[string]fronttest.Codec{
 		"text": fronttest.Text{}, "meta": fronttest.Text{}, "binary": fronttest.Binary{},

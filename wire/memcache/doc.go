@@ -1,22 +1,18 @@
-// Package memcache serves records to programs that speak to memcached: its text, binary and meta protocols, all on one
-// port, in front of any [store.Records]. docs/frontends.md lists what differs from memcached, with the reasons.
+// Package memcache implements a memcached-compatible server on top of any [store.Records]. It serves memcached's text,
+// meta and binary protocols on the same port. A record is a memcached item: a key with its value, flags and TTL.
 //
-//	records := store.NewMemory(1000000)
-//	s, err := memcache.New(memcache.Config{Store: records})
-//	...
-//	go s.Serve(l)        // for each listener
-//	...
-//	s.Shutdown(ctx)      // answers what was asked, then closes
-//	records.Close()
+// Create a server with [New], call [Server.Serve] for each listener, and stop it with [Server.Shutdown] or
+// [Server.Close]. The file docs/frontends.md in the repository lists the differences from memcached and the reasons for
+// them.
 //
-// # Three protocols, one set of commands
+// # Protocols
 //
-// The first byte of a connection decides between text, which has the meta commands in it, and binary. Each protocol has
-// a file that reads its requests and writes its answers (text.go, meta.go, binary.go). All of them make a command of a
-// request (command.go), which is carried out in the same way whoever asked (op.go).
+// The first byte that a client sends selects either the binary protocol or the text protocol, which includes the meta
+// commands. Each protocol has its own parser and response encoder (text.go, meta.go, binary.go). All three translate
+// requests to the same set of commands (command.go), which are executed in the same way for every protocol (op.go).
 //
-// # Order
+// # Ordering
 //
-// The requests of a connection take effect, and are answered, in the order in which they were sent. Consecutive
-// requests share a commit where possible: see package internal/core/keyspace. Package internal/core/serve describes the listener.
+// The requests of one connection take effect, and receive their responses, in the order in which they were sent.
+// Consecutive pipelined requests share one commit where possible.
 package memcache

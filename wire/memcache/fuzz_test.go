@@ -13,7 +13,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// answers are those of a server without any records to what is sent in pieces of that size.
+// answers sends in to a new server with an empty store, in chunks of piece bytes, and returns the server's responses.
 func commandCounters(t *testing.T, in []byte, piece int) []byte {
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -25,17 +25,18 @@ func commandCounters(t *testing.T, in []byte, piece int) []byte {
 
 var digits = regexp.MustCompile(`\d+`)
 
-// checkChunkingIndependent fails the test if the answers depend on how the requests arrive. It returns them.
+// checkChunkingIndependent fails the test if the server responds differently when in arrives in chunks of piece+1 bytes
+// than when it arrives at once. It returns the responses to the unsplit input.
 func checkChunkingIndependent(t *testing.T, in []byte, piece uint8) []byte {
 	if len(in) > 2000 {
-		t.Skip() // how much of a long line arrives at a time does matter
+		t.Skip() // the handling of long lines legitimately depends on chunking
 	}
 	whole := commandCounters(t, in, len(in)+1)
 	pieces := commandCounters(t, in, int(piece)+1)
 	if bytes.Contains(bytes.ToLower(in), []byte("stat")) || bytes.IndexByte(in, 0x10) >= 0 {
-		return whole // figures, which change
+		return whole // statistics differ between runs
 	}
-	// Times and versions change, too.
+	// Ignore digits, because times and versions also differ between runs.
 	same := bytes.Equal(digits.ReplaceAll(whole, nil), digits.ReplaceAll(pieces, nil))
 	if in[0] == 0x80 {
 		read := func(b []byte) string { return fronttest.Binary{}.Answer(b, new(fronttest.Versions)) }
@@ -61,7 +62,8 @@ func seed(f *testing.F, codec fronttest.Codec, names ...string) {
 	}
 }
 
-// FuzzText sends anything to the text protocol. Each answer is whole, and none is of the other protocol.
+// FuzzText checks that, for any text protocol input, the responses end with a complete line and do not depend on how
+// the input is split into chunks.
 func FuzzText(f *testing.F) {
 	seed(f, fronttest.Text{}, "text", "meta")
 	f.Fuzz(func(t *testing.T, in []byte, piece uint8) {
@@ -74,7 +76,8 @@ func FuzzText(f *testing.F) {
 	})
 }
 
-// FuzzBinary sends anything to the binary protocol.
+// FuzzBinary checks that, for any binary protocol input, the responses are complete packets and do not depend on how
+// the input is split into chunks.
 func FuzzBinary(f *testing.F) {
 	seed(f, fronttest.Binary{}, "binary")
 	f.Fuzz(func(t *testing.T, in []byte, piece uint8) {

@@ -8,14 +8,16 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// keys are those of a get that are still to be taken, one after the other: a get may have any number of them.
+// A multiGet tracks the progress of a text get command that has several keys. The keys are parsed and dispatched one at
+// a time, because there can be very many.
 type multiGet struct {
 	first op
-	from  int // where they begin in the line
-	left  int // bytes of the line and of its end that are left
+	from  int // offset of the first key in the command line
+	left  int // unparsed bytes of the command line, including its line ending
 }
 
-// get carries out a get of the keys that follow the first words of a line.
+// get handles the text commands get, gets, gat and gats. t holds the words of line, and the keys start at t[first]. A
+// single key is dispatched immediately. Several keys are validated here and dispatched later by parseNextKey.
 func (s *session) get(line []byte, t [][]byte, first int) {
 	switch len(t) - first {
 	case 0:
@@ -42,7 +44,8 @@ func (s *session) get(line []byte, t [][]byte, first int) {
 	s.multiGet.first.failed = new(atomic.Bool)
 }
 
-// parseNextKey takes a key, or the line's end.
+// parseNextKey dispatches the next key of a multi-key get, or sends the final response at the end of the line. It
+// returns the number of bytes of b consumed.
 func (s *session) parseNextKey(b []byte) int {
 	k := &s.multiGet
 	line := bytes.TrimSuffix(b[:k.left-1], []byte("\r"))
@@ -54,7 +57,7 @@ func (s *session) parseNextKey(b []byte) int {
 		k.left -= len(line) - len(rest)
 		return len(line) - len(rest)
 	}
-	// Whether a key has failed is known when all have been answered.
+	// Wait for the responses to all keys, to find out whether any lookup failed.
 	s.conn.Drain()
 	if k.first.failed.Load() {
 		s.conn.Answer(staticReply(temporaryFailure))
@@ -66,7 +69,7 @@ func (s *session) parseNextKey(b []byte) int {
 	return taken
 }
 
-// appendValue appends the answer to a get, or to one key of it.
+// appendValue appends the text protocol response for one key of a get command to dst.
 func (o *op) appendValue(dst []byte, out *outcome) []byte {
 	switch out.err {
 	case nil:

@@ -8,7 +8,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// start serves cfg, with a store in memory unless there is one, until the test has ended.
+// start runs a server with cfg until the test finishes, and returns the server and its TCP address. If cfg.Store is
+// nil, it uses a new in-memory store.
 func start(t testing.TB, cfg memcache.Config) (*memcache.Server, string) {
 	t.Helper()
 	return startAt(t, cfg, "tcp")
@@ -22,7 +23,7 @@ func startAt(t testing.TB, cfg memcache.Config, network string) (*memcache.Serve
 		cfg.Store = m
 	}
 	if cfg.RequestTimeout == 0 {
-		cfg.RequestTimeout = testutil.Timeout // a busy machine is no reason to answer that there is no answer
+		cfg.RequestTimeout = testutil.Timeout // avoid spurious timeouts on a busy machine
 	}
 	s, err := memcache.New(cfg)
 	testutil.OK(t, err)

@@ -14,7 +14,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A value that is declared larger than any may be is refused before it comes, and takes no memory when it does.
+// TestDeclaredLengths checks that a request that declares an oversized value is rejected before the value arrives, and
+// that the value is then discarded without being buffered.
 func TestDeclaredLengths(t *testing.T) {
 	_, addr := start(t, memcache.Config{})
 	chunk := bytes.Repeat([]byte("x"), 1<<20)
@@ -43,7 +44,8 @@ func TestDeclaredLengths(t *testing.T) {
 	}
 }
 
-// Clients may ask for many large values at once, and read late: they get them all, with little memory too.
+// TestLargeResponsesReadLate checks that a client that requests many large values and delays reading still receives all
+// of them, even if they exceed the output buffer limit.
 func TestLargeResponsesReadLate(t *testing.T) {
 	testutil.Large(t)
 	m := store.NewMemory(0)
@@ -71,7 +73,8 @@ func TestLargeResponsesReadLate(t *testing.T) {
 	}
 }
 
-// What has no end ends the connection.
+// TestUnterminatedRequests checks that the server closes a connection that sends an endless line or invalid binary
+// packets, with bounded memory use and without affecting other clients.
 func TestUnterminatedRequests(t *testing.T) {
 	s, addr := start(t, memcache.Config{})
 	other := fronttest.Dial(t, addr)
@@ -107,7 +110,7 @@ func TestUnterminatedRequests(t *testing.T) {
 	}
 }
 
-// Ten thousand idle connections are no burden to one that works.
+// TestIdle checks that 10,000 idle connections do not hinder an active client.
 func TestIdle(t *testing.T) {
 	fronttest.Idle(t, func(maxConns int) (string, func() uint64) {
 		s, addr := start(t, memcache.Config{Limits: memcache.Limits{MaxConns: maxConns}})

@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/wire/memcache"
 )
 
-// libmemcached's own tests of a server, 27 for each of the text and the binary protocol.
+// TestMemccapable checks that the server passes libmemcached's conformance suite, which has 27 tests each for the text
+// and binary protocols.
 func TestMemccapable(t *testing.T) {
 	path, err := exec.LookPath("memccapable")
 	if err != nil {

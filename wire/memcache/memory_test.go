@@ -14,7 +14,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A value that finds no memory in time is refused and skipped, in each protocol, and the connection goes on.
+// TestRefusalWithoutMemory checks, for each protocol, that a value is rejected and skipped if no memory becomes
+// available in time, and that the connection stays usable.
 func TestRefusalWithoutMemory(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()

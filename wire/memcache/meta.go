@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	maxFlags  = 19 // words of a meta command, with its flags
-	maxOpaque = 32 // bytes of the flag O
+	maxFlags  = 19 // maximum words in a meta command, including its flags
+	maxOpaque = 32 // maximum length in bytes of the O (opaque) flag
 )
 
-// Refusals of the meta commands.
+// These are the error responses to malformed meta commands.
 const (
 	badFlag     = staticReply("CLIENT_ERROR invalid flag\r\n")
 	badFlags    = staticReply("CLIENT_ERROR invalid or duplicate flag\r\n")
@@ -31,7 +31,8 @@ const (
 	badOpaque   = staticReply("CLIENT_ERROR opaque token too long\r\n")
 )
 
-// meta carries out the meta command with this letter. Its parameters are those of line.
+// meta handles the meta command whose name is "m" followed by letter. t holds the words of line, and b holds the input
+// after the line. meta returns the number of bytes of b consumed, or needMore.
 func (s *session) meta(letter byte, line []byte, t [][]byte, b []byte) int {
 	switch letter {
 	case 'n':
@@ -76,7 +77,8 @@ func (s *session) meta(letter byte, line []byte, t [][]byte, b []byte) int {
 	return s.value(int(size), b)
 }
 
-// refuseMeta refuses a meta command by its line, whose words are t. ms has a value, and an unknown command may have.
+// refuseMeta rejects the meta command whose words are t with the response w. If a data block may follow, as with ms or
+// an unknown command, refuseMeta skips the block, or closes the connection if the block's size is uncertain.
 func (s *session) refuseMeta(w staticReply, t [][]byte) {
 	s.current.quiet = false
 	size, ok := int64(unknownSize), false
@@ -88,7 +90,7 @@ func (s *session) refuseMeta(w staticReply, t [][]byte) {
 		return
 	}
 	for _, flag := range t[min(3, len(t)):] {
-		ok = ok && (flag[0] < '0' || flag[0] > '9') // or the key has a space in it
+		ok = ok && (flag[0] < '0' || flag[0] > '9') // a numeric flag suggests that the key contains a space
 	}
 	if !ok || size < 0 || size > maxSize || string(t[0]) != "ms" {
 		size = unknownSize
@@ -96,7 +98,8 @@ func (s *session) refuseMeta(w staticReply, t [][]byte) {
 	s.refuse(w, size)
 }
 
-// checkMeta looks at the number of a command's words, and at the key.
+// checkMeta validates the word count and the key of a meta command. It returns the error response, or "" if both are
+// valid.
 func checkMeta(letter byte, t [][]byte) (refusal staticReply) {
 	switch {
 	case len(t) < 2:
@@ -111,7 +114,8 @@ func checkMeta(letter byte, t [][]byte) (refusal staticReply) {
 	return ""
 }
 
-// readFlags makes an order of the flags of a meta command.
+// readFlags parses the flags of a meta command into o. letter is the second letter of the command's name. It returns
+// the error response, or "" if the flags are valid.
 func (o *op) readFlags(letter byte) (refusal staticReply) {
 	var seen [127]bool
 	mode := byte(0)
@@ -124,7 +128,7 @@ func (o *op) readFlags(letter byte) (refusal staticReply) {
 		seen[c] = true
 		wrong := badToken
 		switch c {
-		case 'k', 't', 'c', 'f', 'u', 'P', 'L': // for the answer, or without a meaning here
+		case 'k', 't', 'c', 'f', 'u', 'P', 'L': // flags that only affect the response, or are ignored
 		case 'v', 's':
 			keepValue = true
 		case 'q':
@@ -137,7 +141,7 @@ func (o *op) readFlags(letter byte) (refusal staticReply) {
 		case 'T':
 			touch, o.updateTimeout = true, true
 			o.timeout, ok = parseTTL(f[1:])
-			o.initialTimeout = o.timeout // of what N makes, unless N comes later
+			o.initialTimeout = o.timeout // also the TTL of a record created by N, unless N comes later
 		case 'N':
 			if letter != 'a' {
 				return flagError(letter, badFlag)
@@ -191,7 +195,8 @@ func (o *op) readFlags(letter byte) (refusal staticReply) {
 	return ""
 }
 
-// flagError is what md and ma say in place of what is wrong.
+// flagError returns the response to an invalid meta flag. As in memcached, mg and ms report the specific error refusal,
+// while md and ma report a generic error unless the opaque token is too long.
 func flagError(letter byte, refusal staticReply) staticReply {
 	if letter == 'g' || letter == 's' || refusal == badOpaque {
 		return refusal
@@ -234,14 +239,14 @@ func parseTTL(expiry []byte) (time.Duration, bool) {
 	return timeout(e, time.Now()), ok
 }
 
-// decodeKey reads a key in base64.
+// decodeKey decodes a base64-encoded key, and reports whether it is valid.
 func decodeKey(name []byte) (key []byte, ok bool) {
 	key = make([]byte, base64.StdEncoding.DecodedLen(len(name)))
 	size, err := base64.StdEncoding.Decode(key, name)
 	return key[:size], err == nil && size > 0 && isKey(key[:size])
 }
 
-// metaDebug carries out me KEY [b].
+// metaDebug handles the meta debug command, "me KEY [b]".
 func (s *session) metaDebug(t [][]byte) {
 	if len(t) < 2 || !isKey(t[1]) {
 		s.conn.Answer(badFormat)
@@ -270,7 +275,7 @@ func (o *op) appendDebug(dst []byte, out *outcome) []byte {
 	return append(dst, temporaryFailure...)
 }
 
-// secondsLeft is the time until a record expires, or -1.
+// secondsLeft returns the record's remaining TTL in seconds, rounded up, or -1 if the record never expires.
 func secondsLeft(out *outcome) int64 {
 	switch out.Timeout {
 	case 0:
@@ -281,7 +286,7 @@ func secondsLeft(out *outcome) int64 {
 	return int64((out.Timeout + time.Second - 1) / time.Second)
 }
 
-// appendMeta appends the answer to a meta command.
+// appendMeta appends the response to a meta command to dst.
 func (o *op) appendMeta(dst []byte, out *outcome) []byte {
 	get, counts := o.command.returnsValue(), o.command.isArithmetic()
 	if o.quiet && (get && out.err == wire.NotOK || !get && out.err == nil) {
@@ -311,7 +316,8 @@ func (o *op) appendMeta(dst []byte, out *outcome) []byte {
 	return dst
 }
 
-// metaStatus is what the answer of a meta command begins with, or nothing for what is said in the words of the others.
+// metaStatus returns the two-letter meta status code for err, such as "HD". It returns "" if the text protocol's error
+// message must be sent instead.
 func (o *op) metaStatus(err error) string {
 	switch err {
 	case nil:
@@ -341,7 +347,7 @@ func hasFlag(flags []byte, c byte) bool {
 	return false
 }
 
-// appendFlag appends what the flag f asks for.
+// appendFlag appends to dst the response field that the meta flag f requests, such as the TTL for the flag t.
 func (o *op) appendFlag(dst, f []byte, out *outcome) []byte {
 	switch f[0] {
 	case 'O':

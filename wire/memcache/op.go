@@ -11,54 +11,55 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// An op is an order of a client, what came of it, and how to say that.
+// An op is one client request in flight: the parsed command, its outcome and the format of its response.
 type op struct {
 	s *Server
 	storeCommand
 	outcome
 	replyFormat
 	arrival  time.Time
-	lease    budget.Lease // on the Work pool
+	lease    budget.Lease // memory leased from the budget's Work pool
 	requests *budget.Pool
-	admitted int          // bytes of requests that pay for the value
-	record   *wire.Record // what a work has found or stored; its version is final after the commit
+	admitted int          // bytes taken from the requests pool for the value
+	record   *wire.Record // record that the transaction read or wrote; its version is final only after the commit
 }
 
-// A form is how the client wants to hear of the outcome. Only the fields of its protocol are set.
+// A replyFormat describes how to encode the response to a request. Only the fields for the request's protocol are set.
 type replyFormat struct {
-	// answer appends the answer to an outcome, which need not be that of the op. When the order has failed, what else
-	// the op refers to may be gone.
+	// appendReply appends the response for the given outcome, which may differ from the op's own outcome. If the
+	// command has failed, the buffers that the op refers to may no longer be valid.
 	appendReply func(*op, []byte, *outcome) []byte
-	quiet       bool // noreply, the flag q or a quiet opcode: some answers are left out
+	quiet       bool // whether to suppress some responses: noreply, the flag q or a quiet opcode
 
-	versions bool         // text: gets and gats
-	end      bool         // text: END follows
-	failed   *atomic.Bool // text: for a get of several keys: whether one of them has failed
+	versions bool         // text protocol: include the CAS token (gets and gats)
+	end      bool         // text protocol: append END after the value
+	failed   *atomic.Bool // text protocol: set if any key of a multi-key get fails
 
-	binaryReply      // binary: opcode and opaque
-	withKey     bool // binary: the answer has the key
+	binaryReply      // binary protocol: opcode and opaque value to echo
+	withKey     bool // binary protocol: include the key in the response
 
-	rawKey    []byte // meta: the key as the client has written it
-	metaFlags []byte // meta: the flags, as they are in the request
+	rawKey    []byte // meta protocol: the key as sent, possibly in base64
+	metaFlags []byte // meta protocol: the request's flags, unparsed
 }
 
-// AppendAnswer implements [serve.Answer].
+// AppendAnswer releases the request's memory reservation, updates the statistics and appends the response to dst. It
+// implements [serve.Answer].
 func (o *op) AppendAnswer(dst []byte) []byte {
 	o.requests.Give(o.admitted)
 	o.s.count(o.command, o.outcome.err, o.arrival)
 	return o.appendReply(o, dst, &o.outcome)
 }
 
-// AppendFailure implements [serve.Request].
+// AppendFailure is like AppendAnswer, but responds with a temporary failure regardless of the outcome. It implements
+// [serve.Request].
 func (o *op) AppendFailure(dst []byte) []byte {
 	o.requests.Give(o.admitted)
 	o.s.count(o.command, wire.Disconnected, o.arrival)
 	return o.appendReply(o, dst, &outcome{err: wire.Disconnected})
 }
 
-// An op is a [keyspace.Order].
-
-// do executes the order in n.now, after all earlier orders of the connection.
+// dispatch queues the current op for execution after all earlier commands of the connection. It rejects the op if there
+// is not enough memory for its value.
 func (s *session) dispatch() {
 	o := &s.current
 	o.s, o.arrival, o.maxValue = s.server, s.conn.Arrival(), s.server.cfg.MaxValue
@@ -71,7 +72,8 @@ func (s *session) dispatch() {
 	s.current = op{}
 }
 
-// admit waits for the memory for a large value and the store's copy of it, and reports whether it has got it.
+// admit waits until memory is available for o's value and for the store's copy of that value, and reports whether it
+// reserved the memory. Small values need no reservation.
 func (s *session) admit(o *op) bool {
 	size := 2 * len(o.value)
 	if size <= budget.Allowance {
@@ -84,19 +86,20 @@ func (s *session) admit(o *op) bool {
 	return true
 }
 
-// Lease implements [keyspace.Order].
+// Lease returns the memory lease that covers the command's response. It implements [keyspace.Command].
 func (o *op) Lease() *budget.Lease { return &o.lease }
 
-// Request implements [keyspace.Order].
+// Request returns the command as a single store request, if possible. It implements [keyspace.Command].
 func (o *op) Request() (store.Request, bool) { return o.storeCommand.request() }
 
-// Heard implements [keyspace.Order].
+// OnResult records the store's result for a single request. It implements [keyspace.Command].
 func (o *op) OnResult(r store.Result) { o.set(o.outcomeOf(r)) }
 
-// Do implements [keyspace.Order].
+// Do executes the command in its own transaction. It implements [keyspace.Command].
 func (o *op) Do(ctx context.Context) { o.OnTxnDone(o.s.engine.Do(ctx, o.newTxn())) }
 
-// Work implements [keyspace.Order].
+// Txn returns a transaction that executes the command, or nil for a flush or an oversized set, which cannot be batched.
+// It implements [keyspace.Command].
 func (o *op) Txn() *keyspace.Txn {
 	if o.command == Flush || o.oversized {
 		return nil
@@ -104,13 +107,13 @@ func (o *op) Txn() *keyspace.Txn {
 	return o.newTxn()
 }
 
-// newTxn returns a work that executes the order.
+// newTxn returns a transaction that executes the command.
 func (o *op) newTxn() *keyspace.Txn {
 	name := store.Name{Key: string(o.key)}
 	w := &keyspace.Txn{Writes: o.Writes(), Brief: !o.needsValue(), Memory: &o.lease}
 	w.Run = func(tx *keyspace.Tx) (err error) {
 		o.outcome, o.record, err = o.run(tx, name)
-		// The response must be paid for even if another work of the batch has read the value.
+		// Charge the lease for the response even if another transaction in the batch has already read the value.
 		if size := 2 * o.Size(); err == nil && size > o.lease.Used() {
 			err = o.lease.Grow(size - o.lease.Used())
 		}
@@ -125,7 +128,8 @@ func (o *op) newTxn() *keyspace.Txn {
 	return w
 }
 
-// Worked implements [keyspace.Order].
+// OnTxnDone records the result of the command's transaction, including the record's committed version. It implements
+// [keyspace.Command].
 func (o *op) OnTxnDone(err error) {
 	out := o.outcome
 	if out.Version, out.err = 0, err; err == nil && o.record != nil {
@@ -134,24 +138,26 @@ func (o *op) OnTxnDone(err error) {
 	o.set(out)
 }
 
-// Writes implements [keyspace.Order].
+// Writes reports whether the command may modify the store. It implements [keyspace.Command].
 func (o *op) Writes() bool { return o.command != Get }
 
-// InDoubt implements [keyspace.Order].
+// InDoubt reports whether it is unknown if the command took effect. It implements [keyspace.Command].
 func (o *op) InDoubt() bool { return o.outcome.err == wire.Disconnected }
 
-// set takes the outcome. A collection is nothing that memcached's clients can see.
+// set stores out as the op's outcome, after mapping its error to one that memcached clients understand. A key that
+// holds a Redis collection is reported as missing.
 func (o *op) set(out outcome) {
 	switch out.err = o.s.engine.Status(o.command.String(), out.err, errNumber, errResultTooLarge, budget.ErrTooLarge); out.err {
 	case wire.OtherType:
 		out.err = wire.NotOK
 	case budget.ErrBusy, budget.ErrTooLarge, keyspace.ErrMemoryLimit, keyspace.ErrTooLarge:
-		out.err = store.ErrFull // Nothing has changed.
+		out.err = store.ErrFull // the store was not modified
 	}
 	o.outcome = out
 }
 
-// Size implements [keyspace.Order].
+// Size returns the size in bytes of the value in the response, or 0 if the response has no value. It implements
+// [keyspace.Command].
 func (o *op) Size() int {
 	if !o.command.returnsValue() {
 		return 0
@@ -159,13 +165,13 @@ func (o *op) Size() int {
 	return len(o.outcome.Value)
 }
 
-// Free implements [keyspace.Order].
+// Free drops the response's value and releases its memory lease. It implements [keyspace.Command].
 func (o *op) Free() {
 	o.outcome.Value, o.record = nil, nil
 	o.lease.Release()
 }
 
-// Own implements [keyspace.Order].
+// Own uses keep to copy the op's byte slices out of the connection's read buffer. It implements [keyspace.Command].
 func (o *op) Own(keep func(parts ...[]byte) []byte) (overhead int) {
 	kept := keep(o.key, o.value, o.rawKey, o.metaFlags)
 	for _, part := range []*[]byte{&o.key, &o.value, &o.rawKey, &o.metaFlags} {

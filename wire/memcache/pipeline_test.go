@@ -13,14 +13,16 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// connect serves s inside a bubble and connects to it.
+// connect starts a server for the store s and returns a client that is connected to it. It must be called inside a
+// synctest bubble.
 func connect(t *testing.T, s store.Records) fronttest.Client {
 	srv, err := memcache.New(memcache.Config{Store: s, AllowFlush: true})
 	testutil.OK(t, err)
 	return fronttest.Host(t, srv)()
 }
 
-// The version that gets returns from a shared commit is the one that was stored.
+// TestVersionFromASharedCommit checks that gets returns the correct CAS token when it is committed in the same batch as
+// the set that wrote the key.
 func TestVersionFromASharedCommit(t *testing.T) {
 	testutil.Bubble(t, func(t *testing.T) {
 		s := fronttest.NewRemote(t)
@@ -37,7 +39,8 @@ func TestVersionFromASharedCommit(t *testing.T) {
 	})
 }
 
-// A random pipeline gets the same responses as its commands one at a time. The key c starts as a Redis list.
+// TestPipelineMatchesSingleCommands checks that a random pipeline receives the same responses whether its commands are
+// batched or executed one at a time. The key c initially holds a Redis list.
 func TestPipelineMatchesSingleCommands(t *testing.T) {
 	formats := []string{"set K 1 0 1\r\n1", "add K 2 0 1\r\n2", "replace K 3 0 1\r\nx", "append K 0 0 1\r\n4",
 		"prepend K 0 0 1\r\n5", "cas K 0 0 1 1\r\n6", "set K 0 -1 1\r\n7", "get K", "get a b c", "delete K", "incr K 1",

@@ -8,7 +8,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// Clients and load balancers ask for the version. A server whose store does not answer is not one to send requests to.
+// TestUnready checks that the version command, which clients and load balancers use as a health check, fails while the
+// store is unavailable.
 func TestUnready(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()

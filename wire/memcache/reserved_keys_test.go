@@ -13,7 +13,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// Clients neither read nor change the records of distcache's own programs.
+// TestReservedKeys checks that clients can neither read nor modify keys that have the prefix reserved for distcache's
+// internal use.
 func TestReservedKeys(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()

@@ -12,35 +12,39 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// ErrClosed is what Serve and ServeConn return when the server has been shut down before they were called.
+// ErrClosed is returned by Serve and ServeConn if the server has already been shut down or closed.
 var ErrClosed = serve.ErrClosed
 
-// ErrMaxConns is what ServeConn returns when the server has Limits.MaxConns connections already.
+// ErrMaxConns is returned by ServeConn if the server already has Limits.MaxConns connections.
 var ErrMaxConns = serve.ErrMaxConns
 
-// Limits bound what clients may take up; package wire/server has the fields. The zero value of each means its default.
+// Limits holds the limits on the connections, memory and time that clients may use. Package wire/server documents the
+// fields. A zero field selects its default.
 type Limits = serve.Limits
 
-// A Config is what [New] builds a server from. Only Store is required; elsewhere the zero value means the default.
+// A Config holds the settings for [New]. Only Store is required. For the other fields, the zero value selects the
+// default.
 type Config struct {
-	// Store answers the requests. Closing it is up to the caller, after the server is closed.
+	// Store holds the data that the server serves. The caller must close it after closing the server.
 	Store store.Records
-	// Logger hears of bad connections, failing stores and refused work. Default: nobody does.
+	// Logger receives messages about bad connections, store failures and rejected requests. If it is nil, nothing is
+	// logged.
 	Logger *slog.Logger
-	// Observe, if not nil, is told of each command that was for the store: which, what came of it, and the time from
-	// its arrival. It is called on the serving goroutines, many at a time, and must be quick.
+	// Observe, if not nil, is called after each command that operates on the store, with the command, its status and
+	// the time since the request arrived. It is called concurrently from the serving goroutines, and must return
+	// quickly.
 	Observe func(c Command, status wire.Status, took time.Duration)
-	// AllowFlush lets clients delete all records, with flush_all.
+	// AllowFlush allows clients to delete all records with flush_all.
 	AllowFlush bool
-	// MaxValue is the most bytes of a value. Default, and most: wire.MaxValue.
+	// MaxValue is the maximum size of a value in bytes. It defaults to [wire.MaxValue], and may not exceed it.
 	MaxValue int
-	// Limits bound what clients may take up. A request past them is answered "SERVER_ERROR temporary failure", or with
-	// the binary protocol's status for that.
+	// Limits restricts the resources that clients may use. A request that exceeds a limit receives "SERVER_ERROR
+	// temporary failure", or the equivalent status in the binary protocol.
 	Limits
 }
 
-// A Server serves one store on any number of listeners and connections. Make one with [New]. All its methods may be
-// called at once.
+// A Server serves one store to memcached clients, on any number of listeners and connections. Create a Server with
+// [New]. Its methods are safe for concurrent use.
 type Server struct {
 	*serve.Server
 	cfg      Config
@@ -49,7 +53,8 @@ type Server struct {
 	counters commandCounters
 }
 
-// New makes a server. It fails when the configuration makes no sense, and starts nothing.
+// New returns a server for cfg, or an error if cfg is invalid. The server does nothing until [Server.Serve] or
+// ServeConn is called.
 func New(cfg Config) (*Server, error) {
 	if cfg.MaxValue == 0 {
 		cfg.MaxValue = wire.MaxValue

@@ -15,7 +15,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A store without transactions gets the commands of a pipeline one at a time, in order.
+// TestOrder checks that a store without transactions receives pipelined commands one at a time and in order.
 func TestOrder(t *testing.T) {
 	fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
 		_, addr := start(t, memcache.Config{Store: as})
@@ -29,7 +29,7 @@ func TestOrder(t *testing.T) {
 		p.Want("VALUE a 0 1\r\nA\r\nVALUE b 0 1\r\nB\r\nVALUE a 0 1\r\nA\r\nEND\r\nVALUE b 0 1\r\nB\r\nEND\r\n")
 
 		p.Send("append a 0 0 1\r\n!\r\nget a\r\n")
-		s.Next(1)["a"].End <- nil // its load
+		s.Next(1)["a"].End <- nil // complete the read that the append starts with
 		put := s.Next(1)["a"]
 		if put.Op != store.Put {
 			t.Errorf("a get overtakes an append of its key")
@@ -40,7 +40,7 @@ func TestOrder(t *testing.T) {
 	})
 }
 
-// Nothing overtakes a flush_all, nor does that overtake anything.
+// TestFlushInOrder checks that flush_all is not reordered with the commands before or after it in a pipeline.
 func TestFlushInOrder(t *testing.T) {
 	fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
 		_, addr := start(t, memcache.Config{Store: as, AllowFlush: true})
@@ -57,7 +57,8 @@ func TestFlushInOrder(t *testing.T) {
 	})
 }
 
-// A store that does not answer, or fails, is told as a temporary failure, and the connection stays usable.
+// TestFailures checks that a store timeout or store error is reported to the client as a temporary failure, and that
+// the connection stays usable.
 func TestFailures(t *testing.T) {
 	const (
 		text   = "SERVER_ERROR temporary failure\r\n"
@@ -88,7 +89,7 @@ func TestFailures(t *testing.T) {
 				cfg.RequestTimeout = 20 * time.Millisecond
 				_, addr := start(t, cfg)
 				p := fronttest.Dial(t, addr)
-				p.Send(c.send) // never answered
+				p.Send(c.send) // the store never responds
 				p.Want(c.want)
 				if log.String() != "" {
 					t.Errorf("logged: %s", log.String())
@@ -110,7 +111,8 @@ func TestFailures(t *testing.T) {
 	}
 }
 
-// Of a get of several keys that fails in the midst, what was found is followed by the error, not by END.
+// TestFailureAmongSeveral checks that if one key of a multi-key get fails, the values found are followed by an error
+// instead of END.
 func TestFailureAmongSeveral(t *testing.T) {
 	fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
 		_, addr := start(t, memcache.Config{Store: as})
@@ -126,7 +128,8 @@ func TestFailureAmongSeveral(t *testing.T) {
 	})
 }
 
-// Nobody's increment is lost, whatever the protocol.
+// TestConcurrentIncrements checks that no update is lost when clients concurrently increment one key through the text
+// and meta protocols.
 func TestConcurrentIncrements(t *testing.T) {
 	_, addr := start(t, memcache.Config{})
 	p := fronttest.Dial(t, addr)
@@ -162,7 +165,8 @@ func TestFlushIsRefused(t *testing.T) {
 	p.Want("\x81\x08\x00\x00\x00\x00\x00\x20\x00\x00\x00\x0d" + strings.Repeat("\x00", 12) + "Auth failure.")
 }
 
-// A server that asks another one learns only then that there is no permission.
+// TestStoreRefusesFlush checks that the client receives a permission error if the server allows flush_all but the store
+// refuses it, as a remote store may.
 func TestStoreRefusesFlush(t *testing.T) {
 	fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
 		_, addr := start(t, memcache.Config{Store: as, AllowFlush: true})
@@ -186,7 +190,7 @@ func TestMaxValue(t *testing.T) {
 	p.Want("NOT_STORED\r\n")
 }
 
-// A store without room is told in memcached's words for that.
+// TestFullStore checks that a full store is reported to clients with memcached's out-of-memory error.
 func TestFullStore(t *testing.T) {
 	fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
 		srv, addr := start(t, memcache.Config{Store: as})
@@ -204,7 +208,7 @@ func TestFullStore(t *testing.T) {
 	})
 }
 
-// A get may be long, however small values have to be.
+// TestLongGet checks that a small MaxValue does not limit the length of a get command line.
 func TestLongGet(t *testing.T) {
 	_, addr := start(t, memcache.Config{MaxValue: 10})
 	p := fronttest.Dial(t, addr)
@@ -227,7 +231,8 @@ func TestConfig(t *testing.T) {
 	}
 }
 
-// stats counts what clients ask, by the names that monitoring programs look for, and can begin anew.
+// TestStats checks that the stats command reports request counts under memcached's names, and that "stats reset" zeroes
+// them without affecting Server.Stats.
 func TestStats(t *testing.T) {
 	var mu sync.Mutex
 	observed := make(map[string]int)
@@ -264,7 +269,8 @@ func TestStats(t *testing.T) {
 	}
 }
 
-// Programs that watch memcached also ask for its groups of figures, those of its memory too.
+// TestStatsGroups checks the responses to "stats items", "stats slabs" and "stats settings", which monitoring tools
+// request.
 func TestStatsGroups(t *testing.T) {
 	_, addr := start(t, memcache.Config{MaxValue: 1000})
 	p := fronttest.Dial(t, addr)
@@ -275,7 +281,7 @@ func TestStatsGroups(t *testing.T) {
 	wantStats(t, p.Rest(), "item_size_max 1000", "flush_enabled no", "maxbytes 0")
 }
 
-// wantStats looks for figures in what stats has answered.
+// wantStats fails the test unless the stats response all contains each of the given "name value" pairs.
 func wantStats(t *testing.T, all string, stats ...string) {
 	t.Helper()
 	for _, want := range stats {
@@ -285,7 +291,8 @@ func wantStats(t *testing.T, all string, stats ...string) {
 	}
 }
 
-// The binary STAT has the same figures, each in a message.
+// TestBinaryStats checks that the binary STAT request returns the statistics as separate packets, followed by an empty
+// terminator.
 func TestBinaryStats(t *testing.T) {
 	_, addr := start(t, memcache.Config{})
 	p := fronttest.Dial(t, addr)

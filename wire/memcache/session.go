@@ -7,21 +7,23 @@ import (
 	"github.com/distcache/distcache/internal/core/serve"
 )
 
-// A session reads the requests of one connection.
+// A session holds the parser state of one memcached client connection.
 type session struct {
-	server  *Server
-	conn    *serve.Conn
-	parse   func(*session, []byte) (int, error) // takes a request of the connection's protocol; nil before the first byte
-	current op                                  // of the request that is being taken
+	server *Server
+	conn   *serve.Conn
+	// Parser for the connection's protocol; nil until the first byte arrives.
+	parse   func(*session, []byte) (int, error)
+	current op // the request that is being parsed
 
-	searched   int      // text: so many bytes of what has arrived have no line end
-	multiGet   multiGet // text: of a get, still to be taken
-	skipBytes  int64    // bytes of a value that was refused, still to come
-	expectCRLF bool     // text: a line's end must follow them
-	closeErr   error    // the connection ends, and why
+	searched   int      // text protocol: input bytes already searched for a newline
+	multiGet   multiGet // text protocol: the multi-key get in progress, if any
+	skipBytes  int64    // bytes of a rejected value that must still be discarded
+	expectCRLF bool     // text protocol: whether CRLF must follow the discarded value
+	closeErr   error    // if not nil, the reason to close the connection
 }
 
-// Next implements [serve.Session].
+// Next parses and handles the next request in b, and returns the number of bytes consumed. It implements
+// [serve.Session].
 func (s *session) Next(b []byte) (taken int, err error) {
 	switch {
 	case s.closeErr != nil:
@@ -43,7 +45,8 @@ func (s *session) Next(b []byte) (taken int, err error) {
 		switch c := b[0]; {
 		case c == binaryRequest:
 			s.parse = (*session).parseBinary
-		case c == '*', c < ' ' && c != '\r' && c != '\n', c > '~': // it may never send the end of a line
+		// Another protocol, whose client may never send a newline.
+		case c == '*', c < ' ' && c != '\r' && c != '\n', c > '~':
 			s.closeErr = wrongProtocolError(serve.DetectProtocol(b))
 			return 0, s.closeErr
 		default:
@@ -61,15 +64,15 @@ func (s *session) Next(b []byte) (taken int, err error) {
 	return taken, nil
 }
 
-// foreign is the error for a client that speaks another protocol.
+// wrongProtocolError returns the error for a client that uses the protocol named other instead of memcached's.
 func wrongProtocolError(other string) error {
 	return serve.WrongProtocol("memcached's protocol", other)
 }
 
-// quit ends the connection when all requests are answered.
+// quit arranges for the connection to be closed after all pending responses have been sent.
 func (s *session) quit() { s.closeErr = io.EOF }
 
-// words are an answer that does not depend on the store.
+// A staticReply is a fully encoded response that needs no access to the store.
 type staticReply string
 
 // AppendAnswer implements [serve.Answer].

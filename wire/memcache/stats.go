@@ -12,20 +12,21 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// Stats are a server's figures since it was made. They are read one by one: a request that is being counted may be in
-// some and not yet in others.
+// Stats holds a server's statistics since it was created. The snapshot is not atomic, so a request in flight may be
+// included in some counters but not yet in others.
 type Stats struct {
-	serve.Stats // of connections and bytes
+	serve.Stats // connection and byte counters
 
 	outcomes [commands]keyspace.OutcomeCounts
 }
 
-// Answered is how often a command ended with a status. A get of several keys counts for each.
+// Answered returns the number of times that command c has completed with status. A get with several keys counts once
+// per key.
 func (s *Stats) Answered(c Command, status wire.Status) uint64 {
 	return s.outcomes[c].Of(status)
 }
 
-// Each calls f for each command and status that there can be, with how often there was.
+// Each calls f for every possible combination of command and status, with the number of times that it has occurred.
 func (s *Stats) Each(f func(c Command, status wire.Status, n uint64)) {
 	for c := range s.outcomes {
 		for i, n := range s.outcomes[c] {
@@ -34,13 +35,13 @@ func (s *Stats) Each(f func(c Command, status wire.Status, n uint64)) {
 	}
 }
 
-// answers are what Stats.answers is read from.
+// commandCounters holds the live per-command counters from which Server.Stats takes its snapshots.
 type commandCounters struct {
 	n        [commands]keyspace.OutcomeCounter
-	baseline atomic.Pointer[Stats] // the figures when a client last set them to 0
+	baseline atomic.Pointer[Stats] // snapshot taken at the last "stats reset", or nil
 }
 
-// count takes note of what came of a command.
+// count records a completed command in the statistics, and passes it to Config.Observe.
 func (s *Server) count(c Command, err error, arrival time.Time) {
 	status := wire.OK
 	switch err {
@@ -58,7 +59,7 @@ func (s *Server) count(c Command, err error, arrival time.Time) {
 	}
 }
 
-// Stats reads the server's figures; any goroutine may.
+// Stats returns a snapshot of the server's statistics. It is safe for concurrent use.
 func (s *Server) Stats() Stats {
 	stats := Stats{Stats: s.Server.Stats()}
 	for c := range s.counters.n {
@@ -67,13 +68,14 @@ func (s *Server) Stats() Stats {
 	return stats
 }
 
-// resetStats sets what stats counts to 0. Stats goes on.
+// resetStats zeroes the counters that memcached's stats command reports. It does not affect the result of
+// [Server.Stats].
 func (s *Server) resetStats() {
 	now := s.Stats()
 	s.counters.baseline.Store(&now)
 }
 
-// stats carries out stats, with the name of a group or none, and stats reset.
+// stats handles the text commands "stats", "stats GROUP" and "stats reset".
 func (s *session) stats(args [][]byte) {
 	group := ""
 	if len(args) > 0 {
@@ -94,15 +96,15 @@ func (s *session) stats(args [][]byte) {
 	s.conn.Answer(staticReply(append(all, endOfValues...)))
 }
 
-// group calls f with the name and the value of each figure of a group; it is false when there is no such group.
-// Programs that watch memcached give up when one of these groups is refused.
+// statsGroup calls f with the name and value of each statistic in the named group, and reports whether the group
+// exists. The groups items and slabs have no real data, but monitoring tools fail if they are rejected.
 func (s *Server) statsGroup(name string, f func(name, value string)) bool {
 	switch name {
 	case "":
 		s.generalStats(f)
 	case "settings":
 		s.settings(f)
-	case "items": // by slab class, of which there are none
+	case "items": // memcached reports items per slab class, and there are no slabs here
 	case "slabs":
 		f("active_slabs", "0")
 		f("total_malloced", "0")
@@ -112,7 +114,7 @@ func (s *Server) statsGroup(name string, f func(name, value string)) bool {
 	return true
 }
 
-// settings calls f with memcached's name and the value of each setting that there is.
+// settings calls f with the memcached name and the value of each setting that "stats settings" reports.
 func (s *Server) settings(f func(name, value string)) {
 	if c, ok := s.cfg.Store.(store.Counter); ok {
 		_, limit := c.Size()
@@ -125,7 +127,7 @@ func (s *Server) settings(f func(name, value string)) {
 	f("binding_protocol", "auto-negotiate")
 }
 
-// figures calls f with memcached's name and the value of each figure that there is.
+// generalStats calls f with the memcached name and the value of each statistic that the plain "stats" command reports.
 func (s *Server) generalStats(f func(name, value string)) {
 	now, before := s.Stats(), s.counters.baseline.Load()
 	if before == nil {

@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	maxLine    = 2048              // bytes of a line, unless it is a get
-	maxGetLine = 1 << 20           // the same of a get
-	maxTokens  = 24                // words of a line that are looked at, unless it is a get
-	maxSize    = math.MaxInt32 - 2 // bytes that a value may be said to have
+	maxLine    = 2048              // maximum length in bytes of a command line, except for get
+	maxGetLine = 1 << 20           // maximum length in bytes of a get command line
+	maxTokens  = 24                // maximum words parsed per command line, except for get
+	maxSize    = math.MaxInt32 - 2 // largest value size that a command line may declare
 
-	version = "1.6.18" // the memcached that gives the same answers; clients read it as a number
+	version = "1.6.18" // memcached version that is emulated; clients parse it as a number
 )
 
-// Refusals, in memcached's words.
+// These are the text protocol's error responses, in memcached's wording, and the terminator of a get response.
 const (
 	unknown          = staticReply("ERROR\r\n")
 	badFormat        = staticReply("CLIENT_ERROR bad command line format\r\n")
@@ -36,10 +36,11 @@ const (
 	endOfValues      = "END\r\n"
 )
 
-// more says that the value behind a line has not arrived whole.
+// needMore is returned instead of a byte count when the data block that follows a command line has not fully arrived.
 const needMore = -1
 
-// parseText takes a line, with the value that belongs to it, or one key of a get of several.
+// parseText parses and handles one text command with its data block, or the next key of a multi-key get. It returns the
+// number of bytes of b consumed, or 0 if more input is needed.
 func (s *session) parseText(b []byte) (int, error) {
 	if s.multiGet.left > 0 {
 		return s.parseNextKey(b), nil
@@ -73,7 +74,7 @@ func isGet(b []byte) bool {
 	return bytes.HasPrefix(b, []byte("get ")) || bytes.HasPrefix(b, []byte("gets "))
 }
 
-// split finds the words of a line. If there are more than fit, the last is the rest of the line.
+// split splits line into space-separated words, using tokens as storage. Words beyond the first maxTokens are ignored.
 func split(line []byte, tokens *[maxTokens][]byte) [][]byte {
 	for i := range tokens {
 		word, rest := cut(line)
@@ -85,7 +86,7 @@ func split(line []byte, tokens *[maxTokens][]byte) [][]byte {
 	return tokens[:]
 }
 
-// cut takes the first word off a line.
+// cut returns the first space-separated word of line, and the rest of the line.
 func cut(line []byte) (word, rest []byte) {
 	line = bytes.TrimLeft(line, " ")
 	if i := bytes.IndexByte(line, ' '); i >= 0 {
@@ -94,7 +95,7 @@ func cut(line []byte) (word, rest []byte) {
 	return line, nil
 }
 
-// behind is a line without its first words.
+// skipWords returns the rest of line after the given number of space-separated words.
 func skipWords(line []byte, words int) []byte {
 	for range words {
 		_, line = cut(line)
@@ -102,15 +103,15 @@ func skipWords(line []byte, words int) []byte {
 	return line
 }
 
-// say answers the request that is being taken, unless it is quiet.
+// reply sends w as the response to the current request, unless the client asked for no reply.
 func (s *session) reply(w staticReply) {
 	if !s.current.quiet {
 		s.conn.Answer(w)
 	}
 }
 
-// line carries out the command of a line, whose words are t. b is what follows the line. The result is how much of b
-// belongs to the command, or more.
+// handleLine executes a text command line. t holds the words of line, and b holds the input after the line. It returns
+// the number of bytes of b that the command consumed, or needMore.
 func (s *session) handleLine(line []byte, t [][]byte, b []byte) int {
 	s.current = op{}
 	if len(t) == 0 {
@@ -163,7 +164,7 @@ func (s *session) handleLine(line []byte, t [][]byte, b []byte) int {
 		} else {
 			s.reply(badFormat)
 		}
-	case name == "version": // by which clients and load balancers find out whether a server is of any use
+	case name == "version": // clients and load balancers use this command as a health check
 		if store.Ready(s.server.cfg.Store) != nil {
 			s.conn.Answer(staticReply(temporaryFailure))
 		} else {
@@ -174,7 +175,7 @@ func (s *session) handleLine(line []byte, t [][]byte, b []byte) int {
 	case name == "quit":
 		s.quit()
 	case args > 0 && bytes.HasPrefix(t[args], []byte("HTTP/")):
-		// A browser that was lured here sends commands in the body of its request.
+		// Close the connection: a malicious web page could make a browser send commands in the body of an HTTP request.
 		s.closeErr = wrongProtocolError("HTTP")
 	default:
 		if o.quiet {
@@ -182,7 +183,7 @@ func (s *session) handleLine(line []byte, t [][]byte, b []byte) int {
 		}
 		o.quiet = false
 		_, ok := parseInt(t[args])
-		if ok && args >= 4 && !slices.Contains(valueless, name) { // as with SET k 0 0 5
+		if ok && args >= 4 && !slices.Contains(valueless, name) { // a data block may follow, as in "SET k 0 0 5"
 			s.refuse(unknown, unknownSize)
 		} else {
 			s.reply(unknown)
@@ -191,14 +192,14 @@ func (s *session) handleLine(line []byte, t [][]byte, b []byte) int {
 	return 0
 }
 
-// valueless are the commands without a value that a number may end.
+// valueless lists the text commands that have no data block even though their line may end with a number.
 var valueless = []string{"incr", "decr", "touch", "delete", "flush_all", "verbosity"}
 
-// unknownSize is the size of a value that may follow a line which does not tell it.
+// unknownSize is passed to refuse when a data block may follow the command line but its size cannot be determined.
 const unknownSize = -1
 
-// refuse refuses a command by its line. The value of size bytes that follows is skipped, so that no part of it is taken
-// for a command. Where the size is not known, the connection ends.
+// refuse rejects the current command with the response w. It skips the following data block of size bytes, so that the
+// data cannot be interpreted as commands. If size is unknownSize, it closes the connection instead.
 func (s *session) refuse(w staticReply, size int64) {
 	s.reply(w)
 	if size == unknownSize {
@@ -208,7 +209,8 @@ func (s *session) refuse(w staticReply, size int64) {
 	s.skipBytes, s.expectCRLF = size, true
 }
 
-// storage is the command with a value that has this name, or Get.
+// storageCommand returns the Command for the name of a storage command, such as "set" or "cas". It returns Get for any
+// other name.
 func storageCommand(name string) Command {
 	switch name {
 	case "set":
@@ -227,10 +229,12 @@ func storageCommand(name string) Command {
 	return Get
 }
 
-// isKey tells whether a client may use a key.
+// isKey reports whether clients may use key: it must not be too long or have the prefix that distcache reserves for
+// internal use.
 func isKey(key []byte) bool { return len(key) <= wire.MaxKey && !store.IsOwn(key) }
 
-// key sets the key, or refuses the request.
+// key sets the key of the current request, and reports whether the key is valid. If it is not, key sends an error
+// response.
 func (s *session) key(key []byte) bool {
 	if !isKey(key) {
 		s.reply(badFormat)
@@ -240,7 +244,8 @@ func (s *session) key(key []byte) bool {
 	return true
 }
 
-// expiry sets the timeout, or refuses the request.
+// expiry parses word as the expiry of the current request, and reports whether it is valid. If it is not, expiry sends
+// an error response.
 func (s *session) expiry(word []byte) bool {
 	expiry, ok := parseInt(word)
 	if !ok {
@@ -251,7 +256,8 @@ func (s *session) expiry(word []byte) bool {
 	return true
 }
 
-// store carries out a command with a value: NAME KEY FLAGS EXPIRY SIZE [VERSION].
+// store handles a text storage command: NAME KEY FLAGS EXPIRY SIZE [VERSION]. t holds the words of the line, and b
+// holds the input after the line. It returns the number of bytes of b consumed, or needMore.
 func (s *session) store(c Command, t [][]byte, b []byte) int {
 	o := &s.current
 	o.command, o.checkVersion = c, c == CompareAndSet
@@ -265,7 +271,7 @@ func (s *session) store(c Command, t [][]byte, b []byte) int {
 	}
 	switch {
 	case !ok || !ok2 || !ok3 || size < 0 || size > maxSize:
-		// Of a key with a space in it, the second word is where the flags should be: no number is what it seems.
+		// The key may contain a space, which shifts all later fields, so the declared size cannot be trusted.
 		s.refuse(badFormat, unknownSize)
 		return 0
 	case flags > math.MaxUint32 || !isKey(t[1]):
@@ -277,7 +283,8 @@ func (s *session) store(c Command, t [][]byte, b []byte) int {
 	return s.value(int(size), b)
 }
 
-// value carries out the command in n.now when its value has arrived, which is at the front of b.
+// value reads the current command's data block of size bytes from the start of b, and dispatches the command. It
+// returns the number of bytes consumed, or needMore if the block is incomplete.
 func (s *session) value(size int, b []byte) int {
 	switch {
 	case size > s.server.cfg.MaxValue:
@@ -292,7 +299,7 @@ func (s *session) value(size int, b []byte) int {
 		return needMore
 	case string(b[size:size+2]) != "\r\n":
 		if s.current.rawKey != nil {
-			s.current.quiet = false // a meta command is quiet about success only
+			s.current.quiet = false // the meta flag q does not suppress errors
 		}
 		s.refuse(badChunk, unknownSize)
 	default:
@@ -305,7 +312,8 @@ func (s *session) value(size int, b []byte) int {
 	return size + 2
 }
 
-// refuseLarge answers a command whose value is too large.
+// refuseLarge rejects the current command because its value is too large. As in memcached, a rejected set also deletes
+// the key's old value.
 func (s *session) refuseLarge() {
 	o := &s.current
 	if o.oversized = o.command == Set; o.oversized {
@@ -315,14 +323,14 @@ func (s *session) refuseLarge() {
 	s.refuseWithError(wire.DataRange)
 }
 
-// refuseWithError answers the order in n.now with err, without executing it.
+// refuseWithError responds to the current command with err, without executing the command.
 func (s *session) refuseWithError(err error) {
 	o := &s.current
 	o.s, o.arrival, o.err = s.server, s.conn.Arrival(), err
 	s.conn.Answer(o)
 }
 
-// delete carries out delete KEY [0] [noreply]. Old clients send the 0.
+// delete handles the text command "delete KEY [0] [noreply]". Old clients send the 0.
 func (s *session) delete(t [][]byte) {
 	zero := len(t) > 2 && string(t[2]) == "0"
 	if len(t) == 3 && !zero && !s.current.quiet || len(t) == 4 && !(zero && s.current.quiet) {
@@ -348,7 +356,7 @@ func (s *session) increment(c Command, t [][]byte) {
 	s.dispatch()
 }
 
-// flushAll carries out flush_all [0] [noreply].
+// flushAll handles the text command "flush_all [0] [noreply]".
 func (s *session) flushAll(args [][]byte) {
 	if s.current.quiet {
 		args = args[:len(args)-1]
@@ -370,7 +378,7 @@ func (s *session) flushAll(args [][]byte) {
 	s.dispatch()
 }
 
-// appendText appends the answer of the text protocol.
+// appendText appends the text protocol response for the outcome out to dst.
 func (o *op) appendText(dst []byte, out *outcome) []byte {
 	if o.quiet {
 		return dst
@@ -384,7 +392,8 @@ func (o *op) appendText(dst []byte, out *outcome) []byte {
 	return append(dst, o.text(out.err)...)
 }
 
-// text is the answer of the text protocol to a command without a result of its own.
+// text returns the text protocol's status line for err, such as STORED or NOT_FOUND. It is used for responses that
+// carry no value or number.
 func (o *op) text(err error) string {
 	switch err {
 	case nil:
@@ -401,7 +410,7 @@ func (o *op) text(err error) string {
 		switch o.command {
 		case Replace, Append, Prepend:
 			return "NOT_STORED\r\n"
-		case Flush: // the store does not allow it
+		case Flush: // the store refused the flush
 			return string(noFlush)
 		}
 		return "NOT_FOUND\r\n"

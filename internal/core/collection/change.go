@@ -9,10 +9,11 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// MaxOverhead is the most bytes that an element takes in a value besides its key and its value.
+// MaxOverhead is the maximum number of bytes that an encoded element uses in addition to its key and value.
 const MaxOverhead = scoreSize + 2*binary.MaxVarintLen32
 
-// Make makes a value of elements, none of which are twice in a set or hash. It returns nil if there are none.
+// Make encodes elements as a collection of the given kind. For a hash, set or sorted set, the keys must be unique. Make
+// returns nil if elements is empty.
 func Make(kind wire.Type, elements []Element) []byte {
 	c := Collection{kind: kind, b: []byte{version}}
 	if kind == wire.TypeSortedSet {
@@ -22,7 +23,8 @@ func Make(kind wire.Type, elements []Element) []byte {
 	return c.splice([]edit{{from: 1, to: 1, with: elements}})
 }
 
-// Append adds a text to the value of a list, a set or a hash: an element, a field, or the value behind its field.
+// Append appends text to the encoded list, set or hash in value, which may be empty. For a hash, call Append twice per
+// element: first with the field, then with the field's value.
 func Append(value, text []byte) []byte {
 	if len(value) == 0 {
 		value = append(value, version)
@@ -30,7 +32,7 @@ func Append(value, text []byte) []byte {
 	return appendText(value, text)
 }
 
-// Compare says in which order a sorted set has two members.
+// Compare orders two members of a sorted set by score, and then by key. It returns -1, 0 or +1.
 func Compare(a, b Element) int {
 	if n := cmp.Compare(a.Score, b.Score); n != 0 {
 		return n
@@ -38,13 +40,14 @@ func Compare(a, b Element) int {
 	return bytes.Compare(a.Key, b.Key)
 }
 
-// An edit replaces the bytes of some elements by others.
+// An edit replaces the byte range [from, to) of an encoded collection with the elements in with.
 type edit struct {
 	from, to int
 	with     []Element
 }
 
-// splice makes a new value. The edits are in the order of their places.
+// splice returns a copy of the encoded collection with edits applied, or nil if no elements remain. The edits must be
+// sorted by offset.
 func (c *Collection) splice(edits []edit) []byte {
 	size := len(c.b)
 	for i := range edits {
@@ -79,8 +82,8 @@ func (c *Collection) append(dst []byte, e *Element) []byte {
 	return dst
 }
 
-// Replace makes the value in which others stand for the elements from i to j, without j. It returns nil if none are
-// left. In a sorted set there are no others.
+// Replace returns a new encoded collection in which the elements at indexes [i, j) are replaced by others. It returns
+// nil if no elements remain. For a sorted set, others must be empty.
 func (c *Collection) Replace(i, j int, others ...Element) []byte {
 	from := c.skip(1, i)
 	to := len(c.b)
@@ -90,7 +93,8 @@ func (c *Collection) Replace(i, j int, others ...Element) []byte {
 	return c.splice([]edit{{from: from, to: to, with: others}})
 }
 
-// Without makes the value without the elements for which drop is true. It returns nil if none are left.
+// Without returns a new encoded collection that omits the elements for which drop returns true. It returns nil if no
+// elements remain.
 func (c *Collection) Without(drop func(i int, e Element) bool) []byte {
 	value := append(make([]byte, 0, len(c.b)), version)
 	for i, at := 0, 1; at < len(c.b); i++ {

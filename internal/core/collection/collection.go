@@ -1,14 +1,18 @@
-// Package collection has hashes, sets, sorted sets, lists and streams as the values of records. Values are never
-// written to: each change makes a new value, of the old one's bytes and what is new. So a change takes time in
-// proportion to the value, however many elements it is about.
+// Package collection encodes Redis hashes, sets, sorted sets, lists and streams as byte slices, which are stored as the
+// values of records (Redis keys).
 //
-// A [Stream] is described with its type. Any other value is the byte 1 and then its elements, one after the other:
+// Encoded values are immutable. Each change builds a new value from the old bytes and the new elements (copy-on-write).
+// The cost of a change is therefore proportional to the size of the value, regardless of how many elements it touches.
 //
-//	hash         uvarint length, field, uvarint length, value    in the order in which the fields came
-//	set, list    uvarint length, member                          in that order too
+// The encoding of a stream is described at [Stream]. Every other value consists of the version byte 1, followed by the
+// elements:
+//
+//	hash         uvarint length, field, uvarint length, value    in insertion order
+//	set, list    uvarint length, member                          in insertion or list order
 //	sorted set   u64 score, uvarint length, member               by score, then by member
 //
-// Scores are such that their bytes sort as their numbers do. There is no empty collection: its record is deleted.
+// Scores are encoded so that their byte order matches their numeric order. An empty collection is never stored: its
+// record is deleted instead.
 package collection
 
 import (
@@ -20,31 +24,34 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// version is the first byte of each value.
+// version is the format version, stored in the first byte of each encoded value.
 const version = 1
 
-// scoreSize is how many bytes a score has.
+// scoreSize is the size in bytes of an encoded sorted set score.
 const scoreSize = 8
 
-// ErrCorrupt says that a value is no collection of its type, or one of a later release.
+// ErrCorrupt is returned when a value is not a valid collection of its type, or was written in the format of a newer
+// release.
 var ErrCorrupt = errors.New("the value is not a collection that is known here")
 
-// An Element is a field of a hash with its value, a member of a set with its score, if that is sorted, or a list's
-// element, which is its Key.
+// An Element is one item of a collection. Key is the hash field, set member or list element. Value is used only by
+// hashes, and Score only by sorted sets.
 type Element struct {
 	Key   []byte
 	Value []byte
 	Score float64
 }
 
-// A Collection is the value of a record. Its elements share the value's memory.
+// A Collection is a read-only view of an encoded hash, set, sorted set or list. The elements that it returns point into
+// the encoded bytes.
 type Collection struct {
 	kind wire.Type
 	b    []byte
 	n    int
 }
 
-// Open checks the value of a record, which may come from anybody. No value is an empty collection.
+// Open validates value, which may be untrusted, and returns a view of it as a collection of the given kind. An empty
+// value yields an empty collection.
 func Open(kind wire.Type, value []byte) (Collection, error) {
 	c := Collection{kind: kind, b: value}
 	if len(value) == 0 {
@@ -79,16 +86,17 @@ func Open(kind wire.Type, value []byte) (Collection, error) {
 	return c, nil
 }
 
-// Type is the type of the record.
+// Type returns the collection's type: hash, set, sorted set or list.
 func (c *Collection) Type() wire.Type { return c.kind }
 
-// Len is how many elements there are.
+// Len returns the number of elements.
 func (c *Collection) Len() int { return c.n }
 
-// Size is how many bytes the value has.
+// Size returns the size of the encoded collection in bytes.
 func (c *Collection) Size() int { return len(c.b) }
 
-// text takes a text off the value, which has been checked.
+// text decodes the length-prefixed string at byte offset at, and returns it with the offset that follows it. It relies
+// on Open having validated the bytes.
 func (c *Collection) text(at int) (text []byte, next int) {
 	size := int(c.b[at])
 	at++
@@ -99,7 +107,7 @@ func (c *Collection) text(at int) (text []byte, next int) {
 	return c.b[at : at+size : at+size], at + size
 }
 
-// element takes an element off the value.
+// element decodes the element at byte offset at, and returns it with the offset of the next element.
 func (c *Collection) element(at int) (e Element, next int) {
 	if c.kind == wire.TypeSortedSet {
 		e.Score = scoreOf(binary.BigEndian.Uint64(c.b[at:]))
@@ -112,7 +120,7 @@ func (c *Collection) element(at int) (e Element, next int) {
 	return e, at
 }
 
-// skip finds where the element i begins, from another's place.
+// skip returns the byte offset that lies i elements after the byte offset at.
 func (c *Collection) skip(at, i int) int {
 	for range i {
 		_, at = c.element(at)
@@ -120,10 +128,10 @@ func (c *Collection) skip(at, i int) int {
 	return at
 }
 
-// All goes through the elements in their order.
+// All returns an iterator over the indexes and elements of c, in order.
 func (c *Collection) All() iter.Seq2[int, Element] { return c.From(0) }
 
-// From goes through the elements that follow the first i.
+// From returns an iterator over the elements of c, starting at index i.
 func (c *Collection) From(i int) iter.Seq2[int, Element] {
 	return func(yield func(int, Element) bool) {
 		at := c.skip(1, i)
@@ -136,7 +144,7 @@ func (c *Collection) From(i int) iter.Seq2[int, Element] {
 	}
 }
 
-// Slice has the elements from i to j, without j.
+// Slice returns the elements at indexes [i, j).
 func (c *Collection) Slice(i, j int) []Element {
 	if i >= j {
 		return nil
@@ -151,7 +159,7 @@ func (c *Collection) Slice(i, j int) []Element {
 	return all
 }
 
-// Find finds an element by its key, and its place: the first one in a list.
+// Find returns the first element with the given key and its index, and reports whether there is such an element.
 func (c *Collection) Find(key []byte) (e Element, i int, found bool) {
 	for i, e := range c.All() {
 		if string(e.Key) == string(key) {
@@ -161,7 +169,7 @@ func (c *Collection) Find(key []byte) (e Element, i int, found bool) {
 	return Element{}, 0, false
 }
 
-// Search returns the place of the first element that is not before what is looked for; Len if all are.
+// Search returns the index of the first element for which before returns false, or c.Len() if there is none.
 func (c *Collection) Search(before func(Element) bool) int {
 	for i, e := range c.All() {
 		if !before(e) {
@@ -171,7 +179,8 @@ func (c *Collection) Search(before func(Element) bool) int {
 	return c.n
 }
 
-// bitsOf makes the bytes of a score, which sort as the numbers do. There is one zero.
+// bitsOf encodes score as an integer whose unsigned order matches the numeric order of scores. Negative zero is encoded
+// as zero.
 func bitsOf(score float64) uint64 {
 	bits := math.Float64bits(score + 0)
 	if bits>>63 != 0 {

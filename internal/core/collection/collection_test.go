@@ -24,7 +24,7 @@ func open(t testing.TB, kind wire.Type, value []byte) *collection.Collection {
 	return &c
 }
 
-// keys makes keys of which some are the same, some are empty and some are long.
+// randomKeys returns n random keys, which may include duplicates, an empty key and long keys.
 func randomKeys(r *rand.Rand, n int) [][]byte {
 	all := make([][]byte, n)
 	for i := range all {
@@ -37,7 +37,7 @@ func randomKeys(r *rand.Rand, n int) [][]byte {
 	return all
 }
 
-// TestKeyed changes hashes and sets at random, and maps in the same way.
+// TestKeyed checks that hashes, sets and sorted sets match a Go map after the same random changes.
 func TestKeyed(t *testing.T) {
 	for _, kind := range []wire.Type{wire.TypeHash, wire.TypeSet, wire.TypeSortedSet} {
 		for seed := range uint64(8) {
@@ -81,7 +81,7 @@ func TestKeyed(t *testing.T) {
 	}
 }
 
-// same compares a collection with a map.
+// checkMatchesModel fails the test unless c contains exactly the elements in model.
 func checkMatchesModel(t *testing.T, c *collection.Collection, model map[string]collection.Element) {
 	t.Helper()
 	all := c.Slice(0, c.Len())
@@ -99,7 +99,7 @@ func checkMatchesModel(t *testing.T, c *collection.Collection, model map[string]
 	}
 }
 
-// TestList changes lists at random, and slices in the same way.
+// TestList checks that a list matches a Go slice after the same random changes.
 func TestList(t *testing.T) {
 	for seed := range uint64(8) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -139,7 +139,7 @@ func TestList(t *testing.T) {
 	}
 }
 
-// TestCombine compares unions, intersections and differences with what maps make of them.
+// TestCombine checks Union, Intersect and Subtract on random sets against results computed with Go maps.
 func TestCombine(t *testing.T) {
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 2))
@@ -190,7 +190,8 @@ func TestCombine(t *testing.T) {
 	}
 }
 
-// TestScores has scores that are hard to keep, and their order.
+// TestScores checks that extreme scores, such as infinities, subnormal numbers and negative zero, survive encoding and
+// sort correctly.
 func TestScores(t *testing.T) {
 	scores := []float64{math.Inf(-1), -math.MaxFloat64, -1.5, -math.SmallestNonzeroFloat64, 0, 5e-324, 1e-10, 1,
 		1 << 53, math.MaxFloat64, math.Inf(1)}
@@ -212,7 +213,7 @@ func TestScores(t *testing.T) {
 	}
 }
 
-// FuzzOpen has any bytes opened. What Open accepts can be used without harm.
+// FuzzOpen checks that any value that Open accepts can be read and modified without a panic.
 func FuzzOpen(f *testing.F) {
 	one := []collection.Element{{Key: make([]byte, 200), Value: []byte("b")}}
 	f.Add(uint8(wire.TypeHash), collection.Make(wire.TypeHash, one))
@@ -244,7 +245,7 @@ func FuzzOpen(f *testing.F) {
 	})
 }
 
-// BenchmarkScore gives a member of a large sorted set another score.
+// BenchmarkScore measures changing one member's score in a sorted set of 5,000 members.
 func BenchmarkScore(b *testing.B) {
 	var all []collection.Element
 	for i := range 5000 {

@@ -7,14 +7,14 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Source is a set that is combined with others. The scores of its members are multiplied by Weight. Those of a set
-// that is not sorted are 1.
+// A Source is an input set for [Union], [Intersect] or [Subtract]. The scores of its members are multiplied by Weight.
+// Members of an unsorted set have the score 1.
 type Source struct {
 	Collection
 	Weight float64
 }
 
-// members goes through the members with their scores as they count.
+// members returns an iterator over the set's members, with their scores multiplied by the weight.
 func (s *Source) members() iter.Seq[Element] {
 	return func(yield func(Element) bool) {
 		for _, e := range s.All() {
@@ -28,7 +28,8 @@ func (s *Source) members() iter.Seq[Element] {
 	}
 }
 
-// number is a score, or 0 if it is none: zero times infinity, or the sum of both infinities.
+// nanToZero returns score, or 0 if score is NaN. NaN results from multiplying zero by infinity or from adding opposite
+// infinities.
 func nanToZero(score float64) float64 {
 	if math.IsNaN(score) {
 		return 0
@@ -36,10 +37,11 @@ func nanToZero(score float64) float64 {
 	return score
 }
 
-// Sum adds scores.
+// Sum returns a+b, or 0 if the sum is NaN. It is an aggregate function for [Union] and [Intersect].
 func Sum(a, b float64) float64 { return nanToZero(a + b) }
 
-// Union has the members of all sets. aggregate makes one score of two.
+// Union returns the members that occur in any of the sets. aggregate combines the scores of a member that occurs in
+// several sets.
 func Union(sets []Source, aggregate func(a, b float64) float64) []Element {
 	largest := 0
 	for i := range sets {
@@ -52,7 +54,7 @@ func Union(sets []Source, aggregate func(a, b float64) float64) []Element {
 				all[at].Score = aggregate(all[at].Score, e.Score)
 				continue
 			}
-			if i < len(sets)-1 { // No later set can repeat a member of the last one.
+			if i < len(sets)-1 { // members of the last set need no index entry: no later set can repeat them
 				places[string(e.Key)] = len(all)
 			}
 			all = append(all, e)
@@ -61,7 +63,8 @@ func Union(sets []Source, aggregate func(a, b float64) float64) []Element {
 	return all
 }
 
-// Intersect has the members that are in each of the sets, up to most if that is not 0.
+// Intersect returns the members that occur in all of the sets, with their scores combined by aggregate. If limit is not
+// 0, it returns at most limit members.
 func Intersect(sets []Source, aggregate func(a, b float64) float64, limit int) []Element {
 	small := 0
 	for i := range sets {
@@ -76,7 +79,7 @@ func Intersect(sets []Source, aggregate func(a, b float64) float64, limit int) [
 		sets  int
 		score float64
 	}
-	// Scores are aggregated in the order of the sets, as rounding may depend on it.
+	// Aggregate the scores in the order of the sets, because floating-point rounding may depend on the order.
 	members, states := make(map[string]*found, sets[small].Len()), make([]found, sets[small].Len())
 	for i, e := range sets[small].All() {
 		members[string(e.Key)] = &states[i]
@@ -103,7 +106,7 @@ func Intersect(sets []Source, aggregate func(a, b float64) float64, limit int) [
 	return all
 }
 
-// Subtract has the members of the first set that are in none of the others.
+// Subtract returns the members of the first set that occur in none of the other sets.
 func Subtract(sets []Source) []Element {
 	gone := make(map[string]bool, sets[0].Len())
 	for _, e := range sets[0].All() {

@@ -6,34 +6,35 @@ import (
 	"slices"
 )
 
-// Unknown is how many entries a group has read when that can't be told.
+// Unknown is the value of Group.Read when the number of entries that the group has read cannot be determined.
 const Unknown = -1
 
-// A Group reads a stream: each entry goes to one of its consumers, and is pending until that has acknowledged it.
+// A Group is a consumer group of a Redis stream. Each entry is delivered to one of the group's consumers, and stays
+// pending until it is acknowledged.
 type Group struct {
 	Name      []byte
-	Last      ID    // that was read
-	Read      int64 // entries that were, since the stream's first one, or Unknown
+	Last      ID    // ID of the last entry delivered to the group
+	Read      int64 // entries read since the stream was created, or Unknown
 	Consumers []*Consumer
 
-	pending    []Pending       // by ID, some of which may be gone
-	outOfOrder map[ID]*Pending // that have come since, and belong between them
+	pending    []Pending       // sorted by ID; may include deleted items, whose Consumer is nil
+	outOfOrder map[ID]*Pending // items added out of ID order and not yet merged into pending
 }
 
-// A Consumer is one of a group.
+// A Consumer is a named member of a stream's consumer group.
 type Consumer struct {
 	Name []byte
-	Seen int64 // when it last asked for something
+	Seen int64 // time of the consumer's last request, in Unix milliseconds
 
-	index int // among the group's
+	index int // index in Group.Consumers, set during encoding
 }
 
-// A Pending is an entry that a consumer has not acknowledged yet.
+// A Pending is a stream entry that was delivered to a consumer but has not been acknowledged yet.
 type Pending struct {
 	ID        ID
-	Consumer  *Consumer // nil: it is gone
-	Delivered int64     // when
-	Times     int64     // how often
+	Consumer  *Consumer // nil if the entry is no longer pending
+	Delivered int64     // time of the last delivery, in Unix milliseconds
+	Times     int64     // number of deliveries
 }
 
 func (r *reader) group() *Group {
@@ -79,7 +80,7 @@ func (s *Stream) groupIndex(name []byte) (i int, found bool) {
 	})
 }
 
-// Group finds a group, or returns nil.
+// Group returns the consumer group with the given name, or nil if there is none.
 func (s *Stream) Group(name []byte) *Group {
 	if i, found := s.groupIndex(name); found {
 		return s.Groups[i]
@@ -87,18 +88,19 @@ func (s *Stream) Group(name []byte) *Group {
 	return nil
 }
 
-// AddGroup adds a group that there is not yet.
+// AddGroup adds the consumer group g. The stream must not already have a group of that name.
 func (s *Stream) AddGroup(g *Group) {
 	i, _ := s.groupIndex(g.Name)
 	s.Groups = slices.Insert(s.Groups, i, g)
 }
 
-// DeleteGroup deletes a group.
+// DeleteGroup removes the consumer group g from the stream.
 func (s *Stream) DeleteGroup(g *Group) {
 	s.Groups = slices.DeleteFunc(s.Groups, func(x *Group) bool { return x == g })
 }
 
-// Consumer finds a consumer, or adds it if it is to. The result is nil if there is none.
+// Consumer returns the consumer with the given name. If there is none, Consumer creates it if add is true, and
+// otherwise returns nil.
 func (g *Group) Consumer(name []byte, add bool) (c *Consumer, added bool) {
 	i, found := slices.BinarySearchFunc(g.Consumers, name, func(c *Consumer, name []byte) int {
 		return bytes.Compare(c.Name, name)
@@ -114,7 +116,7 @@ func (g *Group) Consumer(name []byte, add bool) (c *Consumer, added bool) {
 	return c, true
 }
 
-// DeleteConsumer deletes a consumer with all that is pending for it, and says how much that was.
+// DeleteConsumer removes c and its pending entries from the group. It returns the number of pending entries removed.
 func (g *Group) DeleteConsumer(c *Consumer) int {
 	before := len(g.Pending())
 	g.pending = slices.DeleteFunc(g.pending, func(p Pending) bool { return p.Consumer == c })
@@ -122,7 +124,7 @@ func (g *Group) DeleteConsumer(c *Consumer) int {
 	return before - len(g.pending)
 }
 
-// Pending has all that is pending, by ID.
+// Pending returns the group's pending (delivered but unacknowledged) entries, sorted by ID.
 func (g *Group) Pending() []Pending {
 	for _, p := range g.outOfOrder {
 		g.pending = append(g.pending, *p)
@@ -134,7 +136,8 @@ func (g *Group) Pending() []Pending {
 	return g.pending
 }
 
-// Find finds what is pending by its ID, or returns nil. Set its consumer to nil to delete it.
+// Find returns the pending entry with the given ID, or nil if there is none. To delete the pending entry, set its
+// Consumer to nil.
 func (g *Group) Find(id ID) *Pending {
 	if p := g.find(id); p != nil && p.Consumer != nil {
 		return p
@@ -150,7 +153,8 @@ func (g *Group) find(id ID) *Pending {
 	return g.outOfOrder[id]
 }
 
-// Add makes an entry pending for a consumer, or finds it if it is pending already.
+// Add marks the entry id as pending for consumer c. If the entry is already pending, Add returns the existing item
+// unchanged.
 func (g *Group) Add(id ID, c *Consumer) *Pending {
 	p := g.find(id)
 	switch n := len(g.pending); {
@@ -170,19 +174,20 @@ func (g *Group) Add(id ID, c *Consumer) *Pending {
 	return p
 }
 
-// MaxReadOverhead bounds the bytes that reading as a group adds to a stream's value, apart from the consumer's name and
-// the pending entries: the consumer's header, the last ID read, and three counters.
+// MaxReadOverhead is the maximum number of bytes by which XREADGROUP grows an encoded stream, not counting the
+// consumer's name and the pending entries. It covers the consumer's header, the last delivered ID and three counters.
 const MaxReadOverhead = 7 * binary.MaxVarintLen64
 
-// PendingSize returns an upper bound of the bytes that the entry with this ID adds to the stream's value when it is
-// first delivered at the time now.
+// PendingSize returns the maximum number of bytes by which the encoded stream grows when the entry id is first
+// delivered to the group at time now, in Unix milliseconds.
 func (g *Group) PendingSize(id ID, now int64) int {
 	var buf [5 * binary.MaxVarintLen64]byte
 	b := binary.AppendUvarint(appendID(buf[:0], id), uint64(len(g.Consumers)))
 	return len(binary.AppendUvarint(binary.AppendUvarint(b, uint64(now)), 1))
 }
 
-// Deliver takes note that a group has read an entry behind its last one.
+// Deliver records that the entry id, which must be newer than g.Last, was delivered to the group g. It updates g.Last
+// and g.Read.
 func (s *Stream) Deliver(g *Group, id ID) {
 	if g.Read != Unknown && !s.gapsFrom(id) {
 		g.Read++
@@ -192,7 +197,8 @@ func (s *Stream) Deliver(g *Group, id ID) {
 	g.Last = id
 }
 
-// Lag is how many entries a group has not read yet. That can't be told when some between them were deleted.
+// Lag returns the number of entries that g has not read yet. known is false if that number cannot be determined because
+// entries were deleted from the middle of the stream.
 func (s *Stream) Lag(g *Group) (n int64, known bool) {
 	read := g.Read
 	switch {
@@ -204,12 +210,14 @@ func (s *Stream) Lag(g *Group) (n int64, known bool) {
 	return int64(s.Added) - read, read != Unknown
 }
 
-// gapsFrom tells whether an entry behind an ID may have been deleted by itself.
+// gapsFrom reports whether an entry at or after id may have been deleted individually (by XDEL rather than by
+// trimming).
 func (s *Stream) gapsFrom(id ID) bool {
 	return s.n > 0 && s.Deleted != ID{} && s.First().Compare(s.Deleted) <= 0 && id.Compare(s.Deleted) <= 0
 }
 
-// Distance is how many entries there were up to an ID since the stream's first one, as far as Redis can tell.
+// Distance returns the number of entries ever added to the stream up to and including id. It uses the same estimate as
+// Redis, and returns [Unknown] where Redis cannot determine the number.
 func (s *Stream) Distance(id ID) int64 {
 	added, first := int64(s.Added), s.First()
 	switch {

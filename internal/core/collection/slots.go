@@ -9,28 +9,30 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Slot is what a hash or a set has under a key, and after a change what it is to have.
+// A Slot is the editable state of one key in a hash, set or sorted set. Has initially reports whether the key exists.
+// To change the collection, modify Has, Value or Score, and then call [Slots.Value].
 type Slot struct {
 	Element
 	Has bool
 
 	had      bool
-	score    float64 // that it had
-	from, to int     // where it was
+	score    float64 // original score
+	from, to int     // byte range of the original element
 }
 
-// Slots are the slots of several keys, which are found and changed together.
+// Slots is a batch of keys of one collection that are looked up and modified together.
 type Slots struct {
-	Each []*Slot // by the keys: those that are the same have the same slot
+	Each []*Slot // one slot per requested key; duplicate keys share a slot
 
 	c   *Collection
-	all []Slot // without those that are there twice
+	all []Slot // one slot per distinct key
 }
 
-// maxLinearSlots is how many keys are compared with each element. More are found by their hashes.
+// maxLinearSlots is the largest number of keys that Collection.Slots matches by linear search. For more keys it builds
+// a map.
 const maxLinearSlots = 16
 
-// Slots finds what there is under keys.
+// Slots looks up keys in a single pass over the collection, and returns an editable slot for each key.
 func (c *Collection) Slots(keys [][]byte) *Slots {
 	s := &Slots{c: c, all: make([]Slot, 0, len(keys)), Each: make([]*Slot, len(keys))}
 	find := func(key []byte) *Slot {
@@ -68,13 +70,14 @@ func (c *Collection) Slots(keys [][]byte) *Slots {
 	return s
 }
 
-// add adds a slot. The slots stay where they are in memory.
+// add appends a slot for key. s.all has enough capacity for all keys, so pointers to earlier slots stay valid.
 func (s *Slots) add(key []byte) *Slot {
 	s.all = append(s.all, Slot{Element: Element{Key: key}})
 	return &s.all[len(s.all)-1]
 }
 
-// Value makes the value that has the slots as they are now. It returns nil if no elements are left.
+// Value returns a new encoded collection that includes the changes made to the slots. It returns nil if no elements
+// remain.
 func (s *Slots) Value() []byte {
 	kind := s.c.kind
 	edits, added := make([]edit, 0, len(s.all)+1), make([]Element, 0, len(s.all))
@@ -102,7 +105,7 @@ func (s *Slots) Value() []byte {
 	return s.c.splice(edits)
 }
 
-// insert adds the edits that put members of a sorted set in their places.
+// insert appends to edits the insertions that place the members in added at their correct positions in the sorted set.
 func (c *Collection) insert(edits []edit, added []Element) []edit {
 	slices.SortFunc(added, Compare)
 	for at := 1; at < len(c.b) && len(added) > 0; {

@@ -9,13 +9,13 @@ import (
 	"strconv"
 )
 
-// An ID names an entry of a stream: a time in ms, and a number for those of the same one.
+// An ID identifies a stream entry. MS is a Unix time in milliseconds, and Seq distinguishes entries with the same time.
 type ID struct{ MS, Seq uint64 }
 
-// MaxID is the last ID that there can be.
+// MaxID is the greatest possible stream ID.
 var MaxID = ID{math.MaxUint64, math.MaxUint64}
 
-// Compare says which of two IDs comes first.
+// Compare returns -1, 0 or +1 if a is less than, equal to or greater than b.
 func (a ID) Compare(b ID) int {
 	if n := cmp.Compare(a.MS, b.MS); n != 0 {
 		return n
@@ -23,7 +23,7 @@ func (a ID) Compare(b ID) int {
 	return cmp.Compare(a.Seq, b.Seq)
 }
 
-// Next is the ID that follows; the first one follows [MaxID].
+// Next returns the smallest ID that is greater than a. [MaxID] wraps around to the zero ID.
 func (a ID) Next() ID {
 	if a.Seq++; a.Seq == 0 {
 		a.MS++
@@ -31,7 +31,7 @@ func (a ID) Next() ID {
 	return a
 }
 
-// Previous is the ID before; that before the first one is [MaxID].
+// Previous returns the greatest ID that is less than a. The zero ID wraps around to [MaxID].
 func (a ID) Previous() ID {
 	if a.Seq == 0 {
 		a.MS--
@@ -40,43 +40,45 @@ func (a ID) Previous() ID {
 	return a
 }
 
-// String writes an ID as Redis does.
+// String formats the ID as Redis does: "<ms>-<seq>".
 func (a ID) String() string {
 	return strconv.FormatUint(a.MS, 10) + "-" + strconv.FormatUint(a.Seq, 10)
 }
 
-// A Stream is the value of a record of that type: entries in the order of their IDs, and the groups that read them. It
-// shares the value's memory. Unlike a [Collection] it can be changed; the value is then made anew.
+// A Stream is a decoded Redis stream: its entries in ID order, and its consumer groups. It points into the encoded
+// value that it was opened from. Unlike a [Collection], a Stream can be modified. [Stream.Value] then encodes it again.
+// The encoding is:
 //
-//	byte 1
-//	the last ID, the greatest ID deleted, how many entries were ever added
-//	uvarint length of all entries; each: its ID, uvarint number of texts, and for each of them uvarint length, text
-//	groups to the end, by name:
-//	    uvarint length, name; the last ID read, how many entries were read + 1 (0: unknown)
-//	    uvarint number of consumers, by name; each: uvarint length, name, when it was seen
-//	    uvarint number of pending entries, by ID; each: its ID, the consumer's place, when and how often delivered
+//	version byte 1
+//	last ID, greatest deleted ID, number of entries ever added
+//	total size of the entries; per entry: ID, number of strings, and each string's length and bytes
+//	the groups, sorted by name, up to the end of the value; per group:
+//	    name length, name, last delivered ID, number of entries read + 1 (0 means unknown)
+//	    number of consumers; per consumer, sorted by name: name length, name, time last seen
+//	    number of pending entries; per entry, sorted by ID: ID, consumer index, delivery time, delivery count
 //
-// An ID is two uvarints, as are all numbers; times are in ms since 1970. A stream without entries has a value too.
+// All numbers are uvarints, and an ID is two uvarints. Times are in Unix milliseconds. A stream without entries still
+// has an encoded value.
 type Stream struct {
-	Last    ID     // that was given to an entry
-	Deleted ID     // the greatest one of those deleted by themselves
-	Added   uint64 // entries there ever were
+	Last    ID     // last ID assigned to an entry
+	Deleted ID     // greatest ID deleted individually, rather than by trimming
+	Added   uint64 // number of entries ever added
 	Groups  []*Group
 
 	entries []byte
-	own     bool // entries has its own memory, and not the value's
+	own     bool // whether entries may be appended to without modifying the original value
 	n       int
-	top     ID // of the last entry
+	top     ID // ID of the last remaining entry
 }
 
-// An Entry is one of a stream: fields, each with its value behind it.
+// An Entry is one entry of a stream: an ID and a list of alternating fields and values.
 type Entry struct {
 	ID    ID
-	Len   int // how many texts there are
+	Len   int // number of strings, counting both fields and values
 	texts []byte
 }
 
-// Texts goes through the fields and values.
+// Texts returns an iterator over the entry's alternating fields and values.
 func (e Entry) Texts() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for r := (reader{b: e.texts}); len(r.b) > 0; {
@@ -87,7 +89,7 @@ func (e Entry) Texts() iter.Seq[[]byte] {
 	}
 }
 
-// A reader takes a value apart. What it finds behind the value's end is 0, and then the value is broken.
+// A reader decodes an encoded stream. A read past the end of the input returns a zero value and sets corrupt.
 type reader struct {
 	b       []byte
 	corrupt bool
@@ -139,7 +141,7 @@ func appendText(dst, text []byte) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(text))), text...)
 }
 
-// OpenStream checks the value of a record, which may come from anybody. No value is a new stream.
+// OpenStream validates and decodes value, which may be untrusted. An empty value yields a new, empty stream.
 func OpenStream(value []byte) (*Stream, error) {
 	s := new(Stream)
 	if len(value) == 0 {
@@ -168,14 +170,15 @@ func OpenStream(value []byte) (*Stream, error) {
 	return s, nil
 }
 
-// GroupsSize returns how many bytes of a stream's value are consumer groups, which OpenStream decodes into new memory.
+// GroupsSize returns the number of bytes that the consumer groups occupy in the encoded stream value. [OpenStream]
+// allocates memory to decode this part.
 func GroupsSize(value []byte) int {
 	r := reader{b: value[min(1, len(value)):]}
 	_, _, _, _ = r.id(), r.id(), r.number(), r.text()
 	return len(r.b)
 }
 
-// Value makes the value.
+// Value returns the encoding of s in a new slice.
 func (s *Stream) Value() []byte {
 	value := make([]byte, 0, len(s.entries)+64)
 	value = appendID(appendID(append(value, version), s.Last), s.Deleted)
@@ -186,13 +189,13 @@ func (s *Stream) Value() []byte {
 	return value
 }
 
-// Len is how many entries there are.
+// Len returns the number of entries in the stream.
 func (s *Stream) Len() int { return s.n }
 
-// Size is how many bytes all entries have.
+// Size returns the total encoded size of the stream's entries in bytes.
 func (s *Stream) Size() int { return len(s.entries) }
 
-// First is the ID of the first entry, the zero ID if there is none.
+// First returns the ID of the first entry, or the zero ID if the stream is empty.
 func (s *Stream) First() ID {
 	if s.n == 0 {
 		return ID{}
@@ -201,10 +204,10 @@ func (s *Stream) First() ID {
 	return r.id()
 }
 
-// Top is the ID of the last entry, the zero ID if there is none.
+// Top returns the ID of the last entry, or the zero ID if the stream is empty.
 func (s *Stream) Top() ID { return s.top }
 
-// All goes through the entries.
+// All returns an iterator over the stream's entries, in ID order.
 func (s *Stream) All() iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
 		for r := (reader{b: s.entries}); len(r.b) > 0; {
@@ -215,8 +218,8 @@ func (s *Stream) All() iter.Seq[Entry] {
 	}
 }
 
-// Range has the entries between two IDs, which belong to them: the first ones, or the last ones backwards. 0 is no
-// bound.
+// Range returns up to limit entries whose IDs are between from and to, inclusive. A limit of 0 means no limit. If
+// backwards is true, Range returns the last matching entries, newest first.
 func (s *Stream) Range(from, to ID, limit int64, backwards bool) (all []Entry) {
 	for e := range s.All() {
 		if e.ID.Compare(to) > 0 || !backwards && limit > 0 && int64(len(all)) == limit {
@@ -225,7 +228,8 @@ func (s *Stream) Range(from, to ID, limit int64, backwards bool) (all []Entry) {
 		if e.ID.Compare(from) < 0 {
 			continue
 		}
-		if n := int64(len(all)); backwards && limit > 0 && n/2 >= limit { // so that few are kept
+		// Keep only the newest entries, to bound memory use.
+		if n := int64(len(all)); backwards && limit > 0 && n/2 >= limit {
 			all = append(all[:0], all[n-limit:]...)
 		}
 		all = append(all, e)
@@ -239,7 +243,7 @@ func (s *Stream) Range(from, to ID, limit int64, backwards bool) (all []Entry) {
 	return all
 }
 
-// Find finds entries by their IDs.
+// Find returns the entries with the given IDs. IDs that are not in the stream are absent from the result.
 func (s *Stream) Find(ids []ID) map[ID]Entry {
 	wanted, found := make(map[ID]bool, len(ids)), make(map[ID]Entry)
 	for _, id := range ids {
@@ -256,7 +260,8 @@ func (s *Stream) Find(ids []ID) map[ID]Entry {
 	return found
 }
 
-// Add adds an entry behind the others.
+// Add appends an entry to the stream. id must be greater than all existing IDs, and texts holds alternating fields and
+// values.
 func (s *Stream) Add(id ID, texts [][]byte) {
 	if !s.own {
 		s.entries, s.own = slices.Clip(s.entries), true
@@ -270,7 +275,7 @@ func (s *Stream) Add(id ID, texts [][]byte) {
 	s.Added++
 }
 
-// Delete deletes entries, and says how many there were.
+// Delete removes the entries with the given IDs, and returns the number of entries removed.
 func (s *Stream) Delete(ids []ID) int {
 	found := s.Find(ids)
 	if len(found) == 0 {
@@ -294,7 +299,7 @@ func (s *Stream) Delete(ids []ID) int {
 	return len(found)
 }
 
-// Before is how many entries there are before an ID.
+// Before returns the number of entries whose ID is less than id.
 func (s *Stream) Before(id ID) (n int64) {
 	for e := range s.All() {
 		if e.ID.Compare(id) >= 0 {
@@ -305,7 +310,7 @@ func (s *Stream) Before(id ID) (n int64) {
 	return n
 }
 
-// Trim deletes the first entries.
+// Trim removes the n oldest entries.
 func (s *Stream) Trim(n int64) {
 	r := reader{b: s.entries}
 	for range n {

@@ -20,7 +20,8 @@ func openStream(t testing.TB, value []byte) *collection.Stream {
 
 func idOf(n int) collection.ID { return collection.ID{MS: uint64(n / 3), Seq: uint64(n % 3)} }
 
-// TestStream changes a stream at random, and a slice of its entries' numbers in the same way.
+// TestStream checks that a stream matches a slice of entry numbers after the same random additions, deletions and
+// trims.
 func TestStream(t *testing.T) {
 	for seed := range uint64(8) {
 		r := rand.New(rand.NewPCG(seed, 5))
@@ -93,7 +94,7 @@ func checkRanges(t *testing.T, s *collection.Stream, model []int, r *rand.Rand) 
 	}
 }
 
-// TestPending makes entries pending at random, and keeps account of them in a map.
+// TestPending checks that a consumer group's pending entries match a Go map after the same random changes.
 func TestPending(t *testing.T) {
 	for seed := range uint64(8) {
 		r := rand.New(rand.NewPCG(seed, 6))
@@ -139,7 +140,8 @@ func TestPending(t *testing.T) {
 	}
 }
 
-// FuzzOpenStream has any bytes opened. What OpenStream accepts can be used without harm, and is made the same again.
+// FuzzOpenStream checks that any value that OpenStream accepts can be used without a panic, and survives an
+// encode-decode round trip.
 func FuzzOpenStream(f *testing.F) {
 	s := new(collection.Stream)
 	s.Add(collection.ID{MS: 1}, [][]byte{[]byte("a"), []byte("b")})

@@ -14,21 +14,21 @@ import (
 )
 
 var (
-	// ErrChecksum says that a payload is damaged, or of a later version than is known here.
+	// ErrChecksum is returned when a payload is corrupt, or has a newer format version than this package supports.
 	ErrChecksum = errors.New("DUMP payload version or checksum are wrong")
-	// ErrFormat says that a payload is no value, or one of a type that there is not here.
+	// ErrFormat is returned when a payload is malformed or holds an unsupported type.
 	ErrFormat = errors.New("bad data format")
-	// ErrTooLarge says that a value would be too large.
+	// ErrTooLarge is returned when the decoded value would exceed the size limit.
 	ErrTooLarge = errors.New("the value would be too large")
 )
 
 const (
-	oldestVersion = 9  // the format's version in Redis 5, which later ones read
-	newestVersion = 12 // that in Redis 7.4
+	oldestVersion = 9  // RDB version of Redis 5, which newer releases can read
+	newestVersion = 12 // RDB version of Redis 7.4
 	trailerSize   = 2 + 8
 )
 
-// The types, of which Redis has several for each of ours.
+// These are the RDB type codes. Redis has several encodings, each with its own code, for most data types.
 const (
 	plainString   = 0
 	plainList     = 1
@@ -39,11 +39,11 @@ const (
 	intSet        = 11
 	ziplistSorted = 12
 	ziplistHash   = 13
-	quickList     = 14 // ziplists
+	quickList     = 14 // a list of ziplists
 	stream5       = 15
 	packedHash    = 16
 	packedSorted  = 17
-	quickList7    = 18 // listpacks, and long elements by themselves
+	quickList7    = 18 // a list of listpacks and of large elements stored separately
 	stream7       = 19
 	packedSet     = 20
 	stream72      = 21
@@ -51,18 +51,20 @@ const (
 
 var table = crc64.MakeTable(0x95ac9329ac4bc9b5)
 
-// sum is the CRC-64 that Redis takes, which begins and ends with other bits than Go's.
+// checksum returns the CRC-64 of b as Redis computes it. Unlike Go's crc64 package, Redis does not invert the initial
+// and final values.
 func checksum(b []byte) uint64 { return ^crc64.Update(math.MaxUint64, table, b) }
 
-// Decode makes a record's type and value, which has up to most bytes, of a payload, which may come from anybody. It
-// calls reserve before it allocates memory, and returns its error.
+// Decode converts an untrusted DUMP payload to a type and a stored value of at most maxBytes bytes. It calls reserve
+// before it allocates memory. If reserve returns an error, Decode returns that error.
 func Decode(payload []byte, maxBytes int, reserve func(bytes int) error) (wire.Type, []byte, error) {
 	size := len(payload) - trailerSize
 	if size < 1 || binary.LittleEndian.Uint16(payload[size:]) > newestVersion ||
 		binary.LittleEndian.Uint64(payload[size+2:]) != checksum(payload[:size+2]) {
 		return 0, nil, ErrChecksum
 	}
-	q := &quota{left: 2 * maxBytes, reserve: reserve, factor: memoryFactor(payload[0])} // a packed value may be larger
+	// A packed encoding may be larger than the decoded value.
+	q := &quota{left: 2 * maxBytes, reserve: reserve, factor: memoryFactor(payload[0])}
 	if err := reserve(q.factor * size); err != nil {
 		return 0, nil, err
 	}
@@ -79,15 +81,17 @@ func Decode(payload []byte, maxBytes int, reserve func(bytes int) error) (wire.T
 	return kind, value, nil
 }
 
-// A quota limits the bytes that the readers of one payload make by decompressing or repeating others.
+// A quota limits how many bytes the decoding of one payload may produce through decompression or repeated stream
+// fields. It protects against decompression bombs.
 type quota struct {
-	left    int // negative: it was too much
-	factor  int // see memoryFactor
+	left    int // remaining bytes; negative once the quota is exceeded
+	factor  int // bytes of memory to reserve per decoded byte
 	reserve func(bytes int) error
-	err     error // of reserve
+	err     error // error returned by reserve, if any
 }
 
-// memoryFactor returns the bytes of memory that decoding takes per uncompressed byte of a payload of this kind.
+// memoryFactor returns the number of bytes of memory needed to decode one uncompressed byte of a payload with the RDB
+// type code kind.
 func memoryFactor(kind byte) int {
 	switch kind {
 	case plainString:
@@ -100,7 +104,8 @@ func memoryFactor(kind byte) int {
 	return 16
 }
 
-// isValid tells whether a collection is one, and has nothing twice.
+// isValid reports whether a decoded collection is well-formed and, unless it is a list, free of duplicate keys. Strings
+// and streams are not checked.
 func isValid(kind wire.Type, value []byte) bool {
 	if kind == wire.TypeString || kind == wire.TypeStream {
 		return true
@@ -109,10 +114,10 @@ func isValid(kind wire.Type, value []byte) bool {
 	if kind == wire.TypeList || err != nil {
 		return err == nil
 	}
-	if c.Len() > len(value)/3+256 { // Only 257 keys take fewer than 3 bytes, so some key is there twice.
+	if c.Len() > len(value)/3+256 { // only 257 distinct keys encode in under 3 bytes, so there is a duplicate
 		return false
 	}
-	keys := make([][]byte, 0, c.Len()) // a map would take several times the memory
+	keys := make([][]byte, 0, c.Len()) // sort instead of using a map, which needs several times the memory
 	for _, e := range c.All() {
 		keys = append(keys, e.Key)
 	}
@@ -120,7 +125,7 @@ func isValid(kind wire.Type, value []byte) bool {
 	return len(slices.CompactFunc(keys, bytes.Equal)) == c.Len()
 }
 
-// A reader takes a payload apart. What it finds behind the end is empty, and then the payload is broken.
+// A reader decodes an RDB payload. A read past the end of the input returns an empty result and sets corrupt.
 type reader struct {
 	b []byte
 	*quota
@@ -167,7 +172,7 @@ func (r *reader) value(kind byte) (wire.Type, []byte) {
 	return 0, nil
 }
 
-// take takes so many bytes.
+// take consumes and returns the next n bytes.
 func (r *reader) take(n uint64) []byte {
 	if n > uint64(len(r.b)) {
 		r.b, r.corrupt = nil, true
@@ -178,7 +183,7 @@ func (r *reader) take(n uint64) []byte {
 	return b
 }
 
-// little and big read a number of 1 to 8 bytes.
+// little and big read an unsigned integer of 1 to 8 bytes, in little-endian and big-endian order respectively.
 
 func (r *reader) little(size int) (n uint64) {
 	for i, b := range r.take(uint64(size)) {
@@ -194,13 +199,14 @@ func (r *reader) big(size int) (n uint64) {
 	return n
 }
 
-// signed is a little-endian number that may be negative.
+// signed reads a signed little-endian integer of size bytes.
 func (r *reader) signed(size int) int64 {
 	shift := 64 - 8*size
 	return int64(r.little(size)<<shift) >> shift
 }
 
-// size reads a length, or how a text is kept that is no plain one.
+// size reads an RDB length prefix. If special is true, n is not a length but identifies a special string encoding: an
+// integer or LZF-compressed data.
 func (r *reader) size() (n uint64, special bool) {
 	switch first := r.big(1); {
 	case first>>6 == 0:
@@ -218,7 +224,8 @@ func (r *reader) size() (n uint64, special bool) {
 	return 0, false
 }
 
-// length reads a length or another number.
+// length reads an integer in RDB's length encoding. A special string encoding at this position marks the payload as
+// corrupt.
 func (r *reader) length() uint64 {
 	n, special := r.size()
 	r.corrupt = r.corrupt || special
@@ -230,7 +237,7 @@ func (r *reader) text() []byte {
 	switch {
 	case !special:
 		return r.take(n)
-	case n < 3: // a number of 1, 2 or 4 bytes
+	case n < 3: // an integer of 1, 2 or 4 bytes
 		return strconv.AppendInt(nil, r.signed(1<<n), 10)
 	case n == 3:
 		packed, size := r.length(), r.length()
@@ -240,7 +247,8 @@ func (r *reader) text() []byte {
 	return nil
 }
 
-// spend takes note of bytes that are made of others, and tells whether there may be so many.
+// spend charges n decompressed or repeated bytes to the quota and reserves memory for them. It reports whether decoding
+// may continue.
 func (r *reader) spend(n uint64) bool {
 	if r.corrupt || r.left < 0 || n > uint64(r.left) {
 		r.corrupt, r.left = true, -1
@@ -252,7 +260,8 @@ func (r *reader) spend(n uint64) bool {
 	return !r.corrupt
 }
 
-// decompress undoes LZF: a byte says how many follow as they are, or how many to repeat, and from how far before.
+// decompress decodes the LZF data in packed, which must expand to exactly size bytes. Each LZF control byte introduces
+// either a run of literal bytes or a back-reference to earlier output.
 func (r *reader) decompress(packed []byte, size uint64) []byte {
 	if !r.spend(size) {
 		return nil
@@ -281,7 +290,8 @@ func (r *reader) decompress(packed []byte, size uint64) []byte {
 	return all
 }
 
-// texts reads the elements of a collection, of so many texts each.
+// texts reads an element count and then the elements, and returns them as an encoded collection. each is the number of
+// strings per element.
 func (r *reader) texts(each uint64) []byte {
 	value := make([]byte, 0, len(r.b))
 	for n := r.length(); n > 0 && !r.corrupt; n-- {
@@ -292,7 +302,7 @@ func (r *reader) texts(each uint64) []byte {
 	return value
 }
 
-// sorted makes a sorted set.
+// sorted encodes all as a sorted set. A NaN score marks the payload as corrupt.
 func (r *reader) sorted(all []collection.Element) []byte {
 	for _, e := range all {
 		r.corrupt = r.corrupt || math.IsNaN(e.Score)

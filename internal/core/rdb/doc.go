@@ -1,8 +1,9 @@
-// Package rdb converts the values of records to and from the payloads of Redis' DUMP and RESTORE, by which data move
-// between Redis and distcache:
+// Package rdb converts stored values to and from the payloads of Redis's DUMP and RESTORE commands, which are used to
+// migrate data between Redis and distcache. A payload has this layout:
 //
-//	u8 type, the value, u16 version of the format, u64 CRC-64 of all before    (both little-endian)
+//	u8 type, value, u16 format version, u64 CRC-64 of all preceding bytes    (integers are little-endian)
 //
-// [Decode] reads what Redis 5 to 7 write: collections also in the packed forms in which Redis keeps small ones in
-// memory (packed.go). [Encode] writes the plainest form that all of them read, and for streams that of Redis 7.
+// [Decode] reads the payloads of Redis 5 to 7, including the compact encodings that Redis uses for small collections
+// (packed.go). [Encode] writes the simplest encoding, which all of these versions can read. Streams are an exception:
+// they use the Redis 7 encoding.
 package rdb

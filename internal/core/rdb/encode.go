@@ -8,7 +8,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Encode makes a payload of a record's value.
+// Encode returns the DUMP payload for a stored value of the given kind.
 func Encode(kind wire.Type, value []byte) ([]byte, error) {
 	b := make([]byte, 1, len(value)+len(value)/8+64)
 	switch kind {
@@ -41,7 +41,7 @@ func Encode(kind wire.Type, value []byte) ([]byte, error) {
 	return appendTrailer(b), nil
 }
 
-// finish appends what stands behind a value.
+// appendTrailer completes the payload b by appending the format version and the checksum.
 func appendTrailer(b []byte) []byte {
 	b = binary.LittleEndian.AppendUint16(b, oldestVersion)
 	return binary.LittleEndian.AppendUint64(b, checksum(b))

@@ -7,9 +7,10 @@ import (
 	"github.com/distcache/distcache/internal/core/collection"
 )
 
-// A packing is how Redis keeps a small collection in one text: behind a head are its elements, and then a byte 0xff.
+// A packing describes ziplist or listpack, the formats in which Redis stores a small collection as one string: a
+// header, the elements, and the terminator 0xff.
 type packing struct {
-	head int // bytes
+	head int // header size in bytes
 	next func(*reader) []byte
 }
 
@@ -18,7 +19,8 @@ var (
 	listpack = packing{head: 4 + 2, next: (*reader).listpackEntry}
 )
 
-// open makes a reader for the elements of a text.
+// open reads a string that holds a ziplist or listpack, and returns a reader for its elements, without the header and
+// terminator.
 func (r *reader) open(p packing) *reader {
 	in := &reader{b: r.text(), quota: r.quota}
 	in.take(uint64(p.head))
@@ -30,7 +32,7 @@ func (r *reader) open(p packing) *reader {
 	return &reader{}
 }
 
-// entries goes through the elements of a text.
+// entries reads a string that holds a ziplist or listpack, and returns an iterator over its elements.
 func (r *reader) entries(p packing) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for in := r.open(p); len(in.b) > 0; {
@@ -42,7 +44,7 @@ func (r *reader) entries(p packing) iter.Seq[[]byte] {
 	}
 }
 
-// packed appends the elements of a text to a list, a set or a hash.
+// packed reads a ziplist or listpack, and appends its elements to the encoded list, set or hash in value.
 func (r *reader) packed(value []byte, p packing) []byte {
 	for e := range r.entries(p) {
 		value = collection.Append(value, e)
@@ -50,7 +52,7 @@ func (r *reader) packed(value []byte, p packing) []byte {
 	return value
 }
 
-// packedSorted reads members, each with its score behind it.
+// packedSorted reads a ziplist or listpack of alternating members and scores, and returns it as an encoded sorted set.
 func (r *reader) packedSorted(p packing) []byte {
 	var all []collection.Element
 	var member []byte
@@ -67,7 +69,8 @@ func (r *reader) packedSorted(p packing) []byte {
 	return r.sorted(all)
 }
 
-// quickList reads a list of which parts are packed. In Redis 7 a long element is by itself.
+// quickList reads a Redis quicklist: a list stored as a sequence of ziplists or listpacks. Redis 7 stores a large
+// element as a plain string between the listpacks.
 func (r *reader) quickList(kind byte) []byte {
 	const alone = 1
 	value := make([]byte, 0, len(r.b))
@@ -84,7 +87,7 @@ func (r *reader) quickList(kind byte) []byte {
 	return value
 }
 
-// intSet reads a set of numbers, all of the same size.
+// intSet reads a Redis intset: a set of integers that all have the same width.
 func (r *reader) intSet() (value []byte) {
 	in := reader{b: r.text()}
 	size, n := in.little(4), in.little(4)
@@ -99,11 +102,11 @@ func (r *reader) intSet() (value []byte) {
 }
 
 func (r *reader) ziplistEntry() []byte {
-	if r.big(1) == 0xfe { // otherwise the length of the entry before
+	if r.big(1) == 0xfe { // skip the previous entry's length, which takes 1 or 5 bytes
 		r.take(4)
 	}
 	first := r.big(1)
-	size := 0 // of a number
+	size := 0 // width of an integer entry in bytes
 	switch {
 	case first>>6 == 0:
 		return r.take(first)
@@ -137,13 +140,13 @@ func (r *reader) listpackEntry() (entry []byte) {
 		entry = strconv.AppendUint(nil, first, 10)
 	case first>>6 == 2:
 		entry = r.take(first & 0x3f)
-	case first>>5 == 6: // 13 bits
+	case first>>5 == 6: // 13-bit signed integer
 		entry = strconv.AppendInt(nil, int64((first<<8|r.big(1))<<51)>>51, 10)
 	case first>>4 == 14:
 		entry = r.take(first&0xf<<8 | r.big(1))
 	case first == 0xf0:
 		entry = r.take(r.little(4))
-	case first <= 0xf3: // 2 to 4 bytes
+	case first <= 0xf3: // signed integer of 2 to 4 bytes
 		entry = strconv.AppendInt(nil, r.signed(int(first-0xef)), 10)
 	case first == 0xf4:
 		entry = strconv.AppendInt(nil, r.signed(8), 10)
@@ -154,11 +157,11 @@ func (r *reader) listpackEntry() (entry []byte) {
 	return entry
 }
 
-// appendBacklen appends the length of a listpack's entry, which stands behind it to be read from there: 7 bits in a byte,
-// all but the first with the highest bit set.
+// appendBacklen appends the length suffix of a listpack entry of size bytes, which Redis uses to traverse a listpack
+// backwards. Each byte holds 7 bits, and all bytes but the first have the high bit set.
 func appendBacklen(dst []byte, size int) []byte {
 	n := 1
-	for size > 127 && size+1 >= 1<<(7*n) { // Redis begins another byte one too early
+	for size > 127 && size+1 >= 1<<(7*n) { // match Redis, which switches to a longer suffix one value early
 		n++
 	}
 	for i := n - 1; i >= 0; i-- {

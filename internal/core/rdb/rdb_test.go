@@ -13,8 +13,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// payloads are what Redis 6.2.6 and 7.0.15 answer to DUMP, with what they stand for. A test of package resp has values
-// of all kinds and sizes moved between redis-server and ours.
+// payloads holds DUMP replies recorded from Redis 6.2.6 and 7.0.15, each with a description of the expected value. A
+// test in package resp also migrates values of all types and sizes between redis-server and distcache.
 var payloads = []struct{ payload, value string }{
 	{"\x00\xc1\xd2\x04\t\x00\xd0uYm\x10\x04?\\",
 		"string 1234"},
@@ -57,7 +57,7 @@ var payloads = []struct{ payload, value string }{
 		"stream 1-1,f,a 3-1,f,c; last 3-1, deleted 2-1, added 3; g last 1-1, read -1, pending 1-1 for c x1"},
 }
 
-// tell writes a value for people.
+// describe returns a human-readable form of a stored value, for comparison in tests.
 func describe(t *testing.T, kind wire.Type, value []byte) string {
 	all := kind.String()
 	if kind == wire.TypeString {
@@ -107,13 +107,14 @@ func TestPayloads(t *testing.T) {
 	}
 }
 
-// What is damaged, of a later version, too large or no value is refused.
+// TestRefused checks that Decode rejects payloads that are corrupt, too new, too large or malformed, each with the
+// right error.
 func TestRefused(t *testing.T) {
 	good := []byte(payloads[1].payload)
 	damaged, later := slices.Clone(good), slices.Clone(good)
 	damaged[4] ^= 1
 	later[len(later)-trailerSize] = newestVersion + 1
-	// A stream without entries that has groups, each without consumers, or a group that has some.
+	// groups returns the encoding of an empty stream that has the named consumer groups, all without consumers.
 	groups := func(names ...string) []byte {
 		b := append([]byte{stream7}, "\x00\x00\x00\x00\x00\x00\x00\x00\x00"...)
 		for b = append(b, byte(len(names))); len(names) > 0; names = names[1:] {
@@ -150,8 +151,8 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// FuzzDecode has payloads with a right sum, whatever else they say. Each is refused, or it is a value, whose own
-// payload stands for the same.
+// FuzzDecode checks arbitrary payloads that have a valid checksum. Decode must either reject the payload or return a
+// value that survives an Encode-Decode round trip.
 func FuzzDecode(f *testing.F) {
 	for _, p := range payloads {
 		f.Add([]byte(p.payload[:len(p.payload)-trailerSize]))
@@ -174,7 +175,7 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// A collection of many small elements takes little more memory than its payload.
+// TestManyElements checks that decoding a set of 10,000 small members takes at most 10 allocations.
 func TestManyElements(t *testing.T) {
 	value := collection.Make(wire.TypeSet, nil)
 	for i := range 10000 {

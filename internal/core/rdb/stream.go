@@ -8,17 +8,21 @@ import (
 	"github.com/distcache/distcache/internal/core/collection"
 )
 
-// Redis keeps the entries of a stream in lots, each a listpack under the ID of its first entry:
+// Redis stores the entries of a stream in nodes. Each node is a listpack, keyed by the ID of its first entry, and
+// contains:
 //
-//	how many entries there are, how many more were deleted
-//	how many fields the first one had, these, 0
-//	each entry: flags; the time and the number of its ID, less those of the first one; how many fields it has, and
-//	    these with their values, or with sameFields the values only; how many elements of the listpack all that is
+//	the number of live entries and the number of deleted entries
+//	the number of fields of the first entry, those fields, and 0
+//	per entry:
+//	    flags
+//	    the time and sequence number of its ID, as deltas from the node's key
+//	    the number of fields, then fields and values (only the values if the flag sameFields is set)
+//	    the number of listpack elements that the entry has used
 //
-// Behind all lots are the IDs and counts of the stream, and its groups. These are in the order of their names, and so
-// are the consumers of each.
+// The nodes are followed by the stream's IDs and counters, and then by its consumer groups. Groups are sorted by name,
+// as are the consumers of each group.
 
-// The flags of an entry.
+// These are the flags of a stream entry.
 const (
 	deleted    = 1
 	sameFields = 2
@@ -33,7 +37,7 @@ func (r *reader) stream(kind byte) []byte {
 	last := collection.ID{MS: r.length(), Seq: r.length()}
 	r.corrupt = r.corrupt || last.Compare(s.Top()) < 0
 	if s.Last = last; kind != stream5 {
-		r.length() // the first entry's ID
+		r.length() // skip the first entry's ID
 		r.length()
 		s.Deleted = collection.ID{MS: r.length(), Seq: r.length()}
 		s.Added = r.length()
@@ -44,10 +48,10 @@ func (r *reader) stream(kind byte) []byte {
 	return s.Value()
 }
 
-// rawID reads an ID of a fixed size.
+// rawID reads a stream ID that is stored as two big-endian 64-bit integers.
 func (r *reader) rawID() collection.ID { return collection.ID{MS: r.big(8), Seq: r.big(8)} }
 
-// number is the next element of a listpack.
+// number reads the next listpack element as an integer.
 func (r *reader) number() int64 {
 	n, err := strconv.ParseInt(string(r.listpackEntry()), 10, 64)
 	r.corrupt = r.corrupt || err != nil
@@ -106,12 +110,12 @@ func (r *reader) group(s *collection.Stream, kind byte) {
 		}
 		c, _ := g.Consumer(name, true)
 		if c.Seen = int64(r.little(8)); kind == stream72 {
-			r.little(8) // when it has got something
+			r.little(8) // skip the time of the consumer's last successful read
 		}
 		for n := r.length(); n > 0 && !r.corrupt; n-- {
 			id := r.rawID()
 			was, known := pending[id]
-			delete(pending, id) // it has one consumer
+			delete(pending, id) // a pending entry may belong to only one consumer
 			p := g.Add(id, c)
 			p.Delivered, p.Times = was.Delivered, was.Times
 			r.corrupt = r.corrupt || !known
@@ -123,7 +127,7 @@ func (r *reader) group(s *collection.Stream, kind byte) {
 	s.AddGroup(g)
 }
 
-// entriesPerNode is how many entries of a stream are written together.
+// entriesPerNode is the maximum number of stream entries that Encode writes to one listpack.
 const entriesPerNode = 100
 
 func appendStream(dst []byte, s *collection.Stream) []byte {
@@ -149,7 +153,7 @@ func appendRawID(dst []byte, id collection.ID) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(dst, id.MS), id.Seq)
 }
 
-// A packer makes a listpack.
+// A packer builds a Redis listpack.
 type packer struct {
 	b []byte
 	n int
@@ -167,7 +171,8 @@ func (p *packer) text(text []byte) {
 	p.n++
 }
 
-// encodeNode writes entries, each with its own fields.
+// encodeNode encodes stream entries as one listpack. Each entry lists its own fields, so the flag sameFields is never
+// used.
 func encodeNode(all []collection.Entry) []byte {
 	p := &packer{b: make([]byte, listpack.head)}
 	p.number(int64(len(all)))

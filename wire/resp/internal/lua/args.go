@@ -2,9 +2,11 @@ package lua
 
 import "math"
 
-// What library functions ask about their arguments. Arguments are counted from 0, and from 1 in errors.
+// This file contains the helpers that library functions use to check and convert their arguments. Argument indexes
+// start at 0 in Go code and at 1 in error messages.
 
-// ArgError says what is wrong with an argument.
+// ArgError raises a Lua "bad argument" error for argument i of the running library function. what describes the
+// problem.
 func (t *Thread) ArgError(i int, what string) {
 	if !t.byNative && t.depth > 0 && t.frames[t.depth-1].method {
 		if i--; i < 0 {
@@ -22,7 +24,7 @@ func (t *Thread) wrongType(args []Value, i int, want string) {
 	t.ArgError(i, want+" expected, got "+got)
 }
 
-// StringArg gives an argument that is a string or number.
+// StringArg returns args[i] as a string. It raises a Lua error unless the argument is a string or a number.
 func (t *Thread) StringArg(args []Value, i int) string {
 	if i < len(args) {
 		if s, is := args[i].(string); is {
@@ -36,7 +38,7 @@ func (t *Thread) StringArg(args []Value, i int) string {
 	return ""
 }
 
-// NumberArg gives an argument that is a number, or a string that has one.
+// NumberArg returns args[i] as a number. It raises a Lua error unless the argument is a number or a numeric string.
 func (t *Thread) NumberArg(args []Value, i int) float64 {
 	if i < len(args) {
 		if f, is := ToNumber(args[i]); is {
@@ -47,18 +49,20 @@ func (t *Thread) NumberArg(args []Value, i int) float64 {
 	return 0
 }
 
-// IntArg gives an argument that is a number, without its fraction. What is too large comes out as some limit.
+// IntArg returns the numeric argument args[i] truncated to an integer and clamped to ±maxIntArg.
 func (t *Thread) IntArg(args []Value, i int) int {
 	return int(max(-maxIntArg, min(t.int64Arg(args, i), maxIntArg)))
 }
 
 const (
-	maxExact = 1 << 53 // a float64 holds every integer up to this
-	// maxIntArg is beyond all lengths, and the sum of three such values does not overflow an int.
+	maxExact = 1 << 53 // a float64 represents every integer up to this value exactly
+	// maxIntArg is the largest magnitude that IntArg returns. It exceeds any string or table length, yet the sum of
+	// three such values does not overflow an int.
 	maxIntArg = min(maxExact, math.MaxInt/4)
 )
 
-// int64Arg is [Thread.IntArg] for an argument that is not a length. Its range is the same on 32-bit systems.
+// int64Arg is like [Thread.IntArg], but clamps to ±2^53 on both 32-bit and 64-bit systems. Use it for arguments that
+// are not lengths.
 func (t *Thread) int64Arg(args []Value, i int) int64 {
 	f := t.NumberArg(args, i)
 	if f != f {
@@ -67,7 +71,7 @@ func (t *Thread) int64Arg(args []Value, i int) int64 {
 	return int64(max(-maxExact, min(f, maxExact)))
 }
 
-// OptInt is [Thread.IntArg] for an argument that may be missing.
+// OptInt is like [Thread.IntArg], but returns defaultValue if the argument is missing or nil.
 func (t *Thread) OptInt(args []Value, i, defaultValue int) int {
 	if arg(args, i) == nil {
 		return defaultValue
@@ -75,7 +79,7 @@ func (t *Thread) OptInt(args []Value, i, defaultValue int) int {
 	return t.IntArg(args, i)
 }
 
-// OptString is [Thread.StringArg] for an argument that may be missing.
+// OptString is like [Thread.StringArg], but returns defaultValue if the argument is missing or nil.
 func (t *Thread) OptString(args []Value, i int, defaultValue string) string {
 	if arg(args, i) == nil {
 		return defaultValue
@@ -83,7 +87,7 @@ func (t *Thread) OptString(args []Value, i int, defaultValue string) string {
 	return t.StringArg(args, i)
 }
 
-// TableArg gives an argument that is a table.
+// TableArg returns args[i] as a table. It raises a Lua error if the argument is not a table.
 func (t *Thread) TableArg(args []Value, i int) *Table {
 	table, is := arg(args, i).(*Table)
 	if !is {
@@ -100,7 +104,7 @@ func (t *Thread) functionArg(args []Value, i int) *Function {
 	return f
 }
 
-// AnyArg gives an argument that must be there.
+// AnyArg returns args[i], which may have any type. It raises a Lua error if the argument is missing.
 func (t *Thread) AnyArg(args []Value, i int) Value {
 	if i >= len(args) {
 		t.ArgError(i, "value expected")

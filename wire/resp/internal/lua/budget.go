@@ -2,40 +2,43 @@ package lua
 
 import "errors"
 
-// Limits are what a run may use.
+// Limits holds the resource limits for one run of a program.
 type Limits struct {
-	Steps  int // rounds of loops, calls, and what longer operations come to
-	Memory int // bytes that it may allocate in all, about
-	// Reserve, if not nil, is called before the run allocates more than a little memory. An error ends the run.
+	// Steps is the maximum number of steps. A loop iteration or a call costs one step, and long operations cost more.
+	Steps  int
+	Memory int // Memory is the approximate maximum number of bytes that the run may allocate in total.
+	// Reserve, if not nil, is called to reserve memory before the run allocates more than its first 256 KiB. If Reserve
+	// returns an error, the run is aborted.
 	Reserve func(bytes int) error
-	// Over, if not nil, is asked every thousand steps whether the run must end, and why.
+	// Interrupt, if not nil, is called every thousand steps. If it returns an error, the run is aborted with that
+	// error.
 	Interrupt func() error
 }
 
 const (
-	freeMemory        = 256 << 10 // bytes that each run may allocate whatever others do
-	reserveChunkBytes = 256 << 10 // bytes that a run takes at a time
+	freeMemory        = 256 << 10 // bytes that a run may allocate without calling Limits.Reserve
+	reserveChunkBytes = 256 << 10 // minimum bytes requested per call to Limits.Reserve
 )
 
-// Why a run was ended. A program can't catch these.
+// These errors abort a run that exceeds its step or memory limit. A Lua program cannot catch them.
 var (
 	ErrSteps  = errors.New("the script takes too many steps")
 	ErrMemory = errors.New("the script uses too much memory")
 )
 
-// broken is what is thrown when a run must end.
+// abortError is the panic value that aborts a run. Lua's pcall does not catch it.
 type abortError struct{ error }
 
-// stepsPerCheck is how many steps pass before the run's owner is asked whether it may go on.
+// stepsPerCheck is the number of steps between two checks of the step limit and of Limits.Interrupt.
 const stepsPerCheck = 1000
 
-// A budget is what is left of a run's limits.
+// A budget tracks how many steps and how much memory a run may still use.
 type budget struct {
 	interrupt       func() error
-	steps           int // left, besides those until the next look
-	stepsUntilCheck int // steps until the next look
+	steps           int // remaining steps, not counting stepsUntilCheck
+	stepsUntilCheck int // steps until the next call to checkLimits
 	memory          int
-	reservedLeft    int // of memory, what is there to be used
+	reservedLeft    int // bytes that are reserved but not yet allocated
 	reserve         func(bytes int) error
 }
 
@@ -43,19 +46,19 @@ func newBudget(l Limits) budget {
 	return budget{interrupt: l.Interrupt, steps: l.Steps, memory: l.Memory, reservedLeft: freeMemory, reserve: l.Reserve}
 }
 
-// End ends the run with an error, which the program can't catch.
+// Abort stops the run with err. The Lua program cannot catch the error.
 func (b *budget) Abort(err error) { panic(abortError{err}) }
 
-// Spend counts steps.
+// Spend deducts steps from the budget, and periodically checks whether the run must be aborted.
 func (b *budget) Spend(steps int) {
 	if b.stepsUntilCheck -= steps; b.stepsUntilCheck < 0 {
 		b.checkLimits()
 	}
 }
 
-// look ends the run if it may not go on.
+// checkLimits aborts the run if it has used up its steps or if the interrupt callback returns an error.
 func (b *budget) checkLimits() {
-	b.steps += b.stepsUntilCheck // what was spent beyond
+	b.steps += b.stepsUntilCheck // stepsUntilCheck is zero or negative: deduct the overshoot
 	if b.steps < 0 {
 		panic(abortError{ErrSteps})
 	}
@@ -68,7 +71,8 @@ func (b *budget) checkLimits() {
 	b.steps -= b.stepsUntilCheck
 }
 
-// Charge pays for memory before it is allocated, and for the time that filling it takes.
+// Charge deducts bytes from the memory budget, and aborts the run if the budget is exceeded. Call it before allocating.
+// Large allocations also cost steps, for the time that it takes to fill them.
 func (b *budget) Charge(bytes int) {
 	if bytes < 0 || bytes > b.memory {
 		panic(abortError{ErrMemory})
@@ -92,5 +96,5 @@ func (b *budget) reserveMore() {
 	b.reservedLeft += n
 }
 
-// longString is how many bytes cost a step of their own when they are copied or compared.
+// longString is the number of bytes that cost one step to copy or compare.
 const longString = 1024

@@ -1,23 +1,24 @@
 package lua
 
-// Statements and expressions are compiled to functions of the frame.
+// Lua statements and expressions are compiled to Go closures that take the current call frame. A step is a statement,
+// an expr yields one value, and a multi yields any number of values.
 type (
 	step  func(f *frame) signal
 	expr  func(f *frame) Value
-	multi func(f *frame) []Value // good until the thread runs anything else
+	multi func(f *frame) []Value // the result is valid until the thread runs other code
 )
 
-// A signal tells how a statement ended.
+// A signal describes how control left a statement: normally, by break, by return or by a tail call.
 type signal uint8
 
 const (
 	done signal = iota
 	broke
-	returned // frame.ret has the values
-	tailCall // frame.tail is to be called with Thread.moved
+	returned // the return values are in frame.ret
+	tailCall // the caller must call frame.tail with Thread.tailArgs
 )
 
-// A compiler compiles one function.
+// A compiler compiles the syntax tree of one Lua function into Go closures.
 type compiler struct {
 	globals *Table
 	proto   *proto
@@ -31,7 +32,8 @@ func compileFunction(p *proto, globals *Table) {
 	p.block = nil
 }
 
-// deeper notes how deeply the function is nested. The caller ends the level with c.depth--.
+// enterLevel increments the current nesting depth and records the function's maximum depth. The caller must leave the
+// level with c.depth--.
 func (c *compiler) enterLevel() {
 	c.depth++
 	c.proto.levels = max(c.proto.levels, c.depth)
@@ -74,7 +76,7 @@ func (c *compiler) statement(s statement) step {
 		return c.localVariables(s)
 	case *localFunction:
 		set, value := c.declare(s.v), c.expr(s.f)
-		if s.v.captured { // the function may use itself
+		if s.v.captured { // create the cell first, because the function may be recursive
 			return func(f *frame) signal {
 				set(f, nil)
 				f.vars[s.v.slot].(*cell).v = value(f)
@@ -155,7 +157,8 @@ func (c *compiler) ifElse(s *ifNode) step {
 	}
 }
 
-// declare gives what makes a local variable. Each time it is another one, as inner functions may keep it.
+// declare returns a function that initializes the local variable v. A captured variable gets a new cell each time,
+// because closures may still refer to the previous cell.
 func (c *compiler) declare(v *variable) func(f *frame, value Value) {
 	slot := v.slot
 	if v.captured {
@@ -194,7 +197,7 @@ func (c *compiler) localVariables(s *localNode) step {
 	}
 }
 
-// arg gives one of several values; nil: there are not so many.
+// arg returns values[i], or nil if i is past the end of values.
 func arg(values []Value, i int) Value {
 	if i < len(values) {
 		return values[i]
@@ -202,9 +205,10 @@ func arg(values []Value, i int) Value {
 	return nil
 }
 
-// A target is where a value is assigned to. What it needs of the objects is found out before.
+// A target is the compiled left-hand side of an assignment. For a table field, object and key are evaluated before set
+// is called.
 type target struct {
-	object, key expr // of a field
+	object, key expr // nil unless the target is a table field
 	set         func(f *frame, object, key, value Value)
 }
 
@@ -313,7 +317,8 @@ func (c *compiler) genericFor(s *genericFor) step {
 		state[0], state[1], state[2] = arg(all, 0), arg(all, 1), arg(all, 2)
 		f.t.stack, f.t.top = stack, top
 
-		if t, is := state[1].(*Table); is && state[0] == Value(nextFunction) && state[2] == nil { // pairs
+		// Fast path for pairs(t).
+		if t, is := state[1].(*Table); is && state[0] == Value(nextFunction) && state[2] == nil {
 			return eachPair(f, t, set, body)
 		}
 		for {
@@ -331,7 +336,7 @@ func (c *compiler) genericFor(s *genericFor) step {
 			if v == nil {
 				return done
 			}
-			for i, set := range rest { // first of all, as making a variable runs nothing
+			for i, set := range rest { // all is still valid here: initializing a variable runs no Lua code
 				set(f, arg(all, i+1))
 			}
 			first(f, v)
@@ -343,7 +348,8 @@ func (c *compiler) genericFor(s *genericFor) step {
 	}
 }
 
-// eachPair is a loop over pairs(t), without a call for each.
+// eachPair runs body for each key and value in t. It is a fast path for "for k, v in pairs(t)" that avoids one function
+// call per iteration.
 func eachPair(f *frame, t *Table, set []func(*frame, Value), body step) signal {
 	var at cursor
 	for {

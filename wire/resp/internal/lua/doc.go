@@ -1,19 +1,23 @@
-// Package lua runs untrusted programs in Lua 5.1.
+// Package lua is a sandboxed Lua 5.1 interpreter for untrusted programs.
 //
-// Whatever a program does is paid for from the budget of its run ([Limits]): time, steps, memory and nesting. What
-// allocates charges for it before it does so; loops, calls and the longer operations of the libraries count steps, and
-// look at the clock every few. So no program can end the process, hold it up or fill its memory, and none can catch the
-// error that ends it. There are no files, no processes and no clock, and nothing is left when a run is over: the
-// libraries' tables can't be changed, which also lets all runs share them.
+// [Compile] is a method of [Environment]. It compiles a program once into Go closures. The program may then run any
+// number of times, also concurrently. The sandbox keeps these invariants:
 //
-// A program is compiled to Go functions once ([Compile]), and may then run any number of times, also at the same time.
+//  1. Every run has limits on time, steps, memory and nesting depth (see [Limits]).
+//  2. Code that allocates memory charges the run's budget before it allocates.
+//  3. Loops, calls and long library operations count steps. The time limit is checked every thousand steps.
+//  4. A program cannot catch the error that aborts it for exceeding its time, step or memory limit.
+//  5. A program has no access to files, processes or the clock.
+//  6. No state survives a run. The library tables are read-only, so all runs can share them.
 //
-//	scan.go, parse.go, tree.go   text, to a syntax tree with variables resolved
-//	compile.go, expression.go    the tree, to Go functions
-//	thread.go, budget.go         calls, errors, the stack; what a run may use
-//	value.go, table.go, meta.go  values, and what operators do with them
-//	lib*.go, pattern.go          the libraries
+// As a result, no program can crash the process, block it or exhaust its memory.
 //
-// Why not an existing interpreter: those for Go bound steps and time, but a single step may allocate gigabytes, such as
-// t[60000000] = 1, or take seconds.
+//	scan.go, parse.go, tree.go   parse source code into a syntax tree with resolved variables
+//	compile.go, expression.go    compile the syntax tree into Go closures
+//	thread.go, budget.go         calls, errors, the stack and resource limits
+//	value.go, table.go, meta.go  values, operators and metamethods
+//	lib*.go, pattern.go          the standard libraries
+//
+// Existing Lua interpreters for Go are not used because they limit only steps and time. In those interpreters a single
+// step, such as t[60000000] = 1, can allocate gigabytes or take seconds.
 package lua

@@ -15,7 +15,8 @@ func (c *compiler) multi(n node) multi {
 	return func(f *frame) []Value { return f.rest }
 }
 
-// list compiles several expressions. Their values are on the thread's stack, behind so many free places.
+// list compiles an expression list. The returned function evaluates the expressions onto the thread's stack. Its result
+// starts with free unset slots, which the caller fills.
 func (c *compiler) list(nodes []node, free int) func(f *frame) []Value {
 	var last multi
 	if n := len(nodes); n > 0 && isMulti(nodes[n-1]) {
@@ -92,7 +93,7 @@ func (c *compiler) expr(n node) expr {
 }
 
 func (c *compiler) global(n *global) expr {
-	if i := c.globals.find(n.name); i >= 0 { // all runs have it there
+	if i := c.globals.find(n.name); i >= 0 { // a predefined global has the same index in every run
 		return func(f *frame) Value { return f.t.globals.pairs[i].value }
 	}
 	return func(f *frame) Value {
@@ -149,7 +150,7 @@ func (c *compiler) function(p *proto) expr {
 	}
 }
 
-// table compiles a constructor. Its fields are found out in order; those without a key are set last.
+// table compiles a table constructor. The fields are evaluated in source order, and positional fields are stored last.
 func (c *compiler) table(n *tableNode) expr {
 	if len(n.fields) == 0 {
 		return func(f *frame) Value { return f.t.NewTable() }
@@ -207,7 +208,7 @@ func (c *compiler) table(n *tableNode) expr {
 	}
 }
 
-// call compiles a call. What is on the stack for it goes when it returns.
+// call compiles a function call. The stack space for the arguments is released when the call returns.
 func (c *compiler) call(n *call) multi {
 	prepare := c.prepare(n)
 	return func(f *frame) []Value {
@@ -219,12 +220,12 @@ func (c *compiler) call(n *call) multi {
 	}
 }
 
-// prepare finds a call's function and arguments.
+// prepare compiles the first half of a call: evaluating the function and its arguments.
 func (c *compiler) prepare(n *call) func(f *frame) (*Function, []Value) {
 	c.enterLevel()
 	defer func() { c.depth-- }()
 	object, words := c.expr(n.f), n.args
-	n.args = nil // errors name what is called, and need no more of the tree
+	n.args = nil // free the argument nodes; error messages need only the callee's name
 	if n.method == "" {
 		args := c.list(words, 0)
 		return func(f *frame) (*Function, []Value) {
@@ -252,7 +253,7 @@ func (c *compiler) prepare(n *call) func(f *frame) (*Function, []Value) {
 	}
 }
 
-// tailCall compiles return f(x): the function's own frame is gone before f runs.
+// tailCall compiles "return f(x)". If f is a Lua function, the current frame is popped before f runs.
 func (c *compiler) tailCall(n *call) step {
 	prepare := c.prepare(n)
 	return func(f *frame) signal {

@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// stringFormat is string.format, which is C's printf.
+// stringFormat implements Lua's string.format, which follows C's printf.
 func stringFormat(t *Thread, args []Value) []Value {
 	format := t.StringArg(args, 0)
-	t.Charge(3*len(format) + 16) // with what growing leaves behind
+	t.Charge(3*len(format) + 16) // the factor 3 covers garbage from buffer growth
 	var out strings.Builder
 	next := 0
 	for i := 0; i < len(format); i++ {
@@ -34,7 +34,7 @@ func stringFormat(t *Thread, args []Value) []Value {
 	return t.Return(out.String())
 }
 
-// scanSpec gives the flags, width and precision at the start of a text.
+// scanSpec returns the prefix of s that holds the flags, width and precision of a printf specification.
 func (t *Thread) scanSpec(s string) string {
 	flags := len(s) - len(strings.TrimLeft(s, "-+ #0"))
 	if flags > 5 {
@@ -99,7 +99,7 @@ func (t *Thread) formatOne(spec string, verb byte, args []Value, i int) string {
 	return ""
 }
 
-// unsigned is what C makes of a number for %x.
+// unsigned converts f to an unsigned integer as C does for the %x verb: negative numbers wrap around.
 func unsigned(f float64) uint64 {
 	if f < 0 {
 		return uint64(int64(f))
@@ -107,7 +107,7 @@ func unsigned(f float64) uint64 {
 	return uint64(f)
 }
 
-// pad gives a text the width that a specification has.
+// pad pads s with spaces to the width given in the printf specification spec.
 func pad(s, spec string) string {
 	left := strings.Contains(spec, "-")
 	spec, _, _ = strings.Cut(strings.TrimLeft(spec, "-+ #0"), ".")
@@ -119,7 +119,7 @@ func pad(s, spec string) string {
 	return missing + s
 }
 
-// quote writes a string so that Lua can read it.
+// quote returns s as a double-quoted Lua string literal, for the %q verb.
 func quote(s string) string {
 	var out strings.Builder
 	out.WriteByte('"')

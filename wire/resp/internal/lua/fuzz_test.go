@@ -7,7 +7,8 @@ import (
 	"github.com/distcache/distcache/wire/resp/internal/lua"
 )
 
-// FuzzProgram runs any text. It must end soon, by itself or by a bound, and never by a fault of the interpreter.
+// FuzzProgram checks that any source code that compiles either finishes, raises a Lua error or hits a resource limit,
+// and never crashes the interpreter.
 func FuzzProgram(f *testing.F) {
 	for _, src := range programs(f) {
 		f.Add(src)

@@ -2,10 +2,10 @@ package lua
 
 import "strings"
 
-// A library is a table of functions by name.
+// A library maps the names of a Lua library's functions to their Go implementations.
 type library map[string]Native
 
-// NewLibrary makes the table of a library.
+// NewLibrary returns a Lua table that contains the given Go functions under their names.
 func NewLibrary(functions map[string]Native) *Table {
 	t := &Table{}
 	for name, f := range functions {
@@ -14,7 +14,8 @@ func NewLibrary(functions map[string]Native) *Table {
 	return t
 }
 
-// nextFunction is next, which a loop over pairs(t) knows.
+// nextFunction is Lua's next function. Generic for loops compare their iterator with it to detect pairs(t) and take a
+// fast path.
 var nextFunction = NewFunction("next", baseNext)
 
 var iterateList = NewFunction("ipairs", func(t *Thread, args []Value) []Value {
@@ -25,8 +26,8 @@ var iterateList = NewFunction("ipairs", func(t *Thread, args []Value) []Value {
 	return nil
 })
 
-// addLibraries adds what Redis lets scripts have of Lua's own libraries: nothing that reads files, clocks or other
-// functions.
+// addLibraries adds to the globals table g the parts of Lua's standard library that Redis allows in scripts. Functions
+// that read files or clocks, or that inspect other functions, are left out.
 func addLibraries(g *Table) {
 	g.Set("_VERSION", "Lua 5.1")
 	for name, f := range (library{
@@ -44,7 +45,7 @@ func addLibraries(g *Table) {
 	}
 }
 
-// libraries are the same for all environments.
+// libraries holds the standard library tables, which all environments share.
 var libraries = map[string]*Table{
 	"coroutine": NewLibrary(coroutineLibrary),
 	"math":      mathLibrary(),
@@ -52,7 +53,8 @@ var libraries = map[string]*Table{
 	"table":     NewLibrary(tableLibrary),
 }
 
-// The libraries are made read-only here, because environments may be created concurrently.
+// init makes the shared libraries read-only. This is done once at startup because environments may be created
+// concurrently.
 func init() {
 	for _, lib := range libraries {
 		lib.freeze()
@@ -61,7 +63,7 @@ func init() {
 
 func stringLibrary() *Table {
 	lib := NewLibrary(stringFunctions)
-	lib.Set("gfind", lib.Get("gmatch")) // its older name
+	lib.Set("gfind", lib.Get("gmatch")) // the Lua 5.0 name of gmatch
 	stringMeta = &Table{}
 	stringMeta.Set("__index", lib)
 	stringMeta.freeze()
@@ -152,13 +154,14 @@ func baseLoad(t *Thread, args []Value) []Value {
 	}
 }
 
-// MaxText is how long a text may be that a program compiles.
+// MaxText is the maximum size in bytes of source code that a program may compile with load or loadstring.
 const MaxText = 64 << 10
 
-// binaryMark is what compiled programs begin with. There are none here that could be loaded.
+// binaryMark is the signature at the start of Lua bytecode. This interpreter refuses to load bytecode.
 const binaryMark = "\x1bLua"
 
-// load compiles a text, as the name says: @file, =name, or the text itself.
+// load compiles src for Lua's load and loadstring, and returns either the function or nil and an error message. name is
+// the chunk name for error messages: "@file", "=name", or the source itself.
 func (t *Thread) load(src, name string) []Value {
 	if name == "" {
 		name = src
@@ -188,11 +191,12 @@ func (t *Thread) load(src, name string) []Value {
 }
 
 const (
-	programSize = 512 // bytes that an empty text takes when it is compiled
-	codeSize    = 110 // and each byte of a text, at most
+	programSize = 512 // bytes used by a compiled empty program
+	codeSize    = 110 // maximum bytes of compiled code per byte of source
 )
 
-// basePcall gives an error's text where Redis' functions raise a table with one.
+// basePcall implements Lua's pcall. If the error value is a table with an err field, as raised by redis.call, it
+// returns the text of that field instead of the table.
 func basePcall(t *Thread, args []Value) []Value {
 	ret, err := t.Protect(t.AnyArg(args, 0), args[1:]...)
 	if err == nil {
@@ -299,7 +303,7 @@ func baseToString(t *Thread, args []Value) []Value {
 
 func baseType(t *Thread, args []Value) []Value { return t.Return(TypeName(t.AnyArg(args, 0))) }
 
-// maxUnpack is how many values unpack gives at most, as in Lua.
+// maxUnpack is the maximum number of values that unpack returns. Standard Lua has the same limit.
 const maxUnpack = 8000
 
 func baseUnpack(t *Thread, args []Value) []Value {

@@ -2,7 +2,7 @@ package lua
 
 import "iter"
 
-// A Coroutine is a thread of the program. It has a goroutine, which runs only while the program waits for it.
+// A Coroutine is a Lua coroutine. It has its own goroutine, which runs only while the code that resumed it is blocked.
 type Coroutine struct {
 	fn     *Function
 	status string
@@ -11,15 +11,15 @@ type Coroutine struct {
 	stop   func()
 	yield  func(struct{}) bool
 
-	passed []Value // arguments of resume, then those of yield or the results
+	passed []Value // values in transit: arguments of resume or yield, or the final results
 	err    *Error
-	fatal  any // what was thrown, if the run must end
+	fatal  any // panic value that aborts the whole run, or nil
 }
 
-// coroutineSize is what a coroutine takes, with its goroutine.
+// coroutineSize is the number of bytes charged for a coroutine, including its goroutine.
 const coroutineSize = 16 << 10
 
-// stopped is thrown in a coroutine that is left over at the end of a run.
+// stopped is the panic value that unwinds a coroutine that is still suspended when the run finishes.
 type stopped struct{}
 
 var coroutineLibrary = library{
@@ -71,7 +71,8 @@ func (t *Thread) coroutineArg(args []Value) *Coroutine {
 	return co
 }
 
-// keep copies values that were lent.
+// copyValues returns a copy of values and charges the memory budget for it. Use it to retain arguments or results,
+// whose slices are reused.
 func (t *Thread) copyValues(values []Value) []Value {
 	t.Charge(16 * len(values))
 	return append([]Value(nil), values...)
@@ -105,7 +106,7 @@ func (t *Thread) newCoroutine(args []Value) *Coroutine {
 	return co
 }
 
-// resume runs a coroutine until it yields, returns or fails.
+// resume runs the coroutine co until it yields, returns or raises an error.
 func (t *Thread) resume(co *Coroutine, args []Value) ([]Value, *Error) {
 	if co.status != "suspended" {
 		return nil, &Error{Value: "cannot resume " + resumable(co.status) + " coroutine"}
@@ -137,7 +138,7 @@ func resumable(status string) string {
 	return "non-suspended"
 }
 
-// close ends the coroutines that are left.
+// close stops all unfinished coroutines of the run, so that their goroutines exit.
 func (r *Run) close() {
 	for _, co := range r.coroutines {
 		co.stop()

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 )
 
-// A random gives the numbers that a seed gives in Redis.
+// random is a pseudo-random number generator that produces the same sequence as Redis for a given seed.
 type random struct {
 	state  uint64
 	seeded bool
@@ -13,7 +13,7 @@ type random struct {
 
 func (r *random) seed(n int32) { r.state, r.seeded = uint64(uint32(n))<<16|0x330e, true }
 
-// next gives a number from 0 to below 1.
+// next returns a pseudo-random number in the range [0, 1).
 func (r *random) next() float64 {
 	if !r.seeded {
 		r.seed(int32(rand.Uint32()))

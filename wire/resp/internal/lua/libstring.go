@@ -65,7 +65,7 @@ var stringFunctions = library{
 		if n <= 0 || s == "" {
 			return t.Return("")
 		}
-		t.Charge(min(n, maxIntArg/len(s)) * len(s)) // nothing near the limit can be paid for
+		t.Charge(min(n, maxIntArg/len(s)) * len(s)) // clamp to avoid overflow; a size this large exceeds any budget
 		return t.Return(strings.Repeat(s, n))
 	},
 	"reverse": func(t *Thread, args []Value) []Value {
@@ -83,7 +83,8 @@ var stringFunctions = library{
 	},
 }
 
-// fromEnd gives a place in a string, which may be counted from its end, as counted from its start.
+// absolutePosition converts the Lua string position i, which counts from the end if negative, to a 1-based position
+// from the start.
 func absolutePosition(length, i int) int {
 	if i < 0 {
 		return max(length+i+1, 0)
@@ -91,7 +92,8 @@ func absolutePosition(length, i int) int {
 	return i
 }
 
-// between gives the bounds of the part of a string from one place to another, both included.
+// substringBounds converts the inclusive, 1-based Lua positions first and last to Go slice bounds for a string of the
+// given length.
 func substringBounds(length, first, last int) (from, to int) {
 	from, to = max(absolutePosition(length, first), 1)-1, min(absolutePosition(length, last), length)
 	if from >= to {
@@ -110,7 +112,8 @@ func (t *Thread) mapBytes(args []Value, f func(byte) byte) []Value {
 	return t.Return(string(b))
 }
 
-// find is string.find and string.match: the latter gives only what was captured.
+// find implements string.find if places is true, and string.match otherwise. string.find returns the position of the
+// match before the captures, and string.match returns only the captures.
 func (t *Thread) find(args []Value, places bool) []Value {
 	s, pattern := t.StringArg(args, 0), t.StringArg(args, 1)
 	at := min(max(absolutePosition(len(s), t.OptInt(args, 2, 1)), 1)-1, len(s))
@@ -170,12 +173,12 @@ func stringGsub(t *Thread, args []Value) []Value {
 	m := matcher{t: t, src: s, pat: strings.TrimPrefix(pattern, "^")}
 	var out strings.Builder
 	add := func(piece string) {
-		t.Charge(3 * len(piece)) // with what growing leaves behind
+		t.Charge(3 * len(piece)) // the factor 3 covers garbage from buffer growth
 		out.WriteString(piece)
 	}
 	at, n, copied := 0, 0, 0
 	for n < limit {
-		t.Spend(1) // as an empty pattern costs none
+		t.Spend(1) // matching an empty pattern would otherwise cost no steps
 		m.level = 0
 		end := m.match(at, 0)
 		if end >= 0 {
@@ -193,7 +196,8 @@ func stringGsub(t *Thread, args []Value) []Value {
 	return t.Return(out.String(), number(float64(n)))
 }
 
-// replacement gives what a match is replaced by.
+// replacement returns the text that string.gsub substitutes for the match m.src[from:end]. by is gsub's replacement
+// argument: a string, table or function.
 func (t *Thread) replacement(m *matcher, by Value, from, end int) string {
 	var v Value
 	switch by := by.(type) {
@@ -214,7 +218,7 @@ func (t *Thread) replacement(m *matcher, by Value, from, end int) string {
 	return s
 }
 
-// expand puts captures in the place of %1 and so on.
+// expand returns the gsub replacement string by, with %0 replaced by the whole match and %1 to %9 by the captures.
 func (t *Thread) expand(m *matcher, by string, from, end int) string {
 	t.Spend(len(by) / 16)
 	if strings.IndexByte(by, '%') < 0 {

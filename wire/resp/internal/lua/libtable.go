@@ -60,7 +60,7 @@ func tableConcat(t *Thread, args []Value) []Value {
 		if !is {
 			t.Fail("invalid value (%s) at index %d in table for 'concat'", TypeName(table.Get(float64(i))), i)
 		}
-		t.Charge(3 * (len(s) + len(separator))) // with what growing leaves behind
+		t.Charge(3 * (len(s) + len(separator))) // the factor 3 covers garbage from buffer growth
 		out.WriteString(s)
 		if i < to {
 			out.WriteString(separator)
@@ -85,7 +85,7 @@ func tableInsert(t *Thread, args []Value) []Value {
 		return nil
 	}
 	t.Spend((end - at) / 16)
-	t.rawSet(table, number(float64(end)), false) // makes room
+	t.rawSet(table, number(float64(end)), false) // grow the list by one element
 	copy(table.list[at:end], table.list[at-1:])
 	table.list[at-1] = v
 	return nil
@@ -107,7 +107,8 @@ func tableRemove(t *Thread, args []Value) []Value {
 	return t.Return(v)
 }
 
-// A sorting sorts a list as the program compares. It may compare as it likes: then the order is some other one.
+// A sorter implements sort.Interface for table.sort, using the program's comparison function if there is one. An
+// inconsistent comparison function is harmless: it only makes the order unspecified.
 type sorter struct {
 	t    *Thread
 	list []Value
@@ -133,7 +134,7 @@ func tableSort(t *Thread, args []Value) []Value {
 	if table.readOnly {
 		t.failHere("Attempt to modify a readonly table")
 	}
-	// The function may change the table meanwhile, so that another list is sorted.
+	// Sort a copy, because the comparison function may modify the table during the sort.
 	t.Charge(16 * table.Len())
 	s.list = append([]Value(nil), table.list...)
 	sort.Sort(s)

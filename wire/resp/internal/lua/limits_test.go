@@ -12,10 +12,11 @@ import (
 	"github.com/distcache/distcache/wire/resp/internal/lua"
 )
 
-// limits are those of the tests: small, so that the tests are quick.
+// limits are the resource limits for the tests. They are small so that the tests run quickly.
 var limits = lua.Limits{Steps: 100_000, Memory: 4 << 20}
 
-// programs reads testdata/hostile.lua, where each program begins with its name: --- name.
+// programs returns the test programs in testdata/hostile.lua by name. In that file, each program starts with a line
+// "--- name".
 func programs(t testing.TB) map[string]string {
 	b, err := os.ReadFile("testdata/hostile.lua")
 	testutil.OK(t, err)
@@ -27,8 +28,8 @@ func programs(t testing.TB) map[string]string {
 	return all
 }
 
-// TestBounds has programs that never end by themselves, or would need more than there is. Each is ended by a bound,
-// even if it catches errors.
+// TestBounds checks that programs that loop forever or allocate too much are aborted by the step or memory limit, even
+// if they catch errors, and that they leak no goroutines.
 func TestBounds(t *testing.T) {
 	env := lua.NewEnvironment(nil)
 	for name, src := range programs(t) {
@@ -51,7 +52,8 @@ func TestBounds(t *testing.T) {
 	}
 }
 
-// TestDeeplyNestedSource has texts that are nested so deeply that a compiler which follows them runs out of stack.
+// TestDeeplyNestedSource checks that the compiler rejects source code that is nested deeply enough to overflow the
+// stack.
 func TestDeeplyNestedSource(t *testing.T) {
 	env := lua.NewEnvironment(nil)
 	for _, part := range [][2]string{{"(", ")"}, {"{", "}"}, {"#", ""}, {"not ", ""}, {"- ", ""}, {"2^", ""},

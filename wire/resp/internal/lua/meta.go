@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// maxMetaChain is how many tables are looked through by __index, as in Lua.
+// maxMetaChain is the maximum length of a chain of __index or __newindex metatables. Standard Lua has the same limit.
 const maxMetaChain = 100
 
 // stringMeta is the metatable of all strings.
@@ -22,7 +22,7 @@ func metatable(v Value) *Table {
 	return nil
 }
 
-// event gives what a value's metatable has for an operator.
+// metamethod returns the named field of v's metatable, such as "__add", or nil if there is none.
 func metamethod(v Value, name string) Value {
 	if m := metatable(v); m != nil {
 		return m.Get(name)
@@ -30,7 +30,8 @@ func metamethod(v Value, name string) Value {
 	return nil
 }
 
-// operand fails because a value can't be used so. The node tells what the program calls it.
+// failOperand raises a Lua error saying that action cannot be performed on v. n is the expression that produced v, and
+// is used to name the variable in the message.
 func (t *Thread) failOperand(n node, v Value, action string) Value {
 	if name := nameOf(n); name != "" {
 		t.failHere("attempt to %s %s (a %s value)", action, name, TypeName(v))
@@ -39,7 +40,8 @@ func (t *Thread) failOperand(n node, v Value, action string) Value {
 	return nil
 }
 
-// failHere raises an error of the running function itself. Those of libraries have no line for it.
+// failHere raises a Lua error that is attributed to the running function rather than to its caller. If the running
+// function is a library function, the message has no line number.
 func (t *Thread) failHere(format string, args ...any) {
 	if t.native != nil {
 		t.Throw(t.String(fmt.Sprintf(format, args...)))
@@ -48,7 +50,7 @@ func (t *Thread) failHere(format string, args ...any) {
 	t.Fail(format, args...)
 }
 
-// nameOf tells what an expression is in the program, if it has a name.
+// nameOf describes the expression n for an error message, such as "local 'x'". It returns "" if n has no name.
 func nameOf(n node) string {
 	switch n := n.(type) {
 	case *local:
@@ -72,14 +74,15 @@ func nameOf(n node) string {
 	return ""
 }
 
-// hash counts what it takes to look for a long key, or to compare it.
+// spendOnKey deducts steps for hashing or comparing key, if key is a long string.
 func (t *Thread) spendOnKey(key Value) {
 	if s, is := key.(string); is && len(s) >= longString {
 		t.Spend(len(s) / longString)
 	}
 }
 
-// index gives a field as the program sees it. The node is where it asks, if it does.
+// index evaluates o[key], following __index metamethods. at is the source expression for error messages, and may be
+// nil.
 func (t *Thread) index(o, key Value, at *index) Value {
 	t.spendOnKey(key)
 	for range maxMetaChain {
@@ -109,7 +112,8 @@ func (t *Thread) index(o, key Value, at *index) Value {
 	return nil
 }
 
-// setIndex changes a field as the program sees it.
+// setIndex performs o[key] = value, following __newindex metamethods. at is the source expression for error messages,
+// and may be nil.
 func (t *Thread) setIndex(o, key, value Value, at *index) {
 	for range maxMetaChain {
 		table, is := o.(*Table)
@@ -139,7 +143,8 @@ func (t *Thread) setIndex(o, key, value Value, at *index) {
 	t.failHere("loop in settable")
 }
 
-// rawSet changes a field of the table itself.
+// rawSet performs table[key] = value without metamethods. It raises a Lua error if the table is read-only or the key is
+// nil or NaN.
 func (t *Thread) rawSet(table *Table, key, value Value) {
 	if table.readOnly {
 		t.failHere("Attempt to modify a readonly table")
@@ -156,7 +161,8 @@ func (t *Thread) rawSet(table *Table, key, value Value) {
 	}
 }
 
-// callable finds what is called for a value that is no function.
+// callable handles a call of the non-function value v. It returns v's __call metamethod and args with v prepended, or
+// raises a Lua error if there is no such metamethod.
 func (t *Thread) callable(v Value, args []Value, at *call) (*Function, []Value) {
 	h, is := metamethod(v, "__call").(*Function)
 	if !is {
@@ -171,7 +177,7 @@ func (t *Thread) callable(v Value, args []Value, at *call) (*Function, []Value) 
 	return h, append([]Value{v}, args...)
 }
 
-// An operator is one of arithmetic.
+// An operator is a binary arithmetic operator: the name of its metamethod, and its implementation for numbers.
 type operator struct {
 	event string
 	do    func(a, b float64) float64
@@ -194,7 +200,8 @@ var byEvent = func() map[string]func(a, b float64) float64 {
 	return all
 }()
 
-// arithmetic does what is more than adding two numbers.
+// arithmetic is the slow path for an arithmetic operator whose operands are not both numbers. It converts numeric
+// strings or calls the metamethod name. left and right are the source expressions, for error messages.
 func (t *Thread) arithmetic(name string, a, b Value, left, right node) Value {
 	x, isX := ToNumber(a)
 	y, isY := ToNumber(b)
@@ -214,7 +221,7 @@ func (t *Thread) arithmetic(name string, a, b Value, left, right node) Value {
 	return t.failOperand(left, a, "perform arithmetic on")
 }
 
-// concat joins values.
+// concat implements Lua's .. operator for a sequence of operands.
 func (t *Thread) concat(f *frame, values []Value, n *concat) Value {
 	size := 0
 	for _, v := range values {
@@ -237,7 +244,8 @@ func (t *Thread) concat(f *frame, values []Value, n *concat) Value {
 	return all.String()
 }
 
-// concatSlowly joins values from the right, two at a time, where some have metatables.
+// concatSlowly concatenates values pairwise from right to left, calling __concat metamethods. It is used when an
+// operand is neither a string nor a number.
 func (t *Thread) concatSlowly(f *frame, values []Value, n *concat) Value {
 	right := values[len(values)-1]
 	for i := len(values) - 2; i >= 0; i-- {

@@ -6,10 +6,10 @@ import (
 )
 
 const (
-	maxNesting  = 200 // of blocks and expressions, as in Lua
-	maxLocals   = 200 // of a function at a time, as in Lua
-	maxUpvalues = 60  // variables of enclosing functions that a function uses, as in Lua
-	maxChain    = 500 // operators or suffixes in a row, since each takes stack
+	maxNesting  = 200 // maximum nesting depth of blocks and expressions, as in Lua
+	maxLocals   = 200 // maximum live local variables per function, as in Lua
+	maxUpvalues = 60  // maximum upvalues per function, as in Lua
+	maxChain    = 500 // maximum consecutive operators or suffixes; each one uses Go stack
 )
 
 type parser struct {
@@ -17,23 +17,24 @@ type parser struct {
 	t, ahead token
 	hasAhead bool
 	fn       *scope
-	active   []binding      // the variables that are visible, or hidden by others
-	visible  map[string]int // where those are that a name stands for
+	active   []binding      // local variables in scope, including shadowed ones
+	visible  map[string]int // maps a name to its innermost binding in active
 	nesting  int
-	lastLine int // the line of the token before
+	lastLine int // line number of the previous token
 }
 
-// A scope is what is known about the function that is being parsed.
+// A scope holds the parser's state for the function that is being parsed.
 type scope struct {
 	*proto
 	outer *scope
-	line  int // where the function begins
-	used  int // slots
+	line  int // line on which the function begins
+	used  int // number of local variable slots in use
 	loops int
-	names []*variable // of each capture in up
+	names []*variable // the variable captured by each entry of proto.up
 }
 
-// A binding is a variable with its function, and the place of the one that it hides, if that is above 0.
+// A binding is a local variable in scope, together with the function that declares it. hides is the index in
+// parser.active of the variable that it shadows, or 0 if it shadows none.
 type binding struct {
 	*variable
 	owner *scope
@@ -42,7 +43,7 @@ type binding struct {
 
 func parse(name, src string) *proto {
 	p := &parser{scanner: scanner{name: name, src: src, line: 1}, visible: make(map[string]int)}
-	p.active = make([]binding, 1) // 0 is no variable's place
+	p.active = make([]binding, 1) // index 0 is reserved to mean "no variable"
 	p.open(0)
 	p.fn.vararg = true
 	p.advance()
@@ -71,7 +72,7 @@ func (p *parser) lookahead() string {
 	return p.ahead.kind
 }
 
-// unexpected fails at the current token.
+// unexpected aborts parsing with a syntax error at the current token.
 func (p *parser) unexpected(message string) {
 	near := p.t.kind
 	switch near {
@@ -97,7 +98,8 @@ func (p *parser) expect(kind string) {
 	}
 }
 
-// closes expects what ends a construct that began on a line.
+// expectClosing consumes the token kind, which closes the construct that the token opened began on the given line. It
+// reports a syntax error if the token is missing.
 func (p *parser) expectClosing(kind, opened string, line int) {
 	if p.t.kind != kind && line != p.t.line {
 		p.unexpected(fmt.Sprintf("'%s' expected (to close '%s' at line %d)", kind, opened, line))
@@ -114,7 +116,8 @@ func (p *parser) expectName() string {
 	return name
 }
 
-// nest bounds how deeply the text is nested. The caller ends it with leave.
+// nest enters one level of syntactic nesting, and reports a syntax error beyond maxNesting. The caller must call leave
+// afterwards.
 func (p *parser) nest() {
 	if p.nesting++; p.nesting > maxNesting {
 		p.fail(p.t.line, "chunk has too many syntax levels", "")
@@ -123,7 +126,7 @@ func (p *parser) nest() {
 
 func (p *parser) leave() { p.nesting-- }
 
-// declare makes a local variable. It is visible once it is among the active ones.
+// declare allocates a slot for a new local variable. The variable is not in scope until it is passed to activate.
 func (p *parser) declare(name string) *variable {
 	v := &variable{name: name, slot: p.fn.used}
 	p.allocSlots(1)
@@ -139,7 +142,7 @@ func (p *parser) allocSlots(slots int) int {
 	return first
 }
 
-// tooMany fails because a function has more of something than it may have.
+// tooMany reports a syntax error because function s exceeds a limit. what names the limited items, such as "upvalues".
 func (p *parser) tooMany(s *scope, limit int, what string) {
 	name := "main function"
 	if s.outer != nil {
@@ -155,12 +158,12 @@ func (p *parser) activate(vars ...*variable) {
 	}
 }
 
-// A blockStart tells which variables there were when a block began.
+// A blockStart records how many variables and slots were in use when the parser entered a block.
 type blockStart struct{ active, used int }
 
 func (p *parser) begin() blockStart { return blockStart{len(p.active), p.fn.used} }
 
-// end ends a block's variables.
+// end removes the variables declared since b from scope, and frees their slots.
 func (p *parser) end(b blockStart) {
 	for i := len(p.active) - 1; i >= b.active; i-- {
 		p.visible[p.active[i].name] = p.active[i].hides
@@ -168,7 +171,7 @@ func (p *parser) end(b blockStart) {
 	p.active, p.fn.used = p.active[:b.active], b.used
 }
 
-// resolve finds out what a name stands for.
+// resolve returns the syntax node for a variable name: a local, an upvalue or a global.
 func (p *parser) resolve(name string) node {
 	i := p.visible[name]
 	if i == 0 {
@@ -183,7 +186,8 @@ func (p *parser) resolve(name string) node {
 	return &upvalue{p.capture(p.fn, b), name}
 }
 
-// capture gives the place that a variable of an enclosing function has in up.
+// capture returns the index of the variable b among the upvalues of function s. If necessary, it adds b to the upvalues
+// of s and of the functions in between.
 func (p *parser) capture(s *scope, b binding) int {
 	if i := slices.Index(s.names, b.variable); i >= 0 {
 		return i
@@ -199,7 +203,7 @@ func (p *parser) capture(s *scope, b binding) int {
 	return len(s.up) - 1
 }
 
-// block parses statements up to what ends a block. Their variables end with it.
+// block parses statements up to the token that closes the block. Variables declared in the block then go out of scope.
 func (p *parser) block() []statement {
 	p.nest()
 	defer p.leave()
@@ -305,7 +309,7 @@ func (p *parser) repeatStatement(line int) statement {
 	s := &repeatNode{block: p.statements()}
 	p.fn.loops--
 	p.expectClosing("until", "repeat", line)
-	s.until = p.expression() // sees the block's variables
+	s.until = p.expression() // the block's variables are still in scope in the condition
 	return s
 }
 
@@ -395,7 +399,7 @@ func (p *parser) expressionStatement(line int) statement {
 	return s
 }
 
-// functionBody parses parameters and block. A method has one parameter more.
+// functionBody parses a function's parameter list and body. If method is true, it adds the implicit parameter self.
 func (p *parser) functionBody(line int, method bool) function {
 	p.nest()
 	defer p.leave()

@@ -1,6 +1,6 @@
 package lua
 
-// precedence of binary operators, to the left and to the right.
+// precedence maps each binary operator to its left and right binding power. Higher values bind more tightly.
 var precedence = map[string][2]int{
 	"or": {1, 1}, "and": {2, 2},
 	"<": {3, 3}, ">": {3, 3}, "<=": {3, 3}, ">=": {3, 3}, "~=": {3, 3}, "==": {3, 3},
@@ -21,7 +21,8 @@ func (p *parser) expressions() []node {
 
 func (p *parser) expression() node { return p.operation(0) }
 
-// operation parses operators that bind more tightly than a limit.
+// operation parses an expression by precedence climbing. It consumes only binary operators whose precedence is higher
+// than limit.
 func (p *parser) operation(limit int) node {
 	p.nest()
 	defer p.leave()
@@ -98,7 +99,7 @@ func (p *parser) simple() node {
 	return a
 }
 
-// suffixed parses a name or parentheses, and the fields and calls that follow.
+// suffixed parses a name or a parenthesized expression, followed by any number of field accesses and calls.
 func (p *parser) suffixed() node {
 	var a node
 	line := p.t.line

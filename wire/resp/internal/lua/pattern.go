@@ -4,23 +4,25 @@ import "strings"
 
 const (
 	maxCaptures = 32
-	// maxPatternDepth bounds how many repetitions and captures wait for each other to match.
+	// maxPatternDepth limits the recursion depth of the pattern matcher, which recurses for each repetition and
+	// capture.
 	maxPatternDepth = 2000
 )
 
-// A matcher matches one of Lua's patterns. Each attempt costs a step, as some patterns take ages.
+// A matcher matches a Lua pattern against a string by backtracking. Each attempt costs a step, because some patterns
+// take exponential time.
 type matcher struct {
 	t        *Thread
 	src, pat string
 	depth    int
-	level    int // captures, closed or not
+	level    int // number of captures started, whether closed or still open
 	captures [maxCaptures]captureSpan
 }
 
-// A capturing is a part of the text that is or was between parentheses.
+// A captureSpan is the part of the subject string that a parenthesized group of the pattern has matched.
 type captureSpan struct {
 	from int
-	size int // or one of these
+	size int // length in bytes, or unclosed, or positionCapture
 }
 
 const (
@@ -28,7 +30,8 @@ const (
 	positionCapture = -2
 )
 
-// match matches the pattern from p on to the text from s on. It returns the match's end, or -1.
+// match matches m.pat[p:] against m.src[s:]. It returns the offset in m.src at which the match ends, or -1 if there is
+// no match.
 func (m *matcher) match(s, p int) int {
 	if m.depth++; m.depth > maxPatternDepth {
 		m.t.Fail("pattern too complex")
@@ -117,7 +120,8 @@ func (m *matcher) match(s, p int) int {
 	return s
 }
 
-// most matches as many of a class as the rest of the pattern allows.
+// matchGreedy matches the longest run of the character class m.pat[p:end], starting at m.src[s], that lets the rest of
+// the pattern match. It returns the end of the whole match, or -1.
 func (m *matcher) matchGreedy(s, p, end int) int {
 	n := 0
 	for s+n < len(m.src) && m.matchesClass(m.src[s+n], p, end) {
@@ -132,7 +136,8 @@ func (m *matcher) matchGreedy(s, p, end int) int {
 	return -1
 }
 
-// fewest matches as few of a class as the rest of the pattern allows.
+// matchLazy matches the shortest run of the character class m.pat[p:end], starting at m.src[s], that lets the rest of
+// the pattern match. It returns the end of the whole match, or -1.
 func (m *matcher) matchLazy(s, p, end int) int {
 	for {
 		if e := m.match(s, end+1); e >= 0 {
@@ -173,7 +178,7 @@ func (m *matcher) closeCapture(s, p int) int {
 	return -1
 }
 
-// captured gives the text of a capture that the pattern refers to.
+// captured returns the text of capture i (0-based), for a back-reference such as %1.
 func (m *matcher) captured(i int) string {
 	if i < 0 || i >= m.level || m.captures[i].size == unclosed {
 		m.t.Fail("invalid capture index")
@@ -182,7 +187,7 @@ func (m *matcher) captured(i int) string {
 	return m.src[c.from : c.from+max(c.size, 0)]
 }
 
-// balanced matches %bxy, from x to its y.
+// balanced matches the pattern item %bxy: text from an opening x to the matching y. It returns the end offset, or -1.
 func (m *matcher) balanced(s, p int) int {
 	if p+1 >= len(m.pat) {
 		m.t.Fail("unbalanced pattern")
@@ -206,7 +211,7 @@ func (m *matcher) balanced(s, p int) int {
 	return -1
 }
 
-// classEnd gives the place behind the class of characters that begins at p.
+// classEnd returns the pattern offset just past the character class that starts at offset p.
 func (m *matcher) classEnd(p int) int {
 	c := m.pat[p]
 	p++
@@ -239,7 +244,7 @@ func (m *matcher) classEnd(p int) int {
 	return p
 }
 
-// fits tells whether a character is in the class between p and end.
+// matchesClass reports whether c is in the character class m.pat[p:end].
 func (m *matcher) matchesClass(c byte, p, end int) bool {
 	switch m.pat[p] {
 	case '.':
@@ -252,11 +257,11 @@ func (m *matcher) matchesClass(c byte, p, end int) bool {
 	return m.pat[p] == c
 }
 
-// inSet tells whether a character is in the set [...] between p and end.
+// inSet reports whether c is in the bracketed character set m.pat[p:end].
 func (m *matcher) inSet(c byte, p, end int) bool {
 	m.t.Spend((end - p) / 32)
 	p++
-	end-- // ]
+	end-- // exclude the closing bracket
 	wanted := m.pat[p] != '^'
 	if !wanted {
 		p++
@@ -280,7 +285,8 @@ func (m *matcher) inSet(c byte, p, end int) bool {
 	return !wanted
 }
 
-// inClass tells whether a character is in a class such as %a; %A is what is not.
+// inClass reports whether c is in a predefined character class, such as 'a' for %a. An uppercase class letter selects
+// the complement.
 func inClass(c, class byte) bool {
 	is := false
 	switch class | 0x20 {
@@ -313,7 +319,8 @@ func inClass(c, class byte) bool {
 	return is == (class >= 'a')
 }
 
-// values appends what was captured; the whole match, if there are no captures and whole is set.
+// values appends the captures to the slice to. If the pattern has no captures and whole is true, it appends the whole
+// match instead.
 func (m *matcher) values(to []Value, from, end int, whole bool) []Value {
 	if m.level == 0 && whole {
 		return append(to, m.t.String(m.src[from:end]))
@@ -324,7 +331,7 @@ func (m *matcher) values(to []Value, from, end int, whole bool) []Value {
 	return to
 }
 
-// value gives a capture, from 0; the whole match, if it is the first one and there are none.
+// value returns capture i (0-based). If the pattern has no captures, capture 0 is the whole match, m.src[from:end].
 func (m *matcher) value(i, from, end int) Value {
 	if i >= m.level {
 		if i != 0 {
@@ -343,7 +350,8 @@ func (m *matcher) value(i, from, end int) Value {
 	}
 }
 
-// search finds the first match at or behind a place. The start is -1 if there is none.
+// search returns the bounds of the first match that starts at or after offset at. It returns -1, -1 if there is no
+// match.
 func (m *matcher) search(at int) (from, end int) {
 	p := 0
 	if strings.HasPrefix(m.pat, "^") {

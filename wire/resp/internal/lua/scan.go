@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-// A SyntaxError is why a text can't be compiled, in Lua's words.
+// A SyntaxError is a compilation error. Its message uses the same wording as standard Lua.
 type SyntaxError struct{ Message string }
 
 func (e *SyntaxError) Error() string { return e.Message }
 
-// A token is a word of the text: a reserved word or operator as it is written, or of one of these kinds.
+// These are the token kinds that have no fixed spelling. The kind of a keyword or operator is its source text.
 const (
 	endToken    = "<eof>"
 	nameToken   = "<name>"
@@ -20,7 +20,7 @@ const (
 
 type token struct {
 	kind   string
-	text   string // of a name or string
+	text   string // set for names and string literals
 	number float64
 	line   int
 }
@@ -35,13 +35,14 @@ var reserved = func() map[string]bool {
 }()
 
 type scanner struct {
-	name string // of the text, for errors
+	name string // chunk name, used in error messages
 	src  string
 	at   int
 	line int
 }
 
-// fail ends the compilation. The text near the fault is shown if there is any.
+// fail aborts compilation by panicking with a SyntaxError. If near is not empty, the message quotes it as the location
+// of the error.
 func (s *scanner) fail(line int, message, near string) {
 	message = fmt.Sprintf("%s:%d: %s", s.name, line, message)
 	if near != "" {
@@ -91,7 +92,7 @@ func (s *scanner) next() token {
 	return t
 }
 
-// skip passes white space and comments.
+// skip advances past white space and comments.
 func (s *scanner) skip() {
 	for s.at < len(s.src) {
 		switch c := s.src[s.at]; {
@@ -114,7 +115,7 @@ func (s *scanner) skip() {
 	}
 }
 
-// newline passes the end of a line, which may have two bytes.
+// newline advances past a line ending of one or two bytes, and increments the line number.
 func (s *scanner) newline() {
 	c := s.src[s.at]
 	s.at++
@@ -181,7 +182,7 @@ func (s *scanner) quoted(quote byte) string {
 		c = s.peek(0)
 		switch i := strings.IndexByte(escapes, c); {
 		case s.at >= len(s.src):
-			continue // and fail above
+			continue // the next iteration reports the unfinished string
 		case c == '\n' || c == '\r':
 			s.newline()
 			out.WriteByte('\n')
@@ -205,7 +206,8 @@ func (s *scanner) quoted(quote byte) string {
 	}
 }
 
-// longBracketLevel tells how many equals signs a long bracket has that opens here; -1: none does.
+// longBracketLevel returns the number of equals signs in the opening long bracket, such as [==[, at the current
+// position. It returns -1 if no long bracket starts there.
 func (s *scanner) longBracketLevel() int {
 	n := 0
 	for s.peek(1+n) == '=' {

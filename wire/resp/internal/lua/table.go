@@ -1,37 +1,38 @@
 package lua
 
-// A Table has the values of 1, 2, 3 and so on in a slice, and all others in the order in which they came.
+// A Table is a Lua table. It stores the values for the keys 1, 2, 3, ... in a slice (the array part), and all other
+// entries in insertion order (the hash part).
 type Table struct {
-	list []Value // the last one is not nil
+	list []Value // array part; its last element is never nil
 
 	pairs   []pair
-	index   map[Value]int // where each key's pair is; nil while there are few
-	deleted int           // how many pairs have no value any more
-	first   int           // all pairs before this one have no value
+	index   map[Value]int // maps a key to its index in pairs; nil for small tables
+	deleted int           // number of pairs whose value is nil
+	first   int           // all pairs before this index are deleted
 
 	meta *Table
-	// Fixed tables can't be changed, and threads may share them.
+	// readOnly is true if the table cannot be modified. Concurrent runs may share a read-only table.
 	readOnly bool
 }
 
 type pair struct{ key, value Value }
 
 const (
-	maxUnindexedPairs = 8 // so many are looked through without an index
+	maxUnindexedPairs = 8 // up to this many pairs are searched linearly, without an index
 
-	tableSize = 144 // bytes that a table takes
-	itemSize  = 40  // and each value of the list, with what growing leaves behind
-	pairSize  = 160 // and each pair, with its place in the index
+	tableSize = 144 // bytes charged for an empty table
+	itemSize  = 40  // bytes charged per array element, including garbage from growth
+	pairSize  = 160 // bytes charged per key-value pair, including its index entry
 )
 
-// NewTable makes a table of the values for 1, 2, 3 and so on, which it keeps.
+// NewTable returns a table that holds list under the keys 1, 2, 3, ... The table takes ownership of the slice.
 func NewTable(list ...Value) *Table {
 	t := &Table{list: list}
 	t.trim()
 	return t
 }
 
-// position tells which place in the list a key has, from 0.
+// position returns the 0-based array index for key, and reports whether key is a positive integer.
 func position(key Value) (int, bool) {
 	f, is := key.(float64)
 	if !is {
@@ -41,7 +42,7 @@ func position(key Value) (int, bool) {
 	return i - 1, float64(i) == f && i > 0
 }
 
-// Get gives a key's value, without metatables.
+// Get returns the value stored under key, or nil. It ignores metatables.
 func (t *Table) Get(key Value) Value {
 	if i, is := position(key); is && i < len(t.list) {
 		return t.list[i]
@@ -75,8 +76,8 @@ func (t *Table) find(key Value) int {
 	return -1
 }
 
-// Set changes a key's value, without metatables; nil deletes it. The key is neither nil nor NaN. It returns how many
-// bytes the table has grown by, about.
+// Set stores value under key, ignoring metatables. A nil value deletes the key. The key must not be nil or NaN. Set
+// returns the approximate number of bytes by which the table grew.
 func (t *Table) Set(key, value Value) (grown int) {
 	i, inList := position(key)
 	switch {
@@ -127,7 +128,8 @@ func (t *Table) remove(key Value) {
 	}
 }
 
-// moveToList moves what follows on the list and was among the pairs, since it came earlier than what was before it.
+// moveToList moves entries from the hash part to the array part while their integer keys directly follow the end of the
+// array. Such entries exist when keys were inserted out of order.
 func (t *Table) moveToList() {
 	for len(t.pairs) > t.deleted {
 		i := t.find(float64(len(t.list) + 1))
@@ -140,7 +142,7 @@ func (t *Table) moveToList() {
 	}
 }
 
-// trim drops what has no value from the end of the list.
+// trim removes trailing nil values from the array part.
 func (t *Table) trim() {
 	n := len(t.list)
 	for n > 0 && t.list[n-1] == nil {
@@ -149,7 +151,7 @@ func (t *Table) trim() {
 	t.list = t.list[:n]
 }
 
-// compact forgets the keys that have no value.
+// compact removes deleted entries from the hash part.
 func (t *Table) compact() {
 	left := t.pairs[:0]
 	for _, p := range t.pairs {
@@ -171,13 +173,14 @@ func (t *Table) reindex() {
 	}
 }
 
-// Len gives the length as # does.
+// Len returns the length of the table, as Lua's # operator does.
 func (t *Table) Len() int { return len(t.list) }
 
-// A cursor is a place in a table: places of the list come first, then those of the pairs, as -1, -2 and so on.
+// A cursor is an iteration position in a Table. The values 0, 1, 2, ... are positions in the array part, which is
+// visited first. The values -1, -2, ... are positions in the hash part.
 type cursor int
 
-// places counts the places before one.
+// slotsBefore returns the number of table slots, including empty slots, that precede the given cursor.
 func (t *Table) slotsBefore(before cursor) int {
 	if before < 0 {
 		return len(t.list) + int(-before) - 1
@@ -185,7 +188,8 @@ func (t *Table) slotsBefore(before cursor) int {
 	return int(before)
 }
 
-// next gives the first key with a value at or behind a place, and the place behind it. The key is nil at the end.
+// next returns the first entry at or after cursor c, and the cursor that follows the entry. At the end of the table,
+// key is nil.
 func (t *Table) next(c cursor) (key, value Value, nextCursor cursor) {
 	if c >= 0 {
 		for i := int(c); i < len(t.list); i++ {
@@ -210,7 +214,8 @@ func (t *Table) next(c cursor) (key, value Value, nextCursor cursor) {
 	return nil, nil, cursor(-len(t.pairs) - 1)
 }
 
-// after gives the place behind a key. There is none for a key that the table never had.
+// after returns the cursor that follows key, and reports whether key is valid for iteration. A key that the table never
+// contained is invalid.
 func (t *Table) after(key Value) (cursor, bool) {
 	if key == nil {
 		return 0, true
@@ -221,11 +226,11 @@ func (t *Table) after(key Value) (cursor, bool) {
 	if i := t.find(key); i >= 0 {
 		return cursor(-i - 2), true
 	}
-	_, is := position(key) // it was the list's end until it was deleted
+	_, is := position(key) // the key may have been deleted from the end of the array part
 	return -1, is
 }
 
-// Each calls f for each key with a value, until f returns false.
+// Each calls f for each entry of the table, until f returns false.
 func (t *Table) Each(f func(key, value Value) bool) {
 	var c cursor
 	for {
@@ -237,7 +242,7 @@ func (t *Table) Each(f func(key, value Value) bool) {
 	}
 }
 
-// next is [Table.next], and counts steps for the places without values that it passes.
+// next is like [Table.next], but also deducts steps for skipping empty slots.
 func (t *Thread) next(table *Table, at cursor) (key, value Value, nextCursor cursor) {
 	key, value, nextCursor = table.next(at)
 	if passed := table.slotsBefore(nextCursor) - table.slotsBefore(at); passed >= longString {
@@ -246,13 +251,13 @@ func (t *Thread) next(table *Table, at cursor) (key, value Value, nextCursor cur
 	return key, value, nextCursor
 }
 
-// Each is [Table.Each], and counts steps for the places without values that it passes.
+// Each is like [Table.Each], but also deducts steps for scanning the table's slots, including the empty slots.
 func (t *Thread) Each(table *Table, f func(key, value Value) bool) {
 	t.Spend((len(table.list) + len(table.pairs)) / longString)
 	table.Each(f)
 }
 
-// fix makes a table and all that it leads to unchangeable.
+// freeze makes t read-only, and recursively its metatable and all tables that it holds as values.
 func (t *Table) freeze() {
 	if t == nil || t.readOnly {
 		return

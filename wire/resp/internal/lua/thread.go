@@ -7,60 +7,63 @@ import (
 )
 
 const (
-	// maxLevels bounds how deeply the calls of a thread and the expressions in them are nested.
+	// maxLevels limits the combined nesting depth of a thread's calls and expressions, and thereby the size of its Go
+	// stack.
 	maxLevels = 50_000
-	// levelSize is about what a level takes of a goroutine's stack.
+	// levelSize is the approximate number of bytes of goroutine stack that one nesting level uses.
 	levelSize = 256
-	// nativeLevels is what a library's function counts that calls others: 200 may wait for each other, as in Lua.
+	// nativeLevels is the number of nesting levels charged when a library function calls another function. It limits
+	// such calls to a depth of 200, as in standard Lua.
 	nativeLevels = 250
 )
 
-// A Thread carries out a program, or a coroutine of it.
+// A Thread holds the execution state of a Lua program or of one of its coroutines.
 type Thread struct {
 	*Run
-	co *Coroutine // nil: the main thread
+	co *Coroutine // nil for the main thread
 
-	frames []*frame // those in use, and behind them those that were
-	depth  int      // how many are in use
+	frames []*frame // active frames, followed by spare frames for reuse
+	depth  int      // number of active frames
 	levels int
-	peak   int // of levels: so much stack has been paid for
+	peak   int // highest nesting level whose Go stack has been charged
 
 	stack *chunk
-	top   int // of the chunk
+	top   int // index of the first free slot in the current stack chunk
 
-	results  []Value   // of the last call
-	tailArgs []Value   // arguments of a tail call
-	native   *Function // of a library, that is running; nil: a function of the program is
-	byNative bool      // and was called by another one
-	thrown   *Error    // that nobody has caught yet
+	results  []Value   // results of the most recent call
+	tailArgs []Value   // arguments of the pending tail call
+	native   *Function // running library function, or nil while Lua code runs
+	byNative bool      // whether a library function called the running library function
+	thrown   *Error    // error that is propagating and has not been caught yet
 }
 
-// A Run is what all threads of a run share.
+// A Run holds the state of one execution of a program. The main thread and all its coroutines share it.
 type Run struct {
 	budget
 	globals *Table
 	random  random
 
-	// Host is what the caller's own functions need.
+	// Host is the value that was passed to [Program.Run]. Library functions supplied by the embedding package keep
+	// their state in it.
 	Host any
 
 	coroutines []*Coroutine
 }
 
-// A frame is a call of a function.
+// A frame is the activation record of one call of a Lua function.
 type frame struct {
 	t    *Thread
 	fn   *Function
-	vars []Value // the slots of local variables
-	rest []Value // ...
-	ret  []Value // what it returns
+	vars []Value // local variable slots
+	rest []Value // variadic arguments
+	ret  []Value // return values
 	tail *Function
 
-	line   int  // where it is, as far as errors are concerned
-	method bool // whether it calls a method there
+	line   int  // current source line, for error messages
+	method bool // whether the current call uses method syntax (a:b())
 }
 
-// A chunk is a part of a thread's stack of values. Calls on it that do not fit have the next one.
+// A chunk is one segment of a thread's value stack. An allocation that does not fit in a chunk goes to the next chunk.
 type chunk struct {
 	values []Value
 	next   *chunk
@@ -72,7 +75,8 @@ func newThread(r *Run) *Thread {
 	return &Thread{Run: r, stack: &chunk{values: make([]Value, firstChunk)}}
 }
 
-// alloc gives room for values, until the caller resets stack and top. It has what was there before.
+// alloc allocates n slots on the value stack. The slots are not cleared. They stay allocated until the caller restores
+// t.stack and t.top.
 func (t *Thread) alloc(n int) []Value {
 	if t.top+n > len(t.stack.values) {
 		t.grow(n)
@@ -91,7 +95,8 @@ func (t *Thread) grow(n int) {
 	t.stack, t.top = t.stack.next, 0
 }
 
-// extend puts more values behind those that were allocated last.
+// extend appends more to a, which must be the most recent allocation on the value stack, and returns the combined
+// slice.
 func (t *Thread) extend(a, more []Value) []Value {
 	t.Spend(len(more) / 16)
 	all := len(a) + len(more)
@@ -105,7 +110,7 @@ func (t *Thread) extend(a, more []Value) []Value {
 	return both
 }
 
-// A mark is a state to which a thread returns after an error.
+// A mark is a snapshot of a thread's stack and call state, which is restored when an error is caught.
 type mark struct {
 	depth, levels, top int
 	stack              *chunk
@@ -121,7 +126,8 @@ func (t *Thread) reset(m mark) {
 	t.depth, t.levels, t.top, t.stack, t.native, t.byNative = m.depth, m.levels, m.top, m.stack, m.native, m.byNative
 }
 
-// enter counts levels of nesting. The caller takes them off again.
+// enter adds levels to the thread's nesting depth, and charges the memory budget for any growth of the Go stack. The
+// caller must subtract the levels afterwards.
 func (t *Thread) enter(levels int) {
 	if t.levels += levels; t.levels <= t.peak {
 		return
@@ -133,7 +139,7 @@ func (t *Thread) enter(levels int) {
 	t.peak = t.levels + 100
 }
 
-// call calls a function. The results are good until the thread runs anything else.
+// call calls fn with args. The results are valid only until the thread runs other code.
 func (t *Thread) call(fn *Function, args []Value) []Value {
 	if fn.native != nil {
 		return t.callNative(fn, args, false)
@@ -179,7 +185,8 @@ func (t *Thread) call(fn *Function, args []Value) []Value {
 	}
 }
 
-// restTable sets arg, as functions with ... had it before Lua 5.1.
+// restTable initializes the implicit local variable arg, a table of the variadic arguments that Lua 5.1 keeps for
+// compatibility with Lua 5.0.
 func (f *frame) restTable() {
 	var v Value
 	if p := f.fn.proto; !p.usesRest {
@@ -213,7 +220,8 @@ func (t *Thread) callNative(fn *Function, args []Value, byNative bool) []Value {
 	return ret
 }
 
-// Call calls a value from a library's function. The results are good until the thread runs anything else.
+// Call calls the Lua value v with args. It is for use by library functions. The results are valid only until the thread
+// runs other code.
 func (t *Thread) Call(v Value, args ...Value) []Value {
 	fn, is := v.(*Function)
 	if !is {
@@ -221,7 +229,7 @@ func (t *Thread) Call(v Value, args ...Value) []Value {
 	}
 	t.enter(nativeLevels)
 	stack, top := t.stack, t.top
-	kept := t.alloc(len(args)) // so that the caller's slice stays where it is
+	kept := t.alloc(len(args)) // copy the arguments, so that the caller's slice is not retained
 	copy(kept, args)
 	var ret []Value
 	if fn.native != nil {
@@ -234,7 +242,7 @@ func (t *Thread) Call(v Value, args ...Value) []Value {
 	return ret
 }
 
-// Call1 calls a value from a library's function, and gives its first result.
+// Call1 is like [Thread.Call], but returns only the first result, or nil if there is none.
 func (t *Thread) Call1(v Value, args ...Value) Value {
 	if ret := t.Call(v, args...); len(ret) > 0 {
 		return ret[0]
@@ -242,11 +250,11 @@ func (t *Thread) Call1(v Value, args ...Value) Value {
 	return nil
 }
 
-// Protect calls a value, and gives the error that ended it, if any did.
+// Protect calls v in protected mode, like Lua's pcall. It returns the results, or the Lua error that v raised.
 func (t *Thread) Protect(v Value, args ...Value) (ret []Value, err *Error) {
 	m := t.mark()
 	defer func() {
-		if t.thrown == nil { // there was no error, or the run must end
+		if t.thrown == nil { // either there was no error, or the run is being aborted
 			return
 		}
 		_ = recover()
@@ -256,13 +264,15 @@ func (t *Thread) Protect(v Value, args ...Value) (ret []Value, err *Error) {
 	return t.Call(v, args...), nil
 }
 
-// Return gives the results of a library's function.
+// Return copies values to the thread's reusable result buffer and returns the buffer. Library functions use it to
+// return results without allocating.
 func (t *Thread) Return(values ...Value) []Value {
 	t.results = append(t.results[:0], values...)
 	return t.results
 }
 
-// returnAfter gives a result and, behind it, those of a call.
+// returnAfter is like [Thread.Return], but returns first followed by rest. rest may be the results of the previous
+// call.
 func (t *Thread) returnAfter(first Value, rest []Value) []Value {
 	t.results = append(t.results[:0], rest...)
 	t.results = append(t.results, nil)
@@ -276,32 +286,33 @@ func (t *Thread) newCell(v Value) *cell {
 	return &cell{v}
 }
 
-// Nest counts a level of nesting in a library's function that calls itself. [Thread.Unnest] ends the level; an error
-// does so as well.
+// Nest counts one level of recursion in a library function, and raises a stack overflow error if the recursion is too
+// deep. Call [Thread.Unnest] to leave the level. Catching a Lua error also restores the depth.
 func (t *Thread) Nest() { t.enter(2) }
 
-// Unnest ends a level of [Thread.Nest].
+// Unnest leaves a recursion level that was entered with [Thread.Nest].
 func (t *Thread) Unnest() { t.levels -= 2 }
 
-// String makes a value of a new string, and pays for it.
+// String charges the memory budget for the newly allocated string s, and returns s as a Value.
 func (t *Thread) String(s string) Value {
 	t.Charge(len(s) + 16)
 	return s
 }
 
-// SetField changes a field of a table that a library's function makes.
+// SetField stores value under key in a table that a library function is building, and charges the memory budget for the
+// growth.
 func (t *Thread) SetField(to *Table, key, value Value) { t.Charge(to.Set(key, value)) }
 
-// NewTable makes a table of the values for 1, 2, 3 and so on, which it keeps.
+// NewTable is like the package-level [NewTable], but charges the memory budget for the table.
 func (t *Thread) NewTable(list ...Value) *Table {
 	t.Charge(tableSize + itemSize*len(list))
 	return NewTable(list...)
 }
 
-// An Error is one that a program can catch.
+// An Error is a Lua runtime error, which a program can catch with pcall.
 type Error struct {
 	Value Value
-	Line  int // of the program, where it was raised
+	Line  int // source line on which the error was raised
 }
 
 func (e *Error) Error() string {
@@ -311,7 +322,7 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("(error object is a %s value)", TypeName(e.Value))
 }
 
-// Throw raises a value as an error.
+// Throw raises a Lua error whose error value is v. It does not return.
 func (t *Thread) Throw(v Value) {
 	t.Spend(20)
 	e := &Error{Value: v}
@@ -321,19 +332,19 @@ func (t *Thread) Throw(v Value) {
 	t.raise(e)
 }
 
-// raise lets [Thread.Protect] know that it may catch what is thrown.
+// raise panics with e, after recording e so that [Thread.Protect] knows that the panic is a catchable Lua error.
 func (t *Thread) raise(e *Error) {
 	t.thrown = e
 	panic(e)
 }
 
-// Fail raises an error with a text, which begins with the line.
+// Fail raises a Lua error with a formatted message, prefixed with the current source position. It does not return.
 func (t *Thread) Fail(format string, args ...any) {
 	t.Throw(t.String(t.where(1) + fmt.Sprintf(format, args...)))
 }
 
-// where tells the line of the calling function, as errors begin with it: 1 is the one that called the library's
-// function which is running, 2 that one's caller.
+// where returns the "name:line: " prefix for an error message. Level 1 is the Lua function that called the running
+// library function, level 2 is its caller, and so on. It returns "" if there is no Lua function at that level.
 func (t *Thread) where(level int) string {
 	if level == 1 && t.byNative || t.depth < level {
 		return ""
@@ -342,20 +353,21 @@ func (t *Thread) where(level int) string {
 	return fmt.Sprintf("%s:%d: ", f.fn.proto.name, f.line)
 }
 
-// A Program is a text that has been compiled.
+// A Program is compiled Lua source code. It may be run repeatedly and concurrently.
 type Program struct {
 	main *Function
 	env  *Environment
 }
 
-// An Environment has the globals that programs see.
+// An Environment holds the global variables that are visible to the programs compiled in it.
 type Environment struct {
 	globals   *Table
-	variables int       // the first ones have values of their own in each run
-	idle      sync.Pool // of threads, whose globals are copies
+	variables int       // number of leading globals that each run sets for itself
+	idle      sync.Pool // reusable threads, each with its own copy of the globals
 }
 
-// NewEnvironment makes an environment with Lua's libraries, those of the caller, and variables that each run sets.
+// NewEnvironment returns an environment that contains Lua's standard libraries and the given libraries. variables names
+// the globals whose values are passed to each [Program.Run].
 func NewEnvironment(libraries map[string]Value, variables ...string) *Environment {
 	g := &Table{}
 	for _, name := range variables {
@@ -366,8 +378,8 @@ func NewEnvironment(libraries map[string]Value, variables ...string) *Environmen
 	return newEnvironment(g, libraries, len(variables))
 }
 
-// NewStrictEnvironment makes an environment with nothing but the caller's libraries. It is an error to read what these
-// do not have.
+// NewStrictEnvironment returns an environment that contains only the given libraries. Reading an undefined global or
+// library field raises a Lua error.
 func NewStrictEnvironment(libraries map[string]Value) *Environment {
 	g := &Table{}
 	g.Set("_G", g)
@@ -386,7 +398,7 @@ func newEnvironment(g *Table, libraries map[string]Value, variables int) *Enviro
 	return &Environment{globals: g, variables: variables}
 }
 
-// missing is the metatable of tables whose missing fields are errors.
+// strictMetatable returns a metatable that raises a Lua error when a missing field is read.
 func strictMetatable() *Table {
 	t := &Table{}
 	t.Set("__index", NewFunction("__index", missingGlobal))
@@ -400,7 +412,8 @@ func missingGlobal(t *Thread, args []Value) []Value {
 	return nil
 }
 
-// Compile compiles a text. The error is a [*SyntaxError].
+// Compile compiles the Lua source code src. name identifies the source in error messages. Any error is a
+// [*SyntaxError].
 func (e *Environment) Compile(name, src string) (p *Program, err error) {
 	defer func() {
 		switch r := recover().(type) {
@@ -416,9 +429,11 @@ func (e *Environment) Compile(name, src string) (p *Program, err error) {
 	return &Program{&Function{proto: main}, e}, nil
 }
 
-// Run runs the program, with values for the environment's variables, and hands its result to done. The error is an
-// [*Error] that the program didn't catch, or why the run had to end: [ErrSteps], [ErrMemory], or what
-// Limits.Over says.
+// Run runs the program within the limits l, and passes its first result to done. variables are the values of the
+// environment's per-run globals.
+//
+// The error is an [*Error] if the program raised an error and did not catch it. If the run was aborted, the error is
+// [ErrSteps], [ErrMemory], or the error returned by Limits.Interrupt or Limits.Reserve.
 func (p *Program) Run(l Limits, host any, done func(t *Thread, result Value), variables ...Value) (err error) {
 	t := p.env.thread()
 	t.budget, t.Host = newBudget(l), host
@@ -436,7 +451,7 @@ func (p *Program) Run(l Limits, host any, done func(t *Thread, result Value), va
 			err = thrown
 		case abortError:
 			err = thrown.error
-		default: // a fault of this package, which must not end the process
+		default: // a bug in the interpreter, which must not crash the process
 			err = fmt.Errorf("the interpreter has failed: %v", thrown)
 		}
 	}()
@@ -449,21 +464,22 @@ func (p *Program) Run(l Limits, host any, done func(t *Thread, result Value), va
 	return nil
 }
 
-// thread gives a thread that nothing has run on, or all of which is forgotten.
+// thread returns a clean thread, either from the pool or newly allocated.
 func (e *Environment) thread() *Thread {
 	if t, is := e.idle.Get().(*Thread); is {
 		return t
 	}
-	g := *e.globals // the index is the same
+	g := *e.globals // the copy shares the read-only index map
 	g.pairs = slices.Clone(g.pairs)
-	g.pairs[e.variables].value = &g // _G
+	g.pairs[e.variables].value = &g // make _G refer to the copy
 	return newThread(&Run{globals: &g})
 }
 
-// maxIdleFrames bounds what a thread keeps for another run.
+// maxIdleFrames is the maximum number of call frames that a thread may have allocated and still be pooled for reuse.
 const maxIdleFrames = 32
 
-// tidy forgets a run. The result is false if the thread has become too large to be kept.
+// resetForReuse clears all state of the finished run from t, and reports whether t may be pooled. It returns false if t
+// has grown too large or has created coroutines.
 func (t *Thread) resetForReuse(variables int) bool {
 	if t.stack.next != nil || len(t.stack.values) > firstChunk || len(t.frames) > maxIdleFrames || t.coroutines != nil {
 		return false

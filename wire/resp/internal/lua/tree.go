@@ -1,8 +1,9 @@
 package lua
 
-// The syntax tree. Names are resolved: a name is a local variable, one of an enclosing function, or global.
+// This file defines the syntax tree. The parser has already resolved each name to a local variable, an upvalue or a
+// global.
 
-// A node is an expression.
+// A node is an expression in the syntax tree.
 type node interface{}
 
 type (
@@ -13,7 +14,8 @@ type (
 		line int
 	}
 	local struct{ v *variable }
-	// An outer is a variable of an enclosing function: the place of its cell in Function.up.
+	// An upvalue is a reference to a local variable of an enclosing function. i is the index of its cell in
+	// Function.up.
 	upvalue struct {
 		i    int
 		name string
@@ -23,7 +25,7 @@ type (
 		line        int
 	}
 	call struct {
-		f      node // the object, if a method is called
+		f      node // the function, or the receiver in a method call
 		method string
 		args   []node
 		line   int
@@ -33,55 +35,58 @@ type (
 		a, b node
 		line int
 	}
-	concat struct { // a .. b .. c
+	concat struct { // a chain of concatenations, such as a .. b .. c
 		parts []node
-		lines []int // of each operator
+		lines []int // source line of each operator
 	}
 	unary struct {
 		op   string
 		a    node
 		line int
 	}
-	// A single is an expression in parentheses, which has one value.
+	// A parenExpr is an expression in parentheses, which always yields exactly one value.
 	parenExpr struct{ a node }
 	tableNode struct{ fields []field }
 	function  struct{ *proto }
 )
 
-// A field is one of a table's constructor. Those without a key have 1, 2, 3 and so on.
+// A field is one entry of a table constructor. Fields whose key is nil get the keys 1, 2, 3, ...
 type field struct{ key, value node }
 
-// A variable is a local one.
+// A variable describes a local variable of a Lua function.
 type variable struct {
 	name string
 	slot int
-	// captured variables are used by an inner function: their slot has a cell.
+	// captured is true if an inner function uses the variable. The variable's slot then holds a *cell instead of the
+	// value.
 	captured bool
 	used     bool
 }
 
-// A proto is a function as it is written.
+// A proto is a function prototype: the code and metadata that all closures of one Lua function definition share.
 type proto struct {
-	name   string // of the text
+	name   string // chunk name, used in error messages
 	params []*variable
 	vararg bool
-	arg    *variable // nil: the function does not use it
-	// usesRest: the function uses ... itself, so that arg is nil and no table of it.
+	arg    *variable // the implicit variable arg, or nil if the function does not use it
+	// usesRest is true if the function contains the expression "...". The implicit variable arg is then nil instead of
+	// a table of the variadic arguments.
 	usesRest bool
-	slots    int       // for local variables
-	up       []capture // what Function.up is made of
-	levels   int       // how deeply its expressions are nested: so much stack does a call take
+	slots    int       // number of local variable slots
+	up       []capture // where each upvalue in Function.up comes from
+	levels   int       // maximum nesting depth, which determines the Go stack used per call
 	block    []statement
-	body     step // the block, compiled
+	body     step // compiled form of block
 }
 
-// A capture is where a new function finds a variable: in a slot of the function that makes it, or in its up.
+// A capture describes where a new closure gets one upvalue: from the enclosing function's local variable from, or, if
+// from is nil, from the enclosing function's upvalue number i.
 type capture struct {
 	from *variable
 	i    int
 }
 
-// A statement is one of these, or a call.
+// A statement is a statement in the syntax tree: one of the types below, or a *call.
 type statement interface{}
 
 type (
@@ -109,7 +114,7 @@ type (
 	}
 	ifNode struct {
 		conds  []node
-		blocks [][]statement // one more, if there is an else
+		blocks [][]statement // one block per condition, plus the else block if present
 	}
 	numericFor struct {
 		v                    *variable
@@ -119,7 +124,7 @@ type (
 	}
 	genericFor struct {
 		vars   []*variable
-		state  int // the first of three slots
+		state  int // first of three slots for the iterator, its state and the control value
 		values []node
 		block  []statement
 		line   int

@@ -10,30 +10,30 @@ import (
 // A Value is nil, a bool, a float64, a string, a [*Table], a [*Function], a [*Coroutine] or a [Light].
 type Value = any
 
-// A Light is a userdata without content, such as cjson.null. It is known by its name.
+// A Light is a Lua light userdata, such as cjson.null. It has no content and is identified by its name.
 type Light string
 
-// A Function is one of the program's, or of a library.
+// A Function is a Lua closure or a library function written in Go.
 type Function struct {
-	name string // of a library's function, for errors
+	name string // name of a library function, used in error messages
 
 	native Native
 
 	proto *proto
-	up    []*cell // the variables of enclosing functions that it uses
+	up    []*cell // upvalues: captured variables of enclosing functions
 }
 
-// A Native is a function in Go. Its arguments are lent, and its results are read before the thread runs anything else:
-// they may be what [Thread.Return] gives.
+// A Native is a Lua function implemented in Go. It must not retain args. Its results are read before the thread runs
+// other code, so it may return the reusable buffer from [Thread.Return].
 type Native func(t *Thread, args []Value) []Value
 
-// NewFunction makes a function of a library. Errors about its arguments have the name.
+// NewFunction wraps the Go function f as a Lua function. name appears in error messages about its arguments.
 func NewFunction(name string, f Native) *Function { return &Function{name: name, native: f} }
 
-// A cell is a local variable that outlives its block, as an inner function uses it.
+// A cell holds a local variable that a closure has captured, so that the variable can outlive its block.
 type cell struct{ v Value }
 
-// TypeName is the type of a value, as type() says it.
+// TypeName returns the name of v's type, as Lua's type function does.
 func TypeName(v Value) string {
 	switch v.(type) {
 	case nil:
@@ -54,7 +54,7 @@ func TypeName(v Value) string {
 	return "userdata"
 }
 
-// truth tells whether a condition with this value holds.
+// isTruthy reports whether v counts as true in a condition, that is, whether v is neither nil nor false.
 func isTruthy(v Value) bool {
 	if b, is := v.(bool); is {
 		return b
@@ -62,7 +62,8 @@ func isTruthy(v Value) bool {
 	return v != nil
 }
 
-// small has the values of small integers, so that these need not be allocated.
+// smallIntegers holds preallocated Values for the integers below 1024, which avoids an allocation when they are
+// converted to an interface.
 var smallIntegers = func() (all [1024]Value) {
 	for i := range all {
 		all[i] = float64(i)
@@ -70,7 +71,7 @@ var smallIntegers = func() (all [1024]Value) {
 	return all
 }()
 
-// number makes a value of a number.
+// number returns f as a Value, without allocating if f is a small positive integer.
 func number(f float64) Value {
 	if f > 0 && f < float64(len(smallIntegers)) {
 		if i := int(f); float64(i) == f {
@@ -80,7 +81,7 @@ func number(f float64) Value {
 	return f
 }
 
-// FormatNumber writes a number as Lua does, with 14 digits.
+// FormatNumber formats f as Lua does, with up to 14 significant digits.
 func FormatNumber(f float64) string {
 	if i := int64(f); float64(i) == f && i > -1e14 && i < 1e14 && (i != 0 || !math.Signbit(f)) {
 		return strconv.FormatInt(i, 10)
@@ -88,7 +89,7 @@ func FormatNumber(f float64) string {
 	return FormatG(f, 14)
 }
 
-// FormatG writes a number as %.<digits>g does in C.
+// FormatG formats f as C's printf does for %.<digits>g.
 func FormatG(f float64, digits int) string {
 	switch {
 	case math.IsNaN(f):
@@ -106,9 +107,9 @@ func FormatG(f float64, digits int) string {
 
 const whitespace = " \t\n\v\f\r"
 
-// parseNumber reads a number, in decimal or hexadecimal, with white space around it.
+// parseNumber parses a decimal or hexadecimal number, ignoring surrounding white space, and reports whether s is valid.
 func parseNumber(s string) (float64, bool) {
-	if len(s) > 0 && len(s) < 16 { // most are short integers
+	if len(s) > 0 && len(s) < 16 { // fast path for short decimal integers
 		n, plain := 0, true
 		for i := 0; i < len(s) && plain; i++ {
 			plain = s[i] >= '0' && s[i] <= '9'
@@ -118,13 +119,13 @@ func parseNumber(s string) (float64, bool) {
 			return float64(n), true
 		}
 	}
-	if len(s) > 1024 || strings.ContainsRune(s, '_') { // reading a number costs no steps
+	if len(s) > 1024 || strings.ContainsRune(s, '_') { // limit the length, because parsing costs no steps
 		return 0, false
 	}
 	s = strings.Trim(s, whitespace)
 	digits := strings.TrimLeft(s, "+-")
 	if len(digits) > 2 && digits[0] == '0' && digits[1]|0x20 == 'x' && !strings.ContainsAny(digits, "pP") {
-		s += "p0" // as Go wants it
+		s += "p0" // ParseFloat requires an exponent in hexadecimal numbers
 	}
 	f, err := strconv.ParseFloat(s, 64)
 	if err != nil && !math.IsInf(f, 0) {
@@ -133,7 +134,7 @@ func parseNumber(s string) (float64, bool) {
 	return f, true
 }
 
-// ToNumber gives a number, or that which a string has.
+// ToNumber converts a number or a numeric string to a float64, and reports whether the conversion succeeded.
 func ToNumber(v Value) (float64, bool) {
 	switch v := v.(type) {
 	case float64:
@@ -144,7 +145,7 @@ func ToNumber(v Value) (float64, bool) {
 	return 0, false
 }
 
-// ToString gives a string, or a number as a string.
+// ToString converts a string or a number to a string, and reports whether v has one of these two types.
 func ToString(v Value) (string, bool) {
 	switch v := v.(type) {
 	case string:
@@ -155,7 +156,7 @@ func ToString(v Value) (string, bool) {
 	return "", false
 }
 
-// Display gives any value as a string, without metatables.
+// Display formats any value as Lua's tostring does, but ignores the __tostring metamethod.
 func Display(v Value) string {
 	switch v := v.(type) {
 	case nil:

@@ -9,7 +9,7 @@ import (
 	"github.com/distcache/distcache/wire/resp/internal/lua"
 )
 
-// bitLibrary works on integers of 32 bits.
+// bitLibrary implements Lua's bit library, which provides bitwise operations on 32-bit integers.
 var bitLibrary = map[string]lua.Native{
 	"tobit": func(t *lua.Thread, args []lua.Value) []lua.Value { return bitResult(t, bitArg(t, args, 0)) },
 	"bnot":  func(t *lua.Thread, args []lua.Value) []lua.Value { return bitResult(t, ^bitArg(t, args, 0)) },
@@ -34,9 +34,9 @@ var bitLibrary = map[string]lua.Native{
 	},
 }
 
-// bitArg gives an argument's lowest 32 bits; fractions are rounded.
+// bitArg rounds the numeric argument args[i] to an integer and returns its low 32 bits.
 func bitArg(t *lua.Thread, args []lua.Value, i int) uint32 {
-	const shift = 1<<52 + 1<<51 // leaves the integer in the lowest bits of the float
+	const shift = 1<<52 + 1<<51 // adding this moves the integer into the float's low mantissa bits
 	return uint32(math.Float64bits(t.NumberArg(args, i) + shift))
 }
 

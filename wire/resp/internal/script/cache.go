@@ -13,16 +13,16 @@ import (
 	"github.com/distcache/distcache/wire/resp/internal/lua"
 )
 
-// A Script is a text that has been compiled.
+// A Script is a compiled Lua script, as used by EVAL and EVALSHA.
 type Script struct {
-	Sum   string // its SHA-1, by which clients name it
+	Sum   string // hex SHA-1 digest of the source, by which clients refer to the script
 	Flags Flags
 
 	program *lua.Program
 	size    int
 }
 
-// Flags are what a script says about itself in its first line, such as #!lua flags=no-writes.
+// Flags is the set of flags that a script declares in its shebang line, such as "#!lua flags=no-writes".
 type Flags uint8
 
 const (
@@ -31,33 +31,35 @@ const (
 	AllowStale
 	NoCluster
 	AllowCrossSlot
-	// Declared scripts have such a line. Without allow-oom or no-writes they do not run when there is no room.
+	// Declared is set if the script has a shebang line. Such a script is refused when the store is full, unless it has
+	// the flag allow-oom or no-writes.
 	Declared
 )
 
 var flagNames = map[string]Flags{"no-writes": NoWrites, "allow-oom": AllowOOM, "allow-stale": AllowStale,
 	"no-cluster": NoCluster, "allow-cross-slot-keys": AllowCrossSlot}
 
-// A Refusal is why a script is not run, in Redis' words.
+// A Refusal is an error that explains why a script cannot be run. Its text is sent to the client and follows the
+// wording of Redis.
 type Refusal string
 
 func (r Refusal) Error() string { return string(r) }
 
 func refusal(format string, args ...any) error { return Refusal(fmt.Sprintf(format, args...)) }
 
-// maxCachedSourceBytes is the most bytes that the texts of all cached scripts may have. Compiled, they take about 40 times as much,
-// and at most 110 times.
+// maxCachedSourceBytes is the maximum total source size of all cached scripts. Compiled scripts typically use about 40
+// times their source size, and at most 110 times.
 const maxCachedSourceBytes = 1 << 20
 
-// maxScripts is how many scripts are kept.
+// maxScripts is the maximum number of scripts in the cache.
 const maxScripts = 10_000
 
-// A cache has the scripts that were used last, by their sums. Clients send others again when they hear that they are
-// not known.
+// A cache is an LRU cache of compiled scripts, keyed by SHA-1 digest. Eviction is safe because clients resend a script
+// when they receive a NOSCRIPT error.
 type cache struct {
 	mu    sync.Mutex
 	size  int
-	limit int // for size, if it is less than maxCachedSourceBytes; 0: none
+	limit int // maximum for size; 0 means maxCachedSourceBytes
 	bySum *simplelru.LRU[string, *Script]
 }
 
@@ -68,16 +70,16 @@ func (c *cache) scripts() *simplelru.LRU[string, *Script] {
 	return c.bySum
 }
 
-// SumSize is how long a script's sum is.
+// SumSize is the length in bytes of a script's hex-encoded SHA-1 digest.
 const SumSize = 2 * sha1.Size
 
-// Sum gives a text's SHA-1 sum, as clients name scripts.
+// Sum returns the hex-encoded SHA-1 digest of text. Clients refer to scripts by this digest.
 func Sum(text []byte) string {
 	sum := sha1.Sum(text)
 	return hex.EncodeToString(sum[:])
 }
 
-// Find gives the script with a sum, in any case; nil: it is not known.
+// Find returns the cached script with the SHA-1 digest sum, or nil if there is none. The digest is case-insensitive.
 func (r *Runner) Find(sum string) *Script {
 	r.cache.mu.Lock()
 	defer r.cache.mu.Unlock()
@@ -85,7 +87,8 @@ func (r *Runner) Find(sum string) *Script {
 	return s
 }
 
-// Load compiles a text, unless it is known. The error says in Redis' words what is wrong with it.
+// Load compiles the script text and caches it, or returns the cached script if there is one. The error is a [Refusal]
+// that can be sent to the client.
 func (r *Runner) Load(text []byte) (*Script, error) {
 	sum := Sum(text)
 	if s := r.Find(sum); s != nil {
@@ -106,7 +109,7 @@ func (r *Runner) Load(text []byte) (*Script, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.scripts().Contains(sum) {
-		return s, nil // somebody else was quicker
+		return s, nil // a concurrent Load has already cached the script
 	}
 	c.bySum.Add(sum, s)
 	for c.size += s.size; c.size > cmp.Or(c.limit, maxCachedSourceBytes); {
@@ -115,7 +118,8 @@ func (r *Runner) Load(text []byte) (*Script, error) {
 	return s, nil
 }
 
-// LimitCache makes later calls of Load keep the cache of compiled scripts within about size bytes.
+// LimitCache limits the memory used by cached compiled scripts to about size bytes. The limit takes effect on later
+// calls to Load.
 func (r *Runner) LimitCache(size int) {
 	const compiledFactor = 110
 	r.cache.mu.Lock()
@@ -123,25 +127,25 @@ func (r *Runner) LimitCache(size int) {
 	r.cache.limit = min(max(size/compiledFactor, 2*lua.MaxText), maxCachedSourceBytes)
 }
 
-// MaxText is the most bytes of a script or a library.
+// MaxText is the maximum source size in bytes of a script or a library.
 const MaxText = lua.MaxText
 
-// Flush forgets all scripts.
+// Flush removes all scripts from the cache.
 func (r *Runner) Flush() {
 	r.cache.mu.Lock()
 	defer r.cache.mu.Unlock()
 	r.cache.scripts().Purge()
 }
 
-// Scripts tells how many scripts are known, and how many bytes their texts have.
+// Scripts returns the number of cached scripts and their total source size in bytes.
 func (r *Runner) Scripts() (n, size int) {
 	r.cache.mu.Lock()
 	defer r.cache.mu.Unlock()
 	return r.cache.scripts().Len(), r.cache.size
 }
 
-// readFlags reads the first line, if it begins with #!. What is left keeps the line's end, so that the others have
-// their numbers.
+// readFlags parses the shebang line of text, if there is one, into s.Flags, and returns the remaining source. The
+// result keeps the shebang's newline, so that line numbers in errors stay correct.
 func (s *Script) readFlags(text string) (rest string, err error) {
 	if !strings.HasPrefix(text, "#!") {
 		return text, nil

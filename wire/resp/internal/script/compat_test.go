@@ -10,10 +10,10 @@ import (
 	"github.com/distcache/distcache/wire/resp/internal/script"
 )
 
-// TestLikeRedis compares the results of scripts with the recorded answers of redis-server. Each line of a conversation
-// is a script, with the keys a and b and the arguments 1 and x.
+// TestLikeRedis checks that scripts return the same replies as were recorded from redis-server. Each request line in
+// testdata/scripts.txt is a script, which runs with the keys a and b and the arguments 1 and x.
 func TestLikeRedis(t *testing.T) {
-	end := strings.Repeat("end", 27) // stands behind each answer
+	end := strings.Repeat("end", 27) // echoed after each script to mark the end of its reply
 	var theirs fronttest.Partner
 	addr := ""
 	if fronttest.Recording() {
@@ -26,7 +26,7 @@ func TestLikeRedis(t *testing.T) {
 			p.Want("+OK\r\n")
 			if strings.HasPrefix(c.Name, "RESP3") {
 				p.Send(fronttest.Command("HELLO", "3", "SETNAME", "x"))
-				for range 100 { // the server's description
+				for range 100 { // skip the reply to HELLO
 					if p.Line() == "*0" {
 						break
 					}
@@ -61,7 +61,7 @@ func TestLikeRedis(t *testing.T) {
 	})
 }
 
-// said has all scripts of a conversation run, and gives their answers.
+// runConversation calls run for each script in c, and returns the replies as quoted lines.
 func runConversation(t *testing.T, c *fronttest.Conversation, run func(text string) string) string {
 	var out strings.Builder
 	for _, line := range c.Send {
@@ -80,7 +80,7 @@ func words(all ...string) (b [][]byte) {
 	return b
 }
 
-// A fake has a few of Redis' commands.
+// fakeRedis is an in-memory implementation of a few Redis commands, for scripts to call in tests.
 type fakeRedis struct{ records map[string]string }
 
 func (f *fakeRedis) may(args [][]byte) (may, known bool) {

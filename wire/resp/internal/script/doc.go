@@ -1,6 +1,7 @@
-// Package script carries out scripts as Redis 7.0 does: in Lua, with redis.call and the libraries that Redis adds.
+// Package script runs Lua scripts and functions as Redis 7.0 does, with redis.call and the other libraries that Redis
+// adds to Lua.
 //
-// It knows nothing of a store: whoever runs a script carries out its commands ([Call.Do]). A script may be run again
-// when its commands could not be committed, so it leaves nothing behind but what they do. What it may use is bounded
-// (package lua).
+// The package does not access a store. The caller executes a script's commands through [Call.Do]. A script may be run
+// again if its commands could not be committed, so a run has no side effects other than those commands. Package lua
+// enforces the limits on time and memory.
 package script

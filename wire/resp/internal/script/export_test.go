@@ -2,5 +2,5 @@ package script
 
 import "github.com/distcache/distcache/wire/resp/internal/lua"
 
-// SetLimits sets what scripts may use, so that tests of the bounds are quick.
+// SetLimits overrides the resource limits for scripts, so that tests reach the limits quickly.
 func (r *Runner) SetLimits(l lua.Limits) { r.limits = l }

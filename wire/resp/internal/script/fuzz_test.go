@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/wire/resp/internal/script"
 )
 
-// FuzzDecoders has scripts read any bytes, as the answer of a command too, and write again what they have read.
+// FuzzDecoders checks that scripts can decode arbitrary bytes as RESP, JSON, MessagePack and struct data, and encode
+// the results again, without crashing the interpreter.
 func FuzzDecoders(f *testing.F) {
 	for _, data := range []string{
 		`{"a": [1, -2.5e3, true, null, "\u00e9\ud83d\ude00"]}`, "\x83\xa1a\x01\xa1b\x92\xc0\xc3\xcb",

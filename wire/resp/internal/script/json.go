@@ -10,19 +10,19 @@ import (
 	"github.com/distcache/distcache/wire/resp/internal/lua"
 )
 
-// A jsonConfig is what scripts can set of cjson, each for itself.
+// A jsonConfig holds the settings of the cjson library. Each run of a script has its own copy.
 type jsonConfig struct {
 	sparseConvert           bool
 	sparseRatio, sparseSafe int
 	encodeDepth             int
 	decodeDepth             int
 	digits                  int
-	keepBuffer              bool // has no meaning here
+	keepBuffer              bool // accepted for compatibility; has no effect
 	encodeInvalid           invalidNumbers
 	decodeInvalid           invalidNumbers
 }
 
-// invalidNumbers is what becomes of infinity and of what is not a number.
+// invalidNumbers selects how cjson treats infinity and NaN: reject them, allow them or encode them as null.
 type invalidNumbers int
 
 const (
@@ -34,7 +34,7 @@ const (
 var jsonDefaults = jsonConfig{sparseRatio: 2, sparseSafe: 10, encodeDepth: 1000, decodeDepth: 1000, digits: 14,
 	keepBuffer: true, decodeInvalid: invalidOn}
 
-// jsonNull stands for null, as nil would not be in a table.
+// jsonNull is cjson.null. It represents JSON null, because a Lua table cannot hold nil.
 const jsonNull = lua.Light("(nil)")
 
 func jsonLibrary() *lua.Table {
@@ -76,7 +76,8 @@ func jsonLibrary() *lua.Table {
 
 func config(t *lua.Thread) *jsonConfig { return &t.Host.(*run).json }
 
-// jsonInt sets an option if there is an argument for it, and gives its value.
+// jsonInt implements an integer setting of cjson. If args[i] is present, jsonInt checks its range and stores it in
+// *option. It returns the setting's current value.
 func jsonInt(t *lua.Thread, args []lua.Value, i int, option *int, minValue, maxValue int) []lua.Value {
 	if n := t.OptInt(args, i, *option); n < minValue || n > maxValue {
 		t.ArgError(i, "expected integer between "+strconv.Itoa(minValue)+" and "+strconv.Itoa(maxValue))
@@ -117,7 +118,7 @@ func jsonInvalid(t *lua.Thread, args []lua.Value, option *invalidNumbers, null b
 	return t.Return("null")
 }
 
-// An encoder writes JSON.
+// An encoder encodes Lua values as JSON, for cjson.encode.
 type encoder struct {
 	t   *lua.Thread
 	c   *jsonConfig
@@ -169,11 +170,12 @@ func (e *encoder) value(v lua.Value, depth int) {
 
 const hexDigits = "0123456789abcdef"
 
-// jsonEscapes are the characters that have an escape of their own, each before its letter.
+// jsonEscapes lists JSON's short escape sequences as pairs of bytes: the character, then the letter that follows the
+// backslash.
 const jsonEscapes = "\"\"\\\\//\bb\tt\nn\ff\rr"
 
 func (e *encoder) string(s string) {
-	e.t.Charge(4 * len(s)) // with escapes, and what growing leaves behind
+	e.t.Charge(4 * len(s)) // the factor 4 covers escapes and garbage from buffer growth
 	e.out = append(e.out, '"')
 	for _, c := range []byte(s) {
 		if c >= ' ' && c != '"' && c != '\\' && c != '/' && c != 0x7f {
@@ -203,7 +205,7 @@ func (e *encoder) number(f float64) {
 	e.out = append(e.out, lua.FormatG(f, e.c.digits)...)
 }
 
-// length tells how many values a list has; -1: the table is none, but an object.
+// length returns the length of table as a JSON array, or -1 if table must be encoded as a JSON object.
 func (e *encoder) length(table *lua.Table) int {
 	n, largest := 0, 0.0
 	e.t.Each(table, func(k, _ lua.Value) bool {
@@ -265,7 +267,7 @@ func (e *encoder) object(table *lua.Table, depth int) {
 	e.out = append(e.out, '}')
 }
 
-// A decoder reads JSON.
+// A decoder decodes JSON into Lua values, for cjson.decode.
 type decoder struct {
 	t     *lua.Thread
 	c     *jsonConfig
@@ -274,7 +276,8 @@ type decoder struct {
 	depth int
 }
 
-// A jsonToken is a word of JSON: a character such as {, or the name that an error has for it.
+// A jsonToken is a lexical token of JSON. Its kind is a punctuation character such as "{", a token name such as
+// T_STRING, or the description of a lexical error.
 type jsonToken struct {
 	kind  string
 	value lua.Value
@@ -297,7 +300,7 @@ func jsonDecode(t *lua.Thread, args []lua.Value) []lua.Value {
 		t.ArgError(0, "expected 1 argument")
 	}
 	d := decoder{t: t, c: config(t), src: t.StringArg(args, 0)}
-	t.Spend(len(d.src) / 32) // for white space
+	t.Spend(len(d.src) / 32) // pay for skipping white space
 	if len(d.src) >= 2 && (d.src[0] == 0 || d.src[1] == 0) {
 		t.Fail("JSON parser does not support UTF-16 or UTF-32")
 	}
@@ -348,7 +351,7 @@ func (d *decoder) next() jsonToken {
 	return token
 }
 
-// number reads a number, or finds that the token is none that is known.
+// number scans the number at the start of rest into token. If there is no valid number, it marks the token as invalid.
 func (d *decoder) number(token *jsonToken, rest string) {
 	word := rest
 	if i := strings.IndexAny(rest, " \t\n\r,]}:\x00\""); i >= 0 {
@@ -369,7 +372,8 @@ func (d *decoder) number(token *jsonToken, rest string) {
 	}
 }
 
-// string reads what is behind the opening quotes.
+// string scans a JSON string whose opening quote has been consumed. If the string is malformed, problem describes the
+// error.
 func (d *decoder) string() (s, problem string) {
 	var out []byte
 	for {
@@ -380,12 +384,12 @@ func (d *decoder) string() (s, problem string) {
 		}
 		piece := d.src[d.at : d.at+size]
 		d.at += size
-		if out == nil && d.src[d.at] == '"' { // there are no escapes
+		if out == nil && d.src[d.at] == '"' { // fast path: the string has no escapes
 			d.at++
 			d.t.Charge(size + 16)
 			return strings.Clone(piece), ""
 		}
-		d.t.Charge(3 * (size + utf8.UTFMax)) // with what growing leaves behind
+		d.t.Charge(3 * (size + utf8.UTFMax)) // the factor 3 covers garbage from buffer growth
 		out = append(out, piece...)
 		if d.src[d.at] == '"' {
 			d.at++
@@ -413,7 +417,8 @@ func (d *decoder) string() (s, problem string) {
 	}
 }
 
-// rune reads \uXXXX, or two of them that are one character.
+// rune decodes a \uXXXX escape, or a surrogate pair of two such escapes. size is the number of source bytes, or 0 if
+// the escape is invalid.
 func (d *decoder) rune() (r rune, size int) {
 	unit := func(at int) (rune, bool) {
 		if at+6 > len(d.src) || d.src[at:at+2] != `\u` {

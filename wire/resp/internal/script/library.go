@@ -10,30 +10,30 @@ import (
 	"github.com/distcache/distcache/wire/resp/internal/lua"
 )
 
-// A Library is a text that registers functions, which clients call by their names.
+// A Library is a Redis function library: Lua source code that registers named functions, which clients call with FCALL.
 type Library struct {
 	Name      string
-	Text      string      // as it was loaded
-	Functions []*Function // by their names
+	Text      string      // source code as passed to FUNCTION LOAD
+	Functions []*Function // sorted by name
 
 	program *lua.Program
 }
 
-// A Function is one of a library.
+// A Function is a Redis function that a [Library] has registered.
 type Function struct {
 	Name        string
-	Description *string // nil: it has none
+	Description *string // nil if the function has no description
 	Flags       Flags
 
 	library  *Library
-	callback lua.Value // of the run that has registered it
+	callback lua.Value // valid only during the run that registered the function
 }
 
-// loadTimeout is how long a library may take to register its functions.
+// loadTimeout is the maximum time that a library may take to register its functions.
 const loadTimeout = 500 * time.Millisecond
 
-// newLibraryEnvironments makes what libraries see while they are loaded, which is little, and when a function is
-// called.
+// newLibraryEnvironments returns the two Lua environments for function libraries. loading is used while a library is
+// loaded, and has only a few members of the redis table. calling is used for function calls, and has all libraries.
 func newLibraryEnvironments(version string) (loading, calling *lua.Environment) {
 	redis := redisLibrary(version)
 	few := lua.NewLibrary(map[string]lua.Native{"register_function": registerFunction})
@@ -48,7 +48,8 @@ func newLibraryEnvironments(version string) (loading, calling *lua.Environment) 
 		lua.NewEnvironment(libraries(redis))
 }
 
-// NewLibrary reads the first line of a library's text, such as #!lua name=mylib. [Runner.Compile] does the rest.
+// NewLibrary parses the shebang line of a library's source, such as "#!lua name=mylib". Call [Runner.Compile] to
+// compile the returned library.
 func NewLibrary(text string) (*Library, error) {
 	if len(text) > lua.MaxText {
 		return nil, refusal("a library has up to %d bytes here", lua.MaxText)
@@ -96,10 +97,10 @@ func isName(s string) bool {
 	return s != "" && strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_") == ""
 }
 
-// Compile compiles a library, and finds its functions. reserve is as in [Call].
+// Compile compiles l and runs it once to fill in l.Functions. reserve is called to reserve memory, like Call.Reserve.
 func (r *Runner) Compile(ctx context.Context, l *Library, reserve func(bytes int) error) error {
 	const name = "user_function"
-	text := l.Text[strings.IndexByte(l.Text, '\n'):] // lines keep their numbers
+	text := l.Text[strings.IndexByte(l.Text, '\n'):] // keep the newline, so that line numbers stay correct
 	program, err := r.loading.Compile(name, text)
 	if err == nil {
 		l.program, err = r.calling.Compile(name, text)
@@ -130,8 +131,8 @@ func (r *Runner) Compile(ctx context.Context, l *Library, reserve func(bytes int
 	return nil
 }
 
-// CallFunction is [Runner.Run] for a function. Its library's text is run before, so that nothing is left of other
-// calls.
+// CallFunction is like [Runner.Run], but calls the library function f. It first reruns the library's top-level code, so
+// that no state carries over from earlier calls.
 func (r *Runner) CallFunction(ctx context.Context, f *Function, c *Call, dst []byte) ([]byte, error) {
 	host := &run{Call: c, registering: true}
 	err := r.execute(ctx, f.library.program, host, func(t *lua.Thread, _ lua.Value) {
@@ -145,7 +146,7 @@ func (r *Runner) CallFunction(ctx context.Context, f *Function, c *Call, dst []b
 	return appendUncaughtError(dst, err, f.Name, "@user_function")
 }
 
-// registerFunction is redis.register_function.
+// registerFunction implements redis.register_function.
 func registerFunction(t *lua.Thread, args []lua.Value) []lua.Value {
 	host := t.Host.(*run)
 	if !host.registering {
@@ -178,7 +179,7 @@ func registerFunction(t *lua.Thread, args []lua.Value) []lua.Value {
 	return nil
 }
 
-// named reads what redis.register_function{function_name=..., callback=...} says of a function.
+// readNamedArgs fills in f from the table argument of redis.register_function{function_name=..., callback=...}.
 func (f *Function) readNamedArgs(t *lua.Thread, arg lua.Value) {
 	table, is := arg.(*lua.Table)
 	if !is {
@@ -240,7 +241,7 @@ func readFunctionFlags(t *lua.Thread, v lua.Value) Flags {
 	return flags
 }
 
-// Names are those of the flags, in Redis' order.
+// Names returns the names of the flags that are set in f, in the order in which Redis lists them.
 func (f Flags) Names() (all []string) {
 	for _, name := range []string{"no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"} {
 		if f&flagNames[name] != 0 {
@@ -250,5 +251,5 @@ func (f Flags) Names() (all []string) {
 	return all
 }
 
-// Library is that which has registered the function.
+// Library returns the library that registered f.
 func (f *Function) Library() *Library { return f.library }

@@ -8,7 +8,7 @@ import (
 	"github.com/distcache/distcache/wire/resp/internal/lua"
 )
 
-// maxPackDepth is how deeply packed tables are nested. What is deeper is nil.
+// maxPackDepth is the maximum nesting depth of tables in cmsgpack.pack. Deeper tables are encoded as nil.
 const maxPackDepth = 16
 
 func msgpackLibrary() *lua.Table {
@@ -38,7 +38,7 @@ func msgpackLibrary() *lua.Table {
 	return lib
 }
 
-// A packer writes MessagePack.
+// A packer encodes Lua values as MessagePack.
 type packer struct {
 	t   *lua.Thread
 	out []byte
@@ -48,7 +48,7 @@ func (p *packer) value(v lua.Value, depth int) {
 	p.t.Charge(24)
 	switch v := v.(type) {
 	case string:
-		p.t.Charge(3 * len(v)) // with what growing leaves behind
+		p.t.Charge(3 * len(v)) // the factor 3 covers garbage from buffer growth
 		switch n := len(v); {
 		case n < 32:
 			p.out = append(p.out, 0xa0|byte(n))
@@ -75,7 +75,8 @@ func (p *packer) value(v lua.Value, depth int) {
 	}
 }
 
-// size writes a length in 16 bits, or in 32 with the next code.
+// size appends the type byte code and the length n in 16 bits. If n does not fit, it appends code+1 and a 32-bit length
+// instead.
 func (p *packer) size(code byte, n int) {
 	if n <= math.MaxUint16 {
 		p.out = binary.BigEndian.AppendUint16(append(p.out, code), uint16(n))
@@ -84,8 +85,8 @@ func (p *packer) size(code byte, n int) {
 	p.out = binary.BigEndian.AppendUint32(append(p.out, code+1), uint32(n))
 }
 
-// number writes an integer in as few bytes as it needs, and all others as floats: of 32 bits, if that is the same
-// number.
+// number encodes f. An integer uses the shortest encoding. Any other number is encoded as a float32 if that is
+// lossless, and otherwise as a float64.
 func (p *packer) number(f float64) {
 	i := int64(f)
 	if float64(i) != f || f >= math.MaxInt64 {
@@ -118,7 +119,7 @@ func (p *packer) number(f float64) {
 	}
 }
 
-// table writes a list if the keys are 1 to n, or else a map.
+// table encodes table as a MessagePack array if its keys are 1 to n, and otherwise as a map.
 func (p *packer) table(table *lua.Table, depth int) {
 	n, isList := 0, true
 	p.t.Each(table, func(k, _ lua.Value) bool {
@@ -151,14 +152,15 @@ func (p *packer) table(table *lua.Table, depth int) {
 	})
 }
 
-// An unpacker reads MessagePack.
+// An unpacker decodes MessagePack into Lua values.
 type unpacker struct {
 	t    *lua.Thread
 	rest string
 }
 
-// unpackAll unpacks some values from a place on, and tells before them where the next one begins. Without limit and
-// place it unpacks all, and tells nothing.
+// unpackAll decodes up to limit MessagePack values from the string args[0], starting at byte offset. The first result
+// is the offset of the next value, or -1 at the end of the input. If limit and offset are both 0, unpackAll decodes all
+// values and omits that first result.
 func unpackAll(t *lua.Thread, args []lua.Value, limit, offset int) []lua.Value {
 	s := t.StringArg(args, 0)
 	if limit < 0 || offset < 0 {
@@ -198,7 +200,7 @@ func (u *unpacker) take(n int) string {
 	return s
 }
 
-// integer reads one of so many bytes.
+// integer reads a big-endian unsigned integer of size bytes.
 func (u *unpacker) integer(size int) (n uint64) {
 	for _, c := range []byte(u.take(size)) {
 		n = n<<8 | uint64(c)
@@ -234,7 +236,7 @@ func (u *unpacker) value() lua.Value {
 	case c >= 0xd0 && c <= 0xd3:
 		size := 1 << (c - 0xd0)
 		return float64(int64(u.integer(size)<<(64-8*size)) >> (64 - 8*size))
-	case c == 0xd9: // of other writers
+	case c == 0xd9: // str 8, which only other encoders produce
 		return u.string(int(u.integer(1)))
 	case c == 0xda, c == 0xdb:
 		return u.string(int(u.integer(2 << (c - 0xda))))

@@ -7,7 +7,8 @@ import (
 	"github.com/distcache/distcache/wire/resp/internal/lua"
 )
 
-// redisLibrary is the table redis. Its errors are tables with the text in err, as scripts return them.
+// redisLibrary returns the Lua table redis, which holds redis.call and related functions. These functions report an
+// error as a table whose err field holds the message, which is also how scripts return errors.
 func redisLibrary(version string) *lua.Table {
 	lib := lua.NewLibrary(map[string]lua.Native{
 		"call": func(t *lua.Thread, args []lua.Value) []lua.Value {
@@ -103,7 +104,8 @@ func soleArg(args []lua.Value) lua.Value {
 	return args[0]
 }
 
-// drop is redis.log: what scripts say may be secret, and the log is the server's.
+// discardLog implements redis.log. It validates the arguments but logs nothing, because messages from scripts may
+// contain secrets and do not belong in the server's log.
 func discardLog(t *lua.Thread, args []lua.Value) []lua.Value {
 	if len(args) < 2 {
 		fail(t, "redis.log() requires two arguments or more.")
@@ -118,7 +120,8 @@ func discardLog(t *lua.Thread, args []lua.Value) []lua.Value {
 	return nil
 }
 
-// command carries out redis.call and redis.pcall.
+// command executes a Redis command for redis.call or redis.pcall. It returns the reply as a Lua value, and reports
+// whether the reply is an error.
 func command(t *lua.Thread, args []lua.Value) (v lua.Value, failed bool) {
 	words, problem := commandWords(t, args)
 	if problem != "" {
@@ -134,7 +137,8 @@ func command(t *lua.Thread, args []lua.Value) (v lua.Value, failed bool) {
 	return p.value(), failed
 }
 
-// commandWords makes a command's words of strings and numbers.
+// commandWords converts Lua strings and numbers to the arguments of a Redis command. If args is invalid, problem is the
+// error message.
 func commandWords(t *lua.Thread, args []lua.Value) (words [][]byte, problem string) {
 	if len(args) == 0 {
 		return nil, "Please specify at least one argument for this redis lib call"
@@ -166,7 +170,7 @@ func commandWords(t *lua.Thread, args []lua.Value) (words [][]byte, problem stri
 	return words, ""
 }
 
-// appendNumber writes a number with all its digits, as %.17g does.
+// appendNumber appends f to dst with full precision, as C's %.17g does.
 func appendNumber(dst []byte, f float64) []byte {
 	if i := int64(f); float64(i) == f && i > -1e17 && i < 1e17 {
 		return strconv.AppendInt(dst, i, 10)
@@ -174,10 +178,11 @@ func appendNumber(dst []byte, f float64) []byte {
 	return append(dst, lua.FormatG(f, 17)...)
 }
 
-// fail raises an error as redis' functions do.
+// fail raises a Lua error in the form that the redis library uses: a table whose err field holds the message.
 func fail(t *lua.Thread, text string) { t.Throw(errorTable(t, text)) }
 
-// errorTable makes an error of a text, or of an answer: -CODE text.
+// errorTable returns a Lua table whose err field holds text. If text is a RESP error line of the form "-CODE message",
+// its code is kept. Otherwise the code ERR is added.
 func errorTable(t *lua.Thread, text string) *lua.Table {
 	if reply, is := strings.CutPrefix(text, "-"); is && strings.Contains(reply, " ") {
 		text = reply
@@ -187,7 +192,8 @@ func errorTable(t *lua.Thread, text string) *lua.Table {
 	return tagged(t, "err", strings.TrimRight(text, "\r\n"))
 }
 
-// tagged makes a table with one field, which tells what a value is in RESP.
+// tagged returns the Lua table {name = v}. Scripts use such tables for RESP types that Lua lacks, such as {ok =
+// "PONG"}.
 func tagged(t *lua.Thread, name string, v lua.Value) *lua.Table {
 	if s, is := v.(string); is {
 		v = t.String(s)

@@ -9,7 +9,7 @@ import (
 	"github.com/distcache/distcache/wire/resp/internal/lua"
 )
 
-// A parser makes Lua's values of an answer in RESP.
+// A replyParser converts a RESP-encoded command reply to Lua values.
 type replyParser struct {
 	t    *lua.Thread
 	rest []byte
@@ -21,7 +21,7 @@ func (p *replyParser) line() string {
 	return string(line)
 }
 
-// bulk reads a text of so many bytes.
+// bulk reads the payload of a bulk string. length is the decimal byte count from its header.
 func (p *replyParser) bulk(length string) string {
 	n, _ := strconv.Atoi(length)
 	n = min(max(n, 0), len(p.rest))
@@ -31,8 +31,8 @@ func (p *replyParser) bulk(length string) string {
 	return s
 }
 
-// value reads the next value. Bulk strings are strings, integers numbers, arrays tables; all others are tables with a
-// field that tells what they are.
+// value reads the next RESP value. Bulk strings become Lua strings, integers become numbers and arrays become tables.
+// Most other types become a table with one field that names the type, such as ok or map.
 func (p *replyParser) value() lua.Value {
 	line := p.line()
 	if line == "" {
@@ -61,7 +61,7 @@ func (p *replyParser) value() lua.Value {
 		return tagged(p.t, "map", p.pairs(line, true))
 	case '~':
 		return tagged(p.t, "set", p.pairs(line, false))
-	case '|': // an attribute, which belongs to the value that follows
+	case '|': // skip a RESP3 attribute and return the value that follows
 		p.pairs(line, true)
 		return p.value()
 	case '#':
@@ -77,7 +77,7 @@ func (p *replyParser) value() lua.Value {
 		p.t.SetField(table, "format", format)
 		return tagged(p.t, "verbatim_string", table)
 	}
-	return nil // RESP3's null
+	return nil // RESP3 null
 }
 
 func (p *replyParser) list(length string) *lua.Table {
@@ -91,7 +91,7 @@ func (p *replyParser) list(length string) *lua.Table {
 	return p.t.NewTable(list...)
 }
 
-// pairs reads a map, or a set, whose members have the value true.
+// pairs reads a RESP3 map, or a set if isMap is false, into a table. Each set member becomes a key with the value true.
 func (p *replyParser) pairs(length string, isMap bool) *lua.Table {
 	n, _ := strconv.Atoi(length)
 	table := p.t.NewTable()
@@ -107,15 +107,15 @@ func (p *replyParser) pairs(length string, isMap bool) *lua.Table {
 	return table
 }
 
-// An answer is what a script returns, in RESP.
+// A replyWriter encodes a script's return value as a RESP reply.
 type replyWriter struct {
 	t       *lua.Thread
 	dst     []byte
-	client3 bool // the client speaks RESP3
-	script3 bool // and the script wants that
+	client3 bool // whether the client uses RESP3
+	script3 bool // whether the script selected RESP3 with redis.setresp
 }
 
-// maxDepth is how deeply tables in an answer are nested.
+// maxDepth is the maximum nesting depth of tables in a script's return value.
 const maxDepth = 1000
 
 func (a *replyWriter) append(v lua.Value, depth int) {
@@ -126,7 +126,7 @@ func (a *replyWriter) append(v lua.Value, depth int) {
 	}
 	switch v := v.(type) {
 	case string:
-		a.t.Charge(3 * len(v)) // with what growing leaves behind
+		a.t.Charge(3 * len(v)) // the factor 3 covers garbage from buffer growth
 		a.bulk('$', v)
 	case bool:
 		a.bool(v)
@@ -139,7 +139,7 @@ func (a *replyWriter) append(v lua.Value, depth int) {
 	}
 }
 
-// toInteger drops a number's fraction, as C does on most machines.
+// toInteger truncates f to an integer. Out-of-range values become math.MinInt64, as with a C cast on most machines.
 func toInteger(f float64) int64 {
 	if f >= math.MinInt64 && f < math.MaxInt64 {
 		return int64(f)
@@ -179,7 +179,8 @@ func (a *replyWriter) bool(v bool) {
 	}
 }
 
-// table writes what a table is meant to be: that tells its field err, ok, double and so on; others are lists.
+// table encodes the Lua table v. A field such as err, ok, double or map selects the RESP type. A table without such a
+// field is encoded as an array.
 func (a *replyWriter) table(v *lua.Table, depth int) {
 	if text, is := v.Get("err").(string); is {
 		a.t.Charge(len(text))
@@ -245,7 +246,7 @@ func (a *replyWriter) double(f float64) {
 	}
 }
 
-// pairs writes a map, or a set.
+// pairs encodes table as a map, or encodes its keys as a set if isMap is false. RESP2 clients receive a flat array.
 func (a *replyWriter) pairs(table *lua.Table, depth int, isMap bool) {
 	n := 0
 	a.t.Each(table, func(_, _ lua.Value) bool {
@@ -272,14 +273,14 @@ func (a *replyWriter) pairs(table *lua.Table, depth int, isMap bool) {
 	})
 }
 
-// appendError appends an error's text, which begins with its code.
+// appendError appends a RESP error reply to dst. text must start with the error code, such as "ERR".
 func appendError(dst []byte, text string) []byte {
 	return append(append(append(dst, '-'), oneLine(strings.TrimRight(text, "\r\n"))...), "\r\n"...)
 }
 
 var oneLine = strings.NewReplacer("\r", " ", "\n", " ").Replace
 
-// errorText gives the text of an error that a script did not catch.
+// errorText returns the message to send to the client for an error that the script did not catch.
 func errorText(e *lua.Error) string {
 	table, is := e.Value.(*lua.Table)
 	if !is {

@@ -12,34 +12,35 @@ import (
 	"github.com/distcache/distcache/wire/resp/internal/lua"
 )
 
-// ErrTime is why a script ends that has taken too long.
+// ErrTime is returned when a script exceeds its time limit.
 var ErrTime = errors.New("the script takes too long")
 
-// ErrMemory is why a script ends that has used too much memory.
+// ErrMemory is returned when a script exceeds its memory limit.
 var ErrMemory = lua.ErrMemory
 
-// ErrKilled is why a script ends after [Runner.Kill].
+// ErrKilled is returned when a script is stopped by [Runner.Kill].
 var ErrKilled error = Refusal("Script killed by user with SCRIPT KILL...")
 
-// maxSteps take from a fifth of a second to a few seconds.
+// maxSteps is the maximum number of interpreter steps per run. It corresponds to between 0.2 seconds and a few seconds
+// of CPU time.
 const maxSteps = 10_000_000
 
-// A Runner runs scripts. All methods may be called at the same time.
+// A Runner compiles, caches and runs scripts. It is safe for concurrent use.
 type Runner struct {
 	env    *lua.Environment
 	limits lua.Limits
-	// Of libraries, while they are loaded and when their functions are called.
+	// loading and calling are the Lua environments for loading a function library and for calling its functions.
 	loading, calling *lua.Environment
 
 	cache     cache
 	scheduler *scheduler
 
 	mu       sync.Mutex
-	longRuns map[*run]struct{} // the runs that have taken more than a moment
+	longRuns map[*run]struct{} // runs in progress that have exceeded about 1,000 steps
 }
 
-// New returns a runner for scripts that see a version of Redis, such as 7.0.15. A script may allocate at most half of
-// memory bytes; Call.Reserve limits what all scripts use together.
+// New returns a Runner. version is the Redis version reported to scripts, such as "7.0.15". Each script may allocate at
+// most memory/2 bytes. Use Call.Reserve to limit the total memory of all scripts.
 func New(version string, memory int) *Runner {
 	r := &Runner{
 		env:       lua.NewEnvironment(libraries(redisLibrary(version)), "KEYS", "ARGV"),
@@ -51,7 +52,7 @@ func New(version string, memory int) *Runner {
 	return r
 }
 
-// libraries are those that Redis adds to Lua's.
+// libraries returns the libraries that Redis adds to standard Lua, keyed by their global names.
 func libraries(redis *lua.Table) map[string]lua.Value {
 	return map[string]lua.Value{
 		"bit": lua.NewLibrary(bitLibrary), "cjson": jsonLibrary(), "cmsgpack": msgpackLibrary(),
@@ -59,34 +60,36 @@ func libraries(redis *lua.Table) map[string]lua.Value {
 	}
 }
 
-// A Call is one run of a script.
+// A Call holds the arguments and callbacks for one run of a script or function.
 type Call struct {
 	Keys, Args [][]byte
-	RESP3      bool // the client speaks it
+	RESP3      bool // whether the client uses RESP3
 
-	Function string   // its name, "" for a script
-	Command  [][]byte // what the client has sent, for [Runner.Running]
-	// Patient calls end when their time is over, however many steps they have taken.
+	Function string   // function name, or "" for a script
+	Command  [][]byte // the client's command, reported by [Runner.Running]
+	// NoStepLimit disables the limit on interpreter steps. The time limit still applies.
 	NoStepLimit bool
 
-	// Do carries out a command and gives its answer, in RESP3 if the script wants that. The arguments are its own; the
-	// answer is lent until the next call. An error ends the script at once, and is what Run returns.
+	// Do executes a Redis command for the script and returns the encoded reply, in RESP3 if resp3 is true. Do may
+	// retain args. The reply only needs to stay valid until the next call. If Do returns an error, the script is
+	// aborted and Run returns that error.
 	Do func(args [][]byte, resp3 bool) ([]byte, error)
-	// May tells whether the client may give a command, and whether there is such a command.
+	// Permitted reports whether the client may execute the command in args, and whether the command exists.
 	Permitted func(args [][]byte) (may, known bool)
-	// Reserve, if not nil, is called before the script allocates more than a little memory. An error ends the script,
-	// and is what Run returns.
+	// Reserve, if not nil, is called to reserve memory before the script allocates more than its first 256 KiB. If
+	// Reserve returns an error, the script is aborted and Run returns that error.
 	Reserve func(bytes int) error
 }
 
-// A run is what redis' functions know of the script that calls them.
+// A run holds the state of one script execution. The functions of the redis library access it through the Lua thread's
+// Host field.
 type run struct {
 	*Call
 	r     *Runner
-	resp3 bool // what redis.setresp has set
+	resp3 bool // whether the script selected RESP3 with redis.setresp
 	json  jsonConfig
 
-	registering bool // a library's text runs, and not yet one of its functions
+	registering bool // true while a library's top-level code runs and may register functions
 	functions   []*Function
 
 	ctx      context.Context
@@ -97,7 +100,7 @@ type run struct {
 }
 
 // tick is called by the interpreter every thousand steps. It yields to other scripts when the time slice is used up,
-// and returns an error if the run must end.
+// and returns an error if the script was killed or has timed out.
 func (r *run) tick() error {
 	err := r.slot.tick(r.ctx)
 	if r.slot.ticks == 2 {
@@ -116,7 +119,7 @@ func (r *run) tick() error {
 	return nil
 }
 
-// ended forgets a run.
+// unregister removes a finished run from the Runner's set of long runs.
 func (r *run) unregister() {
 	if r.slot.ticks > 1 {
 		r.r.mu.Lock()
@@ -125,8 +128,8 @@ func (r *run) unregister() {
 	}
 }
 
-// oldest finds the run that has lasted for the longest, of functions or of scripts. There is none unless it has taken
-// more than a moment.
+// oldest returns the longest-running function call if function is true, and otherwise the longest-running script. It
+// returns nil if no such run has exceeded about 1,000 steps. The caller must hold r.mu.
 func (r *Runner) oldest(function bool) (oldest *run) {
 	for one := range r.longRuns {
 		if (one.Function != "") == function && (oldest == nil || one.began.Before(oldest.began)) {
@@ -136,8 +139,8 @@ func (r *Runner) oldest(function bool) (oldest *run) {
 	return oldest
 }
 
-// Kill ends the script, or the function, that has been running for the longest. The result is false if none has for
-// more than a moment.
+// Kill stops the longest-running function call if function is true, and otherwise the longest-running script. It
+// reports whether it found a run to stop. Runs of fewer than about 1,000 steps are ignored.
 func (r *Runner) Kill(function bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -148,7 +151,8 @@ func (r *Runner) Kill(function bool) bool {
 	return one != nil
 }
 
-// Busy tells whether a script, or a function, has been running for longer than some time.
+// Busy reports whether a script has been running for longer than threshold. If function is true, it checks function
+// calls instead of scripts.
 func (r *Runner) Busy(function bool, threshold time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -156,8 +160,8 @@ func (r *Runner) Busy(function bool, threshold time.Duration) bool {
 	return one != nil && time.Since(one.began) > threshold
 }
 
-// Running tells of the function that has been running for the longest: its name, the command that has called it, and
-// for how long. The name is empty if none has for more than a moment.
+// Running describes the longest-running function call: the function's name, the client's command and the elapsed time.
+// name is empty if no call has exceeded about 1,000 steps.
 func (r *Runner) Running() (name string, command []string, took time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -171,9 +175,11 @@ func (r *Runner) Running() (name string, command []string, took time.Duration) {
 	return one.Function, command, time.Since(one.began)
 }
 
-// Run runs a script and appends its answer, or the error that ended it, in RESP. It has three quarters of the context's
-// time, so that there is some left to commit what it did. If Run returns an error, a command could not be carried out,
-// a bound was broken or the time is over: then nothing that the script did may stay.
+// Run runs s and appends the RESP encoding of its result, or of its uncaught Lua error, to dst. The script gets three
+// quarters of the time until ctx's deadline, which leaves time to commit its writes.
+//
+// Run returns an error if a command could not be executed, or if the script exceeded a limit or timed out. The caller
+// must then discard all of the script's writes.
 func (r *Runner) Run(ctx context.Context, s *Script, c *Call, dst []byte) ([]byte, error) {
 	host := &run{Call: c}
 	err := r.execute(ctx, s.program, host, func(t *lua.Thread, v lua.Value) { dst = host.appendReply(t, v, dst) },
@@ -181,14 +187,15 @@ func (r *Runner) Run(ctx context.Context, s *Script, c *Call, dst []byte) ([]byt
 	return appendUncaughtError(dst, err, s.Sum, "@user_script")
 }
 
-// answer appends what a script returns.
+// appendReply appends the RESP encoding of the script's return value v to dst.
 func (r *run) appendReply(t *lua.Thread, v lua.Value, dst []byte) []byte {
 	a := replyWriter{t: t, dst: dst, client3: r.RESP3, script3: r.resp3}
 	a.append(v, 0)
 	return a.dst
 }
 
-// ended appends the error that a script did not catch, if that has ended it.
+// appendUncaughtError appends err to dst as a RESP error reply if err is a Lua error that the script did not catch. It
+// returns any other error unchanged.
 func appendUncaughtError(dst []byte, err error, name, source string) ([]byte, error) {
 	if e, is := err.(*lua.Error); is {
 		return appendError(dst, errorText(e)+" script: "+name+", on "+source+":"+strconv.Itoa(e.Line)+"."), nil
@@ -196,7 +203,7 @@ func appendUncaughtError(dst []byte, err error, name, source string) ([]byte, er
 	return dst, err
 }
 
-// carryOut runs a program when it is its turn, for as long as it may take.
+// execute waits for a scheduler slot and then runs p within the time, step and memory limits.
 func (r *Runner) execute(ctx context.Context, p *lua.Program, host *run, done func(*lua.Thread, lua.Value),
 	variables ...lua.Value) error {
 	host.slot.scheduler = r.scheduler
@@ -218,7 +225,7 @@ func (r *Runner) execute(ctx context.Context, p *lua.Program, host *run, done fu
 	return p.Run(limits, host, done, variables...)
 }
 
-// stringList makes a table of strings.
+// stringList returns a Lua array that holds the elements of all as strings.
 func stringList(all [][]byte) *lua.Table {
 	list := make([]lua.Value, len(all))
 	for i, s := range all {
@@ -227,7 +234,8 @@ func stringList(all [][]byte) *lua.Table {
 	return lua.NewTable(list...)
 }
 
-// do executes a command. Meanwhile another script may compute.
+// do executes a Redis command for the script. It releases the scheduler slot during the command, so that another script
+// can use the CPU.
 func (r *run) do(args [][]byte) ([]byte, error) {
 	r.slot.release()
 	reply, err := r.Do(args, r.resp3)

@@ -15,7 +15,8 @@ import (
 	"github.com/distcache/distcache/wire/resp/internal/script"
 )
 
-// run runs a script whose commands are all answered alike.
+// run runs the script text and returns its RESP-encoded result. Every command that the script calls receives the given
+// reply.
 func run(t testing.TB, r *script.Runner, text, reply string) string {
 	t.Helper()
 	s, err := r.Load([]byte(text))
@@ -27,7 +28,7 @@ func run(t testing.TB, r *script.Runner, text, reply string) string {
 	return string(got)
 }
 
-// TestCommandReplies has what commands answer in RESP3, and what scripts see of it.
+// TestCommandReplies checks how RESP3 replies to redis.call are converted to Lua values.
 func TestCommandReplies(t *testing.T) {
 	r := script.New("7.0.15", 256<<20)
 	for _, c := range []struct{ answer, text, want string }{
@@ -42,7 +43,7 @@ func TestCommandReplies(t *testing.T) {
 		{"_\r\n", "return {v == nil}", "*1\r\n:1\r\n"},
 		{"*-1\r\n", "return {v == false}", "*1\r\n:1\r\n"},
 		{"|1\r\n+key\r\n+value\r\n:5\r\n", "return v", ":5\r\n"},
-		{"%1\r\n+a\r\n+b\r\n", "return v", "*2\r\n+a\r\n+b\r\n"}, // as RESP2 has it
+		{"%1\r\n+a\r\n+b\r\n", "return v", "*2\r\n+a\r\n+b\r\n"}, // a RESP2 client receives the map as a flat array
 		{"", "return {v == nil}", "*1\r\n:1\r\n"},
 	} {
 		if got := run(t, r, "redis.setresp(3) local v = redis.call('x') "+c.text, c.answer); got != c.want {
@@ -51,7 +52,8 @@ func TestCommandReplies(t *testing.T) {
 	}
 }
 
-// TestRunsAreIsolated has scripts try to leave something for the next one.
+// TestRunsAreIsolated checks that a script cannot leave state behind for later scripts, whether in globals, libraries,
+// cjson settings or the random seed.
 func TestRunsAreIsolated(t *testing.T) {
 	r := script.New("7.0.15", 256<<20)
 	for _, text := range []string{
@@ -77,7 +79,8 @@ func TestRunsAreIsolated(t *testing.T) {
 	}
 }
 
-// TestConcurrentRuns has scripts run at the same time, which share their libraries and what was compiled.
+// TestConcurrentRuns checks that scripts return correct results when they run concurrently and share libraries and
+// compiled code.
 func TestConcurrentRuns(t *testing.T) {
 	r := script.New("7.0.15", 256<<20)
 	var all sync.WaitGroup
@@ -98,11 +101,12 @@ func TestConcurrentRuns(t *testing.T) {
 	all.Wait()
 }
 
-// TestBounds has scripts whose answers, or whose use of Redis' own libraries, would fill a process that lets them.
+// TestBounds checks that the step and memory limits also cover the encoding of a script's reply and the libraries that
+// Redis adds, such as cjson.
 func TestBounds(t *testing.T) {
 	r := script.New("7.0.15", 256<<20)
 	r.SetLimits(lua.Limits{Steps: 100_000, Memory: 4 << 20})
-	// A table with one value and many places that had some.
+	// sparse is Lua code that builds a table t with one value and 29,999 empty slots.
 	const sparse = "local all, t = {}, {} for i = 1, 3e4 do t[i] = 1 end for i = 1, 3e4 - 1 do t[i] = nil end "
 	for _, text := range []string{
 		"local t = {('x'):rep(1e6)} for i = 1, 20 do t = {t, t} end return t",
@@ -143,7 +147,8 @@ func TestBounds(t *testing.T) {
 	}
 }
 
-// A script reserves large amounts of memory before it allocates them, and cannot catch a refusal.
+// TestReserve checks that a script calls Call.Reserve before a large allocation, and cannot catch the error if the
+// reservation is refused.
 func TestReserve(t *testing.T) {
 	r, refused := script.New("7.0.15", 16<<20), errors.New("refused")
 	for text, want := range map[string]error{
@@ -159,7 +164,8 @@ func TestReserve(t *testing.T) {
 	}
 }
 
-// TestDeepNesting has values nested as deeply as scripts may ask for: errors that they can catch.
+// TestDeepNesting checks that extremely nested or oversized JSON and MessagePack values raise catchable Lua errors, and
+// that a cyclic return value produces an error reply.
 func TestDeepNesting(t *testing.T) {
 	r := script.New("7.0.15", 256<<20)
 	for _, text := range []string{
@@ -181,7 +187,7 @@ func TestDeepNesting(t *testing.T) {
 
 func emptyReply([][]byte, bool) ([]byte, error) { return nil, nil }
 
-// TestKilled ends scripts that would run for longer, whatever they do about errors.
+// TestKilled checks that Kill and a context timeout both stop an endless script, even if the script catches errors.
 func TestKilled(t *testing.T) {
 	r := script.New("7.0.15", 256<<20)
 	if r.Kill(false) {
@@ -206,7 +212,7 @@ func TestKilled(t *testing.T) {
 	}
 }
 
-// TestCommandFails ends a script whose command can't be carried out, whatever it does about errors.
+// TestCommandFails checks that an error from Call.Do aborts the script, even if the script catches errors.
 func TestCommandFails(t *testing.T) {
 	r := script.New("7.0.15", 256<<20)
 	s, err := r.Load([]byte("while true do pcall(redis.call, 'x') redis.pcall('x') end"))
@@ -218,7 +224,8 @@ func TestCommandFails(t *testing.T) {
 	}
 }
 
-// TestFlags has first lines that say what a script may do.
+// TestFlags checks that Load parses the flags in a script's shebang line, and rejects invalid scripts with the expected
+// messages.
 func TestFlags(t *testing.T) {
 	r := script.New("7.0.15", 256<<20)
 	for text, want := range map[string]any{
@@ -245,7 +252,8 @@ func TestFlags(t *testing.T) {
 	}
 }
 
-// TestCache loads more scripts than are kept.
+// TestCache checks that the script cache finds scripts by digest, evicts the least recently used scripts, and is
+// emptied by Flush.
 func TestCache(t *testing.T) {
 	r := script.New("7.0.15", 256<<20)
 	first, err := r.Load([]byte("return 0"))
@@ -270,7 +278,7 @@ func TestCache(t *testing.T) {
 	}
 }
 
-// BenchmarkLimiter runs a rate limiter without a store.
+// BenchmarkLimiter measures a typical rate limiter script. Its commands receive a fixed reply, so no store is involved.
 func BenchmarkLimiter(b *testing.B) {
 	r := script.New("7.0.15", 256<<20)
 	s, err := r.Load([]byte(`local c = redis.call('INCR', KEYS[1])

@@ -5,24 +5,27 @@ import (
 	"runtime"
 )
 
-// Scripts share the CPUs through a multilevel feedback queue with two levels. Time is counted in ticks: the interpreter
-// reports one every thousand steps.
+// Scripts share the CPUs through a multilevel feedback queue with two levels. Time is counted in ticks, and the
+// interpreter reports one tick per thousand steps.
 //
-//  1. A script computes only while it holds a slot. It holds none while it waits for a command's result.
+//  1. A script runs Lua code only while it holds a slot. It releases the slot while it waits for a command's result.
 //  2. A script starts on the short level. After one time slice it moves to the long level, and stays there.
-//  3. On the long level a script goes to the back of the queue after each time slice (round robin).
+//  3. On the long level, a script goes to the back of the queue after each time slice (round robin).
 //
-// So a short script waits at most one time slice for each script that started before it, however long those run.
+// A short script therefore waits at most one time slice per script that started before it, no matter how long the
+// earlier scripts run.
 
-// ticksPerSlice is the length of a time slice: between 0.2 and 3 ms.
+// ticksPerSlice is the length of a scheduler time slice, in ticks of 1,000 interpreter steps. A slice takes 0.2 to 3
+// ms.
 const ticksPerSlice = 10
 
-// A scheduler has the slots of both levels. Each channel is a semaphore, whose waiters are served in order of arrival.
+// A scheduler limits how many scripts use the CPUs at once. It has one FIFO semaphore for scripts in their first time
+// slice (short) and one for all other scripts (long).
 type scheduler struct {
 	short, long chan struct{}
 }
 
-// newScheduler returns a scheduler whose long scripts leave one CPU to other work, if there is more than one.
+// newScheduler returns a scheduler. On a machine with several CPUs, it keeps one CPU free of long-running scripts.
 func newScheduler() *scheduler {
 	cpus := runtime.GOMAXPROCS(0)
 	return &scheduler{short: make(chan struct{}, cpus), long: make(chan struct{}, max(1, cpus-1))}
@@ -31,11 +34,11 @@ func newScheduler() *scheduler {
 // A slot is the scheduling state of one running script.
 type slot struct {
 	scheduler *scheduler
-	ticks     int           // how many ticks the script has used
-	heldFrom  chan struct{} // the level on which the script holds a slot, or nil
+	ticks     int           // number of ticks that the script has used
+	heldFrom  chan struct{} // semaphore that the script currently holds, or nil
 }
 
-// acquire waits for a slot on the script's level. It returns ErrTime if ctx ends first.
+// acquire blocks until the scheduler allows the script to run. It returns ErrTime if ctx is done first.
 func (s *slot) acquire(ctx context.Context) error {
 	level := s.scheduler.short
 	if s.ticks >= ticksPerSlice {
@@ -50,7 +53,7 @@ func (s *slot) acquire(ctx context.Context) error {
 	}
 }
 
-// release gives up the slot, if the script holds one.
+// release returns the script's slot to the scheduler. It does nothing if the script holds no slot.
 func (s *slot) release() {
 	if s.heldFrom != nil {
 		<-s.heldFrom
@@ -58,7 +61,8 @@ func (s *slot) release() {
 	}
 }
 
-// tick counts one tick, and yields to other scripts at the end of a time slice.
+// tick records 1,000 interpreter steps. At the end of a time slice it yields to other scripts and waits to be scheduled
+// again.
 func (s *slot) tick(ctx context.Context) error {
 	if s.ticks++; s.ticks%ticksPerSlice != 0 {
 		return nil

@@ -11,8 +11,9 @@ import (
 	"github.com/distcache/distcache/wire/resp/internal/script"
 )
 
-// TestLongScriptsYield runs more endless scripts than there are CPUs. Short and medium scripts still finish, and the
-// endless ones stop when their context ends, whether they are computing or waiting for a slot.
+// TestLongScriptsYield checks that short and medium scripts finish while more endless scripts are running than there
+// are CPUs. It also checks that the endless scripts stop when their context is canceled, whether they are running or
+// waiting to be scheduled.
 func TestLongScriptsYield(t *testing.T) {
 	r := script.New("7.0.15", 256<<20)
 	endless, err := r.Load([]byte("redis.call('started') while true do end"))

@@ -9,28 +9,29 @@ import (
 	"github.com/distcache/distcache/wire/resp/internal/lua"
 )
 
-// structLibrary packs values as C has them in structures.
+// structLibrary implements Lua's struct library, which converts values to and from the binary layout of C structs.
 var structLibrary = map[string]lua.Native{"pack": structPack, "unpack": structUnpack, "size": structSize}
 
-// A layout reads the formats of package struct: options such as >I2, where > and ! hold for all that follow.
+// A layout parses a format string of Lua's struct library, such as ">I2". The byte order and alignment options (>, <
+// and !) apply to all later items.
 type layout struct {
 	t      *lua.Thread
 	format string
 	big    bool
 	align  int
-	at     int // in the structure, which begins at 0
+	at     int // current byte offset in the packed data
 }
 
-// maxItem bounds sizes, which are written in the format.
+// maxItem is the largest size that a struct format string may specify.
 const maxItem = 1 << 30
 
 func newLayout(t *lua.Thread, args []lua.Value) layout {
 	format := t.StringArg(args, 0)
-	t.Spend(len(format) / 32) // for digits
+	t.Spend(len(format) / 32) // pay for scanning long runs of digits
 	return layout{t: t, format: format, align: 1}
 }
 
-// count reads a number in the format.
+// count consumes a decimal number from the format string, or returns defaultValue if no digit follows.
 func (l *layout) count(defaultValue int) int {
 	digits := len(l.format) - len(strings.TrimLeft(l.format, "0123456789"))
 	if digits == 0 {
@@ -48,7 +49,8 @@ func (l *layout) count(defaultValue int) int {
 
 func powerOfTwo(n int) bool { return n > 0 && n&(n-1) == 0 }
 
-// next gives the next item of the structure, its size, and how much padding is before it. The item is 0 at the end.
+// next consumes the next item of the format string. It returns the item's format letter, its size and the number of
+// padding bytes before it. At the end of the format, item is 0.
 func (l *layout) next() (item byte, size, padding int) {
 	for l.format != "" {
 		l.t.Spend(1)
@@ -113,7 +115,7 @@ func structPack(t *lua.Thread, args []lua.Value) []lua.Value {
 	var out []byte
 	for arg := 1; ; {
 		item, size, padding := l.next()
-		t.Charge(3 * (padding + size)) // with what growing leaves behind
+		t.Charge(3 * (padding + size)) // the factor 3 covers garbage from buffer growth
 		out = append(out, make([]byte, padding)...)
 		switch item {
 		case 0:
@@ -133,7 +135,7 @@ func structPack(t *lua.Thread, args []lua.Value) []lua.Value {
 				t.Charge(3 * size)
 			}
 			if len(s) < size {
-				t.ArgError(arg+1, "string too short") // as struct counts
+				t.ArgError(arg+1, "string too short") // Redis's struct library reports this argument number
 			}
 			out = append(out, s[:size]...)
 			if item == 's' {
@@ -152,7 +154,7 @@ func structPack(t *lua.Thread, args []lua.Value) []lua.Value {
 	}
 }
 
-// append appends the lowest bytes of an integer.
+// append appends the low size bytes of n to out, in the layout's byte order.
 func (l *layout) append(out []byte, n uint64, size int) []byte {
 	from := len(out)
 	for i := range size {
@@ -202,7 +204,7 @@ func structUnpack(t *lua.Thread, args []lua.Value) []lua.Value {
 			l.at += end + 1
 		default:
 			n := l.integer(piece)
-			if v = float64(n); item >= 'a' { // signed
+			if v = float64(n); item >= 'a' { // lowercase format letters are signed integers
 				unused := max(64-8*size, 0)
 				v = float64(int64(n<<unused) >> unused)
 			}
@@ -213,7 +215,8 @@ func structUnpack(t *lua.Thread, args []lua.Value) []lua.Value {
 	}
 }
 
-// counted takes as many bytes as the number before says.
+// readCounted implements the format "c0": it reads a string from data whose length is the previously unpacked value. It
+// returns the string, and values without that length.
 func (l *layout) readCounted(data string, values []lua.Value) (string, []lua.Value) {
 	if len(values) == 0 {
 		l.t.Fail("format 'c0' needs a previous size")
@@ -230,7 +233,7 @@ func (l *layout) readCounted(data string, values []lua.Value) (string, []lua.Val
 	return data[from:l.at], values[:len(values)-1]
 }
 
-// integer reads the lowest 64 bits of an integer.
+// integer decodes piece as an integer in the layout's byte order, and returns the low 64 bits.
 func (l *layout) integer(piece string) uint64 {
 	var b [8]byte
 	if l.big {
