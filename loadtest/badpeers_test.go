@@ -10,9 +10,9 @@ import (
 )
 
 // A peer is a hand-made server. It is called with each request and its connection; false closes the connection.
-type peer func(nc net.Conn, request wire.Message) bool
+type fakeServer func(nc net.Conn, request wire.Message) bool
 
-func (p peer) listen(t *testing.T) wire.Address {
+func (p fakeServer) listen(t *testing.T) wire.Address {
 	t.Helper()
 	l := testutil.Listen(t, "unix")
 	go func() {
@@ -27,7 +27,7 @@ func (p peer) listen(t *testing.T) wire.Address {
 	return testutil.At(t, l)
 }
 
-func (p peer) serve(nc net.Conn) {
+func (p fakeServer) serve(nc net.Conn) {
 	defer nc.Close()
 	r := wire.NewReader(nc, wire.Requests)
 	for {
@@ -38,7 +38,7 @@ func (p peer) serve(nc net.Conn) {
 	}
 }
 
-func answerOK(m wire.Message) []byte {
+func okResponse(m wire.Message) []byte {
 	m.Response, m.Payload = true, []byte{0}
 	return wire.AppendMessage(nil, &m)
 }
@@ -46,11 +46,11 @@ func answerOK(m wire.Message) []byte {
 // Servers that break the protocol are counted separately from servers that are gone, and cost only their connection.
 func TestBenchAgainstPeers(t *testing.T) {
 	for name, tt := range map[string]struct {
-		peer  peer
+		peer  fakeServer
 		error string // "": none
 	}{
 		"byte by byte": {func(nc net.Conn, m wire.Message) bool {
-			for _, b := range answerOK(m) {
+			for _, b := range okResponse(m) {
 				if _, err := nc.Write([]byte{b}); err != nil {
 					return false
 				}
@@ -59,11 +59,11 @@ func TestBenchAgainstPeers(t *testing.T) {
 		}, ""},
 		"other operation": {func(nc net.Conn, m wire.Message) bool {
 			m.Op = wire.OpGet
-			_, err := nc.Write(answerOK(m))
+			_, err := nc.Write(okResponse(m))
 			return err == nil
 		}, "corrupt answer"},
 		"two answers": {func(nc net.Conn, m wire.Message) bool {
-			_, err := nc.Write(append(answerOK(m), answerOK(m)...))
+			_, err := nc.Write(append(okResponse(m), okResponse(m)...))
 			return err == nil
 		}, ""},
 		"another protocol": {func(nc net.Conn, _ wire.Message) bool {
@@ -71,7 +71,7 @@ func TestBenchAgainstPeers(t *testing.T) {
 			return false
 		}, "corrupt answer"},
 		"half an answer": {func(nc net.Conn, m wire.Message) bool {
-			_, _ = nc.Write(answerOK(m)[:10])
+			_, _ = nc.Write(okResponse(m)[:10])
 			return false
 		}, "corrupt answer"},
 		"none": {func(net.Conn, wire.Message) bool { return false }, "connection lost"},
@@ -79,9 +79,9 @@ func TestBenchAgainstPeers(t *testing.T) {
 		for mode, persistent := range map[string]bool{"kept": true, "each time": false} {
 			t.Run(name+"/"+mode, func(t *testing.T) {
 				t.Parallel()
-				cfg := benchOf(t, "add=1", tt.peer.listen(t))
+				cfg := benchConfig(t, "add=1", tt.peer.listen(t))
 				cfg.Persistent, cfg.Pipeline, cfg.DataMax = persistent, 1, wire.MaxAddData
-				r := measured(t, cfg, func(r *Result) bool { return r.Total.Good > 0 || r.Errors[tt.error] > 0 })
+				r := runBenchUntil(t, cfg, func(r *Result) bool { return r.Total.Good > 0 || r.Errors[tt.error] > 0 })
 				if tt.error == "" && (r.Total.Good == 0 || len(r.Errors) > 0) {
 					t.Errorf("%d good, errors %v", r.Total.Good, r.Errors)
 				}
@@ -94,11 +94,11 @@ func TestBenchAgainstPeers(t *testing.T) {
 }
 
 // A server that does not answer is given up after RequestTimeout, and asked again.
-func TestBenchGivesUpWaiting(t *testing.T) {
-	silent := peer(func(net.Conn, wire.Message) bool { return true })
-	cfg := benchOf(t, "add=1", silent.listen(t))
+func TestBenchRequestTimeout(t *testing.T) {
+	silent := fakeServer(func(net.Conn, wire.Message) bool { return true })
+	cfg := benchConfig(t, "add=1", silent.listen(t))
 	cfg.Pipeline, cfg.RequestTimeout = 1, 30*time.Millisecond
-	r := measured(t, cfg, func(r *Result) bool { return r.Errors["no answer in time"] >= 2 })
+	r := runBenchUntil(t, cfg, func(r *Result) bool { return r.Errors["no answer in time"] >= 2 })
 	if r.Errors["no answer in time"] < 2 || r.Total.Good > 0 {
 		t.Errorf("%d good, errors %v", r.Total.Good, r.Errors)
 	}

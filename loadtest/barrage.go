@@ -59,7 +59,7 @@ func Servers(addresses []wire.Address) func(worker int) (Store, error) {
 func EachTime(addresses []wire.Address) func(worker int) (Store, error) {
 	return func(worker int) (Store, error) {
 		a := addresses[worker%len(addresses)]
-		_, err := accepting(context.Background(), []wire.Address{a})
+		_, err := reachableAddresses(context.Background(), []wire.Address{a})
 		return newOneShot([]wire.Address{a}, 0), err
 	}
 }
@@ -137,24 +137,24 @@ func RunBarrage(ctx context.Context, cfg BarrageConfig) (BarrageResult, error) {
 }
 
 type barrage struct {
-	cfg   BarrageConfig
-	stop  context.CancelCauseFunc
-	given atomic.Uint64 // operations begun
-	live  atomic.Int64  // sessions that are there, as far as is known
-	out   sync.Mutex
+	cfg     BarrageConfig
+	stop    context.CancelCauseFunc
+	started atomic.Uint64 // operations begun
+	live    atomic.Int64  // sessions that are there, as far as is known
+	out     sync.Mutex
 }
 
 // A checker is a worker, with what it knows of its sessions.
 type checker struct {
 	*barrage
-	worker   int
-	store    Store
-	corpus   *corpus
-	rng      *rand.Rand
-	sessions []model
-	number   uint64 // of the operation under way
-	made     uint64 // how many sessions' data it has made
-	yes, no  [wire.ClientOps]uint64
+	worker    int
+	store     Store
+	corpus    *corpus
+	rng       *rand.Rand
+	sessions  []model
+	number    uint64 // of the operation under way
+	generated uint64 // how many sessions' data it has made
+	yes, no   [wire.ClientOps]uint64
 }
 
 func (b *barrage) newChecker(worker int) (*checker, error) {
@@ -186,11 +186,11 @@ func (w *checker) run(ctx context.Context) {
 		defer w.eraseAll()
 	}
 	for ctx.Err() == nil {
-		w.number = w.given.Add(1)
+		w.number = w.started.Add(1)
 		if w.number > w.cfg.Ops {
 			return
 		}
-		if err := w.one(ctx); err != nil {
+		if err := w.step(ctx); err != nil {
 			if ctx.Err() == nil {
 				w.stop(err)
 			}
@@ -215,7 +215,7 @@ func (w *checker) eraseAll() {
 		ctx, cancel := context.WithTimeout(context.Background(), w.cfg.RequestTimeout)
 		r := &store.Request{Op: store.Erase, ID: m.id}
 		var wait backoff
-		for fateOf(store.Do(ctx, w.store, r).Err) != answered && ctx.Err() == nil {
+		for outcomeOf(store.Do(ctx, w.store, r).Err) != responded && ctx.Err() == nil {
 			wait.sleep(ctx)
 		}
 		cancel()
@@ -226,30 +226,30 @@ func (w *checker) eraseAll() {
 }
 
 // one makes one request and checks the answer.
-func (w *checker) one(ctx context.Context) error {
+func (w *checker) step(ctx context.Context) error {
 	m := &w.sessions[w.rng.IntN(len(w.sessions))]
-	r := w.draw(m)
-	x := exchange{number: w.number, Request: r, timeout: r.Timeout, margin: w.cfg.Margin, asked: time.Now()}
+	r := w.randomRequest(m)
+	x := exchange{number: w.number, Request: r, timeout: r.Timeout, margin: w.cfg.Margin, sent: time.Now()}
 	if r.Op == store.Add {
 		x.timeout = max(r.Timeout, w.cfg.MinTimeout)
 	}
 	reqCtx, cancel := context.WithTimeout(ctx, w.cfg.RequestTimeout)
 	x.result = store.Do(reqCtx, w.store, r)
 	cancel()
-	x.answered = time.Now()
+	x.received = time.Now()
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	was, err := m.there, x.result.Err
-	if wrong := m.judge(x); wrong != nil {
+	was, err := m.present, x.result.Err
+	if wrong := m.check(x); wrong != nil {
 		wrong.Number, wrong.Worker, wrong.Op, wrong.ID, wrong.Err =
 			w.number, w.worker, wire.OpAt(int(r.Op)), shortID(m.id), err
 		return wrong
 	}
 	switch {
-	case m.there && !was:
+	case m.present && !was:
 		w.live.Add(1)
-	case was && !m.there:
+	case was && !m.present:
 		w.live.Add(-1)
 	}
 	if err == nil {
@@ -261,23 +261,23 @@ func (w *checker) one(ctx context.Context) error {
 }
 
 // draw makes up a request about a session or a record.
-func (w *checker) draw(m *model) *store.Request {
+func (w *checker) randomRequest(m *model) *store.Request {
 	r := &store.Request{Op: store.Op(w.rng.IntN(wire.UserOps)), ID: m.id}
 	if w.cfg.State {
 		r.Op = store.Load + store.Op(w.rng.IntN(3))
 	}
 	if r.Op == store.Add || r.Op == store.Put {
-		w.made++
-		r.Data, r.Timeout = w.corpus.data(w.made), w.timeout()
+		w.generated++
+		r.Data, r.Timeout = w.corpus.data(w.generated), w.timeout()
 	}
 	if w.cfg.State {
-		w.terms(r, m)
+		w.randomizeRecordOptions(r, m)
 	}
 	return r
 }
 
 // terms draws what only requests about records have.
-func (w *checker) terms(r *store.Request, m *model) {
+func (w *checker) randomizeRecordOptions(r *store.Request, m *model) {
 	if r.Op == store.Load {
 		r.Brief = w.rng.IntN(4) == 0
 		return
@@ -292,7 +292,7 @@ func (w *checker) terms(r *store.Request, m *model) {
 	r.Flags = w.rng.Uint32()
 	never := w.rng.IntN(4) == 0
 	if r.KeepExpiry = r.If.If >= wire.IfPresent && w.rng.IntN(4) == 0; r.KeepExpiry {
-		r.Timeout, never = time.Until(m.most), m.never
+		r.Timeout, never = time.Until(m.latestExpiry), m.noExpiry
 	}
 	if r.Timeout = max(r.Timeout, time.Millisecond); never {
 		r.Timeout = 0

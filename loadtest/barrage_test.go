@@ -17,14 +17,14 @@ import (
 )
 
 // slow takes a moment for each ADD, so that time goes by in a synctest bubble.
-type slow struct{ Store }
+type slowStore struct{ Store }
 
-func (s slow) Add(ctx context.Context, id, data []byte, timeout time.Duration) error {
+func (s slowStore) Add(ctx context.Context, id, data []byte, timeout time.Duration) error {
 	time.Sleep(10 * time.Millisecond)
 	return s.Store.Add(ctx, id, data, timeout)
 }
 
-func barrageOf(store Store) BarrageConfig {
+func barrageConfig(store Store) BarrageConfig {
 	return BarrageConfig{
 		Open:     func(int) (Store, error) { return store, nil },
 		Sessions: 500, Ops: 20000, DataMin: 1, DataMax: 300,
@@ -33,11 +33,11 @@ func barrageOf(store Store) BarrageConfig {
 }
 
 // In the bubble, 20000 operations take more than a minute, while sessions live for 10 to 50 seconds.
-func TestBarrageOnRightStore(t *testing.T) {
+func TestBarrageOnCorrectStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := store.NewMemory(0)
 		defer m.Close()
-		cfg := barrageOf(slow{m})
+		cfg := barrageConfig(slowStore{m})
 		cfg.Workers = 3
 		var out bytes.Buffer
 		cfg.Progress, cfg.Out = 5000, &out
@@ -68,7 +68,7 @@ func TestBarrageFindsWrongStores(t *testing.T) {
 				m := store.NewMemory(0)
 				defer m.Close()
 				bad.Store, bad.every = m, 50
-				r, err := RunBarrage(t.Context(), barrageOf(slow{bad}))
+				r, err := RunBarrage(t.Context(), barrageConfig(slowStore{bad}))
 				var wrong *WrongAnswer
 				if !errors.As(err, &wrong) {
 					t.Fatalf("nothing found in %d operations: %v", r.Ops, err)
@@ -84,12 +84,12 @@ func TestBarrageFindsWrongStores(t *testing.T) {
 }
 
 // raising is a store that raises short timeouts.
-type raising struct {
+type minTimeoutStore struct {
 	Store
 	to time.Duration
 }
 
-func (r raising) Add(ctx context.Context, id, data []byte, timeout time.Duration) error {
+func (r minTimeoutStore) Add(ctx context.Context, id, data []byte, timeout time.Duration) error {
 	return r.Store.Add(ctx, id, data, max(timeout, r.to))
 }
 
@@ -99,7 +99,7 @@ func TestBarrageKnowsOfRaisedTimeouts(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			m := store.NewMemory(0)
 			defer m.Close()
-			cfg := barrageOf(slow{raising{m, tt.does * time.Second}})
+			cfg := barrageConfig(slowStore{minTimeoutStore{m, tt.does * time.Second}})
 			cfg.MinTimeout = tt.told * time.Second
 			_, err := RunBarrage(t.Context(), cfg)
 			var wrong *WrongAnswer
@@ -118,8 +118,8 @@ func TestReportKeepsSecrets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := store.NewMemory(0)
 		defer m.Close()
-		seen := &witness{badStore: badStore{Store: m, every: 10, alter: true}}
-		cfg := barrageOf(seen)
+		seen := &recordingStore{badStore: badStore{Store: m, every: 10, alter: true}}
+		cfg := barrageConfig(seen)
 		cfg.DataMin = 100 // too long to be in the report by chance
 		_, err := RunBarrage(t.Context(), cfg)
 		if err == nil {
@@ -134,12 +134,12 @@ func TestReportKeepsSecrets(t *testing.T) {
 	})
 }
 
-type witness struct {
+type recordingStore struct {
 	badStore
 	id, data []byte
 }
 
-func (w *witness) Get(ctx context.Context, id []byte) ([]byte, error) {
+func (w *recordingStore) Get(ctx context.Context, id []byte) ([]byte, error) {
 	data, err := w.badStore.Get(ctx, id)
 	if err == nil {
 		w.id, w.data = id, data
@@ -154,7 +154,7 @@ func TestBarrageOverTheWire(t *testing.T) {
 	address, _ := serve(t, newMemory(t), "")
 	for name, open := range openers {
 		t.Run(name, func(t *testing.T) {
-			cfg := barrageOf(nil)
+			cfg := barrageConfig(nil)
 			cfg.Open, cfg.Ops, cfg.Workers, cfg.DataMax = open([]wire.Address{address}), 1000, 2, wire.MaxAddData
 			if r, err := RunBarrage(t.Context(), cfg); err != nil || r.Ops != 1000 {
 				t.Errorf("after %d operations: %v", r.Ops, err)
@@ -166,7 +166,7 @@ func TestBarrageOverTheWire(t *testing.T) {
 func TestBarrageWithoutServer(t *testing.T) {
 	nobody := []wire.Address{testutil.Address(t, "IP:127.0.0.1:1")}
 	for name, open := range openers {
-		cfg := barrageOf(nil)
+		cfg := barrageConfig(nil)
 		cfg.Open = open(nobody)
 		_, err := RunBarrage(t.Context(), cfg)
 		if err == nil || !strings.HasPrefix(err.Error(), "connect to IP:127.0.0.1:1: ") {
@@ -177,10 +177,10 @@ func TestBarrageWithoutServer(t *testing.T) {
 
 // A server that goes away is not taken for one that answers wrongly.
 func TestBarrageLosesServer(t *testing.T) {
-	store := &leaving{Store: newMemory(t)}
+	store := &stoppingStore{Store: newMemory(t)}
 	address, stop := serve(t, store, "")
 	store.stop = stop
-	cfg := barrageOf(nil)
+	cfg := barrageConfig(nil)
 	cfg.Open = EachTime([]wire.Address{address})
 	_, err := RunBarrage(t.Context(), cfg)
 	var wrong *WrongAnswer
@@ -190,13 +190,13 @@ func TestBarrageLosesServer(t *testing.T) {
 }
 
 // leaving stops its server after some requests.
-type leaving struct {
+type stoppingStore struct {
 	Store
 	n    atomic.Int64
 	stop func()
 }
 
-func (l *leaving) Have(ctx context.Context, id []byte) error {
+func (l *stoppingStore) Have(ctx context.Context, id []byte) error {
 	if l.n.Add(1) == 20 {
 		go l.stop()
 	}
@@ -206,7 +206,7 @@ func (l *leaving) Have(ctx context.Context, id []byte) error {
 func TestBarrageEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := RunBarrage(ctx, barrageOf(newMemory(t))); !errors.Is(err, context.Canceled) {
+	if _, err := RunBarrage(ctx, barrageConfig(newMemory(t))); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -220,7 +220,7 @@ func TestBarrageConfig(t *testing.T) {
 		"long timeout": func(c *BarrageConfig) { c.Timeout = wire.MaxTimeout },
 		"negative":     func(c *BarrageConfig) { c.TimeoutVar = -1 },
 	} {
-		cfg := barrageOf(newMemory(t))
+		cfg := barrageConfig(newMemory(t))
 		change(&cfg)
 		if _, err := RunBarrage(t.Context(), cfg); err == nil {
 			t.Errorf("%s: no error", name)

@@ -82,7 +82,7 @@ type Bench struct {
 	corpus    *corpus
 	streams   int // made so far: no two streams add the same sessions
 	recorders []*recorder
-	gap       gap
+	gap       gapTracker
 }
 
 // RunBench puts a load on servers until Duration is over or ctx is done, and returns what it has measured. It survives
@@ -109,7 +109,7 @@ func NewBench(ctx context.Context, cfg BenchConfig) (*Bench, error) {
 	}
 	b := &Bench{BenchConfig: cfg, corpus: c}
 	if cfg.Open == nil {
-		if b.up, err = accepting(ctx, cfg.Addresses); err != nil {
+		if b.up, err = reachableAddresses(ctx, cfg.Addresses); err != nil {
 			return nil, err
 		}
 	}
@@ -129,26 +129,26 @@ func (b *Bench) Run(ctx context.Context) (*Result, error) {
 	if err := b.check(); err != nil {
 		return nil, err
 	}
-	b.ready()
+	b.resetRecorders()
 	return b.measure(ctx)
 }
 
 // ready makes the recorders of a run.
-func (b *Bench) ready() {
+func (b *Bench) resetRecorders() {
 	b.recorders = nil
 	for range min(b.Workers, 2*runtime.GOMAXPROCS(0)) {
 		b.recorders = append(b.recorders, newRecorder())
 	}
-	b.gap = gap{}
+	b.gap = gapTracker{}
 }
 
 // start starts the workers, which run until ctx is done.
 func (b *Bench) start(ctx context.Context, wg *sync.WaitGroup) error {
 	switch {
 	case b.Open != nil:
-		return b.startAskers(ctx, wg, b.Open)
+		return b.startStoreWorkers(ctx, wg, b.Open)
 	case !b.Persistent:
-		return b.startAskers(ctx, wg, func(i int) (Store, error) { return newOneShot(b.Addresses, i), nil })
+		return b.startStoreWorkers(ctx, wg, func(i int) (Store, error) { return newOneShot(b.Addresses, i), nil })
 	}
 	for i := range b.Workers {
 		w := newPipeliner(b, i)
@@ -165,14 +165,14 @@ func (b *Bench) measure(ctx context.Context) (*Result, error) {
 	if err := b.start(ctx, &wg); err != nil {
 		return nil, err
 	}
-	points := b.watch(ctx)
+	points := b.collectSeries(ctx)
 	elapsed := time.Since(b.gap.origin)
 	b.gap.end()
 	wg.Wait()
 	r := &Result{Mix: b.Mix.String(), Workers: b.Workers, Pipeline: b.Pipeline, Persistent: b.Persistent,
 		DataMin: b.DataMin, DataMax: b.DataMax, Sessions: b.Sessions, SessionTimeout: b.Timeout.Seconds(),
 		Started: b.gap.origin.Round(0), Series: points}
-	r.LongestGap, r.LongestGapFrom = b.gap.found()
+	r.LongestGap, r.LongestGapFrom = b.gap.result()
 	for _, a := range b.Addresses {
 		r.Addresses = append(r.Addresses, a.String())
 	}
@@ -181,7 +181,7 @@ func (b *Bench) measure(ctx context.Context) (*Result, error) {
 }
 
 // watch makes the time series, until ctx is done.
-func (b *Bench) watch(ctx context.Context) []Point {
+func (b *Bench) collectSeries(ctx context.Context) []Point {
 	const perLive = int(500 * time.Millisecond / Interval)
 	s := newSeries(b.recorders)
 	tick := time.NewTicker(Interval)
@@ -191,11 +191,11 @@ func (b *Bench) watch(ctx context.Context) []Point {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			s.take(time.Since(b.gap.origin))
+			s.addPoint(time.Since(b.gap.origin))
 			return s.points
 		}
 		now := time.Now()
-		s.take(now.Sub(b.gap.origin))
+		s.addPoint(now.Sub(b.gap.origin))
 		if b.Live != nil && n%perLive == 0 {
 			b.Live(s.live(now.Sub(b.gap.origin), now.Sub(shown)))
 			shown = now
@@ -204,4 +204,4 @@ func (b *Bench) watch(ctx context.Context) []Point {
 }
 
 // at is the time since the start.
-func (b *Bench) at() time.Duration { return time.Since(b.gap.origin) }
+func (b *Bench) elapsed() time.Duration { return time.Since(b.gap.origin) }

@@ -17,7 +17,7 @@ import (
 	"github.com/distcache/distcache/wire/server"
 )
 
-func benchOf(t *testing.T, mix string, addresses ...wire.Address) BenchConfig {
+func benchConfig(t *testing.T, mix string, addresses ...wire.Address) BenchConfig {
 	t.Helper()
 	m, err := ParseMix(mix)
 	testutil.OK(t, err)
@@ -35,9 +35,9 @@ func TestBench(t *testing.T) {
 		"each time":  func(c *BenchConfig) { c.Persistent, c.Pipeline = false, 1 },
 	} {
 		t.Run(name, func(t *testing.T) {
-			cfg := benchOf(t, "add=3,get=3,have=2,remove=2", a, b)
+			cfg := benchConfig(t, "add=3,get=3,have=2,remove=2", a, b)
 			change(&cfg)
-			r := measured(t, cfg, fourKinds)
+			r := runBenchUntil(t, cfg, allOpsSucceeded)
 			if len(r.Errors) > 0 || r.Total.Errors > 0 || r.Total.Missed > 0 {
 				t.Errorf("errors: %v, missed %d", r.Errors, r.Total.Missed)
 			}
@@ -68,10 +68,10 @@ func TestBench(t *testing.T) {
 }
 
 // A benchmark over stores, at a rate, can be run again with the sessions that are there.
-func TestBenchAgain(t *testing.T) {
+func TestBenchRunsRepeatedly(t *testing.T) {
 	m := newMemory(t)
 	a, _ := serve(t, m, "")
-	cfg := benchOf(t, "get=1", a)
+	cfg := benchConfig(t, "get=1", a)
 	cfg.Open, cfg.Addresses, cfg.PreloadTimeout = Servers(cfg.Addresses), nil, time.Hour
 	b, err := NewBench(t.Context(), cfg)
 	if err != nil || m.Len() != cfg.Sessions {
@@ -106,7 +106,7 @@ func TestBenchAgain(t *testing.T) {
 func TestBenchReallyAdds(t *testing.T) {
 	m := newMemory(t)
 	a, _ := serve(t, m, "")
-	r, err := RunBench(t.Context(), benchOf(t, "add=1", a))
+	r, err := RunBench(t.Context(), benchConfig(t, "add=1", a))
 	testutil.OK(t, err)
 	// Requests under way at the end may have been carried out without being counted.
 	if n := uint64(m.Len()); n < r.Total.Good || n > r.Total.Good+3*4 {
@@ -127,7 +127,7 @@ func TestBenchCountsWhatIsWrong(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			tt.store.Store, tt.store.every = newMemory(t), 20
 			a, _ := serve(t, tt.store, "")
-			r := measured(t, benchOf(t, tt.mix, a), func(r *Result) bool {
+			r := runBenchUntil(t, benchConfig(t, tt.mix, a), func(r *Result) bool {
 				return r.Errors[tt.error] > 0 && r.Total.Good > 0
 			})
 			if r.Errors[tt.error] == 0 || r.Total.Errors != r.Errors[tt.error] || r.Total.Good == 0 {
@@ -140,7 +140,7 @@ func TestBenchCountsWhatIsWrong(t *testing.T) {
 // A miss is an answer, and counted.
 func TestBenchMisses(t *testing.T) {
 	a, _ := serve(t, &badStore{Store: newMemory(t), forget: true, every: 10}, "")
-	r := measured(t, benchOf(t, "get=1", a), func(r *Result) bool {
+	r := runBenchUntil(t, benchConfig(t, "get=1", a), func(r *Result) bool {
 		return r.Total.Missed > 0 && r.Total.Missed < r.Total.Good
 	})
 	if r.Total.Missed == 0 || r.Total.Missed >= r.Total.Good || r.Total.Errors != 0 {
@@ -159,7 +159,7 @@ func TestBenchOutlivesServer(t *testing.T) {
 			m := newMemory(t)
 			a, stop := serve(t, m, "")
 			at := strings.TrimPrefix(a.String(), "IP:")
-			cfg := benchOf(t, "add=1", a)
+			cfg := benchConfig(t, "add=1", a)
 			cfg.Duration = time.Hour // until ctx is done
 			change(&cfg)
 			var bad atomic.Uint64
@@ -203,9 +203,9 @@ func TestOverTLS(t *testing.T) {
 	at = at.WithTLS(&wire.TLS{Config: web.Client().Transport.(*http.Transport).TLSClientConfig})
 	for name, persistent := range map[string]bool{"kept": true, "each time": false} {
 		t.Run(name, func(t *testing.T) {
-			cfg := benchOf(t, "add=1,get=1", at)
+			cfg := benchConfig(t, "add=1,get=1", at)
 			cfg.Persistent, cfg.Pipeline = persistent, 1
-			r := measured(t, cfg, func(r *Result) bool { return r.Total.Good > 0 })
+			r := runBenchUntil(t, cfg, func(r *Result) bool { return r.Total.Good > 0 })
 			if len(r.Errors) > 0 || r.Total.Good == 0 {
 				t.Errorf("%d good, errors %v", r.Total.Good, r.Errors)
 			}
@@ -219,9 +219,9 @@ func TestOverTLS(t *testing.T) {
 // Of several servers one may be down from the start.
 func TestBenchWithOneServerDown(t *testing.T) {
 	a, _ := serve(t, newMemory(t), "")
-	cfg := benchOf(t, "get=1", testutil.Address(t, "UNIX:/nobody/listens"), a)
+	cfg := benchConfig(t, "get=1", testutil.Address(t, "UNIX:/nobody/listens"), a)
 	cfg.Pipeline = 1
-	r := measured(t, cfg, func(r *Result) bool { return r.Total.Good > 0 && r.Errors["no connection"] > 0 })
+	r := runBenchUntil(t, cfg, func(r *Result) bool { return r.Total.Good > 0 && r.Errors["no connection"] > 0 })
 	if r.Total.Good == 0 || r.Total.Missed > 0 || r.Errors["no connection"] == 0 {
 		t.Errorf("%+v", r)
 	}
@@ -229,7 +229,7 @@ func TestBenchWithOneServerDown(t *testing.T) {
 
 func TestBenchThatCannotStart(t *testing.T) {
 	nobody := testutil.Address(t, "IP:127.0.0.1:1")
-	_, err := RunBench(t.Context(), benchOf(t, "get=1", nobody))
+	_, err := RunBench(t.Context(), benchConfig(t, "get=1", nobody))
 	if err == nil || !strings.Contains(err.Error(), "connect to IP:127.0.0.1:1") {
 		t.Errorf("without a server: %v", err)
 	}
@@ -244,7 +244,7 @@ func TestBenchThatCannotStart(t *testing.T) {
 		"no mix":      func(c *BenchConfig) { c.Mix = Mix{} },
 		"timeout":     func(c *BenchConfig) { c.Timeout = -1 },
 	} {
-		cfg := benchOf(t, "get=1", nobody)
+		cfg := benchConfig(t, "get=1", nobody)
 		change(&cfg)
 		if _, err := RunBench(t.Context(), cfg); err == nil || strings.Contains(err.Error(), "connect to IP:") {
 			t.Errorf("%s: %v", name, err)
@@ -263,10 +263,10 @@ func TestBenchOfRecords(t *testing.T) {
 		"stores":     func(c *BenchConfig) { c.Open, c.Pipeline = EachTime(c.Addresses), 1 },
 	} {
 		t.Run(name, func(t *testing.T) {
-			cfg := benchOf(t, "load=5,store=3,erase=2", a)
+			cfg := benchConfig(t, "load=5,store=3,erase=2", a)
 			cfg.DataMin, cfg.DataMax, cfg.Sessions = 1, wire.MaxValue, 5
 			change(&cfg)
-			r := measured(t, cfg, func(r *Result) bool { return len(r.Ops) == 3 && r.Total.Missed > 0 })
+			r := runBenchUntil(t, cfg, func(r *Result) bool { return len(r.Ops) == 3 && r.Total.Missed > 0 })
 			if len(r.Errors) > 0 || m.Len() > cfg.Sessions*2 {
 				t.Errorf("errors: %v, %d records", r.Errors, m.Len())
 			}

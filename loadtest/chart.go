@@ -96,7 +96,7 @@ func logarithmic(least, most float64) (scale, []tick) {
 	var ticks []tick
 	for v := s.low; v <= s.high*1.001; v = roundUp(v * 1.5) {
 		if lead := v / math.Pow(10, math.Floor(math.Log10(v*1.001))); all || lead < 1.5 {
-			ticks = append(ticks, tick{100 * s.at(v), shown(v)})
+			ticks = append(ticks, tick{100 * s.at(v), formatMicros(v)})
 		}
 	}
 	return s, ticks

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// gapShown is the shortest gap without a good answer, in seconds, that charts show.
-const gapShown = 2 * float64(Interval) / 1e9
+// minGapShown is the shortest gap without a good answer, in seconds, that charts show.
+const minGapShown = 2 * float64(Interval) / 1e9
 
 // rateChart is throughput over time, with the longest gap marked.
 func rateChart(r *Result, slices []slice) chart {
@@ -18,7 +18,7 @@ func rateChart(r *Result, slices []slice) chart {
 	}
 	x := c.overTime(r, true)
 	var y scale
-	y, c.Y = linear(most, short)
+	y, c.Y = linear(most, compactNumber)
 	area, line := pen{x: x, y: y}, pen{x: x, y: y}
 	for _, s := range slices {
 		area.bar(s.From, s.At, s.rate())
@@ -27,7 +27,7 @@ func rateChart(r *Result, slices []slice) chart {
 	}
 	c.Lines = []shape{{Class: "area", Path: area.String()}, {Class: "line rate", Path: line.String()}}
 	if n := pointsPerSlice(r.Series); n > 0 {
-		c.Note = "in steps of " + shown(micros(int64(n)*int64(Interval)))
+		c.Note = "in steps of " + formatMicros(micros(int64(n)*int64(Interval)))
 	}
 	return c
 }
@@ -46,11 +46,11 @@ func (c *chart) overTime(r *Result, named bool) (x scale) {
 }
 
 func gapBands(r *Result, x scale) []band {
-	if r.LongestGap < gapShown {
+	if r.LongestGap < minGapShown {
 		return nil
 	}
 	b := band{At: 100 * x.at(r.LongestGapFrom), Width: 100 * r.LongestGap / x.high,
-		Label: shown(r.LongestGap*1e6) + " without a good answer"}
+		Label: formatMicros(r.LongestGap*1e6) + " without a good answer"}
 	switch after := 100 - b.At - b.Width; {
 	case b.Width > 50:
 		b.Side = "inside"
@@ -72,7 +72,7 @@ func errorChart(r *Result, slices []slice) chart {
 		return c
 	}
 	x := c.overTime(r, false)
-	y, ticks := linear(float64(most), short)
+	y, ticks := linear(float64(most), compactNumber)
 	c.Y = []tick{ticks[0], ticks[len(ticks)-1]}
 	p := pen{x: x, y: y}
 	for _, s := range slices {
@@ -126,11 +126,11 @@ func latencyChart(r *Result, slices []slice) chart {
 	return c
 }
 
-// binsPerTen is the number of bars of spreadChart between 1 and 10 µs, 10 and 100 µs and so on.
-const binsPerTen = 20
+// binsPerDecade is the number of bars of distributionChart between 1 and 10 µs, 10 and 100 µs and so on.
+const binsPerDecade = 20
 
-// spreadChart is how many answers took how long.
-func spreadChart(r *Result) chart {
+// distributionChart is how many answers took how long.
+func distributionChart(r *Result) chart {
 	c := chart{Name: "spread", Title: "How many answers took how long", Note: "share of all answers"}
 	h := r.Total.Histogram
 	if h == nil || h.TotalCount() == 0 {
@@ -139,7 +139,7 @@ func spreadChart(r *Result) chart {
 	}
 	var x, y scale
 	x, c.X = logarithmic(micros(h.Min()), micros(h.Max()))
-	n := int(math.Ceil(math.Log10(x.high/x.low)*binsPerTen - 1e-9))
+	n := int(math.Ceil(math.Log10(x.high/x.low)*binsPerDecade - 1e-9))
 	bins := make([]float64, n)
 	at := func(us float64) float64 { return min(max(x.at(us), 0), 1) * float64(n) }
 	for _, d := range h.Distribution() {
@@ -226,7 +226,7 @@ func percentile(nines int) string {
 }
 
 // short is a number with at most four digits.
-func short(v float64) string {
+func compactNumber(v float64) string {
 	switch {
 	case v >= 1e6:
 		return fmt.Sprintf("%.4gM", v/1e6)
@@ -246,12 +246,12 @@ type hover struct {
 func newHover(r *Result, slices []slice) hover {
 	h := hover{Seconds: r.Seconds}
 	for _, s := range slices {
-		text := []string{fmt.Sprintf("%.1f s", s.At), grouped(uint64(s.rate()+0.5)) + " answers a second"}
+		text := []string{fmt.Sprintf("%.1f s", s.At), groupDigits(uint64(s.rate()+0.5)) + " answers a second"}
 		if s.Good > 0 {
-			text = append(text, "p50 "+shown(s.P50), "p99 "+shown(s.P99), "max "+shown(s.Max))
+			text = append(text, "p50 "+formatMicros(s.P50), "p99 "+formatMicros(s.P99), "max "+formatMicros(s.Max))
 		}
 		if s.Errors > 0 {
-			text = append(text, grouped(s.Errors)+" errors")
+			text = append(text, groupDigits(s.Errors)+" errors")
 		}
 		h.To = append(h.To, s.At)
 		h.Text = append(h.Text, text)

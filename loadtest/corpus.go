@@ -39,21 +39,21 @@ func newCorpus(min, max, most int) (*corpus, error) {
 // id appends the id of session n.
 func (c *corpus) id(dst []byte, n uint64) []byte {
 	for i := range uint64(idLen / 8) {
-		dst = binary.BigEndian.AppendUint64(dst, mix(c.seed^mix(n*4+i)))
+		dst = binary.BigEndian.AppendUint64(dst, splitmix64(c.seed^splitmix64(n*4+i)))
 	}
 	return dst
 }
 
 // data is the data of session n.
 func (c *corpus) data(n uint64) []byte {
-	r := mix(c.seed + mix(n))
+	r := splitmix64(c.seed + splitmix64(n))
 	start := int(r >> 48)
 	size := c.min + int((r&0xffffffff)*uint64(c.max-c.min+1)>>32)
 	return c.text[start : start+size]
 }
 
 // mix is the mixing function of splitmix64: every bit of x affects every bit of the result.
-func mix(x uint64) uint64 {
+func splitmix64(x uint64) uint64 {
 	x += 0x9e3779b97f4a7c15
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
@@ -69,7 +69,7 @@ func shortID(id []byte) string {
 }
 
 // differ says how got differs from want, without showing either; "" if it does not.
-func differ(got, want []byte) string {
+func describeDiff(got, want []byte) string {
 	n := min(len(got), len(want))
 	for i := range n {
 		if got[i] != want[i] {

@@ -7,7 +7,7 @@ import (
 )
 
 // A gap measures the longest time without a good answer. Any number of goroutines may use it.
-type gap struct {
+type gapTracker struct {
 	origin time.Time
 	last   atomic.Int64 // the last good answer, in ns since the origin
 
@@ -17,29 +17,29 @@ type gap struct {
 }
 
 // start begins to measure. The time before does not count.
-func (g *gap) start() {
+func (g *gapTracker) start() {
 	g.origin = time.Now()
 	g.last.Store(0)
 }
 
 // good records a good answer at a time since the origin.
-func (g *gap) good(at time.Duration) {
+func (g *gapTracker) recordSuccess(at time.Duration) {
 	for {
 		last := g.last.Load()
 		if int64(at) <= last {
 			return
 		}
 		if g.last.CompareAndSwap(last, int64(at)) {
-			g.stretch(last, int64(at))
+			g.recordGap(last, int64(at))
 			return
 		}
 	}
 }
 
 // end adds the time since the last good answer.
-func (g *gap) end() { g.stretch(g.last.Load(), int64(time.Since(g.origin))) }
+func (g *gapTracker) end() { g.recordGap(g.last.Load(), int64(time.Since(g.origin))) }
 
-func (g *gap) stretch(from, to int64) {
+func (g *gapTracker) recordGap(from, to int64) {
 	if to-from <= g.longest.Load() {
 		return
 	}
@@ -52,7 +52,7 @@ func (g *gap) stretch(from, to int64) {
 }
 
 // found returns the longest gap, and when it began, in seconds.
-func (g *gap) found() (longest, from float64) {
+func (g *gapTracker) result() (longest, from float64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return time.Duration(g.longest.Load()).Seconds(), time.Duration(g.from).Seconds()

@@ -37,7 +37,7 @@ func serve(t *testing.T, store Store, at string) (address wire.Address, stop fun
 }
 
 // measured runs a benchmark until enough is true of its result. The benchmark's own duration does not count.
-func measured(t *testing.T, cfg BenchConfig, enough func(*Result) bool) *Result {
+func runBenchUntil(t *testing.T, cfg BenchConfig, enough func(*Result) bool) *Result {
 	t.Helper()
 	cfg.Duration = time.Hour
 	if cfg.RequestTimeout == 0 {
@@ -45,7 +45,7 @@ func measured(t *testing.T, cfg BenchConfig, enough func(*Result) bool) *Result 
 	}
 	b, err := NewBench(t.Context(), cfg)
 	testutil.OK(t, err)
-	b.ready()
+	b.resetRecorders()
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	var watch sync.WaitGroup
@@ -66,8 +66,8 @@ func measured(t *testing.T, cfg BenchConfig, enough func(*Result) bool) *Result 
 	return r
 }
 
-// fourKinds tells whether there are good answers to each kind of request.
-func fourKinds(r *Result) bool {
+// allOpsSucceeded tells whether there are good answers to each kind of request.
+func allOpsSucceeded(r *Result) bool {
 	return len(r.Ops) == 4 && !slices.ContainsFunc(r.Ops, func(o OpResult) bool { return o.Good == 0 })
 }
 
@@ -91,7 +91,7 @@ type badStore struct {
 	fail      bool // requests are answered DISCONNECTED, every other one after it has been carried out
 }
 
-func (b *badStore) now() bool { return b.count.Add(1)%b.every == 0 }
+func (b *badStore) shouldFail() bool { return b.count.Add(1)%b.every == 0 }
 
 func (b *badStore) Add(ctx context.Context, id, data []byte, timeout time.Duration) error {
 	switch {
@@ -102,18 +102,18 @@ func (b *badStore) Add(ctx context.Context, id, data []byte, timeout time.Durati
 	}
 	there := b.Store.Have(ctx, id) == nil
 	switch {
-	case b.fail && b.now():
+	case b.fail && b.shouldFail():
 		if b.count.Load()/b.every%2 == 0 {
 			_ = b.Store.Add(ctx, id, data, timeout)
 		}
 		return wire.Disconnected
-	case b.lose && !there && b.now(), b.duplicate && there && b.now():
+	case b.lose && !there && b.shouldFail(), b.duplicate && there && b.shouldFail():
 		return nil
-	case b.replace && there && b.now():
+	case b.replace && there && b.shouldFail():
 		_ = b.Store.Remove(ctx, id)
 		_ = b.Store.Add(ctx, id, data, timeout)
 		return wire.MatchingSession
-	case b.deny && !there && b.now():
+	case b.deny && !there && b.shouldFail():
 		_ = b.Store.Add(ctx, id, data, timeout)
 		return wire.MatchingSession
 	}
@@ -124,12 +124,12 @@ func (b *badStore) Get(ctx context.Context, id []byte) ([]byte, error) {
 	data, err := b.Store.Get(ctx, id)
 	switch {
 	case err != nil:
-	case b.alter && b.now():
+	case b.alter && b.shouldFail():
 		data = append([]byte(nil), data...)
 		data[len(data)-1]++
-	case b.cut && b.now():
+	case b.cut && b.shouldFail():
 		data = data[:len(data)-1]
-	case b.forget && b.now():
+	case b.forget && b.shouldFail():
 		return nil, wire.NotOK
 	}
 	return data, err
@@ -137,9 +137,9 @@ func (b *badStore) Get(ctx context.Context, id []byte) ([]byte, error) {
 
 func (b *badStore) Remove(ctx context.Context, id []byte) error {
 	switch {
-	case b.resurrect && b.Store.Have(ctx, id) == nil && b.now():
+	case b.resurrect && b.Store.Have(ctx, id) == nil && b.shouldFail():
 		return nil
-	case b.fail && b.now():
+	case b.fail && b.shouldFail():
 		if b.count.Load()/b.every%2 == 0 {
 			_ = b.Store.Remove(ctx, id)
 		}
@@ -150,7 +150,7 @@ func (b *badStore) Remove(ctx context.Context, id []byte) error {
 
 func (b *badStore) Have(ctx context.Context, id []byte) error {
 	err := b.Store.Have(ctx, id)
-	if err != nil && b.absent && b.now() {
+	if err != nil && b.absent && b.shouldFail() {
 		return nil
 	}
 	return err

@@ -35,20 +35,20 @@ type LedgerConfig struct {
 
 // The percentages of operations that are about an earlier session. All others are an ADD of a new session.
 const (
-	shareRemove = 15
-	shareAgain  = 5 // an ADD of a session that is there
-	shareGet    = 10
+	percentRemove       = 15
+	percentDuplicateAdd = 5 // an ADD of a session that is there
+	percentGet          = 10
 )
 
 // The states of a session, as far as a Ledger knows.
 type state uint8
 
 const (
-	unsent     state = iota // no ADD of it was sent, or it was refused
-	maybeAdded              // its ADD was sent and not answered
-	added                   // its ADD was acknowledged
-	maybeGone               // it was added, and its REMOVE was sent and not answered
-	removed                 // its REMOVE was acknowledged
+	unsent       state = iota // no ADD of it was sent, or it was refused
+	maybeAdded                // its ADD was sent and not answered
+	added                     // its ADD was acknowledged
+	maybeRemoved              // it was added, and its REMOVE was sent and not answered
+	removed                   // its REMOVE was acknowledged
 )
 
 // An entry is what a ledger knows of a session. The session's id and data follow from the entry's number.
@@ -80,7 +80,7 @@ type entry struct {
 type Ledger struct {
 	cfg    LedgerConfig
 	corpus *corpus
-	gap    gap
+	gap    gapTracker
 
 	mu      sync.Mutex
 	entries []entry
@@ -157,7 +157,7 @@ func (l *Ledger) set(n int, e entry, count func(*Counts)) {
 }
 
 // certain tells whether a session in state added must be there at the given time.
-func (l *Ledger) certain(e entry, at time.Time) bool {
+func (l *Ledger) mustExist(e entry, at time.Time) bool {
 	return at.Before(time.UnixMilli(e.added).Add(l.cfg.Timeout - DefaultMargin))
 }
 
@@ -167,20 +167,20 @@ func (l *Ledger) expired(e entry, at time.Time) bool {
 }
 
 // A fate is what became of a request.
-type fate int
+type outcome int
 
 const (
-	answered fate = iota
+	responded outcome = iota
 	neverSent
 	unknown
 )
 
-// fateOf is the fate of a request with this error. Statuses other than Disconnected are answers.
-func fateOf(err error) fate {
+// outcomeOf is the fate of a request with this error. Statuses other than Disconnected are answers.
+func outcomeOf(err error) outcome {
 	var status wire.Status
 	switch {
 	case err == nil, errors.As(err, &status) && status != wire.Disconnected:
-		return answered
+		return responded
 	case errors.Is(err, client.ErrNotSent):
 		return neverSent
 	}

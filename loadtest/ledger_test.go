@@ -44,7 +44,7 @@ func enough(n uint64) func(Counts) bool {
 	return func(c Counts) bool { return c.Added >= n && c.Removed >= n/10 && c.Checked >= n/10 }
 }
 
-func TestLedgerOnRightServers(t *testing.T) {
+func TestLedgerOnCorrectServers(t *testing.T) {
 	m := newMemory(t)
 	a, _ := serve(t, m, "")
 	b, _ := serve(t, m, "")
@@ -104,7 +104,7 @@ func TestVerify(t *testing.T) {
 	there, n := in(added)
 	gone, _ := in(removed)
 	perhaps, _ := in(maybeAdded)
-	perhapsGone, perhapsN := in(maybeGone)
+	perhapsGone, perhapsN := in(maybeRemoved)
 	data := l.corpus.data(n)
 	put := func(id, data []byte) {
 		_ = m.Remove(ctx, id)
@@ -138,7 +138,7 @@ func TestVerify(t *testing.T) {
 }
 
 // Servers die and come back. Their store stays, so nothing that they acknowledged is lost.
-func TestLedgerThroughDeaths(t *testing.T) {
+func TestLedgerAcrossRestarts(t *testing.T) {
 	m := newMemory(t)
 	a, stopA := serve(t, m, "")
 	b, stopB := serve(t, m, "")

@@ -11,19 +11,19 @@ import (
 
 // A model is what a checker knows about one of its sessions or records. Nobody else uses it.
 type model struct {
-	id     []byte
-	there  bool        // after the last answer
-	never  bool        // it does not expire
-	record wire.Record // of a session the value only; the version stays known when the record is gone
-	number uint64      // the operation that stored it
-	least  time.Time   // it lives at least until then: its timeout counted from the request
-	most   time.Time   // and at most until then: its timeout counted from the answer
+	id             []byte
+	present        bool        // after the last answer
+	noExpiry       bool        // it does not expire
+	record         wire.Record // of a session the value only; the version stays known when the record is gone
+	number         uint64      // the operation that stored it
+	earliestExpiry time.Time   // it lives at least until then: its timeout counted from the request
+	latestExpiry   time.Time   // and at most until then: its timeout counted from the answer
 }
 
 // An exchange is a request and its answer.
 type exchange struct {
-	number          uint64
-	asked, answered time.Time
+	number         uint64
+	sent, received time.Time
 	*store.Request
 	result  store.Result
 	timeout time.Duration // of an Add or a Put, as the server has it
@@ -65,7 +65,7 @@ func (w *WrongAnswer) Error() string {
 func (w *WrongAnswer) Unwrap() error { return w.Err }
 
 // right are the answers that are right if there is such a session or record, and if there is none.
-func (m *model) right(x *exchange) (there, absent error) {
+func (m *model) validResponses(x *exchange) (there, absent error) {
 	switch x.Op {
 	case store.Add:
 		return wire.MatchingSession, nil
@@ -80,39 +80,39 @@ func (m *model) right(x *exchange) (there, absent error) {
 
 // judge checks an answer against the model, and then updates the model. Near its expiry a session may be there or not;
 // otherwise only one answer is right.
-func (m *model) judge(x exchange) *WrongAnswer {
-	mayBeThere := m.there && (m.never || !x.asked.After(m.most.Add(x.margin)))
-	mayBeAbsent := !m.there || !m.never && !x.answered.Before(m.least.Add(-x.margin))
-	there, absent := m.right(&x)
+func (m *model) check(x exchange) *WrongAnswer {
+	mayBeThere := m.present && (m.noExpiry || !x.sent.After(m.latestExpiry.Add(x.margin)))
+	mayBeAbsent := !m.present || !m.noExpiry && !x.received.Before(m.earliestExpiry.Add(-x.margin))
+	there, absent := m.validResponses(&x)
 	// yes: the answer is that of a session that is there; no: of one that is not.
 	yes, no := errors.Is(x.result.Err, there), errors.Is(x.result.Err, absent)
 	switch {
 	case yes && mayBeThere:
 	case no && mayBeAbsent:
 	default:
-		return &WrongAnswer{Expected: m.expected(x, mayBeThere, mayBeAbsent), Got: got(x), Outlived: yes && m.there,
+		return &WrongAnswer{Expected: m.expected(x, mayBeThere, mayBeAbsent), Got: describeResponse(x), Outlived: yes && m.present,
 			Refused: (x.Op == store.Add || x.Op == store.Put) && errors.Is(x.result.Err, wire.NotOK)}
 	}
 	done := x.result.Err == nil
-	if d := m.differ(&x); done && d != "" {
+	if d := m.describeMismatch(&x); done && d != "" {
 		return &WrongAnswer{Expected: m.expected(x, true, false), Got: d}
 	}
 	switch {
 	case done && (x.Op == store.Add || x.Op == store.Put):
-		m.there, m.number = true, x.number
+		m.present, m.number = true, x.number
 		m.record = wire.Record{Value: x.Data, Flags: x.Flags, Version: x.result.Version}
 		if !x.KeepExpiry {
-			m.never = x.Op == store.Put && x.timeout == 0
-			m.least, m.most = x.asked.Add(x.timeout), x.answered.Add(x.timeout)
+			m.noExpiry = x.Op == store.Put && x.timeout == 0
+			m.earliestExpiry, m.latestExpiry = x.sent.Add(x.timeout), x.received.Add(x.timeout)
 		}
 	case done && (x.Op == store.Remove || x.Op == store.Erase), !yes:
-		m.there = false
+		m.present = false
 	}
 	return nil
 }
 
 // differ says what is wrong with what an answer without an error holds; "" if nothing is.
-func (m *model) differ(x *exchange) string {
+func (m *model) describeMismatch(x *exchange) string {
 	r, want := &x.result, &m.record
 	switch x.Op {
 	case store.Put:
@@ -123,27 +123,27 @@ func (m *model) differ(x *exchange) string {
 		if r.Version != want.Version || r.Flags != want.Flags {
 			return fmt.Sprintf("version %d with flags %d", r.Version, r.Flags)
 		}
-		soon, late := x.answered.Add(r.Timeout+x.margin), x.asked.Add(r.Timeout-x.margin)
+		soon, late := x.received.Add(r.Timeout+x.margin), x.sent.Add(r.Timeout-x.margin)
 		switch never := r.Timeout == 0; {
-		case never && !m.never:
+		case never && !m.noExpiry:
 			return "no expiry"
-		case !never && (m.never || soon.Before(m.least) || late.After(m.most)):
+		case !never && (m.noExpiry || soon.Before(m.earliestExpiry) || late.After(m.latestExpiry)):
 			return fmt.Sprintf("%v to live", r.Timeout)
 		}
 		if x.Brief {
-			return differ(r.Data, nil)
+			return describeDiff(r.Data, nil)
 		}
-		return differ(r.Data, want.Value)
+		return describeDiff(r.Data, want.Value)
 	case store.Get:
-		return differ(r.Data, want.Value)
+		return describeDiff(r.Data, want.Value)
 	}
 	return ""
 }
 
 // expected says which answers would have been right.
 func (m *model) expected(x exchange, mayBeThere, mayBeAbsent bool) string {
-	yes, no := m.right(&x)
-	there, absent := answerName(yes), answerName(no)
+	yes, no := m.validResponses(&x)
+	there, absent := responseName(yes), responseName(no)
 	switch x.Op {
 	case store.Get:
 		there = fmt.Sprintf("its %d bytes", len(m.record.Value))
@@ -154,20 +154,20 @@ func (m *model) expected(x exchange, mayBeThere, mayBeAbsent bool) string {
 	switch {
 	case mayBeThere && mayBeAbsent:
 		return fmt.Sprintf("%s or %s: it was added by operation %d and is about to expire", there, absent, m.number)
-	case mayBeThere && m.never:
+	case mayBeThere && m.noExpiry:
 		return fmt.Sprintf("%s: it was added by operation %d and does not expire", there, m.number)
 	case mayBeThere:
 		return fmt.Sprintf("%s: it was added by operation %d and has %v to live", there, m.number,
-			m.least.Sub(x.answered).Round(time.Millisecond))
-	case m.there:
+			m.earliestExpiry.Sub(x.received).Round(time.Millisecond))
+	case m.present:
 		return fmt.Sprintf("%s: it was added by operation %d and expired %v ago", absent, m.number,
-			x.asked.Sub(m.most).Round(time.Millisecond))
+			x.sent.Sub(m.latestExpiry).Round(time.Millisecond))
 	}
 	return fmt.Sprintf("%s: it was removed, has expired, or was never added", absent)
 }
 
 // got says what the answer was.
-func got(x exchange) string {
+func describeResponse(x exchange) string {
 	var status wire.Status
 	switch err := x.result.Err; {
 	case err == nil && (x.Op == store.Get || x.Op == store.Load):

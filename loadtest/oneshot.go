@@ -21,17 +21,17 @@ type oneShot struct {
 	reader    *wire.Reader
 	payload   []byte
 	out       []byte
-	answer    wire.Message
+	response  wire.Message
 }
 
 // newOneShot is a store whose requests go through a oneShot.
 func newOneShot(addresses []wire.Address, at int) Store {
 	s := &oneShot{addresses: addresses, at: at, reader: wire.NewReader(nil, wire.Responses.WithState())}
-	return store.Func(s.ask)
+	return store.Func(s.execute)
 }
 
 // ask carries out a request. The data of the result are valid until the next request.
-func (s *oneShot) ask(ctx context.Context, r *store.Request) (result store.Result) {
+func (s *oneShot) execute(ctx context.Context, r *store.Request) (result store.Result) {
 	op, payload, err := client.Encode(s.payload[:0], r)
 	if err == nil {
 		s.payload = payload
@@ -55,13 +55,13 @@ func (s *oneShot) do(ctx context.Context, op wire.Op, payload []byte) (answer []
 	}()
 	nc, err := s.addresses[s.at%len(s.addresses)].Dial(ctx)
 	if err != nil {
-		return nil, shotError(client.ErrNotSent, err)
+		return nil, clientError(client.ErrNotSent, err)
 	}
 	defer nc.Close()
 	nc = rawconn.Wrap(nc)
 	if deadline, ok := ctx.Deadline(); ok {
 		if err := nc.SetDeadline(deadline); err != nil {
-			return nil, shotError(client.ErrNotSent, err)
+			return nil, clientError(client.ErrNotSent, err)
 		}
 	}
 	defer context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })()
@@ -69,32 +69,32 @@ func (s *oneShot) do(ctx context.Context, op wire.Op, payload []byte) (answer []
 	s.out = wire.AppendMessage(s.out[:0], &wire.Message{UID: uid, Op: op, Payload: payload})
 	if n, err := nc.Write(s.out); err != nil {
 		if n == 0 {
-			return nil, shotError(client.ErrNotSent, err)
+			return nil, clientError(client.ErrNotSent, err)
 		}
-		return nil, shotError(client.ErrLost, err)
+		return nil, clientError(client.ErrLost, err)
 	}
 	s.reader.Reset(nc)
-	if err := s.reader.Read(&s.answer); err != nil {
-		return nil, shotError(client.ErrLost, err)
+	if err := s.reader.Read(&s.response); err != nil {
+		return nil, clientError(client.ErrLost, err)
 	}
-	if s.answer.UID != uid || s.answer.Op != op {
+	if s.response.UID != uid || s.response.Op != op {
 		return nil, fmt.Errorf("%w: %w: the answer is to another request", client.ErrLost, wire.ErrCorrupt)
 	}
-	return s.answer.Payload, nil
+	return s.response.Payload, nil
 }
 
-// shotError turns a connection's error into one of package client's.
-func shotError(fate, err error) error {
+// clientError turns a connection's error into one of package client's.
+func clientError(sentinel, err error) error {
 	var timeout interface{ Timeout() bool }
 	switch {
-	case errors.As(err, &timeout) && timeout.Timeout() && fate == client.ErrNotSent:
-		return fmt.Errorf("%w: %w: %w", client.ErrTimeout, fate, err)
+	case errors.As(err, &timeout) && timeout.Timeout() && sentinel == client.ErrNotSent:
+		return fmt.Errorf("%w: %w: %w", client.ErrTimeout, sentinel, err)
 	case errors.As(err, &timeout) && timeout.Timeout():
 		return fmt.Errorf("%w: %w", client.ErrTimeout, err)
 	case errors.Is(err, io.EOF):
 		err = closedError{err}
 	}
-	return fmt.Errorf("%w: %w", fate, err)
+	return fmt.Errorf("%w: %w", sentinel, err)
 }
 
 // A closedError is io.EOF in the place of an answer.

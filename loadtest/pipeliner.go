@@ -33,7 +33,7 @@ func newPipeliner(b *Bench, n int) *pipeliner {
 	w := &pipeliner{b: b, rec: b.recorders[n%len(b.recorders)], first: n % len(b.Addresses)}
 	for i := range b.Pipeline {
 		s := &slot{stream: newStream(b, n*b.Pipeline+i)}
-		s.done = func(answer []byte, err error) { w.answered(s, answer, err) }
+		s.done = func(answer []byte, err error) { w.handleResponse(s, answer, err) }
 		s.rec = w.rec
 		w.slots = append(w.slots, s)
 	}
@@ -49,7 +49,7 @@ func (w *pipeliner) run(ctx context.Context) {
 		cancel()
 		if err != nil {
 			if ctx.Err() == nil {
-				w.rec.trouble("no connection")
+				w.rec.connError("no connection")
 			}
 			wait.sleep(ctx)
 			continue
@@ -58,33 +58,33 @@ func (w *pipeliner) run(ctx context.Context) {
 		w.mu.Lock()
 		w.conn = conn
 		w.mu.Unlock()
-		since := w.b.at()
-		w.tend(ctx, conn)
+		since := w.b.elapsed()
+		w.driveSlots(ctx, conn)
 		w.mu.Lock()
 		w.ended = ctx.Err() != nil // then requests under way do not count
 		w.mu.Unlock()
 		_ = conn.Close()
-		if w.b.at()-since > time.Second {
+		if w.b.elapsed()-since > time.Second {
 			wait = 0
 		}
 		wait.sleep(ctx)
 	}
 }
 
-// restPeriod is how long a slot rests after a failure, at most.
-const restPeriod = 10 * time.Millisecond
+// idleSlotInterval is how long a slot rests after a failure, at most.
+const idleSlotInterval = 10 * time.Millisecond
 
 // tend starts the requests of slots that rest, and gives up requests that take too long, until the connection is lost.
-func (w *pipeliner) tend(ctx context.Context, conn *client.Conn) {
-	tick := time.NewTicker(restPeriod)
+func (w *pipeliner) driveSlots(ctx context.Context, conn *client.Conn) {
+	tick := time.NewTicker(idleSlotInterval)
 	defer tick.Stop()
 	for {
 		w.mu.Lock()
 		for _, s := range w.slots {
-			if s.busy && w.b.at()-s.asked > w.b.RequestTimeout {
+			if s.busy && w.b.elapsed()-s.sent > w.b.RequestTimeout {
 				if canceled, _ := conn.Cancel(s.uid); canceled {
 					s.busy = false
-					s.judge(nil, client.ErrTimeout)
+					s.recordResponse(nil, client.ErrTimeout)
 				}
 			}
 			if !s.busy {
@@ -104,18 +104,18 @@ func (w *pipeliner) tend(ctx context.Context, conn *client.Conn) {
 
 // send starts a slot's next request. The caller holds mu.
 func (w *pipeliner) send(s *slot) {
-	op, payload := s.choose()
+	op, payload := s.pickAndEncode()
 	uid, err := w.conn.Start(op, payload, s.done)
 	s.uid, s.busy = uid, err == nil
 }
 
 // answered handles the answer to a slot's request. After a failure the slot rests until the next tick, so that a server
 // that can't answer is not asked all the time.
-func (w *pipeliner) answered(s *slot, answer []byte, err error) {
+func (w *pipeliner) handleResponse(s *slot, answer []byte, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	s.busy = false
-	if !w.ended && s.judge(answer, err) {
+	if !w.ended && s.recordResponse(answer, err) {
 		w.send(s)
 	}
 }

@@ -34,15 +34,15 @@ func (b *Bench) preload(ctx context.Context) error {
 	if timeout == 0 {
 		timeout = min(b.Duration+10*time.Minute, wire.MaxTimeout)
 	}
-	return b.each(ctx, 0, "preloading", func(s Store, n int) (err error) {
+	return b.forEachPreloaded(ctx, 0, "preloading", func(s Store, n int) (err error) {
 		r := store.Request{Op: store.Add, Timeout: timeout}
 		r.ID, r.Data = b.Session(n)
 		add := func() error { return store.Do(ctx, s, &r).Err }
 		if b.Mix.reads() {
-			err = again(wire.MatchingSession, add)
+			err = retryOnce(wire.MatchingSession, add)
 		}
 		if r.Op = store.Put; err == nil && b.Mix.state() {
-			err = again(wire.OK, add)
+			err = retryOnce(wire.OK, add)
 		}
 		return err
 	})
@@ -50,16 +50,16 @@ func (b *Bench) preload(ctx context.Context) error {
 
 // Keep removes the preloaded sessions, except the first few.
 func (b *Bench) Keep(ctx context.Context, few int) error {
-	err := b.each(ctx, few, "removing", func(s Store, n int) error {
+	err := b.forEachPreloaded(ctx, few, "removing", func(s Store, n int) error {
 		id, _ := b.Session(n)
-		return again(wire.NotOK, func() error { return s.Remove(ctx, id) })
+		return retryOnce(wire.NotOK, func() error { return s.Remove(ctx, id) })
 	})
 	b.Sessions = few
 	return err
 }
 
 // each calls do for all preloaded sessions from number from on, many at a time.
-func (b *Bench) each(ctx context.Context, from int, what string, do func(s Store, n int) error) error {
+func (b *Bench) forEachPreloaded(ctx context.Context, from int, what string, do func(s Store, n int) error) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	var next atomic.Int64
@@ -117,7 +117,7 @@ func (b *Bench) preloadStores() (stores []preloadStore, err error) {
 
 // again makes a request a second time if the fate of the first is unknown. The answer done to the second means that the
 // first was carried out.
-func again(done wire.Status, ask func() error) error {
+func retryOnce(done wire.Status, ask func() error) error {
 	err := ask()
 	if errors.Is(err, wire.Disconnected) || errors.Is(err, client.ErrLost) || errors.Is(err, client.ErrTimeout) {
 		if err = ask(); errors.Is(err, done) {

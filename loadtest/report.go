@@ -47,7 +47,7 @@ type pair struct{ Name, Value string }
 func (o *OpResult) row(number func(uint64) string) []string {
 	cells := []string{o.Op, number(o.Good), number(o.Missed), number(o.Errors), number(uint64(o.PerSecond + 0.5))}
 	for _, us := range []float64{o.Latency.P50, o.Latency.P90, o.Latency.P99, o.Latency.P999, o.Latency.Max} {
-		cells = append(cells, o.shown(us))
+		cells = append(cells, o.formatLatency(us))
 	}
 	return cells
 }
@@ -59,14 +59,14 @@ func (r *Result) Report(w io.Writer, title, madeBy string) error {
 		r.Started.UTC().Format("2 January 2006, 15:04:05 MST"))
 	s := newSlices(r.Series)
 	p.Rate, p.Errors, p.Latency = rateChart(r, s), errorChart(r, s), latencyChart(r, s)
-	p.Spread, p.Tail = spreadChart(r), tailChart(r)
+	p.Spread, p.Tail = distributionChart(r), tailChart(r)
 	p.Hover = newHover(r, s)
 	p.Tiles = r.tiles()
 	for _, o := range r.rows() {
-		p.Rows = append(p.Rows, o.row(grouped))
+		p.Rows = append(p.Rows, o.row(groupDigits))
 	}
 	for _, what := range slices.Sorted(maps.Keys(r.Errors)) {
-		p.Kinds = append(p.Kinds, pair{what, grouped(r.Errors[what])})
+		p.Kinds = append(p.Kinds, pair{what, groupDigits(r.Errors[what])})
 	}
 	p.Config = r.config(madeBy)
 	return reportTemplate.Execute(w, p)
@@ -79,14 +79,14 @@ func (r *Result) tiles() []tile {
 	}
 	all := &r.Total
 	return []tile{
-		{Name: "Answers a second", Value: grouped(uint64(all.PerSecond + 0.5)),
-			Note: fmt.Sprintf("%s in %.1f s", grouped(all.Good), r.Seconds)},
-		{Name: "p50", Value: all.shown(all.Latency.P50), Note: "half were as fast"},
-		{Name: "p99", Value: all.shown(all.Latency.P99), Note: "1 in 100 took longer"},
-		{Name: "p99.9", Value: all.shown(all.Latency.P999), Note: "1 in 1000 took longer"},
-		{Name: "Longest gap", Value: shown(r.LongestGap * 1e6),
-			Note: fmt.Sprintf("no good answer from %.2f s on", r.LongestGapFrom), Bad: r.LongestGap >= gapShown},
-		{Name: "Errors", Value: grouped(errors), Note: errorsNote(errors, all.Good), Bad: errors > 0},
+		{Name: "Answers a second", Value: groupDigits(uint64(all.PerSecond + 0.5)),
+			Note: fmt.Sprintf("%s in %.1f s", groupDigits(all.Good), r.Seconds)},
+		{Name: "p50", Value: all.formatLatency(all.Latency.P50), Note: "half were as fast"},
+		{Name: "p99", Value: all.formatLatency(all.Latency.P99), Note: "1 in 100 took longer"},
+		{Name: "p99.9", Value: all.formatLatency(all.Latency.P999), Note: "1 in 1000 took longer"},
+		{Name: "Longest gap", Value: formatMicros(r.LongestGap * 1e6),
+			Note: fmt.Sprintf("no good answer from %.2f s on", r.LongestGapFrom), Bad: r.LongestGap >= minGapShown},
+		{Name: "Errors", Value: groupDigits(errors), Note: errorsNote(errors, all.Good), Bad: errors > 0},
 	}
 }
 
@@ -101,12 +101,12 @@ func (r *Result) config(madeBy string) []pair {
 	c := []pair{
 		{"Servers", strings.Join(r.Addresses, ", ")},
 		{"Operations", r.Mix},
-		{"Workers", grouped(uint64(r.Workers))},
+		{"Workers", groupDigits(uint64(r.Workers))},
 		{"Connections", r.connections()},
 		{"Session data", sizeRange(r.DataMin, r.DataMax)},
 	}
 	if r.Sessions > 0 {
-		c = append(c, pair{"Sessions to read", grouped(uint64(r.Sessions))})
+		c = append(c, pair{"Sessions to read", groupDigits(uint64(r.Sessions))})
 	}
 	return append(c,
 		pair{"Timeout of added sessions", fmt.Sprintf("%.10g s", r.SessionTimeout)},
@@ -118,13 +118,13 @@ func (r *Result) config(madeBy string) []pair {
 
 func sizeRange(least, most int) string {
 	if least == most {
-		return grouped(uint64(least)) + " bytes"
+		return groupDigits(uint64(least)) + " bytes"
 	}
-	return grouped(uint64(least)) + " to " + grouped(uint64(most)) + " bytes"
+	return groupDigits(uint64(least)) + " to " + groupDigits(uint64(most)) + " bytes"
 }
 
 // grouped is a number with its digits in groups of three.
-func grouped(n uint64) string {
+func groupDigits(n uint64) string {
 	s := fmt.Sprint(n)
 	for i := len(s) - 3; i > 0; i -= 3 {
 		s = s[:i] + "\u202f" + s[i:]

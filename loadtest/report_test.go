@@ -35,7 +35,7 @@ func sample() *Result {
 		}
 		r.Series = append(r.Series, p)
 	}
-	rec.trouble("no connection")
+	rec.connError("no connection")
 	r.fill([]*recorder{rec}, 3*time.Second)
 	return r
 }
@@ -158,15 +158,15 @@ func TestScales(t *testing.T) {
 	}
 	ticks := func(_ scale, k []tick) []tick { return k }
 	for want, got := range map[string][]tick{
-		"0 5k 10k 15k 20k":          ticks(linear(16500, short)),
-		"0 1":                       ticks(linear(0, short)),
+		"0 5k 10k 15k 20k":          ticks(linear(16500, compactNumber)),
+		"0 1":                       ticks(linear(0, compactNumber)),
 		"20 µs 50 µs 100 µs 200 µs": ticks(logarithmic(23, 180)),
 		"0 s 0.5 s 1 s 1.5 s 2 s":   ticks(timeAxis(2.1)),
 		"10 µs 100 µs 1 ms 10 ms":   ticks(logarithmic(10, 12000)),
 		"0 s 500 s 1000 s 1500 s 2000 s 2500 s 3000 s 3500 s":         ticks(timeAxis(3600)),
 		"500 ms 1.00 s 2.00 s 5.00 s":                                 ticks(logarithmic(6e5, 4e6)),
-		"0 0.2 0.4 0.6 0.8":                                           ticks(linear(0.7, short)),
-		"0 500k 1M 1.5M 2M":                                           ticks(linear(1.9e6, short)),
+		"0 0.2 0.4 0.6 0.8":                                           ticks(linear(0.7, compactNumber)),
+		"0 500k 1M 1.5M 2M":                                           ticks(linear(1.9e6, compactNumber)),
 		"50 µs 100 µs 200 µs 500 µs":                                  ticks(logarithmic(50, 500)),
 		"20 ms 50 ms 100 ms 200 ms":                                   ticks(logarithmic(2e4, 2e5)),
 		"5 µs 10 µs":                                                  ticks(logarithmic(7, 7)),

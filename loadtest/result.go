@@ -81,9 +81,9 @@ type Live struct {
 func (r *Result) fill(recorders []*recorder, elapsed time.Duration) {
 	r.Seconds = elapsed.Seconds()
 	r.Errors = make(map[string]uint64)
-	r.Total = OpResult{Op: "all", Histogram: hdrhistogram.New(leastLatency, mostLatency, 3)}
+	r.Total = OpResult{Op: "all", Histogram: hdrhistogram.New(minLatency, maxLatency, 3)}
 	for op := range wire.ClientOps {
-		o := OpResult{Op: wire.OpAt(op).String(), Histogram: hdrhistogram.New(leastLatency, mostLatency, 3)}
+		o := OpResult{Op: wire.OpAt(op).String(), Histogram: hdrhistogram.New(minLatency, maxLatency, 3)}
 		for _, rec := range recorders {
 			rec.mu.Lock()
 			o.Histogram.Merge(rec.latency[op])
@@ -135,7 +135,7 @@ func (r *Result) Print(w io.Writer) error {
 		return err
 	}
 	fmt.Fprintf(w, "\nlongest time without a good answer: %s, from %.1f s on\n",
-		shown(r.LongestGap*1e6), r.LongestGapFrom)
+		formatMicros(r.LongestGap*1e6), r.LongestGapFrom)
 	if len(r.Errors) == 0 {
 		_, err := fmt.Fprintln(w, "no errors")
 		return err
@@ -169,15 +169,15 @@ func (r *Result) connections() string {
 }
 
 // shown is one of the latencies for people, "-" if there was no good answer.
-func (o *OpResult) shown(us float64) string {
+func (o *OpResult) formatLatency(us float64) string {
 	if o.Good == 0 {
 		return "-"
 	}
-	return shown(us)
+	return formatMicros(us)
 }
 
 // shown is a number of microseconds with three digits and a unit.
-func shown(us float64) string {
+func formatMicros(us float64) string {
 	switch {
 	case us < 999.5:
 		return fmt.Sprintf("%.3g µs", us)

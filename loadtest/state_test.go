@@ -13,9 +13,9 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// stateOf is barrageOf for records. Each STORE takes a moment. change may answer a request in the place of the store.
-func stateOf(m *store.Memory, change func(r *store.Request, do func() store.Result) store.Result) BarrageConfig {
-	cfg := barrageOf(store.Func(func(ctx context.Context, r *store.Request) store.Result {
+// stateConfig is barrageConfig for records. Each STORE takes a moment. change may answer a request in the place of the store.
+func stateConfig(m *store.Memory, change func(r *store.Request, do func() store.Result) store.Result) BarrageConfig {
+	cfg := barrageConfig(store.Func(func(ctx context.Context, r *store.Request) store.Result {
 		if r.Op == store.Put {
 			time.Sleep(10 * time.Millisecond)
 		}
@@ -25,13 +25,13 @@ func stateOf(m *store.Memory, change func(r *store.Request, do func() store.Resu
 	return cfg
 }
 
-func right(_ *store.Request, do func() store.Result) store.Result { return do() }
+func passThrough(_ *store.Request, do func() store.Result) store.Result { return do() }
 
 func TestStateBarrage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := store.NewMemory(0)
 		defer m.Close()
-		r, err := RunBarrage(t.Context(), stateOf(m, right))
+		r, err := RunBarrage(t.Context(), stateConfig(m, passThrough))
 		testutil.OK(t, err)
 		for _, op := range []store.Op{store.Load, store.Put, store.Erase} {
 			if r.Yes[op] == 0 || r.No[op] == 0 {
@@ -92,7 +92,7 @@ func TestStateBarrageFindsWrongStores(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				m := store.NewMemory(0)
 				defer m.Close()
-				_, err := RunBarrage(t.Context(), stateOf(m, wrong))
+				_, err := RunBarrage(t.Context(), stateConfig(m, wrong))
 				var found *WrongAnswer
 				if !errors.As(err, &found) || !strings.Contains(err.Error(), " of record ") {
 					t.Fatalf("not found: %v", err)
@@ -108,7 +108,7 @@ func TestStateBarrageOverTheWire(t *testing.T) {
 	address, _ := serve(t, m, "")
 	for name, open := range openers {
 		t.Run(name, func(t *testing.T) {
-			cfg := barrageOf(nil)
+			cfg := barrageConfig(nil)
 			cfg.State, cfg.Open, cfg.Ops, cfg.Workers = true, open([]wire.Address{address}), 1000, 2
 			cfg.DataMax, cfg.Sessions = 2*wire.MaxPayload, 20
 			if r, err := RunBarrage(t.Context(), cfg); err != nil || r.Ops != 1000 || m.Len() > 0 {

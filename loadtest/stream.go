@@ -21,7 +21,7 @@ type stream struct {
 	added   fifo   // sessions that the stream has added and not removed
 	op      wire.Op
 	session uint64        // of the request, or the record
-	asked   time.Duration // when the request was made, since the start
+	sent    time.Duration // when the request was made, since the start
 	req     store.Request
 	id      [wire.MaxID]byte
 	payload []byte
@@ -31,12 +31,12 @@ func newStream(b *Bench, n int) *stream {
 	number := uint64(b.streams)
 	b.streams++
 	return &stream{b: b, rec: b.recorders[n%len(b.recorders)],
-		rng: mix(b.corpus.seed ^ number), next: (number + 1) << 40}
+		rng: splitmix64(b.corpus.seed ^ number), next: (number + 1) << 40}
 }
 
 // pick chooses the next request, to be made now.
 func (s *stream) pick() {
-	s.rng = mix(s.rng)
+	s.rng = splitmix64(s.rng)
 	s.op = s.b.Mix.pick(s.rng >> 8)
 	if s.op == wire.OpRemove {
 		var ok bool
@@ -50,9 +50,9 @@ func (s *stream) pick() {
 		s.next++
 	case wire.OpRemove:
 	default:
-		s.session = mix(s.rng) % uint64(s.b.Sessions)
+		s.session = splitmix64(s.rng) % uint64(s.b.Sessions)
 	}
-	s.asked = s.b.at()
+	s.sent = s.b.elapsed()
 }
 
 // request is the one that was picked, until the next.
@@ -64,35 +64,35 @@ func (s *stream) request() *store.Request {
 }
 
 // choose picks the next request, and encodes it.
-func (s *stream) choose() (wire.Op, []byte) {
+func (s *stream) pickAndEncode() (wire.Op, []byte) {
 	s.pick()
 	_, s.payload, _ = client.Encode(s.payload[:0], s.request()) // sizes and timeouts are in range
 	return s.op, s.payload
 }
 
 // judge records an answer, and tells whether it was good.
-func (s *stream) judge(answer []byte, err error) bool {
+func (s *stream) recordResponse(answer []byte, err error) bool {
 	if err == nil {
 		var r store.Result
 		if r, err = client.Decode(s.op, answer); err == nil {
 			err = s.check(&r)
 		}
 	}
-	return s.take(s.b.at(), err)
+	return s.recordResult(s.b.elapsed(), err)
 }
 
 // take records the result of the request at a time since the start.
-func (s *stream) take(at time.Duration, err error) bool {
+func (s *stream) recordResult(at time.Duration, err error) bool {
 	missed := err == wire.NotOK && s.op != wire.OpAdd
 	if err != nil && !missed {
-		s.rec.bad(s.op, kind(err))
+		s.rec.bad(s.op, errorKind(err))
 		return false
 	}
 	if s.op == wire.OpAdd && s.b.Mix[wire.OpRemove] > 0 {
 		s.added.push(s.session)
 	}
-	s.rec.good(s.op, at-s.asked, missed)
-	s.b.gap.good(at)
+	s.rec.good(s.op, at-s.sent, missed)
+	s.b.gap.recordSuccess(at)
 	return true
 }
 
@@ -108,7 +108,7 @@ func (s *stream) check(r *store.Result) error {
 }
 
 // kind is the name under which an error is counted.
-func kind(err error) string {
+func errorKind(err error) string {
 	var status wire.Status
 	switch {
 	case errors.As(err, &status):
@@ -151,13 +151,13 @@ const (
 )
 
 // longer is the pause to make now: longer than the last.
-func (d *backoff) longer() time.Duration {
+func (d *backoff) next() time.Duration {
 	*d = min(max(2**d, minBackoff), maxBackoff)
 	return time.Duration(*d)
 }
 
 // sleep makes the next pause, which ends when ctx is done.
-func (d *backoff) sleep(ctx context.Context) { pause(ctx, d.longer()) }
+func (d *backoff) sleep(ctx context.Context) { pause(ctx, d.next()) }
 
 // pause waits for d, or until ctx is done.
 func pause(ctx context.Context, d time.Duration) {

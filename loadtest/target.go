@@ -10,8 +10,8 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// findTimeout is how long each server may take, before the start, to accept a connection.
-const findTimeout = 3 * time.Second
+// probeTimeout is how long each server may take, before the start, to accept a connection.
+const probeTimeout = 3 * time.Second
 
 // newClient makes a client of a server. It does not connect yet. It does not care who listens on a unix socket: nothing
 // that it sends is secret.
@@ -21,14 +21,14 @@ func newClient(a wire.Address, timeout time.Duration) (*client.Client, error) {
 }
 
 // accepting connects to every address once, and returns those that accept the connection. It is an error if none does.
-func accepting(ctx context.Context, addresses []wire.Address) (up []wire.Address, err error) {
+func reachableAddresses(ctx context.Context, addresses []wire.Address) (up []wire.Address, err error) {
 	var errs []error
 	for _, a := range addresses {
 		if a.Network() == "fd" { // can be dialled only once
 			up = append(up, a)
 			continue
 		}
-		dialCtx, cancel := context.WithTimeout(ctx, findTimeout)
+		dialCtx, cancel := context.WithTimeout(ctx, probeTimeout)
 		nc, err := a.Dial(dialCtx)
 		cancel()
 		switch {

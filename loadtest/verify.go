@@ -43,8 +43,8 @@ func (v *Violations) Error() string {
 const (
 	// verifiers is how many requests of a Verify are under way at once.
 	verifiers = 64
-	// maxAgain is about how many sessions Verify adds a second time.
-	maxAgain = 200
+	// maxDuplicateAdds is about how many sessions Verify adds a second time.
+	maxDuplicateAdds = 200
 )
 
 // Verify asks one server about every session of the ledger. It may be called when Run has returned. If sessions are not
@@ -59,7 +59,7 @@ func (l *Ledger) Verify(ctx context.Context, address wire.Address) error {
 	l.mu.Lock()
 	v := &verification{Ledger: l, client: c, entries: append([]entry(nil), l.entries...)}
 	l.mu.Unlock()
-	v.again = max(1, len(v.entries)/maxAgain)
+	v.duplicateEvery = max(1, len(v.entries)/maxDuplicateAdds)
 	var wg sync.WaitGroup
 	for range min(verifiers, len(v.entries)) {
 		wg.Go(func() { v.run(ctx) })
@@ -82,11 +82,11 @@ func (l *Ledger) Verify(ctx context.Context, address wire.Address) error {
 // A verification is a Verify under way.
 type verification struct {
 	*Ledger
-	client  *client.Client
-	entries []entry
-	again   int
-	next    atomic.Int64
-	done    atomic.Int64
+	client         *client.Client
+	entries        []entry
+	duplicateEvery int
+	next           atomic.Int64
+	done           atomic.Int64
 
 	mu    sync.Mutex
 	found []string
@@ -99,22 +99,22 @@ func (v *verification) run(ctx context.Context) {
 		if n >= len(v.entries) {
 			return
 		}
-		if v.one(ctx, n) {
+		if v.verifySession(ctx, n) {
 			v.done.Add(1)
 		}
 	}
 }
 
 // one verifies one session, and tells whether that was possible.
-func (v *verification) one(ctx context.Context, n int) bool {
+func (v *verification) verifySession(ctx context.Context, n int) bool {
 	e := v.entries[n]
-	data, err := v.ask(ctx, wire.OpGet, n)
-	if fateOf(err) != answered {
+	data, err := v.requestWithRetry(ctx, wire.OpGet, n)
+	if outcomeOf(err) != responded {
 		return false
 	}
 	wrong := v.wrongGet(n, e, data, err)
-	if wrong == "" && n%v.again == 0 && e.state == added && v.certain(e, time.Now().Add(v.cfg.RequestTimeout)) {
-		if _, err = v.ask(ctx, wire.OpAdd, n); fateOf(err) != answered {
+	if wrong == "" && n%v.duplicateEvery == 0 && e.state == added && v.mustExist(e, time.Now().Add(v.cfg.RequestTimeout)) {
+		if _, err = v.requestWithRetry(ctx, wire.OpAdd, n); outcomeOf(err) != responded {
 			return false
 		}
 		wrong = wrongSecondAdd(err)
@@ -128,12 +128,12 @@ func (v *verification) one(ctx context.Context, n int) bool {
 }
 
 // ask makes a request about session n until it is answered or ctx is done.
-func (v *verification) ask(ctx context.Context, op wire.Op, n int) ([]byte, error) {
+func (v *verification) requestWithRetry(ctx context.Context, op wire.Op, n int) ([]byte, error) {
 	id, data := v.corpus.id(nil, uint64(n)), v.corpus.data(uint64(n))
 	var wait backoff
 	for {
 		got, err := request(ctx, v.client, op, id, data, v.cfg.Timeout)
-		if fateOf(err) == answered {
+		if outcomeOf(err) == responded {
 			return got, err
 		}
 		v.mu.Lock()

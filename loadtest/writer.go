@@ -48,7 +48,7 @@ type writer struct {
 	clients []*client.Client
 	at      int // index of the client in use, modulo their number
 	rng     *rand.Rand
-	there   []int // entries that are in state added
+	present []int // entries that are in state added
 	gone    []int // some of the entries that are in state removed
 	wait    backoff
 }
@@ -59,12 +59,12 @@ const maxGone = 256
 func (w *writer) run(ctx context.Context) {
 	for ; ctx.Err() == nil; w.pause(ctx) {
 		switch r := w.rng.IntN(100); {
-		case len(w.there) == 0 || r >= shareRemove+shareAgain+shareGet:
+		case len(w.present) == 0 || r >= percentRemove+percentDuplicateAdd+percentGet:
 			w.add(ctx)
-		case r < shareRemove:
+		case r < percentRemove:
 			w.remove(ctx)
-		case r < shareRemove+shareAgain:
-			w.addAgain(ctx)
+		case r < percentRemove+percentDuplicateAdd:
+			w.addDuplicate(ctx)
 		default:
 			w.get(ctx)
 		}
@@ -85,44 +85,44 @@ func (w *writer) add(ctx context.Context) {
 	sent := time.Now()
 	_, err := w.call(ctx, wire.OpAdd, n)
 	e := entry{added: sent.UnixMilli()}
-	switch fateOf(err) {
+	switch outcomeOf(err) {
 	case unknown:
 		e.state = maybeAdded
 		w.set(n, e, countUnknown(err))
 	case neverSent:
 		w.set(n, e, countUnknown(err))
-	case answered:
+	case responded:
 		if err != nil {
-			w.violation(n, "the first ADD of a new session is answered %s, not OK", answerName(err))
+			w.violation(n, "the first ADD of a new session is answered %s, not OK", responseName(err))
 			return
 		}
 		e.state = added
 		w.set(n, e, func(c *Counts) { c.Added++ })
-		w.there = append(w.there, n)
+		w.present = append(w.present, n)
 	}
 }
 
 func (w *writer) remove(ctx context.Context) {
-	i := w.rng.IntN(len(w.there))
-	n := w.there[i]
-	w.there[i] = w.there[len(w.there)-1]
-	w.there = w.there[:len(w.there)-1]
+	i := w.rng.IntN(len(w.present))
+	n := w.present[i]
+	w.present[i] = w.present[len(w.present)-1]
+	w.present = w.present[:len(w.present)-1]
 	e := w.entry(n)
 	_, err := w.call(ctx, wire.OpRemove, n)
-	switch fateOf(err) {
+	switch outcomeOf(err) {
 	case unknown:
-		e.state = maybeGone
+		e.state = maybeRemoved
 		w.set(n, e, countUnknown(err))
 	case neverSent:
 		w.set(n, e, countUnknown(err))
-		w.there = append(w.there, n)
-	case answered:
+		w.present = append(w.present, n)
+	case responded:
 		switch {
 		case err == nil:
 		case !errors.Is(err, wire.NotOK):
-			w.violation(n, "REMOVE is answered %s", answerName(err))
-		case w.certain(e, time.Now()):
-			w.violation(n, "an acknowledged session is gone: REMOVE is answered %s", answerName(err))
+			w.violation(n, "REMOVE is answered %s", responseName(err))
+		case w.mustExist(e, time.Now()):
+			w.violation(n, "an acknowledged session is gone: REMOVE is answered %s", responseName(err))
 		}
 		e.state = removed
 		w.set(n, e, func(c *Counts) { c.Removed++ })
@@ -134,16 +134,16 @@ func (w *writer) remove(ctx context.Context) {
 	}
 }
 
-// addAgain adds a session that is there, which must fail.
-func (w *writer) addAgain(ctx context.Context) {
-	n := w.there[w.rng.IntN(len(w.there))]
-	if !w.certain(w.entry(n), time.Now().Add(w.cfg.RequestTimeout)) {
+// addDuplicate adds a session that is there, which must fail.
+func (w *writer) addDuplicate(ctx context.Context) {
+	n := w.present[w.rng.IntN(len(w.present))]
+	if !w.mustExist(w.entry(n), time.Now().Add(w.cfg.RequestTimeout)) {
 		return
 	}
 	_, err := w.call(ctx, wire.OpAdd, n)
 	wrong := wrongSecondAdd(err)
 	switch {
-	case fateOf(err) != answered:
+	case outcomeOf(err) != responded:
 		w.count(countUnknown(err))
 	case wrong != "":
 		w.violation(n, "%s", wrong)
@@ -157,7 +157,7 @@ func wrongSecondAdd(err error) string {
 	if errors.Is(err, wire.MatchingSession) {
 		return ""
 	}
-	return "a second ADD of an acknowledged session is answered " + answerName(err) + ", not MATCHING_SESSION"
+	return "a second ADD of an acknowledged session is answered " + responseName(err) + ", not MATCHING_SESSION"
 }
 
 // get asks for a session that is there, or for one that was removed.
@@ -165,13 +165,13 @@ func (w *writer) get(ctx context.Context) {
 	if w.cfg.StaleReads {
 		return
 	}
-	from := w.there
+	from := w.present
 	if len(w.gone) > 0 && w.rng.IntN(3) == 0 {
 		from = w.gone
 	}
 	n := from[w.rng.IntN(len(from))]
 	data, err := w.call(ctx, wire.OpGet, n)
-	if fateOf(err) != answered {
+	if outcomeOf(err) != responded {
 		return // a GET changes nothing, so its fate does not matter
 	}
 	if wrong := w.wrongGet(n, w.entry(n), data, err); wrong != "" {
@@ -186,8 +186,8 @@ func (l *Ledger) wrongGet(n int, e entry, data []byte, err error) string {
 	there := err == nil
 	switch {
 	case !there && !errors.Is(err, wire.NotOK):
-		return "GET is answered " + answerName(err)
-	case !there && e.state == added && l.certain(e, time.Now()):
+		return "GET is answered " + responseName(err)
+	case !there && e.state == added && l.mustExist(e, time.Now()):
 		return "an acknowledged session is gone"
 	case there && e.state == removed:
 		return "a session whose REMOVE was acknowledged is there"
@@ -196,7 +196,7 @@ func (l *Ledger) wrongGet(n int, e entry, data []byte, err error) string {
 	case there && e.state == unsent:
 		return "a session is there that was never added"
 	case there:
-		if d := differ(data, l.corpus.data(uint64(n))); d != "" {
+		if d := describeDiff(data, l.corpus.data(uint64(n))); d != "" {
 			return "a session has other data than was added: " + d
 		}
 	}
@@ -208,8 +208,8 @@ func (l *Ledger) wrongGet(n int, e entry, data []byte, err error) string {
 func (w *writer) call(ctx context.Context, op wire.Op, n int) ([]byte, error) {
 	id, data := w.corpus.id(nil, uint64(n)), w.corpus.data(uint64(n))
 	data, err := request(ctx, w.clients[w.at%len(w.clients)], op, id, data, w.cfg.Timeout)
-	if fateOf(err) == answered {
-		w.gap.good(time.Since(w.gap.origin))
+	if outcomeOf(err) == responded {
+		w.gap.recordSuccess(time.Since(w.gap.origin))
 		w.wait = 0
 		return data, err
 	}
@@ -226,7 +226,7 @@ func (l *Ledger) count(count func(*Counts)) {
 
 func countUnknown(err error) func(*Counts) {
 	return func(c *Counts) {
-		if fateOf(err) == neverSent {
+		if outcomeOf(err) == neverSent {
 			c.NotSent++
 			return
 		}
@@ -246,10 +246,10 @@ func (w *writer) violation(n int, format string, args ...any) {
 	w.stop()
 }
 
-// answerName is the name of an answer.
-func answerName(err error) string {
+// responseName is the name of an answer.
+func responseName(err error) string {
 	if err == nil {
 		return wire.OK.Name()
 	}
-	return kind(err)
+	return errorKind(err)
 }

@@ -122,6 +122,6 @@ func (c *call) showCert(dir string, previous tlsconf.Info) error {
 	if left < 0 {
 		until = "expired on " + out.NotAfter.Format(time.DateOnly)
 	}
-	_, err = fmt.Fprintf(c.out, "%s: %s, for %s, %s\n", sanitize(dir), out.Identity, info.Reach(), until)
+	_, err = fmt.Fprintf(c.out, "%s: %s, for %s, %s\n", sanitize(dir), out.Identity, info.HostList(), until)
 	return err
 }

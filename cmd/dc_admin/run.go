@@ -202,7 +202,7 @@ func (c *call) execute(ctx context.Context, cmd *command, usual wire.Address) er
 	defer c.node.Close()
 	c.explain = func(err error) error {
 		if errors.Is(err, admin.ErrNotAdmin) || errors.Is(err, admin.ErrUnreachable) && tlsconf.IsExplained(err) ||
-			tlsprobe.CutOff(err) {
+			tlsprobe.IsConnClosed(err) {
 			if why := tlsprobe.Mismatch(context.WithoutCancel(ctx), conn.address()); why != nil {
 				return why
 			}
@@ -402,7 +402,7 @@ func explain(err error, at wire.Address, timeout time.Duration, interruptHint st
 			"commands need a dc_server.")
 	case errors.Is(err, admin.ErrNotAdmin):
 		hint := "-connect takes the -admin address of a dc_server or dc_client, not its -listen or -peer address."
-		if tlsprobe.CutOff(err) {
+		if tlsprobe.IsConnClosed(err) {
 			hint += "\nIf this is the -admin address, dc_server exited before it responded; see its log for the cause."
 		}
 		return config.Hint(fmt.Errorf("%v: %w", at, err), "%s", hint)

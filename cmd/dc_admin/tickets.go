@@ -101,8 +101,8 @@ func keyLimitWarnings(every, life time.Duration) string {
 	by := map[int][]string{}
 	for i := range tickets.Formats {
 		f := &tickets.Formats[i]
-		if f.Holds(&tickets.Set{Every: every, Life: life}) < life {
-			by[f.Keeps] = append(by[f.Keeps], f.Name)
+		if f.ResumableFor(&tickets.Set{Every: every, Life: life}) < life {
+			by[f.MaxKeys] = append(by[f.MaxKeys], f.Name)
 		}
 	}
 	var b strings.Builder

@@ -65,7 +65,7 @@ func (o *options) checkSeal() error {
 	}
 	_, err := raftstore.ShowSealKey(o.Seal)
 	if err != nil {
-		err = tlsconf.Unreadable(err, o.Seal, 0)
+		err = tlsconf.ExplainOpenError(err, o.Seal, 0)
 	}
 	return config.UnusableFile("-seal", err)
 }

@@ -48,7 +48,7 @@ type options struct {
 	pipeline     uint64
 	duration     time.Duration
 	mix          loadtest.Mix
-	size         sizes
+	size         sizeRange
 	json         bool
 	report       string
 	tls          *config.TLS
@@ -58,7 +58,7 @@ type options struct {
 }
 
 // sizes are a range of data sizes.
-type sizes struct{ min, max uint64 }
+type sizeRange struct{ min, max uint64 }
 
 // The bounds of what flags take.
 const (
@@ -76,7 +76,7 @@ const (
 func newOptions() (*options, *config.Set) {
 	o := &options{
 		sessions: 10, dataMin: 50, dataMax: 2100, timeout: 60 * time.Second, timeoutVar: 5 * time.Second,
-		workers: 1, pipeline: 1, duration: 10 * time.Second, size: sizes{1024, 1024},
+		workers: 1, pipeline: 1, duration: 10 * time.Second, size: sizeRange{1024, 1024},
 	}
 	o.mix[wire.OpAdd], o.mix[wire.OpGet] = 10, 90
 	set := config.New(program, intro)
@@ -150,7 +150,7 @@ func newOptions() (*options, *config.Set) {
 	return o, set
 }
 
-func (s *sizes) set(text string) error {
+func (s *sizeRange) set(text string) error {
 	low, high, isRange := strings.Cut(text, "-")
 	if !isRange {
 		high = low
@@ -167,7 +167,7 @@ func (s *sizes) set(text string) error {
 // finish checks what no flag can by itself, and fills in what depends on others.
 func (o *options) finish(set *config.Set) error {
 	if len(o.resume) > 0 {
-		return onlyResume(set)
+		return checkResumeFlags(set)
 	}
 	if set.Given("resume-name") {
 		return config.Usagef("-resume-name goes with -resume only")
@@ -187,9 +187,9 @@ func (o *options) finish(set *config.Set) error {
 		}
 	}
 	if o.bench {
-		unless(set, "sessions", &o.sessions, benchSessions)
-		unless(set, "workers", &o.workers, benchWorkers)
-		unless(set, "timeout", &o.timeout, benchTimeout)
+		setDefault(set, "sessions", &o.sessions, benchSessions)
+		setDefault(set, "workers", &o.workers, benchWorkers)
+		setDefault(set, "timeout", &o.timeout, benchTimeout)
 		o.timeoutGiven = set.Given("timeout")
 		o.persistent = o.persistent || o.pipeline > 1
 	}
@@ -217,7 +217,7 @@ func (o *options) finish(set *config.Set) error {
 }
 
 // unless sets what was not given.
-func unless[T any](set *config.Set, name string, p *T, v T) {
+func setDefault[T any](set *config.Set, name string, p *T, v T) {
 	if !set.Given(name) {
 		*p = v
 	}

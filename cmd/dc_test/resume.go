@@ -16,8 +16,8 @@ import (
 	"github.com/distcache/distcache/internal/tls/resumecheck"
 )
 
-// onlyResume refuses flags that mean nothing beside -resume.
-func onlyResume(set *config.Set) error {
+// checkResumeFlags refuses flags that mean nothing beside -resume.
+func checkResumeFlags(set *config.Set) error {
 	for _, name := range []string{"connect", "bench", "state", "ops", "workers", "sessions", "persistent", "duration",
 		"mix", "size", "pipeline", "report", "certs"} {
 		if set.OnCommandLine(name) {
@@ -30,7 +30,7 @@ func onlyResume(set *config.Set) error {
 var errNotResumed = errors.New("not every server resumes what another began")
 
 // resumption shows whether TLS servers resume each other's sessions.
-func resumption(ctx context.Context, o *options, out io.Writer) error {
+func checkResumption(ctx context.Context, o *options, out io.Writer) error {
 	name := o.resumeName
 	var servers []*resumecheck.Server
 	for _, address := range o.resume {
@@ -43,7 +43,7 @@ func resumption(ctx context.Context, o *options, out io.Writer) error {
 	for _, s := range servers {
 		s.Name = name
 	}
-	results, err := resumecheck.Ask(ctx, servers)
+	results, err := resumecheck.CheckAll(ctx, servers)
 	switch {
 	case ctx.Err() != nil:
 		return config.ErrInterrupted
@@ -60,7 +60,7 @@ func resumption(ctx context.Context, o *options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	if !resumecheck.Everywhere(results) {
+	if !resumecheck.AllResume(results) {
 		return errNotResumed
 	}
 	return nil

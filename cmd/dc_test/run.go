@@ -28,7 +28,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		return err
 	}
 	if len(opts.resume) > 0 {
-		return resumption(ctx, opts, stdout)
+		return checkResumption(ctx, opts, stdout)
 	}
 	if err := opts.tls.RequireCerts("-connect", opts.connect); err != nil {
 		return err
@@ -87,8 +87,8 @@ func (o *options) explain(ctx context.Context, err error) error {
 	return err
 }
 
-// explainNone is the error when no request succeeded.
-func (o *options) explainNone(ctx context.Context) error {
+// noSuccessError is the error when no request succeeded.
+func (o *options) noSuccessError(ctx context.Context) error {
 	err := errors.New("no request succeeded")
 	for _, a := range o.connect {
 		if why := tlsprobe.Mismatch(ctx, a); why != nil {
@@ -157,7 +157,7 @@ func bench(ctx context.Context, o *options, stdout, stderr io.Writer) error {
 	case ctx.Err() != nil:
 		return config.ErrInterrupted
 	case result.Total.Good == 0:
-		return o.explainNone(ctx)
+		return o.noSuccessError(ctx)
 	}
 	return nil
 }

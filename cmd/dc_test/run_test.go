@@ -22,7 +22,7 @@ import (
 )
 
 // answers counts the answers of all servers that serve has started.
-var answers atomic.Int64
+var responses atomic.Int64
 
 // benchByCount makes the benchmarks of a test end after a number of answers instead of after -duration, in which a busy
 // machine may not answer at all.
@@ -36,10 +36,10 @@ func benchByCount(t *testing.T) {
 		b.Duration, b.RequestTimeout = testutil.Timeout, testutil.Timeout
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		enough := answers.Load() + 1000
+		enough := responses.Load() + 1000
 		go func() {
 			defer cancel()
-			for ctx.Err() == nil && answers.Load() < enough {
+			for ctx.Err() == nil && responses.Load() < enough {
 				time.Sleep(time.Millisecond)
 			}
 		}()
@@ -51,7 +51,7 @@ func benchByCount(t *testing.T) {
 func serve(t *testing.T, store store.Store) (address string) {
 	t.Helper()
 	s, err := server.New(server.Config{Store: store, Limits: server.Limits{RequestTimeout: testutil.Timeout},
-		Observe: func(wire.Op, wire.Status, time.Duration) { answers.Add(1) }})
+		Observe: func(wire.Op, wire.Status, time.Duration) { responses.Add(1) }})
 	testutil.OK(t, err)
 	l := testutil.Listen(t, "unix")
 	testutil.Serve(t, l, s)
@@ -59,22 +59,22 @@ func serve(t *testing.T, store store.Store) (address string) {
 }
 
 // call runs dc_test and returns what came of it.
-func call(ctx context.Context, args ...string) (status int, stdout, stderr string) {
+func runCommand(ctx context.Context, args ...string) (status int, stdout, stderr string) {
 	var out, errs bytes.Buffer
 	err := run(ctx, args, &out, &errs)
 	return config.Exit(program, err, &errs), out.String(), errs.String()
 }
 
-func memory(t *testing.T) *store.Memory {
+func newMemory(t *testing.T) *store.Memory {
 	m := store.NewMemory(0)
 	t.Cleanup(func() { _ = m.Close() })
 	return m
 }
 
 func TestCheck(t *testing.T) {
-	address := serve(t, memory(t))
+	address := serve(t, newMemory(t))
 	for _, more := range []string{"", "-persistent -workers 3 -progress 100", "-state -progress 100 -datamax 100000"} {
-		status, out, errs := call(t.Context(), append(strings.Fields(more), "-connect", address, "-ops", "500")...)
+		status, out, errs := runCommand(t.Context(), append(strings.Fields(more), "-connect", address, "-ops", "500")...)
 		if status != 0 || !strings.Contains(out, "500 operations in") ||
 			!strings.HasSuffix(out, "every answer was right\n") {
 			t.Errorf("%q: status %d\n%s%s", more, status, out, errs)
@@ -83,19 +83,19 @@ func TestCheck(t *testing.T) {
 			t.Errorf("%d lines of progress, want 5\n%s", n, out)
 		}
 	}
-	status, out, _ := call(t.Context(), "-connect", address, "-sessions", "5")
+	status, out, _ := runCommand(t.Context(), "-connect", address, "-sessions", "5")
 	if status != 0 || !strings.Contains(out, "250 operations in") {
 		t.Errorf("the default number of operations: status %d\n%s", status, out)
 	}
 }
 
 // forgetful loses what it is told to keep.
-type forgetful struct{ *store.Memory }
+type forgetfulStore struct{ *store.Memory }
 
-func (forgetful) Add(context.Context, []byte, []byte, time.Duration) error { return nil }
+func (forgetfulStore) Add(context.Context, []byte, []byte, time.Duration) error { return nil }
 
 func TestWrongServer(t *testing.T) {
-	status, _, errs := call(t.Context(), "-connect", serve(t, forgetful{memory(t)}))
+	status, _, errs := runCommand(t.Context(), "-connect", serve(t, forgetfulStore{newMemory(t)}))
 	if status != 1 || !strings.Contains(errs, "wrong answer at operation") || !strings.Contains(errs, "expected:") {
 		t.Errorf("status %d\n%s", status, errs)
 	}
@@ -103,8 +103,8 @@ func TestWrongServer(t *testing.T) {
 
 func TestBench(t *testing.T) {
 	benchByCount(t)
-	address := serve(t, memory(t))
-	status, out, errs := call(t.Context(), "-bench", "-connect", address+","+address, "-workers", "2", "-pipeline", "3",
+	address := serve(t, newMemory(t))
+	status, out, errs := runCommand(t.Context(), "-bench", "-connect", address+","+address, "-workers", "2", "-pipeline", "3",
 		"-duration", "150ms", "-sessions", "20", "-size", "10-100")
 	if status != 0 || !strings.Contains(out, "no errors") || !strings.Contains(out, "p99.9") {
 		t.Errorf("status %d\n%s%s", status, out, errs)
@@ -112,12 +112,12 @@ func TestBench(t *testing.T) {
 	if errs != "preloading 20 sessions\n" {
 		t.Errorf("on stderr, which is no terminal: %q", errs)
 	}
-	status, out, errs = call(t.Context(), "-bench", "-connect", address, "-duration", "150ms", "-sessions", "20",
+	status, out, errs = runCommand(t.Context(), "-bench", "-connect", address, "-duration", "150ms", "-sessions", "20",
 		"-mix", "load=70,store=25,erase=5", "-size", "1-40000", "-workers", "2")
 	if status != 0 || !strings.Contains(out, "no errors") || errs != "preloading 20 records\n" {
 		t.Errorf("status %d\n%s%s", status, out, errs)
 	}
-	status, out, _ = call(t.Context(), "-bench", "-connect", address, "-duration", "150ms", "-mix", "add=1", "-json")
+	status, out, _ = runCommand(t.Context(), "-bench", "-connect", address, "-duration", "150ms", "-mix", "add=1", "-json")
 	var r loadtest.Result
 	if err := json.Unmarshal([]byte(out), &r); err != nil || status != 0 || r.Total.Good == 0 || len(r.Series) == 0 ||
 		r.Persistent {
@@ -126,13 +126,13 @@ func TestBench(t *testing.T) {
 }
 
 // noting notes the longest and the shortest timeout that it is asked for.
-type noting struct {
+type timeoutRecorder struct {
 	*store.Memory
 	mu                sync.Mutex
 	longest, shortest time.Duration
 }
 
-func (n *noting) Add(ctx context.Context, id, data []byte, timeout time.Duration) error {
+func (n *timeoutRecorder) Add(ctx context.Context, id, data []byte, timeout time.Duration) error {
 	n.mu.Lock()
 	n.longest = max(n.longest, timeout)
 	if n.shortest == 0 || timeout < n.shortest {
@@ -154,9 +154,9 @@ func TestBenchTimeout(t *testing.T) {
 		{[]string{"-timeout", "0", "-mix", "get=1"}, time.Millisecond, time.Millisecond},
 		{nil, benchTimeout, benchTimeout + 150*time.Millisecond},
 	} {
-		n := &noting{Memory: memory(t)}
+		n := &timeoutRecorder{Memory: newMemory(t)}
 		args := []string{"-bench", "-connect", serve(t, n), "-duration", "150ms", "-sessions", "20"}
-		status, out, errs := call(t.Context(), append(args, try.args...)...)
+		status, out, errs := runCommand(t.Context(), append(args, try.args...)...)
 		n.mu.Lock() // of a request that was under way at the end
 		if n.shortest != try.shortest || n.longest != try.longest {
 			t.Errorf("%q: timeouts from %v to %v, want %v to %v (status %d)\n%s%s",
@@ -167,7 +167,7 @@ func TestBenchTimeout(t *testing.T) {
 }
 
 func TestBenchWithoutServer(t *testing.T) {
-	status, out, errs := call(t.Context(), "-bench", "-connect", "UNIX:/nobody/listens", "-duration", "50ms", "-mix",
+	status, out, errs := runCommand(t.Context(), "-bench", "-connect", "UNIX:/nobody/listens", "-duration", "50ms", "-mix",
 		"add=1")
 	if status != 1 || !strings.Contains(errs, "connect to UNIX:/nobody/listens") {
 		t.Errorf("status %d\n%s%s", status, out, errs)
@@ -177,12 +177,12 @@ func TestBenchWithoutServer(t *testing.T) {
 // A report is there when the load is over, whole, readable by all, and alone.
 func TestReport(t *testing.T) {
 	benchByCount(t)
-	address, dir := serve(t, memory(t)), t.TempDir()
+	address, dir := serve(t, newMemory(t)), t.TempDir()
 	path := filepath.Join(dir, "report.html")
 	testutil.OK(t, os.WriteFile(path, []byte("an old one"), 0o600))
 	link := filepath.Join(t.TempDir(), "link")
 	testutil.OK(t, os.Symlink(path, link))
-	status, out, errs := call(t.Context(), "-bench", "-connect", address, "-duration", "150ms", "-mix", "add=1",
+	status, out, errs := runCommand(t.Context(), "-bench", "-connect", address, "-duration", "150ms", "-mix", "add=1",
 		"-report",
 		link)
 	if status != 0 || !strings.Contains(out, "no errors") {
@@ -211,7 +211,7 @@ func umask() os.FileMode {
 
 // That a report can't be written is known before there is any load.
 func TestReportThatCannotBeWritten(t *testing.T) {
-	m := memory(t)
+	m := newMemory(t)
 	address, dir := serve(t, m), t.TempDir()
 	for path, says := range map[string]string{
 		"/nobody/is/here.html":         "a file can't be made in /nobody/is: no such file or directory",
@@ -220,7 +220,7 @@ func TestReportThatCannotBeWritten(t *testing.T) {
 		filepath.Join("/dev/null/x"):   "not a directory",
 		filepath.Join(dir, "\x00.htm"): "invalid argument",
 	} {
-		status, out, errs := call(t.Context(), "-bench", "-connect", address, "-duration", "1h", "-mix", "add=1",
+		status, out, errs := runCommand(t.Context(), "-bench", "-connect", address, "-duration", "1h", "-mix", "add=1",
 			"-report",
 			path)
 		if status != 1 || out != "" || !strings.HasPrefix(errs, "dc_test: -report: ") || !strings.Contains(errs, says) {
@@ -234,12 +234,12 @@ func TestReportThatCannotBeWritten(t *testing.T) {
 
 // What was measured until then is not lost.
 func TestInterruptedBench(t *testing.T) {
-	m := memory(t)
+	m := newMemory(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	path := filepath.Join(t.TempDir(), "report.html")
-	address := serve(t, interrupting{m, cancel})
-	status, out, errs := call(ctx, "-bench", "-connect", address, "-duration", "1h", "-mix", "add=1", "-report", path)
+	address := serve(t, interruptingStore{m, cancel})
+	status, out, errs := runCommand(ctx, "-bench", "-connect", address, "-duration", "1h", "-mix", "add=1", "-report", path)
 	if _, err := os.Stat(path); err != nil || status != 130 || !strings.Contains(out, "no errors") ||
 		errs != "dc_test: interrupted\n" {
 		t.Errorf("status %d, %v\n%s%s", status, err, out, errs)
@@ -247,12 +247,12 @@ func TestInterruptedBench(t *testing.T) {
 }
 
 // interrupting calls a function when it has some sessions.
-type interrupting struct {
+type interruptingStore struct {
 	*store.Memory
 	enough func()
 }
 
-func (i interrupting) Add(ctx context.Context, id, data []byte, timeout time.Duration) error {
+func (i interruptingStore) Add(ctx context.Context, id, data []byte, timeout time.Duration) error {
 	if i.Len() >= 100 { // several may come at once
 		i.enough()
 	}
@@ -261,13 +261,13 @@ func (i interrupting) Add(ctx context.Context, id, data []byte, timeout time.Dur
 
 // A server that keeps sessions longer than it was asked to is told about with what may be the reason.
 func TestRaisedTimeouts(t *testing.T) {
-	address := serve(t, keeping{memory(t)})
-	status, _, errs := call(t.Context(), "-connect", address, "-timeout", "0", "-timevar", "0", "-sessions", "3000",
+	address := serve(t, minTimeoutStore{newMemory(t)})
+	status, _, errs := runCommand(t.Context(), "-connect", address, "-timeout", "0", "-timevar", "0", "-sessions", "3000",
 		"-ops", "10000000", "-persistent")
 	if status != 1 || !strings.Contains(errs, "-mintimeout") {
 		t.Errorf("status %d\n%s", status, errs)
 	}
-	status, out, errs := call(t.Context(), "-connect", address, "-timeout", "0", "-timevar", "0", "-ops", "1000",
+	status, out, errs := runCommand(t.Context(), "-connect", address, "-timeout", "0", "-timevar", "0", "-ops", "1000",
 		"-mintimeout", "3600000")
 	if status != 0 {
 		t.Errorf("status %d\n%s%s", status, out, errs)
@@ -275,16 +275,16 @@ func TestRaisedTimeouts(t *testing.T) {
 }
 
 // keeping raises timeouts to an hour.
-type keeping struct{ *store.Memory }
+type minTimeoutStore struct{ *store.Memory }
 
-func (k keeping) Add(ctx context.Context, id, data []byte, timeout time.Duration) error {
+func (k minTimeoutStore) Add(ctx context.Context, id, data []byte, timeout time.Duration) error {
 	return k.Memory.Add(ctx, id, data, max(timeout, time.Hour))
 }
 
 func TestInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	status, _, errs := call(ctx, "-connect", serve(t, memory(t)))
+	status, _, errs := runCommand(ctx, "-connect", serve(t, newMemory(t)))
 	if status != 130 || errs != "dc_test: interrupted\n" {
 		t.Errorf("status %d\n%s", status, errs)
 	}
@@ -292,7 +292,7 @@ func TestInterrupted(t *testing.T) {
 
 func TestUsage(t *testing.T) {
 	for _, flag := range []string{"-h", "-help", "-?"} {
-		status, out, errs := call(t.Context(), flag)
+		status, out, errs := runCommand(t.Context(), flag)
 		if status != 0 || !strings.HasPrefix(out, "usage: dc_test -connect ADDR") || errs != "" {
 			t.Errorf("%s: status %d\n%s%s", flag, status, out, errs)
 		}
@@ -300,7 +300,7 @@ func TestUsage(t *testing.T) {
 }
 
 // A mistake names the flag, and what it takes.
-func TestMistakes(t *testing.T) {
+func TestUsageErrors(t *testing.T) {
 	for args, says := range map[string]string{
 		"":                                     "-connect takes an address",
 		"-connect x":                           "-connect takes an address",
@@ -337,7 +337,7 @@ func TestMistakes(t *testing.T) {
 		if !strings.Contains(args, "-connect") && args != "" {
 			fields = append(fields, "-connect", "UNIX:/nobody/listens")
 		}
-		status, _, errs := call(t.Context(), fields...)
+		status, _, errs := runCommand(t.Context(), fields...)
 		if status != 2 || !strings.Contains(errs, says) {
 			t.Errorf("%q: status %d, want 2 and %q\n%s", args, status, says, errs)
 		}
@@ -350,7 +350,7 @@ func TestEnvironmentOfTheOtherMode(t *testing.T) {
 	t.Setenv("DC_TEST_OPS", "1")
 	t.Setenv("DC_TEST_MIX", "add=1")
 	for _, args := range [][]string{nil, {"-bench"}} {
-		if status, _, errs := call(t.Context(), args...); status != 1 ||
+		if status, _, errs := runCommand(t.Context(), args...); status != 1 ||
 			!strings.HasPrefix(errs, "dc_test: connect to ") {
 			t.Errorf("%q: status %d\n%s", args, status, errs)
 		}
@@ -359,7 +359,7 @@ func TestEnvironmentOfTheOtherMode(t *testing.T) {
 
 func TestUnreachableServer(t *testing.T) {
 	for _, more := range []string{"-persistent", "-persistent=false", "-bench"} {
-		status, _, errs := call(t.Context(), "-connect", "UNIX:/nobody/listens", more)
+		status, _, errs := runCommand(t.Context(), "-connect", "UNIX:/nobody/listens", more)
 		if status != 1 || !strings.HasPrefix(errs, "dc_test: connect to UNIX:/nobody/listens: ") {
 			t.Errorf("%s: status %d\n%s", more, status, errs)
 		}

@@ -95,7 +95,7 @@ func UnusableFile(flag string, err error) error {
 		return nil
 	}
 	usageErr := Usagef("%s: %w", flag, err)
-	if cure := tlsconf.Cure(err); cure != "" {
+	if cure := tlsconf.Remedy(err); cure != "" {
 		return Hint(usageErr, "%s", cure)
 	}
 	return usageErr
@@ -118,7 +118,7 @@ func (t *TLS) Reload(log *slog.Logger) {
 	}
 	if err := t.source.Reload(); err != nil {
 		log.Warn("cannot reload certificates; keeping the current certificates", "error", err, "cure",
-			tlsconf.Cure(err))
+			tlsconf.Remedy(err))
 	}
 }
 
@@ -174,7 +174,7 @@ func (t *TLS) checkHost(flag string, a wire.Address) {
 	}
 	if err := t.source.CheckHost(host); err != nil {
 		t.log.Warn("clients may refuse the certificate", "flag", flag, "address", a.String(), "error", err,
-			"cure", tlsconf.Cure(err))
+			"cure", tlsconf.Remedy(err))
 		t.hostErr = cmp.Or(t.hostErr, UnusableFile(fmt.Sprintf("%s %v", flag, a), err))
 	}
 }

@@ -137,7 +137,7 @@ func (o *Options) readPassword(user int) error {
 	if o.passwordFile == "" {
 		return nil
 	}
-	err := tlsconf.Private(o.passwordFile, "a password", user)
+	err := tlsconf.CheckPrivate(o.passwordFile, "a password", user)
 	if err == nil {
 		o.password, err = textfile.Secret(o.passwordFile, "password")
 	}

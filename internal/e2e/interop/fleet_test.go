@@ -125,7 +125,7 @@ func (m *machine) boot(t *testing.T) {
 	for _, s := range m.servers {
 		testutil.Eventually(t, s.Name+" gives tickets", func() bool {
 			testutil.OK(t, s.Died())
-			_, err := resumecheck.Begin(t.Context(), s.at, resumecheck.Ticket13)
+			_, err := resumecheck.NewSession(t.Context(), s.at, resumecheck.Ticket13)
 			return err == nil
 		})
 	}
@@ -166,11 +166,11 @@ func (fl *fleet) waitForSameKeys(t *testing.T) {
 	for k, s := range fl.machines[0].servers {
 		other := fl.machines[1].servers[k]
 		testutil.Eventually(t, "both servers of "+s.Name+" seal with one key", func() bool {
-			x, err := resumecheck.Begin(t.Context(), s.at, resumecheck.Ticket13)
+			x, err := resumecheck.NewSession(t.Context(), s.at, resumecheck.Ticket13)
 			if err != nil {
 				return false
 			}
-			y, err := resumecheck.Begin(t.Context(), other.at, resumecheck.Ticket13)
+			y, err := resumecheck.NewSession(t.Context(), other.at, resumecheck.Ticket13)
 			if err != nil || !s.noKeyName && !bytes.Equal(x.KeyName(), y.KeyName()) {
 				return false
 			}

@@ -70,7 +70,7 @@ func (fl *fleet) watch(t *testing.T) *watch {
 		if s.format != "" {
 			format, err := tickets.FindFormat(s.format)
 			testutil.OK(t, err)
-			r.minLifetime = format.Holds(set)
+			r.minLifetime = format.ResumableFor(set)
 		}
 		r.maxLifetime = r.minLifetime + fl.period
 		if s.pollInterval > 0 {
@@ -104,7 +104,7 @@ func (w *watch) round(ctx context.Context, r *ticketHistory) error {
 			if err := s.Died(); err != nil {
 				return err
 			}
-			x, err := resumecheck.Begin(ctx, s.at, version)
+			x, err := resumecheck.NewSession(ctx, s.at, version)
 			if isTransient(err) {
 				continue
 			} else if err != nil {

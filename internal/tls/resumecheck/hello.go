@@ -15,29 +15,29 @@ import (
 // certificate.
 
 // A recorder keeps the beginnings of what goes over a connection.
-type recorder struct {
+type recordingConn struct {
 	net.Conn
 	sent, received []byte
 }
 
-const recorded = 4096
+const maxRecorded = 4096
 
-func (r *recorder) Write(b []byte) (int, error) {
-	r.sent = append(r.sent, b[:min(len(b), recorded-len(r.sent))]...)
+func (r *recordingConn) Write(b []byte) (int, error) {
+	r.sent = append(r.sent, b[:min(len(b), maxRecorded-len(r.sent))]...)
 	return r.Conn.Write(b)
 }
 
-func (r *recorder) Read(b []byte) (int, error) {
+func (r *recordingConn) Read(b []byte) (int, error) {
 	n, err := r.Conn.Read(b)
-	r.received = append(r.received, b[:min(n, recorded-len(r.received))]...)
+	r.received = append(r.received, b[:min(n, maxRecorded-len(r.received))]...)
 	return n, err
 }
 
 // What begins a record, and messages of the handshake.
 const (
-	recordHeader  = 5 // type, version, length
-	messageHeader = 4 // type, length
-	idAt          = messageHeader + 2 + 32
+	recordHeader    = 5 // type, version, length
+	messageHeader   = 4 // type, length
+	sessionIDOffset = messageHeader + 2 + 32
 
 	typeAlert       = 21
 	typeHandshake   = 22
@@ -46,7 +46,7 @@ const (
 )
 
 // clientHello is the message that was sent first.
-func (r *recorder) clientHello() []byte {
+func (r *recordingConn) clientHello() []byte {
 	if len(r.sent) < recordHeader {
 		return nil
 	}
@@ -55,7 +55,7 @@ func (r *recorder) clientHello() []byte {
 }
 
 // serverID is the session's ID in the ServerHello.
-func (r *recorder) serverID() []byte {
+func (r *recordingConn) serverID() []byte {
 	if len(r.received) < recordHeader {
 		return nil
 	}
@@ -64,23 +64,23 @@ func (r *recorder) serverID() []byte {
 
 // helloID is the session's ID in a ClientHello or a ServerHello.
 func helloID(hello []byte) []byte {
-	if len(hello) <= idAt || len(hello) < idAt+1+int(hello[idAt]) {
+	if len(hello) <= sessionIDOffset || len(hello) < sessionIDOffset+1+int(hello[sessionIDOffset]) {
 		return nil
 	}
-	return bytes.Clone(hello[idAt+1 : idAt+1+int(hello[idAt])])
+	return bytes.Clone(hello[sessionIDOffset+1 : sessionIDOffset+1+int(hello[sessionIDOffset])])
 }
 
 var errHello = errors.New("the handshake is not as it should be")
 
 // withID gives a record with a ClientHello that offers another ID.
 func withID(hello, id []byte) ([]byte, error) {
-	if len(hello) <= idAt || len(hello) < idAt+1+int(hello[idAt]) {
+	if len(hello) <= sessionIDOffset || len(hello) < sessionIDOffset+1+int(hello[sessionIDOffset]) {
 		return nil, errHello
 	}
 	b := []byte{typeHandshake, 3, 1, 0, 0}
-	b = append(b, hello[:idAt]...)
+	b = append(b, hello[:sessionIDOffset]...)
 	b = append(append(b, byte(len(id))), id...)
-	b = append(b, hello[idAt+1+int(hello[idAt]):]...)
+	b = append(b, hello[sessionIDOffset+1+int(hello[sessionIDOffset]):]...)
 	n := len(b) - recordHeader
 	binary.BigEndian.PutUint16(b[3:], uint16(n))
 	n -= messageHeader
@@ -94,14 +94,14 @@ func resumesID(ctx context.Context, s *Server, x *Session) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, connTimeout)
 	defer cancel()
-	c, err := new(net.Dialer).DialContext(ctx, "tcp", s.at)
+	c, err := new(net.Dialer).DialContext(ctx, "tcp", s.resolved)
 	if err != nil {
 		return false, err
 	}
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(patience))
+	_ = c.SetDeadline(time.Now().Add(connTimeout))
 	if _, err := c.Write(hello); err != nil {
 		return false, err
 	}

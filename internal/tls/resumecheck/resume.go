@@ -33,25 +33,25 @@ func (k Kind) String() string {
 func (k Kind) MarshalText() ([]byte, error) { return []byte(k.String()), nil }
 
 // patience bounds one connection.
-const patience = 5 * time.Second
+const connTimeout = 5 * time.Second
 
-// storePause is how long a server is given to store a session.
-const storePause = 200 * time.Millisecond
+// storeDelay is how long a server is given to store a session.
+const storeDelay = 200 * time.Millisecond
 
-// ticketPatience bounds the wait for a ticket after the handshake.
-const ticketPatience = 2 * time.Second
+// ticketTimeout bounds the wait for a ticket after the handshake.
+const ticketTimeout = 2 * time.Second
 
 // A Server is one that is asked.
 type Server struct {
-	Address string // HOST:PORT, as it was given
-	Name    string // for SNI; may be empty
-	at      string // one IP address of it
-	greeted bool   // a handshake has succeeded
+	Address      string // HOST:PORT, as it was given
+	Name         string // for SNI; may be empty
+	resolved     string // one IP address of it
+	hadHandshake bool   // a handshake has succeeded
 }
 
 // find settles on one address of a name: another may be another machine.
-func (s *Server) find(ctx context.Context) error {
-	if s.at != "" {
+func (s *Server) resolve(ctx context.Context) error {
+	if s.resolved != "" {
 		return nil
 	}
 	host, port, err := net.SplitHostPort(s.Address)
@@ -62,7 +62,7 @@ func (s *Server) find(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.at = net.JoinHostPort(addrs[0], port)
+	s.resolved = net.JoinHostPort(addrs[0], port)
 	return nil
 }
 
@@ -79,13 +79,13 @@ type Session struct {
 // KeyName is what most servers write at the start of each ticket: the name of its key.
 func (s *Session) KeyName() []byte { return s.ticket[:min(16, len(s.ticket))] }
 
-// ErrNothing says that a server gave neither a ticket nor an ID.
-var ErrNothing = errors.New("the server gave nothing to resume with")
+// ErrNoSession says that a server gave neither a ticket nor an ID.
+var ErrNoSession = errors.New("the server gave nothing to resume with")
 
-// Begin makes a new session at a server. A server that gives none is ErrNothing.
-func Begin(ctx context.Context, s *Server, kind Kind) (*Session, error) {
+// Begin makes a new session at a server. A server that gives none is ErrNoSession.
+func NewSession(ctx context.Context, s *Server, kind Kind) (*Session, error) {
 	got := &Session{kind: kind}
-	cache := &catcher{got: make(chan *tls.ClientSessionState, 1)}
+	cache := &singleSessionCache{received: make(chan *tls.ClientSessionState, 1)}
 	wire, conn, err := connect(ctx, s, kind, cache)
 	if err != nil {
 		return nil, err
@@ -95,18 +95,18 @@ func Begin(ctx context.Context, s *Server, kind Kind) (*Session, error) {
 	if kind == ID12 {
 		got.hello, got.id = wire.clientHello(), wire.serverID()
 		if len(got.id) == 0 {
-			return got, ErrNothing
+			return got, ErrNoSession
 		}
 		return got, nil
 	}
 	if got.state = cache.wait(conn); got.state == nil {
-		return got, ErrNothing
+		return got, ErrNoSession
 	}
 	if got.ticket, _, err = got.state.ResumptionState(); err != nil {
 		return got, err
 	}
 	if len(got.ticket) <= 32 { // the ID of a session in the server's own cache
-		return got, ErrNothing
+		return got, ErrNoSession
 	}
 	return got, nil
 }
@@ -121,11 +121,11 @@ func Resumes(ctx context.Context, s *Server, x *Session) (bool, error) {
 		select {
 		case <-ctx.Done():
 			return false, ctx.Err()
-		case <-time.After(storePause):
+		case <-time.After(storeDelay):
 		}
 		return resumesID(ctx, s, x)
 	}
-	_, conn, err := connect(ctx, s, x.kind, &catcher{has: x.state, got: make(chan *tls.ClientSessionState, 1)})
+	_, conn, err := connect(ctx, s, x.kind, &singleSessionCache{offered: x.state, received: make(chan *tls.ClientSessionState, 1)})
 	if err != nil {
 		return false, err
 	}
@@ -134,17 +134,17 @@ func Resumes(ctx context.Context, s *Server, x *Session) (bool, error) {
 }
 
 // connect makes a connection on which a session can be resumed only in the way of its kind.
-func connect(ctx context.Context, s *Server, kind Kind, cache tls.ClientSessionCache) (*recorder, *tls.Conn, error) {
-	if err := s.find(ctx); err != nil {
+func connect(ctx context.Context, s *Server, kind Kind, cache tls.ClientSessionCache) (*recordingConn, *tls.Conn, error) {
+	if err := s.resolve(ctx); err != nil {
 		return nil, nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, connTimeout)
 	defer cancel()
-	raw, err := new(net.Dialer).DialContext(ctx, "tcp", s.at)
+	raw, err := new(net.Dialer).DialContext(ctx, "tcp", s.resolved)
 	if err != nil {
 		return nil, nil, err
 	}
-	wire := &recorder{Conn: raw}
+	wire := &recordingConn{Conn: raw}
 	cfg := &tls.Config{
 		ServerName: s.Name,
 		// No secret is sent, and a certificate that others don't trust resumes as well.
@@ -164,7 +164,7 @@ func connect(ctx context.Context, s *Server, kind Kind, cache tls.ClientSessionC
 		raw.Close()
 		return nil, nil, handshakeError{err}
 	}
-	s.greeted = true
+	s.hadHandshake = true
 	return wire, conn, nil
 }
 
@@ -174,29 +174,31 @@ type handshakeError struct{ error }
 func (e handshakeError) Unwrap() error { return e.error }
 
 // A catcher is a session cache for one connection.
-type catcher struct {
-	has  *tls.ClientSessionState
-	got  chan *tls.ClientSessionState
-	once sync.Once
+type singleSessionCache struct {
+	offered  *tls.ClientSessionState
+	received chan *tls.ClientSessionState
+	once     sync.Once
 }
 
-func (c *catcher) Get(string) (*tls.ClientSessionState, bool) { return c.has, c.has != nil }
+func (c *singleSessionCache) Get(string) (*tls.ClientSessionState, bool) {
+	return c.offered, c.offered != nil
+}
 
-func (c *catcher) Put(_ string, s *tls.ClientSessionState) {
+func (c *singleSessionCache) Put(_ string, s *tls.ClientSessionState) {
 	if s != nil {
-		c.once.Do(func() { c.got <- s })
+		c.once.Do(func() { c.received <- s })
 	}
 }
 
 // wait gives the session that comes with the handshake, or after it. TLS 1.3 brings it with the first data, which some
 // servers only send when they are asked for a page.
-func (c *catcher) wait(conn *tls.Conn) *tls.ClientSessionState {
+func (c *singleSessionCache) wait(conn *tls.Conn) *tls.ClientSessionState {
 	select {
-	case s := <-c.got:
+	case s := <-c.received:
 		return s
 	default:
 	}
-	_ = conn.SetDeadline(time.Now().Add(ticketPatience))
+	_ = conn.SetDeadline(time.Now().Add(ticketTimeout))
 	_, _ = conn.Write([]byte("HEAD / HTTP/1.0\r\n\r\n"))
 	read := make(chan struct{})
 	go func() {
@@ -209,12 +211,12 @@ func (c *catcher) wait(conn *tls.Conn) *tls.ClientSessionState {
 		}
 	}()
 	select {
-	case s := <-c.got:
+	case s := <-c.received:
 		return s
 	case <-read:
 	}
 	select {
-	case s := <-c.got:
+	case s := <-c.received:
 		return s
 	default:
 		return nil
@@ -233,27 +235,27 @@ type Result struct {
 
 // The causes.
 const (
-	TicketsOff   = "tickets off"
-	NoIDs        = "it keeps no sessions"
-	Several      = "it does not resume its own: the address is several machines, or it has just taken new keys"
-	NotShared    = "keys not shared"
-	NotTold      = "keys not shared, as far as can be told: its tickets don't name their key"
-	Certificate  = "shared, but refused: other certificate"
-	Refused      = "shared, but refused: other certificate of the default server, client CAs or server name?"
-	IDsNotShared = "its session cache is not shared"
+	TicketsOff        = "tickets off"
+	NoIDs             = "it keeps no sessions"
+	OwnNotResumed     = "it does not resume its own: the address is several machines, or it has just taken new keys"
+	NotShared         = "keys not shared"
+	ProbablyNotShared = "keys not shared, as far as can be told: its tickets don't name their key"
+	Certificate       = "shared, but refused: other certificate"
+	Refused           = "shared, but refused: other certificate of the default server, client CAs or server name?"
+	IDsNotShared      = "its session cache is not shared"
 )
 
 // Ask has each server resume what each other has begun, and its own first.
-func Ask(ctx context.Context, servers []*Server) (results []Result, err error) {
+func CheckAll(ctx context.Context, servers []*Server) (results []Result, err error) {
 	for _, s := range servers {
-		if err := s.find(ctx); err != nil {
+		if err := s.resolve(ctx); err != nil {
 			return nil, fmt.Errorf("%s: %w", s.Address, err)
 		}
 	}
 	for _, kind := range Kinds {
 		for _, from := range servers {
 			for _, at := range servers {
-				r, err := try(ctx, kind, from, at)
+				r, err := checkPair(ctx, kind, from, at)
 				if err != nil {
 					return results, err
 				}
@@ -264,22 +266,22 @@ func Ask(ctx context.Context, servers []*Server) (results []Result, err error) {
 	return results, nil
 }
 
-func try(ctx context.Context, kind Kind, from, at *Server) (Result, error) {
+func checkPair(ctx context.Context, kind Kind, from, at *Server) (Result, error) {
 	r := Result{Kind: kind, From: from.Address, At: at.Address}
-	x, err := Begin(ctx, from, kind)
+	x, err := NewSession(ctx, from, kind)
 	var refused handshakeError
 	r.began = !errors.As(err, &refused)
 	switch {
-	case errors.Is(err, ErrNothing) && kind == ID12:
+	case errors.Is(err, ErrNoSession) && kind == ID12:
 		r.Cause = NoIDs
 		return r, nil
-	case errors.Is(err, ErrNothing):
+	case errors.Is(err, ErrNoSession):
 		r.Cause = TicketsOff
 		return r, nil
 	case ctx.Err() != nil:
 		return r, ctx.Err()
 	case !r.began:
-		r.Cause = from.without(refused)
+		r.Cause = from.describeHandshakeFailure(refused)
 		return r, nil
 	case err != nil:
 		return r, fmt.Errorf("%s: %w", from.Address, err)
@@ -288,26 +290,26 @@ func try(ctx context.Context, kind Kind, from, at *Server) (Result, error) {
 	case ctx.Err() != nil:
 		return r, ctx.Err()
 	case errors.As(err, &refused):
-		r.Cause = at.without(refused)
+		r.Cause = at.describeHandshakeFailure(refused)
 	case err != nil:
 		return r, fmt.Errorf("%s: %w", at.Address, err)
 	case !r.Resumed:
-		r.Cause = cause(ctx, x, from, at)
+		r.Cause = likelyCause(ctx, x, from, at)
 	}
 	return r, nil
 }
 
 // without says why there was no handshake. Servers that choose their certificate by the name refuse who names none.
-func (s *Server) without(refused handshakeError) string {
+func (s *Server) describeHandshakeFailure(refused handshakeError) string {
 	text := "no handshake: " + refused.Error()
-	if s.Name == "" && !s.greeted {
+	if s.Name == "" && !s.hadHandshake {
 		text += " (asked for no name: -resume-name gives one)"
 	}
 	return text
 }
 
 // cause is the likeliest reason for which a server did not resume a session.
-func cause(ctx context.Context, x *Session, from, at *Server) string {
+func likelyCause(ctx context.Context, x *Session, from, at *Server) string {
 	switch {
 	case x.kind == ID12:
 		if own, err := Resumes(ctx, from, x); from != at && own && err == nil {
@@ -315,9 +317,9 @@ func cause(ctx context.Context, x *Session, from, at *Server) string {
 		}
 		return NoIDs
 	case from == at:
-		return Several
+		return OwnNotResumed
 	}
-	own, err := Begin(ctx, at, x.kind)
+	own, err := NewSession(ctx, at, x.kind)
 	if err != nil {
 		return TicketsOff
 	}
@@ -327,15 +329,15 @@ func cause(ctx context.Context, x *Session, from, at *Server) string {
 		}
 		return Refused
 	}
-	if again, err := Begin(ctx, at, x.kind); err == nil && !bytes.Equal(again.KeyName(), own.KeyName()) {
-		return NotTold
+	if again, err := NewSession(ctx, at, x.kind); err == nil && !bytes.Equal(again.KeyName(), own.KeyName()) {
+		return ProbablyNotShared
 	}
 	return NotShared
 }
 
 // Everywhere tells whether each server resumes what another began. By tickets is enough: few fleets share session IDs.
 // A version of TLS that no server speaks doesn't count.
-func Everywhere(results []Result) bool {
+func AllResume(results []Result) bool {
 	var began [len(Kinds)]bool
 	for _, r := range results {
 		began[r.Kind] = began[r.Kind] || r.began

@@ -52,9 +52,9 @@ func serve(t *testing.T, key *[32]byte, change func(*tls.Config)) *Server {
 	return &Server{Address: l.Addr().String(), Name: "test"}
 }
 
-func ask(t *testing.T, servers ...*Server) map[Kind][]string {
+func resumptionCauses(t *testing.T, servers ...*Server) map[Kind][]string {
 	t.Helper()
-	results, err := Ask(t.Context(), servers)
+	results, err := CheckAll(t.Context(), servers)
 	testutil.OK(t, err)
 	said := map[Kind][]string{}
 	for _, r := range results {
@@ -77,19 +77,19 @@ func TestTickets(t *testing.T) {
 	}{
 		"shared, 1.2":     {serve(t, &one, nil), Ticket12, "yes yes yes yes"},
 		"shared, 1.3":     {serve(t, &one, nil), Ticket13, "yes yes yes yes"},
-		"not shared, 1.2": {serve(t, &other, nil), Ticket12, "yes " + NotTold + " " + NotTold + " yes"},
-		"not shared, 1.3": {serve(t, &other, nil), Ticket13, "yes " + NotTold + " " + NotTold + " yes"},
+		"not shared, 1.2": {serve(t, &other, nil), Ticket12, "yes " + ProbablyNotShared + " " + ProbablyNotShared + " yes"},
+		"not shared, 1.3": {serve(t, &other, nil), Ticket13, "yes " + ProbablyNotShared + " " + ProbablyNotShared + " yes"},
 		"off":             {serve(t, nil, nil), Ticket12, "yes " + TicketsOff + " " + TicketsOff + " " + TicketsOff},
 		"no ids":          {serve(t, &one, nil), ID12, strings.TrimSpace(strings.Repeat(NoIDs+" ", 4))},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := strings.Join(ask(t, a, c.b)[c.kind], " "); got != c.want {
+			if got := strings.Join(resumptionCauses(t, a, c.b)[c.kind], " "); got != c.want {
 				t.Errorf("%q, not %q", got, c.want)
 			}
 		})
 	}
 	old := serve(t, &one, func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 })
-	if got := ask(t, old)[Ticket13]; len(got) != 1 || !strings.HasPrefix(got[0], "no handshake: ") {
+	if got := resumptionCauses(t, old)[Ticket13]; len(got) != 1 || !strings.HasPrefix(got[0], "no handshake: ") {
 		t.Errorf("a server without TLS 1.3: %q", got)
 	}
 	byName := serve(t, &one, func(c *tls.Config) {
@@ -101,7 +101,7 @@ func TestTickets(t *testing.T) {
 		}
 	})
 	byName.Name = ""
-	if got := ask(t, byName)[Ticket13]; len(got) != 1 || !strings.Contains(got[0], "-resume-name") {
+	if got := resumptionCauses(t, byName)[Ticket13]; len(got) != 1 || !strings.Contains(got[0], "-resume-name") {
 		t.Errorf("without a name: %q", got)
 	}
 }
@@ -116,17 +116,17 @@ func TestOneVersion(t *testing.T) {
 	} {
 		a := serve(t, &one, limit)
 		for key, want := range map[*[32]byte]bool{&one: true, &other: false} {
-			results, err := Ask(t.Context(), []*Server{a, serve(t, key, limit)})
+			results, err := CheckAll(t.Context(), []*Server{a, serve(t, key, limit)})
 			testutil.OK(t, err)
-			if got := Everywhere(results); got != want {
+			if got := AllResume(results); got != want {
 				t.Errorf("TLS %s alone: %v, not %v: %+v", name, got, want, results)
 			}
 		}
 	}
 	both := []*Server{serve(t, &one, nil), serve(t, &one, func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 })}
-	results, err := Ask(t.Context(), both)
+	results, err := CheckAll(t.Context(), both)
 	testutil.OK(t, err)
-	if Everywhere(results) {
+	if AllResume(results) {
 		t.Error("a server that lacks TLS 1.3 resumes what another began with it")
 	}
 }
@@ -136,7 +136,7 @@ func TestOfferedID(t *testing.T) {
 	t.Parallel()
 	client, server := net.Pipe()
 	defer client.Close()
-	r := &recorder{Conn: client}
+	r := &recordingConn{Conn: client}
 	go tls.Client(r, &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12}).Handshake()
 	var hello [5]byte
 	_, err := server.Read(hello[:])
@@ -170,10 +170,10 @@ func TestOfferedID(t *testing.T) {
 }
 
 func TestDamagedHello(t *testing.T) {
-	for n := range idAt + 10 {
+	for n := range sessionIDOffset + 10 {
 		b := make([]byte, n)
-		if n > idAt {
-			b[idAt] = 200
+		if n > sessionIDOffset {
+			b[sessionIDOffset] = 200
 		}
 		if _, err := withID(b, nil); err != errHello || helloID(b) != nil {
 			t.Errorf("%d bytes: %v", n, err)
@@ -204,8 +204,8 @@ func TestStoredLate(t *testing.T) {
 			c.Close()
 		}
 	}()
-	x := &Session{kind: ID12, id: offered, hello: append(make([]byte, idAt), 0, 0, 0)}
-	resumed, err := Resumes(t.Context(), &Server{at: l.Addr().String()}, x)
+	x := &Session{kind: ID12, id: offered, hello: append(make([]byte, sessionIDOffset), 0, 0, 0)}
+	resumed, err := Resumes(t.Context(), &Server{resolved: l.Addr().String()}, x)
 	if !resumed || err != nil {
 		t.Errorf("resumed: %v, %v", resumed, err)
 	}

@@ -17,11 +17,11 @@ import (
 )
 
 const (
-	keepOld      = 5 * time.Minute // files from before the start stay, as long as the store does not answer
-	reportEvery  = 5 * time.Minute
-	reportLife   = 3 * reportEvery
-	commandRetry = 10 * time.Second // after a failure, doubled each time
-	mostRetry    = 10 * time.Minute
+	startupGracePeriod = 5 * time.Minute // files from before the start stay, as long as the store does not answer
+	reportInterval     = 5 * time.Minute
+	reportTTL          = 3 * reportInterval
+	minRetryDelay      = 10 * time.Second // after a failure, doubled each time
+	maxRetryDelay      = 10 * time.Minute
 )
 
 // Options are what an [Agent] works with.
@@ -50,24 +50,24 @@ type Status struct {
 // servers start, then Run.
 type Agent struct {
 	opts Options
-	sets []*following // in the order of the targets
+	sets []*followedSet // in the order of the targets
 
-	started time.Time
-	due     bool          // the commands have to run
-	retry   time.Duration // after their last failure; 0: there was none
-	notTill time.Time     // for the commands
+	started         time.Time
+	commandsPending bool          // the commands have to run
+	retryDelay      time.Duration // after their last failure; 0: there was none
+	retryAt         time.Time     // for the commands
 
-	mu      sync.Mutex
-	status  []Status // one for each target
-	command string   // why a command failed; empty: none has
-	failure string   // the same without the command's text, which may contain a password and so stays on this machine
+	mu          sync.Mutex
+	status      []Status // one for each target
+	commandErr  string   // why a command failed; empty: none has
+	redactedErr string   // the same without the command's text, which may contain a password and so stays on this machine
 }
 
 // A following is a set of which the cluster is told who has its keys.
-type following struct {
+type followedSet struct {
 	*Follower
-	report time.Time // the next one
-	told   string    // what was in the last
+	nextReport time.Time // the next one
+	lastReport string    // what was in the last
 }
 
 // New makes an agent.
@@ -79,14 +79,14 @@ func New(opts Options) *Agent {
 	for i := range opts.Targets {
 		t := &opts.Targets[i]
 		a.status = append(a.status, Status{Set: t.Set, Format: t.Format.Name, File: t.File})
-		if a.following(t.Set) == nil {
-			a.sets = append(a.sets, &following{Follower: Follow(t.Set, opts.Logger)})
+		if a.findSet(t.Set) == nil {
+			a.sets = append(a.sets, &followedSet{Follower: Follow(t.Set, opts.Logger)})
 		}
 	}
 	return a
 }
 
-func (a *Agent) following(set string) *following {
+func (a *Agent) findSet(set string) *followedSet {
 	for _, f := range a.sets {
 		if f.name == set {
 			return f
@@ -101,17 +101,17 @@ func (a *Agent) Prepare() error {
 	now := a.opts.now()
 	for i := range a.opts.Targets {
 		t := &a.opts.Targets[i]
-		f := a.following(t.Set)
+		f := a.findSet(t.Set)
 		if dir := filepath.Dir(t.File); !inMemory(dir) {
 			a.opts.Logger.Warn("keys of session tickets would be on a disk, which may keep them after their time: "+
 				"give a path below /run", "file", t.File)
 		}
-		if r := f.random(now); t.missing(r, now) {
+		if r := f.localRing(now); t.missing(r, now) {
 			if _, err := t.write(r, now, a.opts.Owner); err != nil {
 				return fmt.Errorf("ticket keys for %s: %w", t.Format.Name, err)
 			}
 		}
-		a.due = a.due || len(a.opts.Commands) > 0 && !a.loaded(t)
+		a.commandsPending = a.commandsPending || len(a.opts.Commands) > 0 && !a.loaded(t)
 	}
 	return nil
 }
@@ -119,7 +119,7 @@ func (a *Agent) Prepare() error {
 // Begin asks for the sets once, so that servers which start afterwards have shared keys from their first ticket on.
 func (a *Agent) Begin(ctx context.Context, s store.Records) {
 	a.opts.Store = s
-	a.look(ctx)
+	a.poll(ctx)
 }
 
 // Run follows the sets until ctx is done.
@@ -138,50 +138,50 @@ func (a *Agent) Run(ctx context.Context, s store.Records) {
 }
 
 // look asks for the sets and writes files, if either is due, and returns when something is due next.
-func (a *Agent) look(ctx context.Context) (next time.Time) {
+func (a *Agent) poll(ctx context.Context) (next time.Time) {
 	next = a.opts.now().Add(time.Minute)
 	for _, f := range a.sets {
-		next = earlier(next, f.Look(ctx, a.opts.Store, a.opts.now()))
+		next = earlier(next, f.Poll(ctx, a.opts.Store, a.opts.now()))
 	}
 	for i := range a.opts.Targets {
-		next = earlier(next, a.bring(ctx, i))
+		next = earlier(next, a.updateTarget(ctx, i))
 	}
 	return next
 }
 
 // step does what is due, and returns when something is due next.
 func (a *Agent) step(ctx context.Context) (next time.Time) {
-	next = a.look(ctx)
-	if a.due && !a.opts.now().Before(a.notTill) {
+	next = a.poll(ctx)
+	if a.commandsPending && !a.opts.now().Before(a.retryAt) {
 		a.runCommands(ctx)
 	}
-	if a.due {
-		next = earlier(next, a.notTill)
+	if a.commandsPending {
+		next = earlier(next, a.retryAt)
 	}
 	for _, f := range a.sets {
-		a.tell(ctx, f)
+		a.publishReport(ctx, f)
 	}
 	return next
 }
 
 // bring writes a target's files, if they have to change, and returns when they do next.
-func (a *Agent) bring(ctx context.Context, i int) (next time.Time) {
+func (a *Agent) updateTarget(ctx context.Context, i int) (next time.Time) {
 	t, now := &a.opts.Targets[i], a.opts.now()
-	f := a.following(t.Set)
+	f := a.findSet(t.Set)
 	r, shared, next := f.Ring(now)
-	if !shared && !f.known && now.Sub(a.started) < keepOld && !t.missing(r, now) {
-		return earlier(next, a.started.Add(keepOld)) // what another agent has written may be shared
+	if !shared && !f.known && now.Sub(a.started) < startupGracePeriod && !t.missing(r, now) {
+		return earlier(next, a.started.Add(startupGracePeriod)) // what another agent has written may be shared
 	}
 	changed, err := t.write(r, now, a.opts.Owner)
 	if err == nil && t.Socket != "" {
-		var taught int
-		taught, err = teach(ctx, t.Socket, t.File, r)
-		if taught > 0 {
-			a.opts.Logger.Info("haproxy was told new ticket keys", "set", t.Set, "keys", taught)
+		var pushed int
+		pushed, err = pushHAProxyKeys(ctx, t.Socket, t.File, r)
+		if pushed > 0 {
+			a.opts.Logger.Info("haproxy was told new ticket keys", "set", t.Set, "keys", pushed)
 		}
 	}
 	if changed { // new keys do not wait for the backoff of an earlier failure
-		a.due, a.retry, a.notTill = true, 0, time.Time{}
+		a.commandsPending, a.retryDelay, a.retryAt = true, 0, time.Time{}
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -197,7 +197,7 @@ func (a *Agent) bring(ctx context.Context, i int) (next time.Time) {
 	s.Shared, s.Key, s.Problem = shared, r.Current.ID, ""
 	if err != nil {
 		s.Problem = err.Error()
-		next = earlier(next, now.Add(commandRetry))
+		next = earlier(next, now.Add(minRetryDelay))
 	}
 	return next
 }
@@ -212,14 +212,14 @@ func (a *Agent) runCommands(ctx context.Context) {
 				"command", command, "error", err)
 		}
 	}
-	if a.due = problem != ""; a.due {
-		a.retry = min(max(2*a.retry, commandRetry), mostRetry)
-		a.notTill = a.opts.now().Add(a.retry)
+	if a.commandsPending = problem != ""; a.commandsPending {
+		a.retryDelay = min(max(2*a.retryDelay, minRetryDelay), maxRetryDelay)
+		a.retryAt = a.opts.now().Add(a.retryDelay)
 	} else if len(a.opts.Commands) > 0 {
 		a.markLoaded()
 	}
 	a.mu.Lock()
-	a.command, a.failure = problem, failure
+	a.commandErr, a.redactedErr = problem, failure
 	a.mu.Unlock()
 }
 
@@ -227,38 +227,38 @@ func (a *Agent) runCommands(ctx context.Context) {
 func (a *Agent) Status() (targets []Status, command string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return append([]Status{}, a.status...), a.command
+	return append([]Status{}, a.status...), a.commandErr
 }
 
 // tell leaves word in the cluster of which key this machine's servers have, for "dc_admin tickets".
-func (a *Agent) tell(ctx context.Context, f *following) {
+func (a *Agent) publishReport(ctx context.Context, f *followedSet) {
 	now := a.opts.now()
-	if f.set == nil || f.problem != nil {
+	if f.set == nil || f.lastErr != nil {
 		return
 	}
 	host, _ := os.Hostname()
 	r := Report{Host: host, At: now.UTC().Truncate(time.Second)}
-	id, said := sha256.New(), ""
+	id, summary := sha256.New(), ""
 	a.mu.Lock()
 	for _, s := range a.status {
 		if s.Set == f.name {
-			if s.Problem == "" && a.failure != "" {
-				s.Problem = "not loaded, -tickets-run failed: " + a.failure
+			if s.Problem == "" && a.redactedErr != "" {
+				s.Problem = "not loaded, -tickets-run failed: " + a.redactedErr
 			}
 			r.Files = append(r.Files, s)
 			fmt.Fprintf(id, "%s\x00%s\x00", host, s.File)
-			said += s.Key + s.Problem
+			summary += s.Key + s.Problem
 		}
 	}
 	a.mu.Unlock()
-	if said == f.told && now.Before(f.report) {
+	if summary == f.lastReport && now.Before(f.nextReport) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, askPatience)
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	key := reportPrefix + f.name + "\x00" + hex.EncodeToString(id.Sum(nil)[:16])
-	if _, err := a.opts.Store.Put(ctx, []byte(key), wire.Record{Value: r.encode(), Timeout: reportLife},
+	if _, err := a.opts.Store.Put(ctx, []byte(key), wire.Record{Value: r.encode(), Timeout: reportTTL},
 		wire.Condition{}); err == nil {
-		f.told, f.report = said, now.Add(reportEvery-rand.N(reportEvery/10))
+		f.lastReport, f.nextReport = summary, now.Add(reportInterval-rand.N(reportInterval/10))
 	}
 }

@@ -46,7 +46,7 @@ func (m *machine) read(t *testing.T, name string) []byte {
 }
 
 // until has agents work until a time.
-func until(t *testing.T, now *time.Time, end time.Time, machines ...*machine) {
+func runUntil(t *testing.T, now *time.Time, end time.Time, machines ...*machine) {
 	t.Helper()
 	for now.Before(end) {
 		next := end
@@ -72,7 +72,7 @@ func TestAgentsAgree(t *testing.T) {
 	set, err := Create(t.Context(), s, "web", time.Hour, 2*time.Hour)
 	testutil.OK(t, err)
 	b := newMachine(t, s, &now, "web=nginx:web.key", "web=haproxy:ha.keys")
-	until(t, &now, now.Add(time.Minute), a, b)
+	runUntil(t, &now, now.Add(time.Minute), a, b)
 	seen := map[string]bool{}
 	for range 4 {
 		for _, name := range []string{"web.key", "web.key.next", "web.key.1", "web.key.2", "ha.keys"} {
@@ -86,7 +86,7 @@ func TestAgentsAgree(t *testing.T) {
 		}
 		seen[key] = true
 		next := a.read(t, "web.key.next")
-		until(t, &now, now.Add(set.Every), a, b)
+		runUntil(t, &now, now.Add(set.Every), a, b)
 		if !bytes.Equal(a.read(t, "web.key"), next) || string(a.read(t, "web.key.1")) != key {
 			t.Error("the next key is not the one that was to be it, or the old one has gone")
 		}
@@ -96,19 +96,19 @@ func TestAgentsAgree(t *testing.T) {
 	}
 }
 
-func TestAgentPutsASetBack(t *testing.T) {
+func TestAgentRecreatesLostSet(t *testing.T) {
 	s := store.NewMemory(0)
 	defer s.Close()
 	now := time.Now()
 	_, err := Create(t.Context(), s, "web", time.Hour, time.Hour)
 	testutil.OK(t, err)
 	a := newMachine(t, s, &now, "web=raw:keys")
-	until(t, &now, now.Add(time.Minute), a)
+	runUntil(t, &now, now.Add(time.Minute), a)
 	shared := a.read(t, "keys")
 	_, err = Rotate(t.Context(), s, "web", true) // the agent's keys have leaked, and it has not seen the new ones
 	testutil.OK(t, err)
 	testutil.OK(t, s.Erase(t.Context(), setKey("web"), wire.Condition{}))
-	until(t, &now, now.Add(2*time.Minute), a)
+	runUntil(t, &now, now.Add(2*time.Minute), a)
 	if _, _, err := Load(t.Context(), s, "web"); err != nil {
 		t.Errorf("the set is not back: %v", err)
 	}
@@ -118,7 +118,7 @@ func TestAgentPutsASetBack(t *testing.T) {
 	shared = a.read(t, "keys")
 
 	testutil.OK(t, Delete(t.Context(), s, "web"))
-	until(t, &now, now.Add(3*time.Minute), a)
+	runUntil(t, &now, now.Add(3*time.Minute), a)
 	if _, _, err := Load(t.Context(), s, "web"); err != ErrNoSet {
 		t.Errorf("a set that was deleted: %v", err)
 	}
@@ -134,52 +134,52 @@ func TestAgentPutsASetBack(t *testing.T) {
 }
 
 // A broken store answers nothing while it is broken.
-type broken struct {
+type flakyStore struct {
 	store.Records
-	is bool
+	down bool
 }
 
-func (b *broken) Load(ctx context.Context, key []byte, value bool) (wire.Record, error) {
-	if b.is {
+func (b *flakyStore) Load(ctx context.Context, key []byte, value bool) (wire.Record, error) {
+	if b.down {
 		return wire.Record{}, wire.Disconnected
 	}
 	return b.Records.Load(ctx, key, value)
 }
 
-func TestNoKeyOutlivesItsTime(t *testing.T) {
+func TestKeysExpireWhileStoreIsDown(t *testing.T) {
 	memory := store.NewMemory(0)
 	defer memory.Close()
-	s := &broken{Records: memory}
+	s := &flakyStore{Records: memory}
 	now := time.Now()
 	_, err := Create(t.Context(), s, "web", time.Hour, time.Hour)
 	testutil.OK(t, err)
 	a := newMachine(t, s, &now, "web=apache:key", "web=raw:all")
-	until(t, &now, now.Add(time.Minute), a)
+	runUntil(t, &now, now.Add(time.Minute), a)
 	first := a.read(t, "key")
-	s.is = true
-	until(t, &now, now.Add(50*time.Minute), a)
+	s.down = true
+	runUntil(t, &now, now.Add(50*time.Minute), a)
 	if !bytes.Equal(a.read(t, "key"), first) {
 		t.Error("without the store the key did not stay for its time")
 	}
-	until(t, &now, now.Add(time.Hour), a)
+	runUntil(t, &now, now.Add(time.Hour), a)
 	second := a.read(t, "key")
 	if bytes.Equal(second, first) {
 		t.Error("without the store the next key did not follow")
 	}
 	raw := a.read(t, "all")[:32]
-	until(t, &now, now.Add(time.Hour), a)
+	runUntil(t, &now, now.Add(time.Hour), a)
 	if third := a.read(t, "key"); bytes.Equal(third, second) || len(third) != 48 {
 		t.Error("without the store a key outlived its time")
 	}
 	if !bytes.Contains(a.read(t, "all"), raw) {
 		t.Error("without the store tickets ended before their time")
 	}
-	until(t, &now, now.Add(time.Hour), a)
+	runUntil(t, &now, now.Add(time.Hour), a)
 	if bytes.Contains(a.read(t, "all"), raw) {
 		t.Error("without the store tickets outlived their time")
 	}
-	s.is = false
-	until(t, &now, now.Add(2*time.Minute), a)
+	s.down = false
+	runUntil(t, &now, now.Add(2*time.Minute), a)
 	if status, _ := a.Status(); !status[0].Shared {
 		t.Errorf("with the store again: %+v", status)
 	}
@@ -189,7 +189,7 @@ func TestNoKeyOutlivesItsTime(t *testing.T) {
 func TestNewAgentKeepsFiles(t *testing.T) {
 	memory := store.NewMemory(0)
 	defer memory.Close()
-	s := &broken{Records: memory, is: true}
+	s := &flakyStore{Records: memory, down: true}
 	now := time.Now()
 	a := newMachine(t, s, &now, "web=apache:key")
 	before := a.read(t, "key")
@@ -199,7 +199,7 @@ func TestNewAgentKeepsFiles(t *testing.T) {
 	if !bytes.Equal(a.read(t, "key"), before) {
 		t.Error("the file changed at once")
 	}
-	now = now.Add(keepOld)
+	now = now.Add(startupGracePeriod)
 	again.step(t.Context())
 	if bytes.Equal(a.read(t, "key"), before) {
 		t.Error("a key of which nobody knows the time stays for ever")
@@ -221,7 +221,7 @@ func TestCommands(t *testing.T) {
 		t.Errorf("a command that fails: %q", problem)
 	}
 	testutil.OK(t, os.WriteFile(ran+".ok", nil, 0o600))
-	until(t, &now, now.Add(5*time.Minute), a)
+	runUntil(t, &now, now.Add(5*time.Minute), a)
 	if _, problem := a.Status(); problem != "" {
 		t.Errorf("it was not tried again: %s", problem)
 	}

@@ -32,7 +32,7 @@ func AwaitSet(ctx context.Context, s store.Keyspace, interval time.Duration) boo
 
 // search continues a scan at cursor, and reports whether it has found a set. An error ends the round.
 func search(ctx context.Context, s store.Keyspace, cursor *uint64) bool {
-	ctx, cancel := context.WithTimeout(ctx, askPatience)
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	for range searchSteps {
 		found, next, err := s.Scan(ctx, 0, *cursor, searchCount, []byte(setPrefix))

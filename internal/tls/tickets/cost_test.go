@@ -14,19 +14,19 @@ import (
 )
 
 // A counting store counts requests, and the bytes of keys and values.
-type counting struct {
+type countingStore struct {
 	store.Records
 	loads, stores, bytes atomic.Int64
 }
 
-func (c *counting) Load(ctx context.Context, key []byte, value bool) (wire.Record, error) {
+func (c *countingStore) Load(ctx context.Context, key []byte, value bool) (wire.Record, error) {
 	r, err := c.Records.Load(ctx, key, value)
 	c.loads.Add(1)
 	c.bytes.Add(int64(len(key) + len(r.Value)))
 	return r, err
 }
 
-func (c *counting) Put(ctx context.Context, key []byte, r wire.Record, cond wire.Condition) (uint64, error) {
+func (c *countingStore) Put(ctx context.Context, key []byte, r wire.Record, cond wire.Condition) (uint64, error) {
 	c.stores.Add(1)
 	c.bytes.Add(int64(len(key) + len(r.Value)))
 	return c.Records.Put(ctx, key, r, cond)
@@ -38,7 +38,7 @@ func TestCostOfAFleet(t *testing.T) {
 	const agents, long = 1000, time.Hour
 	memory := store.NewMemory(0)
 	defer memory.Close()
-	c := &counting{Records: memory}
+	c := &countingStore{Records: memory}
 	set, err := Create(t.Context(), c, "web", 8*time.Hour, 24*time.Hour)
 	testutil.OK(t, err)
 	now := set.Keys[1].From.Add(-long / 2)
@@ -46,9 +46,9 @@ func TestCostOfAFleet(t *testing.T) {
 	due := make([]time.Time, agents)
 	for i := range fleet {
 		fleet[i] = &Agent{opts: Options{Store: c, now: func() time.Time { return now }},
-			sets:   []*following{{Follower: Follow("web", slog.New(slog.DiscardHandler))}},
+			sets:   []*followedSet{{Follower: Follow("web", slog.New(slog.DiscardHandler))}},
 			status: []Status{{Set: "web", Format: "nginx", File: fmt.Sprintf("/run/dc_client/%d", i), Shared: true}}}
-		due[i] = now.Add(time.Duration(i) * set.Look() / agents)
+		due[i] = now.Add(time.Duration(i) * set.PollInterval() / agents)
 	}
 	for end := now.Add(long); now.Before(end); now = now.Add(10 * time.Second) {
 		for i, a := range fleet {
@@ -56,17 +56,17 @@ func TestCostOfAFleet(t *testing.T) {
 				continue
 			}
 			f := a.sets[0]
-			due[i] = f.Look(t.Context(), c, now)
+			due[i] = f.Poll(t.Context(), c, now)
 			ring, _, _ := f.Ring(now)
 			a.status[0].Key = ring.Current.ID
-			a.tell(t.Context(), f)
+			a.publishReport(t.Context(), f)
 		}
 	}
-	t.Logf("%.1f reads, %.1f writes and %.0f bytes a second", per(&c.loads, long), per(&c.stores, long),
-		per(&c.bytes, long))
-	if per(&c.loads, long) > 20 || per(&c.stores, long) > 5 || per(&c.bytes, long) > 4000 {
+	t.Logf("%.1f reads, %.1f writes and %.0f bytes a second", perSecond(&c.loads, long), perSecond(&c.stores, long),
+		perSecond(&c.bytes, long))
+	if perSecond(&c.loads, long) > 20 || perSecond(&c.stores, long) > 5 || perSecond(&c.bytes, long) > 4000 {
 		t.Errorf("%d reads, %d writes, %d bytes", c.loads.Load(), c.stores.Load(), c.bytes.Load())
 	}
 }
 
-func per(n *atomic.Int64, d time.Duration) float64 { return float64(n.Load()) / d.Seconds() }
+func perSecond(n *atomic.Int64, d time.Duration) float64 { return float64(n.Load()) / d.Seconds() }

@@ -13,27 +13,27 @@ import (
 
 // What a follower does while it has no set.
 const (
-	ownEvery = 8 * time.Hour // for random keys of its own
-	ownLife  = 24 * time.Hour
-	ownLook  = 15 * time.Second // how often it looks whether there is a set by now
-	firstAsk = time.Second      // until it asks the store again that does not answer, at first
+	localRotation          = 8 * time.Hour // for random keys of its own
+	localTicketLifetime    = 24 * time.Hour
+	missingSetPollInterval = 15 * time.Second // how often it looks whether there is a set by now
+	minPollRetryDelay      = time.Second      // until it asks the store again that does not answer, at first
 )
 
-const askPatience = 5 * time.Second // for one answer of the store
+const storeTimeout = 5 * time.Second // for one answer of the store
 
 // A Follower knows a set as it is in the cluster, and makes its next key when that is due. Make one with [Follow]. One
 // goroutine uses it.
 type Follower struct {
-	name    string
-	log     *slog.Logger
-	set     *Set   // the shared one; nil: there is none, or it is not known
-	version uint64 // of its record
-	own     *Set   // random keys, as long as there is no shared set
-	known   bool   // the store has answered
-	problem error  // with the store
-	ask     time.Time
-	wait    time.Duration // after a failure
-	lacked  bool          // the log says that there is no set
+	name          string
+	log           *slog.Logger
+	set           *Set   // the shared one; nil: there is none, or it is not known
+	version       uint64 // of its record
+	local         *Set   // random keys, as long as there is no shared set
+	known         bool   // the store has answered
+	lastErr       error  // with the store
+	nextPoll      time.Time
+	retryDelay    time.Duration // after a failure
+	missingLogged bool          // the log says that there is no set
 }
 
 // Follow makes a Follower of the set with that name.
@@ -43,34 +43,34 @@ func Follow(name string, log *slog.Logger) *Follower { return &Follower{name: na
 // over: then those that encrypt are random ones, which only this Follower has.
 func (f *Follower) Ring(now time.Time) (r Ring, shared bool, next time.Time) {
 	if f.set == nil {
-		r = f.random(now)
-		return r, false, f.own.Changes(now)
+		r = f.localRing(now)
+		return r, false, f.local.NextChange(now)
 	}
-	next = f.set.Changes(now)
+	next = f.set.NextChange(now)
 	if r, shared = f.set.At(now); !shared {
-		r = f.random(now)
+		r = f.localRing(now)
 		r.Old = append(r.Old, f.set.decrypting(len(f.set.Keys), now)...)
-		next = earlier(next, f.own.Changes(now))
+		next = earlier(next, f.local.NextChange(now))
 	}
 	return r, shared, next
 }
 
 // random gives the ring of keys that only this machine has.
-func (f *Follower) random(now time.Time) Ring {
-	if f.own == nil {
-		f.own = NewSet(ownEvery, ownLife, now)
+func (f *Follower) localRing(now time.Time) Ring {
+	if f.local == nil {
+		f.local = NewSet(localRotation, localTicketLifetime, now)
 	}
-	f.own = f.own.Rotate(now)
-	r, _ := f.own.At(now)
+	f.local = f.local.Rotate(now)
+	r, _ := f.local.At(now)
 	return r
 }
 
 // Look asks the store for the set, and rotates its keys, if either is due. It returns when it should be called next.
-func (f *Follower) Look(ctx context.Context, s store.Records, now time.Time) (next time.Time) {
-	if now.Before(f.ask) {
-		return f.ask
+func (f *Follower) Poll(ctx context.Context, s store.Records, now time.Time) (next time.Time) {
+	if now.Before(f.nextPoll) {
+		return f.nextPoll
 	}
-	ctx, cancel := context.WithTimeout(ctx, askPatience)
+	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	set, version, err := f.read(ctx, s, now)
 	if err == nil && set != nil && set.Rotate(now) != set {
@@ -86,35 +86,35 @@ func (f *Follower) Look(ctx context.Context, s store.Records, now time.Time) (ne
 		set, version, err = nil, 0, nil
 	}
 	if err != nil {
-		if f.problem == nil {
+		if f.lastErr == nil {
 			f.log.Warn("the keys of session tickets can't be looked after: the servers keep those that they have, as "+
-				"long as their time is not over", "set", f.name, "error", reason(err))
+				"long as their time is not over", "set", f.name, "error", explainStoreError(err))
 		}
-		f.problem = err
-		f.wait = min(max(2*f.wait, firstAsk), f.look())
-		f.ask = now.Add(f.wait)
-		return f.ask
+		f.lastErr = err
+		f.retryDelay = min(max(2*f.retryDelay, minPollRetryDelay), f.pollInterval())
+		f.nextPoll = now.Add(f.retryDelay)
+		return f.nextPoll
 	}
-	if f.problem != nil {
+	if f.lastErr != nil {
 		f.log.Info("the keys of session tickets are looked after again", "set", f.name)
 	}
-	if lacked := set == nil; lacked != f.lacked && lacked {
+	if lacked := set == nil; lacked != f.missingLogged && lacked {
 		f.log.Warn("there is no such set of ticket keys: the servers get random ones, and resume only their own "+
 			"tickets; \"dc_admin tickets create\" makes a set", "set", f.name)
 	}
-	f.lacked, f.known, f.problem, f.wait = set == nil, true, nil, 0
+	f.missingLogged, f.known, f.lastErr, f.retryDelay = set == nil, true, nil, 0
 	f.set, f.version = set, version
-	look := f.look()
-	f.ask = now.Add(look - rand.N(look/10+1)) // so that a thousand agents don't ask together
-	return f.ask
+	look := f.pollInterval()
+	f.nextPoll = now.Add(look - rand.N(look/10+1)) // so that a thousand agents don't ask together
+	return f.nextPoll
 }
 
 // look is how often the store is asked.
-func (f *Follower) look() time.Duration {
+func (f *Follower) pollInterval() time.Duration {
 	if f.set == nil {
-		return ownLook
+		return missingSetPollInterval
 	}
-	return f.set.Look()
+	return f.set.PollInterval()
 }
 
 // read asks for the set, which is sent only if it has changed. A set that has gone without having been deleted is
@@ -144,7 +144,7 @@ func (f *Follower) read(ctx context.Context, s store.Records, now time.Time) (*S
 }
 
 // reason is an error of the store for people.
-func reason(err error) error {
+func explainStoreError(err error) error {
 	if errors.Is(err, wire.Disconnected) {
 		return errors.New("no server answers")
 	}

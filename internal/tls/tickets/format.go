@@ -12,41 +12,41 @@ import (
 
 // A Format is what one kind of server reads.
 type Format struct {
-	Name  string
-	About string // for people: what the files are
-	Keeps int    // how many keys such a server has at a time, the one that it encrypts with among them; 0: any number
-	write func(r Ring, now time.Time) []content
+	Name    string
+	About   string // for people: what the files are
+	MaxKeys int    // how many keys such a server has at a time, the one that it encrypts with among them; 0: any number
+	render  func(r Ring, now time.Time) []keyFile
 }
 
 // A content is what belongs into one file. The suffix is that of the file's name.
-type content struct {
+type keyFile struct {
 	suffix string
 	data   []byte
 }
 
 // Formats are all formats, by name.
 var Formats = []Format{
-	{"apache", "48 bytes, for SSLSessionTicketKeyFile", 1, current("apache", 48)},
-	{"dnsdist", "80 bytes a key, for ticketKeyFile", dnsdistKeeps, func(r Ring, _ time.Time) []content {
-		return whole(joined(dnsdistKeys(r), "dnsdist", 80))
+	{"apache", "48 bytes, for SSLSessionTicketKeyFile", 1, currentKeyOnly("apache", 48)},
+	{"dnsdist", "80 bytes a key, for ticketKeyFile", dnsdistMaxKeys, func(r Ring, _ time.Time) []keyFile {
+		return singleFile(concatKeys(dnsdistKeys(r), "dnsdist", 80))
 	}},
 	{"envoy", "a resource of SDS in JSON, for session_ticket_keys_sds_secret_config", 0, envoy},
 	{"h2o", "YAML, for ssl-session-resumption", 0, h2o},
-	{"haproxy", "three lines, for tls-ticket-keys", 3, func(r Ring, _ time.Time) []content {
+	{"haproxy", "three lines, for tls-ticket-keys", 3, func(r Ring, _ time.Time) []keyFile {
 		var b strings.Builder
 		for _, line := range haproxyLines(r) {
 			b.WriteString(line + "\n")
 		}
-		return whole([]byte(b.String()))
+		return singleFile([]byte(b.String()))
 	}},
 	{"lighttpd", "92 bytes, for ssl.stek-file", 3, lighttpd},
-	{"nghttpx", "48 bytes, for tls-ticket-key-file; a file for each key", 0, files("nghttpx", 48)},
-	{"nginx", "80 bytes, for ssl_session_ticket_key; a file for each key", 0, files("nginx", 80)},
-	{"node", "48 bytes, for ticketKeys and setTicketKeys", 1, current("node", 48)},
+	{"nghttpx", "48 bytes, for tls-ticket-key-file; a file for each key", 0, filePerKey("nghttpx", 48)},
+	{"nginx", "80 bytes, for ssl_session_ticket_key; a file for each key", 0, filePerKey("nginx", 80)},
+	{"node", "48 bytes, for ticketKeys and setTicketKeys", 1, currentKeyOnly("node", 48)},
 	{"raw", "32 bytes a key, the first encrypts, as Go's SetSessionTicketKeys takes them", 0,
-		func(r Ring, _ time.Time) []content {
+		func(r Ring, _ time.Time) []keyFile {
 			keys := append([]Key{r.Current}, r.decrypting()...)
-			return whole(joined(keys, "raw", 32))
+			return singleFile(concatKeys(keys, "raw", 32))
 		}},
 }
 
@@ -70,14 +70,14 @@ func FormatNames() (names []string) {
 
 // Holds is how long a server of this format can resume a ticket of a set: a ticket's whole life, unless the server has
 // too few keys for that.
-func (f *Format) Holds(s *Set) time.Duration {
-	switch f.Keeps {
+func (f *Format) ResumableFor(s *Set) time.Duration {
+	switch f.MaxKeys {
 	case 0:
 		return s.Life
 	case 1:
 		return 0 // only until the next rotation, which may be right after
 	}
-	return min(s.Life, time.Duration(f.Keeps-2)*s.Every) // one of them is the next key
+	return min(s.Life, time.Duration(f.MaxKeys-2)*s.Every) // one of them is the next key
 }
 
 // decrypting are all keys but the one that encrypts.
@@ -89,46 +89,46 @@ func (r Ring) decrypting() []Key {
 	return keys
 }
 
-func whole(data []byte) []content { return []content{{"", data}} }
+func singleFile(data []byte) []keyFile { return []keyFile{{"", data}} }
 
-func joined(keys []Key, format string, size int) []byte {
+func concatKeys(keys []Key, format string, size int) []byte {
 	var b []byte
 	for _, k := range keys {
-		b = append(b, k.bytes(format, size)...)
+		b = append(b, k.derive(format, size)...)
 	}
 	return b
 }
 
 // current writes the key that encrypts.
-func current(format string, size int) func(Ring, time.Time) []content {
-	return func(r Ring, _ time.Time) []content { return whole(r.Current.bytes(format, size)) }
+func currentKeyOnly(format string, size int) func(Ring, time.Time) []keyFile {
+	return func(r Ring, _ time.Time) []keyFile { return singleFile(r.Current.derive(format, size)) }
 }
 
 // files writes each key to a file of its own: the one that encrypts, the next, and those of the past. The server's
 // settings name as many of them as its set may need, which is not known at a boot without the cluster. So all are
 // always there.
-func files(format string, size int) func(Ring, time.Time) []content {
-	return func(r Ring, _ time.Time) []content {
-		out := []content{{"", r.Current.bytes(format, size)}, {".next", r.Next.bytes(format, size)}}
+func filePerKey(format string, size int) func(Ring, time.Time) []keyFile {
+	return func(r Ring, _ time.Time) []keyFile {
+		out := []keyFile{{"", r.Current.derive(format, size)}, {".next", r.Next.derive(format, size)}}
 		for i := range MaxOld {
 			k := r.Current // until there is an older one
 			if i < len(r.Old) {
 				k = r.Old[i]
 			}
-			out = append(out, content{"." + strconv.Itoa(i+1), k.bytes(format, size)})
+			out = append(out, keyFile{"." + strconv.Itoa(i+1), k.derive(format, size)})
 		}
 		return out
 	}
 }
 
-// dnsdistKeeps is how many keys dnsdist has, unless its numberOfTicketsKeys is another.
-const dnsdistKeeps = 5
+// dnsdistMaxKeys is how many keys dnsdist has, unless its numberOfTicketsKeys is another.
+const dnsdistMaxKeys = 5
 
 // dnsdistKeys are the keys as dnsdist reads them: each pushes its oldest one out, and the last encrypts. There are
 // always enough to push out all that it had.
 func dnsdistKeys(r Ring) []Key {
 	keys := append([]Key{r.Current, r.Next}, r.Old...)
-	for len(keys) < dnsdistKeeps {
+	for len(keys) < dnsdistMaxKeys {
 		keys = append(keys, keys[len(keys)-1])
 	}
 	slices.Reverse(keys)
@@ -142,46 +142,46 @@ func haproxyLines(r Ring) (lines []string) {
 		before = r.Old[0]
 	}
 	for _, k := range []Key{before, r.Current, r.Next} {
-		lines = append(lines, base64.StdEncoding.EncodeToString(k.bytes("haproxy", 80)))
+		lines = append(lines, base64.StdEncoding.EncodeToString(k.derive("haproxy", 80)))
 	}
 	return lines
 }
 
 // h2o writes all keys with their times, by which h2o chooses.
-func h2o(r Ring, _ time.Time) []content {
+func h2o(r Ring, _ time.Time) []keyFile {
 	var b strings.Builder
 	for _, k := range append([]Key{r.Current}, r.decrypting()...) {
-		key := k.bytes("h2o", 16+32+64)
+		key := k.derive("h2o", 16+32+64)
 		fmt.Fprintf(&b, "- name: %x\n  cipher: AES-256-CBC\n  hash: SHA256\n  key: %x\n  not_before: %d\n  "+
 			"not_after: %d\n",
 			key[:16], key[16:], k.From.Unix(), k.Until.Unix())
 	}
-	return whole([]byte(b.String()))
+	return singleFile([]byte(b.String()))
 }
 
 // ahead is how long before it encrypts a key is in lighttpd's file, which has one key and is read once in 64 s.
-const ahead = 150 * time.Second
+const lighttpdLeadTime = 150 * time.Second
 
 // lighttpd writes the key that encrypts, and shortly before its time the next one. lighttpd remembers the last three.
-func lighttpd(r Ring, now time.Time) []content {
+func lighttpd(r Ring, now time.Time) []keyFile {
 	k := r.Current
-	if left := r.Next.From.Sub(now); left <= min(ahead, r.Next.From.Sub(r.Current.From)/2) {
+	if left := r.Next.From.Sub(now); left <= min(lighttpdLeadTime, r.Next.From.Sub(r.Current.From)/2) {
 		k = r.Next
 	}
 	b := binary.NativeEndian.AppendUint32(nil, 0)
 	b = binary.NativeEndian.AppendUint32(b, uint32(k.From.Unix()))
 	b = binary.NativeEndian.AppendUint32(b, uint32(k.Until.Unix()))
-	return whole(append(b, k.bytes("lighttpd", 80)...))
+	return singleFile(append(b, k.derive("lighttpd", 80)...))
 }
 
 // envoy writes what a file-based secret discovery service reads. Envoy parses a file as YAML or as JSON depending on
 // its name, and JSON is valid in both cases.
-func envoy(r Ring, _ time.Time) []content {
+func envoy(r Ring, _ time.Time) []keyFile {
 	var keys []string
 	for _, k := range append([]Key{r.Current}, r.decrypting()...) {
-		keys = append(keys, `{"inline_bytes": "`+base64.StdEncoding.EncodeToString(k.bytes("envoy", 80))+`"}`)
+		keys = append(keys, `{"inline_bytes": "`+base64.StdEncoding.EncodeToString(k.derive("envoy", 80))+`"}`)
 	}
-	return whole(fmt.Appendf(nil, envoyResource, strings.Join(keys, ",\n    ")))
+	return singleFile(fmt.Appendf(nil, envoyResource, strings.Join(keys, ",\n    ")))
 }
 
 const envoyResource = `{"resources": [{
@@ -196,7 +196,7 @@ const envoyResource = `{"resources": [{
 // Go gives the keys as Go's SetSessionTicketKeys takes them. They are those of the format raw.
 func (r Ring) Go() (keys [][32]byte) {
 	for _, k := range append([]Key{r.Current}, r.decrypting()...) {
-		keys = append(keys, [32]byte(k.bytes("raw", 32)))
+		keys = append(keys, [32]byte(k.derive("raw", 32)))
 	}
 	return keys
 }

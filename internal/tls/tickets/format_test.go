@@ -26,7 +26,7 @@ func TestEnvoyFileIsJSON(t *testing.T) {
 		t.Fatal("the file does not have exactly the resource session_ticket_keys")
 	}
 	keys := file.Resources[0].Secret.Keys
-	if len(keys) != 1+len(r.decrypting()) || !slices.Equal(keys[0].Bytes, r.Current.bytes("envoy", 80)) {
+	if len(keys) != 1+len(r.decrypting()) || !slices.Equal(keys[0].Bytes, r.Current.derive("envoy", 80)) {
 		t.Errorf("the file has %d keys, or the first is not the one that encrypts", len(keys))
 	}
 }
@@ -42,7 +42,7 @@ func TestDnsdistKeys(t *testing.T) {
 		for _, k := range dnsdistKeys(r) {
 			has = slices.Insert(has, 0, k.ID)
 		}
-		has = has[:dnsdistKeeps]
+		has = has[:dnsdistMaxKeys]
 		return r
 	}
 	now := epoch
@@ -50,7 +50,7 @@ func TestDnsdistKeys(t *testing.T) {
 	for range 10 {
 		r := load(s, now)
 		want := append([]Key{r.Current, r.Next}, r.Old...)
-		for _, k := range want[:min(len(want), dnsdistKeeps)] {
+		for _, k := range want[:min(len(want), dnsdistMaxKeys)] {
 			if !slices.Contains(has, k.ID) || has[0] != r.Current.ID {
 				t.Fatalf("dnsdist has %v, the set %v", has, want)
 			}

@@ -11,13 +11,13 @@ import (
 	"time"
 )
 
-// socketPatience bounds one command on haproxy's socket.
-const socketPatience = 5 * time.Second
+// socketTimeout bounds one command on haproxy's socket.
+const socketTimeout = 5 * time.Second
 
 // teach has a running haproxy take the keys of a ring that it lacks. Each key that it is told pushes its oldest one
 // out, a known one too. So it is asked first what it has.
-func teach(ctx context.Context, socket, file string, r Ring) (taught int, err error) {
-	has, err := ask(ctx, socket, "show tls-keys "+file)
+func pushHAProxyKeys(ctx context.Context, socket, file string, r Ring) (pushed int, err error) {
+	has, err := haproxyCommand(ctx, socket, "show tls-keys "+file)
 	if err != nil {
 		return 0, err
 	}
@@ -33,28 +33,28 @@ func teach(ctx context.Context, socket, file string, r Ring) (taught int, err er
 		}
 	}
 	for _, line := range lines[newest+1:] {
-		answer, err := ask(ctx, socket, "set ssl tls-key "+file+" "+line)
+		answer, err := haproxyCommand(ctx, socket, "set ssl tls-key "+file+" "+line)
 		if err != nil {
-			return taught, err
+			return pushed, err
 		}
 		if !slices.ContainsFunc(answer, func(l string) bool { return strings.Contains(l, "updated") }) {
-			return taught, errors.New("haproxy did not take the key: its socket needs \"level admin\"")
+			return pushed, errors.New("haproxy did not take the key: its socket needs \"level admin\"")
 		}
-		taught++
+		pushed++
 	}
-	return taught, nil
+	return pushed, nil
 }
 
 // ask gives haproxy a command. Its answer may have keys: it goes nowhere else.
-func ask(ctx context.Context, socket, command string) (lines []string, err error) {
-	c, err := (&net.Dialer{Timeout: socketPatience}).DialContext(ctx, "unix", socket)
+func haproxyCommand(ctx context.Context, socket, command string) (lines []string, err error) {
+	c, err := (&net.Dialer{Timeout: socketTimeout}).DialContext(ctx, "unix", socket)
 	if err != nil {
 		return nil, fmt.Errorf("haproxy's socket: %w", err)
 	}
 	defer c.Close()
 	stop := context.AfterFunc(ctx, func() { c.Close() })
 	defer stop()
-	_ = c.SetDeadline(time.Now().Add(socketPatience))
+	_ = c.SetDeadline(time.Now().Add(socketTimeout))
 	if _, err := c.Write([]byte(command + "\n")); err != nil {
 		return nil, fmt.Errorf("haproxy's socket: %w", err)
 	}

@@ -54,8 +54,8 @@ func Load(ctx context.Context, s store.Records, name string) (*Set, uint64, erro
 	return set, r.Version, err
 }
 
-// errSame ends a change that changes nothing.
-var errSame = errors.New("nothing to change")
+// errUnchanged ends a change that changes nothing.
+var errUnchanged = errors.New("nothing to change")
 
 // Change replaces a set by what change makes of it, which is called again when somebody else was quicker. The old set
 // is nil if there is none; deleted tells whether there was one.
@@ -75,12 +75,12 @@ func Change(ctx context.Context, s store.Records, name string,
 			return nil, err
 		case next == old:
 			set = old
-			return nil, errSame
+			return nil, errUnchanged
 		}
 		set = next
 		return &wire.Record{Value: next.encode()}, nil
 	})
-	if err == errSame {
+	if err == errUnchanged {
 		err = nil
 	}
 	return set, err
@@ -109,13 +109,13 @@ func Rotate(ctx context.Context, s store.Records, name string, dropOld bool) (*S
 		case dropOld:
 			return old.Renew(time.Now()), nil
 		}
-		return old.Hasten(time.Now()), nil
+		return old.RotateEarly(time.Now()), nil
 	})
 }
 
-// deletedFor is how long it is remembered that a set was deleted. Agents create a set again that is only missing,
+// tombstoneTTL is how long it is remembered that a set was deleted. Agents create a set again that is only missing,
 // so that the restore of an older backup does not end the resumption of a fleet permanently.
-const deletedFor = 30 * 24 * time.Hour
+const tombstoneTTL = 30 * 24 * time.Hour
 
 // Delete deletes a set. Agents give their servers random keys of their own from then on.
 func Delete(ctx context.Context, s store.Records, name string) error {
@@ -126,7 +126,7 @@ func Delete(ctx context.Context, s store.Records, name string) error {
 		if set, err := decode(r.Value); err == nil && set == nil {
 			return nil, ErrNoSet
 		} // whatever can't be read may go
-		return &wire.Record{Value: (&Set{}).encode(), Timeout: deletedFor}, nil
+		return &wire.Record{Value: (&Set{}).encode(), Timeout: tombstoneTTL}, nil
 	})
 	return err
 }

@@ -50,10 +50,10 @@ func CheckTimes(every, life time.Duration) error {
 		return fmt.Errorf("keys change every %v to %v, not every %v", MinEvery, MaxEvery, every)
 	case life < time.Second || life > MaxLife:
 		return fmt.Errorf("a ticket lives for 1s to %v, not for %v", MaxLife, life)
-	case old(every, life) > MaxOld:
+	case oldKeysNeeded(every, life) > MaxOld:
 		return fmt.Errorf("with a new key every %v, tickets that live for %v need %d old keys; servers are given %d "+
 			"at most",
-			every, life, old(every, life), MaxOld)
+			every, life, oldKeysNeeded(every, life), MaxOld)
 	}
 	return nil
 }
@@ -64,13 +64,13 @@ func NewSet(every, life time.Duration, now time.Time) *Set {
 }
 
 // old is how many keys of the past a set has at most, while their tickets live.
-func old(every, life time.Duration) int { return int((life + every - 1) / every) }
+func oldKeysNeeded(every, life time.Duration) int { return int((life + every - 1) / every) }
 
 // Spread is how long a new key takes until every agent that works has it: three of their looks.
-func (s *Set) Spread() time.Duration { return 3 * s.Look() }
+func (s *Set) PropagationTime() time.Duration { return 3 * s.PollInterval() }
 
 // Look is how often agents look for a change.
-func (s *Set) Look() time.Duration { return min(max(s.Every/30, time.Second), time.Minute) }
+func (s *Set) PollInterval() time.Duration { return min(max(s.Every/30, time.Second), time.Minute) }
 
 // Rotate returns the set as it should be at a time: without the keys whose time is over, and with one that encrypts
 // next. It returns s itself when nothing is due.
@@ -80,7 +80,7 @@ func (s *Set) Rotate(now time.Time) *Set {
 		keys = append(keys, s.newKey(now))
 	}
 	if last := keys[len(keys)-1]; !now.Before(last.From) {
-		keys = s.follow(keys, s.newKey(later(last.From.Add(s.Every), now.Add(s.Spread()))))
+		keys = s.appendKey(keys, s.newKey(later(last.From.Add(s.Every), now.Add(s.PropagationTime()))))
 	}
 	if len(keys) == len(s.Keys) && keys[len(keys)-1].ID == s.Keys[len(s.Keys)-1].ID {
 		return s
@@ -89,12 +89,12 @@ func (s *Set) Rotate(now time.Time) *Set {
 }
 
 // Hasten returns a set whose next key encrypts as soon as all agents can have it.
-func (s *Set) Hasten(now time.Time) *Set {
+func (s *Set) RotateEarly(now time.Time) *Set {
 	keys := slices.Clone(s.Rotate(now).Keys)
 	next := keys[len(keys)-1]
-	next.From = earlier(next.From, now.Add(s.Spread()))
+	next.From = earlier(next.From, now.Add(s.PropagationTime()))
 	next.Until = next.From.Add(s.Every + s.Life)
-	return &Set{s.Every, s.Life, s.follow(keys[:len(keys)-1], next)}
+	return &Set{s.Every, s.Life, s.appendKey(keys[:len(keys)-1], next)}
 }
 
 // Renew returns a set of new keys only: what was sealed with the old ones resumes nowhere.
@@ -110,13 +110,13 @@ func (s *Set) newKey(from time.Time) Key {
 }
 
 // follow appends a key, until whose time the one before it encrypts.
-func (s *Set) follow(keys []Key, k Key) []Key {
+func (s *Set) appendKey(keys []Key, k Key) []Key {
 	keys[len(keys)-1].Until = k.From.Add(s.Life)
-	return append(keys[max(0, len(keys)-mostKeys+1):], k)
+	return append(keys[max(0, len(keys)-maxSetKeys+1):], k)
 }
 
-// mostKeys are in a set at most. Only whoever hastens one key after the other comes that far, and ends old ones early.
-const mostKeys = MaxOld + 2
+// maxSetKeys are in a set at most. Only whoever hastens one key after the other comes that far, and ends old ones early.
+const maxSetKeys = MaxOld + 2
 
 func later(a, b time.Time) time.Time {
 	if a.After(b) {
@@ -162,7 +162,7 @@ func (s *Set) decrypting(n int, now time.Time) (keys []Key) {
 }
 
 // Changes is the next time at which the ring changes by itself, or the set is due for a new key.
-func (s *Set) Changes(now time.Time) time.Time {
+func (s *Set) NextChange(now time.Time) time.Time {
 	at := now.Add(s.Every)
 	for _, k := range s.Keys {
 		for _, t := range []time.Time{k.From, k.Until} {
@@ -175,7 +175,7 @@ func (s *Set) Changes(now time.Time) time.Time {
 }
 
 // bytes derives a key of a format from the secret.
-func (k *Key) bytes(format string, n int) []byte {
+func (k *Key) derive(format string, n int) []byte {
 	b, err := hkdf.Key(sha256.New, k.secret[:], nil, "distcache ticket key 1 "+format, n)
 	if err != nil {
 		panic(err) // only for lengths that no format has
@@ -216,8 +216,8 @@ func (s *Set) encode() []byte {
 	return b
 }
 
-// errDamaged has no text of the JSON library's, which could quote what it read.
-var errDamaged = errors.New("the record is no set of ticket keys")
+// errCorrupt has no text of the JSON library's, which could quote what it read.
+var errCorrupt = errors.New("the record is no set of ticket keys")
 
 // decode reads the value of a set's record. The set is nil if it was deleted.
 func decode(b []byte) (*Set, error) {
@@ -226,18 +226,18 @@ func decode(b []byte) (*Set, error) {
 	case in.Version > setVersion:
 		return nil, ErrLater
 	case err != nil || in.Version < 1:
-		return nil, errDamaged
+		return nil, errCorrupt
 	case len(in.Keys) == 0:
 		return nil, nil
 	}
 	s := &Set{Every: time.Duration(in.Every) * time.Millisecond, Life: time.Duration(in.Life) * time.Millisecond}
-	if CheckTimes(s.Every, s.Life) != nil || len(in.Keys) > mostKeys {
-		return nil, errDamaged
+	if CheckTimes(s.Every, s.Life) != nil || len(in.Keys) > maxSetKeys {
+		return nil, errCorrupt
 	}
 	for _, k := range in.Keys {
 		key := Key{ID: k.ID, From: time.UnixMilli(k.From), Until: time.UnixMilli(k.Until)}
 		if len(k.Secret) != len(key.secret) || !isID(k.ID) {
-			return nil, errDamaged
+			return nil, errCorrupt
 		}
 		copy(key.secret[:], k.Secret)
 		s.Keys = append(s.Keys, key)

@@ -28,7 +28,7 @@ func TestEveryTicketResumes(t *testing.T) {
 			var tickets []ticket
 			now := epoch
 			for range 400 {
-				now = now.Add(shared.Look())
+				now = now.Add(shared.PollInterval())
 				away := r.IntN(len(machines) + 3) // this one does not look now
 				for i := range machines {
 					if i != away || machines[i] == nil {
@@ -37,7 +37,7 @@ func TestEveryTicketResumes(t *testing.T) {
 					}
 				}
 				if r.IntN(50) == 0 {
-					shared = shared.Hasten(now)
+					shared = shared.RotateEarly(now)
 				}
 				for i, m := range machines {
 					ring, ok := m.At(now)
@@ -52,7 +52,7 @@ func TestEveryTicketResumes(t *testing.T) {
 				}
 				for i, m := range machines {
 					ring, _ := m.At(now)
-					if !has(ring, one.key) {
+					if !ringHasKey(ring, one.key) {
 						t.Fatalf("machine %d does not resume a ticket of %v at %v (life %v, every "+
 							"%v)", i, one.made, now,
 							life, every)
@@ -60,7 +60,7 @@ func TestEveryTicketResumes(t *testing.T) {
 				}
 			}
 			for _, k := range shared.Keys {
-				if late := k.Until.Sub(now); late > every+life+every+shared.Spread() {
+				if late := k.Until.Sub(now); late > every+life+every+shared.PropagationTime() {
 					t.Errorf("key %v decrypts for another %v", k, late)
 				}
 			}
@@ -68,7 +68,7 @@ func TestEveryTicketResumes(t *testing.T) {
 	}
 }
 
-func has(r Ring, id string) bool {
+func ringHasKey(r Ring, id string) bool {
 	for _, k := range append(r.decrypting(), r.Current) {
 		if k.ID == id {
 			return true
@@ -86,7 +86,7 @@ func TestSetAfterAPause(t *testing.T) {
 	}
 	s = s.Rotate(now)
 	r, ok := s.At(now)
-	if !ok || r.Current.ID == first || !has(r, first) || !r.Next.From.After(now) {
+	if !ok || r.Current.ID == first || !ringHasKey(r, first) || !r.Next.From.After(now) {
 		t.Errorf("after the pause %+v, %v", r, ok)
 	}
 }
@@ -96,7 +96,7 @@ func TestRenewForgetsOldKeys(t *testing.T) {
 	n := s.Renew(epoch.Add(time.Minute))
 	r, _ := n.At(epoch.Add(time.Minute))
 	for _, k := range s.Keys {
-		if has(r, k.ID) {
+		if ringHasKey(r, k.ID) {
 			t.Errorf("%v is still there", k)
 		}
 	}
@@ -130,8 +130,8 @@ func TestStoredSet(t *testing.T) {
 	}
 	for text, want := range map[string]error{
 		`{"version":2,"keys":"as nobody knows yet"}`: ErrLater,
-		`{"version":1,"every_ms":1,"keys":[{}]}`:     errDamaged,
-		`hello`:                                      errDamaged,
+		`{"version":1,"every_ms":1,"keys":[{}]}`:     errCorrupt,
+		`hello`:                                      errCorrupt,
 	} {
 		if _, err := decode([]byte(text)); err != want {
 			t.Errorf("%s: %v", text, err)

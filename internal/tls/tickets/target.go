@@ -65,7 +65,7 @@ type Owner struct {
 
 // missing tells whether one of the target's files is not there, or empty.
 func (t *Target) missing(r Ring, now time.Time) bool {
-	for _, c := range t.Format.write(r, now) {
+	for _, c := range t.Format.render(r, now) {
 		if info, err := os.Stat(t.File + c.suffix); err != nil || info.Size() == 0 {
 			return true
 		}
@@ -76,7 +76,7 @@ func (t *Target) missing(r Ring, now time.Time) bool {
 // write replaces the files that are not as they should be, each as a whole, and tells whether there were any. The file
 // that says which key encrypts is the last, so that its keys are known by then.
 func (t *Target) write(r Ring, now time.Time, o Owner) (changed bool, err error) {
-	contents := t.Format.write(r, now)
+	contents := t.Format.render(r, now)
 	for i := range contents {
 		c := contents[len(contents)-1-i]
 		path := t.File + c.suffix
@@ -84,7 +84,7 @@ func (t *Target) write(r Ring, now time.Time, o Owner) (changed bool, err error)
 		if err == nil && string(before) == string(c.data) {
 			continue
 		}
-		if err := replace(path, c.data, o); err != nil {
+		if err := replaceFile(path, c.data, o); err != nil {
 			return changed, err
 		}
 		changed = true
@@ -93,7 +93,7 @@ func (t *Target) write(r Ring, now time.Time, o Owner) (changed bool, err error)
 }
 
 // replace writes a file as a whole. Its time is a second after that of the one before at least: h2o goes by it.
-func replace(path string, data []byte, o Owner) error {
+func replaceFile(path string, data []byte, o Owner) error {
 	at := time.Now()
 	if info, err := os.Stat(path); err == nil {
 		at = later(at, info.ModTime().Add(time.Second))

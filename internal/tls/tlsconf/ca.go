@@ -24,9 +24,9 @@ import (
 )
 
 const (
-	caLife = 10 * 365 * 24 * time.Hour
+	caLifetime = 10 * 365 * 24 * time.Hour
 	// backdated is how long before it is made a certificate is valid, for machines whose clocks are behind.
-	backdated = 10 * time.Minute
+	clockSkewAllowance = 10 * time.Minute
 
 	// DefaultLife and MaxLife are for how long a certificate is valid.
 	DefaultLife = 365 * 24 * time.Hour
@@ -55,8 +55,8 @@ func InitCA(dir, cluster string, now time.Time) error {
 	t := &x509.Certificate{
 		SerialNumber:          serial,
 		Subject:               pkix.Name{CommonName: cluster, Organization: []string{caOrganization}},
-		NotBefore:             now.Add(-backdated),
-		NotAfter:              now.Add(caLife),
+		NotBefore:             now.Add(-clockSkewAllowance),
+		NotAfter:              now.Add(caLifetime),
 		IsCA:                  true,
 		BasicConstraintsValid: true,
 		MaxPathLenZero:        true,
@@ -108,7 +108,7 @@ func NewCert(dir string, r Request, now time.Time) (made string, err error) {
 	id := Identity{caCertificate.Subject.CommonName, r.Role, r.Name}
 	t := &x509.Certificate{
 		Subject:     pkix.Name{CommonName: r.Name, OrganizationalUnit: []string{string(r.Role)}},
-		NotBefore:   now.Add(-backdated),
+		NotBefore:   now.Add(-clockSkewAllowance),
 		NotAfter:    now.Add(r.Life),
 		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
@@ -169,7 +169,7 @@ func readCA(dir string) (*x509.Certificate, *ecdsa.PrivateKey, error) {
 	if _, err := os.Stat(f.Key); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, fmt.Errorf("there is no CA in %s: %s is missing", dir, caKey)
 	}
-	if err := Private(f.Key, "a private key", 0); err != nil {
+	if err := CheckPrivate(f.Key, "a private key", 0); err != nil {
 		return nil, nil, err
 	}
 	der, err := readPEM(f.Cert, "CERTIFICATE")
@@ -238,7 +238,7 @@ func (i Info) Warnings(previous Info) (warnings []string) {
 }
 
 // Reach is the hosts, as a phrase.
-func (i Info) Reach() string {
+func (i Info) HostList() string {
 	if len(i.Hosts) == 0 {
 		return "no host"
 	}

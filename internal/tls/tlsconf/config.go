@@ -53,7 +53,7 @@ func (s *Source) Server(opts ServerOptions) *tls.Config {
 	return &tls.Config{
 		MinVersion: opts.MinVersion,
 		GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-			m := s.in.Load()
+			m := s.current.Load()
 			if m.cert == nil {
 				return nil, errors.New("this server has no certificate")
 			}
@@ -66,7 +66,7 @@ func (s *Source) Server(opts ServerOptions) *tls.Config {
 					if err := m.verify(cs, x509.ExtKeyUsageClientAuth, s.now()); err != nil {
 						return err
 					}
-					if err := m.allows(cs.PeerCertificates[0], opts.Roles, opts.Names, opts.Denied); err != nil {
+					if err := m.authorize(cs.PeerCertificates[0], opts.Roles, opts.Names, opts.Denied); err != nil {
 						return err
 					}
 					// c is the configuration of this connection alone, and lives as long as the connection.
@@ -107,13 +107,13 @@ func (s *Source) Client(opts ClientOptions) *tls.Config {
 		// The chain is verified below, against the CA of the moment.
 		InsecureSkipVerify: true,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			if c := s.in.Load().cert; c != nil {
+			if c := s.current.Load().cert; c != nil {
 				return c, nil
 			}
 			return new(tls.Certificate), nil
 		},
 		VerifyConnection: func(cs tls.ConnectionState) error {
-			m, server := s.in.Load(), cs.PeerCertificates[0]
+			m, server := s.current.Load(), cs.PeerCertificates[0]
 			if m.pool == nil {
 				return errors.New("this client has no CA")
 			}
@@ -125,13 +125,13 @@ func (s *Source) Client(opts ClientOptions) *tls.Config {
 					return &tls.CertificateVerificationError{UnverifiedCertificates: cs.PeerCertificates, Err: err}
 				}
 			}
-			return m.allows(server, opts.Roles, names, opts.Denied)
+			return m.authorize(server, opts.Roles, names, opts.Denied)
 		},
 	}
 }
 
 // verify verifies the certificates that a peer has sent.
-func (m *material) verify(cs tls.ConnectionState, use x509.ExtKeyUsage, now time.Time) error {
+func (m *credentials) verify(cs tls.ConnectionState, use x509.ExtKeyUsage, now time.Time) error {
 	if _, err := verify(m.pool, cs.PeerCertificates, use, now); err != nil {
 		return &tls.CertificateVerificationError{UnverifiedCertificates: cs.PeerCertificates, Err: err}
 	}
@@ -140,7 +140,7 @@ func (m *material) verify(cs tls.ConnectionState, use x509.ExtKeyUsage, now time
 
 // allows tells whether a verified certificate is of this party's cluster, and has one of these roles and names,
 // and none of those denied.
-func (m *material) allows(c *x509.Certificate, roles []Role, names, denied []string) error {
+func (m *credentials) authorize(c *x509.Certificate, roles []Role, names, denied []string) error {
 	id, err := IdentityOf(c)
 	switch {
 	case err != nil:
@@ -148,7 +148,7 @@ func (m *material) allows(c *x509.Certificate, roles []Role, names, denied []str
 	case m.cert != nil && id.Cluster != m.identity.Cluster:
 		return &RefusedError{id, "is another cluster's: this one is " + m.identity.Cluster}
 	case !slices.Contains(roles, id.Role):
-		return &RefusedError{id, "has another role than is needed here: " + join(roles)}
+		return &RefusedError{id, "has another role than is needed here: " + joinRoles(roles)}
 	case len(names) > 0 && !slices.Contains(names, id.Name):
 		return &RefusedError{id, "has another name than is needed here: " + strings.Join(names, ", ")}
 	case slices.Contains(denied, id.Name):
@@ -157,7 +157,7 @@ func (m *material) allows(c *x509.Certificate, roles []Role, names, denied []str
 	return nil
 }
 
-func join(roles []Role) string {
+func joinRoles(roles []Role) string {
 	var words []string
 	for _, r := range roles {
 		words = append(words, string(r))

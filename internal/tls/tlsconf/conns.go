@@ -47,11 +47,11 @@ func (p *peerConns) list() []*peerConn {
 
 // track registers c for as long as owner is reachable. The owner is the TLS connection, or a value that only the TLS
 // connection refers to. verified is the material that c's peer was verified against, or nil if that is unknown.
-func track[T any](s *Source, owner *T, c *peerConn, verified *material) {
+func track[T any](s *Source, owner *T, c *peerConn, verified *credentials) {
 	s.conns.add(c)
 	runtime.AddCleanup(owner, s.conns.remove, c)
 	// A reload between the verification and add has missed c.
-	if m := s.in.Load(); m != verified {
+	if m := s.current.Load(); m != verified {
 		s.closeIfUntrusted(m, c)
 	}
 }
@@ -63,7 +63,7 @@ func (s *Source) Track(c *tls.Conn) {
 }
 
 // closeUntrusted closes the connections whose peers m's CA does not vouch for.
-func (s *Source) closeUntrusted(m *material) {
+func (s *Source) closeUntrusted(m *credentials) {
 	closed := 0
 	for _, c := range s.conns.list() {
 		if s.closeIfUntrusted(m, c) {
@@ -76,7 +76,7 @@ func (s *Source) closeUntrusted(m *material) {
 }
 
 // closeIfUntrusted closes c unless m's CA vouches for its peer. It reports whether it closed an open connection.
-func (s *Source) closeIfUntrusted(m *material, c *peerConn) bool {
+func (s *Source) closeIfUntrusted(m *credentials, c *peerConn) bool {
 	if _, err := verify(m.pool, c.chain, c.use, s.now()); err == nil {
 		return false
 	}

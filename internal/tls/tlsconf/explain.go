@@ -14,19 +14,19 @@ import (
 )
 
 // An explained error has a sentence, and the error that is explained.
-type explained struct {
+type explainedError struct {
 	text string
 	err  error
 }
 
-func (e *explained) Error() string { return e.text }
-func (e *explained) Unwrap() error { return e.err }
+func (e *explainedError) Error() string { return e.text }
+func (e *explainedError) Unwrap() error { return e.err }
 
 // Explain makes one sentence of an error of a handshake, or of the first read after it, since a server that refuses a
 // certificate says so only then. Errors that have nothing to do with TLS stay as they are.
 func Explain(err error) error {
 	if text := explain(err); text != "" {
-		return &explained{text, err}
+		return &explainedError{text, err}
 	}
 	return err
 }
@@ -35,13 +35,13 @@ func Explain(err error) error {
 func Handshake(ctx context.Context, c *tls.Conn) error {
 	err := c.HandshakeContext(ctx)
 	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
-		return &explained{"the peer closed the connection during the handshake: it may not speak TLS there", err}
+		return &explainedError{"the peer closed the connection during the handshake: it may not speak TLS there", err}
 	}
 	return Explain(err)
 }
 
 // IsExplained tells whether an error, or what it wraps, was explained.
-func IsExplained(err error) bool { return errors.As(err, new(*explained)) }
+func IsExplained(err error) bool { return errors.As(err, new(*explainedError)) }
 
 func explain(err error) string {
 	var refused *RefusedError
@@ -51,7 +51,7 @@ func explain(err error) string {
 	var host x509.HostnameError
 	var op *net.OpError
 	switch {
-	case errors.As(err, new(*explained)):
+	case errors.As(err, new(*explainedError)):
 		return ""
 	case errors.As(err, &refused):
 		return refused.Error()
@@ -71,9 +71,9 @@ func explain(err error) string {
 		return "the peer's certificate is not made for this end of a connection"
 	case errors.As(err, &host):
 		return "the peer's certificate is not for " + host.Host + ", but for " +
-			Info{Hosts: hosts(host.Certificate)}.Reach()
+			Info{Hosts: hosts(host.Certificate)}.HostList()
 	case errors.As(err, &op) && op.Op == "remote error": // an alert, of a type that crypto/tls keeps for itself
-		return alerts(op.Err.Error())
+		return explainAlert(op.Err.Error())
 	// crypto/tls has no type for this error.
 	case err != nil && strings.Contains(err.Error(), "client didn't provide a certificate"):
 		return "the peer has no certificate"
@@ -91,7 +91,7 @@ const (
 	alertCertificateRequired = 116
 )
 
-func alerts(text string) string {
+func explainAlert(text string) string {
 	is := func(a tls.AlertError) bool { return text == a.Error() }
 	switch {
 	case is(alertBadCertificate):

@@ -21,7 +21,7 @@ func reissue(t *testing.T, dir string, f Files, edit func(*x509.Certificate)) {
 	t.Helper()
 	parent, key, err := readCA(dir)
 	testutil.OK(t, err)
-	pair, err := f.pair()
+	pair, err := f.loadKeyPair()
 	testutil.OK(t, err)
 	edit(pair.Leaf)
 	der, err := x509.CreateCertificate(rand.Reader, pair.Leaf, parent, pair.Leaf.PublicKey, key)
@@ -30,7 +30,7 @@ func reissue(t *testing.T, dir string, f Files, edit func(*x509.Certificate)) {
 }
 
 func TestLockoutIsRefused(t *testing.T) {
-	dir := ca(t, "prod")
+	dir := newCA(t, "prod")
 	node := func(s *Source) error { return Nodes{Source: s}.Check("n1") }
 	serve, connect := (*Source).CanServe, (*Source).CanConnect
 	only := func(use x509.ExtKeyUsage) func(*x509.Certificate) {
@@ -61,13 +61,13 @@ func TestLockoutIsRefused(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			request := Request{Role: Node, Name: "n1", Hosts: []string{"n1.example", "10.0.0.1"}, Force: true}
-			s := source(t, dir, request, time.Now())
+			s := newSource(t, dir, request, time.Now())
 			testutil.OK(t, c.use(s))
-			before := s.in.Load()
+			before := s.current.Load()
 			reissue(t, dir, s.files, c.edit)
-			s.look()
-			s.look()
-			if kept := s.in.Load() == before; kept != (c.want != "") || !strings.Contains(s.ReloadError(), c.want) {
+			s.poll()
+			s.poll()
+			if kept := s.current.Load() == before; kept != (c.want != "") || !strings.Contains(s.ReloadError(), c.want) {
 				t.Errorf("old certificate kept: %v, error %q, want %q", kept, s.ReloadError(), c.want)
 			}
 			fresh, err := Load(s.files, s.log)
@@ -75,8 +75,8 @@ func TestLockoutIsRefused(t *testing.T) {
 			if err := c.use(fresh); (err != nil) != c.atStart {
 				t.Errorf("at start: %v", err)
 			}
-			made(t, dir, request, time.Now())
-			s.look()
+			issueCert(t, dir, request, time.Now())
+			s.poll()
 			if why := s.ReloadError(); why != "" {
 				t.Errorf("after a correct renewal: %s", why)
 			}
@@ -85,15 +85,15 @@ func TestLockoutIsRefused(t *testing.T) {
 }
 
 func TestExpiredCertificateMayLoseHosts(t *testing.T) {
-	dir := ca(t, "prod")
-	s := source(t, dir, Request{Role: Node, Name: "n1", Hosts: []string{"a", "b"}}, time.Now().Add(-2*DefaultLife))
+	dir := newCA(t, "prod")
+	s := newSource(t, dir, Request{Role: Node, Name: "n1", Hosts: []string{"a", "b"}}, time.Now().Add(-2*DefaultLife))
 	testutil.OK(t, s.CanServe())
-	made(t, dir, Request{Role: Node, Name: "n1", Hosts: []string{"a"}, Force: true}, time.Now())
+	issueCert(t, dir, Request{Role: Node, Name: "n1", Hosts: []string{"a"}, Force: true}, time.Now())
 	testutil.OK(t, s.Reload())
 }
 
 func TestCheckHost(t *testing.T) {
-	dir := ca(t, "prod")
+	dir := newCA(t, "prod")
 	for _, c := range []struct {
 		hosts, listener string
 		ok              bool
@@ -101,7 +101,7 @@ func TestCheckHost(t *testing.T) {
 		{"", "", false}, {"a", "", true}, {"a", "a", true}, {"a", "b", false}, {"a", "10.0.0.1", true},
 		{"10.0.0.1", "10.0.0.1", true}, {"10.0.0.1", "10.0.0.2", false}, {"10.0.0.1", "a", true},
 	} {
-		s := source(t, dir, Request{Role: Node, Name: "n1", Hosts: strings.Fields(c.hosts), Force: true}, time.Now())
+		s := newSource(t, dir, Request{Role: Node, Name: "n1", Hosts: strings.Fields(c.hosts), Force: true}, time.Now())
 		if err := s.CheckHost(c.listener); (err == nil) != c.ok {
 			t.Errorf("%+v: %v", c, err)
 		}
@@ -109,7 +109,7 @@ func TestCheckHost(t *testing.T) {
 }
 
 func TestExpiredCAIssuesNothing(t *testing.T) {
-	_, err := NewCert(ca(t, "prod"), Request{Role: Client, Name: "web"}, time.Now().Add(caLife))
+	_, err := NewCert(newCA(t, "prod"), Request{Role: Client, Name: "web"}, time.Now().Add(caLifetime))
 	if err == nil || !strings.Contains(err.Error(), "expired on") {
 		t.Errorf("got %v", err)
 	}
@@ -149,14 +149,14 @@ func connectNodes(t *testing.T, server, client *Source) (secured [2]net.Conn, ra
 func TestReplacedCAClosesConnections(t *testing.T) {
 	for end, name := range []string{"server", "client"} {
 		t.Run(name, func(t *testing.T) {
-			old, now := ca(t, "prod"), time.Now()
-			ends := []*Source{source(t, old, Request{Role: Node, Name: "n1"}, now),
-				source(t, old, Request{Role: Node, Name: "n2"}, now)}
+			old, now := newCA(t, "prod"), time.Now()
+			ends := []*Source{newSource(t, old, Request{Role: Node, Name: "n1"}, now),
+				newSource(t, old, Request{Role: Node, Name: "n2"}, now)}
 			secured, raw := connectNodes(t, ends[0], ends[1])
 			runtime.GC() // open connections must stay tracked
 
 			s := ends[end]
-			next := made(t, ca(t, "prod"), Request{Role: Node, Name: s.Identity().Name}, now)
+			next := issueCert(t, newCA(t, "prod"), Request{Role: Node, Name: s.Identity().Name}, now)
 			oldCA, err := os.ReadFile(s.files.CA)
 			testutil.OK(t, err)
 			newCA, err := os.ReadFile(next.CA)
@@ -177,8 +177,8 @@ func TestReplacedCAClosesConnections(t *testing.T) {
 	}
 }
 
-func TestEndedConnectionsAreForgotten(t *testing.T) {
-	s := source(t, ca(t, "prod"), Request{Role: Node, Name: "n1"}, time.Now())
+func TestClosedConnectionsAreUntracked(t *testing.T) {
+	s := newSource(t, newCA(t, "prod"), Request{Role: Node, Name: "n1"}, time.Now())
 	connectNodes(t, s, s)
 	testutil.Eventually(t, "no connection is tracked", func() bool {
 		runtime.GC()
@@ -188,7 +188,7 @@ func TestEndedConnectionsAreForgotten(t *testing.T) {
 
 func TestExpiryWarningFollowsLifetime(t *testing.T) {
 	const day = 24 * time.Hour
-	dir, now := ca(t, "prod"), time.Now()
+	dir, now := newCA(t, "prod"), time.Now()
 	for _, c := range []struct {
 		life, left time.Duration
 		warns      bool
@@ -196,10 +196,10 @@ func TestExpiryWarningFollowsLifetime(t *testing.T) {
 		{6 * day, 6 * day, false}, {6 * day, 2 * day, false}, {6 * day, day, true},
 		{365 * day, 15 * day, false}, {365 * day, 13 * day, true},
 	} {
-		s := source(t, dir, Request{Role: Node, Name: "n1", Life: c.life, Force: true}, now)
+		s := newSource(t, dir, Request{Role: Node, Name: "n1", Life: c.life, Force: true}, now)
 		log := new(testutil.Buffer)
 		s.log, s.now = slog.New(slog.NewTextHandler(log, nil)), func() time.Time { return now.Add(c.life - c.left) }
-		s.look()
+		s.poll()
 		if strings.Contains(log.String(), "about to expire") != c.warns {
 			t.Errorf("%+v: %s", c, log)
 		}

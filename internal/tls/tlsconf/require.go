@@ -11,13 +11,13 @@ import (
 
 // A requirement is a condition that a program's own certificate must meet for one of its uses. It checks next, which
 // is about to replace current. At startup, both are the same.
-type requirement func(current, next *material) error
+type requirement func(current, next *credentials) error
 
 // require checks the certificate in use, and makes every later reload check the new certificate too.
 func (s *Source) require(r requirement) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	m := s.in.Load()
+	m := s.current.Load()
 	if err := r(m, m); err != nil {
 		return err
 	}
@@ -27,15 +27,15 @@ func (s *Source) require(r requirement) error {
 
 // checkReplacement returns an error if replacing the certificate in use by next would lock anybody out. The caller
 // holds s.mu.
-func (s *Source) checkReplacement(next *material) error {
-	current := s.in.Load()
+func (s *Source) checkReplacement(next *credentials) error {
+	current := s.current.Load()
 	if next.identity.Cluster != current.identity.Cluster {
-		return cure(fmt.Errorf("the new certificate is for the cluster %s, not %s", next.identity.Cluster,
+		return withRemedy(fmt.Errorf("the new certificate is for the cluster %s, not %s", next.identity.Cluster,
 			current.identity.Cluster), "Install a certificate of this cluster, or restart to change clusters.")
 	}
 	if next.identity.Role == Monitor && current.identity.Role != Monitor {
-		return cure(errors.New("the new certificate has the role monitor, which may only read metrics"),
-			"%s makes one with the right role.", current.identity.command(hosts(current.cert.Leaf)...))
+		return withRemedy(errors.New("the new certificate has the role monitor, which may only read metrics"),
+			"%s makes one with the right role.", current.identity.issueCommand(hosts(current.cert.Leaf)...))
 	}
 	for _, r := range s.required {
 		if err := r(current, next); err != nil {
@@ -57,18 +57,18 @@ func permits(c *x509.Certificate, use x509.ExtKeyUsage) bool {
 }
 
 // checkUsage returns an error if peers would refuse the certificate for a usage. They check the whole chain.
-func (m *material) checkUsage(use x509.ExtKeyUsage) error {
+func (m *credentials) checkUsage(use x509.ExtKeyUsage) error {
 	const remedy = `Ask the CA for a certificate with the extended key usages serverAuth and clientAuth, or make one ` +
 		`with "dc_admin certs new".`
 	if !permits(m.cert.Leaf, use) {
-		return cure(fmt.Errorf("the certificate of %s lacks the extended key usage %s, so peers would refuse it",
+		return withRemedy(fmt.Errorf("the certificate of %s lacks the extended key usage %s, so peers would refuse it",
 			m.identity, usageNames[use]), remedy)
 	}
 	if m.pool == nil {
 		return nil
 	}
 	if _, err := verify(m.pool, certificates(*m.cert), use, m.readAt); err != nil {
-		return cure(fmt.Errorf("the CA of %s does not allow the extended key usage %s: %w", m.identity,
+		return withRemedy(fmt.Errorf("the CA of %s does not allow the extended key usage %s: %w", m.identity,
 			usageNames[use], err), remedy)
 	}
 	return nil
@@ -77,19 +77,19 @@ func (m *material) checkUsage(use x509.ExtKeyUsage) error {
 // Check returns an error if the certificate is unfit for the node with the given name. From then on, a reload refuses
 // such a certificate too.
 func (n Nodes) Check(name string) error {
-	return n.require(func(_, m *material) error {
+	return n.require(func(_, m *credentials) error {
 		wanted := Identity{m.identity.Cluster, Node, name}
 		switch {
 		case m.cert == nil || m.pool == nil:
-			return cure(errors.New("nodes need a certificate, its key, and the CA's certificate"),
-				"%s makes all three.", wanted.command("HOST"))
+			return withRemedy(errors.New("nodes need a certificate, its key, and the CA's certificate"),
+				"%s makes all three.", wanted.issueCommand("HOST"))
 		case m.identity.Role != Node:
-			return cure(fmt.Errorf("nodes need a certificate of the role node, not that of %s", m.identity),
-				"%s makes one.", wanted.command("HOST"))
+			return withRemedy(fmt.Errorf("nodes need a certificate of the role node, not that of %s", m.identity),
+				"%s makes one.", wanted.issueCommand("HOST"))
 		case m.identity.Name != name:
-			return cure(fmt.Errorf("the certificate is that of %s, and this node is called %s", m.identity, name),
+			return withRemedy(fmt.Errorf("the certificate is that of %s, and this node is called %s", m.identity, name),
 				"-node and the name in the certificate are the same: give -node %s, or this node its own "+
-					"certificate; %s makes one.", m.identity.Name, wanted.command("HOST"))
+					"certificate; %s makes one.", m.identity.Name, wanted.issueCommand("HOST"))
 		}
 		if err := m.checkUsage(x509.ExtKeyUsageServerAuth); err != nil {
 			return err
@@ -101,7 +101,7 @@ func (n Nodes) Check(name string) error {
 // CanConnect returns an error if servers would refuse the certificate as a client's. From then on, a reload refuses
 // such a certificate too.
 func (s *Source) CanConnect() error {
-	return s.require(func(_, m *material) error {
+	return s.require(func(_, m *credentials) error {
 		if m.cert == nil {
 			return nil
 		}
@@ -112,13 +112,13 @@ func (s *Source) CanConnect() error {
 // CanServe returns an error if clients would refuse the certificate as a server's. From then on, a reload refuses
 // such a certificate too, as well as one that drops a host of the certificate in use.
 func (s *Source) CanServe() error {
-	return s.require(func(current, next *material) error {
+	return s.require(func(current, next *credentials) error {
 		id := next.identity
 		hasUsage := permits(next.cert.Leaf, x509.ExtKeyUsageServerAuth)
 		if !id.Role.serves() && (current.identity.Role.serves() || !hasUsage) {
-			return cure(fmt.Errorf("the certificate is that of %s, which no client takes for a server's", id),
+			return withRemedy(fmt.Errorf("the certificate is that of %s, which no client takes for a server's", id),
 				"A server needs one of the role node, a proxy one of the role client: %s makes one.",
-				Identity{id.Cluster, Node, id.Name}.command("HOST"))
+				Identity{id.Cluster, Node, id.Name}.issueCommand("HOST"))
 		}
 		if err := next.checkUsage(x509.ExtKeyUsageServerAuth); err != nil {
 			return err
@@ -126,9 +126,9 @@ func (s *Source) CanServe() error {
 		// An expired certificate locks out every client, so fewer hosts are an improvement.
 		old := current.cert.Leaf
 		if lost := uncovered(next.cert.Leaf, hosts(old)); len(lost) > 0 && !next.readAt.After(old.NotAfter) {
-			return cure(fmt.Errorf("the new certificate is not valid for %s, where clients may connect",
+			return withRemedy(fmt.Errorf("the new certificate is not valid for %s, where clients may connect",
 				strings.Join(lost, ", ")),
-				"%s makes one for the same hosts. To drop a host, restart this program.", id.command(hosts(old)...))
+				"%s makes one for the same hosts. To drop a host, restart this program.", id.issueCommand(hosts(old)...))
 		}
 		return nil
 	})
@@ -148,7 +148,7 @@ func uncovered(c *x509.Certificate, list []string) []string {
 // means all interfaces. A listener on an IP address may be reached by any DNS name of the certificate, and the reverse,
 // so that is not an error.
 func (s *Source) CheckHost(host string) error {
-	m := s.in.Load()
+	m := s.current.Load()
 	leaf := m.cert.Leaf
 	all := hosts(leaf)
 	otherKind := len(leaf.IPAddresses)
@@ -157,11 +157,11 @@ func (s *Source) CheckHost(host string) error {
 	}
 	switch {
 	case len(all) == 0:
-		return cure(errors.New("the certificate names no host, so clients that verify the host refuse it"),
-			"%s makes one for the HOST that clients connect to.", m.identity.command("HOST"))
+		return withRemedy(errors.New("the certificate names no host, so clients that verify the host refuse it"),
+			"%s makes one for the HOST that clients connect to.", m.identity.issueCommand("HOST"))
 	case host != "" && otherKind == 0 && leaf.VerifyHostname(host) != nil:
-		return cure(fmt.Errorf("the certificate is valid for %s, not for %s", strings.Join(all, ", "), host),
-			"%s makes one that includes it.", m.identity.command(append(all, host)...))
+		return withRemedy(fmt.Errorf("the certificate is valid for %s, not for %s", strings.Join(all, ", "), host),
+			"%s makes one that includes it.", m.identity.issueCommand(append(all, host)...))
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ func Dir(dir string) Files {
 }
 
 // material is what the files had when they were read.
-type material struct {
+type credentials struct {
 	cert     *tls.Certificate // nil without
 	identity Identity         // of cert
 	pool     *x509.CertPool   // nil without
@@ -48,22 +48,22 @@ type material struct {
 
 // A Source is the certificates of one party, as the files have them now. Any number of goroutines may use it.
 type Source struct {
-	files Files
-	log   *slog.Logger
-	now   func() time.Time
-	in    atomic.Pointer[material]
-	conns peerConns
+	files   Files
+	log     *slog.Logger
+	now     func() time.Time
+	current atomic.Pointer[credentials]
+	conns   peerConns
 
-	refused atomic.Pointer[string] // why the files are not in use; nil if they are
+	reloadErr atomic.Pointer[string] // why the files are not in use; nil if they are
 
 	mu       sync.Mutex    // of loading
 	required []requirement // what a reloaded certificate must meet
 	// seen has the files' stamps at the last reload. It is empty until the files were read as the user that this
 	// process runs as.
-	seen   string
-	failed string    // the stamps with which loading failed last
-	told   bool      // that loading fails with these stamps
-	warned time.Time // when it was last said that the certificate is about to expire
+	loadedStat        string
+	failedStat        string    // the stamps with which loading failed last
+	failureLogged     bool      // that loading fails with these stamps
+	lastExpiryWarning time.Time // when it was last said that the certificate is about to expire
 }
 
 // Load reads the files. An error names the file that can't be used. A certificate whose time has not come is taken,
@@ -72,7 +72,7 @@ func Load(f Files, log *slog.Logger) (*Source, error) { return load(f, log, time
 
 func load(f Files, log *slog.Logger, now func() time.Time) (*Source, error) {
 	m, err := f.read(now())
-	if early := (notYet{}); errors.As(err, &early) {
+	if early := (notYetValidError{}); errors.As(err, &early) {
 		log.Warn("the certificate is not valid yet: connections fail until this machine's clock is set", "error", err)
 		m, err = f.read(early.from)
 	}
@@ -80,12 +80,12 @@ func load(f Files, log *slog.Logger, now func() time.Time) (*Source, error) {
 		return nil, err
 	}
 	s := &Source{files: f, log: log, now: now}
-	s.in.Store(m)
+	s.current.Store(m)
 	return s, nil
 }
 
 // stamps change when the files do.
-func (f Files) stamps() string {
+func (f Files) statSummary() string {
 	var b bytes.Buffer
 	for _, path := range []string{f.Cert, f.Key, f.CA} {
 		if path == "" {
@@ -101,8 +101,8 @@ func (f Files) stamps() string {
 	return b.String()
 }
 
-func (f Files) read(now time.Time) (*material, error) {
-	m := &material{readAt: now}
+func (f Files) read(now time.Time) (*credentials, error) {
+	m := &credentials{readAt: now}
 	if f.CA != "" {
 		pem, err := readText(f.CA, f.User)
 		if err != nil {
@@ -110,7 +110,7 @@ func (f Files) read(now time.Time) (*material, error) {
 		}
 		m.pool = x509.NewCertPool()
 		if !m.pool.AppendCertsFromPEM(pem) {
-			return nil, cure(fmt.Errorf("%s has no certificate", f.CA), "Copy the CA's certificate, ca.pem, again.")
+			return nil, withRemedy(fmt.Errorf("%s has no certificate", f.CA), "Copy the CA's certificate, ca.pem, again.")
 		}
 	}
 	if f.Cert == "" && f.Key == "" {
@@ -119,23 +119,23 @@ func (f Files) read(now time.Time) (*material, error) {
 	if f.Cert == "" || f.Key == "" {
 		return nil, errors.New("a certificate and its key are needed together")
 	}
-	if err := Private(f.Key, "a private key", f.User); err != nil {
+	if err := CheckPrivate(f.Key, "a private key", f.User); err != nil {
 		return nil, err
 	}
-	cert, err := f.pair()
+	cert, err := f.loadKeyPair()
 	if err != nil {
 		return nil, err
 	}
 	if m.identity, err = IdentityOf(cert.Leaf); err != nil {
-		return nil, cure(fmt.Errorf("%s: %w", f.Cert, err),
+		return nil, withRemedy(fmt.Errorf("%s: %w", f.Cert, err),
 			`Certificates that "dc_admin certs new" makes have one; another CA has to put it in.`)
 	}
-	if err := inTime(cert.Leaf, now); err != nil {
+	if err := checkValidityPeriod(cert.Leaf, now); err != nil {
 		return nil, fmt.Errorf("%s: %w", f.Cert, err)
 	}
 	if m.pool != nil {
 		if _, err := verify(m.pool, certificates(cert), x509.ExtKeyUsageAny, now); err != nil {
-			return nil, cure(fmt.Errorf("%s is not signed by the CA of %s: %w", f.Cert, f.CA, err),
+			return nil, withRemedy(fmt.Errorf("%s is not signed by the CA of %s: %w", f.Cert, f.CA, err),
 				"Copy the certificate, its key and ca.pem again, all from the same CA.")
 		}
 	}
@@ -144,7 +144,7 @@ func (f Files) read(now time.Time) (*material, error) {
 }
 
 // pair reads the certificate and its key.
-func (f Files) pair() (tls.Certificate, error) {
+func (f Files) loadKeyPair() (tls.Certificate, error) {
 	cert, err := readText(f.Cert, f.User)
 	if err != nil {
 		return tls.Certificate{}, err
@@ -156,24 +156,24 @@ func (f Files) pair() (tls.Certificate, error) {
 	defer clear(key)
 	pair, err := tls.X509KeyPair(cert, key)
 	if err != nil {
-		return pair, misfit(f, cert, key, err)
+		return pair, keyPairError(f, cert, key, err)
 	}
 	return pair, nil
 }
 
-// notYet is the error for a certificate whose time has not come.
-type notYet struct{ from time.Time }
+// notYetValidError is the error for a certificate whose time has not come.
+type notYetValidError struct{ from time.Time }
 
-func (e notYet) Error() string {
+func (e notYetValidError) Error() string {
 	return "the certificate is not valid before " + e.from.UTC().Format(time.RFC3339)
 }
 
-func inTime(c *x509.Certificate, now time.Time) error {
+func checkValidityPeriod(c *x509.Certificate, now time.Time) error {
 	switch {
 	case now.Before(c.NotBefore):
-		return notYet{c.NotBefore}
+		return notYetValidError{c.NotBefore}
 	case now.After(c.NotAfter):
-		return expired(c)
+		return expiredError(c)
 	}
 	return nil
 }
@@ -190,21 +190,21 @@ func certificates(c tls.Certificate) []*x509.Certificate {
 
 // Bounds on the certificates of a peer.
 const (
-	maxChain = 4 // the peer's own, and three between that and the CA's
-	maxRSA   = 4096
-	maxRSAE  = 65537
+	maxChain       = 4 // the peer's own, and three between that and the CA's
+	maxRSABits     = 4096
+	maxRSAExponent = 65537
 )
 
 // affordable refuses certificates that take long to verify. Anybody can send a hundred that seem to be of the CA, with
 // keys as large as crypto/tls takes: to find out that they are not takes a third of a second of the processor.
-func affordable(certs []*x509.Certificate) error {
+func checkChainCost(certs []*x509.Certificate) error {
 	if len(certs) > maxChain {
 		return fmt.Errorf("there are %d certificates, and %d are the most", len(certs), maxChain)
 	}
 	for _, c := range certs {
-		if k, ok := c.PublicKey.(*rsa.PublicKey); ok && (k.N.BitLen() > maxRSA || k.E > maxRSAE) {
+		if k, ok := c.PublicKey.(*rsa.PublicKey); ok && (k.N.BitLen() > maxRSABits || k.E > maxRSAExponent) {
 			return fmt.Errorf("there is an RSA key of %d bits with the exponent %d, and %d and %d are the most",
-				k.N.BitLen(), k.E, maxRSA, maxRSAE)
+				k.N.BitLen(), k.E, maxRSABits, maxRSAExponent)
 		}
 	}
 	return nil
@@ -213,23 +213,23 @@ func affordable(certs []*x509.Certificate) error {
 // verify builds a chain from the first certificate to the pool.
 func verify(pool *x509.CertPool, certs []*x509.Certificate, use x509.ExtKeyUsage, now time.Time) ([][]*x509.Certificate,
 	error) {
-	if err := affordable(certs); err != nil {
+	if err := checkChainCost(certs); err != nil {
 		return nil, err
 	}
-	between := x509.NewCertPool()
+	intermediates := x509.NewCertPool()
 	for _, c := range certs[1:] {
-		between.AddCert(c)
+		intermediates.AddCert(c)
 	}
 	return certs[0].Verify(x509.VerifyOptions{
-		Roots: pool, Intermediates: between, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{use}})
+		Roots: pool, Intermediates: intermediates, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{use}})
 }
 
 // Identity is this party's own, the zero value without a certificate.
-func (s *Source) Identity() Identity { return s.in.Load().identity }
+func (s *Source) Identity() Identity { return s.current.Load().identity }
 
 // NotAfter is when this party's certificate expires, the zero time without one.
 func (s *Source) NotAfter() time.Time {
-	if c := s.in.Load().cert; c != nil {
+	if c := s.current.Load().cert; c != nil {
 		return c.Leaf.NotAfter
 	}
 	return time.Time{}
@@ -237,7 +237,7 @@ func (s *Source) NotAfter() time.Time {
 
 // NotBefore returns when this party's certificate became valid, or the zero time without a certificate.
 func (s *Source) NotBefore() time.Time {
-	if c := s.in.Load().cert; c != nil {
+	if c := s.current.Load().cert; c != nil {
 		return c.Leaf.NotBefore
 	}
 	return time.Time{}
@@ -248,7 +248,7 @@ func (s *Source) LifetimeDays() float64 { return s.NotAfter().Sub(s.NotBefore())
 
 // ReloadError returns why the files on disk were refused, or "" if they are in use.
 func (s *Source) ReloadError() string {
-	if why := s.refused.Load(); why != nil {
+	if why := s.reloadErr.Load(); why != nil {
 		return *why
 	}
 	return ""
@@ -261,11 +261,11 @@ func (s *Source) DaysLeft() float64 { return s.NotAfter().Sub(s.now()).Hours() /
 func (s *Source) Reload() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.reload(s.files.stamps())
+	return s.reload(s.files.statSummary())
 }
 
 // reload is called with mu held.
-func (s *Source) reload(stamps string) error {
+func (s *Source) reload(stat string) error {
 	m, err := s.files.read(s.now())
 	if err == nil {
 		err = s.checkReplacement(m)
@@ -273,11 +273,11 @@ func (s *Source) reload(stamps string) error {
 	if err != nil {
 		return err
 	}
-	if old := s.in.Swap(m); !m.pool.Equal(old.pool) {
+	if old := s.current.Swap(m); !m.pool.Equal(old.pool) {
 		s.closeUntrusted(m)
 	}
-	s.seen, s.failed, s.told = stamps, "", false
-	s.refused.Store(nil)
+	s.loadedStat, s.failedStat, s.failureLogged = stat, "", false
+	s.reloadErr.Store(nil)
 	if m.cert != nil {
 		s.log.Info("certificate loaded", "identity", m.identity, "serial", fmt.Sprintf("%x", m.cert.Leaf.SerialNumber),
 			"expires", m.cert.Leaf.NotAfter.UTC().Format(time.RFC3339))
@@ -285,8 +285,8 @@ func (s *Source) reload(stamps string) error {
 	return nil
 }
 
-// lookEvery is how often Watch looks at the files.
-const lookEvery = 2 * time.Second
+// pollInterval is how often Watch looks at the files.
+const pollInterval = 2 * time.Second
 
 // WarningPeriod returns how long before its expiry a certificate is warned about: a quarter of its lifetime, and at
 // most 14 days. Automatic CAs renew when a third is left or earlier, so a warning means that a renewal has failed. A
@@ -298,10 +298,10 @@ func WarningPeriod(notBefore, notAfter time.Time) time.Duration {
 // Watch reads the files again when they have changed, until ctx ends, and warns when the certificate is about to
 // expire.
 func (s *Source) Watch(ctx context.Context) {
-	t := time.NewTicker(lookEvery)
+	t := time.NewTicker(pollInterval)
 	defer t.Stop()
 	for {
-		s.look()
+		s.poll()
 		select {
 		case <-ctx.Done():
 			return
@@ -313,25 +313,25 @@ func (s *Source) Watch(ctx context.Context) {
 // look reads the files again if they have changed, and each time while they can't be used: their owner and mode may be
 // set right, or the certificate's time may come. Whoever replaces three files does one after the other, so files are
 // read twice before there is a warning, and there is one.
-func (s *Source) look() {
+func (s *Source) poll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	stamps := s.files.stamps()
-	if stamps != s.seen || s.failed != "" {
-		switch err := s.reload(stamps); {
+	stat := s.files.statSummary()
+	if stat != s.loadedStat || s.failedStat != "" {
+		switch err := s.reload(stat); {
 		case err == nil:
-		case s.failed != stamps:
-			s.failed, s.told = stamps, false
-		case !s.told:
-			s.told = true
-			s.refused.Store(new(err.Error()))
+		case s.failedStat != stat:
+			s.failedStat, s.failureLogged = stat, false
+		case !s.failureLogged:
+			s.failureLogged = true
+			s.reloadErr.Store(new(err.Error()))
 			s.log.Warn("the certificate's files can't be used as they are; the certificate before stays in use",
-				"error", err, "cure", Cure(err))
+				"error", err, "cure", Remedy(err))
 		}
 	}
 	now, period := s.now(), WarningPeriod(s.NotBefore(), s.NotAfter())
-	if s.in.Load().cert != nil && s.NotAfter().Sub(now) < period && now.Sub(s.warned) > min(period, 24*time.Hour) {
-		s.warned = now
+	if s.current.Load().cert != nil && s.NotAfter().Sub(now) < period && now.Sub(s.lastExpiryWarning) > min(period, 24*time.Hour) {
+		s.lastExpiryWarning = now
 		s.log.Warn("the certificate is about to expire", "identity", s.Identity(), "days", int(s.DaysLeft()), "expires",
 			s.NotAfter().UTC().Format(time.RFC3339))
 	}

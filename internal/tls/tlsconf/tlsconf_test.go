@@ -50,7 +50,7 @@ func FuzzParseIdentity(f *testing.F) {
 }
 
 // ca makes a CA in a new directory.
-func ca(t testing.TB, cluster string) string {
+func newCA(t testing.TB, cluster string) string {
 	t.Helper()
 	dir := t.TempDir()
 	testutil.OK(t, InitCA(dir, cluster, time.Now().Add(-3*DefaultLife)))
@@ -58,7 +58,7 @@ func ca(t testing.TB, cluster string) string {
 }
 
 // made makes a certificate, as of now.
-func made(t testing.TB, dir string, r Request, now time.Time) Files {
+func issueCert(t testing.TB, dir string, r Request, now time.Time) Files {
 	t.Helper()
 	at, err := NewCert(dir, r, now)
 	testutil.OK(t, err)
@@ -66,16 +66,16 @@ func made(t testing.TB, dir string, r Request, now time.Time) Files {
 }
 
 // source makes a certificate and loads it, whatever its time.
-func source(t testing.TB, dir string, r Request, now time.Time) *Source {
+func newSource(t testing.TB, dir string, r Request, now time.Time) *Source {
 	t.Helper()
-	s, err := load(made(t, dir, r, now), slog.New(slog.DiscardHandler), func() time.Time { return now })
+	s, err := load(issueCert(t, dir, r, now), slog.New(slog.DiscardHandler), func() time.Time { return now })
 	testutil.OK(t, err)
 	s.now = time.Now
 	return s
 }
 
 // meet makes a handshake, exchanges a byte each way, and gives what either end says of it.
-func meet(t *testing.T, server, client func(net.Conn) net.Conn) (atServer, atClient error) {
+func exchange(t *testing.T, server, client func(net.Conn) net.Conn) (atServer, atClient error) {
 	t.Helper()
 	l := testutil.Listen(t, "tcp", "127.0.0.1:0")
 	ended := make(chan error, 1)
@@ -94,7 +94,7 @@ func meet(t *testing.T, server, client func(net.Conn) net.Conn) (atServer, atCli
 				return
 			}
 		}
-		b := make([]byte, len(said))
+		b := make([]byte, len(testMessage))
 		if _, err = io.ReadFull(c, b); err == nil {
 			_, err = c.Write(b)
 		}
@@ -109,20 +109,20 @@ func meet(t *testing.T, server, client func(net.Conn) net.Conn) (atServer, atCli
 		atClient = Handshake(t.Context(), tc)
 	}
 	if atClient == nil {
-		_, atClient = c.Write([]byte(said))
+		_, atClient = c.Write([]byte(testMessage))
 	}
 	if atClient == nil {
-		_, atClient = io.ReadFull(c, make([]byte, len(said)))
+		_, atClient = io.ReadFull(c, make([]byte, len(testMessage)))
 	}
 	nc.Close()
 	return <-ended, atClient
 }
 
-const said = "hello, you"
+const testMessage = "hello, you"
 
 // extend has a party send more certificates: these, or its own again.
-func extend(s *Source, more int, der []byte) {
-	c := s.in.Load().cert
+func extendChain(s *Source, more int, der []byte) {
+	c := s.current.Load().cert
 	if der == nil {
 		der = c.Certificate[0]
 	}
@@ -131,8 +131,8 @@ func extend(s *Source, more int, der []byte) {
 	}
 }
 
-// largeKey is a certificate with a key that takes long to work with.
-func largeKey(t *testing.T) []byte {
+// largeKeyCert is a certificate with a key that takes long to work with.
+func largeKeyCert(t *testing.T) []byte {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	testutil.OK(t, err)
@@ -144,28 +144,28 @@ func largeKey(t *testing.T) []byte {
 }
 
 // plain is an end without TLS, which closes when it does not understand what it gets.
-func plain(c net.Conn) net.Conn { return c }
+func plaintextConn(c net.Conn) net.Conn { return c }
 
 // Whoever should not talk to each other does not, and both ends say why in a sentence.
 func TestHandshakes(t *testing.T) {
-	dir, other, second := ca(t, "prod"), ca(t, "prod"), ca(t, "test")
+	dir, other, second := newCA(t, "prod"), newCA(t, "prod"), newCA(t, "test")
 	now := time.Now()
 	here := []string{"127.0.0.1", "cache.example"}
-	n1 := source(t, dir, Request{Role: Node, Name: "n1", Hosts: here}, now)
-	n2 := source(t, dir, Request{Role: Node, Name: "n2"}, now)
-	web := source(t, dir, Request{Role: Client, Name: "web1"}, now)
-	monitor := source(t, dir, Request{Role: Monitor, Name: "m"}, now)
-	old := source(t, dir, Request{Role: Node, Name: "old", Hosts: here}, now.Add(-2*DefaultLife))
-	early := source(t, dir, Request{Role: Node, Name: "early", Hosts: here}, now.Add(time.Hour))
-	stranger := source(t, other, Request{Role: Node, Name: "n1", Hosts: here}, now)
-	foreign := source(t, second, Request{Role: Node, Name: "n1", Hosts: here}, now)
-	foreign.in.Load().pool = n1.in.Load().pool
-	elsewhere := source(t, dir, Request{Role: Node, Name: "n1", Force: true}, now)
-	elsewhere.in.Load().identity.Cluster = "test" // as if one CA served two clusters
-	long := source(t, dir, Request{Role: Node, Name: "long", Hosts: here}, now)
-	extend(long, 4, nil)
-	large := source(t, dir, Request{Role: Node, Name: "large", Hosts: here}, now)
-	extend(large, 1, largeKey(t))
+	n1 := newSource(t, dir, Request{Role: Node, Name: "n1", Hosts: here}, now)
+	n2 := newSource(t, dir, Request{Role: Node, Name: "n2"}, now)
+	web := newSource(t, dir, Request{Role: Client, Name: "web1"}, now)
+	monitor := newSource(t, dir, Request{Role: Monitor, Name: "m"}, now)
+	old := newSource(t, dir, Request{Role: Node, Name: "old", Hosts: here}, now.Add(-2*DefaultLife))
+	early := newSource(t, dir, Request{Role: Node, Name: "early", Hosts: here}, now.Add(time.Hour))
+	stranger := newSource(t, other, Request{Role: Node, Name: "n1", Hosts: here}, now)
+	foreign := newSource(t, second, Request{Role: Node, Name: "n1", Hosts: here}, now)
+	foreign.current.Load().pool = n1.current.Load().pool
+	elsewhere := newSource(t, dir, Request{Role: Node, Name: "n1", Force: true}, now)
+	elsewhere.current.Load().identity.Cluster = "test" // as if one CA served two clusters
+	long := newSource(t, dir, Request{Role: Node, Name: "long", Hosts: here}, now)
+	extendChain(long, 4, nil)
+	large := newSource(t, dir, Request{Role: Node, Name: "large", Hosts: here}, now)
+	extendChain(large, 1, largeKeyCert(t))
 	none, err := Load(Files{CA: filepath.Join(dir, "ca.pem")}, slog.New(slog.DiscardHandler))
 	testutil.OK(t, err)
 	users := ServerOptions{Roles: []Role{Client, Node, Admin}}
@@ -235,8 +235,8 @@ func TestHandshakes(t *testing.T) {
 			"5 certificates, and 4 are the most"},
 		{"a client with a large key", server(n1, nodes), client(large, named("n1")), "an RSA key of 4104 bits",
 			"refuses this side's certificate"},
-		{"plain bytes at a TLS server", server(n1, users), plain, "does not speak TLS", ""},
-		{"TLS at a plain server", plain, client(web, host), "", "may not speak TLS there"},
+		{"plain bytes at a TLS server", server(n1, users), plaintextConn, "does not speak TLS", ""},
+		{"TLS at a plain server", plaintextConn, client(web, host), "", "may not speak TLS there"},
 		{"too old a version", server(n1, users), func(c net.Conn) net.Conn {
 			cfg := web.Client(host)
 			cfg.MinVersion, cfg.MaxVersion = TLS12, TLS12
@@ -244,7 +244,7 @@ func TestHandshakes(t *testing.T) {
 		}, "client offered only unsupported versions", "wants another version of TLS"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			atServer, atClient := meet(t, c.server, c.client)
+			atServer, atClient := exchange(t, c.server, c.client)
 			for _, e := range []struct {
 				at   string
 				err  error
@@ -267,11 +267,11 @@ func TestHandshakes(t *testing.T) {
 
 // What a program must not start with is an error that names the file.
 func TestLoadRefuses(t *testing.T) {
-	dir, other := ca(t, "prod"), ca(t, "other")
+	dir, other := newCA(t, "prod"), newCA(t, "other")
 	now := time.Now()
-	good := made(t, dir, Request{Role: Node, Name: "n1"}, now)
-	second := made(t, dir, Request{Role: Node, Name: "n2"}, now)
-	open := made(t, dir, Request{Role: Node, Name: "open"}, now)
+	good := issueCert(t, dir, Request{Role: Node, Name: "n1"}, now)
+	second := issueCert(t, dir, Request{Role: Node, Name: "n2"}, now)
+	open := issueCert(t, dir, Request{Role: Node, Name: "open"}, now)
 	os.Chmod(open.Key, 0o640)
 	for _, c := range []struct {
 		name  string
@@ -302,10 +302,10 @@ func TestLoadRefuses(t *testing.T) {
 // A machine that starts with a clock that is behind has its certificate as soon as the clock is set. Other faults of
 // the files are found before.
 func TestLoadBeforeTheClockIsSet(t *testing.T) {
-	dir, clock := ca(t, "prod"), time.Unix(0, 0)
+	dir, clock := newCA(t, "prod"), time.Unix(0, 0)
 	now := func() time.Time { return clock }
 	log := new(testutil.Buffer)
-	f := made(t, dir, Request{Role: Node, Name: "n1"}, time.Now())
+	f := issueCert(t, dir, Request{Role: Node, Name: "n1"}, time.Now())
 	s, err := load(f, slog.New(slog.NewTextHandler(log, nil)), now)
 	if err != nil || s.Identity().Name != "n1" || !strings.Contains(log.String(), "not valid before") {
 		t.Fatalf("%v, %s", err, log)
@@ -313,7 +313,7 @@ func TestLoadBeforeTheClockIsSet(t *testing.T) {
 	clock = time.Now()
 	testutil.OK(t, s.Reload())
 	clock = time.Unix(0, 0)
-	f.CA = filepath.Join(ca(t, "other"), "ca.pem")
+	f.CA = filepath.Join(newCA(t, "other"), "ca.pem")
 	_, err = load(f, slog.New(slog.DiscardHandler), now)
 	if err == nil || !strings.Contains(err.Error(), "not signed") {
 		t.Errorf("of another CA: %v", err)
@@ -323,33 +323,33 @@ func TestLoadBeforeTheClockIsSet(t *testing.T) {
 // New files count for the next handshake, and connections go on. Files that can't be used change nothing, and are
 // warned about once, but not while they are being replaced.
 func TestReload(t *testing.T) {
-	dir := ca(t, "prod")
+	dir := newCA(t, "prod")
 	now := time.Now()
 	log := new(testutil.Buffer)
-	f := made(t, dir, Request{Role: Node, Name: "n1"}, now)
+	f := issueCert(t, dir, Request{Role: Node, Name: "n1"}, now)
 	s, err := Load(f, slog.New(slog.NewTextHandler(log, nil)))
 	testutil.OK(t, err)
-	serial := func() string { return fmt.Sprint(s.in.Load().cert.Leaf.SerialNumber) }
+	serial := func() string { return fmt.Sprint(s.current.Load().cert.Leaf.SerialNumber) }
 	first := serial()
-	s.look() // reads them as the user whom the program runs as now
+	s.poll() // reads them as the user whom the program runs as now
 	before := log.String()
-	s.look()
+	s.poll()
 	if serial() != first || log.String() != before {
 		t.Errorf("nothing has changed, and %s", log)
 	}
-	made(t, dir, Request{Role: Node, Name: "n1", Force: true}, now)
-	s.look()
+	issueCert(t, dir, Request{Role: Node, Name: "n1", Force: true}, now)
+	s.poll()
 	second := serial()
 	if second == first || !strings.Contains(log.String(), "certificate loaded") {
 		t.Errorf("the new certificate is not in use: %s", log)
 	}
 	testutil.OK(t, os.WriteFile(f.Cert, []byte("rubbish"), 0o644))
-	s.look()
+	s.poll()
 	if strings.Contains(log.String(), "WARN") {
 		t.Errorf("warned at once: %s", log)
 	}
 	for range 3 {
-		s.look()
+		s.poll()
 	}
 	if n := strings.Count(log.String(), "WARN"); n != 1 || serial() != second {
 		t.Errorf("%d warnings: %s", n, log)
@@ -357,14 +357,14 @@ func TestReload(t *testing.T) {
 	if err := s.Reload(); err == nil || serial() != second {
 		t.Errorf("when told to: %v", err)
 	}
-	made(t, dir, Request{Role: Node, Name: "n1", Force: true}, now)
-	s.look()
+	issueCert(t, dir, Request{Role: Node, Name: "n1", Force: true}, now)
+	s.poll()
 	if serial() == second {
 		t.Errorf("the certificate that was mended is not in use: %s", log)
 	}
 	s.now = func() time.Time { return now.Add(DefaultLife - 3*24*time.Hour - time.Minute) }
 	for range 3 {
-		s.look()
+		s.poll()
 	}
 	if n := strings.Count(log.String(), "about to expire"); n != 1 || !strings.Contains(log.String(), "days=3") {
 		t.Errorf("%d warnings of expiry: %s", n, log)
@@ -373,8 +373,8 @@ func TestReload(t *testing.T) {
 
 // Files that can't be used are tried again until they can, although their content does not change, and warned about
 // once.
-func TestUsableLater(t *testing.T) {
-	dir := ca(t, "prod")
+func TestReloadRetriesUnchangedFiles(t *testing.T) {
+	dir := newCA(t, "prod")
 	now := time.Now()
 	request := Request{Role: Node, Name: "n1", Force: true}
 	for _, c := range []struct {
@@ -390,21 +390,21 @@ func TestUsableLater(t *testing.T) {
 		}},
 	} {
 		log := new(testutil.Buffer)
-		f := made(t, dir, request, now)
+		f := issueCert(t, dir, request, now)
 		s, err := Load(f, slog.New(slog.NewTextHandler(log, nil)))
 		testutil.OK(t, err)
-		first := s.in.Load()
-		made(t, dir, request, c.from)
+		first := s.current.Load()
+		issueCert(t, dir, request, c.from)
 		testutil.OK(t, os.Chmod(f.Key, c.key))
 		for range 4 {
-			s.look()
+			s.poll()
 		}
-		if n := strings.Count(log.String(), "WARN"); n != 1 || s.in.Load() != first {
+		if n := strings.Count(log.String(), "WARN"); n != 1 || s.current.Load() != first {
 			t.Errorf("%s: %d warnings: %s", c.name, n, log)
 		}
 		testutil.OK(t, c.mend(s, f))
-		s.look()
-		if s.in.Load() == first {
+		s.poll()
+		if s.current.Load() == first {
 			t.Errorf("%s: not in use when that has changed: %s", c.name, log)
 		}
 	}
@@ -416,8 +416,8 @@ func TestKeyOfAnotherUser(t *testing.T) {
 		t.Skip("only root can give files away: run this test as root")
 	}
 	const user, stranger = 65534, 65533
-	dir := ca(t, "prod")
-	f := made(t, dir, Request{Role: Node, Name: "n1"}, time.Now())
+	dir := newCA(t, "prod")
+	f := issueCert(t, dir, Request{Role: Node, Name: "n1"}, time.Now())
 	f.User = user
 	for _, owner := range []int{0, user, stranger} {
 		testutil.OK(t, os.Chown(f.Key, owner, owner))
@@ -425,7 +425,7 @@ func TestKeyOfAnotherUser(t *testing.T) {
 			t.Errorf("a key of user %d: %v", owner, err)
 		}
 	}
-	made(t, dir, Request{Role: Node, Name: "n1", Force: true}, time.Now())
+	issueCert(t, dir, Request{Role: Node, Name: "n1", Force: true}, time.Now())
 	if fi, err := os.Stat(f.Key); err != nil {
 		t.Error(err)
 	} else if uid, _ := owner(fi); uid != stranger {
@@ -435,17 +435,17 @@ func TestKeyOfAnotherUser(t *testing.T) {
 
 // After the CA has been replaced, whoever has a certificate of the old one is refused, although it was connected
 // before.
-func TestAnotherCAFromNowOn(t *testing.T) {
-	dir := ca(t, "prod")
+func TestReplacedCARefusesOldCertificates(t *testing.T) {
+	dir := newCA(t, "prod")
 	now := time.Now()
-	f := made(t, dir, Request{Role: Node, Name: "n1"}, now)
+	f := issueCert(t, dir, Request{Role: Node, Name: "n1"}, now)
 	server, err := Load(f, slog.New(slog.DiscardHandler))
 	testutil.OK(t, err)
-	client := source(t, dir, Request{Role: Node, Name: "n2"}, now)
+	client := newSource(t, dir, Request{Role: Node, Name: "n2"}, now)
 	cfg := client.Client(ClientOptions{Roles: []Role{Node}})
 	cfg.ClientSessionCache = tls.NewLRUClientSessionCache(1)
 	both := func() (error, error) {
-		return meet(t, func(c net.Conn) net.Conn {
+		return exchange(t, func(c net.Conn) net.Conn {
 			return tls.Server(c,
 				server.Server(ServerOptions{Roles: []Role{Node}}))
 		},
@@ -454,7 +454,7 @@ func TestAnotherCAFromNowOn(t *testing.T) {
 	if s, c := both(); s != nil || c != nil {
 		t.Fatal(s, c)
 	}
-	next := made(t, ca(t, "prod"), Request{Role: Node, Name: "n1"}, now)
+	next := issueCert(t, newCA(t, "prod"), Request{Role: Node, Name: "n1"}, now)
 	for from, to := range map[string]string{next.Cert: f.Cert, next.Key: f.Key, next.CA: f.CA} {
 		testutil.OK(t, os.Rename(from, to))
 	}
@@ -465,7 +465,7 @@ func TestAnotherCAFromNowOn(t *testing.T) {
 }
 
 func TestCA(t *testing.T) {
-	dir := ca(t, "prod")
+	dir := newCA(t, "prod")
 	for path, mode := range map[string]os.FileMode{"ca-key.pem": 0o600, "ca.pem": 0o644} {
 		fi, err := os.Stat(filepath.Join(dir, path))
 		if err != nil || fi.Mode() != mode {
@@ -475,7 +475,7 @@ func TestCA(t *testing.T) {
 	if err := InitCA(dir, "prod", time.Now()); err == nil {
 		t.Error("a CA was overwritten")
 	}
-	f := made(t, dir, Request{Role: Client, Name: "web1", Hosts: []string{"10.0.0.1", "web1.example"},
+	f := issueCert(t, dir, Request{Role: Client, Name: "web1", Hosts: []string{"10.0.0.1", "web1.example"},
 		Life: 48 * time.Hour}, time.Now())
 	der, err := readPEM(f.Cert, "CERTIFICATE")
 	testutil.OK(t, err)
@@ -514,7 +514,7 @@ func TestKeyMode(t *testing.T) {
 		owner, self int
 		want        os.FileMode
 	}{{0, 0, 0o600}, {0, 65532, 0o640}, {65532, 65532, 0o600}, {7, 0, 0o600}} {
-		if got := keyMode(try.owner, try.self); got != try.want {
+		if got := maxKeyMode(try.owner, try.self); got != try.want {
 			t.Errorf("owner %d, read by %d: %o, want %o", try.owner, try.self, got, try.want)
 		}
 	}

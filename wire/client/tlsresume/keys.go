@@ -65,7 +65,7 @@ func Follow(s store.Records, name string, log *slog.Logger) *Keys {
 // refresh reloads the key set from s if a reload is due, publishes the currently valid keys, and returns the time of
 // the next refresh.
 func (k *Keys) refresh(ctx context.Context, f *tickets.Follower, s store.Records) time.Time {
-	next := f.Look(ctx, s, time.Now())
+	next := f.Poll(ctx, s, time.Now())
 	ring, _, changes := f.Ring(time.Now())
 	keys := ring.Go()
 	k.latest.Store(&keys)

@@ -16,7 +16,7 @@ import (
 
 // Certificates and keys are read however they were copied.
 func TestCopiedFiles(t *testing.T) {
-	f := made(t, ca(t, "prod"), Request{Role: Node, Name: "n1"}, time.Now())
+	f := issueCert(t, newCA(t, "prod"), Request{Role: Node, Name: "n1"}, time.Now())
 	clean := map[string][]string{}
 	for _, path := range []string{f.Cert, f.Key, f.CA} {
 		b, err := os.ReadFile(path)
@@ -39,11 +39,11 @@ func TestCopiedFiles(t *testing.T) {
 }
 
 // Each thing that can be wrong with the files has a cure of its own.
-func TestCures(t *testing.T) {
-	dir, now := ca(t, "prod"), time.Now()
-	good := made(t, dir, Request{Role: Node, Name: "n1", Hosts: []string{"10.0.0.1"}}, now)
-	second := made(t, dir, Request{Role: Node, Name: "n2"}, now)
-	monitor := made(t, dir, Request{Role: Monitor, Name: "m"}, now)
+func TestRemedies(t *testing.T) {
+	dir, now := newCA(t, "prod"), time.Now()
+	good := issueCert(t, dir, Request{Role: Node, Name: "n1", Hosts: []string{"10.0.0.1"}}, now)
+	second := issueCert(t, dir, Request{Role: Node, Name: "n2"}, now)
+	monitor := issueCert(t, dir, Request{Role: Monitor, Name: "m"}, now)
 	write := func(name, text string) string {
 		path := filepath.Join(dir, name)
 		testutil.OK(t, os.WriteFile(path, []byte(text), 0o600))
@@ -83,30 +83,30 @@ func TestCures(t *testing.T) {
 		}), now, "has no private key", "Copy the files again"},
 	} {
 		_, err := load(c.files, slog.New(slog.DiscardHandler), func() time.Time { return c.at })
-		if err == nil || !strings.Contains(err.Error(), c.err) || !strings.Contains(Cure(err), c.cure) {
-			t.Errorf("%s: %v\n%s\nwant %s\n%s", name, err, Cure(err), c.err, c.cure)
+		if err == nil || !strings.Contains(err.Error(), c.err) || !strings.Contains(Remedy(err), c.cure) {
+			t.Errorf("%s: %v\n%s\nwant %s\n%s", name, err, Remedy(err), c.err, c.cure)
 		}
 	}
 	s, err := Load(monitor, slog.New(slog.DiscardHandler))
 	testutil.OK(t, err)
 	for _, err := range []error{s.CanServe(), (Nodes{Source: s}).Check("m")} {
-		if !strings.Contains(Cure(err), `certs new -force CA node m HOST"`) {
-			t.Errorf("%v: %s", err, Cure(err))
+		if !strings.Contains(Remedy(err), `certs new -force CA node m HOST"`) {
+			t.Errorf("%v: %s", err, Remedy(err))
 		}
 	}
 }
 
 // Files that were copied by root can't be read by the service's user, who is told how they could.
-func TestCureOfFilesOfRoot(t *testing.T) {
+func TestRemedyForUnreadableFiles(t *testing.T) {
 	if os.Geteuid() == 0 {
 		t.Skip("root reads everything: run this test as another user")
 	}
-	f := made(t, ca(t, "prod"), Request{Role: Node, Name: "n1"}, time.Now())
+	f := issueCert(t, newCA(t, "prod"), Request{Role: Node, Name: "n1"}, time.Now())
 	dir := filepath.Dir(f.Cert)
 	t.Cleanup(func() { testutil.OK(t, os.Chmod(dir, 0o700)) })
 	testutil.OK(t, os.Chmod(dir, 0))
 	_, err := Load(f, slog.New(slog.DiscardHandler))
-	if want := `"chown -R ` + UserName(0) + " " + dir + `"`; !strings.Contains(Cure(err), want) {
-		t.Errorf("%v: %s, want %s", err, Cure(err), want)
+	if want := `"chown -R ` + UserName(0) + " " + dir + `"`; !strings.Contains(Remedy(err), want) {
+		t.Errorf("%v: %s, want %s", err, Remedy(err), want)
 	}
 }

@@ -5,4 +5,4 @@ package tickets
 import "os/exec"
 
 // alone does nothing: there are no process groups.
-func alone(*exec.Cmd) {}
+func setProcessGroup(*exec.Cmd) {}

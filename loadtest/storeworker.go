@@ -11,16 +11,16 @@ import (
 )
 
 // An asker is a worker with a store. It has one request under way at a time.
-type asker struct {
+type storeWorker struct {
 	*stream
 	store  Store
 	period time.Duration // between its requests; 0: each follows the answer to the last
 	due    time.Duration // when the next request is to be made, since the start
 }
 
-// startAskers starts workers with the stores that open gives them.
-func (b *Bench) startAskers(ctx context.Context, wg *sync.WaitGroup, open func(worker int) (Store, error)) error {
-	var workers []*asker
+// startStoreWorkers starts workers with the stores that open gives them.
+func (b *Bench) startStoreWorkers(ctx context.Context, wg *sync.WaitGroup, open func(worker int) (Store, error)) error {
+	var workers []*storeWorker
 	for i := range b.Workers {
 		store, err := open(i)
 		if err != nil {
@@ -29,7 +29,7 @@ func (b *Bench) startAskers(ctx context.Context, wg *sync.WaitGroup, open func(w
 			}
 			return err
 		}
-		w := &asker{stream: newStream(b, i), store: store}
+		w := &storeWorker{stream: newStream(b, i), store: store}
 		if b.Rate > 0 {
 			w.period = time.Duration(float64(b.Workers) / b.Rate * float64(time.Second))
 			w.due = w.period * time.Duration(i) / time.Duration(b.Workers)
@@ -50,27 +50,27 @@ func closeStore(s Store) {
 
 // run makes requests until ctx is done. It waits for the request that is then under way, so that the next run finds the
 // servers at rest.
-func (w *asker) run(ctx context.Context) {
+func (w *storeWorker) run(ctx context.Context) {
 	defer closeStore(w.store)
 	var wait backoff
 	for {
 		if w.period > 0 {
-			pause(ctx, w.due-w.b.at())
+			pause(ctx, w.due-w.b.elapsed())
 		}
 		if ctx.Err() != nil {
 			return
 		}
 		w.pick()
 		if w.period > 0 {
-			w.asked = w.due
+			w.sent = w.due
 			w.due += w.period
 		}
-		err := w.ask()
-		at := w.b.at()
+		err := w.execute()
+		at := w.b.elapsed()
 		switch {
 		case ctx.Err() != nil || at >= w.b.Duration:
 			return
-		case w.take(at, err):
+		case w.recordResult(at, err):
 			wait = 0
 		default:
 			wait.sleep(ctx)
@@ -79,7 +79,7 @@ func (w *asker) run(ctx context.Context) {
 }
 
 // ask makes the request that was picked.
-func (w *asker) ask() error {
+func (w *storeWorker) execute() error {
 	ctx, cancel := context.WithTimeout(context.Background(), w.b.RequestTimeout)
 	defer cancel()
 	r := store.Do(ctx, w.store, w.request())

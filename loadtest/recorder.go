@@ -11,8 +11,8 @@ import (
 
 // The range of histograms, in nanoseconds. They have a precision of 3 digits, and of 2 in the time series.
 const (
-	leastLatency = int64(time.Microsecond)
-	mostLatency  = int64(time.Minute)
+	minLatency = int64(time.Microsecond)
+	maxLatency = int64(time.Minute)
 )
 
 // maxErrors is how many kinds of error are counted separately, and maxErrorText how many bytes of each are kept.
@@ -27,28 +27,28 @@ const Interval = 100 * time.Millisecond
 // A recorder records a benchmark's answers. Workers are spread over several recorders, so that they don't wait for each
 // other's locks.
 type recorder struct {
-	mu      sync.Mutex
-	latency [wire.ClientOps]*hdrhistogram.Histogram // of good answers
-	missed  [wire.ClientOps]uint64                  // good answers that say that the session is not there
-	errors  map[string]uint64
-	failed  [wire.ClientOps]uint64
-	slot    *hdrhistogram.Histogram // good answers since the last Point
-	slotBad uint64
+	mu             sync.Mutex
+	latency        [wire.ClientOps]*hdrhistogram.Histogram // of good answers
+	missed         [wire.ClientOps]uint64                  // good answers that say that the session is not there
+	errors         map[string]uint64
+	failed         [wire.ClientOps]uint64
+	interval       *hdrhistogram.Histogram // good answers since the last Point
+	intervalErrors uint64
 }
 
 func newRecorder() *recorder {
-	r := &recorder{errors: make(map[string]uint64), slot: hdrhistogram.New(leastLatency, mostLatency, 2)}
+	r := &recorder{errors: make(map[string]uint64), interval: hdrhistogram.New(minLatency, maxLatency, 2)}
 	for op := range r.latency {
-		r.latency[op] = hdrhistogram.New(leastLatency, mostLatency, 3)
+		r.latency[op] = hdrhistogram.New(minLatency, maxLatency, 3)
 	}
 	return r
 }
 
 func (r *recorder) good(op wire.Op, took time.Duration, missed bool) {
-	ns := min(max(int64(took), leastLatency), mostLatency)
+	ns := min(max(int64(took), minLatency), maxLatency)
 	r.mu.Lock()
 	_ = r.latency[op.Index()].RecordValue(ns)
-	_ = r.slot.RecordValue(ns)
+	_ = r.interval.RecordValue(ns)
 	if missed {
 		r.missed[op.Index()]++
 	}
@@ -59,7 +59,7 @@ func (r *recorder) bad(op wire.Op, what string) {
 	r.mu.Lock()
 	r.count(what)
 	r.failed[op.Index()]++
-	r.slotBad++
+	r.intervalErrors++
 	r.mu.Unlock()
 }
 
@@ -73,10 +73,10 @@ func (r *recorder) count(what string) {
 }
 
 // trouble counts an error that belongs to no request: a connection that could not be opened.
-func (r *recorder) trouble(what string) {
+func (r *recorder) connError(what string) {
 	r.mu.Lock()
 	r.count(what)
-	r.slotBad++
+	r.intervalErrors++
 	r.mu.Unlock()
 }
 
@@ -90,20 +90,20 @@ type series struct {
 }
 
 func newSeries(recorders []*recorder) *series {
-	return &series{recorders: recorders, merged: hdrhistogram.New(leastLatency, mostLatency, 2),
-		recent: hdrhistogram.New(leastLatency, mostLatency, 2)}
+	return &series{recorders: recorders, merged: hdrhistogram.New(minLatency, maxLatency, 2),
+		recent: hdrhistogram.New(minLatency, maxLatency, 2)}
 }
 
 // take makes the Point that ends at the given time since the start.
-func (s *series) take(at time.Duration) {
+func (s *series) addPoint(at time.Duration) {
 	s.merged.Reset()
 	var bad uint64
 	for _, r := range s.recorders {
 		r.mu.Lock()
-		s.merged.Merge(r.slot)
-		bad += r.slotBad
-		r.slot.Reset()
-		r.slotBad = 0
+		s.merged.Merge(r.interval)
+		bad += r.intervalErrors
+		r.interval.Reset()
+		r.intervalErrors = 0
 		r.mu.Unlock()
 	}
 	s.recent.Merge(s.merged)

@@ -8,7 +8,7 @@ import (
 )
 
 // alone gives a command a process group of its own, all of which ends when its time is over.
-func alone(cmd *exec.Cmd) {
+func setProcessGroup(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 }
