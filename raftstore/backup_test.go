@@ -394,8 +394,8 @@ func testRestoreOverTheLimits(t *testing.T) {
 		live, expired, size int
 		says                string
 	}{
-		{201, 0, 1, "the backup has more than 200 sessions, which is the most that this node keeps"},
-		{150, 0, 30 << 10, "the backup has more than 4.0 MiB of sessions, which is the most that this node keeps"},
+		{201, 0, 1, "the backup has more than 200 sessions, which is this node's limit"},
+		{150, 0, 30 << 10, "the backup has more than 4.0 MiB of sessions, which is this node's limit"},
 		{100, 150, 30 << 10, ""},
 		{200, 50, 1, ""},
 	} {

@@ -62,7 +62,8 @@ func testRingFromAClockAhead(t *testing.T) {
 	named := func() {
 		t.Helper()
 		testcluster.Eventually(t, func() error {
-			if s := n.Status(); !strings.Contains(s.SealTrouble, early.ID.String()+" of the seal key is not valid yet") {
+			want := early.ID.String() + " of the seal key is not valid yet"
+			if s := n.Status(); !strings.Contains(s.SealTrouble, want) {
 				return fmt.Errorf("%s says %q", s.Node, s.SealTrouble)
 			}
 			return nil

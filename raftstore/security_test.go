@@ -136,7 +136,7 @@ func testStrangersAtThePeerPort(t *testing.T) {
 		{"with an admin's certificate", secured(a.issue(tlsconf.Admin, "x1")),
 			"admin/x1 has another role than is needed here: node"},
 		{"with another cluster's certificate", blind(other.issue(tlsconf.Node, "n2")), "of another CA"},
-		{"with another node's name", secured(a.issue(tlsconf.Node, "n2")), "certificate is another node's"},
+		{"with another node's name", secured(a.issue(tlsconf.Node, "n2")), "certificate belongs to another node"},
 	} {
 		nc, err := testutil.NetworkOf(t).Dial(t.Context(), n1.Config.Peer)
 		testutil.OK(t, err)
@@ -189,7 +189,7 @@ func testMemberCannotImpersonateAnother(t *testing.T) {
 			t.Errorf("%s as n3, with the certificate of n2: %v", kind, err)
 		}
 	}
-	if !strings.Contains(log.String(), "certificate is another node's") {
+	if !strings.Contains(log.String(), "certificate belongs to another node") {
 		t.Errorf("the log lacks the refusal: %s", log)
 	}
 	add(t, n2.Store, 1)
