@@ -20,20 +20,25 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A backend is the store behind the listener, with what the daemon needs besides.
+// A backend is the store that serves client requests (replicated or in-memory), together with the hooks that the daemon
+// uses to monitor and stop that store.
 type backend struct {
-	store       store.Records
-	node        admin.Node
-	done        <-chan struct{}             // closed when the store can't go on; nil if that can't happen
-	err         func() error                // why done is closed
-	ready       func(context.Context) error // why clients are not answered
-	stepdown    func(context.Context) error // hands leadership to another node
-	close       func() error
-	reload      func() error                // reads the seal key again; nil without one
-	register    func(prometheus.Registerer) // registers the store's metrics
-	setRecent   func(*raftstore.Recent)     // is told how busy the daemon is
+	store store.Records
+	node  admin.Node
+	// done is closed when the store stops. It is nil for a store that never stops by itself.
+	done <-chan struct{}
+	err  func() error // err returns the reason why done was closed.
+	// ready returns nil if the store can serve clients, and otherwise the reason why it cannot.
+	ready    func(context.Context) error
+	stepdown func(context.Context) error // stepdown transfers Raft leadership to another node.
+	close    func() error
+	// reload rereads the seal (encryption-at-rest) key. It is nil for the in-memory store.
+	reload   func() error
+	register func(prometheus.Registerer) // register registers the store's Prometheus metrics.
+	// setRecent passes the daemon's latest load statistics to the store, for its status report.
+	setRecent   func(*raftstore.Recent)
 	dropped     func() (expired, evicted uint64)
-	beforeLeave func() // sends clients elsewhere, before the node leaves its cluster
+	beforeLeave func() // beforeLeave redirects clients to other nodes just before this node leaves its cluster.
 }
 
 func openBackend(opts *options, log *slog.Logger) (*backend, error) {
@@ -62,7 +67,8 @@ func openMemory(opts *options) *backend {
 	}
 }
 
-// A durableNode is a store as dc_admin's user sees it: its errors say what to do about them.
+// A durableNode adapts a raftstore.Store to the admin API. It redirects clients before the node leaves its cluster, and
+// adds command-line hints to the errors of Join.
 type durableNode struct {
 	*raftstore.Store
 	back *backend
@@ -131,7 +137,7 @@ func openDurable(opts *options, log *slog.Logger) (*backend, error) {
 	return back, nil
 }
 
-// withDataDirHint adds advice to an error about a data directory that this user can't use.
+// withDataDirHint adds a hint about -data to err if err is a permission error. It returns other errors unchanged.
 func withDataDirHint(err error) error {
 	if errors.Is(err, os.ErrPermission) {
 		return config.Hint(err, "This user must be able to write to the data directory, -data.")

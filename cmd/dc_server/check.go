@@ -16,7 +16,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// check looks, for -check, at the files that the settings name, and says what a start would make anew.
+// check implements -check. It validates the files that the settings refer to, and prints a notice to stdout if starting
+// the node would create a new, empty store.
 func (o *options) check(log *slog.Logger, stdout io.Writer) error {
 	if err := cmp.Or(o.loadCerts(log), o.tls.CheckHosts()); err != nil || o.memory {
 		return err
@@ -43,7 +44,7 @@ func (o *options) check(log *slog.Logger, stdout io.Writer) error {
 	return nil
 }
 
-// describe says what a start would do.
+// describeNewStore describes the store that a start would create. The text completes the sentence "starting would …".
 func (o *options) describeNewStore(b *pendingStore) string {
 	text := "make a new, empty store in " + b.dir
 	if len(o.Cluster)+len(o.Join) > 0 {
@@ -58,7 +59,7 @@ func (o *options) describeNewStore(b *pendingStore) string {
 	return text
 }
 
-// checkSeal refuses a seal key that this user can't read, or that is none.
+// checkSeal returns an error if the -seal file is unreadable or does not contain a valid encryption key.
 func (o *options) checkSeal() error {
 	if o.Seal == "" {
 		return nil
@@ -70,8 +71,8 @@ func (o *options) checkSeal() error {
 	return config.UnusableFile("-seal", err)
 }
 
-// checkDataDir checks the data directory before any file is made. Files left by a failed start
-// would be in the way of the next start with corrected flags.
+// checkDataDir checks that the data directory is empty, missing or belongs to a node. It must run before any file is
+// created, because files left by a failed start would block the next start with corrected flags.
 func (o *options) checkDataDir() error {
 	var known []os.FileInfo
 	for _, path := range append(o.daemon.Files(), "/dev/stdout", "/dev/stderr") {

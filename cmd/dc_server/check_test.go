@@ -12,7 +12,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// -check tells whether the settings would do, by its exit status too, and leaves nothing behind.
+// TestCheckOnly checks that -check reports whether the settings are valid, in both its output and its exit status, and
+// that it does not create the data directory.
 func TestCheckOnly(t *testing.T) {
 	dir := t.TempDir()
 	testutil.OK(t, os.WriteFile(dir+"/notes", nil, 0o600))
@@ -24,7 +25,7 @@ func TestCheckOnly(t *testing.T) {
 	testutil.OK(t, os.Chmod(keys, 0o500))
 	t.Cleanup(func() { testutil.OK(t, os.Chmod(keys, 0o700)) })
 	locked := "the directory of the key must be writable"
-	if os.Geteuid() == 0 { // who may write there all the same
+	if os.Geteuid() == 0 { // root can write to a read-only directory
 		locked = "the settings would do"
 	}
 	for args, want := range map[string]string{

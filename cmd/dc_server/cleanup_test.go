@@ -10,7 +10,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A voter that is gone is removed after -cleanup, unless the others would not be enough; and the cluster goes on.
+// TestCleanup checks that an unreachable voter is removed after the -cleanup delay, as long as the remaining voters
+// form a quorum, and that the cluster keeps serving.
 func TestCleanup(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)
@@ -20,7 +21,7 @@ func TestCleanup(t *testing.T) {
 		c := connect(t, s)
 		testutil.OK(t, retryDisconnected(func() error { return c.Add(ctx, []byte(id), []byte("hello"), time.Hour) }))
 	}
-	for _, s := range servers { // each has the log
+	for _, s := range servers { // make sure that every node has received the Raft log
 		add(s, s.Name)
 		waitSettled(t, ctx, s)
 	}
@@ -46,6 +47,7 @@ func TestCleanup(t *testing.T) {
 		return strings.Contains(servers[0].Log()+servers[1].Log(), "was removed")
 	})
 	add(leader, "id")
-	testutil.OK(t, servers[2].Start()) // the two voters that it knows of answer: it waits for no silent one
+	// Both remaining voters are up, so the restarted node learns of its removal without waiting for a timeout.
+	testutil.OK(t, servers[2].Start())
 	wantExit(t, ctx, servers[2], 3, "this node was removed from its cluster")
 }

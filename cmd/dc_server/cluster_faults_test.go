@@ -20,7 +20,7 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// connect is a client of a server's, for calls that take no longer than the server's own bound and a bit.
+// connect returns a client for s with a generous request timeout. The client is closed when the test ends.
 func connect(t *testing.T, s *procs.Server) *client.Client {
 	t.Helper()
 	c, err := client.New(s.Listen.String(), client.WithTimeout(testutil.Timeout))
@@ -29,10 +29,10 @@ func connect(t *testing.T, s *procs.Server) *client.Client {
 	return c
 }
 
-// long is a bound of requests for tests that need an answer, however busy the machine is.
+// longTimeout is a value for -timeout that lets requests complete even on a very busy machine.
 const longTimeout = "60s"
 
-// single starts one node, with a peer port, and waits until it serves.
+// startSingle starts a standalone node with a peer port, and waits until it has become the leader.
 func startSingle(t *testing.T, ctx context.Context, name string) *procs.Server {
 	t.Helper()
 	s, err := procs.NewServer(processConfig(t), name)
@@ -43,8 +43,8 @@ func startSingle(t *testing.T, ctx context.Context, name string) *procs.Server {
 	return s
 }
 
-// answered has a node asked again while it answers Disconnected: one whose cluster elects a leader may need longer than
-// its bound.
+// retryDisconnected calls ask until it returns something other than wire.Disconnected. A node returns that error when a
+// leader election takes longer than the request timeout.
 func retryDisconnected(ask func() error) error {
 	for {
 		if err := ask(); !errors.Is(err, wire.Disconnected) {
@@ -53,7 +53,8 @@ func retryDisconnected(ask func() error) error {
 	}
 }
 
-// addMany adds sessions id0, id1, …, several at a time. Each expires a second after the one before.
+// addMany concurrently adds n sessions with the IDs id0, id1, and so on. Each session's TTL is one second longer than
+// the previous one's.
 func addMany(t *testing.T, ctx context.Context, s *procs.Server, n int, data []byte) {
 	t.Helper()
 	c := connect(t, s)
@@ -64,7 +65,7 @@ func addMany(t *testing.T, ctx context.Context, s *procs.Server, n int, data []b
 			err := retryDisconnected(func() error {
 				return c.Add(ctx, fmt.Append(nil, "id", i), data, time.Hour+time.Duration(i)*time.Second)
 			})
-			if errors.Is(err, wire.MatchingSession) { // of an attempt whose fate was unknown
+			if errors.Is(err, wire.MatchingSession) { // an earlier attempt succeeded despite its error
 				return nil
 			}
 			return err
@@ -73,7 +74,7 @@ func addMany(t *testing.T, ctx context.Context, s *procs.Server, n int, data []b
 	testutil.OK(t, all.Wait())
 }
 
-// serving waits until the servers that run serve, and gives their leader.
+// waitLeader waits until all running servers know a leader, and returns the leader.
 func waitLeader(t *testing.T, ctx context.Context, servers ...*procs.Server) *procs.Server {
 	t.Helper()
 	leader, err := procs.Leader(ctx, servers)
@@ -81,7 +82,8 @@ func waitLeader(t *testing.T, ctx context.Context, servers ...*procs.Server) *pr
 	return leader
 }
 
-// died waits for a server to end by itself, with a status and a sentence that has a part.
+// wantExit waits for s to exit by itself. It checks that the exit status is status, that the final error message
+// contains part, and that no stack trace was printed.
 func wantExit(t *testing.T, ctx context.Context, s *procs.Server, status int, part string) {
 	t.Helper()
 	code, err := s.Wait(ctx)
@@ -97,7 +99,8 @@ func wantExit(t *testing.T, ctx context.Context, s *procs.Server, status int, pa
 	}
 }
 
-// A leader that was frozen while others elected another answers from what they have, at once when it goes on.
+// TestFrozenLeaderServesNoStaleReads freezes the leader with SIGSTOP while the other nodes elect a new leader and
+// overwrite sessions. It checks that the old leader returns the new values as soon as it resumes.
 func TestFrozenLeaderServesNoStaleReads(t *testing.T) {
 	t.Parallel()
 	ctx, servers := startCluster(t, "-timeout", longTimeout)
@@ -117,7 +120,8 @@ func TestFrozenLeaderServesNoStaleReads(t *testing.T) {
 		testutil.OK(t, old.Signal(syscall.SIGSTOP))
 		for i := range n {
 			err := here.Remove(ctx, id(i))
-			for errors.Is(err, wire.Disconnected) { // of unknown fate: the next Remove may find nothing
+			// The outcome is unknown, so the retry may find the session already removed.
+			for errors.Is(err, wire.Disconnected) {
 				err = here.Remove(ctx, id(i))
 			}
 			if err != nil && !errors.Is(err, wire.NotOK) {
@@ -125,7 +129,7 @@ func TestFrozenLeaderServesNoStaleReads(t *testing.T) {
 			}
 			testutil.OK(t, here.Add(ctx, id(i), after, time.Hour))
 		}
-		// Reads that wait in its socket when it wakes are the first that it answers.
+		// Queue reads in the frozen leader's socket, so that they are the first requests that it handles on resuming.
 		answers := make(chan error, n)
 		for i := range n {
 			go func() {
@@ -149,16 +153,17 @@ func TestFrozenLeaderServesNoStaleReads(t *testing.T) {
 	}
 }
 
-// A node that is left alone answers everything, with Disconnected, and serves again when it is not alone.
+// TestMinorityRespondsAndRecovers checks that a node without a quorum responds to every request with Disconnected, and
+// serves again once the quorum is restored.
 func TestMinorityRespondsAndRecovers(t *testing.T) {
 	t.Parallel()
 	ctx, servers := startCluster(t, "-timeout", "500ms")
 	c := connect(t, servers[0])
 	err := retryDisconnected(func() error { return c.Add(ctx, []byte("id"), []byte("hello"), time.Hour) })
-	if err != nil && !errors.Is(err, wire.MatchingSession) { // which an Add of unknown fate has left
+	if err != nil && !errors.Is(err, wire.MatchingSession) { // an earlier attempt may have succeeded despite its error
 		t.Fatal(err)
 	}
-	for _, down := range []bool{true, false} { // the leader is down, or it is left
+	for _, down := range []bool{true, false} { // down is whether the leader is among the killed nodes
 		leader := waitLeader(t, ctx, servers...)
 		left := leader
 		if down {
@@ -215,8 +220,8 @@ func TestMinorityRespondsAndRecovers(t *testing.T) {
 	}
 }
 
-// A node that is killed while it gives up what it has to join a cluster is one or the other when it is started again:
-// alone with all that it had, or a member with what the cluster has.
+// TestKillDuringJoin kills a standalone node while it is discarding its data to join a cluster. It checks that after a
+// restart the node is either standalone with all its old data, or a member with the cluster's data.
 func TestKillDuringJoin(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)
@@ -235,7 +240,7 @@ func TestKillDuringJoin(t *testing.T) {
 			joined <- a.Join(ctx, []string{first.Peer}, true)
 		}()
 		r := rand.Float64()
-		time.Sleep(time.Duration(r * r * r * float64(100*time.Millisecond))) // any moment will do
+		time.Sleep(time.Duration(r * r * r * float64(100*time.Millisecond))) // kill at a random point of the join
 		s.Kill()
 		<-joined
 		testutil.OK(t, s.Start())
@@ -244,7 +249,7 @@ func TestKillDuringJoin(t *testing.T) {
 		case st.Sessions == 1 && st.Leader == s.Name:
 			alone++
 			s.Kill()
-		case st.Sessions == 3: // whichever of the two leads
+		case st.Sessions == 3: // either node may be the leader
 			member++
 			a := s.Admin()
 			testutil.OK(t, a.Leave(ctx))
@@ -257,7 +262,7 @@ func TestKillDuringJoin(t *testing.T) {
 	t.Logf("%d times alone, %d times a member", alone, member)
 }
 
-// settled waits until a node has a leader and what that has, and gives its status.
+// waitSettled waits until s is a voter, knows the leader and has caught up with it. It returns the status of s.
 func waitSettled(t *testing.T, ctx context.Context, s *procs.Server) raftstore.Status {
 	t.Helper()
 	c := connect(t, s)

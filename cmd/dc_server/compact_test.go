@@ -13,8 +13,8 @@ import (
 
 var compactCrashes = testutil.Times(3, 6)
 
-// compactContinuously has the servers compact their files one after the other, again and again, whether they are up or not.
-// The returned function waits until at least n compactions are done, and then ends that.
+// compactContinuously sends compaction requests to every server in a loop, ignoring failures. The returned function
+// waits until at least n compactions have succeeded in total, and then stops the loops.
 func compactContinuously(t *testing.T, ctx context.Context, servers []*procs.Server) (stop func(n int)) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -29,7 +29,7 @@ func compactContinuously(t *testing.T, ctx context.Context, servers []*procs.Ser
 				if _, err := a.Compact(ctx); err == nil {
 					done.Add(1)
 				}
-				select { // it may be down, or still close the old file
+				select { // the server may be down, or still closing its old file
 				case <-retry.C:
 				case <-ctx.Done():
 				}
@@ -44,7 +44,8 @@ func compactContinuously(t *testing.T, ctx context.Context, servers []*procs.Ser
 	}
 }
 
-// TestKillWhileCompacting: whichever files a crash leaves, old or new, nothing acknowledged is missing.
+// TestKillWhileCompacting checks that no acknowledged write is lost when nodes are killed during compaction, whether
+// the crash leaves the old or the new files.
 func TestKillWhileCompacting(t *testing.T) {
 	t.Parallel()
 	ctx, servers := startCluster(t)
@@ -67,7 +68,8 @@ func TestKillWhileCompacting(t *testing.T) {
 	t.Logf("%d acknowledged, %d removed, %d of unknown fate", c.Added, c.Removed, c.Unknown)
 }
 
-// TestStopWhileCompacting: a node that is asked to stop does not finish its copy first.
+// TestStopWhileCompacting checks that a node stops cleanly during a compaction, without having to finish it, and loses
+// no acknowledged write.
 func TestStopWhileCompacting(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)

@@ -13,8 +13,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// Clients that open more connections than there are files for have the last ones closed at once. Those that work go on,
-// and so do the node's own files and its admin socket.
+// TestMoreConnectionsThanFiles checks that a node immediately closes the connections that exceed its open file limit.
+// Existing connections, writes to disk and the admin socket must keep working.
 func TestMoreConnectionsThanFiles(t *testing.T) {
 	const files = 250
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
@@ -55,7 +55,7 @@ func TestMoreConnectionsThanFiles(t *testing.T) {
 	for _, c := range idle {
 		c.Close()
 	}
-	testutil.Until(t, func() error { // there is room again
+	testutil.Until(t, func() error { // new connections are accepted again
 		c := fronttest.Dial(t, at[0])
 		defer c.Close()
 		if _, err := io.WriteString(c, "get a\r\n"); err != nil {

@@ -17,10 +17,12 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// serverModeEnv makes this test binary run as dc_server: real processes, under the race detector if the tests are.
+// serverModeEnv is the environment variable that makes this test binary run as dc_server. Tests use it to start real
+// server processes, which run under the race detector if the tests do.
 const serverModeEnv = "DC_SERVER_TEST_PROCESS"
 
-// environment has it so. The race detector would have every process wait for a second before it ends.
+// serverEnv is the environment that makes the test binary run as dc_server. It also disables the race detector's
+// one-second sleep at process exit.
 var serverEnv = []string{serverModeEnv + "=1", "GORACE=atexit_sleep_ms=0"}
 
 func TestMain(m *testing.M) {
@@ -28,12 +30,12 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
-	// Without -parallel, more tests run at the same time than elsewhere: they mostly wait for processes.
+	// Double the default of -parallel, because these tests mostly wait for other processes.
 	flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0)))
 	os.Exit(m.Run())
 }
 
-// crashes is how often each crash test kills; with a log that is not the default kind, a few times.
+// crashes and crashesWAL are the number of kills in each crash test, with the default Raft log and with -raft-log wal.
 var (
 	crashes    = testutil.Times(4, 10)
 	crashesWAL = testutil.Times(2, 3)
@@ -46,7 +48,7 @@ func processConfig(t *testing.T) procs.Config {
 	return procs.Config{Program: []string{self}, Env: serverEnv, Dir: t.TempDir()}
 }
 
-// startAll starts the servers, kills them when the test ends, and shows what they said if it failed.
+// startAll starts the servers and kills them when the test ends. If the test failed, it logs their output.
 func startAll(t *testing.T, servers []*procs.Server) {
 	t.Helper()
 	t.Cleanup(func() {
@@ -62,28 +64,30 @@ func startAll(t *testing.T, servers []*procs.Server) {
 	}
 }
 
-// bounded is the context of a test that starts processes.
+// testContext returns a context that expires after five minutes or when the test ends.
 func testContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// cluster starts three nodes with these flags, and waits until they serve.
+// startCluster starts a three-node cluster with the given flags, and waits until it has a leader.
 func startCluster(t *testing.T, flags ...string) (context.Context, []*procs.Server) {
 	t.Helper()
 	ctx := testContext(t)
 	return ctx, newCluster(t, ctx, processConfig(t), 3, flags...)
 }
 
-// startStableCluster is like cluster, for tests that need the leader to stay the leader. Long timeouts keep a busy machine
-// from causing an election. A leader that is killed is still replaced at once, because its port refuses connections.
+// startStableCluster is like startCluster, for tests in which the leader must not change. Long timeouts keep a busy
+// machine from causing an election. A killed leader is still replaced immediately, because its port refuses
+// connections.
 func startStableCluster(t *testing.T, flags ...string) (context.Context, []*procs.Server) {
 	t.Helper()
 	return startCluster(t, stableFlags(flags...)...)
 }
 
-// steady returns flags followed by the flags of a startStableCluster.
+// stableFlags returns flags plus long -heartbeat and -slow-disk timeouts, which keep the leader from changing on a busy
+// machine.
 func stableFlags(flags ...string) []string {
 	return append(slices.Clip(flags), "-heartbeat", "10s", "-slow-disk", "9s")
 }
@@ -97,7 +101,7 @@ func newCluster(t *testing.T, ctx context.Context, cfg procs.Config, n int, flag
 	return servers
 }
 
-// restart kills all servers before it starts the first one again.
+// restartAll kills all the servers, and then starts them all again.
 func restartAll(t *testing.T, servers []*procs.Server) {
 	t.Helper()
 	for _, s := range servers {
@@ -108,8 +112,8 @@ func restartAll(t *testing.T, servers []*procs.Server) {
 	}
 }
 
-// load runs a ledger against the servers until the returned function is called, which fails the test when an answer
-// was wrong.
+// startLoad starts a background workload against the servers, and returns the ledger that records which writes were
+// acknowledged. The returned function stops the workload, and fails the test if any response was wrong.
 func startLoad(t *testing.T, ctx context.Context, servers []*procs.Server) (*loadtest.Ledger, func()) {
 	t.Helper()
 	var addresses []wire.Address
@@ -117,7 +121,7 @@ func startLoad(t *testing.T, ctx context.Context, servers []*procs.Server) (*loa
 		addresses = append(addresses, s.Listen)
 	}
 	ledger, err := loadtest.NewLedger(loadtest.LedgerConfig{Addresses: addresses, Writers: 2 * len(addresses),
-		Pause: 2 * time.Millisecond}) // several such tests run at the same time
+		Pause: 2 * time.Millisecond}) // limits CPU use, since several tests run in parallel
 	testutil.OK(t, err)
 	run, cancel := context.WithCancel(ctx)
 	done := make(chan error, 1)
@@ -129,7 +133,7 @@ func startLoad(t *testing.T, ctx context.Context, servers []*procs.Server) (*loa
 	}
 }
 
-// acknowledged waits until n more ADDs have been acknowledged.
+// waitAcknowledged waits until the ledger has counted n more acknowledged ADD requests.
 func waitAcknowledged(t *testing.T, ledger *loadtest.Ledger, n uint64) {
 	t.Helper()
 	goal := ledger.Counts().Added + n
@@ -200,7 +204,8 @@ func killLeader(t *testing.T, crashes int, flags ...string) {
 	t.Logf("%d acknowledged, %d removed, %d of unknown fate", c.Added, c.Removed, c.Unknown)
 }
 
-// SIGTERM hands leadership over first: nothing is lost, and nobody waits for an election.
+// TestStopLeader checks that stopping the leader with SIGTERM under load loses no acknowledged write. The leader
+// transfers leadership first, so clients do not wait for an election.
 func TestStopLeader(t *testing.T) {
 	t.Parallel()
 	ctx, servers := startCluster(t)

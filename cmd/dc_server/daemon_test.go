@@ -17,7 +17,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// daemonCommand is dc_server as a start script runs it.
+// daemonCommand returns a command that runs dc_server with args and -daemon, as an init script would.
 func daemonCommand(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
 	self, err := os.Executable()
@@ -32,7 +32,7 @@ func TestDaemonOfAnotherUser(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can become another user: run this test as root")
 	}
-	dir := testutil.ShortDir(t) // its parent is open to others
+	dir := testutil.ShortDir(t) // other users can enter the parent of this directory
 	testutil.OK(t, os.Chmod(dir, 0o755))
 	pidFile, socket, data := filepath.Join(dir, "pid"), filepath.Join(dir, "sock"), filepath.Join(dir, "data")
 	args := []string{"-listen", "UNIX:" + socket, "-sockperms", "666", "-user", "nobody", "-pidfile", pidFile,
@@ -44,7 +44,7 @@ func TestDaemonOfAnotherUser(t *testing.T) {
 	testutil.OK(t, err)
 	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
 	testutil.OK(t, err)
-	defer func() { // also when something is wrong below
+	defer func() { // kill the daemon even if the test fails
 		syscall.Kill(pid, syscall.SIGKILL)
 		testutil.Ended(t, pid)
 	}()
@@ -70,7 +70,7 @@ func TestDaemonOfAnotherUser(t *testing.T) {
 	defer client.Close()
 	wantResponse(t, client, wire.OpAdd, wire.AppendAdd(nil, []byte("id"), []byte("data"), wire.MaxTimeout), "\x00")
 
-	// The same once more: it says why not, and leaves the first alone.
+	// A second daemon with the same flags must fail with an explanation, and must not disturb the first.
 	out, err := daemonCommand(t, args...).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), fmt.Sprintf("held by process %d", pid)) {
 		t.Errorf("a second one: %v, %s", err, out)
@@ -86,7 +86,8 @@ func TestDaemonOfAnotherUser(t *testing.T) {
 	}
 }
 
-// A server that root has started as another user takes a renewed certificate, whose key belongs to that user.
+// TestDaemonOfAnotherUserRenews checks that a server started by root with -user loads a renewed certificate whose key
+// file belongs to the unprivileged user.
 func TestDaemonOfAnotherUserRenews(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {

@@ -19,7 +19,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// A start that fails for what it was told leaves nothing behind.
+// TestBadFlagsCreateNoDirectory checks that a start that fails because of invalid flags does not create the data
+// directory.
 func TestBadFlagsCreateNoDirectory(t *testing.T) {
 	for args, status := range map[string]int{
 		"-peer nosuch.invalid:7001":                                   2,
@@ -40,7 +41,8 @@ func TestBadFlagsCreateNoDirectory(t *testing.T) {
 	}
 }
 
-// A node's own name may have no address yet. It is waited for, with one line, and stopping meanwhile is no error.
+// TestOwnNameWithoutAnAddress checks that a node waits for its own host name to resolve and logs one warning meanwhile.
+// Stopping the node during the wait must not be an error.
 func TestOwnNameWithoutAnAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
@@ -87,7 +89,8 @@ func TestDirectoryOfOtherFiles(t *testing.T) {
 	}
 }
 
-// The files that the flags name may be in the data directory, and be there first.
+// TestDirectoryWithItsOwnLog checks that a new data directory may already contain the configuration, log and PID files
+// named by the flags.
 func TestDirectoryWithItsOwnLog(t *testing.T) {
 	dir := t.TempDir()
 	settings := filepath.Join(dir, "dc_server.conf")
@@ -101,7 +104,8 @@ func TestDirectoryWithItsOwnLog(t *testing.T) {
 	testutil.OK(t, opts.checkDataDir())
 }
 
-// What is said of the admin socket in the data directory is said of the directory, which is what was given.
+// TestAdminSocketThatIsRefused checks that errors about the default admin socket are reported as errors about the data
+// directory, since the directory is the path that the operator configured.
 func TestAdminSocketThatIsRefused(t *testing.T) {
 	opts, err := parse([]string{"-listen", "IP:127.0.0.1:0", "-data", "/d/x/"}, io.Discard)
 	testutil.OK(t, err)

@@ -15,9 +15,11 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// What a node says of faults of its disk, and what it has afterwards. The guide's table of failures has these lines.
+// The tests in this file check what a node logs when its disk fails, and which data survives. The table of failures in
+// the operations guide quotes these log messages.
 
-// startOnFaultyDisk starts a node on a disk that can fail, and gives it some sessions, which are in its state file.
+// startOnFaultyDisk starts a node on a disk with fault injection, adds faultSessions sessions, and waits until they are
+// flushed to the state file.
 func startOnFaultyDisk(t *testing.T, flags ...string) (ctx context.Context, s *procs.Server, disk *testutil.FaultyDisk) {
 	disk = testutil.NewFaultyDisk(t)
 	ctx, cfg := testContext(t), processConfig(t)
@@ -32,7 +34,7 @@ func startOnFaultyDisk(t *testing.T, flags ...string) (ctx context.Context, s *p
 	return ctx, s, disk
 }
 
-// flushed waits until the state file has all that the node has applied.
+// waitFlushed waits until s has flushed all the entries that it has applied so far to its state file.
 func waitFlushed(t *testing.T, ctx context.Context, s *procs.Server) {
 	t.Helper()
 	st, err := s.Status(ctx)
@@ -47,7 +49,8 @@ const faultSessions = 100
 
 var faultData = bytes.Repeat([]byte("0123456789"), 1000)
 
-// answers tells how many of the sessions are there, and how many the node can't tell of.
+// countSessions reads the test sessions from s. It returns how many were read intact, and how many reads failed with
+// Disconnected. Any other result fails the test.
 func countSessions(t *testing.T, ctx context.Context, s *procs.Server) (there, unknown int) {
 	c := connect(t, s)
 	for i := range faultSessions {
@@ -74,18 +77,19 @@ func TestDiskUnreadableBlock(t *testing.T) {
 	t.Parallel()
 	ctx, s, disk := startOnFaultyDisk(t, "-memory-limit", "64MiB")
 	others := connect(t, s)
-	for i := range 200 { // which take the place of the first ones in memory
+	for i := range 200 { // push the first sessions out of the in-memory cache
 		testutil.OK(t, others.Add(ctx, fmt.Append(nil, "other", i), make([]byte, 32000), time.Hour))
 	}
 	waitFlushed(t, ctx, s)
 	disk.Break(filepath.Join(s.Dir, "state.db"), 512<<10)
-	if there, unknown := countSessions(t, ctx, s); unknown == 0 { // all are if the block has keys only
+	// Every read fails if the broken block holds only keys.
+	if there, unknown := countSessions(t, ctx, s); unknown == 0 {
 		t.Errorf("%d sessions are there, although the disk can't read a part of the file", there)
 	}
 	wantLog(t, s, `msg="store failed"`)
 	wantLog(t, s, "read state file "+s.Dir+"/state.db: the disk can't read the block of the file at byte ")
 	c := connect(t, s)
-	for i := range faultSessions { // to delete them, the node needs the block
+	for i := range faultSessions { // deleting the sessions requires the broken block
 		if c.Remove(ctx, fmt.Append(nil, "id", i)) != nil {
 			break
 		}
@@ -98,7 +102,8 @@ func TestDiskUnreadableBlock(t *testing.T) {
 
 func TestDiskLosesAWrite(t *testing.T) {
 	t.Parallel()
-	t.Run("bolt", func(t *testing.T) { diskLosesAWrite(t, "bolt", "raft.db", 8<<10) }) // its meta records
+	// The first 8 KiB hold bbolt's meta pages.
+	t.Run("bolt", func(t *testing.T) { diskLosesAWrite(t, "bolt", "raft.db", 8<<10) })
 	t.Run("wal", func(t *testing.T) { diskLosesAWrite(t, "wal", "wal/*.wal", 32<<20) })
 }
 
@@ -124,7 +129,7 @@ func diskLosesAWrite(t *testing.T, kind, log string, part int64) {
 		}
 		err := connect(t, s).Have(ctx, []byte("more"))
 		more[i] = err == nil
-		s.Kill() // what it has applied is in the log alone, perhaps
+		s.Kill() // the applied entries may be only in the Raft log
 		disk.Restart()
 	}
 	if more[0] && !more[1] {

@@ -10,8 +10,9 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// mountNodeDisks gives each of the servers that will be made a small disk of its own, where that can be had. A quarter of
-// the disk is the reserve, and draining a full disk needs a reserve of 64 MiB with -raft-log wal.
+// mountNodeDisks mounts a small disk for each named server, and must be called before the servers are created. It
+// returns nil unless the test runs as root. The disks have 288 MiB because the reserve is a quarter of the disk, and
+// freeing space on a full disk needs a reserve of 64 MiB with -raft-log wal.
 func mountNodeDisks(t *testing.T, cfg procs.Config, servers ...string) (disks []nodeDisk) {
 	if os.Geteuid() != 0 {
 		return nil
@@ -24,7 +25,8 @@ func mountNodeDisks(t *testing.T, cfg procs.Config, servers ...string) (disks []
 	return disks
 }
 
-// onDisk puts the data directory of a server that will be made on a disk.
+// placeOnDisk links the data directory of the named server to a directory on disk. Call it before the server is
+// started.
 func placeOnDisk(t *testing.T, cfg procs.Config, disk, server string) {
 	t.Helper()
 	data := filepath.Join(disk, "data")

@@ -7,11 +7,12 @@ import (
 )
 
 const (
-	evictionPollInterval = time.Second // between two looks at the counter
-	evictionWarnInterval = time.Hour   // between two warnings
+	evictionPollInterval = time.Second // evictionPollInterval is how often the eviction counter is read.
+	evictionWarnInterval = time.Hour   // evictionWarnInterval is the minimum time between two eviction warnings.
 )
 
-// watchEvictions warns when the store begins to evict, and once an hour while that lasts.
+// watchEvictions logs a warning when the store starts to evict entries, and repeats the warning once per hour while
+// evictions continue. It returns when ctx is done.
 func watchEvictions(ctx context.Context, dropped func() (expired, evicted uint64), limit uint64, log *slog.Logger) {
 	t := time.NewTicker(evictionPollInterval)
 	defer t.Stop()

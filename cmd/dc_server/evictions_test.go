@@ -11,7 +11,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// Who runs a server hears when sessions begin to be pushed out, and once an hour while they are.
+// TestWarnsOfEvictions checks that a warning is logged when evictions start, and once per hour while they continue.
 func TestWarnsOfEvictions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var evicted atomic.Uint64
@@ -28,7 +28,7 @@ func TestWarnsOfEvictions(t *testing.T) {
 				t.Errorf("%d warnings, want %d and %q:\n%s", n, warnings, last, log)
 			}
 		}
-		time.Sleep(evictionPollInterval / 2) // so that it does not look just when the count changes
+		time.Sleep(evictionPollInterval / 2) // keep counter updates from coinciding with the watcher's polls
 		is(time.Minute, 0, 0, "")
 		is(time.Minute, 2, 1, "evicted=2")
 		is(58*time.Minute, 2, 1, "")

@@ -16,19 +16,19 @@ import (
 )
 
 const (
-	failoverTimeout = 200 * time.Millisecond // of a request
-	failoverPause   = time.Millisecond       // between the requests of one caller
+	failoverTimeout = 200 * time.Millisecond // failoverTimeout is the timeout of each request.
+	failoverPause   = time.Millisecond       // failoverPause is the interval between the requests of one client.
 )
 
-// A session is what is added and read.
+// A session is the ID and data of a cache entry that the failover benchmark writes and reads.
 type session struct{ id, data []byte }
 
 func newFailoverClient(s *procs.Server) (*client.Client, error) {
 	return client.New(s.Listen.String(), client.WithTimeout(failoverTimeout))
 }
 
-// A questioning is two callers at each of some nodes, one that adds and one that reads, each with one request after the
-// other.
+// A probeLoad runs two clients per node to detect when the nodes respond again after a failover. One client writes and
+// the other reads, each sending one request at a time.
 type probeLoad struct {
 	clients int
 	replies chan reply
@@ -36,14 +36,16 @@ type probeLoad struct {
 	wg      sync.WaitGroup
 }
 
-// A reply is when a caller asked and was answered, or why it has ended.
+// A reply records when one client sent a request and received the response. err is set if the response contained wrong
+// data.
 type reply struct {
 	client         int
 	sent, received time.Time
 	err            error
 }
 
-// ask begins. Callers that add come first.
+// startProbes starts one writing and one reading client for each of nodes. The writers have the indexes 0 to
+// len(nodes)-1, and the readers follow.
 func (f *failoverCluster) startProbes(ctx context.Context, nodes []*procs.Server) (*probeLoad, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	q := &probeLoad{clients: 2 * len(nodes), replies: make(chan reply, 1<<12), cancel: cancel}
@@ -71,7 +73,8 @@ func (f *failoverCluster) startProbes(ctx context.Context, nodes []*procs.Server
 	return q, nil
 }
 
-// A wrongDataError is one that no failure excuses.
+// A wrongDataError reports that a GET returned the wrong data. Unlike a timeout, this is never acceptable during a
+// failover.
 type wrongDataError struct{ data []byte }
 
 func (w wrongDataError) Error() string { return fmt.Sprintf("GET was answered with %q", w.data) }
@@ -84,7 +87,8 @@ func (f *failoverCluster) read(ctx context.Context, c *client.Client) error {
 	return err
 }
 
-// call asks until ctx is done.
+// runClient calls request repeatedly until ctx is done. It sends a reply on q.replies for each success and each
+// response with wrong data, and ignores other errors.
 func (q *probeLoad) runClient(ctx context.Context, caller int, request func() error) {
 	pause := time.NewTicker(failoverPause)
 	defer pause.Stop()
@@ -110,8 +114,8 @@ func (q *probeLoad) runClient(ctx context.Context, caller int, request func() er
 	}
 }
 
-// first waits until each caller has been answered something that it asked since a moment, and tells how long after that
-// moment it was.
+// waitFirstReplies waits until every client has received a response to a request sent at or after since. It returns,
+// for each client, the time from since to that response.
 func (q *probeLoad) waitFirstReplies(ctx context.Context, since time.Time) ([]time.Duration, error) {
 	took := make([]time.Duration, q.clients)
 	for missing := q.clients; missing > 0; {
@@ -136,7 +140,7 @@ func (q *probeLoad) stop() {
 	q.wg.Wait()
 }
 
-// loadAverage is the machine's, to tell how much else went on.
+// loadAverage returns the machine's one-minute load average, which shows how busy the machine was during a benchmark.
 func loadAverage() string {
 	b, _ := os.ReadFile("/proc/loadavg")
 	average, _, _ := strings.Cut(string(b), " ")
@@ -145,7 +149,7 @@ func loadAverage() string {
 
 func formatClock(t time.Time) string { return t.Format("15:04:05.000") }
 
-// loggedBetween are the lines of a log, in the text form, of some time.
+// loggedBetween returns the lines of a text-format log whose timestamps lie between from and to, indented for display.
 func loggedBetween(log string, from, to time.Time) string {
 	var out strings.Builder
 	for line := range strings.Lines(log) {

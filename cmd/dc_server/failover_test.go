@@ -19,9 +19,9 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// The environment variables that TestFailovers goes by: how many leaders are killed for each kind of log; another
-// dc_server that is measured in turns with this one; and whether the slow ones are shown with what the survivors
-// logged. make bench-failover sets them.
+// These environment variables configure TestFailovers, and "make bench-failover" sets them. failoverKills is the number
+// of leaders to kill for each kind of Raft log. failoverOther is the path of a second dc_server binary to compare with.
+// failoverLogs enables printing the survivors' logs for slow failovers.
 const (
 	failoverKills = "DISTCACHE_FAILOVERS"
 	failoverOther = "DISTCACHE_FAILOVER_OTHER"
@@ -30,13 +30,13 @@ const (
 
 const (
 	slowFailover        = 300 * time.Millisecond
-	failoverStepTimeout = time.Minute // for each step, or the test fails
+	failoverStepTimeout = time.Minute // failoverStepTimeout is how long each step may take before the test fails.
 	failoverPhase       = 50 * time.Millisecond
 )
 
-// TestFailovers kills the leader of three nodes with SIGKILL, again and again, and measures how long it takes until the
-// two survivors answer writes and linearizable reads. It judges no figure: it fails when an answer is wrong or none
-// comes.
+// TestFailovers repeatedly kills the leader of a three-node cluster with SIGKILL, and measures the time until the two
+// survivors serve writes and linearizable reads. It enforces no performance target: it fails only if a response is
+// wrong or never arrives.
 func TestFailovers(t *testing.T) {
 	kills, err := strconv.Atoi(os.Getenv(failoverKills))
 	if err != nil {
@@ -65,11 +65,11 @@ func TestFailovers(t *testing.T) {
 	}
 }
 
-// A fleet is three nodes of one program.
+// A failoverCluster is a three-node cluster of one dc_server binary, together with its failover measurements.
 type failoverCluster struct {
 	name    string
 	servers []*procs.Server
-	known   session // that is read
+	known   session // known is the session that the reading clients fetch.
 	added   uint64
 	kills   []killResult
 }
@@ -85,15 +85,16 @@ func newFailoverCluster(t *testing.T, ctx context.Context, name string, cfg proc
 	return f
 }
 
-// A kill is how a leader was replaced.
+// A killResult holds the measurements of one failover, caused by killing the leader.
 type killResult struct {
 	victim    string
 	survivors []*procs.Server
-	add, get  [2]time.Duration // from the kill to the first answer of each survivor
-	logs      string
+	// add and get hold, for each survivor, the time from the kill to its first successful ADD and GET.
+	add, get [2]time.Duration
+	logs     string
 }
 
-// slowest is when both survivors answered everything.
+// slowest returns the time from the kill until both survivors had served both an ADD and a GET.
 func (k *killResult) slowest() time.Duration { return max(slices.Max(k.add[:]), slices.Max(k.get[:])) }
 
 func (k *killResult) String() string {
@@ -104,7 +105,7 @@ func (k *killResult) String() string {
 	return s + k.logs
 }
 
-// measure kills the leader, and starts it again.
+// measure kills the leader, records how long the failover took, and restarts the killed node.
 func (f *failoverCluster) measure(t *testing.T, ctx context.Context) {
 	t.Helper()
 	step, cancel := context.WithTimeout(ctx, failoverStepTimeout)
@@ -124,7 +125,7 @@ func (f *failoverCluster) measure(t *testing.T, ctx context.Context) {
 	}
 }
 
-// replace kills the leader while both survivors are asked.
+// killAndMeasure kills victim while clients send requests to both survivors, and stores the recovery times in k.
 func (f *failoverCluster) killAndMeasure(ctx context.Context, victim *procs.Server, k *killResult) error {
 	q, err := f.startProbes(ctx, k.survivors)
 	if err != nil {
@@ -134,7 +135,7 @@ func (f *failoverCluster) killAndMeasure(ctx context.Context, victim *procs.Serv
 	if _, err := q.waitFirstReplies(ctx, time.Now()); err != nil {
 		return err
 	}
-	<-time.After(rand.N(failoverPhase)) // a kill comes at any time between two heartbeats
+	<-time.After(rand.N(failoverPhase)) // kill at a random point between two heartbeats
 	killed := time.Now()
 	victim.Kill()
 	took, err := q.waitFirstReplies(ctx, killed)
@@ -151,7 +152,7 @@ func (f *failoverCluster) killAndMeasure(ctx context.Context, victim *procs.Serv
 	return nil
 }
 
-// restartNode starts a node again and waits until it has what the leader has.
+// restartNode restarts s and waits until it has caught up with the leader's commit index.
 func (f *failoverCluster) restartNode(ctx context.Context, s *procs.Server) error {
 	ctx, cancel := context.WithTimeout(ctx, failoverStepTimeout)
 	defer cancel()
@@ -180,7 +181,7 @@ func (f *failoverCluster) restartNode(ctx context.Context, s *procs.Server) erro
 	}
 }
 
-// String are the figures, and the slow ones.
+// String returns a table of failover time percentiles, followed by the details of each slow failover.
 func (f *failoverCluster) String() string {
 	var out strings.Builder
 	w := tabwriter.NewWriter(&out, 0, 0, 3, ' ', tabwriter.AlignRight)

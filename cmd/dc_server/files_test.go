@@ -11,7 +11,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A node does not start on files that are damaged, or not its own, and says what is wrong with them.
+// TestBadFiles checks that a node refuses to start if its files are corrupt or belong to another node, and that the
+// error names the problem.
 func TestBadFiles(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)
@@ -46,7 +47,7 @@ func TestBadFiles(t *testing.T) {
 	for name, x := range map[string]struct {
 		damage  func(dir string) error
 		says    string
-		foreign bool // the directory is none to go on with
+		foreign bool // foreign is true if the node must exit with status 3 (unusable directory) instead of 1.
 	}{
 		"state cut short":       {file("state.db", cut(5000)), "state.db: file is damaged", false},
 		"state of one byte":     {file("state.db", cut(1)), "state.db: file is damaged", false},

@@ -40,7 +40,7 @@ on disk, and replicated when there are several nodes.
 
 ADDR is IP:PORT for all interfaces, IP:HOST:PORT, TLS:PORT or TLS:HOST:PORT with -certs, UNIX:PATH or FD:N.`
 
-// options are dc_server's settings.
+// options holds dc_server's settings, read from flags, the environment and the configuration file.
 type options struct {
 	listen     []wire.Address
 	front      *frontend.Options
@@ -48,19 +48,21 @@ type options struct {
 	minTimeout time.Duration
 	progress   uint64
 
-	raftstore.Config       // of the replicated store; see store
-	memory           bool  // there is none
-	dataGiven        bool  // -data was given
-	reserve          int64 // -disk-reserve; -1: not given
-	coreDumps        bool
-	denied           []string // nodes
+	// Config holds the settings of the replicated store. storeConfig returns a copy with the derived fields filled in.
+	raftstore.Config
+	memory    bool  // memory is set by -memory, which selects the in-memory store instead of the replicated one.
+	dataGiven bool  // dataGiven is true if -data was set explicitly.
+	reserve   int64 // reserve is the value of -disk-reserve in bytes, or -1 if the flag was not set.
+	coreDumps bool
+	denied    []string // denied lists the node names given with -peer-deny.
 
 	admin  []wire.Address
 	tls    *config.TLS
 	daemon *daemon.Options
 }
 
-// defaults returns the defaults of all settings. A new node on a host without a usable name needs -node.
+// defaults returns the default settings. The node name defaults to the host name, so a new node needs -node if the host
+// name is not a valid node name.
 func defaults() *options {
 	host, _ := os.Hostname()
 	return &options{timeout: 2 * time.Second, reserve: -1, Config: raftstore.Config{
@@ -170,7 +172,7 @@ func (o *options) addNode(word string) error {
 	return nil
 }
 
-// parse reads the settings from args, the environment and a file, and checks that they go together.
+// parse reads the settings from args, the environment and the configuration file, and checks that they are consistent.
 func parse(args []string, stdout io.Writer) (*options, error) {
 	opts := defaults()
 	set := opts.flags()
@@ -214,12 +216,13 @@ func (o *options) read(set *config.Set, args []string, stdout io.Writer) (*optio
 	return o, o.explain(o.storeConfig().Validate())
 }
 
-// certified refuses addresses of TLS without certificates.
+// requireCerts returns an error if a TLS address is configured but no certificates are.
 func (o *options) requireCerts() error {
 	return cmp.Or(o.tls.RequireCerts("-listen", o.listen), o.tls.RequireCerts("-admin", o.admin), o.front.Check(o.tls))
 }
 
-// deniable refuses a -peer-deny that shuts out nobody, or this node.
+// checkPeerDeny returns an error if -peer-deny names this node, or is used without certificates and so cannot be
+// enforced.
 func (o *options) checkPeerDeny() error {
 	switch {
 	case len(o.denied) > 0 && !o.tls.Given():
@@ -230,8 +233,8 @@ func (o *options) checkPeerDeny() error {
 	return nil
 }
 
-// adminSocket adds the admin socket in the data directory, unless -admin names another socket. A node always needs
-// one: nothing can be changed over IP.
+// addAdminSocket adds admin.sock in the data directory to the admin addresses, unless -admin already names a non-TCP
+// socket. A node needs such a socket because the admin API is read-only over plain TCP.
 func (o *options) addAdminSocket() error {
 	for _, a := range o.admin {
 		if a.Network() != "tcp" {
@@ -248,7 +251,8 @@ func (o *options) addAdminSocket() error {
 	return nil
 }
 
-// places refuses two addresses of which only one can be listened on.
+// checkAddressOverlap returns an error if two of the configured listen addresses conflict, so that only one of them
+// could be bound.
 func (o *options) checkAddressOverlap() error {
 	var peer []config.ListenAddr
 	if o.Peer != "" {
@@ -261,7 +265,8 @@ func (o *options) checkAddressOverlap() error {
 	return config.CheckNoOverlap(config.ListenAddrs("-listen", o.listen), o.front.ListenAddrs(), config.ListenAddrs("-admin", o.admin), peer)
 }
 
-// store returns the whole configuration of the replicated store.
+// storeConfig returns the complete configuration of the replicated store, including the fields derived from other
+// flags.
 func (o *options) storeConfig() raftstore.Config {
 	cfg := o.Config
 	if o.tls.Given() {
@@ -271,7 +276,8 @@ func (o *options) storeConfig() raftstore.Config {
 	return cfg
 }
 
-// diskReserve is -disk-reserve as the store takes it: 0 is the default, and less than 0 is none.
+// diskReserve converts -disk-reserve to the convention of raftstore.Config, where 0 selects the default and a negative
+// value disables the reserve.
 func (o *options) diskReserve() int64 {
 	switch o.reserve {
 	case -1:
@@ -282,7 +288,7 @@ func (o *options) diskReserve() int64 {
 	return o.reserve
 }
 
-// checkMemoryFlags refuses the flags that have no effect with -memory.
+// checkMemoryFlags returns an error if -memory is combined with a flag that applies only to a disk or a cluster.
 func checkMemoryFlags(set *config.Set) error {
 	for _, name := range []string{"data", "raft-log", "raft-log-age", "peer", "advertise", "cluster", "join",
 		"insecure-peer", "peer-deny", "open-joins", "seal", "core-dumps", "disk-reserve", "slow-disk", "cleanup",
@@ -296,8 +302,8 @@ func checkMemoryFlags(set *config.Set) error {
 	return nil
 }
 
-// name settles the node's name: -node, else the name in the data directory, else the host's name. The host's name
-// comes last because a container has a new one after each start.
+// resolveName sets the node's name: the value of -node, else the name stored in the data directory, else the host name.
+// The host name comes last because a container gets a new host name at each start.
 func (o *options) resolveName(set *config.Set) error {
 	if set.Given("node") {
 		return nil
@@ -315,7 +321,8 @@ func (o *options) resolveName(set *config.Set) error {
 	return nil
 }
 
-// place settles the node's peer address and the address that it advertises.
+// resolvePeerAddress validates -peer, -advertise, -cluster and -join, and fills in the peer and advertised addresses
+// where they can be derived.
 func (o *options) resolvePeerAddress() error {
 	switch {
 	case len(o.Cluster) > 0 && len(o.Join) > 0:
@@ -369,14 +376,15 @@ func (o *options) resolvePeerFromCluster() error {
 	return nil
 }
 
-// namesHost tells whether another machine could connect to the address: 0.0.0.0 is only for listening.
+// namesHost reports whether hostPort has a host that another machine could connect to. An empty host and wildcards such
+// as 0.0.0.0 are valid only for listening.
 func namesHost(hostPort string) bool {
 	host, _, err := net.SplitHostPort(hostPort)
 	ip, notIP := netip.ParseAddr(host)
 	return err == nil && host != "" && (notIP != nil || !ip.IsUnspecified())
 }
 
-// settings maps fields of raftstore.Config, as a ConfigError names them, to their flags.
+// flagByConfigField maps the field names that appear in a raftstore.ConfigError to the corresponding flags.
 var flagByConfigField = map[string]string{
 	"Dir": "-data", "Name": "-node", "Peer": "-peer", "Advertise": "-advertise", "Cluster": "-cluster", "Join": "-join",
 	"Seal": "-seal", "Sessions": "-sessions", "Reads": "-reads", "RaftLog": "-raft-log",
@@ -384,7 +392,8 @@ var flagByConfigField = map[string]string{
 	"LogAge": "-raft-log-age",
 }
 
-// explain rewrites an error of raftstore's in terms of flags.
+// explain rewrites a raftstore error so that it refers to command-line flags, and adds a hint where it can. It returns
+// unrecognized errors unchanged.
 func (o *options) explain(err error) error {
 	var bad *raftstore.ConfigError
 	if errors.As(err, &bad) {

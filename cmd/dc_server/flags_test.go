@@ -84,7 +84,8 @@ func TestFromEnvironmentAndFile(t *testing.T) {
 	}
 }
 
-// A node whose host is called differently than before, as every new container is, has the name of its data directory.
+// TestNameOfTheDataDirectory checks that, without -node, a node takes its name from its data directory. This matters in
+// containers, whose host name changes at each start.
 func TestNameOfTheDataDirectory(t *testing.T) {
 	dir := t.TempDir()
 	node, err := raftstore.Open(raftstore.Config{Dir: dir, Name: "other"})
@@ -93,7 +94,8 @@ func TestNameOfTheDataDirectory(t *testing.T) {
 	args := []string{"-listen", "IP:9001", "-data", dir, "-insecure-peer"}
 	for want, more := range map[string][]string{
 		"other": {"-cluster", "n1=h1:1,other=h2:2"},
-		"n1":    {"-cluster", "n1=h1:1,other=h2:2", "-node", "n1"}, // which Open refuses
+		// Parse accepts the mismatch; raftstore.Open rejects it.
+		"n1": {"-cluster", "n1=h1:1,other=h2:2", "-node", "n1"},
 	} {
 		if got, err := parse(append(args, more...), io.Discard); err != nil || got.Name != want {
 			t.Errorf("%q: got %+v, %v", more, got, err)
@@ -105,7 +107,7 @@ func TestNameOfTheDataDirectory(t *testing.T) {
 
 func TestResolvePeerAddress(t *testing.T) {
 	const cluster = " -cluster n1=h1:1,n2=h2:2"
-	for args, want := range map[string][2]string{ // peer, advertise
+	for args, want := range map[string][2]string{ // the values are the expected peer and advertised addresses
 		"":                                   {"", ""},
 		"-peer h:1":                          {"h:1", "h:1"},
 		"-peer [::1]:1":                      {"[::1]:1", "[::1]:1"},
@@ -113,7 +115,8 @@ func TestResolvePeerAddress(t *testing.T) {
 		"-node n2" + cluster:                 {"h2:2", "h2:2"},
 		"-node n2 -peer :9" + cluster:        {":9", "h2:2"},
 		"-node n1 -advertise h1:1" + cluster: {"h1:1", "h1:1"},
-		"-node n1 -peer :1 -advertise h:2" + cluster: {":1", "h:2"}, // the list may have a name for an address
+		// -advertise may differ from the address in -cluster.
+		"-node n1 -peer :1 -advertise h:2" + cluster: {":1", "h:2"},
 	} {
 		got, err := parse(append(strings.Fields(args), "-listen", "IP:9001", "-insecure-peer"), io.Discard)
 		if err != nil {
@@ -124,7 +127,8 @@ func TestResolvePeerAddress(t *testing.T) {
 	}
 }
 
-// All nodes may have the same list after -join.
+// TestJoinLeavesItselfOut checks that the -join list may include the node's own address, so that all nodes can use the
+// same list.
 func TestJoinLeavesItselfOut(t *testing.T) {
 	args := []string{"-listen", "IP:9001", "-peer", "h2:1", "-join", "h1:1,h2:1,h3:1", "-insecure-peer"}
 	if _, err := parse(args, io.Discard); err != nil {
@@ -234,7 +238,8 @@ func TestBadFlags(t *testing.T) {
 	}
 }
 
-// An address over IP, where nothing can be changed, leaves dc_admin its socket; a socket that is given takes its place.
+// TestAdminAddresses checks that the default admin socket is added when -admin names only read-only TCP addresses, and
+// is omitted when -admin names another socket.
 func TestAdminAddresses(t *testing.T) {
 	long := "/" + strings.Repeat("x", 200)
 	for args, want := range map[string]string{
@@ -294,7 +299,7 @@ func TestUsage(t *testing.T) {
 	if _, err := parse([]string{"-?"}, &out); !errors.Is(err, config.ErrDone) {
 		t.Fatal(err)
 	}
-	defaults().flags() // every flag is in it
+	defaults().flags() // the usage text must list every flag
 	for _, name := range []string{
 		"listen", "timeout", "mintimeout", "progress", "sessions", "data", "memory", "reads", "raft-log", "node",
 		"peer", "advertise", "memcached", "redis", "sessiond",
@@ -311,7 +316,7 @@ func TestUsage(t *testing.T) {
 	}
 }
 
-// The examples in -h, in the manual page and at the top of systemd's unit are settings that would do.
+// TestExamples checks that the examples in the -h text, the man page and the systemd unit are valid settings.
 func TestExamples(t *testing.T) {
 	read := func(path string) string {
 		b, err := os.ReadFile(testutil.SourcePath("docs/" + path))

@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A node may serve other protocols only. A flush needs -allow-flush.
+// TestOtherProtocolsOnly checks that a node can serve memcached clients without -listen, and that flush_all works only
+// with -allow-flush.
 func TestOtherProtocolsOnly(t *testing.T) {
 	for _, allowed := range []bool{false, true} {
 		args := []string{"-data", t.TempDir(), "-node", "n1", "-memcached", "IP:127.0.0.1:0", "-timeout", longTimeout}

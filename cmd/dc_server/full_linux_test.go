@@ -17,7 +17,7 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// fillLog stores large records until the server fails, and gives their number.
+// fillLog stores large values until a write fails, and returns the number of values stored.
 func fillLog(t *testing.T, ctx context.Context, c *client.Client) (stored int) {
 	t.Helper()
 	r := wire.Record{Value: make([]byte, wire.MaxValue/2), Timeout: time.Hour}
@@ -32,14 +32,15 @@ func fillLog(t *testing.T, ctx context.Context, c *client.Client) (stored int) {
 	return stored
 }
 
-// A node whose disk is full stops, saying so, and has all that it acknowledged when there is room again.
+// TestDiskFull checks that a node whose disk is full exits with a clear error, and still has every acknowledged write
+// when it restarts with free space.
 func TestDiskFull(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)
 	s := startSingle(t, ctx, "n1")
 	fi, err := os.Stat(filepath.Join(s.Dir, "raft.db"))
 	testutil.OK(t, err)
-	// No file may grow beyond what the log has now: to the program that is much the same as a full disk.
+	// Simulate a full disk by limiting the size of every file to the current size of the Raft log.
 	limit := unix.Rlimit{Cur: uint64(fi.Size()), Max: unix.RLIM_INFINITY}
 	testutil.OK(t, unix.Prlimit(s.Pid(), unix.RLIMIT_FSIZE, &limit, nil))
 	c := connect(t, s)
@@ -63,8 +64,8 @@ func TestDiskFull(t *testing.T) {
 	testutil.OK(t, c.Add(ctx, []byte("more"), data, time.Hour))
 }
 
-// A leader whose disk is full ends without the requests that wait in it, and says what it is that has failed, and only
-// that.
+// TestLeadersDiskFull checks that a leader whose disk is full exits without waiting for its pending requests. It must
+// report the disk failure, and no shutdown timeout.
 func TestLeadersDiskFull(t *testing.T) {
 	t.Parallel()
 	ctx, servers := startStableCluster(t, "-timeout", longTimeout)
@@ -74,7 +75,7 @@ func TestLeadersDiskFull(t *testing.T) {
 	limit := unix.Rlimit{Cur: uint64(fi.Size()), Max: unix.RLIM_INFINITY}
 	testutil.OK(t, unix.Prlimit(leader.Pid(), unix.RLIMIT_FSIZE, &limit, nil))
 	c := connect(t, leader)
-	fillLog(t, ctx, c) // one at a time: nothing has it try again
+	fillLog(t, ctx, c) // writes one value at a time, so no later write triggers a retry
 	wantExit(t, ctx, leader, 1, "disk failed: write")
 	if strings.Contains(leader.Log(), "within") {
 		t.Errorf("its last words:\n%s", leader.Log()[max(0, len(leader.Log())-1000):])

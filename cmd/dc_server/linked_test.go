@@ -10,8 +10,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// dc_server is built on hashicorp/raft, bbolt and raft-boltdb. The test inspects the program, because the test binary
-// also links the modules that only tests import.
+// TestLinksRaftAndBoltModules checks that dc_server links hashicorp/raft, bbolt and raft-boltdb. It inspects the built
+// program, because the test binary also links modules that only tests import.
 func TestLinksRaftAndBoltModules(t *testing.T) {
 	t.Parallel()
 	bin, err := testutil.Programs(t.TempDir(), "dc_server")

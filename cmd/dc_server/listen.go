@@ -18,7 +18,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// listen opens all listeners and serves none.
+// listen loads the certificates, checks the data directory and opens the client and admin listeners. It does not accept
+// connections yet.
 func (s *service) listen(ctx context.Context) error {
 	if err := s.opts.loadCerts(s.log); err != nil {
 		return err
@@ -43,11 +44,12 @@ func (s *service) listen(ctx context.Context) error {
 			return withDataDirHint(fmt.Errorf("data directory: %w", err))
 		}
 	}
-	// Whoever can connect to these can change the cluster.
+	// Admin listeners are opened separately, because access to them allows changing the cluster.
 	return s.ListenAdmins(ctx, "dc_admin", s.opts.admin, s.adminListenError)
 }
 
-// certify reads the certificates and gives the addresses what they need.
+// loadCerts loads the certificates and credentials, and sets each listener's TLS configuration and accepted certificate
+// roles.
 func (o *options) loadCerts(log *slog.Logger) error {
 	if err := o.tls.Load(o.daemon.User(), log); err != nil {
 		return err
@@ -64,15 +66,15 @@ func (o *options) loadCerts(log *slog.Logger) error {
 		o.tls.ConfigureListeners("-admin", o.admin, false, tlsconf.Admin, tlsconf.Node, tlsconf.Monitor))
 }
 
-// lookupRetryInterval is the time between two attempts to find the address of a name.
+// lookupRetryInterval is the delay between attempts to resolve the host name in -peer.
 const lookupRetryInterval = 500 * time.Millisecond
 
-// awaitHost waits until the host in -peer has an address. A container's own name may get one only some time after the
-// container has started.
+// awaitHost waits until the host name in -peer resolves, or until ctx is done. A container's own name may not resolve
+// until some time after the container starts.
 func (o *options) awaitHost(ctx context.Context, lookup lookupFunc, log *slog.Logger) error {
 	host, _, err := net.SplitHostPort(o.Peer)
 	if err != nil || host == "" {
-		return nil // raftstore.Open reports what is wrong with the address
+		return nil // raftstore.Open reports a malformed address
 	}
 	for warned := false; ; warned = true {
 		addresses, err := lookup(ctx, host)
@@ -92,9 +94,9 @@ func (o *options) awaitHost(ctx context.Context, lookup lookupFunc, log *slog.Lo
 	}
 }
 
-// adminListenError is config.CannotListen for an admin address. If the socket in the data directory is in use, so is the
-// directory; if this user may not make the socket, the user may not use the directory either. So these errors speak
-// of the directory.
+// adminListenError explains a failure to listen on the admin address at. If the address is a socket in the data
+// directory, "address in use" means that the directory is in use, and "permission denied" means that the directory is
+// not writable. These two errors therefore name the directory instead of the socket.
 func (s *service) adminListenError(at wire.Address, err error) error {
 	if !s.opts.memory && at.Path() != "" && filepath.Dir(filepath.Clean(at.Path())) == filepath.Clean(s.opts.Dir) {
 		switch {
@@ -107,8 +109,8 @@ func (s *service) adminListenError(at wire.Address, err error) error {
 	return config.CannotListen("-admin", at, err)
 }
 
-// rejectConnections closes all connections that arrive until stop is called. It is for the time before the store is open:
-// clients then go on without a session, or ask another node, and don't wait.
+// rejectConnections accepts and immediately closes every connection on l until stop is called. It is used while the
+// store is opening, so that clients continue without the cache or try another node instead of waiting.
 func rejectConnections(l net.Listener) (stop func()) {
 	d, ok := l.(interface{ SetDeadline(time.Time) error })
 	if !ok {

@@ -1,6 +1,9 @@
-// Command dc_server keeps TLS sessions for distcache clients: on disk, replicated to the other nodes of its cluster, or
-// with -memory in memory only. It is the listener of package wire/server over the store of package raftstore. flags.go
-// has the settings, run.go the order of start and stop.
+// Command dc_server is a durable session cache server. It stores TLS sessions for distcache clients, and keys for Redis
+// and memcached clients. Data is kept on disk and replicated to the other nodes of the cluster, or, with -memory, kept
+// in memory only.
+//
+// The command connects the protocol servers of the wire packages to the store of package raftstore. flags.go defines
+// the settings, and run.go defines the startup and shutdown order.
 package main
 
 import (

@@ -10,8 +10,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// All nodes keep to the leader's -max-bytes, with the sessions that expire last, and after a restart with a lower
-// limit.
+// TestMaxBytes checks that all nodes stay within -max-bytes by evicting the sessions that expire soonest, including
+// after a restart with a lower limit.
 func TestMaxBytes(t *testing.T) {
 	t.Parallel()
 	ctx, servers := startStableCluster(t, "-timeout", longTimeout, "-max-bytes", "6MiB")

@@ -14,27 +14,33 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// A node whose data directory has no store begins with an empty one. Where the directory is misspelled, or its disk is
-// not mounted, that looks as if all sessions were lost, and a cluster gets a new node in the place of the old one.
+// This file guards against starting with an empty store by accident.
 //
-// Somebody has to be asked then, and a daemon has no terminal. So the question is an error that ends the start, and
-// says how to answer it: whoever wants a new store makes its directory. Only what is installed as a service asks, which
-// $STATE_DIRECTORY tells, and only if there are signs of another store: a first boot finds none. Whoever starts a node
-// by hand has just typed the directory; the log says that the store is new, and -check says it before.
+// A node whose data directory holds no store creates an empty one. If the path is misspelled or the disk is not
+// mounted, all sessions appear to be lost, and the cluster gets a new node in place of the old one. A daemon has no
+// terminal on which to ask for confirmation, so these rules apply:
+//
+//  1. A systemd service (detected by $STATE_DIRECTORY) fails to start if there is evidence of an earlier store. The
+//     error tells the operator to confirm by creating the directory. A first boot finds no such evidence.
+//  2. A node started by hand is never stopped, because the operator has just typed the path. The node logs that the
+//     store is new, and -check reports it in advance.
 
-// A beginning is a store that is not there yet.
+// A pendingStore describes the new, empty store that starting the node would create.
 type pendingStore struct {
-	dir          string // absolute
-	missing      bool   // there is no such directory
-	previous     string // where this node's store may be instead; empty: nowhere
-	missingMount string // where the disk that had the store is not mounted; empty: it is, or there was none
+	dir     string // dir is the absolute path of the data directory.
+	missing bool   // missing is true if dir does not exist.
+	// previous is a directory where this node had, or may still have, a store. It is empty if none is known.
+	previous string
+	// missingMount is the mount point of the disk that held the store, if that disk is not mounted now.
+	missingMount string
 }
 
-// begins looks whether a start would make a new store; nil if not.
+// detectNewStore returns a description of the new store that starting the node would create. It returns nil if the data
+// directory already holds a store or cannot be examined.
 func (o *options) detectNewStore() *pendingStore {
 	dir, err := filepath.Abs(o.Dir)
 	if err != nil {
-		return nil // raftstore.Open says what is wrong
+		return nil // raftstore.Open reports the error
 	}
 	if name, err := raftstore.NodeName(dir); err != nil || name != "" {
 		return nil
@@ -54,7 +60,8 @@ func (o *options) detectNewStore() *pendingStore {
 	return b
 }
 
-// beside is a data directory next to this one that is of a node of this name and is not in use.
+// findSiblingStore looks in the parent of dir for a data directory that belongs to a node with this node's name and is
+// not in use. It returns the path, or "" if there is none.
 func (o *options) findSiblingStore(dir string) string {
 	list, err := os.ReadDir(filepath.Dir(dir))
 	if err != nil {
@@ -69,7 +76,9 @@ func (o *options) findSiblingStore(dir string) string {
 	return ""
 }
 
-// ask is the question whether an installed service may begin with a new store; nil if there is nothing to ask.
+// checkNewStoreAllowed returns an error if a systemd service is about to create an empty store, probably by mistake:
+// its disk is not mounted, its earlier store is gone or elsewhere, or -data is a relative path that does not exist. The
+// error tells the operator how to proceed.
 func (o *options) checkNewStoreAllowed() error {
 	b := o.detectNewStore()
 	if b == nil || config.StateDir() == "" {
@@ -78,7 +87,7 @@ func (o *options) checkNewStoreAllowed() error {
 	createHint := fmt.Sprintf("For a new, empty store, make the directory: \"install -d -m 700 -o %s %s\".",
 		tlsconf.UserName(o.daemon.User()), b.dir)
 	switch {
-	case b.missingMount != "": // the service is started again until the disk is there
+	case b.missingMount != "": // systemd restarts the service after this error, until the disk is mounted
 		return config.Hint(fmt.Errorf("the disk of the data directory %s is not mounted at %s", b.dir, b.missingMount),
 			"Mount it, and the service goes on. For a new, empty store without that disk, remove %s.", locationPath())
 	case b.missing && b.previous == b.dir:
@@ -95,13 +104,15 @@ func (o *options) checkNewStoreAllowed() error {
 	return nil
 }
 
-// locationFile is where an installed service notes which data directory it has, if that is not its state directory. A name
-// that begins with a dot is in no store's way.
+// locationFile is the file in systemd's state directory that records the data directory and its mount point, when the
+// data is stored somewhere else. The name starts with a dot so that the state directory can still be used as a data
+// directory.
 const locationFile = ".data-directory"
 
 func locationPath() string { return filepath.Join(config.StateDir(), locationFile) }
 
-// lastStoreLocation is where an installed service had its store last, and where the disk of that was mounted.
+// lastStoreLocation returns the data directory that this systemd service last used, and the mount point of that
+// directory at the time. Both are empty if they are unknown or the process is not a systemd service.
 func lastStoreLocation() (dir, mount string) {
 	home := config.StateDir()
 	if home == "" {
@@ -117,7 +128,8 @@ func lastStoreLocation() (dir, mount string) {
 	return "", ""
 }
 
-// saveStoreLocation notes where the store is that has been opened.
+// saveStoreLocation records the data directory and its mount point in systemd's state directory, so that a later start
+// can detect a wrong path or an unmounted disk. It removes the record if the data is in the state directory itself.
 func (o *options) saveStoreLocation() error {
 	home := config.StateDir()
 	dir, err := filepath.Abs(o.Dir)
@@ -136,7 +148,8 @@ func (o *options) saveStoreLocation() error {
 	return os.WriteFile(locationPath(), []byte(dir+"\n"+mountPoint(dir)+"\n"), 0o600)
 }
 
-// mountPoint is where the file system of a path begins. What is not there yet counts as its parent.
+// mountPoint returns the mount point of the file system that contains path. If path does not exist, its nearest
+// existing ancestor is used.
 func mountPoint(path string) string {
 	device := func(path string) (uint64, bool) {
 		var st syscall.Stat_t

@@ -11,7 +11,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// checked runs -check, and gives what it prints and its exit status.
+// runCheck runs dc_server with args and -check, and returns its output and exit status.
 func runCheck(t *testing.T, args ...string) (out string, status int) {
 	t.Helper()
 	var b bytes.Buffer
@@ -20,8 +20,8 @@ func runCheck(t *testing.T, args ...string) (out string, status int) {
 	return b.String(), status
 }
 
-// An installed service does not begin with an empty store in the place of the one that it had. It asks by an error, and
-// the answer is a directory that somebody has made.
+// TestServiceDoesNotLoseItsStore checks that a systemd service refuses to start with an empty store in place of its
+// earlier store, until the operator confirms by creating the new directory.
 func TestServiceDoesNotLoseItsStore(t *testing.T) {
 	home, disks := t.TempDir(), t.TempDir()
 	t.Setenv("STATE_DIRECTORY", home)
@@ -51,11 +51,11 @@ func TestServiceDoesNotLoseItsStore(t *testing.T) {
 	testutil.OK(t, os.Rename(first+".away", first))
 	refused("relative", "there is no "+mustAbs(t, "nowhere"), "-data", "nowhere")
 
-	testutil.OK(t, os.Mkdir(wrong, 0o700)) // the answer
+	testutil.OK(t, os.Mkdir(wrong, 0o700)) // creating the directory confirms the new store
 	began(wrong)
 	refused("the store before, gone too", "has its sessions in "+wrong, "-data", filepath.Join(disks, "x"))
 
-	// Of a disk that was mounted there is a note.
+	// Record a mount point that is not mounted now.
 	testutil.OK(t, os.WriteFile(locationPath(), []byte(disks+"/disk\n"+disks+"\n"), 0o600))
 	testutil.OK(t, os.Mkdir(disks+"/disk", 0o700))
 	refused("not mounted", "is not mounted at "+disks, "-data", disks+"/disk")
@@ -68,7 +68,8 @@ func mustAbs(t *testing.T, path string) string {
 	return path
 }
 
-// A service that has always had its state directory is not moved away from it by a misspelled setting.
+// TestServiceLeavesItsStateDirectory checks that a mistyped -data does not silently move a systemd service away from
+// the store in its state directory.
 func TestServiceLeavesItsStateDirectory(t *testing.T) {
 	home := t.TempDir()
 	t.Setenv("STATE_DIRECTORY", home)
@@ -87,7 +88,8 @@ func TestServiceLeavesItsStateDirectory(t *testing.T) {
 	}
 }
 
-// -check says what a start by hand would make, and where another store is.
+// TestCheckNamesANewStore checks that, outside systemd, -check reports that a start would create a new store, and names
+// any existing store of the same node nearby.
 func TestCheckNamesANewStore(t *testing.T) {
 	t.Setenv("STATE_DIRECTORY", "")
 	dir := t.TempDir()

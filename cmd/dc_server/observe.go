@@ -14,16 +14,18 @@ import (
 )
 
 const (
-	// aliveProbeTimeout bounds the read with which alive probes the store. It need not be answered in this time.
+	// aliveProbeTimeout limits the read that the liveness check sends to the store. The check passes even if the read
+	// times out, as long as the call returns.
 	aliveProbeTimeout = 100 * time.Millisecond
-	// readyProbeTimeout is how long a node may take to have what its leader had when it was asked.
+	// readyProbeTimeout is how long the readiness check waits for this node to catch up with the leader.
 	readyProbeTimeout = time.Second
 )
 
-// probeID is the id of no client's session, which health checks read.
+// probeID is the session ID that the liveness check looks up. No client is expected to use it.
 var probeID = []byte("distcache health probe")
 
-// observe registers the metrics, and adds them, the health checks and the page to the admin listener.
+// observe registers the metrics, and adds the metrics, statistics, health check and status page handlers to the admin
+// server.
 func (s *service) observe(reg *prometheus.Registry) {
 	s.back.register(reg)
 	if source := s.opts.tls.Source(); source != nil {
@@ -36,7 +38,8 @@ func (s *service) observe(reg *prometheus.Registry) {
 	healthz.Handle(s.admin, s.alive, s.ready)
 }
 
-// alive is nil when nothing hangs. A node without a leader is alive: a restart would not help.
+// alive is the liveness check. It calls into the store, so it blocks if the store is stuck, and otherwise returns nil.
+// A node without a leader counts as alive, because a restart would not help.
 func (s *service) alive(ctx context.Context) error {
 	s.back.node.Status()
 	ctx, cancel := context.WithTimeout(ctx, aliveProbeTimeout)
@@ -45,8 +48,9 @@ func (s *service) alive(ctx context.Context) error {
 	return nil
 }
 
-// ready is nil when this node can answer clients: its cluster has a leader, and the node has what the leader had when
-// that was asked. With a disk that is nearly full it serves reads all the same.
+// ready is the readiness check. It passes if the cluster has a leader and this node has applied everything that the
+// leader had committed when the check began. A node with a slow or nearly full disk still serves reads, so it passes
+// with a remark.
 func (s *service) ready(ctx context.Context) error {
 	if s.Stopping() {
 		return errors.New("stopping")

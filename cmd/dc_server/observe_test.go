@@ -90,7 +90,7 @@ func TestNodeWithoutLeaderIsAliveAndNotReady(t *testing.T) {
 		}
 		return nil
 	})
-	testcluster.Eventually(t, func() error { // unless it has lost its leader again
+	testcluster.Eventually(t, func() error { // retry, since the node may have lost its leader again
 		if code, body := testutil.Page(t, "tcp", p.admins[0], "/readyz"); code != http.StatusOK {
 			return fmt.Errorf("the log says that it is ready: %d %q", code, body)
 		}
@@ -98,7 +98,7 @@ func TestNodeWithoutLeaderIsAliveAndNotReady(t *testing.T) {
 	})
 }
 
-// A fakeNode says what it is told to.
+// A fakeNode is an admin.Node that returns a fixed status.
 type fakeNode struct {
 	admin.Node
 	status raftstore.Status
@@ -112,7 +112,7 @@ func TestReady(t *testing.T) {
 		status   raftstore.Status
 		unready  error
 		ok       bool
-		contains string // of what it says
+		contains string // contains is a substring of the expected response body.
 	}{
 		{ok: true},
 		{unready: errors.New("no leader"), contains: "no leader"},
@@ -132,7 +132,8 @@ func TestReady(t *testing.T) {
 	}
 }
 
-// Clients that come before the store is open are not kept waiting.
+// TestClientsAreRejectedUntilStoreIsOpen checks that connections made before the store is open are closed instead of
+// left waiting.
 func TestClientsAreRejectedUntilStoreIsOpen(t *testing.T) {
 	opts, err := parse([]string{"-memory", "-listen", "IP:" + testcluster.FreeAddress(t), "-log-format", "json"},
 		io.Discard)
@@ -158,8 +159,8 @@ func TestClientsAreRejectedUntilStoreIsOpen(t *testing.T) {
 	wantResponse(t, p.dial(), wire.OpHave, []byte("id"), "\x01")
 }
 
-// SIGHUP while the store opens, which may take long, does not stop the server: it reads its certificate when it has
-// started.
+// TestHangupWhileTheStoreOpens checks that a SIGHUP received while the store is opening, which can take a long time,
+// does not stop the server. The server must reload its certificate once it has started.
 func TestHangupWhileTheStoreOpens(t *testing.T) {
 	ca := certificates(t, map[string]tlsconf.Role{"n1": tlsconf.Node})
 	opts, err := parse([]string{"-memory", "-listen", "TLS:127.0.0.1:0", "-certs", filepath.Join(ca, "n1"),
@@ -174,7 +175,7 @@ func TestHangupWhileTheStoreOpens(t *testing.T) {
 			}, stdout)
 		})
 	})
-	// Nothing but SIGHUP says that.
+	// Only a reload triggered by SIGHUP logs this message.
 	const missed = "the certificates can't be read again; those before stay in use"
 	testutil.Eventually(t, "the certificate is read again", func() bool {
 		return len(p.Logged[missed]) > 0 || strings.Contains(p.Log.String(), missed)

@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// debianOwnAddress is the address that Debian and Ubuntu give a machine's own name in /etc/hosts.
+// debianOwnAddress is the loopback address that Debian and Ubuntu assign to the machine's own host name in /etc/hosts.
 const debianOwnAddress = "127.0.1.1"
 
 // peerLookupTimeout bounds the lookups of the other nodes' names at startup.
@@ -21,10 +21,12 @@ const peerLookupTimeout = 2 * time.Second
 // A lookupFunc returns the IP addresses of a host.
 type lookupFunc func(ctx context.Context, host string) ([]string, error)
 
-// avoidLoopback handles a node whose own name resolves to a loopback address here, while other machines resolve it to
-// the real address. A listener on that name would be unreachable. With certificates, the node listens on all interfaces
-// instead. Without them it only warns, because that could open the cluster to networks that the operator did not name.
-// addresses are those of the host in -peer.
+// avoidLoopback handles a node whose own host name resolves to a loopback address locally, while other machines resolve
+// the name to the real address. A peer listener bound to that name would be unreachable.
+//
+// With certificates, avoidLoopback changes o.Peer to listen on all interfaces. Without certificates it only logs a
+// warning, because listening on all interfaces could expose the cluster to networks that the operator did not name.
+// addresses holds the resolved addresses of the host in -peer.
 func (o *options) avoidLoopback(ctx context.Context, addresses []string, lookup lookupFunc, log *slog.Logger) {
 	host, port, _ := net.SplitHostPort(o.Peer)
 	advertised, _, _ := net.SplitHostPort(o.Advertise)
@@ -65,7 +67,7 @@ func anyLocal(ctx context.Context, hosts []string, lookup lookupFunc) bool {
 	ctx, cancel := context.WithTimeout(ctx, peerLookupTimeout)
 	defer cancel()
 	return slices.ContainsFunc(hosts, func(host string) bool {
-		addresses, _ := lookup(ctx, host) // a name that does not resolve yet is another machine's
+		addresses, _ := lookup(ctx, host) // a name that does not resolve yet is assumed to be remote
 		return slices.ContainsFunc(addresses, isLoopback)
 	})
 }

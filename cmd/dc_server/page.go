@@ -7,8 +7,9 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// statusPageURL is where browsers on other machines find this node's page, for when another node's has ended. That takes an
-// admin listener that they reach. One on all interfaces has the host that other nodes are told.
+// statusPageURL returns the URL at which a browser on another machine can reach this node's status page, or "" if no
+// admin listener is reachable. The browser switches to this URL when the node that it was watching goes down. For a
+// listener on all interfaces, the host is taken from advertise.
 func statusPageURL(admins []wire.Address, advertise string) string {
 	advertised, _ := wire.ParseAddress("IP:" + advertise)
 	for _, a := range admins {

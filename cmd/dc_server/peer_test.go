@@ -5,13 +5,14 @@ import (
 	"testing"
 )
 
-// What is wrong with the peer address is not taken for the data directory's fault.
+// TestCannotListenForNodes checks that a failure to listen on the peer address is attributed to -peer, not to the data
+// directory.
 func TestCannotListenForNodes(t *testing.T) {
 	alone := func(more ...string) []string {
 		return append([]string{"-listen", "IP:127.0.0.1:0", "-node", "n1", "-data", t.TempDir(), "-insecure-peer"},
 			more...)
 	}
-	// 192.0.2.0/24 is for documentation.
+	// 192.0.2.0/24 is reserved for documentation, so no local interface has this address.
 	err := startError(t, alone("-peer", "192.0.2.1:7001")...)
 	wantFailure(t, err, 1, "-peer: listen for other nodes on 192.0.2.1:7001")
 	wantHint(t, err, "No interface of this machine has that address.")

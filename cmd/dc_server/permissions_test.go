@@ -14,8 +14,9 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// Files that root has copied for a service of another user are told from all other faults, with the command that mends
-// it. The exit status is that of wrong settings, with -check and without: systemd does not try again.
+// TestUnreadableRootOwnedFiles checks the error for certificate, key and password files that belong to root while the
+// service runs as another user. The error must include the chown command that fixes the problem. The exit status must
+// be 2 (bad settings), with and without -check, so that systemd does not restart the service.
 func TestUnreadableRootOwnedFiles(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can run the service as another user")
@@ -23,7 +24,7 @@ func TestUnreadableRootOwnedFiles(t *testing.T) {
 	const nobody = 65534
 	bin, err := testutil.Programs(t.TempDir(), "dc_server")
 	testutil.OK(t, err)
-	dir, err := os.MkdirTemp("", "copied") // unlike t.TempDir's, one that others may enter
+	dir, err := os.MkdirTemp("", "copied") // unlike t.TempDir, this path is reachable by other users
 	testutil.OK(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	testutil.OK(t, os.Chmod(dir, 0o755))

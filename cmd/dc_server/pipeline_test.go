@@ -12,8 +12,8 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// pipeline sends ADD and REMOVE of one id in turn on one connection, without waiting for answers, and gives the answers
-// that are not OK.
+// pipeline sends the given number of ADD and REMOVE pairs for one session ID on one connection, without waiting for
+// responses. It returns the errors of the requests that failed.
 func pipeline(t *testing.T, ctx context.Context, s *procs.Server, pairs int) (failed []error) {
 	t.Helper()
 	nc, err := s.Listen.Dial(ctx)
@@ -45,8 +45,8 @@ func pipeline(t *testing.T, ctx context.Context, s *procs.Server, pairs int) (fa
 	return failed
 }
 
-// A client may send thousands of requests for one id without waiting: they are carried out in order, many with one log
-// entry, through every node.
+// TestDeepPipelineOnOneID checks that thousands of pipelined requests for one session ID are executed in order through
+// any node, and that they are batched into few Raft log entries.
 func TestDeepPipelineOnOneID(t *testing.T) {
 	t.Parallel()
 	ctx, servers := startStableCluster(t, "-timeout", longTimeout)

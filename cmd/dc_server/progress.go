@@ -9,10 +9,11 @@ import (
 	"github.com/distcache/distcache/wire/server"
 )
 
-// progressTimeout is how long stop waits for the last progress line to be written.
+// progressTimeout is how long shutdown waits for the last -progress line to be written.
 const progressTimeout = time.Second
 
-// A reporter writes progress lines until stop. A nil reporter writes none.
+// A progressReporter prints the -progress lines in a background goroutine until its stop method is called. Calling stop
+// on a nil progressReporter does nothing.
 type progressReporter struct {
 	log    *slog.Logger
 	cancel context.CancelFunc
@@ -31,7 +32,8 @@ func startProgress(s *server.Server, stdout io.Writer, every uint64, log *slog.L
 	return r
 }
 
-// stop ends the progress lines. It does not wait for ever: the output may be stuck, as a pager's is.
+// stop stops printing progress lines. It waits at most progressTimeout for the last line, because standard output may
+// be blocked, for example by a pager.
 func (r *progressReporter) stop() {
 	if r == nil {
 		return

@@ -10,7 +10,8 @@ import (
 	"github.com/distcache/distcache/internal/app/config"
 )
 
-// A log of the other kind is refused with a sentence that says what to do.
+// TestRaftLogKindMismatch checks that a node refuses to start if its Raft log is not of the kind given by -raft-log,
+// and that the error says how to fix this.
 func TestRaftLogKindMismatch(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
 	args := []string{"-listen", "IP:127.0.0.1:0", "-data", dir}

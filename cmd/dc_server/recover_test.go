@@ -12,9 +12,9 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// Three nodes under load lose two directories. The third, which led and so has all that was acknowledged, is recovered,
-// the others join it, and the accounts agree on each. The load goes on, and a backup is restored into another cluster,
-// whose nodes have what clients were told as well.
+// TestRecoverUnderLoad checks recovery from the loss of a quorum. Two of three nodes lose their data directories under
+// load. The former leader, which has every acknowledged write, is recovered, and the other two rejoin it. Every node
+// must then have all acknowledged writes, and so must a second cluster restored from a backup.
 func TestRecoverUnderLoad(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"bolt", "wal"} {

@@ -17,7 +17,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// smallDisks gives each of the servers that will be made a disk of its own, of so many bytes.
+// smallDisks mounts a separate disk of size bytes for each named server, and returns the mount points. Call it before
+// the servers are started.
 func smallDisks(t *testing.T, cfg procs.Config, size int, servers ...string) (disks []string) {
 	t.Helper()
 	for _, name := range servers {
@@ -28,7 +29,7 @@ func smallDisks(t *testing.T, cfg procs.Config, size int, servers ...string) (di
 	return disks
 }
 
-// fill adds sessions until the servers refuse one for want of room, and gives their number.
+// fillUntilRefused adds sessions until s refuses one for lack of disk space, and returns the number of sessions stored.
 func fillUntilRefused(t *testing.T, ctx context.Context, s *procs.Server, name string, data []byte) (stored int) {
 	t.Helper()
 	c := connect(t, s)
@@ -42,8 +43,9 @@ func fillUntilRefused(t *testing.T, ctx context.Context, s *procs.Server, name s
 	}
 }
 
-// Equal disks that are nearly full: nothing more is stored, and everything else goes on, whatever others do to the
-// disks and after a restart. When there is room, sessions are stored again.
+// TestNearlyFullDisks checks that a cluster whose disks are all nearly full refuses new sessions but still serves reads
+// and deletions. This must hold even if another program fills the disks completely, and after a restart. Writes must
+// resume once space is freed.
 func TestNearlyFullDisks(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"bolt", "wal"} {
@@ -60,13 +62,13 @@ func nearlyFullDisks(t *testing.T, flags ...string) {
 	leader := waitLeader(t, ctx, servers...)
 	var free []func()
 	for _, disk := range disks {
-		free = append(free, testutil.FillDisk(t, disk, 48<<20)) // of which 40 MiB are the reserve
+		free = append(free, testutil.FillDisk(t, disk, 48<<20)) // leaves 48 MiB free, including the 40 MiB reserve
 	}
 	data := bytes.Repeat([]byte("0123456789"), 3000)
 	stored := fillUntilRefused(t, ctx, servers[0], "first", data)
 	t.Logf("%d sessions stored", stored)
 	waitDiskWarning(t, ctx, leader)
-	testutil.Eventually(t, "a leader logs that it refuses sessions", func() bool { // another node may lead by now
+	testutil.Eventually(t, "a leader logs that it refuses sessions", func() bool { // the leader may have changed
 		return slices.ContainsFunc(servers, func(s *procs.Server) bool {
 			return strings.Contains(s.Log(), "new sessions are refused")
 		})
@@ -116,14 +118,15 @@ func nearlyFullDisks(t *testing.T, flags ...string) {
 	testutil.Until(t, func() error {
 		err := connect(t, servers[0]).Add(ctx, []byte("more"), data, time.Hour)
 		if errors.Is(err, wire.MatchingSession) {
-			return nil // of an attempt whose fate was unknown
+			return nil // an earlier attempt succeeded despite its error
 		}
 		return err
 	})
 	goesOn("with room again")
 }
 
-// A leader whose disk alone is nearly full hands over, and sessions are stored again.
+// TestLeadersDiskNearlyFull checks that a leader transfers leadership if only its own disk is nearly full, and that
+// writes then succeed again.
 func TestLeadersDiskNearlyFull(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)
@@ -148,7 +151,8 @@ func TestLeadersDiskNearlyFull(t *testing.T) {
 	waitDiskWarning(t, ctx, leader)
 }
 
-// warned makes sure that a server says that its disk is nearly full.
+// waitDiskWarning waits until s reports that its disk is nearly full, and checks that s still passes the readiness
+// check.
 func waitDiskWarning(t *testing.T, ctx context.Context, s *procs.Server) {
 	t.Helper()
 	testutil.Until(t, func() error {
@@ -160,7 +164,7 @@ func waitDiskWarning(t *testing.T, ctx context.Context, s *procs.Server) {
 	})
 	a := s.Admin()
 	defer a.Close()
-	testutil.Until(t, func() error { // it is not ready for a moment while leadership is handed over
+	testutil.Until(t, func() error { // the node is briefly not ready during a leadership transfer
 		if why, err := a.Ready(ctx); why != "" || err != nil {
 			return fmt.Errorf("%s is not ready: %s, %v", s.Name, why, err)
 		}

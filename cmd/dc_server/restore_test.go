@@ -12,8 +12,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// TestKillWhileRestoring: whoever is killed in the middle, node or client, a cluster has all sessions of the backup or
-// none.
+// TestKillWhileRestoring checks that a restore is atomic: if the client or a node dies halfway through, the cluster has
+// either all the sessions of the backup or none.
 func TestKillWhileRestoring(t *testing.T) {
 	t.Parallel()
 	ctx, servers := startStableCluster(t, "-timeout", longTimeout)
@@ -35,7 +35,7 @@ func TestKillWhileRestoring(t *testing.T) {
 				if err == nil && len(list.Sessions) != want {
 					t.Fatalf("%s has %d sessions, want %d", s.Name, len(list.Sessions), want)
 				}
-				return err // it has just started
+				return err // retry, since the node may have just started
 			})
 		}
 	}
@@ -83,7 +83,8 @@ func adminClient(t *testing.T, s *procs.Server) *admin.Client {
 	return a
 }
 
-// half gives a reader that calls a function in the middle, whose error is the reader's.
+// interruptHalfway returns a reader of b that calls then after the first half of b. If then returns an error, the read
+// fails with that error.
 func interruptHalfway(b []byte, then func() error) io.Reader {
 	return io.MultiReader(bytes.NewReader(b[:len(b)/2]), readerFunc(then), bytes.NewReader(b[len(b)/2:]))
 }

@@ -16,18 +16,19 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// The bounds on each step of stopping. Together they stay well below the time after which service managers kill a
-// process.
+// These timeouts limit the individual shutdown steps. Their sum is well below the time after which service managers
+// kill a process.
 const (
 	announceTimeout = time.Second
 	stepdownTimeout = 4 * time.Second
 	drainTimeout    = 4 * time.Second
 	adminTimeout    = 2 * time.Second
-	// hungTimeout is for all steps together, when the disk has failed.
+	// hungTimeout limits the whole shutdown after a disk failure.
 	hungTimeout = 3 * time.Second
 )
 
-// run runs dc_server until ctx is done or the store can't go on. Go's runtime has raised the open file limit already.
+// run runs dc_server until ctx is done or the store stops. It does not raise the open file limit, because the Go
+// runtime already does.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	opts, err := parse(args, stdout)
 	if err != nil {
@@ -36,7 +37,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if opts.daemon.CheckOnly() {
 		return opts.daemon.Check(program, stdout, stderr, func(log *slog.Logger) error {
 			err := opts.check(log, stdout)
-			if errors.Is(err, raftstore.ErrLater) { // the settings are not what is wrong
+			// The data is from a newer version, which is not a configuration error.
+			if errors.Is(err, raftstore.ErrLater) {
 				err = permanentExit(err)
 			}
 			return err
@@ -49,8 +51,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	return permanentExit(err)
 }
 
-// permanentExitStatus is the exit status of a node whose data directory needs an operator: a restart would not help. The
-// units in docs/systemd tell systemd not to try.
+// permanentExitStatus is the exit status of a node whose data directory needs an operator's attention, so that a
+// restart would not help. The units in docs/systemd tell systemd not to restart after this status.
 const permanentExitStatus = 3
 
 func permanentExit(err error) error {
@@ -63,10 +65,10 @@ func permanentExit(err error) error {
 	return err
 }
 
-// An opener opens a backend.
+// An opener opens the backend selected by the options. Tests substitute their own.
 type opener func(*options, *slog.Logger) (*backend, error)
 
-// serve runs the service from its sockets to its end.
+// serve starts the service, waits until ctx is done or the service fails, and then shuts the service down.
 func serve(ctx context.Context, opts *options, p *daemon.Process, open opener, stdout io.Writer) error {
 	s := &service{Service: daemon.NewService(p), opts: opts, process: p, log: p.Log}
 	s.clients = frontend.New(opts.front, s.Service)
@@ -74,7 +76,7 @@ func serve(ctx context.Context, opts *options, p *daemon.Process, open opener, s
 	switch {
 	case err == nil:
 		err = s.wait(ctx)
-	case ctx.Err() != nil && errors.Is(err, ctx.Err()): // asked to stop while it waited for something
+	case ctx.Err() != nil && errors.Is(err, ctx.Err()): // shutdown was requested during startup
 		err = nil
 	}
 	if errors.Is(err, raftstore.ErrDisk) {
@@ -83,22 +85,22 @@ func serve(ctx context.Context, opts *options, p *daemon.Process, open opener, s
 	return errors.Join(err, s.stop())
 }
 
-// A service is dc_server while it runs.
+// A service holds the listeners, servers and store of a running dc_server.
 type service struct {
 	*daemon.Service
 	opts     *options
 	process  *daemon.Process
 	log      *slog.Logger
-	back     *backend // nil until it is open
+	back     *backend // back is the store. It is nil until the store has been opened.
 	clients  *frontend.Servers
 	admin    *admin.Server
 	sampler  *metrics.Sampler
 	serving  bool
-	progress *progressReporter // nil without -progress
+	progress *progressReporter // progress prints the -progress lines. It is nil without that flag.
 }
 
-// start opens the sockets, which may need root, gives up privileges, opens the store, whose files must belong to the
-// user, and lets clients in.
+// start opens the listeners, drops privileges, opens the store and begins to serve clients. The order matters: binding
+// a socket may need root, but the store's files must belong to the unprivileged user.
 func (s *service) start(ctx context.Context, open opener, stdout io.Writer) error {
 	if s.opts.tls.Given() || s.opts.Seal != "" {
 		s.process.OnHangup(s.reload)
@@ -134,7 +136,7 @@ func (s *service) start(ctx context.Context, open opener, stdout io.Writer) erro
 	return nil
 }
 
-// open opens the store and makes its servers.
+// open opens the store and creates the client and admin servers on top of it.
 func (s *service) open(open opener) (err error) {
 	if s.back, err = open(s.opts, s.log); err != nil {
 		return err
@@ -160,7 +162,7 @@ func (s *service) open(open opener) (err error) {
 	return nil
 }
 
-// reload reads the certificates and the seal key again.
+// reload rereads the certificates and the seal (encryption-at-rest) key. It runs on SIGHUP.
 func (s *service) reload() {
 	s.opts.tls.Reload(s.log)
 	if s.back.reload == nil {
@@ -171,7 +173,7 @@ func (s *service) reload() {
 	}
 }
 
-// serve starts everything that runs until stop.
+// serve starts the client servers, the admin server and the background tasks. They run until stop is called.
 func (s *service) serve(stdout io.Writer) {
 	s.serving = true
 	s.Watch(s.opts.tls.Watch)
@@ -179,14 +181,17 @@ func (s *service) serve(stdout io.Writer) {
 	s.Watch(s.sampler.Run)
 	s.Watch(s.admin.RecordHistory)
 	s.Watch(func(ctx context.Context) { watchEvictions(ctx, s.back.dropped, s.opts.Sessions, s.log) })
-	s.clients.Serve(s.opts.Peer != "") // other nodes may need this one
+	// A node with a peer port keeps running after an inherited client connection closes, because other nodes may depend
+	// on it.
+	s.clients.Serve(s.opts.Peer != "")
 	s.ServeAdmins("dc_admin", s.admin.Serve)
 	if s.opts.progress > 0 {
 		s.progress = startProgress(s.clients.Distcache, stdout, s.opts.progress, s.log)
 	}
 }
 
-// wait returns when there is a reason to stop. The error is nil for a signal and for a node that has left its cluster.
+// wait blocks until the service has to stop. It returns nil after a stop signal or after the node has left its cluster,
+// and otherwise the error that stopped the service.
 func (s *service) wait(ctx context.Context) error {
 	if err := s.Wait(ctx, s.back.done); err != nil || !s.storeStopped() {
 		return err
@@ -200,17 +205,17 @@ func (s *service) wait(ctx context.Context) error {
 	return err
 }
 
-// stop ends everything in the order that loses least:
+// stop shuts the service down in the order that disrupts clients least:
 //
-//  1. Close the clients' listeners: new clients go to another node at once.
-//  2. Tell the proxies, which send their next requests to another node.
-//  3. Hand leadership to another node, while requests on open connections are still answered. The cluster then does
-//     not have to notice that its leader is gone.
-//  4. Answer the requests that have arrived, and close the connections.
-//  5. Close the admin listener. Until here it answers, so that "leave" gets its answer.
-//  6. Close the store, which nobody calls any more.
+//  1. Close the client listeners, so that new clients go to another node immediately.
+//  2. Notify the proxies, which send their next requests to another node.
+//  3. Transfer leadership while still serving open connections, so that the cluster does not have to detect the loss of
+//     its leader.
+//  4. Respond to the requests already received, and close the connections.
+//  5. Close the admin listener. It stays open until now so that "dc_admin leave" receives its response.
+//  6. Close the store, which no longer has any users.
 //
-// Each step is bounded. If a step fails, the next one is still taken.
+// Each step has a timeout. If a step fails, the remaining steps still run.
 func (s *service) stop() error {
 	s.CloseClients()
 	if s.serving && !s.storeStopped() {
@@ -243,15 +248,15 @@ func (s *service) stop() error {
 	return nil
 }
 
-// sayFarewell has the proxies send their next requests to another node.
+// announceShutdown tells the connected proxies to send their next requests to another node.
 func (s *service) announceShutdown() {
 	ctx, cancel := context.WithTimeout(context.Background(), announceTimeout)
 	defer cancel()
 	s.clients.Announce(ctx)
 }
 
-// abandon stops without waiting for a disk that may hang, so that the node can be started again soon. The files are
-// left as after a crash.
+// abandon shuts down after a disk failure. It waits at most hungTimeout, because the disk may hang and the node should
+// be restartable soon. If the timeout expires, the files are left as they would be after a crash.
 func (s *service) abandon() error {
 	s.process.Stopping()
 	stopped := make(chan error, 1)

@@ -22,14 +22,14 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// A process is a dc_server that runs in this one.
+// A process is a dc_server that runs inside the test process.
 type process struct {
 	*testutil.Daemon
 	t               *testing.T
-	clients, admins []string // where it listens
+	clients, admins []string // clients and admins are the addresses of the client and admin listeners.
 }
 
-// start runs dc_server until it says that it has started.
+// start runs dc_server inside the test process, and returns once it has logged that it has started.
 func start(t *testing.T, args ...string) *process {
 	t.Helper()
 	return startFunc(t, func(ctx context.Context, stdout, stderr io.Writer) error {
@@ -43,7 +43,7 @@ func startFunc(t *testing.T, run func(ctx context.Context, stdout, stderr io.Wri
 	return &process{d, t, d.Logged["listening for clients"], d.Logged["listening for dc_admin"]}
 }
 
-// dial connects to where it listens for clients first.
+// dial connects to the server's first client address. The connection is closed when the test ends.
 func (p *process) dial() net.Conn {
 	p.t.Helper()
 	network := "tcp"
@@ -64,7 +64,7 @@ func wantResponse(t *testing.T, c net.Conn, op wire.Op, payload []byte, want str
 }
 
 func TestMemoryServer(t *testing.T) {
-	at := testcluster.FreeAddress(t) // where nobody else comes to listen
+	at := testcluster.FreeAddress(t) // a reserved port, which no other test can take after the server stops
 	p := start(t, "-memory", "-listen", "IP:"+at, "-listen", "UNIX:"+filepath.Join(t.TempDir(), "sock"), "-progress",
 		"2")
 	if len(p.clients) != 2 || len(p.admins) != 0 {
@@ -111,9 +111,9 @@ func dialAdmin(t *testing.T, socket string) *admin.Client {
 	return client
 }
 
-// refuses runs a dc_server that must not start, and returns its error.
+// startError runs dc_server with arguments that should make it fail to start, and returns its error.
 func startError(t *testing.T, args ...string) error {
-	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout) // in case it does start
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout) // stops the server if it does start
 	defer cancel()
 	return run(ctx, args, io.Discard, io.Discard)
 }
@@ -150,7 +150,7 @@ func TestAddressInUse(t *testing.T) {
 	wantHint(t, err, "in the way")
 }
 
-// wantHint holds what an error says to do next against a part of it.
+// wantHint checks that err has a hint for the operator, and that the hint contains part.
 func wantHint(t *testing.T, err error, part string) {
 	t.Helper()
 	var hint *config.HintError
@@ -171,7 +171,7 @@ func TestBadNodeName(t *testing.T) {
 	wantFailure(t, startError(t, "-listen", "IP:127.0.0.1:0", "-node", "n 1", "-data", t.TempDir()), 2, "-node: ")
 }
 
-// withBackend runs the daemon over a backend of the test's.
+// withBackend starts dc_server inside the test process, with back as its store.
 func withBackend(t *testing.T, back *backend) *process {
 	t.Helper()
 	opts, err := parse([]string{"-memory", "-listen", "IP:" + testcluster.FreeAddress(t), "-admin",
@@ -256,7 +256,8 @@ func TestStoreFailsToClose(t *testing.T) {
 	wantFailure(t, withBackend(t, back).Stop(), 1, "closing the store: no space")
 }
 
-// A process that waited for its hung disk would stay the leader, and keep its cluster from having another.
+// TestStoreHangs checks that the server exits after a disk failure even if closing the store hangs. A process that
+// waited for its disk would remain the leader and prevent the cluster from electing another.
 func TestStoreHangs(t *testing.T) {
 	done, thaw := make(chan struct{}), make(chan struct{})
 	defer close(thaw)

@@ -15,39 +15,42 @@ import (
 
 const (
 	scaleData    = 1024
-	scaleClients = 64             // of a task
-	scaleTimeout = 24 * time.Hour // of what is filled in
-	addTimeout   = time.Second    // of what is added in a task, so that it hardly makes a farm larger
+	scaleClients = 64             // scaleClients is the number of concurrent clients in a load.
+	scaleTimeout = 24 * time.Hour // scaleTimeout is the TTL of the preloaded sessions.
+	// addTimeout is the TTL of sessions added by a load. It is short so that the store barely grows.
+	addTimeout = time.Second
 )
 
-// A farm is one node or a cluster, and the sessions that it was filled with.
+// A benchCluster is a standalone node or a cluster under benchmark, together with the load generator that preloaded its
+// sessions.
 type benchCluster struct {
 	servers []*procs.Server
 	load    *loadtest.Bench
 }
 
-// A task is what callers ask of a farm, each on a connection that it keeps and one request after the other.
+// A loadSpec describes the request mix and rate of a benchmark load. Each client sends one request at a time on a
+// persistent connection.
 type loadSpec struct {
-	adds int     // out of 100 requests; the others are GETs
-	rate float64 // requests a second of all callers; 0 is as many as are answered
+	adds int     // adds is the percentage of requests that are ADDs. The rest are GETs.
+	rate float64 // rate is the total number of requests per second, or 0 for as fast as possible.
 }
 
-// An outcome is how a task went.
+// A loadResult holds the client statistics and the servers' resource usage for one benchmark run.
 type loadResult struct {
 	*loadtest.Result
-	cpu    time.Duration // of all servers
-	faults int64         // as in procs.Usage
+	cpu    time.Duration // cpu is the CPU time used by all servers together.
+	faults int64         // faults is the number of major page faults of all servers together.
 }
 
-// each is a sum's part for each answer.
+// perRequest returns sum divided by the number of successful requests.
 func (o *loadResult) perRequest(sum int64) float64 {
 	return float64(sum) / float64(max(1, o.Total.Good))
 }
 
-// refused are the requests that were answered DISCONNECTED.
+// refused returns the number of requests that failed with DISCONNECTED.
 func (o *loadResult) refused() uint64 { return o.Errors[wire.Disconnected.Name()] }
 
-// p99 is an operation's, in ms.
+// p99 returns the 99th percentile latency of op in milliseconds, or 0 if the load had no such requests.
 func (o *loadResult) p99(op wire.Op) float64 {
 	for _, r := range o.Ops {
 		if r.Op == op.String() {
@@ -64,7 +67,7 @@ func (f *benchCluster) addresses() (list []wire.Address) {
 	return list
 }
 
-// fill adds all sessions, each through one of the nodes.
+// fill creates the load generator and preloads the given number of sessions, spreading the writes over the nodes.
 func (f *benchCluster) fill(ctx context.Context, sessions int) (err error) {
 	f.load, err = loadtest.NewBench(ctx, loadtest.BenchConfig{
 		Addresses: f.addresses(), Workers: scaleClients, Pipeline: 1, Persistent: true, Duration: scaleTimeout,
@@ -74,7 +77,7 @@ func (f *benchCluster) fill(ctx context.Context, sessions int) (err error) {
 	return err
 }
 
-// do has callers spread over the nodes do a task until something else is over.
+// runLoad runs load k against all nodes until the function other returns.
 func (f *benchCluster) runLoad(ctx context.Context, k loadSpec, other func()) (*loadResult, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -93,7 +96,7 @@ func (f *benchCluster) runLoad(ctx context.Context, k loadSpec, other func()) (*
 	return &loadResult{r, after.CPU - before.CPU, after.Faults - before.Faults}, err
 }
 
-// settle waits until every node has what was filled in and nothing more, in its file.
+// settle waits until every node holds only the preloaded sessions and has flushed them to its state file.
 func (f *benchCluster) settle(ctx context.Context) error {
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
@@ -113,7 +116,7 @@ func (f *benchCluster) settle(ctx context.Context) error {
 	return nil
 }
 
-// usage is what the servers have used that run, all together.
+// usage returns the total CPU time and major page faults of the running servers.
 func (f *benchCluster) usage() (sum procs.Usage) {
 	for _, s := range f.servers {
 		if u, err := s.Usage(); err == nil {
@@ -124,8 +127,8 @@ func (f *benchCluster) usage() (sum procs.Usage) {
 	return sum
 }
 
-// warm reads files of every node, so that the system has them in memory, whatever it has given back meanwhile: what is
-// measured then is the node and not what else the machine's memory was needed for.
+// warm reads the files that match pattern in every node's data directory, to load them into the page cache. This keeps
+// the measurements independent of other memory pressure on the machine.
 func (f *benchCluster) warm(pattern string) error {
 	for _, s := range f.servers {
 		files, err := filepath.Glob(filepath.Join(s.Dir, pattern))

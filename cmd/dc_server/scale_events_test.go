@@ -16,7 +16,7 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// follower is a node that does not lead, or the only one.
+// follower returns a node of f that is not the leader. For a single-node cluster it returns the only node.
 func (s *scaleBench) follower(f *benchCluster) *procs.Server {
 	s.Helper()
 	leader := waitLeader(s.T, s.ctx, f.servers...)
@@ -42,7 +42,8 @@ func (s *scaleBench) usage(server *procs.Server) procs.Usage {
 	return u
 }
 
-// restarts ends a node in the middle of writes and starts it again.
+// measureRestarts stops a node during writes, with SIGKILL and with SIGTERM, and measures how long the node takes to
+// serve reads after a restart.
 func (s *scaleBench) measureRestarts() {
 	for _, end := range []struct {
 		how string
@@ -75,7 +76,8 @@ func (s *scaleBench) measureRestarts() {
 	s.recordMemory("after restarts")
 }
 
-// timeToFirstResponse starts a node and tells how long it took, and how much processor time, until it could answer.
+// timeToFirstResponse starts server, and returns the wall-clock time and CPU time that it used until its first
+// successful GET.
 func (s *scaleBench) timeToFirstResponse(f *benchCluster, server *procs.Server) (took, cpu time.Duration) {
 	s.Helper()
 	began := time.Now()
@@ -100,7 +102,8 @@ func (s *scaleBench) timeToFirstResponse(f *benchCluster, server *procs.Server) 
 	}
 }
 
-// third is a task at a third of the rate that the farm can do: what goes on beside it has the rest of the machine.
+// thirdOfCapacity measures the maximum throughput of f with adds percent writes, and returns a load at a third of that
+// rate. The remaining capacity is left for the operation being measured.
 func (s *scaleBench) thirdOfCapacity(f *benchCluster, adds int) loadSpec {
 	s.Helper()
 	o := s.run(f, loadSpec{adds: adds}, scaleTime)
@@ -108,7 +111,8 @@ func (s *scaleBench) thirdOfCapacity(f *benchCluster, adds int) loadSpec {
 	return loadSpec{adds: adds, rate: o.Total.PerSecond / 3}
 }
 
-// joins has new nodes join, one after the other, while there is a load.
+// measureJoins adds new nodes to the cluster, one at a time and under load. It measures how long each join takes and
+// how the join affects client latency.
 func (s *scaleBench) measureJoins() {
 	f, k := s.many, s.thirdOfCapacity(s.many, 50)
 	var seconds, cpu series
@@ -149,9 +153,9 @@ func (s *scaleBench) measureJoins() {
 	r.atMost(2, r.ratio())
 }
 
-// joined waits until a node is a voter and has all but the newest writes.
+// waitJoined waits until the named node is a voter and has nearly caught up with the leader.
 func (s *scaleBench) waitJoined(f *benchCluster, name string) {
-	const near = 64 // log entries
+	const near = 64 // the lag, in Raft log entries, below which a node counts as caught up
 	a := f.servers[0].Admin()
 	defer a.Close()
 	for s.ctx.Err() == nil {
@@ -166,7 +170,7 @@ func (s *scaleBench) waitJoined(f *benchCluster, name string) {
 	}
 }
 
-// backups has a follower write a backup while there is a load, and restore it.
+// measureBackups measures a backup and a restore through a follower while the cluster is under load.
 func (s *scaleBench) measureBackups() {
 	f, k := s.many, s.thirdOfCapacity(s.many, 50)
 	path := filepath.Join(s.cfg.Dir, "backup")
@@ -194,7 +198,8 @@ func (s *scaleBench) measureBackups() {
 	})
 }
 
-// beside has a follower do something several times while there is a load.
+// measureUnderLoad runs the admin operation do on a follower several times while f serves load k. It records the
+// operation's duration and its effect on p99 latency under the label what.
 func (s *scaleBench) measureUnderLoad(f *benchCluster, k loadSpec, what string, do func(*admin.Client) error) {
 	var seconds series
 	var get, add [2]series
@@ -219,8 +224,8 @@ func (s *scaleBench) measureUnderLoad(f *benchCluster, k loadSpec, what string, 
 	r.atMost(2, r.ratio())
 }
 
-// compacts has the leader make its files smaller while there is a load: with all that it was filled with, several
-// times, and after most of it was removed.
+// measureCompactions measures compaction of the leader's files under load: several times with all sessions present, and
+// once after 90% of them have been removed.
 func (s *scaleBench) measureCompactions() {
 	f, k := s.many, s.thirdOfCapacity(s.many, 100)
 	s.compact(f, k, "full", scaleRepeats)

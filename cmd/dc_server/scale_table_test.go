@@ -9,10 +9,10 @@ import (
 	"text/tabwriter"
 )
 
-// A series is the same figure measured several times.
+// A series holds repeated measurements of one quantity.
 type series []float64
 
-// median is NaN of none.
+// median returns the median of s, or NaN if s is empty.
 func (s series) median() float64 {
 	if len(s) == 0 {
 		return math.NaN()
@@ -21,7 +21,7 @@ func (s series) median() float64 {
 	return (sorted[(len(s)-1)/2] + sorted[len(s)/2]) / 2
 }
 
-// String is the median, with the least and the most behind it.
+// String formats the series as "median (min-max)".
 func (s series) String() string {
 	switch len(s) {
 	case 0:
@@ -32,7 +32,7 @@ func (s series) String() string {
 	return fmt.Sprintf("%s (%s-%s)", formatNumber(s.median()), formatNumber(slices.Min(s)), formatNumber(slices.Max(s)))
 }
 
-// over divides each by the one that was measured beside it, if there is one that is not 0.
+// divide returns the element-wise ratios s[i]/t[i], skipping elements for which t[i] is missing or zero.
 func (s series) divide(t series) (ratios series) {
 	for i := range min(len(s), len(t)) {
 		if t[i] != 0 {
@@ -42,7 +42,7 @@ func (s series) divide(t series) (ratios series) {
 	return ratios
 }
 
-// digits writes three of them, and all that are before the point.
+// formatNumber formats x with three significant digits, or as a whole number if x rounds to 1000 or more.
 func formatNumber(x float64) string {
 	if math.Abs(x) >= 999.5 {
 		return fmt.Sprintf("%.0f", x)
@@ -50,18 +50,18 @@ func formatNumber(x float64) string {
 	return fmt.Sprintf("%.3g", x)
 }
 
-// A table is what a part of the benchmark has found.
+// A table holds benchmark results that compare two cases side by side.
 type table struct {
 	title    string
-	one, two string // what is beside each other
+	one, two string // one and two are the column headings of the two cases.
 	rows     []row
 }
 
-// A row is one figure, measured in two cases. Either may be missing.
+// A row holds the measurements of one metric in the two cases being compared. Either series may be empty.
 type row struct {
 	metric   string
 	one, two series
-	target   string // and whether it was reached
+	target   string // target is the performance target as printed, with ", missed" appended if it was not met.
 }
 
 func (t *table) add(figure string, one, two series) *row {
@@ -71,7 +71,7 @@ func (t *table) add(figure string, one, two series) *row {
 
 func (r *row) ratio() series { return r.two.divide(r.one) }
 
-// atLeast and atMost say what a figure should be, and whether it is.
+// atLeast and atMost set the row's target to limit, and record whether the median of s meets it.
 func (r *row) atLeast(limit float64, s series) { r.judge(">=", limit, s.median() >= limit) }
 func (r *row) atMost(limit float64, s series)  { r.judge("<=", limit, s.median() <= limit) }
 

@@ -17,8 +17,9 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// The environment variables that TestScale goes by: how many sessions are many, and which parts are wanted, with commas
-// between them (get,add,restart,join,backup,compact), all when that is empty. make bench-scale sets them.
+// These environment variables configure TestScale, and "make bench-scale" sets them. scaleSessions is the number of
+// sessions in the large cluster. scaleParts is a comma-separated list of the parts to run
+// (get,add,restart,join,backup,compact); an empty list runs all parts.
 const (
 	scaleSessions = "DISTCACHE_SCALE"
 	scaleParts    = "DISTCACHE_SCALE_PARTS"
@@ -27,21 +28,23 @@ const (
 const (
 	fewSessions  = 10_000
 	scaleRounds  = 5
-	scaleRepeats = 3 // of what takes long
+	scaleRepeats = 3 // scaleRepeats is the number of repetitions of slow operations, such as a backup.
 	scaleTime    = 4 * time.Second
-	scaleLonger  = 10 * time.Second // where a percentile is compared with another
+	scaleLonger  = 10 * time.Second // scaleLonger is the duration of runs whose latency percentiles are compared.
 	ramp         = 500 * time.Millisecond
 )
 
-// TestScale measures how a node, and a cluster of three, do with few sessions and with many, side by side: rates,
-// memory, disk, restarts, a new node, compaction. It judges no figure: it fails when an answer is wrong. Rounds with
-// few and many sessions alternate, so that whatever else goes on on the machine meets both.
+// TestScale compares the performance of a single node, and of a three-node cluster, with few and with many sessions. It
+// measures throughput, memory, disk usage, restarts, joins, backups and compaction. It enforces no performance target:
+// it fails only if a response is wrong. Rounds with few and many sessions alternate, so that background noise on the
+// machine affects both equally.
 func TestScale(t *testing.T) {
 	many, err := strconv.Atoi(os.Getenv(scaleSessions))
 	if err != nil {
 		t.Skipf("%s says with how many sessions; make bench-scale sets it", scaleSessions)
 	}
-	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM) // gigabytes would stay behind
+	// Handle signals so that cleanup runs. Otherwise an interrupted run would leave gigabytes of files behind.
+	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	t.Logf("%d processors, load average %s", runtime.NumCPU(), loadAverage())
 	for _, nodes := range []int{1, 3} {
@@ -49,14 +52,15 @@ func TestScale(t *testing.T) {
 	}
 }
 
-// A scale is the benchmark of farms of so many nodes.
+// A scaleBench holds the state of TestScale for one cluster size: a cluster with few sessions, a cluster with many, and
+// the result tables.
 type scaleBench struct {
 	*testing.T
 	ctx       context.Context
 	cfg       procs.Config
 	few, many *benchCluster
-	bySize    table // with few and many sessions
-	during    table // before and during something
+	bySize    table // bySize compares the results with few and with many sessions.
+	during    table // during compares the results before and during an operation such as a backup.
 }
 
 func runScaleBench(ctx context.Context, t *testing.T, nodes, many int) {
@@ -79,13 +83,14 @@ func runScaleBench(ctx context.Context, t *testing.T, nodes, many int) {
 	}
 }
 
-// A scalePart is what a user may leave out.
+// A scalePart is a named part of the scale benchmark that can be selected or skipped.
 type scalePart struct {
 	name string
 	do   func()
 }
 
-// parts are those that are wanted, in order.
+// parts returns the benchmark parts selected by $DISTCACHE_SCALE_PARTS, in the order in which they run. A single node
+// skips the join part.
 func (s *scaleBench) parts(nodes int) []scalePart {
 	all := []scalePart{
 		{"get", func() { s.measureThroughput("GET", loadSpec{}) }},
@@ -106,7 +111,8 @@ func (s *scaleBench) check(err error) {
 	testutil.OK(s, err)
 }
 
-// farm starts nodes.
+// startBenchCluster starts a cluster with the given number of nodes and no session limit, and waits until it has a
+// leader.
 func (s *scaleBench) startBenchCluster(name string, nodes int) *benchCluster {
 	cfg := s.cfg
 	cfg.Dir += "/" + name
@@ -120,7 +126,8 @@ func (s *scaleBench) startBenchCluster(name string, nodes int) *benchCluster {
 	return &benchCluster{servers: servers}
 }
 
-// fill fills both farms and tells what that cost.
+// fill preloads the small cluster with sessions[0] sessions and the large cluster with sessions[1]. It records the
+// time, disk space and memory used.
 func (s *scaleBench) fill(sessions []int) {
 	perSession := func(f *benchCluster, figure func(*procs.Server) int64) series {
 		var most int64
@@ -149,7 +156,8 @@ func (s *scaleBench) fill(sessions []int) {
 	s.recordMemory("after the fill")
 }
 
-// rates measures a task on both farms in turn.
+// measureThroughput runs load k alternately on the small and the large cluster, and records throughput, latency and
+// resource usage under the label what.
 func (s *scaleBench) measureThroughput(what string, k loadSpec) {
 	var rate, p50, p99, cpu, faults [2]series
 	for round := range scaleRounds {
@@ -174,13 +182,14 @@ func (s *scaleBench) measureThroughput(what string, k loadSpec) {
 	s.recordMemory("after " + what)
 }
 
-// run has a farm do a task for a while.
+// run runs load k against f for the duration d.
 func (s *scaleBench) run(f *benchCluster, k loadSpec, d time.Duration) *loadResult {
 	s.Helper()
 	return s.runDuring(f, k, func() { s.sleep(d) })
 }
 
-// until has a farm do a task until something else is over. Wrong answers fail the test.
+// runDuring warms f up, and then runs load k against it until the function other returns. Wrong responses fail the
+// test.
 func (s *scaleBench) runDuring(f *benchCluster, k loadSpec, other func()) *loadResult {
 	s.Helper()
 	s.check(f.warm("state.db"))
@@ -209,7 +218,7 @@ func (s *scaleBench) sleep(d time.Duration) {
 	}
 }
 
-// memory notes how much the node uses that uses most of its own.
+// recordMemory records, for both clusters, the resident memory of the node that uses the most anonymous memory.
 func (s *scaleBench) recordMemory(when string) {
 	var anon, file [2]series
 	for i, f := range []*benchCluster{s.few, s.many} {

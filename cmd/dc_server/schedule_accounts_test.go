@@ -12,18 +12,19 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// scheduleTransferClients are clients that change several records at once, in a database of their own.
+// scheduleTransferClients is the number of clients that run multi-key transactions (bank transfers). They use a
+// separate database from the other clients.
 const scheduleTransferClients = 2
 
-// mover moves amounts between accounts until ctx ends. The client repeats a move whose server dies: it must take place
-// once.
+// runTransferClient transfers amounts between accounts and checks the balances, until ctx is done. If a server dies
+// during a transfer, the client library retries the transfer, which must take effect exactly once.
 func (h *history) runTransferClient(ctx context.Context, number uint64) {
 	rng := rand.New(rand.NewPCG(h.seed, 1000+number))
 	var conns []*client.Client
 	for _, s := range h.servers {
 		c, err := client.New(s.Listen.String(), client.WithTimeout(3*time.Second))
 		if err != nil {
-			panic(err) // the address is the server's own
+			panic(err) // the server's own address is always valid
 		}
 		defer c.Close()
 		conns = append(conns, c)

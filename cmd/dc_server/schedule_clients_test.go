@@ -19,27 +19,28 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// What clients do: each makes a call at a time, on one of a few ids, all of which are left for new ones after a while,
-// so that the story of an id is short. Every second id is a record's key, the others are sessions'.
+// These constants shape the workload of TestSchedules. Each client makes one call at a time on one of a few active IDs.
+// An ID is replaced after scheduleCalls calls, so that its history stays short enough to check. Odd IDs are Redis-style
+// keys (records), and even IDs are distcache sessions.
 const (
 	scheduleClients = 6
 	scheduleIDs     = 6
-	scheduleCalls   = 40 // on an id
+	scheduleCalls   = 40 // scheduleCalls is the number of calls on an ID before the ID is replaced.
 )
 
-// A history is what the clients did and heard.
+// A history runs the clients of TestSchedules and records their calls and results for the linearizability check.
 type history struct {
 	seed    uint64
 	servers []*procs.Server
 	began   time.Time
-	calls   sync.RWMutex // held for reading during each call
+	calls   sync.RWMutex // calls is read-locked during each call, so that locking it pauses all clients.
 
 	accounts   lincheck.Accounts
-	violations []string // what was told of accounts that can't be true
+	violations []string // violations describes the inconsistent account balances that clients observed.
 
 	mu          sync.Mutex
-	ops         [][]lincheck.Op // by id
-	lastVersion []uint64        // by id, the version of a record that somebody heard of last
+	ops         [][]lincheck.Op // ops holds the recorded calls, indexed by ID.
+	lastVersion []uint64        // lastVersion holds the highest version that any client has seen, indexed by ID.
 	slotID      [scheduleIDs]int
 	slotCalls   [scheduleIDs]int
 	values      uint64
@@ -54,7 +55,7 @@ func newHistory(seed uint64, servers []*procs.Server) *history {
 	return h
 }
 
-// run has the clients begin. They end with the function that is returned.
+// run starts the clients. The returned function stops them and waits for them to finish.
 func (h *history) run() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -70,14 +71,14 @@ func (h *history) run() (stop func()) {
 	}
 }
 
-// hold waits until no call is under way, and lets none begin before the function that is returned is called.
+// pauseClients waits until no call is in flight, and blocks new calls until the returned function is called.
 func (h *history) pauseClients() (goOn func()) {
 	h.calls.Lock()
 	return h.calls.Unlock
 }
 
-// choose gives the id of a slot, a new one when enough was done with the one before, a new value, and the version of a
-// record that somebody heard of last.
+// choose prepares a call on the given slot. It returns the slot's current ID, a unique value to write, and the highest
+// version seen for that ID. The slot gets a new ID after scheduleCalls calls.
 func (h *history) choose(slot int) (id int, value, heard uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -98,7 +99,7 @@ func (h *history) client(ctx context.Context, number uint64) {
 	for _, s := range h.servers {
 		c, err := client.New(s.Listen.String(), client.WithTimeout(3*time.Second))
 		if err != nil {
-			panic(err) // the address is the server's own
+			panic(err) // the server's own address is always valid
 		}
 		defer c.Close()
 		conns = append(conns, nodeClient{c, redisSocket(s)})
@@ -120,7 +121,7 @@ func (h *history) client(ctx context.Context, number uint64) {
 			o.Kind, o.Cond = lincheck.RecordKind(which), lincheck.RecordCondition(condition, heard)
 			o.Keep = keep && o.Kind == wire.OpStore
 		}
-		if o.Swap = swap && o.Kind == wire.OpStore; o.Swap { // which takes neither a condition nor a timeout
+		if o.Swap = swap && o.Kind == wire.OpStore; o.Swap { // GETSET takes neither a condition nor a TTL
 			o.Cond, o.Keep, o.Timeout = wire.Condition{}, false, lincheck.Forever
 		}
 		_ = h.do(context.Background(), conns[to], id, o)
@@ -128,7 +129,8 @@ func (h *history) client(ctx context.Context, number uint64) {
 	}
 }
 
-// do makes a call and notes it, unless it is known to have had no effect and to say nothing.
+// do executes o on the given ID and records the call in the history. It omits calls that had no effect and reveal
+// nothing about the state.
 func (h *history) do(ctx context.Context, d nodeClient, id int, o lincheck.Op) (err error) {
 	key, data := fmt.Append(nil, "session ", id), binary.BigEndian.AppendUint64(nil, o.Value)
 	o.Call = time.Since(h.began)
@@ -138,7 +140,8 @@ func (h *history) do(ctx context.Context, d nodeClient, id int, o lincheck.Op) (
 		err = o.Do(ctx, d, key, data)
 	}
 	o.Ret = time.Since(h.began)
-	if errors.Is(err, client.ErrNotSent) || o.Kind == wire.OpAdd && errors.Is(err, wire.NotOK) { // there is no room
+	// NotOK means that the disk is full.
+	if errors.Is(err, client.ErrNotSent) || o.Kind == wire.OpAdd && errors.Is(err, wire.NotOK) {
 		return err
 	}
 	o.SetOutcome(err)
@@ -149,13 +152,13 @@ func (h *history) do(ctx context.Context, d nodeClient, id int, o lincheck.Op) (
 	return err
 }
 
-// A door is where a client comes in: a server's own protocol, and that of Redis.
+// A nodeClient talks to one node, using both the distcache protocol and the Redis protocol.
 type nodeClient struct {
 	*client.Client
-	redis string // a socket
+	redis string // redis is the path of the node's Unix socket for Redis clients.
 }
 
-// swap stores a record with GETSET, and returns the value that was there, 0 if there was none.
+// swap sets key to data with the Redis command GETSET. It returns the previous value, or 0 if the key did not exist.
 func (d nodeClient) swap(ctx context.Context, key, data []byte) (old uint64, err error) {
 	var dialer net.Dialer
 	c, err := dialer.DialContext(ctx, "unix", d.redis)
@@ -178,7 +181,7 @@ func (d nodeClient) swap(ctx context.Context, key, data []byte) (old uint64, err
 	return binary.BigEndian.Uint64(answer[4:]), nil
 }
 
-// readAll reads every id through one of the servers.
+// readAll reads every ID once, spreading the reads over the servers, so that the history includes the final state.
 func (h *history) readAll(ctx context.Context, t *testing.T) {
 	t.Helper()
 	for i, s := range h.servers {
@@ -196,7 +199,8 @@ func (h *history) readAll(ctx context.Context, t *testing.T) {
 	}
 }
 
-// check tells of each id whose story can't be true, and of accounts.
+// check calls broken for each ID whose history is not linearizable, and for each duplicate version or inconsistent
+// account balance. It returns the total number of calls and the number with an unknown outcome.
 func (h *history) check(verdicts *lincheck.Tally, broken func(what string, ops []lincheck.Op)) (calls, unknown int) {
 	byID := map[int][]lincheck.Op{}
 	for id, ops := range h.ops {

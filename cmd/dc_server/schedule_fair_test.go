@@ -22,16 +22,17 @@ import (
 )
 
 const (
-	smallClients     = 64 // with small records
+	smallClients     = 64 // smallClients is the number of clients that read and write small values.
 	fairnessDuration = 10 * time.Second
-	maxSmallLatency  = time.Second // that one of their requests may take
+	// maxSmallLatency is the limit on the 99th percentile latency of a small write plus read.
+	maxSmallLatency = time.Second
 )
 
-// A burden is what others do, until ctx ends. It returns how much of it was done.
+// A backgroundLoad runs a heavy workload until ctx is done, and returns the number of operations that it completed.
 type backgroundLoad func(t *testing.T, ctx context.Context, servers []*procs.Server, ask []store.Records) int
 
-// Clients with small records are refused nothing, and wait for little, whatever others do meanwhile, who go on too:
-// directly and through a proxy.
+// TestSchedulesFairness checks that clients with small values see no errors and low latency during heavy background
+// loads, and that the background loads make progress too. It runs both directly and through a proxy.
 func TestSchedulesFairness(t *testing.T) {
 	if os.Getenv(scheduleCount) == "" {
 		t.Skipf("%s is not set; make soak sets it", scheduleCount)
@@ -45,7 +46,7 @@ func TestSchedulesFairness(t *testing.T) {
 				ctx, servers := startCluster(t)
 				ask := connectStores(t, servers, through == "directly")
 				theirs := ask
-				if through == "directly" { // each client has a connection of its own
+				if through == "directly" { // give the background load its own connections
 					theirs = connectStores(t, servers, true)
 				}
 				checkFairness(t, ctx, ask, func(ctx context.Context) int { return others(t, ctx, servers, theirs) })
@@ -54,7 +55,7 @@ func TestSchedulesFairness(t *testing.T) {
 	}
 }
 
-// stores are the ways to a cluster: each node, or a proxy.
+// connectStores returns clients for the cluster: one per node if directly is true, and otherwise a single proxy.
 func connectStores(t *testing.T, servers []*procs.Server, directly bool) (all []store.Records) {
 	if directly {
 		for _, s := range servers {
@@ -97,7 +98,7 @@ func checkFairness(t *testing.T, ctx context.Context, ask []store.Records, other
 				if err == nil {
 					_, err = ask[i%len(ask)].Load(ctx, key, true)
 				}
-				if err != nil && err != wire.NotOK { // a restore drops the record
+				if err != nil && err != wire.NotOK { // NotOK is expected if a restore has deleted the key
 					t.Errorf("request %d of client %d, after %v: %v", n, i, time.Since(sent), err)
 				}
 				took[i] = append(took[i], time.Since(sent))
@@ -119,7 +120,8 @@ func checkFairness(t *testing.T, ctx context.Context, ask []store.Records, other
 	}
 }
 
-// many has so many do something again and again until ctx ends, and counts what succeeds.
+// repeatConcurrently calls do in a loop from the given number of goroutines until ctx is done. It returns the number of
+// successful calls.
 func repeatConcurrently(ctx context.Context, clients int, do func(client, n int) error) int {
 	done := make([]int, clients)
 	var wg sync.WaitGroup
@@ -158,7 +160,7 @@ func largeReads(t *testing.T, ctx context.Context, _ []*procs.Server, ask []stor
 	})
 }
 
-// writeFiller writes some 100 MB, more than the log keeps.
+// writeFiller writes about 100 MB of values, which is more than the Raft log retains.
 func writeFiller(t *testing.T, ctx context.Context, ask []store.Records) {
 	r := wire.Record{Value: make([]byte, 16<<10), Timeout: time.Hour}
 	var wg sync.WaitGroup
@@ -203,7 +205,7 @@ func joins(t *testing.T, ctx context.Context, servers []*procs.Server, _ []store
 	return 1
 }
 
-// deepPipeline has one client with thousands of requests under way.
+// deepPipeline is a background load that keeps thousands of requests in flight on one connection.
 func deepPipeline(t *testing.T, ctx context.Context, servers []*procs.Server, _ []store.Records) int {
 	nc, err := servers[0].Listen.Dial(ctx)
 	testutil.OK(t, err)

@@ -10,7 +10,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// faults are what may happen in a schedule. All nodes are voters when one begins, and can be so again when it returns.
+// faults lists the faults that TestSchedules injects. All nodes are voters when a fault begins, and each fault leaves
+// the cluster able to return to that state.
 var faults = []struct {
 	name    string
 	happens func(*schedule)
@@ -57,7 +58,7 @@ var faults = []struct {
 	}},
 	{"recover", recoverOne},
 	{"transfer", func(s *schedule) {
-		// It may fail, as when the node is not up to date.
+		// The transfer may fail, for example if the target node is lagging.
 		_ = adminClient(s.t, s.randomNodes()[0]).Transfer(s.ctx, s.randomNodes()[0].Name)
 	}},
 	{"compact", func(s *schedule) {
@@ -65,7 +66,7 @@ var faults = []struct {
 		testutil.OK(s.t, err)
 	}},
 	{"backup", func(s *schedule) {
-		testutil.Until(s.t, func() error { // there may be no leader for a moment
+		testutil.Until(s.t, func() error { // retry, since there may briefly be no leader
 			from, err := adminClient(s.t, s.randomNodes()[0]).Backup(s.ctx)
 			if err != nil {
 				return err
@@ -104,7 +105,7 @@ var faults = []struct {
 	}},
 }
 
-// some chooses nodes, one at least, in any order.
+// randomNodes returns a random non-empty subset of the nodes, in random order.
 func (s *schedule) randomNodes() (list []*procs.Server) {
 	for _, i := range s.rng.Perm(len(s.servers))[:1+s.rng.IntN(len(s.servers))] {
 		list = append(list, s.servers[i])
@@ -112,7 +113,7 @@ func (s *schedule) randomNodes() (list []*procs.Server) {
 	return list
 }
 
-// restart ends nodes in some way, and starts them again after a while.
+// restart stops each node in list by calling end, and then starts the nodes again after random delays.
 func (s *schedule) restart(list []*procs.Server, end func(*procs.Server)) {
 	for _, n := range list {
 		end(n)
@@ -123,7 +124,8 @@ func (s *schedule) restart(list []*procs.Server, end func(*procs.Server)) {
 	}
 }
 
-// list sets the flags of all nodes. When they are started next, they know where each is now.
+// setClusterFlags sets every node's flags, with a -cluster list of the current peer addresses. The flags take effect at
+// each node's next start.
 func (s *schedule) setClusterFlags() {
 	var members []string
 	for _, n := range s.servers {
@@ -137,8 +139,8 @@ func (s *schedule) setClusterFlags() {
 
 func redisSocket(n *procs.Server) string { return n.Dir + ".redis" }
 
-// recoverOne has two nodes lose their disks, and the cluster go on from what the third one has. That is all that was
-// acknowledged, as nobody asks anything meanwhile.
+// recoverOne wipes the data of two nodes and recovers the cluster from the third. No acknowledged write is lost,
+// because the clients are paused and the third node has caught up first.
 func recoverOne(s *schedule) {
 	goOn := s.history.pauseClients()
 	defer goOn()

@@ -14,8 +14,8 @@ import (
 	"github.com/distcache/distcache/raftstore"
 )
 
-// startRedis starts dc_client from the directory programs, and runs every Redis workload against it and the nodes.
-// Call finish when the cluster has recovered from the last fault.
+// startRedis starts the dc_client binary in the directory programs, and runs every Redis workload against that proxy
+// and against the nodes. Call finish when the cluster has recovered from the last fault.
 func (s *schedule) startRedis(programs string, results *workload.Results) (finish func()) {
 	cfg := workload.Config{Seed: s.history.seed, Timeout: 5 * time.Second, Pause: 20 * time.Millisecond,
 		Gate: s.history.calls.RLocker(), Results: results,
@@ -47,15 +47,16 @@ func (s *schedule) startRedis(programs string, results *workload.Results) (finis
 		cancel()
 		<-done
 	}
-	s.t.Cleanup(stop) // in case a fault ends the test
+	s.t.Cleanup(stop) // stops the workloads if the test fails early
 	return func() {
 		stop()
-		workload.Run(ctx, cfg, workload.Starvation) // one round, since ctx has ended
+		workload.Run(ctx, cfg, workload.Starvation) // runs only one round, since ctx is already canceled
 		testutil.OK(s.t, proxy.Died())
 	}
 }
 
-// awaitLevel waits until n knows that the new cluster has been raised to this build's level.
+// awaitLevel waits until node n reports that the cluster's format level has been raised to the highest level that this
+// build supports.
 func (s *schedule) awaitLevel(n *procs.Server) {
 	testutil.Eventually(s.t, n.Name+" is at this build's level", func() bool {
 		st, err := n.Status(s.ctx)

@@ -20,15 +20,16 @@ import (
 )
 
 const (
-	rollingLink     = 200e6 / 8 // bytes a second from one node to another, each way
-	rollingMissed   = 350 << 20 // bytes that are written while the first node is down
-	rollingSession  = 32_000    // bytes of a session
+	rollingLink     = 200e6 / 8 // rollingLink is the bandwidth between nodes, in bytes per second in each direction.
+	rollingMissed   = 350 << 20 // rollingMissed is the number of bytes written while the first node is down.
+	rollingSession  = 32_000    // rollingSession is the size of each session in bytes.
 	rollingWriters  = 8
-	maxWriteLatency = time.Second // the most that a write may take
+	maxWriteLatency = time.Second // maxWriteLatency is the longest that any write may take during the rolling restart.
 )
 
-// All nodes are restarted one after the other, as an orchestrator does it: the next is stopped as soon as the last says
-// that it is ready. The first one has missed much by then, and the links between the nodes are narrow. No write waits.
+// TestSchedulesRollingRestart checks that no write fails or stalls during a rolling restart. Like an orchestrator, it
+// stops the next node as soon as the previous node reports ready. The first node has a large backlog to catch up on,
+// and the links between nodes have limited bandwidth.
 func TestSchedulesRollingRestart(t *testing.T) {
 	if os.Getenv(scheduleCount) == "" {
 		t.Skipf("%s is not set; make soak sets it", scheduleCount)
@@ -53,7 +54,7 @@ func TestSchedulesRollingRestart(t *testing.T) {
 		testutil.OK(t, s.Stop())
 		if i == 0 {
 			for before := w.bytes.Load(); w.bytes.Load()-before < rollingMissed; {
-				if t.Failed() { // nobody writes any more
+				if t.Failed() { // the writers have stopped after an error
 					t.FailNow()
 				}
 				select {
@@ -92,7 +93,7 @@ func waitReady(t *testing.T, ctx context.Context, s *procs.Server) {
 	})
 }
 
-// A writing is what clients of all nodes write, and how long that takes.
+// A writeLoad is a background write workload. It tracks the total bytes written and the longest write latency.
 type writeLoad struct {
 	bytes, longest atomic.Int64
 	stop           func()
@@ -105,7 +106,7 @@ func startWriting(t *testing.T, servers []*procs.Server) *writeLoad {
 	}
 	p, err := proxy.New(cfg)
 	testutil.OK(t, err)
-	testutil.Until(t, func() error { // the proxy has to connect
+	testutil.Until(t, func() error { // wait for the proxy to connect
 		if err := p.Have(t.Context(), []byte("none")); err != wire.NotOK {
 			return fmt.Errorf("have: %w", err)
 		}
@@ -144,7 +145,8 @@ func startWriting(t *testing.T, servers []*procs.Server) *writeLoad {
 	return w
 }
 
-// narrow gives an address that leads to another through a link of rollingLink.
+// throttledAddress starts a TCP proxy that forwards to the address to at rollingLink bytes per second in each
+// direction. It returns the proxy's address.
 func throttledAddress(t *testing.T, to string) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	testutil.OK(t, err)
@@ -175,17 +177,17 @@ func throttledAddress(t *testing.T, to string) string {
 	return l.Addr().String()
 }
 
-// A link takes a time for each byte, of whichever connection.
+// A link simulates one direction of a network link, whose limited bandwidth is shared by all connections.
 type link struct {
 	mu   sync.Mutex
-	free time.Time // when it has taken all bytes so far
+	free time.Time // free is when the link will have transmitted all the bytes queued so far.
 }
 
-// linkBurst is for how long a link may have been idle and still make up for that. Timers end late by about as much as
-// a piece of data takes: without this, the link would be half as fast as it is to be.
+// linkBurst is how much idle time a simulated link may make up for by sending faster. Timers fire late by about the
+// transmission time of one chunk, so without this allowance the link would run at half its nominal speed.
 const linkBurst = 10 * time.Millisecond
 
-// take returns when the link has taken n more bytes.
+// transmit blocks for as long as the link needs to transmit n more bytes.
 func (l *link) transmit(n int) {
 	l.mu.Lock()
 	if idle := time.Now().Add(-linkBurst); l.free.Before(idle) {

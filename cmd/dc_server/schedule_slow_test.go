@@ -5,7 +5,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// slowFollowers has the disks of all nodes but the leader be slow for a while. That is no reason for another term.
+// slowFollowers slows down the disks of all followers for up to four seconds, and checks that this does not trigger an
+// election.
 func slowFollowers(s *schedule) {
 	if s.disks == nil {
 		return

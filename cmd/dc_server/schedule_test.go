@@ -17,23 +17,26 @@ import (
 	"github.com/distcache/distcache/internal/testkit/workload"
 )
 
-// The environment variables of TestSchedules. make soak sets them.
+// These environment variables configure TestSchedules. "make soak" sets them.
 const (
-	scheduleCount = "SOAK_COUNT" // how many schedules
-	scheduleSeed  = "SOAK_SEED"  // of the first; each that fails names its own
+	scheduleCount = "SOAK_COUNT" // scheduleCount sets the number of random fault schedules to run.
+	// scheduleSeed sets the seed of the first schedule. A failing schedule prints its seed.
+	scheduleSeed = "SOAK_SEED"
 )
 
 const (
 	scheduleTime = 20 * time.Second
-	// A session may end, and be returned after its end, by so much besides its timeout. On a machine that is busy, a
-	// clock's answer takes its time.
+	// scheduleEarly and scheduleLate are how much earlier or later than its TTL a session may appear to expire. The
+	// tolerance is needed because clock readings are delayed on a busy machine.
 	scheduleEarly, scheduleLate = 200 * time.Millisecond, time.Second
 )
 
-// Three nodes as real processes, while one fault follows the other: what clients are told about each session and record
-// must be true of a store that is linearizable. SOAK_COUNT=1 SOAK_SEED=n repeats a schedule: the same faults in the
-// same order, and clients that choose the same. Odd seeds have logs of kind wal. How the processes are interleaved does
-// not follow from the seed. Redis clients run the workloads of package workload, directly and through dc_client.
+// TestSchedules injects a random sequence of faults (a schedule) into a cluster of three real processes, and checks
+// that the results seen by clients are linearizable. Redis clients also run the workloads of package workload, directly
+// and through dc_client.
+//
+// SOAK_COUNT=1 SOAK_SEED=n repeats a schedule, with the same faults in the same order and the same client choices. The
+// seed does not determine how the processes interleave. Odd seeds use -raft-log wal.
 func TestSchedules(t *testing.T) {
 	count, err := strconv.Atoi(os.Getenv(scheduleCount))
 	if err != nil {
@@ -53,14 +56,14 @@ func TestSchedules(t *testing.T) {
 	testutil.OK(t, results.Verdicts.Err())
 }
 
-// A schedule is a cluster with its clients, to which things happen.
+// A schedule is one run of TestSchedules: a cluster, its clients, and the random source that selects the faults.
 type schedule struct {
 	t       *testing.T
 	ctx     context.Context
 	rng     *rand.Rand
 	servers []*procs.Server
-	disks   []nodeDisk // nil where none can be mounted
-	logKind string     // its kind, of all nodes
+	disks   []nodeDisk // disks holds each node's disk. It is nil if the test cannot mount disks.
+	logKind string     // logKind is the value of -raft-log for all nodes.
 	history *history
 }
 
@@ -96,12 +99,13 @@ func runSchedule(t *testing.T, seed uint64, programs string, results *workload.R
 	t.Logf("%d calls, %d of unknown outcome; %d moves between accounts", calls, unknown, s.history.accounts.Moves())
 }
 
-// pause waits for up to so many milliseconds: any moment will do for what comes next.
+// randomPause sleeps for a random time shorter than maxMillis milliseconds, so that the next fault happens at an
+// arbitrary moment.
 func randomPause(rng *rand.Rand, maxMillis int) {
 	<-time.After(time.Duration(rng.IntN(maxMillis)) * time.Millisecond)
 }
 
-// whole waits until all nodes are voters again and know a leader.
+// waitHealthy waits until every node is a voter and knows the leader.
 func (s *schedule) waitHealthy() {
 	s.t.Helper()
 	testutil.Until(s.t, func() error {
@@ -121,7 +125,7 @@ func (s *schedule) waitHealthy() {
 	})
 }
 
-// An nodeDisk is a node's: it can be filled, and be slow.
+// A nodeDisk is a file system mounted for one node, which a test can fill or slow down.
 type nodeDisk struct {
 	dir  string
 	slow *atomic.Bool
@@ -131,7 +135,7 @@ type notHealthyError string
 
 func (e notHealthyError) Error() string { return string(e) + " is not a voter of a whole cluster" }
 
-// wipe empties the data directory of a node that does not run.
+// wipe empties the data directory of n, which must not be running.
 func (s *schedule) wipe(n *procs.Server) {
 	files, err := filepath.Glob(filepath.Join(n.Dir, "*"))
 	testutil.OK(s.t, err)

@@ -21,7 +21,8 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// certificates makes a CA and certificates of the given roles and names, for this machine.
+// certificates creates a CA, and a certificate for 127.0.0.1 for each name and role in the map. It returns the CA's
+// directory.
 func certificates(t *testing.T, of map[string]tlsconf.Role) (dir string) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "ca")
@@ -40,7 +41,7 @@ func renew(t *testing.T, dir string, role tlsconf.Role, name string) {
 	}
 }
 
-// holder connects as the holder of a certificate.
+// clientTLS returns a TLS client configuration that presents the certificate called name from the CA directory dir.
 func clientTLS(t *testing.T, dir, name string) *wire.TLS {
 	t.Helper()
 	s, err := tlsconf.Load(tlsconf.Dir(filepath.Join(dir, name)), slog.New(slog.DiscardHandler))
@@ -64,7 +65,8 @@ func addAndGet(t *testing.T, at wire.Address) error {
 	return err
 }
 
-// Clients need a certificate of the right role, and of the right name if names are given.
+// TestClientsOverTLS checks that a client needs a certificate with an accepted role and, if -tls-allow is set, one of
+// the listed names.
 func TestClientsOverTLS(t *testing.T) {
 	dir := certificates(t, map[string]tlsconf.Role{"n1": tlsconf.Node, "web1": tlsconf.Client, "web2": tlsconf.Client,
 		"me": tlsconf.Admin, "watch": tlsconf.Monitor})
@@ -96,7 +98,8 @@ func TestClientsOverTLS(t *testing.T) {
 	}
 }
 
-// A role may do at the admin listener what it is for.
+// TestAdminOverTLS checks the permissions of each certificate role on the admin listener: monitors can read, admins can
+// make changes, and clients are rejected.
 func TestAdminOverTLS(t *testing.T) {
 	dir := certificates(t, map[string]tlsconf.Role{"n1": tlsconf.Node, "me": tlsconf.Admin, "watch": tlsconf.Monitor,
 		"web1": tlsconf.Client})
@@ -133,7 +136,7 @@ func TestAdminOverTLS(t *testing.T) {
 	web.CloseIdleConnections()
 }
 
-// -check refuses a certificate that is not valid for the host of a listener.
+// TestCheckCertificateHost checks that -check rejects a certificate that is not valid for a listener's host.
 func TestCheckCertificateHost(t *testing.T) {
 	t.Parallel()
 	certs := filepath.Join(certificates(t, map[string]tlsconf.Role{"n1": tlsconf.Node}), "n1")
@@ -146,7 +149,8 @@ func TestCheckCertificateHost(t *testing.T) {
 	}
 }
 
-// New certificates are in use soon after the files have changed. Open connections go on, and no request fails.
+// TestCertificateIsReplacedUnderLoad checks that the server uses a new certificate soon after its files change, without
+// closing connections or failing requests.
 func TestCertificateIsReplacedUnderLoad(t *testing.T) {
 	dir := certificates(t, map[string]tlsconf.Role{"n1": tlsconf.Node, "web1": tlsconf.Client})
 	p := start(t, "-memory", "-listen", "TLS:127.0.0.1:0", "-certs", filepath.Join(dir, "n1"))
@@ -173,7 +177,7 @@ func TestCertificateIsReplacedUnderLoad(t *testing.T) {
 					t.Errorf("request %d: %v", n, err)
 					return
 				}
-				if n%50 == 0 { // and new connections all the time
+				if n%50 == 0 { // also open new connections regularly
 					if err := addAndGet(t, at); err != nil {
 						t.Errorf("a new connection: %v", err)
 						return
@@ -189,7 +193,7 @@ func TestCertificateIsReplacedUnderLoad(t *testing.T) {
 	load.Wait()
 }
 
-// Off the loopback, a listener without TLS is warned about.
+// TestWarnsOfPlaintextListener checks that a listener without TLS causes a warning unless it is on a loopback address.
 func TestWarnsOfPlaintextListener(t *testing.T) {
 	for listen, warned := range map[string]bool{"IP:127.0.0.1:0": false, "IP:0": true} {
 		out := new(testutil.Buffer)

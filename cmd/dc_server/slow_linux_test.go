@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A leader whose disk has become slow, and works, hands over to a node with a quicker one.
+// TestSlowDiskHandsOver checks that a leader whose disk becomes slow, but still works, transfers leadership to a node
+// with a faster disk.
 func TestSlowDiskHandsOver(t *testing.T) {
 	t.Parallel()
 	ctx := testContext(t)

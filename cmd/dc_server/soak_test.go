@@ -12,11 +12,11 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// soakTime is the environment variable that says for how long TestSoak goes on, as a duration: make soak sets it.
+// soakTime names the environment variable that sets the duration of TestSoak. "make soak" sets it.
 const soakTime = "DISTCACHE_SOAK"
 
-// Three nodes are killed, stopped and frozen at random moments, one, two or all at once, for as long as one likes. What
-// they acknowledged must be there at every pause.
+// TestSoak kills, stops and freezes random subsets of a three-node cluster under load, for the duration in
+// $DISTCACHE_SOAK. After each round it checks that every acknowledged write is present.
 func TestSoak(t *testing.T) {
 	d, err := time.ParseDuration(os.Getenv(soakTime))
 	if err != nil {
@@ -45,14 +45,14 @@ func TestSoak(t *testing.T) {
 	t.Logf("%d rounds", rounds)
 }
 
-// trouble does something bad to some of the servers, and makes it good again.
+// injectFault freezes, stops or kills a random subset of the servers, and then resumes or restarts them.
 func injectFault(t *testing.T, ctx context.Context, r *rand.Rand, servers []*procs.Server) {
 	t.Helper()
 	victims := make([]*procs.Server, 0, len(servers))
 	for _, i := range r.Perm(len(servers))[:1+r.IntN(len(servers))] {
 		victims = append(victims, servers[i])
 	}
-	// Something may be under way, or not, when it happens.
+	// Wait a random time, so that the fault hits at an arbitrary point of the workload.
 	<-time.After(time.Duration(r.IntN(300)) * time.Millisecond)
 	switch r.IntN(4) {
 	case 0:

@@ -13,7 +13,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A node says at a glance how busy it is, whatever keeps its sessions, in the words of its requests.
+// TestRequestStatistics checks that both the in-memory and the durable store serve the status page, and report recent
+// request statistics through /v1/figures and /v1/overview.
 func TestRequestStatistics(t *testing.T) {
 	for name, args := range map[string][]string{"memory": {"-memory"}, "durable": {"-data", t.TempDir()}} {
 		t.Run(name, func(t *testing.T) {

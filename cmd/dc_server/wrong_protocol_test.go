@@ -10,8 +10,9 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// Whoever speaks another protocol than a port's is turned away at once, and the log names both. What stands in the body
-// of an HTTP request, which a browser sends for any page, is not carried out.
+// TestForeignProtocols checks that a client speaking the wrong protocol for a port is disconnected immediately, and
+// that the log names both protocols. It also checks that commands in the body of an HTTP request are not executed,
+// since any web page can make a browser send such a request.
 func TestForeignProtocols(t *testing.T) {
 	p := start(t, "-memory", "-listen", "IP:127.0.0.1:0", "-memcached", "IP:127.0.0.1:0", "-redis", "IP:127.0.0.1:0")
 	ports := map[string]string{
@@ -30,7 +31,8 @@ func TestForeignProtocols(t *testing.T) {
 		{"memcached's protocol", "get x\r\n", "text"},
 	} {
 		for own, at := range ports {
-			if own == c.not || c.not == "text" && own != "distcache's protocol" { // Redis takes lines of text, too
+			// Redis also accepts plain text commands.
+			if own == c.not || c.not == "text" && own != "distcache's protocol" {
 				continue
 			}
 			conn, err := net.Dial("tcp", at)

@@ -2,6 +2,7 @@ package procs
 
 import "syscall"
 
-// dieWithParent makes the kernel kill the process when this process ends. In fact the kernel does so when the thread
-// that started the process ends, but threads of the Go runtime live as long as this process.
+// dieWithParent returns attributes that make the kernel kill a child process when this process exits. Strictly, the
+// kernel kills the child when the thread that started it exits, but the Go runtime's threads live as long as the
+// process.
 func dieWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }

@@ -4,5 +4,5 @@ package procs
 
 import "syscall"
 
-// dieWithParent does nothing on systems other than Linux: when this process is killed, the servers stay.
+// dieWithParent returns nil on systems other than Linux, where child processes keep running if this process is killed.
 func dieWithParent() *syscall.SysProcAttr { return nil }

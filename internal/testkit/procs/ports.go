@@ -8,9 +8,9 @@ import (
 	"sync"
 )
 
-// FreeAddresses finds loopback addresses that nothing listens on. It never returns an address twice, nor one that it
-// has returned to another process that still runs. The ports are below the range from which the kernel takes ports for
-// outgoing connections, so that no connection can take them later.
+// FreeAddresses returns n unused loopback addresses. It never returns an address twice, or an address that it has
+// returned in another process that is still running. The ports are below the kernel's ephemeral port range, so outgoing
+// connections cannot take them later.
 func FreeAddresses(n int) ([]string, error) {
 	ports.Lock()
 	defer ports.Unlock()
@@ -28,15 +28,16 @@ func FreeAddresses(n int) ([]string, error) {
 	return nil, errors.New("no free ports on the loopback")
 }
 
-// ports are the ports that FreeAddresses has returned. For each, this process keeps the UDP port of the same number
-// open as a lock against other processes. The kernel releases the lock when the process ends, however it ends.
+// ports tracks the ports that FreeAddresses has returned. For each port, this process keeps the UDP port with the same
+// number open, as a lock against other processes. The kernel releases the lock when the process exits for any reason.
 var ports = struct {
 	sync.Mutex
 	next   int
 	claims []net.PacketConn
 }{next: 20000 + os.Getpid()*16%12000}
 
-// claim takes an address for this process, and tells whether it was free. The caller holds ports.
+// claim tries to reserve address for this process, and reports whether it succeeded. The caller must hold the lock of
+// ports.
 func claim(address string) bool {
 	mark, err := net.ListenPacket("udp", address)
 	if err != nil {

@@ -12,14 +12,15 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// Processes that look for free addresses at the same time never get the same.
+// TestFreeAddressesOfSeveralProcesses checks that FreeAddresses never returns the same address in two concurrent
+// processes.
 func TestFreeAddressesOfSeveralProcesses(t *testing.T) {
 	const each = 10
 	if os.Getenv("PROCS_TEST_ADDRESSES") != "" {
 		list, err := FreeAddresses(each)
 		testutil.OK(t, err)
 		os.Stdout.WriteString(strings.Join(list, "\n") + "\n\n")
-		os.Stdin.Read(make([]byte, 1)) // keeps the addresses until the other process closes its end
+		os.Stdin.Read(make([]byte, 1)) // hold the addresses until the parent closes stdin
 		return
 	}
 	taken := addressesOfOtherProcess(t)
@@ -27,7 +28,7 @@ func TestFreeAddressesOfSeveralProcesses(t *testing.T) {
 	port, err := strconv.Atoi(first)
 	testutil.OK(t, err)
 	ports.Lock()
-	ports.next = port - 1 // so that this process would try that port next
+	ports.next = port - 1 // make this process try the other process's port next
 	ports.Unlock()
 	list, err := FreeAddresses(2 * each)
 	testutil.OK(t, err)
@@ -38,7 +39,8 @@ func TestFreeAddressesOfSeveralProcesses(t *testing.T) {
 	}
 }
 
-// elsewhere returns addresses that another process was given. That process runs until the test ends.
+// addressesOfOtherProcess starts a child process that calls FreeAddresses, and returns the addresses that the child
+// reserved. The child runs until the test ends.
 func addressesOfOtherProcess(t *testing.T) []string {
 	t.Helper()
 	cmd := exec.Command(os.Args[0], "-test.run", "^"+t.Name()+"$")

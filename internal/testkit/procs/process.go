@@ -1,6 +1,5 @@
-// Package procs runs server processes as an operator would: it starts them with flags and files, stops, kills and
-// restarts them. A [Process] is any program, a [Server] is a dc_server. The demo, the crash tests and the benchmarks
-// use this package.
+// Package procs runs servers as child processes, and can start, stop, kill and restart them. A [Process] is any
+// program, and a [Server] is a dc_server. The demo, the crash tests and the benchmarks use this package.
 package procs
 
 import (
@@ -17,22 +16,24 @@ import (
 )
 
 const (
-	maxLogBytes = 64 << 10 // how many bytes of a process's output are kept
+	maxLogBytes = 64 << 10 // maxLogBytes is how many bytes of a process's most recent output are kept.
 	stopTimeout = 30 * time.Second
 )
 
-// A Process is a program that runs or not. On Linux it ends when this process ends.
+// A Process is a child process that can be started and stopped repeatedly. On Linux it is killed when the parent
+// process exits.
 type Process struct {
 	Name    string
 	Command []string
-	Env     []string // added to this process's environment, without the variables that set servers' flags
+	// Env is added to the inherited environment, from which the ETCD* and DC_SERVER_* variables are removed.
+	Env []string
 
 	cmd    *exec.Cmd
 	exited chan struct{}
 	log    *tailBuffer
 }
 
-// Start starts the process. It does not wait for anything.
+// Start starts the process. It does not wait for the process to become ready.
 func (p *Process) Start() error {
 	if p.Running() {
 		return fmt.Errorf("%s runs already", p.Name)
@@ -52,14 +53,14 @@ func (p *Process) Start() error {
 	return nil
 }
 
-// environment leaves out the variables that set servers' flags.
+// filterEnv removes the variables that would configure etcd or dc_server from the environment all.
 func filterEnv(all []string) []string {
 	return slices.DeleteFunc(all, func(v string) bool {
 		return strings.HasPrefix(v, "ETCD") || strings.HasPrefix(v, "DC_SERVER_")
 	})
 }
 
-// Running tells whether the process has been started and has not ended.
+// Running reports whether the process has been started and has not exited.
 func (p *Process) Running() bool {
 	if p.exited == nil {
 		return false
@@ -72,7 +73,7 @@ func (p *Process) Running() bool {
 	}
 }
 
-// Kill ends the process at once, as kill -9 does.
+// Kill sends SIGKILL and waits for the process to exit. It does nothing if the process is not running.
 func (p *Process) Kill() {
 	if p.Running() {
 		p.cmd.Process.Kill()
@@ -80,7 +81,8 @@ func (p *Process) Kill() {
 	}
 }
 
-// Stop sends SIGTERM and waits for the process to end. It kills a process that takes too long, which is an error.
+// Stop sends SIGTERM and waits for the process to exit. It returns an error if the process exits with a failure, or has
+// to be killed because it did not exit within stopTimeout.
 func (p *Process) Stop() error {
 	if !p.Running() {
 		return nil
@@ -100,17 +102,17 @@ func (p *Process) Stop() error {
 	return nil
 }
 
-// unborn tells whether SIGTERM ended the process before the process had begun to handle signals: Start does not wait
-// for that. Such a process has printed nothing.
+// killedBeforeStartup reports whether SIGTERM killed the process before it had installed its signal handler, which can
+// happen because Start does not wait. Such a process is recognized by having printed nothing.
 func (p *Process) killedBeforeStartup() bool {
 	status, ok := p.cmd.ProcessState.Sys().(syscall.WaitStatus)
 	return ok && status.Signaled() && status.Signal() == syscall.SIGTERM && p.Log() == ""
 }
 
-// Signal sends the process a signal.
+// Signal sends sig to the process.
 func (p *Process) Signal(sig os.Signal) error { return p.cmd.Process.Signal(sig) }
 
-// Wait waits for the process to end and returns its exit status, -1 when a signal ended it.
+// Wait waits for the process to exit and returns its exit status, or -1 if a signal killed it.
 func (p *Process) Wait(ctx context.Context) (int, error) {
 	select {
 	case <-p.exited:
@@ -120,7 +122,8 @@ func (p *Process) Wait(ctx context.Context) (int, error) {
 	}
 }
 
-// Died returns an error if the process does not run: it quotes the end of the process's output.
+// Died returns nil if the process is running. Otherwise it returns an error with the exit status and the last output of
+// the process.
 func (p *Process) Died() error {
 	if p.Running() {
 		return nil
@@ -128,10 +131,10 @@ func (p *Process) Died() error {
 	return fmt.Errorf("%s has ended: %v\n%s", p.Name, p.cmd.ProcessState, p.Log())
 }
 
-// Pid is the process id.
+// Pid returns the process ID.
 func (p *Process) Pid() int { return p.cmd.Process.Pid }
 
-// Log is the end of the process's output since its last start.
+// Log returns the last 64 KiB of the standard output and standard error of the process since its most recent start.
 func (p *Process) Log() string {
 	if p.log == nil {
 		return ""
@@ -139,7 +142,7 @@ func (p *Process) Log() string {
 	return p.log.String()
 }
 
-// A tail keeps the end of what is written to it.
+// A tailBuffer is an io.Writer that keeps only the last maxLogBytes bytes written to it. It is safe for concurrent use.
 type tailBuffer struct {
 	mu  sync.Mutex
 	buf []byte

@@ -16,7 +16,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// parentModeEnv makes this test binary start a process, print its id, and wait to be killed.
+// parentModeEnv is the environment variable that makes this test binary start a child process, print the child's PID,
+// and wait to be killed.
 const parentModeEnv = "PROCS_TEST_PARENT"
 
 func TestMain(m *testing.M) {
@@ -32,7 +33,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// ends tells whether a process ends within a time.
+// exitsWithin reports whether the process identified by pidfd exits within the given time.
 func exitsWithin(t *testing.T, pidfd int, within time.Duration) bool {
 	t.Helper()
 	for {
@@ -45,7 +46,7 @@ func exitsWithin(t *testing.T, pidfd int, within time.Duration) bool {
 	}
 }
 
-// However this process ends, the servers end too.
+// TestServersDieWithParent checks that child processes exit when their parent is killed.
 func TestServersDieWithParent(t *testing.T) {
 	self, err := os.Executable()
 	testutil.OK(t, err)
@@ -73,7 +74,7 @@ func TestServersDieWithParent(t *testing.T) {
 	}
 }
 
-// The error for a server that ends by itself quotes what it printed.
+// TestDiedQuotesOutput checks that the error from Died includes the exit status and the output of the process.
 func TestDiedQuotesOutput(t *testing.T) {
 	p := Process{Name: "n1", Command: []string{"sh", "-c", "echo the disk is full; exit 3"}}
 	testutil.OK(t, p.Start())
@@ -87,7 +88,7 @@ func TestDiedQuotesOutput(t *testing.T) {
 
 func TestKill(t *testing.T) {
 	p := Process{Name: "n1", Command: []string{"sleep", "1000"}}
-	p.Kill() // does nothing: it does not run
+	p.Kill() // does nothing, since the process is not running yet
 	testutil.OK(t, p.Start())
 	testutil.OK(t, p.Died())
 	p.Kill()
@@ -96,8 +97,8 @@ func TestKill(t *testing.T) {
 	}
 }
 
-// A server that is stopped just after its start has not yet begun to handle signals. That is no failure; a server that
-// has begun to work and dies of SIGTERM is one.
+// TestStopRightAfterStart checks that Stop succeeds if SIGTERM kills a process that has not finished starting, but
+// fails if SIGTERM kills a process that has already printed output.
 func TestStopRightAfterStart(t *testing.T) {
 	p := Process{Name: "n1", Command: []string{"sleep", "1000"}}
 	testutil.OK(t, p.Start())
@@ -110,7 +111,7 @@ func TestStopRightAfterStart(t *testing.T) {
 	}
 }
 
-// Only their flags set what servers do.
+// TestFilterEnv checks that variables that configure etcd or dc_server are not passed to child processes.
 func TestFilterEnv(t *testing.T) {
 	got := filterEnv([]string{"PATH=/bin", "ETCD_NAME=x", "ETCDCTL_API=3", "DC_SERVER_READS=local", "GOGC=50"})
 	if want := []string{"PATH=/bin", "GOGC=50"}; !slices.Equal(got, want) {

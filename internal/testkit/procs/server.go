@@ -14,24 +14,24 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A Server is a dc_server that runs or not.
+// A Server is a dc_server child process, together with its addresses and data directory.
 type Server struct {
 	Process
 	Listen wire.Address
-	Peer   string // HOST:PORT
-	Dir    string // data directory
+	Peer   string // Peer is the HOST:PORT address reserved for traffic from other nodes.
+	Dir    string // Dir is the data directory.
 
-	program []string // the command line before the flags
+	program []string // program is the part of the command line that precedes the flags.
 }
 
-// A Config says how servers are started.
+// A Config specifies how to start dc_server processes.
 type Config struct {
-	Program []string // dc_server, with arguments that come before the flags
-	Env     []string // added to this process's
-	Dir     string   // the parent of the data directories
+	Program []string // Program is the dc_server executable, with any arguments that precede the flags.
+	Env     []string // Env holds additional environment variables for the servers.
+	Dir     string   // Dir is the directory in which each server gets its data directory.
 }
 
-// NewServer makes a server with free loopback ports. It does not start the server.
+// NewServer returns a server with the given node name and unused loopback ports. It does not start the server.
 func NewServer(cfg Config, name string) (*Server, error) {
 	ports, err := FreeAddresses(2)
 	if err != nil {
@@ -52,7 +52,8 @@ func NewServer(cfg Config, name string) (*Server, error) {
 	return s, nil
 }
 
-// NewCluster makes n servers n1, n2, …, which form a static cluster.
+// NewCluster returns n servers, named n1, n2 and so on, that are configured with -cluster to form one cluster. It does
+// not start them.
 func NewCluster(cfg Config, n int, flags ...string) ([]*Server, error) {
 	var list []*Server
 	var members []string
@@ -70,13 +71,14 @@ func NewCluster(cfg Config, n int, flags ...string) ([]*Server, error) {
 	return list, nil
 }
 
-// Flags sets the flags of the server besides those for its name, data directory and client address.
+// Flags replaces the server's extra flags, effective at the next start. The flags -node, -data and -listen are always
+// set.
 func (s *Server) Flags(flags ...string) {
 	own := []string{"-node", s.Name, "-data", s.Dir, "-listen", s.Listen.String()}
 	s.Command = slices.Concat(s.program, own, flags)
 }
 
-// Admin is a client of the server's admin socket.
+// Admin returns a new client for the server's admin socket. The caller must close it.
 func (s *Server) Admin() *admin.Client {
 	return admin.NewClient(func(ctx context.Context) (net.Conn, error) {
 		var d net.Dialer
@@ -84,14 +86,14 @@ func (s *Server) Admin() *admin.Client {
 	})
 }
 
-// Status asks the server for its status.
+// Status fetches the server's status through its admin socket.
 func (s *Server) Status(ctx context.Context) (raftstore.Status, error) {
 	c := s.Admin()
 	defer c.Close()
 	return c.Status(ctx)
 }
 
-// Start starts the servers, and waits until they have a leader.
+// Start starts the servers, waits until they have elected a leader, and returns the leader.
 func Start(ctx context.Context, servers []*Server) (leader *Server, err error) {
 	for _, s := range servers {
 		if err := s.Start(); err != nil {
@@ -101,7 +103,8 @@ func Start(ctx context.Context, servers []*Server) (leader *Server, err error) {
 	return Leader(ctx, servers)
 }
 
-// Leader waits until one of the servers leads, and all that run know it.
+// Leader waits until one of the servers is the leader and all running servers know a running leader. It returns the
+// leader.
 func Leader(ctx context.Context, servers []*Server) (*Server, error) {
 	t := time.NewTicker(20 * time.Millisecond)
 	defer t.Stop()
@@ -130,7 +133,8 @@ func leader(ctx context.Context, servers []*Server) *Server {
 		if err != nil {
 			return nil
 		}
-		rising := st.Level < st.ReadsLevel && st.LevelHeld == "" // a leader is not ready until it has raised the level
+		// A new leader is not ready until it has raised the cluster's format level.
+		rising := st.Level < st.ReadsLevel && st.LevelHeld == ""
 		if st.Role == raftstore.RoleLeader && !rising {
 			found = s
 		}

@@ -10,18 +10,21 @@ import (
 	"time"
 )
 
-// procTick is the unit of processor times in /proc: USER_HZ, which is 100 wherever Go runs.
+// procTick is the unit of CPU times in /proc. It is 1/USER_HZ, and USER_HZ is 100 on every platform that Go supports.
 const procTick = 10 * time.Millisecond
 
-// A Usage is what a process has used, as Linux counts it.
+// A Usage holds the resource usage of a process, as reported by Linux in /proc.
 type Usage struct {
-	CPU        time.Duration // user and system time, including that of children that have ended
-	Anon, File int64         // resident memory in bytes: anonymous, and of mapped files
-	Written    int64         // bytes that it caused to be written to the disk; pages count as their whole folios
-	Faults     int64         // major page faults: pages of mapped files read from the disk
+	CPU        time.Duration // CPU is the user plus system time, including the time of children that have exited.
+	Anon, File int64         // Anon and File are the resident anonymous and file-mapped memory, in bytes.
+	// Written is the number of bytes that the process caused to be written to disk. A dirty page counts as its whole
+	// folio.
+	Written int64
+	Faults  int64 // Faults is the number of major page faults, which read pages of mapped files from disk.
 }
 
-// Usage reads what the running process has used. The error is [errors.ErrUnsupported] on systems other than Linux.
+// Usage returns the resource usage of the running process. On systems other than Linux, the error wraps
+// [errors.ErrUnsupported].
 func (p *Process) Usage() (Usage, error) {
 	if runtime.GOOS != "linux" {
 		return Usage{}, fmt.Errorf("what a process uses is known on Linux only: %w", errors.ErrUnsupported)
@@ -38,12 +41,12 @@ func (p *Process) Usage() (Usage, error) {
 }
 
 func parseUsage(stat, status, io string) (u Usage, err error) {
-	// The second field, the program's name in parentheses, may contain anything.
+	// Skip past the second field, the program name in parentheses, which may contain spaces and parentheses.
 	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:])
 	if len(fields) < 15 {
 		return u, fmt.Errorf("stat has %d fields behind the name", len(fields))
 	}
-	for i, field := range append(fields[11:15:15], fields[9]) { // utime, stime, cutime, cstime; majflt
+	for i, field := range append(fields[11:15:15], fields[9]) { // the fields utime, stime, cutime, cstime and majflt
 		n, err := strconv.ParseInt(field, 10, 64)
 		switch {
 		case err != nil:
@@ -64,7 +67,8 @@ func parseUsage(stat, status, io string) (u Usage, err error) {
 	return u, err
 }
 
-// number finds the value of a line "name: 12" or "name: 12 kB".
+// parseField finds the line "name: 12" or "name: 12 kB" in text and returns its value. A value in kB is converted to
+// bytes.
 func parseField(text, name string) (int64, error) {
 	for line := range strings.Lines(text) {
 		key, value, _ := strings.Cut(line, ":")
