@@ -116,8 +116,8 @@ var opcodes = map[byte]opcode{
 const neverCreate = math.MaxUint32
 
 var (
-	errMagic = errors.New("not a request of memcached's binary protocol")
-	errSizes = errors.New("a request whose sizes do not fit")
+	errMagic = errors.New("invalid magic byte in memcached binary request")
+	errSizes = errors.New("invalid lengths in memcached binary request")
 )
 
 // parseBinary parses and handles the binary protocol request at the start of b. It returns the number of bytes

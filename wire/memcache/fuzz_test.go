@@ -13,8 +13,8 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// answers sends in to a new server with an empty store, in chunks of piece bytes, and returns the server's responses.
-func commandCounters(t *testing.T, in []byte, piece int) []byte {
+// responses sends in to a new server with an empty store, in chunks of piece bytes, and returns the server's responses.
+func responses(t *testing.T, in []byte, piece int) []byte {
 	m := store.NewMemory(0)
 	defer m.Close()
 	s, err := memcache.New(memcache.Config{Store: m, AllowFlush: true})
@@ -31,8 +31,8 @@ func checkChunkingIndependent(t *testing.T, in []byte, piece uint8) []byte {
 	if len(in) > 2000 {
 		t.Skip() // the handling of long lines legitimately depends on chunking
 	}
-	whole := commandCounters(t, in, len(in)+1)
-	pieces := commandCounters(t, in, int(piece)+1)
+	whole := responses(t, in, len(in)+1)
+	pieces := responses(t, in, int(piece)+1)
 	if bytes.Contains(bytes.ToLower(in), []byte("stat")) || bytes.IndexByte(in, 0x10) >= 0 {
 		return whole // statistics differ between runs
 	}
@@ -43,7 +43,7 @@ func checkChunkingIndependent(t *testing.T, in []byte, piece uint8) []byte {
 		same = read(whole) == read(pieces)
 	}
 	if !same {
-		t.Errorf("%q\nin pieces of %d:\n%q\nwhole:\n%q", in, int(piece)+1, pieces, whole)
+		t.Errorf("responses to %q differ\nin chunks of %d bytes:\n%q\nunsplit:\n%q", in, int(piece)+1, pieces, whole)
 	}
 	return whole
 }
@@ -71,7 +71,7 @@ func FuzzText(f *testing.F) {
 			t.Skip()
 		}
 		if out := checkChunkingIndependent(t, in, piece); len(out) > 0 && !bytes.HasSuffix(out, []byte("\r\n")) {
-			t.Errorf("%q is answered %q", in, out)
+			t.Errorf("request %q: got %q, want a response that ends with CRLF", in, out)
 		}
 	})
 }
@@ -86,7 +86,7 @@ func FuzzBinary(f *testing.F) {
 		}
 		for out := checkChunkingIndependent(t, in, piece); len(out) > 0; {
 			if len(out) < 24 || out[0] != 0x81 || len(out) < 24+int(binary.BigEndian.Uint32(out[8:])) {
-				t.Fatalf("%q is answered with %q", in, out)
+				t.Fatalf("request %q: got %q, want a complete binary response", in, out)
 			}
 			out = out[24+int(binary.BigEndian.Uint32(out[8:])):]
 		}

@@ -38,7 +38,7 @@ func TestDeclaredLengths(t *testing.T) {
 					}
 				}
 			}); n > 4<<20 {
-				t.Errorf("16 MiB that nobody wants took %d bytes of memory", n)
+				t.Errorf("discarding 16 MiB allocated %d bytes, want at most 4 MiB", n)
 			}
 		})
 	}
@@ -68,7 +68,7 @@ func TestLargeResponsesReadLate(t *testing.T) {
 			want += fmt.Sprintf("VALUE %d 0 %d\r\n%s\r\n", k, len(value), value)
 		}
 		p.Send(get + "\r\n")
-		testutil.Eventually(t, "answers wait", func() bool { return s.Stats().Untaken > 4<<20 })
+		testutil.Eventually(t, "responses are buffered", func() bool { return s.Stats().Untaken > 4<<20 })
 		p.Want(want + "END\r\n")
 	}
 }
@@ -96,17 +96,17 @@ func TestUnterminatedRequests(t *testing.T) {
 					_, err = p.Write(chunk)
 				}
 				if errors.Is(err, os.ErrDeadlineExceeded) {
-					t.Error("the connection is still open")
+					t.Error("write timed out, want the server to close the connection")
 				}
 			}); n > 16<<20 {
-				t.Errorf("%d bytes of memory", n)
+				t.Errorf("allocated %d bytes, want at most 16 MiB", n)
 			}
 			other.Send("version\r\n")
 			other.Want("VERSION 1.6.18\r\n")
 		})
 	}
 	if n := s.Stats().Broken; n != 6 {
-		t.Errorf("%d connections were closed as broken", n)
+		t.Errorf("got %d connections closed for protocol errors, want 6", n)
 	}
 }
 

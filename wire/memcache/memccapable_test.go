@@ -20,6 +20,6 @@ func TestMemccapable(t *testing.T) {
 	host, port, _ := net.SplitHostPort(addr)
 	out, err := exec.CommandContext(t.Context(), path, "-h", host, "-p", port, "-v").CombinedOutput()
 	if n := strings.Count(string(out), "[pass]"); err != nil || n != 54 {
-		t.Errorf("%d of 54 passed, %v:\n%s", n, err, out)
+		t.Errorf("memccapable passed %d tests, want 54 (error: %v):\n%s", n, err, out)
 	}
 }

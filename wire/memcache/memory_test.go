@@ -45,6 +45,6 @@ func TestRefusalWithoutMemory(t *testing.T) {
 		pool.Give(pool.Limit())
 	}
 	if m.Len() != 0 {
-		t.Errorf("%d records were stored", m.Len())
+		t.Errorf("got %d stored records, want 0", m.Len())
 	}
 }

@@ -32,7 +32,7 @@ func TestVersionFromASharedCommit(t *testing.T) {
 		version := c.Line()
 		c.Want("A\r\nEND\r\n")
 		if n := s.Requests.Load(); n != 2 {
-			t.Errorf("%d requests to the store, want one read and one commit", n)
+			t.Errorf("got %d store requests, want 2 (one read and one commit)", n)
 		}
 		c.Send("cas a 0 0 1 " + version + "\r\nC\r\ncas a 0 0 1 " + version + "\r\nD\r\n")
 		c.Want("STORED\r\nEXISTS\r\n")

@@ -23,7 +23,7 @@ func TestUnready(t *testing.T) {
 		binary.Send(fronttest.Binary{}.Request("0b"))
 		head := make([]byte, 24)
 		if _, err := binary.Read(head); err != nil || head[7] != status {
-			t.Errorf("the binary protocol answers %x, %v", head, err)
+			t.Errorf("binary version: got header %x, %v; want status %#x", head, err, status)
 		}
 		binary.Read(make([]byte, head[11]))
 	}

@@ -31,7 +31,7 @@ func TestReservedKeys(t *testing.T) {
 		p := fronttest.Dial(t, addr)
 		p.Send(strings.NewReplacer("K", own, "B", in64).Replace(ask) + "\r\nversion\r\n")
 		if got := p.Line(); !strings.HasPrefix(got, "CLIENT_ERROR ") {
-			t.Errorf("%q is answered %q", ask, got)
+			t.Errorf("request %q: got %q, want CLIENT_ERROR", ask, got)
 		}
 		p.Want("VERSION 1.6.18\r\n")
 	}
@@ -40,11 +40,11 @@ func TestReservedKeys(t *testing.T) {
 		p.Send(fronttest.Binary{}.Request(line + " k=" + own))
 		answer := make([]byte, 24+len("Invalid arguments"))
 		if _, err := p.Read(answer); err != nil || answer[7] != 4 {
-			t.Errorf("%s is answered %q, %v", line, answer, err)
+			t.Errorf("binary request %s: got %q, %v; want status 4 (invalid arguments)", line, answer, err)
 		}
 	}
 	r, err := m.Load(context.Background(), []byte(own), true)
 	if err != nil || string(r.Value) != "9" {
-		t.Errorf("then the record is %q, %v", r.Value, err)
+		t.Errorf("reserved key: got %q, %v; want the original value 9", r.Value, err)
 	}
 }

@@ -1,9 +1,11 @@
 package memcache
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"time"
 
 	"github.com/distcache/distcache/internal/core/keyspace"
@@ -47,10 +49,11 @@ type Config struct {
 // [New]. Its methods are safe for concurrent use.
 type Server struct {
 	*serve.Server
-	cfg      Config
-	engine   *keyspace.Engine
-	started  time.Time
-	counters commandCounters
+	cfg     Config
+	engine  *keyspace.Engine
+	started time.Time
+	// counters is a pointer so that methods with a value receiver, such as Serve, do not copy the atomic counters.
+	counters *commandCounters
 }
 
 // New returns a server for cfg, or an error if cfg is invalid. The server does nothing until [Server.Serve] or
@@ -61,11 +64,11 @@ func New(cfg Config) (*Server, error) {
 	}
 	switch {
 	case cfg.Store == nil:
-		return nil, errors.New("memcache: no store given")
+		return nil, errors.New("memcache: Config.Store is nil")
 	case cfg.MaxValue < 0 || cfg.MaxValue > wire.MaxValue:
-		return nil, fmt.Errorf("memcache: MaxValue is not from 1 to %d: %d", wire.MaxValue, cfg.MaxValue)
+		return nil, fmt.Errorf("memcache: MaxValue must be between 1 and %d, got %d", wire.MaxValue, cfg.MaxValue)
 	}
-	s := &Server{cfg: cfg, started: time.Now()}
+	s := &Server{cfg: cfg, started: time.Now(), counters: new(commandCounters)}
 	_, async := cfg.Store.(store.AsyncStore)
 	var err error
 	s.Server, err = serve.New(serve.Config{
@@ -83,3 +86,19 @@ func New(cfg Config) (*Server, error) {
 	s.engine = keyspace.New(cfg.Store, s.Limits().MaxUntaken, s.RateLimited("store errors"))
 	return s, nil
 }
+
+// Serve accepts connections from l and serves them. It blocks until the server is shut down or closed, which closes l,
+// or until l returns io.EOF, and then returns nil. It retries after temporary accept errors, such as running out of
+// file descriptors, and returns any other error. If the server has already stopped, Serve closes l and returns
+// [ErrClosed]. Serve may be called concurrently for several listeners.
+func (s Server) Serve(l net.Listener) error { return s.Server.Serve(l) }
+
+// Shutdown stops the server gracefully. It closes the listeners, responds to the requests that have already arrived,
+// and closes the connections. If ctx is done first, Shutdown closes all connections immediately and returns ctx's
+// error. Shutdown does not close the store.
+func (s Server) Shutdown(ctx context.Context) error { return s.Server.Shutdown(ctx) }
+
+// Close stops the server immediately. It closes the listeners and connections, cancels the requests in flight, and
+// waits for them to return. It may be called more than once, and during or after [Server.Shutdown]. Close does not
+// close the store.
+func (s Server) Close() error { return s.Server.Close() }

@@ -32,7 +32,7 @@ func TestOrder(t *testing.T) {
 		s.Next(1)["a"].End <- nil // complete the read that the append starts with
 		put := s.Next(1)["a"]
 		if put.Op != store.Put {
-			t.Errorf("a get overtakes an append of its key")
+			t.Errorf("the get reached the store before the earlier append had finished")
 		}
 		put.End <- nil
 		s.Next(1)["a"].End <- nil
@@ -49,7 +49,7 @@ func TestFlushInOrder(t *testing.T) {
 		for _, want := range []store.Op{store.Put, store.Clear, store.Put, store.Load} {
 			c := <-s.Calls
 			if c.Op != want || len(s.Calls) > 0 {
-				t.Fatalf("operation %d of %q, want %d", c.Op, c.Key, want)
+				t.Fatalf("got operation %d on key %q, want only operation %d", c.Op, c.Key, want)
 			}
 			c.End <- nil
 		}
@@ -92,7 +92,7 @@ func TestFailures(t *testing.T) {
 				p.Send(c.send) // the store never responds
 				p.Want(c.want)
 				if log.String() != "" {
-					t.Errorf("logged: %s", log.String())
+					t.Errorf("got log output %q, want none", log.String())
 				}
 			})
 			fronttest.Slowly(t, func(t *testing.T, s *fronttest.Slow, as store.Records) {
@@ -104,7 +104,7 @@ func TestFailures(t *testing.T) {
 				p.Send(c.send)
 				p.Want(c.want)
 				if !strings.Contains(log.String(), "disk on fire") {
-					t.Errorf("not logged: %s", log.String())
+					t.Errorf("the store error is missing from the log: %s", log.String())
 				}
 			})
 		})
@@ -155,6 +155,7 @@ func TestConcurrentIncrements(t *testing.T) {
 	p.Want("VALUE n 0 3\r\n800\r\nEND\r\n")
 }
 
+// TestFlushIsRefused checks that flush_all is refused in the text and binary protocols unless AllowFlush is set.
 func TestFlushIsRefused(t *testing.T) {
 	_, addr := start(t, memcache.Config{})
 	p := fronttest.Dial(t, addr)
@@ -181,6 +182,7 @@ func TestStoreRefusesFlush(t *testing.T) {
 	})
 }
 
+// TestMaxValue checks that neither set nor append can store a value larger than Config.MaxValue.
 func TestMaxValue(t *testing.T) {
 	_, addr := start(t, memcache.Config{MaxValue: 10})
 	p := fronttest.Dial(t, addr)
@@ -200,7 +202,7 @@ func TestFullStore(t *testing.T) {
 		p.Want(strings.Repeat("SERVER_ERROR out of memory storing object\r\n", 3))
 		stats := srv.Stats()
 		if n := stats.Answered(memcache.Set, wire.Disconnected); n != 2 {
-			t.Errorf("%d failures were counted", n)
+			t.Errorf("got %d failed sets in Stats, want 2", n)
 		}
 		p = fronttest.Dial(t, addr)
 		p.Send("\x80\x01\x00\x01\x08\x00\x00\x00\x00\x00\x00\x09" + strings.Repeat("\x00", 20) + "a")
@@ -216,6 +218,7 @@ func TestLongGet(t *testing.T) {
 	p.Want("STORED\r\nVALUE a 0 1\r\nx\r\nEND\r\n")
 }
 
+// TestConfig checks that New rejects invalid configurations.
 func TestConfig(t *testing.T) {
 	m := store.NewMemory(0)
 	defer m.Close()
@@ -226,7 +229,7 @@ func TestConfig(t *testing.T) {
 		{Store: m, Limits: memcache.Limits{MaxConns: -1}},
 	} {
 		if s, err := memcache.New(cfg); err == nil || !strings.HasPrefix(err.Error(), "memcache: ") {
-			t.Errorf("%+v: %v, %v", cfg, s, err)
+			t.Errorf("New(%+v) = %v, %v; want an error with the prefix memcache:", cfg, s, err)
 		}
 	}
 }
@@ -253,7 +256,7 @@ func TestStats(t *testing.T) {
 	mu.Lock()
 	for _, want := range []string{"set OK", "get OK", "get NOTOK", "incr DATA_RANGE", "cas VERSION", "delete NOTOK"} {
 		if observed[want] != 1 {
-			t.Errorf("%s was observed %d times", want, observed[want])
+			t.Errorf("%s was observed %d times, want 1", want, observed[want])
 		}
 	}
 	mu.Unlock()
@@ -262,10 +265,10 @@ func TestStats(t *testing.T) {
 	p.Send("stats reset\r\nget a\r\nstats\r\n")
 	p.CloseWrite()
 	if all := p.Rest(); !strings.Contains(all, "STAT cmd_get 1\r\n") || !strings.Contains(all, "STAT cmd_set 0\r\n") {
-		t.Errorf("after a reset:\n%s", all)
+		t.Errorf("stats after a reset: want cmd_get 1 and cmd_set 0, got:\n%s", all)
 	}
 	if stats := s.Stats(); stats.Answered(memcache.Get, wire.OK) != 2 {
-		t.Error("a client has reset the server's own figures")
+		t.Error("stats reset changed Server.Stats, want it unaffected")
 	}
 }
 
@@ -286,7 +289,7 @@ func wantStats(t *testing.T, all string, stats ...string) {
 	t.Helper()
 	for _, want := range stats {
 		if !strings.Contains(all, "STAT "+want+"\r\n") {
-			t.Errorf("no %q in:\n%s", want, all)
+			t.Errorf("statistic %q is missing from:\n%s", want, all)
 		}
 	}
 }
@@ -302,6 +305,6 @@ func TestBinaryStats(t *testing.T) {
 	header := "\x81\x10\x00\x07\x00\x00\x00\x00\x00\x00\x00\x0d" + strings.Repeat("\x00", 12)
 	if !strings.Contains(all, header+"version1.6.18") ||
 		!strings.HasSuffix(all, "\x81\x10"+strings.Repeat("\x00", 22)) {
-		t.Errorf("%q", all)
+		t.Errorf("got %q, want a version packet and a final empty packet", all)
 	}
 }

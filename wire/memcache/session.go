@@ -79,6 +79,6 @@ type staticReply string
 func (w staticReply) AppendAnswer(dst []byte) []byte { return append(dst, w...) }
 
 var (
-	errLine = errors.New("a line is too long")
-	errSize = errors.New("a command was refused whose value has no size, or another one than the command says")
+	errLine = errors.New("command line too long")
+	errSize = errors.New("command rejected: value size is unknown or differs from the declared size")
 )

@@ -19,7 +19,7 @@ func open(t testing.TB, kind wire.Type, value []byte) *collection.Collection {
 	c, err := collection.Open(kind, value)
 	testutil.OK(t, err)
 	if value != nil && c.Len() == 0 {
-		t.Fatal("an empty collection has a value")
+		t.Fatal("empty collection has a non-nil encoding, want nil")
 	}
 	return &c
 }
@@ -51,7 +51,7 @@ func TestKeyed(t *testing.T) {
 				for _, s := range slots.Each {
 					old, has := model[string(s.Key)]
 					if has != s.Has || has && (old.Score != s.Score || !bytes.Equal(old.Value, s.Value)) {
-						t.Fatalf("seed %d: the slot of %q has %v, %v instead of %v, %v", seed, s.Key, s.Has, s.Element,
+						t.Fatalf("seed %d: slot %q: got %v, %v; want %v, %v", seed, s.Key, s.Has, s.Element,
 							has, old)
 					}
 					if s.Has = r.IntN(3) > 0; !s.Has {
@@ -68,13 +68,13 @@ func TestKeyed(t *testing.T) {
 				}
 				after := slots.Value()
 				if !bytes.Equal(before, value) {
-					t.Fatal("a value was written to")
+					t.Fatal("the original encoded value was modified")
 				}
 				value = after
 				checkMatchesModel(t, open(t, kind, value), model)
 				if all := open(t, kind, value); kind == wire.TypeSortedSet &&
 					!slices.IsSortedFunc(all.Slice(0, all.Len()), collection.Compare) {
-					t.Fatalf("seed %d: a sorted set is not sorted", seed)
+					t.Fatalf("seed %d: sorted set is out of order", seed)
 				}
 			}
 		}
@@ -86,15 +86,15 @@ func checkMatchesModel(t *testing.T, c *collection.Collection, model map[string]
 	t.Helper()
 	all := c.Slice(0, c.Len())
 	if len(all) != len(model) || c.Len() != len(model) {
-		t.Fatalf("there are %d elements, %d by their head, instead of %d", len(all), c.Len(), len(model))
+		t.Fatalf("Slice returned %d elements and Len returned %d, want %d", len(all), c.Len(), len(model))
 	}
 	for i, e := range all {
 		want, has := model[string(e.Key)]
 		if !has || e.Score != want.Score || !bytes.Equal(e.Value, want.Value) {
-			t.Fatalf("%q is %v instead of %v, %v", e.Key, e, has, want)
+			t.Fatalf("element %q: got %v, want %v (in model: %v)", e.Key, e, want, has)
 		}
 		if found, at, ok := c.Find(e.Key); !ok || at != i || found.Score != e.Score {
-			t.Fatalf("%q is found at %d instead of %d", e.Key, at, i)
+			t.Fatalf("Find(%q): got index %d, want %d", e.Key, at, i)
 		}
 	}
 }
@@ -127,12 +127,12 @@ func TestList(t *testing.T) {
 			}
 			c = open(t, wire.TypeList, value)
 			if c.Len() != len(model) || (value == nil) != (len(model) == 0) {
-				t.Fatalf("seed %d: %d elements instead of %d", seed, c.Len(), len(model))
+				t.Fatalf("seed %d: got %d elements, want %d", seed, c.Len(), len(model))
 			}
 			i = r.IntN(len(model) + 1)
 			for k, e := range c.Slice(i, len(model)) {
 				if !bytes.Equal(e.Key, model[i+k]) {
-					t.Fatalf("seed %d: element %d is %q instead of %q", seed, i+k, e.Key, model[i+k])
+					t.Fatalf("seed %d: element %d: got %q, want %q", seed, i+k, e.Key, model[i+k])
 				}
 			}
 		}
@@ -181,11 +181,11 @@ func TestCombine(t *testing.T) {
 				got[string(e.Key)] = e.Score
 			}
 			if !maps.Equal(got, x.want) || len(got) != len(x.got) {
-				t.Fatalf("seed %d: the %s is %v instead of %v", seed, name, got, x.want)
+				t.Fatalf("seed %d: %s: got %v, want %v", seed, name, got, x.want)
 			}
 		}
 		if limit := 1 + r.IntN(5); len(collection.Intersect(sets, collection.Sum, limit)) != min(limit, len(both)) {
-			t.Fatalf("seed %d: an intersection of up to %d has another size", seed, limit)
+			t.Fatalf("seed %d: Intersect with limit %d returned the wrong number of members", seed, limit)
 		}
 	}
 }
@@ -206,10 +206,10 @@ func TestScores(t *testing.T) {
 		got = append(got, e.Score)
 	}
 	if want := slices.Insert(scores, 4, 0); !slices.Equal(got, want) {
-		t.Errorf("the scores are %v instead of %v", got, want)
+		t.Errorf("got scores %v, want %v", got, want)
 	}
 	if i := c.Search(func(e collection.Element) bool { return e.Score < 1 }); i != 8 {
-		t.Errorf("score 1 is found at %d", i)
+		t.Errorf("Search for score 1: got index %d, want 8", i)
 	}
 }
 
@@ -232,7 +232,7 @@ func FuzzOpen(f *testing.F) {
 		}
 		all := c.Slice(0, c.Len())
 		if len(all) != c.Len() {
-			t.Fatalf("%d elements instead of %d", len(all), c.Len())
+			t.Fatalf("got %d elements, want %d", len(all), c.Len())
 		}
 		for i := range all {
 			c.Replace(i, i+1, all[i])

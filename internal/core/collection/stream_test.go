@@ -46,7 +46,7 @@ func TestStream(t *testing.T) {
 				want := len(model)
 				model = slices.DeleteFunc(model, gone)
 				if n := s.Delete(ids); n != want-len(model) {
-					t.Fatalf("seed %d: %d entries are deleted instead of %d", seed, n, want-len(model))
+					t.Fatalf("seed %d: Delete removed %d entries, want %d", seed, n, want-len(model))
 				}
 			case 1:
 				n := r.IntN(min(len(model), 3) + 1)
@@ -54,12 +54,12 @@ func TestStream(t *testing.T) {
 				model = model[n:]
 			}
 			if !bytes.Equal(value, before) {
-				t.Fatalf("seed %d: the old value has changed", seed)
+				t.Fatalf("seed %d: the original encoded value was modified", seed)
 			}
 			value = s.Value()
 			s = openStream(t, value)
 			if s.Len() != len(model) || s.Added != uint64(added) || s.Last != idOf(last) {
-				t.Fatalf("seed %d: %d entries of %d up to %v instead of %d of %d up to %v", seed, s.Len(), s.Added,
+				t.Fatalf("seed %d: got length %d, added %d, last ID %v; want %d, %d, %v", seed, s.Len(), s.Added,
 					s.Last, len(model), added, idOf(last))
 			}
 			checkRanges(t, s, model, r)
@@ -90,7 +90,7 @@ func checkRanges(t *testing.T, s *collection.Stream, model []int, r *rand.Rand) 
 		}
 	}
 	if !slices.Equal(got, want) {
-		t.Fatalf("from %d to %d, %d at most, backwards %v: %v instead of %v", from, to, limit, backwards, got, want)
+		t.Fatalf("Range(%d, %d, limit %d, backwards %v): got %v, want %v", from, to, limit, backwards, got, want)
 	}
 }
 
@@ -107,7 +107,7 @@ func TestPending(t *testing.T) {
 				id, name := idOf(r.IntN(60)), fmt.Sprint("consumer", r.IntN(5))
 				p := g.Find(id)
 				if (p != nil) != (model[id] != "") || p != nil && string(p.Consumer.Name) != model[id] {
-					t.Fatalf("seed %d: %v is pending as %v instead of for %q", seed, id, p, model[id])
+					t.Fatalf("seed %d: Find(%v): got %v, want consumer %q", seed, id, p, model[id])
 				} else if p != nil && r.IntN(2) == 0 {
 					p.Consumer = nil
 					delete(model, id)
@@ -126,7 +126,7 @@ func TestPending(t *testing.T) {
 					}
 				}
 				if got := g.DeleteConsumer(c); got != n-len(model) {
-					t.Fatalf("seed %d: %d were pending for a consumer instead of %d", seed, got, n-len(model))
+					t.Fatalf("seed %d: DeleteConsumer removed %d pending entries, want %d", seed, got, n-len(model))
 				}
 			}
 			s = openStream(t, s.Value())
@@ -134,7 +134,7 @@ func TestPending(t *testing.T) {
 			if len(all) != len(model) || !slices.IsSortedFunc(all, func(a, b collection.Pending) int {
 				return a.ID.Compare(b.ID)
 			}) {
-				t.Fatalf("seed %d: %v are pending instead of %v", seed, all, model)
+				t.Fatalf("seed %d: got pending entries %v, want %v", seed, all, model)
 			}
 		}
 	}
@@ -159,11 +159,11 @@ func FuzzOpenStream(f *testing.F) {
 			return
 		}
 		if n := len(s.Range(collection.ID{}, collection.MaxID, 0, false)); n != s.Len() {
-			t.Fatalf("%d entries instead of %d", n, s.Len())
+			t.Fatalf("Range returned %d entries, want %d", n, s.Len())
 		}
 		again := openStream(t, s.Value())
 		if !bytes.Equal(again.Value(), s.Value()) {
-			t.Fatalf("%x becomes %x", s.Value(), again.Value())
+			t.Fatalf("round trip changed %x to %x", s.Value(), again.Value())
 		}
 		for _, g := range s.Groups {
 			s.Lag(g)

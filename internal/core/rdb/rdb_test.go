@@ -96,11 +96,12 @@ func describe(t *testing.T, kind wire.Type, value []byte) string {
 	return all
 }
 
+// TestPayloads checks that Decode returns the expected values for DUMP payloads recorded from Redis.
 func TestPayloads(t *testing.T) {
 	for _, p := range payloads {
 		kind, value, err := Decode([]byte(p.payload), 1000, unlimited)
 		if err != nil {
-			t.Errorf("%s: %v", p.value, err)
+			t.Errorf("decoding %s: %v", p.value, err)
 		} else if got := describe(t, kind, value); got != p.value {
 			t.Errorf("got %s, want %s", got, p.value)
 		}
@@ -131,22 +132,22 @@ func TestRefused(t *testing.T) {
 		want    error
 	}{
 		{"damaged", damaged, ErrChecksum},
-		{"later", later, ErrChecksum},
-		{"nothing", nil, ErrChecksum},
-		{"larger than it may be", good, ErrTooLarge},
+		{"newer version", later, ErrChecksum},
+		{"empty payload", nil, ErrChecksum},
+		{"too large", good, ErrTooLarge},
 		{"compressed from 4 GB", appendTrailer(many), ErrTooLarge},
 		{"an empty list", appendTrailer([]byte{plainList, 0}), ErrFormat},
 		{"a member twice", appendTrailer([]byte("\x02\x02\x01a\x01a")), ErrFormat},
 		{"a field without a value", appendTrailer([]byte("\x10\x0a\x0a\x00\x00\x00\x01\x00\x81a\x02\xff")), ErrFormat},
 		{"groups", appendTrailer(groups("a", "b")), nil},
 		{"a group twice", appendTrailer(groups("a", "a")), ErrFormat},
-		{"groups out of order, which take long to sort in", appendTrailer(groups("b", "a")), ErrFormat},
+		{"groups out of order, which would be slow to insert", appendTrailer(groups("b", "a")), ErrFormat},
 		{"consumers out of order", appendTrailer(consumers), ErrFormat},
-		{"more than a value", appendTrailer([]byte("\x00\x01ab")), ErrFormat},
+		{"trailing bytes", appendTrailer([]byte("\x00\x01ab")), ErrFormat},
 		{"no such type", appendTrailer([]byte("\x07\x01a")), ErrFormat},
 	} {
 		if _, _, err := Decode(test.payload, 40, unlimited); !errors.Is(err, test.want) {
-			t.Errorf("%s: %v", test.name, err)
+			t.Errorf("%s: got error %v, want %v", test.name, err, test.want)
 		}
 	}
 }
@@ -164,13 +165,13 @@ func FuzzDecode(f *testing.F) {
 			return
 		}
 		if len(value) > maxBytes {
-			t.Fatalf("%d bytes", len(value))
+			t.Fatalf("decoded %d bytes, want at most %d", len(value), maxBytes)
 		}
 		payload, err := Encode(kind, value)
 		testutil.OK(t, err)
 		kind2, value2, err := Decode(payload, 4*maxBytes, unlimited)
 		if err != nil || kind2 != kind || !bytes.Equal(value2, value) {
-			t.Errorf("%v, %v\n%q\nand not %v\n%q\nby %q", err, kind2, value2, kind, value, payload)
+			t.Errorf("round trip via %q:\ngot  %v %q, %v\nwant %v %q", payload, kind2, value2, err, kind, value)
 		}
 	})
 }
@@ -187,11 +188,11 @@ func TestManyElements(t *testing.T) {
 		_, got, err := Decode(payload, len(value), unlimited)
 		testutil.OK(t, err)
 		if !bytes.Equal(got, value) {
-			t.Error("another value")
+			t.Error("decoded value differs from the original")
 		}
 	})
 	if allocs > 10 {
-		t.Errorf("%v pieces of memory", allocs)
+		t.Errorf("got %v allocations, want at most 10", allocs)
 	}
 }
 

@@ -126,7 +126,7 @@ func (c *compiler) statement(s statement) step {
 	case *breakNode:
 		return func(*frame) signal { return broke }
 	}
-	panic("a statement that is not known")
+	panic("unknown statement type")
 }
 
 func afterLoopExit(how signal) signal {
@@ -233,7 +233,7 @@ func (c *compiler) target(n node, line int) target {
 			f.t.setIndex(o, k, v, n)
 		}}
 	}
-	panic("a target that is not known")
+	panic("unknown assignment target type")
 }
 
 func (c *compiler) assignment(s *assign) step {

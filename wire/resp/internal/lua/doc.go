@@ -1,6 +1,6 @@
 // Package lua is a sandboxed Lua 5.1 interpreter for untrusted programs.
 //
-// [Compile] is a method of [Environment]. It compiles a program once into Go closures. The program may then run any
+// [Environment.Compile] compiles a program once into Go closures. The program may then run any
 // number of times, also concurrently. The sandbox keeps these invariants:
 //
 //  1. Every run has limits on time, steps, memory and nesting depth (see [Limits]).

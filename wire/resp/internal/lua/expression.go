@@ -89,7 +89,7 @@ func (c *compiler) expr(n node) expr {
 	case function:
 		return c.function(n.proto)
 	}
-	panic("an expression that is not known")
+	panic("unknown expression type")
 }
 
 func (c *compiler) global(n *global) expr {

@@ -40,13 +40,13 @@ func TestBounds(t *testing.T) {
 			}
 			before := runtime.NumGoroutine()
 			began := time.Now()
-			err = p.Run(limits, nil, func(_ *lua.Thread, v lua.Value) { t.Errorf("result %.100v", v) })
+			err = p.Run(limits, nil, func(_ *lua.Thread, v lua.Value) { t.Errorf("got result %.100v, want an abort", v) })
 			t.Log(time.Since(began), err)
 			if !errors.Is(err, lua.ErrSteps) && !errors.Is(err, lua.ErrMemory) {
-				t.Errorf("error %v", err)
+				t.Errorf("got error %v, want ErrSteps or ErrMemory", err)
 			}
 			if n := runtime.NumGoroutine(); n > before {
-				t.Errorf("%d goroutines are left", n-before)
+				t.Errorf("leaked %d goroutines", n-before)
 			}
 		})
 	}
@@ -63,12 +63,12 @@ func TestDeeplyNestedSource(t *testing.T) {
 		n := lua.MaxText/len(text) - 10
 		_, err := env.Compile("user_script", "return "+strings.Repeat(part[0], n)+"1"+strings.Repeat(part[1], n))
 		if err == nil {
-			t.Errorf("%q %d times is compiled", text, n)
+			t.Errorf("%q nested %d times compiled, want an error", text, n)
 		}
 	}
 	for _, block := range []string{"do ", "while a do ", "if a then ", "repeat ", "for i = 1, 2 do ", "function f() "} {
 		if _, err := env.Compile("user_script", strings.Repeat(block, lua.MaxText/len(block))); err == nil {
-			t.Errorf("%q again and again is compiled", block)
+			t.Errorf("deeply nested %q compiled, want an error", block)
 		}
 	}
 }

@@ -31,7 +31,7 @@ func run(t testing.TB, r *script.Runner, text, reply string) string {
 // TestCommandReplies checks how RESP3 replies to redis.call are converted to Lua values.
 func TestCommandReplies(t *testing.T) {
 	r := script.New("7.0.15", 256<<20)
-	for _, c := range []struct{ answer, text, want string }{
+	for _, c := range []struct{ reply, text, want string }{
 		{"%2\r\n$1\r\na\r\n:1\r\n$1\r\nb\r\n*1\r\n:2\r\n", "return v.map.a + v.map.b[1]", ":3\r\n"},
 		{"~2\r\n$1\r\na\r\n$1\r\nb\r\n", "return v.set.a and v.set.b and not v.set.c", ":1\r\n"},
 		{",1.5\r\n", "return v.double * 2", ":3\r\n"},
@@ -46,8 +46,8 @@ func TestCommandReplies(t *testing.T) {
 		{"%1\r\n+a\r\n+b\r\n", "return v", "*2\r\n+a\r\n+b\r\n"}, // a RESP2 client receives the map as a flat array
 		{"", "return {v == nil}", "*1\r\n:1\r\n"},
 	} {
-		if got := run(t, r, "redis.setresp(3) local v = redis.call('x') "+c.text, c.answer); got != c.want {
-			t.Errorf("%q: %s: %q, want %q", c.answer, c.text, got, c.want)
+		if got := run(t, r, "redis.setresp(3) local v = redis.call('x') "+c.text, c.reply); got != c.want {
+			t.Errorf("reply %q, script %s: got %q, want %q", c.reply, c.text, got, c.want)
 		}
 	}
 }
@@ -71,11 +71,11 @@ func TestRunsAreIsolated(t *testing.T) {
 		assert(KEYS.x == nil and ARGV.x == nil and string.x == nil and n == 1 and getmetatable(string) == nil)
 		assert(not pcall(cjson.encode, 0/0) and string.rep('a', 2) == 'aa' and type(redis.call) == 'function')
 		return s .. ' ' .. #cjson.encode({})`, ""); got != want {
-		t.Errorf("%q, want %q", got, want)
+		t.Errorf("got %q, want %q", got, want)
 	}
 	const random = "return math.random() .. ''"
 	if one, other := run(t, r, random, ""), run(t, r, random, ""); one == other {
-		t.Errorf("twice the same random number %q", one)
+		t.Errorf("two runs both returned the random number %q, want different numbers", one)
 	}
 }
 
@@ -93,7 +93,7 @@ func TestConcurrentRuns(t *testing.T) {
 					return {c(%d), redis.call('x'), ('%%d'):format(5), cjson.encode({n > 10})}`, j%10)
 				want := fmt.Sprintf("*4\r\n:%d\r\n:%d\r\n$1\r\n5\r\n$6\r\n[true]\r\n", j%10, i)
 				if got := run(t, r, text, fmt.Sprintf(":%d\r\n", i)); got != want {
-					t.Errorf("%q, want %q", got, want)
+					t.Errorf("got %q, want %q", got, want)
 				}
 			}
 		})
@@ -142,7 +142,7 @@ func TestBounds(t *testing.T) {
 		}}, nil)
 		cancel()
 		if !errors.Is(err, lua.ErrSteps) && !errors.Is(err, lua.ErrMemory) {
-			t.Errorf("%s: %.100q, %v", text, reply, err)
+			t.Errorf("%s: got %.100q, %v; want ErrSteps or ErrMemory", text, reply, err)
 		}
 	}
 }
@@ -176,12 +176,12 @@ func TestDeepNesting(t *testing.T) {
 		"return pcall(cmsgpack.unpack, '\\219\\255\\255\\255\\255')",
 	} {
 		if got := run(t, r, "local function f() "+text+" end return {not f()}", ""); got != "*1\r\n:1\r\n" {
-			t.Errorf("%s: %q", text, got)
+			t.Errorf("%s: got %q, want pcall to fail", text, got)
 		}
 	}
 	got := run(t, r, "local a = {} local b = {a} a[1] = b return a", "")
 	if !strings.HasPrefix(got, "*1\r\n*1\r\n") || !strings.HasSuffix(got, "*1\r\n-ERR reached lua stack limit\r\n") {
-		t.Errorf("%.100q", got)
+		t.Errorf("cyclic table: got %.100q, want nested arrays that end in a stack limit error", got)
 	}
 }
 
@@ -191,7 +191,7 @@ func emptyReply([][]byte, bool) ([]byte, error) { return nil, nil }
 func TestKilled(t *testing.T) {
 	r := script.New("7.0.15", 256<<20)
 	if r.Kill(false) {
-		t.Error("there is something to be killed")
+		t.Error("Kill returned true with no script running, want false")
 	}
 	for _, text := range []string{"while true do redis.call('x') end", "while true do pcall(redis.call, 'x') end",
 		"while true do pcall(function() while true do redis.call('x') end end) end"} {
@@ -202,12 +202,12 @@ func TestKilled(t *testing.T) {
 			return nil, nil
 		}}, nil)
 		if !errors.Is(err, script.ErrKilled) {
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("%s: got %v, want ErrKilled", text, err)
 		}
 		soon, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 		_, err = r.Run(soon, s, &script.Call{Do: emptyReply}, nil)
 		if cancel(); !errors.Is(err, script.ErrTime) {
-			t.Errorf("%s: %v", text, err)
+			t.Errorf("%s: got %v, want ErrTime", text, err)
 		}
 	}
 }
@@ -217,10 +217,10 @@ func TestCommandFails(t *testing.T) {
 	r := script.New("7.0.15", 256<<20)
 	s, err := r.Load([]byte("while true do pcall(redis.call, 'x') redis.pcall('x') end"))
 	testutil.OK(t, err)
-	why := errors.New("no answer")
+	why := errors.New("store unavailable")
 	_, err = r.Run(t.Context(), s, &script.Call{Do: func([][]byte, bool) ([]byte, error) { return nil, why }}, nil)
 	if err != why {
-		t.Error(err)
+		t.Errorf("got error %v, want %v", err, why)
 	}
 }
 
@@ -245,9 +245,9 @@ func TestFlags(t *testing.T) {
 		s, err := r.Load([]byte(text))
 		switch {
 		case err != nil && err.Error() != want:
-			t.Errorf("%.50q: %v, want %v", text, err, want)
+			t.Errorf("%.50q: got %v, want %v", text, err, want)
 		case err == nil && s.Flags != want:
-			t.Errorf("%.50q: %v, want %v", text, s.Flags, want)
+			t.Errorf("%.50q: got %v, want %v", text, s.Flags, want)
 		}
 	}
 }
@@ -259,7 +259,7 @@ func TestCache(t *testing.T) {
 	first, err := r.Load([]byte("return 0"))
 	testutil.OK(t, err)
 	if r.Find(strings.ToUpper(first.Sum)) != first {
-		t.Error("a script is not found by its sum")
+		t.Error("Find did not return the script for its uppercase digest")
 	}
 	filler := bytes.Repeat([]byte(" "), 32<<10)
 	for i := range 200 {
@@ -267,14 +267,14 @@ func TestCache(t *testing.T) {
 		testutil.OK(t, err)
 	}
 	if r.Find(first.Sum) != nil {
-		t.Error("a script that was not used for long is kept")
+		t.Error("the least recently used script was not evicted")
 	}
 	if n, size := r.Scripts(); n == 0 || n >= 200 || size > 1<<20 {
-		t.Errorf("%d scripts with %d bytes are kept", n, size)
+		t.Errorf("cache holds %d scripts of %d bytes, want 1 to 199 scripts of at most 1 MiB", n, size)
 	}
 	r.Flush()
 	if n, size := r.Scripts(); n != 0 || size != 0 {
-		t.Errorf("after a flush, %d scripts with %d bytes are kept", n, size)
+		t.Errorf("after Flush, cache holds %d scripts of %d bytes, want none", n, size)
 	}
 }
 
