@@ -291,20 +291,20 @@ type binaryReply struct {
 }
 
 // AppendAnswer implements [serve.Answer].
-func (s binaryReply) AppendAnswer(dst []byte) []byte {
-	if s.status != statusOK {
-		s.value = statusText(s.status)
+func (r binaryReply) AppendAnswer(dst []byte) []byte {
+	if r.status != statusOK {
+		r.value = statusText(r.status)
 	}
-	return append(s.appendHeader(dst, 0, 0, len(s.value), 0), s.value...)
+	return append(r.appendHeader(dst, 0, 0, len(r.value), 0), r.value...)
 }
 
 // appendHeader appends a binary response header to dst. extras, key and value are the lengths of the body's sections in
 // bytes.
-func (s *binaryReply) appendHeader(dst []byte, extras, key, value int, version uint64) []byte {
-	dst = append(dst, binaryResponse, s.opcode, byte(key>>8), byte(key), byte(extras), 0)
-	dst = binary.BigEndian.AppendUint16(dst, s.status)
+func (r *binaryReply) appendHeader(dst []byte, extras, key, value int, version uint64) []byte {
+	dst = append(dst, binaryResponse, r.opcode, byte(key>>8), byte(key), byte(extras), 0)
+	dst = binary.BigEndian.AppendUint16(dst, r.status)
 	dst = binary.BigEndian.AppendUint32(dst, uint32(extras+key+value))
-	dst = binary.BigEndian.AppendUint32(dst, s.opaque)
+	dst = binary.BigEndian.AppendUint32(dst, r.opaque)
 	return binary.BigEndian.AppendUint64(dst, version)
 }
 

@@ -89,13 +89,13 @@ type outcome struct {
 }
 
 // condition returns the precondition that the stored record must satisfy for the command to succeed.
-func (o *storeCommand) condition() wire.Condition {
+func (sc *storeCommand) condition() wire.Condition {
 	switch {
-	case o.command == Add:
+	case sc.command == Add:
 		return wire.Condition{If: wire.IfAbsent}
-	case o.checkVersion:
-		return wire.Condition{If: wire.IfVersion, Version: o.version}
-	case o.command == Set, o.command == Delete, o.create:
+	case sc.checkVersion:
+		return wire.Condition{If: wire.IfVersion, Version: sc.version}
+	case sc.command == Set, sc.command == Delete, sc.create:
 		return wire.Condition{}
 	}
 	return wire.Condition{If: wire.IfPresent}
@@ -103,20 +103,20 @@ func (o *storeCommand) condition() wire.Condition {
 
 // request translates the command to a single store request. one is false if that is not possible and the command needs
 // a transaction.
-func (o *storeCommand) request() (r store.Request, one bool) {
-	r = store.Request{ID: o.key}
-	switch o.command {
+func (sc *storeCommand) request() (r store.Request, one bool) {
+	r = store.Request{ID: sc.key}
+	switch sc.command {
 	case Get:
-		r.Op, r.Brief = store.Load, o.omitValue
+		r.Op, r.Brief = store.Load, sc.omitValue
 	case Set, Add, Replace, CompareAndSet:
-		if o.oversized {
+		if sc.oversized {
 			r.Op = store.Erase
 			return r, true
 		}
-		r.Op, r.If, r.Data, r.Flags, r.Timeout = store.Put, o.condition(), o.value, o.flags, o.timeout
-		return r, o.timeout != alreadyExpired
+		r.Op, r.If, r.Data, r.Flags, r.Timeout = store.Put, sc.condition(), sc.value, sc.flags, sc.timeout
+		return r, sc.timeout != alreadyExpired
 	case Delete:
-		r.Op, r.If = store.Erase, o.condition()
+		r.Op, r.If = store.Erase, sc.condition()
 	case Flush:
 		r.Op = store.Clear
 	default:
@@ -126,8 +126,8 @@ func (o *storeCommand) request() (r store.Request, one bool) {
 }
 
 // outcomeOf converts the store's result for a single-request command to an outcome.
-func (o *storeCommand) outcomeOf(r store.Result) outcome {
-	if o.oversized && (r.Err == nil || r.Err == wire.NotOK) {
+func (sc *storeCommand) outcomeOf(r store.Result) outcome {
+	if sc.oversized && (r.Err == nil || r.Err == wire.NotOK) {
 		r.Err = wire.DataRange
 	}
 	found := wire.Record{Value: r.Data, Flags: r.Flags, Timeout: r.Timeout, Version: r.Version}
@@ -135,15 +135,15 @@ func (o *storeCommand) outcomeOf(r store.Result) outcome {
 }
 
 // isBlind reports whether the command is a blind write, which stores its value without reading the existing record.
-func (o *storeCommand) isBlind() bool {
-	return o.command == Set && !o.checkVersion && o.timeout != alreadyExpired
+func (sc *storeCommand) isBlind() bool {
+	return sc.command == Set && !sc.checkVersion && sc.timeout != alreadyExpired
 }
 
 // needsValue reports whether the command must read the value of the existing record, and not only its metadata.
-func (o *storeCommand) needsValue() bool {
-	switch o.command {
+func (sc *storeCommand) needsValue() bool {
+	switch sc.command {
 	case Get:
-		return !o.omitValue
+		return !sc.omitValue
 	case Set, Add, Replace, CompareAndSet, Delete:
 		return false
 	}
@@ -152,28 +152,28 @@ func (o *storeCommand) needsValue() bool {
 
 // run executes the command in the transaction tx. If the command could also be sent as a single store request, the
 // outcome is the same either way. record is the transaction's copy of the record that was read or written, or nil.
-func (o *storeCommand) run(tx *keyspace.Tx, name store.Name) (out outcome, record *wire.Record, err error) {
+func (sc *storeCommand) run(tx *keyspace.Tx, name store.Name) (out outcome, record *wire.Record, err error) {
 	var old *wire.Record
 	switch {
-	case o.needsValue():
+	case sc.needsValue():
 		old, err = tx.Get(name)
-	case !o.isBlind():
+	case !sc.isBlind():
 		old, err = tx.Look(name)
 	}
 	switch {
 	case err != nil:
 		return out, nil, err
-	case o.command == Get && (old == nil || old.Type != wire.TypeString), o.command == Delete && old == nil:
+	case sc.command == Get && (old == nil || old.Type != wire.TypeString), sc.command == Delete && old == nil:
 		return out, nil, wire.NotOK
-	case o.command == Get:
+	case sc.command == Get:
 		return outcome{Record: *old}, old, nil
-	case o.command == Delete:
-		if err := o.condition().Check(old.Version); err != nil {
+	case sc.command == Delete:
+		if err := sc.condition().Check(old.Version); err != nil {
 			return out, nil, err
 		}
 		return out, nil, tx.Put(name, nil)
 	}
-	if out, err = o.change(old); err != nil {
+	if out, err = sc.change(old); err != nil {
 		return out, nil, err
 	}
 	if out.Timeout == alreadyExpired {
@@ -186,13 +186,13 @@ func (o *storeCommand) run(tx *keyspace.Tx, name store.Name) (out outcome, recor
 }
 
 // change computes the record that results from applying the command to old. old is nil if the key does not exist.
-func (o *storeCommand) change(old *wire.Record) (out outcome, err error) {
-	c := o.condition()
-	if _, replaces := o.request(); old != nil && old.Type != wire.TypeString && !replaces {
+func (sc *storeCommand) change(old *wire.Record) (out outcome, err error) {
+	c := sc.condition()
+	if _, replaces := sc.request(); old != nil && old.Type != wire.TypeString && !replaces {
 		return out, wire.OtherType
 	}
 	if old == nil {
-		if (c.If == wire.IfPresent || c.If == wire.IfVersion) && !o.create {
+		if (c.If == wire.IfPresent || c.If == wire.IfVersion) && !sc.create {
 			return out, wire.NotOK
 		}
 	} else {
@@ -201,17 +201,17 @@ func (o *storeCommand) change(old *wire.Record) (out outcome, err error) {
 		}
 		out.Record = *old
 	}
-	switch o.command {
+	switch sc.command {
 	case Touch, GetAndTouch:
-		out.Timeout = o.timeout
+		out.Timeout = sc.timeout
 	case Append:
-		return out, out.join(out.Value, o.value, o.maxValue)
+		return out, out.join(out.Value, sc.value, sc.maxValue)
 	case Prepend:
-		return out, out.join(o.value, out.Value, o.maxValue)
+		return out, out.join(sc.value, out.Value, sc.maxValue)
 	case Increment, Decrement:
-		return out, o.count(&out, old == nil)
+		return out, sc.count(&out, old == nil)
 	default:
-		out.Record = wire.Record{Value: o.value, Flags: o.flags, Timeout: o.timeout}
+		out.Record = wire.Record{Value: sc.value, Flags: sc.flags, Timeout: sc.timeout}
 	}
 	return out, nil
 }
@@ -226,9 +226,9 @@ func (out *outcome) join(a, b []byte, maxValue int) error {
 
 // count applies an increment or decrement to out, or sets the initial value if created is true. The new value is stored
 // as plain decimal digits without padding, like the counters of the other protocols.
-func (o *storeCommand) count(out *outcome, created bool) error {
+func (sc *storeCommand) count(out *outcome, created bool) error {
 	if created {
-		out.number, out.Timeout = o.initial, o.initialTimeout
+		out.number, out.Timeout = sc.initial, sc.initialTimeout
 		out.Value = strconv.AppendUint(nil, out.number, 10)
 		return nil
 	}
@@ -236,14 +236,14 @@ func (o *storeCommand) count(out *outcome, created bool) error {
 	if !ok {
 		return errNumber
 	}
-	if o.command == Increment {
-		n += o.delta
+	if sc.command == Increment {
+		n += sc.delta
 	} else {
-		n -= min(n, o.delta)
+		n -= min(n, sc.delta)
 	}
 	out.number, out.Value = n, strconv.AppendUint(nil, n, 10)
-	if o.updateTimeout {
-		out.Timeout = o.timeout
+	if sc.updateTimeout {
+		out.Timeout = sc.timeout
 	}
 	return nil
 }

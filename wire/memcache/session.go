@@ -76,7 +76,7 @@ func (s *session) quit() { s.closeErr = io.EOF }
 type staticReply string
 
 // AppendAnswer implements [serve.Answer].
-func (w staticReply) AppendAnswer(dst []byte) []byte { return append(dst, w...) }
+func (r staticReply) AppendAnswer(dst []byte) []byte { return append(dst, r...) }
 
 var (
 	errLine = errors.New("command line too long")

@@ -118,24 +118,24 @@ type replyWriter struct {
 // maxDepth is the maximum nesting depth of tables in a script's return value.
 const maxDepth = 1000
 
-func (a *replyWriter) append(v lua.Value, depth int) {
-	a.t.Charge(32)
+func (w *replyWriter) append(v lua.Value, depth int) {
+	w.t.Charge(32)
 	if depth > maxDepth {
-		a.dst = append(a.dst, "-ERR reached lua stack limit\r\n"...)
+		w.dst = append(w.dst, "-ERR reached lua stack limit\r\n"...)
 		return
 	}
 	switch v := v.(type) {
 	case string:
-		a.t.Charge(3 * len(v)) // the factor 3 covers garbage from buffer growth
-		a.bulk('$', v)
+		w.t.Charge(3 * len(v)) // the factor 3 covers garbage from buffer growth
+		w.bulk('$', v)
 	case bool:
-		a.bool(v)
+		w.bool(v)
 	case float64:
-		a.head(':', toInteger(v))
+		w.head(':', toInteger(v))
 	case *lua.Table:
-		a.table(v, depth)
+		w.table(v, depth)
 	default:
-		a.null()
+		w.null()
 	}
 }
 
@@ -147,61 +147,61 @@ func toInteger(f float64) int64 {
 	return math.MinInt64
 }
 
-func (a *replyWriter) head(kind byte, n int64) {
-	a.dst = append(strconv.AppendInt(append(a.dst, kind), n, 10), "\r\n"...)
+func (w *replyWriter) head(kind byte, n int64) {
+	w.dst = append(strconv.AppendInt(append(w.dst, kind), n, 10), "\r\n"...)
 }
 
-func (a *replyWriter) bulk(kind byte, s string) {
-	a.head(kind, int64(len(s)))
-	a.dst = append(append(a.dst, s...), "\r\n"...)
+func (w *replyWriter) bulk(kind byte, s string) {
+	w.head(kind, int64(len(s)))
+	w.dst = append(append(w.dst, s...), "\r\n"...)
 }
 
-func (a *replyWriter) null() {
-	if a.client3 {
-		a.dst = append(a.dst, "_\r\n"...)
+func (w *replyWriter) null() {
+	if w.client3 {
+		w.dst = append(w.dst, "_\r\n"...)
 	} else {
-		a.dst = append(a.dst, "$-1\r\n"...)
+		w.dst = append(w.dst, "$-1\r\n"...)
 	}
 }
 
-func (a *replyWriter) bool(v bool) {
+func (w *replyWriter) bool(v bool) {
 	switch {
-	case a.script3 && a.client3 && v:
-		a.dst = append(a.dst, "#t\r\n"...)
-	case a.script3 && a.client3:
-		a.dst = append(a.dst, "#f\r\n"...)
+	case w.script3 && w.client3 && v:
+		w.dst = append(w.dst, "#t\r\n"...)
+	case w.script3 && w.client3:
+		w.dst = append(w.dst, "#f\r\n"...)
 	case v:
-		a.head(':', 1)
-	case a.script3:
-		a.head(':', 0)
+		w.head(':', 1)
+	case w.script3:
+		w.head(':', 0)
 	default:
-		a.null()
+		w.null()
 	}
 }
 
 // table encodes the Lua table v. A field such as err, ok, double or map selects the RESP type. A table without such a
 // field is encoded as an array.
-func (a *replyWriter) table(v *lua.Table, depth int) {
+func (w *replyWriter) table(v *lua.Table, depth int) {
 	if text, is := v.Get("err").(string); is {
-		a.t.Charge(len(text))
-		a.dst = appendError(a.dst, text)
+		w.t.Charge(len(text))
+		w.dst = appendError(w.dst, text)
 		return
 	}
 	if text, is := v.Get("ok").(string); is {
-		a.t.Charge(len(text))
-		a.dst = append(append(append(a.dst, '+'), oneLine(text)...), "\r\n"...)
+		w.t.Charge(len(text))
+		w.dst = append(append(append(w.dst, '+'), oneLine(text)...), "\r\n"...)
 		return
 	}
 	if f, is := v.Get("double").(float64); is {
-		a.double(f)
+		w.double(f)
 		return
 	}
 	if text, is := v.Get("big_number").(string); is {
-		a.t.Charge(3 * len(text))
-		if text = oneLine(text); a.client3 {
-			a.dst = append(append(append(a.dst, '('), text...), "\r\n"...)
+		w.t.Charge(3 * len(text))
+		if text = oneLine(text); w.client3 {
+			w.dst = append(append(append(w.dst, '('), text...), "\r\n"...)
 		} else {
-			a.bulk('$', text)
+			w.bulk('$', text)
 		}
 		return
 	}
@@ -209,65 +209,65 @@ func (a *replyWriter) table(v *lua.Table, depth int) {
 		format, hasFormat := verbatim.Get("format").(string)
 		text, is := verbatim.Get("string").(string)
 		if is && hasFormat {
-			a.t.Charge(3 * len(text))
-			if a.client3 {
-				a.bulk('=', (format + "   ")[:3]+":"+text)
+			w.t.Charge(3 * len(text))
+			if w.client3 {
+				w.bulk('=', (format + "   ")[:3]+":"+text)
 			} else {
-				a.bulk('$', text)
+				w.bulk('$', text)
 			}
 			return
 		}
 	}
 	if pairs, is := v.Get("map").(*lua.Table); is {
-		a.pairs(pairs, depth, true)
+		w.pairs(pairs, depth, true)
 		return
 	}
 	if members, is := v.Get("set").(*lua.Table); is {
-		a.pairs(members, depth, false)
+		w.pairs(members, depth, false)
 		return
 	}
 	n := 0
 	for v.Get(float64(n+1)) != nil {
 		n++
 	}
-	a.t.Spend(n)
-	a.head('*', int64(n))
+	w.t.Spend(n)
+	w.head('*', int64(n))
 	for i := range n {
-		a.append(v.Get(float64(i+1)), depth+1)
+		w.append(v.Get(float64(i+1)), depth+1)
 	}
 }
 
-func (a *replyWriter) double(f float64) {
+func (w *replyWriter) double(f float64) {
 	s := lua.FormatG(f, 17)
-	if a.client3 {
-		a.dst = append(append(append(a.dst, ','), s...), "\r\n"...)
+	if w.client3 {
+		w.dst = append(append(append(w.dst, ','), s...), "\r\n"...)
 	} else {
-		a.bulk('$', s)
+		w.bulk('$', s)
 	}
 }
 
 // pairs encodes table as a map, or encodes its keys as a set if isMap is false. RESP2 clients receive a flat array.
-func (a *replyWriter) pairs(table *lua.Table, depth int, isMap bool) {
+func (w *replyWriter) pairs(table *lua.Table, depth int, isMap bool) {
 	n := 0
-	a.t.Each(table, func(_, _ lua.Value) bool {
+	w.t.Each(table, func(_, _ lua.Value) bool {
 		n++
 		return true
 	})
-	a.t.Spend(n)
+	w.t.Spend(n)
 	switch {
-	case a.client3 && isMap:
-		a.head('%', int64(n))
-	case a.client3:
-		a.head('~', int64(n))
+	case w.client3 && isMap:
+		w.head('%', int64(n))
+	case w.client3:
+		w.head('~', int64(n))
 	case isMap:
-		a.head('*', int64(2*n))
+		w.head('*', int64(2*n))
 	default:
-		a.head('*', int64(n))
+		w.head('*', int64(n))
 	}
-	a.t.Each(table, func(k, v lua.Value) bool {
-		a.append(k, depth+1)
+	w.t.Each(table, func(k, v lua.Value) bool {
+		w.append(k, depth+1)
 		if isMap {
-			a.append(v, depth+1)
+			w.append(v, depth+1)
 		}
 		return true
 	})
