@@ -14,52 +14,52 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Forms of output.
+// These are the output formats for Config.Format.
 const (
-	Text = "text" // for people
-	JSON = "json" // one object per line
+	Text = "text" // human-readable lines
+	JSON = "json" // one JSON object per line
 )
 
-// A Config is what [New] builds a Snooper from. Dial and Output are required; elsewhere the zero value means the
+// A Config configures a [Snooper]. Dial and Output are required. For all other fields, the zero value selects the
 // default.
 type Config struct {
-	// Dial connects to the server, once for each client.
+	// Dial connects to the server. It is called once per client connection.
 	Dial func(context.Context) (net.Conn, error)
-	// Unanswered, if not nil, is asked for the reason when the server has closed a connection without an answer to its
-	// requests. Without one the result is nil.
+	// Unanswered, if not nil, is called when the server closes a connection without having sent any response to the
+	// client's requests. It returns the likely cause, which is added to the output, or nil if the cause is unknown.
 	Unanswered func(context.Context) error
-	// Output takes the lines. It is written to from one goroutine at a time, whole lines only.
+	// Output receives the output. It is written by one goroutine at a time, in complete lines.
 	Output io.Writer
-	// Logger is told when the output fails, and of connections that can't be accepted. Default: no log.
+	// Logger reports output failures and connections that cannot be accepted. If nil, nothing is logged.
 	Logger *slog.Logger
 
-	// Format is Text or JSON. Default Text.
+	// Format is Text or JSON. The default is Text.
 	Format string
-	// Colour makes text coloured, for a terminal.
+	// Colour enables terminal colours in text output.
 	Colour bool
-	// Data adds a dump of every payload: session data and records' values, which are secrets.
+	// Data adds a dump of every payload to the output. This reveals secrets: session data and the values of records.
 	Data bool
-	// Quiet leaves out the lines about messages and connections, but not those about malformed traffic and about a
-	// server that can't be reached.
+	// Quiet suppresses the lines about messages and connections. Malformed traffic and failures to reach the server are
+	// still reported.
 	Quiet bool
-	// Ops, if any are given, are the only operations whose messages are shown. Lines about connections are then left
-	// out.
+	// Ops, if not empty, limits the output to messages of these operations. Lines about connections are then omitted.
 	Ops []wire.Op
-	// IDPrefix, if not empty, limits the messages shown to sessions and records whose ids and keys begin with it. Lines
-	// about connections are then left out.
+	// IDPrefix, if not empty, limits the output to messages whose session ID or record key starts with it. Lines about
+	// connections are then omitted.
 	IDPrefix []byte
-	// Stats adds a summary at the end, of all traffic, whether it was shown or not.
+	// Stats prints a summary of all traffic, including filtered traffic, when Run ends.
 	Stats bool
-	// Interval, with Stats, is the time between summaries of what went by since the last one. Default 0: none but the
-	// summary at the end.
+	// Interval is the time between periodic summaries if Stats is set. Each covers the traffic since the previous
+	// summary. Zero means that only the final summary is printed.
 	Interval time.Duration
 
-	// DialTimeout bounds a client's TLS handshake, and then connecting to the server. Default 5 s.
+	// DialTimeout limits a client's TLS handshake and, separately, the time to connect to the server. The default is 5
+	// s.
 	DialTimeout time.Duration
-	// MaxConns is the most clients at a time; one more is closed at once. Default: 32768, or what the open file limit
-	// allows.
+	// MaxConns limits concurrent client connections; further connections are closed immediately. The default is 32768,
+	// or fewer if the open file limit requires it.
 	MaxConns int
-	// MaxQueue is how many bytes of lines may wait for the output. Default 4 MiB.
+	// MaxQueue limits the bytes buffered for Output; further lines are dropped. The default is 4 MiB.
 	MaxQueue int
 }
 
@@ -95,7 +95,8 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// maxConns is the default of Config.MaxConns. Each client takes two files, and some files are left for others.
+// maxConns returns the default for Config.MaxConns. Each client needs two file descriptors, and 32 are reserved for
+// other uses.
 func maxConns() int {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {

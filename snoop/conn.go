@@ -16,20 +16,20 @@ import (
 	"github.com/distcache/distcache/internal/tls/tlsconf"
 )
 
-// readSize is the most bytes that a relay reads at once.
+// readSize is the size of a relay's read buffer in bytes.
 const readSize = 8 << 10
 
-// A conn is a client's connection, with the connection to the server that its bytes are passed on to.
+// A conn pairs a client connection with the server connection to which its bytes are forwarded.
 type conn struct {
 	s        *Snooper
 	client   net.Conn
 	listener string
 
-	tracerMu sync.Mutex // guards watch and reason
+	tracerMu sync.Mutex // tracerMu guards tracer and reason.
 	tracer   *connTracer
-	reason   string // why the connection ended: the first reason
+	reason   string // reason is the first recorded reason why the connection ended.
 
-	mu      sync.Mutex // guards server and aborted
+	mu      sync.Mutex // mu guards server and aborted.
 	server  net.Conn   // nil until connected
 	aborted bool
 }
@@ -39,7 +39,7 @@ func newConn(s *Snooper, client net.Conn, number uint64, listener string) *conn 
 		tracer: newConnTracer(&s.cfg, s.queue, s.tally, number, time.Now())}
 }
 
-// run connects to the server, when the client's TLS handshake is done, and passes on both directions until both have
+// run completes the client's TLS handshake, if any, connects to the server, and relays both directions until both have
 // ended.
 func (c *conn) run(ctx context.Context) {
 	c.tracer.opened(peer(c.client), c.listener)
@@ -61,8 +61,8 @@ func (c *conn) run(ctx context.Context) {
 	c.tracer.closed(c.reason+c.unanswered(ctx), time.Now())
 }
 
-// unanswered is why the server answered nothing, to follow the reason of the end; empty if it did, or the reason is not
-// known.
+// unanswered returns a parenthesized explanation to append to the close reason if the server closed the connection
+// without ever responding. It returns "" otherwise, or if Config.Unanswered knows no cause.
 func (c *conn) unanswered(ctx context.Context) string {
 	if c.s.cfg.Unanswered == nil || c.tracer.messages[toServer] == 0 || c.tracer.decoders[toClient].offset > 0 ||
 		!strings.HasSuffix(c.reason, "by the server") {
@@ -74,7 +74,7 @@ func (c *conn) unanswered(ctx context.Context) string {
 	return ""
 }
 
-// handshake makes the handshake of a client that comes by TLS.
+// handshake performs the TLS handshake if the client connected over TLS.
 func (c *conn) handshake(ctx context.Context) error {
 	t, ok := c.client.(interface{ HandshakeContext(context.Context) error })
 	if !ok {
@@ -85,7 +85,7 @@ func (c *conn) handshake(ctx context.Context) error {
 	return tlsconf.Explain(t.HandshakeContext(ctx))
 }
 
-// connect connects to the server.
+// connect dials the server within Config.DialTimeout and stores the connection in c.server.
 func (c *conn) connect(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, c.s.cfg.DialTimeout)
 	defer cancel()
@@ -102,7 +102,7 @@ func (c *conn) connect(ctx context.Context) error {
 	return nil
 }
 
-// cut closes both connections at once.
+// abort immediately closes both the client and the server connection.
 func (c *conn) abort() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -113,8 +113,8 @@ func (c *conn) abort() {
 	}
 }
 
-// relay passes on one direction until it ends, and then the end. The watch sees bytes before they go out, so that it
-// sees a request before its answer.
+// relay copies src to dst until that direction ends, and then propagates the half-close or reset. The tracer sees the
+// bytes before they are forwarded, so it always sees a request before its response.
 func (c *conn) relay(dir direction, src, dst net.Conn) {
 	buf := make([]byte, readSize)
 	for {
@@ -131,7 +131,7 @@ func (c *conn) relay(dir direction, src, dst net.Conn) {
 		case readErr == nil:
 		case errors.Is(readErr, io.EOF):
 			c.ended(dir, "by the "+from(dir), true)
-			if !stopWriting(dst) { // then the end is passed on when the other direction ends
+			if !stopWriting(dst) { // dst does not support half-close, so close both connections
 				c.abort()
 			}
 			return
@@ -144,14 +144,15 @@ func (c *conn) relay(dir direction, src, dst net.Conn) {
 	}
 }
 
-// passing shows the watch what is about to go out.
+// trace passes the bytes b, which are about to be forwarded, to the tracer.
 func (c *conn) trace(dir direction, b []byte) {
 	c.tracerMu.Lock()
 	defer c.tracerMu.Unlock()
 	c.tracer.bytes(dir, b, time.Now())
 }
 
-// ended records that a direction has ended, and why. byPeer says that the sender of that direction ended it.
+// ended records that direction dir has ended for the given reason. byPeer is true if the sender in that direction ended
+// it.
 func (c *conn) ended(dir direction, reason string, byPeer bool) {
 	c.tracerMu.Lock()
 	defer c.tracerMu.Unlock()
@@ -161,7 +162,7 @@ func (c *conn) ended(dir direction, reason string, byPeer bool) {
 	c.reason = cmp.Or(c.reason, reason)
 }
 
-// why describes the error of one side's connection, as the reason for the end of both.
+// describeError turns an error on one side ("client" or "server") into the close reason shown in the output.
 func (c *conn) describeError(side string, err error) string {
 	switch {
 	case c.s.stopping.Load():
@@ -174,7 +175,7 @@ func (c *conn) describeError(side string, err error) string {
 	return "as the " + side + " failed: " + shortError(err)
 }
 
-// ours tells whether a connection's error is that this process has closed it.
+// closedLocally reports whether err means that this process closed the connection.
 func closedLocally(err error) bool {
 	return errors.Is(err, net.ErrClosed) || errors.Is(err, os.ErrClosed)
 }
@@ -188,27 +189,27 @@ func from(dir direction) string {
 
 func to(dir direction) string { return from(1 - dir) }
 
-// stopWriting tells the peer of nc that no more comes. The result is false if the kind of connection can't say so.
+// stopWriting half-closes nc, so that its peer reads EOF. It returns false if nc does not support half-close.
 func stopWriting(nc net.Conn) bool {
 	w, ok := nc.(interface{ CloseWrite() error })
 	return ok && !errors.Is(w.CloseWrite(), errors.ErrUnsupported)
 }
 
-// stopReading tells the peer of nc that nothing more is read, if the kind of connection can say so.
+// stopReading shuts down the read side of nc, if nc supports that.
 func stopReading(nc net.Conn) {
 	if r, ok := nc.(interface{ CloseRead() error }); ok {
 		_ = r.CloseRead() // fails if the connection is closed already
 	}
 }
 
-// passReset makes the closing of nc a reset, if err says that the other side was reset.
+// passReset makes a later Close of nc send a TCP reset, if err shows that the other connection was reset.
 func passReset(err error, nc net.Conn) {
 	if l, ok := nc.(interface{ SetLinger(int) error }); ok && errors.Is(err, syscall.ECONNRESET) {
 		_ = l.SetLinger(0) // fails if the connection is closed already
 	}
 }
 
-// short is the error without the addresses that package net adds.
+// shortError returns the text of err without the addresses that package net adds.
 func shortError(err error) string {
 	var op *net.OpError
 	if errors.As(err, &op) {

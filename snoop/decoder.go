@@ -6,45 +6,48 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// tlsHandshake is the first byte of a connection with TLS.
+// tlsHandshake is the first byte that a TLS client sends (the handshake record type).
 const tlsHandshake = 0x16
 
-// A message is one whole request or answer.
+// A message is a complete request or response, reassembled from its frames.
 type message struct {
-	wire.Header        // of the message's last frame
-	payload     []byte // its beginning, as much as the decoder keeps; valid until the decoder is fed again
-	size        int    // of the whole payload
-	start, end  int64  // offsets of its first byte, and of the byte after its last, in its direction of the connection
+	wire.Header // Header is the header of the message's last frame.
+	// payload holds at most decoder.keep bytes of the payload. It is valid until the next call to feed.
+	payload []byte
+	size    int // size is the length of the full payload.
+	// start and end are the stream offsets of the message's first byte and of the byte after its last.
+	start, end int64
 }
 
-// A fault is a broken rule of the protocol, and where it was broken.
+// A fault is a protocol violation and its position in the stream.
 type fault struct {
-	offset int64 // of the offending byte in its direction of the connection
-	rule   error // matches wire.ErrCorrupt
+	offset int64 // offset is the position of the offending byte in its direction of the connection.
+	rule   error // rule describes the violation. It matches wire.ErrCorrupt.
 }
 
-// A decoder finds the messages in one direction of a connection. It is fed the bytes in pieces of any size. After the
-// first byte that breaks a rule it only counts bytes: nothing that follows can be trusted.
+// A decoder incrementally parses one direction of a connection into messages. It accepts input in chunks of any size.
+// After the first protocol violation it only counts bytes, because the rest of the stream cannot be trusted.
 type decoder struct {
 	rules wire.Rules
-	keep  int // how much of a payload is kept
+	keep  int // keep is how many bytes of each payload to retain.
 
-	fault  *fault // the rule that was broken, nil for none
-	offset int64  // of the next byte
+	fault  *fault // fault is the first protocol violation, or nil.
+	offset int64  // offset is the stream position of the next input byte.
 
-	header [wire.HeaderSize]byte // of the frame under way
-	have   int                   // bytes of header that have come
-	left   int                   // bytes of the frame's data still to come
-	before *wire.Header          // of the message's frame before: nil, or &msg.Header
-	msg    message               // under way
+	header [wire.HeaderSize]byte // header buffers the header of the current frame.
+	have   int                   // have is the number of header bytes received.
+	left   int                   // left is the number of data bytes still missing from the current frame.
+	// before is the header of the message's previous frame (&msg.Header), or nil in its first frame.
+	before *wire.Header
+	msg    message // msg is the message being assembled.
 }
 
 func newDecoder(rules wire.Rules, keep int) *decoder {
 	return &decoder{rules: rules, keep: keep}
 }
 
-// feed takes the next bytes, and calls found with each message that they complete. An error of found is a rule that the
-// message as a whole breaks; it ends decoding as any other broken rule does.
+// feed decodes the next bytes of the stream, and calls found for each completed message. An error from found is
+// recorded as a protocol violation by that message, and stops decoding.
 func (d *decoder) feed(p []byte, found func(*message) error) {
 	for len(p) > 0 && d.fault == nil {
 		if d.have < wire.HeaderSize {
@@ -65,17 +68,17 @@ func (d *decoder) feed(p []byte, found func(*message) error) {
 	}
 }
 
-// end tells the decoder that no more bytes come.
+// end signals the end of the stream. An incomplete message is recorded as a protocol violation.
 func (d *decoder) end() {
 	if d.fault == nil && d.offset > d.msg.start {
 		d.fail(d.offset, wire.ErrTruncated)
 	}
 }
 
-// broken is the header of the frame that broke a rule, up to the byte that broke it.
+// broken returns the header of the frame that violated the protocol, up to and including the offending byte.
 func (d *decoder) broken() []byte { return d.header[:d.have] }
 
-// lost tells how many bytes have gone by that belong to no message that was found.
+// lost returns the number of bytes that were not decoded because of a protocol violation.
 func (d *decoder) lost() int64 {
 	if d.fault == nil {
 		return 0
@@ -85,8 +88,8 @@ func (d *decoder) lost() int64 {
 
 func (d *decoder) fail(at int64, rule error) { d.fault = &fault{at, rule} }
 
-// takeHeader takes the part of p that belongs to the frame's header, up to a byte that breaks a rule, and returns its
-// length.
+// takeHeader consumes frame header bytes from p, stopping at a protocol violation, and returns how many bytes it
+// consumed.
 func (d *decoder) takeHeader(p []byte) int {
 	n := copy(d.header[d.have:], p)
 	at, rule := d.rules.CheckHeader(d.header[:d.have+n], d.before, d.msg.size)
@@ -96,7 +99,7 @@ func (d *decoder) takeHeader(p []byte) int {
 			rule = fmt.Errorf("this is TLS, which only its two ends can decode: %w", rule)
 		}
 		d.fail(d.offset+int64(n), rule)
-		d.have++ // broken includes the byte that broke the rule
+		d.have++ // include the offending byte in the result of broken
 	}
 	d.offset += int64(n)
 	d.have += n
@@ -107,7 +110,7 @@ func (d *decoder) takeHeader(p []byte) int {
 	return n
 }
 
-// takeData adds some of the frame's data to the message.
+// takeData adds frame data p to the current message, retaining at most d.keep payload bytes.
 func (d *decoder) takeData(p []byte) {
 	d.left -= len(p)
 	d.offset += int64(len(p))
@@ -115,7 +118,7 @@ func (d *decoder) takeData(p []byte) {
 	d.msg.payload = append(d.msg.payload, p[:min(len(p), d.keep-len(d.msg.payload))]...)
 }
 
-// endFrame ends a frame, and the message if the frame is its last.
+// endFrame completes the current frame. If it is the message's last frame, endFrame passes the message to found.
 func (d *decoder) endFrame(found func(*message) error) {
 	if !d.msg.Last {
 		d.have, d.before = 0, &d.msg.Header

@@ -28,14 +28,14 @@ func rules(response bool) wire.Rules {
 	return wire.Requests
 }
 
-// found is what a decoder found in the bytes of one direction.
+// found collects the results of decoding one direction of a connection.
 type found struct {
 	messages []message
 	fault    *fault
 	lost     int64
 }
 
-// decode feeds a decoder in pieces of the sizes that next returns, and then ends the direction.
+// decode feeds b to a new decoder in chunks whose sizes next returns, ends the stream, and returns the results.
 func decode(response bool, keep int, b []byte, next func() int) found {
 	d := newDecoder(rules(response), keep)
 	var f found
@@ -57,7 +57,8 @@ func decode(response bool, keep int, b []byte, next func() int) found {
 func byteByByte() int { return 1 }
 func atOnce() int     { return 1 << 30 }
 
-// conversation is a row of messages of all sizes that matter.
+// conversation returns an encoded stream of messages with boundary payload sizes, and the messages that a decoder
+// should find in it.
 func conversation(response bool) (b []byte, want []message) {
 	sizes := []int{0, 1, 8, 72, 73, 2047, 2048, 2049, 4096, 30000, wire.MaxPayload - 1, wire.MaxPayload, 5}
 	for i, size := range sizes {
@@ -107,7 +108,7 @@ func TestDecoderKeepsLittle(t *testing.T) {
 
 func TestDecoderFaults(t *testing.T) {
 	const (
-		good = "00110000 00 00000002 00 01 01 0002 3031" // 16 bytes
+		good = "00110000 00 00000002 00 01 01 0002 3031" // a valid message of 16 bytes
 		part = "00110000 00 00000007 00 00 00 0800"
 	)
 	whole := part + strings.Repeat("aa", wire.MaxFrameData)
@@ -146,7 +147,7 @@ func TestDecoderFaults(t *testing.T) {
 	}
 }
 
-// The error for a connection with TLS says that it is TLS.
+// TestTLSIsRecognized checks that the error for a TLS handshake says that the traffic is TLS.
 func TestTLSIsRecognized(t *testing.T) {
 	got := decode(false, 72, []byte{0x16, 3, 1, 2, 0, 1}, func() int { return 100 })
 	if got.fault == nil || !errors.Is(got.fault.rule, wire.ErrCorrupt) ||
@@ -155,7 +156,7 @@ func TestTLSIsRecognized(t *testing.T) {
 	}
 }
 
-// FuzzDecoder compares the decoder with the reader that servers and clients use.
+// FuzzDecoder checks that the decoder agrees with wire.Reader, which servers and clients use.
 func FuzzDecoder(f *testing.F) {
 	for _, response := range []bool{false, true} {
 		var b []byte

@@ -1,18 +1,19 @@
-// Package snoop stands between distcache clients and their server, passes their bytes through as they are, and tells
-// what went by: a line for each request and each answer.
+// Package snoop implements a transparent relay between distcache clients and a server that prints one line for each
+// request and response. The dc_snoop command is built on it.
 //
 //	clients ──> relay ──────────────────────> server
-//	              │ shows each read
+//	              │ each read
 //	              v
-//	            watch: decoder ─> matcher ─> line ─> queue ─> output
+//	            tracer: decoder ─> matcher ─> line ─> queue ─> output
 //
-// A [Snooper] has two relays for each connection, one in each direction. A relay reads, shows what it has read to the
-// connection's watch, writes it, and reads again. A relay knows nothing of the protocol: bytes that can't be decoded
-// are passed on like all others, and so are a half-close and a reset.
+// A [Snooper] runs two relays per connection, one in each direction. A relay reads bytes, passes them to the
+// connection's tracer, and then forwards them. Relays know nothing about the protocol, so they also forward undecodable
+// bytes, half-closes and resets.
 //
-// The watch sees bytes before they are passed on, so that it sees a request before its answer. It never waits for the
-// output: lines go into a queue of limited size, and are counted and dropped when the output is too slow.
+// The tracer sees bytes before they are forwarded, so it always sees a request before its response. It never blocks on
+// the output: lines go into a bounded queue, and are dropped and counted if the output is too slow.
 //
-// Session data are TLS secrets, and records' values may be. Unless [Config].Data asks for them, nothing of a payload
-// past the session id or key is printed, and only the beginning of a payload is kept in memory.
+// Session data contains TLS secrets, and the values of records (Redis and memcached keys) may be secret too. Unless
+// [Config].Data is set, no payload bytes after the session ID or key are printed, and only the start of each payload is
+// kept in memory.
 package snoop

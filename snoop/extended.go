@@ -7,13 +7,13 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// operations is the number of all operations that clients send.
+// operations is the number of distinct client operations: the original session operations plus the record operations.
 const operations = wire.UserOps + wire.StateOpsNow
 
-// indexOf numbers them from 0.
+// indexOf maps op to a dense index, starting at 0, for use in arrays.
 func indexOf(op wire.Op) int { return int(op.Class())*wire.UserOps + int(op&0xff) }
 
-// opAt is the operation with a number.
+// opAt returns the operation with the dense index i. It is the inverse of indexOf.
 func opAt(i int) wire.Op {
 	if i < wire.UserOps {
 		return wire.Op(i)
@@ -21,7 +21,9 @@ func opAt(i int) wire.Op {
 	return wire.ClassState.Op(uint8(i - wire.UserOps))
 }
 
-// OpNamed is the operation with a name, in capitals or not. A ONCE has the name of the write in it.
+// OpNamed returns the operation with the given name, ignoring case, and reports whether there is one. It does not
+// accept ONCE, the wrapper for retryable writes, because such a request is shown under the name of the write that it
+// wraps.
 func OpNamed(name string) (op wire.Op, known bool) {
 	for i := range operations {
 		if op := opAt(i); op != wire.OpOnce && op.String() != unknown && strings.EqualFold(name, op.String()) {
@@ -33,7 +35,8 @@ func OpNamed(name string) (op wire.Op, known bool) {
 
 var unknown = wire.Op(1 << 15).String()
 
-// unwrapped is the write in a ONCE, and its number there. Any other message is as it was.
+// unwrapped returns the write inside a ONCE request (the wrapper for retryable writes) and its sequence number. Any
+// other message is returned unchanged.
 func unwrapped(m *message) (*message, uint64, error) {
 	if m.Op != wire.OpOnce {
 		return m, 0, nil
@@ -42,7 +45,7 @@ func unwrapped(m *message) (*message, uint64, error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	if !op.Writes() { // the server refuses it
+	if !op.Writes() { // the server will reject a ONCE that wraps no write
 		return m, id.Number, nil
 	}
 	in := *m
@@ -50,8 +53,9 @@ func unwrapped(m *message) (*message, uint64, error) {
 	return &in, id.Number, nil
 }
 
-// readExtendedRequest is readRequest of an operation that came after the first release. Of several records it tells of the first:
-// the decoder keeps no more of them. What the server will refuse is read as far as possible.
+// readExtendedRequest fills in l from a request whose operation was added after the first release, and returns the key.
+// If the request covers several records, only the first is described, because the decoder retains only the start of the
+// payload. Invalid requests are parsed as far as possible.
 func (l *messageLine) readExtendedRequest(m *message) (id []byte) {
 	kept, rest := m.payload, []byte(nil)
 	switch m.Op {
@@ -70,22 +74,23 @@ func (l *messageLine) readExtendedRequest(m *message) (id []byte) {
 	return id
 }
 
-// parts are what parts do, in words.
+// parts maps the action of a part of a CHANGE request to its name in the output.
 var parts = [...]string{wire.DoCheck: "check", wire.DoStore: "store", wire.DoErase: "erase", wire.DoEmpty: "empty"}
 
-// readPart reads the first part of a CHANGE. A large value may not be there.
+// readPart fills in l from the first part of a CHANGE request and returns its key. The decoder may have truncated a
+// large value.
 func (l *messageLine) readPart(m *message) (key []byte) {
 	p, rest, err := wire.ParsePart(m.payload, 0)
 	if int(p.Do) >= len(parts) {
 		return nil
 	}
 	l.db, l.part, l.record, l.cond = p.DB, parts[p.Do], p.Record, p.If
-	l.record.Value = nil // a secret, and the decoder's
+	l.record.Value = nil // the value is secret, and aliases the decoder's buffer
 	l.others = len(rest) > 0
 	if p.Do != wire.DoStore {
 		return p.Key
 	}
-	at := 3 + 1 + len(p.Key) + 4 + 8 // of the value's length
+	at := 3 + 1 + len(p.Key) + 4 + 8 // offset of the value's length field
 	if p.If.If == wire.IfVersion {
 		at += 8
 	}
@@ -96,9 +101,9 @@ func (l *messageLine) readPart(m *message) (key []byte) {
 	return p.Key
 }
 
-// readExtendedResponse is readResponse of an operation that came after the first release.
+// readExtendedResponse fills in l from a response whose operation was added after the first release.
 func (l *messageLine) readExtendedResponse(m *message) {
-	l.status = wire.Disconnected // as an empty answer is
+	l.status = wire.Disconnected // clients treat an empty response as DISCONNECTED
 	if len(m.payload) > 0 {
 		l.status = wire.Status(m.payload[0])
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// replay feeds recorded bytes to watches, as relays would, and returns the output. The format of the records is
-// described in testdata/conversation.rec.
+// replay feeds the recording testdata/file to connection tracers, as the relays would, and returns the output.
+// testdata/conversation.rec describes the recording format.
 func replay(t *testing.T, file string, cfg Config) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("testdata", file))
@@ -109,7 +109,8 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// TestNoSecrets looks for session data in the output, and for more of a session id than may be shown.
+// TestNoSecrets checks that, without Config.Data, the output contains no session data and only the first bytes of
+// session IDs.
 func TestNoSecrets(t *testing.T) {
 	secrets := []string{"68656c", "hello", "b5b5", "\xb5\xb5", "30313233343536", "0123456", "636f756e746572",
 		"112233"}
@@ -129,7 +130,7 @@ func TestNoSecrets(t *testing.T) {
 	}
 }
 
-// TestSameInPieces feeds the bytes one by one.
+// TestSameInPieces checks that the output is the same whether the input arrives byte by byte or all at once.
 func TestSameInPieces(t *testing.T) {
 	b := recorded(t, strings.Fields("00110000 00 00000003 00 01 01 0010 30*16"+
 		" 00110000 00 00000004 00 03 01 0004 deadbeef 00110000 01"))

@@ -17,7 +17,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// lines is an output that can be read while it is written.
+// lines captures a Snooper's output. It is safe to read while the Snooper writes to it.
 type lines struct{ testutil.Buffer }
 
 // An event is one line of JSON output.
@@ -31,7 +31,7 @@ type event struct {
 	summaryEvent
 }
 
-// exchangeEvent has the fields of request, answer and malformed.
+// exchangeEvent holds the fields of "request", "answer" and "malformed" events.
 type exchangeEvent struct {
 	Direction, Op, ID, Status, Rule string
 	UID, Offset                     uint64
@@ -39,21 +39,21 @@ type exchangeEvent struct {
 	LatencyUS                       int64 `json:"latency_us"`
 }
 
-// endEvent has the fields of failed and close.
+// endEvent holds the fields of "failed" and "close" events.
 type endEvent struct {
 	Reason     string
 	Undecoded  int64 `json:"undecoded_bytes"`
 	Unanswered int
 }
 
-// summaryEvent has the fields of summary and dropped.
+// summaryEvent holds the fields of "summary" and "dropped" events.
 type summaryEvent struct {
 	Refused, Connections, Lines uint64
 	LinesDropped                uint64 `json:"lines_dropped"`
 	Ops                         map[string]struct{ Requests, Answers uint64 }
 }
 
-// count is the number of events of one kind.
+// count returns how many events of the given kind have been written.
 func (l *lines) count(kind string) int {
 	return strings.Count(l.String(), `"event":"`+kind+`"`)
 }
@@ -70,7 +70,7 @@ func (l *lines) events(t testing.TB) (events []event) {
 	return events
 }
 
-// only returns the events of one kind.
+// only returns the events of the given kind.
 func only(events []event, kind string) (some []event) {
 	for _, e := range events {
 		if e.Event == kind {
@@ -85,11 +85,11 @@ type snooper struct {
 	t    testing.TB
 	addr net.Addr
 	out  *lines
-	stop func() // ends the Snooper and waits for its end; may be called twice
+	stop func() // stop stops the Snooper and waits for it. It may be called more than once.
 }
 
-// start snoops before the server on addr, with a listener of the given network. The output is JSON with a summary,
-// written to out unless cfg has an Output.
+// start runs a Snooper in front of server, listening on the given network. The Snooper writes JSON with a final summary
+// to the result's out field, unless cfg.Output is set.
 func start(t testing.TB, network string, server net.Addr, cfg snoop.Config) *snooper {
 	t.Helper()
 	s := &snooper{t: t, out: new(lines)}
@@ -129,14 +129,14 @@ func (s *snooper) dial() net.Conn {
 	return c
 }
 
-// wait waits until there are n events of a kind, and returns all events.
+// wait blocks until the output has at least n events of the given kind, and returns all events.
 func (s *snooper) wait(kind string, n int) []event {
 	s.t.Helper()
 	testutil.Eventually(s.t, fmt.Sprintf("%d lines of %s", n, kind), func() bool { return s.out.count(kind) >= n })
 	return s.out.events(s.t)
 }
 
-// cache runs a server with sessions in memory.
+// cache starts an in-memory distcache server and returns its address.
 func cache(t testing.TB, network string) net.Addr {
 	t.Helper()
 	store := store.NewMemory(0)
@@ -148,7 +148,8 @@ func cache(t testing.TB, network string) net.Addr {
 	return l.Addr()
 }
 
-// serve calls handle for each connection. The test waits for all of them at its end.
+// serve starts a fake server that calls handle for each connection, and returns its address. The test's cleanup waits
+// for all handlers.
 func serve(t testing.TB, network string, handle func(net.Conn)) net.Addr {
 	t.Helper()
 	l := testutil.Listen(t, network)

@@ -9,7 +9,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A stamp is a time, in JSON of a fixed length, so that lines can be sorted by it.
+// A timestamp is a time that is encoded in JSON with a fixed width, so that lines can be sorted as text.
 type timestamp struct{ time.Time }
 
 // MarshalJSON implements json.Marshaler.
@@ -17,7 +17,7 @@ func (s timestamp) MarshalJSON() ([]byte, error) {
 	return s.AppendFormat(nil, `"2006-01-02T15:04:05.000000Z07:00"`), nil
 }
 
-// micros are a duration, in JSON a number of microseconds.
+// micros is a duration that is encoded in JSON as a number of microseconds.
 type micros time.Duration
 
 // MarshalJSON implements json.Marshaler.
@@ -25,7 +25,7 @@ func (m micros) MarshalJSON() ([]byte, error) {
 	return strconv.AppendInt(nil, time.Duration(m).Microseconds(), 10), nil
 }
 
-// hexBytes are bytes, in JSON a string of hex digits.
+// hexBytes is a byte slice that is encoded in JSON as a hex string.
 type hexBytes []byte
 
 // MarshalText implements encoding.TextMarshaler.
@@ -39,31 +39,33 @@ func (d direction) MarshalText() ([]byte, error) {
 	return []byte("to-client"), nil
 }
 
-// A jsonMessage is a request or an answer in JSON.
+// A jsonMessage is the JSON output line for a request or response.
 type jsonMessage struct {
 	place
 	Direction direction `json:"direction"`
 	Op        string    `json:"op"`
 	UID       uint32    `json:"uid"`
-	ID        *string   `json:"id,omitempty"` // its beginning, in hex
+	ID        *string   `json:"id,omitempty"` // ID is the first bytes of the session ID or key, in hex.
 	IDBytes   *int      `json:"id_bytes,omitempty"`
-	DataBytes int       `json:"data_bytes"` // of session data, or of a record's value
+	DataBytes int       `json:"data_bytes"` // DataBytes is the size of the session data or record value.
 	Payload   int       `json:"payload_bytes"`
 	Wire      int64     `json:"wire_bytes"`
-	TimeoutMS *int64    `json:"timeout_ms,omitempty"` // of an ADD or STORE; the time that a loaded record has left
-	Kept      bool      `json:"expiry_kept,omitempty"`
-	Flags     uint32    `json:"flags,omitempty"`
-	Brief     bool      `json:"without_value,omitempty"` // of a LOAD
-	Condition string    `json:"condition,omitempty"`
-	Version   uint64    `json:"version,omitempty"` // of the record, or of the condition
-	Database  uint8     `json:"database,omitempty"`
-	Part      string    `json:"part,omitempty"`   // what the first part of a CHANGE does
-	Others    bool      `json:"others,omitempty"` // a READ or CHANGE is about more records than this one
-	Number    uint64    `json:"number,omitempty"` // of a write that may be asked for again
-	Status    string    `json:"status,omitempty"` // of an answer
-	Asked     *bool     `json:"asked,omitempty"`  // of an answer: its request was seen
-	Latency   *micros   `json:"latency_us,omitempty"`
-	Data      hexBytes  `json:"payload,omitempty"` // with Config.Data
+	// TimeoutMS is the TTL in an ADD or STORE, or the remaining TTL of a loaded record.
+	TimeoutMS *int64 `json:"timeout_ms,omitempty"`
+	Kept      bool   `json:"expiry_kept,omitempty"`
+	Flags     uint32 `json:"flags,omitempty"`
+	Brief     bool   `json:"without_value,omitempty"` // Brief is set for a read that does not request the value.
+	Condition string `json:"condition,omitempty"`
+	// Version is the record's version, or the version that the condition requires.
+	Version  uint64   `json:"version,omitempty"`
+	Database uint8    `json:"database,omitempty"`
+	Part     string   `json:"part,omitempty"`   // Part is the action of the first part of a CHANGE request.
+	Others   bool     `json:"others,omitempty"` // Others is set if a READ or CHANGE covers further records.
+	Number   uint64   `json:"number,omitempty"` // Number is the sequence number of a retryable (ONCE) write.
+	Status   string   `json:"status,omitempty"` // Status is the status of a response.
+	Asked    *bool    `json:"asked,omitempty"`  // Asked reports whether a response's request was seen.
+	Latency  *micros  `json:"latency_us,omitempty"`
+	Data     hexBytes `json:"payload,omitempty"` // Data is the payload, included only if Config.Data is set.
 }
 
 // MarshalJSON implements json.Marshaler.
@@ -127,14 +129,14 @@ func (s *summary) MarshalJSON() ([]byte, error) {
 		Time        timestamp         `json:"time"`
 		Event       string            `json:"event"`
 		Since       timestamp         `json:"since"`
-		Whole       bool              `json:"whole"` // since the start
+		Whole       bool              `json:"whole"` // true if the summary covers the entire run
 		Connections uint64            `json:"connections"`
 		Open        int               `json:"open"`
-		Failed      uint64            `json:"failed"`  // connections that the server did not take
+		Failed      uint64            `json:"failed"`  // connections for which the server was unreachable
 		Refused     uint64            `json:"refused"` // connections closed because too many were open
 		Malformed   uint64            `json:"malformed"`
 		Unanswered  uint64            `json:"unanswered"`
-		Dropped     uint64            `json:"lines_dropped"` // since the start
+		Dropped     uint64            `json:"lines_dropped"` // total for the entire run
 		ToServer    int64             `json:"to_server_bytes"`
 		ToClient    int64             `json:"to_client_bytes"`
 		Ops         map[string]jsonOp `json:"ops"`

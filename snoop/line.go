@@ -9,7 +9,7 @@ import (
 	"github.com/distcache/distcache/wire/client"
 )
 
-// A direction is one of the two of a connection.
+// A direction is the direction of traffic on a connection: to the server or to the client.
 type direction int
 
 const (
@@ -17,12 +17,12 @@ const (
 	toClient
 )
 
-// shortID is how many bytes of a session id are shown: enough to know it again, too few to use it.
+// shortID is how many bytes of a session ID are shown: enough to recognize the ID, but too few to use it.
 const shortID = 6
 
-// A sessionID is the beginning of a session id, or of a record's key.
+// A sessionID holds the length and first bytes of a session ID or record key.
 type sessionID struct {
-	size  int // of the whole
+	size  int // size is the length of the full ID.
 	start [shortID]byte
 }
 
@@ -34,76 +34,77 @@ func newSessionID(id []byte, size int) sessionID {
 
 func (s *sessionID) shown() []byte { return s.start[:min(s.size, shortID)] }
 
-// A place says what happened, when, and on which connection.
+// A place holds the fields common to all output lines about a connection: the time, event type and connection number.
 type place struct {
 	At    timestamp `json:"time"`
 	Event string    `json:"event"`
-	Conn  uint64    `json:"conn"` // counted from 1
+	Conn  uint64    `json:"conn"` // Conn is the connection number, starting at 1.
 }
 
-// A line is one line of output: text for people, or itself as a JSON object. The fields of the objects are an interface
-// to other programs: new ones may come, none goes.
+// A line is one line of output. Its text method produces the text format, and json.Marshal the JSON format. Other
+// programs depend on the JSON fields, so fields may be added but never removed.
 type line interface {
-	text(p style, dst []byte) []byte // appends the line to dst
+	text(p style, dst []byte) []byte // text appends the line to dst in the text format.
 }
 
-// append appends the line to dst.
+// append formats l according to c.Format and appends it to dst.
 func (c *Config) append(dst []byte, l line) []byte {
 	if c.Format != JSON {
 		return l.text(style(c.Colour), dst)
 	}
 	b, err := json.Marshal(l)
-	if err != nil { // no type here can fail
+	if err != nil { // marshaling cannot fail for any line type
 		panic(err)
 	}
 	return append(append(dst, b...), '\n')
 }
 
-// All lines but the [summary].
+// These types are the kinds of output line, apart from [summary].
 type (
-	// opened: a client has connected.
+	// opened reports that a client has connected.
 	opened struct {
 		place
 		Client   string `json:"client"`
 		Listener string `json:"listener"`
 	}
-	// exchanged: a request or an answer went by.
+	// messageLine reports a request or response.
 	messageLine struct {
 		place
 		dir     direction
 		uid     uint32
-		op      wire.Op // with ONCE, that of the write in it
-		number  uint64  // of a request that is a ONCE
-		db      uint8   // database
-		part    string  // what the first part of a CHANGE does
-		others  bool    // a READ or CHANGE is about more records than this one
-		known   bool    // the session id is known; always true for a request
+		op      wire.Op // op is the operation. For a ONCE request, it is the wrapped write.
+		number  uint64  // number is the sequence number of a ONCE (retryable write) request.
+		db      uint8   // db is the database number.
+		part    string  // part is the action of the first part of a CHANGE request.
+		others  bool    // others is set if a READ or CHANGE covers further records.
+		known   bool    // known is true if id is valid, as it always is for a request.
 		id      sessionID
-		size    int            // of the payload
-		data    int            // of the session data or the record's value in it, 0 for none
-		wire    int64          // bytes on the wire
-		record  wire.Record    // what an ADD or STORE, or a record's answer, says besides the data
-		brief   bool           // a LOAD that does not ask for the value
-		cond    wire.Condition // of a STORE or ERASE
-		status  wire.Status    // of an answer
-		matched bool           // an answer whose request was seen
-		latency time.Duration  // since the request
-		payload []byte         // with Config.Data
+		size    int            // size is the payload length in bytes.
+		data    int            // data is the length of the session data or record value, or 0.
+		wire    int64          // wire is the message length including frame headers.
+		record  wire.Record    // record holds the TTL, flags and version, but not the value.
+		brief   bool           // brief is set for a read that does not request the value.
+		cond    wire.Condition // cond is the precondition of a conditional write.
+		status  wire.Status    // status is the status of a response.
+		matched bool           // matched is set for a response whose request was seen.
+		latency time.Duration  // latency is the time from the request to this response.
+		payload []byte         // payload is set only if Config.Data is true.
 	}
-	// malformed: the protocol was broken, and the rest of that direction is not decoded.
+	// malformed reports a protocol violation, after which that direction is no longer decoded.
 	malformed struct {
 		place
 		Dir    direction `json:"direction"`
 		Offset int64     `json:"offset"`
 		Rule   string    `json:"rule"`
-		Header hexBytes  `json:"header,omitempty"` // of the frame up to the offending byte; with Config.Data
+		// Header is the frame header up to the offending byte. It is set only if Config.Data is true.
+		Header hexBytes `json:"header,omitempty"`
 	}
-	// failed: the server could not be reached for a client, or the client's handshake failed.
+	// failed reports that the server could not be reached for a client.
 	failed struct {
 		place
 		Reason string `json:"reason"`
 	}
-	// closed: a connection is over.
+	// closed reports that a connection has ended.
 	closed struct {
 		place
 		Reason     string `json:"reason"`
@@ -115,7 +116,7 @@ type (
 		Undecoded  int64  `json:"undecoded_bytes"`
 		Unanswered int    `json:"unanswered"`
 	}
-	// dropped: the output was too slow for some lines.
+	// dropped reports that lines were discarded because the output was too slow.
 	dropped struct {
 		At    timestamp `json:"time"`
 		Event string    `json:"event"`
@@ -123,8 +124,9 @@ type (
 	}
 )
 
-// readRequest sets what a request's payload says. A request that the server will refuse is read as far as possible; its
-// answer tells what is wrong. The id is a part of the payload, or of the beginning of the payload that was kept.
+// readRequest fills in l from the request m, and returns the session ID or key, which aliases m.payload and may be
+// truncated. A request that the server will reject is parsed as far as possible, since its response will show the
+// error.
 func (l *messageLine) readRequest(m *message) (id []byte, err error) {
 	l.known = true
 	switch m.Op {
@@ -137,7 +139,7 @@ func (l *messageLine) readRequest(m *message) (id []byte, err error) {
 	case wire.OpStore:
 		id, l.record, l.cond, err = wire.ParseStore(m.payload)
 		l.data = m.size - len(m.payload) + len(l.record.Value)
-		l.record.Value = nil // a secret, and the decoder's
+		l.record.Value = nil // the value is secret, and aliases the decoder's buffer
 	case wire.OpErase:
 		id, l.cond, err = wire.ParseErase(m.payload)
 	case wire.OpClear:
@@ -161,7 +163,7 @@ func (l *messageLine) readAdd(m *message) (id []byte, err error) {
 	l.record.Timeout = time.Duration(binary.BigEndian.Uint32(m.payload)) * time.Millisecond
 	n := uint64(binary.BigEndian.Uint32(m.payload[4:]))
 	if n >= uint64(m.size-wire.AddOverhead) {
-		return nil, nil // the id length is wrong, so the id is not known
+		return nil, nil // the ID length is invalid, so the ID is unknown
 	}
 	id = m.payload[wire.AddOverhead:min(len(m.payload), wire.AddOverhead+int(n))]
 	l.id = newSessionID(id, int(n))
@@ -169,14 +171,14 @@ func (l *messageLine) readAdd(m *message) (id []byte, err error) {
 	return id, nil
 }
 
-// readResponse sets what an answer's payload says.
+// readResponse fills in l from the response m.
 func (l *messageLine) readResponse(m *message) error {
 	if l.op.Index() == wire.ClientOps {
 		l.readExtendedResponse(m)
 		return nil
 	}
 	payload := m.payload
-	if l.op == wire.OpHave && l.id.size > wire.MaxID { // a question about the server, such as wire.Farewell
+	if l.op == wire.OpHave && l.id.size > wire.MaxID { // a query about the server, such as wire.Farewell
 		payload = payload[:min(1, len(payload))]
 	}
 	r, err := client.Decode(l.op, payload)

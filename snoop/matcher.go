@@ -7,26 +7,25 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// maxOpen is how many unanswered requests of a connection are remembered. Past that number the oldest is forgotten, and
-// its answer counts as an answer without a request. Servers and proxies have at most 512 requests of a connection under
-// way.
+// maxOpen is how many in-flight requests the matcher remembers per connection. Beyond that it forgets the oldest, whose
+// response then counts as unmatched. Servers and proxies process at most 512 requests per connection at a time.
 const maxOpen = 4096
 
-// An asked is a request that has not been answered.
+// A pendingRequest is a request whose response has not been seen yet.
 type pendingRequest struct {
 	uid   uint32
 	op    wire.Op
-	write wire.Op // in a ONCE; otherwise op
+	write wire.Op // write is the operation wrapped in a ONCE request, and otherwise equals op.
 	id    sessionID
-	shown bool // the request passed the filters, so its answer does too
+	shown bool // shown is true if the request passed the output filters, so its response is shown too.
 	at    time.Time
-	place *list.Element // in the matcher's list
+	place *list.Element // place is the request's element in matcher.all.
 }
 
-// A matcher finds the request of an answer: the oldest unanswered one with the same uid and operation.
+// A matcher pairs each response with its request: the oldest pending request with the same uid and operation.
 type matcher struct {
-	open map[uint64][]*pendingRequest // by key, the oldest first
-	all  list.List                    // of *asked, the oldest first
+	open map[uint64][]*pendingRequest // open maps key(uid, op) to the pending requests, oldest first.
+	all  list.List                    // all lists every *pendingRequest, oldest first.
 }
 
 func key(uid uint32, op wire.Op) uint64 { return uint64(op)<<32 | uint64(uid) }
@@ -44,7 +43,7 @@ func (m *matcher) request(a *pendingRequest) {
 	a.place = m.all.PushBack(a)
 }
 
-// answer removes and returns the request that is answered; nil when there is none.
+// take removes and returns the oldest pending request with the given uid and op, or nil if there is none.
 func (m *matcher) take(uid uint32, op wire.Op) *pendingRequest {
 	k := key(uid, op)
 	same := m.open[k]
@@ -61,5 +60,5 @@ func (m *matcher) take(uid uint32, op wire.Op) *pendingRequest {
 	return a
 }
 
-// waiting is the number of requests without an answer.
+// waiting returns the number of pending requests.
 func (m *matcher) waiting() int { return m.all.Len() }

@@ -7,7 +7,7 @@ import (
 	"github.com/distcache/distcache/internal/base/rawconn"
 )
 
-// peer names who is at the other end of a connection: an address, or for a unix socket the process that connected.
+// peer describes the remote end of nc: the process and user ID for a Unix socket, and otherwise the address.
 func peer(nc net.Conn) string {
 	if pid, uid, ok := rawconn.PeerProcess(nc); ok && pid > 0 {
 		return fmt.Sprintf("process %d of user %d", pid, uid)
@@ -15,7 +15,7 @@ func peer(nc net.Conn) string {
 	return address(nc)
 }
 
-// address is the address of the other end. Clients of a unix socket have none.
+// address returns the remote address of nc, or "a local process" for a Unix socket client, which has no address.
 func address(nc net.Conn) string {
 	if a := nc.RemoteAddr(); a != nil && a.String() != "" && a.String() != "@" {
 		return a.String()

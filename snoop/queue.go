@@ -6,22 +6,23 @@ import (
 	"time"
 )
 
-// A queue carries lines to the output, which may be slow. Nobody waits to put a line: a line that finds no room is
-// counted, and a notice in the output says how many lines are missing there.
+// A queue is a bounded buffer of lines for an output that may be slow. Producers never block: a line that does not fit
+// is dropped, and a notice at that point in the output says how many lines are missing.
 type queue struct {
 	w      io.Writer
-	limit  int                                   // bytes
-	notice func(dst []byte, lines uint64) []byte // what stands for dropped lines
-	failed func(error)                           // is called once, when w fails; from then on all lines are dropped
+	limit  int                                   // limit is the buffer capacity in bytes.
+	notice func(dst []byte, lines uint64) []byte // notice appends the line that reports dropped lines.
+	// failed is called once if a write to w fails. All later lines are dropped.
+	failed func(error)
 
 	mu      sync.Mutex
 	lines   []byte
-	missing uint64 // dropped since the last notice
-	total   uint64 // dropped
+	missing uint64 // missing counts the lines dropped since the last notice.
+	total   uint64 // total counts all dropped lines.
 	broken  bool
 	closed  bool
 	wake    chan struct{}
-	done    chan struct{} // closed when all has been written
+	done    chan struct{} // done is closed when the writer goroutine has exited.
 }
 
 func newQueue(w io.Writer, limit int, notice func([]byte, uint64) []byte, failed func(error)) *queue {
@@ -31,7 +32,7 @@ func newQueue(w io.Writer, limit int, notice func([]byte, uint64) []byte, failed
 	return q
 }
 
-// full tells whether a line would be dropped. If so, it counts the line as dropped.
+// full reports whether the next line would be dropped. If so, it also counts that line as dropped.
 func (q *queue) full() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -46,7 +47,7 @@ func (q *queue) put(line []byte) {
 	}
 }
 
-// force is put for a line that must not be dropped. Few lines may be put in this way: they ignore the limit.
+// force queues a line that must not be dropped. It ignores the size limit, so use it sparingly.
 func (q *queue) force(line []byte) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -57,9 +58,9 @@ func (q *queue) force(line []byte) {
 	q.add(line)
 }
 
-// drop counts a line of n bytes as dropped if there is no room for it. Once a line is missing, all later ones are
-// dropped until the notice is written, so that the notice stands in the right place. A line longer than the limit is
-// taken when the queue is empty.
+// drop reports whether a line of n bytes must be dropped, and counts the line if so. After one line is dropped, all
+// later lines are dropped until the notice is written, so that the notice appears in the right place. A line longer
+// than the limit is accepted if the queue is empty. q.mu must be held.
 func (q *queue) drop(n int) bool {
 	if !q.closed && !q.broken && q.missing == 0 && (len(q.lines) == 0 || len(q.lines)+n <= q.limit) {
 		return false
@@ -77,18 +78,18 @@ func (q *queue) add(line []byte) {
 func (q *queue) signal() {
 	select {
 	case q.wake <- struct{}{}:
-	default: // run has been woken already
+	default: // a wake-up is already pending
 	}
 }
 
-// dropped is how many lines have been lost so far.
+// dropped returns the total number of lines dropped so far.
 func (q *queue) dropped() uint64 {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.total
 }
 
-// run writes until the queue is closed and empty.
+// run writes queued lines to the output until the queue is closed and empty.
 func (q *queue) run() {
 	defer close(q.done)
 	var lines []byte
@@ -117,8 +118,8 @@ func (q *queue) run() {
 	}
 }
 
-// close waits until all lines are written, but not longer than patience. If the output is stuck for ever, the goroutine
-// that writes to it stays.
+// close stops accepting lines and waits up to timeout for the queued lines to be written. If the output blocks forever,
+// the writer goroutine leaks.
 func (q *queue) close(timeout time.Duration) {
 	q.mu.Lock()
 	q.closed = true

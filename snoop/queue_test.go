@@ -11,7 +11,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A gate is an output that blocks each Write until it is opened, and tells when a Write waits.
+// A gate is an io.Writer whose writes block until the open channel is closed. Each Write first signals on waits.
 type gate struct {
 	bytes.Buffer
 	waits chan struct{}

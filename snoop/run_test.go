@@ -12,7 +12,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A onceListener accepts one connection, and then ends with io.EOF.
+// A onceListener accepts one connection, and then returns io.EOF.
 type onceListener struct {
 	net.Listener
 	accepted bool

@@ -108,7 +108,7 @@ func TestHundredConnections(t *testing.T) {
 						t.Error(err)
 					}
 					ready.Done()
-					ready.Wait() // all connections are open at once
+					ready.Wait() // wait until all connections are open concurrently
 					for range rounds {
 						if got, err := c.Get(t.Context(), id); err != nil || !bytes.Equal(got, id) {
 							t.Errorf("got %q, %v", got, err)
@@ -138,8 +138,8 @@ func TestHundredConnections(t *testing.T) {
 	}
 }
 
-// TestGarbage sends bytes that are not the protocol both ways, and half-closes: the server answers only when it has all
-// of the request.
+// TestGarbage checks that non-protocol bytes and a half-close are relayed unchanged. The fake server responds only
+// after it has read EOF.
 func TestGarbage(t *testing.T) {
 	const size = 300_000
 	random := func(seed uint64) []byte {
@@ -180,7 +180,8 @@ func TestGarbage(t *testing.T) {
 	}
 }
 
-// TestServerEndsFirst half-closes from the server's side: what the client sends after that still arrives.
+// TestServerEndsFirst checks that the client's bytes still reach the server after the server has half-closed the
+// connection.
 func TestServerEndsFirst(t *testing.T) {
 	for _, network := range networks {
 		t.Run(network, func(t *testing.T) {
@@ -205,7 +206,7 @@ func TestServerEndsFirst(t *testing.T) {
 	}
 }
 
-// A mute client says nothing, also where a TLS handshake is due.
+// mute is a client connection whose TLS handshake never completes.
 type mute struct{ net.Conn }
 
 func (mute) HandshakeContext(ctx context.Context) error {
@@ -213,7 +214,8 @@ func (mute) HandshakeContext(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// The server hears nothing of a client that makes no handshake, and the client is not waited for for ever.
+// TestNoHandshake checks that a client that never completes its TLS handshake times out, and that the server is not
+// dialed for it.
 func TestNoHandshake(t *testing.T) {
 	out := new(lines)
 	s, err := snoop.New(snoop.Config{Format: snoop.JSON, Output: out, DialTimeout: time.Millisecond,
@@ -229,11 +231,11 @@ func TestNoHandshake(t *testing.T) {
 	}
 	e := out.events(t)
 	if last := e[len(e)-1]; last.Event != "close" || !strings.HasPrefix(last.Reason, "as the client's handshake") {
-		t.Errorf("%+v", e) // "failed" would be the server's failure
+		t.Errorf("%+v", e) // "failed" is reserved for an unreachable server
 	}
 }
 
-// A single is a listener with one connection.
+// single is a listener that returns one connection and then io.EOF.
 type single struct{ net.Conn }
 
 func (l *single) Accept() (net.Conn, error) {
@@ -262,7 +264,8 @@ func TestNoServer(t *testing.T) {
 	}
 }
 
-// TestServerGone closes the server's connection while a request is under way.
+// TestServerGone checks that a request counts as unanswered if the server closes the connection while the request is in
+// flight.
 func TestServerGone(t *testing.T) {
 	ask := wire.AppendMessage(nil, &wire.Message{UID: 9, Op: wire.OpGet, Payload: []byte("id")})
 	for _, network := range networks {
@@ -304,7 +307,7 @@ func TestResetIsPassedOn(t *testing.T) {
 	}
 }
 
-// TestClientStopsReading has a client that goes away while the server keeps sending.
+// TestClientStopsReading checks that a server that keeps sending gets a write error after the client disconnects.
 func TestClientStopsReading(t *testing.T) {
 	for _, network := range networks {
 		t.Run(network, func(t *testing.T) {
@@ -327,8 +330,8 @@ func TestClientStopsReading(t *testing.T) {
 			if err := <-ended; errors.Is(err, context.DeadlineExceeded) {
 				t.Error("the server never heard of it")
 			}
-			// The answers were whole when they were read, so none of them is malformed, although the client did not get
-			// all.
+			// The Snooper read complete responses, so it must not report any as malformed, although the client did not
+			// receive them all.
 			if bad := only(s.wait("close", 1), "malformed"); len(bad) > 0 {
 				t.Errorf("%+v", bad)
 			}
@@ -336,7 +339,7 @@ func TestClientStopsReading(t *testing.T) {
 	}
 }
 
-// TestSlowOutput passes traffic on while nobody reads the output.
+// TestSlowOutput checks that traffic keeps flowing while the output is blocked, and that every dropped line is counted.
 func TestSlowOutput(t *testing.T) {
 	const requests = 2000
 	r, w := io.Pipe()

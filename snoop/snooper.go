@@ -11,10 +11,11 @@ import (
 	"github.com/distcache/distcache/internal/core/serve"
 )
 
-// flushTimeout is how long a Snooper that ends waits for its last lines to be written.
+// flushTimeout is how long Run waits for the remaining output to be written before it returns.
 const flushTimeout = 2 * time.Second
 
-// A Snooper passes connections on to a server and tells what goes by. Make one with [New], and [Snooper.Run] it once.
+// A Snooper relays client connections to a server and prints the messages that pass through. Create one with [New], and
+// call [Snooper.Run] once.
 type Snooper struct {
 	cfg   Config
 	tally *tally
@@ -26,10 +27,10 @@ type Snooper struct {
 
 	mu    sync.Mutex
 	conns map[*conn]struct{}
-	last  uint64 // number of the newest connection
+	last  uint64 // last is the number assigned to the newest connection.
 }
 
-// New makes a Snooper. It starts nothing. It fails when the configuration makes no sense.
+// New returns a Snooper for cfg, or an error if cfg is invalid. Nothing starts until Run is called.
 func New(cfg Config) (*Snooper, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -38,11 +39,15 @@ func New(cfg Config) (*Snooper, error) {
 	return &Snooper{cfg: cfg, log: ratelog.New(cfg.Logger), conns: make(map[*conn]struct{})}, nil
 }
 
-// Run accepts connections from the listeners and passes them on. When ctx is done, Run cuts all connections and returns
-// nil. When all listeners have ended (io.EOF), Run waits for the connections to end and returns nil. When a listener
-// fails, Run cuts all connections and returns the error; errors that may pass, such as running out of file descriptors,
-// are no failure. Run closes the listeners. When it returns nothing is left running, except for a write to an Output
-// that is stuck.
+// Run accepts connections from the listeners and relays them to the server until one of the following happens:
+//
+//   - ctx is done. Run closes all connections and returns nil.
+//   - Every listener has returned io.EOF. Run waits for the open connections to end and returns nil.
+//   - A listener fails. Run closes all connections and returns the error. Temporary errors, such as running out of file
+//     descriptors, are not failures.
+//
+// Run closes the listeners. When it returns, all its goroutines have exited, except one that is blocked writing to
+// Output.
 func (s *Snooper) Run(ctx context.Context, listeners ...net.Listener) error {
 	s.tally = newTally(time.Now())
 	s.queue = newQueue(s.cfg.Output, s.cfg.MaxQueue,
@@ -51,7 +56,7 @@ func (s *Snooper) Run(ctx context.Context, listeners ...net.Listener) error {
 		},
 		func(err error) { s.cfg.Logger.Error("no more output; traffic goes on", "error", err) })
 
-	// ctx ends accepting and the connections; served ends the summaries.
+	// Canceling ctx stops the accept loops and the connections. Closing served stops the periodic summaries.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var accepting, beside sync.WaitGroup
@@ -86,7 +91,7 @@ func (s *Snooper) Run(ctx context.Context, listeners ...net.Listener) error {
 	return <-failures
 }
 
-// stop closes the listeners and cuts all connections.
+// stop closes the listeners and aborts all connections.
 func (s *Snooper) stop(listeners []net.Listener) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -99,7 +104,7 @@ func (s *Snooper) stop(listeners []net.Listener) {
 	}
 }
 
-// accept takes connections from a listener until it has no more, or ctx is done.
+// accept accepts connections from l until l returns io.EOF or fails, or ctx is done.
 func (s *Snooper) accept(ctx context.Context, l net.Listener) error {
 	for {
 		nc, err := serve.Accept(l, ctx.Done(), s.log)
@@ -110,7 +115,8 @@ func (s *Snooper) accept(ctx context.Context, l net.Listener) error {
 	}
 }
 
-// start serves a connection, unless too many are open.
+// start relays the client connection nc on a new goroutine. It closes nc instead if Config.MaxConns is reached or the
+// Snooper is stopping.
 func (s *Snooper) start(ctx context.Context, nc net.Conn, l net.Listener) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -136,7 +142,7 @@ func (s *Snooper) start(ctx context.Context, nc net.Conn, l net.Listener) {
 	})
 }
 
-// summarize puts out a summary every interval.
+// summarize queues a summary every Config.Interval until served is closed.
 func (s *Snooper) summarize(served <-chan struct{}) {
 	tick := time.NewTicker(s.cfg.Interval)
 	defer tick.Stop()

@@ -8,7 +8,7 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// text appends a title and a table of the operations.
+// text appends the summary to dst as a title line and a table with one row per operation.
 func (s *summary) text(p style, dst []byte) []byte {
 	stretch := "last " + seconds(s.to.Sub(s.from))
 	if s.whole {
@@ -70,7 +70,7 @@ func (p style) row(dst []byte, name string, c *opCounts) []byte {
 
 func seconds(d time.Duration) string { return fmt.Sprintf("%.1f s", d.Seconds()) }
 
-// amount is a number of bytes that fits its column.
+// amount formats the byte count n for a narrow column, with an SI suffix from 100,000 up.
 func amount(n int64) string {
 	const units = "kMGTPE"
 	if n < 100_000 {

@@ -7,34 +7,35 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
-// The range of latencies that histograms tell apart, in microseconds, and their precision in digits.
+// These constants set the range of the latency histograms, in microseconds, and their precision in significant digits.
 const (
 	minLatency    = 1
 	maxLatency    = int64(10 * time.Minute / time.Microsecond)
 	latencyDigits = 3
 )
 
-// A tally counts the traffic of all connections: since the last summary, and before it.
+// A tally accumulates traffic statistics for all connections: recent covers the time since the last summary, and total
+// the time before it.
 type tally struct {
 	mu      sync.Mutex
 	started time.Time
-	last    time.Time // of the last summary
+	last    time.Time // last is the time of the previous summary.
 	recent  counts
 	total   counts
 }
 
-// What is counted, besides messages.
+// These constants index the event counters in counts.n.
 const (
-	connected   = iota // connections
-	ended              // connections
-	unserved           // connections that the server did not take
-	refused            // connections that there were too many of
-	undecodable        // directions of a connection that broke the protocol
-	unanswered         // requests of connections that have ended
+	connected   = iota // connections opened
+	ended              // connections ended
+	unserved           // connections for which the server was unreachable
+	refused            // connections refused because of Config.MaxConns
+	undecodable        // connection directions with a protocol violation
+	unanswered         // requests still pending when their connection ended
 	counters
 )
 
-// counts are the counts of one period.
+// counts holds the traffic statistics for one period.
 type counts struct {
 	n     [counters]uint64
 	bytes [2]int64
@@ -45,8 +46,9 @@ type opCounts struct {
 	requests, answers, unasked uint64
 	bytes                      [2]int64
 	statuses                   [256]uint64
-	latencies                  *hdrhistogram.Histogram // of the answers with a request; nil for none
-	slowest                    time.Duration
+	// latencies covers responses whose request was seen. It is nil if there are none.
+	latencies *hdrhistogram.Histogram
+	slowest   time.Duration
 }
 
 func newTally(now time.Time) *tally { return &tally{started: now, last: now} }
@@ -87,19 +89,19 @@ func (t *tally) answer(l *messageLine) {
 		op.latencies = hdrhistogram.New(minLatency, maxLatency, latencyDigits)
 	}
 	us := max(minLatency, min(maxLatency, l.latency.Microseconds()))
-	_ = op.latencies.RecordValue(us) // it is in range
+	_ = op.latencies.RecordValue(us) // cannot fail: us is clamped to the histogram's range
 }
 
-// A summary is the counts of a period.
+// A summary is an output line with the traffic statistics for one period.
 type summary struct {
 	counts
 	from, to time.Time
-	whole    bool // since the start, rather than since the last summary
+	whole    bool // whole is true if the period is the entire run rather than one interval.
 	open     int
-	dropped  uint64 // lines, since the start
+	dropped  uint64 // dropped is the number of output lines dropped during the entire run.
 }
 
-// interval is the summary of the time since interval was last called.
+// interval returns the summary for the time since the previous call, and starts a new period.
 func (t *tally) interval(now time.Time) *summary {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -109,7 +111,7 @@ func (t *tally) interval(now time.Time) *summary {
 	return s
 }
 
-// whole is the summary since the start.
+// whole returns the summary for the entire run.
 func (t *tally) whole(now time.Time) *summary {
 	t.interval(now)
 	t.mu.Lock()
@@ -117,7 +119,7 @@ func (t *tally) whole(now time.Time) *summary {
 	return &summary{counts: t.total, from: t.started, to: now, whole: true, open: t.total.open()}
 }
 
-// open is how many connections are open now, if c counts since the start.
+// open returns the number of open connections. It is meaningful only if c covers the entire run.
 func (c *counts) open() int { return int(c.n[connected] - c.n[ended]) }
 
 func (c *counts) add(more *counts) {
@@ -150,7 +152,7 @@ func (c *opCounts) add(more *opCounts) {
 	}
 }
 
-// all is the sum of all operations.
+// all returns the statistics summed over all operations.
 func (c *counts) all() *opCounts {
 	sum := new(opCounts)
 	for op := range c.ops {
@@ -159,7 +161,7 @@ func (c *counts) all() *opCounts {
 	return sum
 }
 
-// quantile is the latency that the given percentage of the answers did not exceed.
+// quantile returns the response latency at the given percentile (0 to 100), or 0 if there are no samples.
 func (c *opCounts) quantile(percent float64) time.Duration {
 	if c.latencies == nil {
 		return 0

@@ -10,12 +10,12 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// Lines of text have columns that stay in place, and words that can be searched for.
+// This file implements the text output format, which uses fixed-width columns and keywords that are easy to grep for.
 
-// A style tells whether text is coloured.
+// A style formats text output. It is true if the output uses colours.
 type style bool
 
-// The terminal's own colours, so that they suit its background.
+// These are ANSI escape sequences. They use the terminal's own palette, so that they suit its background.
 const (
 	plain  = ""
 	dim    = "\x1b[2m"
@@ -28,7 +28,7 @@ const (
 	reset  = "\x1b[0m"
 )
 
-// paint appends text, padded to a width. A negative width pads on the left.
+// paint appends text to dst in the given colour, padded on the right to width. A negative width pads on the left.
 func (p style) paint(dst []byte, colour, text string, width int) []byte {
 	pad := strings.Repeat(" ", max(0, max(width, -width)-utf8.RuneCountInString(text)))
 	if width < 0 {
@@ -49,7 +49,7 @@ func (p style) paint(dst []byte, colour, text string, width int) []byte {
 
 const clock = "15:04:05.000000"
 
-// begin appends what all lines about a connection begin with.
+// begin appends the prefix of every line about a connection: the time, connection number and direction arrow.
 func (p style) begin(dst []byte, at place, arrow string) []byte {
 	dst = p.paint(dst, dim, at.At.Format(clock), len(clock))
 	dst = append(dst, ' ')
@@ -66,7 +66,7 @@ func arrow(dir direction) string {
 	return "<-"
 }
 
-// finish ends a line, without the padding of empty columns at its end.
+// finish trims trailing spaces from the line in dst and appends a newline.
 func finish(dst []byte) []byte {
 	for len(dst) > 0 && dst[len(dst)-1] == ' ' {
 		dst = dst[:len(dst)-1]
@@ -103,7 +103,7 @@ func (l *messageLine) text(p style, dst []byte) []byte {
 		}
 		dst = append(dst, ' ')
 		dst = p.paint(dst, plain, latency, -12)
-		if l.size == 0 { // there is no status byte; clients take that as DISCONNECTED
+		if l.size == 0 { // no status byte, which clients treat as DISCONNECTED
 			dst = append(dst, "  (empty answer)"...)
 		}
 		dst = append(append(dst, "  "...), l.terms()...)
@@ -112,7 +112,8 @@ func (l *messageLine) text(p style, dst []byte) []byte {
 	return dump(dst, l.payload)
 }
 
-// terms are what a message says of a record besides the value, and the timeout of an ADD.
+// terms returns the message's attributes, such as its TTL, flags, version and condition, as a comma-separated list. It
+// never includes the value.
 func (l *messageLine) terms() string {
 	var terms []string
 	say := func(is bool, format string, args ...any) {
@@ -138,10 +139,11 @@ func (l *messageLine) terms() string {
 	return strings.Join(terms, ", ")
 }
 
-// conditions are the kinds of condition in words.
+// conditions maps each kind of write precondition to its name in the output.
 var conditions = [...]string{wire.IfAbsent: "absent", wire.IfPresent: "present", wire.IfVersion: "version"}
 
-// idText is the beginning of a session id, with two dots if there is more of it.
+// idText returns the first bytes of l's session ID in hex, followed by ".." if the ID is longer. It returns "?" for an
+// unknown ID and "-" for an empty one.
 func idText(l *messageLine) string {
 	switch {
 	case !l.known:
@@ -164,12 +166,12 @@ func statusColour(s wire.Status) string {
 	return red
 }
 
-// millis is a duration in milliseconds, to the microsecond.
+// millis formats d as milliseconds with three decimals.
 func millis(d time.Duration) string {
 	return fmt.Sprintf("%d.%03d", d.Milliseconds(), d.Microseconds()%1000)
 }
 
-// duration is d without trailing zero units: 5m rather than 5m0s.
+// duration formats d without trailing zero units: 5m rather than 5m0s.
 func duration(d time.Duration) string {
 	s := d.String()
 	if strings.HasSuffix(s, "m0s") {
@@ -181,7 +183,7 @@ func duration(d time.Duration) string {
 	return s
 }
 
-// span is how long something lasted, to about four digits.
+// span formats d rounded to microseconds if it is under a second, and otherwise to milliseconds.
 func span(d time.Duration) string {
 	if d < time.Second {
 		return duration(d.Round(time.Microsecond))
@@ -189,7 +191,7 @@ func span(d time.Duration) string {
 	return duration(d.Round(time.Millisecond))
 }
 
-// dump appends bytes in hex and as text, sixteen to a line, under the line they belong to.
+// dump appends an indented hex and ASCII dump of b to dst, with 16 bytes per line.
 func dump(dst, b []byte) []byte {
 	if len(b) == 0 {
 		return dst

@@ -9,8 +9,8 @@ import (
 	"github.com/distcache/distcache/wire"
 )
 
-// A watch follows one connection: it takes bytes and puts out lines. One goroutine at a time feeds it, with a request's
-// bytes before its answer's. It takes the time from its callers.
+// A connTracer decodes the traffic of one connection and queues output lines for it. It is not safe for concurrent use,
+// and must receive a request's bytes before the response's. Callers supply all timestamps.
 type connTracer struct {
 	cfg   *Config
 	queue *queue
@@ -19,13 +19,14 @@ type connTracer struct {
 	conn          uint64
 	since         time.Time
 	decoders      [2]*decoder
-	faultReported [2]bool // of a fault in that direction
+	faultReported [2]bool // faultReported is true for a direction whose protocol violation has been printed.
 	messages      [2]uint64
 	requests      matcher
 	line          []byte
 }
 
-// beginning is how much of a payload is enough to read everything before the data, also where a key is too long.
+// payloadPrefixBytes is how much of each payload the decoder retains unless Config.Data is set. It covers all fields
+// that precede the data, even with an overlong key.
 const payloadPrefixBytes = wire.OnceOverhead + wire.StateOverhead + math.MaxUint8 - wire.MaxKey
 
 func newConnTracer(cfg *Config, queue *queue, tally *tally, conn uint64, now time.Time) *connTracer {
@@ -40,27 +41,27 @@ func newConnTracer(cfg *Config, queue *queue, tally *tally, conn uint64, now tim
 	}
 }
 
-// opened puts out that the connection was opened.
+// opened prints that the connection was opened, unless filters suppress connection lines.
 func (w *connTracer) opened(client, listener string) {
 	if w.showsConnections() {
 		w.put(&opened{w.place("open", w.since), client, listener})
 	}
 }
 
-// bytes takes bytes that were read.
+// bytes decodes p, which was read in direction dir at time at, and prints any completed messages.
 func (w *connTracer) bytes(dir direction, p []byte, at time.Time) {
 	w.tally.passed(dir, len(p))
 	w.decoders[dir].feed(p, func(m *message) error { return w.found(dir, m, at) })
 	w.fault(dir, at)
 }
 
-// end takes the end of a direction.
+// end handles EOF in direction dir, and reports a truncated final message.
 func (w *connTracer) end(dir direction, at time.Time) {
 	w.decoders[dir].end()
 	w.fault(dir, at)
 }
 
-// closed puts out that the connection has ended.
+// closed counts the end of the connection and prints it, unless filters suppress connection lines.
 func (w *connTracer) closed(reason string, at time.Time) {
 	w.tally.count(ended, 1)
 	w.tally.count(unanswered, w.requests.waiting())
@@ -73,7 +74,7 @@ func (w *connTracer) closed(reason string, at time.Time) {
 		Undecoded: there.lost() + back.lost(), Unanswered: w.requests.waiting()})
 }
 
-// failed puts out that there is no connection to the server. No filter hides that line.
+// failed prints that the server could not be reached. No filter suppresses this line.
 func (w *connTracer) failed(reason string, at time.Time) {
 	w.tally.count(ended, 1)
 	w.tally.count(unserved, 1)
@@ -84,12 +85,13 @@ func (w *connTracer) place(event string, at time.Time) place {
 	return place{timestamp{at}, event, w.conn}
 }
 
-// connections tells whether lines about connections are shown: not if filters pick out messages.
+// showsConnections reports whether lines about connections are printed. Quiet, Ops and IDPrefix each suppress them.
 func (w *connTracer) showsConnections() bool {
 	return !w.cfg.Quiet && len(w.cfg.Ops) == 0 && len(w.cfg.IDPrefix) == 0
 }
 
-// found puts out a message.
+// found counts the decoded message m and prints it if it passes the filters. It returns an error if the payload is
+// malformed.
 func (w *connTracer) found(dir direction, m *message, at time.Time) error {
 	l := &messageLine{place: w.place("request", at), dir: dir, uid: m.UID, op: m.Op, size: m.size, wire: m.end - m.start}
 	var shown bool
@@ -132,12 +134,13 @@ func (w *connTracer) found(dir direction, m *message, at time.Time) error {
 	return nil
 }
 
-// picked tells whether a message passes the filters.
+// matchesFilters reports whether a message with the given operation and ID passes Config.Ops and Config.IDPrefix.
 func (w *connTracer) matchesFilters(op wire.Op, id []byte) bool {
 	return (len(w.cfg.Ops) == 0 || slices.Contains(w.cfg.Ops, op)) && bytes.HasPrefix(id, w.cfg.IDPrefix)
 }
 
-// fault puts out, once, that a direction can't be decoded any further. No filter hides that line.
+// fault prints the protocol violation in direction dir, if there is one that has not been printed yet. No filter
+// suppresses this line.
 func (w *connTracer) fault(dir direction, at time.Time) {
 	d := w.decoders[dir]
 	if d.fault == nil || w.faultReported[dir] {
@@ -152,7 +155,7 @@ func (w *connTracer) fault(dir direction, at time.Time) {
 	w.put(l)
 }
 
-// put queues a line. If there is no room for it, the line is not even formatted.
+// put formats and queues l. If the queue is full, it drops l without formatting it.
 func (w *connTracer) put(l line) {
 	if w.queue.full() {
 		return
@@ -164,5 +167,5 @@ func (w *connTracer) put(l line) {
 	}
 }
 
-// maxLine is how much memory a watch keeps for its next line; a dump can need much more.
+// maxLine is the largest line buffer, in bytes, that a connTracer keeps for reuse. A payload dump can need much more.
 const maxLine = 4096

@@ -11,7 +11,8 @@ import (
 	"github.com/distcache/distcache/snoop"
 )
 
-// When the server closes a connection without an answer, the line about that has the reason, if it is known.
+// TestUnanswered checks that the close line includes the cause from Config.Unanswered when the server closes a
+// connection without responding.
 func TestUnanswered(t *testing.T) {
 	server := testutil.Listen(t, "tcp")
 	go func() {
@@ -20,7 +21,7 @@ func TestUnanswered(t *testing.T) {
 			if err != nil {
 				return
 			}
-			_, _ = io.ReadFull(c, make([]byte, 10)) // less than the request
+			_, _ = io.ReadFull(c, make([]byte, 10)) // read only part of the request
 			c.Close()
 		}
 	}()

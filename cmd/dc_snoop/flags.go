@@ -32,12 +32,12 @@ for each request and each answer.
 
 ADDR is IP:HOST:PORT, TLS:HOST:PORT with -certs, UNIX:PATH or FD:N, and to listen also IP:PORT for all interfaces.`
 
-// options are dc_snoop's settings.
+// options holds dc_snoop's settings.
 type options struct {
 	listen []wire.Address
-	server []wire.Address // exactly one; parse checks that
+	server []wire.Address // server is the address to relay to. parse checks that there is exactly one.
 	snoop  snoop.Config
-	output string // a file; empty: standard output
+	output string // output is the output file's path, or "" for standard output.
 	tls    *config.TLS
 	daemon *daemon.Options
 }
@@ -86,7 +86,7 @@ func (o *options) addOp(word string) error {
 	return nil
 }
 
-// setID takes an id as the output shows it, with or without the dots at its end.
+// setID parses the -id flag: a hex prefix as shown in the output, with or without trailing dots.
 func (o *options) setID(text string) (err error) {
 	digits := strings.TrimRight(text, ".")
 	id, err := hex.DecodeString(digits)
@@ -117,7 +117,7 @@ func (o *options) setInterval(text string) error {
 	return nil
 }
 
-// parse reads the settings from args, the environment and a file, and checks that they go together.
+// parse reads the settings from args, the environment and the configuration file, and validates them.
 func parse(args []string, stdout io.Writer) (*options, error) {
 	opts := new(options)
 	set := opts.flags()

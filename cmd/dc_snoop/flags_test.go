@@ -75,7 +75,7 @@ func TestIntervalForms(t *testing.T) {
 	}
 }
 
-// An interval that stands in the environment is for when there is -stats.
+// TestIntervalFromEnvironment checks that an interval set in the environment is accepted with or without -stats.
 func TestIntervalFromEnvironment(t *testing.T) {
 	t.Setenv("DC_SNOOP_INTERVAL", "5")
 	for _, more := range []string{"", "-stats"} {

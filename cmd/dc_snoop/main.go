@@ -1,5 +1,5 @@
-// Command dc_snoop stands between distcache clients and a server, and prints their messages. It is package snoop with
-// flags: flags.go has the settings, run.go the order of start and stop.
+// Command dc_snoop relays traffic between distcache clients and a server, and prints their messages. It is a
+// command-line wrapper around package snoop: flags.go defines the settings, and run.go handles startup and shutdown.
 package main
 
 import (
@@ -8,6 +8,6 @@ import (
 	"github.com/distcache/distcache/internal/app/daemon"
 )
 
-// When the reader of the output quits (a pager, head), the output ends and the traffic goes on: package daemon ignores
-// SIGPIPE.
+// main runs dc_snoop. Package daemon ignores SIGPIPE, so traffic is still relayed after the reader of the output (such
+// as a pager or head) exits.
 func main() { os.Exit(daemon.Main(program, run)) }

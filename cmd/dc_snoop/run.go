@@ -31,7 +31,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	})
 }
 
-// pass opens the output and the sockets, which may need root, gives up privileges, and passes traffic on.
+// runSnooper opens the output file and the listening sockets, which may require root, drops privileges, and relays
+// traffic until ctx is done or a listener fails.
 func runSnooper(ctx context.Context, opts *options, p *daemon.Process, stdout io.Writer) error {
 	if opts.tls.Given() {
 		p.OnHangup(func() { opts.tls.Reload(p.Log) })
@@ -90,12 +91,12 @@ func runSnooper(ctx context.Context, opts *options, p *daemon.Process, stdout io
 	return err
 }
 
-// check checks the certificates, for -check.
+// check validates the TLS configuration for the -check flag.
 func (o *options) check(log *slog.Logger) error {
 	return cmp.Or(o.configureTLS(log), o.tls.CheckHosts())
 }
 
-// certify reads the certificates and gives the addresses what they need.
+// configureTLS loads the certificates and applies them to the listen and server addresses.
 func (o *options) configureTLS(log *slog.Logger) error {
 	if err := o.tls.Load(o.daemon.User(), log); err != nil {
 		return err
@@ -107,10 +108,10 @@ func (o *options) configureTLS(log *slog.Logger) error {
 	return o.tls.ConfigureListeners("-listen", o.listen, true, tlsconf.Client, tlsconf.Node, tlsconf.Admin)
 }
 
-// alive is always nil: clients' connections share nothing that could hang.
+// alive is the liveness check. It always succeeds, because connections share no state that could hang.
 func alive(context.Context) error { return nil }
 
-// colourful tells whether w is a terminal that should get colours.
+// colourful reports whether w is a terminal and the environment (NO_COLOR, TERM) allows colours.
 func colourful(w io.Writer) bool {
 	f, ok := w.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd())) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"

@@ -20,7 +20,7 @@ import (
 	"github.com/distcache/distcache/wire/store"
 )
 
-// start runs dc_snoop until it is ready.
+// start runs dc_snoop with args in the background and waits until it is ready.
 func start(t *testing.T, args ...string) *testutil.Daemon {
 	t.Helper()
 	return testutil.Start(t, func(ctx context.Context, stdout, stderr io.Writer) error {
@@ -28,7 +28,7 @@ func start(t *testing.T, args ...string) *testutil.Daemon {
 	})
 }
 
-// cache runs a server with sessions in memory.
+// cache starts an in-memory distcache server and returns its listener.
 func cache(t *testing.T) net.Listener {
 	t.Helper()
 	store := store.NewMemory(0)
@@ -99,7 +99,8 @@ func TestOutputFile(t *testing.T) {
 	}
 }
 
-// Without a reader of its own output it does not start, rather than wait for one.
+// TestOutputPipeWithoutAReader checks that dc_snoop fails to start, instead of blocking, if -output is a named pipe
+// with no reader.
 func TestOutputPipeWithoutAReader(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "pipe")
 	testutil.OK(t, syscall.Mkfifo(path, 0o600))
@@ -110,7 +111,7 @@ func TestOutputPipeWithoutAReader(t *testing.T) {
 	}
 }
 
-// SIGHUP has the certificates read again.
+// TestHangup checks that SIGHUP reloads the certificates and does not stop dc_snoop.
 func TestHangup(t *testing.T) {
 	ca := filepath.Join(t.TempDir(), "ca")
 	testutil.OK(t, tlsconf.InitCA(ca, "test", time.Now()))

@@ -1,5 +1,6 @@
-// Package boltfile opens bbolt files that may be damaged. bbolt maps a file into memory and trusts it: a truncated file
-// ends the process with a bus error. [Open] checks the file first and returns an error that says what is wrong.
+// Package boltfile safely opens and accesses bbolt files that may be damaged. bbolt memory-maps a file and trusts its
+// contents, so a truncated file crashes the process with a bus error. [Open] validates the file first and returns a
+// descriptive error. [Mapped] and [Guard] turn later faults and panics into errors.
 package boltfile
 
 import (
@@ -28,23 +29,23 @@ const (
 	maxPageSize = 1 << 16
 )
 
-// lockTimeout is how long a file's lock is waited for. A process that this one starts shares its locks until it runs
-// its program, which takes a moment on a busy machine.
+// lockTimeout is how long to wait for a file's lock. A child process shares this process's locks between fork and exec,
+// which can take a moment on a busy machine.
 const lockTimeout = time.Second
 
-// initialMmap is the address space for a file: 64 GiB, or 64 MiB on 32-bit machines. It takes no memory. Since bbolt
-// never has to map the file anew, growth of the file never waits for a reader.
+// initialMmap is the address space mapped per file: 64 GiB, or 64 MiB on 32-bit machines. It uses no memory. With a
+// mapping this large bbolt does not need to remap, so growing the file never waits for readers.
 const initialMmap = 1 << (26 + 10*(^uint(0)>>63))
 
 const (
-	// spaceShare is the part of a limited address space that a file gets at first.
+	// spaceShare limits a file's initial mapping to 1/spaceShare of the process's address space limit.
 	spaceShare = 8
-	// minMmap is the least address space that is tried.
+	// minMmap is the smallest initial mapping to try, in bytes.
 	minMmap = 64 << 20
 )
 
-// mmapSize is the address space for a file to begin with. A file that outgrows it is mapped anew, and waits for its
-// readers.
+// mmapSize returns the initial mapping size for a file, in bytes. A file that outgrows its mapping must be remapped,
+// which waits for its readers.
 func mmapSize() int {
 	size := initialMmap
 	for limit := AddressSpace(); limit > 0 && int64(size) > limit/spaceShare && size > minMmap; {
@@ -53,11 +54,11 @@ func mmapSize() int {
 	return size
 }
 
-// ErrDamaged matches the error for a file that is no bbolt file, or not a whole one.
+// ErrDamaged means that a file is corrupt, truncated or not a bbolt file.
 var ErrDamaged = errors.New("file is damaged or not a bbolt file")
 
-// Options are the options for all our files. Every transaction is synced. The freelist is not written; bbolt rebuilds
-// it when it opens the file.
+// Options returns the bbolt options used for all files. Every transaction is fsynced. The freelist is not persisted;
+// bbolt rebuilds it when it opens the file.
 func Options() *bbolt.Options {
 	return &bbolt.Options{
 		Timeout:         lockTimeout,
@@ -67,7 +68,7 @@ func Options() *bbolt.Options {
 	}
 }
 
-// Open checks the file, if there is one, and opens it; a missing one is created with mode 0600.
+// Open validates and opens the bbolt file at path. A missing file is created with mode 0600.
 func Open(path string) (db *bbolt.DB, err error) {
 	if err := Check(path, nil); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
@@ -75,7 +76,7 @@ func Open(path string) (db *bbolt.DB, err error) {
 	return OpenChecked(path)
 }
 
-// OpenChecked opens a file that Check has just found to be whole; a missing one is created with mode 0600.
+// OpenChecked is like Open, but skips validation. Use it for a file that has just passed Check.
 func OpenChecked(path string) (db *bbolt.DB, err error) {
 	err = With(path, func(o *bbolt.Options) (err error) {
 		db, err = bbolt.Open(path, 0o600, o)
@@ -84,8 +85,9 @@ func OpenChecked(path string) (db *bbolt.DB, err error) {
 	return db, err
 }
 
-// With calls open with Options for a file that Check has just found to be whole. If a new file can't be created, as
-// on a full disk, With removes its remains, which the next start would take for a damaged file.
+// With opens the file at path by calling open with the package's Options, retrying with a smaller mapping if address
+// space runs out. The file must be missing or have just passed Check. If a new file cannot be created, for example on a
+// full disk, With removes the partial file, which would look damaged at the next start.
 func With(path string, open func(*bbolt.Options) error) error {
 	_, missing := os.Lstat(path)
 	if err := resyncIfUnlocked(path); err != nil {
@@ -112,17 +114,20 @@ func With(path string, open func(*bbolt.Options) error) error {
 	return nil
 }
 
-// Settle makes sure that the disk has what reads of the file return, after a write that may have failed. bbolt syncs a
-// transaction's pages before it writes the meta record. If the sync of that record fails, the kernel still has the
-// record in memory, as if it were on disk: the transaction is there, until the machine is restarted. And the next one
-// would write over pages that the disk's own record needs. For what lies behind the last page see [fsutil.Forget].
+// Resync rewrites and fsyncs the newest meta page of db, so that the disk matches what reads return after a write that
+// may have failed.
+//
+// bbolt fsyncs a transaction's pages before it writes the meta page. If the fsync of the meta page fails, the kernel
+// still caches that page as if it were on disk. The transaction then appears committed until the machine reboots, and
+// the next transaction would overwrite pages that the on-disk meta page still references. For the space after the last
+// page, see [fsutil.DropPageCache].
 func Resync(db *bbolt.DB, path string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	if fi, err := f.Stat(); err == nil { // what is mapped is not forgotten
+	if fi, err := f.Stat(); err == nil { // the kernel does not drop cached pages that are still mapped
 		unmap(db, fi.Size())
 	}
 	return resync(f)
@@ -144,7 +149,8 @@ func resync(f *os.File) error {
 	return fsutil.WriteAt(f.Name(), page, at)
 }
 
-// resyncIfUnlocked settles a file that nobody has opened, if there is one.
+// resyncIfUnlocked rewrites and fsyncs the newest meta page of the file at path; Resync explains why. It does nothing
+// if the file is missing, empty or locked.
 func resyncIfUnlocked(path string) error {
 	f, err := os.Open(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -157,31 +163,33 @@ func resyncIfUnlocked(path string) error {
 	if fi, err := f.Stat(); err != nil || fi.Size() == 0 {
 		return err
 	}
-	switch err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); { // as bbolt does
+	switch err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); { // the same lock that bbolt takes
 	case errors.Is(err, unix.EWOULDBLOCK):
-		return nil // which bbolt will say
+		return nil // bbolt will report that the file is locked
 	case err != nil:
 		return err
 	}
 	return resync(f)
 }
 
-// A Visit is given each key and value of a file, and the bucket that they are in, in the order of the keys. A
-// bucket comes before what is in it, as a key with the value nil, in the bucket nil; what a bucket within a bucket
-// holds is given as the outer one's. The slices are the file's own, and good until Visit returns. An error ends the
-// Check.
+// A Visit function is called by Check for each key and value in a file, in key order, with the name of the enclosing
+// top-level bucket. A bucket is visited before its contents, as a key with a nil value; for a top-level bucket, the
+// bucket argument is nil too. The contents of nested buckets are reported under their top-level bucket. The slices are
+// valid only during the call. Returning an error stops Check.
 type Visit func(bucket, key, value []byte) error
 
-// Check holds the whole file against the rules of its format, so that bbolt meets nothing in it that it would panic
-// over: bbolt looks for free pages when it opens a file, in a goroutine that Guard does not reach. On the way it shows
-// what is there to visit, if that is not nil. An empty file passes: bbolt fills it.
+// Check validates the structure of the entire bbolt file at path, and calls visit, if not nil, for each key. An empty
+// file is valid, because bbolt initializes it.
+//
+// The check is needed because bbolt scans for free pages on its own goroutine when it opens a file, and Guard cannot
+// recover a panic there.
 func Check(path string, visit Visit) error {
 	_, _, err := Measure(path, visit)
 	return err
 }
 
-// Measure is Check, and tells how many bytes of pages the file has, and how many of them are in use. The others are
-// free for what is stored next.
+// Measure is like Check, but also returns the total size of the file's pages and the size of the pages in use, in
+// bytes. The remaining pages are free for reuse.
 func Measure(path string, visit Visit) (size, used int64, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -207,7 +215,7 @@ func Measure(path string, visit Visit) (size, used int64, err error) {
 	return size, pages * int64(m.pageSize), nil
 }
 
-// newestMeta reads the two meta records and returns the valid one of the last transaction.
+// newestMeta reads both meta pages and returns the valid one with the higher transaction ID.
 func newestMeta(f io.ReaderAt) (newest meta, err error) {
 	newest, ok := readMeta(f, 0)
 	sizes := []int64{int64(newest.pageSize)}
@@ -230,7 +238,7 @@ func newestMeta(f io.ReaderAt) (newest meta, err error) {
 
 type meta struct {
 	pageSize       uint32
-	root, freelist uint64 // page numbers
+	root, freelist uint64 // root and freelist are page numbers.
 	pages, txid    uint64
 }
 
@@ -261,7 +269,7 @@ func readMeta(r io.ReaderAt, at int64) (meta, bool) {
 	return m, true
 }
 
-// Keys are those in one bucket of the file, which is checked.
+// Keys validates the bbolt file at path and returns the keys in the given top-level bucket.
 func Keys(path, bucket string) (keys []string, err error) {
 	found := false
 	err = Check(path, func(in, key, _ []byte) error {

@@ -17,8 +17,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// sample writes a bbolt file with a tree of a few levels, values of several pages, a nested bucket and one small enough
-// to lie within its parent's page, and returns its bytes.
+// sample returns the bytes of a bbolt file with a multi-level tree, multi-page values, a nested bucket and an inline
+// bucket.
 func sample(t testing.TB) []byte {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "db")
@@ -54,11 +54,11 @@ func sample(t testing.TB) []byte {
 	testutil.OK(t, db.Close())
 	b, err := os.ReadFile(path)
 	testutil.OK(t, err)
-	// Without what bbolt has put by for later, but for a page of it.
+	// Drop all but one page of the space that bbolt has preallocated.
 	return b[:(int(pagesUsed(t, b))+1)*os.Getpagesize()]
 }
 
-// open opens a file with these bytes and reads all that is in it.
+// open writes content to a temporary file, opens it as a bbolt file, and reads all its keys and values.
 func open(t testing.TB, content []byte) error {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "db")
@@ -124,7 +124,7 @@ func TestTruncated(t *testing.T) {
 			t.Errorf("cut at %d of %d: %v, want ErrDamaged", n, used, err)
 		}
 	}
-	// What bbolt has put by for later is not missed, and an empty file is a new one.
+	// Losing preallocated space is harmless, and an empty file counts as a new database.
 	for _, n := range []int{0, used, len(whole) - 1} {
 		if err := open(t, whole[:n]); err != nil {
 			t.Errorf("cut at %d: %v", n, err)
@@ -183,9 +183,9 @@ func TestMetaBits(t *testing.T) {
 	}
 }
 
-// Damage within pages must be an error, or harmless (bytes of a value, a free page); it must not end the process, nor
-// may bbolt meet it: it reads its file from a goroutine of its own, whose panics nobody recovers. The damage is done in
-// a process of its own, so that one that ends is seen.
+// TestDamagedPages checks that corruption within pages either returns an error or is harmless (in a value or a free
+// page), and never crashes the process. bbolt reads the file on its own goroutine, where panics cannot be recovered, so
+// the test runs in a child process to detect a crash.
 func TestDamagedPages(t *testing.T) {
 	cmd := exec.Command(os.Args[0], "-test.run=^TestDamagedPagesChild$", "-test.v")
 	cmd.Env = append(os.Environ(), "BOLTFILE_CHILD=1")
@@ -246,7 +246,8 @@ func TestDamagedPagesChild(t *testing.T) {
 	t.Logf("all survived; %d of 60 were refused", found)
 }
 
-// A file that the disk has no room for can be made once it has.
+// TestCreateOnFullDisk checks that a file whose creation failed on a full disk can be created later, and that a failed
+// open does not remove an existing file.
 func TestCreateOnFullDisk(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	fill := func(*bbolt.Options) error {
@@ -265,7 +266,8 @@ func TestCreateOnFullDisk(t *testing.T) {
 	}
 }
 
-// Buckets that lie within each other, each in its parent's page, would have the walk take more than Go's stack may.
+// TestDeepBuckets checks that Check rejects buckets nested deeper than maxDepth, which could otherwise overflow the
+// stack.
 func TestDeepBuckets(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	for depth, ok := range map[int]bool{maxDepth / 2: true, 2 * maxDepth: false} {

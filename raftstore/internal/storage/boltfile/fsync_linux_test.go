@@ -11,8 +11,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// The disk does not take a transaction's meta record, and takes everything again when the process is started anew.
-// What that process finds in the file, it relies on: a restart of the machine must not change it.
+// TestMetaWhoseSyncFailed fails the fsync of a transaction's meta page, then reopens the file on a working disk. It
+// checks that the data seen after reopening survives a reboot, since the process relies on that data.
 func TestMetaWhoseSyncFailed(t *testing.T) {
 	disk := testutil.NewFaultyDisk(t)
 	path := filepath.Join(disk.Dir, "db")

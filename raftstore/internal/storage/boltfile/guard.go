@@ -12,13 +12,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bbolt reads its files as mapped memory. A block that the disk can't read is a fault of that memory, which ends the
-// process unless the goroutine has asked for a panic instead; a damaged page is a panic of bbolt. So whoever reads a
-// file does so by the functions here.
+// bbolt reads its files through a memory mapping. An unreadable disk block causes a memory fault, which kills the
+// process unless the goroutine has called debug.SetPanicOnFault. A damaged page makes bbolt panic. All access to a
+// bbolt file must therefore go through the functions in this file, which turn both into errors.
 
-// An UnreadableError is an ErrDamaged: the disk can't read a block of the file.
+// An UnreadableError reports that a block of a memory-mapped file could not be read from disk. It matches ErrDamaged.
 type UnreadableError struct {
-	At int64 // a byte of the block, counted from the beginning of the file; -1: it is not known
+	At int64 // At is a file offset within the unreadable block, or -1 if unknown.
 }
 
 func (e *UnreadableError) Error() string {
@@ -28,17 +28,17 @@ func (e *UnreadableError) Error() string {
 	return fmt.Sprintf("the disk can't read the block of the file at byte %d", e.At)
 }
 
-// Is has errors.Is take it for an ErrDamaged.
+// Is reports whether target is ErrDamaged.
 func (e *UnreadableError) Is(target error) bool { return target == ErrDamaged }
 
-// Mapped runs a function that reads a file through bbolt. It turns a panic over a damaged page, or over a block that
-// can't be read, into an error.
+// Mapped calls f, which accesses a bbolt file. It converts a panic caused by a damaged page or an unreadable block into
+// an error that matches ErrDamaged.
 func Mapped(f func() error) error {
 	_, err := mapped(f)
 	return err
 }
 
-// Guard is Mapped, with an error that names the file at path.
+// Guard is like Mapped, but adds path to the error for a recovered panic.
 func Guard(path string, f func() error) error {
 	panicked, err := mapped(f)
 	if panicked {
@@ -52,7 +52,7 @@ func mapped(f func() error) (panicked bool, err error) {
 	defer func() {
 		switch p := recover().(type) {
 		case nil:
-		case interface{ Addr() uintptr }: // of a fault
+		case interface{ Addr() uintptr }: // a memory fault
 			panicked, err = true, &UnreadableError{At: fileOffset(p.Addr())}
 		default:
 			panicked, err = true, fmt.Errorf("%w (%v)", ErrDamaged, p)
@@ -61,16 +61,17 @@ func mapped(f func() error) (panicked bool, err error) {
 	return false, f()
 }
 
-// View is bbolt's, by Mapped.
+// View is like db.View, but returns an error instead of panicking if the file is damaged or unreadable.
 func View(db *bbolt.DB, f func(*bbolt.Tx) error) error {
 	return Mapped(func() error { return db.View(f) })
 }
 
-// Update is bbolt's, for the file that db has at path, by Mapped. bbolt's own reads the whole file after a panic, in a
-// goroutine of its own, which a block that can't be read would end with the process.
+// Update runs f in a write transaction on db, whose file is at path, and returns an error instead of panicking if the
+// file is damaged. It avoids db.Update, which after a panic rescans the file on a separate goroutine, where an
+// unreadable block would crash the process.
 //
-// f may be called twice: bbolt tells only in words why a file could not be made longer, so Update finds out by doing
-// that itself.
+// f may be called twice. bbolt drops the errno when it fails to grow the file, so Update extends the file itself to
+// learn the cause, and retries the transaction if that succeeds.
 func Update(db *bbolt.DB, path string, f func(*bbolt.Tx) error) error {
 	for again := false; ; again = true {
 		committing := false
@@ -79,7 +80,7 @@ func Update(db *bbolt.DB, path string, f func(*bbolt.Tx) error) error {
 			if err != nil {
 				return err
 			}
-			defer func() { _ = tx.Rollback() }() // unless it is committed
+			defer func() { _ = tx.Rollback() }() // a no-op after a commit
 			if err := f(tx); err != nil {
 				return err
 			}
@@ -111,7 +112,8 @@ func Write(path string, transaction func() error) error {
 	return Mapped(transaction)
 }
 
-// extendBytes is by how much Update makes a file longer, which takes no room: more than a transaction of ours needs.
+// extendBytes is how far Update and Write extend a file after a failed commit. It is more than any transaction needs,
+// and uses no disk space because the extension is sparse.
 const extendBytes = 128 << 20
 
 func lengthen(path string) error {

@@ -11,7 +11,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// When a file can't be made longer the error is the system's, by which a full disk and a quota are known.
+// TestGrowthErrorHasErrno checks that Update returns the system's errno when the file cannot grow, so that callers can
+// recognize a full disk or an exceeded quota.
 func TestGrowthErrorHasErrno(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	db, err := Open(path)
@@ -37,7 +38,7 @@ func TestGrowthErrorHasErrno(t *testing.T) {
 		t.Errorf("%v, after %d calls", err, calls)
 	}
 	testutil.OK(t, put(2<<20))
-	if !errors.Is(put(-1), ErrDamaged) { // a panic of whoever fills the transaction
+	if !errors.Is(put(-1), ErrDamaged) { // a negative size makes the transaction function panic
 		t.Error("a panic is no error")
 	}
 	testutil.OK(t, put(3<<20))

@@ -9,18 +9,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// populate maps all pages in one go, which is quicker than one by one. Kernels before 5.14 don't; nothing depends on
-// it.
+// populate prefaults all pages of a mapping, which is faster than faulting them in one by one. It is only an
+// optimization, and has no effect on kernels before 5.14.
 func populate(mapped []byte) { _ = unix.Madvise(mapped, unix.MADV_POPULATE_READ) }
 
-// unmap takes a file's pages out of the process's memory, until they are read again.
+// unmap drops the first size bytes of db's mapping from the process's page tables. The pages are faulted in again on
+// the next read.
 func unmap(db *bbolt.DB, size int64) {
 	if at := db.Info().Data; at != 0 {
 		_, _, _ = unix.Syscall(unix.SYS_MADVISE, at, uintptr(size), unix.MADV_DONTNEED)
 	}
 }
 
-// fileOffset gives the place in its file of an address of mapped memory, -1 if that can't be told.
+// fileOffset returns the file offset that corresponds to an address in a memory-mapped file, or -1 if it cannot be
+// determined.
 func fileOffset(address uintptr) int64 {
 	f, err := os.Open("/proc/self/maps")
 	if err != nil {

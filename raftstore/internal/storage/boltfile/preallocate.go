@@ -8,7 +8,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
 )
 
-// End is where the last page of a file ends. The file may be in use.
+// End returns the offset at which the last page of the bbolt file at path ends. The file may be in use.
 func End(path string) (int64, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -38,9 +38,9 @@ func Preallocated(path string) int64 {
 	return max(0, allocated-int64(m.pages)*int64(m.pageSize))
 }
 
-// Preallocate sees to it that a file in use can grow by so many bytes however full the disk gets, if there is room for
-// that now: bbolt itself makes a file longer without taking room for it. It returns how much can be written to the file
-// without taking more room on the disk: that, and the pages that are free by the file's statistics.
+// Preallocate tries to reserve disk blocks so that the bbolt file at path, which may be in use, can grow by the given
+// number of bytes even if the disk fills up. bbolt itself extends files sparsely. Preallocate returns how many bytes
+// can be written without allocating more disk space: the reserved space plus the free pages according to stats.
 func Preallocate(path string, bytes int64, stats bbolt.Stats) (room int64, err error) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {

@@ -6,14 +6,14 @@ import (
 	"io"
 )
 
-// Announced reads a file that is said to have size bytes. It fails with ErrDamaged as soon as the file's first page
-// shows that it is no bbolt file of that size, so that no more of it is taken in.
+// NewSizeCheckReader returns a reader for a bbolt file that is streamed from r and is claimed to have size bytes. The
+// reader fails with ErrDamaged as soon as the first meta page contradicts that claim, so that the rest is not read.
 func NewSizeCheckReader(r io.Reader, size int64) io.Reader { return &sizeCheckReader{r: r, size: size} }
 
 type sizeCheckReader struct {
 	r    io.Reader
 	size int64
-	head []byte // until the first page's record is there
+	head []byte // head buffers the first bytes of the stream until the meta record is complete.
 	done bool
 	err  error
 }

@@ -13,7 +13,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A file that a transaction has written is read whole; anything else ends with its first page.
+// TestSizeCheckReader checks that a valid bbolt file is read in full, and that invalid or wrongly sized input fails at
+// the first page.
 func TestSizeCheckReader(t *testing.T) {
 	db, err := bbolt.Open(filepath.Join(t.TempDir(), "db"), 0o600, nil)
 	testutil.OK(t, err)

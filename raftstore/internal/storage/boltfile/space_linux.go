@@ -2,7 +2,7 @@ package boltfile
 
 import "golang.org/x/sys/unix"
 
-// AddressSpace is the most address space that this process may have, 0 if that is not limited (ulimit -v).
+// AddressSpace returns the process's address space limit (ulimit -v) in bytes, or 0 if there is none.
 func AddressSpace() int64 {
 	var limit unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_AS, &limit) != nil || limit.Cur > 1<<62 {

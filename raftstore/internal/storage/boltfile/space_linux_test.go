@@ -12,7 +12,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// Where the address space is limited, files get less of it, and can be written and opened again all the same.
+// TestLimitedAddressSpace checks that several files can be written and reopened under an address space limit (ulimit
+// -v).
 func TestLimitedAddressSpace(t *testing.T) {
 	var before unix.Rlimit
 	testutil.OK(t, unix.Getrlimit(unix.RLIMIT_AS, &before))

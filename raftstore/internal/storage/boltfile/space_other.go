@@ -2,5 +2,5 @@
 
 package boltfile
 
-// AddressSpace is the most address space that this process may have, 0 if that is not limited, or not known.
+// AddressSpace returns 0, because the process's address space limit is not checked on this platform.
 func AddressSpace() int64 { return 0 }

@@ -8,16 +8,17 @@ import (
 )
 
 const (
-	// truncateStepBytes are given back at a time. A file system that tells the disk what it no longer uses (mounted with
-	// discard) has everybody's syncs wait until the disk has taken note, and others for what a truncation writes.
+	// truncateStepBytes is how much TruncateGradually removes per step. Steps are small because truncation delays other
+	// fsyncs: they wait for its metadata writes and, on a file system mounted with discard, until the disk has
+	// processed the discard.
 	truncateStepBytes = 1 << 20
-	// truncatePauseFactor times the time that a piece took is the pause before the next piece.
+	// truncatePauseFactor sets the pause after each truncation step, as a multiple of the step's duration.
 	truncatePauseFactor = 4
 )
 
-// TruncateGradually makes a file that nobody uses any more empty, a little at a time and with rests: what a file system does to
-// delete a large one in one go holds up the syncs of others. It ends early, without an error, when ctx does: the rest
-// goes when the caller closes the file, if it has no name any more.
+// TruncateGradually shrinks the unused file f to zero length in small steps with pauses, because freeing a large file
+// at once stalls other fsyncs on the file system. It returns nil early if ctx is done. If the file is already unlinked,
+// closing it frees the remainder.
 func TruncateGradually(ctx context.Context, f *os.File) error {
 	fi, err := f.Stat()
 	if err != nil {
@@ -26,7 +27,7 @@ func TruncateGradually(ctx context.Context, f *os.File) error {
 	return truncateGradually(ctx, fi.Size(), func(size int64) error { return errors.Join(f.Truncate(size), f.Sync()) })
 }
 
-// truncateGradually has shrink make a file smaller, down to nothing.
+// truncateGradually calls shrink with decreasing sizes, pausing between calls, until size reaches zero or ctx is done.
 func truncateGradually(ctx context.Context, size int64, shrink func(int64) error) error {
 	for size > 0 && ctx.Err() == nil {
 		began := time.Now()
@@ -41,8 +42,8 @@ func truncateGradually(ctx context.Context, size int64, shrink func(int64) error
 	return nil
 }
 
-// Rest leaves the disk to others for so long, or until ctx ends. Who rests in proportion to what its work on the disk
-// has just taken leaves them their share, however slow it is.
+// Pause sleeps for d or until ctx is done. Background work that pauses in proportion to the duration of its last disk
+// operation leaves a fixed share of the disk to other work, however slow the disk is.
 func Pause(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()

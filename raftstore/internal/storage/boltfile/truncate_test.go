@@ -27,7 +27,8 @@ func TestTruncateGradually(t *testing.T) {
 	}
 }
 
-// Others have the disk for most of the time, however slow it is, and never wait for more than a small piece.
+// TestTruncateGraduallyPauses checks that truncation proceeds in small steps and leaves the disk idle most of the time,
+// however slow the disk is.
 func TestTruncateGraduallyPauses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const slow, pieces = time.Second, 6
@@ -51,7 +52,7 @@ func TestTruncateGraduallyPauses(t *testing.T) {
 	})
 }
 
-// It ends at once, in the middle of a rest too.
+// TestTruncateGraduallyCanceled checks that truncation stops as soon as its context is canceled, even during a pause.
 func TestTruncateGraduallyCanceled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())

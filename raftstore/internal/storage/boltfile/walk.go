@@ -9,9 +9,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The layout of the other pages. A page has a header of id (u64), flags, count (u16 each) and overflow (u32), the
-// number of pages that follow it and belong to it, then count elements of 16 bytes, then what these point to, by
-// offsets from their own beginning. All integers are in the machine's order.
+// These constants describe bbolt's branch, leaf and freelist pages. A page starts with a header: id (u64), flags (u16),
+// count (u16) and overflow (u32, the number of continuation pages). Then come count elements of 16 bytes, followed by
+// the keys and values, which each element locates by an offset relative to itself. Integers use native byte order.
 //
 //	branch element   offset, key length (u32 each), page (u64)
 //	leaf element     flags, offset, key length, value length (u32 each); flag 1: the value is a bucket
@@ -26,24 +26,25 @@ const (
 	noFreelist   = 1<<64 - 1
 )
 
-// maxDepth is far deeper than any tree of ours. The walk, and bbolt after it, recurse: Go ends a process whose stack
-// exceeds a limit.
+// maxDepth limits the depth of the B+tree, and is far above the depth of any valid file. Both the walker and bbolt
+// recurse, so an unbounded depth could overflow the stack and kill the process.
 const maxDepth = 100
 
-// A walker follows a file's tree from its root and holds every page on the way against the rules.
+// A walker traverses a bbolt file's B+tree from the root and validates every page.
 type walker struct {
 	file     []byte
 	pageSize uint64
-	n        uint64 // pages in the file
-	seen     []bool // pages that belong to the tree
+	n        uint64 // n is the number of pages in the file.
+	seen     []bool // seen marks the pages found to be in use, by page number.
 
-	depth int // of the page that is being looked at
+	depth int // depth is the tree depth of the current page.
 
 	visit  Visit
-	bucket []byte // whose pages are being looked at
+	bucket []byte // bucket is the name of the top-level bucket being traversed.
 }
 
-// checkTree walks the tree below a meta record, and counts the pages in use. The file is as long as the record says.
+// checkTree validates the tree that m points to, and returns the number of pages in use. f must be at least as long as
+// m says.
 func checkTree(f *os.File, m meta, visit Visit) (used int64, err error) {
 	if visit == nil {
 		visit = func(_, _, _ []byte) error { return nil }
@@ -77,7 +78,8 @@ func damaged(page uint64, format string, args ...any) error {
 	return fmt.Errorf("%w: page %d %s", ErrDamaged, page, fmt.Sprintf(format, args...))
 }
 
-// take finds a page with those that belong to it, and notes that it is in use.
+// claim returns the bytes of page id, including its overflow pages, and marks them as in use. It fails if they are out
+// of range or already in use.
 func (w *walker) claim(id uint64) ([]byte, error) {
 	if id < 2 || id >= w.n {
 		return nil, damaged(id, "is none of the %d in the file", w.n)
@@ -99,7 +101,8 @@ func (w *walker) claim(id uint64) ([]byte, error) {
 	return p[:(overflow+1)*w.pageSize], nil
 }
 
-// walk checks a page and all pages below it: keys must ascend, and be at least low and less than high. nil is no bound.
+// walk validates page id and all pages below it. Keys must ascend and lie in the range [low, high). A nil bound means
+// no limit.
 func (w *walker) walk(id uint64, low, high []byte) error {
 	p, err := w.claim(id)
 	if err != nil {
@@ -113,7 +116,8 @@ func (w *walker) walk(id uint64, low, high []byte) error {
 
 func flags(p []byte) uint16 { return binary.NativeEndian.Uint16(p[8:]) }
 
-// elements counts the page's elements, all of which are within it.
+// elements returns the number of elements in page p, after checking that they fit in the page and that the page is
+// within maxDepth.
 func (w *walker) elements(id uint64, p []byte) (n int, err error) {
 	if w.depth > maxDepth {
 		return 0, damaged(id, "is too deep in the tree")
@@ -125,7 +129,8 @@ func (w *walker) elements(id uint64, p []byte) (n int, err error) {
 	return n, nil
 }
 
-// part is what an element points to; false when that is not within the page.
+// part returns the length bytes at offset in e, which starts at a page element. It returns false if they extend past
+// the page.
 func part(e []byte, offset uint64, length uint32) ([]byte, bool) {
 	end := offset + uint64(length)
 	if end > uint64(len(e)) {
@@ -134,7 +139,7 @@ func part(e []byte, offset uint64, length uint32) ([]byte, bool) {
 	return e[offset:end:end], true
 }
 
-// checkKey holds a key against the one before it and the bounds.
+// checkKey checks that key is non-empty, sorts after the previous key (before), and lies in the range [low, high).
 func checkKey(id uint64, key, before, low, high []byte) error {
 	switch {
 	case len(key) == 0:
@@ -212,7 +217,7 @@ func (w *walker) leaf(id uint64, p, low, high []byte) error {
 	return nil
 }
 
-// element looks at a value, which may be a bucket, in a leaf page.
+// element visits one key and value of leaf page id, and descends into the value if it is a bucket.
 func (w *walker) element(id uint64, flags uint32, key, value []byte) error {
 	if flags&bucketFlag == 0 {
 		return w.visit(w.bucket, key, value)
@@ -229,7 +234,7 @@ func (w *walker) element(id uint64, flags uint32, key, value []byte) error {
 	return w.inside(id, value)
 }
 
-// inside checks what is in a bucket, found in a leaf page.
+// inside validates the contents of a bucket. value is the bucket's encoding, found in leaf page id.
 func (w *walker) inside(id uint64, value []byte) error {
 	if len(value) < bucketSize {
 		return damaged(id, "has a bucket without a header")
@@ -244,7 +249,7 @@ func (w *walker) inside(id uint64, value []byte) error {
 	return w.leaf(id, inline, nil, nil)
 }
 
-// freelist checks the list of free pages, which our own files don't have.
+// freelist validates the freelist page id, if there is one. Files written with this package's Options have none.
 func (w *walker) freelist(id uint64) error {
 	if id == noFreelist {
 		return nil
@@ -258,7 +263,7 @@ func (w *walker) freelist(id uint64) error {
 	}
 	p = p[pageHeader:]
 	n := uint64(binary.NativeEndian.Uint16(w.file[id*w.pageSize+10:]))
-	if n == 1<<16-1 { // the count did not fit, and comes first
+	if n == 1<<16-1 { // the count overflowed the header and is stored as the first element
 		n = binary.NativeEndian.Uint64(p)
 		p = p[8:]
 	}

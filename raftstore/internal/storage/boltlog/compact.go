@@ -14,15 +14,16 @@ import (
 )
 
 const (
-	// copySuffix is added to the log's name for the copy that is made of it.
+	// copySuffix is appended to the log's file name to name the temporary copy made during compaction.
 	copySuffix = ".compact"
-	// minFree is the least free space for which a file is compacted: it is not worth it for a small log.
+	// minFree is the minimum free space, in bytes, that makes a file worth compacting.
 	minFree = 1 << 20
-	// copyBytes are copied in one transaction.
+	// copyBytes is the maximum size of one transaction during compaction.
 	copyBytes = 8 << 20
 )
 
-// reclaimable is how much of a file is free if that is more than half of it, otherwise 0.
+// reclaimable returns size-used, the bytes that compaction would free, if that is more than half of the file and at
+// least minFree. Otherwise it returns 0.
 func reclaimable(size, used int64) int64 {
 	if free := size - used; free > used && free >= minFree {
 		return free
@@ -30,7 +31,7 @@ func reclaimable(size, used int64) int64 {
 	return 0
 }
 
-// Used is the number of bytes of pages in use.
+// Used returns the size of the file minus its free pages, in bytes.
 func (l *Log) Used() int64 {
 	var st unix.Stat_t
 	if unix.Stat(l.path, &st) != nil {
@@ -39,8 +40,8 @@ func (l *Log) Used() int64 {
 	return st.Size - int64(l.Stats().FreeAlloc)
 }
 
-// Rewrite puts a copy of the log at path, which must not be open, in its place. The copy has nothing of entries that
-// were deleted. After an error, or a crash, the log is whole.
+// Rewrite replaces the log at path with a compacted copy that contains no data of deleted entries. The log must not be
+// open. It stays intact after an error or a crash.
 func Rewrite(path string) error {
 	if err := replace(path); err != nil {
 		return err
@@ -48,20 +49,21 @@ func Rewrite(path string) error {
 	return fsutil.SyncDir(filepath.Dir(path))
 }
 
-// Free is the number of free bytes that Open will release the next time. It is 0 while no more than half of the file is
-// free.
+// Free returns how many bytes the next Open will reclaim by compaction. It returns 0 unless more than half of the file
+// is free.
 func (l *Log) Free() int64 {
-	size, err := boltfile.End(l.path) // what is beyond will be there again
+	size, err := boltfile.End(l.path) // exclude preallocated space, which would be allocated again
 	if err != nil {
 		return 0
 	}
 	return reclaimable(size, size-int64(l.Stats().FreeAlloc))
 }
 
-// compact puts a copy of a file, without what is free in it, in the file's place. The copy is synced before that,
-// so that a crash leaves one of the two, which hold the same; Open removes what is left of the copy. A copy that
-// can't be made is only logged, and the file stays as it is. The error is one after which nobody knows which of the
-// two a crash would leave.
+// compact replaces the file at path with a copy that has no free pages. The copy is fsynced before the rename, so a
+// crash leaves one of two equivalent files, and Open removes any leftover copy.
+//
+// If the copy cannot be made, compact logs a warning, keeps the original and returns nil. It returns an error only if
+// the directory fsync fails, because it is then unknown which file would survive a crash.
 func compact(path string, log hclog.Logger) error {
 	if log == nil {
 		log = hclog.NewNullLogger()
@@ -85,7 +87,7 @@ func replace(path string) error {
 	}
 	to, err := boltfile.OpenChecked(name)
 	if err == nil {
-		to.AllocSize = minFree // how much bbolt grows the file at a time; the default is 16 MiB
+		to.AllocSize = minFree // bbolt's file growth step; the default is 16 MiB
 		err = errors.Join(bbolt.Compact(to, from, copyBytes), to.Close())
 	}
 	if err = errors.Join(err, from.Close()); err == nil {

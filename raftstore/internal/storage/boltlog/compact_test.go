@@ -13,7 +13,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// half makes a log that is more than half free, and closes it.
+// newHalfFreeLog creates and closes a log whose file is more than half free. It returns the path and a model of the
+// contents.
 func newHalfFreeLog(t *testing.T) (path string, m *model) {
 	t.Helper()
 	l, m := newLog(t, 1, 40)
@@ -29,7 +30,7 @@ func newHalfFreeLog(t *testing.T) (path string, m *model) {
 	return l.path, m
 }
 
-// same opens a log, which must be what the model is, and no longer half free.
+// checkCompacted opens the log at path and checks that it matches m and has no space left to reclaim.
 func checkCompacted(t *testing.T, path string, m *model) {
 	t.Helper()
 	l := openAt(t, path)
@@ -41,13 +42,13 @@ func checkCompacted(t *testing.T, path string, m *model) {
 	closeLog(t, l)
 }
 
-// A file that is more than half free is smaller after it was opened, and holds the same.
+// TestCompact checks that opening a file that is more than half free shrinks it and preserves its contents.
 func TestCompact(t *testing.T) {
 	t.Parallel()
 	path, m := newHalfFreeLog(t)
 	before, err := os.Stat(path)
 	testutil.OK(t, err)
-	l, err := Open(path, Options{}) // as for a conversion
+	l, err := Open(path, Options{}) // without compaction, as a conversion does
 	testutil.OK(t, err)
 	free := l.Free()
 	m.check(t, l)
@@ -82,7 +83,8 @@ func TestReclaimable(t *testing.T) {
 	}
 }
 
-// A crash leaves the old file with some of the copy beside it, or with all of it, or the copy in its place.
+// TestCrash checks that Open copes with every state that a crash during compaction can leave: the original next to a
+// partial or complete copy, or the copy in place of the original.
 func TestCrash(t *testing.T) {
 	t.Parallel()
 	path, m := newHalfFreeLog(t)
@@ -103,7 +105,8 @@ func TestCrash(t *testing.T) {
 	}
 }
 
-// A copy that can't be made, or not to its end, is a warning, and the log is what it was.
+// TestCompactDiskFull checks that compact logs a warning and leaves the log unchanged if there is no space for the
+// copy.
 func TestCompactDiskFull(t *testing.T) {
 	path, m := newHalfFreeLog(t)
 	var old unix.Rlimit

@@ -12,24 +12,24 @@ import (
 // StoreLog stores one entry.
 func (l *Log) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 
-// StoreLogs stores entries and syncs them.
+// StoreLogs stores es and fsyncs.
 func (l *Log) StoreLogs(es []*raft.Log) error {
 	return boltfile.Write(l.path, func() error { return l.BoltStore.StoreLogs(es) })
 }
 
-// trimEntries are deleted in one write.
+// trimEntries is how many entries at the front of the log DeleteRange deletes per transaction.
 const trimEntries = 64
 
-// DeleteRange deletes those entries from first to last that exist. Entries at the front of the log are deleted in
-// several writes, so that a StoreLogs meanwhile waits for one of them only; after a crash the log just begins later.
-// Entries at the end are deleted in one write, since a crash between two writes could leave a gap.
+// DeleteRange deletes the existing entries from first to last, inclusive. Entries at the front of the log are deleted
+// in several transactions, so that a concurrent StoreLogs waits for only one of them; a crash in between merely leaves
+// some old entries. Entries at the end are deleted in one transaction, because a crash between two could leave a gap.
 func (l *Log) DeleteRange(first, last uint64) error {
 	end, err := l.LastIndex()
 	if err != nil {
 		return err
 	}
 	for last < end {
-		front, err := l.FirstIndex() // it is behind a gap, perhaps
+		front, err := l.FirstIndex() // ask each time, to skip gaps in the log
 		if err != nil {
 			return err
 		}
@@ -47,12 +47,12 @@ func (l *Log) deleteAtOnce(first, last uint64) error {
 	return boltfile.Write(l.path, func() error { return l.BoltStore.DeleteRange(first, last) })
 }
 
-// Set stores a value beside the entries and syncs it.
+// Set stores value under key in the stable store and fsyncs.
 func (l *Log) Set(key, value []byte) error {
 	return boltfile.Write(l.path, func() error { return l.BoltStore.Set(key, value) })
 }
 
-// Get reads a value, nil when there is none.
+// Get returns the stable store value for key, or nil if there is none.
 func (l *Log) Get(key []byte) ([]byte, error) {
 	value, err := l.BoltStore.Get(key)
 	if errors.Is(err, raftboltdb.ErrKeyNotFound) {

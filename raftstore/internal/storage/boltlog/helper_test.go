@@ -30,7 +30,7 @@ func closeLog(t testing.TB, l *Log) {
 	testutil.OK(t, l.Close())
 }
 
-// checkNoCopy makes sure that there is no copy.
+// checkNoCopy checks that no temporary compaction copy remains next to path.
 func checkNoCopy(t testing.TB, path string) {
 	t.Helper()
 	if _, err := os.Lstat(path + copySuffix); !errors.Is(err, os.ErrNotExist) {
@@ -38,11 +38,12 @@ func checkNoCopy(t testing.TB, path string) {
 	}
 }
 
-// A model is what a log should have. It makes up what Raft might write next, the same from the same seed.
+// A model holds the expected contents of a log and generates random Raft-like writes. The same seed gives the same
+// writes.
 type model struct {
 	r           *rand.Rand
 	term        uint64
-	first, last uint64 // of the entries behind the last gap
+	first, last uint64 // first and last are the index range of the entries after the last gap.
 	entries     map[uint64]*raft.Log
 	values      map[string][]byte
 }
@@ -57,7 +58,7 @@ func newModel(seed uint64) *model {
 	}
 }
 
-// next makes up one write, and returns what does it to a log.
+// next applies one random write to the model and returns a function that applies the same write to a Log.
 func (m *model) next() func(*Log) error {
 	n := m.last + 1 - m.first
 	switch k := m.r.IntN(100); {
@@ -103,7 +104,7 @@ func (m *model) append(n int) func(*Log) error {
 	return func(l *Log) error { return l.StoreLogs(es) }
 }
 
-// again stores an entry once more that is there already, which Raft does not do.
+// overwrite generates a write that replaces an existing entry, which Raft itself never does.
 func (m *model) overwrite() func(*Log) error {
 	if m.last < m.first {
 		return m.append(1)
@@ -122,7 +123,8 @@ func (m *model) remove(first, last uint64) func(*Log) error {
 	return func(l *Log) error { return l.DeleteRange(first, last) }
 }
 
-// snapshot goes on with an index beyond a snapshot just received. What was before stays for the time being.
+// snapshot simulates a received snapshot by appending entries after a gap in the indexes. The older entries stay in the
+// log.
 func (m *model) snapshot() func(*Log) error {
 	m.last += 1 + m.r.Uint64N(1e9)
 	m.first = m.last + 1
@@ -140,7 +142,7 @@ func (m *model) vote() func(*Log) error {
 	return func(l *Log) error { return l.Set([]byte("LastVoteCand"), v) }
 }
 
-// differs tells how a log that nobody writes to differs from the model.
+// differs returns an error that describes how l differs from the model, or nil. l must not be written concurrently.
 func (m *model) differs(l *Log) error {
 	n := 0
 	err := boltfile.Check(l.path, func(_, _, value []byte) error {
@@ -170,13 +172,13 @@ func (m *model) differs(l *Log) error {
 	return nil
 }
 
-// same makes sure that a log has what the model has.
+// check fails the test if l differs from the model.
 func (m *model) check(t testing.TB, l *Log) {
 	t.Helper()
 	testutil.OK(t, m.differs(l))
 }
 
-// do makes n writes.
+// do applies n random writes to both the model and l.
 func (m *model) do(t testing.TB, l *Log, n int) {
 	t.Helper()
 	for range n {
@@ -184,7 +186,7 @@ func (m *model) do(t testing.TB, l *Log, n int) {
 	}
 }
 
-// newLog makes a log with something in it.
+// newLog creates a log, applies the given number of random writes, and returns the log with its model.
 func newLog(t testing.TB, seed uint64, writes int) (*Log, *model) {
 	t.Helper()
 	l := openAt(t, filepath.Join(t.TempDir(), "log"))

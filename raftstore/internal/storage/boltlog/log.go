@@ -1,6 +1,6 @@
-// Package boltlog keeps the Raft log and the votes in one bbolt file, using hashicorp/raft-boltdb/v2.
+// Package boltlog stores the Raft log and votes in one bbolt file, using hashicorp/raft-boltdb/v2.
 //
-// A bbolt file never shrinks: the space of deleted entries is reused for later entries. Open compacts a file that is
+// A bbolt file never shrinks: the space of deleted entries is reused for new entries. Open can compact a file that is
 // more than half free.
 package boltlog
 
@@ -17,20 +17,21 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// The buckets of raft-boltdb's file. The keys of the first are indexes, 8 bytes, big-endian.
+// These constants describe raft-boltdb's file layout: two buckets, of which logsBucket is keyed by 8-byte big-endian
+// log indexes.
 const (
 	logsBucket = "logs"
 	confBucket = "conf"
 	indexSize  = 8
 )
 
-// ErrForeign matches the error for a bbolt file that is no Raft log.
+// ErrForeign means that a bbolt file is not a Raft log.
 var ErrForeign = errors.New("not a Raft log")
 
-// Options are how a log is opened.
+// Options configures Open.
 type Options struct {
-	Compact bool         // a file that is more than half free
-	Logger  hclog.Logger // default: none
+	Compact bool         // Compact makes Open compact the file if more than half of it is free.
+	Logger  hclog.Logger // Logger receives log messages. If nil, they are discarded.
 }
 
 // A Log is an open raft-boltdb store. It is safe for concurrent use. Call the methods that read the file inside
@@ -40,8 +41,8 @@ type Log struct {
 	path string
 }
 
-// Open opens the log at path, or makes one, with mode 0600. A file that is damaged (boltfile.ErrDamaged) or holds other
-// things (ErrForeign) is left as it is. That a file can't be compacted is only logged.
+// Open opens the log at path, or creates it with mode 0600. If the file is damaged (boltfile.ErrDamaged) or is not a
+// Raft log (ErrForeign), Open fails without modifying it. A failure to compact the file is only logged.
 func Open(path string, opts Options) (*Log, error) {
 	size, used, err := check(path)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -56,20 +57,21 @@ func Open(path string, opts Options) (*Log, error) {
 	if err := boltfile.With(path, l.open); err != nil {
 		return nil, err
 	}
-	// This process holds the log's lock, so nobody else is writing the copy.
+	// This process now holds the log's file lock, so no other process can be writing the compaction copy.
 	if err := fsutil.Remove(path + copySuffix); err != nil {
 		return nil, errors.Join(fmt.Errorf("left over from compacting the log: %w", err), l.Close())
 	}
 	return l, nil
 }
 
-// open opens the file, and makes its buckets if it is new.
+// open opens the file with raft-boltdb, which creates the buckets if the file is new.
 func (l *Log) open(opts *bbolt.Options) (err error) {
 	l.BoltStore, err = raftboltdb.New(raftboltdb.Options{Path: l.path, BoltOptions: opts})
 	return err
 }
 
-// check reads the whole file and tells how many bytes of pages it has, and how many of them are in use.
+// check verifies that the file at path is an intact Raft log. It returns the total size of the file's pages and the
+// size of the pages in use, in bytes.
 func check(path string) (size, used int64, err error) {
 	buckets := make(map[string]bool)
 	size, used, err = boltfile.Measure(path, func(bucket, key, value []byte) error {
@@ -86,7 +88,7 @@ func check(path string) (size, used int64, err error) {
 		}
 		return nil
 	})
-	// The two buckets are made in one transaction. A crash before that leaves a file with none.
+	// Both buckets are created in one transaction, so a valid file has both or, after an early crash, neither.
 	if err == nil && len(buckets) == 1 {
 		err = fmt.Errorf("%s: %w", path, foreign("it has one bucket only"))
 	}
@@ -97,8 +99,9 @@ func foreign(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrForeign, fmt.Sprintf(format, args...))
 }
 
-// SetAside sees to it that the log can grow by so many bytes however full the disk gets, if it can. It returns how much
-// can be written to the log without taking more room on the disk. An error is why that is not more.
+// Preallocate tries to reserve disk space so that the log can grow by the given number of bytes even if the disk fills
+// up. It returns how many bytes can be written without allocating more disk space. A non-nil error explains why no more
+// could be reserved.
 func (l *Log) Preallocate(bytes int64) (room int64, err error) {
 	return boltfile.Preallocate(l.path, bytes, l.Stats())
 }

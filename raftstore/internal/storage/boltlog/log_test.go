@@ -46,7 +46,8 @@ func TestKeepsEntriesAndVotes(t *testing.T) {
 	}
 }
 
-// A file in use is left alone, and so is the copy that its user may be making.
+// TestInUse checks that Open rejects a file that is already open, and does not delete the compaction copy that the
+// file's user may be writing.
 func TestInUse(t *testing.T) {
 	t.Parallel()
 	l, _ := newLog(t, 1, 10)
@@ -68,7 +69,7 @@ func checkInUse(t *testing.T, path string) {
 	}
 }
 
-// What is no Raft log, or not a whole one, is refused, and nothing is written to it.
+// TestRefused checks that Open rejects a file that is damaged or is not a Raft log, without modifying it.
 func TestRefused(t *testing.T) {
 	buckets := func(fill func(*bbolt.Tx, *bbolt.Bucket) error, names ...string) func(string) error {
 		return func(path string) error {
@@ -87,7 +88,7 @@ func TestRefused(t *testing.T) {
 					}
 				}
 				return nil
-			}), db.Close(), os.Truncate(path, 64<<10)) // without what is put by for later
+			}), db.Close(), os.Truncate(path, 64<<10)) // drop the space that bbolt has preallocated
 		}
 	}
 	nothing := func(*bbolt.Tx, *bbolt.Bucket) error { return nil }
@@ -139,7 +140,8 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// TestTrim deletes more at the front than goes in one write, across a gap, and all there is.
+// TestTrim checks deletions at the front of the log: more entries than fit in one transaction, across a gap, and all
+// entries.
 func TestTrim(t *testing.T) {
 	l, err := Open(filepath.Join(t.TempDir(), "raft.db"), Options{})
 	testutil.OK(t, err)

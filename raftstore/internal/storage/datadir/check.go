@@ -13,8 +13,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
-// Check refuses, with raftlog.ErrForeign, a directory that is no node's and is not empty either. Besides what a node
-// makes, names that begin with a dot, lost+found, sockets and the known files may be there.
+// Check returns raftlog.ErrForeign if dir is neither a node's data directory nor empty. It ignores files that a node
+// creates, names that begin with a dot, lost+found, sockets, and the files listed in known.
 func Check(dir string, known []os.FileInfo) error {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -48,7 +48,8 @@ func Check(dir string, known []os.FileInfo) error {
 		IdentityFile)
 }
 
-// makes tells whether a node makes a file of that name, or such a one beside it on the way there.
+// isNodeFile reports whether name is a file that a node creates in its data directory, or a temporary variant of such a
+// file.
 func isNodeFile(name string) bool {
 	for _, own := range append(raftlog.Names(), IdentityFile, StateFile, SnapshotDir, lockFile) {
 		if name == own || strings.HasPrefix(name, own+".") {
@@ -58,8 +59,8 @@ func isNodeFile(name string) bool {
 	return false
 }
 
-// LockNode takes the lock of a node that does not run: see Lock. It refuses, with raftlog.ErrForeign, a directory that
-// is no node's.
+// LockNode locks the data directory of a stopped node, like Lock. It returns raftlog.ErrForeign if dir has no
+// node.json.
 func LockNode(dir string) (*os.File, error) {
 	if ok, err := fsutil.Exists(filepath.Join(dir, IdentityFile)); err != nil {
 		return nil, err

@@ -15,17 +15,18 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
-// A Dir is the data directory of a running node: nobody else may use it. Any goroutine may call its methods.
+// A Dir is the exclusively locked data directory of a running node. It is safe for concurrent use.
 type Dir struct {
 	path string
 	lock *os.File
 
-	saving sync.Mutex // held while node.json is written
-	mu     sync.Mutex // never held while a disk is waited for
+	saving sync.Mutex // saving serializes writes of node.json.
+	mu     sync.Mutex // mu guards id. It is never held during disk I/O.
 	id     Identity
 }
 
-// Open makes a directory, unless it is there, and takes its lock. The identity is that of nobody until Load.
+// Open creates the directory at path if necessary, and locks it. The Dir's Identity is the zero value until Load is
+// called.
 func Open(path string) (*Dir, error) {
 	lock, err := Lock(path)
 	if err != nil {
@@ -34,10 +35,10 @@ func Open(path string) (*Dir, error) {
 	return &Dir{path: path, lock: lock}, nil
 }
 
-// Close ends the lock.
+// Close releases the directory lock.
 func (d *Dir) Close() { d.lock.Close() }
 
-// Load reads node.json, or makes one for a node of this name where there is none.
+// Load reads node.json. If there is none, Load creates it for a new node with the given name.
 func (d *Dir) Load(name string) error {
 	id, err := load(d.path, name)
 	if err != nil {
@@ -49,14 +50,15 @@ func (d *Dir) Load(name string) error {
 	return nil
 }
 
-// Identity is what node.json says.
+// Identity returns the current contents of node.json.
 func (d *Dir) Identity() Identity {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.id
 }
 
-// ChangeIfServer is Change of what a server has come to, unless the node has become another server meanwhile.
+// ChangeIfServer is like Change, but calls f only if the node still has the given server ID. This keeps a late update
+// from applying to an identity that was reset in the meantime.
 func (d *Dir) ChangeIfServer(server serverid.ID, f func(*Identity)) error {
 	return d.Change(func(id *Identity) {
 		if id.ID() == server {
@@ -65,7 +67,8 @@ func (d *Dir) ChangeIfServer(server serverid.ID, f func(*Identity)) error {
 	})
 }
 
-// Change changes node.json. An error is raftlog.ErrDisk: what the file says then is not known.
+// Change applies f to the identity and writes the result to node.json. Any error wraps raftlog.ErrDisk, and leaves the
+// contents of the file unknown.
 func (d *Dir) Change(f func(*Identity)) error {
 	d.saving.Lock()
 	defer d.saving.Unlock()
@@ -80,21 +83,24 @@ func (d *Dir) Change(f func(*Identity)) error {
 	return nil
 }
 
-// Renew makes the node another server, with an ID of its own, which is to join through these addresses, if there are
-// any. seals tells that it has a seal key. No replica may run on the directory. Empty is to be called next; Discard is
-// set until then, so that the next start makes good an interruption. An error is raftlog.ErrDisk.
+// ResetIdentity gives the node a new server ID, so that it can join a cluster as a new server through the addresses in
+// join, if any. seals says whether the node has a key for encryption at rest. No replica may be running on the
+// directory.
+//
+// Call Empty next. Until Empty succeeds, Identity.Discard stays set, so that the next start completes an interrupted
+// reset. Any error wraps raftlog.ErrDisk.
 func (d *Dir) ResetIdentity(join []string, seals bool) error {
 	return d.Change(func(id *Identity) {
 		*id = NewIdentity(id.Name)
 		id.Join, id.Discard = join, true
 		if seals {
 			now := time.Now().UTC().Truncate(time.Second)
-			id.SealedSince = &now // in no file, since there are none
+			id.SealedSince = &now // the node starts without files, so none holds plaintext
 		}
 	})
 }
 
-// Empty removes the replica's files after Renew. An error is raftlog.ErrDisk.
+// Empty deletes the Raft log, state file and snapshots after ResetIdentity. Any error wraps raftlog.ErrDisk.
 func (d *Dir) Empty() error {
 	for _, name := range append(raftlog.Names(), StateFile, SnapshotDir) {
 		if err := os.RemoveAll(filepath.Join(d.path, name)); err != nil {
@@ -107,7 +113,8 @@ func (d *Dir) Empty() error {
 	return d.Change(func(id *Identity) { id.Discard = false })
 }
 
-// InUse tells whether a process has a data directory open, as far as this user may know. It changes nothing.
+// InUse reports whether a process holds the lock on the data directory dir. It returns false if the lock file cannot be
+// opened, and modifies nothing.
 func InUse(dir string) bool {
 	f, err := os.Open(filepath.Join(dir, lockFile))
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
-// ErrDiverged matches the error of a node whose state differs from that of a majority of its cluster. It also matches
-// raftlog.ErrForeign: the directory needs an operator, and a restart does not help.
+// ErrDiverged means that this node's state differs from the state of a majority of its cluster. It also matches
+// raftlog.ErrForeign, because an operator must intervene and a restart does not help.
 var ErrDiverged error = divergedError{}
 
 type divergedError struct{}
@@ -23,18 +23,20 @@ type divergedError struct{}
 func (divergedError) Error() string        { return "this node's data have diverged from its cluster's" }
 func (divergedError) Is(target error) bool { return target == raftlog.ErrForeign }
 
-// A Divergence records in node.json why a server has stopped serving for good.
+// A Divergence records in node.json that a server has permanently stopped serving because its state differs from the
+// cluster's.
 type Divergence struct {
-	// Server is the server that diverged. A recovery gives the node another ID, to which the record does not apply.
+	// Server is the ID of the server that diverged. A cluster recovery gives the node a new ID, to which this
+	// Divergence no longer applies.
 	Server serverid.ID `json:"server"`
 	Reason string      `json:"reason"`
-	Peers  []string    `json:"peers"` // are the addresses of the other members
+	Peers  []string    `json:"peers"` // Peers lists the addresses of the other members.
 }
 
-// diverged reports whether the node has stopped because it differs from its cluster.
+// diverged reports whether the node has stopped because its state differs from the cluster's.
 func (id Identity) diverged() bool { return id.Diverged != nil && id.Diverged.Server == id.ID() }
 
-// Err returns an ErrDiverged with the reason and the remedy for the node in dir.
+// Err returns an error that wraps ErrDiverged and tells the operator the reason and how to repair the node in dir.
 func (d *Divergence) Err(dir string) error {
 	if abs, err := filepath.Abs(dir); err == nil {
 		dir = abs
@@ -45,7 +47,7 @@ func (d *Divergence) Err(dir string) error {
 
 var shellSafe = regexp.MustCompile(`^[\w./@%+=:,-]+$`)
 
-// quote returns s as one word for a shell.
+// quote quotes s, if necessary, so that a shell treats it as a single word.
 func quote(s string) string {
 	if shellSafe.MatchString(s) {
 		return s
@@ -53,9 +55,9 @@ func quote(s string) string {
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
-// Quarantine moves the files of a diverged node into the subdirectory kept, and makes the node a new server that joins
-// its former peers. The caller holds the directory's lock. node.json changes last, so after an interruption the node
-// still refuses to start, and Quarantine can be called again.
+// Quarantine moves the files of a diverged node into a subdirectory of dir, whose path it returns, and gives the node a
+// new identity that will join its former peers. The caller must hold the directory lock. node.json is replaced last, so
+// after an interruption the node still refuses to start and Quarantine can be retried.
 func Quarantine(dir string) (kept string, err error) {
 	id, err := Read(dir)
 	if err != nil {

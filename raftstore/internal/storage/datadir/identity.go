@@ -1,5 +1,5 @@
-// Package datadir is a node's data directory: its lock, and node.json, which says who the node is and how it came to
-// its cluster. [Dir] is the only writer of that file while the node runs.
+// Package datadir manages a node's data directory: the directory lock, and node.json, which records the node's identity
+// and cluster membership state. While the node runs, only [Dir] writes node.json.
 package datadir
 
 import (
@@ -23,7 +23,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/raftlog"
 )
 
-// The files in the data directory, besides those of the log.
+// These are the names of the files in a data directory, apart from the Raft log's.
 const (
 	lockFile     = "lock"
 	IdentityFile = "node.json"
@@ -31,48 +31,51 @@ const (
 	SnapshotDir  = "snapshots"
 )
 
-// An Identity is what node.json says: who this node is, and how it came to its cluster.
+// An Identity is the contents of node.json: the node's name, its server ID and its cluster membership state.
 type Identity struct {
 	Format int    `json:"format"`
 	Name   string `json:"name"`
-	// made with the directory, or when the node gives up its state; see ID
+	// Incarnation distinguishes servers with the same name, and is part of ID. It is generated when the directory is
+	// created and whenever the node discards its state.
 	Incarnation string `json:"incarnation"`
 	Phase       Phase  `json:"phase"`
-	// Join are the addresses through which it joins, when it was told to while it ran.
+	// Join lists the addresses through which to join a cluster, if the node was told to join at run time.
 	Join []string `json:"join,omitempty"`
-	// Founder is the ID of the node, perhaps this one, that may found the cluster with this one among its voters. See
-	// cluster/found.go.
+	// Founder is the ID of the node, possibly this one, that is allowed to bootstrap a cluster with this node as a
+	// voter. Package cluster describes the bootstrap protocol.
 	Founder serverid.ID `json:"founder,omitempty"`
-	// Sealing is set when this node has begun to seal session data: see package sealing.
+	// Sealing is set once this node has begun to seal (encrypt at rest) session data. See package sealer.
 	Sealing bool `json:"sealing,omitempty"`
-	// SealedSince is set while the node's files have no session data in the clear: see sealing/clean.go.
+	// SealedSince is the time since which the node's files have held no plaintext session data, or nil if they may hold
+	// some. See package sealer.
 	SealedSince *time.Time `json:"sealed_since,omitempty"`
-	// Discard is set while the node gives up what it has, so that an interruption is made good at the next start.
+	// Discard is set while the node is deleting its state, so that the next start can finish an interrupted deletion.
 	Discard bool `json:"discard,omitempty"`
-	// Recovered is set when the cluster has been, from what this node had.
+	// Recovered is set if the cluster was recovered from this node's data after a loss of quorum.
 	Recovered *recovery.Recovery `json:"recovered,omitempty"`
 	// Diverged is set when the node has stopped because its state differs from its cluster's.
 	Diverged *Divergence `json:"diverged,omitempty"`
 
-	// later are the fields that this build does not know. They stay in the file.
+	// unknown holds the JSON fields that this version does not recognize. Save preserves them.
 	unknown map[string]json.RawMessage
 }
 
-// ID is the node's as a Raft server.
+// ID returns the node's Raft server ID.
 func (id Identity) ID() serverid.ID { return serverid.New(id.Name, id.Incarnation) }
 
-// Fresh tells whether the node has promised nobody anything: its files may be lost without harm.
+// Fresh reports whether the node has neither joined a cluster nor agreed to bootstrap one, so that its files can be
+// lost without harm.
 func (id Identity) Fresh() bool { return id.Phase == PhaseNew && id.Founder == "" }
 
-// A Phase is how far a node has come.
+// A Phase is a node's stage in the cluster membership life cycle.
 type Phase string
 
 const (
-	PhaseNew      Phase = "new"      // it belongs to no cluster yet; with a Founder, it may become a voter of one
-	PhaseAdmitted Phase = "admitted" // a cluster has taken it in, and its log may not have come yet
-	PhaseMember   Phase = "member"   // its own log has it in the cluster, by a committed entry
-	PhaseLeft     Phase = "left"     // it left
-	PhaseRemoved  Phase = "removed"  // it was taken out
+	PhaseNew      Phase = "new"      // not in a cluster yet, but may be bootstrapping one if Founder is set
+	PhaseAdmitted Phase = "admitted" // accepted by a cluster, but may not have received the Raft log yet
+	PhaseMember   Phase = "member"   // a committed entry in the node's own log lists it as a member
+	PhaseLeft     Phase = "left"     // left the cluster voluntarily
+	PhaseRemoved  Phase = "removed"  // was removed from the cluster
 )
 
 func (p Phase) known() bool {
@@ -83,11 +86,11 @@ func (p Phase) known() bool {
 	return false
 }
 
-// format is that of the first release. From the second level on, the format is the level that the directory's files
-// have: so whatever reads them refuses first what a later version has written.
+// format is the Identity.Format value written by the first release. From cluster format level 2 on, Identity.Format is
+// the level of the directory's files, so that an older version rejects the directory before it reads any other file.
 const format = 2
 
-// FormatAt is the format of a directory whose files have a level.
+// FormatAt returns the Identity.Format value for a directory whose files are at cluster format level l.
 func FormatAt(l int) int {
 	if l == level.First {
 		return format
@@ -95,12 +98,12 @@ func FormatAt(l int) int {
 	return l
 }
 
-// NewIdentity is that of a server that has promised nobody anything.
+// NewIdentity returns the identity of a new server that belongs to no cluster.
 func NewIdentity(name string) Identity {
 	return Identity{Format: format, Name: name, Incarnation: serverid.NewIncarnation(), Phase: PhaseNew}
 }
 
-// Lock makes the directory and takes its lock, which lasts as long as the file is open.
+// Lock creates dir if necessary and locks it exclusively. Closing the returned file releases the lock.
 func Lock(dir string) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("data directory: %w", err)
@@ -119,7 +122,7 @@ func Lock(dir string) (*os.File, error) {
 	return f, nil
 }
 
-// load reads node.json, or makes one in a directory that has none.
+// load reads and validates node.json in dir, or creates it if it is missing.
 func load(dir, name string) (Identity, error) {
 	id, err := Read(dir)
 	switch {
@@ -135,7 +138,8 @@ func load(dir, name string) (Identity, error) {
 	return id, id.CheckUsable(dir, name)
 }
 
-// Fits refuses another node's directory, and that of a node that has diverged or is no longer in its cluster.
+// CheckUsable returns an error if the node with the given name must not start from dir: the directory belongs to
+// another node, or the node has diverged, left its cluster or been removed.
 func (id Identity) CheckUsable(dir, name string) error {
 	switch {
 	case id.Name != name:
@@ -151,7 +155,7 @@ func (id Identity) CheckUsable(dir, name string) error {
 	return nil
 }
 
-// Read reads node.json.
+// Read reads and parses node.json in dir.
 func Read(dir string) (id Identity, err error) {
 	path := filepath.Join(dir, IdentityFile)
 	b, err := os.ReadFile(path)
@@ -174,7 +178,7 @@ func Read(dir string) (id Identity, err error) {
 	return id, nil
 }
 
-// keepUnknown takes the fields out of node.json that the identity has no place for.
+// keepUnknown stores in id.unknown the fields of the JSON object b that Identity does not define.
 func (id *Identity) keepUnknown(b []byte) error {
 	if err := json.Unmarshal(b, &id.unknown); err != nil {
 		return err
@@ -186,7 +190,7 @@ func (id *Identity) keepUnknown(b []byte) error {
 	return nil
 }
 
-// checkEmpty refuses a directory without node.json that has other files of a node.
+// checkEmpty returns an error if dir, which has no node.json, contains a Raft log or a state file.
 func checkEmpty(dir string) error {
 	for _, name := range append(raftlog.Names(), StateFile) {
 		if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
@@ -198,7 +202,7 @@ func checkEmpty(dir string) error {
 	return nil
 }
 
-// Save replaces node.json so that a crash leaves the old one or the new one.
+// Save atomically replaces node.json in dir.
 func (id Identity) Save(dir string) error {
 	b, err := json.MarshalIndent(id, "", "  ")
 	if err == nil && len(id.unknown) > 0 {
@@ -217,7 +221,8 @@ func (id Identity) Save(dir string) error {
 	return nil
 }
 
-// Departed is the error for a node that is no longer in its cluster: why, and what to do.
+// Departed returns the error for a node that is no longer in its cluster. It wraps why and adds instructions for
+// rejoining.
 func Departed(why error, dir string) error {
 	return fmt.Errorf("%w; to join again, empty %s and start it with the address of a member to join", why, dir)
 }

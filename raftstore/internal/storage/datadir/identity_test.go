@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A field that a later version has added to node.json stays there when this one writes the file.
+// TestUnknownFieldsArePreserved checks that a field added to node.json by a newer version survives when this version
+// rewrites the file.
 func TestUnknownFieldsArePreserved(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -30,7 +31,8 @@ func TestUnknownFieldsArePreserved(t *testing.T) {
 	}
 }
 
-// What a server has come to is not noted of the one that the node has become meanwhile: it would be missed its log.
+// TestChangeIgnoresFormerServer checks that an update for the node's previous server ID is not applied after
+// ResetIdentity. Otherwise the new server would appear to be a member that has lost its log.
 func TestChangeIgnoresFormerServer(t *testing.T) {
 	t.Parallel()
 	d, err := Open(t.TempDir())

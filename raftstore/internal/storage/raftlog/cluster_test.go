@@ -15,7 +15,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// A member is a node of a Raft cluster with a log on a disk that can hang.
+// A member is a node of a test Raft cluster whose disk can be made to hang.
 type member struct {
 	id      raft.ServerID
 	address raft.ServerAddress
@@ -24,19 +24,19 @@ type member struct {
 	send    *peernet.Transport
 }
 
-// campaign makes the node a candidate.
+// campaign makes the node start an election.
 func (m *member) campaign(t *testing.T) {
 	t.Helper()
 	testutil.OK(t, m.send.Campaign())
 }
 
-// A slowDisk is a log whose writes wait while it hangs.
+// A slowDisk is an in-memory log whose writes can be blocked, to simulate a hung disk.
 type slowDisk struct {
 	memoryLog
 	hanging sync.RWMutex
 }
 
-// hang makes writes wait until resume is called, or the test has failed.
+// hang blocks writes until resume is called or the test ends.
 func (d *slowDisk) hang(t *testing.T) (resume func()) {
 	d.hanging.Lock()
 	resume = sync.OnceFunc(d.hanging.Unlock)
@@ -52,7 +52,7 @@ func (d *slowDisk) StoreLogs(es []*raft.Log) error {
 	return d.memoryLog.StoreLogs(es)
 }
 
-// listener is Raft's stream layer on a TCP port.
+// listener implements raft.StreamLayer over TCP.
 type listener struct{ net.Listener }
 
 func (listener) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
@@ -66,7 +66,7 @@ func (nopFSM) Apply(l *raft.Log) any               { return string(l.Data) }
 func (nopFSM) Snapshot() (raft.FSMSnapshot, error) { return nil, io.EOF }
 func (nopFSM) Restore(r io.ReadCloser) error       { return r.Close() }
 
-// start makes a cluster of n and waits until the first leads.
+// startCluster starts a cluster of n nodes and waits until the first node is the leader.
 func startCluster(t *testing.T, n int) []*member {
 	t.Helper()
 	var members []*member
@@ -91,7 +91,8 @@ func newMember(t *testing.T, id raft.ServerID) *member {
 	cfg := raft.DefaultConfig()
 	cfg.LocalID = id
 	cfg.LogOutput = io.Discard
-	// Only the first node, which is told to, becomes a candidate. It stays the leader however slow the machine is.
+	// Long timeouts ensure that only the first node campaigns, when the test tells it to, and that it remains the
+	// leader however slow the machine is.
 	cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = time.Hour, time.Hour, time.Hour
 	log := openWithFiles(t, m.disk, Options{Self: serverid.ID(id)})
 	network := raft.NewNetworkTransport(listener{l}, 2, 5*time.Second, io.Discard)
@@ -116,13 +117,13 @@ func (m *member) last() uint64 {
 	return last
 }
 
-// TestUnsyncedLeader: while the leader's disk hangs, the others get the entries. The leader's unsynced copy must not
-// count towards a majority.
+// TestUnsyncedLeader checks that followers receive entries while the leader's disk hangs, and that the leader's
+// unsynced copy does not count toward a quorum.
 func TestUnsyncedLeader(t *testing.T) {
 	for _, n := range []int{2, 3, 5} {
 		members := startCluster(t, n)
 		leader := members[0]
-		// With a few entries before, Raft sends without waiting for answers; otherwise it waits for each answer.
+		// Run twice: Raft waits for each AppendEntries response at first, and pipelines after a few entries.
 		for warm := range 2 {
 			resume := leader.disk.hang(t)
 			before := leader.last()
@@ -131,8 +132,8 @@ func TestUnsyncedLeader(t *testing.T) {
 				futures = append(futures, leader.raft.Apply([]byte("x"), 0))
 			}
 			want := before + 3
-			// Where Raft waits for each answer, the others get the next entries only when the first are on the leader's
-			// disk.
+			// Without pipelining, followers receive further entries only after the first batch is on the leader's disk,
+			// so wait for the first entry only.
 			testutil.Eventually(t, "the others have the first of the entries", func() bool {
 				for _, m := range members[1:] {
 					if m.last() <= before {
@@ -141,7 +142,7 @@ func TestUnsyncedLeader(t *testing.T) {
 				}
 				return true
 			})
-			// Raft learns that the entries are durable from the others' answers, which arrive with the next entries.
+			// Force a round trip to the followers, so that Raft has had a chance to process their acknowledgments.
 			testutil.OK(t, leader.raft.VerifyLeader().Error())
 			if c := leader.raft.CommitIndex(); c > before {
 				t.Errorf("%d nodes, round %d: entry %d is committed, and the leader has %d on disk", n, warm, c, before)
@@ -157,7 +158,7 @@ func TestUnsyncedLeader(t *testing.T) {
 	}
 }
 
-// TestUnsyncedOthers: the leader's copy alone commits nothing.
+// TestUnsyncedOthers checks that an entry is not committed while it is on the leader's disk only.
 func TestUnsyncedOthers(t *testing.T) {
 	members := startCluster(t, 3)
 	leader := members[0]
@@ -173,8 +174,8 @@ func TestUnsyncedOthers(t *testing.T) {
 	testutil.OK(t, f.Error())
 }
 
-// TestLastVoterSyncs: a leader of two voters becomes the sole voter while it has unsynced entries. That must not commit
-// them.
+// TestLastVoterSyncs checks that unsynced entries are not committed when the leader of two voters becomes the sole
+// voter.
 func TestLastVoterSyncs(t *testing.T) {
 	members := startCluster(t, 2)
 	leader := members[0]
@@ -190,7 +191,7 @@ func TestLastVoterSyncs(t *testing.T) {
 	if applied.Error() != nil || removed.Error() != nil {
 		t.Fatal(applied.Error(), removed.Error())
 	}
-	// A sole voter syncs each entry before the entry is committed.
+	// A sole voter must fsync each entry before committing it.
 	resume = leader.disk.hang(t)
 	before = leader.last()
 	applied = leader.raft.Apply([]byte("y"), 0)

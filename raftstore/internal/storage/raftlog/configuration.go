@@ -7,32 +7,34 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The configuration tracker knows the index of the newest configuration in the log, which Raft does not report, and
-// whether this node is the sole voter. Each read asks for the latter; asking Raft would cost as much as the rest of a
-// read.
+// This file tracks the Raft configuration: the index of the newest configuration entry, which Raft does not report, and
+// whether this node is the sole voter. Every client read checks for a sole voter, and asking Raft would cost as much as
+// the rest of the read.
 //
-// A configuration is in force as soon as it is in the log (Raft thesis, section 4.1). So a configuration with other
-// voters counts from before it is stored, and a configuration without other voters from after it is stored.
+// A configuration takes effect as soon as it is in the log (Raft thesis, section 4.1). To stay on the safe side, the
+// sole-voter flag is cleared before a configuration with other voters is stored, and set only after a configuration
+// without other voters has been stored.
 
-// SoleVoter tells whether this node is the only voter. It is never true while there may be others; it may be false
-// while there are none.
+// SoleVoter reports whether this node is the only voter. The result is conservative: it is never true while there may
+// be other voters, but it may be false while there are none.
 func (l *Log) SoleVoter() bool { return l.soleVoter.Load() }
 
-// Follow initializes the tracker with the configuration that Raft found when it started. Nobody changes the
-// configuration until Follow has returned.
+// InitVoters initializes SoleVoter from the configuration that Raft found at startup. The configuration must not change
+// until InitVoters returns.
 func (l *Log) InitVoters(servers []raft.Server) { l.soleVoter.Store(l.onlyVoter(servers)) }
 
-// VotersUnknown makes SoleVoter false until the next configuration is stored. It is called, for example, when a
-// snapshot brings another configuration.
+// VotersUnknown makes SoleVoter return false until the next configuration is stored. It is called, for example, when an
+// installed snapshot replaces the configuration.
 func (l *Log) VotersUnknown() { l.soleVoter.Store(false) }
 
-// Configured is the index of the newest configuration that was in the log, even if that entry was deleted again. It
-// may be 0 when the newest configuration came with a snapshot. That configuration is applied already.
+// ConfigurationIndex returns the index of the newest configuration entry seen in the log, even if that entry has since
+// been deleted. It may return 0 if the newest configuration came from a snapshot, in which case the configuration is
+// already applied.
 func (l *Log) ConfigurationIndex() uint64 { return l.configIndex.Load() }
 
 func (l *Log) noteConfigIndex(index uint64) { l.configIndex.Store(max(l.configIndex.Load(), index)) }
 
-// onlyVoter tells whether no other server in a configuration votes.
+// onlyVoter reports whether servers is non-empty and contains no voter other than this node.
 func (l *Log) onlyVoter(servers []raft.Server) bool {
 	for _, s := range servers {
 		if s.Suffrage == raft.Voter && s.ID != raft.ServerID(l.self) {
@@ -42,8 +44,8 @@ func (l *Log) onlyVoter(servers []raft.Server) bool {
 	return len(servers) > 0
 }
 
-// trackConfigurations looks for configurations among entries that are about to be stored. It tells whether there are any
-// (changes), and whether this node is the sole voter once they are stored (sole).
+// trackConfigurations records the configuration entries in es, which are about to be stored. changes reports whether es
+// contains a configuration, and sole whether this node will be the only voter once es is stored.
 func (l *Log) trackConfigurations(es []*raft.Log) (sole, changes bool) {
 	for _, e := range es {
 		if e.Type != raft.LogConfiguration {
@@ -58,16 +60,17 @@ func (l *Log) trackConfigurations(es []*raft.Log) (sole, changes bool) {
 	return sole, changes
 }
 
-// After a snapshot is installed, the log must either contain the snapshot's last entry or begin behind that entry.
-// Otherwise the whole log is deleted (Raft thesis, figure 5.3).
+// After a snapshot is installed, the log must either contain the snapshot's last entry or begin after that entry.
+// Otherwise the whole log must be deleted (Raft thesis, figure 5.3).
 //
-// hashicorp/raft 1.7.3 keeps such a log: the entries, and in memory the index and term of the last entry. Entries that
-// were never committed would stay at or below the snapshot's index. As a leader, this node could send these entries to
-// others as if they were committed. As a follower, this node would refuse the leader's entries because they conflict
-// with its own, and the leader would send the snapshot again, for ever. TestSnapshotOverConflictingEntries shows both.
+// hashicorp/raft 1.7.3 does not delete such a log: it keeps the entries, and caches the index and term of the last one.
+// Uncommitted entries would then remain at or below the snapshot's index. As a leader, this node could replicate those
+// entries as if they were committed. As a follower, it would reject the leader's entries as conflicting, and the leader
+// would resend the snapshot forever. The functions below work around this. TestSnapshotOverConflictingEntries
+// reproduces both failures.
 
-// Settle deletes the entries that conflict with a snapshot that is being installed. The snapshot's last entry has the
-// given index and term.
+// DropConflicting deletes the log entries that conflict with a snapshot that is being installed. index and term
+// identify the snapshot's last entry.
 func (l *Log) DropConflicting(index, term uint64) error {
 	if err := l.dropConflicting(index, term); err != nil {
 		return fmt.Errorf("drop log entries that do not lead to the snapshot: %w", err)
@@ -92,17 +95,19 @@ func (l *Log) dropConflicting(index, term uint64) error {
 		l.stale.Store(true)
 		return l.DeleteRange(first, last)
 	case errors.Is(err, raft.ErrLogNotFound):
-		// Entries behind a gap at the index were stored after another snapshot, which is at least as new.
+		// The log has no entry at index. Any entries after that gap were stored after another snapshot that is at least
+		// as new, so keep them.
 		return l.DeleteRange(first, min(index, last))
 	default:
 		return err
 	}
 }
 
-// Stale tells whether Raft still believes that the log ends with an entry that Settle has deleted.
+// Stale reports whether Raft's cached last log entry is an entry that DropConflicting has deleted.
 func (l *Log) Stale() bool { return l.stale.Load() }
 
-// FakeLastEntry makes the log pretend to Raft that it ends at a snapshot's index with an entry of another term, until
-// FakeLastEntry is called with nil. Raft then replaces that entry by the snapshot's last entry, which is e itself, and the
-// log is no longer stale. There is no other way to make Raft forget an entry of its log.
+// FakeLastEntry makes Raft forget its cached last entry after DropConflicting; hashicorp/raft offers no direct way to
+// do so. e is the last entry of the installed snapshot. Until FakeLastEntry is called with nil, GetLog returns an entry
+// of a different term at e's index. Raft resolves that conflict by replacing the entry with e, after which Stale
+// returns false.
 func (l *Log) FakeLastEntry(e *raft.Log) { l.fakeLast.Store(e) }

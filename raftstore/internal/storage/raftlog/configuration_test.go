@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// failingLog fails to store when told to, and shows who was the only voter while it stored.
+// failingLog is an in-memory log whose StoreLogs first calls the storing hook, and then fails with err if err is set.
 type failingLog struct {
 	memoryLog
 	err     error

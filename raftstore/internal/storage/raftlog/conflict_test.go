@@ -8,7 +8,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// TestSettle installs snapshots over logs with entries at some indexes, all of term 2.
+// TestDropConflicting checks which entries DropConflicting keeps, for various positions of a snapshot relative to a log
+// whose entries all have term 2.
 func TestDropConflicting(t *testing.T) {
 	const term = 2
 	type span struct{ first, last uint64 }

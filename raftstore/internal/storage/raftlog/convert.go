@@ -12,37 +12,39 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
 )
 
-// While a log is converted there are, in this order,
+// newSuffix and oldSuffix mark the temporary names used while a log is converted. A conversion from bbolt to WAL takes
+// the data directory through these states, in order:
 //
-//	raft.db                   the log
-//	raft.db, wal.new          the copy, perhaps not whole
-//	raft.db.old, wal.new      the copy, whole: from here on it is the log
+//	raft.db                   the original log
+//	raft.db, wal.new          the copy may be incomplete
+//	raft.db.old, wal.new      the copy is complete, and is now the authoritative log
 //	raft.db.old, wal
 //	wal
 //
-// and the same with exchanged names for the other direction. So the names tell how far an interrupted conversion has
-// come, and which of the two is the log.
+// The other direction swaps the names. After a crash, the names show how far the conversion got and which log is
+// authoritative.
 const (
 	newSuffix = ".new"
 	oldSuffix = ".old"
 )
 
-// A Conversion is what Convert has found and done.
+// A Conversion describes the result of Convert.
 type Conversion struct {
 	From    Kind
 	To      Kind
-	Done    bool   // false: the log was of that kind already
-	Entries uint64 // copied
-	First   uint64 // index of the first one, 0 when there is none
+	Done    bool   // Done is false if the log already had the requested kind.
+	Entries uint64 // Entries is the number of entries copied.
+	First   uint64 // First is the index of the first entry copied, or 0 if none was.
 	Last    uint64
-	Bytes   int64  // of their data
-	Term    uint64 // the node's current one
+	Bytes   int64  // Bytes is the total size of the copied entries' data.
+	Term    uint64 // Term is the node's current Raft term.
 }
 
-// Convert converts the log in a data directory to the given kind. The node must not be running. Convert may be
-// interrupted at any moment, also by a crash: the directory then has one whole log, of the old or the new kind, and the
-// next Convert or Open removes the leftovers. newest returns the index of the newest snapshot. The error is ErrForeign
-// when the directory has no log or two logs; other errors come from the files.
+// Convert converts the log in the data directory dir to the kind to. The node must not be running. newest must return
+// the index of the newest snapshot.
+//
+// Convert is crash-safe: after an interruption the directory has one intact log, of the old or the new kind, and the
+// next Convert or Open removes the leftovers. It returns ErrForeign if the directory has no log or two logs.
 func Convert(ctx context.Context, dir string, to Kind, newest func() (uint64, error)) (Conversion, error) {
 	c := conversion{Conversion: Conversion{From: to.other(), To: to}, dir: dir, newest: newest}
 	if err := finishConversion(dir); err != nil {
@@ -63,18 +65,18 @@ func Convert(ctx context.Context, dir string, to Kind, newest func() (uint64, er
 	return c.Conversion, nil
 }
 
-// A conversion is a Convert under way.
+// A conversion holds the state of a running call to Convert.
 type conversion struct {
 	Conversion
 	dir    string
-	newest func() (uint64, error) // the index of the newest snapshot
+	newest func() (uint64, error) // newest returns the index of the newest snapshot.
 }
 
 func (c *conversion) path(k Kind, suffix string) string {
 	return filepath.Join(c.dir, k.File()+suffix)
 }
 
-// alreadyDone tells whether the log is of the wanted kind.
+// alreadyDone reports whether the log already has the requested kind.
 func (c *conversion) alreadyDone() (done bool, err error) {
 	from, err := fsutil.Exists(c.path(c.From, ""))
 	if err != nil {
@@ -92,8 +94,8 @@ func (c *conversion) alreadyDone() (done bool, err error) {
 	return to, nil
 }
 
-// steps are the steps of a conversion, in order. After a crash in any of them finishConversion restores one of the two
-// logs.
+// steps returns the steps of the conversion, in order. After a crash in any step, finishConversion restores either the
+// old or the new log.
 func (c *conversion) steps(ctx context.Context) []func() error {
 	return []func() error{
 		func() error { return c.copy(ctx) },
@@ -105,7 +107,7 @@ func (c *conversion) steps(ctx context.Context) []func() error {
 	}
 }
 
-// finishConversion completes or undoes an interrupted Convert.
+// finishConversion completes or rolls back an interrupted Convert.
 func finishConversion(dir string) error {
 	for _, from := range Kinds {
 		c := conversion{Conversion: Conversion{From: from, To: from.other()}, dir: dir}
@@ -158,7 +160,7 @@ func (c *conversion) remove(path string) error {
 	return fsutil.SyncDir(c.dir)
 }
 
-// own gives the copy to the user who owns the log, since root may run the conversion.
+// chownCopy gives the converted log the same owner as the original, because the conversion may be run by root.
 func (c *conversion) chownCopy() error {
 	uid, gid, err := c.owner()
 	if err != nil {
@@ -172,7 +174,7 @@ func (c *conversion) chownCopy() error {
 	})
 }
 
-// owner is the user and group that own the log.
+// owner returns the user and group IDs that own the original log.
 func (c *conversion) owner() (uid, gid int, err error) {
 	var st unix.Stat_t
 	err = unix.Stat(c.path(c.From, ""), &st)

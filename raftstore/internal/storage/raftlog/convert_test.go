@@ -18,13 +18,14 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// covers returns a function that gives the index of the newest snapshot.
+// covers returns a callback for Convert that reports index as the index of the newest snapshot.
 func covers(index uint64) func() (uint64, error) { return func() (uint64, error) { return index, nil } }
 
-// few and many are numbers of entries; many exceeds what is copied with one write.
+// few and many are log lengths, in entries. many is more than a conversion copies in one write.
 const few, many = 20, 1000
 
-// createLog makes a data directory with a log of n entries from first on, at term 9.
+// createLog returns a new data directory with a log of n entries starting at index first, a current term of 9 and a
+// vote.
 func createLog(t *testing.T, kind Kind, first, n uint64) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -54,7 +55,7 @@ func storeEntries(t *testing.T, f *Log, first, last uint64) {
 	testutil.OK(t, f.StoreLogs(es))
 }
 
-// checkConvertedLog checks that the directory has the log that createLog made, of the given kind, and no leftovers.
+// checkConvertedLog checks that dir holds the log written by createLog, in the given kind, and no leftover files.
 func checkConvertedLog(t *testing.T, dir string, kind Kind, first, n uint64) {
 	t.Helper()
 	f, err := Open(Options{Dir: dir, Kind: kind})
@@ -115,8 +116,8 @@ func TestConvertEmptyLog(t *testing.T) {
 	}
 }
 
-// However far a conversion came before a crash, the next conversion and the next start, as either kind, find a whole
-// log.
+// TestConvertInterrupted checks that after a crash at any step of a conversion, the next Convert (in either direction)
+// or Open finds an intact log.
 func TestConvertInterrupted(t *testing.T) {
 	partly := func(t *testing.T, path string) {
 		t.Helper()
@@ -133,11 +134,11 @@ func TestConvertInterrupted(t *testing.T) {
 	const all = 6
 	for _, to := range Kinds {
 		for done := range all + 1 {
-			for _, within := range []bool{false, true} { // the step that follows has begun
+			for _, within := range []bool{false, true} { // whether the crash happens in the middle of the next step
 				t.Run(fmt.Sprintf("to %s, %d steps, %v", to, done, within), func(t *testing.T) {
 					t.Parallel()
 					for i, next := range []string{"again", "back", "start"} {
-						if i == done%2 && testutil.Times(1, 2) == 1 { // one of the two conversions will do
+						if i == done%2 && testutil.Times(1, 2) == 1 { // short runs test only one of the two directions
 							continue
 						}
 						c := conversion{Conversion: Conversion{From: to.other(), To: to},
@@ -166,8 +167,8 @@ func TestConvertInterrupted(t *testing.T) {
 	}
 }
 
-// continueWith runs the next program after an interrupted conversion. Then the log is of the old kind or, if the copy
-// was complete, of the new kind.
+// continueWith runs the action next ("again", "back" or "start") after an interrupted conversion to the kind to, and
+// checks that the log is intact. past says whether the conversion had already switched to the new log.
 func continueWith(t *testing.T, dir, next string, to Kind, past bool) {
 	t.Helper()
 	kind := to.other()
@@ -223,7 +224,8 @@ func TestConvertIsRefused(t *testing.T) {
 	refused("an unknown value", dir, nil, `"Novelty"`)
 }
 
-// An aborted conversion leaves the log unchanged.
+// TestConvertAborted checks that a canceled conversion leaves the log unchanged, and that a failed conversion leaves no
+// copy behind.
 func TestConvertAborted(t *testing.T) {
 	dir := createLog(t, Bolt, 5, few)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -241,8 +243,8 @@ func TestConvertAborted(t *testing.T) {
 	}
 }
 
-// After a received snapshot a bbolt log has a gap. Only the entries behind the gap are copied, if the snapshot covers
-// the rest.
+// TestConvertWithGap checks the conversion of a bbolt log with a gap, as left by a received snapshot. Only the entries
+// after the gap are copied, and only if the snapshot covers the gap.
 func TestConvertWithGap(t *testing.T) {
 	for _, newest := range []uint64{98, 99, 120} {
 		dir := createLog(t, Bolt, 100, few)
@@ -264,7 +266,7 @@ func TestConvertWithGap(t *testing.T) {
 	}
 }
 
-// The copy belongs to the owner of the log, also when root converts it.
+// TestConvertKeepsOwner checks that the converted log has the original's file owner even when root runs the conversion.
 func TestConvertKeepsOwner(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("needs root")

@@ -14,13 +14,13 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/walfile"
 )
 
-// The most that is copied with one write.
+// copyEntries and copyBytes limit how much a conversion copies in one write.
 const (
 	copyEntries = 512
 	copyBytes   = 1 << 20
 )
 
-// copy makes the copy and syncs it.
+// copy copies the log's entries and stable values (term, vote and owner) to a log of the new kind, and fsyncs it.
 func (c *conversion) copy(ctx context.Context) (err error) {
 	keys, err := c.keys()
 	if err != nil {
@@ -60,7 +60,7 @@ func (c *conversion) copy(ctx context.Context) (err error) {
 	return nil
 }
 
-// verify reads the whole copy and compares it with the log.
+// verify reads the entire converted log and compares it with the original.
 func (c *conversion) verify(ctx context.Context) (err error) {
 	src, dst, done, err := c.open()
 	if err != nil {
@@ -99,7 +99,7 @@ func (c *conversion) verify(ctx context.Context) (err error) {
 	return nil
 }
 
-// open opens the log and its copy. done closes both.
+// open opens the original log (src) and the converted copy (dst). done closes both.
 func (c *conversion) open() (src, dst *disk, done func() error, err error) {
 	src, err = openDisk(c.path(c.From, ""), Options{Kind: c.From})
 	if err != nil {
@@ -112,8 +112,8 @@ func (c *conversion) open() (src, dst *disk, done func() error, err error) {
 	return src, dst, func() error { return errors.Join(src.Close(), dst.Close()) }, nil
 }
 
-// findEntries finds the entries to copy: those after the last gap. A bbolt log has a gap after a snapshot was received.
-// The snapshot replaces the entries before the gap.
+// findEntries sets c.First, c.Last and c.Entries to the range to copy: the entries after the last gap in src. A bbolt
+// log has a gap after the node has received a snapshot. It is an error if the newest snapshot does not cover the gap.
 func (c *conversion) findEntries(ctx context.Context, src *disk) error {
 	first, err := src.FirstIndex()
 	if err != nil {
@@ -151,12 +151,12 @@ func (c *conversion) findEntries(ctx context.Context, src *disk) error {
 	return nil
 }
 
-// stableKeys are the keys of all values that may be kept beside the entries: Raft's term and vote, and the ID of the
-// server that owns the log.
+// stableKeys lists all keys that the log's stable store may hold: Raft's term and vote, and the ID of the server that
+// owns the log.
 var stableKeys = []string{"CurrentTerm", string(voteKey), voteTermKey, voteCandidateKey, string(ownerKey)}
 
-// copyValues copies the values that are kept beside the entries. It refuses a key that it doesn't know, rather than
-// lose the value.
+// copyValues copies the stable store values with the given keys from src to dst. It fails on an unknown key rather than
+// risk losing its value.
 func (c *conversion) copyValues(src, dst *disk, keys []string) (err error) {
 	for _, key := range keys {
 		if !slices.Contains(stableKeys, key) {
@@ -174,14 +174,14 @@ func (c *conversion) copyValues(src, dst *disk, keys []string) (err error) {
 	return err
 }
 
-// sameValue tells whether two logs have the same value under a key.
+// sameValue reports whether src and dst have the same stable store value for key.
 func sameValue(src, dst *disk, key string) (bool, error) {
 	a, err := src.Get([]byte(key))
 	b, err2 := dst.Get([]byte(key))
 	return bytes.Equal(a, b), errors.Join(err, err2)
 }
 
-// keys are the keys of the values that are kept beside the entries. The log must not be open.
+// keys returns the keys in the original log's stable store. The log must not be open.
 func (c *conversion) keys() ([]string, error) {
 	if c.From == WAL {
 		return walfile.Keys(c.path(c.From, ""))

@@ -17,8 +17,8 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// Files are the files of an open log, as packages boltlog and walfile implement them. Entries are stored in order. Get
-// of a missing key gives nil.
+// Files is the storage backend of an open log, implemented by packages boltlog and walfile. Entries are stored in index
+// order. Get returns nil for a missing key.
 type Files interface {
 	raft.LogStore
 	Set(key, value []byte) error
@@ -26,28 +26,29 @@ type Files interface {
 	io.Closer
 }
 
-// A disk adds a CRC-32C to each log entry, behind its extensions, and to each value kept beside the log, because
-// neither library detects a changed byte in an entry that it reads. Data that can't be read, or differ from what was
-// stored, are ErrDamaged.
+// A disk wraps Files with checksums, a write timeout and fatal error handling.
 //
-// Writes are timed. Raft itself waits for a hung disk for ever (hashicorp/raft#503): the node would neither work nor be
-// replaced. An error of the disk ends the node.
+// It appends a CRC-32C to the Extensions of each log entry and to each stable store value, because neither raft-boltdb
+// nor raft-wal detects corruption on read. Unreadable or corrupt data is reported as ErrDamaged.
+//
+// A disk error or a write timeout stops the node. Raft alone would wait forever for a hung disk (hashicorp/raft#503),
+// and the node would neither work nor be replaced.
 type disk struct {
 	opts    Options
-	swap    sync.RWMutex // held for writing by renew
+	swap    sync.RWMutex // swap guards files. It is write-locked to reopen or close them.
 	files   Files
-	path    string // of the file, or directory, for messages
+	path    string // path is the location of the log's file or directory.
 	timeout time.Duration
 	fail    func(error)
 	wrote   func(bytes int, took time.Duration)
 
 	latency latencyEWMA
-	began   atomic.Pointer[time.Time] // when the write under way began; nil: none is under way
-	started atomic.Bool               // Raft has started, and has read the log
-	broken  atomic.Pointer[error]     // the first write error, or the first damage that was read
+	began   atomic.Pointer[time.Time] // began is when the in-flight write started, or nil if there is none.
+	started atomic.Bool               // started is set once Raft has read the log and is running.
+	broken  atomic.Pointer[error]     // broken is the first write error or corruption error.
 	stop    chan struct{}
 	closing sync.Once
-	done    chan struct{} // closed when the goroutine that watches the writes has ended
+	done    chan struct{} // done is closed when the goroutine that detects hung writes has exited.
 }
 
 func openDisk(path string, opts Options) (*disk, error) {
@@ -76,7 +77,7 @@ func openDisk(path string, opts Options) (*disk, error) {
 	return d, nil
 }
 
-// Close closes the files, once.
+// Close stops the write watchdog and closes the files. Further calls do nothing.
 func (d *disk) Close() (err error) {
 	d.closing.Do(func() {
 		close(d.stop)
@@ -88,7 +89,7 @@ func (d *disk) Close() (err error) {
 	return err
 }
 
-// watchTicks is how often a write is looked at before it counts as hung.
+// watchTicks is how many times the watchdog must see the same write in flight before it treats the write as hung.
 const watchTicks = 10
 
 func (d *disk) watch() {
@@ -109,14 +110,15 @@ func (d *disk) watch() {
 	}
 }
 
-// A hang is a write that does not end. A write counts as hung after watchTicks looks, not after a time: a suspended
-// process would find every write too old.
+// A hangDetector detects a disk write that never completes. It counts watchdog ticks instead of elapsed time, so that a
+// process that was suspended during a write does not mistake the pause for a hung disk.
 type hangDetector struct {
-	write *time.Time // when it began, which tells it from others
+	write *time.Time // write points to the observed write's start time; the pointer identifies the write.
 	times int
 }
 
-// sees takes note of the write under way, if any, and tells whether it counts as hung.
+// observe records one watchdog tick and reports whether the in-flight write counts as hung. write identifies that
+// write, and is nil if there is none.
 func (h *hangDetector) observe(write *time.Time) bool {
 	if write != h.write {
 		h.write, h.times = write, 0
@@ -125,8 +127,9 @@ func (h *hangDetector) observe(write *time.Time) bool {
 	return write != nil && h.times > watchTicks
 }
 
-// timed runs a write. bytes is the size of its entries. Only one write runs at a time. After an error nothing more is
-// written: what the files hold is known again when they are opened.
+// timed calls write under the watchdog and records its latency. bytes is the size of the entries being written. Only
+// one write may run at a time. After a failed write the file contents are unknown until the log is reopened, so all
+// later writes fail too.
 func (d *disk) timed(bytes int, write func() error) error {
 	if err := d.brokenErr(); err != nil {
 		return err
@@ -147,16 +150,16 @@ func (d *disk) timed(bytes int, write func() error) error {
 	return nil
 }
 
-// A pace is how long writes take lately.
+// A latencyEWMA is an exponentially weighted moving average of disk write latency.
 type latencyEWMA struct {
 	mu      sync.Mutex
 	average time.Duration
-	last    time.Time // when the last one ended
+	last    time.Time // last is when the most recent write finished.
 }
 
 const (
-	latencyWeight = 4                // one of so many parts of the average is the last write
-	latencyTTL    = 10 * time.Second // for how long it is true without another write
+	latencyWeight = 4                // each new sample contributes 1/latencyWeight of the average
+	latencyTTL    = 10 * time.Second // the average resets to 0 after this long without a write
 )
 
 func (p *latencyEWMA) observe(began, ended time.Time) {
@@ -178,8 +181,8 @@ func (p *latencyEWMA) value(now time.Time) time.Duration {
 	return p.average
 }
 
-// writeTime is how long a write takes lately, on average, or how long the one under way has taken if that is more. It
-// is 0 when there was none for a while.
+// writeTime returns the average latency of recent writes, or the age of the in-flight write if that is greater. It
+// returns 0 if there has been no write for latencyTTL.
 func (d *disk) writeTime() time.Duration {
 	took := d.latency.value(time.Now())
 	if began := d.began.Load(); began != nil {
@@ -188,7 +191,8 @@ func (d *disk) writeTime() time.Duration {
 	return took
 }
 
-// breaks ends the node for an error of the disk, unless the log is being closed.
+// markBroken records the disk error err and stops the node by calling Options.Fail. It skips the call if the log is
+// being closed.
 func (d *disk) markBroken(err error) {
 	d.broken.CompareAndSwap(nil, &err)
 	select {
@@ -198,7 +202,7 @@ func (d *disk) markBroken(err error) {
 	}
 }
 
-// why is the first error of the disk, nil when there was none.
+// brokenErr returns the first disk error, or nil if there has been none.
 func (d *disk) brokenErr() error {
 	if err := d.broken.Load(); err != nil {
 		return *err
@@ -206,17 +210,19 @@ func (d *disk) brokenErr() error {
 	return nil
 }
 
-// exitRaftGoroutine ends the calling goroutine, which is one of Raft's: Raft would panic if the error were returned to it. The
-// goroutine ends rather than blocks, because closing the node waits for it. While Raft is being started it runs in the
-// goroutine of its caller, which recovers from the panic; exitRaftGoroutine then does nothing.
+// exitRaftGoroutine terminates the calling Raft goroutine after a disk error, because Raft would panic if the error
+// were returned to it. The goroutine exits instead of blocking, because closing the node waits for it.
+//
+// During Raft's startup exitRaftGoroutine does nothing: Raft then runs on its caller's goroutine, and that caller
+// recovers from the panic.
 func (d *disk) exitRaftGoroutine() {
 	if d.started.Load() {
 		runtime.Goexit()
 	}
 }
 
-// unreadable turns a library's read error into ErrDamaged. A nil error stays nil, and an error that says that the entry
-// or value is missing stays as it is.
+// unreadable wraps a read error from the storage library in ErrDamaged. what and args describe the item being read. nil
+// and raft.ErrLogNotFound are returned unchanged.
 func (d *disk) unreadable(err error, what string, args ...any) error {
 	if err == nil || errors.Is(err, raft.ErrLogNotFound) {
 		return err
@@ -228,14 +234,15 @@ func (d *disk) corrupt(what string, args ...any) error {
 	return fmt.Errorf("%w: %s: %s is not as it was written", ErrDamaged, d.path, fmt.Sprintf(what, args...))
 }
 
-// use calls the files. A block of a mapped one that the disk can't read is an error.
+// withFiles calls f with the open files. It converts a memory fault, caused by an unreadable block of a memory-mapped
+// file, into an error.
 func (d *disk) withFiles(f func(Files) error) error {
 	d.swap.RLock()
 	defer d.swap.RUnlock()
 	return boltfile.Mapped(func() error { return f(d.files) })
 }
 
-// FirstIndex is the index of the oldest entry, 0 when there is none.
+// FirstIndex returns the index of the oldest entry on disk, or 0 if there is none.
 func (d *disk) FirstIndex() (index uint64, err error) {
 	err = d.withFiles(func(f Files) (err error) {
 		index, err = f.FirstIndex()
@@ -244,7 +251,7 @@ func (d *disk) FirstIndex() (index uint64, err error) {
 	return index, d.unreadable(err, "the first index")
 }
 
-// LastIndex is the index of the newest entry, 0 when there is none.
+// LastIndex returns the index of the newest entry on disk, or 0 if there is none.
 func (d *disk) LastIndex() (index uint64, err error) {
 	err = d.withFiles(func(f Files) (err error) {
 		index, err = f.LastIndex()
@@ -253,15 +260,16 @@ func (d *disk) LastIndex() (index uint64, err error) {
 	return index, d.unreadable(err, "the last index")
 }
 
-// head encodes the fields of an entry that matter to Raft, without its data. AppendedAt does not matter.
+// checksumHeader encodes the index, term and type of e as input to the entry's checksum. AppendedAt is left out because
+// Raft's correctness does not depend on it.
 func checksumHeader(e *raft.Log) []byte {
 	b := binary.BigEndian.AppendUint64(make([]byte, 0, 17), e.Index)
 	b = binary.BigEndian.AppendUint64(b, e.Term)
 	return append(b, byte(e.Type))
 }
 
-// StoreLogs stores entries and syncs them. It stores copies with checksums and leaves es unchanged: Raft keeps these
-// entries and sends them to other nodes.
+// StoreLogs writes es to disk and fsyncs. It adds the checksums to copies of the entries, because Raft keeps the
+// originals and sends them to other nodes.
 func (d *disk) StoreLogs(es []*raft.Log) error {
 	summed := make([]raft.Log, len(es))
 	pointers := make([]*raft.Log, len(es))
@@ -276,8 +284,9 @@ func (d *disk) StoreLogs(es []*raft.Log) error {
 	})
 }
 
-// DeleteRange deletes entries. An error at the end of the log ends the node: raft-wal would take the file that it could
-// not finish for finished the next time. The front can be deleted later.
+// DeleteRange deletes the entries from first to last, inclusive. A failure to delete the end of the log stops the node,
+// because on a retry raft-wal would wrongly treat the segment that it failed to finalize as finalized. A failure to
+// delete the front of the log is not fatal and can be retried.
 func (d *disk) DeleteRange(first, last uint64) error {
 	if err := d.brokenErr(); err != nil {
 		return err
@@ -293,7 +302,8 @@ func (d *disk) DeleteRange(first, last uint64) error {
 	return err
 }
 
-// GetLog reads an entry. A damaged entry ends the node, because a leader would send the damage to others.
+// GetLog reads the entry at index into e. A corrupt entry stops the node, because a leader would otherwise replicate
+// the corruption.
 func (d *disk) GetLog(index uint64, e *raft.Log) error {
 	err := d.read(index, e)
 	if errors.Is(err, ErrDisk) {
@@ -303,10 +313,11 @@ func (d *disk) GetLog(index uint64, e *raft.Log) error {
 	return err
 }
 
-// read reads an entry. The error is raft.ErrLogNotFound when the entry is missing, and otherwise ErrDamaged.
+// read reads the entry at index into e. It returns raft.ErrLogNotFound if the entry is missing, and ErrDamaged for any
+// other failure.
 func (d *disk) read(index uint64, e *raft.Log) error {
 	err := d.readAny(index, e)
-	if errors.Is(err, ErrDisk) { // its place may have been used again while it was read
+	if errors.Is(err, ErrDisk) { // the entry may have been deleted and overwritten during the read
 		if first, missing := d.FirstIndex(); missing == nil && index < first {
 			return raft.ErrLogNotFound
 		}
@@ -314,8 +325,9 @@ func (d *disk) read(index uint64, e *raft.Log) error {
 	return err
 }
 
-// readAny reads an entry that may be deleted meanwhile. It reads into a fresh raft.Log, since decoding would overwrite
-// the bytes of e, which may belong to an entry that is still in use.
+// readAny reads the entry at index and verifies its checksum. An entry that is deleted concurrently may appear corrupt.
+// readAny decodes into a new raft.Log, because decoding into e would overwrite buffers that another entry may still be
+// using.
 func (d *disk) readAny(index uint64, e *raft.Log) error {
 	var found raft.Log
 	if err := d.withFiles(func(f Files) error { return f.GetLog(index, &found) }); err != nil {
@@ -330,14 +342,15 @@ func (d *disk) readAny(index uint64, e *raft.Log) error {
 	return nil
 }
 
-// Set stores a value and syncs it.
+// Set stores value under key with a checksum, and fsyncs.
 func (d *disk) Set(key, value []byte) error {
 	return d.timed(0, func() error {
 		return d.withFiles(func(f Files) error { return f.Set(key, checksum.Append(slices.Clip(value), key)) })
 	})
 }
 
-// Get reads a value, nil when there is none. An error is ErrDamaged.
+// Get returns the value stored under key, or nil if there is none. An unreadable or corrupt value is reported as
+// ErrDamaged.
 func (d *disk) Get(key []byte) (v []byte, err error) {
 	err = d.withFiles(func(f Files) (err error) {
 		v, err = f.Get(key)
@@ -353,12 +366,12 @@ func (d *disk) Get(key []byte) (v []byte, err error) {
 	return value, nil
 }
 
-// term is the node's current term, 0 when none was stored.
+// term returns the node's current Raft term, or 0 if none has been stored.
 func (d *disk) term() (uint64, error) {
 	return d.GetUint64([]byte("CurrentTerm"))
 }
 
-// GetUint64 reads a number, 0 when there is none.
+// GetUint64 returns the number stored under key, or 0 if there is none.
 func (d *disk) GetUint64(key []byte) (uint64, error) {
 	v, err := d.Get(key)
 	switch {

@@ -14,7 +14,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// memoryLog is a log whose entries and values a test can change.
+// memoryLog is an in-memory implementation of Files whose entries and values a test can corrupt.
 type memoryLog struct {
 	*raft.InmemStore
 	io.Closer
@@ -25,7 +25,7 @@ func newMemoryLog() memoryLog {
 	return memoryLog{InmemStore: raft.NewInmemStore(), Closer: io.NopCloser(nil), values: map[string][]byte{}}
 }
 
-// over opens a log over files.
+// openWithFiles opens a Log that uses f as its storage backend, and closes it when the test ends.
 func openWithFiles(t *testing.T, f Files, opts Options) *Log {
 	t.Helper()
 	opts.OpenFiles = func(string, Options) (Files, error) { return f, nil }
@@ -45,7 +45,8 @@ func (m memoryLog) Get(key []byte) ([]byte, error) {
 	return bytes.Clone(m.values[string(key)]), nil
 }
 
-// Any change in an entry, including its index and type, is detected when the entry is read.
+// TestCorruptEntryIsDetected checks that flipping any bit of an entry's term, type, data or extensions makes the read
+// fail.
 func TestCorruptEntryIsDetected(t *testing.T) {
 	for name, e := range map[string]raft.Log{
 		"command": {Index: 7, Term: 3, Type: raft.LogCommand, Data: []byte("operations")},
@@ -91,7 +92,7 @@ func TestCorruptEntryIsDetected(t *testing.T) {
 	}
 }
 
-// An intact entry at the wrong index is detected.
+// TestMisplacedEntryIsDetected checks that a read fails if the backend returns an intact entry with the wrong index.
 func TestMisplacedEntryIsDetected(t *testing.T) {
 	l := openWithFiles(t, misplaced{newMemoryLog()}, Options{}).disk
 	testutil.OK(t, l.StoreLogs([]*raft.Log{{Index: 1, Term: 1}, {Index: 2, Term: 1}}))
@@ -100,12 +101,13 @@ func TestMisplacedEntryIsDetected(t *testing.T) {
 	}
 }
 
-// misplaced returns for each index the entry of the next index.
+// misplaced is a faulty log that returns entry index+1 when asked for entry index.
 type misplaced struct{ memoryLog }
 
 func (m misplaced) GetLog(index uint64, e *raft.Log) error { return m.memoryLog.GetLog(index+1, e) }
 
-// A changed vote is detected.
+// TestCorruptVoteIsDetected checks that a read fails if the stored term or vote has a flipped bit, or if the two values
+// are swapped.
 func TestCorruptVoteIsDetected(t *testing.T) {
 	m := newMemoryLog()
 	l := openWithFiles(t, m, Options{})
@@ -141,7 +143,7 @@ func TestCorruptVoteIsDetected(t *testing.T) {
 	}
 }
 
-// brokenLog is a log that can't be read.
+// brokenLog is a log whose reads all fail with err.
 type brokenLog struct {
 	memoryLog
 	err error
@@ -152,8 +154,8 @@ func (b brokenLog) LastIndex() (uint64, error)     { return 0, b.err }
 func (b brokenLog) GetLog(uint64, *raft.Log) error { return b.err }
 func (b brokenLog) Get([]byte) ([]byte, error)     { return nil, b.err }
 
-// A read error of the library is ErrDamaged, with the file's name. A missing entry or value is not an error of the
-// disk.
+// TestReadErrorIsDiskError checks that a read error from the storage library is reported as a disk error that names the
+// file, and that raft.ErrLogNotFound is passed through unchanged.
 func TestReadErrorIsDiskError(t *testing.T) {
 	reads := map[string]func(d *disk) error{
 		"FirstIndex": func(d *disk) error { _, err := d.FirstIndex(); return err },
@@ -174,7 +176,8 @@ func TestReadErrorIsDiskError(t *testing.T) {
 	}
 }
 
-// Reading into a raft.Log that was used before must not overwrite its former bytes, which may be in use elsewhere.
+// TestReadDoesNotReuseBuffers checks that reading into a reused raft.Log does not overwrite its previous byte slices,
+// which may be in use elsewhere.
 func TestReadDoesNotReuseBuffers(t *testing.T) {
 	for _, kind := range Kinds {
 		l, err := Open(Options{Dir: t.TempDir(), Kind: kind})
@@ -195,13 +198,13 @@ func TestReadDoesNotReuseBuffers(t *testing.T) {
 	}
 }
 
-// unwritable is a log that can't store a vote.
+// unwritable is a log whose Set always fails with EIO.
 type unwritable struct{ memoryLog }
 
 func (unwritable) Set([]byte, []byte) error { return syscall.EIO }
 
-// When a vote can't be written, the call does not return to Raft, which would panic. The goroutine ends, because
-// closing the node waits for it.
+// TestVoteOnABrokenDisk checks that a failed write of the term or vote terminates the calling goroutine. Returning the
+// error would make Raft panic, and blocking would keep the node from closing.
 func TestVoteOnABrokenDisk(t *testing.T) {
 	failed := make(chan error, 1)
 	l := openWithFiles(t, unwritable{newMemoryLog()}, Options{Fail: func(err error) { failed <- err }})

@@ -13,7 +13,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// failing is a log whose disk fails once, and takes everything before and after.
+// failOnceLog is an in-memory log whose next write or delete after err is set returns err. All other calls succeed.
 type failOnceLog struct {
 	memoryLog
 	err error
@@ -32,7 +32,8 @@ func (f *failOnceLog) DeleteRange(first, last uint64) error {
 	return errors.Join(f.once(), f.memoryLog.DeleteRange(first, last))
 }
 
-// After a write that has failed nobody knows what is on the disk: nothing more is written, and the node ends.
+// TestNothingAfterAFailedWrite checks that a failed write stops the node and that no further write is attempted, since
+// the disk contents are then unknown.
 func TestNothingAfterAFailedWrite(t *testing.T) {
 	f := &failOnceLog{memoryLog: newMemoryLog()}
 	failed := 0
@@ -49,7 +50,8 @@ func TestNothingAfterAFailedWrite(t *testing.T) {
 	}
 }
 
-// A log whose end could not be deleted is not tried again either; its front may stay until there is room.
+// TestFailedDelete checks that a failure to delete the end of the log stops the node, while a failure to delete the
+// front can be retried.
 func TestFailedDelete(t *testing.T) {
 	f := &failOnceLog{memoryLog: newMemoryLog()}
 	failed := 0
@@ -68,7 +70,8 @@ func TestFailedDelete(t *testing.T) {
 	}
 }
 
-// An entry whose place is used again while it is read was deleted: that is no damage.
+// TestDeletedWhileRead checks that an entry that is deleted and overwritten during a read is reported as not found
+// rather than as corrupt.
 func TestDeletedWhileRead(t *testing.T) {
 	f := &overwritten{memoryLog: newMemoryLog()}
 	l := openWithFiles(t, f, Options{Fail: func(err error) { t.Error("the node ends:", err) }})
@@ -93,8 +96,8 @@ func (f *overwritten) GetLog(index uint64, e *raft.Log) error {
 	return f.memoryLog.GetLog(index, e)
 }
 
-// A block of the log that the disk can't read ends the node with a sentence that names it, whoever needs the block. To
-// mapped memory, a file that was cut short is the same.
+// TestUnreadableLog checks that an unreadable disk block stops the node with an error that names the file and offset,
+// for both reads and writes. Truncating the memory-mapped file simulates the unreadable block.
 func TestUnreadableLog(t *testing.T) {
 	for what, use := range map[string]func(*disk) error{
 		"an entry": func(d *disk) error { return d.GetLog(500, new(raft.Log)) },
@@ -105,7 +108,7 @@ func TestUnreadableLog(t *testing.T) {
 		l, err := Open(Options{Dir: t.TempDir(), Fail: func(err error) { failed = err }})
 		testutil.OK(t, err)
 		testutil.OK(t, l.StoreLogs(entries(1, 1000)))
-		testutil.OK(t, os.Truncate(l.disk.path, 8<<10)) // the meta records are left
+		testutil.OK(t, os.Truncate(l.disk.path, 8<<10)) // keep only the two meta pages
 		err = use(l.disk)
 		var block *boltfile.UnreadableError
 		if !errors.As(err, &block) || !errors.Is(err, ErrDisk) || !errors.Is(failed, ErrDisk) || block.At < 8<<10 ||

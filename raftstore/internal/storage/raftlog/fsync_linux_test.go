@@ -8,8 +8,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// What was stored while the disk failed is there after a restart of the machine if the restarted node has found it, for
-// the node may have acknowledged it since.
+// TestAcknowledgedAfterAFailedSync checks that entries whose fsync failed survive a reboot if the restarted process has
+// found them in the page cache, because the node may have acknowledged them since.
 func TestAcknowledgedAfterAFailedSync(t *testing.T) {
 	for _, kind := range Kinds {
 		t.Run(kind.String(), func(t *testing.T) {
@@ -28,7 +28,7 @@ func TestAcknowledgedAfterAFailedSync(t *testing.T) {
 			if kind == Bolt {
 				files = []string{filepath.Join(disk.Dir, kind.File())}
 			}
-			disk.Lose(files[0], 0, 8<<10) // of a bolt file the meta records: all else is written before
+			disk.Lose(files[0], 0, 8<<10) // in a bbolt file, only the meta pages, which are written last
 			if err := l.StoreLogs(entries(6, 7)); !errors.Is(err, ErrDisk) {
 				t.Fatalf("the disk has taken the write: %v", err)
 			}

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A process that is suspended for long while it writes finds, when it goes on, a write that began long ago. That is no
-// sign of a hung disk.
+// TestSuspendedWhileWriting checks that a write is not treated as hung merely because it started long ago, as happens
+// when the process is suspended and resumed.
 func TestSuspendedWhileWriting(t *testing.T) {
 	var h hangDetector
 	long := time.Now().Add(-time.Hour)

@@ -4,21 +4,20 @@ import (
 	"fmt"
 )
 
-// A Kind is the kind of files in which a node keeps its Raft log and its votes. Nodes of one cluster may use different
-// kinds.
+// A Kind is a file format for a node's Raft log and votes. Nodes of the same cluster may use different kinds.
 type Kind int
 
 const (
-	// Bolt is one bbolt file. A write is synced twice.
+	// Bolt stores the log in one bbolt file. Each write takes two fsyncs.
 	Bolt Kind = iota
-	// WAL is files that are only appended to. A write is synced once.
+	// WAL stores the log in append-only segment files. Each write takes one fsync.
 	WAL
 )
 
-// Kinds are all kinds.
+// Kinds lists every supported Kind.
 var Kinds = []Kind{Bolt, WAL}
 
-// String is the kind as ParseKind takes it.
+// String returns "bolt" or "wal", the names that ParseKind accepts.
 func (k Kind) String() string {
 	if k == WAL {
 		return "wal"
@@ -36,7 +35,7 @@ func ParseKind(s string) (Kind, error) {
 	return 0, fmt.Errorf("a log is of kind bolt or wal, not %q", s)
 }
 
-// File is the name of the log's file, or directory, in the data directory.
+// File returns the name of the log's file or directory within the data directory.
 func (k Kind) File() string {
 	if k == WAL {
 		return "wal"
@@ -46,7 +45,8 @@ func (k Kind) File() string {
 
 func (k Kind) other() Kind { return WAL - k }
 
-// Names are all names that a log may have in the data directory, including those during a conversion.
+// Names returns every name that a log may have in the data directory, including the temporary names used during a
+// conversion.
 func Names() (names []string) {
 	for _, k := range Kinds {
 		names = append(names, k.File(), k.File()+newSuffix, k.File()+oldSuffix)

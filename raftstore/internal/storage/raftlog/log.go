@@ -18,34 +18,35 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltlog"
 )
 
-// ErrClosed is returned by calls that wait when the log is closed.
+// ErrClosed is returned by PurgeDeleted, and by calls that would wait for a write, once the log is closed.
 var ErrClosed = errors.New("log is closed")
 
-// A Log is a raft.LogStore and a raft.StableStore. Any number of goroutines may use it, but only one at a time may
-// store entries or delete entries at the end, as Raft does. Stored entries and those that GetLog returns share their
-// bytes, which nobody may change.
+// A Log implements raft.LogStore and raft.StableStore. It is safe for concurrent use, except that only one goroutine at
+// a time may append entries or delete entries at the end, as is the case with Raft. Entries passed to StoreLogs and
+// returned by GetLog share their byte slices, which must not be modified.
 type Log struct {
 	disk          *disk
-	mayBeUnsynced func() bool  // whether entries may be unsynced; set by Started
-	grown         atomic.Int64 // see Grown
+	mayBeUnsynced func() bool  // mayBeUnsynced reports whether StoreLogs may return before the fsync. Started sets it.
+	grown         atomic.Int64 // grown is the byte count that Grown returns.
 
-	mu          sync.Mutex // of the entries in memory
+	mu          sync.Mutex // mu guards cache, numUnsynced, err and closed.
 	changed     *sync.Cond
-	cache       []*raft.Log // the last entries of the log, in order and without a gap
-	numUnsynced int         // the number of unsynced entries, which are the last of newest
-	err         error       // the error after which nothing more is written
+	cache       []*raft.Log // cache holds the newest entries of the log, in order and without gaps.
+	numUnsynced int         // numUnsynced is how many entries at the end of cache are not yet on disk.
+	err         error       // err is the error that stopped background writes, if any.
 	closed      bool
-	done        chan struct{} // closed when the writing goroutine has ended
+	done        chan struct{} // done is closed when writeLoop has exited.
 
-	voteTerm uint64 // of the vote that Raft is storing: see vote.go
+	// voteTerm is the term of the vote that Raft is storing, held until the candidate arrives. See vote.go.
+	voteTerm uint64
 
 	kind        Kind
 	self        serverid.ID
 	recovered   *recovery.Recovery
-	soleVoter   atomic.Bool              // see SoleVoter
-	configIndex atomic.Uint64            // see Configured
-	stale       atomic.Bool              // see Stale
-	fakeLast    atomic.Pointer[raft.Log] // see FakeLastEntry
+	soleVoter   atomic.Bool              // soleVoter is true if this node is known to be the only voter.
+	configIndex atomic.Uint64            // configIndex is the index of the newest configuration entry seen.
+	stale       atomic.Bool              // stale is true while Raft's cached last entry is a deleted entry.
+	fakeLast    atomic.Pointer[raft.Log] // fakeLast is the entry passed to FakeLastEntry, or nil.
 }
 
 func newLog(d *disk, opts Options) *Log {
@@ -56,27 +57,28 @@ func newLog(d *disk, opts Options) *Log {
 	return l
 }
 
-// Started tells the log that Raft has started. From now on an error of the disk ends the calling goroutine (see
-// disk.exitRaftGoroutine), and entries may be unsynced while mayBeUnsynced returns true.
+// Started tells the log that Raft is running. From then on, StoreLogs may return before the fsync whenever
+// mayBeUnsynced returns true, and a disk error that would make Raft panic terminates the calling goroutine instead (see
+// disk.exitRaftGoroutine).
 func (l *Log) Started(mayBeUnsynced func() bool) {
 	l.mayBeUnsynced = mayBeUnsynced
 	l.stale.Store(false)
 	l.disk.started.Store(true)
 }
 
-// Broken is the first error of the disk, nil when there was none.
+// Broken returns the first disk error, or nil if there has been none.
 func (l *Log) Broken() error { return l.disk.brokenErr() }
 
-// Grown is the size of the entries that Raft read after the last snapshot when it started, plus that of all entries
-// stored since, in bytes.
+// Grown returns how many bytes of entry data the log has accumulated: the entries after the last snapshot that Raft
+// read at startup, plus all entries stored since.
 func (l *Log) Grown() int64 { return l.grown.Load() }
 
-// Size is the size of the log's files in bytes, and the number of free bytes that will be released when the log is next
-// opened.
+// Size returns the total size of the log's files and the free space in them that the next Open will reclaim, both in
+// bytes.
 func (l *Log) Size() (size, free int64) {
 	_ = filepath.WalkDir(l.disk.path, func(_ string, d fs.DirEntry, err error) error {
 		if err != nil {
-			return nil // the file has just been deleted
+			return nil // the file was deleted during the walk
 		}
 		if fi, err := d.Info(); err == nil && fi.Mode().IsRegular() {
 			size += fi.Size()
@@ -91,11 +93,12 @@ func (l *Log) Size() (size, free int64) {
 	return size, free
 }
 
-// WriteTime is how long a write to the disk takes lately, 0 when there was none for a while.
+// WriteTime returns the recent latency of log writes, or 0 if there has been no recent write.
 func (l *Log) WriteTime() time.Duration { return l.disk.writeTime() }
 
-// SetAside sees to it that the log can grow by so many bytes however full the disk gets, if it can. It returns how much
-// can be written to the log without taking more room on the disk. An error is why that is not more.
+// Preallocate tries to reserve disk space so that the log can grow by the given number of bytes even if the disk fills
+// up. It returns how many bytes can be written without allocating more disk space. A non-nil error explains why no more
+// could be reserved.
 func (l *Log) Preallocate(bytes int64) (room int64, err error) {
 	l.disk.swap.RLock()
 	defer l.disk.swap.RUnlock()
@@ -107,7 +110,7 @@ func (l *Log) Preallocate(bytes int64) (room int64, err error) {
 	return 0, nil
 }
 
-// Close syncs the unsynced entries and closes the files. It may be called twice.
+// Close flushes any unsynced entries to disk and closes the files. It may be called more than once.
 func (l *Log) Close() error {
 	l.mu.Lock()
 	l.closed = true
@@ -120,14 +123,15 @@ func (l *Log) Close() error {
 // StoreLog stores one entry.
 func (l *Log) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 
-// StoreLogs stores consecutive entries. They are synced when StoreLogs returns, unless entries may be unsynced: then
-// WaitDurable tells when they are on disk.
+// StoreLogs appends consecutive entries. Normally they are on disk when it returns. If the function passed to Started
+// allows write-behind, StoreLogs may return earlier, and WaitDurable waits for the fsync.
 func (l *Log) StoreLogs(es []*raft.Log) error {
 	if len(es) == 0 {
 		return nil
 	}
 	if end := l.fakeLast.Load(); end != nil && len(es) == 1 && es[0] == end {
-		l.stale.Store(false) // Raft now has the right last entry. The snapshot includes it, so it is not stored.
+		// Raft's cached last entry is now correct. The snapshot contains the entry, so it is not stored.
+		l.stale.Store(false)
 		return nil
 	}
 	sole, changes := l.trackConfigurations(es)
@@ -145,10 +149,11 @@ func (l *Log) StoreLogs(es []*raft.Log) error {
 
 func changesMembers(e *raft.Log) bool { return e.Type != raft.LogCommand && e.Type != raft.LogNoop }
 
-// GetLog reads an entry, synced or not. The error is raft.ErrLogNotFound when there is no such entry.
+// GetLog reads the entry at index into e, even if the entry is not yet on disk. It returns raft.ErrLogNotFound if there
+// is no such entry.
 func (l *Log) GetLog(index uint64, e *raft.Log) error {
 	if end := l.fakeLast.Load(); end != nil && end.Index == index {
-		*e = raft.Log{Index: index} // term 0, so that Raft replaces this entry
+		*e = raft.Log{Index: index} // term 0 forces a conflict, so Raft replaces the entry
 		return nil
 	}
 	if kept := l.inMemory(index); kept != nil {
@@ -158,7 +163,7 @@ func (l *Log) GetLog(index uint64, e *raft.Log) error {
 	if err := l.disk.GetLog(index, e); err != nil {
 		return err
 	}
-	if !l.disk.started.Load() { // when Raft starts, it reads all entries after its newest snapshot
+	if !l.disk.started.Load() { // at startup Raft reads all entries after its newest snapshot
 		l.grown.Add(int64(len(e.Data)))
 	}
 	if e.Type == raft.LogConfiguration {
@@ -168,7 +173,7 @@ func (l *Log) GetLog(index uint64, e *raft.Log) error {
 	return nil
 }
 
-// FirstIndex is the index of the oldest entry, 0 when there is none.
+// FirstIndex returns the index of the oldest entry, or 0 if the log is empty.
 func (l *Log) FirstIndex() (uint64, error) {
 	l.mu.Lock()
 	var unsynced uint64
@@ -183,7 +188,7 @@ func (l *Log) FirstIndex() (uint64, error) {
 	return first, err
 }
 
-// LastIndex is the index of the newest entry, 0 when there is none.
+// LastIndex returns the index of the newest entry, or 0 if the log is empty.
 func (l *Log) LastIndex() (uint64, error) {
 	l.mu.Lock()
 	if l.numUnsynced > 0 {
@@ -194,7 +199,8 @@ func (l *Log) LastIndex() (uint64, error) {
 	return l.disk.LastIndex()
 }
 
-// After is the range of the entries behind an index, from first to last. There are none if first is greater.
+// RangeAfter returns the first and last index of the log entries that follow index. If there are none, first is greater
+// than last.
 func (l *Log) RangeAfter(index uint64) (first, last uint64, err error) {
 	if first, err = l.FirstIndex(); err == nil {
 		last, err = l.LastIndex()
@@ -205,10 +211,10 @@ func (l *Log) RangeAfter(index uint64) (first, last uint64, err error) {
 	return max(first, index+1), last, nil
 }
 
-// DeleteRange deletes entries. Unsynced entries among them are written first.
+// DeleteRange deletes the entries from first to last, inclusive. It first waits until those entries are on disk.
 func (l *Log) DeleteRange(first, last uint64) error {
 	if end, err := l.LastIndex(); err != nil || last >= end {
-		l.VotersUnknown() // an older configuration is in force again
+		l.VotersUnknown() // truncating the log may put an older configuration back in effect
 	}
 	if err := l.WaitDurable(last); err != nil {
 		return err
@@ -217,9 +223,9 @@ func (l *Log) DeleteRange(first, last uint64) error {
 	return l.disk.DeleteRange(first, last)
 }
 
-// Behind counts back from the entry last, and returns the index of the entry after which the log has at least so many
-// bytes. It returns 0 when the log has fewer, and also when an entry can't be read: the node ends only when Raft itself
-// asks for a damaged entry.
+// IndexKeepingBytes returns the highest index such that the entries after it, up to last, hold at least the given
+// number of bytes. It returns 0 if the log holds fewer bytes, or if an entry is unreadable. An unreadable entry stops
+// the node only when Raft itself requests it.
 func (l *Log) IndexKeepingBytes(last uint64, bytes int64) uint64 {
 	if l.WaitDurable(last) != nil {
 		return 0
@@ -236,10 +242,10 @@ func (l *Log) IndexKeepingBytes(last uint64, bytes int64) uint64 {
 	return 0
 }
 
-// Term is the node's current term, 0 when none was stored.
+// Term returns the node's current Raft term, or 0 if none has been stored.
 func (l *Log) Term() (uint64, error) { return l.disk.term() }
 
-// RaiseTerm raises the node's current term, unless it is as late. Raft does not run.
+// RaiseTerm sets the stored current term to term, unless it is already at least that high. Raft must not be running.
 func (l *Log) RaiseTerm(term uint64) error {
 	now, err := l.Term()
 	if err != nil || now >= term {
@@ -248,7 +254,7 @@ func (l *Log) RaiseTerm(term uint64) error {
 	return l.disk.Set([]byte("CurrentTerm"), binary.BigEndian.AppendUint64(nil, term))
 }
 
-// Get reads a value kept beside the entries.
+// Get returns the stable store value for key, or nil if there is none.
 func (l *Log) Get(key []byte) ([]byte, error) {
 	if string(key) == voteCandidateKey {
 		if _, candidate, err := l.vote(); err != nil || candidate != nil {
@@ -258,7 +264,7 @@ func (l *Log) Get(key []byte) ([]byte, error) {
 	return l.disk.Get(key)
 }
 
-// GetUint64 reads a number kept beside the entries.
+// GetUint64 returns the stable store number for key, or 0 if there is none.
 func (l *Log) GetUint64(key []byte) (uint64, error) {
 	if string(key) == voteTermKey {
 		if term, candidate, err := l.vote(); err != nil || candidate != nil {
@@ -268,8 +274,8 @@ func (l *Log) GetUint64(key []byte) (uint64, error) {
 	return l.disk.GetUint64(key)
 }
 
-// Set waits until all entries are synced, then stores a value, such as a term or vote, and syncs it. After an error it
-// does not return to Raft: see disk.exitRaftGoroutine.
+// Set waits until all entries are on disk, then stores and fsyncs a stable store value, such as the term or vote. If
+// that fails while Raft is running, Set terminates the calling goroutine, because Raft would panic on the error.
 func (l *Log) Set(key, value []byte) error {
 	err := l.drain()
 	if err == nil {
@@ -281,7 +287,8 @@ func (l *Log) Set(key, value []byte) error {
 	return err
 }
 
-// SetUint64 is Set for a number.
+// SetUint64 is like Set, but stores a number. The term of a vote is only held in memory, until Set stores it atomically
+// with the candidate.
 func (l *Log) SetUint64(key []byte, value uint64) error {
 	if string(key) == voteTermKey {
 		l.voteTerm = value

@@ -12,18 +12,18 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A slowLog is a log in memory whose writes can be held up, and fail.
+// A slowLog is an in-memory log whose writes can be blocked or made to fail.
 type slowLog struct {
 	memoryLog
 	mu     sync.Mutex
-	turn   chan struct{} // held by whoever writes: full while the disk hangs
+	turn   chan struct{} // turn is a one-slot semaphore that each write acquires. hang holds it to block writes.
 	err    error
 	writes int
 }
 
 func newSlowLog() *slowLog { return &slowLog{memoryLog: newMemoryLog(), turn: make(chan struct{}, 1)} }
 
-// hang makes writes wait until the returned function is called.
+// hang blocks writes until resume is called.
 func (d *slowLog) hang() (resume func()) {
 	d.turn <- struct{}{}
 	return sync.OnceFunc(func() { <-d.turn })
@@ -65,7 +65,8 @@ func entries(from, to uint64) (es []*raft.Log) {
 	return es
 }
 
-// holds checks that the log has these entries and no others, on disk or not.
+// checkEntries checks that l contains exactly the entries with indexes from through to, whether or not they are on disk
+// yet.
 func checkEntries(t *testing.T, l *Log, from, to uint64) {
 	t.Helper()
 	first, err := l.FirstIndex()
@@ -84,8 +85,8 @@ func checkEntries(t *testing.T, l *Log, from, to uint64) {
 	}
 }
 
-// TestGetLogPreservesSharedBytes: reading into a raft.Log a second time must not change the bytes of the first entry, which
-// others share.
+// TestGetLogPreservesSharedBytes checks that reusing a raft.Log for a second GetLog does not modify the first entry's
+// bytes, which are shared with the cache.
 func TestGetLogPreservesSharedBytes(t *testing.T) {
 	d := newSlowLog()
 	l := startLog(t, d, always)
@@ -122,14 +123,14 @@ func TestUnsyncedEntries(t *testing.T) {
 		t.Errorf("drained, and the last is on disk: %v, %v", d.has(10), err)
 	}
 	checkEntries(t, l, 1, 10)
-	// Entries that arrived while the disk was busy were written together.
+	// Entries that arrived while the disk was blocked must have been written in one batch.
 	if d.writes > 2 {
 		t.Errorf("%d writes", d.writes)
 	}
 }
 
-// TestSyncedEntries: while entries must be synced, and for a membership change, StoreLogs returns when all entries are
-// on disk.
+// TestSyncedEntries checks that StoreLogs waits for the disk when write-behind is not allowed, and always for a
+// membership change.
 func TestSyncedEntries(t *testing.T) {
 	d := newSlowLog()
 	if err := startLog(t, d, never).StoreLogs(entries(1, 3)); err != nil || !d.has(3) {
@@ -191,7 +192,7 @@ func TestFailedWrite(t *testing.T) {
 	}
 }
 
-// TestClose: Close writes the unsynced entries, and ends waits that would never end.
+// TestClose checks that Close flushes the unsynced entries and makes a blocked WaitDurable return ErrClosed.
 func TestClose(t *testing.T) {
 	d := newSlowLog()
 	l := startLog(t, d, always)
@@ -223,7 +224,8 @@ func TestBoundOfUnsyncedEntries(t *testing.T) {
 	}
 }
 
-// Large entries are kept in memory until they are on disk, and only a few longer.
+// TestLargeEntriesInMemory checks that large entries stay cached until they are on disk, and that the cache then
+// shrinks to maxCachedBytes.
 func TestLargeEntriesInMemory(t *testing.T) {
 	d := newSlowLog()
 	l := startLog(t, d, always)
@@ -250,8 +252,8 @@ func TestLargeEntriesInMemory(t *testing.T) {
 	}
 }
 
-// TestNewestEntries applies random operations, as Raft may, and compares the log with a log that keeps nothing in
-// memory.
+// TestNewestEntries checks the entry cache by applying random appends and deletions, and comparing the Log with an
+// uncached reference log.
 func TestNewestEntries(t *testing.T) {
 	for seed := range uint64(testutil.Times(2, 20)) {
 		r := rand.New(rand.NewPCG(seed, seed))
@@ -263,18 +265,18 @@ func TestNewestEntries(t *testing.T) {
 			last, _ := want.LastIndex()
 			term++
 			switch k := r.IntN(10); {
-			case k == 0 && last > first: // what a snapshot replaces
+			case k == 0 && last > first: // compaction after a snapshot
 				to := first + r.Uint64N(last-first)
 				for want.GetLog(to+1, new(raft.Log)) != nil {
-					to++ // raft.InmemStore would begin in a gap
+					to++ // skip gaps, which would make raft.InmemStore report a wrong first index
 				}
 				testutil.OK(t, errors.Join(want.DeleteRange(first, to), l.DeleteRange(first, to)))
-			case k == 1 && last > first: // entries that a new leader does not have
+			case k == 1 && last > first: // truncation of entries that conflict with a new leader
 				from := last - r.Uint64N(min(last-first, 20))
 				testutil.OK(t, errors.Join(want.DeleteRange(from, last), l.DeleteRange(from, last)))
-			case k == 2 && last > first+20: // Raft does not do this
+			case k == 2 && last > first+20: // deletion in the middle, which Raft never does
 				testutil.OK(t, errors.Join(want.DeleteRange(last-10, last-5), l.DeleteRange(last-10, last-5)))
-			case k == 3 && last > 0: // a snapshot was received
+			case k == 3 && last > 0: // a gap left by a received snapshot
 				last += 1 + r.Uint64N(200)
 				fallthrough
 			default:

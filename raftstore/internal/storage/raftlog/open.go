@@ -16,36 +16,44 @@ import (
 )
 
 var (
-	// ErrForeign is returned for a data directory that belongs to another node, or whose log is of the other kind.
+	// ErrForeign means that this node cannot use the data directory: for example, the directory belongs to another
+	// node, or its log has a different file format.
 	ErrForeign = errors.New("data directory does not fit")
-	// ErrDisk is passed to Fail, and returned, when the log can't be written, or not in time.
+	// ErrDisk is returned, and passed to Options.Fail, when a write to the log fails or times out.
 	ErrDisk = errors.New("disk failed")
-	// ErrDamaged is an ErrDisk: data in the log can't be decoded, or differ from what was written.
+	// ErrDamaged means that data in the log cannot be decoded or fails its checksum. It wraps ErrDisk.
 	ErrDamaged = fmt.Errorf("%w", ErrDisk)
 )
 
-// Options are how a log is opened. Dir is required.
+// Options configures Open. Dir is required.
 type Options struct {
-	Dir         string
-	Kind        Kind
-	Self        serverid.ID        // the server that owns the log
-	Logger      hclog.Logger       // default: none
-	DiskTimeout time.Duration      // the longest that a write may take before Fail is called; 0: no limit
-	Covered     func() uint64      // the index up to which a snapshot replaces the log; default: none
-	Recovered   *recovery.Recovery // nil: the cluster never was
-	Look        bool               // leave the files as large as they are: somebody only looks, perhaps root
+	Dir    string
+	Kind   Kind
+	Self   serverid.ID  // Self is the ID of the server that owns the log.
+	Logger hclog.Logger // Logger receives log messages. If nil, they are discarded.
+	// DiskTimeout is how long a write may take before Fail is called. Zero means no limit.
+	DiskTimeout time.Duration
+	Covered     func() uint64 // Covered, if not nil, returns the last log index that a snapshot covers.
+	// Recovered describes the cluster's recovery from quorum loss, or is nil if there was none.
+	Recovered *recovery.Recovery
+	// Look disables compaction at Open. It is for tools that only inspect the log, which may run as root.
+	Look bool
 
-	Fail  func(error)                         // called when the node can't go on because of its disk; may be nil
-	Wrote func(bytes int, took time.Duration) // called after each write, with the size of its entries; may be nil
+	Fail func(error) // Fail, if not nil, is called when a disk error forces the node to stop.
+	// Wrote, if not nil, is called after each write with the size of its entries and its duration.
+	Wrote func(bytes int, took time.Duration)
 
-	OpenFiles func(path string, opts Options) (Files, error) // default: OpenFiles
+	// OpenFiles opens the storage backend. If nil, the package's OpenFiles function is used.
+	OpenFiles func(path string, opts Options) (Files, error)
 
-	custom  bool // OpenFiles is not the default
-	compact bool // a bolt file that is more than half free. Not during a conversion, which root may run.
+	custom bool // custom is true if the caller supplied OpenFiles.
+	// compact enables compacting a bbolt file that is more than half free. It is off during a conversion, which root
+	// may run.
+	compact bool
 }
 
-// Open opens the log in a data directory, or creates one. It first finishes an interrupted Convert. The error is
-// ErrForeign when the directory has a log of the other kind, or two logs; other errors come from the files.
+// Open opens or creates the log in opts.Dir, after completing or rolling back any interrupted Convert. It returns
+// ErrForeign if the directory has a log of the other kind, or two logs.
 func Open(opts Options) (*Log, error) {
 	own, err := findLog(opts.Dir, opts.Kind)
 	if err != nil {
@@ -64,10 +72,10 @@ func Open(opts Options) (*Log, error) {
 	return newLog(d, opts), nil
 }
 
-// An OtherKindError is an ErrForeign: the log in the directory is not of the requested kind.
+// An OtherKindError reports that the log in Dir does not have the requested file format. It wraps ErrForeign.
 type OtherKindError struct {
 	Dir  string
-	Kind Kind // of the log
+	Kind Kind // Kind is the format of the existing log.
 }
 
 func (e *OtherKindError) Error() string {
@@ -76,7 +84,8 @@ func (e *OtherKindError) Error() string {
 
 func (e *OtherKindError) Unwrap() error { return ErrForeign }
 
-// wrapped adds to an error that it concerns the log. An ErrForeign says so itself.
+// wrapLogError prefixes err with "raft log:". It returns nil and ErrForeign errors unchanged, since the latter already
+// name their subject.
 func wrapLogError(err error) error {
 	if err == nil || errors.Is(err, ErrForeign) {
 		return err
@@ -84,7 +93,8 @@ func wrapLogError(err error) error {
 	return fmt.Errorf("raft log: %w", err)
 }
 
-// findLog tells whether there is a log of this kind, and refuses a log of the other kind.
+// findLog cleans up any interrupted conversion and reports whether dir has a log of the given kind. It fails if dir has
+// a log of the other kind.
 func findLog(dir string, kind Kind) (own bool, err error) {
 	if err := finishConversion(dir); err != nil {
 		return false, err
@@ -92,7 +102,7 @@ func findLog(dir string, kind Kind) (own bool, err error) {
 	return lookFor(dir, kind)
 }
 
-// CheckKind refuses a directory with a log of another kind.
+// CheckKind returns an ErrForeign error if dir has a log of a different kind.
 func CheckKind(dir string, kind Kind) error {
 	_, err := lookFor(dir, kind)
 	return err
@@ -115,7 +125,7 @@ func lookFor(dir string, kind Kind) (own bool, err error) {
 	return own, nil
 }
 
-// KindOf finds the kind of the log in a data directory. It first finishes an interrupted Convert.
+// KindOf returns the kind of the log in dir, after completing or rolling back any interrupted Convert.
 func KindOf(dir string) (Kind, error) {
 	own, err := findLog(dir, Bolt)
 	var other *OtherKindError
@@ -130,13 +140,13 @@ func KindOf(dir string) (Kind, error) {
 	return Bolt, nil
 }
 
-// twoLogs is the error for a directory with two logs, which no conversion leaves behind.
+// twoLogs returns the error for a directory that has both a bbolt and a WAL log. A conversion never leaves that state.
 func twoLogs(dir string) error {
 	return fmt.Errorf("%w: %s has two raft logs, %s and %s, and it is unknown which of them is the node's: "+
 		"remove the other one", ErrForeign, dir, Bolt.File(), WAL.File())
 }
 
-// OpenFiles opens the files of the log at a path, or creates them.
+// OpenFiles opens or creates the storage backend of kind opts.Kind at path.
 func OpenFiles(path string, opts Options) (Files, error) {
 	if opts.Kind == WAL {
 		return walfile.Open(path, walfile.Options{Logger: opts.Logger, Covered: opts.Covered})

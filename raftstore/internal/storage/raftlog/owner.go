@@ -9,13 +9,13 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/serverid"
 )
 
-// ownerKey is the key, beside the votes, of the ID of the server that owns the log.
+// ownerKey is the stable store key that holds the ID of the server that owns the log.
 var ownerKey = []byte("ServerID")
 
-// CheckExists refuses, with ErrForeign, a data directory without a log, before Open creates an empty log there. A node
-// that has voted or acknowledged entries must not start with an empty log.
+// CheckExists returns an ErrForeign error if dir has no log. Call it before Open, which would create an empty log: a
+// node that has voted or acknowledged entries must not start with an empty log.
 func CheckExists(dir string, kind Kind) error {
-	for _, name := range Names() { // Open sorts out the names of an interrupted conversion
+	for _, name := range Names() { // temporary names count too: Open finishes an interrupted conversion
 		if there, err := isNonEmpty(filepath.Join(dir, name)); there || err != nil {
 			return err
 		}
@@ -23,9 +23,12 @@ func CheckExists(dir string, kind Kind) error {
 	return VotesLost(kind)
 }
 
-// Claim refuses, with ErrForeign, a log of another server, and a new log in the place of a lost one: the node may have
-// voted and acknowledged entries that it no longer knows of. A fresh node has neither voted nor acknowledged anything.
-// It becomes the owner of its new log, and a recovered one that of the log from before.
+// Claim checks that the log belongs to this server, and records this server as the owner where that is safe: for the
+// new log of a fresh node (one that has never voted or acknowledged entries), and for the log that the node had before
+// a cluster recovery.
+//
+// It returns ErrForeign if another server owns the log, or if the log is new although the node is not fresh, because
+// the node would then have forgotten its votes and acknowledged entries.
 func (l *Log) Claim(fresh bool) error {
 	owner, err := l.Owner()
 	if err != nil {
@@ -44,7 +47,7 @@ func (l *Log) Claim(fresh bool) error {
 	return l.Set(ownerKey, []byte(l.self))
 }
 
-// Owner is the ID of the server that owns the log, empty if none does yet.
+// Owner returns the ID of the server that owns the log, or "" if the log has no owner yet.
 func (l *Log) Owner() (serverid.ID, error) {
 	owner, err := l.Get(ownerKey)
 	if err != nil {
@@ -53,12 +56,12 @@ func (l *Log) Owner() (serverid.ID, error) {
 	return serverid.ID(owner), nil
 }
 
-// VotesLost is the error for a node that may have voted, but has lost the record of its votes.
+// VotesLost returns the error for a node that may have voted but whose log, which records its votes, is missing.
 func VotesLost(kind Kind) error {
 	return fmt.Errorf("%w: the %s of this node is gone or empty: its votes are lost", ErrForeign, kind.File())
 }
 
-// isNonEmpty tells whether path is a file or directory that is not empty.
+// isNonEmpty reports whether path is a non-empty file or directory.
 func isNonEmpty(path string) (bool, error) {
 	fi, err := os.Stat(path)
 	switch {

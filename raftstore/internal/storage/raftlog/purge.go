@@ -8,16 +8,18 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/walfile"
 )
 
-// maxPurgeBytes is the most that the log may have in use to be renewed: writes wait meanwhile.
+// maxPurgeBytes is the largest bbolt log, in bytes in use, that PurgeDeleted will rewrite. Writes block during the
+// rewrite.
 const maxPurgeBytes = 24 << 20
 
-// ErrTooLong is returned by Renew when the log has too many entries. They will be deleted, and their place used again,
-// the sooner the more are stored.
+// ErrTooLong is returned by PurgeDeleted when the log is too large to rewrite while the node runs. As more entries are
+// appended, the old entries will be deleted and their space overwritten.
 var ErrTooLong = errors.New("the log is too long to be written anew while it is used")
 
-// Renew has the log's files keep nothing of entries that were deleted. Their bytes otherwise stay in a file until their
-// place is used again. rest is 0, or the last entry of a file that goes when all of its entries are deleted: only then
-// nothing is left. Reads and writes wait for Renew; after a crash at any moment the log is whole.
+// PurgeDeleted erases the bytes of deleted entries from the log's files, where they would otherwise remain until their
+// space is reused. If rest is not 0, the purge is complete only after the caller has deleted the entries up to index
+// rest, which removes the WAL segments that hold them. Reads and writes block during the call. The log stays intact
+// after a crash at any point.
 func (l *Log) PurgeDeleted() (rest uint64, err error) {
 	if l.disk.opts.custom {
 		return 0, nil
@@ -56,7 +58,7 @@ func (d *disk) purgeDeleted() (rest uint64, err error) {
 		d.markBroken(err)
 		return 0, err
 	}
-	failed := change() // the log is whole all the same
+	failed := change() // the log is intact even if this fails
 	f, err := OpenFiles(d.path, d.opts)
 	if err != nil {
 		err = fmt.Errorf("%w: open the log again: %w", ErrDisk, err)

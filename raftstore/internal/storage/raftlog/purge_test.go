@@ -16,7 +16,7 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// traces tells which files in a directory have some bytes in them.
+// filesContaining returns the names of the files under dir that contain the given string.
 func filesContaining(t *testing.T, dir string, of string) (files []string) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -33,8 +33,8 @@ func filesContaining(t *testing.T, dir string, of string) (files []string) {
 	return files
 }
 
-// After Renew, no file has anything of entries that were deleted. The log goes on meanwhile, and is whole at the next
-// start.
+// TestPurgeDeleted checks that no file contains data of deleted entries after PurgeDeleted, that concurrent appends
+// succeed, and that the log is intact when reopened.
 func TestPurgeDeleted(t *testing.T) {
 	for _, kind := range Kinds {
 		t.Run(kind.String(), func(t *testing.T) {

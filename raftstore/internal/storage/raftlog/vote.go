@@ -2,18 +2,20 @@ package raftlog
 
 import "encoding/binary"
 
-// Raft stores a vote as two values, the term and then the candidate. After a crash between the two, the candidate of an
-// older vote would pass for that of the new term, and be given the vote again without a look at its log. So both are
-// stored as one value, with the candidate; the term waits for that in memory.
+// These are the stable store keys for the node's vote. Raft stores a vote as two values: first the term, then the
+// candidate. After a crash between the two writes, the previous candidate would appear to hold the vote for the new
+// term, and would be granted it without a check of its log. The Log therefore holds the term in memory and stores it
+// atomically with the candidate, under voteKey.
 //
-// Logs of earlier builds have the two values.
+// Logs written by older versions have the two separate values.
 var (
-	voteKey          = []byte("LastVote") // the term, in 8 bytes, and the candidate
+	voteKey          = []byte("LastVote") // value: the 8-byte term, then the candidate
 	voteTermKey      = "LastVoteTerm"
 	voteCandidateKey = "LastVoteCand"
 )
 
-// stored is the key and value that are stored for one of Raft's.
+// encodeVote maps a key and value from Raft to their stored form. A vote's candidate is combined with the vote's term
+// under voteKey; other pairs are returned unchanged.
 func (l *Log) encodeVote(key, value []byte) ([]byte, []byte) {
 	if string(key) != voteCandidateKey {
 		return key, value
@@ -21,14 +23,15 @@ func (l *Log) encodeVote(key, value []byte) ([]byte, []byte) {
 	return voteKey, append(binary.BigEndian.AppendUint64(nil, l.voteTerm), value...)
 }
 
-// vote is the last vote; candidate is nil if that is not stored as one value.
+// vote returns the last vote from the combined value under voteKey. candidate is nil if that value is missing or
+// outdated, in which case the caller reads the two separate values.
 func (l *Log) vote() (term uint64, candidate []byte, err error) {
 	v, err := l.disk.Get(voteKey)
 	if err != nil || len(v) < 8 {
 		return 0, nil, err
 	}
 	term = binary.BigEndian.Uint64(v)
-	// An earlier build may have run on this log since.
+	// An older version of the program may since have stored a newer vote as two separate values.
 	later, err := l.disk.GetUint64([]byte(voteTermKey))
 	if err != nil || later > term {
 		return 0, nil, err

@@ -7,7 +7,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// Raft stores a vote's term and then its candidate. A process that is killed between the two has the vote before.
+// TestVoteIsAtomic checks that a process that is killed after Raft stores a vote's term, but before it stores the
+// candidate, still has its previous vote.
 func TestVoteIsAtomic(t *testing.T) {
 	files := newMemoryLog()
 	term, candidate := []byte("LastVoteTerm"), []byte("LastVoteCand")
@@ -20,7 +21,7 @@ func TestVoteIsAtomic(t *testing.T) {
 			t.Errorf("in term %d for %q, %v; want %d and %q", n, got, err, wantTerm, want)
 		}
 	}
-	// A log from before has two values.
+	// Logs written by older versions store the term and the candidate separately.
 	old := openWithFiles(t, files, Options{}).disk
 	testutil.OK(t, errors.Join(old.Set(term, []byte{0, 0, 0, 0, 0, 0, 0, 7}), old.Set(candidate, []byte("n1"))))
 	has(7, "n1")
@@ -32,5 +33,5 @@ func TestVoteIsAtomic(t *testing.T) {
 	testutil.OK(t, l.SetUint64(term, 9))
 	has(8, "n2")
 	testutil.OK(t, errors.Join(old.Set(term, []byte{0, 0, 0, 0, 0, 0, 0, 10}), old.Set(candidate, []byte("n3"))))
-	has(10, "n3") // an earlier build has run on the log
+	has(10, "n3") // the newer vote stored by an older version wins
 }

@@ -7,16 +7,25 @@ import (
 )
 
 const (
-	// maxUnsynced is the most entries that may be unsynced. StoreLogs then waits; the batcher has so many under way
-	// only where Config.InFlight is above two hundred.
+	// maxUnsynced limits the entries that wait in memory for their fsync; at the limit StoreLogs blocks. The write
+	// batcher has that many entries in flight only if Config.InFlight is above 200.
 	maxUnsynced = 1024
-	// maxCachedEntries is the number of newest entries that are kept in memory, or fewer when they have maxCachedBytes: Raft
-	// sends them to other nodes, and applies them, soon after they are stored.
+	// maxCachedEntries and maxCachedBytes limit the in-memory cache of the newest entries. The cache is useful because
+	// Raft replicates and applies entries soon after it stores them.
 	maxCachedEntries = 128
 	maxCachedBytes   = 8 << 20
 )
 
-// write runs in a goroutine of its own. It writes all unsynced entries to the disk together, again and again.
+// writeLoop is the background goroutine of the write-behind scheme described in the package comment. Each iteration
+// writes all unsynced entries with one disk write (group commit). It exits after a write error, or when the log is
+// closed and all entries are on disk.
+//
+// It relies on these invariants, all guarded by l.mu:
+//
+//  1. l.cache holds consecutive entries, and its last l.numUnsynced entries are the unsynced ones.
+//  2. An unsynced entry is never evicted from l.cache, so it can always be read.
+//  3. Entries reach the disk in index order: a synchronous write first waits until no entry is unsynced.
+//  4. Once l.err is set, nothing more is written, and all waiters receive the error.
 func (l *Log) writeLoop() {
 	defer close(l.done)
 	l.mu.Lock()
@@ -43,7 +52,7 @@ func (l *Log) writeLoop() {
 	}
 }
 
-// store writes entries to the disk.
+// store writes es to disk, fsyncs, and adds their size to l.grown.
 func (l *Log) store(es []*raft.Log) error {
 	if err := l.disk.StoreLogs(es); err != nil {
 		return err
@@ -80,13 +89,13 @@ func (l *Log) storeUnsynced(es []*raft.Log) error {
 	return nil
 }
 
-// follows tells whether es continue the entries in memory without a gap. Called with mu held.
+// follows reports whether es continues the cached entries without a gap. l.mu must be held.
 func (l *Log) follows(es []*raft.Log) bool {
 	n := len(l.cache)
 	return n > 0 && es[0].Index == l.cache[n-1].Index+1
 }
 
-// keep adds entries to those in memory. Called with mu held.
+// addToCache appends es to the cache, first clearing the cache if there would be a gap. l.mu must be held.
 func (l *Log) addToCache(es []*raft.Log) {
 	if !l.follows(es) {
 		l.cache = nil
@@ -95,7 +104,8 @@ func (l *Log) addToCache(es []*raft.Log) {
 	l.trimCache()
 }
 
-// trimCache drops from memory what exceeds maxCachedEntries or maxCachedBytes and is synced. Called with mu held.
+// trimCache evicts the oldest entries beyond maxCachedEntries or maxCachedBytes, but never an entry that is not yet on
+// disk. l.mu must be held.
 func (l *Log) trimCache() {
 	first, bytes := len(l.cache), 0
 	for first > 0 && (len(l.cache)-first < l.numUnsynced || len(l.cache)-first < maxCachedEntries && bytes < maxCachedBytes) {
@@ -105,7 +115,8 @@ func (l *Log) trimCache() {
 	l.cache = slices.Delete(l.cache, 0, first)
 }
 
-// until waits until f returns true, which it evaluates again after each write of unsynced entries. Called with mu held.
+// waitUntil blocks until f returns true, re-evaluating f after each background write. It fails if a write has failed or
+// the log is closed. l.mu must be held.
 func (l *Log) waitUntil(f func() bool) error {
 	for l.err == nil && !f() {
 		if l.closed {
@@ -116,33 +127,33 @@ func (l *Log) waitUntil(f func() bool) error {
 	return l.err
 }
 
-// WaitDurable blocks until the entries up to an index are on disk. An error means that they may not be.
+// WaitDurable blocks until all entries up to index are on disk. If it returns an error, they may not be.
 func (l *Log) WaitDurable(index uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.waitUntil(func() bool { return l.numUnsynced == 0 || l.cache[len(l.cache)-l.numUnsynced].Index > index })
 }
 
-// drain blocks until no entry is unsynced.
+// drain blocks until all entries are on disk.
 func (l *Log) drain() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.waitUntil(func() bool { return l.numUnsynced == 0 })
 }
 
-// forget drops from memory the entries that are about to be deleted. None of them is unsynced.
+// dropFromCache evicts the entries from first to last, which are about to be deleted. They must already be on disk.
 func (l *Log) dropFromCache(first, last uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if n := len(l.cache); n > 0 {
 		end := l.cache[n-1].Index
 		l.cache = slices.DeleteFunc(l.cache, func(e *raft.Log) bool {
-			return e.Index <= last && (e.Index >= first || last < end) // older entries go too, so that no gap is left
+			return e.Index <= last && (e.Index >= first || last < end) // also evict older entries, to avoid a gap
 		})
 	}
 }
 
-// inMemory finds an entry in memory, nil when it is not there.
+// inMemory returns the cached entry at index, or nil if it is not cached.
 func (l *Log) inMemory(index uint64) *raft.Log {
 	l.mu.Lock()
 	defer l.mu.Unlock()

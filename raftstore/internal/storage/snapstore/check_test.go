@@ -9,7 +9,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// A received file that is no state leaves what was there before, also for the next start.
+// TestReceivedIsCheckedBeforeItCounts checks that a received file that fails validation leaves the previous snapshot in
+// place, also after a restart.
 func TestReceivedIsCheckedBeforeItCounts(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir)

@@ -8,27 +8,28 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/base/fsutil"
 )
 
-// A Sink is a snapshot in the making.
+// A Sink is a snapshot that is being created. It implements raft.SnapshotSink.
 type Sink struct {
 	store *Store
 	meta  meta
 	local bool
 	file  *os.File
-	dirty int // bytes written and not synced
+	dirty int // dirty is the number of bytes written since the last fsync.
 	done  bool
 }
 
-// syncBytes is how much is written between two syncs. One sync of a large file would block other syncs on that disk for
-// seconds.
+// syncBytes is how many bytes are written between fsyncs. A single fsync of a large file would block other fsyncs on
+// the same disk for seconds.
 const syncBytes = 4 << 20
 
-// ID is the snapshot's.
+// ID returns the snapshot's ID.
 func (k *Sink) ID() string { return k.meta.ID }
 
-// Own says that this is a snapshot of this node's own state, which the state file holds: no bytes will be written.
+// MarkLocal marks the snapshot as a snapshot of this node's own state. The state file already holds that data, so Write
+// will not be called.
 func (k *Sink) MarkLocal() { k.local = true }
 
-// Write takes bytes of another node's snapshot.
+// Write appends p to a snapshot that is being received from another node.
 func (k *Sink) Write(p []byte) (int, error) {
 	if k.file == nil {
 		f, err := os.OpenFile(k.store.path(incomingFile), os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
@@ -46,8 +47,8 @@ func (k *Sink) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Close makes the snapshot the newest one. Received bytes are checked, synced and have their final name before the
-// record says that they are there; the record counts.
+// Close commits the snapshot as the newest one. A received file is fsynced, validated and renamed before meta.json is
+// updated; that update is the commit point.
 func (k *Sink) Close() error {
 	if k.done {
 		return nil
@@ -65,7 +66,7 @@ func (k *Sink) Close() error {
 		switch {
 		case s.newest.Received:
 			return errors.New("a received snapshot has not been installed yet")
-		case s.newest.Meta.Index > k.meta.Index: // Raft would go back to where it was
+		case s.newest.Meta.Index > k.meta.Index: // this older snapshot would move Raft backward
 			return errors.New("a newer snapshot was received meanwhile")
 		}
 		return s.save(record{Meta: k.meta, Ahead: s.newest.Ahead})
@@ -79,7 +80,8 @@ func (k *Sink) Close() error {
 	return s.save(record{Meta: k.meta, Received: true})
 }
 
-// complete makes sure that the received bytes are on disk, and a state.
+// complete fsyncs and closes the received file, and checks that it is a valid state file. On failure it removes the
+// file.
 func (k *Sink) complete() error {
 	if k.file == nil {
 		return errors.New("an empty snapshot was received")
@@ -95,7 +97,7 @@ func (k *Sink) complete() error {
 	return nil
 }
 
-// Cancel drops the snapshot.
+// Cancel discards the snapshot.
 func (k *Sink) Cancel() error {
 	if k.done {
 		return nil

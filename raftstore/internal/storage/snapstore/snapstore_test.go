@@ -45,7 +45,7 @@ func receive(t *testing.T, s *Store, index uint64, content string) {
 	testutil.OK(t, k.Close())
 }
 
-// content opens the newest snapshot, which must be at the index.
+// content returns the contents of the newest snapshot, and fails the test unless that snapshot is at index.
 func content(t *testing.T, s *Store, index uint64) string {
 	t.Helper()
 	metas, err := s.List()
@@ -106,7 +106,8 @@ func TestReceivedSnapshotKeepsItsBytesUntilInstalled(t *testing.T) {
 	}
 }
 
-// A snapshot of this node's own that was begun before another node's came is not the newest one, however late it ends.
+// TestLocalSnapshotIsOvertaken checks that a local snapshot does not replace a newer snapshot that was received while
+// the local one was in progress.
 func TestLocalSnapshotIsOvertaken(t *testing.T) {
 	dir := t.TempDir()
 	s := open(t, dir)
@@ -123,7 +124,7 @@ func TestLocalSnapshotIsOvertaken(t *testing.T) {
 		}
 		s = open(t, dir)
 	}
-	k = create(t, s, 9) // nothing has been applied since
+	k = create(t, s, 9) // a local snapshot at the same index is accepted
 	k.MarkLocal()
 	testutil.OK(t, k.Close())
 }
@@ -140,7 +141,7 @@ func TestCanceledAndInterrupted(t *testing.T) {
 	if err := k.Close(); err != nil {
 		t.Fatal("close after cancel:", err)
 	}
-	k = create(t, s, 5) // the process dies here, in the middle
+	k = create(t, s, 5) // never closed, to simulate a crash during the transfer
 	if _, err := k.Write([]byte("half")); err != nil {
 		t.Fatal(err)
 	}
@@ -156,8 +157,8 @@ func TestCanceledAndInterrupted(t *testing.T) {
 	}
 }
 
-// A received snapshot whose bytes can't be put in place, or whose record can't be written, is not there: the one before
-// still is.
+// TestFailedClose checks that the previous snapshot remains the newest if a received file cannot be renamed or
+// meta.json cannot be written.
 func TestFailedClose(t *testing.T) {
 	for _, inTheWay := range []string{receivedFile, metaFile + ".new"} {
 		dir := t.TempDir()

@@ -1,15 +1,18 @@
-// Package snapstore keeps Raft's snapshots without copying the state. A node's state file is a snapshot at all times,
-// so a snapshot's record has only the index, term and configuration. Only a snapshot that another node sent has bytes
-// of its own, until they become the state file.
+// Package snapstore implements Raft's snapshot store without copying the state. A node's state file is a valid snapshot
+// at all times, so only a snapshot's metadata (index, term and configuration) is stored. A snapshot received from
+// another node has a file of its own, until that file becomes the state file.
 //
-//   - A snapshot of this node's own is announced at index S when the state file holds S or more. Opening it streams the
-//     file as it is then, at A >= S; the receiver's state machine skips the log entries up to A.
-//   - A received snapshot is complete, checked and synced before it counts. Opening it gives the received bytes. It
-//     becomes the state file by rename (Installed), and from then on counts as this node's own snapshot.
-//   - After a crash between receiving and installing, the next start installs the snapshot: see Pending.
+// Invariants:
 //
-// The directory holds meta.json, the newest snapshot's record, replaced as a whole; and received.db or incoming.db
-// while there is one. Only the newest snapshot is kept.
+//  1. A local snapshot is recorded at index S only when the state file has applied S or more. Opening the snapshot
+//     streams the current state file, at an index A >= S. The receiver's state machine skips the log entries up to A.
+//  2. A received snapshot is complete, validated and fsynced before it is recorded. Opening it returns the received
+//     file. That file is renamed to become the state file (see Installed), and from then on the snapshot counts as
+//     local.
+//  3. After a crash between receiving and installing a snapshot, the next start installs it (see Pending).
+//
+// The directory holds meta.json, the atomically replaced metadata of the newest snapshot; incoming.db during a
+// transfer; and received.db until it is installed. Only the newest snapshot is kept.
 package snapstore
 
 import (
@@ -35,10 +38,10 @@ const (
 	incomingFile = "incoming.db"
 )
 
-// A Live gives the state file's bytes as of one moment, and their exact number.
+// A Live function returns a consistent point-in-time stream of the state file, and its exact size in bytes.
 type Live func() (size int64, r io.ReadCloser, err error)
 
-// A Store is a raft.SnapshotStore.
+// A Store implements raft.SnapshotStore. It keeps only the newest snapshot.
 type Store struct {
 	dir   string
 	live  Live
@@ -48,23 +51,27 @@ type Store struct {
 	level     func() int
 
 	mu     sync.Mutex
-	newest record // the zero record when there is none
+	newest record // newest describes the newest snapshot. It is the zero value if there is none.
 }
 
 var _ raft.SnapshotStore = (*Store)(nil)
 
-// meta is what Raft knows of a snapshot.
+// meta is Raft's metadata for a snapshot.
 type meta = raft.SnapshotMeta
 
-// A record is what is kept of a snapshot.
+// A record is the contents of meta.json: the stored description of the newest snapshot.
 type record struct {
-	Format   int    `json:"format,omitempty"` // the level, from the second on: see package level
-	Meta     meta   `json:"meta"`
-	Received bool   `json:"received"` // its bytes are in received.db, or have just become the state file
-	Ahead    uint64 `json:"ahead"`    // the index of the state that was received last: the log may end before it
+	// Format is the cluster format level (see package level). It is omitted at the first level.
+	Format int  `json:"format,omitempty"`
+	Meta   meta `json:"meta"`
+	// Received is true if the snapshot came from another node and is not yet recorded as installed. Its data is in
+	// received.db, or has just been renamed to the state file.
+	Received bool `json:"received"`
+	// Ahead is the applied index of the last state received from another node. The Raft log may end before this index.
+	Ahead uint64 `json:"ahead"`
 }
 
-// Open opens the directory, or makes it. live gives the state file.
+// Open opens or creates the snapshot directory dir. live supplies the contents of the state file for local snapshots.
 func Open(dir string, live Live) (*Store, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -77,7 +84,7 @@ func Open(dir string, live Live) (*Store, error) {
 	if err := s.load(); err != nil {
 		return nil, err
 	}
-	if !s.newest.Received { // left by a crash before the record was written
+	if !s.newest.Received { // remove a file left by a crash before meta.json was updated
 		if err := fsutil.Remove(s.path(receivedFile)); err != nil {
 			return nil, err
 		}
@@ -85,15 +92,16 @@ func Open(dir string, live Live) (*Store, error) {
 	return s, nil
 }
 
-// Check sets the function that tells whether a received file can become the state file, as a snapshot at an index; the
-// default accepts any file. A file that is refused is dropped, since its record would replace the record with which
-// this node can start. Check is called before the first snapshot arrives.
+// SetCheck sets the function that validates a received file as a state file for the snapshot at index. By default any
+// file is accepted. A rejected file is deleted, so that it cannot replace the snapshot that this node is able to start
+// from. SetCheck must be called before the first snapshot arrives.
 func (s *Store) SetCheck(f func(file string, index uint64) error) { s.check = f }
 
-// Level sets what tells the cluster's level.
+// SetLevel sets the function that returns the cluster's current format level, which is recorded with each snapshot.
 func (s *Store) SetLevel(f func() int) { s.level = f }
 
-// Recovered sets what replaces the configuration in snapshots from before. It is called before any is listed.
+// SetRecovery sets the cluster recovery whose membership replaces the configuration in snapshots taken before that
+// recovery. It must be called before List.
 func (s *Store) SetRecovery(r *recovery.Recovery) { s.recovered = r }
 
 func (s *Store) load() error {
@@ -118,22 +126,22 @@ func (s *Store) load() error {
 
 func (s *Store) path(name string) string { return filepath.Join(s.dir, name) }
 
-// Newest is the index of the newest snapshot, 0 when there is none.
+// Newest returns the index of the newest snapshot, or 0 if there is none.
 func (s *Store) Newest() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.newest.Meta.Index
 }
 
-// Unfinished gives the index and term of the last entry of the newest snapshot, and tells whether that was received and
-// is not recorded as installed.
+// Unfinished returns the index and term of the newest snapshot. ok reports whether that snapshot was received from
+// another node and is not yet recorded as installed.
 func (s *Store) Unfinished() (index, term uint64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.newest.Meta.Index, s.newest.Meta.Term, s.newest.Received
 }
 
-// Pending is the file of a received snapshot that has not become the state file yet, empty when there is none.
+// Pending returns the path of a received snapshot that has not yet become the state file, or "" if there is none.
 func (s *Store) Pending() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -144,15 +152,16 @@ func (s *Store) Pending() string {
 	return path
 }
 
-// Ahead is the index of the last received state, 0 when none was ever received. The log may end before that index.
+// Ahead returns the applied index of the last state received from another node, or 0 if none was ever received. The
+// Raft log may end before that index.
 func (s *Store) Ahead() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.newest.Ahead
 }
 
-// Installed records that the newest snapshot has become the state file, whose applied index is given. From now on Open
-// reads the state file.
+// Installed records that the received snapshot has become the state file, whose applied index is applied. From then on,
+// Store.Open streams the state file.
 func (s *Store) Installed(applied uint64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -165,8 +174,9 @@ func (s *Store) Installed(applied uint64) error {
 	return fsutil.Remove(s.path(receivedFile))
 }
 
-// Advance records the state file as a snapshot at its applied index, which is beyond the end of the log, with the
-// members as of then. The next start has the log begin behind it, as after a crash while a snapshot was installed.
+// Advance records the state file as a received snapshot with the given index, term and members. It is for a state file
+// whose applied index is beyond the end of the Raft log. The next start makes the log begin after index, as it does
+// after a crash during snapshot installation.
 func (s *Store) Advance(index, term uint64, members []raft.Server) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -178,7 +188,7 @@ func newID(index, term uint64) string {
 	return fmt.Sprintf("%d-%d-%d", term, index, time.Now().UnixMilli())
 }
 
-// save replaces the record. Called with mu held.
+// save atomically replaces meta.json with r. s.mu must be held.
 func (s *Store) save(r record) error {
 	if l := s.level(); l > level.First {
 		r.Format = l
@@ -194,7 +204,7 @@ func (s *Store) save(r record) error {
 	return nil
 }
 
-// List gives the newest snapshot's record.
+// List returns the metadata of the newest snapshot, if there is one.
 func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -206,7 +216,7 @@ func (s *Store) List() ([]*raft.SnapshotMeta, error) {
 	return []*raft.SnapshotMeta{&m}, nil
 }
 
-// Open gives a snapshot's record, its Size exact, and its bytes.
+// Open returns the metadata, with an exact Size, and the contents of the snapshot with the given ID.
 func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -236,18 +246,19 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return &m, &Received{File: f, Index: m.Index, Term: m.Term, store: s}, nil
 }
 
-// Received is the file of a received snapshot, which the state machine installs under the file's name.
+// Received is the open file of a snapshot received from another node. The state machine installs it by renaming the
+// file instead of reading it.
 type Received struct {
 	*os.File
-	Index, Term uint64 // of the snapshot's last entry
+	Index, Term uint64 // Index and Term identify the last log entry that the snapshot includes.
 	store       *Store
 }
 
-// Installed notes that the file has become the state file.
+// Installed records that the received file has become the state file, whose applied index is applied.
 func (r *Received) Installed(applied uint64) error { return r.store.Installed(applied) }
 
-// Create begins a snapshot. Its sink is told that it is of this node's own (Sink.Own), or is given the bytes of
-// another's.
+// Create starts a snapshot. The caller must either call MarkLocal on the returned Sink, or write another node's
+// snapshot to it.
 func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration,
 	configurationIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	if version != 1 {

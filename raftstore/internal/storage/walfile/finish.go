@@ -18,18 +18,21 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// maxSegments is the number of files from which on a log is long.
+// maxSegments is the largest number of segment files for which HasManySegments returns false.
 const maxSegments = 3
 
-// Long tells whether the log has so many files that it should not be opened again while others wait: Open reads them.
+// HasManySegments reports whether the log has more than maxSegments segment files. Open reads every segment, so such a
+// log should not be reopened while requests are waiting.
 func (l *Log) HasManySegments() (bool, error) {
 	segments, err := filepath.Glob(filepath.Join(l.dir, "*.wal"))
 	return len(segments) > maxSegments, err
 }
 
-// Finish makes the last file of the log in dir, which must not be open, one that is not appended to any more: the next
-// Open begins another. So the file is deleted as soon as its entries are, where otherwise it would have to be full
-// first. It ends with an index then, as after the write that fills a file; a crash leaves it with the index or without.
+// Finish finalizes the last segment of the log in dir, so that the next Open starts a new segment. The log must not be
+// open. The finalized segment can then be deleted as soon as its entries are, without having to fill up first.
+//
+// Finish appends an index frame, as raft-wal does when a segment is full. A crash leaves the segment valid, with or
+// without the index.
 func Finish(dir string) error {
 	path := filepath.Join(dir, metadb.FileName)
 	db, err := boltfile.Open(path)
@@ -73,7 +76,8 @@ func finish(path string, si types.SegmentInfo) error {
 	return fsutil.WriteAt(path, indexWrite(b[:s.end]), int64(s.end))
 }
 
-// indexWrite is a write of an index of all entries in a file, whose content ends with a commit.
+// indexWrite returns the bytes that finalize the segment b: an index frame with the offsets of all entries, and a
+// commit frame. b must end with a commit frame.
 func indexWrite(b []byte) []byte {
 	var offsets []byte
 	for at := headerSize; at < len(b); {

@@ -9,8 +9,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// The disk does not take a write, whose sync fails, and takes everything again when the process has been started anew.
-// What that process finds in the log, it has acknowledged: a restart of the machine must not lose it.
+// TestWriteWhoseSyncFailed fails the fsync of a write, then reopens the log on a working disk. It checks that the
+// entries seen after reopening survive a reboot, since the node may have acknowledged them.
 func TestWriteWhoseSyncFailed(t *testing.T) {
 	disk := testutil.NewFaultyDisk(t)
 	dir := filepath.Join(disk.Dir, "wal")

@@ -21,7 +21,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// prepare holds the files of a log against the rules of their formats, and readies the last one for being appended to.
+// prepare validates all files of the log in dir, and repairs the last segment so that raft-wal can append to it.
 func prepare(dir string) error {
 	path := filepath.Join(dir, metadb.FileName)
 	segments, err := filepath.Glob(filepath.Join(dir, "*.wal"))
@@ -32,7 +32,7 @@ func prepare(dir string) error {
 	case errors.Is(err, os.ErrNotExist) && len(segments) == 0:
 		return nil // a new log
 	case errors.Is(err, os.ErrNotExist):
-		// The library would take the others for left over, and delete them.
+		// Without the metadata file, raft-wal would treat the segments as leftovers and delete them.
 		return fmt.Errorf("%s: %w: it is missing, and other files of the log are there", path, ErrDamaged)
 	case err != nil:
 		return err
@@ -81,8 +81,8 @@ func prepareWith(dir string, db *bbolt.DB, there int) error {
 	return nil
 }
 
-// checkState holds the list of files against its rules: each goes on where the one before ends, and the last one is not
-// finished.
+// checkState validates the segment list from wal-meta.db: each segment must begin where the previous one ends, and all
+// but the last must be finalized.
 func checkState(state types.PersistentState) error {
 	for i, si := range state.Segments {
 		sealed := !si.SealTime.IsZero()
@@ -117,12 +117,12 @@ func checkSealed(path string, si types.SegmentInfo) error {
 	return nil
 }
 
-// prepareTail checks the file that is appended to. rotate is called when the file is finished and a new one was not
-// begun.
+// prepareTail validates and repairs the last segment, which is the one being appended to. It calls rotate if the
+// segment is finalized but no successor has been started.
 func prepareTail(path string, si types.SegmentInfo, rotate func(scan) error) error {
 	b, size, err := readFile(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil // it is made after it is listed
+		return nil // raft-wal lists a segment before it creates the file
 	}
 	if err != nil {
 		return err
@@ -133,13 +133,13 @@ func prepareTail(path string, si types.SegmentInfo, rotate func(scan) error) err
 	}
 	switch short := size < int64(si.SizeLimit); {
 	case short && s.end == 0 && s.torn == 0:
-		return os.Remove(path) // it was not wholly made
+		return os.Remove(path) // a crash interrupted the file's creation
 	case short:
-		// The file has its size before the first write to it.
+		// A segment is extended to its full size before the first write, so this file has been truncated.
 		return fmt.Errorf("%w: it is cut short, %d bytes of %d", ErrDamaged, size, si.SizeLimit)
 	}
-	// The syncs of the last writes may have failed, or never come. Then the kernel has these writes in memory only, as
-	// if they were on disk. Nobody can tell which they are, so all are written again.
+	// The fsyncs of the last writes may have failed or never happened. The kernel then caches those writes as if they
+	// were on disk. There is no way to tell which writes are affected, so rewrite them all.
 	if err = fsutil.DropPageCache(path, 0); err == nil {
 		err = fsutil.WriteAt(path, b[:s.end], 0)
 	}
@@ -155,8 +155,9 @@ func prepareTail(path string, si types.SegmentInfo, rotate func(scan) error) err
 	return nil
 }
 
-// rotate lists the last file as finished, and a new file after it. The library does that after the write that fills a
-// file. If a crash came in between, the library does not do it at its next start, and can't store another entry.
+// rotate marks the last segment as finalized in wal-meta.db and lists a new segment after it. raft-wal normally does
+// this after the write that fills a segment. If a crash comes between the two, raft-wal does not catch up at the next
+// start, and can no longer append.
 func rotate(db *bbolt.DB, state types.PersistentState, s scan) error {
 	now := time.Now()
 	tail := &state.Segments[len(state.Segments)-1]
@@ -180,7 +181,8 @@ func rotate(db *bbolt.DB, state types.PersistentState, s scan) error {
 	})
 }
 
-// readFile reads a file, without the part at its end that was never written.
+// readFile returns the contents of the file at path without any trailing hole (space that was never written), and the
+// file's full size.
 func readFile(path string) (b []byte, size int64, err error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -196,14 +198,14 @@ func readFile(path string) (b []byte, size int64, err error) {
 	for used < size {
 		begin, err := unix.Seek(int(f.Fd()), used, unix.SEEK_DATA)
 		if errors.Is(err, unix.ENXIO) {
-			break // a hole, to the end
+			break // the rest of the file is a hole
 		}
 		end := size
 		if err == nil {
 			end, err = unix.Seek(int(f.Fd()), begin, unix.SEEK_HOLE)
 		}
 		if err != nil {
-			end = size // not every file system knows of holes
+			end = size // some file systems do not support SEEK_HOLE
 		}
 		used = end
 	}
@@ -214,8 +216,8 @@ func readFile(path string) (b []byte, size int64, err error) {
 	return b, size, nil
 }
 
-// erase zeroes the remains of a write that a crash has interrupted. The library ignores such remains, except an index,
-// which makes it take the file for finished.
+// erase zeroes the byte range [from, to) of a segment, which holds a torn write left by a crash. raft-wal ignores torn
+// writes unless they contain an index frame, which makes it treat the segment as finalized.
 func erase(path string, from, to int) error {
 	return fsutil.WriteAt(path, make([]byte, to-from), int64(from))
 }

@@ -11,17 +11,22 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/format/level"
 )
 
-// The layout of a segment file, all integers little-endian. A header, then frames, each padded to 8 bytes.
+// These constants describe raft-wal's segment file format. A segment is a header followed by frames, each padded to a
+// multiple of 8 bytes. Integers are little-endian.
 //
-//	header        magic (u32), zero (u24), version (u8), base index, id, codec (u64 each)
-//	frame         kind (u8), zero (u24), length (u32), that many bytes
-//	commit frame  kind (u8), zero (u24), CRC-32C (u32) of all since the last commit frame, or the file's start
+//	header        magic (u32), zero (u24), version (u8), base index (u64), segment ID (u64), codec (u64)
+//	entry frame   kind 1 (u8), zero (u24), length (u32), the encoded log entry
+//	index frame   kind 2 (u8), zero (u24), length (u32), the file offset (u32) of each entry frame
+//	commit frame  kind 3 (u8), zero (u24), CRC-32C (u32) of all bytes since the previous commit frame or file start
 //
-// A write is some entry frames and a commit frame, synced. An index frame, the u32 offsets of all entries, is in the
-// file's last write. What follows on the last commit is zero, or what a crash left of a write that nobody has heard of.
+// Invariants:
 //
-// A later version may write frames of other kinds. A whole write with such a frame is refused, as is a file with
-// another version in its header: what is in them must not pass for the remains of a crash, which are erased.
+//  1. A write consists of entry frames and one commit frame, and is fsynced before the next write starts.
+//  2. Only the final write of a segment has an index frame. It finalizes ("seals", in raft-wal's terms) the segment.
+//  3. The last valid commit frame is followed by zeros, or by one torn write that was never acknowledged. A valid write
+//     after an invalid one therefore means corruption.
+//  4. A valid write with an unknown frame kind, or a header with another version, comes from a newer program. The file
+//     is rejected, so that its data is never mistaken for a torn write and erased.
 const (
 	headerSize = 32
 	versionAt  = 7
@@ -35,15 +40,15 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// A scan is what is in a segment file.
+// A scan summarizes the contents of a segment file.
 type scan struct {
-	entries uint64 // that are committed
-	end     int    // of the last commit
-	index   uint64 // where the index of a finished file begins, 0 when it isn't
-	torn    int    // the end of what a crash left after that, 0 when there is nothing
+	entries uint64 // entries is the number of entries in complete writes.
+	end     int    // end is the offset just past the last valid commit frame.
+	index   uint64 // index is the offset of the entry index, or 0 if the segment is not finalized.
+	torn    int    // torn is the end offset of a torn write after the last commit frame, or 0 if there is none.
 }
 
-// scanSegment reads a segment file.
+// scanSegment validates b, the contents of the segment described by si, and summarizes it.
 func scanSegment(b []byte, si types.SegmentInfo) (s scan, err error) {
 	if len(b) >= headerSize && binary.LittleEndian.Uint32(b) == magic && b[versionAt] != 0 {
 		return s, fmt.Errorf("%w (it has version %d)", level.ErrLater, b[versionAt])
@@ -77,15 +82,17 @@ func scanSegment(b []byte, si types.SegmentInfo) (s scan, err error) {
 	return s, nil
 }
 
-// A batch is what was written at once.
+// A batch describes one write to a segment: the frames up to and including a commit frame.
 type batch struct {
 	entries uint64
-	index   uint64 // where the index of all entries begins, 0 when there is none
-	unknown uint32 // the kind of a frame that this version does not know, 0 when there is none
+	index   uint64 // index is the offset of the entry index, or 0 if the write has none.
+	unknown uint32 // unknown is the kind of an unrecognized frame in the write, or 0 if there is none.
 	end     int
 }
 
-// scanWrite reads one write, which begins at start, with its first frame at first. False when it is not whole.
+// scanWrite parses the write that begins at offset start of segment b and has its first frame at offset first. The two
+// differ only for the first write, which includes the file header. ok is false if the write is incomplete or fails its
+// checksum.
 func scanWrite(b []byte, start, first int) (w batch, ok bool) {
 	for at := first; at+frameSize <= len(b); {
 		kind := binary.LittleEndian.Uint32(b[at:])
@@ -111,8 +118,8 @@ func scanWrite(b []byte, start, first int) (w batch, ok bool) {
 	return w, false
 }
 
-// hasLaterWrite tells whether a whole write begins after at. The write at at is not whole. A crash interrupts only the
-// last write, so a whole write after it means damage.
+// hasLaterWrite reports whether segment b has a valid write after the invalid write at offset at. A crash can tear only
+// the last write, so a later valid write means that the file is corrupt.
 func hasLaterWrite(b []byte, at int) bool {
 	for ; at+2*frameSize <= len(b); at += frameSize {
 		if binary.LittleEndian.Uint32(b[at:]) != commitFrame {

@@ -14,21 +14,22 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// The log goes on when the disk is full, with a file that was allocated before: the spare one takes the next file's
-// name. The first file that is deleted afterwards becomes the spare one.
+// A spare segment keeps the log writable on a full disk. It is preallocated while there is space, and is renamed to
+// become the next segment when a new file cannot be created. The next segment to be deleted is then recycled as the
+// spare.
 const (
-	spareName      = "spare"     // it is all zeros
-	spareTemp      = "spare.new" // it may not be
-	metaReserve    = 64 << 10    // for the file that names the others
-	overrunDivisor = 16          // the part of a file by which its last write may go over its size
+	spareName      = "spare"     // the ready spare segment, which is all zeros
+	spareTemp      = "spare.new" // the spare while it is being created or zeroed
+	metaReserve    = 64 << 10    // bytes preallocated for wal-meta.db
+	overrunDivisor = 16          // a segment's last write may exceed its size by 1/overrunDivisor
 )
 
 // MaxOverrun is how many bytes are preallocated for the write that goes past the end of a segment.
 const MaxOverrun = SegmentSize / overrunDivisor
 
-// SetAside sees to it that the log can grow however full the disk gets: by a file, if the caller wants a quarter of
-// that or more. It returns how much can be written without taking more room on the disk, apart from the file that is
-// written to now. An error is why that is not more.
+// Preallocate keeps the log writable on a full disk by creating a spare segment, if bytes is at least a quarter of the
+// segment size. It returns how many bytes can be written without allocating more disk space, not counting the current
+// segment. A non-nil error explains why no more could be reserved.
 func (l *Log) Preallocate(bytes int64) (room int64, err error) {
 	_, _ = boltfile.Preallocate(filepath.Join(l.fs.dir, metadb.FileName), metaReserve, bbolt.Stats{})
 	return l.fs.preallocate(bytes)
@@ -57,7 +58,8 @@ func (p *segmentFS) preallocate(bytes int64) (room int64, err error) {
 	return p.segment, nil
 }
 
-// create makes a file of the given size, with some room for what is written beyond it.
+// create creates a segment file of the given size with mode 0600, and preallocates extra space for a last write that
+// goes past that size.
 func (p *segmentFS) create(name string, size uint64) (types.WritableFile, error) {
 	f, err := p.FS.Create(p.dir, name, size)
 	if err != nil {
@@ -65,7 +67,7 @@ func (p *segmentFS) create(name string, size uint64) (types.WritableFile, error)
 	}
 	err = os.Chmod(p.path(name), 0o600)
 	if own, openErr := os.OpenFile(p.path(name), os.O_WRONLY, 0); openErr == nil {
-		_ = fsutil.Allocate(own, int64(size), p.segment/overrunDivisor) // not everywhere
+		_ = fsutil.Allocate(own, int64(size), p.segment/overrunDivisor) // best effort: not supported everywhere
 		own.Close()
 	}
 	if err != nil {
@@ -76,7 +78,7 @@ func (p *segmentFS) create(name string, size uint64) (types.WritableFile, error)
 
 func (p *segmentFS) path(name string) string { return filepath.Join(p.dir, name) }
 
-// useSpare makes the spare file the log's next one.
+// useSpare renames the spare segment to name and opens it for writing.
 func (p *segmentFS) useSpare(name string) (types.WritableFile, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -90,7 +92,8 @@ func (p *segmentFS) useSpare(name string) (types.WritableFile, error) {
 	return p.FS.OpenWriter(p.dir, name)
 }
 
-// Delete deletes a file, or makes it the spare one when that was used.
+// Delete deletes a segment file. If the spare segment has been used up, Delete recycles the file as the new spare
+// instead.
 func (p *segmentFS) Delete(dir, name string) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -111,7 +114,8 @@ func (p *segmentFS) Delete(dir, name string) error {
 	return nil
 }
 
-// erase makes the spare file of a deleted one. It writes zeros where the file has its blocks, which it keeps.
+// erase turns a recycled segment into the spare segment. It overwrites the file with zeros, so that the file keeps its
+// disk blocks.
 func (p *segmentFS) erase() error {
 	f, err := os.OpenFile(p.path(spareTemp), os.O_WRONLY, 0)
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"github.com/distcache/distcache/internal/testkit/testutil"
 )
 
-// Somebody else fills the disk to the last byte: the log goes on for as long as it is trimmed, also after a restart.
+// TestSpareSegmentOnFullDisk checks that the log stays writable on a completely full disk as long as old entries are
+// deleted, including after a restart.
 func TestSpareSegmentOnFullDisk(t *testing.T) {
 	disk := testutil.SmallDisk(t, 1<<20)
 	dir := filepath.Join(disk, "wal")

@@ -1,10 +1,15 @@
-// Package walfile opens a Raft log that hashicorp/raft-wal keeps: files of a directory that are only appended to, and a
-// small bbolt file, wal-meta.db, that names them and holds the votes.
+// Package walfile stores the Raft log with hashicorp/raft-wal: a directory of append-only segment files, plus a small
+// bbolt file, wal-meta.db, that lists the segments and holds the votes. segment.go describes the byte layout.
 //
-// The library checks only the last write in its files. Damage elsewhere shows as a changed entry, a panic, or a log
-// that ends early. Also, a crash at one moment leaves files to which the library can't append any more. And a write
-// whose sync has failed can be read although it is not on disk. So Open reads the files before the library does: it
-// refuses damaged files, repairs what a crash has left, and writes the file that is appended to once more.
+// raft-wal has three weaknesses that this package covers:
+//
+//   - It verifies only the last write. Corruption elsewhere shows up as an altered entry, a panic, or a log that ends
+//     early.
+//   - A crash between filling a segment and starting the next leaves a log to which it cannot append.
+//   - A write whose fsync failed can still be read from the page cache, although it is not on disk.
+//
+// Open therefore reads the files before raft-wal does. It rejects damaged files, repairs the effects of a crash, and
+// rewrites the last segment.
 package walfile
 
 import (
@@ -29,28 +34,29 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// SegmentSize is the size of a file. The file is allocated at once, and deleted when all its entries are deleted.
+// SegmentSize is the size of a segment file in bytes. A segment is allocated in full when it is created, and deleted
+// once all its entries have been deleted.
 const SegmentSize = 32 << 20
 
-// ErrDamaged matches the error for a log that is not whole. One whose wal-meta.db is no bbolt file has
-// boltfile.ErrDamaged.
+// ErrDamaged means that a file of the log is corrupt, truncated or missing. If wal-meta.db is not a valid bbolt file,
+// the error is boltfile.ErrDamaged instead.
 var ErrDamaged = errors.New("file of the log is damaged")
 
-// Options are how a log is opened.
+// Options configures Open.
 type Options struct {
-	Logger hclog.Logger // default: none
-	// Covered is the index up to which a snapshot replaces the log. An entry that follows on it may be stored although
-	// it does not follow on the last entry; the log then begins with it. Default: none.
+	Logger hclog.Logger // Logger receives log messages. If nil, they are discarded.
+	// Covered, if not nil, returns the last log index that a snapshot covers. StoreLogs accepts an entry after a gap if
+	// the snapshot covers the gap; the log then restarts at that entry.
 	Covered func() uint64
 
-	segment int // size of a file; default SegmentSize
+	segment int // segment overrides SegmentSize, for tests.
 }
 
-// A Log is an open log.
+// A Log is an open Raft log backed by raft-wal.
 //
-// A Log is not a raft.MonotonicLogStore, although it allows no gaps: Raft would empty such a log after each received
-// snapshot, including entries beyond the snapshot that this node has acknowledged. Instead StoreLogs empties the log
-// when it must.
+// Although it allows no gaps, it deliberately does not implement raft.MonotonicLogStore. Raft would empty such a log
+// after every received snapshot, including entries after the snapshot that this node has acknowledged. StoreLogs
+// empties the log only when necessary instead.
 type Log struct {
 	raft.LogStore
 	raft.StableStore
@@ -61,7 +67,7 @@ type Log struct {
 	fs      *segmentFS
 }
 
-// Open opens the log in a directory, which is made with mode 0700 when it is not there.
+// Open validates, repairs and opens the log in dir. A missing directory is created with mode 0700.
 func Open(dir string, opts Options) (*Log, error) {
 	if opts.Logger == nil {
 		opts.Logger = hclog.NewNullLogger()
@@ -102,10 +108,11 @@ func Open(dir string, opts Options) (*Log, error) {
 	return &Log{w, w, w, dir, opts.Covered, failed, system}, nil
 }
 
-// StoreLog stores one entry and syncs it.
+// StoreLog stores one entry and fsyncs.
 func (l *Log) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 
-// StoreLogs stores entries that follow on the last one, or on a snapshot, and syncs them.
+// StoreLogs appends es and fsyncs. The entries must follow the last entry, or follow a gap that a snapshot covers, in
+// which case all older entries are deleted first.
 func (l *Log) StoreLogs(es []*raft.Log) error {
 	if len(es) == 0 {
 		return nil
@@ -125,13 +132,14 @@ func (l *Log) StoreLogs(es []*raft.Log) error {
 	}
 	err = l.LogStore.StoreLogs(es)
 	if why := l.failed.load(); errors.Is(err, wal.ErrSealed) && why != nil {
-		return fmt.Errorf("make the next file: %w", why) // the last one is full, and the library has only logged this
+		return fmt.Errorf("make the next file: %w", why) // the segment is full; raft-wal only logs the cause
 	}
 	return err
 }
 
-// GetLog reads an entry. The library closes the files of deleted entries when nobody reads them by the last list of
-// files, although somebody may still read by one before that. By the present list the entry is gone, or is another.
+// GetLog reads the entry at index into e. raft-wal can close a deleted segment while a reader that holds an older
+// segment list is still using it. GetLog then retries with the current list, in which the entry is either gone or
+// replaced.
 func (l *Log) GetLog(index uint64, e *raft.Log) error {
 	err := l.LogStore.GetLog(index, e)
 	for errors.Is(err, os.ErrClosed) {
@@ -140,13 +148,14 @@ func (l *Log) GetLog(index uint64, e *raft.Log) error {
 	return err
 }
 
-// Keys are the keys in the log's StableStore, which does not list them itself. The log must not be open.
+// Keys returns the keys in the stable store of the log in dir, since raft.StableStore cannot list them. The log must
+// not be open.
 func Keys(dir string) ([]string, error) {
 	return boltfile.Keys(filepath.Join(dir, metadb.FileName), metadb.StableBucket)
 }
 
-// restrict gives all files the mode 0600: the library makes them readable to everybody, subject to the umask. Until
-// then the directory's mode keeps others out.
+// restrict sets the mode of all files in dir to 0600, because raft-wal creates them world-readable (subject to the
+// umask). Until then, the directory's mode keeps other users out.
 func restrict(dir string) error {
 	files, err := os.ReadDir(dir)
 	if err != nil {
@@ -160,10 +169,11 @@ func restrict(dir string) error {
 	return nil
 }
 
-// A failure is why the library could not make the next file, if it could not.
+// A failure remembers the last error that kept raft-wal from starting a new segment. raft-wal itself only logs that
+// error.
 type failure struct{ err atomic.Pointer[error] }
 
-// note keeps an error.
+// note records err if it is not nil, and returns it.
 func (f *failure) note(err error) error {
 	if err != nil {
 		f.err.Store(&err)
@@ -178,22 +188,23 @@ func (f *failure) load() error {
 	return nil
 }
 
-// private is the file system, where new files have the mode 0600.
+// segmentFS wraps raft-wal's file system to create segments with mode 0600 and to fall back to a spare segment when the
+// disk is full.
 type segmentFS struct {
 	*fs.FS
 	dir     string
-	segment int64 // the size of a file of the log
+	segment int64 // segment is the size of a segment file in bytes.
 	failed  *failure
 
-	mu         sync.Mutex // of the spare file
-	needsSpare bool       // it was used, and is to be replaced by a deleted one
+	mu         sync.Mutex // mu guards needsSpare and the spare segment file.
+	needsSpare bool       // needsSpare is true if the spare was used, so the next deleted segment must replace it.
 }
 
-// Create makes a file of the given size.
+// Create creates a segment file of the given size. If the disk is full, it uses the spare segment instead.
 func (p *segmentFS) Create(_, name string, size uint64) (types.WritableFile, error) {
 	f, err := p.create(name, size)
 	if fsutil.IsDiskFull(err) && int64(size) == p.segment {
-		// The library leaves the file behind.
+		// The rename in useSpare replaces the partial file that raft-wal has left behind.
 		if spare, spareErr := p.useSpare(name); spareErr == nil {
 			return spare, nil
 		}
@@ -204,13 +215,13 @@ func (p *segmentFS) Create(_, name string, size uint64) (types.WritableFile, err
 	return f, nil
 }
 
-// metaStore is the file that names the others.
+// metaStore wraps raft-wal's metadata store (wal-meta.db) to record its write errors.
 type metaStore struct {
 	types.MetaStore
 	failed *failure
 }
 
-// CommitState stores which files there are.
+// CommitState stores the list of segments, and records any error in m.failed.
 func (m *metaStore) CommitState(s types.PersistentState) error {
 	return m.failed.note(m.MetaStore.CommitState(s))
 }

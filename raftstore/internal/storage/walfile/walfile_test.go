@@ -25,7 +25,7 @@ import (
 	"github.com/distcache/distcache/raftstore/internal/storage/boltfile"
 )
 
-// small is the size of a file in the tests: some entries.
+// testSegmentSize is a small segment size that holds only a couple of dozen entries.
 const testSegmentSize = 8192
 
 func open(t testing.TB, dir string) *Log {
@@ -48,7 +48,7 @@ func store(t testing.TB, l *Log, from, to uint64) {
 	}
 }
 
-// holds makes sure that the log has just these entries.
+// checkEntries checks that l contains exactly the entries with indexes from through to.
 func checkEntries(t testing.TB, l *Log, from, to uint64) {
 	t.Helper()
 	first, err := l.FirstIndex()
@@ -117,7 +117,7 @@ func TestFilesArePrivate(t *testing.T) {
 	}
 }
 
-// After a snapshot the log goes on elsewhere than where it ended; otherwise it must not.
+// TestEntriesAfterASnapshot checks that StoreLogs accepts a gap in the indexes only if a snapshot covers the gap.
 func TestEntriesAfterASnapshot(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "wal")
 	snapshot := uint64(0)
@@ -142,7 +142,7 @@ func TestEntriesAfterASnapshot(t *testing.T) {
 	closeLog(t, l)
 }
 
-// deaf is the list of files as a crash leaves it: what would be written from some moment on is not.
+// crashingMeta is a metadata store that simulates a crash by rejecting all writes once dead is set.
 type crashingMeta struct {
 	metadb.BoltMetaDB
 	dead bool
@@ -155,7 +155,8 @@ func (d *crashingMeta) CommitState(s types.PersistentState) error {
 	return d.BoltMetaDB.CommitState(s)
 }
 
-// The process died after the write that filled a file, before the next one was begun.
+// TestCrashBeforeNextFile checks recovery from a crash after the write that filled a segment, but before the next
+// segment was started.
 func TestCrashBeforeNextFile(t *testing.T) {
 	dir := t.TempDir()
 	meta := new(crashingMeta)
@@ -178,7 +179,8 @@ func TestCrashBeforeNextFile(t *testing.T) {
 	closeLog(t, l)
 }
 
-// When the next file can't be made, the error says why, and the log is whole as far as it was stored.
+// TestNextSegmentFails checks that StoreLogs reports the underlying cause when the next segment cannot be created, and
+// that the stored entries stay intact.
 func TestNextSegmentFails(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
@@ -200,12 +202,13 @@ func TestNextSegmentFails(t *testing.T) {
 	closeLog(t, l)
 }
 
-// unwritable is a file of names that can't be written.
+// unwritable is a metadata store whose writes fail with EIO.
 type unwritable struct{ types.MetaStore }
 
 func (unwritable) CommitState(types.PersistentState) error { return syscall.EIO }
 
-// It may be the file of names that keeps the next one from being made.
+// TestMetaWriteFails checks that StoreLogs reports the underlying cause when a failed metadata write keeps the next
+// segment from being started.
 func TestMetaWriteFails(t *testing.T) {
 	failed := new(failure)
 	l := &Log{LogStore: sealed{}, failed: failed}
@@ -221,15 +224,16 @@ func TestMetaWriteFails(t *testing.T) {
 	}
 }
 
-// sealed is a log that lacks its next file.
+// sealed is a fake log whose last segment is full and has no successor.
 type sealed struct{ raft.LogStore }
 
 func (sealed) LastIndex() (uint64, error)  { return 0, nil }
 func (sealed) StoreLogs([]*raft.Log) error { return types.ErrSealed }
 
-// The process died during its last write, and any part of that may be in the file: the log is as before it.
+// TestTornWrite checks that a crash that leaves only some sectors of the last write on disk rolls the log back to its
+// state before that write.
 func TestTornWrite(t *testing.T) {
-	for _, fill := range []uint64{2, 8} { // 8 are more than fit, so that the write has an index too
+	for _, fill := range []uint64{2, 8} { // 8 entries overflow the segment, which adds an index frame
 		for seed := range uint64(20) {
 			t.Run(fmt.Sprintf("%d entries, seed %d", fill, seed), func(t *testing.T) {
 				dir := t.TempDir()
@@ -239,14 +243,14 @@ func TestTornWrite(t *testing.T) {
 				before := read(t, path)
 				var es []*raft.Log
 				for i := range fill {
-					// Longer than a sector, so that one can be lost without a trace of it in what is around it.
+					// Each entry is longer than a sector, so a sector can be lost without damaging any frame header.
 					es = append(es, &raft.Log{Index: 6 + i, Term: 1, Data: bytes.Repeat([]byte{1}, 2000)})
 				}
 				testutil.OK(t, l.StoreLogs(es))
 				torn := read(t, path)
 				closeLog(t, l)
 
-				// Of the last write, all sectors but one, or only some of them.
+				// Lose one sector of the last write, and with even seeds further random sectors.
 				r := rand.New(rand.NewPCG(seed, 1))
 				begin := 0
 				for before[begin] == torn[begin] {
@@ -276,7 +280,7 @@ func TestTornWrite(t *testing.T) {
 	}
 }
 
-// crashed makes a directory whose list of files has the first one only.
+// initMetaOnly creates a log in dir whose metadata lists only the first segment, and removes that segment's file.
 func initMetaOnly(t *testing.T, dir string) {
 	t.Helper()
 	closeLog(t, open(t, dir))
@@ -295,7 +299,7 @@ func write(t testing.TB, path string, b []byte) {
 	testutil.OK(t, os.WriteFile(path, b, 0o600))
 }
 
-// sample makes a log of several files and returns their contents.
+// sample creates a log with several segments and returns the contents of its files by name.
 func sample(t testing.TB) map[string][]byte {
 	t.Helper()
 	dir := t.TempDir()
@@ -312,7 +316,8 @@ func sample(t testing.TB) map[string][]byte {
 	return all
 }
 
-// openDamaged opens the sample with a file changed, nil being without it.
+// openDamaged opens a copy of the log files in all, with the file name replaced by content, or left out if content is
+// nil.
 func openDamaged(t testing.TB, all map[string][]byte, name string, content []byte) error {
 	t.Helper()
 	dir := t.TempDir()
@@ -350,7 +355,7 @@ func TestDamage(t *testing.T) {
 	for _, name := range names {
 		whole := all[name]
 		used := len(bytes.TrimRight(whole, "\x00"))
-		if name != tail { // that one could be missing after a crash
+		if name != tail { // a crash can legitimately leave the last segment missing
 			checkDamaged(t, name+" missing", openDamaged(t, all, name, nil))
 			checkDamaged(t, name+" of other content", openDamaged(t, all, name, []byte("something else altogether")))
 			if name != metadb.FileName {
@@ -366,7 +371,7 @@ func TestDamage(t *testing.T) {
 		}
 		lastWrite := used
 		if name == tail {
-			lastWrite = used / 2 // damage of the last write can't be told from a crash
+			lastWrite = used / 2 // damage to the last write looks like a torn write
 		}
 		for range 50 {
 			b := bytes.Clone(whole)
@@ -424,7 +429,7 @@ func TestDamagedList(t *testing.T) {
 	}
 }
 
-// A file is deleted while an entry in it is read: the entry is looked for again.
+// TestReadWhileTrimmed checks that GetLog retries when a segment is deleted and closed during the read.
 func TestReadWhileTrimmed(t *testing.T) {
 	l := &Log{LogStore: &trimmed{closed: 3}}
 	if err := l.GetLog(1, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
@@ -432,7 +437,8 @@ func TestReadWhileTrimmed(t *testing.T) {
 	}
 }
 
-// trimmed is a log whose files were closed several times under a reader, until it had the present list.
+// trimmed is a fake log whose GetLog fails with os.ErrClosed a set number of times, and then reports that the entry is
+// not found.
 type trimmed struct {
 	raft.LogStore
 	closed int
@@ -445,7 +451,7 @@ func (l *trimmed) GetLog(uint64, *raft.Log) error {
 	return raft.ErrLogNotFound
 }
 
-// What a later version of the library has written is refused, and stays as it is.
+// TestLaterVersion checks that Open rejects a segment written by a newer version of raft-wal, without modifying it.
 func TestLaterVersion(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
@@ -472,7 +478,7 @@ func TestLaterVersion(t *testing.T) {
 		}
 	}
 
-	// What a crash has left of such a write is nothing that anybody has heard of.
+	// A torn write with an unknown frame kind was never acknowledged, so Open may erase it.
 	copy(another[end+len(frame):], make([]byte, frameSize))
 	write(t, path, another)
 	l = open(t, dir)
