@@ -43,10 +43,10 @@ type backend struct {
 
 func openBackend(opts *options, log *slog.Logger) (*backend, error) {
 	if opts.memory {
-		log.Info("sessions are kept in memory only", "limit", opts.Sessions)
+		log.Info("storing data in memory only", "limit", opts.Sessions)
 		return openMemory(opts), nil
 	}
-	log.Info("sessions are kept on disk", "data", opts.Dir, "limit", opts.Sessions)
+	log.Info("storing data on disk", "data", opts.Dir, "limit", opts.Sessions)
 	return openDurable(opts, log)
 }
 
@@ -80,16 +80,16 @@ func (n durableNode) Join(ctx context.Context, peers []string, discard bool) err
 	err := n.Store.Join(ctx, peers, discard)
 	switch {
 	case errors.Is(err, raftstore.ErrOwnSessions):
-		return config.Hint(err, "-discard says that they may go.")
+		return config.Hint(err, "Use -discard to delete this node's data and join anyway.")
 	case errors.Is(err, raftstore.ErrNoPeerPort):
-		return config.Hint(err, "Start it with -peer HOST:PORT.")
+		return config.Hint(err, "Restart the node with -peer HOST:PORT.")
 	}
 	return err
 }
 
 func openDurable(opts *options, log *slog.Logger) (*backend, error) {
 	if info, err := os.Stat(opts.Dir); err == nil && info.Mode().Perm()&0o077 != 0 {
-		log.Warn("the data directory holds secrets, and not only its owner has access: it should have mode 700",
+		log.Warn("the data directory contains secrets but is accessible to other users; it should have mode 700",
 			"data", opts.Dir, "mode", fmt.Sprintf("%o", info.Mode().Perm()))
 	}
 	if err := opts.checkSeal(); err != nil {
@@ -97,10 +97,10 @@ func openDurable(opts *options, log *slog.Logger) (*backend, error) {
 	}
 	if b := opts.detectNewStore(); b != nil {
 		if b.previous != "" && config.StateDir() != "" {
-			log.Warn("this node begins with a new, empty store, and there was one before", "data", b.dir, "before",
+			log.Warn("creating a new, empty store although this node had a store before", "data", b.dir, "before",
 				b.previous)
 		} else {
-			log.Info("this node begins with a new, empty store", "data", b.dir)
+			log.Info("creating a new, empty store", "data", b.dir)
 		}
 	}
 	cfg := opts.storeConfig()
@@ -116,7 +116,7 @@ func openDurable(opts *options, log *slog.Logger) (*backend, error) {
 		return nil, opts.explain(err)
 	}
 	if err := opts.saveStoreLocation(); err != nil {
-		log.Debug("the data directory was not noted", "error", err)
+		log.Debug("cannot record the location of the data directory", "error", err)
 	}
 	back := &backend{
 		store:    store,
@@ -140,7 +140,7 @@ func openDurable(opts *options, log *slog.Logger) (*backend, error) {
 // withDataDirHint adds a hint about -data to err if err is a permission error. It returns other errors unchanged.
 func withDataDirHint(err error) error {
 	if errors.Is(err, os.ErrPermission) {
-		return config.Hint(err, "This user must be able to write to the data directory, -data.")
+		return config.Hint(err, "The user that runs dc_server needs write access to the data directory (-data).")
 	}
 	return err
 }

@@ -31,14 +31,14 @@ func (o *options) check(log *slog.Logger, stdout io.Writer) error {
 			err = unix.Access(filepath.Dir(file), unix.W_OK)
 		}
 		if err != nil {
-			return fmt.Errorf("-seal: the directory of the key must be writable, as the key is replaced: %w", err)
+			return fmt.Errorf("-seal: the directory of the key must be writable for key rotation: %w", err)
 		}
 	}
 	if err := cmp.Or(o.checkDataDir(), o.checkNewStoreAllowed(), o.explain(o.storeConfig().CheckNode())); err != nil {
 		return err
 	}
 	if b := o.detectNewStore(); b != nil {
-		_, err := fmt.Fprintf(stdout, "%s: a start would %s\n", program, o.describeNewStore(b))
+		_, err := fmt.Fprintf(stdout, "%s: starting would %s\n", program, o.describeNewStore(b))
 		return err
 	}
 	return nil
@@ -46,15 +46,15 @@ func (o *options) check(log *slog.Logger, stdout io.Writer) error {
 
 // describeNewStore describes the store that a start would create. The text completes the sentence "starting would …".
 func (o *options) describeNewStore(b *pendingStore) string {
-	text := "make a new, empty store in " + b.dir
+	text := "create a new, empty store in " + b.dir
 	if len(o.Cluster)+len(o.Join) > 0 {
-		text += ", and be a new node of its cluster"
+		text += " and enter the cluster as a new node"
 	}
 	if b.previous != "" && b.previous != b.dir {
-		text += "; there is one of a node of this name in " + b.previous
+		text += "; a node with this name already has a store in " + b.previous
 	}
 	if !o.dataGiven && config.StateDir() == "" {
-		text += "; as a service of systemd, it would be in that service's state directory"
+		text += "; under systemd, the store would be in the service's state directory instead"
 	}
 	return text
 }
@@ -82,7 +82,7 @@ func (o *options) checkDataDir() error {
 	}
 	if err := raftstore.CheckDir(o.Dir, known...); err != nil {
 		if errors.Is(err, raftstore.ErrForeign) {
-			return config.Hint(err, "-data takes a directory for this node alone: one that is empty, or not there yet.")
+			return config.Hint(err, "Set -data to a dedicated directory that is empty or does not exist yet.")
 		}
 		return withDataDirHint(err)
 	}

@@ -26,15 +26,15 @@ func TestCheckOnly(t *testing.T) {
 	t.Cleanup(func() { testutil.OK(t, os.Chmod(keys, 0o700)) })
 	locked := "the directory of the key must be writable"
 	if os.Geteuid() == 0 { // root can write to a read-only directory
-		locked = "the settings would do"
+		locked = "configuration OK"
 	}
 	for args, want := range map[string]string{
-		"-listen IP:127.0.0.1:1 -data " + node:                                "the settings would do",
+		"-listen IP:127.0.0.1:1 -data " + node:                                "configuration OK",
 		"-listen IP:127.0.0.1:1 -node n2 -data " + node:                       "belongs to node n1",
 		"-listen IP:127.0.0.1:1 -raft-log wal -data " + node:                  "start with -raft-log bolt",
 		"-listen IP:127.0.0.1:1 -data " + dir + "/new -seal " + keys + "/key": locked,
-		"-listen IP:127.0.0.1:1 -data " + dir + "/new":                        "the settings would do",
-		"-listen IP:127.0.0.1:1 -memory":                                      "the settings would do",
+		"-listen IP:127.0.0.1:1 -data " + dir + "/new":                        "configuration OK",
+		"-listen IP:127.0.0.1:1 -memory":                                      "configuration OK",
 		"-data new":                                                           "-listen is needed",
 		"-listen IP:127.0.0.1:1 -data " + dir:                                 "is no node's: it has notes",
 		"-listen IP:127.0.0.1:1 -data " + dir + "/new -seal /nowhere":         "-seal: ",
@@ -44,8 +44,8 @@ func TestCheckOnly(t *testing.T) {
 		var out, log bytes.Buffer
 		err := run(t.Context(), append(strings.Fields(args), "-check"), &out, &log)
 		status := config.Exit(program, err, &out)
-		if good := strings.Contains(want, "would do"); !strings.Contains(out.String(), want) || good != (status == 0) ||
-			!good && status != 2 {
+		good := want == "configuration OK"
+		if !strings.Contains(out.String(), want) || good != (status == 0) || !good && status != 2 {
 			t.Errorf("%s: status %d, %s, want %s", args, status, &out, want)
 		}
 	}

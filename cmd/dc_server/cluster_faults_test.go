@@ -88,14 +88,14 @@ func wantExit(t *testing.T, ctx context.Context, s *procs.Server, status int, pa
 	t.Helper()
 	code, err := s.Wait(ctx)
 	if err != nil {
-		t.Fatalf("it runs on, where %q was expected: %v", part, err)
+		t.Fatalf("the server is still running, want an exit with %q: %v", part, err)
 	}
 	last := s.Log()[strings.LastIndex(s.Log(), "\ndc_server: ")+1:]
 	if code != status || !strings.HasPrefix(last, "dc_server: ") || !strings.Contains(last, part) {
-		t.Errorf("status %d, and its last words are %q; want %d and %q", code, last, status, part)
+		t.Errorf("got status %d and message %q; want %d and %q", code, last, status, part)
 	}
 	if strings.Contains(s.Log(), "goroutine ") {
-		t.Errorf("a stack trace, where %q was expected", part)
+		t.Errorf("got a stack trace, want %q", part)
 	}
 }
 
@@ -135,7 +135,7 @@ func TestFrozenLeaderServesNoStaleReads(t *testing.T) {
 			go func() {
 				got, err := there.Get(ctx, id(i))
 				if err == nil && !bytes.Equal(got, after) {
-					err = fmt.Errorf("the session is %q, and %q was acknowledged", got, after)
+					err = fmt.Errorf("stale read: got %q, want %q", got, after)
 				}
 				answers <- err
 			}()
@@ -199,7 +199,7 @@ func TestMinorityRespondsAndRecovers(t *testing.T) {
 		}
 		for range cap(answers) {
 			if err := <-answers; !errors.Is(err, wire.Disconnected) {
-				t.Fatalf("a node alone answers %v", err)
+				t.Fatalf("a node without a quorum returned %v, want Disconnected", err)
 			}
 		}
 		testutil.OK(t, back.Start())

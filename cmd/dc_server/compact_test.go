@@ -65,7 +65,7 @@ func TestKillWhileCompacting(t *testing.T) {
 	stop()
 	verify(t, ctx, ledger, servers...)
 	c := ledger.Counts()
-	t.Logf("%d acknowledged, %d removed, %d of unknown fate", c.Added, c.Removed, c.Unknown)
+	t.Logf("%d acknowledged, %d removed, %d with unknown outcome", c.Added, c.Removed, c.Unknown)
 }
 
 // TestStopWhileCompacting checks that a node stops cleanly during a compaction, without having to finish it, and loses

@@ -55,7 +55,7 @@ func startAll(t *testing.T, servers []*procs.Server) {
 		for _, s := range servers {
 			s.Kill()
 			if t.Failed() {
-				t.Logf("%s said:\n%s", s.Name, s.Log())
+				t.Logf("output of %s:\n%s", s.Name, s.Log())
 			}
 		}
 	})
@@ -175,7 +175,7 @@ func killSingleNode(t *testing.T, crashes int, flags ...string) {
 	stop()
 	verify(t, ctx, ledger, s)
 	c := ledger.Counts()
-	t.Logf("%d acknowledged, %d removed, %d of unknown fate", c.Added, c.Removed, c.Unknown)
+	t.Logf("%d acknowledged, %d removed, %d with unknown outcome", c.Added, c.Removed, c.Unknown)
 }
 
 func TestKillLeader(t *testing.T)    { killLeader(t, crashes) }
@@ -191,7 +191,7 @@ func killLeader(t *testing.T, crashes int, flags ...string) {
 		ledger.ResetGap()
 		leader.Kill()
 		waitAcknowledged(t, ledger, 100)
-		t.Logf("killed %s: %v without an answer", leader.Name, ledger.LongestGap())
+		t.Logf("killed %s: %v without a response", leader.Name, ledger.LongestGap())
 		testutil.OK(t, leader.Start())
 	}
 	stop()
@@ -201,7 +201,7 @@ func killLeader(t *testing.T, crashes int, flags ...string) {
 	waitLeader(t, ctx, servers...)
 	verify(t, ctx, ledger, servers...)
 	c := ledger.Counts()
-	t.Logf("%d acknowledged, %d removed, %d of unknown fate", c.Added, c.Removed, c.Unknown)
+	t.Logf("%d acknowledged, %d removed, %d with unknown outcome", c.Added, c.Removed, c.Unknown)
 }
 
 // TestStopLeader checks that stopping the leader with SIGTERM under load loses no acknowledged write. The leader
@@ -216,7 +216,7 @@ func TestStopLeader(t *testing.T) {
 		ledger.ResetGap()
 		testutil.OK(t, leader.Stop())
 		waitAcknowledged(t, ledger, 100)
-		t.Logf("stopped %s: %v without an answer", leader.Name, ledger.LongestGap())
+		t.Logf("stopped %s: %v without a response", leader.Name, ledger.LongestGap())
 		testutil.OK(t, leader.Start())
 	}
 	stop()

@@ -80,8 +80,8 @@ func TestDirectoryOfOtherFiles(t *testing.T) {
 	if code := config.Exit(program, err, &stderr); code != 3 || !errors.Is(err, raftstore.ErrForeign) {
 		t.Errorf("exit status %d, %v", code, err)
 	}
-	if want := "it has thesis.txt, and no node.json\n-data takes a directory for this node " +
-		"alone"; !strings.Contains(stderr.String(), want) {
+	if want := "it has thesis.txt, and no node.json\nSet -data to a dedicated " +
+		"directory"; !strings.Contains(stderr.String(), want) {
 		t.Errorf("got %s", &stderr)
 	}
 	if list, err := os.ReadDir(dir); err != nil || len(list) != 1 {

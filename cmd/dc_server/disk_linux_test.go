@@ -20,8 +20,8 @@ import (
 
 // startOnFaultyDisk starts a node on a disk with fault injection, adds faultSessions sessions, and waits until they are
 // flushed to the state file.
-func startOnFaultyDisk(t *testing.T, flags ...string) (ctx context.Context, s *procs.Server, disk *testutil.FaultyDisk) {
-	disk = testutil.NewFaultyDisk(t)
+func startOnFaultyDisk(t *testing.T, flags ...string) (context.Context, *procs.Server, *testutil.FaultyDisk) {
+	disk := testutil.NewFaultyDisk(t)
 	ctx, cfg := testContext(t), processConfig(t)
 	cfg.Dir = disk.Dir
 	s, err := procs.NewServer(cfg, "n1")
@@ -125,7 +125,7 @@ func diskLosesAWrite(t *testing.T, kind, log string, part int64) {
 		testutil.OK(t, s.Start())
 		waitLeader(t, ctx, s)
 		if there, _ := countSessions(t, ctx, s); there != faultSessions {
-			t.Errorf("%d of %d sessions are there", there, faultSessions)
+			t.Errorf("got %d sessions, want %d", there, faultSessions)
 		}
 		err := connect(t, s).Have(ctx, []byte("more"))
 		more[i] = err == nil
@@ -133,7 +133,7 @@ func diskLosesAWrite(t *testing.T, kind, log string, part int64) {
 		disk.Restart()
 	}
 	if more[0] && !more[1] {
-		t.Error("what the restarted node has told clients is gone after a restart of the machine")
+		t.Error("a session that the restarted node had returned to clients was lost in a machine restart")
 	}
 }
 
@@ -142,10 +142,10 @@ func TestDiskIsReadOnly(t *testing.T) {
 	ctx, s, disk := startOnFaultyDisk(t)
 	disk.ReadOnly()
 	if there, _ := countSessions(t, ctx, s); there != faultSessions {
-		t.Errorf("%d of %d sessions are there", there, faultSessions)
+		t.Errorf("got %d sessions, want %d", there, faultSessions)
 	}
 	if err := connect(t, s).Add(ctx, []byte("more"), faultData, time.Hour); err == nil {
-		t.Error("the disk takes nothing, and a write was acknowledged")
+		t.Error("a write was acknowledged although the disk is read-only")
 	}
 	wantExit(t, ctx, s, 1, "disk failed: write to the log: write "+s.Dir+"/raft.db: read-only file system")
 }

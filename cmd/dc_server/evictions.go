@@ -28,8 +28,8 @@ func watchEvictions(ctx context.Context, dropped func() (expired, evicted uint64
 		evicting := evicted > seen
 		seen = evicted
 		if evicting && (warned.IsZero() || time.Since(warned) >= evictionWarnInterval) {
-			log.Warn("sessions or records are evicted before they expire, to keep to the limits (-sessions, "+
-				"-max-bytes)", "evicted", evicted-reported, "limit", limit)
+			log.Warn("evicting unexpired sessions or records to stay within -sessions or -max-bytes",
+				"evicted", evicted-reported, "limit", limit)
 			warned, reported = time.Now(), evicted
 		}
 	}

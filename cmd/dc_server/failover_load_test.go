@@ -77,7 +77,7 @@ func (f *failoverCluster) startProbes(ctx context.Context, nodes []*procs.Server
 // failover.
 type wrongDataError struct{ data []byte }
 
-func (w wrongDataError) Error() string { return fmt.Sprintf("GET was answered with %q", w.data) }
+func (w wrongDataError) Error() string { return fmt.Sprintf("GET returned wrong data: %q", w.data) }
 
 func (f *failoverCluster) read(ctx context.Context, c *client.Client) error {
 	data, err := c.Get(ctx, f.known.id)
@@ -129,7 +129,7 @@ func (q *probeLoad) waitFirstReplies(ctx context.Context, since time.Time) ([]ti
 				missing--
 			}
 		case <-ctx.Done():
-			return nil, fmt.Errorf("%d of %d callers are not answered: %w", missing, q.clients, ctx.Err())
+			return nil, fmt.Errorf("%d of %d clients got no response: %w", missing, q.clients, ctx.Err())
 		}
 	}
 	return took, nil

@@ -74,7 +74,8 @@ type failoverCluster struct {
 	kills   []killResult
 }
 
-func newFailoverCluster(t *testing.T, ctx context.Context, name string, cfg procs.Config, kind raftstore.LogKind) *failoverCluster {
+func newFailoverCluster(t *testing.T, ctx context.Context, name string, cfg procs.Config,
+	kind raftstore.LogKind) *failoverCluster {
 	t.Helper()
 	f := &failoverCluster{name: fmt.Sprintf("%s, %s", kind, name), known: session{[]byte("known"), []byte("to all")},
 		servers: newCluster(t, ctx, cfg, 3, "-raft-log", kind.String())}

@@ -26,8 +26,8 @@ const program = "dc_server"
 
 const intro = `usage: dc_server -listen ADDR [flags]
 
-Keeps TLS sessions for distcache clients, and what other programs keep in memcached or Redis:
-on disk, and replicated when there are several nodes.
+Stores TLS sessions for distcache clients, and keys for memcached and Redis clients.
+Data is kept on disk and, in a cluster, replicated to every node.
 
   one node       dc_server -listen IP:9001
   three nodes    dc_server -listen TLS:9001 -certs DIR -node n1 \
@@ -74,86 +74,88 @@ func defaults() *options {
 func (o *options) flags() *config.Set {
 	set := config.New(program, intro)
 	set.Group("Clients")
-	set.Addresses(&o.listen, "listen", "where clients connect; may be repeated; "+
-		"needed unless another protocol is served")
-	set.Duration(&o.timeout, "timeout", "the longest that any request may take; then the answer is DISCONNECTED; "+
-		"in a pipeline, commands for one key follow each other, and each may take so long")
+	set.Addresses(&o.listen, "listen", "address to listen on for distcache clients; may be repeated; "+
+		"required unless -memcached, -redis or -sessiond is set")
+	set.Duration(&o.timeout, "timeout", "request timeout; a request that takes longer fails with DISCONNECTED; "+
+		"pipelined commands for the same key run in order, and the timeout applies to each separately")
 	set.Millis(&o.minTimeout, 0, wire.MaxTimeout, "mintimeout",
-		"raise shorter timeouts of added sessions to this; needed for Apache httpd's mod_socache_dc, "+
-			"which asks for less than a second whatever its configuration says")
-	set.Uint64(&o.progress, math.MaxInt, "progress", "print a line with the counts of operations and sessions "+
-		"after every N operations, and at least once a second while there are operations; 0 is never")
+		"minimum session TTL; shorter TTLs are raised to this value; needed for Apache httpd's mod_socache_dc, "+
+			"which requests less than a second regardless of its configuration")
+	set.Uint64(&o.progress, math.MaxInt, "progress", "print the operation and session counts "+
+		"after every N operations, and at least once per second while there is activity; 0 disables this")
 
 	o.front = frontend.Flags(set)
 	set.Group("Sessions")
 	set.Uint64(&o.Sessions, math.MaxInt, "sessions",
-		"the most sessions and records kept; past it, the sessions that expire soonest are evicted, and records when "+
-			"no session is left; 0 is no limit")
+		"maximum number of sessions and records (Redis or memcached keys); above it, the sessions that expire "+
+			"soonest are evicted first, then records; 0 means no limit")
 	set.Func("max-bytes", "SIZE", bytesize.Syntax, "",
-		"the most bytes of ids and data kept, 4MiB or more; past it, sessions and records are evicted as with "+
-			"-sessions; by default no limit",
+		"maximum total size of keys and values, at least 4MiB; above it, entries are evicted as for "+
+			"-sessions; by default there is no limit",
 		config.Parsed(&o.MaxBytes, bytesize.Parse))
-	set.String(&o.Dir, "data", "DIR", "the path of a directory", "the data directory, where sessions are kept on disk")
+	set.String(&o.Dir, "data", "DIR", "the path of a directory", "directory in which the node stores its data")
 	set.Func("disk-reserve", "SIZE", bytesize.Syntax, "",
-		"how much of the disk is kept free: with less, new sessions and records are refused, and reads and removals "+
-			"go on; by default 256MiB, or a quarter of the disk, if that is less; 0 is none",
+		"disk space to keep free; below it, new sessions and records are refused, but reads and deletions "+
+			"still work; by default 256MiB or a quarter of the disk, whichever is less; 0 disables the reserve",
 		config.Parsed(&o.reserve, bytesize.Parse))
 	set.Duration(&o.SlowDisk, "slow-disk",
-		"the time of a write to the log, on average, above which the disk is slow: a leader whose disk "+
-			"is slow for some seconds hands over to a node with a quicker one")
-	set.Bool(&o.memory, "memory", "keep sessions in memory only, unreplicated, as the original dc_server does")
+		"average Raft log write latency above which the disk counts as slow; a leader whose disk "+
+			"is slow for several seconds transfers leadership to a node with a faster disk")
+	set.Bool(&o.memory, "memory", "store data in memory only, without replication, like the original dc_server")
 	set.Func("reads", "linearizable|leader|local", "linearizable, leader or local", o.Reads.String(),
-		"linearizable: a read sees every write acknowledged before it, on any node; "+
-			"leader: faster, but a leader that was just deposed may answer from old state for a moment; "+
-			"local: this node answers from what it has",
+		"read consistency; linearizable: a read on any node sees every write acknowledged before it; "+
+			"leader: faster, but a leader that was just deposed may briefly return stale data; "+
+			"local: read this node's own copy, which may be stale",
 		config.Parsed(&o.Reads, raftstore.ParseReadMode))
 	set.Func("raft-log", "bolt|wal", "bolt or wal", o.RaftLog.String(),
-		"how the Raft log is kept; bolt: one bbolt file; wal: files that are only appended to, "+
-			"which need one sync of the disk per write instead of two; \"dc_admin convert-log\" converts a log",
+		"storage format of the Raft log; bolt: one bbolt file; wal: append-only files, "+
+			"which need one fsync per write instead of two; \"dc_admin convert-log\" converts an existing log",
 		config.Parsed(&o.RaftLog, raftstore.ParseLogKind))
 
-	set.Duration(&o.LogAge, "raft-log-age", "the age at which session data in the clear leave the Raft log of a quiet "+
-		"node; it may take twice as long")
+	set.Duration(&o.LogAge, "raft-log-age", "age after which plaintext data is removed from the Raft log of an "+
+		"idle node; removal may take up to twice this long")
 	set.String(&o.Seal, "seal", "FILE", "the path of a file",
-		"the key under which session data are sealed, made by \"dc_admin seal-key\" and the same on all nodes; "+
-			"it is replaced in each epoch, so its directory must be writable, and best be in memory; "+
-			"without it, session data are on disk as they are")
+		"key file for encrypting data at rest, created by \"dc_admin seal-key\" and the same on all nodes; "+
+			"the file is rewritten at each key rotation, so its directory must be writable, preferably on tmpfs; "+
+			"without this flag, data is stored in plaintext")
 
-	set.Bool(&o.coreDumps, "core-dumps", "with -seal, let a crash leave a core dump, which has keys in it")
+	set.Bool(&o.coreDumps, "core-dumps", "with -seal, allow core dumps even though they contain encryption keys")
 
 	set.Group("Cluster")
 	set.String(&o.Name, "node", "NAME", "a name", "this node's name, unique in its cluster; "+
-		"without it, a data directory that is in use keeps the name that it has")
+		"if omitted, a node with an existing data directory keeps its stored name")
 	set.MarkHostDependent("node")
-	set.HostPort(&o.Peer, true, "peer", "where other nodes reach this one; without it, none can join")
-	set.HostPort(&o.Advertise, false, "advertise", "the address that other nodes are told, if it is not -peer")
-	set.List("cluster", "NAME=HOST:PORT,…", "NAME=HOST:PORT of every node, with commas between them",
-		"all nodes of a cluster that starts together, this one too, with the same list on each; it also sets -peer",
+	set.HostPort(&o.Peer, true, "peer", "address to listen on for other nodes; without it, no node can join")
+	set.HostPort(&o.Advertise, false, "advertise", "address that other nodes connect to, if different from -peer")
+	set.List("cluster", "NAME=HOST:PORT,…", "a comma-separated list of NAME=HOST:PORT",
+		"all initial nodes of a new cluster, including this node; use the same list on each; also sets -peer",
 		o.addNode)
-	set.HostPorts(&o.Join, "join", "peers of a cluster to join; for a member, where others that have moved may be")
+	set.HostPorts(&o.Join, "join", "peer addresses of an existing cluster to join; "+
+		"a node that is already a member uses them to find members whose addresses have changed")
 
 	set.Bool(&o.OpenJoins, "open-joins", "let any node with a certificate of this cluster join; without it, a node "+
-		"joins if its name is a member's, or stands in the leader's -cluster, or was granted with \"dc_admin grant\"")
+		"can join only if it replaces a member of the same name, is in the leader's -cluster list, "+
+		"or was approved with \"dc_admin grant\"")
 	set.Duration(&o.Cleanup, "cleanup",
-		"how long a voter may be unreachable before it is removed from the cluster, if the others "+
-			"are enough without it; 5s or more, and best hours; by default, no voter is removed")
-	set.Bool(&o.HoldLevel, "hold-level", "keep the cluster in the formats of the earlier version while this node is a "+
-		"member, so that nodes can go back to it")
+		"remove a voter from the cluster after it has been unreachable for this long, if the remaining voters "+
+			"have a quorum; at least 5s, preferably hours; by default, no voter is removed")
+	set.Bool(&o.HoldLevel, "hold-level", "do not upgrade the cluster's data formats while this node is a "+
+		"member, so that a rollback to the previous version stays possible")
 	set.Duration(&o.Heartbeat, "heartbeat",
-		"how long a node waits for a word from its leader before it looks for another one; more for "+
-			"slow networks; give all nodes the same value")
-	set.Bool(&o.Insecure, "insecure-peer", "let nodes talk to each other without certificates over a network: "+
-		"whoever reaches the peer port can read and change every session")
-	set.List("peer-deny", "NAME,…", "names of nodes, with commas between them",
-		"nodes with which this one does not talk, though they have certificates of the cluster: a member that "+
-			"can't be trusted any more; give it to all others",
+		"how long a node waits for a heartbeat from the leader before it starts an election; increase it on "+
+			"slow networks; use the same value on all nodes")
+	set.Bool(&o.Insecure, "insecure-peer", "allow traffic between nodes over a network without TLS; "+
+		"anyone who can reach the peer port can then read and change all data")
+	set.List("peer-deny", "NAME,…", "a comma-separated list of node names",
+		"refuse to communicate with these nodes even if their certificates are valid; to lock out a compromised "+
+			"member, set this on all other nodes",
 		func(word string) error { o.denied = append(o.denied, word); return nil })
 
 	o.tls = set.TLS(true)
 	set.Group("Operation")
-	set.Addresses(&o.admin, "admin", "where dc_admin connects, and where /metrics, /healthz and /readyz are; "+
-		"over IP nothing can be changed, over TLS with a certificate of the role admin; may be repeated; "+
-		"without -memory, UNIX:DIR/admin.sock in the -data directory is added unless a socket is given")
+	set.Addresses(&o.admin, "admin", "address for dc_admin, /metrics, /healthz and /readyz; may be repeated; "+
+		"IP addresses are read-only, and changes over TLS need a certificate with the role admin; "+
+		"admin.sock in the -data directory is added unless a Unix socket or -memory is given")
 	set.File()
 	o.daemon = daemon.Flags(set)
 	return set
@@ -185,8 +187,8 @@ func (o *options) read(set *config.Set, args []string, stdout io.Writer) (*optio
 		return nil, err
 	}
 	if len(o.listen) == 0 && !o.front.Given() {
-		return nil, config.Usagef("-listen is needed: where clients connect, such as -listen IP:127.0.0.1:9001 or " +
-			"-listen UNIX:/run/distcache.sock; or -memcached, -redis or -sessiond")
+		return nil, config.Usagef("-listen is needed: give an address for clients, such as -listen IP:127.0.0.1:9001 " +
+			"or -listen UNIX:/run/distcache.sock, or use -memcached, -redis or -sessiond")
 	}
 	if err := o.requireCerts(); err != nil {
 		return nil, err
@@ -226,9 +228,9 @@ func (o *options) requireCerts() error {
 func (o *options) checkPeerDeny() error {
 	switch {
 	case len(o.denied) > 0 && !o.tls.Given():
-		return config.Usagef("-peer-deny needs -certs: without certificates a node can say any name")
+		return config.Usagef("-peer-deny needs -certs: without certificates a node can claim any name")
 	case slices.Contains(o.denied, o.Name):
-		return config.Usagef("-peer-deny names this node, %s: give it to the others", o.Name)
+		return config.Usagef("-peer-deny lists this node (%s): set the flag on the other nodes instead", o.Name)
 	}
 	return nil
 }
@@ -246,7 +248,7 @@ func (o *options) addAdminSocket() error {
 	case err == nil:
 		o.admin = append(o.admin, at)
 	case len(o.admin) == 0:
-		return config.Usagef("-admin is needed, since the admin socket cannot be in that data directory: %w", err)
+		return config.Usagef("-admin is needed: cannot create the admin socket in the data directory: %w", err)
 	}
 	return nil
 }
@@ -262,7 +264,8 @@ func (o *options) checkAddressOverlap() error {
 		}
 		peer = []config.ListenAddr{{Flag: "-peer", Text: o.Peer, At: at}}
 	}
-	return config.CheckNoOverlap(config.ListenAddrs("-listen", o.listen), o.front.ListenAddrs(), config.ListenAddrs("-admin", o.admin), peer)
+	return config.CheckNoOverlap(config.ListenAddrs("-listen", o.listen), o.front.ListenAddrs(),
+		config.ListenAddrs("-admin", o.admin), peer)
 }
 
 // storeConfig returns the complete configuration of the replicated store, including the fields derived from other
@@ -294,9 +297,8 @@ func checkMemoryFlags(set *config.Set) error {
 		"insecure-peer", "peer-deny", "open-joins", "seal", "core-dumps", "disk-reserve", "slow-disk", "cleanup",
 		"max-bytes", "hold-level", "heartbeat"} {
 		if set.Given(name) {
-			return config.Usagef("-memory and -%s don't go together: with -memory nothing is kept on disk or on other "+
-				"nodes",
-				name)
+			return config.Usagef("-memory and -%s cannot be combined: -memory stores nothing on disk or on other "+
+				"nodes", name)
 		}
 	}
 	return nil
@@ -316,7 +318,7 @@ func (o *options) resolveName(set *config.Set) error {
 		o.Name = before
 	}
 	if o.Name == "" {
-		return config.Usagef("-node is needed, as this host has no name")
+		return config.Usagef("-node is needed because this machine has no host name")
 	}
 	return nil
 }
@@ -326,27 +328,26 @@ func (o *options) resolveName(set *config.Set) error {
 func (o *options) resolvePeerAddress() error {
 	switch {
 	case len(o.Cluster) > 0 && len(o.Join) > 0:
-		return config.Usagef("-cluster and -join don't go together: a node starts with its cluster, or joins an " +
-			"existing one")
+		return config.Usagef("-cluster and -join cannot be combined: use -cluster to bootstrap a new cluster, " +
+			"or -join to join an existing one")
 	case len(o.Cluster) > 0:
 		return o.resolvePeerFromCluster()
 	case o.Peer == "" && len(o.Join) > 0:
-		return config.Usagef("-join needs -peer: the address, HOST:PORT, where the cluster reaches this node")
+		return config.Usagef("-join needs -peer, the HOST:PORT at which other nodes can reach this node")
 	case o.Peer == "" && o.Advertise != "":
-		return config.Usagef("-advertise needs -peer: the address that this node listens on for the others")
+		return config.Usagef("-advertise needs -peer, the address on which this node listens for other nodes")
 	case o.Peer == "":
 		return nil
 	}
 	if o.Advertise == "" {
 		if !namesHost(o.Peer) {
-			return config.Usagef("-peer %s names no host that others could connect to: give one with -advertise "+
-				"HOST:PORT",
+			return config.Usagef("-peer %s has no host that other nodes can connect to: add -advertise HOST:PORT",
 				o.Peer)
 		}
 		o.Advertise = o.Peer
 	}
 	if !namesHost(o.Advertise) {
-		return config.Usagef("-advertise %s names no host that others could connect to", o.Advertise)
+		return config.Usagef("-advertise %s has no host that other nodes can connect to", o.Advertise)
 	}
 	return nil
 }
@@ -361,7 +362,7 @@ func (o *options) resolvePeerFromCluster() error {
 		}
 	}
 	if own == "" {
-		return config.Usagef("-cluster lists %s, but not this node, which is called %s: give -node one of those names",
+		return config.Usagef("-cluster lists %s, but not this node (%s): set -node to one of the listed names",
 			strings.Join(names, ", "), o.Name)
 	}
 	if o.Peer == "" {
@@ -371,7 +372,7 @@ func (o *options) resolvePeerFromCluster() error {
 		o.Advertise = own
 	}
 	if !namesHost(o.Advertise) {
-		return config.Usagef("-advertise %s names no host that others could connect to", o.Advertise)
+		return config.Usagef("-advertise %s has no host that other nodes can connect to", o.Advertise)
 	}
 	return nil
 }
@@ -399,7 +400,7 @@ func (o *options) explain(err error) error {
 	if errors.As(err, &bad) {
 		if bad.Setting == "Security" {
 			return config.Hint(config.Usagef("-peer: %s", bad.Problem),
-				"-certs DIR gives the node a certificate: see \"dc_admin help certs\". -insecure-peer goes without.")
+				"Enable TLS with -certs DIR (see \"dc_admin help certs\"), or allow plaintext with -insecure-peer.")
 		}
 		if name := flagByConfigField[bad.Setting]; name != "" {
 			return config.Usagef("%s: %s", name, bad.Problem)
@@ -408,9 +409,9 @@ func (o *options) explain(err error) error {
 	}
 	if before, bad := raftstore.NodeName(o.Dir); errors.Is(err, raftstore.ErrForeign) && bad == nil && before != "" &&
 		before != o.Name {
-		return config.Hint(err, "A node keeps its name. To go on with its sessions, also in a cluster of several, "+
-			"give it -node %s, and call it so in -cluster on all nodes and in its certificate. For a new, empty node "+
-			"%s, give another -data.", before, o.Name)
+		return config.Hint(err, "A node cannot be renamed. To keep its data, start it with -node %s, "+
+			"and use that name in its certificate and in -cluster on all nodes. To create a new, empty node "+
+			"named %s, use a different -data directory.", before, o.Name)
 	}
 	var kind *raftstore.LogKindError
 	if errors.As(err, &kind) {

@@ -28,7 +28,7 @@ func TestDefaults(t *testing.T) {
 		t.Errorf("listens on %v", got.listen)
 	}
 	if len(got.admin) != 1 || got.admin[0].String() != "UNIX:./distcache-data/admin.sock" {
-		t.Errorf("dc_admin connects to %v", got.admin)
+		t.Errorf("got admin addresses %v", got.admin)
 	}
 	got.listen, got.admin, got.daemon, got.tls, got.front = nil, nil, nil, nil, nil
 	want := &options{timeout: 2 * time.Second, reserve: -1, Config: raftstore.Config{Sessions: 1000000,
@@ -147,22 +147,22 @@ func TestBadFlags(t *testing.T) {
 	const (
 		ok     = "-listen IP:9001 "
 		names  = "-node n9 -cluster n1=h1:1,n2=h2:2"
-		itself = " is this node's own address: it takes that of another node, a member of the cluster; the first " +
-			"node of a new cluster starts without it"
-		memory = " don't go together: with -memory nothing is kept on disk or on other nodes"
+		itself = " is this node's own address; give the address of another cluster member, " +
+			"or omit this setting on the first node of a new cluster"
+		memory = " cannot be combined: -memory stores nothing on disk or on other nodes"
 	)
 	for args, want := range map[string]string{
-		ok + "-peer-deny n3": "-peer-deny needs -certs: without certificates a node can say any name",
-		"": "-listen is needed: where clients connect, such as -listen IP:127.0.0.1:9001 " +
-			"or -listen UNIX:/run/distcache.sock; or -memcached, -redis or -sessiond",
+		ok + "-peer-deny n3": "-peer-deny needs -certs: without certificates a node can claim any name",
+		"": "-listen is needed: give an address for clients, such as -listen IP:127.0.0.1:9001 " +
+			"or -listen UNIX:/run/distcache.sock, or use -memcached, -redis or -sessiond",
 		ok + "word":        `unexpected argument "word": settings are given as -flag value`,
 		ok + "-colour red": "unknown flag -colour",
 		"-listen": "-listen needs a value: it takes an address such as 127.0.0.1:9001, IP:9001, " +
 			"TLS:host:9001 or UNIX:/path",
 		ok + "-peer 10.0.0.1:1": "-peer: 10.0.0.1:1 can be reached from other machines, and without certificates " +
 			"anybody who reaches it can read and change every session",
-		"-listen TLS:9001": "-listen TLS:9001 needs a certificate: give -certs DIR, a directory that " +
-			"\"dc_admin certs new\" has made",
+		"-listen TLS:9001": "-listen TLS:9001 needs a certificate: set -certs to a directory created by " +
+			"\"dc_admin certs new\"",
 		ok + "-timeout 2": `-timeout takes a duration above 0 such as 2s or 500ms, not "2"`,
 		ok + "-mintimeout 604800001": `-mintimeout takes a number of milliseconds from 0 to 604800000, ` +
 			`or a duration such as 5s, not "604800001"`,
@@ -174,44 +174,44 @@ func TestBadFlags(t *testing.T) {
 		ok + "-raft-log boltdb": `-raft-log takes bolt or wal, not "boltdb"`,
 		ok + "-peer h": `-peer takes HOST:PORT such as 10.0.0.1:7001 or :7001: ` +
 			`"h": missing port in address`,
-		ok + "-peer :7001": "-peer :7001 names no host that others could connect to: give one with " +
+		ok + "-peer :7001": "-peer :7001 has no host that other nodes can connect to: add " +
 			"-advertise HOST:PORT",
-		ok + "-peer 0.0.0.0:7001": "-peer 0.0.0.0:7001 names no host that others could connect to: give one with " +
+		ok + "-peer 0.0.0.0:7001": "-peer 0.0.0.0:7001 has no host that other nodes can connect to: add " +
 			"-advertise HOST:PORT",
-		ok + "-peer [::]:7001": "-peer [::]:7001 names no host that others could connect to: give one with " +
+		ok + "-peer [::]:7001": "-peer [::]:7001 has no host that other nodes can connect to: add " +
 			"-advertise HOST:PORT",
-		ok + "-peer :1 -advertise [::]:1": "-advertise [::]:1 names no host that others could connect to",
+		ok + "-peer :1 -advertise [::]:1": "-advertise [::]:1 has no host that other nodes can connect to",
 		ok + "-advertise :7001":           `-advertise takes HOST:PORT such as 10.0.0.1:7001: ":7001" names no host`,
-		ok + "-advertise h:7001": "-advertise needs -peer: the address that this node listens on for the " +
-			"others",
-		ok + "-join h:7001": "-join needs -peer: the address, HOST:PORT, where the cluster reaches this " +
+		ok + "-advertise h:7001": "-advertise needs -peer, the address on which this node listens for " +
+			"other nodes",
+		ok + "-join h:7001": "-join needs -peer, the HOST:PORT at which other nodes can reach this " +
 			"node",
-		ok + "-peer h:1 -join h": `-join takes HOST:PORT, or several with commas between them: "h": missing port ` +
+		ok + "-peer h:1 -join h": `-join takes a comma-separated list of HOST:PORT: "h": missing port ` +
 			`in address`,
 		ok + "-peer h:1 -join H:1": "-join: H:1" + itself,
 		ok + "-peer :1 -advertise 10.0.0.1:1 -join " +
 			"10.0.0.1:1,[::ffff:10.0.0.1]:1": "-join: 10.0.0.1:1,[::ffff:10.0.0.1]:1" +
 			itself,
-		ok + "-cluster n1": `-cluster takes NAME=HOST:PORT of every node, with commas between them: "n1" is not ` +
+		ok + "-cluster n1": `-cluster takes a comma-separated list of NAME=HOST:PORT: "n1" is not ` +
 			`NAME=HOST:PORT`,
-		ok + "-cluster =h:1": `-cluster takes NAME=HOST:PORT of every node, with commas between them: "=h:1" is not ` +
+		ok + "-cluster =h:1": `-cluster takes a comma-separated list of NAME=HOST:PORT: "=h:1" is not ` +
 			`NAME=HOST:PORT`,
-		ok + "-cluster n1=h": `-cluster takes NAME=HOST:PORT of every node, with commas between them: node n1: "h": ` +
+		ok + "-cluster n1=h": `-cluster takes a comma-separated list of NAME=HOST:PORT: node n1: "h": ` +
 			`missing port in address`,
-		ok + names: "-cluster lists n1, n2, but not this node, which is called n9: give -node one of those " +
+		ok + names: "-cluster lists n1, n2, but not this node (n9): set -node to one of the listed " +
 			"names",
-		ok + "-join h:1 " + names: "-cluster and -join don't go together: a node starts with its cluster, or joins " +
-			"an existing one",
+		ok + "-join h:1 " + names: "-cluster and -join cannot be combined: use -cluster to bootstrap a new cluster, " +
+			"or -join to join an existing one",
 		ok + "-admin h:x": `-admin takes an address such as 127.0.0.1:9001, IP:9001, TLS:host:9001 or ` +
 			`UNIX:/path: address "h:x": ` +
 			`unknown kind "h": it must begin with IP:, IPv4:, IPv6:, TLS:, UNIX: or FD:`,
 		ok + "-listen IP:9001": "-listen IP:9001 is given twice",
-		ok + "-admin IP:127.0.0.1:9001": "-listen IP:9001 and -admin IP:127.0.0.1:9001 are the same place: each " +
-			"needs one of its own",
-		ok + "-peer 127.0.0.1:9001": "-listen IP:9001 and -peer 127.0.0.1:9001 are the same place: each " +
-			"needs one of its own",
-		ok + "-memory -admin IP:9001": "-listen IP:9001 and -admin IP:9001 are the same place: each needs one " +
-			"of its own",
+		ok + "-admin IP:127.0.0.1:9001": "-listen IP:9001 and -admin IP:127.0.0.1:9001 overlap: " +
+			"use a different address for each",
+		ok + "-peer 127.0.0.1:9001": "-listen IP:9001 and -peer 127.0.0.1:9001 overlap: " +
+			"use a different address for each",
+		ok + "-memory -admin IP:9001": "-listen IP:9001 and -admin IP:9001 overlap: " +
+			"use a different address for each",
 		ok + "-node n:1":                         "-node: a node's name is " + nodename.Rule + `, not "n:1"`,
 		ok + "-node n1 -cluster n1=h1:1,n1=h2:2": "-cluster: two nodes are called n1",
 		ok + "-node n1 -cluster n1=h1:1,n2=h1:1": "-cluster: two nodes have the address h1:1",
@@ -272,7 +272,7 @@ func TestAdminAddresses(t *testing.T) {
 func TestLongDataDirectory(t *testing.T) {
 	_, err := parse([]string{"-listen", "IP:9001", "-data", "/" + strings.Repeat("x", 200)}, io.Discard)
 	if err == nil || !strings.HasPrefix(err.Error(),
-		"-admin is needed, since the admin socket cannot be in that data directory") {
+		"-admin is needed: cannot create the admin socket in the data directory") {
 		t.Errorf("got %v", err)
 	}
 }

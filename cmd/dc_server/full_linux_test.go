@@ -78,6 +78,6 @@ func TestLeadersDiskFull(t *testing.T) {
 	fillLog(t, ctx, c) // writes one value at a time, so no later write triggers a retry
 	wantExit(t, ctx, leader, 1, "disk failed: write")
 	if strings.Contains(leader.Log(), "within") {
-		t.Errorf("its last words:\n%s", leader.Log()[max(0, len(leader.Log())-1000):])
+		t.Errorf("the log reports a timeout:\n%s", leader.Log()[max(0, len(leader.Log())-1000):])
 	}
 }

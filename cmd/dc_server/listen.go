@@ -83,8 +83,8 @@ func (o *options) awaitHost(ctx context.Context, lookup lookupFunc, log *slog.Lo
 			return nil
 		}
 		if !warned {
-			log.Warn("waiting for this node's own name, in -peer, to have an address; \"-peer :PORT -advertise "+
-				"HOST:PORT\" needs none", "peer", o.Peer, "error", err)
+			log.Warn("waiting for the host name in -peer to resolve; to start without waiting, use \"-peer :PORT "+
+				"-advertise HOST:PORT\"", "peer", o.Peer, "error", err)
 		}
 		select {
 		case <-ctx.Done():

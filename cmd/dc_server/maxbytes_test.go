@@ -31,7 +31,8 @@ func TestMaxBytes(t *testing.T) {
 			})
 			c := connect(t, s)
 			for i, want := range map[int]error{all - want: nil, all - want - 1: wire.NotOK} {
-				if err := retryDisconnected(func() error { return c.Have(ctx, fmt.Append(nil, "id", i)) }); err != want {
+				err := retryDisconnected(func() error { return c.Have(ctx, fmt.Append(nil, "id", i)) })
+				if err != want {
 					t.Errorf("%s: session %d: %v, want %v", s.Name, i, err, want)
 				}
 			}

@@ -84,22 +84,23 @@ func (o *options) checkNewStoreAllowed() error {
 	if b == nil || config.StateDir() == "" {
 		return nil
 	}
-	createHint := fmt.Sprintf("For a new, empty store, make the directory: \"install -d -m 700 -o %s %s\".",
+	createHint := fmt.Sprintf("To start with an empty store, create the directory: \"install -d -m 700 -o %s %s\".",
 		tlsconf.UserName(o.daemon.User()), b.dir)
 	switch {
 	case b.missingMount != "": // systemd restarts the service after this error, until the disk is mounted
 		return config.Hint(fmt.Errorf("the disk of the data directory %s is not mounted at %s", b.dir, b.missingMount),
-			"Mount it, and the service goes on. For a new, empty store without that disk, remove %s.", locationPath())
+			"Mount the disk and the service will start. To start with an empty store instead, remove %s.",
+			locationPath())
 	case b.missing && b.previous == b.dir:
-		return config.Hint(fmt.Errorf("%w: %s is gone, where this service had its sessions",
-			raftstore.ErrForeign, b.dir), "Put it back. %s", createHint)
+		return config.Hint(fmt.Errorf("%w: %s, where this service stored its data, no longer exists",
+			raftstore.ErrForeign, b.dir), "Restore the directory. %s", createHint)
 	case b.missing && b.previous != "":
-		return config.Hint(fmt.Errorf("%w: there is no %s, and this service has its sessions in %s",
-			raftstore.ErrForeign, b.dir, b.previous), "If the name is misspelled, correct -data. To take the sessions "+
-			"along, move that directory. %s", createHint)
+		return config.Hint(fmt.Errorf("%w: %s does not exist, and this service's data is in %s",
+			raftstore.ErrForeign, b.dir, b.previous), "If the path is misspelled, correct -data. To relocate the "+
+			"data, move the old directory to the new path. %s", createHint)
 	case b.missing && !filepath.IsAbs(o.Dir):
 		return config.Hint(config.Usagef("-data %s is a relative path, and would be %s for this service", o.Dir, b.dir),
-			"Give the whole path, or none for %s.", config.StateDir())
+			"Use an absolute path, or omit -data to use %s.", config.StateDir())
 	}
 	return nil
 }

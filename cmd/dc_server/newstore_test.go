@@ -41,19 +41,19 @@ func TestServiceDoesNotLoseItsStore(t *testing.T) {
 	}
 
 	if out, status := runCheck(t, "-node", "n1", "-data", first); status != 0 ||
-		!strings.Contains(out, "would make a new, empty store in "+first) {
+		!strings.Contains(out, "would create a new, empty store in "+first) {
 		t.Errorf("a first boot: status %d, %s", status, out)
 	}
 	began(first)
-	refused("misspelled", "there is no "+wrong+", and this service has its sessions in "+first, "-data", wrong)
+	refused("misspelled", wrong+" does not exist, and this service's data is in "+first, "-data", wrong)
 	testutil.OK(t, os.Rename(first, first+".away"))
-	refused("gone", first+" is gone", "-data", first)
+	refused("gone", first+", where this service stored its data, no longer exists", "-data", first)
 	testutil.OK(t, os.Rename(first+".away", first))
-	refused("relative", "there is no "+mustAbs(t, "nowhere"), "-data", "nowhere")
+	refused("relative", mustAbs(t, "nowhere")+" does not exist", "-data", "nowhere")
 
 	testutil.OK(t, os.Mkdir(wrong, 0o700)) // creating the directory confirms the new store
 	began(wrong)
-	refused("the store before, gone too", "has its sessions in "+wrong, "-data", filepath.Join(disks, "x"))
+	refused("the store before, gone too", "service's data is in "+wrong, "-data", filepath.Join(disks, "x"))
 
 	// Record a mount point that is not mounted now.
 	testutil.OK(t, os.WriteFile(locationPath(), []byte(disks+"/disk\n"+disks+"\n"), 0o600))
@@ -80,11 +80,11 @@ func TestServiceLeavesItsStateDirectory(t *testing.T) {
 	start(t, "-listen", "IP:127.0.0.1:0", "-node", "n1", "-data", home).Stop()
 	elsewhere := filepath.Join(t.TempDir(), "data")
 	if out, status := runCheck(t, "-node", "n1", "-data", elsewhere); status != 2 ||
-		!strings.Contains(out, "has its sessions in "+home) {
+		!strings.Contains(out, "service's data is in "+home) {
 		t.Errorf("status %d, %s", status, out)
 	}
 	if _, err := os.Stat(locationPath()); !os.IsNotExist(err) {
-		t.Errorf("a note of the state directory itself: %v", err)
+		t.Errorf("the location file exists although the data is in the state directory: %v", err)
 	}
 }
 
@@ -97,15 +97,15 @@ func TestCheckNamesANewStore(t *testing.T) {
 	start(t, "-listen", "IP:127.0.0.1:0", "-node", "n1", "-data", a).Stop()
 	for args, want := range map[string]string{
 		"-node n1 -data " + a: "",
-		"-node n2 -data " + b: "would make a new, empty store in " + b + "\n",
-		"-node n1 -data " + b: "in " + b + "; there is one of a node of this name in " + a + "\n",
-		"-node n2":            "as a service of systemd",
-		"-node n2 -data " + a: "go on with its sessions, also in a cluster of several, give it -node n1",
-		"-node n2 -insecure-peer -cluster n1=h1:1,n2=h2:2 -data " + b: b + ", and be a new node of its cluster\n",
+		"-node n2 -data " + b: "would create a new, empty store in " + b + "\n",
+		"-node n1 -data " + b: "in " + b + "; a node with this name already has a store in " + a + "\n",
+		"-node n2":            "under systemd",
+		"-node n2 -data " + a: "To keep its data, start it with -node n1",
+		"-node n2 -insecure-peer -cluster n1=h1:1,n2=h2:2 -data " + b: b + " and enter the cluster as a new node\n",
 	} {
 		out, status := runCheck(t, strings.Fields(args)...)
 		if !strings.Contains(out, want) || want == "" && strings.Contains(out, "new, empty") ||
-			(status == 0) == strings.Contains(want, "go on") {
+			(status == 0) == strings.Contains(want, "To keep its data") {
 			t.Errorf("%s: status %d, %s, want %s", args, status, out, want)
 		}
 	}

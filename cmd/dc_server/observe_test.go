@@ -176,7 +176,7 @@ func TestHangupWhileTheStoreOpens(t *testing.T) {
 		})
 	})
 	// Only a reload triggered by SIGHUP logs this message.
-	const missed = "the certificates can't be read again; those before stay in use"
+	const missed = "cannot reload certificates; keeping the current certificates"
 	testutil.Eventually(t, "the certificate is read again", func() bool {
 		return len(p.Logged[missed]) > 0 || strings.Contains(p.Log.String(), missed)
 	})

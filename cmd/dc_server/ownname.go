@@ -39,8 +39,8 @@ func (o *options) avoidLoopback(ctx context.Context, addresses []string, lookup 
 		return // the cluster is meant to run on this machine alone
 	}
 	if !o.tls.Given() {
-		log.Warn("this node's own name resolves to a loopback address, which other machines can't reach: give -peer "+
-			"the machine's real address, or correct /etc/hosts", "host", host, "address", addresses[i])
+		log.Warn("this node's own name resolves to a loopback address, which other machines can't reach: set -peer "+
+			"to the machine's real address, or correct /etc/hosts", "host", host, "address", addresses[i])
 		return
 	}
 	log.Info("this node's own name resolves to a loopback address, so the peer port listens on all interfaces",

@@ -22,7 +22,7 @@ func TestStatusPageURL(t *testing.T) {
 			admins = append(admins, testutil.Address(t, text))
 		}
 		if got := statusPageURL(admins, test.advertise); got != test.want {
-			t.Errorf("%s: %q, not %q", test.admins, got, test.want)
+			t.Errorf("%s: got %q, want %q", test.admins, got, test.want)
 		}
 	}
 }

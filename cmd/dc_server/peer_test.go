@@ -15,11 +15,11 @@ func TestCannotListenForNodes(t *testing.T) {
 	// 192.0.2.0/24 is reserved for documentation, so no local interface has this address.
 	err := startError(t, alone("-peer", "192.0.2.1:7001")...)
 	wantFailure(t, err, 1, "-peer: listen for other nodes on 192.0.2.1:7001")
-	wantHint(t, err, "No interface of this machine has that address.")
+	wantHint(t, err, "No network interface on this machine has that address.")
 
 	if os.Geteuid() != 0 {
 		err = startError(t, alone("-peer", "127.0.0.1:1")...)
 		wantFailure(t, err, 1, "-peer: ")
-		wantHint(t, err, "This user may not listen there.")
+		wantHint(t, err, "This user does not have permission to listen on that address.")
 	}
 }

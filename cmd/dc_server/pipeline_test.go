@@ -22,7 +22,7 @@ func pipeline(t *testing.T, ctx context.Context, s *procs.Server, pairs int) (fa
 	defer c.Close()
 	id := []byte("the only id")
 	answers := make(chan error, 2*pairs)
-	hear := func(payload []byte, err error) {
+	onResponse := func(payload []byte, err error) {
 		if err == nil {
 			err = wire.ParseStatus(payload)
 		}
@@ -33,7 +33,7 @@ func pipeline(t *testing.T, ctx context.Context, s *procs.Server, pairs int) (fa
 		if i%2 == 0 {
 			op, payload = wire.OpAdd, wire.AppendAdd(nil, id, fmt.Append(nil, "session ", i), time.Hour)
 		}
-		if _, err := c.Start(op, payload, hear); err != nil {
+		if _, err := c.Start(op, payload, onResponse); err != nil {
 			t.Fatal(err)
 		}
 	}

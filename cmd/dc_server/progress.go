@@ -26,7 +26,7 @@ func startProgress(s *server.Server, stdout io.Writer, every uint64, log *slog.L
 	go func() {
 		defer close(r.done)
 		if err := s.ReportProgress(ctx, stdout, every); err != nil {
-			log.Warn("no more progress lines", "error", err)
+			log.Warn("stopped printing progress lines", "error", err)
 		}
 	}()
 	return r
@@ -42,6 +42,6 @@ func (r *progressReporter) stop() {
 	select {
 	case <-r.done:
 	case <-time.After(progressTimeout):
-		r.log.Warn("standard output is stuck: the last progress line was not written")
+		r.log.Warn("standard output is blocked; the last progress line was not written")
 	}
 }

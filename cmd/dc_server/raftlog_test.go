@@ -21,7 +21,7 @@ func TestRaftLogKindMismatch(t *testing.T) {
 	}
 	err := run(t.Context(), args, io.Discard, io.Discard)
 	if err == nil {
-		t.Fatal("it was taken")
+		t.Fatal("the server started with the wrong kind of Raft log")
 	}
 	var said strings.Builder
 	if code := config.Exit(program, err, &said); code != 3 {

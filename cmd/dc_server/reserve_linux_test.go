@@ -70,7 +70,7 @@ func nearlyFullDisks(t *testing.T, flags ...string) {
 	waitDiskWarning(t, ctx, leader)
 	testutil.Eventually(t, "a leader logs that it refuses sessions", func() bool { // the leader may have changed
 		return slices.ContainsFunc(servers, func(s *procs.Server) bool {
-			return strings.Contains(s.Log(), "new sessions are refused")
+			return strings.Contains(s.Log(), "refusing new data")
 		})
 	})
 	remaining := stored

@@ -47,13 +47,15 @@ func TestKillWhileRestoring(t *testing.T) {
 	sessions(0)
 
 	gone := errors.New("the client is gone")
-	if _, err := adminClient(t, servers[0]).Restore(ctx, interruptHalfway(backup, func() error { return gone }), false); err == nil {
+	truncated := interruptHalfway(backup, func() error { return gone })
+	if _, err := adminClient(t, servers[0]).Restore(ctx, truncated, false); err == nil {
 		t.Error("half a backup was restored")
 	}
 	sessions(0)
 
 	leader := waitLeader(t, ctx, servers...)
-	_, err = adminClient(t, leader).Restore(ctx, interruptHalfway(backup, func() error { leader.Kill(); return nil }), false)
+	killLeader := func() error { leader.Kill(); return nil }
+	_, err = adminClient(t, leader).Restore(ctx, interruptHalfway(backup, killLeader), false)
 	if err == nil {
 		t.Error("a node that was killed has restored a backup")
 	}
@@ -66,7 +68,7 @@ func TestKillWhileRestoring(t *testing.T) {
 	if through == leader {
 		through = servers[1]
 	}
-	done, err := adminClient(t, through).Restore(ctx, interruptHalfway(backup, func() error { leader.Kill(); return nil }), false)
+	done, err := adminClient(t, through).Restore(ctx, interruptHalfway(backup, killLeader), false)
 	if err != nil || done.Read != many {
 		t.Fatalf("%+v, %v", done, err)
 	}

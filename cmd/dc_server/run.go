@@ -110,7 +110,7 @@ func (s *service) start(ctx context.Context, open opener, stdout io.Writer) erro
 	}
 	if s.opts.Seal != "" && !s.opts.coreDumps {
 		if err := daemon.NoCoreDumps(); err != nil {
-			s.log.Warn("core dumps, which would have keys in them, can't be turned off", "error", err)
+			s.log.Warn("cannot disable core dumps; a core dump would contain encryption keys", "error", err)
 		}
 	}
 	if err := s.process.DropPrivileges(); err != nil {
@@ -169,7 +169,7 @@ func (s *service) reload() {
 		return
 	}
 	if err := s.back.reload(); err != nil {
-		s.log.Warn("the seal key can't be read again; the keys before stay in use", "error", err)
+		s.log.Warn("cannot reload the seal key; still using the previous keys", "error", err)
 	}
 }
 
@@ -201,7 +201,7 @@ func (s *service) wait(ctx context.Context) error {
 		s.log.Info("stopping", "reason", err)
 		return nil
 	}
-	s.log.Error("cannot go on", "error", err)
+	s.log.Error("stopping after a fatal error", "error", err)
 	return err
 }
 
@@ -222,20 +222,20 @@ func (s *service) stop() error {
 		s.announceShutdown()
 		ctx, cancel := context.WithTimeout(context.Background(), stepdownTimeout)
 		if err := s.back.stepdown(ctx); err != nil {
-			s.log.Warn("stopping without handing leadership over", "error", err)
+			s.log.Warn("leadership transfer failed; stopping anyway", "error", err)
 		}
 		cancel()
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	if err := s.clients.Shutdown(ctx); err != nil {
-		s.log.Warn("connections were cut off", "error", err)
+		s.log.Warn("closed client connections before their requests finished", "error", err)
 	}
 	cancel()
 	s.progress.stop()
 	if s.admin != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), adminTimeout)
 		if err := s.admin.Shutdown(ctx); err != nil {
-			s.log.Warn("admin listener", "error", err)
+			s.log.Warn("admin server did not shut down cleanly", "error", err)
 		}
 		cancel()
 	}
@@ -265,7 +265,7 @@ func (s *service) abandon() error {
 	case err := <-stopped:
 		return err
 	case <-time.After(hungTimeout):
-		return fmt.Errorf("the files were not closed within %v", hungTimeout)
+		return fmt.Errorf("the data files were not closed within %v", hungTimeout)
 	}
 }
 

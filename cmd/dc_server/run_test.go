@@ -59,7 +59,7 @@ func (p *process) dial() net.Conn {
 func wantResponse(t *testing.T, c net.Conn, op wire.Op, payload []byte, want string) {
 	t.Helper()
 	if got, err := testutil.Exchange(c, op, payload); err != nil || string(got) != want {
-		t.Errorf("answer is %q, %v; want %q", got, err, want)
+		t.Errorf("got response %q, %v; want %q", got, err, want)
 	}
 }
 
@@ -76,7 +76,7 @@ func TestMemoryServer(t *testing.T) {
 	testutil.Eventually(t, "a line of progress", func() bool { return strings.Contains(p.Out.String(), "sessions 1") })
 	testutil.OK(t, p.Stop())
 	if _, err := net.Dial("tcp", p.clients[0]); err == nil {
-		t.Error("it still listens")
+		t.Error("the server still accepts connections after stopping")
 	}
 }
 
@@ -95,7 +95,7 @@ func TestDurableServer(t *testing.T) {
 	}
 	testutil.OK(t, p.Stop())
 	if _, err := os.Stat(socket); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("the admin socket is left: %v", err)
+		t.Errorf("the admin socket was not removed: %v", err)
 	}
 	p = start(t, args...)
 	wantResponse(t, p.dial(), wire.OpGet, []byte("id"), "data")
@@ -141,13 +141,13 @@ func TestAddressInUse(t *testing.T) {
 		if err != nil && !strings.Contains(err.Error(), l.Addr().String()) {
 			t.Errorf("the address is not named: %v", err)
 		}
-		wantHint(t, err, "Another process listens there")
+		wantHint(t, err, "Another process is listening")
 	}
 	file := filepath.Join(t.TempDir(), "file")
 	testutil.OK(t, os.WriteFile(file, nil, 0o600))
 	err = startError(t, "-memory", "-listen", "UNIX:"+file)
-	wantFailure(t, err, 1, "no socket")
-	wantHint(t, err, "in the way")
+	wantFailure(t, err, 1, "not a socket")
+	wantHint(t, err, "is not a socket")
 }
 
 // wantHint checks that err has a hint for the operator, and that the hint contains part.
@@ -205,10 +205,10 @@ func TestOrderOfStopping(t *testing.T) {
 	back.close = func() error {
 		steps = append(steps, "close")
 		if _, err := testutil.Exchange(c, wire.OpHave, []byte("id")); err == nil {
-			t.Error("a request was answered when the store was closing")
+			t.Error("a request was served while the store was closing")
 		}
 		if _, err := dialAdmin(t, p.admins[0]).Status(context.Background()); err == nil {
-			t.Error("status was answered when the store was closing")
+			t.Error("a status request was served while the store was closing")
 		}
 		return store.Close()
 	}
@@ -217,7 +217,7 @@ func TestOrderOfStopping(t *testing.T) {
 	wantResponse(t, c, wire.OpHave, []byte("id"), "\x01")
 	testutil.OK(t, p.Stop())
 	if got := strings.Join(steps, ", "); got != "step down, close" {
-		t.Errorf("steps were %s", got)
+		t.Errorf("got steps %q, want step down, close", got)
 	}
 }
 
@@ -235,7 +235,7 @@ func TestExitStatusWhenStoreStops(t *testing.T) {
 		back.done = done
 		back.err = func() error { return test.why }
 		back.stepdown = func(context.Context) error {
-			t.Error("asked to step down after its end")
+			t.Error("stepdown was called after the store had stopped")
 			return nil
 		}
 		p := withBackend(t, back)
@@ -245,7 +245,7 @@ func TestExitStatusWhenStoreStops(t *testing.T) {
 			t.Errorf("%v: exit status %d", test.why, code)
 		}
 		if err != nil && !errors.Is(err, test.why) {
-			t.Errorf("%v: said %v", test.why, err)
+			t.Errorf("want error %v, got %v", test.why, err)
 		}
 	}
 }
@@ -272,5 +272,5 @@ func TestStoreHangs(t *testing.T) {
 	close(done)
 	err := <-p.Ended
 	wantFailure(t, err, 1, "a write has not ended")
-	wantFailure(t, err, 1, "the files were not closed")
+	wantFailure(t, err, 1, "the data files were not closed")
 }

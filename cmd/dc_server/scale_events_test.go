@@ -71,7 +71,7 @@ func (s *scaleBench) measureRestarts() {
 			}
 		}
 		s.bySize.add("restart after "+end.how+", s", wall[0], wall[1]).atMost(3, wall[1])
-		s.bySize.add("restart after "+end.how+", processor time, s", cpu[0], cpu[1])
+		s.bySize.add("restart after "+end.how+", CPU time, s", cpu[0], cpu[1])
 	}
 	s.recordMemory("after restarts")
 }
@@ -91,12 +91,12 @@ func (s *scaleBench) timeToFirstResponse(f *benchCluster, server *procs.Server) 
 		if err == nil {
 			took, cpu = time.Since(began), s.usage(server).CPU
 			if !bytes.Equal(data, want) {
-				s.Error("the first answer is other data")
+				s.Error("the first response has wrong data")
 			}
 			return took, cpu
 		}
 		if !server.Running() || s.ctx.Err() != nil {
-			s.Fatalf("it does not answer: %v", err)
+			s.Fatalf("the server does not respond: %v", err)
 		}
 		s.sleep(2 * time.Millisecond)
 	}
@@ -144,8 +144,8 @@ func (s *scaleBench) measureJoins() {
 		s.check(f.settle(s.ctx))
 	}
 	s.during.add("a node joins, s", nil, seconds).atMost(30, seconds)
-	s.during.add("processor time of the new node, s", nil, cpu)
-	s.during.add(fmt.Sprintf("%.0f GET and ADD a second, answered", k.rate), rate[0], rate[1])
+	s.during.add("CPU time of the new node, s", nil, cpu)
+	s.during.add(fmt.Sprintf("%.0f GET and ADD per second, served", k.rate), rate[0], rate[1])
 	s.during.add("and DISCONNECTED", refused[0], refused[1])
 	r := s.during.add("GET, p99, ms", get[0], get[1])
 	r.atMost(2, r.ratio())
@@ -261,7 +261,7 @@ func (s *scaleBench) compact(f *benchCluster, k loadSpec, what string, times int
 	s.during.add("compaction, "+what+", s", nil, seconds)
 	s.during.add("state file, MiB, before and after it", state[0], state[1])
 	s.during.add("log, MiB, before and after it", log[0], log[1])
-	s.during.add(fmt.Sprintf("%.0f ADD a second, answered", k.rate), rate[0], rate[1])
+	s.during.add(fmt.Sprintf("%.0f ADD per second, served", k.rate), rate[0], rate[1])
 	s.during.add("and DISCONNECTED", refused[0], refused[1])
 	r := s.during.add("ADD, p99, ms", p99[0], p99[1])
 	r.atMost(1.5, r.ratio())

@@ -70,7 +70,7 @@ func runScaleBench(ctx context.Context, t *testing.T, nodes, many int) {
 	s.during = table{title: fmt.Sprintf("nodes: %d, sessions: %d", nodes, many), one: "before", two: "during"}
 	parts := s.parts(nodes)
 	if len(parts) == 0 {
-		t.Skip("none of its parts is wanted")
+		t.Skip("no benchmark part is selected for this cluster size")
 	}
 	defer func() { t.Logf("\n%v\n%v", &s.bySize, &s.during) }()
 	s.few, s.many = s.startBenchCluster("few", nodes), s.startBenchCluster("many", nodes)
@@ -150,9 +150,9 @@ func (s *scaleBench) fill(sessions []int) {
 	const stored = scaleData + 32
 	perByte := func(list series) series { return series{list[0] / stored} }
 	s.bySize.add("fill, s", seconds[0], seconds[1])
-	s.bySize.add("state file, bytes for each stored", perByte(state[0]), perByte(state[1]))
-	s.bySize.add("log, bytes for each stored", perByte(log[0]), perByte(log[1]))
-	s.bySize.add("written to disk by a node, bytes a session", written[0], written[1])
+	s.bySize.add("state file, bytes per byte stored", perByte(state[0]), perByte(state[1]))
+	s.bySize.add("log, bytes per byte stored", perByte(log[0]), perByte(log[1]))
+	s.bySize.add("written to disk by a node, bytes per session", written[0], written[1])
 	s.recordMemory("after the fill")
 }
 
@@ -173,12 +173,12 @@ func (s *scaleBench) measureThroughput(what string, k loadSpec) {
 			s.check(f.settle(s.ctx))
 		}
 	}
-	r := s.bySize.add(what+", a second", rate[0], rate[1])
+	r := s.bySize.add(what+", per second", rate[0], rate[1])
 	r.atLeast(0.85, r.ratio())
 	s.bySize.add(what+", p50, ms", p50[0], p50[1])
 	s.bySize.add(what+", p99, ms", p99[0], p99[1])
-	s.bySize.add(what+", processor time of the nodes, us each", cpu[0], cpu[1])
-	s.bySize.add(what+", page faults that read the disk, each", faults[0], faults[1])
+	s.bySize.add(what+", CPU time of the nodes, us per request", cpu[0], cpu[1])
+	s.bySize.add(what+", major page faults per request", faults[0], faults[1])
 	s.recordMemory("after " + what)
 }
 

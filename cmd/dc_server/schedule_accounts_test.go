@@ -33,7 +33,9 @@ func (h *history) runTransferClient(ctx context.Context, number uint64) {
 		<-time.After(time.Duration(1+rng.IntN(40)) * time.Millisecond)
 		to, does := rng.IntN(len(conns)), h.accounts.Move
 		if rng.IntN(3) == 0 {
-			does = func(ctx context.Context, s store.Keyspace, _ *rand.Rand) error { return h.accounts.CheckSum(ctx, s) }
+			does = func(ctx context.Context, s store.Keyspace, _ *rand.Rand) error {
+				return h.accounts.CheckSum(ctx, s)
+			}
 		}
 		h.calls.RLock()
 		err := does(context.Background(), conns[to], rng)

@@ -79,7 +79,7 @@ func (h *history) pauseClients() (goOn func()) {
 
 // choose prepares a call on the given slot. It returns the slot's current ID, a unique value to write, and the highest
 // version seen for that ID. The slot gets a new ID after scheduleCalls calls.
-func (h *history) choose(slot int) (id int, value, heard uint64) {
+func (h *history) choose(slot int) (id int, value, version uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.slotCalls[slot]++; h.slotCalls[slot] > scheduleCalls {
@@ -116,9 +116,9 @@ func (h *history) client(ctx context.Context, number uint64) {
 		<-time.After(time.Duration(wait) * time.Millisecond)
 		which, condition, keep, swap := rng.IntN(10), rng.IntN(8), rng.IntN(3) == 0, rng.IntN(3) == 0
 		h.calls.RLock()
-		id, value, heard := h.choose(slot)
+		id, value, version := h.choose(slot)
 		if o.Value = value; isRecord(id) {
-			o.Kind, o.Cond = lincheck.RecordKind(which), lincheck.RecordCondition(condition, heard)
+			o.Kind, o.Cond = lincheck.RecordKind(which), lincheck.RecordCondition(condition, version)
 			o.Keep = keep && o.Kind == wire.OpStore
 		}
 		if o.Swap = swap && o.Kind == wire.OpStore; o.Swap { // GETSET takes neither a condition nor a TTL

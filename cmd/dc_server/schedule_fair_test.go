@@ -116,7 +116,7 @@ func checkFairness(t *testing.T, ctx context.Context, ask []store.Records, other
 	median, most := all[len(all)/2], all[len(all)*99/100]
 	t.Logf("%d small writes and reads: median %v, 99%% within %v; beside %d", len(all), median, most, n)
 	if most > maxSmallLatency || n == 0 {
-		t.Errorf("small requests have to take less than %v, and the others have to go on", maxSmallLatency)
+		t.Errorf("want p99 of small requests below %v, and progress in the background load", maxSmallLatency)
 	}
 }
 

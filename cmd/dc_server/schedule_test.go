@@ -133,7 +133,9 @@ type nodeDisk struct {
 
 type notHealthyError string
 
-func (e notHealthyError) Error() string { return string(e) + " is not a voter of a whole cluster" }
+func (e notHealthyError) Error() string {
+	return string(e) + " is not yet a voter in a healthy cluster"
+}
 
 // wipe empties the data directory of n, which must not be running.
 func (s *schedule) wipe(n *procs.Server) {

@@ -116,7 +116,7 @@ func TestAdminOverTLS(t *testing.T) {
 		t.Errorf("a monitor's status: %+v, %v", s, err)
 	}
 	if err := as("watch").Grant(t.Context(), "n2"); err == nil ||
-		!strings.Contains(err.Error(), "a certificate of the role monitor may only read") {
+		!strings.Contains(err.Error(), "a certificate with the role monitor may only read") {
 		t.Errorf("a monitor's change: %v", err)
 	}
 	if err := as("me").Grant(t.Context(), "n2"); err != nil {
@@ -205,7 +205,7 @@ func TestWarnsOfPlaintextListener(t *testing.T) {
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
-		if n := strings.Count(out.String(), "sessions cross the network unencrypted"); (n == 1) != warned || n > 1 {
+		if n := strings.Count(out.String(), "traffic on this address is unencrypted"); (n == 1) != warned || n > 1 {
 			t.Errorf("%s: %d warnings", listen, n)
 		}
 	}

@@ -26,7 +26,9 @@ func TestSlowDiskHandsOver(t *testing.T) {
 	leader := func() string {
 		t.Helper()
 		added++
-		testutil.OK(t, retryDisconnected(func() error { return c.Add(ctx, fmt.Append(nil, added), []byte("hello"), time.Hour) }))
+		testutil.OK(t, retryDisconnected(func() error {
+			return c.Add(ctx, fmt.Append(nil, added), []byte("hello"), time.Hour)
+		}))
 		st, err := servers[1].Status(ctx)
 		testutil.OK(t, err)
 		return st.Leader
@@ -39,7 +41,7 @@ func TestSlowDiskHandsOver(t *testing.T) {
 		return nil
 	})
 	if log := servers[0].Log(); !strings.Contains(log, "the disk is slow") ||
-		!strings.Contains(log, "handing leadership over") {
+		!strings.Contains(log, "transferring leadership") {
 		t.Error("the log does not say why")
 	}
 }

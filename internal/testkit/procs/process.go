@@ -36,7 +36,7 @@ type Process struct {
 // Start starts the process. It does not wait for the process to become ready.
 func (p *Process) Start() error {
 	if p.Running() {
-		return fmt.Errorf("%s runs already", p.Name)
+		return fmt.Errorf("%s is already running", p.Name)
 	}
 	cmd, log := exec.Command(p.Command[0], p.Command[1:]...), &tailBuffer{}
 	cmd.Env = append(filterEnv(os.Environ()), p.Env...)
@@ -128,7 +128,7 @@ func (p *Process) Died() error {
 	if p.Running() {
 		return nil
 	}
-	return fmt.Errorf("%s has ended: %v\n%s", p.Name, p.cmd.ProcessState, p.Log())
+	return fmt.Errorf("%s has exited: %v\n%s", p.Name, p.cmd.ProcessState, p.Log())
 }
 
 // Pid returns the process ID.

@@ -58,19 +58,19 @@ func TestServersDieWithParent(t *testing.T) {
 	line, _ := bufio.NewReader(out).ReadString('\n')
 	pid, err := strconv.Atoi(strings.TrimSpace(line))
 	if err != nil {
-		t.Fatalf("it says %q", line)
+		t.Fatalf("got output %q, want a PID", line)
 	}
 	pidfd, err := unix.PidfdOpen(pid, 0)
 	testutil.OK(t, err)
 	defer unix.Close(pidfd)
 	defer unix.PidfdSendSignal(pidfd, unix.SIGKILL, nil, 0)
 	if exitsWithin(t, pidfd, 0) {
-		t.Error("it ended before its parent")
+		t.Error("the child exited before its parent")
 	}
 	_ = cmd.Process.Kill()
 	_ = cmd.Wait()
 	if !exitsWithin(t, pidfd, testutil.Timeout) {
-		t.Error("it lives on")
+		t.Error("the process is still running")
 	}
 }
 
@@ -93,7 +93,7 @@ func TestKill(t *testing.T) {
 	testutil.OK(t, p.Died())
 	p.Kill()
 	if p.Running() {
-		t.Error("it lives on")
+		t.Error("the process is still running")
 	}
 }
 
@@ -105,7 +105,7 @@ func TestStopRightAfterStart(t *testing.T) {
 	testutil.OK(t, p.Stop())
 	p.Command = []string{"sh", "-c", "echo ready; exec sleep 1000"}
 	testutil.OK(t, p.Start())
-	testutil.Eventually(t, "its first word", func() bool { return p.Log() != "" })
+	testutil.Eventually(t, "the process prints its first output", func() bool { return p.Log() != "" })
 	if err := p.Stop(); err == nil || !strings.Contains(err.Error(), "ready") {
 		t.Error(err)
 	}

@@ -27,7 +27,7 @@ type Usage struct {
 // [errors.ErrUnsupported].
 func (p *Process) Usage() (Usage, error) {
 	if runtime.GOOS != "linux" {
-		return Usage{}, fmt.Errorf("what a process uses is known on Linux only: %w", errors.ErrUnsupported)
+		return Usage{}, fmt.Errorf("process resource usage is available only on Linux: %w", errors.ErrUnsupported)
 	}
 	var texts [3]string
 	for i, name := range []string{"stat", "status", "io"} {
@@ -44,7 +44,7 @@ func parseUsage(stat, status, io string) (u Usage, err error) {
 	// Skip past the second field, the program name in parentheses, which may contain spaces and parentheses.
 	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:])
 	if len(fields) < 15 {
-		return u, fmt.Errorf("stat has %d fields behind the name", len(fields))
+		return u, fmt.Errorf("stat has %d fields after the program name", len(fields))
 	}
 	for i, field := range append(fields[11:15:15], fields[9]) { // the fields utime, stime, cutime, cstime and majflt
 		n, err := strconv.ParseInt(field, 10, 64)
@@ -82,5 +82,5 @@ func parseField(text, name string) (int64, error) {
 		}
 		return n, err
 	}
-	return 0, fmt.Errorf("no %s", name)
+	return 0, fmt.Errorf("field %s not found", name)
 }
