@@ -155,7 +155,8 @@ func (s *session) parseBinary(b []byte) (int, error) {
 	if len(b) < value || partial && !s.conn.Starved() {
 		return 0, nil
 	}
-	s.current = op{replyFormat: replyFormat{appendReply: (*op).appendBinary, quiet: c.quiet, withKey: c.withKey, binaryReply: reply}}
+	s.current = op{replyFormat: replyFormat{appendReply: (*op).appendBinary, quiet: c.quiet, withKey: c.withKey,
+		binaryReply: reply}}
 	o := &s.current
 	o.command, o.key, o.version = c.command, b[value-key:value], binary.BigEndian.Uint64(b[16:])
 	o.checkVersion = o.version != 0 && !c.command.returnsValue() && c.command != Touch
@@ -249,7 +250,8 @@ func (s *session) parseKeyless(b []byte, reply binaryReply, extras, key int, bod
 			break
 		}
 		s.current = op{storeCommand: storeCommand{command: Flush}}
-		s.current.appendReply, s.current.quiet, s.current.binaryReply = (*op).appendBinary, reply.opcode == opFlushQuiet, reply
+		s.current.appendReply, s.current.binaryReply = (*op).appendBinary, reply
+		s.current.quiet = reply.opcode == opFlushQuiet
 		s.dispatch()
 		return taken, nil
 	case opStat:

@@ -147,7 +147,8 @@ func (o *op) InDoubt() bool { return o.outcome.err == wire.Disconnected }
 // set stores out as the op's outcome, after mapping its error to one that memcached clients understand. A key that
 // holds a Redis collection is reported as missing.
 func (o *op) set(out outcome) {
-	switch out.err = o.s.engine.Status(o.command.String(), out.err, errNumber, errResultTooLarge, budget.ErrTooLarge); out.err {
+	out.err = o.s.engine.Status(o.command.String(), out.err, errNumber, errResultTooLarge, budget.ErrTooLarge)
+	switch out.err {
 	case wire.OtherType:
 		out.err = wire.NotOK
 	case budget.ErrBusy, budget.ErrTooLarge, keyspace.ErrMemoryLimit, keyspace.ErrTooLarge:

@@ -129,7 +129,8 @@ func (g *Group) Pending() []Pending {
 	for _, p := range g.outOfOrder {
 		g.pending = append(g.pending, *p)
 	}
-	if g.pending = slices.DeleteFunc(g.pending, func(p Pending) bool { return p.Consumer == nil }); len(g.outOfOrder) > 0 {
+	g.pending = slices.DeleteFunc(g.pending, func(p Pending) bool { return p.Consumer == nil })
+	if len(g.outOfOrder) > 0 {
 		slices.SortFunc(g.pending, func(a, b Pending) int { return a.ID.Compare(b.ID) })
 	}
 	g.outOfOrder = nil

@@ -43,7 +43,8 @@ type budget struct {
 }
 
 func newBudget(l Limits) budget {
-	return budget{interrupt: l.Interrupt, steps: l.Steps, memory: l.Memory, reservedLeft: freeMemory, reserve: l.Reserve}
+	return budget{interrupt: l.Interrupt, steps: l.Steps, memory: l.Memory, reservedLeft: freeMemory,
+		reserve: l.Reserve}
 }
 
 // Abort stops the run with err. The Lua program cannot catch the error.

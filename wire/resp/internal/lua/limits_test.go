@@ -40,7 +40,7 @@ func TestBounds(t *testing.T) {
 			}
 			before := runtime.NumGoroutine()
 			began := time.Now()
-			err = p.Run(limits, nil, func(_ *lua.Thread, v lua.Value) { t.Errorf("got result %.100v, want an abort", v) })
+			err = p.Run(limits, nil, func(_ *lua.Thread, v lua.Value) { t.Errorf("got %.100v, want an error", v) })
 			t.Log(time.Since(began), err)
 			if !errors.Is(err, lua.ErrSteps) && !errors.Is(err, lua.ErrMemory) {
 				t.Errorf("got error %v, want ErrSteps or ErrMemory", err)

@@ -1,4 +1,4 @@
--- Programs that would end, hold up or fill a process which lets them. Each begins with its name.
+-- Programs that would crash, block or exhaust the memory of a process without limits. Each starts with its name.
 
 --- loop
 while true do end
