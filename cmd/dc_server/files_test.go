@@ -56,7 +56,7 @@ func TestBadFiles(t *testing.T) {
 		"log cut short":         {file("raft.db", cut(5000)), "raft.db: file is damaged", false},
 		"log zeroed":            {file("raft.db", zero), "raft.db: file is damaged", false},
 		"sessions changed":      {file("state.db", changed), "a stored item is corrupt", false},
-		"log entries changed":   {file("raft.db", changed), "is not as it was written", false},
+		"log entries changed":   {file("raft.db", changed), "is corrupt", false},
 		"log emptied":           {file("raft.db", cut(0)), "its votes are lost", true},
 		"log missing": {func(dir string) error { return os.Remove(filepath.Join(dir, "raft.db")) },
 			"its votes are lost", true},

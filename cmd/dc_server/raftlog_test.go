@@ -27,7 +27,7 @@ func TestRaftLogKindMismatch(t *testing.T) {
 	if code := config.Exit(program, err, &said); code != 3 {
 		t.Errorf("exit status %d", code)
 	}
-	want := "dc_server: data directory does not fit: the raft log in " + dir + " is of kind wal, not bolt: start " +
+	want := "dc_server: unusable data directory: the raft log in " + dir + " is of kind wal, not bolt: start " +
 		"with -raft-log wal, or convert the log with dc_admin convert-log -data " + dir + " -to bolt\n"
 	if said.String() != want {
 		t.Errorf("got  %s\nwant %s", &said, want)
